@@ -21,7 +21,7 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// broker returns the address of a Kafka to test on, Apache's or Weir's.
+// broker returns the addresses in WEIR_TEST_BROKERS, of Apache Kafka or Weir, or skips the test.
 func broker(t *testing.T) []string {
 	t.Helper()
 	brokers := os.Getenv("WEIR_TEST_BROKERS")
@@ -31,8 +31,7 @@ func broker(t *testing.T) []string {
 	return strings.Split(brokers, ",")
 }
 
-// wordCount is an application that sends lines on and counts their words, through a
-// repartition topic.
+// wordCount is an application that copies lines to an output topic and counts their words through a repartition topic.
 type wordCount struct {
 	t         *testing.T
 	brokers   []string
@@ -42,7 +41,7 @@ type wordCount struct {
 	guarantee streams.Guarantee
 }
 
-// withGuarantees runs a test at least once and exactly once.
+// withGuarantees runs a test under both processing guarantees.
 func withGuarantees(t *testing.T, test func(t *testing.T, w *wordCount)) {
 	t.Helper()
 	for _, g := range []streams.Guarantee{streams.AtLeastOnce, streams.ExactlyOnceV2} {
@@ -74,7 +73,7 @@ func wordCountOn(t *testing.T, brokers []string, g streams.Guarantee) *wordCount
 	return w
 }
 
-func (w *wordCount) feed(lines int) {
+func (w *wordCount) produce(lines int) {
 	w.t.Helper()
 	for i := range lines {
 		r := &kgo.Record{Topic: w.prefix + "-lines", Key: fmt.Append(nil, i), Value: fmt.Appendf(nil, "w%d all", i%100)}
@@ -130,28 +129,28 @@ func (w *wordCount) build(change func(*streams.Config)) (*streams.App, error) {
 	return streams.NewApp(topology, cfg)
 }
 
-// running is an app at work. It ends with the test, before the folders of the test go.
-type running struct {
+// runningApp is a started app. It is stopped at the end of the test, before the temporary directories are removed.
+type runningApp struct {
 	app   *streams.App
 	stop  context.CancelFunc
 	ended chan struct{}
-	err   error // once it has ended
+	err   error // valid after ended is closed
 }
 
-func runApp(t *testing.T, app *streams.App) *running {
+func runApp(t *testing.T, app *streams.App) *runningApp {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	r := &running{app: app, stop: stop, ended: make(chan struct{})}
+	r := &runningApp{app: app, stop: stop, ended: make(chan struct{})}
 	go func() {
 		defer close(r.ended)
 		r.err = app.Run(ctx)
 	}()
-	t.Cleanup(func() { _ = r.end() })
+	t.Cleanup(func() { _ = r.shutdown() })
 	return r
 }
 
-// end stops the app and waits for it.
-func (r *running) end() error {
+// shutdown stops the app and waits for it.
+func (r *runningApp) shutdown() error {
 	r.stop()
 	<-r.ended
 	return r.err
@@ -161,16 +160,16 @@ func (r *running) end() error {
 // get ready.
 func (w *wordCount) run(app *streams.App) time.Duration {
 	w.t.Helper()
-	begun := time.Now()
+	started := time.Now()
 	r := runApp(w.t, app)
 	select {
 	case <-app.Ready():
 	case <-r.ended:
 		w.t.Fatal(r.err)
 	case <-time.After(time.Minute):
-		w.t.Fatal("the app did not get ready")
+		w.t.Fatal("the app did not become ready")
 	}
-	ready := time.Since(begun)
+	ready := time.Since(started)
 	for tick := time.NewTicker(100 * time.Millisecond); ; <-tick.C {
 		drained, err := app.Drained(w.t.Context())
 		if err != nil {
@@ -179,14 +178,14 @@ func (w *wordCount) run(app *streams.App) time.Duration {
 		if drained {
 			break
 		}
-		if time.Since(begun) > time.Minute {
+		if time.Since(started) > time.Minute {
 			w.t.Fatalf("not drained: %v", app.Tasks())
 		}
 	}
-	if err := r.end(); err != nil {
+	if err := r.shutdown(); err != nil {
 		w.t.Fatal(err)
 	}
-	w.t.Logf("ready after %v, drained after %v", ready, time.Since(begun))
+	w.t.Logf("ready after %v, drained after %v", ready, time.Since(started))
 	return ready
 }
 
@@ -207,7 +206,7 @@ func (w *wordCount) counts() map[string]int64 {
 	return counts
 }
 
-// read reads what is committed of a topic of the application up to its end.
+// read calls f for each committed record of one of the application's topics.
 func (w *wordCount) read(topic string, f func(r *kgo.Record)) {
 	w.t.Helper()
 	w.readTopic(w.prefix+"-"+topic, f)
@@ -253,15 +252,15 @@ func (w *wordCount) want(lines int) map[string]int64 {
 func TestAppOnBroker(t *testing.T) { withGuarantees(t, testApp) }
 
 func testApp(t *testing.T, w *wordCount) {
-	w.feed(10_000)
+	w.produce(10_000)
 	w.run(w.app(nil))
 	if diff := cmp.Diff(w.want(10_000), w.counts()); diff != "" {
 		t.Fatal("first run", diff)
 	}
-	w.feed(10_000)
+	w.produce(10_000)
 	leaves := func(c *streams.Config) { c.LeaveOnStop = true }
 	if ready := w.run(w.app(leaves)); ready > 10*time.Second {
-		t.Errorf("a restart got its tasks after %v", ready)
+		t.Errorf("the restarted app got its tasks after %v", ready)
 	}
 	if diff := cmp.Diff(w.want(20_000), w.counts()); diff != "" {
 		t.Fatal("second run", diff)
@@ -270,7 +269,7 @@ func testApp(t *testing.T, w *wordCount) {
 		t.Fatal(err)
 	}
 	w.dir = t.TempDir()
-	w.feed(10_000)
+	w.produce(10_000)
 	if ready := w.run(w.app(func(c *streams.Config) { c.Workers = 1 })); ready > 10*time.Second {
 		t.Errorf("another process got the tasks after %v, although the first one left", ready)
 	}
@@ -303,7 +302,7 @@ func TestAppSurvivesKillOnBroker(t *testing.T) { withGuarantees(t, testKills) }
 
 func testKills(t *testing.T, w *wordCount) {
 	const lines = 200_000
-	w.feed(lines)
+	w.produce(lines)
 	committed := func() (n int64) {
 		offsets, err := kadm.NewClient(w.cl).FetchOffsets(t.Context(), w.prefix)
 		if err != nil {
@@ -321,13 +320,13 @@ func testKills(t *testing.T, w *wordCount) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		begun := time.Now()
+		started := time.Now()
 		for tick := time.NewTicker(5 * time.Millisecond); committed() == before; <-tick.C {
-			if time.Since(begun) > 30*time.Second {
-				t.Fatal("the app commits nothing")
+			if time.Since(started) > 30*time.Second {
+				t.Fatal("the app committed nothing")
 			}
 		}
-		t.Logf("first commit after %v, of %d", time.Since(begun), committed())
+		t.Logf("first commit after %v, of %d", time.Since(started), committed())
 		<-time.After(time.Duration(kill) * 30 * time.Millisecond)
 		if err := cmd.Process.Kill(); err != nil {
 			t.Fatal(err)
@@ -340,7 +339,7 @@ func testKills(t *testing.T, w *wordCount) {
 	got := w.counts()
 	for word, n := range w.want(lines) {
 		if got[word] < n || w.guarantee == streams.ExactlyOnceV2 && got[word] != n {
-			t.Errorf("%s was counted %d times, %d were fed", word, got[word], n)
+			t.Errorf("%s was counted %d times, %d were produced", word, got[word], n)
 		}
 	}
 	t.Logf("counted %d of %d", got["all"], lines)

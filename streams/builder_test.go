@@ -12,9 +12,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// TestBuildReportsMistakes: each mistake is one TopologyError that names the
-// operator and this file.
-func TestBuildReportsMistakes(t *testing.T) {
+// TestBuildReportsErrors checks that each invalid call yields one TopologyError with the operator name and call site.
+func TestBuildReportsErrors(t *testing.T) {
 	for name, tc := range map[string]struct {
 		build func(b *builder)
 		op    string
@@ -119,7 +118,7 @@ func TestBuildReportsMistakes(t *testing.T) {
 			build: func(b *builder) { streams.NewWindowStore(b, "w", 0, str, str) },
 			op:    "w", want: "positive number of milliseconds", is: streams.ErrWindow,
 		},
-		"window store that forgets too early": {
+		"window store with too short a retention": {
 			build: func(b *builder) {
 				streams.NewWindowStore(b, "w", time.Minute, str, str, streams.Retention(time.Second))
 			},
@@ -133,11 +132,11 @@ func TestBuildReportsMistakes(t *testing.T) {
 			build: func(b *builder) { streams.ProcessValues[string, string, string](from(b, "in"), nil, named("p")) },
 			op:    "p", want: "supplier is nil",
 		},
-		"print nowhere": {
+		"print to a nil writer": {
 			build: func(b *builder) { from(b, "in").Print(nil, named("p")) },
 			op:    "p", want: "function is nil",
 		},
-		"option of a store without one": {
+		"store option without a store": {
 			build: func(b *builder) { from(b, "in").ToTable(named("t"), streams.NoCache()) },
 			op:    "t", want: "NoCache", is: streams.ErrOption,
 		},
@@ -153,13 +152,13 @@ func TestBuildReportsMistakes(t *testing.T) {
 			build: func(b *builder) { fromAll(b, "a", "b"); fromAll(b, "b", "c") },
 			op:    "KSTREAM-SOURCE-0000000001", want: "topic b is already read by KSTREAM-SOURCE-0000000000, with other topics", is: streams.ErrDuplicate,
 		},
-		"partitions of other types": {
+		"partitioner of the wrong type": {
 			build: func(b *builder) {
 				from(b, "in").To("out", str, str, named("k"), streams.PartitionBy(func(k, v int64, n int32) int32 { return 0 }))
 			},
 			op: "k", want: "does not choose partitions here",
 		},
-		"partitions of a join that are not foreign": {
+		"PartitionBy on a foreign-key join": {
 			build: func(b *builder) {
 				l, r := tables(b, "l"), tables(b, "r")
 				streams.JoinForeign(l, r, lastLetter, leftRight, named("j"), streams.PartitionBy(func(k, v string, n int32) int32 { return 0 }))
@@ -204,7 +203,7 @@ func TestBuildReportsMistakes(t *testing.T) {
 			},
 			op: "j", want: "different builders",
 		},
-		"join window of less than nothing": {
+		"negative join window": {
 			build: func(b *builder) {
 				w := joinWindow().Before(-2 * time.Minute)
 				streams.Join(from(b, "l"), from(b, "r"), both, w, named("j"))
@@ -274,7 +273,7 @@ func TestBuildReportsMistakes(t *testing.T) {
 		"global join across builders": {
 			build: func(b *builder) {
 				g := streams.GlobalTableFrom(streams.NewBuilder(), "g", str, str)
-				streams.LeftJoinGlobal(from(b, "s"), g, byText, orRight, named("j"))
+				streams.LeftJoinGlobal(from(b, "s"), g, valueKeyIfSet, orRight, named("j"))
 			},
 			op: "j", want: "different builders",
 		},
@@ -297,14 +296,14 @@ func TestBuildReportsMistakes(t *testing.T) {
 			build: func(b *builder) { from(b, "in").Repartition(named("r")); from(b, "r-repartition") },
 			op:    "KSTREAM-SOURCE-0000000004", want: "repartition topic", is: streams.ErrDuplicate,
 		},
-		"foreign stream": {
+		"stream of another builder": {
 			build: func(b *builder) { from(b, "in").Merge(from(streams.NewBuilder(), "in")) },
 			op:    "KSTREAM-MERGE-0000000001", want: "different builders",
 		},
-		"foreign store": {
+		"store of another builder": {
 			build: func(b *builder) {
 				streams.NewStore(b, "kv", str, str)
-				streams.Process(from(b, "in"), quiet, named("p"), streams.NewStore(streams.NewBuilder(), "kv", str, str))
+				streams.Process(from(b, "in"), newNoop, named("p"), streams.NewStore(streams.NewBuilder(), "kv", str, str))
 			},
 			op: "p", want: "kv belongs to another builder",
 		},
@@ -330,7 +329,7 @@ func TestBuildReportsMistakes(t *testing.T) {
 		},
 		"foreign join of two builders": {
 			build: func(b *builder) {
-				streams.JoinForeign(tables(b, "l"), tables(streams.NewBuilder(), "r"), pointed, left)
+				streams.JoinForeign(tables(b, "l"), tables(streams.NewBuilder(), "r"), valueKey, left)
 			},
 			op: "KTABLE-FK-JOIN-OUTPUT-0000000015", want: "different builders",
 		},
@@ -390,7 +389,7 @@ func TestBuildReportsMistakes(t *testing.T) {
 			build: func(b *builder) { from(b, "in").Repartition(named("r r")) },
 			op:    "r r", want: "holds a character",
 		},
-		"window of nothing": {
+		"zero window size": {
 			build: windowed(streams.Tumbling(0)), op: windowedOp, want: "size 0s", is: streams.ErrWindow,
 		},
 		"window of microseconds": {
@@ -407,7 +406,7 @@ func TestBuildReportsMistakes(t *testing.T) {
 		},
 		"short retention": {
 			build: func(b *builder) {
-				streams.GroupByKey(from(b, "in")).WindowedBy(window()).Count(streams.Retention(time.Minute), named("c"))
+				streams.GroupByKey(from(b, "in")).WindowedBy(minuteWindows()).Count(streams.Retention(time.Minute), named("c"))
 			},
 			op: "c", want: "retention 1m0s is shorter", is: streams.ErrWindow,
 		},
@@ -417,7 +416,7 @@ func TestBuildReportsMistakes(t *testing.T) {
 			tc.build(b)
 			topo, err := b.Build()
 			if topo != nil {
-				t.Error("a topology with a mistake was built")
+				t.Error("an invalid topology was built")
 			}
 			var te *streams.TopologyError
 			if !errors.As(err, &te) {
@@ -427,13 +426,13 @@ func TestBuildReportsMistakes(t *testing.T) {
 				t.Errorf("operator %q at %q, want %q in a test file", te.Op, te.Pos, tc.op)
 			}
 			if !strings.Contains(err.Error(), tc.want) {
-				t.Errorf("error %q does not say %q", err, tc.want)
+				t.Errorf("error %q does not contain %q", err, tc.want)
 			}
 			if tc.is != nil && !errors.Is(err, tc.is) {
 				t.Errorf("error %q is not %q", err, tc.is)
 			}
 			if strings.Contains(err.Error(), "\n") {
-				t.Errorf("one mistake gave more than one error: %q", err)
+				t.Errorf("one invalid call gave more than one error: %q", err)
 			}
 		})
 	}
@@ -445,7 +444,7 @@ func windowed(w streams.Windows) func(b *builder) {
 	return func(b *builder) { streams.GroupByKey(from(b, "in")).WindowedBy(w).Count() }
 }
 
-func TestBuildJoinsMistakesInOrder(t *testing.T) {
+func TestBuildJoinsErrorsInOrder(t *testing.T) {
 	b := streams.NewBuilder()
 	from(b, "in").Filter(nil, named("one"))
 	from(b, "in").Filter(nil, named("two"))
@@ -456,13 +455,13 @@ func TestBuildJoinsMistakesInOrder(t *testing.T) {
 	}
 }
 
-func TestBuildRefusesNothing(t *testing.T) {
+func TestBuildRejectsEmptyTopology(t *testing.T) {
 	if _, err := streams.NewBuilder().Build(); !errors.Is(err, streams.ErrEmpty) {
 		t.Errorf("error %v, want %v", err, streams.ErrEmpty)
 	}
 }
 
-func TestBuilderIsSpentOnceBuilt(t *testing.T) {
+func TestBuilderCannotBeReused(t *testing.T) {
 	b := streams.NewBuilder()
 	s := from(b, "in")
 	to(s, "out", str)
@@ -482,9 +481,8 @@ func TestBuilderIsSpentOnceBuilt(t *testing.T) {
 	}
 }
 
-// TestFailedHandlesDoNothing: after a mistake every operator may be called on
-// what it returned, and none adds an error or a node.
-func TestFailedHandlesDoNothing(t *testing.T) {
+// TestOperatorsAfterAnErrorDoNothing calls every operator on the result of a failed one. None may add an error or a node.
+func TestOperatorsAfterAnErrorDoNothing(t *testing.T) {
 	b := streams.NewBuilder()
 	bad := from(b, "a b")
 	onStreams(b, bad)
@@ -497,7 +495,7 @@ func TestFailedHandlesDoNothing(t *testing.T) {
 }
 
 func onStreams(b *builder, bad *strs) {
-	bad.Filter(yes).FilterNot(yes).Peek(look).Merge(bad).Repartition().ForEach(look)
+	bad.Filter(yes).FilterNot(yes).Peek(ignore).Merge(bad).Repartition().ForEach(ignore)
 	from(b, "good").Merge(bad)
 	bad.To("out", str, str)
 	split := bad.Split()
@@ -508,20 +506,20 @@ func onStreams(b *builder, bad *strs) {
 	streams.FlatMap(bad, wordPairs)
 	streams.FlatMapValues(bad, words)
 	streams.SelectKey(bad, value)
-	streams.Process(bad, quiet)
+	streams.Process(bad, newNoop)
 }
 
 func onGroups(bad *strs) {
 	byValue(bad)
-	streams.LeftJoin(bad, bad, orRight, joinWindow()).Peek(look)
+	streams.LeftJoin(bad, bad, orRight, joinWindow()).Peek(ignore)
 	streams.OuterJoin(bad, streams.Join(bad, bad, both, joinWindow()), orEither, joinWindow())
 	streams.LeftJoinTable(streams.JoinTable(bad, streams.GroupByKey(bad).Reduce(first), both), nil, orRight)
-	streams.JoinGlobal(streams.LeftJoinGlobal(bad, nil, byText, orRight), &streams.GlobalTable[string, string]{}, byText, both)
+	streams.JoinGlobal(streams.LeftJoinGlobal(bad, nil, valueKeyIfSet, orRight), &streams.GlobalTable[string, string]{}, valueKeyIfSet, both)
 	g := streams.GroupByKey(bad)
 	g.Count().ToStream().Peek(func(string, int64) {})
 	g.Reduce(first).ToStream()
 	streams.Aggregate(g, empty, keep, str).ToStream()
-	w := g.WindowedBy(window())
+	w := g.WindowedBy(minuteWindows())
 	w.Count().ToStream()
 	w.Reduce(first).ToStream()
 	streams.AggregateWindow(w, empty, keep, str).ToStream()
@@ -536,7 +534,7 @@ func TestRequireNames(t *testing.T) {
 	}
 	for name, f := range map[string]func(b *builder){
 		"store":             func(b *builder) { streams.GroupByKey(from(b, "in")).Count() },
-		"window store":      func(b *builder) { streams.GroupByKey(from(b, "in")).WindowedBy(window()).Count() },
+		"window store":      func(b *builder) { streams.GroupByKey(from(b, "in")).WindowedBy(minuteWindows()).Count() },
 		"repartition topic": func(b *builder) { from(b, "in").Repartition() },
 		"stores of a join":  func(b *builder) { streams.Join(from(b, "l"), from(b, "r"), both, joinWindow(), named("j")) },
 		"topic of a join": func(b *builder) {
@@ -545,7 +543,7 @@ func TestRequireNames(t *testing.T) {
 		"rows of a joined table": func(b *builder) {
 			streams.JoinTable(from(b, "s"), streams.TableFrom(b, "t", str, str), both)
 		},
-		"what waits for late rows": func(b *builder) {
+		"grace buffer of a table join": func(b *builder) {
 			rows := streams.TableFrom(b, "t", str, str, store("t"), streams.Versioned(time.Minute))
 			streams.JoinTable(from(b, "s"), rows, both, streams.Grace(time.Second))
 		},

@@ -10,11 +10,11 @@ import (
 	"github.com/weirstream/weir/streams"
 )
 
-// Without a cache every change of a count is a result, however soon the next one follows.
+// Without a cache, every update of a count is emitted, however quickly the next one follows.
 func TestEveryChangeIsSentWithoutACacheOnBroker(t *testing.T) {
 	t.Parallel()
 	w := wordCountOn(t, embedded(t), streams.ExactlyOnceV2)
-	w.feed(20)
+	w.produce(20)
 	w.run(w.app(func(c *streams.Config) { c.CacheBytes, c.CommitInterval = -1, 5*time.Second }))
 	var got, want []string
 	w.read("counts", func(r *kgo.Record) {

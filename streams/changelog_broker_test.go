@@ -18,8 +18,8 @@ import (
 	"github.com/weirstream/weir/streams"
 )
 
-// noise returns so many bytes that do not compress well.
-func noise(n int) string {
+// randomText returns n bytes that do not compress well.
+func randomText(n int) string {
 	var b strings.Builder
 	for b.Len() < n {
 		b.WriteString(rand.Text())
@@ -27,7 +27,7 @@ func noise(n int) string {
 	return b.String()[:n]
 }
 
-// appender appends the values of each key in one window, and sends their length on. The value "micro" has a time in microseconds.
+// appender concatenates each key's values in one window and emits the length. The value "micro" gets a timestamp in µs.
 func (w *wordCount) appender(change func(*streams.Config)) *streams.App {
 	w.t.Helper()
 	now := time.Now().Truncate(time.Minute)
@@ -74,16 +74,16 @@ func (w *wordCount) putValues(values ...string) {
 	}
 }
 
-// TestRefusedChangeOnBroker has the changelog refuse the second of three records. Without a handler the error names it. With
-// one, it becomes a dead letter, and the store is the same before and after a restore.
-func TestRefusedChangeOnBroker(t *testing.T) {
+// TestRejectedChangelogRecordOnBroker makes the changelog reject the second of three records. Without a handler, the error
+// identifies the record. With one, it is dead-lettered, and the store is the same before and after a restore.
+func TestRejectedChangelogRecordOnBroker(t *testing.T) {
 	t.Parallel() // it mostly waits
 	for name, test := range map[string]struct {
-		first, refused, advice string
-		config                 map[string]string
+		first, rejected, advice string
+		config                  map[string]string
 	}{
-		"limit of the client": {noise(600_000), noise(600_000), "max.message.bytes", nil},
-		"limit of the topic":  {"first", noise(20_000), "max.message.bytes", map[string]string{"max.message.bytes": "5000"}},
+		"limit of the client": {randomText(600_000), randomText(600_000), "max.message.bytes", nil},
+		"limit of the topic":  {"first", randomText(20_000), "max.message.bytes", map[string]string{"max.message.bytes": "5000"}},
 		"microseconds":        {"first", "micro", "milliseconds", map[string]string{"message.timestamp.after.max.ms": "3600000"}},
 	} {
 		for _, g := range []streams.Guarantee{streams.AtLeastOnce, streams.ExactlyOnceV2} {
@@ -94,7 +94,7 @@ func TestRefusedChangeOnBroker(t *testing.T) {
 				if _, err := kadm.NewClient(w.cl).CreateTopic(t.Context(), 1, 1, limit, "dlq."+w.prefix); err != nil {
 					t.Fatal(err)
 				}
-				w.putValues(test.first, test.refused, "third")
+				w.putValues(test.first, test.rejected, "third")
 				if g == streams.ExactlyOnceV2 {
 					err := w.appender(func(c *streams.Config) { c.ChangelogConfig = test.config }).Run(t.Context())
 					for _, want := range []string{"at offset 1", "key a", test.advice, "OnError"} {
@@ -103,11 +103,11 @@ func TestRefusedChangeOnBroker(t *testing.T) {
 						}
 					}
 				}
-				var asked []int64
+				var failedOffsets []int64
 				handled := func(c *streams.Config) {
 					c.ChangelogConfig = test.config
 					c.OnError = func(e streams.ErrorEvent) streams.Decision {
-						asked = append(asked, e.Offset)
+						failedOffsets = append(failedOffsets, e.Offset)
 						return streams.DeadLetter
 					}
 				}
@@ -116,10 +116,10 @@ func TestRefusedChangeOnBroker(t *testing.T) {
 				w.putValues("fourth")
 				w.run(w.appender(handled)) // in a new directory
 				w.wantLength(len(test.first + "third" + "fourth"))
-				if diff := cmp.Diff([]int64{1}, asked); diff != "" {
+				if diff := cmp.Diff([]int64{1}, failedOffsets); diff != "" {
 					t.Error(diff)
 				}
-				w.wantLetterOf(test.refused)
+				w.wantDeadLetter(test.rejected)
 			})
 		}
 	}
@@ -134,7 +134,7 @@ func (w *wordCount) wantLength(want int) {
 	}
 }
 
-func (w *wordCount) wantLetterOf(value string) {
+func (w *wordCount) wantDeadLetter(value string) {
 	w.t.Helper()
 	n := 0
 	w.readTopic("dlq."+w.prefix, func(r *kgo.Record) {

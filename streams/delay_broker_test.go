@@ -17,7 +17,7 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// TestDelay: a record that fails comes again through the delay service, and the one behind it does not wait.
+// TestDelay checks that a failed record is redelivered through the delay service and does not block the next one.
 func TestDelay(t *testing.T) {
 	t.Parallel()
 	brokers := testcluster.Start(t)
@@ -36,11 +36,11 @@ func TestDelay(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := streams.NewBuilder()
-	var tries atomic.Int32
+	var attempts atomic.Int32
 	orders := streams.FromTopics(b, []string{"orders", "shop.retry"}, serde.String(), serde.String())
 	streams.MapValues(orders, func(_, order string) string {
-		if order == "tea" && tries.Add(1) == 1 {
-			panic("the shop does not answer")
+		if order == "tea" && attempts.Add(1) == 1 {
+			panic("shop request timed out")
 		}
 		return order
 	}).To("accepted", serde.String(), serde.String())

@@ -25,7 +25,7 @@ func describedJoins() map[string]func(b *builder) {
 		"join-left":  func(b *builder) { to(left(from(b, "a"), from(b, "b")), "out", str) },
 		"join-outer": func(b *builder) { to(outer(from(b, "a"), from(b, "b")), "out", str) },
 		"join-named": func(b *builder) {
-			to(outer(from(b, "a"), from(b, "b"), named("jn")).Peek(look), "out", str)
+			to(outer(from(b, "a"), from(b, "b"), named("jn")).Peek(ignore), "out", str)
 		},
 		"join-store": func(b *builder) { to(join(from(b, "a"), from(b, "b"), store("st")), "out", str) },
 		"join-left-named-store": func(b *builder) {
@@ -37,7 +37,7 @@ func describedJoins() map[string]func(b *builder) {
 			to(join(l, rekeyed(from(b, "b"))), "out", str)
 		},
 		"join-rekeyed-right": func(b *builder) {
-			to(left(from(b, "a"), streams.Map(from(b, "b"), pair)).Peek(look), "out", str)
+			to(left(from(b, "a"), streams.Map(from(b, "b"), pair)).Peek(ignore), "out", str)
 		},
 		"join-rekeyed-named": func(b *builder) {
 			l := rekeyed(from(b, "a"))
@@ -46,19 +46,19 @@ func describedJoins() map[string]func(b *builder) {
 		"join-rekeyed-twice": func(b *builder) {
 			k := rekeyed(from(b, "a"))
 			to(join(k, from(b, "b")), "o1", str)
-			to(join(k, from(b, "c")).Peek(look), "o2", str)
+			to(join(k, from(b, "c")).Peek(ignore), "o2", str)
 		},
 		"join-rekeyed-by-name": func(b *builder) {
 			to(join(streams.SelectKey(from(b, "a"), value, named("sk")), from(b, "b")), "out", str)
 		},
-		"join-itself": func(b *builder) { s := from(b, "a"); to(join(s, s).Peek(look), "out", str) },
+		"join-itself": func(b *builder) { s := from(b, "a"); to(join(s, s).Peek(ignore), "out", str) },
 		"join-itself-named": func(b *builder) {
 			s := from(b, "a")
 			to(join(s, s, named("jn"), store("st")), "out", str)
 		},
 		"join-itself-rekeyed": func(b *builder) {
 			s := rekeyed(from(b, "a"))
-			to(join(s, s).Peek(look), "out", str)
+			to(join(s, s).Peek(ignore), "out", str)
 		},
 		"join-itself-left": func(b *builder) { s := from(b, "a"); to(left(s, s), "out", str) },
 		"join-then-count": func(b *builder) {
@@ -67,7 +67,7 @@ func describedJoins() map[string]func(b *builder) {
 	}
 }
 
-// describedTableJoins holds those of streams with tables.
+// describedTableJoins holds the stream-table joins.
 func describedTableJoins() map[string]func(b *builder) {
 	table := func(b *builder, opts ...streams.Option) *streams.Table[string, string] {
 		return streams.TableFrom(b, "t", str, str, opts...)
@@ -80,19 +80,19 @@ func describedTableJoins() map[string]func(b *builder) {
 		},
 		"jointable-left": func(b *builder) {
 			t := table(b)
-			to(streams.LeftJoinTable(from(b, "a"), t, orRight).Peek(look), "out", str)
+			to(streams.LeftJoinTable(from(b, "a"), t, orRight).Peek(ignore), "out", str)
 		},
 		"jointable-named": func(b *builder) {
 			t := table(b, store("rows"))
-			to(streams.LeftJoinTable(from(b, "a"), t, orRight, named("jn")).Peek(look), "out", str)
+			to(streams.LeftJoinTable(from(b, "a"), t, orRight, named("jn")).Peek(ignore), "out", str)
 		},
 		"jointable-rekeyed": func(b *builder) {
 			t := table(b)
-			to(streams.JoinTable(rekeyed(from(b, "a")), t, both).Peek(look), "out", str)
+			to(streams.JoinTable(rekeyed(from(b, "a")), t, both).Peek(ignore), "out", str)
 		},
 		"jointable-rekeyed-named": func(b *builder) {
 			t := table(b)
-			to(streams.JoinTable(rekeyed(from(b, "a")), t, both, named("jn")).Peek(look), "out", str)
+			to(streams.JoinTable(rekeyed(from(b, "a")), t, both, named("jn")).Peek(ignore), "out", str)
 		},
 		"jointable-count": func(b *builder) {
 			t := streams.GroupByKey(from(b, "t")).Count()
@@ -111,7 +111,7 @@ func describedTableJoins() map[string]func(b *builder) {
 	}
 }
 
-// describedGlobals holds those of streams with global tables.
+// describedGlobals holds the joins with global tables.
 func describedGlobals() map[string]func(b *builder) {
 	global := func(b *builder, topic string, opts ...streams.Option) *streams.GlobalTable[string, string] {
 		return streams.GlobalTableFrom(b, topic, str, str, opts...)
@@ -119,26 +119,26 @@ func describedGlobals() map[string]func(b *builder) {
 	return map[string]func(b *builder){
 		"joinglobal": func(b *builder) {
 			g := global(b, "g")
-			to(streams.JoinGlobal(from(b, "a"), g, byText, both), "out", str)
+			to(streams.JoinGlobal(from(b, "a"), g, valueKeyIfSet, both), "out", str)
 		},
 		"joinglobal-left-named": func(b *builder) {
 			g := global(b, "g", store("rows"))
-			to(streams.LeftJoinGlobal(from(b, "a"), g, byText, orRight, named("jn")), "out", str)
+			to(streams.LeftJoinGlobal(from(b, "a"), g, valueKeyIfSet, orRight, named("jn")), "out", str)
 		},
 		"joinglobal-named-table": func(b *builder) {
 			g := global(b, "g", named("gt"))
-			to(streams.JoinGlobal(from(b, "a"), g, byText, both).Peek(look), "out", str)
+			to(streams.JoinGlobal(from(b, "a"), g, valueKeyIfSet, both).Peek(ignore), "out", str)
 		},
 		"joinglobal-two": func(b *builder) {
 			to(from(b, "x"), "y", str)
 			g, h := global(b, "g"), global(b, "h")
 			a := from(b, "a")
-			to(streams.JoinGlobal(a, g, byText, both), "o1", str)
-			streams.GroupByKey(streams.JoinGlobal(rekeyed(a), h, byText, both)).Count()
+			to(streams.JoinGlobal(a, g, valueKeyIfSet, both), "o1", str)
+			streams.GroupByKey(streams.JoinGlobal(rekeyed(a), h, valueKeyIfSet, both)).Count()
 		},
 		"joinglobal-alone": func(b *builder) { global(b, "g"); to(from(b, "a"), "out", str) },
 	}
 }
 
-// byText is the value as the key of a row, unless it is empty.
-func byText(_, v string) (string, bool) { return v, v != "" }
+// valueKeyIfSet uses the value as the lookup key, unless it is empty.
+func valueKeyIfSet(_, v string) (string, bool) { return v, v != "" }

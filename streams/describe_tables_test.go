@@ -21,7 +21,7 @@ func leftOr(_, l string, _ *string) string { return l }
 
 func either(_ string, l, _ *string) string { return orEmpty(l) }
 
-func pointed(_, v string) (string, bool) { return v, true }
+func valueKey(_, v string) (string, bool) { return v, true }
 
 func orEmpty(s *string) string {
 	if s == nil {
@@ -30,13 +30,13 @@ func orEmpty(s *string) string {
 	return *s
 }
 
-// same is a row transformer that changes nothing.
-type same struct{}
+// identityTransformer is a row transformer that changes nothing.
+type identityTransformer struct{}
 
-func (same) Init(processor.RowContext) error                      { return nil }
-func (same) Transform(_, v string, ok bool) (string, bool, error) { return v, ok, nil }
-func (same) Close() error                                         { return nil }
-func sameRows() streams.RowTransformer[string, string, string]    { return same{} }
+func (identityTransformer) Init(processor.RowContext) error                      { return nil }
+func (identityTransformer) Transform(_, v string, ok bool) (string, bool, error) { return v, ok, nil }
+func (identityTransformer) Close() error                                         { return nil }
+func sameRows() streams.RowTransformer[string, string, string]                   { return identityTransformer{} }
 
 func describedTables() map[string]func(b *builder) {
 	return map[string]func(b *builder){
@@ -69,16 +69,16 @@ func describedTables() map[string]func(b *builder) {
 			out(streams.JoinTables(streams.JoinTables(l, r, left), tables(b, "o"), left), "out", str)
 		},
 		"table-fkjoin": func(b *builder) {
-			out(streams.JoinForeign(tables(b, "l"), tables(b, "r"), pointed, left), "out", str)
+			out(streams.JoinForeign(tables(b, "l"), tables(b, "r"), valueKey, left), "out", str)
 		},
 		"table-fkjoin-plain": func(b *builder) {
-			out(streams.LeftJoinForeign(tables(b, "l"), tables(b, "r"), pointed, leftOr), "out", str)
+			out(streams.LeftJoinForeign(tables(b, "l"), tables(b, "r"), valueKey, leftOr), "out", str)
 		},
 		"table-fkjoin-named": func(b *builder) {
-			out(streams.LeftJoinForeign(tables(b, "l", store("ls")), tables(b, "r", store("rs")), pointed, leftOr, named("fk"), store("js")), "out", str)
+			out(streams.LeftJoinForeign(tables(b, "l", store("ls")), tables(b, "r", store("rs")), valueKey, leftOr, named("fk"), store("js")), "out", str)
 		},
 		"table-fkjoin-grouped": func(b *builder) {
-			out(groups(streams.JoinForeign(tables(b, "l"), tables(b, "r"), pointed, left)).Count(), "out", i64)
+			out(groups(streams.JoinForeign(tables(b, "l"), tables(b, "r"), valueKey, left)).Count(), "out", i64)
 		},
 		"table-transform": func(b *builder) { out(streams.TransformTableValues(tables(b, "in"), sameRows), "out", str) },
 	}

@@ -42,7 +42,7 @@ func pair(k, v string) (string, string) { return k, v }
 func first(x, _ string) string          { return x }
 func empty() string                     { return "" }
 func keep(_, _, agg string) string      { return agg }
-func look(_, _ string)                  {}
+func ignore(_, _ string)                {}
 
 func words(_, v string) iter.Seq[string] { return strings.FieldsSeq(v) }
 
@@ -50,13 +50,13 @@ func wordPairs(k, v string) iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) { yield(k, v) }
 }
 
-type silent struct{}
+type noopProcessor struct{}
 
-func (silent) Init(streams.Context[string, string]) error   { return nil }
-func (silent) Process(streams.Record[string, string]) error { return nil }
-func (silent) Close() error                                 { return nil }
+func (noopProcessor) Init(streams.Context[string, string]) error   { return nil }
+func (noopProcessor) Process(streams.Record[string, string]) error { return nil }
+func (noopProcessor) Close() error                                 { return nil }
 
-func quiet() streams.Processor[string, string, string, string] { return silent{} }
+func newNoop() streams.Processor[string, string, string, string] { return noopProcessor{} }
 
 func byValue(s *strs, opts ...streams.Option) *streams.Grouped[string, string] {
 	return streams.GroupBy(s, value, serde.String(), opts...)
@@ -69,9 +69,9 @@ var (
 	i64   = serde.Int64()
 )
 
-func window() streams.Windows { return streams.Tumbling(time.Minute).Grace(10 * time.Second) }
+func minuteWindows() streams.Windows { return streams.Tumbling(time.Minute).Grace(10 * time.Second) }
 
-// described holds the topologies of testdata/describe.txt, spelled here.
+// described returns the Go versions of the topologies in testdata/describe.txt.
 func described() map[string]func(b *builder) {
 	m := maps.Clone(describedStateless())
 	maps.Copy(m, describedAggregations())
@@ -95,10 +95,10 @@ func describedStateless() map[string]func(b *builder) {
 		"stateless": func(b *builder) {
 			s := streams.Map(from(b, "in").Filter(yes).FilterNot(yes), pair)
 			s = streams.FlatMapValues(streams.FlatMap(streams.MapValues(s, value), wordPairs), words)
-			to(streams.SelectKey(s, value).Peek(look), "out", str)
+			to(streams.SelectKey(s, value).Peek(ignore), "out", str)
 		},
-		"foreach":       func(b *builder) { from(b, "in").ForEach(look) },
-		"foreach-named": func(b *builder) { from(b, "in").ForEach(look, named("fe")) },
+		"foreach":       func(b *builder) { from(b, "in").ForEach(ignore) },
+		"foreach-named": func(b *builder) { from(b, "in").ForEach(ignore, named("fe")) },
 		"merge":         func(b *builder) { to(from(b, "a").Merge(from(b, "b")), "out", str) },
 		"merge-named": func(b *builder) {
 			to(from(b, "a").Filter(yes).Merge(streams.MapValues(from(b, "b"), value), named("both")), "out", str)
@@ -140,17 +140,17 @@ func describedStateless() map[string]func(b *builder) {
 			s := from(b, "in")
 			to(streams.MapValues(s.Filter(yes), value), "o1", str)
 			to(s, "o2", str)
-			to(s.Peek(look), "o3", str)
+			to(s.Peek(ignore), "o3", str)
 			to(streams.MapValues(streams.MapValues(s.Filter(yes), value), value), "o4", str)
 		},
 		"process": func(b *builder) {
 			kv := streams.NewStore(b, "kv", str, str)
-			to(streams.Process(from(b, "in"), quiet, kv), "out", str)
+			to(streams.Process(from(b, "in"), newNoop, kv), "out", str)
 		},
 		"process-named-shared": func(b *builder) {
 			kv, other := streams.NewStore(b, "kv", str, str), streams.NewStore(b, "other", str, str)
-			streams.Process(from(b, "in"), quiet, named("p1"), kv, other)
-			streams.Process(from(b, "in2"), quiet, named("p2"), kv)
+			streams.Process(from(b, "in"), newNoop, named("p1"), kv, other)
+			streams.Process(from(b, "in2"), newNoop, named("p2"), kv)
 		},
 		"unused-store": func(b *builder) {
 			streams.NewStore(b, "kv", str, str)
@@ -159,7 +159,7 @@ func describedStateless() map[string]func(b *builder) {
 		"repartition": func(b *builder) { to(from(b, "in").Repartition(), "out", str) },
 		"diamond": func(b *builder) {
 			s := from(b, "in")
-			x, y := s.Filter(yes), streams.MapValues(s, value).Peek(look)
+			x, y := s.Filter(yes), streams.MapValues(s, value).Peek(ignore)
 			to(y.Merge(x), "o", str)
 			to(x, "o2", str)
 		},
@@ -203,7 +203,7 @@ func describedAggregations() map[string]func(b *builder) {
 		},
 		"toStream-agg-alone": func(b *builder) { streams.GroupByKey(from(b, "in")).Count() },
 		"process-then-count": func(b *builder) {
-			out(streams.GroupByKey(streams.Process(from(b, "in"), quiet)).Count(), "out", i64)
+			out(streams.GroupByKey(streams.Process(from(b, "in"), newNoop)).Count(), "out", i64)
 		},
 		"map-then-bykey": func(b *builder) {
 			out(streams.GroupByKey(streams.Map(from(b, "in"), pair)).Count(), "out", i64)
@@ -227,25 +227,25 @@ func describedAggregations() map[string]func(b *builder) {
 
 func describedWindows() map[string]func(b *builder) {
 	byKey := func(b *builder) *streams.TimeWindowed[string, string] {
-		return streams.GroupByKey(from(b, "in")).WindowedBy(window())
+		return streams.GroupByKey(from(b, "in")).WindowedBy(minuteWindows())
 	}
 	return map[string]func(b *builder){
 		"win-count":       func(b *builder) { outWindowed(byKey(b).Count(), i64) },
 		"win-count-store": func(b *builder) { outWindowed(byKey(b).Count(store("st")), i64) },
 		"win-count-named": func(b *builder) { outWindowed(byKey(b).Count(named("cnt")), i64) },
 		"win-count-groupby": func(b *builder) {
-			outWindowed(byValue(from(b, "in")).WindowedBy(window()).Count(), i64)
+			outWindowed(byValue(from(b, "in")).WindowedBy(minuteWindows()).Count(), i64)
 		},
 		"win-count-groupby-store": func(b *builder) {
-			outWindowed(byValue(from(b, "in")).WindowedBy(window()).Count(store("st")), i64)
+			outWindowed(byValue(from(b, "in")).WindowedBy(minuteWindows()).Count(store("st")), i64)
 		},
 		"win-reduce": func(b *builder) { outWindowed(byKey(b).Reduce(first), str) },
 		"win-reduce-store": func(b *builder) {
-			outWindowed(byValue(from(b, "in")).WindowedBy(window()).Reduce(first, store("st")), str)
+			outWindowed(byValue(from(b, "in")).WindowedBy(minuteWindows()).Reduce(first, store("st")), str)
 		},
 		"win-aggregate": func(b *builder) { outWindowed(streams.AggregateWindow(byKey(b), empty, keep, str), str) },
 		"win-aggregate-groupby-named-store": func(b *builder) {
-			w := byValue(from(b, "in"), named("grp")).WindowedBy(window())
+			w := byValue(from(b, "in"), named("grp")).WindowedBy(minuteWindows())
 			outWindowed(streams.AggregateWindow(w, empty, keep, str, store("st")), str)
 		},
 	}
@@ -293,7 +293,7 @@ func describedMoreWindows() map[string]func(b *builder) {
 			outSessions(streams.AggregateSession(s, empty, keep, merge, str, named("agg"), store("st")), str)
 		},
 		"close-time": func(b *builder) {
-			outWindowed(streams.GroupByKey(from(b, "in")).WindowedBy(window()).EmitStrategy(streams.OnWindowClose).Count(), i64)
+			outWindowed(streams.GroupByKey(from(b, "in")).WindowedBy(minuteWindows()).EmitStrategy(streams.OnWindowClose).Count(), i64)
 		},
 		"close-slide":   func(b *builder) { outWindowed(slide(b).EmitStrategy(streams.OnWindowClose).Reduce(first), str) },
 		"close-session": func(b *builder) { outSessions(session(b).EmitStrategy(streams.OnWindowClose).Count(store("st")), i64) },
@@ -304,7 +304,7 @@ func describedSuppressions() map[string]func(b *builder) {
 	closed := streams.UntilWindowCloses(streams.Unbounded())
 	limit := streams.UntilTimeLimit(time.Second, streams.MaxRecords(5))
 	count := func(b *builder, opts ...streams.Option) *streams.Table[streams.Windowed[string], int64] {
-		return streams.GroupByKey(from(b, "in")).WindowedBy(window()).Count(opts...)
+		return streams.GroupByKey(from(b, "in")).WindowedBy(minuteWindows()).Count(opts...)
 	}
 	return map[string]func(b *builder){
 		"suppress":       func(b *builder) { outWindowed(count(b).Suppress(closed), i64) },
@@ -346,7 +346,7 @@ func describedCogroups() map[string]func(b *builder) {
 			g := two(byValue(from(b, "one"), named("g1")), byValue(from(b, "two"), named("g2")))
 			out(g.Aggregate(empty, str, named("cg"), store("st")), "out", str)
 		},
-		"cogroup-time":  func(b *builder) { outWindowed(both(b).WindowedBy(window()).Aggregate(empty, str), str) },
+		"cogroup-time":  func(b *builder) { outWindowed(both(b).WindowedBy(minuteWindows()).Aggregate(empty, str), str) },
 		"cogroup-slide": func(b *builder) { outWindowed(both(b).WindowedBy(slides()).Aggregate(empty, str, store("st")), str) },
 		"cogroup-session": func(b *builder) {
 			outSessions(both(b).WindowedBySession(sessions()).Aggregate(empty, merge, str, named("cg")), str)
@@ -381,15 +381,15 @@ func describedShared() map[string]func(b *builder) {
 			})
 		},
 		"shared-windowed": func(b *builder) {
-			w := byValue(from(b, "in"), named("grp")).WindowedBy(window())
+			w := byValue(from(b, "in"), named("grp")).WindowedBy(minuteWindows())
 			windowed(w.Count(store("c")), func() *streams.Table[streams.Windowed[string], string] {
 				return streams.AggregateWindow(w, empty, keep, str, store("a"))
 			})
 		},
 		"shared-windowed-twice": func(b *builder) {
 			g := byValue(from(b, "in"), named("grp"))
-			windowed(g.WindowedBy(window()).Count(store("c")), func() *streams.Table[streams.Windowed[string], string] {
-				return streams.AggregateWindow(g.WindowedBy(window()), empty, keep, str, store("a"))
+			windowed(g.WindowedBy(minuteWindows()).Count(store("c")), func() *streams.Table[streams.Windowed[string], string] {
+				return streams.AggregateWindow(g.WindowedBy(minuteWindows()), empty, keep, str, store("a"))
 			})
 		},
 		"agg-twice-regrouped": func(b *builder) {
@@ -405,17 +405,17 @@ func describedShared() map[string]func(b *builder) {
 	}
 }
 
-// numbersStateless shows which named operators take a number all the same.
+// numbersStateless shows which stateless operators consume an index even when they are named.
 func numbersStateless(b *builder) {
-	s := from(b, "in", named("src")).Filter(yes).Filter(yes, named("n-filter")).Peek(look)
-	s = streams.MapValues(streams.Map(s, pair, named("n-map")).Peek(look), value, named("n-mapvalues")).Peek(look)
-	s = streams.FlatMap(s, wordPairs, named("n-flatmap")).Peek(look)
-	s = streams.FlatMapValues(s, words, named("n-flatmapvalues")).Peek(look)
-	s = streams.SelectKey(s, value, named("n-selectkey")).Peek(look).Peek(look, named("n-peek")).Peek(look)
+	s := from(b, "in", named("src")).Filter(yes).Filter(yes, named("n-filter")).Peek(ignore)
+	s = streams.MapValues(streams.Map(s, pair, named("n-map")).Peek(ignore), value, named("n-mapvalues")).Peek(ignore)
+	s = streams.FlatMap(s, wordPairs, named("n-flatmap")).Peek(ignore)
+	s = streams.FlatMapValues(s, words, named("n-flatmapvalues")).Peek(ignore)
+	s = streams.SelectKey(s, value, named("n-selectkey")).Peek(ignore).Peek(ignore, named("n-peek")).Peek(ignore)
 	s.To("out", str, str, named("n-sink"))
-	s.ForEach(look, named("n-foreach"))
-	s.ForEach(look)
-	streams.Process(s, quiet, named("n-process")).Peek(look)
+	s.ForEach(ignore, named("n-foreach"))
+	s.ForEach(ignore)
+	streams.Process(s, newNoop, named("n-process")).Peek(ignore)
 	to(s.Merge(from(b, "in2"), named("n-merge")), "out2", str)
 	split := s.Split(named("n-split"))
 	x := split.Branch(yes, named("-x"))
@@ -423,7 +423,7 @@ func numbersStateless(b *builder) {
 	to(x, "out3", str)
 }
 
-// numbersState does so for operators with state.
+// numbersState does the same for stateful operators.
 func numbersState(b *builder) {
 	s := from(b, "in")
 	to(streams.TableFrom(b, "t", str, str, named("n-table"), store("n-tstore")).ToStream(named("n-ts")), "o1", str)
@@ -439,9 +439,8 @@ func numbersState(b *builder) {
 	out(byValue(s, named("n-grp")).Count(named("n-gc"), store("gcs")), "o8", i64)
 }
 
-// TestDescribeIsKafkaStreams compares with what Kafka Streams 4.3.1 prints for
-// the same topologies.
-func TestDescribeIsKafkaStreams(t *testing.T) {
+// TestDescribeMatchesKafkaStreams compares Describe with the output of Kafka Streams 4.3.1 for the same topologies.
+func TestDescribeMatchesKafkaStreams(t *testing.T) {
 	data, err := os.ReadFile("testdata/describe.txt")
 	if err != nil {
 		t.Fatal(err)

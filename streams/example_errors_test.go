@@ -10,10 +10,9 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-var errTimeout = errors.New("the shop does not answer")
+var errTimeout = errors.New("shop request timed out")
 
-// A handler decides about each record that fails: here timeouts are tried again, and every other
-// record goes to the dead letters.
+// This handler retries timeouts and sends all other failed records to the dead-letter topic.
 func ExampleErrorHandler() {
 	onError := func(e streams.ErrorEvent) streams.Decision {
 		if errors.Is(e.Err, errTimeout) && e.Attempts < 5 {

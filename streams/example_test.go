@@ -11,8 +11,7 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-// Words are counted across all lines: the stream goes through a repartition
-// topic, so that every occurrence of a word meets in one task.
+// This topology counts words across all lines. It repartitions by word, so that one task sees all occurrences of a word.
 func Example() {
 	b := streams.NewBuilder()
 	lines := streams.From(b, "lines", serde.String(), serde.String())
@@ -160,7 +159,7 @@ func (p *firstOnly) Process(r streams.Record[string, string]) error {
 
 func (p *firstOnly) Close() error { return nil }
 
-// A processor with a store of its own lets the first record of each key pass.
+// A custom processor uses a state store to forward only the first record of each key.
 func ExampleProcess() {
 	b := streams.NewBuilder()
 	in := streams.From(b, "in", serde.String(), serde.String())

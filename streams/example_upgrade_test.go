@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// clicksPerPage is a program in several versions.
+// clicksPerPage builds different versions of one topology.
 func clicksPerPage(skipBots bool, size time.Duration, opts ...streams.Option) *streams.Topology {
 	b := streams.NewBuilder()
 	clicks := streams.From(b, "clicks", serde.String(), serde.String())
@@ -34,12 +34,12 @@ func ExampleTopology_CheckUpgrade() {
 	// Output: true
 }
 
-// The error has the code that keeps the data.
+// The error includes the code change that preserves the data.
 func ExampleUpgradeError() {
 	deployed := clicksPerPage(false, time.Minute).Snapshot()
 
-	if refused, ok := errors.AsType[*streams.UpgradeError](clicksPerPage(true, time.Minute).CheckUpgrade(deployed)); ok {
-		fmt.Println(refused.Changes[0].Fix)
+	if upgradeErr, ok := errors.AsType[*streams.UpgradeError](clicksPerPage(true, time.Minute).CheckUpgrade(deployed)); ok {
+		fmt.Println(upgradeErr.Changes[0].Fix)
 	}
 	fixed := clicksPerPage(true, time.Minute, streams.Store("KSTREAM-AGGREGATE-STATE-STORE-0000000001"))
 	fmt.Println(fixed.CheckUpgrade(deployed))
@@ -48,7 +48,7 @@ func ExampleUpgradeError() {
 	// <nil>
 }
 
-// A change that is intended is accepted by its ID, in the configuration and in the test.
+// An intended change is accepted by its ID, both in the configuration and in the test.
 func ExampleTopologyChange() {
 	deployed := clicksPerPage(false, time.Minute, streams.Store("counts")).Snapshot()
 

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstream/weir/streams"
 )
 
-// TestStoresKeepWhatTheirOptionsSay reads the graph that the runtime sees.
-func TestStoresKeepWhatTheirOptionsSay(t *testing.T) {
+// TestStoreOptionsReachTheGraph checks the graph that the runtime receives.
+func TestStoreOptionsReachTheGraph(t *testing.T) {
 	b := streams.NewBuilder()
 	in := from(b, "in")
 	w := streams.GroupByKey(in).WindowedBy(streams.Hopping(time.Minute, 20*time.Second).Grace(30 * time.Second))
@@ -60,7 +60,7 @@ func TestNamedPartitionsReachTheGraph(t *testing.T) {
 	}
 }
 
-func TestSourcesSayWhereToBegin(t *testing.T) {
+func TestResetPoliciesReachTheGraph(t *testing.T) {
 	b := streams.NewBuilder()
 	from(b, "in", streams.ResetTo(streams.Latest))
 	matching(b, "a[0-9]", streams.ResetTo(streams.Earliest))

@@ -33,65 +33,65 @@ func embedded(t *testing.T) []string {
 	return testcluster.Start(t)
 }
 
-// cable is the network of one instance, which can be cut.
-type cable struct {
-	mu    sync.Mutex
-	cut   bool
-	conns []net.Conn
+// network holds the connections of one instance, so that a test can disconnect it.
+type network struct {
+	mu           sync.Mutex
+	disconnected bool
+	conns        []net.Conn
 }
 
-var errCut = errors.New("the cable is cut")
+var errDisconnected = errors.New("network disconnected")
 
-func (c *cable) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (c *network) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.cut {
+	if c.disconnected {
 		_ = conn.Close()
-		return nil, errCut
+		return nil, errDisconnected
 	}
 	c.conns = append(c.conns, conn)
 	return conn, nil
 }
 
-func (c *cable) sever() {
+func (c *network) disconnect() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.cut = true
+	c.disconnected = true
 	for _, conn := range c.conns {
 		_ = conn.Close()
 	}
 }
 
-// acceptableLag is little enough that an instance without state has to warm up.
+// acceptableLag is low enough that an instance without state has to warm up.
 const acceptableLag = 300
 
-// instance is one of several apps that share the work, with a folder of its own.
+// instance is one of several instances of an application, with its own state directory.
 type instance struct {
-	w     *wordCount
-	name  string
-	dir   string
-	app   *streams.App
-	cable *cable
-	*running
+	w       *wordCount
+	name    string
+	dir     string
+	app     *streams.App
+	network *network
+	*runningApp
 
 	mu       sync.Mutex
-	restored int64 // records, of all its lives
-	promoted int   // copies that became tasks
+	restored int64 // records restored, across restarts
+	promoted int   // standbys promoted to active
 }
 
 func (i *instance) start() {
 	t := i.w.t
 	t.Helper()
-	i.cable = &cable{}
+	i.network = &network{}
 	i.app = i.w.app(func(c *streams.Config) {
 		c.StateDir, c.Workers, c.CommitInterval, c.LeaveOnStop = i.dir, 1, 100*time.Millisecond, true
 		c.SessionTimeout, c.TransactionTimeout, c.StopTimeout = 6*time.Second, 4*time.Second, 2*time.Second
 		c.Standbys, c.AcceptableLag = 1, acceptableLag
-		c.ClientOptions = append(c.ClientOptions, kgo.Dialer(i.cable.dial))
+		c.ClientOptions = append(c.ClientOptions, kgo.Dialer(i.network.dial))
 		c.Logger = c.Logger.With(slog.String("instance", i.name))
 		c.OnRestore = func(e streams.RestoreEvent) {
 			if e.Step == streams.RestoreBatch {
@@ -108,33 +108,33 @@ func (i *instance) start() {
 			}
 		}
 	})
-	i.running = runApp(t, i.app)
+	i.runningApp = runApp(t, i.app)
 }
 
-// leave stops the instance as it should be.
+// leave stops the instance gracefully.
 func (i *instance) leave() {
 	i.w.t.Helper()
-	if err := i.end(); err != nil {
+	if err := i.shutdown(); err != nil {
 		i.w.t.Fatal(err)
 	}
 }
 
-// die ends the instance so that it can tell nobody and commit nothing.
-func (i *instance) die() {
-	i.cable.sever()
-	_ = i.end()
+// crash disconnects and stops the instance, so that it can neither commit nor leave the group.
+func (i *instance) crash() {
+	i.network.disconnect()
+	_ = i.shutdown()
 }
 
-// await waits until the instances run all tasks, each once, evenly, and follow the
-// state of all of them.
+// await waits until each task is active on exactly one instance, the tasks are balanced, and each stateful task has a
+// standby.
 func await(t *testing.T, what string, instances ...*instance) {
 	t.Helper()
-	begun := time.Now()
-	var runs, follows map[processor.TaskID]string
-	var most, least int
-	settled := func() bool {
-		runs, follows = map[processor.TaskID]string{}, map[processor.TaskID]string{}
-		most, least = 0, 100
+	started := time.Now()
+	var runs, standbys map[processor.TaskID]string
+	var maxTasks, minTasks int
+	balanced := func() bool {
+		runs, standbys = map[processor.TaskID]string{}, map[processor.TaskID]string{}
+		maxTasks, minTasks = 0, 100
 		for _, i := range instances {
 			select {
 			case <-i.ended:
@@ -145,35 +145,35 @@ func await(t *testing.T, what string, instances ...*instance) {
 			for _, s := range i.app.Tasks() {
 				switch {
 				case s.Standby && s.State == "following" && s.Unrestored < acceptableLag:
-					follows[s.ID] += i.name
+					standbys[s.ID] += i.name
 				case !s.Standby && s.State == "running":
 					runs[s.ID] += i.name
 					n++
 				}
 			}
-			most, least = max(most, n), min(least, n)
+			maxTasks, minTasks = max(maxTasks, n), min(minTasks, n)
 		}
-		return len(runs) == 6 && most-least <= 1 && (len(follows) == 3 || len(instances) == 1)
+		return len(runs) == 6 && maxTasks-minTasks <= 1 && (len(standbys) == 3 || len(instances) == 1)
 	}
-	// The instances are asked one after another, so a task that moves meanwhile shows twice. Two equal answers rule that out.
+	// Instances are queried one by one, so a migrating task can appear twice. Two equal results rule that out.
 	stable := func() bool {
-		if !settled() {
+		if !balanced() {
 			return false
 		}
-		ran, followed := runs, follows
-		return settled() && maps.Equal(ran, runs) && maps.Equal(followed, follows)
+		ran, previousStandbys := runs, standbys
+		return balanced() && maps.Equal(ran, runs) && maps.Equal(previousStandbys, standbys)
 	}
 	for tick := time.NewTicker(50 * time.Millisecond); !stable(); <-tick.C {
-		if time.Since(begun) > time.Minute {
-			t.Fatalf("%s: tasks run on %v, standbys on %v", what, runs, follows)
+		if time.Since(started) > time.Minute {
+			t.Fatalf("%s: tasks run on %v, standbys on %v", what, runs, standbys)
 		}
 	}
 	for id, where := range runs {
-		if len(where) > 1 || follows[id] == where {
-			t.Fatalf("%s: %s runs on %s and is a standby on %s", what, id, where, follows[id])
+		if len(where) > 1 || standbys[id] == where {
+			t.Fatalf("%s: %s runs on %s and is a standby on %s", what, id, where, standbys[id])
 		}
 	}
-	t.Logf("%s: after %v tasks run on %v, standbys on %v", what, time.Since(begun).Round(time.Millisecond), runs, follows)
+	t.Logf("%s: after %v tasks run on %v, standbys on %v", what, time.Since(started).Round(time.Millisecond), runs, standbys)
 }
 
 func restored(instances ...*instance) (n int64) {
@@ -185,8 +185,8 @@ func restored(instances ...*instance) (n int64) {
 	return n
 }
 
-// changelogs returns where the partitions of the changelog end.
-func (w *wordCount) changelogs() (ends []int64) {
+// changelogEnds returns the end offsets of the changelog's partitions.
+func (w *wordCount) changelogEnds() (ends []int64) {
 	w.t.Helper()
 	all, err := kadm.NewClient(w.cl).ListEndOffsets(w.t.Context(), w.prefix+"-counts-changelog")
 	if err != nil {
@@ -196,27 +196,26 @@ func (w *wordCount) changelogs() (ends []int64) {
 	return ends
 }
 
-// wantRestored wants that copies spared the reading of the changelogs: what they
-// lacked when they took over is far less than the changelogs have.
+// wantRestored checks that standbys avoided a full restore: n must be a small fraction of the changelogs.
 func (w *wordCount) wantRestored(n int64) {
 	w.t.Helper()
 	whole := int64(0)
-	for _, end := range w.changelogs() {
+	for _, end := range w.changelogEnds() {
 		whole += end
 	}
 	if n > whole/8 {
-		w.t.Errorf("%d records of %d were restored although there were copies", n, whole)
+		w.t.Errorf("%d records of %d were restored although there were standbys", n, whole)
 	}
 	w.t.Logf("%d records of %d restored", n, whole)
 }
 
-// stream feeds lines until it is told to end, and returns how many.
-func (w *wordCount) stream() (end func() int) {
+// produceContinuously produces lines until the returned function is called, which returns their number.
+func (w *wordCount) produceContinuously() (end func() int) {
 	ctx, stop := context.WithCancel(w.t.Context())
-	fed := make(chan int, 1)
+	produced := make(chan int, 1)
 	go func() {
 		n := 0
-		defer func() { fed <- n }()
+		defer func() { produced <- n }()
 		for tick := time.NewTicker(10 * time.Millisecond); ctx.Err() == nil; <-tick.C {
 			for range 20 {
 				r := &kgo.Record{Topic: w.prefix + "-lines", Key: fmt.Append(nil, n), Value: fmt.Appendf(nil, "w%d all", n%100)}
@@ -231,7 +230,7 @@ func (w *wordCount) stream() (end func() int) {
 	}()
 	return func() int {
 		stop()
-		n := <-fed
+		n := <-produced
 		if err := w.cl.Flush(w.t.Context()); err != nil {
 			w.t.Error(err)
 		}
@@ -239,22 +238,22 @@ func (w *wordCount) stream() (end func() int) {
 	}
 }
 
-// TestInstancesShareTheWorkOnBroker lets instances join, leave and die while input
-// comes: what is committed is what one instance would have made of it.
+// TestInstancesShareTheWorkOnBroker makes instances join, leave and crash under load. The committed output must equal
+// that of a single instance.
 func TestInstancesShareTheWorkOnBroker(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a minute of rebalances")
 	}
 	t.Parallel() // it mostly waits
 	w := wordCountOn(t, embedded(t), streams.ExactlyOnceV2)
-	end := w.stream()
+	end := w.produceContinuously()
 	a, b, c := &instance{w: w, name: "a"}, &instance{w: w, name: "b"}, &instance{w: w, name: "c"}
 	for _, i := range []*instance{a, b, c} {
 		i.dir = t.TempDir()
 	}
 	a.start()
 	await(t, "a alone", a)
-	for tick := time.NewTicker(50 * time.Millisecond); slices.Min(w.changelogs()) < 2*acceptableLag; {
+	for tick := time.NewTicker(50 * time.Millisecond); slices.Min(w.changelogEnds()) < 2*acceptableLag; {
 		<-tick.C
 	}
 	b.start() // and has to warm up
@@ -269,12 +268,12 @@ func TestInstancesShareTheWorkOnBroker(t *testing.T) {
 	c.start()
 	await(t, "c is back", a, b, c)
 	before = restored(a, b, c)
-	b.die()
+	b.crash()
 	await(t, "b died", a, c)
 	w.wantRestored(restored(a, b, c) - before)
 	b.start()
 	await(t, "b is back", a, b, c)
-	a.die()
+	a.crash()
 	await(t, "a died", b, c)
 	lines := end()
 	for tick := time.NewTicker(100 * time.Millisecond); ; <-tick.C {
@@ -289,11 +288,11 @@ func TestInstancesShareTheWorkOnBroker(t *testing.T) {
 	c.leave()
 	w.wantLines(lines)
 	if a.promoted+b.promoted+c.promoted == 0 {
-		t.Error("nobody was told that copies became tasks")
+		t.Error("OnStandby reported no promotion")
 	}
 }
 
-// wantLines wants every line sent on once, and every word counted.
+// wantLines checks that every line was copied once and every word was counted.
 func (w *wordCount) wantLines(lines int) {
 	w.t.Helper()
 	each, want := map[string]int{}, map[string]int64{}
@@ -302,7 +301,7 @@ func (w *wordCount) wantLines(lines int) {
 		want["all"]++
 		want[fmt.Sprintf("w%d", i%100)]++
 		if n := each[fmt.Sprint(i)]; n != 1 {
-			w.t.Errorf("line %d was sent on %d times", i, n)
+			w.t.Errorf("line %d was copied %d times", i, n)
 		}
 	}
 	if len(each) != lines {

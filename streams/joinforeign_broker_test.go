@@ -16,8 +16,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// shop has three tables with different numbers of partitions: orders point to
-// customers, and customers to cities. Every row begins with the key that it points to.
+// shop has three tables with different partition counts: orders refer to customers, and customers to cities. Each value
+// begins with its foreign key.
 type shop struct {
 	t       *testing.T
 	brokers []string
@@ -48,8 +48,7 @@ func (s *shop) table(b *streams.Builder, topic string) *rows {
 	return streams.TableFrom(b, s.prefix+"-"+topic, serde.String(), serde.String())
 }
 
-// put writes n rows of a topic: the key of each has the first letter and a number, and
-// its value points to one of m keys.
+// put writes n rows to a topic. Each key is key plus a number, and each value refers to one of m foreign keys.
 func (s *shop) put(topic, key, to string, n, m int, state string) {
 	s.t.Helper()
 	var records []*kgo.Record
@@ -61,7 +60,7 @@ func (s *shop) put(topic, key, to string, n, m int, state string) {
 	}
 }
 
-func pointer(_, row string) (string, bool) {
+func foreignKey(_, row string) (string, bool) {
 	to, _, _ := strings.Cut(row, " ")
 	return to, true
 }
@@ -71,8 +70,8 @@ func state(row string) string {
 	return state
 }
 
-// becomes runs a topology until the table that it writes is as wanted.
-func (s *shop) becomes(g streams.Guarantee, build func(b *streams.Builder) *rows, change func(), want map[string]string) {
+// runUntil runs a topology until its output table equals want.
+func (s *shop) runUntil(g streams.Guarantee, build func(b *streams.Builder) *rows, change func(), want map[string]string) {
 	s.t.Helper()
 	b := streams.NewBuilder()
 	build(b).ToStream().To(s.prefix+"-out", serde.String(), serde.String())
@@ -94,12 +93,12 @@ func (s *shop) becomes(g streams.Guarantee, build func(b *streams.Builder) *rows
 	defer out.Close()
 	running := runApp(s.t, app)
 	got := map[string]string{}
-	late := time.After(30 * time.Second)
+	timeout := time.After(30 * time.Second)
 	for !maps.Equal(got, want) {
 		select {
 		case <-running.ended:
 			s.t.Fatal("the app ended: ", running.err)
-		case <-late:
+		case <-timeout:
 			s.t.Fatal(cmp.Diff(want, got))
 		default:
 		}
@@ -117,20 +116,19 @@ func (s *shop) becomes(g streams.Guarantee, build func(b *streams.Builder) *rows
 			change = nil
 		}
 	}
-	if err := running.end(); err != nil {
+	if err := running.shutdown(); err != nil {
 		s.t.Error(err)
 	}
 }
 
-// TestJoinForeignOnBroker joins tables of different partition counts, among them
-// results of such joins and a table with itself, and changes rows of both sides
-// meanwhile.
+// TestJoinForeignOnBroker joins tables with different partition counts, including chained joins and a self-join, while
+// rows on both sides are updated.
 func TestJoinForeignOnBroker(t *testing.T) {
 	t.Parallel()
 	brokers := embedded(t)
 	with := func(_, left, right string) string { return state(left) + " by " + right }
 	toCustomers := func(s *shop, b *streams.Builder) *rows {
-		return streams.JoinForeign(s.table(b, "orders"), s.table(b, "customers"), pointer, with)
+		return streams.JoinForeign(s.table(b, "orders"), s.table(b, "customers"), foreignKey, with)
 	}
 	for name, tc := range map[string]struct {
 		build func(s *shop, b *streams.Builder) *rows
@@ -142,7 +140,7 @@ func TestJoinForeignOnBroker(t *testing.T) {
 				if strings.HasSuffix(order, "1") {
 					return "nobody", true
 				}
-				return pointer(order, row)
+				return foreignKey(order, row)
 			}
 			return streams.LeftJoinForeign(s.table(b, "orders"), s.table(b, "customers"), customer, func(k, left string, right *string) string {
 				if right == nil {
@@ -157,8 +155,8 @@ func TestJoinForeignOnBroker(t *testing.T) {
 			return fmt.Sprintf("paid by city%d moved", i%7%4)
 		}},
 		"chained": {func(s *shop, b *streams.Builder) *rows {
-			customers := streams.JoinForeign(s.table(b, "customers"), s.table(b, "cities"), pointer, with)
-			return streams.JoinForeign(s.table(b, "orders"), customers, pointer, with)
+			customers := streams.JoinForeign(s.table(b, "customers"), s.table(b, "cities"), foreignKey, with)
+			return streams.JoinForeign(s.table(b, "orders"), customers, foreignKey, with)
 		}, func(i int) string { return fmt.Sprintf("paid by moved by land%d there", i%7%4%2) }},
 		"result": {func(s *shop, b *streams.Builder) *rows {
 			return streams.JoinForeign(toCustomers(s, b), s.table(b, "cities"), func(_, row string) (string, bool) {
@@ -167,12 +165,12 @@ func TestJoinForeignOnBroker(t *testing.T) {
 		}, func(i int) string { return fmt.Sprintf("paid by city%d moved in land%d there", i%7%4, i%7%4%2) }},
 		"repartitioned": {func(s *shop, b *streams.Builder) *rows {
 			orders := streams.SelectKey(streams.From(b, s.prefix+"-orders", serde.String(), serde.String()), func(k, _ string) string { return k })
-			return streams.JoinForeign(orders.ToTable(), s.table(b, "customers"), pointer, with)
+			return streams.JoinForeign(orders.ToTable(), s.table(b, "customers"), foreignKey, with)
 		}, func(i int) string { return fmt.Sprintf("paid by city%d moved", i%7%4) }},
 		"itself": {func(s *shop, b *streams.Builder) *rows {
 			orders := s.table(b, "orders")
 			return streams.JoinForeign(orders, orders, func(_, row string) (string, bool) {
-				to, ok := pointer("", row)
+				to, ok := foreignKey("", row)
 				return "order" + strings.TrimPrefix(to, "customer"), ok
 			}, with)
 		}, func(i int) string { return fmt.Sprintf("paid by customer%d paid", i%7) }},
@@ -187,7 +185,7 @@ func TestJoinForeignOnBroker(t *testing.T) {
 				s.put("cities", "city", "land", 4, 2, "there")
 				s.put("customers", "customer", "city", 7, 4, "new")
 				s.put("orders", "order", "customer", 40, 7, "open")
-				s.becomes(g, func(b *streams.Builder) *rows { return tc.build(s, b) }, func() {
+				s.runUntil(g, func(b *streams.Builder) *rows { return tc.build(s, b) }, func() {
 					s.put("customers", "customer", "city", 7, 4, "moved")
 					s.put("orders", "order", "customer", 40, 7, "paid")
 				}, want)

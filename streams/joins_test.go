@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-// or is the text of a side, or "-" where it is missing.
+// or returns *v, or "-" if v is nil.
 func or(v *string) string {
 	if v == nil {
 		return "-"
@@ -26,8 +26,8 @@ func orRight(_, l string, r *string) string  { return l + or(r) }
 func orEither(_ string, l, r *string) string { return or(l) + or(r) }
 func within(ms int) streams.JoinWindows      { return streams.Within(time.Duration(ms) * time.Millisecond) }
 
-// orRefused has nothing to say of a bad record alone.
-func orRefused(_, l string, r *string) string {
+// panicIfBadUnmatched panics for an unmatched left value "bad".
+func panicIfBadUnmatched(_, l string, r *string) string {
 	if l == "bad" && r == nil {
 		panic("nothing to join")
 	}
@@ -55,7 +55,7 @@ func operatorsOfJoins() map[string]func(b *builder) {
 			to(streams.LeftJoin(from(b, "l"), from(b, "r"), orRight, within(10).Grace(5*time.Millisecond)), "out", str)
 		},
 		"leftjoin-fails": func(b *builder) {
-			to(streams.LeftJoin(from(b, "l"), from(b, "r"), orRefused, within(10)), "out", str)
+			to(streams.LeftJoin(from(b, "l"), from(b, "r"), panicIfBadUnmatched, within(10)), "out", str)
 		},
 		"leftjoin-forever": func(b *builder) {
 			to(streams.LeftJoin(from(b, "l"), from(b, "r"), orRight, within(10).Grace(streams.Forever)), "out", str)
@@ -87,7 +87,7 @@ func operatorsOfJoins() map[string]func(b *builder) {
 		},
 		"leftjointable-grace-fails": func(b *builder) {
 			t := streams.TableFrom(b, "t", str, str, store("t"), streams.Versioned(time.Minute))
-			to(streams.LeftJoinTable(from(b, "s"), t, orRefused, streams.Grace(10*time.Millisecond)), "out", str)
+			to(streams.LeftJoinTable(from(b, "s"), t, panicIfBadUnmatched, streams.Grace(10*time.Millisecond)), "out", str)
 		},
 		"leftjointable-grace": func(b *builder) {
 			t := streams.TableFrom(b, "t", str, str, store("t"), streams.Versioned(time.Minute)).Filter(yes)
@@ -97,23 +97,22 @@ func operatorsOfJoins() map[string]func(b *builder) {
 			to(streams.LeftJoinTable(from(b, "s"), streams.TableFrom(b, "t", str, str), orRight), "out", str)
 		},
 		"joinglobal": func(b *builder) {
-			to(streams.JoinGlobal(from(b, "s"), streams.GlobalTableFrom(b, "g", str, str), byText, both), "out", str)
+			to(streams.JoinGlobal(from(b, "s"), streams.GlobalTableFrom(b, "g", str, str), valueKeyIfSet, both), "out", str)
 		},
 		"leftjoinglobal": func(b *builder) {
-			to(streams.LeftJoinGlobal(from(b, "s"), streams.GlobalTableFrom(b, "g", str, str), byText, orRight), "out", str)
+			to(streams.LeftJoinGlobal(from(b, "s"), streams.GlobalTableFrom(b, "g", str, str), valueKeyIfSet, orRight), "out", str)
 		},
 		"jointable-windowed": func(b *builder) {
 			w := streams.Tumbling(10 * time.Millisecond)
 			counts := streams.GroupByKey(from(b, "t")).WindowedBy(w).Count(streams.NoCache())
 			twice := func(_ streams.Windowed[string], x, y int64) int64 { return 10*x + y }
-			streams.JoinTable(counts.ToStream(), counts, twice).To("out", frame{}, digits{})
+			streams.JoinTable(counts.ToStream(), counts, twice).To("out", windowText{}, digits{})
 		},
 	}
 }
 
-// TestJoinsDemandEqualPartitionCounts: the error says which operator asks, and
-// where it stands.
-func TestJoinsDemandEqualPartitionCounts(t *testing.T) {
+// TestJoinsRequireEqualPartitionCounts checks that the error names the join and its call site.
+func TestJoinsRequireEqualPartitionCounts(t *testing.T) {
 	counts := map[string]int32{"l": 6, "r": 4, "s": 6, "t": 4, "same": 6}
 	for name, tc := range map[string]struct {
 		build func(b *builder)
@@ -123,7 +122,7 @@ func TestJoinsDemandEqualPartitionCounts(t *testing.T) {
 			build: func(b *builder) { streams.Join(from(b, "l"), from(b, "r"), both, joinWindow(), named("enrich")) },
 			want:  `^enrich \(joins_test.go:\d+\): co-partition: l has 6 partitions, r 4$`,
 		},
-		"behind others": {
+		"after other operators": {
 			build: func(b *builder) {
 				l := from(b, "l").Merge(from(b, "same")).Filter(yes)
 				streams.OuterJoin(l, streams.MapValues(from(b, "r"), value), orEither, joinWindow())
@@ -144,7 +143,7 @@ func TestJoinsDemandEqualPartitionCounts(t *testing.T) {
 		"repartition topics adapt": {
 			build: func(b *builder) { streams.Join(from(b, "l"), rekeyed(from(b, "r")), both, joinWindow()) },
 		},
-		"itself": {build: func(b *builder) { s := from(b, "l"); streams.Join(s, s, both, joinWindow()) }},
+		"self-join": {build: func(b *builder) { s := from(b, "l"); streams.Join(s, s, both, joinWindow()) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := streams.NewBuilder()
@@ -167,9 +166,8 @@ func TestJoinsDemandEqualPartitionCounts(t *testing.T) {
 	}
 }
 
-// TestJoinStoresAreWhatKafkaStreamsKeeps: their changelogs can be read by it,
-// and theirs by us.
-func TestJoinStoresAreWhatKafkaStreamsKeeps(t *testing.T) {
+// TestJoinChangelogsMatchKafkaStreams checks that join changelogs use Kafka Streams' format, so each can read the other's.
+func TestJoinChangelogsMatchKafkaStreams(t *testing.T) {
 	d := start(t, func(b *builder) {
 		streams.OuterJoin(from(b, "l"), from(b, "r"), orEither, within(10), store("j"))
 	})

@@ -19,10 +19,10 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// These tests hold what streams takes the Kafka client to promise to a broker.
+// These tests check the assumptions that streams makes about the Kafka client library against a broker.
 
-// site is a broker with topics of one partition, for an app named app.
-type site struct {
+// brokerFixture is a broker with single-partition topics for one application.
+type brokerFixture struct {
 	t       *testing.T
 	brokers []string
 	cl      *kgo.Client
@@ -30,9 +30,9 @@ type site struct {
 	app     string
 }
 
-func newSite(t *testing.T, topics ...string) *site {
+func newBrokerFixture(t *testing.T, topics ...string) *brokerFixture {
 	t.Helper()
-	s := &site{t: t, brokers: embedded(t), app: fmt.Sprintf("weir-test-%d", time.Now().UnixNano())}
+	s := &brokerFixture{t: t, brokers: embedded(t), app: fmt.Sprintf("weir-test-%d", time.Now().UnixNano())}
 	s.cl = s.client()
 	s.adm = kadm.NewClient(s.cl)
 	for _, topic := range topics {
@@ -41,7 +41,7 @@ func newSite(t *testing.T, topics ...string) *site {
 	return s
 }
 
-func (s *site) client(opts ...kgo.Opt) *kgo.Client {
+func (s *brokerFixture) client(opts ...kgo.Opt) *kgo.Client {
 	s.t.Helper()
 	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(s.brokers...), kgo.UnknownTopicRetries(-1))...)
 	if err != nil {
@@ -51,17 +51,17 @@ func (s *site) client(opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-// topic returns the name of a topic on the broker, which other tests may use too.
-func (s *site) topic(name string) string { return s.app + "-" + name }
+// topic returns a topic name with the application's prefix, since other tests may share the broker.
+func (s *brokerFixture) topic(name string) string { return s.app + "-" + name }
 
-func (s *site) create(topic string, config map[string]*string) {
+func (s *brokerFixture) create(topic string, config map[string]*string) {
 	s.t.Helper()
 	if _, err := s.adm.CreateTopic(s.t.Context(), 1, 1, config, s.topic(topic)); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s *site) send(cl *kgo.Client, topic, value string) {
+func (s *brokerFixture) send(cl *kgo.Client, topic, value string) {
 	s.t.Helper()
 	r := &kgo.Record{Topic: s.topic(topic), Key: []byte("k"), Value: []byte(value)}
 	if err := cl.ProduceSync(s.t.Context(), r).FirstErr(); err != nil {
@@ -69,11 +69,11 @@ func (s *site) send(cl *kgo.Client, topic, value string) {
 	}
 }
 
-func (s *site) from(b *streams.Builder, topic string, opts ...streams.Option) *streams.Stream[string, string] {
+func (s *brokerFixture) from(b *streams.Builder, topic string, opts ...streams.Option) *streams.Stream[string, string] {
 	return streams.From(b, s.topic(topic), serde.String(), serde.String(), opts...)
 }
 
-func (s *site) run(b *streams.Builder, cfg streams.Config) *running {
+func (s *brokerFixture) run(b *streams.Builder, cfg streams.Config) *runningApp {
 	s.t.Helper()
 	topology, err := b.Build()
 	if err != nil {
@@ -88,35 +88,35 @@ func (s *site) run(b *streams.Builder, cfg streams.Config) *running {
 	return runApp(s.t, app)
 }
 
-// next returns what comes first, and fails once the app has ended or time is up.
-func next[T any](t *testing.T, r *running, c <-chan T) (v T) {
+// next receives from c, and fails the test if the app stops or the wait times out.
+func next[T any](t *testing.T, r *runningApp, c <-chan T) (v T) {
 	t.Helper()
 	select {
 	case v = <-c:
 	case <-r.ended:
 		t.Fatalf("the app ended: %v", r.err)
 	case <-time.After(30 * time.Second):
-		t.Fatal("nothing came")
+		t.Fatal("timed out waiting for a value")
 	}
 	return v
 }
 
-// asApache lets the first transaction of a client be one of version 2, as Apache Kafka's
-// answer to ApiVersions does.
+// asApache makes a client use transaction protocol version 2 from its first transaction, as it does after Apache Kafka's
+// ApiVersions response.
 func asApache() kgo.Opt {
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.ApiVersions), 4)
 	return kgo.MaxVersions(versions)
 }
 
-// TestRefusedRecordIsDoneWithOnBroker: the topic refuses the only record of a unit, so no
-// partition is in its transaction, and yet its offset is to be committed.
-func TestRefusedRecordIsDoneWithOnBroker(t *testing.T) {
+// TestOffsetOfRejectedRecordIsCommittedOnBroker makes the topic reject the only record of a transaction. The transaction
+// then has no partition, but the input offset must still be committed.
+func TestOffsetOfRejectedRecordIsCommittedOnBroker(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]kgo.Opt{"as is": nil, "version 2": {asApache()}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSite(t, "in")
+			s := newBrokerFixture(t, "in")
 			small := "2000"
 			s.create("out", map[string]*string{"max.message.bytes": &small})
 			b := streams.NewBuilder()
@@ -142,14 +142,14 @@ func TestRefusedRecordIsDoneWithOnBroker(t *testing.T) {
 	}
 }
 
-// TestUnitAroundARefusedRecordOnBroker: records of one transaction come before and behind
-// one that the topic refuses. All but that one count.
-func TestUnitAroundARefusedRecordOnBroker(t *testing.T) {
+// TestTransactionAroundRejectedRecordOnBroker puts records before and after a rejected one in the same transaction. All
+// the others must be committed.
+func TestTransactionAroundRejectedRecordOnBroker(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]kgo.Opt{"as is": nil, "version 2": {asApache()}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSite(t, "in", "each")
+			s := newBrokerFixture(t, "in", "each")
 			small := "2000"
 			s.create("out", map[string]*string{"max.message.bytes": &small})
 			b := streams.NewBuilder()
@@ -191,11 +191,11 @@ func TestUnitAroundARefusedRecordOnBroker(t *testing.T) {
 	}
 }
 
-// awaitCommit waits until the app has committed an offset of the topic in.
-func (s *site) awaitCommit(r *running, want int64) {
+// awaitCommit waits until the app has committed the given offset of topic "in".
+func (s *brokerFixture) awaitCommit(r *runningApp, want int64) {
 	s.t.Helper()
 	at := int64(-1)
-	for begun, tick := time.Now(), time.NewTicker(20*time.Millisecond); at != want; <-tick.C {
+	for started, tick := time.Now(), time.NewTicker(20*time.Millisecond); at != want; <-tick.C {
 		all, err := s.adm.FetchOffsets(s.t.Context(), s.app)
 		if err != nil {
 			s.t.Fatal(err)
@@ -208,25 +208,25 @@ func (s *site) awaitCommit(r *running, want int64) {
 			s.t.Fatalf("the app ended: %v", r.err)
 		default:
 		}
-		if time.Since(begun) > 8*time.Second {
+		if time.Since(started) > 8*time.Second {
 			s.t.Fatalf("committed %d, want %d", at, want)
 		}
 	}
 }
 
-// TestSourcesBeginWhereTheySayOnBroker: the client knows no position of a partition
-// without a commit, and is to begin where the source says all the same.
-func TestSourcesBeginWhereTheySayOnBroker(t *testing.T) {
+// TestSourceResetPolicyOnBroker checks that a partition without a committed offset starts according to its source's
+// reset policy, although the client has no position for it.
+func TestSourceResetPolicyOnBroker(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "old", "new", "in")
+	s := newBrokerFixture(t, "old", "new", "in")
 	for _, topic := range []string{"old", "new", "in"} {
 		s.send(s.cl, topic, "was there")
 	}
 	b := streams.NewBuilder()
 	seen := make(chan string, 99)
-	tell := func(topic string) func(_, v string) { return func(_, v string) { seen <- topic + " " + v } }
-	s.from(b, "old", streams.ResetTo(streams.Earliest)).ForEach(tell("old"))
-	s.from(b, "new").ForEach(tell("new"))
+	record := func(topic string) func(_, v string) { return func(_, v string) { seen <- topic + " " + v } }
+	s.from(b, "old", streams.ResetTo(streams.Earliest)).ForEach(record("old"))
+	s.from(b, "new").ForEach(record("new"))
 	r := s.run(b, streams.Config{ResetToEnd: true})
 	if got := next(t, r, seen); got != "old was there" {
 		t.Errorf("read %q first", got)
@@ -238,11 +238,11 @@ func TestSourcesBeginWhereTheySayOnBroker(t *testing.T) {
 	}
 }
 
-// TestRepartitionTopicIsReadFromItsStartOnBroker: an app that begins at the end of its
-// topics ended before it had committed anything of its own.
+// TestRepartitionTopicIsReadFromItsStartOnBroker simulates an app with ResetToEnd that stopped after writing to its
+// repartition topic but before committing an offset for it.
 func TestRepartitionTopicIsReadFromItsStartOnBroker(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "in", "out")
+	s := newBrokerFixture(t, "in", "out")
 	b := streams.NewBuilder()
 	one := func(k, _ string) string { return k }
 	counts := streams.GroupBy(s.from(b, "in"), one, serde.String(), streams.Named("again")).Count()
@@ -262,11 +262,11 @@ func TestRepartitionTopicIsReadFromItsStartOnBroker(t *testing.T) {
 	}
 }
 
-// TestGlobalTableBesideAnOpenTransactionOnBroker: a producer died in a transaction on the
-// topic of a global table, and an app that reads what is committed need not wait for it.
-func TestGlobalTableBesideAnOpenTransactionOnBroker(t *testing.T) {
+// TestGlobalTableWithOpenTransactionOnBroker leaves a transaction open on a global table's topic. A read_committed app
+// must not wait for it.
+func TestGlobalTableWithOpenTransactionOnBroker(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "rows", "in", "out")
+	s := newBrokerFixture(t, "rows", "in", "out")
 	s.send(s.cl, "rows", "row")
 	s.send(s.cl, "in", "value")
 	other := s.client(kgo.TransactionalID(s.app+"-other"), kgo.TransactionTimeout(10*time.Minute))

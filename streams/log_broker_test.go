@@ -9,10 +9,10 @@ import (
 	"github.com/weirstream/weir/streams"
 )
 
-// TestTheLogSaysOnceThatTheAppRuns: the app looks at its workers often, and only what has changed is news.
-func TestTheLogSaysOnceThatTheAppRuns(t *testing.T) {
+// TestRunningIsLoggedOncePerChange checks that frequent worker status updates do not repeat the log line.
+func TestRunningIsLoggedOncePerChange(t *testing.T) {
 	w := newWordCount(t, streams.AtLeastOnce)
-	w.feed(10)
+	w.produce(10)
 	var log bytes.Buffer
 	w.run(w.app(func(c *streams.Config) {
 		c.Logger = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
@@ -28,7 +28,7 @@ func TestTheLogSaysOnceThatTheAppRuns(t *testing.T) {
 			continue
 		}
 		if line == last {
-			t.Errorf("said again: %s", line)
+			t.Errorf("logged twice: %s", line)
 		}
 		last = line
 	}

@@ -34,7 +34,7 @@ func wantLines(t *testing.T, text string, patterns ...string) {
 	}
 }
 
-// TestDropsAndMisses drops records in each way twice, and wants both counted and the first logged.
+// TestDropsAndMisses triggers each kind of drop twice, and checks that both are counted and the first is logged.
 func TestDropsAndMisses(t *testing.T) {
 	t.Parallel()
 	w := wordCountOn(t, testcluster.Start(t), streams.AtLeastOnce)
@@ -111,7 +111,7 @@ func TestScrapeDoesNotWaitForAHandler(t *testing.T) {
 	w.putValues("one", "two", "three")
 	<-entered
 	text := scrape(app)
-	for range 40 { // on a busy machine the lag is there for a later scrape
+	for range 40 { // on a busy machine, the lag appears only in a later scrape
 		if !strings.Contains(text, "streams_lag{") {
 			text = scrape(app)
 		}

@@ -19,23 +19,22 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-// stamps puts the length of each value in its place, twice for long ones: once
-// with another time, and null for an empty one. On the wall clock it forwards
-// what it may not.
-type stamps struct{ ctx streams.FixedContext[int64] }
+// lengthProcessor replaces each value with its length, or with null if it is empty. For long values it forwards a second
+// record with a later timestamp. Its wall-clock punctuation tries to forward without a key.
+type lengthProcessor struct{ ctx streams.FixedContext[int64] }
 
-func (p *stamps) Init(ctx streams.FixedContext[int64]) error {
+func (p *lengthProcessor) Init(ctx streams.FixedContext[int64]) error {
 	p.ctx = ctx
 	ctx.Schedule(10*time.Millisecond, streams.WallClock, func(int64) error {
 		if !errors.Is(errors.Join(ctx.Forward(1), ctx.ForwardNull(), ctx.ForwardAt(1, 1, nil)), processor.ErrNoKey) {
-			return errors.New("a value went on without a key")
+			return errors.New("a value was forwarded without a key")
 		}
 		return ctx.Forward(1)
 	})
 	return nil
 }
 
-func (p *stamps) Process(r streams.Record[string, string]) error {
+func (p *lengthProcessor) Process(r streams.Record[string, string]) error {
 	if r.Value == "" {
 		return p.ctx.ForwardNull()
 	}
@@ -45,14 +44,13 @@ func (p *stamps) Process(r streams.Record[string, string]) error {
 	return p.ctx.ForwardAt(-1, r.Timestamp+100, nil)
 }
 
-func (p *stamps) Close() error { return nil }
+func (p *lengthProcessor) Close() error { return nil }
 
-func stamped(s *strs, opts ...streams.Option) *streams.Stream[string, int64] {
-	return streams.ProcessValues(s, func() streams.FixedProcessor[string, string, int64] { return &stamps{} }, opts...)
+func lengths(s *strs, opts ...streams.Option) *streams.Stream[string, int64] {
+	return streams.ProcessValues(s, func() streams.FixedProcessor[string, string, int64] { return &lengthProcessor{} }, opts...)
 }
 
-// moreOperators are the topologies of the transcripts of operators that turn
-// streams into tables and run code of the user.
+// moreOperators returns the transcript topologies for ToTable, timestamp extractors, multi-topic sources and ProcessValues.
 func moreOperators() map[string]func(b *builder) {
 	return map[string]func(b *builder){
 		"totable":         func(b *builder) { show(from(b, "in").ToTable(), str) },
@@ -71,8 +69,8 @@ func moreOperators() map[string]func(b *builder) {
 		"timestamp-wall":        func(b *builder) { show(streams.TableFrom(b, "in", str, str, streams.WallClockTime()), str) },
 		"topics":                func(b *builder) { to(fromAll(b, "b", "a"), "out", str) },
 		"topics-twice":          func(b *builder) { to(fromAll(b, "b", "a").Merge(fromAll(b, "a", "b")), "out", str) },
-		"processvalues":         func(b *builder) { to(stamped(from(b, "in")), "out", digits{}) },
-		"processvalues-grouped": func(b *builder) { show(streams.GroupByKey(stamped(from(b, "in"))).Count(), digits{}) },
+		"processvalues":         func(b *builder) { to(lengths(from(b, "in")), "out", digits{}) },
+		"processvalues-grouped": func(b *builder) { show(streams.GroupByKey(lengths(from(b, "in"))).Count(), digits{}) },
 	}
 }
 
@@ -85,8 +83,7 @@ func inValue(m *streams.Message) (int64, error) {
 
 func fromAll(b *builder, topics ...string) *strs { return streams.FromTopics(b, topics, str, str) }
 
-// TestPartitionBy: sinks, repartition topics and the subscriptions of foreign-key
-// joins go where the user says.
+// TestPartitionBy checks custom partitioners for sinks, repartition topics and foreign-key join subscriptions.
 func TestPartitionBy(t *testing.T) {
 	byLength := func(k, v string, n int32) int32 { return int32(len(k)+len(v)) % n }
 	d := start(t, func(b *builder) {
@@ -106,13 +103,13 @@ func TestPartitionBy(t *testing.T) {
 	if diff := cmp.Diff([]int32{1, 2, 0, 1}, got); diff != "" {
 		t.Error(diff)
 	}
-	host := &choices{n: 7}
+	host := &partitionRecorder{n: 7}
 	b := streams.NewBuilder()
 	moved := from(b, "in").Repartition(named("r"), streams.PartitionBy(byLength))
 	to(moved, "out", str)
-	place := streams.PartitionForeignBy(func(k string, n int32) int32 { return n - 1 - int32(len(k)) })
+	partitioner := streams.PartitionForeignBy(func(k string, n int32) int32 { return n - 1 - int32(len(k)) })
 	l := streams.TableFrom(b, "l", str, str, store("l"))
-	streams.JoinForeign(l, streams.TableFrom(b, "r", str, str), lastLetter, leftRight, named("j"), place)
+	streams.JoinForeign(l, streams.TableFrom(b, "r", str, str), lastLetter, leftRight, named("j"), partitioner)
 	topo, err := b.Build()
 	if err != nil {
 		t.Fatal(err)
@@ -149,13 +146,13 @@ func TestPartitionBy(t *testing.T) {
 	}
 }
 
-// choices notes which partition was chosen for a topic.
-type choices struct {
+// partitionRecorder records the partition that was chosen for each topic.
+type partitionRecorder struct {
 	n      int32
 	chosen map[string]int32
 }
 
-func (c *choices) Send(o *processor.Outgoing) error {
+func (c *partitionRecorder) Send(o *processor.Outgoing) error {
 	if o.Choose != nil {
 		if c.chosen == nil {
 			c.chosen = map[string]int32{}
@@ -165,31 +162,30 @@ func (c *choices) Send(o *processor.Outgoing) error {
 	return nil
 }
 
-// TestHeadersComeThroughTheCache: what a cached table sends has the headers of the
-// last record that changed the row, if it has any.
-func TestHeadersComeThroughTheCache(t *testing.T) {
+// TestCachePreservesHeaders checks that a cached table emits the headers of the last record that updated the row.
+func TestCachePreservesHeaders(t *testing.T) {
 	byKey := func(b *builder) *streams.Grouped[string, string] { return streams.GroupByKey(from(b, "in")) }
 	ms := time.Millisecond
 	for name, build := range map[string]func(b *builder){
 		"rows":     func(b *builder) { show(byKey(b).Count(), digits{}) },
-		"windows":  func(b *builder) { frames(byKey(b).WindowedBy(streams.Tumbling(100*ms)).Count(), digits{}) },
-		"sessions": func(b *builder) { frames(byKey(b).WindowedBySession(streams.Sessions(ms)).Count(), digits{}) },
+		"windows":  func(b *builder) { showWindows(byKey(b).WindowedBy(streams.Tumbling(100*ms)).Count(), digits{}) },
+		"sessions": func(b *builder) { showWindows(byKey(b).WindowedBySession(streams.Sessions(ms)).Count(), digits{}) },
 		"uncached": func(b *builder) { show(byKey(b).Count(streams.NoCache()), digits{}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLife(t, build)
+			l := newRestartableTask(t, build)
 			for i, h := range []string{"a=1", "b=2", "c=3", "a=4", "b="} {
 				key, value, _ := strings.Cut(h, "=")
 				m := processor.Message{Topic: "in", Offset: int64(i), Key: []byte(key), Value: []byte("v"), Timestamp: int64(10 * i)}
 				if name == "sessions" {
-					m.Timestamp = 10 // of the same session, or nothing is merged
+					m.Timestamp = 10 // keep the records in one session, so that the cache merges them
 				}
 				if value != "" {
 					m.Headers = []processor.Header{{Key: "h", Value: []byte(value)}}
 				}
 				l.process(t, m)
 				if value != "" {
-					m.Headers[0].Value[0] = 'x' // the bytes are the caller's again
+					m.Headers[0].Value[0] = 'x' // the caller may reuse the bytes
 				}
 			}
 			if err := l.task.Flush(); err != nil {
@@ -209,8 +205,7 @@ func TestHeadersComeThroughTheCache(t *testing.T) {
 	}
 }
 
-// TestProcessValuesKeepsTheKey: no repartition topic follows, and nothing goes on
-// without a record.
+// TestProcessValuesKeepsTheKey checks that no repartition topic is added and that punctuations cannot forward.
 func TestProcessValuesKeepsTheKey(t *testing.T) {
 	d := start(t, moreOperators()["processvalues-grouped"])
 	if got := d.Internal("test-KSTREAM-AGGREGATE-STATE-STORE-0000000002-repartition"); got != nil {
@@ -221,17 +216,17 @@ func TestProcessValuesKeepsTheKey(t *testing.T) {
 	}
 }
 
-// broke is a writer that takes nothing.
-type broke struct{}
+// failingWriter fails every write.
+type failingWriter struct{}
 
-func (broke) Write([]byte) (int, error) { return 0, errUser }
+func (failingWriter) Write([]byte) (int, error) { return 0, errUser }
 
 func TestPrint(t *testing.T) {
 	var lines bytes.Buffer
 	d := start(t, func(b *builder) {
 		s := from(b, "in")
 		s.Print(&lines)
-		stamped(s).Print(&lines, streams.Label("n"), named("p"))
+		lengths(s).Print(&lines, streams.Label("n"), named("p"))
 	})
 	pipe(t, d, "in a=x@1 ~=~@2 b=@3", &[]string{})
 	want := "[KSTREAM-SOURCE-0000000000]: a, x\n[n]: a, 1\n[KSTREAM-SOURCE-0000000000]: null, null\n[n]: null, null\n" +
@@ -239,16 +234,16 @@ func TestPrint(t *testing.T) {
 	if diff := cmp.Diff(want, lines.String()); diff != "" {
 		t.Error(diff)
 	}
-	d = start(t, func(b *builder) { from(b, "in").Print(broke{}, named("p")) })
+	d = start(t, func(b *builder) { from(b, "in").Print(failingWriter{}, named("p")) })
 	err := streamstest.Input(d, "in", str, str).Pipe("a", "x", 1)
 	if bad := (*processor.Error)(nil); !errors.As(err, &bad) || bad.Operator != "p" || !errors.Is(err, errUser) {
 		t.Errorf("error %v", err)
 	}
 }
 
-// lately keeps the records of each key by time and by visit, and tells what it
-// has of the last 10 ms.
-type lately struct {
+// recentValues stores each key's records in a window store and a session store, and forwards the values of the last 10 ms
+// with the session's record count.
+type recentValues struct {
 	windows  streams.WindowStoreRef[string, string]
 	sessions streams.SessionStoreRef[string, int64]
 	ctx      streams.FixedContext[string]
@@ -256,7 +251,7 @@ type lately struct {
 	s        streams.SessionStore[string, int64]
 }
 
-func (p *lately) Init(ctx streams.FixedContext[string]) (err error) {
+func (p *recentValues) Init(ctx streams.FixedContext[string]) (err error) {
 	p.ctx = ctx
 	if p.w, err = p.windows.Open(ctx); err != nil {
 		return err
@@ -265,7 +260,7 @@ func (p *lately) Init(ctx streams.FixedContext[string]) (err error) {
 	return err
 }
 
-func (p *lately) Process(r streams.Record[string, string]) error {
+func (p *recentValues) Process(r streams.Record[string, string]) error {
 	if _, err := p.w.Put(r.Key, r.Timestamp, r.Value, r.Timestamp); err != nil {
 		return err
 	}
@@ -292,10 +287,10 @@ func (p *lately) Process(r streams.Record[string, string]) error {
 	return p.ctx.Forward(seen.String() + strconv.FormatInt(n+1, 10))
 }
 
-func (p *lately) Close() error { return nil }
+func (p *recentValues) Close() error { return nil }
 
-// TestUserStores: window and session stores of processors forget with time, are
-// found under their names and have changelogs in Kafka Streams' format.
+// TestUserStores checks that the window and session stores of processors expire rows, can be opened by name, and write
+// changelogs in Kafka Streams' format.
 func TestUserStores(t *testing.T) {
 	d := start(t, func(b *builder) {
 		w := streams.NewWindowStore(b, "w", 10*time.Millisecond, str, str, streams.Retention(20*time.Millisecond))
@@ -304,7 +299,7 @@ func TestUserStores(t *testing.T) {
 			t.Errorf("names %s, %s", w.Name(), s.Name())
 		}
 		to(streams.ProcessValues(from(b, "in"), func() streams.FixedProcessor[string, string, string] {
-			return &lately{windows: w, sessions: s}
+			return &recentValues{windows: w, sessions: s}
 		}, w, s), "out", str)
 	})
 	got := pipe(t, d, "in a=x@1 a=y@5 b=z@5 a=w@14 a=v@100", &[]string{})
@@ -329,42 +324,42 @@ func TestUserStores(t *testing.T) {
 // tally is an aggregate that is changed in place.
 type tally struct{ N int64 }
 
-func none() *tally                        { return &tally{} }
-func more(_, _ string, t *tally) *tally   { t.N++; return t }
-func fewer(_, _ string, t *tally) *tally  { t.N--; return t }
-func joined(_ string, a, b *tally) *tally { b.N += a.N; return b }
+func newTally() *tally                          { return &tally{} }
+func increment(_, _ string, t *tally) *tally    { t.N++; return t }
+func decrement(_, _ string, t *tally) *tally    { t.N--; return t }
+func mergeTallies(_ string, a, b *tally) *tally { b.N += a.N; return b }
 
-// total adds the tallies of all rows up.
+// total sums the tallies of all rows.
 func total[K any](t *streams.Table[K, *tally]) {
 	all := streams.GroupTableBy(t, func(_ K, n *tally) (string, int64) { return "all", n.N }, str, serde.Int64())
 	show(all.Reduce(sum, func(a, v int64) int64 { return a - v }, streams.NoCache()), digits{})
 }
 
-// TestAggregatesChangeInPlace: who wants the old value of a row gets it, although the
-// aggregate that became the new one was the same.
+// TestAggregatesChangeInPlace checks that downstream operators get the correct old value even if the aggregator modifies
+// its argument in place.
 func TestAggregatesChangeInPlace(t *testing.T) {
 	byKey := func(b *builder) *streams.Grouped[string, string] { return streams.GroupByKey(from(b, "in")) }
 	ms, s, u := time.Millisecond, serde.JSON[*tally](), streams.NoCache()
 	for name, build := range map[string]func(b *builder){
-		"rows": func(b *builder) { total(streams.Aggregate(byKey(b), none, more, s, u)) },
+		"rows": func(b *builder) { total(streams.Aggregate(byKey(b), newTally, increment, s, u)) },
 		"windows": func(b *builder) {
-			total(streams.AggregateWindow(byKey(b).WindowedBy(streams.Tumbling(10*ms)), none, more, s, u))
+			total(streams.AggregateWindow(byKey(b).WindowedBy(streams.Tumbling(10*ms)), newTally, increment, s, u))
 		},
 		"sliding": func(b *builder) {
-			total(streams.AggregateWindow(byKey(b).WindowedBy(streams.Sliding(10*ms)), none, more, s, u))
+			total(streams.AggregateWindow(byKey(b).WindowedBy(streams.Sliding(10*ms)), newTally, increment, s, u))
 		},
 		"sessions": func(b *builder) {
-			total(streams.AggregateSession(byKey(b).WindowedBySession(streams.Sessions(10*ms)), none, more, joined, s, u))
+			total(streams.AggregateSession(byKey(b).WindowedBySession(streams.Sessions(10*ms)), newTally, increment, mergeTallies, s, u))
 		},
 		"groups": func(b *builder) {
 			one := streams.GroupTableBy(tables(b, "in"), func(_, v string) (string, string) { return v, v }, str, str)
-			total(streams.AggregateTable(one, none, more, fewer, s, u))
+			total(streams.AggregateTable(one, newTally, increment, decrement, s, u))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			want := "out all=4@15\n"
 			if name == "groups" {
-				want = "out all=3@15\n" // one of the rows comes twice
+				want = "out all=3@15\n" // one row is updated twice
 			}
 			if out := pipe(t, start(t, build), "in a=x@15 b=x@15 c=x@15 c=x@15", &[]string{}); !strings.HasSuffix(out, want) {
 				t.Errorf("the last total is not %s%s", want, out)

@@ -30,25 +30,24 @@ func orMissing(s *string) string {
 	return *s
 }
 
-// lastLetter is the key that a row points to: its last letter, unless that is a
-// dot.
+// lastLetter returns a row's foreign key: its last letter, unless that is a dot.
 func lastLetter(_, v string) (string, bool) {
 	key := v[len(v)-1:]
 	return key, key != "."
 }
 
-// visits puts behind each value how often its row was made.
-type visits struct {
+// callCounter appends to each value how often its row has been transformed.
+type callCounter struct {
 	ref  streams.StoreRef[string, int64]
 	seen streams.KV[string, int64]
 }
 
-func (p *visits) Init(ctx processor.RowContext) (err error) {
+func (p *callCounter) Init(ctx processor.RowContext) (err error) {
 	p.seen, err = p.ref.Open(ctx)
 	return err
 }
 
-func (p *visits) Transform(key, value string, ok bool) (string, bool, error) {
+func (p *callCounter) Transform(key, value string, ok bool) (string, bool, error) {
 	if value == "bad" {
 		return "", false, errors.New("no row")
 	}
@@ -59,24 +58,23 @@ func (p *visits) Transform(key, value string, ok bool) (string, bool, error) {
 	return value + strconv.FormatInt(n+1, 10), ok, p.seen.Put(key, n+1)
 }
 
-func (p *visits) Close() error { return nil }
+func (p *callCounter) Close() error { return nil }
 
-// tableOperators are the topologies of the transcripts of tables. u lets every
-// change go on at once.
+// tableOperators returns the transcript topologies for tables. u disables caching.
 func tableOperators() map[string]func(b *builder) {
 	u := streams.NoCache()
 	in := func(b *builder) *streams.Table[string, string] { return tables(b, "in", store("t"), u) }
 	return map[string]func(b *builder){
 		"table-filter":    func(b *builder) { show(in(b).Filter(long), str) },
 		"table-filternot": func(b *builder) { show(in(b).FilterNot(long), str) },
-		// nobody knows which rows passed before
+		// without old values, the filter cannot know which rows matched before
 		"table-filter-bare": func(b *builder) { show(tables(b, "in").Filter(long), str) },
-		"table-filter-old": func(b *builder) { // what groups rows wants old values, so nothing is said of rows that never passed
+		"table-filter-old": func(b *builder) { // grouping requests old values, so rows that never matched produce no tombstone
 			f := tables(b, "in").Filter(long)
 			show(f, str)
 			groups(f)
 		},
-		"table-filter-values": func(b *builder) { // a deletion has no value, whatever did not pass
+		"table-filter-values": func(b *builder) { // a tombstone does not carry the rejected value
 			rows := streams.MapValues(in(b).Filter(long).ToStream(), func(_, v string) string { return v + "!" })
 			to(rows, "out", str)
 		},
@@ -87,7 +85,7 @@ func tableOperators() map[string]func(b *builder) {
 		"table-tostreamby": func(b *builder) { to(streams.ToStreamBy(in(b), value), "out", str) },
 		"table-transform": func(b *builder) {
 			seen := streams.NewStore(b, "seen", str, serde.Int64())
-			rows := func() streams.RowTransformer[string, string, string] { return &visits{ref: seen} }
+			rows := func() streams.RowTransformer[string, string, string] { return &callCounter{ref: seen} }
 			show(streams.TransformTableValues(in(b), rows, seen), str)
 		},
 		"table-count": func(b *builder) { show(groups(in(b)).Count(u), digits{}) },
@@ -105,15 +103,15 @@ func tableOperators() map[string]func(b *builder) {
 		},
 		"table-leftjoin":  func(b *builder) { show(streams.LeftJoinTables(tables(b, "l"), tables(b, "r"), leftAnd), str) },
 		"table-outerjoin": func(b *builder) { show(streams.OuterJoinTables(tables(b, "l"), tables(b, "r"), leftAndRight), str) },
-		"table-join-kept": func(b *builder) { // the sides know no old rows
+		"table-join-kept": func(b *builder) { // the inputs do not send old values
 			j := streams.JoinTables(tables(b, "l", store("l"), u), tables(b, "r", store("r"), u), leftRight, store("j"), u)
 			show(groups(j).Count(u), digits{})
 		},
-		"table-join-of-joins": func(b *builder) { // reads through operators that keep nothing
+		"table-join-of-joins": func(b *builder) { // lookups pass through operators without a store
 			l := streams.LeftJoinTables(tables(b, "l").Filter(long), tables(b, "r"), leftAnd)
 			show(streams.AggregateTable(groups(streams.JoinTables(l, tables(b, "o"), leftRight)), empty, plus, minus, str, u), str)
 		},
-		"suppress-joined": func(b *builder) { // reads the row that a held one is to replace
+		"suppress-joined": func(b *builder) { // lookups return the old value of a buffered update
 			l := tables(b, "l", store("l"), u).Suppress(streams.UntilTimeLimit(10*time.Millisecond, streams.Unbounded()))
 			show(streams.JoinTables(l, tables(b, "r"), leftRight), str)
 		},
@@ -127,7 +125,7 @@ func tableOperators() map[string]func(b *builder) {
 			l := tables(b, "l", store("l"), streams.Versioned(10*time.Millisecond))
 			show(streams.JoinTables(l, tables(b, "r"), leftRight), str)
 		},
-		"jointable-joined": func(b *builder) { // a join has no versions, though one of its tables does
+		"jointable-joined": func(b *builder) { // a join result is not versioned, even if an input is
 			l := tables(b, "l", store("l"), streams.Versioned(10*time.Millisecond))
 			rows := streams.OuterJoinTables(l, tables(b, "r"), leftAndRight)
 			to(streams.JoinTable(streams.From(b, "s", str, str), rows, leftRight), "out", str)
@@ -135,8 +133,7 @@ func tableOperators() map[string]func(b *builder) {
 	}
 }
 
-// TestJoinOfCachedTables: both sides change between two flushes, and what leaves a
-// group is what entered it.
+// TestJoinOfCachedTables updates both sides between flushes. Each subtraction from a group must match an earlier addition.
 func TestJoinOfCachedTables(t *testing.T) {
 	for name, join := range map[string]func(b *builder) *streams.GroupedTable[string, string]{
 		"rows": func(b *builder) *streams.GroupedTable[string, string] {
@@ -146,17 +143,17 @@ func TestJoinOfCachedTables(t *testing.T) {
 			last := func(topic string) *streams.Table[streams.Windowed[string], string] {
 				return streams.GroupByKey(streams.From(b, topic, str, str)).WindowedBy(streams.Tumbling(10 * time.Millisecond)).Reduce(newer)
 			}
-			return framed(streams.JoinTables(last("l"), last("r"), leftRightOf))
+			return groupWindows(streams.JoinTables(last("l"), last("r"), leftRightOf))
 		},
 		"sessions": func(b *builder) *streams.GroupedTable[string, string] {
 			last := func(topic string) *streams.Table[streams.Windowed[string], string] {
 				return streams.GroupByKey(streams.From(b, topic, str, str)).WindowedBySession(streams.Sessions(10 * time.Millisecond)).Reduce(newer)
 			}
-			return framed(streams.JoinTables(last("l"), last("r"), leftRightOf))
+			return groupWindows(streams.JoinTables(last("l"), last("r"), leftRightOf))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLife(t, func(b *builder) { show(join(b).Count(), digits{}) })
+			l := newRestartableTask(t, func(b *builder) { show(join(b).Count(), digits{}) })
 			for i, rows := range [][2]string{{"1", "x"}, {"2", "y"}, {"3", "z"}} {
 				l.process(t, processor.Message{Topic: "l", Offset: int64(i), Key: []byte("a"), Value: []byte(rows[0]), Timestamp: 1})
 				l.process(t, processor.Message{Topic: "r", Offset: int64(i), Key: []byte("a"), Value: []byte(rows[1]), Timestamp: 1})
@@ -175,11 +172,11 @@ func newer(_, v string) string { return v }
 
 func leftRightOf(_ streams.Windowed[string], l, r string) string { return l + r }
 
-func framed(t *streams.Table[streams.Windowed[string], string]) *streams.GroupedTable[string, string] {
+func groupWindows(t *streams.Table[streams.Windowed[string], string]) *streams.GroupedTable[string, string] {
 	return streams.GroupTableBy(t, func(w streams.Windowed[string], v string) (string, string) { return v, w.Key }, str, str)
 }
 
-// sizes counts what entered each group and did not leave it.
+// sizes returns the additions minus the subtractions of each group.
 func sizes(t *testing.T, sent []processor.Message) map[string]int {
 	t.Helper()
 	sizes := map[string]int{}

@@ -18,10 +18,9 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-// TestOperators replays the transcripts of testdata/operators, one file for each
-// operator. Commands: topology NAME starts one; pipe has lines "TOPIC rec..." and
-// prints what goes out, record by record; clock moves the wall clock; dropped
-// prints the dropped records. A record is KEY=VALUE@TIME, ~ is null.
+// TestOperators replays the transcripts in testdata/operators, one file per operator. The commands are: "topology NAME"
+// starts a topology; "pipe" takes lines "TOPIC rec..." and prints the output of each record; "clock" advances the wall
+// clock; "dropped" prints the drop counts. A record is KEY=VALUE@TIME, and ~ is null.
 func TestOperators(t *testing.T) {
 	topologies := operators()
 	maps.Copy(topologies, windowOperators())
@@ -138,7 +137,7 @@ func dropped(d *streamstest.Driver) string {
 	return strings.Join(list, "")
 }
 
-// digits is an int64 as text, so that transcripts can be read.
+// digits encodes an int64 as text, to keep transcripts readable.
 type digits struct{}
 
 func (digits) Append(dst []byte, _ string, v int64) ([]byte, error) {
@@ -147,14 +146,14 @@ func (digits) Append(dst []byte, _ string, v int64) ([]byte, error) {
 
 func (digits) Decode(_ string, b []byte) (int64, error) { return strconv.ParseInt(string(b), 10, 64) }
 
-// frame is a windowed key as text.
-type frame struct{}
+// windowText encodes a windowed key as text.
+type windowText struct{}
 
-func (frame) Append(dst []byte, _ string, w streams.Windowed[string]) ([]byte, error) {
+func (windowText) Append(dst []byte, _ string, w streams.Windowed[string]) ([]byte, error) {
 	return fmt.Appendf(dst, "%s[%d,%d)", w.Key, w.Start, w.End), nil
 }
 
-func (frame) Decode(string, []byte) (w streams.Windowed[string], err error) { return w, nil }
+func (windowText) Decode(string, []byte) (w streams.Windowed[string], err error) { return w, nil }
 
 func num(b *builder, topic string) *streams.Stream[string, int64] {
 	return streams.From(b, topic, str, serde.Serde[int64](digits{}))
@@ -164,8 +163,8 @@ func show[V any](t *streams.Table[string, V], value serde.Serde[V]) {
 	t.ToStream().To("out", str, value)
 }
 
-func frames[V any](t *streams.Table[streams.Windowed[string], V], value serde.Serde[V]) {
-	t.ToStream().To("out", frame{}, value)
+func showWindows[V any](t *streams.Table[streams.Windowed[string], V], value serde.Serde[V]) {
+	t.ToStream().To("out", windowText{}, value)
 }
 
 func long(_, v string) bool      { return len(v) > 1 }
@@ -249,21 +248,21 @@ func operatorsOfStreams() map[string]func(b *builder) {
 		"reduce":    func(b *builder) { show(streams.GroupByKey(num(b, "in")).Reduce(sum), digits{}) },
 		"aggregate": func(b *builder) { show(streams.Aggregate(streams.GroupByKey(from(b, "in")), empty, list, str), str) },
 		"tumbling": func(b *builder) {
-			frames(streams.GroupByKey(from(b, "in")).WindowedBy(ten).Count(), digits{})
+			showWindows(streams.GroupByKey(from(b, "in")).WindowedBy(ten).Count(), digits{})
 		},
 		"hopping": func(b *builder) {
 			w := streams.GroupByKey(from(b, "in")).WindowedBy(streams.Hopping(10*ms, 5*ms).Grace(5 * ms))
-			frames(streams.AggregateWindow(w, empty, list, str), str)
+			showWindows(streams.AggregateWindow(w, empty, list, str), str)
 		},
 		"grace-forever": func(b *builder) {
-			frames(streams.GroupByKey(from(b, "in")).WindowedBy(ten.Grace(streams.Forever)).Count(), digits{})
+			showWindows(streams.GroupByKey(from(b, "in")).WindowedBy(ten.Grace(streams.Forever)).Count(), digits{})
 		},
 		"reduce-windowed": func(b *builder) {
-			frames(streams.GroupByKey(num(b, "in")).WindowedBy(ten.Grace(100*ms)).Reduce(sum, streams.NoCache()), digits{})
+			showWindows(streams.GroupByKey(num(b, "in")).WindowedBy(ten.Grace(100*ms)).Reduce(sum, streams.NoCache()), digits{})
 		},
 		"process": func(b *builder) {
 			seen := streams.NewStore(b, "seen", str, serde.Int64())
-			to(streams.Process(from(b, "in"), func() streams.Processor[string, string, string, string] { return &nth{ref: seen} }, seen), "out", str)
+			to(streams.Process(from(b, "in"), func() streams.Processor[string, string, string, string] { return &keyCounter{ref: seen} }, seen), "out", str)
 		},
 		"timestamp": func(b *builder) {
 			at := func(m *streams.Message) (int64, error) { return strconv.ParseInt(string(m.Value), 10, 64) }
@@ -288,28 +287,28 @@ func windowOperators() map[string]func(b *builder) {
 	count := func(b *builder) *streams.Table[string, int64] { return byKey(b).Count() }
 	return map[string]func(b *builder){
 		"sliding": func(b *builder) {
-			frames(streams.AggregateWindow(byKey(b).WindowedBy(slide.Grace(10*ms)), empty, list, str, streams.NoCache()), str)
+			showWindows(streams.AggregateWindow(byKey(b).WindowedBy(slide.Grace(10*ms)), empty, list, str, streams.NoCache()), str)
 		},
 		"sliding-close": func(b *builder) {
-			frames(byKey(b).WindowedBy(slide).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+			showWindows(byKey(b).WindowedBy(slide).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
 		"sessions": func(b *builder) {
-			frames(streams.AggregateSession(byKey(b).WindowedBySession(gap), empty, list, join, str), str)
+			showWindows(streams.AggregateSession(byKey(b).WindowedBySession(gap), empty, list, join, str), str)
 		},
 		"sessions-close": func(b *builder) {
-			frames(byKey(b).WindowedBySession(gap.Grace(5*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+			showWindows(byKey(b).WindowedBySession(gap.Grace(5*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
 		"sessions-reduce": func(b *builder) {
-			frames(streams.GroupByKey(num(b, "in")).WindowedBySession(gap).Reduce(sum, streams.NoCache()), digits{})
+			showWindows(streams.GroupByKey(num(b, "in")).WindowedBySession(gap).Reduce(sum, streams.NoCache()), digits{})
 		},
 		"unlimited": func(b *builder) {
-			frames(byKey(b).WindowedBy(streams.Unlimited(time.UnixMilli(5))).Count(), digits{})
+			showWindows(byKey(b).WindowedBy(streams.Unlimited(time.UnixMilli(5))).Count(), digits{})
 		},
 		"close": func(b *builder) {
-			frames(byKey(b).WindowedBy(ten.Grace(5*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+			showWindows(byKey(b).WindowedBy(ten.Grace(5*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
 		"suppress": func(b *builder) {
-			frames(byKey(b).WindowedBy(ten).Count().Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
+			showWindows(byKey(b).WindowedBy(ten).Count().Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
 		},
 		"suppress-limit": func(b *builder) {
 			show(count(b).Suppress(streams.UntilTimeLimit(10*ms, streams.Unbounded())), digits{})
@@ -321,22 +320,21 @@ func windowOperators() map[string]func(b *builder) {
 			show(count(b).Suppress(streams.UntilTimeLimit(streams.Forever, streams.MaxRecords(1).ShutDownWhenFull())), digits{})
 		},
 		"cogroup":         func(b *builder) { show(two(b).Aggregate(empty, str), str) },
-		"cogroup-windows": func(b *builder) { frames(two(b).WindowedBy(ten).Aggregate(empty, str), str) },
+		"cogroup-windows": func(b *builder) { showWindows(two(b).WindowedBy(ten).Aggregate(empty, str), str) },
 		"cogroup-sessions": func(b *builder) {
-			frames(two(b).WindowedBySession(gap).Aggregate(empty, join, str), str)
+			showWindows(two(b).WindowedBySession(gap).Aggregate(empty, join, str), str)
 		},
 	}
 }
 
-// nth tells of each record how often its key has come, and every 10 ms of wall
-// clock how many keys there are.
-type nth struct {
+// keyCounter forwards each key's occurrence count, and the number of keys every 10 ms of wall-clock time.
+type keyCounter struct {
 	ref  streams.StoreRef[string, int64]
 	ctx  streams.Context[string, string]
 	seen streams.KV[string, int64]
 }
 
-func (p *nth) Init(ctx streams.Context[string, string]) (err error) {
+func (p *keyCounter) Init(ctx streams.Context[string, string]) (err error) {
 	p.ctx = ctx
 	if p.seen, err = p.ref.Open(ctx); err != nil {
 		return err
@@ -345,7 +343,7 @@ func (p *nth) Init(ctx streams.Context[string, string]) (err error) {
 	return nil
 }
 
-func (p *nth) Process(r streams.Record[string, string]) error {
+func (p *keyCounter) Process(r streams.Record[string, string]) error {
 	n, _, err := p.seen.Get(r.Key)
 	if err != nil {
 		return err
@@ -357,7 +355,7 @@ func (p *nth) Process(r streams.Record[string, string]) error {
 	return p.ctx.Forward(r)
 }
 
-func (p *nth) report(now int64) error {
+func (p *keyCounter) report(now int64) error {
 	n := 0
 	for _, err := range p.seen.All(false) {
 		if err != nil {
@@ -368,4 +366,4 @@ func (p *nth) report(now int64) error {
 	return p.ctx.Forward(streams.Record[string, string]{Key: "keys", Value: strconv.Itoa(n), Timestamp: now})
 }
 
-func (p *nth) Close() error { return nil }
+func (p *keyCounter) Close() error { return nil }

@@ -20,14 +20,14 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// follower counts by key what it reads of topics that match a pattern.
-type follower struct {
+// startedApp is a running instance.
+type startedApp struct {
 	app *streams.App
-	*running
+	*runningApp
 }
 
-// follow starts an instance that looks for topics that often.
-func (w *wordCount) follow(name string, age time.Duration) *follower {
+// startPatternApp starts an instance that counts the records of a pattern by key. age is its MetadataMaxAge.
+func (w *wordCount) startPatternApp(name string, age time.Duration) *startedApp {
 	t := w.t
 	t.Helper()
 	b := streams.NewBuilder()
@@ -46,11 +46,11 @@ func (w *wordCount) follow(name string, age time.Duration) *follower {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &follower{app: app, running: runApp(t, app)}
+	return &startedApp{app: app, runningApp: runApp(t, app)}
 }
 
-// reads returns the partitions of the tasks that run.
-func reads(instances ...*follower) map[string]int {
+// assignedPartitions returns the number of partitions of each topic that running tasks read.
+func assignedPartitions(instances ...*startedApp) map[string]int {
 	partitions := map[string]int{}
 	for _, f := range instances {
 		for _, s := range f.app.Tasks() {
@@ -64,24 +64,23 @@ func reads(instances ...*follower) map[string]int {
 	return partitions
 }
 
-// awaitReads waits until the instances run and read so many partitions of each topic.
-func (w *wordCount) awaitReads(want map[string]int, instances ...*follower) {
+// awaitPartitions waits until all instances are running and read the wanted number of partitions of each topic.
+func (w *wordCount) awaitPartitions(want map[string]int, instances ...*startedApp) {
 	w.t.Helper()
-	begun := time.Now()
+	started := time.Now()
 	for tick := time.NewTicker(20 * time.Millisecond); ; <-tick.C {
-		got := reads(instances...)
-		all := !slices.ContainsFunc(instances, func(f *follower) bool { return f.app.State() != streams.Running })
+		got := assignedPartitions(instances...)
+		all := !slices.ContainsFunc(instances, func(f *startedApp) bool { return f.app.State() != streams.Running })
 		if all && maps.Equal(got, want) {
 			return
 		}
-		if time.Since(begun) > time.Minute {
+		if time.Since(started) > time.Minute {
 			w.t.Fatalf("reads %v, want %v", got, want)
 		}
 	}
 }
 
-// put makes a topic if there are partitions to make, and writes a record for each
-// key to it.
+// put creates the topic if partitions is positive, and writes one record per key to it.
 func (w *wordCount) put(topic string, partitions int32, keys int) {
 	w.t.Helper()
 	if partitions > 0 {
@@ -100,51 +99,51 @@ func (w *wordCount) put(topic string, partitions int32, keys int) {
 // awaitCounts waits until every key was counted n times.
 func (w *wordCount) awaitCounts(n int64) {
 	w.t.Helper()
-	begun := time.Now()
+	started := time.Now()
 	for tick := time.NewTicker(20 * time.Millisecond); ; <-tick.C {
 		got := w.counts()
 		if len(got) == 10 && !slices.ContainsFunc(slices.Collect(maps.Values(got)), func(m int64) bool { return m != n }) {
 			return
 		}
-		if time.Since(begun) > time.Minute {
+		if time.Since(started) > time.Minute {
 			w.t.Fatalf("counts %v, want %d", got, n)
 		}
 	}
 }
 
-// TestPatternFollowsTheTopicsOnBroker makes and deletes topics while two instances
-// run, one of which learns of them from the other.
+// TestPatternFollowsTheTopicsOnBroker creates and deletes topics while two instances run. One of them discovers the
+// changes only through the other.
 func TestPatternFollowsTheTopicsOnBroker(t *testing.T) {
 	t.Parallel() // it mostly waits
 	w := wordCountOn(t, embedded(t), streams.ExactlyOnceV2)
 	first, second, third := w.prefix+"-in1", w.prefix+"-in2", w.prefix+"-in"
-	a := w.follow("a", 100*time.Millisecond)
-	w.awaitReads(map[string]int{}, a)
+	a := w.startPatternApp("a", 100*time.Millisecond)
+	w.awaitPartitions(map[string]int{}, a)
 	w.put(first, 2, 10)
-	w.awaitReads(map[string]int{first: 2}, a)
-	b := w.follow("b", time.Hour)
-	w.awaitReads(map[string]int{first: 2}, a, b)
+	w.awaitPartitions(map[string]int{first: 2}, a)
+	b := w.startPatternApp("b", time.Hour)
+	w.awaitPartitions(map[string]int{first: 2}, a, b)
 	w.awaitCounts(1)
 	w.put(second, 2, 10)
-	w.awaitReads(map[string]int{first: 2, second: 2}, a, b)
+	w.awaitPartitions(map[string]int{first: 2, second: 2}, a, b)
 	w.awaitCounts(2)
 	if _, err := kadm.NewClient(w.cl).DeleteTopic(t.Context(), second); err != nil {
 		t.Fatal(err)
 	}
-	w.awaitReads(map[string]int{first: 2}, a, b)
+	w.awaitPartitions(map[string]int{first: 2}, a, b)
 	w.put(third, 2, 10)
-	w.awaitReads(map[string]int{first: 2, third: 2}, a, b)
+	w.awaitPartitions(map[string]int{first: 2, third: 2}, a, b)
 	w.awaitCounts(3)
-	if err := b.end(); err != nil {
+	if err := b.shutdown(); err != nil {
 		t.Error(err)
 	}
-	w.put(second, 3, 0) // its third partition has no state to go to
+	w.put(second, 3, 0) // the changelog has no third partition
 	if <-a.ended; !errors.Is(a.err, runtime.ErrPartitions) {
 		t.Errorf("a topic that does not fit gave %v", a.err)
 	}
 }
 
-// TestTopicOfTwoPatternsOnBroker: the app does not run on what no builder can know.
+// TestTopicOfTwoPatternsOnBroker checks that Run rejects a topic that matches two patterns, which Build cannot detect.
 func TestTopicOfTwoPatternsOnBroker(t *testing.T) {
 	t.Parallel()
 	w := wordCountOn(t, embedded(t), streams.AtLeastOnce)

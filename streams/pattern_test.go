@@ -27,27 +27,27 @@ func describedPatterns() map[string]func(b *builder) {
 	}
 }
 
-// TestPatternsMustNotOverlap: a topic has one source, whichever was there first.
+// TestPatternsMustNotOverlap checks that a topic can have only one source, in whichever order they are declared.
 func TestPatternsMustNotOverlap(t *testing.T) {
 	for name, tc := range map[string]struct {
 		build func(b *builder)
 		op    string
-		want  string // empty for no mistake
+		want  string // empty if the topology is valid
 	}{
-		"topic first":     {func(b *builder) { from(b, "in1"); matching(b, "in.*") }, "KSTREAM-SOURCE-0000000001", "in1 matches in.* and is read by KSTREAM-SOURCE-0000000000"},
-		"pattern first":   {func(b *builder) { matching(b, "in.*"); from(b, "in1") }, "KSTREAM-SOURCE-0000000001", "in1 matches in.*, which KSTREAM-SOURCE-0000000000 reads"},
-		"table":           {func(b *builder) { matching(b, "in.*"); streams.TableFrom(b, "in1", str, str) }, "KTABLE-SOURCE-0000000003", "in1 matches in.*"},
-		"global table":    {func(b *builder) { matching(b, "in.*"); streams.GlobalTableFrom(b, "in1", str, str) }, "KTABLE-SOURCE-0000000003", "in1 matches in.*"},
-		"its own text":    {func(b *builder) { matching(b, "in"); from(b, "in") }, "KSTREAM-SOURCE-0000000001", "in matches in"},
-		"whole names":     {func(b *builder) { matching(b, "a|in"); from(b, "in1"); from(b, "pin"); from(b, "ab") }, "", ""},
-		"repartition":     {func(b *builder) { byValue(matching(b, ".*")).Count() }, "", ""},
-		"other patterns":  {func(b *builder) { matching(b, "a.*"); matching(b, ".*a") }, "", ""}, // it depends on the topics
-		"the same again":  {func(b *builder) { matching(b, "a.*"); matching(b, "a.*") }, "", ""},
-		"configured anew": {func(b *builder) { matching(b, "a.*"); matching(b, "a.*", streams.WallClockTime()) }, "KSTREAM-SOURCE-0000000001", "first reading"},
-		"begun anew":      {func(b *builder) { from(b, "a"); from(b, "a", streams.ResetTo(streams.Latest)) }, "KSTREAM-SOURCE-0000000001", "first reading"},
-		"nil pattern":     {func(b *builder) { streams.FromPattern(b, nil, str, str) }, "KSTREAM-SOURCE-0000000000", "pattern is nil"},
-		"nil serde":       {func(b *builder) { streams.FromPattern[string, string](b, regexp.MustCompile("a"), nil, str) }, "KSTREAM-SOURCE-0000000000", "serde is nil"},
-		"name taken":      {func(b *builder) { from(b, "in", named("s")); matching(b, "a", named("s")) }, "s", "taken"},
+		"topic first":            {func(b *builder) { from(b, "in1"); matching(b, "in.*") }, "KSTREAM-SOURCE-0000000001", "in1 matches in.* and is read by KSTREAM-SOURCE-0000000000"},
+		"pattern first":          {func(b *builder) { matching(b, "in.*"); from(b, "in1") }, "KSTREAM-SOURCE-0000000001", "in1 matches in.*, which KSTREAM-SOURCE-0000000000 reads"},
+		"table":                  {func(b *builder) { matching(b, "in.*"); streams.TableFrom(b, "in1", str, str) }, "KTABLE-SOURCE-0000000003", "in1 matches in.*"},
+		"global table":           {func(b *builder) { matching(b, "in.*"); streams.GlobalTableFrom(b, "in1", str, str) }, "KTABLE-SOURCE-0000000003", "in1 matches in.*"},
+		"literal pattern":        {func(b *builder) { matching(b, "in"); from(b, "in") }, "KSTREAM-SOURCE-0000000001", "in matches in"},
+		"whole names":            {func(b *builder) { matching(b, "a|in"); from(b, "in1"); from(b, "pin"); from(b, "ab") }, "", ""},
+		"repartition":            {func(b *builder) { byValue(matching(b, ".*")).Count() }, "", ""},
+		"other patterns":         {func(b *builder) { matching(b, "a.*"); matching(b, ".*a") }, "", ""}, // it depends on the topics
+		"the same again":         {func(b *builder) { matching(b, "a.*"); matching(b, "a.*") }, "", ""},
+		"different timestamps":   {func(b *builder) { matching(b, "a.*"); matching(b, "a.*", streams.WallClockTime()) }, "KSTREAM-SOURCE-0000000001", "first reading"},
+		"different reset policy": {func(b *builder) { from(b, "a"); from(b, "a", streams.ResetTo(streams.Latest)) }, "KSTREAM-SOURCE-0000000001", "first reading"},
+		"nil pattern":            {func(b *builder) { streams.FromPattern(b, nil, str, str) }, "KSTREAM-SOURCE-0000000000", "pattern is nil"},
+		"nil serde":              {func(b *builder) { streams.FromPattern[string, string](b, regexp.MustCompile("a"), nil, str) }, "KSTREAM-SOURCE-0000000000", "serde is nil"},
+		"name taken":             {func(b *builder) { from(b, "in", named("s")); matching(b, "a", named("s")) }, "s", "taken"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := streams.NewBuilder()
@@ -59,19 +59,18 @@ func TestPatternsMustNotOverlap(t *testing.T) {
 				}
 				return
 			}
-			mistake := (*streams.TopologyError)(nil)
-			if !errors.As(err, &mistake) || mistake.Op != tc.op || !strings.Contains(err.Error(), tc.want) {
+			topologyErr := (*streams.TopologyError)(nil)
+			if !errors.As(err, &topologyErr) || topologyErr.Op != tc.op || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("got %v", err)
 			}
 			if strings.Contains(tc.want, "matches") && (!errors.Is(err, graph.ErrOverlap) || !errors.Is(err, streams.ErrDuplicate)) {
-				t.Errorf("%v is neither", err)
+				t.Errorf("%v is not both ErrOverlap and ErrDuplicate", err)
 			}
 		})
 	}
 }
 
-// TestPatternsInTheDriver: a topic is there as soon as a record goes to it, those of
-// the topology's own too.
+// TestPatternsInTheDriver checks that a topic matches as soon as a record is written to it, even by the topology itself.
 func TestPatternsInTheDriver(t *testing.T) {
 	d := start(t, func(b *builder) {
 		moved := streams.SelectKey(matching(b, "in.*"), value)
@@ -115,19 +114,19 @@ func TestTopicOfTwoPatternsInTheDriver(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if err := d.PipeMessage(streams.Message{Topic: "in", Key: []byte("k"), Value: []byte("v")}); !errors.Is(err, graph.ErrOverlap) {
-		t.Errorf("what the topology writes gave %v", err)
+		t.Errorf("writing from the topology returned %v", err)
 	}
 }
 
-// TestPatternGoesOnAfterAnotherTry: a record that had effects is tried again from the
-// last commit, with all topics of the pattern.
-func TestPatternGoesOnAfterAnotherTry(t *testing.T) {
-	tries := 0
+// TestPatternResumesAfterRetry checks that a record with side effects is retried from the last commit, with all topics of
+// the pattern.
+func TestPatternResumesAfterRetry(t *testing.T) {
+	attempts := 0
 	d := start(t, func(b *builder) {
 		s := matching(b, "in.*")
 		to(s, "out", str)
 		s.ForEach(func(_, v string) {
-			if tries++; v == "bad" && tries < 4 {
+			if attempts++; v == "bad" && attempts < 4 {
 				panic("not now")
 			}
 		})
@@ -140,7 +139,7 @@ func TestPatternGoesOnAfterAnotherTry(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if sent := d.Drain(); len(sent) != 1 || string(sent[0].Value) != "bad" || tries != 4 {
-		t.Errorf("after %d tries %v", tries, sent)
+	if sent := d.Drain(); len(sent) != 1 || string(sent[0].Value) != "bad" || attempts != 4 {
+		t.Errorf("after %d attempts: %v", attempts, sent)
 	}
 }

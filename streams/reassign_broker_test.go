@@ -18,8 +18,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// merging starts a static member whose one sub-topology copies the topics to the output.
-func (w *wordCount) merging(dir string, change func(*streams.Config), topics ...string) *follower {
+// startCopier starts a static member whose single sub-topology copies the topics to the output.
+func (w *wordCount) startCopier(dir string, change func(*streams.Config), topics ...string) *startedApp {
 	w.t.Helper()
 	b := streams.NewBuilder()
 	streams.FromTopics(b, topics, serde.String(), serde.String()).To(w.prefix+"-each", serde.String(), serde.String())
@@ -39,7 +39,7 @@ func (w *wordCount) merging(dir string, change func(*streams.Config), topics ...
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return &follower{app: app, running: runApp(w.t, app)}
+	return &startedApp{app: app, runningApp: runApp(w.t, app)}
 }
 
 func (w *wordCount) grow(topic string, partitions int) {
@@ -55,24 +55,24 @@ func TestRollingRestartAndRollbackOfStaticMembersOnBroker(t *testing.T) {
 	w := wordCountOn(t, embedded(t), streams.AtLeastOnce)
 	first, second := w.prefix+"-lines", w.prefix+"-counts"
 	dirs := []string{t.TempDir(), t.TempDir()}
-	apps := []*follower{w.merging(dirs[0], nil, first), w.merging(dirs[1], nil, first)}
-	w.awaitReads(map[string]int{first: 3}, apps...)
+	apps := []*startedApp{w.startCopier(dirs[0], nil, first), w.startCopier(dirs[1], nil, first)}
+	w.awaitPartitions(map[string]int{first: 3}, apps...)
 	for _, topics := range [][]string{{first, second}, {first}} {
 		want := map[string]int{}
 		for _, topic := range topics {
 			want[topic] = 3
 		}
-		for i, dir := range dirs { // of two versions with one instance each, the newer runs
-			if err := apps[i].end(); err != nil {
+		for i, dir := range dirs { // with one instance of each version, the newer version runs
+			if err := apps[i].shutdown(); err != nil {
 				t.Fatal(err)
 			}
-			apps[i] = w.merging(dir, nil, topics...)
-			w.awaitReads(want, apps...)
+			apps[i] = w.startCopier(dir, nil, topics...)
+			w.awaitPartitions(want, apps...)
 		}
 	}
 }
 
-// Once while the app runs, and once while it is stopped.
+// A partition is added once while the app runs, and once while it is stopped.
 func TestAddedPartitionIsReadFromItsStartOnBroker(t *testing.T) {
 	t.Parallel()
 	w := wordCountOn(t, embedded(t), streams.AtLeastOnce)
@@ -96,29 +96,29 @@ func TestAddedPartitionIsReadFromItsStartOnBroker(t *testing.T) {
 			}
 		}
 	}
-	await := func(app *follower, partitions int) {
-		w.awaitReads(map[string]int{in: partitions}, app)
+	await := func(app *startedApp, partitions int) {
+		w.awaitPartitions(map[string]int{in: partitions}, app)
 		if got := cl.PollFetches(t.Context()).Records(); len(got) != 1 || string(got[0].Value) != fmt.Sprint(partitions-1) {
 			t.Fatalf("output %v", got)
 		}
 	}
-	app := w.merging(w.dir, toEnd, in)
-	w.awaitReads(map[string]int{in: 3}, app)
+	app := w.startCopier(w.dir, toEnd, in)
+	w.awaitPartitions(map[string]int{in: 3}, app)
 	add(3)
 	await(app, 4)
-	if err := app.end(); err != nil {
+	if err := app.shutdown(); err != nil {
 		t.Fatal(err)
 	}
 	add(4)
-	await(w.merging(w.dir, toEnd, in), 5)
+	await(w.startCopier(w.dir, toEnd, in), 5)
 }
 
-func TestDeletedSourceEndsTheAppOnBroker(t *testing.T) {
+func TestDeletedSourceStopsTheAppOnBroker(t *testing.T) {
 	t.Parallel()
 	w := wordCountOn(t, embedded(t), streams.AtLeastOnce)
 	in := w.prefix + "-lines"
-	app := w.merging(w.dir, nil, in)
-	w.awaitReads(map[string]int{in: 3}, app)
+	app := w.startCopier(w.dir, nil, in)
+	w.awaitPartitions(map[string]int{in: 3}, app)
 	if _, err := kadm.NewClient(w.cl).DeleteTopic(t.Context(), in); err != nil {
 		t.Fatal(err)
 	}
@@ -126,16 +126,16 @@ func TestDeletedSourceEndsTheAppOnBroker(t *testing.T) {
 		t.Fatalf("ended with %v", app.err)
 	}
 	w.put(in, 2, 0)
-	app = w.merging(w.dir, nil, in)
-	if <-app.app.Ready(); !maps.Equal(reads(app), map[string]int{in: 2}) {
-		t.Errorf("reads %v", reads(app))
+	app = w.startCopier(w.dir, nil, in)
+	if <-app.app.Ready(); !maps.Equal(assignedPartitions(app), map[string]int{in: 2}) {
+		t.Errorf("reads %v", assignedPartitions(app))
 	}
 }
 
-// warnings sends the lines of a log to a channel, as far as it has room.
-type warnings chan string
+// logLines sends log lines to a channel, and drops them if it is full.
+type logLines chan string
 
-func (w warnings) Write(line []byte) (int, error) {
+func (w logLines) Write(line []byte) (int, error) {
 	select {
 	case w <- string(line):
 	default:
@@ -143,7 +143,7 @@ func (w warnings) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// awaitTopic waits until a broker shows a topic, or no longer does. Apache Kafka may take seconds for that.
+// awaitTopic waits until a topic appears in or disappears from the metadata, which can take seconds on Apache Kafka.
 func (w *wordCount) awaitTopic(topic string, shown bool) {
 	w.t.Helper()
 	for tick := time.NewTicker(20 * time.Millisecond); ; <-tick.C {
@@ -166,8 +166,8 @@ func TestMissingOutputIsReportedAtTheStartOnBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.awaitTopic(out, false)
-	log := make(warnings, 1)
-	app := w.merging(w.dir, func(c *streams.Config) {
+	log := make(logLines, 1)
+	app := w.startCopier(w.dir, func(c *streams.Config) {
 		c.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	}, in)
 	if line := <-log; !strings.Contains(line, "output topic does not exist") || !strings.Contains(line, out) {
@@ -178,7 +178,7 @@ func TestMissingOutputIsReportedAtTheStartOnBroker(t *testing.T) {
 		t.Fatalf("ended with %v", app.err)
 	}
 	w.put(out, 1, 0)
-	app = w.merging(w.dir, nil, in)
+	app = w.startCopier(w.dir, nil, in)
 	for tick := time.NewTicker(20 * time.Millisecond); ; <-tick.C {
 		if drained, err := app.app.Drained(t.Context()); err != nil {
 			t.Fatal(err)

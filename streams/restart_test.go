@@ -17,14 +17,14 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// life is a task whose process dies and comes back: it keeps what a Kafka and a
-// disk would keep, the committed offset, the changelogs and the database.
-type life struct {
-	topo *streams.Topology
-	disk statestore.DB
-	logs map[string][]processor.Message // changelogs, as committed
-	at   task.Offset                    // as committed
-	in   []processor.Message
+// restartableTask is a task that can crash and restart. It keeps what Kafka and a disk would keep: the committed offset,
+// the changelogs and the database.
+type restartableTask struct {
+	topo      *streams.Topology
+	disk      statestore.DB
+	logs      map[string][]processor.Message // changelogs, as committed
+	committed task.Offset                    // as committed
+	in        []processor.Message
 
 	task *task.Task
 	sent []processor.Message // not committed
@@ -37,7 +37,7 @@ type tester interface {
 	Fatal(args ...any)
 }
 
-func newLife(t tester, build func(b *builder)) *life {
+func newRestartableTask(t tester, build func(b *builder)) *restartableTask {
 	t.Helper()
 	b := streams.NewBuilder()
 	build(b)
@@ -45,7 +45,7 @@ func newLife(t tester, build func(b *builder)) *life {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &life{topo: topo, logs: map[string][]processor.Message{}, at: task.Offset{TP: task.TP{Topic: "in"}}}
+	l := &restartableTask{topo: topo, logs: map[string][]processor.Message{}, committed: task.Offset{TP: task.TP{Topic: "in"}}}
 	if l.disk, err = statestore.Memory().Open(""); err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func newLife(t tester, build func(b *builder)) *life {
 }
 
 // Send implements task.Collector.
-func (l *life) Send(o *processor.Outgoing) error {
+func (l *restartableTask) Send(o *processor.Outgoing) error {
 	l.sent = append(l.sent, processor.Message{
 		Topic: o.Topic, Key: bytes.Clone(o.Key), Value: bytes.Clone(o.Value), Timestamp: o.Timestamp, Headers: cloned(o.Headers),
 	})
@@ -69,8 +69,8 @@ func cloned(headers []processor.Header) []processor.Header {
 	return own
 }
 
-// start opens the task as a new process would, and reads on from the commit.
-func (l *life) start(t tester) {
+// start opens the task as a new process would, and resumes from the committed offset.
+func (l *restartableTask) start(t tester) {
 	t.Helper()
 	memory, err := statestore.Memory().Open("")
 	if err != nil {
@@ -82,7 +82,7 @@ func (l *life) start(t tester) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	l.task.Resume(l.at, l.at.Metadata != "")
+	l.task.Resume(l.committed, l.committed.Metadata != "")
 	for _, c := range l.task.Changelogs() {
 		log := l.logs[c.Topic]
 		if err := l.task.Restore(c.Topic, log[max(0, c.Position):], int64(len(log))); err != nil {
@@ -95,12 +95,12 @@ func (l *life) start(t tester) {
 	if err := l.task.Start(); err != nil {
 		t.Fatal(err)
 	}
-	for i := int(l.at.Offset); i < len(l.in); i++ {
+	for i := int(l.committed.Offset); i < len(l.in); i++ {
 		l.process(t, l.in[i])
 	}
 }
 
-func (l *life) process(t tester, m processor.Message) {
+func (l *restartableTask) process(t tester, m processor.Message) {
 	t.Helper()
 	if err := l.task.Enqueue(&m); err != nil {
 		t.Fatal(err)
@@ -113,8 +113,8 @@ func (l *life) process(t tester, m processor.Message) {
 	}
 }
 
-// pipe takes records: key@time, or key=value@time.
-func (l *life) pipe(t tester, recs string) {
+// pipe processes records written as key@time or key=value@time.
+func (l *restartableTask) pipe(t tester, recs string) {
 	t.Helper()
 	for w := range strings.FieldsSeq(recs) {
 		var at int64
@@ -133,13 +133,13 @@ func (l *life) pipe(t tester, recs string) {
 }
 
 // commit commits everything that was processed.
-func (l *life) commit(t tester) {
+func (l *restartableTask) commit(t tester) {
 	t.Helper()
 	if err := l.task.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	for _, o := range l.task.Offsets() {
-		l.at = o
+		l.committed = o
 	}
 	acked := map[string]int64{}
 	for _, m := range l.sent {
@@ -157,9 +157,8 @@ func (l *life) commit(t tester) {
 	}
 }
 
-// crash ends the process: what was not committed is gone, and so is the disk if
-// wipe says so.
-func (l *life) crash(t tester, wipe bool) {
+// crash restarts the task. Uncommitted work is lost, and so is the disk if wipe is set.
+func (l *restartableTask) crash(t tester, wipe bool) {
 	t.Helper()
 	if err := l.task.Close(); err != nil {
 		t.Fatal(err)
@@ -173,21 +172,21 @@ func (l *life) crash(t tester, wipe bool) {
 	l.start(t)
 }
 
-func pending() map[string]func(b *builder) {
+func bufferingTopologies() map[string]func(b *builder) {
 	ms := time.Millisecond
 	byKey := func(b *builder) *streams.Grouped[string, string] { return streams.GroupByKey(from(b, "in")) }
 	return map[string]func(b *builder){
 		"time windows on close": func(b *builder) {
-			frames(byKey(b).WindowedBy(streams.Tumbling(10*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+			showWindows(byKey(b).WindowedBy(streams.Tumbling(10*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
 		"sliding windows on close": func(b *builder) {
-			frames(byKey(b).WindowedBy(streams.Sliding(10*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+			showWindows(byKey(b).WindowedBy(streams.Sliding(10*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
 		"sessions on close": func(b *builder) {
-			frames(byKey(b).WindowedBySession(streams.Sessions(10*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+			showWindows(byKey(b).WindowedBySession(streams.Sessions(10*ms)).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
 		"suppressed until closed": func(b *builder) {
-			frames(byKey(b).WindowedBy(streams.Tumbling(10*ms)).Count().Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
+			showWindows(byKey(b).WindowedBy(streams.Tumbling(10*ms)).Count().Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
 		},
 		"join with late rows": func(b *builder) {
 			s := from(b, "in")
@@ -206,16 +205,14 @@ func pending() map[string]func(b *builder) {
 	}
 }
 
-// TestPendingResultsSurviveACrash: wherever the process dies between two
-// commits, with or without its disk, the committed results are those of a
-// process that lived, each once: what waited for its time is not forgotten, and
-// what was emitted and committed is not emitted again.
+// TestPendingResultsSurviveACrash crashes a task at every point between commits, with and without losing its disk. The
+// committed results must equal those of a run without a crash: no buffered result is lost, and none is emitted twice.
 func TestPendingResultsSurviveACrash(t *testing.T) {
 	recs := strings.Fields("a@11 b@12 a@15 b@31 a@33 c@34 a@75 b@76 a@77 c@500 a@501 b@900 a@1500")
-	for name, build := range pending() {
+	for name, build := range bufferingTopologies() {
 		for _, wipe := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s wipe=%v", name, wipe), func(t *testing.T) {
-				want := newLife(t, build)
+				want := newRestartableTask(t, build)
 				for _, r := range recs {
 					want.pipe(t, r)
 					want.commit(t)
@@ -224,7 +221,7 @@ func TestPendingResultsSurviveACrash(t *testing.T) {
 					t.Fatalf("only %v came out", want.out)
 				}
 				for at := range recs {
-					l := newLife(t, build)
+					l := newRestartableTask(t, build)
 					for i, r := range recs {
 						l.pipe(t, r)
 						if i == at {

@@ -42,7 +42,7 @@ func (p *ticker) Process(r streams.Record[string, string]) error {
 
 func (p *ticker) Close() error { return nil }
 
-// failBad fails for the key "bad" as long as failing says so, and sends the other keys to "out".
+// failBad fails for the key "bad" while failing returns true, and sends the other keys to "out".
 func failBad[K, V any](s *streams.Stream[K, V], failing func() bool) {
 	streams.Map(s, func(k K, _ V) (string, string) {
 		key := strings.Fields(strings.Trim(fmt.Sprint(k), "{}"))[0]
@@ -53,9 +53,9 @@ func failBad[K, V any](s *streams.Stream[K, V], failing func() bool) {
 	}).To("out", str, str)
 }
 
-// heldResults has a topology for each operator that emits results apart from their records, and the dead letter's value and
-// origin if "bad" at offset 0 and "good" at 1 are followed by a much later record.
-func heldResults() map[string]struct {
+// deferredResults has a topology for each operator that defers its results. value and offset are those of the expected
+// dead letter when "bad" at offset 0 and "good" at offset 1 are followed by a much later record.
+func deferredResults() map[string]struct {
 	build  func(b *builder, failing func() bool)
 	value  string
 	offset int64
@@ -108,13 +108,13 @@ func sentKeys(d *streamstest.Driver) (keys []string) {
 
 func TestFailedResultKeepsItsRecord(t *testing.T) {
 	t.Parallel()
-	for name, test := range heldResults() {
+	for name, test := range deferredResults() {
 		t.Run(name, func(t *testing.T) {
-			var asked []string
+			var events []string
 			d := start(t, func(b *builder) { test.build(b, func() bool { return true }) },
 				streamstest.OnError(func(e streams.ErrorEvent) streams.Decision {
 					m := e.Message
-					asked = append(asked, fmt.Sprintf("%s=%s from %s-%d at %d, %t", m.Key, m.Value, e.Topic, e.Partition, e.Offset, e.Result))
+					events = append(events, fmt.Sprintf("%s=%s from %s-%d at %d, %t", m.Key, m.Value, e.Topic, e.Partition, e.Offset, e.Result))
 					return streams.DeadLetter
 				}))
 			in := streamstest.Input(d, "in", str, str)
@@ -124,7 +124,7 @@ func TestFailedResultKeepsItsRecord(t *testing.T) {
 				}
 			}
 			want := fmt.Sprintf("bad=%s from in-0 at %d", test.value, test.offset)
-			if diff := cmp.Diff([]string{want + ", true"}, asked); diff != "" {
+			if diff := cmp.Diff([]string{want + ", true"}, events); diff != "" {
 				t.Error(diff)
 			}
 			letters := d.DeadLetters()
@@ -136,7 +136,7 @@ func TestFailedResultKeepsItsRecord(t *testing.T) {
 				t.Errorf("dead letter %s, want %s and no replay: %+v", got, want, l)
 			}
 			if keys := sentKeys(d); !slices.Contains(keys, "good") {
-				t.Errorf("the result behind the failed one is missing from %v", keys)
+				t.Errorf("the result after the failed one is missing from %v", keys)
 			}
 		})
 	}
@@ -144,10 +144,10 @@ func TestFailedResultKeepsItsRecord(t *testing.T) {
 
 func TestFailedResultIsNamedByTheError(t *testing.T) {
 	t.Parallel()
-	for name, test := range heldResults() {
+	for name, test := range deferredResults() {
 		d := start(t, func(b *builder) { test.build(b, func() bool { return true }) })
 		in := streamstest.Input(d, "in", str, str)
-		_, _ = in.Pipe("bad", "x", 1), in.Pipe("good", "x", 2) // the driver keeps an error
+		_, _ = in.Pipe("bad", "x", 1), in.Pipe("good", "x", 2) // the driver returns the same error from later calls
 		err := in.Pipe("later", "x", 100)
 		if text := fmt.Sprint(err); !strings.Contains(text, `for key "bad`) || !strings.Contains(text, "in-0 at offset") {
 			t.Errorf("%s: %v", name, err)
@@ -155,9 +155,9 @@ func TestFailedResultIsNamedByTheError(t *testing.T) {
 	}
 }
 
-func TestFailedResultIsTriedAgain(t *testing.T) {
+func TestFailedResultIsRetried(t *testing.T) {
 	t.Parallel()
-	for name, test := range heldResults() {
+	for name, test := range deferredResults() {
 		if name == "punctuation" {
 			continue // it keeps its keys outside a store
 		}
@@ -169,7 +169,7 @@ func TestFailedResultIsTriedAgain(t *testing.T) {
 					return decision
 				}))
 			in := streamstest.Input(d, "in", str, str)
-			_, _, _ = in.Pipe("bad", "x", 1), in.Pipe("good", "x", 2), in.Pipe("later", "x", 100) // the driver keeps an error
+			_, _, _ = in.Pipe("bad", "x", 1), in.Pipe("good", "x", 2), in.Pipe("later", "x", 100) // the driver returns the same error from later calls
 			for range 3 {
 				if err := d.AdvanceWallClock(time.Minute); err != nil {
 					t.Fatal(name, err)
@@ -183,12 +183,12 @@ func TestFailedResultIsTriedAgain(t *testing.T) {
 	}
 }
 
-// A session that has closed is gone, whatever a cache still has, unless Retention keeps it.
+// A closed session is not merged, even if it is still in the cache, unless Retention keeps it.
 func TestClosedSessionIsMergedOnlyWhileItIsRetained(t *testing.T) {
 	t.Parallel()
 	for want, opts := range map[string][]streams.Option{"=1@": nil, "=2@": {streams.Retention(time.Second)}} {
 		d := start(t, func(b *builder) {
-			frames(streams.GroupByKey(from(b, "in")).WindowedBySession(streams.Sessions(10*time.Millisecond)).Count(opts...), digits{})
+			showWindows(streams.GroupByKey(from(b, "in")).WindowedBySession(streams.Sessions(10*time.Millisecond)).Count(opts...), digits{})
 		})
 		pipe(t, d, "in a=x@100 b=x@115", new([]string))
 		if got := pipe(t, d, "in a=x@108", new([]string)); !strings.Contains(got, want) {
@@ -197,9 +197,9 @@ func TestClosedSessionIsMergedOnlyWhileItIsRetained(t *testing.T) {
 	}
 }
 
-func TestResultIsNotDelayedForEver(t *testing.T) {
+func TestResultIsNotDelayedForever(t *testing.T) {
 	t.Parallel()
-	d := start(t, func(b *builder) { heldResults()["cache"].build(b, func() bool { return true }) },
+	d := start(t, func(b *builder) { deferredResults()["cache"].build(b, func() bool { return true }) },
 		streamstest.OnError(func(streams.ErrorEvent) streams.Decision { return streams.Delay }))
 	err := streamstest.Input(d, "in", str, str).Pipe("bad", "x", 1)
 	for i := 0; i < 20 && err == nil; i++ {

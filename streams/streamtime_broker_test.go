@@ -23,7 +23,7 @@ func (w *wordCount) countLines(stateDir string) {
 		lines.WindowedBySession(streams.Sessions(time.Minute)).Count(),
 		streams.Cogroup(lines, oneMore).WindowedBy(streams.Hopping(time.Hour, time.Hour)).Aggregate(zero, digits{}),
 	} {
-		t.ToStream().To(w.prefix+"-counts", frame{}, digits{})
+		t.ToStream().To(w.prefix+"-counts", windowText{}, digits{})
 	}
 	topology, err := b.Build()
 	if err != nil {
@@ -39,8 +39,8 @@ func (w *wordCount) countLines(stateDir string) {
 	w.run(app)
 }
 
-// TestLateLinesAfterARestart: a line that comes hours late changes nothing in windows that have
-// closed, also if the application has started again since, here or on another machine.
+// TestLateLinesAfterARestart checks that a line that is hours late does not change closed windows after a restart, with
+// the same or an empty state directory.
 func TestLateLinesAfterARestart(t *testing.T) {
 	t.Parallel() // it mostly waits
 	for _, g := range []streams.Guarantee{streams.AtLeastOnce, streams.ExactlyOnceV2} {

@@ -22,7 +22,7 @@ import (
 // ms is a time in milliseconds.
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// single counts what in has; double counts it as two streams, of values v and w.
+// single groups topic "in" by key; double cogroups it as two streams, with the values v and w.
 func single(b *builder) *streams.Grouped[string, string] { return streams.GroupByKey(from(b, "in")) }
 
 func double(b *builder) *streams.Cogrouped[string, int64] {
@@ -37,8 +37,8 @@ func zero() int64                        { return 0 }
 func oneMore(_, _ string, n int64) int64 { return n + 1 }
 func added(_ string, a, b int64) int64   { return a + b }
 
-// last returns the rows that came out and were not deleted.
-func (l *life) last() map[string]string {
+// last returns the latest emitted value of each row that was not deleted.
+func (l *restartableTask) last() map[string]string {
 	rows := map[string]string{}
 	for _, r := range l.out {
 		key, rest, _ := strings.Cut(r, "=")
@@ -51,10 +51,9 @@ func (l *life) last() map[string]string {
 	return rows
 }
 
-// TestLateRecordsReplaceNothing: records that come after others, of another key,
-// another stream or before a restart, have moved stream time. What is on time is
-// added to what was counted, what is late leaves it alone.
-func TestLateRecordsReplaceNothing(t *testing.T) {
+// TestLateRecordsDoNotOverwriteWindows sends records after stream time was advanced by another key, by another stream, or
+// before a restart. On-time records must add to the existing counts, and late ones must not change them.
+func TestLateRecordsDoNotOverwriteWindows(t *testing.T) {
 	for name, tc := range map[string]struct {
 		build func(b *builder)
 		recs  string // "|" is a commit and a crash
@@ -62,57 +61,57 @@ func TestLateRecordsReplaceNothing(t *testing.T) {
 	}{
 		"cogroup in windows, one stream ahead": {
 			func(b *builder) {
-				frames(double(b).WindowedBy(streams.Tumbling(ms(60)).Grace(ms(60))).Aggregate(zero, digits{}), digits{})
+				showWindows(double(b).WindowedBy(streams.Tumbling(ms(60)).Grace(ms(60))).Aggregate(zero, digits{}), digits{})
 			},
 			"a@1 a@2 a@3 b@200 a=w@3",
 			map[string]string{"a[0,60)": "3", "b[180,240)": "1"},
 		},
 		"cogroup in sliding windows, one stream ahead": {
 			func(b *builder) {
-				frames(double(b).WindowedBy(streams.Sliding(ms(10))).Aggregate(zero, digits{}), digits{})
+				showWindows(double(b).WindowedBy(streams.Sliding(ms(10))).Aggregate(zero, digits{}), digits{})
 			},
 			"a@20 a@20 b@200 a=w@20",
 			map[string]string{"a[10,20)": "2", "b[190,200)": "1"},
 		},
 		"cogroup in sessions, one stream ahead": {
 			func(b *builder) {
-				frames(double(b).WindowedBySession(streams.Sessions(ms(10))).Aggregate(zero, added, digits{}), digits{})
+				showWindows(double(b).WindowedBySession(streams.Sessions(ms(10))).Aggregate(zero, added, digits{}), digits{})
 			},
 			"a@20 a@20 b@200 a=w@20",
 			map[string]string{"a[20,20)": "2", "b[200,200)": "1"},
 		},
 		"tumbling, late after a restart": {
-			func(b *builder) { frames(single(b).WindowedBy(streams.Tumbling(ms(60))).Count(), digits{}) },
+			func(b *builder) { showWindows(single(b).WindowedBy(streams.Tumbling(ms(60))).Count(), digits{}) },
 			"a@2 a@2 a@2 b@200 | a@2 b@300",
 			map[string]string{"a[0,60)": "3", "b[180,240)": "1", "b[300,360)": "1"},
 		},
 		"hopping without cache, late after a restart": {
 			func(b *builder) {
-				frames(single(b).WindowedBy(streams.Hopping(ms(60), ms(30))).Count(streams.NoCache()), digits{})
+				showWindows(single(b).WindowedBy(streams.Hopping(ms(60), ms(30))).Count(streams.NoCache()), digits{})
 			},
 			"a@2 a@2 b@200 | a@2",
 			map[string]string{"a[0,60)": "2", "b[150,210)": "1", "b[180,240)": "1"},
 		},
 		"sliding, late after a restart": {
-			func(b *builder) { frames(single(b).WindowedBy(streams.Sliding(ms(10))).Count(), digits{}) },
+			func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10))).Count(), digits{}) },
 			"a@20 a@20 b@200 | a@20",
 			map[string]string{"a[10,20)": "2", "b[190,200)": "1"},
 		},
 		"sessions, late after a restart": {
-			func(b *builder) { frames(single(b).WindowedBySession(streams.Sessions(ms(10))).Count(), digits{}) },
+			func(b *builder) { showWindows(single(b).WindowedBySession(streams.Sessions(ms(10))).Count(), digits{}) },
 			"a@20 a@20 b@200 | a@20",
 			map[string]string{"a[20,20)": "2", "b[200,200)": "1"},
 		},
 		"longer retention, late after a restart": {
 			func(b *builder) {
-				frames(single(b).WindowedBy(streams.Tumbling(ms(60))).Count(streams.Retention(time.Hour)), digits{})
+				showWindows(single(b).WindowedBy(streams.Tumbling(ms(60))).Count(streams.Retention(time.Hour)), digits{})
 			},
 			"a@2 a@2 b@200 | a@2",
 			map[string]string{"a[0,60)": "2", "b[180,240)": "1"},
 		},
 		"on close, late after a restart": {
 			func(b *builder) {
-				frames(single(b).WindowedBy(streams.Tumbling(ms(60))).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+				showWindows(single(b).WindowedBy(streams.Tumbling(ms(60))).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 			},
 			"a@2 a@2 b@200 | a@2 b@300",
 			map[string]string{"a[0,60)": "2", "b[180,240)": "1"},
@@ -120,7 +119,7 @@ func TestLateRecordsReplaceNothing(t *testing.T) {
 		"final sessions the gap apart": {
 			func(b *builder) {
 				counts := single(b).WindowedBySession(streams.Sessions(ms(5))).Count()
-				frames(counts.Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
+				showWindows(counts.Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
 			},
 			"a@1000 b@1005 a@1005 b@2000",
 			map[string]string{"a[1000,1005)": "2", "b[1005,1005)": "1"},
@@ -128,18 +127,18 @@ func TestLateRecordsReplaceNothing(t *testing.T) {
 		"final sliding windows in their last millisecond": {
 			func(b *builder) {
 				counts := single(b).WindowedBy(streams.Sliding(ms(10))).Count()
-				frames(counts.Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
+				showWindows(counts.Suppress(streams.UntilWindowCloses(streams.Unbounded())), digits{})
 			},
 			"a@1000 b@1000 a@1000 b@2000",
 			map[string]string{"a[990,1000)": "2", "b[990,1000)": "1"},
 		},
 		"sessions the gap apart": {
-			func(b *builder) { frames(single(b).WindowedBySession(streams.Sessions(ms(5))).Count(), digits{}) },
+			func(b *builder) { showWindows(single(b).WindowedBySession(streams.Sessions(ms(5))).Count(), digits{}) },
 			"a@1000 b@1005 a@1005",
 			map[string]string{"a[1000,1005)": "2", "b[1005,1005)": "1"},
 		},
 		"sliding windows of records their size apart": {
-			func(b *builder) { frames(single(b).WindowedBy(streams.Sliding(ms(10))).Count(), digits{}) },
+			func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10))).Count(), digits{}) },
 			"a@20 b@29 b@30 a@30",
 			map[string]string{
 				"a[10,20)": "1", "a[20,30)": "2", "a[21,31)": "1", "b[19,29)": "1", "b[20,30)": "2", "b[30,40)": "1",
@@ -148,7 +147,7 @@ func TestLateRecordsReplaceNothing(t *testing.T) {
 	} {
 		for _, wipe := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, wipe=%v", name, wipe), func(t *testing.T) {
-				l := newLife(t, tc.build)
+				l := newRestartableTask(t, tc.build)
 				for i, recs := range strings.Split(tc.recs, "|") {
 					if i > 0 {
 						l.crash(t, wipe)
@@ -166,9 +165,9 @@ func TestLateRecordsReplaceNothing(t *testing.T) {
 	}
 }
 
-// TestWindowedTablesMeetAfterTheirTime: what a cache has held back until a commit meets
-// the rows of other tables, though stream time has passed their windows meanwhile.
-func TestWindowedTablesMeetAfterTheirTime(t *testing.T) {
+// TestCachedWindowsJoinAfterClosing checks that updates cached until a commit still join with the other table's rows,
+// even if stream time has passed their windows by then.
+func TestCachedWindowsJoinAfterClosing(t *testing.T) {
 	join := func(_ streams.Windowed[string], l, r int64) int64 { return 10*l + r }
 	for name, tc := range map[string]struct {
 		count func(b *builder, opts ...streams.Option) *streams.Table[streams.Windowed[string], int64]
@@ -184,8 +183,8 @@ func TestWindowedTablesMeetAfterTheirTime(t *testing.T) {
 		for _, opts := range [][]streams.Option{{}, {streams.NoCache()}} {
 			for _, stored := range [][]streams.Option{{}, {store("joined")}} {
 				t.Run(fmt.Sprintf("%s, uncached=%d, stored=%d", name, len(opts), len(stored)), func(t *testing.T) {
-					l := newLife(t, func(b *builder) {
-						frames(streams.JoinTables(tc.count(b), tc.count(b, opts...), join, stored...), digits{})
+					l := newRestartableTask(t, func(b *builder) {
+						showWindows(streams.JoinTables(tc.count(b), tc.count(b, opts...), join, stored...), digits{})
 					})
 					l.pipe(t, "a@2 a@2 b@200")
 					l.commit(t)
@@ -198,8 +197,8 @@ func TestWindowedTablesMeetAfterTheirTime(t *testing.T) {
 	}
 }
 
-// older turns a commit into one of a release that did not keep the time of windows.
-func older(t *testing.T, metadata string) string {
+// legacyMetadata converts commit metadata to the format of a release that did not store the windows' stream time.
+func legacyMetadata(t *testing.T, metadata string) string {
 	t.Helper()
 	m := task.DecodeMetadata(metadata)
 	b := binary.BigEndian.AppendUint64([]byte{2}, uint64(m.Time))
@@ -214,27 +213,27 @@ func older(t *testing.T, metadata string) string {
 	return base64.StdEncoding.EncodeToString(b)
 }
 
-// TestCommitsWithoutTheTimeOfWindows: an application whose last commit is of an older
-// release goes on; a late record replaces nothing there either.
-func TestCommitsWithoutTheTimeOfWindows(t *testing.T) {
+// TestLegacyCommitMetadata checks that an application resumes from a commit of an older release, and that late records
+// still do not overwrite windows.
+func TestLegacyCommitMetadata(t *testing.T) {
 	for name, build := range map[string]func(b *builder){
-		"tumbling": func(b *builder) { frames(single(b).WindowedBy(streams.Tumbling(ms(60))).Count(), digits{}) },
+		"tumbling": func(b *builder) { showWindows(single(b).WindowedBy(streams.Tumbling(ms(60))).Count(), digits{}) },
 		"on close": func(b *builder) {
-			frames(single(b).WindowedBy(streams.Tumbling(ms(60))).EmitStrategy(streams.OnWindowClose).Count(), digits{})
+			showWindows(single(b).WindowedBy(streams.Tumbling(ms(60))).EmitStrategy(streams.OnWindowClose).Count(), digits{})
 		},
-		"sliding":  func(b *builder) { frames(single(b).WindowedBy(streams.Sliding(ms(10))).Count(), digits{}) },
-		"sessions": func(b *builder) { frames(single(b).WindowedBySession(streams.Sessions(ms(10))).Count(), digits{}) },
+		"sliding":  func(b *builder) { showWindows(single(b).WindowedBy(streams.Sliding(ms(10))).Count(), digits{}) },
+		"sessions": func(b *builder) { showWindows(single(b).WindowedBySession(streams.Sessions(ms(10))).Count(), digits{}) },
 	} {
 		for _, wipe := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, wipe=%v", name, wipe), func(t *testing.T) {
-				l := newLife(t, build)
+				l := newRestartableTask(t, build)
 				l.pipe(t, "a@20 a@20 a@20 b@200")
 				l.commit(t)
 				want := l.last()
 				if len(want) == 0 {
 					t.Fatal("nothing came out")
 				}
-				l.at.Metadata = older(t, l.at.Metadata)
+				l.committed.Metadata = legacyMetadata(t, l.committed.Metadata)
 				l.crash(t, wipe)
 				l.pipe(t, "a@20 b@200")
 				l.commit(t)
@@ -249,9 +248,9 @@ func TestCommitsWithoutTheTimeOfWindows(t *testing.T) {
 	}
 }
 
-// TestStoresOfWindowsOpenAsTheyAre: stores that keep their rows a millisecond longer than
-// in an older release open what it has written.
-func TestStoresOfWindowsOpenAsTheyAre(t *testing.T) {
+// TestOlderWindowStoresStillOpen checks that stores whose retention is 1 ms longer than in an older release can open that
+// release's data.
+func TestOlderWindowStoresStillOpen(t *testing.T) {
 	const minutes = 60_000
 	b := streams.NewBuilder()
 	in := from(b, "in")
@@ -295,9 +294,9 @@ func TestStoresOfWindowsOpenAsTheyAre(t *testing.T) {
 	}
 }
 
-// TestJoinMeetsToTheLastMillisecond: a record meets one that is as far away as the
-// window allows, whatever other keys did meanwhile.
-func TestJoinMeetsToTheLastMillisecond(t *testing.T) {
+// TestJoinBoundsAreInclusive checks that records exactly a window apart are joined, even after other keys have advanced
+// stream time.
+func TestJoinBoundsAreInclusive(t *testing.T) {
 	for name, tc := range map[string]struct {
 		windows streams.JoinWindows
 		recs    string
@@ -309,7 +308,7 @@ func TestJoinMeetsToTheLastMillisecond(t *testing.T) {
 		"right one later by 5 at least": {within(0).Before(ms(-5)).After(ms(10)), "a@100 b@110 a=w@110", []string{"a=vw@110"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLife(t, func(b *builder) {
+			l := newRestartableTask(t, func(b *builder) {
 				in := from(b, "in")
 				of := func(value string) *strs { return in.Filter(func(_, v string) bool { return v == value }) }
 				to(streams.Join(of("v"), of("w"), func(_, v, w string) string { return v + w }, tc.windows), "out", str)
@@ -323,19 +322,19 @@ func TestJoinMeetsToTheLastMillisecond(t *testing.T) {
 	}
 }
 
-// counted is a record that counts, or the window or session that it made.
+// counted is an accepted record, or a window or session with its count.
 type counted struct{ start, end, n int64 }
 
-// plain counts by hand: it keeps all it needs and looks at each window on its own.
-type plain struct {
+// referenceCounter is a naive model of windowed counts that checks each window separately.
+type referenceCounter struct {
 	kind, emit string
-	size, hop  int64 // the size of a sliding window and the gap of a session, too
+	size, hop  int64 // size is also the sliding window size or the session gap
 	grace, now int64
 	rows       map[string][]counted // by key
 }
 
-// add counts a record; at is moved to where a sliding window has nothing to doubt.
-func (p *plain) add(key string, at int64) (moved int64) {
+// add counts a record. For sliding windows it adjusts at so that the expected result is unambiguous, and returns it.
+func (p *referenceCounter) add(key string, at int64) (moved int64) {
 	if p.kind == "sliding" && at+p.size+1 > p.now-p.grace {
 		at = max(at, p.now-p.grace) // late for all of its windows or for none
 	}
@@ -377,7 +376,7 @@ func (p *plain) add(key string, at int64) (moved int64) {
 }
 
 // check compares the rows of an application with what was counted.
-func (p *plain) check(t *rapid.T, got map[string]string) {
+func (p *referenceCounter) check(t *rapid.T, got map[string]string) {
 	want := map[string]string{}
 	for key, rows := range p.rows {
 		for _, r := range rows {
@@ -385,7 +384,7 @@ func (p *plain) check(t *rapid.T, got map[string]string) {
 				want[fmt.Sprintf("%s[%d,%d)", key, r.start, r.end)] = strconv.FormatInt(r.n, 10)
 				continue
 			}
-			for _, start := range []int64{max(0, r.start-p.size), r.start + 1} { // it ends one and begins one
+			for _, start := range []int64{max(0, r.start-p.size), r.start + 1} { // the window that ends at the record, and the one that starts after it
 				n := 0
 				for _, o := range rows {
 					if start <= o.start && o.start <= start+p.size {
@@ -403,8 +402,8 @@ func (p *plain) check(t *rapid.T, got map[string]string) {
 	}
 }
 
-// app returns the application that counts the same.
-func (p *plain) app(t *rapid.T) func(b *builder) {
+// app returns a topology that should compute the same counts.
+func (p *referenceCounter) app(t *rapid.T) func(b *builder) {
 	p.emit = rapid.SampledFrom([]string{"updates", "on close", "suppressed"}).Draw(t, "emit")
 	cogroup, opts := p.emit != "on close" && rapid.Bool().Draw(t, "cogroup"), []streams.Option{}
 	if rapid.Bool().Draw(t, "uncached") {
@@ -431,29 +430,27 @@ func (p *plain) app(t *rapid.T) func(b *builder) {
 		if p.emit == "suppressed" {
 			counts = counts.Suppress(streams.UntilWindowCloses(streams.Unbounded()))
 		}
-		frames(counts, digits{})
+		showWindows(counts, digits{})
 	}
 }
 
-// TestWindowsCountAsByHand: whatever the windows, the order of the records, the
-// streams that they come from, and however often the process dies between, with
-// its disk or without, the last row of each window is what counting by hand gives.
-// Rows that wait until their window has closed come once.
-func TestWindowsCountAsByHand(t *testing.T) {
+// TestWindowCountsMatchModel checks that the last row of each window matches the model for any window type, record order,
+// input stream and sequence of crashes, with or without the disk. Final results must be emitted only once.
+func TestWindowCountsMatchModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := &plain{now: -1, rows: map[string][]counted{}}
+		p := &referenceCounter{now: -1, rows: map[string][]counted{}}
 		p.kind = rapid.SampledFrom([]string{"aligned", "sliding", "session"}).Draw(t, "kind")
 		p.size = rapid.Int64Range(1, 30).Draw(t, "size")
 		p.hop = rapid.Int64Range(1, p.size).Draw(t, "hop")
 		p.grace = rapid.Int64Range(0, 30).Draw(t, "grace")
-		l := newLife(t, p.app(t))
+		l := newRestartableTask(t, p.app(t))
 		for range rapid.IntRange(1, 30).Draw(t, "records") {
 			key, value := rapid.SampledFrom([]string{"a", "b"}).Draw(t, "key"), rapid.SampledFrom([]string{"v", "w"}).Draw(t, "stream")
 			at := p.add(key, rapid.Int64Range(0, 150).Draw(t, "at"))
 			l.pipe(t, fmt.Sprintf("%s=%s@%d", key, value, at))
-			if next := rapid.SampledFrom([]string{"go on", "commit", "crash", "lose the disk"}).Draw(t, "then"); next == "commit" {
+			if next := rapid.SampledFrom([]string{"continue", "commit", "crash", "lose the disk"}).Draw(t, "then"); next == "commit" {
 				l.commit(t)
-			} else if next != "go on" {
+			} else if next != "continue" {
 				l.crash(t, next == "lose the disk")
 			}
 		}
@@ -461,7 +458,7 @@ func TestWindowsCountAsByHand(t *testing.T) {
 		l.commit(t)
 		got := l.last()
 		if p.emit != "updates" && len(got) != len(l.out) {
-			t.Fatalf("some rows came more than once: %v", l.out)
+			t.Fatalf("some rows were emitted more than once: %v", l.out)
 		}
 		maps.DeleteFunc(got, func(key, _ string) bool { return strings.HasPrefix(key, "end") })
 		p.check(t, got)

@@ -12,11 +12,10 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-// TestFullBufferShutsDown: a buffer that must not emit early ends the app, and
-// no error handler is asked.
+// TestFullBufferShutsDown checks that a full strict buffer stops the app without calling the error handler.
 func TestFullBufferShutsDown(t *testing.T) {
 	d := start(t, windowOperators()["suppress-strict"], streamstest.SkipErrors(func(err *processor.Error) {
-		t.Errorf("asked about %v", err)
+		t.Errorf("handler called for %v", err)
 	}))
 	in := streamstest.Input(d, "in", str, str)
 	if err := in.Pipe("a", "v", 1); err != nil {
@@ -27,22 +26,22 @@ func TestFullBufferShutsDown(t *testing.T) {
 	}
 }
 
-// TestWindowsThatMakeNoSense are refused where they are built.
-func TestWindowsThatMakeNoSense(t *testing.T) {
+// TestInvalidWindowsAreRejected checks that Build rejects them.
+func TestInvalidWindowsAreRejected(t *testing.T) {
 	closed := streams.UntilWindowCloses(streams.Unbounded())
 	for name, build := range map[string]func(b *builder){
 		"a session without gap": func(b *builder) { streams.GroupByKey(from(b, "in")).WindowedBySession(streams.Sessions(0)) },
-		"endless on close": func(b *builder) {
-			streams.GroupByKey(from(b, "in")).WindowedBy(window().Grace(streams.Forever)).EmitStrategy(streams.OnWindowClose)
+		"OnWindowClose with unlimited grace": func(b *builder) {
+			streams.GroupByKey(from(b, "in")).WindowedBy(minuteWindows().Grace(streams.Forever)).EmitStrategy(streams.OnWindowClose)
 		},
-		"nothing to close": func(b *builder) { streams.GroupByKey(from(b, "in")).Count().Suppress(closed) },
-		"final but early": func(b *builder) {
-			streams.GroupByKey(from(b, "in")).WindowedBy(window()).Count().Suppress(streams.UntilWindowCloses(streams.MaxRecords(1)))
+		"UntilWindowCloses without windows": func(b *builder) { streams.GroupByKey(from(b, "in")).Count().Suppress(closed) },
+		"UntilWindowCloses with early emit": func(b *builder) {
+			streams.GroupByKey(from(b, "in")).WindowedBy(minuteWindows()).Count().Suppress(streams.UntilWindowCloses(streams.MaxRecords(1)))
 		},
-		"no room": func(b *builder) {
+		"zero-size buffer": func(b *builder) {
 			streams.GroupByKey(from(b, "in")).Count().Suppress(streams.UntilTimeLimit(0, streams.MaxBytes(0)))
 		},
-		"cogroup of nothing": func(b *builder) {
+		"cogroup with a nil function": func(b *builder) {
 			streams.Cogroup[string, string, string](streams.GroupByKey(from(b, "in")), nil).Aggregate(empty, str)
 		},
 	} {
@@ -54,24 +53,24 @@ func TestWindowsThatMakeNoSense(t *testing.T) {
 	}
 }
 
-// TestForeignChangelogsAreRefused: a task that restores what no operator of ours
-// wrote does not start, and says which store of which operator it is.
-func TestForeignChangelogsAreRefused(t *testing.T) {
+// TestCorruptChangelogsAreRejected checks that a task does not start after restoring records in an unknown format, and
+// that the error names the store.
+func TestCorruptChangelogsAreRejected(t *testing.T) {
 	for name, tc := range map[string]struct {
 		build        func(b *builder)
 		store, wants string
 		value        string
 	}{
-		"suppression, bytes of somebody else": {
-			build: pending()["suppressed for a time"], store: "KTABLE-SUPPRESS-STATE-STORE-0000000004",
+		"suppression, unknown format": {
+			build: bufferingTopologies()["suppressed for a time"], store: "KTABLE-SUPPRESS-STATE-STORE-0000000004",
 			value: "\x00\x00\x01\x8b\xcf\xe5\x68\x00", wants: "begins with 0000",
 		},
 		"suppression, torn": {
-			build: pending()["suppressed for a time"], store: "KTABLE-SUPPRESS-STATE-STORE-0000000004",
+			build: bufferingTopologies()["suppressed for a time"], store: "KTABLE-SUPPRESS-STATE-STORE-0000000004",
 			value: "W\x01\x00\x00", wants: "ends after 4 bytes",
 		},
 		"delay, torn": {
-			build: pending()["join with late rows"], store: "KSTREAM-JOIN-0000000002-Buffer",
+			build: bufferingTopologies()["join with late rows"], store: "KSTREAM-JOIN-0000000002-Buffer",
 			value: "W\x01\x09", wants: "cut short",
 		},
 	} {

@@ -17,9 +17,9 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-var errUser = errors.New("out of order")
+var errUser = errors.New("user error")
 
-// faulty is a processor that fails where it is told to.
+// faulty is a processor that fails in the configured method.
 type faulty struct {
 	ctx                 streams.Context[string, string]
 	inInit, inProcess   bool
@@ -77,8 +77,7 @@ func (badSerde) Decode(_ string, b []byte) (string, error) {
 
 func boom[V any](_ string, v V) V { panic(fmt.Sprintf("cannot take %v", v)) }
 
-// TestErrorsNameTheOperator: whatever fails, the error says where and in which
-// stage, keeps its cause, and holds a stack if it was a panic.
+// TestErrorsNameTheOperator checks that every error has its operator, stage and cause, and a stack trace for a panic.
 func TestErrorsNameTheOperator(t *testing.T) {
 	process := func(f faulty) func(b *builder) {
 		return func(b *builder) {
@@ -123,7 +122,7 @@ func TestErrorsNameTheOperator(t *testing.T) {
 		},
 		"window row that cannot be written": {
 			build: func(b *builder) {
-				w := streams.GroupByKey(from(b, "in"), streams.ValueSerde[string](badSerde{})).WindowedBy(window())
+				w := streams.GroupByKey(from(b, "in"), streams.ValueSerde[string](badSerde{})).WindowedBy(minuteWindows())
 				w.Reduce(first, named("r"), streams.NoCache())
 			},
 			op: "r", stage: processor.Process,
@@ -132,20 +131,22 @@ func TestErrorsNameTheOperator(t *testing.T) {
 			build: func(b *builder) { from(b, "in").Filter(func(k, v string) bool { panic(errUser) }, named("f")) },
 			op:    "f", stage: processor.Process, panics: true,
 		},
-		"behind others": {
-			build: func(b *builder) { streams.MapValues(from(b, "in").Filter(yes).Peek(look), boom, named("m")).Peek(look) },
-			op:    "m", stage: processor.Process, panics: true,
+		"after other operators": {
+			build: func(b *builder) {
+				streams.MapValues(from(b, "in").Filter(yes).Peek(ignore), boom, named("m")).Peek(ignore)
+			},
+			op: "m", stage: processor.Process, panics: true,
 		},
-		"behind a flat map": {
+		"after a flat map": {
 			build: func(b *builder) {
 				streams.MapValues(streams.FlatMap(from(b, "in"), wordPairs), boom, named("m"))
 			},
 			op: "m", stage: processor.Process, panics: true,
 		},
-		"behind flat values and a fan": {
+		"after FlatMapValues and a fan-out": {
 			build: func(b *builder) {
 				s := streams.FlatMapValues(from(b, "in"), words)
-				s.Peek(look)
+				s.Peek(ignore)
 				streams.MapValues(s, boom, named("m"))
 			},
 			op: "m", stage: processor.Process, panics: true,
@@ -158,18 +159,18 @@ func TestErrorsNameTheOperator(t *testing.T) {
 		},
 		"window aggregate": {
 			build: func(b *builder) {
-				w := streams.GroupByKey(from(b, "in")).WindowedBy(window())
+				w := streams.GroupByKey(from(b, "in")).WindowedBy(minuteWindows())
 				streams.AggregateWindow(w, empty, func(_, v, _ string) string { return boom("", v) }, str, named("a"))
 			},
 			op: "a", stage: processor.Process, panics: true,
 		},
-		"behind a cache": {
+		"after a cache": {
 			build: func(b *builder) {
 				streams.MapValues(streams.GroupByKey(from(b, "in")).Count().ToStream(), boom, named("m"))
 			},
 			op: "m", stage: processor.Process, panics: true,
 		},
-		"behind a repartition topic": {
+		"after a repartition topic": {
 			build: func(b *builder) { streams.MapValues(from(b, "in").Repartition(), boom, named("m")) },
 			op:    "m", stage: processor.Process, panics: true,
 		},
@@ -209,7 +210,7 @@ func TestErrorsNameTheOperator(t *testing.T) {
 				t.Errorf("error %v lost its cause", err)
 			}
 			if again := d.AdvanceWallClock(0); !errors.Is(again, pe) {
-				t.Errorf("a broken driver went on: %v", again)
+				t.Errorf("the driver continued after an error: %v", again)
 			}
 		})
 	}
@@ -227,9 +228,8 @@ func TestWallClockErrorsNameTheOperator(t *testing.T) {
 	}
 }
 
-// TestProcessorsCloseInPairs: what was initialised is closed once, also when a
-// later one cannot be initialised.
-func TestProcessorsCloseInPairs(t *testing.T) {
+// TestInitializedProcessorsAreClosed checks that each initialized processor is closed once, even if a later Init fails.
+func TestInitializedProcessorsAreClosed(t *testing.T) {
 	build := func(closed *int, bad faulty) *streams.Topology {
 		b := streams.NewBuilder()
 		s := from(b, "in")
@@ -253,7 +253,7 @@ func TestProcessorsCloseInPairs(t *testing.T) {
 			t.Errorf("error %v, want that of p2", err)
 		}
 		if closed != 2 {
-			t.Errorf("%d processors closed, want the 2 that were initialised", closed)
+			t.Errorf("%d processors closed, want the 2 that were initialized", closed)
 		}
 	}
 	closed := 0
@@ -266,14 +266,14 @@ func TestProcessorsCloseInPairs(t *testing.T) {
 	}
 }
 
-// curious asks for everything a context has.
-type curious struct {
-	silent
+// contextChecker checks the context's accessors in Init.
+type contextChecker struct {
+	noopProcessor
 	t   *testing.T
 	ref streams.StoreRef[string, int64]
 }
 
-func (c *curious) Init(ctx streams.Context[string, string]) error {
+func (c *contextChecker) Init(ctx streams.Context[string, string]) error {
 	if _, err := c.ref.Open(ctx); err == nil || !strings.Contains(err.Error(), "not connected") {
 		c.t.Errorf("a store of another processor was opened: %v", err)
 	}
@@ -291,9 +291,9 @@ func TestContextShowsTheTask(t *testing.T) {
 	var seen []string
 	b := streams.NewBuilder()
 	kv := streams.NewStore(b, "kv", str, i64)
-	streams.Process(from(b, "other"), quiet, kv)
-	streams.Process(from(b, "in"), func() streams.Processor[string, string, string, string] { return &curious{t: t, ref: kv} })
-	meta := streams.Process(from(b, "in"), func() streams.Processor[string, string, string, string] { return &teller{seen: &seen} })
+	streams.Process(from(b, "other"), newNoop, kv)
+	streams.Process(from(b, "in"), func() streams.Processor[string, string, string, string] { return &contextChecker{t: t, ref: kv} })
+	meta := streams.Process(from(b, "in"), func() streams.Processor[string, string, string, string] { return &metaRecorder{seen: &seen} })
 	to(meta, "out", str)
 	topo, err := b.Build()
 	if err != nil {
@@ -314,8 +314,8 @@ func TestContextShowsTheTask(t *testing.T) {
 	if diff := cmp.Diff([]string{"in-0 0 at 0", "in-0 1 at 10"}, seen); diff != "" {
 		t.Error(diff)
 	}
-	if n, reasons := d.Dropped(); n != 2 || reasons["told"] != 2 {
-		t.Errorf("%d dropped, %v; want 2 as told", n, reasons)
+	if n, reasons := d.Dropped(); n != 2 || reasons["custom"] != 2 {
+		t.Errorf("%d dropped, %v; want 2 with reason custom", n, reasons)
 	}
 	for _, m := range d.Drain() {
 		if diff := cmp.Diff(header, m.Headers); diff != "" {
@@ -327,24 +327,24 @@ func TestContextShowsTheTask(t *testing.T) {
 	}
 }
 
-// teller tells of each message where it comes from.
-type teller struct {
-	silent
+// metaRecorder records the position of each message.
+type metaRecorder struct {
+	noopProcessor
 	ctx  streams.Context[string, string]
 	seen *[]string
 }
 
-func (p *teller) Init(ctx streams.Context[string, string]) error { p.ctx = ctx; return nil }
+func (p *metaRecorder) Init(ctx streams.Context[string, string]) error { p.ctx = ctx; return nil }
 
-func (p *teller) Process(r streams.Record[string, string]) error {
+func (p *metaRecorder) Process(r streams.Record[string, string]) error {
 	topic, partition, offset, _ := p.ctx.Meta()
 	*p.seen = append(*p.seen, fmt.Sprintf("%s-%d %d at %d", topic, partition, offset, p.ctx.StreamTime()))
-	p.ctx.Drop("told")
+	p.ctx.Drop("custom")
 	p.ctx.Commit()
 	return p.ctx.Forward(r)
 }
 
-func TestCancelledSchedulesStop(t *testing.T) {
+func TestCanceledSchedulesStop(t *testing.T) {
 	fired := 0
 	d := start(t, func(b *builder) {
 		streams.Process(from(b, "in"), func() streams.Processor[string, string, string, string] { return &once{fired: &fired} })
@@ -360,7 +360,7 @@ func TestCancelledSchedulesStop(t *testing.T) {
 }
 
 type once struct {
-	silent
+	noopProcessor
 	fired *int
 }
 
@@ -374,8 +374,8 @@ func (o *once) Init(ctx streams.Context[string, string]) error {
 	return nil
 }
 
-// TestAnUnknownTopicIsRefused goes past the driver, which checks topics itself.
-func TestAnUnknownTopicIsRefused(t *testing.T) {
+// TestUnknownTopicOrStoreIsRejected checks the driver's own validation of names.
+func TestUnknownTopicOrStoreIsRejected(t *testing.T) {
 	d := start(t, func(b *builder) { from(b, "in") })
 	if err := d.PipeMessage(streams.Message{Topic: "elsewhere"}); err == nil || !strings.Contains(err.Error(), "elsewhere") {
 		t.Errorf("error %v, want that no source reads elsewhere", err)
@@ -388,8 +388,7 @@ func TestAnUnknownTopicIsRefused(t *testing.T) {
 	}
 }
 
-// TestStatelessRecordsDoNotAllocate: between the bytes that come and those that
-// go, an operator allocates nothing.
+// TestStatelessRecordsDoNotAllocate checks that stateless operators do not allocate between input and output bytes.
 func TestStatelessRecordsDoNotAllocate(t *testing.T) {
 	b := streams.NewBuilder()
 	s := streams.From(b, "in", i64, i64).Filter(func(_, v int64) bool { return v > 0 }).Peek(func(_, _ int64) {})
@@ -399,7 +398,7 @@ func TestStatelessRecordsDoNotAllocate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	task, err := topo.NewTask(0, sinkhole{})
+	task, err := topo.NewTask(0, discardHost{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -421,26 +420,25 @@ func TestStatelessRecordsDoNotAllocate(t *testing.T) {
 	}
 }
 
-// sinkhole is a host that takes every record.
-type sinkhole struct{ processor.Host }
+// discardHost is a host that discards every record.
+type discardHost struct{ processor.Host }
 
-func (sinkhole) ApplicationID() string         { return "app" }
-func (sinkhole) TaskID() processor.TaskID      { return processor.TaskID{} }
-func (sinkhole) Send(processor.Outgoing) error { return nil }
+func (discardHost) ApplicationID() string         { return "app" }
+func (discardHost) TaskID() processor.TaskID      { return processor.TaskID{} }
+func (discardHost) Send(processor.Outgoing) error { return nil }
 
-// TestATaskNeedsItsStores: operators say which of them lacks a store, wherever
-// they stand.
-func TestATaskNeedsItsStores(t *testing.T) {
+// TestMissingStoreNamesTheOperator checks that the error names the operator whose store is missing, wherever it is.
+func TestMissingStoreNamesTheOperator(t *testing.T) {
 	for name, build := range map[string]func(s *strs){
 		"count":  func(s *strs) { streams.GroupByKey(s).Count(named("needy")) },
-		"window": func(s *strs) { streams.GroupByKey(s).WindowedBy(window()).Count(named("needy")) },
-		"behind others": func(s *strs) {
+		"window": func(s *strs) { streams.GroupByKey(s).WindowedBy(minuteWindows()).Count(named("needy")) },
+		"after other operators": func(s *strs) {
 			split := s.Filter(yes).Merge(s).Split()
 			counts := streams.GroupByKey(split.Branch(yes)).Count(named("needy")).ToStream()
-			streams.GroupByKey(streams.Process(split.Default(), quiet).Repartition()).Count()
+			streams.GroupByKey(streams.Process(split.Default(), newNoop).Repartition()).Count()
 			counts.Peek(func(string, int64) {})
 		},
-		"behind a table": func(s *strs) {
+		"after a table": func(s *strs) {
 			g := streams.GroupByKey(s).Count(named("needy"))
 			streams.GroupByKey(g.ToStream()).Count(named("needy-too"))
 		},
@@ -471,21 +469,20 @@ func TestATaskNeedsItsStores(t *testing.T) {
 }
 
 // storeless is a host that has no store.
-type storeless struct{ sinkhole }
+type storeless struct{ discardHost }
 
 func (storeless) Store(string) (statestore.Store, error) { return nil, errUser }
 
-// TestSerdesFollowTypes: where the DSL is not told how to encode, a type that
-// has a serde of its own is written with it, any other as JSON.
-func TestSerdesFollowTypes(t *testing.T) {
+// TestDefaultSerdesFollowTypes checks that without an explicit serde, a type uses its built-in serde, or else JSON.
+func TestDefaultSerdesFollowTypes(t *testing.T) {
 	through := func(b *builder) {
 		in := from(b, "in")
-		reroute(in, "bytes", func(_, v string) []byte { return []byte(v) })
-		reroute(in, "int32", func(_, _ string) int32 { return 1 })
-		reroute(in, "int64", func(_, _ string) int64 { return 1 })
-		reroute(in, "float64", func(_, _ string) float64 { return 1 })
-		reroute(in, "string", value)
-		reroute(in, "struct", func(k, v string) struct{ A, B string } { return struct{ A, B string }{k, v} })
+		mapAndRepartition(in, "bytes", func(_, v string) []byte { return []byte(v) })
+		mapAndRepartition(in, "int32", func(_, _ string) int32 { return 1 })
+		mapAndRepartition(in, "int64", func(_, _ string) int64 { return 1 })
+		mapAndRepartition(in, "float64", func(_, _ string) float64 { return 1 })
+		mapAndRepartition(in, "string", value)
+		mapAndRepartition(in, "struct", func(k, v string) struct{ A, B string } { return struct{ A, B string }{k, v} })
 	}
 	d := start(t, through)
 	if err := streamstest.Input(d, "in", str, str).Pipe("k", "v", 1); err != nil {
@@ -502,18 +499,18 @@ func TestSerdesFollowTypes(t *testing.T) {
 	}
 }
 
-func reroute[V any](s *strs, name string, f func(k, v string) V) {
+func mapAndRepartition[V any](s *strs, name string, f func(k, v string) V) {
 	streams.MapValues(s, f).Repartition(named(name))
 }
 
-// caller notes its name whenever a punctuation of it runs.
-type caller struct {
-	silent
+// punctuationRecorder records its name whenever one of its punctuations runs.
+type punctuationRecorder struct {
+	noopProcessor
 	name  string
 	calls *[]string
 }
 
-func (c *caller) Init(ctx streams.Context[string, string]) error {
+func (c *punctuationRecorder) Init(ctx streams.Context[string, string]) error {
 	for _, clock := range []processor.PunctuationType{streams.StreamTime, streams.WallClock} {
 		ctx.Schedule(time.Second, clock, func(int64) error {
 			*c.calls = append(*c.calls, c.name)
@@ -523,14 +520,15 @@ func (c *caller) Init(ctx streams.Context[string, string]) error {
 	return nil
 }
 
-// TestPunctuationsThatAreDueTogether run from the first processor of the topology to the last, as
-// those of Kafka Streams do.
-func TestPunctuationsThatAreDueTogether(t *testing.T) {
+// TestSimultaneousPunctuationsRunInOrder checks that they run in topology order, as in Kafka Streams.
+func TestSimultaneousPunctuationsRunInOrder(t *testing.T) {
 	var calls []string
 	d := start(t, func(b *builder) {
 		s := from(b, "in")
 		for _, name := range []string{"first", "second"} {
-			s = streams.Process(s, func() streams.Processor[string, string, string, string] { return &caller{name: name, calls: &calls} })
+			s = streams.Process(s, func() streams.Processor[string, string, string, string] {
+				return &punctuationRecorder{name: name, calls: &calls}
+			})
 		}
 	})
 	if err := streamstest.Input(d, "in", str, str).Pipe("k", "v", 5000); err != nil {

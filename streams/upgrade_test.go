@@ -17,16 +17,16 @@ import (
 
 type textStream = *streams.Stream[string, string]
 
-// edition builds one version of a program.
-type edition struct {
+// version builds one version of a topology.
+type version struct {
 	b       *streams.Builder
 	filters int
 	fixes   []string // as errors print them
 }
 
-func editionOf(t *testing.T, filters int, fixes []string, program func(*edition)) *streams.Topology {
+func buildVersion(t *testing.T, filters int, fixes []string, program func(*version)) *streams.Topology {
 	t.Helper()
-	e := &edition{b: streams.NewBuilder(), filters: filters, fixes: fixes}
+	e := &version{b: streams.NewBuilder(), filters: filters, fixes: fixes}
 	program(e)
 	built, err := e.b.Build()
 	if err != nil {
@@ -35,8 +35,8 @@ func editionOf(t *testing.T, filters int, fixes []string, program func(*edition)
 	return built
 }
 
-// from reads a topic. The first one that is read gets the filters that shift all numbers.
-func (e *edition) from(topic string) textStream {
+// from reads a topic. The first source gets the filters, which shift all later generated names.
+func (e *version) from(topic string) textStream {
 	s := streams.From(e.b, topic, serde.String(), serde.String())
 	for ; e.filters > 0; e.filters-- {
 		s = s.Filter(func(_, _ string) bool { return true })
@@ -44,17 +44,17 @@ func (e *edition) from(topic string) textStream {
 	return s
 }
 
-func (e *edition) rekeyed(topic string) textStream {
+func (e *version) rekeyed(topic string) textStream {
 	return streams.SelectKey(e.from(topic), func(_, v string) string { return v })
 }
 
-func (e *edition) table(topic string) *streams.Table[string, string] {
+func (e *version) table(topic string) *streams.Table[string, string] {
 	e.from("other")
 	return streams.TableFrom(e.b, topic, serde.String(), serde.String(), e.options("TableFrom", topic)...)
 }
 
-// options follows the fixes that speak of an operator and mention a text.
-func (e *edition) options(operator, mention string) (opts []streams.Option) {
+// options returns the options from the fixes that apply to operator and whose name contains mention.
+func (e *version) options(operator, mention string) (opts []streams.Option) {
 	fix := regexp.MustCompile(`^pass streams\.(Store|Named)\("(.*)"\) to ` + operator + `$`)
 	for _, text := range e.fixes {
 		switch m := fix.FindStringSubmatch(text); {
@@ -68,8 +68,8 @@ func (e *edition) options(operator, mention string) (opts []streams.Option) {
 	return opts
 }
 
-// beforeJoin follows the fix for the repartition topic of a join.
-func (e *edition) beforeJoin(s textStream) textStream {
+// beforeJoin applies the fix for the repartition topic of a join.
+func (e *version) beforeJoin(s textStream) textStream {
 	for _, text := range e.fixes {
 		if m := regexp.MustCompile(`^call \.Repartition\(streams\.Named\("(.*)"\)\)`).FindStringSubmatch(text); m != nil {
 			return s.Repartition(streams.Named(m[1]))
@@ -78,11 +78,11 @@ func (e *edition) beforeJoin(s textStream) textStream {
 	return s
 }
 
-func (e *edition) count(topic, out string, opts ...streams.Option) {
+func (e *version) count(topic, out string, opts ...streams.Option) {
 	streams.GroupByKey(e.from(topic)).Count(opts...).ToStream().To(out, serde.String(), serde.Int64())
 }
 
-func (e *edition) windows(w streams.Windows, opts ...streams.Option) *streams.Table[streams.Windowed[string], int64] {
+func (e *version) windows(w streams.Windows, opts ...streams.Option) *streams.Table[streams.Windowed[string], int64] {
 	return streams.GroupByKey(e.from("in")).WindowedBy(w).Count(opts...)
 }
 
@@ -99,13 +99,13 @@ func internalNames(t *testing.T, built *streams.Topology) (names []string) {
 	return names
 }
 
-func refusedChanges(t *testing.T, err error) []streams.TopologyChange {
+func rejectedChanges(t *testing.T, err error) []streams.TopologyChange {
 	t.Helper()
-	var refusal *streams.UpgradeError
-	if !errors.As(err, &refusal) || !errors.Is(err, streams.ErrIncompatibleTopology) {
-		t.Fatalf("got %v, want a refusal", err)
+	var upgradeErr *streams.UpgradeError
+	if !errors.As(err, &upgradeErr) || !errors.Is(err, streams.ErrIncompatibleTopology) {
+		t.Fatalf("got %v, want an UpgradeError", err)
 	}
-	return refusal.Changes
+	return upgradeErr.Changes
 }
 
 func changeIDs(changes []streams.TopologyChange) (ids []string) {
@@ -115,63 +115,63 @@ func changeIDs(changes []streams.TopologyChange) (ids []string) {
 	return ids
 }
 
-// Every operator with an internal topic is here: more filters are refused, and the
-// printed fix gives it its old topics back.
-func TestTheFixOfARenamingKeepsTheTopics(t *testing.T) {
+// For every operator with an internal topic, adding filters upstream is rejected, and applying the suggested fix restores
+// the old topic names.
+func TestSuggestedFixKeepsTopicNames(t *testing.T) {
 	t.Parallel()
 	first := func(_, l, _ string) string { return l }
 	last := func(_, v string) string { return v }
 	within := streams.Within(time.Minute)
-	for name, program := range map[string]func(e *edition){
-		"count": func(e *edition) { streams.GroupByKey(e.rekeyed("in")).Count(e.options("Count", "")...) },
-		"reduce": func(e *edition) {
+	for name, program := range map[string]func(e *version){
+		"count": func(e *version) { streams.GroupByKey(e.rekeyed("in")).Count(e.options("Count", "")...) },
+		"reduce": func(e *version) {
 			streams.GroupByKey(e.from("in")).WindowedBySession(streams.Sessions(time.Second)).Reduce(last, e.options("Reduce", "")...)
 		},
-		"suppress": func(e *edition) {
+		"suppress": func(e *version) {
 			e.windows(streams.Tumbling(time.Minute), e.options("Count", "")...).
 				Suppress(streams.UntilWindowCloses(streams.Unbounded()), e.options("Suppress", "")...)
 		},
-		"cogroup": func(e *edition) {
+		"cogroup": func(e *version) {
 			streams.Cogroup(streams.GroupByKey(e.rekeyed("in")), first).
 				Aggregate(func() string { return "" }, serde.String(), e.options("Aggregate", "")...)
 		},
-		"repartition": func(e *edition) { e.from("in").Repartition(e.options("Repartition", "")...) },
-		"to table": func(e *edition) {
+		"repartition": func(e *version) { e.from("in").Repartition(e.options("Repartition", "")...) },
+		"to table": func(e *version) {
 			streams.JoinTable(e.from("in"), e.rekeyed("rows").ToTable(e.options("ToTable", "")...), first)
 		},
-		"grouped table": func(e *edition) {
+		"grouped table": func(e *version) {
 			swap := func(k, v string) (string, string) { return v, k }
 			streams.GroupTableBy(e.table("rows"), swap, serde.String(), serde.String()).Count(e.options("Count", "")...)
 		},
-		"join": func(e *edition) {
+		"join": func(e *version) {
 			streams.Join(e.beforeJoin(e.rekeyed("in")), e.from("in2"), first, within, e.options("Join", "")...)
 		},
-		"outer join": func(e *edition) {
+		"outer join": func(e *version) {
 			streams.OuterJoin(e.from("in"), e.from("in2"), func(k string, _, _ *string) string { return k }, within, e.options("Join", "")...)
 		},
-		"self join": func(e *edition) {
+		"self join": func(e *version) {
 			s := e.from("in")
 			streams.Join(s, s, first, within, e.options("Join", "")...)
 		},
-		"join with grace": func(e *edition) {
+		"join with grace": func(e *version) {
 			s := e.beforeJoin(e.rekeyed("in"))
 			rows := streams.TableFrom(e.b, "rows", serde.String(), serde.String(), streams.Store("rows"), streams.Versioned(time.Hour))
 			streams.JoinTable(s, rows, first, append(e.options("JoinTable", ""), streams.Grace(time.Second))...)
 		},
-		"foreign key": func(e *edition) {
+		"foreign key": func(e *version) {
 			foreign := func(_, v string) (string, bool) { return v, true }
 			streams.JoinForeign(e.table("left"), e.table("right"), foreign, first, e.options("JoinForeign", "")...)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			deployed := editionOf(t, 0, nil, program)
+			deployed := buildVersion(t, 0, nil, program)
 			if err := deployed.CheckUpgrade(deployed.Snapshot()); err != nil {
 				t.Fatalf("unchanged: %v", err)
 			}
 			for filters := 1; filters <= 4; filters++ {
-				next := editionOf(t, filters, nil, program)
-				changes := refusedChanges(t, next.CheckUpgrade(deployed.Snapshot()))
+				next := buildVersion(t, filters, nil, program)
+				changes := rejectedChanges(t, next.CheckUpgrade(deployed.Snapshot()))
 				if err := next.CheckUpgrade(deployed.Snapshot(), changeIDs(changes)...); err != nil {
 					t.Errorf("accepted: %v", err)
 				}
@@ -179,11 +179,11 @@ func TestTheFixOfARenamingKeepsTheTopics(t *testing.T) {
 				for _, c := range changes {
 					fixes = append(fixes, c.Fix)
 				}
-				fixed := editionOf(t, filters, fixes, program)
+				fixed := buildVersion(t, filters, fixes, program)
 				if diff := cmp.Diff(internalNames(t, deployed), internalNames(t, fixed)); diff != "" {
 					t.Errorf("after %q:\n%s", fixes, diff)
 				}
-				later := editionOf(t, filters+1, fixes, program)
+				later := buildVersion(t, filters+1, fixes, program)
 				if err := errors.Join(fixed.CheckUpgrade(deployed.Snapshot()), later.CheckUpgrade(fixed.Snapshot())); err != nil {
 					t.Errorf("after %q: %v", fixes, err)
 				}
@@ -192,31 +192,31 @@ func TestTheFixOfARenamingKeepsTheTopics(t *testing.T) {
 	}
 }
 
-func TestWhichChangesAreRefused(t *testing.T) {
+func TestWhichChangesAreRejected(t *testing.T) {
 	t.Parallel()
 	named := streams.Store("s")
-	type program = func(*edition)
-	count := func(opts ...streams.Option) program { return func(e *edition) { e.count("a", "x", opts...) } }
+	type program = func(*version)
+	count := func(opts ...streams.Option) program { return func(e *version) { e.count("a", "x", opts...) } }
 	counts := func(pairs ...string) program {
-		return func(e *edition) {
+		return func(e *version) {
 			for _, p := range pairs {
 				e.count(p[:1], p[1:])
 			}
 		}
 	}
 	windows := func(w streams.Windows, opts ...streams.Option) program {
-		return func(e *edition) { e.windows(w, opts...) }
+		return func(e *version) { e.windows(w, opts...) }
 	}
 	sessions := func(gap time.Duration) program {
-		return func(e *edition) {
+		return func(e *version) {
 			streams.GroupByKey(e.from("in")).WindowedBySession(streams.Sessions(gap)).Count(named)
 		}
 	}
 	join := func(w streams.JoinWindows) program {
-		return func(e *edition) { streams.Join(e.from("a"), e.from("b"), func(k, _, _ string) string { return k }, w) }
+		return func(e *version) { streams.Join(e.from("a"), e.from("b"), func(k, _, _ string) string { return k }, w) }
 	}
 	suppressed := func(size time.Duration, store string) program {
-		return func(e *edition) {
+		return func(e *version) {
 			e.windows(streams.Tumbling(size), streams.Store(store)).Suppress(streams.UntilWindowCloses(streams.Unbounded()), streams.Named("final"))
 		}
 	}
@@ -224,32 +224,32 @@ func TestWhichChangesAreRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		old, next program
 		filters   int
-		want      string // in the error; empty if the change starts
+		want      string // substring of the error; empty if the change is allowed
 	}{
-		"named store behind a filter": {count(named), count(named), 1, ""},
-		"another given name":          {count(named), count(streams.Store("t")), 0, ""},
-		"in memory":                   {count(), count(streams.InMemory()), 0, ""},
-		"no changelog":                {count(streams.NoChangelog()), count(streams.NoChangelog()), 1, ""},
-		"store added at the end":      {counts("ax"), counts("ax", "ay"), 0, ""},
-		"last store removed":          {counts("ax", "ay"), counts("ax"), 0, ""},
-		"store replaced":              {counts("ax"), counts("bx"), 1, ""},
-		"another output":              {counts("ax"), counts("ay"), 0, ""},
-		"another input":               {counts("ax"), counts("bx"), 0, ""},
-		"named store replaced":        {count(named), counts("ay"), 0, ""},
-		"replaced by a named store":   {counts("ay"), count(named), 0, ""},
-		"advance and grace":           {windows(minute), windows(streams.Hopping(time.Minute, time.Second).Grace(time.Hour)), 0, ""},
-		"gap":                         {sessions(time.Second), sessions(time.Hour), 0, ""},
-		"to versioned":                {count(named), count(named, streams.Versioned(time.Hour)), 0, ""},
-		"new size under a new name":   {windows(minute), windows(hour), 1, ""},
-		"named store replaced by one with other keys": {count(named), func(e *edition) {
+		"named store after a filter": {count(named), count(named), 1, ""},
+		"another given name":         {count(named), count(streams.Store("t")), 0, ""},
+		"in memory":                  {count(), count(streams.InMemory()), 0, ""},
+		"no changelog":               {count(streams.NoChangelog()), count(streams.NoChangelog()), 1, ""},
+		"store added at the end":     {counts("ax"), counts("ax", "ay"), 0, ""},
+		"last store removed":         {counts("ax", "ay"), counts("ax"), 0, ""},
+		"store replaced":             {counts("ax"), counts("bx"), 1, ""},
+		"another output":             {counts("ax"), counts("ay"), 0, ""},
+		"another input":              {counts("ax"), counts("bx"), 0, ""},
+		"named store replaced":       {count(named), counts("ay"), 0, ""},
+		"replaced by a named store":  {counts("ay"), count(named), 0, ""},
+		"advance and grace":          {windows(minute), windows(streams.Hopping(time.Minute, time.Second).Grace(time.Hour)), 0, ""},
+		"gap":                        {sessions(time.Second), sessions(time.Hour), 0, ""},
+		"to versioned":               {count(named), count(named, streams.Versioned(time.Hour)), 0, ""},
+		"new size under a new name":  {windows(minute), windows(hour), 1, ""},
+		"named store replaced by one with other keys": {count(named), func(e *version) {
 			streams.GroupByKey(e.rekeyed("a")).Count().ToStream().To("x", serde.String(), serde.Int64())
 		}, 0, ""},
-		"source added": {counts("ax"), func(e *edition) {
+		"source added": {counts("ax"), func(e *version) {
 			streams.GroupByKey(streams.FromPattern(e.b, regexp.MustCompile("a|b"), serde.String(), serde.String())).Count()
 		}, 0, ""},
 		"global table": {
-			func(e *edition) { e.from("a"); streams.GlobalTableFrom(e.b, "g", serde.String(), serde.String()) },
-			func(e *edition) { e.from("a"); streams.GlobalTableFrom(e.b, "g", serde.String(), serde.String()) }, 1, "",
+			func(e *version) { e.from("a"); streams.GlobalTableFrom(e.b, "g", serde.String(), serde.String()) },
+			func(e *version) { e.from("a"); streams.GlobalTableFrom(e.b, "g", serde.String(), serde.String()) }, 1, "",
 		},
 
 		"a new name for old data":   {count(), count(named), 0, "is now named s"},
@@ -268,7 +268,7 @@ func TestWhichChangesAreRefused(t *testing.T) {
 		"join window":               {join(streams.Within(time.Second)), join(streams.Within(time.Hour)), 0, "the records stay"},
 		"windows in a suppression":  {suppressed(time.Minute, "m"), suppressed(time.Hour, "h"), 0, "store final-store has records, and changes"},
 	} {
-		err := editionOf(t, c.filters, nil, c.next).CheckUpgrade(editionOf(t, 0, nil, c.old).Snapshot())
+		err := buildVersion(t, c.filters, nil, c.next).CheckUpgrade(buildVersion(t, 0, nil, c.old).Snapshot())
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
@@ -278,11 +278,11 @@ func TestWhichChangesAreRefused(t *testing.T) {
 func TestAnAcceptedChangeAcceptsNoOther(t *testing.T) {
 	t.Parallel()
 	sized := func(size time.Duration) *streams.Topology {
-		return editionOf(t, 0, nil, func(e *edition) { e.windows(streams.Tumbling(size), streams.Store("s")) })
+		return buildVersion(t, 0, nil, func(e *version) { e.windows(streams.Tumbling(size), streams.Store("s")) })
 	}
-	ids := changeIDs(refusedChanges(t, sized(time.Hour).CheckUpgrade(sized(time.Minute).Snapshot())))
-	refusedChanges(t, sized(time.Second).CheckUpgrade(sized(time.Hour).Snapshot(), ids...))
-	refusedChanges(t, sized(time.Minute).CheckUpgrade(sized(time.Hour).Snapshot(), ids...))
+	ids := changeIDs(rejectedChanges(t, sized(time.Hour).CheckUpgrade(sized(time.Minute).Snapshot())))
+	rejectedChanges(t, sized(time.Second).CheckUpgrade(sized(time.Hour).Snapshot(), ids...))
+	rejectedChanges(t, sized(time.Minute).CheckUpgrade(sized(time.Hour).Snapshot(), ids...))
 	for _, text := range []string{"", "{}", `{"format":2}`, sized(time.Hour).Describe()} {
 		if err := sized(time.Hour).CheckUpgrade([]byte(text)); !errors.Is(err, topology.ErrFormat) {
 			t.Errorf("%q: %v", text, err)
@@ -290,26 +290,26 @@ func TestAnAcceptedChangeAcceptsNoOther(t *testing.T) {
 	}
 }
 
-func TestAKeptNameIsAName(t *testing.T) {
+func TestFormerGeneratedNameSatisfiesRequireNames(t *testing.T) {
 	t.Parallel()
-	e := &edition{b: streams.NewBuilder(streams.RequireNames())}
+	e := &version{b: streams.NewBuilder(streams.RequireNames())}
 	streams.GroupByKey(e.rekeyed("in")).Count(streams.Store("KSTREAM-AGGREGATE-STATE-STORE-0000000002"))
 	if _, err := e.b.Build(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestTheFixOfAReusedName(t *testing.T) {
+func TestSuggestedFixForReusedName(t *testing.T) {
 	t.Parallel()
-	deployed := editionOf(t, 0, nil, func(e *edition) { e.count("a", "x") }).Snapshot()
+	deployed := buildVersion(t, 0, nil, func(e *version) { e.count("a", "x") }).Snapshot()
 	inFront := func(added, kept []streams.Option) *streams.Topology {
-		return editionOf(t, 0, nil, func(e *edition) {
+		return buildVersion(t, 0, nil, func(e *version) {
 			e.count("b", "y", added...)
 			e.count("a", "x", kept...)
 		})
 	}
-	e := &edition{}
-	for _, c := range refusedChanges(t, inFront(nil, nil).CheckUpgrade(deployed)) {
+	e := &version{}
+	for _, c := range rejectedChanges(t, inFront(nil, nil).CheckUpgrade(deployed)) {
 		e.fixes = append(e.fixes, c.Fix)
 	}
 	if err := inFront([]streams.Option{streams.Store("new")}, e.options("Count", "")).CheckUpgrade(deployed); err != nil {
@@ -321,14 +321,14 @@ func TestTheFixOfAReusedName(t *testing.T) {
 func TestAJoinThatBecomesALeftJoinCanKeepItsStores(t *testing.T) {
 	t.Parallel()
 	within := streams.Within(time.Minute)
-	deployed := editionOf(t, 0, nil, func(e *edition) {
+	deployed := buildVersion(t, 0, nil, func(e *version) {
 		streams.Join(e.from("a"), e.from("b"), func(k, _, _ string) string { return k }, within)
 	})
-	left := func(e *edition) {
+	left := func(e *version) {
 		streams.LeftJoin(e.from("a"), e.from("b"), func(k, _ string, _ *string) string { return k }, within, e.options("Join", "")...)
 	}
-	changes := refusedChanges(t, editionOf(t, 0, nil, left).CheckUpgrade(deployed.Snapshot()))
-	fixed := internalNames(t, editionOf(t, 0, []string{changes[0].Fix}, left))
+	changes := rejectedChanges(t, buildVersion(t, 0, nil, left).CheckUpgrade(deployed.Snapshot()))
+	fixed := internalNames(t, buildVersion(t, 0, []string{changes[0].Fix}, left))
 	for _, name := range internalNames(t, deployed) {
 		if !slices.Contains(fixed, name) {
 			t.Errorf("%s is not among %v", name, fixed)

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-// row is what the model and the topology tell of a window.
+// row is the count and timestamp of one window.
 type row struct{ Count, Time int64 }
 
 // model counts records in windows the slow way: it keeps every record and
@@ -42,15 +42,14 @@ func (m *model) add(key string, at int64) {
 	}
 }
 
-// TestWindowedCountEqualsANaiveModel: whatever the windows, the order of the
-// records and the cache, the last row of each window is what counting by hand
-// gives, and every record that is too late for a window is counted as dropped.
+// TestWindowedCountEqualsANaiveModel checks that the last row of each window matches the model for any windows, record
+// order and cache setting, and that every late record is counted as dropped.
 func TestWindowedCountEqualsANaiveModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := &model{time: -1, rows: map[string]row{}}
 		m.size = rapid.Int64Range(1, 30).Draw(t, "size")
 		m.advance = rapid.Int64Range(1, m.size).Draw(t, "advance")
-		m.grace = rapid.Int64Range(-1, 40).Draw(t, "grace") // -1: without end
+		m.grace = rapid.Int64Range(-1, 40).Draw(t, "grace") // -1 means Forever
 		windows := streams.Hopping(time.Duration(m.size)*time.Millisecond, time.Duration(m.advance)*time.Millisecond)
 		if m.grace < 0 {
 			windows = windows.Grace(streams.Forever)
@@ -102,9 +101,9 @@ func TestWindowedCountEqualsANaiveModel(t *testing.T) {
 	})
 }
 
-// TestWindowStoreKeepsWhatItsRetentionSays are the read-back facts of Kafka
-// Streams: with retention 500 only rows that start after the latest less 500.
-func TestWindowStoreKeepsWhatItsRetentionSays(t *testing.T) {
+// TestWindowStoreRetention checks Kafka Streams' rule: with a retention of 500, only windows that start after the latest
+// start minus 500 can be read.
+func TestWindowStoreRetention(t *testing.T) {
 	for name, tc := range map[string]struct {
 		opts []streams.Option
 		want map[int64]int64
@@ -142,9 +141,8 @@ func TestWindowStoreKeepsWhatItsRetentionSays(t *testing.T) {
 	}
 }
 
-// TestWindowedBytesAreThoseOfKafkaStreams reads what leaves for the output and
-// the changelog.
-func TestWindowedBytesAreThoseOfKafkaStreams(t *testing.T) {
+// TestWindowedEncodingMatchesKafkaStreams checks the bytes in the output topic and the changelog.
+func TestWindowedEncodingMatchesKafkaStreams(t *testing.T) {
 	d := start(t, func(b *builder) {
 		w := streams.GroupByKey(from(b, "in")).WindowedBy(streams.Tumbling(100 * time.Millisecond))
 		w.Count(streams.Store("counts")).ToStream().To("out", serde.TimeWindowed(str, 100*time.Millisecond), i64)

@@ -31,8 +31,8 @@ func open(t interface{ Fatal(...any) }, dir string) storage.Storage {
 	return s
 }
 
-// TestStorageIsOneOfGokas drives goka's default storage and ours alike, ours over restarts.
-func TestStorageIsOneOfGokas(t *testing.T) {
+// TestStorageMatchesGokas applies the same operations to goka's default storage and to ours, which is also reopened.
+func TestStorageMatchesGokas(t *testing.T) {
 	base := testkit.MemDir(t)
 	runs := 0
 	rapid.Check(t, func(rt *rapid.T) {
@@ -92,7 +92,7 @@ func TestStorageIsOneOfGokas(t *testing.T) {
 
 func same(t *rapid.T, got, want error) {
 	if (got == nil) != (want == nil) {
-		t.Fatalf("error %v, goka's storage says %v", got, want)
+		t.Fatalf("error %v, goka's storage returned %v", got, want)
 	}
 }
 
@@ -119,7 +119,7 @@ func walk(t *rapid.T, s storage.Storage, r [2]string) []string {
 	return out
 }
 
-func TestIteratorSeeksWithinItsRangeAndStandsStill(t *testing.T) {
+func TestIteratorSeeksWithinRangeOnASnapshot(t *testing.T) {
 	s := open(t, t.TempDir())
 	defer s.Close()
 	for _, k := range []string{"a", "b", "c", "d"} {
@@ -141,12 +141,12 @@ func TestIteratorSeeksWithinItsRangeAndStandsStill(t *testing.T) {
 		t.Errorf("inside the range: %q", it.Key())
 	}
 	if it.Seek([]byte("d")) || it.Next() {
-		t.Errorf("behind the range: %q", it.Key())
+		t.Errorf("after the range: %q", it.Key())
 	}
 	it.Release()
 	it.Release()
 	if it.Next() || it.Seek([]byte("a")) || it.Err() == nil {
-		t.Error("an iterator goes on after its release")
+		t.Error("the iterator still works after Release")
 	}
 }
 
@@ -163,14 +163,14 @@ func TestStorageErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Set("k", []byte("v")); err == nil {
-		t.Error("a closed table takes a row")
+		t.Error("Set succeeded on a closed table")
 	}
 	if _, err := s.Iterator(); err == nil {
-		t.Error("a closed table is walked")
+		t.Error("Iterator succeeded on a closed table")
 	}
 }
 
-func TestMigrateReadsGokasOwnFolder(t *testing.T) {
+func TestMigrateReadsGokasDefaultStorage(t *testing.T) {
 	dir := t.TempDir()
 	old, err := storage.DefaultBuilder(dir)("clicks-table", 0)
 	if err != nil {
@@ -206,15 +206,15 @@ func TestMigrateReadsGokasOwnFolder(t *testing.T) {
 	}
 }
 
-func TestMigrateRefusesWhatIsNoTable(t *testing.T) {
+func TestMigrateRejectsInvalidTables(t *testing.T) {
 	s := open(t, t.TempDir())
 	defer s.Close()
 	missing := filepath.Join(t.TempDir(), "none")
 	if _, err := goka.Migrate(missing, s); err == nil {
-		t.Error("a missing folder migrates")
+		t.Error("Migrate accepted a missing directory")
 	}
 	if _, err := os.Stat(missing); err == nil {
-		t.Error("a folder was made")
+		t.Error("Migrate created the directory")
 	}
 	dir := t.TempDir()
 	old, err := storage.DefaultBuilder(dir)("t", 0)
@@ -228,7 +228,7 @@ func TestMigrateRefusesWhatIsNoTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := goka.Migrate(filepath.Join(dir, "t.0"), s); err == nil {
-		t.Error("an offset that is no number migrates")
+		t.Error("Migrate accepted a non-numeric offset")
 	}
 }
 
@@ -242,7 +242,7 @@ func TestCodecs(t *testing.T) {
 		t.Errorf("Decode = %d, %v", v, err)
 	}
 	if _, err := s.Decode("t", []byte("many")); err == nil {
-		t.Error("bytes that the codec refuses decode")
+		t.Error("Decode accepted bytes that the codec rejects")
 	}
 	if _, err := goka.Serde[string](new(codec.Int64)).Decode("t", []byte("42")); err == nil {
 		t.Error("a value of another type decodes")
@@ -263,8 +263,8 @@ func TestCodecs(t *testing.T) {
 	}
 }
 
-// TestHashersPutKeysWhereTheOthersDo holds both hashes to the clients whose placing they copy.
-func TestHashersPutKeysWhereTheOthersDo(t *testing.T) {
+// TestHashersMatchOtherClients compares both hashes with the partitioners that they imitate.
+func TestHashersMatchOtherClients(t *testing.T) {
 	for i := range 500 {
 		key, n := fmt.Append(nil, "key-", i*7919), int32(1+i%13)
 		h := goka.Murmur2()()
@@ -279,7 +279,7 @@ func TestHashersPutKeysWhereTheOthersDo(t *testing.T) {
 		first := h.Sum32()
 		h.Reset()
 		if _, _ = h.Write(key); h.Sum32() != first {
-			t.Error("Reset leaves something")
+			t.Error("Reset did not clear the state")
 		}
 		f := upstream.DefaultHasher()()
 		_, _ = f.Write(key)

@@ -60,7 +60,7 @@ func driver(t *testing.T) *streamstest.Driver {
 	return d
 }
 
-// rows is the text of what a query returns.
+// rows compares a query result, formatted as text, with want.
 func rows[V any](t *testing.T, want string, got []query.Row[string, V], err error) {
 	t.Helper()
 	var words []string
@@ -121,19 +121,19 @@ func TestEveryKindOfStore(t *testing.T) {
 	rows(t, "a[20,99]=v20 b[5,99]=v5", all, err)
 }
 
-// partly is an app with a task that does not run yet.
-type partly struct{ query.App }
+// restoringApp is an app with one more task, which is still restoring.
+type restoringApp struct{ query.App }
 
-var errRestores = errors.New("restores")
+var errRestoring = errors.New("still restoring")
 
-func (p partly) Query(store string, f func(processor.TaskID, processor.Stores) error) error {
+func (p restoringApp) Query(store string, f func(processor.TaskID, processor.Stores) error) error {
 	if err := p.App.Query(store, f); err != nil {
 		return err
 	}
-	return errRestores
+	return errRestoring
 }
 
-func TestWhatIsNotThereIsAnError(t *testing.T) {
+func TestUnavailableStoresReturnErrors(t *testing.T) {
 	d := driver(t)
 	_, _, err := query.NewKeyValue(d, "none", str, i64).Get("a")
 	if !errors.Is(err, query.ErrNoStore) {
@@ -145,14 +145,14 @@ func TestWhatIsNotThereIsAnError(t *testing.T) {
 	if _, err = query.NewKeyValue(d, "counts", str, serde.Int32()).All(up); !errors.Is(err, serde.ErrLength) {
 		t.Errorf("another type: %v", err)
 	}
-	counts := query.NewKeyValue(partly{d}, "counts", str, i64)
+	counts := query.NewKeyValue(restoringApp{d}, "counts", str, i64)
 	if r, ok, err := counts.Get("a"); !ok || err != nil {
 		t.Errorf("a row of a task that runs: %v %v %v", r, ok, err)
 	}
-	if _, ok, err := counts.Get("c"); ok || !errors.Is(err, errRestores) {
+	if _, ok, err := counts.Get("c"); ok || !errors.Is(err, errRestoring) {
 		t.Errorf("a row that may be in a task that restores: %v %v", ok, err)
 	}
-	if all, err := counts.All(up); all != nil || !errors.Is(err, errRestores) {
-		t.Errorf("some of all rows: %v %v", all, err)
+	if all, err := counts.All(up); all != nil || !errors.Is(err, errRestoring) {
+		t.Errorf("All returned partial results: %v %v", all, err)
 	}
 }

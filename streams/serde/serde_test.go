@@ -23,7 +23,7 @@ func unhex(t *testing.T, s string) []byte {
 	return b
 }
 
-// vector checks that a value has these bytes, both ways.
+// vector checks that v encodes to the given bytes and decodes from them.
 func vector[T any](t *testing.T, s serde.Serde[T], v T, want string) {
 	t.Helper()
 	got, err := s.Append([]byte("before"), "topic", v)
@@ -39,7 +39,7 @@ func vector[T any](t *testing.T, s serde.Serde[T], v T, want string) {
 		t.Fatal(err)
 	}
 	for i := range b {
-		b[i] ^= 0xff // the result must not look at the bytes any more
+		b[i] ^= 0xff // the result must not alias the input
 	}
 	if d := cmp.Diff(v, back); d != "" {
 		t.Errorf("%T decodes %s (-want +got):\n%s", s, want, d)
@@ -51,7 +51,7 @@ type view struct {
 	N    int    `json:"n"`
 }
 
-func TestBytesAreKafkas(t *testing.T) {
+func TestEncodingsMatchKafka(t *testing.T) {
 	vector(t, serde.String(), "aé", "61 c3 a9")
 	vector(t, serde.String(), "", "")
 	vector(t, serde.Bytes(), []byte{0, 255}, "00 ff")
@@ -139,7 +139,7 @@ func TestAppendFailureLeavesDst(t *testing.T) {
 	}
 }
 
-// roundTrip is the law of every serde.
+// roundTrip returns the property that Decode inverts Append.
 func roundTrip[T any](s serde.Serde[T], gen *rapid.Generator[T]) func(*rapid.T) {
 	return func(t *rapid.T) {
 		v := gen.Draw(t, "value")
@@ -182,8 +182,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// FuzzDecode feeds any bytes to the windowed serdes; what they accept must come
-// back byte for byte.
+// FuzzDecode passes arbitrary bytes to the windowed serdes. Accepted input must re-encode to the same bytes.
 func FuzzDecode(f *testing.F) {
 	f.Add([]byte("a\x00\x00\x00\x00\x00\x00\x00\x64"))
 	f.Add([]byte("a\x00\x00\x00\x00\x00\x00\x00\x0f\x00\x00\x00\x00\x00\x00\x00\x0a"))

@@ -23,29 +23,29 @@ import (
 
 var brokersFlag = flag.String("brokers", os.Getenv("WEIR_TEST_BROKERS"), "host:port,... of a Kafka to run the cases on; empty is a broker in this process")
 
-// ways are the ways in which apps run the cases.
-var ways = []way{
+// modes are the configurations in which apps run the cases.
+var modes = []mode{
 	{name: "at_least_once", guarantee: streams.AtLeastOnce},
 	{name: "exactly_once_v2", guarantee: streams.ExactlyOnceV2},
-	{name: "restarts", guarantee: streams.ExactlyOnceV2, restarts: true, not: map[string]string{"SSJR-006": sooner}},
-	{name: "moves", guarantee: streams.ExactlyOnceV2, restarts: true, moves: true, not: map[string]string{"SSJR-006": sooner}},
+	{name: "restarts", guarantee: streams.ExactlyOnceV2, restarts: true, skip: map[string]string{"SSJR-006": emittedSooner}},
+	{name: "moves", guarantee: streams.ExactlyOnceV2, restarts: true, moves: true, skip: map[string]string{"SSJR-006": emittedSooner}},
 }
 
-// sooner is why a case does not restart.
-const sooner = "what waits in an outer join goes on with an earlier record after a restart, when the oldest is looked at again"
+// emittedSooner is the reason to skip a case in the modes that restart.
+const emittedSooner = "after a restart, an outer join rechecks its oldest unmatched record and emits it sooner"
 
-// way is a way to run an app.
-type way struct {
+// mode is a configuration in which to run an app.
+type mode struct {
 	name      string
 	guarantee streams.Guarantee
-	restarts  bool              // before each in line
-	moves     bool              // into an empty state folder
-	not       map[string]string // cases that do not run in this way, and why
+	restarts  bool              // restart before each "in" line
+	moves     bool              // restart with an empty state directory
+	skip      map[string]string // reasons to skip cases, by ID
 }
 
-// stride returns n if one case in n runs in this way. A broker that is given gets all of them. On the one in this
-// process, which has to be quick, a case has at most one guarantee, and few restart.
-func (w way) stride() int {
+// stride returns n such that every nth case runs in this mode. An external broker runs all of them. To keep the in-process
+// broker fast, each case runs there with at most one guarantee, and only a few with restarts.
+func (w mode) stride() int {
 	switch {
 	case *brokersFlag != "":
 		return testkit.Size(8, 1, 1)
@@ -55,18 +55,18 @@ func (w way) stride() int {
 	return testkit.Size(8, 6, 2)
 }
 
-// TestConformanceOnBroker runs the cases as apps on a broker, side by side.
+// TestConformanceOnBroker runs the cases in parallel as apps on a broker.
 func TestConformanceOnBroker(t *testing.T) {
 	k := newKafka(t)
-	for turn, w := range ways {
+	for modeIndex, w := range modes {
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
-			for i, c := range theCases(t) {
-				if (i-turn)%w.stride() != 0 {
+			for i, c := range loadCases(t) {
+				if (i-modeIndex)%w.stride() != 0 {
 					continue
 				}
 				t.Run(c.id, func(t *testing.T) {
-					if why := w.not[c.id]; why != "" {
+					if why := w.skip[c.id]; why != "" {
 						t.Skip(why)
 					}
 					t.Parallel()
@@ -78,9 +78,9 @@ func TestConformanceOnBroker(t *testing.T) {
 }
 
 // replay runs a case as an app, on topics of its own.
-func (k *kafka) replay(t *testing.T, c *testCase, w way) {
+func (k *kafka) replay(t *testing.T, c *testCase, w mode) {
 	t.Helper()
-	c.on = fmt.Sprintf("%s-%d-", strings.ToLower(c.id), time.Now().UnixNano())
+	c.prefix = fmt.Sprintf("%s-%d-", strings.ToLower(c.id), time.Now().UnixNano())
 	r := c.rig(t)
 	var opts []streams.Option
 	if !r.cached {
@@ -114,15 +114,14 @@ func newKafka(t *testing.T) *kafka {
 	return k
 }
 
-// running is a case on a broker: an app with one worker, and all topics of one
-// partition, as the driver has them.
-type running struct {
+// runningCase is a case on a broker. As in the driver, the app has one worker and every topic has one partition.
+type runningCase struct {
 	*kafka
 
 	t        *testing.T
 	ctx      context.Context
 	topology *streams.Topology
-	way      way
+	mode     mode
 	dir      string
 	config   app.Config
 	program  *stepwise
@@ -135,7 +134,7 @@ type running struct {
 }
 
 // run starts a topology as an app and waits until it runs.
-func (k *kafka) run(t *testing.T, c *testCase, topology *streams.Topology, w way) (target, error) {
+func (k *kafka) run(t *testing.T, c *testCase, topology *streams.Topology, w mode) (target, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
@@ -144,14 +143,14 @@ func (k *kafka) run(t *testing.T, c *testCase, topology *streams.Topology, w way
 	for _, table := range topology.Graph().Globals() {
 		topics = append(topics, table.Topic)
 	}
-	made, err := k.adm.CreateTopics(ctx, 1, 1, map[string]*string{"retention.ms": &forever}, topics...)
-	if err = errors.Join(err, made.Error()); err != nil {
+	created, err := k.adm.CreateTopics(ctx, 1, 1, map[string]*string{"retention.ms": &forever}, topics...)
+	if err = errors.Join(err, created.Error()); err != nil {
 		return nil, err
 	}
-	r := &running{kafka: k, t: t, ctx: ctx, topology: topology, way: w, dir: testkit.MemDir(t)}
+	r := &runningCase{kafka: k, t: t, ctx: ctx, topology: topology, mode: w, dir: testkit.MemDir(t)}
 	r.config = app.Config{
-		ApplicationID: strings.TrimSuffix(c.on, "-"), Brokers: k.addrs, Guarantee: w.guarantee, LeaveOnStop: true,
-		ChangelogConfig: map[string]string{"retention.ms": forever}, // the times of cases are long ago
+		ApplicationID: strings.TrimSuffix(c.prefix, "-"), Brokers: k.addrs, Guarantee: w.guarantee, LeaveOnStop: true,
+		ChangelogConfig: map[string]string{"retention.ms": forever}, // the cases' timestamps are far in the past
 	}
 	if r.out, err = kgo.NewClient(kgo.SeedBrokers(k.addrs...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{c.topic("out"): {0: kgo.NewOffset().At(0)}})); err != nil {
@@ -165,10 +164,10 @@ func (k *kafka) run(t *testing.T, c *testCase, topology *streams.Topology, w way
 }
 
 // start starts an app and waits until it runs.
-func (r *running) start() (err error) {
-	r.program = &stepwise{Topology: r.topology, asks: make(chan ask)}
+func (r *runningCase) start() (err error) {
+	r.program = &stepwise{Topology: r.topology, lookups: make(chan lookup)}
 	r.config.StateDir = r.dir
-	if r.way.moves {
+	if r.mode.moves {
 		r.config.StateDir = testkit.MemDir(r.t)
 	}
 	if r.app, err = app.New(r.program, r.config); err != nil {
@@ -188,12 +187,12 @@ func (r *running) start() (err error) {
 	}
 }
 
-// Pause implements target: the app starts again, if this is to be.
-func (r *running) Pause() error {
-	if !r.way.restarts || r.last == "" {
+// Pause implements target. It restarts the app if the mode requires it.
+func (r *runningCase) Pause() error {
+	if !r.mode.restarts || r.last == "" {
 		return nil
 	}
-	if err := r.settle(); err != nil {
+	if err := r.awaitDrained(); err != nil {
 		return err
 	}
 	r.stop()
@@ -203,12 +202,11 @@ func (r *running) Pause() error {
 	return r.start()
 }
 
-// PipeMessage implements target. Where an app has several queues it takes the record
-// with the smallest time first, so a record waits for those before it, unless they
-// are in the same queue.
-func (r *running) PipeMessage(m processor.Message) error {
+// PipeMessage implements target. An app with several input queues processes the lowest timestamp first, so to preserve
+// the order of the case, it waits for earlier records unless they are in the same queue.
+func (r *runningCase) PipeMessage(m processor.Message) error {
 	if r.last != "" && (m.Topic != r.last || len(r.program.Graph().Subtopologies) > 1) {
-		if err := r.settle(); err != nil {
+		if err := r.awaitDrained(); err != nil {
 			return err
 		}
 	}
@@ -219,14 +217,14 @@ func (r *running) PipeMessage(m processor.Message) error {
 	}
 	for _, table := range r.program.Graph().Globals() {
 		if table.Topic == m.Topic {
-			return r.shows(table.Store, m)
+			return r.awaitGlobalRow(table.Store, m)
 		}
 	}
 	return nil
 }
 
-// settle waits until all that was piped is processed and committed.
-func (r *running) settle() error {
+// awaitDrained waits until all piped records are processed and committed.
+func (r *runningCase) awaitDrained() error {
 	for tick := time.NewTicker(2 * time.Millisecond); ; {
 		done, err := r.app.Drained(r.ctx)
 		if err != nil || done {
@@ -243,24 +241,24 @@ func (r *running) settle() error {
 	}
 }
 
-// shows waits until a global table has a row: it follows its topic beside the tasks.
-func (r *running) shows(store string, m processor.Message) error {
+// awaitGlobalRow waits until a global table, which is updated in the background, has applied m.
+func (r *runningCase) awaitGlobalRow(store string, m processor.Message) error {
 	for {
-		q := ask{store: store, key: m.Key, answer: make(chan []byte, 1)}
+		q := lookup{store: store, key: m.Key, result: make(chan []byte, 1)}
 		select {
-		case r.program.asks <- q:
+		case r.program.lookups <- q:
 		case <-r.ctx.Done():
 			return fmt.Errorf("global table %s: %w", store, r.ctx.Err())
 		}
-		if bytes.Equal(<-q.answer, m.Value) {
+		if bytes.Equal(<-q.result, m.Value) {
 			return nil
 		}
 	}
 }
 
 // Received implements target.
-func (r *running) Received(topic string) ([]processor.Message, error) {
-	if err := r.settle(); err != nil {
+func (r *runningCase) Received(topic string) ([]processor.Message, error) {
+	if err := r.awaitDrained(); err != nil {
 		return nil, err
 	}
 	end, err := r.end(topic)
@@ -282,9 +280,9 @@ func (r *running) Received(topic string) ([]processor.Message, error) {
 	return got, nil
 }
 
-// end returns the end of a topic, once no transaction is open there: Kafka commits the
-// offsets of a unit before readers see its last result.
-func (r *running) end(topic string) (int64, error) {
+// end returns the end offset of a topic once it has no open transaction. Kafka can expose a transaction's committed offsets
+// before its last output is visible.
+func (r *runningCase) end(topic string) (int64, error) {
 	for {
 		ends, err := r.adm.ListEndOffsets(r.ctx, topic)
 		if err != nil {
@@ -303,28 +301,28 @@ func (r *running) end(topic string) (int64, error) {
 }
 
 // Close implements target.
-func (r *running) Close() error {
+func (r *runningCase) Close() error {
 	r.out.Close()
 	r.stop()
 	return <-r.ended
 }
 
-// stepwise is a topology whose tasks show every step, as in the driver: they commit
-// after each record, and look at once for results that are due.
+// stepwise is a topology whose tasks emit every update, as in the driver: they commit after each record, and check for due
+// results immediately.
 type stepwise struct {
 	*streams.Topology
 
-	asks chan ask
+	lookups chan lookup
 }
 
-// ask asks a task for a row of a global table.
-type ask struct {
+// lookup is a request to a task for a row of a global table.
+type lookup struct {
 	store  string
 	key    []byte
-	answer chan []byte
+	result chan []byte
 }
 
-// NewTask implements the program of an app.
+// NewTask implements task.Program.
 func (s *stepwise) NewTask(sub int, h processor.Host) (processor.Task, error) {
 	tables := map[string]processor.GlobalRows{}
 	for _, table := range s.Graph().Globals() {
@@ -337,22 +335,22 @@ func (s *stepwise) NewTask(sub int, h processor.Host) (processor.Task, error) {
 	if len(tables) > 0 {
 		h.Schedule(time.Millisecond, processor.WallClock, func(int64) error {
 			select {
-			case q := <-s.asks:
+			case q := <-s.lookups:
 				value, _, _, err := tables[q.store].Get(nil, q.key)
-				q.answer <- value
+				q.result <- value
 				return err
 			default:
 				return nil
 			}
 		})
 	}
-	t, err := s.Topology.NewTask(sub, atOnce{h})
+	t, err := s.Topology.NewTask(sub, immediateHost{h})
 	return step{t, h}, err
 }
 
-type atOnce struct{ processor.Host }
+type immediateHost struct{ processor.Host }
 
-func (atOnce) EmitInterval() time.Duration { return 0 }
+func (immediateHost) EmitInterval() time.Duration { return 0 }
 
 type step struct {
 	processor.Task

@@ -13,13 +13,13 @@ import (
 // testCase is one conformance case: an operator with its settings, and lines
 // that pipe records in or compare what came out.
 type testCase struct {
-	id   string
-	on   string // begins the names of its topics
-	op   string
-	args map[string]string
-	file string
-	line int // of the id
-	body []caseLine
+	id     string
+	prefix string // prefix of its topic names
+	op     string
+	args   map[string]string
+	file   string
+	line   int // of the id
+	body   []caseLine
 }
 
 // caseLine is one in or out line.
@@ -47,11 +47,11 @@ func text(s *string) string {
 
 func (r caseRec) String() string { return fmt.Sprintf("%s=%s@%d", text(r.key), text(r.value), r.at) }
 
-// readCases reads the cases of every *.md file in a folder, sorted by file name.
+// readCases reads the cases of every *.md file in a directory, sorted by file name.
 func readCases(dir string) ([]testCase, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("read case folder: %w", err)
+		return nil, fmt.Errorf("read case directory: %w", err)
 	}
 	var cases []testCase
 	seen := map[string]string{}
@@ -70,7 +70,7 @@ func readCases(dir string) ([]testCase, error) {
 		for _, c := range more {
 			where := fmt.Sprintf("%s:%d", c.file, c.line)
 			if first, ok := seen[c.id]; ok {
-				return nil, fmt.Errorf("%s: case %s stands at %s already", where, c.id, first)
+				return nil, fmt.Errorf("%s: case %s is already defined at %s", where, c.id, first)
 			}
 			seen[c.id] = where
 		}
@@ -237,7 +237,7 @@ func (c *testCase) only(keys ...string) error {
 	return nil
 }
 
-// check compares what was emitted since the line before with the line.
+// check compares the records emitted since the previous line with l.
 func (l *caseLine) check(got []caseRec) error {
 	have, want := strs(got), strs(l.recs)
 	switch l.verb {

@@ -5,8 +5,7 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// cogroupRig is the rig of the op cogroup: the streams one, two and three, and
-// an aggregate that is their values in a row.
+// cogroupRig returns the rig for op cogroup, which concatenates the values of the streams one, two and three.
 func cogroupRig(c *testCase) (*rig, error) {
 	return &rig{
 		build: func(opts ...streams.Option) (*streams.Topology, error) {

@@ -15,12 +15,12 @@ import (
 
 // TestConformance runs the cases in the driver.
 func TestConformance(t *testing.T) {
-	for _, c := range theCases(t) {
+	for _, c := range loadCases(t) {
 		t.Run(c.id, func(t *testing.T) {
 			r := c.rig(t)
 			drive := func(topology *streams.Topology) (target, error) {
 				d, err := streamstest.New(topology)
-				return driven{d}, err
+				return driverTarget{d}, err
 			}
 			if r.cached {
 				if err := r.replay(&c, drive); err != nil {
@@ -36,8 +36,8 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-// theCases returns those of testdata/cases, or of the folder that WEIR_CASES names.
-func theCases(t *testing.T) []testCase {
+// loadCases returns the cases in testdata/cases, or in the directory that WEIR_CASES names.
+func loadCases(t *testing.T) []testCase {
 	t.Helper()
 	dir := filepath.Join("testdata", "cases")
 	if d, ok := os.LookupEnv("WEIR_CASES"); ok {
@@ -50,7 +50,7 @@ func theCases(t *testing.T) []testCase {
 	return cases
 }
 
-// rigs returns what runs the cases of each op.
+// rigs returns the rig constructor for each op.
 func rigs() map[string]func(*testCase) (*rig, error) {
 	return map[string]func(*testCase) (*rig, error){
 		"ssjoin":      ssJoinRig,
@@ -68,10 +68,9 @@ func rigs() map[string]func(*testCase) (*rig, error) {
 	}
 }
 
-// rig is a case, made ready to run: a topology from some topics to "out", and how
-// keys are written there. Values are text.
+// rig is the test harness of one case: a topology from its input topics to "out", and the key serdes. Values are strings.
 type rig struct {
-	// build makes the topology; opts are for the operator under test.
+	// build builds the topology; opts are for the operator under test.
 	build            func(opts ...streams.Option) (*streams.Topology, error)
 	inputs           keys // by the topic of an in line
 	out              serde.Serde[string]
@@ -89,10 +88,10 @@ func texts(topics ...string) keys {
 	return m
 }
 
-// topic is the name of a topic of the case where the case runs.
-func (c *testCase) topic(name string) string { return c.on + name }
+// topic returns the full name of one of the case's topics.
+func (c *testCase) topic(name string) string { return c.prefix + name }
 
-// rig makes the case ready.
+// rig returns the harness for the case.
 func (c *testCase) rig(t *testing.T) *rig {
 	t.Helper()
 	open, known := rigs()[c.op]
@@ -108,24 +107,23 @@ func (c *testCase) rig(t *testing.T) *rig {
 
 // target runs a topology: the driver, or an app on a broker.
 type target interface {
-	// PipeMessage lets the topology process a record, and all that follows from it,
-	// before any record that is piped later.
+	// PipeMessage ensures that a record is fully processed before any record that is piped later.
 	PipeMessage(m processor.Message) error
-	// Pause comes before the records of each in line.
+	// Pause is called before the records of each "in" line.
 	Pause() error
-	// Received returns what went to a topic since it was last asked.
+	// Received returns the records written to a topic since the last call.
 	Received(topic string) ([]processor.Message, error)
 	Close() error
 }
 
-// driven is the driver as a target.
-type driven struct{ *streamstest.Driver }
+// driverTarget adapts the driver to target.
+type driverTarget struct{ *streamstest.Driver }
 
 // Pause implements target.
-func (driven) Pause() error { return nil }
+func (driverTarget) Pause() error { return nil }
 
 // Received implements target. The topologies of cases write one topic.
-func (d driven) Received(string) ([]processor.Message, error) { return d.Drain(), nil }
+func (d driverTarget) Received(string) ([]processor.Message, error) { return d.Drain(), nil }
 
 // replay runs the lines of a case.
 func (r *rig) replay(c *testCase, run func(*streams.Topology) (target, error), opts ...streams.Option) error {
@@ -139,21 +137,21 @@ func (r *rig) replay(c *testCase, run func(*streams.Topology) (target, error), o
 	}
 	for i := range c.body {
 		if err := r.line(c, &c.body[i], on); err != nil {
-			return fmt.Errorf("%w%s", err, closing(on))
+			return fmt.Errorf("%w%s", err, closeAfterFailure(on))
 		}
 	}
 	return on.Close()
 }
 
-// closing closes a target after a failure, and tells whether that failed too.
-func closing(on target) string {
+// closeAfterFailure closes a target and returns the text of its error, if any.
+func closeAfterFailure(on target) string {
 	if err := on.Close(); err != nil {
 		return "\nand then: " + err.Error()
 	}
 	return ""
 }
 
-// line pipes the records of an in line, and compares an out line with what came.
+// line pipes the records of an "in" line, or compares an "out" line with the output.
 func (r *rig) line(c *testCase, l *caseLine, on target) error {
 	if l.verb != "in" {
 		got, err := on.Received(c.topic("out"))
@@ -214,7 +212,7 @@ func (r *rig) read(m *processor.Message) (caseRec, error) {
 // number is the text of a number.
 func number(n int64) string { return strconv.FormatInt(n, 10) }
 
-// nullable is text that a lambda can tell from null.
+// nullable is a string that lets user functions distinguish null from empty.
 type nullable = *string
 
 type nullableSerde struct{}
@@ -228,8 +226,8 @@ func (nullableSerde) Decode(_ string, b []byte) (nullable, error) {
 	return &s, nil
 }
 
-// say is the text of a value inside an aggregate, as Java prints it.
-func say(v nullable) string {
+// javaString formats v as Java would.
+func javaString(v nullable) string {
 	if v == nil {
 		return "null"
 	}

@@ -17,7 +17,8 @@ import (
 //   - Truncated: the parts of the record that are missing from the dead letter.
 //   - Group, SchemaID: not set by streams.
 //
-// The methods Append, Lineage, Looping and Seal serve the code that writes dead letters; tests do not need them.
+// Held reports whether the dead letter is excluded from replay because it is truncated or Looping, that is, replayed too
+// often. The methods Append, Lineage and Seal are used to write dead letters; tests do not need them.
 type Letter = dlqheaders.DeadLetter
 
 // DeadLetter is a record that was written to the dead-letter topic.

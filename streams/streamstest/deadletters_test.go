@@ -15,8 +15,8 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-// halves is a topology that counts words, after it sent them on, and fails for some.
-func halves(t *testing.T, check func(string) error) *streams.Topology {
+// checkedCounts is a topology that copies words to "seen" and then counts them. It fails for those that check rejects.
+func checkedCounts(t *testing.T, check func(string) error) *streams.Topology {
 	t.Helper()
 	b := streams.NewBuilder()
 	words := streams.From(b, "words", serde.String(), serde.String())
@@ -42,7 +42,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// sent lists what went to the topics of a driver.
+// sent drains the driver and formats its output.
 func sent(d *streamstest.Driver) string {
 	var list []string
 	for _, m := range d.Drain() {
@@ -55,8 +55,8 @@ func sent(d *streamstest.Driver) string {
 	return strings.Join(list, " ")
 }
 
-func TestDeadLettersHoldTheRecordAsItCame(t *testing.T) {
-	topology := halves(t, func(v string) error {
+func TestDeadLettersHoldTheOriginalRecord(t *testing.T) {
+	topology := checkedCounts(t, func(v string) error {
 		if v == "bad" {
 			return errors.New("a bad word")
 		}
@@ -76,7 +76,7 @@ func TestDeadLettersHoldTheRecordAsItCame(t *testing.T) {
 	must(t, in.Pipe("k", "good", 3))
 	letters := d.DeadLetters()
 	if len(letters) != 1 {
-		t.Fatalf("%d letters", len(letters))
+		t.Fatalf("%d dead letters", len(letters))
 	}
 	bad.Offset = 1
 	if diff := cmp.Diff(bad, letters[0].Record); diff != "" {
@@ -90,16 +90,15 @@ func TestDeadLettersHoldTheRecordAsItCame(t *testing.T) {
 		t.Errorf("sent %s", got)
 	}
 	if again := d.DeadLetters(); len(again) != 0 {
-		t.Errorf("%d letters twice", len(again))
+		t.Errorf("%d dead letters were returned twice", len(again))
 	}
 	must(t, d.Close())
 }
 
-// TestRetriesWaitForTheClock retries a record that was sent on before it failed: it
-// is sent on once.
+// TestRetriesWaitForTheClock retries a record that produced output before it failed. That output must appear only once.
 func TestRetriesWaitForTheClock(t *testing.T) {
 	down := true
-	topology := halves(t, func(v string) error {
+	topology := checkedCounts(t, func(v string) error {
 		if v == "slow" && down {
 			return errors.New("not now")
 		}
@@ -125,7 +124,7 @@ func TestRetriesWaitForTheClock(t *testing.T) {
 	down = false
 	must(t, d.AdvanceWallClock(199*time.Millisecond))
 	if got := sent(d); got != "" {
-		t.Errorf("sent %s before its time", got)
+		t.Errorf("sent %s before the backoff ended", got)
 	}
 	must(t, d.AdvanceWallClock(time.Millisecond))
 	if got := sent(d); got != "seen:k=slow counts:k=2 seen:k=last counts:k=3" {

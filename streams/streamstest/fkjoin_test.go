@@ -29,7 +29,7 @@ func fkJoinRig(c *testCase) (*rig, error) {
 		}
 	case "left":
 		join = func(l, r *table, opts ...streams.Option) *table {
-			return streams.LeftJoinForeign(l, r, afterBar, func(_, l string, r *string) string { return "(" + l + "," + say(r) + ")" }, opts...)
+			return streams.LeftJoinForeign(l, r, afterBar, func(_, l string, r *string) string { return "(" + l + "," + javaString(r) + ")" }, opts...)
 		}
 	default:
 		return nil, fmt.Errorf("unknown kind=%s", c.args["kind"])

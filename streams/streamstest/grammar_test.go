@@ -42,7 +42,7 @@ func TestParseCases(t *testing.T) {
 	}
 }
 
-func TestParseCasesRefuses(t *testing.T) {
+func TestParseCasesRejectsInvalidInput(t *testing.T) {
 	block := func(lines ...string) string {
 		return "```case\nid X\nop timewin size=1\n" + strings.Join(lines, "\n") + "\n```\n"
 	}
@@ -77,10 +77,10 @@ func TestParseCasesRefuses(t *testing.T) {
 func TestReadCasesNeedsCases(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := readCases(filepath.Join(dir, "missing")); err == nil {
-		t.Error("a missing folder was read")
+		t.Error("a missing directory was read")
 	}
 	if _, err := readCases(dir); err == nil {
-		t.Error("an empty folder was read")
+		t.Error("an empty directory was read")
 	}
 	write := func(name, data string) {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(data), 0o600); err != nil {
@@ -90,14 +90,14 @@ func TestReadCasesNeedsCases(t *testing.T) {
 	one := "```case\nid X\nop y\n```\n"
 	write("notes.txt", one)
 	if _, err := readCases(dir); err == nil {
-		t.Error("a folder without *.md was read")
+		t.Error("a directory without *.md was read")
 	}
 	write("a.md", one)
 	if cases, err := readCases(dir); err != nil || len(cases) != 1 {
 		t.Errorf("%d cases, error %v; want one", len(cases), err)
 	}
 	write("b.md", one)
-	if _, err := readCases(dir); err == nil || !strings.Contains(err.Error(), "b.md:2: case X stands at a.md:2 already") {
+	if _, err := readCases(dir); err == nil || !strings.Contains(err.Error(), "b.md:2: case X is already defined at a.md:2") {
 		t.Errorf("error %v, want that the id is taken", err)
 	}
 	if err := os.Mkdir(filepath.Join(dir, "c.md"), 0o700); err != nil {
@@ -108,7 +108,7 @@ func TestReadCasesNeedsCases(t *testing.T) {
 	}
 }
 
-func TestCheckComparesAsTheLineSays(t *testing.T) {
+func TestCheckComparesByVerb(t *testing.T) {
 	recs := func(words string) []caseRec {
 		var list []caseRec
 		for w := range strings.FieldsSeq(words) {

@@ -26,26 +26,26 @@ func ktAggRig(c *testCase) (*rig, error) {
 	if err != nil {
 		return nil, err
 	}
-	held, err := c.held()
+	suppression, err := c.suppression()
 	if err != nil {
 		return nil, err
 	}
 	return textRig(func(opts ...streams.Option) (*streams.Topology, error) {
 		b := streams.NewBuilder()
-		groups := streams.GroupTableBy(in.table(b, opts...).FilterNot(nameless), sel, serde.String(), serde.String())
+		groups := streams.GroupTableBy(in.table(b, opts...).FilterNot(hasNullGroup), sel, serde.String(), serde.String())
 		rows := agg(groups, opts...)
-		if held == nil {
+		if suppression == nil {
 			rows.ToStream().To(c.topic("out"), serde.String(), serde.String())
 			return b.Build()
 		}
 		prefixed(rows, "raw:", c.topic("out"))
-		prefixed(rows.Suppress(*held), "S:", c.topic("out"))
+		prefixed(rows.Suppress(*suppression), "S:", c.topic("out"))
 		return b.Build()
 	}, "T"), nil
 }
 
-// held reads how a case suppresses; nil if it does not.
-func (c *testCase) held() (*streams.Suppressed, error) {
+// suppression returns the suppression of a case, or nil if it has none.
+func (c *testCase) suppression() (*streams.Suppressed, error) {
 	wait, ok := c.args["suppress"]
 	if !ok {
 		return nil, nil
@@ -70,13 +70,13 @@ func (c *testCase) held() (*streams.Suppressed, error) {
 	return &s, nil
 }
 
-// prefixed lets rows leave under keys with a prefix.
+// prefixed writes rows to topic with a prefix on each key.
 func prefixed(rows *table, prefix, topic string) {
 	streams.ToStreamBy(rows, func(k, _ string) string { return prefix + k }).To(topic, serde.String(), serde.String())
 }
 
-// nameless says that the selector of the source has no group for a row.
-func nameless(key, _ string) bool { return key == "null" || key == "NULL" }
+// hasNullGroup reports whether the selector in the original test maps a row to a null group.
+func hasNullGroup(key, _ string) bool { return key == "null" || key == "NULL" }
 
 func selector(sel string) (func(k, v string) (string, string), error) {
 	switch sel {

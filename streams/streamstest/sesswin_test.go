@@ -1,7 +1,7 @@
 package streamstest_test
 
-// sessWinRig is the rig of the op sesswin. Its store keeps sessions for three
-// gaps, as that of the cases' source does: records may join what is closed.
+// sessWinRig is the rig of the op sesswin. As in the tests that the cases come from, its store retains sessions for three
+// gaps, so records may merge with closed sessions.
 func sessWinRig(c *testCase) (*rig, error) {
 	wc, err := parseWindows(c, "gap")
 	if err != nil {
@@ -15,8 +15,7 @@ func sessWinRig(c *testCase) (*rig, error) {
 	return r, nil
 }
 
-// replaces reports whether a row goes just before another one of its key comes:
-// with a cache, that is one change.
+// replaces reports whether a tombstone is directly followed by an update of the same key, which a cache would merge.
 func (c *testCase) replaces() bool {
 	for _, l := range c.body {
 		for i := 1; i < len(l.recs); i++ {

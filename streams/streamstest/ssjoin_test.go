@@ -10,8 +10,7 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// intKey is a key whose text is a number and whose bytes are those of an int32,
-// which decide ties in time. Other text is itself.
+// intKey encodes a numeric key as an int32, because the key bytes break timestamp ties. Other keys are encoded as text.
 type intKey struct{}
 
 func (intKey) Append(dst []byte, _ string, k string) ([]byte, error) {

@@ -25,12 +25,12 @@ type windowCase struct {
 	windows    streams.Windows        // of time and sliding windows
 	sessions   streams.SessionWindows // of session windows
 	isSession  bool
-	show       frameText
+	show       windowText
 	retention  time.Duration // 0: the default
 	grace      time.Duration
 	agg        string
 	onClose    bool
-	suppressed bool // rows leave twice, as raw: and as S: once they are final
+	suppressed bool // emit each row twice: as raw:, and as S: once it is final
 }
 
 // parseWindows reads what all windows have in common; keys are those of one op.
@@ -76,14 +76,14 @@ func (wc *windowCase) aligned(c *testCase) error {
 		return err
 	}
 	advance, err := c.duration("advance", size.Milliseconds())
-	wc.windows, wc.show = streams.Hopping(size, advance).Grace(wc.grace), frameText{end: ")"}
+	wc.windows, wc.show = streams.Hopping(size, advance).Grace(wc.grace), windowText{end: ")"}
 	return err
 }
 
 // slide sets windows of a time difference.
 func (wc *windowCase) slide(c *testCase) error {
 	diff, err := c.duration("diff", -1)
-	wc.windows, wc.show = streams.Sliding(diff).Grace(wc.grace), frameText{end: "]"}
+	wc.windows, wc.show = streams.Sliding(diff).Grace(wc.grace), windowText{end: "]"}
 	return err
 }
 
@@ -93,14 +93,14 @@ func (wc *windowCase) session(c *testCase) error {
 	if wc.retention == 0 {
 		wc.retention = 3*gap + wc.grace
 	}
-	wc.sessions, wc.show, wc.isSession = streams.Sessions(gap).Grace(wc.grace), frameText{end: "]"}, true
+	wc.sessions, wc.show, wc.isSession = streams.Sessions(gap).Grace(wc.grace), windowText{end: "]"}, true
 	return err
 }
 
 func (wc *windowCase) rig() *rig {
 	return &rig{
 		build: wc.topology, inputs: texts("T"), out: serde.String(),
-		// a null value that comes first is a row without a cache only
+		// a leading null value produces a row only without a cache
 		cached: true, uncached: wc.agg != "reduce",
 	}
 }
@@ -142,7 +142,7 @@ func (wc *windowCase) count(g *grouped, opts []streams.Option) *windows[int64] {
 
 func (wc *windowCase) reduce(g *grouped, opts []streams.Option) *windows[nullable] {
 	combine := func(v1, v2 nullable) nullable {
-		s := say(v1) + "+" + say(v2)
+		s := javaString(v1) + "+" + javaString(v2)
 		return &s
 	}
 	if wc.isSession {
@@ -153,7 +153,7 @@ func (wc *windowCase) reduce(g *grouped, opts []streams.Option) *windows[nullabl
 
 func (wc *windowCase) concat(g *grouped, initial, sep string, opts []streams.Option) *windows[string] {
 	start := func() string { return initial }
-	add := func(_ string, v nullable, agg string) string { return agg + sep + say(v) }
+	add := func(_ string, v nullable, agg string) string { return agg + sep + javaString(v) }
 	if wc.isSession {
 		merge := func(_, a, b string) string { return a + sep + b }
 		return streams.AggregateSession(wc.bySession(g), start, add, merge, serde.String(), opts...)
@@ -177,7 +177,7 @@ func (wc *windowCase) bySession(g *grouped) *streams.SessionWindowed[string, nul
 	return w
 }
 
-// write lets the rows leave.
+// write sends the rows to the output topic.
 func write[V any](wc *windowCase, t *windows[V], value serde.Serde[V]) {
 	if !wc.suppressed {
 		t.ToStream().To(wc.c.topic("out"), wc.show, value)
@@ -187,18 +187,18 @@ func write[V any](wc *windowCase, t *windows[V], value serde.Serde[V]) {
 	t.Suppress(streams.UntilWindowCloses(streams.Unbounded())).ToStream().To(wc.c.topic("out"), wc.show.with("S:"), value)
 }
 
-// frameText writes a windowed key as a case does.
-type frameText struct{ prefix, end string }
+// windowText formats a windowed key as in the case files.
+type windowText struct{ prefix, end string }
 
-func (f frameText) with(prefix string) frameText { return frameText{prefix, f.end} }
+func (f windowText) with(prefix string) windowText { return windowText{prefix, f.end} }
 
-func (f frameText) Append(dst []byte, _ string, w streams.Windowed[string]) ([]byte, error) {
+func (f windowText) Append(dst []byte, _ string, w streams.Windowed[string]) ([]byte, error) {
 	return fmt.Appendf(dst, "%s%s[%d,%d%s", f.prefix, w.Key, w.Start, w.End, f.end), nil
 }
 
-func (frameText) Decode(string, []byte) (w streams.Windowed[string], err error) { return w, nil }
+func (windowText) Decode(string, []byte) (w streams.Windowed[string], err error) { return w, nil }
 
-// decimal writes a number as a case does.
+// decimal formats a number as in the case files.
 type decimal struct{}
 
 func (decimal) Append(dst []byte, _ string, n int64) ([]byte, error) {
@@ -207,7 +207,7 @@ func (decimal) Append(dst []byte, _ string, n int64) ([]byte, error) {
 
 func (decimal) Decode(_ string, b []byte) (int64, error) { return strconv.ParseInt(string(b), 10, 64) }
 
-func TestParseTimeWinRefuses(t *testing.T) {
+func TestParseTimeWinRejectsInvalidArgs(t *testing.T) {
 	for _, args := range []map[string]string{
 		{"agg": "count"},
 		{"size": "10"},

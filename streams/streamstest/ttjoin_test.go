@@ -14,7 +14,7 @@ type tableSide struct {
 	history time.Duration // 0 is plain
 }
 
-// side reads what an argument says about the table of a topic.
+// side returns the table that argument arg describes.
 func (c *testCase) side(arg, topic string) (tableSide, error) {
 	hist, err := c.millis("hist", 300_000)
 	if err != nil {
@@ -78,11 +78,11 @@ func tableJoiner(kind, sep string) (func(l, r *table, opts ...streams.Option) *t
 		}, nil
 	case "left":
 		return func(l, r *table, opts ...streams.Option) *table {
-			return streams.LeftJoinTables(l, r, func(_, l string, r *string) string { return l + sep + say(r) }, opts...)
+			return streams.LeftJoinTables(l, r, func(_, l string, r *string) string { return l + sep + javaString(r) }, opts...)
 		}, nil
 	case "outer":
 		return func(l, r *table, opts ...streams.Option) *table {
-			return streams.OuterJoinTables(l, r, func(_ string, l, r *string) string { return say(l) + sep + say(r) }, opts...)
+			return streams.OuterJoinTables(l, r, func(_ string, l, r *string) string { return javaString(l) + sep + javaString(r) }, opts...)
 		}, nil
 	default:
 		return nil, fmt.Errorf("unknown kind=%s", kind)

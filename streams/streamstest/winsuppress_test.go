@@ -2,8 +2,8 @@ package streamstest_test
 
 import "fmt"
 
-// winSuppressRig is the rig of the op winsuppress. sgrace tells how long the
-// suppression waits, which the topology knows by itself.
+// winSuppressRig is the rig of the op winsuppress. It ignores sgrace, the suppression's wait, which the topology derives
+// from the windows.
 func winSuppressRig(c *testCase) (*rig, error) {
 	wc, err := parseWindows(c, "win", "size", "advance", "diff", "gap", "sgrace")
 	if err != nil {

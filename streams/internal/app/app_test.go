@@ -19,7 +19,7 @@ import (
 // program is a topology that reads one topic and does nothing with it.
 type program struct{ graph *graph.Topology }
 
-func small(t *testing.T) *program {
+func minimalProgram(t *testing.T) *program {
 	t.Helper()
 	b := graph.NewBuilder()
 	if err := b.AddSource("source", "in"); err != nil {
@@ -36,7 +36,7 @@ func (p *program) NewTask(int, processor.Host) (processor.Task, error) {
 	return nil, errors.New("no operator")
 }
 
-func TestConfigMistakesNameTheirField(t *testing.T) {
+func TestConfigErrorsNameTheirField(t *testing.T) {
 	good := Config{ApplicationID: "app", Brokers: []string{"127.0.0.1:1"}}
 	for field, change := range map[string]func(*Config){
 		"ApplicationID":    func(c *Config) { c.ApplicationID = "" },
@@ -53,14 +53,14 @@ func TestConfigMistakesNameTheirField(t *testing.T) {
 	} {
 		c := good
 		change(&c)
-		_, err := New(small(t), c)
+		_, err := New(minimalProgram(t), c)
 		if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), strings.TrimSuffix(field, " \"")) {
 			t.Errorf("%s: %v", field, err)
 		}
 	}
 	t.Setenv("XDG_DATA_HOME", "")
 	t.Setenv("HOME", "")
-	if _, err := New(small(t), good); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "StateDir") {
+	if _, err := New(minimalProgram(t), good); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "StateDir") {
 		t.Errorf("no home: %v", err)
 	}
 }
@@ -87,7 +87,7 @@ func TestGuaranteesHaveKafkasNames(t *testing.T) {
 
 func TestCommitIntervalsFollowTheGuarantee(t *testing.T) {
 	for g, want := range map[Guarantee]time.Duration{AtLeastOnce: 30 * time.Second, ExactlyOnceV2: 100 * time.Millisecond} {
-		app, err := New(small(t), Config{ApplicationID: "app", Brokers: []string{"127.0.0.1:1"}, Guarantee: g, StateDir: t.TempDir()})
+		app, err := New(minimalProgram(t), Config{ApplicationID: "app", Brokers: []string{"127.0.0.1:1"}, Guarantee: g, StateDir: t.TempDir()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +97,7 @@ func TestCommitIntervalsFollowTheGuarantee(t *testing.T) {
 	}
 }
 
-func TestStateIsKeptWithTheDataOfPrograms(t *testing.T) {
+func TestDefaultStateDirFollowsXDG(t *testing.T) {
 	good := Config{ApplicationID: "app", Brokers: []string{"127.0.0.1:1"}}
 	t.Setenv("HOME", "/home/somebody")
 	for xdg, want := range map[string]string{
@@ -106,7 +106,7 @@ func TestStateIsKeptWithTheDataOfPrograms(t *testing.T) {
 		"data":  "/home/somebody/.local/share/weir/streams",
 	} {
 		t.Setenv("XDG_DATA_HOME", xdg)
-		app, err := New(small(t), good)
+		app, err := New(minimalProgram(t), good)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,7 +116,7 @@ func TestStateIsKeptWithTheDataOfPrograms(t *testing.T) {
 	}
 }
 
-func TestHomeKeepsItsNameAndItsLock(t *testing.T) {
+func TestStateDirIsLockedAndKeepsProcessID(t *testing.T) {
 	files, engine := env.RealFS(), statestore.Memory()
 	dir := filepath.Join(t.TempDir(), "apps", "app")
 	h, err := openStateDir(files, dir, engine)
@@ -159,7 +159,7 @@ func TestHomeKeepsItsNameAndItsLock(t *testing.T) {
 	}
 }
 
-func TestDamagedIdentityIsReplaced(t *testing.T) {
+func TestCorruptProcessIDIsReplaced(t *testing.T) {
 	dir := t.TempDir()
 	f, err := env.RealFS().OpenFile(filepath.Join(dir, "x"), 0x42, 0o600) // read, write, create
 	if err != nil {
@@ -179,10 +179,10 @@ func TestDamagedIdentityIsReplaced(t *testing.T) {
 	}
 }
 
-func TestAppRunsOnceAndSaysSo(t *testing.T) {
+func TestAppRunsOnlyOnceAndReportsStates(t *testing.T) {
 	dir := t.TempDir()
 	var states []State
-	app, err := New(small(t), Config{
+	app, err := New(minimalProgram(t), Config{
 		ApplicationID: "app", Brokers: []string{"127.0.0.1:1"}, StateDir: dir,
 		OnState: func(_, now State) { states = append(states, now) },
 	})
@@ -221,7 +221,7 @@ func TestAppOnALockedDirectoryFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = h.Close() }()
-	app, err := New(small(t), Config{ApplicationID: "app", Brokers: []string{"127.0.0.1:1"}, StateDir: dir})
+	app, err := New(minimalProgram(t), Config{ApplicationID: "app", Brokers: []string{"127.0.0.1:1"}, StateDir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,7 +234,7 @@ func TestAppOnALockedDirectoryFails(t *testing.T) {
 }
 
 func TestStatesDoNotGoBack(t *testing.T) {
-	app, err := New(small(t), Config{ApplicationID: "app", Brokers: []string{"x:1"}, StateDir: "/nowhere", CommitInterval: time.Second})
+	app, err := New(minimalProgram(t), Config{ApplicationID: "app", Brokers: []string{"x:1"}, StateDir: "/nowhere", CommitInterval: time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,9 +22,9 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-func zero(partition int32) processor.TaskID { return processor.TaskID{Partition: partition} }
+func task0(partition int32) processor.TaskID { return processor.TaskID{Partition: partition} }
 
-// brokenFS fails what its test wants, and to list while a test says so from elsewhere.
+// brokenFS returns injected errors. unlisted makes ReadDir fail and may be set from another goroutine.
 type brokenFS struct {
 	env.FS
 	list, rename, remove error
@@ -55,12 +55,12 @@ func (f *brokenFS) RemoveAll(path string) error {
 	return f.FS.RemoveAll(path)
 }
 
-// folders is an engine whose databases are folders with nothing in them.
-type folders struct{ open sync.Map }
+// dirEngine is an engine that creates an empty directory for each in-memory database.
+type dirEngine struct{ open sync.Map }
 
-func (*folders) Name() string { return "folders" }
+func (*dirEngine) Name() string { return "directories" }
 
-func (e *folders) Open(dir string) (statestore.DB, error) {
+func (e *dirEngine) Open(dir string) (statestore.DB, error) {
 	if _, open := e.open.LoadOrStore(dir, true); open {
 		return nil, statestore.ErrInUse
 	}
@@ -68,33 +68,32 @@ func (e *folders) Open(dir string) (statestore.DB, error) {
 		return nil, err
 	}
 	db, err := statestore.Memory().Open("")
-	return &folder{db, e, dir}, err
+	return &dirDB{db, e, dir}, err
 }
 
-type folder struct {
+type dirDB struct {
 	statestore.DB
-	e   *folders
+	e   *dirEngine
 	dir string
 }
 
-func (f *folder) Close() error {
+func (f *dirDB) Close() error {
 	f.e.open.Delete(f.dir)
 	return f.DB.Close()
 }
 
-// dwelling is a home with the state of tasks 0_0 and 0_1, and the names of what is
-// in it.
-func dwelling(t *testing.T) (h *stateDir, files *brokenFS, names func() string) {
+// newStateDir returns a state directory with tasks 0_0 and 0_1, and a function that lists its subdirectories.
+func newStateDir(t *testing.T) (h *stateDir, files *brokenFS, names func() string) {
 	t.Helper()
 	files = &brokenFS{FS: env.RealFS()}
 	dir := t.TempDir()
-	h, err := openStateDir(files, dir, &folders{})
+	h, err := openStateDir(files, dir, &dirEngine{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = h.Close() })
 	for p := range int32(2) {
-		db, err := h.Open(zero(p))
+		db, err := h.Open(task0(p))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -119,11 +118,11 @@ func dwelling(t *testing.T) (h *stateDir, files *brokenFS, names func() string) 
 
 func anyTask(processor.TaskID) bool { return true }
 
-func TestStateThatNobodyHasOpenGoesAfterADelay(t *testing.T) {
+func TestUnusedStateIsDeletedAfterDelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, _, names := dwelling(t)
-		begun := time.Now()
-		open, err := h.Open(zero(1))
+		h, _, names := newStateDir(t)
+		started := time.Now()
+		open, err := h.Open(task0(1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,23 +132,23 @@ func TestStateThatNobodyHasOpenGoesAfterADelay(t *testing.T) {
 				t.Errorf("left %s, want %s: %v", names(), want, err)
 			}
 		}
-		clean(begun, "0_0 0_1")
+		clean(started, "0_0 0_1")
 		time.Sleep(time.Minute)
-		clean(time.Now(), "0_0 0_1") // the app has just begun to run
-		clean(begun, "0_1")
+		clean(time.Now(), "0_0 0_1") // the app has just entered Running
+		clean(started, "0_1")
 		time.Sleep(time.Hour)
-		clean(begun, "0_1")
+		clean(started, "0_1")
 		if err := open.Close(); err != nil {
 			t.Fatal(err)
 		}
-		clean(begun, "0_1")
+		clean(started, "0_1")
 		time.Sleep(time.Minute)
-		clean(begun, "")
+		clean(started, "")
 	})
 }
 
 func TestStateStaysWhenItCannotBeListedOrMoved(t *testing.T) {
-	h, files, names := dwelling(t)
+	h, files, names := newStateDir(t)
 	boom := errors.New("boom")
 	for name, fail := range map[string]*error{"list": &files.list, "rename": &files.rename, "remove": &files.remove} {
 		*fail = boom
@@ -164,21 +163,21 @@ func TestStateStaysWhenItCannotBeListedOrMoved(t *testing.T) {
 	if err := files.MkdirAll(filepath.Join(h.dir, deletedPrefix+"0_0", "half"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.Wipe(zero(0)); err != nil || names() != "0_1" {
+	if err := h.Wipe(task0(0)); err != nil || names() != "0_1" {
 		t.Errorf("left %s, %v", names(), err)
 	}
-	if err := h.Wipe(zero(0)); err != nil {
+	if err := h.Wipe(task0(0)); err != nil {
 		t.Errorf("wiped nothing: %v", err)
 	}
 }
 
-func TestFailedOpenIsNoUse(t *testing.T) {
-	h, _, names := dwelling(t)
-	db, err := h.Open(zero(0))
+func TestFailedOpenDoesNotCountAsUse(t *testing.T) {
+	h, _, names := newStateDir(t)
+	db, err := h.Open(task0(0))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.Open(zero(0)); !errors.Is(err, statestore.ErrInUse) {
+	if _, err := h.Open(task0(0)); !errors.Is(err, statestore.ErrInUse) {
 		t.Errorf("opened twice: %v", err)
 	}
 	if _, err := h.clean(time.Time{}, 0, anyTask); err != nil || names() != "0_0" {
@@ -192,9 +191,8 @@ func TestFailedOpenIsNoUse(t *testing.T) {
 	}
 }
 
-// keeper is a program whose sub-topologies have, in turn, a store with a
-// changelog, one without and none.
-func keeper(t *testing.T) *program {
+// mixedStores is a program with three sub-topologies: one with a logged store, one with an unlogged store, and one without.
+func mixedStores(t *testing.T) *program {
 	t.Helper()
 	b := graph.NewBuilder()
 	for _, err := range []error{
@@ -211,20 +209,20 @@ func keeper(t *testing.T) *program {
 
 func TestAppCleansWhileItRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, files, names := dwelling(t)
+		h, files, names := newStateDir(t)
 		for _, other := range []string{"1_0", "3_0"} {
 			if err := files.MkdirAll(filepath.Join(h.dir, other), 0o700); err != nil {
 				t.Fatal(err)
 			}
 		}
-		app, err := New(keeper(t), Config{ApplicationID: "app", Brokers: []string{"x:1"}, StateDir: "/nowhere"})
+		app, err := New(mixedStores(t), Config{ApplicationID: "app", Brokers: []string{"x:1"}, StateDir: "/nowhere"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		holdings := runtime.NewHoldings()
-		holdings.Set(zero(0), 5)
-		holdings.Set(zero(1), assign.Latest)
-		open, err := h.Open(zero(1))
+		holdings.Set(task0(0), 5)
+		holdings.Set(task0(1), assign.Latest)
+		open, err := h.Open(task0(1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -238,7 +236,7 @@ func TestAppCleansWhileItRuns(t *testing.T) {
 		files.unlisted.Store(true)
 		time.Sleep(11 * time.Minute)
 		if names() != "0_0 0_1 1_0 3_0" {
-			t.Errorf("without a list it left %s", names())
+			t.Errorf("with ReadDir failing it left %s", names())
 		}
 		files.unlisted.Store(false)
 		time.Sleep(10 * time.Minute)
@@ -246,7 +244,7 @@ func TestAppCleansWhileItRuns(t *testing.T) {
 		if names() != "0_1 1_0 3_0" {
 			t.Errorf("after a while it left %s", names())
 		}
-		if diff := cmp.Diff(map[processor.TaskID]int64{zero(1): assign.Latest}, holdings.State()); diff != "" {
+		if diff := cmp.Diff(map[processor.TaskID]int64{task0(1): assign.Latest}, holdings.State()); diff != "" {
 			t.Error(diff)
 		}
 		stop()
@@ -258,9 +256,9 @@ func TestAppCleansWhileItRuns(t *testing.T) {
 	})
 }
 
-func TestCleanUpLeavesTheNameOfTheProcess(t *testing.T) {
+func TestCleanUpKeepsProcessID(t *testing.T) {
 	dir := t.TempDir()
-	app, err := New(keeper(t), Config{ApplicationID: "app", Brokers: []string{"x:1"}, StateDir: dir})
+	app, err := New(mixedStores(t), Config{ApplicationID: "app", Brokers: []string{"x:1"}, StateDir: dir})
 	if err != nil {
 		t.Fatal(err)
 	}

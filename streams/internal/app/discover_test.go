@@ -11,19 +11,19 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// deaf is an admin that gets no answer to which topics there are.
-type deaf struct {
+// failingAdmin is an admin whose topic listing always fails.
+type failingAdmin struct {
 	runtime.Admin
-	asked chan time.Time
+	calls chan time.Time
 }
 
-func (d *deaf) AllTopics(context.Context) (map[string]runtime.Topic, error) {
-	d.asked <- time.Now()
+func (d *failingAdmin) AllTopics(context.Context) (map[string]runtime.Topic, error) {
+	d.calls <- time.Now()
 	return nil, runtime.ErrRetry
 }
 
-// What another instance noticed is told once, so a look that fails is not the last one.
-func TestTopicsAreLookedForAgain(t *testing.T) {
+// Another instance reports a change only once, so a failed topic listing must be retried.
+func TestFailedTopicListingIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := graph.NewBuilder()
 		if err := b.AddPattern("source", graph.NewPattern(regexp.MustCompile("in.*"))); err != nil {
@@ -35,12 +35,12 @@ func TestTopicsAreLookedForAgain(t *testing.T) {
 		}
 		a.setup = &runtime.Setup{}
 		ctx, stop := context.WithCancel(t.Context())
-		d, done := &deaf{asked: make(chan time.Time)}, make(chan error)
+		d, done := &failingAdmin{calls: make(chan time.Time)}, make(chan error)
 		go func() { done <- a.discover(ctx, d, nil) }()
 		a.topicsChanged <- struct{}{}
-		first := <-d.asked
-		if wait := (<-d.asked).Sub(first); wait > time.Minute {
-			t.Errorf("looked again after %v", wait)
+		first := <-d.calls
+		if wait := (<-d.calls).Sub(first); wait > time.Minute {
+			t.Errorf("retried after %v", wait)
 		}
 		stop()
 		if err := <-done; err != nil {

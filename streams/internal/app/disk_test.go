@@ -14,11 +14,11 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-func TestDiskErrorsNameTheirRemedy(t *testing.T) {
+func TestDiskErrorsIncludeAdvice(t *testing.T) {
 	t.Parallel()
 	for cause, want := range map[error]string{
 		syscall.ENOSPC: "is full; free space", syscall.EDQUOT: "is full", syscall.EROFS: "not writable",
-		syscall.EACCES: "not writable", syscall.EIO: "fails; repair", syscall.ENOENT: "were removed",
+		syscall.EACCES: "not writable", syscall.EIO: "is failing; repair", syscall.ENOENT: "were removed",
 	} {
 		err := explain("/state", explain("/state", &fs.PathError{Op: "write", Path: "x", Err: cause}))
 		if !errors.Is(err, cause) || strings.Count(err.Error(), want) != 1 || !strings.Contains(err.Error(), "Config.StateDir") {
@@ -27,8 +27,8 @@ func TestDiskErrorsNameTheirRemedy(t *testing.T) {
 	}
 }
 
-// The directory vanishes under both engines: writes end with an error, and a new start works.
-func TestStateDirectoryThatVanishes(t *testing.T) {
+// With both engines, writes fail after the directory is removed, and reopening works.
+func TestRemovedStateDirectory(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"pebble", "leveldb"} {
 		dir := testkit.MemDir(t)
@@ -36,7 +36,7 @@ func TestStateDirectoryThatVanishes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		db, err := h.Open(zero(0))
+		db, err := h.Open(task0(0))
 		if err := errors.Join(err, os.RemoveAll(dir)); err != nil {
 			t.Fatal(err)
 		}
@@ -49,9 +49,9 @@ func TestStateDirectoryThatVanishes(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		if err := db.Close(); err == nil {
-			t.Errorf("%s closed as if nothing had happened", name)
+			t.Errorf("%s closed without an error", name)
 		}
-		if db, err = h.Open(zero(0)); err != nil {
+		if db, err = h.Open(task0(0)); err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(db.Close(), h.Close()); err != nil {

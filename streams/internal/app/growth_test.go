@@ -20,7 +20,7 @@ func (s stalledAdmin) Topics(context.Context, []string) (map[string]runtime.Topi
 	return map[string]runtime.Topic{"in": {Name: "in", Partitions: 2}}, nil
 }
 
-func TestABrokerThatDoesNotAnswerDelaysOneCommit(t *testing.T) {
+func TestUnresponsiveBrokerDelaysOneCommit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var c growthCheck
@@ -33,7 +33,7 @@ func TestABrokerThatDoesNotAnswerDelaysOneCommit(t *testing.T) {
 		close(admin.release)
 		synctest.Wait()
 		if !grown() {
-			t.Error("the growth is not noticed once the broker answers")
+			t.Error("the growth is not noticed once the broker responds")
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// Each version leaves the rows of a store that no changelog has and that the next one lacks.
+// Each run leaves rows in an unlogged store that the next run's topology does not have.
 func TestUnusedRowsOutliveCleaningAndChangesOfEngine(t *testing.T) {
 	t.Parallel()
 	check := func(errs ...error) {
@@ -22,7 +22,7 @@ func TestUnusedRowsOutliveCleaningAndChangesOfEngine(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir, a := testkit.MemDir(t), &App{topology: small(t), log: slog.New(slog.DiscardHandler)}
+	dir, a := testkit.MemDir(t), &App{topology: minimalProgram(t), log: slog.New(slog.DiscardHandler)}
 	setup := &runtime.Setup{Layout: runtime.NewLayout("app", a.topology.Graph())}
 	for i, engine := range []string{"pebble", "pebble", "leveldb", "pebble", "leveldb"} {
 		h, err := openStateDir(env.RealFS(), dir, builtinEngine(engine))
@@ -36,7 +36,7 @@ func TestUnusedRowsOutliveCleaningAndChangesOfEngine(t *testing.T) {
 			t.Errorf("start %d leaves %q, want %d directories", i, names, want)
 		}
 		check(err)
-		db, err := h.Open(zero(0))
+		db, err := h.Open(task0(0))
 		check(err)
 		s, err := statestore.Open(db, statestore.Spec{Name: "unused"}, nil)
 		check(err)

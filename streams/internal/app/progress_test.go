@@ -11,17 +11,17 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// offsets is what a cluster knows of partitions.
+// offsets is a fake cluster that reports partition offsets.
 type offsets struct {
 	committed, starts, ends map[TopicPartition]int64
-	failing                 string // the question that fails
+	failing                 string // the request that fails
 }
 
-var errAway = errors.New("away")
+var errUnavailable = errors.New("broker unavailable")
 
-func (o *offsets) answer(question string) error {
-	if question == o.failing {
-		return errAway
+func (o *offsets) errFor(request string) error {
+	if request == o.failing {
+		return errUnavailable
 	}
 	return nil
 }
@@ -35,15 +35,15 @@ func (o *offsets) Committed(_ context.Context, tps []TopicPartition) (map[TopicP
 		}
 		found[tp] = runtime.Offset{TP: tp, Offset: at}
 	}
-	return found, o.answer("committed")
+	return found, o.errFor("committed")
 }
 
 func (o *offsets) Starts(context.Context, []TopicPartition) (map[TopicPartition]int64, error) {
-	return o.starts, o.answer("starts")
+	return o.starts, o.errFor("starts")
 }
 
 func (o *offsets) Ends(context.Context, []TopicPartition) (map[TopicPartition]int64, error) {
-	return o.ends, o.answer("ends")
+	return o.ends, o.errFor("ends")
 }
 
 func (o *offsets) Readable(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
@@ -59,12 +59,12 @@ func TestDrainedAndLag(t *testing.T) {
 		drained bool
 		lag     at
 	}{
-		"nothing there":           {offsets{starts: at{in: 0, in2: 0}, ends: at{in: 0, in2: 0}}, true, at{}},
-		"nothing committed":       {offsets{starts: at{in: 0, in2: 0}, ends: at{in: 1, in2: 0}}, false, at{in: 1}},
-		"all committed":           {offsets{committed: at{in: 1}, starts: at{in: 0, in2: 0}, ends: at{in: 1, in2: 0}}, true, at{}},
-		"one more":                {offsets{committed: at{in: 1}, starts: at{in: 0, in2: 0}, ends: at{in: 2, in2: 0}}, false, at{in: 1}},
-		"what is left was purged": {offsets{committed: at{in: 2}, starts: at{in: 0, in2: 1}, ends: at{in: 2, in2: 1}}, true, at{}},
-		"an end is not known":     {offsets{committed: at{in: 0}, starts: at{in: 0, in2: 0}, ends: at{in: 0}}, false, at{}},
+		"empty topics":                  {offsets{starts: at{in: 0, in2: 0}, ends: at{in: 0, in2: 0}}, true, at{}},
+		"nothing committed":             {offsets{starts: at{in: 0, in2: 0}, ends: at{in: 1, in2: 0}}, false, at{in: 1}},
+		"all committed":                 {offsets{committed: at{in: 1}, starts: at{in: 0, in2: 0}, ends: at{in: 1, in2: 0}}, true, at{}},
+		"one more":                      {offsets{committed: at{in: 1}, starts: at{in: 0, in2: 0}, ends: at{in: 2, in2: 0}}, false, at{in: 1}},
+		"remaining records were purged": {offsets{committed: at{in: 2}, starts: at{in: 0, in2: 1}, ends: at{in: 2, in2: 1}}, true, at{}},
+		"an end is not known":           {offsets{committed: at{in: 0}, starts: at{in: 0, in2: 0}, ends: at{in: 0}}, false, at{}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got, err := drained(t.Context(), &tc.o, work); got != tc.drained || err != nil {
@@ -80,13 +80,13 @@ func TestDrainedAndLag(t *testing.T) {
 			}
 		})
 	}
-	for _, question := range []string{"committed", "starts", "ends"} {
-		o := &offsets{starts: at{in: 0, in2: 0}, ends: at{in: 0, in2: 0}, failing: question}
-		if _, err := drained(t.Context(), o, work); !errors.Is(err, errAway) {
-			t.Errorf("%s: drained gave %v", question, err)
+	for _, request := range []string{"committed", "starts", "ends"} {
+		o := &offsets{starts: at{in: 0, in2: 0}, ends: at{in: 0, in2: 0}, failing: request}
+		if _, err := drained(t.Context(), o, work); !errors.Is(err, errUnavailable) {
+			t.Errorf("%s: drained gave %v", request, err)
 		}
-		if _, err := lag(t.Context(), o, work); !errors.Is(err, errAway) {
-			t.Errorf("%s: lag gave %v", question, err)
+		if _, err := lag(t.Context(), o, work); !errors.Is(err, errUnavailable) {
+			t.Errorf("%s: lag gave %v", request, err)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// oneConfig is a topic whose changes fail with errors in turn.
+// oneConfig is a topic with one config. SetConfig returns each of errs before it succeeds.
 type oneConfig struct {
 	value string
 	errs  []error
@@ -32,7 +32,7 @@ func (c *oneConfig) SetConfig(_ context.Context, _, _, value string) (err error)
 	return nil
 }
 
-func TestChangelogsKeepWhatTheirStoresKeep(t *testing.T) {
+func TestChangelogRetentionIsRaisedToMatchStore(t *testing.T) {
 	t.Parallel()
 	b := graph.NewBuilder()
 	err := errors.Join(b.AddSource("s", "in"), b.AddProcessor("p", "s"),
@@ -44,8 +44,8 @@ func TestChangelogsKeepWhatTheirStoresKeep(t *testing.T) {
 		topic        oneConfig
 		want, logged string
 	}{
-		{oneConfig{value: "5"}, "86401000", "now keeps"},
-		{oneConfig{value: "5", errs: []error{runtime.ErrRetry}}, "86401000", "now keeps"},
+		{oneConfig{value: "5"}, "86401000", "raised the changelog"},
+		{oneConfig{value: "5", errs: []error{runtime.ErrRetry}}, "86401000", "raised the changelog"},
 		{oneConfig{value: "5", errs: []error{errors.New("not allowed")}}, "5", "AlterConfigs"},
 		{oneConfig{value: "-1"}, "-1", ""},
 		{oneConfig{value: "99999999"}, "99999999", ""},
