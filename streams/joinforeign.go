@@ -20,7 +20,7 @@ import (
 //
 //	left         --a:x1----b:x2--------------a gone-->
 //	right        -------x:R-----------x:S----------->
-//	JoinForeign  -------a:1R-b:2R--a:1S--b:2S--a gone-->   (the letter)
+//	JoinForeign  -------a:1R-b:2R--a:1S--b:2S--a gone-->   (foreign key: x)
 func JoinForeign[K, L, KF, R, VR any](left *Table[K, L], right *Table[KF, R], foreign func(key K, left L) (KF, bool), f func(key K, left L, right R) VR, opts ...Option) *Table[K, VR] {
 	return joinForeign(left, right, foreign, false, f == nil, func(key K, l L, _ bool, r R, _ bool) VR { return f(key, l, r) }, opts)
 }
@@ -29,7 +29,7 @@ func JoinForeign[K, L, KF, R, VR any](left *Table[K, L], right *Table[KF, R], fo
 //
 //	left             --a:x1----b:x2--------------a gone-->
 //	right            -------x:R-----------x gone---------->
-//	LeftJoinForeign  --a:1~-a:1R-b:2R--a:1~--b:2~-a gone-->   (the letter)
+//	LeftJoinForeign  --a:1~-a:1R-b:2R--a:1~--b:2~-a gone-->   (foreign key: x)
 func LeftJoinForeign[K, L, KF, R, VR any](left *Table[K, L], right *Table[KF, R], foreign func(key K, left L) (KF, bool), f func(key K, left L, right *R) VR, opts ...Option) *Table[K, VR] {
 	return joinForeign(left, right, foreign, true, f == nil, func(key K, l L, _ bool, r R, has bool) VR { return f(key, l, pointerIf(r, has)) }, opts)
 }

@@ -18,7 +18,7 @@ import (
 type row struct{ Count, Time int64 }
 
 // model counts records in windows the slow way: it keeps every record and
-// looks at each window on its own.
+// checks each window separately.
 type model struct {
 	size, advance, grace int64
 	time                 int64
