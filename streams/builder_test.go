@@ -169,7 +169,7 @@ func TestBuildReportsErrors(t *testing.T) {
 			build: func(b *builder) {
 				streams.JoinTable(from(b, "s"), streams.TableFrom(b, "t", str, str), both, named("j"), streams.Grace(time.Second))
 			},
-			op: "j", want: "only a versioned table",
+			op: "j", want: "requires a versioned table",
 		},
 		"grace beyond the history": {
 			build: func(b *builder) {
@@ -208,7 +208,7 @@ func TestBuildReportsErrors(t *testing.T) {
 				w := joinWindow().Before(-2 * time.Minute)
 				streams.Join(from(b, "l"), from(b, "r"), both, w, named("j"))
 			},
-			op: "j", want: "make no window", is: streams.ErrWindow,
+			op: "j", want: "not a valid window", is: streams.ErrWindow,
 		},
 		"join window of a microsecond": {
 			build: func(b *builder) {
@@ -290,7 +290,7 @@ func TestBuildReportsErrors(t *testing.T) {
 				from(b, "in")
 				from(b, "in", streams.TimestampFrom(func(m *streams.Message) (int64, error) { return m.Timestamp, nil }))
 			},
-			op: "KSTREAM-SOURCE-0000000001", want: "first reading",
+			op: "KSTREAM-SOURCE-0000000001", want: "first read",
 		},
 		"read a repartition topic": {
 			build: func(b *builder) { from(b, "in").Repartition(named("r")); from(b, "r-repartition") },

@@ -43,8 +43,8 @@ func TestPatternsMustNotOverlap(t *testing.T) {
 		"repartition":            {func(b *builder) { byValue(matching(b, ".*")).Count() }, "", ""},
 		"other patterns":         {func(b *builder) { matching(b, "a.*"); matching(b, ".*a") }, "", ""}, // it depends on the topics
 		"the same again":         {func(b *builder) { matching(b, "a.*"); matching(b, "a.*") }, "", ""},
-		"different timestamps":   {func(b *builder) { matching(b, "a.*"); matching(b, "a.*", streams.WallClockTime()) }, "KSTREAM-SOURCE-0000000001", "first reading"},
-		"different reset policy": {func(b *builder) { from(b, "a"); from(b, "a", streams.ResetTo(streams.Latest)) }, "KSTREAM-SOURCE-0000000001", "first reading"},
+		"different timestamps":   {func(b *builder) { matching(b, "a.*"); matching(b, "a.*", streams.WallClockTime()) }, "KSTREAM-SOURCE-0000000001", "first read"},
+		"different reset policy": {func(b *builder) { from(b, "a"); from(b, "a", streams.ResetTo(streams.Latest)) }, "KSTREAM-SOURCE-0000000001", "first read"},
 		"nil pattern":            {func(b *builder) { streams.FromPattern(b, nil, str, str) }, "KSTREAM-SOURCE-0000000000", "pattern is nil"},
 		"nil serde":              {func(b *builder) { streams.FromPattern[string, string](b, regexp.MustCompile("a"), nil, str) }, "KSTREAM-SOURCE-0000000000", "serde is nil"},
 		"name taken":             {func(b *builder) { from(b, "in", named("s")); matching(b, "a", named("s")) }, "s", "taken"},

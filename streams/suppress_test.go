@@ -71,7 +71,7 @@ func TestCorruptChangelogsAreRejected(t *testing.T) {
 		},
 		"delay, torn": {
 			build: bufferingTopologies()["join with late rows"], store: "KSTREAM-JOIN-0000000002-Buffer",
-			value: "W\x01\x09", wants: "cut short",
+			value: "W\x01\x09", wants: "truncated",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -13,15 +13,15 @@ import (
 // ErrIncompatible means that a topology would give wrong results from the data of an earlier one.
 var ErrIncompatible = errors.New("the topology does not fit the existing data")
 
-// Change is one difference between two topologies that gives wrong results.
+// Change is one difference between two topologies that would cause wrong results.
 type Change struct {
-	// ID accepts this change and no other when it is in Config.AcceptChanges.
+	// ID identifies this change. Add it to Config.AcceptChanges to accept it.
 	ID string
-	// Description says what changed, and where in the program.
+	// Description describes what changed, and where in the program.
 	Description string
-	// Fix says how to change the program so that it fits the data.
+	// Fix describes how to make the program compatible with the data.
 	Fix string
-	// Effect says what accepting the change does to the data.
+	// Effect describes what accepting the change does to the data.
 	Effect string
 }
 
@@ -31,7 +31,7 @@ type Error struct {
 	Changes       []Change
 }
 
-// Error describes each change and the ways to go on.
+// Error describes each change and the ways to resolve it.
 func (e *Error) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%v:\n", ErrIncompatible)
@@ -51,7 +51,7 @@ type Finding struct {
 	Old       Entry
 	RenamedTo string // the new name of Old, if that is the change
 	Delete    bool   // accepting it deletes the topic of Old
-	Allowed   bool   // the program asks for it, so it is only worth a warning
+	Allowed   bool   // the change is evidently intended, so it only causes a warning
 }
 
 // Compare returns the changes from the saved topology to the next one.
@@ -64,23 +64,23 @@ func Compare(saved, next Snapshot, now time.Time) []Finding {
 	var found []Finding
 	for i := range saved.Entries {
 		old := &saved.Entries[i]
-		moved, heir := successor[old], next.find(old)
-		if moved == nil && old.RenamedTo != "" && heir == nil && now.Sub(time.UnixMilli(old.RenamedAt)) < renameWatch {
+		moved, sameName := successor[old], next.find(old)
+		if moved == nil && old.RenamedTo != "" && sameName == nil && now.Sub(time.UnixMilli(old.RenamedAt)) < renameWatch {
 			moved = next.find(&Entry{Name: old.RenamedTo, Repartition: old.Repartition})
 		}
-		if moved != nil && moved != heir {
+		if moved != nil && moved != sameName {
 			found = append(found, renamed(old, moved))
 		}
-		if heir != nil {
-			found = append(found, inherited(old, heir, moved, continued[heir])...)
+		if sameName != nil {
+			found = append(found, checkSameName(old, sameName, moved, continued[sameName])...)
 		} else if moved == nil {
-			found = slices.Concat(found, dropped(old), returned(old, saved, next, continued))
+			found = slices.Concat(found, dropped(old), readded(old, saved, next, continued))
 		}
 	}
 	return found
 }
 
-// dropped finds a repartition topic that nothing reads any more.
+// dropped reports a repartition topic that is no longer read.
 func dropped(old *Entry) []Finding {
 	if !old.Repartition || old.Removed {
 		return nil
@@ -89,16 +89,16 @@ func dropped(old *Entry) []Finding {
 	return []Finding{{Old: *old, Allowed: true, Change: change}}
 }
 
-// returned finds a store that was removed earlier and is back under a new name. It starts
-// empty, like any added store: the old rows lack what happened while it was away.
-func returned(old *Entry, saved, next Snapshot, continued map[*Entry]bool) []Finding {
+// readded reports a store that was removed earlier and is back under a new name. It starts empty, like any added store,
+// because the old rows lack the updates from the time in between.
+func readded(old *Entry, saved, next Snapshot, continued map[*Entry]bool) []Finding {
 	if !old.Removed || old.Repartition {
 		return nil
 	}
 	for i := range next.Entries {
 		if n := &next.Entries[i]; !continued[n] && saved.find(n) == nil && related(old, n) && readable(old, n) && similar(old, n) {
 			return []Finding{{Old: *old, Allowed: true, Change: Change{
-				Description: fmt.Sprintf("%s: %s, was removed earlier, and is back as %s", place(n), withData(old), n.Name),
+				Description: fmt.Sprintf("%s: %s, was removed earlier, and is back as %s", location(n), withData(old), n.Name),
 				Fix:         keepName(old, n),
 				Effect:      "the store starts empty",
 			}}}
@@ -107,23 +107,23 @@ func returned(old *Entry, saved, next Snapshot, continued map[*Entry]bool) []Fin
 	return nil
 }
 
-// inherited looks at the topic of old. heir has its name now, and moved, which may
-// be nil, continues it. heirContinues says that heir continues some old entry.
-func inherited(old, heir, moved *Entry, heirContinues bool) []Finding {
-	same := moved == heir
-	if moved == nil && related(old, heir) { // it came back, or its shape kept it from matching
-		same = old.Removed && sameOutput(old, heir) || !old.Removed && !heirContinues
+// checkSameName checks whether sameName, the new entry that has old's name, can use old's topic. moved is the entry
+// that continues old, or nil. isSuccessor reports whether sameName continues some old entry.
+func checkSameName(old, sameName, moved *Entry, isSuccessor bool) []Finding {
+	same := moved == sameName
+	if moved == nil && related(old, sameName) { // it was added again, or it did not match because its shape changed
+		same = old.Removed && sameOutput(old, sameName) || !old.Removed && !isSuccessor
 	}
-	switched := moved == nil && !heirContinues && onlyInputDiffers(old, heir)
+	switched := moved == nil && !isSuccessor && onlyInputDiffers(old, sameName)
 	switch {
 	case !same && !switched:
-		return []Finding{reused(old, heir, moved != nil || heirContinues)}
-	case !readable(old, heir):
-		return []Finding{reshaped(old, heir)}
+		return []Finding{reused(old, sameName, moved != nil || isSuccessor)}
+	case !readable(old, sameName):
+		return []Finding{reshaped(old, sameName)}
 	case switched && !old.Repartition:
 		return []Finding{{Old: *old, Allowed: true, Change: Change{
-			Description: fmt.Sprintf("%s: %s of %s, and now reads %s", place(heir), withData(old), inputs(old), inputs(heir)),
-			Effect:      "the store keeps its rows; to start empty, give it a new name with " + nameOption(heir),
+			Description: fmt.Sprintf("%s: %s of %s, and now reads %s", location(sameName), withData(old), inputs(old), inputs(sameName)),
+			Effect:      "the store keeps its rows; to start empty, give it a new name with " + nameOption(sameName),
 		}}}
 	}
 	return nil
@@ -135,7 +135,7 @@ func renamed(old, next *Entry) Finding {
 	f := Finding{Old: *old, RenamedTo: next.Name, Allowed: !old.Generated && !next.Generated}
 	f.Change = Change{
 		ID:          changeID("renamed", old, next),
-		Description: fmt.Sprintf("%s: %s, and is now named %s", place(next), withData(old), next.Name),
+		Description: fmt.Sprintf("%s: %s, and is now named %s", location(next), withData(old), next.Name),
 		Fix:         keepName(old, next),
 		Effect:      "the store starts empty",
 	}
@@ -145,8 +145,8 @@ func renamed(old, next *Entry) Finding {
 	return f
 }
 
-// reused is a generated name that passed to another operator. With shifted, a renaming
-// is the cause, and has its own finding and fix.
+// reused reports a generated name that now belongs to another operator. If shifted is set, the cause is a rename, which
+// has its own finding and fix.
 func reused(old, next *Entry, shifted bool) Finding {
 	fix := "give this operator a new name with " + nameOption(next)
 	switch {
@@ -158,20 +158,20 @@ func reused(old, next *Entry, shifted bool) Finding {
 	return Finding{Old: *old, Delete: true, Change: Change{
 		ID: changeID("reused", old, next),
 		Description: fmt.Sprintf("%s: %s of another operator (%s of %s), whose generated name has passed to this one",
-			place(next), withData(old), old.Operator, inputs(old)),
+			location(next), withData(old), old.Operator, inputs(old)),
 		Fix:    fix,
-		Effect: deletes,
+		Effect: deleteEffect,
 	}}
 }
 
-const deletes = "that DELETES the records, and all instances must be stopped first"
+const deleteEffect = "that DELETES the records, and all instances must be stopped first"
 
 func reshaped(old, next *Entry) Finding {
 	f := Finding{Old: *old, Delete: true, Change: Change{
 		ID:          changeID("reshaped", old, next),
-		Description: fmt.Sprintf("%s: %s, and changes from %s to %s", place(next), withData(old), old.Shape(), next.Shape()),
+		Description: fmt.Sprintf("%s: %s, and changes from %s to %s", location(next), withData(old), old.Shape(), next.Shape()),
 		Fix:         "undo the change, or start empty under a new name with " + nameOption(next),
-		Effect:      deletes,
+		Effect:      deleteEffect,
 	}}
 	switch { // These stores hold input records, which the new store can still read.
 	case old.Kind == Join && next.Kind == Join:
@@ -182,8 +182,7 @@ func reshaped(old, next *Entry) Finding {
 	return f
 }
 
-// changeID depends on both sides of a change, so that an ID which stays in a program
-// accepts no later change.
+// changeID hashes both sides of a change, so that an ID that is left in a program does not accept a later change.
 func changeID(change string, old, next *Entry) string {
 	for _, e := range []*Entry{old, next} {
 		change += fmt.Sprintf(" %q %q %q %q %q %q", e.Name, e.Shape(), e.Operator, e.Sources, e.Patterns, e.Path)
@@ -191,7 +190,7 @@ func changeID(change string, old, next *Entry) string {
 	return fmt.Sprintf("%s@%08x", old.Name, crc32.ChecksumIEEE([]byte(change)))
 }
 
-func place(e *Entry) string {
+func location(e *Entry) string {
 	if e.Pos == "" {
 		return e.Operator
 	}

@@ -6,12 +6,11 @@ import (
 	"slices"
 )
 
-// RepartitionStep stands in an [Entry.Path] where records pass through an internal topic.
+// RepartitionStep marks where records pass through an internal topic in an [Entry.Path].
 const RepartitionStep = "repartition"
 
-// match pairs each entry of the old topology with the entry of the new one that
-// continues it. A name that the program gives claims its topic. The other entries are
-// paired by their places in the topology, the most similar ones first.
+// match pairs each entry of the old topology with its successor in the new one. Entries with a user-supplied name are
+// paired by name. The others are paired by their position in the topology, most similar first.
 func match(old, next Snapshot) map[*Entry]*Entry {
 	successor, taken := map[*Entry]*Entry{}, map[*Entry]bool{}
 	var olds, news []*Entry
@@ -34,10 +33,10 @@ func match(old, next Snapshot) map[*Entry]*Entry {
 	}
 	var pairs []pair
 	for _, o := range olds {
-		rivals, candidates := compatibleWith(o, olds), compatibleWith(o, news)
+		oldPeers, candidates := compatibleWith(o, olds), compatibleWith(o, news)
 		for i, n := range candidates {
 			if o.Name == n.Name || similar(o, n) {
-				pairs = append(pairs, pair{o, n, score(o, n, len(rivals) == len(candidates) && rivals[i] == o)})
+				pairs = append(pairs, pair{o, n, score(o, n, len(oldPeers) == len(candidates) && oldPeers[i] == o)})
 			}
 		}
 	}
@@ -72,15 +71,15 @@ func onlyInputDiffers(old, next *Entry) bool {
 		slices.Equal(old.Path, next.Path) && slices.Equal(old.Sinks, next.Sinks)
 }
 
-// readable reports whether the records of old mean the same to next. A versioned store
-// takes the rows of a key-value store as their first versions.
+// readable reports whether next interprets the records of old correctly. A versioned store reads the rows of a
+// key-value store as their first versions.
 func readable(old, next *Entry) bool {
 	return old.Shape() == next.Shape() || old.Kind == KeyValue && next.Kind == Versioned
 }
 
-// similar tells an entry that moved from one that was removed while another was added:
-// it leads to the same output, or operators were only added or only removed before it.
-// Numbering never changes a given name, so with one the grouping and the output must be the same.
+// similar distinguishes a renamed entry from a removal plus an addition. A renamed entry leads to the same output, or
+// its upstream operators were only added or only removed. Renumbering never changes a user-supplied name, so if either
+// entry has one, both the number of repartitions and the output must be the same.
 func similar(a, b *Entry) bool {
 	if !a.Generated || !b.Generated {
 		return hops(a.Path) == hops(b.Path) && sameOutput(a, b)
@@ -91,13 +90,13 @@ func similar(a, b *Entry) bool {
 	return sameOutput(a, b) || subsequence(a.Path, b.Path) || subsequence(b.Path, a.Path)
 }
 
-// sameOutput reports whether nothing downstream tells two entries apart.
+// sameOutput reports whether two entries share an output topic, or either has none.
 func sameOutput(a, b *Entry) bool {
 	return len(a.Sinks) == 0 || len(b.Sinks) == 0 || overlap(a.Sinks, b.Sinks)
 }
 
-// score ranks a pair. Each criterion outweighs all that follow it. A generated name is
-// the weakest, because it passes from one operator to another so easily.
+// score ranks a pair. Each criterion outweighs all that follow it. A generated name is the weakest, because
+// renumbering easily moves it to another operator.
 func score(a, b *Entry, sameOrder bool) int {
 	total := 0
 	for _, same := range []bool{

@@ -9,14 +9,14 @@ import (
 	"io"
 )
 
-// An application that may not have a topic for its snapshot appends it to the metadata
-// of its committed offsets. That metadata is base64 of a version, a time and, if there
-// are any, a count and that many marks. The trailer begins like a mark that is longer
-// than the metadata, where readers that do not use the count stop.
+// An application that is not authorized to use a topology topic appends its snapshot to the metadata of its committed
+// offsets. That metadata is the base64 encoding of a version, a timestamp and, optionally, a count followed by that many
+// marks (named values). The trailer starts like a mark that is longer than the metadata, so readers that ignore the
+// count stop there.
 const (
 	trailerStart = "\xff\xff\xff\xff"
 	trailerEnd   = "WTOP" // after the length of the compressed snapshot
-	withoutMarks = 9      // bytes of version and time
+	headerSize   = 9      // size of the version and timestamp
 	maxMetadata  = 4096   // the default of offset.metadata.max.bytes
 	maxSnapshot  = 4 << 20
 )
@@ -34,14 +34,14 @@ func (s Snapshot) Trailer() []byte {
 	return append(binary.BigEndian.AppendUint32(out, uint32(packed.Len())), trailerEnd...)
 }
 
-// Attach appends a trailer to the metadata of an offset. If brokers would refuse the
-// result, it returns the metadata as it is, and false.
+// Attach appends a trailer to the metadata of an offset. If brokers would reject the result, it returns the metadata
+// unchanged and false.
 func Attach(metadata string, trailer []byte) (string, bool) {
 	b, err := base64.StdEncoding.DecodeString(metadata)
-	if err != nil || len(b) < withoutMarks {
+	if err != nil || len(b) < headerSize {
 		return metadata, false
 	}
-	if len(b) == withoutMarks {
+	if len(b) == headerSize {
 		b = binary.BigEndian.AppendUint32(b, 0)
 	}
 	if base64.StdEncoding.EncodedLen(len(b)+len(trailer)) > maxMetadata {
@@ -51,11 +51,11 @@ func Attach(metadata string, trailer []byte) (string, bool) {
 }
 
 // Attached returns the latest snapshot in the metadata of offsets, if there is one.
-// Most offsets have the same, which is decoded once.
+// Most offsets carry the same snapshot, which is decoded only once.
 func Attached(metadata ...string) (latest Snapshot, found bool) {
 	seen := map[string]bool{}
 	for _, m := range metadata {
-		packed := packedIn(m)
+		packed := compressedSnapshot(m)
 		if len(packed) == 0 || seen[string(packed)] {
 			continue
 		}
@@ -71,8 +71,8 @@ func Attached(metadata ...string) (latest Snapshot, found bool) {
 	return latest, found
 }
 
-// packedIn returns the compressed snapshot in the metadata of an offset, or nil.
-func packedIn(metadata string) []byte {
+// compressedSnapshot returns the compressed snapshot in the metadata of an offset, or nil.
+func compressedSnapshot(metadata string) []byte {
 	b, err := base64.StdEncoding.DecodeString(metadata)
 	b, ok := bytes.CutSuffix(b, []byte(trailerEnd))
 	if err != nil || !ok || len(b) < 4 {

@@ -15,11 +15,11 @@ var (
 	foreignPart = regexp.MustCompile(`-subscription-(store|registration-topic|response-topic)$`)
 )
 
-// Numbered reports whether a name has the form of a generated one.
+// LooksGenerated reports whether a name has the form of a generated name.
 func Numbered(name string) bool { return numbered.MatchString(name) }
 
-// JoinStore parses the generated name of a store of a join of streams. It returns the
-// store (0 left, 1 right, 2 unmatched records) and the number of the join.
+// JoinStore parses the generated name of a stream-stream join store. It returns which store it is (0 left, 1 right,
+// 2 unmatched records) and the number of the join.
 func JoinStore(name string) (store, number int, ok bool) {
 	m := joinStore.FindStringSubmatch(name)
 	if m == nil {
@@ -35,7 +35,7 @@ func JoinStore(name string) (store, number int, ok bool) {
 	return store, number, err == nil
 }
 
-// ForeignNames returns all generated names of the foreign-key join that has one of them.
+// ForeignNames returns all generated names of a foreign-key join, given any one of them.
 func ForeignNames(name string) (registration, store, response string, ok bool) {
 	m := foreignName.FindStringSubmatch(name)
 	if m == nil {
@@ -57,7 +57,7 @@ func nameOption(e *Entry) string {
 	return "streams.Store"
 }
 
-// keepName returns the code that gives next the name of old.
+// keepName returns advice on how to give next the name of old.
 func keepName(old, next *Entry) string {
 	name, to := strings.TrimSuffix(old.Name, "-repartition"), next.Operator
 	option := nameOption(next)

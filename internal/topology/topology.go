@@ -1,9 +1,8 @@
-// Package topology is what a stream application remembers of the topology that its
-// data belongs to, and decides which changes of it would give wrong results.
+// Package topology describes the topology that wrote a stream application's data, and decides which topology changes
+// would cause wrong results.
 //
-// A [Snapshot] has one [Entry] for each internal topic. [Compare] matches the entries
-// of two snapshots and returns what changed. Whether a change matters depends on the
-// records in the topics, which is for the caller to find out.
+// A [Snapshot] has one [Entry] for each internal topic. [Compare] matches the entries of two snapshots and returns the
+// changes. Whether a change matters depends on the records in the topics, which the caller must check.
 package topology
 
 import (
@@ -25,7 +24,7 @@ type Snapshot struct {
 	Entries  []Entry `json:"entries"`            // in the order of declaration, then the removed ones
 }
 
-// The kinds of entry. Each has its own format of records.
+// The kinds of entry. Each has its own record format.
 const (
 	KeyValue      = "key-value"
 	Versioned     = "versioned"
@@ -44,14 +43,14 @@ const (
 type Entry struct {
 	Name        string `json:"name"` // without the application id
 	Repartition bool   `json:"repartition,omitempty"`
-	Generated   bool   `json:"generated,omitempty"` // the name has a running number that the program did not give
+	Generated   bool   `json:"generated,omitempty"` // the name contains a sequence number that the user did not supply
 	Kind        string `json:"kind"`
 	Window      string `json:"window,omitempty"` // the size, as in "1m0s"
 
-	// The place in the topology identifies an entry whose name is generated.
-	Operator string   `json:"operator"`           // the function of the DSL, such as Count
+	// The position in the topology identifies an entry whose name is generated.
+	Operator string   `json:"operator"`           // the DSL function, such as Count
 	Sources  []string `json:"sources,omitempty"`  // user topics upstream, sorted
-	Patterns []string `json:"patterns,omitempty"` // of the sources upstream, sorted
+	Patterns []string `json:"patterns,omitempty"` // source patterns upstream, sorted
 	Path     []string `json:"path,omitempty"`     // the nodes upstream, without their numbers
 	Sinks    []string `json:"sinks,omitempty"`    // user topics downstream, sorted
 
@@ -73,7 +72,7 @@ func (e *Entry) Topic(app string) string {
 	return app + "-" + e.Name + "-changelog"
 }
 
-// Shape describes kind and window size for people.
+// Shape describes the kind and window size. The text appears in messages and is hashed into change IDs.
 func (e *Entry) Shape() string {
 	if e.Window == "" {
 		return e.Kind
@@ -81,7 +80,7 @@ func (e *Entry) Shape() string {
 	return e.Kind + " of " + e.Window
 }
 
-// TopicSuffix follows the application id in the name of the topic with its snapshot.
+// TopicSuffix is appended to the application id to name the topology topic, which holds the snapshot.
 const TopicSuffix = "-weir-topology"
 
 // Encode returns the snapshot as indented JSON.
@@ -109,9 +108,8 @@ func Decode(text []byte) (Snapshot, error) {
 	return s, nil
 }
 
-// renameWatch is how long the old topic of a renamed entry is checked for late records.
-// It is longer than a deploy, and shorter than the 7 days for which brokers keep the
-// offsets that tell which records of a repartition topic were read.
+// renameWatch is how long the old topic of a renamed entry is checked for late records. It is longer than a deploy, and
+// shorter than the 7 days for which brokers retain the offsets that show which repartition records were consumed.
 const renameWatch = 3 * 24 * time.Hour
 
 // Next returns the snapshot to save when the topology next takes over from s. It keeps

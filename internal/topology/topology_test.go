@@ -17,7 +17,7 @@ func counts(name, source, sink string) topology.Snapshot {
 	}}}
 }
 
-func TestARenamingWithoutDataIsWatchedForAWhile(t *testing.T) {
+func TestRenameWithoutDataIsRecheckedForLimitedTime(t *testing.T) {
 	t.Parallel()
 	old, next, now := counts("1", "in", "out"), counts("2", "in", "out"), time.UnixMilli(1e12)
 	first := topology.Compare(old, next, now)
@@ -36,7 +36,7 @@ func TestARenamingWithoutDataIsWatchedForAWhile(t *testing.T) {
 	}
 }
 
-func TestTheGeneratedNameOfARemovedStore(t *testing.T) {
+func TestReuseOfRemovedStoresGeneratedName(t *testing.T) {
 	t.Parallel()
 	var now time.Time
 	saved := counts("1", "in", "out").Next(topology.Snapshot{}, nil, now)
@@ -55,7 +55,7 @@ func TestTheGeneratedNameOfARemovedStore(t *testing.T) {
 	}
 }
 
-func TestASnapshotInTheMetadataOfAnOffset(t *testing.T) {
+func TestSnapshotInOffsetMetadata(t *testing.T) {
 	t.Parallel()
 	encode := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	s := counts("1", "in", "out")

@@ -27,13 +27,13 @@ type App struct {
 	Client  *kgo.Client   // for all other requests
 }
 
-// key is that of the snapshot in its topic.
+// key is the record key of the snapshot.
 const key = "topology"
 
 // Topic returns the name of the topic with the snapshot.
 func (a *App) Topic() string { return a.ID + topology.TopicSuffix }
 
-// Denied reports whether an error says that the application may not have or use a topic.
+// Denied reports whether err means that the application is not allowed to create or use a topic.
 func Denied(err error) bool {
 	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
 		errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.InvalidTopicException)
@@ -45,7 +45,7 @@ func (a *App) Load(ctx context.Context) (s topology.Snapshot, inTopic bool, err 
 	return a.load(ctx, false)
 }
 
-// LoadToStart is [App.Load], but returns [ErrResetting] if a reset is incomplete.
+// LoadToStart is like [App.Load], but returns [ErrResetting] if a reset is incomplete.
 func (a *App) LoadToStart(ctx context.Context) (s topology.Snapshot, inTopic bool, err error) {
 	return a.load(ctx, true)
 }
@@ -99,7 +99,7 @@ func (a *App) Save(ctx context.Context, s topology.Snapshot, replicas int16) err
 	if err != nil {
 		return err
 	}
-	// A client of its own ends with ctx, even while the record is in flight.
+	// Use a separate client, so that canceling ctx can close it even while the record is in flight.
 	cl, err := a.Cluster.Client(ctx, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 	if err != nil {
 		return err
@@ -132,8 +132,8 @@ const Resetting = "weir streams reset"
 // ErrResetting means that a reset has moved the offsets, and may not have deleted the state.
 var ErrResetting = errors.New("a reset of the application is running or was interrupted")
 
-// Members returns the members of the application's group. A static member stays one
-// for its session timeout after it has stopped.
+// Members returns the members of the application's group. A static member remains in the group for its session timeout
+// after it stops.
 func (a *App) Members(ctx context.Context) ([]kadm.DescribedGroupMember, error) {
 	groups, err := kadm.NewClient(a.Client).DescribeGroups(ctx, a.ID)
 	if err == nil {
@@ -159,8 +159,8 @@ func (a *App) TopicID(ctx context.Context, topic string) (id [16]byte, exists bo
 	return found[0].TopicID, true, nil
 }
 
-// Delete deletes the topic with an id, and not a later one of the same name, and waits
-// until a broker shows that. A topic that is gone already is not an error.
+// Delete deletes a topic by id, so that a recreated topic of the same name is safe, and waits until a broker's metadata
+// shows the deletion. It is not an error if the topic is already gone.
 func (a *App) Delete(ctx context.Context, topic string, id [16]byte) error {
 	req, t := kmsg.NewPtrDeleteTopicsRequest(), kmsg.NewDeleteTopicsRequestTopic()
 	if t.TopicID = id; id == [16]byte{} { // a broker without topic ids
@@ -215,7 +215,7 @@ func (a *App) HasData(ctx context.Context, e *topology.Entry) (bool, error) {
 	return false, nil
 }
 
-// hasRecord reads, because offsets alone count markers and aborted records too.
+// hasRecord reads the partition, because offsets also count transaction markers and aborted records.
 func (a *App) hasRecord(ctx context.Context, topic string, partition int32, from, to int64) (found bool, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

@@ -1,10 +1,9 @@
-// Package build is the inner side of the builder of package streams: what the
-// operators share while they are added to a topology.
+// Package build implements the builder of package streams: the state that operators share while they are added to a
+// topology.
 //
-// Each call on the DSL collects its [Options] and begins a [Step]. The step gives
-// the operator its name, picks serdes, adds nodes, topics and stores to the graph,
-// and keeps what is wrong, with the line of the program that said so. When the
-// program is done, [Builder.Finish] returns the graph, or all mistakes at once.
+// Each DSL call collects its [Options] and starts a [Step]. The step names the operator, picks serdes, adds nodes,
+// topics and stores to the graph, and records errors with the caller's source position. [Builder.Finish] returns the
+// graph, or all errors together.
 package build
 
 import (
@@ -15,20 +14,20 @@ import (
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
-// Builder is a topology while its operators are added.
+// Builder is a topology under construction.
 type Builder struct {
 	Graph        *graph.Builder
 	Sources      map[string]*wiring.Source // by topic
-	Repartitions map[string]any            // streams behind repartition topics, by topic, to be shared
-	Closes       map[string]Closes         // by the operator that makes windows
-	Index        int                       // of the next generated name
-	RequireNames bool                      // generated names of stores and repartition topics are mistakes
+	Repartitions map[string]any            // repartitioned streams by topic, for reuse
+	Closes       map[string]Closes         // by windowing operator
+	Index        int                       // number of the next generated name
+	RequireNames bool                      // reject generated names for stores and repartition topics
 	Built        bool
 
-	patterns map[string]*wiring.Source // by expression
-	errs     []error
-	given    []string // names from the program that have the form of generated ones
-	declared int      // stores and repartition topics
+	patterns  map[string]*wiring.Source // by expression
+	errs      []error
+	userNames []string // user-supplied names that look like generated ones
+	declared  int      // number of stores and repartition topics
 }
 
 // New returns a topology without operators.
@@ -42,8 +41,7 @@ func New() *Builder {
 	}
 }
 
-// Finish checks the topology and returns it with its sources, by the names of
-// their nodes.
+// Finish validates the topology and returns it with its sources, keyed by node name.
 func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
 	errs := b.errs
 	if len(errs) == 0 && len(b.Sources)+len(b.patterns) == 0 {
@@ -72,7 +70,7 @@ func (b *Builder) Generate(prefix string) string {
 	return name
 }
 
-// Wrong keeps err, if there is one, for a call that is no operator.
+// RecordError records err for a call that is not an operator, and reports whether err is non-nil.
 func (b *Builder) Wrong(call string, err error) bool {
 	st := &Step{Builder: b, Name: call, Options: &Options{}}
 	st.Check(err)

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// TopologyError is one mistake in a topology.
+// TopologyError is one error in a topology definition.
 type TopologyError struct {
 	Op  string // name of the operator, given or generated
 	Pos string // file:line of the call that added it
@@ -24,7 +24,7 @@ func (e *TopologyError) Error() string {
 // Unwrap returns the cause.
 func (e *TopologyError) Unwrap() error { return e.Err }
 
-// The causes that programs ask for, as package streams explains them.
+// Sentinel errors, which package streams exports and documents.
 var (
 	ErrUnnamed   = errors.New("name required")
 	ErrDuplicate = errors.New("duplicate")
@@ -39,8 +39,8 @@ func Caller() string {
 	return pos
 }
 
-// caller is [Caller] with the name of the function of the DSL that was called. That is
-// the innermost exported one, which is the same for a function and its chained form.
+// caller is like [Caller], but also returns the name of the DSL function that was called. That is the innermost
+// exported function, so a function and its chained method form give the same name.
 func caller() (function, pos string) {
 	const library = "github.com/weirstream/weir/streams"
 	pcs := make([]uintptr, 24)

@@ -8,10 +8,10 @@ import (
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
-// Setting is one option as a bit, so that an operator can say which it takes.
+// Setting is a bit set of options. Operators use it to declare which options they accept.
 type Setting uint32
 
-// The options, under the names that programs give them.
+// The options, named as in package streams.
 const (
 	Named Setting = 1 << iota
 	Store
@@ -31,9 +31,9 @@ const (
 	Label
 	PartitionBy
 	ResetTo
-	// ForState is what every operator with a store of its own takes.
+	// ForState is the set of options that every operator with its own store accepts.
 	ForState = Store | ValueSerde | NoCache | InMemory | NoChangelog | TopicConfig
-	// ForTable is what every table takes: its store may be versioned.
+	// ForTable is the set of options that every table accepts. A table's store may be versioned.
 	ForTable = ForState | Versioned
 )
 
@@ -52,25 +52,25 @@ func (s Setting) String() string {
 	return "option"
 }
 
-// Options is what a program says about one operator.
+// Options holds the options passed to one operator.
 type Options struct {
 	Set         Setting
 	Name        string
 	Store       string
-	Stores      []string // all that were given, of which Store is the last
+	Stores      []string // all store names passed; Store is the last
 	Key, Value  any      // serdes
-	Other       any      // serde of the values of the right side
+	Other       any      // value serde of the right side
 	Retention   time.Duration
 	TopicConfig map[string]string
 	Partitions  int32
 	History     time.Duration
 	Grace       time.Duration
 	Label       string
-	Times       wiring.Times
+	Times       wiring.Timestamps
 	Reset       graph.Reset
 	Partition   any        // func(K, V, int32) int32, or func(K, int32) int32
-	Refs        []string   // names of stores
-	Owners      []*Builder // of the stores, index by index
+	Refs        []string   // store names
+	Owners      []*Builder // the builder of each store in Refs
 }
 
 // Has reports whether one of the options was given.

@@ -9,17 +9,17 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
-// Given notes names that the program chose. One that looks generated keeps the topics
-// of an earlier version of the program, and does not change with the numbering.
+// RecordUserNames records names that the user supplied. A name that looks generated preserves the topics of an earlier
+// version of the program, and does not change when operators are renumbered.
 func (b *Builder) Given(names ...string) {
 	for _, name := range names {
 		if topology.Numbered(name) {
-			b.given = append(b.given, name)
+			b.userNames = append(b.userNames, name)
 		}
 	}
 }
 
-// origin describes the declaration of a store or repartition topic of the operator.
+// origin describes where the operator declares a store or repartition topic.
 func (s *Step) origin(name string) graph.Origin {
 	b, call, pos := s.Builder, s.call, s.pos
 	if call == "" {
@@ -27,16 +27,16 @@ func (s *Step) origin(name string) graph.Origin {
 	}
 	b.Given(s.Options.Name, s.Options.Store)
 	b.declared++
-	given := slices.ContainsFunc(b.given, func(given string) bool { return strings.HasPrefix(name, given) })
+	given := slices.ContainsFunc(b.userNames, func(given string) bool { return strings.HasPrefix(name, given) })
 	return graph.Origin{
-		Call: strings.TrimPrefix(strings.TrimPrefix(call, "Left"), "Outer"), // all kinds of a join keep the same records
+		Call: strings.TrimPrefix(strings.TrimPrefix(call, "Left"), "Outer"), // inner, left and outer joins store the same records
 		Pos:  pos, Order: b.declared, Generated: topology.Numbered(name) && !given,
 	}
 }
 
-// FormerJoinStores replaces the names of the left, right and shared stores of a join of
-// streams if the options have generated names of an earlier version. Stores that are not
-// named get the same number; this and other are the words in their generated names.
+// FormerJoinStores replaces the left, right and shared store names of a stream-stream join if the options contain
+// generated names from an earlier version. Stores that are not named get the same join number. this and other are the
+// side labels in the generated names, such as JOINTHIS.
 func (s *Step) FormerJoinStores(stores *[3]string, this, other string) {
 	_, n, ok := topology.JoinStore(s.Options.Store)
 	if !ok {

@@ -6,8 +6,7 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// PickSerde returns the serde of an option, else the one that the stream knows, else
-// the one that fits the type.
+// PickSerde returns the serde given in an option, or else the stream's serde, or else the default for the type.
 func PickSerde[T any](given any, known serde.Serde[T]) (serde.Serde[T], error) {
 	if given != nil {
 		s, ok := given.(serde.Serde[T])
@@ -19,11 +18,11 @@ func PickSerde[T any](given any, known serde.Serde[T]) (serde.Serde[T], error) {
 	if known != nil {
 		return known, nil
 	}
-	return natural[T](), nil
+	return defaultSerde[T](), nil
 }
 
-// natural returns the serde that fits the type T.
-func natural[T any]() serde.Serde[T] {
+// defaultSerde returns the default serde for T.
+func defaultSerde[T any]() serde.Serde[T] {
 	var s any
 	switch any(*new(T)).(type) {
 	case string:

@@ -10,15 +10,14 @@ import (
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
-// Matching adds the node that reads what matches an expression, or finds the one
-// that does.
+// PatternSource adds a source node for the topics that match a regular expression, or returns the existing one.
 func (s *Step) Matching(topics *regexp.Regexp) *wiring.Source {
 	if s.Bad {
 		return nil
 	}
 	p := graph.NewPattern(topics)
 	if old, ok := s.Builder.patterns[p.String()]; ok {
-		s.once()
+		s.checkNotReconfigured()
 		return old
 	}
 	if err := s.Builder.Graph.AddPattern(s.Name, p); err != nil {
@@ -31,7 +30,7 @@ func (s *Step) Matching(topics *regexp.Regexp) *wiring.Source {
 	return src
 }
 
-// Source adds the node that reads user topics, or finds the one that does.
+// Source adds a source node for user topics, or returns the existing one.
 func (s *Step) Source(topics []string, name string, table bool) *wiring.Source {
 	topics = slices.Sorted(slices.Values(topics))
 	s.Need(len(topics) > 0, "no topic is named")
@@ -44,7 +43,7 @@ func (s *Step) Source(topics []string, name string, table bool) *wiring.Source {
 	}
 	for _, topic := range topics {
 		if old, ok := s.Builder.Sources[topic]; ok {
-			s.shared(old, topics, topic, table)
+			s.checkSharable(old, topics, topic, table)
 			return old
 		}
 	}
@@ -60,8 +59,8 @@ func (s *Step) Source(topics []string, name string, table bool) *wiring.Source {
 	return src
 }
 
-// shared checks that a source may be read once more.
-func (s *Step) shared(old *wiring.Source, topics []string, topic string, table bool) {
+// checkSharable checks that an existing source can be read by another stream.
+func (s *Step) checkSharable(old *wiring.Source, topics []string, topic string, table bool) {
 	switch {
 	case old.Internal:
 		s.Check(fmt.Errorf("%w: topic %s is a repartition topic", ErrDuplicate, topic))
@@ -71,13 +70,13 @@ func (s *Step) shared(old *wiring.Source, topics []string, topic string, table b
 	case !slices.Equal(old.Topics, topics):
 		s.Check(fmt.Errorf("%w: topic %s is already read by %s, with other topics", ErrDuplicate, topic, old.Name))
 	default:
-		s.once()
+		s.checkNotReconfigured()
 	}
 }
 
-// once checks that a source that exists already is not configured again.
-func (s *Step) once() {
+// checkNotReconfigured checks that an existing source is not configured again.
+func (s *Step) checkNotReconfigured() {
 	if s.Options.Has(TimestampFrom | ResetTo) {
-		s.Check(errors.New("what decides the time, and where to begin, belongs to the first reading of a topic"))
+		s.Check(errors.New("TimestampFrom and ResetTo can only be set where a topic is first read"))
 	}
 }

@@ -7,19 +7,18 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
-// Step is one call on the builder while it is worked on: it names the operator
-// and collects what is wrong with it.
+// Step is one DSL call in progress. It names the operator and collects its errors.
 type Step struct {
 	Builder *Builder
-	Name    string // of the operator, or of the call while it has none
+	Name    string // the operator name, or a description of the call until there is one
 	Options *Options
-	Bad     bool // something was wrong
+	Bad     bool // an error was recorded
 
-	call, pos string // of the DSL, if known: a table declares its store during a later call
+	call, pos string // the DSL call and its position, if known; a table may declare its store during a later call
 }
 
-// Next starts an operator: it takes the next number even if a name is given, so
-// that naming one operator does not rename others.
+// Next starts an operator. It consumes a number even if a name is given, so that naming one operator does not rename
+// others.
 func (b *Builder) Next(prefix string, o *Options, allowed Setting) *Step {
 	s := &Step{Builder: b, Options: o, Name: b.Generate(prefix)}
 	s.call, s.pos = caller()
@@ -35,7 +34,7 @@ func (b *Builder) Next(prefix string, o *Options, allowed Setting) *Step {
 	return s
 }
 
-// Between starts an operator that combines two others, and has no name yet.
+// Between starts an operator that combines two inputs, without generating a name for it.
 func (b *Builder) Between(what, left, right string, o *Options) *Step {
 	s := &Step{Builder: b, Options: o, Name: fmt.Sprintf("%s of %s and %s", what, left, right)}
 	if s.Options.Has(Named) {
@@ -48,7 +47,7 @@ func (b *Builder) Between(what, left, right string, o *Options) *Step {
 	return s
 }
 
-// Suffixed returns the name of the user with a suffix, or else a generated one.
+// Suffixed returns the user-supplied name plus suffix, or generated if there is none.
 func (s *Step) Suffixed(suffix, generated string) string {
 	if s.Options.Has(Named) {
 		return s.Options.Name + suffix
@@ -56,10 +55,10 @@ func (s *Step) Suffixed(suffix, generated string) string {
 	return generated
 }
 
-// At tells people which operator this is and where it stands.
+// Describe returns the operator's name and source position, for messages.
 func (s *Step) At() string { return fmt.Sprintf("%s (%s)", s.Name, Caller()) }
 
-// Check keeps err, if there is one, with the name and place of the operator.
+// Check records a non-nil err with the operator's name and source position.
 func (s *Step) Check(err error) {
 	if err != nil {
 		s.Bad = true
@@ -67,42 +66,42 @@ func (s *Step) Check(err error) {
 	}
 }
 
-// Need is Check for a condition in words.
+// Require records a formatted error unless ok is true.
 func (s *Step) Need(ok bool, format string, args ...any) {
 	if !ok {
 		s.Check(fmt.Errorf(format, args...))
 	}
 }
 
-// AddProcessor adds the operator to the graph behind its parents.
+// AddProcessor adds the operator to the graph as a child of parents.
 func (s *Step) AddProcessor(parents ...string) {
 	if !s.Bad {
 		s.Check(s.Builder.Graph.AddProcessor(s.Name, parents...))
 	}
 }
 
-// AddNode adds a node of the operator to the graph, where it has several.
+// AddNode adds one node of an operator that consists of several.
 func (s *Step) AddNode(name string, parents ...string) {
 	if !s.Bad {
 		s.Check(s.Builder.Graph.AddProcessor(name, parents...))
 	}
 }
 
-// Connect lets the operator use a store.
+// Connect connects the operator to a store.
 func (s *Step) Connect(store string) {
 	if !s.Bad {
 		s.Check(s.Builder.Graph.Connect(s.Name, store))
 	}
 }
 
-// ConnectAll lets the operator use stores.
+// ConnectAll connects the operator to several stores.
 func (s *Step) ConnectAll(stores []string) {
 	for _, store := range stores {
 		s.Connect(store)
 	}
 }
 
-// UseRefs connects the operator to the stores that the user gave it.
+// UseRefs connects the operator to the stores that the user passed to it.
 func (s *Step) UseRefs() {
 	for i, ref := range s.Options.Refs {
 		s.Need(s.Options.Owners[i] == s.Builder, "store %s belongs to another builder", ref)

@@ -25,8 +25,7 @@ func (o *Options) KeyValue(name string) graph.Store {
 	return s
 }
 
-// StoreName returns the name of the store of an operator, and whether the user
-// gave it.
+// StoreName returns the name of an operator's store, and whether the user supplied it.
 func (b *Builder) StoreName(prefix string, o *Options) (name string, given bool) {
 	if o.Has(Store) {
 		return o.Store, true
@@ -34,14 +33,14 @@ func (b *Builder) StoreName(prefix string, o *Options) (name string, given bool)
 	return b.Generate(prefix + "-STATE-STORE"), false
 }
 
-// NeedStoreName checks that a store has a name if all of them need one.
+// RequireStoreName records an error if the builder requires names and the store has none.
 func (s *Step) NeedStoreName(given bool) {
 	if s.Builder.RequireNames && !given {
 		s.Check(fmt.Errorf("%w: of the store; give one with Store", ErrUnnamed))
 	}
 }
 
-// Keep declares a store and lets nodes use it.
+// AddConnectedStore declares a store and connects nodes to it.
 func (s *Step) Keep(st graph.Store, nodes ...string) {
 	s.AddStore(st)
 	for _, node := range nodes {
@@ -64,7 +63,7 @@ func (s *Step) AddStore(st graph.Store) {
 	}
 }
 
-// KeepIn gives the operator a store for its rows, if it has a name.
+// Materialize gives the operator a key-value or versioned store, unless the name is empty.
 func (s *Step) KeepIn(store string) {
 	if store != "" {
 		s.AddStore(s.Options.KeyValue(store))
@@ -72,29 +71,29 @@ func (s *Step) KeepIn(store string) {
 	}
 }
 
-// Retain sets how long a store of windows keeps its rows: for as long as it has
-// to, or longer if the user says so. edge is that of [window.Keep].
-func (s *Step) Retain(desc *graph.Store, least time.Duration, edge bool) {
+// Retain sets the retention of a windowed store to the minimum that its windows need, or to a longer one from the
+// Retention option. For inclusive, see [window.SetRetention].
+func (s *Step) Retain(desc *graph.Store, minimum time.Duration, inclusive bool) {
 	if s.Options.Has(Retention) {
-		if s.Options.Retention < least {
-			s.Check(fmt.Errorf("%w: the retention %v is shorter than the windows need, which is %v", window.ErrWindow, s.Options.Retention, least))
+		if s.Options.Retention < minimum {
+			s.Check(fmt.Errorf("%w: the retention %v is shorter than the windows need, which is %v", window.ErrWindow, s.Options.Retention, minimum))
 		}
-		least = s.Options.Retention
+		minimum = s.Options.Retention
 	}
-	window.Keep(desc, least, edge)
+	window.SetRetention(desc, minimum, inclusive)
 }
 
-// Delays checks that a stream may wait for the rows of a table.
+// CheckGrace validates the grace period of a stream-table join.
 func (s *Step) Delays(versioned bool, history time.Duration) {
-	s.Need(s.Options.Grace >= 0, "the grace %v is negative", s.Options.Grace)
+	s.Need(s.Options.Grace >= 0, "the grace period %v is negative", s.Options.Grace)
 	if s.Options.Has(Grace) {
-		s.Need(versioned, "only a versioned table tells which row a record meets after a grace")
-		s.Need(!versioned || s.Options.Grace <= history, "the grace %v is longer than the history of the table, which is %v", s.Options.Grace, history)
+		s.Need(versioned, "a grace period requires a versioned table")
+		s.Need(!versioned || s.Options.Grace <= history, "the grace period %v is longer than the history of the table, which is %v", s.Options.Grace, history)
 	}
 }
 
-// Buffer declares the store of what waits, and returns its name; "" if nothing
-// does.
+// Buffer declares the store that buffers records during the grace period and returns its name, or "" if the Grace
+// option is not set.
 func (s *Step) Buffer() string {
 	if !s.Options.Has(Grace) {
 		return ""

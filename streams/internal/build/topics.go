@@ -10,11 +10,11 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Route names a repartition topic and what stands around it: a filter of null keys,
-// a sink and, in the next sub-topology, a source.
+// RepartitionNames names a repartition topic and its nodes: a null-key filter, a sink, and the source in the next
+// sub-topology.
 type Route struct{ Topic, Filter, Sink, Source string }
 
-// Route returns the names around the repartition topic of a stream.
+// RepartitionNames returns the topic and node names for repartitioning a stream.
 func (b *Builder) Route(base string) Route {
 	r := Route{Topic: base + "-repartition"}
 	r.Sink, r.Filter, r.Source = b.Generate("KSTREAM-SINK"), b.Generate("KSTREAM-FILTER"), b.Generate("KSTREAM-SOURCE")
@@ -24,7 +24,7 @@ func (b *Builder) Route(base string) Route {
 	return r
 }
 
-// Reroute adds what r names behind a node.
+// AddRepartition adds the topic and the nodes that r names, downstream of parent.
 func (s *Step) Reroute(r Route, base, parent string) {
 	origin := s.origin(r.Topic)
 	s.Need(!generated(base) || !origin.Generated || !s.Builder.RequireNames, "%w: of the repartition topic; give one with Named", ErrUnnamed)
@@ -45,8 +45,7 @@ func (s *Step) Reroute(r Route, base, parent string) {
 	s.Builder.Sources[r.Topic] = &wiring.Source{Name: r.Source, Topics: []string{r.Topic}, Internal: true}
 }
 
-// generated reports whether the builder made up a name, or would have: Kafka
-// Streams looks at no more than this.
+// generated reports whether a name looks generated. Kafka Streams applies the same test.
 func generated(name string) bool {
 	const digits = 10
 	n := len(name) - digits - 1
@@ -56,8 +55,7 @@ func generated(name string) bool {
 	return strings.Trim(name[n+1:], "0123456789") == ""
 }
 
-// Hop is a way through an internal topic: the nodes on it, what is written, and
-// to which partition if the key does not decide.
+// Hop describes a pass through an internal topic: its nodes, its serdes, and an optional partitioner.
 type Hop[K, V any] struct {
 	Topic, Sink, Source string
 	Parents             []string
@@ -92,7 +90,7 @@ func Through[K, V any](st *Step, from *wiring.Flow[K, V], h Hop[K, V]) *wiring.F
 	return out
 }
 
-// Place is what the options say of the partition of a record; nil for nothing.
+// SinkPartitioner returns the partitioner from the options, or nil if there is none.
 func Place[K, V any](st *Step) *op.Place[K, V] {
 	if f := Partitioner[func(K, V, int32) int32](st); f != nil {
 		return &op.Place[K, V]{Choose: f}
@@ -100,8 +98,7 @@ func Place[K, V any](st *Step) *op.Place[K, V] {
 	return nil
 }
 
-// Partitioner returns the function of an option that chooses partitions; nil
-// leaves that to the keys.
+// Partitioner returns the function passed to PartitionBy, or nil if the key decides the partition.
 func Partitioner[F any](st *Step) (f F) {
 	if st.Options.Has(PartitionBy) {
 		var ok bool

@@ -1,13 +1,13 @@
 package build
 
-// Closes is how the windows of an operator end, for a suppression behind it.
+// WindowClose describes when an operator's windows close, for a downstream suppression.
 type Closes struct {
-	After int64 // of stream time, from the end of a window
-	End   any   // func(K, int64) int64, the end of the window of a key
+	After int64 // stream time from the end of a window until it closes
+	End   any   // func(K, int64) int64; returns the window end of a key
 }
 
-// Closing finds the windows that an operator gets its rows from: the nearest on
-// every way up, and of several the ones that close last.
+// FindWindowClose finds the nearest windowing operator on every path upstream of an operator, and returns the windows
+// that close last. It returns false if some path has none.
 func (b *Builder) Closing(operator string) (found Closes, ok bool) {
 	if c, ok := b.Closes[operator]; ok {
 		return c, true

@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// Builder collects nodes, stores and topics. Its methods return an error that
-// names the clash and change nothing in that case.
+// Builder collects nodes, stores and topics. On a conflict, its methods return an error and change nothing.
 type Builder struct {
 	nodes        map[string]*Node
 	order        []string // names in the order of addition
@@ -15,8 +14,8 @@ type Builder struct {
 	repartitions map[string]Repartition
 	readers      map[string]string // topic → source node
 	copartitions []Copartition
-	globals      map[string]Global // by the node that keeps the rows
-	nullKeys     map[string]bool   // nodes that make something of records without a key
+	globals      map[string]Global // by table node
+	nullKeys     map[string]bool   // nodes that process records with a null key
 }
 
 // NewBuilder returns an empty builder.
@@ -37,7 +36,7 @@ func (b *Builder) AddSource(name string, topics ...string) error {
 		if other, ok := b.readers[t]; ok {
 			return fmt.Errorf("topic %s is already read by %s", t, other)
 		}
-		if err := b.unmatched(t); err != nil {
+		if err := b.checkNoPatternMatches(t); err != nil {
 			return err
 		}
 	}
@@ -50,10 +49,10 @@ func (b *Builder) AddSource(name string, topics ...string) error {
 	return nil
 }
 
-// Reset says where a source begins to read.
+// Reset sets the offset reset policy of a source.
 func (b *Builder) Reset(source string, r Reset) { b.nodes[source].Reset = r }
 
-// AddProcessor adds a node between others.
+// AddProcessor adds a processor node.
 func (b *Builder) AddProcessor(name string, parents ...string) error {
 	return b.add(Node{Name: name, Kind: Processor, Parents: parents})
 }
@@ -89,7 +88,7 @@ func (b *Builder) AddStore(s Store) error {
 	return nil
 }
 
-// Connect lets a node use a store; both exist already.
+// Connect connects an existing node to an existing store.
 func (b *Builder) Connect(node, store string) error {
 	n := b.nodes[node]
 	if n == nil {
@@ -119,9 +118,8 @@ func (b *Builder) AddRepartition(r Repartition) error {
 	return nil
 }
 
-// Copartition demands equal partition counts of all topics whose records reach
-// nodes without going through another topic. by names the operator that makes
-// the demand, for people.
+// Copartition requires equal partition counts for all topics that feed nodes directly, without another topic in
+// between. by names the operator that requires it, for error messages.
 func (b *Builder) Copartition(by string, nodes ...string) {
 	c := Copartition{By: by}
 	for _, name := range nodes {
@@ -136,8 +134,7 @@ func (b *Builder) Copartition(by string, nodes ...string) {
 	b.copartitions = append(b.copartitions, c)
 }
 
-// AddGlobal adds a global table: the node that reads its topic and the one that
-// keeps the rows.
+// AddGlobal adds a global table: its source node and the node that writes its store.
 func (b *Builder) AddGlobal(source, table string, g Global) error {
 	if err := b.AddStore(Store{Name: g.Store}); err != nil {
 		return err
@@ -152,14 +149,14 @@ func (b *Builder) AddGlobal(source, table string, g Global) error {
 	return nil
 }
 
-// KeepKeys says that a node is a table with the keys of its parent.
+// KeepKeys marks a node as a table with the same keys as its parent.
 func (b *Builder) KeepKeys(node string) { b.nodes[node].KeepsKeys = true }
 
-// TakeNullKeys says that a node makes something of records without a key.
+// AcceptNullKeys marks a node as one that processes records with a null key.
 func (b *Builder) TakeNullKeys(node string) { b.nullKeys[node] = true }
 
-// NullKeysCount reports whether a node downstream, behind repartition topics
-// too, makes something of records without a key.
+// NeedsNullKeys reports whether this node or any node downstream, including across repartition topics, processes
+// records with a null key.
 func (b *Builder) NullKeysCount(node string) bool {
 	seen := map[string]bool{}
 	var visit func(name string) bool
@@ -181,8 +178,7 @@ func (b *Builder) NullKeysCount(node string) bool {
 	return visit(node)
 }
 
-// Parents returns the nodes that feed a node, in the order in which they were
-// connected. The slice is not to be changed.
+// Parents returns the parents of a node, in the order in which they were connected. Callers must not modify the slice.
 func (b *Builder) Parents(name string) []string { return b.nodes[name].Parents }
 
 // upstream returns the sources that a node is fed from.
@@ -198,8 +194,8 @@ func (b *Builder) upstream(name string) []string {
 	return sources
 }
 
-// Build cuts the graph into sub-topologies, numbered in the order in which
-// their first nodes were added. A store that no node uses is left out.
+// Build splits the graph into sub-topologies, numbered in the order in which their first nodes were added. Unused
+// stores are omitted.
 func (b *Builder) Build() *Topology {
 	u := newUnion(b.nodes)
 	byStore := map[string]string{}
@@ -230,13 +226,13 @@ func (b *Builder) Build() *Topology {
 		members[id] = append(members[id], name)
 	}
 	for id, names := range members {
-		topo.Subtopologies = append(topo.Subtopologies, b.cut(id, names))
+		topo.Subtopologies = append(topo.Subtopologies, b.subtopology(id, names))
 	}
 	return topo
 }
 
-// cut makes one sub-topology out of the nodes of one connected part.
-func (b *Builder) cut(id int, names []string) Subtopology {
+// subtopology builds a sub-topology from the nodes of one connected component.
+func (b *Builder) subtopology(id int, names []string) Subtopology {
 	s := Subtopology{ID: id}
 	stores := map[string]bool{}
 	for _, name := range names {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Describe returns the topology in the text of Kafka Streams, which drawing
-// tools read: the same nodes give the same bytes, order of names included.
+// Describe returns the topology in the text format of Kafka Streams, which visualization tools read. The same nodes
+// produce the same bytes, including the order of names.
 func (t *Topology) Describe() string {
 	var b strings.Builder
 	b.WriteString("Topologies:\n ")
@@ -59,18 +59,17 @@ func orNone(names []string) string {
 // order sorts the nodes of a sub-topology, and the parents and children of
 // each, into the order in which Kafka Streams prints them.
 //
-// There a node is compared by the size of what hangs below it, counted once a
-// path, then by name. Neighbours are compared while the sizes are still being
-// added up, in the iteration order of a Java hash map, and keep the place that
-// they got then. Both are repeated here step by step.
+// Kafka Streams compares nodes by subtree size, counting a node once per path, and then by name. It inserts neighbors
+// into sorted sets while the sizes are still being summed, in the iteration order of a Java HashMap, and never re-sorts
+// them. This function reproduces both effects step by step.
 func order(nodes []Node) {
 	byName := make(map[string]*Node, len(nodes))
 	names := make([]string, len(nodes))
 	sizes := make(map[string]int, len(nodes))
-	links := make(map[string]*neighbours, len(nodes))
+	links := make(map[string]*neighbors, len(nodes))
 	for i := range nodes {
 		n := &nodes[i]
-		byName[n.Name], names[i], sizes[n.Name], links[n.Name] = n, n.Name, 1, &neighbours{}
+		byName[n.Name], names[i], sizes[n.Name], links[n.Name] = n, n.Name, 1, &neighbors{}
 	}
 	before := func(a, b string) bool {
 		if sizes[a] != sizes[b] {
@@ -103,10 +102,9 @@ func order(nodes []Node) {
 	})
 }
 
-type neighbours struct{ parents, children treeSet }
+type neighbors struct{ parents, children treeSet }
 
-// javaOrder returns names in the order in which a Java HashMap that they were
-// put into one by one iterates over them.
+// javaOrder returns names in the iteration order of a Java HashMap into which they were inserted one at a time.
 func javaOrder(names []string) []string {
 	buckets := 16
 	for len(names)*4 > buckets*3 {
@@ -117,8 +115,7 @@ func javaOrder(names []string) []string {
 	return sorted
 }
 
-// bucket is the place of a string in a Java HashMap of that many buckets: the
-// string hash of the Java language over UTF-16 units, high bits folded in.
+// bucket returns the bucket of a string in a Java HashMap: String.hashCode over UTF-16 units, with the high bits folded in.
 func bucket(s string, buckets int) int {
 	var h uint32
 	for _, r := range s {

@@ -1,10 +1,8 @@
-// Package graph is a topology as a checked value: names, edges, stores and
-// topics, without the functions that move data.
+// Package graph represents a validated topology as plain data: names, edges, stores and topics, without the functions
+// that process records.
 //
-// The builder of the DSL fills a [Builder]; Build cuts the graph into
-// sub-topologies, numbered and named as Kafka Streams does; the runtime reads
-// the [Topology] to learn what to subscribe to, what to create and how many
-// tasks there are.
+// The DSL fills a [Builder], and Build splits the graph into sub-topologies, numbered and named as in Kafka Streams.
+// The runtime reads the [Topology] to find the topics to subscribe to and to create, and the number of tasks.
 package graph
 
 import (
@@ -20,7 +18,7 @@ type Kind int
 // The kinds of node.
 const (
 	Source    Kind = iota // reads topics
-	Processor             // works on records
+	Processor             // processes records
 	Sink                  // writes a topic
 )
 
@@ -28,9 +26,9 @@ const (
 type Node struct {
 	Name     string
 	Kind     Kind
-	Topics   []string // of a source, or the one of a sink; internal topics without the application id
-	Pattern  *Pattern // of a source that reads what matches, once [Topology.Bind] has put it into Topics; nil for none
-	Reset    Reset    // of a source
+	Topics   []string // a source's topics or a sink's topic; internal topics lack the application id
+	Pattern  *Pattern // a source's topic pattern, or nil; [Topology.Bind] adds the matches to Topics
+	Reset    Reset    // sources only
 	Stores   []string // the stores that the node is connected to
 	Parents  []string // in the order in which they were connected
 	Children []string
@@ -38,20 +36,20 @@ type Node struct {
 	KeepsKeys bool // a table with the keys of its parent, which is a table too
 }
 
-// Reset is where a source begins to read a partition that has no commit.
+// Reset is the offset reset policy of a source, for partitions without a committed offset.
 type Reset int
 
-// The places to begin at.
+// The offset reset policies.
 const (
-	ResetDefault Reset = iota // what the application says
+	ResetDefault Reset = iota // use the application's setting
 	Earliest
 	Latest
 )
 
-// StoreKind is the shape of a store.
+// StoreKind is the type of a store.
 type StoreKind int
 
-// The shapes of a store.
+// The store types.
 const (
 	KeyValue StoreKind = iota
 	Window
@@ -59,7 +57,7 @@ const (
 	Versioned
 )
 
-// Forever is the retention of a window store that drops nothing.
+// Forever is the retention of a window store whose rows never expire.
 const Forever int64 = math.MaxInt64
 
 // Store describes one state store and its changelog.
@@ -69,37 +67,37 @@ type Store struct {
 	RetentionMs      int64 // window and session stores, where Forever keeps every row; the history of versioned stores
 	WindowSizeMs     int64 // window stores
 	RetainDuplicates bool
-	Timestamped      bool              // values carry the time of their last change
+	Timestamped      bool              // values carry the timestamp of their last change
 	Logged           bool              // has a changelog topic
-	Cached           bool              // writes are held back until a commit
-	Persistent       bool              // kept on disk, else in memory
-	Held             bool              // window and session stores: rows stay until the operator drops them
-	SegmentMs        int64             // window and session stores: the span of time that is found as one; 0 chooses
-	TopicConfig      map[string]string // of the changelog, over the defaults; nil for none
-	Sliding          bool              // window stores: windows begin or end at a record
+	Cached           bool              // writes are cached until a commit
+	Persistent       bool              // on disk instead of in memory
+	Held             bool              // window and session stores: rows stay until the operator expires them
+	SegmentMs        int64             // window and session stores: the segment interval; 0 for the default
+	TopicConfig      map[string]string // overrides for the changelog topic; may be nil
+	Sliding          bool              // window stores: the windows are sliding windows
 	Origin           Origin
 }
 
-// Origin says how a store or a repartition topic was declared, so that it can be
-// recognised in another version of the program.
+// Origin records how a store or repartition topic was declared, so that it can be recognized in another version of the
+// program.
 type Origin struct {
-	Call      string // the function of the DSL, such as Count
+	Call      string // the DSL function, such as Count
 	Pos       string // file:line of that call
 	Order     int    // among all stores and repartition topics
-	Generated bool   // the name has a running number that the program did not give
-	Node      string // of a store: the first node that uses it
+	Generated bool   // the name contains a sequence number that the user did not supply
+	Node      string // stores only: the first node that uses the store
 }
 
-// Repartition is a topic through which records go to the task of their key.
+// Repartition is an internal topic that routes records to the task that owns their key.
 type Repartition struct {
 	Name       string // without the application id, with "-repartition"
 	Partitions int32  // 0: as many as the largest topic upstream
-	Changes    bool   // has changes of a table, not records of a stream
+	Changes    bool   // carries table changes instead of stream records
 	Origin     Origin
 }
 
-// Subtopology is a part of the topology whose nodes share tasks: nodes are in
-// one part if an edge or a store joins them.
+// Subtopology is a connected component of the topology, whose nodes run in the same tasks. Nodes are connected by
+// edges and by shared stores.
 type Subtopology struct {
 	ID           int
 	Nodes        []Node        // largest subtree first, then by name
@@ -108,8 +106,8 @@ type Subtopology struct {
 	Repartitions []Repartition // internal topics read, sorted by name
 	Outlets      []string      // internal topics written, sorted, without the application id
 	Stores       []Store       // sorted by name
-	Copartitions []Copartition // in the order in which they were demanded
-	Global       *Global       // what the part is if it has no tasks; then it has nodes and nothing else
+	Copartitions []Copartition // in declaration order
+	Global       *Global       // set for a global table, which has no tasks; then only ID and Nodes are set too
 }
 
 // Global is a global table: every instance reads its whole topic.
@@ -118,12 +116,11 @@ type Global struct {
 	Store string
 }
 
-// Copartition is a demand of equal partition counts, made by an operator where
-// records of several topics meet.
+// Copartition is an operator's requirement that several topics have equal partition counts.
 type Copartition struct {
-	By      string   // the operator, and where it stands, for people
+	By      string   // the operator and its source position, for error messages
 	Sources []string // nodes, sorted
-	Topics  []string // that these read, sorted; internal ones without the application id
+	Topics  []string // the topics of Sources, sorted; internal topics lack the application id
 }
 
 // Topology is a whole application. It is never changed once built, so it may be
@@ -146,8 +143,8 @@ func RepartitionTopic(app, name string) string { return app + "-" + name }
 // ChangelogTopic returns the name of the changelog of a store.
 func ChangelogTopic(app, store string) string { return app + "-" + store + "-changelog" }
 
-// windowSlackMs is added to the retention of a windowed changelog, and to the
-// history that is not compacted in a versioned one, as Kafka Streams does, so that brokers whose clocks differ do not delete too early.
+// windowSlackMs is added to the retention of a windowed changelog and to the compaction lag of a versioned one, as in
+// Kafka Streams, so that clock drift on the brokers does not delete records too early.
 const windowSlackMs = 24 * 60 * 60 * 1000
 
 // Changelog returns the changelog topic of s for an application.
@@ -179,8 +176,7 @@ func (r *Repartition) Topic(app string) InternalTopic {
 	}}
 }
 
-// SourceTopics returns every topic that the sub-topology reads, under the names
-// that an application sees, sorted.
+// SourceTopics returns the full names of all topics that the sub-topology reads, sorted.
 func (s *Subtopology) SourceTopics(app string) []string {
 	topics := slices.Clone(s.Sources)
 	for _, r := range s.Repartitions {

@@ -45,7 +45,7 @@ func counting(t *testing.T, partitions int32) *graph.Topology {
 	return b.Build()
 }
 
-func TestBuildCutsAtRepartitionTopics(t *testing.T) {
+func TestBuildSplitsAtRepartitionTopics(t *testing.T) {
 	topo := counting(t, 0)
 	if n := len(topo.Subtopologies); n != 2 {
 		t.Fatalf("%d sub-topologies, want 2", n)
@@ -77,7 +77,7 @@ func TestBuildCutsAtRepartitionTopics(t *testing.T) {
 	}
 }
 
-func TestAStoreJoinsSubtopologies(t *testing.T) {
+func TestSharedStoreMergesSubtopologies(t *testing.T) {
 	b := graph.NewBuilder()
 	must(t,
 		b.AddSource("s1", "t1"), b.AddSource("s2", "t2"),
@@ -96,7 +96,7 @@ func TestAStoreJoinsSubtopologies(t *testing.T) {
 	}
 }
 
-func TestBuilderRefusesClashes(t *testing.T) {
+func TestBuilderRejectsConflicts(t *testing.T) {
 	for name, tc := range map[string]struct {
 		do   func(b *graph.Builder) error
 		want string
@@ -104,9 +104,9 @@ func TestBuilderRefusesClashes(t *testing.T) {
 		"node name":         {func(b *graph.Builder) error { return b.AddProcessor("src") }, "taken"},
 		"topic":             {func(b *graph.Builder) error { return b.AddSource("other", "in") }, "already read by src"},
 		"source name":       {func(b *graph.Builder) error { return b.AddSource("src", "other") }, "taken"},
-		"missing parent":    {func(b *graph.Builder) error { return b.AddSink("k", "t", "nobody") }, "nobody"},
+		"missing parent":    {func(b *graph.Builder) error { return b.AddSink("k", "t", "missing") }, "missing"},
 		"store":             {func(b *graph.Builder) error { return b.AddStore(graph.Store{Name: "kv"}) }, "exists already"},
-		"store of no node":  {func(b *graph.Builder) error { return b.Connect("nobody", "kv") }, "nobody"},
+		"store of no node":  {func(b *graph.Builder) error { return b.Connect("missing", "kv") }, "missing"},
 		"node of no store":  {func(b *graph.Builder) error { return b.Connect("src", "nothing") }, "nothing"},
 		"repartition topic": {func(b *graph.Builder) error { return b.AddRepartition(graph.Repartition{Name: "r"}) }, "exists already"},
 	} {
@@ -118,7 +118,7 @@ func TestBuilderRefusesClashes(t *testing.T) {
 				t.Errorf("error %v, want one about %q", err, tc.want)
 			}
 			if n := len(b.Build().Subtopologies[0].Nodes); n != 1 {
-				t.Errorf("%d nodes after a refusal, want 1", n)
+				t.Errorf("%d nodes after the error, want 1", n)
 			}
 		})
 	}
@@ -151,7 +151,7 @@ func TestPlanFollowsTheLargestSourceUpstream(t *testing.T) {
 	}
 }
 
-func TestPlanTakesAGivenPartitionCount(t *testing.T) {
+func TestPlanUsesConfiguredPartitionCount(t *testing.T) {
 	p, err := counting(t, 3).Plan("app", partitions(map[string]int32{"in": 6}))
 	must(t, err)
 	if diff := cmp.Diff([]int32{6, 3}, p.Tasks); diff != "" {
@@ -168,7 +168,7 @@ func TestPlanNamesEveryMissingTopic(t *testing.T) {
 	}
 }
 
-func TestPlanRefusesACountThatDependsOnItself(t *testing.T) {
+func TestPlanRejectsCyclicPartitionCount(t *testing.T) {
 	b := graph.NewBuilder()
 	must(t,
 		b.AddRepartition(graph.Repartition{Name: "loop-repartition"}),
@@ -208,7 +208,7 @@ func TestPlanCopartitions(t *testing.T) {
 	p, err := b.Build().Plan("app", partitions(map[string]int32{"in": 2, "left": 7}))
 	must(t, err)
 	if n := p.Repartitions[0].Partitions; n != 7 {
-		t.Errorf("the repartition topic has %d partitions, want 7 as the topic it meets", n)
+		t.Errorf("the repartition topic has %d partitions, want 7 like the topic it is joined with", n)
 	}
 }
 
@@ -228,26 +228,26 @@ func TestPlanCopartitionsRepartitionTopicsByTheLargest(t *testing.T) {
 	}
 }
 
-// foreign adds the topics of a foreign-key join: the left side asks through name-ask,
-// which meets the right one, and is answered through name-answer.
-func foreign(t *testing.T, b *graph.Builder, name, left, right string) {
+// addForeignKeyJoin adds the topics of a foreign-key join. The left side subscribes through name-subscription, which is
+// co-partitioned with the right side, and receives responses through name-response.
+func addForeignKeyJoin(t *testing.T, b *graph.Builder, name, left, right string) {
 	t.Helper()
 	must(t,
-		b.AddRepartition(graph.Repartition{Name: name + "-ask"}), b.AddSink(name+"-ask-sink", name+"-ask", left),
-		b.AddSource(name+"-asked", name+"-ask"), b.AddProcessor(name+"-find", name+"-asked", right),
-		b.AddRepartition(graph.Repartition{Name: name + "-answer"}), b.AddSink(name+"-answer-sink", name+"-answer", name+"-find"),
-		b.AddSource(name+"-answered", name+"-answer"), b.AddProcessor(name, name+"-answered"),
+		b.AddRepartition(graph.Repartition{Name: name + "-subscription"}), b.AddSink(name+"-subscription-sink", name+"-subscription", left),
+		b.AddSource(name+"-subscribed", name+"-subscription"), b.AddProcessor(name+"-find", name+"-subscribed", right),
+		b.AddRepartition(graph.Repartition{Name: name + "-response"}), b.AddSink(name+"-response-sink", name+"-response", name+"-find"),
+		b.AddSource(name+"-responded", name+"-response"), b.AddProcessor(name, name+"-responded"),
 		b.AddStore(graph.Store{Name: name + "-rows"}), b.Connect(left, name+"-rows"), b.Connect(name, name+"-rows"),
 	)
-	b.Copartition(name, name+"-asked", right)
-	b.Copartition(name, name+"-answered", left)
+	b.Copartition(name, name+"-subscribed", right)
+	b.Copartition(name, name+"-responded", left)
 }
 
-func TestPlanSizesTopicsThatComeBack(t *testing.T) {
+func TestPlanSizesTopicsInCycles(t *testing.T) {
 	table := func(b *graph.Builder, name string) {
 		must(t, b.AddSource(name+"-source", name), b.AddProcessor(name+"-table", name+"-source"))
 	}
-	moved := func(b *graph.Builder, name string, from ...string) {
+	repartition := func(b *graph.Builder, name string, from ...string) {
 		must(t, b.AddRepartition(graph.Repartition{Name: name}), b.AddSink(name+"-sink", name, from...), b.AddSource(name+"-source", name))
 	}
 	for name, tc := range map[string]struct {
@@ -257,49 +257,49 @@ func TestPlanSizesTopicsThatComeBack(t *testing.T) {
 		"a foreign-key join": {func(b *graph.Builder) {
 			table(b, "two")
 			table(b, "six")
-			foreign(t, b, "j", "two-table", "six-table")
-		}, map[string]int32{"j-ask": 6, "j-answer": 2}},
+			addForeignKeyJoin(t, b, "j", "two-table", "six-table")
+		}, map[string]int32{"j-subscription": 6, "j-response": 2}},
 		"of a table with itself": {func(b *graph.Builder) {
 			table(b, "two")
-			foreign(t, b, "j", "two-table", "two-table")
-		}, map[string]int32{"j-ask": 2, "j-answer": 2}},
+			addForeignKeyJoin(t, b, "j", "two-table", "two-table")
+		}, map[string]int32{"j-subscription": 2, "j-response": 2}},
 		"of the result of one": {func(b *graph.Builder) {
 			table(b, "two")
 			table(b, "six")
 			table(b, "nine")
-			foreign(t, b, "j", "two-table", "six-table")
-			foreign(t, b, "k", "j", "nine-table")
-		}, map[string]int32{"j-ask": 6, "j-answer": 2, "k-ask": 9, "k-answer": 2}},
+			addForeignKeyJoin(t, b, "j", "two-table", "six-table")
+			addForeignKeyJoin(t, b, "k", "j", "nine-table")
+		}, map[string]int32{"j-subscription": 6, "j-response": 2, "k-subscription": 9, "k-response": 2}},
 		"with the result of one": {func(b *graph.Builder) {
 			table(b, "two")
 			table(b, "six")
 			table(b, "nine")
-			foreign(t, b, "j", "two-table", "six-table")
-			foreign(t, b, "k", "nine-table", "j")
-		}, map[string]int32{"j-ask": 6, "j-answer": 2, "k-ask": 2, "k-answer": 9}},
+			addForeignKeyJoin(t, b, "j", "two-table", "six-table")
+			addForeignKeyJoin(t, b, "k", "nine-table", "j")
+		}, map[string]int32{"j-subscription": 6, "j-response": 2, "k-subscription": 2, "k-response": 9}},
 		"of a repartitioned table, which keeps its count": {func(b *graph.Builder) {
 			table(b, "two")
 			table(b, "six")
-			moved(b, "r", "two-table")
-			foreign(t, b, "j", "r-source", "six-table")
-		}, map[string]int32{"r": 2, "j-ask": 6, "j-answer": 2}},
+			repartition(b, "r", "two-table")
+			addForeignKeyJoin(t, b, "j", "r-source", "six-table")
+		}, map[string]int32{"r": 2, "j-subscription": 6, "j-response": 2}},
 		"with a repartitioned table, which keeps its count": {func(b *graph.Builder) {
 			table(b, "two")
 			table(b, "six")
-			moved(b, "r", "six-table")
-			foreign(t, b, "j", "two-table", "r-source")
-		}, map[string]int32{"r": 6, "j-ask": 6, "j-answer": 2}},
-		"a stream that is joined with what became of it": {func(b *graph.Builder) {
+			repartition(b, "r", "six-table")
+			addForeignKeyJoin(t, b, "j", "two-table", "r-source")
+		}, map[string]int32{"r": 6, "j-subscription": 6, "j-response": 2}},
+		"a stream that is joined with a stream derived from it": {func(b *graph.Builder) {
 			table(b, "two")
-			moved(b, "there", "two-source")
-			moved(b, "back", "there-source")
+			repartition(b, "there", "two-source")
+			repartition(b, "back", "there-source")
 			must(t, b.AddProcessor("join", "two-source", "back-source"))
 			b.Copartition("join", "join")
 		}, map[string]int32{"there": 2, "back": 2}},
-		"a store shared with what became of a stream": {func(b *graph.Builder) {
+		"a store shared with a derived stream": {func(b *graph.Builder) {
 			table(b, "six")
-			moved(b, "there", "six-source")
-			moved(b, "back", "there-source")
+			repartition(b, "there", "six-source")
+			repartition(b, "back", "there-source")
 			must(t, b.AddStore(graph.Store{Name: "kv"}), b.Connect("six-table", "kv"), b.AddProcessor("p", "back-source"), b.Connect("p", "kv"))
 		}, map[string]int32{"there": 6, "back": 6}},
 	} {
@@ -319,7 +319,7 @@ func TestPlanSizesTopicsThatComeBack(t *testing.T) {
 	}
 }
 
-func TestChangelogConfigIsThatOfKafkaStreams(t *testing.T) {
+func TestChangelogConfigMatchesKafkaStreams(t *testing.T) {
 	base := map[string]string{"message.timestamp.type": "CreateTime"}
 	for name, tc := range map[string]struct {
 		store graph.Store
@@ -361,8 +361,7 @@ func TestChangelogConfigIsThatOfKafkaStreams(t *testing.T) {
 	}
 }
 
-// TestDescribeShowsEveryEdgeFromBothEnds: whatever the graph, an arrow to a node
-// has one back, and describing is deterministic.
+// TestDescribeShowsEveryEdgeFromBothEnds also checks that the description of a random graph is deterministic.
 func TestDescribeShowsEveryEdgeFromBothEnds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		b := graph.NewBuilder()

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/internal/topology"
 )
 
-// Pattern chooses topics: those whose whole name matches an expression.
+// Pattern selects the topics whose whole name matches a regular expression.
 type Pattern struct {
 	text  string
 	whole *regexp.Regexp
@@ -23,7 +23,7 @@ func NewPattern(expr *regexp.Regexp) *Pattern {
 // String returns the expression.
 func (p *Pattern) String() string { return p.text }
 
-// Match reports whether a topic is chosen.
+// Match reports whether a topic matches.
 func (p *Pattern) Match(topic string) bool { return p.whole.MatchString(topic) }
 
 // ErrOverlap means that a topic would have two sources.
@@ -52,8 +52,8 @@ func (b *Builder) topics() []string {
 	return topics
 }
 
-// unmatched says that no pattern matches a user topic that is to be read by name.
-func (b *Builder) unmatched(topic string) error {
+// checkNoPatternMatches returns an error if a pattern matches a user topic that is about to be read by name.
+func (b *Builder) checkNoPatternMatches(topic string) error {
 	if _, internal := b.repartitions[topic]; internal {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (b *Builder) unmatched(topic string) error {
 	return nil
 }
 
-// Patterned reports whether the topology reads topics by pattern.
+// HasPatterns reports whether the topology reads topics by pattern.
 func (t *Topology) Patterned() bool {
 	return slices.ContainsFunc(t.Subtopologies, func(s Subtopology) bool { return slices.ContainsFunc(s.Nodes, hasPattern) })
 }
@@ -83,9 +83,8 @@ func (s *Subtopology) Source(topic string) (Node, bool) {
 	return s.Nodes[i], true
 }
 
-// Bind returns the topology on a cluster that has these topics: a source with a
-// pattern reads those that match. What the application makes for itself never
-// does. Topics that match two patterns are an [ErrOverlap].
+// Bind resolves the source patterns against the topics of a cluster and returns the resulting topology. The
+// application's own internal topics never match. A topic that matches two patterns is an [ErrOverlap].
 func (t *Topology) Bind(app string, topics []string) (*Topology, error) {
 	if !t.Patterned() {
 		return t, nil
@@ -113,16 +112,15 @@ func (t *Topology) Bind(app string, topics []string) (*Topology, error) {
 					continue
 				}
 				readers[topic] = n.Pattern
-				bound.Subtopologies[i].read(n.Name, topic)
+				bound.Subtopologies[i].addSourceTopic(n.Name, topic)
 			}
 		}
 	}
 	return bound, errors.Join(errs...)
 }
 
-// read lets a source read one more topic, in a sub-topology that shares its slices
-// with another one.
-func (s *Subtopology) read(source, topic string) {
+// addSourceTopic adds a topic to a source. It copies the slices that s shares with the unbound topology.
+func (s *Subtopology) addSourceTopic(source, topic string) {
 	s.Nodes = slices.Clone(s.Nodes)
 	i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Name == source })
 	s.Nodes[i].Topics = append(slices.Clip(s.Nodes[i].Topics), topic)

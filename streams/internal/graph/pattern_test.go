@@ -13,8 +13,8 @@ import (
 
 func pattern(expr string) *graph.Pattern { return graph.NewPattern(regexp.MustCompile(expr)) }
 
-// meeting joins a pattern with a topic, and counts what it reads by another key.
-func meeting(t *testing.T) *graph.Topology {
+// patternJoin joins a pattern source with a topic, and also repartitions the pattern source.
+func patternJoin(t *testing.T) *graph.Topology {
 	b := graph.NewBuilder()
 	must(t,
 		b.AddPattern("all", pattern("a.*|app-.*")), b.AddSource("one", "other"), b.AddProcessor("join", "all", "one"),
@@ -27,8 +27,8 @@ func meeting(t *testing.T) *graph.Topology {
 }
 
 func TestBindFindsTheTopicsOfPatterns(t *testing.T) {
-	free := meeting(t)
-	bound, err := free.Bind("app", []string{"b", "a2", "ab", "a", "other", "app-rows-changelog", "app-r-repartition", "app-x"})
+	unbound := patternJoin(t)
+	bound, err := unbound.Bind("app", []string{"b", "a2", "ab", "a", "other", "app-rows-changelog", "app-r-repartition", "app-x"})
 	must(t, err)
 	sub := bound.Subtopologies[0]
 	if diff := cmp.Diff([]string{"a", "a2", "ab", "app-x", "other"}, sub.Sources); diff != "" {
@@ -43,7 +43,7 @@ func TestBindFindsTheTopicsOfPatterns(t *testing.T) {
 	if _, ok := sub.Source("b"); ok {
 		t.Error("b has a source")
 	}
-	if n := free.Subtopologies[0]; len(n.Sources) != 1 || len(n.Copartitions[0].Topics) != 1 || !free.Patterned() {
+	if n := unbound.Subtopologies[0]; len(n.Sources) != 1 || len(n.Copartitions[0].Topics) != 1 || !unbound.Patterned() {
 		t.Errorf("the topology itself became %+v", n)
 	}
 	if same := counting(t, 1); same.Patterned() {
@@ -53,7 +53,7 @@ func TestBindFindsTheTopicsOfPatterns(t *testing.T) {
 	}
 }
 
-func TestBindRefusesTopicsOfTwoPatterns(t *testing.T) {
+func TestBindRejectsTopicMatchingTwoPatterns(t *testing.T) {
 	b := graph.NewBuilder()
 	must(t, b.AddPattern("s1", pattern("a.*")), b.AddPattern("s2", pattern(".*z")))
 	topo := b.Build()
@@ -72,7 +72,7 @@ func TestPlanOfPatterns(t *testing.T) {
 		for name := range counts {
 			names = append(names, name)
 		}
-		bound, err := meeting(t).Bind("app", names)
+		bound, err := patternJoin(t).Bind("app", names)
 		must(t, err)
 		return bound.Plan("app", partitions(counts))
 	}
@@ -89,8 +89,8 @@ func TestPlanOfPatterns(t *testing.T) {
 	}
 }
 
-// TestPlanOfPatternsThatMatchNothing: there are no tasks yet, unless a repartition
-// topic needs to know how many.
+// TestPlanOfPatternsThatMatchNothing checks that such a pattern has no tasks, and is an error only if the partition
+// count of a repartition topic depends on it.
 func TestPlanOfPatternsThatMatchNothing(t *testing.T) {
 	build := func(partitions int32) *graph.Topology {
 		b := graph.NewBuilder()

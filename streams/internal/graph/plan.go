@@ -7,23 +7,22 @@ import (
 	"strings"
 )
 
-// Plan is a topology on a cluster whose topics have known partition counts.
+// Plan holds the task counts and internal topics of a topology, given the partition counts of its sources.
 type Plan struct {
-	Tasks        []int32         // tasks of each sub-topology, by its id
+	Tasks        []int32         // number of tasks, by sub-topology id
 	Repartitions []InternalTopic // to create before the first task starts, sorted by name
-	Changelogs   []InternalTopic // the same; of no partitions where there is no task yet
+	Changelogs   []InternalTopic // likewise; Partitions is 0 if the sub-topology has no tasks yet
 }
 
-// ErrCopartition means that topics whose records meet have different partition counts.
+// ErrCopartition means that topics that must be co-partitioned have different partition counts.
 var ErrCopartition = errors.New("co-partition")
 
 // ErrNoTopic means that a source topic does not exist.
 var ErrNoTopic = errors.New("source topic does not exist")
 
-// Plan computes how many tasks each sub-topology has (as many as its largest
-// source has partitions) and which internal topics an application needs.
-// partitions says how many partitions a user topic has, and false if there is
-// none of that name.
+// Plan computes the number of tasks of each sub-topology, which is the partition count of its largest source, and the
+// internal topics that the application needs. partitions returns the partition count of a user topic, or false if the
+// topic does not exist.
 func (t *Topology) Plan(app string, partitions func(topic string) (int32, bool)) (*Plan, error) {
 	counts := map[string]int32{}
 	var errs []error
@@ -67,58 +66,57 @@ func (t *Topology) Plan(app string, partitions func(topic string) (int32, bool))
 	return p, errors.Join(errs...)
 }
 
-// sizeRepartitions gives every repartition topic a partition count: its own, or
-// that of the largest topic upstream, or that of the topics it must match.
+// sizeRepartitions assigns each repartition topic a partition count: the configured one, that of the largest upstream
+// topic, or that of the topics that it is co-partitioned with.
 //
-// What is upstream may be in a circle, because whole sub-topologies are looked at:
-// the answers of a foreign-key join come back into the sub-topology that asked. Such
-// topics take the count of those that they must match, in that join the topics of
-// the table that they go to; without any, that of what is known upstream.
+// The upstream relation is between whole sub-topologies, so it can have cycles: the responses of a foreign-key join
+// return to the sub-topology that sent the subscriptions. A topic in a cycle gets the count of the topics that it is
+// co-partitioned with, which in that join are the destination table's. If there are none, it gets the largest known
+// upstream count.
 func (t *Topology) sizeRepartitions(counts map[string]int32) error {
-	var open []string
+	var unsized []string
 	for i := range t.Subtopologies {
 		for _, r := range t.Subtopologies[i].Repartitions {
 			if counts[r.Name] = r.Partitions; r.Partitions == 0 {
-				open = append(open, r.Name)
+				unsized = append(unsized, r.Name)
 			}
 		}
 	}
-	met := t.meetings()
-	for len(open) > 0 {
+	groups := t.copartitionGroups()
+	for len(unsized) > 0 {
 		sized := func(size func(topic string) int32) bool {
-			before := len(open)
-			open = slices.DeleteFunc(open, func(topic string) bool {
+			before := len(unsized)
+			unsized = slices.DeleteFunc(unsized, func(topic string) bool {
 				counts[topic] = size(topic)
 				return counts[topic] > 0
 			})
-			return len(open) < before
+			return len(unsized) < before
 		}
 		switch {
 		case sized(func(topic string) int32 { return t.upstream(topic, counts, true) }):
-		case sized(func(topic string) int32 { return largest(met.of(topic), counts) }):
+		case sized(func(topic string) int32 { return largest(groups.of(topic), counts) }):
 		case sized(func(topic string) int32 { return t.upstream(topic, counts, false) }):
-		case t.quiet():
-			return fmt.Errorf("%w: none matches a pattern, and the partition count of %s depends on it", ErrNoTopic, open[0])
+		case t.hasEmptyPattern():
+			return fmt.Errorf("%w: none matches a pattern, and the partition count of %s depends on it", ErrNoTopic, unsized[0])
 		default:
-			return fmt.Errorf("the partition count of %s depends on itself: set it", open[0])
+			return fmt.Errorf("the partition count of %s depends on itself: set it", unsized[0])
 		}
 	}
-	t.adapt(met, counts)
+	t.alignCounts(groups, counts)
 	return nil
 }
 
-// quiet reports whether a pattern matches no topic.
-func (t *Topology) quiet() bool {
+// hasEmptyPattern reports whether some pattern matches no topic.
+func (t *Topology) hasEmptyPattern() bool {
 	return slices.ContainsFunc(t.Subtopologies, func(s Subtopology) bool {
 		return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Pattern != nil && len(n.Topics) == 0 })
 	})
 }
 
-// upstream returns the partition count of the largest source of the
-// sub-topologies that write a topic; 0 if none is known, or, where all are asked
-// for, one is not.
+// upstream returns the largest known source partition count of the sub-topologies that write a topic. It returns 0 if
+// no count is known, or if all is set and any count is unknown.
 func (t *Topology) upstream(topic string, counts map[string]int32, all bool) int32 {
-	most := int32(0)
+	maxCount := int32(0)
 	for i := range t.Subtopologies {
 		s := &t.Subtopologies[i]
 		if !slices.Contains(s.Outlets, topic) {
@@ -127,26 +125,25 @@ func (t *Topology) upstream(topic string, counts map[string]int32, all bool) int
 		if all && slices.ContainsFunc(s.Repartitions, func(r Repartition) bool { return counts[r.Name] == 0 }) {
 			return 0
 		}
-		most = max(most, s.largest(counts))
+		maxCount = max(maxCount, s.largest(counts))
 	}
-	return most
+	return maxCount
 }
 
-// meetings are the sets of topics that need equal partition counts. Demands that
-// share a topic are one set.
-type meetings [][]string
+// copartitionGroups are the sets of topics that need equal partition counts. Requirements that share a topic are merged.
+type copartitionGroups [][]string
 
-func (t *Topology) meetings() meetings {
-	var sets meetings
+func (t *Topology) copartitionGroups() copartitionGroups {
+	var sets copartitionGroups
 	for i := range t.Subtopologies {
 		for _, c := range t.Subtopologies[i].Copartitions {
 			set := slices.Clone(c.Topics)
 			sets = slices.DeleteFunc(sets, func(other []string) bool {
-				meet := slices.ContainsFunc(other, func(topic string) bool { return slices.Contains(set, topic) })
-				if meet {
+				overlaps := slices.ContainsFunc(other, func(topic string) bool { return slices.Contains(set, topic) })
+				if overlaps {
 					set = append(set, other...)
 				}
-				return meet
+				return overlaps
 			})
 			sets = append(sets, set)
 		}
@@ -154,8 +151,8 @@ func (t *Topology) meetings() meetings {
 	return sets
 }
 
-// of returns the set of a topic; nil if it may have any count.
-func (m meetings) of(topic string) []string {
+// of returns the group that contains a topic, or nil if there is none.
+func (m copartitionGroups) of(topic string) []string {
 	for _, set := range m {
 		if slices.Contains(set, topic) {
 			return set
@@ -164,22 +161,21 @@ func (m meetings) of(topic string) []string {
 	return nil
 }
 
-// adapt gives repartition topics without a count of their own that of the topics
-// they meet.
-func (t *Topology) adapt(met meetings, counts map[string]int32) {
-	adapts := map[string]bool{}
+// alignCounts gives each repartition topic without a configured count the count of its co-partition group.
+func (t *Topology) alignCounts(groups copartitionGroups, counts map[string]int32) {
+	flexible := map[string]bool{}
 	for i := range t.Subtopologies {
 		for _, r := range t.Subtopologies[i].Repartitions {
-			adapts[r.Name] = r.Partitions == 0
+			flexible[r.Name] = r.Partitions == 0
 		}
 	}
-	for _, set := range met {
-		fixed := largest(slices.DeleteFunc(slices.Clone(set), func(topic string) bool { return adapts[topic] }), counts)
+	for _, set := range groups {
+		fixed := largest(slices.DeleteFunc(slices.Clone(set), func(topic string) bool { return flexible[topic] }), counts)
 		if fixed == 0 {
 			fixed = largest(set, counts)
 		}
 		for _, topic := range set {
-			if adapts[topic] {
+			if flexible[topic] {
 				counts[topic] = fixed
 			}
 		}
@@ -187,11 +183,11 @@ func (t *Topology) adapt(met meetings, counts map[string]int32) {
 }
 
 func largest(topics []string, counts map[string]int32) int32 {
-	most := int32(0)
+	maxCount := int32(0)
 	for _, topic := range topics {
-		most = max(most, counts[topic])
+		maxCount = max(maxCount, counts[topic])
 	}
-	return most
+	return maxCount
 }
 
 func (s *Subtopology) copartitioned(counts map[string]int32) error {
@@ -209,9 +205,9 @@ func (s *Subtopology) copartitioned(counts map[string]int32) error {
 }
 
 func (s *Subtopology) largest(counts map[string]int32) int32 {
-	most := largest(s.Sources, counts)
+	maxCount := largest(s.Sources, counts)
 	for _, r := range s.Repartitions {
-		most = max(most, counts[r.Name])
+		maxCount = max(maxCount, counts[r.Name])
 	}
-	return most
+	return maxCount
 }

@@ -1,9 +1,8 @@
 package graph
 
-// treeSet is a sorted set whose order may change under it, as the sets of
-// neighbours do in Kafka Streams' description. Where a new name goes then
-// depends on the shape of the tree, so this is the same kind of tree as Java's:
-// red-black, mended after each insertion from the bottom up.
+// treeSet is a sorted set whose comparison may change between insertions, like the neighbor sets in Kafka Streams'
+// topology description. The position of a new name then depends on the shape of the tree, so this is the same tree as
+// Java's TreeSet: red-black, with bottom-up rebalancing after each insertion.
 type treeSet struct {
 	root *treeNode
 }
@@ -14,7 +13,7 @@ type treeNode struct {
 	red                 bool
 }
 
-// insert adds name where before, asked from the root down, puts it.
+// insert adds name, using before to compare it with the nodes on the path from the root.
 func (t *treeSet) insert(name string, before func(a, b string) bool) {
 	var parent *treeNode
 	link := &t.root
@@ -31,11 +30,11 @@ func (t *treeSet) insert(name string, before func(a, b string) bool) {
 	}
 	n := &treeNode{name: name, parent: parent, red: true}
 	*link = n
-	t.mend(n)
+	t.rebalance(n)
 }
 
-// mend restores the colours after n, which is red, was added.
-func (t *treeSet) mend(n *treeNode) {
+// rebalance restores the red-black invariants after the red node n was inserted.
+func (t *treeSet) rebalance(n *treeNode) {
 	for n != t.root && n.parent.red {
 		parent, grand := n.parent, n.parent.parent
 		left := parent == grand.left
@@ -58,7 +57,7 @@ func (t *treeSet) mend(n *treeNode) {
 	t.root.red = false
 }
 
-// rotate turns n down, to the left or to the right.
+// rotate performs a left or right rotation at n.
 func (t *treeSet) rotate(n *treeNode, left bool) {
 	var up *treeNode
 	if left {

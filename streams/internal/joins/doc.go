@@ -1,11 +1,9 @@
-// Package joins holds the operators that bring records of two streams or tables
-// together. Each pair has its file:
+// Package joins implements the join operators, with one file for each kind:
 //
-//   - streams.go: two streams, within a window of time; waiting.go keeps the
-//     records of an outer side until it is certain that they meet nobody
-//   - self.go: a stream with itself
-//   - table.go: a stream with a table, a global one too
-//   - tables.go: two tables on their key
-//   - foreign.go: two tables on a foreign key; subscription.go has the messages
-//     that their tasks exchange
+//   - streams.go: windowed stream-stream joins; unmatched.go buffers the unmatched records of an outer side until
+//     their window closes
+//   - self.go: stream self-joins
+//   - table.go: stream-table joins, including global tables
+//   - tables.go: table-table joins on the primary key
+//   - foreign.go: foreign-key table joins; subscription.go defines the messages that their tasks exchange
 package joins

@@ -11,25 +11,25 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// A join on a foreign key is a conversation of two tasks. The left table
-// subscribes each of its rows, under the key that the row points to
-// ([Subscribe]). The task of the right table keeps the subscriptions ([Receive])
-// and answers with its row, at once ([Respond]) and whenever the row changes
-// ([Publish]). An answer carries the hash of the row that asked: if the row has
-// changed since, another answer is on its way, and this one is dropped
-// ([Resolve]).
+// A foreign-key join is a request-response protocol between two tasks. The left table sends a subscription for each
+// row, keyed by the row's foreign key ([Subscribe]). The right table's task stores the subscription ([Receive]) and
+// responds with its row, both immediately ([Respond]) and whenever the row changes ([Publish]).
+//
+// Responses can arrive out of order, because different foreign keys belong to different partitions. If a left row
+// changes its foreign key from A to B, the response for A may arrive last. So each response carries the hash of the
+// left row that subscribed. If the row has changed since, a newer response is due and this one is dropped ([Resolve]).
 
-// Foreign is what the nodes of a foreign-key join have in common.
+// Foreign is the configuration shared by the nodes of a foreign-key join.
 type Foreign[K, L, KF, R any] struct {
 	Key     serde.Serde[K]
 	Left    serde.Serde[L]
 	Foreign serde.Serde[KF]
-	Store   string // of the subscriptions
-	Topic   string // that the serde of the left value is told, for hashes
-	Outer   bool   // every left row has a result
+	Store   string // the subscription store
+	Topic   string // passed to the serde of the left value when hashing
+	Outer   bool   // left join: every left row has a result
 }
 
-// hasher returns the hash of left rows.
+// hasher returns a function that hashes left rows.
 func (f *Foreign[K, L, KF, R]) hasher() func(value L, ok bool) (hash128, bool, error) {
 	var buf []byte
 	return func(value L, ok bool) (h hash128, _ bool, err error) {
@@ -43,17 +43,17 @@ func (f *Foreign[K, L, KF, R]) hasher() func(value L, ok bool) (hash128, bool, e
 	}
 }
 
-// aim is where a row of the left table points: before a change and after it.
-type aim[KF any] struct {
+// keyChange is the foreign key of a left row before and after a change.
+type keyChange[KF any] struct {
 	from, to       KF
 	hadKey, hasKey bool
 	moved          bool
 }
 
-// aims returns what tells where a change of the left table points.
-func (f *Foreign[K, L, KF, R]) aims(extract func(K, L) (KF, bool)) func(r *processor.Record[K, op.Change[L]]) (aim[KF], error) {
-	var was, is []byte
-	return func(r *processor.Record[K, op.Change[L]]) (a aim[KF], err error) {
+// keyChanges returns a function that extracts the old and new foreign key from a change of the left table.
+func (f *Foreign[K, L, KF, R]) keyChanges(extract func(K, L) (KF, bool)) func(r *processor.Record[K, op.Change[L]]) (keyChange[KF], error) {
+	var oldKey, newKey []byte
+	return func(r *processor.Record[K, op.Change[L]]) (a keyChange[KF], err error) {
 		if r.Value.HasOld {
 			a.from, a.hadKey = extract(r.Key, r.Value.Old)
 		}
@@ -64,23 +64,22 @@ func (f *Foreign[K, L, KF, R]) aims(extract func(K, L) (KF, bool)) func(r *proce
 			a.moved = a.hadKey
 			return a, nil
 		}
-		if was, err = f.Foreign.Append(was[:0], f.Topic, a.from); err == nil {
-			is, err = f.Foreign.Append(is[:0], f.Topic, a.to)
+		if oldKey, err = f.Foreign.Append(oldKey[:0], f.Topic, a.from); err == nil {
+			newKey, err = f.Foreign.Append(newKey[:0], f.Topic, a.to)
 		}
 		if err != nil {
 			return a, fmt.Errorf("foreign key: %w", err)
 		}
-		a.moved = !bytes.Equal(was, is)
+		a.moved = !bytes.Equal(oldKey, newKey)
 		return a, nil
 	}
 }
 
-// Subscribe turns changes of the left table into subscriptions. extract returns
-// the key that a row points to, if it does. With latest, late changes are dropped
-// (KIP-914). A row that points elsewhere now leaves its old place in silence: the
-// answer from the new one is enough.
+// Subscribe turns changes of the left table into subscriptions. extract returns a row's foreign key, if it has one.
+// If latest is set, out-of-order updates are dropped (KIP-914). A row whose foreign key changes unsubscribes from the
+// old key without requesting a response, because the response for the new key is sufficient.
 func Subscribe[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], extract func(K, L) (KF, bool), latest bool, next op.Next[KF, Subscription[K]]) op.Next[K, op.Change[L]] {
-	hash, aims := f.hasher(), f.aims(extract)
+	hash, keyChanges := f.hasher(), f.keyChanges(extract)
 	return func(r processor.Record[K, op.Change[L]]) (err error) {
 		if latest && r.Value.Late {
 			e.Drop(name, op.Outdated)
@@ -94,7 +93,7 @@ func Subscribe[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], 
 		if s.hash, s.hasHash, err = hash(r.Value.New, !r.NullValue); err != nil {
 			return op.Fail(name, processor.Serialize, err)
 		}
-		a, err := aims(&r)
+		a, err := keyChanges(&r)
 		if err != nil {
 			return op.Fail(name, processor.Serialize, err)
 		}
@@ -104,15 +103,15 @@ func Subscribe[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], 
 				Key: key, Value: s, NullKey: !has, Timestamp: r.Timestamp, Headers: r.Headers,
 			})
 		}
-		leave, arrive := f.plan(a.hadKey, a.hasKey, a.moved)
+		toOld, toNew := f.instructions(a.hadKey, a.hasKey, a.moved)
 		if a.moved {
-			if err := send(a.from, true, leave); err != nil {
+			if err := send(a.from, true, toOld); err != nil {
 				return err
 			}
 		}
 		switch {
 		case a.hasKey || f.Outer:
-			return send(a.to, a.hasKey, arrive)
+			return send(a.to, a.hasKey, toNew)
 		case !r.NullValue:
 			e.Drop(name, op.NullForeignKey)
 		}
@@ -120,22 +119,21 @@ func Subscribe[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], 
 	}
 }
 
-// plan returns what to ask of the old place and of the new one.
-func (f *Foreign[K, L, KF, R]) plan(hadKey, hasKey, moved bool) (leave, arrive instruction) {
+// instructions returns the instructions to send to the old and the new foreign key.
+func (f *Foreign[K, L, KF, R]) instructions(hadKey, hasKey, moved bool) (toOld, toNew instruction) {
 	switch {
 	case f.Outer:
-		return unsubscribe, tellAnyway
+		return unsubscribe, respondAlways
 	case !hasKey:
-		return unsubscribeAndTell, tellIfPresent
+		return unsubscribeAndRespond, respondIfPresent
 	case hadKey && moved:
-		return unsubscribe, tellAnyway
+		return unsubscribe, respondAlways
 	default:
-		return unsubscribe, tellIfPresent
+		return unsubscribe, respondIfPresent
 	}
 }
 
-// subscriptions is the store of subscriptions, under the length of the foreign
-// key, the foreign key and the key of the row.
+// subscriptions is the subscription store. Its key is the foreign key's length, the foreign key and the primary key.
 type subscriptions[K, KF any] struct {
 	kv      statestore.KeyValue[[]byte, Subscription[K]]
 	key     serde.Serde[K]
@@ -152,7 +150,7 @@ func (f *Foreign[K, L, KF, R]) open(e *op.Env) (*subscriptions[K, KF], error) {
 	return &subscriptions[K, KF]{kv: kv, key: f.Key, foreign: f.Foreign, topic: op.Changelog(e.ApplicationID(), f.Store)}, nil
 }
 
-// prefix returns what the keys of all subscriptions to a row begin with.
+// prefix returns the store key prefix of all subscriptions to a foreign key.
 func (s *subscriptions[K, KF]) prefix(foreign KF) (b []byte, err error) {
 	s.buf = append(s.buf[:0], 0, 0, 0, 0)
 	if s.buf, err = s.foreign.Append(s.buf, s.topic, foreign); err != nil {
@@ -162,22 +160,22 @@ func (s *subscriptions[K, KF]) prefix(foreign KF) (b []byte, err error) {
 	return s.buf, nil
 }
 
-// update keeps a subscription, or forgets it.
+// update stores or deletes a subscription, according to its instruction.
 func (s *subscriptions[K, KF]) update(foreign KF, sub Subscription[K], at int64) error {
 	b, err := s.prefix(foreign)
 	if err != nil {
 		return err
 	}
 	if s.buf, err = s.key.Append(b, s.topic, sub.key); err != nil {
-		return fmt.Errorf("key of a subscription: %w", err)
+		return fmt.Errorf("subscription key: %w", err)
 	}
-	if sub.instruction == unsubscribe || sub.instruction == unsubscribeAndTell {
+	if sub.instruction == unsubscribe || sub.instruction == unsubscribeAndRespond {
 		return s.kv.DeleteAt(s.buf, at)
 	}
 	return s.kv.PutAt(s.buf, sub, at)
 }
 
-// Receive keeps the subscriptions to rows of the right table.
+// Receive stores the subscriptions to rows of the right table.
 func Receive[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], next op.Next[KF, Subscription[K]]) (op.Next[KF, Subscription[K]], error) {
 	subs, err := f.open(e)
 	if err != nil {
@@ -185,7 +183,7 @@ func Receive[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], ne
 	}
 	return func(r processor.Record[KF, Subscription[K]]) error {
 		if r.NullKey {
-			if r.Value.instruction != tellAnyway {
+			if r.Value.instruction != respondAlways {
 				e.Drop(name, op.NullKey)
 				return nil
 			}
@@ -199,7 +197,7 @@ func Receive[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], ne
 	}, nil
 }
 
-// Respond answers a subscription with the row as it is.
+// Respond responds to a subscription with the current right row.
 func Respond[K, KF, R any](e *op.Env, name string, rows op.Lookup[KF, R], next op.Next[K, Answer[R]]) op.Next[KF, Subscription[K]] {
 	return func(r processor.Record[KF, Subscription[K]]) (err error) {
 		e.Enter(name)
@@ -212,26 +210,26 @@ func Respond[K, KF, R any](e *op.Env, name string, rows op.Lookup[KF, R], next o
 			}
 			if a.hasValue {
 				r.Timestamp = max(r.Timestamp, at)
-			} else if sub.instruction == tellIfPresent || sub.instruction == tellAnyway {
+			} else if sub.instruction == respondIfPresent || sub.instruction == respondAlways {
 				e.Miss(name, op.NoRowYet)
 			}
 		}
 		switch sub.instruction {
 		case unsubscribe:
 			return nil
-		case unsubscribeAndTell:
+		case unsubscribeAndRespond:
 			a.value, a.hasValue = *new(R), false
-		case tellIfPresent:
+		case respondIfPresent:
 			if !a.hasValue {
 				return nil
 			}
-		case tellAnyway:
+		case respondAlways:
 		}
 		return next(processor.Record[K, Answer[R]]{Key: sub.key, Value: a, Timestamp: r.Timestamp, Headers: r.Headers})
 	}
 }
 
-// Publish tells a change of the right table to all who subscribed to the row.
+// Publish sends a change of the right table to all subscribers of the row.
 func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], latest bool, next op.Next[K, Answer[R]]) (op.Next[KF, op.Change[R]], error) {
 	subs, err := f.open(e)
 	if err != nil {
@@ -263,7 +261,7 @@ func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], la
 	}, nil
 }
 
-// Resolve joins the answers with the left rows that asked for them.
+// Resolve joins each response with the left row that subscribed, and drops stale responses.
 func Resolve[K, L, KF, R, VR any](e *op.Env, name string, f Foreign[K, L, KF, R], rows op.Lookup[K, L], join Joiner[K, L, R, VR], next op.Next[K, VR]) op.Next[K, Answer[R]] {
 	hash := f.hasher()
 	return func(r processor.Record[K, Answer[R]]) error {
@@ -290,5 +288,5 @@ func Resolve[K, L, KF, R, VR any](e *op.Env, name string, f Foreign[K, L, KF, R]
 	}
 }
 
-// AnswerPartition returns where an answer goes.
+// ResponsePartition returns the destination partition of a response.
 func AnswerPartition[R any](a Answer[R]) int32 { return a.partition }

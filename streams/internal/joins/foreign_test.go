@@ -10,7 +10,7 @@ import (
 
 // The vectors of this file were written by Kafka Streams 4.3.1.
 
-func TestMurmur3IsKafkas(t *testing.T) {
+func TestMurmur3MatchesKafkaStreams(t *testing.T) {
 	for text, want := range map[string][2]int64{
 		"":                               {-7122613646888064702, -8341524471658347240},
 		"hello":                          {3512725192710940516, 6227047293690958278},
@@ -22,8 +22,8 @@ func TestMurmur3IsKafkas(t *testing.T) {
 	}
 }
 
-// bothWays checks the bytes of a message.
-func bothWays[T comparable](t *testing.T, s serde.Serde[T], v T, want string) {
+// checkRoundTrip checks that v encodes to the hex string want and decodes back.
+func checkRoundTrip[T comparable](t *testing.T, s serde.Serde[T], v T, want string) {
 	t.Helper()
 	b, err := s.Append(nil, "t", v)
 	if err != nil || hex.EncodeToString(b) != want {
@@ -34,19 +34,19 @@ func bothWays[T comparable](t *testing.T, s serde.Serde[T], v T, want string) {
 	}
 }
 
-func TestMessagesAreKafkas(t *testing.T) {
-	bothWays(t, SubscriptionSerde(serde.String()),
-		Subscription[string]{hash: hash128{1, 2}, hasHash: true, instruction: tellAnyway, key: "p", partition: 3},
+func TestMessageFormatMatchesKafkaStreams(t *testing.T) {
+	checkRoundTrip(t, SubscriptionSerde(serde.String()),
+		Subscription[string]{hash: hash128{1, 2}, hasHash: true, instruction: respondAlways, key: "p", partition: 3},
 		"0102000000000000000100000000000000027000000003")
-	bothWays(t, SubscriptionSerde(serde.String()),
-		Subscription[string]{instruction: unsubscribeAndTell, key: "p", partition: 3}, "81017000000003")
-	bothWays(t, AnswerSerde(serde.String()),
+	checkRoundTrip(t, SubscriptionSerde(serde.String()),
+		Subscription[string]{instruction: unsubscribeAndRespond, key: "p", partition: 3}, "81017000000003")
+	checkRoundTrip(t, AnswerSerde(serde.String()),
 		Answer[string]{hash: hash128{1, 2}, hasHash: true, value: "val", hasValue: true},
 		"000000000000000001000000000000000276616c")
-	bothWays(t, AnswerSerde(serde.String()), Answer[string]{}, "80")
+	checkRoundTrip(t, AnswerSerde(serde.String()), Answer[string]{}, "80")
 }
 
-func TestMessagesThatAreNotKafkas(t *testing.T) {
+func TestMalformedMessagesAreRejected(t *testing.T) {
 	for _, text := range []string{"", "01", "0104", "0202", "0102000000", "81010000"} {
 		b, _ := hex.DecodeString(text)
 		if _, err := SubscriptionSerde(serde.String()).Decode("t", b); !errors.Is(err, errSubscription) {
@@ -56,7 +56,7 @@ func TestMessagesThatAreNotKafkas(t *testing.T) {
 	for _, text := range []string{"", "01", "0000"} {
 		b, _ := hex.DecodeString(text)
 		if _, err := AnswerSerde(serde.String()).Decode("t", b); !errors.Is(err, errSubscription) {
-			t.Errorf("answer %s: %v", text, err)
+			t.Errorf("response %s: %v", text, err)
 		}
 	}
 }

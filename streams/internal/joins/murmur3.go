@@ -5,8 +5,7 @@ import (
 	"math/bits"
 )
 
-// hash128 is 128 bits of murmur3 (x64) with the seed of Kafka Streams. It tells
-// whether an answer is about the row that asked for it.
+// hash128 is a 128-bit murmur3 (x64) hash with the seed that Kafka Streams uses. It detects stale responses.
 type hash128 [2]uint64
 
 const (

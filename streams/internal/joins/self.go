@@ -7,34 +7,33 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Self is the join of a stream with itself: one store does for both sides.
-// The results come in the order of a join with two: the new record with those
-// before it, those before it with the new record, and the record with itself
-// where its time puts it among these.
+// Self joins a stream with itself, using one store for both sides. Results have the same order as with two stores:
+// first the new record joined with stored records, then stored records joined with the new one. The record's join with
+// itself is placed among the latter by timestamp.
 type Self[K, V, O any] struct {
 	Side                Side[K, V]
 	Key                 serde.Serde[K]
-	Before, After, Stay int64 // milliseconds; Stay is that of [Streams]
+	Before, After, Stay int64 // milliseconds; see [Streams]
 	Both                func(K, V, V) O
 }
 
-// Open returns the operator in front of what comes after it.
+// Open instantiates the operator, which forwards to next.
 func (j Self[K, V, O]) Open(e *op.Env, next op.Next[K, O]) (op.Next[K, V], error) {
 	rows, err := op.OpenWindow(e, j.Side.Store, j.Key, j.Side.Value)
 	if err != nil {
 		return nil, op.Fail(j.Side.Window, processor.Process, err)
 	}
-	s := &selfJoin[K, V, O]{Self: j, env: e, rows: rows, stream: rows.Time(), next: next}
+	s := &selfJoin[K, V, O]{Self: j, env: e, rows: rows, streamTime: rows.Time(), next: next}
 	return s.process, nil
 }
 
 type selfJoin[K, V, O any] struct {
 	Self[K, V, O]
 
-	env    *op.Env
-	rows   statestore.Window[K, V]
-	stream int64
-	next   op.Next[K, O]
+	env        *op.Env
+	rows       statestore.Window[K, V]
+	streamTime int64
+	next       op.Next[K, O]
 }
 
 func (s *selfJoin[K, V, O]) process(r processor.Record[K, V]) error {
@@ -46,7 +45,7 @@ func (s *selfJoin[K, V, O]) process(r processor.Record[K, V]) error {
 		s.env.Drop(s.Side.Join, op.NullValue)
 		return nil
 	}
-	s.stream = max(s.stream, r.Timestamp)
+	s.streamTime = max(s.streamTime, r.Timestamp)
 	if err := s.join(&r); err != nil {
 		return op.Fail(s.Side.Join, processor.Process, err)
 	}
@@ -63,25 +62,25 @@ func (s *selfJoin[K, V, O]) join(r *processor.Record[K, V]) error {
 	if err != nil {
 		return err
 	}
-	// A record that is too old to be kept does not meet itself either, nor does any
-	// where right records have to be earlier or later.
-	alone := s.Before >= 0 && s.After >= 0 && r.Timestamp > s.stream-s.Stay
+	// A record does not join with itself if it is too old to be stored, or if the window requires the right record to be
+	// strictly earlier or later.
+	selfPending := s.Before >= 0 && s.After >= 0 && r.Timestamp > s.streamTime-s.Stay
 	err = s.each(r, s.After, s.Before, func(v V, at int64) error {
-		if alone && at > r.Timestamp {
-			alone = false
+		if selfPending && at > r.Timestamp {
+			selfPending = false
 			if err := s.send(r, r.Value, r.Value, r.Timestamp); err != nil {
 				return err
 			}
 		}
 		return s.send(r, v, r.Value, at)
 	})
-	if err != nil || !alone {
+	if err != nil || !selfPending {
 		return err
 	}
 	return s.send(r, r.Value, r.Value, r.Timestamp)
 }
 
-// each shows the kept records around r.
+// each calls f for the stored records in the window around r.
 func (s *selfJoin[K, V, O]) each(r *processor.Record[K, V], before, after int64, f func(v V, at int64) error) error {
 	s.env.Enter(s.Side.Join)
 	for row, err := range s.rows.Fetch(r.Key, max(0, r.Timestamp-before), max(0, r.Timestamp+after), statestore.Ascending) {

@@ -9,35 +9,33 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Side is one input of a join of two streams.
+// Side is one input of a stream-stream join.
 type Side[K, V any] struct {
-	Window string // the node that keeps the records
+	Window string // the node that stores the records
 	Join   string // the node that joins them
-	Store  string // of the records: a window store with duplicates
+	Store  string // a window store that retains duplicates
 	Value  serde.Serde[V]
 }
 
-// Streams joins the records of two streams that have the same key and are
-// close in time: a right record at t meets left ones from t-After to t+Before.
+// Streams is a windowed stream-stream join. A right record at time t matches left records with the same key from
+// t-After to t+Before.
 //
-// A record first meets those that the other side keeps, then it is kept itself.
-// Records of an outer side that met nobody wait in a store of their own, by
-// time, until no record that could meet them is on time any more; then a later
-// record of either side sends them on alone. Without such a store they go on
-// alone at once.
+// A record is first joined with the other side's store and then added to its own. Unmatched records of an outer side
+// are buffered in a separate store, ordered by time, until any possible match would be late. A later record on either
+// side then causes them to be emitted as unmatched. Without that store they are emitted immediately.
 type Streams[K, L, R, O any] struct {
 	Left                 Side[K, L]
 	Right                Side[K, R]
 	Key                  serde.Serde[K]
-	Before, After, Grace int64 // milliseconds; a grace of op.NoEnd lets nothing go on alone
-	Stay                 int64 // milliseconds after which a late record finds no other
+	Before, After, Grace int64 // milliseconds; with a grace period of op.NoEnd, buffered records are never emitted
+	Stay                 int64 // milliseconds after which a late record finds no match
 	Both                 func(K, L, R) O
 	LeftAlone            func(K, L) O // nil if the left side is not outer
 	RightAlone           func(K, R) O // nil if the right side is not outer
-	Waiting              string       // store of those that wait; "" for none
+	Waiting              string       // store for unmatched records; "" if there is none
 }
 
-// Open returns the operators of both sides, in front of what comes after them.
+// Open instantiates the operators of both sides, which forward to next.
 func (j Streams[K, L, R, O]) Open(e *op.Env, next op.Next[K, O]) (left op.Next[K, L], right op.Next[K, R], err error) {
 	leftRows, err := op.OpenWindow(e, j.Left.Store, j.Key, j.Left.Value)
 	if err != nil {
@@ -47,40 +45,40 @@ func (j Streams[K, L, R, O]) Open(e *op.Env, next op.Next[K, O]) (left op.Next[K
 	if err != nil {
 		return nil, nil, op.Fail(j.Right.Window, processor.Process, err)
 	}
-	p := &pending[K]{
+	p := &unmatched[K]{
 		env: e, left: j.After, right: j.Before, grace: j.Grace, clock: op.OpenClock(e, j.Waiting), oldest: math.MaxInt64,
 	}
 	if j.Waiting != "" {
 		p.topic = op.Changelog(e.ApplicationID(), j.Waiting)
-		p.leftRow = goOn(e, j.Left, j.Key, p.topic, j.LeftAlone, next)
-		p.rightRow = goOn(e, j.Right, j.Key, p.topic, j.RightAlone, next)
+		p.emitLeft = unmatchedEmitter(e, j.Left, j.Key, p.topic, j.LeftAlone, next)
+		p.emitRight = unmatchedEmitter(e, j.Right, j.Key, p.topic, j.RightAlone, next)
 		if err := p.open(j.Waiting, j.Key); err != nil {
 			return nil, nil, op.Fail(j.Left.Join, processor.Process, err)
 		}
 	}
 	l := &joinSide[K, L, R, O]{
-		env: e, side: j.Left, leftSide: true, before: j.Before, after: j.After, stay: j.Stay, own: leftRows, other: rightRows,
-		both: j.Both, alone: j.LeftAlone, pending: p, next: next,
+		env: e, side: j.Left, leftSide: true, before: j.Before, after: j.After, retention: j.Stay, own: leftRows, other: rightRows,
+		both: j.Both, joinUnmatched: j.LeftAlone, unmatched: p, next: next,
 	}
 	r := &joinSide[K, R, L, O]{
-		env: e, side: j.Right, before: j.After, after: j.Before, stay: j.Stay, own: rightRows, other: leftRows,
-		both: func(k K, r R, l L) O { return j.Both(k, l, r) }, alone: j.RightAlone, pending: p, next: next,
+		env: e, side: j.Right, before: j.After, after: j.Before, retention: j.Stay, own: rightRows, other: leftRows,
+		both: func(k K, r R, l L) O { return j.Both(k, l, r) }, joinUnmatched: j.RightAlone, unmatched: p, next: next,
 	}
 	return l.process, r.process, nil
 }
 
-// joinSide is one side of a running join: V comes in, W is kept by the other.
+// joinSide is one side of a running join. V is its own value type and W is that of the other side.
 type joinSide[K, V, W, O any] struct {
 	env           *op.Env
 	side          Side[K, V]
 	leftSide      bool
 	before, after int64
-	stay          int64
+	retention     int64
 	own           statestore.Window[K, V]
 	other         statestore.Window[K, W]
 	both          func(K, V, W) O
-	alone         func(K, V) O
-	pending       *pending[K]
+	joinUnmatched func(K, V) O
+	unmatched     *unmatched[K]
 	next          op.Next[K, O]
 }
 
@@ -101,72 +99,72 @@ func (s *joinSide[K, V, W, O]) process(r processor.Record[K, V]) error {
 }
 
 func (s *joinSide[K, V, W, O]) join(r *processor.Record[K, V]) error {
-	p := s.pending
+	p := s.unmatched
 	now := p.clock.Observe(r.Timestamp)
-	p.clock.Keep()
+	p.clock.Save()
 	switch {
-	case r.NullKey && (r.NullValue || s.alone == nil):
+	case r.NullKey && (r.NullValue || s.joinUnmatched == nil):
 		s.env.Drop(s.side.Join, op.NullKey)
 		return nil
 	case r.NullValue:
 		s.env.Drop(s.side.Join, op.NullValue)
 		return nil
 	case r.NullKey:
-		return s.goAlone(r)
+		return s.forwardUnmatched(r)
 	}
 	if r.Timestamp == now {
 		if err := p.release(s.side.Join, s.after); err != nil {
 			return err
 		}
 	}
-	if met, err := s.meet(r); err != nil || met {
+	if matched, err := s.joinStored(r); err != nil || matched {
 		return err
 	}
-	return s.missed(r, now)
+	return s.handleUnmatched(r, now)
 }
 
-// missed takes a record that has met none, at a stream time.
-func (s *joinSide[K, V, W, O]) missed(r *processor.Record[K, V], now int64) error {
-	switch p := s.pending; {
-	case s.alone == nil: // an inner join does not note which records were met, so this is all that it knows
-		s.env.Miss(s.side.Join, op.NoPartnerYet)
+// handleUnmatched handles a record that found no match at stream time now.
+func (s *joinSide[K, V, W, O]) handleUnmatched(r *processor.Record[K, V], now int64) error {
+	switch p := s.unmatched; {
+	case s.joinUnmatched == nil: // an inner join does not track later matches, so the miss is only provisional
+		s.env.Miss(s.side.Join, op.NoMatchYet)
 		return nil
 	case p.rows == nil || max(0, r.Timestamp+s.after) < now:
-		return s.goAlone(r)
+		return s.forwardUnmatched(r)
 	default:
-		return p.add(waiter[K]{at: r.Timestamp, left: s.leftSide, key: r.Key}, func(dst []byte) ([]byte, error) {
+		return p.add(unmatchedKey[K]{at: r.Timestamp, left: s.leftSide, key: r.Key}, func(dst []byte) ([]byte, error) {
 			return s.side.Value.Append(dst, p.topic, r.Value)
 		})
 	}
 }
 
-// meet joins a record with what the other side keeps around it.
-func (s *joinSide[K, V, W, O]) meet(r *processor.Record[K, V]) (met bool, err error) {
+// joinStored joins a record with the other side's stored records in its window.
+func (s *joinSide[K, V, W, O]) joinStored(r *processor.Record[K, V]) (matched bool, err error) {
 	from, to := max(0, r.Timestamp-s.before), max(0, r.Timestamp+s.after)
-	if s.pending.late(r.Timestamp) { // what it finds is chance, so let it be that of Kafka Streams
-		from = max(from, s.other.Time()-s.stay+1)
+	if s.unmatched.late(r.Timestamp) { // matches of a late record depend on expiry, so use the same bound as Kafka Streams
+		from = max(from, s.other.Time()-s.retention+1)
 	}
 	for row, err := range s.other.Fetch(r.Key, from, to, statestore.Ascending) {
 		if err != nil {
-			return met, err
+			return matched, err
 		}
-		met = true
-		if err := s.pending.remove(waiter[K]{at: row.Start, left: !s.leftSide, key: r.Key}); err != nil {
-			return met, err
+		matched = true
+		if err := s.unmatched.remove(unmatchedKey[K]{at: row.Start, left: !s.leftSide, key: r.Key}); err != nil {
+			return matched, err
 		}
 		s.env.Enter(s.side.Join)
 		out := op.WithValue(*r, s.both(r.Key, r.Value, row.Value))
 		out.Timestamp = max(r.Timestamp, row.Start)
 		if err := s.next(out); err != nil {
-			return met, err
+			return matched, err
 		}
 	}
-	return met, nil
+	return matched, nil
 }
 
-// goAlone sends a record on without a match.
-func (s *joinSide[K, V, W, O]) goAlone(r *processor.Record[K, V]) error {
+// forwardUnmatched forwards a record that has no match.
+func (s *joinSide[K, V, W, O]) forwardUnmatched(r *processor.Record[K, V]) error {
 	s.env.Enter(s.side.Join)
-	s.env.Miss(s.side.Join, op.NoPartner)
-	return s.next(op.WithValue(*r, s.alone(r.Key, r.Value)))
+	s.env.Miss(s.side.Join, op.NoMatch)
+	return s.next(op.WithValue(*r, s.joinUnmatched(r.Key, r.Value)))
 }

@@ -8,40 +8,39 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// instruction is what the other table is to do about a subscription. The numbers
-// are Kafka Streams'.
+// instruction tells the right table how to handle a subscription. The values are those of Kafka Streams.
 type instruction byte
 
 const (
-	unsubscribe        instruction = iota // and answer nothing
-	unsubscribeAndTell                    // and answer that there is no row
-	tellAnyway                            // answer with the row, or that there is none
-	tellIfPresent                         // answer if there is a row
+	unsubscribe           instruction = iota // send no response
+	unsubscribeAndRespond                    // respond with a null row
+	respondAlways                            // respond with the row, or with null if there is none
+	respondIfPresent                         // respond only if the row exists
 )
 
-// Subscription is what a row of a table asks of the row that it points to.
+// Subscription is a left row's request for the right row that its foreign key refers to.
 type Subscription[K any] struct {
-	hash        hash128 // of the asking row, if it has a value
+	hash        hash128 // hash of the left row, unless it was deleted
 	hasHash     bool
 	instruction instruction
 	key         K
-	partition   int32 // where the answer is to go
+	partition   int32 // destination partition of the response
 }
 
-// Answer is the row that a subscription points to, if there is one.
+// Response carries the right row for a subscription, if the row exists.
 type Answer[V any] struct {
 	hash      hash128
 	hasHash   bool
 	value     V
 	hasValue  bool
-	partition int32 // where it goes; not written
+	partition int32 // destination partition; not serialized
 }
 
-var errSubscription = errors.New("no message of a foreign-key join")
+var errSubscription = errors.New("invalid foreign-key join message")
 
 const (
 	subscriptionVersion = 1
-	answerVersion       = 0
+	responseVersion     = 0
 	noHash              = 0x80
 	hashLen             = 16
 	partitionLen        = 4
@@ -55,7 +54,7 @@ func appendHash(dst []byte, version byte, h hash128, has bool, between ...byte) 
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, h[0]), h[1])
 }
 
-// readHash splits what appendHash wrote from what is behind it.
+// readHash decodes what appendHash wrote and returns the remaining bytes.
 func readHash(b []byte, version byte, between int) (h hash128, has bool, rest []byte, err error) {
 	if len(b) < 1+between || b[0]&^noHash != version {
 		return h, false, nil, fmt.Errorf("%w: %d bytes, version %x", errSubscription, len(b), b[:min(1, len(b))])
@@ -65,14 +64,14 @@ func readHash(b []byte, version byte, between int) (h hash128, has bool, rest []
 		return h, false, rest, nil
 	}
 	if len(rest) < hashLen {
-		return h, false, nil, fmt.Errorf("%w: the hash is cut off", errSubscription)
+		return h, false, nil, fmt.Errorf("%w: the hash is truncated", errSubscription)
 	}
 	h = hash128{binary.BigEndian.Uint64(rest), binary.BigEndian.Uint64(rest[8:])}
 	return h, true, rest[hashLen:], nil
 }
 
-// SubscriptionSerde returns the serde of subscriptions as Kafka Streams writes
-// them: version, with 80 if there is no hash; instruction; hash; key; partition.
+// SubscriptionSerde returns the serde for subscriptions, in the format of Kafka Streams: version (with bit 0x80 set if
+// there is no hash), instruction, hash, key, partition.
 func SubscriptionSerde[K any](key serde.Serde[K]) serde.Serde[Subscription[K]] {
 	return subscriptionSerde[K]{key}
 }
@@ -95,7 +94,7 @@ func (s subscriptionSerde[K]) Decode(topic string, b []byte) (v Subscription[K],
 		return v, err
 	}
 	v.instruction = instruction(b[1])
-	if v.instruction > tellIfPresent || len(rest) < partitionLen {
+	if v.instruction > respondIfPresent || len(rest) < partitionLen {
 		return v, fmt.Errorf("%w: instruction %d, %d bytes of key and partition", errSubscription, b[1], len(rest))
 	}
 	n := len(rest) - partitionLen
@@ -104,15 +103,15 @@ func (s subscriptionSerde[K]) Decode(topic string, b []byte) (v Subscription[K],
 	return v, err
 }
 
-// AnswerSerde returns the serde of answers as Kafka Streams writes them: version,
-// with 80 if there is no hash; hash; value. No bytes are no value.
-func AnswerSerde[V any](value serde.Serde[V]) serde.Serde[Answer[V]] { return answerSerde[V]{value} }
+// ResponseSerde returns the serde for responses, in the format of Kafka Streams: version (with bit 0x80 set if there
+// is no hash), hash, value. An empty value means null.
+func AnswerSerde[V any](value serde.Serde[V]) serde.Serde[Answer[V]] { return responseSerde[V]{value} }
 
-type answerSerde[V any] struct{ value serde.Serde[V] }
+type responseSerde[V any] struct{ value serde.Serde[V] }
 
 // Append implements serde.Serde.
-func (s answerSerde[V]) Append(dst []byte, topic string, v Answer[V]) ([]byte, error) {
-	out := appendHash(dst, answerVersion, v.hash, v.hasHash)
+func (s responseSerde[V]) Append(dst []byte, topic string, v Answer[V]) ([]byte, error) {
+	out := appendHash(dst, responseVersion, v.hash, v.hasHash)
 	if !v.hasValue {
 		return out, nil
 	}
@@ -124,9 +123,9 @@ func (s answerSerde[V]) Append(dst []byte, topic string, v Answer[V]) ([]byte, e
 }
 
 // Decode implements serde.Serde.
-func (s answerSerde[V]) Decode(topic string, b []byte) (v Answer[V], err error) {
+func (s responseSerde[V]) Decode(topic string, b []byte) (v Answer[V], err error) {
 	var rest []byte
-	if v.hash, v.hasHash, rest, err = readHash(b, answerVersion, 0); err != nil || len(rest) == 0 {
+	if v.hash, v.hasHash, rest, err = readHash(b, responseVersion, 0); err != nil || len(rest) == 0 {
 		return v, err
 	}
 	v.hasValue = true

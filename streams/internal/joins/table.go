@@ -5,17 +5,17 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Table joins each record of a stream with a row of a table. The result has
-// the time of the record; changes of the table send nothing.
+// Table joins each record of a stream with a row of a table. The result has the record's timestamp. Changes to the
+// table produce no results.
 type Table[K, V, KT, VT, O any] struct {
 	Operator string
-	Key      func(r *processor.Record[K, V]) (KT, bool) // of the row; false if the record has none
+	Key      func(r *processor.Record[K, V]) (KT, bool) // returns the lookup key, or false if the record has none
 	Rows     op.Lookup[KT, VT]
 	Both     func(K, V, VT) O
 	Alone    func(K, V) O // for records without a row; nil drops them
 }
 
-// Open returns the operator in front of what comes after it.
+// Open instantiates the operator, which forwards to next.
 func (j Table[K, V, KT, VT, O]) Open(e *op.Env, next op.Next[K, O]) op.Next[K, V] {
 	return func(r processor.Record[K, V]) error {
 		e.Enter(j.Operator)
@@ -45,5 +45,5 @@ func (j Table[K, V, KT, VT, O]) Open(e *op.Env, next op.Next[K, O]) op.Next[K, V
 	}
 }
 
-// SameKey is the key of a row that has the key of the record.
+// SameKey is the [Table.Key] that looks up the record's own key.
 func SameKey[K, V any](r *processor.Record[K, V]) (K, bool) { return r.Key, !r.NullKey }

@@ -5,24 +5,24 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Joiner makes a result of the rows of two tables, one of which may be missing.
+// Joiner computes a result from the rows of two tables, one of which may be missing.
 type Joiner[K, L, R, VR any] func(key K, left L, hasLeft bool, right R, hasRight bool) VR
 
-// flip returns the joiner as the right side sees it.
+// flip returns f with its sides swapped.
 func flip[K, L, R, VR any](f Joiner[K, L, R, VR]) Joiner[K, R, L, VR] {
 	return func(key K, right R, hasRight bool, left L, hasLeft bool) VR {
 		return f(key, left, hasLeft, right, hasRight)
 	}
 }
 
-// Kind says which rows have a result without a partner.
+// Kind specifies the outer sides of a join, whose rows have a result even without a match.
 type Kind struct{ Left, Right bool }
 
-// TableSide is one side of a join of tables.
+// TableSide is one side of a table-table join.
 type TableSide struct {
 	Operator string
-	Old      bool // the old result is wanted
-	Latest   bool // changes that are late are dropped (KIP-914)
+	Old      bool // send the old result with each change
+	Latest   bool // drop out-of-order updates (KIP-914)
 }
 
 // Left joins the changes of the left table with the rows of the right one.
@@ -35,17 +35,16 @@ func Right[K, L, R, VR any](e *op.Env, s TableSide, kind Kind, rows op.Lookup[K,
 	return joinTable(e, s, kind.Right, kind.Left, rows, flip(f), next)
 }
 
-// joinTable joins changes of this table with the other one. alone says that a row
-// of this table has a result without a partner, bare that one of the other has.
-// The time of a result is the later one of its rows.
+// joinTable joins the changes of this table with the other table. thisOuter and otherOuter specify whether a row of
+// that table has a result without a match. A result has the larger timestamp of its two rows.
 //
-// If old results are wanted, each has to be what was sent before. So a change meets the
-// row that the other table has told of: when that one's cache is flushed too, its change
-// meets the row of this one.
-func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, alone, bare bool, rows op.Lookup[K, VO], f Joiner[K, V, VO, VR], next op.Next[K, op.Change[VR]]) op.Next[K, op.Change[V]] {
+// If old results are sent, each must equal the result that was sent before. A change is therefore joined with the row
+// that the other table last forwarded, not with a newer one in its cache. When that cache is flushed in turn, its change
+// is joined with this table's row.
+func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, thisOuter, otherOuter bool, rows op.Lookup[K, VO], f Joiner[K, V, VO, VR], next op.Next[K, op.Change[VR]]) op.Next[K, op.Change[V]] {
 	asOf := op.Now
 	if s.Old {
-		asOf = op.Told
+		asOf = op.LastForwarded
 	}
 	return func(r processor.Record[K, op.Change[V]]) error {
 		if s.Latest && r.Value.Late {
@@ -53,18 +52,18 @@ func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, alone, bare bool, rows 
 			return nil
 		}
 		e.Enter(s.Operator)
-		other, at, has, err := partner(e, s.Operator, rows, &r, asOf)
+		other, at, has, err := lookupOther(e, s.Operator, rows, &r, asOf)
 		switch {
 		case err != nil:
 			return err
 		case has:
 			r.Timestamp = max(r.Timestamp, at)
-		case !alone, r.NullValue && !r.Value.HasOld:
+		case !thisOuter, r.NullValue && !r.Value.HasOld:
 			return nil
 		}
 		e.Enter(s.Operator)
 		result := func(value V, ok bool) (vr VR, _ bool) {
-			if !ok && (!has || !bare) {
+			if !ok && (!has || !otherOuter) {
 				return vr, false
 			}
 			return f(r.Key, value, ok, other, has), true
@@ -75,12 +74,12 @@ func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, alone, bare bool, rows 
 		if s.Old {
 			c.Old, c.HasOld = result(r.Value.Old, r.Value.HasOld)
 		}
-		return next(op.Changed(r, c, ok))
+		return next(op.WithChange(r, c, ok))
 	}
 }
 
-// partner returns the row of the other table that a change meets, and counts a miss if a new row has none.
-func partner[K, V, VO any](e *op.Env, name string, rows op.Lookup[K, VO], r *processor.Record[K, V], asOf int64) (VO, int64, bool, error) {
+// lookupOther returns the other table's row for a change, and counts a miss if a new row has no match.
+func lookupOther[K, V, VO any](e *op.Env, name string, rows op.Lookup[K, VO], r *processor.Record[K, V], asOf int64) (VO, int64, bool, error) {
 	other, at, has, err := rows(r.Key, asOf)
 	if err == nil && !has && !r.NullValue {
 		e.Miss(name, op.NoRowYet)
@@ -88,11 +87,11 @@ func partner[K, V, VO any](e *op.Env, name string, rows op.Lookup[K, VO], r *pro
 	return other, at, has, op.Fail(name, processor.Process, err)
 }
 
-// Joined returns the lookup of a join that is not kept: it joins when it is
-// read. As in Kafka Streams it has no versions, whatever its tables have.
+// Joined returns the lookup of an unmaterialized join, which is computed on each read. As in Kafka Streams, the result
+// is not versioned even if the input tables are.
 func Joined[K, L, R, VR any](kind Kind, left op.Lookup[K, L], right op.Lookup[K, R], f Joiner[K, L, R, VR]) op.Lookup[K, VR] {
 	return func(key K, asOf int64) (vr VR, at int64, ok bool, err error) {
-		if asOf != op.Told {
+		if asOf != op.LastForwarded {
 			asOf = op.Now
 		}
 		l, at, hasLeft, err := left(key, asOf)

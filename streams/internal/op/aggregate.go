@@ -2,8 +2,7 @@ package op
 
 import "github.com/weirstream/weir/streams/processor"
 
-// Aggregate folds the records of each key into the row of that key. The row's
-// time is the latest of its records.
+// Aggregate folds the records of each key into that key's row. The row's timestamp is the largest record timestamp.
 func Aggregate[K, V, A any](e *Env, operator string, table *Rows[K, A], fold Fold[K, V, A]) Next[K, V] {
 	return func(r processor.Record[K, V]) error {
 		switch {
@@ -24,15 +23,14 @@ func Aggregate[K, V, A any](e *Env, operator string, table *Rows[K, A], fold Fol
 		if old.ok {
 			at = max(at, old.at)
 		}
-		if old, err = table.replaced(r.Key); err != nil {
+		if old, err = table.oldRow(r.Key); err != nil {
 			return err
 		}
 		return table.put(r.Key, row[A]{value: agg, ok: ok, at: at}, old, r.Headers)
 	}
 }
 
-// Table keeps the latest value of each key. Without a store it forwards what
-// comes, and knows no old values.
+// Table stores the latest value of each key. Without a store it only forwards records, with no old values.
 func Table[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next[K, V], error) {
 	if s.Store == "" {
 		return func(r processor.Record[K, V]) error {
@@ -56,7 +54,7 @@ func Table[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next[K, V]
 			return nil
 		}
 		e.Enter(s.Operator)
-		old, err := table.replaced(r.Key)
+		old, err := table.oldRow(r.Key)
 		if err != nil {
 			return err
 		}

@@ -12,89 +12,89 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// ErrBufferFull means that a buffer which may not emit early has no room.
+// ErrBufferFull means that a suppression buffer is full and is not allowed to emit early.
 var ErrBufferFull = errors.New("buffer is full")
 
-// buffer is a store of rows that wait, and their order, which is made from the
-// store when the task starts. It holds bytes, so that one kind serves all tables.
+// buffer is a suppression buffer: a store of rows and an in-memory index of their emit order, which is rebuilt from
+// the store when the task starts. It holds encoded rows, so that one type serves all tables.
 type buffer struct {
-	rows  statestore.KeyValue[string, waiting] // by encoded key
+	rows  statestore.KeyValue[string, bufferedRow] // by encoded key
 	order tree
 	sized bool // bytes are counted
 	bytes int64
 	buf   []byte
 }
 
-// tree keeps places in order. It is an interface, since every application whose
-// compiler sees a field of a generic type compiles all of that.
+// tree is a sorted set of index entries. It is an interface because a field of a generic type would make every
+// application that imports this package compile all methods of that type.
 type tree interface {
-	Set(p place) (place, bool)
-	PopMin() (place, bool)
-	Min() (place, bool)
+	Set(p indexEntry) (indexEntry, bool)
+	PopMin() (indexEntry, bool)
+	Min() (indexEntry, bool)
 	Len() int
 }
 
-// place orders the rows of a buffer.
-type place struct {
+// indexEntry orders the rows of a buffer by time, then by key.
+type indexEntry struct {
 	at     int64
 	key    string
 	size   int64
 	origin uint64
 }
 
-func (p place) before(q place) bool {
+func (p indexEntry) less(q indexEntry) bool {
 	if p.at != q.at {
 		return p.at < q.at
 	}
 	return p.key < q.key
 }
 
-// waiting is one row in a buffer. Values are nil for none.
-type waiting struct {
-	at         int64  // its place
-	time       int64  // of its record
-	now, prior []byte // prior is what was there when it began to wait
-	headers    []processor.Header
-	origin     uint64 // of its last change; not stored, so 0 after a restart
+// bufferedRow is one row in a buffer. A nil value means that the row is absent.
+type bufferedRow struct {
+	at           int64  // the time from which the row is suppressed; its sort key
+	time         int64  // record timestamp
+	value, prior []byte // prior is the value before the first suppressed change
+	headers      []processor.Header
+	origin       uint64 // origin of the last change; not stored, so 0 after a restart
 }
 
-func openWaiting(e *Env, store string) (statestore.KeyValue[string, waiting], error) {
+func openBufferStore(e *Env, store string) (statestore.KeyValue[string, bufferedRow], error) {
 	raw, err := e.Store(store)
 	if err != nil {
 		return nil, err
 	}
-	return statestore.AsKeyValue(raw, encodedKey{}, waitingCodec{})
+	return statestore.AsKeyValue(raw, encodedKey{}, bufferedRowCodec{})
 }
 
 func openBuffer(e *Env, store string, sized bool) (*buffer, error) {
-	rows, err := openWaiting(e, store)
+	rows, err := openBufferStore(e, store)
 	if err != nil {
 		return nil, err
 	}
-	b := &buffer{rows: rows, order: btree.NewBTreeGOptions(place.before, btree.Options{NoLocks: true}), sized: sized}
+	b := &buffer{rows: rows, order: btree.NewBTreeGOptions(indexEntry.less, btree.Options{NoLocks: true}), sized: sized}
 	for r, err := range rows.All(statestore.Ascending) {
 		if err != nil {
 			return nil, fmt.Errorf("read store %s: %w", store, err)
 		}
-		b.enter(r.Key, &r.Value)
+		b.index(r.Key, &r.Value)
 	}
 	return b, nil
 }
 
 // put adds or replaces a row.
-func (b *buffer) put(key string, w waiting) error {
+func (b *buffer) put(key string, w bufferedRow) error {
 	if err := b.rows.PutAt(key, w, w.time); err != nil {
 		return err
 	}
-	b.enter(key, &w)
+	b.index(key, &w)
 	return nil
 }
 
-// enter gives a row its place, or counts its new size.
-func (b *buffer) enter(key string, w *waiting) {
-	p := place{at: w.at, key: key, origin: w.origin}
+// index adds a row to the index, or updates its size.
+func (b *buffer) index(key string, w *bufferedRow) {
+	p := indexEntry{at: w.at, key: key, origin: w.origin}
 	if b.sized {
-		b.buf, _ = waitingCodec{}.Append(b.buf[:0], *w)
+		b.buf, _ = bufferedRowCodec{}.Append(b.buf[:0], *w)
 		p.size = int64(len(key) + len(b.buf))
 	}
 	if old, ok := b.order.Set(p); ok {
@@ -103,10 +103,9 @@ func (b *buffer) enter(key string, w *waiting) {
 	b.bytes += p.size
 }
 
-// next returns the first row, which waits no more, if it has waited from a time or longer, or
-// if there is no room for so many rows and bytes. If it may not go early, that is an error. The
-// row stays in the store until remove.
-func (b *buffer) next(due, rows, bytes int64, early bool) (key string, w waiting, ok bool, err error) {
+// next removes the oldest row from the index and returns it, if its time is at most due or if the buffer exceeds the
+// row or byte limit. Exceeding a limit is an error unless early is set. The row stays in the store until remove.
+func (b *buffer) next(due, rows, bytes int64, early bool) (key string, w bufferedRow, ok bool, err error) {
 	first, some := b.order.Min()
 	if !some || first.at > due {
 		if int64(b.order.Len()) <= rows && b.bytes <= bytes {
@@ -120,16 +119,16 @@ func (b *buffer) next(due, rows, bytes int64, early bool) (key string, w waiting
 	b.bytes -= first.size
 	w, ok, err = b.rows.Get(first.key)
 	if err == nil && !ok {
-		err = fmt.Errorf("a row that waits is not in the buffer: %w", statestore.ErrCorrupt)
+		err = fmt.Errorf("a suppressed row is missing from the buffer store: %w", statestore.ErrCorrupt)
 	}
 	w.origin = first.origin
 	return first.key, w, err == nil, err
 }
 
 // remove deletes a row that next returned.
-func (b *buffer) remove(key string, w *waiting) error { return b.rows.DeleteAt(key, w.time) }
+func (b *buffer) remove(key string, w *bufferedRow) error { return b.rows.DeleteAt(key, w.time) }
 
-// encodedKey is the codec of keys that are bytes already.
+// encodedKey is the codec for keys that are already encoded.
 type encodedKey struct{}
 
 // Append implements statestore.Codec.
@@ -138,27 +137,26 @@ func (encodedKey) Append(dst []byte, key string) ([]byte, error) { return append
 // Decode implements statestore.Codec.
 func (encodedKey) Decode(b []byte) (string, error) { return string(b), nil }
 
-// waitingCodec writes a waiting row in the layout of heldrow.go. Fixed are be64 of
-// its place and be64 of the time of its record; the byte strings are the value now
-// and the one before. In the changelog a row
-// has the key of the table's row and the time of its record.
-type waitingCodec struct{}
+// bufferedRowCodec encodes a row in the layout described in rowformat.go. The fixed fields are the suppression time
+// and the record timestamp, both big-endian int64. The byte strings are the current and the prior value. The changelog
+// record has the key of the table row and the record timestamp.
+type bufferedRowCodec struct{}
 
 // Append implements statestore.Codec.
-func (waitingCodec) Append(dst []byte, w waiting) ([]byte, error) {
-	dst = binary.BigEndian.AppendUint64(append(dst, heldFormat...), uint64(w.at))
+func (bufferedRowCodec) Append(dst []byte, w bufferedRow) ([]byte, error) {
+	dst = binary.BigEndian.AppendUint64(append(dst, rowFormat...), uint64(w.at))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(w.time))
-	return appendHeaders(appendField(appendField(dst, w.now), w.prior), w.headers), nil
+	return appendHeaders(appendField(appendField(dst, w.value), w.prior), w.headers), nil
 }
 
 // Decode implements statestore.Codec.
-func (waitingCodec) Decode(b []byte) (w waiting, err error) {
-	head, b, err := beginHeld(bytes.Clone(b), 16)
+func (bufferedRowCodec) Decode(b []byte) (w bufferedRow, err error) {
+	head, b, err := readRowPrefix(bytes.Clone(b), 16)
 	if err != nil {
 		return w, err
 	}
 	w.at, w.time = int64(binary.BigEndian.Uint64(head)), int64(binary.BigEndian.Uint64(head[8:]))
-	if w.now, b, err = readField(b); err != nil {
+	if w.value, b, err = readField(b); err != nil {
 		return w, err
 	}
 	if w.prior, b, err = readField(b); err != nil {

@@ -10,16 +10,14 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Delay holds the records of a stream back until stream time is a while after
-// them, so that rows of a versioned table that come late are there when a record
-// meets them. They go on in the order of time, key and arrival. A record that is
-// late by more than the while goes on at once and sets nothing else free.
+// Delay buffers the records of a stream for a grace period of stream time, so that late rows of a versioned table
+// arrive before the records that join with them. Records are forwarded in order of timestamp, key and arrival. A
+// record that is later than the grace period is forwarded immediately and releases no others.
 //
-// A held record is a row of a store with a changelog. Its key is be64 of the time,
-// the key of the record, and be32 of a count that keeps apart what is equal; the
-// value is in the layout of heldrow.go, without fixed fields. How far stream time
-// was is part of every commit, so that a restart judges records as if nothing had
-// happened.
+// Buffered records are rows of a store with a changelog. The row key is the timestamp (big-endian int64), the record
+// key, and a sequence number (big-endian uint32) that distinguishes duplicates. The value has the layout described in
+// rowformat.go, without fixed fields. Stream time is saved with every commit, so a restart does not change which
+// records are late.
 type Delay[K, V any] struct {
 	Operator string
 	Store    string
@@ -33,27 +31,27 @@ type delay[K, V any] struct {
 	e        *Env
 	operator string
 	grace    int64
-	rows     statestore.KeyValue[held[K], heldValue[V]]
+	rows     statestore.KeyValue[delayKey[K], delayValue[V]]
 	clock    *Clock
-	oldest   int64  // of what is held; MaxInt64 for nothing
-	count    uint32 // of the next row
+	oldest   int64  // timestamp of the oldest buffered record; MaxInt64 if there is none
+	seq      uint32 // sequence number of the next row
 	next     Next[K, V]
 	result   *Result[K, V]
 }
 
-// held is the place of a record that is held back.
-type held[K any] struct {
-	at    int64
-	key   K
-	count uint32
+// delayKey is the store key of a buffered record.
+type delayKey[K any] struct {
+	at  int64
+	key K
+	seq uint32
 }
 
-type heldValue[V any] struct {
+type delayValue[V any] struct {
 	value   V
 	headers []processor.Header
 }
 
-// Open returns the operator in front of what comes after it.
+// Open instantiates the operator, which forwards to next.
 func (d Delay[K, V]) Open(e *Env, next Next[K, V]) (Next[K, V], error) {
 	raw, err := e.Store(d.Store)
 	if err != nil {
@@ -64,7 +62,7 @@ func (d Delay[K, V]) Open(e *Env, next Next[K, V]) (Next[K, V], error) {
 		e: e, operator: d.Operator, clock: OpenClock(e, d.Store), grace: d.Grace, oldest: math.MaxInt64, next: next,
 		result: &Result[K, V]{Operator: d.Operator, Topic: topic, Key: d.Key, Value: d.Value},
 	}
-	p.rows, err = statestore.AsKeyValue(raw, heldCodec[K]{codec[K]{d.Key, topic}}, heldValueCodec[V]{codec[V]{d.Value, topic}})
+	p.rows, err = statestore.AsKeyValue(raw, delayKeyCodec[K]{codec[K]{d.Key, topic}}, delayValueCodec[V]{codec[V]{d.Value, topic}})
 	if err != nil {
 		return nil, Fail(d.Operator, processor.Process, err)
 	}
@@ -73,33 +71,32 @@ func (d Delay[K, V]) Open(e *Env, next Next[K, V]) (Next[K, V], error) {
 			return nil, Fail(d.Operator, processor.Process, fmt.Errorf("read store %s: %w", d.Store, err))
 		}
 		p.oldest = min(p.oldest, r.Key.at)
-		p.count = max(p.count, r.Key.count+1)
+		p.seq = max(p.seq, r.Key.seq+1)
 	}
 	return p.process, nil
 }
 
-// process takes a record. One without key or value has nothing to wait for, and
-// is no reason for others to stop waiting.
+// process buffers a record. A record with a null key or value is forwarded immediately and does not advance the clock.
 func (p *delay[K, V]) process(r processor.Record[K, V]) error {
 	if r.NullKey || r.NullValue {
 		return p.next(r)
 	}
-	due := before(p.clock.Observe(r.Timestamp), p.grace)
-	p.clock.Keep()
+	due := subTime(p.clock.Observe(r.Timestamp), p.grace)
+	p.clock.Save()
 	if due > r.Timestamp {
 		return p.next(r)
 	}
 	p.e.Enter(p.operator)
-	at := held[K]{r.Timestamp, r.Key, p.count}
-	p.count++
+	at := delayKey[K]{r.Timestamp, r.Key, p.seq}
+	p.seq++
 	p.oldest = min(p.oldest, r.Timestamp)
-	if err := p.rows.PutAt(at, heldValue[V]{r.Value, r.Headers}, r.Timestamp); err != nil {
+	if err := p.rows.PutAt(at, delayValue[V]{r.Value, r.Headers}, r.Timestamp); err != nil {
 		return Fail(p.operator, processor.Process, err)
 	}
 	return Fail(p.operator, processor.Process, p.release(due))
 }
 
-// release lets everything up to a time go on.
+// release forwards all buffered records with a timestamp of at most to.
 func (p *delay[K, V]) release(to int64) error {
 	if p.oldest > to {
 		return nil
@@ -108,7 +105,7 @@ func (p *delay[K, V]) release(to int64) error {
 		if err != nil {
 			return err
 		}
-		p.oldest = r.Key.at // which is where to go on if it fails
+		p.oldest = r.Key.at // where to resume after a failure
 		if r.Key.at > to {
 			return nil
 		}
@@ -124,38 +121,37 @@ func (p *delay[K, V]) release(to int64) error {
 	return nil
 }
 
-// heldCodec writes the place of a record so that the order of the bytes is the
-// order in which records go on.
-type heldCodec[K any] struct{ key codec[K] }
+// delayKeyCodec encodes a delayKey so that byte order is the order in which records are forwarded.
+type delayKeyCodec[K any] struct{ key codec[K] }
 
 // Append implements statestore.Codec.
-func (c heldCodec[K]) Append(dst []byte, h held[K]) ([]byte, error) {
+func (c delayKeyCodec[K]) Append(dst []byte, h delayKey[K]) ([]byte, error) {
 	dst, err := c.key.Append(binary.BigEndian.AppendUint64(dst, uint64(h.at)), h.key)
-	return binary.BigEndian.AppendUint32(dst, h.count), err
+	return binary.BigEndian.AppendUint32(dst, h.seq), err
 }
 
 // Decode implements statestore.Codec.
-func (c heldCodec[K]) Decode(b []byte) (h held[K], err error) {
+func (c delayKeyCodec[K]) Decode(b []byte) (h delayKey[K], err error) {
 	n := len(b) - 4
 	if n < 8 {
-		return h, fmt.Errorf("key of a held record of %d bytes: %w", len(b), statestore.ErrCorrupt)
+		return h, fmt.Errorf("key of a buffered record has only %d bytes: %w", len(b), statestore.ErrCorrupt)
 	}
-	h.at, h.count = int64(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[n:])
+	h.at, h.seq = int64(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[n:])
 	h.key, err = c.key.Decode(b[8:n])
 	return h, err
 }
 
-type heldValueCodec[V any] struct{ value codec[V] }
+type delayValueCodec[V any] struct{ value codec[V] }
 
 // Append implements statestore.Codec.
-func (c heldValueCodec[V]) Append(dst []byte, h heldValue[V]) ([]byte, error) {
+func (c delayValueCodec[V]) Append(dst []byte, h delayValue[V]) ([]byte, error) {
 	b, err := c.value.Append([]byte{}, h.value)
-	return appendHeaders(appendField(append(dst, heldFormat...), b), h.headers), err
+	return appendHeaders(appendField(append(dst, rowFormat...), b), h.headers), err
 }
 
 // Decode implements statestore.Codec.
-func (c heldValueCodec[V]) Decode(b []byte) (h heldValue[V], err error) {
-	_, b, err = beginHeld(b, 0)
+func (c delayValueCodec[V]) Decode(b []byte) (h delayValue[V], err error) {
+	_, b, err = readRowPrefix(b, 0)
 	if err != nil {
 		return h, err
 	}

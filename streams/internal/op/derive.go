@@ -2,11 +2,11 @@ package op
 
 import "github.com/weirstream/weir/streams/processor"
 
-// Each makes the row of a table from the row of another; either may be absent. What
-// is absent has the zero value, which the lambdas of a stream get for a deletion.
+// RowFunc computes a row of one table from a row of another; either may be absent. An absent row has the zero value,
+// which is what the functions of a downstream stream receive for a tombstone.
 type Each[K, V, V2 any] func(key K, value V, ok bool) (V2, bool, error)
 
-// Keep returns the rows for which test answers want.
+// FilterRows keeps the rows for which test returns want.
 func Keep[K, V any](e *Env, name string, test func(K, V) bool, want bool) Each[K, V, V] {
 	return func(key K, value V, ok bool) (V, bool, error) {
 		e.Enter(name)
@@ -17,7 +17,7 @@ func Keep[K, V any](e *Env, name string, test func(K, V) bool, want bool) Each[K
 	}
 }
 
-// Replace makes another value of each row.
+// MapRows maps the value of each row.
 func Replace[K, V, V2 any](e *Env, name string, f func(K, V) V2) Each[K, V, V2] {
 	return func(key K, value V, ok bool) (v V2, _ bool, err error) {
 		if !ok {
@@ -28,9 +28,8 @@ func Replace[K, V, V2 any](e *Env, name string, f func(K, V) V2) Each[K, V, V2] 
 	}
 }
 
-// Derive makes each row of a table from one of another table, and keeps it if
-// the state has a store. quiet drops changes from nothing to nothing, as far as
-// old values are known.
+// Derive computes each row of a table from a row of another table, and stores it if s has a store. If quiet is set
+// and old values are known, tombstones for rows that did not exist are dropped.
 func Derive[K, V, V2 any](e *Env, s State[K, V2], f Each[K, V, V2], quiet bool, next Next[K, Change[V2]]) (Next[K, Change[V]], error) {
 	quiet = quiet && s.Old
 	if s.Store == "" {
@@ -45,7 +44,7 @@ func Derive[K, V, V2 any](e *Env, s State[K, V2], f Each[K, V, V2], quiet bool, 
 		if err != nil {
 			return Fail(s.Operator, processor.Process, err)
 		}
-		old, err := table.replaced(r.Key)
+		old, err := table.oldRow(r.Key)
 		if err != nil || quiet && table.next != nil && !ok && !old.ok {
 			return err
 		}
@@ -67,19 +66,19 @@ func derive[K, V, V2 any](s State[K, V2], f Each[K, V, V2], quiet bool, next Nex
 		if quiet && !ok && !c.HasOld {
 			return nil
 		}
-		return next(Changed(r, c, ok))
+		return next(WithChange(r, c, ok))
 	}
 }
 
-// Changed returns r with another change.
-func Changed[K, V, V2 any](r processor.Record[K, Change[V]], c Change[V2], ok bool) processor.Record[K, Change[V2]] {
+// WithChange returns r with its change replaced by c.
+func WithChange[K, V, V2 any](r processor.Record[K, Change[V]], c Change[V2], ok bool) processor.Record[K, Change[V2]] {
 	return processor.Record[K, Change[V2]]{
 		Key: r.Key, Value: c, NullValue: !ok, Timestamp: r.Timestamp, Headers: r.Headers,
 	}
 }
 
-// Materialize keeps the rows that come, if the state has a store. The store knows
-// the old rows, so the operators before it need not.
+// Materialize writes incoming rows to the store, if s has one. The store supplies the old values, so upstream
+// operators need not send them.
 func Materialize[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next[K, Change[V]], error) {
 	if s.Store == "" {
 		return next, nil
@@ -90,7 +89,7 @@ func Materialize[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next
 	}
 	return func(r processor.Record[K, Change[V]]) error {
 		e.Enter(s.Operator)
-		old, err := table.replaced(r.Key)
+		old, err := table.oldRow(r.Key)
 		if err != nil {
 			return err
 		}
@@ -98,8 +97,7 @@ func Materialize[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next
 	}, nil
 }
 
-// Through returns the lookup of a table whose rows are made from those of
-// another when they are read.
+// DerivedLookup returns the lookup of an unmaterialized table, whose rows are computed from another table on each read.
 func Through[K, V, V2 any](rows Lookup[K, V], f Each[K, V, V2]) Lookup[K, V2] {
 	return func(key K, asOf int64) (v V2, at int64, ok bool, err error) {
 		value, at, ok, err := rows(key, asOf)

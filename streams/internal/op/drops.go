@@ -1,6 +1,6 @@
 package op
 
-// Reason is why a record is dropped, or misses a join.
+// Reason is why a record is dropped or finds no match in a join.
 type Reason int
 
 // The reasons for drops.
@@ -15,30 +15,30 @@ const (
 	NoBranch
 )
 
-// The reasons for misses.
+// The reasons for join misses.
 const (
 	NoRow Reason = iota + NoBranch + 1
-	NoPartner
+	NoMatch
 	NoRowYet
-	NoPartnerYet
+	NoMatchYet
 )
 
-// explain returns the label of a reason in the metrics, and what the user can do about it.
+// explain returns the metric label of a reason, and advice for the user.
 func (r Reason) explain() (label, advice string) {
 	text := [...][2]string{
 		NullKey:        {"null_key", "the operator needs a key: produce the records with one, or set it with SelectKey or GroupBy"},
 		NullValue:      {"null_value", "the operator ignores null values: read the topic as a table if they mean deletions"},
 		NullForeignKey: {"null_foreign_key", "the row has no foreign key: use a left join to keep such rows"},
-		Late:           {"late", "stream time is too far ahead of the record: raise the grace or the retention, or check the timestamps"},
+		Late:           {"late", "stream time is too far ahead of the record: raise the grace period or the retention, or check the timestamps"},
 		Outdated:       {"late", "the versioned table has a newer version of the row, and the operator uses only the latest"},
 		BeforeStart:    {"before_start", "the record is older than the start of the window: start it earlier, or check the timestamps"},
 		InvalidTime:    {"invalid_timestamp", "check the producer and TimestampFrom, or choose another OnInvalidTime"},
-		NoBranch:       {"no_branch", "no branch takes the record: add a default branch to keep it"},
+		NoBranch:       {"no_branch", "no branch matches the record: add a default branch to keep it"},
 		NoRow: {"no_row", "the table had no row for the key at the time of the record: check that both sides encode and partition " +
-			"keys alike, and that rows have older timestamps than the records that need them"},
-		NoPartner:    {"no_partner", "the other stream had no record with the key in the window: check keys, timestamps and the window"},
-		NoRowYet:     {"no_row_yet", "the other table has no row for the key so far; the join is updated when it gets one"},
-		NoPartnerYet: {"no_partner_yet", "the other stream has no record with the key in the window so far; one may still come"},
+			"keys the same way, and that rows have older timestamps than the records that need them"},
+		NoMatch:    {"no_partner", "the other stream had no record with the key in the window: check keys, timestamps and the window"},
+		NoRowYet:   {"no_row_yet", "the other table has no row for the key so far; the join is updated when it gets one"},
+		NoMatchYet: {"no_partner_yet", "the other stream has no record with the key in the window so far; one may still arrive"},
 	}[r]
 	return text[0], text[1]
 }
@@ -61,6 +61,6 @@ func (e *Env) drop(operator, reason, advice string) {
 func (e *Env) Miss(operator string, r Reason) {
 	if e.tracker != nil {
 		label, advice := r.explain()
-		e.tracker.MissAt(operator, label, advice, r == NoRowYet || r == NoPartnerYet)
+		e.tracker.MissAt(operator, label, advice, r == NoRowYet || r == NoMatchYet)
 	}
 }

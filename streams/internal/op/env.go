@@ -1,8 +1,8 @@
-// Package op holds the processor behind each operator of the DSL.
+// Package op implements the processors behind the operators of the DSL.
 //
-// An operator is a closure from a typed record to the operators after it, made
-// once for each task and then called from the goroutine that drives the task.
-// No record is boxed on its way: bytes exist only at sources, sinks and stores.
+// An operator is a closure that passes a typed record to the operators downstream. It is created once per task and
+// called from the goroutine that drives the task. Records are never boxed, and are serialized only at sources, sinks
+// and stores.
 package op
 
 import (
@@ -14,13 +14,12 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Next is everything that happens to a record from some point on.
+// Next processes a record through all operators downstream of some node.
 type Next[K, V any] func(processor.Record[K, V]) error
 
-// Change is the value on the way between tables: the new value, absent if the
-// record says NullValue, and the one that it replaces. Late says that the row
-// has a newer version already: it comes from a versioned table, and what only
-// wants the latest rows drops it (KIP-914).
+// Change is the value that tables forward to each other: the new value, which is absent if the record has NullValue
+// set, and the old value. Late marks an out-of-order update of a versioned table, which already has a newer version of
+// the row. Operators that use only the latest version drop such updates (KIP-914).
 type Change[V any] struct {
 	New, Old V
 	HasOld   bool
@@ -30,9 +29,9 @@ type Change[V any] struct {
 // Env is what the operators of one task share.
 type Env struct {
 	processor.Host
-	current     string    // operator whose code runs, for errors
-	tracker     tracker   // nil if the host is not one
-	emitting    describer // nil unless a result is on its way that was held back
+	current     string    // the operator that is running, for error messages
+	tracker     tracker   // nil if the host does not implement tracker
+	emitting    describer // the deferred result that is being forwarded, or nil
 	punctuating bool
 }
 
@@ -51,8 +50,7 @@ func NewEnv(h processor.Host) *Env {
 	return e
 }
 
-// Enter notes which operator calls user code or a store next, so that a panic
-// can be told where it came from.
+// Enter records which operator is about to call user code or a store, so that a panic can be attributed to it.
 func (e *Env) Enter(operator string) { e.current = operator }
 
 // Guard turns a panic into an error. It is deferred wherever the runtime calls
@@ -70,8 +68,7 @@ func (e *Env) Guard(err *error) {
 	}
 }
 
-// Schedule is that of the host, with f guarded and its errors named after the
-// operator.
+// Schedule schedules a punctuation on the host. Errors and panics in f are attributed to the operator.
 func (e *Env) Schedule(operator string, every time.Duration, t processor.PunctuationType, f func(now int64) error) (cancel func()) {
 	return e.Host.Schedule(every, t, func(now int64) (err error) {
 		e.punctuating = true
@@ -82,7 +79,7 @@ func (e *Env) Schedule(operator string, every time.Duration, t processor.Punctua
 	})
 }
 
-// Fail names the operator of an error; one that has a name keeps it.
+// Fail attributes an error to an operator, unless it is already attributed to one.
 func Fail(operator string, stage processor.Stage, err error) error {
 	if err == nil {
 		return nil
@@ -93,7 +90,7 @@ func Fail(operator string, stage processor.Stage, err error) error {
 	return &processor.Error{Operator: operator, Stage: stage, Err: err}
 }
 
-// FanOut hands each record to all of next, in order.
+// FanOut forwards each record to all of next, in order.
 func FanOut[K, V any](next []Next[K, V]) Next[K, V] {
 	switch len(next) {
 	case 0:
@@ -112,12 +109,12 @@ func FanOut[K, V any](next []Next[K, V]) Next[K, V] {
 	}
 }
 
-// with returns r with another key and value, both present.
+// with returns r with a new non-null key and value.
 func with[K, V, K2, V2 any](r processor.Record[K, V], key K2, value V2) processor.Record[K2, V2] {
 	return processor.Record[K2, V2]{Key: key, Value: value, Timestamp: r.Timestamp, Headers: r.Headers}
 }
 
-// WithValue returns r with another value, which is present.
+// WithValue returns r with a new non-null value.
 func WithValue[K, V, V2 any](r processor.Record[K, V], value V2) processor.Record[K, V2] {
 	return processor.Record[K, V2]{
 		Key: r.Key, Value: value, NullKey: r.NullKey, Timestamp: r.Timestamp, Headers: r.Headers,

@@ -1,14 +1,13 @@
 package op
 
-// Fold is how one record changes an aggregate. has says whether there is one
-// yet. If ok is false the result is nothing, which deletes the row.
+// Fold applies one record to an aggregate. has reports whether an old aggregate exists. If ok is false, the result is
+// null and the row is deleted.
 type Fold[K, V, A any] func(key K, value V, nullValue bool, old A, has bool) (agg A, ok bool)
 
-// Count returns the fold that counts.
+// Count is the fold that counts records.
 func Count[K, V any](_ K, _ V, _ bool, old int64, _ bool) (int64, bool) { return old + 1, true }
 
-// Reduce returns the fold that combines values two by two. A null value that
-// comes first leaves nothing.
+// Reduce returns the fold that combines values pairwise. If the first value is null, so is the aggregate.
 func Reduce[K, V any](combine func(aggregate, value V) V) Fold[K, V, V] {
 	return func(_ K, value V, nullValue bool, old V, has bool) (V, bool) {
 		if !has {
@@ -18,7 +17,7 @@ func Reduce[K, V any](combine func(aggregate, value V) V) Fold[K, V, V] {
 	}
 }
 
-// Aggregator returns the fold that adds to what initial makes.
+// Aggregator returns the fold that starts from the result of initial and applies add.
 func Aggregator[K, V, A any](initial func() A, add func(K, V, A) A) Fold[K, V, A] {
 	return func(key K, value V, _ bool, old A, has bool) (A, bool) {
 		if !has {

@@ -8,16 +8,16 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Lookup reads the row of a key in a table, and its time. A versioned table
-// answers as of a time, every other as of now.
+// Lookup returns the row of a key in a table, and its timestamp. A versioned table returns the version that was valid
+// at asOf; any other table returns the current row.
 type Lookup[K, V any] func(key K, asOf int64) (value V, at int64, ok bool, err error)
 
-// Now is the asOf that asks for the latest row.
+// Now is the asOf value that selects the latest row.
 const Now int64 = math.MaxInt64
 
-// Told is the asOf that asks for the row that the changes of the table have told
-// last: a cache may know a later one.
-const Told int64 = math.MinInt64
+// LastForwarded is the asOf value that selects the row that the table last forwarded downstream. The cache may hold a
+// newer one.
+const LastForwarded int64 = math.MinInt64
 
 // OpenRows returns the lookup of a table in a key-value or versioned store.
 func OpenRows[K, V any](e *Env, s State[K, V]) (Lookup[K, V], error) {
@@ -31,7 +31,7 @@ func OpenRows[K, V any](e *Env, s State[K, V]) (Lookup[K, V], error) {
 			return nil, Fail(s.Operator, processor.Process, err)
 		}
 		return func(key K, asOf int64) (V, int64, bool, error) {
-			if asOf == Told {
+			if asOf == LastForwarded {
 				asOf = Now
 			}
 			r, ok, err := versions.GetAsOf(key, asOf)
@@ -43,23 +43,22 @@ func OpenRows[K, V any](e *Env, s State[K, V]) (Lookup[K, V], error) {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
 	return func(key K, asOf int64) (V, int64, bool, error) {
-		if asOf == Told {
+		if asOf == LastForwarded {
 			return kv.GetFlushed(key)
 		}
 		return kv.GetAt(key)
 	}, nil
 }
 
-// OpenWindowRows returns the lookup of a table in a window store. What a cache has held
-// back is told after stream time has passed its window, so the lookup goes on to find
-// rows that have expired since the last commit.
+// OpenWindowRows returns the lookup of a table in a window store. A cache can forward a change after stream time has
+// passed its window, so the lookup also finds rows that have expired since the last commit.
 func OpenWindowRows[K, V any](e *Env, s State[K, V]) (Lookup[serde.Windowed[K], V], error) {
 	w, err := OpenWindow(e, s.Store, s.Key, s.Value)
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
 	return func(key serde.Windowed[K], asOf int64) (V, int64, bool, error) {
-		if asOf != Told {
+		if asOf != LastForwarded {
 			if v, at, ok, err := w.Get(key.Key, key.Start); ok || err != nil {
 				return v, at, ok, err
 			}

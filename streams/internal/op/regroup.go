@@ -10,15 +10,15 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Swap is what a table tells the groups of its rows: what to take out and what
-// to put in, at least one of them (KIP-904).
+// Swap is the update that a grouped table sends to a group: an old value to subtract, a new value to add, or both
+// (KIP-904).
 type Swap[V any] struct {
 	New, Old       V
 	HasNew, HasOld bool
 }
 
-// SwapSerde returns the serde of swaps as Kafka Streams writes them: new, 01;
-// old, 00; or, of both, the length of new as a varint, new, old, 02.
+// SwapSerde returns the serde for swaps, in the format of Kafka Streams: the new value and 01; the old value and 00;
+// or a varint of the new value's length, the new value, the old value and 02.
 func SwapSerde[V any](inner serde.Serde[V]) serde.Serde[Swap[V]] { return swapSerde[V]{inner} }
 
 type swapSerde[V any] struct{ inner serde.Serde[V] }
@@ -29,7 +29,7 @@ const (
 	swapBoth = 2
 )
 
-var errSwap = errors.New("no change of a grouped table")
+var errSwap = errors.New("invalid change record of a grouped table")
 
 // Append implements serde.Serde.
 func (s swapSerde[V]) Append(dst []byte, topic string, v Swap[V]) (out []byte, err error) {
@@ -61,7 +61,7 @@ func (s swapSerde[V]) Append(dst []byte, topic string, v Swap[V]) (out []byte, e
 // Decode implements serde.Serde.
 func (s swapSerde[V]) Decode(topic string, b []byte) (v Swap[V], err error) {
 	if len(b) == 0 {
-		return v, fmt.Errorf("%w: no bytes", errSwap)
+		return v, fmt.Errorf("%w: empty value", errSwap)
 	}
 	body, kind := b[:len(b)-1], b[len(b)-1]
 	now, old := body, body
@@ -73,7 +73,7 @@ func (s swapSerde[V]) Decode(topic string, b []byte) (v Swap[V], err error) {
 	case swapBoth:
 		n, width := binary.Varint(body)
 		if width <= 0 || n < 0 || n > int64(len(body)-width) {
-			return v, fmt.Errorf("%w: a length that does not fit", errSwap)
+			return v, fmt.Errorf("%w: length out of range", errSwap)
 		}
 		now, old = body[width:width+int(n)], body[width+int(n):]
 		v.HasNew, v.HasOld = true, true
@@ -91,11 +91,11 @@ func (s swapSerde[V]) Decode(topic string, b []byte) (v Swap[V], err error) {
 	return v, err
 }
 
-// Regroup sends the rows of a table to their groups. What leaves a group goes
-// before what enters one; a row that stays in its group goes as one message.
-// With latest, late changes are dropped (KIP-914).
+// Regroup forwards the changes of a table to their groups. The subtraction from the old group precedes the addition
+// to the new one; if the group is the same, both are sent in one record. If latest is set, out-of-order updates are
+// dropped (KIP-914).
 func Regroup[K, V, K2, V2 any](e *Env, name string, f func(K, V) (K2, V2), key serde.Serde[K2], latest bool, next Next[K2, Swap[V2]]) Next[K, Change[V]] {
-	var was, is []byte
+	var oldKey, newKey []byte
 	send := func(r *processor.Record[K, Change[V]], group K2, s Swap[V2]) error {
 		return next(processor.Record[K2, Swap[V2]]{Key: group, Value: s, Timestamp: r.Timestamp, Headers: r.Headers})
 	}
@@ -107,19 +107,19 @@ func Regroup[K, V, K2, V2 any](e *Env, name string, f func(K, V) (K2, V2), key s
 		e.Enter(name)
 		var from, to K2
 		out, in := Swap[V2]{HasOld: r.Value.HasOld}, Swap[V2]{HasNew: !r.NullValue}
-		var errWas, errIs error
+		var oldErr, newErr error
 		if out.HasOld {
 			from, out.Old = f(r.Key, r.Value.Old)
-			was, errWas = key.Append(was[:0], "", from)
+			oldKey, oldErr = key.Append(oldKey[:0], "", from)
 		}
 		if in.HasNew {
 			to, in.New = f(r.Key, r.Value.New)
-			is, errIs = key.Append(is[:0], "", to)
+			newKey, newErr = key.Append(newKey[:0], "", to)
 		}
-		if err := errors.Join(errWas, errIs); err != nil {
+		if err := errors.Join(oldErr, newErr); err != nil {
 			return Fail(name, processor.Serialize, fmt.Errorf("group: %w", err))
 		}
-		if out.HasOld && in.HasNew && bytes.Equal(was, is) {
+		if out.HasOld && in.HasNew && bytes.Equal(oldKey, newKey) {
 			return send(&r, to, Swap[V2]{New: in.New, Old: out.Old, HasNew: true, HasOld: true})
 		}
 		if out.HasOld {
@@ -134,15 +134,14 @@ func Regroup[K, V, K2, V2 any](e *Env, name string, f func(K, V) (K2, V2), key s
 	}
 }
 
-// Regrouped is how swaps change the aggregate of a group. Add gets no aggregate
-// for the first row.
+// TableAggregator holds the adder and subtractor of a grouped table. For a group's first row, Add is called with has false.
 type Regrouped[K, V, A any] struct {
 	Add      func(key K, value V, old A, has bool) A
 	Subtract func(key K, value V, old A) A
 }
 
-// AggregateSwaps folds the rows of each group: the old value is taken out, then
-// the new one is put in. The time of the aggregate is the latest of its rows.
+// AggregateSwaps aggregates the rows of each group: it subtracts the old value, then adds the new one. The aggregate's
+// timestamp is the largest timestamp of its rows.
 func AggregateSwaps[K, V, A any](e *Env, s State[K, A], g Regrouped[K, V, A], next Next[K, Change[A]]) (Next[K, Swap[V]], error) {
 	table, err := OpenTable(e, s, next)
 	if err != nil {
@@ -172,7 +171,7 @@ func AggregateSwaps[K, V, A any](e *Env, s State[K, A], g Regrouped[K, V, A], ne
 		if r.Value.HasNew {
 			now.value, now.ok = g.Add(r.Key, r.Value.New, now.value, now.ok), true
 		}
-		if old, err = table.replaced(r.Key); err != nil {
+		if old, err = table.oldRow(r.Key); err != nil {
 			return err
 		}
 		return table.put(r.Key, now, old, r.Headers)

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// TestSwapsAreKafkas compares with what Kafka Streams 4.3.1 writes.
-func TestSwapsAreKafkas(t *testing.T) {
+// TestSwapFormatMatchesKafkaStreams compares with the bytes that Kafka Streams 4.3.1 writes.
+func TestSwapFormatMatchesKafkaStreams(t *testing.T) {
 	s := SwapSerde(serde.String())
 	for want, v := range map[string]Swap[string]{
 		"6e01":     {New: "n", HasNew: true},
@@ -26,7 +26,7 @@ func TestSwapsAreKafkas(t *testing.T) {
 	}
 }
 
-func TestSwapsThatAreNotKafkas(t *testing.T) {
+func TestMalformedSwapsAreRejected(t *testing.T) {
 	for _, text := range []string{"", "6e03", "0102", "ff02", "056e02"} {
 		b, _ := hex.DecodeString(text)
 		if _, err := SwapSerde(serde.String()).Decode("t", b); !errors.Is(err, errSwap) {

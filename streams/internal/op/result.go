@@ -8,15 +8,15 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// tracker is what a task offers its operators besides [processor.Host], which users may implement and so cannot grow.
+// tracker extends [processor.Host], which cannot gain methods because users may implement it.
 type tracker interface {
 	DropAt(operator, reason, advice string)
-	MissAt(operator, reason, advice string, usual bool)
+	MissAt(operator, reason, advice string, expected bool)
 	Origin() uint64
 	TrackResults(f func() (m *processor.Message, name string, origin uint64))
 }
 
-// origin returns the task's tag for the input record that causes what the operators are doing; 0 for none.
+// origin returns the task's tag for the input record that caused the current processing, or 0 if there is none.
 func (e *Env) origin() uint64 {
 	if e.tracker == nil {
 		return 0
@@ -29,19 +29,19 @@ type describer interface {
 	describe() (m *processor.Message, name string, origin uint64)
 }
 
-// Result is what an operator emits apart from the record that caused it: later, or from a punctuation. If it fails on its way,
-// the failure is its own, and not that of the record that happens to be processed. An operator has one Result and fills it for
-// each emission; nothing is encoded unless it fails.
+// Result is a record that an operator emits independently of the input record that caused it: later, or from a
+// punctuation. A downstream failure is attributed to the result, not to the input record that happens to be in
+// progress. An operator reuses one Result for all emissions, and the result is serialized only if it fails.
 type Result[K, V any] struct {
 	Operator string
-	Topic    string         // that the serdes are told
+	Topic    string         // passed to the serdes
 	Key      serde.Serde[K] // nil if the operator has none
 	Value    serde.Serde[V]
 
 	Record     processor.Record[K, V]
-	start, end int64 // of its window, if windowed
+	start, end int64 // window bounds, if windowed
 	windowed   bool
-	origin     uint64 // 0 leaves it to the task
+	origin     uint64 // if 0, the task decides
 }
 
 func newResult[K, V any](e *Env, s State[K, V]) *Result[K, V] {
@@ -58,8 +58,8 @@ func (r *Result[K, V]) set(key K, now row[V], h []processor.Header) {
 	r.Record = processor.Record[K, V]{Key: key, Value: now.value, NullValue: !now.ok, Timestamp: now.at, Headers: h}
 }
 
-// Emit calls forward, which sends the result on its way. If that fails the error handler decides, and Emit returns nil if
-// the work goes on without the result.
+// Emit calls forward, which sends the result downstream. A failure goes to the error handler, and Emit returns nil if
+// the handler skips the result.
 func (r *Result[K, V]) Emit(e *Env, forward func() error) error {
 	return e.emit(r, r.Operator, forward)
 }
@@ -95,7 +95,7 @@ func (r *Result[K, V]) describe() (m *processor.Message, name string, origin uin
 	return m, name, r.origin
 }
 
-// encodeAny encodes with a serde if there is one and it works, and else so that people can read it.
+// encodeAny serializes v with s. If s is nil or fails, it falls back to a human-readable encoding.
 func encodeAny[T any](s serde.Serde[T], topic string, v T) (b []byte) {
 	defer func() {
 		if recover() != nil || b == nil {

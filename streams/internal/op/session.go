@@ -8,17 +8,16 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Sessions is how a session ends: after a gap without records, in milliseconds.
+// Sessions holds the inactivity gap and the grace period of session windows, in milliseconds.
 type Sessions struct{ Gap, Grace int64 }
 
-// Join is how the aggregate of a session goes into that of the session that
-// takes it in. has says whether there is one yet.
+// Merger merges the aggregate of an old session into agg, that of the combined session. has reports whether agg exists.
 type Join[K, A any] func(key K, agg A, has bool, old A) A
 
-// SumJoin joins counts.
+// CountMerger merges counts.
 func SumJoin[K any](_ K, agg int64, _ bool, old int64) int64 { return agg + old }
 
-// ReduceJoin joins what a reduce has made.
+// ReduceMerger merges the results of a reduce.
 func ReduceJoin[K, V any](combine func(aggregate, value V) V) Join[K, V] {
 	return func(_ K, agg V, has bool, old V) V {
 		if !has {
@@ -28,7 +27,7 @@ func ReduceJoin[K, V any](combine func(aggregate, value V) V) Join[K, V] {
 	}
 }
 
-// MergeJoin joins old sessions one by one into what initial makes.
+// AggregateMerger merges old sessions one at a time into the result of initial.
 func MergeJoin[K, A any](initial func() A, merge func(key K, a, b A) A) Join[K, A] {
 	return func(key K, agg A, has bool, old A) A {
 		if !has {
@@ -38,10 +37,9 @@ func MergeJoin[K, A any](initial func() A, merge func(key K, a, b A) A) Join[K, 
 	}
 }
 
-// Session folds the records of each key into a row for each session. A record
-// takes in every session that it touches, at a distance of the gap at most: those
-// rows are deleted, and the new one spans them all.
-func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Sessions, fold Fold[K, V, A], join Join[K, A]) Next[K, V] {
+// Session aggregates the records of each key into one row per session. A record merges all sessions that are within
+// the gap of it: their rows are deleted, and the new session spans them all.
+func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Sessions, fold Fold[K, V, A], merge Join[K, A]) Next[K, V] {
 	var touched []statestore.Row[K, A]
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
@@ -49,18 +47,18 @@ func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Se
 			return nil
 		}
 		streamTime := rows.clock.Observe(r.Timestamp)
-		closed, err := rows.closed(before(before(streamTime, w.Grace), w.Gap), streamTime)
+		closed, err := rows.emitClosed(subTime(subTime(streamTime, w.Grace), w.Gap), streamTime)
 		if err != nil {
 			return err
 		}
 		e.Enter(operator)
 		start, end := r.Timestamp, r.Timestamp
 		touched = touched[:0]
-		earliest := before(r.Timestamp, w.Gap)
-		if rows.closing != nil {
-			earliest = max(earliest, closed) // what was emitted, or is about to be, is final
+		earliest := subTime(r.Timestamp, w.Gap)
+		if rows.emitter != nil {
+			earliest = max(earliest, closed) // sessions that were emitted, or are about to be, are final
 		}
-		for s, err := range rows.store.FetchSessions(r.Key, earliest, after(r.Timestamp, w.Gap), statestore.Ascending) {
+		for s, err := range rows.store.FetchSessions(r.Key, earliest, addTime(r.Timestamp, w.Gap), statestore.Ascending) {
 			if err != nil {
 				return Fail(operator, processor.Process, err)
 			}
@@ -71,18 +69,18 @@ func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Se
 			e.Drop(operator, Late)
 			return nil
 		}
-		if err := fold.span(e, operator, rows, &r, touched, start, end, join); err != nil {
+		if err := fold.mergeSessions(e, operator, rows, &r, touched, start, end, merge); err != nil {
 			return err
 		}
-		rows.clock.Keep()
+		rows.clock.Save()
 		return nil
 	}
 }
 
-// span puts a record and the sessions that it touches into one session. Their
-// rows go first, even if one spans the same time; only that of a record of the
-// very same time, and alone, is replaced.
-func (f Fold[K, V, A]) span(e *Env, operator string, rows *SessionRows[K, A], r *processor.Record[K, V], touched []statestore.Row[K, A], start, end int64, join Join[K, A]) error {
+// mergeSessions merges a record and the sessions in touched into one session. The old rows are deleted first, even if
+// one has the same bounds as the new session. The exception is a session that starts and ends at the record's
+// timestamp, whose row is updated in place.
+func (f Fold[K, V, A]) mergeSessions(e *Env, operator string, rows *SessionRows[K, A], r *processor.Record[K, V], touched []statestore.Row[K, A], start, end int64, merge Join[K, A]) error {
 	var agg, old row[A]
 	for i := range touched {
 		s := &touched[i]
@@ -93,12 +91,12 @@ func (f Fold[K, V, A]) span(e *Env, operator string, rows *SessionRows[K, A], r 
 			return err
 		}
 		e.Enter(operator)
-		agg.value, agg.ok = join(r.Key, agg.value, agg.ok, s.Value), true
+		agg.value, agg.ok = merge(r.Key, agg.value, agg.ok, s.Value), true
 	}
 	e.Enter(operator)
 	agg.value, agg.ok = f(r.Key, r.Value, r.NullValue, agg.value, agg.ok)
 	agg.at = end
-	if old.ok { // anew: what it was may be changed by now
+	if old.ok { // read it again, because the merger or the fold may have modified the value
 		var err error
 		if old.value, old.ok, err = rows.store.Get(r.Key, start, end); err != nil {
 			return Fail(operator, processor.Process, err)
@@ -110,16 +108,16 @@ func (f Fold[K, V, A]) span(e *Env, operator string, rows *SessionRows[K, A], r 
 	return rows.put(r.Key, start, end, agg, old, r.Headers)
 }
 
-// SessionRows is the session store of an operator, and what comes after it.
+// SessionRows is an operator's session store together with its downstream operators.
 type SessionRows[K, V any] struct {
-	e        *Env
-	operator string
-	clock    *Clock
-	store    statestore.Session[K, V]
-	cached   bool
-	notes    *noted[K] // nil unless cached
-	next     Next[serde.Windowed[K], Change[V]]
-	closing  *closing[K, V] // nil if every update goes on
+	e           *Env
+	operator    string
+	clock       *Clock
+	store       statestore.Session[K, V]
+	cached      bool
+	headerCache *headerCache[K] // nil unless cached
+	next        Next[serde.Windowed[K], Change[V]]
+	emitter     *closeEmitter[K, V] // nil if every update is forwarded
 }
 
 // OpenSessions is [OpenWindows] for sessions.
@@ -133,28 +131,28 @@ func OpenSessions[K, V any](e *Env, s State[K, V], next Next[serde.Windowed[K], 
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
 	spec := raw.Spec()
-	t := &SessionRows[K, V]{e: e, operator: s.Operator, clock: OpenClock(e, timeOf(s.Store)), store: store, cached: spec.Cached, next: next}
+	t := &SessionRows[K, V]{e: e, operator: s.Operator, clock: OpenClock(e, clockMark(s.Store)), store: store, cached: spec.Cached, next: next}
 	if spec.Cached {
-		t.notes = newNoted(e, s, true)
-		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.notes, next, func(c *statestore.Change[K, V]) serde.Windowed[K] {
+		t.headerCache = newHeaderCache(e, s, true)
+		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, func(c *statestore.Change[K, V]) serde.Windowed[K] {
 			return serde.Windowed[K]{Key: c.Key, Start: c.Start, End: c.End}
 		}))
 	}
 	if spec.Held {
-		t.closing = newClosing(e, s, spec.RetentionMs, t.due, store.Expire, next)
+		t.emitter = newCloseEmitter(e, s, spec.RetentionMs, t.scan, store.Expire, next)
 	}
 	return t, Fail(s.Operator, processor.Process, err)
 }
 
-func (t *SessionRows[K, V]) closed(closeTime, latest int64) (int64, error) {
-	if t.closing == nil {
+func (t *SessionRows[K, V]) emitClosed(closeTime, latest int64) (int64, error) {
+	if t.emitter == nil {
 		return closeTime, nil
 	}
-	return t.closing.run(closeTime, latest)
+	return t.emitter.run(closeTime, latest)
 }
 
-// due reads the rows that end between two times.
-func (t *SessionRows[K, V]) due(from, to int64, add func(serde.Windowed[K], row[V]) error) error {
+// scan reads the rows whose sessions end between from and to.
+func (t *SessionRows[K, V]) scan(from, to int64, add func(serde.Windowed[K], row[V]) error) error {
 	for r, err := range t.store.FetchAll(from, to, statestore.Ascending) {
 		if err == nil {
 			err = add(serde.Windowed[K]{Key: r.Key, Start: r.Start, End: r.End}, row[V]{value: r.Value, ok: true, at: r.End})
@@ -168,13 +166,13 @@ func (t *SessionRows[K, V]) due(from, to int64, add func(serde.Windowed[K], row[
 
 func (t *SessionRows[K, V]) put(key K, start, end int64, now, old row[V], h []processor.Header) error {
 	stored, err := t.store.Put(key, start, end, now.value)
-	if err == nil && t.notes != nil && stored {
-		err = t.notes.note(key, start, end, h)
+	if err == nil && t.headerCache != nil && stored {
+		err = t.headerCache.put(key, start, end, h)
 	}
 	if err == nil && !stored {
 		t.e.Drop(t.operator, Late)
 	}
-	if err != nil || !stored || t.closing != nil || t.cached {
+	if err != nil || !stored || t.emitter != nil || t.cached {
 		return Fail(t.operator, processor.Process, err)
 	}
 	return forward(t.next, serde.Windowed[K]{Key: key, Start: start, End: end}, now, old, h)
@@ -182,10 +180,10 @@ func (t *SessionRows[K, V]) put(key K, start, end int64, now, old row[V], h []pr
 
 func (t *SessionRows[K, V]) remove(key K, start, end int64, old row[V], h []processor.Header) error {
 	err := t.store.Remove(key, start, end)
-	if err == nil && t.notes != nil {
-		err = t.notes.note(key, start, end, h)
+	if err == nil && t.headerCache != nil {
+		err = t.headerCache.put(key, start, end, h)
 	}
-	if err != nil || t.closing != nil || t.cached {
+	if err != nil || t.emitter != nil || t.cached {
 		return Fail(t.operator, processor.Process, err)
 	}
 	return forward(t.next, serde.Windowed[K]{Key: key, Start: start, End: end}, row[V]{at: end}, old, h)
@@ -212,7 +210,7 @@ func OpenSessionRows[K, V any](e *Env, s State[K, V]) (Lookup[serde.Windowed[K],
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
 	return func(key serde.Windowed[K], asOf int64) (V, int64, bool, error) {
-		if asOf != Told {
+		if asOf != LastForwarded {
 			if v, ok, err := w.Get(key.Key, key.Start, key.End); ok || err != nil {
 				return v, key.End, ok, err
 			}

@@ -5,13 +5,12 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Slide folds the records of each key into a row for each window [s, s+diff],
-// both ends included, that a record begins or ends: the window of a record ends
-// at it, and one starts right after it if that would hold a record.
+// Slide aggregates the records of each key into sliding windows [s, s+diff], inclusive at both ends. Each record
+// defines a left window that ends at its timestamp, and a right window that starts just after it and exists only if it
+// contains a record.
 //
-// Windows with the same records in them are one, so a new window starts from the
-// row of the window whose records are all in it, and no record is read twice.
-// Records with a null key or value are dropped.
+// There is one window for each distinct set of records. A new window therefore starts from the aggregate of an
+// existing window whose records it contains, and no record is read twice. Records with a null key or value are dropped.
 func Slide[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], diff, grace int64, fold Fold[K, V, A]) Next[K, V] {
 	w := &slider[K, V, A]{e: e, operator: operator, rows: rows, diff: diff, fold: fold}
 	return func(r processor.Record[K, V]) error {
@@ -24,14 +23,14 @@ func Slide[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], diff, g
 			return nil
 		}
 		streamTime := rows.clock.Observe(r.Timestamp)
-		if w.closed = before(streamTime, grace); r.Timestamp+1+diff <= w.closed {
+		if w.closed = subTime(streamTime, grace); r.Timestamp+1+diff <= w.closed {
 			e.Drop(operator, Late)
 			return nil
 		}
 		if err := w.process(&r, streamTime-diff); err != nil {
 			return err
 		}
-		rows.clock.Keep()
+		rows.clock.Save()
 		return nil
 	}
 }
@@ -42,26 +41,25 @@ type slider[K, V, A any] struct {
 	operator string
 	rows     *WindowRows[K, A]
 	diff     int64
-	closed   int64 // windows that end before are closed
+	closed   int64 // windows that end before this time are closed
 	fold     Fold[K, V, A]
 	found    []statestore.Row[K, A]
 }
 
-// process takes a record that is on time for some window; latest is where the
-// newest window starts.
+// process handles a record that is on time for at least one window. latest is the start of the newest window.
 func (w *slider[K, V, A]) process(r *processor.Record[K, V], latest int64) (err error) {
 	if r.Timestamp < w.diff {
-		return w.early(r)
+		return w.addEarly(r)
 	}
-	if w.closed, err = w.rows.closed(w.closed, latest); err != nil {
+	if w.closed, err = w.rows.emitClosed(w.closed, latest); err != nil {
 		return err
 	}
 	return w.add(r)
 }
 
-// near leaves the windows of a key that matter to a record in found, by start:
-// those that hold it, the one right after it and those just before.
-func (w *slider[K, V, A]) near(r *processor.Record[K, V]) error {
+// fetchNearby loads the windows relevant to a record into w.found, ordered by start: those that contain the record,
+// the one just after it, and those just before it.
+func (w *slider[K, V, A]) fetchNearby(r *processor.Record[K, V]) error {
 	w.e.Enter(w.operator)
 	clear(w.found)
 	w.found = w.found[:0]
@@ -75,7 +73,7 @@ func (w *slider[K, V, A]) near(r *processor.Record[K, V]) error {
 	return nil
 }
 
-func (w *slider[K, V, A]) starts(at int64) bool {
+func (w *slider[K, V, A]) hasWindowAt(at int64) bool {
 	for i := range w.found {
 		if w.found[i].Start == at {
 			return true
@@ -84,30 +82,29 @@ func (w *slider[K, V, A]) starts(at int64) bool {
 	return false
 }
 
-// neighbours is what the windows around a record tell about the records there.
-type neighbours[A any] struct {
-	right    row[A] // the newest window that holds the record, before the record was added
-	left     row[A] // the newest window that ends before the record
-	previous int64  // time of the last record before this one, as far as it matters; -1 for none
-	twin     bool   // there was a record of this very time
+// neighbors is what the windows around a record reveal about adjacent records.
+type neighbors[A any] struct {
+	right     row[A] // the newest window that contains the record, as it was before the record was added
+	left      row[A] // the newest window that ends before the record
+	previous  int64  // timestamp of the previous record, if relevant; otherwise -1
+	duplicate bool   // an earlier record had the same timestamp
 }
 
-// add updates the windows that hold a record, and makes those that it begins or
-// ends.
+// add updates the windows that contain a record, and creates the windows that it defines.
 func (w *slider[K, V, A]) add(r *processor.Record[K, V]) error {
-	if err := w.near(r); err != nil {
+	if err := w.fetchNearby(r); err != nil {
 		return err
 	}
-	n, err := w.hold(r)
-	if err != nil || n.twin {
+	n, err := w.updateContaining(r)
+	if err != nil || n.duplicate {
 		return err
 	}
-	if n.previous >= 0 && n.previous+1+w.diff >= r.Timestamp && !w.starts(n.previous+1) {
+	if n.previous >= 0 && n.previous+1+w.diff >= r.Timestamp && !w.hasWindowAt(n.previous+1) {
 		if err := w.update(r, n.previous+1, row[A]{}); err != nil {
 			return err
 		}
 	}
-	if begin := r.Timestamp - w.diff; !w.starts(begin) {
+	if begin := r.Timestamp - w.diff; !w.hasWindowAt(begin) {
 		if n.previous < begin {
 			n.left = row[A]{}
 		}
@@ -115,11 +112,11 @@ func (w *slider[K, V, A]) add(r *processor.Record[K, V]) error {
 			return err
 		}
 	}
-	return w.right(r, n.right)
+	return w.createRightWindow(r, n.right)
 }
 
-// hold updates the windows that hold a record, the newest first.
-func (w *slider[K, V, A]) hold(r *processor.Record[K, V]) (n neighbours[A], err error) {
+// updateContaining updates the windows that contain a record, newest first.
+func (w *slider[K, V, A]) updateContaining(r *processor.Record[K, V]) (n neighbors[A], err error) {
 	n.previous = -1
 	begin := r.Timestamp - w.diff
 	for i := len(w.found) - 1; i >= 0; i-- {
@@ -139,17 +136,17 @@ func (w *slider[K, V, A]) hold(r *processor.Record[K, V]) (n neighbours[A], err 
 			return n, err
 		}
 		if f.Start == begin {
-			n.previous, n.twin = f.Timestamp, f.Timestamp >= r.Timestamp
+			n.previous, n.duplicate = f.Timestamp, f.Timestamp >= r.Timestamp
 			return n, nil
 		}
 	}
 	return n, nil
 }
 
-// early is add for a record whose window would start before the epoch. One
-// window [0, diff] holds all of those.
-func (w *slider[K, V, A]) early(r *processor.Record[K, V]) error {
-	if err := w.near(r); err != nil {
+// addEarly is add for a record whose left window would start before the epoch. The window [0, diff] contains all such
+// records.
+func (w *slider[K, V, A]) addEarly(r *processor.Record[K, V]) error {
+	if err := w.fetchNearby(r); err != nil {
 		return err
 	}
 	var all, right row[A]
@@ -175,10 +172,10 @@ func (w *slider[K, V, A]) early(r *processor.Record[K, V]) error {
 			}
 		}
 	}
-	if err := w.right(r, right); err != nil {
+	if err := w.createRightWindow(r, right); err != nil {
 		return err
 	}
-	if previous >= 0 && !w.starts(previous+1) {
+	if previous >= 0 && !w.hasWindowAt(previous+1) {
 		if err := w.update(r, previous+1, row[A]{}); err != nil {
 			return err
 		}
@@ -186,30 +183,30 @@ func (w *slider[K, V, A]) early(r *processor.Record[K, V]) error {
 	return w.update(r, 0, all)
 }
 
-// right makes the window right after a record if later records are in it: those
-// of the newest window that holds the record.
-func (w *slider[K, V, A]) right(r *processor.Record[K, V], later row[A]) error {
-	if !later.ok || later.at <= r.Timestamp || w.starts(r.Timestamp+1) {
+// createRightWindow creates the window just after a record, if there are later records. They are those of the newest
+// window that contains the record.
+func (w *slider[K, V, A]) createRightWindow(r *processor.Record[K, V], later row[A]) error {
+	if !later.ok || later.at <= r.Timestamp || w.hasWindowAt(r.Timestamp+1) {
 		return nil
 	}
 	return w.rows.put(r.Key, r.Timestamp+1, later, r.Headers)
 }
 
-// update folds a record into the row of a window, unless that is closed.
+// update folds a record into a window's row, unless the window is closed.
 func (w *slider[K, V, A]) update(r *processor.Record[K, V], start int64, from row[A]) error {
 	if start+w.diff < w.closed {
 		w.e.Drop(w.operator, Late)
 		return nil
 	}
 	w.e.Enter(w.operator)
-	return w.fold.into(w.rows, r, start, from)
+	return w.fold.putWindow(w.rows, r, start, from)
 }
 
 func rowOf[K, A any](f *statestore.Row[K, A]) row[A] {
 	return row[A]{value: f.Value, ok: true, at: f.Timestamp}
 }
 
-// reread returns a row anew: the fold may change the value that was read before.
+// reread reads a row again, because the fold may modify the value that was read first.
 func (w *slider[K, V, A]) reread(f *statestore.Row[K, A]) (row[A], error) {
 	value, at, ok, err := w.rows.store.Get(f.Key, f.Start)
 	return row[A]{value: value, ok: ok, at: at}, Fail(w.operator, processor.Process, err)

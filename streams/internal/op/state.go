@@ -8,18 +8,17 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// State says which store an operator keeps its rows in, and how they are
-// encoded. Changes of a cached store go on when it is flushed, those of others
-// at once.
+// State names an operator's store and its serdes. A cached store forwards changes when it is flushed; any other store
+// forwards them immediately.
 type State[K, V any] struct {
 	Operator string
 	Store    string
 	Key      serde.Serde[K]
 	Value    serde.Serde[V]
-	Old      bool // changes tell the old value, which those of a cached store do anyway
+	Old      bool // send old values with changes; a cached store always does
 }
 
-// Changelog is the topic that serdes of a store are told.
+// Changelog returns the name of a store's changelog topic, which is passed to its serdes.
 func Changelog(app, store string) string { return app + "-" + store + "-changelog" }
 
 // codec is a serde bound to the changelog topic of a store.
@@ -76,14 +75,14 @@ func OpenVersioned[K, V any](s processor.Stores, name string, key serde.Serde[K]
 	return v, nil
 }
 
-// row is the value of a key, if there is one, and its time.
+// row is the value of a key, if there is one, and its timestamp.
 type row[V any] struct {
 	value V
 	ok    bool
 	at    int64
 }
 
-// forward hands a change to what comes after.
+// forward sends a change downstream.
 func forward[K, V any](next Next[K, Change[V]], key K, now, old row[V], h []processor.Header) error {
 	return next(processor.Record[K, Change[V]]{
 		Key: key, Value: Change[V]{New: now.value, Old: old.value, HasOld: old.ok}, NullValue: !now.ok,
@@ -91,14 +90,13 @@ func forward[K, V any](next Next[K, Change[V]], key K, now, old row[V], h []proc
 	})
 }
 
-// onFlush forwards the changes that a cached store held back, with the headers that
-// were noted. A row that came and went between two flushes was never seen and is
-// not shown.
+// onFlush returns a flush listener that forwards the changes of a cached store with their cached headers. A row that
+// was inserted and deleted between two flushes is not forwarded.
 func onFlush[K, KR, V any](
-	e *Env, result *Result[K, V], notes *noted[K], next Next[KR, Change[V]], key func(*statestore.Change[K, V]) KR,
+	e *Env, result *Result[K, V], headerCache *headerCache[K], next Next[KR, Change[V]], key func(*statestore.Change[K, V]) KR,
 ) func(statestore.Change[K, V]) error {
 	return func(c statestore.Change[K, V]) error {
-		headers, err := notes.take(c.Key, c.Start, c.End)
+		headers, err := headerCache.pop(c.Key, c.Start, c.End)
 		if err != nil {
 			return Fail(result.Operator, processor.Process, err)
 		}
@@ -114,13 +112,13 @@ func onFlush[K, KR, V any](
 
 // Rows is the store of a table: key-value or versioned.
 type Rows[K, V any] struct {
-	operator string
-	e        *Env
-	kv       statestore.KeyValue[K, V]  // nil if versioned
-	versions statestore.Versioned[K, V] // nil if not
-	next     Next[K, Change[V]]         // nil if the flush forwards
-	old      bool                       // next wants old values
-	notes    *noted[K]                  // nil unless the flush forwards
+	operator    string
+	e           *Env
+	kv          statestore.KeyValue[K, V]  // nil if versioned
+	versions    statestore.Versioned[K, V] // nil if not
+	next        Next[K, Change[V]]         // nil if changes are forwarded on flush
+	old         bool                       // next needs old values
+	headerCache *headerCache[K]            // nil unless changes are forwarded on flush
 }
 
 // OpenTable opens the store of an operator, once for each task.
@@ -136,8 +134,8 @@ func OpenTable[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (*Rows[
 	}
 	t.kv, err = OpenKeyValue(e, s.Store, s.Key, s.Value)
 	if err == nil && raw.Spec().Cached {
-		t.next, t.notes = nil, newNoted(e, s, false)
-		err = t.kv.OnFlush(onFlush(e, newResult(e, s), t.notes, next, func(c *statestore.Change[K, V]) K { return c.Key }))
+		t.next, t.headerCache = nil, newHeaderCache(e, s, false)
+		err = t.kv.OnFlush(onFlush(e, newResult(e, s), t.headerCache, next, func(c *statestore.Change[K, V]) K { return c.Key }))
 	}
 	return t, Fail(s.Operator, processor.Process, err)
 }
@@ -154,18 +152,16 @@ func (t *Rows[K, V]) get(key K) (r row[V], err error) {
 	return r, Fail(t.operator, processor.Process, err)
 }
 
-// replaced returns the latest row of a key for the sake of those who want old
-// values, and nothing if nobody does or the cache remembers it. Its value is read
-// anew: a fold may have changed the one that it got.
-func (t *Rows[K, V]) replaced(key K) (row[V], error) {
+// oldRow returns the latest row of a key, to be sent as the old value. It returns an absent row if old values are not
+// needed or the cache tracks them. The row is read again because a fold may have modified the value that it received.
+func (t *Rows[K, V]) oldRow(key K) (row[V], error) {
 	if t.next == nil || !t.old {
 		return row[V]{}, nil
 	}
 	return t.get(key)
 }
 
-// put replaces the row of a key, or deletes it. A versioned table does not take
-// what is older than its history.
+// put replaces or deletes the row of a key. A versioned table drops updates that are older than its history retention.
 func (t *Rows[K, V]) put(key K, now, old row[V], h []processor.Header) error {
 	change := Change[V]{New: now.value}
 	if t.old {
@@ -175,7 +171,7 @@ func (t *Rows[K, V]) put(key K, now, old row[V], h []processor.Header) error {
 	if t.versions == nil {
 		err = t.set(key, now, h)
 	} else {
-		stored, change.Late, err = t.add(key, now)
+		stored, change.Late, err = t.putVersion(key, now)
 	}
 	switch {
 	case err != nil:
@@ -198,14 +194,14 @@ func (t *Rows[K, V]) set(key K, now row[V], h []processor.Header) error {
 	} else {
 		err = t.kv.DeleteAt(key, now.at)
 	}
-	if err != nil || t.notes == nil {
+	if err != nil || t.headerCache == nil {
 		return err
 	}
-	return t.notes.note(key, 0, 0, h)
+	return t.headerCache.put(key, 0, 0, h)
 }
 
-// add puts a version. It is late if there is a newer one.
-func (t *Rows[K, V]) add(key K, now row[V]) (stored, late bool, err error) {
+// putVersion writes a version of a row. late reports whether a newer version exists.
+func (t *Rows[K, V]) putVersion(key K, now row[V]) (stored, late bool, err error) {
 	var until int64
 	if now.ok {
 		until, stored, err = t.versions.Put(key, now.value, now.at)

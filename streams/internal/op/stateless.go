@@ -8,7 +8,7 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// Filter passes the records for which test answers want.
+// Filter forwards the records for which test returns want.
 func Filter[K, V any](e *Env, name string, test func(K, V) bool, want bool, next Next[K, V]) Next[K, V] {
 	return func(r processor.Record[K, V]) error {
 		e.Enter(name)
@@ -75,7 +75,7 @@ func SelectKey[K, V, K2 any](e *Env, name string, f func(K, V) K2, next Next[K2,
 	}
 }
 
-// Peek shows each record to f and passes it on.
+// Peek calls f for each record and forwards the record.
 func Peek[K, V any](e *Env, name string, f func(K, V), next Next[K, V]) Next[K, V] {
 	return func(r processor.Record[K, V]) error {
 		e.Enter(name)
@@ -84,7 +84,7 @@ func Peek[K, V any](e *Env, name string, f func(K, V), next Next[K, V]) Next[K, 
 	}
 }
 
-// Print writes each record as a line and ends the stream.
+// Print writes each record as a line. It is a terminal operator.
 func Print[K, V any](e *Env, name, label string, w io.Writer) Next[K, V] {
 	var line []byte
 	return func(r processor.Record[K, V]) error {
@@ -104,13 +104,13 @@ func appendText[T any](dst []byte, v T, null bool) []byte {
 	return fmt.Append(dst, v)
 }
 
-// Case is one way out of a [Split].
+// Case is one branch of a [Split].
 type Case[K, V any] struct {
-	Test func(K, V) bool // nil takes every record
+	Test func(K, V) bool // nil matches every record
 	Next Next[K, V]
 }
 
-// Split hands a record to the first case that takes it.
+// Split forwards a record to the first case that matches it.
 func Split[K, V any](e *Env, name string, cases []Case[K, V]) Next[K, V] {
 	return func(r processor.Record[K, V]) error {
 		e.Enter(name)
@@ -124,8 +124,7 @@ func Split[K, V any](e *Env, name string, cases []Case[K, V]) Next[K, V] {
 	}
 }
 
-// DropNullKeys stands before a repartition topic, where a record without a key
-// has no partition to go to.
+// DropNullKeys drops records with a null key. It precedes a repartition topic, where such records have no partition.
 func DropNullKeys[K, V any](e *Env, name string, next Next[K, V]) Next[K, V] {
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {

@@ -8,20 +8,19 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Suppression is how long changes are held back.
+// Suppression configures how long changes are suppressed.
 type Suppression[K any] struct {
-	Wait      int64                               // stream time that passes before a change goes on
-	Time      func(key K, recordTime int64) int64 // the moment from which it waits
-	Records   int64                               // room for so many rows
-	Bytes     int64                               // and so many bytes
-	EmitEarly bool                                // let the oldest go when there is no room; else fail
-	Final     bool                                // rows that are gone when their time comes are nobody's news
+	Wait      int64                               // stream time to wait before a change is forwarded
+	Time      func(key K, recordTime int64) int64 // returns the time at which the wait starts
+	Records   int64                               // maximum number of buffered rows
+	Bytes     int64                               // maximum size of the buffer
+	EmitEarly bool                                // when the buffer is full, emit the oldest row instead of failing
+	Final     bool                                // emit final results only, so drop tombstones
 }
 
-// Suppress holds changes of a table back and lets only the last one of each key
-// go on, in the order of their time and then of their keys. A key keeps the
-// place of its first change. The buffer is a store with a changelog, so nothing
-// that waits is lost.
+// Suppress buffers the changes of a table and forwards only the last change of each key, ordered by time and then by
+// key. A key's position is that of its first buffered change. The buffer is a store with a changelog, so suppressed
+// changes survive a restart.
 func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, Change[V]]) (Next[K, Change[V]], error) {
 	b, err := openBuffer(e, s.Store, by.Bytes < math.MaxInt64)
 	if err != nil {
@@ -30,7 +29,7 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 	topic := Changelog(e.ApplicationID(), s.Store)
 	return (&suppressor[K, V]{
 		e: e, operator: s.Operator, key: codec[K]{s.Key, topic}, value: codec[V]{s.Value, topic},
-		by: by, buffer: b, clock: OpenClock(e, timeOf(s.Store)), next: next, result: newResult(e, s),
+		config: by, buffer: b, clock: OpenClock(e, clockMark(s.Store)), next: next, result: newResult(e, s),
 	}).process, nil
 }
 
@@ -39,7 +38,7 @@ type suppressor[K, V any] struct {
 	operator string
 	key      codec[K]
 	value    codec[V]
-	by       Suppression[K]
+	config   Suppression[K]
 	buffer   *buffer
 	clock    *Clock
 	next     Next[K, Change[V]]
@@ -49,13 +48,13 @@ type suppressor[K, V any] struct {
 func (s *suppressor[K, V]) process(r processor.Record[K, Change[V]]) error {
 	s.e.Enter(s.operator)
 	streamTime := s.clock.Observe(r.Timestamp)
-	if err := s.hold(&r); err != nil {
+	if err := s.bufferChange(&r); err != nil {
 		return Fail(s.operator, processor.Process, err)
 	}
 	for {
-		key, w, ok, err := s.buffer.next(before(streamTime, s.by.Wait), s.by.Records, s.by.Bytes, s.by.EmitEarly)
+		key, w, ok, err := s.buffer.next(subTime(streamTime, s.config.Wait), s.config.Records, s.config.Bytes, s.config.EmitEarly)
 		if err != nil || !ok {
-			s.clock.Keep()
+			s.clock.Save()
 			return Fail(s.operator, processor.Process, err)
 		}
 		if err := s.emit(key, &w); err != nil {
@@ -64,8 +63,8 @@ func (s *suppressor[K, V]) process(r processor.Record[K, Change[V]]) error {
 	}
 }
 
-// hold lets a change wait, in the place of one of its key that waits already.
-func (s *suppressor[K, V]) hold(r *processor.Record[K, Change[V]]) error {
+// bufferChange buffers a change, replacing any buffered change of the same key.
+func (s *suppressor[K, V]) bufferChange(r *processor.Record[K, Change[V]]) error {
 	b, err := s.key.Append(nil, r.Key)
 	if err != nil {
 		return err
@@ -73,11 +72,11 @@ func (s *suppressor[K, V]) hold(r *processor.Record[K, Change[V]]) error {
 	key := string(b)
 	w, ok, err := s.buffer.rows.Get(key)
 	if err == nil && !ok {
-		w.at = s.by.Time(r.Key, r.Timestamp)
+		w.at = s.config.Time(r.Key, r.Timestamp)
 		w.prior, err = s.encode(r.Value.Old, r.Value.HasOld)
 	}
 	if err == nil {
-		w.now, err = s.encode(r.Value.New, !r.NullValue)
+		w.value, err = s.encode(r.Value.New, !r.NullValue)
 	}
 	if err != nil {
 		return err
@@ -93,13 +92,13 @@ func (s *suppressor[K, V]) encode(value V, ok bool) ([]byte, error) {
 	return s.value.Append([]byte{}, value)
 }
 
-// emit lets a row go on that waits no more. One that cannot be read stays in the store.
-func (s *suppressor[K, V]) emit(key string, w *waiting) error {
+// emit forwards a row that is due. A row that cannot be deserialized stays in the store.
+func (s *suppressor[K, V]) emit(key string, w *bufferedRow) error {
 	k, err := s.key.Decode([]byte(key))
 	if err != nil {
 		return Fail(s.operator, processor.Process, err)
 	}
-	now, err := decodeRow(s.value, w.now, w.time)
+	now, err := decodeRow(s.value, w.value, w.time)
 	if err != nil {
 		return Fail(s.operator, processor.Process, err)
 	}
@@ -107,7 +106,7 @@ func (s *suppressor[K, V]) emit(key string, w *waiting) error {
 	if err == nil {
 		err = s.buffer.remove(key, w)
 	}
-	if err != nil || s.by.Final && !now.ok {
+	if err != nil || s.config.Final && !now.ok {
 		return Fail(s.operator, processor.Process, err)
 	}
 	s.result.set(k, now, w.headers)
@@ -123,10 +122,9 @@ func decodeRow[V any](c codec[V], value []byte, at int64) (r row[V], err error) 
 	return r, err
 }
 
-// SuppressRows returns the lookup of a table behind a suppression: what is held
-// back is not seen yet.
+// SuppressRows returns the lookup of a suppressed table. Changes that are still buffered are not visible.
 func SuppressRows[K, V any](e *Env, s State[K, V], parent Lookup[K, V]) (Lookup[K, V], error) {
-	rows, err := openWaiting(e, s.Store)
+	rows, err := openBufferStore(e, s.Store)
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
@@ -145,8 +143,8 @@ func SuppressRows[K, V any](e *Env, s State[K, V], parent Lookup[K, V]) (Lookup[
 	}, nil
 }
 
-// EndOfWindow is the moment from which final results wait.
+// EndOfWindow is the [Suppression.Time] for final results.
 func EndOfWindow[K any](key serde.Windowed[K], _ int64) int64 { return key.End }
 
-// TimeOfRecord is the moment from which changes with a time limit wait.
+// TimeOfRecord is the [Suppression.Time] for suppression with a time limit.
 func TimeOfRecord[K any](_ K, recordTime int64) int64 { return recordTime }

@@ -20,12 +20,12 @@ func (oneStore) ApplicationID() string                    { return "app" }
 func (h oneStore) Store(string) (statestore.Store, error) { return h.store, nil }
 func (oneStore) Remembered(string) (int64, bool)          { return 0, false }
 
-// unreadable writes text that nobody reads.
+// unreadable is a serde whose Decode always fails.
 type unreadable struct{ serde.Serde[string] }
 
 func (unreadable) Decode(string, []byte) (string, error) { return "", errors.ErrUnsupported }
 
-func TestSuppressedRowThatCannotBeReadStays(t *testing.T) {
+func TestUndecodableSuppressedRowStaysInStore(t *testing.T) {
 	db, err := statestore.Memory().Open("")
 	if err != nil {
 		t.Fatal(err)
@@ -37,18 +37,18 @@ func TestSuppressedRowThatCannotBeReadStays(t *testing.T) {
 	e := NewEnv(oneStore{store: store})
 	process, err := Suppress(e, State[string, string]{Operator: "o", Store: "s", Key: serde.String(), Value: unreadable{serde.String()}},
 		Suppression[string]{Time: TimeOfRecord[string], Bytes: math.MaxInt64, EmitEarly: true},
-		func(processor.Record[string, Change[string]]) error { t.Error("it went on"); return nil })
+		func(processor.Record[string, Change[string]]) error { t.Error("the row was forwarded"); return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := process(processor.Record[string, Change[string]]{Key: "k", Value: Change[string]{New: "v"}}); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("error %v", err)
 	}
-	rows, err := openWaiting(e, "s")
+	rows, err := openBufferStore(e, "s")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if w, ok, err := rows.Get("k"); !ok || err != nil || string(w.now) != "v" {
+	if w, ok, err := rows.Get("k"); !ok || err != nil || string(w.value) != "v" {
 		t.Errorf("row %+v, %v, %v", w, ok, err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// User runs a processor of the user, and is the context that it sees.
+// User runs a user-defined processor.
 type User[KI, VI, KO, VO any] struct {
 	e      *Env
 	name   string
@@ -23,13 +23,13 @@ func NewUser[KI, VI, KO, VO any](e *Env, name string, stores []string, p process
 	return &User[KI, VI, KO, VO]{e: e, name: name, stores: stores, p: p, next: next}
 }
 
-// Init initialises the processor.
+// Init initializes the processor.
 func (u *User[KI, VI, KO, VO]) Init() error {
 	u.e.Enter(u.name)
 	return Fail(u.name, processor.Process, u.p.Init(newUserContext(u.e, u.name, u.stores, u.next)))
 }
 
-// Process hands one record to the processor.
+// Process passes one record to the processor.
 func (u *User[KI, VI, KO, VO]) Process(r processor.Record[KI, VI]) error {
 	u.e.Enter(u.name)
 	return Fail(u.name, processor.Process, u.p.Process(r))
@@ -47,7 +47,7 @@ type userContext[K, V any] struct {
 	name   string
 	stores []string
 	next   Next[K, V]
-	result *Result[K, V] // what a punctuation forwards
+	result *Result[K, V] // for records that a punctuation forwards
 }
 
 func newUserContext[K, V any](e *Env, name string, stores []string, next Next[K, V]) userContext[K, V] {
@@ -57,7 +57,7 @@ func newUserContext[K, V any](e *Env, name string, stores []string, next Next[K,
 // Drop counts a record that the processor drops.
 func (c userContext[K, V]) Drop(reason string) { c.drop(c.name, reason, "") }
 
-// Forward hands r to the operators downstream.
+// Forward sends r downstream.
 func (c userContext[K, V]) Forward(r processor.Record[K, V]) error {
 	if c.punctuating && c.emitting == nil {
 		c.result.Record = r
@@ -68,12 +68,12 @@ func (c userContext[K, V]) Forward(r processor.Record[K, V]) error {
 	return err
 }
 
-// Schedule calls f every so often.
+// Schedule calls f periodically.
 func (c userContext[K, V]) Schedule(every time.Duration, t processor.PunctuationType, f func(now int64) error) (cancel func()) {
 	return c.Env.Schedule(c.name, every, t, f)
 }
 
-// Commit asks for a commit.
+// Commit requests a commit.
 func (c userContext[K, V]) Commit() { c.RequestCommit() }
 
 // Store returns a store that the processor is connected to.
@@ -84,12 +84,12 @@ func (c userContext[K, V]) Store(name string) (statestore.Store, error) {
 	return c.Host.Store(name)
 }
 
-// Fixed runs a processor of the user that keeps keys.
+// Fixed runs a user-defined fixed-key processor.
 type Fixed[K, V, V2 any] struct {
-	user userContext[K, V2]
-	p    processor.FixedProcessor[K, V, V2]
-	of   processor.Record[K, V] // what is processed
-	busy bool                   // within Process
+	user   userContext[K, V2]
+	p      processor.FixedProcessor[K, V, V2]
+	record processor.Record[K, V] // the record in progress
+	busy   bool                   // within Process
 }
 
 // NewFixed returns the operator for p, which may open only these stores.
@@ -97,16 +97,16 @@ func NewFixed[K, V, V2 any](e *Env, name string, stores []string, p processor.Fi
 	return &Fixed[K, V, V2]{user: newUserContext(e, name, stores, next), p: p}
 }
 
-// Init initialises the processor.
+// Init initializes the processor.
 func (f *Fixed[K, V, V2]) Init() error {
 	f.user.Enter(f.user.name)
 	return Fail(f.user.name, processor.Process, f.p.Init(fixedContext[K, V, V2]{f.user, f}))
 }
 
-// Process hands one record to the processor.
+// Process passes one record to the processor.
 func (f *Fixed[K, V, V2]) Process(r processor.Record[K, V]) error {
 	f.user.Enter(f.user.name)
-	f.of, f.busy = r, true
+	f.record, f.busy = r, true
 	defer func() { f.busy = false }()
 	return Fail(f.user.name, processor.Process, f.p.Process(r))
 }
@@ -123,35 +123,35 @@ type fixedContext[K, V, V2 any] struct {
 	f *Fixed[K, V, V2]
 }
 
-// Forward hands a value to the operators downstream.
+// Forward sends a value downstream.
 func (c fixedContext[K, V, V2]) Forward(value V2) error {
 	if !c.f.busy {
 		return processor.ErrNoKey
 	}
-	return c.userContext.Forward(WithValue(c.f.of, value))
+	return c.userContext.Forward(WithValue(c.f.record, value))
 }
 
-// ForwardNull hands a null value to the operators downstream.
+// ForwardNull sends a null value downstream.
 func (c fixedContext[K, V, V2]) ForwardNull() error {
 	if !c.f.busy {
 		return processor.ErrNoKey
 	}
-	r := WithValue(c.f.of, *new(V2))
+	r := WithValue(c.f.record, *new(V2))
 	r.NullValue = true
 	return c.userContext.Forward(r)
 }
 
-// ForwardAt hands a value to the operators downstream, at another time.
+// ForwardAt sends a value downstream with a different timestamp and headers.
 func (c fixedContext[K, V, V2]) ForwardAt(value V2, timestamp int64, headers []processor.Header) error {
 	if !c.f.busy {
 		return processor.ErrNoKey
 	}
-	r := WithValue(c.f.of, value)
+	r := WithValue(c.f.record, value)
 	r.Timestamp, r.Headers = timestamp, headers
 	return c.userContext.Forward(r)
 }
 
-// Transform runs a row transformer of the user.
+// Transform runs a user-defined row transformer.
 type Transform[K, V, V2 any] struct {
 	e      *Env
 	name   string
@@ -164,13 +164,13 @@ func NewTransform[K, V, V2 any](e *Env, name string, stores []string, t processo
 	return &Transform[K, V, V2]{e: e, name: name, stores: stores, t: t}
 }
 
-// Init initialises the transformer.
+// Init initializes the transformer.
 func (r *Transform[K, V, V2]) Init() error {
 	r.e.Enter(r.name)
 	return Fail(r.name, processor.Process, r.t.Init(userContext[K, V2]{Env: r.e, name: r.name, stores: r.stores}))
 }
 
-// Each is an [Each].
+// Apply is a [RowFunc] that calls the transformer.
 func (r *Transform[K, V, V2]) Each(key K, value V, ok bool) (V2, bool, error) {
 	r.e.Enter(r.name)
 	v, ok, err := r.t.Transform(key, value, ok)

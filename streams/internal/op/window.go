@@ -8,46 +8,42 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// NoEnd is the grace of windows that never close, and the size of windows that
-// never end, in milliseconds.
+// NoEnd is an infinite grace period or window size, in milliseconds.
 const NoEnd int64 = math.MaxInt64
 
-// Windows is how time is cut, in milliseconds. An advance of 0 makes one window
-// that starts at Start and never ends.
+// Windows defines time windows, in milliseconds. An Advance of 0 means one unlimited window that starts at Start.
 type Windows struct{ Start, Size, Advance, Grace int64 }
 
-// first returns the start of the earliest window that holds a time.
-func (w Windows) first(at int64) int64 {
+// firstStart returns the start of the earliest window that contains the timestamp at.
+func (w Windows) firstStart(at int64) int64 {
 	return max(0, at-w.Size+w.Advance) / w.Advance * w.Advance
 }
 
-// closed returns the time at or before which a window has to end to be closed,
-// when stream time is at.
-func (w Windows) closed(at int64) int64 { return before(at, w.Grace) }
+// closeTime returns the close time for the stream time at. Windows that end at or before it are closed.
+func (w Windows) closeTime(at int64) int64 { return subTime(at, w.Grace) }
 
-// before returns at less some time, the beginning of time at the earliest.
-func before(at, by int64) int64 {
+// subTime returns at-by, saturating at MinInt64.
+func subTime(at, by int64) int64 {
 	if by == NoEnd || at < math.MinInt64+by {
 		return math.MinInt64
 	}
 	return at - by
 }
 
-// after returns at and some time more, the end of time at the latest.
-func after(at, by int64) int64 {
+// addTime returns at+by, saturating at NoEnd.
+func addTime(at, by int64) int64 {
 	if at > NoEnd-by {
 		return NoEnd
 	}
 	return at + by
 }
 
-// Window folds the records of each key into a row for each window that they
-// fall into. A record raises stream time first, then is judged window by window:
-// too late for one it may still be on time for the next. Records with a null
-// value are folded like others.
+// Window aggregates the records of each key into one row per window. A record first advances stream time and is then
+// checked against each of its windows, so it may be late for one and on time for the next. Records with a null value
+// are aggregated like any other.
 func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Windows, fold Fold[K, V, A]) Next[K, V] {
 	if w.Advance == 0 {
-		return endless(e, operator, rows, w.Start, fold)
+		return unlimitedWindow(e, operator, rows, w.Start, fold)
 	}
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
@@ -55,11 +51,11 @@ func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Wind
 			return nil
 		}
 		streamTime := rows.clock.Observe(r.Timestamp)
-		closed, err := rows.closed(w.closed(streamTime), streamTime/w.Advance*w.Advance)
+		closed, err := rows.emitClosed(w.closeTime(streamTime), streamTime/w.Advance*w.Advance)
 		if err != nil {
 			return err
 		}
-		for start := w.first(r.Timestamp); start <= r.Timestamp; start += w.Advance {
+		for start := w.firstStart(r.Timestamp); start <= r.Timestamp; start += w.Advance {
 			if start+w.Size <= closed {
 				e.Drop(operator, Late)
 				continue
@@ -68,13 +64,13 @@ func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Wind
 				return err
 			}
 		}
-		rows.clock.Keep()
+		rows.clock.Save()
 		return nil
 	}
 }
 
-// endless is Window over one window without end.
-func endless[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], start int64, fold Fold[K, V, A]) Next[K, V] {
+// unlimitedWindow is Window for a single window that never ends.
+func unlimitedWindow[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], start int64, fold Fold[K, V, A]) Next[K, V] {
 	return func(r processor.Record[K, V]) error {
 		switch {
 		case r.NullKey:
@@ -95,12 +91,11 @@ func update[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], r *pro
 	if err != nil {
 		return Fail(operator, processor.Process, err)
 	}
-	return fold.into(rows, r, start, row[A]{value: old, ok: has, at: at})
+	return fold.putWindow(rows, r, start, row[A]{value: old, ok: has, at: at})
 }
 
-// into makes the row of a window: from is what the fold starts with and may
-// change.
-func (f Fold[K, V, A]) into(rows *WindowRows[K, A], r *processor.Record[K, V], start int64, from row[A]) error {
+// putWindow folds a record into from, which the fold may modify, and writes the result as the window's row.
+func (f Fold[K, V, A]) putWindow(rows *WindowRows[K, A], r *processor.Record[K, V], start int64, from row[A]) error {
 	agg, ok := f(r.Key, r.Value, r.NullValue, from.value, from.ok)
 	at := r.Timestamp
 	if from.ok {
@@ -109,24 +104,23 @@ func (f Fold[K, V, A]) into(rows *WindowRows[K, A], r *processor.Record[K, V], s
 	return rows.put(r.Key, start, row[A]{value: agg, ok: ok, at: at}, r.Headers)
 }
 
-// WindowRows is the window store of an operator, and what comes after it.
+// WindowRows is an operator's window store together with its downstream operators.
 type WindowRows[K, V any] struct {
-	e        *Env
-	operator string
-	clock    *Clock
-	size     int64
-	store    statestore.Window[K, V]
-	cached   bool
-	old      bool      // next wants old values, and no cache remembers them
-	notes    *noted[K] // nil unless cached
-	next     Next[serde.Windowed[K], Change[V]]
-	closing  *closing[K, V] // nil if every update goes on
+	e           *Env
+	operator    string
+	clock       *Clock
+	size        int64
+	store       statestore.Window[K, V]
+	cached      bool
+	old         bool            // next needs old values, and no cache tracks them
+	headerCache *headerCache[K] // nil unless cached
+	next        Next[serde.Windowed[K], Change[V]]
+	emitter     *closeEmitter[K, V] // nil if every update is forwarded
 }
 
-// OpenWindows opens the window store of an operator, once for each task. Its
-// windows end size after their start. Changes go on as they happen, or as the
-// cache is flushed; in a store that is held, each row goes on once, when its
-// window has closed.
+// OpenWindows opens an operator's window store, once per task. Windows end size after their start. Changes are
+// forwarded immediately or when the cache is flushed. If the store's spec has Held set, each row is instead forwarded
+// once, when its window has closed.
 func OpenWindows[K, V any](e *Env, s State[K, V], size int64, inclusive bool, next Next[serde.Windowed[K], Change[V]]) (*WindowRows[K, V], error) {
 	raw, err := e.Store(s.Store)
 	if err != nil {
@@ -138,38 +132,38 @@ func OpenWindows[K, V any](e *Env, s State[K, V], size int64, inclusive bool, ne
 	}
 	spec := raw.Spec()
 	t := &WindowRows[K, V]{
-		e: e, operator: s.Operator, clock: OpenClock(e, timeOf(s.Store)), size: size, store: store, cached: spec.Cached, old: s.Old && !spec.Cached && !spec.Held, next: next,
+		e: e, operator: s.Operator, clock: OpenClock(e, clockMark(s.Store)), size: size, store: store, cached: spec.Cached, old: s.Old && !spec.Cached && !spec.Held, next: next,
 	}
 	if spec.Cached {
-		t.notes = newNoted(e, s, false)
-		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.notes, next, func(c *statestore.Change[K, V]) serde.Windowed[K] {
+		t.headerCache = newHeaderCache(e, s, false)
+		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, func(c *statestore.Change[K, V]) serde.Windowed[K] {
 			return t.key(c.Key, c.Start)
 		}))
 	}
 	if spec.Held {
-		t.closing = newClosing(e, s, spec.RetentionMs, t.due, store.Expire, next)
-		if t.closing.offset = 1 - size; inclusive {
-			t.closing.offset = -size
+		t.emitter = newCloseEmitter(e, s, spec.RetentionMs, t.scan, store.Expire, next)
+		if t.emitter.offset = 1 - size; inclusive {
+			t.emitter.offset = -size
 		}
 	}
 	return t, Fail(s.Operator, processor.Process, err)
 }
 
 func (t *WindowRows[K, V]) key(key K, start int64) serde.Windowed[K] {
-	return serde.Windowed[K]{Key: key, Start: start, End: after(start, t.size)}
+	return serde.Windowed[K]{Key: key, Start: start, End: addTime(start, t.size)}
 }
 
-// closed emits what is due when windows up to a time have closed, and returns the
-// time up to which they have; see closing.run.
-func (t *WindowRows[K, V]) closed(closeTime, latest int64) (int64, error) {
-	if t.closing == nil {
+// emitClosed emits the windows that have closed by closeTime, and returns the time up to which windows are final. See
+// closeEmitter.run.
+func (t *WindowRows[K, V]) emitClosed(closeTime, latest int64) (int64, error) {
+	if t.emitter == nil {
 		return closeTime, nil
 	}
-	return t.closing.run(closeTime, latest)
+	return t.emitter.run(closeTime, latest)
 }
 
-// due reads the rows that start between two times.
-func (t *WindowRows[K, V]) due(from, to int64, add func(serde.Windowed[K], row[V]) error) error {
+// scan reads the rows whose windows start between from and to.
+func (t *WindowRows[K, V]) scan(from, to int64, add func(serde.Windowed[K], row[V]) error) error {
 	for r, err := range t.store.FetchAll(from, to, statestore.Ascending) {
 		if err == nil {
 			err = add(t.key(r.Key, r.Start), row[V]{value: r.Value, ok: true, at: r.Timestamp})
@@ -181,18 +175,18 @@ func (t *WindowRows[K, V]) due(from, to int64, add func(serde.Windowed[K], row[V
 	return nil
 }
 
-// replaced is that of [Rows].
-func (t *WindowRows[K, V]) replaced(key K, start int64) (r row[V], err error) {
+// oldRow is like the method of the same name on [Rows].
+func (t *WindowRows[K, V]) oldRow(key K, start int64) (r row[V], err error) {
 	if t.old {
 		r.value, r.at, r.ok, err = t.store.Get(key, start)
 	}
 	return r, err
 }
 
-// put replaces the row of a key and window, or deletes it. A row that the store has
-// dropped cannot be replaced: what it had counted is gone, so the record is late.
+// put replaces or deletes the row of a key and window. A row that the store has expired cannot be replaced, because its
+// aggregate is gone, so the record is dropped as late.
 func (t *WindowRows[K, V]) put(key K, start int64, now row[V], h []processor.Header) error {
-	old, err := t.replaced(key, start)
+	old, err := t.oldRow(key, start)
 	if err != nil {
 		return Fail(t.operator, processor.Process, err)
 	}
@@ -202,13 +196,13 @@ func (t *WindowRows[K, V]) put(key K, start int64, now row[V], h []processor.Hea
 	} else {
 		err = t.store.Delete(key, start, now.at)
 	}
-	if err == nil && t.notes != nil && stored {
-		err = t.notes.note(key, start, 0, h)
+	if err == nil && t.headerCache != nil && stored {
+		err = t.headerCache.put(key, start, 0, h)
 	}
 	if err == nil && !stored {
 		t.e.Drop(t.operator, Late)
 	}
-	if err != nil || !stored || t.closing != nil || t.cached {
+	if err != nil || !stored || t.emitter != nil || t.cached {
 		return Fail(t.operator, processor.Process, err)
 	}
 	return forward(t.next, t.key(key, start), now, old, h)

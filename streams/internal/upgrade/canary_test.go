@@ -11,9 +11,9 @@ import (
 	"github.com/weirstream/weir/internal/topology"
 )
 
-func TestAnInstanceThatTakesOverFromACanarySavesAgain(t *testing.T) {
+func TestInstanceResavesTopologyAfterCanary(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	running := s.save(version{})
 	s.create("app-" + firstStore + "-changelog")
 	s.put("app-" + firstStore + "-changelog")
@@ -29,9 +29,9 @@ func TestAnInstanceThatTakesOverFromACanarySavesAgain(t *testing.T) {
 	}
 }
 
-func TestSavingAgainOverARenamingDoesNotEndAnInstance(t *testing.T) {
+func TestResaveOverRenameDoesNotStopInstance(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	running := s.save(version{})
 	s.save(version{filter: true})
 	const renamed = "app-KSTREAM-AGGREGATE-STATE-STORE-0000000002-changelog"
@@ -40,7 +40,7 @@ func TestSavingAgainOverARenamingDoesNotEndAnInstance(t *testing.T) {
 	for range 2 {
 		must(t, running.BeforeOpen(t.Context()))
 	}
-	s.refused(version{}) // a start would leave the rows of the canary behind
+	s.refused(version{}) // a restart would abandon the canary's rows
 	must(t, s.guard(version{filter: true}).Check(t.Context()))
 
 	newer := &kgo.Record{Topic: "app" + topology.TopicSuffix, Key: []byte("topology"), Value: []byte(`{"format":2}`)}
@@ -48,9 +48,9 @@ func TestSavingAgainOverARenamingDoesNotEndAnInstance(t *testing.T) {
 	must(t, running.BeforeOpen(t.Context()))
 }
 
-func TestAStoreThatComesBackUnderAnotherNameIsReported(t *testing.T) {
+func TestStoreReaddedUnderNewNameIsReported(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	s.deploy(version{}, "1")
 	s.save(version{stateless: true})
 	warnings := func(v version) string {
@@ -74,15 +74,15 @@ func TestAStoreThatComesBackUnderAnotherNameIsReported(t *testing.T) {
 }
 
 // The old instance was out of the group while the new version started.
-func TestAnInstanceThatComesBackDoesNotRestoreRecordsOfAnotherShape(t *testing.T) {
+func TestRejoiningInstanceDoesNotRestoreIncompatibleRecords(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	old, next := version{store: "s"}, version{store: "s", window: time.Hour}
 	running := s.save(old)
 	s.save(next)
 	s.create("app-s-changelog")
 	s.put("app-s-changelog")
-	ids(t, running.BeforeOpen(t.Context()))
+	refusedIDs(t, running.BeforeOpen(t.Context()))
 	must(t, s.guard(next).Check(t.Context()))
 	s.refused(old)
 }

@@ -16,25 +16,25 @@ import (
 // Dialer is [runtime.WorkerOptions.Dial].
 type Dialer = func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error)
 
-// Dial lets the commits of a worker carry the topology if its topic cannot be used.
+// Dial wraps dial so that a worker's commits carry the snapshot if the topology topic cannot be used.
 func (g *Guard) Dial(dial Dialer) Dialer {
 	return func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
 		log, err := dial(ctx, r, topics)
 		if err != nil {
 			return nil, err
 		}
-		return &attaching{log, g}, nil
+		return &snapshotLog{log, g}, nil
 	}
 }
 
-type attaching struct {
+type snapshotLog struct {
 	runtime.Log
 	g *Guard
 }
 
 // Commit implements runtime.Log. Every offset gets the snapshot, because each commit
 // replaces the metadata, and any partition may be the only one that has records.
-func (a *attaching) Commit(ctx context.Context, offsets []runtime.Offset) error {
+func (a *snapshotLog) Commit(ctx context.Context, offsets []runtime.Offset) error {
 	trailer := a.g.trailer.Load()
 	if trailer == nil {
 		return a.Log.Commit(ctx, offsets)

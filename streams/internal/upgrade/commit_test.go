@@ -21,8 +21,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// deniedConn stands for a Kafka whose ACLs lack one topic, since Weir's broker has no ACLs.
-// It makes the name invalid, and changes the broker's error to TOPIC_AUTHORIZATION_FAILED.
+// deniedConn simulates a Kafka cluster whose ACLs deny one topic, since Weir's broker has no ACLs. It makes the topic
+// name invalid in requests, and changes the broker's error to TOPIC_AUTHORIZATION_FAILED.
 type deniedConn struct {
 	net.Conn
 	topic string
@@ -55,9 +55,9 @@ func deny(topic string) kgo.Opt {
 	})
 }
 
-func TestWithoutTheRightToItsTopicAnAppIsStillProtected(t *testing.T) {
+func TestAppIsProtectedWithoutACLForTopologyTopic(t *testing.T) {
 	t.Parallel()
-	s := siteOn(t, testcluster.Start(t), deny("app"+topology.TopicSuffix))
+	s := newFixtureOn(t, testcluster.Start(t), deny("app"+topology.TopicSuffix))
 	s.deploy(version{store: "s", window: time.Minute}, "1")
 	s.deploy(version{store: "other"}, "1")
 	s.refused(version{store: "s", window: time.Hour})
@@ -70,30 +70,30 @@ func TestWithoutTheRightToItsTopicAnAppIsStillProtected(t *testing.T) {
 		t.Fatal("the topic was not denied")
 	}
 
-	s.cluster.Options = nil // with the right, the topology moves to its topic and outlives the offsets
+	s.cluster.Options = nil // once authorized, the app saves the topology to its topic, where it outlives the offsets
 	s.save(version{store: "other"})
 	_, err = s.adm.DeleteGroup(t.Context(), "app")
 	must(t, err)
 	s.refused(version{store: "s", window: time.Hour})
 }
 
-func TestAnOldTopicThatMayNotBeReadCountsAsData(t *testing.T) {
+func TestUnauthorizedOldTopicCountsAsData(t *testing.T) {
 	t.Parallel()
-	s := siteOn(t, testcluster.Start(t), deny("app-"+firstStore+"-changelog"))
+	s := newFixtureOn(t, testcluster.Start(t), deny("app-"+firstStore+"-changelog"))
 	s.save(version{})
 	s.save(version{filter: true, accept: s.refused(version{filter: true})})
 }
 
-func TestBrokersWithLittleRoomForMetadataDoNotStopTheApp(t *testing.T) {
+func TestSmallOffsetMetadataLimitDoesNotStopApp(t *testing.T) {
 	t.Parallel()
-	s := siteOn(t, testcluster.StartWith(t, map[string]string{"offset.metadata.max.bytes": "64"}), deny("app"+topology.TopicSuffix))
+	s := newFixtureOn(t, testcluster.StartWith(t, map[string]string{"offset.metadata.max.bytes": "64"}), deny("app"+topology.TopicSuffix))
 	s.deploy(version{}, "1")
 }
 
 // A release without saved topologies would read the topic after a rollback.
-func TestNoTopicIsMadeThatAPatternMatches(t *testing.T) {
+func TestTopologyTopicIsNotCreatedIfPatternMatchesIt(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	b := streams.NewBuilder()
 	streams.GroupByKey(streams.FromPattern(b, regexp.MustCompile("app.*"), serde.String(), serde.String())).Count()
 	built, err := b.Build()
@@ -105,7 +105,7 @@ func TestNoTopicIsMadeThatAPatternMatches(t *testing.T) {
 	if got := s.topics(); len(got) != 2 {
 		t.Errorf("topics %v", got)
 	}
-	bound, err := built.Graph().Bind("app", []string{"app-in", "app" + topology.TopicSuffix}) // made by a version without the pattern
+	bound, err := built.Graph().Bind("app", []string{"app-in", "app" + topology.TopicSuffix}) // created by a version without the pattern
 	must(t, err)
 	if got := bound.Sources(); !slices.Equal(got, []string{"app-in"}) {
 		t.Errorf("the pattern reads %v", got)
@@ -114,7 +114,7 @@ func TestNoTopicIsMadeThatAPatternMatches(t *testing.T) {
 
 func TestASnapshotSurvivesAResetOfOffsets(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	s.deploy(version{}, "1")
 	start := kadm.Offsets{}
 	start.AddOffset("in", 0, 0, -1)

@@ -1,12 +1,10 @@
-// Package upgrade keeps an application from running on data that its topology would
-// misread or leave behind.
+// Package upgrade prevents an application from running on data that its topology would misread or abandon.
 //
-// A [Guard] compares the topology with the saved one twice. The check at the start
-// changes nothing unless it passes, so a refused instance does not disturb those that
-// run. The second check comes when the instance is about to open its first task, since
-// an old instance may have written in between, and only then is the topology saved.
-// While two versions run, the saved topology is that of the last instance to open tasks.
-// Two versions that would misread each other's records in one topic never run together.
+// A [Guard] compares the topology with the saved one twice. The startup check changes nothing unless it passes, so a
+// refused instance does not disturb running ones. The second check runs when the instance is about to open its first
+// task, because an old instance may have written in the meantime, and only then is the topology saved. While two
+// versions run, the saved topology is that of the last instance to open tasks. Two versions that would misread each
+// other's records in a topic never run together.
 package upgrade
 
 import (
@@ -33,12 +31,12 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
-// Options is what a [Guard] needs. All fields but Accept are required.
+// Options configures a [Guard]. All fields except Accept are required.
 type Options struct {
 	ApplicationID  string
-	Cluster        kafka.Cluster // with a logger
-	Process        string        // the instance ids of this process begin with it
-	Accept         []string      // ids of changes
+	Cluster        kafka.Cluster // must have a logger
+	Process        string        // prefix of this process's group instance ids
+	Accept         []string      // ids of accepted changes
 	Replication    int16
 	SessionTimeout time.Duration
 	// Uses reports whether a member of the group may use a topic, and returns its [Guard.Version].
@@ -51,14 +49,14 @@ type Guard struct {
 	app      *saved.App
 	log      *slog.Logger
 	next     topology.Snapshot
-	noTopic  bool                   // a pattern matches the topic, and releases that do not know it would read it
-	trailer  atomic.Pointer[[]byte] // for the metadata of commits, if the topic cannot be used
+	noTopic  bool                   // the topology reads or writes the topology topic's name, so older releases would treat it as a user topic
+	trailer  atomic.Pointer[[]byte] // appended to commit metadata if the topology topic cannot be used
 	tooLarge sync.Once
 
-	mu       sync.Mutex
-	saved    *topology.Snapshot // nil before the first task opens
-	blocked  time.Time          // since when other instances keep the tasks closed
-	attached int64              // the revision of the last trailer
+	mu           sync.Mutex
+	saved        *topology.Snapshot // nil before the first task opens
+	blockedSince time.Time          // when other instances started to block this one from opening tasks
+	attached     int64              // the revision of the last trailer
 }
 
 // NewGuard returns a guard, which connects at its first request.
@@ -75,7 +73,7 @@ func NewGuard(ctx context.Context, g *graph.Topology, o Options) (*Guard, error)
 	return &Guard{o: o, app: app, log: o.Cluster.Logger, next: Snapshot(g), noTopic: matched}, nil
 }
 
-// Close ends the connections.
+// Close closes the connections.
 func (g *Guard) Close() { g.app.Client.Close() }
 
 const (
@@ -84,8 +82,8 @@ const (
 	maxBackoff     = 2 * time.Second
 )
 
-// Check returns a [*topology.Error] if the topology does not fit the data. Otherwise it
-// deletes the topics of accepted changes that need it, so it comes before topics are created.
+// Check returns a [*topology.Error] if the topology is incompatible with the data. Otherwise it deletes the topics
+// that accepted changes make unreadable, so it must run before internal topics are created.
 func (g *Guard) Check(ctx context.Context) error {
 	if _, _, err := g.app.TopicID(ctx, g.app.Topic()); err != nil && !saved.Denied(err) {
 		return fmt.Errorf("describe topic %s: %w", g.app.Topic(), err) // a wrong address is not retried
@@ -97,7 +95,7 @@ func (g *Guard) Check(ctx context.Context) error {
 		if !errors.Is(err, runtime.ErrRetry) {
 			return err
 		}
-		if running := (*runningError)(nil); errors.As(err, &running) && g.outlasted(start) {
+		if running := (*runningError)(nil); errors.As(err, &running) && g.sessionsExpired(start) {
 			return running
 		}
 		g.log.Warn("cannot check the topology yet", slog.Any("error", err))
@@ -107,7 +105,7 @@ func (g *Guard) Check(ctx context.Context) error {
 	}
 }
 
-// attempt runs f with a timeout, and marks the errors that may pass as [runtime.ErrRetry].
+// attempt runs f with a timeout, and wraps retriable errors in [runtime.ErrRetry].
 func (g *Guard) attempt(ctx context.Context, f func(context.Context) error) error {
 	limited, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -119,13 +117,13 @@ func (g *Guard) attempt(ctx context.Context, f func(context.Context) error) erro
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errors.As(err, &running):
-	case errors.Is(err, topology.ErrIncompatible), errors.Is(err, topology.ErrFormat), errors.Is(err, saved.ErrResetting), final(err):
+	case errors.Is(err, topology.ErrIncompatible), errors.Is(err, topology.ErrFormat), errors.Is(err, saved.ErrResetting), isFatal(err):
 		return err
 	}
 	return fmt.Errorf("%w: %w", runtime.ErrRetry, err)
 }
 
-// result is the outcome of a comparison that refuses nothing.
+// result is the outcome of a comparison.
 type result struct {
 	old         topology.Snapshot
 	inTopic     bool
@@ -145,7 +143,7 @@ func (g *Guard) compare(ctx context.Context) (*result, error) {
 		if r.inTopic = inTopic; refusal == nil && len(r.delete) == 0 {
 			return r, nil
 		}
-		// The data may be that of an instance of this topology which has saved it since.
+		// Another instance of this version may have saved its topology and written the data since the load.
 		if old, inTopic, err = g.app.LoadToStart(ctx); err == nil && old.Revision == r.old.Revision {
 			return r, refusal
 		}
@@ -153,9 +151,9 @@ func (g *Guard) compare(ctx context.Context) (*result, error) {
 	return nil, err
 }
 
-// evaluate looks at the data behind changes from old.
+// evaluate decides which of the changes from old are refused, based on the data in their topics.
 func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot, found []topology.Finding) (*result, error) {
-	shared, err := g.sharedTopics(ctx, found) // before the data, since a member may write and then leave
+	shared, err := g.sharedTopics(ctx, found) // check members first, because one may write and then leave
 	if err != nil {
 		return nil, err
 	}
@@ -164,13 +162,13 @@ func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot, found []top
 	for _, f := range found {
 		topic, accepted := f.Old.Topic(g.app.ID), g.accepts(f)
 		id, data, err := g.hasData(ctx, &f.Old)
-		if saved.Denied(err) { // the rights have gone with the old name, but not the data
+		if saved.Denied(err) { // the ACLs for the old name may have been removed while the data remains
 			f.Description += " (assumed, as this user may not read topic " + topic + ")"
 			data, err = true, nil
 		}
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("look for records in topic %s: %w", topic, err)
+			return nil, fmt.Errorf("check for records in topic %s: %w", topic, err)
 		case !data && !accepted:
 			r.unconfirmed = append(r.unconfirmed, f)
 		case !data:
@@ -220,8 +218,8 @@ func (g *Guard) checkAtStart(ctx context.Context) error {
 	return nil
 }
 
-// deleteTopics deletes the topics of accepted changes, unless another instance could go
-// on writing records of the old topology to their successors.
+// deleteTopics deletes the topics of accepted changes. It fails if another instance is running, because that instance
+// could write records of the old topology to the recreated topics.
 func (g *Guard) deleteTopics(ctx context.Context, r *result) error {
 	others, err := g.others(ctx)
 	if err != nil {
@@ -240,10 +238,9 @@ func (g *Guard) deleteTopics(ctx context.Context, r *result) error {
 	return nil
 }
 
-// BeforeOpen is [runtime.WorkerOptions.BeforeOpen]. The first call checks again and
-// saves the topology. Later calls check the old topics of recent renamings, to which the
-// instance that gave the tasks up may have written, and save again if that instance
-// saved another topology.
+// BeforeOpen is [runtime.WorkerOptions.BeforeOpen]. The first call repeats the check and saves the topology. Later
+// calls check the old topics of recent renames, to which the tasks' previous owner may have written, and save again if
+// that instance saved a different topology.
 func (g *Guard) BeforeOpen(ctx context.Context) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -254,24 +251,24 @@ func (g *Guard) BeforeOpen(ctx context.Context) error {
 	err := g.attempt(ctx, check)
 	running := (*runningError)(nil)
 	if !errors.As(err, &running) {
-		g.blocked = time.Time{}
+		g.blockedSince = time.Time{}
 		return err
 	}
-	if g.blocked.IsZero() {
-		g.blocked = time.Now()
+	if g.blockedSince.IsZero() {
+		g.blockedSince = time.Now()
 	}
-	if g.outlasted(g.blocked) {
+	if g.sessionsExpired(g.blockedSince) {
 		return running
 	}
 	return err
 }
 
 func (g *Guard) checkAndSave(ctx context.Context) error {
-	r, err := g.compare(ctx) // also notices a reset that began before this instance joined
+	r, err := g.compare(ctx) // also detects a reset that started before this instance joined
 	if err != nil {
 		return err
 	}
-	if err := r.writtenSince(); err != nil {
+	if err := r.checkNoDeletions(); err != nil {
 		return err
 	}
 	return g.save(ctx, r)
@@ -284,8 +281,8 @@ func (g *Guard) checkAgain(ctx context.Context) error {
 	return g.resave(ctx)
 }
 
-// writtenSince returns an error if topics would have to be deleted, which only a start does.
-func (r *result) writtenSince() error {
+// checkNoDeletions returns an error if topics would have to be deleted, which is only done at startup.
+func (r *result) checkNoDeletions() error {
 	if len(r.delete) == 0 {
 		return nil
 	}
@@ -293,8 +290,7 @@ func (r *result) writtenSince() error {
 		topology.ErrIncompatible, strings.Join(slices.Sorted(maps.Keys(r.delete)), ", "))
 }
 
-// save makes this topology the saved one. An application that has never had an internal
-// topic saves nothing.
+// save saves this topology. An application that has never had an internal topic saves nothing.
 func (g *Guard) save(ctx context.Context, r *result) error {
 	s := r.old.Next(g.next, r.unconfirmed, time.Now())
 	same := s
@@ -311,21 +307,21 @@ func (g *Guard) save(ctx context.Context, r *result) error {
 	return nil
 }
 
-// resave replaces the topology of another version, such as a canary that has stopped.
-// Renamings are recorded as unconfirmed, so the next start looks at their data, and g.saved
-// stays, so they do not end this instance. It ends only if it would misread a topic of the
-// other version, which can have started while this instance was out of the group.
+// resave overwrites a topology saved by another version, such as a canary that has stopped. Renames are recorded as
+// unconfirmed, so that the next startup checks their data, and g.saved is unchanged, so that they do not stop this
+// instance. resave fails only if this instance would misread a topic of the other version, which may have started while
+// this instance was out of the group.
 func (g *Guard) resave(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, resaveTimeout)
 	defer cancel()
 	old, _, err := g.app.Load(limited)
-	// A later revision waits for the next commit, or the brokers have refused it as too large.
+	// If g.attached is newer, it is waiting for the next commit or the brokers rejected it as too large.
 	if err == nil && !old.Describes(g.next) && old.Revision >= g.attached {
 		now := time.Now()
 		found := topology.Compare(old, g.next, now)
 		r, refusal := g.evaluate(ctx, old, slices.DeleteFunc(slices.Clone(found), func(f topology.Finding) bool { return !f.Delete }))
 		if refusal == nil {
-			refusal = r.writtenSince()
+			refusal = r.checkNoDeletions()
 		}
 		if refusal != nil {
 			return refusal
@@ -342,7 +338,7 @@ func (g *Guard) accepts(f topology.Finding) bool {
 	return f.Allowed || slices.Contains(g.o.Accept, f.ID)
 }
 
-// write puts a snapshot into the topic, or else into the commits that follow.
+// write saves a snapshot to the topology topic or, if that cannot be used, attaches it to subsequent commits.
 func (g *Guard) write(ctx context.Context, s topology.Snapshot) (err error) {
 	if !g.noTopic {
 		err = g.app.Save(ctx, s, g.o.Replication)
@@ -359,9 +355,9 @@ func (g *Guard) write(ctx context.Context, s topology.Snapshot) (err error) {
 	return nil
 }
 
-// final reports whether a retry cannot help. A topic that was unknown may be known to
-// the next broker, and one that is gone is not asked about again.
-func final(err error) bool {
+// isFatal reports whether a retry cannot help. An unknown topic is retriable: the next broker may know it, and if it
+// was deleted the next attempt skips it.
+func isFatal(err error) bool {
 	unknown := errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)
 	return kafka.IsFatal(err) && !unknown || errors.Is(err, kerr.TopicDeletionDisabled)
 }

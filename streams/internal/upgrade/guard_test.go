@@ -69,25 +69,25 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// site is a broker with the application "app".
-type site struct {
+// fixture is a broker with the application "app".
+type fixture struct {
 	t       *testing.T
-	cluster kafka.Cluster // as the application reaches it
+	cluster kafka.Cluster // the application's client configuration
 	cl      *kgo.Client
 	adm     *kadm.Client
 	dir     string
-	at      time.Time // of all records: the start of an hour, so that all windows begin there
+	at      time.Time // timestamp of all records: the start of an hour, so that all windows start there
 	outputs int64
 }
 
-func newSite(t *testing.T) *site {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	return siteOn(t, testcluster.Start(t))
+	return newFixtureOn(t, testcluster.Start(t))
 }
 
-func siteOn(t *testing.T, brokers []string, opts ...kgo.Opt) *site {
+func newFixtureOn(t *testing.T, brokers []string, opts ...kgo.Opt) *fixture {
 	t.Helper()
-	s := &site{t: t, dir: t.TempDir(), at: time.Now().Truncate(time.Hour)}
+	s := &fixture{t: t, dir: t.TempDir(), at: time.Now().Truncate(time.Hour)}
 	s.cluster = kafka.Cluster{Brokers: brokers, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), Options: opts}
 	s.cl = s.client()
 	s.adm = kadm.NewClient(s.cl)
@@ -95,7 +95,7 @@ func siteOn(t *testing.T, brokers []string, opts ...kgo.Opt) *site {
 	return s
 }
 
-func (s *site) client(opts ...kgo.Opt) *kgo.Client {
+func (s *fixture) client(opts ...kgo.Opt) *kgo.Client {
 	s.t.Helper()
 	cl, err := s.cluster.Client(context.WithoutCancel(s.t.Context()), opts...)
 	must(s.t, err)
@@ -103,18 +103,18 @@ func (s *site) client(opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-func (s *site) create(topics ...string) {
+func (s *fixture) create(topics ...string) {
 	s.t.Helper()
 	created, err := s.adm.CreateTopics(s.t.Context(), 1, 1, nil, topics...)
 	must(s.t, errors.Join(err, created.Error()))
 }
 
-func (s *site) put(topic string) {
+func (s *fixture) put(topic string) {
 	s.t.Helper()
 	must(s.t, s.cl.ProduceSync(s.t.Context(), &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("v"), Timestamp: s.at}).FirstErr())
 }
 
-func (s *site) topics() []string {
+func (s *fixture) topics() []string {
 	s.t.Helper()
 	found, err := kafka.DescribeTopics(s.t.Context(), s.cl, nil)
 	must(s.t, err)
@@ -129,7 +129,7 @@ func (s *site) topics() []string {
 }
 
 // start runs a version until it is ready, or returns its error.
-func (s *site) start(v version, dir string) (stop func(), err error) {
+func (s *fixture) start(v version, dir string) (stop func(), err error) {
 	s.t.Helper()
 	app, err := streams.NewApp(v.build(s.t), streams.Config{
 		ApplicationID: "app", Brokers: s.cluster.Brokers, ClientOptions: s.cluster.Options, Logger: s.cluster.Logger, StateDir: dir,
@@ -156,7 +156,7 @@ func (s *site) start(v version, dir string) (stop func(), err error) {
 }
 
 // count sends a record to the running application, and checks the result.
-func (s *site) count(want string) {
+func (s *fixture) count(want string) {
 	s.t.Helper()
 	s.put("in")
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
@@ -172,7 +172,7 @@ func (s *site) count(want string) {
 }
 
 // deploy runs a version for one record.
-func (s *site) deploy(v version, want string) {
+func (s *fixture) deploy(v version, want string) {
 	s.t.Helper()
 	stop, err := s.start(v, s.dir)
 	must(s.t, err)
@@ -180,18 +180,18 @@ func (s *site) deploy(v version, want string) {
 	stop()
 }
 
-// refused returns the ids of the changes for which a version does not start.
-func (s *site) refused(v version) []string {
+// refused starts a version, expects it to be refused, and returns the ids of the changes.
+func (s *fixture) refused(v version) []string {
 	s.t.Helper()
 	before := s.topics()
 	_, err := s.start(v, s.t.TempDir())
 	if after := s.topics(); !slices.Equal(before, after) {
 		s.t.Errorf("a refused start changed the topics from %v to %v", before, after)
 	}
-	return ids(s.t, err)
+	return refusedIDs(s.t, err)
 }
 
-func ids(t *testing.T, err error) (ids []string) {
+func refusedIDs(t *testing.T, err error) (ids []string) {
 	t.Helper()
 	var refusal *streams.UpgradeError
 	if !errors.As(err, &refusal) || !strings.Contains(err.Error(), "weir streams reset app") {
@@ -204,7 +204,7 @@ func ids(t *testing.T, err error) (ids []string) {
 }
 
 // guard returns the guard of an instance that has no workers.
-func (s *site) guard(v version) *upgrade.Guard {
+func (s *fixture) guard(v version) *upgrade.Guard {
 	s.t.Helper()
 	g, err := upgrade.NewGuard(s.t.Context(), v.build(s.t).Graph(), upgrade.Options{
 		ApplicationID: "app", Cluster: s.cluster, Process: "guard", Accept: v.accept, Replication: -1, SessionTimeout: -time.Hour,
@@ -215,7 +215,7 @@ func (s *site) guard(v version) *upgrade.Guard {
 	return g
 }
 
-func (s *site) save(v version) *upgrade.Guard {
+func (s *fixture) save(v version) *upgrade.Guard {
 	s.t.Helper()
 	g := s.guard(v)
 	must(s.t, g.Check(s.t.Context()))
@@ -227,7 +227,7 @@ const firstStore = "KSTREAM-AGGREGATE-STATE-STORE-0000000001"
 
 func TestARenamedStoreIsRefusedThenKeptOrAccepted(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	stop, err := s.start(version{}, s.dir)
 	must(t, err)
 	s.count("1")
@@ -238,12 +238,12 @@ func TestARenamedStoreIsRefusedThenKeptOrAccepted(t *testing.T) {
 	accept := s.refused(version{filter: true})
 	s.deploy(version{filter: true, accept: accept}, "1")
 	s.save(version{filter: true})
-	s.refused(version{accept: accept}) // the rollback would leave the new counts behind
+	s.refused(version{accept: accept}) // the rollback would abandon the new counts
 }
 
 func TestAnAcceptedWindowSizeStartsEmpty(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	stop, err := s.start(version{store: "s", window: time.Minute}, s.dir)
 	must(t, err)
 	s.count("1")
@@ -251,7 +251,7 @@ func TestAnAcceptedWindowSizeStartsEmpty(t *testing.T) {
 	next.accept = s.refused(next)
 	err = s.guard(next).Check(t.Context())
 	if !errors.Is(err, streams.ErrIncompatibleTopology) || !strings.Contains(err.Error(), "stop all") {
-		t.Fatalf("beside a running instance: %v", err)
+		t.Fatalf("with a running instance: %v", err)
 	}
 	s.count("2")
 	stop()
@@ -261,10 +261,10 @@ func TestAnAcceptedWindowSizeStartsEmpty(t *testing.T) {
 
 func TestARemovedStoreIsRemembered(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	s.save(version{stateless: true})
 	if got := s.topics(); len(got) != 2 {
-		t.Fatalf("a stateless app made topics: %v", got)
+		t.Fatalf("a stateless app created topics: %v", got)
 	}
 	s.save(version{store: "s", window: time.Minute})
 	s.create("app-s-changelog")
@@ -277,7 +277,7 @@ func TestARemovedStoreIsRemembered(t *testing.T) {
 
 func TestOnlyCommittedUnreadRecordsAreData(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	const store = "app-KSTREAM-AGGREGATE-STATE-STORE-0000000002"
 	s.save(version{rekey: true})
 	s.create(store+"-changelog", store+"-repartition")
@@ -299,9 +299,9 @@ func TestOnlyCommittedUnreadRecordsAreData(t *testing.T) {
 	s.save(next)
 }
 
-func TestLateRecordsOfAnOldInstanceAreNoticed(t *testing.T) {
+func TestLateRecordsOfOldInstanceAreDetected(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	s.save(version{})
 	s.create("app-" + firstStore + "-changelog")
 	next := version{filter: true}
@@ -309,8 +309,8 @@ func TestLateRecordsOfAnOldInstanceAreNoticed(t *testing.T) {
 	must(t, joining.Check(t.Context()))
 	running := s.save(next)
 	s.put("app-" + firstStore + "-changelog")
-	ids(t, joining.BeforeOpen(t.Context()))
-	ids(t, running.BeforeOpen(t.Context()))
+	refusedIDs(t, joining.BeforeOpen(t.Context()))
+	refusedIDs(t, running.BeforeOpen(t.Context()))
 	next.accept = s.refused(next)
 	s.save(next)
 	s.save(version{filter: true})
@@ -318,7 +318,7 @@ func TestLateRecordsOfAnOldInstanceAreNoticed(t *testing.T) {
 
 func TestLateRecordsAreNotDeletedUnderAnOldInstance(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	old, next := version{store: "s"}, version{store: "s", window: time.Hour}
 	s.save(old)
 	s.create("app-s-changelog")
@@ -336,9 +336,9 @@ func TestLateRecordsAreNotDeletedUnderAnOldInstance(t *testing.T) {
 	s.save(next)
 }
 
-func TestInstancesStartAtOnce(t *testing.T) {
+func TestInstancesStartConcurrently(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	var all sync.WaitGroup
 	for range 3 {
 		g := s.guard(version{})
@@ -354,9 +354,9 @@ func TestInstancesStartAtOnce(t *testing.T) {
 	s.refused(version{filter: true})
 }
 
-func TestAnUnreadableSnapshotNamesTheWayOut(t *testing.T) {
+func TestUnreadableSnapshotErrorGivesRemedy(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	topic := "app" + topology.TopicSuffix
 	s.create(topic)
 	must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("topology"), Value: []byte(`{"format":2}`)}).FirstErr())

@@ -20,8 +20,8 @@ func (g *Guard) Version() string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// others returns the members of other processes. Those with the name of this one are its
-// own or have stopped, as it has the lock of its state directory.
+// others returns the group members of other processes. Members with this process's name are either its own or have
+// stopped, because this process holds the lock on the state directory.
 func (g *Guard) others(ctx context.Context) ([]kadm.DescribedGroupMember, error) {
 	members, err := g.app.Members(ctx)
 	return slices.DeleteFunc(members, func(m kadm.DescribedGroupMember) bool {
@@ -29,9 +29,9 @@ func (g *Guard) others(ctx context.Context) ([]kadm.DescribedGroupMember, error)
 	}), err
 }
 
-// sharedTopics returns the topics that keep their name but change their meaning, and that
-// an instance of another version still uses. Such a topic need not have data yet: records
-// do not say which version wrote them, so later ones could not be told apart.
+// sharedTopics returns the topics that keep their name but change their meaning, and that an instance of another
+// version still uses. This includes empty topics: records do not identify the version that wrote them, so later records
+// could not be distinguished.
 func (g *Guard) sharedTopics(ctx context.Context, found []topology.Finding) ([]string, error) {
 	var topics []string
 	for _, f := range found {
@@ -52,12 +52,12 @@ func (g *Guard) sharedTopics(ctx context.Context, found []topology.Finding) ([]s
 	}), err
 }
 
-// outlasted reports whether a member that had stopped by since would have left the group by now.
-func (g *Guard) outlasted(since time.Time) bool {
+// sessionsExpired reports whether the session of a member that had stopped at time since would have expired by now.
+func (g *Guard) sessionsExpired(since time.Time) bool {
 	return time.Since(since) > g.o.SessionTimeout+2*maxBackoff
 }
 
-// runningError says that a change has to wait for other instances to stop.
+// runningError means that a change must wait for other instances to stop.
 type runningError struct {
 	change string // what happens to the topics
 	topics []string

@@ -21,9 +21,9 @@ func wantStopAll(t *testing.T, err error) {
 	}
 }
 
-func TestAnEmptyStoreDoesNotChangeItsShapeBesideAnOldInstance(t *testing.T) {
+func TestEmptyStoreCannotChangeWhileOldInstanceRuns(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	next := version{store: "s", window: time.Hour}
 	joining := s.guard(next)
 	must(t, joining.Check(t.Context()))
@@ -38,13 +38,13 @@ func TestAnEmptyStoreDoesNotChangeItsShapeBesideAnOldInstance(t *testing.T) {
 	s.deploy(next, "2") // its own records
 }
 
-func TestOnlyInstancesOfAnotherVersionThatUseTheStoreAreInTheWay(t *testing.T) {
+func TestOnlyOtherVersionsUsingTheStoreBlockStartup(t *testing.T) {
 	t.Parallel()
 	old, next := version{store: "s", window: time.Minute}, version{store: "s", window: time.Hour}
 	for name, member := range map[string]version{"same version": next, "without the store": {store: "other"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSite(t)
+			s := newFixture(t)
 			_, err := s.start(member, s.dir)
 			must(t, err)
 			app := saved.App{ID: "app", Cluster: s.cluster, Client: s.cl}
@@ -56,9 +56,9 @@ func TestOnlyInstancesOfAnotherVersionThatUseTheStoreAreInTheWay(t *testing.T) {
 	}
 }
 
-func TestAResetThatBeginsDuringTheStartKeepsTasksClosed(t *testing.T) {
+func TestResetDuringStartupKeepsTasksClosed(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newFixture(t)
 	g := s.guard(version{})
 	must(t, g.Check(t.Context()))
 	mark := func(metadata string) {

@@ -49,11 +49,11 @@ func Snapshot(g *graph.Topology) topology.Snapshot {
 	return s
 }
 
-// index finds the parts of a topology across its sub-topologies.
+// index looks up nodes, stores and repartition topics across all sub-topologies.
 type index struct {
 	nodes            map[string]*graph.Node
 	stores           map[string]*graph.Store // by the node that writes them
-	writers, readers map[string]string       // of repartition topics
+	writers, readers map[string]string       // node names, by repartition topic
 }
 
 func newIndex(g *graph.Topology) *index {
@@ -93,7 +93,7 @@ func (x *index) upstream(name string, e *topology.Entry, seen map[string]bool) {
 	switch {
 	case n.Kind == graph.Sink:
 	case n.Kind == graph.Processor:
-		if !x.guardsRepartition(n) {
+		if !x.onlyFeedsRepartition(n) {
 			e.Path = append(e.Path, number.ReplaceAllString(name, ""))
 		}
 	case n.Pattern != nil:
@@ -106,9 +106,9 @@ func (x *index) upstream(name string, e *topology.Entry, seen map[string]bool) {
 	}
 }
 
-// guardsRepartition reports whether n only feeds a repartition topic, as the filter of
-// null keys does, whose name changes with that of the topic.
-func (x *index) guardsRepartition(n *graph.Node) bool {
+// onlyFeedsRepartition reports whether the only child of n is a repartition sink. That is true of the null-key filter,
+// whose name changes with the topic's name.
+func (x *index) onlyFeedsRepartition(n *graph.Node) bool {
 	if len(n.Children) != 1 {
 		return false
 	}
@@ -156,8 +156,8 @@ func (x *index) shape(s *graph.Store) (kind, window string) {
 	return topology.KeyValue, x.keyWindow(s.Origin.Node)
 }
 
-// keyWindow returns the windows in the keys of a table that is derived from a windowed
-// aggregation. Such a key has only the start of its window, so the size matters too.
+// keyWindow describes the windows in the keys of a table derived from a windowed aggregation. Such a key contains only
+// the window start, so its meaning depends on the window size.
 func (x *index) keyWindow(node string) string {
 	for n := x.nodes[node]; n != nil && n.KeepsKeys; {
 		n = x.nodes[n.Parents[0]]

@@ -2,7 +2,7 @@ package window
 
 import "fmt"
 
-// EmitStrategy says when the rows of windows go on.
+// EmitStrategy specifies when windowed results are emitted.
 type EmitStrategy int
 
 // The strategies.
@@ -11,12 +11,12 @@ const (
 	OnWindowClose
 )
 
-// CheckEmit says what is wrong with a strategy for windows with that grace.
-func CheckEmit(e EmitStrategy, endless bool) error {
+// CheckEmit validates an emit strategy. neverClose is set if the windows have no end or an infinite grace period.
+func CheckEmit(e EmitStrategy, neverClose bool) error {
 	switch {
 	case e != OnWindowUpdate && e != OnWindowClose:
-		return fmt.Errorf("%w: no emit strategy is %d", ErrWindow, e)
-	case e == OnWindowClose && endless:
+		return fmt.Errorf("%w: unknown emit strategy %d", ErrWindow, e)
+	case e == OnWindowClose && neverClose:
 		return fmt.Errorf("%w: they never close, so nothing would be emitted", ErrWindow)
 	default:
 		return nil

@@ -8,43 +8,43 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// SessionWindows says when a session ends.
+// SessionWindows defines session windows by their inactivity gap and grace period.
 type SessionWindows struct{ gap, grace time.Duration }
 
 // Sessions returns sessions that end after a gap without records.
 func Sessions(gap time.Duration) SessionWindows { return SessionWindows{gap: gap} }
 
-// Grace lets a session take late records until stream time has passed its end,
-// the gap and d. Forever never closes a session.
+// Grace sets the grace period: a session accepts out-of-order records until stream time passes its end plus the gap
+// plus d. With Forever, sessions never close.
 func (w SessionWindows) Grace(d time.Duration) SessionWindows {
 	w.grace = d
 	return w
 }
 
-// CheckSessions says what is wrong with sessions.
+// CheckSessions validates session windows.
 func CheckSessions(w SessionWindows) error {
 	switch {
 	case w.gap < time.Millisecond || w.gap%time.Millisecond != 0:
 		return fmt.Errorf("%w: the gap %v is not a positive number of milliseconds", ErrWindow, w.gap)
 	case w.grace < 0:
-		return fmt.Errorf("%w: the grace %v is negative", ErrWindow, w.grace)
+		return fmt.Errorf("%w: the grace period %v is negative", ErrWindow, w.grace)
 	default:
 		return nil
 	}
 }
 
-// GraceOfSessions returns how long after their gap sessions take records.
+// SessionGrace returns the grace period of session windows.
 func GraceOfSessions(w SessionWindows) time.Duration { return w.grace }
 
 // OpenFor returns how long after its last record a session may still grow.
 func OpenFor(w SessionWindows) time.Duration { return Sum(w.gap, w.grace) }
 
-// OfSessions returns what the processor of sessions has to know.
+// SessionMillis returns the gap and the grace period in milliseconds.
 func OfSessions(w SessionWindows) op.Sessions {
 	return op.Sessions{Gap: Millis(w.gap), Grace: Millis(w.grace)}
 }
 
-// SessionStore describes the store of an aggregation over sessions.
+// SessionStore configures s as the store of a session aggregation.
 func SessionStore(s *graph.Store, emit EmitStrategy) {
 	s.Kind, s.Timestamped = graph.Session, false
 	if emit == OnWindowClose {

@@ -9,54 +9,50 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// Buffer is the room for rows that wait in Table.Suppress.
+// Buffer configures the buffer of Table.Suppress.
 type Buffer struct {
 	records, bytes int64
 	strict         bool
 }
 
-// Unbounded returns a buffer that takes whatever comes.
+// Unbounded returns a buffer without limits.
 func Unbounded() Buffer { return Buffer{records: math.MaxInt64, bytes: math.MaxInt64, strict: true} }
 
-// MaxRecords returns a buffer for n rows, which lets the oldest go on early when
-// it is full.
+// MaxRecords returns a buffer for n rows, which emits the oldest row early when it is full.
 func MaxRecords(n int64) Buffer { return Buffer{records: n, bytes: math.MaxInt64} }
 
-// MaxBytes returns a buffer for n bytes of keys, values and headers, which lets
-// the oldest row go on early when it is full.
+// MaxBytes returns a buffer for n bytes of keys, values and headers, which emits the oldest row early when it is full.
 func MaxBytes(n int64) Buffer { return Buffer{records: math.MaxInt64, bytes: n} }
 
-// MaxRecords bounds the rows too.
+// MaxRecords limits the buffer to n rows.
 func (b Buffer) MaxRecords(n int64) Buffer { b.records = n; return b }
 
-// MaxBytes bounds the bytes too.
+// MaxBytes limits the buffer to n bytes.
 func (b Buffer) MaxBytes(n int64) Buffer { b.bytes = n; return b }
 
-// EmitEarlyWhenFull lets the oldest rows go on early rather than fail.
+// EmitEarlyWhenFull makes a full buffer emit its oldest rows early instead of failing.
 func (b Buffer) EmitEarlyWhenFull() Buffer { b.strict = false; return b }
 
-// ShutDownWhenFull ends the app with an error that wraps ErrBufferFull rather
-// than let a row go on early.
+// ShutDownWhenFull makes a full buffer stop the app with an error that wraps ErrBufferFull instead of emitting early.
 func (b Buffer) ShutDownWhenFull() Buffer { b.strict = true; return b }
 
-// Suppressed says which changes of a table are held back, and for how long.
+// Suppressed specifies which changes of a table are suppressed, and for how long.
 type Suppressed struct {
 	wait   time.Duration
 	final  bool
 	buffer Buffer
 }
 
-// UntilTimeLimit holds each change back for some stream time, counted from the
-// first one of its key.
+// UntilTimeLimit suppresses the changes of each key for the given stream time, counted from the first buffered change.
 func UntilTimeLimit(wait time.Duration, b Buffer) Suppressed {
 	return Suppressed{wait: wait, buffer: b}
 }
 
-// UntilWindowCloses holds the rows of windows back until they cannot change any
-// more. The buffer must be unbounded or shut down when it is full.
+// UntilWindowCloses suppresses windowed results until they are final. The buffer must be unbounded or shut down when it
+// is full.
 func UntilWindowCloses(b Buffer) Suppressed { return Suppressed{final: true, buffer: b} }
 
-// Suppression checks what the user wants: final results need windows that close.
+// Suppression validates s and converts it for the operator. If final is set, the caller must check that the windows close.
 func Suppression[K any](s Suppressed) (by op.Suppression[K], final bool, err error) {
 	by = op.Suppression[K]{
 		Wait: Millis(s.wait), Time: op.TimeOfRecord[K],
@@ -64,7 +60,7 @@ func Suppression[K any](s Suppressed) (by op.Suppression[K], final bool, err err
 	}
 	switch {
 	case s.buffer.records <= 0 || s.buffer.bytes <= 0:
-		err = errors.New("a buffer needs room for at least one record and one byte")
+		err = errors.New("a buffer needs capacity for at least one record and one byte")
 	case s.wait < 0:
 		err = fmt.Errorf("the wait %v is negative", s.wait)
 	case s.final && by.EmitEarly:

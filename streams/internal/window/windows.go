@@ -1,7 +1,5 @@
-// Package window is what users say about time: how it is cut into windows and
-// sessions, how close records are that meet in a join, when rows of windows go
-// on and how long changes wait. Package streams gives the types to users; the
-// functions here are for its operators.
+// Package window defines the time settings of the DSL: time, session and join windows, emit strategies and suppression.
+// Package streams exposes the types to users; the functions are for its operators.
 package window
 
 import (
@@ -14,13 +12,13 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// ErrWindow means that windows make no sense.
+// ErrWindow means that a window definition is invalid.
 var ErrWindow = errors.New("bad windows")
 
-// Forever is a grace or a size without end.
+// Forever is an infinite grace period or window size.
 const Forever time.Duration = math.MaxInt64
 
-// Millis returns a duration in milliseconds, in which Forever has no end.
+// Millis converts a duration to milliseconds, and Forever to op.NoEnd.
 func Millis(d time.Duration) int64 {
 	if d == Forever {
 		return op.NoEnd
@@ -28,7 +26,7 @@ func Millis(d time.Duration) int64 {
 	return d.Milliseconds()
 }
 
-// Sum adds durations; with Forever it is Forever.
+// Sum adds two durations, saturating at Forever.
 func Sum(a, b time.Duration) time.Duration {
 	if a > math.MaxInt64-b {
 		return Forever
@@ -36,34 +34,34 @@ func Sum(a, b time.Duration) time.Duration {
 	return a + b
 }
 
-// Windows says how time is cut: Tumbling, Hopping, Sliding or Unlimited.
+// Windows defines time windows: Tumbling, Hopping, Sliding or Unlimited.
 type Windows struct {
 	shape                shape
-	start                int64 // of unlimited windows
+	start                int64 // unlimited windows only
 	size, advance, grace time.Duration
 }
 
 type shape int
 
 const (
-	aligned   shape = iota // [start, start+size), one every advance from the epoch on
-	sliding                // [start, start+size], wherever a record begins or ends one
-	unlimited              // [start, end of time)
+	aligned   shape = iota // [start, start+size), at multiples of advance since the epoch
+	sliding                // [start, start+size], aligned to record timestamps
+	unlimited              // [start, infinity)
 )
 
 // Aligned returns windows that start every advance.
 func Aligned(size, advance time.Duration) Windows { return Windows{size: size, advance: advance} }
 
-// Sliding returns windows that begin or end at a record.
+// Sliding returns windows that are aligned to record timestamps.
 func Sliding(diff time.Duration) Windows { return Windows{shape: sliding, size: diff} }
 
-// Unlimited returns one window without end.
+// Unlimited returns a single window that never ends.
 func Unlimited(start time.Time) Windows {
 	return Windows{shape: unlimited, start: start.UnixMilli(), size: Forever, grace: Forever}
 }
 
-// Grace lets a window take late records until stream time reaches its end plus
-// d. Forever never closes a window: no record is late, and no row expires.
+// Grace sets the grace period: a window accepts out-of-order records until stream time reaches its end plus d. With
+// Forever, windows never close, so no record is late and no row expires.
 func (w Windows) Grace(d time.Duration) Windows {
 	w.grace = d
 	return w
@@ -72,28 +70,28 @@ func (w Windows) Grace(d time.Duration) Windows {
 // Size returns the length of a window, Forever if it has no end.
 func (w Windows) Size() time.Duration { return w.size }
 
-// Check says what is wrong with windows.
+// Check validates time windows.
 func Check(w Windows) error {
-	least := time.Millisecond
+	minimum := time.Millisecond
 	if w.shape == sliding {
-		least = 0
+		minimum = 0
 	}
 	switch {
 	case w.shape == unlimited && w.start < 0:
 		return fmt.Errorf("%w: they start before the epoch", ErrWindow)
-	case w.shape != unlimited && (w.size < least || w.size%time.Millisecond != 0):
+	case w.shape != unlimited && (w.size < minimum || w.size%time.Millisecond != 0):
 		return fmt.Errorf("%w: the size %v is not a positive number of milliseconds", ErrWindow, w.size)
 	case w.shape == aligned && (w.advance < time.Millisecond || w.advance%time.Millisecond != 0 || w.advance > w.size):
 		return fmt.Errorf("%w: the advance %v is not a number of milliseconds between 1 and the size", ErrWindow, w.advance)
 	case w.grace < 0:
-		return fmt.Errorf("%w: the grace %v is negative", ErrWindow, w.grace)
+		return fmt.Errorf("%w: the grace period %v is negative", ErrWindow, w.grace)
 	default:
 		return nil
 	}
 }
 
-// OpenAfterEnd returns how long after their end windows can change. The end of a
-// sliding window is part of it, and so is the last millisecond of its grace.
+// OpenAfterEnd returns how long after its end a window can still change. A sliding window includes its end, and the
+// last millisecond of its grace period.
 func OpenAfterEnd(w Windows) time.Duration {
 	if w.shape == sliding {
 		return Sum(w.grace, time.Millisecond)
@@ -101,16 +99,15 @@ func OpenAfterEnd(w Windows) time.Duration {
 	return w.grace
 }
 
-// Slides reports whether windows begin or end at a record.
+// IsSliding reports whether w defines sliding windows.
 func Slides(w Windows) bool { return w.shape == sliding }
 
-// Store describes the store of an aggregation over windows, and returns how long
-// it has to keep its rows.
-func Store(w Windows, s *graph.Store, emit EmitStrategy) (least time.Duration) {
+// Store configures s as the store of a windowed aggregation, and returns the minimum retention.
+func Store(w Windows, s *graph.Store, emit EmitStrategy) (minimum time.Duration) {
 	s.Kind, s.WindowSizeMs, s.Sliding = graph.Window, Millis(w.size), w.shape == sliding
-	least = w.size
+	minimum = w.size
 	if w.shape == sliding {
-		least = Sum(w.size, w.size)
+		minimum = Sum(w.size, w.size)
 	}
 	if emit == OnWindowClose {
 		s.Held, s.Cached = true, false
@@ -118,29 +115,29 @@ func Store(w Windows, s *graph.Store, emit EmitStrategy) (least time.Duration) {
 			s.SegmentMs = max(w.advance, time.Second).Milliseconds()
 		}
 	}
-	return Sum(least, w.grace)
+	return Sum(minimum, w.grace)
 }
 
-// Keep sets how long a store keeps its rows. With edge, a row that is exactly so old
-// is needed too: a session just the gap before a record, or the first record that
-// the last millisecond of a one-sided join can meet.
-func Keep(s *graph.Store, keep time.Duration, edge bool) {
+// SetRetention sets the retention of a store. If inclusive is set, rows that are exactly that old are retained too.
+// They are needed for a session that ends exactly one gap before a record, and for the oldest record that the last
+// millisecond of a one-sided join window can match.
+func SetRetention(s *graph.Store, retention time.Duration, inclusive bool) {
 	s.RetentionMs = graph.Forever
-	if keep == Forever {
+	if retention == Forever {
 		return
 	}
-	s.RetentionMs = max(1, keep.Milliseconds())
-	if edge {
-		stretch(s, s.RetentionMs+1)
+	s.RetentionMs = max(1, retention.Milliseconds())
+	if inclusive {
+		extendRetention(s, s.RetentionMs+1)
 	}
 }
 
-// stretch lets a store keep its rows longer and leaves its segments as they are: a
-// directory that has them is opened with no others.
-func stretch(s *graph.Store, retention int64) {
-	const shortest = 60_000 // milliseconds of a segment whose length the store chooses
+// extendRetention increases a store's retention without changing its segment interval, because an existing state
+// directory can only be opened with the interval that it was created with.
+func extendRetention(s *graph.Store, retention int64) {
+	const minSegmentMs = 60_000 // lower bound of the default segment interval, in milliseconds
 	if s.SegmentMs == 0 {
-		s.SegmentMs = max(s.RetentionMs/2, shortest)
+		s.SegmentMs = max(s.RetentionMs/2, minSegmentMs)
 	}
 	s.RetentionMs = retention
 }

@@ -1,9 +1,8 @@
-// Package wiring puts the operators of a topology together, once for each task.
+// Package wiring instantiates and connects the operators of a topology, once per task.
 //
-// The DSL leaves behind a [Flow] for each node, with functions that instantiate
-// what comes after it, and a [Source] for each topic. A task asks the sources of
-// its sub-topology for what hangs below them: an operator that several paths lead
-// to is instantiated once.
+// The DSL creates a [Source] for each topic and a [Flow] for each node, with functions that instantiate the node's
+// children. A task instantiates everything downstream of its sub-topology's sources. An operator that is reachable by
+// several paths is instantiated once.
 package wiring
 
 import (
@@ -12,18 +11,18 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Flow is where the records of one node go, in the topology.
+// Flow is the output of one node in the topology.
 type Flow[K, V any] struct {
-	Name string // of the node
+	Name string // node name
 	next []func(*Assembly) (op.Next[K, V], error)
 }
 
-// Then lets the records of the flow reach an operator too.
+// Then adds a child operator to the flow.
 func (f *Flow[K, V]) Then(build func(*Assembly) (op.Next[K, V], error)) {
 	f.next = append(f.next, build)
 }
 
-// Build instantiates everything below the node.
+// Build instantiates all operators downstream of the node.
 func (f *Flow[K, V]) Build(a *Assembly) (op.Next[K, V], error) {
 	return Once(a, f, func() (op.Next[K, V], error) {
 		next := make([]op.Next[K, V], 0, len(f.next))
@@ -38,8 +37,7 @@ func (f *Flow[K, V]) Build(a *Assembly) (op.Next[K, V], error) {
 	})
 }
 
-// Pass lets the records of a flow reach another one by way of an operator, which
-// mk makes in front of what comes after.
+// Connect links two flows through an operator, which mk instantiates given its downstream operators.
 func Pass[K, V, K2, V2 any](from *Flow[K, V], to *Flow[K2, V2], mk func(a *Assembly, next op.Next[K2, V2]) (op.Next[K, V], error)) {
 	from.Then(func(a *Assembly) (op.Next[K, V], error) {
 		next, err := to.Build(a)
@@ -50,19 +48,19 @@ func Pass[K, V, K2, V2 any](from *Flow[K, V], to *Flow[K2, V2], mk func(a *Assem
 	})
 }
 
-// Source is one source node: what it reads and what hangs below.
+// Source is a source node: its topics and its downstream flows.
 type Source struct {
 	Name     string
 	Topics   []string       // without the application id
 	Pattern  *graph.Pattern // instead of Topics; nil for none
 	Internal bool
 	Table    bool
-	Times    Times
+	Times    Timestamps
 
 	feeds []func(*Assembly) (op.Inlet, error)
 }
 
-// Feed lets a source decode for a flow.
+// Feed connects a source to a flow, with the serdes that deserialize its messages.
 func Feed[K, V any](src *Source, out *Flow[K, V], key serde.Serde[K], value serde.Serde[V]) {
 	src.feeds = append(src.feeds, func(a *Assembly) (op.Inlet, error) {
 		next, err := out.Build(a)
@@ -73,21 +71,20 @@ func Feed[K, V any](src *Source, out *Flow[K, V], key serde.Serde[K], value serd
 	})
 }
 
-// Assembly is a task while it is put together.
+// Assembly is the state of a task that is being instantiated.
 type Assembly struct {
-	Env   *op.Env
-	built map[any]any // what several operators share
-	codes []code
+	Env        *op.Env
+	built      map[any]any // objects shared by several operators
+	lifecycles []lifecycle
 }
 
-// code is what a node runs of the user's.
-type code struct {
+// lifecycle holds the Init and Close functions of a node's user code.
+type lifecycle struct {
 	node      string
 	init, end func() error
 }
 
-// Once opens what several operators of a task share, under a key that no other
-// has.
+// Once calls open once per task and key, and returns the shared result. The key must be unique to the shared object.
 func Once[T any](a *Assembly, key any, open func() (T, error)) (T, error) {
 	if t, ok := a.built[key].(T); ok {
 		return t, nil
@@ -99,7 +96,7 @@ func Once[T any](a *Assembly, key any, open func() (T, error)) (T, error) {
 	return t, err
 }
 
-// Run makes code of the user part of the task: what starts it for a node, and what ends it.
+// AddLifecycle registers the functions that initialize and close a node's user code.
 func (a *Assembly) Run(node string, init, end func() error) {
-	a.codes = append(a.codes, code{node, init, end})
+	a.lifecycles = append(a.lifecycles, lifecycle{node, init, end})
 }

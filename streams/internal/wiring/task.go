@@ -10,12 +10,11 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// NewTask instantiates the operators of a sub-topology, given the sources by the
-// names of their nodes. The processors of the user are initialised before it returns, in
-// the order in which the topology names them, as punctuations that are due at the same
-// time run in the order of their creation. If one fails, those before it are closed again.
+// NewTask instantiates the operators of a sub-topology. sources is keyed by node name. User processors are initialized
+// before NewTask returns, in topology order, because punctuations that are due at the same time run in the order in
+// which they were scheduled. If one fails, those already initialized are closed.
 func NewTask(sub *graph.Subtopology, sources map[string]*Source, h processor.Host) (processor.Task, error) {
-	tk := &task{env: op.NewEnv(h), inlets: map[string]*inlet{}}
+	tk := &task{env: op.NewEnv(h), sources: map[string]*taskSource{}}
 	a := &Assembly{Env: tk.env, built: map[any]any{}}
 	for _, n := range sub.Nodes {
 		if n.Kind != graph.Source {
@@ -25,12 +24,12 @@ func NewTask(sub *graph.Subtopology, sources map[string]*Source, h processor.Hos
 			return nil, err
 		}
 	}
-	place := map[string]int{}
+	position := map[string]int{}
 	for i, n := range sub.Nodes {
-		place[n.Name] = i
+		position[n.Name] = i
 	}
-	slices.SortStableFunc(a.codes, func(x, y code) int { return place[x.node] - place[y.node] }) // they were put together from the end
-	for _, c := range a.codes {
+	slices.SortStableFunc(a.lifecycles, func(x, y lifecycle) int { return position[x.node] - position[y.node] }) // they were instantiated from the sinks upward
+	for _, c := range a.lifecycles {
 		if err := tk.guarded(c.init); err != nil {
 			return nil, errors.Join(err, tk.Close())
 		}
@@ -41,27 +40,27 @@ func NewTask(sub *graph.Subtopology, sources map[string]*Source, h processor.Hos
 
 // task is one running instance of a sub-topology.
 type task struct {
-	env     *op.Env
-	inlets  map[string]*inlet // by topic, under the name that messages carry
-	matches []match           // what topics that are not among these may belong to
-	closers []func() error    // of the user's processors, in the order of their inits
+	env      *op.Env
+	sources  map[string]*taskSource // by full topic name
+	patterns []patternSource        // for topics that are not in sources yet
+	closers  []func() error         // close the user processors, in initialization order
 }
 
-// match is a source with a pattern.
-type match struct {
+// patternSource is a source that subscribes by pattern.
+type patternSource struct {
 	pattern *graph.Pattern
-	inlet   *inlet
+	source  *taskSource
 }
 
-// inlet is a source of a task.
-type inlet struct {
+// taskSource is an instantiated source node.
+type taskSource struct {
 	name  string
-	times Times
+	times Timestamps
 	feeds []op.Inlet
 }
 
 func (t *task) open(a *Assembly, s *Source) error {
-	in := &inlet{name: s.Name, times: s.Times}
+	in := &taskSource{name: s.Name, times: s.Times}
 	for _, feed := range s.feeds {
 		f, err := feed(a)
 		if err != nil {
@@ -70,20 +69,20 @@ func (t *task) open(a *Assembly, s *Source) error {
 		in.feeds = append(in.feeds, f)
 	}
 	if s.Pattern != nil {
-		t.matches = append(t.matches, match{s.Pattern, in})
+		t.patterns = append(t.patterns, patternSource{s.Pattern, in})
 	}
 	for _, topic := range s.Topics {
 		if s.Internal {
 			topic = graph.RepartitionTopic(a.Env.ApplicationID(), topic)
 		}
-		t.inlets[topic] = in
+		t.sources[topic] = in
 	}
 	return nil
 }
 
 // Process implements processor.Task.
 func (t *task) Process(m *processor.Message) (err error) {
-	in, err := t.inlet(m)
+	in, err := t.sourceOf(m)
 	if err != nil {
 		return err
 	}
@@ -97,19 +96,19 @@ func (t *task) Process(m *processor.Message) (err error) {
 	return nil
 }
 
-func (t *task) inlet(m *processor.Message) (*inlet, error) {
-	if in, ok := t.inlets[m.Topic]; ok {
+func (t *task) sourceOf(m *processor.Message) (*taskSource, error) {
+	if in, ok := t.sources[m.Topic]; ok {
 		return in, nil
 	}
-	i := slices.IndexFunc(t.matches, func(c match) bool { return c.pattern.Match(m.Topic) })
+	i := slices.IndexFunc(t.patterns, func(c patternSource) bool { return c.pattern.Match(m.Topic) })
 	if i < 0 {
 		return nil, &processor.Error{
 			Operator: t.env.TaskID().String(), Stage: processor.Deserialize,
 			Err: fmt.Errorf("the task does not read topic %s", m.Topic),
 		}
 	}
-	t.inlets[m.Topic] = t.matches[i].inlet
-	return t.matches[i].inlet, nil
+	t.sources[m.Topic] = t.patterns[i].source
+	return t.patterns[i].source, nil
 }
 
 // Close implements processor.Task.

@@ -7,10 +7,10 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Inlet takes one polled message through the operators after a source.
+// SourceFunc passes one polled message through the operators downstream of a source.
 type Inlet func(*processor.Message) error
 
-// Source reads the bytes of a message.
+// Source deserializes each message and forwards it as a record.
 func Source[K, V any](name string, key serde.Serde[K], value serde.Serde[V], next Next[K, V]) Inlet {
 	return func(m *processor.Message) error {
 		r := processor.Record[K, V]{
@@ -19,46 +19,44 @@ func Source[K, V any](name string, key serde.Serde[K], value serde.Serde[V], nex
 		var err error
 		if !r.NullKey {
 			if r.Key, err = key.Decode(m.Topic, m.Key); err != nil {
-				return badBytes(name, "key", m, err)
+				return deserializeError(name, "key", m, err)
 			}
 		}
 		if !r.NullValue {
 			if r.Value, err = value.Decode(m.Topic, m.Value); err != nil {
-				return badBytes(name, "value", m, err)
+				return deserializeError(name, "value", m, err)
 			}
 		}
 		return next(r)
 	}
 }
 
-func badBytes(name, part string, m *processor.Message, err error) error {
+func deserializeError(name, part string, m *processor.Message, err error) error {
 	return Fail(name, processor.Deserialize,
 		fmt.Errorf("%s of %s-%d at offset %d: %w", part, m.Topic, m.Partition, m.Offset, err))
 }
 
-// partitioned is a serde whose bytes hold more than what decides the partition:
-// a windowed key goes where its plain key goes.
+// partitioned is a serde whose output is partitioned by only a part of its bytes. A windowed key, for example, goes to
+// the same partition as the key without the window.
 type partitioned interface {
 	PartitionKey(encoded []byte) []byte
 }
 
-// Sink writes each record to a topic. Its buffers are reused: it allocates only
-// where the serdes do.
+// Sink writes each record to a topic. It reuses its buffers, so only the serdes allocate.
 func Sink[K, V any](e *Env, name, topic string, key serde.Serde[K], value serde.Serde[V]) Next[K, V] {
 	return SinkAt(e, name, topic, key, value, nil)
 }
 
-// Place says in which partition of a topic a record belongs. A negative number
-// leaves that to the key.
+// Partitioner selects the partition of a record. A negative result means that the key decides.
 type Place[K, V any] struct {
-	Known  func(V) int32           // finds it in the value; nil if it cannot
-	Choose func(K, V, int32) int32 // chooses among so many; nil leaves it to the key
+	Known  func(V) int32           // reads the partition from the value; may be nil
+	Choose func(K, V, int32) int32 // chooses a partition, given the partition count; if nil, the key decides
 }
 
-// SinkAt is Sink to the partition that at says; nil leaves it to the key.
+// SinkAt is Sink with a partitioner. If at is nil, the key decides.
 func SinkAt[K, V any](e *Env, name, topic string, key serde.Serde[K], value serde.Serde[V], at *Place[K, V]) Next[K, V] {
 	s := &sink[K, V]{
-		e: e, name: name, topic: topic, key: key, value: value, at: at, kbuf: make([]byte, 0, 64), vbuf: make([]byte, 0, 256),
+		e: e, name: name, topic: topic, key: key, value: value, partitioner: at, kbuf: make([]byte, 0, 64), vbuf: make([]byte, 0, 256),
 	}
 	s.plain, _ = key.(partitioned)
 	return s.send
@@ -69,8 +67,8 @@ type sink[K, V any] struct {
 	name, topic string
 	key         serde.Serde[K]
 	value       serde.Serde[V]
-	plain       partitioned  // nil if all of the key decides the partition
-	at          *Place[K, V] // nil if the key does
+	plain       partitioned  // nil if the whole key decides the partition
+	partitioner *Place[K, V] // nil if the key decides
 	kbuf, vbuf  []byte
 }
 
@@ -79,12 +77,12 @@ func (s *sink[K, V]) send(r processor.Record[K, V]) (err error) {
 	o := processor.Outgoing{
 		Topic: s.topic, Partition: processor.AnyPartition, Timestamp: r.Timestamp, Headers: r.Headers,
 	}
-	if s.at != nil {
-		s.at.choose(&o, r.Key, r.Value)
+	if s.partitioner != nil {
+		s.partitioner.choose(&o, r.Key, r.Value)
 	}
 	if !r.NullKey {
 		if s.kbuf, err = s.key.Append(s.kbuf[:0], s.topic, r.Key); err != nil {
-			return unwritten(s.name, "key", s.topic, err)
+			return serializeError(s.name, "key", s.topic, err)
 		}
 		o.Key = s.kbuf
 		if s.plain != nil {
@@ -93,18 +91,18 @@ func (s *sink[K, V]) send(r processor.Record[K, V]) (err error) {
 	}
 	if !r.NullValue {
 		if s.vbuf, err = s.value.Append(s.vbuf[:0], s.topic, r.Value); err != nil {
-			return unwritten(s.name, "value", s.topic, err)
+			return serializeError(s.name, "value", s.topic, err)
 		}
 		o.Value = s.vbuf
 	}
 	return Fail(s.name, processor.Process, s.e.Send(o))
 }
 
-func unwritten(name, part, topic string, err error) error {
+func serializeError(name, part, topic string, err error) error {
 	return Fail(name, processor.Serialize, fmt.Errorf("%s for %s: %w", part, topic, err))
 }
 
-// choose tells the partition of a record, or how to find it.
+// choose sets the partition of o, or the function that computes it.
 func (p *Place[K, V]) choose(o *processor.Outgoing, key K, value V) {
 	switch {
 	case p.Known != nil:

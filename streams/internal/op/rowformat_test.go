@@ -15,56 +15,56 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// heldRows is what reads the values that operators hold back.
-func heldRows() map[string]func([]byte) error {
+// rowDecoders returns a decoder for each kind of buffered row.
+func rowDecoders() map[string]func([]byte) error {
 	text := codec[string]{serde.String(), "t"}
 	return map[string]func([]byte) error{
-		"waiting": func(b []byte) error { _, err := waitingCodec{}.Decode(b); return err },
-		"held":    func(b []byte) error { _, err := heldValueCodec[string]{text}.Decode(b); return err },
+		"waiting": func(b []byte) error { _, err := bufferedRowCodec{}.Decode(b); return err },
+		"held":    func(b []byte) error { _, err := delayValueCodec[string]{text}.Decode(b); return err },
 	}
 }
 
-// TestHeldRowsComeBack pins the bytes of both layouts.
-func TestHeldRowsComeBack(t *testing.T) {
+// TestBufferedRowsRoundTrip pins the bytes of both layouts.
+func TestBufferedRowsRoundTrip(t *testing.T) {
 	text := codec[string]{serde.String(), "t"}
 	headers := []processor.Header{{Key: "a", Value: []byte("1")}, {Key: "b"}, {Key: "c", Value: []byte{}}}
-	w := waiting{at: 1, time: 2, now: []byte("new"), headers: headers}
-	b, err := waitingCodec{}.Append(nil, w)
+	w := bufferedRow{at: 1, time: 2, value: []byte("new"), headers: headers}
+	b, err := bufferedRowCodec{}.Append(nil, w)
 	if want := "5701" + "0000000000000001" + "0000000000000002" + "046e6577" + "00" + "03" + "02610231" + "026200" + "026301"; err != nil || hex.EncodeToString(b) != want {
 		t.Fatalf("%x, want %s (%v)", b, want, err)
 	}
-	back, err := waitingCodec{}.Decode(b)
-	if err != nil || back.at != 1 || back.time != 2 || string(back.now) != "new" || back.prior != nil || cmp.Diff(headers, back.headers) != "" {
+	back, err := bufferedRowCodec{}.Decode(b)
+	if err != nil || back.at != 1 || back.time != 2 || string(back.value) != "new" || back.prior != nil || cmp.Diff(headers, back.headers) != "" {
 		t.Errorf("%+v, %v", back, err)
 	}
-	h := heldValue[string]{value: "", headers: headers[:1]}
-	if b, err = (heldValueCodec[string]{text}).Append(nil, h); err != nil || hex.EncodeToString(b) != "5701"+"01"+"01"+"02610231" {
+	h := delayValue[string]{value: "", headers: headers[:1]}
+	if b, err = (delayValueCodec[string]{text}).Append(nil, h); err != nil || hex.EncodeToString(b) != "5701"+"01"+"01"+"02610231" {
 		t.Fatalf("%x (%v)", b, err)
 	}
-	if back, err := (heldValueCodec[string]{text}).Decode(b); err != nil || cmp.Diff(h.headers, back.headers) != "" {
+	if back, err := (delayValueCodec[string]{text}).Decode(b); err != nil || cmp.Diff(h.headers, back.headers) != "" {
 		t.Errorf("%+v, %v", back, err)
 	}
-	place := heldCodec[string]{text}
-	if b, err = place.Append(nil, held[string]{at: 258, key: "k", count: 3}); err != nil || hex.EncodeToString(b) != "00000000000001026b00000003" {
+	keyCodec := delayKeyCodec[string]{text}
+	if b, err = keyCodec.Append(nil, delayKey[string]{at: 258, key: "k", seq: 3}); err != nil || hex.EncodeToString(b) != "00000000000001026b00000003" {
 		t.Fatalf("%x (%v)", b, err)
 	}
-	if back, err := place.Decode(b); err != nil || back != (held[string]{258, "k", 3}) {
+	if back, err := keyCodec.Decode(b); err != nil || back != (delayKey[string]{258, "k", 3}) {
 		t.Errorf("%+v, %v", back, err)
 	}
-	if _, err := place.Decode(b[:11]); !errors.Is(err, statestore.ErrCorrupt) {
+	if _, err := keyCodec.Decode(b[:11]); !errors.Is(err, statestore.ErrCorrupt) {
 		t.Errorf("short key: %v", err)
 	}
 }
 
-// TestTornHeldRowsAreRefused: no beginning of a row is a row, nothing may follow
-// one, and what Kafka Streams writes to such a changelog is not taken for ours.
-func TestTornHeldRowsAreRefused(t *testing.T) {
+// TestMalformedBufferedRowsAreRejected covers truncated rows, trailing bytes, and rows that Kafka Streams writes to
+// the same kind of changelog.
+func TestMalformedBufferedRowsAreRejected(t *testing.T) {
 	text := codec[string]{serde.String(), "t"}
 	headers := []processor.Header{{Key: "a", Value: []byte("1")}, {Key: "b"}}
 	rows := map[string][]byte{}
-	rows["waiting"], _ = waitingCodec{}.Append(nil, waiting{at: 1, time: 2, now: []byte("new"), prior: []byte("old"), headers: headers})
-	rows["held"], _ = heldValueCodec[string]{text}.Append(nil, heldValue[string]{value: "new", headers: headers})
-	for name, read := range heldRows() {
+	rows["waiting"], _ = bufferedRowCodec{}.Append(nil, bufferedRow{at: 1, time: 2, value: []byte("new"), prior: []byte("old"), headers: headers})
+	rows["held"], _ = delayValueCodec[string]{text}.Append(nil, delayValue[string]{value: "new", headers: headers})
+	for name, read := range rowDecoders() {
 		row := rows[name]
 		if err := read(row); err != nil {
 			t.Fatalf("%s: %v", name, err)

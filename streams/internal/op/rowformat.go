@@ -9,29 +9,32 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// What operators hold back is written, in stores and changelogs, in a layout of
-// our own: the bytes 57 01 (W, format 1), fixed fields, then byte strings, each
-// after the varint of its length plus one, 0 for null, and at last the headers: a
-// varint of their number, and the key and value of each. Nothing may follow. So no
-// part of a row is a row, and neither is what Kafka Streams writes, which begins
-// with a time or an offset.
-const heldFormat = "W\x01"
+// Buffered rows have a Weir-specific layout in stores and changelogs:
+//
+//   - the bytes 57 01 ("W", format 1)
+//   - fixed-size fields
+//   - byte strings, each prefixed with a varint of its length plus one, or 0 for null
+//   - headers: a varint count, then the key and value of each as byte strings
+//
+// Trailing bytes are an error. As a result a truncated row never decodes, and neither does a row written by Kafka
+// Streams, which starts with a timestamp or an offset.
+const rowFormat = "W\x01"
 
-// beginHeld reads the format and so many fixed bytes.
-func beginHeld(b []byte, fixed int) (head, rest []byte, err error) {
-	n := len(heldFormat)
+// readRowPrefix checks the format and returns the fixed-size fields, which take fixed bytes.
+func readRowPrefix(b []byte, fixed int) (head, rest []byte, err error) {
+	n := len(rowFormat)
 	switch {
-	case len(b) < n || string(b[:n]) != heldFormat:
-		return nil, nil, badHeld("is not in a format that is known: it begins with %x", b[:min(n, len(b))])
+	case len(b) < n || string(b[:n]) != rowFormat:
+		return nil, nil, corruptRow("has an unknown format: it begins with %x", b[:min(n, len(b))])
 	case len(b) < n+fixed:
-		return nil, nil, badHeld("ends after %d bytes", len(b))
+		return nil, nil, corruptRow("ends after %d bytes", len(b))
 	default:
 		return b[n : n+fixed], b[n+fixed:], nil
 	}
 }
 
-func badHeld(format string, args ...any) error {
-	return fmt.Errorf("row that is held back %s: %w", fmt.Sprintf(format, args...), statestore.ErrCorrupt)
+func corruptRow(format string, args ...any) error {
+	return fmt.Errorf("buffered row %s: %w", fmt.Sprintf(format, args...), statestore.ErrCorrupt)
 }
 
 func appendField(dst, b []byte) []byte {
@@ -44,7 +47,7 @@ func appendField(dst, b []byte) []byte {
 func readField(b []byte) (field, rest []byte, err error) {
 	n, used := binary.Uvarint(b)
 	if used <= 0 || n > uint64(len(b)-used)+1 {
-		return nil, nil, badHeld("is cut short")
+		return nil, nil, corruptRow("is truncated")
 	}
 	if b = b[used:]; n == 0 {
 		return nil, b, nil
@@ -64,7 +67,7 @@ func appendHeaders(dst []byte, headers []processor.Header) []byte {
 func readHeaders(b []byte) (headers []processor.Header, err error) {
 	n, used := binary.Uvarint(b)
 	if used <= 0 {
-		return nil, badHeld("is cut short")
+		return nil, corruptRow("is truncated")
 	}
 	b = b[used:]
 	for range n {
@@ -78,7 +81,7 @@ func readHeaders(b []byte) (headers []processor.Header, err error) {
 		headers = append(headers, processor.Header{Key: string(key), Value: bytes.Clone(value)})
 	}
 	if len(b) > 0 {
-		return nil, badHeld("has %d bytes too many", len(b))
+		return nil, corruptRow("has %d bytes too many", len(b))
 	}
 	return headers, nil
 }

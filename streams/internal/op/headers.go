@@ -7,29 +7,28 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// noted are the headers of the records that changed rows of a cached store since
-// its last flush: what goes on then has those of the last one, as in Kafka Streams.
-// Records without headers cost nothing.
-type noted[K any] struct {
+// headerCache holds the headers of the records that changed a cached store since its last flush. A flushed change
+// carries the headers of the last record for its row, as in Kafka Streams. Records without headers cost nothing.
+type headerCache[K any] struct {
 	key      codec[K]
-	sessions bool // rows differ by their ends too
+	sessions bool // the window end is part of a row's identity
 	byRow    map[string][]processor.Header
 	buf      []byte
 }
 
-func newNoted[K, V any](e *Env, s State[K, V], sessions bool) *noted[K] {
-	return &noted[K]{
+func newHeaderCache[K, V any](e *Env, s State[K, V], sessions bool) *headerCache[K] {
+	return &headerCache[K]{
 		key: codec[K]{s.Key, Changelog(e.ApplicationID(), s.Store)}, sessions: sessions,
 		byRow: map[string][]processor.Header{},
 	}
 }
 
-// note keeps the headers of the record that changed a row last. It copies them.
-func (n *noted[K]) note(key K, start, end int64, headers []processor.Header) error {
+// put saves a copy of the headers of the record that last changed a row.
+func (n *headerCache[K]) put(key K, start, end int64, headers []processor.Header) error {
 	if len(headers) == 0 && len(n.byRow) == 0 {
 		return nil
 	}
-	if err := n.place(key, start, end); err != nil {
+	if err := n.encodeKey(key, start, end); err != nil {
 		return err
 	}
 	if len(headers) == 0 {
@@ -44,12 +43,12 @@ func (n *noted[K]) note(key K, start, end int64, headers []processor.Header) err
 	return nil
 }
 
-// take returns the headers of a row and forgets them.
-func (n *noted[K]) take(key K, start, end int64) ([]processor.Header, error) {
+// pop returns the headers of a row and removes them from the cache.
+func (n *headerCache[K]) pop(key K, start, end int64) ([]processor.Header, error) {
 	if len(n.byRow) == 0 {
 		return nil, nil
 	}
-	if err := n.place(key, start, end); err != nil {
+	if err := n.encodeKey(key, start, end); err != nil {
 		return nil, err
 	}
 	headers := n.byRow[string(n.buf)]
@@ -57,8 +56,8 @@ func (n *noted[K]) take(key K, start, end int64) ([]processor.Header, error) {
 	return headers, nil
 }
 
-// place makes the name of a row.
-func (n *noted[K]) place(key K, start, end int64) (err error) {
+// encodeKey writes the cache key of a row to n.buf.
+func (n *headerCache[K]) encodeKey(key K, start, end int64) (err error) {
 	if !n.sessions {
 		end = 0
 	}

@@ -9,43 +9,41 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// InvalidTime says what becomes of a record whose time is negative or cannot be
-// told.
+// InvalidTime specifies how to handle a record whose timestamp is negative or cannot be extracted.
 type InvalidTime int
 
-// What can become of it.
+// The policies for invalid timestamps.
 const (
 	FailOnInvalid InvalidTime = iota
 	LogAndSkip
 	UsePartitionTime
 )
 
-// Times is where a source has the time of its records from: the message, a
-// function of the user, or the wall clock.
-type Times struct {
-	From    func(*processor.Message) (int64, error) // nil for that of the message
+// Timestamps configures a source's timestamp extractor: the message timestamp, a user function, or the wall clock.
+type Timestamps struct {
+	From    func(*processor.Message) (int64, error) // nil uses the message timestamp
 	Wall    bool
 	Invalid InvalidTime
 }
 
 var (
 	errNegativeTime = errors.New("negative timestamp")
-	errNoTime       = errors.New("no record of the partition had a time before")
+	errNoTime       = errors.New("no earlier record of the partition had a valid timestamp")
 )
 
 // Timestamp implements processor.Task.
 func (t *task) Timestamp(m *processor.Message, partitionTime int64) (int64, error) {
-	in, err := t.inlet(m)
+	in, err := t.sourceOf(m)
 	if err != nil {
 		return 0, err
 	}
-	ms, err := t.told(in, m)
+	ms, err := t.extractTimestamp(in, m)
 	if err == nil {
 		return ms, nil
 	}
 	switch in.times.Invalid {
 	case LogAndSkip:
-		t.env.Logger().Warn("record dropped: its time is not known", slog.String("topic", m.Topic),
+		t.env.Logger().Warn("record dropped: invalid timestamp", slog.String("topic", m.Topic),
 			slog.Int("partition", int(m.Partition)), slog.Int64("offset", m.Offset), slog.Any("error", err))
 		t.env.Drop(in.name, op.InvalidTime)
 		return 0, processor.ErrSkip
@@ -64,8 +62,8 @@ func (t *task) Timestamp(m *processor.Message, partitionTime int64) (int64, erro
 	return 0, bad
 }
 
-// told returns the time of a message as its source tells it.
-func (t *task) told(in *inlet, m *processor.Message) (ms int64, err error) {
+// extractTimestamp returns the timestamp of a message according to its source's extractor.
+func (t *task) extractTimestamp(in *taskSource, m *processor.Message) (ms int64, err error) {
 	switch {
 	case in.times.Wall:
 		return t.env.Now().UnixMilli(), nil
