@@ -18,29 +18,25 @@ type JoinWindows struct {
 // Within joins records that are at most d apart.
 func Within(d time.Duration) JoinWindows { return JoinWindows{before: d, after: d} }
 
-// Before sets how much earlier than the left record the right record may be. If d is negative, the right record must be
-// later.
+// Before implements streams.JoinWindows.Before.
 func (w JoinWindows) Before(d time.Duration) JoinWindows {
 	w.before = d
 	return w
 }
 
-// After sets how much later than the left record the right record may be. If d is negative, the right record must be
-// earlier.
+// After implements streams.JoinWindows.After.
 func (w JoinWindows) After(d time.Duration) JoinWindows {
 	w.after = d
 	return w
 }
 
-// Grace sets the grace period for out-of-order records. An unmatched record of an outer side is emitted d after its
-// window ends. With Forever it is never emitted as unmatched.
+// Grace implements streams.JoinWindows.Grace.
 func (w JoinWindows) Grace(d time.Duration) JoinWindows {
 	w.grace = d
 	return w
 }
 
-// Eager makes outer sides emit an unmatched record immediately, and emit it again for each later match. Results arrive
-// sooner, but some are spurious. Kafka Streams behaved this way before release 3.1.
+// Eager implements streams.JoinWindows.Eager.
 func (w JoinWindows) Eager() JoinWindows {
 	w.eager = true
 	return w

@@ -14,8 +14,7 @@ type SessionWindows struct{ gap, grace time.Duration }
 // Sessions returns sessions that end after a gap without records.
 func Sessions(gap time.Duration) SessionWindows { return SessionWindows{gap: gap} }
 
-// Grace sets the grace period: a session accepts out-of-order records until stream time passes its end plus the gap
-// plus d. With Forever, sessions never close.
+// Grace implements streams.SessionWindows.Grace.
 func (w SessionWindows) Grace(d time.Duration) SessionWindows {
 	w.grace = d
 	return w

@@ -24,16 +24,16 @@ func MaxRecords(n int64) Buffer { return Buffer{records: n, bytes: math.MaxInt64
 // MaxBytes returns a buffer for n bytes of keys, values and headers, which emits the oldest row early when it is full.
 func MaxBytes(n int64) Buffer { return Buffer{records: math.MaxInt64, bytes: n} }
 
-// MaxRecords limits the buffer to n rows.
+// MaxRecords implements streams.Buffer.MaxRecords.
 func (b Buffer) MaxRecords(n int64) Buffer { b.records = n; return b }
 
-// MaxBytes limits the buffer to n bytes.
+// MaxBytes implements streams.Buffer.MaxBytes.
 func (b Buffer) MaxBytes(n int64) Buffer { b.bytes = n; return b }
 
-// EmitEarlyWhenFull makes a full buffer emit its oldest rows early instead of failing.
+// EmitEarlyWhenFull implements streams.Buffer.EmitEarlyWhenFull.
 func (b Buffer) EmitEarlyWhenFull() Buffer { b.strict = false; return b }
 
-// ShutDownWhenFull makes a full buffer stop the app with an error that wraps ErrBufferFull instead of emitting early.
+// ShutDownWhenFull implements streams.Buffer.ShutDownWhenFull.
 func (b Buffer) ShutDownWhenFull() Buffer { b.strict = true; return b }
 
 // Suppressed specifies which changes of a table are suppressed, and for how long.

@@ -60,14 +60,13 @@ func Unlimited(start time.Time) Windows {
 	return Windows{shape: unlimited, start: start.UnixMilli(), size: Forever, grace: Forever}
 }
 
-// Grace sets the grace period: a window accepts out-of-order records until stream time reaches its end plus d. With
-// Forever, windows never close, so no record is late and no row expires.
+// Grace implements streams.Windows.Grace.
 func (w Windows) Grace(d time.Duration) Windows {
 	w.grace = d
 	return w
 }
 
-// Size returns the length of a window, Forever if it has no end.
+// Size implements streams.Windows.Size.
 func (w Windows) Size() time.Duration { return w.size }
 
 // Check validates time windows.
