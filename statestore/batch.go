@@ -12,32 +12,31 @@ import (
 	"unsafe"
 )
 
-// OpKind is what one step of a batch does.
+// OpKind is the type of a batch operation.
 type OpKind byte
 
-// The steps: set a key, delete a key, delete the keys of a half-open range.
+// The batch operations: set a key, delete a key, and delete a half-open key range.
 const (
 	OpPut OpKind = iota
 	OpDelete
 	OpDeleteRange
 )
 
-// Op is one step of a batch. Value is the value of a put, or the excluded end
-// of a deleted range.
+// Op is one operation in a batch. Value is the value of a put, or the exclusive end of a deleted range.
 type Op struct {
 	Kind       OpKind
 	Key, Value []byte
 }
 
-// Batch collects changes for [DB.Apply]; later steps win. It copies what it is
-// given. The zero value is an empty batch.
+// Batch collects changes for [DB.Apply]. Later operations override earlier ones. It copies the keys and values passed to
+// it. The zero value is an empty batch.
 type Batch struct {
-	ops []step
+	ops []packedOp
 	buf []byte
 }
 
-// step is an Op with its bytes in the buffer of the batch.
-type step struct {
+// packedOp is an Op whose key and value are offsets into the batch's buffer.
+type packedOp struct {
 	kind           OpKind
 	key, value, to int
 }
@@ -48,25 +47,25 @@ func (b *Batch) Put(key, value []byte) { add(b, OpPut, key, value) }
 // Delete deletes a key.
 func (b *Batch) Delete(key []byte) { add(b, OpDelete, key, nil) }
 
-// DeleteRange deletes the keys from (included) to (excluded).
+// DeleteRange deletes the keys in [from, to).
 func (b *Batch) DeleteRange(from, to []byte) { add(b, OpDeleteRange, from, to) }
 
-// Len returns the number of steps.
+// Len returns the number of operations.
 func (b *Batch) Len() int { return len(b.ops) }
 
-// Size returns the bytes of all keys and values.
+// Size returns the total size of all keys and values in bytes.
 func (b *Batch) Size() int { return len(b.buf) }
 
-// bytes returns the memory that the steps take.
-func (b *Batch) bytes() int { return len(b.buf) + len(b.ops)*int(unsafe.Sizeof(step{})) }
+// bytes returns the batch's memory usage.
+func (b *Batch) bytes() int { return len(b.buf) + len(b.ops)*int(unsafe.Sizeof(packedOp{})) }
 
 // Reset empties the batch and keeps its memory.
 func (b *Batch) Reset() { b.ops, b.buf = b.ops[:0], b.buf[:0] }
 
-// Ops walks the steps in order. Their bytes are valid until the batch changes.
+// Ops iterates over the operations in order. Their slices are valid until the batch changes.
 func (b *Batch) Ops() iter.Seq[Op] { return b.Part(0, 1) }
 
-// Part walks the steps of the i-th of n parts, which are equally long but for a step.
+// Part splits the batch into n parts, whose lengths differ by at most one, and iterates over the operations of part i.
 func (b *Batch) Part(i, n int) iter.Seq[Op] {
 	return func(yield func(Op) bool) {
 		for _, s := range b.ops[i*len(b.ops)/n : (i+1)*len(b.ops)/n] {
@@ -78,9 +77,8 @@ func (b *Batch) Part(i, n int) iter.Seq[Op] {
 	}
 }
 
-// Sort puts the steps in the order of their keys and drops those that later ones
-// replace. A batch that deletes a range stays as it is, and Sort returns false.
-// A large batch is sorted on two processors.
+// Sort orders the operations by key and keeps only the last one for each key. If the batch contains a range deletion,
+// Sort leaves it unchanged and returns false. A large batch is sorted by two goroutines.
 func (b *Batch) Sort() bool {
 	order := make([]sortKey, len(b.ops))
 	for i, s := range b.ops {
@@ -92,7 +90,7 @@ func (b *Batch) Sort() bool {
 		order[i] = sortKey{binary.BigEndian.Uint64(head[:]), binary.BigEndian.Uint64(head[8:]), int32(i)}
 	}
 	half := 0
-	if len(order) >= sortedInHalves {
+	if len(order) >= parallelSortMinOps {
 		half = len(order) / 2
 	}
 	low, high := order[:half], order[half:]
@@ -100,8 +98,8 @@ func (b *Batch) Sort() bool {
 	other.Go(func() { slices.SortFunc(low, b.compare) })
 	slices.SortFunc(high, b.compare)
 	other.Wait()
-	sorted := make([]step, 0, len(order))
-	var last sortKey // of the step that is in sorted at the end
+	sorted := make([]packedOp, 0, len(order))
+	var last sortKey // key of the last operation in sorted
 	for len(low)+len(high) > 0 {
 		from := &high
 		if len(high) == 0 || len(low) > 0 && b.compare(low[0], high[0]) < 0 {
@@ -119,10 +117,10 @@ func (b *Batch) Sort() bool {
 	return true
 }
 
-// sortedInHalves is from how many steps on a batch is sorted by two goroutines.
-const sortedInHalves = 10_000
+// parallelSortMinOps is the batch length from which two goroutines sort it.
+const parallelSortMinOps = 10_000
 
-// compare orders steps by key, and those of one key as they are.
+// compare orders operations by key and then by their index in the batch.
 func (b *Batch) compare(x, y sortKey) int {
 	if x.high != y.high {
 		return cmp.Compare(x.high, y.high)
@@ -136,8 +134,7 @@ func (b *Batch) compare(x, y sortKey) int {
 	return cmp.Compare(x.at, y.at)
 }
 
-// sortKey is the place of a step and how its key begins, which tells most apart
-// without a look at the key.
+// sortKey holds an operation's index and the first 16 bytes of its key, so that most comparisons need not read the key.
 type sortKey struct {
 	high, low uint64
 	at        int32
@@ -145,9 +142,9 @@ type sortKey struct {
 
 func (b *Batch) keyOf(i int) []byte { return b.buf[b.ops[i].key:b.ops[i].value] }
 
-// add appends a step; the key may be text, which spares a conversion.
+// add appends an operation. The key may be a string, which avoids a conversion.
 func add[B []byte | string](b *Batch, kind OpKind, key B, value []byte) {
-	s := step{kind: kind, key: len(b.buf)}
+	s := packedOp{kind: kind, key: len(b.buf)}
 	b.buf = append(b.buf, key...)
 	s.value = len(b.buf)
 	b.buf = append(b.buf, value...)
@@ -155,16 +152,14 @@ func add[B []byte | string](b *Batch, kind OpKind, key B, value []byte) {
 	b.ops = append(b.ops, s)
 }
 
-// Keys of a DB that belong to no store: a first byte that no store id has, then
-// what it is.
+// Prefixes of the DB's metadata keys. No store ID starts with the first byte, and the second byte is the row type.
 const (
 	positionPrefix = "\xffp"
 	registryPrefix = "\xffs"
-	markPrefix     = "\xfft"
+	progressPrefix = "\xfft"
 )
 
-// AppendPositions adds changelog positions to the ops that an engine writes, in
-// the order of the topics. Engines call it in Apply.
+// AppendPositions passes the rows that store changelog positions to put, sorted by topic. Engines call it in Apply.
 func AppendPositions(put func(key, value []byte) error, positions map[string]int64) error {
 	for _, topic := range slices.Sorted(maps.Keys(positions)) {
 		var value [8]byte
@@ -180,7 +175,7 @@ func AppendPositions(put func(key, value []byte) error, positions map[string]int
 func ReadPositions(r Reader) (map[string]int64, error) {
 	positions := map[string]int64{}
 	from := []byte(positionPrefix)
-	for p, err := range r.Range(from, after(from), Ascending) {
+	for p, err := range r.Range(from, prefixEnd(from), Ascending) {
 		if err != nil {
 			return nil, err
 		}
@@ -193,9 +188,8 @@ func ReadPositions(r Reader) (map[string]int64, error) {
 	return positions, nil
 }
 
-// after returns the smallest key behind every key with a prefix, nil if there
-// is none.
-func after(prefix []byte) []byte {
+// prefixEnd returns the smallest key greater than every key with the given prefix, or nil if there is none.
+func prefixEnd(prefix []byte) []byte {
 	for i := len(prefix) - 1; i >= 0; i-- {
 		if prefix[i] != 0xff {
 			end := append([]byte(nil), prefix[:i+1]...)

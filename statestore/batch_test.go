@@ -10,9 +10,9 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// TestSortKeepsTheLastStepOfAKey compares sorted batches with a map, small ones and
-// such as are sorted in halves, with keys that differ early, late and not at all.
-func TestSortKeepsTheLastStepOfAKey(t *testing.T) {
+// TestSortKeepsLastOpPerKey compares sorted batches with a map. It covers small batches and those sorted in parallel,
+// with keys that differ early, late or not at all.
+func TestSortKeepsLastOpPerKey(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, steps := range []int{0, 1, 2, 100, 9_999, 10_000, 30_001} {
 		var b statestore.Batch
@@ -31,7 +31,7 @@ func TestSortKeepsTheLastStepOfAKey(t *testing.T) {
 			}
 		}
 		if !b.Sort() {
-			t.Fatalf("%d steps are not sorted", steps)
+			t.Fatalf("batch of %d ops was not sorted", steps)
 		}
 		keys := []string{}
 		for op := range b.Ops() {
@@ -40,11 +40,11 @@ func TestSortKeepsTheLastStepOfAKey(t *testing.T) {
 				value = "deleted"
 			}
 			if keys = append(keys, string(op.Key)); model[string(op.Key)] != value {
-				t.Fatalf("of %d steps the one of %q left is %q, want %q", steps, op.Key, value, model[string(op.Key)])
+				t.Fatalf("%d ops: value of %q is %q, want %q", steps, op.Key, value, model[string(op.Key)])
 			}
 		}
 		if want := slices.Sorted(maps.Keys(model)); !slices.Equal(keys, want) {
-			t.Errorf("%d steps: %d keys, want %d in order", steps, len(keys), len(want))
+			t.Errorf("%d ops: %d keys, want %d in order", steps, len(keys), len(want))
 		}
 	}
 }

@@ -6,30 +6,30 @@ import (
 	"fmt"
 )
 
-// mark is how far a store has come: its time, the last sequence number of a
-// store that keeps duplicates, and the first time that a held store still has.
-type mark struct {
+// progress records how far a store has advanced: its stream time, the last sequence number if it retains duplicates,
+// and the earliest unexpired time if Spec.Held is set.
+type progress struct {
 	time  int64
 	seq   uint32
 	floor int64
 }
 
-// store is the part of a store that knows bytes only.
+// store is the untyped core of a store.
 type store struct {
-	spec   Spec
-	layout layout
-	db     DB
-	log    Changelog
-	pend   overlay
-	loaded Batch // rows that were restored while nothing was pending, until somebody looks
-	puts   Batch // versioned stores: the versions put since the last flush, for the changelog
-	listen func(key []byte, old, now version) error
-	closed bool
+	spec     Spec
+	layout   layout
+	db       DB
+	log      Changelog
+	pend     overlay
+	loaded   Batch // rows restored while nothing was pending; they move to pend on the first read or write
+	puts     Batch // versioned stores: the versions put since the last flush, for the changelog
+	listener func(key []byte, old, now version) error
+	closed   bool
 
-	observer observer // nil if the changelog is not one
+	observer observer // nil if the changelog does not implement observer
 	checked  bool     // the observer may have logged a change since the last flush
 
-	now, flushed, applied mark
+	now, flushed, applied progress
 
 	memoKey []byte // the last key that was read from the DB, and its row
 	memoRow []byte
@@ -39,8 +39,7 @@ type store struct {
 	rowBuf  []byte
 }
 
-// Open opens a store of a task in its DB. It reads, and for a store that the DB
-// does not know yet writes, one row. A logged store needs a changelog.
+// Open opens a store in a task's DB. It registers the store in the DB if it is new. A logged store requires a changelog.
 func Open(db DB, spec Spec, log Changelog) (Store, error) {
 	if err := spec.check(); err != nil {
 		return nil, err
@@ -54,22 +53,22 @@ func Open(db DB, spec Spec, log Changelog) (Store, error) {
 	}
 	s := &store{spec: spec, layout: newLayout(spec, id), db: db, log: log, pend: newOverlay()}
 	s.observer, _ = log.(observer)
-	if s.applied, err = s.readMark(); err != nil {
+	if s.applied, err = s.readProgress(); err != nil {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
 	}
 	s.now, s.flushed = s.applied, s.applied
 	return s, nil
 }
 
-// register returns the id of a store in a DB. The row of a store in the
-// registry holds its id and everything that its rows depend on.
+// register returns a store's ID, assigning one if the store is new. The store's registry row holds the ID and every
+// setting that affects the row layout.
 func register(db DB, spec Spec) (uint32, error) {
 	from, last := []byte(registryPrefix), uint32(0)
 	want := fmt.Sprintf("%s timestamped=%t segment=%d", spec.Kind, spec.Timestamped, newLayout(spec, 0).interval)
 	if spec.Kind == KindKeyValue {
 		want = fmt.Sprintf("%s timestamped=%t", spec.Kind, spec.Timestamped)
 	}
-	for p, err := range db.Range(from, after(from), Ascending) {
+	for p, err := range db.Range(from, prefixEnd(from), Ascending) {
 		if err != nil {
 			return 0, err
 		}
@@ -94,17 +93,17 @@ func register(db DB, spec Spec) (uint32, error) {
 	return last + 1, db.Apply(&b, nil)
 }
 
-// markKey returns the key of the row that keeps the applied mark.
-func (s *store) markKey() []byte { return s.layout.begin([]byte(markPrefix)) }
+// progressKey returns the key of the row that stores the applied progress.
+func (s *store) progressKey() []byte { return s.layout.storePrefix([]byte(progressPrefix)) }
 
-func (s *store) readMark() (mark, error) {
-	m := mark{time: NoTimestamp, floor: minTime}
-	value, ok, err := s.db.Get(nil, s.markKey())
+func (s *store) readProgress() (progress, error) {
+	m := progress{time: NoTimestamp, floor: minTime}
+	value, ok, err := s.db.Get(nil, s.progressKey())
 	if err != nil || !ok {
 		return m, err
 	}
 	if len(value) != 12 && len(value) != 20 {
-		return m, fmt.Errorf("time of the store: %w", ErrCorrupt)
+		return m, fmt.Errorf("stream time row: %w", ErrCorrupt)
 	}
 	m.time, m.seq = int64(binary.BigEndian.Uint64(value)), binary.BigEndian.Uint32(value[8:])
 	if len(value) == 20 {
@@ -113,8 +112,8 @@ func (s *store) readMark() (mark, error) {
 	return m, nil
 }
 
-// append writes what readMark reads.
-func (m mark) append(dst []byte) []byte {
+// append encodes the progress in the format that readProgress decodes.
+func (m progress) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(m.time))
 	dst = binary.BigEndian.AppendUint32(dst, m.seq)
 	if m.floor > minTime {
@@ -151,16 +150,16 @@ func (s *store) Flush() error {
 		if e == nil {
 			break
 		}
-		// A row that came and went between two flushes is nobody's news, but in
-		// the changelog it may have moved the time of the store.
-		unseen := s.spec.Cached && !old.live && !now.live
+		// The listener is not notified of a row that was created and deleted between two flushes. The row may have advanced
+		// stream time, though, so stores that track stream time still log it.
+		shortLived := s.spec.Cached && !old.live && !now.live
 		s.keyBuf = append(s.keyBuf[:0], e.key...)
-		if !unseen || s.spec.Kind != KindKeyValue || s.checked {
+		if !shortLived || s.spec.Kind != KindKeyValue || s.checked {
 			if err := s.logChange(s.keyBuf, now); err != nil {
 				return s.fail(fmt.Errorf("changelog: %w", err))
 			}
 		}
-		if unseen || s.listen == nil {
+		if shortLived || s.listener == nil {
 			continue
 		}
 		if err := s.notify(s.keyBuf, old, now, e.origin); err != nil {
@@ -183,8 +182,8 @@ func (s *store) logChange(row []byte, v version) error {
 	return s.log.Log(s.spec.Name, key, value, v.time)
 }
 
-// plain returns the value in a row of the DB.
-func (s *store) plain(row []byte) []byte {
+// valueOf returns the value in a DB row, without the timestamp prefix.
+func (s *store) valueOf(row []byte) []byte {
 	if s.spec.Timestamped {
 		return row[timestampLen:]
 	}
@@ -229,9 +228,9 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 	return nil
 }
 
-// settle makes restored rows pending changes like others, since somebody looks or
-// writes. Restores that nobody watches are spared that.
-func (s *store) settle() error {
+// indexLoaded moves restored rows into the overlay so that reads and writes see them. It is called lazily, so a restore
+// without reads or writes avoids the cost.
+func (s *store) indexLoaded() error {
 	if s.loaded.ops == nil {
 		return nil
 	}
@@ -259,8 +258,8 @@ func (s *store) Pending(b *Batch) {
 			b.DeleteRange(s.layout.segmentRange(gone, live-1))
 		}
 	}
-	s.hand(b, live)
-	s.pend.take(func(key string, v version) {
+	s.moveLoaded(b, live)
+	s.pend.drainFlushed(func(key string, v version) {
 		switch {
 		case live > 0 && segmentOf(key) < live:
 		case v.live:
@@ -270,14 +269,13 @@ func (s *store) Pending(b *Batch) {
 		}
 	})
 	if s.flushed != s.applied {
-		b.Put(s.markKey(), s.flushed.append(nil))
+		b.Put(s.progressKey(), s.flushed.append(nil))
 		s.applied = s.flushed
 	}
 }
 
-// hand adds the restored rows that nobody looked at to b. The two trade their
-// memory if they can.
-func (s *store) hand(b *Batch, live uint32) {
+// moveLoaded moves the restored rows that were never indexed to b. If possible it swaps the batches instead of copying.
+func (s *store) moveLoaded(b *Batch, live uint32) {
 	if b.Len() == 0 && live == 0 {
 		*b, s.loaded = s.loaded, *b
 		return
@@ -311,8 +309,8 @@ func (s *store) Close() error {
 	return nil
 }
 
-// oldest returns the first time that has not expired when the store is at now.
-func (s *store) oldest(now mark) int64 {
+// oldest returns the earliest time that has not expired at the given progress.
+func (s *store) oldest(now progress) int64 {
 	switch {
 	case s.spec.Held:
 		return now.floor
@@ -327,29 +325,28 @@ func (s *store) oldest(now mark) int64 {
 
 func (s *store) expired(at int64) bool { return at < s.oldest(s.now) }
 
-// gone says that a row had expired at the last apply. One that has expired since is
-// still there, and so are changes of it that wait for the flush.
-func (s *store) gone(at int64) bool { return at < s.oldest(s.applied) }
+// expiredAtApply reports whether a row had expired at the last apply. A row that has expired since then still exists,
+// and so do its unflushed changes.
+func (s *store) expiredAtApply(at int64) bool { return at < s.oldest(s.applied) }
 
-// firstLive returns the first segment that may hold rows when the store is at
-// now.
-func (s *store) firstLive(now mark) uint32 { return s.layout.segment(s.oldest(now)) }
+// firstLive returns the first segment that may hold unexpired rows at the given progress.
+func (s *store) firstLive(now progress) uint32 { return s.layout.segment(s.oldest(now)) }
 
 // Expire implements Window and Session.
 func (s *store) Expire(before int64) error {
 	if !s.spec.Held {
-		return s.fail(fmt.Errorf("rows of a store that is not held expire by themselves: %w", ErrKind))
+		return s.fail(fmt.Errorf("manual expiry requires Spec.Held: %w", ErrKind))
 	}
 	s.now.floor = max(s.now.floor, before)
 	return nil
 }
 
-// get returns the row of a key, as in the DB. It is valid until the next call.
+// get returns the row for a key in the DB's format. It is valid until the next call.
 func (s *store) get(key []byte) (version, error) {
 	if s.closed {
 		return version{}, s.fail(ErrClosed)
 	}
-	if err := s.settle(); err != nil {
+	if err := s.indexLoaded(); err != nil {
 		return version{}, err
 	}
 	if e := s.pend.byKey[string(key)]; e != nil {
@@ -366,8 +363,8 @@ func (s *store) getFlushed(key []byte) (version, error) {
 	return s.get(key)
 }
 
-// read is get without the pending changes. The last row read is remembered: a
-// put after a get needs it as the old value.
+// read is like get but ignores pending changes. It caches the last row read, because a put after a get needs it as the
+// old value.
 func (s *store) read(key []byte) (v version, err error) {
 	if !s.memoSet || string(s.memoKey) != string(key) {
 		s.memoSet = false
@@ -382,7 +379,7 @@ func (s *store) read(key []byte) (v version, err error) {
 	return s.versionOf(s.memoRow)
 }
 
-// versionOf reads a row of the DB.
+// versionOf decodes a DB row.
 func (s *store) versionOf(row []byte) (version, error) {
 	v := version{row: row, live: true, time: NoTimestamp}
 	if s.spec.Timestamped {
@@ -394,34 +391,34 @@ func (s *store) versionOf(row []byte) (version, error) {
 	return v, nil
 }
 
-// set writes a row, or with live false deletes it. It copies both slices.
+// set writes a row, or deletes it if live is false. It copies both slices.
 func (s *store) set(key, row []byte, live bool, at int64) error {
 	if s.closed {
 		return s.fail(ErrClosed)
 	}
-	if err := s.settle(); err != nil {
+	if err := s.indexLoaded(); err != nil {
 		return err
 	}
 	origin, err := s.announce(key, version{row: row, live: live, time: at})
 	if err != nil {
 		return err
 	}
-	if err := s.pend.set(key, row, live, at, s.spec.Cached, s.before); err != nil {
+	if err := s.pend.set(key, row, live, at, s.spec.Cached, s.readCopy); err != nil {
 		return err
 	}
 	s.pend.last.origin = origin
 	return nil
 }
 
-// before returns the row in the DB, to keep.
-func (s *store) before(key []byte) (version, error) {
+// readCopy returns a copy of the row in the DB, which the caller may retain.
+func (s *store) readCopy(key []byte) (version, error) {
 	v, err := s.read(key)
 	v.row = append([]byte(nil), v.row...)
 	return v, err
 }
 
-// observe moves the time of the store to that of a row, unless it has expired.
-func (s *store) observe(at int64) (live bool) {
+// advanceTime advances stream time to a row's time. It returns false if the row has expired.
+func (s *store) advanceTime(at int64) (live bool) {
 	if s.expired(at) {
 		return false
 	}
@@ -429,13 +426,13 @@ func (s *store) observe(at int64) (live bool) {
 	return true
 }
 
-// scan walks the rows between two keys, the pending ones over those of the DB.
-// f gets slices that are valid during the call, and returns whether to go on.
+// scan iterates over the rows in [from, to), merging pending changes over the DB. The slices passed to f are only valid
+// during the call. f reports whether to continue.
 func (s *store) scan(from, to []byte, order Order, f func(key []byte, v version) (bool, error)) error {
 	if s.closed {
 		return s.fail(ErrClosed)
 	}
-	if err := s.settle(); err != nil {
+	if err := s.indexLoaded(); err != nil {
 		return err
 	}
 	m := merge{store: s, cursor: cursor{o: &s.pend, order: order, from: string(from), to: string(to)}, f: f}
@@ -452,28 +449,28 @@ func (s *store) scan(from, to []byte, order Order, f func(key []byte, v version)
 }
 
 // onFlush sets the flush listener.
-func (s *store) onFlush(f func(row found, old, now version) error) error {
+func (s *store) onFlush(f func(row rawRow, old, now version) error) error {
 	switch {
 	case !s.spec.Cached:
 		return s.fail(fmt.Errorf("a flush listener needs a cached store: %w", ErrKind))
-	case s.listen != nil:
-		return s.fail(errors.New("the store has a flush listener"))
+	case s.listener != nil:
+		return s.fail(errors.New("the store already has a flush listener"))
 	}
 	var buf []byte
-	s.listen = func(row []byte, old, now version) error {
+	s.listener = func(row []byte, old, now version) error {
 		key, at, err := s.layout.parse(buf[:0], row)
 		buf = key
 		if err != nil {
 			return s.fail(err)
 		}
 		start, end := s.times(at)
-		return f(found{key: key, start: start, end: end}, old, now)
+		return f(rawRow{key: key, start: start, end: end}, old, now)
 	}
 	return nil
 }
 
-// failed is fail with what was tried.
-func (s *store) failed(what string, err error) error { return s.fail(fmt.Errorf("%s: %w", what, err)) }
+// failOp is like fail and also names the failed operation.
+func (s *store) failOp(what string, err error) error { return s.fail(fmt.Errorf("%s: %w", what, err)) }
 
-// fail names the store of an error.
+// fail adds the store's name to an error.
 func (s *store) fail(err error) error { return fmt.Errorf("store %s: %w", s.spec.Name, err) }

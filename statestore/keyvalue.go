@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// AsKeyValue returns the typed front of a key-value store. It is used from the
-// goroutine of the store, like every other front of it.
+// AsKeyValue returns a typed view of a key-value store. It must only be used from the store's goroutine.
 func AsKeyValue[K, V any](s Store, key Codec[K], value Codec[V]) (KeyValue[K, V], error) {
 	h, err := newHandle(s, KindKeyValue, key, value)
 	if err != nil {
@@ -28,7 +27,7 @@ func (s *keyValue[K, V]) GetAt(key K) (value V, timestamp int64, ok bool, err er
 	if err := s.h.locate(key); err != nil {
 		return value, NoTimestamp, false, err
 	}
-	return s.h.look()
+	return s.h.read()
 }
 
 // GetFlushed implements KeyValue.
@@ -36,7 +35,7 @@ func (s *keyValue[K, V]) GetFlushed(key K) (value V, timestamp int64, ok bool, e
 	if err := s.h.locate(key); err != nil {
 		return value, NoTimestamp, false, err
 	}
-	return s.h.show(s.h.store.getFlushed(s.h.row))
+	return s.h.decodeRow(s.h.store.getFlushed(s.h.row))
 }
 
 // Put implements KeyValue.
@@ -86,9 +85,9 @@ func (s *keyValue[K, V]) All(order Order) iter.Seq2[Row[K, V], error] { return s
 // OnFlush implements KeyValue.
 func (s *keyValue[K, V]) OnFlush(f func(Change[K, V]) error) error { return s.h.onFlush(f) }
 
-// locate leaves the DB's key of a row in the handle of a store with a row for each key.
+// locate encodes the DB key for key into h.row. It is for stores with one row per key.
 func (h *handle[K, V]) locate(key K) error {
-	row, err := h.key.Append(h.store.layout.beginKeys(h.row[:0]), key)
+	row, err := h.key.Append(h.store.layout.plainKeysPrefix(h.row[:0]), key)
 	if err != nil {
 		return h.encodeKey(key)
 	}
@@ -96,7 +95,7 @@ func (h *handle[K, V]) locate(key K) error {
 	return nil
 }
 
-// keys walks the rows of the keys from one to another.
+// keys iterates over the rows of the keys in [from, to].
 func (h *handle[K, V]) keys(from, to K, order Order) iter.Seq2[Row[K, V], error] {
 	first, err := h.rowOf(from)
 	if err != nil {
@@ -106,7 +105,7 @@ func (h *handle[K, V]) keys(from, to K, order Order) iter.Seq2[Row[K, V], error]
 	return h.typed(h.store.keys(first, last, order), err)
 }
 
-// rowOf is locate to memory of its own.
+// rowOf is like locate but returns a copy of the DB key.
 func (h *handle[K, V]) rowOf(key K) ([]byte, error) {
 	err := h.locate(key)
 	return slices.Clone(h.row), err

@@ -6,7 +6,7 @@ import (
 	"math"
 )
 
-// A row of a store is under
+// Rows are stored in the DB under these keys:
 //
 //	key-value  id be32 | key
 //	window     id be32 | segment be32 | escaped key | start be64 | seq be32
@@ -14,19 +14,16 @@ import (
 //	versioned  id be32 | ffffffff | key
 //	           id be32 | segment be32 | escaped key | end be64 | start be64
 //
-// in the DB. The id is the DB's short number for the store. A segment is a span
-// of time that expires as one range; the time of a row is its start in a window
-// store and its end in a session store. A versioned store has the latest
-// version of a key in a segment of its own, which never expires, and those
-// before it by the time at which they ended. An escaped key ends in 00 01 and has
-// 00 ff for 00, so that no key is the beginning of another and the order of keys
-// stays that of their bytes. Times have the sign bit flipped, for the same
-// reason. A row's value is prefixed by be64 of its timestamp where the store
-// keeps one.
+// The id is a short number that the DB's registry assigns to the store. A segment is a time interval that expires with
+// one range deletion. Window stores assign rows to segments by start, and session stores by end. A versioned store keeps
+// the latest version of each key in a dedicated segment that never expires, and earlier versions by their end.
 //
-// In the changelog keys are Kafka's: key; key | start | seq; key | end | start;
-// key, once for each version.
-// Values are plain there, and the timestamp is the record's.
+// An escaped key ends in 00 01 and encodes 00 as 00 ff, so that no key is a prefix of another and byte order is
+// preserved. Times have the sign bit flipped, also to preserve order. In a timestamped store, a row's value is prefixed
+// with its timestamp as be64.
+//
+// Changelog keys use Kafka's formats: key; key | start | seq; key | end | start; and key, once for each version.
+// Changelog values have no prefix, because the record carries the timestamp.
 const (
 	idLen        = 4
 	segmentLen   = 4
@@ -43,11 +40,11 @@ const (
 	minTime      = math.MinInt64
 )
 
-// layout turns what a row is into its key in the DB and in the changelog.
+// layout encodes and decodes a store's DB keys and changelog keys.
 type layout struct {
 	kind     Kind
 	id       uint32
-	interval int64 // of a segment, in milliseconds
+	interval int64 // segment interval in milliseconds
 }
 
 func newLayout(s Spec, id uint32) layout {
@@ -58,8 +55,8 @@ func newLayout(s Spec, id uint32) layout {
 	return layout{kind: s.Kind, id: id, interval: interval}
 }
 
-// segment returns the segment of a time. Times before the epoch share the first
-// one, and far ones the last, which never expires.
+// segment returns the segment of a time. Times before the epoch share the first segment. Times in the far future share
+// the last one, which never expires.
 func (l *layout) segment(at int64) uint32 {
 	last := int64(math.MaxUint32)
 	if l.kind == KindVersioned {
@@ -68,46 +65,45 @@ func (l *layout) segment(at int64) uint32 {
 	return uint32(min(max(at, 0)/l.interval, last))
 }
 
-// begin appends the id of the store.
-func (l *layout) begin(dst []byte) []byte { return binary.BigEndian.AppendUint32(dst, l.id) }
+// storePrefix appends the store's ID.
+func (l *layout) storePrefix(dst []byte) []byte { return binary.BigEndian.AppendUint32(dst, l.id) }
 
-// beginKeys appends the prefix of the rows that are in the order of plain keys.
-func (l *layout) beginKeys(dst []byte) []byte {
+// plainKeysPrefix appends the prefix of the rows that are stored under unescaped keys.
+func (l *layout) plainKeysPrefix(dst []byte) []byte {
 	if l.kind == KindVersioned {
-		return l.beginSegment(dst, latest)
+		return l.segmentPrefix(dst, latest)
 	}
-	return l.begin(dst)
+	return l.storePrefix(dst)
 }
 
-// beginSegment appends the prefix of a segment.
-func (l *layout) beginSegment(dst []byte, segment uint32) []byte {
-	return binary.BigEndian.AppendUint32(l.begin(dst), segment)
+// segmentPrefix appends the prefix of a segment.
+func (l *layout) segmentPrefix(dst []byte, segment uint32) []byte {
+	return binary.BigEndian.AppendUint32(l.storePrefix(dst), segment)
 }
 
-// beginKey appends the prefix of a key in a segment.
-func (l *layout) beginKey(dst []byte, segment uint32, key []byte) []byte {
-	return appendEscaped(l.beginSegment(dst, segment), key)
+// keyPrefix appends the prefix of a key in a segment.
+func (l *layout) keyPrefix(dst []byte, segment uint32, key []byte) []byte {
+	return appendEscaped(l.segmentPrefix(dst, segment), key)
 }
 
 func (l *layout) window(dst, key []byte, start int64, seq uint32) []byte {
-	return appendWindowTail(l.beginKey(dst, l.segment(start), key), start, seq)
+	return appendWindowTail(l.keyPrefix(dst, l.segment(start), key), start, seq)
 }
 
 func (l *layout) session(dst, key []byte, start, end int64) []byte {
-	return appendTime(appendTime(l.beginKey(dst, l.segment(end), key), end), start)
+	return appendTime(appendTime(l.keyPrefix(dst, l.segment(end), key), end), start)
 }
 
 func appendWindowTail(dst []byte, start int64, seq uint32) []byte {
 	return binary.BigEndian.AppendUint32(appendTime(dst, start), seq)
 }
 
-// segmentRange returns the keys of the segments from one to another, both
-// included.
+// segmentRange returns the key range of the segments in [from, to].
 func (l *layout) segmentRange(from, to uint32) (first, end []byte) {
-	return l.beginSegment(nil, from), after(l.beginSegment(nil, to))
+	return l.segmentPrefix(nil, from), prefixEnd(l.segmentPrefix(nil, to))
 }
 
-// span is the time that a row is about, and what tells it from others.
+// span is a row's time interval, with the sequence number that distinguishes duplicates.
 type span struct {
 	start, end int64 // equal in a window store
 	seq        uint32
@@ -132,7 +128,7 @@ func (l *layout) parse(dst, row []byte) (key []byte, at span, err error) {
 		return dst, at, l.corrupt(row)
 	}
 	body, rest := row[idLen+segmentLen:len(row)-tail], row[len(row)-tail:]
-	key, ok := appendPlain(dst, body)
+	key, ok := appendUnescaped(dst, body)
 	if !ok {
 		return dst, at, l.corrupt(row)
 	}
@@ -149,7 +145,7 @@ func (l *layout) corrupt(row []byte) error {
 	return fmt.Errorf("row key %x of a %s store: %w", row, l.kind, ErrCorrupt)
 }
 
-// appendLogTail appends what follows the plain key in the changelog.
+// appendLogTail appends the suffix that follows the plain key in a changelog key.
 func (l *layout) appendLogTail(dst []byte, at span) []byte {
 	switch l.kind {
 	case KindWindow:
@@ -163,7 +159,7 @@ func (l *layout) appendLogTail(dst []byte, at span) []byte {
 	}
 }
 
-// fromLog appends the DB's key for a key of the changelog.
+// fromLog converts a changelog key to a DB key and appends it to dst.
 func (l *layout) fromLog(dst, logKey []byte) (row []byte, at span, err error) {
 	switch l.kind {
 	case KindWindow:
@@ -183,7 +179,7 @@ func (l *layout) fromLog(dst, logKey []byte) (row []byte, at span, err error) {
 		at.start = int64(binary.BigEndian.Uint64(logKey[n+8:]))
 		return l.session(dst, logKey[:n], at.start, at.end), at, nil
 	default:
-		return append(l.begin(dst), logKey...), at, nil
+		return append(l.storePrefix(dst), logKey...), at, nil
 	}
 	return dst, at, fmt.Errorf("changelog key of %d bytes of a %s store: %w", len(logKey), l.kind, ErrCorrupt)
 }
@@ -205,8 +201,8 @@ func appendEscaped(dst, key []byte) []byte {
 	return append(dst, escape, escapedEnd)
 }
 
-// appendPlain undoes appendEscaped; b is an escaped key and nothing else.
-func appendPlain(dst, b []byte) ([]byte, bool) {
+// appendUnescaped reverses appendEscaped. b must be exactly one escaped key.
+func appendUnescaped(dst, b []byte) ([]byte, bool) {
 	n := len(b) - 2
 	if n < 0 || b[n] != escape || b[n+1] != escapedEnd {
 		return dst, false

@@ -152,17 +152,17 @@ func TestSegmentsCoverAllTime(t *testing.T) {
 		t.Errorf("segments %v, want %v", segments, want)
 	}
 	if l := newLayout(Spec{Kind: KindWindow, RetentionMs: Forever}, 1); l.segment(1<<61) != 0 {
-		t.Error("a store that keeps everything has one segment for all times that matter")
+		t.Error("want a single segment for all realistic times with infinite retention")
 	}
 }
 
-func TestAfter(t *testing.T) {
+func TestPrefixEnd(t *testing.T) {
 	for in, want := range map[string]string{"a": "b", "a\xff": "b", "\x00\xff\xff": "\x01"} {
-		if got := after([]byte(in)); string(got) != want {
+		if got := prefixEnd([]byte(in)); string(got) != want {
 			t.Errorf("after %q: %q, want %q", in, got, want)
 		}
 	}
-	if after([]byte{0xff}) != nil || after(nil) != nil {
-		t.Error("nothing is after the last prefix")
+	if prefixEnd([]byte{0xff}) != nil || prefixEnd(nil) != nil {
+		t.Error("want nil for the last prefix")
 	}
 }

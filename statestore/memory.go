@@ -9,8 +9,7 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Memory returns the engine whose databases live in memory and are gone when
-// they are closed. It ignores directories.
+// Memory returns an in-memory engine. It ignores directories, and its databases lose their data when they are closed.
 func Memory() Engine { return memoryEngine{} }
 
 type memoryEngine struct{}
@@ -28,8 +27,7 @@ func newMemoryRows() *btree.BTreeG[Pair] {
 		btree.Options{NoLocks: true})
 }
 
-// memoryTree is an ordered set of rows that walks leave alone: they have a copy
-// of their own, which shares what neither side changes.
+// memoryTree is an ordered set of rows. Each iteration works on its own copy-on-write clone.
 type memoryTree struct {
 	mu     sync.Mutex
 	rows   *btree.BTreeG[Pair]
@@ -47,7 +45,7 @@ func (t *memoryTree) Get(dst, key []byte) (value []byte, ok bool, err error) {
 	return append(dst, p.Value...), ok, nil
 }
 
-// view returns the rows as they are now.
+// view returns a clone of the current rows.
 func (t *memoryTree) view() (*btree.BTreeG[Pair], error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -1,19 +1,20 @@
 package statestore
 
-// observer is what a [Changelog] may implement besides Log. Changes are logged long after they were made, when neither the
-// record that caused one is known, nor can a single one be undone. An observer learns of each change in time for both.
+// observer is an optional interface of a [Changelog]. Changes are logged long after they are made. By then the input
+// record that caused a change is unknown, and the change cannot be undone individually. An observer is notified of each
+// change as it is made, while both are still possible.
 type observer interface {
-	// Writing announces a change with so many bytes at most. It returns a tag for the record that causes the change, and
-	// whether Check has to see the change.
+	// Writing announces a change of at most size bytes. It returns a tag that identifies the causing record, and whether
+	// the change must be passed to Check.
 	Writing(size int, timestamp int64) (origin uint64, check bool)
-	// Check gets the change as Log would. After an error the store does not make the change. Check may log it at once.
+	// Check receives the change in the same form as Log, and may log it immediately. An error rejects the change.
 	Check(key, value []byte, timestamp int64) error
-	// Flushing passes the tag of a row's last change before the flush listener gets the row, and 0 afterwards.
+	// Flushing is called with the tag of a row's last change before the flush listener gets the row, and with 0 afterward.
 	Flushing(origin uint64)
 }
 
-// announce tells the observer of a change of a row, and returns its tag. Versioned stores log other bytes than they keep:
-// see announceVersion.
+// announce notifies the observer of a row change and returns its tag. Versioned stores log different bytes than they
+// store; see announceVersion.
 func (s *store) announce(row []byte, v version) (origin uint64, err error) {
 	if s.observer == nil {
 		return 0, nil
@@ -51,17 +52,17 @@ func (s *store) notify(row []byte, old, now version, origin uint64) error {
 		s.observer.Flushing(origin)
 		defer s.observer.Flushing(0)
 	}
-	return s.listen(row, old, now)
+	return s.listener(row, old, now)
 }
 
-// logRecord returns key and value of a change in the changelog. The key is appended to dst.
+// logRecord returns the changelog key and value of a change. The key is appended to dst.
 func (s *store) logRecord(dst, row []byte, v version) (key, value []byte, err error) {
 	key, at, err := s.layout.parse(dst, row)
 	if err != nil {
 		return nil, nil, err
 	}
 	if v.live {
-		if value = s.plain(v.row); value == nil {
+		if value = s.valueOf(v.row); value == nil {
 			value = []byte{}
 		}
 	}

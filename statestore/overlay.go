@@ -4,56 +4,54 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// version is the state of a row at some moment.
+// version is the state of a row at one point in time.
 type version struct {
-	row  []byte // as in the DB
-	live bool   // false: the key has no row
-	time int64  // of the change, for the changelog
+	row  []byte // in the DB's format
+	live bool   // false if the key has no row
+	time int64  // timestamp of the change, for the changelog
 }
 
-// entry is a key with changes that the DB does not have.
+// entry is a key with changes that have not been applied to the DB.
 //
-// cur is what reads see. A write after a flush leaves the flushed version alone
-// and makes cur anew; writes after that reuse its memory.
+// Reads see cur. The first write after a flush allocates a new cur and leaves the flushed version intact. Later writes
+// reuse that memory.
 type entry struct {
 	key        string
 	cur        version
 	old        version // before the first write since the last flush, if the store is cached
-	done       version // flushed and not handed out
-	hasDone    bool
+	flushed    version // flushed but not yet moved to a batch
+	hasFlushed bool
 	dirty      bool   // cur was not flushed
 	origin     uint64 // the observer's tag for the last change
 	prev, next *entry
 }
 
-// entryOverhead is what an entry costs beside its bytes: itself, its map slot,
-// its place in the index.
+// entryOverhead is an entry's memory usage apart from its key and rows: the struct, its map slot and its index slot.
 const entryOverhead = 240
 
 func (e *entry) size() int {
 	n := entryOverhead + len(e.key) + len(e.cur.row) + len(e.old.row)
-	if e.hasDone && e.dirty {
-		n += len(e.done.row)
+	if e.hasFlushed && e.dirty {
+		n += len(e.flushed.row)
 	}
 	return n
 }
 
-// overlay holds the pending changes of a store. The map answers gets; the
-// ordered index is made only when somebody walks the rows.
+// overlay holds a store's pending changes. The map serves point reads. The ordered index is only built for iteration.
 type overlay struct {
 	byKey       map[string]*entry
-	first, last *entry // dirty entries, by last write
+	first, last *entry // dirty entries, ordered by last write
 	flushed     []*entry
 	bytes       int
-	writes      uint64 // calls of set
+	writes      uint64 // number of calls to set
 
-	ordered ordered  // nil until a walk
-	fresh   []*entry // not in ordered yet
-	changes uint64   // grows when entries come or go
+	ordered   ordered  // nil until the first iteration
+	unindexed []*entry // not in ordered yet
+	changes   uint64   // incremented when entries are added or removed
 }
 
-// ordered is the tree that keeps entries by key. It is an interface, since every
-// application whose compiler sees a field of a generic type compiles all of that.
+// ordered is the tree that sorts entries by key. It is an interface because a field of a generic type would make every
+// importing application compile the whole generic type.
 type ordered interface {
 	Set(e *entry) (*entry, bool)
 	Ascend(pivot *entry, f func(*entry) bool)
@@ -66,14 +64,14 @@ func newOverlay() overlay { return overlay{byKey: map[string]*entry{}} }
 func (o *overlay) insert(key []byte) *entry {
 	e := &entry{key: string(key)}
 	o.byKey[e.key] = e
-	o.fresh = append(o.fresh, e)
+	o.unindexed = append(o.unindexed, e)
 	o.changes++
 	o.bytes += e.size()
 	return e
 }
 
-// set makes v the current version of a key; it copies the row. old is called
-// for a new entry and returns the version in the DB.
+// set makes a copy of row the current version of a key. If keepOld is set and the key has no entry, set calls old to
+// get the version in the DB.
 func (o *overlay) set(key, row []byte, live bool, at int64, keepOld bool, old func(key []byte) (version, error)) error {
 	e := o.byKey[string(key)]
 	if e == nil {
@@ -105,7 +103,7 @@ func (o *overlay) set(key, row []byte, live bool, at int64, keepOld bool, old fu
 	return nil
 }
 
-// restore makes v a flushed version of a key.
+// restore records a copy of row as the flushed version of a key.
 func (o *overlay) restore(key, row []byte, live bool, at int64) {
 	e := o.byKey[string(key)]
 	if e == nil {
@@ -113,18 +111,18 @@ func (o *overlay) restore(key, row []byte, live bool, at int64) {
 	}
 	size := e.size()
 	v := version{row: append([]byte(nil), row...), live: live, time: at}
-	if !e.hasDone {
+	if !e.hasFlushed {
 		o.flushed = append(o.flushed, e)
 	}
-	e.done, e.hasDone = v, true
+	e.flushed, e.hasFlushed = v, true
 	if !e.dirty {
 		e.cur = v
 	}
 	o.bytes += e.size() - size
 }
 
-// flushNext takes the dirty entry that was written longest ago and makes it a
-// flushed one. It returns its versions before and now, or a nil entry.
+// flushNext marks the least recently written dirty entry as flushed. It returns the entry with its old and new
+// versions, or a nil entry if none is dirty.
 func (o *overlay) flushNext() (e *entry, old, now version) {
 	e = o.first
 	if e == nil {
@@ -134,41 +132,41 @@ func (o *overlay) flushNext() (e *entry, old, now version) {
 	o.unlink(e)
 	old, now = e.old, e.cur
 	e.dirty, e.old = false, version{}
-	if !e.hasDone {
+	if !e.hasFlushed {
 		o.flushed = append(o.flushed, e)
 	}
-	e.done, e.hasDone = now, true
+	e.flushed, e.hasFlushed = now, true
 	o.bytes += e.size() - size
 	return e, old, now
 }
 
-// take hands every flushed version to f and forgets it.
-func (o *overlay) take(f func(key string, v version)) {
+// drainFlushed passes every flushed version to f and removes it.
+func (o *overlay) drainFlushed(f func(key string, v version)) {
 	for _, e := range o.flushed {
-		f(e.key, e.done)
-		e.done, e.hasDone = version{}, false
+		f(e.key, e.flushed)
+		e.flushed, e.hasFlushed = version{}, false
 	}
 	clear(o.flushed)
 	o.flushed = o.flushed[:0]
 	o.keepDirty()
 }
 
-// reset forgets everything.
+// reset removes all entries.
 func (o *overlay) reset() {
 	changes, writes := o.changes+1, o.writes
 	*o = newOverlay()
 	o.changes, o.writes = changes, writes
 }
 
-// keepDirty forgets every entry that is not dirty.
+// keepDirty removes every entry that is not dirty.
 func (o *overlay) keepDirty() {
 	clear(o.byKey)
-	clear(o.fresh)
-	o.ordered, o.fresh, o.bytes = nil, o.fresh[:0], 0
+	clear(o.unindexed)
+	o.ordered, o.unindexed, o.bytes = nil, o.unindexed[:0], 0
 	o.changes++
 	for e := o.first; e != nil; e = e.next {
 		o.byKey[e.key] = e
-		o.fresh = append(o.fresh, e)
+		o.unindexed = append(o.unindexed, e)
 		o.bytes += e.size()
 	}
 }
@@ -202,16 +200,16 @@ func (o *overlay) index() ordered {
 	if o.ordered == nil {
 		o.ordered = btree.NewBTreeGOptions(func(a, b *entry) bool { return a.key < b.key }, btree.Options{NoLocks: true})
 	}
-	for _, e := range o.fresh {
+	for _, e := range o.unindexed {
 		o.ordered.Set(e)
 	}
-	clear(o.fresh)
-	o.fresh = o.fresh[:0]
+	clear(o.unindexed)
+	o.unindexed = o.unindexed[:0]
 	return o.ordered
 }
 
-// cursor walks the entries of an overlay between two keys. Entries may come and
-// go while it walks: it goes on behind the last key that it passed.
+// cursor iterates over the overlay entries between two keys. Entries may be added or removed meanwhile, in which case
+// it resumes after the last key that it passed.
 type cursor struct {
 	o        *overlay
 	order    Order
@@ -220,7 +218,7 @@ type cursor struct {
 	started  bool
 	pivot    entry
 	at       *entry
-	valid    bool // at is what comes next, as of changes
+	valid    bool // at is the next entry, provided that changes still matches the overlay's
 	changes  uint64
 }
 
@@ -268,18 +266,18 @@ func (c *cursor) peek() *entry {
 	return c.at
 }
 
-// pass says that the walk has come to a key of the DB.
-func (c *cursor) pass(key []byte) {
+// advanceTo records that the iteration has reached a DB key.
+func (c *cursor) advanceTo(key []byte) {
 	c.passed, c.started = append(c.passed[:0], key...), true
 }
 
-// next steps over the entry that peek returned.
+// next advances past the entry that peek returned.
 func (c *cursor) next() {
 	c.passed, c.started = append(c.passed[:0], c.at.key...), true
 	c.valid = false
 }
 
-// before says whether the entry comes before a key in the order of the walk.
+// before reports whether the entry precedes a key in iteration order.
 func (c *cursor) before(e *entry, key []byte) bool {
 	if c.order == Descending {
 		return e.key > string(key)
@@ -287,7 +285,7 @@ func (c *cursor) before(e *entry, key []byte) bool {
 	return e.key < string(key)
 }
 
-// merge is a walk over the rows of a DB with the pending ones in their places.
+// merge is an iteration that merges pending rows with the rows of a DB.
 type merge struct {
 	cursor
 
@@ -296,8 +294,7 @@ type merge struct {
 	buf   []byte
 }
 
-// row takes the next row of the DB: the pending rows before it come first, and
-// one of the same key comes in its place.
+// row handles the next DB row. Pending rows that precede it are emitted first, and one with the same key replaces it.
 func (m *merge) row(p Pair) (more bool, err error) {
 	if more, err := m.pendingUntil(p.Key); !more || err != nil {
 		return false, err
@@ -305,7 +302,7 @@ func (m *merge) row(p Pair) (more bool, err error) {
 	if e := m.peek(); e != nil && e.key == string(p.Key) {
 		return m.entry(e)
 	}
-	m.pass(p.Key)
+	m.advanceTo(p.Key)
 	v, err := m.store.versionOf(p.Value)
 	if err != nil {
 		return false, err
@@ -313,7 +310,7 @@ func (m *merge) row(p Pair) (more bool, err error) {
 	return m.f(p.Key, v)
 }
 
-// pendingUntil walks the pending rows before a key, all if it is nil.
+// pendingUntil emits the pending rows that precede key, or all of them if key is nil.
 func (m *merge) pendingUntil(key []byte) (more bool, err error) {
 	for e := m.peek(); e != nil && (key == nil || m.before(e, key)); e = m.peek() {
 		if more, err := m.entry(e); !more || err != nil {

@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// Relog hands rows to the changelog, for a store that was written while it had none. It is
-// for the streams runtime, and not a part of [Store]. A versioned store is logged in one
-// call, because a restore needs the versions in the order of their times.
+// Relog writes existing rows to the changelog, for a store that was populated while it had none. It is meant for the
+// streams runtime and is not part of [Store]. A versioned store is logged in a single call, because a restore needs the
+// versions in timestamp order.
 func (s *store) Relog(from []byte, limit int) (next []byte, err error) {
 	if s.spec.Kind == KindVersioned {
 		return nil, s.relogVersions()
 	}
-	first := s.layout.begin(nil)
+	first := s.layout.storePrefix(nil)
 	if from == nil {
 		from = first
 	}
-	err = s.scan(from, after(first), Ascending, func(row []byte, v version) (bool, error) {
+	err = s.scan(from, prefixEnd(first), Ascending, func(row []byte, v version) (bool, error) {
 		if limit--; limit < 0 {
 			next = slices.Clone(row)
 			return false, nil
@@ -28,12 +28,12 @@ func (s *store) Relog(from []byte, limit int) (next []byte, err error) {
 
 func (s *store) relogVersions() error {
 	var all []Row[[]byte, []byte]
-	first := s.layout.begin(nil)
-	err := s.scan(first, after(first), Ascending, func(row []byte, v version) (bool, error) {
+	first := s.layout.storePrefix(nil)
+	err := s.scan(first, prefixEnd(first), Ascending, func(row []byte, v version) (bool, error) {
 		key, at, err := s.layout.parse([]byte{}, row)
 		r := Row[[]byte, []byte]{Key: key, Timestamp: v.time}
-		if at.start != at.end || at.end == Forever { // a deletion is valid for no time
-			r.Value = append([]byte{}, s.plain(v.row)...)
+		if at.start != at.end || at.end == Forever { // a tombstone has an empty interval
+			r.Value = append([]byte{}, s.valueOf(v.row)...)
 		}
 		all = append(all, r)
 		return true, err

@@ -7,8 +7,7 @@ import (
 	"slices"
 )
 
-// AsSession returns the typed front of a session store. It is used from the
-// goroutine of the store, like every other front of it.
+// AsSession returns a typed view of a session store. It must only be used from the store's goroutine.
 func AsSession[K, V any](s Store, key Codec[K], value Codec[V]) (Session[K, V], error) {
 	h, err := newHandle(s, KindSession, key, value)
 	if err != nil {
@@ -40,7 +39,7 @@ func (s *session[K, V]) Get(key K, start, end int64) (value V, ok bool, err erro
 
 // GetFlushed implements Session.
 func (s *session[K, V]) GetFlushed(key K, start, end int64) (value V, ok bool, err error) {
-	if s.h.store.gone(end) {
+	if s.h.store.expiredAtApply(end) {
 		return value, false, nil
 	}
 	return s.get(key, start, end, (*store).getFlushed)
@@ -50,7 +49,7 @@ func (s *session[K, V]) get(key K, start, end int64, from func(*store, []byte) (
 	if err := s.locate(key, start, end); err != nil {
 		return value, false, err
 	}
-	value, _, ok, err = s.h.show(from(s.h.store, s.h.row))
+	value, _, ok, err = s.h.decodeRow(from(s.h.store, s.h.row))
 	return value, ok, err
 }
 
@@ -62,7 +61,7 @@ func (s *session[K, V]) Put(key K, start, end int64, value V) (stored bool, err 
 	if err := s.h.write(value, end); err != nil {
 		return false, err
 	}
-	return s.h.store.observe(end), nil
+	return s.h.store.advanceTime(end), nil
 }
 
 // Remove implements Session.
@@ -73,7 +72,7 @@ func (s *session[K, V]) Remove(key K, start, end int64) error {
 	if err := s.h.store.set(s.h.row, nil, false, end); err != nil {
 		return err
 	}
-	s.h.store.observe(end)
+	s.h.store.advanceTime(end)
 	return nil
 }
 

@@ -1,18 +1,21 @@
-// Package statestore holds the state of one task: key-value, window, session and
-// versioned stores, typed on the outside and bytes within.
+// Package statestore holds the state of one stream task in key-value, window, session and versioned stores. Stores have
+// a typed API and store bytes.
 //
-// Layers, from the operator down: a typed façade ([KeyValue], [Window],
-// [Session], [Versioned]); the pending changes of the store, which are its write-back cache
-// and hold every change since the last apply; the [DB] of the task, one for all
-// its stores. Reads see the pending changes over the DB. At a commit the runtime
-// calls, in this order, [Store.Flush] of every store (changes go to the
-// changelog and to the flush listener), the commit of its Kafka client,
-// [Store.Pending] of every store into one [Batch], and [DB.Apply] of that batch
-// with the changelog positions. Nothing reaches the DB before the commit that it
-// belongs to, so a crash leaves no change to undo.
+// There are three layers. Operators use a typed view ([KeyValue], [Window], [Session], [Versioned]). Below it are the
+// store's pending changes, a write-back cache that holds every change since the last apply. At the bottom is the task's
+// [DB], which all of its stores share. Reads see the pending changes merged over the DB.
 //
-// A store and its façades belong to the one goroutine that drives the task. A
-// DB may be read, and its snapshots taken, from any goroutine.
+// To commit, the runtime does the following, in order:
+//
+//  1. It calls [Store.Flush] on every store, which sends changes to the changelog and the flush listener.
+//  2. It commits its Kafka client.
+//  3. It collects the changes of all stores into one [Batch] with [Store.Pending].
+//  4. It writes that batch and the changelog positions with [DB.Apply].
+//
+// No change reaches the DB before it is committed, so there is nothing to roll back after a crash.
+//
+// A store and its typed views must only be used by the goroutine that runs the task. Any goroutine may read a DB and
+// take snapshots of it.
 package statestore
 
 import (
@@ -22,67 +25,61 @@ import (
 	"math"
 )
 
-// The errors that callers tell apart; they come wrapped.
+// Sentinel errors. They are returned wrapped, so test for them with [errors.Is].
 var (
-	// ErrClosed is the error of a store or DB that was closed.
+	// ErrClosed is returned by a store or DB that has been closed.
 	ErrClosed = errors.New("closed")
-	// ErrInUse says that another process or task has the directory open.
+	// ErrInUse means that another process or task has the directory open.
 	ErrInUse = errors.New("state directory is in use")
-	// ErrSpec says that the specification of a store is impossible.
+	// ErrSpec means that a store specification is invalid.
 	ErrSpec = errors.New("bad store specification")
-	// ErrChanged says that the DB holds the store with another layout. The way
-	// out is an empty directory and a restore.
+	// ErrChanged means that the DB holds the store in a different layout. To recover, empty the directory and restore
+	// from the changelog.
 	ErrChanged = errors.New("store layout has changed")
-	// ErrKind says that a store is not of the kind, or has not the property,
-	// that was asked for.
+	// ErrKind means that a store is not of the requested kind or lacks a required property.
 	ErrKind = errors.New("wrong kind of store")
-	// ErrCorrupt says that bytes in the DB or a changelog are not what the store
-	// writes.
+	// ErrCorrupt means that data in the DB or a changelog is not in the format that the store writes.
 	ErrCorrupt = errors.New("corrupt bytes")
 )
 
 // Order is the direction of an iteration.
 type Order bool
 
-// The directions: by key bytes, smallest first or largest first.
+// Iteration orders. Keys are compared as bytes.
 const (
 	Ascending  Order = false
 	Descending Order = true
 )
 
-// Pair is one row in bytes. Both slices are valid until the iteration goes on.
+// Pair is a raw key and value. Both slices are valid until the iteration advances.
 type Pair struct{ Key, Value []byte }
 
 // Engine opens databases, one for each task. It may be used from any goroutine.
 type Engine interface {
-	// Name returns the short name of the engine, for messages.
+	// Name returns the engine's short name, for use in messages.
 	Name() string
-	// Open opens the DB in a directory and creates both if need be. A directory
-	// that is open already is ErrInUse.
+	// Open opens the DB in dir, creating both if necessary. It returns ErrInUse if the directory is already open.
 	Open(dir string) (DB, error)
 }
 
-// Reader reads a DB. Iterations see the moment at which they start.
+// Reader reads from a DB. An iteration sees the data as of its start.
 type Reader interface {
-	// Get appends the value of a key to dst. Without such a key ok is false.
+	// Get appends the value of key to dst. If the key does not exist, ok is false.
 	Get(dst, key []byte) (value []byte, ok bool, err error)
-	// Range walks the keys from (included) to (excluded); nil is no bound. An
-	// error comes as the last element.
+	// Range iterates over the keys in [from, to). A nil bound is unbounded. An error is yielded as the last element.
 	Range(from, to []byte, order Order) iter.Seq2[Pair, error]
 }
 
 // DB is the database of one task.
 type DB interface {
 	Reader
-	// Apply makes the changes of b and the positions take effect at once or, on
-	// a crash, not at all. It keeps nothing of b. Whether a crash forgets an
-	// apply is the engine's; it never forgets one and keeps a later one.
+	// Apply writes the changes in b and the changelog positions atomically. It does not retain b. Depending on the
+	// engine, a crash may lose recent applies, but it never loses one while keeping a later one.
 	Apply(b *Batch, positions map[string]int64) error
-	// Load is Apply in the way that suits the many rows of a restore. It may add to
-	// b and sort it.
+	// Load is like Apply, but optimized for the large batches of a restore. It may append to b and sort it.
 	Load(b *Batch, positions map[string]int64) error
-	// Position returns the last position of every changelog topic that was
-	// applied: the offset of the next record to restore.
+	// Position returns the last applied position of each changelog topic, which is the offset of the next record to
+	// restore.
 	Position() (map[string]int64, error)
 	// Snapshot returns a view that later applies do not change.
 	Snapshot() (Snapshot, error)
@@ -90,17 +87,17 @@ type DB interface {
 	Close() error
 }
 
-// Snapshot is a view of a DB that stands still until it is closed.
+// Snapshot is a point-in-time view of a DB. It is valid until it is closed.
 type Snapshot interface {
 	Reader
-	// Close releases what the snapshot holds.
+	// Close releases the snapshot's resources.
 	Close() error
 }
 
-// Kind is the shape of a store.
+// Kind is the type of a store.
 type Kind int
 
-// The shapes.
+// The store kinds.
 const (
 	KindKeyValue Kind = iota
 	KindWindow
@@ -124,67 +121,63 @@ func (k Kind) String() string {
 	}
 }
 
-// Forever is the retention, in milliseconds, of a store that drops nothing.
+// Forever is the retention, in milliseconds, of a store whose rows never expire.
 const Forever int64 = math.MaxInt64
 
-// NoTimestamp stands where a change has no time of its own.
+// NoTimestamp is the timestamp of a change or row that has none.
 const NoTimestamp int64 = -1
 
-// Spec says what a store is.
+// Spec describes a store.
 type Spec struct {
 	Name             string
 	Kind             Kind
-	RetentionMs      int64 // rows older than stream time less this are gone, of all but key-value stores; versioned stores: versions replaced before that
-	WindowSizeMs     int64 // window stores
+	RetentionMs      int64 // rows older than stream time minus this expire (versioned stores: versions replaced before then); unused by key-value stores
+	WindowSizeMs     int64 // window stores only
 	RetainDuplicates bool  // window stores: a put never replaces a row
-	Timestamped      bool  // key-value and window stores: rows keep the time of their last change; versioned stores always do
-	Logged           bool  // has a changelog
-	Cached           bool  // remembers old values between flushes, for a flush listener
-	Held             bool  // window and session stores: rows expire when Expire says so, not as the store's time moves
-	SegmentMs        int64 // window and session stores: the span of time that expires, and is found, as one; 0 chooses
+	Timestamped      bool  // key-value and window stores: rows keep the timestamp of their last change; required for versioned stores
+	Logged           bool  // the store has a changelog
+	Cached           bool  // the store remembers old values between flushes, which a flush listener requires
+	Held             bool  // manual expiry for window and session stores: rows expire only through Expire, not as stream time advances
+	SegmentMs        int64 // window and session stores: the segment interval, which is the unit of expiry and lookup; 0 selects a default
 }
 
-// Changelog takes the changes of logged stores.
+// Changelog receives the changes of logged stores.
 type Changelog interface {
-	// Log hands over one change in Kafka Streams' changelog format; a nil value
-	// deletes. The slices are valid during the call only. The timestamp is in
-	// milliseconds, or NoTimestamp: then it is for the changelog to choose.
+	// Log records one change in the changelog format of Kafka Streams. A nil value is a tombstone. The slices are only
+	// valid during the call. The timestamp is in milliseconds; if it is NoTimestamp, the changelog chooses one.
 	Log(store string, key, value []byte, timestamp int64) error
 }
 
-// Store is what the runtime sees of a store; it is made by [Open].
+// Store is the untyped interface through which the runtime manages a store. Create one with [Open].
 type Store interface {
 	// Name returns the name of the store.
 	Name() string
-	// Spec returns what the store was opened with.
+	// Spec returns the specification that the store was opened with.
 	Spec() Spec
-	// Flush hands every change since the last flush to the changelog and, if the
-	// store is cached, to the flush listener: the last change of each key only,
-	// in the order in which the keys were last written. What the listener writes
-	// to this store is flushed too. After an error the only way on is Discard.
+	// Flush sends the changes since the last flush to the changelog and, if the store is cached, to the flush listener.
+	// Only the last change of each key is sent, in the order in which the keys were last written. Writes that the
+	// listener makes to this store are flushed too. After an error the caller must call Discard.
 	Flush() error
-	// Dirty says whether there are changes that were not flushed.
+	// Dirty reports whether there are unflushed changes.
 	Dirty() bool
-	// Writes returns how many changes the store has taken since it was opened,
-	// those of Restore not counted.
+	// Writes returns the number of changes since the store was opened, excluding those made by Restore.
 	Writes() uint64
-	// Restore takes one record of the changelog as a flushed change. It calls
-	// neither changelog nor listener.
+	// Restore adds one changelog record as an already flushed change. It calls neither the changelog nor the listener.
 	Restore(key, value []byte, timestamp int64) error
-	// Pending adds every flushed change to b and forgets it: reads do not see it
-	// again before b is applied. Changes that were made since the flush stay.
+	// Pending moves all flushed changes to b. Reads do not see them again until b is applied. Changes made since the
+	// last flush stay in the store.
 	Pending(b *Batch)
-	// PendingBytes returns the memory that the pending changes take, roughly.
+	// PendingBytes returns the approximate memory usage of the pending changes.
 	PendingBytes() int
-	// Discard forgets every change that Pending has not handed out.
+	// Discard drops every change that Pending has not yet moved to a batch.
 	Discard()
-	// Close forgets the pending changes; the DB stays open.
+	// Close drops the pending changes. It does not close the DB.
 	Close() error
 }
 
-// Row is one row of a store. Start and End are zero in a key-value store and the
-// time from and up to which a version is valid in a versioned one; Timestamp is
-// NoTimestamp where the store keeps none. All in milliseconds.
+// Row is one entry of a store. In a key-value store, Start and End are zero. In a versioned store they are the
+// version's validity interval. Timestamp is NoTimestamp if the store does not keep timestamps. All times are in
+// milliseconds.
 type Row[K, V any] struct {
 	Key        K
 	Value      V
@@ -192,189 +185,176 @@ type Row[K, V any] struct {
 	Timestamp  int64
 }
 
-// Change is what a flush listener gets: the value before the first change since
-// the last flush and the value now, either of which may be absent.
+// Change is passed to a flush listener. It holds a key's value as of the last flush and its current value. Either may
+// be absent.
 type Change[K, V any] struct {
 	Key            K
-	Start, End     int64 // of the window or session
+	Start, End     int64 // bounds of the window or session
 	Old, New       V
 	HasOld, HasNew bool
-	Timestamp      int64 // of the last change
+	Timestamp      int64 // timestamp of the last change
 }
 
 // KeyValue is a typed key-value store. Keys are ordered by their encoded bytes.
 //
-// Rows may be written during a walk over this or another kind of store: what
-// changes ahead of the walk is shown as it was written, what changes behind it
-// is not shown again. No commit may fall into a walk.
+// Stores of every kind may be written during an iteration. The iteration sees changes to rows that it has not reached
+// yet, and does not revisit rows that it has passed. The task must not commit during an iteration.
 type KeyValue[K, V any] interface {
 	// Get returns the value of a key.
 	Get(key K) (value V, ok bool, err error)
-	// GetAt returns the value of a key and its time, NoTimestamp if the store
-	// keeps none.
+	// GetAt returns the value of a key and its timestamp, which is NoTimestamp if the store does not keep timestamps.
 	GetAt(key K) (value V, timestamp int64, ok bool, err error)
-	// GetFlushed is GetAt as of the last flush, if the store is cached: what its flush
-	// listener knows.
+	// GetFlushed is like GetAt, but a cached store returns the value as of the last flush, which is the last one that
+	// its flush listener received.
 	GetFlushed(key K) (value V, timestamp int64, ok bool, err error)
-	// Put sets the value of a key; the row has no time.
+	// Put sets the value of a key, without a timestamp.
 	Put(key K, value V) error
-	// PutAt sets the value of a key and its time.
+	// PutAt sets the value and timestamp of a key.
 	PutAt(key K, value V, timestamp int64) error
-	// PutIfAbsent sets the value of a key that has none, or returns the one that
-	// it has.
+	// PutIfAbsent sets the value of a key unless it has one, in which case it returns the existing value.
 	PutIfAbsent(key K, value V) (old V, present bool, err error)
-	// Delete removes a key, if it is there.
+	// Delete removes a key if it exists.
 	Delete(key K) error
-	// DeleteAt is Delete at a time, which the changelog and the listener get.
+	// DeleteAt is like Delete, but passes a timestamp to the changelog and the listener.
 	DeleteAt(key K, timestamp int64) error
-	// Range walks the keys from one to another, both included.
+	// Range iterates over the keys in [from, to].
 	Range(from, to K, order Order) iter.Seq2[Row[K, V], error]
-	// Prefix walks the keys whose encoding starts with a prefix.
+	// Prefix iterates over the keys whose encoding starts with prefix.
 	Prefix(prefix []byte, order Order) iter.Seq2[Row[K, V], error]
-	// All walks all keys.
+	// All iterates over all keys.
 	All(order Order) iter.Seq2[Row[K, V], error]
-	// OnFlush sets the flush listener of the store, which must be cached and
-	// have none.
+	// OnFlush sets the flush listener. The store must be cached and must not have a listener yet.
 	OnFlush(f func(Change[K, V]) error) error
 }
 
-// Window is a typed window store: rows by key and start of the window. The
-// largest start that was put is the time of the store; rows that start at or
-// before that time less the retention are gone, and are not taken.
+// Window is a typed window store, whose rows are identified by key and window start. The store's stream time is the
+// largest start that has been put. Rows that start at or before stream time minus the retention are expired, and writes
+// to them are ignored.
 type Window[K, V any] interface {
-	// Time returns the time of the store, NoTimestamp before the first put.
+	// Time returns the store's stream time, or NoTimestamp before the first put.
 	Time() int64
-	// Get returns the row of a key and start; in a store with duplicates, the
-	// first one.
+	// Get returns the row for a key and window start. If the store retains duplicates, it returns the first one.
 	Get(key K, start int64) (value V, timestamp int64, ok bool, err error)
-	// GetFlushed is Get as of the last flush, as that of KeyValue. It also finds what
-	// has expired since the last apply.
+	// GetFlushed is like Get, but as of the last flush; see [KeyValue]. It also finds rows that have expired since the
+	// last apply.
 	GetFlushed(key K, start int64) (value V, timestamp int64, ok bool, err error)
-	// Put sets the row of a key and start, or adds one if the store keeps
-	// duplicates. It is not stored, and nothing happens, if it has expired.
+	// Put sets the row for a key and window start, or adds one if the store retains duplicates. If the window has
+	// expired, Put does nothing and stored is false.
 	Put(key K, start int64, value V, timestamp int64) (stored bool, err error)
-	// Delete removes the row of a key and start. A store with duplicates keeps
-	// what it has.
+	// Delete removes the row for a key and window start. It does nothing if the store retains duplicates.
 	Delete(key K, start, timestamp int64) error
-	// Fetch walks the rows of a key that start between two times, both included,
-	// by start and then by order of arrival.
+	// Fetch iterates over the rows of a key that start in [from, to], ordered by start and then by arrival.
 	Fetch(key K, from, to int64, order Order) iter.Seq2[Row[K, V], error]
-	// FetchAll walks the rows of every key that start between two times, both
-	// included. Rows of one key come by start; keys may mix.
+	// FetchAll iterates over the rows of all keys that start in [from, to]. The rows of one key are ordered by start,
+	// but keys may be interleaved.
 	FetchAll(from, to int64, order Order) iter.Seq2[Row[K, V], error]
-	// All is FetchAll over all time.
+	// All is FetchAll without time bounds.
 	All(order Order) iter.Seq2[Row[K, V], error]
-	// Expire drops the rows of a held store that start before a time, from the
-	// DB with the next apply.
+	// Expire drops the rows that start before the given time. It requires Spec.Held. The next apply removes them from
+	// the DB.
 	Expire(before int64) error
-	// OnFlush sets the flush listener, as that of KeyValue.
+	// OnFlush sets the flush listener; see [KeyValue].
 	OnFlush(f func(Change[K, V]) error) error
 }
 
-// Session is a typed session store: rows by key, start and end of the session,
-// both included. The largest end that was put is the time of the store;
-// sessions that end at or before that time less the retention are gone, and are
-// not taken.
+// Session is a typed session store, whose rows are identified by key, session start and session end (both inclusive).
+// The store's stream time is the largest end that has been put. Sessions that end at or before stream time minus the
+// retention are expired, and writes to them are ignored.
 type Session[K, V any] interface {
 	// Get returns one session.
 	Get(key K, start, end int64) (value V, ok bool, err error)
-	// GetFlushed is Get as of the last flush, as that of KeyValue. It also finds what
-	// has expired since the last apply.
+	// GetFlushed is like Get, but as of the last flush; see [KeyValue]. It also finds sessions that have expired since
+	// the last apply.
 	GetFlushed(key K, start, end int64) (value V, ok bool, err error)
 	// Put sets the value of a session, unless it has expired.
 	Put(key K, start, end int64, value V) (stored bool, err error)
 	// Remove deletes a session.
 	Remove(key K, start, end int64) error
-	// FetchSessions walks the sessions of a key that end at or after earliestEnd
-	// and start at or before latestStart, by end and then by start.
+	// FetchSessions iterates over the sessions of a key that end at or after earliestEnd
+	// and start at or before latestStart, ordered by end and then by start.
 	FetchSessions(key K, earliestEnd, latestStart int64, order Order) iter.Seq2[Row[K, V], error]
-	// FetchAll walks the sessions of every key that end between two times, both
-	// included. Those of one key come by end; keys may mix.
+	// FetchAll iterates over the sessions of all keys that end in [from, to]. The sessions of one key are ordered by
+	// end, but keys may be interleaved.
 	FetchAll(from, to int64, order Order) iter.Seq2[Row[K, V], error]
-	// All is FetchAll over all time.
+	// All is FetchAll without time bounds.
 	All(order Order) iter.Seq2[Row[K, V], error]
-	// Expire drops the sessions of a held store that end before a time, from the
-	// DB with the next apply.
+	// Expire drops the sessions that end before the given time. It requires Spec.Held. The next apply removes them from
+	// the DB.
 	Expire(before int64) error
-	// OnFlush sets the flush listener, as that of KeyValue.
+	// OnFlush sets the flush listener; see [KeyValue].
 	OnFlush(f func(Change[K, V]) error) error
 }
 
-// Versioned is a typed store that keeps the versions of each key for a while
-// (KIP-889). A version is valid from its time up to that of the next one; a
-// deletion is a version without a value. The largest time that was put is the
-// time of the store, and that less the retention is where its history begins:
-// what is older is not taken, and of the versions that ended before, nothing is
-// left. The latest version stays, however old it is.
+// Versioned is a typed store that retains past versions of each key (KIP-889). A version is valid from its timestamp
+// until that of the next version. A deletion is a version without a value.
+//
+// The store's stream time is the largest timestamp that has been put, and its history starts at stream time minus the
+// retention. Older writes are ignored, and versions that ended earlier expire. The latest version of a key never expires.
 type Versioned[K, V any] interface {
 	// Get returns the latest version of a key, unless that is a deletion.
 	Get(key K) (row Row[K, V], ok bool, err error)
-	// GetAsOf returns the version of a key that was valid at a time. There is
-	// none before the history begins, unless it is the latest one.
+	// GetAsOf returns the version of a key that was valid at the given time. For a time before the start of the
+	// history, only the latest version can be returned.
 	GetAsOf(key K, at int64) (row Row[K, V], ok bool, err error)
-	// Put adds a version, in whatever order, or replaces the one of the same
-	// time. It returns the time up to which the version is valid, Forever for
-	// the latest. It is not stored, and nothing happens, if it is older than the
-	// history.
+	// Put adds a version, or replaces the one with the same timestamp. Versions may be put out of order. Put returns
+	// the time until which the version is valid, which is Forever for the latest. If the version is older than the
+	// history, Put does nothing and stored is false.
 	Put(key K, value V, at int64) (until int64, stored bool, err error)
-	// Delete is Put of a version without a value.
+	// Delete is like Put for a version without a value.
 	Delete(key K, at int64) (until int64, stored bool, err error)
-	// Versions walks the versions of a key that were valid at some moment from
-	// one time to another, both included, by time.
+	// Versions iterates, in timestamp order, over the versions of a key that were valid at any time in [from, to].
 	Versions(key K, from, to int64, order Order) iter.Seq2[Row[K, V], error]
-	// Range walks the latest versions of the keys from one to another, both
-	// included.
+	// Range iterates over the latest versions of the keys in [from, to].
 	Range(from, to K, order Order) iter.Seq2[Row[K, V], error]
-	// Prefix walks the latest versions of the keys whose encoding starts with a
-	// prefix.
+	// Prefix iterates over the latest versions of the keys whose encoding starts with prefix.
 	Prefix(prefix []byte, order Order) iter.Seq2[Row[K, V], error]
-	// All walks the latest versions of all keys.
+	// All iterates over the latest versions of all keys.
 	All(order Order) iter.Seq2[Row[K, V], error]
 }
 
 // Codec encodes the keys or values of a store.
 type Codec[T any] interface {
-	// Append writes v behind dst and returns the longer slice.
+	// Append appends the encoding of v to dst and returns the extended slice.
 	Append(dst []byte, v T) ([]byte, error)
-	// Decode reads what Append wrote and shares no memory with b.
+	// Decode decodes the output of Append. The result must not share memory with b.
 	Decode(b []byte) (T, error)
 }
 
-// check says what is wrong with a specification.
+// check returns an error if the specification is invalid.
 func (s Spec) check() error {
-	if what := s.wrong(); what != "" {
+	if what := s.invalidReason(); what != "" {
 		return fmt.Errorf("%w: %s store %q: %s", ErrSpec, s.Kind, s.Name, what)
 	}
 	return nil
 }
 
-func (s Spec) wrong() string {
+func (s Spec) invalidReason() string {
 	switch {
 	case s.Name == "":
 		return "no name"
 	case s.Kind < KindKeyValue || s.Kind > KindVersioned:
 		return "unknown kind"
 	case s.Kind == KindVersioned:
-		return s.wrongVersions()
+		return s.invalidVersionedReason()
 	case s.Kind != KindKeyValue && s.RetentionMs <= 0:
 		return "retention is not positive"
 	case s.Kind == KindWindow && s.WindowSizeMs < 0:
 		return "window size is negative"
 	case s.Kind == KindSession && s.Timestamped:
-		return "sessions keep no timestamps"
+		return "session stores cannot be timestamped"
 	case s.Kind != KindWindow && s.RetainDuplicates:
 		return "only window stores retain duplicates"
 	case s.RetainDuplicates && s.Cached:
 		return "duplicates cannot be cached"
 	default:
-		return s.wrongSegments()
+		return s.invalidSegmentsReason()
 	}
 }
 
-func (s Spec) wrongSegments() string {
+func (s Spec) invalidSegmentsReason() string {
 	switch {
 	case s.SegmentMs < 0, s.Kind == KindKeyValue && s.segmented():
-		return "only rows of some time are held or in segments"
+		return "only window and session stores support Held and SegmentMs, and SegmentMs must not be negative"
 	default:
 		return ""
 	}
@@ -382,12 +362,12 @@ func (s Spec) wrongSegments() string {
 
 func (s Spec) segmented() bool { return s.Held || s.SegmentMs != 0 }
 
-func (s Spec) wrongVersions() string {
+func (s Spec) invalidVersionedReason() string {
 	switch {
 	case s.RetentionMs < 0:
-		return "history is negative"
+		return "history retention is negative"
 	case !s.Timestamped, s.Cached, s.RetainDuplicates, s.segmented():
-		return "versions have timestamps, no duplicates, no cache and no segments"
+		return "versioned stores must be Timestamped and do not support Cached, RetainDuplicates, Held or SegmentMs"
 	default:
 		return ""
 	}

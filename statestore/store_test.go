@@ -14,40 +14,40 @@ import (
 
 var errDisk = errors.New("disk")
 
-// brittle is a DB that fails where it is told to.
-type brittle struct {
+// faultyDB is a DB that returns injected errors.
+type faultyDB struct {
 	statestore.DB
 	get, apply, walk error
 }
 
-func (b *brittle) Get(dst, key []byte) ([]byte, bool, error) {
+func (b *faultyDB) Get(dst, key []byte) ([]byte, bool, error) {
 	if b.get != nil {
 		return dst, false, b.get
 	}
 	return b.DB.Get(dst, key)
 }
 
-func (b *brittle) Apply(batch *statestore.Batch, at map[string]int64) error {
+func (b *faultyDB) Apply(batch *statestore.Batch, at map[string]int64) error {
 	if b.apply != nil {
 		return b.apply
 	}
 	return b.DB.Apply(batch, at)
 }
 
-func (b *brittle) Range(from, to []byte, o statestore.Order) iter.Seq2[statestore.Pair, error] {
+func (b *faultyDB) Range(from, to []byte, o statestore.Order) iter.Seq2[statestore.Pair, error] {
 	if b.walk == nil {
 		return b.DB.Range(from, to, o)
 	}
 	return func(yield func(statestore.Pair, error) bool) { yield(statestore.Pair{}, b.walk) }
 }
 
-func memory(t *testing.T) *brittle {
+func memory(t *testing.T) *faultyDB {
 	t.Helper()
 	db, err := statestore.Memory().Open("")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &brittle{DB: db}
+	return &faultyDB{DB: db}
 }
 
 func wantErr(t *testing.T, what string, err, want error) {
@@ -57,7 +57,7 @@ func wantErr(t *testing.T, what string, err, want error) {
 	}
 }
 
-func TestImpossibleSpecs(t *testing.T) {
+func TestInvalidSpecs(t *testing.T) {
 	for what, s := range map[string]statestore.Spec{
 		"no name":             {},
 		"unknown kind":        {Name: "s", Kind: 9},
@@ -97,7 +97,7 @@ func TestOpenReportsADBThatFails(t *testing.T) {
 	wantErr(t, "time of the store", err, errDisk)
 }
 
-func TestOpenReportsBytesThatAreNotOurs(t *testing.T) {
+func TestOpenReportsCorruptMetadata(t *testing.T) {
 	for what, rows := range map[string][2]string{
 		"registry row": {"\xffsother", "\x01"},
 		"too many":     {"\xffsother", "\xfe\xff\xff\xff"},
@@ -125,7 +125,7 @@ func TestOpenReportsBytesThatAreNotOurs(t *testing.T) {
 	wantErr(t, "positions", err, errDisk)
 }
 
-func TestTypedFrontsWantTheirKind(t *testing.T) {
+func TestTypedViewsRequireMatchingKind(t *testing.T) {
 	s := open(t, memory(t), statestore.Spec{Name: "s"}, nil)
 	_, err := statestore.AsWindow(s, storetest.Text{}, storetest.Number{})
 	wantErr(t, "window", err, statestore.ErrKind)
@@ -155,24 +155,24 @@ func open(t *testing.T, db statestore.DB, spec statestore.Spec, log statestore.C
 	return s
 }
 
-// odd is a codec that fails.
-type odd struct{}
+// faultyCodec is a codec that fails on certain values.
+type faultyCodec struct{}
 
-func (odd) Append(dst []byte, v string) ([]byte, error) {
+func (faultyCodec) Append(dst []byte, v string) ([]byte, error) {
 	if v == "bad" {
 		return nil, errDisk
 	}
 	return append(dst, v...), nil
 }
 
-func (odd) Decode(b []byte) (string, error) {
+func (faultyCodec) Decode(b []byte) (string, error) {
 	if string(b) == "undecodable" {
 		return "", errDisk
 	}
 	return string(b), nil
 }
 
-func first[T any](walk iter.Seq2[T, error]) error {
+func firstErr[T any](walk iter.Seq2[T, error]) error {
 	for _, err := range walk {
 		if err != nil {
 			return err
@@ -184,7 +184,7 @@ func first[T any](walk iter.Seq2[T, error]) error {
 func TestErrorsOfKeyValueStores(t *testing.T) {
 	db, log := memory(t), &storetest.Log{}
 	s := open(t, db, statestore.Spec{Name: "s", Cached: true, Logged: true}, log)
-	kv, err := statestore.AsKeyValue(s, odd{}, odd{})
+	kv, err := statestore.AsKeyValue(s, faultyCodec{}, faultyCodec{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,22 +196,22 @@ func TestErrorsOfKeyValueStores(t *testing.T) {
 	wantErr(t, "delete", kv.Delete("bad"), errDisk)
 	_, _, err = kv.PutIfAbsent("bad", "v")
 	wantErr(t, "put if absent", err, errDisk)
-	wantErr(t, "range from", first(kv.Range("bad", "k", up)), errDisk)
-	wantErr(t, "range to", first(kv.Range("k", "bad", up)), errDisk)
+	wantErr(t, "range from", firstErr(kv.Range("bad", "k", up)), errDisk)
+	wantErr(t, "range to", firstErr(kv.Range("k", "bad", up)), errDisk)
 
 	db.get = errDisk
 	_, _, err = kv.Get("k")
 	wantErr(t, "get of a failing db", err, errDisk)
 	wantErr(t, "old value of a failing db", kv.Put("k", "v"), errDisk)
 	db.get, db.walk = nil, errDisk
-	wantErr(t, "walk of a failing db", first(kv.All(up)), errDisk)
+	wantErr(t, "walk of a failing db", firstErr(kv.All(up)), errDisk)
 	db.walk = nil
 
 	for _, put := range [][2]string{{"undecodable", "v"}, {"k", "undecodable"}} {
 		if err := kv.Put(put[0], put[1]); err != nil {
 			t.Fatal(err)
 		}
-		wantErr(t, "decode in a walk", first(kv.All(up)), errDisk)
+		wantErr(t, "decode in a walk", firstErr(kv.All(up)), errDisk)
 		s.Discard()
 	}
 	if err := kv.Put("k", "undecodable"); err != nil {
@@ -223,18 +223,18 @@ func TestErrorsOfKeyValueStores(t *testing.T) {
 	wantErr(t, "changelog", s.Flush(), errDisk)
 	s.Discard()
 	log.Err = nil
-	listeners(t, db, s, kv)
+	checkListenerErrors(t, db, s, kv)
 }
 
-// listeners checks what a flush reports when the listener cannot be served.
-func listeners(t *testing.T, db statestore.DB, s statestore.Store, kv statestore.KeyValue[string, string]) {
+// checkListenerErrors checks the errors that Flush returns when decoding fails or the listener does.
+func checkListenerErrors(t *testing.T, db statestore.DB, s statestore.Store, kv statestore.KeyValue[string, string]) {
 	t.Helper()
 	fail := error(nil)
 	if err := kv.OnFlush(func(statestore.Change[string, string]) error { return fail }); err != nil {
 		t.Fatal(err)
 	}
 	if kv.OnFlush(func(statestore.Change[string, string]) error { return nil }) == nil {
-		t.Error("a second listener was taken")
+		t.Error("a second listener was accepted")
 	}
 	put := func(k, v string) {
 		t.Helper()
@@ -262,11 +262,11 @@ func listeners(t *testing.T, db statestore.DB, s statestore.Store, kv statestore
 	_ = db
 }
 
-func TestErrorsOfTimedStores(t *testing.T) {
+func TestWindowAndSessionStoreErrors(t *testing.T) {
 	db := memory(t)
 	up := statestore.Ascending
 	ws := open(t, db, statestore.Spec{Name: "w", Kind: statestore.KindWindow, RetentionMs: 1000, Timestamped: true}, nil)
-	w, err := statestore.AsWindow(ws, odd{}, odd{})
+	w, err := statestore.AsWindow(ws, faultyCodec{}, faultyCodec{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -277,9 +277,9 @@ func TestErrorsOfTimedStores(t *testing.T) {
 	_, err = w.Put("k", 1, "bad", 1)
 	wantErr(t, "window put, value", err, errDisk)
 	wantErr(t, "window delete", w.Delete("bad", 1, 1), errDisk)
-	wantErr(t, "window fetch", first(w.Fetch("bad", 0, 1, up)), errDisk)
+	wantErr(t, "window fetch", firstErr(w.Fetch("bad", 0, 1, up)), errDisk)
 	ss := open(t, db, statestore.Spec{Name: "s", Kind: statestore.KindSession, RetentionMs: 1000}, nil)
-	s, err := statestore.AsSession(ss, odd{}, odd{})
+	s, err := statestore.AsSession(ss, faultyCodec{}, faultyCodec{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -290,7 +290,7 @@ func TestErrorsOfTimedStores(t *testing.T) {
 	_, err = s.Put("k", 1, 2, "bad")
 	wantErr(t, "session put, value", err, errDisk)
 	wantErr(t, "session remove", s.Remove("bad", 1, 2), errDisk)
-	wantErr(t, "session fetch", first(s.FetchSessions("bad", 0, 1, up)), errDisk)
+	wantErr(t, "session fetch", firstErr(s.FetchSessions("bad", 0, 1, up)), errDisk)
 	wantErr(t, "window restore", ws.Restore([]byte("short"), nil, 0), statestore.ErrCorrupt)
 	wantErr(t, "session restore", ss.Restore([]byte("short"), nil, 0), statestore.ErrCorrupt)
 	for what, s := range map[string]statestore.Store{"window": ws, "session": ss} {
@@ -311,7 +311,7 @@ func TestErrorsOfVersionedStores(t *testing.T) {
 	db, log := memory(t), &storetest.Log{}
 	up := statestore.Ascending
 	s := open(t, db, statestore.Spec{Name: "v", Kind: statestore.KindVersioned, RetentionMs: 1000, Timestamped: true, Logged: true}, log)
-	v, err := statestore.AsVersioned(s, odd{}, odd{})
+	v, err := statestore.AsVersioned(s, faultyCodec{}, faultyCodec{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -330,7 +330,7 @@ func TestErrorsOfVersionedStores(t *testing.T) {
 	wantErr(t, "put, value", err, errDisk)
 	_, _, err = v.Delete("bad", 1)
 	wantErr(t, "delete", err, errDisk)
-	wantErr(t, "versions", first(v.Versions("bad", 0, 1, up)), errDisk)
+	wantErr(t, "versions", firstErr(v.Versions("bad", 0, 1, up)), errDisk)
 	db.get = errDisk
 	_, _, err = v.GetAsOf("k", 1)
 	wantErr(t, "get as of a failing db", err, errDisk)
@@ -352,7 +352,7 @@ func TestErrorsOfVersionedStores(t *testing.T) {
 	wantErr(t, "restore", s.Restore([]byte("k"), nil, 1), statestore.ErrClosed)
 }
 
-func TestATornRowOfTheHistoryIsCorrupt(t *testing.T) {
+func TestTruncatedHistoryRowIsCorrupt(t *testing.T) {
 	db := memory(t)
 	s := open(t, db, statestore.Spec{Name: "v", Kind: statestore.KindVersioned, RetentionMs: 1000, Timestamped: true}, nil)
 	v, err := statestore.AsVersioned(s, storetest.Text{}, storetest.Number{})
@@ -369,7 +369,7 @@ func TestATornRowOfTheHistoryIsCorrupt(t *testing.T) {
 	}
 	_, _, err = v.GetAsOf("k", 50)
 	wantErr(t, "get as of", err, statestore.ErrCorrupt)
-	wantErr(t, "versions", first(v.Versions("k", 0, 100, statestore.Ascending)), statestore.ErrCorrupt)
+	wantErr(t, "versions", firstErr(v.Versions("k", 0, 100, statestore.Ascending)), statestore.ErrCorrupt)
 }
 
 func TestARowWithoutItsTimestampIsCorrupt(t *testing.T) {
@@ -387,14 +387,14 @@ func TestARowWithoutItsTimestampIsCorrupt(t *testing.T) {
 	}
 	_, _, err = kv.Get("k")
 	wantErr(t, "get", err, statestore.ErrCorrupt)
-	wantErr(t, "walk", first(kv.All(statestore.Ascending)), statestore.ErrCorrupt)
+	wantErr(t, "walk", firstErr(kv.All(statestore.Ascending)), statestore.ErrCorrupt)
 	b.Reset()
 	if b.Len() != 0 || b.Size() != 0 {
-		t.Error("a batch that was reset is empty")
+		t.Error("batch is not empty after Reset")
 	}
 }
 
-func TestFlushTellsChangesInTheOrderOfTheLastWrites(t *testing.T) {
+func TestFlushReportsChangesInLastWriteOrder(t *testing.T) {
 	s := open(t, memory(t), statestore.Spec{Name: "s", Cached: true}, nil)
 	if spec := s.Spec(); spec.Name != "s" || s.Name() != "s" {
 		t.Errorf("spec %v", spec)
@@ -407,7 +407,7 @@ func TestFlushTellsChangesInTheOrderOfTheLastWrites(t *testing.T) {
 	if err := kv.OnFlush(func(c statestore.Change[string, int64]) error {
 		order += c.Key
 		if c.Key == "b" {
-			return kv.Put("z", 1) // written by the flush, flushed with it
+			return kv.Put("z", 1) // written during the flush, and included in it
 		}
 		return nil
 	}); err != nil {
@@ -501,7 +501,7 @@ func TestEmptyValuesAreNotTombstones(t *testing.T) {
 	}
 }
 
-func TestTheEndOfAFarWindowStaysInTime(t *testing.T) {
+func TestWindowEndDoesNotOverflow(t *testing.T) {
 	s := open(t, memory(t), statestore.Spec{
 		Name: "s", Kind: statestore.KindWindow, RetentionMs: statestore.Forever, WindowSizeMs: 10,
 	}, nil)
@@ -510,7 +510,7 @@ func TestTheEndOfAFarWindowStaysInTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range w.All(statestore.Ascending) {
-		t.Error("a fresh store has no rows")
+		t.Error("a new store returned a row")
 	}
 	if _, err := w.Put("k", statestore.Forever-5, 1, 0); err != nil {
 		t.Fatal(err)
@@ -526,16 +526,15 @@ func TestTheEndOfAFarWindowStaysInTime(t *testing.T) {
 		t.Errorf("%d rows", rows)
 	}
 	for range w.FetchAll(5, 4, statestore.Ascending) {
-		t.Error("no row is between 5 and 4")
+		t.Error("an empty interval returned a row")
 	}
 }
 
-// TestGetFlushed: what a cached store has not flushed yet is not there, and what it
-// replaced still is.
+// TestGetFlushed checks that a cached store returns the previous value until a change is flushed.
 func TestGetFlushed(t *testing.T) {
 	for _, cached := range []bool{true, false} {
 		s := open(t, memory(t), statestore.Spec{Name: "s", Cached: cached}, nil)
-		kv, err := statestore.AsKeyValue(s, odd{}, odd{})
+		kv, err := statestore.AsKeyValue(s, faultyCodec{}, faultyCodec{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -571,7 +570,7 @@ func TestGetFlushed(t *testing.T) {
 
 // TestGetFlushedWindows is TestGetFlushed for windows and sessions.
 func TestGetFlushedWindows(t *testing.T) {
-	w, err := statestore.AsWindow(open(t, memory(t), statestore.Spec{Name: "w", Kind: statestore.KindWindow, RetentionMs: 10, Timestamped: true, Cached: true}, nil), odd{}, odd{})
+	w, err := statestore.AsWindow(open(t, memory(t), statestore.Spec{Name: "w", Kind: statestore.KindWindow, RetentionMs: 10, Timestamped: true, Cached: true}, nil), faultyCodec{}, faultyCodec{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -581,7 +580,7 @@ func TestGetFlushedWindows(t *testing.T) {
 	if _, _, ok, err := w.GetFlushed("k", 1); ok || err != nil {
 		t.Errorf("window: %v, %v", ok, err)
 	}
-	s, err := statestore.AsSession(open(t, memory(t), statestore.Spec{Name: "s", Kind: statestore.KindSession, RetentionMs: 10, Cached: true}, nil), odd{}, odd{})
+	s, err := statestore.AsSession(open(t, memory(t), statestore.Spec{Name: "s", Kind: statestore.KindSession, RetentionMs: 10, Cached: true}, nil), faultyCodec{}, faultyCodec{})
 	if err != nil {
 		t.Fatal(err)
 	}

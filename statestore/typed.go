@@ -5,20 +5,18 @@ import (
 	"iter"
 )
 
-// handle is what the typed stores share: codecs, and buffers that make a read
-// and a write free of allocations.
+// handle is shared by the typed stores. It holds the codecs, and buffers that keep reads and writes free of allocations.
 //
-// The compiler makes all that is typed anew for the keys and values of every
-// table of an application, even of those without a store. So whatever can do with
-// bytes is a matter of the store, nothing is embedded, for promoted methods are
-// made anew too, and methods stand where closures would be copied to their callers.
+// The compiler instantiates all generic code for the key and value types of every table in an application, even tables
+// without a store. To limit compile time, code that only needs bytes belongs in store, nothing is embedded (promoted
+// methods are instantiated too), and methods are used where closures would be inlined into their callers.
 type handle[K, V any] struct {
 	store *store
 	key   Codec[K]
 	value Codec[V]
 	plain []byte // an encoded key
-	row   []byte // the DB's key of a row
-	cell  []byte // the DB's value of a row
+	row   []byte // a row's DB key
+	cell  []byte // a row's DB value
 }
 
 func newHandle[K, V any](s Store, kind Kind, key Codec[K], value Codec[V]) (*handle[K, V], error) {
@@ -34,23 +32,23 @@ func ofKind(s Store, kind Kind) (*store, error) {
 	return raw, nil
 }
 
-// encodeKey leaves the bytes of a key in the handle.
+// encodeKey encodes a key into h.plain.
 func (h *handle[K, V]) encodeKey(key K) (err error) {
 	if h.plain, err = h.key.Append(h.plain[:0], key); err != nil {
-		return h.store.failed("encode key", err)
+		return h.store.failOp("encode key", err)
 	}
 	return nil
 }
 
-// encodeValue leaves the DB's value of a row in the handle.
+// encodeValue encodes a row's DB value into h.cell.
 func (h *handle[K, V]) encodeValue(value V, at int64) (err error) {
 	if h.cell, err = h.value.Append(h.store.beginCell(h.cell[:0], at), value); err != nil {
-		return h.store.failed("encode value", err)
+		return h.store.failOp("encode value", err)
 	}
 	return nil
 }
 
-// write sets the row whose key is in the handle.
+// write sets the row whose DB key is in h.row.
 func (h *handle[K, V]) write(value V, at int64) error {
 	if err := h.encodeValue(value, at); err != nil {
 		return err
@@ -58,13 +56,13 @@ func (h *handle[K, V]) write(value V, at int64) error {
 	return h.store.set(h.row, h.cell, true, at)
 }
 
-// look returns the row whose key is in the handle.
-func (h *handle[K, V]) look() (value V, at int64, ok bool, err error) {
-	return h.show(h.store.get(h.row))
+// read returns the row whose DB key is in h.row.
+func (h *handle[K, V]) read() (value V, at int64, ok bool, err error) {
+	return h.decodeRow(h.store.get(h.row))
 }
 
-func (h *handle[K, V]) show(v version, err error) (value V, at int64, ok bool, _ error) {
-	cell, at, ok, err := h.store.show(v, err)
+func (h *handle[K, V]) decodeRow(v version, err error) (value V, at int64, ok bool, _ error) {
+	cell, at, ok, err := h.store.unpack(v, err)
 	if ok {
 		value, err = h.decode(cell)
 	}
@@ -73,34 +71,33 @@ func (h *handle[K, V]) show(v version, err error) (value V, at int64, ok bool, _
 
 func (h *handle[K, V]) decode(cell []byte) (value V, err error) {
 	if value, err = h.value.Decode(cell); err != nil {
-		return value, h.store.failed("decode value", err)
+		return value, h.store.failOp("decode value", err)
 	}
 	return value, nil
 }
 
 func (h *handle[K, V]) decodeKey(plain []byte) (key K, err error) {
 	if key, err = h.key.Decode(plain); err != nil {
-		return key, h.store.failed("decode key", err)
+		return key, h.store.failOp("decode key", err)
 	}
 	return key, nil
 }
 
-// typed returns a walk over rows in bytes as one over typed rows. With an error
-// it shows that alone.
-func (h *handle[K, V]) typed(rows walk, err error) iter.Seq2[Row[K, V], error] {
-	return (&typedWalk[K, V]{h, rows, err}).each
+// typed converts an iteration over raw rows to one over typed rows. If err is not nil, it yields only that error.
+func (h *handle[K, V]) typed(rows rowIter, err error) iter.Seq2[Row[K, V], error] {
+	return (&typedIter[K, V]{h, rows, err}).each
 }
 
-type typedWalk[K, V any] struct {
+type typedIter[K, V any] struct {
 	h    *handle[K, V]
-	rows walk
+	rows rowIter
 	err  error
 }
 
-func (w *typedWalk[K, V]) each(yield func(Row[K, V], error) bool) {
+func (w *typedIter[K, V]) each(yield func(Row[K, V], error) bool) {
 	err := w.err
 	if err == nil {
-		err = w.rows(func(f found) (more bool, err error) {
+		err = w.rows(func(f rawRow) (more bool, err error) {
 			r := Row[K, V]{Start: f.start, End: f.end, Timestamp: f.time}
 			if r.Key, err = w.h.decodeKey(f.key); err != nil {
 				return false, err
@@ -126,18 +123,18 @@ type typedListener[K, V any] struct {
 	call func(Change[K, V]) error
 }
 
-func (l *typedListener[K, V]) flush(f found, old, now version) (err error) {
+func (l *typedListener[K, V]) flush(f rawRow, old, now version) (err error) {
 	c := Change[K, V]{Start: f.start, End: f.end, HasOld: old.live, HasNew: now.live, Timestamp: now.time}
 	if c.Key, err = l.h.decodeKey(f.key); err != nil {
 		return err
 	}
 	if old.live {
-		if c.Old, err = l.h.decode(l.h.store.plain(old.row)); err != nil {
+		if c.Old, err = l.h.decode(l.h.store.valueOf(old.row)); err != nil {
 			return err
 		}
 	}
 	if now.live {
-		if c.New, err = l.h.decode(l.h.store.plain(now.row)); err != nil {
+		if c.New, err = l.h.decode(l.h.store.valueOf(now.row)); err != nil {
 			return err
 		}
 	}

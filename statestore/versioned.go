@@ -6,14 +6,12 @@ import (
 	"slices"
 )
 
-// The history of a key is a row for every version but the latest: from its time
-// up to that of the next one. A deletion ends the version before it and leaves a
-// row without length, a tombstone, so that what is put before it, late, ends at
-// it too. Tombstones expire with the rows around them; a latest version that is
-// a deletion is such a tombstone and nothing else.
+// A key's history has one row for every version except the latest, covering the interval from its timestamp to that of
+// the next version. A deletion ends the previous version and leaves a tombstone, a row with an empty interval, so that
+// an earlier version that arrives late ends there too. Tombstones expire with the rows around them. If the latest
+// version is a deletion, only its tombstone is stored.
 
-// AsVersioned returns the typed front of a versioned store. It is used from the
-// goroutine of the store, like every other front of it.
+// AsVersioned returns a typed view of a versioned store. It must only be used from the store's goroutine.
 func AsVersioned[K, V any](s Store, key Codec[K], value Codec[V]) (Versioned[K, V], error) {
 	h, err := newHandle(s, KindVersioned, key, value)
 	if err != nil {
@@ -29,7 +27,7 @@ func (s *versioned[K, V]) Get(key K) (row Row[K, V], ok bool, err error) {
 	if err := s.h.locate(key); err != nil {
 		return row, false, err
 	}
-	row.Value, row.Timestamp, ok, err = s.h.look()
+	row.Value, row.Timestamp, ok, err = s.h.read()
 	row.Key, row.Start, row.End = key, row.Timestamp, Forever
 	return row, ok, err
 }
@@ -87,26 +85,26 @@ func (s *versioned[K, V]) Prefix(prefix []byte, order Order) iter.Seq2[Row[K, V]
 // All implements Versioned.
 func (s *versioned[K, V]) All(order Order) iter.Seq2[Row[K, V], error] { return s.Prefix(nil, order) }
 
-// asOf returns the value of a key that was valid at a time, and from when to when.
+// asOf returns the value of a key that was valid at the given time, and its validity interval.
 func (s *store) asOf(key []byte, at int64) (value []byte, when span, ok bool, err error) {
-	s.rowBuf = append(s.layout.beginKeys(s.rowBuf[:0]), key...)
+	s.rowBuf = append(s.layout.plainKeysPrefix(s.rowBuf[:0]), key...)
 	last, err := s.get(s.rowBuf)
 	switch {
 	case err != nil:
 		return nil, when, false, err
 	case last.live && last.time <= at:
-		return s.plain(last.row), span{start: last.time, end: Forever}, true, nil
+		return s.valueOf(last.row), span{start: last.time, end: Forever}, true, nil
 	case s.expired(at):
 		return nil, when, false, nil
 	}
-	past, found, err := s.next(key, at)
+	past, found, err := s.nextVersion(key, at)
 	if err != nil || !found || at < past.at.start || past.at.end <= at {
 		return nil, when, false, err
 	}
-	return s.plain(past.row), past.at, true, nil
+	return s.valueOf(past.row), past.at, true, nil
 }
 
-// putLogged puts a version and keeps it for the changelog.
+// putLogged puts a version and queues it for the changelog.
 func (s *store) putLogged(key, cell []byte, kind OpKind, at int64) (until int64, stored bool, err error) {
 	if err := s.announceVersion(key, cell, kind, at); err != nil {
 		return 0, false, err
@@ -118,24 +116,22 @@ func (s *store) putLogged(key, cell []byte, kind OpKind, at int64) (until int64,
 	return until, stored, err
 }
 
-// since returns the bounds of the past versions of a key that ended after a
-// time, and of a tombstone at it.
-func (s *store) since(key []byte, at int64, order Order) []bounds {
+// historySince returns the key ranges of a key's past versions that ended after at, including a tombstone at that time.
+func (s *store) historySince(key []byte, at int64, order Order) []bounds {
 	return s.perSegment(key, at, Forever, order, func(prefix []byte, from, _ int64) bounds {
-		return bounds{from: appendTime(appendTime(slices.Clone(prefix), from), from), to: after(prefix)}
+		return bounds{from: appendTime(appendTime(slices.Clone(prefix), from), from), to: prefixEnd(prefix)}
 	})
 }
 
-// past is one row of the history. Both slices are its own.
-type past struct {
+// historyRow is one past version. It owns both slices.
+type historyRow struct {
 	key, row []byte
 	at       span
 }
 
-// next returns the first past version of a key that ended after a time, or a
-// tombstone at it.
-func (s *store) next(key []byte, at int64) (p past, found bool, err error) {
-	for _, b := range s.since(key, at, Ascending) {
+// nextVersion returns the first past version of a key that ended after at, or a tombstone at that time.
+func (s *store) nextVersion(key []byte, at int64) (p historyRow, found bool, err error) {
+	for _, b := range s.historySince(key, at, Ascending) {
 		err := s.scan(b.from, b.to, Ascending, func(row []byte, v version) (more bool, err error) {
 			found = true
 			p.key, p.row = slices.Clone(row), slices.Clone(v.row)
@@ -151,20 +147,19 @@ func (s *store) next(key []byte, at int64) (p past, found bool, err error) {
 	return p, false, nil
 }
 
-// setter writes a row of a version's time; both slices are copied.
+// setter writes a row with a version's timestamp. It copies both slices.
 type setter func(key, row []byte, live bool, at int64) error
 
-// putVersion adds a version to a key; cell is its row, with the time and, unless
-// it is a deletion, the value.
+// putVersion adds a version to a key. cell holds the timestamp and, unless the version is a deletion, the value.
 func (s *store) putVersion(key, cell []byte, live bool, at int64, set setter) (until int64, stored bool, err error) {
 	if s.closed {
 		return 0, false, s.fail(ErrClosed)
 	}
-	newest := at > s.now.time // of the store: there is nothing after it
-	if !s.observe(at) {
+	newest := at > s.now.time // newer than every version in the store
+	if !s.advanceTime(at) {
 		return 0, false, nil
 	}
-	s.rowBuf = append(s.layout.beginKeys(s.rowBuf[:0]), key...)
+	s.rowBuf = append(s.layout.plainKeysPrefix(s.rowBuf[:0]), key...)
 	last, err := s.get(s.rowBuf)
 	if err != nil {
 		return 0, false, err
@@ -174,20 +169,20 @@ func (s *store) putVersion(key, cell []byte, live bool, at int64, set setter) (u
 	case last.live && last.time < at:
 		err = set(s.layout.session(nil, key, last.time, at), last.row, true, last.time)
 	case last.live && last.time > at:
-		until, err = s.insert(key, at, last.time, set)
+		until, err = s.splitHistory(key, at, last.time, set)
 	case !last.live && !newest:
-		until, err = s.insert(key, at, Forever, set)
+		until, err = s.splitHistory(key, at, Forever, set)
 	}
 	if err != nil {
 		return 0, false, err
 	}
-	return until, true, s.place(key, cell, live, last.live && last.time <= at, span{start: at, end: until}, set)
+	return until, true, s.writeVersion(key, cell, live, last.live && last.time <= at, span{start: at, end: until}, set)
 }
 
-// place writes a version whose time is free. replaces says that there is a
-// latest version that it takes the place of.
-func (s *store) place(key, cell []byte, live, replaces bool, at span, set setter) error {
-	row := append(s.layout.beginKeys(nil), key...)
+// writeVersion writes a version into an interval that no other version covers. replaces is true if it supersedes an
+// existing latest version.
+func (s *store) writeVersion(key, cell []byte, live, replaces bool, at span, set setter) error {
+	row := append(s.layout.plainKeysPrefix(nil), key...)
 	switch {
 	case live && at.end == Forever:
 		return set(row, cell, true, at.start)
@@ -201,15 +196,15 @@ func (s *store) place(key, cell []byte, live, replaces bool, at span, set setter
 	return set(s.layout.session(row[:0], key, at.start, at.start), cell[:timestampLen], true, at.start)
 }
 
-// insert makes room for a version at a time before last, which is that of the
-// latest version, and returns until when it will be valid.
-func (s *store) insert(key []byte, at, last int64, set setter) (until int64, err error) {
-	next, found, err := s.next(key, at)
+// splitHistory frees an interval for an out-of-order version and returns the time until which that version is valid.
+// last is the timestamp of the latest version.
+func (s *store) splitHistory(key []byte, at, last int64, set setter) (until int64, err error) {
+	next, found, err := s.nextVersion(key, at)
 	if found && err == nil && next.at.start == at && next.at.end == at { // a tombstone to replace
 		if err := set(next.key, nil, false, at); err != nil {
 			return 0, err
 		}
-		next, found, err = s.next(key, at+1)
+		next, found, err = s.nextVersion(key, at+1)
 	}
 	switch {
 	case err != nil || !found:
@@ -226,7 +221,7 @@ func (s *store) insert(key []byte, at, last int64, set setter) (until int64, err
 	return next.at.end, err
 }
 
-// logVersions hands the versions that were put to the changelog.
+// logVersions writes the queued versions to the changelog.
 func (s *store) logVersions() error {
 	for op := range s.puts.Ops() {
 		at := int64(binary.BigEndian.Uint64(op.Value))
@@ -242,7 +237,7 @@ func (s *store) logVersions() error {
 	return nil
 }
 
-// restoreVersion takes a version from the changelog as a flushed change.
+// restoreVersion adds a version from the changelog as a flushed change.
 func (s *store) restoreVersion(key, value []byte, at int64) error {
 	cell := append(binary.BigEndian.AppendUint64(s.keyBuf[:0], uint64(at)), value...)
 	s.keyBuf = cell

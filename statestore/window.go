@@ -6,8 +6,7 @@ import (
 	"slices"
 )
 
-// AsWindow returns the typed front of a window store. It is used from the
-// goroutine of the store, like every other front of it.
+// AsWindow returns a typed view of a window store. It must only be used from the store's goroutine.
 func AsWindow[K, V any](s Store, key Codec[K], value Codec[V]) (Window[K, V], error) {
 	h, err := newHandle(s, KindWindow, key, value)
 	if err != nil {
@@ -42,7 +41,7 @@ func (s *window[K, V]) Get(key K, start int64) (value V, timestamp int64, ok boo
 
 // GetFlushed implements Window.
 func (s *window[K, V]) GetFlushed(key K, start int64) (value V, timestamp int64, ok bool, err error) {
-	if s.h.store.gone(start) {
+	if s.h.store.expiredAtApply(start) {
 		return value, NoTimestamp, false, nil
 	}
 	return s.get(key, start, (*store).getFlushed)
@@ -52,10 +51,10 @@ func (s *window[K, V]) get(key K, start int64, from func(*store, []byte) (versio
 	if err := s.locate(key, start, 0); err != nil {
 		return value, NoTimestamp, false, err
 	}
-	return s.h.show(from(s.h.store, s.h.row))
+	return s.h.decodeRow(from(s.h.store, s.h.row))
 }
 
-// first returns the first of the duplicates of a key and start.
+// first returns the first duplicate for a key and window start.
 func (s *window[K, V]) first(key K, start int64) (value V, timestamp int64, ok bool, err error) {
 	for r, err := range s.Fetch(key, start, start, Ascending) {
 		return r.Value, r.Timestamp, err == nil, err
@@ -79,7 +78,7 @@ func (s *window[K, V]) Put(key K, start int64, value V, timestamp int64) (stored
 		return false, err
 	}
 	s.h.store.now.seq = seq
-	return s.h.store.observe(start), nil
+	return s.h.store.advanceTime(start), nil
 }
 
 // Delete implements Window.
@@ -93,7 +92,7 @@ func (s *window[K, V]) Delete(key K, start, timestamp int64) error {
 	if err := s.h.store.set(s.h.row, nil, false, timestamp); err != nil {
 		return err
 	}
-	s.h.store.observe(start)
+	s.h.store.advanceTime(start)
 	return nil
 }
 

@@ -1,9 +1,7 @@
-// Package leveldb is the small second engine: goleveldb databases, one for each
-// task, in pure Go.
+// Package leveldb is a lightweight alternative storage engine in pure Go. It keeps one goleveldb database per task.
 //
-// An apply is one batch in goleveldb's log, without a sync: it survives the end
-// of the process, however sudden. After a power cut the log may have holes, and
-// the state directory is to be removed and restored from the changelog.
+// Each apply is one unsynced batch in goleveldb's write-ahead log, so it survives a process crash. After a power failure
+// the log may have gaps; delete the state directory so that it is restored from the changelog.
 package leveldb
 
 import (
@@ -24,14 +22,13 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// Options tunes the databases of an engine. The zero value is a good choice.
+// Options configures an engine's databases. The zero value selects sensible defaults.
 type Options struct {
-	// CacheBytes is the size of the block cache of each DB; 0 is 8 MiB.
+	// CacheBytes is the block cache size of each DB. The default is 8 MiB.
 	CacheBytes int
-	// MemTableBytes is how much a DB holds in memory before it writes a file;
-	// 0 is 4 MiB.
+	// MemTableBytes is how much data a DB buffers in memory before it writes a file. The default is 4 MiB.
 	MemTableBytes int
-	// MaxOpenFiles bounds the open files of each DB; 0 is 128.
+	// MaxOpenFiles limits the open files of each DB. The default is 128.
 	MaxOpenFiles int
 }
 
@@ -61,7 +58,7 @@ func (e engine) Open(dir string) (statestore.DB, error) {
 		Filter:                 filter.NewBloomFilter(10),
 		OpenFilesCacheCapacity: e.options.MaxOpenFiles,
 		WriteBuffer:            e.options.MemTableBytes,
-		// A transaction that fails keeps goleveldb's write lock, and Close would wait for it for ever.
+		// A failed transaction keeps goleveldb's write lock, which would block Close forever.
 		DisableLargeBatchTransaction: true,
 	})
 	switch {
@@ -73,13 +70,13 @@ func (e engine) Open(dir string) (statestore.DB, error) {
 	return &db{leveldb: inner}, nil
 }
 
-// source is what a DB and a snapshot of goleveldb share.
+// source is the read interface common to goleveldb's DB and snapshot.
 type source interface {
 	Get(key []byte, ro *opt.ReadOptions) ([]byte, error)
 	NewIterator(slice *util.Range, ro *opt.ReadOptions) iterator.Iterator
 }
 
-// read is Get of a source.
+// read implements Get for a source.
 func read(s source, dst, key []byte) (value []byte, ok bool, err error) {
 	v, err := s.Get(key, nil)
 	switch {
@@ -91,8 +88,8 @@ func read(s source, dst, key []byte) (value []byte, ok bool, err error) {
 	return append(dst, v...), true, nil
 }
 
-// walk is Range of a source.
-func walk(s source, from, to []byte, order statestore.Order) iter.Seq2[statestore.Pair, error] {
+// iterate implements Range for a source.
+func iterate(s source, from, to []byte, order statestore.Order) iter.Seq2[statestore.Pair, error] {
 	return func(yield func(statestore.Pair, error) bool) {
 		it := s.NewIterator(&util.Range{Start: from, Limit: to}, nil)
 		defer it.Release()
@@ -121,7 +118,7 @@ func closedOr(what string, err error) error {
 type db struct {
 	leveldb *leveldb.DB
 	closed  atomic.Bool
-	failed  atomic.Pointer[error] // of a write: the log may end in half a record, which nothing must follow
+	failed  atomic.Pointer[error] // first write error; the log may end in a partial record, so nothing may be appended
 }
 
 // Get implements statestore.Reader.
@@ -131,7 +128,7 @@ func (d *db) Get(dst, key []byte) (value []byte, ok bool, err error) {
 
 // Range implements statestore.Reader.
 func (d *db) Range(from, to []byte, order statestore.Order) iter.Seq2[statestore.Pair, error] {
-	return walk(d.leveldb, from, to, order)
+	return iterate(d.leveldb, from, to, order)
 }
 
 // Apply implements statestore.DB.
@@ -171,8 +168,7 @@ func (d *db) Load(b *statestore.Batch, positions map[string]int64) error {
 	return d.Apply(b, positions)
 }
 
-// deleteRange deletes the keys of a range one by one, for goleveldb knows no
-// other way.
+// deleteRange deletes the keys of a range one by one, because goleveldb has no range deletion.
 func (d *db) deleteRange(batch *leveldb.Batch, from, to []byte, earlier [][]byte) error {
 	for p, err := range d.Range(from, to, statestore.Ascending) {
 		if err != nil {
@@ -200,8 +196,7 @@ func (d *db) Snapshot() (statestore.Snapshot, error) {
 	return snapshot{inner}, nil
 }
 
-// syncedKey is a row that no store has; writing it with a sync makes every
-// earlier write of the log durable.
+// syncedKey belongs to no store. A synced write to it makes all earlier log writes durable.
 const syncedKey = "\xffc"
 
 // Close implements statestore.DB.
@@ -232,7 +227,7 @@ func (s snapshot) Get(dst, key []byte) (value []byte, ok bool, err error) {
 
 // Range implements statestore.Reader.
 func (s snapshot) Range(from, to []byte, order statestore.Order) iter.Seq2[statestore.Pair, error] {
-	return walk(s.inner, from, to, order)
+	return iterate(s.inner, from, to, order)
 }
 
 // Close implements statestore.Snapshot.

@@ -28,7 +28,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestDamagedBlocksAreErrors turns over the bytes of a table.
+// TestDamagedBlocksAreErrors flips bits in a table file.
 func TestDamagedBlocksAreErrors(t *testing.T) {
 	e, dir := leveldb.New(leveldb.Options{}), t.TempDir()
 	db, err := e.Open(dir)

@@ -50,7 +50,7 @@ func benchCommit(b *testing.B, db statestore.DB, s statestore.Store, batch *stat
 	}
 }
 
-// BenchmarkOverlayGetPut counts keys that are pending already.
+// BenchmarkOverlayGetPut counts keys that are already pending.
 func BenchmarkOverlayGetPut(b *testing.B) {
 	_, s := openBench(b, statestore.Spec{Name: "s", Timestamped: true, Cached: true})
 	kv, err := statestore.AsKeyValue(s, storetest.Text{}, storetest.Number{})
@@ -71,8 +71,7 @@ func BenchmarkOverlayGetPut(b *testing.B) {
 	}
 }
 
-// BenchmarkCount counts with a commit every so often, over few keys (most are
-// pending already) and many (most are not).
+// BenchmarkCount counts with periodic commits, over few keys (most are already pending) and many (most are not).
 func BenchmarkCount(b *testing.B) {
 	for _, n := range []int{1000, 200_000} {
 		b.Run(strconv.Itoa(n), func(b *testing.B) {
@@ -102,7 +101,7 @@ func BenchmarkCount(b *testing.B) {
 }
 
 // BenchmarkWindowCount counts 1000 keys in windows of a minute, 100,000 records
-// each, with a commit every so often.
+// each, with periodic commits.
 func BenchmarkWindowCount(b *testing.B) {
 	db, s := openBench(b, statestore.Spec{
 		Name: "s", Kind: statestore.KindWindow, RetentionMs: 600_000, WindowSizeMs: 60_000, Timestamped: true, Cached: true,
@@ -148,7 +147,7 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// BenchmarkRestore takes changelog records into a store, applied every so often.
+// BenchmarkRestore restores changelog records into a store, with periodic applies.
 func BenchmarkRestore(b *testing.B) {
 	db, s := openBench(b, statestore.Spec{Name: "s", Timestamped: true})
 	keys, value := benchKeys(200_000), make([]byte, 100)

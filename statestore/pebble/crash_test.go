@@ -31,9 +31,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// life is a task that writes rounds of changes: in round r the keys of r%7 get
-// the value r, and the changelog moves on.
-type life struct {
+// task writes rounds of changes. Round r sets the keys of group r%7 to r and advances the changelog.
+type task struct {
 	db    statestore.DB
 	store statestore.Store
 	kv    statestore.KeyValue[string, int64]
@@ -42,9 +41,9 @@ type life struct {
 
 const keysPerRound = 40
 
-func begin(t *testing.T, fs vfs.FS) *life {
+func openTask(t *testing.T, fs vfs.FS) *task {
 	t.Helper()
-	l := &life{log: &storetest.Log{}}
+	l := &task{log: &storetest.Log{}}
 	var err error
 	l.db, err = pebble.New(pebble.Options{FS: fs, MemTableBytes: 64 << 10}).Open("/state")
 	must(t, err)
@@ -59,7 +58,7 @@ func key(round int64, i int) string {
 	return fmt.Sprintf("%s-%d-%d", strings.Repeat("k", 100), round%7, i)
 }
 
-func (l *life) round(t *testing.T, r int64) {
+func (l *task) round(t *testing.T, r int64) {
 	t.Helper()
 	for i := range keysPerRound {
 		must(t, l.kv.Put(key(r, i), r))
@@ -68,15 +67,15 @@ func (l *life) round(t *testing.T, r int64) {
 	l.apply(t, int64(len(l.log.Entries)))
 }
 
-func (l *life) apply(t *testing.T, offset int64) {
+func (l *task) apply(t *testing.T, offset int64) {
 	t.Helper()
 	var b statestore.Batch
 	l.store.Pending(&b)
 	must(t, l.db.Apply(&b, map[string]int64{"log": offset}))
 }
 
-// wantState checks that the store is as it was after so many rounds.
-func (l *life) wantState(t *testing.T, rounds int64) {
+// wantState checks that the store is as it was after the given number of rounds.
+func (l *task) wantState(t *testing.T, rounds int64) {
 	t.Helper()
 	got := 0
 	for row, err := range l.kv.All(statestore.Ascending) {
@@ -97,12 +96,11 @@ func (l *life) wantState(t *testing.T, rounds int64) {
 	}
 }
 
-// TestCrash pulls the plug at many moments. What comes back is the state after
-// some earlier round, whole, with the position of that round; the changelog
-// from there leads to the last.
+// TestCrash simulates a power failure after each round. The recovered DB must hold the complete state and position of
+// some earlier round, and restoring the changelog from there must produce the latest state.
 func TestCrash(t *testing.T) {
 	fs := vfs.NewCrashableMem()
-	l := begin(t, fs)
+	l := openTask(t, fs)
 	lost, kept := 0, 0
 	rng := rand.New(rand.NewPCG(1, 2))
 	for r := range int64(100) {
@@ -111,14 +109,14 @@ func TestCrash(t *testing.T) {
 		if r%2 == 1 {
 			cfg = vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rng}
 		}
-		back := begin(t, fs.CrashClone(cfg))
-		at, err := back.db.Position()
+		recovered := openTask(t, fs.CrashClone(cfg))
+		at, err := recovered.db.Position()
 		must(t, err)
 		if at["log"]%keysPerRound != 0 {
 			t.Fatalf("position %d is inside a round", at["log"])
 		}
 		rounds := at["log"] / keysPerRound
-		back.wantState(t, rounds)
+		recovered.wantState(t, rounds)
 		if rounds <= r {
 			lost++
 		}
@@ -126,20 +124,20 @@ func TestCrash(t *testing.T) {
 			kept++
 		}
 		for _, e := range l.log.Entries[at["log"]:] {
-			must(t, back.store.Restore(e.Key, e.Value, e.Timestamp))
+			must(t, recovered.store.Restore(e.Key, e.Value, e.Timestamp))
 		}
-		back.apply(t, int64(len(l.log.Entries)))
-		back.wantState(t, r+1)
-		must(t, back.db.Close())
+		recovered.apply(t, int64(len(l.log.Entries)))
+		recovered.wantState(t, r+1)
+		must(t, recovered.db.Close())
 	}
 	must(t, l.db.Close())
 	if lost == 0 || kept == 0 {
-		t.Fatalf("crashes lost something %d times and kept something %d times: the test shows nothing", lost, kept)
+		t.Fatalf("crashes lost something %d times and kept something %d times: the test is vacuous", lost, kept)
 	}
 	t.Logf("of 100 crashes %d lost rounds, %d kept some", lost, kept)
-	back := begin(t, fs.CrashClone(vfs.CrashCloneCfg{}))
-	back.wantState(t, 100)
-	must(t, back.db.Close())
+	recovered := openTask(t, fs.CrashClone(vfs.CrashCloneCfg{}))
+	recovered.wantState(t, 100)
+	must(t, recovered.db.Close())
 }
 
 func TestABatchLargerThanAMemtable(t *testing.T) {

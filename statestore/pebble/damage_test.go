@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/statestore/pebble"
 )
 
-// TestDamagedBlocksAreErrors turns over the bytes of a table.
+// TestDamagedBlocksAreErrors flips bits in a table file.
 func TestDamagedBlocksAreErrors(t *testing.T) {
 	fs := vfs.NewMem()
 	e := pebble.New(pebble.Options{FS: fs})

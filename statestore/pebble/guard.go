@@ -7,18 +7,17 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// guard is the file system of one DB, and turns a failing disk into an error of the DB.
+// guard wraps the file system of one DB and turns a disk failure into a DB error.
 //
-// Pebble cannot report one itself: it retries a flush for ever while its callers wait,
-// and ends the process if it cannot write its log or manifest. So it never learns of
-// it. The first error is recorded; from then on the files of the DB stay as they are,
-// as after a crash at that moment, and new files are made in memory. Whatever Pebble has
-// begun thus ends, and the DB refuses every further write with the recorded error.
+// Pebble cannot report such a failure itself. It retries a flush forever while its callers block, and exits the process
+// if it cannot write its WAL or manifest. So guard hides the failure from Pebble and records the first error. From then
+// on the DB's files stay unchanged, as after a crash at that moment, and new files are created in memory. That lets
+// Pebble finish its in-flight work, and the DB rejects all further writes with the recorded error.
 type guard struct {
 	vfs.FS
 	memory  *vfs.MemFS
 	first   atomic.Pointer[error]
-	callers atomic.Int32 // that may be waiting for Pebble
+	callers atomic.Int32 // number of callers that may be blocked in Pebble
 	closing chan struct{}
 }
 
@@ -43,8 +42,8 @@ func (g *guard) fail(err error) error {
 	return err
 }
 
-// run calls f, which writes to the DB, unless the disk has failed. A failure meanwhile
-// is its error, whatever f was told.
+// run calls f, which writes to the DB, unless the disk has failed. If the disk fails during the call, run returns that
+// failure regardless of f's result.
 func (g *guard) run(f func() error) error {
 	g.callers.Add(1)
 	defer g.callers.Add(-1)
@@ -78,14 +77,14 @@ func (g *guard) create(name string, category vfs.DiskWriteCategory, onDisk func(
 		}
 	}
 	if category == compactionCategory && g.callers.Load() == 0 {
-		// Nobody waits for it. In memory it could be large, and after an error it would be retried at once.
+		// No caller is waiting. The output could be too large for memory, and an error would be retried immediately.
 		<-g.closing
 		return nil, g.err()
 	}
 	return g.memory.Create(g.PathBase(name), category)
 }
 
-// inMemory reports whether a file was made after the failure.
+// inMemory reports whether a file was created after the failure.
 func (g *guard) inMemory(name string) bool {
 	if g.err() == nil {
 		return false
@@ -119,7 +118,7 @@ func (g *guard) OpenDir(name string) (vfs.File, error) {
 	return &guardedFile{File: f, guard: g}, nil
 }
 
-// Remove implements vfs.FS. The manifest on disk may need what Pebble has replaced since the failure.
+// Remove implements vfs.FS. After a failure it keeps files on disk, because the on-disk manifest may still need them.
 func (g *guard) Remove(name string) error {
 	switch {
 	case g.err() == nil:
@@ -144,18 +143,18 @@ func (g *guard) Rename(oldname, newname string) error {
 // Unwrap implements vfs.FS.
 func (g *guard) Unwrap() vfs.FS { return g.FS }
 
-// guardedFile is a file on disk that is written. Pebble reads a table back, so it is told
-// when one fails, and writes it again, in memory. Other files drop what comes after a failure.
+// guardedFile is a writable file on disk. Pebble reads tables back, so table errors are passed on to Pebble, which then
+// rewrites the table in memory. Other files discard writes after a failure.
 type guardedFile struct {
 	vfs.File
 	guard *guard
 	table bool
 }
 
-// skip reports whether the file takes no more changes.
+// skip reports whether writes to the file are discarded.
 func (f *guardedFile) skip() bool { return !f.table && f.guard.err() != nil }
 
-// result records the error of an operation, and returns what Pebble is told.
+// result records an operation's error and returns the error to pass to Pebble.
 func (f *guardedFile) result(err error) error {
 	if f.guard.fail(err) != nil && f.table {
 		return err

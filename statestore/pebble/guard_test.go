@@ -37,10 +37,10 @@ func fillRounds(e statestore.Engine) (done int64, err error) {
 	return done, errors.Join(err, db.Close())
 }
 
-// TestDiskRunsFullAtEveryStep lets every write fail from the n-th on, be it of log, flush,
-// compaction, load or manifest. Each time the calls return that error, and with space
-// again the DB has whole rounds, at least those that succeeded.
-func TestDiskRunsFullAtEveryStep(t *testing.T) {
+// TestDiskFullAtEveryWrite fails every write from the nth on, whether for the WAL, a flush, a compaction, a load or the
+// manifest. The calls must return that error. Once space is available, the DB must hold only complete rounds, including
+// all that succeeded.
+func TestDiskFullAtEveryWrite(t *testing.T) {
 	t.Parallel()
 	for n := int64(0); ; n += testkit.Size[int64](23, 7, 1) {
 		disk := vfs.NewMem()

@@ -17,15 +17,13 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// loadName is how the file of a table begins before Pebble takes it. A crash may
-// leave some, which the next load replaces.
+// loadName is the name prefix of table files that Pebble has not ingested yet. A crash may leave some behind, which the
+// next load overwrites.
 const loadName = "load.tmp"
 
-// Load implements statestore.DB: sorted rows become tables of Pebble's, past
-// log and memtable, one for each processor. They hold the positions too, are on disk
-// before Pebble knows of them, and it takes all or none, so rows and positions are
-// there together. What was applied before is written first, so that no crash keeps
-// the tables alone.
+// Load implements statestore.DB. It sorts the rows and writes them as SSTables, one per processor, bypassing the WAL and
+// memtable. The tables include the positions and are synced before Pebble ingests them atomically, so rows and positions
+// appear together. Earlier applies are flushed first, so that a crash cannot keep the tables and lose those applies.
 func (d *db) Load(b *statestore.Batch, positions map[string]int64) error {
 	if b.Size() < d.loadBytes || d.closed.Load() {
 		return d.Apply(b, positions)
@@ -59,11 +57,11 @@ func (d *db) load(b *statestore.Batch) error {
 	}
 	err := g.Wait()
 	if err == nil {
-		err = d.pebble.Ingest(context.Background(), names) //nolint:forbidigo // no caller has one, and nothing waits for it
+		err = d.pebble.Ingest(context.Background(), names) //nolint:forbidigo // callers have no context, and nothing cancels the ingestion
 	}
 	if err != nil { // perhaps the disk is full
 		for _, name := range names {
-			_ = d.files.FS.Remove(name) // it may not be there
+			_ = d.files.FS.Remove(name) // it may not exist
 		}
 	}
 	return err

@@ -25,9 +25,8 @@ func TestEngineThatLoadsEverything(t *testing.T) {
 	})
 }
 
-// TestCrashBetweenLoads pulls the plug after loads and applies in turn. A load is
-// on disk when it returns, with everything that was applied before it; what comes
-// back is always whole rounds and their position.
+// TestCrashBetweenLoads simulates power failures between loads and applies. When Load returns, it and all earlier
+// applies are durable. The recovered DB always holds complete rounds and their position.
 func TestCrashBetweenLoads(t *testing.T) {
 	const lines = 30
 	fs := vfs.NewCrashableMem()
@@ -59,8 +58,8 @@ func TestCrashBetweenLoads(t *testing.T) {
 		if r%2 == 1 {
 			cfg = vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rng}
 		}
-		back := open(fs.CrashClone(cfg))
-		at, err := back.Position()
+		recovered := open(fs.CrashClone(cfg))
+		at, err := recovered.Position()
 		must(t, err)
 		if at["log"] < kept {
 			t.Fatalf("round %d: position %d, %d were loaded", r, at["log"], kept)
@@ -68,16 +67,16 @@ func TestCrashBetweenLoads(t *testing.T) {
 		if at["log"] <= r {
 			lost++
 		}
-		wantRounds(t, back, at["log"], lines)
-		must(t, back.Close())
+		wantRounds(t, recovered, at["log"], lines)
+		must(t, recovered.Close())
 	}
 	must(t, db.Close())
 	if lost == 0 || kept == 0 {
-		t.Fatalf("%d crashes lost something, %d rounds were loaded: the test shows nothing", lost, kept)
+		t.Fatalf("%d crashes lost something, %d rounds were loaded: the test is vacuous", lost, kept)
 	}
 }
 
-// wantRounds checks that the DB is as it was after so many rounds.
+// wantRounds checks that the DB is as it was after the given number of rounds.
 func wantRounds(t *testing.T, db statestore.DB, rounds int64, lines int) {
 	t.Helper()
 	want := 0
@@ -103,7 +102,7 @@ func wantRounds(t *testing.T, db statestore.DB, rounds int64, lines int) {
 	}
 }
 
-func TestALoadThatFailsIsNotThere(t *testing.T) {
+func TestFailedLoadHasNoEffect(t *testing.T) {
 	disk, fails := errors.New("disk is full"), ""
 	mem := vfs.NewMem()
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {

@@ -1,16 +1,13 @@
-// Package pebble is the engine that keeps state on disk in Pebble databases,
-// one for each task.
+// Package pebble is a storage engine that keeps state on disk, in one Pebble database per task.
 //
-// Its own log is written but not synced, since the changelog topic is one: what
-// was applied outlives the process, and a power cut once a memtable fills up or
-// the DB closes. After a power cut a DB is where some earlier apply had left it,
-// whole, and its position says from where to restore.
+// Pebble's write-ahead log (WAL) is written but not synced, because the changelog topic already provides durability. An
+// apply survives a process crash immediately, and a power failure once its memtable is flushed or the DB is closed.
+// After a power failure a DB is consistent as of some earlier apply, and its position shows where to resume restoring.
 //
-// What a restore loads goes past log and memtable, as sorted tables that are on
-// disk before the DB knows of them.
+// A restore bypasses the WAL and memtable: rows are written as sorted tables, which are synced and then ingested.
 //
-// Once the disk has failed, as when it is full, every write and Close return its
-// error. The files stay as after a crash, and the DB can be opened again.
+// After a disk failure, such as a full disk, every write and Close return that error. The files are left as after a
+// crash, and the DB can be reopened.
 package pebble
 
 import (
@@ -31,29 +28,26 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// Options tunes the databases of an engine. The zero value is a good choice.
+// Options configures an engine's databases. The zero value selects sensible defaults.
 type Options struct {
-	// CacheBytes is the memory that all databases of the engine share, for what they
-	// have read and for what they have not written to a table yet. 0 is 256 MiB, or a quarter
-	// of the memory limit of the process (GOMEMLIMIT) where that is less.
+	// CacheBytes is the memory that all of the engine's databases share for block cache and memtables. The default is
+	// 256 MiB or a quarter of the process memory limit (GOMEMLIMIT), whichever is less.
 	CacheBytes int64
-	// MemTableBytes is how much a DB holds in memory before it writes a table. 0 is a
-	// share of CacheBytes: the more databases are open, the less. There may be two of them in
-	// each DB.
+	// MemTableBytes is how much data a DB buffers in memory before it writes a table. Each DB may have two memtables.
+	// The default is a fraction of CacheBytes that shrinks as more databases are opened.
 	MemTableBytes uint64
-	// LoadBytes is the least that a DB takes from a restore as a file of its own, past
-	// memory; 0 is 1 MiB.
+	// LoadBytes is the minimum size of a restore batch that is ingested as a table file, bypassing the memtable. The
+	// default is 1 MiB.
 	LoadBytes int
-	// MaxOpenFiles bounds the open files of each DB; 0 is 256.
+	// MaxOpenFiles limits the open files of each DB. The default is 256.
 	MaxOpenFiles int
-	// Logger gets what Pebble has to say; nil is silence.
+	// Logger receives Pebble's log messages. If it is nil, they are discarded.
 	Logger *slog.Logger
-	// FS is the file system, for tests; nil is that of the machine.
+	// FS overrides the file system, for tests. If it is nil, the operating system's is used.
 	FS vfs.FS
 }
 
-// New returns an engine. Its databases share one cache, which lives while any
-// of them is open.
+// New returns an engine. Its databases share one cache, which exists while any of them is open.
 func New(o Options) statestore.Engine {
 	if o.CacheBytes == 0 {
 		o.CacheBytes = min(256<<20, debug.SetMemoryLimit(-1)/4)
@@ -98,7 +92,7 @@ func (e *engine) Open(dir string) (statestore.DB, error) {
 	files := newGuard(o.FS)
 	po := &pebble.Options{
 		Cache:                       cache,
-		FS:                          looseFS{files},
+		FS:                          noSyncWALFS{files},
 		FormatMajorVersion:          pebble.FormatNewest,
 		Lock:                        lock,
 		EventListener:               listener(o.Logger, files),
@@ -130,9 +124,8 @@ func (e *engine) Open(dir string) (statestore.DB, error) {
 	}, nil
 }
 
-// listener reports damaged files. Without one Pebble would end the process; the
-// read that found the damage returns an error, which is enough. A compaction that
-// fails is a failure of the DB: it would be retried for ever, until writes wait for it.
+// listener logs corrupt files. Without it Pebble would exit the process, although the failing read already returns an
+// error. It also treats a failed compaction as a DB failure, because Pebble would retry it forever and stall writes.
 func listener(to *slog.Logger, files *guard) *pebble.EventListener {
 	return &pebble.EventListener{
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
@@ -146,15 +139,14 @@ func listener(to *slog.Logger, files *guard) *pebble.EventListener {
 	}
 }
 
-// The sizes of a memtable that is a share of the cache.
+// Bounds of the default memtable size.
 const (
-	leastMemTable = 256 << 10
-	mostMemTable  = 16 << 20
+	minMemTable = 256 << 10
+	maxMemTable = 16 << 20
 )
 
-// acquire returns the shared cache, with one more DB on it, and the size of that DB's
-// memtables. Pebble takes them out of the cache for as long as the DB is open, used or
-// not, so that tables of one size for every DB would leave no cache to many of them.
+// acquire adds a DB to the shared cache and returns the cache and the DB's memtable size. Pebble reserves memtable
+// memory from the cache while the DB is open, used or not, so with a fixed size many DBs would leave no block cache.
 func (e *engine) acquire() (cache *pebble.Cache, memTable uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -163,12 +155,12 @@ func (e *engine) acquire() (cache *pebble.Cache, memTable uint64) {
 	}
 	e.open++
 	if memTable = e.options.MemTableBytes; memTable == 0 {
-		memTable = min(max(uint64(e.options.CacheBytes)/uint64(8*e.open), leastMemTable), mostMemTable)
+		memTable = min(max(uint64(e.options.CacheBytes)/uint64(8*e.open), minMemTable), maxMemTable)
 	}
 	return e.cache, memTable
 }
 
-// release takes one DB off the shared cache.
+// release removes a DB from the shared cache.
 func (e *engine) release() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -178,7 +170,7 @@ func (e *engine) release() {
 	}
 }
 
-// lockError tells a directory in use from one that cannot be locked.
+// lockError distinguishes a directory that is in use from one that cannot be locked.
 func lockError(dir string, err error) error {
 	var number syscall.Errno
 	if errors.As(err, &number) && !number.Temporary() {
@@ -187,7 +179,7 @@ func lockError(dir string, err error) error {
 	return fmt.Errorf("%w: %s: %w", statestore.ErrInUse, dir, err)
 }
 
-// source is what a DB and a snapshot of Pebble share.
+// source is the read interface common to Pebble's DB and snapshot.
 type source interface {
 	pebble.Reader
 	Close() error
@@ -296,7 +288,7 @@ func (d *db) apply(b *statestore.Batch, positions map[string]int64) (err error) 
 	if err != nil {
 		return err
 	}
-	return batch.Commit(pebble.Sync) // to the operating system, see looseFS
+	return batch.Commit(pebble.Sync) // only reaches the page cache; see noSyncWALFS
 }
 
 // Position implements statestore.DB.
@@ -326,7 +318,7 @@ func (d *db) Close() error {
 	return nil
 }
 
-// logger hands Pebble's messages to slog.
+// logger forwards Pebble's messages to slog.
 type logger struct{ to *slog.Logger }
 
 // Infof implements pebble.Logger.
@@ -339,14 +331,14 @@ func (l logger) Errorf(format string, args ...any) {
 	l.to.Error("pebble", slog.Any("message", lazy{format, args}))
 }
 
-// Fatalf implements pebble.Logger. Pebble calls it when one of its invariants is
-// broken, and must not get control back. Errors of the disk do not get here: see guard.
+// Fatalf implements pebble.Logger. Pebble calls it when an invariant is violated, and it must not return. Disk errors
+// never get here; see guard.
 func (l logger) Fatalf(format string, args ...any) {
 	l.Errorf(format, args...)
 	panic("bug: pebble: " + fmt.Sprintf(format, args...))
 }
 
-// lazy is a message that is put together only if it is logged.
+// lazy is a message that is only formatted if it is logged.
 type lazy struct {
 	format string
 	args   []any

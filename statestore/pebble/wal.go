@@ -8,73 +8,70 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// looseFS hands what is written to Pebble's log to the operating system without
-// waiting for the disk. So an apply outlives its process at the price of a write,
-// and only a power cut can shorten the log.
-type looseFS struct{ vfs.FS }
+// noSyncWALFS skips fsync for Pebble's WAL. An apply therefore survives a process crash at the cost of one write call,
+// and only a power failure can truncate the WAL.
+type noSyncWALFS struct{ vfs.FS }
 
-// logCategory is how Pebble marks the files of its log.
+// logCategory is how Pebble marks its WAL files.
 const logCategory vfs.DiskWriteCategory = "pebble-wal"
 
 // Create implements vfs.FS.
-func (fs looseFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (fs noSyncWALFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.Create(name, category)
-	return loosen(f, category), err
+	return wrapWAL(f, category), err
 }
 
 // ReuseForWrite implements vfs.FS.
-func (fs looseFS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (fs noSyncWALFS) ReuseForWrite(oldname, newname string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	f, err := fs.FS.ReuseForWrite(oldname, newname, category)
-	return loosen(f, category), err
+	return wrapWAL(f, category), err
 }
 
-func loosen(f vfs.File, category vfs.DiskWriteCategory) vfs.File {
+func wrapWAL(f vfs.File, category vfs.DiskWriteCategory) vfs.File {
 	if f == nil || category != logCategory {
 		return f
 	}
-	return looseFile{f}
+	return noSyncFile{f}
 }
 
-// looseFile is one file of the log. It is on disk once it is closed, so that a
-// later file never outlives it.
-type looseFile struct{ vfs.File }
+// noSyncFile is one WAL file. It is synced on close, so that a power failure cannot lose it and keep a later file.
+type noSyncFile struct{ vfs.File }
 
 // Sync implements vfs.File.
-func (looseFile) Sync() error { return nil }
+func (noSyncFile) Sync() error { return nil }
 
 // SyncData implements vfs.File.
-func (looseFile) SyncData() error { return nil }
+func (noSyncFile) SyncData() error { return nil }
 
 // SyncTo implements vfs.File.
-func (looseFile) SyncTo(int64) (fullSync bool, err error) { return false, nil }
+func (noSyncFile) SyncTo(int64) (fullSync bool, err error) { return false, nil }
 
 // Close implements vfs.File.
-func (f looseFile) Close() error {
+func (f noSyncFile) Close() error {
 	err := f.File.Sync()
-	if closed := f.File.Close(); err == nil {
-		err = closed
+	if closeErr := f.File.Close(); err == nil {
+		err = closeErr
 	}
 	return err
 }
 
-// openInner opens the DB of Pebble. If a power cut tore its log, the DB is what the
-// last memtable that was written made it: the log can go, for the changelog is
-// another one.
+// openInner opens the Pebble DB. If a power failure corrupted the WAL, openInner deletes it, and the DB reverts to its
+// last memtable flush. That is safe because the missing changes are restored from the changelog.
 func openInner(dir string, o *pebble.Options) (*pebble.DB, error) {
 	inner, err := pebble.Open(dir, o)
 	if err == nil || !pebble.IsCorruptionError(err) {
 		return inner, err
 	}
-	names, listed := o.FS.List(dir)
-	if listed != nil {
+	names, listErr := o.FS.List(dir)
+	if listErr != nil {
 		return nil, err
 	}
 	logs := 0
 	for _, name := range names {
 		if strings.HasSuffix(name, ".log") {
 			logs++
-			if removed := o.FS.Remove(o.FS.PathJoin(dir, name)); removed != nil {
-				return nil, fmt.Errorf("%w, and its log cannot be removed: %w", err, removed)
+			if removeErr := o.FS.Remove(o.FS.PathJoin(dir, name)); removeErr != nil {
+				return nil, fmt.Errorf("%w, and its log cannot be removed: %w", err, removeErr)
 			}
 		}
 	}

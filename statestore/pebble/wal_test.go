@@ -12,10 +12,9 @@ import (
 	"github.com/weirstream/weir/statestore/pebble"
 )
 
-// killed returns a copy of a folder as a process that is killed leaves it: with
-// everything that the operating system was told. Pebble deletes what it replaced
-// whenever it likes: a copy that met this is made again.
-func killed(t *testing.T, dir string) string {
+// copyAsKilled copies a directory in the state that a killed process would leave it in, including unsynced writes.
+// Pebble deletes obsolete files in the background, so the copy is retried if a file disappears.
+func copyAsKilled(t *testing.T, dir string) string {
 	t.Helper()
 	for {
 		copied := t.TempDir()
@@ -49,21 +48,21 @@ func wantAt(t *testing.T, db statestore.DB, at int64, keys ...string) {
 	}
 }
 
-func TestEveryApplyOutlivesTheProcess(t *testing.T) {
+func TestEveryApplySurvivesProcessCrash(t *testing.T) {
 	dir := t.TempDir()
 	db, err := pebble.New(pebble.Options{}).Open(dir)
 	must(t, err)
 	for i := range int64(3) {
 		put(t, db, string(rune('a'+i)), i)
-		back, err := pebble.New(pebble.Options{}).Open(killed(t, dir))
+		recovered, err := pebble.New(pebble.Options{}).Open(copyAsKilled(t, dir))
 		must(t, err)
-		wantAt(t, back, i, strings.Split("abc"[:i+1], "")...)
-		must(t, back.Close())
+		wantAt(t, recovered, i, strings.Split("abc"[:i+1], "")...)
+		must(t, recovered.Close())
 	}
 	must(t, db.Close())
 }
 
-func TestATornLogIsForgotten(t *testing.T) {
+func TestCorruptWALIsDiscarded(t *testing.T) {
 	dir := t.TempDir()
 	e := pebble.New(pebble.Options{})
 	db, err := e.Open(dir)
@@ -74,7 +73,7 @@ func TestATornLogIsForgotten(t *testing.T) {
 	must(t, err)
 	put(t, db, strings.Repeat("b", 100_000), 2)
 	put(t, db, "c", 3)
-	torn := killed(t, dir)
+	torn := copyAsKilled(t, dir)
 	must(t, db.Close())
 	logs, err := filepath.Glob(filepath.Join(torn, "*.log"))
 	must(t, err)

@@ -36,7 +36,7 @@ func wantRows(t fataler, r statestore.Reader, want ...string) {
 	if want == nil {
 		want = []string{}
 	}
-	// Up to the keys that belong to no store.
+	// Stop before the metadata keys.
 	equal(t, "rows", collect(t, r.Range(nil, []byte{0xff}, statestore.Ascending), pair), want)
 }
 
@@ -88,12 +88,12 @@ func dbRanges(t *testing.T, s Suite) {
 	}
 	for _, err := range db.Range(nil, nil, statestore.Ascending) {
 		must(t, err)
-		break // leaving early releases the walk
+		break // breaking early releases the iterator
 	}
 	equal(t, "no bounds, down", collect(t, db.Range(nil, nil, statestore.Descending), pair), reversed(strings.Fields("a=1 b=2 c=3 d=4")))
 }
 
-func dbStepOrder(t *testing.T, s Suite) {
+func dbOpOrder(t *testing.T, s Suite) {
 	db := s.open(t)
 	apply(t, db, nil, "a=1", "b=1", "c=1", "d=1")
 	apply(t, db, nil, "b=2", "bb=2", "b..d", "c=3", "d", "d=4", "e=5", "e")
@@ -146,7 +146,7 @@ func dbSnapshots(t *testing.T, s Suite) {
 	wantRows(t, db, "a=3", "c=4")
 }
 
-func dbWalks(t *testing.T, s Suite) {
+func dbIterationIsolation(t *testing.T, s Suite) {
 	db := s.open(t)
 	apply(t, db, nil, "a=1", "b=2", "c=3")
 	seen := []string{}
@@ -163,7 +163,7 @@ func dbWalks(t *testing.T, s Suite) {
 
 func dbInUse(t *testing.T, s Suite) {
 	if !s.Durable {
-		t.Skip("memory has no directories")
+		t.Skip("the engine does not use directories")
 	}
 	engine, dir := s.Engine(t), s.Dir(t)
 	db, err := engine.Open(dir)
@@ -181,7 +181,7 @@ func dbInUse(t *testing.T, s Suite) {
 
 func dbReopen(t *testing.T, s Suite) {
 	if !s.Durable {
-		t.Skip("memory forgets")
+		t.Skip("the engine is not durable")
 	}
 	engine, dir := s.Engine(t), s.Dir(t)
 	for round := range 3 {

@@ -7,9 +7,8 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// windowHeld: the rows of a held store expire when they are told to, however far
-// the store's time is ahead, and not before that is applied; a restore does not
-// move it either.
+// windowHeld checks that with Spec.Held, rows expire only through Expire, however far stream time advances, and stay in
+// the DB until the next apply. A restore does not expire rows either.
 func windowHeld(t *testing.T, s Suite) {
 	db := s.open(t)
 	spec := statestore.Spec{Name: "w", RetentionMs: minute, Held: true, SegmentMs: minute, Logged: true}
@@ -23,7 +22,7 @@ func windowHeld(t *testing.T, s Suite) {
 		return ws.w.FetchAll(minute, 3*minute-1, o)
 	}, "a[60000,60000]=1", "a[120000,120000]=2")
 	must(t, ws.w.Expire(2*minute+1))
-	must(t, ws.w.Expire(minute)) // never back
+	must(t, ws.w.Expire(minute)) // the expiry time never moves backward
 	bothWays(t, "all", ws.w.All, "a[180000,180000]=3", "a[6000000,6000000]=100")
 	equal(t, "expired put", ws.put(t, "a", 2*minute, 2), false)
 	equal(t, "rows before the apply", rowsIn(t, db), 4)
@@ -34,7 +33,7 @@ func windowHeld(t *testing.T, s Suite) {
 	commit(t, db, ws)
 	equal(t, "rows after the apply", rowsIn(t, db), 3)
 	ws = openWindows(t, db, spec)
-	equal(t, "opened where it was", ws.put(t, "a", 2*minute-1, 0), false)
+	equal(t, "expiry time after reopening", ws.put(t, "a", 2*minute-1, 0), false)
 	spec.Name = "restored"
 	restored := openWindows(t, db, spec)
 	for _, at := range []byte{100, 1} {
@@ -43,7 +42,7 @@ func windowHeld(t *testing.T, s Suite) {
 	bothWays(t, "restored", restored.w.All, "a[256,256]=1", "a[25600,25600]=100")
 }
 
-// sessionHeld is windowHeld for sessions, by their ends.
+// sessionHeld is like windowHeld for sessions, which expire by their end.
 func sessionHeld(t *testing.T, s Suite) {
 	db := s.open(t)
 	ss := openSessions(t, db, statestore.Spec{Name: "s", RetentionMs: 500, Held: true})

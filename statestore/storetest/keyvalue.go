@@ -12,12 +12,12 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// table is a key-value store with the things that a test looks at.
+// table is a key-value store with its changelog and the changes that its listener received.
 type table struct {
 	statestore.Store
-	kv    statestore.KeyValue[string, int64]
-	log   *Log
-	heard []statestore.Change[string, int64]
+	kv      statestore.KeyValue[string, int64]
+	log     *Log
+	changes []statestore.Change[string, int64]
 }
 
 func openTable(t fataler, db statestore.DB, spec statestore.Spec) *table {
@@ -30,7 +30,7 @@ func openTable(t fataler, db statestore.DB, spec statestore.Spec) *table {
 	must(t, err)
 	if spec.Cached {
 		must(t, tb.kv.OnFlush(func(c statestore.Change[string, int64]) error {
-			tb.heard = append(tb.heard, c)
+			tb.changes = append(tb.changes, c)
 			return nil
 		}))
 	}
@@ -50,8 +50,7 @@ func wantTable(t fataler, tb *table, model map[string]cell) {
 	equal(t, "all down", collect(t, tb.kv.All(statestore.Descending), row), reversed(want))
 }
 
-// keyValueModel is the law of the pending changes: three maps say what reads
-// see, what was flushed and what was applied.
+// keyValueModel checks pending changes against a model of three maps: the visible, flushed and applied states.
 func keyValueModel(t *testing.T, s Suite) {
 	db := s.open(t)
 	var ids names
@@ -65,14 +64,14 @@ func keyValueModel(t *testing.T, s Suite) {
 		dirty := map[string]bool{}
 		var committed []Entry
 		flush := func() {
-			tb.heard = nil
+			tb.changes = nil
 			must(t, tb.Flush())
 			if spec.Cached {
-				wantHeard(t, tb.heard, flushed, now, dirty)
+				wantChanges(t, tb.changes, flushed, now, dirty)
 			}
 			flushed, dirty = maps.Clone(now), map[string]bool{}
 		}
-		take := func() {
+		applyPending := func() {
 			var b statestore.Batch
 			tb.Pending(&b)
 			must(t, db.Apply(&b, nil))
@@ -104,7 +103,7 @@ func keyValueModel(t *testing.T, s Suite) {
 				}
 			},
 			"flush":   func(*rapid.T) { flush() },
-			"pending": func(*rapid.T) { take() },
+			"pending": func(*rapid.T) { applyPending() },
 			"discard": func(*rapid.T) { tb.Discard(); discard() },
 			"reopen": func(t *rapid.T) {
 				must(t, tb.Close())
@@ -120,13 +119,12 @@ func keyValueModel(t *testing.T, s Suite) {
 		tb.Discard()
 		discard()
 		wantTable(t, tb, applied)
-		equal(t, "bytes of nothing", tb.PendingBytes(), 0)
+		equal(t, "pending bytes when empty", tb.PendingBytes(), 0)
 		wantRestores(t, db, &ids, committed, applied)
 	})
 }
 
-// wantRestores restores a changelog into a table that is read at once, and into one
-// that is not.
+// wantRestores restores a changelog into a table that is read before the apply, and into one that is not.
 func wantRestores(t fataler, db statestore.DB, ids *names, log []Entry, want map[string]cell) {
 	t.Helper()
 	spec := statestore.Spec{Name: ids.next(), Timestamped: true, Logged: true}
@@ -139,13 +137,13 @@ func wantRestores(t fataler, db statestore.DB, ids *names, log []Entry, want map
 	wantTable(t, restored, want)
 	equal(t, "changelog of a restore", len(restored.log.Entries), 0)
 	spec.Name = ids.next()
-	unseen := openTable(t, db, spec)
-	load(t, db, unseen, log)
-	wantTable(t, unseen, want)
+	unread := openTable(t, db, spec)
+	load(t, db, unread, log)
+	wantTable(t, unread, want)
 }
 
-// wantHeard checks what a flush told its listener.
-func wantHeard(t fataler, heard []statestore.Change[string, int64], old, now map[string]cell, dirty map[string]bool) {
+// wantChanges checks the changes that a flush passed to the listener.
+func wantChanges(t fataler, changes []statestore.Change[string, int64], old, now map[string]cell, dirty map[string]bool) {
 	t.Helper()
 	want := map[string]statestore.Change[string, int64]{}
 	for k := range dirty {
@@ -160,11 +158,11 @@ func wantHeard(t fataler, heard []statestore.Change[string, int64], old, now map
 		}
 	}
 	got := map[string]statestore.Change[string, int64]{}
-	for _, c := range heard {
+	for _, c := range changes {
 		got[c.Key] = c
 	}
-	equal(t, "changes heard once", len(heard), len(got))
-	equal(t, "changes heard", got, want)
+	equal(t, "one change per key", len(changes), len(got))
+	equal(t, "changes received", got, want)
 }
 
 func keyValueRanges(t *testing.T, s Suite) {
@@ -208,7 +206,7 @@ func keyValueRanges(t *testing.T, s Suite) {
 	between("aa", "b", "aa=9 ab=2 b=3")
 }
 
-func keyValueWriteWhileWalking(t *testing.T, s Suite) {
+func keyValueWriteWhileIterating(t *testing.T, s Suite) {
 	db := s.open(t)
 	for _, order := range []statestore.Order{statestore.Ascending, statestore.Descending} {
 		name := "kv-" + strconv.FormatBool(bool(order))
@@ -247,7 +245,7 @@ func keyValueWriteWhileWalking(t *testing.T, s Suite) {
 	}
 }
 
-// keyValueWriteAhead changes rows that the walk has not reached.
+// keyValueWriteAhead changes rows that the iteration has not reached.
 func keyValueWriteAhead(t *testing.T, s Suite) {
 	db := s.open(t)
 	tb := openTable(t, db, statestore.Spec{Name: "kv"})
@@ -257,7 +255,7 @@ func keyValueWriteAhead(t *testing.T, s Suite) {
 	commit(t, db, tb)
 	for _, pending := range []bool{false, true} {
 		if pending {
-			must(t, tb.kv.Put("g", 4)) // so that the walk has a pending row in sight
+			must(t, tb.kv.Put("g", 4)) // so that the iteration has a pending row ahead
 		}
 		got := []string{}
 		for r, err := range tb.kv.All(statestore.Ascending) {

@@ -1,5 +1,4 @@
-// Package storetest is the contract of a state store engine as tests. Every
-// engine runs all of them.
+// Package storetest is the conformance test suite for state store engines. Every engine runs all of it.
 package storetest
 
 import (
@@ -16,58 +15,58 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// Suite is an engine and what it promises.
+// Suite describes the engine under test and its guarantees.
 type Suite struct {
 	// Engine returns the engine to test.
 	Engine func(t *testing.T) statestore.Engine
 	// Dir returns a fresh directory for a DB.
 	Dir func(t *testing.T) string
-	// Durable says that a DB that was closed can be opened again.
+	// Durable is true if a DB keeps its data when it is closed and reopened.
 	Durable bool
 }
 
 // Run runs the suite.
 func Run(t *testing.T, s Suite) {
 	for _, c := range []struct {
-		law string
-		run func(*testing.T, Suite)
+		name string
+		run  func(*testing.T, Suite)
 	}{
 		{"db reads what was applied", dbReads},
 		{"db ranges are half open and ordered", dbRanges},
-		{"db applies steps in order", dbStepOrder},
+		{"db applies operations in order", dbOpOrder},
 		{"db keeps positions with the changes", dbPositions},
-		{"db snapshots stand still", dbSnapshots},
-		{"db walks see their beginning", dbWalks},
+		{"db snapshots ignore later applies", dbSnapshots},
+		{"db iterations see the data as of their start", dbIterationIsolation},
 		{"db opens a directory once", dbInUse},
-		{"db keeps everything over a close", dbReopen},
+		{"db keeps its data when reopened", dbReopen},
 		{"db is closed after close", dbClosed},
 		{"db agrees with a map", dbModel},
 		{"key-value store agrees with maps", keyValueModel},
-		{"key-value store walks ranges and prefixes", keyValueRanges},
-		{"key-value store may be written during a walk", keyValueWriteWhileWalking},
-		{"key-value store walks see what is written ahead", keyValueWriteAhead},
-		{"key-value store keeps times", keyValueTimes},
+		{"key-value store iterates over ranges and prefixes", keyValueRanges},
+		{"key-value store may be written during an iteration", keyValueWriteWhileIterating},
+		{"key-value store iterations see writes to later keys", keyValueWriteAhead},
+		{"key-value store keeps timestamps", keyValueTimes},
 		{"stores share a db", storesShareDB},
 		{"window store agrees with a map", windowModel},
 		{"window store fetches with both bounds", windowFetch},
 		{"window store keeps duplicates", windowDuplicates},
 		{"window store drops expired segments", windowExpiry},
-		{"held window store drops what it is told to", windowHeld},
-		{"window store comes back with its time", windowReopen},
+		{"held window store expires rows only on request", windowHeld},
+		{"window store keeps stream time when reopened", windowReopen},
 		{"session store agrees with a map", sessionModel},
-		{"session store finds what touches a span", sessionFetch},
+		{"session store finds overlapping sessions", sessionFetch},
 		{"session store drops expired sessions", sessionExpiry},
-		{"held session store drops what it is told to", sessionHeld},
+		{"held session store expires sessions only on request", sessionHeld},
 		{"versioned store agrees with a list of versions", versionedModel},
-		{"versioned store takes versions out of order", versionedOrder},
-		{"versioned store forgets versions that ended long ago", versionedExpiry},
-		{"versioned store comes back with its time", versionedReopen},
+		{"versioned store accepts versions out of order", versionedOrder},
+		{"versioned store expires old versions", versionedExpiry},
+		{"versioned store keeps stream time when reopened", versionedReopen},
 	} {
-		t.Run(c.law, func(t *testing.T) { c.run(t, s) })
+		t.Run(c.name, func(t *testing.T) { c.run(t, s) })
 	}
 }
 
-// open opens a DB that closes with the test.
+// open opens a DB that is closed when the test ends.
 func (s Suite) open(t *testing.T) statestore.DB {
 	t.Helper()
 	db, err := s.Engine(t).Open(s.Dir(t))
@@ -76,7 +75,7 @@ func (s Suite) open(t *testing.T) statestore.DB {
 	return db
 }
 
-// fataler is what a test and a property have in common.
+// fataler is the interface common to testing.T and rapid.T.
 type fataler interface {
 	Helper()
 	Fatalf(format string, args ...any)
@@ -96,7 +95,7 @@ func equal[T any](t fataler, what string, got, want T) {
 	}
 }
 
-// wantErr wants an error that wraps another.
+// wantErr fails unless err wraps want.
 func wantErr(t fataler, what string, err, want error) {
 	t.Helper()
 	if !errors.Is(err, want) {
@@ -104,7 +103,7 @@ func wantErr(t fataler, what string, err, want error) {
 	}
 }
 
-// collect returns everything that a walk yields, as text.
+// collect returns all elements of an iteration as text.
 func collect[T any](t fataler, walk iter.Seq2[T, error], show func(T) string) []string {
 	t.Helper()
 	out := []string{}
@@ -129,7 +128,7 @@ func row(r statestore.Row[string, int64]) string {
 	return s
 }
 
-// reversed returns a copy, last first.
+// reversed returns a reversed copy of s.
 func reversed[T any](s []T) []T {
 	c := slices.Clone(s)
 	slices.Reverse(c)
@@ -155,7 +154,7 @@ func (Number) Append(dst []byte, v int64) ([]byte, error) {
 	return binary.BigEndian.AppendUint64(dst, uint64(v)), nil
 }
 
-// ErrNumber is the error of a number of the wrong length.
+// ErrNumber is returned when an encoded number has the wrong length.
 var ErrNumber = errors.New("a number has 8 bytes")
 
 // Decode implements statestore.Codec.
@@ -176,7 +175,7 @@ type Entry struct {
 // Log is a changelog in memory.
 type Log struct {
 	Entries []Entry
-	// Err, if set, is what Log returns.
+	// Err, if set, is returned by Log.
 	Err error
 }
 
@@ -189,7 +188,7 @@ func (l *Log) Log(store string, key, value []byte, timestamp int64) error {
 	return nil
 }
 
-// names makes store names that differ within a test.
+// names generates store names that are unique within a test.
 type names struct{ n atomic.Int64 }
 
 func (n *names) next() string { return "store-" + strconv.FormatInt(n.n.Add(1), 10) }
@@ -207,7 +206,7 @@ func commit(t fataler, db statestore.DB, stores ...statestore.Store) {
 	must(t, db.Apply(&b, nil))
 }
 
-// load restores a changelog into a store that nobody looks at, in two loads.
+// load restores a changelog in two loads, without reading from the store.
 func load(t fataler, db statestore.DB, s statestore.Store, entries []Entry) {
 	t.Helper()
 	half := len(entries) / 2
@@ -219,5 +218,5 @@ func load(t fataler, db statestore.DB, s statestore.Store, entries []Entry) {
 		s.Pending(&b)
 		must(t, db.Load(&b, nil))
 	}
-	equal(t, "bytes of nothing", s.PendingBytes(), 0)
+	equal(t, "pending bytes when empty", s.PendingBytes(), 0)
 }

@@ -40,7 +40,7 @@ func (ws *windows) put(t fataler, key string, start, value int64) bool {
 	return stored
 }
 
-// bothWays checks a walk in both orders.
+// bothWays checks an iteration in both orders.
 func bothWays(t fataler, what string, walk func(statestore.Order) iter.Seq2[statestore.Row[string, int64], error], want ...string) {
 	t.Helper()
 	if want == nil {
@@ -114,9 +114,9 @@ func windowModel(t *testing.T, s Suite) {
 		}
 		wantWindows(t, restored, model, live, keys.Draw(t, "fetch"))
 		spec.Name = ids.next()
-		unseen := openWindows(t, db, spec)
-		load(t, db, unseen, ws.log.Entries)
-		wantWindows(t, unseen, model, live, keys.Draw(t, "fetch"))
+		unread := openWindows(t, db, spec)
+		load(t, db, unread, ws.log.Entries)
+		wantWindows(t, unread, model, live, keys.Draw(t, "fetch"))
 	})
 }
 
@@ -143,7 +143,7 @@ func wantWindows(t fataler, ws *windows, model map[slot]int64, live func(int64) 
 		got = append(got, slot{r.Key, r.Start, r.End})
 		equal(t, "value", r.Value, model[got[len(got)-1]])
 	}
-	slices.SortFunc(got, byKeyAndTime) // keys mix
+	slices.SortFunc(got, byKeyAndTime) // keys are interleaved
 	equal(t, "all rows", fmt.Sprint(got), fmt.Sprint(all))
 	equal(t, "count", len(want), len(got))
 	bothWays(t, "fetch "+key, func(o statestore.Order) iter.Seq2[statestore.Row[string, int64], error] {
@@ -365,13 +365,13 @@ func sessionModel(t *testing.T, s Suite) {
 		}
 		check(restored)
 		spec.Name = ids.next()
-		unseen := openSessions(t, db, spec)
-		load(t, db, unseen, ss.log.Entries)
-		check(unseen)
+		unread := openSessions(t, db, spec)
+		load(t, db, unread, ss.log.Entries)
+		check(unread)
 	})
 }
 
-// wantSessions checks that the sessions of a model can be read if they live.
+// wantSessions checks that exactly the unexpired sessions of a model can be read.
 func wantSessions(t fataler, ss *sessions, model map[slot]int64, live func(int64) bool) {
 	t.Helper()
 	for at, value := range model {

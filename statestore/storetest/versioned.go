@@ -34,7 +34,7 @@ func openVersions(t fataler, db statestore.DB, name string, history int64) *vers
 	return vs
 }
 
-// put puts a value, or deletes if it is negative, and returns what Put says.
+// put puts a value, or deletes the key if value is negative, and returns the result as text.
 func (vs *versions) put(t fataler, key string, value, at int64) string {
 	t.Helper()
 	put := func() (int64, bool, error) { return vs.v.Put(key, value, at) }
@@ -46,10 +46,10 @@ func (vs *versions) put(t fataler, key string, value, at int64) string {
 	if !stored {
 		return "refused"
 	}
-	return "until " + moment(until)
+	return "until " + formatTime(until)
 }
 
-// asOf returns the version of a time.
+// asOf returns the version that was valid at the given time.
 func (vs *versions) asOf(t fataler, key string, at int64) string {
 	t.Helper()
 	r, ok, err := vs.v.GetAsOf(key, at)
@@ -60,7 +60,7 @@ func (vs *versions) asOf(t fataler, key string, at int64) string {
 	return version(r)
 }
 
-func moment(at int64) string {
+func formatTime(at int64) string {
 	if at == statestore.Forever {
 		return "now"
 	}
@@ -68,10 +68,10 @@ func moment(at int64) string {
 }
 
 func version(r statestore.Row[string, int64]) string {
-	return fmt.Sprintf("%s[%d,%s)=%d@%d", r.Key, r.Start, moment(r.End), r.Value, r.Timestamp)
+	return fmt.Sprintf("%s[%d,%s)=%d@%d", r.Key, r.Start, formatTime(r.End), r.Value, r.Timestamp)
 }
 
-// timeline is the model of a versioned store: every version there ever was.
+// timeline is the model of a versioned store. It keeps every version that was ever put.
 type timeline struct {
 	history, now int64
 	keys         map[string]map[int64]int64 // time → value, negative for a deletion
@@ -99,7 +99,7 @@ func (m *timeline) put(key string, value, at int64) string {
 		m.keys[key] = map[int64]int64{}
 	}
 	m.keys[key][at] = value
-	return "until " + moment(m.until(key, at))
+	return "until " + formatTime(m.until(key, at))
 }
 
 func (m *timeline) row(key string, at int64) string {
@@ -121,7 +121,7 @@ func (m *timeline) asOf(key string, at int64) string {
 	return m.row(key, from)
 }
 
-// versions returns what was valid from one time to another, of what is kept.
+// versions returns the retained versions that were valid in [from, to].
 func (m *timeline) versions(key string, from, to int64) []string {
 	rows := []string{}
 	if m.now >= 0 {
@@ -200,7 +200,7 @@ func versionedOrder(t *testing.T, s Suite) {
 	vs := openVersions(t, db, "v", 10*minute)
 	for _, c := range []struct {
 		value, at int64
-		says      string
+		result    string
 		versions  string
 	}{
 		{1, 10, "until now", "a[10,now)=1@10"},
@@ -215,7 +215,7 @@ func versionedOrder(t *testing.T, s Suite) {
 		{7, 5, "until 10", "a[5,10)=7@5 a[10,15)=1@10 a[15,16)=3@15 a[17,18)=6@17 a[18,20)=4@18"},
 		{8, 20, "until now", "a[5,10)=7@5 a[10,15)=1@10 a[15,16)=3@15 a[17,18)=6@17 a[18,20)=4@18 a[20,now)=8@20"},
 	} {
-		equal(t, fmt.Sprintf("put %d at %d", c.value, c.at), vs.put(t, "a", c.value, c.at), c.says)
+		equal(t, fmt.Sprintf("put %d at %d", c.value, c.at), vs.put(t, "a", c.value, c.at), c.result)
 		got := collect(t, vs.v.Versions("a", 0, math.MaxInt64, statestore.Ascending), version)
 		equal(t, "versions", strings.Join(got, " "), c.versions)
 	}
@@ -254,7 +254,7 @@ func versionedExpiry(t *testing.T, s Suite) {
 	equal(t, "as of before, the latest", vs.asOf(t, "b", 2*minute), "b[120000,now)=1@120000")
 	vs.put(t, "c", -1, 11*minute)
 	commit(t, db, vs)
-	// What is left: the latest of a and b, and of c a version and the tombstone.
+	// The remaining rows are the latest versions of a and b, and one version and the tombstone of c.
 	equal(t, "rows after the jump", rowsIn(t, db), 4)
 	vs.put(t, "b", 2, 30*minute)
 	commit(t, db, vs)

@@ -6,25 +6,23 @@ import (
 	"slices"
 )
 
-// found is a row in bytes on its way to a typed store. The slices are valid
-// during the call that hands it over.
-type found struct {
+// rawRow is an undecoded row that is passed to a typed store. The slices are only valid during that call.
+type rawRow struct {
 	key, value []byte
-	start, end int64 // that the user sees
-	time       int64 // NoTimestamp if the store keeps none
+	start, end int64 // as exposed to the user
+	time       int64 // NoTimestamp if the store does not keep timestamps
 }
 
-// walk hands rows to f until it returns that there is no need for more, or an
-// error, which it returns.
-type walk func(f func(found) (more bool, err error)) error
+// rowIter passes rows to f until f returns false or an error, and returns that error.
+type rowIter func(f func(rawRow) (more bool, err error)) error
 
 // bounds is a half-open range of the DB's keys.
 type bounds struct{ from, to []byte }
 
-// rows walks the rows within bounds that keep accepts. prepare runs when the
-// walk starts, and returns the bounds in the order of the walk.
-func (s *store) rows(order Order, keep func(span) bool, prepare func() []bounds) walk {
-	return func(f func(found) (bool, error)) error {
+// rows iterates over the rows that keep accepts. prepare runs when the iteration starts, and returns the key ranges to
+// scan in iteration order.
+func (s *store) rows(order Order, keep func(span) bool, prepare func() []bounds) rowIter {
+	return func(f func(rawRow) (bool, error)) error {
 		var buf []byte
 		more := true
 		for _, part := range prepare() {
@@ -40,7 +38,7 @@ func (s *store) rows(order Order, keep func(span) bool, prepare func() []bounds)
 				if !keep(at) {
 					return true, nil
 				}
-				r := found{key: key, value: s.plain(v.row), time: NoTimestamp}
+				r := rawRow{key: key, value: s.valueOf(v.row), time: NoTimestamp}
 				r.start, r.end = s.times(at)
 				if s.spec.Timestamped {
 					r.time = v.time
@@ -56,7 +54,7 @@ func (s *store) rows(order Order, keep func(span) bool, prepare func() []bounds)
 	}
 }
 
-func everything(span) bool { return true }
+func keepAll(span) bool { return true }
 
 // times returns the start and end that the user sees.
 func (s *store) times(at span) (start, end int64) {
@@ -73,7 +71,7 @@ func (s *store) times(at span) (start, end int64) {
 	}
 }
 
-// beginCell writes what comes before a value in a row.
+// beginCell appends the prefix that precedes the value in a row.
 func (s *store) beginCell(dst []byte, at int64) []byte {
 	if s.spec.Timestamped {
 		return binary.BigEndian.AppendUint64(dst, uint64(at))
@@ -81,42 +79,42 @@ func (s *store) beginCell(dst []byte, at int64) []byte {
 	return dst
 }
 
-// show returns the value of a row that was got, and its time.
-func (s *store) show(v version, err error) (value []byte, at int64, ok bool, _ error) {
+// unpack splits the result of get into value and timestamp.
+func (s *store) unpack(v version, err error) (value []byte, at int64, ok bool, _ error) {
 	switch {
 	case err != nil || !v.live:
 		return nil, NoTimestamp, false, err
 	case s.spec.Timestamped:
-		return s.plain(v.row), v.time, true, nil
+		return s.valueOf(v.row), v.time, true, nil
 	default:
 		return v.row, NoTimestamp, true, nil
 	}
 }
 
-// The walks below are called by the typed stores, and not inlined there: their
-// closures would be copied into each of them.
+// The iterators below must not be inlined into the typed stores, because every instantiation would get a copy of their
+// closures.
 
-// keys walks the rows of a store with one for each key from one key to another.
+// keys iterates over the keys in [from, to] of a store with one row per key.
 //
 //go:noinline
-func (s *store) keys(from, to []byte, order Order) walk {
-	return s.rows(order, everything, func() []bounds { return []bounds{{from: from, to: append(to, 0)}} })
+func (s *store) keys(from, to []byte, order Order) rowIter {
+	return s.rows(order, keepAll, func() []bounds { return []bounds{{from: from, to: append(to, 0)}} })
 }
 
-// prefix walks the rows of the keys whose encoding starts with a prefix.
+// prefix iterates over the rows whose encoded key starts with prefix.
 //
 //go:noinline
-func (s *store) prefix(prefix []byte, order Order) walk {
-	return s.rows(order, everything, func() []bounds {
-		from := append(s.layout.beginKeys(nil), prefix...)
-		return []bounds{{from: from, to: after(from)}}
+func (s *store) prefix(prefix []byte, order Order) rowIter {
+	return s.rows(order, keepAll, func() []bounds {
+		from := append(s.layout.plainKeysPrefix(nil), prefix...)
+		return []bounds{{from: from, to: prefixEnd(from)}}
 	})
 }
 
-// windows walks the rows of a key that start between two times.
+// windows iterates over the rows of a key that start in [from, to].
 //
 //go:noinline
-func (s *store) windows(key []byte, from, to int64, order Order) walk {
+func (s *store) windows(key []byte, from, to int64, order Order) rowIter {
 	return s.rows(order, func(at span) bool { return !s.expired(at.start) }, func() []bounds {
 		return s.perSegment(key, from, to, order, func(prefix []byte, from, to int64) bounds {
 			return bounds{
@@ -127,22 +125,22 @@ func (s *store) windows(key []byte, from, to int64, order Order) walk {
 	})
 }
 
-// sessions walks the sessions of a key that end and start within bounds.
+// sessions iterates over the sessions of a key that end and start within the given bounds.
 //
 //go:noinline
-func (s *store) sessions(key []byte, earliestEnd, latestStart int64, order Order) walk {
+func (s *store) sessions(key []byte, earliestEnd, latestStart int64, order Order) rowIter {
 	keep := func(at span) bool { return at.start <= latestStart && !s.expired(at.end) }
 	return s.rows(order, keep, func() []bounds {
 		return s.perSegment(key, earliestEnd, math.MaxInt64, order, func(prefix []byte, from, _ int64) bounds {
-			return bounds{from: appendTime(slices.Clone(prefix), from), to: after(prefix)}
+			return bounds{from: appendTime(slices.Clone(prefix), from), to: prefixEnd(prefix)}
 		})
 	})
 }
 
-// between walks the rows of every key with a time between two, both included.
+// between iterates over the rows of all keys whose time is in [from, to].
 //
 //go:noinline
-func (s *store) between(from, to int64, order Order) walk {
+func (s *store) between(from, to int64, order Order) rowIter {
 	keep := func(at span) bool {
 		when := at.start
 		if s.spec.Kind == KindSession {
@@ -153,14 +151,14 @@ func (s *store) between(from, to int64, order Order) walk {
 	return s.rows(order, keep, func() []bounds { return s.segments(from, to) })
 }
 
-// versions walks the versions of a key that were valid from one time to another.
+// versions iterates over the versions of a key that were valid at any time in [from, to].
 //
 //go:noinline
-func (s *store) versions(key []byte, from, to int64, order Order) walk {
+func (s *store) versions(key []byte, from, to int64, order Order) rowIter {
 	keep := func(at span) bool { return at.start < at.end && at.start <= to && from < at.end }
 	return s.rows(order, keep, func() []bounds {
-		row := append(s.layout.beginKeys(nil), key...)
-		last, past := bounds{from: row, to: append(slices.Clone(row), 0)}, s.since(key, from, order)
+		row := append(s.layout.plainKeysPrefix(nil), key...)
+		last, past := bounds{from: row, to: append(slices.Clone(row), 0)}, s.historySince(key, from, order)
 		if order == Descending {
 			return append([]bounds{last}, past...)
 		}
@@ -168,14 +166,14 @@ func (s *store) versions(key []byte, from, to int64, order Order) walk {
 	})
 }
 
-// perSegment returns the bounds of a key in each live segment of a span of time.
+// perSegment returns a key's range in each unexpired segment of a time interval.
 func (s *store) perSegment(key []byte, from, to int64, order Order, f func(prefix []byte, from, to int64) bounds) []bounds {
 	var parts []bounds
-	if from, to = s.live(from, to); from > to {
+	if from, to = s.clampToLive(from, to); from > to {
 		return nil
 	}
 	for seg, last := s.layout.segment(from), s.layout.segment(to); ; seg++ {
-		parts = append(parts, f(s.layout.beginKey(nil, seg, key), from, to))
+		parts = append(parts, f(s.layout.keyPrefix(nil, seg, key), from, to))
 		if seg == last {
 			break
 		}
@@ -186,16 +184,16 @@ func (s *store) perSegment(key []byte, from, to int64, order Order, f func(prefi
 	return parts
 }
 
-// segments returns the bounds of all rows in the segments of a span of time.
+// segments returns the key range of all segments of a time interval.
 func (s *store) segments(from, to int64) []bounds {
-	if from, to = s.live(from, to); from > to {
+	if from, to = s.clampToLive(from, to); from > to {
 		return nil
 	}
 	first, end := s.layout.segmentRange(s.layout.segment(from), s.layout.segment(to))
 	return []bounds{{from: first, to: end}}
 }
 
-// live narrows a span of time to what the store can hold.
-func (s *store) live(from, to int64) (int64, int64) {
+// clampToLive narrows a time interval to the times for which the store can have rows.
+func (s *store) clampToLive(from, to int64) (int64, int64) {
 	return max(from, s.oldest(s.now)), min(to, s.now.time)
 }
