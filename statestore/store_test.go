@@ -67,10 +67,10 @@ func TestInvalidSpecs(t *testing.T) {
 		"retain duplicates":   {Name: "s", RetainDuplicates: true},
 		"cannot be cached":    {Name: "s", Kind: statestore.KindWindow, RetentionMs: 1, RetainDuplicates: true, Cached: true},
 		"changelog":           {Name: "s", Logged: true},
-		"are held":            {Name: "s", Held: true},
-		"or in segments":      {Name: "s", Kind: statestore.KindWindow, RetentionMs: 1, SegmentMs: -1},
+		"held key-value":      {Name: "s", Held: true},
+		"negative segment":    {Name: "s", Kind: statestore.KindWindow, RetentionMs: 1, SegmentMs: -1},
 		"negative history":    {Name: "s", Kind: statestore.KindVersioned, RetentionMs: -1, Timestamped: true},
-		"versions no time":    {Name: "s", Kind: statestore.KindVersioned},
+		"versions untimed":    {Name: "s", Kind: statestore.KindVersioned},
 		"versions cached":     {Name: "s", Kind: statestore.KindVersioned, Timestamped: true, Cached: true},
 	} {
 		_, err := statestore.Open(memory(t), s, nil)
@@ -94,7 +94,7 @@ func TestOpenReportsADBThatFails(t *testing.T) {
 	db = memory(t)
 	db.get = errDisk
 	_, err = statestore.Open(db, spec, nil)
-	wantErr(t, "time of the store", err, errDisk)
+	wantErr(t, "stream time row", err, errDisk)
 }
 
 func TestOpenReportsCorruptMetadata(t *testing.T) {

@@ -11,21 +11,21 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// sink lets a stream writer append to a slice.
-type sink struct{ b []byte }
+// sliceWriter is an io.Writer that appends to a slice.
+type sliceWriter struct{ b []byte }
 
-func (s *sink) Write(p []byte) (int, error) {
+func (s *sliceWriter) Write(p []byte) (int, error) {
 	s.b = append(s.b, p...)
 	return len(p), nil
 }
 
 func (c *Coders) gzipCompress(dst, src []byte) ([]byte, error) {
-	w, err := take(&c.gzipWriters, newGzipWriter)
+	w, err := getOrCreate(&c.gzipWriters, newGzipWriter)
 	if err != nil {
 		return dst, err
 	}
 	defer c.gzipWriters.Put(w)
-	out := &sink{b: dst}
+	out := &sliceWriter{b: dst}
 	w.Reset(out)
 	if _, err := w.Write(src); err != nil {
 		return dst, err
@@ -37,7 +37,7 @@ func (c *Coders) gzipCompress(dst, src []byte) ([]byte, error) {
 }
 
 func (c *Coders) gzipDecompress(dst, src []byte, limit int) ([]byte, error) {
-	r, err := take(&c.gzipReaders, newGzipReader)
+	r, err := getOrCreate(&c.gzipReaders, newGzipReader)
 	if err != nil {
 		return dst, err
 	}
@@ -51,8 +51,8 @@ func (c *Coders) gzipDecompress(dst, src []byte, limit int) ([]byte, error) {
 		if len(dst) == cap(dst) {
 			dst = slices.Grow(dst, 512)
 		}
-		room := min(cap(dst)-len(dst), limit-(len(dst)-start)+1)
-		n, err := r.Read(dst[len(dst) : len(dst)+room])
+		space := min(cap(dst)-len(dst), limit-(len(dst)-start)+1)
+		n, err := r.Read(dst[len(dst) : len(dst)+space])
 		dst = dst[:len(dst)+n]
 		if len(dst)-start > limit {
 			return dst[:start], ErrTooLarge
@@ -72,11 +72,11 @@ func snappyCompress(dst, src []byte) []byte {
 	return dst[:at+len(s2.EncodeSnappy(dst[at:cap(dst)], src))]
 }
 
-// A block of snappy grows by at most 64 bytes for each 3 bytes of input.
+// A snappy block yields at most 64 bytes for every 3 bytes of input.
 const snappyMaxRatio = 22
 
-// xerialHeader is what snappy-java's stream format starts with; two int32 versions follow, then
-// blocks that each have an int32 length in front.
+// The snappy-java (xerial) stream format starts with xerialMagic and two int32 versions, followed by blocks that are
+// each prefixed with an int32 length.
 const (
 	xerialMagic      = "\x82SNAPPY\x00"
 	xerialHeaderSize = len(xerialMagic) + 8
@@ -126,7 +126,7 @@ func snappyBlock(dst, src []byte, limit int) ([]byte, error) {
 }
 
 func (c *Coders) zstdCompress(dst, src []byte) ([]byte, error) {
-	e, err := take(&c.zstdWriters, newZstdWriter)
+	e, err := getOrCreate(&c.zstdWriters, newZstdWriter)
 	if err != nil {
 		return dst, err
 	}
@@ -140,29 +140,29 @@ const (
 	zstdBlockIn  = 4
 )
 
-// zstdDecompress gives the decoder room in growing steps: a frame's declared size is believed
-// only when its blocks could fill it. A frame that declares none, as Java's client writes them,
-// ends in any error where a block does not fit.
+// zstdDecompress grows the output buffer in steps, so a frame's declared size is trusted only if its blocks could fill
+// it. For a frame without a declared size, which the Java client writes, the decoder may return any error when a block
+// does not fit, so an error near the end of the buffer is retried with a larger one.
 func (c *Coders) zstdDecompress(dst, src []byte, limit int) ([]byte, error) {
-	d, err := take(&c.zstdReaders, newZstdReader)
+	d, err := getOrCreate(&c.zstdReaders, newZstdReader)
 	if err != nil {
 		return dst, err
 	}
 	defer c.zstdReaders.Put(d)
 	possible := min(limit, (len(src)/zstdBlockIn+1)*zstdBlockOut)
 	start := len(dst)
-	for room := min(possible, max(4<<10, 8*len(src))); ; room = min(possible, 4*room) {
-		dst = slices.Grow(dst, room)
-		out, err := d.DecodeAll(src, dst[:start:start+room])
-		left := start + room - len(out)
+	for space := min(possible, max(4<<10, 8*len(src))); ; space = min(possible, 4*space) {
+		dst = slices.Grow(dst, space)
+		out, err := d.DecodeAll(src, dst[:start:start+space])
+		left := start + space - len(out)
 		switch {
 		case err == nil:
 			return out, nil
 		case left >= zstdBlockOut && !errors.Is(err, zstd.ErrDecoderSizeExceeded) && !errors.Is(err, zstd.ErrWindowSizeExceeded):
 			return dst[:start], corrupt(Zstd, err)
-		case room == limit:
+		case space == limit:
 			return dst[:start], ErrTooLarge
-		case room == possible:
+		case space == possible:
 			return dst[:start], corrupt(Zstd, err)
 		}
 	}

@@ -1,6 +1,5 @@
-// Package compress is the one place that knows Kafka's compression codecs. Every call works on
-// whole byte slices, takes its encoder or decoder from a pool, and every decompression has a hard
-// bound on what it may produce, so that a few hostile bytes cannot claim memory.
+// Package compress implements Kafka's compression codecs. Every call works on whole byte slices and uses a pooled encoder
+// or decoder. Decompression has a hard output limit, so a small malicious input cannot exhaust memory.
 package compress
 
 import (
@@ -8,7 +7,7 @@ import (
 	"fmt"
 )
 
-// Codec is a compression type as the low three bits of a batch's attributes carry it.
+// Codec is a compression type, as encoded in the low three bits of a batch's attributes.
 type Codec int8
 
 // The codecs of the Kafka protocol, by their number on the wire.
@@ -23,13 +22,13 @@ const (
 var (
 	// ErrTooLarge reports that the decompressed form exceeds the caller's limit.
 	ErrTooLarge = errors.New("decompressed data exceeds the limit")
-	// ErrCorrupt reports bytes that are not a valid stream of the codec.
+	// ErrCorrupt reports bytes that are not a valid stream for the codec.
 	ErrCorrupt = errors.New("compressed data is corrupt")
 	// ErrUnknownCodec reports a codec number or name that Kafka does not define.
 	ErrUnknownCodec = errors.New("unknown compression codec")
 )
 
-// String returns Kafka's name of the codec, as compression.type spells it.
+// String returns Kafka's name for the codec, as used in compression.type.
 func (c Codec) String() string {
 	switch c {
 	case None:
@@ -84,10 +83,9 @@ func (c *Coders) Compress(dst, src []byte, codec Codec) ([]byte, error) {
 	return dst, fmt.Errorf("%w: %d", ErrUnknownCodec, int8(codec))
 }
 
-// Decompress appends the decompressed form of src to dst and returns the result. When it would
-// be longer than limit bytes the error is ErrTooLarge; memory is claimed only as far as src can
-// back it up, never by a length that src merely declares. Bytes that are no valid stream give an
-// error that wraps ErrCorrupt. src and dst must not overlap.
+// Decompress appends the decompressed form of src to dst and returns the result. It returns ErrTooLarge if the output
+// would exceed limit bytes, and an error that wraps ErrCorrupt if src is not a valid stream. Allocation is bounded by
+// what src could actually produce, never by a length that it merely declares. src and dst must not overlap.
 func (c *Coders) Decompress(dst, src []byte, codec Codec, limit int) ([]byte, error) {
 	if c == nil {
 		c = new(Coders)
@@ -110,12 +108,12 @@ func (c *Coders) Decompress(dst, src []byte, codec Codec, limit int) ([]byte, er
 	return dst, fmt.Errorf("%w: %d", ErrUnknownCodec, int8(codec))
 }
 
-// Compress is Coders.Compress with coders of its own, for those who compress rarely.
+// Compress is like Coders.Compress without reusing encoders, for infrequent use.
 func Compress(dst, src []byte, codec Codec) ([]byte, error) {
 	return new(Coders).Compress(dst, src, codec)
 }
 
-// Decompress is Coders.Decompress with coders of its own, for those who decompress rarely.
+// Decompress is like Coders.Decompress without reusing decoders, for infrequent use.
 func Decompress(dst, src []byte, codec Codec, limit int) ([]byte, error) {
 	return new(Coders).Decompress(dst, src, codec, limit)
 }

@@ -84,7 +84,7 @@ func TestRoundTripOfAnyBytes(t *testing.T) {
 	})
 }
 
-// lz4Frame makes a frame with the reference-like writer of another implementation.
+// lz4Frame builds a frame with the lz4 library's stream writer, an independent implementation.
 func lz4Frame(t testing.TB, src []byte, o ...lz4.Option) []byte {
 	t.Helper()
 	var out bytes.Buffer
@@ -154,21 +154,21 @@ func TestForeignStreamsAreRead(t *testing.T) {
 			}
 			for _, cut := range []int{1, len(c.b) / 2, len(c.b) - 1} {
 				if got, err := compress.Decompress(nil, c.b[:cut], c.codec, len(want)); err == nil && bytes.Equal(got, want) {
-					t.Fatalf("cut at %d and not noticed", cut)
+					t.Fatalf("truncation at %d was not detected", cut)
 				}
 			}
 		})
 	}
 }
 
-// javasFrame is what Kafka's Java client 4.3.1 makes of 50 records of 100 times the same letter.
-const javasFrame = "KLUv/QBYBAoAJhI5KWClCx0SgSEIgiAIghsCpA5GEASBIAhC0dFEy60IwyQIBkESBJkGkZQBMQAsACsACgXma3cigfkGzhCIzNnhIHBmMGDOCoW" +
+// javaClientFrame is the output of Kafka's Java client 4.3.1 for 50 records, each one letter repeated 100 times.
+const javaClientFrame = "KLUv/QBYBAoAJhI5KWClCx0SgSEIgiAIghsCpA5GEASBIAhC0dFEy60IwyQIBkESBJkGkZQBMQAsACsACgXma3cigfkGzhCIzNnhIHBmMGDOCoW" +
 	"AMwJhzwYDd2brGWPtTCDAfCGADHA5Q8R8BRS9J5N2SySYr92RCOZrNwSC+dr9eGC+djscmK/djQbmazeDgfnavVhgvnYHNwjk7s/H3R6Puzsdd3" +
 	"M47t5s9NZo9M5k9MZg9N7VW1Xvy0Vvi0XvSkVvSnu7XHu3WnuzWHuvVnurVHunUnujUHufTnubTHuXSu4mkdw9GrlbJHJ3KOQCMiSgc4oHKkUjj" +
 	"WqkkUY10kijGmmkUY000qhGGmlUI400qpFGGtVII41qpJFG02gMeBFDvIQBL2CIly/gxQvx0gW8cCFetoAXLXCijz710Uef+uiD9JEfcLwBAAA="
 
-// TestWellPackedZstdFramesWithoutASizeAreRead reads what Java's client sends.
-func TestWellPackedZstdFramesWithoutASizeAreRead(t *testing.T) {
+// TestHighRatioZstdFramesWithoutSizeAreRead reads frames like those that the Java client sends.
+func TestHighRatioZstdFramesWithoutSizeAreRead(t *testing.T) {
 	for _, records := range []int{1, 1000, 20_000} {
 		want := []byte(strings.Repeat("k"+strings.Repeat("x", 100), records))
 		var packed bytes.Buffer
@@ -185,12 +185,12 @@ func TestWellPackedZstdFramesWithoutASizeAreRead(t *testing.T) {
 			t.Errorf("%d bytes in %d: %v", len(want), packed.Len(), err)
 		}
 	}
-	frame, err := base64.StdEncoding.DecodeString(javasFrame)
+	frame, err := base64.StdEncoding.DecodeString(javaClientFrame)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got, err := compress.Decompress(nil, frame, compress.Zstd, 4<<20); err != nil || len(got) != 5590 {
-		t.Errorf("%d bytes of Java's: %v", len(got), err)
+		t.Errorf("Java client frame: %d bytes: %v", len(got), err)
 	}
 }
 
@@ -226,7 +226,7 @@ func TestLZ4BlocksMayReferToEarlierOnes(t *testing.T) {
 	}
 }
 
-func TestBombsAreRefusedBeforeTheyGrow(t *testing.T) {
+func TestDecompressionBombsAreRejectedEarly(t *testing.T) {
 	const limit = 1 << 20
 	zeros := make([]byte, 64<<20)
 	for _, codec := range all()[1:] {
@@ -239,12 +239,12 @@ func TestBombsAreRefusedBeforeTheyGrow(t *testing.T) {
 				t.Errorf("%s: %v", codec, err)
 			}
 		}); grew > 8*limit {
-			t.Errorf("%s: %d bytes claimed under a limit of %d", codec, grew, limit)
+			t.Errorf("%s: %d bytes allocated under a limit of %d", codec, grew, limit)
 		}
 	}
 }
 
-func TestDeclaredSizesAreNotBelieved(t *testing.T) {
+func TestDeclaredSizesAreNotTrusted(t *testing.T) {
 	const limit = 512 << 20
 	cases := map[string]struct {
 		codec compress.Codec
@@ -260,10 +260,10 @@ func TestDeclaredSizesAreNotBelieved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			if grew := allocated(func() {
 				if out, err := compress.Decompress(nil, c.b, c.codec, limit); err == nil && len(out) > 0 {
-					t.Error("bytes out of nothing")
+					t.Error("got output from a frame without data")
 				}
 			}); grew > 4<<20 {
-				t.Fatalf("%d bytes claimed for %d", grew, len(c.b))
+				t.Fatalf("%d bytes allocated for %d", grew, len(c.b))
 			}
 		})
 	}
@@ -293,8 +293,8 @@ func TestDamagedStreamsAreCorrupt(t *testing.T) {
 		{compress.LZ4, "\x04\x22\x4d\x18\x60\x30\x82\x00\x00\x00\x00"},     // no such block size
 		{compress.LZ4, "\x04\x22\x4d\x18\x20\x40\x82\x00\x00\x00\x00"},     // no such version
 		{compress.LZ4, "\x04\x22\x4d\x18\x61\x40\x82\x00\x00\x00\x00"},     // a dictionary
-		{compress.LZ4, "\x04\x22\x4d\x18\x68\x40\x82\x00"},                 // the size cut off
-		{compress.LZ4, "\x04\x22\x4d\x18\x60\x40\x82\xff\xff\xff\x7f\x00"}, // a block larger than blocks may be
+		{compress.LZ4, "\x04\x22\x4d\x18\x68\x40\x82\x00"},                 // truncated size field
+		{compress.LZ4, "\x04\x22\x4d\x18\x60\x40\x82\xff\xff\xff\x7f\x00"}, // block exceeds the maximum size
 		{compress.LZ4, "\x04\x22\x4d\x18\x60\x40\x82\x02\x00\x00\x00\xff\xff"},
 		{compress.LZ4, "\x04\x22\x4d\x18\x60\x40\x82\x00\x00\x00\x00junk"},
 		{compress.Zstd, "not zstd"},
@@ -378,7 +378,7 @@ func FuzzDecompress(f *testing.F) {
 		const limit = 1 << 16
 		out, err := compress.Decompress(nil, data, compress.Codec(codec%6), limit)
 		if err == nil && len(out) > limit {
-			t.Fatal("limit passed")
+			t.Fatal("limit exceeded")
 		}
 	})
 }

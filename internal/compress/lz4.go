@@ -9,9 +9,9 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// The LZ4 frame format (lz4_Frame_format.md of the lz4 project), as far as Kafka uses it. The
-// frame is handled here and not by a stream reader, so that each block is decoded straight into
-// the caller's slice and no buffer is claimed by what a header declares.
+// The subset of the LZ4 frame format (lz4_Frame_format.md in the lz4 project) that Kafka uses. Frames are parsed here
+// instead of by a stream reader, so that each block is decoded directly into the caller's slice and no buffer is sized
+// from a header.
 const (
 	lz4Magic        = 0x184D2204
 	lz4FlagDict     = 1 << 0
@@ -34,7 +34,7 @@ const lz4Header = "\x04\x22\x4d\x18\x60\x40\x82"
 var errLZ4Frame = errors.New("bad frame")
 
 func (c *Coders) lz4Compress(dst, src []byte) ([]byte, error) {
-	w, err := take(&c.lz4Writers, newLZ4Writer)
+	w, err := getOrCreate(&c.lz4Writers, newLZ4Writer)
 	if err != nil {
 		return dst, err
 	}
@@ -55,8 +55,8 @@ func (c *Coders) lz4Compress(dst, src []byte) ([]byte, error) {
 	return binary.LittleEndian.AppendUint32(dst, 0), nil
 }
 
-// lz4Decompress reads one or more frames. The header's and the content's own checksums are
-// skipped: old Java producers computed the former wrongly, and the batch CRC covers both.
+// lz4Decompress reads one or more frames. It skips the header and content checksums: old Java producers computed the
+// former incorrectly, and the batch CRC covers both.
 func lz4Decompress(dst, src []byte, limit int) ([]byte, error) {
 	start := len(dst)
 	for first := true; first || len(src) > 0; first = false {
@@ -118,7 +118,7 @@ func (f lz4Frame) decode(dst, src []byte, limit int) (out, rest []byte, err erro
 	}
 }
 
-// next cuts one block off src; a nil block is the end of the frame.
+// next splits one block off src. A nil block marks the end of the frame.
 func (f lz4Frame) next(src []byte) (block []byte, stored bool, rest []byte, err error) {
 	if len(src) < 4 {
 		return nil, false, nil, io.ErrUnexpectedEOF
@@ -147,13 +147,13 @@ func (f lz4Frame) next(src []byte) (block []byte, stored bool, rest []byte, err 
 func (f lz4Frame) block(dst []byte, start int, block []byte) ([]byte, error) {
 	at := len(dst)
 	dst = slices.Grow(dst, min(f.blockMax, lz4MaxRatio*len(block)))
-	room := dst[at:min(cap(dst), at+f.blockMax)]
+	space := dst[at:min(cap(dst), at+f.blockMax)]
 	var n int
 	var err error
 	if f.flags&lz4FlagIndep != 0 {
-		n, err = lz4.UncompressBlock(block, room)
+		n, err = lz4.UncompressBlock(block, space)
 	} else {
-		n, err = lz4.UncompressBlockWithDict(block, room, dst[max(start, at-lz4Window):at])
+		n, err = lz4.UncompressBlockWithDict(block, space, dst[max(start, at-lz4Window):at])
 	}
 	if err != nil {
 		return dst[:at], err

@@ -8,15 +8,14 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// Coders compresses and decompresses with encoders and decoders that it keeps for the next call:
-// one of them weighs up to a megabyte. The zero value is ready; a nil *Coders works and keeps
-// nothing. It is safe for concurrent use and must not be copied.
+// Coders compresses and decompresses with pooled encoders and decoders, each of which uses up to a megabyte. The zero
+// value is ready to use, and a nil *Coders works without pooling. It is safe for concurrent use and must not be copied.
 type Coders struct {
 	gzipWriters, gzipReaders, lz4Writers, zstdWriters, zstdReaders sync.Pool
 }
 
-// take returns an idle coder of the pool or makes one.
-func take[T any](idle *sync.Pool, make func() (T, error)) (T, error) {
+// getOrCreate returns an idle coder from the pool, or a new one.
+func getOrCreate[T any](idle *sync.Pool, make func() (T, error)) (T, error) {
 	if v, ok := idle.Get().(T); ok {
 		return v, nil
 	}

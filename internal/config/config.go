@@ -1,6 +1,5 @@
-// Package config declares configuration keys as data: from one Key line come
-// parsing, checking, DescribeConfigs and the rendered reference. It decides
-// nothing about where values come from; see Layers for that.
+// Package config declares configuration keys as data. One Key declaration drives parsing, validation, DescribeConfigs
+// and the generated reference. Callers decide where values come from; see [Layer].
 package config
 
 import (
@@ -12,10 +11,10 @@ import (
 	"unicode/utf8"
 )
 
-// Type is the kind of value a key takes, with Kafka's names for them.
+// Type is the value type of a key.
 type Type int
 
-// The types of values, as Kafka's DescribeConfigs knows them.
+// The value types, as in Kafka's DescribeConfigs.
 const (
 	Bool Type = iota + 1
 	String
@@ -28,7 +27,7 @@ const (
 	Password
 )
 
-// String returns Kafka's name of the type.
+// String returns Kafka's name for the type.
 func (t Type) String() string {
 	names := [...]string{"unknown", "boolean", "string", "int", "short", "long", "double", "list", "class", "password"}
 	if t < 0 || int(t) >= len(names) {
@@ -37,8 +36,8 @@ func (t Type) String() string {
 	return names[t]
 }
 
-// Key is one configuration key. The zero Default of a key with NoDefault set
-// means null; a key with Ignored set is accepted, has no effect, and says why.
+// Key is one configuration key. If NoDefault is set, the default is null. If Ignored is set, the key is accepted but has
+// no effect.
 type Key struct {
 	Name      string
 	Type      Type
@@ -47,23 +46,23 @@ type Key struct {
 	Doc       string                    // one sentence
 	Dynamic   bool                      // takes effect without a restart
 	Min, Max  *int64                    // inclusive bounds of numbers
-	OneOf     []string                  // the allowed words of a string, or of each list item
-	Refuse    func(value string) string // why a value that passed all that is refused, or ""
-	Synonyms  []string                  // the broker keys that stand behind a topic key, first wins
-	Fallback  string                    // a key whose value, if set, replaces Default; any value of this key wins over it
+	OneOf     []string                  // the allowed values of a string, or of each list item
+	Refuse    func(value string) string // optional extra check; returns why the value is invalid, or ""
+	Synonyms  []string                  // the broker keys that supply a topic key's default, in order of precedence
+	Fallback  string                    // a key whose value, if set, replaces Default; an explicit value of this key overrides it
 	Ignored   string                    // why Kafka's key has no effect here
 }
 
-// Sensitive says that the value must never be shown.
+// Sensitive reports whether the value must never be shown.
 func (k *Key) Sensitive() bool { return k.Type == Password }
 
-// ValueError is a value that its key does not take, or a key nobody knows.
-// Its text names the key, the value, what is allowed and what to do.
+// ValueError reports an invalid value or an unknown key. Its message names the key and value, and explains what is
+// allowed or what to do.
 type ValueError struct {
 	Key, Value, Reason string
 }
 
-// Error returns the one line for people.
+// Error returns a one-line message for the user.
 func (e *ValueError) Error() string {
 	if e.Value == "" {
 		return fmt.Sprintf("config %s: %s", e.Key, e.Reason)
@@ -71,7 +70,7 @@ func (e *ValueError) Error() string {
 	return fmt.Sprintf("config %s=%s: %s", e.Key, e.Value, e.Reason)
 }
 
-// Check returns a *ValueError when value is not one the key takes.
+// Check returns a *ValueError if value is invalid for the key.
 func (k *Key) Check(value string) error {
 	trimmed := strings.TrimSpace(value)
 	reason := k.reject(trimmed)
@@ -88,10 +87,10 @@ func (k *Key) Check(value string) error {
 	return &ValueError{Key: k.Name, Value: shown, Reason: reason}
 }
 
-// maxValue bounds a value in bytes: it is kept and shown for as long as it is set.
+// maxValue limits a value's size in bytes, because values are stored and displayed for as long as they are set.
 const maxValue = 32 << 10
 
-// reject returns why value is refused, or "".
+// reject returns why value is invalid, or "".
 func (k *Key) reject(value string) string {
 	if len(value) > maxValue || !utf8.ValidString(value) {
 		return fmt.Sprintf("want text of at most %d bytes", maxValue)
@@ -107,12 +106,12 @@ func (k *Key) reject(value string) string {
 		return k.rejectDouble(value)
 	case List:
 		for _, item := range SplitList(value) {
-			if reason := k.rejectWord(item); reason != "" {
+			if reason := k.rejectUnlisted(item); reason != "" {
 				return reason
 			}
 		}
 	case String, Class:
-		return k.rejectWord(value)
+		return k.rejectUnlisted(value)
 	case Password:
 	}
 	return ""
@@ -122,7 +121,7 @@ func (k *Key) rejectInteger(value string) string {
 	bits := map[Type]int{Int: 32, Short: 16, Long: 64}[k.Type]
 	n, err := strconv.ParseInt(value, 10, bits)
 	if err != nil {
-		return fmt.Sprintf("want a whole number of %d bits", bits)
+		return fmt.Sprintf("want a %d-bit integer", bits)
 	}
 	return k.rejectBounds(float64(n))
 }
@@ -145,7 +144,7 @@ func (k *Key) rejectBounds(n float64) string {
 	return ""
 }
 
-func (k *Key) rejectWord(value string) string {
+func (k *Key) rejectUnlisted(value string) string {
 	if len(k.OneOf) == 0 || slices.Contains(k.OneOf, value) {
 		return ""
 	}

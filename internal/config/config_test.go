@@ -41,8 +41,8 @@ func TestCheckNamesKeyValueAndWhatIsAllowed(t *testing.T) {
 		{"node.id", "3", ""},
 		{"node.id", " 3 ", ""},
 		{"node.id", "-1", "config node.id=-1: must be at least 0"},
-		{"node.id", "x", "config node.id=x: want a whole number of 32 bits"},
-		{"node.id", "4294967296", "config node.id=4294967296: want a whole number of 32 bits"},
+		{"node.id", "x", "config node.id=x: want a 32-bit integer"},
+		{"node.id", "4294967296", "config node.id=4294967296: want a 32-bit integer"},
 		{"weir.durability", "none", "config weir.durability=none: want one of fsync, pagecache"},
 		{"cleanup.policy", "compact, delete", ""},
 		{"cleanup.policy", "compact,shred", "config cleanup.policy=compact,shred: want one of delete, compact"},
@@ -52,11 +52,11 @@ func TestCheckNamesKeyValueAndWhatIsAllowed(t *testing.T) {
 		{"node.id", "\xff", "config node.id=\xff: want text of at most 32768 bytes"},
 		{"even", " 4 ", ""},
 		{"even", "3", "config even=3: must be even"},
-		{"even", "x", "config even=x: want a whole number of 32 bits"},
+		{"even", "x", "config even=x: want a 32-bit integer"},
 		{"auto", "TRUE", ""},
 		{"auto", "yes", "config auto=yes: want true or false"},
 		{"nod.id", "1", "config nod.id: no such key; did you mean node.id?"},
-		{"\u200bnode.id", "1", "config \u200bnode.id: no such key; the name has a character that is not shown: \"\\u200bnode.id\"; did you mean node.id?"},
+		{"\u200bnode.id", "1", "config \u200bnode.id: no such key; the name has a non-printing character: \"\\u200bnode.id\"; did you mean node.id?"},
 		{"zzzzzzzzzzzzzzz", "1", "config zzzzzzzzzzzzzzz: no such key; remove it"},
 	} {
 		got := ""
@@ -69,7 +69,7 @@ func TestCheckNamesKeyValueAndWhatIsAllowed(t *testing.T) {
 	}
 }
 
-func TestNewSetRefusesTwinsAndBadDefaults(t *testing.T) {
+func TestNewSetRejectsDuplicatesAndInvalidDefaults(t *testing.T) {
 	for name, keys := range map[string][]config.Key{
 		"declared twice": {{Name: "a", Type: config.String}, {Name: "a", Type: config.String}},
 		"default of":     {{Name: "a", Type: config.Int, Default: "x"}},
@@ -111,7 +111,7 @@ func TestResolveTakesTheFirstLayer(t *testing.T) {
 	}
 }
 
-func TestResolveRefusesUnknownAndImpossible(t *testing.T) {
+func TestResolveRejectsUnknownKeysAndInvalidValues(t *testing.T) {
 	s := testSet(t)
 	env := s.ParseEnv([]string{"WEIR_NODE_IDD=2"})
 	file := config.Layer{Origin: "f", Values: map[string]string{"auto": "maybe"}}
@@ -123,8 +123,8 @@ func TestResolveRefusesUnknownAndImpossible(t *testing.T) {
 	}
 }
 
-// A Service named weir, weir-2 or kafka gives its variables to every pod beside it.
-func TestServicesAreNoConfiguration(t *testing.T) {
+// Kubernetes injects these variables into every pod in the namespace of a Service named weir, weir-2 or kafka.
+func TestServiceDiscoveryVariablesAreSkipped(t *testing.T) {
 	s := testSet(t)
 	var environ []string
 	for _, name := range []string{"WEIR", "WEIR_2", "WEIR_NODE", "KAFKA"} {
@@ -135,9 +135,9 @@ func TestServicesAreNoConfiguration(t *testing.T) {
 	if set, warnings, err := s.Resolve(s.ParseEnv(environ)...); err != nil || len(set)+len(warnings) > 0 {
 		t.Errorf("set %v, warnings %q, error %v", set, warnings, err)
 	}
-	for _, mistake := range []string{"WEIR_PORT=9092", "WEIR_PORT_9092=tcp", "WEIR_SERVICE=weir", "WEIR_HOST=tcp://10.0.0.1:9092", "WEIR_NODE_IDD=tcp://x"} {
-		if _, _, err := s.Resolve(s.ParseEnv([]string{mistake})...); err == nil {
-			t.Errorf("%s was taken", mistake)
+	for _, invalid := range []string{"WEIR_PORT=9092", "WEIR_PORT_9092=tcp", "WEIR_SERVICE=weir", "WEIR_HOST=tcp://10.0.0.1:9092", "WEIR_NODE_IDD=tcp://x"} {
+		if _, _, err := s.Resolve(s.ParseEnv([]string{invalid})...); err == nil {
+			t.Errorf("%s was accepted", invalid)
 		}
 	}
 }
@@ -145,6 +145,6 @@ func TestServicesAreNoConfiguration(t *testing.T) {
 func TestPasswordsStayHidden(t *testing.T) {
 	k := config.Key{Name: "secret", Type: config.Password}
 	if !k.Sensitive() || k.Check("x") != nil {
-		t.Error("a password takes any value and is sensitive")
+		t.Error("a password must accept any value and be sensitive")
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Source says where a value stands, with Kafka's numbers of DescribeConfigs.
+// Source identifies where a value was set.
 type Source int8
 
-// The sources of a value, as DescribeConfigs numbers them.
+// The config sources, numbered as in Kafka's DescribeConfigs.
 const (
 	SourceTopic         Source = 1
 	SourceBroker        Source = 2
@@ -17,22 +17,21 @@ const (
 	SourceDefault       Source = 5
 )
 
-// Scopes are the values that may decide a key, the most specific first: those
-// set on a topic, on a broker, for all brokers, and at the start of the node.
+// Scopes holds the configured values in order of precedence: topic, per-broker, cluster-wide default, and static
+// (set at startup).
 type Scopes struct {
 	Topic, Broker, BrokerDefault, Static map[string]string
 }
 
-// Candidate is one value that a key could take, under the name it was set by.
+// Candidate is one possible value of a key, with the name under which it was set.
 type Candidate struct {
 	Name, Value string
 	Null        bool
 	Source      Source
 }
 
-// Candidates returns every value set for the key, the deciding one first and
-// its declared default last. Values of a synonym in hours or minutes are
-// given in milliseconds when the key itself is.
+// Candidates returns every value set for the key in order of precedence, ending with its declared default. If the key is
+// in milliseconds, synonyms in hours or minutes are converted.
 func (k *Key) Candidates(sc Scopes) []Candidate {
 	var out []Candidate
 	add := func(name string, values map[string]string, source Source) {
@@ -60,13 +59,13 @@ func (k *Key) Candidates(sc Scopes) []Candidate {
 		add(k.Fallback, sc.Static, SourceStatic)
 	}
 	name := k.Name
-	if len(k.Synonyms) == 1 { // Kafka's brokers have the default under the name of theirs
+	if len(k.Synonyms) == 1 { // Kafka reports the default under the broker key's name
 		name = k.Synonyms[0]
 	}
 	return append(out, Candidate{Name: name, Value: k.Default, Null: k.NoDefault, Source: SourceDefault})
 }
 
-// Effective returns the deciding value of the key.
+// Effective returns the key's highest-precedence value.
 func (k *Key) Effective(sc Scopes) string { return k.Candidates(sc)[0].Value }
 
 // inUnitOf turns a value in hours or minutes into milliseconds for a key in milliseconds.

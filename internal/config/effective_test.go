@@ -32,7 +32,7 @@ func TestTheMostSpecificScopeDecides(t *testing.T) {
 	}
 	rack := config.Key{Name: "broker.rack", Type: config.String, NoDefault: true}
 	if got := rack.Candidates(config.Scopes{Static: map[string]string{"broker.rack": "a"}}); got[0].Value != "a" || !got[1].Null {
-		t.Errorf("a broker key stands for itself: %+v", got)
+		t.Errorf("broker key without synonyms: %+v", got)
 	}
 }
 

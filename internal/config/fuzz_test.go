@@ -8,8 +8,7 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// FuzzParseFile: a properties file is parsed and resolved without a panic, and what is set is text
-// that its key takes.
+// FuzzParseFile checks that parsing and resolving a properties file never panics, and yields only valid values.
 func FuzzParseFile(f *testing.F) {
 	for _, seed := range []string{
 		"node.id=1\n", "a\\\n b = c\n", "cleanup.policy = delete,compact", "x=${x}", "k=\\u00zz", "=", "# only", "ratio:NaN",
@@ -35,7 +34,7 @@ func FuzzParseFile(f *testing.F) {
 		set, _, _ := keys.Resolve(config.Layer{Values: values})
 		for name, value := range set {
 			if err := keys.Check(name, value.Text); err != nil || !utf8.ValidString(value.Text) {
-				t.Errorf("%s=%q was taken: %v", name, value.Text, err)
+				t.Errorf("%s=%q was accepted: %v", name, value.Text, err)
 			}
 		}
 	})

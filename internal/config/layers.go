@@ -9,33 +9,32 @@ import (
 	"strings"
 )
 
-// Layer is one origin of values, for example a file, the environment or the
-// flags of a command. Lax layers warn of unknown names, the others refuse them.
+// Layer is one source of values, such as a file, the environment or command-line flags. An unknown key is a warning in
+// a Lenient layer and an error in any other.
 type Layer struct {
 	Origin string
 	Values map[string]string
-	Names  map[string]string // how a key was spelled there, where that differs
+	Names  map[string]string // each key's original spelling, if it differs
 	Lax    bool
 }
 
-// place is the origin of one key, for people.
-func (l Layer) place(name string) string {
+// location describes where a key was set, for messages.
+func (l Layer) location(name string) string {
 	if spelled := l.Names[name]; spelled != "" {
 		return l.Origin + " " + spelled
 	}
 	return l.Origin
 }
 
-// Value is a configured value and the origin it came from.
+// Value is a configured value and its origin.
 type Value struct {
 	Text   string
 	Origin string
 }
 
-// Resolve lays the layers over one another, the first wins, and checks every
-// value. It returns what was set (defaults are not filled in), one warning for
-// each key that has no effect and each unknown name of a lax layer, and all
-// errors joined; each names its key and origin.
+// Resolve merges the layers and validates every value. Earlier layers take precedence. It returns the values that were
+// set (without defaults), a warning for each ignored key and each unknown key of a lenient layer, and all errors joined.
+// Each message names the key and its origin.
 func (s *Set) Resolve(layers ...Layer) (set map[string]Value, warnings []string, err error) {
 	set = map[string]Value{}
 	var errs []error
@@ -43,34 +42,34 @@ func (s *Set) Resolve(layers ...Layer) (set map[string]Value, warnings []string,
 		for _, name := range slices.Sorted(maps.Keys(layer.Values)) {
 			key, known := s.Key(name)
 			if !known && layer.Lax {
-				warnings = append(warnings, fmt.Sprintf("%s: %v; it is ignored", layer.place(name), s.Unknown(name)))
+				warnings = append(warnings, fmt.Sprintf("%s: %v; it is ignored", layer.location(name), s.Unknown(name)))
 				continue
 			}
 			if err := s.Check(name, layer.Values[name]); err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", layer.place(name), err))
+				errs = append(errs, fmt.Errorf("%s: %w", layer.location(name), err))
 				continue
 			}
-			if _, over := set[name]; over {
+			if _, overridden := set[name]; overridden {
 				continue
 			}
 			set[name] = Value{Text: strings.TrimSpace(layer.Values[name]), Origin: layer.Origin}
 			if key.Ignored != "" {
-				warnings = append(warnings, fmt.Sprintf("%s: %s has no effect: %s", layer.place(name), name, key.Ignored))
+				warnings = append(warnings, fmt.Sprintf("%s: %s has no effect: %s", layer.location(name), name, key.Ignored))
 			}
 		}
 	}
 	return set, warnings, errors.Join(errs...)
 }
 
-// The variables that tell the commands which cluster to use. A broker ignores them.
+// Environment variables that select the cluster for CLI commands. A broker ignores them.
 const (
 	EnvBrokers       = "WEIR_BROKERS"
 	EnvCommandConfig = "WEIR_COMMAND_CONFIG"
 )
 
-// envOwn are the variables that are not keys: those of the commands, WEIR_CASES of the
-// conformance runner, and those of Kafka's start scripts and the JVM.
-func envOwn(name string) bool {
+// isReservedEnv reports whether a variable is not a config key because it belongs to the CLI, the conformance runner
+// (WEIR_CASES), Kafka's start scripts or the JVM.
+func isReservedEnv(name string) bool {
 	switch name {
 	case EnvBrokers, EnvCommandConfig, "WEIR_CASES", "KAFKA_OPTS", "KAFKA_HEAP_OPTS", "KAFKA_LOG4J_OPTS", "KAFKA_JVM_PERFORMANCE_OPTS":
 		return true
@@ -78,16 +77,14 @@ func envOwn(name string) bool {
 	return strings.HasPrefix(name, "KAFKA_JMX_")
 }
 
-// serviceLink matches what Kubernetes, or Docker with --link, tells every container about
-// a service: WEIR_PORT=tcp://10.0.0.1:9092 and its siblings of one named weir.
+// serviceLink matches the service discovery variables that Kubernetes, and Docker with --link, inject into containers.
+// A service named weir produces WEIR_PORT=tcp://10.0.0.1:9092, for example.
 var serviceLink = regexp.MustCompile(`_SERVICE_HOST=|_SERVICE_PORT(_[A-Z0-9_]+)?=|_PORT(_\d+_(TCP|UDP|SCTP))?=(tcp|udp|sctp)://|_PORT_\d+_(TCP|UDP|SCTP)_(PROTO|PORT|ADDR)=`)
 
-// ParseEnv reads the WEIR_ and KAFKA_ variables of an environment as
-// os.Environ gives it, WEIR_ first. Names follow the rule of Kafka's container
-// image: the prefix is dropped, the rest lowered, _ becomes a dot, __ an
-// underscore and ___ a dash. A WEIR_ variable is tried with its prefix too, so
-// that WEIR_DURABILITY is weir.durability. CLUSTER_ID is cluster.id. Variables
-// that tell of a service in the neighbourhood are nobody's configuration.
+// ParseEnv reads the WEIR_ and KAFKA_ variables from environ, which has the format of os.Environ. WEIR_ variables take
+// precedence. Names are converted as in Kafka's container image: the prefix is dropped, the rest is lowercased, _ becomes
+// a dot, __ an underscore and ___ a dash. A WEIR_ variable is also tried with its prefix, so WEIR_DURABILITY sets
+// weir.durability. CLUSTER_ID sets cluster.id. Service discovery variables are skipped.
 func (s *Set) ParseEnv(environ []string) []Layer {
 	own := Layer{Origin: "environment", Values: map[string]string{}, Names: map[string]string{}}
 	kafka := Layer{Origin: "environment", Values: map[string]string{}, Names: map[string]string{}, Lax: true}
@@ -95,7 +92,7 @@ func (s *Set) ParseEnv(environ []string) []Layer {
 	for _, pair := range environ {
 		name, value, ok := strings.Cut(pair, "=")
 		switch {
-		case !ok || envOwn(name) || strings.HasPrefix(name, imagePrefix) || serviceLink.MatchString(pair):
+		case !ok || isReservedEnv(name) || strings.HasPrefix(name, imagePrefix) || serviceLink.MatchString(pair):
 		case name == "CLUSTER_ID":
 			put(kafka, "cluster.id", name, value)
 		case strings.HasPrefix(name, "WEIR_"):
@@ -136,7 +133,7 @@ func (s *Set) has(name string) bool {
 	return ok
 }
 
-// dotted turns the name of an environment variable into that of a key.
+// dotted converts an environment variable name to a key name.
 func dotted(name string) string {
 	name = strings.ToLower(name)
 	name = strings.ReplaceAll(name, "___", "-")

@@ -14,13 +14,12 @@ type Set struct {
 	byName map[string]int
 }
 
-// NewSet builds a set in the order given. It refuses two keys of one name and
-// a default that its own key would not take.
+// NewSet builds a set in the given order. It rejects duplicate names and invalid defaults.
 func NewSet(keys ...Key) (*Set, error) {
 	s := &Set{keys: keys, byName: make(map[string]int, len(keys))}
 	for i := range keys {
 		k := &keys[i]
-		if _, twice := s.byName[k.Name]; twice {
+		if _, duplicate := s.byName[k.Name]; duplicate {
 			return nil, fmt.Errorf("config key %s is declared twice", k.Name)
 		}
 		s.byName[k.Name] = i
@@ -34,10 +33,10 @@ func NewSet(keys ...Key) (*Set, error) {
 	return s, nil
 }
 
-// Keys returns all keys in the order of their declaration; the caller must not change them.
+// Keys returns all keys in declaration order. The caller must not modify them.
 func (s *Set) Keys() []Key { return s.keys }
 
-// Key returns the key of that name.
+// Key returns the key with the given name.
 func (s *Set) Key(name string) (*Key, bool) {
 	i, ok := s.byName[name]
 	if !ok {
@@ -46,7 +45,7 @@ func (s *Set) Key(name string) (*Key, bool) {
 	return &s.keys[i], true
 }
 
-// Check returns a *ValueError when no key has that name, or its key does not take value.
+// Check returns a *ValueError if the key is unknown or the value is invalid.
 func (s *Set) Check(name, value string) error {
 	k, ok := s.Key(name)
 	if !ok {
@@ -55,11 +54,11 @@ func (s *Set) Check(name, value string) error {
 	return k.Check(value)
 }
 
-// Unknown returns the error for a name that no key has; it names the nearest known one.
+// Unknown returns the error for an unknown key, suggesting the closest known one.
 func (s *Set) Unknown(name string) error {
 	reason := "no such key"
-	if strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) { // pasted from a web page, mostly
-		reason += "; the name has a character that is not shown: " + strconv.QuoteToASCII(name)
+	if strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) { // usually pasted from a web page
+		reason += "; the name has a non-printing character: " + strconv.QuoteToASCII(name)
 	}
 	if near := s.Nearest(name); near != "" {
 		reason += "; did you mean " + near + "?"
@@ -70,7 +69,7 @@ func (s *Set) Unknown(name string) error {
 }
 
 // Nearest returns the known name with the smallest edit distance to name, or
-// "" when none is close enough to be a slip of the hand.
+// "" when none is close enough to be a typo.
 func (s *Set) Nearest(name string) string {
 	best, bestDistance := "", len(name)/3+2
 	for i := range s.keys {
@@ -81,7 +80,7 @@ func (s *Set) Nearest(name string) string {
 	return best
 }
 
-// distance is the Levenshtein distance of a and b, or limit when it is not below it.
+// distance returns the Levenshtein distance between a and b, capped at limit.
 func distance(a, b string, limit int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
 		return limit

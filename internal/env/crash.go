@@ -8,86 +8,86 @@ import (
 	"slices"
 )
 
-// Policy is what becomes of unsynced bytes and entries when the power fails. None of them is
-// kinder than a real disk.
+// Policy decides what happens to unsynced data and directory entries in a simulated crash. No policy is more forgiving
+// than a real disk.
 type Policy int
 
-// The fates of what was not synced.
+// The crash policies.
 const (
-	// KeepNothing drops all of it.
+	// KeepNothing drops everything that was not synced.
 	KeepNothing Policy = iota
-	// KeepSome keeps each changed block of 4 KiB by a coin, the old or the new size, and the
-	// oldest few of the changes in each directory.
+	// KeepSome randomly keeps or drops each dirty 4 KiB block, keeps either the old or the new file size, and keeps a
+	// random prefix of each directory's changes.
 	KeepSome
-	// KeepTorn is KeepSome with blocks that may be cut at a multiple of 512 bytes.
+	// KeepTorn is like KeepSome, but a block may also be torn at a multiple of 512 bytes.
 	KeepTorn
-	// KeepSize keeps entries and sizes; where a file grew, each block may be zeroes.
+	// KeepSize keeps directory entries and file sizes. Where a file grew, each block may read as zeros.
 	KeepSize
-	// KeepAll loses nothing: the process was killed and the machine went on, with its cache.
+	// KeepAll loses nothing. It simulates a killed process on a machine that keeps its page cache.
 	KeepAll
 )
 
-// Policies lists all policies that lose something.
+// Policies returns all policies that can lose data.
 func Policies() []Policy { return []Policy{KeepNothing, KeepSome, KeepTorn, KeepSize} }
 
-// Lost says what a power cut took.
+// Lost describes the data that a crash destroyed.
 type Lost struct {
-	Bytes   int64 // written and not synced, in files that are still there or lost with their entry
+	Bytes   int64 // unsynced bytes of surviving files, and bytes of files whose directory entry was lost
 	Entries int   // creations, renames and removals that were undone
 }
 
-// Crash returns the file system as the machine finds it after a power cut now. The seed decides
-// what the policy leaves to chance. Nothing is locked, capped or hooked in the copy, and what it
-// holds is durable, but for what a refused sync has dropped and KeepAll keeps readable. m itself is not changed.
+// Crash returns a copy of the file system as it would be after a power failure at this moment. m is not changed. The
+// seed determines the policy's random choices. The copy has no locks, capacity limit or hook. Its contents are durable,
+// except for data that a failed sync dropped, which KeepAll leaves readable.
 func (m *MemFS) Crash(policy Policy, seed uint64) (*MemFS, Lost) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := &cut{policy: policy, rng: rand.New(rand.NewPCG(seed, 0x5eed)), done: map[*inode]*inode{}} //nolint:gosec // chance must be repeatable
+	c := &crashSim{policy: policy, rng: rand.New(rand.NewPCG(seed, 0x5eed)), done: map[*inode]*inode{}} //nolint:gosec // the choices must be reproducible
 	after := NewMemFS()
 	after.root = c.node(m.root)
-	after.root.visit(func(n *inode) { after.used += n.takes() })
+	after.root.visit(func(n *inode) { after.used += n.usage() })
 	return after, c.lost
 }
 
-// cut is one power cut in progress.
-type cut struct {
+// crashSim is the state of one Crash call.
+type crashSim struct {
 	policy Policy
 	rng    *rand.Rand
 	lost   Lost
 	done   map[*inode]*inode
 }
 
-func (c *cut) coin() bool { return c.rng.IntN(2) == 0 }
+func (c *crashSim) coinFlip() bool { return c.rng.IntN(2) == 0 }
 
-// node returns what is left of a node.
-func (c *cut) node(n *inode) *inode {
-	if left, ok := c.done[n]; ok {
-		return left
+// node returns the part of a node that survives.
+func (c *crashSim) node(n *inode) *inode {
+	if survivor, ok := c.done[n]; ok {
+		return survivor
 	}
-	left := &inode{modified: n.modified, reserved: n.reserved}
-	c.done[n] = left
+	survivor := &inode{modified: n.modified, reserved: n.reserved}
+	c.done[n] = survivor
 	if !n.isDir() && c.policy == KeepAll {
-		left.data, left.synced, left.dirty = slices.Clone(n.data), slices.Clone(n.synced), maps.Clone(n.dirty)
-		left.syncData()
-		return left
+		survivor.data, survivor.synced, survivor.dirty = slices.Clone(n.data), slices.Clone(n.synced), maps.Clone(n.dirty)
+		survivor.syncData()
+		return survivor
 	}
 	if !n.isDir() {
-		left.synced = c.file(n)
-		left.data = slices.Clone(left.synced)
-		left.dirty = map[int]struct{}{}
-		return left
+		survivor.synced = c.file(n)
+		survivor.data = slices.Clone(survivor.synced)
+		survivor.dirty = map[int]struct{}{}
+		return survivor
 	}
-	left.entries = map[string]*inode{}
+	survivor.entries = map[string]*inode{}
 	entries := c.entries(n)
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
-		left.entries[name] = c.node(entries[name])
+		survivor.entries[name] = c.node(entries[name])
 	}
-	left.durable = maps.Clone(left.entries)
-	return left
+	survivor.durable = maps.Clone(survivor.entries)
+	return survivor
 }
 
-// entries keeps the oldest of a directory's pending changes: a journal loses its end.
-func (c *cut) entries(n *inode) map[string]*inode {
+// entries keeps a prefix of a directory's pending changes, like a journal that loses its tail.
+func (c *crashSim) entries(n *inode) map[string]*inode {
 	keep := 0
 	switch c.policy {
 	case KeepSize, KeepAll:
@@ -109,15 +109,15 @@ func (c *cut) entries(n *inode) map[string]*inode {
 	return entries
 }
 
-// file returns what is left of a file's contents.
-func (c *cut) file(n *inode) []byte {
+// file returns the part of a file's contents that survives.
+func (c *crashSim) file(n *inode) []byte {
 	size := len(n.synced)
-	if c.policy == KeepSize || c.policy != KeepNothing && c.coin() {
+	if c.policy == KeepSize || c.policy != KeepNothing && c.coinFlip() {
 		size = len(n.data)
 	}
 	out := setLen(slices.Clone(n.synced), size)
 	for _, b := range slices.Sorted(maps.Keys(n.dirty)) {
-		kept := c.policy != KeepNothing && c.coin()
+		kept := c.policy != KeepNothing && c.coinFlip()
 		if kept && b*blockSize < len(n.data) && c.policy != KeepSize {
 			out = setLen(out, max(len(out), min((b+1)*blockSize, len(n.data))))
 		}
@@ -131,9 +131,9 @@ func (c *cut) file(n *inode) []byte {
 	return out
 }
 
-// keepBlock lets one changed block reach the disk, or only its beginning.
-func (c *cut) keepBlock(out []byte, n *inode, b int) {
-	if c.policy != KeepTorn || c.coin() {
+// keepBlock persists one dirty block, or only a prefix of it.
+func (c *crashSim) keepBlock(out []byte, n *inode, b int) {
+	if c.policy != KeepTorn || c.coinFlip() {
 		copyBlock(out, n.data, b)
 		return
 	}
@@ -145,7 +145,7 @@ func (c *cut) keepBlock(out []byte, n *inode, b int) {
 	c.lost.Bytes += int64(max(0, min(len(n.data)-to, blockSize)))
 }
 
-// Fingerprint is a hash of all names and contents as they are now, for counting distinct states.
+// Fingerprint returns a hash of all current names and contents, for counting distinct states.
 func (m *MemFS) Fingerprint() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

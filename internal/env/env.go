@@ -1,7 +1,6 @@
-// Package env is the seam between the program and its machine: the clock, the file system, the
-// network and randomness. Production runs on Real; tests run on a file system that forgets what
-// was not synced when its power fails (MemFS), and on a network in memory (MemNetwork). Both
-// work inside a testing/synctest bubble, and a whole node can be built on them.
+// Package env abstracts the clock, file system, network and source of randomness. Production code uses Real. Tests use
+// MemFS, an in-memory file system that loses unsynced data in a simulated power failure, and MemNetwork, an in-memory
+// network. Both work inside a testing/synctest bubble, and a whole node can run on them.
 package env
 
 import (
@@ -18,70 +17,69 @@ import (
 	"time"
 )
 
-// Env is everything a part of the program may touch outside its own memory. It is handed down by
-// value.
+// Env bundles a component's dependencies on the operating system. It is passed by value.
 type Env struct {
 	Clock Clock
 	FS    FS
 	Net   Network
-	Rand  io.Reader // unpredictable bytes, for ids and secrets; safe for concurrent use
+	Rand  io.Reader // cryptographically random bytes, for IDs and secrets; safe for concurrent use
 }
 
-// Real is the machine the process runs on.
+// Real returns the operating system's environment.
 func Real() Env {
 	return Env{Clock: RealClock(), FS: RealFS(), Net: RealNetwork(), Rand: rand.Reader}
 }
 
-// Clock tells the time and calls back. It is safe for concurrent use.
+// Clock provides the current time and timers. It is safe for concurrent use.
 type Clock interface {
 	Now() time.Time
 	// AfterFunc calls f in its own goroutine once d has passed.
 	AfterFunc(d time.Duration, f func()) Timer
 }
 
-// Timer is a call that is due. Its methods are those of time.Timer.
+// Timer is a scheduled call. Its methods behave like those of time.Timer.
 type Timer interface {
 	Stop() bool
 	Reset(d time.Duration) bool
 }
 
-// ErrLocked reports a lock that another process, or another part of this one, holds.
+// ErrLocked means that another process, or another part of this one, holds the lock.
 var ErrLocked = errors.New("locked by another process")
 
-// FS is a file system. Names are paths as package os takes them. Errors are *fs.PathError or
-// wrap fs.ErrNotExist and its like. It is safe for concurrent use.
+// FS is a file system. Names are paths as in package os. Errors are *fs.PathError or wrap a sentinel such as
+// fs.ErrNotExist. It is safe for concurrent use.
 //
-// Nothing survives a power cut by being written: file contents need File.Sync, and the creation,
-// renaming and removal of a file need SyncDir of the directory it is in.
+// Writing alone does not make anything durable. File contents need File.Sync. Creating, renaming or removing a file
+// needs SyncDir on its directory.
 type FS interface {
 	// OpenFile opens with the flags of package os. O_APPEND is not supported.
 	OpenFile(name string, flag int, perm fs.FileMode) (File, error)
 	MkdirAll(path string, perm fs.FileMode) error
-	// Rename replaces what is at to, atomically. Both must lie in one directory.
+	// Rename atomically replaces to with from. Both must be in the same directory.
 	Rename(from, to string) error
 	Remove(name string) error
 	RemoveAll(path string) error
-	// ReadDir lists a directory by name.
+	// ReadDir returns a directory's entries, sorted by name.
 	ReadDir(name string) ([]fs.DirEntry, error)
 	Stat(name string) (fs.FileInfo, error)
-	// SyncDir makes the directory's entries durable, not what is in the files.
+	// SyncDir makes the directory's entries durable, but not the contents of its files.
 	SyncDir(name string) error
 	// Volume opens the file system that a directory is on.
 	Volume(dir string) (Volume, error)
-	// Lock creates the file and locks it until the Closer is closed or the process ends. It does
-	// not wait; ErrLocked tells that someone else has it.
+	// Lock creates the file and locks it until the Closer is closed or the process exits. It does not block, and
+	// returns ErrLocked if the lock is already held.
 	Lock(name string) (io.Closer, error)
 }
 
 // Volume is a file system as a whole. It is safe for concurrent use.
 type Volume interface {
 	io.Closer
-	// Space returns how many bytes it holds, and how many more this process may write. The error wraps
-	// errors.ErrUnsupported where the machine does not tell.
+	// Space returns the total size and the bytes available to this process. The error wraps errors.ErrUnsupported on
+	// platforms that do not report them.
 	Space() (total, free int64, err error)
-	// Sync makes everything on it durable, as Sync of every file and SyncDir of every directory would.
-	// It fails too if anything could not be written since Volume or the last Sync, whoever was told of
-	// that. The error wraps errors.ErrUnsupported where the machine does not do all this.
+	// Sync makes everything on the volume durable, like Sync on every file and SyncDir on every directory. It also
+	// fails if any writeback has failed since the volume was opened or last synced, even if that error was already
+	// reported elsewhere. The error wraps errors.ErrUnsupported on platforms that cannot guarantee this.
 	Sync() error
 }
 
@@ -93,40 +91,40 @@ type File interface {
 	Name() string
 	Size() (int64, error)
 	Truncate(size int64) error
-	// Sync makes the contents and the size durable. After an error nothing is known about what
-	// was written since the last success, and a later success says nothing about it either.
+	// Sync makes the contents and size durable. After an error, the state of everything written since the last
+	// successful Sync is unknown, even if a later Sync succeeds.
 	Sync() error
 }
 
-// OSFile is offered by files that have a descriptor, for sendfile.
+// OSFile is implemented by files that have a descriptor, for sendfile.
 type OSFile interface {
 	OSFile() *os.File
 }
 
-// Preallocator is offered by files that can reserve space beyond their size without changing it.
+// Preallocator is implemented by files that can reserve space without changing their size.
 type Preallocator interface {
 	Preallocate(size int64) error
 }
 
-// Cached is offered by files that are read through a cache of the machine's.
+// CacheDropper is implemented by files that are read through the page cache.
 type Cached interface {
-	// DropCache has the file read from the disk again, but for what still has to be written there. After
-	// a failed Sync the cache may hold what the disk does not.
+	// DropCache evicts the file's clean pages, so that they are read from disk again. After a failed Sync the cache may
+	// hold data that is not on disk.
 	DropCache() error
 }
 
-// Network makes connections. It is safe for concurrent use.
+// Network creates connections. It is safe for concurrent use.
 type Network interface {
 	Listen(ctx context.Context, addr string) (net.Listener, error)
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
-// SocketKeeper is offered by networks whose connections can be kept in a set of sockets.
+// SocketParker is implemented by networks whose idle connections can be parked in a Sockets set.
 type SocketKeeper interface {
 	Sockets() (Sockets, error)
 }
 
-// Socket is a connection without its addresses: a *net.TCPConn, or what Sockets make of it.
+// Socket is a connection without its addresses: a *net.TCPConn, or the result of Sockets.Wake.
 type Socket interface {
 	io.ReadWriteCloser
 	syscall.Conn
@@ -134,32 +132,31 @@ type Socket interface {
 	SetWriteDeadline(at time.Time) error
 }
 
-// Sockets keeps connections that are silent, each for no more than a descriptor in the kernel, and
-// tells which have something to read. It is safe for concurrent use, but for Wait.
+// Sockets is a set of parked idle connections, each of which costs only a file descriptor. It reports which ones become
+// readable. All methods except Wait are safe for concurrent use.
 type Sockets interface {
-	// Keep closes conn and takes its socket into the set, under a name of the caller's. Nobody
-	// may be using conn. The caller calls either Wake or Drop, once. After an error conn is as
-	// it was.
+	// Park closes conn and adds its socket to the set under a caller-chosen ID. conn must not be in use. The caller must
+	// later call either Wake or Drop, exactly once. On error, conn is unchanged.
 	Keep(conn Socket, id uint64) (fd int, err error)
-	// Wait blocks until some sockets have bytes, their end or an error to read, and appends their
-	// ids. Each is told once, and may have been woken or dropped meanwhile. One goroutine waits at
-	// a time; net.ErrClosed says that the set is closed.
+	// Wait blocks until some sockets have data, EOF or an error to read, and appends their IDs. Each is reported once,
+	// and may have been woken or dropped in the meantime. Only one goroutine may wait at a time. Wait returns
+	// net.ErrClosed once the set is closed.
 	Wait(ids []uint64) ([]uint64, error)
-	// Wake takes a descriptor out of the set and makes it a connection again.
+	// Wake removes a descriptor from the set and returns it as a connection.
 	Wake(fd int) Socket
-	// Drop takes a descriptor out of the set and closes it.
+	// Drop removes a descriptor from the set and closes it.
 	Drop(fd int) error
-	// Close ends the set and whoever waits. What is in it can still be woken and dropped.
+	// Close closes the set and unblocks Wait. Parked sockets can still be woken or dropped.
 	Close() error
 }
 
-// IsNoSpace reports whether an error says that the disk, or a quota on it, is full.
+// IsNoSpace reports whether err means that the disk is full or a quota is exceeded.
 func IsNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// IsNoDescriptor reports whether an error says that the process or the machine has too many files
-// open. Whatever needed one more has not begun.
+// IsNoDescriptor reports whether err means that the process or system has too many open files. The operation that
+// needed the descriptor has had no effect.
 func IsNoDescriptor(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
@@ -183,14 +180,14 @@ func ReadFile(fsys FS, name string) (data []byte, err error) {
 	return data[:n], nil
 }
 
-// WriteFile writes a whole file in place and syncs nothing: after a power cut it may be missing,
-// old, empty or torn.
+// WriteFile writes a whole file in place without syncing. After a power failure the file may be missing, stale, empty
+// or torn.
 func WriteFile(fsys FS, name string, data []byte) (err error) {
 	return writeFile(fsys, name, data, false)
 }
 
-// WriteFileAtomic replaces a file by way of name.tmp, so that after a power cut at any moment it
-// holds either what it held before or data. When it returns nil, data is durable.
+// WriteFileAtomic replaces a file through name.tmp, so that after a power failure at any point it holds either its old
+// contents or data. If it returns nil, data is durable.
 func WriteFileAtomic(fsys FS, name string, data []byte) error {
 	tmp := name + ".tmp"
 	if err := writeFile(fsys, tmp, data, true); err != nil {

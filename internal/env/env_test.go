@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// Both file systems keep the same contract.
+// Both file systems satisfy the same contract.
 func TestFileSystems(t *testing.T) {
 	for name, fsys := range map[string]FS{"real": RealFS(), "memory": NewMemFS()} {
 		t.Run(name, func(t *testing.T) {
@@ -25,7 +25,7 @@ func TestFileSystems(t *testing.T) {
 			}
 			path := filepath.Join(dir, "a")
 			if _, err := fsys.OpenFile(path, os.O_RDWR, 0); !errors.Is(err, fs.ErrNotExist) {
-				t.Errorf("open of nothing: %v", err)
+				t.Errorf("open a missing file: %v", err)
 			}
 			f, err := fsys.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o640)
 			if err != nil {
@@ -56,8 +56,8 @@ func TestFileSystems(t *testing.T) {
 			if err := errors.Join(fsys.Rename(path, path+"2"), WriteFileAtomic(fsys, path, []byte("one")), WriteFile(fsys, path, []byte("tw"))); err != nil {
 				t.Error(err)
 			}
-			if got := dropped(t, fsys, path); got != "tw" {
-				t.Errorf("without the cache there is %q", got)
+			if got := readUncached(t, fsys, path); got != "tw" {
+				t.Errorf("contents after DropCache: %q", got)
 			}
 			entries, err := fsys.ReadDir(dir)
 			if err != nil || len(entries) != 2 || entries[0].Name() != "a" || entries[1].Name() != "a2" {
@@ -76,7 +76,7 @@ func TestFileSystems(t *testing.T) {
 				t.Error(err)
 			}
 			if err := fsys.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-				t.Errorf("remove of nothing: %v", err)
+				t.Errorf("remove a missing file: %v", err)
 			}
 		})
 	}
@@ -138,7 +138,7 @@ func contents(t *testing.T, fsys FS, name string) string {
 	return string(data)
 }
 
-func TestAPowerCutTakesWhatWasNotSynced(t *testing.T) {
+func TestCrashLosesUnsyncedData(t *testing.T) {
 	m := NewMemFS()
 	f := write(t, m, "/a", "synced", 0)
 	if err := errors.Join(f.Sync(), m.SyncDir("/")); err != nil {
@@ -184,11 +184,11 @@ func TestRenamesAreUndoneWholeOrNotAtAll(t *testing.T) {
 		seen[contents(t, after, "/a")] = true
 	}
 	if len(seen) != 2 || !seen["old"] || !seen["new"] {
-		t.Errorf("after a cut the file holds one of %v", seen)
+		t.Errorf("after a crash the file holds one of %v", seen)
 	}
 }
 
-func TestPoliciesKeepBlocksByChance(t *testing.T) {
+func TestPoliciesKeepRandomBlocks(t *testing.T) {
 	m := NewMemFS()
 	f := write(t, m, "/a", strings.Repeat("a", 3*4096), 0)
 	if err := errors.Join(f.Sync(), m.SyncDir("/")); err != nil {
@@ -202,7 +202,7 @@ func TestPoliciesKeepBlocksByChance(t *testing.T) {
 			after, lost := m.Crash(policy, seed)
 			data := contents(t, after, "/a")
 			if lost.Bytes == 0 && data != contents(t, m, "/a") {
-				t.Errorf("policy %d seed %d lost bytes untold", policy, seed)
+				t.Errorf("policy %d seed %d lost bytes without reporting it", policy, seed)
 			}
 			if policy == KeepSize && len(data) != 5*4096 {
 				t.Errorf("size is %d", len(data))
@@ -223,7 +223,7 @@ func TestPoliciesKeepBlocksByChance(t *testing.T) {
 	}
 }
 
-func TestAFailedSyncDropsWhatItWasToKeep(t *testing.T) {
+func TestFailedSyncDropsDirtyData(t *testing.T) {
 	failure := errors.New("input/output error")
 	for _, kind := range []OpKind{OpSync, OpSyncFS} {
 		m := NewMemFS()
@@ -243,7 +243,7 @@ func TestAFailedSyncDropsWhatItWasToKeep(t *testing.T) {
 			t.Errorf("second %s: %v", kind, err)
 		}
 		if got := contents(t, m, "/a"); got != "one" {
-			t.Errorf("before the cut: %q", got)
+			t.Errorf("before the crash: %q", got)
 		}
 		after, _ := m.Crash(KeepNothing, 0)
 		if got := contents(t, after, "/a"); strings.Contains(got, "one") {
@@ -254,7 +254,7 @@ func TestAFailedSyncDropsWhatItWasToKeep(t *testing.T) {
 			t.Errorf("%s: the next process reads %q from the cache", kind, got)
 		}
 		for _, fsys := range []*MemFS{m, killed} {
-			if got := dropped(t, fsys, "/a"); got != "\x00\x00\x00" {
+			if got := readUncached(t, fsys, "/a"); got != "\x00\x00\x00" {
 				t.Errorf("%s: the disk has %q", kind, got)
 			}
 		}
@@ -269,8 +269,8 @@ func syncVolume(fsys FS, dir string) error {
 	return errors.Join(v.Sync(), v.Close())
 }
 
-// dropped returns what is in a file after its cache was dropped.
-func dropped(t *testing.T, fsys FS, name string) string {
+// readUncached returns a file's contents after dropping its cache.
+func readUncached(t *testing.T, fsys FS, name string) string {
 	t.Helper()
 	f, err := fsys.OpenFile(name, os.O_RDONLY, 0)
 	if err != nil {
@@ -282,7 +282,7 @@ func dropped(t *testing.T, fsys FS, name string) string {
 	return contents(t, fsys, name)
 }
 
-func TestAFullDiskTakesWhatFits(t *testing.T) {
+func TestFullDiskWritesPartially(t *testing.T) {
 	m := NewMemFS()
 	m.SetCapacity(10)
 	f := write(t, m, "/a", "123456", 0)
@@ -302,9 +302,9 @@ func TestAFullDiskTakesWhatFits(t *testing.T) {
 	write(t, m, "/b", "0123456789", 0)
 }
 
-// TestReservedSpaceIsTheFilesOwn: others find the disk full, the file grows, and what it does not need goes
-// back when it is truncated.
-func TestReservedSpaceIsTheFilesOwn(t *testing.T) {
+// TestPreallocatedSpaceIsReserved checks that a file can grow into its preallocated space while other files find the
+// disk full, and that truncation releases the unused part.
+func TestPreallocatedSpaceIsReserved(t *testing.T) {
 	m := NewMemFS()
 	m.SetCapacity(10)
 	f := write(t, m, "/a", "12", 0)
@@ -312,7 +312,7 @@ func TestReservedSpaceIsTheFilesOwn(t *testing.T) {
 		t.Fatalf("%d used, %v", m.Used(), err)
 	}
 	if err := f.(Preallocator).Preallocate(11); !IsNoSpace(err) {
-		t.Errorf("more than there is: %v", err)
+		t.Errorf("preallocate beyond the capacity: %v", err)
 	}
 	other := write(t, m, "/b", "12", 0)
 	if _, err := other.WriteAt([]byte("x"), 2); !IsNoSpace(err) {
@@ -333,7 +333,7 @@ func TestReservedSpaceIsTheFilesOwn(t *testing.T) {
 	}
 }
 
-func TestOperationsAreCountedAndCanBeRefused(t *testing.T) {
+func TestHookCountsAndFailsOperations(t *testing.T) {
 	m := NewMemFS()
 	var seen []string
 	failure := errors.New("no")
@@ -346,7 +346,7 @@ func TestOperationsAreCountedAndCanBeRefused(t *testing.T) {
 	})
 	f := write(t, m, "/a", "x", 0)
 	if n, err := f.WriteAt([]byte("half"), 0); n != 2 || !errors.Is(err, failure) {
-		t.Errorf("refused write: %d, %v", n, err)
+		t.Errorf("failed write: %d, %v", n, err)
 	}
 	_, _ = f.ReadAt(make([]byte, 1), 0)
 	_ = m.Rename("/a", "/b")
@@ -359,7 +359,7 @@ func TestOperationsAreCountedAndCanBeRefused(t *testing.T) {
 	}
 }
 
-func TestMisuseOfMemFSIsRefused(t *testing.T) {
+func TestMemFSRejectsInvalidOperations(t *testing.T) {
 	m := NewMemFS()
 	f := write(t, m, "/a", "x", 0)
 	r, err := m.OpenFile("/a", os.O_RDONLY, 0)
@@ -376,9 +376,9 @@ func TestMisuseOfMemFSIsRefused(t *testing.T) {
 	for what, err := range map[string]error{
 		"write to a file opened for reading": writeErr, "read before the start": readErr, "write before the start": negErr,
 		"open a directory": dirErr, "exclusive": exclErr, "file as a directory": underErr, "list a file": listErr,
-		"rename of nothing": m.Rename("/x", "/y"), "rename across": errors.Join(m.MkdirAll("/d", 0), nil, m.Rename("/a", "/d/a")),
+		"rename a missing file": m.Rename("/x", "/y"), "rename across": errors.Join(m.MkdirAll("/d", 0), nil, m.Rename("/a", "/d/a")),
 		"mkdir over a file": m.MkdirAll("/a/b", 0), "sync a file as directory": m.SyncDir("/a"), "remove the root": m.Remove("/"),
-		"truncate below nothing": f.Truncate(-1), "rename over a directory": m.Rename("/a", "/d"),
+		"negative truncate": f.Truncate(-1), "rename over a directory": m.Rename("/a", "/d"),
 		"close twice": errors.Join(r.Close(), r.Close()),
 	} {
 		if err == nil {
@@ -387,7 +387,7 @@ func TestMisuseOfMemFSIsRefused(t *testing.T) {
 	}
 }
 
-func TestRealFilesOfferTheirDescriptor(t *testing.T) {
+func TestRealFilesExposeTheirDescriptor(t *testing.T) {
 	f, err := RealFS().OpenFile(filepath.Join(t.TempDir(), "a"), os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		t.Fatal(err)
@@ -411,12 +411,12 @@ func TestRealFilesOfferTheirDescriptor(t *testing.T) {
 	}
 }
 
-func TestRealFilesWriteInPieces(t *testing.T) {
+func TestRealFilesWriteInChunks(t *testing.T) {
 	f, err := RealFS().OpenFile(filepath.Join(t.TempDir(), "a"), os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := make([]byte, 2*piece+3)
+	want := make([]byte, 2*maxWriteSize+3)
 	for i := range want {
 		want[i] = byte(i / 1000)
 	}
@@ -431,11 +431,11 @@ func TestRealFilesWriteInPieces(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, err := f.WriteAt(want, 0); n != 0 || err == nil {
-		t.Errorf("a closed file took %d, %v", n, err)
+		t.Errorf("write to a closed file: %d, %v", n, err)
 	}
 }
 
-// Both networks keep the same contract.
+// Both networks satisfy the same contract.
 func TestNetworks(t *testing.T) {
 	for name, n := range map[string]Network{"real": RealNetwork(), "memory": NewMemNetwork()} {
 		t.Run(name, func(t *testing.T) {
@@ -483,7 +483,7 @@ func TestNetworks(t *testing.T) {
 				t.Error("a closed listener accepted")
 			}
 			if _, err := n.Dial(ctx, l.Addr().String()); err == nil {
-				t.Error("dialled a closed listener")
+				t.Error("dialed a closed listener")
 			}
 		})
 	}
@@ -514,12 +514,12 @@ func TestMemoryConnectionsWaitInABubble(t *testing.T) {
 		if !ok {
 			t.Fatal("not a connection in memory")
 		}
-		began := time.Now()
-		if err := c.SetReadDeadline(began.Add(time.Minute)); err != nil {
+		start := time.Now()
+		if err := c.SetReadDeadline(start.Add(time.Minute)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != time.Minute {
-			t.Errorf("read: %v after %s", err, time.Since(began))
+		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(start) != time.Minute {
+			t.Errorf("read: %v after %s", err, time.Since(start))
 		}
 		if err := errors.Join(c.SetReadDeadline(time.Time{}), c.SetWriteDeadline(time.Now().Add(time.Second))); err != nil {
 			t.Fatal(err)
@@ -529,7 +529,7 @@ func TestMemoryConnectionsWaitInABubble(t *testing.T) {
 		}
 		n.CutAll()
 		if _, err := server.Read(make([]byte, 1)); err == nil {
-			t.Error("read from a connection that was cut")
+			t.Error("read from a connection that was reset")
 		}
 		if err := errors.Join(client.Close(), server.Close()); err != nil {
 			t.Error(err)
@@ -559,13 +559,13 @@ func TestACloseLetsThePeerReadTheRest(t *testing.T) {
 	}
 }
 
-func TestDialGivesUpWithItsContext(t *testing.T) {
+func TestDialHonorsContext(t *testing.T) {
 	n := NewMemNetwork()
 	l, err := n.Listen(t.Context(), "a:1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 128 { // fill the queue of connections that nobody accepts
+	for range 128 { // fill the accept queue
 		if _, err := n.Dial(t.Context(), "a:1"); err != nil {
 			t.Fatal(err)
 		}

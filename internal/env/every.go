@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Every returns a channel that receives at an interval, dropping what is not taken, and the end of it.
+// Every returns a ticker channel and a function that stops it. Ticks are dropped if the receiver falls behind.
 func Every(clock Clock, interval time.Duration) (<-chan struct{}, func()) {
 	c := make(chan struct{}, 1)
 	var mu sync.Mutex
@@ -33,13 +33,13 @@ func Every(clock Clock, interval time.Duration) (<-chan struct{}, func()) {
 	}
 }
 
-// Sleep waits for d, and tells whether ctx goes on.
+// Sleep waits for d. It returns false if ctx is done first.
 func Sleep(ctx context.Context, clock Clock, d time.Duration) bool {
-	over := make(chan struct{})
-	timer := clock.AfterFunc(d, func() { close(over) })
+	elapsed := make(chan struct{})
+	timer := clock.AfterFunc(d, func() { close(elapsed) })
 	defer timer.Stop()
 	select {
-	case <-over:
+	case <-elapsed:
 		return true
 	case <-ctx.Done():
 		return false

@@ -2,5 +2,5 @@
 
 package env
 
-// MaxOpenFiles is 0: nobody knows how many files and sockets this process may have open.
+// MaxOpenFiles returns 0, because the file descriptor limit is unknown on this platform.
 func MaxOpenFiles() int { return 0 }

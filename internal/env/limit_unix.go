@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MaxOpenFiles is how many files and sockets this process may have open together; 0 where nobody knows.
+// MaxOpenFiles returns the process's file descriptor limit, or 0 if it is unknown.
 func MaxOpenFiles() int {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {

@@ -10,7 +10,7 @@ import (
 	"os"
 )
 
-// Lock keeps the file's existence as the lock; one left behind by a crash must be removed by hand.
+// Lock uses the file's existence as the lock. A file left behind by a crash must be removed manually.
 func (realFS) Lock(name string) (io.Closer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o640)
 	if errors.Is(err, fs.ErrExist) {

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// blockSize is the unit in which a disk keeps or loses what was written to a file.
+// blockSize is the unit in which a crash keeps or loses file data.
 const blockSize = 4096
 
 // resize sets a file's length, zero-filling growth.
 func (m *MemFS) resize(n *inode, size int) {
-	old, taken := len(n.data), n.takes()
-	defer func() { m.used += n.takes() - taken }()
+	old, oldUsage := len(n.data), n.usage()
+	defer func() { m.used += n.usage() - oldUsage }()
 	if size <= old {
 		clear(n.data[size:])
 		n.data = n.data[:size]
@@ -25,14 +25,14 @@ func (m *MemFS) resize(n *inode, size int) {
 	n.touch(min(old, size), max(old, size))
 }
 
-// truncate sets a file's length and gives back what is reserved beyond.
+// truncate sets a file's length and releases its preallocated space.
 func (m *MemFS) truncate(n *inode, size int) {
-	m.used -= n.takes() - int64(len(n.data))
+	m.used -= n.usage() - int64(len(n.data))
 	n.reserved = 0
 	m.resize(n, size)
 }
 
-// touch marks the blocks of a range as differing from what is durable.
+// touch marks the blocks of a range as dirty.
 func (n *inode) touch(from, to int) {
 	n.modified = time.Now()
 	for b := from / blockSize; b*blockSize < to; b++ {
@@ -106,10 +106,10 @@ func (f *memFile) check(op string, writes bool) error {
 	return nil
 }
 
-// Name is the name the file was opened by.
+// Name returns the name that the file was opened with.
 func (f *memFile) Name() string { return f.name }
 
-// Close forbids further use; it syncs nothing.
+// Close closes the file without syncing it.
 func (f *memFile) Close() error {
 	if f.closed.Swap(true) {
 		return pathErr("close", f.name, fs.ErrClosed)
@@ -117,7 +117,7 @@ func (f *memFile) Close() error {
 	return nil
 }
 
-// Size is the present length in bytes.
+// Size returns the current length in bytes.
 func (f *memFile) Size() (int64, error) {
 	if err := f.check("size", false); err != nil {
 		return 0, err
@@ -127,12 +127,12 @@ func (f *memFile) Size() (int64, error) {
 	return int64(len(f.node.data)), nil
 }
 
-// ReadAt reads as io.ReaderAt says.
+// ReadAt implements io.ReaderAt.
 func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.check("read", false); err != nil {
 		return 0, err
 	}
-	if err := f.fs.before(OpRead, f.name, len(p)); err != nil {
+	if err := f.fs.runHook(OpRead, f.name, len(p)); err != nil {
 		return 0, err
 	}
 	f.fs.mu.Lock()
@@ -150,28 +150,28 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// WriteAt writes as io.WriterAt says; a full disk takes what fits.
+// WriteAt implements io.WriterAt. On a full disk it writes as much as fits.
 func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.check("write", true); err != nil {
 		return 0, err
 	}
-	refused := f.fs.before(OpWrite, f.name, len(p))
+	failure := f.fs.runHook(OpWrite, f.name, len(p))
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	if off < 0 {
 		return 0, pathErr("write", f.name, fs.ErrInvalid)
 	}
-	if refused != nil {
+	if failure != nil {
 		p = p[:len(p)/2]
 	}
 	end := off + int64(len(p))
-	if grow := end - f.node.takes(); f.fs.limit > 0 && grow > 0 && f.fs.used+grow > f.fs.limit {
-		refused = pathErr("write", f.name, syscall.ENOSPC)
-		end = max(off, f.node.takes()+max(0, f.fs.limit-f.fs.used))
+	if grow := end - f.node.usage(); f.fs.limit > 0 && grow > 0 && f.fs.used+grow > f.fs.limit {
+		failure = pathErr("write", f.name, syscall.ENOSPC)
+		end = max(off, f.node.usage()+max(0, f.fs.limit-f.fs.used))
 		p = p[:max(0, min(int64(len(p)), end-off))]
 	}
 	if len(p) == 0 {
-		return 0, refused
+		return 0, failure
 	}
 	end = off + int64(len(p))
 	if end > int64(len(f.node.data)) {
@@ -179,17 +179,17 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	}
 	copy(f.node.data[off:], p)
 	f.node.touch(int(off), int(end))
-	return len(p), refused
+	return len(p), failure
 }
 
-// Preallocate reserves space, which Truncate gives back.
+// Preallocate reserves space until the next Truncate.
 func (f *memFile) Preallocate(size int64) error {
 	if err := f.check("preallocate", true); err != nil {
 		return err
 	}
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	grow := max(0, size-f.node.takes())
+	grow := max(0, size-f.node.usage())
 	if f.fs.limit > 0 && grow > 0 && f.fs.used+grow > f.fs.limit {
 		return pathErr("preallocate", f.name, syscall.ENOSPC)
 	}
@@ -198,7 +198,7 @@ func (f *memFile) Preallocate(size int64) error {
 	return nil
 }
 
-// DropCache replaces what a refused Sync has dropped by what is durable.
+// DropCache reverts the data that a failed Sync dropped to its durable state.
 func (f *memFile) DropCache() error {
 	if err := f.check("drop cache", false); err != nil {
 		return err
@@ -219,7 +219,7 @@ func (f *memFile) Truncate(size int64) error {
 	if err := f.check("truncate", true); err != nil {
 		return err
 	}
-	if err := f.fs.before(OpTruncate, f.name, 0); err != nil {
+	if err := f.fs.runHook(OpTruncate, f.name, 0); err != nil {
 		return err
 	}
 	f.fs.mu.Lock()
@@ -231,17 +231,17 @@ func (f *memFile) Truncate(size int64) error {
 	return nil
 }
 
-// Sync makes the file's contents durable, not its name.
+// Sync makes the file's contents durable, but not its directory entry.
 func (f *memFile) Sync() error {
 	if err := f.check("sync", false); err != nil {
 		return err
 	}
-	refused := f.fs.before(OpSync, f.name, 0)
+	failure := f.fs.runHook(OpSync, f.name, 0)
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
-	if refused != nil {
+	if failure != nil {
 		clear(f.node.dirty)
-		return refused
+		return failure
 	}
 	f.node.syncData()
 	return nil

@@ -16,10 +16,10 @@ import (
 	"time"
 )
 
-// OpKind is what an operation on a MemFS does.
+// OpKind is the type of a MemFS operation.
 type OpKind int
 
-// The operations that change a file system, and those that read it.
+// The file system operations.
 const (
 	OpOpen OpKind = iota // without creating
 	OpCreate
@@ -35,28 +35,27 @@ const (
 	OpList // ReadDir and Stat
 )
 
-// String names the kind.
+// String returns the name of the kind.
 func (k OpKind) String() string {
 	return [...]string{
 		"open", "create", "read", "write", "truncate", "sync", "syncdir", "syncfs", "rename", "remove", "mkdir", "list",
 	}[k]
 }
 
-// Changes reports whether operations of this kind can make a difference to a power cut.
+// Changes reports whether operations of this kind can affect the state after a crash.
 func (k OpKind) Changes() bool { return k != OpOpen && k != OpRead && k != OpList }
 
 // Op is one operation on a MemFS.
 type Op struct {
-	Index int // counts the operations that change the file system, from 1; 0 for reading ones
+	Index int // 1-based count of modifying operations; 0 for reads
 	Kind  OpKind
 	Name  string
 	Bytes int // of a read or write
 }
 
-// MemFS is a file system in memory that, like a disk, forgets on a power cut what was not synced:
-// bytes without File.Sync, directory entries without SyncDir. Crash returns what a machine finds
-// after the cut, and leaves the file system itself as it was, so that one run can be cut at each
-// of its operations. It is safe for concurrent use.
+// MemFS is an in-memory file system that, like a disk, loses unsynced state in a power failure: data without File.Sync,
+// and directory entries without SyncDir. Crash returns the resulting state as a copy, so a test can simulate a crash at
+// every operation of a single run. It is safe for concurrent use.
 type MemFS struct {
 	mu    sync.Mutex
 	root  *inode
@@ -64,7 +63,7 @@ type MemFS struct {
 	ops   int
 	hook  func(Op) error
 	used  int64
-	limit int64 // of used; 0 is none
+	limit int64 // limit on used; 0 means unlimited
 }
 
 // NewMemFS returns an empty file system.
@@ -72,41 +71,41 @@ func NewMemFS() *MemFS {
 	return &MemFS{root: newDir(), locks: map[string]bool{}}
 }
 
-// OnOp has f called before every operation, from the goroutine that does it and under no lock, so
-// that f may call Crash. An error from f is what the operation returns instead of being done; a
-// refused write has written its first half, and a refused Sync of a file or Volume has dropped what it was
-// to make durable: it can be read until the file's cache is dropped, and the next one succeeds and
-// covers only what is written after. nil takes f off.
+// OnOp sets a hook that is called before every operation. A nil f removes it. The hook runs on the operation's goroutine
+// with no lock held, so it may call Crash.
+//
+// If the hook returns an error, the operation fails with it. A failed write still writes its first half. A failed Sync
+// of a file or Volume marks the dirty data clean without persisting it: the data stays readable until the file's cache
+// is dropped, and the next Sync succeeds but covers only later writes.
 func (m *MemFS) OnOp(f func(Op) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.hook = f
 }
 
-// Ops is the number of changing operations so far.
+// Ops returns the number of modifying operations so far.
 func (m *MemFS) Ops() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.ops
 }
 
-// SetCapacity bounds the bytes in all files together, with those that are reserved; a write beyond it fails
-// with ENOSPC after writing what fits. 0 is unlimited.
+// SetCapacity limits the total size of all files, including preallocated space. A write beyond the limit writes what
+// fits and fails with ENOSPC. 0 means unlimited.
 func (m *MemFS) SetCapacity(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.limit = bytes
 }
 
-// Used is how many bytes all files take together, with those that are reserved.
+// Used returns the total size of all files, including preallocated space.
 func (m *MemFS) Used() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.used
 }
 
-// FailNth returns a hook for OnOp that refuses the nth operation of a kind, counted from 1, and
-// no other.
+// FailNth returns a hook for OnOp that fails only the nth operation of a kind, counting from 1.
 func FailNth(kind OpKind, nth int, err error) func(Op) error {
 	var mu sync.Mutex
 	return func(op Op) error {
@@ -123,8 +122,8 @@ func FailNth(kind OpKind, nth int, err error) func(Op) error {
 	}
 }
 
-// before counts an operation and asks the hook.
-func (m *MemFS) before(kind OpKind, name string, bytes int) error {
+// runHook counts an operation and calls the hook.
+func (m *MemFS) runHook(kind OpKind, name string, bytes int) error {
 	m.mu.Lock()
 	op := Op{Kind: kind, Name: name, Bytes: bytes}
 	if kind.Changes() {
@@ -139,24 +138,24 @@ func (m *MemFS) before(kind OpKind, name string, bytes int) error {
 	return hook(op)
 }
 
-// inode is a file or a directory: what is there now, and what a power cut would leave for sure.
+// inode is a file or directory, with both its current and its durable state.
 type inode struct {
 	modified time.Time
 	// a directory
 	entries map[string]*inode // nil for a file
 	durable map[string]*inode
-	pending []dirChange // done since SyncDir, in order
+	pending []dirChange // changes since the last SyncDir, in order
 	// a file
 	data     []byte
 	synced   []byte
 	dirty    map[int]struct{} // blocks that differ from synced
-	reserved int64            // bytes that the file may grow to whatever the capacity is
+	reserved int64            // preallocated size, up to which the file can grow even if the disk is full
 }
 
-// takes is how much of the capacity a file uses.
-func (n *inode) takes() int64 { return max(int64(len(n.data)), n.reserved) }
+// usage returns the capacity that a file uses.
+func (n *inode) usage() int64 { return max(int64(len(n.data)), n.reserved) }
 
-// dirChange replaces the entry del, if any, by the entry add, if any.
+// dirChange removes the entry del and adds the entry add. Either may be empty.
 type dirChange struct {
 	del, add string
 	node     *inode
@@ -242,7 +241,7 @@ func (m *MemFS) OpenFile(name string, flag int, _ fs.FileMode) (File, error) {
 	if flag&os.O_CREATE != 0 && errors.Is(err, fs.ErrNotExist) {
 		kind = OpCreate
 	}
-	if err := m.before(kind, name, 0); err != nil {
+	if err := m.runHook(kind, name, 0); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
@@ -268,9 +267,9 @@ func (m *MemFS) OpenFile(name string, flag int, _ fs.FileMode) (File, error) {
 	return &memFile{fs: m, node: n, name: name, readOnly: flag&(os.O_RDWR|os.O_WRONLY) == 0}, nil
 }
 
-// MkdirAll creates a directory and those above it.
+// MkdirAll creates a directory and any missing parents.
 func (m *MemFS) MkdirAll(name string, _ fs.FileMode) error {
-	if err := m.before(OpMkdir, name, 0); err != nil {
+	if err := m.runHook(OpMkdir, name, 0); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -290,9 +289,9 @@ func (m *MemFS) MkdirAll(name string, _ fs.FileMode) error {
 	return nil
 }
 
-// Rename replaces to by from within one directory.
+// Rename replaces to with from. Both must be in the same directory.
 func (m *MemFS) Rename(from, to string) error {
-	if err := m.before(OpRename, from, 0); err != nil {
+	if err := m.runHook(OpRename, from, 0); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -316,7 +315,7 @@ func (m *MemFS) Rename(from, to string) error {
 		if old.isDir() {
 			return pathErr("rename", to, fs.ErrExist)
 		}
-		m.used -= old.takes()
+		m.used -= old.usage()
 	}
 	if base != targetBase {
 		dir.change(dirChange{del: base, add: targetBase, node: n})
@@ -326,7 +325,7 @@ func (m *MemFS) Rename(from, to string) error {
 
 // Remove deletes a file or an empty directory. Open files stay readable.
 func (m *MemFS) Remove(name string) error {
-	if err := m.before(OpRemove, name, 0); err != nil {
+	if err := m.runHook(OpRemove, name, 0); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -342,14 +341,14 @@ func (m *MemFS) Remove(name string) error {
 	case n.isDir() && len(n.entries) > 0:
 		return pathErr("remove", name, syscall.ENOTEMPTY)
 	}
-	m.used -= n.takes()
+	m.used -= n.usage()
 	dir.change(dirChange{del: base})
 	return nil
 }
 
-// RemoveAll deletes a directory with all that is in it, in one step, or a file.
+// RemoveAll atomically deletes a file, or a directory with its contents.
 func (m *MemFS) RemoveAll(name string) error {
-	if err := m.before(OpRemove, name, 0); err != nil {
+	if err := m.runHook(OpRemove, name, 0); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -362,13 +361,13 @@ func (m *MemFS) RemoveAll(name string) error {
 		return pathErr("remove", name, err)
 	}
 	if n, ok := dir.entries[base]; ok {
-		n.visit(func(f *inode) { m.used -= f.takes() })
+		n.visit(func(f *inode) { m.used -= f.usage() })
 		dir.change(dirChange{del: base})
 	}
 	return nil
 }
 
-// visit calls f for the node and everything below it as it is now.
+// visit calls f for the node and all of its current descendants.
 func (n *inode) visit(f func(*inode)) {
 	f(n)
 	for _, name := range slices.Sorted(maps.Keys(n.entries)) {
@@ -376,9 +375,9 @@ func (n *inode) visit(f func(*inode)) {
 	}
 }
 
-// ReadDir lists a directory by name.
+// ReadDir returns a directory's entries, sorted by name.
 func (m *MemFS) ReadDir(name string) ([]fs.DirEntry, error) {
-	if err := m.before(OpList, name, 0); err != nil {
+	if err := m.runHook(OpList, name, 0); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
@@ -399,7 +398,7 @@ func (m *MemFS) ReadDir(name string) ([]fs.DirEntry, error) {
 
 // Stat describes a file or directory.
 func (m *MemFS) Stat(name string) (fs.FileInfo, error) {
-	if err := m.before(OpList, name, 0); err != nil {
+	if err := m.runHook(OpList, name, 0); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
@@ -413,7 +412,7 @@ func (m *MemFS) Stat(name string) (fs.FileInfo, error) {
 
 // SyncDir makes a directory's entries durable.
 func (m *MemFS) SyncDir(name string) error {
-	if err := m.before(OpSyncDir, name, 0); err != nil {
+	if err := m.runHook(OpSyncDir, name, 0); err != nil {
 		return err
 	}
 	m.mu.Lock()
@@ -429,7 +428,7 @@ func (m *MemFS) SyncDir(name string) error {
 	return nil
 }
 
-// Volume is the whole of it.
+// Volume returns the whole MemFS as a volume.
 func (m *MemFS) Volume(name string) (Volume, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -447,7 +446,7 @@ type memVolume struct {
 // Close does nothing.
 func (memVolume) Close() error { return nil }
 
-// Space is the capacity; without one there is more than anybody fills.
+// Space reports the capacity and the free space. An unlimited MemFS reports 1 PiB.
 func (v memVolume) Space() (total, free int64, err error) {
 	v.fs.mu.Lock()
 	defer v.fs.mu.Unlock()
@@ -461,24 +460,24 @@ func (v memVolume) Space() (total, free int64, err error) {
 // Sync makes everything durable.
 func (v memVolume) Sync() error {
 	m := v.fs
-	refused := m.before(OpSyncFS, v.name, 0)
+	failure := m.runHook(OpSyncFS, v.name, 0)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.root.visit(func(n *inode) {
 		switch {
-		case refused != nil && !n.isDir():
+		case failure != nil && !n.isDir():
 			clear(n.dirty)
-		case refused != nil:
+		case failure != nil:
 		case n.isDir():
 			n.syncDir()
 		default:
 			n.syncData()
 		}
 	})
-	return refused
+	return failure
 }
 
-// Lock holds a name until it is closed or the power fails.
+// Lock locks a name until the Closer is closed. Locks do not survive Crash.
 func (m *MemFS) Lock(name string) (io.Closer, error) {
 	f, err := m.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
@@ -502,7 +501,7 @@ type memLock struct {
 	key string
 }
 
-// Close lets go of the lock.
+// Close releases the lock.
 func (l *memLock) Close() error {
 	l.fs.mu.Lock()
 	defer l.fs.mu.Unlock()

@@ -12,21 +12,21 @@ import (
 	"time"
 )
 
-// MemNetwork is a network inside the process: buffered, ordered, without loss until somebody cuts it. Make
-// it inside the synctest bubble that uses it. Addresses are host:port; the host part is taken as
-// it is, port 0 picks a free port.
+// MemNetwork is an in-process network with buffered, ordered and reliable connections, into which tests can inject
+// faults. Create it inside the synctest bubble that uses it. Addresses are host:port. The host is not resolved, and port
+// 0 picks a free port.
 type MemNetwork struct {
 	mu        sync.Mutex
 	listeners map[string]*memListener
 	conns     map[*memConn]struct{}
 	nextPort  int
-	cut       map[route]bool
+	blocked   map[route]bool
 }
 
 // route is one direction between two hosts.
 type route struct{ from, to string }
 
-// Host is the network as a machine of that name sees it. Its clock tells when a deadline has passed.
+// Host returns the network as seen from the named host. Deadlines are evaluated against clock.
 func (n *MemNetwork) Host(name string, clock Clock) Network { return memHost{n, name, clock} }
 
 type memHost struct {
@@ -45,7 +45,7 @@ func (h memHost) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c, nil
 }
 
-// Listen takes an address of this host.
+// Listen listens on an address of this host.
 func (h memHost) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	l, err := h.listen(ctx, addr, h.clock.Now)
 	if err != nil {
@@ -54,23 +54,23 @@ func (h memHost) Listen(ctx context.Context, addr string) (net.Listener, error) 
 	return l, nil
 }
 
-// Cut ends or resumes what goes from one host to another. Nobody is told: bytes wait, as on a network that loses
-// packets, and new connections do not come about.
-func (n *MemNetwork) Cut(from, to string, cut bool) {
+// SetBlocked blocks or unblocks traffic from one host to another. Neither side gets an error: as with packet loss, data
+// is delayed and new connections hang.
+func (n *MemNetwork) Cut(from, to string, blocked bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.cut == nil {
-		n.cut = map[route]bool{}
+	if n.blocked == nil {
+		n.blocked = map[route]bool{}
 	}
-	n.cut[route{from, to}] = cut
+	n.blocked[route{from, to}] = blocked
 	for c := range n.conns {
 		if c.local.host() == from && c.remote.host() == to {
-			c.out.hold(cut)
+			c.out.setSuspended(blocked)
 		}
 	}
 }
 
-// Reset breaks every connection of a host, as when its machine loses its power.
+// Reset resets every connection of a host, as if it had lost power.
 func (n *MemNetwork) Reset(host string) {
 	n.reset(func(c *memConn) bool { return c.local.host() == host || c.remote.host() == host })
 }
@@ -80,7 +80,7 @@ func NewMemNetwork() *MemNetwork {
 	return &MemNetwork{listeners: map[string]*memListener{}, conns: map[*memConn]struct{}{}, nextPort: 40000}
 }
 
-// Listen takes an address until the listener is closed.
+// Listen binds an address until the listener is closed.
 func (n *MemNetwork) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	l, err := n.listen(ctx, addr, time.Now)
 	if err != nil {
@@ -108,13 +108,13 @@ func (n *MemNetwork) listen(_ context.Context, addr string, now func() time.Time
 	return l, nil
 }
 
-// port returns a port number nobody has had. The caller holds the mutex.
+// port returns a port number that has never been used. The caller holds the mutex.
 func (n *MemNetwork) port() int {
 	n.nextPort++
 	return n.nextPort
 }
 
-// Dial connects to a listener; without one it is refused at once.
+// Dial connects to a listener. If there is none, the connection is refused immediately.
 func (n *MemNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := n.dial(ctx, "127.0.0.1", addr)
 	if err != nil {
@@ -128,7 +128,7 @@ func (n *MemNetwork) dial(ctx context.Context, from, addr string) (*memConn, err
 	l := n.listeners[addr]
 	local := memAddr(from + ":" + strconv.Itoa(n.port()))
 	to := memAddr(addr).host()
-	lost := n.cut[route{from, to}] || n.cut[route{to, from}]
+	lost := n.blocked[route{from, to}] || n.blocked[route{to, from}]
 	n.mu.Unlock()
 	if lost {
 		<-ctx.Done()
@@ -150,7 +150,7 @@ func (n *MemNetwork) dial(ctx context.Context, from, addr string) (*memConn, err
 	}
 }
 
-// CutAll resets every connection, as when a machine loses its power. Listeners stay.
+// ResetAll resets every connection. Listeners stay open.
 func (n *MemNetwork) CutAll() { n.reset(func(*memConn) bool { return true }) }
 
 func (n *MemNetwork) reset(which func(c *memConn) bool) {
@@ -207,7 +207,7 @@ func (l *memListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close frees the address and ends connections that were not accepted.
+// Close frees the address and closes connections that were not accepted.
 func (l *memListener) Close() error {
 	err := error(&net.OpError{Op: "close", Net: "tcp", Addr: l.addr, Err: net.ErrClosed})
 	l.once.Do(func() {
@@ -219,7 +219,7 @@ func (l *memListener) Close() error {
 		for {
 			select {
 			case c := <-l.queue:
-				_ = c.Close() // nobody will
+				_ = c.Close() // it was never accepted, so it has no other owner
 			default:
 				return
 			}
@@ -228,5 +228,5 @@ func (l *memListener) Close() error {
 	return err
 }
 
-// Addr is the address listened on.
+// Addr returns the listening address.
 func (l *memListener) Addr() net.Addr { return l.addr }

@@ -11,23 +11,23 @@ import (
 	"time"
 )
 
-// pipeBuffer is how many bytes one direction of a connection holds before its writer waits.
+// pipeBuffer is how many bytes one direction of a connection buffers before writes block.
 const pipeBuffer = 256 << 10
 
 // pipe is one direction of a connection.
 type pipe struct {
-	mu    sync.Mutex
-	wake  *sync.Cond
-	buf   []byte
-	end   error // the writer closed: readers get what is left, and then this
-	held  bool  // nothing arrives for now
-	err   error // the connection is broken or the reader closed it
-	read  limit
-	write limit
+	mu        sync.Mutex
+	wake      *sync.Cond
+	buf       []byte
+	end       error // set when the writer closes; readers get it after the buffered data
+	suspended bool  // delivery is suspended
+	err       error // the connection is broken or the reader closed it
+	read      deadline
+	write     deadline
 }
 
-// limit is a deadline: passed is set when it lies behind.
-type limit struct {
+// deadline is a read or write deadline. passed is set once it has expired.
+type deadline struct {
 	timer  *time.Timer
 	passed bool
 }
@@ -47,7 +47,7 @@ func (p *pipe) readInto(b []byte) (int, error) {
 			return 0, p.err
 		case p.read.passed:
 			return 0, os.ErrDeadlineExceeded
-		case p.held && len(b) > 0:
+		case p.suspended && len(b) > 0:
 		case len(p.buf) > 0 || len(b) == 0:
 			n := copy(b, p.buf)
 			p.buf = p.buf[n:]
@@ -84,10 +84,10 @@ func (p *pipe) writeFrom(b []byte) (int, error) {
 	}
 }
 
-func (p *pipe) hold(held bool) {
+func (p *pipe) setSuspended(held bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.held = held
+	p.suspended = held
 	p.wake.Broadcast()
 }
 
@@ -109,13 +109,13 @@ func (p *pipe) fail(err error) {
 	p.wake.Broadcast()
 }
 
-func (l *limit) stop() {
+func (l *deadline) stop() {
 	if l.timer != nil {
 		l.timer.Stop()
 	}
 }
 
-func (p *pipe) set(l *limit, at time.Time, now func() time.Time) {
+func (p *pipe) set(l *deadline, at time.Time, now func() time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.stop()
@@ -148,12 +148,12 @@ type memConn struct {
 	local, remote memAddr
 	once          sync.Once
 	now           func() time.Time
-	breaks        atomic.Bool // its end is a reset
+	resetOnClose  atomic.Bool // Close resets the connection
 }
 
-// SetLinger has Close break the connection after 0 seconds, and end it after any other time.
+// SetLinger makes Close reset the connection if seconds is 0, and close it gracefully otherwise.
 func (c *memConn) SetLinger(seconds int) error {
-	c.breaks.Store(seconds == 0)
+	c.resetOnClose.Store(seconds == 0)
 	return nil
 }
 
@@ -179,8 +179,8 @@ func (c *memConn) wrap(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.local, Addr: c.remote, Err: err}
 }
 
-// Close ends both directions: the peer reads what was written, then io.EOF, and its writes fail. Where this end has not
-// read everything, the peer is told so at once.
+// Close closes both directions. The peer reads the remaining data and then io.EOF, and its writes fail. If this end has
+// unread data, the peer gets a connection reset instead of io.EOF.
 func (c *memConn) Close() error {
 	err := error(&net.OpError{Op: "close", Net: "tcp", Addr: c.remote, Err: net.ErrClosed})
 	c.once.Do(func() {
@@ -188,7 +188,7 @@ func (c *memConn) Close() error {
 		c.net.mu.Lock()
 		delete(c.net.conns, c)
 		c.net.mu.Unlock()
-		if c.in.closeReader() || c.breaks.Load() {
+		if c.in.closeReader() || c.resetOnClose.Load() {
 			c.out.finish(syscall.ECONNRESET)
 		} else {
 			c.out.finish(io.EOF)
@@ -197,8 +197,8 @@ func (c *memConn) Close() error {
 	return err
 }
 
-// closeReader breaks the direction this end reads from: its own reads see ErrClosed, which the
-// peer's writes see as a broken pipe. It tells whether bytes were left unread, of which TCP tells the peer by a reset.
+// closeReader closes the direction that this end reads from. Local reads return ErrClosed, and the peer's writes fail
+// with a broken pipe. It reports whether unread data remained, in which case TCP would send a reset.
 func (p *pipe) closeReader() (unread bool) {
 	p.mu.Lock()
 	unread = len(p.buf) > 0
@@ -207,26 +207,26 @@ func (p *pipe) closeReader() (unread bool) {
 	return unread
 }
 
-// LocalAddr is this end's address.
+// LocalAddr returns this end's address.
 func (c *memConn) LocalAddr() net.Addr { return c.local }
 
-// RemoteAddr is the peer's address.
+// RemoteAddr returns the peer's address.
 func (c *memConn) RemoteAddr() net.Addr { return c.remote }
 
-// SetDeadline bounds reads and writes, those that wait already too.
+// SetDeadline sets the read and write deadlines, also for calls that are already blocked.
 func (c *memConn) SetDeadline(t time.Time) error {
 	c.in.set(&c.in.read, t, c.now)
 	c.out.set(&c.out.write, t, c.now)
 	return nil
 }
 
-// SetReadDeadline bounds reads.
+// SetReadDeadline sets the read deadline.
 func (c *memConn) SetReadDeadline(t time.Time) error {
 	c.in.set(&c.in.read, t, c.now)
 	return nil
 }
 
-// SetWriteDeadline bounds writes.
+// SetWriteDeadline sets the write deadline.
 func (c *memConn) SetWriteDeadline(t time.Time) error {
 	c.out.set(&c.out.write, t, c.now)
 	return nil

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestNoPortIsGivenTwice asks so often that chance alone would repeat a port, and listens on none of them.
+// TestNoPortIsGivenTwice requests enough ports that random choice alone would repeat one, and listens on none of them.
 func TestNoPortIsGivenTwice(t *testing.T) {
 	given := map[string]bool{}
 	for i := range 800 {
@@ -16,12 +16,12 @@ func TestNoPortIsGivenTwice(t *testing.T) {
 		}
 		given[port] = true
 		if i%50 == 0 {
-			runtime.GC() // closes the sockets that nobody holds
+			runtime.GC() // closes unreferenced sockets
 		}
 	}
 }
 
-func TestAServerListensAndComesBack(t *testing.T) {
+func TestFreeAddrCanBeBoundRepeatedly(t *testing.T) {
 	addr, err := FreeAddr()
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// RealClock is package time, which testing/synctest replaces inside a bubble.
+// RealClock returns a Clock backed by package time, which testing/synctest fakes inside a bubble.
 func RealClock() Clock { return realClock{} }
 
 type realClock struct{}
@@ -19,7 +19,7 @@ func (realClock) Now() time.Time { return time.Now() }
 
 func (realClock) AfterFunc(d time.Duration, f func()) Timer { return time.AfterFunc(d, f) }
 
-// RealNetwork is TCP.
+// RealNetwork returns the operating system's TCP network.
 func RealNetwork() Network { return realNetwork{} }
 
 type realNetwork struct{}
@@ -42,7 +42,7 @@ func (realNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return c, nil
 }
 
-// RealFS is the file system of the machine.
+// RealFS returns the operating system's file system.
 func RealFS() FS { return realFS{} }
 
 type realFS struct{}
@@ -74,13 +74,13 @@ func (realFS) Volume(dir string) (Volume, error) {
 	return realVolume{f}, nil
 }
 
-// realVolume is a directory that is held open, because the machine counts what failed from then on.
+// realVolume holds a directory open, because the kernel reports writeback errors that occur after it was opened.
 type realVolume struct{ *os.File }
 
 // Sync syncs the file system, not only the directory.
 func (v realVolume) Sync() error { return syncFS(v.File) }
 
-// Space asks the file system.
+// Space queries the file system.
 func (v realVolume) Space() (total, free int64, err error) { return spaceOf(v.File) }
 
 func withFile(name string, do func(f *os.File) error) error {
@@ -95,13 +95,13 @@ func withFile(name string, do func(f *os.File) error) error {
 	return f.Close()
 }
 
-// realFile adds to os.File what File asks for.
+// realFile adapts os.File to File.
 type realFile struct{ *os.File }
 
-// OSFile lends the descriptor.
+// OSFile returns the underlying file, which the caller must not close.
 func (f realFile) OSFile() *os.File { return f.File }
 
-// Size is the present length in bytes.
+// Size returns the current length in bytes.
 func (f realFile) Size() (int64, error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -110,25 +110,25 @@ func (f realFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
-// piece is how much one call writes. Linux takes the page cache for a write in blocks as large as the
-// write; those of up to this size come from memory in use, larger ones from memory that a virtual
-// machine may have to ask its host for, at several times the cost.
-const piece = 256 << 10
+// maxWriteSize limits the size of one write call. Linux allocates page cache in blocks as large as the write. Blocks up
+// to this size come from memory that is already in use. Larger ones come from memory that a virtual machine may have to
+// request from its host, at several times the cost.
+const maxWriteSize = 256 << 10
 
-// WriteAt writes as io.WriterAt says, in pieces.
+// WriteAt implements io.WriterAt. It writes in chunks of maxWriteSize.
 func (f realFile) WriteAt(p []byte, off int64) (n int, err error) {
 	for {
-		m, err := f.File.WriteAt(p[n:min(n+piece, len(p))], off+int64(n))
+		m, err := f.File.WriteAt(p[n:min(n+maxWriteSize, len(p))], off+int64(n))
 		if n += m; err != nil || n == len(p) {
 			return n, err
 		}
 	}
 }
 
-// Sync makes contents and size durable, leaving out times where the machine allows it.
+// Sync makes the contents and size durable. It skips timestamps where the platform supports that (fdatasync).
 func (f realFile) Sync() error { return syncData(f.File) }
 
-// DropCache makes the machine forget what it has read of the file or written to it.
+// DropCache evicts the file from the page cache.
 func (f realFile) DropCache() error { return dropCache(f.File) }
 
 // Preallocate reserves space up to size without changing the file's size.

@@ -10,14 +10,14 @@ import (
 
 func syncFS(f *os.File) error {
 	var name unix.Utsname
-	if err := unix.Uname(&name); err != nil || !tellsOfWrites(unix.ByteSliceToString(name.Release[:])) {
+	if err := unix.Uname(&name); err != nil || !syncfsReportsErrors(unix.ByteSliceToString(name.Release[:])) {
 		return errors.ErrUnsupported
 	}
 	return control(f, unix.Syncfs)
 }
 
-// tellsOfWrites says whether syncfs of a kernel release fails when something could not be written.
-func tellsOfWrites(release string) bool {
+// syncfsReportsErrors reports whether syncfs returns writeback errors in the given kernel release.
+func syncfsReportsErrors(release string) bool {
 	var major, minor int
 	_, err := fmt.Sscanf(release, "%d.%d", &major, &minor)
 	return err == nil && (major > 5 || major == 5 && minor >= 8)
@@ -41,7 +41,7 @@ func preallocate(f *os.File, size int64) error {
 	return control(f, func(fd int) error { return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, 0, size) })
 }
 
-// control does a call with a file's descriptor.
+// control calls a function with the file's descriptor.
 func control(f *os.File, call func(fd int) error) error {
 	raw, err := f.SyscallConn()
 	if err != nil {

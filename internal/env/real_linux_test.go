@@ -2,11 +2,11 @@ package env
 
 import "testing"
 
-func TestAnOldKernelsSyncfsIsNotBelieved(t *testing.T) {
+func TestSyncfsIsNotTrustedOnOldKernels(t *testing.T) {
 	for release, want := range map[string]bool{
 		"4.19.0-25-amd64": false, "5.7.19": false, "5.8.0": true, "5.15.0-1-generic": true, "6.1": true, "10.0.1": true, "": false, "x": false,
 	} {
-		if got := tellsOfWrites(release); got != want {
+		if got := syncfsReportsErrors(release); got != want {
 			t.Errorf("%q: %v", release, got)
 		}
 	}

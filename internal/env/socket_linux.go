@@ -12,16 +12,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket is a connection that was kept. It becomes a file of Go's poller only when it has to wait,
-// so that a request now and then, and its answer, cost little more than their two calls.
+// socket is a woken connection. It registers with Go's poller as an os.File only when an operation would block, so an
+// occasional request and its response cost little more than two system calls.
 type socket struct {
 	set *epoll
 
-	mu      sync.Mutex // held through calls that do not wait
-	fd      int        // -1 when it is closed or file's
-	file    *os.File
-	reading time.Time // deadlines for file
-	writing time.Time
+	mu            sync.Mutex // held during nonblocking system calls
+	fd            int        // -1 once closed or owned by file
+	file          *os.File
+	readDeadline  time.Time // deadlines for file
+	writeDeadline time.Time
 }
 
 func (s *socket) Read(p []byte) (n int, err error) {
@@ -53,8 +53,8 @@ func (s *socket) Write(p []byte) (n int, err error) {
 	return n, os.NewSyscallError("write", err)
 }
 
-// try calls f until it is done or fails. It returns the file instead that the socket has become,
-// maybe just now because f would have to wait.
+// try calls f until it is done or fails. If the socket has been converted to a file, possibly just now because f would
+// block, try returns that file instead.
 func (s *socket) try(f func(fd int) (done bool, err error)) (*os.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,7 +62,7 @@ func (s *socket) try(f func(fd int) (done bool, err error)) (*os.File, error) {
 		done, err := f(s.fd)
 		switch {
 		case errors.Is(err, unix.EAGAIN):
-			s.become()
+			s.convertToFile()
 		case errors.Is(err, unix.EINTR):
 		case done || err != nil:
 			return nil, err
@@ -74,23 +74,23 @@ func (s *socket) try(f func(fd int) (done bool, err error)) (*os.File, error) {
 	return s.file, nil
 }
 
-// become makes the socket a file. The caller holds the mutex; the socket is open.
-func (s *socket) become() {
-	_ = s.set.control(unix.EPOLL_CTL_DEL, s.fd, nil) // only a closed set has it no more
+// convertToFile hands the descriptor to an os.File. The caller holds the mutex, and the socket is open.
+func (s *socket) convertToFile() {
+	_ = s.set.control(unix.EPOLL_CTL_DEL, s.fd, nil) // fails only if the set is closed
 	s.file, s.fd = os.NewFile(uintptr(s.fd), "socket"), -1
-	_ = s.file.SetReadDeadline(s.reading) // a failure shows in what is read
-	_ = s.file.SetWriteDeadline(s.writing)
+	_ = s.file.SetReadDeadline(s.readDeadline) // a failure surfaces in the next read
+	_ = s.file.SetWriteDeadline(s.writeDeadline)
 }
 
-// keep leaves the descriptor to the set, if it is still the socket's.
-func (s *socket) keep(id uint64) (fd int, err error) {
+// park returns the descriptor to the set, if the socket still owns it.
+func (s *socket) park(id uint64) (fd int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fd < 0 {
 		return s.fd, nil
 	}
-	if err := s.set.control(unix.EPOLL_CTL_MOD, s.fd, once(id)); err != nil {
-		return 0, fmt.Errorf("keep a socket: %w", err)
+	if err := s.set.control(unix.EPOLL_CTL_MOD, s.fd, oneShot(id)); err != nil {
+		return 0, fmt.Errorf("park socket: %w", err)
 	}
 	fd, s.fd = s.fd, -1
 	return fd, nil
@@ -100,7 +100,7 @@ func (s *socket) SyscallConn() (syscall.RawConn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fd >= 0 {
-		s.become()
+		s.convertToFile()
 	}
 	if s.file == nil {
 		return nil, os.ErrClosed
@@ -111,7 +111,7 @@ func (s *socket) SyscallConn() (syscall.RawConn, error) {
 func (s *socket) SetReadDeadline(at time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.reading = at; s.file != nil {
+	if s.readDeadline = at; s.file != nil {
 		return s.file.SetReadDeadline(at)
 	}
 	return nil
@@ -120,7 +120,7 @@ func (s *socket) SetReadDeadline(at time.Time) error {
 func (s *socket) SetWriteDeadline(at time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.writing = at; s.file != nil {
+	if s.writeDeadline = at; s.file != nil {
 		return s.file.SetWriteDeadline(at)
 	}
 	return nil

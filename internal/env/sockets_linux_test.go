@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kept returns a set of sockets and the two ends of a connection.
-func kept(t *testing.T) (set Sockets, client net.Conn, server Socket) {
+// newSocketSet returns a socket set and both ends of a connection.
+func newSocketSet(t *testing.T) (set Sockets, client net.Conn, server Socket) {
 	t.Helper()
 	set, err := RealNetwork().(SocketKeeper).Sockets()
 	if err != nil {
@@ -41,15 +41,15 @@ func kept(t *testing.T) (set Sockets, client net.Conn, server Socket) {
 	return set, client, server
 }
 
-// wake keeps a connection, lets its peer send something, and returns it again.
-func wake(t *testing.T, set Sockets, id uint64, client net.Conn, server Socket, send string) Socket {
+// parkAndWake parks a connection, has its peer send data, and returns the woken socket.
+func parkAndWake(t *testing.T, set Sockets, id uint64, client net.Conn, server Socket, send string) Socket {
 	t.Helper()
 	fd, err := set.Keep(server, id)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := server.Write([]byte("x")); !errors.Is(err, net.ErrClosed) && !errors.Is(err, os.ErrClosed) {
-		t.Errorf("a connection that is kept can be written to: %v", err)
+		t.Errorf("write to a parked connection: %v", err)
 	}
 	if _, err := client.Write([]byte(send)); err != nil {
 		t.Fatal(err)
@@ -68,20 +68,20 @@ func wantBytes(t *testing.T, from io.Reader, want string) {
 	}
 }
 
-func TestKeptSocketsWakeAndAreKeptAgain(t *testing.T) {
-	set, client, server := kept(t)
+func TestParkedSocketsWakeAndParkAgain(t *testing.T) {
+	set, client, server := newSocketSet(t)
 	defer func() { _ = server.Close() }()
 	for round, id := range []uint64{1, 1<<63 + 5, 3, 4} {
-		server = wake(t, set, id, client, server, "hello")
+		server = parkAndWake(t, set, id, client, server, "hello")
 		wantBytes(t, server, "hello")
-		if round%2 == 0 { // it waits, so that it is a file when it is kept again
+		if round%2 == 0 { // block, so that it is a file when it is parked again
 			go func() { _, _ = client.Write([]byte("more")) }()
 			wantBytes(t, server, "more")
 		}
-		if _, err := server.Write([]byte("answer")); err != nil {
+		if _, err := server.Write([]byte("response")); err != nil {
 			t.Fatal(err)
 		}
-		wantBytes(t, client, "answer")
+		wantBytes(t, client, "response")
 	}
 	_ = client.Close()
 	fd, err := set.Keep(server, 9)
@@ -89,22 +89,22 @@ func TestKeptSocketsWakeAndAreKeptAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if ids, err := set.Wait(nil); err != nil || len(ids) != 1 || ids[0] != 9 {
-		t.Fatalf("the end of a kept connection: %v, %v", ids, err)
+		t.Fatalf("EOF on a parked connection: %v, %v", ids, err)
 	}
 	server = set.Wake(fd)
 	if n, err := server.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) {
-		t.Errorf("after the end %d bytes were read, %v", n, err)
+		t.Errorf("after EOF %d bytes were read, %v", n, err)
 	}
 }
 
 func TestAWokenSocketKeepsDeadlines(t *testing.T) {
-	set, client, server := kept(t)
-	server = wake(t, set, 1, client, server, "hello")
+	set, client, server := newSocketSet(t)
+	server = parkAndWake(t, set, 1, client, server, "hello")
 	defer func() { _ = server.Close() }()
 	past := func() time.Time { return time.Now().Add(-time.Second) }
 	_ = server.SetReadDeadline(past())
 	_ = server.SetWriteDeadline(past())
-	wantBytes(t, server, "hello") // it is there
+	wantBytes(t, server, "hello") // already buffered, so the deadline does not apply
 	for _, again := range []bool{false, true} {
 		if _, err := server.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("read, again %v: %v", again, err)
@@ -120,10 +120,10 @@ func TestAWokenSocketKeepsDeadlines(t *testing.T) {
 	}
 }
 
-func TestAWokenSocketWritesMoreThanFits(t *testing.T) {
-	set, client, server := kept(t)
-	server = wake(t, set, 1, client, server, "x")
-	wantBytes(t, server, "x") // what is unread at the end resets the connection
+func TestWokenSocketWritesBeyondSendBuffer(t *testing.T) {
+	set, client, server := newSocketSet(t)
+	server = parkAndWake(t, set, 1, client, server, "x")
+	wantBytes(t, server, "x") // closing with unread data would reset the connection
 	want := bytes.Repeat([]byte("0123456789"), 2<<20)
 	got := make(chan []byte)
 	go func() {
@@ -135,16 +135,16 @@ func TestAWokenSocketWritesMoreThanFits(t *testing.T) {
 	}
 	_ = server.Close()
 	if all := <-got; !bytes.Equal(all, want) {
-		t.Errorf("%d bytes arrived, or others", len(all))
+		t.Errorf("received %d bytes that differ from those sent", len(all))
 	}
 }
 
 func TestAWokenSocketWhosePeerIsGoneFails(t *testing.T) {
-	set, client, server := kept(t)
-	server = wake(t, set, 1, client, server, "x")
+	set, client, server := newSocketSet(t)
+	server = parkAndWake(t, set, 1, client, server, "x")
 	defer func() { _ = server.Close() }()
 	_ = client.(*net.TCPConn).SetLinger(0)
-	_ = client.Close() // with what it was sent unread: a reset
+	_ = client.Close() // linger 0 sends a reset
 	if _, err := io.ReadAll(server); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("read: %v", err)
 	}
@@ -153,11 +153,11 @@ func TestAWokenSocketWhosePeerIsGoneFails(t *testing.T) {
 	}
 }
 
-func TestClosedSocketsSaySo(t *testing.T) {
+func TestClosedSocketsReturnErrClosed(t *testing.T) {
 	for name, file := range map[string]bool{"socket": false, "file": true} {
 		t.Run(name, func(t *testing.T) {
-			set, client, server := kept(t)
-			server = wake(t, set, 1, client, server, "x")
+			set, client, server := newSocketSet(t)
+			server = parkAndWake(t, set, 1, client, server, "x")
 			if file {
 				if _, err := server.SyscallConn(); err != nil {
 					t.Fatal(err)
@@ -174,17 +174,17 @@ func TestClosedSocketsSaySo(t *testing.T) {
 				}
 			}
 			if _, err := set.Keep(server, 2); err == nil {
-				t.Error("a closed connection is kept")
+				t.Error("a closed connection was parked")
 			}
 			if _, err := client.Read(make([]byte, 1)); err == nil {
-				t.Error("the peer does not see the end")
+				t.Error("the peer does not see the close")
 			}
 		})
 	}
 }
 
 func TestDroppedSocketsAreClosed(t *testing.T) {
-	set, client, server := kept(t)
+	set, client, server := newSocketSet(t)
 	fd, err := set.Keep(server, 1)
 	if err != nil {
 		t.Fatal(err)
@@ -200,15 +200,15 @@ func TestDroppedSocketsAreClosed(t *testing.T) {
 	}
 }
 
-func TestAClosedSetKeepsNothingMore(t *testing.T) {
-	set, client, server := kept(t)
-	light := wake(t, set, 1, client, server, "x")
-	fd, err := set.Keep(light, 1)
+func TestParkFailsOnClosedSet(t *testing.T) {
+	set, client, server := newSocketSet(t)
+	woken := parkAndWake(t, set, 1, client, server, "x")
+	fd, err := set.Keep(woken, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	waited := make(chan error)
-	go func() { // x is unread: told once more
+	go func() { // x is unread, so the socket is reported again
 		ids, err := set.Wait(nil)
 		if err == nil && len(ids) == 1 {
 			_, err = set.Wait(nil)
@@ -219,26 +219,26 @@ func TestAClosedSetKeepsNothingMore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := <-waited; !errors.Is(err, net.ErrClosed) {
-		t.Errorf("who waits for a closed set gets %v", err)
+		t.Errorf("Wait on a closed set returned %v", err)
 	}
-	light = set.Wake(fd)
-	defer func() { _ = light.Close() }()
+	woken = set.Wake(fd)
+	defer func() { _ = woken.Close() }()
 	for range 2 { // as a socket, then as a file
-		if _, err := set.Keep(light, 1); err == nil {
-			t.Error("a closed set keeps a connection")
+		if _, err := set.Keep(woken, 1); err == nil {
+			t.Error("a closed set parked a connection")
 		}
-		if _, err := light.Write([]byte("x")); err != nil {
-			t.Errorf("a connection that was not kept: %v", err)
+		if _, err := woken.Write([]byte("x")); err != nil {
+			t.Errorf("a connection that was not parked: %v", err)
 		}
-		if _, err := light.SyscallConn(); err != nil {
+		if _, err := woken.SyscallConn(); err != nil {
 			t.Error(err)
 		}
 	}
-	wantBytes(t, light, "x")
+	wantBytes(t, woken, "x")
 }
 
-func TestWithoutDescriptorsNothingIsKept(t *testing.T) {
-	set, client, server := kept(t)
+func TestParkFailsWithoutDescriptors(t *testing.T) {
+	set, client, server := newSocketSet(t)
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
@@ -248,16 +248,16 @@ func TestWithoutDescriptorsNothingIsKept(t *testing.T) {
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &few); err != nil {
 		t.Fatal(err)
 	}
-	_, noKeeping := set.Keep(server, 1)
-	_, noSet := RealNetwork().(SocketKeeper).Sockets()
+	_, parkErr := set.Keep(server, 1)
+	_, setErr := RealNetwork().(SocketKeeper).Sockets()
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
 	}
-	for what, err := range map[string]error{"keep": noKeeping, "set": noSet} {
+	for what, err := range map[string]error{"park": parkErr, "set": setErr} {
 		if !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.EINVAL) {
 			t.Errorf("%s without descriptors: %v", what, err)
 		}
 	}
 	_, _ = client.Write([]byte("hello"))
-	wantBytes(t, server, "hello") // it is as it was
+	wantBytes(t, server, "hello") // the connection is unchanged
 }

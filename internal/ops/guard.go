@@ -13,36 +13,36 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Guard keeps web pages away from an API. Loopback does not: a page runs in the browser of somebody who can reach the API,
-// and has two ways in.
+// Guard protects an API from requests made by web pages. Binding to loopback is not enough, because a page runs in the
+// browser of a user who can reach the API. A page can attack in two ways:
 //
 //   - It sends a request from its own origin. It cannot read the response, but a POST has its effect. Browsers mark such
-//     requests with Sec-Fetch-Site or Origin, and the guard refuses them unless the method is GET, HEAD or OPTIONS. Routes
+//     requests with Sec-Fetch-Site or Origin, and the guard rejects them unless the method is GET, HEAD or OPTIONS. Routes
 //     with these methods must therefore change nothing.
 //   - Its host name is made to resolve to the API's address (DNS rebinding). Now the page has the same origin and can read,
-//     too. The Host header still has its name, so the guard refuses names that it does not know.
+//     too. The Host header still has its name, so the guard rejects unknown names.
 //
 // Names are checked on a listener that is bound to loopback. Any other listener is meant to be reached through names that we
 // cannot know, such as that of a container, so there they are checked only if Hosts or Strict is set.
 type Guard struct {
-	// Hosts are the names that the user allows, beside addresses, localhost and the name of this machine. "*" allows all.
+	// Hosts are the host names allowed in addition to IP addresses, localhost and this machine's name. "*" allows all.
 	Hosts []string
-	// HostsKey says where the user sets Hosts, for the error.
+	// HostsKey names the setting for Hosts, for error messages.
 	HostsKey string
-	// Addrs are the addresses or names that the program listens on or advertises. Their names are known too.
+	// Addrs are the addresses or names that the program listens on or advertises. Their names are allowed too.
 	Addrs []string
 	// Origins are the values of access.control.allow.origin: origins, in which * stands for any text, or regular expressions.
 	Origins []string
 	// Methods are the values of access.control.allow.methods.
 	Methods []string
-	// OriginsKey says where the user sets Origins, for the error. It is empty if the program has no such setting.
+	// OriginsKey names the setting for Origins, for error messages. It is empty if the program has no such setting.
 	OriginsKey string
 	// Strict checks names on every listener, and requires a POST to be application/json, which no HTML form can send.
 	Strict bool
 }
 
-// Guarded is an API behind its guard. A [Listener] serves no other kind, and programs hand out the same value to users who
-// mount the API on a server of their own.
+// Guarded is an API handler wrapped in its guard. A [Listener] only accepts this type, and programs return the same value
+// to users who mount the API on their own server.
 type Guarded struct {
 	guard      Guard
 	hosts      []string
@@ -51,15 +51,15 @@ type Guarded struct {
 	next       http.Handler
 }
 
-// Protect puts an API behind the guard.
+// Protect wraps an API in the guard.
 func (g Guard) Protect(api http.Handler) *Guarded {
-	machine, _ := os.Hostname() // without it there is one name less
+	machine, _ := os.Hostname() // on error, the machine's name is simply not allowed
 	h := &Guarded{guard: g, next: api}
 	for _, host := range slices.Concat(g.Hosts, g.Addrs, []string{"localhost", machine}) {
 		h.hosts = append(h.hosts, hostName(host))
 	}
 	for _, origin := range g.Origins {
-		if pattern, err := originPattern(origin); err == nil { // a malformed one allows nothing, and the refusal names the key
+		if pattern, err := originPattern(origin); err == nil { // a malformed one allows nothing, and the error response names the key
 			h.origins = append(h.origins, pattern)
 		}
 	}
@@ -118,8 +118,8 @@ func isProbe(r *http.Request) bool {
 		slices.Contains([]string{"/health", "/healthz", "/readyz", "/metrics"}, strings.TrimSuffix(r.URL.Path, "/"))
 }
 
-// onLoopback reports whether a request came through a listener that is bound to loopback. A user's own server may not say
-// where it is bound; then the local address of the connection decides.
+// onLoopback reports whether a request came through a listener that is bound to loopback. A user's own server may not
+// expose its bind address, in which case the connection's local address is used.
 func onLoopback(r *http.Request) bool {
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); !ok || !local.IP.IsLoopback() {
 		return false
@@ -140,7 +140,7 @@ func hostName(host string) string {
 	return strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[] "), "."))
 }
 
-// setCORS tells a browser whether the page may read the response, and in a preflight what it may send.
+// setCORS sets the headers that allow a page to read the response and, in a preflight, the methods that it may send.
 func (h *Guarded) setCORS(header http.Header, r *http.Request, allowed bool) {
 	header.Add("Vary", "Origin")
 	switch {
@@ -173,7 +173,7 @@ func (h *Guarded) checkOrigin(r *http.Request, allowed bool) error {
 		}
 		return rest.Errorf(http.StatusForbidden, "cross-origin request from %q refused; %s", r.Header.Get("Origin"), advice)
 	}
-	// Browsers send a POST whatever the preflight says, so a list without it has to be enforced here.
+	// Browsers send a POST regardless of the preflight result, so the method list has to be enforced here.
 	listed := func(method string) bool { return method == "*" || strings.EqualFold(method, r.Method) }
 	if len(h.guard.Methods) > 0 && !slices.ContainsFunc(h.guard.Methods, listed) {
 		return rest.Errorf(http.StatusForbidden, "cross-origin %s refused; to allow it, add it to access.control.allow.methods", r.Method)

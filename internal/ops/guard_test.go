@@ -17,8 +17,8 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// through returns the response of a guarded API that accepts everything.
-func through(g ops.Guard, r *http.Request) *httptest.ResponseRecorder {
+// serveGuarded returns the response of a guarded API that accepts everything.
+func serveGuarded(g ops.Guard, r *http.Request) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
 	g.Protect(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
 	return w
@@ -32,15 +32,15 @@ func TestHostNames(t *testing.T) {
 		guard        ops.Guard
 		bound, local string // of the server and of the connection
 		target       string
-		refused      bool
+		rejected     bool
 	}{
-		{bound: loopback, local: "127.0.0.1", target: "other.example/x", refused: true},
-		{bound: "[::1]:80", local: "::1", target: "other.example/x", refused: true},
-		{bound: "localhost:80", local: "127.0.0.1", target: "other.example/x", refused: true},
-		{bound: "", local: "127.0.0.1", target: "other.example/x", refused: true}, // a user's Serve(listener)
-		{bound: loopback, local: "127.0.0.1", target: "localhost.other.example/x", refused: true},
-		{bound: loopback, local: "127.0.0.1", target: "127.0.0.1.other.example/x", refused: true},
-		{bound: loopback, local: "127.0.0.1", target: "other.example/health/x", refused: true},
+		{bound: loopback, local: "127.0.0.1", target: "other.example/x", rejected: true},
+		{bound: "[::1]:80", local: "::1", target: "other.example/x", rejected: true},
+		{bound: "localhost:80", local: "127.0.0.1", target: "other.example/x", rejected: true},
+		{bound: "", local: "127.0.0.1", target: "other.example/x", rejected: true}, // a user's Serve(listener)
+		{bound: loopback, local: "127.0.0.1", target: "localhost.other.example/x", rejected: true},
+		{bound: loopback, local: "127.0.0.1", target: "127.0.0.1.other.example/x", rejected: true},
+		{bound: loopback, local: "127.0.0.1", target: "other.example/health/x", rejected: true},
 		{bound: loopback, local: "127.0.0.1", target: "other.example/health/"},
 		{bound: loopback, local: "127.0.0.1", target: "LOCALHOST.:80/x"},
 		{bound: loopback, local: "127.0.0.1", target: "[fe80::1%25eth0]:80/x"},
@@ -52,13 +52,13 @@ func TestHostNames(t *testing.T) {
 		{bound: ":80", local: "127.0.0.1", target: "other.example/x"},
 		{bound: "", local: "192.0.2.1", target: "other.example/x"},
 		{guard: ops.Guard{Addrs: []string{"worker-1"}}, bound: all, local: "192.0.2.1", target: "other.example/x"},
-		{guard: ops.Guard{Hosts: []string{"a.example"}}, bound: all, local: "192.0.2.1", target: "other.example/x", refused: true},
-		{guard: ops.Guard{Strict: true}, bound: all, local: "192.0.2.1", target: "other.example/x", refused: true},
+		{guard: ops.Guard{Hosts: []string{"a.example"}}, bound: all, local: "192.0.2.1", target: "other.example/x", rejected: true},
+		{guard: ops.Guard{Strict: true}, bound: all, local: "192.0.2.1", target: "other.example/x", rejected: true},
 	} {
 		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(c.local)})
 		ctx = context.WithValue(ctx, http.ServerContextKey, &http.Server{Addr: c.bound})
-		w := through(c.guard, httptest.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.target, nil))
-		if (w.Code == http.StatusForbidden) != c.refused {
+		w := serveGuarded(c.guard, httptest.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.target, nil))
+		if (w.Code == http.StatusForbidden) != c.rejected {
 			t.Errorf("%+v: %d %s", c, w.Code, w.Body)
 		}
 	}
@@ -97,7 +97,7 @@ func TestAllowedOrigins(t *testing.T) {
 		r.Header.Set("Origin", c.origin)
 		r.Header.Set("Sec-Fetch-Site", "cross-site")
 		guard := ops.Guard{Origins: strings.Fields(c.origins), Methods: strings.Fields(c.methods), OriginsKey: "access.control.allow.origin"}
-		w := through(guard, r)
+		w := serveGuarded(guard, r)
 		h := w.Header()
 		if w.Code != c.status || h.Get("Access-Control-Allow-Origin") != c.allow || h.Get("Access-Control-Allow-Methods") != c.allowMethods {
 			t.Errorf("%+v: %d %v", c, w.Code, h)
@@ -108,7 +108,7 @@ func TestAllowedOrigins(t *testing.T) {
 	}
 }
 
-// TestSlowRoutesOutlastTheTimeouts: a route may wait for minutes, but the request must still arrive in time.
+// TestSlowRoutesOutlastTheTimeouts checks that a route may wait for minutes, but the request must still arrive in time.
 func TestSlowRoutesOutlastTheTimeouts(t *testing.T) {
 	for name, c := range map[string]struct {
 		slow       bool

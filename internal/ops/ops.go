@@ -1,5 +1,5 @@
-// Package ops is the only HTTP server of Weir's programs. It serves /metrics for Prometheus, /healthz while the process
-// works, /readyz once it serves, and the program's API behind a guard against web pages. All listeners have the same timeouts.
+// Package ops is the HTTP server that all of Weir's programs use. It serves /metrics for Prometheus, /healthz for
+// liveness, /readyz for readiness, and the program's API behind a [Guard]. All listeners have the same timeouts.
 package ops
 
 import (
@@ -15,31 +15,31 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Options are what the listener needs.
+// Options configures a Listener.
 type Options struct {
 	Net  env.Network
 	Addr string       // host:port
-	Key  string       // what sets Addr, for errors
-	Log  *slog.Logger // for errors of connections; nil is the standard logger
+	Key  string       // name of the setting for Addr, for error messages
+	Log  *slog.Logger // for connection errors; nil means the standard logger
 	API  *Guarded     // all other paths, nil for none
 
 	// Metrics is nil for an API that has its own routes for metrics and health. The other fields are unused then.
 	Metrics http.Handler
 	Ready   <-chan struct{}
-	Failed  func() error // why the node is not healthy, or nil
-	Full    func() bool  // tells whether the disk is full; nil is never
+	Failed  func() error // returns why the node is unhealthy, or nil
+	Full    func() bool  // reports whether the disk is full; optional
 }
 
-// Listener serves operators.
+// Listener is the HTTP server for metrics, health checks and the API.
 type Listener struct {
 	o      Options
 	listen net.Listener
 }
 
-// New returns a listener that Listen opens.
+// New returns a Listener. Call Listen to bind its port.
 func New(o Options) *Listener { return &Listener{o: o} }
 
-// Listen opens the port, so that a port in use is known before anything else starts.
+// Listen binds the port, so that a conflict is detected before anything else starts.
 func (l *Listener) Listen(ctx context.Context) error {
 	listener, err := l.o.Net.Listen(ctx, l.o.Addr)
 	if err != nil {
@@ -49,10 +49,10 @@ func (l *Listener) Listen(ctx context.Context) error {
 	return nil
 }
 
-// Addr returns where the listener is.
+// Addr returns the bound address.
 func (l *Listener) Addr() net.Addr { return l.listen.Addr() }
 
-// Run serves until ctx ends. Listen must have succeeded.
+// Run serves until ctx is done. Listen must have succeeded.
 func (l *Listener) Run(ctx context.Context) error {
 	server := &http.Server{
 		Addr:    l.Addr().String(), // for the guard
@@ -65,7 +65,7 @@ func (l *Listener) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
 	if err := server.Serve(l.listen); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("listener for operators: %w", err)
+		return fmt.Errorf("HTTP listener: %w", err)
 	}
 	return nil
 }
@@ -96,8 +96,8 @@ func (l *Listener) readyz(w http.ResponseWriter, r *http.Request) {
 	select {
 	case <-l.o.Ready:
 		if l.o.Full != nil && l.o.Full() && l.o.Failed() == nil {
-			// Not a failure: whoever sends clients by this answer would keep away those that read and delete.
-			_, _ = w.Write([]byte("ok, but the disk is full: producers are refused until there is room\n"))
+			// Still ready: otherwise a load balancer would also turn away clients that consume or delete data.
+			_, _ = w.Write([]byte("ok, but the disk is full: produce requests are rejected until space is freed\n"))
 			return
 		}
 		l.healthz(w, r)
@@ -106,5 +106,5 @@ func (l *Listener) readyz(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// Close frees the port of a listener that Run never served.
+// Close releases the port if Run was never called.
 func (l *Listener) Close() error { return l.listen.Close() }

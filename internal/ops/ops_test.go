@@ -23,7 +23,7 @@ func (network) Listen(ctx context.Context, addr string) (net.Listener, error) {
 
 func (network) Dial(context.Context, string) (net.Conn, error) { return nil, errors.ErrUnsupported }
 
-func TestEndpointsFollowTheNode(t *testing.T) {
+func TestEndpointsReflectNodeState(t *testing.T) {
 	ready := make(chan struct{})
 	var failed error
 	full := false
@@ -69,18 +69,17 @@ func TestEndpointsFollowTheNode(t *testing.T) {
 	}
 }
 
-// TestClientsThatStopAreGivenUp: one that sends or reads no further keeps its connection for half a
-// minute, one that asks nothing more for two.
-func TestClientsThatStopAreGivenUp(t *testing.T) {
+// TestStalledClientsTimeOut checks the header, read, write and idle timeouts.
+func TestStalledClientsTimeOut(t *testing.T) {
 	for name, c := range map[string]struct {
 		request string
 		reads   bool
 		after   time.Duration
 	}{
-		"half a header":     {"GET /healthz HTTP/1.1\r\nHost: a", true, 10 * time.Second},
-		"half a body":       {"GET /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nhalf", true, 30 * time.Second},
-		"never reads":       {"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n", false, 30 * time.Second},
-		"asks nothing more": {"GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n", true, 2 * time.Minute},
+		"half a header": {"GET /healthz HTTP/1.1\r\nHost: a", true, 10 * time.Second},
+		"half a body":   {"GET /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nhalf", true, 30 * time.Second},
+		"never reads":   {"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n", false, 30 * time.Second},
+		"idle":          {"GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n", true, 2 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -106,15 +105,15 @@ func TestClientsThatStopAreGivenUp(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer conn.Close()
-				began := time.Now()
+				start := time.Now()
 				_, _ = io.WriteString(conn, c.request)
 				if c.reads {
 					_, _ = io.Copy(io.Discard, conn)
 				} else {
 					<-ended
 				}
-				if took := time.Since(began).Round(time.Second); took != c.after {
-					t.Errorf("given up after %v, want %v", took, c.after)
+				if took := time.Since(start).Round(time.Second); took != c.after {
+					t.Errorf("timed out after %v, want %v", took, c.after)
 				}
 			})
 		})

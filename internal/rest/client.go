@@ -16,18 +16,18 @@ import (
 // ErrURL means that the URL of a [Client] is malformed.
 var ErrURL = errors.New("want http://host:port")
 
-// maxErrorBody is how much is read of a response that reports an error.
+// maxErrorBody limits how much of an error response is read.
 const maxErrorBody = 1 << 20
 
 // Client calls a JSON API.
 type Client struct {
 	// URL is the value of --url. It may have a path, and a user and password for a proxy in front of the server.
 	URL string
-	// Handler serves the requests in this process instead, unless it is nil.
+	// Handler, if set, serves the requests in process instead.
 	Handler http.Handler
 	// Timeout bounds each Call; 0 is no limit.
 	Timeout time.Duration
-	// Name is the kind of server and Advice is what to do if it cannot be reached. Both are for errors.
+	// Name is the kind of server, and Advice is what to do if it is unreachable. Both are used in error messages.
 	Name, Advice string
 }
 
@@ -76,7 +76,7 @@ func (c Client) send(ctx context.Context, method, path string, body any) (*http.
 	}
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("no %s answers at %s: %w; %s", c.Name, c.redacted(), errors.Unwrap(err), c.Advice)
+		return nil, fmt.Errorf("cannot reach the %s at %s: %w; %s", c.Name, c.redacted(), errors.Unwrap(err), c.Advice)
 	}
 	if resp.StatusCode < http.StatusBadRequest {
 		return resp, nil
@@ -87,7 +87,7 @@ func (c Client) send(ctx context.Context, method, path string, body any) (*http.
 		Message string `json:"message"`
 	}
 	if json.Unmarshal(text, &reason) != nil || reason.Message == "" {
-		reason.Message = fmt.Sprintf("%s answers %d %s", c.redacted(), resp.StatusCode, http.StatusText(resp.StatusCode))
+		reason.Message = fmt.Sprintf("%s returned %d %s", c.redacted(), resp.StatusCode, http.StatusText(resp.StatusCode))
 	}
 	return nil, &Error{Status: resp.StatusCode, Text: reason.Message, Body: text}
 }

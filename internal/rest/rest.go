@@ -1,4 +1,4 @@
-// Package rest is what Weir's JSON APIs share: routes, an error with a status, reading and writing bodies, and a client.
+// Package rest holds the code shared by Weir's JSON APIs: routes, errors with a status, body encoding, and a client.
 // Package ops serves and guards them.
 package rest
 
@@ -52,7 +52,7 @@ type Response struct {
 type Style struct {
 	// Fallback is the status of errors that are not an [Error]. The default is 500.
 	Fallback int
-	// MessageOnly leaves error_code out of the bodies of errors.
+	// MessageOnly omits error_code from error bodies.
 	MessageOnly bool
 	// Slow exempts handlers from the server's write timeout, which then starts when the response does.
 	Slow bool
@@ -115,33 +115,50 @@ func Write(w http.ResponseWriter, status int, body any) {
 	w.WriteHeader(status)
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(body) // the client has gone
+	_ = e.Encode(body) // fails only if the client has disconnected
 }
 
 // Buffer reads a body of at most limit bytes into memory, where [Read] finds it later. A handler that waits before it reads
 // calls Buffer first, because the server's read timeout runs meanwhile.
 func Buffer(r *http.Request, limit int64) error {
-	text, err := io.ReadAll(io.LimitReader(cmp.Or(r.Body, io.ReadCloser(http.NoBody)), limit+1))
+	text, err := readBody(r, limit)
 	if err != nil {
-		return Errorf(http.StatusBadRequest, "read the request body: %v", err)
+		return err
+	}
+	r.Body = bufferedBody{bytes.NewReader(text), text}
+	return nil
+}
+
+// bufferedBody is a request body that [Buffer] has read into memory.
+type bufferedBody struct {
+	*bytes.Reader
+	text []byte
+}
+
+// Close implements io.Closer.
+func (bufferedBody) Close() error { return nil }
+
+// readBody consumes a body of at most limit bytes. It does not copy a body that is already buffered.
+func readBody(r *http.Request, limit int64) (text []byte, err error) {
+	if body, ok := r.Body.(bufferedBody); ok {
+		text, r.Body = body.text[len(body.text)-body.Len():], http.NoBody
+	} else if text, err = io.ReadAll(io.LimitReader(cmp.Or(r.Body, io.ReadCloser(http.NoBody)), limit+1)); err != nil {
+		return nil, Errorf(http.StatusBadRequest, "read the request body: %v", err)
 	}
 	if int64(len(text)) > limit {
-		return Errorf(http.StatusRequestEntityTooLarge, "the request has more than %d bytes", limit)
+		return nil, Errorf(http.StatusRequestEntityTooLarge, "the request body is larger than %d bytes", limit)
 	}
-	r.Body = io.NopCloser(bytes.NewReader(text))
-	return nil
+	return text, nil
 }
 
 // Read decodes a JSON body of at most limit bytes, whatever its content type. Numbers keep all their digits. An unknown field
 // is an error, since it is usually a misspelled one.
 func Read(r *http.Request, limit int64, into any) error {
-	if err := Buffer(r, limit); err != nil {
+	text, err := readBody(r, limit)
+	if err != nil {
 		return err
 	}
-	text, err := io.ReadAll(r.Body)
-	if err == nil {
-		text, err = textfile.UTF8(text) // curl sends a file as the editor saved it
-	}
+	text, err = textfile.UTF8(text) // curl sends a file as the editor saved it
 	if err != nil {
 		return Errorf(http.StatusBadRequest, "the body cannot be read: %v", err)
 	}
@@ -153,7 +170,7 @@ func Read(r *http.Request, limit int64, into any) error {
 		return Errorf(http.StatusBadRequest, "the body has a comment at byte %d, which JSON does not allow; remove it", syntax.Offset)
 	}
 	if err != nil {
-		return Errorf(http.StatusBadRequest, "the body is no JSON that fits: %v", err)
+		return Errorf(http.StatusBadRequest, "invalid request body: %v", err)
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func TestResponses(t *testing.T) {
 	}{
 		{rest.Style{}, "POST", "/echo", `{"Value":9007199254740993}`, 200, `{"Value":9007199254740993}`},
 		{rest.Style{}, "POST", "/echo", `{"Valeu":1}`, 400, `unknown field`},
-		{rest.Style{}, "POST", "/echo", strings.Repeat(" ", 41), 413, `more than 40 bytes`},
+		{rest.Style{}, "POST", "/echo", strings.Repeat(" ", 41), 413, `larger than 40 bytes`},
 		{rest.Style{}, "GET", "/broken", "", 500, `{"error_code":500,"message":"why"}`},
 		{rest.Style{Fallback: 503}, "GET", "/broken", "", 503, `{"error_code":503,"message":"why"}`},
 		{rest.Style{MessageOnly: true}, "GET", "/wrapped", "", 409, `{"message":"a: b"}`},
@@ -67,7 +67,7 @@ func TestClient(t *testing.T) {
 			}
 		}
 		for path, want := range map[string]rest.Error{
-			"/wrapped": {Status: 409, Text: "a: b"}, "/none": {Status: 404, Text: "answers 404 Not Found"},
+			"/wrapped": {Status: 409, Text: "a: b"}, "/none": {Status: 404, Text: "returned 404 Not Found"},
 		} {
 			_, err := client.Call(t.Context(), "GET", path, nil, nil)
 			if e, ok := errors.AsType[*rest.Error](err); !ok || e.Status != want.Status || !strings.HasSuffix(e.Text, want.Text) {
@@ -85,7 +85,7 @@ func TestClient(t *testing.T) {
 	gone := rest.Client{URL: strings.Replace(server.URL, "//", "//me:secret@", 1), Name: "shop", Advice: "open it"}
 	_, err := gone.Call(t.Context(), "GET", "/", nil, nil)
 	text := fmt.Sprint(err)
-	if !strings.HasPrefix(text, "no shop answers") || !strings.HasSuffix(text, "; open it") || strings.Contains(text, "secret") {
+	if !strings.HasPrefix(text, "cannot reach the shop") || !strings.HasSuffix(text, "; open it") || strings.Contains(text, "secret") {
 		t.Errorf("without a server: %v", err)
 	}
 }

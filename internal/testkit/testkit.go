@@ -1,5 +1,5 @@
-// Package testkit holds what keeps the tests of all packages fast: sizes, parallelism and directories in memory.
-// It imports no broker, so any test can use it without a longer link.
+// Package testkit has helpers that keep tests fast: test sizes, parallelism and in-memory directories. It does not import
+// the broker, so any test can use it without increasing its link time.
 package testkit
 
 import (
@@ -13,9 +13,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Full reports whether tests run in their full sizes, which TEST_FULL=1 asks for. It is a variable and not a flag,
-// because go test ./... fails in every package that does not define a flag it is given.
-// Its name does not begin with WEIR_, which a broker would take for a setting.
+// Full reports whether TEST_FULL=1 requests full-size tests. It is an environment variable because go test ./... fails
+// in every package that does not define a given flag. It has no WEIR_ prefix because a broker would read it as a setting.
 func Full() bool { return os.Getenv("TEST_FULL") == "1" }
 
 // Size returns short under -short, else full if [Full], else normal.
@@ -29,15 +28,15 @@ func Size[T any](short, normal, full T) T {
 	return normal
 }
 
-// Overlap lets up to 12 parallel tests run at once, unless -parallel is given. The default is one for each core, which
-// leaves a small machine idle while tests wait for timeouts and rebalances. Call it in TestMain.
+// Overlap raises test parallelism to 12, unless -parallel is given. The default of one test per core leaves a small
+// machine idle while tests wait for timeouts and rebalances. Call it in TestMain.
 func Overlap() {
 	flag.Parse()
 	setDefault("test.parallel", "12")
 }
 
-// FewerChecks makes rapid try 25 cases of each property in place of 100, for packages where a case opens a database.
-// It does nothing in the full size, under -short (where rapid tries 20), or if a number is given. Call it in TestMain.
+// FewerChecks makes rapid try 25 cases of each property instead of 100, for packages where a case opens a database.
+// It does nothing in full-size runs, under -short (where rapid tries 20), or if a number is given. Call it in TestMain.
 func FewerChecks() {
 	flag.Parse()
 	if !Full() && !testing.Short() && os.Getenv("RAPID_CHECKS") == "" {
@@ -45,7 +44,7 @@ func FewerChecks() {
 	}
 }
 
-// ShortFlags gives flags other defaults under -short. Call it in TestMain.
+// ShortFlags overrides flag defaults under -short. Call it in TestMain.
 func ShortFlags(defaults map[string]string) {
 	flag.Parse()
 	if !testing.Short() {
@@ -68,14 +67,14 @@ func setDefault(name, value string) {
 	}
 }
 
-// MemDir is t.TempDir on a file system in memory, where a sync costs nothing. It falls back to t.TempDir if the machine
-// has none, or only a small one as containers do.
+// MemDir is like t.TempDir, but uses an in-memory file system, where fsync is free. It falls back to t.TempDir if there
+// is none or it is too small, as in containers.
 func MemDir(tb testing.TB) string {
 	tb.Helper()
 	return dirIn(tb, "/dev/shm", 1<<30)
 }
 
-// dirIn returns a temporary directory in parent if that has so many bytes free, and else tb.TempDir.
+// dirIn returns a temporary directory in parent if that has minFree bytes free, and tb.TempDir otherwise.
 func dirIn(tb testing.TB, parent string, minFree int64) string {
 	tb.Helper()
 	dir := filepath.Join(parent, "weir-"+rand.Text())

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestTheVariableChoosesTheSize(t *testing.T) {
+func TestEnvVariableSelectsSize(t *testing.T) {
 	for value, want := range map[string]string{"": "normal", "0": "normal", "1": "full"} {
 		t.Setenv("TEST_FULL", value)
 		if testing.Short() {
@@ -21,7 +21,7 @@ func TestTheVariableChoosesTheSize(t *testing.T) {
 	}
 }
 
-func TestAFlagThatIsGivenBeatsTheDefault(t *testing.T) {
+func TestExplicitFlagOverridesDefault(t *testing.T) {
 	original := flag.CommandLine
 	defer func() { flag.CommandLine = original }()
 	flag.CommandLine = flag.NewFlagSet("", flag.PanicOnError)
@@ -36,7 +36,7 @@ func TestAFlagThatIsGivenBeatsTheDefault(t *testing.T) {
 	}
 }
 
-func TestADirectoryNeedsFreeSpaceAndEndsWithItsTest(t *testing.T) {
+func TestMemDirRequiresFreeSpaceAndIsRemoved(t *testing.T) {
 	parent := t.TempDir()
 	for name, c := range map[string]struct {
 		parent  string

@@ -7,8 +7,8 @@ import (
 	"github.com/magiconair/properties"
 )
 
-// Properties reads the text of a Java properties file; name is for errors. ${} is not expanded; the
-// last of two lines with one key counts, as in Java.
+// Properties parses a Java properties file. name is used in error messages. ${} is not expanded. If a key is repeated,
+// the last value wins, as in Java.
 func Properties(name string, text []byte) (map[string]string, error) {
 	text, err := Normalize(text)
 	if err != nil {

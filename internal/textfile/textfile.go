@@ -1,5 +1,5 @@
-// Package textfile deals with what editors add to the files of users: byte order marks, UTF-16, CRLF and blank lines at the
-// end. Every reader of such a file uses it, so that all of them accept the same files and refuse the rest in the same words.
+// Package textfile handles what editors add to users' files: byte order marks, UTF-16, CRLF and trailing blank lines. All
+// readers of such files use it, so that they accept the same files and reject the rest with the same messages.
 package textfile
 
 import (
@@ -62,7 +62,7 @@ func UTF8(text []byte) ([]byte, error) {
 // TrimBOM removes a UTF-8 byte order mark. Any line can begin with one, because files are concatenated.
 func TrimBOM(line []byte) []byte { return bytes.TrimPrefix(line, []byte(bom)) }
 
-// Normalize is [UTF8] for files whose line ends carry no meaning: CRLF becomes LF, and no line begins with a byte order mark.
+// Normalize is [UTF8] for files whose line endings carry no meaning: CRLF becomes LF, and no line begins with a byte order mark.
 func Normalize(text []byte) ([]byte, error) {
 	text, err := UTF8(text)
 	if err != nil {
@@ -72,7 +72,7 @@ func Normalize(text []byte) ([]byte, error) {
 	return bytes.ReplaceAll(text, []byte("\n"+bom), []byte("\n")), nil
 }
 
-// Certificates normalizes a file of certificates or keys if it is PEM, whose decoder skips a block behind a byte order mark.
+// Certificates normalizes a file of certificates or keys if it is PEM, whose decoder skips a block after a byte order mark.
 // Binary formats are returned as they are.
 func Certificates(raw []byte) ([]byte, error) {
 	if bytes.Contains(bytes.ReplaceAll(raw, []byte{0}, nil), []byte(pemMarker)) { // also finds the marker in UTF-16
@@ -96,10 +96,10 @@ func CheckCertificates(read func(name string) ([]byte, error), names ...string) 
 	return nil
 }
 
-// IsBlank reports whether text has only spaces, tabs and line ends.
+// IsBlank reports whether text has only spaces, tabs and line endings.
 func IsBlank(text []byte) bool { return len(bytes.Trim(text, " \t\r\n")) == 0 }
 
-// TrimEnd removes the blank lines at the end of text, and the line end before them. Text that is all blank stays.
+// TrimEnd removes trailing blank lines and the line ending before them. Entirely blank text is returned unchanged.
 func TrimEnd(text []byte) []byte {
 	content := len(bytes.TrimRight(text, " \t\r\n"))
 	if i := bytes.IndexAny(text[content:], "\r\n"); i >= 0 && content > 0 {
@@ -114,8 +114,8 @@ func EndsWithBlankLine(text []byte) bool {
 	return len(rest) > 0
 }
 
-// RecordValue returns the value of a record that a user saved as a file, and warnings for that user. Any byte may be meant, so
-// only the byte order mark of UTF-8 text is removed.
+// RecordValue returns the record value that a user saved as a file, and warnings for that user. Any byte may be
+// intentional, so only the byte order mark of UTF-8 text is removed.
 func RecordValue(raw []byte) (value []byte, warnings []string) {
 	if _, err := UTF8(raw); err != nil {
 		return raw, []string{"the bytes are used as they are, but " + err.Error()}

@@ -59,7 +59,7 @@ func TestRecordValue(t *testing.T) {
 	}
 }
 
-func TestPropertiesKnowHowWindowsSavesText(t *testing.T) {
+func TestPropertiesHandleWindowsEncodings(t *testing.T) {
 	values, err := textfile.Properties("f", []byte("\xef\xbb\xbfnode.id=1\r\nbroker.id=2\r\n"))
 	if err != nil || values["node.id"] != "1" || values["broker.id"] != "2" {
 		t.Errorf("UTF-8 with a byte order mark: %v, %v", values, err)
@@ -75,10 +75,10 @@ func TestPropertiesKnowHowWindowsSavesText(t *testing.T) {
 	}
 }
 
-func TestPropertiesRefuseBinaryAndBadEscapes(t *testing.T) {
+func TestPropertiesRejectBinaryAndBadEscapes(t *testing.T) {
 	for _, text := range []string{"a=\x00b", "a=\\u12"} {
 		if _, err := textfile.Properties("f", []byte(text)); err == nil {
-			t.Errorf("%q was taken", text)
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }

@@ -73,8 +73,8 @@ func TestCommands(t *testing.T) {
 		{line: "show page", wantErr: "is not a delay service"},
 		{line: "pause", wantOutput: "paused"},
 		{line: "list -n 0", wantErr: "want at least 1", usage: true},
-		{line: "list --url " + server.URL + "/broken", wantErr: "answers 502"},
-		{line: "show --url " + server.URL + "/broken", wantErr: "answers 502"},
+		{line: "list --url " + server.URL + "/broken", wantErr: "returned 502"},
+		{line: "show --url " + server.URL + "/broken", wantErr: "returned 502"},
 		{line: "topics create delay-soon", wantErr: "is not a valid tier name", usage: true},
 		{line: "topics create -b " + closed, wantErr: "no broker responds"},
 	} {
