@@ -1,6 +1,6 @@
-// Package deadletter finds the records that could not be handled, mends them and sends them again: as
-// an API, and as a page in the browser. It reads the dead letters of Weir, Kafka Connect, Kafka
-// Streams, Spring and share groups, from Weir or any other Kafka.
+// Package deadletter lists, edits and replays dead letters, the records that an application failed to process. It
+// serves a REST API and a web page. It reads the dead letters of Weir, Kafka Connect, Kafka Streams, Spring and share
+// groups, from Weir or any other Kafka cluster.
 //
 //	s, err := deadletter.New(ctx, deadletter.Config{
 //		Properties: map[string]string{"bootstrap.servers": "127.0.0.1:9092"},
@@ -9,7 +9,7 @@
 //	...
 //	err = s.Run(ctx)
 //
-// What became of each letter is kept in the topic __dlq.state of that Kafka.
+// The status of each dead letter is stored in that cluster's __dlq.state topic.
 package deadletter
 
 import (
@@ -29,41 +29,41 @@ import (
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
-// Config says which letters are served, and where.
+// Config selects the dead letters to serve and the address to listen on.
 type Config struct {
-	// Properties are those of Kafka's clients: bootstrap.servers, which is required, and
-	// security.protocol, sasl.* and ssl.* where a Kafka asks for them.
+	// Properties are Kafka client properties: bootstrap.servers, which is required, and
+	// security.protocol, sasl.* and ssl.* if the cluster needs them.
 	Properties map[string]string
-	// Topics have the letters. Nil means all whose names say so: dlq.billing, orders.DLT, connect-dlq.
+	// Topics are the dead-letter topics. If nil, they are detected by name, such as dlq.billing, orders.DLT or connect-dlq.
 	Topics []string
-	// Listen is the host:port of the page, the API, /metrics, /healthz and /readyz. Empty is for none.
-	// Whoever reaches it can read and change letters.
+	// Listen is the host:port of the web page, the API, /metrics, /healthz and /readyz. If empty, the server does
+	// not listen. Anyone who can connect can read and change dead letters.
 	Listen string
-	// Hosts are the names under which browsers reach it, beside addresses, localhost and the name of
-	// this machine. Requests for other names are refused.
+	// Hosts are the host names that requests may use, in addition to IP addresses, localhost and this
+	// machine's name. Requests for other names are rejected.
 	Hosts []string
-	// Log gets what the server has to say; the default logger if it is nil.
+	// Log is the server's logger. If nil, the default logger is used.
 	Log *slog.Logger
 }
 
-// Server serves the dead letters of a Kafka.
+// Server serves the dead letters of a Kafka cluster.
 type Server struct {
-	desk    *service.Desk
+	service *service.Service
 	handler *ops.Guarded
-	listen  *ops.Listener // nil for none
+	listen  *ops.Listener // nil if Config.Listen is empty
 	ready   chan struct{}
 	log     *slog.Logger
 }
 
 const (
-	// mostLetters is how many letters can be searched at once; older ones can be replayed all the same.
-	mostLetters = 100_000
-	// lookEvery is how old metrics are at most.
-	lookEvery = 5 * time.Second
+	// maxIndexed is the number of dead letters that are indexed for search. Older ones can still be replayed.
+	maxIndexed = 100_000
+	// refreshInterval is how often the index and the metrics are refreshed.
+	refreshInterval = 5 * time.Second
 )
 
-// New makes a server, and begins to listen. Run has to follow: it ends what New began. The context
-// carries values alone.
+// New creates a server and starts listening. The caller must call Run, which releases the server's resources when it
+// returns. Only the values of ctx are used, not its cancellation.
 func New(ctx context.Context, c Config) (*Server, error) {
 	machine := env.Real()
 	cluster, err := kafka.FromProperties(c.Properties, func(name string) ([]byte, error) { return env.ReadFile(machine.FS, name) })
@@ -75,27 +75,28 @@ func New(ctx context.Context, c Config) (*Server, error) {
 		s.log = slog.Default()
 	}
 	cluster.ClientID, cluster.Logger = cmp.Or(cluster.ClientID, "weir-dlq"), s.log
-	if s.desk, err = service.New(ctx, service.Options{Cluster: cluster, Topics: c.Topics, Most: mostLetters, Log: s.log}); err != nil {
+	opts := service.Options{Cluster: cluster, Topics: c.Topics, IndexSize: maxIndexed, Log: s.log}
+	if s.service, err = service.New(ctx, opts); err != nil {
 		return nil, err
 	}
 	guard := ops.Guard{Hosts: c.Hosts, HostsKey: "--host or Config.Hosts", Addrs: []string{c.Listen}, Strict: true}
-	s.handler = guard.Protect((&rest.API{Desk: s.desk}).Handler())
+	s.handler = guard.Protect((&rest.API{Service: s.service}).Handler())
 	if c.Listen == "" {
 		return s, nil
 	}
-	metrics := telemetry.Collector{Metrics: metric.DeadLetters(), Samples: s.desk.Samples}
+	metrics := telemetry.Collector{Metrics: metric.DeadLetters(), Samples: s.service.Samples}
 	s.listen = ops.New(ops.Options{
 		Net: machine.Net, Addr: c.Listen, Key: "listen", Metrics: metrics.Handler(),
 		Ready: s.ready, Failed: func() error { return nil }, API: s.handler, Log: s.log,
 	})
 	if err := s.listen.Listen(context.WithoutCancel(ctx)); err != nil {
-		s.desk.Close()
+		s.service.Close()
 		return nil, err
 	}
 	return s, nil
 }
 
-// URL returns where the page is, "" for nowhere.
+// URL returns the URL of the web page, or "" if the server does not listen.
 func (s *Server) URL() string {
 	if s.listen == nil {
 		return ""
@@ -103,15 +104,15 @@ func (s *Server) URL() string {
 	return "http://" + s.listen.Addr().String()
 }
 
-// Handler returns the page and the API, for a program that serves them itself, while Run runs.
+// Handler returns the web page and the API, for programs with their own HTTP server. It works only while Run is running.
 func (s *Server) Handler() http.Handler { return s.handler }
 
-// Run serves until ctx ends. Replays that run then stop after the records that are on their way, and
-// go on when they are asked for again.
+// Run serves until ctx is done. Running replays then stop after their current transaction, and resume when they are
+// requested again.
 func (s *Server) Run(ctx context.Context) error {
-	defer s.desk.Close()
+	defer s.service.Close()
 	if s.listen == nil {
-		s.desk.Run(ctx, 0)
+		s.service.Run(ctx, 0)
 		return nil
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -123,11 +124,11 @@ func (s *Server) Run(ctx context.Context) error {
 	}()
 	go func() {
 		defer close(s.ready)
-		for ctx.Err() == nil && s.desk.Refresh(ctx) != nil {
+		for ctx.Err() == nil && s.service.Refresh(ctx) != nil {
 			env.Sleep(ctx, env.RealClock(), time.Second) // Refresh reports the error itself
 		}
 	}()
-	s.desk.Run(ctx, lookEvery)
+	s.service.Run(ctx, refreshInterval)
 	<-s.ready
 	if err := <-served; err != nil {
 		return fmt.Errorf("dead letters: %w", err)

@@ -22,16 +22,16 @@ func headersOf(r *kgo.Record) string {
 	return strings.Join(all, " ")
 }
 
-// TestReplayToTheGroup: the group that failed gets the record as it first came, and nobody gets it twice.
+// The group that failed receives the original record, exactly once.
 func TestReplayToTheGroup(t *testing.T) {
-	o := newOffice(t)
-	o.topic("dlq.billing", 2)
-	o.topic("billing.retry", 3)
-	came := time.UnixMilli(1_700_000_000_000)
+	f := newFixture(t)
+	f.createTopic("dlq.billing", 2)
+	f.createTopic("billing.retry", 3)
+	produced := time.UnixMilli(1_700_000_000_000)
 	own := []kgo.RecordHeader{{Key: "trace", Value: []byte("1")}, {Key: "trace", Value: []byte{0xff}}, {Key: "none"}}
-	poison := &kgo.Record{Topic: "orders", Partition: 7, Offset: 42, Timestamp: came, Key: []byte{0, 0xff, 1}, Headers: own}
-	empty := &kgo.Record{Topic: "orders", Partition: 7, Offset: 43, Timestamp: came, Value: []byte{}}
-	o.put(letter(poison, "no such key"), letter(empty, "no value"))
+	poison := &kgo.Record{Topic: "orders", Partition: 7, Offset: 42, Timestamp: produced, Key: []byte{0, 0xff, 1}, Headers: own}
+	empty := &kgo.Record{Topic: "orders", Partition: 7, Offset: 43, Timestamp: produced, Value: []byte{}}
+	f.produce(deadLetter(poison, "no such key"), deadLetter(empty, "no value"))
 
 	var list struct {
 		Total   int
@@ -40,25 +40,25 @@ func TestReplayToTheGroup(t *testing.T) {
 			Key               any
 		}
 	}
-	o.get("/api/letters?text=NO+SUCH", &list)
+	f.get("/api/letters?text=NO+SUCH", &list)
 	if list.Total != 1 || list.Letters[0].State != "open" {
 		t.Fatalf("%+v", list)
 	}
 	id := list.Letters[0].ID
-	var whole struct {
+	var detail struct {
 		Key, Value any
 		Headers    []object
 	}
-	o.get("/api/letters/"+list.Letters[0].Letter, &whole)
-	if diff := cmp.Diff(object{"base64": "AP8B"}, whole.Key); diff != "" || whole.Value != nil || len(whole.Headers) != 3 {
-		t.Errorf("%s %+v", diff, whole)
+	f.get("/api/letters/"+list.Letters[0].Letter, &detail)
+	if diff := cmp.Diff(object{"base64": "AP8B"}, detail.Key); diff != "" || detail.Value != nil || len(detail.Headers) != 3 {
+		t.Errorf("%s %+v", diff, detail)
 	}
 
-	p := o.replay(object{})
+	p := f.replay(object{})
 	if p.State != "done" || p.Sent != 2 || p.Plan.Targets[0].Topic != "billing.retry" {
 		t.Fatalf("%+v", p)
 	}
-	for _, r := range o.records("billing.retry") {
+	for _, r := range f.records("billing.retry") {
 		switch {
 		case r.Key == nil && r.Value != nil && len(r.Value) == 0:
 		case string(r.Key) != string(poison.Key) || r.Value != nil || time.Since(r.Timestamp) > time.Minute:
@@ -71,74 +71,74 @@ func TestReplayToTheGroup(t *testing.T) {
 			}
 		}
 	}
-	if p := o.replay(object{}); p.Sent != 0 || p.Plan.Letters != 0 {
-		t.Errorf("again: %+v", p)
+	if p := f.replay(object{}); p.Sent != 0 || p.Plan.Letters != 0 {
+		t.Errorf("second replay: %+v", p)
 	}
-	if n := len(o.records("billing.retry")); n != 2 {
+	if n := len(f.records("billing.retry")); n != 2 {
 		t.Errorf("%d records", n)
 	}
-	o.get("/api/letters?state=replayed", &list)
+	f.get("/api/letters?state=replayed", &list)
 	if list.Total != 2 {
 		t.Errorf("%+v", list)
 	}
 }
 
-func (o *office) many(n int) {
-	o.t.Helper()
-	o.topic("dlq.billing", 3)
-	o.topic("billing.retry", 2)
+func (f *fixture) seedDeadLetters(n int) {
+	f.t.Helper()
+	f.createTopic("dlq.billing", 3)
+	f.createTopic("billing.retry", 2)
 	letters := make([]*kgo.Record, n)
 	for i := range letters {
-		letters[i] = letter(&kgo.Record{Topic: "orders", Key: fmt.Append(nil, i%50), Value: fmt.Append(nil, i)}, "boom")
+		letters[i] = deadLetter(&kgo.Record{Topic: "orders", Key: fmt.Append(nil, i%50), Value: fmt.Append(nil, i)}, "boom")
 	}
-	o.put(letters...)
+	f.produce(letters...)
 }
 
-// TestReplaysAtOnce: two processes replay the same letters at the same time, while a third resolves some.
-func TestReplaysAtOnce(t *testing.T) {
-	o := newOffice(t)
-	o.many(4000)
-	other, _ := o.serve()
-	var both sync.WaitGroup
+// Two servers replay the same dead letters concurrently, and each record is sent once.
+func TestConcurrentReplays(t *testing.T) {
+	f := newFixture(t)
+	f.seedDeadLetters(4000)
+	other, _ := f.serve()
+	var wg sync.WaitGroup
 	var sent [2]progress
-	for i, h := range []http.Handler{o.handler, other} {
-		both.Go(func() {
+	for i, h := range []http.Handler{f.handler, other} {
+		wg.Go(func() {
 			var err error
-			if sent[i], err = replay(o.ctx, h, object{}); err != nil || sent[i].State != "done" {
+			if sent[i], err = replay(f.ctx, h, object{}); err != nil || sent[i].State != "done" {
 				t.Errorf("%v %+v", err, sent[i])
 			}
 		})
 	}
-	both.Wait()
+	wg.Wait()
 	if sent[0].Sent+sent[1].Sent != 4000 {
-		t.Errorf("they say %d and %d, and %d and %d too late", sent[0].Sent, sent[1].Sent, sent[0].Late, sent[1].Late)
+		t.Errorf("the replays sent %d and %d, and skipped %d and %d", sent[0].Sent, sent[1].Sent, sent[0].Late, sent[1].Late)
 	}
-	o.once("billing.retry", 4000)
+	f.wantExactlyOnce("billing.retry", 4000)
 }
 
-// TestReplayGoesOn: a replay that was ended goes on where it was, in the order of each key.
-func TestReplayGoesOn(t *testing.T) {
-	o := newOffice(t)
-	o.many(3000)
+// An interrupted replay resumes where it stopped and preserves the order of each key.
+func TestReplayResumes(t *testing.T) {
+	f := newFixture(t)
+	f.seedDeadLetters(3000)
 	var p progress
-	if status, text := ask(o.handler, http.MethodPost, "/api/replays", object{"rate": 5000}, &p); status != http.StatusOK {
+	if status, text := doRequest(f.handler, http.MethodPost, "/api/replays", object{"rate": 5000}, &p); status != http.StatusOK {
 		t.Fatal(text)
 	}
 	for p.Sent == 0 {
-		o.get("/api/replays/"+p.ID+"?wait_ms=1", &p)
+		f.get("/api/replays/"+p.ID+"?wait_ms=1", &p)
 	}
-	o.stop()
-	if n := len(o.records("billing.retry")); n == 0 || n == 3000 {
-		t.Fatalf("%d records before the end", n)
+	f.stop()
+	if n := len(f.records("billing.retry")); n == 0 || n == 3000 {
+		t.Fatalf("%d records were sent before the server stopped", n)
 	}
-	o.handler, _ = o.serve()
-	rest := o.replay(object{})
-	o.once("billing.retry", 3000)
+	f.handler, _ = f.serve()
+	rest := f.replay(object{})
+	f.wantExactlyOnce("billing.retry", 3000)
 	if rest.Sent == 0 || rest.Sent == 3000 {
 		t.Errorf("%+v", rest)
 	}
 	last := map[string]int{}
-	for _, r := range o.records("billing.retry") {
+	for _, r := range f.records("billing.retry") {
 		n := 0
 		_, _ = fmt.Sscan(string(r.Value), &n)
 		if n < last[string(r.Key)] {
@@ -148,49 +148,49 @@ func TestReplayGoesOn(t *testing.T) {
 	}
 }
 
-// TestToOrigin: all who read a topic see its records again, so they are named first.
-func TestToOrigin(t *testing.T) {
-	o := newOffice(t)
-	o.topic("orders", 4, "retention.ms", "86400000")
-	o.topic("dlq.billing", 1)
+// Every consumer of the origin topic would see the records again, so the replay lists them and requires confirmation.
+func TestReplayToOrigin(t *testing.T) {
+	f := newFixture(t)
+	f.createTopic("orders", 4, "retention.ms", "86400000")
+	f.createTopic("dlq.billing", 1)
 	now := time.Now()
 	young, old := now.Add(-time.Hour).Truncate(time.Millisecond), now.Add(-20*time.Hour)
-	o.put(
-		letter(&kgo.Record{Topic: "orders", Partition: 3, Timestamp: young, Key: []byte("k"), Value: []byte("young")}, "x"),
-		letter(&kgo.Record{Topic: "orders", Partition: 9, Timestamp: old, Key: []byte("k"), Value: []byte("old")}, "x"),
+	f.produce(
+		deadLetter(&kgo.Record{Topic: "orders", Partition: 3, Timestamp: young, Key: []byte("k"), Value: []byte("young")}, "x"),
+		deadLetter(&kgo.Record{Topic: "orders", Partition: 9, Timestamp: old, Key: []byte("k"), Value: []byte("old")}, "x"),
 	)
 	for _, group := range []string{"billing", "shipping"} {
-		cl, err := kgo.NewClient(kgo.SeedBrokers(o.brokers...), kgo.ConsumerGroup(group), kgo.ConsumeTopics("orders"))
+		cl, err := kgo.NewClient(kgo.SeedBrokers(f.brokers...), kgo.ConsumerGroup(group), kgo.ConsumeTopics("orders"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer cl.Close()
-		for groups, err := o.adm.DescribeGroups(o.ctx, group); groups[group].State != "Stable"; groups, err = o.adm.DescribeGroups(o.ctx, group) {
-			if o.ctx.Err() != nil {
+		for groups, err := f.adm.DescribeGroups(f.ctx, group); groups[group].State != "Stable"; groups, err = f.adm.DescribeGroups(f.ctx, group) {
+			if f.ctx.Err() != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	o.refused(http.MethodPost, "/api/replays", object{"to_origin": true}, http.StatusConflict, "read by shipping too, which would see 2 records again")
+	f.wantError(http.MethodPost, "/api/replays", object{"to_origin": true}, http.StatusConflict, "also read by shipping, which would see 2 records again")
 	var plan struct{ Targets []object }
-	o.post("/api/replays", object{"to_origin": true, "dry_run": true}, &plan)
+	f.post("/api/replays", object{"to_origin": true, "dry_run": true}, &plan)
 	want := []object{{"topic": "orders", "letters": 2.0, "readers": []any{"billing", "shipping"}, "others": []any{"shipping"}}}
 	if diff := cmp.Diff(want, plan.Targets); diff != "" {
 		t.Error(diff)
 	}
-	if n := len(o.records("orders")); n != 0 {
-		t.Fatalf("%d records were sent by asking", n)
+	if n := len(f.records("orders")); n != 0 {
+		t.Fatalf("%d records were sent by a dry run", n)
 	}
-	if p := o.replay(object{"to_origin": true, "accept": true}); p.Sent != 2 {
+	if p := f.replay(object{"to_origin": true, "accept": true}); p.Sent != 2 {
 		t.Fatalf("%+v", p)
 	}
-	for _, r := range o.records("orders") {
+	for _, r := range f.records("orders") {
 		switch string(r.Value) {
-		case "young": // where and when it was
+		case "young": // keeps its partition and timestamp
 			if r.Partition != 3 || !r.Timestamp.Equal(young) || strings.Contains(headersOf(r), "dlq.origin") {
 				t.Errorf("%+v", r)
 			}
-		case "old": // its partition is gone, and retention would soon take it
+		case "old": // its partition no longer exists, and retention would soon delete it
 			if r.Partition > 3 || time.Since(r.Timestamp) > time.Minute {
 				t.Errorf("%+v", r)
 			}
@@ -198,92 +198,92 @@ func TestToOrigin(t *testing.T) {
 	}
 }
 
-// TestQuarantine: a record that comes back for the fourth time waits for a person.
+// A record that fails again after three replays is quarantined.
 func TestQuarantine(t *testing.T) {
-	o := newOffice(t)
-	o.topic("dlq.billing", 1)
-	o.topic("billing.retry", 1)
+	f := newFixture(t)
+	f.createTopic("dlq.billing", 1)
+	f.createTopic("billing.retry", 1)
 	r := &kgo.Record{Topic: "orders", Value: []byte("x")}
-	for turn := range 4 {
-		o.put(letter(r, "boom"))
-		p := o.replay(object{})
-		if turn == 3 {
+	for round := range 4 {
+		f.produce(deadLetter(r, "boom"))
+		p := f.replay(object{})
+		if round == 3 {
 			if p.Sent != 0 || p.Plan.Quarantined != 1 {
-				t.Fatalf("turn %d: %+v", turn, p)
+				t.Fatalf("round %d: %+v", round, p)
 			}
 			break
 		}
 		if p.Sent != 1 {
-			t.Fatalf("turn %d: %+v", turn, p)
+			t.Fatalf("round %d: %+v", round, p)
 		}
-		all := o.records("billing.retry")
+		all := f.records("billing.retry")
 		r = all[len(all)-1]
 	}
 	var groups struct {
 		Groups []struct{ Letters, Quarantined int }
 	}
-	o.get("/api/groups", &groups)
+	f.get("/api/groups", &groups)
 	if len(groups.Groups) != 1 || groups.Groups[0].Quarantined != 1 {
 		t.Errorf("%+v", groups)
 	}
-	if p := o.replay(object{"filter": object{"states": []string{"quarantined"}}}); p.Sent != 1 {
-		t.Errorf("a person may send it: %+v", p)
+	if p := f.replay(object{"filter": object{"states": []string{"quarantined"}}}); p.Sent != 1 {
+		t.Errorf("explicit replay from quarantine: %+v", p)
 	}
-	o.refused(http.MethodPost, "/api/replays", object{"filter": object{"states": []string{"replayed"}}}, http.StatusBadRequest, "reopen them first")
-	o.post("/api/states", object{"state": "open", "filter": object{"states": []string{"replayed"}}}, nil)
-	if p := o.replay(object{"limit": 3}); p.Sent != 3 {
+	f.wantError(http.MethodPost, "/api/replays", object{"filter": object{"states": []string{"replayed"}}}, http.StatusBadRequest, "reopen them first")
+	f.post("/api/states", object{"state": "open", "filter": object{"states": []string{"replayed"}}}, nil)
+	if p := f.replay(object{"limit": 3}); p.Sent != 3 {
 		t.Errorf("reopened: %+v", p)
 	}
 }
 
-// TestNowhereToGo: a replay that has no way for all its letters sends none.
-func TestNowhereToGo(t *testing.T) {
-	o := newOffice(t)
-	o.refused(http.MethodGet, "/api/letters?topic=dlq.billing", nil, http.StatusNotFound, "none of the letter topics, which are none")
-	o.topic("dlq.billing", 1)
-	o.put(letter(&kgo.Record{Topic: "orders", Value: []byte("x")}, "boom"))
+// A replay sends nothing unless every dead letter has a valid target.
+func TestReplayWithoutValidTarget(t *testing.T) {
+	f := newFixture(t)
+	f.wantError(http.MethodGet, "/api/letters?topic=dlq.billing", nil, http.StatusNotFound, "not a known dead-letter topic (known: none)")
+	f.createTopic("dlq.billing", 1)
+	f.produce(deadLetter(&kgo.Record{Topic: "orders", Value: []byte("x")}, "boom"))
 	for _, test := range []struct {
 		body   object
 		status int
 		text   string
 	}{
-		{object{}, http.StatusConflict, "a consumer of group billing makes it"},
-		{object{"to_origin": true}, http.StatusConflict, "topic orders, which 1 letters would go to, does not exist"},
+		{object{}, http.StatusConflict, "a consumer of group billing creates it"},
+		{object{"to_origin": true}, http.StatusConflict, "topic orders, the target of 1 dead letters, does not exist"},
 		{object{"to_topic": "other"}, http.StatusConflict, "does not exist"},
-		{object{"to_topic": "other", "to_group": "x"}, http.StatusBadRequest, "name one target"},
+		{object{"to_topic": "other", "to_group": "x"}, http.StatusBadRequest, "specify only one target"},
 		{object{"rate": -1}, http.StatusBadRequest, "0 or more"},
 		{object{"rat": 1}, http.StatusBadRequest, "unknown field"},
 		{object{"filter": object{"letters": []string{"dlq.billing/0/9"}}}, http.StatusNotFound, "does not exist"},
 		{object{"filter": object{"letters": []string{"dlq.billing"}}}, http.StatusBadRequest, "want TOPIC/PARTITION/OFFSET"},
-		{object{"filter": object{"topics": []string{"dlq.shipping"}}}, http.StatusNotFound, "which are dlq.billing"},
+		{object{"filter": object{"topics": []string{"dlq.shipping"}}}, http.StatusNotFound, "known: dlq.billing"},
 	} {
-		o.refused(http.MethodPost, "/api/replays", test.body, test.status, test.text)
+		f.wantError(http.MethodPost, "/api/replays", test.body, test.status, test.text)
 	}
 	var list struct{ Total int }
-	if o.get("/api/letters", &list); list.Total != 1 {
-		t.Error("the letter is gone")
+	if f.get("/api/letters", &list); list.Total != 1 {
+		t.Error("the dead letter is no longer open")
 	}
 }
 
-// TestLargeRecords: a record that a topic does not take stays a letter, and the others go.
+// A record that the target topic rejects remains a dead letter, and the others are replayed.
 func TestLargeRecords(t *testing.T) {
-	o := newOffice(t)
-	o.topic("dlq.billing", 1, "max.message.bytes", "3000000")
-	o.topic("billing.retry", 1)
-	large := letter(&kgo.Record{Topic: "orders", Value: []byte(strings.Repeat("x", 1_200_000))}, strings.Repeat("long ", 1000))
+	f := newFixture(t)
+	f.createTopic("dlq.billing", 1, "max.message.bytes", "3000000")
+	f.createTopic("billing.retry", 1)
+	large := deadLetter(&kgo.Record{Topic: "orders", Value: []byte(strings.Repeat("x", 1_200_000))}, strings.Repeat("long ", 1000))
 	large.Headers = append(large.Headers, kgo.RecordHeader{Key: "dlq.error.stack", Value: []byte(strings.Repeat("s", 8<<10))})
-	o.put(letter(&kgo.Record{Topic: "orders", Value: []byte("a")}, "x"), large, letter(&kgo.Record{Topic: "orders", Value: []byte("b")}, "x"))
-	p := o.replay(object{})
+	f.produce(deadLetter(&kgo.Record{Topic: "orders", Value: []byte("a")}, "x"), large, deadLetter(&kgo.Record{Topic: "orders", Value: []byte("b")}, "x"))
+	p := f.replay(object{})
 	if p.State != "done" || p.Sent != 2 || p.Refused != 1 || len(p.Refusals) != 1 || !strings.Contains(p.Refusals[0].Error, "max.message.bytes") {
 		t.Fatalf("%+v", p)
 	}
-	o.once("billing.retry", 2)
-	o.topic("wide", 1, "max.message.bytes", "3000000")
-	if p := o.replay(object{"to_topic": "wide"}); p.Sent != 1 {
+	f.wantExactlyOnce("billing.retry", 2)
+	f.createTopic("wide", 1, "max.message.bytes", "3000000")
+	if p := f.replay(object{"to_topic": "wide"}); p.Sent != 1 {
 		t.Errorf("%+v", p)
 	}
 
-	if all := o.records("wide"); len(all) != 1 || !slices.Equal(all[0].Value, large.Value) {
+	if all := f.records("wide"); len(all) != 1 || !slices.Equal(all[0].Value, large.Value) {
 		t.Errorf("%d records", len(all))
 	}
 }

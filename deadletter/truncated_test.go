@@ -7,42 +7,42 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-func TestATruncatedLetterIsReplayedOnlyWhenItIsWholeAgain(t *testing.T) {
-	o := newOffice(t)
-	o.topic("dlq.billing", 1)
-	o.topic("billing.retry", 1)
-	cut := letter(&kgo.Record{Topic: "orders", Value: []byte("the sta")}, "too large")
-	cut.Headers = append(cut.Headers, kgo.RecordHeader{Key: "dlq.truncated", Value: []byte("value")})
-	o.put(cut, letter(&kgo.Record{Topic: "orders", Value: []byte("small")}, "wrong"))
-	if p := o.replay(object{}); p.Sent != 1 {
+func TestTruncatedRecordIsReplayedOnlyAfterEdit(t *testing.T) {
+	f := newFixture(t)
+	f.createTopic("dlq.billing", 1)
+	f.createTopic("billing.retry", 1)
+	truncated := deadLetter(&kgo.Record{Topic: "orders", Value: []byte("the sta")}, "too large")
+	truncated.Headers = append(truncated.Headers, kgo.RecordHeader{Key: "dlq.truncated", Value: []byte("value")})
+	f.produce(truncated, deadLetter(&kgo.Record{Topic: "orders", Value: []byte("small")}, "wrong"))
+	if p := f.replay(object{}); p.Sent != 1 {
 		t.Fatalf("%+v", p)
 	}
-	o.refused("POST", "/api/replays", object{"filter": object{"states": []string{"quarantined"}}}, http.StatusConflict, "truncated: value")
-	o.post("/api/letters/dlq.billing/0/0", object{"value": "the start and the rest"}, &object{})
-	if p := o.replay(object{}); p.Sent != 1 {
+	f.wantError("POST", "/api/replays", object{"filter": object{"states": []string{"quarantined"}}}, http.StatusConflict, "truncated: value")
+	f.post("/api/letters/dlq.billing/0/0", object{"value": "the start and the rest"}, &object{})
+	if p := f.replay(object{}); p.Sent != 1 {
 		t.Fatalf("%+v", p)
 	}
-	if got := o.records("billing.retry"); len(got) != 2 || string(got[1].Value) != "the start and the rest" {
+	if got := f.records("billing.retry"); len(got) != 2 || string(got[1].Value) != "the start and the rest" {
 		t.Errorf("%v", got)
 	}
 }
 
-func TestARefusedResultIsReplayedOnlyToAnotherTopic(t *testing.T) {
-	o := newOffice(t)
+func TestRejectedOutputIsReplayedOnlyToAnotherTopic(t *testing.T) {
+	f := newFixture(t)
 	for _, topic := range []string{"dlq.billing", "billing.retry", "orders", "totals"} {
-		o.topic(topic, 1)
+		f.createTopic(topic, 1)
 	}
-	result := letter(&kgo.Record{Topic: "orders", Value: []byte("42")}, "refused by totals")
+	result := deadLetter(&kgo.Record{Topic: "orders", Value: []byte("42")}, "rejected by totals")
 	result.Headers = append(result.Headers, kgo.RecordHeader{Key: "dlq.truncated", Value: []byte("input")})
-	o.put(result)
-	held := object{"states": []string{"quarantined"}}
-	for _, r := range []object{{"filter": held}, {"filter": held, "to_origin": true}, {"filter": held, "to_topic": "orders"}} {
-		o.refused("POST", "/api/replays", r, http.StatusConflict, "--to-topic")
+	f.produce(result)
+	quarantined := object{"states": []string{"quarantined"}}
+	for _, r := range []object{{"filter": quarantined}, {"filter": quarantined, "to_origin": true}, {"filter": quarantined, "to_topic": "orders"}} {
+		f.wantError("POST", "/api/replays", r, http.StatusConflict, "--to-topic")
 	}
-	if p := o.replay(object{"filter": held, "to_topic": "totals"}); p.Sent != 1 {
+	if p := f.replay(object{"filter": quarantined, "to_topic": "totals"}); p.Sent != 1 {
 		t.Fatalf("%+v", p)
 	}
-	if got := o.records("totals"); len(got) != 1 || string(got[0].Value) != "42" {
+	if got := f.records("totals"); len(got) != 1 || string(got[0].Value) != "42" {
 		t.Errorf("%v", got)
 	}
 }

@@ -99,7 +99,7 @@ func TestThePage(t *testing.T) {
 	v.shot("1-kinds")
 
 	v.click("#kinds tr") // the largest first
-	v.sees("count", "20 letters")
+	v.sees("count", "20 dead letters")
 	v.click("#letters tr")
 	v.do(chromedp.WaitVisible("#l-value"))
 	v.shot("2-letter")
@@ -115,7 +115,7 @@ func TestThePage(t *testing.T) {
 	v.sees("s-plan", "Done: 1 of 1 record sent")
 	v.click("#s-close")
 
-	v.sees("count", "19 letters")
+	v.sees("count", "19 dead letters")
 	v.click("#replay")
 	v.sees("s-plan", "19 records to billing.retry")
 	v.shot("3-plan")

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Dialect is a set of header names.
+// Dialect is the set of dead-letter headers that one system writes.
 type Dialect int
 
 // The dialects.
@@ -43,18 +43,18 @@ func (d Dialect) String() string {
 	}
 }
 
-// column is one header of a dialect and the field that it holds.
-type column struct {
+// headerSpec maps one header of a dialect to a DeadLetter field.
+type headerSpec struct {
 	name   string
 	field  func(*DeadLetter) any // *string, *int32 or *int64
-	absent int64                 // number that is not written
-	binary bool                  // big endian, as wide as the field; else decimal text
-	first  bool                  // of repeated headers the first counts, not the last
+	absent int64                 // the value that means unset, and is not written
+	binary bool                  // big-endian at the field's width, instead of decimal text
+	first  bool                  // if the header is repeated, use the first instead of the last
 	doc    string                // description for the reference page; Weir dialect only
 }
 
-// write returns the header value of a letter; not ok if it has none.
-func (c *column) write(l *DeadLetter) (value []byte, ok bool) {
+// encode returns the header value for a dead letter, and false if the field is unset.
+func (c *headerSpec) encode(l *DeadLetter) (value []byte, ok bool) {
 	switch f := c.field(l).(type) {
 	case *string:
 		return []byte(*f), *f != ""
@@ -72,23 +72,23 @@ func (c *column) write(l *DeadLetter) (value []byte, ok bool) {
 	return nil, false
 }
 
-// read sets the field to a header value, if that makes sense.
-func (c *column) read(l *DeadLetter, value []byte) {
+// decode sets the field from a header value. It ignores invalid values.
+func (c *headerSpec) decode(l *DeadLetter, value []byte) {
 	switch f := c.field(l).(type) {
 	case *string:
 		*f = string(value)
 	case *int32:
-		if n, ok := c.number(value, 32); ok {
+		if n, ok := c.parseInt(value, 32); ok {
 			*f = int32(n)
 		}
 	case *int64:
-		if n, ok := c.number(value, 64); ok {
+		if n, ok := c.parseInt(value, 64); ok {
 			*f = n
 		}
 	}
 }
 
-func (c *column) number(value []byte, bits int) (int64, bool) {
+func (c *headerSpec) parseInt(value []byte, bits int) (int64, bool) {
 	if !c.binary {
 		n, err := strconv.ParseInt(string(value), 10, bits)
 		return n, err == nil
@@ -119,12 +119,12 @@ func stage(l *DeadLetter) any         { return &l.Stage }
 func task(l *DeadLetter) any          { return &l.Task }
 func operator(l *DeadLetter) any      { return &l.Operator }
 
-// columns returns the headers of a dialect, in the order in which they are
-// written. Where two hold one field, the later one wins.
-func columns(d Dialect) []column {
+// headerSpecs returns the headers of a dialect, in the order in which they are written. If two map to the same field,
+// the later one wins.
+func headerSpecs(d Dialect) []headerSpec {
 	switch d {
 	case Streams:
-		return []column{
+		return []headerSpec{
 			{name: "__streams.errors.exception", field: class},
 			{name: "__streams.errors.stacktrace", field: stack},
 			{name: "__streams.errors.message", field: message},
@@ -133,7 +133,7 @@ func columns(d Dialect) []column {
 			{name: "__streams.errors.offset", field: offset, absent: -1},
 		}
 	case Connect:
-		return []column{
+		return []headerSpec{
 			{name: "__connect.errors.topic", field: topic},
 			{name: "__connect.errors.partition", field: partition, absent: -1},
 			{name: "__connect.errors.offset", field: offset, absent: -1},
@@ -146,7 +146,7 @@ func columns(d Dialect) []column {
 			{name: "__connect.errors.exception.stacktrace", field: stack},
 		}
 	case Share:
-		return []column{
+		return []headerSpec{
 			{name: "__dlq.errors.topic", field: topic},
 			{name: "__dlq.errors.partition", field: partition, absent: -1},
 			{name: "__dlq.errors.offset", field: offset, absent: -1},
@@ -155,29 +155,29 @@ func columns(d Dialect) []column {
 			{name: "__dlq.errors.message", field: message},
 		}
 	case Spring:
-		return springColumns()
+		return springSpecs()
 	case SpringRetry:
-		return springRetryColumns()
+		return springRetrySpecs()
 	case Watermill:
-		return []column{
+		return []headerSpec{
 			{name: "reason_poisoned", field: message},
 			{name: "topic_poisoned", field: topic},
 			{name: "handler_poisoned", field: component},
 			{name: "subscriber_poisoned", field: operator},
 		}
 	case Weir:
-		return weirColumns()
+		return weirSpecs()
 	}
 	return nil
 }
 
-// idHeader is the first header of each letter that Weir writes.
+// idHeader is the first of Weir's headers in each dead letter.
 const idHeader = "dlq.id"
 
 // Docs yields the name and the Markdown description of each header that Weir writes.
 func Docs() iter.Seq2[string, string] {
 	return func(yield func(name, doc string) bool) {
-		for _, c := range weirColumns() {
+		for _, c := range weirSpecs() {
 			if !yield(c.name, c.doc) {
 				return
 			}
@@ -185,8 +185,8 @@ func Docs() iter.Seq2[string, string] {
 	}
 }
 
-func weirColumns() []column {
-	return []column{
+func weirSpecs() []headerSpec {
+	return []headerSpec{
 		{name: idHeader, field: func(l *DeadLetter) any { return &l.ID }, doc: "a UUID that sorts by time"},
 		{name: "dlq.origin.topic", field: topic, doc: "the topic that the record came from"},
 		{name: "dlq.origin.partition", field: partition, absent: -1, doc: "its partition there"},
@@ -231,10 +231,10 @@ func weirColumns() []column {
 	}
 }
 
-// springColumns has the failure of a value behind that of a key, and the error
-// behind its cause.
-func springColumns() []column {
-	return []column{
+// springSpecs is ordered so that a value failure overrides a key failure, and an exception's cause overrides the
+// exception.
+func springSpecs() []headerSpec {
+	return []headerSpec{
 		{name: "kafka_dlt-original-topic", field: topic},
 		{name: "kafka_dlt-original-partition", field: partition, absent: -1, binary: true},
 		{name: "kafka_dlt-original-offset", field: offset, absent: -1, binary: true},
@@ -252,16 +252,16 @@ func springColumns() []column {
 	}
 }
 
-// The headers that both of Spring's dialects have.
+// Headers shared by both Spring dialects.
 const (
 	springGroup    = "kafka_dlt-original-consumer-group"
 	springAttempts = "retry_topic-attempts"
 )
 
-// springRetryColumns are those of springColumns without "dlt-". A record passes several retry topics, and an application may
+// springRetrySpecs are springSpecs without "dlt-". A record passes through several retry topics, and an application may
 // have each of them append its own origin; the first one is the topic that the application subscribed to.
-func springRetryColumns() []column {
-	return []column{
+func springRetrySpecs() []headerSpec {
+	return []headerSpec{
 		{name: "kafka_original-topic", field: topic, first: true},
 		{name: "kafka_original-partition", field: partition, absent: -1, binary: true, first: true},
 		{name: "kafka_original-offset", field: offset, absent: -1, binary: true, first: true},
@@ -279,7 +279,7 @@ func springRetryColumns() []column {
 	}
 }
 
-// ambiguous reports whether a header does not tell which of Spring's dialects a dead letter is in.
+// ambiguous reports whether a header can belong to either Spring dialect.
 func ambiguous(name string) bool {
 	return name == springGroup || strings.HasPrefix(name, "retry_topic-")
 }
@@ -301,8 +301,8 @@ func lastDialect(headers []Header) (d Dialect, ok bool) {
 	return d, ok
 }
 
-// find returns the value of the column's header.
-func (c *column) find(headers []Header) (value []byte, ok bool) {
+// find returns the header's value.
+func (c *headerSpec) find(headers []Header) (value []byte, ok bool) {
 	for _, h := range headers {
 		if h.Key == c.name && (!ok || !c.first) {
 			value, ok = h.Value, true
@@ -311,8 +311,8 @@ func (c *column) find(headers []Header) (value []byte, ok bool) {
 	return value, ok
 }
 
-// dialectOf returns whose header a name is. It is asked for each header of each letter, so it looks
-// into no table.
+// dialectOf returns the dialect that a header name belongs to. It runs for every header of every dead letter, so it
+// uses a switch instead of searching the specs.
 func dialectOf(name string) (Dialect, bool) {
 	switch name {
 	case idHeader, "dlq.origin.topic", "dlq.origin.partition", "dlq.origin.offset",
@@ -333,7 +333,8 @@ func dialectOf(name string) (Dialect, bool) {
 		"__dlq.errors.delivery.count", "__dlq.errors.message":
 		return Share, true
 	case "kafka_dlt-original-topic", "kafka_dlt-original-partition", "kafka_dlt-original-offset", "kafka_dlt-original-timestamp",
-		"kafka_dlt-original-timestamp-type", "kafka_dlt-original-consumer-group", "kafka_dlt-key-exception-fqcn", "kafka_dlt-key-exception-message",
+		"kafka_dlt-original-timestamp-type", "kafka_dlt-original-consumer-group", "kafka_dlt-key-exception-fqcn",
+		"kafka_dlt-key-exception-message",
 		"kafka_dlt-key-exception-stacktrace", "kafka_dlt-exception-fqcn", "kafka_dlt-exception-cause-fqcn", "kafka_dlt-exception-message",
 		"kafka_dlt-exception-stacktrace", springAttempts:
 		return Spring, true

@@ -49,11 +49,11 @@ func TestRetryTopicsAndPoisonQueues(t *testing.T) {
 		if diff := cmp.Diff(own, Original(Edit(all, own, 1, [10]byte{}))); diff != "" {
 			t.Errorf("%s: after an edit: %s", name, diff)
 		}
-		// An application that reads such a topic fails, and gets the headers back with its record.
+		// If a consumer of such a topic fails, these headers are part of its original record.
 		theirs := slices.DeleteFunc(all, func(h Header) bool { return h.Key == springGroup || h.Key == springAttempts })
 		reader := DeadLetter{Origin: Origin{Topic: "orders-dlt"}}
 		if diff := cmp.Diff(theirs, Original(reader.Append(slices.Clip(theirs), Connect))); diff != "" {
-			t.Errorf("%s: in the dead letter of a reader: %s", name, diff)
+			t.Errorf("%s: in the dead letter of a consumer: %s", name, diff)
 		}
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Class returns the type of the error at the end of a chain, which is where it
-// began: "*json.SyntaxError". Where the last one is plain text it is the last that
-// has a type of its own, if one does. Of several causes the last one counts.
+// Class returns the Go type of an error's root cause, such as "*json.SyntaxError". If the root cause is a plain text
+// error, it returns the innermost more specific type, if there is one. For an error with several causes, it follows
+// the last.
 func Class(err error) string {
 	class := ""
 	for ; err != nil; err = cause(err) {
@@ -32,8 +32,8 @@ func plainClass(class string) bool {
 	return false
 }
 
-// Type returns the class for display, or "" if it says nothing about the failure. That includes the unexported types of
-// other packages named errors, such as *errors.fundamental.
+// Type returns the class for display, or "" if it is uninformative. That includes the unexported types of other
+// packages named errors, such as *errors.fundamental.
 func (e Error) Type() string {
 	name, ok := strings.CutPrefix(e.Class, "*errors.")
 	if plainClass(e.Class) || ok && name != "" && name[0] >= 'a' {
@@ -48,7 +48,7 @@ func (e Error) Title() string {
 	return cmp.Or(strings.TrimSpace(line), e.Type(), "no reason given")
 }
 
-// cause returns what an error wraps, nil for nothing.
+// cause returns the error that err wraps, or nil.
 func cause(err error) error {
 	if many, ok := err.(interface{ Unwrap() []error }); ok {
 		causes := many.Unwrap()
@@ -60,16 +60,15 @@ func cause(err error) error {
 	return errors.Unwrap(err)
 }
 
-// Fingerprint is a short hash of what failures of one kind share: the class, the
-// message without its numbers and quoted texts, and the frame that failed.
+// Fingerprint returns a short hash that identifies a kind of failure. It covers the class, the message without
+// numbers and quoted strings, and the top stack frame.
 func Fingerprint(e Error) string {
-	sum := sha256.Sum256([]byte(e.Class + "\n" + normal(e.Message) + "\n" + topFrame(e.Stack)))
+	sum := sha256.Sum256([]byte(e.Class + "\n" + normalize(e.Message) + "\n" + topFrame(e.Stack)))
 	return hex.EncodeToString(sum[:8])
 }
 
-// normal blanks what differs between two messages of one kind: quoted texts, and
-// words with a digit in them.
-func normal(message string) string {
+// normalize masks the variable parts of a message: quoted strings, and words that contain a digit.
+func normalize(message string) string {
 	var b strings.Builder
 	for i := 0; i < len(message); {
 		end := i + 1
@@ -83,7 +82,7 @@ func normal(message string) string {
 			end += closing + 1
 			b.WriteString(`""`)
 		case wordByte(c):
-			for end < len(message) && (wordByte(message[end]) || message[end] == '\'') { // "can't" opens no quote
+			for end < len(message) && (wordByte(message[end]) || message[end] == '\'') { // the apostrophe in "can't" is not a quote
 				end++
 			}
 			if word := message[i:end]; strings.ContainsAny(word, "0123456789") {
@@ -103,10 +102,9 @@ func wordByte(c byte) bool {
 	return c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= 0x80
 }
 
-// topFrame returns the function that failed: in a stack of Go the one that
-// panicked, in one of Java the first.
+// topFrame returns the function that failed: the one that panicked in a Go stack trace, or the first in a Java one.
 func topFrame(stack string) string {
-	if _, after, ok := strings.Cut(stack, "\npanic("); ok { // above it is who printed the stack
+	if _, after, ok := strings.Cut(stack, "\npanic("); ok { // the frames above belong to the recovery handler
 		if _, frames, ok := strings.Cut(after, "\n\t"); ok {
 			stack = frames[strings.IndexByte(frames, '\n')+1:]
 		}

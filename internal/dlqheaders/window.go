@@ -1,37 +1,37 @@
 package dlqheaders
 
-// Window counts the kinds of failures among the last records. Where most records fail for one reason, the
-// reason is not in them, and a topic should not be emptied into the dead letters.
+// Window counts failures by fingerprint over the most recent records. If most records fail for the same reason, the
+// cause is probably not the data, and the caller should stop instead of dead-lettering the whole topic.
 type Window struct {
-	ring  [windowSize]string // the fingerprints, "" for a record that went well
+	ring  [windowSize]string // fingerprints; "" for a success
 	at    int
 	count map[string]int
 	seen  int
 }
 
 const (
-	windowSize = 1000
-	windowFew  = 100 // failures that say nothing yet
+	windowSize  = 1000
+	minFailures = 100 // fewer failures of one kind are not significant
 )
 
-// Pass notes n records that went well.
+// RecordSuccesses records n successfully processed records.
 func (w *Window) Pass(n int) {
 	for range min(n, windowSize) {
 		w.put("")
 	}
 }
 
-// Fail notes a failure by its fingerprint, and returns the share of its kind in percent; 0 while there
-// are few.
+// RecordFailure records a failure and returns the percentage of recent records that have its fingerprint, or 0 if
+// there are too few such failures to be significant.
 func (w *Window) Fail(fingerprint string) int {
 	w.put(fingerprint)
-	if w.count[fingerprint] < windowFew {
+	if w.count[fingerprint] < minFailures {
 		return 0
 	}
 	return w.Share(fingerprint)
 }
 
-// Share returns the share of a kind of failure in percent.
+// Percent returns the percentage of recent records that failed with the given fingerprint.
 func (w *Window) Share(fingerprint string) int {
 	return w.count[fingerprint] * 100 / max(min(w.seen, windowSize), 1)
 }

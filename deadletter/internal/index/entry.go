@@ -7,68 +7,70 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-// Entry is what is known of a letter without its record.
+// Entry is the indexed summary of a dead letter. It does not hold the full record.
 type Entry struct {
-	Place
-	Time    int64 // of the letter's record, in milliseconds
-	Seq     int64 // entries are numbered as they come
+	Location
+	Time    int64 // the record's timestamp, in milliseconds
+	Seq     int64 // sequence number, in order of arrival
 	Dialect string
-	Letter  dlqheaders.DeadLetter // without its stack, and with a short message
+	Letter  dlqheaders.DeadLetter // without the stack trace, and with a truncated message
 	Size    int                   // bytes of key, value and headers
-	Key     string                // its begin, and no text at all maybe
+	Key     string                // possibly truncated, and not necessarily valid UTF-8
 
-	text string // what is searched: key, value and own headers, or where they begin
+	text string // searchable text: the key, value and original headers, possibly truncated
 }
 
-// How much of a letter an index keeps, in bytes.
+// Limits on how much of a dead letter is indexed, in bytes.
 const (
-	keptKey     = 256
-	keptValue   = 1 << 10
-	keptHeaders = 512
-	keptMessage = 300
+	maxKeyBytes     = 256
+	maxValueBytes   = 1 << 10
+	maxHeaderBytes  = 512
+	maxMessageBytes = 300
 )
 
-// Read makes the entry of a record in a letter topic. With whole it can be searched to its end.
-func Read(place Place, time int64, key, value []byte, headers []dlqheaders.Header, whole bool) *Entry {
+// Read returns the entry for a record of a dead-letter topic. If full is set, nothing is truncated.
+func Read(loc Location, time int64, key, value []byte, headers []dlqheaders.Header, full bool) *Entry {
 	l, d, known := dlqheaders.Read(headers)
-	e := &Entry{Place: place, Time: time, Size: len(key) + len(value), Dialect: "none"}
+	e := &Entry{Location: loc, Time: time, Size: len(key) + len(value), Dialect: "none"}
 	if known {
 		e.Dialect = d.String()
 	}
 	if l.Fingerprint == "" {
 		l.Fingerprint = dlqheaders.Fingerprint(l.Error)
 	}
-	for _, name := range []*string{&l.Fingerprint, &l.Error.Class, &l.Component, &l.Group, &l.Origin.Topic, &l.Task, &l.Stage, &l.Operator, &l.ID} {
-		*name = strings.ToValidUTF8(*name, "\uFFFD") // headers are bytes, and metrics and JSON take text alone
+	for _, name := range []*string{
+		&l.Fingerprint, &l.Error.Class, &l.Component, &l.Group, &l.Origin.Topic, &l.Task, &l.Stage, &l.Operator, &l.ID,
+	} {
+		*name = strings.ToValidUTF8(*name, "\uFFFD") // headers are bytes, but metrics and JSON require UTF-8
 	}
-	limit := func(text []byte, most int) []byte {
-		if whole || len(text) <= most {
+	limit := func(text []byte, n int) []byte {
+		if full || len(text) <= n {
 			return text
 		}
-		for i := range utf8.UTFMax { // between two letters, if it is text
-			if utf8.RuneStart(text[most-i]) {
-				return text[:most-i]
+		for i := range utf8.UTFMax { // truncate at a rune boundary, if there is one
+			if utf8.RuneStart(text[n-i]) {
+				return text[:n-i]
 			}
 		}
-		return text[:most]
+		return text[:n]
 	}
-	if !whole {
+	if !full {
 		l.Error.Stack = ""
-		l.Error.Message = shorten(l.Error.Message, keptMessage)
+		l.Error.Message = truncate(l.Error.Message, maxMessageBytes)
 	}
 	e.Letter = l
-	key, value = limit(key, keptKey), limit(value, keptValue)
-	own, room, size := dlqheaders.Original(headers), keptHeaders, len(key)+len(value)+1
+	key, value = limit(key, maxKeyBytes), limit(value, maxValueBytes)
+	own, remaining, size := dlqheaders.Original(headers), maxHeaderBytes, len(key)+len(value)+1
 	for i, h := range own {
 		n := len(h.Key) + len(h.Value) + 2
-		if room -= n; room < 0 && !whole {
+		if remaining -= n; remaining < 0 && !full {
 			own = own[:i]
 			break
 		}
 		size += n
 	}
 	var text strings.Builder
-	text.Grow(size) // there are many, and no room is left over
+	text.Grow(size) // allocate the exact size, since there are many entries
 	text.Write(key)
 	text.WriteByte('\n')
 	text.Write(value)
@@ -84,13 +86,13 @@ func Read(place Place, time int64, key, value []byte, headers []dlqheaders.Heade
 	return e
 }
 
-// shorten cuts a text between two letters.
-func shorten(text string, most int) string {
-	if len(text) <= most {
+// truncate shortens text to at most n bytes, at a rune boundary, and appends an ellipsis.
+func truncate(text string, n int) string {
+	if len(text) <= n {
 		return text
 	}
-	for most > 0 && !utf8.RuneStart(text[most]) {
-		most--
+	for n > 0 && !utf8.RuneStart(text[n]) {
+		n--
 	}
-	return strings.Clone(text[:most]) + "..."
+	return strings.Clone(text[:n]) + "..."
 }

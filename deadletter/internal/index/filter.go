@@ -6,22 +6,22 @@ import (
 	"strings"
 )
 
-// Filter chooses letters. What is empty lets all pass.
+// Filter selects dead letters. An empty field matches everything, except for States.
 type Filter struct {
-	Topics    []string `json:"topics,omitempty"` // of letters
-	Letters   []Place  `json:"letters,omitempty"`
-	Kind      string   `json:"kind,omitempty"`      // a fingerprint, or its begin
-	Group     string   `json:"group,omitempty"`     // that takes the record back
-	Component string   `json:"component,omitempty"` // that failed
-	Origin    string   `json:"origin,omitempty"`    // topic that the record came from
-	Text      string   `json:"text,omitempty"`      // in key, value, headers, names or message; upper and lower case are the same
-	States    []State  `json:"states,omitempty"`    // none are open and quarantined
-	Since     int64    `json:"since_ms,omitempty"`  // when the letter was written
-	Until     int64    `json:"until_ms,omitempty"`
-	After     int64    `json:"after,omitempty"` // the number of the last one that was seen
+	Topics    []string   `json:"topics,omitempty"` // dead-letter topics
+	Letters   []Location `json:"letters,omitempty"`
+	Kind      string     `json:"kind,omitempty"`      // a fingerprint or a prefix of one
+	Group     string     `json:"group,omitempty"`     // the group that receives a replay
+	Component string     `json:"component,omitempty"` // the component that failed
+	Origin    string     `json:"origin,omitempty"`    // the origin topic
+	Text      string     `json:"text,omitempty"`      // case-insensitive; searched in key, value, headers, names and message
+	States    []State    `json:"states,omitempty"`    // empty means open and quarantined
+	Since     int64      `json:"since_ms,omitempty"`  // compared with the dead letter's timestamp
+	Until     int64      `json:"until_ms,omitempty"`
+	After     int64      `json:"after,omitempty"` // the last sequence number that the client has seen
 }
 
-// Check says what is wrong with a filter.
+// Check validates the filter.
 func (f *Filter) Check() error {
 	for _, s := range f.States {
 		if s != All && !slices.Contains(States(), s) {
@@ -29,26 +29,26 @@ func (f *Filter) Check() error {
 		}
 	}
 	if f.Since != 0 && f.Until != 0 && f.Since >= f.Until {
-		return fmt.Errorf("nothing is since %d and until %d", f.Since, f.Until)
+		return fmt.Errorf("empty time range: since %d is not before until %d", f.Since, f.Until)
 	}
 	return nil
 }
 
-// unfinished are the states of letters that somebody has to look at.
+// unfinished reports whether a dead letter in state s still needs attention.
 func unfinished(s State) bool { return s == Open || s == Quarantined }
 
-// wants says that letters in a state are meant.
-func (f *Filter) wants(s State) bool {
+// matchesState reports whether the filter selects state s.
+func (f *Filter) matchesState(s State) bool {
 	if len(f.States) == 0 {
 		return unfinished(s)
 	}
 	return slices.Contains(f.States, s) || s != Purged && slices.Contains(f.States, All)
 }
 
-// Match says that a letter with a fate is meant.
-func (f *Filter) Match(e *Entry, fate *Fate) bool {
+// Match reports whether the filter selects a dead letter with the given status.
+func (f *Filter) Match(e *Entry, status *Status) bool {
 	switch {
-	case !f.wants(fate.State),
+	case !f.matchesState(status.State),
 		len(f.Topics) > 0 && !slices.Contains(f.Topics, e.Topic),
 		e.Seq <= f.After && f.After > 0,
 		f.Since != 0 && e.Time < f.Since, f.Until != 0 && e.Time >= f.Until,
@@ -56,50 +56,50 @@ func (f *Filter) Match(e *Entry, fate *Fate) bool {
 		f.Group != "" && e.Letter.Group != f.Group,
 		f.Component != "" && e.Letter.Component != f.Component,
 		f.Origin != "" && e.Letter.Origin.Topic != f.Origin,
-		len(f.Letters) > 0 && !slices.Contains(f.Letters, e.Place):
+		len(f.Letters) > 0 && !slices.Contains(f.Letters, e.Location):
 		return false
 	}
-	return f.Text == "" || e.has(strings.ToLower(f.Text))
+	return f.Text == "" || e.containsText(strings.ToLower(f.Text))
 }
 
-// has finds a text in small letters.
-func (e *Entry) has(text string) bool {
+// containsText reports whether the entry contains text, which must be lower case.
+func (e *Entry) containsText(text string) bool {
 	l := &e.Letter
 	for _, s := range []string{e.text, l.Error.Message, l.Error.Class, l.Component, l.Operator, l.ID, l.Origin.Topic} {
-		if contains(s, text) {
+		if containsFold(s, text) {
 			return true
 		}
 	}
 	return false
 }
 
-// contains is strings.Contains for which the large letters of ASCII are small ones.
-func contains(s, small string) bool {
-	if small == "" {
+// containsFold is like strings.Contains, but treats the ASCII letters of s as lower case.
+func containsFold(s, substr string) bool {
+	if substr == "" {
 		return true
 	}
-	first, large := small[0], small[0]
+	first, upper := substr[0], substr[0]
 	if first >= 'a' && first <= 'z' {
-		large -= 'a' - 'A'
+		upper -= 'a' - 'A'
 	}
-	for len(s) >= len(small) {
-		i := strings.IndexByte(s, first) // which looks at many bytes at once
+	for len(s) >= len(substr) {
+		i := strings.IndexByte(s, first) // vectorized, so faster than a loop
 		if i < 0 {
 			i = len(s)
 		}
-		if large != first {
-			if j := strings.IndexByte(s[:i], large); j >= 0 {
+		if upper != first {
+			if j := strings.IndexByte(s[:i], upper); j >= 0 {
 				i = j
 			}
 		}
-		if i+len(small) > len(s) {
+		if i+len(substr) > len(s) {
 			return false
 		}
 		n := 1
-		for n < len(small) && lower(s[i+n]) == small[n] {
+		for n < len(substr) && lower(s[i+n]) == substr[n] {
 			n++
 		}
-		if n == len(small) {
+		if n == len(substr) {
 			return true
 		}
 		s = s[i+1:]

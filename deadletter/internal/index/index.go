@@ -6,37 +6,37 @@ import (
 	"strings"
 )
 
-// Index has the newest letters and the fates of all.
+// Index holds the newest dead letters, and the statuses of all dead letters.
 type Index struct {
-	Fates
+	Statuses
 
-	most    int
-	entries []*Entry
-	seq     int64
-	dropped int64
-	texts   map[string]string // that many letters have, each once
+	capacity int
+	entries  []*Entry
+	seq      int64
+	dropped  int64
+	interned map[string]string // strings shared between entries
 }
 
-// mostTexts bounds what is compared to find texts that are the same.
-const mostTexts = 10_000
+// maxInterned bounds the table of interned strings.
+const maxInterned = 10_000
 
-// share makes equal texts one.
-func (x *Index) share(text *string) {
-	same, ok := x.texts[*text]
+// intern replaces a string with an equal one that is already in memory, if there is one.
+func (x *Index) intern(text *string) {
+	same, ok := x.interned[*text]
 	if !ok {
-		if len(x.texts) >= mostTexts {
-			clear(x.texts)
+		if len(x.interned) >= maxInterned {
+			clear(x.interned)
 		}
 		same = *text
-		x.texts[same] = same
+		x.interned[same] = same
 	}
 	*text = same
 }
 
-// New returns an index that keeps at least the newest most letters, and at most a quarter more.
-func New(most int) *Index { return &Index{most: most, texts: map[string]string{}} }
+// New returns an index that keeps at least the newest capacity entries, and at most a quarter more.
+func New(capacity int) *Index { return &Index{capacity: capacity, interned: map[string]string{}} }
 
-// Add takes a letter.
+// Add adds an entry and assigns its sequence number.
 func (x *Index) Add(e *Entry) {
 	x.seq++
 	e.Seq = x.seq
@@ -45,87 +45,87 @@ func (x *Index) Add(e *Entry) {
 		&e.Topic, &l.Origin.Topic, &l.Origin.TimestampType, &l.Component, &l.Task, &l.Stage, &l.Operator, &l.Group,
 		&l.Error.Class, &l.Error.Message, &l.Fingerprint, &l.SchemaID,
 	} {
-		x.share(text)
+		x.intern(text)
 	}
 	x.entries = append(x.entries, e)
-	if len(x.entries) > x.most+x.most/4 {
+	if len(x.entries) > x.capacity+x.capacity/4 {
 		slices.SortStableFunc(x.entries, func(a, b *Entry) int { return cmp.Compare(b.Time, a.Time) })
-		x.dropped += int64(len(x.entries) - x.most)
-		x.entries = slices.Clone(x.entries[:x.most])
+		x.dropped += int64(len(x.entries) - x.capacity)
+		x.entries = slices.Clone(x.entries[:x.capacity])
 	}
 }
 
-// Trim forgets the letters of a partition before its start: they are deleted.
+// Trim removes a partition's entries below its log start offset.
 func (x *Index) Trim(topic string, partition int32, start int64) {
 	x.entries = slices.DeleteFunc(x.entries, func(e *Entry) bool {
 		return e.Offset < start && e.Partition == partition && e.Topic == topic
 	})
 }
 
-// Forget forgets the letters of a topic that is gone.
-func (x *Index) Forget(topic string) {
+// RemoveTopic removes the entries of a deleted topic.
+func (x *Index) RemoveTopic(topic string) {
 	x.entries = slices.DeleteFunc(x.entries, func(e *Entry) bool { return e.Topic == topic })
 }
 
-// Last returns the number of the entry that came last.
+// Last returns the sequence number of the most recently added entry.
 func (x *Index) Last() int64 { return x.seq }
 
-// Dropped returns how many letters were too many to keep.
+// Dropped returns the number of entries that were evicted because the index was full.
 func (x *Index) Dropped() int64 { return x.dropped }
 
-// Found is a letter and its fate.
-type Found struct {
+// Result is a dead letter with its status.
+type Result struct {
 	*Entry
-	Fate Fate
+	Status Status
 }
 
-// Find returns the letters that match, the newest first.
-func (x *Index) Find(f *Filter) []Found {
-	var found []Found
-	x.each(f, func(e *Entry, fate *Fate) { found = append(found, Found{e, *fate}) })
-	slices.SortFunc(found, func(a, b Found) int { return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(b.Seq, a.Seq)) })
+// Find returns the matching dead letters, newest first.
+func (x *Index) Find(f *Filter) []Result {
+	var found []Result
+	x.each(f, func(e *Entry, status *Status) { found = append(found, Result{e, *status}) })
+	slices.SortFunc(found, func(a, b Result) int { return cmp.Or(cmp.Compare(b.Time, a.Time), cmp.Compare(b.Seq, a.Seq)) })
 	return found
 }
 
-func (x *Index) each(f *Filter, do func(*Entry, *Fate)) {
+func (x *Index) each(f *Filter, do func(*Entry, *Status)) {
 	for _, e := range x.entries {
-		if fate := x.Of(e); f.Match(e, &fate) {
-			do(e, &fate)
+		if status := x.StatusOf(e); f.Match(e, &status) {
+			do(e, &status)
 		}
 	}
 }
 
-// Topic is a letter topic.
+// Topic summarizes a dead-letter topic.
 type Topic struct {
 	Name    string        `json:"name"`
 	Letters int           `json:"letters"`
 	States  map[State]int `json:"states"`
-	Kinds   int           `json:"kinds"`      // of failures that are open or in quarantine
-	Oldest  int64         `json:"oldest_ms"`  // of those, 0 for none
-	Newest  int64         `json:"newest_ms"`  // of all
+	Kinds   int           `json:"kinds"`      // failure kinds among open and quarantined dead letters
+	Oldest  int64         `json:"oldest_ms"`  // oldest open or quarantined dead letter; 0 if there is none
+	Newest  int64         `json:"newest_ms"`  // newest dead letter in any state
 	Writers []string      `json:"written_by"` // dialects
 }
 
-// Topics tells of each of the topics, by name.
+// Topics returns a summary of each named topic, sorted by name.
 func (x *Index) Topics(names []string) []Topic {
 	all := make([]Topic, len(names))
 	at, kinds := map[string]int{}, make([]map[string]bool, len(names))
 	for i, name := range names {
 		all[i], at[name], kinds[i] = Topic{Name: name, States: map[State]int{}, Writers: []string{}}, i, map[string]bool{}
 	}
-	x.each(&Filter{States: States()}, func(e *Entry, fate *Fate) {
+	x.each(&Filter{States: States()}, func(e *Entry, status *Status) {
 		i, ok := at[e.Topic]
 		if !ok {
 			return
 		}
 		t := &all[i]
 		t.Letters++
-		t.States[fate.State]++
+		t.States[status.State]++
 		t.Newest = max(t.Newest, e.Time)
 		if !slices.Contains(t.Writers, e.Dialect) {
 			t.Writers = append(t.Writers, e.Dialect)
 		}
-		if !unfinished(fate.State) {
+		if !unfinished(status.State) {
 			return
 		}
 		kinds[i][e.Letter.Fingerprint] = true

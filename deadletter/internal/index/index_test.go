@@ -13,29 +13,29 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-func read(offset, at int64, l dlqheaders.DeadLetter, value string) *Entry {
-	return Read(Place{"dlq.a", 0, offset}, at, []byte("key"), []byte(value), l.Append(nil, dlqheaders.Weir), false)
+func newEntry(offset, at int64, l dlqheaders.DeadLetter, value string) *Entry {
+	return Read(Location{"dlq.a", 0, offset}, at, []byte("key"), []byte(value), l.Append(nil, dlqheaders.Weir), false)
 }
 
-func TestPlaces(t *testing.T) {
-	p := Place{"dlq.a", 3, 42}
-	if got, err := ParsePlace(p.String()); err != nil || got != p {
+func TestParseLocation(t *testing.T) {
+	p := Location{"dlq.a", 3, 42}
+	if got, err := ParseLocation(p.String()); err != nil || got != p {
 		t.Errorf("%v %v", got, err)
 	}
 	for _, bad := range []string{"", "a", "a/1", "a/1/2/3", "/1/2", "a/-1/2", "a/1/x", "a/99999999999/1"} {
-		if _, err := ParsePlace(bad); err == nil {
-			t.Errorf("%s is a place", bad)
+		if _, err := ParseLocation(bad); err == nil {
+			t.Errorf("%q was parsed as a location", bad)
 		}
 	}
 }
 
-// TestLateFates: what was written first does not win because it is read last.
-func TestLateFates(t *testing.T) {
-	var f Fates
-	e := read(1, 7, dlqheaders.DeadLetter{ID: "x"}, "")
+// An older status does not override a newer one, even if it is applied later.
+func TestOlderStatusIsIgnored(t *testing.T) {
+	var f Statuses
+	e := newEntry(1, 7, dlqheaders.DeadLetter{ID: "x"}, "")
 	key := []byte(e.String())
-	fate := func(s State, of int64) []byte {
-		text, err := json.Marshal(Fate{State: s, Of: of})
+	status := func(s State, of int64) []byte {
+		text, err := json.Marshal(Status{State: s, LetterTime: of})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,35 +46,35 @@ func TestLateFates(t *testing.T) {
 		offset int64
 		want   State
 	}{
-		{fate(Replayed, 7), 5, Replayed},
-		{fate(Open, 7), 3, Replayed},
-		{fate(Replayed, 7), 5, Replayed},
-		{fate(Open, 7), 6, Open},
+		{status(Replayed, 7), 5, Replayed},
+		{status(Open, 7), 3, Replayed},
+		{status(Replayed, 7), 5, Replayed},
+		{status(Open, 7), 6, Open},
 		{nil, 4, Open},
-		{fate(Resolved, 8), 9, Open}, // of an earlier letter at this place
+		{status(Resolved, 8), 9, Open}, // belongs to an earlier dead letter at this location
 		{nil, 10, Open},
 	} {
 		if err := f.Apply(key, step.value, step.offset); err != nil {
 			t.Fatal(err)
 		}
-		if got := f.Of(e).State; got != step.want {
+		if got := f.StatusOf(e).State; got != step.want {
 			t.Errorf("after %s at %d: %s, want %s", step.value, step.offset, got, step.want)
 		}
 	}
 	for value, bad := range map[string]string{"{": "dlq.a/0/1", `{"state":"lost"}`: "dlq.a/0/1", "{}": "nowhere"} {
 		if f.Apply([]byte(bad), []byte(value), 11) == nil {
-			t.Errorf("%s %s is a fate", bad, value)
+			t.Errorf("%s %s was accepted as a status", bad, value)
 		}
 	}
 }
 
 func TestFilters(t *testing.T) {
 	l := dlqheaders.DeadLetter{ID: "id-7", Component: "billing", Group: "billing", Fingerprint: "abcd", Origin: dlqheaders.Origin{Topic: "orders"}, Error: dlqheaders.Error{Class: "E", Message: "Bad Price"}}
-	e := read(1, 100, l, "Tea for two")
+	e := newEntry(1, 100, l, "Tea for two")
 	for _, test := range []struct {
-		f    Filter
-		fate State
-		want bool
+		f      Filter
+		status State
+		want   bool
 	}{
 		{Filter{}, Open, true},
 		{Filter{}, Quarantined, true},
@@ -91,40 +91,40 @@ func TestFilters(t *testing.T) {
 		{Filter{Since: 100, Until: 101}, Open, true},
 		{Filter{Since: 101}, Open, false},
 		{Filter{Until: 100}, Open, false},
-		{Filter{Letters: []Place{e.Place}}, Open, true},
-		{Filter{Letters: []Place{{"dlq.a", 0, 2}}}, Open, false},
+		{Filter{Letters: []Location{e.Location}}, Open, true},
+		{Filter{Letters: []Location{{"dlq.a", 0, 2}}}, Open, false},
 		{Filter{Text: "tea FOR"}, Open, true},
 		{Filter{Text: "PRICE"}, Open, true},
 		{Filter{Text: "ID-7"}, Open, true},
 		{Filter{Text: "coffee"}, Open, false},
 	} {
-		if got := test.f.Match(e, &Fate{State: test.fate}); got != test.want {
-			t.Errorf("%+v of a letter that is %s: %v", test.f, test.fate, got)
+		if got := test.f.Match(e, &Status{State: test.status}); got != test.want {
+			t.Errorf("%+v on a dead letter that is %s: %v", test.f, test.status, got)
 		}
 	}
 }
 
-func TestContains(t *testing.T) {
+func TestContainsFold(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s, part := rapid.StringOfN(rapid.RuneFrom([]rune("abAB")), 0, 12, -1).Draw(t, "s"), rapid.StringOfN(rapid.RuneFrom([]rune("abAB")), 0, 4, -1).Draw(t, "part")
-		if got, want := contains(s, strings.ToLower(part)), strings.Contains(strings.ToLower(s), strings.ToLower(part)); got != want {
+		if got, want := containsFold(s, strings.ToLower(part)), strings.Contains(strings.ToLower(s), strings.ToLower(part)); got != want {
 			t.Fatalf("%q in %q: %v", part, s, got)
 		}
 	})
 }
 
-// TestBytesStayText: names come from headers, and a cut value does not end within a letter.
-func TestBytesStayText(t *testing.T) {
-	e := Read(Place{"dlq.a", 0, 0}, 1, []byte(strings.Repeat("é", 200)), []byte("x"), []dlqheaders.Header{{Key: "dlq.component", Value: []byte{0xff}}}, false)
-	if e.Letter.Component != "\uFFFD" || len(e.Key) != keptKey || !strings.HasSuffix(e.Key, "é") {
+// Names from headers are made valid UTF-8, and truncation does not split a rune.
+func TestEntriesAreValidUTF8(t *testing.T) {
+	e := Read(Location{"dlq.a", 0, 0}, 1, []byte(strings.Repeat("é", 200)), []byte("x"), []dlqheaders.Header{{Key: "dlq.component", Value: []byte{0xff}}}, false)
+	if e.Letter.Component != "\uFFFD" || len(e.Key) != maxKeyBytes || !strings.HasSuffix(e.Key, "é") {
 		t.Errorf("%q %d", e.Letter.Component, len(e.Key))
 	}
-	if e = Read(Place{"dlq.a", 0, 0}, 1, []byte("x"+strings.Repeat("é", 200)), nil, nil, false); len(e.Key) != keptKey-1 || e.Dialect != "none" {
+	if e = Read(Location{"dlq.a", 0, 0}, 1, []byte("x"+strings.Repeat("é", 200)), nil, nil, false); len(e.Key) != maxKeyBytes-1 || e.Dialect != "none" {
 		t.Errorf("%d %s", len(e.Key), e.Dialect)
 	}
 }
 
-// TestKinds counts two kinds of failure over time, and knows when each began.
+// TestKinds checks the counts over time and the first-seen times of two kinds of failure.
 func TestKinds(t *testing.T) {
 	x := New(100)
 	for i := range int64(10) {
@@ -133,7 +133,7 @@ func TestKinds(t *testing.T) {
 			l.Error.Class = "F"
 		}
 		l.Seal(i, [10]byte{})
-		x.Add(read(i, 1000*i, l, ""))
+		x.Add(newEntry(i, 1000*i, l, ""))
 	}
 	if err := x.Apply([]byte("dlq.a/0/0"), []byte(`{"state":"resolved","of_ms":0}`), 0); err != nil {
 		t.Fatal(err)
@@ -142,14 +142,14 @@ func TestKinds(t *testing.T) {
 	if got.Kinds != 2 || got.Letters != 9 || got.From != 1000 {
 		t.Fatalf("%+v", got)
 	}
-	if g := got.Groups[0]; g.Class != "E" || g.Letters != 8 || g.Message != "no order 9" || g.Sample.Offset != 9 || g.First != 1000 || g.Last != 9000 || len(g.Components) != 2 || cmp.Diff([]int{3, 2, 3}, g.Over) != "" {
+	if g := got.Groups[0]; g.Class != "E" || g.Letters != 8 || g.Message != "no order 9" || g.Sample.Offset != 9 || g.First != 1000 || g.Last != 9000 || len(g.Components) != 2 || cmp.Diff([]int{3, 2, 3}, g.Buckets) != "" {
 		t.Errorf("%+v", g)
 	}
 	if newest := x.Newest(1); len(newest) != 1 || newest[0].Class != "F" {
 		t.Errorf("%+v", newest)
 	}
 	if all := x.Newest(9); all[1].First != 0 {
-		t.Errorf("a kind is as old as its first letter, also if that is resolved: %+v", all[1])
+		t.Errorf("a resolved dead letter must count toward the first-seen time: %+v", all[1])
 	}
 	topics := x.Topics([]string{"dlq.b", "dlq.a"})
 	if a := topics[0]; a.Name != "dlq.a" || a.Letters != 10 || a.States[Resolved] != 1 || a.Kinds != 2 || a.Oldest != 1000 || a.Newest != 9000 {
@@ -157,52 +157,52 @@ func TestKinds(t *testing.T) {
 	}
 }
 
-// TestTheNewestStay: an index that is full forgets the oldest letters, whenever they came.
-func TestTheNewestStay(t *testing.T) {
+// A full index evicts by timestamp, regardless of the order of arrival.
+func TestFullIndexKeepsNewest(t *testing.T) {
 	x := New(100)
 	for i := range int64(1000) {
-		x.Add(read(i, (i*7919)%1000, dlqheaders.DeadLetter{ID: "x"}, ""))
+		x.Add(newEntry(i, (i*7919)%1000, dlqheaders.DeadLetter{ID: "x"}, ""))
 	}
 	found := x.Find(&Filter{})
 	if len(found) < 100 || len(found) > 125 || x.Dropped()+int64(len(found)) != 1000 {
-		t.Fatalf("%d letters, %d dropped", len(found), x.Dropped())
+		t.Fatalf("%d entries, %d dropped", len(found), x.Dropped())
 	}
 	for i := range 100 {
 		if found[i].Time != int64(999-i) {
-			t.Fatalf("letter %d is of %d", i, found[i].Time)
+			t.Fatalf("entry %d has timestamp %d", i, found[i].Time)
 		}
 	}
 	x.Trim("dlq.a", 0, 1000)
 	if n := len(x.Find(&Filter{})); n != 0 {
-		t.Errorf("%d letters are left", n)
+		t.Errorf("%d entries remain", n)
 	}
 }
 
-// TestAHundredThousand: groups and searches take less than a second.
-func TestAHundredThousand(t *testing.T) {
+// Grouping and searching 100,000 entries takes less than a second.
+func TestLargeIndexIsFast(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it measures time")
+		t.Skip("timing test")
 	}
 	x := New(100_000)
 	value := strings.Repeat("some text of a record, ", 45)
-	began := time.Now()
+	start := time.Now()
 	for i := range int64(100_000) {
 		l := dlqheaders.DeadLetter{ID: "x", Fingerprint: fmt.Sprint(i % 5), Component: "billing", Error: dlqheaders.Error{Class: "E", Message: fmt.Sprint("no order ", i)}}
-		x.Add(read(i, i, l, value+fmt.Sprint(i)))
+		x.Add(newEntry(i, i, l, value+fmt.Sprint(i)))
 	}
-	t.Log("read", time.Since(began))
-	for name, ask := range map[string]func() int{
+	t.Log("read", time.Since(start))
+	for name, query := range map[string]func() int{
 		"groups": func() int { return x.Group(&Filter{}, 60).Kinds - 5 },
 		"search": func() int { return len(x.Find(&Filter{Text: "No Order 77777"})) - 1 },
 		"topics": func() int { return x.Topics([]string{"dlq.a"})[0].Kinds - 5 },
 	} {
 		took := time.Hour
-		for range 3 { // others may use the machine
-			began := time.Now()
-			if off := ask(); off != 0 {
+		for range 3 { // best of three, since the machine may be busy
+			start := time.Now()
+			if off := query(); off != 0 {
 				t.Errorf("%s: off by %d", name, off)
 			}
-			took = min(took, time.Since(began))
+			took = min(took, time.Since(start))
 		}
 		t.Log(name, took)
 		if took > time.Second {

@@ -6,47 +6,47 @@ import (
 	"strings"
 )
 
-// Kind is a kind of failure: all letters with one fingerprint.
+// Kind is a kind of failure: all dead letters with the same fingerprint.
 type Kind struct {
 	Fingerprint string   `json:"fingerprint"`
 	Title       string   `json:"title"`          // for display
-	Type        string   `json:"type,omitempty"` // the class, if it says something
+	Type        string   `json:"type,omitempty"` // the class, if it is informative
 	Class       string   `json:"class"`
-	Message     string   `json:"message"` // of the newest letter
+	Message     string   `json:"message"` // from the newest dead letter
 	Letters     int      `json:"letters"`
 	Quarantined int      `json:"quarantined"`
 	Topics      []string `json:"topics"`
 	Components  []string `json:"components"`
-	Groups      []string `json:"groups"` // that take the records back
+	Groups      []string `json:"groups"` // the groups that receive a replay
 	First       int64    `json:"first_ms"`
 	Last        int64    `json:"last_ms"`
-	Sample      Place    `json:"sample"` // the newest letter
-	Over        []int    `json:"over"`   // letters in each span of time
+	Sample      Location `json:"sample"` // the newest dead letter
+	Buckets     []int    `json:"over"`   // dead letters per time bucket
 }
 
-// Kinds are the kinds of failure among some letters, the largest first.
+// Kinds groups dead letters by kind of failure, largest group first.
 type Kinds struct {
 	Kinds   int    `json:"kinds"`
 	Letters int    `json:"letters"`
-	From    int64  `json:"from_ms"` // where the first span begins
-	Span    int64  `json:"span_ms"` // how long each is
+	From    int64  `json:"from_ms"` // start of the first time bucket
+	Span    int64  `json:"span_ms"` // width of each time bucket
 	Groups  []Kind `json:"groups"`
 }
 
-// mostNames bounds the names that are listed of one kind.
-const mostNames = 20
+// maxNames bounds the topics, components and groups listed for one kind.
+const maxNames = 20
 
-// Group counts the letters that match by kind, and over that many spans of time.
-func (x *Index) Group(f *Filter, spans int) Kinds {
+// Group counts the matching dead letters by kind, over the given number of time buckets.
+func (x *Index) Group(f *Filter, buckets int) Kinds {
 	found := x.Find(f)
 	all := Kinds{Letters: len(found), Groups: []Kind{}}
 	if len(found) == 0 {
 		return all
 	}
 	all.From = found[len(found)-1].Time
-	all.Span = (found[0].Time-all.From)/int64(spans) + 1
+	all.Span = (found[0].Time-all.From)/int64(buckets) + 1
 	at := map[string]int{}
-	for _, e := range found { // the newest first
+	for _, e := range found { // newest first
 		i, ok := at[e.Letter.Fingerprint]
 		if !ok {
 			i = len(all.Groups)
@@ -54,19 +54,20 @@ func (x *Index) Group(f *Filter, spans int) Kinds {
 			all.Groups = append(all.Groups, Kind{
 				Fingerprint: e.Letter.Fingerprint, Class: e.Letter.Error.Class, Message: e.Letter.Error.Message,
 				Title: e.Letter.Error.Title(), Type: e.Letter.Error.Type(),
-				Last: e.Time, Sample: e.Place, Over: make([]int, spans), Topics: []string{}, Components: []string{}, Groups: []string{},
+				Last: e.Time, Sample: e.Location, Buckets: make([]int, buckets), Topics: []string{}, Components: []string{},
+				Groups: []string{},
 			})
 		}
 		k := &all.Groups[i]
 		k.Letters++
-		if e.Fate.State == Quarantined {
+		if e.Status.State == Quarantined {
 			k.Quarantined++
 		}
 		k.First = e.Time
-		k.Over[(e.Time-all.From)/all.Span]++
-		note(&k.Topics, e.Topic)
-		note(&k.Components, e.Letter.Component)
-		note(&k.Groups, e.Letter.Group)
+		k.Buckets[(e.Time-all.From)/all.Span]++
+		addName(&k.Topics, e.Topic)
+		addName(&k.Components, e.Letter.Component)
+		addName(&k.Groups, e.Letter.Group)
 	}
 	all.Kinds = len(all.Groups)
 	slices.SortStableFunc(all.Groups, func(a, b Kind) int {
@@ -75,24 +76,24 @@ func (x *Index) Group(f *Filter, spans int) Kinds {
 	return all
 }
 
-func note(names *[]string, name string) {
-	if name != "" && len(*names) < mostNames && !slices.Contains(*names, name) {
+func addName(names *[]string, name string) {
+	if name != "" && len(*names) < maxNames && !slices.Contains(*names, name) {
 		*names = append(*names, name)
 	}
 }
 
-// Newest returns the kinds of failure that have unfinished letters and began last. What they had
-// before, and is done, counts for their beginning.
-func (x *Index) Newest(most int) []Kind {
+// Newest returns the n most recently first-seen kinds that have unfinished dead letters. Finished dead letters count
+// toward the time at which a kind was first seen.
+func (x *Index) Newest(n int) []Kind {
 	all := map[string]*Kind{}
-	x.each(&Filter{States: States()}, func(e *Entry, fate *Fate) {
+	x.each(&Filter{States: States()}, func(e *Entry, status *Status) {
 		k := all[e.Letter.Fingerprint]
 		if k == nil {
 			k = &Kind{Fingerprint: e.Letter.Fingerprint, Class: e.Letter.Error.Class, First: e.Time}
 			all[k.Fingerprint] = k
 		}
 		k.First = min(k.First, e.Time)
-		if unfinished(fate.State) {
+		if unfinished(status.State) {
 			k.Letters++
 		}
 	})
@@ -105,5 +106,5 @@ func (x *Index) Newest(most int) []Kind {
 	slices.SortFunc(open, func(a, b Kind) int {
 		return cmp.Or(cmp.Compare(b.First, a.First), strings.Compare(a.Fingerprint, b.Fingerprint))
 	})
-	return open[:min(len(open), most)]
+	return open[:min(len(open), n)]
 }

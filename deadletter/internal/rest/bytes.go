@@ -6,29 +6,29 @@ import (
 	"unicode/utf8"
 )
 
-// octets are bytes in JSON: null, a text, or what is none as {"base64": "..."}.
-type octets struct {
+// jsonBytes encodes bytes in JSON as null, as a string if they are valid UTF-8, or else as {"base64": "..."}.
+type jsonBytes struct {
 	b   []byte
-	set bool // it was in the JSON that was read
+	set bool // the field was present in the decoded JSON
 }
 
-type encoded struct {
+type base64JSON struct {
 	Base64 []byte `json:"base64"`
 }
 
 // MarshalJSON implements json.Marshaler.
-func (o octets) MarshalJSON() ([]byte, error) {
+func (o jsonBytes) MarshalJSON() ([]byte, error) {
 	switch {
 	case o.b == nil:
 		return []byte("null"), nil
 	case utf8.Valid(o.b):
 		return json.Marshal(string(o.b))
 	}
-	return json.Marshal(encoded{o.b})
+	return json.Marshal(base64JSON{o.b})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (o *octets) UnmarshalJSON(text []byte) error {
+func (o *jsonBytes) UnmarshalJSON(text []byte) error {
 	o.set, o.b = true, nil
 	var s *string
 	if err := json.Unmarshal(text, &s); err == nil {
@@ -37,9 +37,9 @@ func (o *octets) UnmarshalJSON(text []byte) error {
 		}
 		return nil
 	}
-	var raw encoded
+	var raw base64JSON
 	if err := json.Unmarshal(text, &raw); err != nil || raw.Base64 == nil {
-		return errors.New(`want a text, null, or {"base64": "..."}`)
+		return errors.New(`want a string, null, or {"base64": "..."}`)
 	}
 	o.b = raw.Base64
 	return nil

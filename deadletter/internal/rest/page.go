@@ -11,10 +11,11 @@ import (
 //go:embed page.html
 var pageText string
 
-// page serves the page. Its policy lets only the script and the style run that are in it, so that no
-// text of a letter ever becomes code.
+// page serves the web page. Its Content Security Policy allows only the page's own script and style, so the content
+// of a dead letter can never run as code.
 func page() http.Handler {
-	policy := "default-src 'none'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; script-src " +
+	policy := "default-src 'none'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; " +
+		"frame-ancestors 'none'; script-src " +
 		hashOf("script") + "; style-src " + hashOf("style")
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		h := w.Header()
@@ -27,7 +28,7 @@ func page() http.Handler {
 	})
 }
 
-// hashOf returns the source that allows the one element of that name in the page.
+// hashOf returns the CSP hash source for the page's only element of the given name.
 func hashOf(element string) string {
 	_, text, _ := strings.Cut(pageText, "<"+element+">")
 	text, _, _ = strings.Cut(text, "</"+element+">")

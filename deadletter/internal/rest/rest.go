@@ -1,5 +1,5 @@
-// Package rest is the API of the dead letters, and the page that uses it. Handlers read requests and
-// write answers; the desk does the work.
+// Package rest serves the dead-letter API and the web page that uses it. Handlers only decode requests and encode
+// responses; package service does the work.
 package rest
 
 import (
@@ -12,45 +12,46 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// API answers for one desk.
+// API exposes a service over HTTP.
 type API struct {
-	Desk *service.Desk
+	Service *service.Service
 }
 
-// style is how the API responds. Most errors without a status come from the brokers, and a purge of millions takes its time.
+// style configures responses. Most errors without a status code come from the brokers, and a large purge can be slow.
 func style() rest.Style { return rest.Style{Fallback: http.StatusServiceUnavailable, Slow: true} }
 
-// Handler serves the API and the page. The caller puts it behind a guard.
+// Handler serves the API and the web page. The caller must wrap it in an ops.Guard.
 func (a *API) Handler() http.Handler {
 	mux := http.NewServeMux()
-	style().Mount(mux, slices.Concat(a.letters(), a.actions())...)
+	style().Mount(mux, slices.Concat(a.queryRoutes(), a.actionRoutes())...)
 	style().Mount(mux, rest.Route{Pattern: "/api/", Handle: func(*http.Request) (any, error) {
-		return nil, rest.Errorf(http.StatusNotFound, "there is nothing at this path, or not for this method")
+		return nil, rest.Errorf(http.StatusNotFound, "no such path or method")
 	}})
 	mux.HandleFunc("GET /api/export", a.export)
 	mux.Handle("GET /{$}", page())
 	return mux
 }
 
-// maxBody bounds the body of a request: a record, as text.
+// maxBody bounds the request body, which can hold a JSON-encoded record.
 const maxBody = 64 << 20
 
-// read decodes the body of a request. This API reports one that is too large with status 400 too.
-func read(r *http.Request, into any) error {
+// decodeBody decodes the request body. This API also responds with status 400 to a body that is too large.
+func decodeBody(r *http.Request, into any) error {
 	if err := rest.Read(r, maxBody, into); err != nil {
 		return rest.Errorf(http.StatusBadRequest, "%v", err)
 	}
 	return nil
 }
 
-// filter reads the query of a request.
-func filter(r *http.Request) (index.Filter, error) {
+// parseFilter builds a filter from the query parameters.
+func parseFilter(r *http.Request) (index.Filter, error) {
 	q := r.URL.Query()
 	f := index.Filter{
-		Topics: q["topic"], Kind: q.Get("kind"), Group: q.Get("group"), Component: q.Get("component"), Origin: q.Get("origin"), Text: q.Get("text"),
+		Topics: q["topic"], Kind: q.Get("kind"), Group: q.Get("group"), Component: q.Get("component"), Origin: q.Get("origin"),
+		Text: q.Get("text"),
 	}
 	for _, text := range q["letter"] {
-		p, err := index.ParsePlace(text)
+		p, err := index.ParseLocation(text)
 		if err != nil {
 			return f, rest.Errorf(http.StatusBadRequest, "%v", err)
 		}
@@ -60,7 +61,7 @@ func filter(r *http.Request) (index.Filter, error) {
 		f.States = append(f.States, index.State(s))
 	}
 	for name, into := range map[string]*int64{"since_ms": &f.Since, "until_ms": &f.Until, "after": &f.After} {
-		n, err := number(r, name, 0)
+		n, err := queryInt(r, name, 0)
 		if err != nil {
 			return f, err
 		}
@@ -69,11 +70,11 @@ func filter(r *http.Request) (index.Filter, error) {
 	return f, nil
 }
 
-// number reads a number of 0 or more from the query.
-func number(r *http.Request, name string, absent int64) (int64, error) {
+// queryInt returns a non-negative integer query parameter, or fallback if it is absent.
+func queryInt(r *http.Request, name string, fallback int64) (int64, error) {
 	text := r.URL.Query().Get(name)
 	if text == "" {
-		return absent, nil
+		return fallback, nil
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < 0 {

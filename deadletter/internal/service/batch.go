@@ -8,28 +8,29 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// How much is changed in one transaction.
+// Limits on the size of one transaction.
 const (
-	mostRecords = 500     // that are sent
-	mostFates   = 5000    // of letters for which nothing is sent
-	mostBytes   = 4 << 20 // of letters
+	maxBatchRecords  = 500     // changes that produce a record
+	maxBatchStatuses = 5000    // changes that only update a status
+	maxBatchBytes    = 4 << 20 // total size of the dead letters
 )
 
-// batch gathers changes to letters of one topic, and makes them together.
+// batch collects changes to the dead letters of one topic and commits them in one transaction.
 type batch struct {
-	d    *Desk
-	most int
-	rate float64                         // changes a second, 0 for as many as possible
-	took func(*outcome, []*change) error // is told of each transaction
+	svc        *Service
+	maxChanges int
+	rate       float64                         // changes per second; 0 means unlimited
+	onCommit   func(*outcome, []*change) error // called after each transaction
 
 	bytes   int
 	changes []*change
-	due     time.Time // when the next one may be sent
+	due     time.Time // earliest time for the next transaction
 }
 
-// add takes a change, and first makes those before it if they are enough.
+// add adds a change. It flushes first if the batch is full or belongs to another topic.
 func (b *batch) add(ctx context.Context, c *change) error {
-	if len(b.changes) > 0 && (b.changes[0].entry.Topic != c.entry.Topic || len(b.changes) >= b.most || c.send != nil && b.bytes+c.entry.Size > mostBytes) {
+	if len(b.changes) > 0 && (b.changes[0].entry.Topic != c.entry.Topic || len(b.changes) >= b.maxChanges ||
+		c.send != nil && b.bytes+c.entry.Size > maxBatchBytes) {
 		if err := b.flush(ctx); err != nil {
 			return err
 		}
@@ -39,10 +40,10 @@ func (b *batch) add(ctx context.Context, c *change) error {
 	return nil
 }
 
-// errRefused means that a topic takes none of some letters.
-var errRefused = errors.New("no record of a whole batch was taken; the letters stay as they are")
+// errBatchRejected means that the target rejected every record of a batch.
+var errBatchRejected = errors.New("every record of a batch was rejected; the dead letters are unchanged")
 
-// flush makes the changes, when the rate allows it.
+// flush waits for the rate limit and then commits the changes.
 func (b *batch) flush(ctx context.Context) error {
 	if len(b.changes) == 0 {
 		return nil
@@ -55,16 +56,16 @@ func (b *batch) flush(ctx context.Context) error {
 	}
 	changes := b.changes
 	b.changes, b.bytes = nil, 0
-	out, err := b.d.write(ctx, changes[0].entry.Topic, changes)
+	out, err := b.svc.write(ctx, changes[0].entry.Topic, changes)
 	if err != nil {
 		return err
 	}
-	if err := b.took(&out, changes); err != nil {
+	if err := b.onCommit(&out, changes); err != nil {
 		return err
 	}
-	if len(out.refused) == len(changes) && len(changes) > 1 {
-		for _, why := range out.refused {
-			return errors.Join(errRefused, why)
+	if len(out.rejected) == len(changes) && len(changes) > 1 {
+		for _, reason := range out.rejected {
+			return errors.Join(errBatchRejected, reason)
 		}
 	}
 	if b.rate > 0 {

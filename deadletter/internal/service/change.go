@@ -20,8 +20,8 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Settle gives letters another state, and returns how many. With dry it only counts them.
-func (d *Desk) Settle(ctx context.Context, f index.Filter, to index.State, dry bool) (int, error) {
+// SetState moves the matching dead letters to another state and returns their number. A dry run only counts them.
+func (svc *Service) SetState(ctx context.Context, f index.Filter, to index.State, dryRun bool) (int, error) {
 	switch to {
 	case index.Resolved, index.Quarantined, index.Purged:
 	case index.Open:
@@ -29,50 +29,52 @@ func (d *Desk) Settle(ctx context.Context, f index.Filter, to index.State, dry b
 			f.States = []index.State{index.Quarantined, index.Replayed, index.Resolved}
 		}
 	default:
-		return 0, rest.Errorf(http.StatusBadRequest, "nobody can say that letters are %s", to)
+		return 0, rest.Errorf(http.StatusBadRequest, "the state of a dead letter cannot be set to %s", to)
 	}
-	spans, err := d.meant(ctx, &f)
+	spans, err := svc.filterSpans(ctx, &f)
 	if err != nil {
 		return 0, err
 	}
 	count := 0
-	b := &batch{d: d, most: mostFates, took: func(out *outcome, _ []*change) error {
+	b := &batch{svc: svc, maxChanges: maxBatchStatuses, onCommit: func(out *outcome, _ []*change) error {
 		count += len(out.done)
 		return nil
 	}}
-	err = d.each(ctx, spans, f.Text != "", func(e *index.Entry, fate index.Fate, _ *kgo.Record) error {
-		if fate.State == to || !f.Match(e, &fate) {
+	err = svc.forEach(ctx, spans, f.Text != "", func(e *index.Entry, status index.Status, _ *kgo.Record) error {
+		if status.State == to || !f.Match(e, &status) {
 			return nil
 		}
-		if dry {
+		if dryRun {
 			count++
 			return nil
 		}
-		return b.add(ctx, &change{entry: e, was: fate.State, fate: index.Fate{State: to, At: time.Now().UnixMilli(), Of: e.Time}})
+		return b.add(ctx, &change{
+			entry: e, expected: status.State, status: index.Status{State: to, At: time.Now().UnixMilli(), LetterTime: e.Time},
+		})
 	})
 	return count, errors.Join(err, b.flush(ctx))
 }
 
-// Edit is what changes in the record of a letter.
+// Edit describes changes to a dead letter's record.
 type Edit struct {
 	Key, Value       []byte
 	SetKey, SetValue bool
-	Headers          []dlqheaders.Header // all of them
+	Headers          []dlqheaders.Header // replaces all original headers
 	SetHeaders       bool
 }
 
-// Mend writes a letter anew, with another record. The letter that was there is out of the way then,
-// and stays as it came.
-func (d *Desk) Mend(ctx context.Context, p index.Place, edit Edit) (index.Place, error) {
+// Edit appends a copy of a dead letter with a modified record, and returns the copy's location. The original record
+// stays in the topic, in the state Edited.
+func (svc *Service) Edit(ctx context.Context, p index.Location, edit Edit) (index.Location, error) {
 	if !edit.SetKey && !edit.SetValue && !edit.SetHeaders {
-		return p, rest.Errorf(http.StatusBadRequest, "nothing changes; give a key, a value or headers")
+		return p, rest.Errorf(http.StatusBadRequest, "nothing to edit; specify a key, a value or headers")
 	}
-	l, err := d.Show(ctx, p)
+	l, err := svc.Get(ctx, p)
 	if err != nil {
 		return p, err
 	}
-	if l.Fate.State != index.Open && l.Fate.State != index.Quarantined {
-		return p, rest.Errorf(http.StatusConflict, "letter %s is %s; only open ones are mended", p, l.Fate.State)
+	if l.Status.State != index.Open && l.Status.State != index.Quarantined {
+		return p, rest.Errorf(http.StatusConflict, "dead letter %s is %s; only open or quarantined ones can be edited", p, l.Status.State)
 	}
 	now := time.Now()
 	out := &kgo.Record{Topic: p.Topic, Partition: p.Partition, Key: l.Record.Key, Value: l.Record.Value, Timestamp: now}
@@ -87,8 +89,10 @@ func (d *Desk) Mend(ctx context.Context, p index.Place, edit Edit) (index.Place,
 	}
 	if edit.SetHeaders {
 		own, replaced = edit.Headers, append(replaced, dlqheaders.Headers)
-		if slices.ContainsFunc(own, func(h dlqheaders.Header) bool { return !dlqheaders.IsOwn(headers, h.Key) }) {
-			return p, rest.Errorf(http.StatusBadRequest, "a header has a name that tells about a failure; give the record's own headers alone")
+		classifier := dlqheaders.NewClassifier(headers)
+		if slices.ContainsFunc(own, func(h dlqheaders.Header) bool { return !classifier.IsOriginal(h.Key) }) {
+			return p, rest.Errorf(http.StatusBadRequest,
+				"a header name is reserved for failure details; specify only the record's own headers")
 		}
 	}
 	var random [10]byte
@@ -96,28 +100,31 @@ func (d *Desk) Mend(ctx context.Context, p index.Place, edit Edit) (index.Place,
 	headers = dlqheaders.Edit(headers, own, now.UnixMilli(), random, replaced...)
 	out.Headers = kafka.RecordHeaders(headers)
 	next, _, _ := dlqheaders.Read(headers)
-	if err := d.learnLimits(ctx, p.Topic); err != nil {
+	if err := svc.loadLimits(ctx, p.Topic); err != nil {
 		return p, err
 	}
-	c := &change{entry: l.Entry, was: l.Fate.State, send: out, fate: index.Fate{State: index.Edited, At: now.UnixMilli(), To: next.ID, Of: l.Time}}
-	done, err := d.write(ctx, p.Topic, []*change{c})
+	c := &change{
+		entry: l.Entry, expected: l.Status.State, send: out,
+		status: index.Status{State: index.Edited, At: now.UnixMilli(), To: next.ID, LetterTime: l.Time},
+	}
+	done, err := svc.write(ctx, p.Topic, []*change{c})
 	switch {
 	case err != nil:
 		return p, err
-	case done.refused[c] != nil:
-		return p, rest.Errorf(http.StatusConflict, "the letter is as it was: %v", done.refused[c])
-	case done.late > 0:
-		return p, rest.Errorf(http.StatusConflict, "somebody else changed letter %s first; look at it again", p)
+	case done.rejected[c] != nil:
+		return p, rest.Errorf(http.StatusConflict, "the edit was rejected and the dead letter is unchanged: %v", done.rejected[c])
+	case done.skipped > 0:
+		return p, rest.Errorf(http.StatusConflict, "dead letter %s was changed concurrently; reload it and retry", p)
 	}
-	return place(c.sent), d.visible(ctx, place(c.sent))
+	return locationOf(c.sent), svc.awaitVisible(ctx, locationOf(c.sent))
 }
 
-// visible waits until a letter that was just written can be read: the answer to a commit may come a
-// moment before.
-func (d *Desk) visible(ctx context.Context, p index.Place) error {
+// awaitVisible waits until a newly written dead letter can be read. The commit response can arrive shortly before
+// the last stable offset advances.
+func (svc *Service) awaitVisible(ctx context.Context, p index.Location) error {
 	for {
-		spans, err := d.spans(ctx, []string{p.Topic})
-		if err != nil || spans[spot{p.Topic, p.Partition}].to > p.Offset {
+		spans, err := svc.spans(ctx, []string{p.Topic})
+		if err != nil || spans[topicPartition{p.Topic, p.Partition}].to > p.Offset {
 			return err
 		}
 		if !env.Sleep(ctx, env.RealClock(), 5*time.Millisecond) {
@@ -126,51 +133,53 @@ func (d *Desk) visible(ctx context.Context, p index.Place) error {
 	}
 }
 
-func (d *Desk) learnLimits(ctx context.Context, topics ...string) error {
-	configs, err := d.adm.DescribeTopicConfigs(ctx, topics...)
+func (svc *Service) loadLimits(ctx context.Context, topics ...string) error {
+	configs, err := svc.adm.DescribeTopicConfigs(ctx, topics...)
 	if err != nil {
-		return fmt.Errorf("configuration of %v: %w", topics, err)
+		return fmt.Errorf("describe configs of %v: %w", topics, err)
 	}
 	for _, c := range configs {
-		d.learnLimit(c)
+		svc.recordLimit(c)
 	}
 	return nil
 }
 
-// Purged says what a purge did.
-type Purged struct {
-	Letters int `json:"letters"` // that are out of sight
-	Deleted int `json:"deleted"` // offsets that are gone from the disk, with all before them
-	Waiting int `json:"waiting"` // purged letters that are deleted with those before them
+// PurgeResult is the result of a purge.
+type PurgeResult struct {
+	Letters int `json:"letters"` // marked as purged, and so hidden
+	Deleted int `json:"deleted"` // purged dead letters that were deleted from the log
+	Waiting int `json:"waiting"` // purged dead letters that cannot be deleted until earlier ones are
 }
 
-// Purge hides letters for ever, and deletes them where no other letter is before them in their
-// partition. With erase those others are written anew behind, so that all that is purged is deleted.
-func (d *Desk) Purge(ctx context.Context, f index.Filter, erase, dry bool) (Purged, error) {
+// Purge permanently hides the matching dead letters. Kafka can only delete a prefix of a partition, so Purge deletes
+// just those that no unpurged dead letter precedes. If erase is set, it first copies the unfinished dead letters in
+// that prefix to the end of the partition, so that every purged one can be deleted.
+func (svc *Service) Purge(ctx context.Context, f index.Filter, erase, dryRun bool) (PurgeResult, error) {
 	if len(f.States) == 0 {
 		f.States = []index.State{index.Replayed, index.Resolved, index.Edited}
 	}
-	var done Purged
-	spans, err := d.wholeSpans(ctx, &f) // a deletion takes everything before it, so the letters before the named ones count
+	var done PurgeResult
+	spans, err := svc.topicSpans(ctx, &f) // a deletion removes all earlier offsets, so scan whole partitions
 	if err != nil {
 		return done, err
 	}
-	if done.Letters, err = d.Settle(ctx, f, index.Purged, dry); err != nil || dry {
+	if done.Letters, err = svc.SetState(ctx, f, index.Purged, dryRun); err != nil || dryRun {
 		return done, err
 	}
 	if erase {
-		if err := d.moveUp(ctx, spans); err != nil {
+		if err := svc.copyForward(ctx, spans); err != nil {
 			return done, err
 		}
 	}
-	return done, d.deletePurged(ctx, spans, &done)
+	return done, svc.deletePurged(ctx, spans, &done)
 }
 
-// moveUp writes the letters anew that stand before the last purged one of their partition.
-func (d *Desk) moveUp(ctx context.Context, spans map[spot]span) error {
-	last := map[spot]span{}
-	err := d.each(ctx, spans, false, func(e *index.Entry, fate index.Fate, _ *kgo.Record) error {
-		if at := (spot{e.Topic, e.Partition}); fate.State == index.Purged {
+// copyForward purges every dead letter that precedes the last purged one in its partition, and copies the unfinished
+// ones among them to the end of the partition.
+func (svc *Service) copyForward(ctx context.Context, spans map[topicPartition]span) error {
+	last := map[topicPartition]span{}
+	err := svc.forEach(ctx, spans, false, func(e *index.Entry, status index.Status, _ *kgo.Record) error {
+		if at := (topicPartition{e.Topic, e.Partition}); status.State == index.Purged {
 			last[at] = span{spans[at].from, e.Offset}
 		}
 		return nil
@@ -179,70 +188,76 @@ func (d *Desk) moveUp(ctx context.Context, spans map[spot]span) error {
 		return err
 	}
 	for at := range last {
-		if err := d.learnLimits(ctx, at.topic); err != nil {
+		if err := svc.loadLimits(ctx, at.topic); err != nil {
 			return err
 		}
 	}
-	var again []index.Place // quarantined by a person, which the copies have to be too
-	b := &batch{d: d, most: mostRecords, took: func(out *outcome, changes []*change) error {
-		for c, why := range out.refused {
-			return rest.Errorf(http.StatusConflict, "letter %s is in the way, and cannot be written anew: %v", c.entry.Place, why)
+	var requarantine []index.Location // copies of manually quarantined dead letters, to be quarantined too
+	b := &batch{svc: svc, maxChanges: maxBatchRecords, onCommit: func(out *outcome, changes []*change) error {
+		for c, reason := range out.rejected {
+			return rest.Errorf(http.StatusConflict, "dead letter %s blocks the deletion and cannot be copied: %v", c.entry.Location, reason)
 		}
 		for _, c := range changes {
-			if c.was == index.Quarantined && !c.entry.Letter.Held() && c.sent != nil {
-				again = append(again, place(c.sent))
+			if c.expected == index.Quarantined && !c.entry.Letter.Held() && c.sent != nil {
+				requarantine = append(requarantine, locationOf(c.sent))
 			}
 		}
 		return nil
 	}}
-	err = d.each(ctx, last, false, func(e *index.Entry, fate index.Fate, r *kgo.Record) error {
-		if fate.State == index.Purged {
+	err = svc.forEach(ctx, last, false, func(e *index.Entry, status index.Status, r *kgo.Record) error {
+		if status.State == index.Purged {
 			return nil
 		}
-		c := &change{entry: e, was: fate.State, fate: index.Fate{State: index.Purged, At: time.Now().UnixMilli(), Of: e.Time}}
-		if fate.State == index.Open || fate.State == index.Quarantined {
-			c.send = &kgo.Record{Topic: r.Topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}
+		c := &change{
+			entry: e, expected: status.State, status: index.Status{State: index.Purged, At: time.Now().UnixMilli(), LetterTime: e.Time},
+		}
+		if status.State == index.Open || status.State == index.Quarantined {
+			c.send = &kgo.Record{
+				Topic: r.Topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp,
+			}
 		}
 		return b.add(ctx, c)
 	})
-	if err = errors.Join(err, b.flush(ctx)); err != nil || len(again) == 0 {
+	if err = errors.Join(err, b.flush(ctx)); err != nil || len(requarantine) == 0 {
 		return err
 	}
-	return d.keepOut(ctx, again)
+	return svc.quarantineCopies(ctx, requarantine)
 }
 
-// keepOut quarantines letters that were just written.
-func (d *Desk) keepOut(ctx context.Context, letters []index.Place) error {
+// quarantineCopies quarantines dead letters that were just written.
+func (svc *Service) quarantineCopies(ctx context.Context, letters []index.Location) error {
 	for _, p := range letters {
-		if err := d.visible(ctx, p); err != nil {
+		if err := svc.awaitVisible(ctx, p); err != nil {
 			return err
 		}
 	}
-	_, err := d.Settle(ctx, index.Filter{Letters: letters}, index.Quarantined, false)
+	_, err := svc.SetState(ctx, index.Filter{Letters: letters}, index.Quarantined, false)
 	return err
 }
 
-// each gives f all letters of spans. With whole they can be searched to their ends.
-func (d *Desk) each(ctx context.Context, spans map[spot]span, whole bool, f func(*index.Entry, index.Fate, *kgo.Record) error) error {
-	return d.scan(ctx, spans, func(r *kgo.Record) error {
-		e := entry(r, whole)
-		var fate index.Fate
-		d.with(func(x *index.Index) { fate = x.Of(e) })
-		return f(e, fate, r)
+// forEach calls f for each dead letter in spans. If full is set, the entries are not truncated.
+func (svc *Service) forEach(
+	ctx context.Context, spans map[topicPartition]span, full bool, f func(*index.Entry, index.Status, *kgo.Record) error,
+) error {
+	return svc.scan(ctx, spans, func(r *kgo.Record) error {
+		e := newEntry(r, full)
+		var status index.Status
+		svc.withIndex(func(x *index.Index) { status = x.StatusOf(e) })
+		return f(e, status, r)
 	})
 }
 
-// deletePurged deletes the letters before the first one of each partition that is not purged.
-func (d *Desk) deletePurged(ctx context.Context, spans map[spot]span, done *Purged) error {
-	first := map[spot]int64{}
+// deletePurged deletes the records of each partition up to its first unpurged dead letter.
+func (svc *Service) deletePurged(ctx context.Context, spans map[topicPartition]span, done *PurgeResult) error {
+	first := map[topicPartition]int64{}
 	for at, s := range spans {
 		first[at] = s.to
 	}
-	var purged []index.Place
-	err := d.each(ctx, spans, false, func(e *index.Entry, fate index.Fate, _ *kgo.Record) error {
-		if fate.State == index.Purged {
-			purged = append(purged, e.Place)
-		} else if at := (spot{e.Topic, e.Partition}); e.Offset < first[at] {
+	var purged []index.Location
+	err := svc.forEach(ctx, spans, false, func(e *index.Entry, status index.Status, _ *kgo.Record) error {
+		if status.State == index.Purged {
+			purged = append(purged, e.Location)
+		} else if at := (topicPartition{e.Topic, e.Partition}); e.Offset < first[at] {
 			first[at] = e.Offset
 		}
 		return nil
@@ -250,46 +265,47 @@ func (d *Desk) deletePurged(ctx context.Context, spans map[spot]span, done *Purg
 	if err != nil {
 		return err
 	}
-	cut := kadm.Offsets{}
+	deleteBefore := kadm.Offsets{}
 	for at, next := range first {
 		if next > spans[at].from {
-			cut.Add(kadm.Offset{Topic: at.topic, Partition: at.partition, At: next})
+			deleteBefore.Add(kadm.Offset{Topic: at.topic, Partition: at.partition, At: next})
 		}
 	}
 	for _, p := range purged {
-		if p.Offset < first[spot{p.Topic, p.Partition}] {
+		if p.Offset < first[topicPartition{p.Topic, p.Partition}] {
 			done.Deleted++
 		} else {
 			done.Waiting++
 		}
 	}
-	answers, err := d.adm.DeleteRecords(ctx, cut)
+	resps, err := svc.adm.DeleteRecords(ctx, deleteBefore)
 	if err == nil {
-		err = answers.Error()
+		err = resps.Error()
 	}
 	if err != nil {
 		done.Waiting, done.Deleted = done.Waiting+done.Deleted, 0
-		return fmt.Errorf("the letters are out of sight, but not deleted: %w", err)
+		return fmt.Errorf("the dead letters are hidden but could not be deleted: %w", err)
 	}
-	return d.forgetFates(ctx, first)
+	return svc.deleteStatuses(ctx, first)
 }
 
-// forgetFates removes the fates of letters that are deleted.
-func (d *Desk) forgetFates(ctx context.Context, first map[spot]int64) error {
-	var old []index.Place
-	fates := map[index.Place]index.Fate{}
-	d.with(func(x *index.Index) {
+// deleteStatuses writes tombstones for the statuses of deleted dead letters.
+func (svc *Service) deleteStatuses(ctx context.Context, first map[topicPartition]int64) error {
+	var old []index.Location
+	statuses := map[index.Location]index.Status{}
+	svc.withIndex(func(x *index.Index) {
 		for at, next := range first {
 			for _, p := range x.Below(at.topic, at.partition, next) {
-				fates[p] = x.Known(p)
+				statuses[p] = x.Stored(p)
 				old = append(old, p)
 			}
 		}
 	})
-	slices.SortFunc(old, func(a, b index.Place) int { return strings.Compare(a.Topic, b.Topic) })
-	b := &batch{d: d, most: mostFates, took: func(*outcome, []*change) error { return nil }}
+	slices.SortFunc(old, func(a, b index.Location) int { return strings.Compare(a.Topic, b.Topic) })
+	b := &batch{svc: svc, maxChanges: maxBatchStatuses, onCommit: func(*outcome, []*change) error { return nil }}
 	for _, p := range old {
-		if err := b.add(ctx, &change{entry: &index.Entry{Place: p, Time: fates[p].Of}, was: fates[p].State, tomb: true}); err != nil {
+		c := &change{entry: &index.Entry{Location: p, Time: statuses[p].LetterTime}, expected: statuses[p].State, tombstone: true}
+		if err := b.add(ctx, c); err != nil {
 			return err
 		}
 	}

@@ -15,30 +15,30 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Progress says how far a replay is.
+// Progress is the progress of a replay.
 type Progress struct {
-	ID       string    `json:"id"`
-	State    string    `json:"state"` // running, done, stopped or failed
-	Error    string    `json:"error,omitempty"`
-	Plan     *Plan     `json:"plan"`
-	Sent     int       `json:"sent"`
-	Late     int       `json:"late"`    // that somebody else sent or changed first
-	Refused  int       `json:"refused"` // by their topic; they stay as they are
-	Refusals []Refusal `json:"refusals"`
-	Began    int64     `json:"began_ms"`
-	Ended    int64     `json:"ended_ms,omitempty"`
+	ID         string      `json:"id"`
+	State      string      `json:"state"` // running, done, stopped or failed
+	Error      string      `json:"error,omitempty"`
+	Plan       *Plan       `json:"plan"`
+	Sent       int         `json:"sent"`
+	Skipped    int         `json:"late"`    // skipped because another process replayed or changed them first
+	Rejected   int         `json:"refused"` // rejected by the target topic; their state is unchanged
+	Rejections []Rejection `json:"refusals"`
+	Started    int64       `json:"began_ms"`
+	Ended      int64       `json:"ended_ms,omitempty"`
 }
 
-// Refusal is why a letter was not taken.
-type Refusal struct {
-	Letter index.Place `json:"letter"`
-	Error  string      `json:"error"`
+// Rejection is the reason why the target topic rejected a dead letter.
+type Rejection struct {
+	Letter index.Location `json:"letter"`
+	Error  string         `json:"error"`
 }
 
-// mostRefusals bounds those that a job tells one by one.
-const mostRefusals = 20
+// maxRejections bounds the rejections that a job reports individually.
+const maxRejections = 20
 
-// Job is a replay that runs, or has run.
+// Job is a running or finished replay.
 type Job struct {
 	stop context.CancelFunc
 	done chan struct{}
@@ -48,32 +48,32 @@ type Job struct {
 	p  Progress
 }
 
-// Progress returns how far the job is.
+// Progress returns a snapshot of the job's progress.
 func (j *Job) Progress() Progress {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	p := j.p
-	p.Refusals = slices.Clone(p.Refusals)
+	p.Rejections = slices.Clone(p.Rejections)
 	return p
 }
 
-// Done is closed when the job has ended.
+// Done returns a channel that is closed when the job has finished.
 func (j *Job) Done() <-chan struct{} { return j.done }
 
-func (j *Job) note(out *outcome) {
+func (j *Job) record(out *outcome) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.p.Sent += len(out.done)
-	j.p.Late += out.late
-	j.p.Refused += len(out.refused)
-	for c, why := range out.refused {
-		if len(j.p.Refusals) < mostRefusals {
-			j.p.Refusals = append(j.p.Refusals, Refusal{c.entry.Place, why.Error()})
+	j.p.Skipped += out.skipped
+	j.p.Rejected += len(out.rejected)
+	for c, reason := range out.rejected {
+		if len(j.p.Rejections) < maxRejections {
+			j.p.Rejections = append(j.p.Rejections, Rejection{c.entry.Location, reason.Error()})
 		}
 	}
 }
 
-func (j *Job) end(err error) {
+func (j *Job) finish(err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.p.Ended = time.Now().UnixMilli()
@@ -88,27 +88,27 @@ func (j *Job) end(err error) {
 	close(j.done)
 }
 
-// jobs are carried out by Run.
+// jobs tracks the replays that Run executes.
 type jobs struct {
-	ask chan *Job
+	submit chan *Job
 
 	mu   sync.Mutex
 	last int
 	all  map[string]*Job
 }
 
-// keptJobs is how many replays are remembered.
-const keptJobs = 50
+// maxJobHistory is the number of replays that are remembered.
+const maxJobHistory = 50
 
-// start hands a job to Run, which it waits for.
+// start submits a job and waits until Run accepts it.
 func (js *jobs) start(ctx context.Context, plan *Plan, run func(context.Context, *Job) error) (*Job, error) {
 	js.mu.Lock()
 	js.last++
 	j := &Job{done: make(chan struct{}), run: run}
-	j.p = Progress{ID: strconv.Itoa(js.last), State: "running", Plan: plan, Refusals: []Refusal{}, Began: time.Now().UnixMilli()}
+	j.p = Progress{ID: strconv.Itoa(js.last), State: "running", Plan: plan, Rejections: []Rejection{}, Started: time.Now().UnixMilli()}
 	js.mu.Unlock()
 	select {
-	case js.ask <- j:
+	case js.submit <- j:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -118,35 +118,35 @@ func (js *jobs) start(ctx context.Context, plan *Plan, run func(context.Context,
 		js.all = map[string]*Job{}
 	}
 	js.all[j.p.ID] = j
-	delete(js.all, strconv.Itoa(js.last-keptJobs))
+	delete(js.all, strconv.Itoa(js.last-maxJobHistory))
 	return j, nil
 }
 
-// Job returns a replay.
-func (d *Desk) Job(id string) (*Job, error) {
-	d.jobs.mu.Lock()
-	defer d.jobs.mu.Unlock()
-	j := d.jobs.all[id]
+// Job returns the replay with the given ID.
+func (svc *Service) Job(id string) (*Job, error) {
+	svc.jobs.mu.Lock()
+	defer svc.jobs.mu.Unlock()
+	j := svc.jobs.all[id]
 	if j == nil {
-		return nil, rest.Errorf(http.StatusNotFound, "there is no replay %s; the last %d of this process are known", id, keptJobs)
+		return nil, rest.Errorf(http.StatusNotFound, "replay %s not found; this process remembers only its last %d", id, maxJobHistory)
 	}
 	return j, nil
 }
 
-// Jobs returns the last replays of this process, the newest first.
-func (d *Desk) Jobs() []Progress {
-	d.jobs.mu.Lock()
-	all := slices.Collect(maps.Values(d.jobs.all))
-	d.jobs.mu.Unlock()
+// Jobs returns this process's recent replays, newest first.
+func (svc *Service) Jobs() []Progress {
+	svc.jobs.mu.Lock()
+	all := slices.Collect(maps.Values(svc.jobs.all))
+	svc.jobs.mu.Unlock()
 	list := []Progress{}
 	for _, j := range all {
 		list = append(list, j.Progress())
 	}
-	slices.SortFunc(list, func(a, b Progress) int { return cmp.Or(cmp.Compare(b.Began, a.Began), cmp.Compare(b.ID, a.ID)) })
+	slices.SortFunc(list, func(a, b Progress) int { return cmp.Or(cmp.Compare(b.Started, a.Started), cmp.Compare(b.ID, a.ID)) })
 	return list
 }
 
-// Stop ends a replay after the letters that are on their way.
+// Stop stops the replay after its current transaction.
 func (j *Job) Stop() {
 	j.mu.Lock()
 	stop := j.stop
@@ -156,24 +156,24 @@ func (j *Job) Stop() {
 	}
 }
 
-// Run carries out replays until ctx ends, and then lets each finish what it has begun. every is how
-// often it looks for new letters by itself, so that metrics are true.
-func (d *Desk) Run(ctx context.Context, every time.Duration) {
+// Run executes replays until ctx is done, and then waits for their current transactions. It also refreshes the index
+// at the given interval, to keep the metrics current.
+func (svc *Service) Run(ctx context.Context, interval time.Duration) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { d.watch(ctx, every) })
+	running.Go(func() { svc.refreshLoop(ctx, interval) })
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case j := <-d.jobs.ask:
-			life, stop := context.WithCancel(ctx)
+		case j := <-svc.jobs.submit:
+			jobCtx, stop := context.WithCancel(ctx)
 			j.mu.Lock()
 			j.stop = stop
 			j.mu.Unlock()
 			running.Go(func() {
 				defer stop()
-				j.end(j.run(life, j))
+				j.finish(j.run(jobCtx, j))
 			})
 		}
 	}

@@ -13,14 +13,14 @@ import (
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
-// traffic is what metrics tell beside the index.
+// traffic holds the metric values that are not derived from the index.
 type traffic struct {
-	letters map[flow]int64   // that came while the desk was there
-	records map[string]int64 // that topics of origin have had
+	letters map[flow]int64   // dead letters that arrived since the service started
+	records map[string]int64 // total records of each origin topic
 	lags    []lag
 }
 
-// flow is the way of letters.
+// flow is a pair of an origin topic and a dead-letter topic.
 type flow struct{ origin, topic string }
 
 type lag struct {
@@ -30,37 +30,37 @@ type lag struct {
 
 func newTraffic() traffic { return traffic{letters: map[flow]int64{}, records: map[string]int64{}} }
 
-// mostFlows bounds the names in metrics: they come from the headers of letters.
-const mostFlows = 1000
+// maxFlows bounds the label cardinality, since origins come from record headers.
+const maxFlows = 1000
 
-// letter counts a letter, if it is new. One that was there before says only that there is such a way: if
-// it counted, each start would look like a flood.
-func (t *traffic) letter(e *index.Entry, fresh bool) {
+// observe counts a dead letter if it is new. One that existed at startup only creates its series: counting it would
+// make every restart look like a spike.
+func (t *traffic) observe(e *index.Entry, isNew bool) {
 	at := flow{e.Letter.Origin.Topic, e.Topic}
-	if _, known := t.letters[at]; !known && len(t.letters) >= mostFlows {
+	if _, known := t.letters[at]; !known && len(t.letters) >= maxFlows {
 		at.origin = ""
 	}
 	n := t.letters[at]
-	if fresh {
+	if isNew {
 		n++
 	}
 	t.letters[at] = n
 }
 
-// watch looks for news every so often, until ctx ends. Never is 0.
-func (d *Desk) watch(ctx context.Context, every time.Duration) {
-	if every == 0 {
+// refreshLoop refreshes the index and the metrics until ctx is done. An interval of 0 disables it.
+func (svc *Service) refreshLoop(ctx context.Context, interval time.Duration) {
+	if interval == 0 {
 		return
 	}
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		err := d.Refresh(ctx)
+		err := svc.Refresh(ctx)
 		if err == nil {
-			err = d.measure(ctx)
+			err = svc.fetchTraffic(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
-			d.o.Log.Warn("dead letters cannot be watched for now", slog.Any("error", err))
+			svc.opts.Log.Warn("failed to refresh dead letters; will retry", slog.Any("error", err))
 		}
 		select {
 		case <-tick.C:
@@ -69,63 +69,63 @@ func (d *Desk) watch(ctx context.Context, every time.Duration) {
 	}
 }
 
-// measure asks for what is behind the figures that are not about letters.
-func (d *Desk) measure(ctx context.Context) error {
-	d.mu.Lock()
+// fetchTraffic fetches the end offsets of the origin topics and the consumer group lag.
+func (svc *Service) fetchTraffic(ctx context.Context) error {
+	svc.mu.Lock()
 	var origins []string
-	for at := range d.traffic.letters {
+	for at := range svc.traffic.letters {
 		if at.origin != "" && !slices.Contains(origins, at.origin) {
 			origins = append(origins, at.origin)
 		}
 	}
-	d.mu.Unlock()
+	svc.mu.Unlock()
 	records := map[string]int64{}
 	if len(origins) > 0 {
-		ends, err := d.adm.ListEndOffsets(ctx, origins...)
+		ends, err := svc.adm.ListEndOffsets(ctx, origins...)
 		if err != nil {
-			return fmt.Errorf("ends of topics: %w", err)
+			return fmt.Errorf("list end offsets: %w", err)
 		}
 		ends.Each(func(o kadm.ListedOffset) {
-			if o.Err == nil { // a topic may be gone
+			if o.Err == nil { // the topic may have been deleted
 				records[o.Topic] += o.Offset
 			}
 		})
 	}
-	groups, err := d.adm.ListGroups(ctx)
+	groups, err := svc.adm.ListGroups(ctx)
 	if err != nil {
 		return fmt.Errorf("list groups: %w", err)
 	}
 	var lags []lag
 	if names := groups.Groups(); len(names) > 0 {
-		described, err := d.adm.Lag(ctx, names...)
+		described, err := svc.adm.Lag(ctx, names...)
 		if err != nil {
-			return fmt.Errorf("lag of groups: %w", err)
+			return fmt.Errorf("fetch consumer group lag: %w", err)
 		}
 		for _, g := range described {
 			if g.Error() != nil {
-				continue // it has just ended, or is none of consumers
+				continue // just deleted, or not a consumer group
 			}
 			for topic, l := range g.Lag.TotalByTopic() {
 				lags = append(lags, lag{g.Group, topic, l.Lag})
 			}
 		}
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.traffic.records, d.traffic.lags = records, lags
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	svc.traffic.records, svc.traffic.lags = records, lags
 	return nil
 }
 
-// mostKinds bounds the kinds of failure in metrics.
-const mostKinds = 100
+// maxKinds bounds the kinds of failure in metrics.
+const maxKinds = 100
 
 // Samples returns the current values of the metrics that metric.DeadLetters declares.
-func (d *Desk) Samples() (out metric.Samples) {
+func (svc *Service) Samples() (out metric.Samples) {
 	now := time.Now().UnixMilli()
 	age := func(at int64) float64 { return float64(max(now-at, 0)) / 1000 }
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, t := range d.index.Topics(d.names) {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	for _, t := range svc.index.Topics(svc.names) {
 		for _, s := range index.States() {
 			out.Add("weir_dlq_letters", float64(t.States[s]), t.Name, string(s))
 		}
@@ -133,16 +133,16 @@ func (d *Desk) Samples() (out metric.Samples) {
 			out.Add("weir_dlq_oldest_open_age_seconds", age(t.Oldest), t.Name)
 		}
 	}
-	for _, k := range d.index.Newest(mostKinds) {
+	for _, k := range svc.index.Newest(maxKinds) {
 		out.Add("weir_dlq_kind_age_seconds", age(k.First), k.Fingerprint, k.Class)
 	}
-	for at, n := range d.traffic.letters {
+	for at, n := range svc.traffic.letters {
 		out.Add("weir_dlq_letters_total", float64(n), at.origin, at.topic)
 	}
-	for origin, n := range d.traffic.records {
+	for origin, n := range svc.traffic.records {
 		out.Add("weir_dlq_origin_records_total", float64(n), origin)
 	}
-	for _, l := range d.traffic.lags {
+	for _, l := range svc.traffic.lags {
 		out.Add("kafka_consumergroup_lag", float64(l.records), l.group, l.topic)
 	}
 	return out

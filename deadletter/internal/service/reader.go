@@ -13,38 +13,38 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// spot is a partition.
-type spot struct {
+// topicPartition identifies a partition.
+type topicPartition struct {
 	topic     string
 	partition int32
 }
 
-// span is a part of a partition: from up to, but not including, to.
+// span is the half-open offset range [from, to).
 type span struct{ from, to int64 }
 
-// known is how far letters were read.
-type known struct {
-	start map[spot]int64 // where the partition began
-	next  map[spot]int64
+// readProgress tracks how far the dead-letter topics have been indexed.
+type readProgress struct {
+	start map[topicPartition]int64 // log start offsets
+	next  map[topicPartition]int64
 	ids   map[string]kadm.TopicID
 }
 
-func newKnown() known {
-	return known{start: map[spot]int64{}, next: map[spot]int64{}, ids: map[string]kadm.TopicID{}}
+func newReadProgress() readProgress {
+	return readProgress{start: map[topicPartition]int64{}, next: map[topicPartition]int64{}, ids: map[string]kadm.TopicID{}}
 }
 
-// stale returns the topics that are gone, or were created anew.
-func (k *known) stale(there map[string]kadm.TopicID) []string {
+// stale returns the topics that were deleted or recreated.
+func (k *readProgress) stale(existing map[string]kadm.TopicID) []string {
 	var topics []string
 	for topic, id := range k.ids {
-		if now, ok := there[topic]; !ok || now != id {
+		if now, ok := existing[topic]; !ok || now != id {
 			topics = append(topics, topic)
 		}
 	}
 	return topics
 }
 
-func (k *known) forget(topic string) {
+func (k *readProgress) forget(topic string) {
 	delete(k.ids, topic)
 	for at := range k.next {
 		if at.topic == topic {
@@ -54,43 +54,43 @@ func (k *known) forget(topic string) {
 	}
 }
 
-// news returns what was not read yet: of a partition that is new, the last most records.
-func (k *known) news(spans map[spot]span, there map[string]kadm.TopicID, most int64) map[spot]span {
-	news := map[spot]span{}
+// unread returns the ranges that have not been read yet. For a new partition, that is at most the last limit records.
+func (k *readProgress) unread(spans map[topicPartition]span, existing map[string]kadm.TopicID, limit int64) map[topicPartition]span {
+	unread := map[topicPartition]span{}
 	for at, s := range spans {
-		k.start[at], k.ids[at.topic] = s.from, there[at.topic]
+		k.start[at], k.ids[at.topic] = s.from, existing[at.topic]
 		next, ok := k.next[at]
 		if !ok {
-			next = s.to - most
+			next = s.to - limit
 		}
 		if k.next[at] = max(next, s.from); k.next[at] < s.to {
-			news[at] = span{k.next[at], s.to}
+			unread[at] = span{k.next[at], s.to}
 		}
 	}
-	return news
+	return unread
 }
 
-// reader reads what is committed in partitions, each from an offset on.
+// reader reads committed records from partitions, each from a given offset.
 type reader struct {
 	cl   *kgo.Client
-	next map[spot]int64
+	next map[topicPartition]int64
 }
 
-// shortWait is how long a broker waits for records. All were there before they are asked for, but a
-// request for a partition that has given all holds up those for others.
-const shortWait = 20 * time.Millisecond
+// fetchMaxWait is short because all wanted records already exist, and a fetch that waits on an exhausted partition
+// delays the fetches for other partitions.
+const fetchMaxWait = 20 * time.Millisecond
 
-// quiet is how long nothing may come before it is asked why.
-const quiet = time.Second
+// pollTimeout is how long a poll may return nothing before the reader checks for offsets that will never arrive.
+const pollTimeout = time.Second
 
-// reach reads up to the ends of spans.
-func (r *reader) reach(ctx context.Context, spans map[spot]span, each func(*kgo.Record) error) error {
+// readToEnd reads until it reaches the end of every span.
+func (r *reader) readToEnd(ctx context.Context, spans map[topicPartition]span, each func(*kgo.Record) error) error {
 	for {
-		behind := r.behind(spans)
-		if len(behind) == 0 {
+		pending := r.pending(spans)
+		if len(pending) == 0 {
 			return nil
 		}
-		limited, cancel := context.WithTimeout(ctx, quiet)
+		limited, cancel := context.WithTimeout(ctx, pollTimeout)
 		fetches := r.cl.PollFetches(limited)
 		cancel()
 		if ctx.Err() != nil {
@@ -100,20 +100,20 @@ func (r *reader) reach(ctx context.Context, spans map[spot]span, each func(*kgo.
 			return err
 		}
 		if fetches.NumRecords() == 0 {
-			if err := r.skip(ctx, behind); err != nil {
+			if err := r.skipGaps(ctx, pending); err != nil {
 				return err
 			}
 		}
-		if err := r.take(fetches, each); err != nil {
+		if err := r.handleFetches(fetches, each); err != nil {
 			return err
 		}
 	}
 }
 
-func (r *reader) take(fetches kgo.Fetches, each func(*kgo.Record) error) error {
+func (r *reader) handleFetches(fetches kgo.Fetches, each func(*kgo.Record) error) error {
 	for iter := fetches.RecordIter(); !iter.Done(); {
 		record := iter.Next()
-		at := spot{record.Topic, record.Partition}
+		at := topicPartition{record.Topic, record.Partition}
 		if record.Offset < r.next[at] {
 			continue
 		}
@@ -128,23 +128,23 @@ func (r *reader) take(fetches kgo.Fetches, each func(*kgo.Record) error) error {
 	return nil
 }
 
-func (r *reader) behind(spans map[spot]span) []spot {
-	var behind []spot
+func (r *reader) pending(spans map[topicPartition]span) []topicPartition {
+	var pending []topicPartition
 	for at, s := range spans {
 		if r.next[at] < s.to {
-			behind = append(behind, at)
+			pending = append(pending, at)
 		}
 	}
-	return behind
+	return pending
 }
 
-// skip passes over what will never come: tails without records, and records that were deleted
-// meanwhile.
-func (r *reader) skip(ctx context.Context, behind []spot) error {
-	for _, at := range behind {
+// skipGaps advances past offsets that will never be fetched: empty tails, and records that were deleted in the
+// meantime.
+func (r *reader) skipGaps(ctx context.Context, pending []topicPartition) error {
+	for _, at := range pending {
 		starts, err := kadm.NewClient(r.cl).ListStartOffsets(ctx, at.topic)
 		if err != nil {
-			return fmt.Errorf("start of %s: %w", at.topic, err)
+			return fmt.Errorf("list start offsets of %s: %w", at.topic, err)
 		}
 		if o, ok := starts.Lookup(at.topic, at.partition); ok && o.Err == nil {
 			r.next[at] = max(r.next[at], o.Offset)
@@ -156,32 +156,33 @@ func (r *reader) skip(ctx context.Context, behind []spot) error {
 	return nil
 }
 
-// spans returns what is committed in topics.
-func (d *Desk) spans(ctx context.Context, topics []string) (map[spot]span, error) {
-	starts, err := d.adm.ListStartOffsets(ctx, topics...)
+// spans returns the committed offset range of each partition of topics.
+func (svc *Service) spans(ctx context.Context, topics []string) (map[topicPartition]span, error) {
+	starts, err := svc.adm.ListStartOffsets(ctx, topics...)
 	if err != nil {
-		return nil, fmt.Errorf("where letters begin: %w", err)
+		return nil, fmt.Errorf("list start offsets of dead-letter topics: %w", err)
 	}
-	ends, err := d.adm.ListCommittedOffsets(ctx, topics...)
+	ends, err := svc.adm.ListCommittedOffsets(ctx, topics...)
 	if err != nil {
-		return nil, fmt.Errorf("where letters end: %w", err)
+		return nil, fmt.Errorf("list end offsets of dead-letter topics: %w", err)
 	}
-	spans := map[spot]span{}
+	spans := map[topicPartition]span{}
 	ends.Each(func(end kadm.ListedOffset) {
 		start, ok := starts.Lookup(end.Topic, end.Partition)
 		if err := errors.Join(end.Err, start.Err); err != nil || !ok {
-			d.o.Log.Warn("letters cannot be read for now", slog.String("topic", end.Topic), slog.Int("partition", int(end.Partition)), slog.Any("error", err))
+			svc.opts.Log.Warn("skipping unavailable dead-letter partition",
+				slog.String("topic", end.Topic), slog.Int("partition", int(end.Partition)), slog.Any("error", err))
 			return
 		}
-		spans[spot{end.Topic, end.Partition}] = span{start.Offset, end.Offset}
+		spans[topicPartition{end.Topic, end.Partition}] = span{start.Offset, end.Offset}
 	})
 	return spans, nil
 }
 
-// scan reads spans once, from their beginning.
-func (d *Desk) scan(ctx context.Context, spans map[spot]span, each func(*kgo.Record) error) error {
+// scan calls each for every record in spans.
+func (svc *Service) scan(ctx context.Context, spans map[topicPartition]span, each func(*kgo.Record) error) error {
 	begin := map[string]map[int32]kgo.Offset{}
-	r := &reader{next: map[spot]int64{}}
+	r := &reader{next: map[topicPartition]int64{}}
 	for at, s := range spans {
 		r.next[at] = s.from
 		if s.from >= s.to {
@@ -196,14 +197,14 @@ func (d *Desk) scan(ctx context.Context, spans map[spot]span, each func(*kgo.Rec
 		return nil
 	}
 	var err error
-	r.cl, err = d.o.Cluster.Client(context.WithoutCancel(ctx), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(shortWait), kgo.ConsumePartitions(begin))
+	r.cl, err = svc.opts.Cluster.Client(context.WithoutCancel(ctx), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(fetchMaxWait), kgo.ConsumePartitions(begin))
 	if err != nil {
 		return err
 	}
 	defer r.cl.Close()
-	return r.reach(ctx, spans, func(record *kgo.Record) error {
-		if record.Offset >= spans[spot{record.Topic, record.Partition}].to {
+	return r.readToEnd(ctx, spans, func(record *kgo.Record) error {
+		if record.Offset >= spans[topicPartition{record.Topic, record.Partition}].to {
 			return nil
 		}
 		return each(record)

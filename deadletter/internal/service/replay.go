@@ -15,56 +15,58 @@ import (
 )
 
 // Plan returns what a replay would do.
-func (d *Desk) Plan(ctx context.Context, r Replay) (*Plan, error) {
+func (svc *Service) Plan(ctx context.Context, r Replay) (*Plan, error) {
 	if err := r.check(); err != nil {
 		return nil, err
 	}
-	return d.plan(ctx, &r)
+	return svc.plan(ctx, &r)
 }
 
-// Replay begins to send letters again. It goes on when ctx ends, until the job is stopped.
-func (d *Desk) Replay(ctx context.Context, r Replay) (*Job, error) {
+// Replay starts a replay. The job outlives ctx and runs until it finishes or is stopped.
+func (svc *Service) Replay(ctx context.Context, r Replay) (*Job, error) {
 	if err := r.check(); err != nil {
 		return nil, err
 	}
-	plan, err := d.plan(ctx, &r)
+	plan, err := svc.plan(ctx, &r)
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range plan.Targets {
 		if len(t.Others) > 0 && !r.Accept {
-			return nil, rest.Errorf(http.StatusConflict, "topic %s is read by %s too, which would see %d records again; accept that, or send them to a group alone",
+			return nil, rest.Errorf(http.StatusConflict,
+				"topic %s is also read by %s, which would see %d records again; accept that, or replay to a single group",
 				t.Topic, strings.Join(t.Others, ", "), t.Letters)
 		}
 	}
-	return d.jobs.start(ctx, plan, func(ctx context.Context, j *Job) error { return d.carryOut(ctx, &r, plan, j) })
+	return svc.jobs.start(ctx, plan, func(ctx context.Context, j *Job) error { return svc.runReplay(ctx, &r, plan, j) })
 }
 
-// carryOut sends the letters of a plan, each once.
-func (d *Desk) carryOut(ctx context.Context, r *Replay, plan *Plan, j *Job) error {
-	b := &batch{d: d, most: mostRecords, rate: r.Rate, took: func(out *outcome, _ []*change) error {
-		j.note(out)
+// runReplay sends each dead letter of a plan exactly once.
+func (svc *Service) runReplay(ctx context.Context, r *Replay, plan *Plan, j *Job) error {
+	b := &batch{svc: svc, maxChanges: maxBatchRecords, rate: r.Rate, onCommit: func(out *outcome, _ []*change) error {
+		j.record(out)
 		return nil
 	}}
 	if r.Rate > 0 {
-		b.most = int(min(max(r.Rate/5, 1), mostRecords)) // five times a second
+		b.maxChanges = int(min(max(r.Rate/5, 1), maxBatchRecords)) // five transactions per second
 	}
-	taken := 0
-	err := d.matching(ctx, &r.Filter, plan.spans, func(e *index.Entry, fate index.Fate, letter *kgo.Record) error {
-		if !slices.Contains(r.Filter.States, fate.State) || r.target(&e.Letter) == "" || r.incomplete(e) != nil {
-			return nil //nolint:nilerr // such a letter is skipped
+	selected := 0
+	err := svc.forEachMatch(ctx, &r.Filter, plan.spans, func(e *index.Entry, status index.Status, letter *kgo.Record) error {
+		if !slices.Contains(r.Filter.States, status.State) || r.target(&e.Letter) == "" || r.checkComplete(e) != nil {
+			return nil //nolint:nilerr // an incomplete dead letter is skipped
 		}
-		if r.Limit > 0 && taken == r.Limit {
-			return errEnough
+		if r.Limit > 0 && selected == r.Limit {
+			return errLimitReached
 		}
-		taken++
+		selected++
 		now := time.Now()
 		out := r.record(letter, e, plan.routes, now)
 		return b.add(ctx, &change{
-			entry: e, was: fate.State, send: out, fate: index.Fate{State: index.Replayed, At: now.UnixMilli(), To: out.Topic, Of: e.Time},
+			entry: e, expected: status.State, send: out,
+			status: index.Status{State: index.Replayed, At: now.UnixMilli(), To: out.Topic, LetterTime: e.Time},
 		})
 	})
-	if err != nil && !errors.Is(err, errEnough) {
+	if err != nil && !errors.Is(err, errLimitReached) {
 		return err
 	}
 	return b.flush(ctx)

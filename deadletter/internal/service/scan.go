@@ -12,24 +12,24 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// errEnough ends a scan early.
-var errEnough = errors.New("enough")
+// errLimitReached stops a scan early.
+var errLimitReached = errors.New("enough")
 
-// meant returns the parts of letter topics that can have letters of a filter, as they are now.
-func (d *Desk) meant(ctx context.Context, f *index.Filter) (map[spot]span, error) {
-	spans, err := d.wholeSpans(ctx, f)
+// filterSpans returns the current offset ranges that can contain dead letters matching a filter.
+func (svc *Service) filterSpans(ctx context.Context, f *index.Filter) (map[topicPartition]span, error) {
+	spans, err := svc.topicSpans(ctx, f)
 	if err != nil || len(f.Letters) == 0 {
 		return spans, err
 	}
-	return narrowed(spans, f.Letters)
+	return narrowSpans(spans, f.Letters)
 }
 
-// wholeSpans returns all letters of the topics that a filter is about.
-func (d *Desk) wholeSpans(ctx context.Context, f *index.Filter) (map[spot]span, error) {
-	if err := d.Refresh(ctx); err != nil {
+// topicSpans returns the full offset ranges of the topics that a filter refers to.
+func (svc *Service) topicSpans(ctx context.Context, f *index.Filter) (map[topicPartition]span, error) {
+	if err := svc.Refresh(ctx); err != nil {
 		return nil, err
 	}
-	if err := d.check(f); err != nil {
+	if err := svc.checkFilter(f); err != nil {
 		return nil, err
 	}
 	topics := slices.Clone(f.Topics)
@@ -37,24 +37,24 @@ func (d *Desk) wholeSpans(ctx context.Context, f *index.Filter) (map[spot]span, 
 		topics = append(topics, p.Topic)
 	}
 	if len(topics) == 0 {
-		d.mu.Lock()
-		topics = slices.Clone(d.names)
-		d.mu.Unlock()
+		svc.mu.Lock()
+		topics = slices.Clone(svc.names)
+		svc.mu.Unlock()
 	}
 	if len(topics) == 0 {
-		return map[spot]span{}, nil
+		return map[topicPartition]span{}, nil
 	}
 	slices.Sort(topics)
-	return d.spans(ctx, slices.Compact(topics))
+	return svc.spans(ctx, slices.Compact(topics))
 }
 
-// narrowed returns the smallest spans that hold some letters.
-func narrowed(spans map[spot]span, letters []index.Place) (map[spot]span, error) {
-	narrow := map[spot]span{}
+// narrowSpans returns the smallest spans that contain the given dead letters.
+func narrowSpans(spans map[topicPartition]span, letters []index.Location) (map[topicPartition]span, error) {
+	narrow := map[topicPartition]span{}
 	for _, p := range letters {
-		at := spot{p.Topic, p.Partition}
+		at := topicPartition{p.Topic, p.Partition}
 		if all, ok := spans[at]; !ok || p.Offset < all.from || p.Offset >= all.to {
-			return nil, rest.Errorf(http.StatusNotFound, "letter %s does not exist; it may be deleted", p)
+			return nil, rest.Errorf(http.StatusNotFound, "dead letter %s does not exist; it may have been deleted", p)
 		}
 		s, ok := narrow[at]
 		if !ok {
@@ -65,51 +65,53 @@ func narrowed(spans map[spot]span, letters []index.Place) (map[spot]span, error)
 	return narrow, nil
 }
 
-// matching gives f all letters of spans that a filter lets pass, whatever else its states say than
-// that letters are unfinished, with their records.
-func (d *Desk) matching(ctx context.Context, filter *index.Filter, spans map[spot]span, f func(*index.Entry, index.Fate, *kgo.Record) error) error {
+// forEachMatch calls f for each dead letter in spans that matches the filter. If the filter selects only open or only
+// quarantined dead letters, f gets both, so that the caller can count those it skips.
+func (svc *Service) forEachMatch(
+	ctx context.Context, filter *index.Filter, spans map[topicPartition]span, f func(*index.Entry, index.Status, *kgo.Record) error,
+) error {
 	wide := *filter
 	if !slices.ContainsFunc(wide.States, func(s index.State) bool { return s != index.Open && s != index.Quarantined }) {
 		wide.States = nil
 	}
-	return d.each(ctx, spans, wide.Text != "", func(e *index.Entry, fate index.Fate, r *kgo.Record) error {
-		if !wide.Match(e, &fate) {
+	return svc.forEach(ctx, spans, wide.Text != "", func(e *index.Entry, status index.Status, r *kgo.Record) error {
+		if !wide.Match(e, &status) {
 			return nil
 		}
-		return f(e, fate, r)
+		return f(e, status, r)
 	})
 }
 
-// Letter is a letter with its record.
+// Letter is a dead letter with its full record.
 type Letter struct {
-	index.Found
+	index.Result
 	Record *kgo.Record
 }
 
-// Show returns one letter.
-func (d *Desk) Show(ctx context.Context, p index.Place) (*Letter, error) {
-	f := index.Filter{Letters: []index.Place{p}, States: index.States()}
+// Get returns one dead letter.
+func (svc *Service) Get(ctx context.Context, p index.Location) (*Letter, error) {
+	f := index.Filter{Letters: []index.Location{p}, States: index.States()}
 	var found *Letter
-	err := d.Export(ctx, &f, func(l *Letter) error {
+	err := svc.Export(ctx, &f, func(l *Letter) error {
 		found = l
 		return nil
 	})
 	if err == nil && found == nil {
-		err = rest.Errorf(http.StatusNotFound, "letter %s does not exist; there is the end of a transaction", p)
+		err = rest.Errorf(http.StatusNotFound, "dead letter %s does not exist; that offset is a transaction marker", p)
 	}
 	return found, err
 }
 
-// Export gives f all letters that match, with their records, by partition.
-func (d *Desk) Export(ctx context.Context, filter *index.Filter, f func(*Letter) error) error {
-	spans, err := d.meant(ctx, filter)
+// Export calls f for each matching dead letter, in offset order within each partition.
+func (svc *Service) Export(ctx context.Context, filter *index.Filter, f func(*Letter) error) error {
+	spans, err := svc.filterSpans(ctx, filter)
 	if err != nil {
 		return err
 	}
-	return d.each(ctx, spans, true, func(e *index.Entry, fate index.Fate, r *kgo.Record) error {
-		if !filter.Match(e, &fate) {
+	return svc.forEach(ctx, spans, true, func(e *index.Entry, status index.Status, r *kgo.Record) error {
+		if !filter.Match(e, &status) {
 			return nil
 		}
-		return f(&Letter{index.Found{Entry: e, Fate: fate}, r})
+		return f(&Letter{index.Result{Entry: e, Status: status}, r})
 	})
 }

@@ -1,5 +1,4 @@
-// Package service reads dead letters, and does with them what people ask: it sends them again, mends
-// them, and keeps what became of each.
+// Package service reads, replays, edits and purges dead letters, and stores the status of each.
 package service
 
 import (
@@ -24,161 +23,161 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Options say whose letters a desk reads.
+// Options configure a Service.
 type Options struct {
-	Cluster kafka.Cluster
-	Topics  []string // with letters; none are those that look so by their names
-	Most    int      // letters that can be searched at once, at least
-	Log     *slog.Logger
+	Cluster   kafka.Cluster
+	Topics    []string // dead-letter topics; if empty, they are detected by name
+	IndexSize int      // minimum number of dead letters that the index keeps
+	Log       *slog.Logger
 }
 
-// Desk has an index of the letters of a cluster.
-type Desk struct {
-	o       Options
-	name    string // tells this desk from others that change the same letters
-	cl      *kgo.Client
-	adm     *kadm.Client
-	reading chan struct{} // has one while somebody reads new letters
-	known   known         // of those who read
-	begun   bool          // all was read once; theirs too
-	jobs    jobs
+// Service manages the dead letters of a cluster.
+type Service struct {
+	opts       Options
+	name       string // distinguishes this process from others that change the same dead letters
+	cl         *kgo.Client
+	adm        *kadm.Client
+	refreshing chan struct{} // semaphore, held during Refresh
+	progress   readProgress  // guarded by refreshing
+	loaded     bool          // the initial read has completed; guarded by refreshing
+	jobs       jobs
 
-	mu      sync.Mutex
-	index   *index.Index
-	names   []string // of the letter topics
-	fates   *kafka.Table
-	writers map[string]*kafka.FencedWriter // by dead-letter topic
-	limits  map[string]int32               // the largest batch that a topic takes
-	traffic traffic
+	mu       sync.Mutex
+	index    *index.Index
+	names    []string // dead-letter topics
+	statuses *kafka.Table
+	writers  map[string]*kafka.FencedWriter // by dead-letter topic
+	limits   map[string]int32               // max.message.bytes by topic
+	traffic  traffic
 }
 
-// New makes a desk. ctx carries values; Close ends it.
-func New(ctx context.Context, o Options) (*Desk, error) {
-	cl, err := o.Cluster.Client(context.WithoutCancel(ctx), kgo.RetryTimeout(askTimeout))
+// New creates a service, which the caller must close. Only the values of ctx are used, not its cancellation.
+func New(ctx context.Context, o Options) (*Service, error) {
+	cl, err := o.Cluster.Client(context.WithoutCancel(ctx), kgo.RetryTimeout(requestTimeout))
 	if err != nil {
 		return nil, err
 	}
-	d := &Desk{
-		o: o, name: rand.Text()[:8], cl: cl, adm: kadm.NewClient(cl), reading: make(chan struct{}, 1), index: index.New(o.Most), known: newKnown(),
+	svc := &Service{
+		opts: o, name: rand.Text()[:8], cl: cl, adm: kadm.NewClient(cl), refreshing: make(chan struct{}, 1),
+		index: index.New(o.IndexSize), progress: newReadProgress(),
 		writers: map[string]*kafka.FencedWriter{}, limits: map[string]int32{}, traffic: newTraffic(),
 	}
-	d.jobs.ask = make(chan *Job)
-	return d, nil
+	svc.jobs.submit = make(chan *Job)
+	return svc, nil
 }
 
-// askTimeout is how long brokers may take to answer a question.
-const askTimeout = 10 * time.Second
+// requestTimeout bounds the retries of a request to the brokers.
+const requestTimeout = 10 * time.Second
 
-// Close ends all that the desk has open, after the changes that are on their way. What is asked of it
-// then fails.
-func (d *Desk) Close() {
-	d.mu.Lock()
-	writers, fates := slices.Collect(maps.Values(d.writers)), d.fates
-	d.mu.Unlock()
+// Close waits for in-flight changes and closes the service's clients. Later calls fail.
+func (svc *Service) Close() {
+	svc.mu.Lock()
+	writers, statuses := slices.Collect(maps.Values(svc.writers)), svc.statuses
+	svc.mu.Unlock()
 	for _, w := range writers {
 		w.Close()
 	}
-	if fates != nil {
-		fates.Close()
+	if statuses != nil {
+		statuses.Close()
 	}
-	d.cl.Close()
+	svc.cl.Close()
 }
 
-// Refresh reads what came since the last time: letters, and what became of them.
-func (d *Desk) Refresh(ctx context.Context) error {
+// Refresh reads the dead letters and statuses that were written since the last call.
+func (svc *Service) Refresh(ctx context.Context) error {
 	select {
-	case d.reading <- struct{}{}:
-		defer func() { <-d.reading }()
+	case svc.refreshing <- struct{}{}:
+		defer func() { <-svc.refreshing }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	there, err := d.topics(ctx)
+	existing, err := svc.listTopics(ctx)
 	if err != nil {
 		return err
 	}
-	names, err := d.choose(there)
+	names, err := svc.selectTopics(existing)
 	if err != nil {
 		return err
 	}
-	if _, ok := there[fateTopic]; !ok {
-		// nothing is written down yet
-	} else if err := d.learnFates(ctx); err != nil {
+	if _, ok := existing[statusTopic]; !ok {
+		// The status topic is created by the first change.
+	} else if err := svc.loadStatuses(ctx); err != nil {
 		return err
 	}
-	d.forget(there)
-	d.mu.Lock()
-	d.names = names
-	d.mu.Unlock()
+	svc.dropStaleTopics(existing)
+	svc.mu.Lock()
+	svc.names = names
+	svc.mu.Unlock()
 	if len(names) == 0 {
-		d.begun = true
+		svc.loaded = true
 		return nil
 	}
-	spans, err := d.spans(ctx, names)
+	spans, err := svc.spans(ctx, names)
 	if err != nil {
 		return err
 	}
-	err = d.learn(ctx, spans, there)
-	d.begun = d.begun || err == nil
+	err = svc.updateIndex(ctx, spans, existing)
+	svc.loaded = svc.loaded || err == nil
 	return err
 }
 
-// forget drops the letters of topics that are gone, or were created anew.
-func (d *Desk) forget(there map[string]kadm.TopicID) {
-	for _, topic := range d.known.stale(there) {
-		d.known.forget(topic)
-		d.with(func(x *index.Index) { x.Forget(topic) })
+// dropStaleTopics removes the dead letters of deleted and recreated topics from the index.
+func (svc *Service) dropStaleTopics(existing map[string]kadm.TopicID) {
+	for _, topic := range svc.progress.stale(existing) {
+		svc.progress.forget(topic)
+		svc.withIndex(func(x *index.Index) { x.RemoveTopic(topic) })
 	}
 }
 
-// learn drops the letters before spans, and reads those that are new.
-func (d *Desk) learn(ctx context.Context, spans map[spot]span, there map[string]kadm.TopicID) error {
-	d.with(func(x *index.Index) {
+// updateIndex removes the dead letters below spans from the index, and adds the new ones.
+func (svc *Service) updateIndex(ctx context.Context, spans map[topicPartition]span, existing map[string]kadm.TopicID) error {
+	svc.withIndex(func(x *index.Index) {
 		for at, s := range spans {
-			if start, ok := d.known.start[at]; ok && start < s.from {
+			if start, ok := svc.progress.start[at]; ok && start < s.from {
 				x.Trim(at.topic, at.partition, s.from)
 			}
 		}
 	})
-	news := d.known.news(spans, there, int64(d.o.Most))
-	err := d.scan(ctx, news, func(r *kgo.Record) error {
-		e := entry(r, false)
-		d.known.next[spot{r.Topic, r.Partition}] = r.Offset + 1
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.index.Add(e)
-		d.traffic.letter(e, d.begun)
+	unread := svc.progress.unread(spans, existing, int64(svc.opts.IndexSize))
+	err := svc.scan(ctx, unread, func(r *kgo.Record) error {
+		e := newEntry(r, false)
+		svc.progress.next[topicPartition{r.Topic, r.Partition}] = r.Offset + 1
+		svc.mu.Lock()
+		defer svc.mu.Unlock()
+		svc.index.Add(e)
+		svc.traffic.observe(e, svc.loaded)
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	for at, s := range news { // the last ones may be no letters
-		d.known.next[at] = s.to
+	for at, s := range unread { // the last offsets may be transaction markers
+		svc.progress.next[at] = s.to
 	}
 	return nil
 }
 
-// topics returns the topics that there are now, with what tells them from earlier ones of the same
-// name. An admin client would answer from what it knew for up to five seconds.
-func (d *Desk) topics(ctx context.Context) (map[string]kadm.TopicID, error) {
-	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, d.cl)
+// listTopics returns the ID of every topic. It sends its own metadata request, because the admin client caches
+// metadata for up to five seconds.
+func (svc *Service) listTopics(ctx context.Context) (map[string]kadm.TopicID, error) {
+	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, svc.cl)
 	if err != nil {
 		return nil, fmt.Errorf("list topics: %w", err)
 	}
-	there := map[string]kadm.TopicID{}
+	existing := map[string]kadm.TopicID{}
 	for _, t := range resp.Topics {
 		if t.Topic != nil && t.ErrorCode == 0 {
-			there[*t.Topic] = t.TopicID
+			existing[*t.Topic] = t.TopicID
 		}
 	}
-	return there, nil
+	return existing, nil
 }
 
-// choose returns the letter topics.
-func (d *Desk) choose(there map[string]kadm.TopicID) ([]string, error) {
+// selectTopics returns the dead-letter topics.
+func (svc *Service) selectTopics(existing map[string]kadm.TopicID) ([]string, error) {
 	var names []string
-	for _, name := range d.o.Topics {
-		if _, ok := there[name]; !ok {
+	for _, name := range svc.opts.Topics {
+		if _, ok := existing[name]; !ok {
 			return nil, rest.Errorf(http.StatusNotFound, "topic %s does not exist", name)
 		}
 		names = append(names, name)
@@ -186,7 +185,7 @@ func (d *Desk) choose(there map[string]kadm.TopicID) ([]string, error) {
 	if len(names) > 0 {
 		return names, nil
 	}
-	for name := range there {
+	for name := range existing {
 		if dlqheaders.IsTopic(name) {
 			names = append(names, name)
 		}
@@ -195,42 +194,43 @@ func (d *Desk) choose(there map[string]kadm.TopicID) ([]string, error) {
 	return names, nil
 }
 
-// with gives f the index.
-func (d *Desk) with(f func(*index.Index)) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	f(d.index)
+// withIndex calls f with the index locked.
+func (svc *Service) withIndex(f func(*index.Index)) {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	f(svc.index)
 }
 
-// Ask gives f the index as it is now, when a filter is right, and the names of the letter topics.
-func (d *Desk) Ask(ctx context.Context, f *index.Filter, answer func(*index.Index, []string)) error {
-	if err := d.Refresh(ctx); err != nil {
+// Query refreshes the index, validates the filter, and calls fn with the index and the dead-letter topic names.
+func (svc *Service) Query(ctx context.Context, f *index.Filter, fn func(*index.Index, []string)) error {
+	if err := svc.Refresh(ctx); err != nil {
 		return err
 	}
-	if err := d.check(f); err != nil {
+	if err := svc.checkFilter(f); err != nil {
 		return err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	answer(d.index, d.names)
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	fn(svc.index, svc.names)
 	return nil
 }
 
-// check refuses a filter that cannot match, for a name in it that is wrong.
-func (d *Desk) check(f *index.Filter) error {
+// checkFilter rejects a filter that is invalid or names an unknown topic.
+func (svc *Service) checkFilter(f *index.Filter) error {
 	if err := f.Check(); err != nil {
 		return rest.Errorf(http.StatusBadRequest, "%v", err)
 	}
-	d.mu.Lock()
-	names := d.names
-	d.mu.Unlock()
-	asked := slices.Clone(f.Topics)
+	svc.mu.Lock()
+	names := svc.names
+	svc.mu.Unlock()
+	requested := slices.Clone(f.Topics)
 	for _, p := range f.Letters {
-		asked = append(asked, p.Topic)
+		requested = append(requested, p.Topic)
 	}
-	for _, name := range asked {
+	for _, name := range requested {
 		if !slices.Contains(names, name) {
-			return rest.Errorf(http.StatusNotFound, "%s is none of the letter topics, which are %s; others are read when they are named at the start",
+			return rest.Errorf(http.StatusNotFound,
+				"%s is not a known dead-letter topic (known: %s); to read another topic, name it at startup",
 				name, orNone(names))
 		}
 	}
@@ -244,11 +244,11 @@ func orNone(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// entry reads a record of a letter topic. With whole it can be searched to its end.
-func entry(r *kgo.Record, whole bool) *index.Entry {
-	return index.Read(place(r), r.Timestamp.UnixMilli(), r.Key, r.Value, kafka.Headers(r), whole)
+// newEntry returns the index entry for a record. If full is set, nothing is truncated.
+func newEntry(r *kgo.Record, full bool) *index.Entry {
+	return index.Read(locationOf(r), r.Timestamp.UnixMilli(), r.Key, r.Value, kafka.Headers(r), full)
 }
 
-func place(r *kgo.Record) index.Place {
-	return index.Place{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}
+func locationOf(r *kgo.Record) index.Location {
+	return index.Location{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}
 }

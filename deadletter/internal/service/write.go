@@ -16,36 +16,36 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// fateTopic is the compacted topic that says what became of letters, by their places.
-const fateTopic = "__dlq.state"
+// statusTopic is the compacted topic that stores the status of dead letters, keyed by location.
+const statusTopic = "__dlq.state"
 
-// change is what is done about one letter.
+// change is an update to one dead letter.
 type change struct {
-	entry *index.Entry
-	was   index.State // it is done only to a letter in this state
-	fate  index.Fate
-	send  *kgo.Record // what is sent for it, nil for nothing
-	sent  *kgo.Record // the same with its offset, when it is done
-	tomb  bool        // the fate is forgotten, for the letter is gone
+	entry     *index.Entry
+	expected  index.State // the change applies only to a dead letter in this state
+	status    index.Status
+	send      *kgo.Record // the record to produce, if any
+	sent      *kgo.Record // the produced record, with its offset
+	tombstone bool        // delete the status, because the dead letter was deleted
 }
 
-// outcome is what became of some changes.
+// outcome is the result of a batch of changes.
 type outcome struct {
-	done    []*change
-	late    int               // letters that somebody else changed first
-	refused map[*change]error // records that the broker would refuse again
+	done     []*change
+	skipped  int               // dead letters that another process changed first
+	rejected map[*change]error // records that the broker rejected permanently
 }
 
 // writer returns the fenced writer for the dead letters of a topic. A replayed record and the new status of its dead
 // letter are one transaction, so no dead letter is sent twice, even if replays are killed or run concurrently.
-func (d *Desk) writer(topic string) *kafka.FencedWriter {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.writers[topic] == nil {
-		d.writers[topic] = kafka.NewFencedWriter(d.o.Cluster, "weir-dlq-"+topic, txnTimeout, d.catchUp,
-			kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerBatchMaxBytesFn(d.limit))
+func (svc *Service) writer(topic string) *kafka.FencedWriter {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	if svc.writers[topic] == nil {
+		svc.writers[topic] = kafka.NewFencedWriter(svc.opts.Cluster, "weir-dlq-"+topic, txnTimeout, svc.catchUp,
+			kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerBatchMaxBytesFn(svc.batchMaxBytes))
 	}
-	return d.writers[topic]
+	return svc.writers[topic]
 }
 
 const (
@@ -58,14 +58,14 @@ const (
 )
 
 // write applies changes to the dead letters of one topic. An attempt in progress completes even if ctx is canceled.
-func (d *Desk) write(ctx context.Context, topic string, changes []*change) (outcome, error) {
-	w := d.writer(topic)
+func (svc *Service) write(ctx context.Context, topic string, changes []*change) (outcome, error) {
+	w := svc.writer(topic)
 	if err := w.Lock(ctx); err != nil {
 		return outcome{}, err
 	}
 	defer w.Unlock()
 	for _, c := range changes {
-		c.fate.By = d.name
+		c.status.By = svc.name
 	}
 	timeouts := 0
 	for attempt := 1; ; attempt++ {
@@ -73,7 +73,7 @@ func (d *Desk) write(ctx context.Context, topic string, changes []*change) (outc
 		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), txnTimeout)
 		var out outcome
 		err := w.Attempt(limited, func(p *kafka.TxnProducer) (err error) {
-			out, err = d.applyChanges(limited, p, changes)
+			out, err = svc.applyChanges(limited, p, changes)
 			return err
 		})
 		cancel()
@@ -89,7 +89,7 @@ func (d *Desk) write(ctx context.Context, topic string, changes []*change) (outc
 		case kafka.IsFatal(err) && !kerr.IsRetriable(err), attempt == maxWriteAttempts: // a new topic can still be unknown
 			return outcome{}, fmt.Errorf("update dead letters of %s: %w", topic, err)
 		}
-		d.o.Log.Debug("retrying the update of dead letters", slog.String("topic", topic), slog.Any("error", err))
+		svc.opts.Log.Debug("retrying the update of dead letters", slog.String("topic", topic), slog.Any("error", err))
 		// The backoff scales with the attempt's duration, so that a competing process can commit a few transactions.
 		backoff := env.Backoff{Min: time.Since(start) + 20*time.Millisecond, Max: maxWriteBackoff}
 		if !backoff.Wait(ctx, env.RealClock(), attempt) {
@@ -99,34 +99,34 @@ func (d *Desk) write(ctx context.Context, topic string, changes []*change) (outc
 }
 
 // catchUp creates the status topic if necessary and reads it to its end.
-func (d *Desk) catchUp(ctx context.Context) error {
-	topic := kafka.Topic{Name: fateTopic, Partitions: 1, Replicas: -1, Configs: map[string]*string{"cleanup.policy": new("compact")}}
-	if _, err := kafka.EnsureTopic(ctx, d.cl, topic); err != nil {
+func (svc *Service) catchUp(ctx context.Context) error {
+	topic := kafka.Topic{Name: statusTopic, Partitions: 1, Replicas: -1, Configs: map[string]*string{"cleanup.policy": new("compact")}}
+	if _, err := kafka.EnsureTopic(ctx, svc.cl, topic); err != nil {
 		return fmt.Errorf("the status of dead letters needs a topic with one partition and cleanup.policy=compact: %w", err)
 	}
-	if err := d.learnFates(ctx); err != nil {
+	if err := svc.loadStatuses(ctx); err != nil {
 		return err
 	}
-	return d.fates.Refresh(ctx)
+	return svc.statuses.Refresh(ctx)
 }
 
 // applyChanges commits the changes whose dead letters are still in the expected state.
-func (d *Desk) applyChanges(ctx context.Context, p *kafka.TxnProducer, changes []*change) (outcome, error) {
-	out := outcome{refused: map[*change]error{}}
+func (svc *Service) applyChanges(ctx context.Context, p *kafka.TxnProducer, changes []*change) (outcome, error) {
+	out := outcome{rejected: map[*change]error{}}
 	var todo []*change
-	d.with(func(x *index.Index) {
+	svc.withIndex(func(x *index.Index) {
 		for _, c := range changes {
-			switch now := x.Of(c.entry); {
-			case now == c.fate: // by a try before this one
+			switch now := x.StatusOf(c.entry); {
+			case now == c.status: // committed by an earlier attempt
 				out.done = append(out.done, c)
-			case now.State != c.was:
-				out.late++
+			case now.State != c.expected:
+				out.skipped++
 			default:
 				todo = append(todo, c)
 			}
 		}
 	})
-	todo, err := d.send(ctx, p, todo, out.refused)
+	todo, err := svc.commitChanges(ctx, p, todo, out.rejected)
 	if err != nil {
 		return outcome{}, err
 	}
@@ -134,57 +134,61 @@ func (d *Desk) applyChanges(ctx context.Context, p *kafka.TxnProducer, changes [
 	return out, nil
 }
 
-// send makes changes in one transaction, without those that are refused.
-func (d *Desk) send(ctx context.Context, u *kafka.TxnProducer, todo []*change, refused map[*change]error) ([]*change, error) {
+// commitChanges commits changes in one transaction. It moves those that the broker rejects from todo to rejected.
+func (svc *Service) commitChanges(
+	ctx context.Context, producer *kafka.TxnProducer, todo []*change, rejected map[*change]error,
+) ([]*change, error) {
 	if len(todo) == 0 {
 		return nil, nil
 	}
-	records, fates := recordsOf(todo)
-	err := u.Send(ctx, append(records, fates...), false)
+	records, statuses := recordsOf(todo)
+	err := producer.Send(ctx, append(records, statuses...), false)
 	if bad := kafka.RejectedError(nil); errors.As(err, &bad) {
-		if todo, err = d.sort(ctx, u, todo, refused); err != nil || len(todo) == 0 {
+		if todo, err = svc.dropRejected(ctx, producer, todo, rejected); err != nil || len(todo) == 0 {
 			return nil, err
 		}
-		records, fates = recordsOf(todo)
-		err = u.Send(ctx, append(records, fates...), true) // together some of them may be too large
+		records, statuses = recordsOf(todo)
+		err = producer.Send(ctx, append(records, statuses...), true) // one at a time, since a batch of them may be too large
 	}
 	if err == nil {
-		err = u.Commit(ctx)
+		err = producer.Commit(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
-	d.with(func(x *index.Index) {
-		for _, r := range fates {
+	svc.withIndex(func(x *index.Index) {
+		for _, r := range statuses {
 			if err := x.Apply(r.Key, r.Value, r.Offset); err != nil {
-				d.o.Log.Error("what was just written makes no sense", slog.Any("error", err))
+				svc.opts.Log.Error("failed to apply a status that was just committed", slog.Any("error", err))
 			}
 		}
 	})
 	return todo, nil
 }
 
-// sort finds the records that are refused, and returns the other changes. Each is sent by itself,
-// and none of them counts.
-func (d *Desk) sort(ctx context.Context, u *kafka.TxnProducer, todo []*change, refused map[*change]error) ([]*change, error) {
-	if err := u.Abort(ctx); err != nil {
+// dropRejected finds the records that the broker rejects and returns the other changes. It sends each record
+// separately, in a transaction that it then aborts.
+func (svc *Service) dropRejected(
+	ctx context.Context, producer *kafka.TxnProducer, todo []*change, rejected map[*change]error,
+) ([]*change, error) {
+	if err := producer.Abort(ctx); err != nil {
 		return nil, err
 	}
 	records, _ := recordsOf(todo)
-	err := u.Send(ctx, records, true)
+	err := producer.Send(ctx, records, true)
 	bad := kafka.RejectedError{}
 	if err != nil && !errors.As(err, &bad) {
 		return nil, err
 	}
-	if err := u.Abort(ctx); err != nil {
+	if err := producer.Abort(ctx); err != nil {
 		return nil, err
 	}
 	var rest []*change
 	i := 0
 	for _, c := range todo {
 		if c.send != nil {
-			if why := bad[i]; why != nil {
-				refused[c] = why
+			if reason := bad[i]; reason != nil {
+				rejected[c] = reason
 				i++
 				continue
 			}
@@ -195,60 +199,60 @@ func (d *Desk) sort(ctx context.Context, u *kafka.TxnProducer, todo []*change, r
 	return rest, nil
 }
 
-// recordsOf returns what is sent for letters, and the records of their fates.
-func recordsOf(changes []*change) (records, fates []*kgo.Record) {
+// recordsOf returns the records that the changes produce, and their status records.
+func recordsOf(changes []*change) (records, statuses []*kgo.Record) {
 	for _, c := range changes {
 		if c.send != nil {
-			r := *c.send // a client that was given up may still hold the one before
+			r := *c.send // an abandoned client may still hold the previous copy
 			c.sent = &r
 			records = append(records, &r)
 		}
-		r := &kgo.Record{Topic: fateTopic, Partition: -1, Key: []byte(c.entry.String())}
-		if !c.tomb {
-			r.Value, _ = json.Marshal(c.fate) // it has texts and numbers
+		r := &kgo.Record{Topic: statusTopic, Partition: -1, Key: []byte(c.entry.String())}
+		if !c.tombstone {
+			r.Value, _ = json.Marshal(c.status) // cannot fail: only strings and numbers
 		}
-		fates = append(fates, r)
+		statuses = append(statuses, r)
 	}
-	return records, fates
+	return records, statuses
 }
 
-// usualBatch is what topics take that nobody has changed.
-const usualBatch = 1_000_012
+// defaultBatchMaxBytes is the batch size limit for topics whose config has not been loaded.
+const defaultBatchMaxBytes = 1_000_012
 
-// limit returns the largest batch that a topic takes, as far as that is known.
-func (d *Desk) limit(topic string) int32 {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if most := d.limits[topic]; most > 0 {
-		return most
+// batchMaxBytes returns the largest batch that a topic is known to accept.
+func (svc *Service) batchMaxBytes(topic string) int32 {
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	if maxBytes := svc.limits[topic]; maxBytes > 0 {
+		return maxBytes
 	}
-	return usualBatch
+	return defaultBatchMaxBytes
 }
 
-// learnFates reads the topic of fates, and keeps up with it.
-func (d *Desk) learnFates(ctx context.Context) error {
-	d.mu.Lock()
-	table := d.fates
-	d.mu.Unlock()
+// loadStatuses reads the status topic up to its last committed record. The first call starts following the topic.
+func (svc *Service) loadStatuses(ctx context.Context) error {
+	svc.mu.Lock()
+	table := svc.statuses
+	svc.mu.Unlock()
 	if table != nil {
 		return table.AwaitCommitted(ctx)
 	}
-	table, err := kafka.OpenTable(ctx, d.o.Cluster, fateTopic, func(r *kgo.Record) {
-		d.with(func(x *index.Index) {
+	table, err := kafka.OpenTable(ctx, svc.opts.Cluster, statusTopic, func(r *kgo.Record) {
+		svc.withIndex(func(x *index.Index) {
 			if err := x.Apply(r.Key, r.Value, r.Offset); err != nil {
-				d.o.Log.Error("what became of a letter cannot be read and is passed over", slog.Int64("offset", r.Offset), slog.Any("error", err))
+				svc.opts.Log.Error("skipping invalid dead-letter status", slog.Int64("offset", r.Offset), slog.Any("error", err))
 			}
 		})
 	})
 	if err != nil {
 		return err
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.fates != nil { // two were first
+	svc.mu.Lock()
+	defer svc.mu.Unlock()
+	if svc.statuses != nil { // a concurrent call opened the table first
 		go table.Close()
 		return nil
 	}
-	d.fates = table
+	svc.statuses = table
 	return nil
 }

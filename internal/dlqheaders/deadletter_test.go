@@ -32,8 +32,8 @@ func headers(pairs ...string) []Header {
 
 // TestDialects reads one failure as each system writes it.
 func TestDialects(t *testing.T) {
-	place := Origin{Topic: "orders", Partition: 3, Offset: 42, Timestamp: -1}
-	full := place
+	origin := Origin{Topic: "orders", Partition: 3, Offset: 42, Timestamp: -1}
+	full := origin
 	full.Timestamp, full.TimestampType = 1_700_000_000_000, "CreateTime"
 	failed := Error{Class: "java.lang.ArithmeticException", Message: "/ by zero", Stack: "at A.b(A.java:1)"}
 	for _, test := range []struct {
@@ -59,17 +59,17 @@ func TestDialects(t *testing.T) {
 		{Streams, headers(
 			"__streams.errors.exception", failed.Class, "__streams.errors.stacktrace", failed.Stack, "__streams.errors.message", failed.Message,
 			"__streams.errors.topic", "orders", "__streams.errors.partition", "3", "__streams.errors.offset", "42",
-		), DeadLetter{Origin: place, Error: failed}},
+		), DeadLetter{Origin: origin, Error: failed}},
 		{Connect, headers(
 			"__connect.errors.topic", "orders", "__connect.errors.partition", "3", "__connect.errors.offset", "42",
 			"__connect.errors.connector.name", "sink", "__connect.errors.task.id", "1", "__connect.errors.stage", "VALUE_CONVERTER",
 			"__connect.errors.class.name", "JsonConverter", "__connect.errors.exception.class.name", failed.Class,
 			"__connect.errors.exception.message", failed.Message, "__connect.errors.exception.stacktrace", failed.Stack,
-		), DeadLetter{Origin: place, Component: "sink", Task: "1", Stage: "VALUE_CONVERTER", Operator: "JsonConverter", Error: failed}},
+		), DeadLetter{Origin: origin, Component: "sink", Task: "1", Stage: "VALUE_CONVERTER", Operator: "JsonConverter", Error: failed}},
 		{Share, headers(
 			"__dlq.errors.topic", "orders", "__dlq.errors.partition", "3", "__dlq.errors.offset", "42",
 			"__dlq.errors.group", "workers", "__dlq.errors.delivery.count", "5", "__dlq.errors.message", failed.Message,
-		), DeadLetter{Origin: place, Component: "workers", Attempts: 5, Error: Error{Message: failed.Message}}},
+		), DeadLetter{Origin: origin, Component: "workers", Attempts: 5, Error: Error{Message: failed.Message}}},
 		{Spring, headers(
 			"kafka_dlt-original-topic", "orders", "kafka_dlt-original-partition", number(3, 32), "kafka_dlt-original-offset", number(42, 64),
 			"kafka_dlt-original-timestamp", number(1_700_000_000_000, 64), "kafka_dlt-original-timestamp-type", "CreateTime",
@@ -80,13 +80,13 @@ func TestDialects(t *testing.T) {
 		{Spring, headers(
 			"kafka_dlt-original-topic", "orders", "kafka_dlt-original-partition", number(3, 32), "kafka_dlt-original-offset", number(42, 64),
 			"kafka_dlt-key-exception-fqcn", failed.Class, "kafka_dlt-key-exception-message", failed.Message, "kafka_dlt-key-exception-stacktrace", failed.Stack,
-		), DeadLetter{Origin: place, Error: failed}},
+		), DeadLetter{Origin: origin, Error: failed}},
 	} {
 		t.Run(test.dialect.String(), func(t *testing.T) {
 			own := headers("trace", "1", "trace", "2")
 			l, d, ok := Read(append(own, test.headers...))
 			if !ok || d != test.dialect {
-				t.Fatalf("read in the words of %s, %v", d, ok)
+				t.Fatalf("got dialect %s, %v", d, ok)
 			}
 			if diff := cmp.Diff(test.want, l); diff != "" {
 				t.Error(diff)
@@ -94,7 +94,7 @@ func TestDialects(t *testing.T) {
 			if diff := cmp.Diff(own, Original(append(own, test.headers...))); diff != "" {
 				t.Errorf("the record's own headers: %s", diff)
 			}
-			if test.dialect == Weir || len(test.headers) != len(columns(test.dialect)) {
+			if test.dialect == Weir || len(test.headers) != len(headerSpecs(test.dialect)) {
 				return
 			}
 			written := l.appendAs(nil, test.dialect)
@@ -103,23 +103,23 @@ func TestDialects(t *testing.T) {
 			}
 		})
 	}
-	if Dialect(9).String() != "dialect(9)" || columns(9) != nil {
+	if Dialect(9).String() != "dialect(9)" || headerSpecs(9) != nil {
 		t.Error("an unknown dialect has a name")
 	}
 }
 
-// TestNames holds the names that are known to those that are written.
-func TestNames(t *testing.T) {
+// dialectOf must recognize every header in the specs.
+func TestDialectOfKnowsEveryHeader(t *testing.T) {
 	for d := Weir; d <= Watermill; d++ {
-		for _, c := range columns(d) {
+		for _, c := range headerSpecs(d) {
 			if got, ok := dialectOf(c.name); !ok || got != d && !ambiguous(c.name) {
-				t.Errorf("%s is of %s, %v; want %s", c.name, got, ok, d)
+				t.Errorf("%s has dialect %s, %v; want %s", c.name, got, ok, d)
 			}
 		}
 	}
 }
 
-func TestNothingToRead(t *testing.T) {
+func TestReadWithoutDeadLetterHeaders(t *testing.T) {
 	for _, h := range [][]Header{nil, headers("a", "b", "dlq", "x", "dlq.unknown", "y")} {
 		l, _, ok := Read(h)
 		if ok || l != (DeadLetter{Origin: UnknownOrigin()}) {
@@ -127,7 +127,7 @@ func TestNothingToRead(t *testing.T) {
 		}
 	}
 	want := headers("a", "b", "dlq.replays", "1", "dlq.replayed.from", "dlq.x/0/7")
-	if diff := cmp.Diff(want, Replay(headers("a", "b"), "dlq.x/0/7", true)); diff != "" { // somebody's own letters
+	if diff := cmp.Diff(want, Replay(headers("a", "b"), "dlq.x/0/7", true)); diff != "" { // a dead letter without known headers
 		t.Error(diff)
 	}
 }
@@ -147,9 +147,8 @@ func TestBadNumbersAreAbsent(t *testing.T) {
 	}
 }
 
-// The writer's own words come last, so a record that failed first elsewhere and
-// then here tells the failure here, and the other way round.
-func TestLastFailureCounts(t *testing.T) {
+// If a record fails in two systems, Read returns the later failure, whose headers come last.
+func TestLastFailureWins(t *testing.T) {
 	first := headers("__connect.errors.topic", "a", "__connect.errors.offset", "1")
 	here := DeadLetter{Origin: Origin{Topic: "b", Partition: 0, Offset: 2, Timestamp: 3}}
 	both := here.Append(first, Streams)
@@ -162,7 +161,7 @@ func TestLastFailureCounts(t *testing.T) {
 	}
 }
 
-func letters() *rapid.Generator[DeadLetter] {
+func deadLetters() *rapid.Generator[DeadLetter] {
 	return rapid.Custom(func(t *rapid.T) DeadLetter {
 		text := rapid.StringN(0, 20, 60)
 		n32 := rapid.Int32Min(0)
@@ -184,12 +183,11 @@ func letters() *rapid.Generator[DeadLetter] {
 	})
 }
 
-// Whatever is written behind whatever a record has comes back, and the record's
-// own headers are untouched.
+// Any dead letter appended to any headers is read back unchanged, and the original headers are preserved.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := letters().Draw(t, "letter")
-		l.ID = "x" + l.ID // an empty letter writes nothing
+		l := deadLetters().Draw(t, "letter")
+		l.ID = "x" + l.ID // an empty DeadLetter writes no headers
 		l.Error.Message, l.Error.Stack = strings.ToValidUTF8(l.Error.Message, "?"), strings.ToValidUTF8(l.Error.Stack, "?")
 		var own []Header
 		for range rapid.IntRange(0, 4).Draw(t, "headers") {
@@ -208,14 +206,14 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-func TestTextsAreLimited(t *testing.T) {
+func TestMessageAndStackAreTruncated(t *testing.T) {
 	l := DeadLetter{ID: "x", Error: Error{Message: strings.Repeat("é", MaxMessage), Stack: "\xff" + strings.Repeat("s", 2*MaxStack)}}
 	size := 0
 	for _, h := range l.Append(nil, Streams) {
 		size += len(h.Key) + len(h.Value)
 	}
 	got, _, _ := Read(l.Append(nil, Streams))
-	if n := len(got.Error.Message); n > MaxMessage || n < MaxMessage-4 || !utf8.ValidString(got.Error.Message) || !strings.HasSuffix(got.Error.Message, cut) {
+	if n := len(got.Error.Message); n > MaxMessage || n < MaxMessage-4 || !utf8.ValidString(got.Error.Message) || !strings.HasSuffix(got.Error.Message, ellipsis) {
 		t.Errorf("message of %d bytes", n)
 	}
 	if n := len(got.Error.Stack); n != MaxStack || !strings.HasPrefix(got.Error.Stack, "\uFFFDs") {
@@ -226,14 +224,14 @@ func TestTextsAreLimited(t *testing.T) {
 	}
 }
 
-func TestReplaysEnd(t *testing.T) {
+func TestReplaysAreExhausted(t *testing.T) {
 	own := headers("trace", "1")
 	record := own
 	for i := range int32(MaxReplays) + 1 {
 		l := DeadLetter{ID: NewID(int64(i), [10]byte{}), Origin: Origin{Topic: "in", Partition: 1, Offset: 2, Timestamp: 3}, Attempts: 4, Error: Error{Message: "boom"}}
 		l.Lineage(record)
-		if l.Replays != i || l.Looping() != (i == MaxReplays) {
-			t.Fatalf("letter %d knows of %d replays, and loops: %v", i, l.Replays, l.Looping())
+		if l.Replays != i || l.ReplaysExhausted() != (i == MaxReplays) {
+			t.Fatalf("dead letter %d has %d replays, exhausted: %v", i, l.Replays, l.ReplaysExhausted())
 		}
 		letter := l.Append(record, Streams)
 		lineage := headers("dlq.replays", fmt.Sprint(i+1), "dlq.replayed.from", l.ID)
@@ -248,8 +246,7 @@ func TestReplaysEnd(t *testing.T) {
 	}
 }
 
-// A record that fails in a retry topic tells where it first came from; one of any other topic
-// tells that.
+// A record that fails in a retry topic keeps its first origin. For any other topic, the origin is that topic.
 func TestOriginOfRetries(t *testing.T) {
 	first := DeadLetter{ID: "1", Origin: Origin{Topic: "in", Partition: 1, Offset: 2, Timestamp: 3}, Group: "billing"}
 	record := Replay(first.Append(headers("a", "b"), Weir), "", true)
@@ -262,9 +259,9 @@ func TestOriginOfRetries(t *testing.T) {
 	}
 }
 
-// A reader of dead letters that fails writes a letter of a letter, which says nothing of the first
-// one: nobody else takes it back.
-func TestLettersOfLetters(t *testing.T) {
+// If a consumer of dead letters fails, the new dead letter inherits no fields from the first, so it is not replayed
+// to the first one's group.
+func TestDeadLetterOfDeadLetter(t *testing.T) {
 	first := DeadLetter{ID: "1", Origin: UnknownOrigin(), Group: "billing", Attempts: 4}
 	second := DeadLetter{ID: "2", Origin: UnknownOrigin(), Component: "archive"}
 	if got, _, _ := Read(second.Append(first.Append(nil, Weir), Weir)); got != second {
@@ -272,7 +269,7 @@ func TestLettersOfLetters(t *testing.T) {
 	}
 }
 
-// What was mended is a letter about the same failure, in whatever words it was told.
+// An edited dead letter describes the same failure, and keeps the headers of its dialect.
 func TestEdit(t *testing.T) {
 	first := DeadLetter{Origin: Origin{Topic: "in", Partition: 1, Offset: 2, Timestamp: -1}, Error: Error{Class: "x", Message: "y"}}
 	letter := first.appendAs(headers("a", "b"), Connect)
@@ -288,7 +285,7 @@ func TestEdit(t *testing.T) {
 		t.Error(diff)
 	}
 	if got.Append(nil, Connect)[0].Key != "__connect.errors.topic" || edited[1].Key != "__connect.errors.topic" {
-		t.Errorf("other readers do not know it: %v", edited)
+		t.Errorf("the Connect headers are missing: %v", edited)
 	}
 }
 
@@ -315,7 +312,7 @@ func TestIDsSortByTime(t *testing.T) {
 
 type typed struct{ error }
 
-func TestClassIsWhereTheErrorBegan(t *testing.T) {
+func TestClassIsRootCauseType(t *testing.T) {
 	syntax := json.Unmarshal([]byte("{"), &struct{}{})
 	for _, test := range []struct {
 		err  error
@@ -361,7 +358,7 @@ func TestFingerprints(t *testing.T) {
 			t.Errorf("another %s has the same fingerprint", name)
 		}
 	}
-	if got := normal("it's 'so' `odd` \"open"); got != `it's "" "" "open` {
+	if got := normalize("it's 'so' `odd` \"open"); got != `it's "" "" "open` {
 		t.Errorf("normal form %s", got)
 	}
 	for want, stack := range map[string]string{
@@ -376,7 +373,7 @@ func TestFingerprints(t *testing.T) {
 	}
 }
 
-// FuzzRead holds the reader to be total, and what it reads to survive a rewrite.
+// FuzzRead checks that Read accepts any input, and that its result survives a round trip.
 func FuzzRead(f *testing.F) {
 	f.Add("dlq.origin.offset", []byte("12"), "trace", []byte{0})
 	f.Add("kafka_dlt-original-partition", []byte{0, 0, 0, 1}, "kafka_dlt-exception-fqcn", []byte("x"))
@@ -385,12 +382,12 @@ func FuzzRead(f *testing.F) {
 		in := []Header{{k1, v1}, {k2, v2}}
 		l, d, ok := Read(in)
 		if ok != (len(Original(in)) < len(in)) {
-			t.Fatalf("a letter %v, but own headers %v", ok, Original(in))
+			t.Fatalf("is a dead letter: %v, but original headers are %v", ok, Original(in))
 		}
 		if !ok {
 			return
 		}
-		l.Error.Message, l.Error.Stack = clip(l.Error.Message, MaxMessage), clip(l.Error.Stack, MaxStack)
+		l.Error.Message, l.Error.Stack = truncate(l.Error.Message, MaxMessage), truncate(l.Error.Stack, MaxStack)
 		out := l.Append(nil, d)
 		if again, _, _ := Read(out); len(out) > 0 && again != l {
 			t.Fatal(cmp.Diff(l, again))

@@ -9,21 +9,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// readers notes which groups read the targets of a plan. Those in failed are why the letters are
-// there; others would see records again.
-func (d *Desk) readers(ctx context.Context, p *Plan, failed map[string]bool) error {
+// findReaders fills in the consumer groups that read each target of a plan. The groups in failed produced the dead
+// letters; any other group would see duplicates.
+func (svc *Service) findReaders(ctx context.Context, p *Plan, failed map[string]bool) error {
 	if len(p.Targets) == 0 {
 		return nil
 	}
-	listed, err := d.adm.ListGroups(ctx)
+	listed, err := svc.adm.ListGroups(ctx)
 	if err != nil {
 		return fmt.Errorf("list groups: %w", err)
 	}
 	names := listed.Groups()
-	offsets := d.adm.FetchManyOffsets(ctx, names...)
+	offsets := svc.adm.FetchManyOffsets(ctx, names...)
 	described := kadm.DescribedGroups{}
 	if len(names) > 0 {
-		if described, err = d.adm.DescribeGroups(ctx, names...); err != nil && len(described) == 0 {
+		if described, err = svc.adm.DescribeGroups(ctx, names...); err != nil && len(described) == 0 {
 			return fmt.Errorf("describe groups: %w", err)
 		}
 	}
@@ -45,7 +45,7 @@ func (d *Desk) readers(ctx context.Context, p *Plan, failed map[string]bool) err
 	return nil
 }
 
-// subscribed says that a member of a group reads a topic, or wants to.
+// subscribed reports whether a member of the group subscribes to the topic or is assigned to it.
 func subscribed(g kadm.DescribedGroup, topic string) bool {
 	return slices.ContainsFunc(g.Members, func(m kadm.DescribedGroupMember) bool {
 		if join, ok := m.Join.AsConsumer(); ok && slices.Contains(join.Topics, topic) {
