@@ -31,7 +31,7 @@ func (c Collector) Collect(out chan<- prometheus.Metric) {
 	types := map[string]prometheus.ValueType{
 		metric.Counter: prometheus.CounterValue, metric.Gauge: prometheus.GaugeValue, metric.Untyped: prometheus.UntypedValue,
 	}
-	samples := c.Samples()
+	samples := validSamples(c.Samples())
 	for _, m := range c.Metrics {
 		desc := prometheus.NewDesc(m.Name, m.Help, m.Labels, nil)
 		for _, s := range samples {

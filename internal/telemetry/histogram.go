@@ -40,6 +40,7 @@ type Histogram struct {
 
 // Histogram registers a summary with Kafka's percentiles, in milliseconds.
 func (r *Registry) Histogram(name, help string, labels Labels) *Histogram {
+	labels = validLabels(labels)
 	r.describe(metric.Description{Name: name, Kind: "summary", Help: help}, labels)
 	h := &Histogram{sample: metrics.NewExpDecaySample(reservoirSize, reservoirAlpha)}
 	for _, q := range []float64{0.5, 0.75, 0.95, 0.98, 0.99, 0.999} {

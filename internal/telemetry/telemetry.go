@@ -98,6 +98,7 @@ func (r *Registry) describe(d metric.Description, labels Labels) {
 // Gauge registers a gauge whose value f returns on each scrape; f must not block.
 // Registering the same name and labels twice is a bug and panics.
 func (r *Registry) Gauge(name, help string, labels Labels, f func() float64) {
+	labels = validLabels(labels)
 	r.describe(metric.Description{Name: name, Kind: metric.Gauge, Help: help}, labels)
 	r.prom.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, f))
 }
@@ -116,6 +117,7 @@ type Meter struct {
 // Meter registers the counter name_total and the moving rates name_rate{window}. Mark is
 // wait-free and costs one atomic addition.
 func (r *Registry) Meter(name, help string, labels Labels) *Meter {
+	labels = validLabels(labels)
 	r.describe(metric.Description{Name: name + "_total", Kind: metric.Counter, Help: help}, labels)
 	m := &Meter{count: &deltaCounter{}, rates: [3]metrics.EWMA{metrics.NewEWMA1(), metrics.NewEWMA5(), metrics.NewEWMA15()}}
 	m.counter = prometheus.NewCounter(prometheus.CounterOpts{Name: name + "_total", Help: help, ConstLabels: labels})
