@@ -6,20 +6,20 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// bytesFormat is Kafka's ByteArrayConverter: bytes as they are.
+// bytesFormat is Kafka's ByteArrayConverter, which passes bytes through unchanged.
 func bytesFormat() plugin.Format {
 	return plugin.Format{
 		Class: "org.apache.kafka.connect.converters.ByteArrayConverter",
 		New: func(plugin.Config, plugin.Use) (plugin.Converter, error) {
-			return &raw{schema: &plugin.Schema{Kind: plugin.Bytes, Optional: true}}, nil
+			return &bytesConverter{schema: &plugin.Schema{Kind: plugin.Bytes, Optional: true}}, nil
 		},
 	}
 }
 
-type raw struct{ schema *plugin.Schema }
+type bytesConverter struct{ schema *plugin.Schema }
 
 // Encode implements plugin.Converter.
-func (*raw) Encode(_ string, v plugin.Value) ([]byte, error) {
+func (*bytesConverter) Encode(_ string, v plugin.Value) ([]byte, error) {
 	if v.Data == nil {
 		return nil, nil
 	}
@@ -31,7 +31,7 @@ func (*raw) Encode(_ string, v plugin.Value) ([]byte, error) {
 }
 
 // Decode implements plugin.Converter.
-func (r *raw) Decode(_ string, bytes []byte) (plugin.Value, error) {
+func (r *bytesConverter) Decode(_ string, bytes []byte) (plugin.Value, error) {
 	v := plugin.Value{Schema: r.schema}
 	if bytes != nil {
 		v.Data = bytes

@@ -1,5 +1,5 @@
-// Package convert turns Connect data into the bytes of records and back: one file a
-// format, each under the name of Kafka Connect's converter.
+// Package convert provides the built-in converters, which serialize Connect data to record bytes and back. Each has
+// the class name of the corresponding Kafka Connect converter.
 package convert
 
 import "github.com/weirstream/weir/connect/plugin"

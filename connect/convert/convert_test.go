@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// converter makes the converter of a class, by the end of its name.
+// converter creates the converter with the given simple class name.
 func converter(t *testing.T, class string, settings map[string]string) plugin.Converter {
 	t.Helper()
 	for _, f := range Formats() {
@@ -29,12 +29,12 @@ func converter(t *testing.T, class string, settings map[string]string) plugin.Co
 	return nil
 }
 
-func same2(a, b any) string {
+func diffData(a, b any) string {
 	return cmp.Diff(a, b, cmp.Comparer(func(a, b *big.Int) bool { return a.Cmp(b) == 0 }),
 		cmp.Comparer(func(a, b float64) bool { return a == b || a != a && b != b }))
 }
 
-// order is a struct with a field of every kind.
+// order returns a struct with a field of every type.
 func order() plugin.Value {
 	null := func(k plugin.Kind) *plugin.Schema { return &plugin.Schema{Kind: k, Optional: true} }
 	s := &plugin.Schema{Kind: plugin.Object, Name: "order", Version: 2, Fields: []plugin.Field{
@@ -82,15 +82,15 @@ func TestJSONKeepsEveryType(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !back.Schema.Equal(order().Schema) {
-		t.Errorf("the schema came back as %+v", back.Schema)
+		t.Errorf("the schema was decoded as %+v", back.Schema)
 	}
-	if d := same2(order().Data, back.Data); d != "" {
+	if d := diffData(order().Data, back.Data); d != "" {
 		t.Error(d)
 	}
 }
 
-// TestJSONTextIsJavas has what Kafka Connect writes: records with the same key go to one partition.
-func TestJSONTextIsJavas(t *testing.T) {
+// Strings are escaped as in Kafka Connect, so that records with the same key go to the same partition.
+func TestJSONStringsMatchJava(t *testing.T) {
 	c := converter(t, "JsonConverter", map[string]string{"schemas.enable": "false"})
 	text, err := c.Encode("", plugin.Value{Data: "ü \b\f\n\r\t\x1f\x7f \" \\ / \u2028 🥊"})
 	if want := `"ü \b\f\n\r\t\u001F` + "\x7f" + ` \" \\ / ` + "\u2028" + ` \uD83E\uDD4A"`; err != nil || string(text) != want {
@@ -116,34 +116,34 @@ func TestJSONWithoutSchemas(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
 		}
-		if d := same2(want, v.Data); d != "" {
+		if d := diffData(want, v.Data); d != "" {
 			t.Errorf("%s: %s", text, d)
 		}
 	}
 }
 
-func TestJSONRefusesWhatItWouldLose(t *testing.T) {
+func TestJSONRejectsInvalidOrLossyData(t *testing.T) {
 	schema := func(s string) string { return `{"schema":` + s + `,"payload":` }
 	for text, want := range map[string]string{
 		`{"a":1}`:                             "schemas.enable=false",
 		`[1]`:                                 "schemas.enable=false",
 		`{"schema":null,"payload":1,"x":2}`:   "schemas.enable=false",
-		`{"a":`:                               "no JSON",
-		`{"schema":null,"payload":1} 2`:       "no JSON",
-		schema(`{"type":"int8"}`) + `300}`:    "no whole number of 8 bits",
-		schema(`{"type":"int32"}`) + `1.5}`:   "no whole number of 32 bits",
-		schema(`{"type":"int32"}`) + `"1"}`:   `"1" where the schema has a whole number`,
-		schema(`{"type":"string"}`) + `null}`: "null for a string",
-		schema(`{"type":"boolean"}`) + `1}`:   "1 where the schema has a boolean",
+		`{"a":`:                               "invalid JSON",
+		`{"schema":null,"payload":1} 2`:       "invalid JSON",
+		schema(`{"type":"int8"}`) + `300}`:    "not a valid int8",
+		schema(`{"type":"int32"}`) + `1.5}`:   "not a valid int32",
+		schema(`{"type":"int32"}`) + `"1"}`:   `"1" does not match the schema type integer`,
+		schema(`{"type":"string"}`) + `null}`: "null for a required string",
+		schema(`{"type":"boolean"}`) + `1}`:   "1 does not match the schema type boolean",
 		schema(`{"type":"what"}`) + `1}`:      "unknown type",
 		schema(`{"type":"struct"}`) + `{}}`:   "struct without fields",
 		schema(`{"type":"array"}`) + `[]}`:    "array without items",
 		schema(`{"type":"map"}`) + `{}}`:      "map without keys",
 		schema(`{"type":"bytes"}`) + `"%"}`:   "illegal base64",
 		schema(`1`) + `1}`:                    "want an object",
-		schema(`{"type":"float"}`) + `"x"}`:   "where the schema has a number",
-		schema(`{"type":"float"}`) + `1e99}`:  "no number of 32 bits",
-		schema(`{"type":"bytes","name":"`+plugin.DecimalName+`"}`) + `"AQ=="}`: "no decimal",
+		schema(`{"type":"float"}`) + `"x"}`:   "does not match the schema type number",
+		schema(`{"type":"float"}`) + `1e99}`:  "not a valid float32",
+		schema(`{"type":"bytes","name":"`+plugin.DecimalName+`"}`) + `"AQ=="}`: "not a decimal",
 	} {
 		if _, err := converter(t, "JsonConverter", nil).Decode("", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
@@ -152,12 +152,12 @@ func TestJSONRefusesWhatItWouldLose(t *testing.T) {
 	one := &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "a", Schema: &plugin.Schema{Kind: plugin.String}}}}
 	for want, v := range map[string]plugin.Value{
 		"field a: null":             {Schema: one, Data: plugin.Struct{nil}},
-		"does not have its schema":  {Schema: one, Data: plugin.Struct{}},
-		"no type of Connect data":   {Data: struct{}{}},
-		"more than the 1 digits":    {Schema: &plugin.Schema{Kind: plugin.Bytes, Name: plugin.DecimalName, Params: map[string]string{"scale": "1"}}, Data: plugin.Decimal{Unscaled: big.NewInt(125), Scale: 2}},
+		"does not match its schema": {Schema: one, Data: plugin.Struct{}},
+		"not a Connect data type":   {Data: struct{}{}},
+		"more than the 1 decimal":   {Schema: &plugin.Schema{Kind: plugin.Bytes, Name: plugin.DecimalName, Params: map[string]string{"scale": "1"}}, Data: plugin.Decimal{Unscaled: big.NewInt(125), Scale: 2}},
 		"has no scale":              {Schema: &plugin.Schema{Kind: plugin.Bytes, Name: plugin.DecimalName}, Data: plugin.Decimal{Unscaled: big.NewInt(1)}},
 		"outside of 1970-01-01":     {Schema: &plugin.Schema{Kind: plugin.Int32, Name: plugin.TimeName}, Data: time.UnixMilli(-1)},
-		"where the schema has a in": {Schema: &plugin.Schema{Kind: plugin.Int32}, Data: time.UnixMilli(-1)},
+		"the schema type int32":     {Schema: &plugin.Schema{Kind: plugin.Int32}, Data: time.UnixMilli(-1)},
 	} {
 		if _, err := converter(t, "JsonConverter", nil).Encode("", v); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
@@ -193,12 +193,12 @@ func TestDecimalBytesAreTwosComplement(t *testing.T) {
 			t.Errorf("%d: %v %s", n, err, d)
 		}
 		if back, err := decimalOf(s, got); err != nil || back.Unscaled.Int64() != n {
-			t.Errorf("%d came back as %v, %v", n, back, err)
+			t.Errorf("%d was decoded as %v, %v", n, back, err)
 		}
 	}
 }
 
-func TestTextIsJavas(t *testing.T) {
+func TestStringConverterMatchesJava(t *testing.T) {
 	c := converter(t, "StringConverter", nil)
 	for want, v := range map[string]plugin.Value{
 		"Struct{line=a,n=1.0}": {Schema: &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "line"}, {Name: "none"}, {Name: "n"}}}, Data: plugin.Struct{"a", nil, 1.0}},
@@ -235,10 +235,10 @@ func TestNumbersAndBytes(t *testing.T) {
 			t.Errorf("%s: %v", class, err)
 		}
 		if back, err := c.Decode("", text); err != nil || cmp.Diff(data, back.Data) != "" {
-			t.Errorf("%s: %v came back as %v, %v", class, data, back.Data, err)
+			t.Errorf("%s: %v was decoded as %v, %v", class, data, back.Data, err)
 		}
 		if null, err := c.Decode("", nil); err != nil || null.Data != nil {
-			t.Errorf("%s: null came back as %v, %v", class, null.Data, err)
+			t.Errorf("%s: null was decoded as %v, %v", class, null.Data, err)
 		}
 		if _, err := c.Encode("", plugin.Value{Data: "text"}); err == nil {
 			t.Errorf("%s wrote a string", class)
@@ -266,7 +266,7 @@ func TestInfer(t *testing.T) {
 		"[]":                             []any{},
 		strings.Repeat("[", 1000):        strings.Repeat("[", 1000),
 	} {
-		if d := same2(want, Infer(text).Data); d != "" {
+		if d := diffData(want, Infer(text).Data); d != "" {
 			t.Errorf("%.40q: %s", text, d)
 		}
 	}
@@ -277,13 +277,13 @@ func bigInt(text string) *big.Int {
 	return n
 }
 
-func FuzzHeadersComeBack(f *testing.F) {
+func FuzzHeaderRoundTrip(f *testing.F) {
 	f.Add(`{"a":[1,2.5,"x"]}`)
 	f.Add("2026-01-31")
 	f.Add("")
 	f.Add("1969-12-31")
 	f.Add("1E20A")
-	c := header{}
+	c := headerConverter{}
 	f.Fuzz(func(t *testing.T, text string) {
 		v, err := c.Decode("", []byte(text))
 		if err != nil {
@@ -297,7 +297,7 @@ func FuzzHeadersComeBack(f *testing.F) {
 			t.Fatal(err)
 		}
 		again, err := c.Decode("", written)
-		if d := same2(v.Data, again.Data); err != nil || d != "" {
+		if d := diffData(v.Data, again.Data); err != nil || d != "" {
 			t.Errorf("%q was written as %q: %v %s", text, written, err, d)
 		}
 	})

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestPlainNumbersKeepEveryDigit(t *testing.T) {
+func TestSchemalessNumbersKeepEveryDigit(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"100":                  "int64 100",

@@ -10,54 +10,54 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// headerFormat is Kafka's SimpleHeaderConverter: headers are text, and what looks like a
-// number, a boolean, a time, a list or a map is read as one.
+// headerFormat is Kafka's SimpleHeaderConverter. It writes headers as text, and infers numbers, booleans, times,
+// arrays and maps when it reads them.
 func headerFormat() plugin.Format {
 	return plugin.Format{
 		Class: "org.apache.kafka.connect.storage.SimpleHeaderConverter",
-		New:   func(plugin.Config, plugin.Use) (plugin.Converter, error) { return header{}, nil },
+		New:   func(plugin.Config, plugin.Use) (plugin.Converter, error) { return headerConverter{}, nil },
 	}
 }
 
-type header struct{}
+type headerConverter struct{}
 
 // Encode implements plugin.Converter.
-func (header) Encode(_ string, v plugin.Value) ([]byte, error) {
+func (headerConverter) Encode(_ string, v plugin.Value) ([]byte, error) {
 	if v.Data == nil {
 		return nil, nil
 	}
-	return appendText([]byte{}, v.Schema, v.Data, false), nil // no text is not null
+	return appendText([]byte{}, v.Schema, v.Data, false), nil // an empty string must not become null
 }
 
 // Decode implements plugin.Converter.
-func (header) Decode(_ string, bytes []byte) (plugin.Value, error) {
+func (headerConverter) Decode(_ string, bytes []byte) (plugin.Value, error) {
 	if bytes == nil {
 		return plugin.Value{}, nil
 	}
 	return Infer(string(bytes)), nil
 }
 
-// Text returns a value as text that [Infer] reads.
+// Text formats a value so that [Infer] can parse it.
 func Text(v plugin.Value) string { return string(appendText(nil, v.Schema, v.Data, false)) }
 
-// The layouts of times in text.
+// Layouts of the temporal types.
 const (
 	dateLayout      = "2006-01-02"
 	timeLayout      = "15:04:05.000Z"
 	timestampLayout = "2006-01-02T15:04:05.000Z"
 )
 
-// appendText writes a value so that [Infer] reads it. Strings inside of others are quoted.
-func appendText(out []byte, s *plugin.Schema, data any, inside bool) []byte {
+// appendText appends a value in the format that [Infer] parses. Nested strings are quoted.
+func appendText(out []byte, s *plugin.Schema, data any, nested bool) []byte {
 	switch x := data.(type) {
 	case string:
-		if !inside {
+		if !nested {
 			return append(out, x...)
 		}
 		escaped := strings.ReplaceAll(strings.ReplaceAll(x, `\`, `\\`), `"`, `\"`)
 		return append(append(append(out, '"'), escaped...), '"')
 	case []byte:
-		return appendText(out, nil, base64.StdEncoding.EncodeToString(x), inside)
+		return appendText(out, nil, base64.StdEncoding.EncodeToString(x), nested)
 	case time.Time:
 		return x.UTC().AppendFormat(out, layoutOf(x))
 	case []any:
@@ -91,8 +91,8 @@ func appendText(out []byte, s *plugin.Schema, data any, inside bool) []byte {
 	return append(out, javaText(s, data)...)
 }
 
-// layoutOf tells a time of day and a date from a moment as Kafka Connect does, by the value. Dates
-// before 1970 stay dates, which it writes as times.
+// layoutOf chooses the time, date or timestamp layout from the value, as Kafka Connect does. Unlike Kafka Connect,
+// which writes dates before 1970 as times, it keeps them dates.
 func layoutOf(t time.Time) string {
 	const day = 24 * 60 * 60 * 1000
 	switch ms := t.UnixMilli(); {

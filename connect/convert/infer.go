@@ -9,11 +9,10 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Infer reads text as the value that it looks like, by the rules of Kafka Connect for
-// headers and literals: null, true, 12, -1.5, 2026-01-31, [1,2], {"a":1}. Anything else is
-// a string.
+// Infer parses text and infers its type, by Kafka Connect's rules for headers and literals: null, true, 12, -1.5,
+// 2026-01-31, [1,2], {"a":1}. Anything else is a string.
 func Infer(text string) plugin.Value {
-	p := inferrer{text: text}
+	p := parser{text: text}
 	if v, ok := p.value(0); ok && p.rest() == "" && !strings.HasPrefix(strings.TrimSpace(text), `"`) {
 		return v
 	}
@@ -22,82 +21,82 @@ func Infer(text string) plugin.Value {
 
 func kindSchema(k plugin.Kind) *plugin.Schema { return &plugin.Schema{Kind: k} }
 
-// inferrer reads text from at on.
-type inferrer struct {
+// parser parses text, starting at pos.
+type parser struct {
 	text string
-	at   int
+	pos  int
 }
 
-// deepest bounds how far lists and maps are nested.
-const deepest = 100
+// maxDepth bounds the nesting of arrays and maps.
+const maxDepth = 100
 
-func (p *inferrer) rest() string { return strings.TrimSpace(p.text[p.at:]) }
+func (p *parser) rest() string { return strings.TrimSpace(p.text[p.pos:]) }
 
-// take passes over a byte if it is the next one behind white space.
-func (p *inferrer) take(b byte) bool {
-	at := p.at
+// consume skips white space and b, and reports whether b was next.
+func (p *parser) consume(b byte) bool {
+	at := p.pos
 	for at < len(p.text) && (p.text[at] == ' ' || p.text[at] == '\t' || p.text[at] == '\n' || p.text[at] == '\r') {
 		at++
 	}
 	if at == len(p.text) || p.text[at] != b {
 		return false
 	}
-	p.at = at + 1
+	p.pos = at + 1
 	return true
 }
 
-func (p *inferrer) value(depth int) (v plugin.Value, ok bool) {
+func (p *parser) value(depth int) (v plugin.Value, ok bool) {
 	switch {
-	case depth > deepest:
+	case depth > maxDepth:
 		return v, false
-	case p.take('['):
+	case p.consume('['):
 		return p.list(depth + 1)
-	case p.take('{'):
+	case p.consume('{'):
 		return p.object(depth + 1)
-	case p.take('"'):
+	case p.consume('"'):
 		return p.quoted()
 	}
-	from := p.at
+	from := p.pos
 	end := strings.IndexAny(p.text[from:], `,[]{}"`)
 	if end < 0 || depth == 0 {
 		end = len(p.text) - from
 	}
 	word := p.text[from : from+end]
-	p.at = from + end
+	p.pos = from + end
 	if v, ok := literal(strings.TrimSpace(word)); ok {
 		return v, true
 	}
-	if colon := strings.IndexByte(word, ':'); colon >= 0 && depth > 0 { // the key of a map
-		p.at = from + colon
+	if colon := strings.IndexByte(word, ':'); colon >= 0 && depth > 0 { // a map key
+		p.pos = from + colon
 		return literal(strings.TrimSpace(word[:colon]))
 	}
 	return v, false
 }
 
-func (p *inferrer) quoted() (plugin.Value, bool) {
+func (p *parser) quoted() (plugin.Value, bool) {
 	var text strings.Builder
-	for p.at < len(p.text) {
-		b := p.text[p.at]
-		p.at++
+	for p.pos < len(p.text) {
+		b := p.text[p.pos]
+		p.pos++
 		switch {
 		case b == '"':
-			if v, ok := moment(text.String()); ok {
+			if v, ok := parseTemporal(text.String()); ok {
 				return v, true
 			}
 			return plugin.Value{Schema: kindSchema(plugin.String), Data: text.String()}, true
-		case b == '\\' && p.at < len(p.text):
-			b = p.text[p.at]
-			p.at++
+		case b == '\\' && p.pos < len(p.text):
+			b = p.text[p.pos]
+			p.pos++
 		}
 		text.WriteByte(b)
 	}
 	return plugin.Value{}, false
 }
 
-func (p *inferrer) list(depth int) (plugin.Value, bool) {
-	list, elem := []any{}, common{}
-	for i := 0; !p.take(']'); i++ {
-		if i > 0 && !p.take(',') {
+func (p *parser) list(depth int) (plugin.Value, bool) {
+	list, elem := []any{}, commonSchema{}
+	for i := 0; !p.consume(']'); i++ {
+		if i > 0 && !p.consume(',') {
 			return plugin.Value{}, false
 		}
 		v, ok := p.value(depth)
@@ -117,15 +116,15 @@ func (p *inferrer) list(depth int) (plugin.Value, bool) {
 	return plugin.Value{Schema: &plugin.Schema{Kind: plugin.List, Elem: s}, Data: list}, true
 }
 
-func (p *inferrer) object(depth int) (plugin.Value, bool) {
+func (p *parser) object(depth int) (plugin.Value, bool) {
 	var entries []plugin.Entry
-	keys, elem := common{}, common{}
-	for i := 0; !p.take('}'); i++ {
-		if i > 0 && !p.take(',') {
+	keys, elem := commonSchema{}, commonSchema{}
+	for i := 0; !p.consume('}'); i++ {
+		if i > 0 && !p.consume(',') {
 			return plugin.Value{}, false
 		}
 		key, ok := p.value(depth)
-		if !ok || key.Data == nil || !p.take(':') {
+		if !ok || key.Data == nil || !p.consume(':') {
 			return plugin.Value{}, false
 		}
 		v, ok := p.value(depth)
@@ -158,14 +157,14 @@ func (p *inferrer) object(depth int) (plugin.Value, bool) {
 	return plugin.Value{Schema: s, Data: m}, true
 }
 
-// common finds the schema that values share; numbers share the widest.
-type common struct {
+// commonSchema finds the schema that a set of values share. For numbers it is the widest type.
+type commonSchema struct {
 	kind  *plugin.Schema
 	mixed bool
 	null  bool
 }
 
-func (c *common) add(v plugin.Value) {
+func (c *commonSchema) add(v plugin.Value) {
 	switch {
 	case v.Data == nil:
 		c.null = true
@@ -183,7 +182,7 @@ func (c *common) add(v plugin.Value) {
 	}
 }
 
-func (c *common) schema() *plugin.Schema {
+func (c *commonSchema) schema() *plugin.Schema {
 	if c.mixed || c.kind == nil {
 		return nil
 	}
@@ -193,7 +192,7 @@ func (c *common) schema() *plugin.Schema {
 	return c.kind
 }
 
-// widen turns a number into one of a wider kind.
+// widen converts a number to a wider type.
 func widen(kind plugin.Kind, data any) any {
 	var n int64
 	switch x := data.(type) {
@@ -229,7 +228,7 @@ func widen(kind plugin.Kind, data any) any {
 	}
 }
 
-// literal reads a single word.
+// literal parses a single unquoted token.
 func literal(word string) (plugin.Value, bool) {
 	switch word {
 	case "":
@@ -239,7 +238,7 @@ func literal(word string) (plugin.Value, bool) {
 	case "true", "false":
 		return plugin.Value{Schema: kindSchema(plugin.Bool), Data: word == "true"}, true
 	}
-	if v, ok := moment(word); ok {
+	if v, ok := parseTemporal(word); ok {
 		return v, true
 	}
 	if b := word[0]; b != '+' && b != '-' && (b < '0' || b > '9') {
@@ -248,8 +247,8 @@ func literal(word string) (plugin.Value, bool) {
 	return inferNumber(word)
 }
 
-// inferNumber takes the smallest type that holds all digits. Kafka's converter takes a
-// float for all numbers with a point, and loses digits.
+// inferNumber picks the smallest type that preserves every digit. Kafka's converter uses a float for every number
+// with a decimal point, and so loses digits.
 func inferNumber(word string) (plugin.Value, bool) {
 	d, err := plugin.ParseDecimal(word)
 	if err != nil {
@@ -268,18 +267,20 @@ func inferNumber(word string) (plugin.Value, bool) {
 		return plugin.Value{Schema: kindSchema(plugin.Int64), Data: n}, true
 	}
 	f, _ := strconv.ParseFloat(word, 64)
-	if short := float32(f); same(d, float64(short), 32) {
+	if short := float32(f); formatsAs(d, float64(short), 32) {
 		return plugin.Value{Schema: kindSchema(plugin.Float32), Data: short}, true
 	}
-	if same(d, f, 64) {
+	if formatsAs(d, f, 64) {
 		return plugin.Value{Schema: kindSchema(plugin.Float64), Data: f}, true
 	}
-	s := &plugin.Schema{Kind: plugin.Bytes, Name: plugin.DecimalName, Version: 1, Params: map[string]string{plugin.ScaleParam: strconv.Itoa(d.Scale)}}
+	s := &plugin.Schema{
+		Kind: plugin.Bytes, Name: plugin.DecimalName, Version: 1, Params: map[string]string{plugin.ScaleParam: strconv.Itoa(d.Scale)},
+	}
 	return plugin.Value{Schema: s, Data: d}, true
 }
 
-// same says that a float is written with the digits of a decimal.
-func same(d plugin.Decimal, f float64, bits int) bool {
+// formatsAs reports whether the shortest decimal form of f equals d.
+func formatsAs(d plugin.Decimal, f float64, bits int) bool {
 	if math.IsInf(f, 0) {
 		return false
 	}
@@ -293,8 +294,8 @@ func same(d plugin.Decimal, f float64, bits int) bool {
 	return a.Unscaled.Cmp(b.Unscaled) == 0
 }
 
-// moment reads dates and times in the forms that headers have.
-func moment(word string) (plugin.Value, bool) {
+// parseTemporal parses a date, time or timestamp in the layouts that headers use.
+func parseTemporal(word string) (plugin.Value, bool) {
 	for _, form := range []struct {
 		layout, name string
 		kind         plugin.Kind

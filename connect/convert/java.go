@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// javaFloat writes a number as Java does, which is what people find in their topics.
+// javaFloat formats a number as Java does, to match the output of Kafka Connect.
 func javaFloat(f float64, bits int) string {
 	switch a := math.Abs(f); {
 	case f != f:
@@ -35,7 +35,7 @@ func javaFloat(f float64, bits int) string {
 	return digits + "E" + strconv.Itoa(n)
 }
 
-// Print returns a value as Java prints it, which is what people find in files and texts.
+// Print formats a value as Java's toString does, to match the output of Kafka Connect.
 func Print(v plugin.Value) string { return javaText(v.Schema, v.Data) }
 
 // javaText writes a value as Java's toString does: Struct{a=1,b=2}, {a=1, b=2}, [1, 2].

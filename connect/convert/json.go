@@ -11,38 +11,48 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// jsonFormat is Kafka's JsonConverter: with schemas, a record is
-// {"schema":...,"payload":...}, without them it is the payload alone.
+// jsonFormat is Kafka's JsonConverter. With schemas enabled a record is {"schema":...,"payload":...}; otherwise it
+// is just the payload.
 func jsonFormat() plugin.Format {
 	return plugin.Format{
 		Class: "org.apache.kafka.connect.json.JsonConverter",
 		Keys: []plugin.Key{
-			{Name: "schemas.enable", Type: plugin.Flag, Default: "true", Importance: plugin.High, Doc: "Whether each record carries its schema."},
-			{Name: "schemas.cache.size", Type: plugin.Whole, Default: "1000", Min: new(int64(0)), Doc: "How many schemas are kept in their other form."},
 			{
-				Name: "decimal.format", Default: "BASE64", Importance: plugin.Low, Doc: "Decimals as BASE64, of their bytes, or NUMERIC, as JSON numbers.",
+				Name: "schemas.enable", Type: plugin.Flag, Default: "true", Importance: plugin.High,
+				Doc: "Whether each record includes its schema.",
+			},
+			{
+				Name: "schemas.cache.size", Type: plugin.Whole, Default: "1000", Min: new(int64(0)),
+				Doc: "Maximum number of converted schemas to cache.",
+			},
+			{
+				Name: "decimal.format", Default: "BASE64", Importance: plugin.Low,
+				Doc:    "How to write decimals: as BASE64 bytes, or as NUMERIC JSON numbers.",
 				Refuse: func(v string) string { return oneOfFold(v, "BASE64", "NUMERIC") },
 			},
-			{Name: "replace.null.with.default", Type: plugin.Flag, Default: "true", Doc: "Whether a null becomes the default of its field."},
+			{
+				Name: "replace.null.with.default", Type: plugin.Flag, Default: "true",
+				Doc: "Whether to replace null with the field's default.",
+			},
 		},
 		New: func(c plugin.Config, _ plugin.Use) (plugin.Converter, error) {
 			return &jsonConverter{
 				schemas: c.Flag("schemas.enable"), numeric: foldEqual(c.String("decimal.format"), "NUMERIC"),
-				defaults: c.Flag("replace.null.with.default"), most: int(c.Int("schemas.cache.size")),
-				written: map[*plugin.Schema][]byte{}, read: map[string]*plugin.Schema{},
+				defaults: c.Flag("replace.null.with.default"), cacheSize: int(c.Int("schemas.cache.size")),
+				encodeCache: map[*plugin.Schema][]byte{}, decodeCache: map[string]*plugin.Schema{},
 			}, nil
 		},
 	}
 }
 
 type jsonConverter struct {
-	schemas  bool // records carry them
-	numeric  bool // decimals are numbers
-	defaults bool // a null becomes the default of its field
-	most     int  // schemas in each of the caches
-	written  map[*plugin.Schema][]byte
-	read     map[string]*plugin.Schema
-	scratch  []byte
+	schemas     bool // records include their schema
+	numeric     bool // decimals are written as JSON numbers
+	defaults    bool // null is replaced with the field's default
+	cacheSize   int  // capacity of each schema cache
+	encodeCache map[*plugin.Schema][]byte
+	decodeCache map[string]*plugin.Schema
+	scratch     []byte
 }
 
 // Encode implements plugin.Converter.
@@ -66,25 +76,26 @@ func (c *jsonConverter) Encode(_ string, v plugin.Value) ([]byte, error) {
 	return slices.Clone(out), nil
 }
 
-// appendEnvelope writes what stands before the payload.
+// appendEnvelope appends the part of the envelope that precedes the payload.
 func (c *jsonConverter) appendEnvelope(out []byte, s *plugin.Schema) ([]byte, error) {
 	out = append(out, `{"schema":`...)
-	text, known := c.written[s]
+	text, known := c.encodeCache[s]
 	if !known {
 		var err error
 		if text, err = c.appendSchema(nil, s, ""); err != nil {
 			return nil, err
 		}
-		if len(c.written) >= c.most {
-			clear(c.written)
+		if len(c.encodeCache) >= c.cacheSize {
+			clear(c.encodeCache)
 		}
-		c.written[s] = text
+		c.encodeCache[s] = text
 	}
 	return append(append(out, text...), `,"payload":`...), nil
 }
 
-// errEnvelope has the words that people search for.
-var errEnvelope = errors.New(`JsonConverter with schemas.enable requires "schema" and "payload" fields and may not contain additional fields; ` +
+// errEnvelope starts with Kafka Connect's wording, which users search for.
+var errEnvelope = errors.New(`JsonConverter with schemas.enable requires "schema" and "payload" fields ` +
+	`and may not contain additional fields; ` +
 	`for plain JSON set value.converter=org.apache.kafka.connect.json.JsonConverter and value.converter.schemas.enable=false ` +
 	`(for keys, the same with key.converter)`)
 
@@ -98,7 +109,7 @@ func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
 		if err != nil {
 			return plugin.Value{}, err
 		}
-		data, err = plain(data)
+		data, err = schemaless(data)
 		return plugin.Value{Data: data}, err
 	}
 	var envelope map[string]json.RawMessage
@@ -106,11 +117,11 @@ func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
 		if json.Valid(text) {
 			return plugin.Value{}, errEnvelope
 		}
-		return plugin.Value{}, fmt.Errorf("no JSON: %w", err)
+		return plugin.Value{}, fmt.Errorf("invalid JSON: %w", err)
 	}
-	schema, some := envelope["schema"]
-	payload, both := envelope["payload"]
-	if !some || !both || len(envelope) != 2 {
+	schema, hasSchema := envelope["schema"]
+	payload, hasPayload := envelope["payload"]
+	if !hasSchema || !hasPayload || len(envelope) != 2 {
 		return plugin.Value{}, errEnvelope
 	}
 	s, err := c.schemaOf(schema)
@@ -125,9 +136,9 @@ func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
 	return plugin.Value{Schema: s, Data: data}, err
 }
 
-// schemaOf reads a schema, or finds it by its text: records of one topic repeat it.
+// schemaOf parses a schema. It caches the result by text, since the records of a topic repeat their schema.
 func (c *jsonConverter) schemaOf(text []byte) (*plugin.Schema, error) {
-	if s, known := c.read[string(text)]; known {
+	if s, known := c.decodeCache[string(text)]; known {
 		return s, nil
 	}
 	data, err := parse(text)
@@ -138,23 +149,23 @@ func (c *jsonConverter) schemaOf(text []byte) (*plugin.Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(c.read) >= c.most {
-		clear(c.read)
+	if len(c.decodeCache) >= c.cacheSize {
+		clear(c.decodeCache)
 	}
-	c.read[string(text)] = s
+	c.decodeCache[string(text)] = s
 	return s, nil
 }
 
-// parse reads JSON text; numbers keep all their digits.
+// parse parses JSON, keeping numbers as json.Number so that no digits are lost.
 func parse(text []byte) (any, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	var data any
 	if err := d.Decode(&data); err != nil {
-		return nil, fmt.Errorf("no JSON: %w", err)
+		return nil, fmt.Errorf("invalid JSON: %w", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("no JSON: text goes on behind the value")
+		return nil, errors.New("invalid JSON: unexpected data after the value")
 	}
 	return data, nil
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// plain gives JSON data that has no schema the types of Connect data.
-func plain(data any) (_ any, err error) {
+// schemaless converts parsed JSON that has no schema to Connect data.
+func schemaless(data any) (_ any, err error) {
 	switch x := data.(type) {
 	case json.Number:
-		return plainNumber(string(x))
+		return schemalessNumber(string(x))
 	case []any:
 		for i := range x {
-			if x[i], err = plain(x[i]); err != nil {
+			if x[i], err = schemaless(x[i]); err != nil {
 				return nil, err
 			}
 		}
 	case map[string]any:
 		for name := range x {
-			if x[name], err = plain(x[name]); err != nil {
+			if x[name], err = schemaless(x[name]); err != nil {
 				return nil, err
 			}
 		}
@@ -32,10 +32,10 @@ func plain(data any) (_ any, err error) {
 	return data, nil
 }
 
-// plainNumber returns an int64 or a float64 if that keeps every digit, and otherwise a Decimal. A float
+// schemalessNumber returns an int64 or a float64 if that keeps every digit, and otherwise a Decimal. A float
 // keeps the digits of its shortest decimal form.
-func plainNumber(text string) (any, error) {
-	if whole(text) {
+func schemalessNumber(text string) (any, error) {
+	if isInteger(text) {
 		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 			return n, nil
 		}
@@ -65,7 +65,7 @@ func sameDigits(a, b string) bool {
 	return a == b
 }
 
-func whole(number string) bool {
+func isInteger(number string) bool {
 	for i := range len(number) {
 		if b := number[i]; b == '.' || b == 'e' || b == 'E' {
 			return false
@@ -74,10 +74,10 @@ func whole(number string) bool {
 	return true
 }
 
-// typed gives JSON data the types that a schema asks for.
+// typed converts parsed JSON to the types that a schema specifies.
 func (c *jsonConverter) typed(s *plugin.Schema, data any) (any, error) {
 	if s == nil {
-		return plain(data)
+		return schemaless(data)
 	}
 	if data == nil {
 		switch {
@@ -86,7 +86,7 @@ func (c *jsonConverter) typed(s *plugin.Schema, data any) (any, error) {
 		case s.Optional:
 			return nil, nil
 		}
-		return nil, fmt.Errorf("null for a %v that is required", s.Kind)
+		return nil, fmt.Errorf("null for a required %v", s.Kind)
 	}
 	switch s.Name {
 	case plugin.DecimalName:
@@ -137,32 +137,32 @@ func typedScalar(kind plugin.Kind, data any) (any, error) {
 		if text, ok := data.(string); ok {
 			return base64.StdEncoding.DecodeString(text)
 		}
-	default: // they are no scalars
+	default: // not a scalar
 	}
 	return nil, mismatch(kind.String(), data)
 }
 
 func mismatch(want string, data any) error {
 	text, _ := json.Marshal(data)
-	return fmt.Errorf("%.60s where the schema has a %s", text, want)
+	return fmt.Errorf("%.60s does not match the schema type %s", text, want)
 }
 
-// integer reads a whole number of so many bits. One that does not fit is refused;
-// Kafka's converter would cut its upper bits off.
+// integer parses an integer of the given width. It rejects one that overflows, which Kafka's converter would
+// silently truncate.
 func integer(data any, bits int) (int64, error) {
 	number, ok := data.(json.Number)
 	if !ok {
-		return 0, mismatch("whole number", data)
+		return 0, mismatch("integer", data)
 	}
 	if n, err := strconv.ParseInt(string(number), 10, bits); err == nil {
 		return n, nil
 	}
-	if d, err := plugin.ParseDecimal(string(number)); err == nil { // 1.0 and 1e3 are whole
+	if d, err := plugin.ParseDecimal(string(number)); err == nil { // 1.0 and 1e3 are integers too
 		if d, exact := d.Rescale(0); exact && d.Unscaled.IsInt64() && d.Unscaled.BitLen() < bits {
 			return d.Unscaled.Int64(), nil
 		}
 	}
-	return 0, fmt.Errorf("%s is no whole number of %d bits", number, bits)
+	return 0, fmt.Errorf("%s is not a valid int%d", number, bits)
 }
 
 func float(data any, bits int) (float64, error) {
@@ -170,10 +170,10 @@ func float(data any, bits int) (float64, error) {
 	case json.Number:
 		f, err := strconv.ParseFloat(string(x), bits)
 		if err != nil {
-			return 0, fmt.Errorf("%s is no number of %d bits", x, bits)
+			return 0, fmt.Errorf("%s is not a valid float%d", x, bits)
 		}
 		return f, nil
-	case string: // JSON has no numbers for these
+	case string: // JSON cannot represent these as numbers
 		switch x {
 		case "NaN":
 			return math.NaN(), nil
@@ -233,7 +233,7 @@ func (c *jsonConverter) typedMap(s *plugin.Schema, data any) (any, error) {
 	if s.Key == nil || s.Key.Kind == plugin.String {
 		object, ok := data.(map[string]any)
 		if !ok {
-			return nil, mismatch("map with strings as keys", data)
+			return nil, mismatch("map with string keys", data)
 		}
 		for name := range object {
 			var err error

@@ -11,14 +11,14 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// appendSchema writes a schema as Kafka's converter does, field by field in its order.
-// field is the name of the field that it is the schema of, or "".
+// appendSchema appends a schema, with its properties in the same order as Kafka's converter. field is the name of
+// the struct field that has this schema, or "".
 func (c *jsonConverter) appendSchema(out []byte, s *plugin.Schema, field string) ([]byte, error) {
 	if s == nil {
 		return append(out, "null"...), nil
 	}
 	out = append(appendString(append(out, `{"type":`...), s.Kind.String()), ""...)
-	out, err := c.appendParts(out, s)
+	out, err := c.appendChildren(out, s)
 	if err != nil {
 		return nil, err
 	}
@@ -53,8 +53,8 @@ func (c *jsonConverter) appendSchema(out []byte, s *plugin.Schema, field string)
 	return append(out, '}'), nil
 }
 
-// appendParts writes the schemas that a schema is made of.
-func (c *jsonConverter) appendParts(out []byte, s *plugin.Schema) ([]byte, error) {
+// appendChildren appends the schemas nested in s.
+func (c *jsonConverter) appendChildren(out []byte, s *plugin.Schema) ([]byte, error) {
 	var err error
 	switch s.Kind {
 	case plugin.List:
@@ -80,8 +80,7 @@ func (c *jsonConverter) appendParts(out []byte, s *plugin.Schema) ([]byte, error
 	}
 }
 
-// readSchema reads what appendSchema writes. Parts that make no sense are refused where
-// the data depends on them.
+// readSchema parses the output of appendSchema. It rejects invalid properties only if decoding depends on them.
 func (c *jsonConverter) readSchema(data any) (*plugin.Schema, error) {
 	if data == nil {
 		return nil, nil
@@ -100,7 +99,7 @@ func (c *jsonConverter) readSchema(data any) (*plugin.Schema, error) {
 	if s.Kind == 0 {
 		return nil, fmt.Errorf("unknown type %.40q", name)
 	}
-	if err := c.readParts(s, object); err != nil {
+	if err := c.readChildren(s, object); err != nil {
 		return nil, err
 	}
 	s.Optional, _ = object["optional"].(bool)
@@ -113,7 +112,7 @@ func (c *jsonConverter) readSchema(data any) (*plugin.Schema, error) {
 		s.Params = make(map[string]string, len(params))
 		for name, value := range params {
 			if s.Params[name], ok = value.(string); !ok {
-				return nil, fmt.Errorf("parameter %s is no string", name)
+				return nil, fmt.Errorf("parameter %s is not a string", name)
 			}
 		}
 	}
@@ -126,7 +125,7 @@ func (c *jsonConverter) readSchema(data any) (*plugin.Schema, error) {
 	return s, nil
 }
 
-func (c *jsonConverter) readParts(s *plugin.Schema, object map[string]any) (err error) {
+func (c *jsonConverter) readChildren(s *plugin.Schema, object map[string]any) (err error) {
 	switch s.Kind {
 	case plugin.List:
 		if s.Elem, err = c.readSchema(object["items"]); s.Elem == nil && err == nil {
@@ -156,7 +155,7 @@ func (c *jsonConverter) readParts(s *plugin.Schema, object map[string]any) (err 
 			}
 			s.Fields = append(s.Fields, plugin.Field{Name: name, Schema: schema})
 		}
-	default: // the others have no parts
+	default: // no nested schemas
 	}
 	return err
 }

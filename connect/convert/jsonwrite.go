@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// append writes a value as its schema says, or as it is where there is none.
+// append appends a value according to its schema, or to its Go type if s is nil.
 func (c *jsonConverter) append(out []byte, s *plugin.Schema, data any) ([]byte, error) {
 	if data == nil {
 		switch {
@@ -24,7 +24,7 @@ func (c *jsonConverter) append(out []byte, s *plugin.Schema, data any) ([]byte, 
 		case s.Optional:
 			return append(out, "null"...), nil
 		}
-		return nil, fmt.Errorf("null for a %v that is required and has no default", s.Kind)
+		return nil, fmt.Errorf("null for a required %v without a default", s.Kind)
 	}
 	switch x := data.(type) {
 	case plugin.Struct:
@@ -66,10 +66,10 @@ func appendScalar(out []byte, data any) ([]byte, error) {
 		out = append(out, '"')
 		return append(base64.StdEncoding.AppendEncode(out, x), '"'), nil
 	}
-	return nil, fmt.Errorf("%T is no type of Connect data", data)
+	return nil, fmt.Errorf("%T is not a Connect data type", data)
 }
 
-// appendNumber writes numbers that JSON does not know as strings.
+// appendNumber appends a float. NaN and the infinities, which JSON cannot represent, become strings.
 func appendNumber(out []byte, f float64, bits int) []byte {
 	text := javaFloat(f, bits)
 	if f != f || f-f != 0 {
@@ -80,7 +80,7 @@ func appendNumber(out []byte, f float64, bits int) []byte {
 
 func (c *jsonConverter) appendStruct(out []byte, s *plugin.Schema, fields plugin.Struct) ([]byte, error) {
 	if s == nil || len(fields) != len(s.Fields) {
-		return nil, fmt.Errorf("a struct of %d fields does not have its schema", len(fields))
+		return nil, fmt.Errorf("a struct of %d fields does not match its schema", len(fields))
 	}
 	out = append(out, '{')
 	var err error
@@ -110,8 +110,7 @@ func (c *jsonConverter) appendList(out []byte, s *plugin.Schema, list []any) ([]
 	return append(out, ']'), nil
 }
 
-// appendMap writes entries sorted, so that equal maps are equal bytes: compaction needs
-// that of keys.
+// appendMap sorts the entries, so that equal maps serialize to equal bytes. Compaction relies on that for keys.
 func (c *jsonConverter) appendMap(out []byte, s *plugin.Schema, m map[string]any) ([]byte, error) {
 	out = append(out, '{')
 	var err error
@@ -167,8 +166,8 @@ func (c *jsonConverter) appendDecimal(out []byte, s *plugin.Schema, d plugin.Dec
 	return appendScalar(out, raw)
 }
 
-// appendString writes a string with the bytes that Kafka Connect gives it: keys that are alike
-// go to one partition, whoever wrote them.
+// appendString escapes a string exactly as Kafka Connect does, so that equal keys go to the same partition
+// regardless of which one wrote them.
 func appendString(out []byte, text string) []byte {
 	const hex = "0123456789ABCDEF"
 	out = append(out, '"')

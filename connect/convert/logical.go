@@ -10,8 +10,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// Temporal returns the number that stands for a time in data of a schema: that of its
-// kind, milliseconds since the epoch without one.
+// Temporal returns the integer representation of a time for the schema's logical type. Without a suitable logical
+// type, it returns milliseconds since the epoch.
 func Temporal(s *plugin.Schema, t time.Time) int64 {
 	n, err := temporal(s, t)
 	if err != nil {
@@ -20,8 +20,8 @@ func Temporal(s *plugin.Schema, t time.Time) int64 {
 	return n
 }
 
-// temporal returns the number that stands for a time: days, milliseconds of the day, or
-// milliseconds since the epoch.
+// temporal returns the integer representation of a time: days, milliseconds of the day, or milliseconds since the
+// epoch.
 func temporal(s *plugin.Schema, t time.Time) (int64, error) {
 	if s == nil {
 		return t.UnixMilli(), nil
@@ -33,14 +33,14 @@ func temporal(s *plugin.Schema, t time.Time) (int64, error) {
 		return (seconds - ((seconds%day)+day)%day) / day, nil
 	case plugin.TimeName:
 		ms := t.UnixMilli()
-		if ms < 0 || ms > day*1000 { // 24:00 is one
-			return 0, fmt.Errorf("time of day %v lies outside of 1970-01-01", t)
+		if ms < 0 || ms > day*1000 { // 24:00 is valid
+			return 0, fmt.Errorf("time of day %v is outside of 1970-01-01", t)
 		}
 		return ms, nil
 	case plugin.TimestampName:
 		return t.UnixMilli(), nil
 	}
-	return 0, fmt.Errorf("a time where the schema has a %v", s.Kind)
+	return 0, fmt.Errorf("a time does not match the schema type %v", s.Kind)
 }
 
 func fromTemporal(s *plugin.Schema, n int64) time.Time {
@@ -50,7 +50,7 @@ func fromTemporal(s *plugin.Schema, n int64) time.Time {
 	return time.UnixMilli(n).UTC()
 }
 
-// decimalBytes returns the unscaled number in two's complement, the highest byte first.
+// decimalBytes returns the unscaled value in big-endian two's complement.
 func decimalBytes(s *plugin.Schema, d plugin.Decimal) ([]byte, error) {
 	scale, err := strconv.Atoi(s.Params[plugin.ScaleParam])
 	if err != nil {
@@ -58,7 +58,7 @@ func decimalBytes(s *plugin.Schema, d plugin.Decimal) ([]byte, error) {
 	}
 	scaled, exact := d.Rescale(scale)
 	if !exact {
-		return nil, fmt.Errorf("%v has more than the %d digits behind the point that its schema allows", d, scale)
+		return nil, fmt.Errorf("%v has more than the %d decimal places that its schema allows", d, scale)
 	}
 	n := scaled.Unscaled
 	if n.Sign() >= 0 {
@@ -72,7 +72,7 @@ func decimalBytes(s *plugin.Schema, d plugin.Decimal) ([]byte, error) {
 	return raw, nil
 }
 
-// leadingZero makes room for the sign.
+// leadingZero prepends a zero byte if one is needed for the sign bit.
 func leadingZero(raw []byte) []byte {
 	if len(raw) == 0 || raw[0]&0x80 != 0 {
 		return slices.Insert(raw, 0, 0)
@@ -83,7 +83,7 @@ func leadingZero(raw []byte) []byte {
 func decimalOf(s *plugin.Schema, raw []byte) (plugin.Decimal, error) {
 	scale, err := strconv.Atoi(s.Params[plugin.ScaleParam])
 	if err != nil || len(raw) == 0 {
-		return plugin.Decimal{}, fmt.Errorf("%d bytes with scale %q are no decimal", len(raw), s.Params[plugin.ScaleParam])
+		return plugin.Decimal{}, fmt.Errorf("%d bytes with scale %q are not a decimal", len(raw), s.Params[plugin.ScaleParam])
 	}
 	n := new(big.Int).SetBytes(raw)
 	if raw[0]&0x80 != 0 {

@@ -8,8 +8,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// numberFormats are Kafka's converters of one number each, the highest byte first, and
-// that of a boolean.
+// numberFormats returns Kafka's converters for a single big-endian number, and its BooleanConverter.
 func numberFormats() []plugin.Format {
 	kinds := []struct {
 		name string
@@ -25,7 +24,7 @@ func numberFormats() []plugin.Format {
 	}
 	formats := make([]plugin.Format, len(kinds))
 	for i, k := range kinds {
-		n := &number{name: k.name, size: k.size, schema: &plugin.Schema{Kind: k.kind, Optional: true}}
+		n := &numberConverter{name: k.name, size: k.size, schema: &plugin.Schema{Kind: k.kind, Optional: true}}
 		formats[i] = plugin.Format{
 			Class: "org.apache.kafka.connect.converters." + k.name + "Converter",
 			New:   func(plugin.Config, plugin.Use) (plugin.Converter, error) { return n, nil },
@@ -34,14 +33,14 @@ func numberFormats() []plugin.Format {
 	return formats
 }
 
-type number struct {
+type numberConverter struct {
 	name   string
 	size   int
 	schema *plugin.Schema
 }
 
 // Encode implements plugin.Converter.
-func (n *number) Encode(_ string, v plugin.Value) ([]byte, error) {
+func (n *numberConverter) Encode(_ string, v plugin.Value) ([]byte, error) {
 	switch x := v.Data.(type) {
 	case nil:
 		return nil, nil
@@ -70,11 +69,11 @@ func (n *number) Encode(_ string, v plugin.Value) ([]byte, error) {
 			return binary.BigEndian.AppendUint64(nil, math.Float64bits(x)), nil
 		}
 	}
-	return nil, fmt.Errorf("%sConverter does not write a %T; choose another converter", n.name, v.Data)
+	return nil, fmt.Errorf("%sConverter cannot write a %T; choose another converter", n.name, v.Data)
 }
 
 // Decode implements plugin.Converter.
-func (n *number) Decode(_ string, bytes []byte) (plugin.Value, error) {
+func (n *numberConverter) Decode(_ string, bytes []byte) (plugin.Value, error) {
 	v := plugin.Value{Schema: n.schema}
 	if bytes == nil {
 		return v, nil

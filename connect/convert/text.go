@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// textFormat is Kafka's StringConverter: whatever a value is, its text.
+// textFormat is Kafka's StringConverter, which writes any value as its string representation.
 func textFormat() plugin.Format {
 	return plugin.Format{
 		Class: "org.apache.kafka.connect.storage.StringConverter",
@@ -25,12 +25,12 @@ func textFormat() plugin.Format {
 		}},
 		New: func(c plugin.Config, _ plugin.Use) (plugin.Converter, error) {
 			e, err := charset(c.String("converter.encoding"))
-			return &text{encoding: e, schema: &plugin.Schema{Kind: plugin.String, Optional: true}}, err
+			return &stringConverter{encoding: e, schema: &plugin.Schema{Kind: plugin.String, Optional: true}}, err
 		},
 	}
 }
 
-// charset returns nil for UTF-8, which is what strings are.
+// charset returns the named encoding, or nil for UTF-8, which needs no conversion.
 func charset(name string) (encoding.Encoding, error) {
 	if name = strings.TrimSpace(name); foldEqual(name, "UTF-8") || foldEqual(name, "UTF8") {
 		return nil, nil
@@ -42,13 +42,13 @@ func charset(name string) (encoding.Encoding, error) {
 	return e, nil
 }
 
-type text struct {
+type stringConverter struct {
 	encoding encoding.Encoding
 	schema   *plugin.Schema
 }
 
 // Encode implements plugin.Converter.
-func (t *text) Encode(_ string, v plugin.Value) ([]byte, error) {
+func (t *stringConverter) Encode(_ string, v plugin.Value) ([]byte, error) {
 	if v.Data == nil {
 		return nil, nil
 	}
@@ -60,7 +60,7 @@ func (t *text) Encode(_ string, v plugin.Value) ([]byte, error) {
 }
 
 // Decode implements plugin.Converter.
-func (t *text) Decode(_ string, bytes []byte) (plugin.Value, error) {
+func (t *stringConverter) Decode(_ string, bytes []byte) (plugin.Value, error) {
 	v := plugin.Value{Schema: t.schema}
 	if bytes == nil {
 		return v, nil

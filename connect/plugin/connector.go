@@ -8,132 +8,128 @@ import (
 	"maps"
 )
 
-// Connector describes one kind of connector. Either Source or Sink is set.
+// Connector describes a connector plugin. Exactly one of Source and Sink is set.
 type Connector struct {
 	Class   string   // the value of connector.class
-	Aliases []string // other values that mean it, such as those of Java connectors
+	Aliases []string // other accepted class names, such as those of Java connectors
 	Version string
 	Doc     string // one sentence
 	Keys    []Key
 
-	// Check finds what is wrong beyond single keys, such as a database that cannot be
-	// reached. It is asked with values that fit their keys. It may be nil.
+	// Check validates the configuration as a whole, for example that the database is reachable. It is called only
+	// after each value has passed its key's validation. It may be nil.
 	Check func(ctx context.Context, c Config) []Problem
-	// Tasks divides the work. It returns at most most configurations, each complete.
-	// If it is nil, there is one task with the configuration of the connector.
-	Tasks func(ctx context.Context, c Config, most int) ([]map[string]string, error)
-	// Watch returns nil when Tasks would divide the work in another way, for example
-	// because a table appeared, and an error when ctx ends. It may be nil.
+	// Tasks returns the task configurations: at most maxTasks, each complete. If it is nil, there is one task with
+	// the connector's configuration.
+	Tasks func(ctx context.Context, c Config, maxTasks int) ([]map[string]string, error)
+	// Watch blocks until the tasks need to be reconfigured, for example because a table was created, and then returns
+	// nil. It returns an error when ctx is done. It may be nil.
 	Watch func(ctx context.Context, c Config) error
-	// Clean removes what the connector left in the system that it reads or writes. It
-	// is called when a connector is deleted and the user asks for it. It may be nil.
+	// Clean removes the connector's resources from the external system. It is called when a connector is deleted and
+	// the user requests cleanup. It may be nil.
 	Clean func(ctx context.Context, c Config) error
-	// Remains says what a connector leaves there if Clean is not called. It may be nil.
+	// Remains describes the leftover resources in the external system if Clean is not called. It may be nil.
 	Remains func(c Config) string
 
-	// Move sets the offsets that the tasks of a connector keep in the system itself, see
-	// [Keeper]; -1 forgets one, and a nil map all. It is nil for connectors that keep none.
+	// Move alters the offsets that the connector's tasks store in the external system; see [Keeper]. An offset of -1
+	// resets one partition, and a nil map resets all. It is nil for connectors that store no offsets.
 	Move func(ctx context.Context, name string, c Config, next map[Place]int64) error
 
-	// CheckOffset refuses an offset of a source that a user wrote and that no task could
-	// go on from. It may be nil.
+	// CheckOffset validates a source offset that a user supplied, and rejects one that no task could resume from. It
+	// may be nil.
 	CheckOffset func(c Config, p Position) error
 
 	Source func(ctx context.Context, t Task) (Source, error)
 	Sink   func(ctx context.Context, t Task) (Sink, error)
 }
 
-// Task is what the worker tells a task of itself.
+// Task is the task context: the identity, configuration and callbacks that the worker gives a task.
 type Task struct {
-	Connector string // its name
+	Connector string // the connector's name
 	Number    int
-	Version   string // of the connector
+	Version   string // the connector's version
 	Config    Config
 	Log       *slog.Logger
 
-	// Position returns where a source stands in one of its partitions, nil if it never
-	// was there. Whole numbers are int64, others float64.
+	// Position returns the committed offset of a source partition, or nil if there is none. Integers are int64, and
+	// other numbers float64.
 	Position func(partition map[string]any) map[string]any
-	// Progress shows how far a long piece of work is, in the status of the task, in the
-	// log and as a metric. It may be called often. total is 0 if it is not known; the work is over
-	// when done is total.
+	// Progress reports the progress of a long operation in the task status, the log and a metric. It may be called
+	// often. total is 0 if it is unknown; the operation is complete when done equals total.
 	Progress func(what string, done, total int64)
-	// Backlog tells how many bytes the system keeps for the task, such as the log behind a
-	// replication slot, in the status of the task and as a metric. note says what users have to
-	// know of it, "" for nothing.
+	// Backlog reports, in the task status and a metric, how many bytes the external system retains for the task, such
+	// as the WAL held by a replication slot. note is an optional explanation for users.
 	Backlog func(bytes int64, note string)
 }
 
-// Position is where a source stands in one of its partitions. Both maps are shown to
-// users and hold what JSON knows.
+// Position is a source partition and its source offset. Both maps are shown to users and must be encodable as JSON.
 type Position struct {
 	Partition, Offset map[string]any
 }
 
-// Batch is what a source read at once.
+// Batch is the result of one [Source.Read].
 type Batch struct {
 	Records   []*Record
-	Positions []Position // after all records; those of partitions that did not move may be left out
-	// More means that the next batch belongs to the same transaction, because no position stands
-	// behind these records yet. Nothing of the transaction is committed before a batch without More,
-	// even an empty one. If it is aborted, the source is closed, and opened at its committed positions.
+	Positions []Position // the offsets after all records; unchanged partitions may be omitted
+	// More means that the next batch belongs to the same transaction, because the source cannot resume after these
+	// records yet. The transaction is committed only after a batch without More, which may be empty. If it is aborted,
+	// the source is closed and reopened at its committed positions.
 	More bool
 }
 
-// Source is a task that reads a system.
+// Source is a source task, which reads from an external system.
 type Source interface {
-	// Read waits for records and returns them, or an empty batch to be asked again.
-	// Records are the worker's from then on. It returns an error when ctx ends.
+	// Read blocks until records are available and returns them. It may return an empty batch, and is then called
+	// again. The worker takes ownership of the records. Read returns an error when ctx is done.
 	Read(ctx context.Context) (Batch, error)
 	Close() error
 }
 
-// Confirmer is a [Source] that wants to know what is safe in Kafka, for example to let
-// a database forget it.
+// Confirmer is a [Source] with a commit callback. It is notified of the offsets that are committed to Kafka, for
+// example so that a database can discard its log.
 type Confirmer interface {
 	Source
-	// Committed is called after the transaction that holds these positions.
+	// Committed is called after the transaction that contains these positions has committed.
 	Committed(ctx context.Context, positions []Position) error
 }
 
-// Sink is a task that writes a system.
+// Sink is a sink task, which writes to an external system.
 type Sink interface {
-	// Write returns nil when all records are safe in the system. They belong to the
-	// worker again when it returns, and come again after any error but [BadRecord]s.
+	// Write returns nil once all records are durably written. It must not retain the records after it returns. They
+	// are redelivered after any error other than a [BadRecord].
 	Write(ctx context.Context, records []*Record) error
 	Close() error
 }
 
-// Keeper is a [Sink] that keeps offsets in the system it writes, in the same transaction
-// as the records, so that none is written twice.
+// Keeper is an exactly-once [Sink] that stores its offsets in the external system, in the same transaction as the
+// records.
 type Keeper interface {
 	Sink
-	// Kept returns the next offsets of the places it knows. The worker reads on from
-	// there, and from the committed offsets of the group elsewhere.
-	Kept(ctx context.Context, places []Place) (map[Place]int64, error)
-	// WriteKept is Write, and keeps the end of each span in the same transaction. It
-	// fails with [ErrMoved] when a kept offset is not where its span begins: another task
-	// has gone on. Spans also cover records that were filtered out or are dead letters.
+	// Kept returns the stored offsets of the given partitions, each the next offset to read. The worker resumes from
+	// these, and from the group's committed offsets for partitions that have none.
+	Kept(ctx context.Context, partitions []Place) (map[Place]int64, error)
+	// WriteKept writes records like Write, and stores the end offset of each span in the same transaction. It fails
+	// with [ErrMoved] if a stored offset differs from the start of its span, which means that another task has written
+	// to the partition. Spans also cover records that were filtered out or dead-lettered.
 	WriteKept(ctx context.Context, records []*Record, spans []Span) error
 }
 
-// ErrMoved means that another task keeps the offsets of a partition now.
-var ErrMoved = errors.New("another task has gone on with this partition")
+// ErrMoved means that the task is fenced: another task has advanced the stored offset of a partition.
+var ErrMoved = errors.New("another task has advanced the stored offset of this partition")
 
-// recordError is a failure of one record, or of one among many.
+// recordError is the failure of a single record, whose index may be unknown.
 type recordError struct {
 	index int
 	err   error
 }
 
-// BadRecord returns an error that a sink gives for the record at an index of what it was
-// given: the system refuses it and would refuse it again. Several are joined by
-// [errors.Join]. An index of -1 means that it is not known which record it is; the worker
-// then finds it by halving. A [Keeper] leaves nothing of the batch written with such an
-// error; what another sink has written of it comes again.
+// BadRecord returns a sink's non-retriable error for the record at the given index of a batch. Combine several with
+// [errors.Join]. An index of -1 means that the sink does not know which record failed; the worker then finds it by
+// bisection. A [Keeper] that returns such an error must have written none of the batch. For other sinks, the records
+// that were already written are redelivered.
 func BadRecord(index int, err error) error { return &recordError{index: index, err: err} }
 
-// Error returns the reason.
+// Error implements error.
 func (e *recordError) Error() string {
 	if e.index < 0 {
 		return fmt.Sprintf("one of the records: %v", e.err)
@@ -141,20 +137,20 @@ func (e *recordError) Error() string {
 	return fmt.Sprintf("record %d: %v", e.index, e.err)
 }
 
-// Unwrap returns the reason.
+// Unwrap returns the cause.
 func (e *recordError) Unwrap() error { return e.err }
 
-// BadRecords returns the failures of records that err is made of, by index. They are nil
-// if it holds anything else, which is a failure of the system.
+// BadRecords returns the [BadRecord] errors in err, by index. It returns nil if err contains any other error, which
+// indicates a failure of the external system.
 func BadRecords(err error) map[int]error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		all := map[int]error{}
 		for _, e := range joined.Unwrap() {
-			some := BadRecords(e)
-			if some == nil {
+			sub := BadRecords(e)
+			if sub == nil {
 				return nil
 			}
-			maps.Copy(all, some)
+			maps.Copy(all, sub)
 		}
 		return all
 	}

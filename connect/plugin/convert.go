@@ -2,35 +2,33 @@ package plugin
 
 import "log/slog"
 
-// Format describes one kind of converter: how keys, values and headers are written as
-// bytes.
+// Format describes a converter plugin, which serializes keys, values and headers.
 type Format struct {
 	Class   string
 	Aliases []string
-	Keys    []Key // with the prefix of the converter taken off
+	Keys    []Key // without the converter's prefix
 	New     func(c Config, use Use) (Converter, error)
 }
 
-// Use is what a converter is for.
+// Use is the converter type: whether it converts keys, values or headers.
 type Use int8
 
-// The uses.
+// The converter types.
 const (
 	ForKey Use = iota
 	ForValue
 	ForHeader
 )
 
-// Converter turns values into bytes and back. It is used by one goroutine at a time.
+// Converter serializes and deserializes values. It is used by one goroutine at a time.
 type Converter interface {
-	// Encode returns the bytes of a value, nil for a null record value. name is the topic,
-	// or the header.
+	// Encode serializes a value, and returns nil for a null record value. name is the topic or the header name.
 	Encode(name string, v Value) ([]byte, error)
-	// Decode returns the value that bytes stand for. It may keep them.
+	// Decode deserializes a value. It may retain bytes.
 	Decode(name string, bytes []byte) (Value, error)
 }
 
-// Transformation describes one kind of transform.
+// Transformation describes a single message transform (SMT) plugin.
 type Transformation struct {
 	Class   string
 	Aliases []string
@@ -38,12 +36,12 @@ type Transformation struct {
 	New     func(c Config) (Transform, error)
 }
 
-// Transform changes records one by one. It returns nil for one that is dropped. It may
-// change the record it is given, but no data that may be shared: schemas, maps, structs.
+// Transform transforms one record, and returns nil to drop it. It may modify the record, but not the schemas, maps
+// and structs that the record refers to, which may be shared.
 type Transform func(*Record) (*Record, error)
 
-// RemarkError is an error of a [Transform] that does not make the record fail. The worker writes it
-// into its log and goes on with the record that came with it, or without one if that is nil.
+// RemarkError is a warning from a [Transform]: an error that does not fail the record. The worker logs it and
+// continues with the returned record, or drops the record if that is nil.
 type RemarkError struct {
 	Level slog.Level
 	Text  string
@@ -52,7 +50,7 @@ type RemarkError struct {
 // Error returns the text.
 func (r RemarkError) Error() string { return r.Text }
 
-// Condition describes one kind of predicate.
+// Condition describes a predicate plugin.
 type Condition struct {
 	Class   string
 	Aliases []string
@@ -60,5 +58,5 @@ type Condition struct {
 	New     func(c Config) (Predicate, error)
 }
 
-// Predicate says whether a transform applies to a record.
+// Predicate reports whether a transform applies to a record.
 type Predicate func(*Record) bool

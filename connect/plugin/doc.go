@@ -1,28 +1,27 @@
-// Package plugin is what a connector is made of: the contracts between Weir's
-// connect worker and the systems it reads and writes, and the data that passes
-// between them.
+// Package plugin is the API for writing connectors. It defines the interfaces between Weir's Connect worker and
+// external systems, and the data model of the records that pass between them.
 //
-// A connector is a value, not a type to embed. This is a whole one:
+// A connector is a struct value. This is a complete definition:
 //
 //	func Clock() plugin.Connector {
 //		return plugin.Connector{
 //			Class: "com.example.Clock",
-//			Keys:  []plugin.Key{{Name: "topic", Required: true, Doc: "Topic that gets the time."}},
+//			Keys:  []plugin.Key{{Name: "topic", Required: true, Doc: "Topic to write the time to."}},
 //			Source: func(_ context.Context, t plugin.Task) (plugin.Source, error) {
 //				return &clock{topic: t.Config.String("topic")}, nil
 //			},
 //		}
 //	}
 //
-// The worker checks the configuration, makes the tasks, converts and transforms
-// records, commits, retries and writes dead letters. A task contains no policy for
-// errors; it only tells a failure of a record ([BadRecord]) from one of the system.
+// The worker validates the configuration, creates the tasks, converts and transforms records, commits, retries and
+// writes dead letters. A task has no error policy; it only distinguishes the failure of a record ([BadRecord]) from a
+// failure of the external system.
 //
 // A source task is driven like this:
 //
-//	s, err := connector.Source(ctx, task)     // task.Position tells where it was
+//	s, err := connector.Source(ctx, task)     // task.Position returns the committed offsets
 //	for {
-//		batch, err := s.Read(ctx)             // waits; ends when ctx does
+//		batch, err := s.Read(ctx)             // blocks until there are records or ctx is done
 //		// batch.Records and batch.Positions are committed in one transaction
 //		s.Committed(ctx, batch.Positions)     // if s is a Confirmer
 //	}
@@ -32,11 +31,11 @@
 //
 //	s, err := connector.Sink(ctx, task)
 //	for {
-//		err := s.Write(ctx, records)          // nil: they are safe
-//		// the offsets behind records are committed
+//		err := s.Write(ctx, records)          // nil means that they are durable
+//		// the records' offsets are committed
 //	}
 //	s.Close()
 //
-// All calls to one task come from one goroutine at a time. After an error of the
-// system a task is closed, and a new one is made when the worker tries again.
+// A task's methods are never called concurrently. After a failure of the external system the worker closes the task,
+// and creates a new one when it retries.
 package plugin

@@ -9,22 +9,22 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// Type is the type of a configuration value. The zero Type is text.
+// Type is the type of a configuration value, like Kafka's ConfigDef.Type. The zero value is Text.
 type Type int8
 
-// The types.
+// The configuration types.
 const (
-	Text  Type = iota
-	Flag       // true or false
-	Whole      // a whole number of 32 bits
-	Long       // a whole number of 64 bits
-	Number
-	Items // a list, separated by commas
-	Class // the name of a plugin
-	Secret
+	Text   Type = iota // string
+	Flag               // boolean
+	Whole              // int (32 bits)
+	Long               // long (64 bits)
+	Number             // double
+	Items              // list, separated by commas
+	Class              // class: the name of a plugin
+	Secret             // password
 )
 
-// Importance says how much a key matters. The zero Importance is medium.
+// Importance is the importance of a key. The zero value is Medium.
 type Importance int8
 
 // The levels of importance.
@@ -34,28 +34,29 @@ const (
 	Low
 )
 
-// Key is one configuration key.
+// Key defines one configuration key.
 type Key struct {
-	Name       string   // with stars for a family of keys, such as mask.*.chars; Config.All has their values
-	Aliases    []string // names that other connectors have for it
+	Name       string   // may contain wildcards, as in mask.*.chars; Config.All has the values of such keys
+	Aliases    []string // alternative names used by other connectors
 	Type       Type
 	Default    string // "" for none
 	Required   bool
 	Doc        string // one sentence
 	Importance Importance
 	Group      string // heading under which tools show it
-	Label      string // name for people
+	Label      string // display name
 	OneOf      []string
 	Min, Max   *int64
-	Refuse     func(value string) string    // why a value that passed all that is refused, or ""
-	Recommend  func(others Config) []string // values to offer; may be nil
-	Ignored    string                       // why the key is accepted and has no effect
-	// Refused says why the key cannot be obeyed, and what to do instead. A value other than Default is an error, also
-	// when a stored connector starts. It is for keys that narrow, mask or protect, which are not safe to ignore.
+	Refuse     func(value string) string    // custom validator, run last: returns why a value is invalid, or ""
+	Recommend  func(others Config) []string // recommended values; may be nil
+	Ignored    string                       // if set, the reason why the key is accepted but has no effect
+	// Refused marks the key as unsupported, and explains why and what to do instead. A value other than Default is an
+	// error, even when a stored connector starts. Use it for keys that filter, mask or protect data, which are not safe
+	// to ignore.
 	Refused string
 }
 
-// Check returns why a value does not fit the key, or nil.
+// Check validates a value for the key.
 func (k *Key) Check(value string) error {
 	types := map[Type]config.Type{
 		Text: config.String, Flag: config.Bool, Whole: config.Int, Long: config.Long, Number: config.Double,
@@ -65,22 +66,19 @@ func (k *Key) Check(value string) error {
 	return c.Check(value)
 }
 
-// Problem is something wrong with a configuration. Key is empty when it is about no key
-// alone.
+// Problem is a configuration error or warning. Key is empty if it does not concern a single key.
 type Problem struct {
 	Key, Text string
-	Warning   bool // the connector can start all the same
+	Warning   bool // the connector can still start
 }
 
-// Config holds the values of a configuration; those that are not set are the defaults of
-// their keys.
+// Config holds configuration values. Keys that are not set have their default values.
 type Config struct {
 	values map[string]string
 	keys   map[string]*Key
 }
 
-// NewConfig resolves values against keys. A value under an alias counts where the key
-// itself is not set.
+// NewConfig resolves values against keys. An alias is used only if the key itself is not set.
 func NewConfig(keys []Key, values map[string]string) Config {
 	c := Config{values: maps.Clone(values), keys: make(map[string]*Key, len(keys))}
 	for i := range keys {
@@ -97,10 +95,10 @@ func NewConfig(keys []Key, values map[string]string) Config {
 	return c
 }
 
-// Has says that a key is set to a value other than "".
+// Has reports whether a key is set to a non-empty value.
 func (c Config) Has(name string) bool { return c.values[name] != "" }
 
-// All returns what was set, as it was written.
+// All returns a copy of the values that were set, without defaults.
 func (c Config) All() map[string]string { return maps.Clone(c.values) }
 
 // String returns a value, or the default of its key.
@@ -114,27 +112,27 @@ func (c Config) String(name string) string {
 	return ""
 }
 
-// List returns the items of a value.
+// List returns the items of a comma-separated value.
 func (c Config) List(name string) []string { return config.SplitList(c.String(name)) }
 
-// Flag returns whether a value is true.
+// Flag returns a boolean value.
 func (c Config) Flag(name string) bool {
 	return strings.EqualFold(strings.TrimSpace(c.String(name)), "true")
 }
 
-// Int returns a whole number. The worker has checked it; what is none counts as 0.
+// Int returns an integer value. The worker has already validated it; a non-numeric value yields 0.
 func (c Config) Int(name string) int64 {
 	n, _ := strconv.ParseInt(strings.TrimSpace(c.String(name)), 10, 64)
 	return n
 }
 
-// Float returns a number.
+// Float returns a floating-point value.
 func (c Config) Float(name string) float64 {
 	f, _ := strconv.ParseFloat(strings.TrimSpace(c.String(name)), 64)
 	return f
 }
 
-// Duration returns a time that is given in milliseconds.
+// Duration returns a value in milliseconds as a duration.
 func (c Config) Duration(name string) time.Duration {
 	return time.Duration(c.Int(name)) * time.Millisecond
 }

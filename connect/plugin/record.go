@@ -2,21 +2,20 @@ package plugin
 
 import "time"
 
-// AnyPartition lets the key of a record, or chance where it has none, choose its
-// partition.
+// AnyPartition leaves the choice of partition to the partitioner: by key, or at random if the record has no key.
 const AnyPartition int32 = -1
 
-// Record is one record on its way between a system and Kafka.
+// Record is a source or sink record.
 type Record struct {
 	Topic     string
-	Partition int32     // a source sets it to AnyPartition, or names one
-	Offset    int64     // in Kafka; of records that a sink gets
-	Time      time.Time // of a source: zero for the time at which it is sent
+	Partition int32     // set by a source to a partition or to AnyPartition
+	Offset    int64     // the Kafka offset; sink records only
+	Time      time.Time // a source may leave it zero to use the send time
 	Key       Value
 	Value     Value
 	Headers   []Header
-	// Failed says why a source could not read the record whole. It goes the way of all
-	// records that fail.
+	// Failed is set by a source that could not read the record completely. The worker handles the record like any
+	// other that fails.
 	Failed error
 }
 
@@ -26,13 +25,13 @@ type Header struct {
 	Value Value
 }
 
-// Place is a partition of a topic.
+// Place is a topic partition, like Kafka's TopicPartition.
 type Place struct {
 	Topic     string
 	Partition int32
 }
 
-// Span is a run of offsets of one partition, without the record at Next.
+// Span is the offset range [From, Next) of one partition.
 type Span struct {
 	Place
 	From, Next int64

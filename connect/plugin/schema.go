@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// Kind is the kind of a schema.
+// Kind is the schema type, like Kafka Connect's Schema.Type.
 type Kind int8
 
-// The kinds, and the Go type that values of each have.
+// The schema types, each with the Go type of its values.
 const (
 	Int8    Kind = iota + 1 // int8
 	Int16                   // int16
@@ -21,33 +21,33 @@ const (
 	String                  // string
 	Bytes                   // []byte
 	List                    // []any
-	Map                     // map[string]any, or []Entry where keys are no strings
+	Map                     // map[string]any, or []Entry if the keys are not strings
 	Object                  // Struct
 )
 
-// String returns Kafka Connect's name of the kind.
+// String returns Kafka Connect's name for the type.
 func (k Kind) String() string {
-	names := [...]string{"unknown", "int8", "int16", "int32", "int64", "float", "double", "boolean", "string", "bytes", "array", "map", "struct"}
+	names := [...]string{
+		"unknown", "int8", "int16", "int32", "int64", "float", "double", "boolean", "string", "bytes", "array", "map", "struct",
+	}
 	if k < 0 || int(k) >= len(names) {
 		return names[0]
 	}
 	return names[k]
 }
 
-// Names of the schemas whose values have a Go type of their own.
+// Schema names of the logical types, whose values have their own Go types.
 const (
 	DecimalName   = "org.apache.kafka.connect.data.Decimal"   // Decimal, over Bytes
 	DateName      = "org.apache.kafka.connect.data.Date"      // time.Time at midnight UTC, over Int32
 	TimeName      = "org.apache.kafka.connect.data.Time"      // time.Time on 1970-01-01 UTC, over Int32
-	TimestampName = "org.apache.kafka.connect.data.Timestamp" // time.Time, over Int64; milliseconds count
+	TimestampName = "org.apache.kafka.connect.data.Timestamp" // time.Time, over Int64; millisecond precision
 )
 
-// ScaleParam is the parameter of a Decimal schema that holds the number of digits
-// behind the point.
+// ScaleParam is the Decimal schema parameter that holds the number of digits after the decimal point.
 const ScaleParam = "scale"
 
-// Schema is the type of a value. Schemas are shared between records: one that is in
-// use is never changed.
+// Schema describes the type of a value. Schemas are shared between records and must not be modified once in use.
 type Schema struct {
 	Kind     Kind
 	Optional bool
@@ -68,7 +68,7 @@ type Field struct {
 	Schema *Schema
 }
 
-// Index returns the place of a field, or -1.
+// Index returns the index of the named field, or -1.
 func (s *Schema) Index(field string) int {
 	for i := range s.Fields {
 		if s.Fields[i].Name == field {
@@ -78,7 +78,7 @@ func (s *Schema) Index(field string) int {
 	return -1
 }
 
-// Equal says whether two schemas mean the same.
+// Equal reports whether two schemas are equal.
 func (s *Schema) Equal(o *Schema) bool {
 	if s == o {
 		return true
@@ -91,7 +91,7 @@ func (s *Schema) Equal(o *Schema) bool {
 		slices.EqualFunc(s.Fields, o.Fields, func(a, b Field) bool { return a.Name == b.Name && a.Schema.Equal(b.Schema) })
 }
 
-// OrNull returns the schema of the same values and null.
+// OrNull returns an optional version of the schema.
 func (s *Schema) OrNull() *Schema {
 	if s.Optional {
 		return s

@@ -7,20 +7,19 @@ import (
 	"strings"
 )
 
-// Value is a value with its schema. Without a schema, Data is what JSON knows: nil,
-// bool, int64, float64, string, []byte, []any, map[string]any, and Decimal for numbers
-// that would lose digits as an int64 or a float64. The zero Value is null; as the value
-// of a record it is a tombstone.
+// Value is a value with its schema. Without a schema, Data has a JSON-like type: nil, bool, int64, float64, string,
+// []byte, []any, map[string]any, or Decimal for numbers that would lose precision as an int64 or a float64. The zero
+// Value is null; as a record's value it is a tombstone.
 type Value struct {
 	Schema *Schema
 	Data   any
 }
 
-// IsNull says that there is no value.
+// IsNull reports whether the value is null.
 func (v Value) IsNull() bool { return v.Data == nil }
 
-// Field returns a field of an object or an entry of a map with string keys; not ok if
-// there is none. One that is there may still be null.
+// Field returns a struct field, or an entry of a map with string keys, and reports whether it exists. A field that
+// exists may still be null.
 func (v Value) Field(name string) (field Value, ok bool) {
 	switch d := v.Data.(type) {
 	case Struct:
@@ -38,27 +37,26 @@ func (v Value) Field(name string) (field Value, ok bool) {
 	return Value{}, false
 }
 
-// Struct has the fields of an Object in the order of its schema.
+// Struct holds the field values of an Object, in schema order.
 type Struct []any
 
-// Entry is one entry of a map whose keys are no strings.
+// Entry is one entry of a map whose keys are not strings.
 type Entry struct{ Key, Value any }
 
-// Decimal is a number with a fixed count of digits behind the point:
-// Unscaled / 10^Scale.
+// Decimal is a fixed-point number with the value Unscaled / 10^Scale.
 type Decimal struct {
 	Unscaled *big.Int
 	Scale    int
 }
 
-// ParseDecimal reads a number such as "-12.50". Its scale is the count of digits behind
-// the point, so that nothing of the text is lost.
+// ParseDecimal parses a number such as "-12.50". The scale is the number of digits after the decimal point, so
+// trailing zeros are preserved.
 func ParseDecimal(text string) (Decimal, error) {
 	number, exponent, scientific := strings.Cut(strings.ToLower(text), "e")
 	whole, fraction, _ := strings.Cut(number, ".")
 	unscaled, ok := new(big.Int).SetString(whole+fraction, 10)
 	if !ok || strings.ContainsAny(fraction, "+-_") || strings.Contains(whole, "_") {
-		return Decimal{}, fmt.Errorf("%.40q is no decimal number", text)
+		return Decimal{}, fmt.Errorf("%.40q is not a decimal number", text)
 	}
 	d := Decimal{Unscaled: unscaled, Scale: len(fraction)}
 	if !scientific {
@@ -66,7 +64,7 @@ func ParseDecimal(text string) (Decimal, error) {
 	}
 	shift, err := strconv.Atoi(exponent)
 	if err != nil || shift < -maxDigits || shift > maxDigits {
-		return Decimal{}, fmt.Errorf("%.40q is no decimal number", text)
+		return Decimal{}, fmt.Errorf("%.40q is not a decimal number", text)
 	}
 	d.Scale -= shift
 	if d.Scale < 0 {
@@ -75,11 +73,11 @@ func ParseDecimal(text string) (Decimal, error) {
 	return d, nil
 }
 
-// maxDigits bounds exponents, so that a short text does not make a huge number.
+// maxDigits bounds exponents, so that a short input cannot allocate a huge number.
 const maxDigits = 10_000
 
-// Rescale returns the number with another count of digits behind the point. It is not
-// exact if digits other than zero are lost; those are cut off.
+// Rescale returns the number with the given scale. Excess digits are truncated; exact reports whether all of them
+// were zero.
 func (d Decimal) Rescale(scale int) (rescaled Decimal, exact bool) {
 	by := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(abs(scale-d.Scale))), nil)
 	if scale >= d.Scale {
@@ -90,7 +88,7 @@ func (d Decimal) Rescale(scale int) (rescaled Decimal, exact bool) {
 	return Decimal{Unscaled: quotient, Scale: scale}, rest.Sign() == 0
 }
 
-// String returns the number in plain digits.
+// String formats the number without an exponent.
 func (d Decimal) String() string {
 	if d.Unscaled == nil {
 		return "0"

@@ -12,31 +12,32 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// cast gives fields, or the whole value, another type.
+// cast is the Cast transform, which casts fields or the entire value to another type.
 func cast() []plugin.Transformation {
 	keys := []plugin.Key{{
 		Name: "spec", Type: plugin.Items, Required: true, Importance: plugin.High,
-		Doc:    "Pairs field:type, or one type for the whole value; types are int8, int16, int32, int64, float32, float64, boolean and string.",
-		Refuse: func(v string) string { return why(parseCasts(strings.Split(v, ","))) },
-	}, nullsKey()}
-	return sides("Cast", keys, func(c plugin.Config) (change, error) {
+		Doc: "List of field:type, or one type for the entire value. " +
+			"Types are int8, int16, int32, int64, float32, float64, boolean and string.",
+		Refuse: func(v string) string { return errText(parseCasts(strings.Split(v, ","))) },
+	}, replaceNullKey()}
+	return keyAndValue("Cast", keys, func(c plugin.Config) (valueFunc, error) {
 		casts, err := parseCasts(c.List("spec"))
 		if err != nil {
 			return nil, err
 		}
-		x := caster{casts: casts, defaults: c.Flag("replace.null.with.default"), schemas: remade{}}
+		x := caster{casts: casts, defaults: c.Flag("replace.null.with.default"), schemas: schemaCache{}}
 		return x.apply, nil
 	})
 }
 
-func why[T any](_ T, err error) string {
+func errText[T any](_ T, err error) string {
 	if err != nil {
 		return err.Error()
 	}
 	return ""
 }
 
-// parseCasts returns kinds by field; that of the whole value is under "".
+// parseCasts returns the target type of each field. The type of the entire value has the key "".
 func parseCasts(spec []string) (map[string]plugin.Kind, error) {
 	kinds := map[string]plugin.Kind{
 		"int8": plugin.Int8, "int16": plugin.Int16, "int32": plugin.Int32, "int64": plugin.Int64,
@@ -50,12 +51,13 @@ func parseCasts(spec []string) (map[string]plugin.Kind, error) {
 		}
 		kind, ok := kinds[strings.ToLower(strings.TrimSpace(name))]
 		if !ok {
-			return nil, fmt.Errorf("%.60q names no type; want field:type with int8, int16, int32, int64, float32, float64, boolean or string", item)
+			return nil, fmt.Errorf("%.60q has an unknown type; "+
+				"want field:type with int8, int16, int32, int64, float32, float64, boolean or string", item)
 		}
 		casts[strings.TrimSpace(field)] = kind
 	}
 	if _, all := casts[""]; all && len(casts) > 1 {
-		return nil, errors.New("a type for the whole value stands alone")
+		return nil, errors.New("a cast of the entire value cannot be combined with field casts")
 	}
 	return casts, nil
 }
@@ -63,7 +65,7 @@ func parseCasts(spec []string) (map[string]plugin.Kind, error) {
 type caster struct {
 	casts    map[string]plugin.Kind
 	defaults bool
-	schemas  remade
+	schemas  schemaCache
 }
 
 func (x *caster) apply(_ *plugin.Record, v plugin.Value) (plugin.Value, error) {
@@ -75,7 +77,7 @@ func (x *caster) apply(_ *plugin.Record, v plugin.Value) (plugin.Value, error) {
 		if v.Schema == nil || err != nil {
 			return plugin.Value{Data: data}, err
 		}
-		s, err := x.schemas.of(v.Schema, func() (*plugin.Schema, error) { return castSchema(kind, v.Schema) })
+		s, err := x.schemas.get(v.Schema, func() (*plugin.Schema, error) { return castSchema(kind, v.Schema) })
 		return plugin.Value{Schema: s, Data: data}, err
 	}
 	data, object, err := fields(v)
@@ -90,7 +92,7 @@ func (x *caster) apply(_ *plugin.Record, v plugin.Value) (plugin.Value, error) {
 		}
 		return plugin.Value{Data: object}, nil
 	}
-	s, err := x.schemas.of(v.Schema, func() (*plugin.Schema, error) { return x.recast(v.Schema) })
+	s, err := x.schemas.get(v.Schema, func() (*plugin.Schema, error) { return x.recast(v.Schema) })
 	if err != nil {
 		return v, err
 	}
@@ -107,7 +109,7 @@ func (x *caster) apply(_ *plugin.Record, v plugin.Value) (plugin.Value, error) {
 }
 
 func (x *caster) recast(s *plugin.Schema) (*plugin.Schema, error) {
-	next := basics(s, make([]plugin.Field, len(s.Fields)))
+	next := withFields(s, make([]plugin.Field, len(s.Fields)))
 	next.Optional = s.Optional
 	for i, f := range s.Fields {
 		next.Fields[i] = f
@@ -127,8 +129,7 @@ func castSchema(kind plugin.Kind, s *plugin.Schema) (*plugin.Schema, error) {
 	return &plugin.Schema{Kind: kind, Optional: s.Optional, Default: value}, err
 }
 
-// castTo turns data into a kind, as Java casts it: numbers lose what does not fit, text
-// has to be a number that does.
+// castTo casts data as Java does: numbers are truncated to fit, but a string must parse as a number that fits.
 func castTo(kind plugin.Kind, s *plugin.Schema, data any) (any, error) {
 	if data == nil {
 		return nil, nil
@@ -161,7 +162,7 @@ func castTo(kind plugin.Kind, s *plugin.Schema, data any) (any, error) {
 	}
 }
 
-// number returns data as a whole number and as a float.
+// number returns data as an integer and as a float.
 func number(s *plugin.Schema, data any) (int64, float64, error) {
 	switch x := data.(type) {
 	case int8:
@@ -189,7 +190,7 @@ func number(s *plugin.Schema, data any) (int64, float64, error) {
 		n := convert.Temporal(s, x)
 		return n, float64(n), nil
 	}
-	return 0, 0, fmt.Errorf("a %T is no number", data)
+	return 0, 0, fmt.Errorf("a %T is not a number", data)
 }
 
 func parseAs(kind plugin.Kind, text string) (any, error) {
@@ -221,7 +222,7 @@ func parseAs(kind plugin.Kind, text string) (any, error) {
 func castToText(s *plugin.Schema, data any) (any, error) {
 	switch x := data.(type) {
 	case plugin.Struct, []any, map[string]any, []plugin.Entry:
-		return nil, fmt.Errorf("a %T is not cast to a string", data)
+		return nil, fmt.Errorf("a %T cannot be cast to a string", data)
 	case []byte:
 		return base64.StdEncoding.EncodeToString(x), nil
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// debeziumTransform makes a transform of settings such as "add.fields=op".
+// debeziumTransform creates a transform from settings such as "add.fields=op".
 func debeziumTransform(t *testing.T, name string, pairs []string) (plugin.Transform, error) {
 	t.Helper()
 	values := map[string]string{}
@@ -34,7 +34,7 @@ func debeziumTransform(t *testing.T, name string, pairs []string) (plugin.Transf
 			}
 		}
 		if known != len(values) {
-			t.Fatalf("%s has not all keys of %q", name, pairs)
+			t.Fatalf("%s does not declare every key in %q", name, pairs)
 		}
 		return x.New(c)
 	}
@@ -46,7 +46,7 @@ func textSchema(optional bool) *plugin.Schema {
 	return &plugin.Schema{Kind: plugin.String, Optional: optional}
 }
 
-// table makes changes of one table.
+// table builds the change events of one table.
 type table struct{ envelope *plugin.Schema }
 
 func newTable(row ...plugin.Field) table {
@@ -89,13 +89,13 @@ func TestExtractNewRecordState(t *testing.T) {
 	tombstone := &plugin.Record{Topic: "p.s.t", Key: create.Key}
 	const key, old = `p.s.t {"id":1}(int32) `, "delete.tombstone.handling.mode="
 	for _, c := range []struct {
-		what     string
+		name     string
 		settings []string
 		record   *plugin.Record
 		want     string
 	}{
 		{"insert", nil, create, key + `{"id":1,"name":"ann","at":null}(int32,string?,string?) h:"x"`},
-		{"update", nil, update, key + `{"id":1,"name":"nobody","at":"there"}(int32,string?,string?) h:"x"`}, // the default is the converter's
+		{"update", nil, update, key + `{"id":1,"name":"nobody","at":"there"}(int32,string?,string?) h:"x"`}, // the converter applies the default
 		{"delete", nil, remove, key + `null(int32,string?,string?) h:"x"`},
 		{"tombstone", nil, tombstone, "dropped"},
 		{"truncate", nil, empty, "dropped"},
@@ -118,22 +118,22 @@ func TestExtractNewRecordState(t *testing.T) {
 	} {
 		x, err := debeziumTransform(t, "ExtractNewRecordState", c.settings)
 		if err != nil {
-			t.Errorf("%s %q: %v", c.what, c.settings, err)
+			t.Errorf("%s %q: %v", c.name, c.settings, err)
 			continue
 		}
-		for range 2 { // the second time with what it knows
+		for range 2 { // the second time from the cache
 			r := *c.record
 			next, err := x(&r)
 			if err != nil {
-				t.Errorf("%s %q: %v", c.what, c.settings, err)
+				t.Errorf("%s %q: %v", c.name, c.settings, err)
 			} else if got := show(t, next); got != c.want {
-				t.Errorf("%s %q:\n got %s\nwant %s", c.what, c.settings, got, c.want)
+				t.Errorf("%s %q:\n got %s\nwant %s", c.name, c.settings, got, c.want)
 			}
 		}
 	}
 }
 
-// Nulls of old rows become the defaults of their columns only where the row is written anew.
+// Nulls are replaced with column defaults only in the rewrite modes.
 func TestExtractNewRecordStateDefaults(t *testing.T) {
 	name := textSchema(true)
 	name.Default = "nobody"
@@ -173,14 +173,14 @@ func TestExtractNewRecordStateDropsColumns(t *testing.T) {
 		}
 		r = people.change("c", nil, plugin.Struct{int32(1), "ann"})
 		r.Headers = []plugin.Header{{Name: "gone", Value: plugin.Value{Data: "id"}}}
-		if _, err := x(r); err == nil || !strings.Contains(err.Error(), "no list of columns") {
+		if _, err := x(r); err == nil || !strings.Contains(err.Error(), "not a list of columns") {
 			t.Errorf("a header without columns: %v", err)
 		}
 	}
 }
 
-// Heartbeats, values without a schema and other records pass both transforms as they are.
-func TestOtherRecordsPass(t *testing.T) {
+// Both transforms pass heartbeats, schemaless values and other records through unchanged.
+func TestNonChangeRecordsPassThrough(t *testing.T) {
 	for _, name := range []string{"ExtractNewRecordState", "outbox.EventRouter"} {
 		x, err := debeziumTransform(t, name, nil)
 		if err != nil {
@@ -198,7 +198,7 @@ func TestOtherRecordsPass(t *testing.T) {
 				data[i] = "c"
 			}
 			if _, err := x(&plugin.Record{Value: plugin.Value{Schema: s, Data: data}}); err == nil || !strings.Contains(err.Error(), "a.Envelope") {
-				t.Errorf("%s took an envelope that is none: %v", name, err)
+				t.Errorf("%s accepted an invalid envelope: %v", name, err)
 			}
 		}
 	}
@@ -207,10 +207,10 @@ func TestOtherRecordsPass(t *testing.T) {
 func TestDebeziumSettings(t *testing.T) {
 	for _, c := range []struct{ name, settings, want string }{
 		{"ExtractNewRecordState", "delete.tombstone.handling.mode=keep", "want one of"},
-		{"ExtractNewRecordState", "add.fields=a.b.c", "is no field"},
-		{"ExtractNewRecordState", "add.headers=a:", "is no field"},
-		{"outbox.EventRouter", "table.fields.additional.placement=type", "is no column with its place"},
-		{"outbox.EventRouter", "table.fields.additional.placement=type:nowhere", "is no column with its place"},
+		{"ExtractNewRecordState", "add.fields=a.b.c", "is not a field reference"},
+		{"ExtractNewRecordState", "add.headers=a:", "is not a field reference"},
+		{"outbox.EventRouter", "table.fields.additional.placement=type", "is not a valid placement"},
+		{"outbox.EventRouter", "table.fields.additional.placement=type:nowhere", "is not a valid placement"},
 		{"outbox.EventRouter", "table.op.invalid.behavior=skip", "want one of"},
 		{"outbox.EventRouter", "route.topic.regex=(", "regular expression"},
 	} {
@@ -272,14 +272,14 @@ func TestEventRouter(t *testing.T) {
 				t.Errorf("%q:\n got %s, partition %d, %v\nwant %s", c.settings, got, r.Partition, r.Time, c.want)
 			}
 			if last != nil && last != r.Value.Schema {
-				t.Errorf("%q: each record has a schema of its own", c.settings)
+				t.Errorf("%q: the schema is not shared between records", c.settings)
 			}
 			last = r.Value.Schema
 		}
 	}
 }
 
-func TestEventRouterPlaces(t *testing.T) {
+func TestEventRouterPartitionTimestampAndVersion(t *testing.T) {
 	x, err := debeziumTransform(t, "outbox.EventRouter", []string{
 		"table.fields.additional.placement=number:partition,type:envelope", "table.field.event.timestamp=at", "table.field.event.schema.version=number",
 	})
@@ -307,8 +307,8 @@ func TestEventRouterOperations(t *testing.T) {
 			}
 		}
 		next, err := x(events.change("u", row, row))
-		remark := plugin.RemarkError{}
-		if told := errors.As(err, &remark); next != nil || err == nil || told != (behavior != "fatal") || told && !strings.EqualFold(remark.Level.String(), behavior) {
+		warning := plugin.RemarkError{}
+		if isWarning := errors.As(err, &warning); next != nil || err == nil || isWarning != (behavior != "fatal") || isWarning && !strings.EqualFold(warning.Level.String(), behavior) {
 			t.Errorf("%s: %v, %v", behavior, next, err)
 		}
 	}
@@ -316,13 +316,13 @@ func TestEventRouterOperations(t *testing.T) {
 
 func TestEventRouterErrors(t *testing.T) {
 	for _, c := range []struct{ settings, want string }{
-		{"table.field.event.id=x", `no column "x"; table.field.event.id`},
-		{"table.field.event.payload=", `no column ""; table.field.event.payload`},
+		{"table.field.event.id=x", `no column "x"; set table.field.event.id`},
+		{"table.field.event.payload=", `no column ""; set table.field.event.payload`},
 		{"table.fields.additional.placement=x:header", `no column "x"`},
-		{"table.fields.additional.placement=type:partition", "no number of a partition"},
-		{"table.field.event.timestamp=type", "holds no time"},
-		{"route.by.field=number", "holds no text"},
-		{"route.topic.replacement=${x}", "no group"},
+		{"table.fields.additional.placement=type:partition", "not a partition number"},
+		{"table.field.event.timestamp=type", "does not hold a timestamp"},
+		{"route.by.field=number", "does not hold a string"},
+		{"route.topic.replacement=${x}", "unknown capture group"},
 	} {
 		x, err := debeziumTransform(t, "outbox.EventRouter", []string{c.settings})
 		if err != nil {
@@ -367,7 +367,7 @@ func TestExpandJSON(t *testing.T) {
 		{`[{"x":1}]`, `[p{x int32}]`, `[[1]]`},
 		{`{}`, `p{}`, `[]`},
 	} {
-		x := expander{known: map[string]*plugin.Schema{}}
+		x := expander{schemas: map[string]*plugin.Schema{}}
 		v, err := x.value("p", plugin.Value{Schema: textSchema(true), Data: c.text})
 		if err != nil {
 			t.Errorf("%s: %v", c.text, err)
@@ -377,30 +377,30 @@ func TestExpandJSON(t *testing.T) {
 			t.Errorf("%s:\n got %s %s\nwant %s %s", c.text, got, data, c.schema, c.data)
 		}
 	}
-	x := expander{nulls: true, lists: true, known: map[string]*plugin.Schema{}}
+	x := expander{nulls: true, lists: true, schemas: map[string]*plugin.Schema{}}
 	v, err := x.value("p", plugin.Value{Data: `{"a":null,"b":[],"c":[null],"d":[{"x":null},{"x":1}]}`})
 	if want := "p{a bytes, b [string], c [bytes], d [p.d{x int32}!]}"; err != nil || shape(v.Schema) != want {
 		t.Errorf("%v, got %s, want %s", err, shape(v.Schema), want)
 	}
 }
 
-// What has no schema stays text, and the log tells of it.
-func TestTextThatStays(t *testing.T) {
+// A payload whose schema cannot be inferred remains a string, with a warning.
+func TestUnexpandablePayloadIsUnchanged(t *testing.T) {
 	for text, want := range map[string]string{
-		"x": "no JSON object", `{"a"`: "no JSON", `{"a":1} x`: "goes on", "[]": "no schema", `{"a":[null]}`: "no item", `{"a":[1,"x"]}`: "both double and string",
+		"x": "not a JSON object", `{"a"`: "invalid JSON", `{"a":1} x`: "after the value", "[]": "no schema", `{"a":[null]}`: "no element", `{"a":[1,"x"]}`: "both double and string",
 		`{"a":[1,2.5]}`: "both int32 and double", `{"a":[{"x":1},{"x":"1"}]}`: "field x", `{"a":123456789012345678901234567890}`: "too large", strings.Repeat("[", 600): "levels",
 	} {
-		x := expander{known: map[string]*plugin.Schema{}}
+		x := expander{schemas: map[string]*plugin.Schema{}}
 		v, err := x.value("p", plugin.Value{Schema: textSchema(true), Data: text})
-		if remark := (plugin.RemarkError{}); !errors.As(err, &remark) || !strings.Contains(err.Error(), want) || v.Data != text || v.Schema.Kind != plugin.String {
+		if warning := (plugin.RemarkError{}); !errors.As(err, &warning) || !strings.Contains(err.Error(), want) || v.Data != text || v.Schema.Kind != plugin.String {
 			t.Errorf("%.40s: %v %v, want %q", text, v.Data, err, want)
 		}
 	}
 	x := expander{}
-	if _, err := x.value("p", plugin.Value{Data: int32(1)}); err == nil || !strings.Contains(err.Error(), "no text") {
+	if _, err := x.value("p", plugin.Value{Data: int32(1)}); err == nil || !strings.Contains(err.Error(), "not a string") {
 		t.Errorf("a number: %v", err)
 	}
 	if v, err := x.value("p", plugin.Value{Data: ""}); err != nil || v.Data != "" {
-		t.Errorf("no text: %v", err)
+		t.Errorf("an empty string: %v", err)
 	}
 }

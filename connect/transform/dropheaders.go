@@ -6,11 +6,11 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// dropHeaders takes headers off records.
+// dropHeaders is the DropHeaders transform, which removes headers by name.
 func dropHeaders() plugin.Transformation {
 	return plugin.Transformation{
-		Class: classes + "DropHeaders",
-		Keys:  []plugin.Key{{Name: "headers", Type: plugin.Items, Required: true, Importance: plugin.High, Doc: "Names of the headers."}},
+		Class: classPrefix + "DropHeaders",
+		Keys:  []plugin.Key{{Name: "headers", Type: plugin.Items, Required: true, Importance: plugin.High, Doc: "Headers to remove."}},
 		New: func(c plugin.Config) (plugin.Transform, error) {
 			names := c.List("headers")
 			return func(r *plugin.Record) (*plugin.Record, error) {

@@ -13,36 +13,83 @@ import (
 	"github.com/weirstream/weir/internal/config"
 )
 
-// eventRouter is Debezium's: it makes an event of each row that is inserted into an outbox
-// table, for the topic that the row names.
+// eventRouter is Debezium's outbox EventRouter. It turns each row that is inserted into an outbox table into an
+// event, and routes it to the topic that the row names.
 func eventRouter() plugin.Transformation {
-	const untraced = "spans are not written here"
+	const untraced = "Weir does not write tracing spans"
 	return plugin.Transformation{
 		Class: debezium + "outbox.EventRouter",
 		Keys: []plugin.Key{
-			{Name: "table.field.event.id", Default: "id", Importance: plugin.Low, Doc: "Column with the id of the event, which becomes the header id."},
-			{Name: "table.field.event.key", Default: "aggregateid", Importance: plugin.Low, Doc: "Column with the key of the record. Events with one key keep their order."},
-			{Name: "table.field.event.type", Default: "type", Importance: plugin.Low, Doc: "Column with the type of the event. It is sent if table.fields.additional.placement names it."},
-			{Name: "table.field.event.payload", Default: "payload", Importance: plugin.Low, Doc: "Column with the event itself."},
-			{Name: "table.field.event.timestamp", Doc: "Column with the time of the record; without it that of the change counts."},
-			{Name: "table.fields.additional.placement", Type: plugin.Items, Importance: plugin.High, Doc: "More columns, such as type:header, type:envelope:eventType or number:partition.", Refuse: func(v string) string { return why(placements(config.SplitList(v))) }},
-			{Name: "table.field.additional.missing", Default: "error", OneOf: []string{"error", "ignore"}, Doc: "Whether a record fails when one of these columns is missing."},
-			{Name: "table.field.event.schema.version", Importance: plugin.Low, Doc: "Column with the version of the schema, for events with an envelope."},
-			{Name: "table.op.invalid.behavior", Default: "warn", OneOf: []string{"warn", "error", "fatal"}, Doc: "What an update of the table does, which is no event: a warning or an error in the log, or a record that fails."},
-			{Name: "table.expand.json.payload", Type: plugin.Flag, Default: "false", Doc: "Whether JSON text becomes a value with fields and a schema."},
-			{Name: "table.json.payload.null.behavior", Default: "ignore", OneOf: []string{"ignore", "optional_bytes"}, Doc: "Whether a null in that JSON is left out, or a field of bytes."},
-			{Name: "table.json.payload.empty.array.behavior", Default: "ignore", OneOf: []string{"ignore", "optional_string"}, Doc: "Whether an empty list in that JSON is left out, or a list of texts."},
-			{Name: "route.by.field", Default: "aggregatetype", Importance: plugin.High, Doc: "Column that the topic is named by."},
-			{Name: "route.topic.regex", Default: "(?<routedByValue>.*)", Importance: plugin.Low, Doc: "What the whole text in that column has to match.", Refuse: func(v string) string { return why(compile(v)) }},
-			{Name: "route.topic.replacement", Default: "outbox.event.${routedByValue}", Importance: plugin.High, Doc: "Name of the topic; $1 is the first group of the expression."},
-			{Name: "route.tombstone.on.empty.payload", Type: plugin.Flag, Default: "false", Importance: plugin.High, Doc: "Whether an event without a payload is a tombstone, which deletes its key from compacted topics."},
 			{
-				Name: "table.field.event.payload.id", Importance: plugin.Low, Doc: "Former key for the column with the key of the record.",
+				Name: "table.field.event.id", Default: "id", Importance: plugin.Low,
+				Doc: "Column with the event ID, which becomes the id header.",
+			},
+			{
+				Name: "table.field.event.key", Default: "aggregateid", Importance: plugin.Low,
+				Doc: "Column with the record key. Events with the same key keep their order.",
+			},
+			{
+				Name: "table.field.event.type", Default: "type", Importance: plugin.Low,
+				Doc: "Column with the event type. It is sent only if table.fields.additional.placement names it.",
+			},
+			{Name: "table.field.event.payload", Default: "payload", Importance: plugin.Low, Doc: "Column with the event payload."},
+			{Name: "table.field.event.timestamp", Doc: "Column with the record timestamp. Defaults to the time of the change."},
+			{
+				Name: "table.fields.additional.placement", Type: plugin.Items, Importance: plugin.High,
+				Doc:    "Additional columns to send, such as type:header, type:envelope:eventType or number:partition.",
+				Refuse: func(v string) string { return errText(parsePlacements(config.SplitList(v))) },
+			},
+			{
+				Name: "table.field.additional.missing", Default: "error", OneOf: []string{"error", "ignore"},
+				Doc: "Whether a record fails when one of these columns is missing.",
+			},
+			{
+				Name: "table.field.event.schema.version", Importance: plugin.Low,
+				Doc: "Column with the schema version, for events with an envelope.",
+			},
+			{
+				Name: "table.op.invalid.behavior", Default: "warn", OneOf: []string{"warn", "error", "fatal"},
+				Doc: "How to handle an update to the outbox table: log a warning, log an error, or fail the record.",
+			},
+			{
+				Name: "table.expand.json.payload", Type: plugin.Flag, Default: "false",
+				Doc: "Whether to expand a JSON string payload into a struct with a schema.",
+			},
+			{
+				Name: "table.json.payload.null.behavior", Default: "ignore", OneOf: []string{"ignore", "optional_bytes"},
+				Doc: "Whether a null in that JSON is omitted or becomes an optional bytes field.",
+			},
+			{
+				Name: "table.json.payload.empty.array.behavior", Default: "ignore", OneOf: []string{"ignore", "optional_string"},
+				Doc: "Whether an empty array in that JSON is omitted or becomes an array of strings.",
+			},
+			{Name: "route.by.field", Default: "aggregatetype", Importance: plugin.High, Doc: "Column that determines the topic."},
+			{
+				Name: "route.topic.regex", Default: "(?<routedByValue>.*)", Importance: plugin.Low,
+				Doc:    "Regular expression that must match that column's entire value.",
+				Refuse: func(v string) string { return errText(compile(v)) },
+			},
+			{
+				Name: "route.topic.replacement", Default: "outbox.event.${routedByValue}", Importance: plugin.High,
+				Doc: "Topic name; $1 is the first capture group.",
+			},
+			{
+				Name: "route.tombstone.on.empty.payload", Type: plugin.Flag, Default: "false", Importance: plugin.High,
+				Doc: "Whether an event without a payload is a tombstone, which deletes its key from compacted topics.",
+			},
+			{
+				Name: "table.field.event.payload.id", Importance: plugin.Low, Doc: "Former name of table.field.event.key.",
 				Ignored: "Debezium has removed it; set table.field.event.key",
 			},
-			{Name: "tracing.span.context.field", Default: "tracingspancontext", Importance: plugin.Low, Doc: "Column with the context of a span.", Ignored: untraced},
+			{
+				Name: "tracing.span.context.field", Default: "tracingspancontext", Importance: plugin.Low,
+				Doc: "Column with the tracing span context.", Ignored: untraced,
+			},
 			{Name: "tracing.operation.name", Default: "debezium-read", Importance: plugin.Low, Doc: "Name of the span.", Ignored: untraced},
-			{Name: "tracing.with.context.field.only", Type: plugin.Flag, Default: "false", Importance: plugin.Low, Doc: "Whether only rows with such a context have a span.", Ignored: untraced},
+			{
+				Name: "tracing.with.context.field.only", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
+				Doc: "Whether to trace only rows that have a span context.", Ignored: untraced,
+			},
 		},
 		New: newEventRouter,
 	}
@@ -50,21 +97,24 @@ func eventRouter() plugin.Transformation {
 
 func newEventRouter(c plugin.Config) (plugin.Transform, error) {
 	x := router{
-		config: c, missing: c.String("table.field.additional.missing") == "error", tombstones: c.Flag("route.tombstone.on.empty.payload"),
-		replacement: c.String("route.topic.replacement"), known: map[*plugin.Schema]*outbox{}, envelopes: map[envelopeKey]*plugin.Schema{},
+		config: c, failOnMissing: c.String("table.field.additional.missing") == "error",
+		tombstones:  c.Flag("route.tombstone.on.empty.payload"),
+		replacement: c.String("route.topic.replacement"), outboxes: map[*plugin.Schema]*outbox{},
+		envelopes: map[envelopeKey]*plugin.Schema{},
 	}
 	var err error
-	if x.more, err = placements(c.List("table.fields.additional.placement")); err != nil {
+	if x.placements, err = parsePlacements(c.List("table.fields.additional.placement")); err != nil {
 		return nil, fmt.Errorf("table.fields.additional.placement: %w", err)
 	}
-	x.enveloped = slices.ContainsFunc(x.more, func(p placement) bool { return p.to == toEnvelope })
+	x.enveloped = slices.ContainsFunc(x.placements, func(p placement) bool { return p.to == toEnvelope })
 	if x.regex, err = compile(c.String("route.topic.regex")); err != nil {
 		return nil, fmt.Errorf("route.topic.regex: %w", err)
 	}
 	if c.Flag("table.expand.json.payload") {
 		x.expand = &expander{
-			nulls: c.String("table.json.payload.null.behavior") == "optional_bytes", lists: c.String("table.json.payload.empty.array.behavior") == "optional_string",
-			known: map[string]*plugin.Schema{},
+			nulls:   c.String("table.json.payload.null.behavior") == "optional_bytes",
+			lists:   c.String("table.json.payload.empty.array.behavior") == "optional_string",
+			schemas: map[string]*plugin.Schema{},
 		}
 	}
 	return func(r *plugin.Record) (*plugin.Record, error) {
@@ -76,17 +126,17 @@ func newEventRouter(c plugin.Config) (plugin.Transform, error) {
 	}, nil
 }
 
-// Where a column goes.
+// The destinations of an additional column.
 const (
 	toHeader    = "header"
 	toEnvelope  = "envelope"
 	toPartition = "partition"
 )
 
-// placement is a column that is sent beside the payload.
+// placement is an additional column that is sent with the payload.
 type placement struct{ column, to, name string }
 
-func placements(items []string) ([]placement, error) {
+func parsePlacements(items []string) ([]placement, error) {
 	all := make([]placement, 0, len(items))
 	for _, item := range items {
 		parts := strings.Split(item, ":")
@@ -97,7 +147,8 @@ func placements(items []string) ([]placement, error) {
 			parts = append(parts, parts[0])
 		}
 		if len(parts) != 3 || parts[0] == "" || parts[2] == "" || !slices.Contains([]string{toHeader, toEnvelope, toPartition}, parts[1]) {
-			return nil, fmt.Errorf("%q is no column with its place; want column:header, column:envelope or column:partition, and :name behind it for another name", item)
+			return nil, fmt.Errorf("%q is not a valid placement; want column:header, column:envelope or column:partition, "+
+				"optionally followed by :alias", item)
 		}
 		all = append(all, placement{parts[0], parts[1], parts[2]})
 	}
@@ -105,25 +156,24 @@ func placements(items []string) ([]placement, error) {
 }
 
 type router struct {
-	config      plugin.Config
-	more        []placement
-	missing     bool // a placement without its column is an error
-	enveloped   bool // the value is a struct with the payload in it
-	tombstones  bool
-	regex       *regexp.Regexp
-	replacement string
-	expand      *expander // nil for payloads as they are
-	known       map[*plugin.Schema]*outbox
-	envelopes   map[envelopeKey]*plugin.Schema
+	config        plugin.Config
+	placements    []placement
+	failOnMissing bool // a missing placement column is an error
+	enveloped     bool // the value is a struct that wraps the payload
+	tombstones    bool
+	regex         *regexp.Regexp
+	replacement   string
+	expand        *expander // nil if payloads are not expanded
+	outboxes      map[*plugin.Schema]*outbox
+	envelopes     map[envelopeKey]*plugin.Schema
 }
 
-// outbox is where things are in the changes of an outbox table; -1 for columns that are not
-// asked for.
+// outbox holds the field indexes in the change events of an outbox table. Columns that are not configured are -1.
 type outbox struct {
 	after, time                                   int
 	row                                           *plugin.Schema
 	id, key, payload, timestamp, version, routeBy int
-	more                                          []int
+	placements                                    []int
 }
 
 func (x *router) apply(r *plugin.Record) (*plugin.Record, error) {
@@ -138,7 +188,7 @@ func (x *router) apply(r *plugin.Record) (*plugin.Record, error) {
 		return nil, fmt.Errorf("schema %s has no field op", r.Value.Schema.Name)
 	}
 	if op.Data != "c" && op.Data != "r" {
-		return nil, x.refuse(r, op.Data)
+		return nil, x.handleNonInsert(r, op.Data)
 	}
 	table, err := x.table(r.Value.Schema)
 	if err != nil {
@@ -147,18 +197,18 @@ func (x *router) apply(r *plugin.Record) (*plugin.Record, error) {
 	change, _ := r.Value.Data.(plugin.Struct)
 	row, ok := change[table.after].(plugin.Struct)
 	if !ok {
-		return nil, errors.New("the change has no new row")
+		return nil, errors.New("the change event has no after row")
 	}
 	return x.event(r, table, change, row)
 }
 
-// refuse says what becomes of a change that is no event: rows are deleted when they have
-// been read, and nobody should update them.
-func (x *router) refuse(r *plugin.Record, op any) error {
+// handleNonInsert returns the error for a change that is not an insert. Deletes are normal outbox cleanup and are
+// dropped silently; updates are unexpected.
+func (x *router) handleNonInsert(r *plugin.Record, op any) error {
 	if op != "u" {
 		return nil
 	}
-	const text = "a row of the outbox table was updated, which is no event; insert a row for each event"
+	const text = "a row of the outbox table was updated, which does not produce an event; insert a row for each event"
 	switch x.config.String("table.op.invalid.behavior") {
 	case "fatal":
 		return errors.New(text)
@@ -174,31 +224,31 @@ func (x *router) event(r *plugin.Record, t *outbox, change, row plugin.Struct) (
 	}
 	routed, ok := column(t.routeBy).Data.(string)
 	if !ok {
-		return nil, fmt.Errorf("column %s holds no text to name a topic by (route.by.field)", t.row.Fields[t.routeBy].Name)
+		return nil, fmt.Errorf("column %s does not hold a string to route by (route.by.field)", t.row.Fields[t.routeBy].Name)
 	}
 	var err error
 	if r.Time, err = eventTime(change[t.time], t, row); err != nil {
 		return nil, err
 	}
-	payload, note := column(t.payload), error(nil)
+	payload, warning := column(t.payload), error(nil)
 	if x.expand != nil {
-		payload, note = x.expand.value(x.config.String("table.field.event.payload"), payload)
+		payload, warning = x.expand.value(x.config.String("table.field.event.payload"), payload)
 	}
 	r.Headers = append(slices.Clone(r.Headers), plugin.Header{Name: "id", Value: column(t.id)})
 	r.Partition = plugin.AnyPartition
 	value := plugin.Struct{payload.Data}
-	for i, p := range x.more {
-		if t.more[i] < 0 {
+	for i, p := range x.placements {
+		if t.placements[i] < 0 {
 			continue
 		}
-		switch v := column(t.more[i]); p.to {
+		switch v := column(t.placements[i]); p.to {
 		case toHeader:
 			r.Headers = append(r.Headers, plugin.Header{Name: p.name, Value: v})
 		case toEnvelope:
 			value = append(value, v.Data)
 		default:
-			if r.Partition, ok = small(v.Data, plugin.AnyPartition); !ok {
-				return nil, fmt.Errorf("column %s holds %v, which is no number of a partition", p.column, v.Data)
+			if r.Partition, ok = toInt32(v.Data, plugin.AnyPartition); !ok {
+				return nil, fmt.Errorf("column %s holds %v, which is not a partition number", p.column, v.Data)
 			}
 		}
 	}
@@ -221,7 +271,7 @@ func (x *router) event(r *plugin.Record, t *outbox, change, row plugin.Struct) (
 	if r.Topic, err = x.topic(routed); err != nil {
 		return nil, err
 	}
-	return r, note
+	return r, warning
 }
 
 func (x *router) topic(routed string) (string, error) {
@@ -244,11 +294,11 @@ func isEmpty(payload any) bool {
 	return false
 }
 
-// small returns a whole number of up to 32 bits.
-func small(data any, otherwise int32) (n int32, ok bool) {
+// toInt32 converts an integer that fits in 32 bits. It returns fallback for null.
+func toInt32(data any, fallback int32) (n int32, ok bool) {
 	switch n := data.(type) {
 	case nil:
-		return otherwise, true
+		return fallback, true
 	case int16:
 		return int32(n), true
 	case int32:
@@ -259,7 +309,7 @@ func small(data any, otherwise int32) (n int32, ok bool) {
 	return 0, false
 }
 
-// eventTime is the time in the column that is named for it, or that of the change.
+// eventTime returns the time in the timestamp column, or else the time of the change.
 func eventTime(changed any, t *outbox, row plugin.Struct) (time.Time, error) {
 	ms, _ := changed.(int64)
 	if t.timestamp < 0 || row[t.timestamp] == nil {
@@ -283,17 +333,17 @@ func eventTime(changed any, t *outbox, row plugin.Struct) (time.Time, error) {
 			return zoned, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("column %s holds no time (table.field.event.timestamp)", t.row.Fields[t.timestamp].Name)
+	return time.Time{}, fmt.Errorf("column %s does not hold a timestamp (table.field.event.timestamp)", t.row.Fields[t.timestamp].Name)
 }
 
-// table finds the columns in the changes of one schema.
+// table returns the field indexes for a change event schema.
 func (x *router) table(s *plugin.Schema) (*outbox, error) {
-	if known := x.known[s]; known != nil {
+	if known := x.outboxes[s]; known != nil {
 		return known, nil
 	}
 	t := &outbox{after: s.Index("after"), time: s.Index("ts_ms")}
 	if t.after < 0 || t.time < 0 || s.Fields[t.after].Schema.Kind != plugin.Object {
-		return nil, fmt.Errorf("schema %s has no new row and no ts_ms", s.Name)
+		return nil, fmt.Errorf("schema %s lacks an after struct or ts_ms", s.Name)
 	}
 	t.row = s.Fields[t.after].Schema
 	for _, c := range []struct {
@@ -310,37 +360,38 @@ func (x *router) table(s *plugin.Schema) (*outbox, error) {
 	} {
 		name := x.config.String(c.key)
 		if *c.at = t.row.Index(name); *c.at < 0 && (name != "" || c.required) {
-			return nil, fmt.Errorf("the outbox table has no column %q; %s names another", name, c.key)
+			return nil, fmt.Errorf("the outbox table has no column %q; set %s to an existing column", name, c.key)
 		}
 	}
-	for _, p := range x.more {
+	for _, p := range x.placements {
 		at := t.row.Index(p.column)
-		if at < 0 && x.missing {
-			return nil, fmt.Errorf("the outbox table has no column %q of table.fields.additional.placement; table.field.additional.missing=ignore goes on without it", p.column)
+		if at < 0 && x.failOnMissing {
+			return nil, fmt.Errorf("the outbox table has no column %q (table.fields.additional.placement); "+
+				"set table.field.additional.missing=ignore to skip it", p.column)
 		}
-		t.more = append(t.more, at)
+		t.placements = append(t.placements, at)
 	}
-	if len(x.known) >= remembered {
-		clear(x.known)
+	if len(x.outboxes) >= maxCachedSchemas {
+		clear(x.outboxes)
 	}
-	x.known[s] = t
+	x.outboxes[s] = t
 	return t, nil
 }
 
-// envelopeKey is all that the schema of an envelope depends on.
+// envelopeKey holds everything that an envelope schema depends on.
 type envelopeKey struct {
 	row, payload *plugin.Schema
 	routed       string
 	version      int32
 }
 
-// envelope returns the schema of a value that holds columns beside the payload.
+// envelope returns the schema of a value that holds the payload and additional columns.
 func (x *router) envelope(t *outbox, row plugin.Struct, payload *plugin.Schema, routed string) (*plugin.Schema, error) {
 	key := envelopeKey{row: t.row, payload: payload, routed: routed}
 	if t.version >= 0 {
 		var ok bool
-		if key.version, ok = small(fieldOf(t.row, row, t.version, true), 0); !ok {
-			return nil, fmt.Errorf("column %s holds no version, a whole number of 32 bits", t.row.Fields[t.version].Name)
+		if key.version, ok = toInt32(fieldOf(t.row, row, t.version, true), 0); !ok {
+			return nil, fmt.Errorf("column %s does not hold a schema version (a 32-bit integer)", t.row.Fields[t.version].Name)
 		}
 	}
 	if known := x.envelopes[key]; known != nil {
@@ -352,12 +403,12 @@ func (x *router) envelope(t *outbox, row plugin.Struct, payload *plugin.Schema, 
 	}
 	s := &plugin.Schema{Kind: plugin.Object, Name: strings.TrimSuffix(before+routed+"."+name, "."), Version: int(key.version)}
 	s.Fields = []plugin.Field{{Name: "payload", Schema: payload}}
-	for i, p := range x.more {
-		if p.to == toEnvelope && t.more[i] >= 0 {
-			s.Fields = append(s.Fields, plugin.Field{Name: p.name, Schema: t.row.Fields[t.more[i]].Schema})
+	for i, p := range x.placements {
+		if p.to == toEnvelope && t.placements[i] >= 0 {
+			s.Fields = append(s.Fields, plugin.Field{Name: p.name, Schema: t.row.Fields[t.placements[i]].Schema})
 		}
 	}
-	if len(x.envelopes) >= remembered {
+	if len(x.envelopes) >= maxCachedSchemas {
 		clear(x.envelopes)
 	}
 	x.envelopes[key] = s

@@ -12,64 +12,64 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// expander makes structs of JSON text, with the schemas that Debezium gives them.
+// expander parses JSON strings into structs, and infers the same schemas as Debezium.
 type expander struct {
-	nulls bool                      // a null is a field of bytes, and not left out
-	lists bool                      // an empty list is one of texts, and not left out
-	known map[string]*plugin.Schema // by their text: payloads of one shape share theirs
+	nulls   bool                      // a null becomes a bytes field instead of being omitted
+	lists   bool                      // an empty array becomes an array of strings instead of being omitted
+	schemas map[string]*plugin.Schema // keyed by shape, so that similar payloads share a schema
 }
 
-// value returns the value that JSON text stands for. Other text stays, with a remark.
+// value expands a JSON payload. Any other payload is returned unchanged, with a warning.
 func (x *expander) value(name string, v plugin.Value) (plugin.Value, error) {
 	if isEmpty(v.Data) {
 		return v, nil
 	}
 	text, ok := v.Data.(string)
 	if !ok {
-		return v, plugin.RemarkError{Level: slog.LevelWarn, Text: "the payload is no text, so that table.expand.json.payload does nothing"}
+		return v, plugin.RemarkError{Level: slog.LevelWarn, Text: "the payload is not a string, so table.expand.json.payload has no effect"}
 	}
 	expanded, err := x.expand(name, text)
 	if err != nil {
-		return v, plugin.RemarkError{Level: slog.LevelWarn, Text: "the payload stays text: " + err.Error()}
+		return v, plugin.RemarkError{Level: slog.LevelWarn, Text: "the payload was not expanded: " + err.Error()}
 	}
 	return expanded, nil
 }
 
 func (x *expander) expand(name, text string) (v plugin.Value, err error) {
 	if text[0] != '{' && text[0] != '[' {
-		return v, errors.New("it is no JSON object or list")
+		return v, errors.New("not a JSON object or array")
 	}
 	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
 	n, err := readNode(d, 0)
 	if err != nil {
-		return v, fmt.Errorf("it is no JSON: %w", err)
+		return v, fmt.Errorf("invalid JSON: %w", err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return v, errors.New("it is no JSON: text goes on behind the value")
+		return v, errors.New("invalid JSON: unexpected data after the value")
 	}
 	s, err := x.schema(name, n)
 	if err != nil {
 		return v, err
 	}
 	if s == nil {
-		return v, errors.New("an empty list has no schema")
+		return v, errors.New("an empty array has no schema")
 	}
-	s = x.share(s)
+	s = x.intern(s)
 	data, err := n.typed(s)
 	return plugin.Value{Schema: s, Data: data}, err
 }
 
-// share returns the schema that an earlier payload of the same shape had.
-func (x *expander) share(s *plugin.Schema) *plugin.Schema {
+// intern returns the cached schema with the same shape as s, or caches s.
+func (x *expander) intern(s *plugin.Schema) *plugin.Schema {
 	text := string(appendShape(nil, s))
-	if known := x.known[text]; known != nil {
+	if known := x.schemas[text]; known != nil {
 		return known
 	}
-	if len(x.known) >= remembered {
-		clear(x.known)
+	if len(x.schemas) >= maxCachedSchemas {
+		clear(x.schemas)
 	}
-	x.known[text] = s
+	x.schemas[text] = s
 	return s
 }
 
@@ -99,12 +99,12 @@ type node struct {
 	items []*node
 }
 
-// deepest bounds how far payloads are nested.
-const deepest = 500
+// maxDepth bounds the nesting of payloads.
+const maxDepth = 500
 
 func readNode(d *json.Decoder, depth int) (*node, error) {
-	if depth > deepest {
-		return nil, fmt.Errorf("more than %d levels", deepest)
+	if depth > maxDepth {
+		return nil, fmt.Errorf("nested more than %d levels deep", maxDepth)
 	}
 	token, err := d.Token()
 	if err != nil {
@@ -151,8 +151,8 @@ func readObject(d *json.Decoder, depth int) (*node, error) {
 		if err != nil {
 			return nil, err
 		}
-		if twin, twice := at[name]; twice { // the last one counts
-			n.items[twin] = item
+		if prev, duplicate := at[name]; duplicate { // the last duplicate wins
+			n.items[prev] = item
 			continue
 		}
 		at[name] = len(n.names)
@@ -162,8 +162,7 @@ func readObject(d *json.Decoder, depth int) (*node, error) {
 	return n, err
 }
 
-// schema returns the schema of a value, nil for one that is left out. Structs are named by
-// where they are.
+// schema returns the schema of a value, or nil if the value is omitted. Structs are named after their path.
 func (x *expander) schema(name string, n *node) (*plugin.Schema, error) {
 	switch n.kind {
 	case plugin.Object:
@@ -218,7 +217,7 @@ func (x *expander) object(name string, n *node) (*plugin.Schema, error) {
 	return s, nil
 }
 
-// list returns the schema of the items of a list, which have to be of one kind.
+// list returns the element schema of an array, whose elements must all have the same type.
 func (x *expander) list(name string, n *node) (*plugin.Schema, error) {
 	var all *plugin.Schema
 	var kind plugin.Kind
@@ -229,7 +228,7 @@ func (x *expander) list(name string, n *node) (*plugin.Schema, error) {
 			continue
 		}
 		if kind != 0 && kind != item.kind {
-			return nil, fmt.Errorf("list %s holds both %v and %v", name, kind, item.kind)
+			return nil, fmt.Errorf("array %s holds both %v and %v", name, kind, item.kind)
 		}
 		kind = item.kind
 		inner := ""
@@ -241,14 +240,14 @@ func (x *expander) list(name string, n *node) (*plugin.Schema, error) {
 			return nil, err
 		}
 		if all, err = merge(all, s); err != nil {
-			return nil, fmt.Errorf("list %s: %w", name, err)
+			return nil, fmt.Errorf("array %s: %w", name, err)
 		}
 	}
 	if all == nil && x.nulls && kind == 0 {
 		return &plugin.Schema{Kind: plugin.Bytes, Optional: true}, nil
 	}
 	if all == nil {
-		return nil, fmt.Errorf("list %s has no item that shows its schema", name)
+		return nil, fmt.Errorf("array %s has no element to infer a schema from", name)
 	}
 	if null {
 		all = all.OrNull()
@@ -256,8 +255,8 @@ func (x *expander) list(name string, n *node) (*plugin.Schema, error) {
 	return all, nil
 }
 
-// merge returns a schema for the values of two. Structs have the fields of both; a field of
-// bytes stands for nulls, and gives way.
+// merge returns a schema that covers both a and b. Structs get the union of their fields. A bytes schema is a
+// placeholder for null, so any other type replaces it.
 func merge(a, b *plugin.Schema) (*plugin.Schema, error) {
 	switch {
 	case a == nil || b != nil && a.Kind == plugin.Bytes:
@@ -270,7 +269,7 @@ func merge(a, b *plugin.Schema) (*plugin.Schema, error) {
 		elem, err := merge(a.Elem, b.Elem)
 		return &plugin.Schema{Kind: plugin.List, Optional: true, Elem: elem}, err
 	}
-	s := &plugin.Schema{Kind: plugin.Object, Name: a.Name} // required, as Debezium's are
+	s := &plugin.Schema{Kind: plugin.Object, Name: a.Name} // not optional, as in Debezium
 	s.Fields = append(s.Fields, a.Fields...)
 	for _, f := range b.Fields {
 		at := s.Index(f.Name)
@@ -287,7 +286,7 @@ func merge(a, b *plugin.Schema) (*plugin.Schema, error) {
 	return s, nil
 }
 
-// typed returns the data of a value by its schema.
+// typed converts a node to the types that its schema specifies.
 func (n *node) typed(s *plugin.Schema) (any, error) {
 	switch n.kind {
 	case plugin.Object:
@@ -295,7 +294,7 @@ func (n *node) typed(s *plugin.Schema) (any, error) {
 		for i, name := range n.names {
 			at := s.Index(name)
 			if at < 0 {
-				continue // it is left out
+				continue // omitted from the schema
 			}
 			var err error
 			if data[at], err = n.items[i].typed(s.Fields[at].Schema); err != nil {

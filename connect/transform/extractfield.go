@@ -7,14 +7,17 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// extractField puts one field in the place of the whole.
+// extractField is the ExtractField transform, which replaces the key or value with one of its fields.
 func extractField() []plugin.Transformation {
 	keys := []plugin.Key{
 		{Name: "field", Required: true, Doc: "Name of the field; with V2 a path such as address.city."},
-		{Name: "field.syntax.version", Default: "V1", OneOf: []string{"V1", "V2"}, Importance: plugin.High, Doc: "V2 reads dots as the way into nested fields, and names with dots stand in backticks."},
-		nullsKey(),
+		{
+			Name: "field.syntax.version", Default: "V1", OneOf: []string{"V1", "V2"}, Importance: plugin.High,
+			Doc: "With V2, dots separate nested fields, and a name that contains dots goes in backticks.",
+		},
+		replaceNullKey(),
 	}
-	return sides("ExtractField", keys, func(c plugin.Config) (change, error) {
+	return keyAndValue("ExtractField", keys, func(c plugin.Config) (valueFunc, error) {
 		path := []string{c.String("field")}
 		if c.String("field.syntax.version") == "V2" {
 			var err error
@@ -53,8 +56,7 @@ func extract(path []string, v plugin.Value, defaults bool) (plugin.Value, error)
 	return v, nil
 }
 
-// splitPath splits a path at its dots. A step in backticks may have dots, and \` for a
-// backtick that does not end it.
+// splitPath splits a field path at dots. A segment in backticks may contain dots, and \` for a literal backtick.
 func splitPath(path string) ([]string, error) {
 	var steps []string
 	for rest, more := path, true; more; {
@@ -68,7 +70,7 @@ func splitPath(path string) ([]string, error) {
 		for rest = rest[1:]; ; {
 			end := strings.IndexByte(rest, '`')
 			if end < 0 {
-				return nil, fmt.Errorf("backtick without its pair in %.80q; write \\` for one that is a part of a name", path)
+				return nil, fmt.Errorf("unmatched backtick in %.80q; write \\` for one that is a part of a name", path)
 			}
 			last := end == len(rest)-1 || rest[end+1] == '.'
 			escaped := end > 0 && rest[end-1] == '\\'

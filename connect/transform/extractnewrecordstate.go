@@ -9,52 +9,64 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// What becomes of the two records of a deletion, the change and the tombstone behind it.
+// The modes for handling a delete, which consists of a change event and a tombstone, and some of Debezium's names.
 const (
-	dropBoth       = "drop"
-	emptyRow       = "tombstone"               // the change without a value; it keeps its schema, as Debezium's does
-	oldRow         = "rewrite"                 // the old row, marked
-	oldRowAndAfter = "rewrite-with-tombstone"  // the old row, marked, and the tombstone
-	realTombstone  = "delete-to-tombstone"     // the change as a tombstone
-	deletedField   = "__deleted"               // marks old rows
-	envelopeSuffix = ".Envelope"               // of the schema names of changes
-	debezium       = "io.debezium.transforms." // classes
+	dropBoth           = "drop"
+	emptyRow           = "tombstone"               // the event with a null value that keeps its schema, as in Debezium
+	oldRow             = "rewrite"                 // the old row, marked as deleted
+	oldRowAndTombstone = "rewrite-with-tombstone"  // the old row, marked as deleted, and the tombstone
+	realTombstone      = "delete-to-tombstone"     // the event converted to a tombstone
+	deletedField       = "__deleted"               // marks deleted rows
+	envelopeSuffix     = ".Envelope"               // suffix of change event schema names
+	debezium           = "io.debezium.transforms." // class name prefix
 )
 
-// extractNewRecordState is Debezium's: it leaves the new row of a change.
+// extractNewRecordState is Debezium's ExtractNewRecordState, which replaces a change event with its new row.
 func extractNewRecordState() plugin.Transformation {
-	const name = "Names such as op, source.table or ts_ms:at for another name."
+	const name = "For example op, source.table, or ts_ms:at to rename."
 	return plugin.Transformation{
 		Class: debezium + "ExtractNewRecordState",
 		Keys: []plugin.Key{
 			{
-				Name: "delete.tombstone.handling.mode", Default: emptyRow, OneOf: []string{dropBoth, emptyRow, oldRow, oldRowAndAfter, realTombstone},
-				Doc: "What is left of a deletion: nothing, a record without a value, the old row with __deleted=true, that and a tombstone, or a tombstone.",
+				Name: "delete.tombstone.handling.mode", Default: emptyRow,
+				OneOf: []string{dropBoth, emptyRow, oldRow, oldRowAndTombstone, realTombstone},
+				Doc: "What a delete produces: nothing, a null value, the old row with __deleted=true, " +
+					"that row and a tombstone, or a tombstone.",
 			},
 			{Name: "route.by.field", Importance: plugin.Low, Doc: "Column that holds the name of the topic."},
-			{Name: "add.fields", Type: plugin.Items, Importance: plugin.Low, Doc: "Fields of the change that become fields of the row. " + name},
-			{Name: "add.fields.prefix", Default: "__", Importance: plugin.Low, Doc: "Text before the names of these fields."},
-			{Name: "add.headers", Type: plugin.Items, Importance: plugin.Low, Doc: "Fields of the change that become headers. " + name},
-			{Name: "add.headers.prefix", Default: "__", Importance: plugin.Low, Doc: "Text before the names of these headers."},
-			{Name: "drop.fields.header.name", Importance: plugin.Low, Doc: "Header that lists columns to leave out."},
-			{Name: "drop.fields.from.key", Type: plugin.Flag, Default: "false", Importance: plugin.Low, Doc: "Whether the key loses these columns too."},
-			{Name: "drop.fields.keep.schema.compatible", Type: plugin.Flag, Default: "true", Importance: plugin.Low, Doc: "Whether only columns that may be null are left out."},
-			nullsKey(),
-			// Debezium has removed these two. To obey them would change the records of connectors that already run.
+			{Name: "add.fields", Type: plugin.Items, Importance: plugin.Low, Doc: "Change event fields to add to the row. " + name},
+			{Name: "add.fields.prefix", Default: "__", Importance: plugin.Low, Doc: "Prefix for the added fields."},
+			{Name: "add.headers", Type: plugin.Items, Importance: plugin.Low, Doc: "Change event fields to add as headers. " + name},
+			{Name: "add.headers.prefix", Default: "__", Importance: plugin.Low, Doc: "Prefix for the added headers."},
+			{Name: "drop.fields.header.name", Importance: plugin.Low, Doc: "Header that lists columns to drop."},
 			{
-				Name: "delete.handling.mode", Importance: plugin.Low, Doc: "Former key for what is left of a deletion.",
+				Name: "drop.fields.from.key", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
+				Doc: "Whether to drop these columns from the key too.",
+			},
+			{
+				Name: "drop.fields.keep.schema.compatible", Type: plugin.Flag, Default: "true", Importance: plugin.Low,
+				Doc: "Whether to drop only optional columns.",
+			},
+			replaceNullKey(),
+			// Debezium has removed these two keys. Supporting them would change the output of existing connectors.
+			{
+				Name: "delete.handling.mode", Importance: plugin.Low, Doc: "Former key for how deletes are handled.",
 				Ignored: "Debezium has removed it; set delete.tombstone.handling.mode to drop, rewrite or (for none) tombstone",
 			},
 			{
 				Name: "drop.tombstones", Importance: plugin.Low, Doc: "Former key for whether tombstones are dropped.",
-				Ignored: "Debezium has removed it; a deletion leaves one tombstone unless delete.tombstone.handling.mode says otherwise",
+				Ignored: "Debezium has removed it; a delete produces one tombstone unless delete.tombstone.handling.mode says otherwise",
 			},
 		},
 		New: func(c plugin.Config) (plugin.Transform, error) {
 			x := rowExtractor{
-				mode: c.String("delete.tombstone.handling.mode"), route: c.String("route.by.field"), defaults: c.Flag("replace.null.with.default"),
-				unwanted: unwanted{header: c.String("drop.fields.header.name"), key: c.Flag("drop.fields.from.key"), optional: c.Flag("drop.fields.keep.schema.compatible")},
-				known:    map[*plugin.Schema]*changeShape{},
+				mode: c.String("delete.tombstone.handling.mode"), route: c.String("route.by.field"),
+				defaults: c.Flag("replace.null.with.default"),
+				dropper: columnDropper{
+					header: c.String("drop.fields.header.name"), key: c.Flag("drop.fields.from.key"),
+					optional: c.Flag("drop.fields.keep.schema.compatible"),
+				},
+				shapes: map[*plugin.Schema]*changeShape{},
 			}
 			var err error
 			if x.fields, err = references(c.List("add.fields"), c.String("add.fields.prefix")); err != nil {
@@ -74,8 +86,8 @@ func extractNewRecordState() plugin.Transformation {
 	}
 }
 
-// isChange says whether a value is a change as Debezium writes it. Heartbeats, messages and
-// values without a schema are none.
+// isChange reports whether a value is a Debezium change event. Heartbeats, logical messages and schemaless values
+// are not.
 func isChange(v plugin.Value) bool {
 	return v.Schema != nil && v.Schema.Kind == plugin.Object && strings.HasSuffix(v.Schema.Name, envelopeSuffix)
 }
@@ -84,8 +96,8 @@ type rowExtractor struct {
 	mode, route     string
 	defaults        bool
 	fields, headers []reference
-	unwanted        unwanted
-	known           map[*plugin.Schema]*changeShape
+	dropper         columnDropper
+	shapes          map[*plugin.Schema]*changeShape
 }
 
 func (x *rowExtractor) apply(r *plugin.Record) (*plugin.Record, error) {
@@ -103,7 +115,7 @@ func (x *rowExtractor) apply(r *plugin.Record) (*plugin.Record, error) {
 	before, _ := change[shape.before].(plugin.Struct)
 	after, _ := change[shape.after].(plugin.Struct)
 	if before == nil && after == nil {
-		return nil, nil // a table was emptied
+		return nil, nil // a truncate event
 	}
 	row, from, deleted := after, shape.rowAfter, "false"
 	if after == nil {
@@ -122,9 +134,9 @@ func (x *rowExtractor) apply(r *plugin.Record) (*plugin.Record, error) {
 		}
 	}
 	switch {
-	case after != nil, x.mode == oldRow, x.mode == oldRowAndAfter:
+	case after != nil, x.mode == oldRow, x.mode == oldRowAndTombstone:
 		r.Value = x.value(shape, from, row, change, deleted)
-		return r, x.unwanted.drop(r)
+		return r, x.dropper.drop(r)
 	case x.mode == realTombstone:
 		r.Value = plugin.Value{}
 	default:
@@ -133,23 +145,24 @@ func (x *rowExtractor) apply(r *plugin.Record) (*plugin.Record, error) {
 	return r, nil
 }
 
-// tombstone is what becomes of the record behind a deletion. Its only fact is that.
+// tombstone handles the tombstone that follows a delete event. Only the op header can be derived for it.
 func (x *rowExtractor) tombstone(r *plugin.Record) *plugin.Record {
-	if x.mode != oldRowAndAfter {
+	if x.mode != oldRowAndTombstone {
 		return nil
 	}
 	for _, f := range x.headers {
 		if f.field == "op" {
-			r.Headers = append(slices.Clone(r.Headers), plugin.Header{Name: f.name, Value: plugin.Value{Schema: &plugin.Schema{Kind: plugin.String}, Data: "d"}})
+			op := plugin.Value{Schema: &plugin.Schema{Kind: plugin.String}, Data: "d"}
+			r.Headers = append(slices.Clone(r.Headers), plugin.Header{Name: f.name, Value: op})
 		}
 	}
 	return r
 }
 
-// topic is the text in the column that routes, where there is some.
-func (x *rowExtractor) topic(otherwise string, s *plugin.Schema, row plugin.Struct) (string, error) {
+// topic returns the value of the routing column, or fallback if that is unset or empty.
+func (x *rowExtractor) topic(fallback string, s *plugin.Schema, row plugin.Struct) (string, error) {
 	if x.route == "" {
-		return otherwise, nil
+		return fallback, nil
 	}
 	at := s.Index(x.route)
 	if at < 0 {
@@ -157,26 +170,26 @@ func (x *rowExtractor) topic(otherwise string, s *plugin.Schema, row plugin.Stru
 	}
 	switch name := fieldOf(s, row, at, true).(type) {
 	case nil:
-		return otherwise, nil
+		return fallback, nil
 	case string:
 		if strings.TrimSpace(name) == "" {
-			return otherwise, nil
+			return fallback, nil
 		}
 		return name, nil
 	}
-	return "", fmt.Errorf("route.by.field: column %s is no text", x.route)
+	return "", fmt.Errorf("route.by.field: column %s is not a string", x.route)
 }
 
-func (x *rowExtractor) marks() bool { return x.mode == oldRow || x.mode == oldRowAndAfter }
+func (x *rowExtractor) marksDeleted() bool { return x.mode == oldRow || x.mode == oldRowAndTombstone }
 
-// value is a row with what is added to it.
+// value returns the row with the added fields.
 func (x *rowExtractor) value(shape *changeShape, from *plugin.Schema, row, change plugin.Struct, deleted string) plugin.Value {
 	s := shape.resultAfter
 	if from != shape.rowAfter {
 		s = shape.resultBefore
 	}
 	data := make(plugin.Struct, 0, len(s.Fields))
-	if x.marks() {
+	if x.marksDeleted() {
 		for i := range row {
 			data = append(data, fieldOf(from, row, i, x.defaults))
 		}
@@ -190,16 +203,16 @@ func (x *rowExtractor) value(shape *changeShape, from *plugin.Schema, row, chang
 	return plugin.Value{Schema: s, Data: data}
 }
 
-// changeShape is where things are in the changes of one schema.
+// changeShape holds the field indexes and derived schemas for one change event schema.
 type changeShape struct {
 	before, after             int
 	rowBefore, rowAfter       *plugin.Schema
-	resultBefore, resultAfter *plugin.Schema // of the rows that are sent
-	fields, headers           []found
+	resultBefore, resultAfter *plugin.Schema // schemas of the output rows
+	fields, headers           []resolvedField
 }
 
 func (x *rowExtractor) shape(s *plugin.Schema) (*changeShape, error) {
-	if known := x.known[s]; known != nil {
+	if known := x.shapes[s]; known != nil {
 		return known, nil
 	}
 	c := &changeShape{before: s.Index("before"), after: s.Index("after")}
@@ -208,29 +221,29 @@ func (x *rowExtractor) shape(s *plugin.Schema) (*changeShape, error) {
 	}
 	c.rowBefore, c.rowAfter = s.Fields[c.before].Schema, s.Fields[c.after].Schema
 	if c.rowBefore.Kind != plugin.Object || c.rowAfter.Kind != plugin.Object {
-		return nil, fmt.Errorf("before and after of schema %s are no rows", s.Name)
+		return nil, fmt.Errorf("before and after of schema %s are not structs", s.Name)
 	}
-	c.fields, c.headers = findAll(x.fields, s), findAll(x.headers, s)
+	c.fields, c.headers = resolveAll(x.fields, s), resolveAll(x.headers, s)
 	c.resultBefore, c.resultAfter = x.result(c.rowBefore, c.fields), x.result(c.rowAfter, c.fields)
-	if len(x.known) >= remembered {
-		clear(x.known)
+	if len(x.shapes) >= maxCachedSchemas {
+		clear(x.shapes)
 	}
-	x.known[s] = c
+	x.shapes[s] = c
 	return c, nil
 }
 
-func (x *rowExtractor) result(row *plugin.Schema, added []found) *plugin.Schema {
+func (x *rowExtractor) result(row *plugin.Schema, added []resolvedField) *plugin.Schema {
 	fields := slices.Clone(row.Fields)
-	if x.marks() {
+	if x.marksDeleted() {
 		fields = append(fields, plugin.Field{Name: deletedField, Schema: &plugin.Schema{Kind: plugin.String, Optional: true}})
 	}
 	for _, f := range added {
 		fields = append(fields, plugin.Field{Name: f.name, Schema: f.schema})
 	}
-	return basics(row, fields)
+	return withFields(row, fields)
 }
 
-// reference names a field of a change, and what it is called where it is added.
+// reference names a change event field, and the name under which it is added.
 type reference struct{ outer, field, name string }
 
 func references(names []string, prefix string) ([]reference, error) {
@@ -240,9 +253,9 @@ func references(names []string, prefix string) ([]reference, error) {
 		outer, field, nested := strings.Cut(path, ".")
 		switch {
 		case strings.ContainsAny(name, ":") || renamed && name == "" || path == "" || nested && field == "" || strings.Contains(field, "."):
-			return nil, fmt.Errorf("%q is no field such as op, source.table or source.table:name", item)
+			return nil, fmt.Errorf("%q is not a field reference such as op, source.table or source.table:name", item)
 		case !nested:
-			outer, field = home(path), path
+			outer, field = defaultParent(path), path
 		}
 		switch {
 		case renamed:
@@ -256,8 +269,8 @@ func references(names []string, prefix string) ([]reference, error) {
 	return all, nil
 }
 
-// home is the struct that holds a field which is named without one.
-func home(field string) string {
+// defaultParent returns the struct that an unqualified field name refers to.
+func defaultParent(field string) string {
 	switch field {
 	case "op", "ts_ms", "ts_us", "ts_ns":
 		return ""
@@ -267,40 +280,40 @@ func home(field string) string {
 	return "source"
 }
 
-// found is a reference in changes of one schema. outer is -1 for fields of the change itself.
-type found struct {
+// resolvedField is a reference resolved against one schema. outer is -1 for top-level fields.
+type resolvedField struct {
 	name         string
 	schema       *plugin.Schema
 	outer, inner int
 }
 
-// findAll finds the references that there are.
-func findAll(all []reference, s *plugin.Schema) []found {
-	var there []found
+// resolveAll resolves references, and skips those that the schema lacks.
+func resolveAll(all []reference, s *plugin.Schema) []resolvedField {
+	var resolved []resolvedField
 	for _, r := range all {
-		f := found{name: r.name, outer: s.Index(r.outer), inner: -1}
-		home := s
+		f := resolvedField{name: r.name, outer: s.Index(r.outer), inner: -1}
+		parent := s
 		if f.outer >= 0 {
-			home = s.Fields[f.outer].Schema
-			f.inner = home.Index(r.field)
+			parent = s.Fields[f.outer].Schema
+			f.inner = parent.Index(r.field)
 		}
-		if f.inner < 0 { // another transform may have put it beside the struct
-			home, f.outer = s, -1
+		if f.inner < 0 { // another transform may have moved it to the top level
+			parent, f.outer = s, -1
 			f.inner = s.Index(r.field)
 		}
 		if f.inner < 0 {
 			continue
 		}
-		field := *home.Fields[f.inner].Schema
+		field := *parent.Fields[f.inner].Schema
 		field.Optional, field.Default = true, nil
 		f.schema = &field
-		there = append(there, f)
+		resolved = append(resolved, f)
 	}
-	return there
+	return resolved
 }
 
-// of returns the data of the field in a change; transaction is null in most.
-func (f *found) of(change plugin.Struct) any {
+// of returns the field's value in a change event. The parent may be null, as transaction usually is.
+func (f *resolvedField) of(change plugin.Struct) any {
 	if f.outer < 0 {
 		return change[f.inner]
 	}
@@ -310,14 +323,14 @@ func (f *found) of(change plugin.Struct) any {
 	return nil
 }
 
-// unwanted are columns that a header of the record lists.
-type unwanted struct {
+// columnDropper drops the columns that a record header lists.
+type columnDropper struct {
 	header        string
 	key, optional bool
-	schemas       map[string]remade // by the columns
+	schemas       map[string]schemaCache // keyed by the dropped columns
 }
 
-func (u *unwanted) drop(r *plugin.Record) error {
+func (u *columnDropper) drop(r *plugin.Record) error {
 	if u.header == "" {
 		return nil
 	}
@@ -327,12 +340,12 @@ func (u *unwanted) drop(r *plugin.Record) error {
 	}
 	list, ok := r.Headers[at].Value.Data.([]any)
 	if !ok {
-		return fmt.Errorf("header %s is no list of columns", u.header)
+		return fmt.Errorf("header %s is not a list of columns", u.header)
 	}
 	names := make([]string, len(list))
 	for i := range list {
 		if names[i], ok = list[i].(string); !ok {
-			return fmt.Errorf("header %s is no list of columns", u.header)
+			return fmt.Errorf("header %s is not a list of columns", u.header)
 		}
 	}
 	value, err := u.without(r.Value, names)
@@ -345,10 +358,10 @@ func (u *unwanted) drop(r *plugin.Record) error {
 	return err
 }
 
-func (u *unwanted) without(v plugin.Value, names []string) (plugin.Value, error) {
+func (u *columnDropper) without(v plugin.Value, names []string) (plugin.Value, error) {
 	data, ok := v.Data.(plugin.Struct)
 	if !ok {
-		return v, errors.New("columns can be left out of structs only")
+		return v, errors.New("columns can only be dropped from structs")
 	}
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		at := v.Schema.Index(name)
@@ -359,10 +372,10 @@ func (u *unwanted) without(v plugin.Value, names []string) (plugin.Value, error)
 	}
 	all := strings.Join(names, "\x00")
 	if u.schemas[all] == nil {
-		if u.schemas == nil || len(u.schemas) >= remembered {
-			u.schemas = map[string]remade{}
+		if u.schemas == nil || len(u.schemas) >= maxCachedSchemas {
+			u.schemas = map[string]schemaCache{}
 		}
-		u.schemas[all] = remade{}
+		u.schemas[all] = schemaCache{}
 	}
 	return without(v, data, names, true, u.schemas[all])
 }

@@ -2,9 +2,9 @@ package transform
 
 import "github.com/weirstream/weir/connect/plugin"
 
-// filter drops every record; with a predicate, those that it is true for.
+// filter is the Filter transform, which drops every record. It is meant to be used with a predicate.
 func filter() plugin.Transformation {
-	return plugin.Transformation{Class: classes + "Filter", New: func(plugin.Config) (plugin.Transform, error) {
+	return plugin.Transformation{Class: classPrefix + "Filter", New: func(plugin.Config) (plugin.Transform, error) {
 		return func(*plugin.Record) (*plugin.Record, error) { return nil, nil }, nil
 	}}
 }

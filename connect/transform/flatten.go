@@ -8,18 +8,18 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// flatten makes the fields of nested structs fields of the outermost one.
+// flatten is the Flatten transform, which moves the fields of nested structs to the top level.
 func flatten() []plugin.Transformation {
-	keys := []plugin.Key{{Name: "delimiter", Default: ".", Doc: "Text between the names that a new name is made of."}}
-	return sides("Flatten", keys, func(c plugin.Config) (change, error) {
-		x := flattener{between: c.String("delimiter"), schemas: remade{}}
+	keys := []plugin.Key{{Name: "delimiter", Default: ".", Doc: "Delimiter between the parts of a flattened field name."}}
+	return keyAndValue("Flatten", keys, func(c plugin.Config) (valueFunc, error) {
+		x := flattener{delimiter: c.String("delimiter"), schemas: schemaCache{}}
 		return x.apply, nil
 	})
 }
 
 type flattener struct {
-	between string
-	schemas remade
+	delimiter string
+	schemas   schemaCache
 }
 
 func (x *flattener) apply(_ *plugin.Record, v plugin.Value) (plugin.Value, error) {
@@ -35,8 +35,8 @@ func (x *flattener) apply(_ *plugin.Record, v plugin.Value) (plugin.Value, error
 		x.object(flat, "", object)
 		return plugin.Value{Data: flat}, nil
 	}
-	s, err := x.schemas.of(v.Schema, func() (*plugin.Schema, error) {
-		flat := basics(v.Schema, nil)
+	s, err := x.schemas.get(v.Schema, func() (*plugin.Schema, error) {
+		flat := withFields(v.Schema, nil)
 		outer, _ := v.Schema.Default.(plugin.Struct)
 		return flat, x.schema(flat, "", v.Schema, v.Schema.Optional, outer)
 	})
@@ -50,7 +50,7 @@ func (x *flattener) name(prefix, name string) string {
 	if prefix == "" {
 		return name
 	}
-	return prefix + x.between + name
+	return prefix + x.delimiter + name
 }
 
 func (x *flattener) object(flat map[string]any, prefix string, object map[string]any) {
@@ -63,8 +63,8 @@ func (x *flattener) object(flat map[string]any, prefix string, object map[string
 	}
 }
 
-// schema adds the fields of s to flat. Those below an optional struct are optional, and
-// have their defaults from its default.
+// schema adds the fields of s to flat. Fields of an optional struct become optional, and a field without a default
+// inherits one from the struct's default.
 func (x *flattener) schema(flat *plugin.Schema, prefix string, s *plugin.Schema, optional bool, defaults plugin.Struct) error {
 	for i, f := range s.Fields {
 		name, inner := x.name(prefix, f.Name), *f.Schema
@@ -87,7 +87,7 @@ func (x *flattener) schema(flat *plugin.Schema, prefix string, s *plugin.Schema,
 	return nil
 }
 
-// data appends the data of s; a struct that is null gives a null for each of its fields.
+// data appends the field values of s. A null struct yields a null for each of its fields.
 func (x *flattener) data(flat plugin.Struct, s *plugin.Schema, data plugin.Struct) plugin.Struct {
 	for i, f := range s.Fields {
 		var value any

@@ -6,10 +6,10 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// hasHeaderKey is true for records with a header of a name.
+// hasHeaderKey is the HasHeaderKey predicate, which matches records that have the named header.
 func hasHeaderKey() plugin.Condition {
 	return plugin.Condition{
-		Class: predicates + "HasHeaderKey",
+		Class: predicatePrefix + "HasHeaderKey",
 		Keys:  []plugin.Key{{Name: "name", Required: true, Doc: "Name of the header."}},
 		New: func(c plugin.Config) (plugin.Predicate, error) {
 			name := c.String("name")

@@ -8,33 +8,33 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// headerFrom moves or copies fields into headers.
+// headerFrom is the HeaderFrom transform, which moves or copies fields into headers.
 func headerFrom() []plugin.Transformation {
 	keys := []plugin.Key{
-		{Name: "fields", Type: plugin.Items, Required: true, Importance: plugin.High, Doc: "Names of the fields."},
-		{Name: "headers", Type: plugin.Items, Required: true, Importance: plugin.High, Doc: "Names of their headers, in the same order."},
-		{Name: "operation", Required: true, OneOf: []string{"move", "copy"}, Importance: plugin.High, Doc: "Whether the fields go or stay."},
-		nullsKey(),
+		{Name: "fields", Type: plugin.Items, Required: true, Importance: plugin.High, Doc: "Fields to move or copy."},
+		{Name: "headers", Type: plugin.Items, Required: true, Importance: plugin.High, Doc: "Header names, in field order."},
+		{Name: "operation", Required: true, OneOf: []string{"move", "copy"}, Importance: plugin.High, Doc: "Whether to move or copy."},
+		replaceNullKey(),
 	}
-	return sides("HeaderFrom", keys, func(c plugin.Config) (change, error) {
-		x := headerMaker{
+	return keyAndValue("HeaderFrom", keys, func(c plugin.Config) (valueFunc, error) {
+		x := headerExtractor{
 			fields: c.List("fields"), headers: c.List("headers"), move: c.String("operation") == "move",
-			defaults: c.Flag("replace.null.with.default"), schemas: remade{},
+			defaults: c.Flag("replace.null.with.default"), schemas: schemaCache{},
 		}
 		if len(x.fields) != len(x.headers) {
-			return nil, errors.New("fields and headers must name as many things")
+			return nil, errors.New("fields and headers must have the same number of elements")
 		}
 		return x.apply, nil
 	})
 }
 
-type headerMaker struct {
+type headerExtractor struct {
 	fields, headers []string
 	move, defaults  bool
-	schemas         remade
+	schemas         schemaCache
 }
 
-func (x *headerMaker) apply(r *plugin.Record, v plugin.Value) (plugin.Value, error) {
+func (x *headerExtractor) apply(r *plugin.Record, v plugin.Value) (plugin.Value, error) {
 	data, object, err := fields(v)
 	if err != nil {
 		return v, err
@@ -64,10 +64,11 @@ func (x *headerMaker) apply(r *plugin.Record, v plugin.Value) (plugin.Value, err
 	return without(v, data, x.fields, x.defaults, x.schemas)
 }
 
-// without leaves fields of a struct out.
-func without(v plugin.Value, data plugin.Struct, names []string, defaults bool, schemas remade) (plugin.Value, error) {
-	s, err := schemas.of(v.Schema, func() (*plugin.Schema, error) {
-		return basics(v.Schema, slices.DeleteFunc(slices.Clone(v.Schema.Fields), func(f plugin.Field) bool { return slices.Contains(names, f.Name) })), nil
+// without returns a struct without the named fields.
+func without(v plugin.Value, data plugin.Struct, names []string, defaults bool, schemas schemaCache) (plugin.Value, error) {
+	s, err := schemas.get(v.Schema, func() (*plugin.Schema, error) {
+		kept := slices.DeleteFunc(slices.Clone(v.Schema.Fields), func(f plugin.Field) bool { return slices.Contains(names, f.Name) })
+		return withFields(v.Schema, kept), nil
 	})
 	kept := make(plugin.Struct, 0, len(s.Fields))
 	for i, f := range v.Schema.Fields {

@@ -8,20 +8,20 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// insertField adds fields that tell where and when a record was, or a fixed text.
+// insertField is the InsertField transform, which adds record metadata or a static value as fields.
 func insertField() []plugin.Transformation {
-	const mark = " End the name with ! for a required field, with ? for an optional one, which is the default."
+	const suffixDoc = " End the name with ! for a required field, with ? for an optional one, which is the default."
 	keys := []plugin.Key{
-		{Name: "topic.field", Doc: "Field for the topic." + mark},
-		{Name: "partition.field", Doc: "Field for the partition." + mark},
-		{Name: "offset.field", Doc: "Field for the offset, of sinks." + mark},
-		{Name: "timestamp.field", Doc: "Field for the time of the record." + mark},
-		{Name: "static.field", Doc: "Field for a fixed text." + mark},
-		{Name: "static.value", Doc: "The fixed text."},
-		nullsKey(),
+		{Name: "topic.field", Doc: "Field for the topic." + suffixDoc},
+		{Name: "partition.field", Doc: "Field for the partition." + suffixDoc},
+		{Name: "offset.field", Doc: "Field for the offset (sinks only)." + suffixDoc},
+		{Name: "timestamp.field", Doc: "Field for the record timestamp." + suffixDoc},
+		{Name: "static.field", Doc: "Field for a static value." + suffixDoc},
+		{Name: "static.value", Doc: "The static value."},
+		replaceNullKey(),
 	}
-	return sides("InsertField", keys, func(c plugin.Config) (change, error) {
-		x := inserter{defaults: c.Flag("replace.null.with.default"), schemas: remade{}}
+	return keyAndValue("InsertField", keys, func(c plugin.Config) (valueFunc, error) {
+		x := inserter{defaults: c.Flag("replace.null.with.default"), schemas: schemaCache{}}
 		fixed := c.String("static.value")
 		x.add(c.String("topic.field"), plugin.Schema{Kind: plugin.String}, func(r *plugin.Record) any { return r.Topic })
 		x.add(c.String("partition.field"), plugin.Schema{Kind: plugin.Int32}, func(r *plugin.Record) any {
@@ -39,7 +39,7 @@ func insertField() []plugin.Transformation {
 		})
 		x.add(c.String("static.field"), plugin.Schema{Kind: plugin.String}, func(*plugin.Record) any { return fixed })
 		if len(x.new) == 0 {
-			return nil, errors.New("no field is named; set topic.field, partition.field, offset.field, timestamp.field or static.field")
+			return nil, errors.New("no field to insert; set topic.field, partition.field, offset.field, timestamp.field or static.field")
 		}
 		if c.Has("static.field") && !c.Has("static.value") {
 			return nil, errors.New("static.field needs static.value")
@@ -56,7 +56,7 @@ type insertion struct {
 type inserter struct {
 	new      []insertion
 	defaults bool
-	schemas  remade
+	schemas  schemaCache
 }
 
 func (x *inserter) add(name string, s plugin.Schema, value func(*plugin.Record) any) {
@@ -80,17 +80,17 @@ func (x *inserter) apply(r *plugin.Record, v plugin.Value) (plugin.Value, error)
 	if object != nil {
 		for _, n := range x.new {
 			if value := n.value(r); value != nil {
-				object[n.field.Name] = plainTime(value)
+				object[n.field.Name] = schemalessTime(value)
 			}
 		}
 		return plugin.Value{Data: object}, nil
 	}
-	s, err := x.schemas.of(v.Schema, func() (*plugin.Schema, error) {
+	s, err := x.schemas.get(v.Schema, func() (*plugin.Schema, error) {
 		all := slices.Clone(v.Schema.Fields)
 		for _, n := range x.new {
 			all = append(all, n.field)
 		}
-		return basics(v.Schema, all), nil
+		return withFields(v.Schema, all), nil
 	})
 	next := make(plugin.Struct, 0, len(s.Fields))
 	for i := range data {

@@ -7,13 +7,16 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// insertHeader adds the same header to every record.
+// insertHeader is the InsertHeader transform, which adds the same header to every record.
 func insertHeader() plugin.Transformation {
 	return plugin.Transformation{
-		Class: classes + "InsertHeader",
+		Class: classPrefix + "InsertHeader",
 		Keys: []plugin.Key{
 			{Name: "header", Required: true, Importance: plugin.High, Doc: "Name of the header."},
-			{Name: "value.literal", Required: true, Importance: plugin.High, Doc: "Its value; what looks like a number, a boolean, a time, a list or a map is one."},
+			{
+				Name: "value.literal", Required: true, Importance: plugin.High,
+				Doc: "Header value. Numbers, booleans, times, arrays and maps are inferred.",
+			},
 		},
 		New: func(c plugin.Config) (plugin.Transform, error) {
 			h := plugin.Header{Name: c.String("header"), Value: convert.Infer(c.String("value.literal"))}

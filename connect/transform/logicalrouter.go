@@ -11,29 +11,36 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// logicalRouter is Debezium's: it sends the changes of several tables to one topic. Debezium has it under two
+// logicalRouter is Debezium's transform that routes the changes of several tables to one topic. It has two
 // class names, which differ only in the default name of the field that is added to keys.
 func logicalRouter(class, keyField string) plugin.Transformation {
-	refuse := func(v string) string { return why(compile(v)) }
+	validate := func(v string) string { return errText(compile(v)) }
 	return plugin.Transformation{
 		Class: debezium + class,
 		Keys: []plugin.Key{
-			{Name: "topic.regex", Required: true, Importance: plugin.High, Doc: "What the whole name of a topic has to match.", Refuse: refuse},
-			{Name: "topic.replacement", Required: true, Importance: plugin.High, Doc: "The new name; $1 is the first group."},
+			{Name: "topic.regex", Required: true, Importance: plugin.High, Doc: "Regex for the entire topic name.", Refuse: validate},
+			{Name: "topic.replacement", Required: true, Importance: plugin.High, Doc: "New topic name; $1 is the first capture group."},
 			{
 				Name: "key.enforce.uniqueness", Type: plugin.Flag, Default: "true",
-				Doc: "Whether keys get a field with the original topic, so that equal keys of different tables stay apart.",
+				Doc: "Whether keys get a field with the original topic, so that equal keys of different tables remain distinct.",
 			},
 			{Name: "key.field.name", Default: keyField, Importance: plugin.Low, Doc: "Name of that field."},
-			{Name: "key.field.regex", Importance: plugin.Low, Doc: "Original topics for which key.field.replacement applies.", Refuse: refuse},
-			{Name: "key.field.replacement", Importance: plugin.Low, Doc: "Value of that field instead of the topic; $1 is the first group."},
 			{
-				Name: "schema.name.adjustment.mode", Default: "none", OneOf: []string{"none", "avro", "avro_unicode"}, Importance: plugin.Low,
-				Doc: "How characters that Avro forbids are replaced in the new schema names.",
+				Name: "key.field.regex", Importance: plugin.Low, Doc: "Original topics for which key.field.replacement applies.",
+				Refuse: validate,
+			},
+			{
+				Name: "key.field.replacement", Importance: plugin.Low,
+				Doc: "Value of that field instead of the topic; $1 is the first group.",
+			},
+			{
+				Name: "schema.name.adjustment.mode", Default: "none", OneOf: []string{"none", "avro", "avro_unicode"},
+				Importance: plugin.Low,
+				Doc:        "How characters that Avro forbids are replaced in the new schema names.",
 			},
 			{
 				Name: "logical.destination.cache.size", Aliases: []string{"logical.table.cache.size"}, Type: plugin.Whole,
-				Importance: plugin.Low, Doc: "Size of the cache of schemas.", Ignored: "the cache has a fixed size",
+				Importance: plugin.Low, Doc: "Size of the schema cache.", Ignored: "the cache has a fixed size",
 			},
 		},
 		New: func(c plugin.Config) (plugin.Transform, error) {
@@ -55,7 +62,7 @@ type topicRouter struct {
 	topic, origin rewrite
 	keyField      string // "" if keys get no field
 	adjustment    string
-	routes        map[string]*route // by the original topic
+	routes        map[string]*route // keyed by original topic
 }
 
 // rewrite is a regular expression and its replacement. Without an expression it matches nothing.
@@ -64,11 +71,11 @@ type rewrite struct {
 	replacement string
 }
 
-// route is what happens to the records of one topic.
+// route describes how the records of one topic are rerouted.
 type route struct {
-	topic           string // "" if they stay as they are
+	topic           string // "" if they are not rerouted
 	origin          any    // the string in the added key field, boxed once
-	keys, envelopes remade
+	keys, envelopes schemaCache
 }
 
 func newTopicRouter(c plugin.Config) (*topicRouter, error) {
@@ -107,7 +114,7 @@ func newRewrite(c plugin.Config, prefix string) (rewrite, error) {
 	return rewrite{regex, replacement}, nil
 }
 
-// of returns the replacement of a text that matches, and otherwise the fallback.
+// of returns the replacement if text matches, and otherwise the fallback.
 func (w rewrite) of(text, fallback string) string {
 	if w.regex == nil {
 		return fallback
@@ -123,10 +130,10 @@ func (w rewrite) of(text, fallback string) string {
 func (x *topicRouter) apply(r *plugin.Record) error {
 	to := x.routes[r.Topic]
 	if to == nil {
-		if len(x.routes) >= remembered {
+		if len(x.routes) >= maxCachedSchemas {
 			clear(x.routes)
 		}
-		to = &route{topic: x.topic.of(r.Topic, ""), origin: x.origin.of(r.Topic, r.Topic), keys: remade{}, envelopes: remade{}}
+		to = &route{topic: x.topic.of(r.Topic, ""), origin: x.origin.of(r.Topic, r.Topic), keys: schemaCache{}, envelopes: schemaCache{}}
 		x.routes[r.Topic] = to
 	}
 	if to.topic == "" {
@@ -139,7 +146,7 @@ func (x *topicRouter) apply(r *plugin.Record) error {
 	r.Topic, r.Key = to.topic, key
 	if isChange(r.Value) && !r.Value.IsNull() {
 		old := r.Value.Schema
-		r.Value.Schema, err = to.envelopes.of(old, func() (*plugin.Schema, error) { return x.envelope(old, to.topic), nil })
+		r.Value.Schema, err = to.envelopes.get(old, func() (*plugin.Schema, error) { return x.envelope(old, to.topic), nil })
 	}
 	return err
 }
@@ -150,7 +157,7 @@ func (x *topicRouter) key(to *route, key plugin.Value) (plugin.Value, error) {
 	case nil: // the table has no primary key
 		return plugin.Value{}, nil
 	case plugin.Struct:
-		schema, err := to.keys.of(key.Schema, func() (*plugin.Schema, error) { return x.keySchema(key.Schema, to.topic) })
+		schema, err := to.keys.get(key.Schema, func() (*plugin.Schema, error) { return x.keySchema(key.Schema, to.topic) })
 		if x.keyField != "" {
 			data = append(slices.Clip(data), to.origin)
 		}
@@ -163,7 +170,8 @@ func (x *topicRouter) key(to *route, key plugin.Value) (plugin.Value, error) {
 		}
 	}
 	if x.keyField != "" {
-		return key, fmt.Errorf("the key is %s and cannot take the field %s; set key.enforce.uniqueness=false", describe(key.Data), x.keyField)
+		return key, fmt.Errorf("the key is %s and cannot take the field %s; set key.enforce.uniqueness=false", describe(key.Data),
+			x.keyField)
 	}
 	return key, nil
 }
@@ -192,7 +200,7 @@ func (x *topicRouter) envelope(old *plugin.Schema, topic string) *plugin.Schema 
 }
 
 func (x *topicRouter) renamed(old *plugin.Schema, name string) *plugin.Schema {
-	s := basics(old, slices.Clone(old.Fields))
+	s := withFields(old, slices.Clone(old.Fields))
 	s.Name, s.Optional = avroName(name, x.adjustment), old.Optional
 	return s
 }

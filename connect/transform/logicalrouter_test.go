@@ -32,7 +32,7 @@ func TestLogicalRouter(t *testing.T) {
 		{old, []string{"key.field.name=id"}, create.Key, "choose another key.field.name"},
 		{old, []string{"key.field.name="}, create.Key, "key.field.name is empty"},
 		{old, []string{"key.field.regex=a"}, create.Key, "needs key.field.replacement"},
-		{old, []string{"topic.replacement=$2"}, create.Key, "names no group"},
+		{old, []string{"topic.replacement=$2"}, create.Key, "unknown capture group"},
 	} {
 		x, err := debeziumTransform(t, c.class, append([]string{`topic.regex=p\.s\.(.*)`, "topic.replacement=all-$1"}, c.settings...))
 		for range 2 { // the second time from the cache
@@ -83,7 +83,7 @@ func TestLogicalRouterNamesSchemas(t *testing.T) {
 	}
 }
 
-func TestEachKeyOfDebeziumIsDeclared(t *testing.T) {
+func TestEveryDebeziumKeyIsDeclared(t *testing.T) {
 	t.Parallel()
 	list, err := os.ReadFile("testdata/debezium-keys.txt")
 	if err != nil {

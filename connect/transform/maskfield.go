@@ -9,14 +9,14 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// maskField puts nothing, or a fixed text, in the place of what a field says.
+// maskField is the MaskField transform, which replaces field values with a zero value or a fixed replacement.
 func maskField() []plugin.Transformation {
 	keys := []plugin.Key{
-		{Name: "fields", Type: plugin.Items, Required: true, Importance: plugin.High, Doc: "Names of the fields."},
-		{Name: "replacement", Importance: plugin.Low, Doc: "What the fields say instead, of numbers and strings; else 0, false or an empty text."},
-		nullsKey(),
+		{Name: "fields", Type: plugin.Items, Required: true, Importance: plugin.High, Doc: "Fields to mask."},
+		{Name: "replacement", Importance: plugin.Low, Doc: "Replacement for numbers and strings. Defaults to the type's zero value."},
+		replaceNullKey(),
 	}
-	return sides("MaskField", keys, func(c plugin.Config) (change, error) {
+	return keyAndValue("MaskField", keys, func(c plugin.Config) (valueFunc, error) {
 		names, text, defaults := c.List("fields"), c.String("replacement"), c.Flag("replace.null.with.default")
 		return func(_ *plugin.Record, v plugin.Value) (plugin.Value, error) {
 			data, object, err := fields(v)
@@ -45,7 +45,7 @@ func maskField() []plugin.Transformation {
 	})
 }
 
-// masked returns data of the same type that says nothing, or text as that type.
+// masked returns text converted to the type of data, or that type's zero value if text is empty.
 func masked(data any, text string) (any, error) {
 	if data == nil {
 		return nil, nil
@@ -69,7 +69,7 @@ func masked(data any, text string) (any, error) {
 		return plugin.Decimal{Unscaled: new(big.Int), Scale: d.Scale}, nil
 	}
 	if text != "" {
-		return nil, fmt.Errorf("a %T is not replaced by a text", data)
+		return nil, fmt.Errorf("a %T cannot be masked with a custom replacement", data)
 	}
 	switch data.(type) {
 	case bool:

@@ -7,17 +7,16 @@ import (
 	"time"
 )
 
-// pattern is a pattern of Java's SimpleDateFormat, in parts: a letter and how often it
-// stands there, or text.
+// pattern is a parsed Java SimpleDateFormat pattern. Each part is a repeated pattern letter or literal text.
 type pattern []part
 
 type part struct {
-	letter byte // 0 for text
+	letter byte // 0 for literal text
 	count  int
 	text   string
 }
 
-// letters are those that are known, in English and UTC.
+// letters are the supported pattern letters. Names are in English, and times in UTC.
 const letters = "yuMdHhkKmsSaEzZXD"
 
 func parsePattern(text string) (pattern, error) {
@@ -28,13 +27,13 @@ func parsePattern(text string) (pattern, error) {
 		case b == '\'':
 			literal, n := quotedText(text[i:])
 			if n == 0 {
-				return nil, fmt.Errorf("pattern %.60q has a quote that is not closed", text)
+				return nil, fmt.Errorf("pattern %.60q has an unterminated quote", text)
 			}
 			p = append(p, part{text: literal})
 			i += n
 		case b >= 'a' && b <= 'z' || b >= 'A' && b <= 'Z':
 			if strings.IndexByte(letters, b) < 0 {
-				return nil, fmt.Errorf("pattern %.60q: %c is not supported; known are %s, and text in quotes", text, b, letters)
+				return nil, fmt.Errorf("pattern %.60q: %c is not supported; use one of %s, or quoted text", text, b, letters)
 			}
 			n := 1
 			for i+n < len(text) && text[i+n] == b {
@@ -50,7 +49,7 @@ func parsePattern(text string) (pattern, error) {
 	return p, nil
 }
 
-// quotedText reads 'text', in which two quotes are one, and returns its length with the quotes.
+// quotedText parses a quoted literal, in which a doubled quote is an escape. n includes the quotes.
 func quotedText(text string) (literal string, n int) {
 	if strings.HasPrefix(text, "''") {
 		return "'", 2
@@ -94,7 +93,7 @@ func (p pattern) format(t time.Time) string {
 	return out.String()
 }
 
-// layout returns Go's layout for the parts that are words or zones.
+// layout returns the Go layout for a part that is a name or a zone, and "" for a number.
 func (x part) layout() string {
 	switch {
 	case x.letter == 'M' && x.count >= 4:
@@ -117,16 +116,16 @@ func (x part) layout() string {
 	return ""
 }
 
-// clock is a time as it is read part by part.
-type clock struct {
+// parsedTime accumulates the fields of a time during parsing.
+type parsedTime struct {
 	year, month, day, hour, minute, second, ms int
 
-	zone            *time.Location
-	half, afternoon bool // hours count to twelve
+	zone                  *time.Location
+	twelveHour, afternoon bool // for the 12-hour clock
 }
 
 func (p pattern) parse(text string) (time.Time, error) {
-	c := clock{year: 1970, month: 1, day: 1, zone: time.UTC}
+	c := parsedTime{year: 1970, month: 1, day: 1, zone: time.UTC}
 	rest := text
 	for i, x := range p {
 		ok := false
@@ -135,22 +134,22 @@ func (p pattern) parse(text string) (time.Time, error) {
 		} else if layout := x.layout(); layout != "" {
 			rest, ok = c.word(x.letter, layout, rest)
 		} else {
-			joined := i+1 < len(p) && p[i+1].letter != 0 && p[i+1].layout() == "" // no mark between two numbers
+			joined := i+1 < len(p) && p[i+1].letter != 0 && p[i+1].layout() == "" // adjacent numbers, without a separator
 			rest, ok = c.number(x, rest, joined)
 		}
 		if !ok {
-			return time.Time{}, fmt.Errorf("%.60q does not fit the format", text)
+			return time.Time{}, fmt.Errorf("%.60q does not match the format", text)
 		}
 	}
-	if c.half && c.afternoon {
+	if c.twelveHour && c.afternoon {
 		c.hour += 12
 	}
 	return time.Date(c.year, time.Month(c.month), c.day, c.hour, c.minute, c.second, c.ms*1e6, c.zone).UTC(), nil
 }
 
-// word reads a name or a zone that text begins with.
-func (c *clock) word(letter byte, layout, text string) (rest string, ok bool) {
-	t, n := leading(layout, text)
+// word parses the name or zone at the start of text.
+func (c *parsedTime) word(letter byte, layout, text string) (rest string, ok bool) {
+	t, n := parsePrefix(layout, text)
 	switch letter {
 	case 'M':
 		c.month = int(t.Month())
@@ -162,8 +161,8 @@ func (c *clock) word(letter byte, layout, text string) (rest string, ok bool) {
 	return text[n:], n > 0
 }
 
-// number reads the digits that text begins with.
-func (c *clock) number(x part, text string, joined bool) (rest string, ok bool) {
+// number parses the digits at the start of text.
+func (c *parsedTime) number(x part, text string, joined bool) (rest string, ok bool) {
 	digits := len(text) - len(strings.TrimLeft(text, "0123456789"))
 	if joined {
 		digits = min(digits, x.count)
@@ -172,12 +171,12 @@ func (c *clock) number(x part, text string, joined bool) (rest string, ok bool) 
 	if err != nil {
 		return text, false
 	}
-	if x.letter == 'y' && x.count <= 2 && digits == 2 { // as Java: from 80 years ago to 20 years ahead
+	if x.letter == 'y' && x.count <= 2 && digits == 2 { // as in Java: from 80 years ago to 20 years ahead
 		n += map[bool]int{true: 1900, false: 2000}[n > 46]
 	}
 	switch x.letter {
 	case 'h', 'K':
-		n, c.half = n%12, true
+		n, c.twelveHour = n%12, true
 	case 'k':
 		n %= 24
 	case 'D':
@@ -192,8 +191,8 @@ func (c *clock) number(x part, text string, joined bool) (rest string, ok bool) 
 	return text[digits:], true
 }
 
-// leading reads a word or zone that text begins with, and returns its length.
-func leading(layout, text string) (time.Time, int) {
+// parsePrefix parses the longest prefix of text that matches layout, and returns its length.
+func parsePrefix(layout, text string) (time.Time, int) {
 	for n := min(len(text), 9); n > 0; n-- {
 		if t, err := time.Parse(layout, text[:n]); err == nil {
 			return t, n

@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// compile reads a Java regular expression that has to match the whole text. Go's have no
-// look-around and no references back, so that none of them can take for ever.
+// compile compiles a Java regular expression that must match the entire input. Go's regexp has no look-around or
+// backreferences, which guarantees matching in linear time.
 func compile(expression string) (*regexp.Regexp, error) {
 	regex, err := regexp.Compile(`^(?:` + expression + `)$`)
 	if err != nil {
-		return nil, fmt.Errorf("want a regular expression without look-around and references back: %w", err)
+		return nil, fmt.Errorf("want a regular expression without look-around or backreferences: %w", err)
 	}
 	return regex, nil
 }
 
-// expand fills the groups of a match into a Java replacement: $1, ${name}, \$ for a dollar.
+// expand substitutes capture groups into a Java replacement string: $1, ${name}, and \$ for a dollar sign.
 func expand(replacement string, regex *regexp.Regexp, groups []string) (string, error) {
 	var out strings.Builder
 	for i := 0; i < len(replacement); i++ {
@@ -30,11 +30,11 @@ func expand(replacement string, regex *regexp.Regexp, groups []string) (string, 
 			name, rest, ok := strings.Cut(replacement[i+2:], "}")
 			at := regex.SubexpIndex(name)
 			if !ok || at < 0 {
-				return "", fmt.Errorf("replacement %.80q names no group of the expression", replacement)
+				return "", fmt.Errorf("replacement %.80q refers to an unknown capture group", replacement)
 			}
 			out.WriteString(groups[at])
 			i = len(replacement) - len(rest) - 1
-		default: // as many digits as there are groups
+		default: // use the longest run of digits that is a valid group number
 			group, digits := 0, 0
 			for i+1+digits < len(replacement) && replacement[i+1+digits] >= '0' && replacement[i+1+digits] <= '9' {
 				next := group*10 + int(replacement[i+1+digits]-'0')
@@ -45,7 +45,7 @@ func expand(replacement string, regex *regexp.Regexp, groups []string) (string, 
 				digits++
 			}
 			if digits == 0 {
-				return "", fmt.Errorf("replacement %.80q names no group of the expression; write \\$ for a dollar", replacement)
+				return "", fmt.Errorf("replacement %.80q refers to an unknown capture group; write \\$ for a dollar sign", replacement)
 			}
 			out.WriteString(groups[group])
 			i += digits

@@ -4,13 +4,16 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// regexRouter gives topics other names.
+// regexRouter is the RegexRouter transform, which renames topics.
 func regexRouter() plugin.Transformation {
 	return plugin.Transformation{
-		Class: classes + "RegexRouter",
+		Class: classPrefix + "RegexRouter",
 		Keys: []plugin.Key{
-			{Name: "regex", Required: true, Importance: plugin.High, Doc: "What the whole name of a topic has to match.", Refuse: func(v string) string { return why(compile(v)) }},
-			{Name: "replacement", Required: true, Importance: plugin.High, Doc: "The new name; $1 is the first group."},
+			{
+				Name: "regex", Required: true, Importance: plugin.High, Doc: "Regex for the entire topic name.",
+				Refuse: func(v string) string { return errText(compile(v)) },
+			},
+			{Name: "replacement", Required: true, Importance: plugin.High, Doc: "New topic name; $1 is the first capture group."},
 		},
 		New: func(c plugin.Config) (plugin.Transform, error) {
 			regex, err := compile(c.String("regex"))

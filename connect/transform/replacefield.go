@@ -8,19 +8,22 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// replaceField leaves fields out and gives others new names.
+// replaceField is the ReplaceField transform, which filters and renames fields.
 func replaceField() []plugin.Transformation {
 	keys := []plugin.Key{
-		{Name: "exclude", Aliases: []string{"blacklist"}, Type: plugin.Items, Doc: "Fields to leave out; this counts before include."},
+		{Name: "exclude", Aliases: []string{"blacklist"}, Type: plugin.Items, Doc: "Fields to drop. Overrides include."},
 		{Name: "include", Aliases: []string{"whitelist"}, Type: plugin.Items, Doc: "Fields to keep; all if it is empty."},
-		{Name: "renames", Type: plugin.Items, Doc: "Pairs old:new.", Refuse: func(v string) string { return why(parseRenames(strings.Split(v, ","))) }},
-		nullsKey(),
+		{
+			Name: "renames", Type: plugin.Items, Doc: "Field renames, as old:new.",
+			Refuse: func(v string) string { return errText(parseRenames(strings.Split(v, ","))) },
+		},
+		replaceNullKey(),
 	}
-	return sides("ReplaceField", keys, func(c plugin.Config) (change, error) {
+	return keyAndValue("ReplaceField", keys, func(c plugin.Config) (valueFunc, error) {
 		renames, err := parseRenames(c.List("renames"))
 		x := replacer{
 			exclude: c.List("exclude"), include: c.List("include"), renames: renames,
-			defaults: c.Flag("replace.null.with.default"), schemas: remade{},
+			defaults: c.Flag("replace.null.with.default"), schemas: schemaCache{},
 		}
 		return x.apply, err
 	})
@@ -34,7 +37,7 @@ func parseRenames(pairs []string) (map[string]string, error) {
 		}
 		old, name, ok := strings.Cut(strings.TrimSpace(pair), ":")
 		if !ok || old == "" || name == "" || strings.Contains(name, ":") {
-			return nil, fmt.Errorf("%.60q is no pair old:new", pair)
+			return nil, fmt.Errorf("%.60q is not an old:new pair", pair)
 		}
 		renames[old] = name
 	}
@@ -45,10 +48,10 @@ type replacer struct {
 	exclude, include []string
 	renames          map[string]string
 	defaults         bool
-	schemas          remade
+	schemas          schemaCache
 }
 
-// keep returns the new name of a field that stays.
+// keep returns the new name of a field, and reports whether the field is kept.
 func (x *replacer) keep(name string) (string, bool) {
 	if slices.Contains(x.exclude, name) || len(x.include) > 0 && !slices.Contains(x.include, name) {
 		return "", false
@@ -76,8 +79,8 @@ func (x *replacer) apply(_ *plugin.Record, v plugin.Value) (plugin.Value, error)
 		}
 		return plugin.Value{Data: kept}, nil
 	}
-	s, err := x.schemas.of(v.Schema, func() (*plugin.Schema, error) {
-		s := basics(v.Schema, nil)
+	s, err := x.schemas.get(v.Schema, func() (*plugin.Schema, error) {
+		s := withFields(v.Schema, nil)
 		for _, f := range v.Schema.Fields {
 			if name, ok := x.keep(f.Name); ok {
 				s.Fields = append(s.Fields, plugin.Field{Name: name, Schema: f.Schema})

@@ -6,18 +6,18 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// setSchemaMetadata gives a schema another name or version.
+// setSchemaMetadata is the SetSchemaMetadata transform, which sets a schema's name or version.
 func setSchemaMetadata() []plugin.Transformation {
 	keys := []plugin.Key{
 		{Name: "schema.name", Importance: plugin.High, Doc: "The new name."},
 		{Name: "schema.version", Type: plugin.Whole, Importance: plugin.High, Doc: "The new version."},
-		nullsKey(),
+		replaceNullKey(),
 	}
-	return sides("SetSchemaMetadata", keys, func(c plugin.Config) (change, error) {
+	return keyAndValue("SetSchemaMetadata", keys, func(c plugin.Config) (valueFunc, error) {
 		if !c.Has("schema.name") && !c.Has("schema.version") {
 			return nil, errors.New("set schema.name, schema.version or both")
 		}
-		schemas := remade{}
+		schemas := schemaCache{}
 		return func(_ *plugin.Record, v plugin.Value) (plugin.Value, error) {
 			if v.Schema == nil && v.Data == nil {
 				return v, nil
@@ -25,7 +25,7 @@ func setSchemaMetadata() []plugin.Transformation {
 			if v.Schema == nil {
 				return v, errors.New("the record has no schema")
 			}
-			s, err := schemas.of(v.Schema, func() (*plugin.Schema, error) {
+			s, err := schemas.get(v.Schema, func() (*plugin.Schema, error) {
 				next := *v.Schema
 				if c.Has("schema.name") {
 					next.Name = c.String("schema.name")

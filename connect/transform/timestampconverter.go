@@ -11,24 +11,34 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// timestampConverter turns times into other forms of times.
+// timestampConverter is the TimestampConverter transform, which converts between timestamp representations.
 func timestampConverter() []plugin.Transformation {
 	keys := []plugin.Key{
-		{Name: "field", Importance: plugin.High, Doc: "Field with the time; the whole value if it is empty."},
-		{Name: "target.type", Required: true, OneOf: []string{"string", "unix", "Date", "Time", "Timestamp"}, Importance: plugin.High, Doc: "The form that is wanted."},
-		{Name: "format", Doc: "Pattern of Java's SimpleDateFormat, of strings.", Refuse: func(v string) string {
+		{Name: "field", Importance: plugin.High, Doc: "Field to convert, or empty for the entire value."},
+		{
+			Name: "target.type", Required: true, OneOf: []string{"string", "unix", "Date", "Time", "Timestamp"},
+			Importance: plugin.High, Doc: "Target representation.",
+		},
+		{Name: "format", Doc: "Java SimpleDateFormat pattern for strings.", Refuse: func(v string) string {
 			if v == "" {
 				return ""
 			}
-			return why(parsePattern(v))
+			return errText(parsePattern(v))
 		}},
-		{Name: "unix.precision", Default: "milliseconds", OneOf: []string{"seconds", "milliseconds", "microseconds", "nanoseconds"}, Importance: plugin.Low, Doc: "What numbers count."},
-		nullsKey(),
+		{
+			Name: "unix.precision", Default: "milliseconds",
+			OneOf: []string{"seconds", "milliseconds", "microseconds", "nanoseconds"}, Importance: plugin.Low,
+			Doc: "Unit of Unix timestamps.",
+		},
+		replaceNullKey(),
 	}
-	return sides("TimestampConverter", keys, func(c plugin.Config) (change, error) {
+	return keyAndValue("TimestampConverter", keys, func(c plugin.Config) (valueFunc, error) {
 		x := timeConverter{
-			field: c.String("field"), target: c.String("target.type"), defaults: c.Flag("replace.null.with.default"), schemas: remade{},
-			unit: map[string]time.Duration{"seconds": time.Second, "milliseconds": time.Millisecond, "microseconds": time.Microsecond, "nanoseconds": 1}[c.String("unix.precision")],
+			field: c.String("field"), target: c.String("target.type"), defaults: c.Flag("replace.null.with.default"),
+			schemas: schemaCache{},
+			unit: map[string]time.Duration{
+				"seconds": time.Second, "milliseconds": time.Millisecond, "microseconds": time.Microsecond, "nanoseconds": 1,
+			}[c.String("unix.precision")],
 		}
 		if strings.TrimSpace(c.String("format")) != "" {
 			pattern, err := parsePattern(c.String("format"))
@@ -37,7 +47,7 @@ func timestampConverter() []plugin.Transformation {
 			}
 			x.pattern = pattern
 		} else if x.target == "string" {
-			return nil, errors.New("strings need a format")
+			return nil, errors.New("target.type=string requires format")
 		}
 		return x.apply, nil
 	})
@@ -48,7 +58,7 @@ type timeConverter struct {
 	pattern       pattern // nil for none
 	unit          time.Duration
 	defaults      bool
-	schemas       remade
+	schemas       schemaCache
 }
 
 func (x *timeConverter) apply(_ *plugin.Record, v plugin.Value) (plugin.Value, error) {
@@ -57,7 +67,7 @@ func (x *timeConverter) apply(_ *plugin.Record, v plugin.Value) (plugin.Value, e
 		if err != nil || v.Schema == nil {
 			return plugin.Value{Data: data}, err
 		}
-		s, err := x.schemas.of(v.Schema, func() (*plugin.Schema, error) { return x.schema(v.Schema), nil })
+		s, err := x.schemas.get(v.Schema, func() (*plugin.Schema, error) { return x.schema(v.Schema), nil })
 		return plugin.Value{Schema: s, Data: data}, err
 	}
 	if v.Data == nil {
@@ -72,8 +82,8 @@ func (x *timeConverter) apply(_ *plugin.Record, v plugin.Value) (plugin.Value, e
 		return plugin.Value{Data: object}, err
 	}
 	at := v.Schema.Index(x.field)
-	s, err := x.schemas.of(v.Schema, func() (*plugin.Schema, error) {
-		next := basics(v.Schema, slices.Clone(v.Schema.Fields))
+	s, err := x.schemas.get(v.Schema, func() (*plugin.Schema, error) {
+		next := withFields(v.Schema, slices.Clone(v.Schema.Fields))
 		next.Optional = v.Schema.Optional
 		if at >= 0 {
 			next.Fields[at].Schema = x.schema(v.Schema.Fields[at].Schema)
@@ -120,20 +130,21 @@ func (x *timeConverter) convert(data any) (any, error) {
 		t = time.Unix((from-rest)/seconds, rest*int64(x.unit)).UTC()
 	case string:
 		if x.pattern == nil {
-			return nil, errors.New("times in strings need a format")
+			return nil, errors.New("parsing a string timestamp requires format")
 		}
 		var err error
 		if t, err = x.pattern.parse(from); err != nil {
 			return nil, err
 		}
 	default:
-		return nil, fmt.Errorf("a %T is no time", data)
+		return nil, fmt.Errorf("a %T is not a timestamp", data)
 	}
 	switch x.target {
 	case "string":
 		return x.pattern.format(t), nil
 	case "unix":
-		return t.Truncate(time.Millisecond).Unix()*int64(time.Second/x.unit) + int64(t.Truncate(time.Millisecond).Nanosecond())/int64(x.unit), nil
+		return t.Truncate(time.Millisecond).Unix()*int64(time.Second/x.unit) +
+			int64(t.Truncate(time.Millisecond).Nanosecond())/int64(x.unit), nil
 	case "Date":
 		return t.Truncate(24 * time.Hour), nil
 	case "Time":
@@ -142,8 +153,8 @@ func (x *timeConverter) convert(data any) (any, error) {
 	return t.Truncate(time.Millisecond), nil
 }
 
-// plainTime returns a time as the number that data without a schema has for it.
-func plainTime(data any) any {
+// schemalessTime converts a time to Unix milliseconds, its representation in schemaless data.
+func schemalessTime(data any) any {
 	if t, ok := data.(time.Time); ok {
 		return convert.Temporal(nil, t)
 	}

@@ -1,5 +1,5 @@
-// Package transform changes and filters single records on their way through a
-// connector: one file a transform or predicate, each under the name of Kafka Connect's.
+// Package transform provides the built-in single message transforms (SMTs) and predicates. Each has its own file,
+// and the class name that it has in Kafka Connect or Debezium.
 package transform
 
 import (
@@ -10,24 +10,25 @@ import (
 )
 
 const (
-	classes    = "org.apache.kafka.connect.transforms."
-	predicates = classes + "predicates."
+	classPrefix     = "org.apache.kafka.connect.transforms."
+	predicatePrefix = classPrefix + "predicates."
 )
 
 // All returns the transforms that come with Weir.
 func All() []plugin.Transformation {
 	var all []plugin.Transformation
-	for _, sided := range [][]plugin.Transformation{
+	for _, variants := range [][]plugin.Transformation{
 		cast(), extractField(), flatten(), headerFrom(), hoistField(), insertField(),
 		maskField(), replaceField(), setSchemaMetadata(), timestampConverter(),
 	} {
-		all = append(all, sided...)
+		all = append(all, variants...)
 	}
 	all = append(all,
 		logicalRouter("ByLogicalTableRouter", "__dbz__physicalTableIdentifier"),
 		logicalRouter("ToLogicalTopicRouter", "__dbz__sourceIdentifier"),
 	)
-	return append(all, dropHeaders(), eventRouter(), extractNewRecordState(), filter(), insertHeader(), regexRouter(), timestampRouter(), valueToKey())
+	return append(all, dropHeaders(), eventRouter(), extractNewRecordState(), filter(),
+		insertHeader(), regexRouter(), timestampRouter(), valueToKey())
 }
 
 // Predicates returns the predicates that come with Weir.
@@ -35,13 +36,13 @@ func Predicates() []plugin.Condition {
 	return []plugin.Condition{hasHeaderKey(), recordIsTombstone(), topicNameMatches()}
 }
 
-// change gives the key or the value of a record anew.
-type change func(r *plugin.Record, v plugin.Value) (plugin.Value, error)
+// valueFunc returns the new key or value of a record.
+type valueFunc func(r *plugin.Record, v plugin.Value) (plugin.Value, error)
 
-// sides makes two transforms of a change: one of the key, one of the value.
-func sides(name string, keys []plugin.Key, prepare func(plugin.Config) (change, error)) []plugin.Transformation {
-	side := func(suffix string, of func(*plugin.Record) *plugin.Value) plugin.Transformation {
-		return plugin.Transformation{Class: classes + name + suffix, Keys: keys, New: func(c plugin.Config) (plugin.Transform, error) {
+// keyAndValue returns the $Key and $Value variants of a transform.
+func keyAndValue(name string, keys []plugin.Key, prepare func(plugin.Config) (valueFunc, error)) []plugin.Transformation {
+	variant := func(suffix string, of func(*plugin.Record) *plugin.Value) plugin.Transformation {
+		return plugin.Transformation{Class: classPrefix + name + suffix, Keys: keys, New: func(c plugin.Config) (plugin.Transform, error) {
 			apply, err := prepare(c)
 			if err != nil {
 				return nil, err
@@ -58,45 +59,45 @@ func sides(name string, keys []plugin.Key, prepare func(plugin.Config) (change, 
 		}}
 	}
 	return []plugin.Transformation{
-		side("$Key", func(r *plugin.Record) *plugin.Value { return &r.Key }),
-		side("$Value", func(r *plugin.Record) *plugin.Value { return &r.Value }),
+		variant("$Key", func(r *plugin.Record) *plugin.Value { return &r.Key }),
+		variant("$Value", func(r *plugin.Record) *plugin.Value { return &r.Value }),
 	}
 }
 
-// nullsKey is the key that most transforms share.
-func nullsKey() plugin.Key {
-	return plugin.Key{Name: "replace.null.with.default", Type: plugin.Flag, Default: "true", Doc: "Whether a null becomes the default of its field."}
+// replaceNullKey returns the config key that most transforms share.
+func replaceNullKey() plugin.Key {
+	return plugin.Key{
+		Name: "replace.null.with.default", Type: plugin.Flag, Default: "true", Doc: "Whether to replace null with the field's default.",
+	}
 }
 
-// remade remembers the schema that a transform makes of another one: the records of a
-// topic share theirs. A nil *remade makes it each time.
-type remade map[*plugin.Schema]*plugin.Schema
+// schemaCache maps input schemas to a transform's output schemas, since the records of a topic share a schema.
+type schemaCache map[*plugin.Schema]*plugin.Schema
 
-// remembered bounds a cache of schemas; a source may make a new one for each record.
-const remembered = 1000
+// maxCachedSchemas bounds each cache, since a source may create a new schema for every record.
+const maxCachedSchemas = 1000
 
-func (m remade) of(s *plugin.Schema, remake func() (*plugin.Schema, error)) (*plugin.Schema, error) {
+func (m schemaCache) get(s *plugin.Schema, build func() (*plugin.Schema, error)) (*plugin.Schema, error) {
 	if next, known := m[s]; known {
 		return next, nil
 	}
-	next, err := remake()
+	next, err := build()
 	if err != nil {
 		return nil, err
 	}
-	if len(m) >= remembered {
+	if len(m) >= maxCachedSchemas {
 		clear(m)
 	}
 	m[s] = next
 	return next, nil
 }
 
-// basics returns a schema with the name, version, text and parameters of another, for
-// other fields.
-func basics(s *plugin.Schema, fields []plugin.Field) *plugin.Schema {
+// withFields returns a struct schema with the name, version, doc and parameters of s, and the given fields.
+func withFields(s *plugin.Schema, fields []plugin.Field) *plugin.Schema {
 	return &plugin.Schema{Kind: plugin.Object, Name: s.Name, Version: s.Version, Doc: s.Doc, Params: s.Params, Fields: fields}
 }
 
-// fieldOf returns the data of a field, its default instead of null if that is wanted.
+// fieldOf returns the value of field i. If defaults is set, null is replaced with the field's default.
 func fieldOf(s *plugin.Schema, data plugin.Struct, i int, defaults bool) any {
 	if data[i] == nil && defaults {
 		return s.Fields[i].Schema.Default
@@ -104,8 +105,7 @@ func fieldOf(s *plugin.Schema, data plugin.Struct, i int, defaults bool) any {
 	return data[i]
 }
 
-// fields returns the data of a value that has fields: those of a struct, or a copy of the
-// entries of a map without schema.
+// fields returns the fields of a struct, or a copy of the entries of a schemaless map.
 func fields(v plugin.Value) (plugin.Struct, map[string]any, error) {
 	switch data := v.Data.(type) {
 	case plugin.Struct:
@@ -116,14 +116,14 @@ func fields(v plugin.Value) (plugin.Struct, map[string]any, error) {
 		}
 	}
 	if v.Schema == nil {
-		return nil, nil, fmt.Errorf("without a schema it works on objects, not on %s", describe(v.Data))
+		return nil, nil, fmt.Errorf("schemaless data must be an object, not %s", describe(v.Data))
 	}
-	return nil, nil, fmt.Errorf("it works on structs, not on %s", describe(v.Data))
+	return nil, nil, fmt.Errorf("data with a schema must be a struct, not %s", describe(v.Data))
 }
 
 func describe(data any) string {
 	if data == nil {
-		return "null; a predicate such as RecordIsTombstone keeps deletions out"
+		return "null; use the RecordIsTombstone predicate to skip tombstones"
 	}
 	return fmt.Sprintf("a %T", data)
 }

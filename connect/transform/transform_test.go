@@ -9,7 +9,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// settings reads "key=value key=value".
+// settings parses "key=value key=value".
 func settings(text string) map[string]string {
 	values := map[string]string{}
 	for pair := range strings.SplitSeq(text, " ") {
@@ -23,7 +23,7 @@ func settings(text string) map[string]string {
 func transformer(t *testing.T, name, text string) (plugin.Transform, error) {
 	t.Helper()
 	for _, x := range All() {
-		if x.Class != classes+name {
+		if x.Class != classPrefix+name {
 			continue
 		}
 		c := plugin.NewConfig(x.Keys, settings(text))
@@ -77,7 +77,7 @@ func show(t *testing.T, r *plugin.Record) string {
 	return out
 }
 
-// order is a record with a struct, or the same as an object without schema.
+// order returns a record whose value is a struct, or the equivalent schemaless object.
 func order(t *testing.T, schemas bool) *plugin.Record {
 	t.Helper()
 	v := plugin.Value{Data: map[string]any{"id": int64(7), "at": int64(1_700_000_000_123), "to": map[string]any{"city": "Ulm", "zip": nil}}}
@@ -89,7 +89,7 @@ func order(t *testing.T, schemas bool) *plugin.Record {
 		if err != nil {
 			t.Fatal(err)
 		}
-		v.Data.(plugin.Struct)[2].(plugin.Struct)[1] = nil // a default stands for it
+		v.Data.(plugin.Struct)[2].(plugin.Struct)[1] = nil // null, so that the default applies
 	}
 	return &plugin.Record{Topic: "shop.orders", Partition: 3, Offset: 42, Time: time.UnixMilli(1_700_000_000_000), Value: v, Headers: []plugin.Header{{Name: "h", Value: plugin.Value{Data: "x"}}}}
 }
@@ -153,7 +153,7 @@ func TestSetSchemaMetadata(t *testing.T) {
 	}
 }
 
-// Kafka Connect passes some deletions on and fails at others; so do these.
+// As in Kafka Connect, some transforms pass tombstones through and others fail on them.
 func TestTombstones(t *testing.T) {
 	for name, text := range map[string]string{
 		"Cast$Value": "spec=a:int8", "ExtractField$Value": "field=a", "Flatten$Value": "", "InsertField$Value": "topic.field=t",
@@ -181,13 +181,13 @@ func TestTombstones(t *testing.T) {
 
 func TestBadSettings(t *testing.T) {
 	for _, c := range []struct{ name, settings, want string }{
-		{"Cast$Value", "spec=a:what", "names no type"},
-		{"Cast$Value", "spec=int8,a:int8", "stands alone"},
+		{"Cast$Value", "spec=a:what", "unknown type"},
+		{"Cast$Value", "spec=int8,a:int8", "cannot be combined"},
 		{"RegexRouter", "regex=(?=x) replacement=b", "look-around"},
-		{"HeaderFrom$Value", "fields=a,b headers=b operation=copy", "as many"},
-		{"InsertField$Value", "", "no field is named"},
+		{"HeaderFrom$Value", "fields=a,b headers=b operation=copy", "same number"},
+		{"InsertField$Value", "", "no field to insert"},
 		{"InsertField$Value", "static.field=s", "static.value"},
-		{"ReplaceField$Value", "renames=a", "no pair"},
+		{"ReplaceField$Value", "renames=a", "not an old:new pair"},
 		{"SetSchemaMetadata$Value", "", "schema.name"},
 		{"TimestampConverter$Value", "target.type=string", "format"},
 		{"TimestampConverter$Value", "target.type=string format=w", "not supported"},
@@ -200,7 +200,7 @@ func TestBadSettings(t *testing.T) {
 	}
 }
 
-func TestPatternsReadWhatTheyWrite(t *testing.T) {
+func TestPatternRoundTrip(t *testing.T) {
 	at := time.Date(2026, 2, 3, 16, 5, 6, 7e6, time.UTC)
 	for text, want := range map[string]string{
 		"yyyyMMddHHmmssSSS": "20260203160506007", "d MMM yyyy, h:mm:ss.SSS a": "3 Feb 2026, 4:05:06.007 PM",
@@ -215,7 +215,7 @@ func TestPatternsReadWhatTheyWrite(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 		if back, err := p.parse(want); err != nil || !back.Equal(at) {
-			t.Errorf("%s: %s came back as %v, %v", text, want, back, err)
+			t.Errorf("%s: %s was parsed as %v, %v", text, want, back, err)
 		}
 		if _, err := p.parse("x"); err == nil {
 			t.Errorf("%s read x", text)

@@ -6,16 +6,16 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// valueToKey makes a key of fields of the value.
+// valueToKey is the ValueToKey transform, which builds the key from fields of the value.
 func valueToKey() plugin.Transformation {
 	return plugin.Transformation{
-		Class: classes + "ValueToKey",
+		Class: classPrefix + "ValueToKey",
 		Keys: []plugin.Key{
-			{Name: "fields", Type: plugin.Items, Required: true, Importance: plugin.High, Doc: "Names of the fields."},
-			nullsKey(),
+			{Name: "fields", Type: plugin.Items, Required: true, Importance: plugin.High, Doc: "Value fields that form the key."},
+			replaceNullKey(),
 		},
 		New: func(c plugin.Config) (plugin.Transform, error) {
-			x := keyMaker{names: c.List("fields"), defaults: c.Flag("replace.null.with.default"), schemas: remade{}}
+			x := keyExtractor{names: c.List("fields"), defaults: c.Flag("replace.null.with.default"), schemas: schemaCache{}}
 			return func(r *plugin.Record) (*plugin.Record, error) {
 				var err error
 				if r.Key, err = x.key(r.Value); err != nil {
@@ -27,13 +27,13 @@ func valueToKey() plugin.Transformation {
 	}
 }
 
-type keyMaker struct {
+type keyExtractor struct {
 	names    []string
 	defaults bool
-	schemas  remade
+	schemas  schemaCache
 }
 
-func (x *keyMaker) key(v plugin.Value) (plugin.Value, error) {
+func (x *keyExtractor) key(v plugin.Value) (plugin.Value, error) {
 	data, object, err := fields(v)
 	if err != nil {
 		return v, err
@@ -45,7 +45,7 @@ func (x *keyMaker) key(v plugin.Value) (plugin.Value, error) {
 		}
 		return plugin.Value{Data: key}, nil
 	}
-	s, err := x.schemas.of(v.Schema, func() (*plugin.Schema, error) {
+	s, err := x.schemas.get(v.Schema, func() (*plugin.Schema, error) {
 		s := &plugin.Schema{Kind: plugin.Object}
 		for _, name := range x.names {
 			at := v.Schema.Index(name)

@@ -1,6 +1,5 @@
-// Package plugintest has the tests that every connector should pass: it reads and writes
-// each record, also when its task is lost at the worst moment, stopped, or given records of
-// another schema.
+// Package plugintest provides the tests that every connector should pass. They check that it reads or writes every
+// record, even if its task crashes, is stopped, or receives records with a different schema.
 //
 //	func TestClock(t *testing.T) {
 //		plugintest.Source(t, plugintest.SourceCase{
@@ -24,10 +23,10 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// patience is how long a task may take for what should take no time.
-const patience = 30 * time.Second
+// timeout bounds operations that should complete immediately.
+const timeout = 30 * time.Second
 
-// task gives a connector what a worker would.
+// task validates the configuration and returns the task context, as a worker would.
 func task(t *testing.T, c *plugin.Connector, values map[string]string, at positions) plugin.Task {
 	t.Helper()
 	for i := range c.Keys {
@@ -56,7 +55,7 @@ func task(t *testing.T, c *plugin.Connector, values map[string]string, at positi
 	}
 }
 
-// tasks divides the work of a connector, into one task.
+// tasks returns the task configuration of a connector that is limited to one task.
 func tasks(t *testing.T, c *plugin.Connector, values map[string]string) map[string]string {
 	t.Helper()
 	if c.Tasks == nil {
@@ -67,12 +66,12 @@ func tasks(t *testing.T, c *plugin.Connector, values map[string]string) map[stri
 		t.Fatal(err)
 	}
 	if len(all) != 1 {
-		t.Fatalf("%d tasks where one may be", len(all))
+		t.Fatalf("got %d tasks, want 1", len(all))
 	}
 	return all[0]
 }
 
-// positions are the offsets of a source, as the worker keeps them: as JSON.
+// positions stores source offsets as JSON, as the worker does.
 type positions map[string]string
 
 func key(partition map[string]any) string {
@@ -96,8 +95,8 @@ func (p positions) get(partition map[string]any) map[string]any {
 	}
 	for name, value := range offset {
 		if n, ok := value.(json.Number); ok {
-			if whole, err := n.Int64(); err == nil {
-				offset[name] = whole
+			if i64, err := n.Int64(); err == nil {
+				offset[name] = i64
 			} else {
 				offset[name], _ = n.Float64()
 			}
@@ -115,7 +114,7 @@ func (p positions) commit(batch []plugin.Position) {
 	}
 }
 
-// SourceCase is a source and what there is to read.
+// SourceCase is a source connector and the records that it should produce.
 type SourceCase struct {
 	Connector plugin.Connector
 	Config    map[string]string
@@ -123,8 +122,8 @@ type SourceCase struct {
 	Want []string
 }
 
-// Source tests a source: it reads all records, and after a crash behind each of its
-// transactions, or before the transaction was committed, goes on where it was.
+// Source tests that a source reads all records, and that it resumes correctly after a crash before or after the
+// commit of each transaction.
 func Source(t *testing.T, c SourceCase) {
 	t.Helper()
 	config := tasks(t, &c.Connector, c.Config)
@@ -133,7 +132,7 @@ func Source(t *testing.T, c SourceCase) {
 			t.Errorf("got %q, want %q", got, c.Want)
 		}
 	})
-	t.Run("goes on after a crash", func(t *testing.T) {
+	t.Run("resumes after a crash", func(t *testing.T) {
 		at := positions{}
 		var got []string
 		for range c.Want {
@@ -141,7 +140,7 @@ func Source(t *testing.T, c SourceCase) {
 				break
 			}
 			before := len(got)
-			c.read(t, config, at, 1, func(plugin.Batch) bool { return false }) // a batch that is lost
+			c.read(t, config, at, 1, func(plugin.Batch) bool { return false }) // this batch is never committed
 			got = append(got, c.read(t, config, at, 1, func(b plugin.Batch) bool { at.commit(b.Positions); return !b.More })...)
 			if len(got) == before {
 				break
@@ -151,37 +150,36 @@ func Source(t *testing.T, c SourceCase) {
 			t.Errorf("got %q, want %q", got, c.Want)
 		}
 	})
-	t.Run("stops at once", func(t *testing.T) {
+	t.Run("stops promptly", func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		s, err := c.Connector.Source(ctx, task(t, &c.Connector, config, positions{}))
 		if err != nil {
 			t.Fatal(err)
 		}
 		stop()
-		ended := make(chan error, 1)
+		closed := make(chan error, 1)
 		go func() {
 			var err error
 			for err == nil {
 				_, err = s.Read(ctx)
 			}
-			ended <- errors.Join(s.Close())
+			closed <- errors.Join(s.Close())
 		}()
 		select {
-		case err := <-ended:
+		case err := <-closed:
 			if err != nil {
 				t.Error(err)
 			}
-		case <-time.After(patience):
-			t.Error("Read does not return when its context has ended")
+		case <-time.After(timeout):
+			t.Error("Read did not return after its context was canceled")
 		}
 	})
 }
 
-// read reads at least n records in a new task. done gets each batch and says whether it is
-// the last one.
+// read reads at least n records in a new task. done is called with each batch, and returns true to stop early.
 func (c *SourceCase) read(t *testing.T, config map[string]string, at positions, n int, done func(plugin.Batch) bool) []string {
 	t.Helper()
-	ctx, stop := context.WithTimeout(t.Context(), patience)
+	ctx, stop := context.WithTimeout(t.Context(), timeout)
 	defer stop()
 	s, err := c.Connector.Source(ctx, task(t, &c.Connector, config, at))
 	if err != nil {
@@ -208,23 +206,23 @@ func (c *SourceCase) read(t *testing.T, config map[string]string, at positions, 
 	return got
 }
 
-// SinkCase is a sink and a look at what it wrote.
+// SinkCase is a sink connector, its input, and a way to inspect its output.
 type SinkCase struct {
 	Connector plugin.Connector
 	Config    map[string]string
-	// Record makes the record at an offset. Later ones should have another schema.
+	// Record returns the record at an offset. Later records should have a different schema.
 	Record func(offset int64) *plugin.Record
-	// Rows returns what the system holds of each record, in their order.
+	// Rows returns the rows in the external system, in record order.
 	Rows func(t *testing.T) []string
-	// Want is the row of the record at an offset.
+	// Want returns the expected row for the record at an offset.
 	Want func(offset int64) string
 }
 
-// Sink tests a sink: it writes all records, once each if it keeps offsets, also when a task
-// is lost behind a write, when records come again, and when a write is given up half way.
+// Sink tests that a sink writes all records, exactly once if it is a [plugin.Keeper], even if a task crashes after a
+// write, records are redelivered, or a write is canceled.
 func Sink(t *testing.T, c SinkCase) {
 	t.Helper()
-	const n, part = 40, 10
+	const n, batchSize = 40, 10
 	config := tasks(t, &c.Connector, c.Config)
 	open := func() plugin.Sink {
 		s, err := c.Connector.Sink(t.Context(), task(t, &c.Connector, config, nil))
@@ -246,22 +244,22 @@ func Sink(t *testing.T, c SinkCase) {
 		}
 		return s.Write(ctx, records)
 	}
-	_, keeps := open().(plugin.Keeper)
-	for from := int64(0); from < n; from += part {
-		given := open()
-		ended, stop := context.WithCancel(t.Context())
+	_, storesOffsets := open().(plugin.Keeper)
+	for from := int64(0); from < n; from += batchSize {
+		canceledSink := open()
+		canceled, stop := context.WithCancel(t.Context())
 		stop()
-		if err := write(ended, given, from, from+part); err == nil && keeps {
-			t.Error("a write whose context has ended was carried out")
+		if err := write(canceled, canceledSink, from, from+batchSize); err == nil && storesOffsets {
+			t.Error("a write with a canceled context succeeded")
 		}
-		_ = given.Close() // whatever it says, nothing of it may be there
+		_ = canceledSink.Close() // the error does not matter; the rows are checked below
 		s := open()
-		if err := write(t.Context(), s, from, from+part); err != nil {
+		if err := write(t.Context(), s, from, from+batchSize); err != nil {
 			t.Fatalf("records from %d: %v", from, err)
 		}
-		if keeps { // the task is lost; another one has the records again
+		if storesOffsets { // simulate a crash: the records are redelivered to another task
 			again := open()
-			if err := write(t.Context(), again, from, from+part); !errors.Is(err, plugin.ErrMoved) {
+			if err := write(t.Context(), again, from, from+batchSize); !errors.Is(err, plugin.ErrMoved) {
 				t.Errorf("records from %d were written twice: %v", from, err)
 			}
 			if err := again.Close(); err != nil {
@@ -277,8 +275,8 @@ func Sink(t *testing.T, c SinkCase) {
 		want = append(want, c.Want(offset))
 	}
 	got := c.Rows(t)
-	if !keeps {
-		got = slices.Compact(got) // a record that came twice
+	if !storesOffsets {
+		got = slices.Compact(got) // duplicates are allowed
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
