@@ -131,7 +131,7 @@ const NoTimestamp int64 = -1
 type Spec struct {
 	Name             string
 	Kind             Kind
-	RetentionMs      int64 // rows older than stream time minus this expire (versioned stores: versions replaced before then); unused by key-value stores
+	RetentionMs      int64 // rows (or replaced versions) older than stream time minus this expire; unused by key-value stores
 	WindowSizeMs     int64 // window stores only
 	RetainDuplicates bool  // window stores: a put never replaces a row
 	Timestamped      bool  // key-value and window stores: rows keep the timestamp of their last change; required for versioned stores

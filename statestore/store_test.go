@@ -570,7 +570,8 @@ func TestGetFlushed(t *testing.T) {
 
 // TestGetFlushedWindows is TestGetFlushed for windows and sessions.
 func TestGetFlushedWindows(t *testing.T) {
-	w, err := statestore.AsWindow(open(t, memory(t), statestore.Spec{Name: "w", Kind: statestore.KindWindow, RetentionMs: 10, Timestamped: true, Cached: true}, nil), faultyCodec{}, faultyCodec{})
+	spec := statestore.Spec{Name: "w", Kind: statestore.KindWindow, RetentionMs: 10, Timestamped: true, Cached: true}
+	w, err := statestore.AsWindow(open(t, memory(t), spec, nil), faultyCodec{}, faultyCodec{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -580,7 +581,8 @@ func TestGetFlushedWindows(t *testing.T) {
 	if _, _, ok, err := w.GetFlushed("k", 1); ok || err != nil {
 		t.Errorf("window: %v, %v", ok, err)
 	}
-	s, err := statestore.AsSession(open(t, memory(t), statestore.Spec{Name: "s", Kind: statestore.KindSession, RetentionMs: 10, Cached: true}, nil), faultyCodec{}, faultyCodec{})
+	spec = statestore.Spec{Name: "s", Kind: statestore.KindSession, RetentionMs: 10, Cached: true}
+	s, err := statestore.AsSession(open(t, memory(t), spec, nil), faultyCodec{}, faultyCodec{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,7 +42,7 @@ type Lost struct {
 func (m *MemFS) Crash(policy Policy, seed uint64) (*MemFS, Lost) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := &crashSim{policy: policy, rng: rand.New(rand.NewPCG(seed, 0x5eed)), done: map[*inode]*inode{}} //nolint:gosec // the choices must be reproducible
+	c := &crashSim{policy: policy, rng: rand.New(rand.NewPCG(seed, 0x5eed)), done: map[*inode]*inode{}} //nolint:gosec // must be reproducible
 	after := NewMemFS()
 	after.root = c.node(m.root)
 	after.root.visit(func(n *inode) { after.used += n.usage() })
