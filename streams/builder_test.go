@@ -402,7 +402,7 @@ func TestBuildReportsErrors(t *testing.T) {
 			build: windowed(streams.Hopping(10*time.Millisecond, 0)), op: windowedOp, want: "advance 0s", is: streams.ErrWindow,
 		},
 		"negative grace": {
-			build: windowed(streams.Tumbling(time.Second).Grace(-1)), op: windowedOp, want: "grace -1ns", is: streams.ErrWindow,
+			build: windowed(streams.Tumbling(time.Second).Grace(-1)), op: windowedOp, want: "grace period -1ns", is: streams.ErrWindow,
 		},
 		"short retention": {
 			build: func(b *builder) {
