@@ -144,8 +144,8 @@ func isolate(network *env.MemNetwork, id int32) (others []string) {
 	names := []string{"a", "b", "c"}
 	for i, name := range names {
 		if i != int(id)-1 {
-			network.Cut(names[id-1], name, true)
-			network.Cut(name, names[id-1], true)
+			network.SetBlocked(names[id-1], name, true)
+			network.SetBlocked(name, names[id-1], true)
 			others = append(others, name+":9092")
 		}
 	}

@@ -54,12 +54,12 @@ func ignoredTopicKeys() []config.Key {
 	const unlimited = "replication has no such limit"
 	const tiered = "tiered storage is not part of Weir"
 	return []config.Key{
-		{Name: "compression.gzip.level", Type: config.Int, Default: "-1", Min: new(int64(-1)), Max: new(int64(9)), Refuse: checkGzipLevel, Synonyms: []string{"compression.gzip.level"}, Ignored: levels},
+		{Name: "compression.gzip.level", Type: config.Int, Default: "-1", Min: new(int64(-1)), Max: new(int64(9)), Validate: checkGzipLevel, Synonyms: []string{"compression.gzip.level"}, Ignored: levels},
 		{Name: "compression.lz4.level", Type: config.Int, Default: "9", Min: new(int64(1)), Max: new(int64(17)), Synonyms: []string{"compression.lz4.level"}, Ignored: levels},
 		{Name: "compression.zstd.level", Type: config.Int, Default: "3", Min: new(int64(-131072)), Max: new(int64(22)), Synonyms: []string{"compression.zstd.level"}, Ignored: levels},
-		{Name: "leader.replication.throttled.replicas", Type: config.List, Default: "", Refuse: checkThrottledReplicas, Ignored: unlimited},
-		{Name: "follower.replication.throttled.replicas", Type: config.List, Default: "", Refuse: checkThrottledReplicas, Ignored: unlimited},
-		{Name: "remote.storage.enable", Type: config.Bool, Default: "false", Refuse: checkTieredStorage, Ignored: tiered},
+		{Name: "leader.replication.throttled.replicas", Type: config.List, Default: "", Validate: checkThrottledReplicas, Ignored: unlimited},
+		{Name: "follower.replication.throttled.replicas", Type: config.List, Default: "", Validate: checkThrottledReplicas, Ignored: unlimited},
+		{Name: "remote.storage.enable", Type: config.Bool, Default: "false", Validate: checkTieredStorage, Ignored: tiered},
 		{Name: "remote.log.copy.disable", Type: config.Bool, Default: "false", Ignored: tiered},
 		{Name: "remote.log.delete.on.disable", Type: config.Bool, Default: "false", Ignored: tiered},
 		{Name: "local.retention.ms", Type: config.Long, Default: "-2", Min: new(int64(-2)), Synonyms: []string{"log.local.retention.ms"}, Ignored: tiered},

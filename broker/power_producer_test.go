@@ -71,7 +71,7 @@ func (h *flakyHost) startUntilPowerCut(t *testing.T, disk *env.MemFS) *memNode {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			h.node = nil
-			node.net.CutAll()
+			node.net.ResetAll()
 			after, _ := disk.Crash(policy, seed)
 			h.crashed <- after
 		}

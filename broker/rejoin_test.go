@@ -135,8 +135,8 @@ func TestSecondClusterStopsAcceptingWrites(t *testing.T) {
 			}
 		}
 		for _, other := range []string{"b", "c"} {
-			network.Cut("a", other, false)
-			network.Cut(other, "a", false)
+			network.SetBlocked("a", other, false)
+			network.SetBlocked(other, "a", false)
 		}
 		startWithJoin(t, network, "a", "b", disks[0]).awaitReady(t)
 		wantHealthy(t, network, "a")

@@ -144,8 +144,8 @@ func TestRestartedBrokerIsReadyImmediately(t *testing.T) {
 			}
 			time.Sleep(time.Duration(31+i) * time.Second)
 			for _, other := range []string{"a", "b", "c"} {
-				network.Cut(name, other, false)
-				network.Cut(other, name, false)
+				network.SetBlocked(name, other, false)
+				network.SetBlocked(other, name, false)
 			}
 			began := time.Now()
 			nodes[i] = startVoter(t, network, i+1, disks[i])

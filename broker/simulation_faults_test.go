@@ -48,7 +48,7 @@ func (w *world) fault() string {
 	return "all faults are healed"
 }
 
-func (w *world) cut(i, j int, cut bool) { w.net.Cut(w.nodes[i].host(), w.nodes[j].host(), cut) }
+func (w *world) cut(i, j int, cut bool) { w.net.SetBlocked(w.nodes[i].host(), w.nodes[j].host(), cut) }
 
 // isolate cuts a broker off from the others. Clients still reach it.
 func (w *world) isolate(i int) {

@@ -62,7 +62,7 @@ func (k *Key) Check(value string) error {
 		Text: config.String, Flag: config.Bool, Whole: config.Int, Long: config.Long, Number: config.Double,
 		Items: config.List, Class: config.Class, Secret: config.Password,
 	}
-	c := config.Key{Name: k.Name, Type: types[k.Type], Min: k.Min, Max: k.Max, OneOf: k.OneOf, Refuse: k.Refuse}
+	c := config.Key{Name: k.Name, Type: types[k.Type], Min: k.Min, Max: k.Max, OneOf: k.OneOf, Validate: k.Refuse}
 	return c.Check(value)
 }
 

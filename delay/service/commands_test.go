@@ -88,7 +88,7 @@ func TestCommandsFromOtherPartitions(t *testing.T) {
 func TestIngestedRecordsSurviveTierDeletion(t *testing.T) {
 	b, dir := newFixture(t), t.TempDir()
 	s, stop := b.serve(Config{Dir: dir})
-	if err := delaytopics.Create(t.Context(), s.cl, []delayformat.Tier{{Topic: "delay-2s", Delay: 2 * time.Second, Target: "orders"}}, delaytopics.Form{Partitions: 1, Replicas: 1}); err != nil {
+	if err := delaytopics.Create(t.Context(), s.cl, []delayformat.Tier{{Topic: "delay-2s", Delay: 2 * time.Second, Target: "orders"}}, delaytopics.Options{Partitions: 1, Replicas: 1}); err != nil {
 		t.Fatal(err)
 	}
 	b.send(&kgo.Record{Topic: "delay-2s", Value: []byte("x"), Headers: []kgo.RecordHeader{{Key: "delay.id", Value: []byte("x")}}})

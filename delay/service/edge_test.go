@@ -86,7 +86,7 @@ func TestATierWithDeletedRecords(t *testing.T) {
 		t.Fatal(err, resp.Error())
 	}
 	tier := delayformat.Tier{Topic: "delay-4h", Delay: 4 * time.Hour, Target: "orders"}
-	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Form{Partitions: 1, Replicas: -1}); err != nil {
+	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Options{Partitions: 1, Replicas: -1}); err != nil {
 		t.Fatal(err)
 	}
 	s, _ := b.serve(Config{})

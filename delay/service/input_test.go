@@ -280,7 +280,7 @@ func TestPartitionCounts(t *testing.T) {
 	b := newFixture(t)
 	b.serve(Config{})
 	tier := delayformat.Tier{Topic: "delay-300ms", Delay: 300 * time.Millisecond, Target: "orders"}
-	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Form{Partitions: 7, Replicas: -1}); err != nil {
+	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Options{Partitions: 7, Replicas: -1}); err != nil {
 		t.Fatal(err)
 	}
 	cl, err := kgo.NewClient(kgo.SeedBrokers(b.brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()))

@@ -129,7 +129,7 @@ func TestVerifyReadsTheListOfTiers(t *testing.T) {
 		t.Fatal(err)
 	}
 	tier := delayformat.Tier{Topic: "delay-2s", Delay: 2 * time.Second}
-	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Form{Partitions: 1, Replicas: 1}); err != nil {
+	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Options{Partitions: 1, Replicas: 1}); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.verify(t.Context(), layout); err == nil || !strings.Contains(err.Error(), "have changed") {

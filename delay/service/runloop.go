@@ -102,7 +102,7 @@ func (s *Service) prepare(ctx context.Context) error {
 			missing[i].Target = defaultTarget
 		}
 	}
-	return delaytopics.Create(ctx, s.cl, missing, delaytopics.Form{Partitions: partitions, Replicas: -1})
+	return delaytopics.Create(ctx, s.cl, missing, delaytopics.Options{Partitions: partitions, Replicas: -1})
 }
 
 // plan lists the logs of each timeline.
@@ -116,7 +116,7 @@ type plan struct {
 func (s *Service) buildPlan(ctx context.Context) (*plan, error) {
 	p, state, err := s.describe(ctx, s.tiers.list())
 	if errors.Is(err, errNoCommands) { // no record with an id is sent without it
-		if err = delaytopics.Create(ctx, s.cl, nil, delaytopics.Form{Partitions: partitions, Replicas: -1}); err == nil {
+		if err = delaytopics.Create(ctx, s.cl, nil, delaytopics.Options{Partitions: partitions, Replicas: -1}); err == nil {
 			err = fmt.Errorf("%w and has been created again; retry the commands that got no response", errNoCommands)
 		}
 	}

@@ -51,7 +51,7 @@ func TestAnUnservedTopicIsReported(t *testing.T) {
 		}
 	}
 	tier := delayformat.Tier{Topic: "delay-4ms", Delay: 4 * time.Millisecond, Target: "orders"}
-	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Form{Partitions: 1, Replicas: -1}); err != nil {
+	if err := delaytopics.Create(t.Context(), b.cl, []delayformat.Tier{tier}, delaytopics.Options{Partitions: 1, Replicas: -1}); err != nil {
 		t.Fatal(err)
 	}
 	if r := b.arrivals(1)[0]; string(r.Value) != "tea" {

@@ -47,7 +47,7 @@ type Key struct {
 	Dynamic   bool                      // takes effect without a restart
 	Min, Max  *int64                    // inclusive bounds of numbers
 	OneOf     []string                  // the allowed values of a string, or of each list item
-	Refuse    func(value string) string // optional extra check; returns why the value is invalid, or ""
+	Validate  func(value string) string // optional extra check; returns why the value is invalid, or ""
 	Synonyms  []string                  // the broker keys that supply a topic key's default, in order of precedence
 	Fallback  string                    // a key whose value, if set, replaces Default; an explicit value of this key overrides it
 	Ignored   string                    // why Kafka's key has no effect here
@@ -74,8 +74,8 @@ func (e *ValueError) Error() string {
 func (k *Key) Check(value string) error {
 	trimmed := strings.TrimSpace(value)
 	reason := k.reject(trimmed)
-	if reason == "" && k.Refuse != nil {
-		reason = k.Refuse(trimmed)
+	if reason == "" && k.Validate != nil {
+		reason = k.Validate(trimmed)
 	}
 	if reason == "" {
 		return nil

@@ -19,7 +19,7 @@ func testSet(t *testing.T) *config.Set {
 		config.Key{Name: "cleanup.policy", Type: config.List, Default: "delete", OneOf: []string{"delete", "compact"}},
 		config.Key{Name: "ratio", Type: config.Double, Default: "0.5", Min: new(int64(0)), Max: new(int64(1))},
 		config.Key{Name: "auto", Type: config.Bool, Default: "true"},
-		config.Key{Name: "even", Type: config.Int, Default: "0", Refuse: func(v string) string {
+		config.Key{Name: "even", Type: config.Int, Default: "0", Validate: func(v string) string {
 			if strings.ContainsAny(v[len(v)-1:], "13579") {
 				return "must be even"
 			}

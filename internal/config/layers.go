@@ -12,10 +12,10 @@ import (
 // Layer is one source of values, such as a file, the environment or command-line flags. An unknown key is a warning in
 // a Lenient layer and an error in any other.
 type Layer struct {
-	Origin string
-	Values map[string]string
-	Names  map[string]string // each key's original spelling, if it differs
-	Lax    bool
+	Origin  string
+	Values  map[string]string
+	Names   map[string]string // each key's original spelling, if it differs
+	Lenient bool
 }
 
 // location describes where a key was set, for messages.
@@ -41,7 +41,7 @@ func (s *Set) Resolve(layers ...Layer) (set map[string]Value, warnings []string,
 	for _, layer := range layers {
 		for _, name := range slices.Sorted(maps.Keys(layer.Values)) {
 			key, known := s.Key(name)
-			if !known && layer.Lax {
+			if !known && layer.Lenient {
 				warnings = append(warnings, fmt.Sprintf("%s: %v; it is ignored", layer.location(name), s.Unknown(name)))
 				continue
 			}
@@ -87,7 +87,7 @@ var serviceLink = regexp.MustCompile(`_SERVICE_HOST=|_SERVICE_PORT(_[A-Z0-9_]+)?
 // weir.durability. CLUSTER_ID sets cluster.id. Service discovery variables are skipped.
 func (s *Set) ParseEnv(environ []string) []Layer {
 	own := Layer{Origin: "environment", Values: map[string]string{}, Names: map[string]string{}}
-	kafka := Layer{Origin: "environment", Values: map[string]string{}, Names: map[string]string{}, Lax: true}
+	kafka := Layer{Origin: "environment", Values: map[string]string{}, Names: map[string]string{}, Lenient: true}
 	put := func(l Layer, key, name, value string) { l.Values[key], l.Names[key] = value, name }
 	for _, pair := range environ {
 		name, value, ok := strings.Cut(pair, "=")

@@ -18,7 +18,7 @@ import (
 )
 
 // Options are the settings for new topics.
-type Form struct {
+type Options struct {
 	Partitions int32 // for tiers and targets
 	Replicas   int16 // -1 for the brokers' default replication factor
 }
@@ -62,7 +62,7 @@ func tierConfig() map[string]*string {
 
 // Create creates the tiers, their targets and the service's internal topics. Existing topics are kept, but an existing
 // tier is given the tier configs and its new target.
-func Create(ctx context.Context, cl *kgo.Client, tiers []delayformat.Tier, f Form) error {
+func Create(ctx context.Context, cl *kgo.Client, tiers []delayformat.Tier, f Options) error {
 	adm := kadm.NewClient(cl)
 	if err := createInternal(ctx, cl, f); err != nil {
 		return err
@@ -109,7 +109,7 @@ func stateConfig() map[string]*string {
 }
 
 // createInternal creates the service's internal topics and its dead-letter topic.
-func createInternal(ctx context.Context, cl *kgo.Client, f Form) error {
+func createInternal(ctx context.Context, cl *kgo.Client, f Options) error {
 	const day = 24 * time.Hour
 	keep := func(d time.Duration) map[string]*string {
 		return map[string]*string{"cleanup.policy": new("delete"), "retention.ms": new(strconv.FormatInt(d.Milliseconds(), 10))}
@@ -125,7 +125,7 @@ func createInternal(ctx context.Context, cl *kgo.Client, f Form) error {
 		{delayformat.ResponseTopic, 1, keep(time.Hour)},
 		{dlqheaders.Topic(delayformat.Name), f.Partitions, unlimitedRetention(nil)},
 	} {
-		if _, err := create(ctx, cl, t.name, Form{t.partitions, f.Replicas}, t.configs); err != nil {
+		if _, err := create(ctx, cl, t.name, Options{t.partitions, f.Replicas}, t.configs); err != nil {
 			return err
 		}
 	}
@@ -133,7 +133,7 @@ func createInternal(ctx context.Context, cl *kgo.Client, f Form) error {
 }
 
 // create creates a topic, and reports whether it was missing.
-func create(ctx context.Context, cl *kgo.Client, name string, f Form, configs map[string]*string) (created bool, err error) {
+func create(ctx context.Context, cl *kgo.Client, name string, f Options, configs map[string]*string) (created bool, err error) {
 	return kafka.EnsureTopic(ctx, cl, kafka.Topic{Name: name, Partitions: f.Partitions, Replicas: f.Replicas, Configs: configs})
 }
 

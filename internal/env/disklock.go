@@ -2,13 +2,13 @@ package env
 
 // DiskLock is a mutex that may be held during disk I/O. It is built on a channel because testing/synctest does not
 // advance time while a goroutine waits for a sync.Mutex, and a simulated slow disk needs time to advance.
-type Turn chan struct{}
+type DiskLock chan struct{}
 
 // NewDiskLock returns an unlocked DiskLock.
-func NewTurn() Turn { return make(Turn, 1) }
+func NewDiskLock() DiskLock { return make(DiskLock, 1) }
 
 // Lock blocks until the lock is free and acquires it.
-func (t Turn) Take() { t <- struct{}{} }
+func (t DiskLock) Lock() { t <- struct{}{} }
 
 // Unlock releases the lock.
-func (t Turn) Leave() { <-t }
+func (t DiskLock) Unlock() { <-t }

@@ -107,7 +107,7 @@ type Preallocator interface {
 }
 
 // CacheDropper is implemented by files that are read through the page cache.
-type Cached interface {
+type CacheDropper interface {
 	// DropCache evicts the file's clean pages, so that they are read from disk again. After a failed Sync the cache may
 	// hold data that is not on disk.
 	DropCache() error
@@ -120,7 +120,7 @@ type Network interface {
 }
 
 // SocketParker is implemented by networks whose idle connections can be parked in a Sockets set.
-type SocketKeeper interface {
+type SocketParker interface {
 	Sockets() (Sockets, error)
 }
 
@@ -137,7 +137,7 @@ type Socket interface {
 type Sockets interface {
 	// Park closes conn and adds its socket to the set under a caller-chosen ID. conn must not be in use. The caller must
 	// later call either Wake or Drop, exactly once. On error, conn is unchanged.
-	Keep(conn Socket, id uint64) (fd int, err error)
+	Park(conn Socket, id uint64) (fd int, err error)
 	// Wait blocks until some sockets have data, EOF or an error to read, and appends their IDs. Each is reported once,
 	// and may have been woken or dropped in the meantime. Only one goroutine may wait at a time. Wait returns
 	// net.ErrClosed once the set is closed.

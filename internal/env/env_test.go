@@ -276,7 +276,7 @@ func readUncached(t *testing.T, fsys FS, name string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(f.(Cached).DropCache(), f.Close()); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if err := errors.Join(f.(CacheDropper).DropCache(), f.Close()); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		t.Fatal(err)
 	}
 	return contents(t, fsys, name)
@@ -527,7 +527,7 @@ func TestMemoryConnectionsWaitInABubble(t *testing.T) {
 		if n, err := c.Write(make([]byte, 1<<20)); n != pipeBuffer || !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("write to a peer that does not read: %d, %v", n, err)
 		}
-		n.CutAll()
+		n.ResetAll()
 		if _, err := server.Read(make([]byte, 1)); err == nil {
 			t.Error("read from a connection that was reset")
 		}

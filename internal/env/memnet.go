@@ -56,7 +56,7 @@ func (h memHost) Listen(ctx context.Context, addr string) (net.Listener, error) 
 
 // SetBlocked blocks or unblocks traffic from one host to another. Neither side gets an error: as with packet loss, data
 // is delayed and new connections hang.
-func (n *MemNetwork) Cut(from, to string, blocked bool) {
+func (n *MemNetwork) SetBlocked(from, to string, blocked bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.blocked == nil {
@@ -151,7 +151,7 @@ func (n *MemNetwork) dial(ctx context.Context, from, addr string) (*memConn, err
 }
 
 // ResetAll resets every connection. Listeners stay open.
-func (n *MemNetwork) CutAll() { n.reset(func(*memConn) bool { return true }) }
+func (n *MemNetwork) ResetAll() { n.reset(func(*memConn) bool { return true }) }
 
 func (n *MemNetwork) reset(which func(c *memConn) bool) {
 	n.mu.Lock()

@@ -37,7 +37,7 @@ type epoll struct {
 	events []unix.EpollEvent // used only by Wait
 }
 
-func (e *epoll) Keep(conn Socket, id uint64) (int, error) {
+func (e *epoll) Park(conn Socket, id uint64) (int, error) {
 	if s, ok := conn.(*socket); ok {
 		if fd, err := s.park(id); fd >= 0 {
 			return fd, err

@@ -16,7 +16,7 @@ import (
 // newSocketSet returns a socket set and both ends of a connection.
 func newSocketSet(t *testing.T) (set Sockets, client net.Conn, server Socket) {
 	t.Helper()
-	set, err := RealNetwork().(SocketKeeper).Sockets()
+	set, err := RealNetwork().(SocketParker).Sockets()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func newSocketSet(t *testing.T) (set Sockets, client net.Conn, server Socket) {
 // parkAndWake parks a connection, has its peer send data, and returns the woken socket.
 func parkAndWake(t *testing.T, set Sockets, id uint64, client net.Conn, server Socket, send string) Socket {
 	t.Helper()
-	fd, err := set.Keep(server, id)
+	fd, err := set.Park(server, id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func TestParkedSocketsWakeAndParkAgain(t *testing.T) {
 		wantBytes(t, client, "response")
 	}
 	_ = client.Close()
-	fd, err := set.Keep(server, 9)
+	fd, err := set.Park(server, 9)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +173,7 @@ func TestClosedSocketsReturnErrClosed(t *testing.T) {
 					t.Errorf("%s: %v", what, err)
 				}
 			}
-			if _, err := set.Keep(server, 2); err == nil {
+			if _, err := set.Park(server, 2); err == nil {
 				t.Error("a closed connection was parked")
 			}
 			if _, err := client.Read(make([]byte, 1)); err == nil {
@@ -185,7 +185,7 @@ func TestClosedSocketsReturnErrClosed(t *testing.T) {
 
 func TestDroppedSocketsAreClosed(t *testing.T) {
 	set, client, server := newSocketSet(t)
-	fd, err := set.Keep(server, 1)
+	fd, err := set.Park(server, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -203,7 +203,7 @@ func TestDroppedSocketsAreClosed(t *testing.T) {
 func TestParkFailsOnClosedSet(t *testing.T) {
 	set, client, server := newSocketSet(t)
 	woken := parkAndWake(t, set, 1, client, server, "x")
-	fd, err := set.Keep(woken, 1)
+	fd, err := set.Park(woken, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +224,7 @@ func TestParkFailsOnClosedSet(t *testing.T) {
 	woken = set.Wake(fd)
 	defer func() { _ = woken.Close() }()
 	for range 2 { // as a socket, then as a file
-		if _, err := set.Keep(woken, 1); err == nil {
+		if _, err := set.Park(woken, 1); err == nil {
 			t.Error("a closed set parked a connection")
 		}
 		if _, err := woken.Write([]byte("x")); err != nil {
@@ -248,8 +248,8 @@ func TestParkFailsWithoutDescriptors(t *testing.T) {
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &few); err != nil {
 		t.Fatal(err)
 	}
-	_, parkErr := set.Keep(server, 1)
-	_, setErr := RealNetwork().(SocketKeeper).Sockets()
+	_, parkErr := set.Park(server, 1)
+	_, setErr := RealNetwork().(SocketParker).Sockets()
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
 	}

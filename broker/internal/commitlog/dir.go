@@ -75,7 +75,7 @@ type Dir struct {
 	offlineNotified atomic.Bool
 	registered      atomic.Bool // the broker is registered, so the cluster knows what was lost before this run
 
-	syncLock env.Turn // held for one sync round, or for a truncation
+	syncLock env.DiskLock // held for one sync round, or for a truncation
 	queueMu  sync.Mutex
 	queue    []*Log
 	spare    []*Log
@@ -126,7 +126,7 @@ func OpenDir(e env.Env, path string, o DirOptions) (*Dir, error) {
 	d := &Dir{
 		env: e, disk: disk, path: path, options: o, logger: o.Logger, faults: o.Faults, claim: c, epoch: c.Epoch,
 		recovery: c.Recovery, starts: c.Starts, watermarks: c.Watermarks, cleaned: c.Cleaned,
-		syncLock: env.NewTurn(), recoverySync: groupcommit.New[*Log](), wake: make(chan struct{}, 1),
+		syncLock: env.NewDiskLock(), recoverySync: groupcommit.New[*Log](), wake: make(chan struct{}, 1),
 		cleanerChanged: make(chan struct{}, 1), opening: make(chan struct{}, maxConcurrentOpens),
 		logs: map[layout.TP]*Log{}, deleted: map[layout.TP]bool{},
 	}

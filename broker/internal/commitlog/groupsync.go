@@ -35,8 +35,8 @@ func (d *Dir) saveManyEpochs() error {
 	if len(outdated) < manyFiles {
 		return nil
 	}
-	d.syncLock.Take() // the kernel reports a failed file system sync only once
-	defer d.syncLock.Leave()
+	d.syncLock.Lock() // the kernel reports a failed file system sync only once
+	defer d.syncLock.Unlock()
 	d.checkpointMu.Lock() // no log is truncated, and no checkpoint relies on epochs that are not durable yet
 	defer d.checkpointMu.Unlock()
 	if err := d.Err(); err != nil {

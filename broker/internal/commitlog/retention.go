@@ -154,8 +154,8 @@ type Quiesced struct{ log *Log }
 // Quiesce waits for the current sync and calls f before the next one. A caller that truncates the log under its own lock
 // should take that lock inside f, so that other users of the lock do not wait for the disk.
 func (l *Log) Quiesce(f func(l Quiesced) error) error {
-	l.dir.syncLock.Take()
-	defer l.dir.syncLock.Leave()
+	l.dir.syncLock.Lock()
+	defer l.dir.syncLock.Unlock()
 	return f(Quiesced{l})
 }
 

@@ -130,8 +130,8 @@ func (d *Dir) notifyOffline(err error) {
 
 // round does the work of sync.
 func (d *Dir) round(logs []*Log) ([]job, error) {
-	d.syncLock.Take()
-	defer d.syncLock.Leave()
+	d.syncLock.Lock()
+	defer d.syncLock.Unlock()
 	if err := d.Err(); err != nil {
 		return nil, err // a round failed while this one waited: its bytes may be gone
 	}

@@ -115,7 +115,7 @@ type running struct {
 	unique    chan struct{} // closed once the check for a duplicate process has passed
 
 	stored      metadata.Position         // the position stored by the previous run
-	checkLock   env.Turn                  // guards checked
+	checkLock   env.DiskLock              // guards checked
 	checked     bool                      // stored has been compared with the history of a calling leader
 	forked      atomic.Pointer[ForkError] // nil unless this node was found to have forked from its cluster
 	raftBlocked atomic.Bool               // incoming requests are no longer passed to Raft

@@ -107,12 +107,12 @@ func (c *Controller) follows(ctx context.Context, r *running, p metadata.Positio
 // order to commit anything, so its requests are accepted, and later heartbeats detect any fork.
 func (c *Controller) checkCaller(ctx context.Context, r *running, caller raft.RPCHeader, incarnation string) error {
 	if r.stored.Version > 0 && incarnation != "" { // an older version does not compare
-		r.checkLock.Take() // other requests wait for the result
+		r.checkLock.Lock() // other requests wait for the result
 		if !r.checked {
 			r.checked = true
 			c.compareWith(ctx, r, r.node.AddressOf(raftnode.NodeOf(raft.ServerID(caller.ID)), string(caller.Addr)), incarnation)
 		}
-		r.checkLock.Leave()
+		r.checkLock.Unlock()
 	}
 	if r.raftBlocked.Load() {
 		return errForked

@@ -30,7 +30,7 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 		ID: c.o.NodeID, Address: fmt.Sprint("node-", c.o.NodeID), ClusterID: c.o.ClusterID, Clock: c.o.Env.Clock, Logger: c.o.Logger,
 		Incarnation: c.incarnation, Peers: c.o.Peers, ConfiguredAddress: c.o.ConfiguredAddress, Voters: c.o.BootstrapVoters, Member: c.o.Member, JoinedAt: c.o.JoinedAt,
 	}
-	r := &running{stores: s, machine: newFSM(c.o.Logger, c.onApplied, failed), unique: make(chan struct{}), checkLock: env.NewTurn()}
+	r := &running{stores: s, machine: newFSM(c.o.Logger, c.onApplied, failed), unique: make(chan struct{}), checkLock: env.NewDiskLock()}
 	r.tracker.SessionTimeout = c.o.SessionTimeout
 	if r.stored, err = c.readPosition(); err != nil {
 		return err

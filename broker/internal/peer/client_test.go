@@ -121,7 +121,7 @@ func TestConnectionsAreReused(t *testing.T) {
 		if dials != 1 {
 			t.Errorf("%d connections for two requests", dials)
 		}
-		n.CutAll()
+		n.ResetAll()
 		synctest.Wait()
 		call()
 		if dials != 2 {

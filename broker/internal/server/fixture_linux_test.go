@@ -38,7 +38,7 @@ func (r hookedNet) Sockets() (env.Sockets, error) {
 	if r.socketsErr != nil {
 		return nil, r.socketsErr
 	}
-	sockets, err := env.RealNetwork().(env.SocketKeeper).Sockets()
+	sockets, err := env.RealNetwork().(env.SocketParker).Sockets()
 	return &hookedSockets{sockets, r}, err
 }
 
@@ -47,12 +47,12 @@ type hookedSockets struct {
 	network hookedNet
 }
 
-func (r *hookedSockets) Keep(conn env.Socket, id uint64) (int, error) {
+func (r *hookedSockets) Park(conn env.Socket, id uint64) (int, error) {
 	if r.network.keepErr != nil {
 		r.network.slept <- id
 		return 0, r.network.keepErr
 	}
-	fd, err := r.Sockets.Keep(conn, id)
+	fd, err := r.Sockets.Park(conn, id)
 	if err == nil {
 		r.network.slept <- id
 	}

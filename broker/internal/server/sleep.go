@@ -40,7 +40,7 @@ func (c *conn) sleep() bool {
 	}
 	c.asleep.since, c.asleep.woken = s.now(), c.frames.Woken.Sub(s.startedAt)
 	s.addSleeper(c) // before an event can arrive; resume then waits for the mutex
-	fd, err := s.sockets.Keep(socket, c.session.ConnID)
+	fd, err := s.sockets.Park(socket, c.session.ConnID)
 	if err != nil {
 		s.removeSleeper(c)
 		if suppressed, ok := s.warn.allow(); ok {
@@ -183,7 +183,7 @@ func (s *Server) now() time.Duration { return s.o.Env.Clock.Now().Sub(s.startedA
 
 // openSockets creates the socket set if the network supports one.
 func (s *Server) openSockets() {
-	keeper, ok := s.o.Env.Net.(env.SocketKeeper)
+	keeper, ok := s.o.Env.Net.(env.SocketParker)
 	if !ok {
 		return
 	}

@@ -53,7 +53,7 @@ func Keys() []config.Key {
 			Doc: "Headers to set on REST API responses, for example: add X-Frame-Options: DENY, setDate Expires: 60000.",
 		},
 		{
-			Name: overridePolicy, Type: config.String, Default: "All", Refuse: validatePolicy,
+			Name: overridePolicy, Type: config.String, Default: "All", Validate: validatePolicy,
 			Doc: "Which client properties connectors may override: All, None, Principal (authentication properties only) or Allowlist.",
 		},
 		{Name: overrideAllowlist, Type: config.List, NoDefault: true, Doc: "Client properties that the Allowlist policy permits."},
@@ -88,7 +88,7 @@ func NewSettings(origin string, properties map[string]string) (s *Settings, warn
 		return nil, nil, err
 	}
 	own, warnings, rejected := checkProperties(origin, properties)
-	resolved, more, err := keys.Resolve(config.Layer{Origin: origin, Values: own, Lax: true})
+	resolved, more, err := keys.Resolve(config.Layer{Origin: origin, Values: own, Lenient: true})
 	return &Settings{values: properties, resolved: resolved, keys: keys}, append(warnings, more...), errors.Join(rejected, err)
 }
 

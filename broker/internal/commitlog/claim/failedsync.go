@@ -62,7 +62,7 @@ func dropCache(fsys env.FS, name string) error {
 	if err != nil {
 		return err
 	}
-	if cached, ok := f.(env.Cached); ok {
+	if cached, ok := f.(env.CacheDropper); ok {
 		err = cached.DropCache()
 	}
 	return errors.Join(err, f.Close())

@@ -9,7 +9,7 @@ import (
 
 // Queue collects items into groups. While one group is being committed, further items join the next.
 type Queue[T any] struct {
-	lock env.Turn // held by the group that is being committed
+	lock env.DiskLock // held by the group that is being committed
 	mu   sync.Mutex
 	next *group[T] // nil when no item is waiting
 }
@@ -21,7 +21,7 @@ type group[T any] struct {
 }
 
 // New returns an empty queue.
-func New[T any]() *Queue[T] { return &Queue[T]{lock: env.NewTurn()} }
+func New[T any]() *Queue[T] { return &Queue[T]{lock: env.NewDiskLock()} }
 
 // Do adds item to the next group, waits until that group is committed, and returns the result. The first caller of a
 // group runs its commit function for all of them.
@@ -35,12 +35,12 @@ func (q *Queue[T]) Do(item T, commit func([]T) error) error {
 	g.items = append(g.items, item)
 	q.mu.Unlock()
 	if first {
-		q.lock.Take()
+		q.lock.Lock()
 		q.mu.Lock()
 		q.next = nil
 		q.mu.Unlock()
 		g.err = commit(g.items)
-		q.lock.Leave()
+		q.lock.Unlock()
 		close(g.done)
 	}
 	<-g.done

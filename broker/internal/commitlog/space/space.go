@@ -203,7 +203,7 @@ func (f file) Preallocate(size int64) error {
 
 // DropCache evicts the file from the page cache.
 func (f file) DropCache() error {
-	if c, ok := f.File.(env.Cached); ok {
+	if c, ok := f.File.(env.CacheDropper); ok {
 		return c.DropCache()
 	}
 	return errors.ErrUnsupported

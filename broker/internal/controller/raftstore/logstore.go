@@ -39,8 +39,8 @@ type logStore struct {
 	lastIncluded func() (index, term uint64) // the last entry in the newest snapshot
 	failed       chan<- error                // receives the error once entries can no longer be stored
 
-	replaceFrom uint64   // the first entry that is waiting to be replaced, or 0; guarded by writeLock
-	writeLock   env.Turn // held while changing the log, including disk I/O
+	replaceFrom uint64       // the first entry that is waiting to be replaced, or 0; guarded by writeLock
+	writeLock   env.DiskLock // held while changing the log, including disk I/O
 	mu          sync.RWMutex
 	entries     []*raft.Log // the log's entries in order; changing them requires both writeLock and mu
 }
@@ -52,7 +52,7 @@ var (
 
 // openLogStore reads the whole log.
 func openLogStore(log *commitlog.Log, healthy func() error, snaps *snapshots, failed chan<- error) (*logStore, error) {
-	s := &logStore{log: log, healthy: healthy, compactIndex: snaps.compactIndex, lastIncluded: snaps.lastIncluded, failed: failed, writeLock: env.NewTurn()}
+	s := &logStore{log: log, healthy: healthy, compactIndex: snaps.compactIndex, lastIncluded: snaps.lastIncluded, failed: failed, writeLock: env.NewDiskLock()}
 	for at := log.StartOffset(); at < log.EndOffset(); {
 		next, err := s.load(at)
 		if err != nil {
@@ -223,8 +223,8 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	if err := s.healthy(); err != nil {
 		return err
 	}
-	s.writeLock.Take()
-	defer s.writeLock.Leave()
+	s.writeLock.Lock()
+	defer s.writeLock.Unlock()
 	if err := s.skipToSnapshot(entries); err != nil {
 		return err
 	}
@@ -331,8 +331,8 @@ func (s *logStore) write(entries []*raft.Log) error {
 // A suffix that another leader has replaced stays until StoreLogs brings the replacement. If that call fails, as on a full
 // disk, Raft still assumes that it has its last entry, and would reject all later entries if it were gone.
 func (s *logStore) DeleteRange(from, to uint64) error {
-	s.writeLock.Take()
-	defer s.writeLock.Leave()
+	s.writeLock.Lock()
+	defer s.writeLock.Unlock()
 	if len(s.entries) == 0 || from > to {
 		return nil
 	}

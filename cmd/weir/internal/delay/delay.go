@@ -60,7 +60,7 @@ func argRange(minArgs, maxArgs int) cobra.PositionalArgs {
 
 func (d *commands) create() *cobra.Command {
 	var target string
-	var form delaytopics.Form
+	var form delaytopics.Options
 	cmd := &cobra.Command{
 		Use: "create [TIER...]", Short: "Create tiers, or set their default target",
 		Long: "Creates tier topics such as delay-5min: a record that is written there is forwarded\n" +
@@ -98,7 +98,7 @@ func (d *commands) create() *cobra.Command {
 }
 
 // createTiers creates the tier topics.
-func (d *commands) createTiers(ctx context.Context, tiers []delayformat.Tier, form delaytopics.Form) error {
+func (d *commands) createTiers(ctx context.Context, tiers []delayformat.Tier, form delaytopics.Options) error {
 	if err := d.cli.Ping(ctx); err != nil {
 		return err
 	}
