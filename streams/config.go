@@ -124,7 +124,7 @@ type Config struct {
 	// returns.
 	OnState func(old, now State)
 	// Logger receives the app's logs. If it is nil, warnings and errors go to slog.Default(). Use slog.DiscardHandler to
-	// disable logging.
+	// disable logging, except for the warning about a missing output topic.
 	Logger *slog.Logger
 	// ClientProperties configure TLS and authentication, with the keys of Kafka's client.properties: security.protocol,
 	// sasl.* and ssl.*. Other keys, such as bootstrap.servers, are ignored.

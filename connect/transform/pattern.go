@@ -171,7 +171,7 @@ func (c *parsedTime) number(x part, text string, joined bool) (rest string, ok b
 	if err != nil {
 		return text, false
 	}
-	if x.letter == 'y' && x.count <= 2 && digits == 2 { // as in Java: from 80 years ago to 20 years ahead
+	if x.letter == 'y' && x.count <= 2 && digits == 2 { // Java's pivot in 2026; fixed, so that a replay gives the same result
 		n += map[bool]int{true: 1900, false: 2000}[n > 46]
 	}
 	switch x.letter {

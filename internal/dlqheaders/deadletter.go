@@ -22,7 +22,7 @@ const (
 	MaxStack   = 8 << 10
 )
 
-// MaxReplays is the number of replays after which a failing record is quarantined. See [DeadLetter.ReplaysExhausted].
+// MaxReplays is the number of replays after which a failing record is quarantined. See [DeadLetter.Looping].
 const MaxReplays = 3
 
 // Header is one record header. A nil value is a null header value.
@@ -200,11 +200,11 @@ func isOriginalDialect(headers []Header, d Dialect) bool {
 	return other.Origin.Topic != l.Origin.Topic
 }
 
-// ReplaysExhausted reports whether the record has failed again after MaxReplays replays.
-func (l *DeadLetter) ReplaysExhausted() bool { return l.Replays >= MaxReplays }
+// Looping reports whether the record has failed again after MaxReplays replays.
+func (l *DeadLetter) Looping() bool { return l.Replays >= MaxReplays }
 
-// StartsQuarantined reports whether a dead letter starts in quarantine: its replays are exhausted, or it is truncated.
-func (l *DeadLetter) Held() bool { return l.ReplaysExhausted() || l.Truncated != "" }
+// Held reports whether a dead letter starts in quarantine: its replays are exhausted, or it is truncated.
+func (l *DeadLetter) Held() bool { return l.Looping() || l.Truncated != "" }
 
 // Replay returns the headers for replaying a dead letter: the original headers, the replay count, and the dead
 // letter's ID, or from if it has none. If origin is set, they also include the record's origin, as a [RetryTopic]
@@ -232,7 +232,7 @@ func Edit(headers, own []Header, at int64, random [10]byte, replaced ...Parts) [
 	return l.Append(slices.Clip(own), d)
 }
 
-// Finalize sets the ID, the fingerprint and the failure times for a failure at the given Unix time in milliseconds.
+// Seal sets the ID, the fingerprint and the failure times for a failure at the given Unix time in milliseconds.
 func (l *DeadLetter) Seal(at int64, random [10]byte) {
 	if l.FirstFailedAt == 0 {
 		l.FirstFailedAt = at
@@ -242,7 +242,7 @@ func (l *DeadLetter) Seal(at int64, random [10]byte) {
 	l.ID = NewID(at, random)
 }
 
-// InheritHistory copies the replay history and the truncated parts from a record's headers. For a record that was
+// Lineage copies the replay history and the truncated parts from a record's headers. For a record that was
 // read from a [RetryTopic], it also restores the first origin.
 func (l *DeadLetter) Lineage(headers []Header) {
 	before, _, _ := Read(headers)

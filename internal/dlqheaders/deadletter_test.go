@@ -230,8 +230,8 @@ func TestReplaysAreExhausted(t *testing.T) {
 	for i := range int32(MaxReplays) + 1 {
 		l := DeadLetter{ID: NewID(int64(i), [10]byte{}), Origin: Origin{Topic: "in", Partition: 1, Offset: 2, Timestamp: 3}, Attempts: 4, Error: Error{Message: "boom"}}
 		l.Lineage(record)
-		if l.Replays != i || l.ReplaysExhausted() != (i == MaxReplays) {
-			t.Fatalf("dead letter %d has %d replays, exhausted: %v", i, l.Replays, l.ReplaysExhausted())
+		if l.Replays != i || l.Looping() != (i == MaxReplays) {
+			t.Fatalf("dead letter %d has %d replays, exhausted: %v", i, l.Replays, l.Looping())
 		}
 		letter := l.Append(record, Streams)
 		lineage := headers("dlq.replays", fmt.Sprint(i+1), "dlq.replayed.from", l.ID)

@@ -15,7 +15,7 @@ const (
 )
 
 // RecordSuccesses records n successfully processed records.
-func (w *Window) Pass(n int) {
+func (w *Window) RecordSuccesses(n int) {
 	for range min(n, windowSize) {
 		w.put("")
 	}
@@ -23,16 +23,16 @@ func (w *Window) Pass(n int) {
 
 // RecordFailure records a failure and returns the percentage of recent records that have its fingerprint, or 0 if
 // there are too few such failures to be significant.
-func (w *Window) Fail(fingerprint string) int {
+func (w *Window) RecordFailure(fingerprint string) int {
 	w.put(fingerprint)
 	if w.count[fingerprint] < minFailures {
 		return 0
 	}
-	return w.Share(fingerprint)
+	return w.Percent(fingerprint)
 }
 
 // Percent returns the percentage of recent records that failed with the given fingerprint.
-func (w *Window) Share(fingerprint string) int {
+func (w *Window) Percent(fingerprint string) int {
 	return w.count[fingerprint] * 100 / max(min(w.seen, windowSize), 1)
 }
 

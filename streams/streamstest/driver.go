@@ -48,7 +48,7 @@ type subtopology struct {
 	task *task.Task
 	db   statestore.DB
 
-	trials  task.Trials
+	trials  task.FailureHistory
 	offsets []task.Offset       // last committed offsets
 	waiting []processor.Message // records enqueued since the last commit
 }
@@ -102,7 +102,7 @@ func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 		if sub.Global != nil {
 			continue
 		}
-		p := &subtopology{sub: sub, trials: task.Trials{}}
+		p := &subtopology{sub: sub, trials: task.FailureHistory{}}
 		d.subtopologies = append(d.subtopologies, p)
 		for _, topic := range sub.SourceTopics(d.app) {
 			d.readers[topic] = p
@@ -137,7 +137,7 @@ func (d *Driver) start(p *subtopology) error {
 		Collector:     collector{d},
 		Now:           func() time.Time { return d.now },
 		ErrorPolicy:   task.ErrorPolicy{OnError: d.onError, Retries: 10, Backoff: 100 * time.Millisecond, DeadLetters: d.deadLetterTopic(), Delay: time.Minute},
-		Trials:        p.trials,
+		History:       p.trials,
 		OnDrop:        func(_ processor.TaskID, reason string) { d.dropped[reason]++ },
 	})
 	if err != nil {

@@ -74,9 +74,9 @@ func (p *Policy) handleFailure(f *failure) (*kgo.Record, error) {
 		return nil, fmt.Errorf("%s failed in %s (%s): %w; set errors.tolerance=all to skip such records, and errors.deadletterqueue.topic.name to keep them", where, f.stage, f.class, f.err)
 	}
 	deadLetter := p.newDeadLetter(f)
-	if p.window.Fail(deadLetter.Fingerprint) > p.MaxFailurePercent {
+	if p.window.RecordFailure(deadLetter.Fingerprint) > p.MaxFailurePercent {
 		return nil, fmt.Errorf("%d %% of recent records failed for the same reason, most recently %s in %s: %w; the task backs off instead of skipping the whole topic (errors.tolerance.percent)",
-			p.window.Share(deadLetter.Fingerprint), where, f.stage, f.err)
+			p.window.Percent(deadLetter.Fingerprint), where, f.stage, f.err)
 	}
 	p.Counts.Skipped.Add(1)
 	if p.DLQTopic == "" {

@@ -328,7 +328,7 @@ func (s *Sink) advance(items []item) {
 		}
 	}
 	n := countRecords(items)
-	s.window.Pass(n)
+	s.window.RecordSuccesses(n)
 	s.Counts.Written.Add(int64(n))
 }
 

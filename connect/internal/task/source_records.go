@@ -44,7 +44,7 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 		if failed != nil {
 			to, err = s.fail(ctx, failed)
 		} else if to != nil {
-			s.window.Pass(1)
+			s.window.RecordSuccesses(1)
 		}
 		if err != nil {
 			return nil, err

@@ -209,7 +209,7 @@ func (a *App) cluster(client string) kafka.Cluster {
 	return kafka.Cluster{Brokers: c.Brokers, ClientID: c.ApplicationID + "-" + client, Logger: a.log, Options: c.ClientOptions}
 }
 
-func (a *App) worker(i int, h *stateDir, holdings *runtime.Holdings, setup *runtime.Setup, globals *task.GlobalTables) *runtime.Worker {
+func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *runtime.Setup, globals *task.GlobalTables) *runtime.Worker {
 	c := &a.config
 	instance := h.process + "-" + strconv.Itoa(i)
 	transactions, timeout := "", time.Duration(0)
@@ -217,13 +217,13 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.Holdings, setup *runt
 		transactions, timeout = c.ApplicationID+"-"+instance, c.TransactionTimeout
 	}
 	return runtime.NewWorker(runtime.WorkerOptions{
-		Index: i, ApplicationID: c.ApplicationID, Program: a.topology, Setup: setup, Databases: h, Globals: globals, Holdings: holdings,
+		Index: i, ApplicationID: c.ApplicationID, Program: a.topology, Setup: setup, Databases: h, Globals: globals, OffsetSums: holdings,
 		BeforeOpen: a.guard.BeforeOpen, BeforeCommit: (&growthCheck{app: a}).beforeCommit,
 		Dial: a.guard.Dial(func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
 			return client.Dial(ctx, client.Options{
 				Cluster: a.cluster(strconv.Itoa(i)), Group: c.ApplicationID,
 				Version:  a.guard.Version(),
-				Instance: instance, Process: h.process, Layout: setup.Layout, Topics: topics, Noticed: func() { notify(a.topicsChanged) },
+				Instance: instance, Process: h.process, Layout: setup.Layout, Topics: topics, OnTopicsChanged: func() { notify(a.topicsChanged) },
 				Assign: assign.Options{Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups}, Changelogs: setup.Changelogs, ResetToEnd: c.ResetToEnd,
 				SessionTimeout:  c.SessionTimeout,
 				TransactionalID: transactions, TransactionTimeout: c.TransactionTimeout,
@@ -391,7 +391,7 @@ func (a *App) Drained(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	done, err := drained(ctx, admin, setup.Work)
+	done, err := drained(ctx, admin, setup.Tasks)
 	if errors.Is(err, runtime.ErrRetry) {
 		a.log.Debug("cannot check whether the app is drained", slog.Any("error", err))
 		return false, nil
@@ -408,7 +408,7 @@ func (a *App) Lag(ctx context.Context) (map[TopicPartition]int64, error) {
 	if err != nil {
 		return nil, err
 	}
-	return lag(ctx, admin, setup.Work)
+	return lag(ctx, admin, setup.Tasks)
 }
 
 // Query implements streams.App.Query.

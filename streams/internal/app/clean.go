@@ -149,7 +149,7 @@ func (a *App) writeBufferPools(pool *writebuffer.Pool) func(processor.TaskID) *w
 }
 
 // startCleaner periodically deletes state that the app no longer needs. stop ends the cleaner and waits for it.
-func (a *App) startCleaner(ctx context.Context, h *stateDir, holdings *runtime.Holdings) (stop func()) {
+func (a *App) startCleaner(ctx context.Context, h *stateDir, holdings *runtime.OffsetSums) (stop func()) {
 	if a.config.StateCleanupDelay < 0 {
 		return func() {}
 	}
@@ -176,7 +176,7 @@ func (a *App) startCleaner(ctx context.Context, h *stateDir, holdings *runtime.H
 
 // clean deletes the state of tasks that have been assigned to other instances for StateCleanupDelay. It does nothing
 // unless the app is Running, because the assignment is not known otherwise.
-func (a *App) clean(h *stateDir, holdings *runtime.Holdings) {
+func (a *App) clean(h *stateDir, holdings *runtime.OffsetSums) {
 	a.mu.Lock()
 	since, running := a.runningSince, a.state == Running
 	a.mu.Unlock()

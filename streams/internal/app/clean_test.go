@@ -219,7 +219,7 @@ func TestAppCleansWhileItRuns(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		holdings := runtime.NewHoldings()
+		holdings := runtime.NewOffsetSums()
 		holdings.Set(task0(0), 5)
 		holdings.Set(task0(1), assign.Latest)
 		open, err := h.Open(task0(1))

@@ -30,8 +30,8 @@ const (
 
 // loadLocalState migrates the state directory to the current topology and engine, and returns the changelog position of
 // each task. It runs before the workers start. Unreadable state is kept, and counts as empty until a task opens it.
-func (a *App) loadLocalState(h *stateDir, setup *runtime.Setup) (*runtime.Holdings, error) {
-	holdings := runtime.NewHoldings()
+func (a *App) loadLocalState(h *stateDir, setup *runtime.Setup) (*runtime.OffsetSums, error) {
+	holdings := runtime.NewOffsetSums()
 	if h.engine.Name() == statestore.Memory().Name() { // it uses no directories
 		return holdings, nil
 	}
@@ -45,7 +45,7 @@ func (a *App) loadLocalState(h *stateDir, setup *runtime.Setup) (*runtime.Holdin
 	for _, name := range names {
 		of, engine, _ := strings.Cut(name, formerEngine)
 		if id, ok := runtime.ParseTaskID(of); ok {
-			if err := a.migrateDir(h, name, id, strings.TrimRight(engine, uniqueSuffix), func(p task.Positions) { holdings.Note(id, p, setup) }); err != nil {
+			if err := a.migrateDir(h, name, id, strings.TrimRight(engine, uniqueSuffix), func(p task.Positions) { holdings.SetFromPositions(id, p, setup) }); err != nil {
 				return nil, h.explain(fmt.Errorf("state of task %s: %w", id, err))
 			}
 		}
@@ -103,7 +103,7 @@ func (a *App) migrateDir(h *stateDir, name string, id processor.TaskID, former s
 	if err != nil {
 		return a.handleUnreadable(h, name, former != "", err)
 	}
-	t := task.Tidy{
+	t := task.Cleaner{
 		ApplicationID: a.config.ApplicationID, Topology: a.topology.Graph(), Now: time.Now(), Log: log,
 		With: func(subtopology int, f func(statestore.DB) error) error {
 			to, err := h.open(processor.TaskID{Subtopology: subtopology, Partition: id.Partition}.String())

@@ -10,7 +10,7 @@ import (
 
 // drained reports whether every input partition is committed up to its end offset. Committed offsets are read before end
 // offsets: everything that a committed record produced was written before the commit, so the end offsets include it.
-func drained(ctx context.Context, r runtime.Offsets, work []runtime.Work) (bool, error) {
+func drained(ctx context.Context, r runtime.Offsets, work []runtime.TaskSpec) (bool, error) {
 	tps := partitions(work)
 	committed, err := r.Committed(ctx, tps)
 	if err != nil {
@@ -48,7 +48,7 @@ func drained(ctx context.Context, r runtime.Offsets, work []runtime.Work) (bool,
 
 // lag returns the end offset minus the committed offset of each input partition. Transaction markers and compaction gaps
 // are included.
-func lag(ctx context.Context, r runtime.Offsets, work []runtime.Work) (map[TopicPartition]int64, error) {
+func lag(ctx context.Context, r runtime.Offsets, work []runtime.TaskSpec) (map[TopicPartition]int64, error) {
 	tps := partitions(work)
 	committed, err := r.Committed(ctx, tps)
 	if err != nil {
@@ -73,7 +73,7 @@ func lag(ctx context.Context, r runtime.Offsets, work []runtime.Work) (map[Topic
 	return behind, nil
 }
 
-func partitions(work []runtime.Work) []TopicPartition {
+func partitions(work []runtime.TaskSpec) []TopicPartition {
 	var tps []TopicPartition
 	for _, w := range work {
 		tps = append(tps, w.Partitions...)

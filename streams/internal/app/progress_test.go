@@ -52,7 +52,7 @@ func (o *offsets) Readable(ctx context.Context, tps []TopicPartition) (map[Topic
 
 func TestDrainedAndLag(t *testing.T) {
 	in, in2 := TopicPartition{Topic: "in"}, TopicPartition{Topic: "in2"}
-	work := []runtime.Work{{Partitions: []TopicPartition{in, in2}}}
+	work := []runtime.TaskSpec{{Partitions: []TopicPartition{in, in2}}}
 	type at = map[TopicPartition]int64
 	for name, tc := range map[string]struct {
 		o       offsets

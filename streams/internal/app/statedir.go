@@ -115,7 +115,7 @@ func (h *stateDir) Open(id processor.TaskID) (statestore.DB, error) {
 	}
 	if h.writeBufferPool != nil {
 		if pool := h.writeBufferPool(id); pool != nil {
-			db = pool.Gather(db)
+			db = pool.Wrap(db)
 		}
 	}
 	return trackedDB{db, h, id}, nil

@@ -26,17 +26,17 @@ import (
 // Options configures a worker's client. All fields except Instance are required.
 type Options struct {
 	kafka.Cluster
-	Group          string
-	Instance       string // group.instance.id for static membership; may be empty
-	Process        string // process ID, shared by the workers of one state directory
-	Layout         *runtime.Layout
-	Version        string   // of the topology, for [Uses]
-	Topics         []string // initial subscription
-	Noticed        func()   // called from any goroutine when a topic may have been created, grown or deleted; must not block
-	Assign         assign.Options
-	Changelogs     []string // topics whose acknowledged offsets are tracked
-	ResetToEnd     bool     // after data loss on the broker, resume near the last record instead of at the start
-	SessionTimeout time.Duration
+	Group           string
+	Instance        string // group.instance.id for static membership; may be empty
+	Process         string // process ID, shared by the workers of one state directory
+	Layout          *runtime.Layout
+	Version         string   // of the topology, for [Uses]
+	Topics          []string // initial subscription
+	OnTopicsChanged func()   // called from any goroutine when a topic may have been created, grown or deleted; must not block
+	Assign          assign.Options
+	Changelogs      []string // topics whose acknowledged offsets are tracked
+	ResetToEnd      bool     // after data loss on the broker, resume near the last record instead of at the start
+	SessionTimeout  time.Duration
 
 	TransactionalID    string // stable across restarts; empty for at-least-once
 	TransactionTimeout time.Duration
@@ -107,7 +107,7 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 	b := &balancer{
 		version: o.Version,
 		layout:  o.Layout, process: o.Process, started: time.Now().UnixMilli(), options: o.Assign, worker: r,
-		ends: w.ends, unread: w.unread, topicsChanged: o.Noticed, rejoin: w.rejoin, log: o.Logger,
+		ends: w.ends, unread: w.unread, topicsChanged: o.OnTopicsChanged, rejoin: w.rejoin, log: o.Logger,
 	}
 	w.member.stale = b.stale.Load
 	opts := []kgo.Opt{

@@ -420,7 +420,7 @@ func options(t *testing.T) Options {
 	t.Helper()
 	return Options{
 		Cluster: kafka.Cluster{Brokers: []string{"127.0.0.1:1"}, ClientID: "c", Logger: slog.New(slog.DiscardHandler)}, Group: "g", Instance: "i", Process: "p", Layout: layout(t), Topics: []string{"a", "b"},
-		Noticed: func() {}, Changelogs: []string{"log"}, ResetToEnd: true, SessionTimeout: 45e9,
+		OnTopicsChanged: func() {}, Changelogs: []string{"log"}, ResetToEnd: true, SessionTimeout: 45e9,
 	}
 }
 

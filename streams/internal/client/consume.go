@@ -151,7 +151,7 @@ func (w *Worker) check(fetches kgo.Fetches) error {
 		case kafka.PollDataLoss:
 			w.log.Warn("records were lost on the broker before they were read", slog.Any("error", e.Err))
 		case kafka.PollUnknownTopic:
-			w.o.Noticed() // the app checks whether the topic was deleted or the metadata is stale
+			w.o.OnTopicsChanged() // the app checks whether the topic was deleted or the metadata is stale
 		default:
 			err := classify(e.Err)
 			if !errors.Is(err, runtime.ErrRetry) {

@@ -126,7 +126,7 @@ func (w *Worker) commitWithRetry(ctx context.Context, offsets []runtime.Offset, 
 		if err == nil {
 			err = f()
 		} else {
-			w.o.Noticed()
+			w.o.OnTopicsChanged()
 		}
 		if err == nil || attempt == maxCommitAttempts || !kafka.IsRetriable(err) {
 			return classifyLookup(err) // the coordinator may not know a new partition yet, or a pattern's topic was deleted

@@ -50,7 +50,7 @@ func BenchmarkWorker(b *testing.B) {
 		l.messages = append(l.messages, Message{Topic: "in", Key: []byte(strconv.Itoa(i % 100))})
 	}
 	err := NewWorker(WorkerOptions{
-		ApplicationID: "app", Program: prog, Databases: &databases{}, Holdings: NewHoldings(),
+		ApplicationID: "app", Program: prog, Databases: &databases{}, OffsetSums: NewOffsetSums(),
 		Setup:          &Setup{Layout: NewLayout("app", prog.Topology), Topics: []string{"in", "in2"}},
 		CommitInterval: 100 * time.Millisecond, CacheBytes: 10 << 20, RestoreBytes: 1 << 20, Buffered: 10_000, PollRecords: 8192,
 		StopTimeout: 30 * time.Second, OnChange: func() {}, Logger: slog.New(slog.DiscardHandler),

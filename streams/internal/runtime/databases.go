@@ -32,7 +32,7 @@ func (w *Worker) openTask(s *slot, b bounds) error {
 		if err := w.o.Databases.Wipe(s.id); err != nil {
 			return fmt.Errorf("wipe: %w", err)
 		}
-		w.o.Holdings.Set(s.id, 0)
+		w.o.OffsetSums.Set(s.id, 0)
 	}
 }
 
@@ -72,7 +72,7 @@ func (w *Worker) tryOpen(s *slot, b bounds) error {
 		ApplicationID: w.o.ApplicationID, Sources: topics, Disk: s.disk, Memory: s.memory,
 		TopicIDs: w.o.Setup.TopicIDs, Globals: w.o.Globals, Collector: w.kafka, Now: time.Now, Logger: w.log,
 		ChangelogConfig: w.o.Setup.changelogConfig,
-		ErrorPolicy:     w.o.ErrorPolicy, Trials: s.history, Counters: w.o.Counters, EmitInterval: emitInterval, Batch: &w.batch, Wait: true,
+		ErrorPolicy:     w.o.ErrorPolicy, History: s.history, Counters: w.o.Counters, EmitInterval: emitInterval, Batch: &w.batch, Wait: true,
 	})
 	return err
 }

@@ -18,7 +18,7 @@ type Layout struct {
 }
 
 // TaskSpec is a task and its source partitions.
-type Work struct {
+type TaskSpec struct {
 	ID         TaskID
 	Partitions []TP
 }
@@ -130,8 +130,8 @@ func (l *Layout) Changelogs(id TaskID) []TP {
 }
 
 // Tasks returns all tasks, sorted, given the partition counts of the source topics.
-func (l *Layout) Tasks(partitions map[string]int32) []Work {
-	byID := map[TaskID]*Work{}
+func (l *Layout) Tasks(partitions map[string]int32) []TaskSpec {
+	byID := map[TaskID]*TaskSpec{}
 	for _, topic := range slices.Sorted(maps.Keys(partitions)) {
 		for p := range partitions[topic] {
 			tp := TP{Topic: topic, Partition: p}
@@ -141,17 +141,17 @@ func (l *Layout) Tasks(partitions map[string]int32) []Work {
 			}
 			w := byID[id]
 			if w == nil {
-				w = &Work{ID: id}
+				w = &TaskSpec{ID: id}
 				byID[id] = w
 			}
 			w.Partitions = append(w.Partitions, tp)
 		}
 	}
-	all := make([]Work, 0, len(byID))
+	all := make([]TaskSpec, 0, len(byID))
 	for _, w := range byID {
 		all = append(all, *w)
 	}
-	slices.SortFunc(all, func(a, b Work) int { return compareTasks(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b TaskSpec) int { return compareTasks(a.ID, b.ID) })
 	return all
 }
 

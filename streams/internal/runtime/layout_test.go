@@ -13,7 +13,7 @@ func taskID(sub int, partition int32) TaskID { return TaskID{Subtopology: sub, P
 func TestLayoutKeepsCopartitionedPartitionsTogether(t *testing.T) {
 	l := NewLayout("app", tasktest.NewCounter(t).Topology)
 	got := l.Tasks(map[string]int32{"in": 2, "in2": 3})
-	want := []Work{
+	want := []TaskSpec{
 		{taskID(0, 0), []TP{{Topic: "in", Partition: 0}, {Topic: "in2", Partition: 0}}},
 		{taskID(0, 1), []TP{{Topic: "in", Partition: 1}, {Topic: "in2", Partition: 1}}},
 		{taskID(0, 2), []TP{{Topic: "in2", Partition: 2}}},

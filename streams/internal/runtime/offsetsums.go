@@ -11,16 +11,16 @@ import (
 
 // OffsetSums tracks how current each task's state is in one state directory: the sum of its changelog positions, or
 // assign.Latest if the task is running. It is safe for concurrent use.
-type Holdings struct {
+type OffsetSums struct {
 	mu sync.Mutex
 	at map[TaskID]int64
 }
 
 // NewOffsetSums returns an empty OffsetSums.
-func NewHoldings() *Holdings { return &Holdings{at: map[TaskID]int64{}} }
+func NewOffsetSums() *OffsetSums { return &OffsetSums{at: map[TaskID]int64{}} }
 
 // Set sets a task's offset sum. 0 means that it has no state.
-func (h *Holdings) Set(id TaskID, at int64) {
+func (h *OffsetSums) Set(id TaskID, at int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.at[id] = at
@@ -30,14 +30,14 @@ func (h *Holdings) Set(id TaskID, at int64) {
 }
 
 // State returns a copy of all offset sums.
-func (h *Holdings) State() map[TaskID]int64 {
+func (h *OffsetSums) State() map[TaskID]int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return maps.Clone(h.at)
 }
 
 // SetFromPositions sets a task's offset sum from its database's positions. Only positions in its current changelogs count.
-func (h *Holdings) Note(id TaskID, positions task.Positions, setup *Setup) {
+func (h *OffsetSums) SetFromPositions(id TaskID, positions task.Positions, setup *Setup) {
 	at := int64(0)
 	for _, tp := range setup.Layout.Changelogs(id) {
 		at += positions[task.PositionKey(tp.Topic, setup.TopicIDs)]

@@ -117,7 +117,7 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 		return fmt.Errorf("open task %s: %w", s.id, err)
 	}
 	s.openAttempts = 0
-	w.o.Holdings.Set(s.id, s.task.OffsetSum(false))
+	w.o.OffsetSums.Set(s.id, s.task.OffsetSum(false))
 	if s.standby {
 		return w.startStandby(s, b)
 	}

@@ -29,7 +29,7 @@ func newPatternCounter(t *testing.T) *tasktest.Counter {
 func TestLayoutOfPatterns(t *testing.T) {
 	l := NewLayout("app", newPatternCounter(t).Topology)
 	got := l.Tasks(map[string]int32{"other": 1, "in2": 2, "in": 1, "foreign": 3})
-	want := []Work{
+	want := []TaskSpec{
 		{taskID(0, 0), []TP{{Topic: "in", Partition: 0}, {Topic: "in2", Partition: 0}}},
 		{taskID(0, 1), []TP{{Topic: "in2", Partition: 1}}},
 		{taskID(1, 0), []TP{{Topic: "other", Partition: 0}}},
@@ -51,7 +51,7 @@ func TestPrepareFindsWhatPatternsMatch(t *testing.T) {
 	prepared := func(s *Setup, err error, tasks int, topics ...string) {
 		t.Helper()
 		must(t, err)
-		if len(s.Work) != tasks || !slices.Equal(s.Topics, topics) || !slices.Equal(s.Changelogs, []string{changelogTopic}) {
+		if len(s.Tasks) != tasks || !slices.Equal(s.Topics, topics) || !slices.Equal(s.Changelogs, []string{changelogTopic}) {
 			t.Fatalf("setup %+v", s)
 		}
 	}

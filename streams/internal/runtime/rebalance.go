@@ -98,7 +98,7 @@ func (w *Worker) Lost(ctx context.Context, tps []TP) {
 
 // add adds an active or standby task to the worker.
 func (w *Worker) add(s *slot) {
-	s.history = task.Trials{}
+	s.history = task.FailureHistory{}
 	w.slots[s.id] = s
 	w.order = append(w.order, s)
 	slices.SortFunc(w.order, func(a, b *slot) int { return compareTasks(a.id, b.id) })

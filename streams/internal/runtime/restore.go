@@ -236,7 +236,7 @@ func (w *Worker) applyRestored(s *slot, f *Fetched) error {
 	s.restored += int64(len(f.Messages))
 	r.records += int64(len(f.Messages))
 	r.next = max(r.next, f.Next)
-	w.o.Holdings.Set(s.id, s.task.OffsetSum(false))
+	w.o.OffsetSums.Set(s.id, s.task.OffsetSum(false))
 	w.notifyRestore(RestoreBatch, s, f.TP, r, int64(len(f.Messages)))
 	if r.next < r.end {
 		w.logProgress(s, f.Topic, r)

@@ -31,7 +31,7 @@ type SetupOptions struct {
 type Setup struct {
 	Layout       *Layout
 	Topics       []string // source topics, sorted
-	Work         []Work
+	Tasks        []TaskSpec
 	Changelogs   []string          // topics
 	Repartitions []string          // topics
 	Globals      []TP              // global table partitions, which every instance reads
@@ -124,7 +124,7 @@ func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 		}
 	}
 	s.Topics, s.Partitions = slices.Sorted(maps.Keys(counts)), counts
-	s.Work, s.changelogConfig = s.Layout.Tasks(counts), o.Changelog
+	s.Tasks, s.changelogConfig = s.Layout.Tasks(counts), o.Changelog
 	if err := ensureDeadLetterTopic(ctx, admin, counts, o); err != nil {
 		return nil, err
 	}

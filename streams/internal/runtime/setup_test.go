@@ -83,7 +83,7 @@ func TestPrepare(t *testing.T) {
 		if topic.Partitions != 3 || a.rf != 2 || topic.Config["retention.ms"] != "-1" || topic.Config["cleanup.policy"] != "compact" {
 			t.Errorf("created %+v with %d replicas", topic, a.rf)
 		}
-		if len(s.Work) != 3 || !slices.Equal(s.Changelogs, []string{changelogTopic}) || s.TopicIDs[changelogTopic] != "id-"+changelogTopic {
+		if len(s.Tasks) != 3 || !slices.Equal(s.Changelogs, []string{changelogTopic}) || s.TopicIDs[changelogTopic] != "id-"+changelogTopic {
 			t.Errorf("setup %+v", s)
 		}
 		topic.Partitions = 4

@@ -42,7 +42,7 @@ func newSimulation(t *testing.T, p task.Program, v *txnCluster, tps ...TP) *Simu
 	t.Helper()
 	sim := &Simulation{t: t, cluster: v, disk: &faultyDatabases{faults: v.faults}}
 	sim.o = WorkerOptions{
-		ApplicationID: "app", Program: p, Databases: sim.disk, Holdings: NewHoldings(), Setup: &Setup{Layout: NewLayout("app", p.Graph()), Topics: []string{"in"}},
+		ApplicationID: "app", Program: p, Databases: sim.disk, OffsetSums: NewOffsetSums(), Setup: &Setup{Layout: NewLayout("app", p.Graph()), Topics: []string{"in"}},
 		CommitInterval: 100 * time.Millisecond, CacheBytes: 1 << 20, RestoreBytes: 1 << 20, Buffered: 10, PollRecords: 7,
 		StopTimeout: 5 * time.Second, OnChange: func() {}, Logger: slog.New(slog.DiscardHandler),
 	}

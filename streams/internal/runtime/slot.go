@@ -60,7 +60,7 @@ type slot struct {
 	starts   map[TP]Offset // offsets at which its partitions resume
 	restores map[TP]*restore
 	restored int64 // records
-	history  task.Trials
+	history  task.FailureHistory
 	paused   map[TP]bool
 	stalls   map[TP]*stall
 }
@@ -88,7 +88,7 @@ func (w *Worker) launch(s *slot) error {
 	w.kafka.Resume(s.tps)
 	w.kafka.Seek(to) // last, because it restarts an in-flight fetch that lacks these partitions
 	s.state = running
-	w.o.Holdings.Set(s.id, assign.Latest)
+	w.o.OffsetSums.Set(s.id, assign.Latest)
 	w.log.Info("task is running", slog.String("task", s.id.String()))
 	w.o.OnChange()
 	return nil
@@ -112,7 +112,7 @@ func (w *Worker) closeSlot(s *slot) error {
 	case opening, running:
 	}
 	if s.task != nil {
-		w.o.Holdings.Set(s.id, s.task.OffsetSum(true))
+		w.o.OffsetSums.Set(s.id, s.task.OffsetSum(true))
 		errs = append(errs, s.task.Close())
 	}
 	for _, db := range []statestore.DB{s.disk, s.memory} {

@@ -118,7 +118,7 @@ func (w *Worker) LocalState() (state map[TaskID]int64, following []TaskID) {
 	w.assignment.mu.Lock()
 	following = slices.SortedFunc(maps.Keys(w.assignment.standbys), compareTasks)
 	w.assignment.mu.Unlock()
-	return w.o.Holdings.State(), following
+	return w.o.OffsetSums.State(), following
 }
 
 // applyAssignment starts and stops standbys to match the assignment. A standby for a task that will become active here
@@ -219,7 +219,7 @@ func (w *Worker) updateStandby(s *slot, f *Fetched) error {
 		return err
 	}
 	r.records += int64(len(f.Messages))
-	w.o.Holdings.Set(s.id, s.task.OffsetSum(false))
+	w.o.OffsetSums.Set(s.id, s.task.OffsetSum(false))
 	w.notifyStandby(StandbyBatch, 0, s, f.TP, int64(len(f.Messages)))
 	w.logProgress(s, f.Topic, r)
 	return nil

@@ -334,9 +334,9 @@ func TestStandbyEvents(t *testing.T) {
 func TestOffsetSumsAreReadFromTheDatabases(t *testing.T) {
 	prog := tasktest.NewCounter(t)
 	setup := &Setup{Layout: NewLayout("app", prog.Topology), TopicIDs: map[string]string{changelogTopic: "id"}}
-	h := NewHoldings()
+	h := NewOffsetSums()
 	for id, key := range map[TaskID]string{{}: changelogTopic + "@id", {Partition: 1}: changelogTopic, {Subtopology: 8}: changelogTopic + "@id"} {
-		h.Note(id, map[string]int64{key: 42}, setup)
+		h.SetFromPositions(id, map[string]int64{key: 42}, setup)
 	}
 	if diff := cmp.Diff(map[TaskID]int64{{}: 42}, h.State()); diff != "" {
 		t.Error(diff)

@@ -34,7 +34,7 @@ type WorkerOptions struct {
 	Program       task.Program
 	Setup         *Setup
 	Databases     Databases
-	Holdings      *Holdings          // shared by the process
+	OffsetSums    *OffsetSums        // shared by the process
 	Globals       *task.GlobalTables // nil if the topology has none
 	Dial          func(ctx context.Context, r Rebalancer, topics []string) (Log, error)
 	BeforeOpen    func(ctx context.Context) error                 // called before active tasks open; an error keeps them closed; may be nil

@@ -39,7 +39,7 @@ func inBubble(t *testing.T, test func(b *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &fixture{t: t, cluster: newCluster(), disk: &databases{}, prog: tasktest.NewCounter(t)}
 		b.o = WorkerOptions{
-			ApplicationID: "app", Program: b.prog, Databases: b.disk, Holdings: NewHoldings(),
+			ApplicationID: "app", Program: b.prog, Databases: b.disk, OffsetSums: NewOffsetSums(),
 			Setup:          &Setup{Layout: NewLayout("app", b.prog.Topology), Topics: []string{"in", "in2"}, Repartitions: []string{"in2"}},
 			CommitInterval: time.Second, CacheBytes: 1 << 20, RestoreBytes: 1 << 20, Buffered: 10, PollRecords: 100,
 			StopTimeout: 5 * time.Second, OnChange: func() {}, Logger: slog.New(slog.DiscardHandler),

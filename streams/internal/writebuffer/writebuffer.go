@@ -36,7 +36,7 @@ func (p *Pool) over(bytes, changes int64) bool {
 func NewPool(limit int) *Pool { return &Pool{limit: int64(limit)} }
 
 // Wrap returns a database that buffers writes to another. Closing it closes the underlying database.
-func (p *Pool) Gather(to statestore.DB) statestore.DB {
+func (p *Pool) Wrap(to statestore.DB) statestore.DB {
 	p.open.Add(1)
 	return &db{DB: to, pool: p, positions: map[string]int64{}}
 }

@@ -31,7 +31,7 @@ func (e engine) Open(dir string) (statestore.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.pool.Gather(db), nil
+	return e.pool.Wrap(db), nil
 }
 
 // A buffered database passes the engine test suite, with a large buffer and with a small one.
@@ -81,7 +81,7 @@ func pool(t *testing.T, limit, databases int) (*Pool, []*countingDB, []statestor
 		m, err := statestore.Memory().Open("")
 		must(t, err)
 		c := &countingDB{DB: m}
-		inner, outer = append(inner, c), append(outer, p.Gather(c))
+		inner, outer = append(inner, c), append(outer, p.Wrap(c))
 	}
 	return p, inner, outer
 }

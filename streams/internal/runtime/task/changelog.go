@@ -54,7 +54,7 @@ func newChangelog(t *Task, s *storeState) *changelog {
 		if c.maxSize, c.strict = t.sync.Limits(s.topic); c.strict {
 			c.maxSize, c.earliest = 0, math.MaxInt64
 		}
-		c.hasFailedRows = t.o.Trials[namedKey(s.topic)] != nil
+		c.hasFailedRows = t.o.History[namedKey(s.topic)] != nil
 	}
 	return c
 }
@@ -81,7 +81,7 @@ func (c *changelog) withinLimits(size int, timestamp int64) bool {
 // Check sends a change synchronously, unless it is expected to be accepted.
 func (c *changelog) Check(key, value []byte, timestamp int64) error {
 	size := len(key) + len(value)
-	if c.withinLimits(size, timestamp) && c.t.o.Trials[c.rowKey(key)] == nil {
+	if c.withinLimits(size, timestamp) && c.t.o.History[c.rowKey(key)] == nil {
 		return nil
 	}
 	err := c.send(c.sync.SendSync, key, value, timestamp)
@@ -114,7 +114,7 @@ func (c *changelog) Log(_ string, key, value []byte, timestamp int64) error {
 		return c.t.fail(fmt.Errorf("send to %s: %w", c.s.topic, err))
 	}
 	err = c.explain(key, len(key)+len(value), timestamp, err)
-	if c.sync == nil || c.hasFailedRows && c.t.o.Trials[c.rowKey(key)] != nil {
+	if c.sync == nil || c.hasFailedRows && c.t.o.History[c.rowKey(key)] != nil {
 		return c.t.fail(err)
 	}
 	c.t.retryStateFor(namedKey(c.s.topic))

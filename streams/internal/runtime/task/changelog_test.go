@@ -44,8 +44,8 @@ func TestRowThatAFlushCannotLogIsCheckedAfterARewind(t *testing.T) {
 		t.Errorf("handler called for %v, sent %v", handled, out.sent)
 	}
 	must(t, r.Applied(nil))
-	if len(r.o.Trials) != 0 {
-		t.Errorf("%d retry states are left", len(r.o.Trials))
+	if len(r.o.History) != 0 {
+		t.Errorf("%d retry states are left", len(r.o.History))
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // Cleaner removes stores from a database that no longer holds them after a topology change.
-type Tidy struct {
+type Cleaner struct {
 	ApplicationID string
 	Topology      *graph.Topology
 	Now           time.Time // used as a unique token for moves
@@ -25,7 +25,7 @@ type Tidy struct {
 // Run cleans the database of a sub-topology, or an unused database if subtopology is -1. It deletes rows that can be
 // restored from a changelog. Other rows move to the task that now owns their store, or stay. It returns the number of
 // remaining stores, and how many of those have unlogged rows.
-func (t *Tidy) Run(db statestore.DB, subtopology int) (left, unlogged int, err error) {
+func (t *Cleaner) Run(db statestore.DB, subtopology int) (left, unlogged int, err error) {
 	p, err := ReadPositions(db)
 	if err != nil {
 		return 0, 0, err
@@ -52,7 +52,7 @@ func (t *Tidy) Run(db statestore.DB, subtopology int) (left, unlogged int, err e
 	return left, unlogged, nil
 }
 
-func (t *Tidy) cleanStore(db statestore.DB, p Positions, here int, name string) (stays bool, err error) {
+func (t *Cleaner) cleanStore(db statestore.DB, p Positions, here int, name string) (stays bool, err error) {
 	owner, logged := t.owner(name)
 	store := slog.String("store", name)
 	switch {
@@ -79,7 +79,7 @@ func (t *Tidy) cleanStore(db statestore.DB, p Positions, here int, name string) 
 }
 
 // owner returns the sub-topology that keeps a store on disk, or -1.
-func (t *Tidy) owner(name string) (subtopology int, logged bool) {
+func (t *Cleaner) owner(name string) (subtopology int, logged bool) {
 	for i := range t.Topology.Subtopologies {
 		if s, ok := t.Topology.Subtopologies[i].Store(name); ok && s.Persistent {
 			return i, s.Logged
@@ -90,7 +90,7 @@ func (t *Tidy) owner(name string) (subtopology int, logged bool) {
 
 // move copies a store with its positions, and reports whether the target database now has these rows. If the target
 // already has the store, that is a different copy, unless an earlier move was interrupted just before it finished.
-func (t *Tidy) move(to, from statestore.DB, p Positions, name string) (moved bool, err error) {
+func (t *Cleaner) move(to, from statestore.DB, p Positions, name string) (moved bool, err error) {
 	names, err := storedb.Stores(to)
 	if err != nil {
 		return false, err

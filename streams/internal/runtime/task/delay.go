@@ -53,7 +53,7 @@ func (t *Task) sendDelayed(m *processor.Message, rs *retryState) error {
 
 // origin returns where a message was first read, before any redelivery.
 func (t *Task) origin(m *processor.Message) dlqheaders.Origin {
-	if rs := t.o.Trials[messageKey(m)]; rs != nil && rs.previous != nil {
+	if rs := t.o.History[messageKey(m)]; rs != nil && rs.previous != nil {
 		return rs.previous.Origin
 	}
 	return dlqheaders.Origin{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, Timestamp: t.originalTimestamp(m)}
@@ -82,12 +82,12 @@ func (t *Task) unwrapRetry(m *processor.Message) {
 	if l.Origin.Timestamp >= 0 {
 		m.Timestamp = l.Origin.Timestamp
 	}
-	if t.o.Trials[messageKey(m)] == nil {
+	if t.o.History[messageKey(m)] == nil {
 		rs := &retryState{failures: int(max(l.Attempts, 0)), first: t.Now(), previous: &l}
 		if l.FirstFailedAt > 0 {
 			rs.first = time.UnixMilli(l.FirstFailedAt)
 		}
-		t.o.Trials[messageKey(m)] = rs
+		t.o.History[messageKey(m)] = rs
 	}
 }
 

@@ -83,8 +83,8 @@ func TestDelayedRecordsAreRedelivered(t *testing.T) {
 	}
 	must(t, r.Flush())
 	must(t, r.Applied(nil))
-	if _, waits := r.RetryAt(); waits || len(r.o.Trials) != 0 {
-		t.Errorf("%d retry states are left", len(r.o.Trials))
+	if _, waits := r.RetryAt(); waits || len(r.o.History) != 0 {
+		t.Errorf("%d retry states are left", len(r.o.History))
 	}
 }
 

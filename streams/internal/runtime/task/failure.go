@@ -265,11 +265,11 @@ func (t *Task) continuePast(f *failure, decision Decision) error {
 
 // applySkip removes the head of a queue without processing it, if that was decided before the task rewound.
 func (t *Task) applySkip(q *queue) (bool, error) {
-	if len(t.o.Trials) == 0 {
+	if len(t.o.History) == 0 {
 		return false, nil
 	}
 	m := q.first()
-	rs := t.o.Trials[messageKey(m)]
+	rs := t.o.History[messageKey(m)]
 	if rs == nil || rs.skip == nil {
 		return false, nil
 	}

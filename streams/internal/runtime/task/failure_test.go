@@ -52,7 +52,7 @@ func newFailureFixture(t *testing.T, decide ErrorHandler) (*fixture, *refusingCo
 	out := &refusingCollector{refuse: func(o *processor.Outgoing) bool { return string(o.Value) == "huge" }}
 	r := newFixture(t, func(r *fixture) {
 		r.o.Collector = out
-		r.o.Trials = Trials{}
+		r.o.History = FailureHistory{}
 		r.o.ErrorPolicy = ErrorPolicy{OnError: decide, Retries: 3, Backoff: 100 * time.Millisecond, DeadLetters: "dlq.app"}
 		r.prog.Hook = func(h processor.Host, m *processor.Message) error {
 			switch string(m.Value) {

@@ -11,7 +11,7 @@ import (
 
 // FailureHistory holds a task's failures that no commit covers yet. It survives a rewind to the last commit, so that
 // attempts keep counting and the error handler is not called twice for the same failure.
-type Trials map[failureKey]*retryState
+type FailureHistory map[failureKey]*retryState
 
 // failureKey identifies what failed: a message by its partition and offset, anything else by a name.
 type failureKey struct {
@@ -60,10 +60,10 @@ const maxFailures = 4096
 
 // retryStateFor returns the retry state of a key, creating it if necessary.
 func (t *Task) retryStateFor(at failureKey) *retryState {
-	rs := t.o.Trials[at]
+	rs := t.o.History[at]
 	if rs == nil {
 		rs = &retryState{first: t.Now()}
-		t.o.Trials[at] = rs
+		t.o.History[at] = rs
 	}
 	if at.Topic == "" {
 		rs.covered = map[TP]int64{}
@@ -97,10 +97,10 @@ func (rs *retryState) previousDecision(t *Task, cause *processor.Error) (Decisio
 func (t *Task) markDone(m *processor.Message) {
 	t.last.Topic, t.last.offset = m.Topic, m.Offset
 	t.done.Add(1)
-	if len(t.o.Trials) == 0 {
+	if len(t.o.History) == 0 {
 		return
 	}
-	if rs := t.o.Trials[messageKey(m)]; rs != nil && (rs.commitFirst || rs.skip != nil) {
+	if rs := t.o.History[messageKey(m)]; rs != nil && (rs.commitFirst || rs.skip != nil) {
 		t.commitRequested = true
 	}
 }
@@ -113,7 +113,7 @@ func (t *Task) recordCommit() {
 		q := t.queue(tp)
 		return q != nil && q.committed < offset
 	}
-	maps.DeleteFunc(t.o.Trials, func(at failureKey, rs *retryState) bool {
+	maps.DeleteFunc(t.o.History, func(at failureKey, rs *retryState) bool {
 		for tp, offset := range rs.covered {
 			if behind(tp, offset) {
 				return false
@@ -124,7 +124,7 @@ func (t *Task) recordCommit() {
 }
 
 // due returns the time of the latest scheduled retry.
-func (h Trials) due() (at time.Time) {
+func (h FailureHistory) due() (at time.Time) {
 	for _, rs := range h {
 		if rs.due.After(at) {
 			at = rs.due
@@ -144,9 +144,9 @@ func (t *Task) RetryAt() (time.Time, bool) {
 
 // needsCommitBefore reports whether the task must commit before it retries m.
 func (t *Task) needsCommitBefore(m *processor.Message) bool {
-	if len(t.o.Trials) == 0 || !t.NeedsCommit() {
+	if len(t.o.History) == 0 || !t.NeedsCommit() {
 		return false
 	}
-	rs := t.o.Trials[messageKey(m)]
+	rs := t.o.History[messageKey(m)]
 	return rs != nil && rs.commitFirst
 }

@@ -105,7 +105,7 @@ func TestNewLayoutDoesNotDeleteRowsThatAreNotLoggedYet(t *testing.T) {
 func TestUnusedRowsStayUnlessAChangelogHasThem(t *testing.T) {
 	t.Parallel()
 	db := storedDB(t, Positions{"app-l-changelog@1": 5, unloggedKey + "u": 1}, "l", "u")
-	cleaner := Tidy{ApplicationID: "app", Topology: graph.NewBuilder().Build(), Log: slog.New(slog.DiscardHandler)}
+	cleaner := Cleaner{ApplicationID: "app", Topology: graph.NewBuilder().Build(), Log: slog.New(slog.DiscardHandler)}
 	for year := range 2 {
 		cleaner.Now = time.Unix(1, 0).AddDate(year, 0, 0)
 		if left, unlogged, err := cleaner.Run(db, 0); err != nil || left != 1 || unlogged != 1 {
@@ -116,7 +116,7 @@ func TestUnusedRowsStayUnlessAChangelogHasThem(t *testing.T) {
 
 func TestMoveDistinguishesItsOwnCopy(t *testing.T) {
 	t.Parallel()
-	cleaner, from, to := Tidy{Now: time.Unix(1, 0), Log: slog.New(slog.DiscardHandler)}, storedDB(t, nil, "u"), memory(t)
+	cleaner, from, to := Cleaner{Now: time.Unix(1, 0), Log: slog.New(slog.DiscardHandler)}, storedDB(t, nil, "u"), memory(t)
 	for i, to := range []statestore.DB{to, to, storedDB(t, nil, "u")} { // the second time after a crash
 		p, err := ReadPositions(from)
 		must(t, err)

@@ -28,7 +28,7 @@ type Options struct {
 	Now           func() time.Time // wall clock; nil is fixed at the Unix epoch
 	Logger        *slog.Logger     // nil discards
 	ErrorPolicy                    // nil OnError fails
-	Trials        Trials           // carried over from before a rewind; may be nil
+	History       FailureHistory   // carried over from before a rewind; may be nil
 	Counters      Counters         // nil counts for the task alone
 	OnDrop        func(id processor.TaskID, reason string)
 	EmitInterval  time.Duration     // see [processor.Host]
@@ -95,8 +95,8 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 	if t.o.Now == nil {
 		t.o.Now = func() time.Time { return time.UnixMilli(0) }
 	}
-	if t.o.Trials == nil {
-		t.o.Trials = Trials{}
+	if t.o.History == nil {
+		t.o.History = FailureHistory{}
 	}
 	if t.o.Batch == nil {
 		t.o.Batch = new(statestore.Batch)
@@ -105,7 +105,7 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 		t.o.Logger = slog.New(slog.DiscardHandler)
 	}
 	t.log = t.o.Logger.With(slog.String("task", id.String()))
-	t.retryAt = t.o.Trials.due()
+	t.retryAt = t.o.History.due()
 	t.initCounters()
 	t.sync, _ = o.Collector.(SyncCollector)
 	topics := o.Sources
