@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -67,6 +68,7 @@ type App struct {
 	changed       chan struct{}  // capacity 1: a worker's status changed
 	topicsChanged chan struct{}  // capacity 1: the source topics may have changed
 	guard         *upgrade.Guard // set before the workers are created
+	started       atomic.Bool    // Run was called
 
 	transitionMu sync.Mutex // serializes state transitions and OnState calls
 	mu           sync.Mutex
@@ -109,10 +111,7 @@ func (a *App) Run(ctx context.Context) error {
 }
 
 func (a *App) begin() error {
-	a.mu.Lock()
-	fresh := a.state == Created
-	a.mu.Unlock()
-	if !fresh {
+	if a.started.Swap(true) {
 		return errors.New("the app has already been run: create a new one")
 	}
 	a.setState(Rebalancing)
