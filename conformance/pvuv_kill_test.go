@@ -99,7 +99,7 @@ func (p *pvuv) wait() string {
 	return p.out.String()
 }
 
-var readBack = regexp.MustCompile(`(\d+) records of state read back`)
+var readBack = regexp.MustCompile(`(\d+) state records restored`)
 
 // readBack returns how many records of changelogs the run read.
 func (p *pvuv) readBack() int {
@@ -237,7 +237,7 @@ func TestPageViewsOverKills(t *testing.T) {
 	if taken == 0 || served*share > taken {
 		t.Errorf("the broker served %d bytes of changelogs, and took %d", served, taken)
 	}
-	t.Logf("%d kills, %d records of state read back, %d counted before the kills; %d bytes of changelogs served, %d taken",
+	t.Logf("%d kills, %d state records restored, %d counted before the kills; %d bytes of changelogs served, %d taken",
 		2*kills, reread, state, served, taken)
 }
 

@@ -38,7 +38,7 @@ func example(t *testing.T, db *database) func(args ...string) (*exec.Cmd, *bytes
 func TestOutboxExample(t *testing.T) {
 	db := open(t)
 	cmd, said := example(t, db)("-orders", "20")
-	if err := cmd.Wait(); err != nil || !strings.HasSuffix(said.String(), "20 orders, 60 events, each heard once and in order\n") {
+	if err := cmd.Wait(); err != nil || !strings.HasSuffix(said.String(), "20 orders, 60 events, each processed once and in order\n") {
 		t.Fatalf("%v\n%s", err, said)
 	}
 	const left = "SELECT slot_name FROM pg_replication_slots WHERE slot_name = 'outbox_example' UNION ALL SELECT pubname FROM pg_publication UNION ALL SELECT nspname FROM pg_namespace WHERE nspname = 'outbox_example'"
@@ -88,7 +88,7 @@ func TestOutboxKilled(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(said.String()), "\n")
 	t.Logf("%d kills, %s", kills, lines[len(lines)-1])
 	var orders, events int
-	if _, err := fmt.Sscanf(lines[len(lines)-1], "%d orders, %d events, each heard once and in order", &orders, &events); err != nil || orders < 20 || events != 3*orders {
+	if _, err := fmt.Sscanf(lines[len(lines)-1], "%d orders, %d events, each processed once and in order", &orders, &events); err != nil || orders < 20 || events != 3*orders {
 		t.Errorf("%v: %s", err, lines[len(lines)-1])
 	}
 }

@@ -1,5 +1,6 @@
-// Command connector runs a connector of its own: it posts the records of a topic to an address,
-// such as connector 127.0.0.1:9092 orders http://127.0.0.1:8080/orders.
+// Command connector runs a custom sink connector that posts the records of a topic to a URL:
+//
+//	connector 127.0.0.1:9092 orders http://127.0.0.1:8080/orders
 package main
 
 import (
@@ -13,12 +14,12 @@ import (
 )
 
 // newWorker returns a worker with one connector. Instances share the partitions of the topic.
-func newWorker(brokers, topic, address string) (*connect.Worker, error) {
+func newWorker(brokers, topic, url string) (*connect.Worker, error) {
 	return connect.New(connect.Config{
 		Properties: map[string]string{"bootstrap.servers": brokers, "group.id": "webhook-worker", "listeners": ""},
 		Plugins:    []plugin.Connector{webhook()},
 		Connectors: map[string]map[string]string{"webhook": {
-			"connector.class": "com.example.Webhook", "topics": topic, "url": address,
+			"connector.class": "com.example.Webhook", "topics": topic, "url": url,
 			"value.converter":  "org.apache.kafka.connect.storage.StringConverter",
 			"errors.tolerance": "all", "errors.deadletterqueue.topic.name": topic + "-refused",
 		}},

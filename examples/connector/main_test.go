@@ -20,14 +20,14 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// address keeps what is posted to it, and refuses what begins with "bad".
-type address struct {
+// endpoint records the bodies posted to it and rejects those that start with "bad".
+type endpoint struct {
 	mu     sync.Mutex
 	bodies []string
 	got    chan string
 }
 
-func (a *address) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (a *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil || strings.HasPrefix(string(body), "bad") {
 		w.WriteHeader(http.StatusUnprocessableEntity)
@@ -42,7 +42,7 @@ func (a *address) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestWebhook(t *testing.T) {
-	var a address
+	var a endpoint
 	server := httptest.NewServer(&a)
 	defer server.Close()
 	body := func(offset int64) string { return fmt.Sprint("order ", offset) }
@@ -56,9 +56,9 @@ func TestWebhook(t *testing.T) {
 	})
 }
 
-// TestOnABroker posts a topic, and finds the record that the address refuses among the dead letters.
+// TestOnABroker runs the connector on a topic and checks that the rejected record becomes a dead letter.
 func TestOnABroker(t *testing.T) {
-	a := address{got: make(chan string, 100)}
+	a := endpoint{got: make(chan string, 100)}
 	server := httptest.NewServer(&a)
 	defer server.Close()
 	brokers := testcluster.Start(t)
@@ -80,11 +80,11 @@ func TestOnABroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-	ended := make(chan error, 1)
-	go func() { ended <- w.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- w.Run(ctx) }()
 	defer func() {
 		stop()
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	}()
@@ -92,8 +92,8 @@ func TestOnABroker(t *testing.T) {
 	if err := fetches.Err(); err != nil {
 		t.Fatal(err)
 	}
-	if letters := fetches.Records(); len(letters) != 1 || string(letters[0].Value) != "bad" {
-		t.Errorf("the dead letters are %v", letters)
+	if deadLetters := fetches.Records(); len(deadLetters) != 1 || string(deadLetters[0].Value) != "bad" {
+		t.Errorf("the dead letters are %v", deadLetters)
 	}
 	var got []string
 	for !slices.Contains(got, "two") {

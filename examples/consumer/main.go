@@ -1,4 +1,4 @@
-// Command consumer prints what comes to the topic greetings.
+// Command consumer prints the records of the topic greetings.
 package main
 
 import (
@@ -21,7 +21,7 @@ func main() {
 		Topics:  []string{"greetings"},
 	}, func(_ context.Context, r *consumer.Record, _ *consumer.Output) error {
 		if len(r.Value) == 0 {
-			return consumer.Dead(errors.New("a greeting without words"))
+			return consumer.Dead(errors.New("empty greeting"))
 		}
 		fmt.Printf("%s says %s\n", r.Key, r.Value)
 		return nil

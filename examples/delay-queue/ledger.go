@@ -14,23 +14,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// outcome is what became of an order, as the records tell.
+// outcome is the status of an order, derived from the records.
 type outcome struct {
 	order
-	Placed  bool  `json:"placed"`
-	Paid    bool  `json:"paid"`
-	Arrived int64 `json:"arrived"` // when its reminder came, in milliseconds since 1970; 0 for not at all
-	Times   int   `json:"-"`       // how often it came
+	Placed     bool  `json:"placed"`
+	Paid       bool  `json:"paid"`
+	Arrived    int64 `json:"arrived"` // when its reminder arrived, in Unix milliseconds; 0 if it has not
+	Deliveries int   `json:"-"`       // how many times the reminder arrived
 }
 
-// ledger reads all topics of the shop, and knows no more than their records say.
+// ledger consumes all of the shop's topics and tracks each order from those records alone.
 type ledger struct {
 	cl   *kgo.Client
 	done chan struct{}
 
 	mu      sync.Mutex
 	all     map[string]*outcome
-	changed chan struct{} // closed and replaced when something comes
+	changed chan struct{} // closed and replaced after each poll
 }
 
 func openLedger(ctx context.Context, brokers []string) (*ledger, error) {
@@ -48,7 +48,7 @@ func openLedger(ctx context.Context, brokers []string) (*ledger, error) {
 			}
 			now := time.Now().UnixMilli()
 			l.mu.Lock()
-			fetches.EachRecord(func(r *kgo.Record) { l.book(r, now) })
+			fetches.EachRecord(func(r *kgo.Record) { l.apply(r, now) })
 			close(l.changed)
 			l.changed = make(chan struct{})
 			l.mu.Unlock()
@@ -62,27 +62,27 @@ func (l *ledger) close() {
 	<-l.done
 }
 
-func (l *ledger) book(r *kgo.Record, now int64) {
+func (l *ledger) apply(r *kgo.Record, now int64) {
 	var o order
 	if json.Unmarshal(r.Value, &o) != nil {
 		return
 	}
-	one := l.all[o.ID]
-	if one == nil {
-		one = &outcome{order: o}
-		l.all[o.ID] = one
+	entry := l.all[o.ID]
+	if entry == nil {
+		entry = &outcome{order: o}
+		l.all[o.ID] = entry
 	}
 	switch r.Topic {
 	case placed:
-		one.Placed = true
+		entry.Placed = true
 	case paid:
-		one.Paid = true
+		entry.Paid = true
 	default:
-		one.Arrived, one.Times = now, one.Times+1
+		entry.Arrived, entry.Deliveries = now, entry.Deliveries+1
 	}
 }
 
-// counts are those of one run.
+// counts summarizes one run.
 type counts struct {
 	Scheduled int   `json:"scheduled"`
 	Fired     int   `json:"fired"`
@@ -91,35 +91,35 @@ type counts struct {
 	P50       int64 `json:"late_ms_p50"`
 	P99       int64 `json:"late_ms_p99"`
 
-	settled int // orders with an outcome; one with two has to show in the others
+	resolved int // orders with an outcome; an order with two counts once here, but in both Fired and Cancelled
 }
 
 func (c counts) writeJSON(w io.Writer) error { return json.NewEncoder(w).Encode(c) }
 
-// count counts the orders whose ids begin with a text.
+// count counts the orders whose IDs have the prefix run.
 func (l *ledger) count(run string) counts {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var c counts
 	var late []int64
-	for id, one := range l.all {
+	for id, entry := range l.all {
 		if !strings.HasPrefix(id, run) {
 			continue
 		}
-		if one.Placed {
+		if entry.Placed {
 			c.Scheduled++
 		}
-		if one.Paid {
+		if entry.Paid {
 			c.Cancelled++
 		}
-		if one.Placed && (one.Paid || one.Times > 0) {
-			c.settled++
+		if entry.Placed && (entry.Paid || entry.Deliveries > 0) {
+			c.resolved++
 		}
-		if one.Times > 0 {
-			c.Fired += one.Times
-			late = append(late, one.Arrived-one.Due)
+		if entry.Deliveries > 0 {
+			c.Fired += entry.Deliveries
+			late = append(late, entry.Arrived-entry.Due)
 		}
-		if one.Times > 0 && one.Arrived < one.Due {
+		if entry.Deliveries > 0 && entry.Arrived < entry.Due {
 			c.Early++
 		}
 	}
@@ -129,32 +129,32 @@ func (l *ledger) count(run string) counts {
 	return c
 }
 
-// patience is how long an outcome may take to come.
-const patience = 30 * time.Second
+// outcomeTimeout is how long to wait for the next outcome, or for a payment to go through.
+const outcomeTimeout = 30 * time.Second
 
-// settled waits until n orders were placed, and each of them was paid or its reminder came.
-func (l *ledger) settled(ctx context.Context, run string, n int) (counts, error) {
-	quiet := time.NewTimer(patience)
-	defer quiet.Stop()
+// awaitOutcomes waits until n orders are placed and each is either paid or has had its reminder delivered.
+func (l *ledger) awaitOutcomes(ctx context.Context, run string, n int) (counts, error) {
+	idle := time.NewTimer(outcomeTimeout)
+	defer idle.Stop()
 	last := counts{}
 	for {
 		l.mu.Lock()
 		changed := l.changed
 		l.mu.Unlock()
 		c := l.count(run)
-		if c.settled == n {
+		if c.resolved == n {
 			return c, nil
 		}
 		if c != last {
 			last = c
-			quiet.Reset(patience)
+			idle.Reset(outcomeTimeout)
 		}
 		select {
 		case <-ctx.Done():
 			return c, ctx.Err()
-		case <-quiet.C:
+		case <-idle.C:
 			if c.Scheduled == 0 {
-				return c, errors.New("no order has come")
+				return c, errors.New("no orders were received")
 			}
 			return c, nil
 		case <-changed:
@@ -162,13 +162,13 @@ func (l *ledger) settled(ctx context.Context, run string, n int) (counts, error)
 	}
 }
 
-// newest returns the orders that are shown: those that are due next, or were last.
+// newest returns the n orders with the latest due times.
 func (l *ledger) newest(n int) []outcome {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := make([]outcome, 0, len(l.all))
-	for _, one := range l.all {
-		all = append(all, *one)
+	for _, entry := range l.all {
+		all = append(all, *entry)
 	}
 	slices.SortFunc(all, func(a, b outcome) int { return cmp.Or(cmp.Compare(b.Due, a.Due), cmp.Compare(a.ID, b.ID)) })
 	return all[:min(n, len(all))]

@@ -1,6 +1,6 @@
-// Command delay-queue is a shop that cancels orders which are not paid in time. Each order puts a reminder into
-// the delay queue, a payment takes it out, and what arrives is due. A page shows when orders were due, and when
-// their reminders came.
+// Command delay-queue is a shop that cancels orders that are not paid in time. Each order schedules a reminder in
+// the delay queue, and a payment cancels it, so a delivered reminder means that the order is overdue. A web page
+// shows when each order was due and when its reminder arrived.
 package main
 
 import (
@@ -32,8 +32,8 @@ type options struct {
 	wait                time.Duration
 }
 
-// errUsage is a wrong command line. Its fault has been printed.
-var errUsage = errors.New("wrong flags")
+// errUsage reports an invalid command line. The details have already been printed.
+var errUsage = errors.New("invalid flags")
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -44,41 +44,41 @@ func main() {
 	case errors.Is(err, errUsage):
 		os.Exit(2)
 	default:
-		say(os.Stderr, "delay-queue: %v\n", err)
+		printf(os.Stderr, "delay-queue: %v\n", err)
 		os.Exit(1)
 	}
 }
 
-func say(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
+func printf(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
 
 func parseOptions(args []string, stderr io.Writer) (options, error) {
 	var o options
 	f := flag.NewFlagSet("delay-queue", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.StringVar(&o.brokers, "brokers", "", "host:port,... of any Kafka; without it a broker runs inside")
-	f.StringVar(&o.data, "data", "", "folder for the data, so that orders wait on in the next run; without it nothing is kept")
-	f.StringVar(&o.http, "http", "127.0.0.1:0", "address of the page, or off")
-	f.BoolVar(&o.once, "once", false, "place some orders, wait for the outcome of each, and end")
+	f.StringVar(&o.brokers, "brokers", "", "Kafka brokers as host:port,... (default: an embedded broker)")
+	f.StringVar(&o.data, "data", "", "data directory, which keeps pending orders for the next run (default: a temporary one)")
+	f.StringVar(&o.http, "http", "127.0.0.1:0", "listen address of the web page, or off")
+	f.BoolVar(&o.once, "once", false, "place some orders, wait for the outcome of each, and exit")
 	f.BoolVar(&o.json, "json", false, "print the counts as JSON")
 	f.IntVar(&o.orders, "orders", 1000, "how many orders -once places")
-	f.DurationVar(&o.wait, "wait", 0, "how long an order may stay unpaid, about; without it 3s with -once and 20s otherwise")
+	f.DurationVar(&o.wait, "wait", 0, "roughly how long an order may stay unpaid (default: 3s with -once, otherwise 20s)")
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return o, err
 		}
 		return o, errUsage
 	}
-	wrong := ""
+	problem := ""
 	switch {
 	case len(f.Args()) > 0:
-		wrong = fmt.Sprintf("%q is not a flag", f.Arg(0))
+		problem = fmt.Sprintf("%q is not a flag", f.Arg(0))
 	case o.orders < 1:
-		wrong = fmt.Sprintf("-orders %d: want at least one", o.orders)
+		problem = fmt.Sprintf("-orders %d: want at least one", o.orders)
 	case o.wait < 0:
-		wrong = fmt.Sprintf("-wait %s: want some time", o.wait)
+		problem = fmt.Sprintf("-wait %s: must not be negative", o.wait)
 	}
-	if wrong != "" {
-		say(stderr, "delay-queue: %s\n", wrong)
+	if problem != "" {
+		printf(stderr, "delay-queue: %s\n", problem)
 		return o, errUsage
 	}
 	if o.wait == 0 {
@@ -90,7 +90,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	return o, nil
 }
 
-// run checks the flags, and runs a broker if none is named. The broker stops last.
+// run parses the flags and starts an embedded broker unless -brokers is set. The broker stops last.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err error) {
 	o, err := parseOptions(args, stderr)
 	if err != nil {
@@ -106,39 +106,39 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	}
 	brokers := strings.Split(o.brokers, ",")
 	if o.brokers == "" {
-		var end func() error
-		if brokers, end, err = testcluster.Broker(ctx, o.data); err != nil {
+		var stopBroker func() error
+		if brokers, stopBroker, err = testcluster.Broker(ctx, o.data); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, end()) }()
+		defer func() { err = errors.Join(err, stopBroker()) }()
 	} else if o.once {
-		if err := reach(ctx, brokers); err != nil {
+		if err := pingBrokers(ctx, brokers); err != nil {
 			return err
 		}
 	}
-	return trade(ctx, o, brokers, stdout, stderr)
+	return runShop(ctx, o, brokers, stdout, stderr)
 }
 
-// reachTimeout is how long a run that is to end looks for a broker.
-const reachTimeout = 15 * time.Second
+// pingTimeout is how long a -once run waits for a broker.
+const pingTimeout = 15 * time.Second
 
-// reach fails if no broker answers. The delay service would wait for one.
-func reach(ctx context.Context, brokers []string) error {
+// pingBrokers fails if no broker responds. Without this check the delay service would wait indefinitely.
+func pingBrokers(ctx context.Context, brokers []string) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.RequestRetries(3))
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	if err := cl.Ping(ctx); err != nil {
-		return fmt.Errorf("no broker answers at %s: %w", strings.Join(brokers, ","), err)
+		return fmt.Errorf("cannot reach a broker at %s: %w", strings.Join(brokers, ","), err)
 	}
 	return nil
 }
 
-// trade runs the shop, with a delay service of its own.
-func trade(ctx context.Context, o options, brokers []string, stdout, stderr io.Writer) error {
+// runShop runs the shop together with an embedded delay service.
+func runShop(ctx context.Context, o options, brokers []string, stdout, stderr io.Writer) error {
 	delays, err := service.New(service.Config{ //nolint:contextcheck // it listens until Run ends
 		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")},
 		Dir:        filepath.Join(o.data, "index"), Listen: "127.0.0.1:0",
@@ -147,66 +147,66 @@ func trade(ctx context.Context, o options, brokers []string, stdout, stderr io.W
 	if err != nil {
 		return err
 	}
-	parts, live := errgroup.WithContext(ctx)
-	trading, done := context.WithCancel(live)
-	defer done()
-	parts.Go(func() error { return delays.Run(trading) })
-	parts.Go(func() error {
-		defer done()
+	g, groupCtx := errgroup.WithContext(ctx)
+	shopCtx, cancel := context.WithCancel(groupCtx)
+	defer cancel()
+	g.Go(func() error { return delays.Run(shopCtx) })
+	g.Go(func() error {
+		defer cancel()
 		select {
 		case <-delays.Ready():
-		case <-trading.Done():
+		case <-shopCtx.Done():
 			return nil
 		}
-		s, err := openShop(trading, brokers, delays.URL())
+		s, err := openShop(shopCtx, brokers, delays.URL())
 		if err != nil {
 			return err
 		}
 		defer s.close()
 		if o.once {
-			return s.once(trading, o, stdout, stderr)
+			return s.once(shopCtx, o, stdout, stderr)
 		}
-		return s.live(trading, o, stderr)
+		return s.live(shopCtx, o, stderr)
 	})
-	return parts.Wait()
+	return g.Wait()
 }
 
-// once places orders, waits for the outcome of each, and prints the counts. Without them it has failed, whoever ended it.
+// once places orders, waits for the outcome of each, and prints the counts. It fails if it is interrupted before that.
 func (s *shop) once(ctx context.Context, o options, stdout, stderr io.Writer) error {
-	say(stderr, "%d orders have about %s to be paid\n", o.orders, o.wait)
+	printf(stderr, "%d orders have about %s to be paid\n", o.orders, o.wait)
 	if err := s.place(ctx, o.orders, o.wait); err != nil {
 		return fmt.Errorf("place orders: %w", err)
 	}
-	c, err := s.ledger.settled(ctx, s.run, o.orders)
+	c, err := s.ledger.awaitOutcomes(ctx, s.run, o.orders)
 	if err != nil {
 		return fmt.Errorf("some orders have no outcome: %w", err)
 	}
 	if o.json {
 		err = c.writeJSON(stdout)
 	} else {
-		say(stdout, "%d orders: %d not paid in time, %d paid; %d reminders came early, half of them at most %d ms late, 99 %% at most %d ms\n",
+		printf(stdout, "%d orders: %d not paid in time, %d paid; %d reminders were early; lateness p50 %d ms, p99 %d ms\n",
 			c.Scheduled, c.Fired, c.Cancelled, c.Early, c.P50, c.P99)
 	}
 	if err == nil && (c.Scheduled != c.Fired+c.Cancelled || c.Early > 0) {
-		err = errors.New("the counts do not fit")
+		err = errors.New("the counts are inconsistent")
 	}
 	return err
 }
 
-// live places an order now and then, and shows them all on a page.
+// live places an order every second and shows all orders on a web page.
 func (s *shop) live(ctx context.Context, o options, stderr io.Writer) error {
-	parts, ctx := errgroup.WithContext(ctx)
+	g, ctx := errgroup.WithContext(ctx)
 	if o.http != "off" {
-		parts.Go(func() error {
-			return s.web(ctx, o.http, func(url string) { say(stderr, "the orders are at %s\n", url) })
+		g.Go(func() error {
+			return s.serveWeb(ctx, o.http, func(url string) { printf(stderr, "the orders are at %s\n", url) })
 		})
 	}
-	parts.Go(func() error {
+	g.Go(func() error {
 		ticker := time.NewTicker(time.Second)
 		defer ticker.Stop()
 		for ctx.Err() == nil {
 			if err := s.place(ctx, 1, o.wait); err != nil {
-				return ignoreEnd(ctx, err)
+				return ignoreCanceled(ctx, err)
 			}
 			select {
 			case <-ctx.Done():
@@ -215,11 +215,11 @@ func (s *shop) live(ctx context.Context, o options, stderr io.Writer) error {
 		}
 		return nil
 	})
-	return parts.Wait()
+	return g.Wait()
 }
 
-// ignoreEnd drops the error of work that was told to end.
-func ignoreEnd(ctx context.Context, err error) error {
+// ignoreCanceled returns nil if err is caused by the cancellation of ctx.
+func ignoreCanceled(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return nil
 	}

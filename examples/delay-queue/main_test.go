@@ -31,27 +31,28 @@ func TestOnce(t *testing.T) {
 
 func TestFlags(t *testing.T) {
 	for _, args := range []string{"-orders 0", "-wait -1s", "x", "-nonsense"} {
-		var said strings.Builder
-		if err := run(t.Context(), strings.Fields(args), io.Discard, &said); !errors.Is(err, errUsage) || said.Len() == 0 {
-			t.Errorf("%s: %v, and it says %q", args, err, said.String())
+		var stderr strings.Builder
+		if err := run(t.Context(), strings.Fields(args), io.Discard, &stderr); !errors.Is(err, errUsage) || stderr.Len() == 0 {
+			t.Errorf("%s: %v, with output %q", args, err, stderr.String())
 		}
 	}
 }
 
-// TestNoTimeToPay has orders that are due at once.
+// TestNoTimeToPay places orders that are due immediately.
 func TestNoTimeToPay(t *testing.T) {
 	if err := run(t.Context(), []string{"-once", "-orders", "20", "-wait", "1ns"}, io.Discard, t.Output()); err != nil {
 		t.Error(err)
 	}
 }
 
-// TestPaymentsWithoutAnAnswer are asked for again. The reminder may be gone, and the order would have no outcome.
-func TestPaymentsWithoutAnAnswer(t *testing.T) {
+// TestPaymentsAreRetried checks that a payment is retried after a server error. The reminder may have been canceled
+// anyway, and without a retry the order would have no outcome.
+func TestPaymentsAreRetried(t *testing.T) {
 	brokers := testcluster.Start(t)
-	answers := []int{http.StatusGatewayTimeout, http.StatusServiceUnavailable, http.StatusOK, http.StatusConflict}
+	statuses := []int{http.StatusGatewayTimeout, http.StatusServiceUnavailable, http.StatusOK, http.StatusConflict}
 	delays := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(answers[0])
-		answers = answers[1:]
+		w.WriteHeader(statuses[0])
+		statuses = statuses[1:]
 	}))
 	defer delays.Close()
 	s, err := openShop(t.Context(), brokers, delays.URL)
@@ -66,30 +67,30 @@ func TestPaymentsWithoutAnAnswer(t *testing.T) {
 	}
 }
 
-// TestOnceInterrupted has no counts, and does not succeed.
+// TestOnceInterrupted checks that an interrupted -once run fails, since it has no counts.
 func TestOnceInterrupted(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
-	said := make(lines, 100)
+	stderr := make(lines, 100)
 	go func() {
-		<-said
+		<-stderr
 		stop()
 	}()
-	if err := run(ctx, []string{"-once", "-wait", "1h"}, io.Discard, said); err == nil {
-		t.Error("it succeeds")
+	if err := run(ctx, []string{"-once", "-wait", "1h"}, io.Discard, stderr); err == nil {
+		t.Error("the interrupted run succeeded")
 	}
 }
 
-// TestOnceWithoutABroker ends, while a shop that stays open waits for one.
+// TestOnceWithoutABroker checks that -once fails without a broker, whereas a live run waits for one.
 func TestOnceWithoutABroker(t *testing.T) {
 	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
 	defer stop()
 	err := run(ctx, []string{"-once", "-brokers", "127.0.0.1:1"}, io.Discard, io.Discard)
-	if err == nil || !strings.Contains(err.Error(), "no broker answers at 127.0.0.1:1: ") {
+	if err == nil || !strings.Contains(err.Error(), "cannot reach a broker at 127.0.0.1:1: ") {
 		t.Errorf("the error is %v", err)
 	}
 }
 
-// lines hands over what is written.
+// lines is a writer that sends each write to a channel.
 type lines chan string
 
 func (l lines) Write(b []byte) (int, error) {
@@ -97,40 +98,40 @@ func (l lines) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// TestPage pays an order by hand, and keeps the data.
+// TestPage pays an order through the web page, in a run with a data directory.
 func TestPage(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
-	said, ended := make(lines, 100), make(chan error, 1)
-	go func() { ended <- run(ctx, []string{"-wait", "1h", "-data", t.TempDir()}, io.Discard, said) }()
+	stderr, done := make(lines, 100), make(chan error, 1)
+	go func() { done <- run(ctx, []string{"-wait", "1h", "-data", t.TempDir()}, io.Discard, stderr) }()
 	defer func() {
 		stop()
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	}()
 	var page string
 	select {
-	case line := <-said:
+	case line := <-stderr:
 		page = strings.TrimSpace(strings.TrimPrefix(line, "the orders are at "))
 	case <-time.After(time.Minute):
 		t.Fatal("there is no page")
 	}
-	if text := ask(t, http.MethodGet, page+"/", http.StatusOK); !strings.Contains(text, "app.js") {
+	if text := request(t, http.MethodGet, page+"/", http.StatusOK); !strings.Contains(text, "app.js") {
 		t.Errorf("the page is %s", text)
 	}
 	var state struct {
 		Orders []outcome `json:"orders"`
 	}
 	for len(state.Orders) == 0 || !state.Orders[0].Placed {
-		if err := json.Unmarshal([]byte(ask(t, http.MethodGet, page+"/orders", http.StatusOK)), &state); err != nil {
+		if err := json.Unmarshal([]byte(request(t, http.MethodGet, page+"/orders", http.StatusOK)), &state); err != nil {
 			t.Fatal(err)
 		}
 	}
-	ask(t, http.MethodPost, page+"/orders/"+state.Orders[0].ID+"/pay", http.StatusOK)
-	ask(t, http.MethodPost, page+"/orders/nobody/pay", http.StatusConflict)
+	request(t, http.MethodPost, page+"/orders/"+state.Orders[0].ID+"/pay", http.StatusOK)
+	request(t, http.MethodPost, page+"/orders/nobody/pay", http.StatusConflict)
 }
 
-func ask(t *testing.T, method, url string, want int) string {
+func request(t *testing.T, method, url string, want int) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, nil)
 	if err != nil {
@@ -148,15 +149,15 @@ func ask(t *testing.T, method, url string, want int) string {
 	return string(text)
 }
 
-// TestAnOrderWithTwoOutcomes does not stand for one that has none.
+// TestAnOrderWithTwoOutcomes checks that such an order does not make up for one with no outcome.
 func TestAnOrderWithTwoOutcomes(t *testing.T) {
 	l := &ledger{all: map[string]*outcome{}, changed: make(chan struct{})}
 	for _, r := range []struct{ topic, id string }{{placed, "a"}, {placed, "b"}, {paid, "a"}, {unpaid, "a"}} {
-		l.book(record(r.topic, order{ID: r.id}), 1)
+		l.apply(record(r.topic, order{ID: r.id}), 1)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if c, err := l.settled(ctx, "", 2); err == nil {
+	if c, err := l.awaitOutcomes(ctx, "", 2); err == nil {
 		t.Errorf("the counts are %+v, and b has no outcome", c)
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/weirstream/weir/delay"
 )
 
-// The topics of the shop. A record of unpaid is a reminder: it arrives when an order is due, unless that is
-// paid before.
+// The shop's topics. A record in unpaid is a reminder: it is delivered when the order is due, unless the order is
+// paid first.
 const (
 	placed = "orders-placed"
 	paid   = "orders-paid"
@@ -31,18 +31,18 @@ const (
 type order struct {
 	ID   string `json:"id"`
 	Item string `json:"item"`
-	Due  int64  `json:"due"` // until then it has to be paid, in milliseconds since 1970
+	Due  int64  `json:"due"` // payment deadline, in Unix milliseconds
 }
 
-// shop takes orders and payments.
+// shop accepts orders and payments.
 type shop struct {
 	cl     *kgo.Client
 	delays string // URL of the delay service
-	run    string // begins the ids of this run's orders
+	run    string // prefix of this run's order IDs
 	orders int
 	ledger *ledger
-	pay    sync.WaitGroup // payments on their way
-	paying chan struct{}  // room for payments at once
+	pay    sync.WaitGroup // pending payments
+	paying chan struct{}  // semaphore that limits concurrent payments
 }
 
 func openShop(ctx context.Context, brokers []string, delays string) (*shop, error) {
@@ -72,15 +72,15 @@ func (s *shop) close() {
 }
 
 func record(topic string, o order) *kgo.Record {
-	text, _ := json.Marshal(o) // text and numbers
+	text, _ := json.Marshal(o) // strings and numbers always encode
 	return &kgo.Record{Topic: topic, Key: []byte(o.ID), Value: text}
 }
 
-// upTo returns any number below n.
-func upTo[N int | time.Duration](n N) N { return rand.N(n) } //nolint:gosec // nobody gains by guessing it
+// upTo returns a random number in [0, n).
+func upTo[N int | time.Duration](n N) N { return rand.N(n) } //nolint:gosec // not security sensitive
 
-// place places n orders, each with a reminder, and has about half of them paid, some of these in the last moment or too
-// late.
+// place places n orders, each with a reminder, and schedules payments for about half of them. Some of the payments
+// are made at the last moment or too late.
 func (s *shop) place(ctx context.Context, n int, wait time.Duration) error {
 	items := []string{"tea", "salt", "a lamp", "two chairs", "a kite"}
 	var records []*kgo.Record
@@ -111,17 +111,17 @@ func (s *shop) payLater(ctx context.Context, o order, after time.Duration) {
 		case s.paying <- struct{}{}:
 		}
 		defer func() { <-s.paying }()
-		_, _ = s.payNow(ctx, o) // if it was too late, the reminder tells
+		_, _ = s.payNow(ctx, o) // if the payment is too late, the reminder is delivered instead
 	})
 }
 
-// payNow takes the reminder of an order out of the delay queue. It tells whether the payment was in time: the answer of
-// the delay service is the truth, however close it was.
+// payNow cancels the order's reminder and reports whether the payment was in time. The delay service's response is
+// authoritative, however close the deadline was.
 func (s *shop) payNow(ctx context.Context, o order) (inTime bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, outcomeTimeout)
 	defer cancel()
 	status, err := s.cancel(ctx, o.ID)
-	for err != nil || status >= http.StatusInternalServerError { // the reminder may be gone, and nobody would know why
+	for err != nil || status >= http.StatusInternalServerError { // retry: the reminder may have been canceled anyway
 		select {
 		case <-ctx.Done():
 			return false, errors.Join(ctx.Err(), err)
@@ -135,7 +135,7 @@ func (s *shop) payNow(ctx context.Context, o order) (inTime bool, err error) {
 	return true, s.cl.ProduceSync(ctx, record(paid, o)).FirstErr()
 }
 
-// cancel asks the delay service to drop a reminder. It may be asked again: the answer stays the same.
+// cancel asks the delay service to cancel a reminder. It is idempotent: a retry gets the same response.
 func (s *shop) cancel(ctx context.Context, id string) (status int, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodDelete, s.delays+"/delay/messages/"+url.PathEscape(id), nil)
 	if err != nil {

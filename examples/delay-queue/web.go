@@ -15,11 +15,11 @@ import (
 //go:embed assets
 var assets embed.FS
 
-// shown is how many orders the page has.
-const shown = 60
+// shownOrders is the number of orders on the page.
+const shownOrders = 60
 
-// web serves the page until ctx ends; it says where on ready.
-func (s *shop) web(ctx context.Context, addr string, ready func(url string)) error {
+// serveWeb serves the page until ctx is done. It calls ready with the page's URL.
+func (s *shop) serveWeb(ctx context.Context, addr string, ready func(url string)) error {
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return fmt.Errorf("-http %s: %w; choose another address, or -http off", addr, err)
@@ -32,7 +32,7 @@ func (s *shop) web(ctx context.Context, addr string, ready func(url string)) err
 	mux.Handle("GET /", http.FileServerFS(static))
 	mux.HandleFunc("GET /orders", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(map[string]any{"now": time.Now().UnixMilli(), "counts": s.ledger.count(""), "orders": s.ledger.newest(shown)})
+		_ = json.NewEncoder(w).Encode(map[string]any{"now": time.Now().UnixMilli(), "counts": s.ledger.count(""), "orders": s.ledger.newest(shownOrders)})
 	})
 	mux.HandleFunc("POST /orders/{id}/pay", func(w http.ResponseWriter, r *http.Request) {
 		inTime, err := s.payNow(r.Context(), order{ID: r.PathValue("id")})
@@ -40,7 +40,7 @@ func (s *shop) web(ctx context.Context, addr string, ready func(url string)) err
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusBadGateway)
 		case !inTime:
-			http.Error(w, "the order is cancelled already, or paid", http.StatusConflict)
+			http.Error(w, "the order is already canceled or paid", http.StatusConflict)
 		}
 	})
 	server := &http.Server{Handler: http.NewCrossOriginProtection().Handler(mux), ReadHeaderTimeout: 10 * time.Second}

@@ -1,5 +1,5 @@
-// Command dlq charges orders, some of which fail: a few are tried again and succeed, others become dead letters. Then
-// the program is fixed, and the letters are sent again. One of them nobody can read; it stays.
+// Command dlq charges orders, some of which fail: a few succeed on retry, and others become dead letters. Then the
+// handler is fixed and the dead letters are replayed. One of them is malformed and ends up in quarantine.
 package main
 
 import (
@@ -31,8 +31,8 @@ func main() {
 	}
 }
 
-// errUsage is a wrong command line. Its fault has been printed.
-var errUsage = errors.New("wrong flags")
+// errUsage reports an invalid command line. The details have already been printed.
+var errUsage = errors.New("invalid flags")
 
 type options struct {
 	brokers, data, http string
@@ -43,12 +43,12 @@ type options struct {
 func parse(args []string, stderr io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("dlq", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.StringVar(&o.brokers, "brokers", "", "host:port,... of any Kafka; without it a broker runs inside")
-	f.StringVar(&o.data, "data", "", "folder for the data of that broker, used again by the next run; without it one that is removed at the end")
-	f.StringVar(&o.http, "http", "127.0.0.1:0", "address of the page with the dead letters")
-	f.IntVar(&o.orders, "orders", 1000, "how many there are")
-	f.BoolVar(&o.once, "once", false, "end when all is done; without it the page stays")
-	f.BoolVar(&o.json, "json", false, "write the ledger as JSON")
+	f.StringVar(&o.brokers, "brokers", "", "Kafka brokers as host:port,... (default: an embedded broker)")
+	f.StringVar(&o.data, "data", "", "data directory of the embedded broker, reused by the next run (default: a temporary one)")
+	f.StringVar(&o.http, "http", "127.0.0.1:0", "listen address of the dead letter web page")
+	f.IntVar(&o.orders, "orders", 1000, "number of orders")
+	f.BoolVar(&o.once, "once", false, "exit when done instead of continuing to serve the page")
+	f.BoolVar(&o.json, "json", false, "print the counts as JSON")
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return o, err
@@ -77,35 +77,35 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 		if o.data, err = os.MkdirTemp("", "dlq"); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, os.RemoveAll(o.data)) }() //nolint:gosec // the folder that was just made
+		defer func() { err = errors.Join(err, os.RemoveAll(o.data)) }() //nolint:gosec // the directory was just created
 	}
 	brokers := strings.Split(o.brokers, ",")
 	if o.brokers == "" {
-		var end func() error
-		if brokers, end, err = testcluster.Broker(ctx, o.data); err != nil {
+		var stopBroker func() error
+		if brokers, stopBroker, err = testcluster.Broker(ctx, o.data); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, end()) }()
+		defer func() { err = errors.Join(err, stopBroker()) }()
 	}
-	say := func(format string, args ...any) { _, _ = fmt.Fprintf(stderr, format+"\n", args...) }
-	s, err := open(ctx, brokers, &o, say)
+	logf := func(format string, args ...any) { _, _ = fmt.Fprintf(stderr, format+"\n", args...) }
+	s, err := open(ctx, brokers, &o, logf)
 	if err != nil {
 		return err
 	}
 	defer s.close()
-	l, err := s.trade(ctx)
+	l, err := s.chargeAll(ctx)
 	if err != nil {
 		return err
 	}
 	if o.json {
 		err = json.NewEncoder(stdout).Encode(l)
 	} else {
-		_, err = fmt.Fprintf(stdout, "%d orders: %d charged, %d dead letters. %d were sent again, %d are in quarantine.\n", l.In, l.Done, l.Dead, l.Replayed, l.Quarantined)
+		_, err = fmt.Fprintf(stdout, "%d orders: %d charged, %d dead letters. %d were replayed, %d are in quarantine.\n", l.In, l.Done, l.Dead, l.Replayed, l.Quarantined)
 	}
 	if err != nil || o.once {
 		return err
 	}
-	say("the letters are at %s; Ctrl-C ends", s.letters.URL())
+	logf("the dead letters are at %s; press Ctrl-C to exit", s.dlq.URL())
 	<-ctx.Done()
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestLedger runs the example twice on one folder: the second run finds all done.
+// TestLedger runs the example twice on one data directory. The second run has nothing left to do.
 func TestLedger(t *testing.T) {
 	dir := t.TempDir()
 	for range 2 {
@@ -22,8 +22,8 @@ func TestLedger(t *testing.T) {
 	}
 }
 
-func TestWrongFlags(t *testing.T) {
-	for args, want := range map[string]string{"-orders 0": "at least 1", "orders": "is not a flag", "-none": "wrong flags", "-help": flag.ErrHelp.Error()} {
+func TestInvalidFlags(t *testing.T) {
+	for args, want := range map[string]string{"-orders 0": "at least 1", "orders": "is not a flag", "-none": "invalid flags", "-help": flag.ErrHelp.Error()} {
 		err := run(t.Context(), strings.Fields(args), &bytes.Buffer{}, &bytes.Buffer{})
 		if err == nil || !strings.Contains(err.Error(), want) || (args != "-help") != errors.Is(err, errUsage) {
 			t.Errorf("%s: %v, want %s", args, err, want)

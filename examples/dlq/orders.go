@@ -13,13 +13,13 @@ import (
 	"github.com/weirstream/weir/consumer"
 )
 
-// order is what customers send.
+// order is the value of a record in the orders topic.
 type order struct {
 	ID    int    `json:"id"`
 	Price string `json:"price"`
 }
 
-// newOrder returns the order with a number. Each 17th has its price in the German way, and one is torn.
+// newOrder returns order number i. Every 17th order has a decimal comma in its price, and order 0 is truncated.
 func newOrder(i int) *kgo.Record {
 	price := fmt.Sprintf("%d.%02d", i%50, i%100)
 	if i%17 == 3 {
@@ -32,23 +32,25 @@ func newOrder(i int) *kgo.Record {
 	return &kgo.Record{Topic: ordersTopic, Key: fmt.Append(nil, "order-", i), Value: text}
 }
 
-// pricer reads a price.
-type pricer func(string) (float64, error)
+// priceParser parses a price.
+type priceParser func(string) (float64, error)
 
-// first is how the program read prices when it was new.
-func first(text string) (float64, error) { return strconv.ParseFloat(text, 64) }
+// parsePrice is the original parser, which fails on a decimal comma.
+func parsePrice(text string) (float64, error) { return strconv.ParseFloat(text, 64) }
 
-// fixed knows that some people write a comma.
-func fixed(text string) (float64, error) { return first(strings.Replace(text, ",", ".", 1)) }
+// parsePriceFixed also accepts a decimal comma.
+func parsePriceFixed(text string) (float64, error) {
+	return parsePrice(strings.Replace(text, ",", ".", 1))
+}
 
-var errBank = errors.New("the bank does not answer")
+var errBank = errors.New("the bank is not responding")
 
-// charge handles an order. The bank is a little slow: each tenth order has to be tried twice.
-func charge(price pricer) consumer.Handler {
+// charge returns the order handler. The bank is unreliable: every tenth order needs a second attempt.
+func charge(price priceParser) consumer.Handler {
 	return func(ctx context.Context, r *consumer.Record, out *consumer.Output) error {
 		var o order
 		if err := json.Unmarshal(r.Value, &o); err != nil {
-			return consumer.Dead(fmt.Errorf("no order: %w", err)) // another try would not help
+			return consumer.Dead(fmt.Errorf("invalid order: %w", err)) // a retry would not help
 		}
 		amount, err := price(o.Price)
 		if err != nil {

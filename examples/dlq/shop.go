@@ -24,32 +24,32 @@ const (
 	group        = "shop-example"
 	ordersTopic  = group + ".orders"
 	chargedTopic = group + ".charged"
-	lettersTopic = "dlq." + group
+	dlqTopic     = "dlq." + group
 )
 
-// ledger is where all orders are. In is Done and Dead.
+// ledger counts orders by status. At the end, In equals Done plus Dead.
 type ledger struct {
 	In          int `json:"in"`
-	Done        int `json:"done"`        // charged, also after a replay
-	Dead        int `json:"dead"`        // letters that wait
-	Replayed    int `json:"replayed"`    // orders that were sent again
-	Quarantined int `json:"quarantined"` // of the dead ones: those that came back too often
+	Done        int `json:"done"`        // charged, including after a replay
+	Dead        int `json:"dead"`        // unresolved dead letters
+	Replayed    int `json:"replayed"`    // orders that were replayed
+	Quarantined int `json:"quarantined"` // the subset of Dead that failed again after too many replays
 }
 
-// shop is a program that charges orders, with the tools for those that it cannot.
+// shop charges orders and runs a dead letter server for those that fail.
 type shop struct {
 	brokers []string
 	orders  int
-	say     func(string, ...any)
-	charged *kgo.Client // reads what was charged
+	logf    func(string, ...any)
+	charged *kgo.Client // consumes the charged orders
 	done    map[string]bool
-	letters *deadletter.Server
+	dlq     *deadletter.Server
 	close   func()
 }
 
-func open(ctx context.Context, brokers []string, o *options, say func(string, ...any)) (*shop, error) {
-	s := &shop{brokers: brokers, orders: o.orders, say: say, done: map[string]bool{}}
-	if err := s.takeOrders(ctx); err != nil {
+func open(ctx context.Context, brokers []string, o *options, logf func(string, ...any)) (*shop, error) {
+	s := &shop{brokers: brokers, orders: o.orders, logf: logf, done: map[string]bool{}}
+	if err := s.produceOrders(ctx); err != nil {
 		return nil, err
 	}
 	var err error
@@ -58,39 +58,39 @@ func open(ctx context.Context, brokers []string, o *options, say func(string, ..
 	if err != nil {
 		return nil, err
 	}
-	s.letters, err = deadletter.New(ctx, deadletter.Config{
-		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")}, Topics: []string{lettersTopic}, Listen: o.http,
+	s.dlq, err = deadletter.New(ctx, deadletter.Config{
+		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")}, Topics: []string{dlqTopic}, Listen: o.http,
 		Log: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		s.charged.Close()
 		return nil, err
 	}
-	life, stop := context.WithCancel(context.WithoutCancel(ctx))
-	ended := make(chan error, 1)
-	go func() { ended <- s.letters.Run(life) }()
+	runCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	done := make(chan error, 1)
+	go func() { done <- s.dlq.Run(runCtx) }()
 	s.close = func() {
 		stop()
-		if err := <-ended; err != nil {
-			say("%v", err)
+		if err := <-done; err != nil {
+			logf("%v", err)
 		}
 		s.charged.Close()
 	}
 	return s, nil
 }
 
-// takeOrders writes all orders in one transaction, unless an earlier run has done so.
-func (s *shop) takeOrders(ctx context.Context) error {
+// produceOrders writes all orders in one transaction, unless an earlier run has done so.
+func (s *shop) produceOrders(ctx context.Context) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(s.brokers...), kgo.TransactionalID(group+"-orders"), kgo.RequestRetries(5))
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	if _, _, err := cl.ProducerID(ctx); err != nil { // nothing of an earlier run is on its way then
-		return fmt.Errorf("no broker answers at %v: %w", s.brokers, err)
+	if _, _, err := cl.ProducerID(ctx); err != nil { // fences an earlier run and ends its open transaction
+		return fmt.Errorf("cannot reach a broker at %v: %w", s.brokers, err)
 	}
 	adm := kadm.NewClient(cl)
-	created, err := adm.CreateTopics(ctx, 4, -1, nil, ordersTopic, chargedTopic, lettersTopic)
+	created, err := adm.CreateTopics(ctx, 4, -1, nil, ordersTopic, chargedTopic, dlqTopic)
 	if err != nil {
 		return err
 	}
@@ -103,9 +103,9 @@ func (s *shop) takeOrders(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	there := int64(0)
-	ends.Each(func(o kadm.ListedOffset) { there += o.Offset })
-	if there > 0 {
+	existing := int64(0)
+	ends.Each(func(o kadm.ListedOffset) { existing += o.Offset })
+	if existing > 0 {
 		return nil
 	}
 	if err := cl.BeginTransaction(); err != nil {
@@ -120,71 +120,72 @@ func (s *shop) takeOrders(ctx context.Context) error {
 	return cl.EndTransaction(ctx, kgo.TryCommit)
 }
 
-// trade charges all orders, and says what became of them.
-func (s *shop) trade(ctx context.Context) (ledger, error) {
-	l, err := s.look(ctx)
+// chargeAll charges all orders and returns the final counts.
+func (s *shop) chargeAll(ctx context.Context) (ledger, error) {
+	l, err := s.count(ctx)
 	if err != nil {
 		return l, err
 	}
-	if l.Replayed == 0 { // an earlier run may have come further
-		if l, err = s.work(ctx, first, nil); err != nil {
+	if l.Replayed == 0 { // otherwise an earlier run is already past this step
+		if l, err = s.consume(ctx, parsePrice, nil); err != nil {
 			return l, err
 		}
-		s.say("%d orders are charged, and %d are dead letters: see %s", l.Done, l.Dead, s.letters.URL())
+		s.logf("%d orders are charged, and %d are dead letters: see %s", l.Done, l.Dead, s.dlq.URL())
 	}
-	s.say("now the program knows prices with a comma, and the letters are sent again")
+	s.logf("the handler now accepts decimal commas; replaying the dead letters")
 	for l.Dead > l.Quarantined || l.Done+l.Dead < l.In {
-		if l, err = s.work(ctx, fixed, map[string]any{"filter": map[string]any{"states": []string{"open"}}}); err != nil {
+		if l, err = s.consume(ctx, parsePriceFixed, map[string]any{"filter": map[string]any{"states": []string{"open"}}}); err != nil {
 			return l, err
 		}
 	}
 	return l, nil
 }
 
-// work runs the program until each order is charged or a dead letter. It replays letters first, if it is asked to.
-func (s *shop) work(ctx context.Context, price pricer, replay any) (l ledger, err error) {
-	life, stop := context.WithCancel(ctx)
-	ended := make(chan error, 1)
+// consume runs the consumer until every order is charged or dead-lettered. If replay is not nil, it sends that replay
+// request first.
+func (s *shop) consume(ctx context.Context, price priceParser, replay any) (l ledger, err error) {
+	runCtx, stop := context.WithCancel(ctx)
+	done := make(chan error, 1)
 	go func() {
 		defer stop()
-		ended <- consumer.Run(life, consumer.Config{
+		done <- consumer.Run(runCtx, consumer.Config{
 			Brokers: s.brokers, Group: group, Topics: []string{ordersTopic}, Retries: []time.Duration{50 * time.Millisecond}, ExactlyOnce: true,
 			Logger: slog.New(slog.DiscardHandler),
 		}, charge(price))
 	}()
 	defer func() {
 		stop()
-		err = errors.Join(err, <-ended)
+		err = errors.Join(err, <-done)
 	}()
 	if replay != nil {
-		if err := s.replay(life, replay); err != nil {
+		if err := s.replay(runCtx, replay); err != nil {
 			return l, err
 		}
 	}
 	for {
-		if l, err = s.look(life); err != nil || l.Done+l.Dead == l.In {
+		if l, err = s.count(runCtx); err != nil || l.Done+l.Dead == l.In {
 			return l, err
 		}
-		if !wait(life) {
+		if !sleepBriefly(runCtx) {
 			return l, ctx.Err()
 		}
 	}
 }
 
-// replay sends letters again, and waits until all are on their way.
+// replay starts a replay of dead letters and waits until it is done.
 func (s *shop) replay(ctx context.Context, request any) error {
 	var p struct{ ID, State, Error string }
 	for {
-		err := s.ask(ctx, http.MethodPost, "/api/replays", request, &p)
+		err := s.callAPI(ctx, http.MethodPost, "/api/replays", request, &p)
 		if err == nil {
 			break
 		}
-		if !wait(ctx) { // the consumer makes its retry topic when it starts
+		if !sleepBriefly(ctx) { // the consumer creates its retry topic when it starts
 			return err
 		}
 	}
 	for p.State == "running" {
-		if err := s.ask(ctx, http.MethodGet, "/api/replays/"+p.ID+"?wait_ms=1000", nil, &p); err != nil {
+		if err := s.callAPI(ctx, http.MethodGet, "/api/replays/"+p.ID+"?wait_ms=1000", nil, &p); err != nil {
 			return err
 		}
 	}
@@ -194,8 +195,8 @@ func (s *shop) replay(ctx context.Context, request any) error {
 	return nil
 }
 
-// wait lets a moment pass, unless ctx ends.
-func wait(ctx context.Context) bool {
+// sleepBriefly waits for one polling interval. It returns false if ctx is done first.
+func sleepBriefly(ctx context.Context) bool {
 	select {
 	case <-time.After(50 * time.Millisecond):
 		return true
@@ -204,59 +205,59 @@ func wait(ctx context.Context) bool {
 	}
 }
 
-// look counts what is where.
-func (s *shop) look(ctx context.Context) (ledger, error) {
-	moment, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+// count returns the current number of orders in each status.
+func (s *shop) count(ctx context.Context) (ledger, error) {
+	pollCtx, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 	defer cancel()
-	s.charged.PollFetches(moment).EachRecord(func(r *kgo.Record) { s.done[string(r.Key)] = true })
+	s.charged.PollFetches(pollCtx).EachRecord(func(r *kgo.Record) { s.done[string(r.Key)] = true })
 	l := ledger{In: s.orders, Done: len(s.done)}
 	var topics []struct{ States map[string]int }
-	if err := s.ask(ctx, http.MethodGet, "/api/topics", nil, &topics); err != nil {
+	if err := s.callAPI(ctx, http.MethodGet, "/api/topics", nil, &topics); err != nil {
 		return l, err
 	}
 	for _, t := range topics {
 		l.Quarantined += t.States["quarantined"]
 		l.Dead += t.States["open"] + t.States["quarantined"]
 	}
-	var sent struct {
+	var replayed struct {
 		Letters []struct{ Origin any }
 	}
-	if err := s.ask(ctx, http.MethodGet, "/api/letters?state=replayed&limit=10000", nil, &sent); err != nil {
+	if err := s.callAPI(ctx, http.MethodGet, "/api/letters?state=replayed&limit=10000", nil, &replayed); err != nil {
 		return l, err
 	}
-	again := map[string]bool{}
-	for _, letter := range sent.Letters {
-		again[fmt.Sprint(letter.Origin)] = true
+	origins := map[string]bool{}
+	for _, letter := range replayed.Letters {
+		origins[fmt.Sprint(letter.Origin)] = true
 	}
-	l.Replayed = len(again)
+	l.Replayed = len(origins)
 	return l, nil
 }
 
-// ask sends a request to the API of the letters.
-func (s *shop) ask(ctx context.Context, method, path string, body, to any) error {
+// callAPI sends a request to the dead letter server and decodes the response into result.
+func (s *shop) callAPI(ctx context.Context, method, path string, body, result any) error {
 	text, err := json.Marshal(body)
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, method, s.letters.URL()+path, bytes.NewReader(text)) //nolint:gosec // to this process
+	req, err := http.NewRequestWithContext(ctx, method, s.dlq.URL()+path, bytes.NewReader(text)) //nolint:gosec // the server runs in this process
 	if err != nil {
 		return err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := http.DefaultClient.Do(req) //nolint:gosec // to this process
+	resp, err := http.DefaultClient.Do(req) //nolint:gosec // the server runs in this process
 	if err != nil {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	answer, err := io.ReadAll(resp.Body)
+	respBody, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return err
 	}
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", path, answer)
+		return fmt.Errorf("%s: %s", path, respBody)
 	}
-	if to == nil {
+	if result == nil {
 		return nil
 	}
-	return json.Unmarshal(answer, to)
+	return json.Unmarshal(respBody, result)
 }

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Everything in this file is plain goka: it knows nothing of Weir.
+// This file is plain goka code and does not depend on Weir.
 
 // The topics and groups. A group keeps its table in "<group>-table".
 const (
@@ -29,13 +29,13 @@ const (
 
 const partitions = 4
 
-// visits is what is kept of a user.
+// visits is the state stored for each user.
 type visits struct {
 	Clicks int    `json:"clicks"`
 	Region string `json:"region"`
 }
 
-// visitsCodec keeps visits as JSON.
+// visitsCodec encodes visits as JSON.
 type visitsCodec struct{}
 
 // Encode implements goka.Codec.
@@ -47,9 +47,8 @@ func (visitsCodec) Decode(data []byte) (any, error) {
 	return v, json.Unmarshal(data, &v)
 }
 
-// graphs are the processors: two that keep what comes as a table, and one that counts
-// the clicks of each user, beside a join with the user's own row and a lookup of the
-// region in a table that is keyed by country.
+// graphs defines the processors. Two store their input as tables. The third counts each user's
+// clicks, joins the user's profile, and looks up the region in a table keyed by country.
 func graphs() []*goka.GroupGraph {
 	text := new(codec.String)
 	keep := func(ctx goka.Context, msg any) { ctx.SetValue(msg) }
@@ -75,10 +74,10 @@ func graphs() []*goka.GroupGraph {
 	}
 }
 
-// app is the goka application on some Kafka.
+// app is the goka application. It runs on any Kafka cluster.
 type app struct {
 	brokers []string
-	dir     string // of the tables
+	dir     string // where the tables are stored
 	tables  func(dir string) storage.Builder
 	log     goka.Logger
 }
@@ -89,8 +88,8 @@ func (a *app) topics() goka.TopicManagerBuilder {
 	return goka.TopicManagerBuilderWithTopicManagerConfig(c)
 }
 
-// create makes the streams; goka makes the tables.
-func (a *app) create() (err error) {
+// createStreams creates the stream topics; goka creates the table topics.
+func (a *app) createStreams() (err error) {
 	manager, err := a.topics()(a.brokers)
 	if err != nil {
 		return err
@@ -104,10 +103,10 @@ func (a *app) create() (err error) {
 	return nil
 }
 
-// start runs the processors and returns once they and a view of the counts have caught
-// up. Goka begins to read a stream at its end, so what it is to see comes after the start;
-// the tables are full before the processor that joins them begins.
-func (a *app) start(ctx context.Context, parts *errgroup.Group) (*goka.View, error) {
+// start runs the processors and a view of the counts, and returns once they have caught up.
+// Goka starts consuming a stream at its end, so input must be emitted after its processor has
+// started. Both tables are filled before the processor that joins them starts.
+func (a *app) start(ctx context.Context, eg *errgroup.Group) (*goka.View, error) {
 	rows := map[goka.Group]traffic{userGroup: {profiles, profile}, countryGroup: {countries, country}}
 	for _, g := range graphs() {
 		p, err := goka.NewProcessor(a.brokers, g, goka.WithLogger(a.log), goka.WithTopicManagerBuilder(a.topics()),
@@ -115,7 +114,7 @@ func (a *app) start(ctx context.Context, parts *errgroup.Group) (*goka.View, err
 		if err != nil {
 			return nil, err
 		}
-		parts.Go(func() error { return p.Run(ctx) })
+		eg.Go(func() error { return p.Run(ctx) })
 		if err := p.WaitForReadyContext(ctx); err != nil {
 			return nil, err
 		}
@@ -130,7 +129,7 @@ func (a *app) start(ctx context.Context, parts *errgroup.Group) (*goka.View, err
 	if err != nil {
 		return nil, err
 	}
-	parts.Go(func() error { return view.Run(ctx) })
+	eg.Go(func() error { return view.Run(ctx) })
 	select {
 	case <-view.WaitRunning():
 		return view, nil
@@ -139,7 +138,7 @@ func (a *app) start(ctx context.Context, parts *errgroup.Group) (*goka.View, err
 	}
 }
 
-// fill emits rows and waits until the table of a processor has them all.
+// fill emits rows and waits until the processor's table has them all.
 func (a *app) fill(ctx context.Context, p *goka.Processor, rows traffic) error {
 	if err := a.emit(ctx, rows); err != nil {
 		return err
@@ -158,7 +157,7 @@ func (a *app) fill(ctx context.Context, p *goka.Processor, rows traffic) error {
 	}
 }
 
-// poll asks again and again until the answer is yes.
+// poll calls done repeatedly until it returns true or an error.
 func poll(ctx context.Context, done func() (bool, error)) error {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

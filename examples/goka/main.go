@@ -37,8 +37,8 @@ func main() {
 	}
 }
 
-// errUsage is a wrong command line. Its fault has been printed.
-var errUsage = errors.New("wrong flags")
+// errUsage reports an invalid command line. The details have already been printed.
+var errUsage = errors.New("invalid flags")
 
 type options struct {
 	brokers, data, storage string
@@ -49,11 +49,11 @@ type options struct {
 func parse(args []string, stderr io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("goka", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.StringVar(&o.brokers, "brokers", "", "host:port,... of any Kafka; without it a broker runs inside")
-	f.StringVar(&o.data, "data", "", "folder for the data, used again by the next run; without it one that is removed at the end")
-	f.StringVar(&o.storage, "storage", "weir", "what keeps the tables: weir, or goka for goka's own")
-	f.IntVar(&o.clicks, "clicks", 1000, "how many to emit")
-	f.BoolVar(&o.json, "json", false, "write one JSON object a line instead of a table")
+	f.StringVar(&o.brokers, "brokers", "", "Kafka brokers as host:port,... (default: an embedded broker)")
+	f.StringVar(&o.data, "data", "", "data directory, reused by the next run (default: a temporary one)")
+	f.StringVar(&o.storage, "storage", "weir", "table storage: weir, or goka for goka's own")
+	f.IntVar(&o.clicks, "clicks", 1000, "number of clicks to emit")
+	f.BoolVar(&o.json, "json", false, "write one JSON object per line instead of a table")
 	f.BoolVar(&o.verbose, "verbose", false, "show goka's log")
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -98,12 +98,12 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 		a.log = log.New(stderr, "", log.LstdFlags)
 	}
 	if o.brokers == "" {
-		brokers, end, err := testcluster.Broker(ctx, o.data)
+		brokers, stopBroker, err := testcluster.Broker(ctx, o.data)
 		if err != nil {
 			return err
 		}
 		a.brokers = brokers
-		return errors.Join(a.count(ctx, o, stdout), end())
+		return errors.Join(a.count(ctx, o, stdout), stopBroker())
 	}
 	return a.count(ctx, o, stdout)
 }
@@ -113,14 +113,14 @@ func (a *app) count(ctx context.Context, o options, stdout io.Writer) error {
 	if err := os.MkdirAll(a.dir, 0o750); err != nil {
 		return err
 	}
-	if err := a.create(); err != nil {
+	if err := a.createStreams(); err != nil {
 		return err
 	}
-	working, stop := context.WithCancel(ctx)
-	parts, live := errgroup.WithContext(working)
+	runCtx, stop := context.WithCancel(ctx)
+	eg, groupCtx := errgroup.WithContext(runCtx)
 	err := func() error {
 		defer stop()
-		view, err := a.start(live, parts)
+		view, err := a.start(groupCtx, eg)
 		if err != nil {
 			return err
 		}
@@ -128,13 +128,13 @@ func (a *app) count(ctx context.Context, o options, stdout io.Writer) error {
 		if err != nil {
 			return err
 		}
-		if err := a.emit(live, traffic{clicks, click(o.clicks)}); err != nil {
+		if err := a.emit(groupCtx, traffic{clicks, click(o.clicks)}); err != nil {
 			return err
 		}
-		if err := await(live, view, before+o.clicks); err != nil {
+		if err := awaitClicks(groupCtx, view, before+o.clicks); err != nil {
 			return err
 		}
 		return show(view, o.json, stdout)
 	}()
-	return errors.Join(err, parts.Wait())
+	return errors.Join(err, eg.Wait())
 }

@@ -39,8 +39,8 @@ func counts(t *testing.T, args ...string) map[string]visits {
 	return rows
 }
 
-// TestEveryClickIsCountedOnce runs the application twice on one folder: the second run
-// goes on from the tables of the first, with either kind of storage.
+// TestEveryClickIsCountedOnce runs the application twice on one data directory: the second run
+// resumes from the tables of the first, with either kind of storage.
 func TestEveryClickIsCountedOnce(t *testing.T) {
 	if testing.Short() {
 		t.Skip("goka waits for seconds")
@@ -67,7 +67,7 @@ func TestEveryClickIsCountedOnce(t *testing.T) {
 	}
 }
 
-func TestAPersonSeesATable(t *testing.T) {
+func TestDefaultOutputIsATable(t *testing.T) {
 	if testing.Short() {
 		t.Skip("goka waits for seconds")
 	}
@@ -81,7 +81,7 @@ func TestAPersonSeesATable(t *testing.T) {
 	}
 }
 
-func TestWrongFlags(t *testing.T) {
+func TestInvalidFlags(t *testing.T) {
 	for _, args := range [][]string{{"-clicks", "0"}, {"-storage", "tape"}, {"more"}, {"-nope"}} {
 		var out, log bytes.Buffer
 		if err := run(t.Context(), args, &out, &log); err == nil {
@@ -92,9 +92,9 @@ func TestWrongFlags(t *testing.T) {
 	if err := run(t.Context(), []string{"-help"}, &log, &log); !errors.Is(err, flag.ErrHelp) || !strings.Contains(log.String(), "-brokers") {
 		t.Errorf("-help: %v\n%s", err, &log)
 	}
-	ended, cancel := context.WithCancel(t.Context())
+	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := run(ended, nil, &log, &log); err == nil {
-		t.Error("a program that was ended goes on")
+	if err := run(canceled, nil, &log, &log); err == nil {
+		t.Error("run succeeded with a canceled context")
 	}
 }

@@ -9,15 +9,15 @@ import (
 	"github.com/lovoo/goka"
 )
 
-// await waits until the view has counted that many clicks.
-func await(ctx context.Context, view *goka.View, want int) error {
+// awaitClicks waits until the view has counted at least want clicks.
+func awaitClicks(ctx context.Context, view *goka.View, want int) error {
 	return poll(ctx, func() (bool, error) {
 		got, err := total(view)
 		return got >= want, err
 	})
 }
 
-// each walks the rows of the view.
+// each calls f for each row of the view.
 func each(view *goka.View, f func(user string, v visits) error) error {
 	it, err := view.Iterator()
 	if err != nil {

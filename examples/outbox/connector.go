@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	name  = "outbox_example" // of the connector, its slot and its publication
+	name  = "outbox_example" // names the connector, its replication slot and its publication
 	topic = "outbox.event.order"
 )
 
-// connector reads the outbox table of a database, and makes a record of each event.
-func connector(db *pgx.ConnConfig) map[string]string {
+// connectorConfig configures a connector that turns each row of the outbox table into a record.
+func connectorConfig(db *pgx.ConnConfig) map[string]string {
 	return map[string]string{
 		"connector.class":   "io.debezium.connector.postgresql.PostgresConnector",
 		"database.hostname": db.Host, "database.port": strconv.Itoa(int(db.Port)), "database.user": db.User, "database.password": db.Password, "database.dbname": db.Database, "database.sslmode": sslmode(db),
@@ -36,7 +36,7 @@ func connector(db *pgx.ConnConfig) map[string]string {
 	}
 }
 
-// sslmode is how the program itself reaches the database.
+// sslmode returns the SSL mode of the program's own connection, so that the connector uses the same.
 func sslmode(db *pgx.ConnConfig) string {
 	plain := func(f *pgconn.FallbackConfig) bool { return f.TLSConfig == nil }
 	switch {
@@ -50,8 +50,8 @@ func sslmode(db *pgx.ConnConfig) string {
 	return "verify-full"
 }
 
-// work runs the connector in this process until ctx ends.
-func work(ctx context.Context, brokers []string, config map[string]string, stderr io.Writer) error {
+// runWorker runs the connector in an embedded worker until ctx is done.
+func runWorker(ctx context.Context, brokers []string, config map[string]string, stderr io.Writer) error {
 	w, err := connect.New(connect.Config{ //nolint:contextcheck // it listens until Run ends
 		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ","), "group.id": name, "listeners": ""},
 		Connectors: map[string]map[string]string{name: config},
@@ -63,8 +63,8 @@ func work(ctx context.Context, brokers []string, config map[string]string, stder
 	return w.Run(ctx)
 }
 
-// hand gives the connector to a worker that runs elsewhere.
-func hand(ctx context.Context, worker string, config map[string]string) error {
+// submitConnector creates or updates the connector on an external worker.
+func submitConnector(ctx context.Context, worker string, config map[string]string) error {
 	body, err := json.Marshal(config)
 	if err != nil {
 		return err
@@ -74,13 +74,13 @@ func hand(ctx context.Context, worker string, config map[string]string) error {
 		return err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	answer, err := http.DefaultClient.Do(request)
+	resp, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return err
 	}
-	said, err := io.ReadAll(answer.Body)
-	if err = errors.Join(err, answer.Body.Close()); err == nil && answer.StatusCode >= http.StatusMultipleChoices {
-		err = fmt.Errorf("%s refuses the connector: %s", worker, said)
+	respBody, err := io.ReadAll(resp.Body)
+	if err = errors.Join(err, resp.Body.Close()); err == nil && resp.StatusCode >= http.StatusMultipleChoices {
+		err = fmt.Errorf("%s rejected the connector: %s", worker, respBody)
 	}
 	return err
 }

@@ -1,5 +1,5 @@
-// Command outbox writes orders and their events into PostgreSQL, each pair in one transaction. A
-// connector sends the events, and a consumer hears each of them once and in order.
+// Command outbox writes orders and their events to PostgreSQL, each pair in one transaction. A
+// connector publishes the events, and a consumer processes each of them exactly once and in order.
 package main
 
 import (
@@ -38,8 +38,8 @@ func main() {
 	}
 }
 
-// errUsage is a wrong command line. Its fault has been printed.
-var errUsage = errors.New("wrong flags")
+// errUsage reports an invalid command line. The details have already been printed.
+var errUsage = errors.New("invalid flags")
 
 type options struct {
 	dsn, brokers, worker, data string
@@ -49,11 +49,11 @@ type options struct {
 func parse(args []string, stderr io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("outbox", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.StringVar(&o.dsn, "dsn", "", "PostgreSQL, such as postgres://user:password@127.0.0.1/postgres")
-	f.StringVar(&o.brokers, "brokers", "", "host:port,... of any Kafka; without it a broker runs inside")
-	f.StringVar(&o.worker, "connect", "", "URL of a connect worker; without it one runs inside")
-	f.StringVar(&o.data, "data", "", "folder of the broker inside, used again by the next run; without it all is removed at the end")
-	f.IntVar(&o.orders, "orders", 10, "how many to place")
+	f.StringVar(&o.dsn, "dsn", "", "PostgreSQL connection URL, such as postgres://user:password@127.0.0.1/postgres")
+	f.StringVar(&o.brokers, "brokers", "", "Kafka brokers as host:port,... (default: an embedded broker)")
+	f.StringVar(&o.worker, "connect", "", "URL of a connect worker (default: an embedded worker)")
+	f.StringVar(&o.data, "data", "", "data directory of the embedded broker, reused by the next run (default: remove everything on exit)")
+	f.IntVar(&o.orders, "orders", 10, "number of orders to place")
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return o, err
@@ -64,7 +64,7 @@ func parse(args []string, stderr io.Writer) (o options, err error) {
 	case f.NArg() > 0:
 		err = fmt.Errorf("%q is not a flag", f.Arg(0))
 	case o.dsn == "":
-		err = errors.New("name a PostgreSQL with -dsn postgres://user:password@host/database; on Debian, apt-get install postgresql brings one")
+		err = errors.New("-dsn postgres://user:password@host/database is required; to get a server on Debian, run apt-get install postgresql")
 	case o.worker != "" && o.brokers == "":
 		err = errors.New("-connect needs the -brokers of that worker")
 	}
@@ -80,16 +80,16 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	if err != nil {
 		return err
 	}
-	s := &scene{options: o, stdout: stdout, stderr: stderr}
+	s := &demo{options: o, stdout: stdout, stderr: stderr}
 	if err := s.open(ctx); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.close(ctx)) }()
-	if o.data == "" && o.brokers == "" { // a run of its own, from nothing to nothing
-		if err := s.remove(ctx); err != nil {
+	if o.data == "" && o.brokers == "" { // a throwaway run: clean the database before and after
+		if err := s.cleanUp(ctx); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, s.remove(context.WithoutCancel(ctx))) }()
+		defer func() { err = errors.Join(err, s.cleanUp(context.WithoutCancel(ctx))) }()
 		if s.data, err = os.MkdirTemp("", "weir-outbox-"); err != nil {
 			return err
 		}
@@ -97,38 +97,38 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	}
 	s.hosts = strings.Split(o.brokers, ",")
 	if o.brokers == "" {
-		var end func() error
-		if s.hosts, end, err = testcluster.Broker(ctx, s.data); err != nil {
+		var stopBroker func() error
+		if s.hosts, stopBroker, err = testcluster.Broker(ctx, s.data); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, end()) }()
+		defer func() { err = errors.Join(err, stopBroker()) }()
 	}
-	return s.play(ctx)
+	return s.run(ctx)
 }
 
-// scene is one run.
-type scene struct {
+// demo holds the state of one run.
+type demo struct {
 	options
 	hosts          []string
 	config         *pgx.ConnConfig
-	db             *pgx.Conn // of the shop
-	other          *pgx.Conn // of the warehouse
+	db             *pgx.Conn // the shop's connection
+	warehouseDB    *pgx.Conn // the warehouse's connection
 	stdout, stderr io.Writer
 }
 
-func (s *scene) open(ctx context.Context) (err error) {
+func (s *demo) open(ctx context.Context) (err error) {
 	if s.config, err = pgx.ParseConfig(s.dsn); err != nil {
 		return fmt.Errorf("-dsn: %w", err)
 	}
 	if s.db, err = pgx.ConnectConfig(ctx, s.config); err != nil {
 		return err
 	}
-	if s.other, err = pgx.ConnectConfig(ctx, s.config); err != nil {
+	if s.warehouseDB, err = pgx.ConnectConfig(ctx, s.config); err != nil {
 		return errors.Join(err, s.db.Close(ctx))
 	}
 	var level string
 	if err = s.db.QueryRow(ctx, "show wal_level").Scan(&level); err == nil && level != "logical" {
-		err = fmt.Errorf("the server keeps too little in its log (wal_level=%s): run ALTER SYSTEM SET wal_level = logical, and restart it", level)
+		err = fmt.Errorf("logical decoding is off (wal_level=%s): run ALTER SYSTEM SET wal_level = logical, and restart the server", level)
 	}
 	if err != nil {
 		return errors.Join(err, s.close(ctx))
@@ -136,14 +136,14 @@ func (s *scene) open(ctx context.Context) (err error) {
 	return nil
 }
 
-func (s *scene) close(ctx context.Context) error {
+func (s *demo) close(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
-	return errors.Join(s.db.Close(ctx), s.other.Close(ctx))
+	return errors.Join(s.db.Close(ctx), s.warehouseDB.Close(ctx))
 }
 
-// remove drops all that earlier runs left in the database. A slot would keep the server's log for ever.
-func (s *scene) remove(ctx context.Context) error {
-	db, err := pgx.ConnectConfig(ctx, s.config) // an interrupt ends the others
+// cleanUp drops everything that the example created in the database. A leftover slot would retain WAL forever.
+func (s *demo) cleanUp(ctx context.Context) error {
+	db, err := pgx.ConnectConfig(ctx, s.config) // an interrupt closes the other connections
 	if err != nil {
 		return err
 	}
@@ -162,47 +162,47 @@ func (s *scene) remove(ctx context.Context) error {
 	return nil
 }
 
-// play places the orders and returns when the warehouse has heard of all that happened to them.
-func (s *scene) play(ctx context.Context) error {
+// run places the orders and returns when the warehouse has processed all their events.
+func (s *demo) run(ctx context.Context) error {
 	if _, err := s.db.Exec(ctx, schema); err != nil {
 		return err
 	}
-	partitions, err := s.topic(ctx)
+	partitions, err := s.ensureTopic(ctx)
 	if err != nil {
 		return err
 	}
-	parts, live := errgroup.WithContext(ctx)
-	live, stop := context.WithCancel(live)
+	g, runCtx := errgroup.WithContext(ctx)
+	runCtx, stop := context.WithCancel(runCtx)
 	defer stop()
 	if s.worker != "" {
-		if err := hand(ctx, s.worker, connector(s.config)); err != nil {
+		if err := submitConnector(ctx, s.worker, connectorConfig(s.config)); err != nil {
 			return err
 		}
 	} else {
-		parts.Go(func() error { return work(live, s.hosts, connector(s.config), s.stderr) })
+		g.Go(func() error { return runWorker(runCtx, s.hosts, connectorConfig(s.config), s.stderr) })
 	}
-	w := &warehouse{db: s.other, brokers: s.hosts, out: s.stdout}
-	parts.Go(func() error { return w.run(live, partitions) })
-	parts.Go(func() error {
+	w := &warehouse{db: s.warehouseDB, brokers: s.hosts, out: s.stdout}
+	g.Go(func() error { return w.run(runCtx, partitions) })
+	g.Go(func() error {
 		defer stop()
-		if err := shop(live, s.db, s.orders); err != nil {
+		if err := shop(runCtx, s.db, s.orders); err != nil {
 			return err
 		}
-		return s.settle(live)
+		return s.awaitEvents(runCtx)
 	})
-	if err := parts.Wait(); ctx.Err() != nil { // an interrupt
+	if err := g.Wait(); ctx.Err() != nil { // an interrupt
 		return nil
 	} else if err != nil {
 		return err
 	}
-	return s.judge(ctx)
+	return s.verify(ctx)
 }
 
 //go:embed schema.sql
 var schema string
 
-// topic creates the topic of the events, if it is missing.
-func (s *scene) topic(ctx context.Context) (partitions int, err error) {
+// ensureTopic creates the events topic unless it exists, and returns its partition count.
+func (s *demo) ensureTopic(ctx context.Context) (partitions int, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.hosts...))
 	if err != nil {
 		return 0, err
@@ -216,8 +216,8 @@ func (s *scene) topic(ctx context.Context) (partitions int, err error) {
 	return len(all[topic].Partitions), errors.Join(err, all.Error())
 }
 
-// settle waits until the warehouse has heard as much as was told.
-func (s *scene) settle(ctx context.Context) error {
+// awaitEvents waits until the warehouse has processed as many events as the outbox holds.
+func (s *demo) awaitEvents(ctx context.Context) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -234,8 +234,8 @@ func (s *scene) settle(ctx context.Context) error {
 	}
 }
 
-// judge compares what was heard of each order with what happened.
-func (s *scene) judge(ctx context.Context) error {
+// verify checks that the warehouse processed the events of each order exactly once and in order.
+func (s *demo) verify(ctx context.Context) error {
 	var orders, wrong int
 	err := s.db.QueryRow(ctx, `
 		select count(*), count(*) filter (where heard is distinct from '{placed,paid,shipped}')
@@ -246,8 +246,8 @@ func (s *scene) judge(ctx context.Context) error {
 		return err
 	}
 	if wrong > 0 {
-		return fmt.Errorf("%d of %d orders were not heard of once and in order", wrong, orders)
+		return fmt.Errorf("%d of %d orders have missing, duplicate or reordered events", wrong, orders)
 	}
-	_, err = fmt.Fprintf(s.stdout, "%d orders, %d events, each heard once and in order\n", orders, 3*orders)
+	_, err = fmt.Fprintf(s.stdout, "%d orders, %d events, each processed once and in order\n", orders, 3*orders)
 	return err
 }

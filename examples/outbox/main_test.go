@@ -14,24 +14,24 @@ func TestFlags(t *testing.T) {
 		"":                                      "apt-get install postgresql",
 		"-dsn x more":                           `"more" is not a flag`,
 		"-dsn x -connect http://127.0.0.1:8083": "-brokers",
-		"-orders ten":                           "wrong flags",
+		"-orders ten":                           "invalid flags",
 	} {
 		if _, err := parse(strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", args, err, want)
 		}
 	}
 	if err := run(t.Context(), []string{"-dsn", "postgres://127.0.0.1:x/"}, io.Discard, io.Discard); err == nil || errors.Is(err, errUsage) || !strings.Contains(err.Error(), "-dsn") {
-		t.Errorf("a DSN that is none: %v", err)
+		t.Errorf("invalid DSN: %v", err)
 	}
 }
 
-// The connector reaches the database as the program does.
+// The connector uses the same connection settings as the program.
 func TestConnector(t *testing.T) {
 	db, err := pgx.ParseConfig("postgres://shop:secret@db.example:5433/sales?sslmode=require")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := connector(db)
+	c := connectorConfig(db)
 	for key, want := range map[string]string{
 		"database.hostname": "db.example", "database.port": "5433", "database.user": "shop", "database.password": "secret", "database.dbname": "sales", "database.sslmode": "require",
 	} {

@@ -4,16 +4,16 @@ create table if not exists outbox_example.orders (
 	item   text not null,
 	status text not null
 );
--- The columns are those that the transform EventRouter looks for. The id grows: events that were
--- there before the connector are read in its order.
+-- These are the columns that the EventRouter transform expects. The id must increase: events that
+-- predate the connector are read in id order.
 create table if not exists outbox_example.outbox (
 	id            bigint generated always as identity primary key,
 	aggregatetype text not null, -- names the topic
-	aggregateid   text not null, -- the key of the record
+	aggregateid   text not null, -- the record key
 	type          text not null,
 	payload       jsonb not null
 );
--- What the warehouse has heard, and where it reads on.
+-- The events that the warehouse has processed, and the offsets that it resumes from.
 create table if not exists outbox_example.heard (
 	n        bigint generated always as identity primary key,
 	order_id bigint not null,

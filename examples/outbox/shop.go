@@ -8,22 +8,22 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// order is a row of orders, and the payload of its events.
+// order is a row of the orders table, and the payload of its events.
 type order struct {
 	ID     int64  `json:"id"`
 	Item   string `json:"item"`
 	Status string `json:"status"` // placed, paid, shipped
 }
 
-// shop places orders and moves them on, a few at a time, until all are shipped.
+// shop places orders and advances them, with a few open at a time, until all are shipped.
 func shop(ctx context.Context, db *pgx.Conn, orders int) error {
-	const few = 5
+	const minOpen = 5
 	for n := range orders {
 		if err := place(ctx, db, fmt.Sprintf("item %d", n+1)); err != nil {
 			return err
 		}
 		for range 2 {
-			if n < few {
+			if n < minOpen {
 				break
 			}
 			if _, err := advance(ctx, db); err != nil {
@@ -32,7 +32,7 @@ func shop(ctx context.Context, db *pgx.Conn, orders int) error {
 		}
 	}
 	for {
-		if some, err := advance(ctx, db); err != nil || !some {
+		if advanced, err := advance(ctx, db); err != nil || !advanced {
 			return err
 		}
 	}
@@ -46,12 +46,12 @@ func place(ctx context.Context, db *pgx.Conn, item string) error {
 		if err != nil {
 			return err
 		}
-		return tell(ctx, tx, o)
+		return writeEvent(ctx, tx, o)
 	})
 }
 
-// advance moves one of the open orders on, if there is one.
-func advance(ctx context.Context, db *pgx.Conn) (some bool, err error) {
+// advance moves a random open order to its next status. It reports whether there was one.
+func advance(ctx context.Context, db *pgx.Conn) (advanced bool, err error) {
 	err = pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
 		var o order
 		err := tx.QueryRow(ctx, `
@@ -61,7 +61,7 @@ func advance(ctx context.Context, db *pgx.Conn) (some bool, err error) {
 		if err != nil {
 			return err
 		}
-		return tell(ctx, tx, o)
+		return writeEvent(ctx, tx, o)
 	})
 	if errors.Is(err, pgx.ErrNoRows) {
 		return false, nil
@@ -69,8 +69,8 @@ func advance(ctx context.Context, db *pgx.Conn) (some bool, err error) {
 	return err == nil, err
 }
 
-// tell writes an event into the outbox. The connector sends it when the transaction is committed.
-func tell(ctx context.Context, tx pgx.Tx, o order) error {
+// writeEvent inserts an event into the outbox. The connector publishes it once the transaction commits.
+func writeEvent(ctx context.Context, tx pgx.Tx, o order) error {
 	_, err := tx.Exec(ctx, "insert into outbox_example.outbox (aggregatetype, aggregateid, type, payload) values ('order', $1, $2, $3)", fmt.Sprint(o.ID), "order "+o.Status, o)
 	return err
 }

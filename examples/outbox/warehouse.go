@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// warehouse hears of orders. What an event changes in its tables and the position behind the event
-// are one transaction, so that each event counts once.
+// warehouse consumes order events. It writes the effects of an event and the next offset to read in
+// one database transaction, so each event is applied exactly once.
 type warehouse struct {
 	db      *pgx.Conn
 	brokers []string
@@ -21,9 +21,9 @@ type warehouse struct {
 	next    map[int32]int64
 }
 
-// run works until ctx ends.
+// run consumes events until ctx is done.
 func (w *warehouse) run(ctx context.Context, partitions int) error {
-	from, err := w.positions(ctx, partitions)
+	from, err := w.loadOffsets(ctx, partitions)
 	if err != nil {
 		return err
 	}
@@ -40,14 +40,14 @@ func (w *warehouse) run(ctx context.Context, partitions int) error {
 		if err := fetches.Err(); err != nil {
 			return err
 		}
-		if err := w.hear(ctx, fetches); err != nil {
+		if err := w.apply(ctx, fetches); err != nil {
 			return err
 		}
 	}
 }
 
-// positions returns where to read on.
-func (w *warehouse) positions(ctx context.Context, partitions int) (map[string]map[int32]kgo.Offset, error) {
+// loadOffsets returns the offsets to resume from.
+func (w *warehouse) loadOffsets(ctx context.Context, partitions int) (map[string]map[int32]kgo.Offset, error) {
 	w.next = map[int32]int64{}
 	from := map[int32]kgo.Offset{}
 	for p := range int32(partitions) {
@@ -61,32 +61,32 @@ func (w *warehouse) positions(ctx context.Context, partitions int) (map[string]m
 	return map[string]map[int32]kgo.Offset{topic: from}, nil
 }
 
-// errMoved ends a warehouse whose work another one has taken over.
-var errMoved = errors.New("another warehouse has read on from here")
+// errFenced stops a warehouse instance after another one has taken over.
+var errFenced = errors.New("another warehouse instance has advanced the stored offsets")
 
-// hear takes in all that was fetched.
-func (w *warehouse) hear(ctx context.Context, fetches kgo.Fetches) error {
-	var heard []order
+// apply stores the fetched events and their offsets in one transaction.
+func (w *warehouse) apply(ctx context.Context, fetches kgo.Fetches) error {
+	var events []order
 	next := map[int32]int64{}
 	for r := range fetches.RecordsAll() {
 		var o order
 		if err := json.Unmarshal(r.Value, &o); err != nil {
 			return fmt.Errorf("event at offset %d of partition %d: %w", r.Offset, r.Partition, err)
 		}
-		heard = append(heard, o)
+		events = append(events, o)
 		next[r.Partition] = r.Offset + 1
 	}
 	err := pgx.BeginFunc(ctx, w.db, func(tx pgx.Tx) error {
 		for p, offset := range next {
-			moved, err := tx.Exec(ctx, "update outbox_example.positions set next = $3 where partition = $1 and next = $2", p, w.next[p], offset)
+			updated, err := tx.Exec(ctx, "update outbox_example.positions set next = $3 where partition = $1 and next = $2", p, w.next[p], offset)
 			if err != nil {
 				return err
 			}
-			if moved.RowsAffected() == 0 {
-				return errMoved
+			if updated.RowsAffected() == 0 {
+				return errFenced
 			}
 		}
-		for _, o := range heard {
+		for _, o := range events {
 			if _, err := tx.Exec(ctx, "insert into outbox_example.heard (order_id, status) values ($1, $2)", o.ID, o.Status); err != nil {
 				return err
 			}
@@ -97,7 +97,7 @@ func (w *warehouse) hear(ctx context.Context, fetches kgo.Fetches) error {
 		return err
 	}
 	maps.Copy(w.next, next)
-	for _, o := range heard {
+	for _, o := range events {
 		if _, err := fmt.Fprintf(w.out, "order %d is %s\n", o.ID, o.Status); err != nil {
 			return err
 		}

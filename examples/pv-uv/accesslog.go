@@ -11,31 +11,31 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// view is one request of a log line.
+// view is the request in one log line.
 type view struct {
 	visitor, page string
 	at            time.Time
 }
 
-// parser reads the lines of one access log, each for itself: a log may mix formats.
+// parser parses the lines of one access log. It detects the format per line, since a log may mix formats.
 type parser struct {
-	columns []string // of a W3C log, as its last #Fields line has named them
+	columns []string // column names from the last #Fields line of a W3C log
 }
 
-// errDirective is a line that is not meant to be a request: it describes the log, or is blank.
+// errDirective marks a line that is not meant to be a request: a directive or a blank line.
 var errDirective = errors.New("a directive")
 
-// prefix is what a log daemon (RFC 3164 and 5424) or Kubernetes writes in front of a line.
+// prefix matches the text that syslog (RFC 3164 and 5424) or Kubernetes prepends to a line.
 var prefix = regexp.MustCompile(`^(?:<\d+>)?(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d|\d{4}-\d\d-\d\dT\S+) \S+ \S+: +|^<\d+>1 \S+ \S+ \S+ \S+ \S+ (?:-|\[.*?\]) (?:\x{FEFF})?|^\S+ std(?:out|err) F `)
 
-// parse returns the request of a line, or why it has none.
+// parse returns the request in a line, or an error that explains why there is none.
 func (p *parser) parse(line []byte) (view, error) {
 	if textfile.IsBlank(line) {
 		return view{}, errDirective
 	}
-	// Archives, coloured text and the line ends of old Macs would pass for parts of an address.
+	// Without this check, archive headers, color codes and CR line endings would be parsed as part of an address.
 	if bytes.ContainsFunc(line, func(r rune) bool { return r < ' ' && r != '\t' }) {
-		return view{}, errors.New("it has control characters in it; want plain text, with each request on a line of its own")
+		return view{}, errors.New("it contains control characters; want plain text with one request per line")
 	}
 	line = line[len(prefix.Find(line)):]
 	var v view
@@ -50,21 +50,21 @@ func (p *parser) parse(line []byte) (view, error) {
 		v, target, err = p.parseW3C(line)
 	default:
 		if v, target, err = parseCommon(line); err != nil {
-			if balanced, path, ok := parseBalancer(line); ok {
-				v, target, err = balanced, path, nil
+			if lbView, path, ok := parseBalancer(line); ok {
+				v, target, err = lbView, path, nil
 			}
 		}
 	}
 	if err != nil {
 		return view{}, err
 	}
-	// A proxy may log the port too. It is another one for each connection, and would make each a visitor.
-	if of, err := netip.ParseAddrPort(v.visitor); err == nil {
-		v.visitor = of.Addr().String()
+	// A proxy may also log the port. Drop it, or each connection would count as a new visitor.
+	if addrPort, err := netip.ParseAddrPort(v.visitor); err == nil {
+		v.visitor = addrPort.Addr().String()
 	}
 	path, _, _ := bytes.Cut(target, []byte("?"))
 	if v.page = string(path); v.page == total {
-		v.page = "/*" // OPTIONS *: the star alone stands for the whole site
+		v.page = "/*" // OPTIONS *: a bare star is reserved for the site total
 	}
 	return v, nil
 }
@@ -73,33 +73,32 @@ func (p *parser) parse(line []byte) (view, error) {
 //
 //	address ident user [17/May/2015:10:05:03 +0000] "GET /path?q HTTP/1.1" 200 123 ...
 //
-// A virtual host may stand in front, and a user name may hold spaces. A quoted backslash escapes the
-// byte after it. The protocol may be missing, as HTTP/0.9 has none. Whatever follows the size is
-// not looked at.
+// A virtual host may come first, and a user name may contain spaces. Inside quotes, a backslash escapes
+// the next byte. The protocol may be missing, as in HTTP/0.9. Anything after the size is ignored.
 func parseCommon(line []byte) (v view, target []byte, err error) {
-	who, at, rest, ok := splitAtTime(line)
+	head, at, rest, ok := splitAtTime(line)
 	if !ok {
 		return v, nil, errors.New("it has no time like [17/May/2015:10:05:03 +0000]")
 	}
-	address, ok := client(who)
+	address, ok := clientAddress(head)
 	if !ok {
-		return v, nil, errors.New("it has no address, identity and user in front of the time")
+		return v, nil, errors.New("it has no address, identity and user before the time")
 	}
 	request, rest, ok := quoted(rest)
 	if !ok {
-		return v, nil, errors.New("it has no quoted request behind the time")
+		return v, nil, errors.New("it has no quoted request after the time")
 	}
-	if !result(rest) {
-		return v, nil, errors.New("it has no status and size behind the request")
+	if !hasStatusAndSize(rest) {
+		return v, nil, errors.New("it has no status and size after the request")
 	}
 	if target, ok = requestTarget(request); !ok {
-		return v, nil, errors.New("its request names no page")
+		return v, nil, errors.New("its request has no path")
 	}
 	return view{visitor: string(address), at: at}, target, nil
 }
 
-// splitAtTime cuts a line at " [time] ".
-func splitAtTime(line []byte) (before []byte, at time.Time, behind []byte, ok bool) {
+// splitAtTime splits a line at " [time] ".
+func splitAtTime(line []byte) (before []byte, at time.Time, after []byte, ok bool) {
 	for from := 0; ; {
 		i := bytes.Index(line[from:], []byte(" ["))
 		if i < 0 {
@@ -116,10 +115,10 @@ func splitAtTime(line []byte) (before []byte, at time.Time, behind []byte, ok bo
 	}
 }
 
-// client returns the address from "address ident user" or "host address ident user". The address may be
-// a whole X-Forwarded-For, which has the client in front of the proxies: "client, proxy".
-func client(who []byte) ([]byte, bool) {
-	address, rest := field(who)
+// clientAddress returns the address from "address ident user" or "host address ident user". The address may
+// be a full X-Forwarded-For list, in which the client comes first: "client, proxy".
+func clientAddress(head []byte) ([]byte, bool) {
+	address, rest := field(head)
 	ident, user := field(rest)
 	if len(address) == 0 || len(ident) == 0 || len(user) == 0 {
 		return nil, false
@@ -132,7 +131,7 @@ func client(who []byte) ([]byte, bool) {
 	return address, true
 }
 
-// isAddress tells whether b is an IP address, or begins a list of them.
+// isAddress reports whether b is an IP address or the start of a list of them.
 func isAddress(b []byte) bool {
 	first, _, _ := strings.Cut(string(b), ",")
 	_, err := netip.ParseAddr(first)
@@ -144,13 +143,13 @@ func hasPort(b []byte) bool {
 	return i > 0 && digits(b[i+1:])
 }
 
-// field cuts the bytes before the next space.
+// field splits b at the first space.
 func field(b []byte) (word, rest []byte) {
 	word, rest, _ = bytes.Cut(b, []byte(" "))
 	return word, rest
 }
 
-// quoted reads a quoted text and the space behind it; escapes stay as they are.
+// quoted reads a quoted string and the space after it. It does not decode escapes.
 func quoted(b []byte) (text, rest []byte, ok bool) {
 	if len(b) == 0 || b[0] != '"' {
 		return nil, nil, false
@@ -169,8 +168,8 @@ func quoted(b []byte) (text, rest []byte, ok bool) {
 	return nil, nil, false
 }
 
-// requestTarget returns the target of "METHOD target" or "METHOD target PROTOCOL". In front of a
-// protocol it may hold spaces.
+// requestTarget returns the target of "METHOD target" or "METHOD target PROTOCOL". The target may
+// contain spaces if a protocol follows it.
 func requestTarget(request []byte) ([]byte, bool) {
 	method, target := field(request)
 	if i := bytes.LastIndexByte(target, ' '); i >= 0 {
@@ -183,8 +182,8 @@ func requestTarget(request []byte) ([]byte, bool) {
 	return target, len(method) > 0 && len(target) > 0 && target[0] != ' '
 }
 
-// result says that b starts with a status of three digits and a size, digits or "-".
-func result(b []byte) bool {
+// hasStatusAndSize reports whether b starts with a three-digit status and a size, which is digits or "-".
+func hasStatusAndSize(b []byte) bool {
 	status, rest := field(b)
 	size, _ := field(rest)
 	return len(status) == 3 && digits(status) && (digits(size) || string(size) == "-")

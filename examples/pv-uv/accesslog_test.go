@@ -57,8 +57,8 @@ func TestParseCommonLines(t *testing.T) {
 	}
 }
 
-// TestJoinedFiles reads two files of Windows that somebody has joined.
-func TestJoinedFiles(t *testing.T) {
+// TestConcatenatedFiles reads two concatenated Windows files, each with a byte order mark.
+func TestConcatenatedFiles(t *testing.T) {
 	var got []string
 	err := eachLine(strings.NewReader("\uFEFFone\r\n\uFEFFtwo\r\n"), func(_ int64, line []byte) error {
 		got = append(got, string(line))
@@ -69,7 +69,7 @@ func TestJoinedFiles(t *testing.T) {
 	}
 }
 
-// TestOtherFormats: each file of testdata tells of the same five requests, as another server writes them.
+// TestOtherFormats parses the files in testdata, which hold the same five requests in different formats.
 func TestOtherFormats(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.log")
 	if err != nil || len(files) < 9 {
@@ -81,7 +81,7 @@ func TestOtherFormats(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		lines, err := unpacked(in)
+		lines, err := maybeGunzip(in)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -103,9 +103,9 @@ func TestOtherFormats(t *testing.T) {
 	}
 }
 
-func TestJSONLinesSayWhatTheyLack(t *testing.T) {
+func TestJSONErrorsNameTheMissingField(t *testing.T) {
 	for line, want := range map[string]string{
-		`{"ts":1,"uri":"/a","client_ip":"1.2.3.4"`:             "not whole JSON",
+		`{"ts":1,"uri":"/a","client_ip":"1.2.3.4"`:             "not valid JSON",
 		`{"level":"info","ts":1,"msg":"server running"}`:       "no page",
 		`{"ts":1,"uri":"/a"}`:                                  "no visitor",
 		`{"uri":"/a","client_ip":"1.2.3.4"}`:                   "no time",

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/streams"
 )
 
-// createTopics makes the topics that do not exist yet.
+// createTopics creates the topics that do not exist yet.
 func (p *program) createTopics(ctx context.Context, partitions int32) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(p.brokers...), kgo.RequestRetries(3))
 	if err != nil {
@@ -22,7 +22,7 @@ func (p *program) createTopics(ctx context.Context, partitions int32) error {
 	}
 	defer client.Close()
 	if err := client.Ping(ctx); err != nil {
-		return fmt.Errorf("no broker answers at %v: %w", p.brokers, err)
+		return fmt.Errorf("cannot reach a broker at %v: %w", p.brokers, err)
 	}
 	configs := map[string]*string{}
 	for key, value := range keepForever() {
@@ -41,13 +41,13 @@ func (p *program) createTopics(ctx context.Context, partitions int32) error {
 	return nil
 }
 
-// newestView returns the time of the newest record in the topic of views, or the zero time.
+// newestView returns the newest timestamp in the views topic, or the zero time.
 func (p *program) newestView(ctx context.Context, client *kgo.Client) (newest time.Time, err error) {
 	offsets, err := kadm.NewClient(client).ListMaxTimestampOffsets(ctx, p.names.views)
 	if err != nil {
 		return newest, fmt.Errorf("find the newest record of %s: %w", p.names.views, err)
 	}
-	// The partitions of a topic that was created a moment ago may answer with an error. They are empty.
+	// Partitions of a newly created topic may return an error. They are empty, so skip them.
 	offsets.Each(func(o kadm.ListedOffset) {
 		if at := time.UnixMilli(o.Timestamp); o.Err == nil && at.After(newest) {
 			newest = at
@@ -56,33 +56,33 @@ func (p *program) newestView(ctx context.Context, client *kgo.Client) (newest ti
 	return newest, nil
 }
 
-// sayRestored says how much state had to be read back from the brokers.
-func (p *program) sayRestored(app *streams.App) {
+// printRestored prints how many state records were restored from the changelog.
+func (p *program) printRestored(app *streams.App) {
 	records := int64(0)
 	for _, t := range app.Tasks() {
 		records += t.Restored
 	}
-	say(p.stderr, "%d records of state read back\n", records)
+	printf(p.stderr, "%d state records restored\n", records)
 }
 
-// reader reads what is committed. It sees the markers of transactions too, for a
-// topic may end with one.
+// reader returns a read-committed client. It keeps transaction markers, because the last
+// offset of a partition may be one.
 func (p *program) reader() (*kgo.Client, error) {
 	return kgo.NewClient(kgo.SeedBrokers(p.brokers...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 }
 
-// show follows the output topic and shows it until ctx ends.
-func (p *program) show(ctx context.Context, parts *errgroup.Group) {
+// show consumes the output topic and displays it until ctx is done.
+func (p *program) show(ctx context.Context, g *errgroup.Group) {
 	url := make(chan string, 1)
 	if p.http == "off" {
 		url <- ""
 	} else {
-		parts.Go(func() error {
-			if p.input == "" { // so that the first look at the page finds a full chart
+		g.Go(func() error {
+			if p.input == "" { // so that the chart is full when the page is first opened
 				p.tally.awaitWindows(ctx, pastWindows)
 			}
-			return p.tally.web(ctx, p.http, func(at string) {
-				say(p.stderr, "charts are at %s\n", at)
+			return p.tally.serveWeb(ctx, p.http, func(at string) {
+				printf(p.stderr, "charts are at %s\n", at)
 				url <- at
 			})
 		})
@@ -90,7 +90,7 @@ func (p *program) show(ctx context.Context, parts *errgroup.Group) {
 	if p.json {
 		p.tally.update = func(l outputLine) error { return l.write(p.stdout) }
 	}
-	parts.Go(func() error {
+	g.Go(func() error {
 		client, err := p.reader()
 		if err != nil {
 			return err
@@ -101,10 +101,10 @@ func (p *program) show(ctx context.Context, parts *errgroup.Group) {
 	if p.json || !isTerminal(p.stdout) {
 		return
 	}
-	parts.Go(func() error {
+	g.Go(func() error {
 		select {
 		case at := <-url:
-			return p.tally.screen(ctx, p.stdout, at)
+			return p.tally.drawScreen(ctx, p.stdout, at)
 		case <-ctx.Done():
 			return nil
 		}

@@ -16,14 +16,13 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// lineHeader carries the number of the line that a record was made from. It is
-// how a feeder that was killed knows where each partition stands.
+// lineHeader is the record header that holds the input line number. After a crash, the
+// feeder uses it to find where to resume in each partition.
 const lineHeader = "line"
 
-// feedClient makes the client of a feeder. An input that can be read again is fed
-// in transactions: the brokers end those of a feeder that was killed before the
-// next one has its producer id, so that nothing arrives after it has looked where
-// the topic ends.
+// feedClient creates the feeder's client. A replayable input is produced in transactions.
+// The brokers finish a killed feeder's open transaction before the next feeder gets its
+// producer ID, so no old record can arrive after the new feeder has read the end offsets.
 func (p *program) feedClient() (*kgo.Client, error) {
 	opts := []kgo.Opt{kgo.SeedBrokers(p.brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner())}
 	if !p.in.live {
@@ -32,8 +31,8 @@ func (p *program) feedClient() (*kgo.Client, error) {
 	return kgo.NewClient(opts...)
 }
 
-// commitEvery is how long a feeder's transaction lasts.
-const commitEvery = 200 * time.Millisecond
+// commitInterval is how long a feeder transaction stays open.
+const commitInterval = 200 * time.Millisecond
 
 // feeder turns the lines of an input into records of the views topic: the page
 // as key, the visitor as value, the line's time as timestamp.
@@ -42,16 +41,16 @@ type feeder struct {
 	topic      string
 	partitions int
 	rate       int
-	firstBad   func(error) // told of the first line that is not valid
-	begun      time.Time   // of the transaction; zero without one
+	firstBad   func(error) // called for the first invalid line
+	txnStart   time.Time   // zero if no transaction is open
 }
 
 // feed sends every line that the topic does not hold yet, in order, and returns
 // how many valid and bad lines the input has. Lines of one page keep their order.
 func (f *feeder) feed(ctx context.Context, in source) (valid, bad int64, err error) {
-	held := make([]int64, f.partitions)
+	last := make([]int64, f.partitions)
 	if !in.live {
-		if held, err = f.held(ctx); err != nil {
+		if last, err = f.lastLines(ctx); err != nil {
 			return 0, 0, err
 		}
 	}
@@ -59,7 +58,7 @@ func (f *feeder) feed(ctx context.Context, in source) (valid, bad int64, err err
 	defer cancel(nil)
 	lines, err := in.open()
 	if err == nil && in.live {
-		lines, err = unpacked(until(ctx, lines))
+		lines, err = maybeGunzip(cancelableReader(ctx, lines))
 	}
 	if err != nil {
 		return 0, 0, err
@@ -75,20 +74,20 @@ func (f *feeder) feed(ctx context.Context, in source) (valid, bad int64, err err
 		if err != nil {
 			if bad++; bad == 1 {
 				_, encoding := textfile.UTF8(line) // standard input was not checked before
-				f.firstBad(notValid(number, line, cmp.Or(encoding, err)))
+				f.firstBad(lineError(number, line, cmp.Or(encoding, err)))
 			}
 			return nil
 		}
 		valid++
 		partition := f.partition(v.page)
-		if in.live || number > held[partition] {
+		if in.live || number > last[partition] {
 			if err := f.begin(in.live); err != nil {
 				return err
 			}
 			f.send(ctx, cancel, number, partition, v)
 			pace.wait(ctx, number)
 		}
-		if err := f.commit(ctx, commitEvery); err != nil {
+		if err := f.commit(ctx, commitInterval); err != nil {
 			return err
 		}
 		return context.Cause(ctx)
@@ -102,21 +101,21 @@ func (f *feeder) feed(ctx context.Context, in source) (valid, bad int64, err err
 	return valid, bad, err
 }
 
-// begin sees to it that there is a transaction, if there have to be any.
+// begin starts a transaction unless one is open or the input is live.
 func (f *feeder) begin(live bool) error {
-	if live || !f.begun.IsZero() {
+	if live || !f.txnStart.IsZero() {
 		return nil
 	}
-	f.begun = time.Now()
+	f.txnStart = time.Now()
 	return f.client.BeginTransaction()
 }
 
-// commit commits a transaction that is as old.
+// commit commits the open transaction if it is at least age old.
 func (f *feeder) commit(ctx context.Context, age time.Duration) error {
-	if f.begun.IsZero() || time.Since(f.begun) < age {
+	if f.txnStart.IsZero() || time.Since(f.txnStart) < age {
 		return nil
 	}
-	f.begun = time.Time{}
+	f.txnStart = time.Time{}
 	if err := f.client.Flush(ctx); err != nil {
 		return err
 	}
@@ -124,7 +123,7 @@ func (f *feeder) commit(ctx context.Context, age time.Duration) error {
 		return cause
 	}
 	if err := f.client.EndTransaction(ctx, kgo.TryCommit); err != nil {
-		return fmt.Errorf("commit what was fed: %w; run again to go on", err)
+		return fmt.Errorf("commit the input records: %w; run again to resume", err)
 	}
 	return nil
 }
@@ -148,42 +147,42 @@ func (f *feeder) partition(page string) int32 {
 	return int32(hash.Sum32() % uint32(f.partitions))
 }
 
-// held returns the number of the last line in each partition, -1 where there is none.
-// A partition holds a prefix of its own lines, since its producer keeps their order.
-func (f *feeder) held(ctx context.Context) ([]int64, error) {
-	if _, _, err := f.client.ProducerID(ctx); err != nil { // ends what an earlier feeder left
-		return nil, fmt.Errorf("take the place of an earlier feeder: %w", err)
+// lastLines returns the number of the last line in each partition, or -1 if it has none.
+// The producer preserves order, so a partition also has all of its earlier lines.
+func (f *feeder) lastLines(ctx context.Context) ([]int64, error) {
+	if _, _, err := f.client.ProducerID(ctx); err != nil { // ends an earlier feeder's open transaction
+		return nil, fmt.Errorf("fence the previous feeder: %w", err)
 	}
-	held := make([]int64, f.partitions)
-	for i := range held {
-		held[i] = -1
+	last := make([]int64, f.partitions)
+	for i := range last {
+		last[i] = -1
 	}
 	ends, err := kadm.NewClient(f.client).ListEndOffsets(ctx, f.topic)
 	if err == nil {
 		err = ends.Error()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("look where %s ends: %w", f.topic, err)
+		return nil, fmt.Errorf("list the end offsets of %s: %w", f.topic, err)
 	}
-	open := map[int32]int64{} // where each partition ends
+	pending := map[int32]int64{} // end offsets of the partitions whose last line is still unknown
 	ends.Each(func(o kadm.ListedOffset) {
 		if o.Offset > 0 {
-			open[o.Partition] = o.Offset
+			pending[o.Partition] = o.Offset
 		}
 	})
-	for back := int64(8); len(open) > 0; back *= 8 {
-		if err := f.lookBack(ctx, back, open, held); err != nil {
+	for back := int64(8); len(pending) > 0; back *= 8 {
+		if err := f.scanTail(ctx, back, pending, last); err != nil {
 			return nil, fmt.Errorf("read the end of %s: %w", f.topic, err)
 		}
 	}
-	return held, nil
+	return last, nil
 }
 
-// lookBack reads the last offsets of the open partitions, markers and aborted
-// records among them, and takes out those that are known after it.
-func (f *feeder) lookBack(ctx context.Context, back int64, open map[int32]int64, held []int64) error {
+// scanTail reads the last back offsets of each pending partition, which may include markers and
+// aborted records. It removes a partition from pending once its last line is known.
+func (f *feeder) scanTail(ctx context.Context, back int64, pending map[int32]int64, last []int64) error {
 	from, next := map[int32]kgo.Offset{}, map[int32]int64{}
-	for partition, end := range open {
+	for partition, end := range pending {
 		next[partition] = max(0, end-back)
 		from[partition] = kgo.NewOffset().At(next[partition])
 	}
@@ -197,25 +196,25 @@ func (f *feeder) lookBack(ctx context.Context, back int64, open map[int32]int64,
 		for _, r := range fetches.Records() {
 			for _, h := range r.Headers {
 				if h.Key == lineHeader && len(h.Value) == 8 {
-					held[r.Partition] = int64(binary.BigEndian.Uint64(h.Value))
+					last[r.Partition] = int64(binary.BigEndian.Uint64(h.Value))
 				}
 			}
-			if r.Offset+1 >= open[r.Partition] {
+			if r.Offset+1 >= pending[r.Partition] {
 				delete(next, r.Partition)
 			}
 		}
 	}
-	for partition, end := range open {
-		if held[partition] >= 0 || end <= back {
-			delete(open, partition)
+	for partition, end := range pending {
+		if last[partition] >= 0 || end <= back {
+			delete(pending, partition)
 		}
 	}
 	return nil
 }
 
-// pacer lets through rate lines a second; 0 lets all through.
+// pacer limits the input to rate lines per second; 0 means no limit.
 type pacer struct {
-	from  int64 // the first line that has to wait
+	from  int64 // the first line that is rate limited
 	every time.Duration
 	next  time.Time
 }

@@ -12,34 +12,34 @@ import (
 	"time"
 )
 
-// knownFormats tells people what can be read.
-const knownFormats = "the common or combined format, with or without a virtual host or syslog in front; JSON of Caddy, nginx or Traefik; " +
+// knownFormats lists the supported formats, for error messages.
+const knownFormats = "the common or combined format, with or without a virtual host or syslog prefix; JSON of Caddy, nginx or Traefik; " +
 	"W3C logs of CloudFront or IIS; logs of AWS load balancers"
 
-// The names under which JSON logs have what is counted; the first that is there is taken.
+// The JSON field names for the time, the visitor and the page. The first one present is used.
 const (
 	timeNames    = "ts time_iso8601 time_local StartUTC @timestamp timestamp time msec"
 	visitorNames = "client_ip remote_addr remote_ip clientip ClientHost"
 	pageNames    = "request_uri uri RequestPath url path"
 )
 
-// parseJSON reads an object of a request: Caddy's, Traefik's, or one of an nginx log_format that uses the
-// names of nginx's variables.
+// parseJSON parses a JSON log entry from Caddy, Traefik, or an nginx log_format that uses nginx's
+// variable names.
 func parseJSON(line []byte) (v view, target []byte, err error) {
 	var entry map[string]any
 	if err := json.Unmarshal(line, &entry); err != nil {
-		return v, nil, fmt.Errorf("it is not whole JSON: %w", err)
+		return v, nil, fmt.Errorf("it is not valid JSON: %w", err)
 	}
 	request, _ := entry["request"].(string)
-	if of, ok := entry["request"].(map[string]any); ok { // Caddy has the request apart
-		maps.Copy(entry, of)
+	if nested, ok := entry["request"].(map[string]any); ok { // Caddy nests the request fields
+		maps.Copy(entry, nested)
 	}
-	page := text(entry, pageNames)
+	page := stringField(entry, pageNames)
 	if target = []byte(page); page == "" {
 		target, _ = requestTarget([]byte(request))
 	}
-	v.visitor = text(entry, visitorNames)
-	at, known := moment(entry)
+	v.visitor = stringField(entry, visitorNames)
+	at, known := timeField(entry)
 	switch {
 	case len(target) == 0:
 		return v, nil, fmt.Errorf("its JSON has no page: none of %s request", pageNames)
@@ -52,7 +52,7 @@ func parseJSON(line []byte) (v view, target []byte, err error) {
 	return v, target, nil
 }
 
-func text(entry map[string]any, names string) string {
+func stringField(entry map[string]any, names string) string {
 	for name := range strings.FieldsSeq(names) {
 		if s, ok := entry[name].(string); ok && s != "" {
 			return s
@@ -61,8 +61,8 @@ func text(entry map[string]any, names string) string {
 	return ""
 }
 
-// moment reads the time of an object: text, or seconds or milliseconds since 1970.
-func moment(entry map[string]any) (time.Time, bool) {
+// timeField returns the time of an entry, given as text or as Unix seconds or milliseconds.
+func timeField(entry map[string]any) (time.Time, bool) {
 	for name := range strings.FieldsSeq(timeNames) {
 		switch value := entry[name].(type) {
 		case float64:
@@ -88,7 +88,7 @@ func sinceEpoch(n float64) time.Time {
 	return time.UnixMilli(int64(n))
 }
 
-// directive takes a line that begins with #: those of W3C logs name the columns.
+// directive handles a line that starts with #. In W3C logs, #Fields names the columns.
 func (p *parser) directive(line []byte) error {
 	if names, ok := bytes.CutPrefix(line, []byte("#Fields:")); ok {
 		p.columns = strings.Fields(string(names))
@@ -96,7 +96,7 @@ func (p *parser) directive(line []byte) error {
 	return errDirective
 }
 
-// parseW3C reads a line of the extended format, whose columns are cut by tabs (CloudFront) or spaces (IIS).
+// parseW3C parses a line of the W3C extended format, separated by tabs (CloudFront) or spaces (IIS).
 func (p *parser) parseW3C(line []byte) (v view, target []byte, err error) {
 	values := strings.Split(string(line), "\t")
 	if len(values) == 1 {
@@ -116,8 +116,8 @@ func (p *parser) parseW3C(line []byte) (v view, target []byte, err error) {
 	return v, target, nil
 }
 
-// parseBalancer reads a line of an AWS load balancer, classic or for applications, which has its type
-// in front:
+// parseBalancer parses a line from an AWS Classic or Application Load Balancer. The latter starts with
+// the request type:
 //
 //	[https] 2018-07-02T22:23:00.186641Z name 192.0.2.1:2817 10.0.0.1:80 ... "GET https://host:443/path HTTP/1.1" ...
 func parseBalancer(line []byte) (v view, target []byte, ok bool) {
@@ -136,8 +136,8 @@ func parseBalancer(line []byte) (v view, target []byte, ok bool) {
 	if err != nil || port < 0 || !ok {
 		return v, nil, false
 	}
-	if _, behind, absolute := bytes.Cut(target, []byte("://")); absolute {
-		_, path, _ := bytes.Cut(behind, []byte("/"))
+	if _, after, absolute := bytes.Cut(target, []byte("://")); absolute {
+		_, path, _ := bytes.Cut(after, []byte("/"))
 		target = append([]byte("/"), path...)
 	}
 	return view{visitor: strings.Trim(words[2][:port], "[]"), at: at}, target, true

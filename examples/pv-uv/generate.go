@@ -9,13 +9,12 @@ import (
 	"time"
 )
 
-// generatedLines is how many lines the generator makes with -once.
+// generatedLines is the number of lines generated with -once.
 const generatedLines = 20_000
 
-// generated is the bundled traffic: visitors who come, read a few pages with
-// pauses between them and leave; popular pages, robots and a few broken lines.
-// With -once it is the same on every run; otherwise it goes on with the clock,
-// after a line for each of the times in past.
+// generated returns a source of synthetic traffic, with frequent visitors, popular pages and a few
+// malformed lines. With -once it is the same on every run. Otherwise it emits one line for each time
+// in past and then follows the wall clock.
 func generated(o options, past []time.Time) source {
 	s := source{name: "generated traffic", fingerprint: "generated", live: !o.once, backlog: int64(len(past))}
 	s.open = func() (io.ReadCloser, error) {
@@ -28,14 +27,15 @@ func generated(o options, past []time.Time) source {
 	return s
 }
 
-// The chart begins with so many windows of generated traffic. Each has at most about maxPastLines, to be counted in a moment.
+// The chart starts with pastWindows windows of generated traffic. Each has at most about maxPastLines lines, so that
+// they are counted quickly.
 const (
 	pastWindows  = 30
 	maxPastLines = 600
 )
 
-// pastTraffic returns the times of made-up requests in the windows up to now, but none before since. The newest come first, so
-// that the chart shows the current window at once. Their number rises and falls around the rate.
+// pastTraffic returns the times of synthetic requests between since and now. The newest come first, so that the chart
+// shows the current window immediately. The number per window fluctuates around the rate.
 func pastTraffic(o options, since, now time.Time) (times []time.Time) {
 	lines := float64(maxPastLines)
 	if o.rate > 0 {
@@ -53,24 +53,24 @@ func pastTraffic(o options, since, now time.Time) (times []time.Time) {
 	return times
 }
 
-// maxPast keeps the past of very long windows after 1970.
+// maxPast keeps timestamps after 1970 even with very long windows.
 const maxPast = 10 * 365 * 24 * time.Hour
 
 func random(seed uint64) *rand.Rand {
-	return rand.New(rand.NewPCG(seed, 5)) //nolint:gosec // traffic is no secret
+	return rand.New(rand.NewPCG(seed, 5)) //nolint:gosec // not security sensitive
 }
 
 // generator writes access log lines for as long as it is read.
 type generator struct {
 	rng   *rand.Rand
 	now   time.Time
-	clock func() time.Time // nil: time passes with the lines
+	clock func() time.Time // if nil, each line advances a simulated clock
 	past  []time.Time      // the times of the next lines; the clock is used after them
-	left  int              // lines to go; negative has no end
-	line  []byte           // what is not read yet
+	left  int              // lines remaining; negative means unlimited
+	line  []byte           // unread part of the current line
 }
 
-// Read hands out generated lines.
+// Read implements io.Reader.
 func (g *generator) Read(p []byte) (int, error) {
 	if len(g.line) == 0 {
 		if g.left == 0 {
@@ -101,13 +101,13 @@ func (g *generator) next() []byte {
 		g.visitor(), at.Format("02/Jan/2006:15:04:05 -0700"), g.page(), g.status(), 200+g.rng.IntN(40_000))
 }
 
-// visitor draws an address; few visitors make many requests.
+// visitor returns a random address; a few visitors make most requests.
 func (g *generator) visitor() string {
 	n := int(g.rng.ExpFloat64() * 300)
 	return "10." + strconv.Itoa(n>>8&255) + "." + strconv.Itoa(n&255) + "." + strconv.Itoa(1+n%254)
 }
 
-// page draws a target; the first pages are the popular ones.
+// page returns a random request target; low-numbered pages are the most popular.
 func (g *generator) page() string {
 	n := int(g.rng.ExpFloat64() * 6)
 	switch {

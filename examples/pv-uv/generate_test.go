@@ -27,7 +27,7 @@ func TestPastTrafficFillsTheChartOnce(t *testing.T) {
 func TestBlankLinesAreNotInvalid(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{"\n", " \t\r\n", "\uFEFF\r\n"} {
-		if _, err := new(parser).parse(bare([]byte(line))); !errors.Is(err, errDirective) {
+		if _, err := new(parser).parse(trimLine([]byte(line))); !errors.Is(err, errDirective) {
 			t.Errorf("%q: %v", line, err)
 		}
 	}

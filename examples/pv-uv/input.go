@@ -16,21 +16,21 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// maxLine is the longest line that can be valid; a longer one is counted as bad.
+// maxLine is the maximum length of a valid line; a longer one is counted as invalid.
 const maxLine = 1 << 20
 
-// source is where lines come from. open may be called again and gives the same
-// bytes each time, unless the source is live.
+// source is an input of log lines. Unless the source is live, open may be called
+// repeatedly and returns the same bytes each time.
 type source struct {
 	name        string
 	fingerprint string
 	live        bool
-	backlog     int64 // lines at the start that are fed at once, whatever the rate
+	backlog     int64 // number of initial lines that bypass the rate limit
 	open        func() (io.ReadCloser, error)
 }
 
-// openSource checks the whole input before anything is written anywhere: that
-// it exists, holds text, and is not cut within a gzip stream.
+// openSource validates the whole input before anything is written: it must exist,
+// contain text, and not be a truncated gzip stream.
 func openSource(ctx context.Context, o options, stdin io.Reader) (source, error) {
 	switch {
 	case o.input == "":
@@ -40,36 +40,36 @@ func openSource(ctx context.Context, o options, stdin io.Reader) (source, error)
 			return io.NopCloser(stdin), nil
 		}}, nil
 	case o.input == "-":
-		text, err := io.ReadAll(until(ctx, stdin))
+		text, err := io.ReadAll(cancelableReader(ctx, stdin))
 		if err != nil {
 			return source{}, fmt.Errorf("standard input: %w", err)
 		}
-		return checked("standard input", func() (io.ReadCloser, error) {
-			return unpacked(io.NopCloser(bytes.NewReader(text)))
+		return validateSource("standard input", func() (io.ReadCloser, error) {
+			return maybeGunzip(io.NopCloser(bytes.NewReader(text)))
 		})
 	}
-	return checked(o.input, func() (io.ReadCloser, error) {
+	return validateSource(o.input, func() (io.ReadCloser, error) {
 		f, err := os.Open(o.input) //nolint:gosec // the user names the file to read
 		if err != nil {
 			return nil, err
 		}
-		return unpacked(f)
+		return maybeGunzip(f)
 	})
 }
 
-// until reads in until it ends or ctx does. A read of a terminal or a pipe cannot be ended itself.
-func until(ctx context.Context, in io.Reader) io.ReadCloser {
-	out, through := io.Pipe()
-	context.AfterFunc(ctx, func() { _ = through.CloseWithError(context.Cause(ctx)) })
+// cancelableReader reads from in until EOF or until ctx is done. Reads from a terminal or pipe cannot be interrupted directly.
+func cancelableReader(ctx context.Context, in io.Reader) io.ReadCloser {
+	out, pipe := io.Pipe()
+	context.AfterFunc(ctx, func() { _ = pipe.CloseWithError(context.Cause(ctx)) })
 	go func() {
-		_, err := io.Copy(through, in)
-		_ = through.CloseWithError(err)
+		_, err := io.Copy(pipe, in)
+		_ = pipe.CloseWithError(err)
 	}()
 	return out
 }
 
-// unpacked reads through gzip when the input starts like a gzip stream.
-func unpacked(in io.ReadCloser) (io.ReadCloser, error) {
+// maybeGunzip decompresses the input if it starts with the gzip magic number.
+func maybeGunzip(in io.ReadCloser) (io.ReadCloser, error) {
 	buffered := bufio.NewReaderSize(in, 64<<10)
 	magic, err := buffered.Peek(2)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -90,7 +90,7 @@ type readCloser struct {
 	io.Closer
 }
 
-// gzipReader says what is wrong with a gzip stream in words for people.
+// gzipReader replaces gzip errors with more helpful messages.
 type gzipReader struct{ in io.Reader }
 
 func (g gzipReader) Read(p []byte) (int, error) {
@@ -103,13 +103,13 @@ func (g gzipReader) Read(p []byte) (int, error) {
 
 func errGzip(err error) error {
 	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
-		return errors.New("the gzip stream is cut off; fetch the file again")
+		return errors.New("the gzip stream is truncated; fetch the file again")
 	}
-	return fmt.Errorf("the gzip stream is damaged: %w", err)
+	return fmt.Errorf("the gzip stream is corrupt: %w", err)
 }
 
-// checked reads the input once from end to end and takes its fingerprint.
-func checked(name string, open func() (io.ReadCloser, error)) (source, error) {
+// validateSource reads the whole input once, validates it and computes its fingerprint.
+func validateSource(name string, open func() (io.ReadCloser, error)) (source, error) {
 	in, err := open()
 	if err != nil {
 		return source{}, fmt.Errorf("-input %s: %w", name, err)
@@ -125,15 +125,15 @@ func checked(name string, open func() (io.ReadCloser, error)) (source, error) {
 		return source{}, fmt.Errorf("-input %s: %w", name, err)
 	}
 	if n == 0 {
-		return source{}, fmt.Errorf("-input %s: it is empty; name an access log", name)
+		return source{}, fmt.Errorf("-input %s: it is empty; specify an access log", name)
 	}
 	if _, err := textfile.UTF8(head[:n]); err != nil {
 		return source{}, fmt.Errorf("-input %s: %w", name, err)
 	}
-	if archive(head[:n]) {
+	if isArchive(head[:n]) {
 		return source{}, fmt.Errorf("-input %s: %w", name, errBinary)
 	}
-	if err := readable(open); err != nil {
+	if err := checkParsable(open); err != nil {
 		if bytes.IndexByte(head[:n], 0) >= 0 {
 			err = errBinary
 		}
@@ -142,17 +142,17 @@ func checked(name string, open func() (io.ReadCloser, error)) (source, error) {
 	return source{name: name, fingerprint: hex.EncodeToString(sum.Sum(nil)), open: open}, nil
 }
 
-var errBinary = errors.New("it is binary; unpack it if it is packed, or name an access log")
+var errBinary = errors.New("it is binary; extract it if it is an archive, or specify an access log")
 
-// archive tells whether a file begins as a zip or tar archive does. One that is not compressed has whole lines of the logs
-// in it, among others. Zero bytes alone are no sign: a log has them that was cut while it was written.
-func archive(head []byte) bool {
+// isArchive reports whether head is the start of a zip or tar archive. An uncompressed archive contains intact log
+// lines, so it could pass for a log. Zero bytes alone prove nothing: a log truncated while being written has them too.
+func isArchive(head []byte) bool {
 	_, err := tar.NewReader(bytes.NewReader(head)).Next()
 	return err == nil || bytes.HasPrefix(head, []byte("PK\x03\x04"))
 }
 
-// readable returns nil if a line is a request, or what is wrong with the first that should be one.
-func readable(open func() (io.ReadCloser, error)) error {
+// checkParsable returns nil if any line is a valid request, and otherwise the error for the first invalid line.
+func checkParsable(open func() (io.ReadCloser, error)) error {
 	in, err := open()
 	if err != nil {
 		return err
@@ -167,7 +167,7 @@ func readable(open func() (io.ReadCloser, error)) error {
 			return found
 		}
 		if first == nil && !errors.Is(err, errDirective) {
-			first = notValid(number, line, err)
+			first = lineError(number, line, err)
 		}
 		return nil
 	})
@@ -177,24 +177,24 @@ func readable(open func() (io.ReadCloser, error)) error {
 	case err != nil:
 		return err
 	case first == nil:
-		return errors.New("it has no requests; name an access log")
+		return errors.New("it has no requests; specify an access log")
 	}
-	return fmt.Errorf("no line is a request that can be read; %w; known are %s", first, knownFormats)
+	return fmt.Errorf("no line is a valid request; %w; supported formats: %s", first, knownFormats)
 }
 
-// notValid names a line, as people count them, and what is wrong with it.
-func notValid(number int64, line []byte, err error) error {
+// lineError wraps err with the 1-based line number and the start of the line.
+func lineError(number int64, line []byte, err error) error {
 	return fmt.Errorf("line %d, %.60q: %w", number+1, line, err)
 }
 
-// bare returns a line without its end, and without the byte order mark of Windows. That is in front of
-// the first line, and of others where files were joined.
-func bare(line []byte) []byte {
+// trimLine removes the line ending and any byte order mark. Windows writes the mark before the first
+// line, so concatenated files have it on later lines too.
+func trimLine(line []byte) []byte {
 	return textfile.TrimBOM(bytes.TrimRight(line, "\r\n"))
 }
 
-// eachLine calls f with every line, numbered from 0, without its end. A line
-// longer than maxLine is replaced by a note that says so.
+// eachLine calls f with every line, numbered from 0, without its line ending. A line
+// longer than maxLine is replaced by a placeholder.
 func eachLine(in io.Reader, f func(number int64, line []byte) error) error {
 	lines := bufio.NewReaderSize(in, maxLine)
 	for number := int64(0); ; number++ {
@@ -212,7 +212,7 @@ func eachLine(in io.Reader, f func(number int64, line []byte) error) error {
 		if last && len(line) == 0 {
 			return nil
 		}
-		if err := f(number, bare(line)); err != nil || last {
+		if err := f(number, trimLine(line)); err != nil || last {
 			return err
 		}
 	}

@@ -27,25 +27,25 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	signal.Ignore(syscall.SIGPIPE) // behind head, a write fails instead, and the program can leave its group
+	signal.Ignore(syscall.SIGPIPE) // when piped into head, a write fails instead, so the program can leave its consumer group
 	err := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
 	switch {
-	case err == nil || errors.Is(err, flag.ErrHelp) || unread(err):
+	case err == nil || errors.Is(err, flag.ErrHelp) || isBrokenPipe(err):
 	case errors.Is(err, errUsage):
 		os.Exit(2)
 	default:
-		say(os.Stderr, "pv-uv: %v\n", err)
+		printf(os.Stderr, "pv-uv: %v\n", err)
 		os.Exit(1)
 	}
 }
 
-// unread tells whether err says that nobody reads the output any more. A broken connection to a broker is another matter.
-func unread(err error) bool {
+// isBrokenPipe reports whether err means that the output's reader is gone. A broken broker connection does not count.
+func isBrokenPipe(err error) bool {
 	file, ok := errors.AsType[*fs.PathError](err)
 	return ok && errors.Is(file, syscall.EPIPE)
 }
 
-// run checks everything a person can get wrong before it touches the disk.
+// run validates the flags and the input before it writes to disk.
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) error {
 	o, err := parseOptions(args, stderr)
 	if err != nil {
@@ -53,21 +53,21 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	}
 	in, err := openSource(ctx, o, stdin)
 	if err != nil {
-		return ignoreEnd(ctx, err)
+		return ignoreCanceled(ctx, err)
 	}
 	brokers := strings.Split(o.brokers, ",")
-	end := func() error { return nil }
+	stopBroker := func() error { return nil }
 	if o.brokers == "" {
-		say(stderr, "data is in %s\n", o.data)
-		if brokers, end, err = testcluster.Broker(ctx, o.data); err != nil {
+		printf(stderr, "data is in %s\n", o.data)
+		if brokers, stopBroker, err = testcluster.Broker(ctx, o.data); err != nil {
 			return err
 		}
 	}
 	p := &program{options: o, in: in, names: namesFor(o.fingerprint(in)), brokers: brokers, stdout: stdout, stderr: stderr, tally: newTally(o.window)}
-	return errors.Join(p.run(ctx), end())
+	return errors.Join(p.run(ctx), stopBroker())
 }
 
-// program is one run over checked options and input.
+// program is one run with validated options and input.
 type program struct {
 	options
 	in             source
@@ -93,23 +93,23 @@ func (p *program) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	parts, live := errgroup.WithContext(ctx)
-	counting, stopCounting := context.WithCancel(live)
-	parts.Go(func() error { return app.Run(counting) })
-	parts.Go(func() error {
+	g, groupCtx := errgroup.WithContext(ctx)
+	counting, stopCounting := context.WithCancel(groupCtx)
+	g.Go(func() error { return app.Run(counting) })
+	g.Go(func() error {
 		defer stopCounting()
-		return p.feed(live, partitions, app)
+		return p.feed(groupCtx, partitions, app)
 	})
 	if !p.once {
-		p.show(counting, parts)
+		p.show(counting, g)
 	}
-	if err := parts.Wait(); err != nil || !p.once || ctx.Err() != nil {
+	if err := g.Wait(); err != nil || !p.once || ctx.Err() != nil {
 		return err
 	}
 	return p.report(ctx)
 }
 
-// feed sends the input, and waits: with -once until all of it is counted.
+// feed produces the input and then waits: with -once until it is all counted, otherwise until ctx is done.
 func (p *program) feed(ctx context.Context, partitions int, app *streams.App) error {
 	client, err := p.feedClient()
 	if err != nil {
@@ -117,26 +117,26 @@ func (p *program) feed(ctx context.Context, partitions int, app *streams.App) er
 	}
 	defer client.Close()
 	if p.input == "" && !p.once {
-		since, err := p.newestView(ctx, client) // an earlier run has made the traffic up to then
+		since, err := p.newestView(ctx, client) // an earlier run generated the traffic up to this time
 		if err != nil {
-			return ignoreEnd(ctx, err)
+			return ignoreCanceled(ctx, err)
 		}
 		p.in = generated(p.options, pastTraffic(p.options, since, time.Now()))
 	}
 	f := &feeder{
 		client: client, topic: p.names.views, partitions: partitions, rate: p.rate,
-		firstBad: func(err error) { say(p.stderr, "%s: not counted: %v\n", p.in.name, err) },
+		firstBad: func(err error) { printf(p.stderr, "%s: not counted: %v\n", p.in.name, err) },
 	}
 	valid, bad, err := f.feed(ctx, p.in)
 	if err != nil {
-		return ignoreEnd(ctx, err)
+		return ignoreCanceled(ctx, err)
 	}
-	say(p.stderr, "%s: %d lines counted, %d lines are not valid\n", p.in.name, valid, bad)
+	printf(p.stderr, "%s: %d lines counted, %d lines are not valid\n", p.in.name, valid, bad)
 	if valid == 0 && bad > 0 {
-		return fmt.Errorf("%s: no line is a request that can be read; known are %s", p.in.name, knownFormats)
+		return fmt.Errorf("%s: no line is a valid request; supported formats: %s", p.in.name, knownFormats)
 	}
 	if p.once {
-		defer p.sayRestored(app)
+		defer p.printRestored(app)
 		return p.drain(ctx, app)
 	}
 	<-ctx.Done()
@@ -150,7 +150,7 @@ func (p *program) drain(ctx context.Context, app *streams.App) error {
 	for {
 		drained, err := app.Drained(ctx)
 		if drained || err != nil {
-			return ignoreEnd(ctx, err)
+			return ignoreCanceled(ctx, err)
 		}
 		select {
 		case <-ticker.C:
@@ -160,8 +160,8 @@ func (p *program) drain(ctx context.Context, app *streams.App) error {
 	}
 }
 
-// ignoreEnd drops the error of work that was told to end.
-func ignoreEnd(ctx context.Context, err error) error {
+// ignoreCanceled returns nil if err is caused by the cancellation of ctx.
+func ignoreCanceled(ctx context.Context, err error) error {
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return nil
 	}

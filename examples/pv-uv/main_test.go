@@ -23,7 +23,7 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// asProgram is set in a process in which the test binary is the program, which spares a build.
+// asProgram is the environment variable that makes the test binary run main, which saves a build.
 const asProgram = "PV_UV_TEST_MAIN"
 
 func TestMain(m *testing.M) {
@@ -35,16 +35,16 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// command is exec.Command for a process in which os.Args[0] is the program.
+// command is like exec.Command, but sets asProgram so that os.Args[0] runs the program.
 func command(name string, args ...string) *exec.Cmd {
 	cmd := exec.Command(name, args...)
 	cmd.Env = append(os.Environ(), asProgram+"=1")
 	return cmd
 }
 
-// counter is an independent count: a pattern of its own, maps, nothing shared
+// referenceCounts computes the expected output with its own regexp and maps. It shares no code
 // with the program.
-func counter(text string) []string {
+func referenceCounts(text string) []string {
 	pattern := regexp.MustCompile(`^(\S+) \S+ \S[^\[]* \[([^\]]+)\] "(?:[^ "\\]|\\.)+ (?:((?:[^ "\\]|\\.)+)(?: (?:[^ "\\]|\\.)+)?|([^ "\\](?:[^"\\]|\\.)*) HTTP/\S+)" \d{3} (?:\d+|-)(?: .*)?$`)
 	type key struct{ window, page string }
 	views := map[key]int{}
@@ -94,7 +94,7 @@ func counter(text string) []string {
 	return lines
 }
 
-// canonical orders the fields of a line, so that only values count.
+// canonical sorts the fields of a JSON line, so that only the values are compared.
 func canonical(line string) string {
 	var v map[string]any
 	if err := json.Unmarshal([]byte(line), &v); err != nil {
@@ -132,7 +132,7 @@ func at(lines []string, i int) string {
 	return "(nothing)"
 }
 
-// seededLog is a log with what real ones have: lines out of order, odd targets,
+// seededLog returns a log with the quirks of real ones: lines out of order, odd targets,
 // escapes, bytes that are not UTF-8, HTTP/0.9, broken lines.
 func seededLog(lines int) string {
 	g := &generator{rng: rand.New(rand.NewPCG(7, 7)), now: time.Date(2015, 5, 17, 10, 5, 0, 0, time.UTC), left: lines}
@@ -179,14 +179,14 @@ func write(t *testing.T, name, text string) string {
 func TestOnceEqualsAnIndependentCount(t *testing.T) {
 	t.Parallel()
 	text := seededLog(5000)
-	out, said := count(t, "-input", write(t, "access.log", text), "-data", t.TempDir())
-	compare(t, counter(text), canonicalLines(out))
-	if !strings.Contains(said, "lines are not valid") {
-		t.Errorf("broken lines are not reported: %q", said)
+	out, stderr := count(t, "-input", write(t, "access.log", text), "-data", t.TempDir())
+	compare(t, referenceCounts(text), canonicalLines(out))
+	if !strings.Contains(stderr, "lines are not valid") {
+		t.Errorf("broken lines are not reported: %q", stderr)
 	}
 }
 
-func TestASecondRunFeedsNothingAndSaysTheSame(t *testing.T) {
+func TestSecondRunFeedsNothingAndPrintsTheSameCounts(t *testing.T) {
 	t.Parallel()
 	input, data := write(t, "access.log", seededLog(2000)), t.TempDir()
 	first, _ := count(t, "-input", input, "-data", data)
@@ -211,7 +211,7 @@ func gzipped(t *testing.T, text string) string {
 	return out.String()
 }
 
-// tarred is an archive with a log in it.
+// tarred returns a tar archive that contains the log.
 func tarred(t *testing.T, text string) string {
 	t.Helper()
 	var out bytes.Buffer
@@ -228,37 +228,37 @@ func tarred(t *testing.T, text string) string {
 	return out.String()
 }
 
-// TestALogThatWasCutWhileItWasWritten has zero bytes where the earlier lines were, and is no archive.
-func TestALogThatWasCutWhileItWasWritten(t *testing.T) {
+// TestLogTruncatedWhileWritten checks that a log with zero bytes in place of its earlier lines is not taken for an archive.
+func TestLogTruncatedWhileWritten(t *testing.T) {
 	t.Parallel()
 	text := seededLog(1000)
 	out, _ := count(t, "-input", write(t, "access.log", strings.Repeat("\x00", 4096)+"\n"+text), "-data", t.TempDir())
-	compare(t, counter(text), canonicalLines(out))
+	compare(t, referenceCounts(text), canonicalLines(out))
 }
 
 func TestGzipAndStandardInputCountTheSame(t *testing.T) {
 	t.Parallel()
 	text := seededLog(1000)
 	out, _ := count(t, "-input", write(t, "access.log.gz", gzipped(t, text)), "-data", t.TempDir())
-	compare(t, counter(text), canonicalLines(out))
+	compare(t, referenceCounts(text), canonicalLines(out))
 	var piped, errs bytes.Buffer
 	if err := run(t.Context(), []string{"-once", "-json", "-input", "-", "-data", t.TempDir()}, strings.NewReader(text), &piped, &errs); err != nil {
 		t.Fatal(err)
 	}
-	compare(t, counter(text), canonicalLines(piped.String()))
+	compare(t, referenceCounts(text), canonicalLines(piped.String()))
 }
 
-// TestASilentInput ends the program while it waits for the next line.
-func TestASilentInput(t *testing.T) {
+// TestCancelWhileInputIsIdle cancels the program while it waits for the next line.
+func TestCancelWhileInputIsIdle(t *testing.T) {
 	for _, mode := range []string{"-once", "-http=off"} {
-		ctx, end := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
 		lines, in := io.Pipe()
 		counts, out := io.Pipe()
-		ended := make(chan error, 1)
+		done := make(chan error, 1)
 		go func() {
 			err := run(ctx, []string{mode, "-json", "-input", "-", "-data", t.TempDir()}, lines, out, io.Discard)
 			_ = out.Close()
-			ended <- err
+			done <- err
 		}()
 		if _, err := io.WriteString(in, seededLog(10)); err != nil {
 			t.Fatal(err)
@@ -268,9 +268,9 @@ func TestASilentInput(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		end()
+		cancel()
 		_, _ = io.Copy(io.Discard, counts)
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Errorf("%s: %v", mode, err)
 		}
 	}
@@ -285,11 +285,11 @@ func TestBytesThatAreNotUTF8AreShownAsHex(t *testing.T) {
 	}
 }
 
-func TestBadInputIsNamedAndLeavesNothingBehind(t *testing.T) {
+func TestBadInputIsReportedAndWritesNothing(t *testing.T) {
 	whole := []byte(gzipped(t, seededLog(2000)))
 	flipped := bytes.Clone(whole)
 	flipped[len(flipped)/2] ^= 0xff
-	const packed = "it is binary; unpack it if it is packed, or name an access log"
+	const packed = "it is binary; extract it if it is an archive, or specify an access log"
 	archived := tarred(t, seededLog(2000))
 	var stored bytes.Buffer
 	z := zip.NewWriter(&stored)
@@ -305,19 +305,19 @@ func TestBadInputIsNamedAndLeavesNothingBehind(t *testing.T) {
 	}
 	for _, c := range []struct{ name, input, want string }{
 		{"missing", filepath.Join(t.TempDir(), "gone.log"), "no such file"},
-		{"a folder", t.TempDir(), "is a directory"},
+		{"a directory", t.TempDir(), "is a directory"},
 		{"empty", write(t, "l", ""), "it is empty"},
 		{"binary", write(t, "l", "\x7fELF\x00\x00\x01"), packed},
 		{"a tar archive", write(t, "l.tar", archived), packed},
 		{"a gzipped tar archive", write(t, "l.tgz", gzipped(t, archived)), packed},
 		{"a stored zip archive", write(t, "l.zip", stored.String()), packed},
 		{"UTF-16", write(t, "l", "\xff\xfe1\x00.\x001\x00"), "it is UTF-16; save it as UTF-8"},
-		{"UTF-16 without a mark", write(t, "l", "1\x00.\x001\x00"), "it is UTF-16; save it as UTF-8"},
+		{"UTF-16 without a BOM", write(t, "l", "1\x00.\x001\x00"), "it is UTF-16; save it as UTF-8"},
 		{"no requests", write(t, "l", "#Version: 1.0\n\n"), "it has no requests"},
-		{"another format", write(t, "l", "\nInvoice;Amount\n1;2\n"), `line 2, "Invoice;Amount": it has no time like [17/May/2015:10:05:03 +0000]; known are the common`},
-		{"cut gzip", write(t, "l.gz", string(whole[:len(whole)/2])), "cut off"},
-		{"cut gzip header", write(t, "l.gz", string(whole[:5])), "cut off"},
-		{"damaged gzip", write(t, "l.gz", string(flipped)), "damaged"},
+		{"another format", write(t, "l", "\nInvoice;Amount\n1;2\n"), `line 2, "Invoice;Amount": it has no time like [17/May/2015:10:05:03 +0000]; supported formats: the common`},
+		{"short gzip", write(t, "l.gz", string(whole[:len(whole)/2])), "is truncated"},
+		{"short gzip header", write(t, "l.gz", string(whole[:5])), "is truncated"},
+		{"damaged gzip", write(t, "l.gz", string(flipped)), "is corrupt"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			data := filepath.Join(t.TempDir(), "data")
@@ -332,19 +332,19 @@ func TestBadInputIsNamedAndLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-func TestWrongFlagsAreNamed(t *testing.T) {
+func TestInvalidFlagsAreRejected(t *testing.T) {
 	for _, args := range [][]string{{"-window", "0s"}, {"-window", "1ns"}, {"-uv", "guess"}, {"-guarantee", "exactly_once"}, {"access.log"}, {"-nope"}} {
 		if err := run(t.Context(), args, strings.NewReader(""), io.Discard, io.Discard); err == nil {
-			t.Errorf("%q was taken", args)
+			t.Errorf("%q was accepted", args)
 		}
 	}
 }
 
-func TestStatsKeepTheirValues(t *testing.T) {
+func TestStatSerdeRoundTrip(t *testing.T) {
 	for _, kind := range []string{"exact", "hll"} {
 		s := newStat(kind)()
 		for i, visitor := range []string{"a", "b", "a", visitorToken(`"q"%\` + "\xff")} {
-			s = s.seen(visitor)
+			s = s.addView(visitor)
 			b, err := statSerde{}.Append(nil, "", s)
 			if err != nil || !json.Valid(b) {
 				t.Fatalf("%s %d: %s %v", kind, i, b, err)
@@ -359,48 +359,47 @@ func TestStatsKeepTheirValues(t *testing.T) {
 	}
 	for _, b := range []string{"", "{}", `{"pv":1,"uv":1,"hll":"!"}`, `{"pv":"x","visitors":""}`, `{"pv":1,"hll":"AAAA"}`} {
 		if _, err := (statSerde{}).Decode("", []byte(b)); err == nil {
-			t.Errorf("%q was taken", b)
+			t.Errorf("%q was accepted", b)
 		}
 	}
 }
 
-// TestAReaderThatHasSeenEnough ends the program, which has to leave its group.
-func TestAReaderThatHasSeenEnough(t *testing.T) {
+// TestClosedOutputPipe checks that the program exits cleanly when its reader exits, because it has to leave its group.
+func TestClosedOutputPipe(t *testing.T) {
 	t.Parallel()
 	cmd := command("sh", "-c", `{ "$0" -json -http off -data "$1"; echo ended with $? >&2; } | head -n 1`, os.Args[0], t.TempDir())
-	var said bytes.Buffer
-	cmd.Stderr = &said
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	if out, err := cmd.Output(); err != nil || bytes.Count(out, []byte("\n")) != 1 {
 		t.Errorf("%v, %s", err, out)
 	}
-	if !strings.HasSuffix(said.String(), "ended with 0\n") || strings.Contains(said.String(), "broken pipe") {
-		t.Error(said.String())
+	if !strings.HasSuffix(stderr.String(), "ended with 0\n") || strings.Contains(stderr.String(), "broken pipe") {
+		t.Error(stderr.String())
 	}
 }
 
-// TestKilledRunsKeepThePromise kills the program between its first and its last
-// commit and runs it again. Exactly once, the counts are those of an undisturbed
-// run. At least once, no line is lost, uniques are exact, and views are never below
-// those of an undisturbed run.
-func TestKilledRunsKeepThePromise(t *testing.T) {
+// TestGuaranteesHoldAfterKill kills the program between its first and last commit and runs it
+// again. With exactly-once, the counts equal those of an uninterrupted run. With at-least-once,
+// no line is lost, unique visitors are exact, and views are never too low.
+func TestGuaranteesHoldAfterKill(t *testing.T) {
 	if testing.Short() {
 		t.Skip("kills of a real process take a while")
 	}
 	t.Parallel()
 	text := seededLog(4000)
 	input := write(t, "access.log", text)
-	want := counter(text)
-	for guarantee, check := range map[string]func(*testing.T, []string, []string){"exactly_once_v2": compare, "at_least_once": checkPromise} {
+	want := referenceCounts(text)
+	for guarantee, check := range map[string]func(*testing.T, []string, []string){"exactly_once_v2": compare, "at_least_once": checkAtLeastOnce} {
 		for seed := range testkit.Size[uint64](1, 1, 2) {
 			t.Run(guarantee, func(t *testing.T) {
 				t.Parallel()
-				check(t, want, killedAndRunAgain(t, seed, "-once", "-json", "-input", input, "-data", t.TempDir(), "-guarantee", guarantee))
+				check(t, want, killAndRerun(t, seed, "-once", "-json", "-input", input, "-data", t.TempDir(), "-guarantee", guarantee))
 			})
 		}
 	}
 }
 
-func killedAndRunAgain(t *testing.T, seed uint64, args ...string) []string {
+func killAndRerun(t *testing.T, seed uint64, args ...string) []string {
 	t.Helper()
 	after := 400*time.Millisecond + time.Duration(rand.New(rand.NewPCG(seed, 3)).IntN(1200))*time.Millisecond
 	killed := command(os.Args[0], append(args, "-rate", "2000")...)
@@ -419,7 +418,7 @@ func killedAndRunAgain(t *testing.T, seed uint64, args ...string) []string {
 	return canonicalLines(string(out))
 }
 
-func checkPromise(t *testing.T, want, got []string) {
+func checkAtLeastOnce(t *testing.T, want, got []string) {
 	t.Helper()
 	type line struct {
 		Window, Page string
@@ -437,7 +436,7 @@ func checkPromise(t *testing.T, want, got []string) {
 	for i := range want {
 		w, g := parse(want[i]), parse(got[i])
 		if w.Window != g.Window || w.Page != g.Page || w.UV != g.UV || g.PV < w.PV {
-			t.Errorf("got %+v, undisturbed %+v", g, w)
+			t.Errorf("got %+v, uninterrupted run has %+v", g, w)
 		}
 	}
 }

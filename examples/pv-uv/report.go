@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// total is the page that stands for all pages of a window.
+// total is the page name used for the sum over all pages in a window.
 const total = "*"
 
 // outputLine is one line of -json, and the value of a record of the output topic.
@@ -26,7 +26,7 @@ type outputLine struct {
 	UV     int64  `json:"uv"`
 }
 
-func newOutputLine(r row, c counted) outputLine {
+func newOutputLine(r row, c pageCounts) outputLine {
 	return outputLine{
 		Window: time.UnixMilli(r.window).UTC().Format(time.RFC3339),
 		Page:   printable(r.page), PV: c.pv, UV: c.uv,
@@ -73,7 +73,7 @@ func (t *tally) writeJSON(out io.Writer) error {
 	return w.Flush()
 }
 
-// write writes the line and its end.
+// write writes the line followed by a newline.
 func (l outputLine) write(out io.Writer) error {
 	text, err := l.append(nil)
 	if err == nil {
@@ -82,15 +82,15 @@ func (l outputLine) write(out io.Writer) error {
 	return err
 }
 
-// follow reads the output topic into t until ctx ends, or, with once, until the
-// ends that the topic has now.
+// follow reads the output topic into t until ctx is done or, with once, up to the
+// topic's current end offsets.
 func (t *tally) follow(ctx context.Context, client *kgo.Client, topic string, once bool) error {
 	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
 	if err == nil {
 		err = ends.Error()
 	}
 	if err != nil {
-		return fmt.Errorf("look where %s ends: %w", topic, err)
+		return fmt.Errorf("list the end offsets of %s: %w", topic, err)
 	}
 	from, left := map[int32]kgo.Offset{}, map[int32]int64{}
 	ends.Each(func(o kadm.ListedOffset) {
@@ -103,14 +103,14 @@ func (t *tally) follow(ctx context.Context, client *kgo.Client, topic string, on
 	for !once || len(left) > 0 {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // the end of ctx is how following ends
+			return nil //nolint:nilerr // cancellation is the normal way to stop
 		}
 		if err := fetches.Err(); err != nil {
 			return fmt.Errorf("read %s: %w", topic, err)
 		}
 		for _, r := range fetches.Records() {
 			if !r.Attrs.IsControl() {
-				if err := t.take(r); err != nil {
+				if err := t.apply(r); err != nil {
 					return err
 				}
 			}
@@ -122,18 +122,18 @@ func (t *tally) follow(ctx context.Context, client *kgo.Client, topic string, on
 	return nil
 }
 
-// take keeps one record of the output topic: the key is the page and the start
-// of its window, the value an output line.
-func (t *tally) take(r *kgo.Record) error {
+// apply stores one record of the output topic. The key is the page and the window
+// start, and the value is an output line.
+func (t *tally) apply(r *kgo.Record) error {
 	key, err := windowKeys(t.window).Decode(r.Topic, r.Key)
 	if err != nil {
-		return fmt.Errorf("a key of %s: %w", r.Topic, err)
+		return fmt.Errorf("decode a key of %s: %w", r.Topic, err)
 	}
 	var line outputLine
 	if err := json.Unmarshal(r.Value, &line); err != nil {
-		return errors.Join(fmt.Errorf("a value of %s", r.Topic), err)
+		return errors.Join(fmt.Errorf("decode a value of %s", r.Topic), err)
 	}
-	t.set(row{key.Start, key.Key}, counted{line.PV, line.UV})
+	t.set(row{key.Start, key.Key}, pageCounts{line.PV, line.UV})
 	if t.update != nil {
 		return t.update(line)
 	}

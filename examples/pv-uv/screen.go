@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// screen shows the tally as a table that is drawn anew every second.
-func (t *tally) screen(ctx context.Context, out io.Writer, url string) error {
+// drawScreen shows the tally as a table and redraws it every second.
+func (t *tally) drawScreen(ctx context.Context, out io.Writer, url string) error {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	for {
@@ -26,7 +26,7 @@ func (t *tally) screen(ctx context.Context, out io.Writer, url string) error {
 	}
 }
 
-// table renders the newest windows and their top pages for people.
+// table renders the newest windows and the top pages as text.
 func (t *tally) table(url string) string {
 	s := t.snapshot()
 	var b strings.Builder
@@ -46,7 +46,7 @@ func (t *tally) table(url string) string {
 	return b.String()
 }
 
-// printableRunes keeps control characters of a page away from the terminal.
+// printableRunes replaces control characters so that a page name cannot affect the terminal.
 func printableRunes(page string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r == 0x7f {
@@ -56,7 +56,7 @@ func printableRunes(page string) string {
 	}, page)
 }
 
-// isTerminal says that out is a terminal rather than a file or a pipe.
+// isTerminal reports whether out is a terminal rather than a file or a pipe.
 func isTerminal(out io.Writer) bool {
 	f, ok := out.(*os.File)
 	if !ok {
@@ -66,5 +66,5 @@ func isTerminal(out io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// say tells people something; that nobody listens is no reason to stop.
-func say(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
+// printf prints a message for the user and ignores write errors.
+func printf(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }

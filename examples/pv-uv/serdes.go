@@ -7,16 +7,16 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// lineSerde keeps an output line as JSON.
+// lineSerde encodes an output line as JSON.
 type lineSerde struct{}
 
-// Append writes l behind dst.
+// Append appends the encoding of l to dst.
 func (lineSerde) Append(dst []byte, _ string, l outputLine) ([]byte, error) { return l.append(dst) }
 
 // Decode reads what Append wrote.
 func (lineSerde) Decode(_ string, b []byte) (l outputLine, err error) {
 	if err := json.Unmarshal(b, &l); err != nil {
-		return l, fmt.Errorf("an output line: %w", err)
+		return l, fmt.Errorf("decode an output line: %w", err)
 	}
 	return l, nil
 }

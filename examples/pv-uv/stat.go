@@ -12,18 +12,18 @@ import (
 	"github.com/axiomhq/hyperloglog"
 )
 
-// stat is what is known of one page in one window: its views and who saw it.
-// Adding a visitor twice changes nothing, so uniques stay right when a crash
-// makes the topology see a record again.
+// stat is the aggregate for one page in one window: its view count and its visitors.
+// Adding a visitor is idempotent, so the unique count stays correct when a record is
+// reprocessed after a crash.
 type stat struct {
 	PV       int64
 	UV       int64
-	visitors string // the visitors seen, each between spaces; empty in a sketch
+	visitors string // space-delimited set of visitors; empty if sketch is used
 	sketch   *hyperloglog.Sketch
 }
 
-// seen returns s after one more view by the visitor.
-func (s stat) seen(visitor string) stat {
+// addView returns s after one more view by the visitor.
+func (s stat) addView(visitor string) stat {
 	s.PV++
 	if s.sketch != nil {
 		s.sketch.Insert([]byte(visitor))
@@ -48,7 +48,7 @@ func newStat(kind string) func() stat {
 	return func() stat { return stat{} }
 }
 
-// statSerde keeps a stat as JSON with the numbers first, so that kcat shows
+// statSerde encodes a stat as JSON with the numbers first, so that kcat shows
 // them: {"pv":2,"uv":1,"visitors":" 10.0.0.1 "}.
 type statSerde struct{}
 
@@ -59,7 +59,7 @@ type statJSON struct {
 	Sketch   string `json:"hll,omitempty"`
 }
 
-// Append writes s behind dst.
+// Append appends the encoding of s to dst.
 func (statSerde) Append(dst []byte, _ string, s stat) ([]byte, error) {
 	dst = append(dst, `{"pv":`...)
 	dst = strconv.AppendInt(dst, s.PV, 10)
@@ -79,8 +79,8 @@ func (statSerde) Append(dst []byte, _ string, s stat) ([]byte, error) {
 	return append(dst, `"}`...), nil
 }
 
-// Decode reads what Append wrote. The visitors, which may be many, are cut out
-// as they are: visitorToken leaves nothing in them to unescape.
+// Decode reads what Append wrote. The visitor list can be long, so it is sliced out without
+// JSON parsing. That is safe because visitorToken leaves nothing to unescape.
 func (statSerde) Decode(_ string, b []byte) (stat, error) {
 	numbers, visitors, exact := bytes.Cut(b, []byte(`,"visitors":"`))
 	if exact {
@@ -91,7 +91,7 @@ func (statSerde) Decode(_ string, b []byte) (stat, error) {
 	}
 	var j statJSON
 	if err := json.Unmarshal(numbers, &j); err != nil {
-		return stat{}, fmt.Errorf("a stored count: %w", err)
+		return stat{}, fmt.Errorf("decode a stored count: %w", err)
 	}
 	s := stat{PV: j.PV, UV: j.UV}
 	switch {
@@ -100,20 +100,20 @@ func (statSerde) Decode(_ string, b []byte) (stat, error) {
 	case j.Sketch != "":
 		raw, err := base64.StdEncoding.DecodeString(j.Sketch)
 		if err != nil {
-			return stat{}, fmt.Errorf("a stored sketch: %w", err)
+			return stat{}, fmt.Errorf("decode a stored sketch: %w", err)
 		}
 		s.sketch = new(hyperloglog.Sketch)
 		if err := s.sketch.UnmarshalBinary(raw); err != nil {
-			return stat{}, fmt.Errorf("a stored sketch: %w", err)
+			return stat{}, fmt.Errorf("decode a stored sketch: %w", err)
 		}
 	default:
-		return stat{}, errors.New("a stored count without visitors")
+		return stat{}, errors.New("stored count has no visitors")
 	}
 	return s, nil
 }
 
-// visitorToken is a visitor's address as it is kept: printable ASCII that a
-// JSON string holds as it is, everything else as %XX.
+// visitorToken returns the stored form of a visitor's address. Printable ASCII that needs no
+// escaping in JSON is kept, and every other byte becomes %XX.
 func visitorToken(address string) string {
 	plain := true
 	for i := range len(address) {

@@ -8,32 +8,32 @@ import (
 	"time"
 )
 
-// tally holds the newest count of each page and window, as the output topic tells.
+// tally holds the latest counts from the output topic for each page and window.
 type tally struct {
 	window time.Duration
-	update func(outputLine) error // told of each change, in order; may be nil
+	update func(outputLine) error // called for each change, in order; may be nil
 	mu     sync.Mutex             // guards rows
-	rows   map[row]counted
+	rows   map[row]pageCounts
 }
 
-// row names a page in a window.
+// row identifies a page in a window.
 type row struct {
 	window int64 // start, in milliseconds
 	page   string
 }
 
-// counted are page views and unique visitors.
-type counted struct{ pv, uv int64 }
+// pageCounts holds page views and unique visitors.
+type pageCounts struct{ pv, uv int64 }
 
-func newTally(window time.Duration) *tally { return &tally{window: window, rows: map[row]counted{}} }
+func newTally(window time.Duration) *tally { return &tally{window: window, rows: map[row]pageCounts{}} }
 
-func (t *tally) set(r row, c counted) {
+func (t *tally) set(r row, c pageCounts) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rows[r] = c
 }
 
-func (t *tally) get(r row) counted {
+func (t *tally) get(r row) pageCounts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.rows[r]

@@ -8,8 +8,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// names are the topics and the application of one run. They carry a fingerprint
-// of input, window and kind of uniques: another input starts afresh beside it.
+// names holds the application ID and topic names of one run. They include a fingerprint of the
+// input, the window size and the -uv mode, so a different run starts from scratch with its own topics.
 type names struct{ app, views, output string }
 
 func namesFor(fingerprint string) names {
@@ -17,7 +17,7 @@ func namesFor(fingerprint string) names {
 	return names{app: app, views: app + "-views", output: app + "-output"}
 }
 
-// keepForever is for topics whose records are as old as the log they come from.
+// keepForever disables retention, because records carry the log's timestamps, which may be very old.
 func keepForever() map[string]string { return map[string]string{"retention.ms": "-1"} }
 
 // topology counts the views and the unique visitors of every page, and of all
@@ -25,7 +25,7 @@ func keepForever() map[string]string { return map[string]string{"retention.ms": 
 //
 //	views ──FlatMap──▶ page, * ──GroupByKey──▶ WindowedBy ──Aggregate──▶ output
 //
-// Grace has no end: the place of a line in the file never loses it.
+// The grace period is unlimited, so a line is counted however far out of order it is.
 func topology(n names, window time.Duration, uv string) (*streams.Topology, error) {
 	b := streams.NewBuilder()
 	views := streams.From(b, n.views, serde.String(), serde.String())
@@ -33,10 +33,10 @@ func topology(n names, window time.Duration, uv string) (*streams.Topology, erro
 	counts := streams.AggregateWindow(
 		streams.GroupByKey(pages, streams.Named("by-page")).WindowedBy(streams.Tumbling(window).Grace(streams.Forever)),
 		newStat(uv),
-		func(_, visitor string, s stat) stat { return s.seen(visitor) },
+		func(_, visitor string, s stat) stat { return s.addView(visitor) },
 		statSerde{}, streams.Store("pv-uv"), streams.TopicConfig(keepForever()))
 	streams.MapValues(counts.ToStream(), func(w streams.Windowed[string], s stat) outputLine {
-		return newOutputLine(row{w.Start, w.Key}, counted{s.PV, s.UV})
+		return newOutputLine(row{w.Start, w.Key}, pageCounts{s.PV, s.UV})
 	}).To(n.output, windowKeys(window), lineSerde{})
 	return b.Build()
 }

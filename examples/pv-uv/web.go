@@ -16,12 +16,12 @@ import (
 //go:embed assets
 var assets embed.FS
 
-// snapshot is what the page and the terminal show: the totals of the newest
-// windows and the pages with the most views in the newest of them.
+// snapshot is the data for the web page and the terminal: the totals of the newest
+// windows and the most viewed pages in the newest one.
 type snapshot struct {
 	Windows []outputLine `json:"windows"`
 	Top     []outputLine `json:"top"`
-	Starts  []int64      `json:"starts_ms"` // of Windows, whose own times are cut to seconds
+	Starts  []int64      `json:"starts_ms"` // start of each of Windows, whose own times are truncated to seconds
 	Size    int64        `json:"window_ms"`
 }
 
@@ -68,11 +68,11 @@ func (t *tally) awaitWindows(ctx context.Context, n int) {
 	}
 }
 
-// web serves the page with charts until ctx ends; it says where on ready.
-func (t *tally) web(ctx context.Context, addr string, ready func(url string)) error {
+// serveWeb serves the charts page until ctx is done. It calls ready with the page's URL.
+func (t *tally) serveWeb(ctx context.Context, addr string, ready func(url string)) error {
 	listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", addr)
 	if err != nil {
-		return ignoreEnd(ctx, fmt.Errorf("-http %s: %w; choose another address, or -http off", addr, err))
+		return ignoreCanceled(ctx, fmt.Errorf("-http %s: %w; choose another address, or -http off", addr, err))
 	}
 	static, err := fs.Sub(assets, "assets")
 	if err != nil {
@@ -100,7 +100,7 @@ func (t *tally) events(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	w.Header().Set("Content-Type", "text/event-stream")
 	flusher, ok := w.(http.Flusher)
 	if !ok {
-		http.Error(w, "streaming is not possible here", http.StatusNotImplemented)
+		http.Error(w, "streaming is not supported", http.StatusNotImplemented)
 		return
 	}
 	for interval := 100 * time.Millisecond; ; interval = min(interval*5/4, time.Second) {

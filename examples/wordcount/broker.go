@@ -12,8 +12,8 @@ import (
 	"github.com/weirstream/weir/broker"
 )
 
-// serve runs a broker in this process, and an instance on it. The broker stops last. Its data is
-// in a folder that is removed at the end.
+// serve runs an embedded broker and one application instance. The broker stops last. Its data is
+// in a temporary directory that is removed on exit.
 func serve(ctx context.Context, listen string) error {
 	dir, err := os.MkdirTemp("", "wordcount-")
 	if err != nil {
@@ -21,7 +21,7 @@ func serve(ctx context.Context, listen string) error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	node, err := broker.New(broker.Config{Dir: dir, Listen: listen, Properties: map[string]string{
-		"group.initial.rebalance.delay.ms": "0", // nobody else is about to join
+		"group.initial.rebalance.delay.ms": "0", // do not wait for more members
 	}})
 	if err != nil {
 		return err
@@ -36,15 +36,15 @@ func serve(ctx context.Context, listen string) error {
 	}()
 	select {
 	case <-node.Ready():
-		err = join(counting, node.Addrs()["PLAINTEXT"].String())
+		err = runInstance(counting, node.Addrs()["PLAINTEXT"].String())
 	case <-counting.Done():
 	}
 	stopServing()
 	return errors.Join(err, <-served)
 }
 
-// join runs an instance on a broker until ctx ends. The topics are made if they are missing.
-func join(ctx context.Context, address string) error {
+// runInstance creates the topics unless they exist and runs an application instance until ctx is done.
+func runInstance(ctx context.Context, address string) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(address))
 	if err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Command wordcount counts the words of a topic. It runs a broker of its own, or joins the instance
-// whose broker it is given: wordcount 127.0.0.1:9092.
+// Command wordcount counts the words in a topic. By default it runs an embedded broker. Given a broker
+// address, it joins the instances that already run there: wordcount 127.0.0.1:9092.
 package main
 
 import (
@@ -29,8 +29,8 @@ func topology() (*streams.Topology, error) {
 	return b.Build()
 }
 
-// newApp returns an instance of the application. Instances share the words among them, and each
-// keeps its state in a folder of its own.
+// newApp returns an instance of the application. Instances divide the partitions among themselves, and
+// each keeps its state in its own directory.
 func newApp(brokers, dir string) (*streams.App, error) {
 	t, err := topology()
 	if err != nil {
@@ -47,7 +47,7 @@ func main() {
 	defer stop()
 	var err error
 	if len(os.Args) > 1 {
-		err = join(ctx, os.Args[1])
+		err = runInstance(ctx, os.Args[1])
 	} else {
 		err = serve(ctx, "127.0.0.1:9092")
 	}

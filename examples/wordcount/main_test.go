@@ -39,7 +39,7 @@ func TestWordsAreCounted(t *testing.T) {
 	}
 }
 
-// TestOnABroker counts with an instance on a broker and looks into its store.
+// TestOnABroker runs an instance against a broker and queries its store.
 func TestOnABroker(t *testing.T) {
 	brokers := testcluster.Start(t)
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics("counts"))
@@ -58,11 +58,11 @@ func TestOnABroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- app.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- app.Run(ctx) }()
 	defer func() {
 		stop()
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	}()
@@ -75,7 +75,7 @@ func TestOnABroker(t *testing.T) {
 	}
 }
 
-// await returns once a count was written.
+// await consumes until it reads the wanted count.
 func await(ctx context.Context, t *testing.T, client *kgo.Client, want string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
@@ -104,15 +104,15 @@ func TestServe(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := serve(t.Context(), address); err == nil {
-		t.Error("a port that is taken is no error")
+		t.Error("serve succeeded on a port that is in use")
 	}
 	if err := free.Close(); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	ended := make(chan error, 1)
-	go func() { ended <- serve(ctx, address) }()
+	done := make(chan error, 1)
+	go func() { done <- serve(ctx, address) }()
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumeTopics("counts"), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(10*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestServe(t *testing.T) {
 	}
 	await(ctx, t, client, "the 2")
 	stop()
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }

@@ -16,7 +16,7 @@ function row(order, now) {
   cell(clock(order.due));
   if (order.arrived) {
     cell(clock(order.arrived));
-    cell(`cancelled, ${order.arrived - order.due} ms late`, "fired");
+    cell(`canceled, ${order.arrived - order.due} ms late`, "fired");
   } else if (order.paid) {
     cell("");
     cell("paid", "paid");
@@ -43,7 +43,7 @@ function chart(orders) {
     for (const [name, value] of Object.entries({ x: i * 20 + 3, y: 160 - height, width: 14, height })) bar.setAttribute(name, value);
     return bar;
   }));
-  at("top").textContent = `the highest is ${top} ms`;
+  at("top").textContent = `max ${top} ms`;
 }
 
 async function refresh() {
@@ -53,9 +53,9 @@ async function refresh() {
     at("late").textContent = `${counts.late_ms_p99} ms`;
     if (!document.querySelector("button:active")) at("orders").replaceChildren(...orders.map(o => row(o, now)));
     chart(orders);
-    at("state").textContent = "an order comes each second; about half are paid by themselves";
+    at("state").textContent = "one new order per second; about half are paid automatically";
   } catch {
-    at("state").textContent = "the program has ended";
+    at("state").textContent = "the program has stopped";
   }
   setTimeout(refresh, 250);
 }

@@ -34,4 +34,4 @@ function show(data) {
 
 const events = new EventSource("events");
 events.onmessage = (e) => show(JSON.parse(e.data));
-events.onerror = () => { el("state").textContent = "the program has stopped; start it again and this page goes on"; };
+events.onerror = () => { el("state").textContent = "the program has stopped; restart it and this page will reconnect"; };
