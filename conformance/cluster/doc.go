@@ -1,3 +1,3 @@
-// Package cluster runs clusters of three brokers as real processes, disturbs them, and holds them to what their clients
-// were told. Clusters of Apache Kafka run beside them where it is about time.
+// Package cluster runs three-broker clusters as real processes, injects faults, and checks that everything acknowledged
+// to clients still holds. Timing tests also run on Apache Kafka for comparison.
 package cluster

@@ -17,15 +17,15 @@ import (
 )
 
 var (
-	minutes = flag.Int("minutes", 3, "how long a cluster is disturbed")
-	faults  = flag.Int("faults", 15, "how many faults befall it at least")
-	only    = flag.String("only", "", "faults with this text in their names alone")
+	minutes = flag.Int("minutes", 3, "minimum minutes of fault injection")
+	faults  = flag.Int("faults", 15, "minimum number of faults")
+	only    = flag.String("only", "", "inject only faults whose name contains this text")
 )
 
-// fault is something that befalls a cluster. It returns what ends it.
+// fault is a failure to inject into a cluster. inject returns a function that undoes it.
 type fault struct {
-	name string
-	do   func(c *rig.Fleet, l *load) (heal func())
+	name   string
+	inject func(c *rig.Fleet, l *load) (heal func())
 }
 
 func kill(c *rig.Fleet, l *load, n *rig.Node) func() {
@@ -38,8 +38,8 @@ func kill(c *rig.Fleet, l *load, n *rig.Node) func() {
 
 const killAll = "all brokers are killed"
 
-func every() []fault {
-	some := func(c *rig.Fleet) *rig.Node { return c.Nodes[rand.IntN(len(c.Nodes))] }
+func allFaults() []fault {
+	randomNode := func(c *rig.Fleet) *rig.Node { return c.Nodes[rand.IntN(len(c.Nodes))] }
 	return []fault{
 		{"a leader is killed", func(c *rig.Fleet, l *load) func() {
 			client := c.Client()
@@ -51,18 +51,18 @@ func every() []fault {
 			defer client.Close()
 			return kill(c, l, c.Controller(client))
 		}},
-		{"a broker stands still", func(c *rig.Fleet, l *load) func() {
-			some(c).Pause(time.Duration(2+rand.IntN(5)) * time.Second)
+		{"a broker is paused", func(c *rig.Fleet, l *load) func() {
+			randomNode(c).Pause(time.Duration(2+rand.IntN(5)) * time.Second)
 			return func() {}
 		}},
-		{"a broker is cut off from the others", func(c *rig.Fleet, l *load) func() {
-			n := some(c)
+		{"a broker is partitioned from the others", func(c *rig.Fleet, l *load) func() {
+			n := randomNode(c)
 			n.Cut(true)
 			return func() { n.Cut(false) }
 		}},
-		{"a disk is full", func(c *rig.Fleet, l *load) func() { return fill(l.t, c.Nodes[2]) }},
+		{"a disk is full", func(c *rig.Fleet, l *load) func() { return fillDisk(l.t, c.Nodes[2]) }},
 		{"a broker is stopped", func(c *rig.Fleet, l *load) func() {
-			n := some(c)
+			n := randomNode(c)
 			n.End(syscall.SIGTERM)
 			return func() { n.Start(l.t) }
 		}},
@@ -79,15 +79,15 @@ func every() []fault {
 	}
 }
 
-// small puts the data of a node on a file system of its own. Without the right to mount one its disk is never full.
-func small(t *testing.T, n *rig.Node) {
+// mountSmallDisk puts a node's data on its own tmpfs. Without permission to mount one, the disk never fills up.
+func mountSmallDisk(t *testing.T, n *rig.Node) {
 	t.Helper()
 	data := filepath.Join(n.Dir, "data")
 	if err := os.MkdirAll(data, 0o750); err != nil {
 		t.Fatal(err)
 	}
 	if err := syscall.Mount("tmpfs", data, "tmpfs", 0, testkit.Size("size=256m", "size=3g", "size=3g")); err != nil {
-		t.Logf("no file system can be mounted here: %v", err)
+		t.Logf("cannot mount a tmpfs: %v", err)
 		return
 	}
 	t.Cleanup(func() {
@@ -98,8 +98,8 @@ func small(t *testing.T, n *rig.Node) {
 	})
 }
 
-// fill takes all space of the disk of a node, if it has one of its own.
-func fill(t *testing.T, n *rig.Node) func() {
+// fillDisk uses up the free space on a node's tmpfs. If the node has none, fillDisk kills it instead.
+func fillDisk(t *testing.T, n *rig.Node) func() {
 	t.Helper()
 	data := filepath.Join(n.Dir, "data")
 	var fs syscall.Statfs_t
@@ -124,42 +124,43 @@ func fill(t *testing.T, n *rig.Node) func() {
 	}
 }
 
-// disturb has n faults befall a cluster, each of the given ones first and then any of them, for a time at least. Every one
-// is followed by acknowledged writes to all partitions.
-func disturb(t *testing.T, c *rig.Fleet, l *load, these []fault, n int, least time.Duration) {
+// injectFaults injects at least n faults over at least minDuration: first each of the given ones, then random ones.
+// After each fault it waits for acknowledged writes to all partitions.
+func injectFaults(t *testing.T, c *rig.Fleet, l *load, selected []fault, n int, minDuration time.Duration) {
 	t.Helper()
-	began := time.Now()
+	start := time.Now()
 	done := 0
-	for ; done < n || time.Since(began) < least; done++ {
-		f := these[done%len(these)]
-		if done >= len(these) {
-			f = these[rand.IntN(len(these))]
+	for ; done < n || time.Since(start) < minDuration; done++ {
+		f := selected[done%len(selected)]
+		if done >= len(selected) {
+			f = selected[rand.IntN(len(selected))]
 		}
 		at := time.Now()
-		heal := f.do(c, l)
+		heal := f.inject(c, l)
 		time.Sleep(time.Duration(1000+rand.IntN(4000)) * time.Millisecond)
 		heal()
 		healed := time.Now()
-		l.goOn(healed, f.name)
-		t.Logf("%5.1f s: %s, %.1f s; writes go on after %.1f s; the longest pause was %v", at.Sub(began).Seconds(), f.name, healed.Sub(at).Seconds(), time.Since(healed).Seconds(), l.pause())
+		l.awaitProgress(healed, f.name)
+		t.Logf("%5.1f s: %s, %.1f s; writes resumed after %.1f s; the longest pause was %v", at.Sub(start).Seconds(), f.name, healed.Sub(at).Seconds(), time.Since(healed).Seconds(), l.takeLongestPause())
 	}
-	t.Log(done, "faults in", time.Since(began).Round(time.Second))
+	t.Log(done, "faults in", time.Since(start).Round(time.Second))
 }
 
-// TestFaults disturbs a cluster again and again. In the end everything that was promised holds.
+// TestFaults injects faults repeatedly and then checks that all guarantees held.
 func TestFaults(t *testing.T) {
-	c := rig.Weirs(t, 3, func(c *rig.Fleet) { small(t, c.Nodes[2]) })
+	c := rig.Weirs(t, 3, func(c *rig.Fleet) { mountSmallDisk(t, c.Nodes[2]) })
 	l := newLoad(t, c, "t")
-	these := slices.DeleteFunc(every(), func(f fault) bool { return !strings.Contains(f.name, *only) })
-	disturb(t, c, l, these, *faults, time.Duration(*minutes)*time.Minute)
+	selected := slices.DeleteFunc(allFaults(), func(f fault) bool { return !strings.Contains(f.name, *only) })
+	injectFaults(t, c, l, selected, *faults, time.Duration(*minutes)*time.Minute)
 	l.finish()
 }
 
-// TestAllAreKilledTenTimes ends all brokers at once: every partition leads again by itself, with all that was acknowledged.
+// TestAllAreKilledTenTimes kills all brokers at the same time. Every partition must get a leader again without
+// intervention and keep all acknowledged records.
 func TestAllAreKilledTenTimes(t *testing.T) {
 	c := rig.Weirs(t, 3, nil)
 	l := newLoad(t, c, "t")
-	these := slices.DeleteFunc(every(), func(f fault) bool { return f.name != killAll })
-	disturb(t, c, l, these, testkit.Size(2, 10, 10), 0)
+	selected := slices.DeleteFunc(allFaults(), func(f fault) bool { return f.name != killAll })
+	injectFaults(t, c, l, selected, testkit.Size(2, 10, 10), 0)
 	l.finish()
 }

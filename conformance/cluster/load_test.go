@@ -19,21 +19,21 @@ import (
 
 const partitions = 6
 
-// load is clients at work: producers, a producer with transactions, a reader and a group.
+// load is a client workload: two producers, a transactional producer, a consumer and a consumer group.
 type load struct {
 	t       *testing.T
 	c       *rig.Fleet
 	topic   string
 	history history.History
-	refused atomic.Int32 // records that were given up
+	failed  atomic.Int32 // records that could not be produced
 	stop    context.CancelFunc
 	done    sync.WaitGroup
 
-	mu    sync.Mutex
-	acked [partitions]time.Time // when a record of the partition was last acknowledged
-	ended [partitions]time.Time // when a transaction with one last ended
-	heard [partitions]time.Time // when one was last read
-	worst pause                 // between two of the same
+	mu       sync.Mutex
+	acked    [partitions]time.Time // when a record of the partition was last acknowledged
+	ended    [partitions]time.Time // when a transaction that wrote to it last ended
+	consumed [partitions]time.Time // when a record was last consumed from it
+	worst    pause                 // the longest gap between two events of the same kind
 }
 
 func newLoad(t *testing.T, c *rig.Fleet, topic string) *load {
@@ -52,12 +52,12 @@ func newLoad(t *testing.T, c *rig.Fleet, topic string) *load {
 	l.done.Go(func() { l.transact(ctx, 3) })
 	l.done.Go(func() { l.read(ctx) })
 	for range 2 {
-		l.done.Go(func() { l.join(ctx) })
+		l.done.Go(func() { l.runGroupMember(ctx) })
 	}
 	return l
 }
 
-func text(v history.Value) []byte { return fmt.Appendf(nil, "%d %d", v.Producer, v.Number) }
+func encodeValue(v history.Value) []byte { return fmt.Appendf(nil, "%d %d", v.Producer, v.Number) }
 
 func parse(t *testing.T, r *kgo.Record) (v history.Value) {
 	if _, err := fmt.Sscan(string(r.Value), &v.Producer, &v.Number); err != nil {
@@ -66,30 +66,30 @@ func parse(t *testing.T, r *kgo.Record) (v history.Value) {
 	return v
 }
 
-// pause is a time in which a partition has made no progress.
+// pause is a period in which a partition made no progress.
 type pause struct {
 	time.Duration
-	of        string // who waited
+	client    string // the kind of client that waited
 	partition int32
 }
 
 func (p pause) String() string {
-	return fmt.Sprintf("%v for a %s of partition %d", p.Round(time.Millisecond), p.of, p.partition)
+	return fmt.Sprintf("%v for a %s of partition %d", p.Round(time.Millisecond), p.client, p.partition)
 }
 
-// progress notes that something has happened, and the longest pause between two times.
-func (l *load) progress(all *[partitions]time.Time, of string, partition int32) {
+// recordProgress records an event on a partition and updates the longest pause.
+func (l *load) recordProgress(all *[partitions]time.Time, client string, partition int32) {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if last := all[partition]; !last.IsZero() && now.Sub(last) > l.worst.Duration {
-		l.worst = pause{now.Sub(last), of, partition}
+		l.worst = pause{now.Sub(last), client, partition}
 	}
 	all[partition] = now
 }
 
-// pause returns the longest pause of a producer or consumer, and begins anew.
-func (l *load) pause() pause {
+// takeLongestPause returns the longest pause of any client and resets it.
+func (l *load) takeLongestPause() pause {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	worst := l.worst
@@ -97,21 +97,21 @@ func (l *load) pause() pause {
 	return worst
 }
 
-// since reports whether every partition has taken a record after a moment, its reader got one, and a transaction with
-// it has ended.
-func (l *load) since(at time.Time) bool {
+// progressedSince reports whether, since at, every partition has had a record acknowledged, a record consumed and a
+// transaction completed.
+func (l *load) progressedSince(at time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	early := func(last time.Time) bool { return !last.After(at) }
-	return !slices.ContainsFunc(l.acked[:], early) && !slices.ContainsFunc(l.heard[:], early) && !slices.ContainsFunc(l.ended[:], early)
+	return !slices.ContainsFunc(l.acked[:], early) && !slices.ContainsFunc(l.consumed[:], early) && !slices.ContainsFunc(l.ended[:], early)
 }
 
-// goOn waits until every partition goes on after a fault.
-func (l *load) goOn(after time.Time, fault string) {
+// awaitProgress waits until every partition makes progress after a fault.
+func (l *load) awaitProgress(after time.Time, fault string) {
 	l.t.Helper()
-	for !l.since(after) {
+	for !l.progressedSince(after) {
 		if time.Since(after) > time.Minute {
-			l.t.Fatalf("%s, and after a minute some partition still stands still", fault)
+			l.t.Fatalf("%s, and after a minute a partition is still stalled", fault)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -122,16 +122,16 @@ func (l *load) produce(ctx context.Context, id int) {
 	defer client.Close()
 	for i := 0; ctx.Err() == nil; i++ {
 		v := history.Value{Producer: id, Number: i}
-		client.Produce(context.WithoutCancel(ctx), &kgo.Record{Partition: int32(i % partitions), Value: text(v)}, func(r *kgo.Record, err error) {
+		client.Produce(context.WithoutCancel(ctx), &kgo.Record{Partition: int32(i % partitions), Value: encodeValue(v)}, func(r *kgo.Record, err error) {
 			if err != nil {
-				if l.refused.Add(1) == 1 {
+				if l.failed.Add(1) == 1 {
 					l.t.Errorf("produce %s: %v", r.Value, err)
 				}
 				l.history.Wrote(history.Write{Value: v, Position: history.Position{Partition: r.Partition, Offset: -1}})
 				return
 			}
 			l.history.Wrote(history.Write{Value: v, Position: history.Position{Partition: r.Partition, Offset: r.Offset}, Outcome: history.Acked})
-			l.progress(&l.acked, "producer", r.Partition)
+			l.recordProgress(&l.acked, "producer", r.Partition)
 		})
 		time.Sleep(2 * time.Millisecond)
 	}
@@ -140,7 +140,7 @@ func (l *load) produce(ctx context.Context, id int) {
 	}
 }
 
-// transact sends records to several partitions at a time. One of ten transactions is taken back.
+// transact writes transactions that span several partitions. It aborts one in ten.
 func (l *load) transact(ctx context.Context, id int) {
 	var client *kgo.Client
 	number := 0
@@ -148,9 +148,9 @@ func (l *load) transact(ctx context.Context, id int) {
 		if client == nil {
 			client = l.c.Client(kgo.DefaultProduceTopic(l.topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("txn"), kgo.TransactionTimeout(20*time.Second))
 		}
-		writes, ok := l.one(context.WithoutCancel(ctx), client, id, txn, &number)
+		writes, ok := l.runTxn(context.WithoutCancel(ctx), client, id, txn, &number)
 		l.history.Wrote(writes...)
-		if !ok { // its state is unknown; another life of the producer ends what it has left
+		if !ok { // the outcome is unknown; a new producer instance resolves the open transaction
 			client.Close()
 			client = nil
 		}
@@ -161,7 +161,7 @@ func (l *load) transact(ctx context.Context, id int) {
 	}
 }
 
-func (l *load) one(ctx context.Context, client *kgo.Client, id, txn int, number *int) (writes []history.Write, ok bool) {
+func (l *load) runTxn(ctx context.Context, client *kgo.Client, id, txn int, number *int) (writes []history.Write, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := client.BeginTransaction(); err != nil {
@@ -173,30 +173,30 @@ func (l *load) one(ctx context.Context, client *kgo.Client, id, txn int, number 
 		at := int32(*number % partitions)
 		*number++
 		writes = append(writes, history.Write{Value: v, Position: history.Position{Partition: at, Offset: -1}, Txn: txn})
-		records = append(records, &kgo.Record{Partition: at, Value: text(v)})
+		records = append(records, &kgo.Record{Partition: at, Value: encodeValue(v)})
 	}
-	sent := client.ProduceSync(ctx, records...).FirstErr()
-	how, outcome := kgo.TryCommit, history.Acked
-	if sent != nil || rand.IntN(10) == 0 {
-		how, outcome = kgo.TryAbort, history.Aborted
+	produceErr := client.ProduceSync(ctx, records...).FirstErr()
+	endTry, outcome := kgo.TryCommit, history.Acked
+	if produceErr != nil || rand.IntN(10) == 0 {
+		endTry, outcome = kgo.TryAbort, history.Aborted
 	}
-	if err := client.EndTransaction(ctx, how); err != nil {
+	if err := client.EndTransaction(ctx, endTry); err != nil {
 		return writes, false
 	}
 	for i := range writes {
 		writes[i].Outcome = outcome
-		l.progress(&l.ended, "transaction", writes[i].Partition)
+		l.recordProgress(&l.ended, "transaction", writes[i].Partition)
 	}
 	return writes, true
 }
 
-// read follows the whole topic from its start.
+// read consumes the whole topic from the start.
 func (l *load) read(ctx context.Context) {
 	client := l.c.Client(kgo.ConsumeTopics(l.topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
 	for ctx.Err() == nil {
 		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
-			l.progress(&l.heard, "consumer", r.Partition)
+			l.recordProgress(&l.consumed, "consumer", r.Partition)
 			l.history.Read(0, history.Position{Partition: r.Partition, Offset: r.Offset}, parse(l.t, r))
 		})
 	}
@@ -204,8 +204,8 @@ func (l *load) read(ctx context.Context) {
 
 const group = "readers"
 
-// join is a member of a group.
-func (l *load) join(ctx context.Context) {
+// runGroupMember consumes the topic as a member of the group.
+func (l *load) runGroupMember(ctx context.Context) {
 	client := l.c.Client(kgo.ConsumeTopics(l.topic), kgo.ConsumerGroup(group), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.AutoCommitInterval(time.Second))
 	defer client.Close()
 	for ctx.Err() == nil {
@@ -213,14 +213,14 @@ func (l *load) join(ctx context.Context) {
 	}
 }
 
-// finish ends the load and holds the cluster to everything that was promised.
+// finish stops the load and checks the recorded history against the final log.
 func (l *load) finish() {
 	l.t.Helper()
 	l.stop()
-	over := make(chan struct{})
-	go func() { l.done.Wait(); close(over) }()
+	done := make(chan struct{})
+	go func() { l.done.Wait(); close(done) }()
 	select {
-	case <-over:
+	case <-done:
 	case <-time.After(2 * time.Minute):
 		l.t.Fatal("clients are stuck two minutes after the last fault")
 	}
@@ -249,7 +249,7 @@ func (l *load) readAll() map[history.Position]history.Value {
 		})
 		return same
 	}
-	for !stable() { // a transaction that its producer has left ends by its timeout
+	for !stable() { // an abandoned transaction ends when it times out
 		if ctx.Err() != nil {
 			l.t.Fatal("the last stable offset does not reach the high watermark")
 		}
@@ -259,7 +259,7 @@ func (l *load) readAll() map[history.Position]history.Value {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	// A last record in each partition says that everything before it was read: markers take offsets, too.
+	// Transaction markers take offsets too, so write a sentinel to each partition to know when everything has been read.
 	producer := l.c.Client(kgo.DefaultProduceTopic(l.topic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	defer producer.Close()
 	for p := range int32(partitions) {

@@ -26,7 +26,7 @@ type operator struct {
 	client *kgo.Client
 	adm    *kadm.Client
 	round  int               // counts the calls of changeTopics
-	topics map[string]string // those that it has created, with the value of the only record
+	topics map[string]string // the topics that it created, each with the value of its only record
 }
 
 func newOperator(t *testing.T, c *rig.Fleet) *operator {
@@ -77,7 +77,7 @@ func (o *operator) restart(n *rig.Node, signal syscall.Signal, binary string) {
 }
 
 // awaitSameMetadata waits until all brokers report the same topics, leaders, epochs and ISRs. Each computes them from the
-// metadata log, so a lasting difference means that two versions give an entry different meanings.
+// metadata log, so a persistent difference means that two versions give an entry different meanings.
 func (o *operator) awaitSameMetadata() {
 	o.t.Helper()
 	o.await(func(ctx context.Context) error {
@@ -144,7 +144,7 @@ func (o *operator) createTopic(topic string) {
 	o.t.Helper()
 	_, err := o.adm.CreateTopic(o.t.Context(), 1, -1, nil, topic)
 	o.check(err)
-	producer := o.c.Client(kgo.MetadataMinAge(50 * time.Millisecond)) // a new client knows no earlier topic id
+	producer := o.c.Client(kgo.MetadataMinAge(50 * time.Millisecond)) // a new client has no stale topic ID
 	defer producer.Close()
 	o.topics[topic] = fmt.Sprint(topic, " in round ", o.round)
 	o.check(producer.ProduceSync(o.t.Context(), &kgo.Record{Topic: topic, Value: []byte(o.topics[topic])}).FirstErr())
@@ -171,7 +171,7 @@ func (o *operator) reassign(replicas []int32, topics ...string) {
 	})
 }
 
-// expectRecords reads the record of each topic that createTopic has made.
+// expectRecords reads the record of each topic that createTopic has created.
 func (o *operator) expectRecords() {
 	o.t.Helper()
 	ctx, cancel := context.WithTimeout(o.t.Context(), time.Minute)
@@ -202,7 +202,7 @@ func (o *operator) awaitGroupProgress() {
 			before = sum
 		}
 		if sum <= before {
-			return fmt.Errorf("the offsets of the group add up to %d, and did to %d before", sum, before)
+			return fmt.Errorf("the group's offsets add up to %d, want more than %d", sum, before)
 		}
 		return nil
 	})

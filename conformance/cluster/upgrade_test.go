@@ -43,12 +43,12 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Helper()
 		step = fmt.Sprintf("broker %d is %s", n.ID, step)
 		o.restart(n, signal, binary)
-		l.goOn(time.Now(), step)
+		l.awaitProgress(time.Now(), step)
 		o.changeTopics(l.topic)
 		o.awaitGroupProgress()
-		t.Logf("%s; the longest pause was %v", step, l.pause())
+		t.Logf("%s; the longest pause was %v", step, l.takeLongestPause())
 	}
-	l.goOn(time.Now(), "the load has started")
+	l.awaitProgress(time.Now(), "the load has started")
 	o.changeTopics(l.topic)
 
 	// The controller goes last, so that new brokers follow an old controller now, and an old one a new controller later.
@@ -146,10 +146,10 @@ func (o *operator) expectUpgradeRefused(old ...*rig.Node) {
 	want := "older version: " + strings.Join(ids, ", ") + ";"
 	for _, via := range o.c.Nodes {
 		if err := o.weir(o.t.Context(), via, "cluster", "upgrade"); err == nil || !strings.Contains(err.Error(), want) {
-			o.t.Errorf("through broker %d: %v\nwant a refusal that names the brokers %v", via.ID, err, ids)
+			o.t.Errorf("through broker %d: %v\nwant an error that names the brokers %v", via.ID, err, ids)
 		}
 	}
-	// The command checks the brokers itself. The cluster has to refuse Kafka's own tools as well.
+	// The command checks the brokers itself. The cluster must reject Kafka's own tools as well.
 	request := kmsg.NewPtrUpdateFeaturesRequest()
 	request.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{
 		{Feature: "weir.version", MaxVersionLevel: currentLevel, UpgradeType: 1},
@@ -213,7 +213,7 @@ func (o *operator) expectNotAdmitted(cmd *exec.Cmd) {
 	reason := regexp.MustCompile(fmt.Sprintf(`the cluster has weir\.version %d`, currentLevel))
 	o.await(func(context.Context) error {
 		if out, _ := os.ReadFile(log.Name()); !reason.Match(out) || strings.Contains(string(out), "is ready") {
-			return fmt.Errorf("the old broker was not refused:\n%s", out)
+			return fmt.Errorf("the old broker was not rejected:\n%s", out)
 		}
 		return nil
 	})

@@ -18,16 +18,16 @@ import (
 
 var records = flag.Int("records", 20_000, "records that each group handles")
 
-// keys is how many there are.
+// keys is the number of distinct record keys.
 const keys = 499
 
-// TestGroup feeds groups while their members are killed, stopped and started, and counts what became of each record:
-// it is done or dead, in order by key where that was asked for, and with exactly once no more than once.
+// TestGroup produces records while group members are killed, stopped and started. Each record must be processed or
+// dead-lettered: in key order in ordered mode, and only once in exactly-once mode.
 func TestGroup(t *testing.T) {
 	for name, start := range map[string]func(*testing.T) []string{"weir": startWeir, "kafka": startKafka} {
 		t.Run(name, func(t *testing.T) {
 			brokers := start(t)
-			delays(t, brokers)
+			startDelayService(t, brokers)
 			for _, mode := range []string{"ordered", "unordered", "exactly"} {
 				t.Run(mode, func(t *testing.T) {
 					t.Parallel()
@@ -41,12 +41,12 @@ func TestGroup(t *testing.T) {
 }
 
 func startWeir(t *testing.T) []string {
-	brokers, end, err := testcluster.Broker(t.Context(), t.TempDir())
+	brokers, stopBroker, err := testcluster.Broker(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if err := end(); err != nil {
+		if err := stopBroker(); err != nil {
 			t.Error(err)
 		}
 	})
@@ -56,7 +56,7 @@ func startWeir(t *testing.T) []string {
 func startKafka(t *testing.T) []string {
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
-		t.Skip("KAFKA_LIBS names no folder of Kafka's jars")
+		t.Skip("KAFKA_LIBS is not set to the directory of Kafka's jars")
 	}
 	b, err := bench.StartKafka(t.Context(), libs, t.TempDir())
 	if err != nil {
@@ -66,7 +66,7 @@ func startKafka(t *testing.T) []string {
 	return []string{b.Addr}
 }
 
-// group is a group of members, and what feeds it. Its name is its mode, and part of its topics' names.
+// group is a consumer group and its producer. The mode is also the group ID and part of the topic names.
 type group struct {
 	*testing.T
 	brokers []string
@@ -90,14 +90,14 @@ func newGroup(t *testing.T, brokers []string, mode string) *group {
 	return g
 }
 
-// run feeds records for a while in which members come and go.
+// run produces records while it replaces members.
 func (g *group) run() {
 	const steps = 12
 	for range 3 {
 		g.members = append(g.members, newMember(g.T, g.brokers, g.mode))
 	}
 	for step := range steps {
-		g.feed(*records*step/steps, *records*(step+1)/steps)
+		g.produce(*records*step/steps, *records*(step+1)/steps)
 		if step%2 == 0 {
 			continue
 		}
@@ -112,8 +112,8 @@ func (g *group) run() {
 	}
 }
 
-// feed sends some records, over two seconds.
-func (g *group) feed(from, to int) {
+// produce sends the records in [from, to) over two seconds.
+func (g *group) produce(from, to int) {
 	const parts = 20
 	for part := range parts {
 		var batch []*kgo.Record
@@ -127,11 +127,11 @@ func (g *group) feed(from, to int) {
 	}
 }
 
-// check waits until each record has an end, lets the group end, and looks at all of them.
+// check waits until each record has an outcome, stops the group, and verifies the outcomes.
 func (g *group) check() {
 	done, dead := newReader(g, g.mode+"-done"), newReader(g, "dlq."+g.mode)
-	for late := time.Now().Add(2 * time.Minute); len(done.count)+len(dead.count) < *records; {
-		if time.Now().After(late) {
+	for deadline := time.Now().Add(2 * time.Minute); len(done.count)+len(dead.count) < *records; {
+		if time.Now().After(deadline) {
 			g.Fatalf("%d records are done and %d dead after two minutes, of %d", len(done.count), len(dead.count), *records)
 		}
 		done.read(200 * time.Millisecond)
@@ -142,24 +142,24 @@ func (g *group) check() {
 	}
 	done.read(2 * time.Second)
 	dead.read(2 * time.Second)
-	again := 0
+	duplicates := 0
 	for i := range *records {
-		n, letters := done.count[i], dead.count[i]
-		again += n + letters - 1
+		n, deadLetters := done.count[i], dead.count[i]
+		duplicates += n + deadLetters - 1
 		switch {
-		case failsAlways(i) != (letters > 0), failsAlways(i) == (n > 0):
-			g.Errorf("record %d is done %d times and dead %d times", i, n, letters)
-		case g.mode == "exactly" && n+letters != 1:
-			g.Errorf("record %d counts %d times", i, n+letters)
+		case failsAlways(i) != (deadLetters > 0), failsAlways(i) == (n > 0):
+			g.Errorf("record %d is done %d times and dead %d times", i, n, deadLetters)
+		case g.mode == "exactly" && n+deadLetters != 1:
+			g.Errorf("record %d has %d outcomes", i, n+deadLetters)
 		}
 	}
 	if g.mode == "ordered" {
-		done.inOrder()
+		done.checkOrder()
 	}
-	g.Logf("%d records: %d done, %d dead, %d times again; %d members were killed", *records, len(done.count), len(dead.count), again, g.killed)
+	g.Logf("%d records: %d done, %d dead, %d duplicates; %d members were killed", *records, len(done.count), len(dead.count), duplicates, g.killed)
 }
 
-// reader reads a topic as others see it, and counts its records.
+// reader counts the committed records of a topic.
 type reader struct {
 	g     *group
 	cl    *kgo.Client
@@ -176,28 +176,28 @@ func newReader(g *group, topic string) *reader {
 	return &reader{g: g, cl: cl, count: map[int]int{}, first: map[string][]int{}}
 }
 
-// read reads until nothing comes for a while.
-func (r *reader) read(quiet time.Duration) {
+// read polls until no record arrives for the idle duration.
+func (r *reader) read(idle time.Duration) {
 	for {
-		ctx, cancel := context.WithTimeout(r.g.Context(), quiet)
+		ctx, cancel := context.WithTimeout(r.g.Context(), idle)
 		fetches := r.cl.PollFetches(ctx)
 		cancel()
 		if fetches.NumRecords() == 0 {
 			return
 		}
-		fetches.EachRecord(func(one *kgo.Record) {
-			i, err := strconv.Atoi(string(one.Value))
+		fetches.EachRecord(func(rec *kgo.Record) {
+			i, err := strconv.Atoi(string(rec.Value))
 			if err != nil {
-				r.g.Fatalf("%s has %q", one.Topic, one.Value)
+				r.g.Fatalf("%s has %q", rec.Topic, rec.Value)
 			}
 			if r.count[i]++; r.count[i] == 1 {
-				r.first[string(one.Key)] = append(r.first[string(one.Key)], i)
+				r.first[string(rec.Key)] = append(r.first[string(rec.Key)], i)
 			}
 		})
 	}
 }
 
-func (r *reader) inOrder() {
+func (r *reader) checkOrder() {
 	for key, all := range r.first {
 		if !slices.IsSorted(all) {
 			r.g.Errorf("%s: not in order: %v", key, all)

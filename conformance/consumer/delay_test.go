@@ -9,8 +9,8 @@ import (
 	"github.com/weirstream/weir/delay/service"
 )
 
-// delays runs a delay service until the test ends.
-func delays(t *testing.T, brokers []string) {
+// startDelayService runs a delay service until the test ends.
+func startDelayService(t *testing.T, brokers []string) {
 	t.Helper()
 	s, err := service.New(service.Config{
 		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")}, Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
@@ -19,17 +19,17 @@ func delays(t *testing.T, brokers []string) {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	ended := make(chan error)
-	go func() { ended <- s.Run(ctx) }()
+	done := make(chan error)
+	go func() { done <- s.Run(ctx) }()
 	t.Cleanup(func() {
 		stop()
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	})
 	select {
 	case <-s.Ready():
-	case err := <-ended:
+	case err := <-done:
 		t.Fatal(err)
 	}
 }

@@ -1,3 +1,3 @@
-// Package consumer lets the members of a group of weir's consumer join, leave and be killed while records
-// fail, on Weir and on Apache Kafka, and holds the group to what it promises.
+// Package consumer checks the guarantees of Weir's consumer package while group members join, leave and are
+// killed and while records fail. It runs on Weir and on Apache Kafka.
 package consumer

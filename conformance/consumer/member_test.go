@@ -18,7 +18,7 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// TestMain is a member of the group where a test has started it as one.
+// TestMain runs a group member instead of the tests if CONFORMANCE_MEMBER is set.
 func TestMain(m *testing.M) {
 	if brokers := os.Getenv("CONFORMANCE_MEMBER"); brokers != "" {
 		if err := runMember(strings.Split(brokers, ","), os.Getenv("CONFORMANCE_MODE")); err != nil {
@@ -31,15 +31,15 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// errFlaky is what fails.
+// errFlaky is the handler's simulated failure.
 var errFlaky = errors.New("no connection")
 
-// failsOnce and failsAlways say which records fail: 5 % and 0.1 %.
+// failsOnce and failsAlways select the records that fail: 5% and 0.1%.
 func failsOnce(i int) bool   { return i%20 == 3 }
 func failsAlways(i int) bool { return i%1000 == 7 }
 
-// runMember handles records until it is told to stop: at least once in order by key, or unordered over the delay
-// topics, or so and exactly once.
+// runMember handles records until SIGTERM. The modes are "ordered" (at least once, in key order), "unordered" (at least
+// once, with retries through the delay topics) and "exactly" (unordered and exactly once).
 func runMember(brokers []string, mode string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -59,7 +59,7 @@ func runMember(brokers []string, mode string) error {
 		if failsAlways(i) || failsOnce(i) && consumer.Attempt(ctx) == 1 {
 			return errFlaky
 		}
-		if rand.IntN(10) == 0 { // so that members are killed in the middle of something
+		if rand.IntN(10) == 0 { // so that members are killed with records in flight
 			time.Sleep(time.Duration(rand.IntN(10)) * time.Millisecond)
 		}
 		return nil
@@ -68,16 +68,16 @@ func runMember(brokers []string, mode string) error {
 
 // member is a process of the group.
 type member struct {
-	t    *testing.T
-	cmd  *exec.Cmd
-	said strings.Builder
+	t      *testing.T
+	cmd    *exec.Cmd
+	stderr strings.Builder
 }
 
 func newMember(t *testing.T, brokers []string, mode string) *member {
 	t.Helper()
 	m := &member{t: t, cmd: exec.Command(os.Args[0])}
 	m.cmd.Env = append(os.Environ(), "CONFORMANCE_MEMBER="+strings.Join(brokers, ","), "CONFORMANCE_MODE="+mode)
-	m.cmd.Stderr = &m.said
+	m.cmd.Stderr = &m.stderr
 	if err := m.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -89,20 +89,20 @@ func newMember(t *testing.T, brokers []string, mode string) *member {
 	return m
 }
 
-// kill ends the process without warning.
+// kill sends SIGKILL to the process.
 func (m *member) kill() {
 	m.t.Helper()
 	_ = m.cmd.Process.Kill()
 	if err := m.cmd.Wait(); err == nil {
-		m.t.Errorf("a member ended before it was killed:\n%s", &m.said)
+		m.t.Errorf("a member exited before it was killed:\n%s", &m.stderr)
 	}
 }
 
-// stop ends it as an operator does.
+// stop shuts the process down gracefully.
 func (m *member) stop() {
 	m.t.Helper()
 	_ = m.cmd.Process.Signal(syscall.SIGTERM)
 	if err := m.cmd.Wait(); err != nil {
-		m.t.Errorf("a member that was stopped ended with %v:\n%s", err, &m.said)
+		m.t.Errorf("a member that was stopped exited with %v:\n%s", err, &m.stderr)
 	}
 }

@@ -20,10 +20,11 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestAlerts runs Prometheus on a broker, a connect worker and a server of dead letters that have every trouble there
-// is a rule for. Each rule fires, and each panel of the dashboard has data. Only the rules' patience is gone.
+// TestAlerts runs Prometheus against a broker, a connect worker and a dead letter server, and causes every condition
+// that has an alert rule. Each rule must fire, and each dashboard panel must have data. The rules are unchanged
+// except that their "for" durations are removed.
 func TestAlerts(t *testing.T) {
-	prometheus, promtool := program(t, "prometheus"), program(t, "promtool")
+	prometheus, promtool := lookPath(t, "prometheus"), lookPath(t, "promtool")
 	dir := t.TempDir()
 	rules, err := exec.Command(weir, "alerts").Output()
 	if err != nil {
@@ -33,11 +34,11 @@ func TestAlerts(t *testing.T) {
 	if out, err := exec.Command(promtool, "check", "rules", filepath.Join(dir, "weir.rules.yml")).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	write(t, filepath.Join(dir, "hasty.rules.yml"), regexp.MustCompile(` +for: .*\n`).ReplaceAllString(string(rules), ""))
+	write(t, filepath.Join(dir, "immediate.rules.yml"), regexp.MustCompile(` +for: .*\n`).ReplaceAllString(string(rules), ""))
 
-	admin, worker, at := rig.FreeAddr(t), rig.FreeAddr(t), rig.FreeAddr(t)
-	p := newPlace(t, "--admin", admin)
-	targets := []string{admin, p.trouble(dir, worker), worker}
+	admin, worker, promAddr := rig.FreeAddr(t), rig.FreeAddr(t), rig.FreeAddr(t)
+	fx := newFixture(t, "--admin", admin)
+	targets := []string{admin, fx.causeAlerts(dir, worker), worker}
 	if full := fullDisk(t); full != "" {
 		targets = append(targets, full)
 	} else {
@@ -48,8 +49,8 @@ func TestAlerts(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(t, filepath.Join(dir, "prometheus.yml"), fmt.Sprintf(
-		"global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [hasty.rules.yml]\nscrape_configs: [{job_name: weir, static_configs: [{targets: %s}]}]\n", names))
-	start(t, "Server is ready", prometheus, "--config.file="+filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+at)
+		"global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [immediate.rules.yml]\nscrape_configs: [{job_name: weir, static_configs: [{targets: %s}]}]\n", names))
+	start(t, "Server is ready", prometheus, "--config.file="+filepath.Join(dir, "prometheus.yml"), "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+promAddr)
 
 	missing := map[string]bool{}
 	for _, m := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(string(rules), -1) {
@@ -57,9 +58,9 @@ func TestAlerts(t *testing.T) {
 	}
 	for deadline := time.Now().Add(90 * time.Second); len(missing) > 0; <-time.After(200 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("these do not fire: %v\n%s", missing, get(t, "http://"+at+"/api/v1/rules", nil))
+			t.Fatalf("alerts did not fire: %v\n%s", missing, get(t, "http://"+promAddr+"/api/v1/rules", nil))
 		}
-		p.put(letter("x", dlqheaders.Error{Class: "TimeoutError"}), &kgo.Record{Topic: "orders", Value: []byte("x")})
+		fx.produce(newDeadLetter("x", dlqheaders.Error{Class: "TimeoutError"}), &kgo.Record{Topic: "orders", Value: []byte("x")})
 		var firing struct {
 			Data struct {
 				Alerts []struct {
@@ -69,7 +70,7 @@ func TestAlerts(t *testing.T) {
 				}
 			}
 		}
-		get(t, "http://"+at+"/api/v1/alerts", &firing)
+		get(t, "http://"+promAddr+"/api/v1/alerts", &firing)
 		for _, a := range firing.Data.Alerts {
 			if name := a.Labels["alertname"]; a.State == "firing" && missing[name] {
 				t.Logf("%s: %s. %s", name, a.Annotations["summary"], a.Annotations["description"])
@@ -77,39 +78,38 @@ func TestAlerts(t *testing.T) {
 			}
 		}
 	}
-	panels(t, at)
+	checkPanels(t, promAddr)
 }
 
-// trouble makes all that rules tell of but a full disk, and returns where the letters are served.
-func (p *place) trouble(dir, worker string) string {
-	p.t.Helper()
-	p.topics(1, "dlq.billing", "orders")
-	old := letter("old", dlqheaders.Error{Class: "ParseError", Message: "no number"})
+// causeAlerts causes every alert condition except a full disk, and returns the dead letter server's address.
+func (fx *fixture) causeAlerts(dir, worker string) string {
+	fx.t.Helper()
+	fx.createTopics(1, "dlq.billing", "orders")
+	old := newDeadLetter("old", dlqheaders.Error{Class: "ParseError", Message: "no number"})
 	old.Timestamp = time.Now().Add(-48 * time.Hour)
-	p.put(old)
+	fx.produce(old)
 	var many []*kgo.Record
 	for range 10_100 {
 		many = append(many, &kgo.Record{Topic: "orders", Value: []byte("x")})
 	}
-	p.put(many...)
+	fx.produce(many...)
 	begin := kadm.Offsets{}
 	begin.Add(kadm.Offset{Topic: "orders", Partition: 0, At: 0, LeaderEpoch: -1})
-	if _, err := p.adm.CommitOffsets(p.t.Context(), "billing", begin); err != nil {
-		p.t.Fatal(err)
+	if _, err := fx.adm.CommitOffsets(fx.t.Context(), "billing", begin); err != nil {
+		fx.t.Fatal(err)
 	}
-	write(p.t, filepath.Join(dir, "sink.json"), `{"name": "archive", "config": {"connector.class": "FileStreamSink", "topics": "orders", "file": "`+dir+`/nowhere/file",
+	write(fx.t, filepath.Join(dir, "sink.json"), `{"name": "archive", "config": {"connector.class": "FileStreamSink", "topics": "orders", "file": "`+dir+`/nowhere/file",
 		"value.converter": "org.apache.kafka.connect.storage.StringConverter"}}`)
-	start(p.t, "", weir, "connect", "run", filepath.Join(dir, "sink.json"), "-b", p.addr, "--listen", worker)
-	return strings.TrimPrefix(p.serve(), "http://")
+	start(fx.t, "", weir, "connect", "run", filepath.Join(dir, "sink.json"), "-b", fx.addr, "--listen", worker)
+	return strings.TrimPrefix(fx.serve(), "http://")
 }
 
-// fullDisk runs a broker on a file system without room, and returns where its metrics are; "" where none can be
-// mounted.
+// fullDisk runs a broker on a full file system and returns its metrics address, or "" if no tmpfs can be mounted.
 func fullDisk(t *testing.T) string {
 	t.Helper()
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=64m"); err != nil {
-		t.Logf("no file system can be mounted here, which takes root: %v", err)
+		t.Logf("cannot mount a tmpfs, which requires root: %v", err)
 		return ""
 	}
 	t.Cleanup(func() {
@@ -135,13 +135,13 @@ func fullDisk(t *testing.T) string {
 	}
 	defer cl.Close()
 	for !strings.Contains(get(t, "http://"+admin+"/metrics", nil), "weir_log_directory_full 1") {
-		_ = cl.ProduceSync(t.Context(), &kgo.Record{Topic: "x", Value: make([]byte, 1000)}) // that is how the broker learns it
+		_ = cl.ProduceSync(t.Context(), &kgo.Record{Topic: "x", Value: make([]byte, 1000)}) // the broker notices the full disk only when a write fails
 	}
 	return admin
 }
 
-// panels asks Prometheus what each panel of the dashboard would.
-func panels(t *testing.T, at string) {
+// checkPanels runs the queries of each dashboard panel and expects data.
+func checkPanels(t *testing.T, promAddr string) {
 	t.Helper()
 	text, err := exec.Command(weir, "alerts", "--dashboard").Output()
 	if err != nil {
@@ -158,11 +158,11 @@ func panels(t *testing.T, at string) {
 	}
 	for _, panel := range board.Panels {
 		for _, target := range panel.Targets {
-			var answer struct {
+			var resp struct {
 				Data struct{ Result []any }
 			}
-			get(t, "http://"+at+"/api/v1/query?query="+url.QueryEscape(target.Expr), &answer)
-			if len(answer.Data.Result) == 0 {
+			get(t, "http://"+promAddr+"/api/v1/query?query="+url.QueryEscape(target.Expr), &resp)
+			if len(resp.Data.Result) == 0 {
 				t.Errorf("panel %q has no data: %s", panel.Title, target.Expr)
 			}
 		}

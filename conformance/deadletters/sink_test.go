@@ -11,18 +11,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestASinkTakesItsLettersBack: a record that a connector cannot read is mended, and comes to that connector alone.
-func TestASinkTakesItsLettersBack(t *testing.T) {
-	p := newPlace(t)
-	p.topics(1, "rows")
+// TestReplayToSink edits a record that a sink connector cannot read, and replays it to that connector only.
+func TestReplayToSink(t *testing.T) {
+	fx := newFixture(t)
+	fx.createTopics(1, "rows")
 	dir := t.TempDir()
 	file := filepath.Join(dir, "rows.txt")
 	write(t, filepath.Join(dir, "sink.json"), `{"name": "archive", "config": {"connector.class": "FileStreamSink", "topics": "rows", "file": "`+file+`",
 		"value.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter.schemas.enable": "false",
 		"errors.tolerance": "all", "errors.deadletterqueue.topic.name": "archive-dlq"}}`)
-	start(t, "", weir, "connect", "run", filepath.Join(dir, "sink.json"), "-b", p.addr)
-	p.put(&kgo.Record{Topic: "rows", Value: []byte(`"first"`)}, &kgo.Record{Topic: "rows", Value: []byte(`"sec`)}, &kgo.Record{Topic: "rows", Value: []byte(`"third"`)})
-	has := func(text string) {
+	start(t, "", weir, "connect", "run", filepath.Join(dir, "sink.json"), "-b", fx.addr)
+	fx.produce(&kgo.Record{Topic: "rows", Value: []byte(`"first"`)}, &kgo.Record{Topic: "rows", Value: []byte(`"sec`)}, &kgo.Record{Topic: "rows", Value: []byte(`"third"`)})
+	awaitFile := func(text string) {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); ; <-time.After(20 * time.Millisecond) {
 			got, err := os.ReadFile(file)
@@ -34,18 +34,18 @@ func TestASinkTakesItsLettersBack(t *testing.T) {
 			}
 		}
 	}
-	has("first\nthird\n")
+	awaitFile("first\nthird\n")
 	dlq := func(args ...string) string {
 		t.Helper()
-		out, err := exec.Command(weir, append([]string{"dlq"}, append(args, "-b", p.addr)...)...).Output()
+		out, err := exec.Command(weir, append([]string{"dlq"}, append(args, "-b", fx.addr)...)...).Output()
 		if err != nil {
 			t.Fatalf("%v: %v", args, err)
 		}
 		return strings.TrimSpace(string(out))
 	}
-	for !strings.Contains(dlq("list", "archive-dlq"), "rows/0/1") { // committed with its offset
+	for !strings.Contains(dlq("list", "archive-dlq"), "rows/0/1") { // the dead letter is committed together with the offset
 	}
-	mended := dlq("edit", "archive-dlq/0/0", "--value", `"second"`)
-	dlq("replay", mended)
-	has("first\nthird\nsecond\n")
+	edited := dlq("edit", "archive-dlq/0/0", "--value", `"second"`)
+	dlq("replay", edited)
+	awaitFile("first\nthird\nsecond\n")
 }

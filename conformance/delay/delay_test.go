@@ -24,12 +24,12 @@ import (
 )
 
 var (
-	records = flag.Int("records", 20_000, "how many records wait while the service is killed")
-	kills   = flag.Int("kills", 3, "how often it is killed")
-	spread  = flag.Duration("spread", 0, "the longest delay; by default it grows with the number of records")
-	few     = flag.Int("few", 1000, "how many records tell how late they are")
-	apart   = flag.Duration("apart", 10*time.Millisecond, "how far apart those are")
-	only    = flag.String("on", "", "weir or kafka; both if it is empty")
+	records        = flag.Int("records", 20_000, "number of pending records while the service is killed")
+	kills          = flag.Int("kills", 3, "how many times the service is killed")
+	spread         = flag.Duration("spread", 0, "the longest delay; by default it grows with the number of records")
+	samples        = flag.Int("few", 1000, "number of records for the lateness measurement")
+	sampleInterval = flag.Duration("apart", 10*time.Millisecond, "interval between the records of the lateness measurement")
+	only           = flag.String("on", "", "weir or kafka; both if it is empty")
 )
 
 func TestMain(m *testing.M) {
@@ -46,7 +46,7 @@ func onBoth(t *testing.T, test func(t *testing.T, c *rig.Cluster)) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if *only != "" && *only != name {
-				t.Skip("-on names another one")
+				t.Skip("-on selects the other broker")
 			}
 			c := start(t)
 			cl := c.Client(t)
@@ -63,7 +63,7 @@ func onBoth(t *testing.T, test func(t *testing.T, c *rig.Cluster)) {
 	}
 }
 
-// serve runs a delay service of its own process.
+// serve runs a delay service in a separate process.
 func serve(t *testing.T, c *rig.Cluster) *rig.Process {
 	t.Helper()
 	dir := t.TempDir()
@@ -85,35 +85,35 @@ func serve(t *testing.T, c *rig.Cluster) *rig.Process {
 	}, "delay", "run", "--command-config", properties, "--index", filepath.Join(dir, "index"), "--listen", "127.0.0.1:"+port)
 }
 
-// value holds the number of a record and when it is due.
+// value encodes a record's number and due time.
 func value(n int, due time.Time) []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(n))
 	return append(binary.BigEndian.AppendUint64(b, uint64(due.UnixMilli())), make([]byte, 84)...)
 }
 
-// arrivals is what a reader of committed records has seen.
+// arrivals collects statistics on the committed records that were delivered.
 type arrivals struct {
-	cold  uint64  // so many records find a Kafka that has just started, and do not count as late
-	times []uint8 // by number
-	once  int
-	early int
-	late  []time.Duration
+	warmup   uint64  // the first records hit a cold broker and are left out of late
+	times    []uint8 // deliveries, by record number
+	distinct int
+	early    int
+	late     []time.Duration
 }
 
-func (a *arrivals) take(r *kgo.Record, now time.Time) {
+func (a *arrivals) add(r *kgo.Record, now time.Time) {
 	n, due := binary.BigEndian.Uint64(r.Value), int64(binary.BigEndian.Uint64(r.Value[8:]))
 	if a.times[n]++; a.times[n] == 1 {
-		a.once++
+		a.distinct++
 	}
 	if now.UnixMilli() < due {
 		a.early++
 	}
-	if n >= a.cold {
+	if n >= a.warmup {
 		a.late = append(a.late, now.Sub(time.UnixMilli(due)))
 	}
 }
 
-func (a *arrivals) share(q float64) time.Duration {
+func (a *arrivals) percentile(q float64) time.Duration {
 	slices.Sort(a.late)
 	return a.late[int(q*float64(len(a.late)-1))].Round(100 * time.Microsecond)
 }
@@ -123,49 +123,49 @@ func (a *arrivals) share(q float64) time.Duration {
 func TestKilledOwners(t *testing.T) {
 	onBoth(t, func(t *testing.T, c *rig.Cluster) {
 		service, n := serve(t, c), *records
-		longest := *spread
-		if longest == 0 {
-			longest = 4*time.Second + time.Duration(n/20)*time.Millisecond
+		maxDelay := *spread
+		if maxDelay == 0 {
+			maxDelay = 4*time.Second + time.Duration(n/20)*time.Millisecond
 		}
 		cl := c.Client(t, kgo.ConsumeTopics(target), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 		defer cl.Close()
 		began := time.Now()
-		go write(t.Context(), t, cl, n, longest)
+		go write(t.Context(), t, cl, n, maxDelay)
 		got := arrivals{times: make([]uint8, n)}
-		limit := time.Now().Add(longest + 3*time.Minute + time.Duration(n)*time.Millisecond/2)
-		for killed := 0; got.once < n; {
+		limit := time.Now().Add(maxDelay + 3*time.Minute + time.Duration(n)*time.Millisecond/2)
+		for killed := 0; got.distinct < n; {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			fetches := cl.PollFetches(ctx)
 			cancel()
 			now := time.Now()
-			fetches.EachRecord(func(r *kgo.Record) { got.take(r, now) })
-			if killed < *kills && got.once >= (killed+1)*n/(*kills+2) {
+			fetches.EachRecord(func(r *kgo.Record) { got.add(r, now) })
+			if killed < *kills && got.distinct >= (killed+1)*n/(*kills+2) {
 				killed++
 				service.Kill()
 				service.Start()
 			}
 			if now.After(limit) {
-				t.Fatalf("%d of %d records have arrived after %s, with %d kills", got.once, n, time.Since(began), killed)
+				t.Fatalf("%d of %d records have arrived after %s, with %d kills", got.distinct, n, time.Since(began), killed)
 			}
 		}
 		took := time.Since(began)
-		for quiet := time.Now().Add(2 * time.Second); time.Now().Before(quiet); { // some may come again
+		for quiet := time.Now().Add(2 * time.Second); time.Now().Before(quiet); { // wait for duplicates
 			ctx, cancel := context.WithDeadline(t.Context(), quiet)
 			now := time.Now()
 			fetches := cl.PollFetches(ctx)
 			cancel()
-			fetches.EachRecord(func(r *kgo.Record) { got.take(r, now) })
+			fetches.EachRecord(func(r *kgo.Record) { got.add(r, now) })
 		}
 		if len(got.late) != n || got.early > 0 {
 			t.Errorf("%d records arrived %d times, %d of them early", n, len(got.late), got.early)
 		}
-		t.Logf("%d records with delays up to %s, %d kills: each once after %s; p50 %s late, p99 %s", n, longest, *kills, took.Round(time.Millisecond), got.share(0.5), got.share(0.99))
+		t.Logf("%d records with delays up to %s, %d kills: each once after %s; p50 %s late, p99 %s", n, maxDelay, *kills, took.Round(time.Millisecond), got.percentile(0.5), got.percentile(0.99))
 	})
 }
 
-func write(ctx context.Context, t *testing.T, cl *kgo.Client, n int, longest time.Duration) {
+func write(ctx context.Context, t *testing.T, cl *kgo.Client, n int, maxDelay time.Duration) {
 	for i := range n {
-		due := time.Now().Add(rand.N(longest))
+		due := time.Now().Add(rand.N(maxDelay))
 		r := &kgo.Record{Topic: target, Key: fmt.Append(nil, i), Value: value(i, due)}
 		cl.Produce(ctx, delay.Until(r, due), func(_ *kgo.Record, err error) {
 			if err != nil && ctx.Err() == nil {
@@ -175,13 +175,13 @@ func write(ctx context.Context, t *testing.T, cl *kgo.Client, n int, longest tim
 	}
 }
 
-// TestLateness tells how late few records are that have the machine to themselves, beside a poller as people write
-// it. On a busy machine both are late, so only those that are early fail.
+// TestLateness measures lateness under light load and compares it with a naive poller. On a busy machine both are
+// late, so only early deliveries fail the test.
 func TestLateness(t *testing.T) {
 	onBoth(t, func(t *testing.T, c *rig.Cluster) {
 		serve(t, c)
-		const cold, wait = 100, 400 * time.Millisecond
-		n := cold + *few
+		const warmup, wait = 100, 400 * time.Millisecond
+		n := warmup + *samples
 		go poll(t, c, wait)
 		cl := c.Client(t, kgo.ProducerLinger(0), kgo.ConsumeTopics(target, polled), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 		defer cl.Close()
@@ -190,43 +190,43 @@ func TestLateness(t *testing.T) {
 				due := time.Now().Add(wait)
 				cl.Produce(t.Context(), delay.Until(&kgo.Record{Topic: target, Value: value(i, due)}, due), nil)
 				cl.Produce(t.Context(), &kgo.Record{Topic: naive, Value: value(i, due)}, nil)
-				if i < cold {
+				if i < warmup {
 					time.Sleep(10 * time.Millisecond)
 				} else {
-					time.Sleep(*apart)
+					time.Sleep(*sampleInterval)
 				}
 			}
 		}()
 		machine := make(chan time.Duration, 1)
-		go func() { machine <- sleepiness() }()
-		ours, theirs := arrivals{cold: cold, times: make([]uint8, n)}, arrivals{cold: cold, times: make([]uint8, n)}
-		for ours.once < n || theirs.once < n {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute+*apart)
+		go func() { machine <- timerLateness() }()
+		ours, theirs := arrivals{warmup: warmup, times: make([]uint8, n)}, arrivals{warmup: warmup, times: make([]uint8, n)}
+		for ours.distinct < n || theirs.distinct < n {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute+*sampleInterval)
 			fetches := cl.PollFetches(ctx)
 			cancel()
 			if err := fetches.Err0(); err != nil {
-				t.Fatalf("%d and %d of %d have arrived: %v", ours.once, theirs.once, n, err)
+				t.Fatalf("%d and %d of %d have arrived: %v", ours.distinct, theirs.distinct, n, err)
 			}
 			now := time.Now()
 			fetches.EachRecord(func(r *kgo.Record) {
 				if r.Topic == polled {
-					theirs.take(r, now)
+					theirs.add(r, now)
 				} else {
-					ours.take(r, now)
+					ours.add(r, now)
 				}
 			})
 		}
 		idle := <-machine
 		t.Logf("p50 %s, p99 %s late; a poller: p50 %s, p99 %s; a timer of this machine: p99 %s",
-			ours.share(0.5), ours.share(0.99), theirs.share(0.5), theirs.share(0.99), idle.Round(100*time.Microsecond))
+			ours.percentile(0.5), ours.percentile(0.99), theirs.percentile(0.5), theirs.percentile(0.99), idle.Round(100*time.Microsecond))
 		if ours.early > 0 {
 			t.Errorf("%d records were early", ours.early)
 		}
 	})
 }
 
-// sleepiness returns how late timers are that nothing holds up but the machine.
-func sleepiness() time.Duration {
+// timerLateness returns the p99 lateness of a plain timer on this machine.
+func timerLateness() time.Duration {
 	var late []time.Duration
 	for range 300 {
 		began := time.Now()
@@ -240,7 +240,7 @@ func sleepiness() time.Duration {
 // The topics of the poller.
 const naive, polled = "naive", "polled"
 
-// poll sends records on when their time has come, and sleeps when it has not.
+// poll is the naive poller: it sleeps until each record is due and then forwards it.
 func poll(t *testing.T, c *rig.Cluster, wait time.Duration) {
 	cl := c.Client(t, kgo.ProducerLinger(0), kgo.ConsumeTopics(naive), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer cl.Close()

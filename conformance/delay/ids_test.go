@@ -15,10 +15,10 @@ import (
 )
 
 // TestIDsWithKilledOwners writes each id twice, to random partitions of two tiers, while one of two services is killed. The
-// first record is made due during the outage, and never arrives. The second arrives once, unless it is cancelled.
+// first record is made due during the outage, and never arrives. The second arrives once, unless it is canceled.
 func TestIDsWithKilledOwners(t *testing.T) {
 	onBoth(t, func(t *testing.T, c *rig.Cluster) {
-		const n, cancelled = 300, 50
+		const n, canceled = 300, 50
 		victim := serve(t, c)
 		serve(t, c)
 		cl := c.Client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ConsumeTopics(target),
@@ -48,23 +48,23 @@ func TestIDsWithKilledOwners(t *testing.T) {
 		victim.Kill()
 		write("delay-1min", 0, n/2, after("new", wait))
 		write("delay-1min", n/2, n, after("new", 0))
-		write("delay-1h", 0, cancelled, delay.Cancel)
+		write("delay-1h", 0, canceled, delay.Cancel)
 		write("delay-1h", 0, n, func(id string) *kgo.Record { // makes every record with the id due, replaced or not
 			return delay.WithID(&kgo.Record{Headers: []kgo.RecordHeader{{Key: "delay.op", Value: []byte("fire")}}}, id)
 		})
 		victim.Start()
 		missing := map[string]bool{}
-		for i := cancelled; i < n; i++ {
+		for i := canceled; i < n; i++ {
 			missing[fmt.Sprint("new ", i)] = true
 		}
 		for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
 			ctx, cancel := context.WithDeadline(t.Context(), end)
 			cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 				if !missing[string(r.Value)] {
-					t.Errorf("%s arrives, but is replaced, cancelled or delivered", r.Value)
+					t.Errorf("%s arrived, but was replaced, canceled or already delivered", r.Value)
 				}
 				if delete(missing, string(r.Value)); len(missing) == 0 {
-					end = time.Now().Add(time.Second) // for those that must not come
+					end = time.Now().Add(time.Second) // keep polling for unexpected records
 				}
 			})
 			cancel()

@@ -18,7 +18,7 @@ import (
 var (
 	first   = flag.Uint64("seed", 1, "the first seed")
 	seeds   = flag.Uint64("seeds", 3, "how many seeds run")
-	minutes = flag.Int("minutes", 0, "run further seeds for so long, as many at once as -seeds says")
+	minutes = flag.Int("minutes", 0, "keep running further seeds for this many minutes, -seeds at a time")
 )
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
@@ -49,166 +49,166 @@ func TestDeploysOnKafka(t *testing.T) {
 
 func run(t *testing.T, c *rig.Cluster, seed uint64) {
 	t.Helper()
-	s := newSite(t, c, seed)
-	s.changeGlobal("colors")
-	s.changeGlobal("sizes")
-	s.startAll(s.current)
+	d := newDeployment(t, c, seed)
+	d.changeGlobal("colors")
+	d.changeGlobal("sizes")
+	d.startAll(d.current)
 	steps := 20
 	if testing.Short() {
 		steps = 7
 	}
 	counts := map[string]int{}
 	for range steps {
-		s.settle()
-		counts[s.step()]++
+		d.checkResults()
+		counts[d.step()]++
 	}
-	s.settle()
+	d.checkResults()
 	t.Log(counts)
 }
 
-// settle compares the results, and then changes the table users. A task cannot wait for a row of which its broker has not
-// told it yet, so no event is on its way meanwhile.
-func (s *site) settle() {
-	s.t.Helper()
-	s.traffic()
-	s.verify()
-	s.produce("users", 5)
-	s.verify()
+// checkResults verifies the results and then updates the users table. A task cannot wait for a table row that it does
+// not know of yet, so no events may be in flight during the update.
+func (d *deployment) checkResults() {
+	d.t.Helper()
+	d.traffic()
+	d.verify()
+	d.produce("users", 5)
+	d.verify()
 }
 
-// step does one random thing to the app, and returns its name.
-func (s *site) step() string {
-	next := s.current
-	for range 1 + s.rand.IntN(3) {
-		next = next.changed(s.rand)
+// step applies one random operation to the app and returns its name.
+func (d *deployment) step() string {
+	next := d.current
+	for range 1 + d.rand.IntN(3) {
+		next = next.mutate(d.rand)
 	}
-	if changed, grown := s.model.refuses(s.current, next, s.partitions); (changed || grown) && s.rand.IntN(2) == 0 {
-		next = s.current.changed(s.rand) // or nearly half of all deploys would be refused
+	if changed, grown := d.model.conflicts(d.current, next, d.partitions); (changed || grown) && d.rand.IntN(2) == 0 {
+		next = d.current.mutate(d.rand) // otherwise nearly half of all deploys would be rejected
 	}
-	switch n := s.rand.IntN(20); {
+	switch n := d.rand.IntN(20); {
 	case n < 2:
-		s.outage()
+		d.outage()
 		return "outage"
-	case n < 3, n < 8 && !slices.Contains(s.current.has[:side], true):
-		return s.grow()
+	case n < 3, n < 8 && !slices.Contains(d.current.has[:side], true):
+		return d.grow()
 	case n < 11:
-		return s.restart(next)
+		return d.restart(next)
 	}
-	return s.roll(next)
+	return d.roll(next)
 }
 
-func (s *site) outage() {
-	s.log.Info("TEST kills the broker")
-	s.traffic()
-	s.cluster.Kill()
-	if s.rand.IntN(4) == 0 && !testing.Short() { // longer than a transaction may last
+func (d *deployment) outage() {
+	d.log.Info("TEST killing the broker")
+	d.traffic()
+	d.cluster.Kill()
+	if d.rand.IntN(4) == 0 && !testing.Short() { // longer than the transaction timeout
 		<-time.After(12 * time.Second)
 	}
-	s.cluster.Start()
+	d.cluster.Start()
 }
 
-func (s *site) startAll(v version) {
-	s.current = s.release(v)
-	for _, i := range s.instances {
-		s.start(i, s.current)
+func (d *deployment) startAll(v version) {
+	d.current = d.release(v)
+	for _, i := range d.instances {
+		d.start(i, d.current)
 	}
 }
 
-// restart stops all instances, and starts them with the next version. After a refusal it goes back, or resets the app.
-func (s *site) restart(next version) (outcome string) {
-	changed, grown := s.model.refuses(s.current, next, s.partitions)
+// restart stops all instances and starts them with the next version. If that is rejected, it rolls back or resets the app.
+func (d *deployment) restart(next version) (outcome string) {
+	changed, grown := d.model.conflicts(d.current, next, d.partitions)
 	if !changed && !grown {
-		s.traffic()
+		d.traffic()
 	}
-	s.stopAll()
-	s.changeGlobal([]string{"colors", "sizes"}[s.rand.IntN(2)])
+	d.stopAll()
+	d.changeGlobal([]string{"colors", "sizes"}[d.rand.IntN(2)])
 	outcome = "restart"
 	if changed || grown {
-		s.launch(s.instances[0], s.release(next))
-		s.awaitRefusal(s.instances[0], changed, grown)
-		if outcome = "refused restart"; s.rand.IntN(2) == 0 {
-			s.reset()
+		d.launch(d.instances[0], d.release(next))
+		d.awaitRejection(d.instances[0], changed, grown)
+		if outcome = "rejected restart"; d.rand.IntN(2) == 0 {
+			d.reset()
 			outcome += ", reset"
 		} else {
-			next = s.current
+			next = d.current
 		}
 	}
-	s.traffic()
-	s.startAll(next)
+	d.traffic()
+	d.startAll(next)
 	return outcome
 }
 
-// roll replaces one instance after the other, and sometimes goes back before the last.
-func (s *site) roll(next version) string {
-	changed, grown := s.model.refuses(s.current, next, s.partitions)
-	next = s.release(next)
+// roll replaces the instances one at a time, and sometimes rolls back before the last.
+func (d *deployment) roll(next version) string {
+	changed, grown := d.model.conflicts(d.current, next, d.partitions)
+	next = d.release(next)
 	if changed || grown {
-		s.traffic()
-		s.must(s.instances[0].end())
-		s.launch(s.instances[0], next)
-		s.awaitRefusal(s.instances[0], changed, grown)
-		s.start(s.instances[0], s.current)
-		return "refused rolling restart"
+		d.traffic()
+		d.must(d.instances[0].shutdown())
+		d.launch(d.instances[0], next)
+		d.awaitRejection(d.instances[0], changed, grown)
+		d.start(d.instances[0], d.current)
+		return "rejected rolling restart"
 	}
-	s.replace(s.instances[:len(s.instances)-1], next)
-	if len(s.instances) > 1 && s.rand.IntN(4) == 0 {
-		s.log.Info("TEST rolls back")
-		s.replace(s.instances[:len(s.instances)-1], s.current)
+	d.replace(d.instances[:len(d.instances)-1], next)
+	if len(d.instances) > 1 && d.rand.IntN(4) == 0 {
+		d.log.Info("TEST rolling back")
+		d.replace(d.instances[:len(d.instances)-1], d.current)
 		return "rollback"
 	}
-	s.replace(s.instances[len(s.instances)-1:], next)
-	s.current = next
+	d.replace(d.instances[len(d.instances)-1:], next)
+	d.current = next
 	return "rolling restart"
 }
 
-func (s *site) replace(instances []*instance, v version) {
+func (d *deployment) replace(instances []*instance, v version) {
 	for _, i := range instances {
-		s.traffic()
-		s.must(i.end())
-		s.start(i, v)
-		s.awaitReady(i)
-		if s.traffic(); s.rand.IntN(10) == 0 {
-			s.outage()
+		d.traffic()
+		d.must(i.shutdown())
+		d.start(i, v)
+		d.awaitReady(i)
+		if d.traffic(); d.rand.IntN(10) == 0 {
+			d.outage()
 		}
 	}
 }
 
-// grow adds a partition to the sources, while the app runs or not. An app with state for them ends, and is reset.
-func (s *site) grow() string {
-	stopped := s.rand.IntN(2) == 0
+// grow adds a partition to the source topics, with the app running or stopped. An app with state for them fails and is reset.
+func (d *deployment) grow() string {
+	stopped := d.rand.IntN(2) == 0
 	if stopped {
-		s.stopAll()
+		d.stopAll()
 	}
-	s.partitions++
-	s.log.Info("TEST adds a partition", slog.Bool("stopped", stopped))
-	s.retry("new partitions", func(ctx context.Context) error {
-		v := s.current
-		grown, err := s.admin.UpdatePartitions(ctx, int(s.partitions), v.topic("events"), v.topic("more"), v.topic("users"))
+	d.partitions++
+	d.log.Info("TEST adding a partition", slog.Bool("stopped", stopped))
+	d.retry("new partitions", func(ctx context.Context) error {
+		v := d.current
+		grown, err := d.admin.UpdatePartitions(ctx, int(d.partitions), v.topic("events"), v.topic("more"), v.topic("users"))
 		return errors.Join(err, grown.Error())
 	})
 	for _, name := range []string{"events", "more", "users"} {
-		s.retry("metadata", func(ctx context.Context) error {
-			ends, err := s.admin.ListEndOffsets(ctx, s.current.topic(name))
-			if len(ends[s.current.topic(name)]) < int(s.partitions) {
+		d.retry("metadata", func(ctx context.Context) error {
+			ends, err := d.admin.ListEndOffsets(ctx, d.current.topic(name))
+			if len(ends[d.current.topic(name)]) < int(d.partitions) {
 				return errors.New("a partition is missing")
 			}
 			return errors.Join(err, ends.Error())
 		})
 	}
-	s.newProducer()
-	if _, grown := s.model.refuses(s.current, s.current, s.partitions); !grown {
+	d.newProducer()
+	if _, grown := d.model.conflicts(d.current, d.current, d.partitions); !grown {
 		if stopped {
-			s.startAll(s.current)
+			d.startAll(d.current)
 		}
 		return "growth"
 	}
-	for _, i := range s.instances {
+	for _, i := range d.instances {
 		if stopped {
-			s.launch(i, s.current)
+			d.launch(i, d.current)
 		}
-		s.awaitRefusal(i, false, true)
+		d.awaitRejection(i, false, true)
 	}
-	s.reset()
-	s.startAll(s.current)
-	return "refused growth, reset"
+	d.reset()
+	d.startAll(d.current)
+	return "rejected growth, reset"
 }

@@ -1,2 +1,2 @@
-// Package deploy tests that a streams app stays right while random changes are deployed over it.
+// Package deploy tests that a streams app stays correct while random topology changes are deployed.
 package deploy

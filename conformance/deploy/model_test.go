@@ -24,18 +24,18 @@ type joined struct {
 	store string
 }
 
-// model applies each version to the records that it has seen.
+// model computes the expected results by applying each version to the records that it processed.
 type model struct {
 	versions map[int]version
 	globals  map[int]map[string]int64 // the global table of each version
-	waiting  map[int64]input          // by id, until a version has seen them
+	waiting  map[int64]input          // by ID, until a version has processed them
 	users    map[string][]int64       // all rows of each key, in order
 	storeOf  map[int64]string         // which store got a row
 
 	filled     map[string]bool  // the stores that have records
-	window     time.Duration    // of the records in periods
+	window     time.Duration    // window size of the records in periods
 	partitions map[string]int32 // of the changelogs that exist, by store
-	results    map[string]int64 // the last value of each key of the output, but for joins
+	results    map[string]int64 // the last output value of each key, except for joins
 	joins      map[string]joined
 }
 
@@ -47,10 +47,10 @@ func newModel() *model {
 	}
 }
 
-// refuses reports whether the next version conflicts with stored records, and with the partitions of a changelog.
-// Another window size is also refused for an empty store while an old instance uses it. No step meets that, as each begins with
-// traffic that fills the stores of the current version.
-func (m *model) refuses(current, next version, partitions int32) (changed, grown bool) {
+// conflicts reports whether the next version conflicts with stored records, and whether it conflicts with a changelog's
+// partition count. A new window size is also rejected for an empty store while an old instance uses it. No step hits
+// that case, because each starts with traffic that fills the stores of the current version.
+func (m *model) conflicts(current, next version, partitions int32) (changed, grown bool) {
 	for f := range features {
 		if old, name := current.stores[f], next.stores[f]; name != "" {
 			changed = changed || name != old && m.filled[old] || f == periods && m.filled[name] && next.window != m.window
@@ -67,8 +67,8 @@ func (m *model) start(v version, partitions int32, global map[string]int64) {
 	}
 }
 
-// reads reports whether a version has to see a record. Only the last row of a key leaves the cache of a table for sure.
-func (m *model) reads(v version, id int64) bool {
+// mustProcess reports whether a version must process a record. A table's cache may drop all but the last row of a key.
+func (m *model) mustProcess(v version, id int64) bool {
 	switch in := m.waiting[id]; in.topic {
 	case "more":
 		return v.more
@@ -80,10 +80,10 @@ func (m *model) reads(v version, id int64) bool {
 	return true
 }
 
-func (m *model) see(id int64, number int) error {
+func (m *model) process(id int64, number int) error {
 	in, ok := m.waiting[id]
 	if !ok {
-		return fmt.Errorf("version %d has seen record %d again", number, id)
+		return fmt.Errorf("version %d has processed record %d again", number, id)
 	}
 	delete(m.waiting, id)
 	switch v := m.versions[number]; {
@@ -125,8 +125,8 @@ func (m *model) add(v version, f feature, key string, id int64) {
 	}
 }
 
-// matches returns what a join may find: the last row that its store got before the event. Only an event that waited in a topic
-// that nobody read has a choice, because the table may have gone on meanwhile.
+// matches returns the rows that a join may find: normally the last one that its store received before the event. An
+// event that waited in an unread topic has several candidates, because the table may have advanced in the meantime.
 func (m *model) matches(j joined) []int64 {
 	rows := []int64{noRow}
 	for i, row := range m.users[j.key] {
@@ -140,11 +140,11 @@ func (m *model) matches(j joined) []int64 {
 	return rows
 }
 
-// difference says how the output differs from the model once a version has drained its topics, "" for not at all.
+// difference describes how the output differs from the model once a version has drained its topics, or returns "".
 func (m *model) difference(v version, got map[string]int64) string {
 	for _, id := range slices.Sorted(maps.Keys(m.waiting)) {
-		if m.reads(v, id) {
-			return fmt.Sprintf("nobody has seen record %d, %+v", id, m.waiting[id])
+		if m.mustProcess(v, id) {
+			return fmt.Sprintf("no version has processed record %d, %+v", id, m.waiting[id])
 		}
 	}
 	for key, want := range m.results {

@@ -35,11 +35,11 @@ type version struct {
 	memory  [features]bool
 	window  time.Duration // of periods; 0 for a key-value store
 	leveldb bool
-	stores  [features]string // their names; see named
+	stores  [features]string // store names; see withStoreNames
 
 	// These stay the same for a seed.
 	app         string
-	generated   [features]bool // the store has no name of its own
+	generated   [features]bool // the store has a generated name
 	namedGlobal bool
 }
 
@@ -49,12 +49,12 @@ func firstVersion(r *rand.Rand, app string) version {
 		v.generated[f] = r.IntN(3) == 0
 	}
 	for range r.IntN(6) {
-		v = v.changed(r)
+		v = v.mutate(r)
 	}
-	return v.named()
+	return v.withStoreNames()
 }
 
-func (v version) changed(r *rand.Rand) version {
+func (v version) mutate(r *rand.Rand) version {
 	switch f := r.IntN(int(features)); r.IntN(12) {
 	case 0:
 		v.filters = (v.filters + 1 + r.IntN(2)) % 3
@@ -71,7 +71,7 @@ func (v version) changed(r *rand.Rand) version {
 	default:
 		v.has[f] = !v.has[f]
 	}
-	return v.named()
+	return v.withStoreNames()
 }
 
 func (v version) topic(name string) string { return name + "." + v.app }
@@ -91,7 +91,7 @@ func (v version) options(f feature) (opts []streams.Option) {
 }
 
 // topology reads events whose value is an id. All results go to one topic, under keys that name their store or join. So do the
-// records "seen/ID", which say what version has processed a record.
+// records "seen/ID", which record which version has processed a record.
 func (v version) topology() (*streams.Topology, error) {
 	b, text, number := streams.NewBuilder(), serde.String(), serde.Int64()
 	add := func(a, b int64) int64 { return a + b }
@@ -165,8 +165,8 @@ func (v version) topology() (*streams.Topology, error) {
 
 func remainder(id int64) string { return strconv.FormatInt(id%5, 10) }
 
-// named returns the version with the names of its stores, "" for those that it lacks.
-func (v version) named() version {
+// withStoreNames returns the version with its store names filled in; "" marks a store that it lacks.
+func (v version) withStoreNames() version {
 	t, err := v.topology()
 	if err != nil {
 		panic(err)

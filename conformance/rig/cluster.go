@@ -24,38 +24,38 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// Cluster is a Kafka, as the properties of its clients describe it.
+// Cluster is a Weir or Kafka cluster, described by its client properties.
 type Cluster struct {
 	Properties map[string]string
-	// Kill ends its broker with -9, and Start runs it again until it answers.
+	// Kill sends SIGKILL to the broker. Start restarts it and waits until it responds.
 	Kill, Start func()
 }
 
-// Addr is where it is.
+// Addr returns the bootstrap address.
 func (c *Cluster) Addr() string { return c.Properties["bootstrap.servers"] }
 
-// Client returns a client for it. The caller closes it.
+// Client returns a client for the cluster. The caller closes it.
 func (c *Cluster) Client(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	reach, err := kafka.FromProperties(c.Properties, os.ReadFile)
+	clientConfig, err := kafka.FromProperties(c.Properties, os.ReadFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cl, err := reach.Client(t.Context(), opts...)
+	cl, err := clientConfig.Client(t.Context(), opts...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return cl
 }
 
-func (c *Cluster) answers(t *testing.T) bool {
+func (c *Cluster) responds(t *testing.T) bool {
 	t.Helper()
 	cl := c.Client(t)
 	defer cl.Close()
 	return cl.Ping(t.Context()) == nil
 }
 
-// Lines writes the properties as a file has them.
+// Lines returns the properties as the lines of a properties file.
 func (c *Cluster) Lines() []string {
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(c.Properties)) {
@@ -64,7 +64,7 @@ func (c *Cluster) Lines() []string {
 	return all
 }
 
-// FreeAddr returns an address of this machine on which nobody listens.
+// FreeAddr returns an unused local address.
 func FreeAddr(t *testing.T) string {
 	t.Helper()
 	addr, err := env.FreeAddr()
@@ -74,7 +74,7 @@ func FreeAddr(t *testing.T) string {
 	return addr
 }
 
-// Weir starts a broker, with more key=value settings.
+// Weir starts a broker with additional key=value settings.
 func Weir(t *testing.T, settings ...string) *Cluster {
 	t.Helper()
 	dir, addr := t.TempDir(), FreeAddr(t)
@@ -83,30 +83,29 @@ func Weir(t *testing.T, settings ...string) *Cluster {
 	for _, s := range append([]string{"weir.admin.listener=", "group.initial.rebalance.delay.ms=0"}, settings...) {
 		args = append(args, "--set", s)
 	}
-	p := &Process{t: t, Args: args, Log: filepath.Join(dir, "broker.log"), Up: func() bool { return c.answers(t) }}
+	p := &Process{t: t, Args: args, Log: filepath.Join(dir, "broker.log"), Up: func() bool { return c.responds(t) }}
 	p.Start()
 	t.Cleanup(p.Kill)
 	c.Kill, c.Start = p.Kill, p.Start
 	return c
 }
 
-// SecureKafka starts Apache Kafka as companies run it: clients have to know who signed its
-// certificate, and log in.
+// SecureKafka starts Apache Kafka with TLS and SCRAM authentication, as in a typical production setup.
 func SecureKafka(t *testing.T) *Cluster {
 	t.Helper()
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
-		t.Skip("KAFKA_LIBS names no folder of Kafka's jars")
+		t.Skip("KAFKA_LIBS is not set to the directory of Kafka's jars")
 	}
 	dir, addr, quorum := t.TempDir(), FreeAddr(t), FreeAddr(t)
-	authority, own := certificates(t, dir)
+	authority, keystore := certificates(t, dir)
 	const module = "org.apache.kafka.common.security.scram.ScramLoginModule required"
 	properties := filepath.Join(dir, "server.properties")
 	text := strings.Join([]string{
 		"process.roles=broker,controller", "node.id=1", "controller.quorum.voters=1@" + quorum, "controller.listener.names=CONTROLLER",
 		"listeners=SASL_SSL://" + addr + ",BROKERS://" + FreeAddr(t) + ",CONTROLLER://" + quorum, "inter.broker.listener.name=BROKERS",
 		"listener.security.protocol.map=SASL_SSL:SASL_SSL,BROKERS:PLAINTEXT,CONTROLLER:PLAINTEXT",
-		"ssl.keystore.type=PEM", "ssl.keystore.location=" + own, "sasl.enabled.mechanisms=SCRAM-SHA-512",
+		"ssl.keystore.type=PEM", "ssl.keystore.location=" + keystore, "sasl.enabled.mechanisms=SCRAM-SHA-512",
 		"listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config=" + module + ";",
 		"log.dirs=" + filepath.Join(dir, "data"), "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1",
 		"transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1", "transaction.state.log.num.partitions=1",
@@ -125,12 +124,12 @@ func SecureKafka(t *testing.T) *Cluster {
 		cmd.Dir, cmd.Stdout, cmd.Stderr = dir, log, log
 		return cmd
 	}
-	said := func() string {
+	logTail := func() string {
 		text, _ := os.ReadFile(log.Name())
 		return string(text[max(0, len(text)-4000):])
 	}
 	if err := java("kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", properties, "--add-scram", "SCRAM-SHA-512=[name=shop,password=secret]").Run(); err != nil {
-		t.Fatalf("format: %v\n%s", err, said())
+		t.Fatalf("format: %v\n%s", err, logTail())
 	}
 	c := &Cluster{Properties: map[string]string{
 		"bootstrap.servers": addr, "security.protocol": "SASL_SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": authority,
@@ -139,8 +138,8 @@ func SecureKafka(t *testing.T) *Cluster {
 	var cmd *exec.Cmd
 	c.Kill = func() {
 		if cmd.Process != nil {
-			_ = cmd.Process.Kill() // it may have ended
-			_ = cmd.Wait()         // of the signal
+			_ = cmd.Process.Kill() // it may have exited already
+			_ = cmd.Wait()         // the error only reports the signal
 		}
 	}
 	c.Start = func() {
@@ -148,18 +147,18 @@ func SecureKafka(t *testing.T) *Cluster {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		Wait(t, "Kafka", func() bool { return c.answers(t) })
+		Wait(t, "Kafka", func() bool { return c.responds(t) })
 	}
 	t.Cleanup(func() {
 		if c.Kill(); t.Failed() {
-			t.Logf("Kafka said\n%s", said())
+			t.Logf("Kafka log:\n%s", logTail())
 		}
 	})
 	c.Start()
 	return c
 }
 
-// certificates makes an authority and a server that it has signed, and returns their files.
+// certificates creates a CA and a server certificate signed by it, and returns their file paths.
 func certificates(t *testing.T, dir string) (authority, server string) {
 	t.Helper()
 	must := func(err error) {
@@ -167,14 +166,14 @@ func certificates(t *testing.T, dir string) (authority, server string) {
 			t.Fatal(err)
 		}
 	}
-	sign := func(c, by *x509.Certificate, with *ecdsa.PrivateKey) (*ecdsa.PrivateKey, []byte) {
+	sign := func(c, parent *x509.Certificate, parentKey *ecdsa.PrivateKey) (*ecdsa.PrivateKey, []byte) {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 		must(err)
-		if with == nil {
-			with = key
+		if parentKey == nil {
+			parentKey = key
 		}
 		c.NotBefore, c.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
-		der, err := x509.CreateCertificate(rand.Reader, c, by, key.Public(), with)
+		der, err := x509.CreateCertificate(rand.Reader, c, parent, key.Public(), parentKey)
 		must(err)
 		return key, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	}

@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// Differences are what may differ between two programs, each with its reason.
+// Differences is the list of allowed differences between two programs, each with its reason.
 type Differences struct {
 	patterns []*regexp.Regexp
-	met      []bool
+	matched  []bool
 }
 
-// ReadDifferences reads a file whose lines are a pattern, in which a star stands for anything,
-// and the reason behind a bar.
+// ReadDifferences reads a file of lines in the form "pattern | reason". A star in a pattern
+// matches any text.
 func ReadDifferences(t *testing.T, file string) *Differences {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -29,17 +29,17 @@ func ReadDifferences(t *testing.T, file string) *Differences {
 		}
 		d.patterns = append(d.patterns, regexp.MustCompile("^"+strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*")+"$"))
 	}
-	d.met = make([]bool, len(d.patterns))
+	d.matched = make([]bool, len(d.patterns))
 	return d
 }
 
-// Check fails the test for a difference that the file does not have.
+// Check fails the test if line matches no allowed difference.
 func (d *Differences) Check(t *testing.T, line string) {
 	t.Helper()
 	found := false
 	for i, p := range d.patterns {
 		if p.MatchString(strings.ReplaceAll(line, "\n", " ")) {
-			d.met[i], found = true, true
+			d.matched[i], found = true, true
 		}
 	}
 	if !found {
@@ -47,12 +47,12 @@ func (d *Differences) Check(t *testing.T, line string) {
 	}
 }
 
-// Rest fails the test for reasons by which nothing differs any more.
+// Rest reports unused patterns: it fails the test for each allowed difference that did not occur.
 func (d *Differences) Rest(t *testing.T) {
 	t.Helper()
-	for i, met := range d.met {
-		if !met {
-			t.Errorf("nothing differs by %s", d.patterns[i])
+	for i, matched := range d.matched {
+		if !matched {
+			t.Errorf("no difference matches %s", d.patterns[i])
 		}
 	}
 }

@@ -26,49 +26,49 @@ type Fleet struct {
 	clients atomic.Int32
 }
 
-// Node is one broker as a process.
+// Node is one broker process.
 type Node struct {
 	ID   int
 	Addr string // for clients
-	Dir  string // what it stores is in data below it
+	Dir  string // the log directory is Dir/data
 
 	file, log string
-	lines     []string // of its properties
+	lines     []string // of the properties file
 	command   []string
 	voter     string // where other brokers reach it
-	peers     *relay // what they go through, nil for Kafka
+	peers     *proxy // proxy for inter-broker traffic; nil for Kafka
 
 	mu  sync.Mutex
-	cmd *exec.Cmd // nil while it does not run
+	cmd *exec.Cmd // nil while it is not running
 }
 
-// Weirs starts n brokers of Weir as Kafka's files describe them. prepare may see to the nodes before they start.
+// Weirs starts a cluster of n Weir brokers from Kafka-style properties files. prepare, if not nil, runs before they start.
 func Weirs(t *testing.T, n int, prepare func(f *Fleet)) *Fleet {
 	t.Helper()
 	f := newFleet(t, n)
 	for _, n := range f.Nodes {
 		listener := n.voter
-		n.peers = newRelay(t, listener)
+		n.peers = newProxy(t, listener)
 		n.voter = n.peers.addr
 		n.command = []string{Binary(), "server", "--config", n.file}
 		n.Set("listeners=PLAINTEXT://"+n.Addr+",CONTROLLER://"+listener, "weir.admin.listener=")
 	}
-	return f.begin(prepare)
+	return f.start(prepare)
 }
 
-// Kafkas starts n brokers of Apache Kafka, or skips the test where KAFKA_LIBS names no folder of its jars.
+// Kafkas starts a cluster of n Apache Kafka brokers. It skips the test if KAFKA_LIBS is not set.
 func Kafkas(t *testing.T, n int, prepare func(f *Fleet)) *Fleet {
 	t.Helper()
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
-		t.Skip("KAFKA_LIBS names no folder of Kafka's jars")
+		t.Skip("KAFKA_LIBS is not set to the directory of Kafka's jars")
 	}
 	f := newFleet(t, n)
 	for _, n := range f.Nodes {
 		n.command = []string{"java", "-Xmx512m", "-cp", libs + "/*", "kafka.Kafka", n.file}
 		n.Set("listeners=PLAINTEXT://"+n.Addr+",CONTROLLER://"+n.voter, "controller.listener.names=CONTROLLER")
 	}
-	return f.begin(func(f *Fleet) {
+	return f.start(func(f *Fleet) {
 		if prepare != nil {
 			prepare(f)
 		}
@@ -114,16 +114,16 @@ func (n *Node) configure(t *testing.T, voters string) {
 	}
 }
 
-func (f *Fleet) begin(prepare func(f *Fleet)) *Fleet {
+func (f *Fleet) start(prepare func(f *Fleet)) *Fleet {
 	f.t.Helper()
 	f.t.Cleanup(func() {
-		how := syscall.SIGKILL
+		sig := syscall.SIGKILL
 		if f.t.Failed() {
-			f.status()
-			how = syscall.SIGQUIT // tells what it was at; -artifacts keeps the logs
+			f.logStatus()
+			sig = syscall.SIGQUIT // dumps the stacks; -artifacts keeps the logs
 		}
 		for _, n := range f.Nodes {
-			n.End(how)
+			n.End(sig)
 		}
 	})
 	if prepare != nil {
@@ -137,17 +137,17 @@ func (f *Fleet) begin(prepare func(f *Fleet)) *Fleet {
 	return f
 }
 
-// status logs what the cluster says about itself.
-func (f *Fleet) status() {
+// logStatus logs the cluster status as each broker reports it.
+func (f *Fleet) logStatus() {
 	for _, n := range f.Nodes {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		said, _ := exec.CommandContext(ctx, Binary(), "cluster", "status", "-b", n.Addr).CombinedOutput()
+		output, _ := exec.CommandContext(ctx, Binary(), "cluster", "status", "-b", n.Addr).CombinedOutput()
 		cancel()
-		f.t.Logf("broker %d says\n%s", n.ID, said)
+		f.t.Logf("status from broker %d:\n%s", n.ID, output)
 	}
 }
 
-// Await waits until all brokers are in service.
+// Await waits until all brokers are unfenced.
 func (f *Fleet) Await() {
 	f.t.Helper()
 	client := f.Client()
@@ -160,7 +160,7 @@ func (f *Fleet) Await() {
 	})
 }
 
-// Start starts the process, unless it runs.
+// Start starts the process unless it is already running.
 func (n *Node) Start(t *testing.T) {
 	t.Helper()
 	n.mu.Lock()
@@ -192,20 +192,20 @@ func (n *Node) Command(ctx context.Context) *exec.Cmd {
 // PeerAddr is where other brokers reach the node.
 func (n *Node) PeerAddr() string { return n.voter }
 
-// End signals the process and waits for its end.
-func (n *Node) End(by syscall.Signal) {
+// End stops the process: it sends the signal and waits for the process to exit.
+func (n *Node) End(sig syscall.Signal) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.cmd == nil {
 		return
 	}
 	_ = n.cmd.Process.Signal(syscall.SIGCONT) // it may be paused
-	_ = n.cmd.Process.Signal(by)              // it may have ended
-	_ = n.cmd.Wait()                          // of the signal
+	_ = n.cmd.Process.Signal(sig)             // it may have exited already
+	_ = n.cmd.Wait()                          // the error only reports the signal
 	n.cmd = nil
 }
 
-// Pause stops the process where it stands, for a while.
+// Pause suspends the process with SIGSTOP for d.
 func (n *Node) Pause(d time.Duration) {
 	n.mu.Lock()
 	cmd := n.cmd
@@ -217,8 +217,8 @@ func (n *Node) Pause(d time.Duration) {
 	}
 }
 
-// Cut ends or restores what comes from other brokers, of which nobody is told.
-func (n *Node) Cut(off bool) { n.peers.set(off) }
+// Cut simulates a network partition: it stalls or resumes traffic from other brokers without closing connections.
+func (n *Node) Cut(off bool) { n.peers.setBlocked(off) }
 
 // Addrs are the addresses of all nodes.
 func (f *Fleet) Addrs() []string {
@@ -229,7 +229,7 @@ func (f *Fleet) Addrs() []string {
 	return all
 }
 
-// Client returns one with default settings, and keeps what it says among the artifacts. The caller closes it.
+// Client returns a client with default settings whose log is saved as a test artifact. The caller closes it.
 func (f *Fleet) Client(opts ...kgo.Opt) *kgo.Client {
 	f.t.Helper()
 	log, err := os.Create(filepath.Join(f.t.ArtifactDir(), fmt.Sprintf("client%d.log", f.clients.Add(1))))
@@ -237,16 +237,15 @@ func (f *Fleet) Client(opts ...kgo.Opt) *kgo.Client {
 		f.t.Fatal(err)
 	}
 	f.t.Cleanup(func() { _ = log.Close() })
-	said := kgo.WithLogger(kgo.BasicLogger(log, kgo.LogLevelInfo, func() string { return time.Now().Format("15:04:05.000 ") }))
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(f.Addrs()...), said}, opts...)...)
+	logger := kgo.WithLogger(kgo.BasicLogger(log, kgo.LogLevelInfo, func() string { return time.Now().Format("15:04:05.000 ") }))
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(f.Addrs()...), logger}, opts...)...)
 	if err != nil {
 		f.t.Fatal(err)
 	}
 	return client
 }
 
-// Leader returns the broker that leads a partition, and Controller the one that leads the metadata; nil where that is
-// nobody now.
+// Leader returns the leader of a partition, or nil if it currently has none.
 func (f *Fleet) Leader(client *kgo.Client, topic string, partition int32) *Node {
 	ctx, cancel := context.WithTimeout(f.t.Context(), 5*time.Second)
 	defer cancel()
@@ -257,7 +256,7 @@ func (f *Fleet) Leader(client *kgo.Client, topic string, partition int32) *Node 
 	return f.node(found.Topics[topic].Partitions[partition].Leader)
 }
 
-// Controller returns the node that leads the metadata.
+// Controller returns the active controller, or nil if there currently is none.
 func (f *Fleet) Controller(client *kgo.Client) *Node {
 	ctx, cancel := context.WithTimeout(f.t.Context(), 5*time.Second)
 	defer cancel()

@@ -31,7 +31,7 @@ func ReleasedBinary(t *testing.T, commit string) string {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		t.Fatal(err)
 	}
-	source, err := os.MkdirTemp(dir, "build") //nolint:usetesting // beside the binary, so that a rename can publish it
+	source, err := os.MkdirTemp(dir, "build") //nolint:usetesting // next to the binary, so that a rename can publish it
 	if err != nil {
 		t.Fatal(err)
 	}

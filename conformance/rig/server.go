@@ -23,28 +23,28 @@ import (
 // Server is a database server that runs until the tests end.
 type Server struct {
 	Scheme, Driver string // of the JDBC URL, and of database/sql
-	Admin          string // who may do anything, without a password
+	Admin          string // a superuser without a password
 	Port           string
-	Dir            string   // where it runs
-	Settings       []string // more arguments of the program
+	Dir            string   // working directory
+	Settings       []string // additional program arguments
 
-	packages []string // Debian's
-	files    []string // that they bring; they are installed where one is missing
-	account  string   // the user that they make
-	prepare  func(s *Server, dir string) error
-	program  func(s *Server, dir string) []string
-	dsn      func(port, user, database string) string
-	end      syscall.Signal
+	packages   []string // Debian packages
+	files      []string // the packages are installed if one of these is missing
+	account    string   // the user that the packages create
+	prepare    func(s *Server, dir string) error
+	program    func(s *Server, dir string) []string
+	dsn        func(port, user, database string) string
+	stopSignal syscall.Signal
 
 	once sync.Once
 	cmd  *exec.Cmd
 	err  error
 }
 
-// DSN returns how database/sql reaches a database as a user.
+// DSN returns the database/sql data source name for a user and database.
 func (s *Server) DSN(user, database string) string { return s.dsn(s.Port, user, database) }
 
-// Once starts the server when it is asked for first.
+// Once starts the server on the first call. Later calls return the same result.
 func (s *Server) Once() error {
 	s.once.Do(func() { s.err = s.start() })
 	return s.err
@@ -60,7 +60,7 @@ func PostgreSQL(settings ...string) *Server {
 	postgresBin := PostgresBin()
 	return &Server{
 		packages: []string{"postgresql-15"}, files: []string{debianPostgres + "/bin/postgres"}, account: "postgres",
-		Scheme: "postgresql", Driver: "pgx", Admin: "postgres", Settings: settings, end: syscall.SIGQUIT,
+		Scheme: "postgresql", Driver: "pgx", Admin: "postgres", Settings: settings, stopSignal: syscall.SIGQUIT,
 		prepare: func(s *Server, dir string) error {
 			return s.run(postgresBin+"initdb", "-D", dir+"/data", "-E", "UTF8", "--locale=C.UTF-8", "--auth=trust", "--no-sync", "-U", "postgres")
 		},
@@ -88,7 +88,7 @@ func MariaDB() *Server {
 	mysqld := filepath.Join(os.Getenv("MYSQLBIN"), "mysqld")
 	return &Server{
 		packages: []string{"mariadb-server"}, files: []string{"/usr/sbin/mariadbd"}, account: "mysql",
-		Scheme: "mysql", Driver: "mysql", Admin: "admin", end: syscall.SIGKILL,
+		Scheme: "mysql", Driver: "mysql", Admin: "admin", stopSignal: syscall.SIGKILL,
 		prepare: func(s *Server, dir string) error {
 			admin := "CREATE USER IF NOT EXISTS admin@'127.0.0.1';\nGRANT ALL ON *.* TO admin@'127.0.0.1' WITH GRANT OPTION;\n"
 			if err := os.WriteFile(dir+"/init.sql", []byte(admin), 0o644); err != nil {
@@ -116,7 +116,7 @@ func MariaDB() *Server {
 	}
 }
 
-// install installs the packages of the server, if something of them is missing.
+// install installs the server's packages if any of their files is missing.
 func (s *Server) install() error {
 	missing := slices.ContainsFunc(s.files, func(file string) bool {
 		_, err := os.Stat(file)
@@ -126,7 +126,7 @@ func (s *Server) install() error {
 		return nil
 	}
 	if os.Getuid() != 0 {
-		return fmt.Errorf("something is not installed: apt-get install %s", strings.Join(s.packages, " "))
+		return fmt.Errorf("packages are missing; run apt-get install %s", strings.Join(s.packages, " "))
 	}
 	for _, args := range [][]string{{"update", "-qq"}, append([]string{"install", "-y", "-qq", "--no-install-recommends", "-o", "DPkg::Lock::Timeout=120"}, s.packages...)} {
 		install := exec.Command("apt-get", args...)
@@ -163,7 +163,7 @@ func (s *Server) start() error {
 	return s.launch()
 }
 
-// launch runs the program until it answers.
+// launch starts the program and waits until it responds.
 func (s *Server) launch() error {
 	log, err := os.OpenFile(filepath.Join(s.Dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -180,7 +180,7 @@ func (s *Server) launch() error {
 	return s.await()
 }
 
-// credential is the user of the server: none of them runs as root.
+// credential returns the user to run the server as, because the servers refuse to run as root.
 func (s *Server) credential() (*syscall.Credential, error) {
 	if os.Getuid() != 0 {
 		return nil, nil
@@ -218,7 +218,7 @@ func (s *Server) run(args ...string) error {
 	return nil
 }
 
-// await waits until the server answers.
+// await waits until the server responds.
 func (s *Server) await() error {
 	db, err := sql.Open(s.Driver, s.dsn(s.Port, s.Admin, ""))
 	if err != nil {
@@ -231,24 +231,24 @@ func (s *Server) await() error {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	said, _ := os.ReadFile(filepath.Join(s.Dir, "log"))
-	return fmt.Errorf("%s does not answer after a minute: %w\n%s", s.Scheme, err, said)
+	output, _ := os.ReadFile(filepath.Join(s.Dir, "log"))
+	return fmt.Errorf("%s did not respond within a minute: %w\n%s", s.Scheme, err, output)
 }
 
 func (s *Server) halt() {
 	if s.cmd != nil && s.cmd.Process != nil {
-		_ = s.cmd.Process.Signal(s.end) // it may have ended
-		_ = s.cmd.Wait()                // of a signal
+		_ = s.cmd.Process.Signal(s.stopSignal) // it may have exited already
+		_ = s.cmd.Wait()                       // the error only reports the signal
 	}
 }
 
-// Restart ends the server at once, as a crash would, and starts it again.
+// Restart stops the server abruptly, as a crash would, and starts it again.
 func (s *Server) Restart() error {
 	s.halt()
 	return s.launch()
 }
 
-// Stop ends the server, if it ran, and removes what it wrote.
+// Stop stops the server, if it was started, and removes its files.
 func (s *Server) Stop() error {
 	if s.Dir == "" {
 		return nil

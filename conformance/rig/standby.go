@@ -21,7 +21,7 @@ func (s *Server) Start(t *testing.T) *Server {
 	return s
 }
 
-// Standby starts a hot standby of a running PostgreSQL server, with its settings and more. The
+// Standby starts a hot standby of a running PostgreSQL server, with the primary's settings plus the given ones. The
 // standby has none of the primary's replication slots.
 func (s *Server) Standby(t *testing.T, settings ...string) *Server {
 	t.Helper()
@@ -47,7 +47,7 @@ func (s *Server) Promote(t *testing.T) {
 	}
 }
 
-// Value returns the one value of a query in the server's default database.
+// Value runs a single-value query in the server's default database.
 func (s *Server) Value(t *testing.T, query string) (text string) {
 	t.Helper()
 	db, err := sql.Open(s.Driver, s.DSN(s.Admin, ""))

@@ -24,8 +24,8 @@ var built struct {
 	dir, path string
 }
 
-// Binary returns the path of weir. It is that of CONFORMANCE_BIN, or built when it is asked for
-// first.
+// Binary returns the path of the weir binary: $CONFORMANCE_BIN if set, and otherwise a binary that
+// is built on the first call.
 func Binary() string {
 	built.Do(func() {
 		if built.path = os.Getenv("CONFORMANCE_BIN"); built.path != "" {
@@ -45,7 +45,7 @@ func Binary() string {
 	return built.path
 }
 
-// Main runs the tests of a package, and then ends the servers.
+// Main runs the tests of a package and then stops the servers.
 func Main(m *testing.M, servers ...*Server) int {
 	code := m.Run()
 	var err error
@@ -62,10 +62,10 @@ func Main(m *testing.M, servers ...*Server) int {
 	return code
 }
 
-// Process is one of the weir binary.
+// Process is a process of the weir binary.
 type Process struct {
 	Args []string
-	Log  string // file that gets what it says
+	Log  string // file that receives its output
 	Up   func() bool
 	// Program is the binary that Start runs; "" for [Binary].
 	Program string
@@ -74,7 +74,7 @@ type Process struct {
 	cmd *exec.Cmd
 }
 
-// Start runs the process until it is up.
+// Start starts the process and waits until it is up.
 func (p *Process) Start() {
 	p.t.Helper()
 	log, err := os.OpenFile(p.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -98,23 +98,23 @@ func Spawn(t *testing.T, up func() bool, args ...string) *Process {
 	t.Cleanup(func() {
 		p.Kill()
 		if t.Failed() {
-			said, _ := os.ReadFile(p.Log)
-			t.Logf("weir %s said\n%s", args[0], said[max(0, len(said)-8000):])
+			output, _ := os.ReadFile(p.Log)
+			t.Logf("weir %s log:\n%s", args[0], output[max(0, len(output)-8000):])
 		}
 	})
 	return p
 }
 
-// PID is the number of the process.
+// PID returns the process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Kill ends the process with -9.
+// Kill sends SIGKILL to the process and waits for it.
 func (p *Process) Kill() {
-	_ = p.cmd.Process.Signal(syscall.SIGKILL) // it may have ended
-	_ = p.cmd.Wait()                          // of the signal
+	_ = p.cmd.Process.Signal(syscall.SIGKILL) // it may have exited already
+	_ = p.cmd.Wait()                          // the error only reports the signal
 }
 
-// Stop ends the process with SIGTERM, and waits for it.
+// Stop sends SIGTERM to the process and waits for it.
 func (p *Process) Stop() {
 	p.t.Helper()
 	if err := errors.Join(p.cmd.Process.Signal(syscall.SIGTERM), p.cmd.Wait()); err != nil {
@@ -129,13 +129,13 @@ type Worker struct {
 	Broker, URL string
 }
 
-// Work starts a broker and a worker, which end with the test.
+// Work starts a broker and a connect worker, and stops them when the test ends.
 func Work(t *testing.T, group string) *Worker {
 	t.Helper()
 	return WorkOn(t, Weir(t, "message.max.bytes=67108864"), group)
 }
 
-// WorkOn starts a worker for a Kafka.
+// WorkOn starts a connect worker on an existing cluster.
 func WorkOn(t *testing.T, c *Cluster, group string) *Worker {
 	t.Helper()
 	return WorkWith(t, "", c, group)
@@ -164,14 +164,14 @@ func WorkWith(t *testing.T, program string, c *Cluster, group string) *Worker {
 	t.Cleanup(func() {
 		w.Kill()
 		if t.Failed() {
-			said, _ := os.ReadFile(w.Log)
-			t.Logf("the worker said\n%s", said[max(0, len(said)-8000):])
+			output, _ := os.ReadFile(w.Log)
+			t.Logf("worker log:\n%s", output[max(0, len(output)-8000):])
 		}
 	})
 	return w
 }
 
-// Ask sends a request to the REST API, and returns the status and the body of its answer.
+// Ask sends a request to the REST API and returns the response status and body.
 func (w *Worker) Ask(method, path string, body any) (int, string) {
 	text, err := json.Marshal(body)
 	if err != nil {
@@ -194,12 +194,12 @@ func (w *Worker) Ask(method, path string, body any) (int, string) {
 	return resp.StatusCode, string(got)
 }
 
-// Wait waits for what other processes do; they have no clock of ours.
-func Wait(t *testing.T, what string, holds func() bool) {
+// Wait polls cond for up to two minutes. It uses real time, because other processes cannot share a fake clock.
+func Wait(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(2 * time.Minute); !cond(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("no %s after two minutes", what)
+			t.Fatalf("timed out after two minutes waiting for %s", what)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/streams"
 )
 
-// group groups an input of a node. Those of a cogroup have names, without which the
-// topics of two would have the same.
+// group groups one input of a node. The inputs of a cogroup are named, because their
+// repartition topics would otherwise have the same name.
 func (b *builder) group(n *node, s stream, input int) *streams.Grouped[string, string] {
 	if n.is("by", "value") {
 		var name []streams.Option
@@ -24,7 +24,7 @@ func counted[K any](t *streams.Table[K, int64]) *streams.Table[K, string] {
 	return streams.MapTableValues(t, func(_ K, n int64) string { return strconv.FormatInt(n, 10) })
 }
 
-// aggregated makes a count, reduce, aggregate or cogroup of streams, windowed or not.
+// aggregated builds a count, reduce, aggregate or cogroup of streams, windowed or not.
 func (b *builder) aggregated(n *node, s stream) any {
 	if n.op == "cogroup" {
 		return b.cogrouped(n, s)
@@ -38,29 +38,29 @@ func (b *builder) aggregated(n *node, s stream) any {
 	case "":
 		switch n.op {
 		case "count":
-			return counted(g.Count(b.kept(n, rowsOf[int64])...))
+			return counted(g.Count(b.storeOptions(n, rowsOf[int64])...))
 		case "reduce":
-			return g.Reduce(plus, b.kept(n, rowsOf[string])...)
+			return g.Reduce(plus, b.storeOptions(n, rowsOf[string])...)
 		}
-		return streams.Aggregate(g, zero, add, text(), b.kept(n, rowsOf[string])...)
+		return streams.Aggregate(g, zero, add, text(), b.storeOptions(n, rowsOf[string])...)
 	case "session":
 		w := g.WindowedBySession(streams.Sessions(size).Grace(n.time("grace"))).EmitStrategy(emit)
 		switch n.op {
 		case "count":
-			return counted(w.Count(b.kept(n, sessionsOf[int64])...))
+			return counted(w.Count(b.storeOptions(n, sessionsOf[int64])...))
 		case "reduce":
-			return w.Reduce(plus, b.kept(n, sessionsOf[string])...)
+			return w.Reduce(plus, b.storeOptions(n, sessionsOf[string])...)
 		}
-		return streams.AggregateSession(w, zero, add, unite, text(), b.kept(n, sessionsOf[string])...)
+		return streams.AggregateSession(w, zero, add, mergeSessions, text(), b.storeOptions(n, sessionsOf[string])...)
 	default:
 		w := g.WindowedBy(n.windows()).EmitStrategy(emit)
 		switch n.op {
 		case "count":
-			return counted(w.Count(b.kept(n, windowsOf[int64])...))
+			return counted(w.Count(b.storeOptions(n, windowsOf[int64])...))
 		case "reduce":
-			return w.Reduce(plus, b.kept(n, windowsOf[string])...)
+			return w.Reduce(plus, b.storeOptions(n, windowsOf[string])...)
 		}
-		return streams.AggregateWindow(w, zero, add, text(), b.kept(n, windowsOf[string])...)
+		return streams.AggregateWindow(w, zero, add, text(), b.storeOptions(n, windowsOf[string])...)
 	}
 }
 
@@ -85,21 +85,21 @@ func (b *builder) cogrouped(n *node, s stream) any {
 	}
 	switch kind, size, _ := n.window(); kind {
 	case "":
-		return all.Aggregate(zero, text(), b.kept(n, rowsOf[string])...)
+		return all.Aggregate(zero, text(), b.storeOptions(n, rowsOf[string])...)
 	case "session":
-		return all.WindowedBySession(streams.Sessions(size).Grace(n.time("grace"))).Aggregate(zero, unite, text(), b.kept(n, sessionsOf[string])...)
+		return all.WindowedBySession(streams.Sessions(size).Grace(n.time("grace"))).Aggregate(zero, mergeSessions, text(), b.storeOptions(n, sessionsOf[string])...)
 	default:
-		return all.WindowedBy(n.windows()).Aggregate(zero, text(), b.kept(n, windowsOf[string])...)
+		return all.WindowedBy(n.windows()).Aggregate(zero, text(), b.storeOptions(n, windowsOf[string])...)
 	}
 }
 
 func (b *builder) regrouped(n *node, g *streams.GroupedTable[string, string]) any {
 	switch n.arg("agg") {
 	case "count":
-		return counted(g.Count(b.kept(n, rowsOf[int64])...))
+		return counted(g.Count(b.storeOptions(n, rowsOf[int64])...))
 	case "reduce":
-		return g.Reduce(plus, minus, b.kept(n, rowsOf[string])...)
+		return g.Reduce(plus, minus, b.storeOptions(n, rowsOf[string])...)
 	default:
-		return streams.AggregateTable(g, zero, add, subtract, text(), b.kept(n, rowsOf[string])...)
+		return streams.AggregateTable(g, zero, add, subtract, text(), b.storeOptions(n, rowsOf[string])...)
 	}
 }

@@ -7,38 +7,38 @@ import (
 	"strings"
 )
 
-// cause is something that Kafka Streams does otherwise than we do, on purpose or by
-// mistake. A difference is put down to it only if both agree once it is out of the way:
-// cure takes it out of a scenario, and says whether it was there.
+// cause is a known difference between Kafka Streams and Weir, whether by design or a bug.
+// A mismatch is attributed to it only if both agree once it is avoided: avoid rewrites
+// a scenario so that the cause cannot occur, and reports whether it changed anything.
 type cause struct {
-	why  string
-	cure func(s *scenario) bool
+	why   string
+	avoid func(s *scenario) bool
 }
 
-// causes are all that we know of.
+// causes returns all known differences.
 func causes() []cause {
 	return []cause{
-		{"rows stay for different times once their windows have closed: in Kafka's caches longer than in its stores, and in ours until nothing can change them", each(func(_ *scenario, n *node) bool {
+		{"rows of closed windows are retained differently: longer in Kafka's caches than in its stores, and in Weir until they can no longer change", eachNode(func(_ *scenario, n *node) bool {
 			return n.arg("win") != "" && !n.is("emit", "close") && n.replace("keep", "1000000000")
 		})},
-		{"Kafka tells the value that a row of an aggregation without a cache begins with as its old value", each(func(_ *scenario, n *node) bool {
+		{"Kafka forwards the initial value of an uncached aggregation as the old value", eachNode(func(_ *scenario, n *node) bool {
 			kind, _, _ := n.window()
-			begins := slices.Contains([]string{"count", "aggregate", "cogroup"}, n.op) || n.op == "reduce" && kind == "sliding"
-			return begins && (n.take("cache", "off") || n.arg("history") != "" && n.replace("history", ""))
+			hasInitialValue := slices.Contains([]string{"count", "aggregate", "cogroup"}, n.op) || n.op == "reduce" && kind == "sliding"
+			return hasInitialValue && (n.removeArg("cache", "off") || n.arg("history") != "" && n.replace("history", ""))
 		})},
-		{"Kafka computes the old value of a join that is kept without a cache, and does not read what it has told", each(func(_ *scenario, n *node) bool {
-			return n.op == "join" && (n.take("cache", "off") || n.arg("history") != "" && n.replace("history", ""))
+		{"Kafka computes the old value of an uncached materialized join instead of reading the value that it forwarded", eachNode(func(_ *scenario, n *node) bool {
+			return n.op == "join" && (n.removeArg("cache", "off") || n.arg("history") != "" && n.replace("history", ""))
 		})},
-		{"Kafka tells no old value when a record comes at the time of a session of one moment, without a cache", each(func(_ *scenario, n *node) bool {
-			return strings.HasPrefix(n.arg("win"), "session") && n.take("cache", "off")
+		{"without a cache, Kafka forwards no old value when a record has the timestamp of a zero-length session", eachNode(func(_ *scenario, n *node) bool {
+			return strings.HasPrefix(n.arg("win"), "session") && n.removeArg("cache", "off")
 		})},
-		{"Kafka looks for the record before another in sliding windows that had closed before it, and then makes no window between them", each(func(s *scenario, n *node) bool {
+		{"Kafka looks for the previous record in sliding windows that have already closed, and then creates no window between the two", eachNode(func(s *scenario, n *node) bool {
 			closes := slices.ContainsFunc(s.nodes, func(m *node) bool { return m.is("until", "close") || m.is("emit", "close") })
 			return !closes && strings.HasPrefix(n.arg("win"), "sliding") && n.replace("grace", "1000000000")
 		})},
-		{"Kafka cannot join windows of a cogroup", each(func(s *scenario, n *node) bool {
+		{"Kafka cannot join windows of a cogroup", eachNode(func(s *scenario, n *node) bool {
 			joined := slices.ContainsFunc(s.nodes, func(m *node) bool {
-				return m.op == "join" && slices.ContainsFunc(m.in, func(in string) bool { return s.from(in, n.name) })
+				return m.op == "join" && slices.ContainsFunc(m.in, func(in string) bool { return s.descendsFrom(in, n.name) })
 			})
 			if !joined || n.op != "cogroup" || n.arg("win") == "" {
 				return false
@@ -46,73 +46,73 @@ func causes() []cause {
 			n.op, n.in = "aggregate", n.in[:1]
 			return true
 		})},
-		{"a change reaches both sides of a join of tables: Kafka joins it with a row that was not told yet, we with what was told", each(func(s *scenario, n *node) bool {
-			return n.op == "join" && s.kind(n.in[0]) != aStream && s.related(n) && n.alone()
+		{"a change reaches both sides of a table join: Kafka joins it with a row that was not forwarded yet, Weir with the forwarded one", eachNode(func(s *scenario, n *node) bool {
+			return n.op == "join" && s.kind(n.in[0]) != kindStream && s.shareSource(n) && n.keepFirstInput()
 		})},
-		{"Kafka tells an old value behind a suppression that the suppression has never let through", each((*scenario).unsuppressed)},
-		{"records of two internal topics come from one record and meet again: Kafka's driver takes one of equal time by the order of a heap, ours the first that was sent", each(func(s *scenario, n *node) bool {
-			return len(n.in) > 1 && s.races(n) && n.alone()
+		{"after a suppression, Kafka forwards an old value that the suppression never emitted", eachNode((*scenario).rebuildAfterSuppress)},
+		{"one record reaches a node through two internal topics: Kafka's driver breaks timestamp ties in heap order, Weir's in send order", eachNode(func(s *scenario, n *node) bool {
+			return len(n.in) > 1 && s.races(n) && n.keepFirstInput()
 		})},
-		{"Kafka merges a stream with itself into one, we into two of each", each(func(s *scenario, n *node) bool {
-			return n.op == "merge" && n.in[0] == n.in[1] && s.apart(n)
+		{"merging a stream with itself yields each record once in Kafka and twice in Weir", eachNode(func(s *scenario, n *node) bool {
+			return n.op == "merge" && n.in[0] == n.in[1] && s.separateInputs(n)
 		})},
-		{"Kafka forgets a record in the last millisecond in which others can join it, so it joins nothing in windows without length and grace", each(func(s *scenario, n *node) bool {
-			return n.op == "join" && s.kind(n.in[0]) == aStream && n.replace("grace", "1000000000")
+		{"Kafka expires a record in the last millisecond in which others can join it, so it joins nothing in windows without length and grace", eachNode(func(s *scenario, n *node) bool {
+			return n.op == "join" && s.kind(n.in[0]) == kindStream && n.replace("grace", "1000000000")
 		})},
 		{"Kafka fails on a null key in a left join with a table and grace", func(s *scenario) bool {
-			return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.op == "jointable" && n.arg("grace") != "" && n.is("kind", "left") }) && s.keyed()
+			return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.op == "jointable" && n.arg("grace") != "" && n.is("kind", "left") }) && s.dropNullKeys()
 		}},
 		{"Kafka lets records without a key through a repartition topic for the right side of a left join, which drops them; others see them too", func(s *scenario) bool {
-			return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.op == "join" && n.is("kind", "left") && len(s.hops(n.in[1])) > 0 }) && s.keyed()
+			return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.op == "join" && n.is("kind", "left") && len(s.hops(n.in[1])) > 0 }) && s.dropNullKeys()
 		}},
-		{"Kafka loses windows that close when time jumps further than their rows are kept", each(func(_ *scenario, n *node) bool {
+		{"Kafka loses windows that close when time jumps further than their rows are kept", eachNode(func(_ *scenario, n *node) bool {
 			return n.is("emit", "close") && n.replace("keep", "1000000000")
 		})},
-		{"the streams of a cogroup have a stream time each in Kafka, which takes late records of one that is behind; ours share one", each(func(_ *scenario, n *node) bool {
-			return n.op == "cogroup" && n.arg("win") != "" && len(n.in) > 1 && n.alone()
+		{"Kafka keeps a stream time per cogroup input, so it accepts late records from a lagging one; Weir shares one stream time", eachNode(func(_ *scenario, n *node) bool {
+			return n.op == "cogroup" && n.arg("win") != "" && len(n.in) > 1 && n.keepFirstInput()
 		})},
-		{"Kafka takes sessions and sliding windows for closed a millisecond before they are, and lets their final rows go", func(s *scenario) bool {
+		{"Kafka treats sessions and sliding windows as closed a millisecond early, and emits their final rows", func(s *scenario) bool {
 			closes := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.is("until", "close") })
-			return closes && s.between()
+			return closes && s.avoidCloseBoundary()
 		}},
-		{"Kafka lets a late record prolong a session whose final row has gone; ours are final", each(func(_ *scenario, n *node) bool {
-			return strings.HasPrefix(n.arg("win"), "session") && n.take("emit", "close")
+		{"Kafka lets a late record extend a session whose final row was emitted; Weir does not", eachNode(func(_ *scenario, n *node) bool {
+			return strings.HasPrefix(n.arg("win"), "session") && n.removeArg("emit", "close")
 		})},
-		{"Kafka gives sessions that close together by key and start from memory, by start and key from disk; we always do the latter", each(func(s *scenario, n *node) bool {
+		{"Kafka orders sessions that close together by key and start in memory, by start and key on disk; Weir always does the latter", eachNode(func(s *scenario, n *node) bool {
 			was := s.disk
 			s.disk = s.disk || strings.HasPrefix(n.arg("win"), "session") && n.is("emit", "close")
 			return s.disk != was
 		})},
-		{"Kafka drops records without a value from a join, yet lets them move the time by which others are forgotten", each(func(s *scenario, n *node) bool {
-			if n.op != "join" || s.kind(n.in[0]) != aStream {
+		{"Kafka drops records without a value from a join, yet lets them advance the time at which others expire", eachNode(func(s *scenario, n *node) bool {
+			if n.op != "join" || s.kind(n.in[0]) != kindStream {
 				return false
 			}
-			s.before(n, "valued", "")
+			s.insertBefore(n, "valued", "")
 			return true
 		})},
-		{"Kafka cannot build a cogroup that reads a stream with new keys twice", each(func(s *scenario, n *node) bool {
+		{"Kafka cannot build a cogroup that reads a rekeyed stream twice", eachNode(func(s *scenario, n *node) bool {
 			again := func(i int) bool { return s.rekeyed(n.in[i]) && slices.Contains(n.in[:i], n.in[i]) }
 			if n.op != "cogroup" || len(n.in) < 2 || !again(1) && !again(len(n.in)-1) {
 				return false
 			}
-			return n.alone()
+			return n.keepFirstInput()
 		})},
-		{"Kafka's driver runs all sub-topologies as one task, with one stream time for punctuations", each(func(s *scenario, n *node) bool {
+		{"Kafka's driver runs all sub-topologies as one task, with one stream time for punctuations", eachNode(func(s *scenario, n *node) bool {
 			return n.op == "process" && !n.is("clock", "wall") && (len(s.sources()) > 1 || s.hops(n.in[0]) != nil) && n.replace("clock", "wall")
 		})},
 	}
 }
 
-// keyed leaves out the records without a key.
-func (s *scenario) keyed() bool {
+// dropNullKeys removes the records without a key and reports whether there were any.
+func (s *scenario) dropNullKeys() bool {
 	before := len(s.inputs)
 	s.inputs = slices.DeleteFunc(s.inputs, func(in string) bool { return strings.Contains(in, " ~=") })
 	return len(s.inputs) < before
 }
 
-// between stretches all times by four and adds a moment to the grace of sessions and sliding
-// windows, so that no record comes in the very millisecond in which one closes.
-func (s *scenario) between() (was bool) {
+// avoidCloseBoundary multiplies all times by four and adds 2 ms to the grace period of sessions and
+// sliding windows, so that no record arrives in the exact millisecond in which one closes.
+func (s *scenario) avoidCloseBoundary() (changed bool) {
 	stretch := func(text string) string {
 		if ms, err := strconv.Atoi(text); err == nil {
 			return strconv.Itoa(4 * ms)
@@ -136,25 +136,25 @@ func (s *scenario) between() (was bool) {
 		}
 		if parts[0] == "session" || parts[0] == "sliding" {
 			n.set("grace", strconv.Itoa(n.number("grace")+2))
-			was = true
+			changed = true
 		}
 		n.set("win", strings.Join(parts, ":"))
 	}
-	return was
+	return changed
 }
 
-// each cures every node.
-func each(cure func(s *scenario, n *node) bool) func(*scenario) bool {
+// eachNode applies avoid to every node.
+func eachNode(avoid func(s *scenario, n *node) bool) func(*scenario) bool {
 	return func(s *scenario) (was bool) {
 		for _, n := range slices.Clone(s.nodes) {
-			was = cure(s, n) || was
+			was = avoid(s, n) || was
 		}
 		return was
 	}
 }
 
-// take removes an argument that has a value.
-func (n *node) take(key, value string) bool {
+// removeArg removes an argument if it has the given value, and reports whether it did.
+func (n *node) removeArg(key, value string) bool {
 	if !n.is(key, value) {
 		return false
 	}
@@ -162,7 +162,7 @@ func (n *node) take(key, value string) bool {
 	return true
 }
 
-// replace gives an argument a new value.
+// replace sets an argument and reports whether its value changed.
 func (n *node) replace(key, value string) bool {
 	if n.is(key, value) {
 		return false
@@ -171,8 +171,8 @@ func (n *node) replace(key, value string) bool {
 	return true
 }
 
-// before puts an operator in front of each input of a node.
-func (s *scenario) before(n *node, op, arg string) {
+// insertBefore inserts an operator between a node and each of its inputs.
+func (s *scenario) insertBefore(n *node, op, arg string) {
 	for i, in := range n.in {
 		m := &node{name: n.name + op + string(rune('0'+i)), op: op, in: []string{in}}
 		if arg != "" {
@@ -183,15 +183,15 @@ func (s *scenario) before(n *node, op, arg string) {
 	}
 }
 
-// apart lets a node read its inputs through filters that let everything pass.
-func (s *scenario) apart(n *node) bool {
-	s.before(n, "filternot", "n=1")
+// separateInputs makes a node read its inputs through pass-through filters.
+func (s *scenario) separateInputs(n *node) bool {
+	s.insertBefore(n, "filternot", "n=1")
 	return true
 }
 
-// unsuppressed makes a table anew behind a suppression, which knows its old values, for all
-// that read it but another suppression.
-func (s *scenario) unsuppressed(n *node) bool {
+// rebuildAfterSuppress inserts a new table, which tracks its own old values, after a suppression.
+// All readers of the suppression except other suppressions read that table instead.
+func (s *scenario) rebuildAfterSuppress(n *node) bool {
 	if n.op != "suppress" {
 		return false
 	}
@@ -206,16 +206,16 @@ func (s *scenario) unsuppressed(n *node) bool {
 		}
 	}
 	s.nodes = slices.Insert(s.nodes, slices.Index(s.nodes, n)+1, changes, rows)
-	for _, m := range s.nodes { // rows without windows wait for none
-		if m.is("until", "close") && s.kind(m.in[0]) == aTable {
+	for _, m := range s.nodes { // a table without windows cannot wait for a window to close
+		if m.is("until", "close") && s.kind(m.in[0]) == kindTable {
 			m.set("until", "0")
 		}
 	}
 	return used
 }
 
-// alone lets a node do without its other inputs.
-func (n *node) alone() bool {
+// keepFirstInput removes all inputs of a node except the first.
+func (n *node) keepFirstInput() bool {
 	n.in = n.in[:1]
 	if n.op != "cogroup" {
 		n.op, n.args = "mapvalues", nil
@@ -223,11 +223,11 @@ func (n *node) alone() bool {
 	return true
 }
 
-// related says whether the inputs of a node have a source in common.
-func (s *scenario) related(n *node) bool {
+// shareSource reports whether the inputs of a node have a source in common.
+func (s *scenario) shareSource(n *node) bool {
 	for i, in := range n.in {
 		for _, other := range n.in[:i] {
-			if slices.ContainsFunc(s.sources(), func(source *node) bool { return s.from(in, source.name) && s.from(other, source.name) }) {
+			if slices.ContainsFunc(s.sources(), func(source *node) bool { return s.descendsFrom(in, source.name) && s.descendsFrom(other, source.name) }) {
 				return true
 			}
 		}
@@ -235,14 +235,14 @@ func (s *scenario) related(n *node) bool {
 	return false
 }
 
-// races says whether records that come from one meet at a node by different internal
-// topics. A join by a foreign key has topics of its own, in which a row can be that has
-// changed again.
+// races reports whether records derived from one record reach a node through different
+// internal topics. A foreign-key join has its own topics, which may hold a row that has
+// changed again since.
 func (s *scenario) races(n *node) bool {
 	if n.op == "joinforeign" {
-		return s.related(n) || len(s.hops(n.in[0])) > 0
+		return s.shareSource(n) || len(s.hops(n.in[0])) > 0
 	}
-	if !s.related(n) {
+	if !s.shareSource(n) {
 		return false
 	}
 	hops := make([][]string, len(n.in))
@@ -260,37 +260,37 @@ func (s *scenario) races(n *node) bool {
 	return false
 }
 
-// explained returns the causes that a difference has: one that is enough, or all that
-// are needed together; none if it stays without them.
-func (k *kafka) explained(s *scenario) (why []string) {
-	var there []cause
-	all := s.clone() // cured of those that are there
+// explain returns the known causes of a mismatch: a single sufficient one, or a set that is
+// needed together. It returns nil if the mismatch remains when they are avoided.
+func (k *kafka) explain(s *scenario) (why []string) {
+	var present []cause
+	all := s.clone() // with all causes in present avoided
 	for _, c := range causes() {
-		if t := s.clone(); c.cure(t) && valid(t) && k.agrees(t) {
+		if t := s.clone(); c.avoid(t) && valid(t) && k.agrees(t) {
 			return []string{c.why}
 		}
-		if t := all.clone(); c.cure(t) && valid(t) {
-			there, all = append(there, c), t
+		if t := all.clone(); c.avoid(t) && valid(t) {
+			present, all = append(present, c), t
 		}
 	}
 	without := func(cs []cause) bool {
 		t := s.clone()
 		for _, c := range cs {
-			c.cure(t)
+			c.avoid(t)
 		}
 		return valid(t) && k.agrees(t)
 	}
-	if len(there) < 2 || !without(there) {
+	if len(present) < 2 || !without(present) {
 		return nil
 	}
-	for i := 0; i < len(there); {
-		if fewer := slices.Delete(slices.Clone(there), i, i+1); without(fewer) {
-			there = fewer
+	for i := 0; i < len(present); {
+		if fewer := slices.Delete(slices.Clone(present), i, i+1); without(fewer) {
+			present = fewer
 		} else {
 			i++
 		}
 	}
-	for _, c := range there {
+	for _, c := range present {
 		why = append(why, c.why)
 	}
 	return why

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// kafka is a process of Kafka's test driver, which answers one scenario after another.
+// kafka is a process of Kafka's test driver, which runs one scenario after another.
 type kafka struct {
 	t   *testing.T
 	in  io.Writer
@@ -21,7 +21,7 @@ func startKafka(t *testing.T) *kafka {
 	t.Helper()
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
-		t.Skip("KAFKA_LIBS names no folder of Kafka's jars")
+		t.Skip("KAFKA_LIBS is not set to the directory of Kafka's jars")
 	}
 	if found, err := filepath.Glob(filepath.Join(libs, "kafka-streams-test-utils-*")); err != nil || len(found) == 0 {
 		t.Fatalf("%s has no kafka-streams-test-utils; run scripts/kafka-libs again", libs)
@@ -43,23 +43,23 @@ func startKafka(t *testing.T) *kafka {
 	t.Cleanup(func() {
 		in.Close()
 		if err := cmd.Wait(); err != nil && !t.Failed() {
-			t.Errorf("Kafka's test driver ended with %v", err)
+			t.Errorf("Kafka's test driver exited with %v", err)
 		}
 	})
 	return &kafka{t, in, bufio.NewScanner(out)}
 }
 
-// run returns the answer of Kafka Streams, in the form of [onWeir].
-func (k *kafka) run(s *scenario) (answer []string) {
+// run returns the output of Kafka Streams, in the same form as [onWeir].
+func (k *kafka) run(s *scenario) (output []string) {
 	if _, err := fmt.Fprintf(k.in, "%s.\n", s); err != nil {
 		k.t.Fatal(err)
 	}
 	for k.out.Scan() {
 		if k.out.Text() == "." {
-			return answer
+			return output
 		}
-		answer = append(answer, k.out.Text())
+		output = append(output, k.out.Text())
 	}
-	k.t.Fatalf("Kafka's test driver ended: %v\n%s", k.out.Err(), s)
+	k.t.Fatalf("Kafka's test driver exited: %v\n%s", k.out.Err(), s)
 	return nil
 }

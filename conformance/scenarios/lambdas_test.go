@@ -9,8 +9,8 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-// What the lambdas of a topology do. Scenarios.java has the same, and takes null for
-// empty text where our lambdas get the zero value.
+// The functions that topologies use. Scenarios.java has the same ones, and treats null as the
+// empty string where these get the zero value.
 
 func sum(s string) int {
 	n := 0
@@ -20,7 +20,7 @@ func sum(s string) int {
 	return n
 }
 
-// mix joins two texts, and makes long ones short.
+// mix concatenates two strings, and replaces a long result with its checksum.
 func mix(a, sign, b string) string {
 	s := a + sign + b
 	if len(s) <= 60 {
@@ -30,22 +30,22 @@ func mix(a, sign, b string) string {
 }
 
 func pair(l, r *string) string {
-	say := func(s *string) string {
+	format := func(s *string) string {
 		if s == nil {
 			return "null"
 		}
 		return *s
 	}
-	return mix("("+say(l), ",", say(r)+")")
+	return mix("("+format(l), ",", format(r)+")")
 }
 
-func plus(a, v string) string         { return mix(a, "+", v) }
-func minus(a, v string) string        { return mix(a, "-", v) }
-func add(_, v, a string) string       { return mix(a, "+", v) }
-func subtract(_, v, a string) string  { return mix(a, "-", v) }
-func unite(_, a, b string) string     { return mix(a, "&", b) }
-func zero() string                    { return "0" }
-func (n *node) keyOf(v string) string { return fmt.Sprint("k", sum(v)%n.number("n")) }
+func plus(a, v string) string             { return mix(a, "+", v) }
+func minus(a, v string) string            { return mix(a, "-", v) }
+func add(_, v, a string) string           { return mix(a, "+", v) }
+func subtract(_, v, a string) string      { return mix(a, "-", v) }
+func mergeSessions(_, a, b string) string { return mix(a, "&", b) }
+func zero() string                        { return "0" }
+func (n *node) keyOf(v string) string     { return fmt.Sprint("k", sum(v)%n.number("n")) }
 func (n *node) keeps(k, v string) bool {
 	return (sum(k)+sum(v))%n.number("n") != 0
 }
@@ -54,7 +54,7 @@ func (n *node) foreign(_, v string) (string, bool) {
 	return n.keyOf(v), sum(v)%5 != 4
 }
 
-// batches keeps the last value of each key, and sends them all from time to time.
+// batches stores the last value of each key and forwards them all on each punctuation.
 type batches struct {
 	n     *node
 	ref   streams.StoreRef[string, string]
@@ -101,7 +101,7 @@ func (p *batches) Process(r streams.Record[string, string]) error {
 
 func (p *batches) Close() error { return nil }
 
-// transformer changes the value of each row, and takes some rows away.
+// transformer changes the value of each row and deletes some rows.
 type transformer[K any] struct{ n *node }
 
 func (t transformer[K]) Init(processor.RowContext) error { return nil }
@@ -110,8 +110,8 @@ func (t transformer[K]) Transform(_ K, v string, ok bool) (string, bool, error) 
 	return mix(v, "", t.n.name), ok && sum(v)%4 != 0, nil
 }
 
-// show is the text of a key, that of a window included.
-func show(key any) string {
+// formatKey formats a key, including its window if it has one.
+func formatKey(key any) string {
 	if w, ok := key.(streams.Windowed[string]); ok {
 		return fmt.Sprintf("%s[%d;%d]", w.Key, w.Start, w.End)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// scenario is a topology and what is fed to it. Its text has a line for each: operators
+// scenario is a topology and its input. Its text form has one line per item: operators
 // as "name = operator inputs key=value", records as "topic key=value@time", in which ~ is
 // null, and "wait ms" for the wall clock. The line "disk" lets Kafka Streams keep its
 // stores in RocksDB rather than in memory, which takes it three times as long.
@@ -81,7 +81,7 @@ func (n *node) arg(key string) string {
 func (n *node) is(key, value string) bool { return n.arg(key) == value }
 
 func (n *node) number(key string) int {
-	i, _ := strconv.Atoi(n.arg(key)) // none is 0
+	i, _ := strconv.Atoi(n.arg(key)) // 0 if missing
 	return i
 }
 
@@ -89,7 +89,7 @@ func (n *node) time(key string) time.Duration {
 	return time.Duration(n.number(key)) * time.Millisecond
 }
 
-// set gives an argument a value; "" takes it away.
+// set sets an argument; "" removes it.
 func (n *node) set(key, value string) {
 	n.args = slices.DeleteFunc(slices.Clone(n.args), func(a string) bool { return strings.HasPrefix(a, key+"=") })
 	if value != "" {
@@ -97,11 +97,11 @@ func (n *node) set(key, value string) {
 	}
 }
 
-// window returns the kind of the windows of a node and their lengths; "" for none.
+// window returns a node's window kind, size and advance. The kind is "" if it has no windows.
 func (n *node) window() (kind string, size, advance time.Duration) {
 	parts := strings.Split(n.arg("win")+":::", ":")
 	ms := func(s string) time.Duration {
-		i, _ := strconv.Atoi(s) // none is 0
+		i, _ := strconv.Atoi(s) // 0 if missing
 		return time.Duration(i) * time.Millisecond
 	}
 	return parts[0], ms(parts[1]), ms(parts[2])
@@ -116,7 +116,7 @@ func (s *scenario) node(name string) *node {
 	return nil
 }
 
-// leaves are the nodes that no other reads; each goes to the topic of its name.
+// leaves returns the nodes that no other node reads. Each writes to a topic with its name.
 func (s *scenario) leaves() []string {
 	read := map[string]bool{}
 	for _, n := range s.nodes {
@@ -135,29 +135,29 @@ func (s *scenario) leaves() []string {
 	return names
 }
 
-// kinds returns what each node gives, "" for one that cannot read its inputs.
+// kinds returns the output kind of each node, or "" for one that cannot read its inputs.
 func (s *scenario) kinds() map[string]string {
-	gives := map[string]string{}
+	outKind := map[string]string{}
 	for _, n := range s.nodes {
 		if n.source() {
-			gives[n.name] = n.op
+			outKind[n.name] = n.op
 			continue
 		}
 		in := make([]string, len(n.in))
 		for i := range n.in {
-			in[i] = gives[n.in[i]]
+			in[i] = outKind[n.in[i]]
 		}
-		gives[n.name] = result(n, in)
+		outKind[n.name] = outputKind(n, in)
 	}
-	return gives
+	return outKind
 }
 
 func (s *scenario) kind(name string) string { return s.kinds()[name] }
 
-// valid says whether each node reads what it can read.
+// valid reports whether every node can read its inputs.
 func valid(s *scenario) bool {
-	for _, gives := range s.kinds() {
-		if gives == "" {
+	for _, outKind := range s.kinds() {
+		if outKind == "" {
 			return false
 		}
 	}
@@ -175,14 +175,14 @@ func (s *scenario) sources() (all []*node) {
 	return all
 }
 
-// from says whether records of one node come to another, or they are the same.
-func (s *scenario) from(name, origin string) bool {
+// descendsFrom reports whether the node name is origin or downstream of it.
+func (s *scenario) descendsFrom(name, origin string) bool {
 	n := s.node(name)
-	return name == origin || !n.source() && slices.ContainsFunc(n.in, func(in string) bool { return s.from(in, origin) })
+	return name == origin || !n.source() && slices.ContainsFunc(n.in, func(in string) bool { return s.descendsFrom(in, origin) })
 }
 
-// hops are the nodes that send records through an internal topic on their way to a node,
-// itself included.
+// hops returns the nodes that send records through an internal topic on the way to a node,
+// including the node itself.
 func (s *scenario) hops(name string) (all []string) {
 	n := s.node(name)
 	if n.source() {
@@ -198,14 +198,14 @@ func (s *scenario) hops(name string) (all []string) {
 	return all
 }
 
-// rekeyed says whether the keys of a stream may have changed since its last topic.
+// rekeyed reports whether the keys of a stream may have changed since its last topic.
 func (s *scenario) rekeyed(name string) bool {
 	n := s.node(name)
 	switch n.op {
 	case "map", "selectkey", "process":
 		return true
 	case "tostream":
-		return s.kind(n.in[0]) == aWindows
+		return s.kind(n.in[0]) == kindWindowed
 	case "filter", "filternot", "valued", "mapvalues", "flatmapvalues", "merge":
 		return slices.ContainsFunc(n.in, s.rekeyed)
 	default:

@@ -15,7 +15,7 @@ var (
 	file  = flag.String("file", "", "a file with one scenario to run instead")
 )
 
-// TestScenarios compares the answers of Weir and Kafka Streams.
+// TestScenarios compares the output of Weir and Kafka Streams.
 func TestScenarios(t *testing.T) {
 	k := startKafka(t)
 	if *file != "" {
@@ -25,7 +25,7 @@ func TestScenarios(t *testing.T) {
 		}
 		for one := range strings.SplitSeq(string(text), "\n.\n") {
 			s := parse(one)
-			t.Logf("\n%s%s%s", s, compared(onWeir(s), k.run(s)), strings.Join(k.explained(s), "\n"))
+			t.Logf("\n%s%s%s", s, diff(onWeir(s), k.run(s)), strings.Join(k.explain(s), "\n"))
 		}
 		return
 	}
@@ -33,19 +33,19 @@ func TestScenarios(t *testing.T) {
 	end, limited := t.Deadline()
 	for ; seed < *first+*count; seed++ {
 		if limited && time.Until(end) < time.Minute {
-			break // with what was found until now
+			break // report the results so far
 		}
-		s := draw(seed)
+		s := generate(seed)
 		if k.agrees(s) {
 			continue
 		}
-		known := k.explained(s)
+		known := k.explain(s)
 		for _, w := range known {
 			why[w]++
 		}
 		if known == nil {
 			s = k.shrink(s)
-			t.Errorf("differs, see: go test ./scenarios -seed %d -seeds 1\n%s%s", seed, s, compared(onWeir(s), k.run(s)))
+			t.Errorf("differs, see: go test ./scenarios -seed %d -seeds 1\n%s%s", seed, s, diff(onWeir(s), k.run(s)))
 		}
 	}
 	t.Logf("%d scenarios; those that differ, by cause:", seed-*first)
@@ -54,7 +54,7 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// agrees says whether both answer the same. Errors count as equal, whatever they say.
+// agrees reports whether both produce the same output. Any two errors count as equal.
 func (k *kafka) agrees(s *scenario) bool {
 	ours := make(chan []string, 1)
 	go func() { ours <- onWeir(s) }()
@@ -68,20 +68,20 @@ func same(weir, kafka []string) bool {
 	})
 }
 
-// compared shows both answers side by side: lines that only Kafka Streams has with k,
-// those that only Weir has with w.
-func compared(weir, kafka []string) string {
-	// The longest common part, by the book.
-	long := make([][]int, len(weir)+1)
-	for i := range long {
-		long[i] = make([]int, len(kafka)+1)
+// diff shows both outputs as a diff. It marks lines that only Kafka Streams has with k,
+// and those that only Weir has with w.
+func diff(weir, kafka []string) string {
+	// The standard longest common subsequence algorithm.
+	lcs := make([][]int, len(weir)+1)
+	for i := range lcs {
+		lcs[i] = make([]int, len(kafka)+1)
 	}
 	for i, w := range slices.Backward(weir) {
 		for j, k := range slices.Backward(kafka) {
 			if w == k {
-				long[i][j] = long[i+1][j+1] + 1
+				lcs[i][j] = lcs[i+1][j+1] + 1
 			} else {
-				long[i][j] = max(long[i+1][j], long[i][j+1])
+				lcs[i][j] = max(lcs[i+1][j], lcs[i][j+1])
 			}
 		}
 	}
@@ -91,7 +91,7 @@ func compared(weir, kafka []string) string {
 		case i < len(weir) && j < len(kafka) && weir[i] == kafka[j]:
 			b.WriteString("    " + weir[i] + "\n")
 			i, j = i+1, j+1
-		case j < len(kafka) && (i == len(weir) || long[i][j+1] >= long[i+1][j]):
+		case j < len(kafka) && (i == len(weir) || lcs[i][j+1] >= lcs[i+1][j]):
 			b.WriteString("  k " + kafka[j] + "\n")
 			j++
 		default:

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// shrink leaves out of a scenario whatever it differs without, for no cause that is known.
+// shrink reduces a scenario as far as possible while it still shows an unexplained mismatch.
 func (k *kafka) shrink(s *scenario) *scenario {
 	differs := func(t *scenario) bool {
-		return len(t.nodes) > 0 && valid(t) && !k.agrees(t) && k.explained(t) == nil
+		return len(t.nodes) > 0 && valid(t) && !k.agrees(t) && k.explain(t) == nil
 	}
 	for {
 		before := s.String()
@@ -43,8 +43,8 @@ func fewerInputs(s *scenario, differs func(*scenario) bool) *scenario {
 	return s
 }
 
-// simpler returns what a scenario can become in one step: with a node less, in whose place
-// its readers read one of its inputs, or with an argument less.
+// simpler returns the one-step simplifications of a scenario: without one argument, or without
+// one node, whose readers then read one of its inputs instead.
 func simpler(s *scenario) (all []*scenario) {
 	if s.disk {
 		t := s.clone()

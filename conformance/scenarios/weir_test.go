@@ -26,9 +26,9 @@ type (
 // text is the serde of all keys and values.
 func text() serde.Serde[string] { return serde.String() }
 
-// onWeir runs a scenario with streamstest. The answer has a line for each record that
-// left, with the number of its input before it, and for each row of a store at the end.
-func onWeir(s *scenario) (answer []string) {
+// onWeir runs a scenario with streamstest. The output has a line for each output record,
+// prefixed with the index of its input, and a line for each row left in a store.
+func onWeir(s *scenario) (output []string) {
 	b := builder{b: streams.NewBuilder(), nodes: map[string]any{}}
 	topology, err := b.build(s)
 	if err != nil {
@@ -47,23 +47,23 @@ func onWeir(s *scenario) (answer []string) {
 			return cmp.Compare(slices.Index(leaves, a.Topic), slices.Index(leaves, b.Topic))
 		})
 		for _, m := range out {
-			answer = append(answer, fmt.Sprintf("%d %s %s=%s@%d", i, m.Topic, orTilde(m.Key), orTilde(m.Value), m.Timestamp))
+			output = append(output, fmt.Sprintf("%d %s %s=%s@%d", i, m.Topic, orTilde(m.Key), orTilde(m.Value), m.Timestamp))
 		}
 		if err != nil {
-			return append(answer, "run ! "+err.Error())
+			return append(output, "run ! "+err.Error())
 		}
 	}
 	for _, st := range b.stores {
 		rows, err := st.rows(d)
 		if err != nil {
-			return append(answer, "run ! "+err.Error())
+			return append(output, "run ! "+err.Error())
 		}
 		slices.Sort(rows)
 		for _, row := range rows {
-			answer = append(answer, "store "+st.name+" "+row)
+			output = append(output, "store "+st.name+" "+row)
 		}
 	}
-	return answer
+	return output
 }
 
 func orTilde(b []byte) string {
@@ -73,7 +73,7 @@ func orTilde(b []byte) string {
 	return string(b)
 }
 
-// feed does what one line of input says.
+// feed applies one line of input.
 func feed(d *streamstest.Driver, line string) error {
 	first, rest, _ := strings.Cut(line, " ")
 	if first == "wait" {
@@ -95,14 +95,14 @@ func feed(d *streamstest.Driver, line string) error {
 	return streamstest.Input(d, first, text(), text()).PipeRecord(r)
 }
 
-// builder makes the topology of a scenario.
+// builder builds the topology of a scenario.
 type builder struct {
 	b      *streams.Builder
 	nodes  map[string]any
 	stores []store
 }
 
-// store is one that is read at the end.
+// store is a state store that is read at the end.
 type store struct {
 	name string
 	rows func(d *streamstest.Driver) ([]string, error)
@@ -123,7 +123,7 @@ func (b *builder) node(n *node) any {
 	case "stream":
 		return streams.From(b.b, n.in[0], text(), text())
 	case "table":
-		return streams.TableFrom(b.b, n.in[0], text(), text(), b.kept(n, rowsOf[string])...)
+		return streams.TableFrom(b.b, n.in[0], text(), text(), b.storeOptions(n, rowsOf[string])...)
 	case "global":
 		return streams.GlobalTableFrom(b.b, n.in[0], text(), text())
 	}
@@ -139,7 +139,7 @@ func (b *builder) node(n *node) any {
 	}
 }
 
-// stream returns the changes of a table, a windowed key as text; a stream is itself.
+// stream converts a table to its change stream, with windowed keys as text. It returns a stream unchanged.
 func (b *builder) stream(of any) stream {
 	switch of := of.(type) {
 	case stream:
@@ -147,7 +147,7 @@ func (b *builder) stream(of any) stream {
 	case table:
 		return of.ToStream()
 	case windows:
-		return streams.ToStreamBy(of, func(k streams.Windowed[string], _ string) string { return show(k) })
+		return streams.ToStreamBy(of, func(k streams.Windowed[string], _ string) string { return formatKey(k) })
 	default:
 		panic(fmt.Sprintf("%T", of))
 	}
@@ -176,7 +176,7 @@ func (b *builder) ofStream(n *node, s stream) any {
 	case "repartition":
 		return s.Repartition(streams.Named(n.name))
 	case "totable":
-		return s.ToTable(b.kept(n, rowsOf[string])...)
+		return s.ToTable(b.storeOptions(n, rowsOf[string])...)
 	case "process":
 		ref := streams.NewStore(b.b, n.name, text(), text())
 		return streams.Process(s, func() streams.Processor[string, string, string, string] { return &batches{n: n, ref: ref} }, ref)
@@ -226,22 +226,22 @@ func (b *builder) ofTable(n *node, t table) any {
 	}
 	r := b.nodes[n.in[1]].(table)
 	if n.is("kind", "left") {
-		return streams.LeftJoinForeign(t, r, n.foreign, func(_, l string, r *string) string { return pair(&l, r) }, b.kept(n, rowsOf[string])...)
+		return streams.LeftJoinForeign(t, r, n.foreign, func(_, l string, r *string) string { return pair(&l, r) }, b.storeOptions(n, rowsOf[string])...)
 	}
-	return streams.JoinForeign(t, r, n.foreign, func(_, l, r string) string { return pair(&l, &r) }, b.kept(n, rowsOf[string])...)
+	return streams.JoinForeign(t, r, n.foreign, func(_, l, r string) string { return pair(&l, &r) }, b.storeOptions(n, rowsOf[string])...)
 }
 
-// ofRows makes what any table can become, whatever its keys.
+// ofRows builds the operators that apply to any table, whatever its key type.
 func ofRows[K any](b *builder, n *node, t *streams.Table[K, string]) any {
 	var opts []streams.Option
 	if _, plain := any(t).(table); plain && n.op != "suppress" && n.op != "tostream" && n.op != "regroup" && !n.is("store", "no") {
-		opts = b.kept(n, rowsOf[string])
+		opts = b.storeOptions(n, rowsOf[string])
 	}
 	switch n.op {
 	case "filter":
-		return t.Filter(func(k K, v string) bool { return n.keeps(show(k), v) }, opts...)
+		return t.Filter(func(k K, v string) bool { return n.keeps(formatKey(k), v) }, opts...)
 	case "filternot":
-		return t.FilterNot(func(k K, v string) bool { return n.keeps(show(k), v) }, opts...)
+		return t.FilterNot(func(k K, v string) bool { return n.keeps(formatKey(k), v) }, opts...)
 	case "mapvalues":
 		return streams.MapTableValues(t, func(_ K, v string) string { return mix(v, "", n.name) }, opts...)
 	case "transform":
@@ -253,7 +253,7 @@ func ofRows[K any](b *builder, n *node, t *streams.Table[K, string]) any {
 	case "regroup":
 		return b.regrouped(n, streams.GroupTableBy(t, func(k K, v string) (string, string) {
 			if n.is("by", "key") {
-				return n.keyOf(show(k)), v
+				return n.keyOf(formatKey(k)), v
 			}
 			return n.keyOf(v), v
 		}, text(), text()))
@@ -282,8 +282,8 @@ func suppressed(n *node) streams.Suppressed {
 	}
 }
 
-// kept says how the store of a node is kept, and lists it to be read at the end.
-func (b *builder) kept(n *node, rows func(d *streamstest.Driver, name string) ([]string, error)) []streams.Option {
+// storeOptions returns the options for a node's store, and registers the store to be read at the end.
+func (b *builder) storeOptions(n *node, rows func(d *streamstest.Driver, name string) ([]string, error)) []streams.Option {
 	if n.is("store", "no") {
 		return nil
 	}
@@ -301,8 +301,7 @@ func (b *builder) kept(n *node, rows func(d *streamstest.Driver, name string) ([
 	return opts
 }
 
-// serdeOf returns the serde of the results of an aggregation: text, or the number that
-// Count makes.
+// serdeOf returns the serde for an aggregation's results: string, or int64 for Count.
 func serdeOf[V any]() serde.Serde[V] {
 	if s, ok := any(serde.String()).(serde.Serde[V]); ok {
 		return s

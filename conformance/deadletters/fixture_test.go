@@ -45,8 +45,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// program returns a program, or skips the test.
-func program(t *testing.T, name string) string {
+// lookPath returns the path of a program, or skips the test if it is not installed.
+func lookPath(t *testing.T, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
@@ -55,11 +55,11 @@ func program(t *testing.T, name string) string {
 	return path
 }
 
-// start runs a program until the test ends, and waits until it has said something.
-func start(t *testing.T, says, name string, args ...string) {
+// start runs a program until the test ends, and waits until it prints readyText to stderr.
+func start(t *testing.T, readyText, name string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(name, args...)
-	said, err := cmd.StderrPipe()
+	stderr, err := cmd.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,13 +69,13 @@ func start(t *testing.T, says, name string, args ...string) {
 	ready, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
-		lines, waits := bufio.NewScanner(said), true
+		lines, waiting := bufio.NewScanner(stderr), true
 		lines.Buffer(nil, 1<<20)
 		for lines.Scan() {
 			fmt.Fprintln(t.Output(), lines.Text())
-			if waits && strings.Contains(lines.Text(), says) {
+			if waiting && strings.Contains(lines.Text(), readyText) {
 				close(ready)
-				waits = false
+				waiting = false
 			}
 		}
 		_ = cmd.Wait()
@@ -92,46 +92,46 @@ func start(t *testing.T, says, name string, args ...string) {
 	select {
 	case <-ready:
 	case <-done:
-		t.Fatalf("%s ended", name)
+		t.Fatalf("%s exited", name)
 	case <-time.After(time.Minute):
-		t.Fatalf("%s does not say %q", name, says)
+		t.Fatalf("%s did not print %q", name, readyText)
 	}
 }
 
-// place is a broker with letters.
-type place struct {
+// fixture is a broker with clients for writing and reading dead letters.
+type fixture struct {
 	t    *testing.T
 	addr string
 	cl   *kgo.Client
 	adm  *kadm.Client
 }
 
-func newPlace(t *testing.T, args ...string) *place {
+func newFixture(t *testing.T, args ...string) *fixture {
 	t.Helper()
-	p := &place{t: t, addr: rig.FreeAddr(t)}
-	start(t, "weir is ready", weir, append([]string{"server", "--data", t.TempDir(), "--listen", p.addr, "--admin", "", "--set", "group.initial.rebalance.delay.ms=0", "--log-level", "warn"}, args...)...)
+	fx := &fixture{t: t, addr: rig.FreeAddr(t)}
+	start(t, "weir is ready", weir, append([]string{"server", "--data", t.TempDir(), "--listen", fx.addr, "--admin", "", "--set", "group.initial.rebalance.delay.ms=0", "--log-level", "warn"}, args...)...)
 	var err error
-	if p.cl, err = kgo.NewClient(kgo.SeedBrokers(p.addr), kgo.RecordPartitioner(kafka.Partitioner())); err != nil {
+	if fx.cl, err = kgo.NewClient(kgo.SeedBrokers(fx.addr), kgo.RecordPartitioner(kafka.Partitioner())); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(p.cl.Close)
-	p.adm = kadm.NewClient(p.cl)
-	return p
+	t.Cleanup(fx.cl.Close)
+	fx.adm = kadm.NewClient(fx.cl)
+	return fx
 }
 
-func (p *place) topics(partitions int32, names ...string) {
-	p.t.Helper()
-	answers, err := p.adm.CreateTopics(p.t.Context(), partitions, 1, nil, names...)
+func (fx *fixture) createTopics(partitions int32, names ...string) {
+	fx.t.Helper()
+	resps, err := fx.adm.CreateTopics(fx.t.Context(), partitions, 1, nil, names...)
 	if err == nil {
-		err = answers.Error()
+		err = resps.Error()
 	}
 	if err != nil {
-		p.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
 }
 
-// letter makes the letter of a record that billing could not handle.
-func letter(value string, e dlqheaders.Error) *kgo.Record {
+// newDeadLetter returns the dead letter for a record that the group billing could not handle.
+func newDeadLetter(value string, e dlqheaders.Error) *kgo.Record {
 	l := dlqheaders.DeadLetter{
 		Origin: dlqheaders.Origin{Topic: "orders", Partition: 0, Offset: 7, Timestamp: time.Now().UnixMilli()}, Component: "billing", Group: "billing",
 		Stage: "handle", Attempts: 4, Error: e,
@@ -139,21 +139,21 @@ func letter(value string, e dlqheaders.Error) *kgo.Record {
 	return kafka.DeadLetter(&l, "dlq.billing", &kgo.Record{Key: []byte("customer"), Value: []byte(value)}, dlqheaders.Weir)
 }
 
-func (p *place) put(records ...*kgo.Record) {
-	p.t.Helper()
-	if err := p.cl.ProduceSync(p.t.Context(), records...).FirstErr(); err != nil {
-		p.t.Fatal(err)
+func (fx *fixture) produce(records ...*kgo.Record) {
+	fx.t.Helper()
+	if err := fx.cl.ProduceSync(fx.t.Context(), records...).FirstErr(); err != nil {
+		fx.t.Fatal(err)
 	}
 }
 
-// read gives f each committed record of a topic.
-func (p *place) read(topic string, f func(*kgo.Record)) {
-	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), 2*time.Minute)
+// read calls f for each committed record of a topic.
+func (fx *fixture) read(topic string, f func(*kgo.Record)) {
+	fx.t.Helper()
+	ctx, cancel := context.WithTimeout(fx.t.Context(), 2*time.Minute)
 	defer cancel()
-	ends, err := p.adm.ListEndOffsets(ctx, topic)
+	ends, err := fx.adm.ListEndOffsets(ctx, topic)
 	if err != nil {
-		p.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
 	left := map[int32]int64{}
 	ends.Each(func(e kadm.ListedOffset) {
@@ -161,16 +161,16 @@ func (p *place) read(topic string, f func(*kgo.Record)) {
 			left[e.Partition] = e.Offset
 		}
 	})
-	cl, err := kgo.NewClient(kgo.SeedBrokers(p.addr), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+	cl, err := kgo.NewClient(kgo.SeedBrokers(fx.addr), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	if err != nil {
-		p.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
 	defer cl.Close()
 	for len(left) > 0 {
 		fetches := cl.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			p.t.Fatalf("read %s: %v", topic, err)
+			fx.t.Fatalf("read %s: %v", topic, err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if r.Offset+1 >= left[r.Partition] {
@@ -184,26 +184,26 @@ func (p *place) read(topic string, f func(*kgo.Record)) {
 }
 
 // serve runs weir dlq serve, and returns its address.
-func (p *place) serve() string {
-	p.t.Helper()
-	url := "http://" + rig.FreeAddr(p.t)
-	start(p.t, "dead letters:", weir, "dlq", "serve", "-b", p.addr, "--listen", strings.TrimPrefix(url, "http://"))
+func (fx *fixture) serve() string {
+	fx.t.Helper()
+	url := "http://" + rig.FreeAddr(fx.t)
+	start(fx.t, "dead letters:", weir, "dlq", "serve", "-b", fx.addr, "--listen", strings.TrimPrefix(url, "http://"))
 	return url
 }
 
 func get(t *testing.T, url string, to any) string {
 	t.Helper()
-	answer, err := http.Get(url) //nolint:noctx // a server of the test's own
+	resp, err := http.Get(url) //nolint:noctx // the test started this server
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
 	if err == nil && to != nil {
 		err = json.Unmarshal(text, to)
 	}
-	if err != nil || answer.StatusCode != http.StatusOK {
-		t.Fatalf("%s: %s %v %s", url, answer.Status, err, text)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s %v %s", url, resp.Status, err, text)
 	}
 	return string(text)
 }

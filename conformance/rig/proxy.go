@@ -7,52 +7,52 @@ import (
 	"testing"
 )
 
-// relay stands before the listener for brokers of a node. While it is cut, nothing comes through, and nobody is told.
-type relay struct {
+// proxy forwards TCP connections to a node's inter-broker listener. While it is blocked, traffic stalls without any error.
+type proxy struct {
 	addr, to string
 
-	mu   sync.Mutex
-	open *sync.Cond
-	cut  bool
+	mu      sync.Mutex
+	open    *sync.Cond
+	blocked bool
 }
 
-func newRelay(t *testing.T, to string) *relay {
+func newProxy(t *testing.T, to string) *proxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &relay{addr: l.Addr().String(), to: to}
+	r := &proxy{addr: l.Addr().String(), to: to}
 	r.open = sync.NewCond(&r.mu)
-	t.Cleanup(func() { _ = l.Close(); r.set(false) })
+	t.Cleanup(func() { _ = l.Close(); r.setBlocked(false) })
 	go func() {
 		for {
 			in, err := l.Accept()
 			if err != nil {
 				return
 			}
-			go r.pass(in)
+			go r.forward(in)
 		}
 	}()
 	return r
 }
 
-func (r *relay) set(cut bool) {
+func (r *proxy) setBlocked(blocked bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.cut = cut
+	r.blocked = blocked
 	r.open.Broadcast()
 }
 
-func (r *relay) wait() {
+func (r *proxy) wait() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for r.cut {
+	for r.blocked {
 		r.open.Wait()
 	}
 }
 
-func (r *relay) pass(in net.Conn) {
+func (r *proxy) forward(in net.Conn) {
 	defer in.Close()
 	r.wait()
 	out, err := net.Dial("tcp", r.to)
@@ -68,7 +68,7 @@ func (r *relay) pass(in net.Conn) {
 	r.copy(out, in)
 }
 
-func (r *relay) copy(to io.Writer, from io.Reader) {
+func (r *proxy) copy(to io.Writer, from io.Reader) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buf)
