@@ -26,15 +26,15 @@ func TestBuildReportsErrors(t *testing.T) {
 		},
 		"illegal topic": {
 			build: func(b *builder) { from(b, "a b") },
-			op:    "KSTREAM-SOURCE-0000000000", want: `"a b" holds a character`,
+			op:    "KSTREAM-SOURCE-0000000000", want: `"a b" is not a valid topic name`,
 		},
 		"dots": {
 			build: func(b *builder) { from(b, "..") },
-			op:    "KSTREAM-SOURCE-0000000000", want: "cannot be a name",
+			op:    "KSTREAM-SOURCE-0000000000", want: "is not a valid topic name",
 		},
 		"long name": {
 			build: func(b *builder) { from(b, strings.Repeat("x", 250)) },
-			op:    "KSTREAM-SOURCE-0000000000", want: "longer than 249 bytes",
+			op:    "KSTREAM-SOURCE-0000000000", want: "is not a valid topic name",
 		},
 		"nil serde": {
 			build: func(b *builder) { streams.From[string, string](b, "in", nil, str) },
@@ -46,7 +46,7 @@ func TestBuildReportsErrors(t *testing.T) {
 		},
 		"illegal name": {
 			build: func(b *builder) { from(b, "in").Filter(yes, named("a/b")) },
-			op:    "a/b", want: "holds a character",
+			op:    "a/b", want: "is not a valid topic name",
 		},
 		"nil filter": {
 			build: func(b *builder) { from(b, "in").Filter(nil) },
@@ -93,7 +93,7 @@ func TestBuildReportsErrors(t *testing.T) {
 		},
 		"illegal store": {
 			build: func(b *builder) { streams.NewStore(b, "k v", str, str) },
-			op:    "k v", want: "holds a character",
+			op:    "k v", want: "is not a valid topic name",
 		},
 		"store with a nil serde": {
 			build: func(b *builder) { streams.NewStore[string, string](b, "kv", str, nil) },
@@ -236,7 +236,7 @@ func TestBuildReportsErrors(t *testing.T) {
 		},
 		"join with an illegal name": {
 			build: func(b *builder) { streams.Join(from(b, "l"), from(b, "r"), both, joinWindow(), named("a b")) },
-			op:    "a b", want: "holds a character",
+			op:    "a b", want: "is not a valid topic name",
 		},
 		"join name taken": {
 			build: func(b *builder) {
@@ -387,7 +387,7 @@ func TestBuildReportsErrors(t *testing.T) {
 		},
 		"illegal repartition name": {
 			build: func(b *builder) { from(b, "in").Repartition(named("r r")) },
-			op:    "r r", want: "holds a character",
+			op:    "r r", want: "is not a valid topic name",
 		},
 		"zero window size": {
 			build: windowed(streams.Tumbling(0)), op: windowedOp, want: "size 0s", is: streams.ErrWindow,

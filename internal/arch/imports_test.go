@@ -90,7 +90,7 @@ func importTable() map[string]Package {
 			"streams/internal/joins":            {May: []string{"streams/internal/op", "streams/processor", "streams/serde", "statestore"}},
 			"streams/internal/window":           {May: []string{"streams/internal/graph", "streams/internal/op"}},
 			"streams/internal/wiring":           {May: []string{"streams/internal/graph", "streams/internal/op", "streams/processor", "streams/serde"}},
-			"streams/internal/graph":            {May: []string{"internal/topology"}, Pure: true},
+			"streams/internal/graph":            {May: []string{"internal/topicname", "internal/topology"}, Pure: true},
 			"streams/internal/upgrade":          {May: []string{"internal/kafka", "internal/topology", "internal/topology/saved", "streams/internal/graph", "streams/internal/runtime"}},
 			"internal/topology":                 {Pure: true},
 			"internal/topology/saved":           {May: []string{"internal/kafka", "internal/topology"}},
