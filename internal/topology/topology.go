@@ -142,6 +142,24 @@ func (s Snapshot) Describes(next Snapshot) bool {
 	return bytes.Equal(Snapshot{Entries: current}.Encode(), Snapshot{Entries: next.Entries}.Encode())
 }
 
+// Inputs returns the topics in the list that feed a current entry, by name or by pattern. As in a running application,
+// a pattern does not match the application's own internal topics.
+func (s Snapshot) Inputs(app string, topics []string) []string {
+	var sources, patterns []string
+	internal := map[string]bool{app + TopicSuffix: true}
+	for i := range s.Entries {
+		if e := &s.Entries[i]; !e.Removed {
+			sources, patterns = append(sources, e.Sources...), append(patterns, e.Patterns...)
+			internal[e.Topic(app)] = true
+		}
+	}
+	slices.Sort(patterns)
+	patterns = slices.Compact(patterns)
+	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool {
+		return !slices.Contains(sources, topic) && (internal[topic] || !matchesAny(patterns, []string{topic}))
+	})
+}
+
 // find returns the entry with the topic of e, or nil.
 func (s Snapshot) find(e *Entry) *Entry {
 	for i := range s.Entries {

@@ -104,14 +104,9 @@ func (p *plan) addTopics(topics kadm.TopicDetails, e *evidence, o *resetOptions)
 	}
 }
 
-// inputs returns the topics whose offsets are reset. The saved topology supplies those whose offsets have expired.
+// inputs returns the topics whose offsets are reset. The saved topology supplies those without committed offsets.
 func (p *plan) inputs(topics kadm.TopicDetails, e *evidence) []string {
-	inputs := slices.Clone(e.read)
-	for i := range e.snapshot.Entries {
-		if entry := &e.snapshot.Entries[i]; !entry.Removed {
-			inputs = append(inputs, entry.Sources...)
-		}
-	}
+	inputs := slices.Concat(e.read, e.snapshot.Inputs(e.app, topics.Names()))
 	slices.Sort(inputs)
 	return slices.DeleteFunc(slices.Compact(inputs), func(topic string) bool {
 		return !topics.Has(topic) || slices.ContainsFunc(p.Delete, func(t topicRow) bool { return t.Topic == topic })

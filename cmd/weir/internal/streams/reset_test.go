@@ -268,3 +268,22 @@ func TestResetRewindsAllTopicsOfAPattern(t *testing.T) {
 	}
 	countBoth()
 }
+
+func TestResetMovesPatternTopicsWithoutCommittedOffsets(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	s.create(nil, "app-in", "app-counts-changelog", "app-old-changelog", "not-app-in")
+	must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "app-in", Value: []byte("v")}).FirstErr())
+	app := saved.App{ID: "app", Cluster: kafka.Cluster{Brokers: s.brokers}, Client: s.cl}
+	entry := topology.Entry{Name: "counts", Kind: topology.KeyValue, Operator: "Count", Patterns: []string{"app-.*"}}
+	must(t, app.Save(t.Context(), topology.Snapshot{Revision: 1, Entries: []topology.Entry{entry}}, -1))
+
+	// The pattern also matches the kept changelog and the topology topic, which are not inputs.
+	s.weir(0, "was reset", "reset", "app", "--to", "end", "--rejoin-wait", "0s",
+		"--keep-topic", "app-counts-changelog", "--delete-topic", "app-old-changelog")
+	offsets, err := s.adm.FetchOffsets(t.Context(), "app")
+	must(t, err)
+	if got := offsets.Sorted(); len(got) != 1 || got[0].Topic != "app-in" || got[0].At != 1 {
+		t.Fatalf("got offsets %v, want only 1 in app-in", got)
+	}
+}
