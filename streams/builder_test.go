@@ -22,7 +22,7 @@ func TestBuildReportsErrors(t *testing.T) {
 	}{
 		"empty topic": {
 			build: func(b *builder) { from(b, "") },
-			op:    "KSTREAM-SOURCE-0000000000", want: "name is empty",
+			op:    "KSTREAM-SOURCE-0000000000", want: "is not a valid topic name",
 		},
 		"illegal topic": {
 			build: func(b *builder) { from(b, "a b") },
@@ -313,7 +313,7 @@ func TestBuildReportsErrors(t *testing.T) {
 		},
 		"sink without topic": {
 			build: func(b *builder) { from(b, "in").To("", str, str, named("k")) },
-			op:    "k", want: "name is empty",
+			op:    "k", want: "is not a valid topic name",
 		},
 		"option of another operator": {
 			build: func(b *builder) { from(b, "in").Filter(yes, store("s")) },
@@ -379,7 +379,7 @@ func TestBuildReportsErrors(t *testing.T) {
 		},
 		"illegal group": {
 			build: func(b *builder) { streams.GroupByKey(from(b, "in"), named("")) },
-			op:    "GroupByKey of KSTREAM-SOURCE-0000000000", want: "name is empty",
+			op:    "GroupByKey of KSTREAM-SOURCE-0000000000", want: "is not a valid topic name",
 		},
 		"no partitions": {
 			build: func(b *builder) { from(b, "in").Repartition(named("r"), streams.Partitions(0)) },
