@@ -13,20 +13,19 @@ const (
 	batchHeader    = 61
 )
 
-// A Batch is one record batch, encoded once and sent again and again.
+// A Batch is one record batch, encoded once and sent repeatedly.
 type Batch struct {
 	Bytes   []byte
 	Records int
 }
 
-// NewBatch encodes a batch of the current format with records of size value
-// bytes each, as many as fit into about limit bytes but at least one. The values
-// are the same for the same seed and do not compress.
+// NewBatch encodes a v2 record batch whose records have values of size bytes. It holds as many records as fit into
+// about limit bytes, but at least one. The values are incompressible and are determined by seed.
 func NewBatch(size, limit int, seed uint64) Batch {
 	return newBatch(size, math.MaxInt, limit, seed)
 }
 
-// newBatch is NewBatch with at most that many records.
+// newBatch is like NewBatch, but also limits the record count.
 func newBatch(size, records, limit int, seed uint64) Batch {
 	random := rand.New(rand.NewPCG(seed, 1)) //nolint:gosec // the same values for the same seed
 	b := make([]byte, batchHeader, batchHeader+size+32)
@@ -38,7 +37,7 @@ func newBatch(size, records, limit int, seed uint64) Batch {
 	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
 	b[16] = 2
 	binary.BigEndian.PutUint32(b[23:], uint32(n-1))
-	binary.BigEndian.PutUint64(b[27:], ^uint64(0)) // no timestamps: any broker clock is right
+	binary.BigEndian.PutUint64(b[27:], ^uint64(0)) // no timestamps, so the broker's clock does not matter
 	binary.BigEndian.PutUint64(b[35:], ^uint64(0))
 	binary.BigEndian.PutUint64(b[43:], ^uint64(0)) // no producer id
 	binary.BigEndian.PutUint16(b[51:], ^uint16(0))
@@ -48,7 +47,7 @@ func newBatch(size, records, limit int, seed uint64) Batch {
 	return Batch{Bytes: b, Records: n}
 }
 
-// appendRecord appends the record with that offset delta: no key, no headers.
+// appendRecord appends a record with the given offset delta and without a key or headers.
 func appendRecord(b []byte, delta, size int, random *rand.Rand) []byte {
 	body := make([]byte, 0, size+16)
 	body = append(body, 0)
@@ -63,13 +62,13 @@ func appendRecord(b []byte, delta, size int, random *rand.Rand) []byte {
 	return append(binary.AppendVarint(b, int64(len(body))), body...)
 }
 
-// appendFrame appends a request: its length, its header and what body appends.
+// appendFrame appends a request: its length, its header and the bytes that body appends.
 func appendFrame(dst []byte, key, version int16, body func([]byte) []byte) []byte {
 	at := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(key))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(version))
-	dst = binary.BigEndian.AppendUint32(dst, 0) // answers come in order: no id is needed
+	dst = binary.BigEndian.AppendUint32(dst, 0) // correlation ID: unused, since responses arrive in order
 	dst = appendString(dst, "bench")
 	dst = body(dst)
 	binary.BigEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
@@ -91,17 +90,17 @@ func appendProduce(dst []byte, topic string, partition int32, acks int16, batch 
 	})
 }
 
-// produceError is where the error code stands in an answer to appendProduce, its length included.
-func produceError(topic string) int { return 4 + 4 + 4 + 2 + len(topic) + 4 + 4 }
+// produceErrorOffset returns the position of the error code in a Produce response, counting the length prefix.
+func produceErrorOffset(topic string) int { return 4 + 4 + 4 + 2 + len(topic) + 4 + 4 }
 
-// fetchPart is one partition of a Fetch request.
-type fetchPart struct {
+// fetchPartition is one partition of a Fetch request.
+type fetchPartition struct {
 	index  int32
 	offset int64
 }
 
 // appendFetch appends a Fetch request without a session.
-func appendFetch(dst []byte, topic string, parts []fetchPart, wait, minBytes, perPartition int) []byte {
+func appendFetch(dst []byte, topic string, parts []fetchPartition, wait, minBytes, perPartition int) []byte {
 	return appendFrame(dst, 1, fetchVersion, func(b []byte) []byte {
 		b = binary.BigEndian.AppendUint32(b, ^uint32(0))
 		b = binary.BigEndian.AppendUint32(b, uint32(wait))
@@ -125,11 +124,11 @@ func appendFetch(dst []byte, topic string, parts []fetchPart, wait, minBytes, pe
 	})
 }
 
-// The fixed parts of an answer to appendFetch: up to the partitions, its length
-// included, and of each partition up to its records. No transactions, no aborted ones.
-func fetchHead(topic string) int { return 4 + 4 + 4 + 2 + 4 + 4 + 2 + len(topic) + 4 }
+// fetchHeaderSize returns the size of a Fetch response up to its partitions, counting the length prefix.
+func fetchHeaderSize(topic string) int { return 4 + 4 + 4 + 2 + 4 + 4 + 2 + len(topic) + 4 }
 
-const fetchPartHead = 4 + 2 + 8 + 8 + 8 + 4 + 4 + 4
+// partitionHeaderSize is the size of a partition in a Fetch response up to its records, with no aborted transactions.
+const partitionHeaderSize = 4 + 2 + 8 + 8 + 8 + 4 + 4 + 4
 
 func appendString(dst []byte, s string) []byte {
 	return append(binary.BigEndian.AppendUint16(dst, uint16(len(s))), s...)

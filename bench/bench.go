@@ -1,7 +1,9 @@
-// Package bench puts load on a broker and measures what it costs: raw generators
-// that encode every request once and send the same bytes again and again, so that
-// the client does not hide the broker. They speak to any Kafka: to ours, to Apache
-// Kafka and to the null broker that is the ceiling for both.
+// Package bench generates load on a broker and measures throughput, latency and resource use. The generators encode
+// each request once and resend the same bytes, so that the client is not the bottleneck. They work with any
+// Kafka-compatible broker: Weir, Apache Kafka, and the null broker that serves as a baseline.
+//
+// The package implements weir bench and is not meant for other use. Its exported names remain for compatibility, and
+// it gets no new API.
 package bench
 
 import (
@@ -17,31 +19,31 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Touch uses that much memory for a moment, see [process.Touch].
+// Touch allocates, writes and frees the given amount of memory. See [process.Touch].
 func Touch(bytes int) { process.Touch(bytes) }
 
-// Load is one workload. The zero value of every field but Addr has a meaning.
+// Load describes one workload. Only Addr is required.
 type Load struct {
 	Addr       string        // host:port of the broker
-	PID        int           // of the broker, for its CPU time and memory; 0 is not measured
-	Topic      string        // created afresh unless Raw; "" is "bench"
-	Raw        bool          // the broker has no topics: nothing is created
-	Partitions int           // 0 is 4
-	Replicas   int           // of each partition; 0 is 1
-	Value      int           // bytes of a record's value; 0 is 100
-	BatchBytes int           // limit of a batch; 0 is one record
-	Conns      int           // 0 is 4
-	Depth      int           // requests in flight of a connection; 0 is 5
-	Burst      int           // requests that leave in one write; 0, or more than Depth, is 1
-	Acks       int16         // 1 or -1; 0 is 1
-	Warm       time.Duration // load before counting begins
-	Duration   time.Duration // counted; 0 is 5 s
-	Bytes      int64         // counting ends early after that many, of batches; 0 is no end
-	Rate       int           // records a second, for EndToEnd; 0 is 1,000
-	FetchBytes int           // asked for of a partition; 0 is 1 MiB
-	Together   int           // partitions in one Fetch request; 0 is 1
+	PID        int           // broker process, for CPU time and memory; 0 skips both
+	Topic      string        // recreated unless Raw is set; default "bench"
+	Raw        bool          // the broker is the null broker, which has no topics
+	Partitions int           // default 4
+	Replicas   int           // replication factor; default 1
+	Value      int           // record value size in bytes; default 100
+	BatchBytes int           // maximum batch size; 0 means one record per batch
+	Conns      int           // default 4
+	Depth      int           // in-flight requests per connection; default 5
+	Burst      int           // requests per socket write; 1 if unset or greater than Depth
+	Acks       int16         // 1 or -1; default 1
+	Warm       time.Duration // warm-up before the measurement starts
+	Duration   time.Duration // length of the measurement; default 5 s
+	Bytes      int64         // stop early after this many batch bytes; 0 means no limit
+	Rate       int           // records per second, for EndToEnd; default 1,000
+	FetchBytes int           // maximum bytes fetched per partition; default 1 MiB
+	Together   int           // partitions per Fetch request; default 1
 
-	beside others
+	peers peerPIDs
 }
 
 func (l Load) withDefaults() Load {
@@ -68,18 +70,18 @@ func (l Load) withDefaults() Load {
 	return l
 }
 
-// Result is what a run has shown.
+// Result holds the measurements of one run.
 type Result struct {
 	Records, Requests, Bytes int64
 	Elapsed                  time.Duration
-	CPU                      time.Duration // of the broker, user and system
-	RSS                      int64         // of the broker at the end, bytes
+	CPU                      time.Duration // the broker's user and system time
+	RSS                      int64         // the broker's resident memory at the end, in bytes
 	Latency                  Histogram
-	Stolen                   time.Duration // by the host of a virtual machine from its processors
-	Value                    float64       // of a row that measures one thing
+	Stolen                   time.Duration // CPU steal time: taken by the hypervisor
+	Value                    float64       // the result of a benchmark that measures a single value
 }
 
-// add takes another run of the same load into the result.
+// add merges another run of the same workload into r.
 func (r *Result) add(more *Result) {
 	r.Records += more.Records
 	r.Requests += more.Requests
@@ -92,56 +94,56 @@ func (r *Result) add(more *Result) {
 	r.Value = more.Value
 }
 
-// between counts from one moment to another.
-func (r *Result) between(from, to process.Moment) {
+// setInterval sets the elapsed, CPU and steal times from two samples.
+func (r *Result) setInterval(from, to process.Moment) {
 	r.Elapsed, r.CPU, r.Stolen = to.At.Sub(from.At), to.CPU-from.CPU, to.Stolen-from.Stolen
 }
 
-// stolenShare is how much of the machine's processors its host kept for others.
-func (r *Result) stolenShare() float64 {
+// stealFraction returns the fraction of the machine's CPU time that the hypervisor took.
+func (r *Result) stealFraction() float64 {
 	return r.Stolen.Seconds() / max(r.Elapsed.Seconds(), 1e-9) / float64(runtime.NumCPU())
 }
 
-// PerSecond is records a second.
+// PerSecond returns the records per second.
 func (r *Result) PerSecond() float64 { return float64(r.Records) / r.Elapsed.Seconds() }
 
-// BytesPerSecond is bytes of batches a second.
+// BytesPerSecond returns the batch bytes per second.
 func (r *Result) BytesPerSecond() float64 { return float64(r.Bytes) / r.Elapsed.Seconds() }
 
-// CPUPerMillion is broker CPU seconds for a million records.
+// CPUPerMillion returns the broker's CPU seconds per million records.
 func (r *Result) CPUPerMillion() float64 { return r.CPU.Seconds() / float64(r.Records) * 1e6 }
 
-// CPUPerGB is broker CPU seconds for 1e9 bytes of batches.
+// CPUPerGB returns the broker's CPU seconds per 1e9 batch bytes.
 func (r *Result) CPUPerGB() float64 { return r.CPU.Seconds() / float64(r.Bytes) * 1e9 }
 
-// String is the result on one line.
+// String formats the result on one line.
 func (r *Result) String() string {
 	if r.Records == 0 {
 		return fmt.Sprintf("%.0f", r.Value)
 	}
 	return fmt.Sprintf("%.3f M rec/s  %.0f req/s  %.1f MB/s  cpu %.3f s/M  %s s/GB  %s us/req  %.2f cores  p50 %v p99 %v p99.9 %v  rss %d MB  stolen %.1f %%",
-		r.PerSecond()/1e6, float64(r.Requests)/r.Elapsed.Seconds(), r.BytesPerSecond()/1e6, r.CPUPerMillion(), quotient(r.CPUPerGB()),
-		quotient(r.CPU.Seconds()/float64(r.Requests)*1e6), r.CPU.Seconds()/r.Elapsed.Seconds(),
-		r.Latency.Quantile(.5).Round(time.Microsecond), r.Latency.Quantile(.99).Round(time.Microsecond), r.Latency.Quantile(.999).Round(time.Microsecond), r.RSS>>20, 100*r.stolenShare())
+		r.PerSecond()/1e6, float64(r.Requests)/r.Elapsed.Seconds(), r.BytesPerSecond()/1e6, r.CPUPerMillion(), formatCost(r.CPUPerGB()),
+		formatCost(r.CPU.Seconds()/float64(r.Requests)*1e6), r.CPU.Seconds()/r.Elapsed.Seconds(),
+		r.Latency.Quantile(.5).Round(time.Microsecond), r.Latency.Quantile(.99).Round(time.Microsecond), r.Latency.Quantile(.999).Round(time.Microsecond), r.RSS>>20, 100*r.stealFraction())
 }
 
-// quotient prints a cost for each byte or request, and a dash for a load that does not count those.
-func quotient(f float64) string {
+// formatCost formats a cost per byte or per request. It returns a dash if the workload does not count those.
+func formatCost(f float64) string {
 	if math.IsInf(f, 0) || math.IsNaN(f) {
 		return "–"
 	}
 	return fmt.Sprintf("%.3f", f)
 }
 
-// errRefused is an answer with an error code.
-var errRefused = errors.New("the broker refused a request")
+// errRejected indicates a response with an error code.
+var errRejected = errors.New("the broker rejected a request")
 
-// window tells the goroutines of a load when counting begins and when all ends.
+// window is the measurement interval that the goroutines of a workload share.
 type window struct {
 	from time.Time
 	to   atomic.Int64  // nanoseconds after from
-	left atomic.Int64  // bytes until counting ends early
-	full chan struct{} // closed when it does
+	left atomic.Int64  // bytes remaining until the window ends early
+	full chan struct{} // closed when the byte limit is reached
 }
 
 func newWindow(l *Load) *window {
@@ -154,23 +156,23 @@ func newWindow(l *Load) *window {
 	return w
 }
 
-func (w *window) counts(t time.Time) bool { return t.After(w.from) && !w.over(t) }
+func (w *window) contains(t time.Time) bool { return t.After(w.from) && !w.endedBy(t) }
 
-func (w *window) over(t time.Time) bool { return int64(t.Sub(w.from)) > w.to.Load() }
+func (w *window) endedBy(t time.Time) bool { return int64(t.Sub(w.from)) > w.to.Load() }
 
-// take counts bytes at a moment at which counts holds.
-func (w *window) take(n int, at time.Time) {
+// addBytes records n bytes at a time inside the window, and ends the window if they reach the byte limit.
+func (w *window) addBytes(n int, at time.Time) {
 	if left := w.left.Add(-int64(n)); left <= 0 && left+int64(n) > 0 {
 		w.to.Store(int64(at.Sub(w.from)))
 		close(w.full)
 	}
 }
 
-// elapsed is how long was counted; known once it is over.
+// elapsed returns the length of the window. It is final only after the window has ended.
 func (w *window) elapsed() time.Duration { return time.Duration(w.to.Load()) }
 
-// end waits until counting ends.
-func (w *window) end(ctx context.Context) error {
+// wait blocks until the window ends.
+func (w *window) wait(ctx context.Context) error {
 	timer := time.NewTimer(time.Until(w.from.Add(w.elapsed())))
 	defer timer.Stop()
 	select {
@@ -182,23 +184,23 @@ func (w *window) end(ctx context.Context) error {
 	return nil
 }
 
-// watch measures the broker over the window and waits for its end.
-func (w *window) watch(ctx context.Context, l Load, r *Result) error {
+// measure waits for the window to end and stores the broker's resource use during it in r.
+func (w *window) measure(ctx context.Context, l Load, r *Result) error {
 	if !env.Sleep(ctx, env.RealClock(), time.Until(w.from)) {
 		return ctx.Err()
 	}
-	from, err := l.mark()
+	from, err := l.sample()
 	if err != nil {
 		return err
 	}
-	if err := w.end(ctx); err != nil {
+	if err := w.wait(ctx); err != nil {
 		return err
 	}
-	to, err := l.mark()
+	to, err := l.sample()
 	if err != nil {
 		return err
 	}
-	r.between(from, to)
+	r.setInterval(from, to)
 	r.Elapsed = w.elapsed() // it may have ended early
 	r.RSS, err = l.sum(process.Resident)
 	return err

@@ -37,18 +37,18 @@ func TestEveryLoadRunsAgainstTheNullBroker(t *testing.T) {
 		"one record": {Conns: 2, Depth: 16, Burst: 16},
 	} {
 		l.Addr, l.Raw = addr, true
-		longer(t, name, l, bench.Produce)
+		runUntilCounted(t, name, l, bench.Produce)
 	}
 	l := bench.Load{Addr: addr, Raw: true, BatchBytes: 64 << 10}
 	filled, err := bench.Fill(t.Context(), l, 4<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
-	longer(t, "fetch", l, func(ctx context.Context, l bench.Load) (*bench.Result, error) { return bench.Fetch(ctx, l, filled) })
+	runUntilCounted(t, "fetch", l, func(ctx context.Context, l bench.Load) (*bench.Result, error) { return bench.Fetch(ctx, l, filled) })
 }
 
-// longer runs a load for longer and longer until something was counted.
-func longer(t *testing.T, name string, l bench.Load, run func(context.Context, bench.Load) (*bench.Result, error)) {
+// runUntilCounted runs a workload with increasing durations until it measures at least one record.
+func runUntilCounted(t *testing.T, name string, l bench.Load, run func(context.Context, bench.Load) (*bench.Result, error)) {
 	t.Helper()
 	for l.Duration = 50 * time.Millisecond; ; l.Duration *= 4 {
 		r, err := run(t.Context(), l)

@@ -15,26 +15,26 @@ import (
 	"github.com/weirstream/weir/bench/process"
 )
 
-// Broker is a process under measurement.
+// Broker is a broker process being benchmarked.
 type Broker struct {
 	Name string
 	Addr string
 	Null bool
 	*process.Process
 
-	beside others
+	peers peerPIDs
 }
 
-// memory returns what tells the memory that a broker needs: that of a process, and of Java, which
-// takes memory long before and keeps it long after it needs it, what lives in its heap.
-func (b *Broker) memory(ctx context.Context) func() (int64, error) {
+// memoryFunc returns a function that measures the broker's memory: resident memory, or the live heap for Apache Kafka.
+// A JVM reserves memory long before it needs it and keeps it long after.
+func (b *Broker) memoryFunc(ctx context.Context) func() (int64, error) {
 	if b.Name != kafka {
 		return func() (int64, error) { return process.Resident(b.PID()) }
 	}
 	return func() (int64, error) { return process.LiveHeap(ctx, b.PID()) }
 }
 
-// StartOurs runs the program itself as a broker in dir, with more key=value settings.
+// StartOurs starts a Weir broker in dir by running program, with additional key=value settings.
 func StartOurs(ctx context.Context, program, dir string, settings ...string) (*Broker, error) {
 	addr, err := process.FreeAddr()
 	if err != nil {
@@ -47,7 +47,7 @@ func StartOurs(ctx context.Context, program, dir string, settings ...string) (*B
 	return start(ctx, &Broker{Name: "weir", Addr: addr}, dir, program, arguments...)
 }
 
-// StartNull runs the program itself as the null broker.
+// StartNull starts the null broker in dir by running program.
 func StartNull(ctx context.Context, program, dir string) (*Broker, error) {
 	addr, err := process.FreeAddr()
 	if err != nil {
@@ -56,10 +56,10 @@ func StartNull(ctx context.Context, program, dir string) (*Broker, error) {
 	return start(ctx, &Broker{Name: "null", Addr: addr, Null: true}, dir, program, "bench", "null", "--data", filepath.Join(dir, "data"), "--listen", addr)
 }
 
-// ErrNoKafka says that Apache Kafka cannot be run here.
+// ErrNoKafka is returned when Apache Kafka cannot be run on this machine.
 var ErrNoKafka = errors.New("no Java, or no Apache Kafka jars in KAFKA_LIBS")
 
-// StartKafka runs Apache Kafka from a directory of jars as one node with Kafka's defaults.
+// StartKafka starts a single Apache Kafka node with default settings from the jars in the directory libs.
 func StartKafka(ctx context.Context, libs, dir string) (*Broker, error) {
 	addr, errAddr := process.FreeAddr()
 	controller, errController := process.FreeAddr()
@@ -74,7 +74,7 @@ func StartKafka(ctx context.Context, libs, dir string) (*Broker, error) {
 	return startKafka(ctx, libs, dir, addr, config)
 }
 
-// startKafka runs a node as a file describes it.
+// startKafka formats and starts a node from a properties file.
 func startKafka(ctx context.Context, libs, dir, addr, config string) (*Broker, error) {
 	java, err := exec.LookPath("java")
 	if err != nil || libs == "" {
@@ -83,7 +83,7 @@ func startKafka(ctx context.Context, libs, dir, addr, config string) (*Broker, e
 	classes := filepath.Join(libs, "*")
 	format := exec.CommandContext(ctx, java, "-cp", classes, "kafka.tools.StorageTool", "format", "--ignore-formatted", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", config) //nolint:gosec // the operator names the jars
 	if out, err := format.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("format for kafka: %w: %s", err, out)
+		return nil, fmt.Errorf("format Kafka's storage: %w: %s", err, out)
 	}
 	return start(ctx, &Broker{Name: "kafka", Addr: addr}, dir, java, "-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
 		"-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent", "-cp", classes, "kafka.Kafka", config)
@@ -104,10 +104,10 @@ log.initial.task.delay.ms=1000
 log.cleaner.backoff.ms=1000
 `
 
-// start runs a command and waits until it answers as a broker does.
+// start runs a broker command and waits until the broker responds.
 func start(ctx context.Context, b *Broker, dir, program string, arguments ...string) (*Broker, error) {
 	var err error
-	b.Process, err = process.Start(filepath.Join(dir, b.Name+".log"), exec.Command(program, arguments...)) //nolint:gosec,noctx // Stop ends it, and waits
+	b.Process, err = process.Start(filepath.Join(dir, b.Name+".log"), exec.Command(program, arguments...)) //nolint:gosec,noctx // Stop terminates it and waits
 	if err != nil {
 		return nil, err
 	}

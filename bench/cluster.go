@@ -15,14 +15,14 @@ import (
 	"github.com/weirstream/weir/bench/process"
 )
 
-// clusterSize is how many brokers a row of replicas has.
+// clusterSize is the number of brokers in the replication benchmarks.
 const clusterSize = 3
 
-// replicated is the side of a row whose load a cluster takes. The cluster starts for the row and ends with it, as idle
-// brokers take time from the same cores.
-func replicated(name string, l Load) side {
+// onCluster returns a benchmark that produces to a cluster. The cluster runs only for that benchmark, because idle
+// brokers would take CPU time from the other benchmarks.
+func onCluster(name string, l Load) benchmark {
 	l.Acks, l.Replicas = -1, clusterSize
-	return func(ctx context.Context, s *stage) (*Result, error) {
+	return func(ctx context.Context, s *runner) (*Result, error) {
 		dir, err := os.MkdirTemp(s.dir, "cluster-")
 		if err != nil {
 			return nil, err
@@ -33,17 +33,17 @@ func replicated(name string, l Load) side {
 		if err != nil {
 			return nil, err
 		}
-		if err := s.heat(ctx, b[0], l); err != nil {
+		if err := s.warmUp(ctx, b[0], l); err != nil {
 			return nil, err
 		}
 		return s.measure(ctx, b[0], Produce, l)
 	}
 }
 
-// others are the processes of a cluster that are counted with its first one, 0 for none.
-type others [clusterSize - 1]int
+// peerPIDs are the other broker processes of a cluster, whose resource use is added to the first's. 0 means none.
+type peerPIDs [clusterSize - 1]int
 
-// cluster is several brokers. The first one knows the processes of the others.
+// cluster is a set of brokers. The first holds the PIDs of the others.
 type cluster []*Broker
 
 func (c cluster) kill() {
@@ -54,8 +54,9 @@ func (c cluster) kill() {
 	}
 }
 
-// startCluster starts a cluster from files that Weir and Kafka read alike. What it returns is to be ended even after an error.
-func (s *stage) startCluster(ctx context.Context, name, dir string) (cluster, error) {
+// startCluster starts a cluster from properties files that both Weir and Kafka accept. The caller must kill the returned
+// cluster even if there is an error.
+func (s *runner) startCluster(ctx context.Context, name, dir string) (cluster, error) {
 	var addrs, controllers, voters []string
 	for id := 1; id <= clusterSize; id++ {
 		addr, errAddr := process.FreeAddr()
@@ -80,12 +81,12 @@ func (s *stage) startCluster(ctx context.Context, name, dir string) (cluster, er
 		return c, err
 	}
 	for i, b := range c[1:] {
-		c[0].beside[i] = b.PID()
+		c[0].peers[i] = b.PID()
 	}
 	return c, nil
 }
 
-func (s *stage) startMember(ctx context.Context, name, dir, addr, config string) (*Broker, error) {
+func (s *runner) startMember(ctx context.Context, name, dir, addr, config string) (*Broker, error) {
 	if err := os.Mkdir(dir, 0o750); err != nil {
 		return nil, err
 	}
@@ -114,9 +115,9 @@ log.segment.delete.delay.ms=1000
 log.initial.task.delay.ms=1000
 `
 
-// sum adds up what each broker under a load uses.
+// sum adds up a measurement over all brokers under load.
 func (l Load) sum(of func(pid int) (int64, error)) (all int64, err error) {
-	for _, pid := range append([]int{l.PID}, l.beside[:]...) {
+	for _, pid := range append([]int{l.PID}, l.peers[:]...) {
 		if pid != 0 {
 			one, errOne := of(pid)
 			all, err = all+one, errors.Join(err, errOne)
@@ -125,8 +126,8 @@ func (l Load) sum(of func(pid int) (int64, error)) (all int64, err error) {
 	return all, err
 }
 
-// mark returns the present moment of all brokers under a load.
-func (l Load) mark() (process.Moment, error) {
+// sample returns the current CPU use of all brokers under load.
+func (l Load) sample() (process.Moment, error) {
 	m, err := process.Mark(0)
 	if err != nil {
 		return m, err

@@ -19,12 +19,11 @@ const (
 	compactTopic   = "compact"
 	compactSegment = 64 << 20
 	compactKeys    = 400_000
-	compactRecords = 8_000_000 // of 100 B, so that one record of twenty is kept
+	compactRecords = 8_000_000 // 100 B each; compaction retains 1 record in 20
 )
 
-// Compact fills a topic of one partition with records of few keys and measures what the broker takes
-// from the moment at which the topic becomes compacted until its log no longer shrinks. Bytes are
-// those that were there before, without the active segment's.
+// Compact fills a single-partition topic with records that share few keys, and enables compaction. It measures the
+// broker from then until the log stops shrinking. Result.Bytes is the initial log size without the active segment.
 func Compact(ctx context.Context, b *Broker, records int) (*Result, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr), kgo.DefaultProduceTopic(compactTopic),
 		kgo.MaxBufferedRecords(100_000), kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -61,19 +60,19 @@ func Compact(ctx context.Context, b *Broker, records int) (*Result, error) {
 	if changed[0].Err != nil {
 		return nil, changed[0].Err
 	}
-	to, err := untilCompacted(ctx, admin, b.PID(), full)
+	to, err := awaitCompaction(ctx, admin, b.PID(), full)
 	if err != nil {
 		return nil, err
 	}
 	rss, err := process.Resident(b.PID())
 	result := &Result{Records: int64(records), Requests: 1, Bytes: full - compactSegment, RSS: rss}
-	result.between(from, to)
+	result.setInterval(from, to)
 	return result, errors.Join(err, deleteTopic(ctx, b.Addr, compactTopic))
 }
 
-// untilCompacted waits until a log has shrunk and then stayed as it is for a second, and returns the
-// moment of its last change.
-func untilCompacted(ctx context.Context, admin *kadm.Client, pid int, full int64) (changed process.Moment, err error) {
+// awaitCompaction waits until the log has shrunk and its size has been stable for a second. It returns the sample
+// taken at the last size change.
+func awaitCompaction(ctx context.Context, admin *kadm.Client, pid int, full int64) (changed process.Moment, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, 3*time.Minute, errNotCompacted)
 	defer cancel()
 	for last := full; last > full/2 || time.Since(changed.At) < time.Second; {
@@ -95,9 +94,9 @@ func untilCompacted(ctx context.Context, admin *kadm.Client, pid int, full int64
 	return changed, nil
 }
 
-var errNotCompacted = errors.New("the log was not compacted in time")
+var errNotCompacted = errors.New("timed out waiting for log compaction")
 
-// logSize is the size of a topic's logs on the only broker.
+// logSize returns the total size of a topic's logs on a single broker.
 func logSize(ctx context.Context, admin *kadm.Client, topic string) (int64, error) {
 	dirs, err := admin.DescribeAllLogDirs(ctx, nil)
 	if err != nil {
@@ -110,18 +109,18 @@ func logSize(ctx context.Context, admin *kadm.Client, topic string) (int64, erro
 		}
 	})
 	if total == 0 {
-		return 0, fmt.Errorf("no size of topic %s", topic)
+		return 0, fmt.Errorf("the broker reported no log size for topic %s", topic)
 	}
 	return total, nil
 }
 
-// produceAll sends the records that make returns and waits for all answers.
+// produceAll produces n records built by record and waits until all are acknowledged.
 func produceAll(ctx context.Context, client *kgo.Client, n int, record func(i int) *kgo.Record) error {
 	var failed error
 	for i := range n {
 		client.Produce(ctx, record(i), func(_ *kgo.Record, err error) {
 			if err != nil {
-				failed = err // promises run one after another, before Flush returns
+				failed = err // callbacks run sequentially, before Flush returns
 			}
 		})
 	}

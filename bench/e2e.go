@@ -14,9 +14,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// EndToEnd produces single records with acks=all at a fixed rate, whatever the
-// broker does, and fetches them with a long poll. Latency is from when a record
-// should have been sent to when the fetch that carries it was read.
+// EndToEnd produces single records with acks=all at a fixed rate, regardless of the broker's speed, and fetches them
+// with long polling. Latency runs from a record's scheduled send time until its fetch response has been read.
 func EndToEnd(ctx context.Context, l Load) (*Result, error) {
 	l.Partitions = 1
 	l = l.withDefaults()
@@ -24,65 +23,65 @@ func EndToEnd(ctx context.Context, l Load) (*Result, error) {
 		return nil, err
 	}
 	r := new(Result)
-	f := &flow{load: &l, window: newWindow(&l), began: time.Now(), gap: time.Second / time.Duration(l.Rate), free: make(chan struct{}, l.Depth)}
+	f := &pacedStream{load: &l, window: newWindow(&l), startedAt: time.Now(), interval: time.Second / time.Duration(l.Rate), inFlight: make(chan struct{}, l.Depth)}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
-		return punctual(func(wait func(context.Context, time.Time) error) error { return f.send(ctx, wait) })
+		return withPreciseTimer(func(wait func(context.Context, time.Time) error) error { return f.send(ctx, wait) })
 	})
 	g.Go(func() error { return f.receive(ctx, &r.Latency) })
-	g.Go(func() error { return f.window.watch(ctx, l, r) })
+	g.Go(func() error { return f.window.measure(ctx, l, r) })
 	err := g.Wait()
 	r.Records = int64(r.Latency.n)
 	r.Requests, r.Bytes = r.Records, r.Records*int64(l.Value)
 	return r, err
 }
 
-// most is how many records leave in one request, when the broker is behind.
-const most = 64
+// maxCatchUp is the maximum number of records in one request when the broker falls behind.
+const maxCatchUp = 64
 
-// flow is one stream of records: the n-th is due n gaps after its beginning and has offset n.
-type flow struct {
-	load   *Load
-	window *window
-	began  time.Time
-	gap    time.Duration
-	sent   atomic.Int64
-	ended  atomic.Bool
-	free   chan struct{} // one for each request in flight
+// pacedStream is a fixed-rate stream of records. Record n is due n intervals after the start and has offset n.
+type pacedStream struct {
+	load      *Load
+	window    *window
+	startedAt time.Time
+	interval  time.Duration
+	sent      atomic.Int64
+	ended     atomic.Bool
+	inFlight  chan struct{} // semaphore with one slot per in-flight request
 }
 
-func (f *flow) due(n int64) time.Time { return f.began.Add(time.Duration(n) * f.gap) }
+func (f *pacedStream) due(n int64) time.Time { return f.startedAt.Add(time.Duration(n) * f.interval) }
 
-// send sends what is due as one request, as soon as Depth allows another.
-func (f *flow) send(ctx context.Context, wait func(context.Context, time.Time) error) error {
+// send sends the records that are due in one request, as soon as Depth allows another.
+func (f *pacedStream) send(ctx context.Context, wait func(context.Context, time.Time) error) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", f.load.Addr)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	var frames [most + 1][]byte // by records
-	for n := 1; n <= most; n++ {
+	var frames [maxCatchUp + 1][]byte // indexed by record count
+	for n := 1; n <= maxCatchUp; n++ {
 		frames[n] = appendProduce(nil, f.load.Topic, 0, -1, newBatch(f.load.Value, n, 1<<30, 0).Bytes)
 	}
-	go f.acknowledge(conn)
+	go f.readAcks(conn)
 	for n := int64(0); ; {
 		if err := wait(ctx, f.due(n)); err != nil {
 			return err
 		}
 		select {
-		case f.free <- struct{}{}:
+		case f.inFlight <- struct{}{}:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 		now := time.Now()
-		k := min(int64(now.Sub(f.due(n))/f.gap)+1, most)
+		k := min(int64(now.Sub(f.due(n))/f.interval)+1, maxCatchUp)
 		if _, err := conn.Write(frames[k]); err != nil {
 			return err
 		}
 		n += k
 		f.sent.Store(n)
-		if f.window.over(now) {
+		if f.window.endedBy(now) {
 			f.ended.Store(true)
 			env.Sleep(ctx, env.RealClock(), time.Second) // wait for the last responses
 			return ctx.Err()
@@ -90,54 +89,54 @@ func (f *flow) send(ctx context.Context, wait func(context.Context, time.Time) e
 	}
 }
 
-// acknowledge reads answers until the connection ends; the fetch shows what was refused.
-func (f *flow) acknowledge(conn net.Conn) {
-	answer := make([]byte, produceError(f.load.Topic)+2+8+8+8+4)
+// readAcks discards Produce responses until the connection closes. Rejected records show up as missing in the fetch.
+func (f *pacedStream) readAcks(conn net.Conn) {
+	response := make([]byte, produceErrorOffset(f.load.Topic)+2+8+8+8+4)
 	for {
-		if _, err := io.ReadFull(conn, answer); err != nil {
+		if _, err := io.ReadFull(conn, response); err != nil {
 			return
 		}
-		<-f.free
+		<-f.inFlight
 	}
 }
 
-func (f *flow) receive(ctx context.Context, latency *Histogram) error {
+func (f *pacedStream) receive(ctx context.Context, latency *Histogram) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", f.load.Addr)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	head := fetchHead(f.load.Topic)
-	part := []fetchPart{{}}
+	head := fetchHeaderSize(f.load.Topic)
+	part := []fetchPartition{{}}
 	var frame, buf []byte
 	for !f.ended.Load() || part[0].offset < f.sent.Load() {
 		frame = appendFetch(frame[:0], f.load.Topic, part, 500, 1, 1<<20)
 		if _, err := conn.Write(frame); err != nil {
 			return err
 		}
-		buf = grown(buf, head+fetchPartHead)
+		buf = resize(buf, head+partitionHeaderSize)
 		if _, err := io.ReadFull(conn, buf); err != nil {
 			return noEOF(err)
 		}
 		if code := int16(binary.BigEndian.Uint16(buf[head+4:])); code != 0 {
-			return fmt.Errorf("%w: fetch: error code %d", errRefused, code)
+			return fmt.Errorf("%w: fetch: error code %d", errRejected, code)
 		}
-		n := int(int32(binary.BigEndian.Uint32(buf[head+fetchPartHead-4:])))
+		n := int(int32(binary.BigEndian.Uint32(buf[head+partitionHeaderSize-4:])))
 		if n <= 0 {
 			continue
 		}
-		buf = grown(buf, n)
+		buf = resize(buf, n)
 		if _, err := io.ReadFull(conn, buf); err != nil {
 			return noEOF(err)
 		}
-		f.arrived(buf, &part[0], latency)
+		f.recordLatencies(buf, &part[0], latency)
 	}
 	return nil
 }
 
-// arrived counts the records of whole batches.
-func (f *flow) arrived(batches []byte, part *fetchPart, latency *Histogram) {
+// recordLatencies records the latency of every record in the complete batches.
+func (f *pacedStream) recordLatencies(batches []byte, part *fetchPartition, latency *Histogram) {
 	now := time.Now()
 	for len(batches) >= batchHeader {
 		size := 12 + int(binary.BigEndian.Uint32(batches[8:]))
@@ -145,7 +144,7 @@ func (f *flow) arrived(batches []byte, part *fetchPart, latency *Histogram) {
 			return
 		}
 		for range binary.BigEndian.Uint32(batches[57:]) {
-			if due := f.due(part.offset); f.window.counts(due) {
+			if due := f.due(part.offset); f.window.contains(due) {
 				latency.Add(now.Sub(due))
 			}
 			part.offset++

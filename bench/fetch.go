@@ -14,9 +14,8 @@ import (
 	"github.com/weirstream/weir/bench/drop"
 )
 
-// Fetch reads a topic that Fill has filled, over and over, on Conns connections
-// that each have one request in flight. Of a single partition the records are
-// dropped in the kernel where it can; nothing is decoded.
+// Fetch repeatedly reads a topic written by Fill, on Conns connections with one request in flight each. Records are
+// never decoded. With one partition per request, they are discarded in the kernel where the platform supports it.
 func Fetch(ctx context.Context, l Load, filled Filled) (*Result, error) {
 	l = l.withDefaults()
 	w := newWindow(&l)
@@ -27,7 +26,7 @@ func Fetch(ctx context.Context, l Load, filled Filled) (*Result, error) {
 		g.Go(func() error { return readers[i].run(ctx, l.Addr) })
 	}
 	r := new(Result)
-	g.Go(func() error { return w.watch(ctx, l, r) })
+	g.Go(func() error { return w.measure(ctx, l, r) })
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
@@ -40,13 +39,13 @@ func Fetch(ctx context.Context, l Load, filled Filled) (*Result, error) {
 	return r, nil
 }
 
-// Filled is what Fill has put into every partition of a topic.
+// Filled describes the data that Fill wrote to each partition.
 type Filled struct {
 	Batch   Batch
 	Batches int
 }
 
-// Fill creates the topic and writes about that many bytes into each partition.
+// Fill creates the topic and writes about perPartition bytes to each partition.
 func Fill(ctx context.Context, l Load, perPartition int) (Filled, error) {
 	l = l.withDefaults()
 	if err := prepare(ctx, &l); err != nil {
@@ -64,16 +63,16 @@ func Fill(ctx context.Context, l Load, perPartition int) (Filled, error) {
 		return f, err
 	}
 	s := newSender(&l, 0, leaders[0].partitions)
-	answer := make([]byte, s.acked)
+	response := make([]byte, s.responseSize)
 	for range f.Batches {
 		for p := range l.Partitions {
 			if _, err := conn.Write(appendProduce(nil, l.Topic, int32(p), -1, batch.Bytes)); err != nil {
 				return f, err
 			}
-			if _, err := io.ReadFull(conn, answer); err != nil {
+			if _, err := io.ReadFull(conn, response); err != nil {
 				return f, noEOF(err)
 			}
-			if err := s.check(answer); err != nil {
+			if err := s.check(response); err != nil {
 				return f, err
 			}
 		}
@@ -81,12 +80,12 @@ func Fill(ctx context.Context, l Load, perPartition int) (Filled, error) {
 	return f, nil
 }
 
-// reader is one connection that fetches.
+// reader is one fetching connection.
 type reader struct {
 	load   *Load
 	window *window
 	filled Filled
-	parts  []fetchPart
+	parts  []fetchPartition
 	buf    []byte
 
 	requests, bytes int64
@@ -96,7 +95,7 @@ type reader struct {
 func newReader(l *Load, w *window, filled Filled, i int) *reader {
 	r := &reader{load: l, window: w, filled: filled}
 	for j := range l.Together {
-		r.parts = append(r.parts, fetchPart{index: int32((i*l.Together + j) % l.Partitions)})
+		r.parts = append(r.parts, fetchPartition{index: int32((i*l.Together + j) % l.Partitions)})
 	}
 	return r
 }
@@ -115,7 +114,7 @@ func (r *reader) run(ctx context.Context, addr string) error {
 	var frame []byte
 	for {
 		now := time.Now()
-		if r.window.over(now) {
+		if r.window.endedBy(now) {
 			return nil
 		}
 		frame = appendFetch(frame[:0], r.load.Topic, r.parts, 500, 1, r.load.FetchBytes)
@@ -124,90 +123,90 @@ func (r *reader) run(ctx context.Context, addr string) error {
 		}
 		var n int64
 		if len(r.parts) == 1 {
-			n, err = r.single(conn, rest)
+			n, err = r.readSingle(conn, rest)
 		} else {
-			n, err = r.several(conn)
+			n, err = r.readMultiple(conn)
 		}
 		if err != nil {
 			return err
 		}
-		if done := time.Now(); r.window.counts(done) {
+		if done := time.Now(); r.window.contains(done) {
 			r.requests++
 			r.bytes += n
-			r.window.take(int(n), done)
+			r.window.addBytes(int(n), done)
 			r.latency.Add(done.Sub(now))
 		}
 	}
 }
 
-// single reads an answer with one partition and drops its records unseen.
-func (r *reader) single(conn net.Conn, rest *drop.Dropper) (int64, error) {
-	head := fetchHead(r.load.Topic)
-	r.buf = grown(r.buf, head+fetchPartHead)
+// readSingle reads a response with one partition and discards its records.
+func (r *reader) readSingle(conn net.Conn, rest *drop.Dropper) (int64, error) {
+	head := fetchHeaderSize(r.load.Topic)
+	r.buf = resize(r.buf, head+partitionHeaderSize)
 	if _, err := io.ReadFull(conn, r.buf); err != nil {
 		return 0, noEOF(err)
 	}
-	n, err := r.took(&r.parts[0], r.buf[head:])
+	n, err := r.advance(&r.parts[0], r.buf[head:])
 	if err != nil {
 		return 0, err
 	}
 	return int64(n), rest.Bytes(n)
 }
 
-// several reads a whole answer and walks its partitions.
-func (r *reader) several(conn net.Conn) (int64, error) {
+// readMultiple reads a whole response and iterates over its partitions.
+func (r *reader) readMultiple(conn net.Conn) (int64, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(conn, size[:]); err != nil {
 		return 0, noEOF(err)
 	}
-	r.buf = grown(r.buf, int(binary.BigEndian.Uint32(size[:])))
+	r.buf = resize(r.buf, int(binary.BigEndian.Uint32(size[:])))
 	if _, err := io.ReadFull(conn, r.buf); err != nil {
 		return 0, noEOF(err)
 	}
-	rest, total := r.buf[fetchHead(r.load.Topic)-4:], int64(0)
+	rest, total := r.buf[fetchHeaderSize(r.load.Topic)-4:], int64(0)
 	for i := range r.parts {
-		n, err := r.took(&r.parts[i], rest)
+		n, err := r.advance(&r.parts[i], rest)
 		if err != nil {
 			return 0, err
 		}
 		total += int64(n)
-		rest = rest[fetchPartHead+n:]
+		rest = rest[partitionHeaderSize+n:]
 	}
 	if total == 0 {
-		return 0, errNothing
+		return 0, errEmptyResponse
 	}
 	return total, nil
 }
 
-var errNothing = errors.New("an answer without records")
+var errEmptyResponse = errors.New("fetch response contains no records")
 
-// took moves a partition on by what the answer holds for it, and from its end back to its start.
-func (r *reader) took(p *fetchPart, part []byte) (int, error) {
+// advance moves a partition's offset past the fetched records, wrapping around at the end. It returns their size.
+func (r *reader) advance(p *fetchPartition, part []byte) (int, error) {
 	if code := int16(binary.BigEndian.Uint16(part[4:])); code != 0 {
-		return 0, fmt.Errorf("%w: fetch: error code %d", errRefused, code)
+		return 0, fmt.Errorf("%w: fetch: error code %d", errRejected, code)
 	}
-	n := int(int32(binary.BigEndian.Uint32(part[fetchPartHead-4:])))
+	n := int(int32(binary.BigEndian.Uint32(part[partitionHeaderSize-4:])))
 	batch := len(r.filled.Batch.Bytes)
-	if r.load.Raw { // offsets are positions, and any bytes will do
+	if r.load.Raw { // the null broker's offsets are byte positions, and batch boundaries do not matter
 		if p.offset += int64(n); p.offset+int64(r.load.FetchBytes) > int64(r.filled.Batches*batch) {
 			p.offset = 0
 		}
 		return n, nil
 	}
-	if n == 0 && len(r.parts) > 1 { // a broker may bound what one answer brings
+	if n == 0 && len(r.parts) > 1 { // a broker may limit the response size
 		return 0, nil
 	}
 	if n < min(batch, r.load.FetchBytes) {
-		return 0, fmt.Errorf("an answer of %d bytes where batches have %d", n, batch)
+		return 0, fmt.Errorf("fetch response has %d bytes, but a batch has %d", n, batch)
 	}
-	p.offset += int64(max(n/batch, 1) * r.filled.Batch.Records) // Kafka cuts the last batch
+	p.offset += int64(max(n/batch, 1) * r.filled.Batch.Records) // Kafka truncates the last batch
 	if p.offset >= int64(r.filled.Batches*r.filled.Batch.Records) {
 		p.offset = 0
 	}
 	return n, nil
 }
 
-func grown(b []byte, n int) []byte {
+func resize(b []byte, n int) []byte {
 	if cap(b) < n {
 		return make([]byte, n)
 	}

@@ -6,18 +6,18 @@ import (
 	"testing"
 )
 
-// A broker that keeps no offsets is read over and over too, and not where it is read already.
-func TestPositionsGoFromTheEndBackToTheStart(t *testing.T) {
+// The null broker uses byte positions as offsets. They must advance, and wrap around at the end of the data.
+func TestRawPositionsWrapAround(t *testing.T) {
 	batch := NewBatch(100, 4<<10, 0)
 	l := Load{Raw: true, FetchBytes: 4 << 10}
 	r := reader{load: &l, filled: Filled{Batch: batch, Batches: 3}}
-	part := make([]byte, fetchPartHead)
-	binary.BigEndian.PutUint32(part[fetchPartHead-4:], 4<<10)
-	var p fetchPart
+	part := make([]byte, partitionHeaderSize)
+	binary.BigEndian.PutUint32(part[partitionHeaderSize-4:], 4<<10)
+	var p fetchPartition
 	var positions []int64
 	for range 4 {
 		positions = append(positions, p.offset)
-		if _, err := r.took(&p, part); err != nil {
+		if _, err := r.advance(&p, part); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -12,21 +12,21 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// footprint is what a broker costs before it does anything, and what it takes to come back.
+// footprint holds a broker's idle memory use and its startup and recovery times.
 type footprint struct {
-	start      time.Duration // from exec to the answer of an acks=all produce
+	start      time.Duration // from exec to the first response to an acks=all produce request
 	restart    time.Duration // the same after kill -9 with many written partitions
 	idle       int64         // resident bytes
-	connection int64         // bytes of an idle one
-	partition  int64         // bytes of an empty one
+	connection int64         // bytes per idle connection
+	partition  int64         // bytes per empty partition
 }
 
 const (
-	idleConnections = 10_000
-	manyPartitions  = 10_000
-	restartBytes    = 10_000_000 // in each of restartParts partitions
-	restartParts    = 1000
-	// kafkaPartitions is as many as a process of 20,000 files can hold, three each.
+	idleConnections   = 10_000
+	manyPartitions    = 10_000
+	restartBytes      = 10_000_000 // per partition
+	restartPartitions = 1000
+	// kafkaPartitions keeps Kafka, with three files per partition, below a limit of 20,000 open files.
 	kafkaPartitions = 5000
 )
 
@@ -34,9 +34,9 @@ func footprintRows() []*Row {
 	megabytes := func(f float64) string { return fmt.Sprintf("%.1f MB", f/(1<<20)) }
 	kilobytes := func(f float64) string { return fmt.Sprintf("%.2f KB", f/(1<<10)) }
 	duration := func(f float64) string { return time.Duration(f).Round(time.Millisecond).String() }
-	row := func(name string, figure func(*footprint) float64, measured check) *Row {
-		of := func(broker string) side {
-			return func(ctx context.Context, s *stage) (*Result, error) {
+	row := func(name string, figure func(*footprint) float64, measured metric) *Row {
+		of := func(broker string) benchmark {
+			return func(ctx context.Context, s *runner) (*Result, error) {
 				f, err := s.footprint(ctx, broker)
 				if err != nil {
 					return nil, err
@@ -44,20 +44,20 @@ func footprintRows() []*Row {
 				return &Result{Value: figure(f)}, nil
 			}
 		}
-		return &Row{Section: small, Name: name, Mode: pagecache, once: true, ours: of(pagecache), kafka: of(kafka), checks: []check{measured}}
+		return &Row{Section: sectionFootprint, Name: name, Mode: pagecache, once: true, runWeir: of(pagecache), runKafka: of(kafka), metrics: []metric{measured}}
 	}
 	return []*Row{
-		row("footprint: idle connection of 10,000", func(f *footprint) float64 { return float64(f.connection) }, value("memory", kilobytes, 6<<10, .6)),
-		row("footprint: empty partition of 10,000", func(f *footprint) float64 { return float64(f.partition) }, value("memory", kilobytes, 12<<10, .6)),
+		row("footprint: per idle connection, 10,000 open", func(f *footprint) float64 { return float64(f.connection) }, value("memory", kilobytes, 6<<10, .6)),
+		row("footprint: per empty partition, 10,000 created", func(f *footprint) float64 { return float64(f.partition) }, value("memory", kilobytes, 12<<10, .6)),
 		row("footprint: idle broker", func(f *footprint) float64 { return float64(f.idle) }, value("resident", megabytes, 40<<20, .1)),
-		row("footprint: start to the first answer", func(f *footprint) float64 { return float64(f.start) }, value("time", duration, float64(100*time.Millisecond), .05)),
-		row("footprint: kill -9 with 10 GB in 1,000 partitions to the first answer", func(f *footprint) float64 { return float64(f.restart) },
+		row("footprint: startup", func(f *footprint) float64 { return float64(f.start) }, value("time", duration, float64(100*time.Millisecond), .05)),
+		row("footprint: recovery after kill -9, 10 GB in 1,000 partitions", func(f *footprint) float64 { return float64(f.restart) },
 			value("time", duration, float64(3*time.Second), .25)),
 	}
 }
 
-// footprint measures a broker that is started for it alone, once for all rows.
-func (s *stage) footprint(ctx context.Context, name string) (*footprint, error) {
+// footprint measures dedicated broker processes. The result is cached for all footprint rows.
+func (s *runner) footprint(ctx context.Context, name string) (*footprint, error) {
 	if f := s.footprints[name]; f != nil {
 		return f, nil
 	}
@@ -81,7 +81,7 @@ func (s *stage) footprint(ctx context.Context, name string) (*footprint, error) 
 
 const footprintTopic = "footprint"
 
-// measureIdle starts a broker twice, the second time with an empty topic, and looks at its memory.
+// measureIdle restarts a broker that has one empty topic, and measures startup time, idle memory and connection memory.
 func (f *footprint) measureIdle(ctx context.Context, start func() (*Broker, error), _ bool) error {
 	b, err := start()
 	if err != nil {
@@ -102,11 +102,11 @@ func (f *footprint) measureIdle(ctx context.Context, start func() (*Broker, erro
 	if f.idle, err = process.Resident(b.PID()); err != nil {
 		return err
 	}
-	f.connection, err = perConnection(ctx, b.Addr, b.memory(ctx), idleConnections)
+	f.connection, err = perConnection(ctx, b.Addr, b.memoryFunc(ctx), idleConnections)
 	return err
 }
 
-// measurePartitions looks at the memory of a broker that nobody has connected to in numbers.
+// measurePartitions measures the memory per partition on a new broker, unaffected by the connection benchmark.
 func (f *footprint) measurePartitions(ctx context.Context, start func() (*Broker, error), isKafka bool) error {
 	b, err := start()
 	if err != nil {
@@ -120,17 +120,17 @@ func (f *footprint) measurePartitions(ctx context.Context, start func() (*Broker
 	if isKafka {
 		partitions = kafkaPartitions
 	}
-	f.partition, err = perPartition(ctx, b.Addr, b.memory(ctx), partitions)
+	f.partition, err = perPartition(ctx, b.Addr, b.memoryFunc(ctx), partitions)
 	return err
 }
 
-// measureRestart fills a broker, kills it and starts it again.
+// measureRestart fills a broker, kills it and measures the restart.
 func (f *footprint) measureRestart(ctx context.Context, start func() (*Broker, error), _ bool) error {
 	b, err := start()
 	if err != nil {
 		return err
 	}
-	l := Load{Addr: b.Addr, Topic: footprintTopic, Partitions: restartParts, Value: 1000, BatchBytes: mb}
+	l := Load{Addr: b.Addr, Topic: footprintTopic, Partitions: restartPartitions, Value: 1000, BatchBytes: mb}
 	_, err = Fill(ctx, l, restartBytes)
 	b.Kill()
 	if err != nil {
@@ -143,14 +143,14 @@ func (f *footprint) measureRestart(ctx context.Context, start func() (*Broker, e
 	return nil
 }
 
-// timedStart starts a broker and tells how long it took to the answer of an acks=all produce.
+// timedStart starts a broker and returns the time until it acknowledges an acks=all produce request.
 func timedStart(ctx context.Context, start func() (*Broker, error)) (*Broker, time.Duration, error) {
-	began := time.Now()
+	startedAt := time.Now()
 	b, err := start()
 	if err != nil {
 		return nil, 0, err
 	}
-	took, err := firstProduce(ctx, b.Addr, footprintTopic, began)
+	took, err := firstProduce(ctx, b.Addr, footprintTopic, startedAt)
 	if err != nil {
 		b.Kill()
 		return nil, 0, err
@@ -158,12 +158,12 @@ func timedStart(ctx context.Context, start func() (*Broker, error)) (*Broker, ti
 	return b, took, nil
 }
 
-// firstProduce returns how long after a start the answer of an acks=all produce
-// came to a topic that exists, trying again until it does.
+// firstProduce retries an acks=all produce request to an existing topic until it succeeds, and returns the time since
+// started.
 func firstProduce(ctx context.Context, addr, topic string, started time.Time) (time.Duration, error) {
 	batch := NewBatch(100, 0, 0)
 	frame := appendProduce(nil, topic, 0, -1, batch.Bytes)
-	code := produceError(topic)
+	code := produceErrorOffset(topic)
 	for {
 		err := func() error {
 			conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -175,12 +175,12 @@ func firstProduce(ctx context.Context, addr, topic string, started time.Time) (t
 			if _, err := conn.Write(frame); err != nil {
 				return err
 			}
-			answer := make([]byte, code+2+8+8+8+4)
-			if _, err := io.ReadFull(conn, answer); err != nil {
+			response := make([]byte, code+2+8+8+8+4)
+			if _, err := io.ReadFull(conn, response); err != nil {
 				return err
 			}
-			if answer[code] != 0 || answer[code+1] != 0 {
-				return errRefused
+			if response[code] != 0 || response[code+1] != 0 {
+				return errRejected
 			}
 			return nil
 		}()
@@ -193,8 +193,8 @@ func firstProduce(ctx context.Context, addr, topic string, started time.Time) (t
 	}
 }
 
-// perConnection opens n connections, lets each make one request and rest for a
-// while, and returns the memory that one of them costs the broker.
+// perConnection opens n connections, sends one request on each and leaves them idle. It returns the broker's memory use
+// per connection.
 func perConnection(ctx context.Context, addr string, memory func() (int64, error), n int) (int64, error) {
 	before, err := memory()
 	if err != nil {
@@ -214,24 +214,23 @@ func perConnection(ctx context.Context, addr string, memory func() (int64, error
 			return 0, noEOF(err)
 		}
 	}
-	if !env.Sleep(ctx, env.RealClock(), 3*time.Second) { // read buffers go back after a second
+	if !env.Sleep(ctx, env.RealClock(), 3*time.Second) { // the broker releases read buffers after a second
 		return 0, ctx.Err()
 	}
 	after, err := memory()
 	return (after - before) / int64(n), err
 }
 
-// perPartition creates topics with n partitions together and returns the memory
-// that one of them costs the broker.
+// perPartition creates topics with n partitions in total and returns the broker's memory use per partition.
 func perPartition(ctx context.Context, addr string, memory func() (int64, error), n int) (int64, error) {
 	before, err := memory()
 	if err != nil {
 		return 0, err
 	}
-	for made := 0; made < n; made += 1000 {
-		topic := fmt.Sprintf("many-%d", made)
-		if err := createTopic(ctx, addr, topic, min(n-made, 1000), nil); err != nil {
-			return 0, fmt.Errorf("%d partitions: %w", made, err)
+	for created := 0; created < n; created += 1000 {
+		topic := fmt.Sprintf("many-%d", created)
+		if err := createTopic(ctx, addr, topic, min(n-created, 1000), nil); err != nil {
+			return 0, fmt.Errorf("%d partitions: %w", created, err)
 		}
 	}
 	if !env.Sleep(ctx, env.RealClock(), time.Second) {

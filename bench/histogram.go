@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Histogram counts durations in buckets that are at most 1/32 wide. The zero value
-// is empty; it belongs to one goroutine.
+// Histogram counts durations in buckets with a relative width of at most 1/32. The zero value is empty. It is not safe
+// for concurrent use.
 type Histogram struct {
 	counts [64 * 32]uint64
 	n      uint64
@@ -18,7 +18,7 @@ func (h *Histogram) Add(d time.Duration) {
 	h.n++
 }
 
-// Merge adds what another one has counted.
+// Merge adds the counts of another histogram.
 func (h *Histogram) Merge(other *Histogram) {
 	for i, c := range other.counts {
 		h.counts[i] += c
@@ -26,19 +26,19 @@ func (h *Histogram) Merge(other *Histogram) {
 	h.n += other.n
 }
 
-// Quantile is the duration below which the share q of the counts lies, q from 0 to 1.
+// Quantile returns the q-quantile, for q from 0 to 1.
 func (h *Histogram) Quantile(q float64) time.Duration {
 	want := uint64(q * float64(h.n))
 	var seen uint64
 	for i, c := range h.counts {
 		if seen += c; c > 0 && seen >= want {
-			return time.Duration(lowest(i))
+			return time.Duration(lowerBound(i))
 		}
 	}
 	return 0
 }
 
-// bucket is the index of a value: its highest bit and the five bits below it.
+// bucket returns the bucket index of v, derived from its highest set bit and the five bits below it.
 func bucket(v uint64) int {
 	if v < 32 {
 		return int(v)
@@ -47,8 +47,8 @@ func bucket(v uint64) int {
 	return exp*32 + int(v>>exp)
 }
 
-// lowest is the least value of a bucket.
-func lowest(i int) uint64 {
+// lowerBound returns the smallest value in bucket i.
+func lowerBound(i int) uint64 {
 	if i < 64 {
 		return uint64(i)
 	}

@@ -14,44 +14,44 @@ import (
 	"github.com/weirstream/weir/bench/process"
 )
 
-// crowd is what many small partitions and topics cost a broker that syncs.
-type crowd struct {
-	stop1000, stop10000 time.Duration // from SIGTERM to the end, after a record in each partition
-	restart             time.Duration // from exec to the answer of a produce, after such a record and kill -9
-	create              time.Duration // CPU of creating a topic among manyTopics
+// scaleResult holds the cost of many small partitions and topics on a broker with fsync durability.
+type scaleResult struct {
+	stop1000, stop10000 time.Duration // from SIGTERM to exit, after writing one record to each partition
+	restart             time.Duration // from exec to the first produce response, after the same writes and kill -9
+	create              time.Duration // CPU time to create a topic when manyTopics exist
 }
 
 const (
-	crowdWidth  = 1000 // partitions of a topic
-	crowdTopics = 10
-	manyTopics  = 8000
-	moreTopics  = 200
+	scalePartitions = 1000 // partitions per topic
+	scaleTopics     = 10
+	manyTopics      = 8000
+	moreTopics      = 200
 
-	crowdTimeout = 120_000 // milliseconds, of a request
+	scaleTimeout = 120_000 // request timeout in milliseconds
 )
 
-func crowdRows() []*Row {
+func scaleRows() []*Row {
 	duration := func(f float64) string { return time.Duration(f).Round(10 * time.Microsecond).String() }
-	row := func(name, what string, figure func(*crowd) time.Duration, limit time.Duration) *Row {
+	row := func(name, what string, figure func(*scaleResult) time.Duration, limit time.Duration) *Row {
 		return &Row{
-			Section: small, Name: "many partitions: " + name, Mode: fsync, once: true, checks: []check{value(what, duration, float64(limit), 0)},
-			ours: func(ctx context.Context, s *stage) (*Result, error) {
-				if s.crowd == nil {
-					c := new(crowd)
+			Section: sectionFootprint, Name: "many partitions: " + name, Mode: fsync, once: true, metrics: []metric{value(what, duration, float64(limit), 0)},
+			runWeir: func(ctx context.Context, s *runner) (*Result, error) {
+				if s.scale == nil {
+					c := new(scaleResult)
 					if err := c.measure(ctx, s); err != nil {
 						return nil, err
 					}
-					s.crowd = c
+					s.scale = c
 				}
-				return &Result{Value: float64(figure(s.crowd))}, nil
+				return &Result{Value: float64(figure(s.scale))}, nil
 			},
 		}
 	}
 	rows := []*Row{
-		row("clean stop with 1,000 written ones", "time", func(c *crowd) time.Duration { return c.stop1000 }, 2*time.Second),
-		row("clean stop with 10,000 written ones", "time", func(c *crowd) time.Duration { return c.stop10000 }, 10*time.Second),
-		row("kill -9 with 10,000 written ones to the first answer", "time", func(c *crowd) time.Duration { return c.restart }, 5*time.Second),
-		row("creating a topic among 8,000", "CPU", func(c *crowd) time.Duration { return c.create }, time.Millisecond),
+		row("clean shutdown, 1,000 partitions", "time", func(c *scaleResult) time.Duration { return c.stop1000 }, 2*time.Second),
+		row("clean shutdown, 10,000 partitions", "time", func(c *scaleResult) time.Duration { return c.stop10000 }, 10*time.Second),
+		row("recovery after kill -9, 10,000 partitions", "time", func(c *scaleResult) time.Duration { return c.restart }, 5*time.Second),
+		row("topic creation, 8,000 existing topics", "CPU", func(c *scaleResult) time.Duration { return c.create }, time.Millisecond),
 	}
 	rows[0].note = "the broker syncs, and has written a record to each partition since it started. A stop is timed from SIGTERM to the end " +
 		"of the process, a start to the answer of a produce with acks=all."
@@ -59,24 +59,24 @@ func crowdRows() []*Row {
 	return rows
 }
 
-// measure takes a broker through several lives on one directory.
-func (c *crowd) measure(ctx context.Context, s *stage) error {
+// measure runs a broker several times on the same data directory.
+func (c *scaleResult) measure(ctx context.Context, s *runner) error {
 	dir, err := os.MkdirTemp(s.dir, "crowd-")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	start := func() (*Broker, error) { return s.start(ctx, fsync, dir) }
-	for life, topics := range []int{1, crowdTopics, crowdTopics} {
+	for run, topics := range []int{1, scaleTopics, scaleTopics} {
 		b, err := start()
 		if err != nil {
 			return err
 		}
-		if err := fillCrowd(ctx, b.Addr, topics); err != nil {
+		if err := fillTopics(ctx, b.Addr, topics); err != nil {
 			b.Kill()
 			return err
 		}
-		switch life {
+		switch run {
 		case 0:
 			c.stop1000, err = timedStop(ctx, b)
 		case 1:
@@ -97,24 +97,24 @@ func (c *crowd) measure(ctx context.Context, s *stage) error {
 	return c.measureCreate(ctx, b)
 }
 
-// fillCrowd writes a record to each partition of so many topics, which it makes if need be.
-func fillCrowd(ctx context.Context, addr string, topics int) error {
+// fillTopics creates the given number of topics if they do not exist, and writes one record to each partition.
+func fillTopics(ctx context.Context, addr string, topics int) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	admin.SetTimeoutMillis(crowdTimeout)
+	admin.SetTimeoutMillis(scaleTimeout)
 	for i := range topics {
 		topic := footprintTopic
 		if i > 0 {
 			topic = fmt.Sprintf("%s-%d", footprintTopic, i)
 		}
-		if _, err := admin.CreateTopics(ctx, crowdWidth, 1, nil, topic); err != nil {
+		if _, err := admin.CreateTopics(ctx, scalePartitions, 1, nil, topic); err != nil {
 			return err
 		}
-		if err := writeEach(ctx, addr, topic, crowdWidth); err != nil {
+		if err := writeEach(ctx, addr, topic, scalePartitions); err != nil {
 			return err
 		}
 	}
@@ -140,47 +140,47 @@ func writeEach(ctx context.Context, addr, topic string, partitions int) error {
 		}
 		sent <- nil
 	}()
-	code := produceError(topic)
-	answer := make([]byte, code+2+8+8+8+4)
+	code := produceErrorOffset(topic)
+	response := make([]byte, code+2+8+8+8+4)
 	for i := range partitions {
-		if _, err := io.ReadFull(conn, answer); err != nil {
+		if _, err := io.ReadFull(conn, response); err != nil {
 			return noEOF(err)
 		}
-		if answer[code] != 0 || answer[code+1] != 0 {
-			return fmt.Errorf("%s-%d: %w", topic, i, errRefused)
+		if response[code] != 0 || response[code+1] != 0 {
+			return fmt.Errorf("%s-%d: %w", topic, i, errRejected)
 		}
 	}
 	return <-sent
 }
 
-// timedStop tells a broker to end and how long that took.
+// timedStop sends SIGTERM to a broker and returns the time until it exits.
 func timedStop(ctx context.Context, b *Broker) (time.Duration, error) {
-	began := time.Now()
+	startedAt := time.Now()
 	if err := b.Terminate(); err != nil {
 		return 0, err
 	}
 	select {
 	case <-b.Done():
-		return time.Since(began), nil
+		return time.Since(startedAt), nil
 	case <-ctx.Done():
 		b.Kill()
 		return 0, ctx.Err()
 	}
 }
 
-// measureCreate makes many topics together and then more, one at a time.
-func (c *crowd) measureCreate(ctx context.Context, b *Broker) error {
+// measureCreate creates manyTopics topics in bulk, then measures creating more of them one at a time.
+func (c *scaleResult) measureCreate(ctx context.Context, b *Broker) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	admin.SetTimeoutMillis(crowdTimeout)
-	for made := 0; made < manyTopics; made += 1000 {
+	admin.SetTimeoutMillis(scaleTimeout)
+	for created := 0; created < manyTopics; created += 1000 {
 		var names []string
 		for i := range 1000 {
-			names = append(names, fmt.Sprintf("one-of-many-%d", made+i))
+			names = append(names, fmt.Sprintf("one-of-many-%d", created+i))
 		}
 		if _, err := admin.CreateTopics(ctx, 1, 1, nil, names...); err != nil {
 			return err

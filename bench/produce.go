@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Produce sends batches over Conns connections, round robin over the partitions of the broker
-// at their other end, each with Depth requests in flight, and reports what was answered in the
-// counted time. Latency is from before a request's write to its answer.
+// Produce sends batches over Conns connections with Depth requests in flight each. A connection writes round-robin to
+// the partitions that its broker leads. The result counts the requests acknowledged during the measurement. Latency
+// runs from just before a request is written until its response is read.
 func Produce(ctx context.Context, l Load) (*Result, error) {
 	l = l.withDefaults()
 	if err := prepare(ctx, &l); err != nil {
@@ -29,14 +29,14 @@ func Produce(ctx context.Context, l Load) (*Result, error) {
 	for i := range senders {
 		senders[i] = newSender(&l, i, leaders[i%len(leaders)].partitions)
 	}
-	w := newWindow(&l) // not before what they send is made
+	w := newWindow(&l) // after the requests are encoded, which must not count
 	g, ctx := errgroup.WithContext(ctx)
 	for i := range senders {
 		senders[i].window = w
 		g.Go(func() error { return senders[i].run(ctx, leaders[i%len(leaders)].addr) })
 	}
 	r := new(Result)
-	g.Go(func() error { return w.watch(ctx, l, r) })
+	g.Go(func() error { return w.measure(ctx, l, r) })
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
@@ -50,28 +50,28 @@ func Produce(ctx context.Context, l Load) (*Result, error) {
 	return r, nil
 }
 
-// sender is one connection that produces. It does not write and read at once:
-// with a window of small answers neither side waits for long.
+// sender is one producing connection. It alternates between writing and reading in a single goroutine. Responses are
+// small and few are outstanding, so neither end blocks for long.
 type sender struct {
-	window *window
-	ring   []byte // frames, twice, so that any run of them is one slice
-	starts []int  // of the frames in ring
-	frames int    // in the ring once
-	depth  int
-	burst  int
-	code   int // where an answer has its error code
-	acked  int // the length of an answer
-	batch  int // bytes of a batch
+	window       *window
+	ring         []byte // the frames, stored twice so that any consecutive run is one slice
+	starts       []int  // position of each frame in ring
+	frames       int    // number of distinct frames
+	depth        int
+	burst        int
+	errorOffset  int // position of the error code in a response
+	responseSize int // length of a response
+	batch        int // batch size in bytes
 
 	requests int64
 	latency  Histogram
 }
 
-// ringBytes is how much different data a connection sends before it repeats itself.
+// ringBytes is how much distinct data a connection sends before it repeats.
 const ringBytes = 2 << 20
 
 func newSender(l *Load, i int, partitions []int32) *sender {
-	s := &sender{depth: l.Depth, burst: l.Burst, code: produceError(l.Topic), acked: produceError(l.Topic) + 2 + 8 + 8 + 8 + 4}
+	s := &sender{depth: l.Depth, burst: l.Burst, errorOffset: produceErrorOffset(l.Topic), responseSize: produceErrorOffset(l.Topic) + 2 + 8 + 8 + 8 + 4}
 	batch := NewBatch(l.Value, l.BatchBytes, uint64(i))
 	s.batch = len(batch.Bytes)
 	s.frames = len(partitions)
@@ -97,54 +97,54 @@ func (s *sender) run(ctx context.Context, addr string) error {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	in := bufio.NewReaderSize(conn, 64<<10)
 	sent := make([]time.Time, s.depth) // by request, modulo depth
-	next, flying, oldest := 0, 0, 0
+	next, inFlight, oldest := 0, 0, 0
 	for {
 		now := time.Now()
-		if s.window.over(now) {
+		if s.window.endedBy(now) {
 			return nil
 		}
-		for flying+s.burst <= s.depth {
-			n := (s.depth - flying) / s.burst * s.burst
+		for inFlight+s.burst <= s.depth {
+			n := (s.depth - inFlight) / s.burst * s.burst
 			if _, err := conn.Write(s.ring[s.starts[next]:s.starts[next+n]]); err != nil {
 				return err
 			}
 			for range n {
-				sent[(oldest+flying)%s.depth] = now
-				flying++
+				sent[(oldest+inFlight)%s.depth] = now
+				inFlight++
 			}
 			next = (next + n) % s.frames
 		}
 		for {
-			answer, err := in.Peek(s.acked)
+			response, err := in.Peek(s.responseSize)
 			if err != nil {
 				return noEOF(err)
 			}
-			if err := s.check(answer); err != nil {
+			if err := s.check(response); err != nil {
 				return err
 			}
-			_, _ = in.Discard(s.acked)
+			_, _ = in.Discard(s.responseSize)
 			now := time.Now()
-			if s.window.counts(now) {
+			if s.window.contains(now) {
 				s.requests++
 				s.latency.Add(now.Sub(sent[oldest]))
-				s.window.take(s.batch, now)
+				s.window.addBytes(s.batch, now)
 			}
 			oldest = (oldest + 1) % s.depth
-			flying--
-			if in.Buffered() < s.acked {
+			inFlight--
+			if in.Buffered() < s.responseSize {
 				break
 			}
 		}
 	}
 }
 
-// check looks at the length and the error code of an answer.
-func (s *sender) check(answer []byte) error {
-	if n := int(binary.BigEndian.Uint32(answer)) + 4; n != s.acked {
-		return fmt.Errorf("an answer of %d bytes where %d were expected", n, s.acked)
+// check validates the length and the error code of a response.
+func (s *sender) check(response []byte) error {
+	if n := int(binary.BigEndian.Uint32(response)) + 4; n != s.responseSize {
+		return fmt.Errorf("produce response has %d bytes, expected %d", n, s.responseSize)
 	}
-	if code := int16(binary.BigEndian.Uint16(answer[s.code:])); code != 0 {
-		return fmt.Errorf("%w: produce: error code %d", errRefused, code)
+	if code := int16(binary.BigEndian.Uint16(response[s.errorOffset:])); code != 0 {
+		return fmt.Errorf("%w: produce: error code %d", errRejected, code)
 	}
 	return nil
 }

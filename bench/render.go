@@ -74,9 +74,9 @@ func writeLoads(b *strings.Builder, rows []*Row) {
 				}
 				return r.Latency.Quantile(q).Round(time.Microsecond).String()
 			}
-			fmt.Fprintf(b, " %.3f | %s | %s | %s | %s | %d |", r.CPUPerMillion(), quotient(r.CPUPerGB()), q(.5), q(.99), q(.999), r.RSS>>20)
+			fmt.Fprintf(b, " %.3f | %s | %s | %s | %s | %d |", r.CPUPerMillion(), formatCost(r.CPUPerGB()), q(.5), q(.99), q(.999), r.RSS>>20)
 		}
-		fmt.Fprintf(b, " %.1f %% |\n", 100*r.stolenShare())
+		fmt.Fprintf(b, " %.1f %% |\n", 100*r.stealFraction())
 	}
 	for _, r := range rows {
 		line(r.Name, "Weir", r.Mode, r.Ours)
@@ -89,7 +89,7 @@ func writeLoads(b *strings.Builder, rows []*Row) {
 func writeTargets(b *strings.Builder, rows []*Row) {
 	b.WriteString("\n| target | figure | Weir | ceiling | Apache Kafka | is | wanted | reached |\n|---|---|---|---|---|---|---|---|\n")
 	for _, r := range rows {
-		for _, c := range r.checks {
+		for _, c := range r.metrics {
 			v := r.judge(c)
 			fmt.Fprintf(b, "| %s | %s | %s | %s | %s | %s | %s | %s |\n", r.Name, v.what, v.ours, v.null, v.kafka, joined(v.got), joined(v.wanted), v.reached())
 		}
@@ -115,7 +115,7 @@ func writeMissed(b *strings.Builder, rows []*Row, reasons string) {
 		}
 		none = false
 		fmt.Fprintf(b, "### %s\n\n", r.Name)
-		for _, c := range r.checks {
+		for _, c := range r.metrics {
 			if v := r.judge(c); v.missed {
 				fmt.Fprintf(b, "- %s: %s, %s; wanted %s\n", v.what, v.ours, joined(v.got), joined(v.wanted))
 			}
@@ -149,7 +149,7 @@ func WriteSVG(w io.Writer, rows []*Row) error {
 	var b strings.Builder
 	y := 20
 	for _, r := range rows {
-		if r.Ours == nil || r.Ours.Records == 0 || r.checks[0].what != throughput(0, 0).what {
+		if r.Ours == nil || r.Ours.Records == 0 || r.metrics[0].what != throughput(0, 0).what {
 			continue
 		}
 		fmt.Fprintf(&b, `<text x="0" y="%d" font-weight="bold">%s (%s)</text>`+"\n", y, r.Name, r.Mode)

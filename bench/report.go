@@ -16,52 +16,53 @@ import (
 	"github.com/weirstream/weir/bench/process"
 )
 
-// Report is what a whole comparison needs.
+// Report configures a comparison of Weir, a baseline and Apache Kafka.
 type Report struct {
-	Program   string   // ours: it knows the commands server and bench null
-	KafkaLibs string   // a directory of Apache Kafka's jars; "" leaves Kafka out
-	Dir       string   // for data; what a run made there is removed after it
-	Only      []string // rows whose name contains one of these; none is all
+	Program   string   // path of the weir binary
+	KafkaLibs string   // directory of Apache Kafka's jars; "" skips Kafka
+	Dir       string   // data directory; a run removes the files that it creates
+	Only      []string // run only rows whose name contains one of these; empty means all
 	Warm      time.Duration
-	Duration  time.Duration // counted of a round
-	Rounds    int           // of each row, ours, the ceiling and Kafka taking turns
-	Log       io.Writer     // progress
+	Duration  time.Duration // measured time per round
+	Rounds    int           // rounds per row; each round measures Weir, the baseline and Kafka in turn
+	Log       io.Writer     // receives progress output
 }
 
-// A Row is one line of the comparison. Each of its sides measures one contender; a nil side, or one
-// that returns ErrNoKafka, errNotMeasured or carry.ErrNoPostgres, leaves that contender out, and ours the row.
+// A Row is one workload of the report. It has one benchmark each for Weir, the baseline and Kafka. A benchmark is skipped
+// if it is nil or returns ErrNoKafka, errNotMeasured or carry.ErrNoPostgres. If Weir's is skipped, so is the row.
 type Row struct {
-	Section string
-	Name    string
-	Mode    string // durability of ours; the others never sync
-	ceiling string // what the side null is, where it is not the null broker
-	once    bool   // one round is enough
-	long    bool   // it takes an hour
-	ours    side
-	null    side
-	kafka   side
-	checks  []check
-	note    string // how it is measured, where the name does not tell
+	Section     string
+	Name        string
+	Mode        string // Weir's durability; Kafka and the null broker never fsync
+	ceiling     string // what the side null is, where it is not the null broker
+	once        bool   // runs a single round
+	long        bool   // takes an hour, so it runs only if selected by name
+	runWeir     benchmark
+	runBaseline benchmark
+	runKafka    benchmark
+	metrics     []metric
+	note        string // how it is measured, where the name does not tell
 
+	// Ours, Null and Kafka are the results of Weir, the baseline and Apache Kafka.
 	Ours, Null, Kafka *Result
 }
 
-// side measures one contender of a row.
-type side func(ctx context.Context, s *stage) (*Result, error)
+// benchmark measures one system for a row.
+type benchmark func(ctx context.Context, s *runner) (*Result, error)
 
-// Run measures every row, round by round: ours, the ceiling and Apache Kafka one after the other.
-// A broker is started once and is warm when it counts.
+// Run measures the selected rows. Each round runs Weir, the baseline and Apache Kafka in turn. A broker is started once
+// and warmed up before it is measured.
 func (r *Report) Run(ctx context.Context) ([]*Row, error) {
 	dir, err := os.MkdirTemp(r.Dir, "bench-")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	s := &stage{report: r, dir: dir, brokers: map[string]*Broker{}, footprints: map[string]*footprint{}}
+	s := &runner{report: r, dir: dir, brokers: map[string]*Broker{}, footprints: map[string]*footprint{}}
 	defer s.stop()
 	var done []*Row
 	for _, row := range rows() {
-		if !r.wants(row) {
+		if !r.selects(row) {
 			continue
 		}
 		rounds := max(r.Rounds, 1)
@@ -80,125 +81,125 @@ func (r *Report) Run(ctx context.Context) ([]*Row, error) {
 	return done, nil
 }
 
-var errNotMeasured = errors.New("the row it is held to was not measured")
+var errNotMeasured = errors.New("the baseline row was not measured")
 
-// wants tells whether a row is measured: a long one only if somebody names it.
-func (r *Report) wants(row *Row) bool {
+// selects reports whether a row is measured. A long row must be selected by name.
+func (r *Report) selects(row *Row) bool {
 	return len(r.Only) == 0 && !row.long || slices.ContainsFunc(r.Only, func(part string) bool { return strings.Contains(row.Name, part) })
 }
 
-// stage holds the brokers of a run.
-type stage struct {
+// runner holds the brokers and other state that the rows of a report share.
+type runner struct {
 	report     *Report
 	dir        string
 	brokers    map[string]*Broker
 	footprints map[string]*footprint
-	crowd      *crowd
-	topics     int    // made so far
-	filled     string // the topic that is the input of streams topologies now
-	again      int    // how often something was measured once more
+	scale      *scaleResult
+	topics     int    // number created so far, for unique names
+	filled     string // the topic that currently holds the streams input
+	retries    int    // measurements repeated so far because of steal time
 }
 
-// round lets every side of a row run once.
-func (s *stage) round(ctx context.Context, row *Row) error {
-	for _, one := range []struct {
+// round runs each benchmark of a row once.
+func (s *runner) round(ctx context.Context, row *Row) error {
+	for _, system := range []struct {
 		name string
-		side side
+		run  benchmark
 		into **Result
-	}{{"weir", row.ours, &row.Ours}, {"ceiling", row.null, &row.Null}, {"kafka", row.kafka, &row.Kafka}} {
-		if one.side == nil {
+	}{{"weir", row.runWeir, &row.Ours}, {"baseline", row.runBaseline, &row.Null}, {"kafka", row.runKafka, &row.Kafka}} {
+		if system.run == nil {
 			continue
 		}
-		if err := s.enough(); err != nil {
+		if err := s.checkFreeSpace(); err != nil {
 			return err
 		}
-		result, err := s.calmest(ctx, one.side, row.attempts())
-		if isLeftOut(err) {
-			_, _ = fmt.Fprintf(s.report.Log, "%-52s %-7s left out: %v\n", row.Name, one.name, err)
+		result, err := s.measureWithRetries(ctx, system.run, row.attempts())
+		if isSkipped(err) {
+			_, _ = fmt.Fprintf(s.report.Log, "%-52s %-8s skipped: %v\n", row.Name, system.name, err)
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", one.name, err)
+			return fmt.Errorf("%s: %w", system.name, err)
 		}
-		_, _ = fmt.Fprintf(s.report.Log, "%-52s %-7s %s\n", row.Name, one.name, result)
-		if *one.into == nil {
-			*one.into = new(Result)
+		_, _ = fmt.Fprintf(s.report.Log, "%-52s %-8s %s\n", row.Name, system.name, result)
+		if *system.into == nil {
+			*system.into = new(Result)
 		}
-		(*one.into).add(result)
+		(*system.into).add(result)
 	}
 	return nil
 }
 
 const (
-	tolerated = .02 // of its processors that the host of a virtual machine may keep from a side
-	attempts  = 3   // of a side that it kept more from, at most
-	moreOften = 15  // sides are measured again in a report, at most
+	maxSteal    = .02 // fraction of steal time above which a measurement is repeated
+	maxAttempts = 3   // per measurement
+	maxRetries  = 15  // per report
 )
 
 func (r *Row) attempts() int {
 	if r.once {
 		return 1
 	}
-	return attempts
+	return maxAttempts
 }
 
-// calmest measures a side, so many times at most, and returns the attempt of which the host took least:
-// what it shows has no part in the choice, and all sides are treated alike.
-func (s *stage) calmest(ctx context.Context, one side, attempts int) (*Result, error) {
+// measureWithRetries runs a benchmark up to limit times and returns the attempt with the least steal time. The measured
+// result does not affect the choice, and all systems are treated alike.
+func (s *runner) measureWithRetries(ctx context.Context, run benchmark, limit int) (*Result, error) {
 	var best *Result
 	for attempt := 1; ; attempt++ {
 		if err := disk.Quiet(ctx, s.dir); err != nil {
 			return nil, err
 		}
-		r, err := one(ctx, s)
+		r, err := run(ctx, s)
 		if err != nil {
 			return nil, err
 		}
-		if best == nil || r.stolenShare() < best.stolenShare() {
+		if best == nil || r.stealFraction() < best.stealFraction() {
 			best = r
 		}
-		if best.stolenShare() <= tolerated || attempt == attempts || s.again == moreOften {
+		if best.stealFraction() <= maxSteal || attempt == limit || s.retries == maxRetries {
 			return best, nil
 		}
-		s.again++
+		s.retries++
 	}
 }
 
-// isLeftOut tells a side that cannot be measured here from one that failed.
-func isLeftOut(err error) bool {
+// isSkipped reports whether err means that a benchmark cannot run on this machine, as opposed to having failed.
+func isSkipped(err error) bool {
 	return errors.Is(err, ErrNoKafka) || errors.Is(err, errNotMeasured) || errors.Is(err, carry.ErrNoPostgres)
 }
 
-// diskLeft is how much a row may write, and what is to be left of the disk after it.
-const diskLeft = 25 << 30
+// minFreeSpace covers the data that one row may write, plus a reserve.
+const minFreeSpace = 25 << 30
 
-var errDiskFull = errors.New("too little space left for data")
+var errDiskFull = errors.New("not enough free disk space")
 
-func (s *stage) enough() error {
+func (s *runner) checkFreeSpace() error {
 	free, err := disk.Free(s.dir)
-	if err == nil && free < diskLeft {
-		err = fmt.Errorf("%w: %d of %d MB in %s", errDiskFull, free>>20, diskLeft>>20, s.dir)
+	if err == nil && free < minFreeSpace {
+		err = fmt.Errorf("%w: %d of %d MB in %s", errDiskFull, free>>20, minFreeSpace>>20, s.dir)
 	}
 	return err
 }
 
-func (s *stage) stop() {
+func (s *runner) stop() {
 	for _, b := range s.brokers {
 		b.Stop()
 	}
 }
 
-// The brokers of a run, by name.
+// Names of the broker configurations.
 const (
-	pagecache = "pagecache"
-	alike     = "pagecache everywhere" // internal topics too, as with Kafka
-	fsync     = "fsync"
-	null      = "null"
-	kafka     = "kafka"
+	pagecache    = "pagecache"
+	allPagecache = "pagecache everywhere" // including internal topics, like Kafka
+	fsync        = "fsync"
+	null         = "null"
+	kafka        = "kafka"
 )
 
-// broker returns a broker, started and warm.
-func (s *stage) broker(ctx context.Context, name string) (*Broker, error) {
+// broker returns the named broker, starting it and warming it up on first use.
+func (s *runner) broker(ctx context.Context, name string) (*Broker, error) {
 	if b := s.brokers[name]; b != nil {
 		return b, nil
 	}
@@ -211,10 +212,10 @@ func (s *stage) broker(ctx context.Context, name string) (*Broker, error) {
 		return nil, err
 	}
 	s.brokers[name] = b
-	return b, s.heat(ctx, b, Load{})
+	return b, s.warmUp(ctx, b, Load{})
 }
 
-func (s *stage) start(ctx context.Context, name, dir string) (*Broker, error) {
+func (s *runner) start(ctx context.Context, name, dir string) (*Broker, error) {
 	switch name {
 	case null:
 		return StartNull(ctx, s.report.Program, dir)
@@ -222,29 +223,29 @@ func (s *stage) start(ctx context.Context, name, dir string) (*Broker, error) {
 		return StartKafka(ctx, s.report.KafkaLibs, dir)
 	}
 	durability, internal := name, fsync
-	if name == alike {
+	if name == allPagecache {
 		durability, internal = pagecache, pagecache
 	}
 	return StartOurs(ctx, s.report.Program, dir, "weir.durability="+durability, "weir.internal.durability="+internal,
 		"log.segment.delete.delay.ms=1000", "log.cleaner.backoff.ms=1000")
 }
 
-// heat puts three times the usual warm-up on a broker that was just started, with as many replicas as a load has: a JVM has
-// a lot to compile.
-func (s *stage) heat(ctx context.Context, b *Broker, like Load) error {
-	l := Load{BatchBytes: 16 << 10, Duration: 3 * s.report.Warm, Bytes: 2 * volume, Replicas: like.Replicas, Acks: like.Acks}
+// warmUp runs three times the usual warm-up on a newly started broker, because a JVM has a lot of code to compile. It
+// uses the replication factor and acks of like.
+func (s *runner) warmUp(ctx context.Context, b *Broker, like Load) error {
+	l := Load{BatchBytes: 16 << 10, Duration: 3 * s.report.Warm, Bytes: 2 * maxRoundBytes, Replicas: like.Replicas, Acks: like.Acks}
 	_, err := s.run(ctx, b, Produce, l)
 	return err
 }
 
-// volume is how many bytes of batches a round counts at most. It is well below what Linux keeps dirty
-// before it makes writers wait for the disk, so that the page cache is measured; the same memory is
-// touched before, because a virtual machine's host takes freed memory back.
-const volume = 1 << 30
+// maxRoundBytes limits the batch bytes measured in one round. It is well below the amount of dirty pages at which Linux
+// throttles writers, so a round measures the page cache and not the disk. The memory is touched beforehand, because a
+// hypervisor reclaims freed memory.
+const maxRoundBytes = 1 << 30
 
-// load is the side of a row that puts a load on one of the brokers.
-func load(name string, run func(context.Context, Load) (*Result, error), l Load) side {
-	return func(ctx context.Context, s *stage) (*Result, error) {
+// onBroker returns a benchmark that runs a workload against the named broker.
+func onBroker(name string, run func(context.Context, Load) (*Result, error), l Load) benchmark {
+	return func(ctx context.Context, s *runner) (*Result, error) {
 		b, err := s.broker(ctx, name)
 		if err != nil {
 			return nil, err
@@ -253,8 +254,8 @@ func load(name string, run func(context.Context, Load) (*Result, error), l Load)
 	}
 }
 
-// measure counts what a load does, after a warm-up.
-func (s *stage) measure(ctx context.Context, b *Broker, run func(context.Context, Load) (*Result, error), l Load) (*Result, error) {
+// measure runs a workload twice, first as a warm-up.
+func (s *runner) measure(ctx context.Context, b *Broker, run func(context.Context, Load) (*Result, error), l Load) (*Result, error) {
 	l.Duration = s.report.Warm
 	if _, err := s.run(ctx, b, run, l); err != nil {
 		return nil, fmt.Errorf("warm-up: %w", err)
@@ -264,20 +265,20 @@ func (s *stage) measure(ctx context.Context, b *Broker, run func(context.Context
 	}
 	l.Warm, l.Duration = 100*time.Millisecond, s.report.Duration
 	if l.Rate == 0 {
-		process.Touch(volume * 3 / 2)
+		process.Touch(maxRoundBytes * 3 / 2)
 	} else {
-		l.Duration *= 4 // so that one stall is not all of the slowest thousandth
+		l.Duration *= 4 // so that a single stall does not determine the p99.9
 	}
 	return s.run(ctx, b, run, l)
 }
 
-// run puts one load on a broker, with a topic of its own that is deleted after it: a topic of the
-// same name made again while the broker is still at work on the former one has failed with Kafka.
-func (s *stage) run(ctx context.Context, b *Broker, run func(context.Context, Load) (*Result, error), l Load) (*Result, error) {
+// run runs one workload on a new topic and deletes the topic afterwards. Topic names are not reused, because recreating
+// a topic can fail while Kafka is still deleting the old one.
+func (s *runner) run(ctx context.Context, b *Broker, run func(context.Context, Load) (*Result, error), l Load) (*Result, error) {
 	s.topics++
-	l.Addr, l.PID, l.beside, l.Raw, l.Topic = b.Addr, b.PID(), b.beside, b.Null, fmt.Sprintf("bench-%d", s.topics)
+	l.Addr, l.PID, l.peers, l.Raw, l.Topic = b.Addr, b.PID(), b.peers, b.Null, fmt.Sprintf("bench-%d", s.topics)
 	if l.Bytes == 0 {
-		l.Bytes = volume
+		l.Bytes = maxRoundBytes
 	}
 	r, err := run(ctx, l)
 	if err != nil {

@@ -19,24 +19,24 @@ import (
 )
 
 const (
-	restoreRecords = 4_000_000
-	restoreKeys    = 1_000_000
-	restoreParts   = 4
+	restoreRecords    = 4_000_000
+	restoreKeys       = 1_000_000
+	restorePartitions = 4
 )
 
-// restoreApp is the application that Restore runs, and lastOf the store whose changelog it reads.
+// restoreApp is the application that Restore runs, and restoreStore is the store that it restores.
 const (
-	restoreApp = "bench-restore"
-	lastOf     = "last"
+	restoreApp   = "bench-restore"
+	restoreStore = "last"
 )
 
-// Restore fills a changelog with records of 100 B and lets an application without state read it back.
-// The time is that from the begin of the first restore of its tasks to the end of the last.
+// Restore fills a changelog with 100 B records and has an application without local state restore from it. The time
+// runs from the start of the first task's restore to the end of the last.
 func Restore(ctx context.Context, program, addr, dir string) (*Result, error) {
 	run := StreamsRun{Ours: true, Program: program, App: StreamsApp{Topology: "last", Guarantee: exactlyOnce, Addr: addr, ID: restoreApp, Dir: dir, Input: Input{Topic: restoreApp + "-in"}}}
-	changelog := restoreApp + "-" + lastOf + "-changelog"
+	changelog := restoreApp + "-" + restoreStore + "-changelog"
 	for _, topic := range []string{changelog, run.App.Input.Topic} {
-		if err := createTopic(ctx, addr, topic, restoreParts, nil); err != nil {
+		if err := createTopic(ctx, addr, topic, restorePartitions, nil); err != nil {
 			return nil, err
 		}
 	}
@@ -62,18 +62,18 @@ func Restore(ctx context.Context, program, addr, dir string) (*Result, error) {
 	return r, run.clean(ctx, kadm.NewClient(client))
 }
 
-// measureRestore runs the application until it says what it has restored.
+// measureRestore runs the application until it prints restoredLine.
 func (r *StreamsRun) measureRestore(ctx context.Context) (*Result, error) {
 	cmd, err := r.command(ctx)
 	if err != nil {
 		return nil, err
 	}
-	said, err := cmd.StdoutPipe()
+	stdout, err := cmd.StdoutPipe()
 	if err != nil {
 		return nil, err
 	}
-	var complaint bytes.Buffer
-	cmd.Stderr = &complaint
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	stolenBefore := process.Stolen()
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -82,10 +82,10 @@ func (r *StreamsRun) measureRestore(ctx context.Context) (*Result, error) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	}()
-	line, err := bufio.NewReader(said).ReadString('\n')
+	line, err := bufio.NewReader(stdout).ReadString('\n')
 	result := &Result{Requests: 1, Stolen: process.Stolen() - stolenBefore}
 	if err != nil {
-		return nil, fmt.Errorf("the application ended: %w: %s", err, complaint.Bytes())
+		return nil, fmt.Errorf("the application exited: %w: %s", err, stderr.Bytes())
 	}
 	if _, err := fmt.Sscanf(line, restoredLine, &result.Records, (*int64)(&result.Elapsed)); err != nil {
 		return nil, err
@@ -98,35 +98,35 @@ func (r *StreamsRun) measureRestore(ctx context.Context) (*Result, error) {
 	return result, err
 }
 
-// restoredLine is how an application tells its records and nanoseconds.
+// restoredLine is the format in which the application reports the restored records and the elapsed nanoseconds.
 const restoredLine = "restored %d records in %d\n"
 
-// tellRestored returns what watches the restores of an application and tells when all are done.
-func tellRestored(w io.Writer) func(streams.RestoreEvent) {
-	var began time.Time
+// reportRestore returns a restore listener that writes restoredLine to w once all partitions are restored.
+func reportRestore(w io.Writer) func(streams.RestoreEvent) {
+	var startedAt time.Time
 	records, done := int64(0), 0
 	return func(e streams.RestoreEvent) {
 		switch e.Step {
 		case streams.RestoreStart:
-			if began.IsZero() {
-				began = time.Now()
+			if startedAt.IsZero() {
+				startedAt = time.Now()
 			}
 		case streams.RestoreEnd:
 			records += e.Records
-			if done++; done == restoreParts {
-				_, _ = fmt.Fprintf(w, restoredLine, records, time.Since(began).Nanoseconds())
+			if done++; done == restorePartitions {
+				_, _ = fmt.Fprintf(w, restoredLine, records, time.Since(startedAt).Nanoseconds())
 			}
 		case streams.RestoreBatch, streams.RestoreSuspended:
 		}
 	}
 }
 
-// restoreRow is how fast an application reads its state back.
+// restoreRow measures how fast an application restores its state.
 func restoreRow() *Row {
 	return &Row{
-		Section: apps, Name: "streams: restore of 100 B records", Mode: alike, once: true, checks: []check{speed(500_000)},
-		ours: func(ctx context.Context, s *stage) (*Result, error) {
-			b, err := s.broker(ctx, alike)
+		Section: sectionStreams, Name: "streams: restore of 100 B records", Mode: allPagecache, once: true, metrics: []metric{minThroughput(500_000)},
+		runWeir: func(ctx context.Context, s *runner) (*Result, error) {
+			b, err := s.broker(ctx, allPagecache)
 			if err != nil {
 				return nil, err
 			}

@@ -11,22 +11,22 @@ import (
 	"github.com/weirstream/weir/bench/idle"
 )
 
-// The sections of a report.
+// Section headings of the report.
 const (
-	loads   = "Throughput and latency"
-	copied  = "Three brokers"
-	durable = "With fsync"
-	commits = "Transactions and compaction"
-	apps    = "Streams"
-	carried = "Connect"
-	reading = "Consumers"
-	small   = "Footprint"
+	sectionProduce      = "Produce"
+	sectionCluster      = "Three brokers"
+	sectionFsync        = "Produce with fsync"
+	sectionTransactions = "Transactions and compaction"
+	sectionStreams      = "Streams"
+	sectionConnect      = "Connect"
+	sectionConsumer     = "Consumers"
+	sectionFootprint    = "Footprint"
 )
 
-// rows are all lines of a report, in its order.
+// rows returns all rows of the report, in order.
 func rows() []*Row {
 	produced := produceRows()
-	return slices.Concat(produced, replicaRows(), fsyncRows(produced), fetchRows(), latencyRows(), commitRows(), streamsRows(), connectRows(), consumerRows(), footprintRows(), crowdRows())
+	return slices.Concat(produced, replicaRows(), fsyncRows(produced), fetchRows(), latencyRows(), transactionRows(), streamsRows(), connectRows(), consumerRows(), footprintRows(), scaleRows())
 }
 
 const (
@@ -35,14 +35,14 @@ const (
 	mb   = 1_000_000
 )
 
-// three are the sides of a row whose load all brokers take, ours with pagecache.
-func three(run func(context.Context, Load) (*Result, error), l Load) (ours, ceiling, theirs side) {
-	return load(pagecache, run, l), load(null, run, l), load(kafka, run, l)
+// onAllBrokers returns the benchmarks that run a workload on Weir with pagecache durability, the null broker and Kafka.
+func onAllBrokers(run func(context.Context, Load) (*Result, error), l Load) (weir, baseline, apache benchmark) {
+	return onBroker(pagecache, run, l), onBroker(null, run, l), onBroker(kafka, run, l)
 }
 
-func loadRow(name string, run func(context.Context, Load) (*Result, error), l Load, checks ...check) *Row {
-	r := &Row{Section: loads, Name: name, Mode: pagecache, checks: checks}
-	r.ours, r.null, r.kafka = three(run, l)
+func loadRow(name string, run func(context.Context, Load) (*Result, error), l Load, metrics ...metric) *Row {
+	r := &Row{Section: sectionProduce, Name: name, Mode: pagecache, metrics: metrics}
+	r.runWeir, r.runBaseline, r.runKafka = onAllBrokers(run, l)
 	return r
 }
 
@@ -56,12 +56,12 @@ func produceRows() []*Row {
 			throughput(.65, 2), cpuPerRecord(.4)),
 		loadRow("produce 1 KB, 1 MB batches", Produce, Load{Value: 1000, BatchBytes: mb, Depth: 2},
 			throughput(.7, 1.3), cpuPerByte(.6)),
-		loadRow("produce one record a request, 32 connections", Produce, Load{Conns: 32, Depth: 16, Burst: 16},
+		loadRow("produce one record per request, 32 connections", Produce, Load{Conns: 32, Depth: 16, Burst: 16},
 			throughput(0, 4), cpuPerRecord(.25)),
 	}
 }
 
-// replicaRows are loads that three brokers take with three replicas, two of which are to have every record.
+// replicaRows produces to three brokers with replication factor 3 and min.insync.replicas=2.
 func replicaRows() []*Row {
 	var all []*Row
 	for _, one := range []struct {
@@ -70,27 +70,26 @@ func replicaRows() []*Row {
 	}{
 		{"64 KB batches, 6 connections", Load{BatchBytes: kb64, Conns: 6}},
 		{"16 KB batches, 6 connections", Load{BatchBytes: kb16, Conns: 6}},
-		{"one record a request, 12 connections", Load{Conns: 12}},
+		{"one record per request, 12 connections", Load{Conns: 12}},
 	} {
 		one.load.Partitions = 12
 		name := "three replicas, acks=all, " + one.name
 		all = append(all,
-			&Row{Section: copied, Name: name, Mode: pagecache, once: true, ours: replicated(pagecache, one.load), kafka: replicated(kafka, one.load), checks: []check{throughput(0, 2)}},
-			&Row{Section: copied, Name: name + ", synced", Mode: fsync, once: true, ours: replicated(fsync, one.load), checks: []check{throughput(0, 0)}})
+			&Row{Section: sectionCluster, Name: name, Mode: pagecache, once: true, runWeir: onCluster(pagecache, one.load), runKafka: onCluster(kafka, one.load), metrics: []metric{throughput(0, 2)}},
+			&Row{Section: sectionCluster, Name: name + ", fsync", Mode: fsync, once: true, runWeir: onCluster(fsync, one.load), metrics: []metric{throughput(0, 0)}})
 	}
 	return all
 }
 
-// fsyncRows are the first rows with 64 producers that wait for the disk, each with as many requests under
-// way. Their ceiling is the smaller of what the row gave with the page cache and of what the disk takes.
-// The last is without a target: producers that wait for every answer, so many that what half of them sent
-// is a MiB.
-func fsyncRows(pagecached []*Row) []*Row {
-	row := func(name string, before *Row, l Load, checks ...check) *Row {
+// fsyncRows repeats the first produce rows with fsync durability and 64 producers, each with the same number of requests
+// in flight as there. The baseline is the lower of the page cache result and the disk's throughput. The last row has no
+// target. It uses synchronous producers, enough of them that half of them have 1 MiB in flight.
+func fsyncRows(pagecacheRow []*Row) []*Row {
+	row := func(name string, before *Row, l Load, metrics ...metric) *Row {
 		l.Acks = -1
 		return &Row{
-			Section: durable, Name: name, Mode: fsync, ceiling: "the smaller of page cache and synced disk",
-			ours: load(fsync, Produce, l), null: syncedDisk(before, l), kafka: load(kafka, Produce, l), checks: checks,
+			Section: sectionFsync, Name: name, Mode: fsync, ceiling: "the smaller of page cache and synced disk",
+			runWeir: onBroker(fsync, Produce, l), runBaseline: diskBaseline(before, l), runKafka: onBroker(kafka, Produce, l), metrics: metrics,
 		}
 	}
 	var all []*Row
@@ -100,21 +99,21 @@ func fsyncRows(pagecached []*Row) []*Row {
 		{BatchBytes: kb16, Conns: 64},
 		{BatchBytes: mb, Conns: 64, Value: 1000, Depth: 2},
 	} {
-		before := pagecached[i]
-		name := fmt.Sprintf("%s, %d producers, acks=all", before.Name, l.Conns)
+		before := pagecacheRow[i]
+		name := fmt.Sprintf("%s, %d producers, acks=all, fsync", before.Name, l.Conns)
 		all = append(all, row(name, before, l, throughput(.8, 1.2).where(fastDisk)))
 	}
-	patient := Load{BatchBytes: kb16, Conns: 128, Depth: 1}
-	return append(all, row(pagecached[2].Name+", 128 producers that wait for each answer", pagecached[2], patient, throughput(0, 0)))
+	synchronous := Load{BatchBytes: kb16, Conns: 128, Depth: 1}
+	return append(all, row(pagecacheRow[2].Name+", 128 synchronous producers, fsync", pagecacheRow[2], synchronous, throughput(0, 0)))
 }
 
-// commitRows are transactions of one record, and the cleaner.
-func commitRows() []*Row {
-	row := func(name, mode string, l Load, checks ...check) *Row {
-		return &Row{Section: commits, Name: name, Mode: mode, ours: load(mode, Transactions, l), kafka: load(kafka, Transactions, l), checks: checks}
+// transactionRows measures single-record transactions and log compaction.
+func transactionRows() []*Row {
+	row := func(name, mode string, l Load, metrics ...metric) *Row {
+		return &Row{Section: sectionTransactions, Name: name, Mode: mode, runWeir: onBroker(mode, Transactions, l), runKafka: onBroker(kafka, Transactions, l), metrics: metrics}
 	}
-	compact := func(broker string) side {
-		return func(ctx context.Context, s *stage) (*Result, error) {
+	compact := func(broker string) benchmark {
+		return func(ctx context.Context, s *runner) (*Result, error) {
 			b, err := s.broker(ctx, broker)
 			if err != nil {
 				return nil, err
@@ -126,82 +125,82 @@ func commitRows() []*Row {
 		}
 	}
 	return []*Row{
-		row("transactions of one record, 1 producer", alike, Load{Conns: 1}, throughput(0, 20)),
-		row("transactions of one record, 16 producers", alike, Load{Conns: 16}, throughput(0, 3)),
-		row("transactions of one record, 1 producer, synced", fsync, Load{Conns: 1}, throughput(0, 0)),
-		row("transactions of one record, 16 producers, synced", fsync, Load{Conns: 16}, throughput(0, 0)),
+		row("transactions of one record, 1 producer", allPagecache, Load{Conns: 1}, throughput(0, 20)),
+		row("transactions of one record, 16 producers", allPagecache, Load{Conns: 16}, throughput(0, 3)),
+		row("transactions of one record, 1 producer, fsync", fsync, Load{Conns: 1}, throughput(0, 0)),
+		row("transactions of one record, 16 producers, fsync", fsync, Load{Conns: 16}, throughput(0, 0)),
 		{
-			Section: commits, Name: "compaction, one record of 20 kept", Mode: alike, once: true,
-			ours: compact(alike), kafka: compact(kafka), checks: []check{perCPU("bytes", func(r *Result) int64 { return r.Bytes }, 2)},
+			Section: sectionTransactions, Name: "compaction, 1 record in 20 retained", Mode: allPagecache, once: true,
+			runWeir: compact(allPagecache), runKafka: compact(kafka), metrics: []metric{perCPU("bytes", func(r *Result) int64 { return r.Bytes }, 2)},
 		},
 	}
 }
 
-// fewKeys is what most topologies read.
+// fewKeys returns the input of most topologies.
 func fewKeys() Input {
 	return Input{Topic: "bench-in", Keys: 10_000, Records: 3_000_000, Warm: 1_000_000}
 }
 
-// streamsRows are the topologies beside Kafka Streams on our broker, with at least once and with
-// exactly once, whose ceiling is the former.
+// streamsRows compares Weir's streams with Kafka Streams, both on a Weir broker. The at-least-once row of a topology is
+// the baseline of its exactly-once row.
 func streamsRows() []*Row {
-	row := func(topology, what, guarantee string, checks ...check) *Row {
+	row := func(topology, what, guarantee string, metrics ...metric) *Row {
 		app := StreamsApp{Topology: topology, Guarantee: guarantee, ID: "bench-" + topology + "-" + guarantee, Input: fewKeys()}
 		return &Row{
-			Section: apps, Name: "streams: " + what + ", " + guarantee, Mode: alike, once: true,
-			ours: streamsSide(StreamsRun{App: app, Ours: true}), kafka: streamsSide(StreamsRun{App: app}), checks: checks,
+			Section: sectionStreams, Name: "streams: " + what + ", " + guarantee, Mode: allPagecache, once: true,
+			runWeir: streamsBenchmark(StreamsRun{App: app, Ours: true}), runKafka: streamsBenchmark(StreamsRun{App: app}), metrics: metrics,
 		}
 	}
-	all := []*Row{row("map", "stateless map", atLeastOnce, records(2))}
+	all := []*Row{row("map", "stateless map", atLeastOnce, recordsPerCPU(2))}
 	for topology, what := range map[string]string{"count": "keyed count", "window": "repartition, 1-minute window and count"} {
-		least := row(topology, what, atLeastOnce, records(2))
-		exactly := row(topology, what, exactlyOnce, throughput(.95, 0), records(2.5))
-		exactly.ceiling, exactly.null = atLeastOnce, around(least)
-		all = append(all, least, exactly)
+		atLeast := row(topology, what, atLeastOnce, recordsPerCPU(2))
+		exactly := row(topology, what, exactlyOnce, throughput(.95, 0), recordsPerCPU(2.5))
+		exactly.ceiling, exactly.runBaseline = atLeastOnce, beforeAndAfter(atLeast)
+		all = append(all, atLeast, exactly)
 	}
 	slices.SortFunc(all[1:], func(a, b *Row) int { return strings.Compare(a.Name, b.Name) })
 	return append(append(all, manyKeysRows()...), restoreRow())
 }
 
-// records is how many of them a second of CPU brings.
-func records(ofKafka float64) check {
+// recordsPerCPU is the number of records processed per CPU second.
+func recordsPerCPU(ofKafka float64) metric {
 	return perCPU("records", func(r *Result) int64 { return r.Records }, ofKafka)
 }
 
-// What a process with a large state may take, in MiB, and what of that GOMEMLIMIT does not count. Kafka
-// Streams has 1 GiB of heap and, outside of it, what RocksDB takes by default.
+// The memory budget in MiB of a process with large state, and the part of it that GOMEMLIMIT does not cover. Kafka
+// Streams gets a 1 GiB heap, plus RocksDB's default off-heap memory.
 const (
 	stateMemory   = 512
 	programMemory = 64
 )
 
-// manyKeysRows count more keys than fit into the memory of the process.
+// manyKeysRows counts more keys than fit in the memory of the process.
 func manyKeysRows() []*Row {
 	row := func(keys, more, warm int) *Row {
 		app := StreamsApp{Topology: "count", Guarantee: atLeastOnce, ID: fmt.Sprintf("bench-%dm", keys/mb)}
 		app.Input = Input{Topic: app.ID + "-in", Keys: keys, Records: keys + more, Warm: warm}
 		return &Row{
-			Section: apps, Name: fmt.Sprintf("streams: count over %d million keys, four partitions", keys/mb), Mode: alike, once: true,
-			ours: streamsSide(StreamsRun{App: app, Ours: true, Memory: stateMemory - programMemory}), kafka: streamsSide(StreamsRun{App: app}),
-			checks: []check{records(1.5), resident(stateMemory)},
+			Section: sectionStreams, Name: fmt.Sprintf("streams: count over %d million keys, four partitions", keys/mb), Mode: allPagecache, once: true,
+			runWeir: streamsBenchmark(StreamsRun{App: app, Ours: true, Memory: stateMemory - programMemory}), runKafka: streamsBenchmark(StreamsRun{App: app}),
+			metrics: []metric{recordsPerCPU(1.5), resident(stateMemory)},
 		}
 	}
 	five, fifty := row(5*mb, mb, mb), row(50*mb, 5*mb, 45*mb)
 	five.note = fmt.Sprintf("every key comes once, in no order, and a fifth of them once more. Counting begins after the first million "+
 		"records. `GOMEMLIMIT` tells Weir's process to keep to %d MiB; Kafka Streams has 1 GiB of heap, and RocksDB its defaults.", stateMemory-programMemory)
 	fifty.note = "as with 5 million. Counting begins after 45 million records. It is measured when it is named, and then alone."
-	fifty.long, fifty.kafka, fifty.checks = true, nil, fifty.checks[1:]
+	fifty.long, fifty.runKafka, fifty.metrics = true, nil, fifty.metrics[1:]
 	return []*Row{five, fifty}
 }
 
-// around is the side of a row that is held to an earlier one of ours: what that gave before and what it
-// gives once more.
-func around(before *Row) side {
-	return func(ctx context.Context, s *stage) (*Result, error) {
+// beforeAndAfter returns a baseline that reruns an earlier row on Weir and merges both runs. The row that is compared
+// with it thus runs between the two.
+func beforeAndAfter(before *Row) benchmark {
+	return func(ctx context.Context, s *runner) (*Result, error) {
 		if before.Ours == nil {
 			return nil, errNotMeasured
 		}
-		after, err := before.ours(ctx, s)
+		after, err := before.runWeir(ctx, s)
 		if err != nil {
 			return nil, err
 		}
@@ -210,9 +209,9 @@ func around(before *Row) side {
 	}
 }
 
-func streamsSide(run StreamsRun) side {
-	return func(ctx context.Context, s *stage) (*Result, error) {
-		b, err := s.broker(ctx, alike)
+func streamsBenchmark(run StreamsRun) benchmark {
+	return func(ctx context.Context, s *runner) (*Result, error) {
+		b, err := s.broker(ctx, allPagecache)
 		if err != nil {
 			return nil, err
 		}
@@ -222,18 +221,18 @@ func streamsSide(run StreamsRun) side {
 		}
 		s.topics++
 		run.App.Addr = b.Addr
-		run.App.ID += "-" + strconv.Itoa(s.topics) // nobody's offsets and state are met
+		run.App.ID += "-" + strconv.Itoa(s.topics) // unique, so that no offsets or state are left from an earlier run
 		run.App.Dir = filepath.Join(s.dir, run.App.ID)
 		run.Program, run.Libs = s.report.Program, s.report.KafkaLibs
 		return Streams(ctx, run)
 	}
 }
 
-// consumerRows hold package consumer to franz-go alone.
+// consumerRows compares package consumer with plain franz-go.
 func consumerRows() []*Row {
-	one := func(make func(addr, topic, group string) (idle.Member, error)) side {
-		return func(ctx context.Context, s *stage) (*Result, error) {
-			b, err := s.broker(ctx, alike)
+	one := func(newMember func(addr, topic, group string) (idle.Member, error)) benchmark {
+		return func(ctx context.Context, s *runner) (*Result, error) {
+			b, err := s.broker(ctx, allPagecache)
 			if err != nil {
 				return nil, err
 			}
@@ -242,24 +241,24 @@ func consumerRows() []*Row {
 				return nil, err
 			}
 			s.topics++
-			m, err := make(b.Addr, in.Topic, "bench-consumer-"+strconv.Itoa(s.topics))
+			m, err := newMember(b.Addr, in.Topic, "bench-consumer-"+strconv.Itoa(s.topics))
 			if err != nil {
 				return nil, err
 			}
 			n, from, to, err := m.Read(ctx, int64(in.Warm), int64(in.Records))
 			r := &Result{Records: n}
-			r.between(from, to)
+			r.setInterval(from, to)
 			return r, err
 		}
 	}
 	return []*Row{{
-		Section: reading, Name: "consumer: a handler that does nothing, 4 partitions", Mode: alike, ceiling: "franz-go alone",
-		ours: one(idle.Consumer), null: one(idle.Client), checks: []check{throughput(.7, 0)},
+		Section: sectionConsumer, Name: "consumer: no-op handler, 4 partitions", Mode: allPagecache, ceiling: "franz-go alone",
+		runWeir: one(idle.Consumer), runBaseline: one(idle.Client), metrics: []metric{throughput(.7, 0)},
 	}}
 }
 
-// fill makes the input of a row, if the one before had another.
-func (s *stage) fill(ctx context.Context, b *Broker, in Input) error {
+// fill writes the input topic, unless the previous row used the same one.
+func (s *runner) fill(ctx context.Context, b *Broker, in Input) error {
 	if s.filled == in.Topic {
 		return nil
 	}
@@ -277,23 +276,23 @@ func fetchRows() []*Row {
 			if err != nil {
 				return nil, err
 			}
-			l.Bytes = 0 // reading fills no page cache
+			l.Bytes = 0 // no byte limit: reads do not fill the page cache
 			return Fetch(ctx, l, filled)
 		}
 	}
-	// One consumer is what the naive way was first measured with; a second one keeps both cores busy
-	// on either side, and shows what that leaves of the difference.
-	ranges := func(name string, conns int, checks ...check) *Row {
-		r := loadRow("fetch 1,000 partitions, 4 KB of each, "+name, fill(kb64),
-			Load{BatchBytes: 4 << 10, Partitions: 1000, Together: 1000, FetchBytes: 4 << 10, Conns: conns}, checks...)
+	// With one connection, the fetch target applies against the baseline. A second connection keeps both cores busy, and
+	// shows how much of the difference remains.
+	manyPartitionsRow := func(name string, conns int, metrics ...metric) *Row {
+		r := loadRow("fetch 1,000 partitions, 4 KB each, "+name, fill(kb64),
+			Load{BatchBytes: 4 << 10, Partitions: 1000, Together: 1000, FetchBytes: 4 << 10, Conns: conns}, metrics...)
 		r.ceiling = "one read and write a partition"
 		return r
 	}
 	return []*Row{
 		loadRow("fetch 1 MiB at a time, 64 KB batches, 2 connections", fill(128<<20), Load{BatchBytes: kb64, Conns: 2},
 			throughput(.75, 1.2), cpuPerByte(.8)),
-		ranges("1 connection", 1, throughput(4, 3)),
-		ranges("2 connections", 2, throughput(0, 3)),
+		manyPartitionsRow("1 connection", 1, throughput(4, 3)),
+		manyPartitionsRow("2 connections", 2, throughput(0, 3)),
 	}
 }
 
@@ -302,7 +301,7 @@ func latencyRows() []*Row {
 	for name, rate := range map[string]int{"1,000": 1000, "10,000": 10_000} {
 		r := loadRow("end to end, "+name+" records/s, acks=all", EndToEnd, Load{Rate: rate},
 			latency("p50", .5, 1), latency("p99", .99, .4), latency("p99.9", .999, .3))
-		r.null = nil
+		r.runBaseline = nil
 		all = append(all, r)
 	}
 	slices.SortFunc(all, func(a, b *Row) int { return len(a.Name) - len(b.Name) })

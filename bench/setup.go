@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// prepare makes the topic anew, so that every run begins with an empty one.
+// prepare recreates the topic, so that every run starts with an empty one.
 func prepare(ctx context.Context, l *Load) error {
 	if l.Raw {
 		return nil
@@ -29,7 +29,7 @@ type leader struct {
 	partitions []int32
 }
 
-// leadersOf returns who leads the partitions of a load's topic.
+// leadersOf returns the partition leaders of the workload's topic.
 func leadersOf(ctx context.Context, l *Load) ([]leader, error) {
 	all := make([]int32, l.Partitions)
 	for i := range all {
@@ -62,7 +62,7 @@ func leadersOf(ctx context.Context, l *Load) ([]leader, error) {
 	return leaders, nil
 }
 
-// createTopic makes a topic anew, with a configuration of its own or none.
+// createTopic deletes and recreates a topic. config may be nil.
 func createTopic(ctx context.Context, addr, topic string, partitions int, config map[string]*string) error {
 	return createReplicated(ctx, addr, topic, partitions, 1, config)
 }
@@ -77,7 +77,7 @@ func createReplicated(ctx context.Context, addr, topic string, partitions, repli
 	if _, err := admin.DeleteTopics(ctx, topic); err != nil {
 		return err
 	}
-	for { // until the deletion is done and the leaders answer
+	for { // until the deletion has finished and the leaders respond
 		_, err := admin.CreateTopic(ctx, int32(partitions), int16(replicas), config, topic)
 		if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 			if offsets, err := admin.ListEndOffsets(ctx, topic); err == nil && offsets.Error() == nil && err == nil && empty(offsets, partitions) {
@@ -92,7 +92,7 @@ func createReplicated(ctx context.Context, addr, topic string, partitions, repli
 	}
 }
 
-// deleteTopic deletes a topic, and is done when the broker says so.
+// deleteTopic deletes a topic and waits for the broker's response.
 func deleteTopic(ctx context.Context, addr, topic string) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
 	if err != nil {

@@ -22,18 +22,18 @@ import (
 //go:embed StreamsApp.java
 var streamsJava []byte
 
-// Input is what a topology reads.
+// Input describes the input topic of a topology.
 type Input struct {
 	Topic   string
-	Keys    int // each comes once before any comes again
+	Keys    int // distinct keys; every key occurs once before any repeats
 	Records int
-	Warm    int // of them, which are committed before counting begins
+	Warm    int // warm-up records, committed before the measurement starts
 }
 
-// Fill makes the input: records of 100 B, 2 ms of record time apart, in 4 partitions.
+// Fill writes the input: 100 B records in 4 partitions, with timestamps 2 ms apart.
 func (in Input) Fill(ctx context.Context, addr string) error {
 	const partitions = 4
-	forever := "-1" // the records are years old, and brokers look for what may go every five minutes
+	forever := "-1" // the timestamps are years old, so the retention check would delete the records
 	if err := createTopic(ctx, addr, in.Topic, partitions, map[string]*string{"retention.ms": &forever}); err != nil {
 		return err
 	}
@@ -43,44 +43,44 @@ func (in Input) Fill(ctx context.Context, addr string) error {
 	}
 	defer client.Close()
 	filler := strings.Repeat("x", 94)
-	began := time.UnixMilli(1_700_000_000_000)
+	startedAt := time.UnixMilli(1_700_000_000_000)
 	return produceAll(ctx, client, in.Records, func(i int) *kgo.Record {
 		key := (i * 7919) % in.Keys
 		return &kgo.Record{
 			Key: []byte("k" + strconv.Itoa(key)), Value: fmt.Appendf(nil, "%06d%s", key/10, filler),
-			Timestamp: began.Add(time.Duration(i) * 2 * time.Millisecond),
+			Timestamp: startedAt.Add(time.Duration(i) * 2 * time.Millisecond),
 		}
 	})
 }
 
-// StreamsRun says how to measure an application.
+// StreamsRun configures the measurement of a streams application.
 type StreamsRun struct {
 	App     StreamsApp
-	Ours    bool   // Weir's streams, else Kafka Streams
-	Program string // Weir's, which runs the topology itself where it is Ours
-	Libs    string // the jars of Kafka Streams
-	Memory  int    // MiB that Weir's is told to keep to; 0 is no limit
+	Ours    bool   // use Weir's streams instead of Kafka Streams
+	Program string // path of the weir binary, which runs the topology if Ours is set
+	Libs    string // directory of the Kafka Streams jars
+	Memory  int    // GOMEMLIMIT for Weir in MiB; 0 means no limit
 
-	// The input where App names none: that of FillStreams.
-	Warm    int // records that are committed before counting begins
-	Records int // of the input
+	// Warm and Records describe the input written by FillStreams. They apply if App has no Input.
+	Warm    int // warm-up records, committed before the measurement starts
+	Records int // total input records
 }
 
-// usualInput is what topologies read that are not told otherwise.
-func usualInput(records, warm int) Input {
+// defaultInput returns the input of an application that specifies none.
+func defaultInput(records, warm int) Input {
 	return Input{Topic: "bench-in", Keys: 10_000, Records: records, Warm: warm}
 }
 
-// FillStreams makes the usual input: n records of 100 B with 10,000 keys.
+// FillStreams writes the default input: n records of 100 B with 10,000 keys.
 func FillStreams(ctx context.Context, addr string, n int) error {
-	return usualInput(n, 0).Fill(ctx, addr)
+	return defaultInput(n, 0).Fill(ctx, addr)
 }
 
-// Streams runs an application over the input and returns what it took from the commit of Warm
-// records to its end: records of the input, the time and the application's CPU.
+// Streams runs an application over its input. It returns the input records, elapsed time and application CPU time from
+// the commit of the warm-up records to the end of the input.
 func Streams(ctx context.Context, r StreamsRun) (*Result, error) {
 	if r.App.Input.Topic == "" {
-		r.App.Input = usualInput(r.Records, r.Warm)
+		r.App.Input = defaultInput(r.Records, r.Warm)
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(r.App.Addr))
 	if err != nil {
@@ -103,7 +103,7 @@ func Streams(ctx context.Context, r StreamsRun) (*Result, error) {
 		return nil, err
 	}
 	defer app.Stop()
-	result, err := r.watch(ctx, admin, app)
+	result, err := r.measure(ctx, admin, app)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s", err, app.Said())
 	}
@@ -111,7 +111,7 @@ func Streams(ctx context.Context, r StreamsRun) (*Result, error) {
 	return result, r.clean(ctx, admin)
 }
 
-// clean deletes the topics of the application.
+// clean deletes the application's topics and its directory.
 func (r *StreamsRun) clean(ctx context.Context, admin *kadm.Client) error {
 	if err := deleteTopics(ctx, admin, r.App.ID); err != nil {
 		return err
@@ -135,7 +135,7 @@ func (r *StreamsRun) command(ctx context.Context) (*exec.Cmd, error) {
 	a := r.App
 	arguments := []string{a.Topology, a.Guarantee, a.Addr, a.ID, filepath.Join(a.Dir, "state"), a.Input.Topic}
 	if r.Ours {
-		cmd := exec.Command(r.Program, append([]string{"bench", "streams-app"}, arguments...)...) //nolint:gosec,noctx // Stop ends it, and waits
+		cmd := exec.Command(r.Program, append([]string{"bench", "streams-app"}, arguments...)...) //nolint:gosec,noctx // Stop terminates it and waits
 		if r.Memory > 0 {
 			cmd.Env = append(os.Environ(), fmt.Sprintf("GOMEMLIMIT=%dMiB", r.Memory))
 		}
@@ -153,52 +153,52 @@ func (r *StreamsRun) command(ctx context.Context) (*exec.Cmd, error) {
 	if out, err := compile.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("javac: %w: %s", err, out)
 	}
-	return exec.Command("java", append([]string{"-Xmx1g", "-Dlog4j2.level=WARN", "-cp", classes, "StreamsApp"}, arguments...)...), nil //nolint:gosec,noctx // Stop ends it, and waits
+	return exec.Command("java", append([]string{"-Xmx1g", "-Dlog4j2.level=WARN", "-cp", classes, "StreamsApp"}, arguments...)...), nil //nolint:gosec,noctx // Stop terminates it and waits
 }
 
-// watch measures between two moments of the application's progress, as its commits tell it.
-func (r *StreamsRun) watch(ctx context.Context, admin *kadm.Client, app *process.Process) (*Result, error) {
-	begin, err := r.reach(ctx, admin, app, func(done, _ int64) bool { return done >= int64(r.App.Input.Warm) })
+// measure samples the application after the warm-up and at the end, judging its progress by its committed offsets.
+func (r *StreamsRun) measure(ctx context.Context, admin *kadm.Client, app *process.Process) (*Result, error) {
+	begin, err := r.awaitProgress(ctx, admin, app, func(done, _ int64) bool { return done >= int64(r.App.Input.Warm) })
 	if err != nil {
 		return nil, err
 	}
-	// Markers and what a commit has yet to cover never take more than a hundredth.
-	end, err := r.reach(ctx, admin, app, func(done, left int64) bool {
+	// Transaction markers and records that are not yet committed never exceed 1% of the input.
+	end, err := r.awaitProgress(ctx, admin, app, func(done, left int64) bool {
 		return done >= int64(r.App.Input.Records) && left <= int64(r.App.Input.Records)/100
 	})
 	if err != nil {
 		return nil, err
 	}
 	if end.done == begin.done {
-		return nil, errors.New("it was done before counting began: more records are needed")
+		return nil, errors.New("the application finished during the warm-up: use more records")
 	}
 	rss, err := process.Resident(app.PID())
 	result := &Result{Records: end.done - begin.done, Bytes: (end.done - begin.done) * 100, Requests: 1, RSS: rss}
-	result.between(begin.Moment, end.Moment)
+	result.setInterval(begin.Moment, end.Moment)
 	return result, err
 }
 
 type progress struct {
 	process.Moment
-	done int64 // records of the input that are committed
+	done int64 // committed input records
 }
 
-// reach waits until the application is as far as wanted. left counts what lies between its commits
-// and the ends of all that it reads.
-func (r *StreamsRun) reach(ctx context.Context, admin *kadm.Client, app *process.Process, far func(done, left int64) bool) (progress, error) {
+// awaitProgress waits until reached returns true. Its argument done is the number of committed input records, and left
+// is the application's lag over all topics that it reads.
+func (r *StreamsRun) awaitProgress(ctx context.Context, admin *kadm.Client, app *process.Process, reached func(done, left int64) bool) (progress, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
 	for {
 		select {
 		case <-app.Done():
-			return progress{}, errors.New("the application ended")
+			return progress{}, errors.New("the application exited")
 		case <-ctx.Done():
 			return progress{}, context.Cause(ctx)
 		case <-time.After(10 * time.Millisecond):
 		}
 		committed, err := admin.FetchOffsets(ctx, r.App.ID)
 		if err != nil || len(committed) == 0 {
-			continue // the group is not there yet
+			continue // the group does not exist yet
 		}
 		var p progress
 		if p.Moment, err = process.Mark(app.PID()); err != nil {
@@ -219,7 +219,7 @@ func (r *StreamsRun) reach(ctx context.Context, admin *kadm.Client, app *process
 			}
 			left += e.Offset - at
 		})
-		if far(p.done, left) {
+		if reached(p.done, left) {
 			return p, nil
 		}
 	}

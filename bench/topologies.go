@@ -10,27 +10,27 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// StreamsApp is one of the measured topologies on Weir's streams, as StreamsApp.java is on Kafka
-// Streams: the same input, the same settings, one worker.
+// StreamsApp runs one of the benchmark topologies on Weir's streams. StreamsApp.java is its Kafka Streams counterpart,
+// with the same input, the same settings and one worker.
 type StreamsApp struct {
 	Topology  string // map, count, window, last
 	Guarantee string // atLeastOnce, exactlyOnce
-	Addr      string // of the broker
-	ID        string // of the application
-	Dir       string // of its state
+	Addr      string // broker address
+	ID        string // application ID
+	Dir       string // state directory
 	Input     Input
 }
 
-// Kafka's names of the guarantees.
+// Kafka's names for the processing guarantees.
 const (
 	atLeastOnce = "at_least_once"
 	exactlyOnce = "exactly_once_v2"
 )
 
-// output is the topic that the application writes.
+// output returns the application's output topic.
 func (a StreamsApp) output() string { return a.ID + "-out" }
 
-// Run runs the topology until ctx ends.
+// Run runs the topology until ctx is canceled.
 func (a StreamsApp) Run(ctx context.Context) error {
 	topology, err := a.build()
 	if err != nil {
@@ -42,7 +42,7 @@ func (a StreamsApp) Run(ctx context.Context) error {
 	}
 	app, err := streams.NewApp(topology, streams.Config{
 		ApplicationID: a.ID, Brokers: []string{a.Addr}, StateDir: a.Dir,
-		Guarantee: guarantee, CommitInterval: 100 * time.Millisecond, CacheBytes: 10 << 20, OnRestore: tellRestored(os.Stdout),
+		Guarantee: guarantee, CommitInterval: 100 * time.Millisecond, CacheBytes: 10 << 20, OnRestore: reportRestore(os.Stdout),
 	})
 	if err != nil {
 		return err
@@ -61,13 +61,13 @@ func (a StreamsApp) build() (*streams.Topology, error) {
 	case "count":
 		streams.GroupByKey(in).Count().ToStream().To(a.output(), text, serde.Int64())
 	case "last":
-		streams.GroupByKey(in).Reduce(func(_, v string) string { return v }, streams.Store(lastOf)).ToStream().To(a.output(), text, text)
+		streams.GroupByKey(in).Reduce(func(_, v string) string { return v }, streams.Store(restoreStore)).ToStream().To(a.output(), text, text)
 	case "window":
 		streams.GroupBy(in, func(_, v string) string { return v[:6] }, text).
 			WindowedBy(streams.Tumbling(time.Minute).Grace(2*time.Hour)).Count().ToStream().
 			To(a.output(), serde.TimeWindowed(text, time.Minute), serde.Int64())
 	default:
-		return nil, fmt.Errorf("no topology %q: want map, count, last or window", a.Topology)
+		return nil, fmt.Errorf("unknown topology %q: want map, count, last or window", a.Topology)
 	}
 	return b.Build()
 }

@@ -9,15 +9,15 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Transactions lets Conns producers of franz-go each commit one transaction of one record after
-// another. Records and Requests count transactions; a latency is that of a whole one.
+// Transactions runs Conns franz-go producers that each commit single-record transactions in a loop. Records and Requests
+// count transactions, and Latency covers a whole transaction.
 func Transactions(ctx context.Context, l Load) (*Result, error) {
 	l = l.withDefaults()
 	if err := prepare(ctx, &l); err != nil {
 		return nil, err
 	}
 	w := newWindow(&l)
-	producers := make([]*transactor, l.Conns)
+	producers := make([]*txnProducer, l.Conns)
 	for i := range producers {
 		client, err := kgo.NewClient(kgo.SeedBrokers(l.Addr), kgo.DefaultProduceTopic(l.Topic), kgo.ProducerLinger(0),
 			kgo.TransactionalID(fmt.Sprintf("%s-%d", l.Topic, i)))
@@ -25,14 +25,14 @@ func Transactions(ctx context.Context, l Load) (*Result, error) {
 			return nil, err
 		}
 		defer client.Close()
-		producers[i] = &transactor{client: client, window: w, value: make([]byte, l.Value)}
+		producers[i] = &txnProducer{client: client, window: w, value: make([]byte, l.Value)}
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, p := range producers {
 		g.Go(func() error { return p.run(ctx) })
 	}
 	r := new(Result)
-	g.Go(func() error { return w.watch(ctx, l, r) })
+	g.Go(func() error { return w.measure(ctx, l, r) })
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
@@ -44,8 +44,8 @@ func Transactions(ctx context.Context, l Load) (*Result, error) {
 	return r, nil
 }
 
-// transactor is one transactional producer.
-type transactor struct {
+// txnProducer is one transactional producer.
+type txnProducer struct {
 	client *kgo.Client
 	window *window
 	value  []byte
@@ -54,8 +54,8 @@ type transactor struct {
 	latency   Histogram
 }
 
-func (p *transactor) run(ctx context.Context) error {
-	for began := time.Now(); !p.window.over(began); {
+func (p *txnProducer) run(ctx context.Context) error {
+	for startedAt := time.Now(); !p.window.endedBy(startedAt); {
 		if err := p.client.BeginTransaction(); err != nil {
 			return err
 		}
@@ -66,11 +66,11 @@ func (p *transactor) run(ctx context.Context) error {
 			return err
 		}
 		done := time.Now()
-		if p.window.counts(done) {
+		if p.window.contains(done) {
 			p.committed++
-			p.latency.Add(done.Sub(began))
+			p.latency.Add(done.Sub(startedAt))
 		}
-		began = done
+		startedAt = done
 	}
 	return nil
 }

@@ -14,16 +14,16 @@ import (
 	"github.com/weirstream/weir/bench/process"
 )
 
-// LineBytes is how long the lines are that runs carry, and about how long the rows.
+// LineBytes is the length of a line in the file benchmarks, and the approximate size of a database row.
 const LineBytes = 100
 
-func lines() amount { return amount{warm: 600_000, all: 2_000_000} }
+func lines() recordCount { return recordCount{warm: 600_000, all: 2_000_000} }
 
 func line(i int64) []byte { return fmt.Appendf(nil, "%0*d", LineBytes, i) }
 
-// Idle runs a worker that has nothing to do.
+// Idle measures the memory of a worker without connectors.
 func (r Run) Idle(ctx context.Context) (*Figures, error) {
-	return r.with(ctx, func(w *worker) (*Figures, error) {
+	return r.withWorker(ctx, func(w *worker) (*Figures, error) {
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -34,9 +34,9 @@ func (r Run) Idle(ctx context.Context) (*Figures, error) {
 	})
 }
 
-// FileToTopic carries the lines of a file into a topic.
+// FileToTopic measures a source connector that copies the lines of a file to a topic.
 func (r Run) FileToTopic(ctx context.Context) (*Figures, error) {
-	return r.with(ctx, func(w *worker) (*Figures, error) {
+	return r.withWorker(ctx, func(w *worker) (*Figures, error) {
 		name, topic := filepath.Join(w.Dir, "in.txt"), w.ID+"-lines"
 		if err := writeLines(name); err != nil {
 			return nil, err
@@ -44,10 +44,10 @@ func (r Run) FileToTopic(ctx context.Context) (*Figures, error) {
 		if _, err := w.kafka.CreateTopic(ctx, 4, 1, nil, topic); err != nil {
 			return nil, err
 		}
-		return w.carry(ctx, map[string]string{"connector.class": "FileStreamSource", "file": name, "topic": topic}, lines(), func(ctx context.Context) (int64, error) {
+		return w.runConnector(ctx, map[string]string{"connector.class": "FileStreamSource", "file": name, "topic": topic}, lines(), func(ctx context.Context) (int64, error) {
 			ends, err := w.kafka.ListCommittedOffsets(ctx, topic)
 			n := int64(0)
-			ends.Each(func(o kadm.ListedOffset) { n += o.Offset }) // a few of a thousand are the ends of transactions
+			ends.Each(func(o kadm.ListedOffset) { n += o.Offset }) // includes a few transaction markers per thousand records
 			return n, errors.Join(err, ends.Error())
 		})
 	})
@@ -60,19 +60,19 @@ func writeLines(name string) error {
 	}
 	out := bufio.NewWriterSize(file, 1<<20)
 	for i := range lines().all {
-		_, _ = out.Write(append(line(i), '\n')) // Flush tells
+		_, _ = out.Write(append(line(i), '\n')) // Flush returns any error
 	}
 	return errors.Join(out.Flush(), file.Close())
 }
 
-// TopicToFile carries the records of a topic into a file.
+// TopicToFile measures a sink connector that copies the records of a topic to a file.
 func (r Run) TopicToFile(ctx context.Context) (*Figures, error) {
-	return r.with(ctx, func(w *worker) (*Figures, error) {
+	return r.withWorker(ctx, func(w *worker) (*Figures, error) {
 		name, topic := filepath.Join(w.Dir, "out.txt"), w.ID+"-lines"
 		if err := w.fill(ctx, topic, lines().all, line); err != nil {
 			return nil, err
 		}
-		return w.carry(ctx, map[string]string{"connector.class": "FileStreamSink", "file": name, "topics": topic}, lines(), func(ctx context.Context) (int64, error) {
+		return w.runConnector(ctx, map[string]string{"connector.class": "FileStreamSink", "file": name, "topics": topic}, lines(), func(ctx context.Context) (int64, error) {
 			info, err := os.Stat(name)
 			if errors.Is(err, os.ErrNotExist) {
 				return 0, ctx.Err()

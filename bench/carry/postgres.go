@@ -17,12 +17,12 @@ import (
 	"github.com/weirstream/weir/bench/process"
 )
 
-// ErrNoPostgres says that there is no database to carry anything into.
+// ErrNoPostgres is returned when PostgreSQL cannot be run on this machine.
 var ErrNoPostgres = errors.New("no PostgreSQL server is installed")
 
-func rows() amount { return amount{warm: 200_000, all: 1_000_000} }
+func rows() recordCount { return recordCount{warm: 200_000, all: 1_000_000} }
 
-// row is the ith row. Its key comes again with every 200,000th.
+// row returns the ith row. Keys repeat every 200,000 rows.
 func row(i int64) (id int64, item string, price float64) {
 	return i * 7919 % 200_000, fmt.Sprintf("item %052d", i), float64(i%1000) + .5
 }
@@ -34,24 +34,24 @@ type postgres struct {
 	conn *pgx.Conn
 }
 
-// withPostgres runs a server while f uses it.
+// withPostgres starts a server, calls f and stops the server.
 func withPostgres(ctx context.Context, f func(*postgres) (*Figures, error)) (figures *Figures, err error) {
 	bin, err := findPostgres()
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "weir-postgres-") // not below a folder of ours, which others cannot enter
+	dir, err := os.MkdirTemp("", "weir-postgres-") // not under the run's directory, which other users cannot access
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	as, err := someone(dir)
+	prefix, err := asPostgresUser(dir)
 	if err != nil {
 		return nil, err
 	}
 	command := func(program string, arguments ...string) *exec.Cmd {
-		all := slices.Concat(as, []string{filepath.Join(bin, program), "-D", filepath.Join(dir, "data")}, arguments)
-		cmd := exec.Command(all[0], all[1:]...) //nolint:gosec,noctx // the server that is installed; it is stopped
+		all := slices.Concat(prefix, []string{filepath.Join(bin, program), "-D", filepath.Join(dir, "data")}, arguments)
+		cmd := exec.Command(all[0], all[1:]...) //nolint:gosec,noctx // runs the installed server, which Stop terminates
 		cmd.Dir = dir
 		return cmd
 	}
@@ -74,16 +74,16 @@ func withPostgres(ctx context.Context, f func(*postgres) (*Figures, error)) (fig
 	}); err != nil {
 		return nil, err
 	}
-	defer func() { _ = p.conn.Close(ctx) }() // the server waits for that
+	defer func() { _ = p.conn.Close(ctx) }() // the server's shutdown waits for open connections
 	if _, err := p.conn.Exec(ctx, "CREATE TABLE rows (id bigint PRIMARY KEY, item text, price double precision)"); err != nil {
 		return nil, err
 	}
 	return f(p)
 }
 
-// findPostgres returns the directory with the programs of the newest server.
+// findPostgres returns the bin directory of the newest installed server.
 func findPostgres() (string, error) {
-	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // Debian has it in no path
+	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres") // Debian does not put it on PATH
 	if program, err := exec.LookPath("postgres"); err == nil {
 		found = append(found, program)
 	}
@@ -94,15 +94,15 @@ func findPostgres() (string, error) {
 	return filepath.Dir(program), err
 }
 
-// someone gives a directory to the user that the server's package made, if we are root, as whom it
-// does not run, and returns what runs a command as that user.
-func someone(dir string) ([]string, error) {
+// asPostgresUser returns a command prefix that runs a program as the postgres user, and makes that user the owner of dir.
+// It does nothing unless the process runs as root, which PostgreSQL does not allow.
+func asPostgresUser(dir string) ([]string, error) {
 	if os.Getuid() != 0 {
 		return nil, nil
 	}
 	account, err := user.Lookup("postgres")
 	if err != nil {
-		return nil, fmt.Errorf("%w for a user of its own: %w", ErrNoPostgres, err)
+		return nil, fmt.Errorf("%w: look up user postgres: %w", ErrNoPostgres, err)
 	}
 	uid, errUser := strconv.Atoi(account.Uid)
 	gid, errGroup := strconv.Atoi(account.Gid)
@@ -112,10 +112,10 @@ func someone(dir string) ([]string, error) {
 	return []string{"setpriv", "--reuid=" + account.Uid, "--regid=" + account.Gid, "--clear-groups"}, os.Chown(dir, uid, gid)
 }
 
-// ToPostgres carries JSON from a topic into a table by upsert.
+// ToPostgres measures a sink connector that upserts JSON records from a topic into a table.
 func (r Run) ToPostgres(ctx context.Context) (*Figures, error) {
 	return withPostgres(ctx, func(p *postgres) (*Figures, error) {
-		return r.with(ctx, func(w *worker) (*Figures, error) {
+		return r.withWorker(ctx, func(w *worker) (*Figures, error) {
 			topic := w.ID + "-rows"
 			if err := w.fill(ctx, topic, rows().all, func(i int64) []byte {
 				id, item, price := row(i)
@@ -123,7 +123,7 @@ func (r Run) ToPostgres(ctx context.Context) (*Figures, error) {
 			}); err != nil {
 				return nil, err
 			}
-			return w.carry(ctx, map[string]string{
+			return w.runConnector(ctx, map[string]string{
 				"connector.class": "JdbcSinkConnector", "connection.url": "jdbc:postgresql://" + p.addr + "/postgres", "connection.user": "bench",
 				"topics": topic, "table.name.format": "rows", "insert.mode": "upsert", "pk.mode": "record_value", "pk.fields": "id",
 				"value.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter.schemas.enable": "false",
@@ -135,13 +135,13 @@ func (r Run) ToPostgres(ctx context.Context) (*Figures, error) {
 	})
 }
 
-// What the sink has in a transaction, and in a statement.
+// Rows per transaction and per statement of the baseline. The sink's transactions have the same size.
 const (
 	commitRows    = 5000
 	statementRows = 1000
 )
 
-// PlainPostgres writes the same rows with prepared multi-row inserts, from memory and with nothing around.
+// PlainPostgres is the baseline for ToPostgres. It writes the same rows from memory with prepared multi-row inserts.
 func PlainPostgres(ctx context.Context) (*Figures, error) {
 	var text strings.Builder
 	text.WriteString("INSERT INTO rows (id, item, price) VALUES ")

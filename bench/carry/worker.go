@@ -1,5 +1,8 @@
-// Package carry gives connect workers records to carry, Weir's and Kafka Connect, and measures what
-// that takes.
+// Package carry implements the Connect benchmarks. It runs connectors on Weir's worker or on Kafka Connect, and measures
+// throughput and resource use.
+//
+// It was exported by accident and is not meant for use outside weir bench. Its exported names remain for compatibility,
+// and it gets no new API.
 package carry
 
 import (
@@ -22,23 +25,23 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Run says which worker carries, and for which broker.
+// Run configures one Connect benchmark: the worker to run and the broker to use.
 type Run struct {
-	Program string // Weir's
-	Libs    string // a directory of Apache Kafka's jars: then Kafka Connect carries
+	Program string // path of the weir binary
+	Libs    string // directory of Apache Kafka's jars; if set, Kafka Connect runs instead
 	Broker  string
-	ID      string // what the names of its topics begin with
-	Dir     string // for its files; it is made, and removed at the end
+	ID      string // prefix of the run's topic names
+	Dir     string // working directory; created, and removed at the end
 }
 
-// Figures is what a run took after its warm-up.
+// Figures holds the measurements of a run, excluding the warm-up.
 type Figures struct {
 	Records  int64
 	From, To process.Moment
-	Resident int64 // bytes of the worker at the end
+	Resident int64 // the worker's resident memory at the end, in bytes
 }
 
-// worker is a process of a run.
+// worker is a running Connect worker process.
 type worker struct {
 	Run
 	*process.Process
@@ -46,8 +49,8 @@ type worker struct {
 	kafka *kadm.Client
 }
 
-// with runs a worker while f uses it.
-func (r Run) with(ctx context.Context, f func(*worker) (*Figures, error)) (figures *Figures, err error) {
+// withWorker starts a worker, calls f and stops the worker.
+func (r Run) withWorker(ctx context.Context, f func(*worker) (*Figures, error)) (figures *Figures, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(r.Broker), kgo.MaxBufferedRecords(100_000))
 	if err != nil {
 		return nil, err
@@ -57,7 +60,7 @@ func (r Run) with(ctx context.Context, f func(*worker) (*Figures, error)) (figur
 	if err := os.Mkdir(r.Dir, 0o750); err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, w.forget(ctx), os.RemoveAll(r.Dir)) }()
+	defer func() { err = errors.Join(err, w.deleteTopics(ctx), os.RemoveAll(r.Dir)) }()
 	if err := w.start(ctx); err != nil {
 		return nil, err
 	}
@@ -96,18 +99,18 @@ func (w *worker) start(ctx context.Context) error {
 			"-Dlog4j2.level=WARN", "-cp", filepath.Join(w.Libs, "*"), "org.apache.kafka.connect.cli.ConnectDistributed", file,
 		}
 	}
-	w.Process, err = process.Start(filepath.Join(w.Dir, "worker.log"), exec.Command(command[0], command[1:]...)) //nolint:gosec,noctx // Stop ends it, and waits
+	w.Process, err = process.Start(filepath.Join(w.Dir, "worker.log"), exec.Command(command[0], command[1:]...)) //nolint:gosec,noctx // Stop terminates it and waits
 	if err != nil {
 		return err
 	}
 	return w.Await(ctx, func(ctx context.Context) error {
-		_, err := w.ask(ctx, http.MethodGet, "/connectors", nil)
+		_, err := w.request(ctx, http.MethodGet, "/connectors", nil)
 		return err
 	})
 }
 
-// forget deletes the topics of the run.
-func (w *worker) forget(ctx context.Context) error {
+// deleteTopics deletes the run's topics.
+func (w *worker) deleteTopics(ctx context.Context) error {
 	topics, err := w.kafka.ListTopics(ctx)
 	if err != nil {
 		return err
@@ -116,8 +119,8 @@ func (w *worker) forget(ctx context.Context) error {
 	return err
 }
 
-// ask sends a request to the worker and returns its answer.
-func (w *worker) ask(ctx context.Context, method, path string, body any) (string, error) {
+// request sends a REST request to the worker and returns the response body.
+func (w *worker) request(ctx context.Context, method, path string, body any) (string, error) {
 	client := rest.Client{URL: w.url, Name: "worker", Advice: "see its log"}
 	response, err := client.Stream(ctx, method, path, body)
 	if err != nil {
@@ -128,52 +131,52 @@ func (w *worker) ask(ctx context.Context, method, path string, body any) (string
 	return string(text), err
 }
 
-// amount is how many records a run carries, and how many of them are a warm-up.
-type amount struct{ warm, all int64 }
+// recordCount is the total number of records in a run, and how many of them are warm-up.
+type recordCount struct{ warm, all int64 }
 
-// patience is how long a run may take.
-const patience = 5 * time.Minute
+// runTimeout limits the duration of a run.
+const runTimeout = 5 * time.Minute
 
-// carry runs a connector until it has carried all records, which done counts.
-func (w *worker) carry(ctx context.Context, config map[string]string, n amount, done func(context.Context) (int64, error)) (*Figures, error) {
+// runConnector runs a connector until it has copied all records. done returns the number copied so far.
+func (w *worker) runConnector(ctx context.Context, config map[string]string, n recordCount, done func(context.Context) (int64, error)) (*Figures, error) {
 	config["tasks.max"] = "1"
-	if _, err := w.ask(ctx, http.MethodPut, "/connectors/"+w.ID+"/config", config); err != nil {
+	if _, err := w.request(ctx, http.MethodPut, "/connectors/"+w.ID+"/config", config); err != nil {
 		return nil, err
 	}
-	limited, cancel := context.WithTimeout(ctx, patience)
+	limited, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
 	f := new(Figures)
-	for begun := int64(0); ; {
+	for startCount := int64(0); ; {
 		at, err := done(limited)
 		switch {
 		case err != nil:
-			status, _ := w.ask(ctx, http.MethodGet, "/connectors/"+w.ID+"/status", nil)
-			return nil, fmt.Errorf("%d of %d records were carried: %w; %s; %s", at, n.all, err, status, w.Said())
-		case begun == 0 && at >= n.all:
-			return nil, errors.New("it was done before counting began: more records are needed")
-		case begun == 0 && at >= n.warm:
+			status, _ := w.request(ctx, http.MethodGet, "/connectors/"+w.ID+"/status", nil)
+			return nil, fmt.Errorf("copied only %d of %d records: %w; %s; %s", at, n.all, err, status, w.Said())
+		case startCount == 0 && at >= n.all:
+			return nil, errors.New("the connector finished during the warm-up: use more records")
+		case startCount == 0 && at >= n.warm:
 			if f.From, err = process.Mark(w.PID()); err != nil {
 				return nil, err
 			}
-			begun = at
+			startCount = at
 		case at >= n.all:
 			if f.To, err = process.Mark(w.PID()); err != nil {
 				return nil, err
 			}
-			f.Records = n.all - begun
+			f.Records = n.all - startCount
 			f.Resident, err = process.Resident(w.PID())
 			return f, err
 		}
 		select {
 		case <-w.Done():
-			return nil, fmt.Errorf("the worker ended: %s", w.Said())
-		case <-limited.Done(): // done tells
+			return nil, fmt.Errorf("the worker exited: %s", w.Said())
+		case <-limited.Done(): // the next call to done returns the error
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }
 
-// fill makes a topic of the run with records in four partitions.
+// fill creates a topic with four partitions and writes n records to it.
 func (w *worker) fill(ctx context.Context, topic string, n int64, value func(i int64) []byte) error {
 	if _, err := w.kafka.CreateTopic(ctx, 4, 1, nil, topic); err != nil {
 		return err
@@ -187,7 +190,7 @@ func (w *worker) fill(ctx context.Context, topic string, n int64, value func(i i
 	for i := range n {
 		client.Produce(ctx, &kgo.Record{Value: value(i)}, func(_ *kgo.Record, err error) {
 			if err != nil {
-				failed = err // promises run one after another, before Flush returns
+				failed = err // callbacks run sequentially, before Flush returns
 			}
 		})
 	}

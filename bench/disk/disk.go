@@ -1,4 +1,7 @@
-// Package disk tells a benchmark of the disk that it measures on.
+// Package disk reports the free space and the activity of the disk that a benchmark uses.
+//
+// It was exported by accident and is not meant for use outside weir bench. Its exported names remain for compatibility,
+// and it gets no new API.
 package disk
 
 import (
@@ -12,14 +15,13 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Quiet waits, not for ever, until the disk has nothing left to do for what ran before: what was
-// written is on it, and the files of deleted topics are gone. A file system that is mounted with
-// discard tells the device of every block that became free, and whoever syncs meanwhile waits.
+// Quiet waits up to a minute until the disk is idle: earlier writes are flushed and the files of deleted topics are
+// removed. A file system mounted with discard reports every freed block to the device, which delays concurrent fsyncs.
 func Quiet(ctx context.Context, dir string) error {
 	const (
-		patience = time.Minute
-		look     = 100 * time.Millisecond
-		looks    = 3
+		timeout      = time.Minute
+		pollInterval = 100 * time.Millisecond
+		idlePolls    = 3
 	)
 	volume, err := env.RealFS().Volume(dir)
 	if err == nil {
@@ -28,18 +30,18 @@ func Quiet(ctx context.Context, dir string) error {
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
-	enough, every := time.After(patience), time.NewTicker(look)
-	defer every.Stop()
-	for idle, before := 0, busy(dir); idle < looks; {
+	deadline, ticker := time.After(timeout), time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	for idle, before := 0, busyTime(dir); idle < idlePolls; {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-enough:
-			return nil // somebody else uses the disk
-		case <-every.C:
+		case <-deadline:
+			return nil // another process is using the disk
+		case <-ticker.C:
 		}
-		now := busy(dir)
-		if now-before > look/5 || anyDeleted(dir) {
+		now := busyTime(dir)
+		if now-before > pollInterval/5 || hasPendingDeletes(dir) {
 			idle = 0
 		} else {
 			idle++
@@ -49,12 +51,12 @@ func Quiet(ctx context.Context, dir string) error {
 	return nil
 }
 
-// anyDeleted says whether a broker has yet to remove what was deleted.
-func anyDeleted(dir string) bool {
+// hasPendingDeletes reports whether dir contains files that a broker has marked for deletion.
+func hasPendingDeletes(dir string) bool {
 	found := false
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {
-			return nil //nolint:nilerr // it was removed meanwhile
+			return nil //nolint:nilerr // it was removed during the walk
 		}
 		if strings.HasSuffix(d.Name(), "-delete") || strings.HasSuffix(d.Name(), ".deleted") {
 			found = true

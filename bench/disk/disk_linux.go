@@ -10,24 +10,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Free is the space left for data in a directory.
+// Free returns the available bytes on the file system that holds dir.
 func Free(dir string) (int64, error) {
 	var s unix.Statfs_t
 	err := unix.Statfs(dir, &s)
 	return int64(s.Bavail) * s.Bsize, err
 }
 
-// busy is for how long the device under a directory has been at work so far; 0 where that is
-// not known.
-func busy(dir string) time.Duration {
+// busyTime returns the total time that the device holding dir has spent on I/O, or 0 if it is unknown.
+func busyTime(dir string) time.Duration {
 	var s unix.Stat_t
 	if unix.Stat(dir, &s) != nil {
 		return 0
 	}
 	text, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(s.Dev), unix.Minor(s.Dev)))
-	const busy = 9 // the column of milliseconds with requests under way
-	if columns := strings.Fields(string(text)); err == nil && len(columns) > busy {
-		ms, _ := strconv.ParseInt(columns[busy], 10, 64)
+	const ioTicks = 9 // the io_ticks column: milliseconds with requests in flight
+	if columns := strings.Fields(string(text)); err == nil && len(columns) > ioTicks {
+		ms, _ := strconv.ParseInt(columns[ioTicks], 10, 64)
 		return time.Duration(ms) * time.Millisecond
 	}
 	return 0

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Free is the space left for data in a directory, where the system tells it.
+// Free returns math.MaxInt64, because free space is measured only on Linux.
 func Free(string) (int64, error) { return math.MaxInt64, nil }
 
-func busy(string) time.Duration { return 0 }
+func busyTime(string) time.Duration { return 0 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestNothingIsMeasuredWhileFilesAreToBeDeleted(t *testing.T) {
+func TestQuietWaitsForPendingDeletes(t *testing.T) {
 	for _, name := range []string{"bench-1-0.0a1b-delete", "00000000000000000000.log.deleted"} {
 		synctest.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
@@ -25,17 +25,17 @@ func TestNothingIsMeasuredWhileFilesAreToBeDeleted(t *testing.T) {
 			}
 			began := time.Now()
 			if err := Quiet(t.Context(), dir); err != nil || time.Since(began) != time.Minute {
-				t.Errorf("%s was waited for %v: %v", name, time.Since(began), err)
+				t.Errorf("with %s, Quiet waited %v: %v", name, time.Since(began), err)
 			}
 			if err := os.Rename(deleted, filepath.Join(dir, "bench-1-0")); err != nil {
 				t.Fatal(err)
 			}
-			if anyDeleted(dir) {
+			if hasPendingDeletes(dir) {
 				t.Error("a topic in use counts as deleted")
 			}
 			began = time.Now()
 			if err := Quiet(t.Context(), dir); err != nil || time.Since(began) == time.Minute {
-				t.Errorf("nothing was waited for %v: %v", time.Since(began), err)
+				t.Errorf("with no pending deletes, Quiet waited %v: %v", time.Since(began), err)
 			}
 		})
 	}

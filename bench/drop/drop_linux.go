@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Dropper throws received bytes away without copying them out of the kernel.
+// Dropper discards received bytes without copying them out of the kernel.
 type Dropper struct {
 	raw syscall.RawConn
 	buf []byte
 }
 
-// New drops what comes over a connection.
+// New returns a Dropper that reads from conn.
 func New(conn net.Conn) (*Dropper, error) {
 	tcp, ok := conn.(syscall.Conn)
 	if !ok {
@@ -26,7 +26,7 @@ func New(conn net.Conn) (*Dropper, error) {
 	return &Dropper{raw, make([]byte, 1<<20)}, err
 }
 
-// Bytes drops the next n bytes.
+// Bytes discards the next n bytes.
 func (d *Dropper) Bytes(n int) error {
 	var failed error
 	err := d.raw.Read(func(fd uintptr) bool {

@@ -7,13 +7,13 @@ import (
 	"net"
 )
 
-// Dropper throws received bytes away.
+// Dropper discards received bytes.
 type Dropper struct{ conn net.Conn }
 
-// New drops what comes over a connection.
+// New returns a Dropper that reads from conn.
 func New(conn net.Conn) (*Dropper, error) { return &Dropper{conn}, nil }
 
-// Bytes drops the next n bytes.
+// Bytes discards the next n bytes.
 func (d *Dropper) Bytes(n int) error {
 	_, err := io.CopyN(io.Discard, d.conn, int64(n))
 	return err

@@ -1,5 +1,8 @@
-// Package idle reads topics as members of groups that do nothing with the records: with package consumer, and with
-// franz-go alone.
+// Package idle implements the consumer benchmark. It provides group members that discard their records, one built on
+// package consumer and one on plain franz-go.
+//
+// It was exported by accident and is not meant for use outside weir bench. Its exported names remain for compatibility,
+// and it gets no new API.
 package idle
 
 import (
@@ -17,13 +20,13 @@ import (
 	"github.com/weirstream/weir/consumer"
 )
 
-// Member reads a topic.
+// Member is a consumer group member that reads one topic.
 type Member struct {
 	run     func(ctx context.Context) error
 	handled func() int64
 }
 
-// Consumer is a member with a handler of package consumer.
+// Consumer returns a member that uses package consumer with a no-op handler.
 func Consumer(addr, topic, group string) (Member, error) {
 	c, err := consumer.New(consumer.Config{
 		Brokers: []string{addr}, Group: group, Topics: []string{topic}, Logger: slog.New(slog.DiscardHandler),
@@ -34,7 +37,7 @@ func Consumer(addr, topic, group string) (Member, error) {
 	return Member{run: c.Run, handled: func() int64 { return c.Stats().Handled }}, nil
 }
 
-// Client is a member with franz-go alone, in one goroutine.
+// Client returns a member that uses plain franz-go in one goroutine.
 func Client(addr, topic, group string) (Member, error) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic))
 	if err != nil {
@@ -56,8 +59,8 @@ func Client(addr, topic, group string) (Member, error) {
 	}}, nil
 }
 
-// Read runs a member until it has read all records, and returns how many of them it read between two moments: when the
-// warm ones were read, and the end. What they say of CPU is that of this process.
+// Read runs the member until it has read all records. It returns the CPU samples of this process after the warm-up
+// records and at the end, and the number of records read between them.
 func (m Member) Read(ctx context.Context, warm, all int64) (n int64, from, to process.Moment, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -68,7 +71,7 @@ func (m Member) Read(ctx context.Context, warm, all int64) (n int64, from, to pr
 	for first := int64(0); ; {
 		select {
 		case err := <-ended:
-			return 0, from, to, fmt.Errorf("the consumer ended early: %w", errors.Join(err, ctx.Err()))
+			return 0, from, to, fmt.Errorf("the consumer stopped early: %w", errors.Join(err, ctx.Err()))
 		case <-tick.C:
 		}
 		n := m.handled()

@@ -1,4 +1,7 @@
-// Package process runs the programs that a benchmark compares, and tells what they use of the machine.
+// Package process runs the programs that a benchmark compares, and measures their CPU and memory use.
+//
+// It was exported by accident and is not meant for use outside weir bench. Its exported names remain for compatibility,
+// and it gets no new API.
 package process
 
 import (
@@ -13,14 +16,14 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// Process is a program that runs.
+// Process is a running program.
 type Process struct {
 	cmd  *exec.Cmd
 	log  string
 	done chan struct{}
 }
 
-// Start runs a command that writes what it says to the file log.
+// Start starts cmd with its standard output and standard error redirected to the file log.
 func Start(log string, cmd *exec.Cmd) (*Process, error) {
 	file, err := os.Create(log) //nolint:gosec // the caller's own directory
 	if err != nil {
@@ -39,44 +42,43 @@ func Start(log string, cmd *exec.Cmd) (*Process, error) {
 	return p, nil
 }
 
-// PID is its number.
+// PID returns the process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Done is closed when it has ended.
+// Done returns a channel that is closed when the process has exited.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Said is what it has written.
+// Said returns the output of the process so far.
 func (p *Process) Said() string {
 	text, _ := os.ReadFile(p.log)
 	return string(text)
 }
 
-// Await waits until answers returns nil, for two minutes at most. A process that does not answer is
-// killed.
-func (p *Process) Await(ctx context.Context, answers func(context.Context) error) error {
+// Await polls ready until it returns nil. If that does not happen within two minutes, it kills the process.
+func (p *Process) Await(ctx context.Context, ready func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	for {
-		err := answers(ctx)
+		err := ready(ctx)
 		if err == nil {
 			return nil
 		}
 		select {
 		case <-p.done:
-			err = errors.New("it ended")
+			err = errors.New("the process exited")
 		case <-ctx.Done():
 			p.Kill()
 		case <-time.After(2 * time.Millisecond):
 			continue
 		}
-		return fmt.Errorf("%s does not answer: %w: %s", p.cmd.Path, err, p.Said())
+		return fmt.Errorf("%s is not responding: %w: %s", p.cmd.Path, err, p.Said())
 	}
 }
 
-// Terminate asks it to end.
+// Terminate sends SIGTERM.
 func (p *Process) Terminate() error { return p.cmd.Process.Signal(syscall.SIGTERM) }
 
-// Stop ends it, softly at first, and waits for its end.
+// Stop sends SIGTERM and waits for the process to exit. It kills the process after 10 seconds.
 func (p *Process) Stop() {
 	_ = p.Terminate()
 	select {
@@ -86,11 +88,11 @@ func (p *Process) Stop() {
 	}
 }
 
-// Kill ends it at once and waits for its end.
+// Kill kills the process and waits for it to exit.
 func (p *Process) Kill() {
 	_ = p.cmd.Process.Kill()
 	<-p.done
 }
 
-// FreeAddr returns an address of this machine on which nobody listens.
+// FreeAddr returns an unused local address.
 func FreeAddr() (string, error) { return env.FreeAddr() }

@@ -13,17 +13,17 @@ import (
 	"time"
 )
 
-// tick is how Linux counts CPU time in /proc for programs, on every architecture.
+// tick is the unit of CPU time in /proc (USER_HZ), on every architecture.
 const tick = 10 * time.Millisecond
 
-// CPU is the user and system time of a process so far.
+// CPU returns the user and system time of a process so far.
 func CPU(pid int) (time.Duration, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, err
 	}
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	const user, system = 11, 12 // counted behind the name
+	const user, system = 11, 12 // field indexes after the command name
 	if len(fields) <= system {
 		return 0, fmt.Errorf("/proc/%d/stat has %d fields", pid, len(fields))
 	}
@@ -35,13 +35,13 @@ func CPU(pid int) (time.Duration, error) {
 	return time.Duration(u+s) * tick, nil
 }
 
-// Stolen is how long the host of a virtual machine has kept processors from it that had work to do,
-// all of them together; 0 where nothing tells.
+// Stolen returns the steal time of all CPUs: how long the hypervisor kept them from running while they had work. It
+// returns 0 if the system does not report it.
 func Stolen() time.Duration {
 	text, _ := os.ReadFile("/proc/stat")
 	line, _, _ := strings.Cut(string(text), "\n")
 	fields := strings.Fields(line)
-	const steal = 8 // counted from the name, "cpu"
+	const steal = 8 // field index, where "cpu" is field 0
 	if len(fields) <= steal {
 		return 0
 	}
@@ -52,13 +52,13 @@ func Stolen() time.Duration {
 	return time.Duration(ticks) * tick
 }
 
-// Moment is what a process had used of the processors by a time, and what the host had kept of them.
+// Moment is a sample of a process's CPU time and the machine's steal time.
 type Moment struct {
 	At          time.Time
 	CPU, Stolen time.Duration
 }
 
-// Mark returns the present moment of a process; 0 is none.
+// Mark takes a sample of a process. If pid is 0, the sample has no CPU time.
 func Mark(pid int) (Moment, error) {
 	m := Moment{At: time.Now(), Stolen: Stolen()}
 	var err error
@@ -68,7 +68,7 @@ func Mark(pid int) (Moment, error) {
 	return m, err
 }
 
-// Resident is the memory a process holds.
+// Resident returns the resident memory (RSS) of a process in bytes.
 func Resident(pid int) (int64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -83,7 +83,7 @@ func Resident(pid int) (int64, error) {
 	return 0, fmt.Errorf("/proc/%d/status has no VmRSS", pid)
 }
 
-// LiveHeap is how many bytes of a Java process's heap are in use after a collection.
+// LiveHeap returns the bytes in use in a Java process's heap after a garbage collection.
 func LiveHeap(ctx context.Context, pid int) (int64, error) {
 	out, err := exec.CommandContext(ctx, "jcmd", strconv.Itoa(pid), "GC.class_histogram").CombinedOutput() //nolint:gosec // a number
 	if err != nil {
@@ -94,12 +94,11 @@ func LiveHeap(ctx context.Context, pid int) (int64, error) {
 			return strconv.ParseInt(string(fields[2]), 10, 64)
 		}
 	}
-	return 0, errors.New("jcmd told no total")
+	return 0, errors.New("the jcmd output has no total")
 }
 
-// Touch uses that much memory for a moment. A virtual machine's host takes freed
-// memory back and gives it out again slowly; what was touched just now costs a run
-// nothing extra.
+// Touch allocates, writes and frees the given amount of memory. A hypervisor reclaims freed memory and is slow to hand
+// it out again. Memory that was touched just before a run does not have that cost.
 func Touch(bytes int) {
 	const page = 4096
 	memory := make([]byte, bytes)

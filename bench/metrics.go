@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// check is a figure of a row and what it is held to: ours as a share of the ceiling's and of Kafka's,
+// metric is a figure of a row and what it is held to: ours as a share of the ceiling's and of Kafka's,
 // and in itself; a target of 0 is none.
-type check struct {
+type metric struct {
 	what               string
 	of                 func(*Result) float64
 	show               func(float64) string
@@ -17,53 +17,53 @@ type check struct {
 	when               func(*Row) bool // the target against Kafka holds; nil is always
 }
 
-func (c check) where(when func(*Row) bool) check {
+func (c metric) where(when func(*Row) bool) metric {
 	c.when = when
 	return c
 }
 
-func throughput(ofNull, ofKafka float64) check {
-	return check{what: "records/s", of: (*Result).PerSecond, show: amount, atLeast: true, null: ofNull, kafka: ofKafka}
+func throughput(ofNull, ofKafka float64) metric {
+	return metric{what: "records/s", of: (*Result).PerSecond, show: amount, atLeast: true, null: ofNull, kafka: ofKafka}
 }
 
-// speed is throughput that is held to a figure.
-func speed(atLeast float64) check {
+// minThroughput is throughput that is held to a figure.
+func minThroughput(atLeast float64) metric {
 	c := throughput(0, 0)
 	c.limit = atLeast
 	return c
 }
 
-func cpuPerRecord(ofKafka float64) check {
-	return check{what: "CPU for a record", of: (*Result).CPUPerMillion, show: func(f float64) string { return fmt.Sprintf("%.3f s/M", f) }, kafka: ofKafka}
+func cpuPerRecord(ofKafka float64) metric {
+	return metric{what: "CPU for a record", of: (*Result).CPUPerMillion, show: func(f float64) string { return fmt.Sprintf("%.3f s/M", f) }, kafka: ofKafka}
 }
 
 // perCPU is what a second of CPU brings.
-func perCPU(what string, count func(*Result) int64, ofKafka float64) check {
-	return check{
+func perCPU(what string, count func(*Result) int64, ofKafka float64) metric {
+	return metric{
 		what: what + "/CPU second", of: func(r *Result) float64 { return float64(count(r)) / r.CPU.Seconds() },
 		show: amount, atLeast: true, kafka: ofKafka,
 	}
 }
 
-func cpuPerByte(ofKafka float64) check {
-	return check{what: "CPU for a byte", of: (*Result).CPUPerGB, show: func(f float64) string { return fmt.Sprintf("%.3f s/GB", f) }, kafka: ofKafka}
+func cpuPerByte(ofKafka float64) metric {
+	return metric{what: "CPU for a byte", of: (*Result).CPUPerGB, show: func(f float64) string { return fmt.Sprintf("%.3f s/GB", f) }, kafka: ofKafka}
 }
 
-func latency(name string, q, ofKafka float64) check {
-	return check{
+func latency(name string, q, ofKafka float64) metric {
+	return metric{
 		what: name, of: func(r *Result) float64 { return float64(r.Latency.Quantile(q)) }, kafka: ofKafka,
 		show: func(f float64) string { return time.Duration(f).Round(time.Microsecond).String() },
 	}
 }
 
 // value is the figure of a row that measures one thing: at most limit, and a share of Kafka's.
-func value(what string, show func(float64) string, limit, ofKafka float64) check {
-	return check{what: what, of: func(r *Result) float64 { return r.Value }, show: show, limit: limit, kafka: ofKafka}
+func value(what string, show func(float64) string, limit, ofKafka float64) metric {
+	return metric{what: what, of: func(r *Result) float64 { return r.Value }, show: show, limit: limit, kafka: ofKafka}
 }
 
 // resident is the memory of the process, at most so many MiB.
-func resident(limit int) check {
-	return check{
+func resident(limit int) metric {
+	return metric{
 		what: "resident", of: func(r *Result) float64 { return float64(r.RSS) }, limit: float64(limit) * (1 << 20),
 		show: func(f float64) string { return fmt.Sprintf("%.0f MB", f/(1<<20)) },
 	}
@@ -85,7 +85,7 @@ type verdict struct {
 }
 
 // judge holds a row to one of its checks. Without Kafka's result nothing is asked of the ratio.
-func (r *Row) judge(c check) verdict {
+func (r *Row) judge(c metric) verdict {
 	ours := c.of(r.Ours)
 	v := verdict{what: c.what, ours: c.show(ours)}
 	if c.when != nil && !c.when(r) {
@@ -130,7 +130,7 @@ func (r *Row) ceilingName() string {
 
 // missed says that a row does not reach one of its targets.
 func (r *Row) missed() bool {
-	for _, c := range r.checks {
+	for _, c := range r.metrics {
 		if r.judge(c).missed {
 			return true
 		}
