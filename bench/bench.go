@@ -50,7 +50,16 @@ func (l Load) withDefaults() Load {
 	for _, d := range []struct {
 		field *int
 		value int
-	}{{&l.Partitions, 4}, {&l.Replicas, 1}, {&l.Value, 100}, {&l.Conns, 4}, {&l.Depth, 5}, {&l.FetchBytes, 1 << 20}, {&l.Together, 1}, {&l.Rate, 1000}} {
+	}{
+		{&l.Partitions, 4},
+		{&l.Replicas, 1},
+		{&l.Value, 100},
+		{&l.Conns, 4},
+		{&l.Depth, 5},
+		{&l.FetchBytes, 1 << 20},
+		{&l.Together, 1},
+		{&l.Rate, 1000},
+	} {
 		if *d.field == 0 {
 			*d.field = d.value
 		}
@@ -124,7 +133,8 @@ func (r *Result) String() string {
 	return fmt.Sprintf("%.3f M rec/s  %.0f req/s  %.1f MB/s  cpu %.3f s/M  %s s/GB  %s us/req  %.2f cores  p50 %v p99 %v p99.9 %v  rss %d MB  stolen %.1f %%",
 		r.PerSecond()/1e6, float64(r.Requests)/r.Elapsed.Seconds(), r.BytesPerSecond()/1e6, r.CPUPerMillion(), formatCost(r.CPUPerGB()),
 		formatCost(r.CPU.Seconds()/float64(r.Requests)*1e6), r.CPU.Seconds()/r.Elapsed.Seconds(),
-		r.Latency.Quantile(.5).Round(time.Microsecond), r.Latency.Quantile(.99).Round(time.Microsecond), r.Latency.Quantile(.999).Round(time.Microsecond), r.RSS>>20, 100*r.stealFraction())
+		r.Latency.Quantile(.5).Round(time.Microsecond), r.Latency.Quantile(.99).Round(time.Microsecond),
+		r.Latency.Quantile(.999).Round(time.Microsecond), r.RSS>>20, 100*r.stealFraction())
 }
 
 // formatCost formats a cost per byte or per request. It returns a dash if the workload does not count those.

@@ -6,22 +6,23 @@ import (
 	"path/filepath"
 
 	"github.com/weirstream/weir/bench/carry"
+	"github.com/weirstream/weir/bench/internal/page"
 )
 
 // connectRows compares Weir's Connect worker with Kafka Connect. Both use a Weir broker.
 func connectRows() []*Row {
 	row := func(name string, run func(carry.Run, context.Context) (*carry.Figures, error), metrics ...metric) *Row {
-		return &Row{Section: sectionConnect, Name: "connect: " + name, Mode: allPagecache, once: true, runWeir: connectBenchmark(run, false), runKafka: connectBenchmark(run, true), metrics: metrics}
+		return &Row{
+			Section: sectionConnect, Name: "connect: " + name, Mode: allPagecache, once: true, metrics: metrics,
+			runWeir: connectBenchmark(run, false), runKafka: connectBenchmark(run, true),
+		}
 	}
 	in, out := row("file to topic", carry.Run.FileToTopic, recordsPerCPU(3)), row("topic to file", carry.Run.TopicToFile, recordsPerCPU(3))
-	in.note = "lines of 100 B, and the FileStream connectors with their defaults. Weir's source sends in transactions, that of Kafka Connect does not."
-	table := row("topic to PostgreSQL by upsert", carry.Run.ToPostgres, throughput(.7, 0))
-	table.runKafka, table.ceiling, table.runBaseline = nil, "pgx with multi-row inserts", func(ctx context.Context, _ *runner) (*Result, error) {
+	table := row("topic to PostgreSQL by upsert", carry.Run.ToPostgres, throughput(.7, 0), cpuPerRecord(0))
+	table.runKafka, table.runBaseline = nil, func(ctx context.Context, _ *runner) (*Result, error) {
 		return connectResult(carry.PlainPostgres(ctx))
 	}
-	table.note = "JSON without a schema, 100 B a row, and a server that commits without waiting for the disk. pgx has the rows in memory."
-	megabytes := func(f float64) string { return fmt.Sprintf("%.1f MB", f/(1<<20)) }
-	idle := row("idle worker", carry.Run.Idle, value("resident", megabytes, 0, .2))
+	idle := row("idle worker", carry.Run.Idle, value("memory", page.Bytes, 0, .2))
 	return []*Row{in, out, table, idle}
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/weirstream/weir/bench/internal/page"
 	"github.com/weirstream/weir/bench/process"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -31,9 +32,6 @@ const (
 )
 
 func footprintRows() []*Row {
-	megabytes := func(f float64) string { return fmt.Sprintf("%.1f MB", f/(1<<20)) }
-	kilobytes := func(f float64) string { return fmt.Sprintf("%.2f KB", f/(1<<10)) }
-	duration := func(f float64) string { return time.Duration(f).Round(time.Millisecond).String() }
 	row := func(name string, figure func(*footprint) float64, measured metric) *Row {
 		of := func(broker string) benchmark {
 			return func(ctx context.Context, s *runner) (*Result, error) {
@@ -44,15 +42,22 @@ func footprintRows() []*Row {
 				return &Result{Value: figure(f)}, nil
 			}
 		}
-		return &Row{Section: sectionFootprint, Name: name, Mode: pagecache, once: true, runWeir: of(pagecache), runKafka: of(kafka), metrics: []metric{measured}}
+		return &Row{
+			Section: sectionFootprint, Name: name, Mode: pagecache, once: true,
+			runWeir: of(pagecache), runKafka: of(kafka), metrics: []metric{measured},
+		}
 	}
 	return []*Row{
-		row("footprint: per idle connection, 10,000 open", func(f *footprint) float64 { return float64(f.connection) }, value("memory", kilobytes, 6<<10, .6)),
-		row("footprint: per empty partition, 10,000 created", func(f *footprint) float64 { return float64(f.partition) }, value("memory", kilobytes, 12<<10, .6)),
-		row("footprint: idle broker", func(f *footprint) float64 { return float64(f.idle) }, value("resident", megabytes, 40<<20, .1)),
-		row("footprint: startup", func(f *footprint) float64 { return float64(f.start) }, value("time", duration, float64(100*time.Millisecond), .05)),
+		row("footprint: per idle connection, 10,000 open", func(f *footprint) float64 { return float64(f.connection) },
+			value("memory", page.Bytes, 6<<10, .6)),
+		row("footprint: per empty partition, 10,000 created", func(f *footprint) float64 { return float64(f.partition) },
+			value("memory", page.Bytes, 12<<10, .6)),
+		row("footprint: idle broker", func(f *footprint) float64 { return float64(f.idle) },
+			value("memory", page.Bytes, 40<<20, .1)),
+		row("footprint: startup", func(f *footprint) float64 { return float64(f.start) },
+			value("time", page.Nanoseconds, float64(100*time.Millisecond), .05)),
 		row("footprint: recovery after kill -9, 10 GB in 1,000 partitions", func(f *footprint) float64 { return float64(f.restart) },
-			value("time", duration, float64(3*time.Second), .25)),
+			value("time", page.Nanoseconds, float64(3*time.Second), .25)),
 	}
 }
 

@@ -1,156 +1,74 @@
 package bench
 
-import (
-	"fmt"
-	"strings"
-	"time"
-)
+import "github.com/weirstream/weir/bench/internal/page"
 
-// metric is a figure of a row and what it is held to: ours as a share of the ceiling's and of Kafka's,
-// and in itself; a target of 0 is none.
+// metric is a value that the report shows for a row, with its target. In the constructors, ofBaseline and ofKafka bound
+// the ratio of Weir's value to that system's, and 0 means no bound.
 type metric struct {
-	what               string
-	of                 func(*Result) float64
-	show               func(float64) string
-	atLeast            bool // else at most
-	null, kafka, limit float64
-	when               func(*Row) bool // the target against Kafka holds; nil is always
+	name   string
+	of     func(*Result) float64
+	unit   page.Unit
+	target page.Target
+	when   func(*Row) bool // reports whether the target against Kafka applies; nil means always
 }
 
-func (c metric) where(when func(*Row) bool) metric {
-	c.when = when
-	return c
+func (m metric) where(when func(*Row) bool) metric {
+	m.when = when
+	return m
 }
 
-func throughput(ofNull, ofKafka float64) metric {
-	return metric{what: "records/s", of: (*Result).PerSecond, show: amount, atLeast: true, null: ofNull, kafka: ofKafka}
+func throughput(ofBaseline, ofKafka float64) metric {
+	return metric{name: page.Throughput, of: (*Result).PerSecond, target: page.Target{AtLeast: true, Baseline: ofBaseline, Kafka: ofKafka}}
 }
 
-// minThroughput is throughput that is held to a figure.
+// minThroughput is throughput with an absolute target in records per second.
 func minThroughput(atLeast float64) metric {
-	c := throughput(0, 0)
-	c.limit = atLeast
-	return c
+	m := throughput(0, 0)
+	m.target.Absolute = atLeast
+	return m
 }
 
 func cpuPerRecord(ofKafka float64) metric {
-	return metric{what: "CPU for a record", of: (*Result).CPUPerMillion, show: func(f float64) string { return fmt.Sprintf("%.3f s/M", f) }, kafka: ofKafka}
-}
-
-// perCPU is what a second of CPU brings.
-func perCPU(what string, count func(*Result) int64, ofKafka float64) metric {
-	return metric{
-		what: what + "/CPU second", of: func(r *Result) float64 { return float64(count(r)) / r.CPU.Seconds() },
-		show: amount, atLeast: true, kafka: ofKafka,
-	}
+	return metric{name: "CPU s per M records", of: (*Result).CPUPerMillion, target: page.Target{Kafka: ofKafka}}
 }
 
 func cpuPerByte(ofKafka float64) metric {
-	return metric{what: "CPU for a byte", of: (*Result).CPUPerGB, show: func(f float64) string { return fmt.Sprintf("%.3f s/GB", f) }, kafka: ofKafka}
+	return metric{name: "CPU s per GB", of: (*Result).CPUPerGB, target: page.Target{Kafka: ofKafka}}
+}
+
+// perCPU is the number of items processed per CPU second.
+func perCPU(items string, count func(*Result) int64, ofKafka float64) metric {
+	of := func(r *Result) float64 { return float64(count(r)) / r.CPU.Seconds() }
+	return metric{name: items + " per CPU s", of: of, target: page.Target{AtLeast: true, Kafka: ofKafka}}
 }
 
 func latency(name string, q, ofKafka float64) metric {
-	return metric{
-		what: name, of: func(r *Result) float64 { return float64(r.Latency.Quantile(q)) }, kafka: ofKafka,
-		show: func(f float64) string { return time.Duration(f).Round(time.Microsecond).String() },
-	}
+	of := func(r *Result) float64 { return float64(r.Latency.Quantile(q)) }
+	return metric{name: name + " latency", of: of, unit: page.Nanoseconds, target: page.Target{Kafka: ofKafka}}
 }
 
-// value is the figure of a row that measures one thing: at most limit, and a share of Kafka's.
-func value(what string, show func(float64) string, limit, ofKafka float64) metric {
-	return metric{what: what, of: func(r *Result) float64 { return r.Value }, show: show, limit: limit, kafka: ofKafka}
+// value is the metric of a row that measures a single value, which should not exceed limit.
+func value(name string, unit page.Unit, limit, ofKafka float64) metric {
+	of := func(r *Result) float64 { return r.Value }
+	return metric{name: name, of: of, unit: unit, target: page.Target{Absolute: limit, Kafka: ofKafka}}
 }
 
-// resident is the memory of the process, at most so many MiB.
-func resident(limit int) metric {
-	return metric{
-		what: "resident", of: func(r *Result) float64 { return float64(r.RSS) }, limit: float64(limit) * (1 << 20),
-		show: func(f float64) string { return fmt.Sprintf("%.0f MB", f/(1<<20)) },
-	}
+// resident is the resident memory of the process, which should not exceed limitMiB.
+func resident(limitMiB int) metric {
+	of := func(r *Result) float64 { return float64(r.RSS) }
+	return metric{name: "memory", of: of, unit: page.Bytes, target: page.Target{Absolute: float64(limitMiB << 20)}}
 }
 
-// amount shows a count in millions, or whole where it would be nothing of one.
-func amount(f float64) string {
-	if f < 1e4 {
-		return fmt.Sprintf("%.0f", f)
-	}
-	return fmt.Sprintf("%.3f M", f/1e6)
-}
-
-// verdict is what came of a check.
-type verdict struct {
-	what, ours, null, kafka string
-	wanted, got             []string
-	missed                  bool
-}
-
-// judge holds a row to one of its checks. Without Kafka's result nothing is asked of the ratio.
-func (r *Row) judge(c metric) verdict {
-	ours := c.of(r.Ours)
-	v := verdict{what: c.what, ours: c.show(ours)}
-	if c.when != nil && !c.when(r) {
-		c.kafka = 0
-	}
-	hold := func(got, target float64, text string) {
-		word := "at most"
-		if c.atLeast {
-			word = "at least"
+// figure evaluates a metric on the row's results.
+func (r *Row) figure(m metric) page.Figure {
+	of := func(result *Result) float64 {
+		if result == nil {
+			return 0
 		}
-		v.wanted = append(v.wanted, fmt.Sprintf("%s %s", word, text))
-		v.missed = v.missed || c.atLeast && got < target || !c.atLeast && got > target
+		return m.of(result)
 	}
-	if c.limit > 0 {
-		hold(ours, c.limit, c.show(c.limit))
+	if m.when != nil && !m.when(r) {
+		m.target.Kafka = 0
 	}
-	for _, other := range []struct {
-		name   string
-		result *Result
-		share  float64
-		cell   *string
-	}{{r.ceilingName(), r.Null, c.null, &v.null}, {"Kafka", r.Kafka, c.kafka, &v.kafka}} {
-		if other.result == nil || c.of(other.result) == 0 {
-			continue
-		}
-		ratio := ours / c.of(other.result)
-		*other.cell = c.show(c.of(other.result))
-		v.got = append(v.got, fmt.Sprintf("%.2f of %s", ratio, other.name))
-		if other.share > 0 {
-			hold(ratio, other.share, fmt.Sprintf("%.2f of %s", other.share, other.name))
-		}
-	}
-	return v
-}
-
-func (r *Row) ceilingName() string {
-	if r.ceiling != "" {
-		return r.ceiling
-	}
-	return "null"
-}
-
-// missed says that a row does not reach one of its targets.
-func (r *Row) missed() bool {
-	for _, c := range r.metrics {
-		if r.judge(c).missed {
-			return true
-		}
-	}
-	return false
-}
-
-func (v *verdict) reached() string {
-	switch {
-	case len(v.wanted) == 0:
-		return "–"
-	case v.missed:
-		return "**no**"
-	}
-	return "yes"
-}
-
-func joined(parts []string) string {
-	if len(parts) == 0 {
-		return "–"
-	}
-	return strings.Join(parts, ", ")
+	return page.Figure{Metric: m.name, Unit: m.unit, Weir: of(r.Ours), Baseline: of(r.Null), Kafka: of(r.Kafka), Target: m.target}
 }

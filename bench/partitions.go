@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/bench/internal/page"
 	"github.com/weirstream/weir/bench/process"
 )
 
@@ -31,10 +32,10 @@ const (
 )
 
 func scaleRows() []*Row {
-	duration := func(f float64) string { return time.Duration(f).Round(10 * time.Microsecond).String() }
-	row := func(name, what string, figure func(*scaleResult) time.Duration, limit time.Duration) *Row {
+	row := func(name, metricName string, figure func(*scaleResult) time.Duration, limit time.Duration) *Row {
 		return &Row{
-			Section: sectionFootprint, Name: "many partitions: " + name, Mode: fsync, once: true, metrics: []metric{value(what, duration, float64(limit), 0)},
+			Section: sectionFootprint, Name: "many partitions: " + name, Mode: fsync, once: true,
+			metrics: []metric{value(metricName, page.Nanoseconds, float64(limit), 0)},
 			runWeir: func(ctx context.Context, s *runner) (*Result, error) {
 				if s.scale == nil {
 					c := new(scaleResult)
@@ -47,16 +48,12 @@ func scaleRows() []*Row {
 			},
 		}
 	}
-	rows := []*Row{
+	return []*Row{
 		row("clean shutdown, 1,000 partitions", "time", func(c *scaleResult) time.Duration { return c.stop1000 }, 2*time.Second),
 		row("clean shutdown, 10,000 partitions", "time", func(c *scaleResult) time.Duration { return c.stop10000 }, 10*time.Second),
 		row("recovery after kill -9, 10,000 partitions", "time", func(c *scaleResult) time.Duration { return c.restart }, 5*time.Second),
-		row("topic creation, 8,000 existing topics", "CPU", func(c *scaleResult) time.Duration { return c.create }, time.Millisecond),
+		row("topic creation, 8,000 existing topics", "CPU time", func(c *scaleResult) time.Duration { return c.create }, time.Millisecond),
 	}
-	rows[0].note = "the broker syncs, and has written a record to each partition since it started. A stop is timed from SIGTERM to the end " +
-		"of the process, a start to the answer of a produce with acks=all."
-	rows[3].note = "all CPU of the broker while 200 topics are created one after another, beside 10,000 written partitions."
-	return rows
 }
 
 // measure runs a broker several times on the same data directory.

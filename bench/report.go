@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/bench/carry"
 	"github.com/weirstream/weir/bench/disk"
+	"github.com/weirstream/weir/bench/internal/page"
 	"github.com/weirstream/weir/bench/process"
 )
 
@@ -34,14 +35,12 @@ type Row struct {
 	Section     string
 	Name        string
 	Mode        string // Weir's durability; Kafka and the null broker never fsync
-	ceiling     string // what the side null is, where it is not the null broker
 	once        bool   // runs a single round
 	long        bool   // takes an hour, so it runs only if selected by name
 	runWeir     benchmark
 	runBaseline benchmark
 	runKafka    benchmark
 	metrics     []metric
-	note        string // how it is measured, where the name does not tell
 
 	// Ours, Null and Kafka are the results of Weir, the baseline and Apache Kafka.
 	Ours, Null, Kafka *Result
@@ -85,7 +84,9 @@ var errNotMeasured = errors.New("the baseline row was not measured")
 
 // selects reports whether a row is measured. A long row must be selected by name.
 func (r *Report) selects(row *Row) bool {
-	return len(r.Only) == 0 && !row.long || slices.ContainsFunc(r.Only, func(part string) bool { return strings.Contains(row.Name, part) })
+	return len(r.Only) == 0 && !row.long || slices.ContainsFunc(r.Only, func(part string) bool {
+		return strings.Contains(row.Name, part) || strings.Contains(formerName(row.Name), part)
+	})
 }
 
 // runner holds the brokers and other state that the rows of a report share.
@@ -131,9 +132,9 @@ func (s *runner) round(ctx context.Context, row *Row) error {
 }
 
 const (
-	maxSteal    = .02 // fraction of steal time above which a measurement is repeated
-	maxAttempts = 3   // per measurement
-	maxRetries  = 15  // per report
+	maxSteal    = page.MaxSteal // fraction of steal time above which a measurement is repeated
+	maxAttempts = 3             // per measurement
+	maxRetries  = 15            // per report
 )
 
 func (r *Row) attempts() int {

@@ -3,7 +3,9 @@ package bench
 import (
 	"context"
 	"errors"
+	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,61 +13,11 @@ import (
 	"github.com/weirstream/weir/internal/testkit"
 )
 
-// result is so many records of 100 B in a second.
+// result returns the result of processing the given number of 100 B records in one second.
 func result(records int64, cpu, latency time.Duration) *Result {
 	r := &Result{Records: records, Requests: records, Bytes: 100 * records, Elapsed: time.Second, CPU: cpu}
 	r.Latency.Add(latency)
 	return r
-}
-
-func TestThePageTellsWhatIsMissedAndWhy(t *testing.T) {
-	kept := &Row{
-		Section: "One", Name: "kept", Mode: "pagecache", metrics: []metric{throughput(.65, 2), cpuPerRecord(.4), latency("p99", .99, 1)},
-		Ours: result(700, 10*time.Millisecond, time.Millisecond), Null: result(1000, time.Millisecond, time.Millisecond),
-		Kafka: result(300, 100*time.Millisecond, time.Second),
-	}
-	kept.Null.Latency = Histogram{}
-	missed := &Row{
-		Section: "One", Name: "missed", Mode: "fsync", ceiling: "disk", metrics: []metric{throughput(.8, 0), cpuPerByte(.6)},
-		Ours: result(700, 90*time.Millisecond, time.Millisecond), Null: result(1000, 0, 0), Kafka: result(300, 10*time.Millisecond, time.Second),
-	}
-	single := &Row{
-		Section: "Two", Name: "single", Mode: "pagecache", Ours: &Result{Value: 5}, Kafka: &Result{Value: 4},
-		metrics: []metric{value("size", func(f float64) string { return time.Duration(f).String() }, 6, .9)},
-	}
-	alone := &Row{Section: "Two", Name: "alone", Ours: &Result{Value: 7}, metrics: single.metrics}
-	single.note = "once, at night."
-	var page, chart strings.Builder
-	reasons := "# All\n\n## missed\n\nThe disk is slow.\n\n## other\n\nno\n"
-	if err := WriteMarkdown(&page, []*Row{kept, missed, single, alone}, "chart.svg", reasons); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{
-		"\n## One\n", "\n## Two\n",
-		"| kept | Weir | pagecache | 700 | 0.1 | 14.286 | 142.857 | 999µs | 999µs | 999µs | 0 | 0.0 % |\n",
-		"| kept | null | pagecache | 1000 | 0.1 | 1.000 | 10.000 | – | – | – | 0 | 0.0 % |\n",
-		"| missed | disk | pagecache | 1000 | 0.1 | – | – | – | – | – | – | 0.0 % |\n",
-		"| 0.70 of null, 2.33 of Kafka | at least 0.65 of null, at least 2.00 of Kafka | yes |",
-		"| 0.70 of disk, 2.33 of Kafka | at least 0.80 of disk | **no** |",
-		"### missed\n\n- records/s: 700, 0.70 of disk, 2.33 of Kafka; wanted at least 0.80 of disk\n",
-		"3.86 of Kafka; wanted at most 0.60 of Kafka\n\nThe disk is slow.\n",
-		"| single | size | 5ns |  | 4ns | 1.25 of Kafka | at most 6ns, at most 0.90 of Kafka | **no** |",
-		"\nsingle: once, at night.\n",
-		"| alone | size | 7ns |  |  | – | at most 6ns | **no** |",
-	} {
-		if !strings.Contains(page.String(), want) {
-			t.Errorf("the page lacks %q", want)
-		}
-	}
-	if strings.Contains(page.String(), "### kept") || strings.Contains(page.String(), "\nno\n") {
-		t.Error("it names what is not missed")
-	}
-	if err := WriteSVG(&chart, []*Row{kept, missed, single}); err != nil || strings.Count(chart.String(), "<rect") != 6 {
-		t.Errorf("a chart of %d bars, %v", strings.Count(chart.String(), "<rect"), err)
-	}
-	if t.Failed() {
-		t.Log(page.String())
-	}
 }
 
 func TestKafkaTargetAppliesOnlyOnFastDisk(t *testing.T) {
@@ -74,8 +26,8 @@ func TestKafkaTargetAppliesOnlyOnFastDisk(t *testing.T) {
 			metrics: []metric{throughput(0, 1.2).where(fastDisk)},
 			Ours:    result(310, 0, 0), Null: result(disk, 0, 0), Kafka: result(300, 0, 0),
 		}
-		if r.missed() != want {
-			t.Errorf("with a disk of %d: missed is %v", disk, r.missed())
+		if got := r.figure(r.metrics[0]).Missed(); got != want {
+			t.Errorf("disk throughput %d: missed = %v, want %v", disk, got, want)
 		}
 	}
 }
@@ -84,16 +36,41 @@ func TestRowsAreCompleteAndUniquelyNamed(t *testing.T) {
 	names := map[string]bool{}
 	for _, r := range rows() {
 		if names[r.Name] || r.Name == "" || r.Section == "" || r.runWeir == nil || len(r.metrics) == 0 {
-			t.Errorf("row %q is there twice or not whole", r.Name)
+			t.Errorf("row %q is duplicated or incomplete", r.Name)
 		}
 		names[r.Name] = true
+	}
+}
+
+func TestOnlySelectsByCurrentAndFormerNames(t *testing.T) {
+	// The file has the names that rows had before they were renamed.
+	text, err := os.ReadFile("testdata/former-names.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := rows()
+	for former := range strings.Lines(string(text)) {
+		former = strings.TrimSpace(former)
+		i := slices.IndexFunc(all, func(r *Row) bool { return formerName(r.Name) == former })
+		if i < 0 {
+			t.Errorf("no row has the former name %q", former)
+			continue
+		}
+		for _, name := range []string{former, all[i].Name} {
+			if !(&Report{Only: []string{name}}).selects(all[i]) {
+				t.Errorf("--only %q does not select %q", name, all[i].Name)
+			}
+		}
+	}
+	if (&Report{Only: []string{"synced"}}).selects(all[0]) {
+		t.Errorf("--only synced selects %q", all[0].Name)
 	}
 }
 
 func TestWindowEndsAtByteLimit(t *testing.T) {
 	w := newWindow(&Load{Duration: time.Hour, Bytes: 10})
 	at := w.from.Add(time.Second)
-	for range 3 { // the last comes too late to end it again
+	for range 3 { // the third call must not end the window again
 		w.addBytes(5, at)
 		at = at.Add(time.Second)
 	}
@@ -107,40 +84,40 @@ func TestAttemptWithLeastStealTimeIsUsed(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		row      Row
-		spent    int // attempts of other sides
-		shares   []float64
+		spent    int // retries used by earlier measurements
+		steal    []float64
 		measured int
-		counts   int
+		chosen   int
 	}{
-		{"a calm machine", Row{}, 0, []float64{.02}, 1, 0},
-		{"calm the second time", Row{}, 0, []float64{.5, .01}, 2, 1},
-		{"never calm", Row{}, 0, []float64{.5, .1, .3}, 3, 1},
-		{"first of all", Row{}, 0, []float64{.1, .5, .3}, 3, 0},
-		{"too often already", Row{}, maxRetries - 1, []float64{.5, .3}, 2, 1},
-		{"a row that is measured once", Row{once: true}, 0, []float64{.5}, 1, 0},
+		{"low steal time", Row{}, 0, []float64{.02}, 1, 0},
+		{"low on the second attempt", Row{}, 0, []float64{.5, .01}, 2, 1},
+		{"always high", Row{}, 0, []float64{.5, .1, .3}, 3, 1},
+		{"first attempt is best", Row{}, 0, []float64{.1, .5, .3}, 3, 0},
+		{"retry budget exhausted", Row{}, maxRetries - 1, []float64{.5, .3}, 2, 1},
+		{"single-round row", Row{once: true}, 0, []float64{.5}, 1, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel() // each attempt waits for a quiet disk
 			s := &runner{dir: testkit.MemDir(t), retries: c.spent}
 			var tried []*Result
 			best, err := s.measureWithRetries(t.Context(), func(context.Context, *runner) (*Result, error) {
-				share := c.shares[len(tried)]
-				r := &Result{Elapsed: time.Second, Stolen: time.Duration(share * float64(runtime.NumCPU()) * float64(time.Second))}
+				steal := c.steal[len(tried)]
+				r := &Result{Elapsed: time.Second, Stolen: time.Duration(steal * float64(runtime.NumCPU()) * float64(time.Second))}
 				tried = append(tried, r)
 				return r, nil
 			}, c.row.attempts())
-			if err != nil || len(tried) != c.measured || best != tried[c.counts] {
-				t.Errorf("measured %d times, the best took %.2f, %v", len(tried), best.stealFraction(), err)
+			if err != nil || len(tried) != c.measured || best != tried[c.chosen] {
+				t.Errorf("measured %d times, best steal fraction %.2f, %v", len(tried), best.stealFraction(), err)
 			}
 		})
 	}
 	s := &runner{dir: testkit.MemDir(t)}
 	if _, err := s.measureWithRetries(t.Context(), func(context.Context, *runner) (*Result, error) { return nil, errDiskFull }, maxAttempts); !errors.Is(err, errDiskFull) {
-		t.Errorf("a side that failed: %v", err)
+		t.Errorf("failing benchmark: %v", err)
 	}
 }
 
-// TestLoadDefaults: with acks=0 it would wait for answers, at no rate divide by it.
+// Without defaults, acks=0 would wait forever for responses and a rate of 0 would divide by zero.
 func TestLoadDefaults(t *testing.T) {
 	l := Load{Burst: 9}.withDefaults()
 	if l.Acks != 1 || l.Burst != 1 || l.Rate != 1000 {

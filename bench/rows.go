@@ -11,22 +11,47 @@ import (
 	"github.com/weirstream/weir/bench/idle"
 )
 
-// Section headings of the report.
+// Section headings of the report. internal/page/text.md describes the method of each section under the same heading.
 const (
 	sectionProduce      = "Produce"
 	sectionCluster      = "Three brokers"
 	sectionFsync        = "Produce with fsync"
+	sectionFetch        = "Fetch"
+	sectionLatency      = "End-to-end latency"
 	sectionTransactions = "Transactions and compaction"
 	sectionStreams      = "Streams"
 	sectionConnect      = "Connect"
-	sectionConsumer     = "Consumers"
+	sectionConsumer     = "Consumer"
 	sectionFootprint    = "Footprint"
 )
 
 // rows returns all rows of the report, in order.
 func rows() []*Row {
 	produced := produceRows()
-	return slices.Concat(produced, replicaRows(), fsyncRows(produced), fetchRows(), latencyRows(), transactionRows(), streamsRows(), connectRows(), consumerRows(), footprintRows(), scaleRows())
+	return slices.Concat(produced, replicaRows(), fsyncRows(produced), fetchRows(), latencyRows(), transactionRows(),
+		streamsRows(), connectRows(), consumerRows(), footprintRows(), scaleRows())
+}
+
+// formerName returns the name that a row had in earlier releases. Report.Only and the headings of a reasons file may use
+// either name.
+func formerName(name string) string {
+	return strings.NewReplacer(
+		"one record per request", "one record a request",
+		"128 synchronous producers, fsync", "128 producers that wait for each answer",
+		"acks=all, fsync", "acks=all",
+		", fsync", ", synced",
+		"4 KB each", "4 KB of each",
+		"1 record in 20 retained", "one record of 20 kept",
+		"no-op handler", "a handler that does nothing",
+		"per idle connection, 10,000 open", "idle connection of 10,000",
+		"per empty partition, 10,000 created", "empty partition of 10,000",
+		"startup", "start to the first answer",
+		"recovery after kill -9, 10 GB in 1,000 partitions", "kill -9 with 10 GB in 1,000 partitions to the first answer",
+		"clean shutdown, 1,000 partitions", "clean stop with 1,000 written ones",
+		"clean shutdown, 10,000 partitions", "clean stop with 10,000 written ones",
+		"recovery after kill -9, 10,000 partitions", "kill -9 with 10,000 written ones to the first answer",
+		"topic creation, 8,000 existing topics", "creating a topic among 8,000",
+	).Replace(name)
 }
 
 const (
@@ -64,7 +89,7 @@ func produceRows() []*Row {
 // replicaRows produces to three brokers with replication factor 3 and min.insync.replicas=2.
 func replicaRows() []*Row {
 	var all []*Row
-	for _, one := range []struct {
+	for _, c := range []struct {
 		name string
 		load Load
 	}{
@@ -72,24 +97,30 @@ func replicaRows() []*Row {
 		{"16 KB batches, 6 connections", Load{BatchBytes: kb16, Conns: 6}},
 		{"one record per request, 12 connections", Load{Conns: 12}},
 	} {
-		one.load.Partitions = 12
-		name := "three replicas, acks=all, " + one.name
+		c.load.Partitions = 12
+		name := "three replicas, acks=all, " + c.name
 		all = append(all,
-			&Row{Section: sectionCluster, Name: name, Mode: pagecache, once: true, runWeir: onCluster(pagecache, one.load), runKafka: onCluster(kafka, one.load), metrics: []metric{throughput(0, 2)}},
-			&Row{Section: sectionCluster, Name: name + ", fsync", Mode: fsync, once: true, runWeir: onCluster(fsync, one.load), metrics: []metric{throughput(0, 0)}})
+			&Row{
+				Section: sectionCluster, Name: name, Mode: pagecache, once: true, metrics: []metric{throughput(0, 2)},
+				runWeir: onCluster(pagecache, c.load), runKafka: onCluster(kafka, c.load),
+			},
+			&Row{
+				Section: sectionCluster, Name: name + ", fsync", Mode: fsync, once: true, metrics: []metric{throughput(0, 0)},
+				runWeir: onCluster(fsync, c.load),
+			})
 	}
 	return all
 }
 
-// fsyncRows repeats the first produce rows with fsync durability and 64 producers, each with the same number of requests
-// in flight as there. The baseline is the lower of the page cache result and the disk's throughput. The last row has no
-// target. It uses synchronous producers, enough of them that half of them have 1 MiB in flight.
-func fsyncRows(pagecacheRow []*Row) []*Row {
+// fsyncRows repeats the first produce rows with fsync durability and 64 producers, keeping the number of in-flight requests
+// per producer. The baseline is the lower of the page cache result and the disk's throughput. The last row has no
+// target. It uses 128 synchronous producers, so that half of them have 1 MiB in flight.
+func fsyncRows(pagecacheRows []*Row) []*Row {
 	row := func(name string, before *Row, l Load, metrics ...metric) *Row {
 		l.Acks = -1
 		return &Row{
-			Section: sectionFsync, Name: name, Mode: fsync, ceiling: "the smaller of page cache and synced disk",
-			runWeir: onBroker(fsync, Produce, l), runBaseline: diskBaseline(before, l), runKafka: onBroker(kafka, Produce, l), metrics: metrics,
+			Section: sectionFsync, Name: name, Mode: fsync, metrics: append(metrics, latency("p99", .99, 0)),
+			runWeir: onBroker(fsync, Produce, l), runBaseline: diskBaseline(before, l), runKafka: onBroker(kafka, Produce, l),
 		}
 	}
 	var all []*Row
@@ -99,18 +130,21 @@ func fsyncRows(pagecacheRow []*Row) []*Row {
 		{BatchBytes: kb16, Conns: 64},
 		{BatchBytes: mb, Conns: 64, Value: 1000, Depth: 2},
 	} {
-		before := pagecacheRow[i]
+		before := pagecacheRows[i]
 		name := fmt.Sprintf("%s, %d producers, acks=all, fsync", before.Name, l.Conns)
 		all = append(all, row(name, before, l, throughput(.8, 1.2).where(fastDisk)))
 	}
 	synchronous := Load{BatchBytes: kb16, Conns: 128, Depth: 1}
-	return append(all, row(pagecacheRow[2].Name+", 128 synchronous producers, fsync", pagecacheRow[2], synchronous, throughput(0, 0)))
+	return append(all, row(pagecacheRows[2].Name+", 128 synchronous producers, fsync", pagecacheRows[2], synchronous, throughput(0, 0)))
 }
 
 // transactionRows measures single-record transactions and log compaction.
 func transactionRows() []*Row {
 	row := func(name, mode string, l Load, metrics ...metric) *Row {
-		return &Row{Section: sectionTransactions, Name: name, Mode: mode, runWeir: onBroker(mode, Transactions, l), runKafka: onBroker(kafka, Transactions, l), metrics: metrics}
+		return &Row{
+			Section: sectionTransactions, Name: name, Mode: mode, metrics: append(metrics, latency("p99", .99, 0)),
+			runWeir: onBroker(mode, Transactions, l), runKafka: onBroker(kafka, Transactions, l),
+		}
 	}
 	compact := func(broker string) benchmark {
 		return func(ctx context.Context, s *runner) (*Result, error) {
@@ -131,7 +165,8 @@ func transactionRows() []*Row {
 		row("transactions of one record, 16 producers, fsync", fsync, Load{Conns: 16}, throughput(0, 0)),
 		{
 			Section: sectionTransactions, Name: "compaction, 1 record in 20 retained", Mode: allPagecache, once: true,
-			runWeir: compact(allPagecache), runKafka: compact(kafka), metrics: []metric{perCPU("bytes", func(r *Result) int64 { return r.Bytes }, 2)},
+			runWeir: compact(allPagecache), runKafka: compact(kafka),
+			metrics: []metric{perCPU("bytes", func(r *Result) int64 { return r.Bytes }, 2)},
 		},
 	}
 }
@@ -144,18 +179,19 @@ func fewKeys() Input {
 // streamsRows compares Weir's streams with Kafka Streams, both on a Weir broker. The at-least-once row of a topology is
 // the baseline of its exactly-once row.
 func streamsRows() []*Row {
-	row := func(topology, what, guarantee string, metrics ...metric) *Row {
+	row := func(topology, title, guarantee string, metrics ...metric) *Row {
 		app := StreamsApp{Topology: topology, Guarantee: guarantee, ID: "bench-" + topology + "-" + guarantee, Input: fewKeys()}
 		return &Row{
-			Section: sectionStreams, Name: "streams: " + what + ", " + guarantee, Mode: allPagecache, once: true,
-			runWeir: streamsBenchmark(StreamsRun{App: app, Ours: true}), runKafka: streamsBenchmark(StreamsRun{App: app}), metrics: metrics,
+			Section: sectionStreams, Name: "streams: " + title + ", " + guarantee, Mode: allPagecache, once: true,
+			runWeir: streamsBenchmark(StreamsRun{App: app, Ours: true}), runKafka: streamsBenchmark(StreamsRun{App: app}),
+			metrics: append(metrics, resident(0)),
 		}
 	}
-	all := []*Row{row("map", "stateless map", atLeastOnce, recordsPerCPU(2))}
-	for topology, what := range map[string]string{"count": "keyed count", "window": "repartition, 1-minute window and count"} {
-		atLeast := row(topology, what, atLeastOnce, recordsPerCPU(2))
-		exactly := row(topology, what, exactlyOnce, throughput(.95, 0), recordsPerCPU(2.5))
-		exactly.ceiling, exactly.runBaseline = atLeastOnce, beforeAndAfter(atLeast)
+	all := []*Row{row("map", "stateless map", atLeastOnce, recordsPerCPU(2), throughput(0, 0))}
+	for topology, title := range map[string]string{"count": "keyed count", "window": "repartition, 1-minute window and count"} {
+		atLeast := row(topology, title, atLeastOnce, recordsPerCPU(2), throughput(0, 0))
+		exactly := row(topology, title, exactlyOnce, throughput(.95, 0), recordsPerCPU(2.5))
+		exactly.runBaseline = beforeAndAfter(atLeast)
 		all = append(all, atLeast, exactly)
 	}
 	slices.SortFunc(all[1:], func(a, b *Row) int { return strings.Compare(a.Name, b.Name) })
@@ -180,15 +216,14 @@ func manyKeysRows() []*Row {
 		app := StreamsApp{Topology: "count", Guarantee: atLeastOnce, ID: fmt.Sprintf("bench-%dm", keys/mb)}
 		app.Input = Input{Topic: app.ID + "-in", Keys: keys, Records: keys + more, Warm: warm}
 		return &Row{
-			Section: sectionStreams, Name: fmt.Sprintf("streams: count over %d million keys, four partitions", keys/mb), Mode: allPagecache, once: true,
-			runWeir: streamsBenchmark(StreamsRun{App: app, Ours: true, Memory: stateMemory - programMemory}), runKafka: streamsBenchmark(StreamsRun{App: app}),
-			metrics: []metric{recordsPerCPU(1.5), resident(stateMemory)},
+			Section: sectionStreams, Name: fmt.Sprintf("streams: count over %d million keys, four partitions", keys/mb),
+			Mode: allPagecache, once: true,
+			runWeir:  streamsBenchmark(StreamsRun{App: app, Ours: true, Memory: stateMemory - programMemory}),
+			runKafka: streamsBenchmark(StreamsRun{App: app}),
+			metrics:  []metric{recordsPerCPU(1.5), throughput(0, 0), resident(stateMemory)},
 		}
 	}
 	five, fifty := row(5*mb, mb, mb), row(50*mb, 5*mb, 45*mb)
-	five.note = fmt.Sprintf("every key comes once, in no order, and a fifth of them once more. Counting begins after the first million "+
-		"records. `GOMEMLIMIT` tells Weir's process to keep to %d MiB; Kafka Streams has 1 GiB of heap, and RocksDB its defaults.", stateMemory-programMemory)
-	fifty.note = "as with 5 million. Counting begins after 45 million records. It is measured when it is named, and then alone."
 	fifty.long, fifty.runKafka, fifty.metrics = true, nil, fifty.metrics[1:]
 	return []*Row{five, fifty}
 }
@@ -230,7 +265,7 @@ func streamsBenchmark(run StreamsRun) benchmark {
 
 // consumerRows compares package consumer with plain franz-go.
 func consumerRows() []*Row {
-	one := func(newMember func(addr, topic, group string) (idle.Member, error)) benchmark {
+	consume := func(newMember func(addr, topic, group string) (idle.Member, error)) benchmark {
 		return func(ctx context.Context, s *runner) (*Result, error) {
 			b, err := s.broker(ctx, allPagecache)
 			if err != nil {
@@ -252,8 +287,8 @@ func consumerRows() []*Row {
 		}
 	}
 	return []*Row{{
-		Section: sectionConsumer, Name: "consumer: no-op handler, 4 partitions", Mode: allPagecache, ceiling: "franz-go alone",
-		runWeir: one(idle.Consumer), runBaseline: one(idle.Client), metrics: []metric{throughput(.7, 0)},
+		Section: sectionConsumer, Name: "consumer: no-op handler, 4 partitions", Mode: allPagecache,
+		runWeir: consume(idle.Consumer), runBaseline: consume(idle.Client), metrics: []metric{throughput(.7, 0), cpuPerRecord(0)},
 	}}
 }
 
@@ -280,20 +315,22 @@ func fetchRows() []*Row {
 			return Fetch(ctx, l, filled)
 		}
 	}
-	// With one connection, the fetch target applies against the baseline. A second connection keeps both cores busy, and
-	// shows how much of the difference remains.
+	// The target against the baseline is defined for one connection. A second connection keeps both cores busy, and shows
+	// how much of the advantage remains.
 	manyPartitionsRow := func(name string, conns int, metrics ...metric) *Row {
-		r := loadRow("fetch 1,000 partitions, 4 KB each, "+name, fill(kb64),
+		return loadRow("fetch 1,000 partitions, 4 KB each, "+name, fill(kb64),
 			Load{BatchBytes: 4 << 10, Partitions: 1000, Together: 1000, FetchBytes: 4 << 10, Conns: conns}, metrics...)
-		r.ceiling = "one read and write a partition"
-		return r
 	}
-	return []*Row{
+	all := []*Row{
 		loadRow("fetch 1 MiB at a time, 64 KB batches, 2 connections", fill(128<<20), Load{BatchBytes: kb64, Conns: 2},
 			throughput(.75, 1.2), cpuPerByte(.8)),
 		manyPartitionsRow("1 connection", 1, throughput(4, 3)),
 		manyPartitionsRow("2 connections", 2, throughput(0, 3)),
 	}
+	for _, r := range all {
+		r.Section = sectionFetch
+	}
+	return all
 }
 
 func latencyRows() []*Row {
@@ -301,7 +338,7 @@ func latencyRows() []*Row {
 	for name, rate := range map[string]int{"1,000": 1000, "10,000": 10_000} {
 		r := loadRow("end to end, "+name+" records/s, acks=all", EndToEnd, Load{Rate: rate},
 			latency("p50", .5, 1), latency("p99", .99, .4), latency("p99.9", .999, .3))
-		r.runBaseline = nil
+		r.Section, r.runBaseline = sectionLatency, nil
 		all = append(all, r)
 	}
 	slices.SortFunc(all, func(a, b *Row) int { return len(a.Name) - len(b.Name) })

@@ -2,9 +2,7 @@
 package bench
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -126,14 +124,15 @@ func benchReport(c *cli.CLI) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "report", Short: "Measure Weir, the null broker and Apache Kafka side by side", Args: cli.Args(cobra.NoArgs),
 		Long: "Starts the three brokers, runs each workload on each in turn, and writes performance.md\n" +
-			"and performance.svg. Apache Kafka is run from the jars in the directory KAFKA_LIBS.",
+			"and performance.svg. Apache Kafka is run from the jars in the directory KAFKA_LIBS.\n" +
+			"An existing page keeps its last section, \"Other measurements\".",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			program, err := os.Executable()
 			if err != nil {
 				return err
 			}
 			r.Program, r.KafkaLibs = program, os.Getenv("KAFKA_LIBS")
-			explanations, err := os.ReadFile(reasons) //nolint:gosec // the operator names it
+			explanations, err := os.ReadFile(reasons) //nolint:gosec // a path given by the user
 			if err != nil {
 				return fmt.Errorf("--reasons: %w", err)
 			}
@@ -141,13 +140,7 @@ func benchReport(c *cli.CLI) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var page, chart bytes.Buffer
-			if err := errors.Join(bench.WriteMarkdown(&page, rows, "performance.svg", string(explanations)), bench.WriteSVG(&chart, rows)); err != nil {
-				return err
-			}
-			return errors.Join(
-				os.WriteFile(filepath.Join(out, "performance.md"), page.Bytes(), 0o644),   //nolint:gosec // a page to read
-				os.WriteFile(filepath.Join(out, "performance.svg"), chart.Bytes(), 0o644)) //nolint:gosec // a page to read
+			return writeReport(out, rows, string(explanations))
 		},
 	}
 	f := cmd.Flags()

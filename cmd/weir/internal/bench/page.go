@@ -1,0 +1,34 @@
+package bench
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/weirstream/weir/bench"
+)
+
+// manualHeading starts the part of the page that is maintained by hand, with the results of other tools.
+const manualHeading = "\n## Other measurements\n"
+
+// writeReport writes the page and the chart to dir. It keeps an existing page's text from manualHeading on.
+func writeReport(dir string, rows []*bench.Row, reasons string) error {
+	const chartName = "performance.svg"
+	path := filepath.Join(dir, "performance.md")
+	old, err := os.ReadFile(path) //nolint:gosec // a path given by the user
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	var page, chart bytes.Buffer
+	if err := errors.Join(bench.WriteMarkdown(&page, rows, chartName, reasons), bench.WriteSVG(&chart, rows)); err != nil {
+		return err
+	}
+	if i := bytes.Index(old, []byte(manualHeading)); i >= 0 {
+		page.Write(old[i:])
+	}
+	return errors.Join(
+		os.WriteFile(path, page.Bytes(), 0o644),                           //nolint:gosec // public documentation
+		os.WriteFile(filepath.Join(dir, chartName), chart.Bytes(), 0o644)) //nolint:gosec // public documentation
+}
