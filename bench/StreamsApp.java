@@ -36,7 +36,7 @@ public class StreamsApp {
             case "window" -> in.groupBy((k, v) -> v.substring(0, 6), Grouped.with(text, text))
                 .windowedBy(TimeWindows.ofSizeAndGrace(Duration.ofMinutes(1), Duration.ofHours(2))).count().toStream()
                 .to(out, Produced.with(WindowedSerdes.timeWindowedSerdeFrom(String.class, 60_000), Serdes.Long()));
-            default -> throw new IllegalArgumentException("no topology " + args[0]);
+            default -> throw new IllegalArgumentException("unknown topology " + args[0]);
         }
         KafkaStreams app = new KafkaStreams(builder.build(), config);
         CountDownLatch stopped = new CountDownLatch(1);

@@ -130,7 +130,8 @@ func (r *Result) String() string {
 	if r.Records == 0 {
 		return fmt.Sprintf("%.0f", r.Value)
 	}
-	return fmt.Sprintf("%.3f M rec/s  %.0f req/s  %.1f MB/s  cpu %.3f s/M  %s s/GB  %s us/req  %.2f cores  p50 %v p99 %v p99.9 %v  rss %d MB  stolen %.1f %%",
+	return fmt.Sprintf("%.3f M rec/s  %.0f req/s  %.1f MB/s  cpu %.3f s/M  %s s/GB  %s us/req  %.2f cores  "+
+		"p50 %v p99 %v p99.9 %v  rss %d MB  stolen %.1f %%",
 		r.PerSecond()/1e6, float64(r.Requests)/r.Elapsed.Seconds(), r.BytesPerSecond()/1e6, r.CPUPerMillion(), formatCost(r.CPUPerGB()),
 		formatCost(r.CPU.Seconds()/float64(r.Requests)*1e6), r.CPU.Seconds()/r.Elapsed.Seconds(),
 		r.Latency.Quantile(.5).Round(time.Microsecond), r.Latency.Quantile(.99).Round(time.Microsecond),

@@ -53,7 +53,8 @@ func StartNull(ctx context.Context, program, dir string) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return start(ctx, &Broker{Name: "null", Addr: addr, Null: true}, dir, program, "bench", "null", "--data", filepath.Join(dir, "data"), "--listen", addr)
+	return start(ctx, &Broker{Name: "null", Addr: addr, Null: true}, dir, program,
+		"bench", "null", "--data", filepath.Join(dir, "data"), "--listen", addr)
 }
 
 // ErrNoKafka is returned when Apache Kafka cannot be run on this machine.
@@ -81,7 +82,8 @@ func startKafka(ctx context.Context, libs, dir, addr, config string) (*Broker, e
 		return nil, ErrNoKafka
 	}
 	classes := filepath.Join(libs, "*")
-	format := exec.CommandContext(ctx, java, "-cp", classes, "kafka.tools.StorageTool", "format", "--ignore-formatted", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", config) //nolint:gosec // the operator names the jars
+	format := exec.CommandContext(ctx, java, "-cp", classes, //nolint:gosec // jars chosen by the user
+		"kafka.tools.StorageTool", "format", "--ignore-formatted", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", config)
 	if out, err := format.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("format Kafka's storage: %w: %s", err, out)
 	}
@@ -107,7 +109,8 @@ log.cleaner.backoff.ms=1000
 // start runs a broker command and waits until the broker responds.
 func start(ctx context.Context, b *Broker, dir, program string, arguments ...string) (*Broker, error) {
 	var err error
-	b.Process, err = process.Start(filepath.Join(dir, b.Name+".log"), exec.Command(program, arguments...)) //nolint:gosec,noctx // Stop terminates it and waits
+	cmd := exec.Command(program, arguments...) //nolint:gosec,noctx // Stop terminates it and waits
+	b.Process, err = process.Start(filepath.Join(dir, b.Name+".log"), cmd)
 	if err != nil {
 		return nil, err
 	}

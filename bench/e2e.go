@@ -23,7 +23,10 @@ func EndToEnd(ctx context.Context, l Load) (*Result, error) {
 		return nil, err
 	}
 	r := new(Result)
-	f := &pacedStream{load: &l, window: newWindow(&l), startedAt: time.Now(), interval: time.Second / time.Duration(l.Rate), inFlight: make(chan struct{}, l.Depth)}
+	f := &pacedStream{
+		load: &l, window: newWindow(&l), startedAt: time.Now(),
+		interval: time.Second / time.Duration(l.Rate), inFlight: make(chan struct{}, l.Depth),
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		return withPreciseTimer(func(wait func(context.Context, time.Time) error) error { return f.send(ctx, wait) })

@@ -67,7 +67,9 @@ func (s *runner) footprint(ctx context.Context, name string) (*footprint, error)
 		return f, nil
 	}
 	f := new(footprint)
-	for _, measure := range []func(context.Context, func() (*Broker, error), bool) error{f.measureIdle, f.measurePartitions, f.measureRestart} {
+	for _, measure := range []func(context.Context, func() (*Broker, error), bool) error{
+		f.measureIdle, f.measurePartitions, f.measureRestart,
+	} {
 		dir, err := os.MkdirTemp(s.dir, "footprint-")
 		if err != nil {
 			return nil, err

@@ -71,7 +71,8 @@ type sender struct {
 const ringBytes = 2 << 20
 
 func newSender(l *Load, i int, partitions []int32) *sender {
-	s := &sender{depth: l.Depth, burst: l.Burst, errorOffset: produceErrorOffset(l.Topic), responseSize: produceErrorOffset(l.Topic) + 2 + 8 + 8 + 8 + 4}
+	s := &sender{depth: l.Depth, burst: l.Burst, errorOffset: produceErrorOffset(l.Topic)}
+	s.responseSize = s.errorOffset + 2 + 8 + 8 + 8 + 4
 	batch := NewBatch(l.Value, l.BatchBytes, uint64(i))
 	s.batch = len(batch.Bytes)
 	s.frames = len(partitions)

@@ -112,7 +112,8 @@ func TestAttemptWithLeastStealTimeIsUsed(t *testing.T) {
 		})
 	}
 	s := &runner{dir: testkit.MemDir(t)}
-	if _, err := s.measureWithRetries(t.Context(), func(context.Context, *runner) (*Result, error) { return nil, errDiskFull }, maxAttempts); !errors.Is(err, errDiskFull) {
+	failing := func(context.Context, *runner) (*Result, error) { return nil, errDiskFull }
+	if _, err := s.measureWithRetries(t.Context(), failing, maxAttempts); !errors.Is(err, errDiskFull) {
 		t.Errorf("failing benchmark: %v", err)
 	}
 }

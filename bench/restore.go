@@ -33,7 +33,9 @@ const (
 // Restore fills a changelog with 100 B records and has an application without local state restore from it. The time
 // runs from the start of the first task's restore to the end of the last.
 func Restore(ctx context.Context, program, addr, dir string) (*Result, error) {
-	run := StreamsRun{Ours: true, Program: program, App: StreamsApp{Topology: "last", Guarantee: exactlyOnce, Addr: addr, ID: restoreApp, Dir: dir, Input: Input{Topic: restoreApp + "-in"}}}
+	run := StreamsRun{Ours: true, Program: program, App: StreamsApp{
+		Topology: "last", Guarantee: exactlyOnce, Addr: addr, ID: restoreApp, Dir: dir, Input: Input{Topic: restoreApp + "-in"},
+	}}
 	changelog := restoreApp + "-" + restoreStore + "-changelog"
 	for _, topic := range []string{changelog, run.App.Input.Topic} {
 		if err := createTopic(ctx, addr, topic, restorePartitions, nil); err != nil {
@@ -124,7 +126,8 @@ func reportRestore(w io.Writer) func(streams.RestoreEvent) {
 // restoreRow measures how fast an application restores its state.
 func restoreRow() *Row {
 	return &Row{
-		Section: sectionStreams, Name: "streams: restore of 100 B records", Mode: allPagecache, once: true, metrics: []metric{minThroughput(500_000)},
+		Section: sectionStreams, Name: "streams: restore of 100 B records", Mode: allPagecache, once: true,
+		metrics: []metric{minThroughput(500_000)},
 		runWeir: func(ctx context.Context, s *runner) (*Result, error) {
 			b, err := s.broker(ctx, allPagecache)
 			if err != nil {

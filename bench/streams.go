@@ -135,7 +135,8 @@ func (r *StreamsRun) command(ctx context.Context) (*exec.Cmd, error) {
 	a := r.App
 	arguments := []string{a.Topology, a.Guarantee, a.Addr, a.ID, filepath.Join(a.Dir, "state"), a.Input.Topic}
 	if r.Ours {
-		cmd := exec.Command(r.Program, append([]string{"bench", "streams-app"}, arguments...)...) //nolint:gosec,noctx // Stop terminates it and waits
+		arguments = append([]string{"bench", "streams-app"}, arguments...)
+		cmd := exec.Command(r.Program, arguments...) //nolint:gosec,noctx // Stop terminates it and waits
 		if r.Memory > 0 {
 			cmd.Env = append(os.Environ(), fmt.Sprintf("GOMEMLIMIT=%dMiB", r.Memory))
 		}
@@ -149,11 +150,12 @@ func (r *StreamsRun) command(ctx context.Context) (*exec.Cmd, error) {
 		return nil, err
 	}
 	classes := filepath.Join(r.Libs, "*") + string(os.PathListSeparator) + a.Dir
-	compile := exec.CommandContext(ctx, "javac", "-cp", classes, "-d", a.Dir, source) //nolint:gosec // the operator names the jars
+	compile := exec.CommandContext(ctx, "javac", "-cp", classes, "-d", a.Dir, source) //nolint:gosec // jars chosen by the user
 	if out, err := compile.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("javac: %w: %s", err, out)
 	}
-	return exec.Command("java", append([]string{"-Xmx1g", "-Dlog4j2.level=WARN", "-cp", classes, "StreamsApp"}, arguments...)...), nil //nolint:gosec,noctx // Stop terminates it and waits
+	arguments = append([]string{"-Xmx1g", "-Dlog4j2.level=WARN", "-cp", classes, "StreamsApp"}, arguments...)
+	return exec.Command("java", arguments...), nil //nolint:gosec,noctx // Stop terminates it and waits
 }
 
 // measure samples the application after the warm-up and at the end, judging its progress by its committed offsets.
@@ -185,7 +187,9 @@ type progress struct {
 
 // awaitProgress waits until reached returns true. Its argument done is the number of committed input records, and left
 // is the application's lag over all topics that it reads.
-func (r *StreamsRun) awaitProgress(ctx context.Context, admin *kadm.Client, app *process.Process, reached func(done, left int64) bool) (progress, error) {
+func (r *StreamsRun) awaitProgress(
+	ctx context.Context, admin *kadm.Client, app *process.Process, reached func(done, left int64) bool,
+) (progress, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
 	for {

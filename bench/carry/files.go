@@ -44,7 +44,8 @@ func (r Run) FileToTopic(ctx context.Context) (*Figures, error) {
 		if _, err := w.kafka.CreateTopic(ctx, 4, 1, nil, topic); err != nil {
 			return nil, err
 		}
-		return w.runConnector(ctx, map[string]string{"connector.class": "FileStreamSource", "file": name, "topic": topic}, lines(), func(ctx context.Context) (int64, error) {
+		config := map[string]string{"connector.class": "FileStreamSource", "file": name, "topic": topic}
+		return w.runConnector(ctx, config, lines(), func(ctx context.Context) (int64, error) {
 			ends, err := w.kafka.ListCommittedOffsets(ctx, topic)
 			n := int64(0)
 			ends.Each(func(o kadm.ListedOffset) { n += o.Offset }) // includes a few transaction markers per thousand records
@@ -72,7 +73,8 @@ func (r Run) TopicToFile(ctx context.Context) (*Figures, error) {
 		if err := w.fill(ctx, topic, lines().all, line); err != nil {
 			return nil, err
 		}
-		return w.runConnector(ctx, map[string]string{"connector.class": "FileStreamSink", "file": name, "topics": topic}, lines(), func(ctx context.Context) (int64, error) {
+		config := map[string]string{"connector.class": "FileStreamSink", "file": name, "topics": topic}
+		return w.runConnector(ctx, config, lines(), func(ctx context.Context) (int64, error) {
 			info, err := os.Stat(name)
 			if errors.Is(err, os.ErrNotExist) {
 				return 0, ctx.Err()

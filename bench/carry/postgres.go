@@ -62,7 +62,8 @@ func withPostgres(ctx context.Context, f func(*postgres) (*Figures, error)) (fig
 	if p.addr, err = process.FreeAddr(); err != nil {
 		return nil, err
 	}
-	p.Process, err = process.Start(filepath.Join(dir, "log"), command("postgres", "-c", "listen_addresses=127.0.0.1", "-c", "port="+p.addr[strings.LastIndexByte(p.addr, ':')+1:],
+	p.Process, err = process.Start(filepath.Join(dir, "log"), command("postgres", "-c", "listen_addresses=127.0.0.1",
+		"-c", "port="+p.addr[strings.LastIndexByte(p.addr, ':')+1:],
 		"-c", "unix_socket_directories=", "-c", "synchronous_commit=off", "-c", "max_wal_size=4GB"))
 	if err != nil {
 		return nil, err

@@ -95,11 +95,13 @@ func (w *worker) start(ctx context.Context) error {
 	command := []string{w.Program, "connect", "worker", "--log-level", "warn", file}
 	if w.Libs != "" { // as connect-distributed.sh does
 		command = []string{
-			"java", "-Xms256M", "-Xmx2G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent",
+			"java", "-Xms256M", "-Xmx2G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
+			"-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent",
 			"-Dlog4j2.level=WARN", "-cp", filepath.Join(w.Libs, "*"), "org.apache.kafka.connect.cli.ConnectDistributed", file,
 		}
 	}
-	w.Process, err = process.Start(filepath.Join(w.Dir, "worker.log"), exec.Command(command[0], command[1:]...)) //nolint:gosec,noctx // Stop terminates it and waits
+	cmd := exec.Command(command[0], command[1:]...) //nolint:gosec,noctx // Stop terminates it and waits
+	w.Process, err = process.Start(filepath.Join(w.Dir, "worker.log"), cmd)
 	if err != nil {
 		return err
 	}
@@ -138,7 +140,9 @@ type recordCount struct{ warm, all int64 }
 const runTimeout = 5 * time.Minute
 
 // runConnector runs a connector until it has copied all records. done returns the number copied so far.
-func (w *worker) runConnector(ctx context.Context, config map[string]string, n recordCount, done func(context.Context) (int64, error)) (*Figures, error) {
+func (w *worker) runConnector(
+	ctx context.Context, config map[string]string, n recordCount, done func(context.Context) (int64, error),
+) (*Figures, error) {
 	config["tasks.max"] = "1"
 	if _, err := w.request(ctx, http.MethodPut, "/connectors/"+w.ID+"/config", config); err != nil {
 		return nil, err
