@@ -8,8 +8,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// all returns the first n rows of a table, as a source reads them.
-func (d *database) all(table string, n int) []string {
+// readRows returns the first n rows of a table, as a source reads them.
+func (d *database) readRows(table string, n int) []string {
 	d.t.Helper()
 	s, err := d.source(map[string]string{"mode": "bulk", "table.whitelist": table, "poll.interval.ms": "600000"})
 	if err != nil {
@@ -48,12 +48,12 @@ func TestNegativeScale(t *testing.T) {
 	}
 	db.run("CREATE TABLE t (n numeric(5,-2))")
 	db.run("INSERT INTO t VALUES (12300)")
-	if got := db.all("t", 1)[0]; got != "Struct{n=12300}" && got != "Struct{n=1.23E+4}" {
+	if got := db.readRows("t", 1)[0]; got != "Struct{n=12300}" && got != "Struct{n=1.23E+4}" {
 		t.Errorf("%.100s", got)
 	}
 }
 
-// Rows with one time are read in pages by the primary key. The column of INCLUDE has a type that cannot be ordered.
+// Rows with the same timestamp are paged by primary key. The INCLUDE column has a type that cannot be ordered.
 func TestIncludedColumnsAreNotPartOfTheKey(t *testing.T) {
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE t (label json, b int, a int, at timestamp NOT NULL, PRIMARY KEY (a, b) INCLUDE (label))",
@@ -73,12 +73,12 @@ func TestIncludedColumnsAreNotPartOfTheKey(t *testing.T) {
 }
 
 func TestTablesWhoseNamesDifferInCase(t *testing.T) {
-	onEach(t, both(), func(t *testing.T, db *database) {
-		upper := name(db.kind, "T")
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+		upper := quoteName(db.kind, "T")
 		db.run("CREATE TABLE t (id int PRIMARY KEY, price double precision)",
 			"CREATE TABLE "+upper+" (other int PRIMARY KEY, id varchar(9))")
 		config := map[string]string{"table.name.format": "T", "auto.evolve": "true"}
-		db.sink(config).must(&plugin.Record{Value: object("other", kind(plugin.Int32), int32(1), "id", kind(plugin.String), "x",
+		db.sink(config).mustWrite(&plugin.Record{Value: object("other", kind(plugin.Int32), int32(1), "id", kind(plugin.String), "x",
 			"price", kind(plugin.Int32), int32(2))})
 		equal(t, db.rows("SELECT * FROM "+upper), "other=1 id=x price=2")
 		equal(t, db.rows("SELECT * FROM t"))
@@ -93,12 +93,12 @@ func TestDatabaseInLatin1(t *testing.T) {
 		db.server.Driver, db.server.DSN(db.server.Admin, latin))
 	db.run("CREATE TABLE t (item text)")
 	s := db.sink(nil)
-	s.must(&plugin.Record{Value: object("item", kind(plugin.String), "äö")})
+	s.mustWrite(&plugin.Record{Value: object("item", kind(plugin.String), "äö")})
 	if err := s.write(&plugin.Record{Value: object("item", kind(plugin.String), "€")}); plugin.BadRecords(err) == nil {
 		t.Errorf("a character that LATIN1 lacks: %v", err)
 	}
 	equal(t, db.rows("SELECT length(item) FROM t"), "length=2")
-	equal(t, db.all("t", 1), "Struct{item=äö}")
+	equal(t, db.readRows("t", 1), "Struct{item=äö}")
 }
 
 func TestGrantsForTheCurrentSchemaAndASequence(t *testing.T) {
@@ -113,12 +113,12 @@ func TestGrantsForTheCurrentSchemaAndASequence(t *testing.T) {
 		if err == nil {
 			return
 		}
-		said := regexp.MustCompile(`database administrator to run: ([^;\n]*)`).FindStringSubmatch(err.Error())
-		if said == nil {
+		match := regexp.MustCompile(`database administrator to run: ([^;\n]*)`).FindStringSubmatch(err.Error())
+		if match == nil {
 			t.Fatal(err)
 		}
-		if _, err := db.Exec(said[1]); err != nil {
-			t.Fatal(said[1], err)
+		if _, err := db.Exec(match[1]); err != nil {
+			t.Fatal(match[1], err)
 		}
 	}
 	t.Error("ten grants were not enough")

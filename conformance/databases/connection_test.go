@@ -17,8 +17,8 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// ask returns the row of a query, as a source with this URL reads it.
-func (d *database) ask(url, query string) string {
+// readQuery returns the first row of a query, as a source with this URL reads it.
+func (d *database) readQuery(url, query string) string {
 	d.t.Helper()
 	s, err := d.source(map[string]string{"connection.url": url, "mode": "bulk", "query": query, "topic.prefix": "q"})
 	if err != nil {
@@ -32,8 +32,8 @@ func numbered(n int) *plugin.Record {
 	return &plugin.Record{Value: object("id", kind(plugin.Int32), int32(n), "price", kind(plugin.Float64), 0.1)}
 }
 
-// pooler runs PgBouncer in transaction mode before a database, and returns its address. Each transaction gets another of
-// three server processes than the one before, and each process forgets its session after each.
+// pooler runs PgBouncer in transaction mode in front of a database, and returns its address. Consecutive transactions
+// rotate over three server processes, and the session is reset after each transaction.
 func pooler(t *testing.T, db *database) string {
 	t.Helper()
 	const program = "/usr/sbin/pgbouncer"
@@ -71,7 +71,7 @@ func pooler(t *testing.T, db *database) string {
 	return address
 }
 
-func TestBehindAPooler(t *testing.T) {
+func TestThroughPgBouncer(t *testing.T) {
 	db := open(t, "postgresql")
 	url := strings.Replace(db.url, "127.0.0.1:"+db.server.Port, pooler(t, db), 1)
 	for i, more := range []string{"", "&prepareThreshold=0"} {
@@ -85,8 +85,8 @@ func TestBehindAPooler(t *testing.T) {
 			config["insert.mode"] = mode
 			s := db.sink(config)
 			s.next = next
-			s.must(numbered(2*n+1), numbered(2*n+2))
-			s.must(numbered(2*n + 11))
+			s.mustWrite(numbered(2*n+1), numbered(2*n+2))
+			s.mustWrite(numbered(2*n + 11))
 			next = s.next
 		}
 		s, err := db.source(map[string]string{
@@ -103,17 +103,17 @@ func TestBehindAPooler(t *testing.T) {
 	}
 }
 
-// A prepared statement would keep the type real for its parameter, and round the value on its way into the wider column.
+// A prepared statement would keep the parameter type real, and round the value even after the column was widened.
 func TestSinkKeepsNoStatementOnTheServer(t *testing.T) {
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE t (id int, price real, prepared int)", `CREATE FUNCTION count_them() RETURNS trigger LANGUAGE plpgsql AS
 		'BEGIN NEW.prepared = (SELECT count(*) FROM pg_prepared_statements); RETURN NEW; END'`,
 		"CREATE TRIGGER counts BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION count_them()")
 	s := db.sink(nil)
-	s.must(numbered(1))
-	s.must(numbered(2), numbered(3))
+	s.mustWrite(numbered(1))
+	s.mustWrite(numbered(2), numbered(3))
 	db.run("ALTER TABLE t ALTER price TYPE float8")
-	s.must(numbered(4))
+	s.mustWrite(numbered(4))
 	equal(t, db.rows("SELECT price, prepared FROM t WHERE id = 4"), "price=0.1 prepared=0")
 }
 
@@ -136,16 +136,16 @@ func TestNoticesAreLogged(t *testing.T) {
 	for n := range 100 {
 		records = append(records, numbered(n))
 	}
-	(&sink{d: db, sink: opened}).must(records...)
+	(&sink{d: db, sink: opened}).mustWrite(records...)
 	opened.Close()
-	said := log.String()
-	if !strings.Contains(said, "saw 1") || !strings.Contains(said, "skipped 99") || strings.Contains(said, "saw 99") ||
-		strings.Count(said, "further messages") != 1 {
-		t.Errorf("the log is\n%s", said)
+	output := log.String()
+	if !strings.Contains(output, "saw 1") || !strings.Contains(output, "skipped 99") || strings.Contains(output, "saw 99") ||
+		strings.Count(output, "further messages") != 1 {
+		t.Errorf("the log is\n%s", output)
 	}
 }
 
-func TestParametersOfPostgreSQL(t *testing.T) {
+func TestPostgreSQLURLParameters(t *testing.T) {
 	db := open(t, "postgresql")
 	for more, c := range map[string]struct{ setting, want string }{
 		"currentSchema=a,b":                        {"search_path", "a,b"},
@@ -156,7 +156,7 @@ func TestParametersOfPostgreSQL(t *testing.T) {
 		"targetServerType=preferSecondary":         {"application_name", "weir-connect"},
 		"socketTimeout=60&requireAuth=none&ssl=no": {"application_name", "weir-connect"},
 	} {
-		equal(t, []string{db.ask(db.url+"&"+more, "SELECT current_setting('"+c.setting+"') AS v")}, "Struct{v="+c.want+"}")
+		equal(t, []string{db.readQuery(db.url+"&"+more, "SELECT current_setting('"+c.setting+"') AS v")}, "Struct{v="+c.want+"}")
 	}
 	for more, want := range map[string]string{
 		"targetServerType=secondary": "standby", "requireAuth=scram-sha-256": "authentication", "ssl=true": "TLS",
@@ -167,7 +167,7 @@ func TestParametersOfPostgreSQL(t *testing.T) {
 			t.Errorf("%s: %v, want an error with %q", more, err, want)
 		}
 	}
-	// A stored connector starts without the check.
+	// A connector whose config is already stored starts without validation.
 	task, err := db.task(sql.Sink(), map[string]string{"exactly.once": "false", "auto.create": "true"})
 	if err != nil {
 		t.Fatal(err)
@@ -188,10 +188,10 @@ func TestParametersOfPostgreSQL(t *testing.T) {
 }
 
 func TestSecondHostIsUsedWhenTheFirstIsDown(t *testing.T) {
-	onEach(t, both(), func(t *testing.T, db *database) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int, price double precision)")
 		url := strings.Replace(db.url, "//", "//"+rig.FreeAddr(t)+",", 1)
-		equal(t, []string{db.ask(url, "SELECT 'here' AS v")}, "Struct{v=here}")
+		equal(t, []string{db.readQuery(url, "SELECT 'here' AS v")}, "Struct{v=here}")
 		if db.kind == "mariadb" {
 			_, err := db.trySink(map[string]string{"connection.url": url})
 			if err == nil || !strings.Contains(err.Error(), "failOverReadOnly=false") {
@@ -199,12 +199,12 @@ func TestSecondHostIsUsedWhenTheFirstIsDown(t *testing.T) {
 			}
 			url += "&failOverReadOnly=false"
 		}
-		db.sink(map[string]string{"connection.url": url}).must(numbered(1))
+		db.sink(map[string]string{"connection.url": url}).mustWrite(numbered(1))
 	})
 }
 
 // The session's variables stand in for a server with such defaults.
-func TestSessionsOfMySQLAreStrict(t *testing.T) {
+func TestMySQLSessionsAreStrict(t *testing.T) {
 	db := open(t, "mariadb")
 	db.run("CREATE TABLE t (id int AUTO_INCREMENT PRIMARY KEY, item varchar(3))")
 	modes := "ALLOW_INVALID_DATES,ANSI_QUOTES,EMPTY_STRING_IS_NULL"
@@ -219,12 +219,12 @@ func TestSessionsOfMySQLAreStrict(t *testing.T) {
 		row := func(id int32, item string) *plugin.Record {
 			return &plugin.Record{Value: object("id", kind(plugin.Int32), id, "item", kind(plugin.String), item)}
 		}
-		s.must(row(0, ""), row(1, "äöü"))
+		s.mustWrite(row(0, ""), row(1, "äöü"))
 		if err := s.write(row(2, "long")); plugin.BadRecords(err) == nil {
 			t.Errorf("text that is too long: %v", err)
 		}
 		equal(t, db.rows("SELECT * FROM t ORDER BY id"), "id=0 item=", "id=1 item=äöü")
-		got := db.ask(url, "SELECT concat(@mine, @yours, @@autocommit + 0, @@sql_mode LIKE '%INVALID%') AS v")
+		got := db.readQuery(url, "SELECT concat(@mine, @yours, @@autocommit + 0, @@sql_mode LIKE '%INVALID%') AS v")
 		equal(t, []string{got}, "Struct{v=a,1210}")
 	}
 	_, err := db.trySink(map[string]string{"connection.url": db.url + "&sessionVariables=nothing=1"})
@@ -233,10 +233,10 @@ func TestSessionsOfMySQLAreStrict(t *testing.T) {
 	}
 }
 
-// MySQL has TLS without any setup, and its first login of a user needs TLS or the server's public key.
+// MySQL enables TLS by default, and a user's first login needs either TLS or the server's public key.
 func TestLoginToMySQL(t *testing.T) {
 	if !rig.IsMySQL() {
-		t.Skip("it needs MySQL, which .ci/run newer-databases has; MariaDB has neither TLS nor that key by default")
+		t.Skip("needs MySQL, which .ci/run newer-databases installs; MariaDB has neither TLS nor that key by default")
 	}
 	db := open(t, "mariadb")
 	user := "'" + db.name + "'@'127.0.0.1'"
@@ -249,7 +249,7 @@ func TestLoginToMySQL(t *testing.T) {
 	}
 	data := db.server.Dir + "/data/"
 	equal(t, []string{
-		db.ask(url+"&useSSL=false&allowPublicKeyRetrieval=false&serverRSAPublicKeyFile="+data+"public_key.pem", encrypted),
-		db.ask(url, encrypted), db.ask(url+"&sslMode=VERIFY_CA&serverSslCert="+data+"ca.pem", encrypted),
+		db.readQuery(url+"&useSSL=false&allowPublicKeyRetrieval=false&serverRSAPublicKeyFile="+data+"public_key.pem", encrypted),
+		db.readQuery(url, encrypted), db.readQuery(url+"&sslMode=VERIFY_CA&serverSslCert="+data+"ca.pem", encrypted),
 	}, "Struct{v=0}", "Struct{v=1}", "Struct{v=1}")
 }

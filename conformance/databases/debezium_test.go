@@ -24,7 +24,7 @@ func debeziumSink(more map[string]string) map[string]string {
 	return all
 }
 
-// changesOf runs postgres-cdc on a new database that has the tables, and returns the change events of the statements.
+// changesOf runs postgres-cdc on a new database with the given tables, and returns the change events of the statements.
 func changesOf(
 	t *testing.T, s *rig.Server, name string, more map[string]string, tables, statements []string,
 ) (*database, []*plugin.Record) {
@@ -71,8 +71,8 @@ func changesOf(
 			}
 		}
 	}
-	readToMarker() // of the snapshot
-	// The statements run beside the reading, because TRUNCATE waits for the end of the snapshot.
+	readToMarker() // reads the snapshot
+	// The statements run concurrently with the reads, because TRUNCATE waits for the snapshot to finish.
 	go func() {
 		for _, statement := range append(statements, "INSERT INTO done VALUES (1)") {
 			if _, err := db.ExecContext(ctx, statement); err != nil {
@@ -84,11 +84,11 @@ func changesOf(
 	return db, all
 }
 
-// TestChangeEventsMakeACopy feeds the real change events of postgres-cdc to a sink of Debezium's class.
+// TestChangeEventsMakeACopy feeds real postgres-cdc change events to a sink configured as Debezium's JDBC sink.
 func TestChangeEventsMakeACopy(t *testing.T) {
 	t.Parallel()
 	server := rig.PostgreSQL("wal_level=logical").Start(t)
-	const many = " FROM generate_series(1, 3000) i)" // these values are stored outside of their row
+	const many = " FROM generate_series(1, 3000) i)" // large enough to be stored out of line (TOAST)
 	tables := []string{
 		`CREATE TABLE common (id int PRIMARY KEY, d date, t time, t3 time(3), ts timestamp, ts3 timestamp(3), tz timestamptz, ttz timetz,
 			n numeric, p numeric(9,2), j json, u uuid, b bit(10), pt point, "Mixed" text, body text NOT NULL)`,
@@ -136,7 +136,7 @@ func copyChanges(t *testing.T, server *rig.Server, mode string, tables, statemen
 	}
 	from, changes := changesOf(t, server, mode, settings, tables, statements)
 	to := open(t, "postgresql")
-	to.sink(debeziumSink(map[string]string{"use.time.zone": "Europe/Vienna"})).must(cloneRecords(changes, "")...)
+	to.sink(debeziumSink(map[string]string{"use.time.zone": "Europe/Vienna"})).mustWrite(cloneRecords(changes, "")...)
 	for _, table := range []string{"common", "special", "toast", "emptied"} {
 		query := "SELECT left(x::text, 900) AS row, md5(x::text) FROM " + table + " x ORDER BY 1"
 		equal(t, to.rows(query), from.rows(query)...)
@@ -146,7 +146,7 @@ func copyChanges(t *testing.T, server *rig.Server, mode string, tables, statemen
 	}
 	equal(t, to.rows("SELECT mixed FROM common WHERE id = 1"), "mixed=changed")
 	onEach(t, []string{"mariadb", "sqlite"}, func(t *testing.T, to *database) {
-		to.sink(debeziumSink(nil)).must(cloneRecords(changes, "db.public.common")...)
+		to.sink(debeziumSink(nil)).mustWrite(cloneRecords(changes, "db.public.common")...)
 		equal(t, to.rows("SELECT id FROM common ORDER BY id"), "id=0", "id=1", "id=4")
 		columns, want := "d, t, t3, ts, ts3, tz, ttz, n, p, j, u, hex(b), pt", "2026-03-04|05:06:07.123456|05:06:07.123|"+
 			"2026-03-29 02:30:00.123456|1969-12-31 23:59:59.999|2040-03-04 03:06:07.5|05:06:07|-12345678901234567890.345|1.5|"+
@@ -161,7 +161,7 @@ func copyChanges(t *testing.T, server *rig.Server, mode string, tables, statemen
 	})
 }
 
-// cloneRecords returns the records of a topic, or all, for a sink to change.
+// cloneRecords returns copies that a sink may modify: of the records of one topic, or of all if topic is empty.
 func cloneRecords(records []*plugin.Record, topic string) (clones []*plugin.Record) {
 	for _, r := range records {
 		if topic == "" || r.Topic == topic {
@@ -171,9 +171,9 @@ func cloneRecords(records []*plugin.Record, topic string) (clones []*plugin.Reco
 	return clones
 }
 
-func TestUnchangedValueOfAMissingRow(t *testing.T) {
+func TestUnchangedToastValueOfAMissingRow(t *testing.T) {
 	t.Parallel()
-	onEach(t, both(), func(t *testing.T, db *database) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int PRIMARY KEY, n int, body text NOT NULL)")
 		s := db.sink(debeziumSink(map[string]string{"collection.name.format": "t"}))
 		r := &plugin.Record{
@@ -184,7 +184,7 @@ func TestUnchangedValueOfAMissingRow(t *testing.T) {
 			t.Fatalf("got %v", err)
 		}
 		db.run("INSERT INTO t VALUES (1, 0, 'long')")
-		s.must(r)
+		s.mustWrite(r)
 		equal(t, db.rows("SELECT * FROM t"), "id=1 n=5 body=long")
 	})
 }
@@ -196,7 +196,7 @@ func TestUnquotedNames(t *testing.T) {
 		"table.name.format": "PUBLIC.Order; ${topic}", "quote.sql.identifiers": "never", "auto.create": "true", "auto.evolve": "true",
 		"pk.mode": "record_value", "pk.fields": "ID", "insert.mode": "upsert",
 	})
-	s.must(&plugin.Record{Value: object("ID", kind(plugin.Int32), int32(1))})
-	s.must(&plugin.Record{Value: object("ID", kind(plugin.Int32), int32(1), "SELECT", kind(plugin.String), "a")})
+	s.mustWrite(&plugin.Record{Value: object("ID", kind(plugin.Int32), int32(1))})
+	s.mustWrite(&plugin.Record{Value: object("ID", kind(plugin.Int32), int32(1), "SELECT", kind(plugin.String), "a")})
 	equal(t, db.rows(`SELECT * FROM "order; t"`), "id=1 select=a")
 }

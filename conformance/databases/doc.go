@@ -1,5 +1,5 @@
-// Package databases runs the sql connectors on the servers that people have: PostgreSQL and
-// MariaDB, and SQLite. Package rig runs them.
+// Package databases tests the SQL connectors against real PostgreSQL and MariaDB servers, which package rig starts, and
+// against SQLite. For a long run:
 //
-//	go test ./databases -kills 20 -rows 200000    the long version
+//	go test ./databases -kills 20 -rows 200000
 package databases

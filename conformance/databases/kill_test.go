@@ -10,11 +10,10 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestKilledWorkers kills a worker with -9 while a source reads a table and a sink inserts its
-// rows into another, which has no key that would hide a double one. Some rows are inserted in
-// the meantime. Each has to be there once.
+// TestKilledWorkers kills a worker with SIGKILL while a source reads a table and a sink inserts the rows into another
+// table, which has no key that would hide duplicates. More rows are inserted meanwhile. Each row must arrive exactly once.
 func TestKilledWorkers(t *testing.T) {
-	onEach(t, three(), func(t *testing.T, from *database) { killWorkers(t, rig.Weir(t), from) })
+	onEach(t, allKinds(), func(t *testing.T, from *database) { killWorkers(t, rig.Weir(t), from) })
 }
 
 func killWorkers(t *testing.T, c *rig.Cluster, from *database) {
@@ -32,8 +31,8 @@ func killWorkers(t *testing.T, c *rig.Cluster, from *database) {
 	}
 	n, kills := *rowCount, *killCount
 	fill(0, n/2)
-	w, topic := workOn(t, c), "numbers-"+from.kind
-	w.copies(from, to, topic, config{"incrementing.column.name": "id", "batch.max.rows": 200},
+	w, topic := startWorkerOn(t, c), "numbers-"+from.kind
+	w.startCopy(from, to, topic, config{"incrementing.column.name": "id", "batch.max.rows": 200},
 		config{"table.name.format": "numbers", "insert.mode": "insert", "consumer.override.max.poll.records": 300})
 	count := func() (n int) {
 		if err := to.QueryRow("SELECT count(*) FROM numbers").Scan(&n); err != nil {
@@ -45,7 +44,7 @@ func killWorkers(t *testing.T, c *rig.Cluster, from *database) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
 	for kill := range kills {
-		// Rows keep coming up to the kill, so that it interrupts work however fast the worker is. The last step is
+		// Rows are inserted right up to the kill, so that it interrupts work however fast the worker is. The last step is
 		// inserted while the worker is down.
 		const steps = 10
 		insert := func(step int) {
@@ -64,7 +63,7 @@ func killWorkers(t *testing.T, c *rig.Cluster, from *database) {
 		w.start()
 	}
 	w.until(t, topic, "last rows", func() bool { return count() >= n })
-	time.Sleep(time.Second) // for rows that come twice
+	time.Sleep(time.Second) // let duplicates arrive
 	var rows, ids, sum int64
 	if err := to.QueryRow("SELECT count(*), count(DISTINCT id), sum(id) FROM numbers").Scan(&rows, &ids, &sum); err != nil {
 		t.Fatal(err)

@@ -12,17 +12,17 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// large is for tests that take a minute.
-var large = flag.Bool("large", false, "read 2,000 tables, carry a row of 100 MB, and kill workers on Apache Kafka with every database")
+// large enables the tests that take about a minute.
+var large = flag.Bool("large", false, "read 2,000 tables, copy a row of 100 MB, and kill workers on Apache Kafka with every database")
 
-func onlyLarge(t *testing.T) {
+func requireLarge(t *testing.T) {
 	t.Helper()
 	if !*large {
-		t.Skip("-large runs it")
+		t.Skip("run with -large")
 	}
 }
 
-// resident is the memory of the worker in MiB.
+// resident returns the worker's resident memory in MiB.
 func (w *worker) resident() int {
 	w.t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", w.PID()))
@@ -37,7 +37,7 @@ func (w *worker) resident() int {
 	return kb >> 10
 }
 
-// statements counts what the server has been asked so far.
+// statements returns how many statements the server has executed so far.
 func (d *database) statements() (n int) {
 	d.t.Helper()
 	query := "SELECT sum(xact_commit + xact_rollback)::bigint FROM pg_stat_database"
@@ -53,51 +53,51 @@ func (d *database) statements() (n int) {
 	return n
 }
 
-// TestManyTables reads 2,000 tables with one connector, with its defaults.
+// TestManyTables reads 2,000 tables with one connector and its default settings.
 func TestManyTables(t *testing.T) {
-	onlyLarge(t)
+	requireLarge(t)
 	const tables = 2000
-	onEach(t, both(), func(t *testing.T, db *database) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		for i := range tables {
 			db.run(fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY)", i), fmt.Sprintf("INSERT INTO t%d VALUES (1)", i))
 		}
 		to := open(t, "sqlite")
 		to.run("CREATE TABLE ids (id int)")
-		w := workOn(t, rig.Weir(t))
-		began := time.Now()
-		w.copies(db, to, "ids", config{"table.whitelist": "t[0-9]+", "incrementing.column.name": "id", "poll.interval.ms": 5000}, config{"table.name.format": "ids"})
-		made := time.Since(began)
+		w := startWorkerOn(t, rig.Weir(t))
+		started := time.Now()
+		w.startCopy(db, to, "ids", config{"table.whitelist": "t[0-9]+", "incrementing.column.name": "id", "poll.interval.ms": 5000}, config{"table.name.format": "ids"})
+		createdAfter := time.Since(started)
 		w.until(t, "ids", "rows of all tables", func() bool { return len(to.rows("SELECT id FROM ids")) == tables })
-		all := time.Since(began)
+		all := time.Since(started)
 		db.run("INSERT INTO t7 VALUES (2)")
 		w.until(t, "ids", "new row", func() bool { return len(to.rows("SELECT id FROM ids")) == tables+1 })
 		before := db.statements()
 		time.Sleep(10 * time.Second)
 		each := (db.statements() - before) / 10
-		t.Logf("accepted after %v, all read after %v, %d statements a second then, %d MiB", made.Round(time.Millisecond), all.Round(time.Millisecond), each, w.resident())
-		if made > 30*time.Second || each > 1000 || w.resident() > 200 {
-			t.Error("that is too much")
+		t.Logf("accepted after %v, all read after %v, %d statements a second then, %d MiB", createdAfter.Round(time.Millisecond), all.Round(time.Millisecond), each, w.resident())
+		if createdAfter > 30*time.Second || each > 1000 || w.resident() > 200 {
+			t.Error("the startup time, statement rate or memory is over its limit")
 		}
 	})
 }
 
-// TestHugeRow carries a row of 100 MB, once the producer may send it.
+// TestHugeRow copies a 100 MB row, after the producer's size limit has been raised.
 func TestHugeRow(t *testing.T) {
-	onlyLarge(t)
-	w := workOn(t, rig.Weir(t, "message.max.bytes=104857600"))
-	onEach(t, both(), func(t *testing.T, from *database) {
+	requireLarge(t)
+	w := startWorkerOn(t, rig.Weir(t, "message.max.bytes=104857600"))
+	onEach(t, serverKinds(), func(t *testing.T, from *database) {
 		to, topic := open(t, from.kind), "huge-"+from.kind
 		text := map[string]string{"postgresql": "text", "mariadb": "longtext"}[from.kind]
 		for _, d := range []*database{from, to} {
 			d.run("CREATE TABLE huge (id int PRIMARY KEY, body " + text + ")")
 		}
 		from.run("INSERT INTO huge VALUES (1, repeat('1234567890', 10000000)), (2, 'last')")
-		w.copies(from, to, topic, config{"incrementing.column.name": "id", "errors.tolerance": "none"}, config{"table.name.format": "huge"})
-		w.until(t, topic, "error that says what to do", func() bool {
-			_, status := w.ask("GET", "/connectors/"+topic+"-in/status", nil)
+		w.startCopy(from, to, topic, config{"incrementing.column.name": "id", "errors.tolerance": "none"}, config{"table.name.format": "huge"})
+		w.until(t, topic, "error with advice", func() bool {
+			_, status := w.request("GET", "/connectors/"+topic+"-in/status", nil)
 			return strings.Contains(status, "max.request.size") && strings.Contains(status, "max.message.bytes")
 		})
-		if status, text := w.ask("PATCH", "/connectors/"+topic+"-in/config", config{"producer.override.max.request.size": "104857600"}); status != 200 {
+		if status, text := w.request("PATCH", "/connectors/"+topic+"-in/config", config{"producer.override.max.request.size": "104857600"}); status != 200 {
 			t.Fatal(status, text)
 		}
 		rows := func() []string { return to.rows("SELECT id, length(body) AS n FROM huge ORDER BY id") }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// The server takes these values for equal though it writes them differently, so no offset may fall between them.
-func TestEqualValuesInTwoFormsAreOneGroup(t *testing.T) {
+// The server compares these values as equal although it prints them differently, so no offset may fall between them.
+func TestEqualValuesAreNotSplitByAnOffset(t *testing.T) {
 	t.Parallel()
 	my := open(t, "mariadb")
 	my.run("CREATE TABLE t (id INT PRIMARY KEY, changed DATETIME(3), at DATETIME NOT NULL)",
@@ -21,8 +21,8 @@ func TestEqualValuesInTwoFormsAreOneGroup(t *testing.T) {
 	pg.poller("mode=incrementing", "incrementing.column.name=n", "batch.max.rows=1").want(true, "a", "a", "b")
 }
 
-// A source reads the catalog while its statement has the table locked. If that waited for an ALTER TABLE, which waits for the
-// statement, the table would be locked forever.
+// A source reads the catalog while its statement holds a lock on the table. If the catalog read waited for an ALTER
+// TABLE, which waits for the statement, they would deadlock.
 func TestCatalogIsReadWithoutLockingTheTable(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes about a second")
@@ -30,13 +30,13 @@ func TestCatalogIsReadWithoutLockingTheTable(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE t (code text DEFAULT 'a', id serial PRIMARY KEY)",
-		// The statement goes on only when the ALTER waits, and has more rows than the sockets can buffer.
+		// The statement continues only once the ALTER is waiting, and returns more rows than the sockets can buffer.
 		`CREATE FUNCTION await_alter() RETURNS bool LANGUAGE plpgsql STABLE AS $$ BEGIN
 			WHILE NOT EXISTS (SELECT FROM pg_locks WHERE NOT granted AND relation = 'v'::regclass) LOOP PERFORM pg_sleep(0.01); END LOOP;
 			RETURN true; END $$`,
 		"CREATE VIEW v AS SELECT n, repeat('x', 100000) AS filler FROM generate_series(1, 1000) n WHERE (SELECT await_alter())",
 		"ALTER VIEW v ALTER n SET DEFAULT 1", "INSERT INTO t DEFAULT VALUES")
-	db.poller("mode=incrementing", "table.whitelist=t").want(false, "a") // it finds the serial column
+	db.poller("mode=incrementing", "table.whitelist=t").want(false, "a") // the source detects the serial column
 
 	ctx, cancel := context.WithCancel(t.Context())
 	altered := make(chan error, 1)
@@ -69,11 +69,11 @@ func TestKeyWithNullsIsNotUsed(t *testing.T) {
 	db.poller("mode=timestamp", "batch.max.rows=1").want(true, "a", "a", "a", "b")
 	if _, _, err := db.poller("mode=incrementing", "incrementing.column.name=id").batch(time.Minute); err == nil ||
 		!strings.Contains(err.Error(), "allows null") {
-		t.Errorf("a column with nulls numbers the rows: %v", err)
+		t.Errorf("a nullable incrementing column was not rejected: %v", err)
 	}
 }
 
-func TestColumnsThatHideRowsAreNoted(t *testing.T) {
+func TestColumnsThatMaySkipRowsAreReported(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes more than a second")
 	}
@@ -92,13 +92,13 @@ func TestColumnsThatHideRowsAreNoted(t *testing.T) {
 		want(false, "1")
 }
 
-func TestOnlyASequenceItselfCountsUp(t *testing.T) {
+func TestOnlyPlainSequenceColumnsAreIncrementing(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"serial", "bigserial", "smallserial", "whole DEFAULT nextval('s')", "numeric(10,0) DEFAULT nextval('s')"} {
 		db := open(t, "postgresql")
 		db.run("CREATE SEQUENCE s", "CREATE SEQUENCE other", "CREATE DOMAIN whole AS int",
 			"CREATE TABLE t (scrambled bigint NOT NULL DEFAULT int8um(nextval('other')), id "+kind+" NOT NULL)",
 			"INSERT INTO t DEFAULT VALUES", "INSERT INTO t DEFAULT VALUES")
-		db.poller("mode=incrementing", "transaction.fence=false").want(false, "-1", "-2") // in the order of id
+		db.poller("mode=incrementing", "transaction.fence=false").want(false, "-1", "-2") // in id order
 	}
 }

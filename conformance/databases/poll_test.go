@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// poller runs one task of the JDBC source after another, and keeps their offsets as a worker does.
+// poller runs consecutive tasks of the JDBC source, and stores their offsets as a worker does.
 type poller struct {
 	db      *database
 	values  map[string]string
@@ -24,7 +24,7 @@ type poller struct {
 	source  plugin.Source
 }
 
-// poller takes keys and values as key=value.
+// poller returns a poller with the given key=value settings.
 func (d *database) poller(pairs ...string) *poller {
 	p := &poller{db: d, offsets: map[string]map[string]any{}, values: map[string]string{
 		"timestamp.column.name": "at",
@@ -50,7 +50,7 @@ func (p *poller) stop() {
 	}
 }
 
-// batch starts a task if none runs, and returns the first field of each record of its next batch.
+// batch starts a task if none is running, and returns the first field of each record in its next batch.
 func (p *poller) batch(timeout time.Duration) (rows []string, more bool, err error) {
 	if p.source == nil {
 		task, err := p.db.task(sql.Source(), p.values)
@@ -82,7 +82,7 @@ func (p *poller) batch(timeout time.Duration) (rows []string, more bool, err err
 	return rows, b.More, err
 }
 
-// want reads as many rows as it is given, with a new task after each batch if restart is set.
+// want checks that the next rows equal want. If restart is set, it starts a new task after each batch.
 func (p *poller) want(restart bool, want ...string) {
 	p.db.t.Helper()
 	var got []string
@@ -100,12 +100,12 @@ func (p *poller) want(restart bool, want ...string) {
 	}
 }
 
-// idle wants no rows for some polls.
+// idle checks that several polls return no rows.
 func (p *poller) idle() {
 	p.db.t.Helper()
 	for {
 		rows, _, err := p.batch(200 * time.Millisecond)
-		if len(rows) > 0 || err != nil && err != context.DeadlineExceeded { //nolint:errorlint // batch returns it as it is
+		if len(rows) > 0 || err != nil && err != context.DeadlineExceeded { //nolint:errorlint // batch does not wrap it
 			p.db.t.Fatalf("%v: got %q, %v, want nothing", p.values, rows, err)
 		}
 		if err != nil {
@@ -125,8 +125,8 @@ func (p *poller) wantNote(part string) {
 
 func (d *database) isMySQL() bool { return d.kind == "mariadb" && rig.IsMySQL() }
 
-// loosely runs statements with the sql_mode of old applications, which allows zero dates.
-func (d *database) loosely(statements ...string) {
+// runNonStrict runs statements with the sql_mode of old applications, which allows zero dates.
+func (d *database) runNonStrict(statements ...string) {
 	d.t.Helper()
 	c, err := d.Conn(d.t.Context())
 	if err != nil {
@@ -143,7 +143,7 @@ func (d *database) loosely(statements ...string) {
 	}
 }
 
-// keyTypes has three values of each type in ascending order, which a careless comparison would confuse.
+// keyTypes returns three ascending values of each type, chosen so that a naive comparison would misorder them.
 func keyTypes(d *database) map[string]string {
 	all := map[string]string{
 		"bigint":           "9007199254740992|9007199254740993|9007199254740994",
@@ -178,17 +178,17 @@ func keyTypes(d *database) map[string]string {
 	return all
 }
 
-// TestPagingByKeysOfEveryType starts a new task after each row, among rows with one time.
+// TestPagingByKeysOfEveryType restarts the task after each row, among rows with the same timestamp.
 func TestPagingByKeysOfEveryType(t *testing.T) {
 	t.Parallel()
-	onEach(t, both(), func(t *testing.T, db *database) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		types := keyTypes(db)
 		for i, kind := range slices.Sorted(maps.Keys(types)) {
 			if testing.Short() && i%4 != 0 {
 				continue
 			}
 			v, table := strings.Split(types[kind], "|"), fmt.Sprint("t", i)
-			db.loosely("CREATE TABLE "+table+" (n int, k "+kind+" NOT NULL, j int NOT NULL, "+
+			db.runNonStrict("CREATE TABLE "+table+" (n int, k "+kind+" NOT NULL, j int NOT NULL, "+
 				"at timestamp NOT NULL DEFAULT '2026-01-01', UNIQUE (k, j))",
 				fmt.Sprintf("INSERT INTO %s (n, k, j) VALUES (4, %s, 0), (3, %s, 2), (2, %[3]s, 1), (1, %s, 9)", table, v[2], v[1], v[0]))
 			p := db.poller("mode=timestamp", "table.whitelist="+table, "batch.max.rows=1", "transaction.fence=false")
@@ -205,21 +205,21 @@ func TestPagingByKeysOfEveryType(t *testing.T) {
 				got = append(got, rows...)
 			}
 			for n, row := range got {
-				if row != fmt.Sprint(n+1) && row != "failed" { // some keys fit no record
+				if row != fmt.Sprint(n+1) && row != "failed" { // some keys cannot be represented in a record
 					t.Errorf("%s: %q", kind, got)
 				}
 			}
 			for _, offset := range p.offsets {
 				if offset["key"] != nil || offset["bulk_key"] != nil {
-					t.Errorf("%s: after %q rows are left behind %v", kind, got, offset)
+					t.Errorf("%s: after %q the offset is still in the middle of a page: %v", kind, got, offset)
 				}
 			}
 		}
 	})
 }
 
-// TestIndexesThatAreNoKey has rows with equal keys in each table, which have to share a transaction.
-func TestIndexesThatAreNoKey(t *testing.T) {
+// TestIndexesUnusableAsKey uses tables whose indexes allow duplicates. Their rows must be sent in one transaction.
+func TestIndexesUnusableAsKey(t *testing.T) {
 	t.Parallel()
 	const columns = " (n int, a int NOT NULL DEFAULT 0, b int, at timestamp NOT NULL DEFAULT '2026-01-01')"
 	db := open(t, "postgresql")
@@ -236,7 +236,7 @@ func TestIndexesThatAreNoKey(t *testing.T) {
 
 func TestKeyThatChanges(t *testing.T) {
 	t.Parallel()
-	onEach(t, both(), func(t *testing.T, db *database) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (n int NOT NULL, a int NOT NULL, at timestamp NOT NULL DEFAULT '2026-01-01', CONSTRAINT k UNIQUE (a))",
 			"INSERT INTO t (n, a) VALUES (3, 1), (2, 2), (1, 3)")
 		p := db.poller("mode=timestamp", "batch.max.rows=1")
@@ -249,23 +249,23 @@ func TestKeyThatChanges(t *testing.T) {
 	})
 }
 
-// TestOddPositions has times and numbers that no record, or no int64, can have, in the columns that tell new rows.
-func TestOddPositions(t *testing.T) {
+// TestOutOfRangePositions puts values that do not fit a record or an int64 into the timestamp and incrementing columns.
+func TestOutOfRangePositions(t *testing.T) {
 	t.Parallel()
-	onEach(t, both(), func(t *testing.T, db *database) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		kind, first, second := "timestamp", "'-infinity'", "'infinity'"
 		want := []string{"failed", "failed", "3"}
 		if db.kind == "mariadb" {
 			kind, first, second, want = "datetime", "'0000-00-00'", "'2026-01-00'", append(want, "failed")
 		}
-		db.loosely("CREATE TABLE t (id int PRIMARY KEY, at "+kind+" NOT NULL)",
+		db.runNonStrict("CREATE TABLE t (id int PRIMARY KEY, at "+kind+" NOT NULL)",
 			"INSERT INTO t VALUES (1, "+first+"), (2, "+first+"), (3, '0001-01-01'), (4, "+second+")")
 		for _, mode := range []string{"timestamp", "timestamp+incrementing"} {
 			p := db.poller("mode="+mode, "incrementing.column.name=id", "batch.max.rows=1", "transaction.fence=false")
 			p.want(true, want...)
 			p.idle()
 		}
-		if db.kind == "mariadb" { // the advice works for a column that is NOT NULL
+		if db.kind == "mariadb" { // the setting that the error suggests works for a NOT NULL column
 			db.poller("mode=timestamp", "connection.url="+db.url+"&zeroDateTimeBehavior=CONVERT_TO_NULL").want(false, "1", "2", "3", "4")
 		}
 
@@ -288,7 +288,7 @@ func TestOddPositions(t *testing.T) {
 
 func TestJoinsSuffixesAndIsolation(t *testing.T) {
 	t.Parallel()
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE orders (id int PRIMARY KEY, at timestamp NOT NULL DEFAULT '2026-01-01')",
 			"INSERT INTO orders (id) VALUES (1), (2), (3)",
 			"CREATE TABLE items (id int PRIMARY KEY, of_order int, at int)", "INSERT INTO items VALUES (9, 1, 0), (8, 2, 0), (7, 2, 0), (6, 3, 0)")
@@ -318,7 +318,7 @@ func TestJoinsSuffixesAndIsolation(t *testing.T) {
 
 func TestTruncatedTable(t *testing.T) {
 	t.Parallel()
-	onEach(t, both(), func(t *testing.T, db *database) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		serial, truncate := "serial", "TRUNCATE t RESTART IDENTITY"
 		if db.kind == "mariadb" {
 			serial, truncate = "int AUTO_INCREMENT", "TRUNCATE t"
@@ -344,7 +344,7 @@ func TestTruncatedTable(t *testing.T) {
 	})
 }
 
-func TestNamesOfMySQLTables(t *testing.T) {
+func TestMySQLTableNames(t *testing.T) {
 	t.Parallel()
 	db, other := open(t, "mariadb"), open(t, "mariadb")
 	db.run("CREATE TABLE orders (id int PRIMARY KEY)", "INSERT INTO orders VALUES (1), (2), (3)")
@@ -369,13 +369,13 @@ func TestNamesOfMySQLTables(t *testing.T) {
 
 	p, long := db.poller("mode=incrementing", "incrementing.column.name=id", "transaction.fence=false"), db.name+".orders"
 	p.offsets["orders"], p.offsets[long] = map[string]any{"incrementing": int64(2)}, map[string]any{"incrementing": int64(0)}
-	p.want(true, "3") // an earlier version has moved the short one
+	p.want(true, "3") // an earlier version has advanced the offset under the short name
 	p.offsets[long] = map[string]any{"incrementing": int64(1)}
 	p.want(true, "2", "3")
 	p.idle()
 }
 
-func TestKindsOfPostgreSQLTables(t *testing.T) {
+func TestPostgreSQLTableTypes(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
 	db.run("CREATE SCHEMA shop_1", "CREATE TABLE shop_1.sales (id int) PARTITION BY RANGE (id)",
@@ -385,7 +385,7 @@ func TestKindsOfPostgreSQLTables(t *testing.T) {
 	db.poller("mode=bulk", "table.types=MATERIALIZED VIEW").want(false, "2")
 }
 
-func TestNamesThatBeginWithThePostgreSQLDatabase(t *testing.T) {
+func TestDatabaseQualifiedPostgreSQLNames(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE t (id serial PRIMARY KEY)", "INSERT INTO t VALUES (1), (2)",
@@ -405,7 +405,7 @@ func TestNamesThatBeginWithThePostgreSQLDatabase(t *testing.T) {
 	p.want(false, "4")
 }
 
-func TestRowSecurityIsNoted(t *testing.T) {
+func TestRowSecurityIsReported(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
 	user := "reader_" + db.name

@@ -7,14 +7,14 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// at returns the database as another server has it.
+// at connects to the named database on another server.
 func (d *database) at(s *rig.Server, name string) *database {
 	url := "jdbc:" + s.Scheme + "://127.0.0.1:" + s.Port + "/" + name + "?user=" + s.Admin
 	return connect(d.t, &database{t: d.t, kind: d.kind, url: url, server: s, name: name}, s.Driver, s.DSN(s.Admin, name))
 }
 
-// TestSourceOnAStandby has a late transaction whose id is newer than every one that has ended, so that a snapshot of the
-// standby does not show it.
+// TestSourceOnAStandby uses a late-committing transaction whose ID is newer than that of every finished transaction, so
+// that a snapshot on the standby does not list it.
 func TestSourceOnAStandby(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it starts two servers")
@@ -78,7 +78,7 @@ func TestSourceOnAStandby(t *testing.T) {
 	each(func(p *poller) { p.want(false, "100", "101"); p.wantNote("") })
 }
 
-// TestSourceOnAMySQLReplica starts the applier of a replica, and writes the rows in its place.
+// TestSourceOnAMySQLReplica starts a replica's applier thread, and inserts the rows itself instead of replicating them.
 func TestSourceOnAMySQLReplica(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it starts a server")
@@ -101,10 +101,10 @@ func TestSourceOnAMySQLReplica(t *testing.T) {
 
 	db.run("INSERT INTO t VALUES (3)")
 	p.set("timestamp.delay.interval.ms=3000")
-	began := time.Now()
+	started := time.Now()
 	p.idle()
 	db.run("INSERT INTO t VALUES (2)")
-	if p.want(false, "2", "3"); time.Since(began) < 3*time.Second {
-		t.Error("the rows did not wait")
+	if p.want(false, "2", "3"); time.Since(started) < 3*time.Second {
+		t.Error("the rows were read before the delay had passed")
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// hasRows waits until a query returns these rows.
-func (w *worker) hasRows(t *testing.T, topic string, db *database, query, want string) {
+// waitForRows waits until a query returns the given rows.
+func (w *worker) waitForRows(t *testing.T, topic string, db *database, query, want string) {
 	t.Helper()
 	w.until(t, topic, want, func() bool {
 		rows, err := db.query(query)
@@ -20,9 +20,10 @@ func (w *worker) hasRows(t *testing.T, topic string, db *database, query, want s
 	})
 }
 
-// refusedAmongOneTime sends rows that share a transaction to a topic that refuses some of them, and all batches of them.
-func refusedAmongOneTime(t *testing.T, c *rig.Cluster) {
-	db, w := open(t, "postgresql"), workOn(t, c)
+// rejectedRowsWithSameTimestamp sends rows that share a transaction to a topic whose size limit rejects some of the
+// rows, and every full batch.
+func rejectedRowsWithSameTimestamp(t *testing.T, c *rig.Cluster) {
+	db, w := open(t, "postgresql"), startWorkerOn(t, c)
 	db.run("CREATE TABLE events (n int, body text, at timestamp NOT NULL DEFAULT '2020-01-01')", "CREATE TABLE copies (n int, body text, at timestamp)",
 		"INSERT INTO events SELECT n, (SELECT string_agg(md5(n || '.' || i), '') FROM generate_series(1, CASE WHEN n % 400 = 0 THEN 1000 ELSE 8 END) i) "+
 			"FROM generate_series(1, 1000) n")
@@ -31,22 +32,22 @@ func refusedAmongOneTime(t *testing.T, c *rig.Cluster) {
 	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, map[string]*string{"max.message.bytes": new("20000")}, "one-time"); err != nil {
 		t.Fatal(err)
 	}
-	w.copies(db, db, "one-time", config{"mode": "timestamp", "timestamp.column.name": "at", "table.whitelist": "events", "batch.max.rows": 150},
+	w.startCopy(db, db, "one-time", config{"mode": "timestamp", "timestamp.column.name": "at", "table.whitelist": "events", "batch.max.rows": 150},
 		config{"table.name.format": "copies"})
-	w.hasRows(t, "one-time", db, "SELECT count(*) AS rows, count(DISTINCT n) AS different FROM copies", "rows=998 different=998")
-	if letters := w.letters("one-time-lost", 2); len(letters) != 2 || !strings.Contains(letters[0], "MESSAGE_TOO_LARGE") {
-		t.Errorf("dead letters %q", letters)
+	w.waitForRows(t, "one-time", db, "SELECT count(*) AS rows, count(DISTINCT n) AS different FROM copies", "rows=998 different=998")
+	if deadLetters := w.deadLetters("one-time-source-dlq", 2); len(deadLetters) != 2 || !strings.Contains(deadLetters[0], "MESSAGE_TOO_LARGE") {
+		t.Errorf("dead letters %q", deadLetters)
 	}
 }
 
 // recreatedTopic re-creates a topic under a running sink.
 func recreatedTopic(t *testing.T, c *rig.Cluster, db *database, url string) {
-	w, topic := workOn(t, c), "recreated-"+db.name
+	w, topic := startWorkerOn(t, c), "recreated-"+db.name
 	fill := func(values ...string) {
 		cl := c.Client(t, kgo.DefaultProduceTopic(topic))
 		defer cl.Close()
 		adm := kadm.NewClient(cl)
-		_, _ = adm.DeleteTopic(t.Context(), topic) // it is not there the first time
+		_, _ = adm.DeleteTopic(t.Context(), topic) // the topic does not exist the first time
 		wait(t, "new topic", func() bool { _, err := adm.CreateTopic(t.Context(), 1, 1, nil, topic); return err == nil })
 		for _, v := range values {
 			if err := cl.ProduceSync(t.Context(), kgo.StringRecord(v)).FirstErr(); err != nil {
@@ -60,16 +61,16 @@ func recreatedTopic(t *testing.T, c *rig.Cluster, db *database, url string) {
 		"value.converter": "org.apache.kafka.connect.storage.StringConverter",
 	})
 	const query = "SELECT record_value AS n FROM numbers ORDER BY 1"
-	w.hasRows(t, topic, db, query, "n=1; n=2")
+	w.waitForRows(t, topic, db, query, "n=1; n=2")
 	fill("3", "4", "5")
-	w.hasRows(t, topic, db, query, "n=1; n=2; n=3; n=4; n=5")
+	w.waitForRows(t, topic, db, query, "n=1; n=2; n=3; n=4; n=5")
 }
 
 const numbersTable = "CREATE TABLE numbers (record_value varchar(9))"
 
-// runtimeOn runs on Apache Kafka what the tests of package connect run on Weir.
+// runtimeOn runs cases on Apache Kafka that the tests of package connect run on Weir.
 func runtimeOn(t *testing.T, c *rig.Cluster) {
-	t.Run("refused", func(t *testing.T) { refusedAmongOneTime(t, c) })
+	t.Run("rejected", func(t *testing.T) { rejectedRowsWithSameTimestamp(t, c) })
 	t.Run("recreated", func(t *testing.T) {
 		db := open(t, "postgresql")
 		db.run(numbersTable)
@@ -77,7 +78,7 @@ func runtimeOn(t *testing.T, c *rig.Cluster) {
 	})
 }
 
-func TestARecreatedTopicWithTheOffsetsTableOfAnOlderVersion(t *testing.T) {
+func TestRecreatedTopicWithOldOffsetsTable(t *testing.T) {
 	if testing.Short() {
 		t.Skip("each case waits until the sink notices")
 	}
@@ -85,7 +86,7 @@ func TestARecreatedTopicWithTheOffsetsTableOfAnOlderVersion(t *testing.T) {
 	c := rig.Weir(t)
 	for _, owner := range []bool{true, false} {
 		t.Run(fmt.Sprint("owner-", owner), func(t *testing.T) {
-			onEach(t, both(), func(t *testing.T, db *database) {
+			onEach(t, serverKinds(), func(t *testing.T, db *database) {
 				db.run(numbersTable, "CREATE TABLE weir_offsets (connector VARCHAR(200), topic VARCHAR(249), topic_partition INT, "+
 					"next_offset BIGINT NOT NULL, PRIMARY KEY (connector, topic, topic_partition))")
 				url := db.url

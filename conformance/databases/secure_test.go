@@ -19,11 +19,10 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestSecureKafka runs connectors, commands and a streams application on an Apache Kafka that
-// asks for TLS and a login.
+// TestSecureKafka runs connectors, commands and a streams application on an Apache Kafka that requires TLS and SASL.
 func TestSecureKafka(t *testing.T) {
 	c := rig.SecureKafka(t)
-	kinds := three()
+	kinds := allKinds()
 	if !*large {
 		kinds = kinds[:1]
 	}
@@ -42,11 +41,11 @@ func secureCommands(t *testing.T, c *rig.Cluster) {
 	}
 	weir := func(input string, args ...string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), rig.Binary(), args...)
-		var said bytes.Buffer
-		cmd.Stdin, cmd.Stderr = strings.NewReader(input), &said
+		var output bytes.Buffer
+		cmd.Stdin, cmd.Stderr = strings.NewReader(input), &output
 		out, err := cmd.Output()
 		if err != nil {
-			err = errors.New(said.String())
+			err = errors.New(output.String())
 		}
 		return string(out), err
 	}
@@ -79,39 +78,39 @@ func secureCommands(t *testing.T, c *rig.Cluster) {
 func secureStreams(t *testing.T, c *rig.Cluster) {
 	b := streams.NewBuilder()
 	text := serde.String()
-	streams.MapValues(streams.From(b, "said", text, text), func(_, v string) string { return strings.ToUpper(v) }).To("shouted", text, text)
+	streams.MapValues(streams.From(b, "lower", text, text), func(_, v string) string { return strings.ToUpper(v) }).To("upper", text, text)
 	topology, err := b.Build()
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	defer stop()
-	cl := c.Client(t, kgo.AllowAutoTopicCreation(), kgo.ConsumeTopics("shouted"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	cl := c.Client(t, kgo.AllowAutoTopicCreation(), kgo.ConsumeTopics("upper"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer cl.Close()
-	for _, topic := range []string{"said", "shouted"} {
+	for _, topic := range []string{"lower", "upper"} {
 		if err := cl.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("hello")}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	app, err := streams.NewApp(topology, streams.Config{
-		ApplicationID: "shouter", Brokers: []string{c.Addr()}, StateDir: t.TempDir(),
+		ApplicationID: "uppercase", Brokers: []string{c.Addr()}, StateDir: t.TempDir(),
 		Guarantee: streams.ExactlyOnceV2, ClientProperties: c.Properties,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	running, end := context.WithCancel(ctx)
-	ended := make(chan error, 1)
-	go func() { ended <- app.Run(running) }()
-	for heard := false; !heard; {
+	done := make(chan error, 1)
+	go func() { done <- app.Run(running) }()
+	for received := false; !received; {
 		if ctx.Err() != nil {
-			t.Error("nothing was shouted within a minute")
+			t.Error("no output record within a minute")
 			break
 		}
-		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { heard = heard || string(r.Value) == "HELLO" })
+		cl.PollFetches(ctx).EachRecord(func(r *kgo.Record) { received = received || string(r.Value) == "HELLO" })
 	}
 	end()
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }

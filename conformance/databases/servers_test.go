@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// database is a database of a test's own.
+// database is a database that belongs to one test.
 type database struct {
 	*sql.DB
 	t      *testing.T
@@ -23,7 +23,7 @@ type database struct {
 	name   string
 }
 
-// onEach runs a test on a new database of each server, and of SQLite where it is named.
+// onEach runs a test on a new database of each of the given kinds.
 func onEach(t *testing.T, kinds []string, test func(t *testing.T, db *database)) {
 	t.Helper()
 	for _, kind := range kinds {
@@ -75,8 +75,8 @@ func (d *database) run(statements ...string) {
 	}
 }
 
-// rows returns what a query finds, a row a line. Numbers are exact: a prepared statement
-// gets them in binary.
+// rows returns the result of a query, one string for each row. Numbers are exact, because a prepared statement receives
+// them in binary.
 func (d *database) rows(query string) []string {
 	d.t.Helper()
 	all, err := d.query(query)

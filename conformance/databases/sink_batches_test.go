@@ -19,7 +19,7 @@ func (s *sink) deliver(records ...*plugin.Record) (failed []*plugin.Record) {
 	case err == nil:
 		return nil
 	case bad == nil:
-		s.d.t.Fatalf("not an error of a record: %v", err)
+		s.d.t.Fatalf("not a record error: %v", err)
 	case len(records) == 1:
 		return records
 	case bad[-1] != nil:
@@ -36,14 +36,14 @@ func (s *sink) deliver(records ...*plugin.Record) (failed []*plugin.Record) {
 	return append(failed, s.deliver(rest...)...)
 }
 
-// orderMatters creates tables in which the order of changes matters in many ways. A trigger writes down each change of
-// a team, with the number of teams at that time.
-func (d *database) orderMatters() {
+// createOrderSensitiveTables creates tables in which the order of changes matters in many ways. A trigger logs each
+// change of a team, with the number of teams at that time.
+func (d *database) createOrderSensitiveTables() {
 	const note = "INSERT INTO history (what) SELECT %s FROM teams"
 	key, deferred := "text COLLATE NOCASE", " DEFERRABLE INITIALLY DEFERRED"
 	switch d.kind {
 	case "postgresql":
-		key = "numeric" // 1 and 1.0 are one key
+		key = "numeric" // 1 and 1.0 are the same key
 	case "mariadb":
 		key, deferred = "varchar(9)", ""
 	}
@@ -101,14 +101,14 @@ func (r sampler) changes(kind string) []*plugin.Record {
 	return records
 }
 
-// TestBatchIsItsRecordsOneByOne gives random batches to one database, and their records one by one to another.
-func TestBatchIsItsRecordsOneByOne(t *testing.T) {
+// TestBatchEqualsSingleWrites writes random batches to one database and their records one by one to another.
+func TestBatchEqualsSingleWrites(t *testing.T) {
 	t.Parallel()
-	onEach(t, three(), func(t *testing.T, together *database) {
-		r, alone := sampler{rand.New(rand.NewPCG(*sinkSeed, 1))}, open(t, together.kind)
+	onEach(t, allKinds(), func(t *testing.T, batched *database) {
+		r, single := sampler{rand.New(rand.NewPCG(*sinkSeed, 1))}, open(t, batched.kind)
 		sinks := map[*database][]*sink{}
-		for _, db := range []*database{together, alone} {
-			db.orderMatters()
+		for _, db := range []*database{batched, single} {
+			db.createOrderSensitiveTables()
 			for _, mode := range []string{"upsert", "insert", "update"} {
 				sinks[db] = append(sinks[db], db.sink(map[string]string{
 					"insert.mode": mode, "pk.mode": "record_key", "pk.fields": "id", "delete.enabled": "true",
@@ -127,12 +127,12 @@ func TestBatchIsItsRecordsOneByOne(t *testing.T) {
 		}
 		var total, failures int
 		for round := range rounds() {
-			records, mode := r.changes(together.kind), pickOne(r, 0, 0, 0, 1, 2)
+			records, mode := r.changes(batched.kind), pickOne(r, 0, 0, 0, 1, 2)
 			var failed []*plugin.Record
 			for _, record := range records {
-				failed = append(failed, sinks[alone][mode].deliver(record)...)
+				failed = append(failed, sinks[single][mode].deliver(record)...)
 			}
-			if got, want := outcome(together, sinks[together][mode].deliver(records...)), outcome(alone, failed); got != want {
+			if got, want := outcome(batched, sinks[batched][mode].deliver(records...)), outcome(single, failed); got != want {
 				var text strings.Builder
 				for _, r := range records {
 					fmt.Fprintln(&text, r.Offset, r.Topic, r.Key.Data, r.Value.Data)
@@ -145,14 +145,14 @@ func TestBatchIsItsRecordsOneByOne(t *testing.T) {
 	})
 }
 
-// TestDeletionsAfterACascade has the first deletion of a batch remove the row of the second.
+// TestDeletionsAfterACascade uses a batch whose first delete cascades to the row of the second.
 func TestDeletionsAfterACascade(t *testing.T) {
 	t.Parallel()
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int PRIMARY KEY, boss int, FOREIGN KEY (boss) REFERENCES t (id) ON DELETE CASCADE)",
 			"INSERT INTO t VALUES (0, NULL), (1, NULL), (2, NULL), (4, 2)")
 		deletion := func(id int64) *plugin.Record { return &plugin.Record{Key: plugin.Value{Data: id}} }
-		db.sink(upserts("pk.mode", "record_key", "delete.enabled", "true")).must(deletion(2), deletion(4), deletion(0))
+		db.sink(upserts("pk.mode", "record_key", "delete.enabled", "true")).mustWrite(deletion(2), deletion(4), deletion(0))
 		equal(t, db.rows("SELECT id FROM t"), "id=1")
 	})
 }

@@ -6,12 +6,12 @@ import (
 	"testing"
 )
 
-// errorCase is a table t whose column n makes some record fail, or stop the task.
+// errorCase defines a table t in which some value of column n fails the record or stops the task.
 type errorCase struct {
 	name  string
 	setup []string
 	bad   string // a value of n that causes the error; 1 and 3 do not
-	fix   string // the statement that ends a system error
+	fix   string // the statement that repairs a system error
 }
 
 func postgresErrors() []errorCase {
@@ -47,7 +47,7 @@ func postgresErrors() []errorCase {
 		{"read-only", before("SET transaction_read_only = on; INSERT INTO t VALUES (0)"), "2", drop},
 		{"disk full at the commit", atCommit("RAISE disk_full"), "2", drop},
 		{"missing table in a trigger", before("INSERT INTO gone VALUES (new.n)"), "2", drop},
-		{"missing right in a trigger", before("PERFORM FROM pg_authid WHERE oid = new.n"), "2", drop},
+		{"missing privilege in a trigger", before("PERFORM FROM pg_authid WHERE oid = new.n"), "2", drop},
 		{"end of a sequence", append(before("PERFORM nextval('s'), nextval('s'), nextval('s')"), "CREATE SEQUENCE s MAXVALUE 2"), "2", drop},
 	}
 }
@@ -101,10 +101,10 @@ func incompressible(size int) string {
 	return text.String()
 }
 
-// TestWhoseErrorItIs puts a record that causes an error between two good ones.
-func TestWhoseErrorItIs(t *testing.T) {
+// TestRecordErrorsAndSystemErrors writes a record that causes an error between two valid ones.
+func TestRecordErrorsAndSystemErrors(t *testing.T) {
 	t.Parallel()
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		config := map[string]string{}
 		if db.kind == "postgresql" { // row security and privileges do not apply to the administrator
 			db.run("CREATE USER "+db.name, "GRANT ALL ON SCHEMA public TO "+db.name, "ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO "+db.name,
@@ -117,7 +117,7 @@ func TestWhoseErrorItIs(t *testing.T) {
 			db.run(c.setup...)
 			bad, want := `{"n": `+c.bad+`}`, []string{"n=1", "n=3"}
 			if c.fix != "" {
-				s.stops(bad, "")
+				s.wantSystemError(bad, "")
 				db.run(c.fix)
 				want = []string{"n=1", "n=2", "n=3"}
 			}
@@ -131,21 +131,21 @@ func TestWhoseErrorItIs(t *testing.T) {
 	})
 }
 
-// TestTextThatOnlyTheServerParses has a type whose bad input is a syntax error, as that of a statement is.
+// TestTextThatOnlyTheServerParses uses types whose invalid input has the same error code as a SQL syntax error.
 func TestTextThatOnlyTheServerParses(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE t (words tsvector, path jsonpath, prices numeric(9,2)[], id uuid)")
 	s := db.sink(nil)
-	s.refuses(`{"words": "'open"}`, "tsvector")
-	s.refuses(`{"path": "$.["}`, "jsonpath")
-	s.refuses(`{"id": "none"}`, "uuid")
-	s.refuses(`{"prices": "{1.005}"}`, "would round")
-	s.takes(`{"words": "a b", "prices": "[0:1]={ 1.5 , null}"}`)
+	s.wantRecordError(`{"words": "'open"}`, "tsvector")
+	s.wantRecordError(`{"path": "$.["}`, "jsonpath")
+	s.wantRecordError(`{"id": "none"}`, "uuid")
+	s.wantRecordError(`{"prices": "{1.005}"}`, "would round")
+	s.mustWriteJSON(`{"words": "a b", "prices": "[0:1]={ 1.5 , null}"}`)
 	equal(t, db.rows("SELECT words, prices FROM t"), "words='a' 'b' prices=[0:1]={1.50,NULL}")
 }
 
-// TestDeferredKeyWithinOneRecord has a trigger rely on the check at the commit.
+// TestDeferredKeyWithinOneRecord uses a trigger that relies on a constraint being checked only at commit.
 func TestDeferredKeyWithinOneRecord(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
@@ -165,9 +165,9 @@ func TestValueLargerThanAPacket(t *testing.T) {
 	defer db.run(restore)
 	db.run("SET GLOBAL max_allowed_packet = 65536")
 	s, fits, large := db.sink(nil), strings.Repeat("x", 65536), `{"a": "`+strings.Repeat("x", 65537)+`"}`
-	s.refuses(large, "raise max_allowed_packet")
+	s.wantRecordError(large, "raise max_allowed_packet")
 	row := `{"a": "` + fits + `", "b": "` + fits + `"}`
-	s.takes(row, row, row)
+	s.mustWriteJSON(row, row, row)
 	db.run(restore)
 	db.sink(nil).deliver(plainJSON(t, large)...)
 	equal(t, db.rows("SELECT count(*) AS n, max(length(a)) AS most FROM t"), "n=4 most=65537")
@@ -191,14 +191,14 @@ func TestUpsertNeedsAKey(t *testing.T) {
 	onEach(t, []string{"postgresql", "sqlite"}, func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int)")
 		s := db.sink(upserts())
-		s.stops(`{"id": 1}`, "unique index")
+		s.wantSystemError(`{"id": 1}`, "unique index")
 		if db.kind == "postgresql" {
 			db.run("ALTER TABLE t ADD CONSTRAINT k UNIQUE (id) DEFERRABLE")
-			s.stops(`{"id": 1}`, "without DEFERRABLE")
+			s.wantSystemError(`{"id": 1}`, "without DEFERRABLE")
 			db.run("ALTER TABLE t DROP CONSTRAINT k")
 		}
 		db.run("CREATE UNIQUE INDEX k ON t (id)")
-		s.takes(`{"id": 1}`, `{"id": 1}`)
+		s.mustWriteJSON(`{"id": 1}`, `{"id": 1}`)
 		equal(t, db.rows("SELECT * FROM t"), "id=1")
 	})
 }

@@ -13,23 +13,23 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// sample is a random value, with what the oracle knows about it from how it was made.
+// sample is a random value, with the facts that an oracle needs about how it was generated.
 type sample struct {
 	schema *plugin.Schema
 	data   any
 
-	number  *big.Rat  // of finite numbers, booleans and strings of numbers
-	at      time.Time // of times and their strings
-	part    string    // of at that counts: date, time, local or instant
-	json    string    // of objects and lists
-	items   []sample  // of lists
+	number  *big.Rat  // set for finite numbers, booleans and numeric strings
+	at      time.Time // set for times and time strings
+	part    string    // the meaningful part of at: date, time, local or instant
+	json    string    // set for objects and lists
+	items   []sample  // set for lists
 	isList  bool
 	special bool // NaN or infinite
 }
 
 func (s sample) String() string { return fmt.Sprintf("%T %.200q", s.data, fmt.Sprint(s.data)) }
 
-// sampler makes samples, many of them at the limits of some column.
+// sampler generates samples, many of them at the limits of some column type.
 type sampler struct{ *rand.Rand }
 
 func pickOne[T any](r sampler, from ...T) T { return from[r.IntN(len(from))] }
@@ -43,11 +43,11 @@ func rational(text string) *big.Rat {
 }
 
 func (r sampler) any() sample {
-	return pickOne(r, r.number, r.number, r.text, r.bytes, r.time, r.object, r.oddFloat, func() sample { return r.list(r.number) })()
+	return pickOne(r, r.number, r.number, r.text, r.bytes, r.time, r.object, r.specialFloat, func() sample { return r.list(r.number) })()
 }
 
-func (r sampler) digits(most int) string {
-	digits := make([]byte, 1+r.IntN(most))
+func (r sampler) digits(maxDigits int) string {
+	digits := make([]byte, 1+r.IntN(maxDigits))
 	for i := range digits {
 		digits[i] = "01234567899900"[r.IntN(14)]
 	}
@@ -90,7 +90,7 @@ func (r sampler) number() sample {
 	return sample{schema: schema, data: d, number: n}
 }
 
-func (r sampler) oddFloat() sample {
+func (r sampler) specialFloat() sample {
 	return sample{data: pickOne(r, math.NaN(), math.Inf(1), math.Inf(-1)), special: true}
 }
 
@@ -121,14 +121,14 @@ func (r sampler) time() sample {
 	date := at.Truncate(24 * time.Hour)
 	clock := time.Unix(0, 0).UTC().Add(at.Sub(date))
 	named := func(name string) *plugin.Schema { return &plugin.Schema{Kind: plugin.Int64, Name: name} }
-	abroad := at.In(time.FixedZone("", pickOne(r, 0, -5*3600, 5*3600+1800)))
+	zoned := at.In(time.FixedZone("", pickOne(r, 0, -5*3600, 5*3600+1800)))
 	return pickOne(r,
 		sample{schema: named(plugin.DateName), data: date, at: date, part: "date"},
 		sample{schema: named(plugin.TimeName), data: clock, at: clock, part: "time"},
 		sample{schema: named(plugin.TimestampName), data: at, at: at.In(sinkZone), part: "instant"},
 		sample{data: date.Format(time.DateOnly), at: date, part: "date"},
 		sample{data: clock.Format("15:04:05.999999999"), at: clock, part: "time"},
-		sample{data: abroad.Format(time.RFC3339Nano), at: abroad, part: "instant"},
+		sample{data: zoned.Format(time.RFC3339Nano), at: zoned, part: "instant"},
 		sample{data: at.Format("2006-01-02" + pickOne(r, "T", " ") + "15:04:05.999999999"), at: at, part: "local"},
 	)
 }

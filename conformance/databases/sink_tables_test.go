@@ -35,7 +35,7 @@ func plainJSON(t *testing.T, texts ...string) []*plugin.Record {
 	return records
 }
 
-// loggingSink returns a sink and what it logs.
+// loggingSink returns a sink and its log output.
 func (d *database) loggingSink(values map[string]string) (*sink, *bytes.Buffer) {
 	d.t.Helper()
 	task, err := d.task(sql.Sink(), values)
@@ -52,25 +52,25 @@ func (d *database) loggingSink(values map[string]string) (*sink, *bytes.Buffer) 
 	return &sink{d: d, sink: s}, &log
 }
 
-// refuses wants a record to fail with some text.
-func (s *sink) refuses(record, text string) {
+// wantRecordError checks that a record fails with an error that contains text.
+func (s *sink) wantRecordError(record, text string) {
 	s.d.t.Helper()
 	if err := s.write(plainJSON(s.d.t, record)...); plugin.BadRecords(err) == nil || !strings.Contains(err.Error(), text) {
 		s.d.t.Errorf("%.200s: %.400v, want a failed record with %q", record, err, text)
 	}
 }
 
-// stops wants a record to stop the task with some text.
-func (s *sink) stops(record, text string) {
+// wantSystemError checks that a record stops the task with an error that contains text.
+func (s *sink) wantSystemError(record, text string) {
 	s.d.t.Helper()
 	if err := s.write(plainJSON(s.d.t, record)...); err == nil || plugin.BadRecords(err) != nil || !strings.Contains(err.Error(), text) {
-		s.d.t.Errorf("%.200s: %.400v, want an error of the system with %q", record, err, text)
+		s.d.t.Errorf("%.200s: %.400v, want a system error with %q", record, err, text)
 	}
 }
 
-func (s *sink) takes(records ...string) {
+func (s *sink) mustWriteJSON(records ...string) {
 	s.d.t.Helper()
-	s.must(plainJSON(s.d.t, records...)...)
+	s.mustWrite(plainJSON(s.d.t, records...)...)
 }
 
 func upserts(more ...string) map[string]string {
@@ -83,7 +83,7 @@ func upserts(more ...string) map[string]string {
 
 func TestTablesForPlainJSON(t *testing.T) {
 	t.Parallel()
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		for _, evolve := range []string{"true", "false"} {
 			s := db.sink(upserts("auto.create", "true", "auto.evolve", evolve, "delete.enabled", "true", "pk.mode", "record_key"))
 			records := plainJSON(t, "null", `{"n": 100, "note": null, "doc": {"a": []}}`, `{"n": 104.99, "note": "x", "doc": []}`,
@@ -91,7 +91,7 @@ func TestTablesForPlainJSON(t *testing.T) {
 			for i, r := range records {
 				r.Key = plugin.Value{Data: fmt.Sprint(i)}
 			}
-			s.must(records...)
+			s.mustWrite(records...)
 			var got []string
 			for _, row := range db.rows("SELECT n FROM t ORDER BY id") {
 				got = append(got, rational(strings.TrimPrefix(row, "n=")).FloatString(8))
@@ -103,21 +103,21 @@ func TestTablesForPlainJSON(t *testing.T) {
 	})
 }
 
-// TestOldTablesStay writes into a table as earlier versions created it for plain JSON.
-func TestOldTablesStay(t *testing.T) {
+// TestOldTablesAreNotAltered writes to a table of the form that earlier versions created for plain JSON.
+func TestOldTablesAreNotAltered(t *testing.T) {
 	t.Parallel()
-	onEach(t, both(), func(t *testing.T, db *database) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (n bigint, f double precision)")
 		s, log := db.loggingSink(map[string]string{"auto.create": "true", "auto.evolve": "true"})
-		s.takes(`{"n": 100, "f": 9007199254740993}`, `{"n": 1.0, "f": 9007199254740995}`)
-		s.refuses(`{"n": 104.99}`, "would round 104.99")
+		s.mustWriteJSON(`{"n": 100, "f": 9007199254740993}`, `{"n": 1.0, "f": 9007199254740995}`)
+		s.wantRecordError(`{"n": 104.99}`, "would round 104.99")
 		for text, want := range map[string]int{"this one keeps its type": 2, "and rounds them": 1, "ALTER TABLE": 0} {
 			if got := strings.Count(log.String(), text); got != want {
-				t.Errorf("the log says %q %d times, want %d:\n%s", text, got, want, log)
+				t.Errorf("the log has %q %d times, want %d:\n%s", text, got, want, log)
 			}
 		}
 		db.alterType("decimal(9,2)")
-		s.takes(`{"n": 104.99}`)
+		s.mustWriteJSON(`{"n": 104.99}`)
 		equal(t, db.rows("SELECT n FROM t ORDER BY n"), "n=1.00", "n=100.00", "n=104.99")
 	})
 }
@@ -137,34 +137,34 @@ func (d *database) alterType(to string) {
 
 func TestTableChangesWhileTheSinkRuns(t *testing.T) {
 	t.Parallel()
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		wide, long := map[bool]string{false: "decimal(30,10)", true: "text"}[db.kind == "sqlite"], `{"n": 12345678901.12345678}`
 		db.run("CREATE TABLE t (id int, n " + wide + ")")
 		s := db.sink(nil)
-		s.takes(`{"n": 1}`)
+		s.mustWriteJSON(`{"n": 1}`)
 		db.alterType("bigint")
-		s.refuses(long, "would round")
+		s.wantRecordError(long, "would round")
 		db.alterType(wide)
-		s.takes(long)
+		s.mustWriteJSON(long)
 		db.run("DROP TABLE t", "CREATE TABLE t (id int, n bigint)")
-		s.refuses(long, "would round")
-		s.stops(`{"more": 1}`, "has no column more; add it")
+		s.wantRecordError(long, "would round")
+		s.wantSystemError(`{"more": 1}`, "has no column more; add it")
 		db.run("ALTER TABLE t ADD more int")
-		s.takes(`{"more": 1}`)
+		s.mustWriteJSON(`{"more": 1}`)
 		equal(t, db.rows("SELECT n, more FROM t"), "n=<nil> more=1")
 		db.run("DROP TABLE t")
-		s.stops(long, "auto.create=true")
+		s.wantSystemError(long, "auto.create=true")
 		next := s.next
 		s = db.sink(map[string]string{"auto.create": "true"})
 		s.next = next
-		s.takes(long)
+		s.mustWriteJSON(long)
 		db.run("DROP TABLE t")
-		s.takes(`{"s": "again"}`)
+		s.mustWriteJSON(`{"s": "again"}`)
 		equal(t, db.rows("SELECT * FROM t"), "s=again")
 	})
 }
 
-// TestTableWithoutTransactionsChanges needs the check before the write, which cannot be undone.
+// TestTableWithoutTransactionsChanges requires the check to precede the write, because the write cannot be rolled back.
 func TestTableWithoutTransactionsChanges(t *testing.T) {
 	t.Parallel()
 	db := open(t, "mariadb")
@@ -178,11 +178,11 @@ func TestTableWithoutTransactionsChanges(t *testing.T) {
 
 func TestGeneratedColumnsOfASink(t *testing.T) {
 	t.Parallel()
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		id := map[string]string{"postgresql": "int GENERATED ALWAYS AS IDENTITY", "mariadb": "int AUTO_INCREMENT", "sqlite": "integer"}[db.kind]
 		db.run("CREATE TABLE t (id " + id + " PRIMARY KEY, n int, twice int GENERATED ALWAYS AS (n * 2) STORED)")
 		s := db.sink(upserts("auto.evolve", "true"))
-		s.takes(`{"id": 7, "n": 1, "twice": 2}`, `{"id": 8, "n": 1, "twice": 2}`, `{"id": 7, "n": 3, "twice": 6}`, `{"id": 8}`)
+		s.mustWriteJSON(`{"id": 7, "n": 1, "twice": 2}`, `{"id": 8, "n": 1, "twice": 2}`, `{"id": 7, "n": 3, "twice": 6}`, `{"id": 8}`)
 		db.sink(upserts("insert.mode", "update")).deliver(plainJSON(t, `{"id": 8, "n": 4, "twice": 8}`, `{"id": 7, "twice": 0}`)...)
 		db.sink(nil).deliver(plainJSON(t, `{"twice": 0}`)...)
 		equal(t, db.rows("SELECT n, twice FROM t WHERE id IN (7, 8) ORDER BY id"), "n=3 twice=6", "n=4 twice=8")
@@ -190,23 +190,23 @@ func TestGeneratedColumnsOfASink(t *testing.T) {
 	})
 }
 
-// TestUpsertLeavesOtherRows has a new key collide with another row in a second unique key.
+// TestUpsertLeavesOtherRows upserts a new key that collides with another row in a second unique index.
 func TestUpsertLeavesOtherRows(t *testing.T) {
 	t.Parallel()
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int PRIMARY KEY, name varchar(9) UNIQUE, city varchar(9))", "INSERT INTO t VALUES (1, 'ann', 'Oslo')")
 		s := db.sink(upserts())
-		s.refuses(`{"id": 2, "name": "ann", "city": "Rome"}`, map[bool]string{true: "UNIQUE", false: "unique"}[db.kind == "sqlite"])
-		s.takes(`{"id": 2, "name": "new", "city": "Rome"}`, `{"id": 1, "name": "old", "city": "Oslo"}`,
+		s.wantRecordError(`{"id": 2, "name": "ann", "city": "Rome"}`, map[bool]string{true: "UNIQUE", false: "unique"}[db.kind == "sqlite"])
+		s.mustWriteJSON(`{"id": 2, "name": "new", "city": "Rome"}`, `{"id": 1, "name": "old", "city": "Oslo"}`,
 			`{"id": 2, "name": "ann", "city": "Rome"}`)
 		equal(t, db.rows("SELECT * FROM t ORDER BY id"), "id=1 name=old city=Oslo", "id=2 name=ann city=Rome")
 	})
 }
 
-// TestKeysFindTheirRow deletes by keys that a server could compare in another type than their column's.
+// TestKeysFindTheirRow deletes by keys that a server could compare in a type other than the column's.
 func TestKeysFindTheirRow(t *testing.T) {
 	t.Parallel()
-	onEach(t, both(), func(t *testing.T, db *database) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		for column, keys := range map[string][3]any{
 			"decimal(30,0)": {"100000000000000000001", "100000000000000000002", "100000000000000000003"},
 			"varchar(9)":    {int64(1), int64(2), "1x"},
@@ -227,40 +227,40 @@ func TestKeysFindTheirRow(t *testing.T) {
 	})
 }
 
-func TestNamesThatADatabaseRefuses(t *testing.T) {
+func TestInvalidColumnAndTableNames(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("n", 70)
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		config := map[string]string{"auto.create": "true", "auto.evolve": "true"}
 		s := db.sink(config)
-		s.refuses(`{}`, "no fields")
-		s.refuses(`{"": 1}`, "ReplaceField")
-		s.refuses(map[bool]string{true: `{"xmin": 1}`, false: `{"a": 1, "A": 2}`}[db.kind == "postgresql"], "ReplaceField")
-		s.takes(`{"a": "x"}`, `{"A": "y"}`)
-		s.refuses(`{"a": 1, "A": 2}`, "both map to column a")
+		s.wantRecordError(`{}`, "no fields")
+		s.wantRecordError(`{"": 1}`, "ReplaceField")
+		s.wantRecordError(map[bool]string{true: `{"xmin": 1}`, false: `{"a": 1, "A": 2}`}[db.kind == "postgresql"], "ReplaceField")
+		s.mustWriteJSON(`{"a": "x"}`, `{"A": "y"}`)
+		s.wantRecordError(`{"a": 1, "A": 2}`, "both map to column a")
 		switch db.kind {
 		case "postgresql":
-			s.takes(`{"`+long+`1": "z"}`, `{"`+long+`1": "z", "a": "z"}`)
-			s.refuses(`{"`+long+`2": "z"}`, "ReplaceField")
+			s.mustWriteJSON(`{"`+long+`1": "z"}`, `{"`+long+`1": "z", "a": "z"}`)
+			s.wantRecordError(`{"`+long+`2": "z"}`, "ReplaceField")
 			config["table.name.format"] = long + "1"
 			db.sink(config).deliver(plainJSON(t, `{"a": "x"}`)...)
 			db.sink(config).deliver(plainJSON(t, `{"a": "y"}`)...)
 			equal(t, db.rows("SELECT a FROM "+long+" ORDER BY a"), "a=x", "a=y")
 		case "mariadb":
-			s.refuses(`{"`+long+`": 1}`, "ReplaceField")
-			s.refuses(`{"b ": 1}`, "ReplaceField")
+			s.wantRecordError(`{"`+long+`": 1}`, "ReplaceField")
+			s.wantRecordError(`{"b ": 1}`, "ReplaceField")
 		default:
 			return
 		}
 		config["table.name.format"] = long + "2"
-		db.sink(config).stops(`{"a": "z"}`, "table.name.format")
+		db.sink(config).wantSystemError(`{"a": "z"}`, "table.name.format")
 		config["table.name.format"] = "short"
 		db.sink(config).deliver(plainJSON(t, `{"a": "z"}`)...)
 		equal(t, db.rows("SELECT * FROM short"), "a=z")
 	})
 }
 
-// TestNoStatementsStayPrepared lets a trigger look at the session of the sink.
+// TestNoStatementsStayPrepared inspects the sink's session from a trigger.
 func TestNoStatementsStayPrepared(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
@@ -272,7 +272,7 @@ func TestNoStatementsStayPrepared(t *testing.T) {
 	var records []string
 	for range 5 {
 		records = append(records, `{"n": 1}`)
-		s.takes(records...)
+		s.mustWriteJSON(records...)
 	}
 	equal(t, db.rows("SELECT count(DISTINCT statement) AS texts, max(prepared) AS prepared FROM t"), "texts=1 prepared=0")
 }

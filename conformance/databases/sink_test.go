@@ -12,10 +12,10 @@ import (
 	"github.com/weirstream/weir/connect/plugin/plugintest"
 )
 
-func TestSinkPassesItsTests(t *testing.T) {
-	onEach(t, both(), func(t *testing.T, db *database) {
+func TestSinkContract(t *testing.T) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		text := kind(plugin.String)
-		table := name(db.kind, "o'rders; --")
+		table := quoteName(db.kind, "o'rders; --")
 		plugintest.Sink(t, plugintest.SinkCase{
 			Connector: sql.Sink(),
 			Config:    map[string]string{"connection.url": db.url, "auto.create": "true", "auto.evolve": "true", "table.name.format": "o'rders; --"},
@@ -37,9 +37,9 @@ func TestSinkPassesItsTests(t *testing.T) {
 	})
 }
 
-// TestSinkModes inserts, puts in the place, changes and deletes.
+// TestSinkModes inserts, upserts, updates and deletes.
 func TestSinkModes(t *testing.T) {
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		key := func(id string) plugin.Value {
 			return plugin.Value{Schema: &plugin.Schema{Kind: plugin.String}, Data: id}
 		}
@@ -48,24 +48,24 @@ func TestSinkModes(t *testing.T) {
 		}
 		rows := func() string { return strings.Join(db.rows("SELECT * FROM t ORDER BY n"), ", ") }
 		s := db.sink(map[string]string{"insert.mode": "upsert", "pk.mode": "record_key", "pk.fields": "id", "delete.enabled": "true", "auto.create": "true", "auto.evolve": "true"})
-		s.must(row("a", 1), row("b", 2), row("a", 3), row("A", 4), row("ä", 5), row("a ", 0))
+		s.mustWrite(row("a", 1), row("b", 2), row("a", 3), row("A", 4), row("ä", 5), row("a ", 0))
 		if got := rows(); got != "id=a  n=0, id=b n=2, id=a n=3, id=A n=4, id=ä n=5" {
 			t.Errorf("after upserts: %s", got)
 		}
-		s.must(&plugin.Record{Key: key("a ")}, &plugin.Record{Key: key("A")}, row("b", 6), &plugin.Record{Key: key("b")}, row("c", 7), &plugin.Record{Key: key("none")}, &plugin.Record{Key: key("ä")}, row("ä", 8))
+		s.mustWrite(&plugin.Record{Key: key("a ")}, &plugin.Record{Key: key("A")}, row("b", 6), &plugin.Record{Key: key("b")}, row("c", 7), &plugin.Record{Key: key("none")}, &plugin.Record{Key: key("ä")}, row("ä", 8))
 		if got := rows(); got != "id=a n=3, id=c n=7, id=ä n=8" {
 			t.Errorf("after deletions: %s", got)
 		}
 		wide := row("a", 3)
 		wide.Value = object("n", kind(plugin.Int32), int32(3), "order", kind(plugin.String), "new")
-		s.must(wide)
+		s.mustWrite(wide)
 		if got := rows(); got != "id=a n=3 order=new, id=c n=7 order=<nil>, id=ä n=8 order=<nil>" {
 			t.Errorf("after a new column: %s", got)
 		}
 		next := s.next
 		s = db.sink(map[string]string{"insert.mode": "update", "pk.mode": "record_key", "pk.fields": "id"})
 		s.next = next
-		s.must(row("a", 9), row("none", 10))
+		s.mustWrite(row("a", 9), row("none", 10))
 		if got := rows(); got != "id=c n=7 order=<nil>, id=ä n=8 order=<nil>, id=a n=9 order=new" {
 			t.Errorf("after updates: %s", got)
 		}
@@ -73,14 +73,14 @@ func TestSinkModes(t *testing.T) {
 		s = db.sink(map[string]string{"pk.mode": "record_key", "pk.fields": "id"})
 		s.next = next
 		if err := s.write(row("d", 1), row("a", 1)); plugin.BadRecords(err) == nil {
-			t.Errorf("a row that is there was inserted: %v", err)
+			t.Errorf("inserting an existing key did not fail the record: %v", err)
 		}
 	})
 }
 
-// TestSinkRefusesWhatDoesNotFit wants a dead letter where a database would keep another value.
-func TestSinkRefusesWhatDoesNotFit(t *testing.T) {
-	onEach(t, both(), func(t *testing.T, db *database) {
+// TestSinkRejectsValuesThatDoNotFit expects a dead letter wherever the database would store a different value.
+func TestSinkRejectsValuesThatDoNotFit(t *testing.T) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run(`CREATE TABLE t (id bigint NOT NULL PRIMARY KEY, small smallint, v3 varchar(3), price decimal(4,2), must int NOT NULL DEFAULT 1 CHECK (must > 0), d double precision, r real, day date, at timestamp NULL, b boolean)`)
 		s := db.sink(nil)
 		number := &plugin.Schema{Kind: plugin.Int64}
@@ -113,7 +113,7 @@ func TestSinkRefusesWhatDoesNotFit(t *testing.T) {
 		if got := db.rows("SELECT id FROM t"); len(got) > 0 {
 			t.Errorf("%q were written", got)
 		}
-		if db.kind == "mariadb" { // which has neither
+		if db.kind == "mariadb" { // MariaDB has neither NaN nor infinity
 			for _, f := range []float64{math.NaN(), math.Inf(1)} {
 				if err := s.write(row(3, "d", kind(plugin.Float64), f)); plugin.BadRecords(err) == nil {
 					t.Errorf("%v: %v; the table has %q", f, err, db.rows("SELECT id, d FROM t"))
@@ -126,11 +126,11 @@ func TestSinkRefusesWhatDoesNotFit(t *testing.T) {
 				}
 			}
 		}
-		s.must(row(4, "small", number, int64(1)))
+		s.mustWrite(row(4, "small", number, int64(1)))
 		db.run("ALTER TABLE t DROP COLUMN small")
-		for range 2 { // the first finds out
+		for range 2 { // the first write discovers the change
 			if err := s.write(row(5, "small", number, int64(1))); err == nil || plugin.BadRecords(err) != nil {
-				t.Errorf("a column that is gone: %v", err)
+				t.Errorf("a dropped column: %v", err)
 			} else if !strings.Contains(err.Error(), "small") {
 				t.Error(err)
 			}
@@ -138,15 +138,15 @@ func TestSinkRefusesWhatDoesNotFit(t *testing.T) {
 	})
 }
 
-// TestTimesKeepTheirMoment writes a time into columns with and without a zone.
-func TestTimesKeepTheirMoment(t *testing.T) {
-	onEach(t, both(), func(t *testing.T, db *database) {
+// TestTimesKeepTheirInstant writes a time into columns with and without a time zone.
+func TestTimesKeepTheirInstant(t *testing.T) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		zoned := map[string]string{"postgresql": "timestamptz", "mariadb": "timestamp"}[db.kind]
 		local := map[string]string{"postgresql": "timestamp", "mariadb": "datetime"}[db.kind]
 		db.run("CREATE TABLE t (id bigint PRIMARY KEY, moment " + zoned + " NULL, clock " + local + ")")
 		moment := &plugin.Schema{Kind: plugin.Int64, Name: plugin.TimestampName}
 		at := time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)
-		db.sink(map[string]string{"db.timezone": "Europe/Vienna"}).must(&plugin.Record{Value: object("id", kind(plugin.Int64), int64(1), "moment", moment, at, "clock", moment, at)})
+		db.sink(map[string]string{"db.timezone": "Europe/Vienna"}).mustWrite(&plugin.Record{Value: object("id", kind(plugin.Int64), int64(1), "moment", moment, at, "clock", moment, at)})
 		format := map[string]string{"postgresql": "SELECT extract(epoch FROM moment)::bigint AS m, clock::text AS c FROM t", "mariadb": "SELECT unix_timestamp(moment) AS m, cast(clock AS char) AS c FROM t"}[db.kind]
 		equal(t, db.rows(format), fmt.Sprintf("m=%d c=2026-07-01 14:00:00", at.Unix()))
 		s, err := db.source(map[string]string{"mode": "timestamp", "timestamp.column.name": "moment", "validate.non.null": "false", "db.timezone": "Europe/Vienna", "table.whitelist": "t"})
@@ -160,7 +160,7 @@ func TestTimesKeepTheirMoment(t *testing.T) {
 	})
 }
 
-// TestTablesWithoutTransactions are refused where rows have to come once.
+// TestTablesWithoutTransactions checks that an exactly-once sink rejects non-transactional tables.
 func TestTablesWithoutTransactions(t *testing.T) {
 	db := open(t, "mariadb")
 	db.run("CREATE TABLE t (id int) ENGINE=MyISAM")
@@ -170,6 +170,6 @@ func TestTablesWithoutTransactions(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	db.run("ALTER TABLE t ENGINE=InnoDB")
-	s.must(row)
+	s.mustWrite(row)
 	equal(t, db.rows("SELECT * FROM t"), "id=1")
 }

@@ -33,7 +33,7 @@ func rounds() int {
 	return *sinkRounds
 }
 
-// expectation is what the oracle says about a value in a column. Without matches, the record must fail.
+// expectation is an oracle's prediction for a value in a column. If matches is nil, the record must fail.
 type expectation struct {
 	matches func(got string) bool
 	mayFail bool
@@ -61,16 +61,16 @@ func (e expectation) onlyIf(condition bool) expectation {
 	return e
 }
 
-// fixedPoint is the oracle of columns that hold the multiples of step from least to most.
-func fixedPoint(least, most, step string) oracle {
+// fixedPoint is the oracle of columns that hold the multiples of step from low to high.
+func fixedPoint(low, high, step string) oracle {
 	return func(s sample) expectation {
 		n := s.number
-		return readsNumber(n).onlyIf(n != nil && n.Cmp(rational(least)) >= 0 && n.Cmp(rational(most)) <= 0 &&
+		return readsNumber(n).onlyIf(n != nil && n.Cmp(rational(low)) >= 0 && n.Cmp(rational(high)) <= 0 &&
 			new(big.Rat).Quo(n, rational(step)).IsInt())
 	}
 }
 
-// withSpecials adds NaN and the infinities to an oracle. The column must refuse those that it cannot hold.
+// withSpecials adds NaN and the infinities to an oracle. The column must reject those that it cannot hold.
 func withSpecials(o oracle) oracle {
 	return func(s sample) expectation {
 		if !s.special {
@@ -198,13 +198,13 @@ func documentBy(s sample, same func(got, want string) bool) expectation {
 	return expectation{matches: func(got string) bool { return same(got, want) }}.onlyIf(json.Valid([]byte(want)))
 }
 
-func binary(least, most int) oracle {
+func binary(minLen, maxLen int) oracle {
 	return func(s sample) expectation {
 		raw, ok := s.data.([]byte)
 		if text, isString := s.data.(string); isString {
 			raw, ok = []byte(text), true
 		}
-		return reads(hex.EncodeToString(raw)).onlyIf(ok && len(raw) >= least && len(raw) <= most)
+		return reads(hex.EncodeToString(raw)).onlyIf(ok && len(raw) >= minLen && len(raw) <= maxLen)
 	}
 }
 
@@ -269,8 +269,8 @@ type columnType struct {
 	typical  func() sample
 }
 
-func validText(most int) func(string) bool {
-	return func(s string) bool { return utf8.ValidString(s) && utf8.RuneCountInString(s) <= most }
+func validText(maxRunes int) func(string) bool {
+	return func(s string) bool { return utf8.ValidString(s) && utf8.RuneCountInString(s) <= maxRunes }
 }
 
 func postgresColumns(r sampler) []columnType {
@@ -366,7 +366,7 @@ func mariadbColumns(r sampler) []columnType {
 	if rig.IsMySQL() {
 		documents = floatDocument
 	}
-	const most = "99999999999999999999999999999999999.999999999999999999999999999999"
+	const maxDecimal = "99999999999999999999999999999999999.999999999999999999999999999999"
 	return []columnType{
 		{"tinyint", "c", fixedPoint("-128", "127", "1"), r.number},
 		{"tinyint unsigned", "c", fixedPoint("0", "255", "1"), r.number},
@@ -379,7 +379,7 @@ func mariadbColumns(r sampler) []columnType {
 		{"bit(9)", "c + 0", bits, r.number},
 		{"decimal(9,2)", "c", fixedPoint("-9999999.99", "9999999.99", "0.01"), r.number},
 		{"decimal(5) unsigned", "c", fixedPoint("0", "99999", "1"), r.number},
-		{"decimal(65,30)", "c", fixedPoint("-"+most, most, "1e-30"), r.number},
+		{"decimal(65,30)", "c", fixedPoint("-"+maxDecimal, maxDecimal, "1e-30"), r.number},
 		{"float", "c", floating(32), r.number},
 		{"double", "c", floating(64), r.number},
 		{"longtext", "c", textual(validText(1e6)), r.text},
@@ -440,11 +440,11 @@ func sqliteColumns(r sampler) []columnType {
 	}
 }
 
-// TestValuesAreKeptOrFail writes random values into columns of all types. Each one is read back as the oracle
-// says, or its record fails where the oracle allows that.
+// TestValuesAreKeptOrFail writes random values into columns of all types. Each value must be read back as the oracle
+// predicts, or its record must fail where the oracle allows that.
 func TestValuesAreKeptOrFail(t *testing.T) {
 	t.Parallel()
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		r := sampler{rand.New(rand.NewPCG(*sinkSeed, 0))}
 		columns := map[string][]columnType{"postgresql": postgresColumns(r), "mariadb": mariadbColumns(r), "sqlite": sqliteColumns(r)}[db.kind]
 		if db.kind == "postgresql" {
@@ -454,7 +454,7 @@ func TestValuesAreKeptOrFail(t *testing.T) {
 		for i, c := range columns {
 			definitions = append(definitions, [2]string{fmt.Sprint("c", i), c.declared})
 		}
-		db.create("t", counted, definitions)
+		db.create("t", primaryKeyID, definitions)
 		s := db.sink(map[string]string{"db.timezone": sinkZone.String()})
 		var id, failed int64
 		for i, c := range columns {

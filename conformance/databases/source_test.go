@@ -12,8 +12,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin/plugintest"
 )
 
-func TestSourcePassesItsTests(t *testing.T) {
-	onEach(t, both(), func(t *testing.T, db *database) {
+func TestSourceContract(t *testing.T) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE orders (id int PRIMARY KEY, item varchar(9), changed timestamp(0) NOT NULL)", `INSERT INTO orders VALUES
 			(1, 'a', '2026-01-01 00:00:00'), (2, 'b', '2026-01-01 00:00:00'), (3, NULL, '2026-01-01 00:00:00'), (4, 'd', '2026-01-02 00:00:00'), (5, 'e', '2026-01-03 00:00:00')`)
 		row := func(id int, item, day string) string {
@@ -33,9 +33,9 @@ func TestSourcePassesItsTests(t *testing.T) {
 	})
 }
 
-// TestBulk reads a table without a key again and again, and not the one with the offsets.
+// TestBulk reads a table without a key repeatedly, and skips the sink's offsets table.
 func TestBulk(t *testing.T) {
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE plain (a int, b varchar(9))", "INSERT INTO plain VALUES (1, 'x'), (1, 'x')")
 		db.sink(nil)
 		s, err := db.source(map[string]string{"mode": "bulk"})
@@ -50,11 +50,10 @@ func TestBulk(t *testing.T) {
 	})
 }
 
-// TestRowsThatCommitLate begins a transaction that commits when later numbers and times can
-// be seen already.
+// TestRowsThatCommitLate commits a transaction after rows with later IDs and timestamps are already visible.
 func TestRowsThatCommitLate(t *testing.T) {
 	for _, mode := range []string{"incrementing", "timestamp", "timestamp+incrementing"} {
-		onEach(t, both(), func(t *testing.T, db *database) {
+		onEach(t, serverKinds(), func(t *testing.T, db *database) {
 			serial := map[string]string{"postgresql": "bigserial", "mariadb": "bigint AUTO_INCREMENT"}[db.kind]
 			db.run("CREATE TABLE t (id "+serial+" PRIMARY KEY, item varchar(9), changed timestamp(6) NOT NULL DEFAULT current_timestamp(6))", "CREATE TABLE other (id "+serial+" PRIMARY KEY)", "INSERT INTO other VALUES (1), (2), (3)")
 			s, err := db.source(map[string]string{"mode": mode, "timestamp.column.name": "changed", "query": "SELECT * FROM t", "incrementing.column.name": "id"})
@@ -70,11 +69,11 @@ func TestRowsThatCommitLate(t *testing.T) {
 				t.Fatal(err)
 			}
 			db.run("INSERT INTO t (item) VALUES ('early')")
-			soon, stop := context.WithTimeout(t.Context(), 500*time.Millisecond)
+			shortCtx, stop := context.WithTimeout(t.Context(), 500*time.Millisecond)
 			defer stop()
-			for soon.Err() == nil {
-				if b, err := s.Read(soon); err == nil && len(b.Records) > 0 {
-					t.Error("a row was read while an earlier one may come")
+			for shortCtx.Err() == nil {
+				if b, err := s.Read(shortCtx); err == nil && len(b.Records) > 0 {
+					t.Error("a row was read while an earlier one was uncommitted")
 				}
 			}
 			if err := late.Commit(); err != nil {
@@ -88,7 +87,7 @@ func TestRowsThatCommitLate(t *testing.T) {
 	}
 }
 
-// TestPreparedTransactions looks for rows of a transaction that has no connection any more.
+// TestPreparedTransactions waits for the rows of a prepared transaction, which no longer belongs to a connection.
 func TestPreparedTransactions(t *testing.T) {
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE t (id bigserial PRIMARY KEY, item text)")
@@ -108,28 +107,28 @@ func TestPreparedTransactions(t *testing.T) {
 		}
 	}
 	db.run("INSERT INTO t (item) VALUES ('early')")
-	look := func() {
-		soon, stop := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	wantNoRows := func() {
+		shortCtx, stop := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer stop()
-		for soon.Err() == nil {
-			if b, err := s.Read(soon); err == nil && len(b.Records) > 0 {
-				t.Error("a row was read while an earlier one may come")
+		for shortCtx.Err() == nil {
+			if b, err := s.Read(shortCtx); err == nil && len(b.Records) > 0 {
+				t.Error("a row was read while an earlier one was uncommitted")
 			}
 		}
 	}
-	look()
+	wantNoRows()
 	if _, err := late.ExecContext(t.Context(), "PREPARE TRANSACTION 'x'"); err != nil {
 		t.Fatal(err)
 	}
-	look()
+	wantNoRows()
 	db.run("COMMIT PREPARED 'x'")
 	equal(t, read(t, s, 2), "Struct{id=1,item=late}", "Struct{id=2,item=early}")
 }
 
-// TestTablesDoNotWaitForEachOther reads tables with more rows than fit a batch: what is open
-// for one of them is no reason for another to wait.
+// TestTablesDoNotWaitForEachOther reads tables with more rows than fit in a batch. An unfinished read of one table must
+// not block another.
 func TestTablesDoNotWaitForEachOther(t *testing.T) {
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		for _, table := range []string{"a", "b", "c", "d", "e", "f"} { // more than there are connections
 			db.run("CREATE TABLE "+table+" (id int PRIMARY KEY, changed timestamp(0) NOT NULL)", "INSERT INTO "+table+" VALUES (1, '2026-01-01 00:00:00'), (2, '2026-01-02 00:00:00'), (3, '2026-01-03 00:00:00')")
 		}
@@ -144,11 +143,11 @@ func TestTablesDoNotWaitForEachOther(t *testing.T) {
 	})
 }
 
-// TestSecondsThatAreNotOver reads times that the database keeps in whole seconds.
-func TestSecondsThatAreNotOver(t *testing.T) {
-	onEach(t, three(), func(t *testing.T, db *database) {
+// TestRowsInTheCurrentSecond reads timestamps that the database stores in whole seconds.
+func TestRowsInTheCurrentSecond(t *testing.T) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int PRIMARY KEY, changed timestamp(0) NOT NULL DEFAULT current_timestamp)")
-		zone := map[string]string{"postgresql": "America/New_York"}[db.kind] // of the server
+		zone := map[string]string{"postgresql": "America/New_York"}[db.kind] // the server's time zone
 		s, err := db.source(map[string]string{"mode": "timestamp", "timestamp.column.name": "changed", "db.timezone": cmp.Or(zone, "UTC")})
 		if err != nil {
 			t.Fatal(err)
@@ -169,8 +168,8 @@ func TestSecondsThatAreNotOver(t *testing.T) {
 	})
 }
 
-// TestDatesThatNoRecordCanHave wants them as failed records, between the others.
-func TestDatesThatNoRecordCanHave(t *testing.T) {
+// TestUnrepresentableDates expects such dates as failed records, in order among the other records.
+func TestUnrepresentableDates(t *testing.T) {
 	t.Run("postgresql", func(t *testing.T) {
 		db := open(t, "postgresql")
 		db.run("CREATE TABLE t (id int PRIMARY KEY, day date, price numeric(9,2), at time)", "INSERT INTO t VALUES (1, '2026-01-31', 1, '10:00'), (2, 'infinity', 1, NULL), (3, NULL, 'NaN', NULL), (4, NULL, 1, '24:00'), (5, NULL, NULL, NULL)")
@@ -225,7 +224,7 @@ func TestDatesThatNoRecordCanHave(t *testing.T) {
 	})
 }
 
-// TestPartitions reads the rows of a table with partitions once.
+// TestPartitions reads the rows of a partitioned table once.
 func TestPartitions(t *testing.T) {
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE days (id int, day date) PARTITION BY RANGE (day)", "CREATE TABLE days_2026 PARTITION OF days FOR VALUES FROM ('2026-01-01') TO ('2027-01-01')",
@@ -237,16 +236,16 @@ func TestPartitions(t *testing.T) {
 		}
 		defer s.Close()
 		read(t, s, want)
-		soon, stop := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		shortCtx, stop := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer stop()
-		if b, err := s.Read(soon); err == nil {
+		if b, err := s.Read(shortCtx); err == nil {
 			t.Errorf("table.whitelist=%s: %d rows too many", list, len(b.Records))
 		}
 	}
 }
 
-// TestUnsignedNumbers reads the widest numbers of MariaDB as Java's connectors do, which have no
-// place for the upper half of them, and whole.
+// TestUnsignedNumbers reads MariaDB's unsigned BIGINT both as an int64, like the Java connectors, which cannot represent
+// the upper half of the range, and as an exact decimal.
 func TestUnsignedNumbers(t *testing.T) {
 	db := open(t, "mariadb")
 	db.run("CREATE TABLE t (id bigint unsigned AUTO_INCREMENT PRIMARY KEY, n bigint unsigned)", "INSERT INTO t VALUES (1, 9223372036854775807), (2, 9223372036854775808), (3, 7)")

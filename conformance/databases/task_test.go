@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// task gives a connector what a worker would.
+// task builds the task that a worker would pass to a connector.
 func (d *database) task(c plugin.Connector, values map[string]string) (plugin.Task, error) {
 	all := map[string]string{"connection.url": d.url, "topic.prefix": "", "poll.interval.ms": "20"}
 	maps.Copy(all, values)
@@ -80,7 +80,7 @@ func equal(t *testing.T, got []string, want ...string) {
 	}
 }
 
-// sink is a sink task that is given records at the next offsets.
+// sink is a sink task that assigns consecutive offsets to the records it is given.
 type sink struct {
 	d    *database
 	sink plugin.Sink
@@ -114,9 +114,9 @@ func (s *sink) write(records ...*plugin.Record) error {
 		r.Topic, r.Offset = "t", s.next+int64(i)
 	}
 	to := s.next + int64(len(records))
-	k, keeps := s.sink.(plugin.Keeper)
-	if !keeps {
-		return errors.New("the sink keeps no offsets")
+	k, ok := s.sink.(plugin.Keeper)
+	if !ok {
+		return errors.New("the sink does not store offsets")
 	}
 	err := k.WriteKept(s.d.t.Context(), records, []plugin.Span{{Place: plugin.Place{Topic: "t"}, From: s.next, Next: to}})
 	if err == nil {
@@ -125,14 +125,14 @@ func (s *sink) write(records ...*plugin.Record) error {
 	return err
 }
 
-func (s *sink) must(records ...*plugin.Record) {
+func (s *sink) mustWrite(records ...*plugin.Record) {
 	s.d.t.Helper()
 	if err := s.write(records...); err != nil {
 		s.d.t.Fatal(err)
 	}
 }
 
-// object is a value with fields, given as name, schema, data and so on.
+// object returns a struct value. Its fields are given as triples of name, schema and data.
 func object(fields ...any) plugin.Value {
 	schema, data := &plugin.Schema{Kind: plugin.Object}, plugin.Struct{}
 	for f := range slices.Chunk(fields, 3) {

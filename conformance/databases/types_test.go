@@ -6,19 +6,19 @@ import (
 	"testing"
 )
 
-// odd is a name that is nothing but a name only where it is quoted well.
-const odd = `select, "the" 🍵. it's; --`
+// trickyName is valid as a table name only if it is quoted correctly.
+const trickyName = `select, "the" 🍵. it's; --`
 
-// typed is a table with a column of each type, and rows that fill them.
-type typed struct {
-	before  []string
+// typedTable is a table with a column of each type, and rows that fill them.
+type typedTable struct {
+	setup   []string
 	columns [][2]string // name and type
 	rows    []string    // values of all columns but id
 }
 
-func postgresTypes() typed {
-	return typed{
-		before: []string{
+func postgresTypes() typedTable {
+	return typedTable{
+		setup: []string{
 			"CREATE TYPE mood AS ENUM ('sad', 'it''s \"ok\"', '🍵')", "CREATE TYPE pair AS (a int, b text)", "CREATE DOMAIN positive AS integer CHECK (VALUE > 0)",
 			"CREATE DOMAIN price AS numeric(12,2)",
 		},
@@ -85,8 +85,8 @@ func postgresTypes() typed {
 	}
 }
 
-func mariadbTypes() typed {
-	return typed{
+func mariadbTypes() typedTable {
+	return typedTable{
 		columns: [][2]string{
 			{"order", "tinyint"},
 			{"a`b", "tinyint unsigned"},
@@ -146,7 +146,7 @@ func mariadbTypes() typed {
 }
 
 // forMySQL replaces the types that only MariaDB has.
-func (t typed) forMySQL() typed {
+func (t typedTable) forMySQL() typedTable {
 	for i, c := range t.columns {
 		if other, ok := map[string]string{"uuid": "char(36)", "inet6": "varchar(39)"}[c[1]]; ok {
 			t.columns[i][1] = other
@@ -156,7 +156,7 @@ func (t typed) forMySQL() typed {
 }
 
 // withShapes adds a column of each other spatial type.
-func (t typed) withShapes() typed {
+func (t typedTable) withShapes() typedTable {
 	for _, shape := range []string{
 		"linestring(0 0, 1 1)", "polygon((0 0, 1 0, 1 1, 0 0))", "multipoint(1 1)", "multilinestring((0 0, 1 1))",
 		"multipolygon(((0 0, 1 0, 1 1, 0 0)))", "geometrycollection(point(1 1))",
@@ -170,60 +170,57 @@ func (t typed) withShapes() typed {
 	return t
 }
 
-func name(kind, n string) string {
+func quoteName(kind, n string) string {
 	if kind == "mariadb" {
 		return "`" + strings.ReplaceAll(n, "`", "``") + "`"
 	}
 	return `"` + strings.ReplaceAll(n, `"`, `""`) + `"`
 }
 
-// create makes a table with the columns.
+// create creates a table with the given columns.
 func (d *database) create(table, id string, columns [][2]string) {
 	d.t.Helper()
 	lines := []string{id}
 	for _, c := range columns {
-		lines = append(lines, name(d.kind, c[0])+" "+c[1])
+		lines = append(lines, quoteName(d.kind, c[0])+" "+c[1])
 	}
-	d.run("CREATE TABLE " + name(d.kind, table) + " (" + strings.Join(lines, ", ") + ")")
+	d.run("CREATE TABLE " + quoteName(d.kind, table) + " (" + strings.Join(lines, ", ") + ")")
 }
 
-const (
-	counted   = "id bigint PRIMARY KEY"
-	increases = "id bigint NOT NULL"
-)
+const primaryKeyID = "id bigint PRIMARY KEY"
 
-// TestEveryType carries a table with a column of each type through a topic into another one.
-// Names are the worst that a table can have.
+// TestEveryType copies a table with a column of each type through a topic into another table. The table and column
+// names need careful quoting.
 func TestEveryType(t *testing.T) {
-	w := work(t)
-	for kind, types := range map[string]typed{"postgresql": postgresTypes(), "mariadb": mariadbTypes().withShapes()} {
+	w := startWorker(t)
+	for kind, types := range map[string]typedTable{"postgresql": postgresTypes(), "mariadb": mariadbTypes().withShapes()} {
 		t.Run(kind, func(t *testing.T) {
-			from, to, odd := open(t, kind), open(t, kind), odd
-			if kind == "mariadb" { // which has no emoji in names
-				odd = strings.ReplaceAll(odd, "🍵", "`é`")
+			from, to, trickyName := open(t, kind), open(t, kind), trickyName
+			if kind == "mariadb" { // MariaDB does not allow emoji in names
+				trickyName = strings.ReplaceAll(trickyName, "🍵", "`é`")
 			}
 			if from.isMySQL() {
 				types = types.forMySQL()
 			}
 			for _, d := range []*database{from, to} {
-				d.run(types.before...)
-				d.create(odd, counted, types.columns)
+				d.run(types.setup...)
+				d.create(trickyName, primaryKeyID, types.columns)
 			}
 			for i, row := range types.rows {
-				from.run(fmt.Sprintf("INSERT INTO %s VALUES (%d, %s)", name(kind, odd), i+1, row))
+				from.run(fmt.Sprintf("INSERT INTO %s VALUES (%d, %s)", quoteName(kind, trickyName), i+1, row))
 			}
-			w.copies(from, to, kind, config{"incrementing.column.name": "id", "bigint.unsigned.handling.mode": "precise"}, config{"table.name.format": `"` + strings.ReplaceAll(odd, `"`, `""`) + `"`})
-			w.same(from, to, kind, odd, odd)
+			w.startCopy(from, to, kind, config{"incrementing.column.name": "id", "bigint.unsigned.handling.mode": "precise"}, config{"table.name.format": `"` + strings.ReplaceAll(trickyName, `"`, `""`) + `"`})
+			w.wantSameRows(from, to, kind, trickyName, trickyName)
 		})
 	}
 }
 
-// same waits until all rows are in the other table, and compares them column by column.
-func (w *worker) same(from, to *database, topic, table, copied string) {
+// wantSameRows waits until all rows have been copied, and compares them column by column.
+func (w *worker) wantSameRows(from, to *database, topic, table, copied string) {
 	from.t.Helper()
-	want := from.rows("SELECT * FROM " + name(from.kind, table) + " ORDER BY id")
-	w.until(from.t, topic, "the rows", func() bool { return len(to.rows("SELECT id FROM "+name(to.kind, copied))) >= len(want) })
-	got := to.rows("SELECT * FROM " + name(to.kind, copied) + " ORDER BY id")
+	want := from.rows("SELECT * FROM " + quoteName(from.kind, table) + " ORDER BY id")
+	w.until(from.t, topic, "the rows", func() bool { return len(to.rows("SELECT id FROM "+quoteName(to.kind, copied))) >= len(want) })
+	got := to.rows("SELECT * FROM " + quoteName(to.kind, copied) + " ORDER BY id")
 	for i := range want {
 		if got[i] != want[i] {
 			from.t.Errorf("row %d is\n%s, want\n%s", i, got[i], want[i])
@@ -231,11 +228,11 @@ func (w *worker) same(from, to *database, topic, table, copied string) {
 	}
 }
 
-// TestLargeRow carries 20 MB in one row. Where no errors are tolerated, one that is larger than
-// the producer may send makes the task wait until it may, and nothing is lost.
+// TestLargeRow copies a 20 MB row. With errors.tolerance=none, a row above the producer's size limit blocks the task
+// until the limit is raised, and nothing is lost.
 func TestLargeRow(t *testing.T) {
-	w := work(t)
-	onEach(t, both(), func(t *testing.T, from *database) {
+	w := startWorker(t)
+	onEach(t, serverKinds(), func(t *testing.T, from *database) {
 		to, topic := open(t, from.kind), "large-"+from.kind
 		text := map[string]string{"postgresql": "text", "mariadb": "longtext"}[from.kind]
 		for _, d := range []*database{from, to} {
@@ -243,15 +240,15 @@ func TestLargeRow(t *testing.T) {
 		}
 		from.run("INSERT INTO large VALUES (1, 'small'), (2, repeat('12345678', 2500000))")
 		source := config{"producer.override.max.request.size": 21_000_000, "incrementing.column.name": "id", "errors.tolerance": "none"}
-		w.copies(from, to, topic, source, config{"table.name.format": "large"})
+		w.startCopy(from, to, topic, source, config{"table.name.format": "large"})
 		rows := func() []string { return to.rows("SELECT id, length(body) AS n FROM large ORDER BY id") }
 		w.until(t, topic, "large row", func() bool { return len(rows()) == 2 })
 		from.run("INSERT INTO large VALUES (3, repeat('x', 22000000)), (4, 'last')")
-		w.until(t, topic, "error that says what to do", func() bool {
-			_, status := w.ask("GET", "/connectors/"+topic+"-in/status", nil)
+		w.until(t, topic, "error with advice", func() bool {
+			_, status := w.request("GET", "/connectors/"+topic+"-in/status", nil)
 			return strings.Contains(status, "max.request.size")
 		})
-		if status, text := w.ask("PATCH", "/connectors/"+topic+"-in/config", config{"producer.override.max.request.size": "30000000"}); status != 200 {
+		if status, text := w.request("PATCH", "/connectors/"+topic+"-in/config", config{"producer.override.max.request.size": "30000000"}); status != 200 {
 			t.Fatal(status, text)
 		}
 		w.until(t, topic, "last row", func() bool { return len(rows()) == 4 })
@@ -259,24 +256,24 @@ func TestLargeRow(t *testing.T) {
 	})
 }
 
-// TestRowsThatDoNotFit carries rows into a narrower table. Those that fit arrive, and the
-// others are dead letters: of the source where no record can have them, else of the sink.
+// TestRowsThatDoNotFit copies rows into a narrower table. The rows that fit arrive. The others become dead letters: of
+// the source if no record can represent them, and otherwise of the sink.
 func TestRowsThatDoNotFit(t *testing.T) {
-	w := work(t)
-	onEach(t, both(), func(t *testing.T, from *database) {
+	w := startWorker(t)
+	onEach(t, serverKinds(), func(t *testing.T, from *database) {
 		to, topic := open(t, from.kind), "narrow-"+from.kind
-		odd := map[string]string{"postgresql": "'24:00'", "mariadb": "'25:00'"}[from.kind]
+		badTime := map[string]string{"postgresql": "'24:00'", "mariadb": "'25:00'"}[from.kind]
 		from.run("CREATE TABLE t (id int PRIMARY KEY, n int, item varchar(20), price decimal(9,4), at time)")
 		to.run("CREATE TABLE t (id int PRIMARY KEY, n smallint, item varchar(3), price decimal(5,2), at time)")
-		from.run("INSERT INTO t VALUES (1, 1, 'one', 1.5, '10:00'), (2, 70000, 'two', 1, NULL), (3, 3, 'three', 1, NULL), (4, 4, 'fou', 1.005, NULL), (5, 5, 'fiv', 5, " + odd + "), (6, 6, 'six', 12345, NULL), (7, NULL, NULL, NULL, NULL)")
-		w.copies(from, to, topic, config{"incrementing.column.name": "id"}, config{"table.name.format": "t"})
+		from.run("INSERT INTO t VALUES (1, 1, 'one', 1.5, '10:00'), (2, 70000, 'two', 1, NULL), (3, 3, 'three', 1, NULL), (4, 4, 'fou', 1.005, NULL), (5, 5, 'fiv', 5, " + badTime + "), (6, 6, 'six', 12345, NULL), (7, NULL, NULL, NULL, NULL)")
+		w.startCopy(from, to, topic, config{"incrementing.column.name": "id"}, config{"table.name.format": "t"})
 		w.until(t, topic, "last row", func() bool { return len(to.rows("SELECT id FROM t WHERE id = 7")) == 1 })
 		equal(t, to.rows("SELECT id, n, item FROM t ORDER BY id"), "id=1 n=1 item=one", "id=7 n=<nil> item=<nil>")
-		if lost := w.letters(topic+"-lost", 1); len(lost) != 1 || !strings.Contains(lost[0], "column at") {
+		if lost := w.deadLetters(topic+"-source-dlq", 1); len(lost) != 1 || !strings.Contains(lost[0], "column at") {
 			t.Errorf("%q", lost)
 		}
-		if refused := w.letters(topic+"-refused", 4); len(refused) != 4 {
-			t.Errorf("%q", refused)
+		if rejected := w.deadLetters(topic+"-sink-dlq", 4); len(rejected) != 4 {
+			t.Errorf("%q", rejected)
 		}
 	})
 }

@@ -10,19 +10,19 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestWorkerUpgrade copies tables with a worker of the previous release, stops it, and has today's go on from its offsets and its
-// weir_offsets. The copies have no key, so a row that came twice would show.
+// TestWorkerUpgrade copies tables with a worker of the previous release, stops it, and resumes with the current worker
+// from the same offsets and weir_offsets table. The copies have no key, so a duplicate row would be visible.
 func TestWorkerUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the previous release")
 	}
 	old := rig.ReleasedBinary(t, "21819a6")
-	onEach(t, three(), func(t *testing.T, db *database) {
+	onEach(t, allKinds(), func(t *testing.T, db *database) {
 		w := &worker{rig.WorkWith(t, old, rig.Weir(t), "upgrade"), t}
 		stamp := map[string]string{"postgresql": "timestamp(3)", "mariadb": "datetime(3)", "sqlite": "timestamp"}[db.kind]
 		db.run("CREATE TABLE orders (id int PRIMARY KEY, price decimal(9,2), changed " + stamp + " NOT NULL)")
 		rows := 0
-		add := func() { // 50 rows with one time, after a position that the old worker may have stored
+		add := func() { // 50 rows with the same timestamp, after any position that the old worker may have stored
 			var values []string
 			for range 50 {
 				rows++
@@ -34,7 +34,7 @@ func TestWorkerUpgrade(t *testing.T) {
 		copies := map[string]*database{"by_number": db, "by_time": db, "by_both": db}
 		modes := map[string]string{"by_number": "incrementing", "by_time": "timestamp", "by_both": "timestamp+incrementing"}
 		for topic, mode := range modes {
-			w.copies(db, db, topic, config{
+			w.startCopy(db, db, topic, config{
 				"mode": mode, "table.whitelist": "orders", "incrementing.column.name": "id",
 				"timestamp.column.name": "changed", "batch.max.rows": 20,
 			}, config{"auto.create": true})
@@ -42,7 +42,7 @@ func TestWorkerUpgrade(t *testing.T) {
 		if db.server != nil {
 			copies["limited"] = limitedSink(t, w, db.kind)
 		}
-		arrived := func() {
+		awaitRows := func() {
 			t.Helper()
 			for table, to := range copies {
 				w.until(t, table, fmt.Sprint(rows, " rows in ", table), func() bool {
@@ -51,27 +51,27 @@ func TestWorkerUpgrade(t *testing.T) {
 				})
 			}
 		}
-		arrived()
-		add() // these are on their way when the worker stops
+		awaitRows()
+		add() // these are in flight when the worker stops
 		w.Stop()
 		add()
 		w.Program = ""
 		w.Start()
-		arrived()
+		awaitRows()
 		add()
-		arrived()
+		awaitRows()
 		for table, to := range copies {
 			equal(t, to.rows("SELECT count(*) AS n FROM "+table+" WHERE price = id + 0.25"), fmt.Sprint("n=", rows))
 		}
 		for _, name := range slices.Sorted(maps.Keys(copies)) {
-			if _, status := w.ask("GET", "/connectors/"+name+"-out/status", nil); strings.Count(status, "RUNNING") != 2 {
+			if _, status := w.request("GET", "/connectors/"+name+"-out/status", nil); strings.Count(status, "RUNNING") != 2 {
 				t.Error(status)
 			}
 		}
 	})
 }
 
-// limitedSink runs a sink into a new database, with a user who may write rows, and may neither create nor alter a table.
+// limitedSink runs a sink into a new database, as a user who can write rows but cannot create or alter tables.
 func limitedSink(t *testing.T, w *worker, kind string) *database {
 	t.Helper()
 	db := open(t, kind)
@@ -84,7 +84,7 @@ func limitedSink(t *testing.T, w *worker, kind string) *database {
 		PRIMARY KEY (connector, topic, topic_partition))`,
 		"GRANT INSERT ON limited TO "+user, "GRANT SELECT, INSERT, UPDATE, DELETE ON weir_offsets TO "+user)
 	if kind == "postgresql" {
-		db.run("REVOKE CREATE ON SCHEMA public FROM PUBLIC") // everybody has it before version 15
+		db.run("REVOKE CREATE ON SCHEMA public FROM PUBLIC") // granted to all users before PostgreSQL 15
 	}
 	w.create("limited-out", config{
 		"connector.class": "JdbcSinkConnector", "connection.url": strings.Replace(db.url, "user="+db.server.Admin, "user="+db.name, 1),

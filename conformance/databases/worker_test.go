@@ -20,56 +20,58 @@ import (
 var (
 	servers = map[string]*rig.Server{"postgresql": rig.PostgreSQL(), "mariadb": rig.MariaDB()}
 
-	killCount = flag.Int("kills", 4, "how often a worker is killed")
-	rowCount  = flag.Int("rows", 20_000, "rows that go through while it is killed")
+	killCount = flag.Int("kills", 4, "number of times to kill a worker")
+	rowCount  = flag.Int("rows", 20_000, "number of rows to copy during the kills")
 )
 
-func both() []string  { return []string{"postgresql", "mariadb"} }
-func three() []string { return []string{"postgresql", "mariadb", "sqlite"} }
+func serverKinds() []string { return []string{"postgresql", "mariadb"} }
+func allKinds() []string    { return []string{"postgresql", "mariadb", "sqlite"} }
 
 func TestMain(m *testing.M) {
 	testkit.ShortFlags(map[string]string{"kills": "1", "rows": "8000"})
 	os.Exit(rig.Main(m, slices.Collect(maps.Values(servers))...))
 }
 
-// worker is a connect worker that has a broker of its own.
+// worker is a connect worker that belongs to one test.
 type worker struct {
 	*rig.Worker
 	t *testing.T
 }
 
-func work(t *testing.T) *worker { return &worker{rig.Work(t, "databases"), t} }
+func startWorker(t *testing.T) *worker { return &worker{rig.Work(t, "databases"), t} }
 
-// workOn is work for a Kafka that tests share.
-func workOn(t *testing.T, c *rig.Cluster) *worker {
+// startWorkerOn is like startWorker, for a cluster that several tests share.
+func startWorkerOn(t *testing.T, c *rig.Cluster) *worker {
 	return &worker{rig.WorkOn(t, c, strings.ReplaceAll(t.Name(), "/", "-")), t}
 }
 
-func (w *worker) ask(method, path string, body any) (int, string) { return w.Ask(method, path, body) }
-func (w *worker) kill()                                           { w.Kill() }
-func (w *worker) start()                                          { w.Start() }
+func (w *worker) request(method, path string, body any) (int, string) {
+	return w.Ask(method, path, body)
+}
+func (w *worker) kill()  { w.Kill() }
+func (w *worker) start() { w.Start() }
 
 type config = map[string]any
 
-// create runs a connector.
+// create creates a connector.
 func (w *worker) create(name string, c config) {
 	w.t.Helper()
-	if status, text := w.ask("PUT", "/connectors/"+name+"/config", c); status != http.StatusCreated {
+	if status, text := w.request("PUT", "/connectors/"+name+"/config", c); status != http.StatusCreated {
 		w.t.Fatalf("%s: %d %s", name, status, text)
 	}
 }
 
-// copies runs a source and a sink that carry rows from one place into another, by way of a topic.
-func (w *worker) copies(from, to *database, topic string, source, sink config) {
+// startCopy creates a source and a sink that copy rows from one database to another through a topic.
+func (w *worker) startCopy(from, to *database, topic string, source, sink config) {
 	from.t.Helper()
 	in := config{
 		"connector.class": "JdbcSourceConnector", "connection.url": from.url, "mode": "incrementing", "topic.prefix": "rows-", "poll.interval.ms": 50,
 		"transforms": "name", "transforms.name.type": "org.apache.kafka.connect.transforms.RegexRouter", "transforms.name.regex": ".*", "transforms.name.replacement": topic,
-		"errors.tolerance": "all", "errors.deadletterqueue.topic.name": topic + "-lost", "errors.tolerance.percent": 100,
+		"errors.tolerance": "all", "errors.deadletterqueue.topic.name": topic + "-source-dlq", "errors.tolerance.percent": 100,
 	}
 	out := config{
 		"connector.class": "JdbcSinkConnector", "connection.url": to.url, "topics": topic,
-		"errors.tolerance": "all", "errors.deadletterqueue.topic.name": topic + "-refused", "errors.tolerance.percent": 100,
+		"errors.tolerance": "all", "errors.deadletterqueue.topic.name": topic + "-sink-dlq", "errors.tolerance.percent": 100,
 	}
 	for _, c := range []struct{ all, own config }{{in, source}, {out, sink}} {
 		maps.Copy(c.all, c.own)
@@ -78,26 +80,26 @@ func (w *worker) copies(from, to *database, topic string, source, sink config) {
 	w.create(topic+"-out", out)
 }
 
-// until waits for what connectors do, and shows their state when it does not come.
-func (w *worker) until(t *testing.T, topic, what string, holds func() bool) {
+// until waits until a condition holds. On a timeout it reports the status and the dead letters of both connectors.
+func (w *worker) until(t *testing.T, topic, what string, cond func() bool) {
 	t.Helper()
-	for end := time.Now().Add(3 * time.Minute); !holds(); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(3 * time.Minute); !cond(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
-			_, in := w.ask("GET", "/connectors/"+topic+"-in/status", nil)
-			_, out := w.ask("GET", "/connectors/"+topic+"-out/status", nil)
-			t.Fatalf("no %s after three minutes; %s; %s; dead letters %q, %q", what, in, out, w.letters(topic+"-lost", 0), w.letters(topic+"-refused", 0))
+			_, in := w.request("GET", "/connectors/"+topic+"-in/status", nil)
+			_, out := w.request("GET", "/connectors/"+topic+"-out/status", nil)
+			t.Fatalf("no %s after three minutes; %s; %s; dead letters %q, %q", what, in, out, w.deadLetters(topic+"-source-dlq", 0), w.deadLetters(topic+"-sink-dlq", 0))
 		}
 	}
 }
 
-// letters returns the reasons of the dead letters in a topic, once there are n.
-func (w *worker) letters(topic string, n int) []string {
+// deadLetters waits for n dead letters in a topic and returns their error messages.
+func (w *worker) deadLetters(topic string, n int) []string {
 	w.t.Helper()
 	cl := w.Cluster.Client(w.t, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 	defer cancel()
-	if n == 0 { // what there is
+	if n == 0 { // return those that arrive within a short time
 		ctx, cancel = context.WithTimeout(ctx, 3*time.Second)
 		defer cancel()
 	}
@@ -118,10 +120,10 @@ func (w *worker) letters(topic string, n int) []string {
 	return all
 }
 
-// wait waits for what other processes do; they have no clock of ours.
-func wait(t *testing.T, what string, holds func() bool) {
+// wait polls until a condition holds. It uses real time, because it waits for other processes.
+func wait(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(2 * time.Minute); !cond(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("no %s after two minutes", what)
 		}

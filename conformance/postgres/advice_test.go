@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestDoctorAcceptsRecovery follows the advice for a table that was created again, in the order in which it is given.
+// TestDoctorAcceptsRecovery follows the advice for a re-created table, in the order in which it is given.
 func TestDoctorAcceptsRecovery(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -13,7 +13,7 @@ func TestDoctorAcceptsRecovery(t *testing.T) {
 		"CREATE PUBLICATION p FOR TABLE a")
 	db.task(config{"publication.name": "p", "table.include.list": "public.b", "snapshot.mode": "when_needed"}).wantFinding(false, "lacks public.b")
 	x := db.task(config{"publication.name": "p", "table.include.list": "public.a"})
-	x.must().read(1)
+	x.mustStart().read(1)
 	x.stop()
 	db.run("DROP TABLE a", "CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (2)")
 	err := x.failure()
@@ -21,10 +21,10 @@ func TestDoctorAcceptsRecovery(t *testing.T) {
 	x.values["snapshot.mode"] = "when_needed"
 	x.wantNoFinding(false)
 	db.run(regexp.MustCompile("ALTER PUBLICATION .*").FindString(err.Error()))
-	equal(t, printed(x.must().read(1)), "Struct{id=2} r after Struct{id=2}")
+	equal(t, printed(x.mustStart().read(1)), "Struct{id=2} r after Struct{id=2}")
 }
 
-// TestIdentityBlocksNothing configures replica identities with which a table that is published already could not be updated.
+// TestIdentityBlocksNothing configures replica identities that would block updates of an already published table.
 func TestIdentityBlocksNothing(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -37,13 +37,13 @@ func TestIdentityBlocksNothing(t *testing.T) {
 	for _, identity := range identities {
 		x := db.task(config{"replica.identity.autoset.values": "public.a:" + identity})
 		x.wantFinding(false, "with REPLICA IDENTITY "+identity+", public.a")
-		x.must().stop()
+		x.mustStart().stop()
 		db.run("UPDATE a SET n = 2")
 		equal(t, db.list("SELECT relreplident::text FROM pg_class WHERE oid = 'a'::regclass"), "d")
 	}
 }
 
-func TestDoctorNamesTheWayOut(t *testing.T) {
+func TestDoctorSuggestsFixes(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	user := db.name + "_reader"
@@ -60,5 +60,5 @@ func TestDoctorNamesTheWayOut(t *testing.T) {
 	x.values["database.password"] = "p"
 	db.run(regexp.MustCompile("ALTER PUBLICATION .*").FindString(x.wantFinding(false, "only the owner of publication p")))
 	x.wantNoFinding(false)
-	x.must()
+	x.mustStart()
 }

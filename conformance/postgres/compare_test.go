@@ -10,18 +10,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// lines writes a record with schemas as one line for each fact: a field's type, or a value. Times
-// and positions are an ellipsis, since no two connectors have the same.
+// lines formats a record with schemas as one line for each field type and each value. Timestamps and positions are
+// replaced by an ellipsis, because they always differ between connectors.
 func lines(r *kgo.Record) []string {
-	all := part("key", r.Key)
-	all = append(all, part("value", r.Value)...)
+	all := partLines("key", r.Key)
+	all = append(all, partLines("value", r.Value)...)
 	for _, h := range r.Headers {
-		all = append(all, fmt.Sprintf("header %s = %s", h.Key, own("value."+h.Key, string(h.Value))))
+		all = append(all, fmt.Sprintf("header %s = %s", h.Key, mask("value."+h.Key, string(h.Value))))
 	}
 	return all
 }
 
-func part(name string, text []byte) []string {
+func partLines(name string, text []byte) []string {
 	if text == nil {
 		return []string{name + " is null"}
 	}
@@ -37,7 +37,7 @@ func part(name string, text []byte) []string {
 	return append(schemaLines(name, envelope.Schema), valueLines(name, envelope.Payload)...)
 }
 
-// schemaLines writes the schema of each field below its name.
+// schemaLines formats a schema and, recursively, the schemas of its fields.
 func schemaLines(at string, s map[string]any) []string {
 	if s == nil {
 		return []string{at + " has no schema"}
@@ -80,33 +80,33 @@ func valueLines(at string, v any) []string {
 		slices.Sort(all)
 	default:
 		text, _ := json.Marshal(v)
-		all = append(all, at+" = "+own(at, string(text)))
+		all = append(all, at+" = "+mask(at, string(text)))
 	}
 	return all
 }
 
-// owned are the fields that each connector has of its own.
-var owned = regexp.MustCompile(`^value\.(source\.|__source_|__|transaction\.)?(ts_ms|ts_us|ts_ns|lsn|txId|sequence|id|xmin|version)$`)
+// maskedFields matches the fields that always differ between connectors.
+var maskedFields = regexp.MustCompile(`^value\.(source\.|__source_|__|transaction\.)?(ts_ms|ts_us|ts_ns|lsn|txId|sequence|id|xmin|version)$`)
 
-// transaction is the number of one, and where it is in the server's log.
+// transaction matches a transaction ID with its WAL position.
 var transaction = regexp.MustCompile(`^"\d+:\d+"$`)
 
-func own(at, text string) string {
+func mask(at, text string) string {
 	if transaction.MatchString(text) {
 		return "…"
 	}
-	if !owned.MatchString(at) || text == "null" || at == "value.id" || at == "value.version" {
+	if !maskedFields.MatchString(at) || text == "null" || at == "value.id" || at == "value.version" {
 		return text
 	}
 	return "…"
 }
 
-// briefs are the keys and operations of records.
+// briefs returns the key and operation of each record.
 func briefs(all []*kgo.Record) []string {
 	text := make([]string, len(all))
 	for i, r := range all {
 		var key, value struct{ Payload any }
-		_ = json.Unmarshal(r.Key, &key) // null has none
+		_ = json.Unmarshal(r.Key, &key) // a null key has no payload
 		_ = json.Unmarshal(r.Value, &value)
 		op := "tombstone"
 		if r.Value != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// TestRepeatedSnapshotKeepsChanges has a table that was out of the publication. The deletes in another table,
-// which no snapshot shows, arrive once, also if the task is restarted after each batch.
+// TestRepeatedSnapshotKeepsChanges removes a table from the publication, which forces a new snapshot. Deletes in another
+// table, which no snapshot shows, must arrive exactly once, even if the task is restarted after each batch.
 func TestRepeatedSnapshotKeepsChanges(t *testing.T) {
 	t.Parallel()
 	for _, state := range []string{"running", "stopped", "restarted"} {
@@ -23,7 +23,7 @@ func TestRepeatedSnapshotKeepsChanges(t *testing.T) {
 			x := db.task(config{
 				"snapshot.mode": "when_needed", "publication.autocreate.mode": "filtered", "tombstones.on.delete": false,
 				"max.batch.size": 1, "status.update.interval.ms": 100,
-			}).must()
+			}).mustStart()
 			x.read(4)
 			db.run("DELETE FROM b WHERE id < 14")
 			got := printed(x.read(1))
@@ -33,7 +33,7 @@ func TestRepeatedSnapshotKeepsChanges(t *testing.T) {
 			db.run("ALTER PUBLICATION "+db.name+" DROP TABLE a", "INSERT INTO a VALUES (1)")
 			for len(got) < 5 {
 				if x.Source == nil {
-					x.must()
+					x.mustStart()
 				}
 				if got = append(got, printed(x.read(1))...); state == "restarted" {
 					x.stop()
@@ -45,9 +45,9 @@ func TestRepeatedSnapshotKeepsChanges(t *testing.T) {
 			}
 			equal(t, got, slices.Concat(want, []string{"Struct{id=1} r after Struct{id=1}", "Struct{id=14} r after Struct{id=14}"})...)
 			if x.Source == nil {
-				x.must()
+				x.mustStart()
 			}
-			x.streams(db, 2)
+			x.wantInsert(db, 2)
 		})
 	}
 }
@@ -66,21 +66,21 @@ func TestAbortKeepsTheSlot(t *testing.T) {
 		read = len(b.Records)
 	}
 	x.stop()
-	equal(t, printed(x.must().read(1)), created(2))
+	equal(t, printed(x.mustStart().read(1)), created(2))
 	x.stop()
 	equal(t, db.list("SELECT slot_name FROM pg_replication_slots WHERE slot_name = '"+db.name+"'"))
 }
 
-// TestSlotThatFallsBack puts the slot back to where it was created, as a crash of the server can, at each stage of
-// reading. The log is the same, so the task has to go on.
-func TestSlotThatFallsBack(t *testing.T) {
+// TestSlotThatRewinds resets the slot to its initial position at each stage of reading, as a server crash can. The WAL
+// is unchanged, so the task must continue.
+func TestSlotThatRewinds(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts the task many times")
 	}
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE other (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2), (3)")
-	x := db.task(config{"max.batch.size": 1, "status.update.interval.ms": 100, "table.include.list": "public.a"}).must()
+	x := db.task(config{"max.batch.size": 1, "status.update.interval.ms": 100, "table.include.list": "public.a"}).mustStart()
 	db.run("SELECT pg_copy_logical_replication_slot('" + db.name + "', '" + db.name + "_first', false)")
 	next := func(want string) {
 		t.Helper()
@@ -90,11 +90,11 @@ func TestSlotThatFallsBack(t *testing.T) {
 		x.stop()
 		db.dropSlot()
 		db.run("SELECT pg_copy_logical_replication_slot('" + db.name + "_first', '" + db.name + "', false)")
-		x.must()
+		x.mustStart()
 	}
 	x.stop()
 	x.values["message.prefix.exclude.list"] = "unread"
-	x.must()
+	x.mustStart()
 	for id := 1; id <= 3; id++ {
 		next(fmt.Sprintf("Struct{id=%d} r after Struct{id=%d}", id, id))
 	}
@@ -102,10 +102,10 @@ func TestSlotThatFallsBack(t *testing.T) {
 	for id := 4; id <= 7; id++ {
 		next(created(id))
 	}
-	x.quiet()
+	x.wantNoRecords()
 	db.run("INSERT INTO a VALUES (8)")
 	next(created(8))
-	x.streams(db, 9)
+	x.wantInsert(db, 9)
 }
 
 // TestCleanupOfASharedPublication removes the connector that created a publication while another one needs it.
@@ -121,27 +121,27 @@ func TestCleanupOfASharedPublication(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	second := db.task(config{"slot.name": "second_" + db.name, "snapshot.mode": "no_data"}).must()
+	second := db.task(config{"slot.name": "second_" + db.name, "snapshot.mode": "no_data"}).mustStart()
 	clean(first)
-	second.streams(db, 2)
+	second.wantInsert(db, 2)
 	second.stop()
 	clean(first)
-	second.must().streams(db, 3)
-	if db.version() >= 14 { // shows the command of a stream
+	second.mustStart().wantInsert(db, 3)
+	if db.version() >= 14 { // pg_stat_activity shows the command of a replication stream
 		second.stop()
 		db.run("CREATE PUBLICATION another FOR ALL TABLES")
-		db.task(config{"slot.name": "second" + db.name[len("test"):], "publication.name": "another", "snapshot.mode": "no_data"}).must()
-		clean(second) // it has the name of the first
+		db.task(config{"slot.name": "second" + db.name[len("test"):], "publication.name": "another", "snapshot.mode": "no_data"}).mustStart()
+		clean(second) // it has the same name as the first
 		equal(t, db.list("SELECT pubname FROM pg_publication"), "another")
 	}
 }
 
-// TestSwappedTable gives the name of a table to one that was filled under another name.
+// TestSwappedTable replaces a table with one that was filled under another name.
 func TestSwappedTable(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	x := db.started(config{"table.include.list": "public.a"})
 	db.run("CREATE TABLE staging (id int PRIMARY KEY); INSERT INTO staging VALUES (2); DROP TABLE a; ALTER TABLE staging RENAME TO a")
-	x.logs("other tables have taken these names")
-	x.streams(db, 3)
+	x.waitForLog("other tables have taken these names")
+	x.wantInsert(db, 3)
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// flavor is a configuration that both connectors run with.
-type flavor struct {
+// variant is a configuration that both connectors run with.
+type variant struct {
 	name string
 	last string // topic of the last change
 	config
 }
 
-func flavors() []flavor {
+func variants() []variant {
 	const state, router = "io.debezium.transforms.ExtractNewRecordState", "io.debezium.transforms.outbox.EventRouter"
 	types := "public.numbers,public.texts,public.raw,public.times,public.nets,public.shapes,public.ranges,public.lists,public.wide,public.done"
 	transform := func(class string, more config) config {
@@ -42,7 +42,7 @@ func flavors() []flavor {
 		c["table.include.list"] = "public.outbox"
 		return c
 	}
-	return []flavor{
+	return []variant{
 		{"plain", "", config{"skipped.operations": "none"}},
 		{"text", "", config{
 			"table.include.list": types, "decimal.handling.mode": "string", "time.precision.mode": "connect", "binary.handling.mode": "hex", "interval.handling.mode": "string", "hstore.handling.mode": "map",
@@ -70,24 +70,24 @@ func flavors() []flavor {
 	}
 }
 
-// TestDebezium lets Debezium's connector and ours read the same tables, and compares all that they
-// send: keys, values, headers and schemas. testdata/debezium.txt has what differs on purpose.
+// TestDebezium has Debezium's connector and Weir's read the same tables, and compares their keys, values, headers and
+// schemas. testdata/debezium.txt lists the intended differences.
 func TestDebezium(t *testing.T) {
 	db := open(t)
 	theirs, _ := debezium(t)
-	ours := work(t)
+	ours := startWorker(t)
 	db.script("testdata/tables.sql")
 	for name, w := range map[string]*worker{"theirs": theirs, "ours": ours} {
-		for _, f := range flavors() {
-			w.create(f.name, db.source(f.both(name)))
+		for _, f := range variants() {
+			w.create(f.name, db.source(f.connectorConfig(name)))
 		}
 	}
-	db.streams(2 * len(flavors()))
+	db.awaitStreams(2 * len(variants()))
 	db.script("testdata/changes.sql")
 	known := rig.ReadDifferences(t, "testdata/debezium.txt")
-	their, our := theirs.everything(), ours.everything()
+	their, our := theirs.allRecords(), ours.allRecords()
 	for _, topic := range slices.Sorted(maps.Keys(their)) {
-		contrast(t, known, topic, their[topic], our[topic])
+		compareTopic(t, known, topic, their[topic], our[topic])
 	}
 	for topic := range our {
 		if their[topic] == nil {
@@ -97,7 +97,7 @@ func TestDebezium(t *testing.T) {
 	known.Rest(t)
 }
 
-func (f *flavor) both(side string) config {
+func (f *variant) connectorConfig(side string) config {
 	c := config{
 		"topic.prefix": f.name, "slot.name": side + "_" + f.name, "publication.name": side + "_" + f.name, "publication.autocreate.mode": "filtered", "plugin.name": "pgoutput",
 		"key.converter.schemas.enable": true, "value.converter.schemas.enable": true, "poll.interval.ms": 10,
@@ -106,34 +106,34 @@ func (f *flavor) both(side string) config {
 	return c
 }
 
-// contrast tells each difference once for a topic, and not for each of its records.
-func contrast(t *testing.T, known *rig.Differences, topic string, theirs, ours []*kgo.Record) {
+// compareTopic reports each difference once for a topic, not once for each record.
+func compareTopic(t *testing.T, known *rig.Differences, topic string, theirs, ours []*kgo.Record) {
 	t.Helper()
 	if a, b := briefs(theirs), briefs(ours); len(a) != len(b) {
 		known.Check(t, fmt.Sprintf("%s: records\ndebezium\n%s\nweir\n%s", topic, strings.Join(a, "\n"), strings.Join(b, "\n")))
 		return
 	}
-	told := map[string]bool{}
-	tell := func(side string, some, others []string) {
+	reported := map[string]bool{}
+	report := func(side string, some, others []string) {
 		for _, line := range some {
-			if text := fmt.Sprintf("%s: %s %s", topic, side, line); !slices.Contains(others, line) && !told[text] {
-				told[text] = true
+			if text := fmt.Sprintf("%s: %s %s", topic, side, line); !slices.Contains(others, line) && !reported[text] {
+				reported[text] = true
 				known.Check(t, text)
 			}
 		}
 	}
 	for i := range theirs {
 		a, b := lines(theirs[i]), lines(ours[i])
-		tell("debezium", a, b)
-		tell("weir", b, a)
+		report("debezium", a, b)
+		report("weir", b, a)
 	}
 }
 
-// everything returns the records of all topics but the worker's own, once the last ones are there.
-func (w *worker) everything() map[string][]*kgo.Record {
+// allRecords waits for the last changes, and returns the records of all topics except the worker's internal ones.
+func (w *worker) allRecords() map[string][]*kgo.Record {
 	w.t.Helper()
 	waiting := map[string]bool{}
-	for _, f := range flavors() {
+	for _, f := range variants() {
 		if f.last == "" {
 			f.last = f.name + ".public.done"
 		}
@@ -148,7 +148,7 @@ func (w *worker) everything() map[string][]*kgo.Record {
 	all, end := map[string][]*kgo.Record{}, time.Now().Add(time.Minute)
 	for quiet := time.Now(); len(waiting) > 0 || time.Since(quiet) < 2*time.Second; {
 		if time.Now().After(end) {
-			for _, f := range flavors() {
+			for _, f := range variants() {
 				w.t.Log(w.status(f.name))
 			}
 			w.t.Errorf("no last record in %v after a minute", slices.Sorted(maps.Keys(waiting)))
@@ -165,8 +165,8 @@ func (w *worker) everything() map[string][]*kgo.Record {
 	return all
 }
 
-// streams waits until so many connectors have read the rows that there are, and follow the changes.
-func (d *database) streams(n int) {
+// awaitStreams waits until n connectors have finished their snapshots and are streaming changes.
+func (d *database) awaitStreams(n int) {
 	d.t.Helper()
 	rig.Wait(d.t, "stream of each connector", func() bool {
 		return slices.Equal(d.column("SELECT count(*) FROM pg_replication_slots WHERE active AND database = current_database()"), []string{fmt.Sprint(n)})
@@ -187,7 +187,7 @@ func (d *database) script(file string) {
 	}
 }
 
-// column returns the texts in the first column of a query.
+// column returns the first column of a query as strings.
 func (d *database) column(query string) []string {
 	d.t.Helper()
 	rows, err := d.Query(query)

@@ -12,11 +12,11 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// TestChangesBeforeMigrations reads each change only after a migration has altered what the catalog says about it.
+// TestChangesBeforeMigrations reads each change only after a migration has altered its table or type in the catalog.
 func TestChangesBeforeMigrations(t *testing.T) {
 	t.Parallel()
 	db := open(t)
-	x := db.task(config{"snapshot.mode": "no_data"}).must()
+	x := db.task(config{"snapshot.mode": "no_data"}).mustStart()
 	x.until("position", func() bool { return x.offset != nil })
 	x.stop()
 	var want []string
@@ -46,7 +46,7 @@ func TestChangesBeforeMigrations(t *testing.T) {
 	db.run("CREATE TABLE f (a int, b int, v int, PRIMARY KEY (a, b)); ALTER TABLE f REPLICA IDENTITY FULL; INSERT INTO f VALUES (1, 2, NULL)",
 		"UPDATE f SET v = 3", "ALTER TABLE f ALTER v SET NOT NULL; ALTER TABLE f RENAME b TO c")
 	want = append(want, "Struct{a=1,b=2} c after Struct{a=1,b=2}", "Struct{a=1,b=2} u before Struct{a=1,b=2} after Struct{a=1,b=2,v=3}")
-	got := x.must().read(len(want))
+	got := x.mustStart().read(len(want))
 	equal(t, printed(got), want...)
 	for _, r := range got {
 		after, _ := r.Value.Field("after")
@@ -80,11 +80,11 @@ func TestLongValuesOfAnyType(t *testing.T) {
 		db.run(fmt.Sprintf("ALTER TABLE a ADD c%d %s, ALTER c%[1]d SET STORAGE EXTERNAL; UPDATE a SET c%[1]d = %[3]s", i, v[0], v[1]))
 	}
 	tasks := []*task{
-		db.task(config{"snapshot.mode": "no_data"}).must(),
+		db.task(config{"snapshot.mode": "no_data"}).mustStart(),
 		db.task(config{
 			"snapshot.mode": "no_data", "slot.name": db.name + "_read", "unavailable.value.read": true,
 			"time.precision.mode": "connect", "decimal.handling.mode": "double", "binary.handling.mode": "hex",
-		}).must(),
+		}).mustStart(),
 	}
 	db.run("UPDATE a SET n = 2; DROP TABLE a; CREATE TABLE a AS SELECT 1 id, 'other'::bytea c0")
 	format := convert.Formats()[0]
@@ -108,21 +108,21 @@ func TestLongValuesOfAnyType(t *testing.T) {
 	}
 }
 
-// TestValueWithoutSchema fails the record alone, and both ways past it work.
+// TestValueWithoutSchema checks that only the affected record fails, and that both suggested workarounds work.
 func TestValueWithoutSchema(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts a worker")
 	}
-	db, w := open(t), work(t)
+	db, w := open(t), startWorker(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY, grid int[])", "INSERT INTO a VALUES (1, NULL)")
-	x := db.task(config{"slot.name": db.name + "_task"}).must()
+	x := db.task(config{"slot.name": db.name + "_task"}).mustStart()
 	x.read(1)
 	w.create("cdc", db.source(config{"errors.tolerance": "all"}))
 	r := w.reader(db.name + ".public.a")
 	r.next(1)
 	db.run("INSERT INTO a VALUES (2, '{{1},{2}}'), (3, NULL)")
-	equal(t, shown(r.next(1)), `{"id":3} c >{"id":3,"grid":null}`)
+	equal(t, formatRecords(r.next(1)), `{"id":3} c >{"id":3,"grid":null}`)
 	b, err := x.next()
 	if err != nil {
 		t.Fatal(err)
@@ -130,10 +130,10 @@ func TestValueWithoutSchema(t *testing.T) {
 	wantError(t, b.Records[0].Failed, "several dimensions", "column.exclude.list", "errors.tolerance=all")
 	x.stop()
 	x.values["column.exclude.list"] = "public.a.grid"
-	equal(t, printed(x.must().read(2)), created(2), created(3))
+	equal(t, printed(x.mustStart().read(2)), created(2), created(3))
 }
 
-// TestValueThatTheServerCannotSend has text that is not UTF-8, on which the server ends the stream at each start.
+// TestValueThatTheServerCannotSend uses text that is not UTF-8, on which the server aborts the stream at every start.
 func TestValueThatTheServerCannotSend(t *testing.T) {
 	t.Parallel()
 	name := open(t).name + "_ascii"
@@ -144,10 +144,10 @@ func TestValueThatTheServerCannotSend(t *testing.T) {
 	db.run(`CREATE TABLE b (t text PRIMARY KEY); INSERT INTO b VALUES (convert_from('\xff', 'SQL_ASCII'))`)
 	wantError(t, x.failure(), "cannot send a value", "fix it first", "snapshot.mode=when_needed")
 	db.run("DELETE FROM b")
-	x.rereads(db)
+	x.recoverBySnapshot(db)
 }
 
-// TestHeartbeatQueryThatFails goes on without the query, as the error says.
+// TestHeartbeatQueryThatFails removes the query, as the error suggests, and continues.
 func TestHeartbeatQueryThatFails(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -156,7 +156,7 @@ func TestHeartbeatQueryThatFails(t *testing.T) {
 	x.values["heartbeat.interval.ms"], x.values["heartbeat.action.query"] = "3600000", "SELECT nothing"
 	wantError(t, x.failure(), "heartbeat.action.query", "remove it")
 	delete(x.values, "heartbeat.action.query")
-	if r := x.must().read(1)[0]; !strings.Contains(r.Topic, "heartbeat") {
+	if r := x.mustStart().read(1)[0]; !strings.Contains(r.Topic, "heartbeat") {
 		t.Error(r.Topic)
 	}
 }
@@ -169,12 +169,12 @@ func (t *task) next() (b plugin.Batch, err error) {
 	return b, err
 }
 
-// TestRestartAfterEachBatch stops the task after each record of a log in which messages end where commits begin.
+// TestRestartAfterEachBatch restarts the task after each record of a WAL in which messages end where commits begin.
 func TestRestartAfterEachBatch(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	if db.version() < 14 {
-		t.Skip("messages are from PostgreSQL 14")
+		t.Skip("logical messages need PostgreSQL 14")
 	}
 	x := db.started(config{"max.batch.size": 1})
 	x.stop()
@@ -194,7 +194,7 @@ func TestRestartAfterEachBatch(t *testing.T) {
 	want := []string{"own", "2", "in", "3", "other", "4", "5", "6"}
 	var got []string
 	for len(got) < len(want) {
-		for _, r := range x.must().read(1) {
+		for _, r := range x.mustStart().read(1) {
 			got = append(got, strings.ReplaceAll(field(r, "message.prefix")+field(r, "after.id"), "null", ""))
 		}
 		x.stop()
@@ -202,24 +202,24 @@ func TestRestartAfterEachBatch(t *testing.T) {
 	equal(t, got, want...)
 }
 
-// TestMessageDuringASnapshot has a message behind the point of a snapshot that is resumed. It comes once, after the rows.
+// TestMessageDuringASnapshot emits a message while a snapshot is being resumed. It must arrive once, after the rows.
 func TestMessageDuringASnapshot(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	if db.version() < 14 {
-		t.Skip("messages are from PostgreSQL 14")
+		t.Skip("logical messages need PostgreSQL 14")
 	}
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2)")
-	x := db.task(config{"max.batch.size": 1}).must()
+	x := db.task(config{"max.batch.size": 1}).mustStart()
 	x.read(1)
 	x.stop()
-	x.must()
+	x.mustStart()
 	db.run("SELECT pg_logical_emit_message(false, 'late', ''); INSERT INTO a VALUES (3)")
 	got := x.read(3)
 	equal(t, []string{brief(got[0]), field(got[1], "message.prefix"), brief(got[2])}, rows(2)[1], "late", created(3))
 }
 
-// TestBatchesEndWithTransactions splits no transaction that fits a batch, however short the calls of Read are.
+// TestBatchesEndWithTransactions checks that a transaction that fits in a batch is never split, even by short Read timeouts.
 func TestBatchesEndWithTransactions(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -229,7 +229,7 @@ func TestBatchesEndWithTransactions(t *testing.T) {
 	for i := range count {
 		db.run(fmt.Sprintf("INSERT INTO a SELECT generate_series(%d, %d)", 2+i*size, 1+(i+1)*size))
 	}
-	x.must()
+	x.mustStart()
 	for next, calls := 2, 0; next < 2+size*count; calls++ {
 		ctx, stop := context.WithTimeout(t.Context(), time.Duration(1+calls%50)*20*time.Microsecond)
 		some, err := x.batch(ctx)
@@ -241,9 +241,9 @@ func TestBatchesEndWithTransactions(t *testing.T) {
 			equal(t, []string{brief(r)}, created(next))
 			next++
 		}
-		if len(some) > 0 && next == 2+5*size { // the position is that of the last whole transaction
+		if len(some) > 0 && next == 2+5*size { // the position is that of the last complete transaction
 			x.stop()
-			x.must()
+			x.mustStart()
 		}
 	}
 }

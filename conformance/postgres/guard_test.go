@@ -8,12 +8,12 @@ import (
 	"github.com/weirstream/weir/connect/convert"
 )
 
-// isVersion reports whether the server has at least a major version.
+// isVersion reports whether the server has at least the given major version.
 func (d *database) isVersion(major int) bool {
 	return d.list(fmt.Sprintf("SELECT (current_setting('server_version_num')::int >= %d0000)::text", major))[0] == "true"
 }
 
-// wantFinding returns the finding of the doctor that has some words.
+// wantFinding returns the doctor's finding that contains words, and fails the test if there is none.
 func (t *task) wantFinding(warning bool, words string) string {
 	t.d.t.Helper()
 	found := t.check(warning)
@@ -33,19 +33,19 @@ func (t *task) wantNoFinding(warning bool) {
 	}
 }
 
-// TestGuardAgreesWithServer publishes each kind of table by hand, and lets the server say whether it then refuses an
-// update. The doctor has to say the same, and what it advises has to work.
+// TestGuardAgreesWithServer publishes each kind of table manually and checks whether the server then rejects an update.
+// The doctor must predict the same result, and the fix that it suggests must work.
 func TestGuardAgreesWithServer(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	const (
-		keyed     = "CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL); "
-		keyless   = "CREATE TABLE t (id int NOT NULL, n int); "
-		full      = "ALTER TABLE t REPLICA IDENTITY FULL; "
-		indexed   = "CREATE UNIQUE INDEX i ON t (id); ALTER TABLE t REPLICA IDENTITY USING INDEX i; "
-		divided   = " PARTITION BY LIST (id); CREATE TABLE p PARTITION OF t DEFAULT; "
-		generated = "CREATE TABLE t (id int, n int, g int GENERATED ALWAYS AS (id + 1) "
-		root      = " WITH (publish_via_partition_root)"
+		keyed       = "CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL); "
+		keyless     = "CREATE TABLE t (id int NOT NULL, n int); "
+		full        = "ALTER TABLE t REPLICA IDENTITY FULL; "
+		indexed     = "CREATE UNIQUE INDEX i ON t (id); ALTER TABLE t REPLICA IDENTITY USING INDEX i; "
+		partitioned = " PARTITION BY LIST (id); CREATE TABLE p PARTITION OF t DEFAULT; "
+		generated   = "CREATE TABLE t (id int, n int, g int GENERATED ALWAYS AS (id + 1) "
+		root        = " WITH (publish_via_partition_root)"
 	)
 	for _, c := range []struct {
 		since        int
@@ -59,9 +59,9 @@ func TestGuardAgreesWithServer(t *testing.T) {
 		{13, keyless + indexed, ""},
 		{13, keyless + indexed + "DROP INDEX i", ""},
 		{13, "CREATE TABLE t (id int PRIMARY KEY DEFERRABLE, n int)", ""},
-		{13, "CREATE TABLE t (id int PRIMARY KEY, n int)" + divided, root},
-		{13, "CREATE TABLE t (id int, n int)" + divided + full, root},
-		{13, "CREATE TABLE t (id int, n int)" + divided, ""},
+		{13, "CREATE TABLE t (id int PRIMARY KEY, n int)" + partitioned, root},
+		{13, "CREATE TABLE t (id int, n int)" + partitioned + full, root},
+		{13, "CREATE TABLE t (id int, n int)" + partitioned, ""},
 		{13, keyed + "CREATE TABLE child () INHERITS (t)", ""},
 		{13, generated + "STORED PRIMARY KEY)", ""},
 		{13, generated + "STORED); " + full, ""},
@@ -77,24 +77,24 @@ func TestGuardAgreesWithServer(t *testing.T) {
 			continue
 		}
 		db.run(c.ddl, "INSERT INTO t (id, n) VALUES (1, 1)", "CREATE PUBLICATION "+db.name+" FOR TABLE t"+c.options)
-		_, refused := db.Exec("UPDATE t SET n = 2")
-		said := ""
+		_, updateErr := db.Exec("UPDATE t SET n = 2")
+		finding := ""
 		for _, text := range db.task(nil).check(true) {
 			if strings.Contains(text, "refuses UPDATE") {
-				said = text
+				finding = text
 			}
 		}
-		if (refused != nil) != (said != "") {
-			t.Errorf("%s%s: the server says %v, the doctor %q", c.ddl, c.options, refused, said)
+		if (updateErr != nil) != (finding != "") {
+			t.Errorf("%s%s: the server returns %v, the doctor reports %q", c.ddl, c.options, updateErr, finding)
 		}
-		if strings.Contains(said, "Run: ") {
-			db.run(toRun(said), "UPDATE t SET n = 3")
+		if strings.Contains(finding, "Run: ") {
+			db.run(suggestedSQL(finding), "UPDATE t SET n = 3")
 		}
 		db.run("DROP PUBLICATION "+db.name, "DROP TABLE t CASCADE")
 	}
 }
 
-// TestPublicationBlocksNothing has tables without an identity that the lists do not choose.
+// TestPublicationBlocksNothing uses tables without a replica identity that the include lists do not select.
 func TestPublicationBlocksNothing(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -105,25 +105,25 @@ func TestPublicationBlocksNothing(t *testing.T) {
 	wantError(t, x.start(), "public.child", "publication.autocreate.mode=filtered")
 	x.values["publication.autocreate.mode"] = "filtered"
 	x.wantNoFinding(false)
-	x.must()
+	x.mustStart()
 	db.run("UPDATE child SET id = 1", "CREATE TABLE b2 PARTITION OF b FOR VALUES IN (2)", "INSERT INTO b VALUES (2)")
 	equal(t, printed(x.read(1)), "Struct{id=2} c after Struct{id=2}")
 	x.stop()
 
 	db.run("CREATE TABLE a_later (id int)")
-	x.must()
+	x.mustStart()
 	db.run("UPDATE a_later SET id = 1")
-	if !strings.Contains(x.said.String(), "public.a_later has no replica identity") {
-		t.Errorf("the log says %s", x.said)
+	if !strings.Contains(x.log.String(), "public.a_later has no replica identity") {
+		t.Errorf("the log is %s", x.log)
 	}
 	x.stop()
-	db.run(toRun(x.wantFinding(false, "a_later")))
-	x.must()
+	db.run(suggestedSQL(x.wantFinding(false, "a_later")))
+	x.mustStart()
 	db.run("INSERT INTO a_later VALUES (3)")
 	equal(t, printed(x.read(1)), "null c after Struct{id=3}")
 }
 
-// TestUsersPublication has a publication by partition root, with a name that the server cuts, that sends inserts alone.
+// TestUsersPublication uses an existing insert-only publication by partition root, with a name that the server truncates.
 func TestUsersPublication(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -134,13 +134,13 @@ func TestUsersPublication(t *testing.T) {
 	db.task(config{"table.include.list": "public.a"}).wantFinding(true, "names of its partitions")
 	x := db.task(config{"publication.name": name, "schema.include.list": "public", "publication.autocreate.mode": "disabled"})
 	x.wantNoFinding(false)
-	db.run(toRun(x.wantFinding(true, "does not publish update, delete.")))
-	got := x.must().read(1)
+	db.run(suggestedSQL(x.wantFinding(true, "does not publish update, delete.")))
+	got := x.mustStart().read(1)
 	db.run("DELETE FROM a")
 	equal(t, printed(append(got, x.read(2)...)), rows(1)[0], "Struct{id=1} d before Struct{id=1}", "Struct{id=1} tombstone")
 }
 
-// TestKeyColumns checks that a row has one key when it is read and when it changes, and that paging loses no row.
+// TestKeyColumns checks that a row has the same key in the snapshot and in the stream, and that paging loses no row.
 func TestKeyColumns(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -156,7 +156,7 @@ func TestKeyColumns(t *testing.T) {
 		want[2], want[3] = "null", "null"
 		x.wantFinding(true, "public.c (id, g), so its records have no key")
 	}
-	got := x.must().read(5)
+	got := x.mustStart().read(5)
 	db.run("UPDATE a SET n = 2; UPDATE b SET n = 2; UPDATE c SET n = 2; UPDATE d SET n = 2")
 	var keys []string
 	for _, r := range append(got, x.read(5)...) {
@@ -165,8 +165,8 @@ func TestKeyColumns(t *testing.T) {
 	equal(t, keys, append(want, want...)...)
 }
 
-// TestKeysThatProtect checks that the task stops for each, and goes on after the change that the error names.
-func TestKeysThatProtect(t *testing.T) {
+// TestProtectiveConfigKeys checks that each such key stops the task, which continues after the suggested change.
+func TestProtectiveConfigKeys(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY, n int, hidden int)", "ALTER TABLE a REPLICA IDENTITY FULL",
@@ -180,7 +180,7 @@ func TestKeysThatProtect(t *testing.T) {
 	x.wantFinding(false, "guardrail.collections.max")
 	wantError(t, x.start(), "guardrail.collections.max")
 	x.values["table.whitelist"] = "public.a"
-	x.must()
+	x.mustStart()
 	db.run("INSERT INTO b VALUES (1); INSERT INTO a VALUES (1, 1, 1); UPDATE a SET hidden = 2; UPDATE a SET n = 2")
 	equal(t, printed(x.read(2)), "Struct{id=1} c after Struct{id=1,n=1}", "Struct{id=1} u before Struct{id=1,n=1} after Struct{id=1,n=2}")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// exposed returns all that a record shows: values, schemas, headers and the error.
+// exposed returns everything that a record reveals: values, schemas, headers and the error.
 func exposed(t *testing.T, r *plugin.Record) string {
 	t.Helper()
 	values := []plugin.Value{r.Key, r.Value}
@@ -20,7 +20,7 @@ func exposed(t *testing.T, r *plugin.Record) string {
 	text := fmt.Sprint(r.Failed)
 	for _, v := range values {
 		if v.Schema != nil && v.Schema.Name != "" && strings.HasSuffix(v.Schema.Name, ".Envelope") {
-			text += brief(r) // the rest is times and positions, whose digits may be any
+			text += brief(r) // the rest is timestamps and positions, which may contain any digits
 		} else {
 			text += convert.Print(v)
 		}
@@ -33,8 +33,8 @@ func exposed(t *testing.T, r *plugin.Record) string {
 	return text
 }
 
-// TestHiddenColumns puts a secret into a column of each family of types, and into its default, and looks for it in records
-// that are read, changed and failed. The table is a partition, and the configuration names its parent.
+// TestHiddenColumns puts a secret into a column of each type family and into its default, and searches for it in
+// snapshot, change and failed records. The table is a partition, and the configuration names its parent.
 func TestHiddenColumns(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -76,7 +76,7 @@ func TestHiddenColumns(t *testing.T) {
 		db.run("TRUNCATE a", "INSERT INTO a (id, score, c7) VALUES (1, 1, '{}'), (2, 'NaN', '{}'), (3, 1, DEFAULT)")
 		x := db.task(config{key: `public\.a\.c\d+`, "slot.name": fmt.Sprint(db.name, "_", i), "hstore.handling.mode": "map"})
 		x.wantNoFinding(true)
-		got := x.must().read(3)
+		got := x.mustStart().read(3)
 		db.run("UPDATE a SET id = 4 WHERE id = 1; UPDATE a SET score = 2 WHERE id = 2")
 		if got[0].Failed != nil || got[1].Failed == nil || i == 0 && field(got[0], "after.c5") != "[***]" {
 			t.Errorf("%s: %q", key, printed(got))
@@ -91,7 +91,7 @@ func TestHiddenColumns(t *testing.T) {
 	db.task(config{"column.mask.with.3.chars": "a.c0"}).wantFinding(true, "a.c0 hides nothing")
 }
 
-// TestHiddenKey hides a column of the primary key, and follows each advice.
+// TestHiddenKey hides a column of the primary key, and applies each suggested fix.
 func TestHiddenKey(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -109,12 +109,12 @@ func TestHiddenKey(t *testing.T) {
 		x.wantFinding(false, "the key of each record would show it")
 		wantError(t, x.failure(), "public.a.mail", "message.key.columns")
 		x.values[c.key] = c.value
-		equal(t, printed(x.must().read(1)), c.want)
+		equal(t, printed(x.mustStart().read(1)), c.want)
 		x.stop()
 	}
 }
 
-// TestRowSecurity has a policy that hides rows from a snapshot, from a signal and from the reading of a long value.
+// TestRowSecurity uses a policy that hides rows from a snapshot, an incremental snapshot and the lookup of a TOAST value.
 func TestRowSecurity(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -133,21 +133,21 @@ func TestRowSecurity(t *testing.T) {
 	_, policy, _ := strings.Cut(found, "applies: ")
 	db.run(policy)
 	x.wantNoFinding(false)
-	x.must().read(1)
+	x.mustStart().read(1)
 
 	db.run("CREATE POLICY fewer ON a AS RESTRICTIVE USING (id > 1)")
 	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
-	x.goesOn("INSERT INTO a VALUES (2)", "row security")
+	x.wantContinues("INSERT INTO a VALUES (2)", "row security")
 	x.stop()
 	db.run("UPDATE a SET n = 2 WHERE id = 1")
 	wantError(t, x.failure(), "row security", "unavailable.value.read")
-	db.run(toRun(found))
-	if got := field(x.must().read(1)[0], "after.t"); len(got) != 9000 {
+	db.run(suggestedSQL(found))
+	if got := field(x.mustStart().read(1)[0], "after.t"); len(got) != 9000 {
 		t.Errorf("%.80s", got)
 	}
 }
 
-// TestOnlyPoliciesThatHideRowsStopASnapshot has policies of each shape that the planner treats in its own way.
+// TestOnlyPoliciesThatHideRowsStopASnapshot uses each form of policy that the planner treats differently.
 func TestOnlyPoliciesThatHideRowsStopASnapshot(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -166,12 +166,12 @@ func TestOnlyPoliciesThatHideRowsStopASnapshot(t *testing.T) {
 	}
 	for _, policy := range []string{"id > 0", "current_user = '" + user + "'", "id IN (SELECT id FROM allowed WHERE id < 3)"} {
 		db.run("ALTER POLICY p ON a USING (" + policy + ")")
-		x.must().read(2)
+		x.mustStart().read(2)
 		x.stop()
 	}
 }
 
-func TestPolicyThatComesDuringTheSnapshotOfASignal(t *testing.T) {
+func TestPolicyAddedDuringIncrementalSnapshot(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	user := db.name + "_reader"
@@ -181,10 +181,10 @@ func TestPolicyThatComesDuringTheSnapshotOfASignal(t *testing.T) {
 	x := db.task(config{
 		"database.user": user, "table.include.list": "public.a", "signal.data.collection": "public.signals",
 		"snapshot.mode": "no_data", "incremental.snapshot.chunk.size": 2,
-	}).must()
+	}).mustStart()
 	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
 	x.read(2)
 	x.stop()
 	db.run("ALTER TABLE a ENABLE ROW LEVEL SECURITY")
-	x.must().goesOn("INSERT INTO a VALUES (200)", "row security")
+	x.mustStart().wantContinues("INSERT INTO a VALUES (200)", "row security")
 }

@@ -20,11 +20,11 @@ func rows(to int) (want []string) {
 	return want
 }
 
-// TestSlotThatIsGone drops a slot while its task rests. Both ways out that the error names work.
-func TestSlotThatIsGone(t *testing.T) {
+// TestDroppedSlot drops a slot while its task is stopped. Both remedies that the error names must work.
+func TestDroppedSlot(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
-	x := db.task(nil).must()
+	x := db.task(nil).mustStart()
 	equal(t, printed(x.read(1)), rows(1)...)
 	x.stop()
 	db.dropSlot()
@@ -32,37 +32,37 @@ func TestSlotThatIsGone(t *testing.T) {
 	err := x.start()
 	wantError(t, err, "slot "+db.name+" is gone", "snapshot.mode=when_needed", "snapshot.mode=no_data", "--reset")
 	x.values["snapshot.mode"] = "when_needed"
-	x.must()
+	x.mustStart()
 	equal(t, printed(x.read(2)), rows(2)...)
 	x.stop()
 	db.dropSlot()
 	x.values["snapshot.mode"], x.offset = "no_data", nil
-	x.must()
+	x.mustStart()
 	db.run("INSERT INTO a VALUES (3)")
 	equal(t, printed(x.read(1)), "Struct{id=3} c after Struct{id=3}")
 	x.stop()
-	db.dropSlot() // and somebody makes it anew
+	db.dropSlot() // and then it is created again
 	db.run("INSERT INTO a VALUES (4)", "SELECT pg_create_logical_replication_slot('"+db.name+"', 'pgoutput')")
 	wantError(t, x.start(), "is ahead", "created again", "snapshot.mode=when_needed")
 	x.values["offset.mismatch.strategy"] = "trust_slot"
-	x.must()
+	x.mustStart()
 	db.run("INSERT INTO a VALUES (5)")
 	equal(t, printed(x.read(1)), "Struct{id=5} c after Struct{id=5}")
 }
 
 func (d *database) dropSlot() {
 	d.t.Helper()
-	rig.Wait(d.t, "end of the slot", func() bool {
+	rig.Wait(d.t, "slot removal", func() bool {
 		_, err := d.Exec("SELECT pg_drop_replication_slot($1)", d.name)
 		return err == nil
 	})
 }
 
-// TestSlotInUse has two tasks with one slot, and a slot of another plugin.
+// TestSlotInUse starts two tasks on one slot, and a task on a slot of another plugin.
 func TestSlotInUse(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
-	db.task(nil).must().read(1)
+	db.task(nil).mustStart().read(1)
 	other := db.task(config{"snapshot.mode": "no_data"})
 	wantError(t, other.start(), "is active", "pg_stat_replication", "slot.name")
 	db.run("SELECT pg_create_logical_replication_slot('" + db.name + "_text', 'test_decoding')")
@@ -70,11 +70,11 @@ func TestSlotInUse(t *testing.T) {
 	wantError(t, foreign.start(), "test_decoding", "slot.name")
 }
 
-// TestLogThatIsGone lets the server give up a slot that holds back too much.
-func TestLogThatIsGone(t *testing.T) {
+// TestInvalidatedSlot has the server invalidate a slot that retains too much WAL.
+func TestInvalidatedSlot(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE fill (t text)", "INSERT INTO a VALUES (1)")
-	x := db.task(config{"table.include.list": "public.a", "publication.autocreate.mode": "filtered", "slot.wal.limit.bytes": 1}).must()
+	x := db.task(config{"table.include.list": "public.a", "publication.autocreate.mode": "filtered", "slot.wal.limit.bytes": 1}).mustStart()
 	x.read(1)
 	x.stop()
 	db.run("ALTER SYSTEM SET max_slot_wal_keep_size = '1MB'", "SELECT pg_reload_conf()")
@@ -88,10 +88,10 @@ func TestLogThatIsGone(t *testing.T) {
 		t.Error(found)
 	}
 	x.values["snapshot.mode"] = "when_needed"
-	x.must()
+	x.mustStart()
 	equal(t, printed(x.read(1)), rows(1)...)
 	if !strings.Contains(x.backlog, "At 1MB the server invalidates the slot. Then the connector takes a new snapshot.") {
-		t.Errorf("the status says %q", x.backlog)
+		t.Errorf("the status is %q", x.backlog)
 	}
 }
 
@@ -112,7 +112,7 @@ func (d *database) list(query string) (all []string) {
 	return all
 }
 
-// TestPublicationThatLacksATable runs what the error says.
+// TestPublicationThatLacksATable runs the statement that the error suggests.
 func TestPublicationThatLacksATable(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", `CREATE TABLE "b c" (id int PRIMARY KEY)`, "CREATE PUBLICATION "+db.name+" FOR TABLE a")
@@ -126,15 +126,15 @@ func TestPublicationThatLacksATable(t *testing.T) {
 	if found := x.check(false); len(found) > 0 {
 		t.Errorf("still %q", found)
 	}
-	x.must()
+	x.mustStart()
 	db.run(`INSERT INTO "b c" VALUES (1)`)
 	if got := x.read(1)[0]; got.Topic != db.name+".public.b_c" {
 		t.Error(got.Topic)
 	}
 }
 
-// TestTableWithoutIdentity warns before the publication would make the server refuse changes, and
-// reads such a table once the server sends its rows whole.
+// TestTableWithoutIdentity expects a warning before the publication would make the server reject changes, and reads the
+// table once it has REPLICA IDENTITY FULL.
 func TestTableWithoutIdentity(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (n int, t text)", "INSERT INTO a VALUES (1, 'x')")
@@ -143,18 +143,18 @@ func TestTableWithoutIdentity(t *testing.T) {
 	if len(found) != 1 || !strings.Contains(found[0], "refuse UPDATE and DELETE") {
 		t.Fatalf("found %q", found)
 	}
-	db.run(toRun(found[0]))
+	db.run(suggestedSQL(found[0]))
 	if found := x.check(false); len(found) > 0 {
 		t.Fatalf("still %q", found)
 	}
-	x.must()
+	x.mustStart()
 	equal(t, printed(x.read(1)), "null r after Struct{n=1,t=x}")
 	db.run("UPDATE a SET n = 2", "DELETE FROM a")
 	equal(t, printed(x.read(3)), "null u before Struct{n=1,t=x} after Struct{n=2,t=x}", "null d before Struct{n=2,t=x}", "null tombstone")
 }
 
-// toRun returns the statement that an error names.
-func toRun(text string) string {
+// suggestedSQL returns the statement that an error suggests.
+func suggestedSQL(text string) string {
 	found := regexp.MustCompile(`(?:Run|As a superuser, run): (.*?)(?:\. Or|$)`).FindStringSubmatch(text)
 	if found == nil {
 		return "nothing to run in " + text
@@ -162,8 +162,7 @@ func toRun(text string) string {
 	return found[1]
 }
 
-// TestDoctor begins with a user who may log in and nothing else, and runs what the connector says
-// until it works.
+// TestDoctor starts with a user who can only log in, and runs the suggested statements until the connector works.
 func TestDoctor(t *testing.T) {
 	db := open(t)
 	user := "some-" + db.name
@@ -177,7 +176,7 @@ func TestDoctor(t *testing.T) {
 			break
 		}
 		for _, text := range found {
-			if statement := toRun(text); !slices.Contains(ran, statement) {
+			if statement := suggestedSQL(text); !slices.Contains(ran, statement) {
 				db.run(statement)
 				ran = append(ran, statement)
 			}
@@ -186,7 +185,7 @@ func TestDoctor(t *testing.T) {
 	if t.Logf("%q", ran); len(ran) != 3 {
 		t.Errorf("ran %d statements, want 3", len(ran))
 	}
-	x.must()
+	x.mustStart()
 	equal(t, printed(x.read(1)), rows(1)...)
 	x.stop()
 	db.run(`REVOKE SELECT ON shop.a FROM "` + user + `"`)
@@ -194,11 +193,11 @@ func TestDoctor(t *testing.T) {
 	wantError(t, x.start(), "permission denied for table a", "weir connect doctor")
 }
 
-// TestKeysAndColumnsThatChange changes a table in every way while the stream goes on.
+// TestKeysAndColumnsThatChange alters a table in many ways while its changes are streamed.
 func TestKeysAndColumnsThatChange(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TYPE mood AS ENUM ('sad')", "CREATE TABLE a (id int PRIMARY KEY, b text, m mood)", "INSERT INTO a VALUES (1, 'x', 'sad')")
-	x := db.task(nil).must()
+	x := db.task(nil).mustStart()
 	x.read(1)
 	db.run(
 		"UPDATE a SET id = 2", "ALTER TABLE a ADD c int NOT NULL DEFAULT 7", "INSERT INTO a VALUES (3, 'y', NULL)", "ALTER TABLE a DROP b", "INSERT INTO a VALUES (4, NULL)",
@@ -212,17 +211,17 @@ func TestKeysAndColumnsThatChange(t *testing.T) {
 		"Struct{id=3} c after Struct{id=3,b=y,c=7}", "Struct{id=4} c after Struct{id=4,c=7}", "Struct{id=5} c after Struct{id=5,d=z}", "Struct{id=6} c after Struct{id=6,m=ok,d=z}",
 		"Struct{d=z,id=5} u after Struct{id=5,m=ok,d=z}",
 		"Struct{k=00000000-0000-4000-8000-000000000001} c after Struct{k=00000000-0000-4000-8000-000000000001}")
-	x.quiet()
+	x.wantNoRecords()
 }
 
-// TestLongValues has values that did not change and that the server leaves out.
+// TestLongValues uses unchanged TOAST values, which the server omits from updates.
 func TestLongValues(t *testing.T) {
 	db := open(t)
 	long := "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, 200) n)"
 	db.run("CREATE TABLE a (id int PRIMARY KEY, n int, t text, l bigint[])", "ALTER TABLE a ALTER l SET STORAGE EXTERNAL",
 		"INSERT INTO a VALUES (1, 1, "+long+", (SELECT array_agg(n) FROM generate_series(1, 1000) n))")
 	whole := db.list("SELECT t FROM a")[0]
-	x := db.task(nil).must()
+	x := db.task(nil).mustStart()
 	if got := field(x.read(1)[0], "after.t"); got != whole {
 		t.Errorf("%.80s", got)
 	}
@@ -232,7 +231,7 @@ func TestLongValues(t *testing.T) {
 	}
 	x.stop()
 	x.values["unavailable.value.read"] = "true"
-	x.must()
+	x.mustStart()
 	db.run("UPDATE a SET n = 3")
 	if r := x.read(1)[0]; field(r, "after.t") != whole || field(r, "after.l") == "" {
 		t.Errorf("%.80s", field(r, "after.t"))
@@ -240,15 +239,15 @@ func TestLongValues(t *testing.T) {
 	x.stop()
 	delete(x.values, "unavailable.value.read")
 	db.run("ALTER TABLE a REPLICA IDENTITY FULL")
-	x.must()
+	x.mustStart()
 	db.run("UPDATE a SET n = 4")
 	if r := x.read(1)[0]; field(r, "after.t") != whole || field(r, "before.t") != whole {
 		t.Errorf("%.80s", field(r, "after.t"))
 	}
 }
 
-// TestTypes reads values once as rows and once as changes. The server, the database and the user
-// have formats and zones that would spoil them.
+// TestTypes reads values once from the snapshot and once from the stream. The database has output formats and a time
+// zone that would corrupt them if the connector did not override them.
 func TestTypes(t *testing.T) {
 	db := open(t)
 	db.run("ALTER DATABASE "+db.name+" SET datestyle = 'German'", "ALTER DATABASE "+db.name+" SET timezone = 'Asia/Tokyo'", "ALTER DATABASE "+db.name+" SET intervalstyle = 'sql_standard'",
@@ -289,7 +288,7 @@ func TestTypes(t *testing.T) {
 		want = append(want, c[0]+" "+c[2])
 	}
 	db.run("CREATE TABLE a (id serial PRIMARY KEY, "+strings.Join(names, ", ")+")", "INSERT INTO a VALUES (DEFAULT, "+strings.Join(values, ", ")+")")
-	x := db.task(config{"binary.handling.mode": "base64"}).must()
+	x := db.task(config{"binary.handling.mode": "base64"}).mustStart()
 	db.run("INSERT INTO a VALUES (DEFAULT, " + strings.Join(values, ", ") + ")")
 	for _, r := range x.read(2) {
 		var got []string
@@ -301,23 +300,23 @@ func TestTypes(t *testing.T) {
 	}
 }
 
-// TestRestOfTheFormat has transactions, messages, heartbeats and tables that are emptied.
-func TestRestOfTheFormat(t *testing.T) {
+// TestOtherEventTypes covers transaction metadata, logical messages, heartbeats and truncates.
+func TestOtherEventTypes(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE beats (n int PRIMARY KEY)", "INSERT INTO beats VALUES (0)")
 	x := db.task(config{
 		"provide.transaction.metadata": true, "skipped.operations": "none", "table.include.list": "public.a", "publication.autocreate.mode": "filtered", "snapshot.mode": "no_data",
 		"heartbeat.interval.ms": 100, "heartbeat.action.query": "UPDATE beats SET n = n + 1", "message.prefix.exclude.list": "secret",
-	}).must()
+	}).mustStart()
 	db.run("BEGIN; INSERT INTO a VALUES (1), (2); SELECT pg_logical_emit_message(true, 'note', 'in'), pg_logical_emit_message(true, 'secret', 'x'); TRUNCATE a; COMMIT", "SELECT pg_logical_emit_message(false, 'note', 'out')")
 	var got []string
-	beats := 0
-	for len(got) < 7 || beats < 2 {
+	heartbeats := 0
+	for len(got) < 7 || heartbeats < 2 {
 		for _, r := range x.read(1) {
 			topic := strings.TrimPrefix(r.Topic, db.name+".")
 			switch topic {
 			case "__debezium-heartbeat." + db.name:
-				beats++
+				heartbeats++
 			case "transaction":
 				got = append(got, topic+" "+field(r, "status")+" "+field(r, "event_count"))
 			case "message":
@@ -329,15 +328,15 @@ func TestRestOfTheFormat(t *testing.T) {
 	}
 	equal(t, got, "transaction BEGIN null", "public.a Struct{id=1} c after Struct{id=1} 1", "public.a Struct{id=2} c after Struct{id=2} 2", "message note aW4= 3", "public.a null t 4", "transaction END 4", "message note b3V0 null")
 	if n := db.list("SELECT n::text FROM beats")[0]; n == "0" {
-		t.Error("the query of the heartbeat did not run")
+		t.Error("the heartbeat query did not run")
 	}
 }
 
-// TestQuietTables lets the server forget log that has no changes for the connector.
+// TestQuietTables checks that the slot advances past WAL that has no changes for the connector.
 func TestQuietTables(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE other (id int PRIMARY KEY)")
-	x := db.task(config{"table.include.list": "public.a", "publication.autocreate.mode": "filtered", "status.update.interval.ms": 100}).must()
+	x := db.task(config{"table.include.list": "public.a", "publication.autocreate.mode": "filtered", "status.update.interval.ms": 100}).mustStart()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	done := make(chan struct{})
@@ -352,37 +351,37 @@ func TestQuietTables(t *testing.T) {
 	}()
 	db.run("INSERT INTO other SELECT generate_series(1, 1000)")
 	end := db.list("SELECT pg_current_wal_lsn()::text")[0]
-	rig.Wait(t, "slot that has moved on", func() bool {
+	rig.Wait(t, "slot progress", func() bool {
 		return db.list(fmt.Sprintf("SELECT (confirmed_flush_lsn >= '%s')::text FROM pg_replication_slots WHERE slot_name = '%s'", end, db.name))[0] == "true"
 	})
 	stop()
 	<-done
 }
 
-// TestRowsAlone reads the rows, and leaves no slot that would hold log back.
-func TestRowsAlone(t *testing.T) {
+// TestSnapshotOnly reads the existing rows, and leaves no slot that would retain WAL.
+func TestSnapshotOnly(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY, t varchar(9), b text)", "INSERT INTO a VALUES (1, 'secret', 'secret')")
-	x := db.task(config{"snapshot.mode": "initial_only", "column.mask.with.3.chars": "public.a.t", "column.truncate.to.2.chars": "public.a.b"}).must()
+	x := db.task(config{"snapshot.mode": "initial_only", "column.mask.with.3.chars": "public.a.t", "column.truncate.to.2.chars": "public.a.b"}).mustStart()
 	equal(t, printed(x.read(1)), "Struct{id=1} r after Struct{id=1,t=***,b=se}")
-	x.quiet()
+	x.wantNoRecords()
 	x.stop()
-	x.must()
-	x.quiet()
+	x.mustStart()
+	x.wantNoRecords()
 	if slots := db.list("SELECT slot_name FROM pg_replication_slots WHERE database = current_database()"); len(slots) > 0 {
 		t.Errorf("%q are left", slots)
 	}
 }
 
-// TestTablesWhileTheyAreRead lets others change a table as soon as it is read, and not before: a
-// snapshot of before would find it empty once it is written anew.
-func TestTablesWhileTheyAreRead(t *testing.T) {
+// TestTablesAreLockedUntilRead checks that a table can be altered once the snapshot has read it, but not earlier: an
+// older snapshot would see a rewritten table as empty.
+func TestTablesAreLockedUntilRead(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE b (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2)", "INSERT INTO b VALUES (3), (4)")
-	x := db.task(config{"max.batch.size": 1, "snapshot.fetch.size": 1}).must()
+	x := db.task(config{"max.batch.size": 1, "snapshot.fetch.size": 1}).mustStart()
 	got := x.read(2)
 	if _, err := db.Exec("SET lock_timeout = '200ms'; ALTER TABLE b ALTER id TYPE bigint"); err == nil {
-		t.Error("a table was written anew before it was read")
+		t.Error("a table was rewritten before it was read")
 	}
 	db.run("SET lock_timeout = '10s'; ALTER TABLE a ALTER id TYPE bigint")
 	equal(t, printed(append(got, x.read(2)...)), rows(4)...)
@@ -390,11 +389,11 @@ func TestTablesWhileTheyAreRead(t *testing.T) {
 	equal(t, printed(x.read(1)), "Struct{id=5000000000} c after Struct{id=5000000000}")
 }
 
-// TestShortReads ends each call of Read soon, as a worker does that commits by the clock.
+// TestShortReads gives each Read call a short timeout, as a worker does that commits at an interval.
 func TestShortReads(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a SELECT generate_series(1, 500)")
-	x := db.task(config{"max.batch.size": 10, "snapshot.fetch.size": 25}).must()
+	x := db.task(config{"max.batch.size": 10, "snapshot.fetch.size": 25}).mustStart()
 	var got []string
 	short := func(n int) {
 		for end := time.Now().Add(30 * time.Second); len(got) < n && time.Now().Before(end); {
@@ -416,12 +415,12 @@ func TestShortReads(t *testing.T) {
 	equal(t, got, want...)
 }
 
-// TestPartitions reads a partitioned table as one, and as its parts.
+// TestPartitions reads a partitioned table both as one table and as separate partitions.
 func TestPartitions(t *testing.T) {
 	for _, root := range []bool{true, false} {
 		db := open(t)
 		db.run("CREATE TABLE a (id int PRIMARY KEY) PARTITION BY RANGE (id)", "CREATE TABLE a1 PARTITION OF a FOR VALUES FROM (0) TO (10)", "CREATE TABLE a2 PARTITION OF a FOR VALUES FROM (10) TO (20)", "INSERT INTO a VALUES (1), (11)")
-		x := db.task(config{"publish.via.partition.root": root, "publication.autocreate.mode": "filtered"}).must()
+		x := db.task(config{"publish.via.partition.root": root, "publication.autocreate.mode": "filtered"}).mustStart()
 		got := x.read(2)
 		db.run("INSERT INTO a VALUES (2), (12)")
 		var topics []string
@@ -436,18 +435,18 @@ func TestPartitions(t *testing.T) {
 	}
 }
 
-// TestPartOfATable has a publication that sends some rows and columns: the snapshot reads the same.
-func TestPartOfATable(t *testing.T) {
+// TestFilteredPublication uses a publication with a row filter and a column list. The snapshot must apply both.
+func TestFilteredPublication(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY, b text, secret text)", "INSERT INTO a VALUES (1, 'x', 's'), (20, 'y', 's')", "CREATE PUBLICATION "+db.name+" FOR TABLE a (id, b) WHERE (id < 10)")
-	x := db.task(nil).must()
+	x := db.task(nil).mustStart()
 	got := x.read(1)
 	db.run("INSERT INTO a VALUES (2, 'x', 's'), (21, 'y', 's')")
 	equal(t, printed(append(got, x.read(1)...)), "Struct{id=1} r after Struct{id=1,b=x}", "Struct{id=2} c after Struct{id=2,b=x}")
-	x.quiet()
+	x.wantNoRecords()
 }
 
-// TestOtherIdentity warns of a table whose deletes are told by another index than its key.
+// TestOtherIdentity expects a warning for a table whose replica identity is an index other than its primary key.
 func TestOtherIdentity(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY, code text NOT NULL)", "CREATE UNIQUE INDEX codes ON a (code)", "ALTER TABLE a REPLICA IDENTITY USING INDEX codes")
@@ -457,10 +456,10 @@ func TestOtherIdentity(t *testing.T) {
 		t.Fatalf("found %q", found)
 	}
 	x.values["message.key.columns"] = "public.a:code"
-	x.must()
+	x.mustStart()
 	db.run("INSERT INTO a VALUES (1, 'x')", "DELETE FROM a")
 	equal(t, printed(x.read(3)), "Struct{code=x} c after Struct{id=1,code=x}", "Struct{code=x} d before Struct{id=0,code=x}", "Struct{code=x} tombstone")
-	db.run(toRun(found[0]))
+	db.run(suggestedSQL(found[0]))
 	if found := x.check(true); strings.Contains(strings.Join(found, " "), "deleted") {
 		t.Errorf("still %q", found)
 	}

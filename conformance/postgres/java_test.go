@@ -13,13 +13,13 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// debezium runs Kafka Connect with Debezium's connector on a broker of its own. Without the jars
-// of both the test is skipped: scripts/kafka-libs and scripts/debezium-libs fetch them.
+// debezium runs Kafka Connect with Debezium's connector on a new broker. It skips the test unless the jars of both are
+// available; scripts/kafka-libs and scripts/debezium-libs download them.
 func debezium(t *testing.T, more ...string) (w *worker, pid int) {
 	t.Helper()
 	kafka, plugin := os.Getenv("KAFKA_LIBS"), os.Getenv("DEBEZIUM_LIBS")
 	if kafka == "" || plugin == "" {
-		t.Skip("KAFKA_LIBS and DEBEZIUM_LIBS name no folders of jars")
+		t.Skip("KAFKA_LIBS and DEBEZIUM_LIBS are not set to directories of jars")
 	}
 	port, err := env.FreePort()
 	if err != nil {
@@ -47,13 +47,13 @@ func debezium(t *testing.T, more ...string) (w *worker, pid int) {
 		"key.converter=org.apache.kafka.connect.json.JsonConverter", "value.converter=org.apache.kafka.connect.json.JsonConverter",
 	}, more...)...)
 	log := write("log4j2.properties", "rootLogger.level=warn", "rootLogger.appenderRef.out.ref=out", "appender.out.type=Console", "appender.out.name=out", "appender.out.layout.type=PatternLayout", "appender.out.layout.pattern=%p %c{1} %m%n")
-	said, err := os.Create(filepath.Join(dir, "said"))
+	output, err := os.Create(filepath.Join(dir, "output"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer said.Close()
+	defer output.Close()
 	cmd := exec.Command("java", "-Xmx512m", "-Dlog4j2.configurationFile="+log, "-cp", kafka+"/*", "org.apache.kafka.connect.cli.ConnectDistributed", properties)
-	cmd.Stdout, cmd.Stderr = said, said
+	cmd.Stdout, cmd.Stderr = output, output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -61,11 +61,11 @@ func debezium(t *testing.T, more ...string) (w *worker, pid int) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		if t.Failed() {
-			text, _ := os.ReadFile(said.Name())
-			t.Logf("Debezium said\n%s", text[max(0, len(text)-8000):])
+			text, _ := os.ReadFile(output.Name())
+			t.Logf("output of Debezium:\n%s", text[max(0, len(text)-8000):])
 		}
 	})
-	rig.Wait(t, "answer of Kafka Connect", func() bool {
+	rig.Wait(t, "response from Kafka Connect", func() bool {
 		status, _ := w.Ask("GET", "/connectors", nil)
 		return status == http.StatusOK
 	})

@@ -16,9 +16,9 @@ import (
 
 var rowCount = flag.Int("rows", 100_000, "rows that one transaction inserts")
 
-// TestLargeTransaction kills the worker in the middle of a transaction that no memory would hold.
+// TestLargeTransaction kills the worker in the middle of a large transaction, and checks that its memory stays bounded.
 func TestLargeTransaction(t *testing.T) {
-	db, w := open(t), work(t)
+	db, w := open(t), startWorker(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY, note text)")
 	w.create("cdc", db.source(nil))
 	topic := db.name + ".public.a"
@@ -26,19 +26,19 @@ func TestLargeTransaction(t *testing.T) {
 		return db.list("SELECT count(*)::text FROM pg_replication_slots WHERE active AND database = current_database()")[0] == "1"
 	})
 	db.run(fmt.Sprintf("INSERT INTO a SELECT g, md5(g::text) FROM generate_series(1, %d) g", *rowCount))
-	rig.Wait(t, "first part", func() bool { return w.ends(topic) > int64(*rowCount)/4 })
+	rig.Wait(t, "first part", func() bool { return w.endOffsets(topic) > int64(*rowCount)/4 })
 	w.Kill()
 	w.Start()
-	began := time.Now()
-	from := w.ends(topic)
-	for w.ends(topic) < int64(*rowCount) {
-		if time.Since(began) > 5*time.Minute {
-			t.Fatalf("%d of %d records; %s", w.ends(topic), *rowCount, w.status("cdc"))
+	started := time.Now()
+	from := w.endOffsets(topic)
+	for w.endOffsets(topic) < int64(*rowCount) {
+		if time.Since(started) > 5*time.Minute {
+			t.Fatalf("%d of %d records; %s", w.endOffsets(topic), *rowCount, w.status("cdc"))
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	peak, processor := w.usage(t)
-	t.Logf("%d rows in %v after the kill, %v of a processor, %d MiB at most", int64(*rowCount)-from, time.Since(began).Round(time.Millisecond), processor, peak>>20)
+	peak, cpu := w.usage(t)
+	t.Logf("%d rows in %v after the kill, %v of CPU time, peak memory %d MiB", int64(*rowCount)-from, time.Since(started).Round(time.Millisecond), cpu, peak>>20)
 	if peak > 400<<20 {
 		t.Errorf("the worker needed %d MiB", peak>>20)
 	}
@@ -47,22 +47,22 @@ func TestLargeTransaction(t *testing.T) {
 	for next <= *rowCount {
 		for _, record := range r.next(1) {
 			if want := fmt.Sprintf(`{"id":%d}`, next); string(record.Key) != want {
-				t.Fatalf("%s comes where %s should", record.Key, want)
+				t.Fatalf("got key %s, want %s", record.Key, want)
 			}
 			next++
 		}
 	}
 }
 
-// usage returns how much memory the worker had at most, and how long it has run on processors.
-func (w *worker) usage(t *testing.T) (peak int64, processor time.Duration) {
+// usage returns the worker's peak memory and its CPU time.
+func (w *worker) usage(t *testing.T) (peak int64, cpu time.Duration) {
 	t.Helper()
-	folder := filepath.Join("/proc", strconv.Itoa(w.PID()))
-	status, err := os.ReadFile(filepath.Join(folder, "status"))
+	dir := filepath.Join("/proc", strconv.Itoa(w.PID()))
+	status, err := os.ReadFile(filepath.Join(dir, "status"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	stat, err := os.ReadFile(filepath.Join(folder, "stat"))
+	stat, err := os.ReadFile(filepath.Join(dir, "stat"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,13 +74,13 @@ func (w *worker) usage(t *testing.T) (peak int64, processor time.Duration) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		processor += time.Duration(n) * 10 * time.Millisecond
+		cpu += time.Duration(n) * 10 * time.Millisecond
 	}
-	return peak << 10, processor
+	return peak << 10, cpu
 }
 
-// TestEachBatchIsLostOnce loses each batch before it is committed, in the snapshot and behind it.
-// Rows change in the middle of the snapshot: some that were read, and some that were not.
+// TestEachBatchIsLostOnce discards each batch once before it is committed, during the snapshot and after it. Rows change
+// in the middle of the snapshot, both rows that were already read and rows that were not.
 func TestEachBatchIsLostOnce(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int, part text, PRIMARY KEY (part, id))", "INSERT INTO a VALUES (1, 'b'), (2, 'a'), (3, 'B')", "CREATE TABLE b (id int PRIMARY KEY)", "CREATE TABLE c (id int PRIMARY KEY)", "INSERT INTO c VALUES (1), (2)")

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// example builds examples/outbox, and returns how to run it on a database.
+// example builds examples/outbox, and returns a function that starts it on a database.
 func example(t *testing.T, db *database) func(args ...string) (*exec.Cmd, *bytes.Buffer) {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "outbox")
@@ -25,21 +25,21 @@ func example(t *testing.T, db *database) func(args ...string) (*exec.Cmd, *bytes
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return func(args ...string) (*exec.Cmd, *bytes.Buffer) {
-		cmd, said := exec.CommandContext(t.Context(), program, append([]string{"-dsn", server.DSN(server.Admin, db.name)}, args...)...), &bytes.Buffer{}
-		cmd.Stdout, cmd.Stderr = said, said
+		cmd, output := exec.CommandContext(t.Context(), program, append([]string{"-dsn", server.DSN(server.Admin, db.name)}, args...)...), &bytes.Buffer{}
+		cmd.Stdout, cmd.Stderr = output, output
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		return cmd, said
+		return cmd, output
 	}
 }
 
-// TestOutboxExample runs the example as a newcomer does. It leaves nothing in the database.
+// TestOutboxExample runs the example as a new user would. It must leave nothing behind in the database.
 func TestOutboxExample(t *testing.T) {
 	db := open(t)
-	cmd, said := example(t, db)("-orders", "20")
-	if err := cmd.Wait(); err != nil || !strings.HasSuffix(said.String(), "20 orders, 60 events, each processed once and in order\n") {
-		t.Fatalf("%v\n%s", err, said)
+	cmd, output := example(t, db)("-orders", "20")
+	if err := cmd.Wait(); err != nil || !strings.HasSuffix(output.String(), "20 orders, 60 events, each processed once and in order\n") {
+		t.Fatalf("%v\n%s", err, output)
 	}
 	const left = "SELECT slot_name FROM pg_replication_slots WHERE slot_name = 'outbox_example' UNION ALL SELECT pubname FROM pg_publication UNION ALL SELECT nspname FROM pg_namespace WHERE nspname = 'outbox_example'"
 	if got := db.column(left); len(got) > 0 {
@@ -47,45 +47,45 @@ func TestOutboxExample(t *testing.T) {
 	}
 }
 
-// TestOutboxKilled kills the example and the worker with -9 while orders are placed. In the end
-// each event of each order was heard once, and in order.
+// TestOutboxKilled kills the example and the worker with SIGKILL while orders are placed. In the end, each event of each
+// order must have been received once and in order.
 func TestOutboxKilled(t *testing.T) {
-	db, w := open(t), work(t)
+	db, w := open(t), startWorker(t)
 	run := example(t, db)
 	seed := rand.Uint64()
 	rng := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
-	heard := func() string { return strings.Join(db.column("SELECT count(*) FROM outbox_example.heard"), "") }
+	received := func() string { return strings.Join(db.column("SELECT count(*) FROM outbox_example.heard"), "") }
 	kills := testkit.Size(2, 6, 6)
 	for kill := range kills {
-		cmd, said := run("-orders", "100000", "-brokers", w.Broker, "-connect", w.URL)
+		cmd, output := run("-orders", "100000", "-brokers", w.Broker, "-connect", w.URL)
 		before := "0"
 		if kill > 0 {
-			before = heard()
+			before = received()
 		}
 		rig.Wait(t, "new event", func() bool {
 			there := db.column("SELECT count(*) FROM pg_tables WHERE schemaname = 'outbox_example'")
-			return there[0] == "4" && heard() != before
+			return there[0] == "4" && received() != before
 		})
 		time.Sleep(time.Duration(rng.IntN(300)) * time.Millisecond)
 		if kill%2 == 1 {
 			w.Kill()
-			time.Sleep(time.Duration(rng.IntN(100)) * time.Millisecond) // orders that nobody sends yet
+			time.Sleep(time.Duration(rng.IntN(100)) * time.Millisecond) // let orders accumulate while the worker is down
 		}
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // of the signal
+		_ = cmd.Wait() // the error reports the signal
 		if kill%2 == 1 {
 			w.Start()
 		}
-		if strings.Contains(said.String(), "outbox: ") {
-			t.Fatalf("%s", said)
+		if strings.Contains(output.String(), "outbox: ") {
+			t.Fatalf("%s", output)
 		}
 	}
-	cmd, said := run("-orders", "10", "-brokers", w.Broker, "-connect", w.URL)
+	cmd, output := run("-orders", "10", "-brokers", w.Broker, "-connect", w.URL)
 	if err := cmd.Wait(); err != nil {
-		t.Fatalf("%v\n%s", err, said.Bytes()[max(0, said.Len()-2000):])
+		t.Fatalf("%v\n%s", err, output.Bytes()[max(0, output.Len()-2000):])
 	}
-	lines := strings.Split(strings.TrimSpace(said.String()), "\n")
+	lines := strings.Split(strings.TrimSpace(output.String()), "\n")
 	t.Logf("%d kills, %s", kills, lines[len(lines)-1])
 	var orders, events int
 	if _, err := fmt.Sscanf(lines[len(lines)-1], "%d orders, %d events, each processed once and in order", &orders, &events); err != nil || orders < 20 || events != 3*orders {

@@ -14,53 +14,53 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-var paced = flag.Int("pace", 0, "changes to compare the speed of the connector with Debezium's by; 0 for no comparison")
+var paceChanges = flag.Int("pace", 0, "number of changes in the speed comparison with Debezium; 0 skips it")
 
-// pace is what a connector needs.
-type pace struct {
-	perCPU   float64 // changes for a second of processor time of the worker
+// measurement is the throughput, latency and memory use of a connector.
+type measurement struct {
+	perCPU   float64 // changes per second of the worker's CPU time
 	p50, p99 time.Duration
 	memory   string
 }
 
-// TestPace measures our connector and Debezium's, one after the other, on the same changes: the processor
-// time of the worker while it catches up, and how long a change takes from its transaction to a
-// consumer. Debezium polls without a pause, which is the fastest it can do.
+// TestPace measures Weir's connector and Debezium's, one after the other, on the same changes. It measures the worker's
+// CPU time while it catches up, and the latency from a transaction to a consumer. Debezium polls every millisecond,
+// which is its fastest setting.
 func TestPace(t *testing.T) {
-	if *paced == 0 {
-		t.Skip("-pace names no number of changes")
+	if *paceChanges == 0 {
+		t.Skip("set -pace to a number of changes")
 	}
-	var ours, theirs pace
+	var ours, theirs measurement
 	t.Run("debezium", func(t *testing.T) {
 		w, pid := debezium(t, "offset.flush.interval.ms=1000")
 		theirs = measure(t, w, pid)
 	})
 	t.Run("weir", func(t *testing.T) {
-		w := work(t)
+		w := startWorker(t)
 		ours = measure(t, w, w.PID())
 	})
 	if theirs.perCPU == 0 || ours.perCPU == 0 {
 		t.FailNow()
 	}
-	for name, p := range map[string]pace{"debezium": theirs, "weir": ours} {
+	for name, p := range map[string]measurement{"debezium": theirs, "weir": ours} {
 		t.Logf("%-8s %.0f changes a CPU second, p50 %v, p99 %v, %s", name, p.perCPU, p.p50, p.p99, p.memory)
 	}
 	if ours.perCPU < 3*theirs.perCPU {
-		t.Errorf("%.1f times Debezium's changes for the same processor time, want 3", ours.perCPU/theirs.perCPU)
+		t.Errorf("%.1f times Debezium's changes for the same CPU time, want 3", ours.perCPU/theirs.perCPU)
 	}
 	if ours.p99 >= theirs.p99 {
 		t.Errorf("p99 is %v, Debezium's %v", ours.p99, theirs.p99)
 	}
 }
 
-func measure(t *testing.T, w *worker, pid int) (p pace) {
+func measure(t *testing.T, w *worker, pid int) (p measurement) {
 	db := open(t)
 	db.run("CREATE TABLE items (id bigint PRIMARY KEY, name text NOT NULL, price numeric(9, 2), at timestamptz NOT NULL, sent bigint)")
 	w.create("pace", db.source(config{"poll.interval.ms": 1, "table.include.list": "public.items", "publication.autocreate.mode": "filtered", "plugin.name": "pgoutput"}))
-	db.streams(1)
+	db.awaitStreams(1)
 	r := w.reader(db.name + ".public.items")
 	last := 0
-	// write makes inserts and updates, a hundred in a transaction, and waits until the topic has them.
+	// write inserts and updates rows, 100 changes in each transaction, and waits until the topic has them.
 	write := func(changes int) {
 		go func() {
 			for id := last; id < last+changes/2; id += 50 {
@@ -75,16 +75,16 @@ func measure(t *testing.T, w *worker, pid int) (p pace) {
 		r.count(changes)
 		last += changes / 2
 	}
-	write(*paced / 4) // what is compiled while it runs is compiled by then
-	before := processor(t, pid)
-	write(*paced)
-	p.perCPU = float64(*paced) / (processor(t, pid) - before).Seconds()
+	write(*paceChanges / 4) // warm up the JIT compiler
+	before := cpuTime(t, pid)
+	write(*paceChanges)
+	p.perCPU = float64(*paceChanges) / (cpuTime(t, pid) - before).Seconds()
 	p.memory = memory(t, pid)
-	p.p50, p.p99 = delays(t, db, r, last)
+	p.p50, p.p99 = latencies(t, db, r, last)
 	return p
 }
 
-// count reads so many records.
+// count reads n records.
 func (r *reader) count(n int) {
 	r.t.Helper()
 	ctx, stop := context.WithTimeout(r.t.Context(), 3*time.Minute)
@@ -97,9 +97,8 @@ func (r *reader) count(n int) {
 	}
 }
 
-// delays writes one row every 2 ms for 20 s, each in a transaction, and returns how long they took to
-// a consumer.
-func delays(t *testing.T, db *database, r *reader, first int) (p50, p99 time.Duration) {
+// latencies writes one row every 2 ms for 20 s, each in its own transaction, and returns their latency to a consumer.
+func latencies(t *testing.T, db *database, r *reader, first int) (p50, p99 time.Duration) {
 	const rows = 10_000
 	go func() {
 		tick := time.NewTicker(2 * time.Millisecond)
@@ -130,8 +129,8 @@ func delays(t *testing.T, db *database, r *reader, first int) (p50, p99 time.Dur
 	return all[rows/2], all[rows*99/100]
 }
 
-// processor is the time that a process has had a processor for.
-func processor(t *testing.T, pid int) time.Duration {
+// cpuTime returns the CPU time that a process has used.
+func cpuTime(t *testing.T, pid int) time.Duration {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

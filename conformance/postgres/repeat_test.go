@@ -2,33 +2,34 @@ package postgres
 
 import "testing"
 
-// TestAlwaysKeepsDeletes sends the changes since the offset before the rows, because no snapshot shows a delete.
+// TestAlwaysKeepsDeletes expects the changes since the offset before the snapshot, because no snapshot shows a delete.
 func TestAlwaysKeepsDeletes(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2), (3), (4)")
-	x := db.task(config{"snapshot.mode": "always", "tombstones.on.delete": false, "max.batch.size": 1}).must()
+	x := db.task(config{"snapshot.mode": "always", "tombstones.on.delete": false, "max.batch.size": 1}).mustStart()
 	x.read(4)
 	db.run("DELETE FROM a WHERE id < 3")
 	equal(t, printed(x.read(1)), "Struct{id=1} d before Struct{id=1}")
 	x.stop() // in the middle of a transaction
-	equal(t, printed(x.must().read(2)), "Struct{id=2} d before Struct{id=2}", "Struct{id=3} r after Struct{id=3}")
+	equal(t, printed(x.mustStart().read(2)), "Struct{id=2} d before Struct{id=2}", "Struct{id=3} r after Struct{id=3}")
 	x.stop() // in the middle of the snapshot
 	db.run("DELETE FROM a WHERE id = 4")
-	equal(t, printed(x.must().read(1)), "Struct{id=4} d before Struct{id=4}")
-	x.streams(db, 5)
+	equal(t, printed(x.mustStart().read(1)), "Struct{id=4} d before Struct{id=4}")
+	x.wantInsert(db, 5)
 }
 
-// TestSchemaThatIsRenamed reads a table as soon as its schema has a chosen name, though the server may not describe it again.
+// TestSchemaThatIsRenamed checks that a table is captured as soon as its schema has an included name, although the
+// server may not send its description again.
 func TestSchemaThatIsRenamed(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE SCHEMA s", "CREATE TABLE s.t (id int PRIMARY KEY)", "CREATE SCHEMA next", "CREATE TABLE next.t (id int PRIMARY KEY)",
 		"CREATE TABLE a (id int PRIMARY KEY)")
-	x := db.task(config{"schema.include.list": "s,public"}).must()
-	x.streams(db, 1)
+	x := db.task(config{"schema.include.list": "s,public"}).mustStart()
+	x.wantInsert(db, 1)
 	db.run("ALTER SCHEMA s RENAME TO old", "INSERT INTO old.t VALUES (10)", "INSERT INTO next.t VALUES (10)")
-	x.streams(db, 2)
+	x.wantInsert(db, 2)
 	for _, rename := range []string{"ALTER SCHEMA old RENAME TO s", "ALTER SCHEMA s RENAME TO old; ALTER SCHEMA next RENAME TO s"} {
 		db.run(rename, "INSERT INTO s.t VALUES (1)")
 		got := x.read(1)
@@ -36,18 +37,18 @@ func TestSchemaThatIsRenamed(t *testing.T) {
 	}
 }
 
-// TestSchemasThatSwapNames has tables that the stream has described before, one of them with a name that was never chosen.
+// TestSchemasThatSwapNames uses tables that the stream has already described, one under a name that was never included.
 func TestSchemasThatSwapNames(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE SCHEMA s", "CREATE TABLE s.t (id int PRIMARY KEY)", "CREATE SCHEMA next", "CREATE TABLE next.u (id int PRIMARY KEY)")
-	x := db.task(config{"schema.include.list": "s", "status.update.interval.ms": 100}).must()
+	x := db.task(config{"schema.include.list": "s", "status.update.interval.ms": 100}).mustStart()
 	db.run("INSERT INTO next.u VALUES (10)", "INSERT INTO s.t VALUES (1)")
 	x.read(1)
-	db.run("INSERT INTO next.u VALUES (11)", "INSERT INTO s.t VALUES (2)") // surely after the snapshot
+	db.run("INSERT INTO next.u VALUES (11)", "INSERT INTO s.t VALUES (2)") // certainly after the snapshot
 	x.read(1)
 	db.run("ALTER SCHEMA s RENAME TO old; ALTER SCHEMA next RENAME TO s")
-	x.logs("next.u (now in s), s.t (now in old)")
+	x.waitForLog("next.u (now in s), s.t (now in old)")
 	db.run("INSERT INTO old.t VALUES (12)", "INSERT INTO s.u VALUES (3)")
 	got := x.read(1)
 	equal(t, append(printed(got), field(got[0], "source.schema")), created(3), "s")
@@ -58,23 +59,23 @@ func TestSlotOutlastsUncommittedPosition(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE hidden (id int PRIMARY KEY)")
-	x := db.task(config{"slot.drop.on.stop": true, "table.exclude.list": "public.hidden", "status.update.interval.ms": 100}).must()
-	x.streams(db, 1)
+	x := db.task(config{"slot.drop.on.stop": true, "table.exclude.list": "public.hidden", "status.update.interval.ms": 100}).mustStart()
+	x.wantInsert(db, 1)
 	db.run("INSERT INTO hidden VALUES (1)")
 	if b, err := x.Read(t.Context()); err != nil || len(b.Records) > 0 || len(b.Positions) == 0 {
-		t.Fatalf("got %v, %v, want a position alone", b, err)
+		t.Fatalf("got %v, %v, want only a position", b, err)
 	}
 	x.stop()
-	x.must().streams(db, 2)
+	x.mustStart().wantInsert(db, 2)
 }
 
-// TestTableThatMovesIntoAChosenSchema reads changes after the move that were made before it.
-func TestTableThatMovesIntoAChosenSchema(t *testing.T) {
+// TestTableThatMovesIntoAnIncludedSchema reads, after the move, changes that were made before it.
+func TestTableThatMovesIntoAnIncludedSchema(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE SCHEMA staging", "CREATE SCHEMA old", "CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE staging.a (id int PRIMARY KEY)")
-	x := db.task(config{"schema.include.list": "public"}).must()
-	x.streams(db, 1)
+	x := db.task(config{"schema.include.list": "public"}).mustStart()
+	x.wantInsert(db, 1)
 	db.run("INSERT INTO a VALUES (2); INSERT INTO staging.a VALUES (10); ALTER TABLE a SET SCHEMA old; ALTER TABLE staging.a SET SCHEMA public",
 		"INSERT INTO a VALUES (3)")
 	equal(t, printed(x.read(2)), created(2), created(3))

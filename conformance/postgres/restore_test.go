@@ -25,65 +25,65 @@ func (d *database) version() int {
 	return n / 10000
 }
 
-// on returns the database as another server has it, or as its own has it after a restart.
+// on connects to the same database on another server, or on the same server after a restart.
 func (d *database) on(s *rig.Server) *database { return connectTo(d.t, s, d.name) }
 
-// moveTo makes the task read another server.
+// moveTo points the task at another server.
 func (t *task) moveTo(s *rig.Server) *database {
 	t.values["database.port"] = s.Port
 	return t.d.on(s)
 }
 
-// started returns a task that has read the row 1 of a new table a.
+// started creates table a with row 1, and returns a running task that has read that row.
 func (d *database) started(more config) *task {
 	d.t.Helper()
 	d.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
 	c := config{"status.update.interval.ms": 100}
 	maps.Copy(c, more)
-	x := d.task(c).must()
+	x := d.task(c).mustStart()
 	equal(d.t, printed(x.read(1)), rows(1)...)
 	return x
 }
 
 func created(id int) string { return fmt.Sprintf("Struct{id=%d} c after Struct{id=%d}", id, id) }
 
-// streams checks that a new row of a is the next record.
-func (t *task) streams(db *database, id int) {
+// wantInsert inserts a row into table a and checks that it is the next record.
+func (t *task) wantInsert(db *database, id int) {
 	db.t.Helper()
 	db.run(fmt.Sprintf("INSERT INTO a VALUES (%d)", id))
 	equal(db.t, printed(t.read(1)), created(id))
 }
 
-// rereads follows the first advice of a gap: all rows of a come again, and then its changes.
-func (t *task) rereads(db *database) {
+// recoverBySnapshot applies the first remedy for a gap: all rows of table a are sent again, and then its changes.
+func (t *task) recoverBySnapshot(db *database) {
 	db.t.Helper()
 	t.values["snapshot.mode"] = "when_needed"
 	if t.Source == nil {
-		t.must()
+		t.mustStart()
 	}
 	want := db.list("SELECT format('Struct{id=%s} r after Struct{id=%1$s}', id) FROM a ORDER BY id")
 	equal(db.t, printed(t.read(len(want))), want...)
-	t.streams(db, 1000)
+	t.wantInsert(db, 1000)
 	t.stop()
-	t.must().streams(db, 1001) // and only once
+	t.mustStart().wantInsert(db, 1001) // the snapshot is not repeated
 	t.stop()
 	delete(t.values, "snapshot.mode")
 }
 
-// skips follows the second advice of a gap, and returns the started task.
-func (t *task) skips() *task {
+// recoverBySkipping applies the second remedy for a gap, and returns the started task.
+func (t *task) recoverBySkipping() *task {
 	t.offset, t.values["snapshot.mode"] = nil, "no_data"
-	return t.must()
+	return t.mustStart()
 }
 
-// eachState runs a test with a connector that is stopped before an event, and with one that runs into it.
-// The test calls before and after around the event.
+// eachState runs a test twice: with a task that is stopped before an event, and with one that is running during it. The
+// test calls before and after around the event.
 func eachState(t *testing.T, test func(t *testing.T, before, after func(*task))) {
 	t.Parallel()
 	t.Run("stopped", func(t *testing.T) { test(t, (*task).stop, func(*task) {}) })
 	t.Run("running", func(t *testing.T) {
 		test(t, func(*task) {}, func(x *task) {
-			if err := x.failure(); err == nil || err == context.DeadlineExceeded { //nolint:errorlint // Read returns it as it is
+			if err := x.failure(); err == nil || err == context.DeadlineExceeded { //nolint:errorlint // Read does not wrap it
 				t.Fatalf("the task has not noticed: %v", err)
 			}
 		})
@@ -99,7 +99,7 @@ func TestRestoredFiles(t *testing.T) {
 		x.stop()
 		backup := s.Backup(t)
 		db = db.on(s)
-		x.must() // a restart is not a restore
+		x.mustStart() // a restart is not a restore
 		db.run("INSERT INTO a SELECT generate_series(2, 500)")
 		x.read(499)
 		before(x)
@@ -114,21 +114,21 @@ func TestRestoredFiles(t *testing.T) {
 		x.offset = stored
 
 		db.run("CREATE TABLE filler AS SELECT generate_series(1, 5000) n", "INSERT INTO a VALUES (2)")
-		for range 2 { // a try leaves the evidence as it is
+		for range 2 { // a failed start must not erase the evidence
 			wantError(t, x.failure(), "no longer has transaction", "restored from a backup")
 		}
 		x.values["table.include.list"] = "public.a"
-		equal(t, printed(x.skips().read(1)), created(2))
+		equal(t, printed(x.recoverBySkipping().read(1)), created(2))
 		x.stop()
 
 		s.Restore(t, backup)
 		db, x.offset = db.on(s), stored
 		db.run("INSERT INTO a SELECT generate_series(2, 900)")
-		x.rereads(db)
+		x.recoverBySnapshot(db)
 	})
 }
 
-// TestPromotion fails over to a standby that has all that the connector has read, and the slot.
+// TestPromotion fails over to a standby that has the slot and everything that the connector has read.
 func TestPromotion(t *testing.T) {
 	eachState(t, func(t *testing.T, before, after func(*task)) {
 		s := ownServer(t)
@@ -137,10 +137,10 @@ func TestPromotion(t *testing.T) {
 		x.stop()
 		standby := s.StandbyFrom(t, s.Backup(t))
 		db = db.on(s)
-		x.must().streams(db, 2)
+		x.mustStart().wantInsert(db, 2)
 		standby.CatchUp(t, s)
 		standby.Promote(t)
-		// The old primary writes some more, but nothing that the connector makes a record of.
+		// The old primary writes more WAL, but nothing that becomes a record.
 		db.run("CHECKPOINT", "CHECKPOINT")
 		end, _ := strconv.ParseFloat(db.list("SELECT (pg_current_wal_flush_lsn() - '0/0')::text")[0], 64)
 		x.until("position past the fork", func() bool { return x.offset["lsn"].(float64) >= end })
@@ -151,9 +151,9 @@ func TestPromotion(t *testing.T) {
 		after(x)
 		db = x.moveTo(standby)
 		db.run("INSERT INTO a VALUES (3)")
-		equal(t, printed(x.must().read(1)), created(3))
+		equal(t, printed(x.mustStart().read(1)), created(3))
 		x.stop()
-		x.must().streams(db, 4)
+		x.mustStart().wantInsert(db, 4)
 		x.stop()
 		x.moveTo(s)
 		wantError(t, x.failure(), "timeline 2", "former primary")
@@ -169,7 +169,7 @@ func TestRecoveryToAnEarlierTime(t *testing.T) {
 		x.stop()
 		recovered := s.StandbyFrom(t, s.Backup(t))
 		recovered.Promote(t)
-		x.must().streams(db.on(s), 2)
+		x.mustStart().wantInsert(db.on(s), 2)
 		before(x)
 		if err := s.Restart(); err != nil {
 			t.Fatal(err)
@@ -178,11 +178,11 @@ func TestRecoveryToAnEarlierTime(t *testing.T) {
 		db = x.moveTo(recovered)
 		db.run("INSERT INTO a SELECT generate_series(3, 500)")
 		wantError(t, x.failure(), "left timeline 1", "earlier time", "snapshot.mode=when_needed")
-		x.rereads(db)
+		x.recoverBySnapshot(db)
 	})
 }
 
-// TestFailoverSlot goes on in the slot that a standby has synchronized.
+// TestFailoverSlot resumes from the slot that a standby has synchronized.
 func TestFailoverSlot(t *testing.T) {
 	t.Parallel()
 	s := ownServer(t)
@@ -195,7 +195,7 @@ func TestFailoverSlot(t *testing.T) {
 	db.run("SELECT pg_create_physical_replication_slot('standby', true)")
 	standby := s.Standby(t, "primary_slot_name=standby", "hot_standby_feedback=on", "primary_conninfo="+s.DSN(s.Admin, "postgres"))
 	x := db.started(config{"slot.failover": true})
-	x.streams(db, 2)
+	x.wantInsert(db, 2)
 	standby.CatchUp(t, s)
 	x.until("synchronized slot", func() bool {
 		db.run("SELECT pg_log_standby_snapshot()")
@@ -203,18 +203,18 @@ func TestFailoverSlot(t *testing.T) {
 		standby.Value(t, "SELECT pg_sync_replication_slots()::text")
 		return standby.Value(t, "SELECT count(*) FROM pg_replication_slots WHERE synced AND NOT temporary") == "1"
 	})
-	x.streams(db, 3) // the standby's slot is behind this
+	x.wantInsert(db, 3) // the standby's slot is behind this
 	x.stop()
 	db.run("INSERT INTO a VALUES (4)")
 	standby.CatchUp(t, s)
 	db = x.moveTo(standby)
 	wantError(t, x.failure(), "after a promotion")
 	standby.Promote(t)
-	equal(t, printed(x.must().read(1)), created(4))
-	x.streams(db, 5)
+	equal(t, printed(x.mustStart().read(1)), created(4))
+	x.wantInsert(db, 5)
 }
 
-// TestStandby reads a standby, also while it is promoted.
+// TestStandby reads from a standby, including during its promotion.
 func TestStandby(t *testing.T) {
 	t.Parallel()
 	s := ownServer(t)
@@ -239,7 +239,7 @@ func TestStandby(t *testing.T) {
 		t.Fatal(err)
 	}
 	equal(t, printed(x.read(1)), rows(1)...)
-	x.streams(db, 2)
+	x.wantInsert(db, 2)
 	x.stop()
 
 	stored := x.offset
@@ -247,18 +247,18 @@ func TestStandby(t *testing.T) {
 	wantError(t, x.failure(), "standby is behind", "caught up")
 	x.offset = stored
 
-	x.must().streams(db, 3)
+	x.mustStart().wantInsert(db, 3)
 	standby.Promote(t)
 	db = db.on(standby)
-	x.streams(db, 4)
+	x.wantInsert(db, 4)
 	if x.offset["timeline"] != 2.0 {
 		t.Errorf("the offset is %v", x.offset)
 	}
 	x.stop()
-	x.must().streams(db, 5)
+	x.mustStart().wantInsert(db, 5)
 }
 
-// TestOtherSystem moves the database to a new cluster with a slot of the same name, whose log is as long as the old one.
+// TestOtherSystem moves the database to a new cluster that has a slot of the same name and at least as much WAL.
 func TestOtherSystem(t *testing.T) {
 	t.Parallel()
 	old, next := ownServer(t), ownServer(t)
@@ -277,34 +277,34 @@ func TestOtherSystem(t *testing.T) {
 	x.values["offset.mismatch.strategy"] = "trust_slot"
 	wantError(t, x.failure(), "another server", "dump", "snapshot.mode=when_needed", "snapshot.mode=no_data")
 	stored := x.offset
-	equal(t, printed(x.skips().read(2)), created(2), created(3))
+	equal(t, printed(x.recoverBySkipping().read(2)), created(2), created(3))
 	x.stop()
 	x.offset = stored
-	x.rereads(copied)
+	x.recoverBySnapshot(copied)
 }
 
-// TestUpgrade runs pg_upgrade, which makes a new system. From PostgreSQL 17 on it keeps the slot.
+// TestUpgrade runs pg_upgrade, which changes the system identifier. Since PostgreSQL 17 it keeps the slot.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
 	s := ownServer(t)
 	db := openOn(t, s)
 	x := db.started(nil)
-	x.streams(db, 2)
+	x.wantInsert(db, 2)
 	x.stop()
 	s.Upgrade(t)
 	db = db.on(s)
 	wantError(t, x.failure(), "pg_upgrade", "snapshot.mode=no_data")
-	x.skips().streams(db, 3)
+	x.recoverBySkipping().wantInsert(db, 3)
 }
 
-// TestDatabaseThatIsCreatedAgain has a new database of the same name, with a slot of the same name.
-func TestDatabaseThatIsCreatedAgain(t *testing.T) {
+// TestRecreatedDatabase re-creates the database and its slot under the same names.
+func TestRecreatedDatabase(t *testing.T) {
 	eachState(t, func(t *testing.T, before, after func(*task)) {
 		db := open(t)
 		x := db.started(nil)
 		before(x)
 		admin := connect(t, "")
-		rig.Wait(t, "end of the database", func() bool {
+		rig.Wait(t, "database removal", func() bool {
 			admin.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname = '" + db.name + "'")
 			_, err := admin.Exec("DROP DATABASE " + db.name + " WITH (FORCE)")
 			return err == nil
@@ -315,12 +315,13 @@ func TestDatabaseThatIsCreatedAgain(t *testing.T) {
 		db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (7)",
 			"SELECT pg_create_logical_replication_slot('"+db.name+"', 'pgoutput')")
 		wantError(t, x.failure(), "another database", "snapshot.mode=when_needed")
-		x.rereads(db)
+		x.recoverBySnapshot(db)
 	})
 }
 
-// TestOffsetsOfOthers goes on from offsets without an identity, which get one at once, and from one that a user has edited.
-func TestOffsetsOfOthers(t *testing.T) {
+// TestForeignOffsets resumes from offsets without a server identity, which get one immediately, and from an offset that
+// a user has edited.
+func TestForeignOffsets(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	x := db.started(nil)
@@ -331,33 +332,33 @@ func TestOffsetsOfOthers(t *testing.T) {
 		for _, name := range fields {
 			x.offset[name] = lsn
 		}
-		x.must().until("identity", func() bool { return x.offset["system_id"] != nil })
-		x.streams(db, 2+i)
+		x.mustStart().until("identity", func() bool { return x.offset["system_id"] != nil })
+		x.wantInsert(db, 2+i)
 	}
 	x.stop()
 	db.run("INSERT INTO a VALUES (4)")
 	x.offset["lsn_commit"], _ = strconv.ParseFloat(db.list("SELECT (pg_current_wal_flush_lsn() - '0/0')::text")[0], 64)
-	x.must().streams(db, 5)
+	x.mustStart().wantInsert(db, 5)
 }
 
-// TestSlotThatIsDroppedDuringTheSnapshot takes the slot away while no stream holds it.
+// TestSlotThatIsDroppedDuringTheSnapshot drops the slot while no stream is using it.
 func TestSlotThatIsDroppedDuringTheSnapshot(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2)")
-	x := db.task(config{"max.batch.size": 1}).must()
+	x := db.task(config{"max.batch.size": 1}).mustStart()
 	x.read(1)
 	db.dropSlot()
 	wantError(t, x.failure(), db.name)
 	wantError(t, x.failure(), "is gone", "snapshot.mode=when_needed")
-	x.rereads(db)
+	x.recoverBySnapshot(db)
 }
 
-// TestIdleSlot lets the server invalidate a slot that nobody reads.
+// TestIdleSlot has the server invalidate an idle slot.
 func TestIdleSlot(t *testing.T) {
 	t.Parallel()
 	if open(t).version() < 18 {
-		t.Skip("idle_replication_slot_timeout is from PostgreSQL 18")
+		t.Skip("idle_replication_slot_timeout needs PostgreSQL 18")
 	}
 	db := openOn(t, ownServer(t, "idle_replication_slot_timeout=1s"))
 	x := db.started(nil)
@@ -367,5 +368,5 @@ func TestIdleSlot(t *testing.T) {
 		return len(db.list("SELECT slot_name FROM pg_replication_slots WHERE invalidation_reason IS NOT NULL")) == 1
 	})
 	wantError(t, x.failure(), "idle_replication_slot_timeout", "snapshot.mode=when_needed")
-	x.skips().streams(db, 2)
+	x.recoverBySkipping().wantInsert(db, 2)
 }

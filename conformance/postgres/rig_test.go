@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	os.Exit(rig.Main(m, server))
 }
 
-// database is a database of a test's own, with a slot of the name.
+// database is a database that belongs to one test. Its slot has the same name.
 type database struct {
 	*sql.DB
 	t      *testing.T
@@ -52,7 +52,7 @@ func open(t *testing.T) *database {
 	d := connect(t, name)
 	t.Cleanup(func() {
 		_, _ = all.Exec("SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE database = $1 AND active", name)
-		rig.Wait(t, "end of the slots", func() bool {
+		rig.Wait(t, "slot removal", func() bool {
 			_, err := all.Exec("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = $1", name)
 			return err == nil
 		})
@@ -93,7 +93,7 @@ func (d *database) run(statements ...string) {
 
 type config = map[string]any
 
-// source is the configuration of a connector that reads the database.
+// source returns the configuration of a connector that reads the database.
 func (d *database) source(more config) config {
 	c := config{
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "database.hostname": "127.0.0.1", "database.port": d.server.Port,
@@ -110,7 +110,7 @@ type worker struct {
 	t *testing.T
 }
 
-func work(t *testing.T) *worker { return &worker{rig.Work(t, "postgres"), t} }
+func startWorker(t *testing.T) *worker { return &worker{rig.Work(t, "postgres"), t} }
 
 func (w *worker) create(name string, c config) {
 	w.t.Helper()
@@ -125,7 +125,7 @@ func (w *worker) status(name string) string {
 	return text
 }
 
-// reader reads topics from their beginning, in committed transactions.
+// reader reads topics from the beginning, with read_committed isolation.
 type reader struct {
 	*kgo.Client
 	t *testing.T
@@ -150,14 +150,14 @@ func (r *reader) next(n int) []*kgo.Record {
 	var all []*kgo.Record
 	for len(all) < n {
 		if ctx.Err() != nil {
-			r.t.Fatalf("%d records after a minute, want %d: %v", len(all), n, shown(all))
+			r.t.Fatalf("%d records after a minute, want %d: %v", len(all), n, formatRecords(all))
 		}
 		all = append(all, r.PollFetches(ctx).Records()...)
 	}
 	return all
 }
 
-// change is what records hold.
+// change is the value of a change event.
 type change struct {
 	Before, After map[string]any
 	Op            string
@@ -180,8 +180,8 @@ func parse(t *testing.T, r *kgo.Record) change {
 	return c
 }
 
-// show writes a record in short: its key, operation, and rows.
-func show(r *kgo.Record) string {
+// formatRecord summarizes a record: its key, operation and rows.
+func formatRecord(r *kgo.Record) string {
 	if r.Value == nil {
 		return string(r.Key) + " tombstone"
 	}
@@ -195,10 +195,10 @@ func show(r *kgo.Record) string {
 	return strings.TrimSpace(fmt.Sprintf("%s %s %s>%s", r.Key, c.Op, strings.TrimPrefix(string(c.Before), "null"), strings.TrimPrefix(string(c.After), "null")))
 }
 
-func shown(all []*kgo.Record) []string {
+func formatRecords(all []*kgo.Record) []string {
 	text := make([]string, len(all))
 	for i, r := range all {
-		text[i] = show(r)
+		text[i] = formatRecord(r)
 	}
 	return text
 }

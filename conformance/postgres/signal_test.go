@@ -10,11 +10,11 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
-// TestSignals reads a table again while it changes: no row is older than its last record.
+// TestSignals snapshots a table incrementally while it changes. No record may be older than the row's previous one.
 func TestSignals(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE signals (id text PRIMARY KEY, type text, data text)", "CREATE TABLE a (id int PRIMARY KEY, n int)", "INSERT INTO a SELECT g, 0 FROM generate_series(1, 1000) g")
-	x := db.task(config{"snapshot.mode": "no_data", "table.include.list": "public.a", "signal.data.collection": "public.signals", "incremental.snapshot.chunk.size": 50}).must()
+	x := db.task(config{"snapshot.mode": "no_data", "table.include.list": "public.a", "signal.data.collection": "public.signals", "incremental.snapshot.chunk.size": 50}).mustStart()
 	db.run(`INSERT INTO signals VALUES ('1', 'execute-snapshot', '{"data-collections": ["public.a"], "additional-conditions": [{"data-collection": "public.a", "filter": "id <= 900"}]}')`)
 	last, readAgain := map[string]int{}, 0
 	next := 1
@@ -24,7 +24,7 @@ func TestSignals(t *testing.T) {
 			fmt.Sscan(field(r, "after.n"), &n)
 			id := field(r, "after.id")
 			if n < last[id] {
-				t.Fatalf("row %s comes with %d after %d", id, n, last[id])
+				t.Fatalf("row %s has %d after %d", id, n, last[id])
 			}
 			last[id] = n
 			if field(r, "op") == "r" {
@@ -35,9 +35,9 @@ func TestSignals(t *testing.T) {
 			}
 		}
 		db.run(fmt.Sprintf("UPDATE a SET n = %d WHERE id %% 100 = %d", next, next%100))
-		if next++; next == 6 { // the task goes on where it was
+		if next++; next == 6 { // the task resumes from its position
 			x.stop()
-			x.must()
+			x.mustStart()
 		}
 	}
 	if t.Logf("%d rows were read again, with %d changes of 10 rows each", readAgain, next-1); readAgain < 500 || readAgain > 900 {
@@ -54,25 +54,25 @@ func (d *database) signal(kind, data string) {
 	}
 }
 
-// goesOn checks that the next record is that of an insert, and that the log has some words by then.
-func (t *task) goesOn(insert, words string) {
+// wantContinues checks that the next record is that of an insert, and that the log contains words by then.
+func (t *task) wantContinues(insert, words string) {
 	t.d.t.Helper()
 	t.d.run(insert)
-	if got := t.read(1); len(got) != 1 || field(got[0], "op") != "c" || !strings.Contains(t.said.String(), words) {
-		t.d.t.Fatalf("got %q, and want %q in the log:\n%s", printed(got), words, t.said)
+	if got := t.read(1); len(got) != 1 || field(got[0], "op") != "c" || !strings.Contains(t.log.String(), words) {
+		t.d.t.Fatalf("got %q, and want %q in the log:\n%s", printed(got), words, t.log)
 	}
-	t.said.Reset()
+	t.log.Reset()
 }
 
-// TestWrongSignals sends signals that cannot be carried out: each is logged, and changes go on.
-func TestWrongSignals(t *testing.T) {
+// TestInvalidSignals sends signals that cannot be executed. Each must be logged, and streaming must continue.
+func TestInvalidSignals(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run(signalTable, "CREATE TABLE a (id serial PRIMARY KEY)", "CREATE TABLE keyless (n int)", "ALTER TABLE keyless REPLICA IDENTITY FULL",
 		`CREATE TABLE "B.c" (id int PRIMARY KEY)`, `INSERT INTO "B.c" VALUES (1), (2)`)
 	x := db.task(config{
 		"snapshot.include.collection.list": "public.a", "table.exclude.list": "public.signals", "signal.data.collection": "public.signals",
-	}).must()
+	}).mustStart()
 	filtered := func(filter string) string {
 		return `{"data-collections": ["public.B.c"], "additional-conditions": [{"data-collection": "public.B.c", "filter": "` + filter + `"}]}`
 	}
@@ -92,17 +92,17 @@ func TestWrongSignals(t *testing.T) {
 		filtered("SELECT 1"):                       "lacks the column id",
 	} {
 		db.signal("execute-snapshot", data)
-		x.goesOn("INSERT INTO a DEFAULT VALUES", words)
+		x.wantContinues("INSERT INTO a DEFAULT VALUES", words)
 	}
 	db.signal("snapshot", "")
-	x.goesOn("INSERT INTO a DEFAULT VALUES", "the supported types are")
+	x.wantContinues("INSERT INTO a DEFAULT VALUES", "the supported types are")
 	db.signal("execute-snapshot", `{"data-collections": ["\"public\".\"B.c\""]}`)
 	equal(t, printed(x.read(2)), rows(2)...)
 	db.signal("execute-snapshot", filtered(`SELECT * FROM \"B.c\" WHERE id = 2;`))
 	equal(t, printed(x.read(1)), rows(2)[1])
 }
 
-// TestTableChangesUnderSignal locks, alters and drops tables while a signal has them read.
+// TestTableChangesUnderSignal locks, alters and drops tables during their incremental snapshot.
 func TestTableChangesUnderSignal(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -111,7 +111,7 @@ func TestTableChangesUnderSignal(t *testing.T) {
 	x := db.task(config{
 		"snapshot.mode": "no_data", "table.exclude.list": "public.signals", "signal.data.collection": "public.signals",
 		"incremental.snapshot.chunk.size": 1, "max.batch.size": 1,
-	}).must()
+	}).mustStart()
 	const insert = "INSERT INTO other DEFAULT VALUES"
 	lock, err := db.Begin()
 	if err != nil {
@@ -122,18 +122,18 @@ func TestTableChangesUnderSignal(t *testing.T) {
 		t.Fatal(err)
 	}
 	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
-	x.goesOn(insert, "signal")
+	x.wantContinues(insert, "signal")
 	lock.Rollback()
 	equal(t, printed(x.read(1)), "Struct{id=1} r after Struct{id=1,n=3}")
 	x.stop()
 	db.run("ALTER TABLE a DROP id, ADD PRIMARY KEY (n)")
-	equal(t, printed(x.must().read(2)), "Struct{n=0} r after Struct{n=0}", "Struct{n=1} r after Struct{n=1}")
+	equal(t, printed(x.mustStart().read(2)), "Struct{n=0} r after Struct{n=0}", "Struct{n=1} r after Struct{n=1}")
 	x.stop()
 	db.run("DROP TABLE a")
-	x.must().goesOn(insert, "the table was dropped")
+	x.mustStart().wantContinues(insert, "the table was dropped")
 
 	db.signal("execute-snapshot", `{"data-collections": ["public.bad"]}`)
-	for !strings.Contains(x.said.String(), "abandoned") {
+	for !strings.Contains(x.log.String(), "abandoned") {
 		db.run(insert)
 		if r := x.read(1)[0]; r.Failed != nil {
 			t.Fatal(r.Failed)
@@ -141,7 +141,7 @@ func TestTableChangesUnderSignal(t *testing.T) {
 	}
 }
 
-// TestSignalTopic sends signals through a topic. Each acts once, also across a restart and in a topic that is re-created.
+// TestSignalTopic sends signals through a topic. Each runs once, even across a restart and a re-creation of the topic.
 func TestSignalTopic(t *testing.T) {
 	t.Parallel()
 	db, brokers := open(t), testcluster.Start(t)
@@ -154,7 +154,7 @@ func TestSignalTopic(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer cl.Close()
-		_, _ = kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, nil, topic) // it may be there
+		_, _ = kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, nil, topic) // the topic may already exist
 		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(value)}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
@@ -165,11 +165,11 @@ func TestSignalTopic(t *testing.T) {
 	send("another", row(4))
 	send(db.name, "{")
 	send(db.name, row(1))
-	x := db.task(config{"snapshot.mode": "no_data", "signal.enabled.channels": "kafka", "signal.kafka.bootstrap.servers": brokers[0]}).must()
+	x := db.task(config{"snapshot.mode": "no_data", "signal.enabled.channels": "kafka", "signal.kafka.bootstrap.servers": brokers[0]}).mustStart()
 	got := x.read(1)
 	x.stop()
 	send(db.name, row(2))
-	got = append(got, x.must().read(1)...)
+	got = append(got, x.mustStart().read(1)...)
 	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
 	if err != nil {
 		t.Fatal(err)

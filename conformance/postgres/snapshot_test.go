@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestOverrides reads through statements of the user's, with a stop in the middle.
+// TestOverrides takes a snapshot with user-defined SELECT statements, and restarts in the middle.
 func TestOverrides(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -24,19 +24,19 @@ func TestOverrides(t *testing.T) {
 	}
 	x.values[key+".public.a"] = "SELECT id FROM a WHERE id <> 3 -- not that one"
 	x.wantNoFinding(false)
-	got := x.must().read(1)
+	got := x.mustStart().read(1)
 	x.stop()
 	db.run("UPDATE a SET t = 'y' WHERE id = 3")
-	equal(t, printed(append(got, x.must().read(5)...)), rows(1)[0], "Struct{id=3} u after Struct{id=3,t=y}", rows(2)[1], rows(4)[3],
+	equal(t, printed(append(got, x.mustStart().read(5)...)), rows(1)[0], "Struct{id=3} u after Struct{id=3,t=y}", rows(2)[1], rows(4)[3],
 		rows(6)[5], rows(5)[4])
 }
 
-// TestKeylessSnapshot checks that no position is given before a table without a key has ended.
+// TestKeylessSnapshot checks that no position is returned until a table without a key has been read completely.
 func TestKeylessSnapshot(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE TABLE a (id int)", "ALTER TABLE a REPLICA IDENTITY FULL", "INSERT INTO a VALUES (1), (1), (2)")
-	x := db.task(config{"max.batch.size": 1}).must()
+	x := db.task(config{"max.batch.size": 1}).mustStart()
 	for i := range 3 {
 		b, err := x.Read(t.Context())
 		if last := i == 2; err != nil || len(b.Records) != 1 || b.More == last || (len(b.Positions) > 0) != last {
@@ -45,8 +45,9 @@ func TestKeylessSnapshot(t *testing.T) {
 	}
 }
 
-// TestSnapshotGoesOn stops in the middle of a table. Changes meanwhile lack the key, and then the key is another.
-func TestSnapshotGoesOn(t *testing.T) {
+// TestSnapshotResumes stops in the middle of a table. First there are changes whose events lack the primary key, and then
+// the key itself changes.
+func TestSnapshotResumes(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE DOMAIN code AS int NOT NULL", "CREATE TABLE a (id int PRIMARY KEY, n code UNIQUE)", "ALTER TABLE a ALTER n SET NOT NULL",
@@ -54,7 +55,7 @@ func TestSnapshotGoesOn(t *testing.T) {
 	x := db.task(config{"max.batch.size": 1, "tombstones.on.delete": false})
 	var got []string
 	next := func(n int) {
-		for _, r := range x.must().read(n) {
+		for _, r := range x.mustStart().read(n) {
 			got = append(got, field(r, "op")+strings.TrimSuffix(field(r, "after.n"), "null"))
 		}
 		x.stop()
@@ -67,7 +68,6 @@ func TestSnapshotGoesOn(t *testing.T) {
 	equal(t, got, "r9", "d", "c5", "r8", "r1", "r5", "r6", "r7", "r8")
 }
 
-// TestSnapshotReadsWhatIsPublished compares the tables of a snapshot with the server's own view of each kind of publication.
 func TestNullsFromBeforeAConstraintStayNull(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -75,9 +75,10 @@ func TestNullsFromBeforeAConstraintStayNull(t *testing.T) {
 	if db.isVersion(18) {
 		db.run("ALTER TABLE a ADD NOT NULL n NOT VALID")
 	}
-	equal(t, printed(db.task(config{}).must().read(1)), "Struct{id=1} r after Struct{id=1}")
+	equal(t, printed(db.task(config{}).mustStart().read(1)), "Struct{id=1} r after Struct{id=1}")
 }
 
+// TestSnapshotReadsWhatIsPublished compares the tables of a snapshot with the server's own view of each kind of publication.
 func TestSnapshotReadsWhatIsPublished(t *testing.T) {
 	t.Parallel()
 	db := open(t)
@@ -92,7 +93,7 @@ func TestSnapshotReadsWhatIsPublished(t *testing.T) {
 	for _, kind := range kinds {
 		for _, root := range []string{"true", "false"} {
 			db.run("CREATE PUBLICATION " + db.name + " FOR " + kind + " WITH (publish_via_partition_root = " + root + ")")
-			x := db.task(config{"snapshot.mode": "initial_only"}).must()
+			x := db.task(config{"snapshot.mode": "initial_only"}).mustStart()
 			var got []string
 			for last := false; !last; {
 				for _, r := range x.read(1) {
@@ -113,12 +114,12 @@ func TestTableRenamedDuringSnapshot(t *testing.T) {
 	db.run("CREATE TABLE m (id int PRIMARY KEY)", "CREATE TABLE z (id int PRIMARY KEY)", "INSERT INTO m VALUES (1), (2), (3)",
 		"INSERT INTO z VALUES (4)")
 	x := db.task(config{"max.batch.size": 1})
-	got := x.must().read(1)
+	got := x.mustStart().read(1)
 	x.stop()
 	db.run("ALTER TABLE z RENAME TO a")
-	got = append(got, x.must().read(1)...)
+	got = append(got, x.mustStart().read(1)...)
 	x.stop()
-	got = append(got, x.must().read(2)...)
+	got = append(got, x.mustStart().read(2)...)
 	equal(t, printed(got), rows(4)...)
-	x.quiet()
+	x.wantNoRecords()
 }

@@ -18,13 +18,13 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// task is a task without a worker. Its offsets are kept as the worker keeps them.
+// task runs a source task without a worker, and stores its offsets as the worker does.
 type task struct {
 	plugin.Source
 	d       *database
 	values  map[string]string
 	offset  map[string]any
-	said    *logBuffer // its log
+	log     *logBuffer // the task's log
 	backlog string
 }
 
@@ -52,16 +52,16 @@ func (b *logBuffer) Reset() {
 	b.text.Reset()
 }
 
-// task makes a task that has not begun.
+// task returns a task that has not been started.
 func (d *database) task(more config) *task {
 	all := map[string]string{"name": d.name}
 	for name, value := range d.source(more) {
 		all[name] = fmt.Sprint(value)
 	}
-	return &task{d: d, values: all, said: &logBuffer{}}
+	return &task{d: d, values: all, log: &logBuffer{}}
 }
 
-// check returns what the connector finds wrong, a line each.
+// check returns the connector's validation warnings, or its errors.
 func (t *task) check(warnings bool) (found []string) {
 	c := postgres.Source()
 	for _, p := range c.Check(t.d.t.Context(), plugin.NewConfig(c.Keys, t.values)) {
@@ -72,21 +72,21 @@ func (t *task) check(warnings bool) (found []string) {
 	return found
 }
 
-// start begins where the task was.
+// start starts the task from its stored offset.
 func (t *task) start() error {
 	c := postgres.Source()
-	about := plugin.Task{
+	task := plugin.Task{
 		Connector: t.d.name, Version: "1", Config: plugin.NewConfig(c.Keys, t.values), Progress: func(string, int64, int64) {},
-		Log:      slog.New(slog.NewTextHandler(t.said, nil)),
+		Log:      slog.New(slog.NewTextHandler(t.log, nil)),
 		Position: func(map[string]any) map[string]any { return t.offset },
 		Backlog:  func(bytes int64, note string) { t.backlog = fmt.Sprint(bytes, " ", note) },
 	}
-	s, err := c.Source(t.d.t.Context(), about)
+	s, err := c.Source(t.d.t.Context(), task)
 	t.Source = s
 	return err
 }
 
-func (t *task) must() *task {
+func (t *task) mustStart() *task {
 	t.d.t.Helper()
 	if err := t.start(); err != nil {
 		t.d.t.Fatal(err)
@@ -130,7 +130,7 @@ func (t *task) batch(ctx context.Context) ([]*plugin.Record, error) {
 	}
 }
 
-// read returns the next n records, and what comes with them.
+// read returns the next n records, and the rest of the last batch.
 func (t *task) read(n int) []*plugin.Record {
 	t.d.t.Helper()
 	ctx, stop := context.WithTimeout(t.d.t.Context(), 30*time.Second)
@@ -139,32 +139,32 @@ func (t *task) read(n int) []*plugin.Record {
 	for len(all) < n {
 		some, err := t.batch(ctx)
 		if all = append(all, some...); err != nil {
-			t.d.t.Fatalf("after %d of %d records %q: %v\n%s", len(all), n, printed(all), err, t.said)
+			t.d.t.Fatalf("after %d of %d records %q: %v\n%s", len(all), n, printed(all), err, t.log)
 		}
 	}
 	return all
 }
 
-// until reads until a condition holds. No record may come meanwhile.
-func (t *task) until(what string, holds func() bool) {
+// until reads until a condition holds. No record may arrive meanwhile.
+func (t *task) until(what string, cond func() bool) {
 	t.d.t.Helper()
 	rig.Wait(t.d.t, what, func() bool {
 		ctx, stop := context.WithTimeout(t.d.t.Context(), 50*time.Millisecond)
 		defer stop()
 		if some, err := t.batch(ctx); len(some) > 0 || err != nil && !errors.Is(err, context.DeadlineExceeded) {
-			t.d.t.Fatalf("before %s: %q, %v\n%s", what, printed(some), err, t.said)
+			t.d.t.Fatalf("before %s: %q, %v\n%s", what, printed(some), err, t.log)
 		}
-		return holds()
+		return cond()
 	})
 }
 
-// logs reads until the log has a text.
-func (t *task) logs(text string) {
+// waitForLog reads until the log contains text.
+func (t *task) waitForLog(text string) {
 	t.d.t.Helper()
-	t.until(text+" in the log", func() bool { return strings.Contains(t.said.String(), text) })
+	t.until(text+" in the log", func() bool { return strings.Contains(t.log.String(), text) })
 }
 
-// failure starts the task unless it runs, and returns the error that stops it. No record may come before.
+// failure starts the task unless it is running, and returns the error that stops it. No record may arrive first.
 func (t *task) failure() error {
 	t.d.t.Helper()
 	if t.Source == nil {
@@ -177,7 +177,7 @@ func (t *task) failure() error {
 	defer stop()
 	for {
 		if some, err := t.batch(ctx); len(some) > 0 {
-			t.d.t.Fatalf("%q came, want an error", printed(some))
+			t.d.t.Fatalf("got %q, want an error", printed(some))
 		} else if err != nil {
 			return err
 		}
@@ -190,15 +190,15 @@ func (t *task) kill() {
 	t.Source = nil
 }
 
-// quiet checks that nothing more comes for a moment.
-func (t *task) quiet() {
+// wantNoRecords checks that no record arrives for a short time.
+func (t *task) wantNoRecords() {
 	t.d.t.Helper()
 	ctx, stop := context.WithTimeout(t.d.t.Context(), 700*time.Millisecond)
 	defer stop()
 	for {
 		some, err := t.batch(ctx)
 		if len(some) > 0 {
-			t.d.t.Fatalf("more came: %q", printed(some))
+			t.d.t.Fatalf("unexpected records: %q", printed(some))
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			return
@@ -209,7 +209,7 @@ func (t *task) quiet() {
 	}
 }
 
-// printed writes records in short: key, operation, old row and new row.
+// printed summarizes records: key, operation, old row and new row.
 func printed(all []*plugin.Record) []string {
 	text := make([]string, len(all))
 	for i, r := range all {

@@ -9,9 +9,9 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestWorkerUpgrade runs a source and a sink of Debezium's class on a worker of the previous release, stops it, and has today's go on.
-// That release named tables and chose column types as Confluent's sink does, so a sink that has offsets must keep its
-// table and its columns. Only a column that is added later gets the type that Debezium chooses.
+// TestWorkerUpgrade runs a source and a Debezium-style sink on a worker of the previous release, stops it, and resumes
+// with the current worker. That release named tables and chose column types as Confluent's sink does, so a sink that has
+// offsets must keep its table and its columns. Only a column that is added later gets the type that Debezium chooses.
 func TestWorkerUpgrade(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it builds the previous release")
@@ -32,7 +32,7 @@ func TestWorkerUpgrade(t *testing.T) {
 		"connection.url": "jdbc:postgresql://127.0.0.1:" + server.Port + "/" + to.name, "connection.username": server.Admin,
 		"schema.evolution": "basic", "transforms": "unwrap", "transforms.unwrap.type": "io.debezium.transforms.ExtractNewRecordState",
 	})
-	arrived := func() {
+	awaitRows := func() {
 		t.Helper()
 		for end, n := time.Now().Add(2*time.Minute), 0; n < rows; time.Sleep(50 * time.Millisecond) {
 			_ = to.QueryRow("SELECT count(DISTINCT id) FROM orders").Scan(&n) // the sink creates the table
@@ -43,19 +43,19 @@ func TestWorkerUpgrade(t *testing.T) {
 	}
 	const columns = `SELECT table_name || '.' || column_name || ' ' || data_type FROM information_schema.columns
 		WHERE table_schema = 'public' AND table_name <> 'weir_offsets' ORDER BY table_name, ordinal_position`
-	arrived()
+	awaitRows()
 	before := to.list(columns)
-	add() // these are on their way when the worker stops
+	add() // these are in flight when the worker stops
 	w.Stop()
 	add()
 	w.Program = ""
 	w.Start()
-	arrived()
+	awaitRows()
 	equal(t, to.list(columns), before...)
 
 	from.run("ALTER TABLE orders ADD due date DEFAULT '2026-03-04'")
 	add()
-	arrived()
+	awaitRows()
 	equal(t, to.list(columns), append(slices.Clone(before), "orders.due date")...)
 	equal(t, to.list("SELECT DISTINCT day || ' ' || due FROM orders WHERE due IS NOT NULL"), "20516 2026-03-04")
 	equal(t, to.list("SELECT count(*) || ' rows, ' || count(DISTINCT (price - id, day, at, zoned, tag)) || ' form' FROM orders"),

@@ -9,14 +9,14 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestDelete has a connector that is deleted leave its slot and offsets, and says so; the next one
-// goes on there. With cleanup, they go together.
+// TestDelete checks that deleting a connector keeps its slot and offsets, that the response reports this, and that the
+// next connector resumes from them. With cleanup=true, both are removed.
 func TestDelete(t *testing.T) {
-	db, w := open(t), work(t)
+	db, w := open(t), startWorker(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
 	w.create("cdc", db.source(nil))
 	r := w.reader(db.name + ".public.a")
-	equal(t, shown(r.next(1)), `{"id":1} r >{"id":1}`)
+	equal(t, formatRecords(r.next(1)), `{"id":1} r >{"id":1}`)
 	rig.Wait(t, "backlog in the status", func() bool { return strings.Contains(w.status("cdc"), `"backlog":{"bytes":`) })
 	resp, err := http.Get(w.URL + "/metrics")
 	if err != nil {
@@ -36,19 +36,19 @@ func TestDelete(t *testing.T) {
 		t.Fatal(err)
 	}
 	resp.Body.Close()
-	if said := resp.Header.Get("Weir-Remains"); resp.StatusCode != http.StatusNoContent || !strings.Contains(said, "pg_drop_replication_slot('"+db.name+"')") {
-		t.Errorf("%d, %q", resp.StatusCode, said)
+	if message := resp.Header.Get("Weir-Remains"); resp.StatusCode != http.StatusNoContent || !strings.Contains(message, "pg_drop_replication_slot('"+db.name+"')") {
+		t.Errorf("%d, %q", resp.StatusCode, message)
 	}
 	db.run("INSERT INTO a VALUES (2)")
 	w.create("cdc", db.source(nil))
-	equal(t, shown(r.next(1)), `{"id":2} c >{"id":2}`)
+	equal(t, formatRecords(r.next(1)), `{"id":2} c >{"id":2}`)
 
-	if status, said := w.Ask("DELETE", "/connectors/cdc?cleanup=true", nil); status != http.StatusNoContent {
-		t.Fatal(status, said)
+	if status, message := w.Ask("DELETE", "/connectors/cdc?cleanup=true", nil); status != http.StatusNoContent {
+		t.Fatal(status, message)
 	}
 	if left := db.list("SELECT slot_name FROM pg_replication_slots WHERE database = current_database() UNION SELECT pubname FROM pg_publication"); len(left) > 0 {
 		t.Errorf("%q are left", left)
 	}
 	w.create("cdc", db.source(nil))
-	equal(t, shown(r.next(2)), `{"id":1} r >{"id":1}`, `{"id":2} r >{"id":2}`)
+	equal(t, formatRecords(r.next(2)), `{"id":1} r >{"id":1}`, `{"id":2} r >{"id":2}`)
 }

@@ -24,33 +24,31 @@ import (
 )
 
 var (
-	changeCount  = flag.Int("changes", 5000, "changes that are made while the worker is killed")
-	killCount    = flag.Int("kills", 3, "how often the worker is killed")
-	restartCount = flag.Int("restarts", 1, "how often the database server is restarted")
+	changeCount  = flag.Int("changes", 5000, "number of changes to make during the kills")
+	killCount    = flag.Int("kills", 3, "number of times to kill the worker")
+	restartCount = flag.Int("restarts", 1, "number of times to restart the database server")
 )
 
-// step is what happened to a row: an operation, and the number that each change has of its own.
+// step is one change of a row: the operation and the change's unique number.
 type step struct {
 	op string
 	n  int64
 }
 
-// TestKilled has four writers change rows while the worker is killed (-9) and the server
-// restarted.
+// TestKilled has four writers change rows while the worker is killed with SIGKILL and the server is restarted.
 //
-// The plugin test_decoding is the witness: it has a slot that was made before the first change. Each row has to
-// have the same history in the topic: all changes in their order, and none twice. A sink beside
-// it has to end with the same table.
-func TestKilled(t *testing.T) { killed(t, 0, *changeCount, *killCount, *restartCount) }
+// The reference is a test_decoding slot that was created before the first change. Each row must have the same history
+// in the topic: all changes, in order, without duplicates. A sink that reads the topic must end up with the same table.
+func TestKilled(t *testing.T) { runWithKills(t, 0, *changeCount, *killCount, *restartCount) }
 
-// TestKilledAmongRows is the same for a connector that begins among the changes. It is killed
-// while it reads the rows that are there. From each snapshot on, no change may be missing.
-func TestKilledAmongRows(t *testing.T) { killed(t, 3000, 2000, 2, 0) }
+// TestKilledDuringSnapshot is like TestKilled for a connector that starts while rows are changing, and is killed during
+// its snapshot. No change after a snapshot's position may be missing.
+func TestKilledDuringSnapshot(t *testing.T) { runWithKills(t, 3000, 2000, 2, 0) }
 
-func killed(t *testing.T, rows, changes, kills, restarts int) {
+func runWithKills(t *testing.T, rows, changes, kills, restarts int) {
 	db, copied := open(t), open(t)
 	db.run("CREATE TABLE rows (id int PRIMARY KEY, n bigint NOT NULL, writer int, note text)", "CREATE SEQUENCE changes",
-		"SELECT pg_create_logical_replication_slot('witness', 'test_decoding')",
+		"SELECT pg_create_logical_replication_slot('reference', 'test_decoding')",
 		fmt.Sprintf("INSERT INTO rows SELECT id, nextval('changes'), 0, 'before' FROM generate_series(1, %d) id", rows))
 	copied.run("CREATE TABLE rows (id int PRIMARY KEY, n bigint NOT NULL, writer int, note text)")
 	seed := rand.Uint64()
@@ -60,7 +58,7 @@ func killed(t *testing.T, rows, changes, kills, restarts int) {
 	allow := func(n int) { allowed.Store(int64(changes * (n + 1) / (kills + 1))) }
 	allow(0)
 	var writers sync.WaitGroup
-	begin := func() {
+	startWriters := func() {
 		for writer := range 4 {
 			writers.Go(func() {
 				write(t, db, writer+1, rand.New(rand.NewPCG(seed, uint64(writer))), &made, &allowed, int64(changes))
@@ -68,9 +66,9 @@ func killed(t *testing.T, rows, changes, kills, restarts int) {
 		}
 	}
 	if rows > 0 {
-		begin()
+		startWriters()
 	}
-	w := work(t)
+	w := startWorker(t)
 	w.create("read", db.source(config{"value.converter.schemas.enable": true, "key.converter.schemas.enable": true, "snapshot.fetch.size": 100, "max.batch.size": 100}))
 	w.create("copy", config{
 		"connector.class": "JdbcSinkConnector", "connection.url": fmt.Sprintf("jdbc:postgresql://127.0.0.1:%s/%s?user=%s", server.Port, copied.name, server.Admin),
@@ -82,13 +80,13 @@ func killed(t *testing.T, rows, changes, kills, restarts int) {
 		rig.Wait(t, "stream", func() bool {
 			return len(db.list("SELECT slot_name FROM pg_replication_slots WHERE active AND slot_name = '"+db.name+"'")) == 1
 		})
-		begin()
+		startWriters()
 	}
 	rng := rand.New(rand.NewPCG(seed, 99))
 	for n := range kills {
-		before := w.ends(db.name + ".public.rows")
+		before := w.endOffsets(db.name + ".public.rows")
 		allow(n + 1)
-		rig.Wait(t, "new records", func() bool { return w.ends(db.name+".public.rows") > before })
+		rig.Wait(t, "new records", func() bool { return w.endOffsets(db.name+".public.rows") > before })
 		time.Sleep(time.Duration(rng.IntN(300)) * time.Millisecond)
 		if n*restarts/kills != (n+1)*restarts/kills {
 			if err := server.Restart(); err != nil {
@@ -110,8 +108,8 @@ func killed(t *testing.T, rows, changes, kills, restarts int) {
 			t.Fatalf("the copy has %s rows of %s; %s; %s", copied.list("SELECT count(*) FROM rows"), db.list("SELECT count(*) FROM rows"), w.status("read"), w.status("copy"))
 		}
 	}
-	told, got := witness(t, db), w.histories(db.name+".public.rows")
-	for i, text := range compare(t, told, got) {
+	want, got := readReference(t, db), w.histories(db.name+".public.rows")
+	for i, text := range compare(t, want, got) {
 		if i < 5 {
 			t.Error(text)
 		}
@@ -119,13 +117,13 @@ func killed(t *testing.T, rows, changes, kills, restarts int) {
 	if t.Failed() {
 		return
 	}
-	for id, steps := range got { // the comparison sees a change that is missing, and one that is there twice
+	for id, steps := range got { // check that the comparison detects a missing change and a duplicate
 		if len(steps) < 3 {
 			continue
 		}
-		for _, spoiled := range [][]read{slices.Delete(slices.Clone(steps), 1, 2), slices.Insert(slices.Clone(steps), 1, steps[1])} {
-			if got[id] = spoiled; len(compare(t, told, got)) == 0 {
-				t.Errorf("nobody sees that row %d has %v instead of %v", id, spoiled, steps)
+		for _, corrupted := range [][]topicStep{slices.Delete(slices.Clone(steps), 1, 2), slices.Insert(slices.Clone(steps), 1, steps[1])} {
+			if got[id] = corrupted; len(compare(t, want, got)) == 0 {
+				t.Errorf("the comparison misses that row %d has %v instead of %v", id, corrupted, steps)
 			}
 		}
 		break
@@ -133,8 +131,8 @@ func killed(t *testing.T, rows, changes, kills, restarts int) {
 	t.Logf("%d changes, %d kills, %d restarts", made.Load(), kills, restarts)
 }
 
-// ends returns how long a topic is.
-func (w *worker) ends(topic string) (n int64) {
+// endOffsets returns the sum of a topic's last stable offsets.
+func (w *worker) endOffsets(topic string) (n int64) {
 	w.t.Helper()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(w.Broker))
 	if err != nil {
@@ -149,8 +147,8 @@ func (w *worker) ends(topic string) (n int64) {
 	return n
 }
 
-// write changes rows in transactions of one to twenty changes, as many as are allowed, until
-// there are enough.
+// write changes rows in transactions of up to twenty changes until the total is reached. It waits whenever the number of
+// changes has reached the allowed number.
 func write(t *testing.T, db *database, writer int, rng *rand.Rand, made, allowed *atomic.Int64, all int64) {
 	for made.Load() < all {
 		if made.Load() >= allowed.Load() {
@@ -163,7 +161,7 @@ func write(t *testing.T, db *database, writer int, rng *rand.Rand, made, allowed
 		} else if t.Context().Err() != nil {
 			return
 		} else {
-			time.Sleep(20 * time.Millisecond) // the server restarts, or somebody else has the key
+			time.Sleep(20 * time.Millisecond) // the server is restarting, or another writer has inserted the key
 		}
 	}
 }
@@ -200,22 +198,21 @@ func transact(ctx context.Context, db *sql.DB, writer int, rng *rand.Rand) (n in
 	return n, tx.Commit()
 }
 
-// testified is what the witness says: the steps of each row, and where the transactions of them
-// ended in the log.
-type testified struct {
+// referenceStep is a step that test_decoding reported, with the WAL position at which its transaction ended.
+type referenceStep struct {
 	step
 	end int64
 }
 
-func witness(t *testing.T, db *database) map[int64][]testified {
+func readReference(t *testing.T, db *database) map[int64][]referenceStep {
 	t.Helper()
-	rows, err := db.Query("SELECT (lsn - '0/0')::bigint, data FROM pg_logical_slot_get_changes('witness', NULL, NULL)")
+	rows, err := db.Query("SELECT (lsn - '0/0')::bigint, data FROM pg_logical_slot_get_changes('reference', NULL, NULL)")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer rows.Close()
-	all := map[int64][]testified{}
-	// Such as: table public.rows: UPDATE: old-key: id[integer]:1 new-tuple: id[integer]:6001 n[bigint]:7 writer[integer]:2
+	all := map[int64][]referenceStep{}
+	// Example: table public.rows: UPDATE: old-key: id[integer]:1 new-tuple: id[integer]:6001 n[bigint]:7 writer[integer]:2
 	line := regexp.MustCompile(`^table public\.rows: (\w+): ` +
 		`(?:old-key: id\[integer]:(\S+) new-tuple: )?id\[integer]:(\S+)(?: n\[bigint]:(\d+))?`)
 	var open []func(end int64)
@@ -234,7 +231,7 @@ func witness(t *testing.T, db *database) map[int64][]testified {
 			n, _ = strconv.ParseInt(m[4], 10, 64) // a delete has none
 		}
 		add := func(id int64, s step) {
-			open = append(open, func(end int64) { all[id] = append(all[id], testified{s, end}) })
+			open = append(open, func(end int64) { all[id] = append(all[id], referenceStep{s, end}) })
 		}
 		switch {
 		case action == "INSERT":
@@ -247,8 +244,8 @@ func witness(t *testing.T, db *database) map[int64][]testified {
 		case action == "UPDATE":
 			add(id, step{"u", n})
 		case action == "COMMIT":
-			for _, tell := range open {
-				tell(lsn)
+			for _, finish := range open {
+				finish(lsn)
 			}
 			open = nil
 		}
@@ -259,18 +256,18 @@ func witness(t *testing.T, db *database) map[int64][]testified {
 	return all
 }
 
-// read is a record of a row, with its place in the log.
-type read struct {
+// topicStep is a step that was read from the topic, with its WAL position.
+type topicStep struct {
 	step
 	lsn int64
 }
 
-// histories reads a topic up to the last row, and what may come behind it.
-func (w *worker) histories(topic string) map[int64][]read {
+// histories reads a topic up to the marker row, and briefly beyond it, and returns the steps of each row.
+func (w *worker) histories(topic string) map[int64][]topicStep {
 	w.t.Helper()
 	r := w.reader(topic)
-	all := map[int64][]read{}
-	take := func(records []*kgo.Record) {
+	all := map[int64][]topicStep{}
+	collect := func(records []*kgo.Record) {
 		for _, record := range records {
 			var key struct{ Payload struct{ ID int64 } }
 			var value struct{ Payload change }
@@ -284,23 +281,23 @@ func (w *worker) histories(topic string) map[int64][]read {
 				w.t.Fatal(err)
 			}
 			n, _ := value.Payload.After["n"].(float64)
-			all[key.Payload.ID] = append(all[key.Payload.ID], read{step{value.Payload.Op, int64(n)}, value.Payload.Source.LSN})
+			all[key.Payload.ID] = append(all[key.Payload.ID], topicStep{step{value.Payload.Op, int64(n)}, value.Payload.Source.LSN})
 		}
 	}
 	for all[-1] == nil {
-		take(r.next(1))
+		collect(r.next(1))
 	}
 	ctx, stop := context.WithTimeout(w.t.Context(), time.Second)
 	defer stop()
 	for ctx.Err() == nil {
-		take(r.PollFetches(ctx).Records())
+		collect(r.PollFetches(ctx).Records())
 	}
 	return all
 }
 
-// compare holds the topic to the witness. A row that the snapshot has is followed by all changes
-// behind the point of the snapshot; one that it has not, by all behind one of its points.
-func compare(t *testing.T, want map[int64][]testified, got map[int64][]read) (bad []string) {
+// compare checks the topic against the reference. A row that is in a snapshot must be followed by all changes after that
+// snapshot's position. Any other row must have all changes after the position of one of the snapshots.
+func compare(t *testing.T, want map[int64][]referenceStep, got map[int64][]topicStep) (bad []string) {
 	t.Helper()
 	points, total, fromSnapshot := []int64{0}, 0, 0
 	for _, steps := range got {
@@ -337,12 +334,12 @@ func compare(t *testing.T, want map[int64][]testified, got map[int64][]read) (ba
 			}
 		}
 		if !fits {
-			bad = append(bad, fmt.Sprintf("row %d: the topic has %v, the witness %v, the snapshots were taken at %v", id, steps, history, points[1:]))
+			bad = append(bad, fmt.Sprintf("row %d: the topic has %v, the reference %v, the snapshots were taken at %v", id, steps, history, points[1:]))
 		}
 	}
 	for id := range got {
 		if want[id] == nil {
-			bad = append(bad, fmt.Sprintf("row %d is in the topic alone: %v", id, got[id]))
+			bad = append(bad, fmt.Sprintf("row %d is only in the topic: %v", id, got[id]))
 		}
 	}
 	t.Logf("%d rows, %d records, %d rows of %d snapshots, %d rows differ", len(want), total, fromSnapshot, len(points)-1, len(bad))

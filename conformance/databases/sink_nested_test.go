@@ -8,9 +8,9 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// TestPartsAreKeptOrFail gives each text to a column with limits, and compares with a type that has none. The record
-// has to fail exactly if the server would change the value.
-func TestPartsAreKeptOrFail(t *testing.T) {
+// TestNestedValuesAreKeptOrFail writes each text to a column with limits, and compares with a type without limits. The
+// record must fail if and only if the server would change the value.
+func TestNestedValuesAreKeptOrFail(t *testing.T) {
 	t.Parallel()
 	onEach(t, []string{"postgresql"}, func(t *testing.T, db *database) {
 		db.run("CREATE DOMAIN cents AS numeric(5,2)", "CREATE TYPE span AS RANGE (subtype = cents)",
@@ -50,7 +50,7 @@ func TestPartsAreKeptOrFail(t *testing.T) {
 				stored := db.rows(fmt.Sprintf("SELECT '%s'::%s::text::%s::text c", text, c.loose, c.limited))
 				err := s.write(plainJSON(t, fmt.Sprintf(`{"id": 1, "c": %q}`, text))...)
 				if fits := want[0] == stored[0]; fits != (err == nil) || !fits && plugin.BadRecords(err) == nil {
-					t.Errorf("%s into %s, which makes %s of it: %v", text, c.limited, strings.TrimPrefix(stored[0], "c="), err)
+					t.Errorf("%s into %s, which stores it as %s: %v", text, c.limited, strings.TrimPrefix(stored[0], "c="), err)
 				} else if fits {
 					equal(t, db.rows("SELECT c::text FROM t"), want...)
 				}
@@ -59,10 +59,10 @@ func TestPartsAreKeptOrFail(t *testing.T) {
 	})
 }
 
-func TestWordsAndTinyNumbersInNewColumns(t *testing.T) {
+func TestBooleanStringsAndExtremeFloatsInNewColumns(t *testing.T) {
 	t.Parallel()
-	onEach(t, both(), func(t *testing.T, db *database) {
-		db.sink(upserts("auto.create", "true")).takes(`{"id": 1, "ok": false, "n": 6.123233995736766e-17}`, `{"id": 2, "ok": "true", "n": 1e300}`)
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+		db.sink(upserts("auto.create", "true")).mustWriteJSON(`{"id": 1, "ok": false, "n": 6.123233995736766e-17}`, `{"id": 2, "ok": "true", "n": 1e300}`)
 		equal(t, db.rows("SELECT count(*) AS n FROM t WHERE ok AND n > 1e299 OR NOT ok AND n > 0"), "n=2")
 	})
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// TestErrorsSayWhatToGrant begins with a user who may log in and nothing else, and runs what
-// the errors say until the connectors work.
-func TestErrorsSayWhatToGrant(t *testing.T) {
-	onEach(t, both(), func(t *testing.T, db *database) {
-		own := name(db.kind, "my orders")
+// TestErrorsNameMissingPrivileges starts with a user who can only log in, and runs the statements that the errors
+// suggest until the connectors work.
+func TestErrorsNameMissingPrivileges(t *testing.T) {
+	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+		own := quoteName(db.kind, "my orders")
 		db.run("CREATE TABLE "+own+" (id int PRIMARY KEY, item varchar(9), n serial)", "INSERT INTO "+own+" (id, item) VALUES (1, 'tea')")
 		user := "some-" + db.name
 		if db.kind == "postgresql" {
@@ -22,23 +22,23 @@ func TestErrorsSayWhatToGrant(t *testing.T) {
 			db.run("CREATE USER '"+user+"'@'127.0.0.1'", "GRANT CREATE TEMPORARY TABLES ON "+db.name+".* TO '"+user+"'@'127.0.0.1'")
 		}
 		url := strings.Replace(db.url, "user="+db.server.Admin, "user="+user, 1)
-		obey := func(what string, try func() error) {
+		grantUntilOK := func(what string, attempt func() error) {
 			for range 10 {
-				err := try()
+				err := attempt()
 				if err == nil {
 					return
 				}
-				said := regexp.MustCompile(`database administrator to run: ([^;\n]*)`).FindStringSubmatch(err.Error())
-				if said == nil {
+				match := regexp.MustCompile(`database administrator to run: ([^;\n]*)`).FindStringSubmatch(err.Error())
+				if match == nil {
 					t.Fatalf("%s: %v", what, err)
 				}
-				todo := said[1]
-				t.Logf("%s: %s", what, todo)
-				db.run(todo)
+				statement := match[1]
+				t.Logf("%s: %s", what, statement)
+				db.run(statement)
 			}
-			t.Errorf("%s: ten rights were not enough", what)
+			t.Errorf("%s: ten grants were not enough", what)
 		}
-		obey("source", func() error {
+		grantUntilOK("source", func() error {
 			s, err := db.source(map[string]string{"connection.url": url, "mode": "incrementing", "incrementing.column.name": "id", "table.whitelist": "my orders"})
 			if err != nil {
 				return err
@@ -55,7 +55,7 @@ func TestErrorsSayWhatToGrant(t *testing.T) {
 		for _, mode := range []string{"insert", "upsert", "update"} {
 			config["insert.mode"] = mode
 			var s *sink
-			obey(mode, func() (err error) {
+			grantUntilOK(mode, func() (err error) {
 				n++
 				if s == nil {
 					if s, err = db.trySink(config); err != nil {

@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestPublicationThatIsCreatedAgain has changes from a time without the publication. PostgreSQL 18 leaves them out
-// with a warning, which the database is set to suppress.
-func TestPublicationThatIsCreatedAgain(t *testing.T) {
+// TestRecreatedPublication makes changes while the publication does not exist. PostgreSQL 18 omits them with a warning,
+// which the database is configured to suppress.
+func TestRecreatedPublication(t *testing.T) {
 	t.Parallel()
 	for _, state := range []string{"stopped", "running", "when_needed"} {
 		t.Run(state, func(t *testing.T) {
@@ -26,15 +26,15 @@ func TestPublicationThatIsCreatedAgain(t *testing.T) {
 			}
 			if state == "running" {
 				db.dropSlot()
-				x.skips().streams(db, 4)
+				x.recoverBySkipping().wantInsert(db, 4)
 				return
 			}
-			x.rereads(db)
+			x.recoverBySnapshot(db)
 		})
 	}
 }
 
-// TestTableThatLeavesThePublication stops a connector whose configuration names the table.
+// TestTableThatLeavesThePublication expects a connector whose configuration names the table to stop.
 func TestTableThatLeavesThePublication(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs six databases")
@@ -51,7 +51,7 @@ func TestTableThatLeavesThePublication(t *testing.T) {
 			x := db.started(config{"table.include.list": "public.a", "publication.name": "p", "publication.autocreate.mode": "filtered"})
 			x.stop()
 			x.values["publication.autocreate.mode"] = mode
-			before(x.must())
+			before(x.mustStart())
 			db.run(event, "INSERT INTO a VALUES (2)")
 			after(x)
 			err := x.failure()
@@ -62,50 +62,50 @@ func TestTableThatLeavesThePublication(t *testing.T) {
 			if name == "removed" {
 				wantError(t, x.failure(), "was out of publication p", "snapshot.mode=no_data")
 			}
-			x.rereads(db)
+			x.recoverBySnapshot(db)
 		}
 	})
 }
 
-// TestPublicationThatChanges warns where the change may be intended, and keeps running.
+// TestPublicationThatChanges expects only a warning for changes that may be intended.
 func TestPublicationThatChanges(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE TABLE b (id int PRIMARY KEY)", "CREATE TABLE c (id int PRIMARY KEY)", "CREATE PUBLICATION "+db.name+" FOR TABLE b, c")
-	x := db.task(config{"status.update.interval.ms": 100, "table.exclude.list": "public.hidden"}).must()
+	x := db.task(config{"status.update.interval.ms": 100, "table.exclude.list": "public.hidden"}).mustStart()
 	db.run("CREATE TABLE a (id int PRIMARY KEY); ALTER PUBLICATION " + db.name + " ADD TABLE a")
-	x.logs("tables were added to the publication")
-	x.streams(db, 1)
+	x.waitForLog("tables were added to the publication")
+	x.wantInsert(db, 1)
 	x.stop()
 	db.run("ALTER PUBLICATION " + db.name + " DROP TABLE b")
-	x.must().until("note in the status", func() bool { return strings.Contains(x.backlog, "lacks public.b") })
+	x.mustStart().until("note in the status", func() bool { return strings.Contains(x.backlog, "lacks public.b") })
 	db.run("ALTER TABLE c RENAME TO hidden", "INSERT INTO hidden VALUES (1)")
-	x.logs("exclude their new names")
+	x.waitForLog("exclude their new names")
 	db.run("ALTER PUBLICATION " + db.name + " SET (publish = 'insert, update')")
-	x.logs("sends no deletes")
-	x.streams(db, 2)
+	x.waitForLog("sends no deletes")
+	x.wantInsert(db, 2)
 	db.run("DROP TABLE a")
-	x.logs("were dropped")
+	x.waitForLog("were dropped")
 }
 
-// TestRoutineOfPartitions detaches and drops partitions, which loses no changes.
-func TestRoutineOfPartitions(t *testing.T) {
+// TestPartitionMaintenance detaches and drops partitions, which must not lose changes.
+func TestPartitionMaintenance(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY) PARTITION BY RANGE (id)", "CREATE PUBLICATION "+db.name+" FOR TABLE a",
 		"CREATE TABLE a1 PARTITION OF a FOR VALUES FROM (0) TO (10)", "CREATE TABLE a2 PARTITION OF a FOR VALUES FROM (10) TO (20)")
-	x := db.task(config{"table.include.list": "public.a.*"}).must()
-	x.streams(db, 1)
+	x := db.task(config{"table.include.list": "public.a.*"}).mustStart()
+	x.wantInsert(db, 1)
 	x.stop()
 	db.run("ALTER TABLE a DETACH PARTITION a1", "DROP TABLE a2", "CREATE TABLE a3 PARTITION OF a FOR VALUES FROM (20) TO (30)")
-	x.must().streams(db, 21)
+	x.mustStart().wantInsert(db, 21)
 }
 
-// TestNotices logs what the server says beside its results.
+// TestNotices checks that notices from the server are logged.
 func TestNotices(t *testing.T) {
 	t.Parallel()
 	x := open(t).started(config{"database.initial.statements": "DROP TABLE IF EXISTS nothing"})
-	if log := x.said.String(); strings.Count(log, "does not exist, skipping") != 1 {
+	if log := x.log.String(); strings.Count(log, "does not exist, skipping") != 1 {
 		t.Error(log)
 	}
 }
