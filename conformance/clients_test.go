@@ -23,29 +23,27 @@ const perCodec = 100_000
 
 func codecs() []string { return []string{"none", "gzip", "snappy", "lz4", "zstd"} }
 
-// foreign is one client family: how it produces, and how a group of it consumes.
-type foreign struct {
+// clientDriver produces and consumes with one client library.
+type clientDriver struct {
 	name    string
 	produce func(t *testing.T, b *broker, topic, codec string, from, to int)
-	// consume runs a member of a group until ctx ends and hands over each record once.
+	// consume runs a group member until ctx is done and passes each record to got.
 	consume func(ctx context.Context, t *testing.T, b *broker, topic, group string, got func(partition int32, offset int64, key, value, header string))
 }
 
-// TestClients lets each client send 100,000 keyed records with headers in all
-// codecs, half of them before a kill -9 of the broker and half after it, and
-// read them with two members of a group: the exact multiset, in order per key,
-// and a third member resumes where the group committed.
+// TestClients has each client send 100,000 keyed records with headers in each codec, half of them before a kill -9 of
+// the broker and half after it. A group of two members must read exactly those records, in order for each key. After
+// another kill, new members resume from the group's committed offsets.
 func TestClients(t *testing.T) {
-	for _, f := range []foreign{franz(), saramaClient(), kcat(t)} {
+	for _, f := range []clientDriver{franz(), saramaClient(), kcat(t)} {
 		if f.produce == nil {
 			continue
 		}
-		t.Run(f.name, func(t *testing.T) { exercise(t, f) })
+		t.Run(f.name, func(t *testing.T) { testClient(t, f) })
 	}
 }
 
-func exercise(t *testing.T, f foreign) {
-	onCard(t, f.name, does("100,000 records in five codecs around a kill -9, read by groups of two"))
+func testClient(t *testing.T, f clientDriver) {
 	b := newBroker(t)
 	const topic, group = "clients", "readers"
 	b.createTopic(topic, 4)
@@ -64,9 +62,9 @@ func exercise(t *testing.T, f foreign) {
 		}
 	}
 	want := n * len(codecs())
-	first := newTally(want * 6 / 10)
+	first := newCollector(want * 6 / 10)
 	runMembers(t, b, f, topic, group, first)
-	second := newTally(want)
+	second := newCollector(want)
 	second.adopt(first)
 	b.kill()
 	b.start()
@@ -74,8 +72,8 @@ func exercise(t *testing.T, f foreign) {
 	second.check(t, want)
 }
 
-// runMembers runs two members until the tally has what it wants.
-func runMembers(t *testing.T, b *broker, f foreign, topic, group string, into *tally) {
+// runMembers runs two group members until the collector has the expected number of records.
+func runMembers(t *testing.T, b *broker, f clientDriver, topic, group string, into *collector) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -92,9 +90,9 @@ func runMembers(t *testing.T, b *broker, f foreign, topic, group string, into *t
 	members.Wait()
 }
 
-// tally collects what a group read. A record may come again after a rebalance
-// or a restart; it must be the same each time.
-type tally struct {
+// collector collects the records that a group has read. A record may be redelivered after a rebalance or a restart,
+// but must be identical each time.
+type collector struct {
 	mu     sync.Mutex
 	want   int
 	values map[string]string // by partition and offset
@@ -102,28 +100,28 @@ type tally struct {
 	full   chan struct{}
 }
 
-func newTally(want int) *tally {
-	return &tally{want: want, values: map[string]string{}, full: make(chan struct{})}
+func newCollector(want int) *collector {
+	return &collector{want: want, values: map[string]string{}, full: make(chan struct{})}
 }
 
-func (c *tally) adopt(from *tally) {
+func (c *collector) adopt(from *collector) {
 	from.mu.Lock()
 	defer from.mu.Unlock()
 	c.values, c.wrong = from.values, from.wrong
 }
 
-func (c *tally) len() int {
+func (c *collector) len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.values)
 }
 
-func (c *tally) got(partition int32, offset int64, key, value, header string) {
+func (c *collector) got(partition int32, offset int64, key, value, header string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	where := fmt.Sprintf("%d@%d", partition, offset)
 	entry := key + "=" + value + " " + header
-	if before, again := c.values[where]; again {
+	if before, redelivered := c.values[where]; redelivered {
 		if before != entry {
 			c.wrong = append(c.wrong, fmt.Sprintf("%s was %q and is %q", where, before, entry))
 		}
@@ -138,9 +136,8 @@ func (c *tally) got(partition int32, offset int64, key, value, header string) {
 	}
 }
 
-// check wants the values 0 to want-1 once each, and each key's values in the
-// order of their offsets.
-func (c *tally) check(t *testing.T, want int) {
+// check verifies that the values 0 to want-1 were each stored once, and that each key's values are in send order.
+func (c *collector) check(t *testing.T, want int) {
 	t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -172,8 +169,8 @@ func (c *tally) check(t *testing.T, want int) {
 	for key, values := range byKey {
 		slices.SortFunc(values, func(a, b produced) int { return cmp.Compare(a.offset, b.offset) })
 		for i := 1; i < len(values); i++ {
-			if sent(values[i-1].value, want) >= sent(values[i].value, want) {
-				t.Fatalf("key %s: value %d stands before %d", key, values[i-1].value, values[i].value)
+			if sendOrder(values[i-1].value, want) >= sendOrder(values[i].value, want) {
+				t.Fatalf("key %s: value %d is stored before %d", key, values[i-1].value, values[i].value)
 			}
 		}
 	}
@@ -182,15 +179,14 @@ func (c *tally) check(t *testing.T, want int) {
 	}
 }
 
-// produced is one value of a key and where it stands.
+// produced is one value of a key, with its offset.
 type produced struct {
 	offset int64
 	value  int
 }
 
-// sent is the place of a value in the order of sending: the first halves of all
-// codecs, then the second halves.
-func sent(value, want int) int {
+// sendOrder returns the position of a value in the send order: the first halves of all codecs, then the second halves.
+func sendOrder(value, want int) int {
 	half := want / len(codecs()) / 2
 	part := value / half
 	return (part%2*len(codecs())+part/2)*half + value%half
@@ -200,7 +196,7 @@ const keyCount = 97
 
 func keyOf(i int) string { return "k" + strconv.Itoa(i%keyCount) }
 
-func franz() foreign {
+func franz() clientDriver {
 	produce := func(t *testing.T, b *broker, topic, codec string, from, to int) {
 		codecs := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
 		client := b.client(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(codecs[codec]), kgo.ProducerBatchMaxBytes(64<<10))
@@ -232,10 +228,10 @@ func franz() foreign {
 			}
 		}
 	}
-	return foreign{"franz-go", produce, consume}
+	return clientDriver{"franz-go", produce, consume}
 }
 
-func saramaClient() foreign {
+func saramaClient() clientDriver {
 	configure := func() *sarama.Config {
 		c := sarama.NewConfig()
 		c.Version = sarama.MaxVersion
@@ -281,7 +277,7 @@ func saramaClient() foreign {
 			}
 		}
 	}
-	return foreign{"sarama", produce, consume}
+	return clientDriver{"sarama", produce, consume}
 }
 
 type saramaHandler struct {
@@ -305,12 +301,12 @@ func (h saramaHandler) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.
 	}
 }
 
-// kcat drives Debian's kcat, which is librdkafka. It sets one header a run, so
-// the header carries no value of its own record.
-func kcat(t *testing.T) foreign {
+// kcat drives Debian's kcat, which is built on librdkafka. kcat sets the same header on all records of a run, so the
+// header cannot repeat the record's value.
+func kcat(t *testing.T) clientDriver {
 	if _, err := exec.LookPath("kcat"); err != nil {
 		t.Run("kcat", func(t *testing.T) { t.Skip("kcat is not installed") })
-		return foreign{}
+		return clientDriver{}
 	}
 	produce := func(t *testing.T, b *broker, topic, codec string, from, to int) {
 		var lines bytes.Buffer
@@ -334,13 +330,13 @@ func kcat(t *testing.T) foreign {
 			t.Error(err)
 			return
 		}
-		// Killed, not asked to end: then kcat would commit a record that it drops unprinted.
+		// Use SIGKILL: on a graceful stop, kcat would commit a record that it has not printed.
 		stop := context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })
 		defer stop()
 		eachLine(pipe, func(line string) {
 			f := strings.Fields(line)
 			if len(f) != 5 || f[4] != "h=kcat" {
-				if ctx.Err() == nil { // else it was cut off by the kill, and is read again
+				if ctx.Err() == nil { // otherwise the kill truncated the line, and the record is redelivered
 					t.Errorf("kcat wrote %q", line)
 				}
 				return
@@ -351,5 +347,5 @@ func kcat(t *testing.T) foreign {
 		})
 		_ = cmd.Wait()
 	}
-	return foreign{"kcat", produce, consume}
+	return clientDriver{"kcat", produce, consume}
 }

@@ -14,8 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// churn writes n records to a few keys of a compacted topic that it creates, with tombstones among
-// them, in batches of every codec.
+// churn creates a compacted topic and writes n records to a few keys, including tombstones, in batches of every codec.
 func churn(t *testing.T, addr, topic string, n int) {
 	t.Helper()
 	for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
@@ -47,7 +46,7 @@ func churn(t *testing.T, addr, topic string, n int) {
 	}
 }
 
-// awaitCleaned waits until a broker has compacted something of a topic.
+// awaitCleaned waits until the log cleaner has compacted part of a topic.
 func awaitCleaned(t *testing.T, dir, topic string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
@@ -61,8 +60,8 @@ func awaitCleaned(t *testing.T, dir, topic string) {
 	}
 }
 
-// verified has weir log verify look at a directory.
-func verified(t *testing.T, dir string) {
+// verifyLogDir runs weir log verify on a directory.
+func verifyLogDir(t *testing.T, dir string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), weirBin, "log", "verify", dir).CombinedOutput()
 	if err != nil {
@@ -71,14 +70,14 @@ func verified(t *testing.T, dir string) {
 	t.Logf("%s", out)
 }
 
-// TestKafkaReadsOurCompactedFiles lets Kafka's DumpLogSegments walk what our cleaner has left.
+// TestKafkaReadsOurCompactedFiles runs Kafka's DumpLogSegments on segments that Weir has compacted.
 func TestKafkaReadsOurCompactedFiles(t *testing.T) {
 	libs := kafkaLibs(t)
 	b := newBroker(t, "--set", "log.cleaner.backoff.ms=100", "--set", "log.index.interval.bytes=512")
 	churn(t, b.addr, "churned", 50_000)
 	awaitCleaned(t, b.dir, "churned")
 	b.stop()
-	verified(t, b.dir)
+	verifyLogDir(t, b.dir)
 	files, err := filepath.Glob(filepath.Join(b.dir, "churned-0", "*.log"))
 	if err != nil || len(files) == 0 {
 		t.Fatal(files, err)
@@ -94,14 +93,14 @@ func TestKafkaReadsOurCompactedFiles(t *testing.T) {
 			}
 		}
 	}
-	text := dumpHoles(t, libs, "--deep-iteration", "--files", strings.Join(append(logs, indexes...), ","))
-	if n := strings.Count(text, "| offset: "); n == 0 || n > 45_000 { // the active segment keeps all
+	text := dumpCompacted(t, libs, "--deep-iteration", "--files", strings.Join(append(logs, indexes...), ","))
+	if n := strings.Count(text, "| offset: "); n == 0 || n > 45_000 { // the active segment is not compacted
 		t.Errorf("%d records are left of 50000", n)
 	}
 	if !strings.Contains(text, "deleteHorizonMs: OptionalLong[") {
 		t.Error("no batch has a delete horizon")
 	}
-	dumpHoles(t, libs, "--index-sanity-check", "--files", strings.Join(indexes, ","))
+	dumpCompacted(t, libs, "--index-sanity-check", "--files", strings.Join(indexes, ","))
 }
 
 func fileExists(name string) bool {
@@ -109,24 +108,23 @@ func fileExists(name string) bool {
 	return err == nil
 }
 
-// dumpHoles is dump for compacted files, whose offsets do not follow one another.
-func dumpHoles(t *testing.T, libs string, args ...string) string {
+// dumpCompacted is like dump for compacted segments, whose offsets have gaps.
+func dumpCompacted(t *testing.T, libs string, args ...string) string {
 	t.Helper()
 	java := append([]string{"-Xmx512m", "-cp", libs + "/*", "org.apache.kafka.tools.DumpLogSegments"}, args...)
 	out, err := exec.CommandContext(t.Context(), "java", java...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("DumpLogSegments: %v\n%s", err, out[max(0, len(out)-2000):])
 	}
-	trouble := regexp.MustCompile(`(?im)^.*(mismatch|isvalid: false|corrupt|exception|failed sanity|not found).*$`)
-	if found := trouble.FindString(string(out)); found != "" {
-		t.Errorf("DumpLogSegments says: %s", found)
+	problem := regexp.MustCompile(`(?im)^.*(mismatch|isvalid: false|corrupt|exception|failed sanity|not found).*$`)
+	if found := problem.FindString(string(out)); found != "" {
+		t.Errorf("DumpLogSegments reports: %s", found)
 	}
 	return string(out)
 }
 
-// TestADirectoryOfKafkaVerifies has weir log verify read what Apache Kafka has written and
-// compacted.
-func TestADirectoryOfKafkaVerifies(t *testing.T) {
+// TestKafkaLogDirVerifies runs weir log verify on a directory that Apache Kafka has written and compacted.
+func TestKafkaLogDirVerifies(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "logs")
 	addr := newKafka(t, "log.dirs="+dir, "log.cleaner.backoff.ms=100")
 	churn(t, addr, "churned", 50_000)
@@ -147,5 +145,5 @@ func TestADirectoryOfKafkaVerifies(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	verified(t, dir)
+	verifyLogDir(t, dir)
 }

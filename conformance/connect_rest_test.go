@@ -12,9 +12,9 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestConnectAnswers sends the same requests to our connect worker and to Kafka Connect. What differs
-// on purpose stands in testdata/connect.txt with its reason.
-func TestConnectAnswers(t *testing.T) {
+// TestConnectResponsesMatchKafkaConnect sends the same requests to Weir's connect worker and to Kafka Connect.
+// testdata/connect.txt lists the intended differences with their reasons.
+func TestConnectResponsesMatchKafkaConnect(t *testing.T) {
 	t.Parallel()
 	kafkaLibs(t)
 	workers := connectWorkers(t, newBroker(t).addr)
@@ -36,7 +36,7 @@ func TestConnectAnswers(t *testing.T) {
 	for _, r := range []struct {
 		method, path string
 		body         any
-		state        string // of connector a, which is waited for first
+		state        string // state of connector a to wait for before the request
 	}{
 		{"GET", "/", nil, ""},
 		{"GET", "/nowhere", nil, ""},
@@ -106,30 +106,30 @@ func TestConnectAnswers(t *testing.T) {
 		{"PUT", "/admin/loggers/root", map[string]string{}, ""},
 		{"GET", "/health", nil, ""},
 	} {
-		said := map[string][]string{}
+		responses := map[string][]string{}
 		for _, w := range workers {
 			if r.state == noTopics {
 				w.await(t, r.state, func() bool {
-					_, text := w.ask(t, "GET", r.path, nil)
+					_, text := w.mustSend(t, "GET", r.path, nil)
 					return strings.Contains(text, `"topics":[]`)
 				})
 			} else if r.state != "" {
 				w.await(t, "state "+r.state, func() bool {
-					_, text := w.ask(t, "GET", "/connectors/a/status", nil)
+					_, text := w.mustSend(t, "GET", "/connectors/a/status", nil)
 					return strings.Count(text, `"`+r.state+`"`) == 2 || r.state == "STOPPED" && strings.Contains(text, `"tasks":[]`)
 				})
 			}
-			status, text := w.ask(t, r.method, r.path, r.body)
-			said[w.name] = leaves(fmt.Sprint(status), text)
+			status, text := w.mustSend(t, r.method, r.path, r.body)
+			responses[w.name] = flattenJSON(fmt.Sprint(status), text)
 		}
 		name := r.method + " " + r.path
-		for _, line := range said["kafka"] {
-			if !slices.Contains(said["weir"], line) {
+		for _, line := range responses["kafka"] {
+			if !slices.Contains(responses["weir"], line) {
 				known.Check(t, name+": kafka "+line)
 			}
 		}
-		for _, line := range said["weir"] {
-			if !slices.Contains(said["kafka"], line) {
+		for _, line := range responses["weir"] {
+			if !slices.Contains(responses["kafka"], line) {
 				known.Check(t, name+": weir "+line)
 			}
 		}
@@ -137,11 +137,11 @@ func TestConnectAnswers(t *testing.T) {
 	known.Rest(t)
 }
 
-// noTopics is waited for, because Kafka Connect forgets topics some time after it has said so.
-const noTopics = "end of its topics"
+// noTopics is a state to wait for, because Kafka Connect resets the active topics some time after it has responded.
+const noTopics = "empty topic list"
 
-// leaves writes an answer as one line for each value in it, without what every worker has of its own.
-func leaves(status, text string) []string {
+// flattenJSON returns one line for each value in a response, and masks the values that are specific to a worker.
+func flattenJSON(status, text string) []string {
 	lines := []string{"status " + status}
 	var value any
 	if err := json.Unmarshal([]byte(text), &value); err != nil {

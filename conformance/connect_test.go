@@ -16,12 +16,12 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// connectWorker is ours or Kafka Connect, which is asked over its REST API.
+// connectWorker is a Weir or Kafka Connect worker, driven through its REST API.
 type connectWorker struct {
 	name, url string
 }
 
-// connectWorkers starts both on one broker, each in a group of its own.
+// connectWorkers starts one worker of each kind on the same broker, in separate groups.
 func connectWorkers(t *testing.T, broker string) []*connectWorker {
 	t.Helper()
 	java := []string{
@@ -34,7 +34,7 @@ func connectWorkers(t *testing.T, broker string) []*connectWorker {
 	}
 }
 
-// quietJava keeps Kafka Connect's log to what goes wrong.
+// quietJava writes a log4j configuration that logs only errors, and returns its path.
 func quietJava(t *testing.T) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "log4j2.properties")
@@ -60,8 +60,8 @@ func startConnect(t *testing.T, broker, name string, command []string) *connectW
 		t.Fatal(err)
 	}
 	cmd := exec.Command(command[0], append(command[1:], file)...)
-	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &said, &said
+	var output bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -69,20 +69,20 @@ func startConnect(t *testing.T, broker, name string, command []string) *connectW
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		if t.Failed() {
-			t.Logf("%s said\n%s", name, said.Bytes()[max(0, said.Len()-4000):])
+			t.Logf("output of %s:\n%s", name, output.Bytes()[max(0, output.Len()-4000):])
 		}
 	})
-	w.await(t, "an answer", func() bool {
+	w.await(t, "response", func() bool {
 		status, _, err := w.send("GET", "/connectors", nil)
 		return err == nil && status == http.StatusOK
 	})
 	return w
 }
 
-// await waits until something holds.
-func (w *connectWorker) await(t *testing.T, what string, holds func() bool) {
+// await waits until a condition holds.
+func (w *connectWorker) await(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !holds(); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(2 * time.Minute); !cond(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("%s: no %s after two minutes", w.name, what)
 		}
@@ -105,16 +105,16 @@ func (w *connectWorker) send(method, path string, body any) (status int, text st
 		return 0, "", err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	answer, err := http.DefaultClient.Do(request)
+	resp, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return 0, "", err
 	}
-	got, err := io.ReadAll(answer.Body)
-	return answer.StatusCode, string(got), errors.Join(err, answer.Body.Close())
+	got, err := io.ReadAll(resp.Body)
+	return resp.StatusCode, string(got), errors.Join(err, resp.Body.Close())
 }
 
-// ask is send where an answer is certain.
-func (w *connectWorker) ask(t *testing.T, method, path string, body any) (status int, text string) {
+// mustSend is like send, but fails the test if there is no response.
+func (w *connectWorker) mustSend(t *testing.T, method, path string, body any) (status int, text string) {
 	t.Helper()
 	status, text, err := w.send(method, path, body)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// chains are transforms one after another, each with its keys. A key after @ is the connector's.
+// chains returns transform chains with the config keys of each transform. A key that starts with @ is a connector key.
 func chains() []string {
 	const (
 		hoist  = "HoistField$Value field=line"
@@ -55,7 +55,7 @@ func chains() []string {
 	}
 }
 
-// chainConfig is the configuration of a source of lines with a chain.
+// chainConfig returns the configuration of a file source with a transform chain.
 func chainConfig(chain, file, topic string) map[string]string {
 	const classes = "org.apache.kafka.connect.transforms."
 	if strings.Contains(chain, "RegexRouter") {
@@ -107,18 +107,18 @@ func TestConnectTransforms(t *testing.T) {
 			topics = append(topics, topic)
 			b.createTopic(topic, 1)
 			config := chainConfig(chain, file, topic)
-			if status, text := w.ask(t, "POST", "/connectors", map[string]any{"name": topic, "config": config}); status != 201 {
+			if status, text := w.mustSend(t, "POST", "/connectors", map[string]any{"name": topic, "config": config}); status != 201 {
 				t.Fatalf("%s: %s: %d %s", w.name, chain, status, text)
 			}
 		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	client, got, whole := b.client(kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted())), map[string][]string{}, 0
-	for whole < len(topics) {
+	client, got, complete := b.client(kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted())), map[string][]string{}, 0
+	for complete < len(topics) {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
-			break // what is missing is told below
+			break // missing records are reported below
 		}
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)
@@ -129,7 +129,7 @@ func TestConnectTransforms(t *testing.T) {
 				text += fmt.Sprintf(" %s: %s", h.Key, h.Value)
 			}
 			if got[r.Topic] = append(got[r.Topic], text); len(got[r.Topic]) == len(lines) {
-				whole++
+				complete++
 			}
 		})
 	}

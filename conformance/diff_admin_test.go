@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func diffMetadata(d *duel) {
+func diffMetadata(d *comparison) {
 	d.topic("metadata", 3)
-	ask := func(auto bool, names ...string) *kmsg.MetadataRequest {
+	request := func(auto bool, names ...string) *kmsg.MetadataRequest {
 		req := kmsg.NewPtrMetadataRequest()
 		req.AllowAutoTopicCreation = auto
 		req.Topics = []kmsg.MetadataRequestTopic{}
@@ -21,43 +21,43 @@ func diffMetadata(d *duel) {
 		return req
 	}
 	d.each(kmsg.Metadata, func(v int16) {
-		d.do("one", v, same(ask(true, "metadata")))
-		if v > 0 { // version 0 without names asks for all
-			d.do("none", v, same(ask(true)))
+		d.do("one", v, same(request(true, "metadata")))
+		if v > 0 { // in version 0, an empty list requests all topics
+			d.do("none", v, same(request(true)))
 		}
-		d.do("twice", v, same(ask(false, "metadata", "metadata")))
+		d.do("twice", v, same(request(false, "metadata", "metadata")))
 		for _, bad := range []string{"", ".", "..", "a/b", strings.Repeat("x", 250)} {
-			d.do(fmt.Sprintf("bad name %.5q", bad), v, same(ask(true, bad)))
+			d.do(fmt.Sprintf("bad name %.5q", bad), v, same(request(true, bad)))
 		}
-		d.do("a new topic", v, same(ask(true, fmt.Sprint("made-by-metadata-", v))))
+		d.do("a new topic", v, same(request(true, fmt.Sprint("made-by-metadata-", v))))
 		if v >= 4 {
-			d.do("unknown", v, same(ask(false, "nowhere")))
+			d.do("unknown", v, same(request(false, "nowhere")))
 		}
 		if v >= 8 {
 			d.do("operations", v, func(*side) kmsg.Request {
-				r := ask(false, "metadata")
+				r := request(false, "metadata")
 				r.IncludeTopicAuthorizedOperations, r.IncludeClusterAuthorizedOperations = true, true
 				return r
 			})
 		}
 		if v >= 12 {
 			d.do("by id", v, func(s *side) kmsg.Request {
-				r := ask(false, "metadata")
+				r := request(false, "metadata")
 				r.Topics[0].Topic, r.Topics[0].TopicID = nil, s.ids["metadata"]
 				return r
 			})
 			d.do("by an unknown id", v, func(*side) kmsg.Request {
-				r := ask(false, "metadata")
+				r := request(false, "metadata")
 				r.Topics[0].Topic, r.Topics[0].TopicID = nil, [16]byte{15: 9}
 				return r
 			})
 			d.do("by name and id", v, func(s *side) kmsg.Request {
-				r := ask(false, "metadata")
+				r := request(false, "metadata")
 				r.Topics[0].TopicID = s.ids["metadata"]
 				return r
 			})
 			d.do("by neither", v, func(*side) kmsg.Request {
-				r := ask(false, "metadata")
+				r := request(false, "metadata")
 				r.Topics[0].Topic = nil
 				return r
 			})
@@ -110,18 +110,18 @@ func diffMetadata(d *duel) {
 		d.do("another partition", v, same(&kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{of("__cluster_metadata", 1)}}))
 	})
 	d.each(kmsg.AlterPartitionAssignments, func(v int16) {
-		for _, may := range []bool{true, false} {
+		for _, allowChange := range []bool{true, false} {
 			for what, t := range map[string]kmsg.AlterPartitionAssignmentsRequestTopic{
-				"where it is":          {Topic: "metadata", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 0, Replicas: []int32{1}}}},
-				"on a stranger":        {Topic: "metadata", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 0, Replicas: []int32{2}}}},
+				"unchanged":            {Topic: "metadata", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 0, Replicas: []int32{1}}}},
+				"on an unknown broker": {Topic: "metadata", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 0, Replicas: []int32{2}}}},
 				"twice on one":         {Topic: "metadata", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 0, Replicas: []int32{1, 1}}}},
 				"nowhere":              {Topic: "metadata", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 0, Replicas: []int32{}}}},
-				"cancelled":            {Topic: "metadata", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 0}}},
+				"canceled":             {Topic: "metadata", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 0}}},
 				"an unknown partition": {Topic: "metadata", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 9}, {Partition: -1, Replicas: []int32{1}}}},
 				"an unknown topic":     {Topic: "nowhere", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 0}}},
 			} {
-				d.do(fmt.Sprintf("%s, factor may change: %t", what, may), v, same(&kmsg.AlterPartitionAssignmentsRequest{
-					TimeoutMillis: 1000, AllowReplicationFactorChange: may, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{t},
+				d.do(fmt.Sprintf("%s, factor may change: %t", what, allowChange), v, same(&kmsg.AlterPartitionAssignmentsRequest{
+					TimeoutMillis: 1000, AllowReplicationFactorChange: allowChange, Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{t},
 				}))
 			}
 		}
@@ -149,7 +149,7 @@ func diffMetadata(d *duel) {
 	})
 }
 
-func diffTopics(d *duel) {
+func diffTopics(d *comparison) {
 	d.topic("topics", 1)
 	d.topic("taken.by_dots", 1)
 	create := func(names ...string) *kmsg.CreateTopicsRequest {
@@ -171,7 +171,7 @@ func diffTopics(d *duel) {
 			}
 		}
 	}
-	placed := func(replicas ...[]int32) func(t *kmsg.CreateTopicsRequestTopic) {
+	assigned := func(replicas ...[]int32) func(t *kmsg.CreateTopicsRequestTopic) {
 		return func(t *kmsg.CreateTopicsRequestTopic) {
 			t.NumPartitions, t.ReplicationFactor = -1, -1
 			for p, r := range replicas {
@@ -200,22 +200,22 @@ func diffTopics(d *duel) {
 		for _, f := range []int16{0, -2, 2, 3} {
 			one(fmt.Sprintf("factor %d", f), counts(1, f))
 		}
-		one("placed", placed([]int32{1}, []int32{1}))
-		one("placed on an unknown broker", placed([]int32{9}))
-		one("placed twice on one broker", placed([]int32{1, 1}))
-		one("placed nowhere", placed([]int32{}))
-		one("placed on different numbers", placed([]int32{1}, []int32{1, 9}))
-		one("placed and counted", func(t *kmsg.CreateTopicsRequestTopic) {
-			placed([]int32{1})(t)
+		one("assigned", assigned([]int32{1}, []int32{1}))
+		one("assigned on an unknown broker", assigned([]int32{9}))
+		one("assigned twice on one broker", assigned([]int32{1, 1}))
+		one("assigned nowhere", assigned([]int32{}))
+		one("assigned on different numbers", assigned([]int32{1}, []int32{1, 9}))
+		one("assigned and counted", func(t *kmsg.CreateTopicsRequestTopic) {
+			assigned([]int32{1})(t)
 			t.NumPartitions = 1
 		})
-		one("placed from partition 1", func(t *kmsg.CreateTopicsRequestTopic) {
-			placed([]int32{1})(t)
+		one("assigned from partition 1", func(t *kmsg.CreateTopicsRequestTopic) {
+			assigned([]int32{1})(t)
 			t.ReplicaAssignment[0].Partition = 1
 		})
 		one("configs", configs("retention.ms", "1000", "cleanup.policy", "compact,delete"))
 		one("an unknown config", configs("no.such.key", "1"))
-		one("an impossible value", configs("retention.ms", "soon"))
+		one("an invalid value", configs("retention.ms", "soon"))
 		one("a value out of bounds", configs("segment.bytes", "1"))
 		one("a config twice", configs("retention.ms", "1", "retention.ms", "2"))
 		one("a null value", func(t *kmsg.CreateTopicsRequestTopic) {
@@ -223,7 +223,7 @@ func diffTopics(d *duel) {
 			c.Name = "retention.ms"
 			t.Configs = append(t.Configs, c)
 		})
-		d.do("one that is", v, same(create("topics")))
+		d.do("an existing topic", v, same(create("topics")))
 		d.do("one that collides", v, same(create("taken_by.dots")))
 		for _, bad := range []string{"", ".", "..", "a/b", strings.Repeat("x", 250)} {
 			d.do(fmt.Sprintf("bad name %.5q", bad), v, same(create(bad)))
@@ -231,7 +231,7 @@ func diffTopics(d *duel) {
 		d.do("twice in one request", v, same(create("double", "double")))
 		d.do("good and bad", v, same(create(fmt.Sprintf("beside-%d", v), "a/b")))
 		d.do("nothing", v, same(create()))
-		d.do("only a check", v, func(*side) kmsg.Request {
+		d.do("validate only", v, func(*side) kmsg.Request {
 			r := create("never-made", "topics")
 			r.ValidateOnly = true
 			return r
@@ -251,16 +251,16 @@ func diffTopics(d *duel) {
 			r.Topics = append(r.Topics, t)
 			d.do(what, v, same(r))
 		}
-		grow("only a check", name, 3, true)
+		grow("validate only", name, 3, true)
 		grow("to 3", name, 3, false)
 		grow("to 3 again", name, 3, false)
 		grow("to 1", name, 1, false)
 		grow("to 0", name, 0, false)
 		grow("to -1", name, -1, false)
-		grow("placed", name, 4, false, []int32{1})
-		grow("placed on an unknown broker", name, 5, false, []int32{9})
-		grow("placed too often", name, 5, false, []int32{1}, []int32{1})
-		grow("placed on two", name, 5, false, []int32{1, 9})
+		grow("assigned", name, 4, false, []int32{1})
+		grow("assigned on an unknown broker", name, 5, false, []int32{9})
+		grow("assigned too often", name, 5, false, []int32{1}, []int32{1})
+		grow("assigned on two", name, 5, false, []int32{1, 9})
 		grow("unknown topic", "nowhere", 5, false)
 		d.do("nothing", v, same(kmsg.NewPtrCreatePartitionsRequest()))
 		d.do("twice", v, func(*side) kmsg.Request {
@@ -313,43 +313,43 @@ func diffTopics(d *duel) {
 			}
 		}
 		d.topic("gone-by-id", 1)
-		its := func(s *side) [16]byte { return s.ids["gone-by-id"] }
-		remove("by name and id", byID(its, new("gone-by-id")))
-		remove("by id", byID(its, nil))
+		topicID := func(s *side) [16]byte { return s.ids["gone-by-id"] }
+		remove("by name and id", byID(topicID, new("gone-by-id")))
+		remove("by id", byID(topicID, nil))
 		remove("by an unknown id", byID(func(*side) [16]byte { return [16]byte{15: 9} }, nil))
 		remove("by nothing", byID(func(*side) [16]byte { return [16]byte{} }, nil))
 	})
 }
 
-func diffConfigs(d *duel) {
+func diffConfigs(d *comparison) {
 	d.topic("configs", 1, "retention.ms", "5000", "cleanup.policy", "compact")
 	describe := func(kind kmsg.ConfigResourceType, name string, keys ...string) kmsg.DescribeConfigsRequestResource {
 		return kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: keys}
 	}
 	d.each(kmsg.DescribeConfigs, func(v int16) {
-		ask := func(what string, resources ...kmsg.DescribeConfigsRequestResource) {
+		compare := func(what string, resources ...kmsg.DescribeConfigsRequestResource) {
 			d.do(what, v, same(&kmsg.DescribeConfigsRequest{Resources: resources, IncludeSynonyms: true, IncludeDocumentation: true}))
 		}
-		ask("topic", describe(2, "configs"))
-		ask("two keys", describe(2, "configs", "retention.ms", "segment.bytes"))
-		ask("an unknown key", describe(2, "configs", "no.such.key"))
-		ask("no keys", describe(2, "configs", []string{}...))
-		ask("unknown topic", describe(2, "nowhere"))
-		ask("bad name", describe(2, "a/b"))
-		ask("no name", describe(2, ""))
-		ask("broker", describe(4, "1", "log.retention.ms", "node.id", "num.partitions", "log.segment.bytes"))
-		ask("all brokers", describe(4, ""))
-		ask("another broker", describe(4, "9"))
-		ask("no broker", describe(4, "one"))
-		ask("loggers", describe(8, "1"))
-		ask("client metrics", describe(16, "x"))
-		ask("client metrics without a name", describe(16, ""))
-		ask("group", describe(32, "x"))
-		ask("group without a name", describe(32, ""))
-		ask("unknown kind", describe(99, "x"))
-		ask("kind 0", describe(0, "x"))
-		ask("twice", describe(2, "configs", "retention.ms"), describe(2, "configs", "segment.bytes"))
-		ask("nothing")
+		compare("topic", describe(2, "configs"))
+		compare("two keys", describe(2, "configs", "retention.ms", "segment.bytes"))
+		compare("an unknown key", describe(2, "configs", "no.such.key"))
+		compare("no keys", describe(2, "configs", []string{}...))
+		compare("unknown topic", describe(2, "nowhere"))
+		compare("bad name", describe(2, "a/b"))
+		compare("no name", describe(2, ""))
+		compare("broker", describe(4, "1", "log.retention.ms", "node.id", "num.partitions", "log.segment.bytes"))
+		compare("all brokers", describe(4, ""))
+		compare("another broker", describe(4, "9"))
+		compare("no broker", describe(4, "one"))
+		compare("loggers", describe(8, "1"))
+		compare("client metrics", describe(16, "x"))
+		compare("client metrics without a name", describe(16, ""))
+		compare("group", describe(32, "x"))
+		compare("group without a name", describe(32, ""))
+		compare("unknown kind", describe(99, "x"))
+		compare("kind 0", describe(0, "x"))
+		compare("twice", describe(2, "configs", "retention.ms"), describe(2, "configs", "segment.bytes"))
+		compare("nothing")
 		d.do("without synonyms", v, same(&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{describe(2, "configs", "retention.ms")}}))
 	})
 	d.each(kmsg.AlterConfigs, func(v int16) {
@@ -365,10 +365,10 @@ func diffConfigs(d *duel) {
 			d.do(what, v, same(&kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{r}, ValidateOnly: check}))
 		}
 		alter("set", 2, "configs", false, "retention.ms", "7000")
-		d.described("after a set")
-		alter("only a check", 2, "configs", true, "retention.ms", "8000")
+		d.compareConfigs("after a set")
+		alter("validate only", 2, "configs", true, "retention.ms", "8000")
 		alter("an unknown key", 2, "configs", false, "no.such.key", "1")
-		alter("an impossible value", 2, "configs", false, "retention.ms", "soon")
+		alter("an invalid value", 2, "configs", false, "retention.ms", "soon")
 		alter("null", 2, "configs", false, "retention.ms", "null")
 		alter("twice", 2, "configs", false, "retention.ms", "1", "retention.ms", "2")
 		alter("unknown topic", 2, "nowhere", false, "retention.ms", "1")
@@ -377,28 +377,28 @@ func diffConfigs(d *duel) {
 		alter("a key that is read at start", 4, "1", false, "node.id", "4")
 		alter("unknown kind", 99, "x", false, "a", "b")
 		alter("nothing", 2, "configs", false)
-		d.described("after nothing")
+		d.compareConfigs("after nothing")
 		d.do("no resources", v, same(&kmsg.AlterConfigsRequest{}))
 	})
-	d.each(kmsg.IncrementalAlterConfigs, d.increments)
+	d.each(kmsg.IncrementalAlterConfigs, d.incrementalAlterConfigs)
 }
 
-// described compares what both say of the settings of the topic "configs".
-func (d *duel) described(what string) {
-	d.settle()
+// compareConfigs compares how both brokers describe the configuration of the topic "configs".
+func (d *comparison) compareConfigs(what string) {
+	d.awaitMetadata()
 	d.do(what, d.last(kmsg.DescribeConfigs), same(&kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{
 		{ResourceType: 2, ResourceName: "configs", ConfigNames: []string{"retention.ms", "cleanup.policy", "segment.bytes", "max.message.bytes"}},
 	}}))
 }
 
-// settle gives Kafka's broker the time to hear from its controller, by making a
-// topic, which comes after everything that was changed before.
-func (d *duel) settle() {
-	d.number++
-	d.topic(fmt.Sprintf("settled-%d", d.number), 1)
+// awaitMetadata waits until Kafka's broker has applied all earlier metadata changes. It creates a topic, which follows
+// those changes in the metadata log.
+func (d *comparison) awaitMetadata() {
+	d.topicCount++
+	d.topic(fmt.Sprintf("settled-%d", d.topicCount), 1)
 }
 
-func (d *duel) increments(v int16) {
+func (d *comparison) incrementalAlterConfigs(v int16) {
 	type op struct {
 		key string
 		op  kmsg.IncrementalAlterConfigOp
@@ -417,20 +417,20 @@ func (d *duel) increments(v int16) {
 	}
 	const set, remove, add, subtract = 0, 1, 2, 3
 	alter("set", 2, "configs", false, op{"retention.ms", set, "9000"}, op{"max.message.bytes", set, "2000"})
-	d.described("after a set")
+	d.compareConfigs("after a set")
 	alter("add", 2, "configs", false, op{"cleanup.policy", add, "compact"})
-	d.described("after an add")
+	d.compareConfigs("after an add")
 	alter("add again", 2, "configs", false, op{"cleanup.policy", add, "compact"})
 	alter("subtract", 2, "configs", false, op{"cleanup.policy", subtract, "delete"})
-	d.described("after a subtraction")
-	alter("subtract what is not there", 2, "configs", false, op{"cleanup.policy", subtract, "delete"})
-	alter("add to what is no list", 2, "configs", false, op{"retention.ms", add, "1"})
-	alter("only a check", 2, "configs", true, op{"retention.ms", set, "1"})
+	d.compareConfigs("after a subtraction")
+	alter("subtract a missing item", 2, "configs", false, op{"cleanup.policy", subtract, "delete"})
+	alter("add to a key that is not a list", 2, "configs", false, op{"retention.ms", add, "1"})
+	alter("validate only", 2, "configs", true, op{"retention.ms", set, "1"})
 	alter("delete", 2, "configs", false, op{"retention.ms", remove, "null"}, op{"max.message.bytes", remove, "null"})
-	d.described("after a deletion")
+	d.compareConfigs("after a deletion")
 	alter("delete an unknown key", 2, "configs", false, op{"no.such.key", remove, "null"})
 	alter("an unknown key", 2, "configs", false, op{"no.such.key", set, "1"})
-	alter("an impossible value", 2, "configs", false, op{"retention.ms", set, "soon"})
+	alter("an invalid value", 2, "configs", false, op{"retention.ms", set, "soon"})
 	alter("out of bounds", 2, "configs", false, op{"min.insync.replicas", set, "0"})
 	alter("null", 2, "configs", false, op{"retention.ms", set, "null"})
 	alter("an unknown operation", 2, "configs", false, op{"retention.ms", 9, "1"})

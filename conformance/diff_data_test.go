@@ -10,15 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// same is a request that is the same for both sides.
+// same returns a builder that sends the same request to both sides.
 func same(req kmsg.Request) func(*side) kmsg.Request {
 	return func(*side) kmsg.Request { return req }
 }
 
-// sentAt is the time of the first record of every batch.
+// sentAt is the timestamp of the first record of every batch.
 const sentAt = 1_700_000_000_000
 
-// batchOf is a record batch of n records; change sees it before its CRC is set.
+// batchOf returns a record batch of n records. If change is not nil, it edits the batch before the CRC is computed.
 func batchOf(n int, change func(b *kmsg.RecordBatch)) []byte {
 	b := kmsg.RecordBatch{Magic: 2, PartitionLeaderEpoch: -1, FirstTimestamp: sentAt, MaxTimestamp: sentAt + int64(n-1), ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, LastOffsetDelta: int32(n - 1), NumRecords: int32(n)}
 	for i := range n {
@@ -49,7 +49,7 @@ func produceOf(s *side, acks int16, topic string, records ...[]byte) *kmsg.Produ
 	return req
 }
 
-func diffProduce(d *duel) {
+func diffProduce(d *comparison) {
 	d.topic("produce", 2)
 	d.topic("produce-compact", 1, "cleanup.policy", "compact")
 	d.topic("produce-append-time", 1, "message.timestamp.type", "LogAppendTime")
@@ -91,7 +91,7 @@ func diffProduce(d *duel) {
 		for _, acks := range []int16{0, 1, 2, -2} {
 			d.do(fmt.Sprintf("acks %d", acks), v, func(s *side) kmsg.Request { return produceOf(s, acks, "produce", good) })
 		}
-		d.do("two partitions and one that is not", v, func(s *side) kmsg.Request { return produceOf(s, -1, "produce", good, good, good) })
+		d.do("two partitions and an unknown one", v, func(s *side) kmsg.Request { return produceOf(s, -1, "produce", good, good, good) })
 		d.do("partition -1", v, func(s *side) kmsg.Request {
 			req := produceOf(s, -1, "produce", good)
 			req.Topics[0].Partitions[0].Partition = -1
@@ -111,12 +111,12 @@ func diffProduce(d *duel) {
 		})
 		d.do("too large for the topic", v, func(s *side) kmsg.Request { return produceOf(s, -1, "produce-small", batchOf(40, nil)) })
 	})
-	// Kafka answers null records with nothing at all, so they are sent once.
+	// Kafka never responds to null records, so they are sent in one version only.
 	d.do("null records", d.last(kmsg.Produce), func(s *side) kmsg.Request { return produceOf(s, -1, "produce", nil) })
 	diffIdempotent(d)
 }
 
-func diffIdempotent(d *duel) {
+func diffIdempotent(d *comparison) {
 	d.topic("idempotent", 1)
 	initID := func(s *side) kmsg.Request {
 		r := kmsg.NewPtrInitProducerIDRequest()
@@ -130,7 +130,7 @@ func diffIdempotent(d *duel) {
 	d.each(kmsg.InitProducerID, func(v int16) {
 		k, w := d.do("idempotent", v, initID)
 		both(d, k, w, func(s *side, r *kmsg.InitProducerIDResponse) { s.number["pid"] = r.ProducerID })
-		d.do("an id of one's own", v, func(s *side) kmsg.Request {
+		d.do("an existing producer id", v, func(s *side) kmsg.Request {
 			r := kmsg.NewPtrInitProducerIDRequest()
 			r.TransactionTimeoutMillis, r.ProducerID, r.ProducerEpoch = 1000, s.number["pid"], 0
 			return r
@@ -155,7 +155,7 @@ func diffIdempotent(d *duel) {
 		seq("duplicate of the one before", 0, 0, 3)
 		seq("overlap", 0, 4, 3)
 		for i := range int32(5) {
-			seq("on", 0, 5+i, 1)
+			seq("in order", 0, 5+i, 1)
 		}
 		seq("duplicate out of the window", 0, 0, 3)
 		seq("new epoch in the middle", 1, 4, 1)
@@ -170,7 +170,7 @@ func diffIdempotent(d *duel) {
 	})
 }
 
-type fetched struct {
+type fetchPartition struct {
 	topic     string
 	partition int32
 	offset    int64
@@ -178,7 +178,7 @@ type fetched struct {
 	epoch     int32
 }
 
-func fetchOf(s *side, session, epoch int32, parts ...fetched) *kmsg.FetchRequest {
+func fetchOf(s *side, session, epoch int32, parts ...fetchPartition) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionID, req.SessionEpoch = 0, 1, 1<<20, session, epoch
 	for _, p := range parts {
@@ -192,7 +192,7 @@ func fetchOf(s *side, session, epoch int32, parts ...fetched) *kmsg.FetchRequest
 	return req
 }
 
-func diffFetch(d *duel) {
+func diffFetch(d *comparison) {
 	d.topic("fetch", 2)
 	d.topic("fetch-trimmed", 1)
 	d.topic("fetch-empty", 1)
@@ -215,33 +215,33 @@ func diffFetch(d *duel) {
 	all := int32(1 << 20)
 	once := []struct {
 		name  string
-		parts []fetched
+		parts []fetchPartition
 		with  func(r *kmsg.FetchRequest)
 	}{
-		{"start", []fetched{{"fetch", 0, 0, all, -1}}, nil},
-		{"two partitions", []fetched{{"fetch", 0, 0, all, -1}, {"fetch", 1, 0, all, -1}}, nil},
-		{"the middle of a batch", []fetched{{"fetch", 0, 14, all, -1}}, nil},
-		{"end", []fetched{{"fetch", 0, 30, all, -1}}, nil},
-		{"past the end", []fetched{{"fetch", 0, 31, all, -1}}, nil},
-		{"offset -1", []fetched{{"fetch", 0, -1, all, -1}}, nil},
-		{"before the start", []fetched{{"fetch-trimmed", 0, 11, all, -1}}, nil},
-		{"trimmed start", []fetched{{"fetch-trimmed", 0, 12, all, -1}}, nil},
-		{"empty", []fetched{{"fetch-empty", 0, 0, all, -1}}, nil},
-		{"a topic of zstd", []fetched{{"fetch-zstd", 0, 0, all, -1}}, nil},
-		{"unknown topic", []fetched{{"nowhere", 0, 0, all, -1}, {"fetch", 0, 0, all, -1}}, nil},
-		{"unknown partition", []fetched{{"fetch", 9, 0, all, -1}}, nil},
-		{"one byte", []fetched{{"fetch", 0, 0, 1, -1}, {"fetch", 1, 0, 1, -1}}, nil},
-		{"one batch of partition bytes", []fetched{{"fetch", 0, 0, 250, -1}}, nil},
-		{"zero bytes", []fetched{{"fetch", 0, 0, 0, -1}}, nil},
-		{"max bytes 1", []fetched{{"fetch", 0, 0, all, -1}, {"fetch", 1, 0, all, -1}}, func(r *kmsg.FetchRequest) { r.MaxBytes = 1 }},
-		{"max bytes 0", []fetched{{"fetch", 0, 0, all, -1}}, func(r *kmsg.FetchRequest) { r.MaxBytes = 0 }},
-		{"leader epoch 0", []fetched{{"fetch", 0, 0, all, 0}}, nil},
-		{"leader epoch 9", []fetched{{"fetch", 0, 0, all, 9}}, nil},
-		{"read committed", []fetched{{"fetch", 0, 0, all, -1}}, func(r *kmsg.FetchRequest) { r.IsolationLevel = 1 }},
-		{"rack", []fetched{{"fetch", 0, 0, all, -1}}, func(r *kmsg.FetchRequest) { r.Rack = "r" }},
+		{"start", []fetchPartition{{"fetch", 0, 0, all, -1}}, nil},
+		{"two partitions", []fetchPartition{{"fetch", 0, 0, all, -1}, {"fetch", 1, 0, all, -1}}, nil},
+		{"the middle of a batch", []fetchPartition{{"fetch", 0, 14, all, -1}}, nil},
+		{"end", []fetchPartition{{"fetch", 0, 30, all, -1}}, nil},
+		{"past the end", []fetchPartition{{"fetch", 0, 31, all, -1}}, nil},
+		{"offset -1", []fetchPartition{{"fetch", 0, -1, all, -1}}, nil},
+		{"before the start", []fetchPartition{{"fetch-trimmed", 0, 11, all, -1}}, nil},
+		{"trimmed start", []fetchPartition{{"fetch-trimmed", 0, 12, all, -1}}, nil},
+		{"empty", []fetchPartition{{"fetch-empty", 0, 0, all, -1}}, nil},
+		{"a topic of zstd", []fetchPartition{{"fetch-zstd", 0, 0, all, -1}}, nil},
+		{"unknown topic", []fetchPartition{{"nowhere", 0, 0, all, -1}, {"fetch", 0, 0, all, -1}}, nil},
+		{"unknown partition", []fetchPartition{{"fetch", 9, 0, all, -1}}, nil},
+		{"one byte", []fetchPartition{{"fetch", 0, 0, 1, -1}, {"fetch", 1, 0, 1, -1}}, nil},
+		{"one batch of partition bytes", []fetchPartition{{"fetch", 0, 0, 250, -1}}, nil},
+		{"zero bytes", []fetchPartition{{"fetch", 0, 0, 0, -1}}, nil},
+		{"max bytes 1", []fetchPartition{{"fetch", 0, 0, all, -1}, {"fetch", 1, 0, all, -1}}, func(r *kmsg.FetchRequest) { r.MaxBytes = 1 }},
+		{"max bytes 0", []fetchPartition{{"fetch", 0, 0, all, -1}}, func(r *kmsg.FetchRequest) { r.MaxBytes = 0 }},
+		{"leader epoch 0", []fetchPartition{{"fetch", 0, 0, all, 0}}, nil},
+		{"leader epoch 9", []fetchPartition{{"fetch", 0, 0, all, 9}}, nil},
+		{"read committed", []fetchPartition{{"fetch", 0, 0, all, -1}}, func(r *kmsg.FetchRequest) { r.IsolationLevel = 1 }},
+		{"rack", []fetchPartition{{"fetch", 0, 0, all, -1}}, func(r *kmsg.FetchRequest) { r.Rack = "r" }},
 		{"nothing", nil, nil},
-		{"a short wait", []fetched{{"fetch", 0, 30, all, -1}}, func(r *kmsg.FetchRequest) { r.MaxWaitMillis = 20 }},
-		{"a duplicate of a partition", []fetched{{"fetch", 0, 0, all, -1}, {"fetch", 0, 10, all, -1}}, nil},
+		{"a short wait", []fetchPartition{{"fetch", 0, 30, all, -1}}, func(r *kmsg.FetchRequest) { r.MaxWaitMillis = 20 }},
+		{"a duplicate of a partition", []fetchPartition{{"fetch", 0, 0, all, -1}, {"fetch", 0, 10, all, -1}}, nil},
 	}
 	d.each(kmsg.Fetch, func(v int16) {
 		for _, c := range once {
@@ -253,7 +253,7 @@ func diffFetch(d *duel) {
 				return r
 			})
 		}
-		session := func(what string, epoch int32, with func(s *side, r *kmsg.FetchRequest), parts ...fetched) {
+		session := func(what string, epoch int32, with func(s *side, r *kmsg.FetchRequest), parts ...fetchPartition) {
 			k, w := d.do("session: "+what, v, func(s *side) kmsg.Request {
 				r := fetchOf(s, int32(s.number["session"]), epoch, parts...)
 				if with != nil {
@@ -268,18 +268,18 @@ func diffFetch(d *duel) {
 			})
 		}
 		d.kafka.number["session"], d.weir.number["session"] = 0, 0
-		session("open", 0, nil, fetched{"fetch", 0, 0, all, -1}, fetched{"fetch", 1, 6, all, -1})
+		session("open", 0, nil, fetchPartition{"fetch", 0, 0, all, -1}, fetchPartition{"fetch", 1, 6, all, -1})
 		if v >= 7 {
-			session("nothing new but offset", 1, nil, fetched{"fetch", 0, 30, all, -1})
+			session("nothing new but offset", 1, nil, fetchPartition{"fetch", 0, 30, all, -1})
 			session("nothing new", 2, nil)
 			session("epoch wrong", 7, nil)
-			session("more partitions", 3, nil, fetched{"fetch-empty", 0, 0, all, -1}, fetched{"nowhere", 0, 0, all, -1})
+			session("more partitions", 3, nil, fetchPartition{"fetch-empty", 0, 0, all, -1}, fetchPartition{"nowhere", 0, 0, all, -1})
 			session("the same again", 4, nil)
 			session("forget", 5, func(s *side, r *kmsg.FetchRequest) {
 				f := kmsg.NewFetchRequestForgottenTopic()
 				f.Topic, f.TopicID, f.Partitions = "fetch", s.ids["fetch"], []int32{0}
 				r.ForgottenTopics = append(r.ForgottenTopics, f)
-			}, fetched{"fetch", 1, 0, all, -1})
+			}, fetchPartition{"fetch", 1, 0, all, -1})
 			session("unknown id", 1, func(_ *side, r *kmsg.FetchRequest) { r.SessionID = 1 })
 			session("new without partitions", 0, func(_ *side, r *kmsg.FetchRequest) { r.SessionID = 0 })
 			session("close", -1, nil)
@@ -299,7 +299,7 @@ func deleteRecordsOf(topic string, partition int32, offset int64) *kmsg.DeleteRe
 	return req
 }
 
-// listOffsetsOf asks for the offset of a time in a partition.
+// listOffsetsOf builds a request for the offset of a timestamp in a partition.
 func listOffsetsOf(topic string, partition int32, timestamp int64, epoch int32, isolation int8) func(*side) kmsg.Request {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID, req.IsolationLevel = -1, isolation
@@ -312,7 +312,7 @@ func listOffsetsOf(topic string, partition int32, timestamp int64, epoch int32, 
 	return same(req)
 }
 
-func diffOffsets(d *duel) {
+func diffOffsets(d *comparison) {
 	d.topic("offsets", 2)
 	d.do("fill", 9, func(s *side) kmsg.Request { return produceOf(s, -1, "offsets", batchOf(10, nil)) })
 	d.each(kmsg.ListOffsets, func(v int16) {

@@ -18,10 +18,10 @@ func joinOf(group, member string, instance *string, protocols ...string) *kmsg.J
 	return req
 }
 
-// member is the member id of the side's last successful or promised join.
+// member returns the member ID from the side's last JoinGroup response.
 func member(s *side) string { return s.text["member"] }
 
-func (d *duel) join(what string, v int16, build func(s *side) kmsg.Request) {
+func (d *comparison) join(what string, v int16, build func(s *side) kmsg.Request) {
 	k, w := d.do(what, v, build)
 	both(d, k, w, func(s *side, r *kmsg.JoinGroupResponse) {
 		s.text["member"], s.number["generation"] = r.MemberID, int64(r.Generation)
@@ -38,7 +38,7 @@ func syncOf(s *side, group string, generation int32) *kmsg.SyncGroupRequest {
 	return req
 }
 
-func beatOf(group, member string, generation int32) *kmsg.HeartbeatRequest {
+func heartbeatOf(group, member string, generation int32) *kmsg.HeartbeatRequest {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.Group, req.MemberID, req.Generation = group, member, generation
 	return req
@@ -56,7 +56,7 @@ func leaveOf(group string, members ...string) *kmsg.LeaveGroupRequest {
 	return req
 }
 
-func diffGroups(d *duel) {
+func diffGroups(d *comparison) {
 	d.topic("groups", 2)
 	d.awaitGroups()
 	d.each(kmsg.FindCoordinator, func(v int16) {
@@ -68,29 +68,29 @@ func diffGroups(d *duel) {
 		d.do("none", v, same(&kmsg.FindCoordinatorRequest{}))
 		d.do("two and one again", v, same(&kmsg.FindCoordinatorRequest{CoordinatorKey: "a", CoordinatorKeys: []string{"a", "b", "a"}}))
 	})
-	d.each(kmsg.JoinGroup, d.life)
+	d.each(kmsg.JoinGroup, d.groupLifecycle)
 	d.each(kmsg.JoinGroup, d.badJoins)
 	d.each(kmsg.SyncGroup, func(v int16) {
-		d.do("unknown group", v, func(s *side) kmsg.Request { return syncOf(s, "nobody", 1) })
+		d.do("unknown group", v, func(s *side) kmsg.Request { return syncOf(s, "unknown", 1) })
 		d.do("no group", v, func(s *side) kmsg.Request { return syncOf(s, "", 1) })
 		d.do("no protocol", v, func(s *side) kmsg.Request {
-			req := syncOf(s, "nobody", 1)
+			req := syncOf(s, "unknown", 1)
 			req.Protocol = nil
 			return req
 		})
 	})
 	d.each(kmsg.Heartbeat, func(v int16) {
-		d.do("unknown group", v, same(beatOf("nobody", "x", 1)))
-		d.do("no group", v, same(beatOf("", "x", 1)))
+		d.do("unknown group", v, same(heartbeatOf("unknown", "x", 1)))
+		d.do("no group", v, same(heartbeatOf("", "x", 1)))
 	})
 	d.each(kmsg.LeaveGroup, func(v int16) {
-		d.do("unknown group", v, same(leaveOf("nobody", "x")))
+		d.do("unknown group", v, same(leaveOf("unknown", "x")))
 		d.do("no group", v, same(leaveOf("", "x")))
-		d.do("nobody leaves", v, same(leaveOf("nobody")))
+		d.do("no members", v, same(leaveOf("unknown")))
 	})
 	d.each(kmsg.DescribeGroups, func(v int16) {
-		d.do("unknown, empty and none", v, same(&kmsg.DescribeGroupsRequest{Groups: []string{"nobody", "", "life-5"}}))
-		d.do("with operations", v, same(&kmsg.DescribeGroupsRequest{Groups: []string{"life-5", "nobody"}, IncludeAuthorizedOperations: true}))
+		d.do("unknown, empty and none", v, same(&kmsg.DescribeGroupsRequest{Groups: []string{"unknown", "", "lifecycle-5"}}))
+		d.do("with operations", v, same(&kmsg.DescribeGroupsRequest{Groups: []string{"lifecycle-5", "unknown"}, IncludeAuthorizedOperations: true}))
 		d.do("nothing", v, same(&kmsg.DescribeGroupsRequest{}))
 	})
 	d.each(kmsg.ListGroups, func(v int16) {
@@ -104,15 +104,15 @@ func diffGroups(d *duel) {
 	})
 	d.each(kmsg.OffsetDelete, d.offsetDelete)
 	d.each(kmsg.DeleteGroups, func(v int16) {
-		d.do("one that is, one that is not, none", v, same(&kmsg.DeleteGroupsRequest{Groups: []string{fmt.Sprintf("life-%d", v), "nobody", ""}}))
-		d.do("again", v, same(&kmsg.DeleteGroupsRequest{Groups: []string{fmt.Sprintf("life-%d", v)}}))
+		d.do("existing, unknown and empty", v, same(&kmsg.DeleteGroupsRequest{Groups: []string{fmt.Sprintf("lifecycle-%d", v), "unknown", ""}}))
+		d.do("again", v, same(&kmsg.DeleteGroupsRequest{Groups: []string{fmt.Sprintf("lifecycle-%d", v)}}))
 		d.do("twice", v, same(&kmsg.DeleteGroupsRequest{Groups: []string{"twice", "twice"}}))
 		d.do("nothing", v, same(&kmsg.DeleteGroupsRequest{}))
 	})
 }
 
 // awaitGroups waits until both sides coordinate groups.
-func (d *duel) awaitGroups() {
+func (d *comparison) awaitGroups() {
 	d.t.Helper()
 	for _, s := range []*side{d.kafka, d.weir} {
 		waitFor(d.t, s.name+" to coordinate groups", func() bool {
@@ -120,14 +120,14 @@ func (d *duel) awaitGroups() {
 			if !ok || find.ErrorCode != 0 {
 				return false
 			}
-			beat, ok := s.send(&kmsg.HeartbeatRequest{Version: 3, Group: "g", MemberID: "x"}).(*kmsg.HeartbeatResponse)
-			return ok && beat.ErrorCode == 25 // UNKNOWN_MEMBER_ID
+			heartbeat, ok := s.send(&kmsg.HeartbeatRequest{Version: 3, Group: "g", MemberID: "x"}).(*kmsg.HeartbeatResponse)
+			return ok && heartbeat.ErrorCode == 25 // UNKNOWN_MEMBER_ID
 		})
 	}
 }
 
-// awaitGroup waits until Kafka describes a new group, which it answers joins of before.
-func (d *duel) awaitGroup(name string) {
+// awaitGroup waits until Kafka describes a new group. Kafka responds to joins before it does so.
+func (d *comparison) awaitGroup(name string) {
 	d.t.Helper()
 	waitFor(d.t, "Kafka to describe "+name, func() bool {
 		resp, ok := d.kafka.send(&kmsg.DescribeGroupsRequest{Version: 4, Groups: []string{name}}).(*kmsg.DescribeGroupsResponse)
@@ -135,20 +135,20 @@ func (d *duel) awaitGroup(name string) {
 	})
 }
 
-// life takes a group through join, sync, heartbeat, commit, rejoin and leave.
-func (d *duel) life(v int16) {
-	group := fmt.Sprintf("life-%d", v)
-	join, sync, beat := v, d.clip(kmsg.SyncGroup, v), d.clip(kmsg.Heartbeat, v)
+// groupLifecycle takes a group through join, sync, heartbeat, commit, rejoin and leave.
+func (d *comparison) groupLifecycle(v int16) {
+	group := fmt.Sprintf("lifecycle-%d", v)
+	join, sync, heartbeat := v, d.clip(kmsg.SyncGroup, v), d.clip(kmsg.Heartbeat, v)
 	describe, leave := d.clip(kmsg.DescribeGroups, v), d.clip(kmsg.LeaveGroup, v)
 	d.join("first join", join, same(joinOf(group, "", nil, "range", "roundrobin")))
 	if v >= 4 {
 		d.awaitGroup(group)
-		d.do("describe a promised member", describe, same(&kmsg.DescribeGroupsRequest{Groups: []string{group}}))
+		d.do("describe a pending member", describe, same(&kmsg.DescribeGroupsRequest{Groups: []string{group}}))
 		d.join("second join", join, func(s *side) kmsg.Request { return joinOf(group, member(s), nil, "range", "roundrobin") })
 	}
 	d.awaitGroup(group)
 	d.do("describe before sync", describe, same(&kmsg.DescribeGroupsRequest{Groups: []string{group}}))
-	d.do("heartbeat before sync", beat, func(s *side) kmsg.Request { return beatOf(group, member(s), 1) })
+	d.do("heartbeat before sync", heartbeat, func(s *side) kmsg.Request { return heartbeatOf(group, member(s), 1) })
 	d.do("commit before sync", d.clip(kmsg.OffsetCommit, v), func(s *side) kmsg.Request { return commitOf(s, group, member(s), 1, 0, 5, nil) })
 	d.do("sync of a wrong generation", sync, func(s *side) kmsg.Request { return syncOf(s, group, 7) })
 	d.do("sync with another protocol", sync, func(s *side) kmsg.Request {
@@ -166,31 +166,31 @@ func (d *duel) life(v int16) {
 	d.do("describe stable", describe, same(&kmsg.DescribeGroupsRequest{Groups: []string{group}}))
 	d.do("a duplicate of a group", describe, same(&kmsg.DescribeGroupsRequest{Groups: []string{group, group}}))
 	for _, generation := range []int32{1, 0, 2, -1} {
-		d.do(fmt.Sprintf("heartbeat %d", generation), beat, func(s *side) kmsg.Request { return beatOf(group, member(s), generation) })
+		d.do(fmt.Sprintf("heartbeat %d", generation), heartbeat, func(s *side) kmsg.Request { return heartbeatOf(group, member(s), generation) })
 	}
-	d.do("heartbeat of a stranger", beat, same(beatOf(group, "stranger", 1)))
-	d.do("heartbeat of nobody", beat, same(beatOf(group, "", 1)))
-	d.do("heartbeat with an instance", beat, func(s *side) kmsg.Request {
-		r := beatOf(group, member(s), 1)
+	d.do("heartbeat of an unknown member", heartbeat, same(heartbeatOf(group, "unknown-member", 1)))
+	d.do("heartbeat without a member id", heartbeat, same(heartbeatOf(group, "", 1)))
+	d.do("heartbeat with an instance", heartbeat, func(s *side) kmsg.Request {
+		r := heartbeatOf(group, member(s), 1)
 		r.InstanceID = new("i")
 		return r
 	})
 	d.offsets(group)
 	d.join("leader joins again", join, func(s *side) kmsg.Request { return joinOf(group, member(s), nil, "range") })
-	d.do("heartbeat while rebalancing", beat, func(s *side) kmsg.Request { return beatOf(group, member(s), 2) })
+	d.do("heartbeat while rebalancing", heartbeat, func(s *side) kmsg.Request { return heartbeatOf(group, member(s), 2) })
 	d.do("sync 2", sync, func(s *side) kmsg.Request { return syncOf(s, group, 2) })
 	d.join("joins with the same protocols", join, func(s *side) kmsg.Request { return joinOf(group, member(s), nil, "range") })
 	d.do("delete a group in use", d.clip(kmsg.DeleteGroups, v), same(&kmsg.DeleteGroupsRequest{Groups: []string{group}}))
-	d.do("a stranger leaves", leave, same(leaveOf(group, "stranger")))
+	d.do("an unknown member leaves", leave, same(leaveOf(group, "unknown-member")))
 	d.do("leave", leave, func(s *side) kmsg.Request { return leaveOf(group, member(s)) })
 	d.do("leave again", leave, func(s *side) kmsg.Request { return leaveOf(group, member(s)) })
 	d.do("describe empty", describe, same(&kmsg.DescribeGroupsRequest{Groups: []string{group}}))
 	if v >= 5 {
-		d.static(v, group+"-static")
+		d.staticMembership(v, group+"-static")
 	}
 }
 
-func (d *duel) static(v int16, group string) {
+func (d *comparison) staticMembership(v int16, group string) {
 	join, sync, leave := v, d.clip(kmsg.SyncGroup, v), d.clip(kmsg.LeaveGroup, v)
 	describe := d.clip(kmsg.DescribeGroups, v)
 	d.join("static join", join, same(joinOf(group, "", new("one"), "range")))
@@ -206,7 +206,7 @@ func (d *duel) static(v int16, group string) {
 	d.join("the instance comes back", join, same(joinOf(group, "", new("one"), "range")))
 	d.do("describe static", describe, same(&kmsg.DescribeGroupsRequest{Groups: []string{group}}))
 	d.do("the old member is fenced", d.clip(kmsg.Heartbeat, v), func(s *side) kmsg.Request {
-		r := beatOf(group, old[s.name], 1)
+		r := heartbeatOf(group, old[s.name], 1)
 		r.InstanceID = new("one")
 		return r
 	})
@@ -228,7 +228,7 @@ func (d *duel) static(v int16, group string) {
 	})
 }
 
-func (d *duel) badJoins(v int16) {
+func (d *comparison) badJoins(v int16) {
 	group := fmt.Sprintf("bad-%d", v)
 	cases := map[string]func(r *kmsg.JoinGroupRequest){
 		"no group":                 func(r *kmsg.JoinGroupRequest) { r.Group = "" },
@@ -236,7 +236,7 @@ func (d *duel) badJoins(v int16) {
 		"session too long":         func(r *kmsg.JoinGroupRequest) { r.SessionTimeoutMillis = 1 << 30 },
 		"no protocols":             func(r *kmsg.JoinGroupRequest) { r.Protocols = nil },
 		"no type":                  func(r *kmsg.JoinGroupRequest) { r.ProtocolType = "" },
-		"an unknown member":        func(r *kmsg.JoinGroupRequest) { r.MemberID = "stranger" },
+		"an unknown member":        func(r *kmsg.JoinGroupRequest) { r.MemberID = "unknown-member" },
 		"an instance with a slash": func(r *kmsg.JoinGroupRequest) { r.InstanceID = new("a/b") },
 		"an empty instance":        func(r *kmsg.JoinGroupRequest) { r.InstanceID = new("") },
 	}
@@ -264,8 +264,8 @@ func commitOf(s *side, group, member string, generation, partition int32, offset
 	return req
 }
 
-// offsets commits and reads, as the member of generation 1 and without a group.
-func (d *duel) offsets(group string) {
+// offsets commits and fetches offsets, as the member of generation 1 and as a standalone consumer.
+func (d *comparison) offsets(group string) {
 	d.each(kmsg.OffsetCommit, func(v int16) {
 		commit := func(what string, change func(s *side, r *kmsg.OffsetCommitRequest)) {
 			d.do(what, v, func(s *side) kmsg.Request {
@@ -278,10 +278,10 @@ func (d *duel) offsets(group string) {
 		}
 		commit("commit", nil)
 		commit("wrong generation", func(_ *side, r *kmsg.OffsetCommitRequest) { r.Generation = 9 })
-		commit("stranger", func(_ *side, r *kmsg.OffsetCommitRequest) { r.MemberID = "stranger" })
+		commit("unknown member", func(_ *side, r *kmsg.OffsetCommitRequest) { r.MemberID = "unknown-member" })
 		commit("no member while there are members", func(_ *side, r *kmsg.OffsetCommitRequest) { r.MemberID, r.Generation = "", -1 })
 		commit("no metadata", func(_ *side, r *kmsg.OffsetCommitRequest) { r.Topics[0].Partitions[0].Metadata = nil })
-		commit("a long note", func(_ *side, r *kmsg.OffsetCommitRequest) {
+		commit("long metadata", func(_ *side, r *kmsg.OffsetCommitRequest) {
 			r.Topics[0].Partitions[0].Metadata = new(fmt.Sprintf("%5000d", 1))
 		})
 		commit("negative offset", func(_ *side, r *kmsg.OffsetCommitRequest) { r.Topics[0].Partitions[0].Offset = -1 })
@@ -291,8 +291,8 @@ func (d *duel) offsets(group string) {
 		commit("unknown partition", func(_ *side, r *kmsg.OffsetCommitRequest) { r.Topics[0].Partitions[0].Partition = 7 })
 		commit("no topics", func(_ *side, r *kmsg.OffsetCommitRequest) { r.Topics = nil })
 		commit("no group", func(_ *side, r *kmsg.OffsetCommitRequest) { r.Group, r.MemberID, r.Generation = "", "", -1 })
-		commit("an unknown group", func(_ *side, r *kmsg.OffsetCommitRequest) { r.Group = "nobody" })
-		commit("alone", func(_ *side, r *kmsg.OffsetCommitRequest) { r.Group, r.MemberID, r.Generation = "alone", "", -1 })
+		commit("an unknown group", func(_ *side, r *kmsg.OffsetCommitRequest) { r.Group = "unknown" })
+		commit("standalone", func(_ *side, r *kmsg.OffsetCommitRequest) { r.Group, r.MemberID, r.Generation = "alone", "", -1 })
 	})
 	d.each(kmsg.OffsetFetch, func(v int16) {
 		fetch := func(what, group string, all bool, topics map[string][]int32) {
@@ -319,12 +319,12 @@ func (d *duel) offsets(group string) {
 		fetch("offsets", group, false, map[string][]int32{"groups": {0, 1, 9}})
 		fetch("unknown topic", group, false, map[string][]int32{"nowhere": {0}})
 		fetch("no topics", group, false, nil)
-		fetch("unknown group", "nobody", false, map[string][]int32{"groups": {0}})
+		fetch("unknown group", "unknown", false, map[string][]int32{"groups": {0}})
 		fetch("no group", "", false, map[string][]int32{"groups": {0}})
-		fetch("alone", "alone", false, map[string][]int32{"groups": {0}})
+		fetch("standalone", "alone", false, map[string][]int32{"groups": {0}})
 		if v >= 2 {
 			fetch("all", group, true, nil)
-			fetch("all of an unknown group", "nobody", true, nil)
+			fetch("all of an unknown group", "unknown", true, nil)
 		}
 		if v >= 8 {
 			several := func(names ...string) func(*side) kmsg.Request {
@@ -339,14 +339,14 @@ func (d *duel) offsets(group string) {
 					return r
 				}
 			}
-			d.do("two groups", v, several(group, "nobody"))
+			d.do("two groups", v, several(group, "unknown"))
 			d.do("a duplicate of a group", v, several(group, group))
 			d.do("no groups", v, same(&kmsg.OffsetFetchRequest{}))
 		}
 	})
 }
 
-func (d *duel) offsetDelete(v int16) {
+func (d *comparison) offsetDelete(v int16) {
 	of := func(group, topic string, partitions ...int32) func(*side) kmsg.Request {
 		r := kmsg.NewPtrOffsetDeleteRequest()
 		r.Group = group
@@ -360,7 +360,7 @@ func (d *duel) offsetDelete(v int16) {
 		r.Topics = append(r.Topics, t)
 		return same(r)
 	}
-	d.do("unknown group", v, of("nobody", "groups", 0))
+	d.do("unknown group", v, of("unknown", "groups", 0))
 	d.do("no group", v, of("", "groups", 0))
 	d.do("without members", v, of("alone", "groups", 0, 1))
 	d.do("unknown partition", v, of("alone", "groups", 9))

@@ -12,22 +12,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestSameAnswersAsKafka sends the same requests, byte for byte where no id of a
-// topic, member or producer is in them, to Apache Kafka and to Weir, in every
-// version of every API that Weir serves, and compares the answers field by field.
-// differences.txt lists what may differ, with the reason of each.
-func TestSameAnswersAsKafka(t *testing.T) {
-	var summary string
-	onCard(t, "comparison with Kafka", func() string { return summary })
+// TestResponsesMatchKafka sends the same requests to Apache Kafka and to Weir, in every version of every API that Weir
+// supports, and compares the responses field by field. The requests are identical byte for byte, except for topic,
+// member and producer IDs. differences.txt lists the intended differences with their reasons.
+func TestResponsesMatchKafka(t *testing.T) {
 	kafka := newKafka(t)
 	weir := newBroker(t, "--set", "node.id=1", "--set", "offsets.topic.num.partitions=1")
-	d := &duel{t: t, kafka: newSide("kafka", kafka), weir: newSide("weir", weir.addr), seen: map[int16]map[int16]int{}, ranges: map[int16][2]int16{}}
-	defer d.kafka.hangUp()
-	defer d.weir.hangUp()
+	d := &comparison{t: t, kafka: newSide("kafka", kafka), weir: newSide("weir", weir.addr), ranges: map[int16][2]int16{}}
+	defer d.kafka.disconnect()
+	defer d.weir.disconnect()
 	d.compareRanges()
 	steps := []struct {
 		name string
-		run  func(*duel)
+		run  func(*comparison)
 	}{
 		{"versions", diffVersions},
 		{"metadata", diffMetadata},
@@ -48,20 +45,20 @@ func TestSameAnswersAsKafka(t *testing.T) {
 		}
 		t.Logf("%s: %d exchanges in %v", s.name, d.exchanges-before, time.Since(start).Round(time.Millisecond))
 	}
-	summary = d.judge()
+	d.checkDifferences()
 }
 
 func newSide(name, addr string) *side {
 	return &side{name: name, addr: addr, ids: map[string][16]byte{}, text: map[string]string{}, number: map[string]int64{}}
 }
 
-// compareRanges wants our range of every key to be Kafka's.
-func (d *duel) compareRanges() {
+// compareRanges checks that Weir advertises the same version range as Kafka for each API that it supports.
+func (d *comparison) compareRanges() {
 	d.t.Helper()
 	read := func(s *side) map[int16][2]int16 {
-		resp, ok := s.send(&kmsg.ApiVersionsRequest{Version: 4, ClientSoftwareName: "duel", ClientSoftwareVersion: "1"}).(*kmsg.ApiVersionsResponse)
+		resp, ok := s.send(&kmsg.ApiVersionsRequest{Version: 4, ClientSoftwareName: "diff", ClientSoftwareVersion: "1"}).(*kmsg.ApiVersionsResponse)
 		if !ok {
-			d.t.Fatalf("%s does not answer ApiVersions", s.name)
+			d.t.Fatalf("%s does not respond to ApiVersions", s.name)
 		}
 		ranges := map[int16][2]int16{}
 		for _, k := range resp.ApiKeys {
@@ -72,22 +69,22 @@ func (d *duel) compareRanges() {
 	ours, theirs := read(d.weir), read(d.kafka)
 	for key, r := range ours {
 		if theirs[key] != r {
-			d.t.Errorf("%s: we serve %d to %d, Kafka %d to %d", kmsg.NameForKey(key), r[0], r[1], theirs[key][0], theirs[key][1])
+			d.t.Errorf("%s: Weir supports %d to %d, Kafka %d to %d", kmsg.NameForKey(key), r[0], r[1], theirs[key][0], theirs[key][1])
 		}
 		d.ranges[key] = theirs[key]
 	}
 	if len(ours) < 28 {
-		d.t.Errorf("%d APIs are served, want at least 28", len(ours))
+		d.t.Errorf("%d APIs are supported, want at least 28", len(ours))
 	}
-	if r := d.ranges[int16(kmsg.Produce)]; r[0] == 0 { // announced for old clients, and refused
+	if r := d.ranges[int16(kmsg.Produce)]; r[0] == 0 { // advertised for old clients, but rejected
 		d.ranges[int16(kmsg.Produce)] = [2]int16{3, r[1]}
 	}
 }
 
-// diffVersions asks in versions that are not served.
-func diffVersions(d *duel) {
+// diffVersions sends ApiVersions requests, and requests with unsupported versions and API keys.
+func diffVersions(d *comparison) {
 	for v := range int16(7) {
-		d.do("versions", v, same(&kmsg.ApiVersionsRequest{ClientSoftwareName: "duel", ClientSoftwareVersion: "1"}))
+		d.do("versions", v, same(&kmsg.ApiVersionsRequest{ClientSoftwareName: "diff", ClientSoftwareVersion: "1"}))
 		d.do("no client name", v, same(&kmsg.ApiVersionsRequest{}))
 		d.do("a bad client name", v, same(&kmsg.ApiVersionsRequest{ClientSoftwareName: "a b!", ClientSoftwareVersion: "1"}))
 	}
@@ -97,41 +94,41 @@ func diffVersions(d *duel) {
 		}
 		for _, v := range []int16{d.ranges[key][0] - 1, d.ranges[key][1] + 1, 99, -1} {
 			req := kmsg.RequestForKey(key)
-			d.do("a version that is not served", v, same(raw{req, frameOf(key, v, nil)}))
+			d.do("an unsupported version", v, same(raw{req, frameOf(key, v, nil)}))
 		}
 	}
 	for _, key := range []int16{4, 7, 52, 200, -1, 32000} {
-		d.do("an API that is not served", 0, same(raw{unserved(key), frameOf(key, 0, nil)}))
+		d.do("an unsupported API", 0, same(raw{requestForKey(key), frameOf(key, 0, nil)}))
 	}
 }
 
-// unserved stands for a key without messages.
-func unserved(key int16) kmsg.Request {
+// requestForKey returns an empty request of an API, or a placeholder if kmsg does not know the key.
+func requestForKey(key int16) kmsg.Request {
 	if r := kmsg.RequestForKey(key); r != nil {
 		return r
 	}
 	return kmsg.NewPtrListGroupsRequest()
 }
 
-// frameOf is a request of any key and version with a header of version 1.
+// frameOf returns a request frame with a version 1 header and an arbitrary API key and version.
 func frameOf(key, version int16, body []byte) []byte {
-	out := []byte{0, 0, 0, 0, byte(key >> 8), byte(key), byte(version >> 8), byte(version), 0, 0, 0, 7, 0, 4, 'd', 'u', 'e', 'l'}
+	out := []byte{0, 0, 0, 0, byte(key >> 8), byte(key), byte(version >> 8), byte(version), 0, 0, 0, 7, 0, 4, 'd', 'i', 'f', 'f'}
 	out = append(out, body...)
 	n := len(out) - 4
 	out[0], out[1], out[2], out[3] = byte(n>>24), byte(n>>16), byte(n>>8), byte(n)
 	return out
 }
 
-// diffBroken cuts a good frame of every API and version, and lengthens some.
-func diffBroken(d *duel) {
+// diffBroken truncates a valid frame of every API and version, and appends a byte to some.
+func diffBroken(d *comparison) {
 	for _, key := range slices.Sorted(mapKeys(d.ranges)) {
 		d.each(kmsg.Key(key), func(v int16) {
 			req := kmsg.RequestForKey(key)
 			req.SetVersion(v)
-			whole := kmsg.NewRequestFormatter(kmsg.FormatterClientID("duel")).AppendRequest(nil, req, 7)
+			whole := kmsg.NewRequestFormatter(kmsg.FormatterClientID("diff")).AppendRequest(nil, req, 7)
 			if body := req.AppendTo(nil); len(body) > 0 && key != int16(kmsg.ApiVersions) {
 				cut := resize(whole[:len(whole)-1])
-				d.do("a byte less", v, same(raw{req, cut}))
+				d.do("a truncated frame", v, same(raw{req, cut}))
 				if key == int16(kmsg.ListOffsets) {
 					d.do("a byte more", v, same(raw{req, resize(append(slices.Clone(whole), 0))}))
 				}
@@ -157,8 +154,7 @@ func mapKeys[K comparable, V any](m map[K]V) func(func(K) bool) {
 	}
 }
 
-// rule is one line of differences.txt: a pattern over "api vN what: field", and
-// why the answers differ there.
+// rule is one line of differences.txt: a pattern over "api vN case: field", and the reason why the responses differ.
 type rule struct {
 	pattern *regexp.Regexp
 	reason  string
@@ -190,11 +186,11 @@ func readRules(t *testing.T) []*rule {
 	return rules
 }
 
-// judge fails on every difference that no rule allows and on every rule that allows nothing.
-func (d *duel) judge() string {
+// checkDifferences fails on every difference that no rule allows, and on every rule that matches nothing.
+func (d *comparison) checkDifferences() {
 	rules := readRules(d.t)
 	unexplained := 0
-	for _, f := range d.found {
+	for _, f := range d.differences {
 		explained := false
 		for _, r := range rules {
 			if r.pattern.MatchString(f) {
@@ -211,18 +207,21 @@ func (d *duel) judge() string {
 	if os.Getenv("CONFORMANCE_DIFF") == "" {
 		for _, r := range rules {
 			if r.used == 0 {
-				d.t.Errorf("differences.txt: nothing differs any more by %q", r.pattern)
+				d.t.Errorf("differences.txt: no difference matches %q", r.pattern)
 			}
 		}
+		d.checkRequestCount()
 	}
-	versions := 0
-	for key, r := range d.ranges {
-		for v := range d.seen[key] {
-			if v >= r[0] && v <= r[1] {
-				versions++
-			}
-		}
+	d.t.Logf("%d fields differ as intended, %d unexpectedly", len(d.differences)-unexplained, unexplained)
+}
+
+// checkRequestCount compares the number of requests sent with requests.txt, which docs/compatibility.md quotes.
+func (d *comparison) checkRequestCount() {
+	text, err := os.ReadFile("requests.txt")
+	if err != nil {
+		d.t.Fatal(err)
 	}
-	d.t.Logf("%d fields differ by intention, %d without", len(d.found)-unexplained, unexplained)
-	return fmt.Sprintf("%d requests, over %d APIs and %d versions of them, to both brokers", d.exchanges, len(d.ranges), versions)
+	if !strings.HasSuffix(string(text), fmt.Sprintf("\n%d\n", d.exchanges)) {
+		d.t.Errorf("the comparison sent %d requests; write that number into requests.txt and run make docs", d.exchanges)
+	}
 }

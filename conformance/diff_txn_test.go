@@ -7,19 +7,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// diffTransactions walks transactional ids through every API of transactions: in order, repeated, by
-// producers that were fenced, and by such that never were.
-func diffTransactions(d *duel) {
+// diffTransactions takes transactional IDs through every transaction API: in order, with repeated requests, from
+// fenced producers, and from unknown producers.
+func diffTransactions(d *comparison) {
 	d.topic("txn", 3)
 	d.topic("txn-other", 1)
 	diffInitTransactional(d)
-	for _, version := range []int16{0, 3, 4, 5} { // 4 is the first that raises the epoch of others, 5 that of itself
-		diffLife(d, version)
+	for _, version := range []int16{0, 3, 4, 5} { // the EndTxn versions that behave differently; version 5 bumps the producer's own epoch
+		diffTxnLifecycle(d, version)
 	}
 	diffOffsetsInTransactions(d)
 	diffTransactionAdmin(d)
 	diffMarkers(d)
-	diffCutTransactions(d)
+	diffDeletesDuringTransactions(d)
 }
 
 func initOf(id string, timeout int32) *kmsg.InitProducerIDRequest {
@@ -28,12 +28,12 @@ func initOf(id string, timeout int32) *kmsg.InitProducerIDRequest {
 	return r
 }
 
-// producer takes an id over and waits until both sides have given it.
-func (d *duel) producer(id string) {
+// producer initializes a transactional ID on both sides, and retries until each has assigned a producer ID.
+func (d *comparison) producer(id string) {
 	d.t.Helper()
 	for _, s := range []*side{d.kafka, d.weir} {
-		waitFor(d.t, s.name+" to give "+id+" away", func() bool {
-			coordinator := kmsg.NewPtrFindCoordinatorRequest() // makes the topic of transactions
+		waitFor(d.t, s.name+" to initialize "+id, func() bool {
+			coordinator := kmsg.NewPtrFindCoordinatorRequest() // creates __transaction_state
 			coordinator.Version, coordinator.CoordinatorKey, coordinator.CoordinatorType = 3, id, 1
 			s.send(coordinator)
 			r := initOf(id, 60_000)
@@ -47,11 +47,11 @@ func (d *duel) producer(id string) {
 	}
 }
 
-// settled waits until no markers are under way for an id.
-func (d *duel) settled(id string) {
+// awaitMarkers waits until all transaction markers of an ID have been written.
+func (d *comparison) awaitMarkers(id string) {
 	d.t.Helper()
 	for _, s := range []*side{d.kafka, d.weir} {
-		waitFor(d.t, s.name+" to settle "+id, func() bool {
+		waitFor(d.t, s.name+" to write the markers of "+id, func() bool {
 			resp, ok := s.send(describeOf(id)).(*kmsg.DescribeTransactionsResponse)
 			state := ""
 			if ok {
@@ -68,17 +68,17 @@ func describeOf(ids ...string) *kmsg.DescribeTransactionsRequest {
 	return r
 }
 
-// describe compares all that is told of an id but for its times and producer id.
-func (d *duel) describe(what, id string) {
+// describe compares the descriptions of a transactional ID, except for timestamps and the producer ID.
+func (d *comparison) describe(what, id string) {
 	d.t.Helper()
-	d.settled(id)
+	d.awaitMarkers(id)
 	d.do(what, 0, same(describeOf(id)))
 }
 
-func diffInitTransactional(d *duel) {
+func diffInitTransactional(d *comparison) {
 	d.each(kmsg.InitProducerID, func(v int16) {
 		id := fmt.Sprintf("init-%d", v)
-		ask := func(what string, change func(s *side, r *kmsg.InitProducerIDRequest)) {
+		initProducer := func(what string, change func(s *side, r *kmsg.InitProducerIDRequest)) {
 			k, w := d.do(what, v, func(s *side) kmsg.Request {
 				r := initOf(id, 60_000)
 				if change != nil {
@@ -93,41 +93,41 @@ func diffInitTransactional(d *duel) {
 			})
 		}
 		d.producer(id)
-		ask("again", nil)
-		ask("timeout -1", func(_ *side, r *kmsg.InitProducerIDRequest) { r.TransactionTimeoutMillis = -1 })
-		ask("timeout 0", func(_ *side, r *kmsg.InitProducerIDRequest) { r.TransactionTimeoutMillis = 0 })
-		ask("timeout too long", func(_ *side, r *kmsg.InitProducerIDRequest) { r.TransactionTimeoutMillis = 900_001 })
-		ask("timeout longest", func(_ *side, r *kmsg.InitProducerIDRequest) { r.TransactionTimeoutMillis = 900_000 })
-		ask("empty id", func(_ *side, r *kmsg.InitProducerIDRequest) { r.TransactionalID = new("") })
+		initProducer("again", nil)
+		initProducer("timeout -1", func(_ *side, r *kmsg.InitProducerIDRequest) { r.TransactionTimeoutMillis = -1 })
+		initProducer("timeout 0", func(_ *side, r *kmsg.InitProducerIDRequest) { r.TransactionTimeoutMillis = 0 })
+		initProducer("timeout too long", func(_ *side, r *kmsg.InitProducerIDRequest) { r.TransactionTimeoutMillis = 900_001 })
+		initProducer("maximum timeout", func(_ *side, r *kmsg.InitProducerIDRequest) { r.TransactionTimeoutMillis = 900_000 })
+		initProducer("empty id", func(_ *side, r *kmsg.InitProducerIDRequest) { r.TransactionalID = new("") })
 		own := func(epoch int16) func(s *side, r *kmsg.InitProducerIDRequest) {
 			return func(s *side, r *kmsg.InitProducerIDRequest) {
 				r.ProducerID, r.ProducerEpoch = s.number["pid"], int16(s.number["epoch"])+epoch
 			}
 		}
-		ask("its own identity", own(0))
-		ask("its last identity", own(-1))
-		ask("its last identity again", own(-1))
-		ask("an identity of long ago", own(-2))
-		ask("an identity to come", own(1))
-		ask("another producer id", func(s *side, r *kmsg.InitProducerIDRequest) { r.ProducerID, r.ProducerEpoch = s.number["pid"]+1, 0 })
-		ask("a producer id without an epoch", func(s *side, r *kmsg.InitProducerIDRequest) { r.ProducerID = s.number["pid"] })
-		ask("an epoch without a producer id", func(_ *side, r *kmsg.InitProducerIDRequest) { r.ProducerEpoch = 0 })
-		ask("an unknown id with an identity", func(_ *side, r *kmsg.InitProducerIDRequest) {
+		initProducer("its own identity", own(0))
+		initProducer("its last identity", own(-1))
+		initProducer("its last identity again", own(-1))
+		initProducer("an old identity", own(-2))
+		initProducer("a future identity", own(1))
+		initProducer("another producer id", func(s *side, r *kmsg.InitProducerIDRequest) { r.ProducerID, r.ProducerEpoch = s.number["pid"]+1, 0 })
+		initProducer("a producer id without an epoch", func(s *side, r *kmsg.InitProducerIDRequest) { r.ProducerID = s.number["pid"] })
+		initProducer("an epoch without a producer id", func(_ *side, r *kmsg.InitProducerIDRequest) { r.ProducerEpoch = 0 })
+		initProducer("an unknown id with an identity", func(_ *side, r *kmsg.InitProducerIDRequest) {
 			r.TransactionalID, r.ProducerID, r.ProducerEpoch = new(id+"-new"), 77, 5
 		})
 		d.describe("after all", id)
 	})
 }
 
-// life is one transactional id under test.
-type life struct {
-	*duel
+// txnClient is one transactional ID under test.
+type txnClient struct {
+	*comparison
 	id       string
 	endTxn   int16 // version of EndTxn
 	sequence map[string]int32
 }
 
-func (l *life) add(what string, version int16, change func(s *side, x *kmsg.AddPartitionsToTxnRequestTransaction)) {
+func (l *txnClient) add(what string, version int16, change func(s *side, x *kmsg.AddPartitionsToTxnRequestTransaction)) {
 	l.t.Helper()
 	version = l.clip(kmsg.AddPartitionsToTxn, version)
 	l.do(what, version, func(s *side) kmsg.Request {
@@ -147,8 +147,8 @@ func (l *life) add(what string, version int16, change func(s *side, x *kmsg.AddP
 	})
 }
 
-// produce writes one record; sequence -1 is the next.
-func (l *life) produce(what string, version int16, epoch int16, sequence int32, change func(b *kmsg.RecordBatch)) {
+// produce writes one record. A sequence of -1 means the next sequence number.
+func (l *txnClient) produce(what string, version int16, epoch int16, sequence int32, change func(b *kmsg.RecordBatch)) {
 	l.t.Helper()
 	var next int32
 	k, w := l.do(what, version, func(s *side) kmsg.Request {
@@ -165,14 +165,14 @@ func (l *life) produce(what string, version int16, epoch int16, sequence int32, 
 		r.TransactionID = &l.id
 		return r
 	})
-	both(l.duel, k, w, func(s *side, r *kmsg.ProduceResponse) {
+	both(l.comparison, k, w, func(s *side, r *kmsg.ProduceResponse) {
 		if r.Topics[0].Partitions[0].ErrorCode == 0 && sequence < 0 {
 			l.sequence[s.name+fmt.Sprint(s.number["pid"], s.number["epoch"]+int64(epoch))] = next + 1
 		}
 	})
 }
 
-func (l *life) end(what string, commit bool, change func(s *side, r *kmsg.EndTxnRequest)) {
+func (l *txnClient) end(what string, commit bool, change func(s *side, r *kmsg.EndTxnRequest)) {
 	l.t.Helper()
 	k, w := l.do(what, l.endTxn, func(s *side) kmsg.Request {
 		r := kmsg.NewPtrEndTxnRequest()
@@ -182,20 +182,20 @@ func (l *life) end(what string, commit bool, change func(s *side, r *kmsg.EndTxn
 		}
 		return r
 	})
-	both(l.duel, k, w, func(s *side, r *kmsg.EndTxnResponse) {
+	both(l.comparison, k, w, func(s *side, r *kmsg.EndTxnResponse) {
 		if r.ErrorCode == 0 && r.ProducerID >= 0 && l.endTxn >= 5 {
 			s.number["pid"], s.number["epoch"] = r.ProducerID, int64(r.ProducerEpoch)
 		}
 	})
-	l.settled(l.id)
+	l.awaitMarkers(l.id)
 }
 
-func (l *life) read(what string) {
+func (l *txnClient) read(what string) {
 	l.t.Helper()
 	for v := int16(4); v <= l.last(kmsg.Fetch); v += 4 {
 		for _, isolation := range []int8{0, 1} {
 			l.do(fmt.Sprintf("%s, isolation %d", what, isolation), v, func(s *side) kmsg.Request {
-				r := fetchOf(s, 0, -1, fetched{"txn", 0, 0, 1 << 20, -1})
+				r := fetchOf(s, 0, -1, fetchPartition{"txn", 0, 0, 1 << 20, -1})
 				r.IsolationLevel = isolation
 				return r
 			})
@@ -203,32 +203,32 @@ func (l *life) read(what string) {
 	}
 }
 
-func diffLife(d *duel, version int16) {
-	l := &life{duel: d, id: fmt.Sprintf("life-%d", version), endTxn: version, sequence: map[string]int32{}}
+func diffTxnLifecycle(d *comparison, version int16) {
+	l := &txnClient{comparison: d, id: fmt.Sprintf("lifecycle-%d", version), endTxn: version, sequence: map[string]int32{}}
 	d.producer(l.id)
-	d.producer(l.id) // so that there is an epoch before
+	d.producer(l.id) // so that a previous epoch exists
 	fenced := func(by int16) func(s *side, r *kmsg.EndTxnRequest) {
 		return func(s *side, r *kmsg.EndTxnRequest) { r.ProducerEpoch += by }
 	}
 	l.end("abort of nothing", false, nil)
 	ended := time.Now()
-	waitFor(d.t, "Weir to expect no records before the next end", func() bool { return time.Since(ended) > 200*time.Millisecond })
+	waitFor(d.t, "Weir to stop expecting records before the next EndTxn", func() bool { return time.Since(ended) > 200*time.Millisecond })
 	l.end("commit of nothing", true, nil)
-	l.end("an epoch to come", true, fenced(1))
-	l.end("an epoch before", false, fenced(-1))
+	l.end("a future epoch", true, fenced(1))
+	l.end("a previous epoch", false, fenced(-1))
 	l.end("another producer id", true, func(_ *side, r *kmsg.EndTxnRequest) { r.ProducerID += 1000 })
-	l.end("an unknown id", true, func(_ *side, r *kmsg.EndTxnRequest) { r.TransactionalID = "nobody" })
+	l.end("an unknown id", true, func(_ *side, r *kmsg.EndTxnRequest) { r.TransactionalID = "unknown" })
 	l.end("an empty id", true, func(_ *side, r *kmsg.EndTxnRequest) { r.TransactionalID = "" })
 	d.describe("before the first", l.id)
 	for _, v := range []int16{9, 11} {
 		l.produce("not in a transaction", v, 0, -1, nil)
 	}
 	for v := range d.last(kmsg.AddPartitionsToTxn) + 1 {
-		l.add("unknown id", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) { x.TransactionalID = "nobody" })
+		l.add("unknown id", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) { x.TransactionalID = "unknown" })
 		l.add("empty id", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) { x.TransactionalID = "" })
 		l.add("another producer id", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) { x.ProducerID++ })
-		l.add("an epoch to come", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) { x.ProducerEpoch++ })
-		l.add("an epoch before", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) { x.ProducerEpoch-- })
+		l.add("a future epoch", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) { x.ProducerEpoch++ })
+		l.add("a previous epoch", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) { x.ProducerEpoch-- })
 		l.add("unknown topic and another", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) {
 			x.Topics = append(x.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: "nowhere", Partitions: []int32{0}})
 		})
@@ -238,7 +238,7 @@ func diffLife(d *duel, version int16) {
 		})
 		l.add("no partition", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) { x.Topics[0].Partitions = nil })
 		if v >= 4 {
-			l.add("verify what is not in", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) {
+			l.add("verify a partition that was not added", v, func(_ *side, x *kmsg.AddPartitionsToTxnRequestTransaction) {
 				x.VerifyOnly, x.Topics[0].Partitions = true, []int32{2}
 			})
 		}
@@ -257,16 +257,16 @@ func diffLife(d *duel, version int16) {
 		l.produce("a duplicate", 9, 0, 0, nil)
 		l.produce("a gap", 9, 0, 7, nil)
 		l.produce("not transactional in a transaction", 9, 0, -1, func(b *kmsg.RecordBatch) { b.Attributes = 0 })
-		l.produce("an epoch before", 9, -1, 0, nil)
-		l.produce("an epoch to come", 9, 1, 0, nil)
+		l.produce("a previous epoch", 9, -1, 0, nil)
+		l.produce("a future epoch", 9, 1, 0, nil)
 		l.produce("another producer", 9, 0, 0, func(b *kmsg.RecordBatch) { b.ProducerID += 5000 })
-		d.describe("under way", l.id)
-		l.read("under way")
+		d.describe("ongoing", l.id)
+		l.read("ongoing")
 		for _, isolation := range []int8{0, 1} {
-			d.do(fmt.Sprintf("end under way, isolation %d", isolation), 5, listOffsetsOf("txn", 0, -1, -1, isolation))
+			d.do(fmt.Sprintf("end ongoing, isolation %d", isolation), 5, listOffsetsOf("txn", 0, -1, -1, isolation))
 		}
-		l.end("an epoch before", commit, fenced(-1))
-		l.end("an epoch to come", commit, fenced(1))
+		l.end("a previous epoch", commit, fenced(-1))
+		l.end("a future epoch", commit, fenced(1))
 		l.end("good", commit, nil)
 		back := int16(0)
 		if version >= 5 {
@@ -320,10 +320,10 @@ func diffLife(d *duel, version int16) {
 	})
 }
 
-func diffOffsetsInTransactions(d *duel) {
-	l := &life{duel: d, id: "offsets-in", endTxn: 3, sequence: map[string]int32{}}
+func diffOffsetsInTransactions(d *comparison) {
+	l := &txnClient{comparison: d, id: "offsets-in", endTxn: 3, sequence: map[string]int32{}}
 	d.producer(l.id)
-	// The group has no members; a generation and a member are refused.
+	// The group has no members, so commits with a generation or a member ID are rejected.
 	addOffsets := func(what string, v int16, change func(r *kmsg.AddOffsetsToTxnRequest)) {
 		d.do(what, v, func(s *side) kmsg.Request {
 			r := kmsg.NewPtrAddOffsetsToTxnRequest()
@@ -362,7 +362,7 @@ func diffOffsetsInTransactions(d *duel) {
 			})
 		}
 	}
-	for _, s := range []*side{d.kafka, d.weir} { // makes the topic of offsets
+	for _, s := range []*side{d.kafka, d.weir} { // creates __consumer_offsets
 		waitFor(d.t, s.name+" to have a coordinator", func() bool {
 			r := kmsg.NewPtrOffsetFetchRequest()
 			r.Version, r.Group = 7, "txn-group"
@@ -374,10 +374,10 @@ func diffOffsetsInTransactions(d *duel) {
 		})
 	}
 	for v := range d.last(kmsg.AddOffsetsToTxn) + 1 {
-		addOffsets("unknown id", v, func(r *kmsg.AddOffsetsToTxnRequest) { r.TransactionalID = "nobody" })
+		addOffsets("unknown id", v, func(r *kmsg.AddOffsetsToTxnRequest) { r.TransactionalID = "unknown" })
 		addOffsets("empty id", v, func(r *kmsg.AddOffsetsToTxnRequest) { r.TransactionalID = "" })
 		addOffsets("another producer id", v, func(r *kmsg.AddOffsetsToTxnRequest) { r.ProducerID++ })
-		addOffsets("an epoch to come", v, func(r *kmsg.AddOffsetsToTxnRequest) { r.ProducerEpoch++ })
+		addOffsets("a future epoch", v, func(r *kmsg.AddOffsetsToTxnRequest) { r.ProducerEpoch++ })
 	}
 	for v := range d.last(kmsg.TxnOffsetCommit) + 1 {
 		d.producer(l.id)
@@ -396,16 +396,16 @@ func diffOffsetsInTransactions(d *duel) {
 		commit("too much metadata", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) {
 			r.Topics[0].Partitions[0].Metadata = new(fmt.Sprintf("%5000d", 1))
 		})
-		commit("an epoch to come", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.ProducerEpoch++ })
-		commit("an epoch before", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.ProducerEpoch-- })
+		commit("a future epoch", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.ProducerEpoch++ })
+		commit("a previous epoch", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.ProducerEpoch-- })
 		commit("another producer id", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.ProducerID += 10_000 })
-		commit("another transactional id", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.TransactionalID = "nobody" })
+		commit("another transactional id", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.TransactionalID = "unknown" })
 		commit("empty group", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.Group = "" })
 		if v >= 3 {
-			commit("a generation of none", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.Generation = 3 })
-			commit("a member of none", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.MemberID = "who" })
-			commit("both of none", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.MemberID, r.Generation = "who", 3 })
-			commit("an instance of none", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.InstanceID = new("i") })
+			commit("an unknown generation", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.Generation = 3 })
+			commit("an unknown member", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.MemberID = "who" })
+			commit("an unknown member and generation", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.MemberID, r.Generation = "who", 3 })
+			commit("an unknown instance", v, func(_ *side, r *kmsg.TxnOffsetCommitRequest) { r.InstanceID = new("i") })
 		}
 		offsets("pending", false)
 		offsets("pending, stable wanted", true)
@@ -415,12 +415,12 @@ func diffOffsetsInTransactions(d *duel) {
 	}
 }
 
-func diffTransactionAdmin(d *duel) {
-	l := &life{duel: d, id: "admin", endTxn: 3, sequence: map[string]int32{}}
+func diffTransactionAdmin(d *comparison) {
+	l := &txnClient{comparison: d, id: "admin", endTxn: 3, sequence: map[string]int32{}}
 	d.producer(l.id)
 	l.add("good", 3, nil)
 	l.produce("good", 11, 0, -1, nil)
-	d.do("many", 0, same(describeOf("admin", "nobody", "")))
+	d.do("many", 0, same(describeOf("admin", "unknown", "")))
 	d.do("a duplicate of an id", 0, same(describeOf("admin", "admin")))
 	d.do("none", 0, same(describeOf()))
 	d.each(kmsg.ListTransactions, func(v int16) {
@@ -431,15 +431,15 @@ func diffTransactionAdmin(d *duel) {
 			{"of a producer", func(s *side, r *kmsg.ListTransactionsRequest) { r.ProducerIDFilters = []int64{s.number["pid"]} }},
 			{"of no producer", func(_ *side, r *kmsg.ListTransactionsRequest) { r.ProducerIDFilters = []int64{1 << 40, -1} }},
 			{"ongoing", func(_ *side, r *kmsg.ListTransactionsRequest) { r.StateFilters = []string{"Ongoing"} }},
-			{"states that are none", func(_ *side, r *kmsg.ListTransactionsRequest) {
+			{"unknown states", func(_ *side, r *kmsg.ListTransactionsRequest) {
 				r.StateFilters = []string{"ongoing", "Nonsense", "Ongoing", "", "Nonsense"}
 			}},
-			{"only states that are none", func(_ *side, r *kmsg.ListTransactionsRequest) { r.StateFilters = []string{"Nonsense"} }},
+			{"only unknown states", func(_ *side, r *kmsg.ListTransactionsRequest) { r.StateFilters = []string{"Nonsense"} }},
 			{"dead", func(_ *side, r *kmsg.ListTransactionsRequest) { r.StateFilters = []string{"Dead", "PrepareEpochFence"} }},
 			{"longer than an hour", func(_ *side, r *kmsg.ListTransactionsRequest) {
 				r.DurationFilterMillis, r.StateFilters = 3_600_000, []string{"Ongoing"}
 			}},
-			{"longer than nothing", func(_ *side, r *kmsg.ListTransactionsRequest) {
+			{"longer than 0 ms", func(_ *side, r *kmsg.ListTransactionsRequest) {
 				r.DurationFilterMillis, r.StateFilters = 0, []string{"Ongoing"}
 			}},
 			{"a pattern", func(_ *side, r *kmsg.ListTransactionsRequest) { r.TransactionalIDPattern = new("adm.*") }},
@@ -464,8 +464,8 @@ func diffTransactionAdmin(d *duel) {
 	l.end("admin", false, nil)
 }
 
-// producers describes those of partitions.
-func (d *duel) producers(what string, topics ...kmsg.DescribeProducersRequestTopic) {
+// producers compares the DescribeProducers responses for some partitions.
+func (d *comparison) producers(what string, topics ...kmsg.DescribeProducersRequestTopic) {
 	d.do(what, 0, func(*side) kmsg.Request {
 		r := kmsg.NewPtrDescribeProducersRequest()
 		r.Topics = topics
@@ -473,10 +473,10 @@ func (d *duel) producers(what string, topics ...kmsg.DescribeProducersRequestTop
 	})
 }
 
-// diffMarkers writes markers as an administrator does to end what hangs.
-func diffMarkers(d *duel) {
+// diffMarkers writes transaction markers, as an administrator does to abort a hanging transaction.
+func diffMarkers(d *comparison) {
 	d.topic("txn-markers", 2)
-	l := &life{duel: d, id: "markers", endTxn: 3, sequence: map[string]int32{}}
+	l := &txnClient{comparison: d, id: "markers", endTxn: 3, sequence: map[string]int32{}}
 	d.each(kmsg.WriteTxnMarkers, func(v int16) {
 		d.producer(l.id)
 		mark := func(what string, change func(s *side, m *kmsg.WriteTxnMarkersRequestMarker)) {
@@ -500,7 +500,7 @@ func diffMarkers(d *duel) {
 			r.TransactionID = &l.id
 			return r
 		})
-		mark("an epoch before", func(_ *side, m *kmsg.WriteTxnMarkersRequestMarker) { m.ProducerEpoch-- })
+		mark("a previous epoch", func(_ *side, m *kmsg.WriteTxnMarkersRequestMarker) { m.ProducerEpoch-- })
 		mark("unknown topic", func(_ *side, m *kmsg.WriteTxnMarkersRequestMarker) { m.Topics[0].Topic = "nowhere" })
 		mark("unknown partition", func(_ *side, m *kmsg.WriteTxnMarkersRequestMarker) { m.Topics[0].Partitions = []int32{7} })
 		mark("no partitions", func(_ *side, m *kmsg.WriteTxnMarkersRequestMarker) { m.Topics = nil })
@@ -508,7 +508,7 @@ func diffMarkers(d *duel) {
 		mark("again", nil)
 		mark("a producer that is not known", func(_ *side, m *kmsg.WriteTxnMarkersRequestMarker) { m.ProducerID += 70_000 })
 		later := func(epoch int32, version int8) func(s *side, m *kmsg.WriteTxnMarkersRequestMarker) {
-			return func(_ *side, m *kmsg.WriteTxnMarkersRequestMarker) { // not where the real coordinator would be fenced
+			return func(_ *side, m *kmsg.WriteTxnMarkersRequestMarker) { // on partition 1, so that the real coordinator is not fenced
 				m.CoordinatorEpoch, m.TransactionVersion, m.Topics[0].Partitions = epoch, version, []int32{1}
 			}
 		}
@@ -518,7 +518,7 @@ func diffMarkers(d *duel) {
 		l.end("marked", false, nil)
 		for _, isolation := range []int8{0, 1} {
 			d.do(fmt.Sprintf("markers, isolation %d", isolation), 12, func(s *side) kmsg.Request {
-				r := fetchOf(s, 0, -1, fetched{"txn-markers", 0, 0, 1 << 20, -1})
+				r := fetchOf(s, 0, -1, fetchPartition{"txn-markers", 0, 0, 1 << 20, -1})
 				r.IsolationLevel = isolation
 				return r
 			})

@@ -20,10 +20,9 @@ func eachLine(r io.Reader, f func(line string)) {
 	}
 }
 
-// TestKafkaReadsOurFiles lets Kafka's DumpLogSegments walk every segment, index
-// and group record of a data directory. Its exit code says nothing; its words do.
+// TestKafkaReadsOurFiles runs Kafka's DumpLogSegments on every segment, index and group record of a data directory.
+// The tool's exit code does not reflect errors, so the test checks its output.
 func TestKafkaReadsOurFiles(t *testing.T) {
-	onCard(t, "Kafka's DumpLogSegments", does("walks our segments, indexes and `__consumer_offsets`"))
 	libs := kafkaLibs(t)
 	b := newBroker(t, "--set", "log.segment.bytes=262144", "--set", "log.index.interval.bytes=512")
 	b.createTopic("clients", 2)
@@ -82,19 +81,19 @@ func TestKafkaReadsOurFiles(t *testing.T) {
 	t.Logf("%d segments, %d records, %d index files, %d files of __consumer_offsets", len(data)/3, records, len(indexes), len(offsets))
 }
 
-// dump runs the tool and fails on every word of trouble.
+// dump runs DumpLogSegments and fails the test if the output mentions a problem.
 func dump(t *testing.T, libs string, args ...string) string {
 	t.Helper()
 	java := append([]string{"-Xmx512m", "-cp", libs + "/*", "org.apache.kafka.tools.DumpLogSegments"}, args...)
 	out, err := exec.CommandContext(t.Context(), "java", java...).CombinedOutput()
 	if err != nil {
-		t.Fatalf("DumpLogSegments: %v\n%s", err, out[max(0, len(out)-4000):]) // what ends it stands last
+		t.Fatalf("DumpLogSegments: %v\n%s", err, out[max(0, len(out)-4000):]) // the fatal error is at the end
 	}
-	// The tool calls the first offset of every later segment non-consecutive to -1, on Kafka's own files too.
+	// The tool reports the first offset of every later segment as non-consecutive to -1, even on Kafka's own files.
 	out = regexp.MustCompile(`Non-consecutive offsets in \S+\n  -1 is followed by \d+\n`).ReplaceAll(out, nil)
-	trouble := regexp.MustCompile(`(?im)^.*(mismatch|isvalid: false|corrupt|exception|non-consecutive|failed sanity|not found).*$`)
-	if found := trouble.FindString(string(out)); found != "" {
-		t.Errorf("DumpLogSegments says: %s", found)
+	problem := regexp.MustCompile(`(?im)^.*(mismatch|isvalid: false|corrupt|exception|non-consecutive|failed sanity|not found).*$`)
+	if found := problem.FindString(string(out)); found != "" {
+		t.Errorf("DumpLogSegments reports: %s", found)
 	}
 	return string(out)
 }

@@ -7,12 +7,12 @@ import (
 	"testing"
 )
 
-// TestADiskThatFillsAndEmpties runs the test of that name of the examples, which has a disk in memory, on a small
-// file system of the machine.
+// TestADiskThatFillsAndEmpties runs the test of the same name in internal/testcluster on a small real file system
+// instead of an in-memory disk.
 func TestADiskThatFillsAndEmpties(t *testing.T) {
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=64m"); err != nil {
-		t.Skipf("no file system can be mounted here, which takes root: %v", err)
+		t.Skipf("cannot mount a file system, which requires root: %v", err)
 	}
 	defer func() {
 		if err := syscall.Unmount(disk, 0); err != nil {

@@ -42,25 +42,14 @@ func TestMain(m *testing.M) {
 			panic(fmt.Sprintf("build weir: %v\n%s", err, out))
 		}
 		os.Setenv("CONFORMANCE_BIN", weirBin) // for package rig
-		code := run(m)
+		code := m.Run()
 		os.RemoveAll(dir)
 		os.Exit(code)
 	}
-	os.Exit(run(m))
+	os.Exit(m.Run())
 }
 
-// run runs the tests and, where it is asked for, writes down what they showed.
-func run(m *testing.M) int {
-	code := m.Run()
-	if path := os.Getenv("CONFORMANCE_CARD"); path != "" {
-		if err := writeCard(path); err != nil {
-			panic(err)
-		}
-	}
-	return code
-}
-
-// broker is one weir process that keeps its address and folder over restarts.
+// broker is one weir process that keeps its address and data directory across restarts.
 type broker struct {
 	t    *testing.T
 	addr string
@@ -82,7 +71,7 @@ func newBroker(t *testing.T, args ...string) *broker {
 	return b
 }
 
-// start runs the process and waits until it says that it is ready.
+// start starts the process and waits until it logs that it is ready.
 func (b *broker) start() {
 	b.t.Helper()
 	args := append([]string{"server", "--data", b.dir, "--listen", b.addr, "--set", "weir.admin.listener=", "--set", "group.initial.rebalance.delay.ms=0", "--log-level", "warn"}, b.args...)
@@ -99,16 +88,16 @@ func (b *broker) start() {
 	cmd, done := b.cmd, b.done
 	go func() {
 		lines := bufio.NewScanner(stderr)
-		var said []string
+		var output []string
 		for lines.Scan() {
-			said = append(said, lines.Text())
+			output = append(output, lines.Text())
 			if strings.Contains(lines.Text(), "weir is ready") {
 				ready <- true
 			}
 		}
 		err := cmd.Wait()
 		if err != nil {
-			err = fmt.Errorf("%w: %s", err, strings.Join(said, "\n"))
+			err = fmt.Errorf("%w: %s", err, strings.Join(output, "\n"))
 		}
 		done <- err
 		select {
@@ -119,14 +108,14 @@ func (b *broker) start() {
 	select {
 	case ok := <-ready:
 		if !ok {
-			b.t.Fatalf("weir ended: %v", <-b.done)
+			b.t.Fatalf("weir exited: %v", <-b.done)
 		}
 	case <-time.After(60 * time.Second):
 		b.t.Fatal("weir is not ready after a minute")
 	}
 }
 
-// kill ends the process without warning.
+// kill sends SIGKILL to the process and waits for it to exit.
 func (b *broker) kill() {
 	b.t.Helper()
 	if err := b.cmd.Process.Signal(syscall.SIGKILL); err != nil {
@@ -136,14 +125,14 @@ func (b *broker) kill() {
 	b.cmd = nil
 }
 
-// stop ends the process as an operator does, and wants exit code 0.
+// stop stops the process gracefully and expects exit code 0.
 func (b *broker) stop() {
 	b.t.Helper()
 	if err := b.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		b.t.Fatal(err)
 	}
 	if err := <-b.done; err != nil {
-		b.t.Errorf("a graceful stop ended with %v", err)
+		b.t.Errorf("graceful stop: %v", err)
 	}
 	b.cmd = nil
 }
@@ -168,7 +157,7 @@ func (b *broker) createTopic(topic string, partitions int32) {
 	}
 }
 
-// readAll reads a topic from its start to the end it has now.
+// readAll reads a topic from the beginning to its current end offsets.
 func (b *broker) readAll(topic string) []*kgo.Record {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), 2*time.Minute)

@@ -15,10 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestKill9UnderLoad kills the broker while requests are in flight, again and
-// again, under an idempotent producer with acks=all. No acknowledged record may
-// be lost, none may stand twice, each key keeps its order, and what a consumer
-// once read stays as it was.
+// TestKill9UnderLoad repeatedly kills the broker while an idempotent producer with acks=all has requests in flight. No
+// acknowledged record may be lost or duplicated, each key must keep its order, and a record that a consumer has read
+// must not change.
 func TestKill9UnderLoad(t *testing.T) {
 	kills := 30
 	if n, err := strconv.Atoi(os.Getenv("CONFORMANCE_KILLS")); err == nil {
@@ -34,8 +33,8 @@ func TestKill9UnderLoad(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
 
-	soon := kgo.MetadataMinAge(100 * time.Millisecond) // by default a client waits five seconds after most kills
-	producer := b.client(kgo.DefaultProduceTopic("load"), kgo.ProducerLinger(time.Millisecond), kgo.MaxBufferedRecords(4096), kgo.RequestRetries(1<<30), quickRetries(), soon)
+	fastMetadata := kgo.MetadataMinAge(100 * time.Millisecond) // by default a client waits five seconds after most kills
+	producer := b.client(kgo.DefaultProduceTopic("load"), kgo.ProducerLinger(time.Millisecond), kgo.MaxBufferedRecords(4096), kgo.RequestRetries(1<<30), quickRetries(), fastMetadata)
 	var acked, inFlight atomic.Int64
 	ctx, cancel := context.WithCancel(t.Context())
 	var load sync.WaitGroup
@@ -58,17 +57,17 @@ func TestKill9UnderLoad(t *testing.T) {
 	})
 	seen := &observed{at: map[string]string{}}
 	load.Go(func() {
-		seen.follow(ctx, b.client(kgo.ConsumeTopics("load"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), quickRetries(), soon))
+		seen.follow(ctx, b.client(kgo.ConsumeTopics("load"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), quickRetries(), fastMetadata))
 	})
 
 	for range kills {
 		ackedBefore, seenBefore := acked.Load(), seen.len()
-		waitFor(t, "fresh acknowledgements, and a consumer that reads on", func() bool {
+		waitFor(t, "new acknowledgments and consumer progress", func() bool {
 			return acked.Load() > ackedBefore+int64(atLeast/kills) && inFlight.Load() > 0 && seen.len() > seenBefore
 		})
 		time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond)
 		if inFlight.Load() == 0 {
-			t.Error("a kill fell while nothing was in flight")
+			t.Error("no request was in flight at the kill")
 		}
 		b.kill()
 		b.start()
@@ -102,7 +101,7 @@ func waitFor(t *testing.T, what string, f func() bool) {
 	}
 }
 
-// checkExactlyOnceInOrder wants values key:0, key:1, ... of each key, once each and in order.
+// checkExactlyOnceInOrder checks that each key has the values key:0, key:1, ... once each and in order.
 func checkExactlyOnceInOrder(t *testing.T, records []*kgo.Record, acked int64) {
 	t.Helper()
 	next := map[string]int{}
@@ -110,7 +109,7 @@ func checkExactlyOnceInOrder(t *testing.T, records []*kgo.Record, acked int64) {
 		key, sequence, _ := strings.Cut(string(r.Value), ":")
 		n, err := strconv.Atoi(sequence)
 		if err != nil || n != next[key] {
-			t.Fatalf("partition %d offset %d holds %q, want %s:%d: lost, doubled or out of order", r.Partition, r.Offset, r.Value, key, next[key])
+			t.Fatalf("partition %d offset %d holds %q, want %s:%d: lost, duplicated or out of order", r.Partition, r.Offset, r.Value, key, next[key])
 		}
 		next[key]++
 	}
@@ -119,7 +118,7 @@ func checkExactlyOnceInOrder(t *testing.T, records []*kgo.Record, acked int64) {
 	}
 }
 
-// observed is what a consumer has read, by place.
+// observed holds the values that a consumer has read, by topic, partition and offset.
 type observed struct {
 	mu sync.Mutex
 	at map[string]string
@@ -131,19 +130,19 @@ func (o *observed) len() int {
 	return len(o.at)
 }
 
-func place(r *kgo.Record) string { return fmt.Sprintf("%s-%d@%d", r.Topic, r.Partition, r.Offset) }
+func position(r *kgo.Record) string { return fmt.Sprintf("%s-%d@%d", r.Topic, r.Partition, r.Offset) }
 
 func (o *observed) follow(ctx context.Context, client *kgo.Client) {
 	for ctx.Err() == nil {
 		for _, r := range client.PollFetches(ctx).Records() {
 			o.mu.Lock()
-			o.at[place(r)] = string(r.Value)
+			o.at[position(r)] = string(r.Value)
 			o.mu.Unlock()
 		}
 	}
 }
 
-// check wants everything that was read to be in the log still.
+// check verifies that every record that was read is still in the log.
 func (o *observed) check(t *testing.T, records []*kgo.Record) {
 	t.Helper()
 	o.mu.Lock()
@@ -153,7 +152,7 @@ func (o *observed) check(t *testing.T, records []*kgo.Record) {
 	}
 	final := map[string]string{}
 	for _, r := range records {
-		final[place(r)] = string(r.Value)
+		final[position(r)] = string(r.Value)
 	}
 	for where, value := range o.at {
 		if final[where] != value {

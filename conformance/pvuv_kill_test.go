@@ -22,20 +22,20 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// pvuv is one run of the example on a broker: an input of its own, so that
-// topics and state are its own, with the same counts as every other.
+// pvuv is one run of the pv-uv example on a broker. Each run has a distinct input file, which gives it its own topics
+// and state, but all runs produce the same counts.
 type pvuv struct {
-	t    *testing.T
-	bin  string
-	addr string
-	args []string
-	said bytes.Buffer
-	out  bytes.Buffer
-	cmd  *exec.Cmd
+	t      *testing.T
+	bin    string
+	addr   string
+	args   []string
+	output bytes.Buffer
+	out    bytes.Buffer
+	cmd    *exec.Cmd
 }
 
-// accessLog writes lines of an access log: those of the file ACCESS_LOG, or 300 a minute, of few pages
-// and many visitors.
+// accessLog writes an access log and returns its path. It copies the file ACCESS_LOG if that is set, and otherwise
+// generates 300 lines a minute with few pages and many visitors.
 func accessLog(t *testing.T, name string) string {
 	t.Helper()
 	var text bytes.Buffer
@@ -81,32 +81,32 @@ func newPVUV(t *testing.T, bin, addr, name string) *pvuv {
 
 func (p *pvuv) start(rate int) {
 	p.t.Helper()
-	p.said.Reset()
+	p.output.Reset()
 	p.out.Reset()
 	p.cmd = exec.Command(p.bin, append(p.args, "-rate", strconv.Itoa(rate))...)
-	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.said
+	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.output
 	if err := p.cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-// wait returns the output of a run that ends by itself.
+// wait waits for the run to finish and returns its output.
 func (p *pvuv) wait() string {
 	p.t.Helper()
 	if err := p.cmd.Wait(); err != nil {
-		p.t.Fatalf("pv-uv: %v\n%s", err, p.said.String())
+		p.t.Fatalf("pv-uv: %v\n%s", err, p.output.String())
 	}
 	return p.out.String()
 }
 
-var readBack = regexp.MustCompile(`(\d+) state records restored`)
+var restoredPattern = regexp.MustCompile(`(\d+) state records restored`)
 
-// readBack returns how many records of changelogs the run read.
-func (p *pvuv) readBack() int {
+// restoredRecords returns how many changelog records the run restored.
+func (p *pvuv) restoredRecords() int {
 	p.t.Helper()
-	m := readBack.FindStringSubmatch(p.said.String())
+	m := restoredPattern.FindStringSubmatch(p.output.String())
 	if m == nil {
-		p.t.Fatalf("pv-uv does not say what it read back:\n%s", p.said.String())
+		p.t.Fatalf("pv-uv did not report how many records it restored:\n%s", p.output.String())
 	}
 	n, err := strconv.Atoi(m[1])
 	if err != nil {
@@ -135,15 +135,15 @@ func committed(t *testing.T, adm *kadm.Client) (n int64) {
 	return n
 }
 
-// changelogs tells how many bytes of changelog topics the broker has taken and served since it started.
-func changelogs(t *testing.T, admin string) (taken, served int) {
+// changelogTraffic returns how many bytes of changelog topics the broker has received and served since it started.
+func changelogTraffic(t *testing.T, admin string) (received, served int) {
 	t.Helper()
-	answer, err := http.Get("http://" + admin + "/metrics") //nolint:noctx // a test's own broker
+	resp, err := http.Get("http://" + admin + "/metrics") //nolint:noctx // a test's own broker
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,50 +153,49 @@ func changelogs(t *testing.T, admin string) (taken, served int) {
 			t.Fatal(err)
 		}
 		if m[1] == "in" {
-			taken += int(n)
+			received += int(n)
 		} else {
 			served += int(n)
 		}
 	}
-	return taken, served
+	return received, served
 }
 
 var changelogBytes = regexp.MustCompile(`kafka_server_brokertopicmetrics_bytes(in|out)_total\{topic="[^"]*-changelog"\} (\S+)`)
 
-// difference names the first line that is not as wanted.
-func difference(want, got string) string {
+// firstDifference describes the first line in which got differs from want.
+func firstDifference(want, got string) string {
 	w, g := strings.Split(want, "\n"), strings.Split(got, "\n")
 	for i := range min(len(w), len(g)) {
 		if w[i] != g[i] {
-			return fmt.Sprintf("line %d is %s, undisturbed %s", i+1, g[i], w[i])
+			return fmt.Sprintf("line %d is %s, want %s", i+1, g[i], w[i])
 		}
 	}
-	return fmt.Sprintf("there are %d lines, undisturbed %d", len(g), len(w))
+	return fmt.Sprintf("there are %d lines, want %d", len(g), len(w))
 }
 
-// TestPageViewsOverKills kills application and broker at seeded moments between
-// the first and the last commit of runs of the example, while lines are being
-// fed. The counts must be those of an undisturbed run, and the state that was
-// committed must not be read back from its changelogs.
+// TestPageViewsOverKills kills the application and the broker at seeded moments between the first and the last commit
+// of a run, while lines are being produced. The counts must equal those of a run without kills, and committed state must
+// not be restored from the changelogs.
 func TestPageViewsOverKills(t *testing.T) {
 	t.Parallel()
 	kills := testkit.Size(2, 20, 20)
-	// The broker serves the batches of the transaction that a kill has aborted, though the client drops them. A slower feed
-	// keeps that transaction a small part of the run, also where a busy machine makes commits rare.
+	// The broker serves the batches of a transaction that a kill has aborted, although the client drops them. A lower input
+	// rate keeps that transaction a small part of the run, even when a busy machine delays the commits.
 	slowdown := testkit.Size(1, 2, 2)
 	bin := buildPVUV(t)
 	admin := rig.FreeAddr(t)
 	b := newBroker(t, "--set", "weir.admin.listener="+admin)
-	undisturbed := newPVUV(t, bin, b.addr, "undisturbed")
-	undisturbed.start(0)
-	want := undisturbed.wait()
-	if n := undisturbed.readBack(); n != 0 || len(want) == 0 {
+	baseline := newPVUV(t, bin, b.addr, "undisturbed")
+	baseline.start(0)
+	want := baseline.wait()
+	if n := baseline.restoredRecords(); n != 0 || len(want) == 0 {
 		t.Fatalf("an undisturbed run read %d records back and wrote %d bytes", n, len(want))
 	}
 	adm := kadm.NewClient(b.client(quickRetries()))
 	all := committed(t, adm)
 	reread, state := 0, 0
-	taken, served := 0, 0 // bytes of changelogs, by brokers that are gone
+	received, served := 0, 0 // changelog bytes of the broker processes that were killed
 	for seed := range 2 * kills {
 		p := newPVUV(t, bin, b.addr, fmt.Sprintf("run %d", seed))
 		rng := rand.New(rand.NewPCG(uint64(seed), 9))
@@ -207,8 +206,8 @@ func TestPageViewsOverKills(t *testing.T) {
 		what := "the application"
 		if seed%2 == 1 {
 			what = "the broker"
-			in, out := changelogs(t, admin)
-			taken, served = taken+in, served+out
+			in, out := changelogTraffic(t, admin)
+			received, served = received+in, served+out
 			b.kill()
 			b.start()
 		} else if err := p.cmd.Process.Kill(); err != nil {
@@ -224,40 +223,40 @@ func TestPageViewsOverKills(t *testing.T) {
 			p.start(0)
 		}
 		if got := p.wait(); got != want {
-			t.Fatalf("seed %d: after the kill of %s %s\n%s", seed, what, difference(want, got), p.said.String())
+			t.Fatalf("seed %d: after the kill of %s %s\n%s", seed, what, firstDifference(want, got), p.output.String())
 		}
-		reread += p.readBack()
+		reread += p.restoredRecords()
 	}
 	share := testkit.Size(4, 20, 20) // one kill can read back much more than the average, so few kills get a wider bound
 	if reread*share > state {
-		t.Errorf("%d records of state were read back, of %d that were counted before the kills", reread, state)
+		t.Errorf("%d state records were restored, of %d that were counted before the kills", reread, state)
 	}
-	in, out := changelogs(t, admin)
-	taken, served = taken+in, served+out
-	if taken == 0 || served*share > taken {
-		t.Errorf("the broker served %d bytes of changelogs, and took %d", served, taken)
+	in, out := changelogTraffic(t, admin)
+	received, served = received+in, served+out
+	if received == 0 || served*share > received {
+		t.Errorf("the broker served %d bytes of changelogs, and received %d", served, received)
 	}
-	t.Logf("%d kills, %d state records restored, %d counted before the kills; %d bytes of changelogs served, %d taken",
-		2*kills, reread, state, served, taken)
+	t.Logf("%d kills, %d state records restored, %d counted before the kills; %d bytes of changelogs served, %d received",
+		2*kills, reread, state, served, received)
 }
 
-// TestPageViewsOverTheLossOfBrokers kills one of three brokers at seeded moments of a run, with exactly_once_v2. Its counts
-// must be those of an undisturbed run.
-func TestPageViewsOverTheLossOfBrokers(t *testing.T) {
+// TestPageViewsOverBrokerFailures kills one of three brokers at seeded moments of a run with exactly_once_v2. The counts
+// must equal those of a run without kills.
+func TestPageViewsOverBrokerFailures(t *testing.T) {
 	t.Parallel()
 	bin := buildPVUV(t)
 	brokers := rig.Weirs(t, 3, nil)
 	addrs := strings.Join(brokers.Addrs(), ",")
-	undisturbed := newPVUV(t, bin, addrs, "undisturbed")
-	undisturbed.start(0)
-	want := undisturbed.wait()
+	baseline := newPVUV(t, bin, addrs, "undisturbed")
+	baseline.start(0)
+	want := baseline.wait()
 	adm := kadm.NewClient(brokers.Client())
 	defer adm.Close()
 	for seed := range testkit.Size(2, 10, 10) {
 		p := newPVUV(t, bin, addrs, fmt.Sprintf("run %d", seed))
 		t.Cleanup(func() {
 			if t.Failed() {
-				t.Logf("run %d said\n%s", seed, p.said.String())
+				t.Logf("output of run %d:\n%s", seed, p.output.String())
 			}
 		})
 		rng := rand.New(rand.NewPCG(uint64(seed), 20))
@@ -270,7 +269,7 @@ func TestPageViewsOverTheLossOfBrokers(t *testing.T) {
 		got := p.wait()
 		n.Start(t)
 		if got != want {
-			t.Fatalf("seed %d: after the loss of broker %d %s\n%s", seed, n.ID, difference(want, got), p.said.String())
+			t.Fatalf("seed %d: after the loss of broker %d %s\n%s", seed, n.ID, firstDifference(want, got), p.output.String())
 		}
 		brokers.Await()
 	}

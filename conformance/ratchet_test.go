@@ -3,7 +3,6 @@ package conformance
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -16,10 +15,9 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestFranzSuite runs the tests of franz-go's kgo, as go.mod pins it, against one
-// broker, and with three replicas against three. A test that kgo.txt names must pass: what passed once stays. One that
-// skips itself, or is skipped here, must stand there with the reason.
-// CONFORMANCE_RATCHET=write adds what passes and was not named.
+// TestFranzSuite runs the tests of franz-go's kgo package, in the version that go.mod pins, against one broker and
+// against three brokers with three replicas. A test that kgo.txt lists as passing must keep passing. A test that skips
+// itself, or is not run, must be listed with the reason. CONFORMANCE_RATCHET=write adds newly passing tests to the file.
 func TestFranzSuite(t *testing.T) {
 	for name, c := range map[string]struct {
 		brokers func(t *testing.T) []string
@@ -30,10 +28,8 @@ func TestFranzSuite(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			if testing.Short() && name != "one broker" {
-				t.Skip("the short form has one broker")
+				t.Skip("-short runs on one broker only")
 			}
-			passed := 0
-			onCard(t, "franz-go's own suite (kgo v1.22.2), "+name, func() string { return fmt.Sprintf("%d of its tests, those of the client alone among them", passed) })
 			listed := readRatchet(t, "kgo.txt")
 			var skip []string
 			for name, why := range listed {
@@ -47,7 +43,7 @@ func TestFranzSuite(t *testing.T) {
 			}
 			out := goTest(t, append(c.env, "KGO_SEEDS="+strings.Join(c.brokers(t), ","), "KGO_LOG_LEVEL=none"),
 				append(choice, "github.com/twmb/franz-go/pkg/kgo")...)
-			passed = compareRatchet(t, "kgo.txt", listed, out)
+			passed := compareRatchet(t, "kgo.txt", listed, out)
 			if passed < 30 {
 				t.Errorf("%d tests passed, want at least 30", passed)
 			}
@@ -55,7 +51,7 @@ func TestFranzSuite(t *testing.T) {
 	}
 }
 
-// goTest runs another module's tests and returns what they print.
+// goTest runs another module's tests and returns their output.
 func goTest(t *testing.T, env []string, args ...string) []byte {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
@@ -66,14 +62,13 @@ func goTest(t *testing.T, env []string, args ...string) []byte {
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Run(); err != nil {
-		t.Logf("go test: %v", err) // the ratchet says which tests matter
+		t.Logf("go test: %v", err) // the list of expected results decides which failures matter
 	}
 	return out.Bytes()
 }
 
-// readRatchet reads lines of a test's name and what is expected of it: "passes",
-// or "skips: why" where the suite skips it itself, or "not run: why". Under -short it
-// keeps one in four of the tests that run.
+// readRatchet reads a file of test names and their expected results: "passes", "skips: reason" if the test skips
+// itself, or "not run: reason". With -short it keeps a quarter of the tests that run.
 func readRatchet(t *testing.T, file string) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -104,21 +99,21 @@ func runnable(listed map[string]string) []string {
 // anyOf returns a pattern for -run that matches exactly these tests.
 func anyOf(names []string) string { return "^(" + strings.Join(names, "|") + ")$" }
 
-// compareRatchet holds the outcome of each test to what is listed.
+// compareRatchet compares the result of each test with the expected one, and returns how many passed.
 func compareRatchet(t *testing.T, file string, listed map[string]string, out []byte) (passed int) {
 	t.Helper()
 	got := map[string]string{}
 	for _, m := range regexp.MustCompile(`(?m)^--- (PASS|FAIL|SKIP): (\S+) \(`).FindAllSubmatch(out, -1) {
 		got[string(m[2])] = string(m[1])
 	}
-	var broken []string // told last and together: a log that is cut still names them
+	var broken []string // logged together at the end, so that a truncated log still names them
 	for name, want := range listed {
 		switch {
 		case want == "passes" && got[name] != "PASS":
 			broken = append(broken, name)
-			t.Errorf("%s passed once and has now: %q\n%s", name, got[name], excerpt(out, name))
+			t.Errorf("%s is listed as passing, but its result is: %q\n%s", name, got[name], excerpt(out, name))
 		case strings.HasPrefix(want, "skips: ") && got[name] != "SKIP":
-			t.Errorf("%s does not skip itself any more: %q", name, got[name])
+			t.Errorf("%s no longer skips itself: %q", name, got[name])
 		}
 	}
 	for name, is := range got {
@@ -147,28 +142,28 @@ func writeRatchet(t *testing.T, file string, listed map[string]string) {
 		lines = append(lines, name+" "+what+"\n")
 	}
 	slices.Sort(lines)
-	if err := os.WriteFile(file, []byte("# What a foreign suite's tests do here; a line that says passes is for ever.\n"+strings.Join(lines, "")), 0o644); err != nil {
+	if err := os.WriteFile(file, []byte("# The expected result of each test of the suite. A test that passes must keep passing.\n"+strings.Join(lines, "")), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// excerpt is the end of what one test printed, or of everything where it has not come to run. Tests
-// that run side by side take turns in the output: a line that begins with === says whose turn it is.
+// excerpt returns the end of one test's output, or of all output if the test did not run. The output of parallel tests
+// is interleaved: a line that starts with === names the test that the following lines belong to.
 func excerpt(out []byte, name string) string {
-	var of []byte
+	var own []byte
 	mine := false
 	for line := range bytes.Lines(out) {
-		if turn := bytes.Fields(line); len(turn) > 2 && string(turn[0]) == "===" {
-			test, _, _ := strings.Cut(string(turn[2]), "/")
+		if fields := bytes.Fields(line); len(fields) > 2 && string(fields[0]) == "===" {
+			test, _, _ := strings.Cut(string(fields[2]), "/")
 			mine = test == name
 			continue
 		}
 		if mine {
-			of = append(of, line...)
+			own = append(own, line...)
 		}
 	}
-	if of == nil {
-		of = out
+	if own == nil {
+		own = out
 	}
-	return string(of[max(0, len(of)-4000):])
+	return string(own[max(0, len(own)-4000):])
 }

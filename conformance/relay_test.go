@@ -21,14 +21,14 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// perTransaction is how many messages the relay commits at once.
+// perTransaction is how many messages the relay commits in one transaction.
 const perTransaction = 750
 
-// relay is the processor of the application under test: it hands every message
-// on, and asks for a commit after so many.
+// relay is the processor of the application under test. It forwards every message and requests a commit after each
+// perTransaction messages.
 type relay struct {
 	ctx  streams.Context[string, string]
-	seen *int // of all tasks of the worker
+	seen *int // shared by all tasks of the worker
 }
 
 func (r *relay) Init(ctx streams.Context[string, string]) error {
@@ -45,8 +45,7 @@ func (r *relay) Process(m streams.Record[string, string]) error {
 
 func (r *relay) Close() error { return nil }
 
-// runRelay is the process of the application; TestMain runs it where the
-// environment says so.
+// runRelay is the main function of the application. TestMain calls it if CONFORMANCE_RELAY is set.
 func runRelay(broker, dir string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
@@ -69,29 +68,29 @@ func runRelay(broker, dir string) error {
 	return app.Run(ctx)
 }
 
-// relayProcess is the application as a process to kill.
+// relayProcess runs the application as a child process that can be killed.
 type relayProcess struct {
-	t    *testing.T
-	addr string
-	dir  string
-	cmd  *exec.Cmd
-	said *os.File
+	t      *testing.T
+	addr   string
+	dir    string
+	cmd    *exec.Cmd
+	output *os.File
 }
 
 func startRelay(t *testing.T, addr string) *relayProcess {
 	t.Helper()
 	dir := t.TempDir()
-	said, err := os.Create(filepath.Join(dir, "stderr"))
+	output, err := os.Create(filepath.Join(dir, "stderr"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &relayProcess{t: t, addr: addr, dir: dir, said: said}
+	p := &relayProcess{t: t, addr: addr, dir: dir, output: output}
 	p.start()
 	t.Cleanup(func() {
 		p.kill()
-		said.Close()
-		if text, err := os.ReadFile(said.Name()); err == nil && t.Failed() {
-			t.Logf("the application said:\n%s", text[max(0, len(text)-8000):])
+		output.Close()
+		if text, err := os.ReadFile(output.Name()); err == nil && t.Failed() {
+			t.Logf("output of the application:\n%s", text[max(0, len(text)-8000):])
 		}
 	})
 	return p
@@ -101,7 +100,7 @@ func (p *relayProcess) start() {
 	p.t.Helper()
 	p.cmd = exec.Command(os.Args[0])
 	p.cmd.Env = append(os.Environ(), "CONFORMANCE_RELAY="+p.addr, "CONFORMANCE_RELAY_DIR="+p.dir)
-	p.cmd.Stderr = p.said
+	p.cmd.Stderr = p.output
 	if err := p.cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}
@@ -110,15 +109,14 @@ func (p *relayProcess) start() {
 func (p *relayProcess) kill() {
 	p.t.Helper()
 	if err := p.cmd.Process.Kill(); err != nil {
-		p.t.Errorf("the application ended by itself: %v", err)
+		p.t.Errorf("the application exited before the kill: %v", err)
 	}
 	_ = p.cmd.Wait()
 }
 
-// TestRelayExactlyOnce hands 100,000 messages from one topic to another in
-// transactions of 750, while the broker is killed every five seconds and the
-// application every seven. A reader of committed records must see each key's
-// messages once and in order: what was aborted would come twice.
+// TestRelayExactlyOnce copies 100,000 messages from one topic to another in transactions of 750, while the broker is
+// killed every five seconds and the application every seven. A read_committed consumer must see each key's messages
+// once and in order; an aborted message that became visible would show up as a duplicate.
 func TestRelayExactlyOnce(t *testing.T) {
 	t.Parallel()
 	messages, everyBroker, everyApp := 100_000, 5*time.Second, 7*time.Second
@@ -129,11 +127,11 @@ func TestRelayExactlyOnce(t *testing.T) {
 		b := newBroker(t)
 		b.createTopic("in", 4)
 		b.createTopic("out", 4)
-		killed := relayUnderKills(t, b.client, b.addr, messages, map[string]*killing{
-			"broker": {every: everyBroker, again: func() { b.kill(); b.start() }}, "application": {every: everyApp},
+		killed := relayUnderKills(t, b.client, b.addr, messages, map[string]*killSchedule{
+			"broker": {every: everyBroker, restart: func() { b.kill(); b.start() }}, "application": {every: everyApp},
 		})
 		if killed < 4 {
-			t.Errorf("%d kills fell before the last message was through", killed)
+			t.Errorf("only %d kills happened before the last message was copied", killed)
 		}
 	})
 	t.Run("kafka", func(t *testing.T) {
@@ -149,31 +147,31 @@ func TestRelayExactlyOnce(t *testing.T) {
 		if _, err := kadm.NewClient(client()).CreateTopics(t.Context(), 4, 1, nil, "in", "out"); err != nil {
 			t.Fatal(err)
 		}
-		relayUnderKills(t, client, addr, messages, map[string]*killing{"application": {every: everyApp}})
+		relayUnderKills(t, client, addr, messages, map[string]*killSchedule{"application": {every: everyApp}})
 	})
 }
 
-// killing is what is killed how often.
-type killing struct {
-	every time.Duration
-	again func() // kills and starts
-	next  time.Time
+// killSchedule defines how often a process is killed.
+type killSchedule struct {
+	every   time.Duration
+	restart func() // kills the process and starts it again
+	next    time.Time
 }
 
-func relayUnderKills(t *testing.T, client func(...kgo.Opt) *kgo.Client, addr string, messages int, kills map[string]*killing) (killed int) {
+func relayUnderKills(t *testing.T, client func(...kgo.Opt) *kgo.Client, addr string, messages int, kills map[string]*killSchedule) (killed int) {
 	t.Helper()
 	const keys, perSecond = 40, 3000
 	app := startRelay(t, addr)
-	kills["application"].again = func() { app.kill(); app.start() }
+	kills["application"].restart = func() { app.kill(); app.start() }
 	ctx, stop := context.WithCancel(t.Context())
 	var load sync.WaitGroup
 	defer load.Wait()
 	defer stop()
 	producer := client(kgo.DefaultProduceTopic("in"), kgo.RequestRetries(1<<30), quickRetries())
 	load.Go(func() {
-		begun := time.Now()
+		started := time.Now()
 		for i := 0; i < messages && ctx.Err() == nil; i++ {
-			if due := begun.Add(time.Duration(i) * time.Second / perSecond); time.Until(due) > 5*time.Millisecond {
+			if due := started.Add(time.Duration(i) * time.Second / perSecond); time.Until(due) > 5*time.Millisecond {
 				time.Sleep(time.Until(due))
 			}
 			value := fmt.Sprintf("%d:%d", i%keys, i/keys)
@@ -191,29 +189,29 @@ func relayUnderKills(t *testing.T, client func(...kgo.Opt) *kgo.Client, addr str
 	for _, k := range kills {
 		k.next = time.Now().Add(k.every)
 	}
-	begun := time.Now()
+	started := time.Now()
 	for reader.len() < messages && !t.Failed() {
-		if time.Since(begun) > 4*time.Minute {
-			t.Fatalf("%d of %d messages came through in four minutes", reader.len(), messages)
+		if time.Since(started) > 4*time.Minute {
+			t.Fatalf("%d of %d messages were copied in four minutes", reader.len(), messages)
 		}
 		time.Sleep(5 * time.Millisecond)
 		for _, k := range kills {
 			if time.Now().After(k.next) {
-				k.again()
+				k.restart()
 				killed++
 				k.next = time.Now().Add(k.every)
 			}
 		}
 	}
-	time.Sleep(2 * time.Second) // for what would come twice
+	time.Sleep(2 * time.Second) // let duplicates arrive
 	if n := reader.len(); n != messages {
-		t.Errorf("%d messages came through, want %d", n, messages)
+		t.Errorf("%d messages were copied, want %d", n, messages)
 	}
-	t.Logf("%d messages in %v, %d kills", messages, time.Since(begun), killed)
+	t.Logf("%d messages in %v, %d kills", messages, time.Since(started), killed)
 	return killed
 }
 
-// sequence is what a reader has seen of messages key:0, key:1, ...
+// sequence checks that a consumer reads the messages key:0, key:1, ... of each key in order.
 type sequence struct {
 	mu   sync.Mutex
 	next map[string]int
@@ -232,7 +230,7 @@ func (s *sequence) follow(ctx context.Context, t *testing.T, client *kgo.Client)
 			key, number, _ := strings.Cut(string(r.Value), ":")
 			s.mu.Lock()
 			if want := s.next[key]; number != strconv.Itoa(want) {
-				t.Errorf("partition %d offset %d holds %q, want %s:%d: lost, doubled, aborted or out of order", r.Partition, r.Offset, r.Value, key, want)
+				t.Errorf("partition %d offset %d holds %q, want %s:%d: lost, duplicated, aborted or out of order", r.Partition, r.Offset, r.Value, key, want)
 				s.mu.Unlock()
 				return
 			}

@@ -12,12 +12,10 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestSaramaSuite runs the functional tests of sarama, as go.mod pins it, on five brokers behind a toxiproxy, as they
-// are written for. What cannot pass is named in sarama.txt with the reason.
+// TestSaramaSuite runs the functional tests of sarama, in the version that go.mod pins, on five brokers behind
+// Toxiproxy, which is the setup that they expect. sarama.txt lists the tests that cannot run, with the reasons.
 func TestSaramaSuite(t *testing.T) {
-	passed := 0
-	onCard(t, "sarama's own suite (v1.61.1)", func() string { return fmt.Sprintf("%d of its functional tests, on five brokers", passed) })
-	t.Parallel() // it waits for most of its time
+	t.Parallel() // the suite is idle most of the time
 	brokers := rig.Weirs(t, saramaBrokers, func(f *rig.Fleet) {
 		for i, n := range f.Nodes {
 			n.Set(fmt.Sprint("advertised.listeners=PLAINTEXT://", saramaAddr(i)), "auto.create.topics.enable=false", fmt.Sprint("broker.rack=", n.ID))
@@ -34,20 +32,19 @@ func TestSaramaSuite(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^--- FAIL: (\S+) \(`).FindAllSubmatch(out, -1) {
 		failed = append(failed, string(m[1]))
 	}
-	if failed != nil { // its clients give up within a second, and other tests keep the machine busy
-		t.Logf("a second try for %v, which failed with\n%s", failed, excerpt(out, failed[0]))
+	if failed != nil { // its clients time out within a second, and other tests keep the machine busy
+		t.Logf("retrying %v, which failed with\n%s", failed, excerpt(out, failed[0]))
 		out = append(out, suite(failed)...)
 	}
-	passed = compareRatchet(t, "sarama.txt", listed, out)
+	compareRatchet(t, "sarama.txt", listed, out)
 }
 
-// The suite knows its brokers by these addresses.
+// The suite expects five brokers, at the addresses that saramaAddr returns.
 const saramaBrokers = 5
 
 func saramaAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", 29091+i) }
 
-// startToxiproxy serves the proxies that the suite looks for and returns the address
-// of their API.
+// startToxiproxy starts the proxies that the suite expects and returns the address of their API.
 func startToxiproxy(t *testing.T, upstream []string) string {
 	t.Helper()
 	server := toxiproxy.NewServer(toxiproxy.NewMetricsContainer(nil), zerolog.Nop())
@@ -62,6 +59,6 @@ func startToxiproxy(t *testing.T, upstream []string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go server.Listen(host, port) // has no end of its own
+	go server.Listen(host, port) // cannot be stopped, so it runs until the process exits
 	return net.JoinHostPort(host, port)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// runTool runs a program with a bound on its time and returns what it prints.
+// runTool runs a program with a timeout and returns its output.
 func runTool(t *testing.T, stdin, dir, name string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
@@ -27,26 +27,21 @@ func runTool(t *testing.T, stdin, dir, name string, args ...string) string {
 	return string(out)
 }
 
-// TestPython runs Debian's two Python clients: librdkafka's, and the one in Python.
+// TestPython runs Debian's two Python clients: confluent-kafka, which wraps librdkafka, and kafka-python.
 func TestPython(t *testing.T) {
 	const python = "/usr/bin/python3"
-	for module, c := range map[string]struct{ script, did string }{
-		"confluent_kafka": {"confluent.py", "idempotent and compressed produce, groups, offsets, transactions, administration"},
-		"kafka":           {"pure.py", "compressed produce, groups, offsets, administration"},
-	} {
+	for module, script := range map[string]string{"confluent_kafka": "confluent.py", "kafka": "pure.py"} {
 		t.Run(module, func(t *testing.T) {
-			onCard(t, "Python: "+module, does(c.did))
 			if err := exec.Command(python, "-c", "import "+module).Run(); err != nil {
 				t.Skipf("the Python module %s is not installed", module)
 			}
-			runTool(t, "", "", python, filepath.Join("testdata", c.script), newBroker(t).addr)
+			runTool(t, "", "", python, filepath.Join("testdata", script), newBroker(t).addr)
 		})
 	}
 }
 
-// TestKafkaJS installs kafkajs in a folder of its own, as a user would.
+// TestKafkaJS installs kafkajs in a temporary directory and runs a script with it.
 func TestKafkaJS(t *testing.T) {
-	onCard(t, "kafkajs 2.2.4", does("idempotent produce, gzip, a group, transactions, administration"))
 	for _, tool := range []string{"node", "npm"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("%s is not installed", tool)
@@ -56,7 +51,7 @@ func TestKafkaJS(t *testing.T) {
 	install := exec.CommandContext(t.Context(), "npm", "install", "--no-audit", "--no-fund", "kafkajs@2.2.4")
 	install.Dir = dir
 	if out, err := install.CombinedOutput(); err != nil {
-		t.Skipf("npm does not serve kafkajs here: %v\n%.300s", err, out)
+		t.Skipf("npm cannot install kafkajs: %v\n%.300s", err, out)
 	}
 	script, err := os.ReadFile("testdata/kafkajs.js")
 	if err != nil {
@@ -70,7 +65,6 @@ func TestKafkaJS(t *testing.T) {
 
 // TestJavaClient runs Kafka's own client.
 func TestJavaClient(t *testing.T) {
-	onCard(t, "Java client 4.3.1", does("five codecs, idempotent, four assignors, seek, offsets by time, AdminClient"))
 	libs := kafkaLibs(t)
 	out := runTool(t, "", "", "java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-cp", libs+"/*", "testdata/Client.java", newBroker(t).addr)
 	if !strings.Contains(out, "all is well") {
@@ -78,7 +72,7 @@ func TestJavaClient(t *testing.T) {
 	}
 }
 
-// TestOldJavaClients runs Kafka's own client in the oldest version that Kafka 4 serves and in the last before it.
+// TestOldJavaClients runs the oldest Java client that Kafka 4 supports, and the last release before Kafka 4.
 func TestOldJavaClients(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs a JVM")
@@ -88,7 +82,6 @@ func TestOldJavaClients(t *testing.T) {
 	}
 	for _, version := range []string{"2.1.1", "3.9.1"} {
 		t.Run(version, func(t *testing.T) {
-			onCard(t, "Java client "+version, does("five codecs, idempotent, a group, transactions, AdminClient"))
 			libs := t.TempDir()
 			pom := filepath.Join(libs, "pom.xml")
 			project := `<project><modelVersion>4.0.0</modelVersion><groupId>local</groupId><artifactId>old</artifactId><version>1</version><dependencies>
@@ -105,9 +98,8 @@ func TestOldJavaClients(t *testing.T) {
 	}
 }
 
-// TestKafkaTools runs Kafka's command line tools for what a broker of ours has.
+// TestKafkaTools runs Kafka's command line tools against one broker.
 func TestKafkaTools(t *testing.T) {
-	onCard(t, "Kafka's command line tools", does("topics, configs, console producer and consumer, consumer groups, offsets, delete records, log dirs, API versions"))
 	libs, b := kafkaLibs(t), newBroker(t)
 	dir := t.TempDir()
 	tool := func(stdin, class string, args ...string) string {
@@ -153,13 +145,12 @@ func TestKafkaTools(t *testing.T) {
 	}
 }
 
-// TestKafkaToolsForClusters runs those of Kafka's tools that look after several brokers.
+// TestKafkaToolsForClusters runs Kafka's cluster administration tools against three brokers.
 func TestKafkaToolsForClusters(t *testing.T) {
-	onCard(t, "Kafka's tools for clusters", does("topics described, metadata quorum, leader election, reassignment of partitions"))
 	libs := kafkaLibs(t)
 	brokers := rig.Weirs(t, 3, func(f *rig.Fleet) {
 		for _, n := range f.Nodes {
-			n.Set("auto.leader.rebalance.enable=false") // or the controller may leave the tool nothing to elect
+			n.Set("auto.leader.rebalance.enable=false") // otherwise the controller may elect the preferred leaders before the tool does
 		}
 	})
 	dir := t.TempDir()

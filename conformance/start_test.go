@@ -16,9 +16,8 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestKafkasPropertiesFileStartsWeir takes a file of Kafka as it stands, but for
-// its folder and ports, and reports how long it takes from the start of the
-// process to the answer of an acks=all produce to an existing topic.
+// TestKafkasPropertiesFileStartsWeir starts Weir with a Kafka properties file that is unchanged except for the directory
+// and the ports. It logs the time from process start to the response to an acks=all produce to an existing topic.
 func TestKafkasPropertiesFileStartsWeir(t *testing.T) {
 	client, controller := rig.FreeAddr(t), rig.FreeAddr(t)
 	dir := t.TempDir()
@@ -31,7 +30,7 @@ func TestKafkasPropertiesFileStartsWeir(t *testing.T) {
 	var took []time.Duration
 	for start := range 6 {
 		cmd := exec.Command(weirBin, "server", "--config", file, "--set", "weir.admin.listener=", "--log-level", "error")
-		began := time.Now()
+		started := time.Now()
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -52,7 +51,7 @@ func TestKafkasPropertiesFileStartsWeir(t *testing.T) {
 			t.Fatal(err)
 		}
 		if start > 0 {
-			took = append(took, time.Since(began))
+			took = append(took, time.Since(started))
 		}
 		cancel()
 		c.Close()
@@ -63,5 +62,5 @@ func TestKafkasPropertiesFileStartsWeir(t *testing.T) {
 			t.Errorf("a graceful stop: %v", err)
 		}
 	}
-	t.Logf("start to the first answer: %v", took)
+	t.Logf("start to the first response: %v", took)
 }

@@ -18,22 +18,21 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// topologyCase is one topology, written for Kafka Streams in Topologies.java and for
-// Weir's streams here, with its input and what must come of it, counted by hand.
+// topologyCase is one topology, written for Kafka Streams in Topologies.java and for Weir's streams here. It has an
+// input, and the expected output, which is computed without either library.
 type topologyCase struct {
 	name  string
 	build func(b *streams.Builder) *streams.Stream[string, string]
 	input func(r *rand.Rand) []*kgo.Record
 	want  func(input []*kgo.Record) []string
-	every bool // all results count, not only the last of each key
+	every bool // compare all results, not only the last one of each key
 }
 
-// TestTopologiesAlike runs four topologies with exactly_once_v2 on Kafka Streams and on
-// Weir's streams, over the same input on one broker of ours.
-func TestTopologiesAlike(t *testing.T) {
+// TestTopologiesMatchKafkaStreams runs four topologies with exactly_once_v2 on Kafka Streams and on Weir's streams, over
+// the same input on one Weir broker.
+func TestTopologiesMatchKafkaStreams(t *testing.T) {
 	for _, c := range []topologyCase{words(), views(), joined(), sessions()} {
 		t.Run(c.name, func(t *testing.T) {
-			onCard(t, "Kafka Streams 4.3.1 and Weir's streams", does(c.name+" with exactly_once_v2 give the same"))
 			t.Parallel()
 			libs, b := kafkaLibs(t), newBroker(t)
 			input := c.input(rand.New(rand.NewPCG(5, 7)))
@@ -46,7 +45,7 @@ func TestTopologiesAlike(t *testing.T) {
 				id := c.name + "-" + strings.ToLower(strings.Fields(engine)[0])
 				b.createTopic(id+"-out", 4)
 				stop := run(t, id)
-				if diff := b.becomes(id+"-out", c.every, want); diff != "" {
+				if diff := b.awaitResults(id+"-out", c.every, want); diff != "" {
 					t.Errorf("%s: %s", engine, diff)
 				}
 				stop()
@@ -55,7 +54,7 @@ func TestTopologiesAlike(t *testing.T) {
 	}
 }
 
-// fill creates the topics of records and produces these, in order.
+// fill creates the topics of the records and produces the records in order.
 func (b *broker) fill(records []*kgo.Record) {
 	b.t.Helper()
 	seen := map[string]bool{}
@@ -80,9 +79,8 @@ func (b *broker) fill(records []*kgo.Record) {
 	}
 }
 
-// becomes waits until committed results are as wanted, and returns how they differ when
-// they do not become so.
-func (b *broker) becomes(topic string, every bool, want []string) string {
+// awaitResults waits until the committed results equal want. If they never do, it returns the difference.
+func (b *broker) awaitResults(topic string, every bool, want []string) string {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), 90*time.Second)
 	defer cancel()
@@ -115,12 +113,12 @@ func (b *broker) becomes(topic string, every bool, want []string) string {
 	}
 }
 
-// runJavaStreams starts Topologies.java; the stop wants it to end on its own.
+// runJavaStreams starts Topologies.java and returns a function that kills it.
 func runJavaStreams(t *testing.T, libs, name, addr, id string) (stop func()) {
 	t.Helper()
-	var said strings.Builder
+	var output strings.Builder
 	cmd := exec.Command("java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-cp", libs+"/*", "testdata/Topologies.java", name, addr, id, t.TempDir(), "exactly_once_v2")
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +126,7 @@ func runJavaStreams(t *testing.T, libs, name, addr, id string) (stop func()) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 		if t.Failed() {
-			t.Logf("%.3000s", said.String())
+			t.Logf("%.3000s", output.String())
 		}
 	}
 }
@@ -162,12 +160,12 @@ func text(b *streams.Builder, topic string) *streams.Stream[string, string] {
 	return streams.From(b, topic, serde.String(), serde.String())
 }
 
-// record is one input record, so many milliseconds after a fixed moment.
+// record returns an input record whose timestamp is ms milliseconds after a fixed time.
 func record(topic, key, value string, ms int) *kgo.Record {
 	return &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(value), Timestamp: time.UnixMilli(1_700_000_040_000 + int64(ms))}
 }
 
-// lines sorts the last value of each key.
+// lines returns the rows as sorted key=value lines.
 func lines(rows map[string]string) []string {
 	out := make([]string, 0, len(rows))
 	for k, v := range rows {
@@ -293,7 +291,7 @@ func sessions() topologyCase {
 			for i := range 1500 {
 				in = append(in, record("sessions-in", fmt.Sprint("user", r.IntN(12)), fmt.Sprint(i), i*400+r.IntN(20_000)))
 			}
-			for p := range 4 { // time goes on in every partition, so that all sessions close
+			for p := range 4 { // advance stream time in every partition, so that all sessions close
 				end := record("sessions-in", "end", "end", 3_600_000)
 				end.Partition, end.Context = int32(p), context.Background()
 				in = append(in, end)
@@ -324,7 +322,6 @@ func sessions() topologyCase {
 
 // TestJavaTransactions runs the transactional producer of Kafka's own client.
 func TestJavaTransactions(t *testing.T) {
-	onCard(t, "Java client 4.3.1, transactions", does("commit, abort, offsets in transactions, fencing, list, describe, abort by force"))
 	libs := kafkaLibs(t)
 	out := runTool(t, "", "", "java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-cp", libs+"/*", "testdata/Txn.java", newBroker(t).addr)
 	if !strings.Contains(out, "all is well") {

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// The first screen has one command for the example and one for the tests. The second does not run with the page, so it
-// has to be the one that the gate runs.
+// The README's first screen has one command for the example and one for the tests. The second is not run with the page,
+// so it must be the command that CI runs.
 func TestTheREADMEBeginsWithTheExampleAndTheTests(t *testing.T) {
 	const screen = 24 // lines
 	var commands []string
@@ -25,11 +25,11 @@ func TestTheREADMEBeginsWithTheExampleAndTheTests(t *testing.T) {
 		t.Errorf("the first screen has %q, want %q", commands, want)
 	}
 	if !strings.Contains(contents(t, ".ci/run"), "stage_test() { show "+want[1]+"; }") {
-		t.Errorf("the stage test of .ci/run is not %s", want[1])
+		t.Errorf("the test stage of .ci/run is not %s", want[1])
 	}
 }
 
-func TestAnUnknownStageListsThoseOfThePage(t *testing.T) {
+func TestStagesMatchTheTestingPage(t *testing.T) {
 	cmd := exec.Command("bash", filepath.Join(root, ".ci", "run"), "nonsense")
 	out, err := cmd.CombinedOutput()
 	_, listed, _ := strings.Cut(string(out), "stages: ")

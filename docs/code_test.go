@@ -19,7 +19,7 @@ type source struct {
 	lines []string
 }
 
-// trimmed cuts text into lines without indentation and without blank lines.
+// trimmed splits text into lines without indentation and without blank lines.
 func trimmed(text string) []string {
 	var lines []string
 	for line := range strings.Lines(text) {
@@ -30,8 +30,8 @@ func trimmed(text string) []string {
 	return lines
 }
 
-// find returns an error unless one of the files has the lines of code, in that order and without
-// others between them, except where a line is elided. The error names the file that has most of them.
+// find returns an error unless one of the files contains the lines of code consecutively, except where lines are
+// elided. The error names the file with the longest match.
 func find(code string, files []source) error {
 	want := trimmed(code)
 	best, where := -1, ""
@@ -49,7 +49,7 @@ func find(code string, files []source) error {
 	if best <= 0 {
 		return fmt.Errorf("no Go file has the line %q; write the code into an example that runs, and copy it from there", want[0])
 	}
-	return fmt.Errorf("%s has the block up to the line %q; copy it anew", where, want[best])
+	return fmt.Errorf("%s has the block up to the line %q; copy it again", where, want[best])
 }
 
 // match counts the lines of want that lines begins with.
@@ -71,7 +71,7 @@ func match(want, lines []string) int {
 	return len(want)
 }
 
-// goFiles reads every Go file that CI builds, except those that hold the pages to it.
+// goFiles reads every Go file that CI builds, except those of this package.
 func goFiles(t *testing.T) []source {
 	t.Helper()
 	var files []source
@@ -94,7 +94,7 @@ func goFiles(t *testing.T) []source {
 	return files
 }
 
-// TestGoBlocks: each block of Go is a piece of a file that the compiler sees.
+// TestGoBlocks checks that each Go block is an excerpt of a compiled file.
 func TestGoBlocks(t *testing.T) {
 	files := goFiles(t)
 	for _, page := range pages(t) {
@@ -109,7 +109,7 @@ func TestGoBlocks(t *testing.T) {
 	}
 }
 
-// TestNamedTests: a page that names a test as its witness names one that there is.
+// TestNamedTests checks that each test that a page cites exists.
 func TestNamedTests(t *testing.T) {
 	var code strings.Builder
 	for _, f := range goFiles(t) {

@@ -21,30 +21,30 @@ import (
 
 var runCommands = flag.Bool("commands", false, "run the commands of the pages")
 
-// alone is set in a process that has a network of its own.
-const alone = "DOCS_ALONE"
+// isolatedEnv is set in a process that runs in its own network namespace.
+const isolatedEnv = "DOCS_ISOLATED"
 
-// TestMain runs the commands in a network of their own where Linux allows it: the pages name
-// fixed ports, and nothing that they start is reached from outside or reaches out.
+// TestMain runs the commands in a separate network namespace where Linux allows it. The pages use fixed ports, and the
+// processes that they start should neither accept nor open outside connections.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	isolate := []string{"--net", "--map-root-user", "--"}
-	if !*runCommands || os.Getenv(alone) != "" || exec.Command("unshare", append(isolate, "ip", "link", "set", "lo", "up")...).Run() != nil {
+	if !*runCommands || os.Getenv(isolatedEnv) != "" || exec.Command("unshare", append(isolate, "ip", "link", "set", "lo", "up")...).Run() != nil {
 		os.Exit(m.Run())
 	}
-	again := exec.Command("unshare", append(isolate, append([]string{"sh", "-c", `ip link set lo up && exec "$0" "$@"`}, os.Args...)...)...)
-	again.Env = append(os.Environ(), alone+"=1")
-	again.Stdout, again.Stderr = os.Stdout, os.Stderr
-	download := exec.Command("go", "mod", "download") // there is no way out afterwards
+	child := exec.Command("unshare", append(isolate, append([]string{"sh", "-c", `ip link set lo up && exec "$0" "$@"`}, os.Args...)...)...)
+	child.Env = append(os.Environ(), isolatedEnv+"=1")
+	child.Stdout, child.Stderr = os.Stdout, os.Stderr
+	download := exec.Command("go", "mod", "download") // the namespace has no network access
 	download.Stderr = os.Stderr
-	if err := errors.Join(download.Run(), again.Run()); err != nil {
+	if err := errors.Join(download.Run(), child.Run()); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-// TestCommands runs the commands of every page in a clean copy of the repository, as somebody
-// does who pastes one block after the other.
+// TestCommands runs the commands of every page in a clean copy of the repository, like a reader who pastes one block
+// after another.
 func TestCommands(t *testing.T) {
 	if !*runCommands {
 		t.Skip("takes minutes; run with -commands")
@@ -56,7 +56,7 @@ func TestCommands(t *testing.T) {
 		}
 		l.Close()
 	}
-	// The same path each time, so that Go's cache of builds helps; git does not see it.
+	// Use the same path each time, so that Go's build cache applies. Git ignores it.
 	scratch, err := filepath.Abs(filepath.Join(root, ".ci", "tools", "docs"))
 	if err != nil {
 		t.Fatal(err)
@@ -89,15 +89,15 @@ func TestCommands(t *testing.T) {
 			}
 			copyTree(t, clone)
 			s := session{dir: clone, env: env, log: t.Logf}
-			if err := errors.Join(s.run(t.Context(), blocks), s.end()); err != nil {
+			if err := errors.Join(s.run(t.Context(), blocks), s.stopAll()); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// environment has an empty home, where go install puts its commands too, and the command weir. Go keeps
-// its caches.
+// environment returns an environment with an empty home directory, which also receives the output of go install, and
+// with weir on the PATH. Go's caches are shared with the caller.
 func environment(t *testing.T, scratch string) []string {
 	t.Helper()
 	home := filepath.Join(scratch, "home")
@@ -113,7 +113,7 @@ func environment(t *testing.T, scratch string) []string {
 	return env
 }
 
-// copyTree copies what a clone would have, and what is not committed yet.
+// copyTree copies the files that a clone would have, including uncommitted changes.
 func copyTree(t *testing.T, to string) {
 	t.Helper()
 	list := exec.Command("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
@@ -137,28 +137,28 @@ func copyTree(t *testing.T, to string) {
 	}
 }
 
-// session runs the blocks of a page, each in a shell of its own.
+// session runs the blocks of a page, each in its own shell.
 type session struct {
-	dir    string
-	env    []string
-	log    func(format string, args ...any)
-	behind []*shell // those that go on
-	limit  time.Duration
+	dir        string
+	env        []string
+	log        func(format string, args ...any)
+	background []*shell // blocks that are still running
+	timeout    time.Duration
 }
 
 // shell is a running block.
 type shell struct {
-	block block
-	cmd   *exec.Cmd
-	ended chan struct{} // closed when it has, with err
-	err   error
+	block  block
+	cmd    *exec.Cmd
+	exited chan struct{} // closed after the shell has exited and err is set
+	err    error
 
 	mu      sync.Mutex
 	out     bytes.Buffer
-	printed chan struct{} // has an entry when out has grown
+	printed chan struct{} // signaled when out has grown
 }
 
-// Write takes what the block prints.
+// Write appends to the block's output.
 func (s *shell) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,13 +175,13 @@ func (s *shell) output() string {
 	return s.out.String()
 }
 
-// fail returns an error with all that a reader needs to repeat it.
+// fail returns an error with the commands and the output of the block.
 func (s *shell) fail(what string) error {
 	return fmt.Errorf("%s: %s\n--- commands\n%s\n--- output\n%s", s.block, what, s.block.text, s.output())
 }
 
-// run writes the files of the blocks, and runs the others up to the first that fails. A text block holds
-// what the commands before it print.
+// run writes the file blocks, then runs the command blocks until one fails. A text block holds the expected output of
+// the commands before it.
 func (s *session) run(ctx context.Context, blocks []block) error {
 	for _, b := range blocks {
 		if b.file != "" {
@@ -193,7 +193,7 @@ func (s *session) run(ctx context.Context, blocks []block) error {
 	var last *shell
 	for _, b := range blocks {
 		if b.stop {
-			if err := s.end(); err != nil {
+			if err := s.stopAll(); err != nil {
 				return err
 			}
 		}
@@ -206,25 +206,25 @@ func (s *session) run(ctx context.Context, blocks []block) error {
 				return last.fail(fmt.Sprintf("the page shows a line that is not printed, or not in this order: %q", line))
 			}
 		case b.language == "sh":
-			begun := time.Now()
+			started := time.Now()
 			sh, err := s.start(ctx, b)
-			for _, server := range s.behind {
+			for _, server := range s.background {
 				if err != nil && server != sh {
-					err = fmt.Errorf("%w\n--- %s has printed\n%s", err, server.block, server.output())
+					err = fmt.Errorf("%w\n--- output of %s\n%s", err, server.block, server.output())
 				}
 			}
 			if err != nil {
 				return err
 			}
-			s.log("%s: %s", b, time.Since(begun).Round(time.Millisecond))
+			s.log("%s: %s", b, time.Since(started).Round(time.Millisecond))
 			last = sh
 		}
 	}
 	return nil
 }
 
-// printed looks for the lines of want in out, in their order; "..." stands for any. It returns the
-// first that is missing.
+// printed reports whether out contains the lines of want in order, and otherwise returns the first missing line. A line
+// of "..." matches any lines.
 func printed(want, out string) (string, bool) {
 	rest := trimmed(out)
 	for _, line := range trimmed(want) {
@@ -243,9 +243,9 @@ func printed(want, out string) (string, bool) {
 	return "", true
 }
 
-// start runs a block until it ends, or until it is ready if it goes on.
+// start runs a block until it exits or, for a background block, until it is ready.
 func (s *session) start(ctx context.Context, b block) (*shell, error) {
-	sh := &shell{block: b, ended: make(chan struct{}), printed: make(chan struct{}, 1)}
+	sh := &shell{block: b, exited: make(chan struct{}), printed: make(chan struct{}, 1)}
 	sh.cmd = exec.Command("bash", "-e", "-o", "pipefail", "-c", b.text)
 	sh.cmd.Dir, sh.cmd.Env, sh.cmd.Stdout, sh.cmd.Stderr = s.dir, s.env, sh, sh
 	sh.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -254,60 +254,60 @@ func (s *session) start(ctx context.Context, b block) (*shell, error) {
 	}
 	go func() {
 		sh.err = sh.cmd.Wait()
-		close(sh.ended)
+		close(sh.exited)
 	}()
-	limit := cmp.Or(s.limit, 5*time.Minute)
+	limit := cmp.Or(s.timeout, 5*time.Minute)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
 		select {
-		case <-sh.ended:
+		case <-sh.exited:
 			switch {
 			case sh.err != nil:
 				return nil, sh.fail(sh.err.Error())
 			case b.until != "":
-				return nil, sh.fail("it ended, and should go on")
+				return nil, sh.fail("it exited, but should keep running")
 			}
 			return sh, nil
 		case <-sh.printed:
 			if b.until != "" && strings.Contains(sh.output(), b.until) {
-				s.behind = append(s.behind, sh)
+				s.background = append(s.background, sh)
 				return sh, nil
 			}
 		case <-ctx.Done():
 			_ = syscall.Kill(-sh.cmd.Process.Pid, syscall.SIGKILL)
-			<-sh.ended
-			return nil, sh.fail(fmt.Sprintf("no end after %s", limit))
+			<-sh.exited
+			return nil, sh.fail(fmt.Sprintf("timed out after %s", limit))
 		}
 	}
 }
 
-// end stops what still runs, as Ctrl-C does, the last first.
-func (s *session) end() error {
+// stopAll interrupts the background blocks as Ctrl-C does, in reverse order.
+func (s *session) stopAll() error {
 	var errs []error
-	for _, sh := range slices.Backward(s.behind) {
+	for _, sh := range slices.Backward(s.background) {
 		select {
-		case <-sh.ended:
-			errs = append(errs, sh.fail("it ended before the page did"))
+		case <-sh.exited:
+			errs = append(errs, sh.fail("it exited before the end of the page"))
 			continue
 		default:
 		}
 		_ = syscall.Kill(-sh.cmd.Process.Pid, syscall.SIGINT)
 		late := time.NewTimer(30 * time.Second)
 		select {
-		case <-sh.ended:
+		case <-sh.exited:
 		case <-late.C:
 			_ = syscall.Kill(-sh.cmd.Process.Pid, syscall.SIGKILL)
-			<-sh.ended
-			errs = append(errs, sh.fail("Ctrl-C does not end it within 30 seconds"))
+			<-sh.exited
+			errs = append(errs, sh.fail("Ctrl-C did not stop it within 30 seconds"))
 		}
 		late.Stop()
 	}
-	s.behind = nil
+	s.background = nil
 	return errors.Join(errs...)
 }
 
-// TestBrokenPages plants each thing that can be wrong with commands.
+// TestBrokenPages checks that each kind of broken command block is detected.
 func TestBrokenPages(t *testing.T) {
 	sh := func(text string) block { return block{page: "p.md", line: 7, language: "sh", text: text} }
 	server := block{language: "sh", text: "echo is ready; exec tail -f /dev/null", until: "is ready"}
@@ -316,34 +316,34 @@ func TestBrokenPages(t *testing.T) {
 		blocks []block
 		want   string
 	}{
-		{"sound", []block{server, sh("echo a; echo b; echo c"), {language: "text", text: "a\n...\nc\n"}, {language: "sh", text: "false", skip: "no reason"}}, ""},
+		{"valid", []block{server, sh("echo a; echo b; echo c"), {language: "text", text: "a\n...\nc\n"}, {language: "sh", text: "false", skip: "no reason"}}, ""},
 		{"files and Ctrl-C", []block{server, sh("grep -q x a.json"), {language: "json", text: "x", file: "a.json"}, {language: "sh", text: "true", stop: true}}, ""},
 		{"a command fails", []block{sh("false\ntrue")}, "p.md:7: exit status 1"},
 		{"a command before a pipe fails", []block{sh("false | true")}, "exit status 1"},
 		{"no such command", []block{sh("weird topic list")}, "weird: command not found"},
 		{"another output", []block{sh("echo a; echo b"), {language: "text", text: "b\na"}}, `not in this order: "a"`},
-		{"no end", []block{sh("exec tail -f /dev/null")}, "no end after"},
-		{"a server that ends at once", []block{{language: "sh", text: "true", until: "is ready"}}, "it ended, and should go on"},
+		{"timeout", []block{sh("exec tail -f /dev/null")}, "timed out after"},
+		{"a server that exits immediately", []block{{language: "sh", text: "true", until: "is ready"}}, "it exited, but should keep running"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := session{dir: t.TempDir(), env: os.Environ(), log: t.Logf}
-			if c.name == "no end" {
-				s.limit = 10 * time.Millisecond
+			if c.name == "timeout" {
+				s.timeout = 10 * time.Millisecond
 			}
-			err := errors.Join(s.run(t.Context(), c.blocks), s.end())
+			err := errors.Join(s.run(t.Context(), c.blocks), s.stopAll())
 			if (c.want == "") != (err == nil) || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%v, want %q", err, c.want)
 			}
 		})
 	}
-	t.Run("a server that ends too early", func(t *testing.T) {
+	t.Run("a server that exits too early", func(t *testing.T) {
 		s := session{dir: t.TempDir(), env: os.Environ(), log: t.Logf}
 		err := s.run(t.Context(), []block{{language: "sh", text: "mkfifo stop; echo is ready; cat stop", until: "is ready"}, sh("echo >stop")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		<-s.behind[0].ended
-		if err := s.end(); err == nil || !strings.Contains(err.Error(), "it ended before the page did") {
+		<-s.background[0].exited
+		if err := s.stopAll(); err == nil || !strings.Contains(err.Error(), "it exited before the end of the page") {
 			t.Error(err)
 		}
 	})

@@ -1,4 +1,3 @@
-// Package docs holds the pages to what they say. Every Go block is a piece of a file that the
-// compiler sees (go test ./docs), and every command runs (go test ./docs -commands).
-// CONTRIBUTING.md tells how to write a page.
+// Package docs tests the documentation pages. Every Go block must be an excerpt of a compiled file (go test ./docs),
+// and every command must run (go test ./docs -commands). CONTRIBUTING.md explains how to write a page.
 package docs

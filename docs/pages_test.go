@@ -10,24 +10,24 @@ import (
 	"testing"
 )
 
-// root is the folder of the repository.
+// root is the root directory of the repository.
 const root = ".."
 
-// block is a fence of a page, or a comment with commands that a reader does not see.
+// block is a fenced code block of a page, or an HTML comment with commands that readers do not see.
 type block struct {
-	page     string // below the root
-	line     int    // of the fence
+	page     string // path relative to root
+	line     int    // line of the opening fence
 	language string
 	text     string
 	skip     string // why its commands are not run
-	until    string // it goes on running, and is ready when it has printed this
-	stop     bool   // Ctrl-C ends what goes on before it
-	file     string // the text is in this file from the beginning
+	until    string // the block keeps running in the background, and is ready once it has printed this
+	stop     bool   // background blocks are interrupted before this block
+	file     string // the text is written to this file before any block runs
 }
 
 func (b block) String() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 
-// marker is a comment that says how the block behind it is run.
+// marker matches a comment that controls how the next block is run.
 var marker = regexp.MustCompile(`^<!-- (not run|goes on after|file): (.+) -->$`)
 
 // stop is the marker of a block that begins after Ctrl-C.
@@ -36,13 +36,13 @@ const stop = "<!-- Ctrl-C -->"
 // hidden opens a comment with commands.
 const hidden = "<!-- run"
 
-// languages are those that a fence may name. Commands stand in sh.
+// languages lists the languages that a fence may name. Commands use sh.
 var languages = []string{"sh", "go", "text", "json", "yaml", "properties", "ini", "dockerfile", "sql", "xml", "mermaid"}
 
 // parse returns the blocks of a page in their order.
 func parse(page, text string) ([]block, error) {
 	var blocks []block
-	var next block // what markers say about the next block
+	var next block // settings from markers for the next block
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
 		line := strings.TrimSpace(lines[i])
@@ -64,9 +64,9 @@ func parse(page, text string) ([]block, error) {
 		case line == hidden:
 			language, end = "sh", "-->"
 		case strings.HasPrefix(line, "<!-- not") || strings.HasPrefix(line, "<!-- goes") || strings.HasPrefix(line, "<!-- file") || strings.HasPrefix(line, hidden):
-			return nil, fmt.Errorf("%s:%d: %s is no marker; CONTRIBUTING.md lists them", page, i+1, line)
+			return nil, fmt.Errorf("%s:%d: %s is not a valid marker; CONTRIBUTING.md lists them", page, i+1, line)
 		case !fence && line != "" && next != block{}:
-			return nil, fmt.Errorf("%s:%d: the marker above stands before no block", page, i+1)
+			return nil, fmt.Errorf("%s:%d: the marker above is not followed by a block", page, i+1)
 		case !fence:
 			continue
 		}
@@ -75,7 +75,7 @@ func parse(page, text string) ([]block, error) {
 		}
 		size := slices.IndexFunc(lines[i+1:], func(l string) bool { return strings.TrimSpace(l) == end })
 		if size < 0 {
-			return nil, fmt.Errorf("%s:%d: the block has no end", page, i+1)
+			return nil, fmt.Errorf("%s:%d: the block is not closed", page, i+1)
 		}
 		next.page, next.line, next.language, next.text = page, i+1, language, strings.Join(lines[i+1:i+1+size], "\n")
 		blocks, next = append(blocks, next), block{}
@@ -84,7 +84,7 @@ func parse(page, text string) ([]block, error) {
 	return blocks, nil
 }
 
-// pages are the documents for users, the README first.
+// pages returns the paths of the user documentation, starting with the README.
 func pages(t *testing.T) []string {
 	t.Helper()
 	names := []string{"README.md"}
@@ -147,10 +147,10 @@ weir topic create t
 	}
 	for text, want := range map[string]string{
 		fence + "\nls\n" + fence:                 `names the language ""`,
-		fence + "sh\nls\n":                       "has no end",
-		"<!-- not run -->\n":                     "is no marker",
-		"<!-- not run: x -->\ntext\n":            "stands before no block",
-		"<!-- goes on: x -->\n" + fence + "sh\n": "is no marker",
+		fence + "sh\nls\n":                       "is not closed",
+		"<!-- not run -->\n":                     "is not a valid marker",
+		"<!-- not run: x -->\ntext\n":            "is not followed by a block",
+		"<!-- goes on: x -->\n" + fence + "sh\n": "is not a valid marker",
 	} {
 		if _, err := parse("p.md", text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", text, err, want)
@@ -161,7 +161,7 @@ weir topic create t
 // link is a link to a file of the repository or to a heading.
 var link = regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]*))?\)`)
 
-// TestLinks: links between the pages lead somewhere.
+// TestLinks checks that the links between the pages resolve.
 func TestLinks(t *testing.T) {
 	for _, page := range append(pages(t), "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md") {
 		text, err := os.ReadFile(filepath.Join(root, page))
@@ -178,13 +178,13 @@ func TestLinks(t *testing.T) {
 				err = nil
 			}
 			if err != nil || m[2] != "" && !slices.Contains(headings(string(target)), m[2]) {
-				t.Errorf("%s: the link %s leads nowhere", page, m[0])
+				t.Errorf("%s: the link %s is broken", page, m[0])
 			}
 		}
 	}
 }
 
-// headings returns the names under which the headings of a page are linked.
+// headings returns the link anchors of a page's headings.
 func headings(text string) []string {
 	var names []string
 	for line := range strings.Lines(text) {

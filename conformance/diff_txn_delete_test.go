@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// diffCutTransactions takes records, topics and groups away from transactions that are under way.
-func diffCutTransactions(d *duel) {
-	l := &life{duel: d, id: "cut", endTxn: 3, sequence: map[string]int32{}}
+// diffDeletesDuringTransactions deletes records, topics and groups that open transactions have written to.
+func diffDeletesDuringTransactions(d *comparison) {
+	l := &txnClient{comparison: d, id: "cut", endTxn: 3, sequence: map[string]int32{}}
 	produce := func(topic string, sequence int32) {
 		d.do("in a transaction", 12, func(s *side) kmsg.Request {
 			r := produceOf(s, -1, topic, batchOf(2, func(b *kmsg.RecordBatch) {
@@ -18,13 +18,13 @@ func diffCutTransactions(d *duel) {
 			return r
 		})
 	}
-	watch := func(what, topic string, from int64) {
+	compareLog := func(what, topic string, from int64) {
 		d.producers(what, kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: []int32{0}})
 		for _, isolation := range []int8{0, 1} {
 			d.do(fmt.Sprintf("%s, end, isolation %d", what, isolation), 5, listOffsetsOf(topic, 0, -1, -1, isolation))
 			for _, at := range []int64{from, from + 2} {
 				d.do(fmt.Sprintf("%s, read from %d, isolation %d", what, at, isolation), 12, func(s *side) kmsg.Request {
-					r := fetchOf(s, 0, -1, fetched{topic, 0, at, 1 << 20, -1})
+					r := fetchOf(s, 0, -1, fetchPartition{topic, 0, at, 1 << 20, -1})
 					r.IsolationLevel = isolation
 					return r
 				})
@@ -39,11 +39,11 @@ func diffCutTransactions(d *duel) {
 			produce("txn-trimmed", 2*i)
 		}
 		d.do("trim to the middle", 2, same(deleteRecordsOf("txn-trimmed", 0, at+2)))
-		watch("trimmed to the middle", "txn-trimmed", at+2)
+		compareLog("trimmed to the middle", "txn-trimmed", at+2)
 		d.do("trim to the end", 2, same(deleteRecordsOf("txn-trimmed", 0, -1)))
-		watch("trimmed to the end", "txn-trimmed", at+5)
+		compareLog("trimmed to the end", "txn-trimmed", at+5)
 		l.end("trimmed", commit, nil)
-		watch("trimmed and ended", "txn-trimmed", at+6)
+		compareLog("trimmed and ended", "txn-trimmed", at+6)
 	}
 	d.topic("txn-deleted", 1)
 	d.producer(l.id)
@@ -62,12 +62,12 @@ func diffCutTransactions(d *duel) {
 	d.describe("its topic deleted", l.id)
 	l.end("its topic deleted", true, nil)
 	d.describe("its topic deleted, ended", l.id)
-	diffCutGroup(d, l)
+	diffGroupDeletesDuringTransactions(d, l)
 }
 
-func diffCutGroup(d *duel, l *life) {
+func diffGroupDeletesDuringTransactions(d *comparison, l *txnClient) {
 	const group = "txn-cut-group"
-	pend := func() {
+	commitInTxn := func() {
 		d.producer(l.id)
 		d.do("offsets", 3, func(s *side) kmsg.Request {
 			r := kmsg.NewPtrAddOffsetsToTxnRequest()
@@ -81,7 +81,7 @@ func diffCutGroup(d *duel, l *life) {
 			return r
 		})
 	}
-	plain := func() {
+	commitOutsideTxn := func() {
 		d.do("a plain commit meanwhile", 7, func(*side) kmsg.Request {
 			r := kmsg.NewPtrOffsetCommitRequest()
 			r.Group, r.Generation = group, -1
@@ -89,21 +89,21 @@ func diffCutGroup(d *duel, l *life) {
 			return r
 		})
 	}
-	forget := func() {
+	deleteOffsets := func() {
 		d.do("offsets deleted meanwhile", 0, func(*side) kmsg.Request {
 			r := kmsg.NewPtrOffsetDeleteRequest()
 			r.Group, r.Topics = group, []kmsg.OffsetDeleteRequestTopic{{Topic: "txn", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{}}}}
 			return r
 		})
 	}
-	drop := func() {
+	deleteGroup := func() {
 		d.do("the group deleted meanwhile", 2, func(*side) kmsg.Request {
 			r := kmsg.NewPtrDeleteGroupsRequest()
 			r.Groups = []string{group}
 			return r
 		})
 	}
-	look := func(what string) {
+	compareOffsets := func(what string) {
 		for _, stable := range []bool{false, true} {
 			d.do(fmt.Sprintf("%s, stable %v", what, stable), 7, func(*side) kmsg.Request {
 				r := kmsg.NewPtrOffsetFetchRequest()
@@ -118,16 +118,16 @@ func diffCutGroup(d *duel, l *life) {
 			return r
 		})
 	}
-	for i, meanwhile := range [][]func(){{plain}, {forget}, {drop}, {plain, drop}, {plain, forget}, {drop, plain}} {
+	for i, meanwhile := range [][]func(){{commitOutsideTxn}, {deleteOffsets}, {deleteGroup}, {commitOutsideTxn, deleteGroup}, {commitOutsideTxn, deleteOffsets}, {deleteGroup, commitOutsideTxn}} {
 		for _, commit := range []bool{true, false} {
-			pend()
+			commitInTxn()
 			for _, f := range meanwhile {
 				f()
 			}
-			look(fmt.Sprintf("pending %d", i))
+			compareOffsets(fmt.Sprintf("pending %d", i))
 			l.end("meanwhile", commit, nil)
-			look(fmt.Sprintf("ended %d, commit %v", i, commit))
+			compareOffsets(fmt.Sprintf("ended %d, commit %v", i, commit))
 		}
-		drop()
+		deleteGroup()
 	}
 }

@@ -23,12 +23,12 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// kafkaLibs is the folder with Kafka's jars; without it the test is skipped.
+// kafkaLibs returns the directory with Kafka's jars, or skips the test if there is none.
 func kafkaLibs(t *testing.T) string {
 	t.Helper()
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
-		t.Skip("KAFKA_LIBS names no folder of Kafka's jars")
+		t.Skip("KAFKA_LIBS is not set to a directory of Kafka's jars")
 	}
 	return libs
 }
@@ -67,64 +67,64 @@ func newKafka(t *testing.T, extra ...string) string {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	ended := make(chan string, 1)
+	exited := make(chan string, 1)
 	go func() {
-		var said []string
+		var output []string
 		for lines := bufio.NewScanner(out); lines.Scan(); {
-			said = append(said[max(0, len(said)-20):], lines.Text())
+			output = append(output[max(0, len(output)-20):], lines.Text())
 		}
 		_ = cmd.Wait()
-		ended <- strings.Join(said, "\n")
+		exited <- strings.Join(output, "\n")
 	}()
 	t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGKILL)
-		<-ended
+		<-exited
 	})
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		select {
-		case said := <-ended:
-			ended <- ""
-			t.Fatalf("Kafka ended: %s", said)
+		case output := <-exited:
+			exited <- ""
+			t.Fatalf("Kafka exited: %s", output)
 		default:
 		}
 		s := &side{name: "kafka", addr: addr}
 		if resp, ok := s.send(&kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{}}).(*kmsg.MetadataResponse); ok && len(resp.Brokers) == 1 {
-			s.hangUp()
+			s.disconnect()
 			return addr
 		}
-		s.hangUp()
+		s.disconnect()
 		if time.Now().After(deadline) {
 			t.Fatal("Kafka is not ready after a minute")
 		}
 	}
 }
 
-// side is one of the two brokers, with a connection and what its answers said
-// that later requests need: topic ids, member ids, producer ids.
+// side is a connection to one of the two brokers. It keeps the values from responses that later requests need: topic
+// IDs, member IDs and producer IDs.
 type side struct {
 	name, addr string
 	conn       net.Conn
-	ids        map[string][16]byte // of topics
+	ids        map[string][16]byte // topic IDs by name
 	text       map[string]string
 	number     map[string]int64
 }
 
-// outcome is what came instead of an answer.
+// outcome describes what happened instead of a valid response.
 type outcome string
 
 const (
-	closed  outcome = "the connection was closed"
-	silence outcome = "no answer came"
+	closed     outcome = "the connection was closed"
+	noResponse outcome = "no response"
 )
 
-// send gives the answer, or an outcome; broken answers are one too.
+// send returns the response, or an outcome if the response is missing or malformed.
 func (s *side) send(req kmsg.Request) any {
 	if r, ok := req.(raw); ok {
 		return s.sendBytes(r.Request, r.bytes, false)
 	}
-	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("duel")).AppendRequest(nil, req, 7)
-	p, noAnswer := req.(*kmsg.ProduceRequest)
-	return s.sendBytes(req, frame, noAnswer && p.Acks == 0)
+	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("diff")).AppendRequest(nil, req, 7)
+	p, isProduce := req.(*kmsg.ProduceRequest)
+	return s.sendBytes(req, frame, isProduce && p.Acks == 0)
 }
 
 func (s *side) sendBytes(req kmsg.Request, frame []byte, oneWay bool) any {
@@ -141,20 +141,20 @@ func (s *side) sendBytes(req kmsg.Request, frame []byte, oneWay bool) any {
 	}
 	_ = s.conn.SetDeadline(time.Now().Add(wait))
 	if _, err := s.conn.Write(frame); err != nil {
-		s.hangUp()
+		s.disconnect()
 		return closed
 	}
 	var size [4]byte
 	if _, err := io.ReadFull(s.conn, size[:]); err != nil {
-		s.hangUp()
+		s.disconnect()
 		if os.IsTimeout(err) {
-			return silence
+			return noResponse
 		}
 		return closed
 	}
 	body := make([]byte, binary.BigEndian.Uint32(size[:]))
 	if _, err := io.ReadFull(s.conn, body); err != nil {
-		s.hangUp()
+		s.disconnect()
 		return closed
 	}
 	return decode(req, body)
@@ -177,62 +177,57 @@ func decode(req kmsg.Request, body []byte) any {
 		resp.SetVersion(0)
 	}
 	if err := resp.ReadFrom(body); err != nil {
-		return outcome(fmt.Sprintf("an answer that cannot be read (%v): %x", err, body))
+		return outcome(fmt.Sprintf("malformed response (%v): %x", err, body))
 	}
 	if back := resp.AppendTo(nil); len(back) != len(body) {
-		return outcome(fmt.Sprintf("an answer of %d bytes that holds %d: %x", len(body), len(back), body))
+		return outcome(fmt.Sprintf("response of %d bytes encodes to %d: %x", len(body), len(back), body))
 	}
 	return resp
 }
 
-func (s *side) hangUp() {
+func (s *side) disconnect() {
 	if s.conn != nil {
 		_ = s.conn.Close()
 		s.conn = nil
 	}
 }
 
-// raw is a request whose bytes are not what its kind would write.
+// raw is a request that is sent as the given bytes instead of its normal encoding.
 type raw struct {
 	kmsg.Request
 	bytes []byte
 }
 
-// duel sends the same requests to both brokers and notes how answers differ.
-type duel struct {
+// comparison sends the same requests to both brokers and records how the responses differ.
+type comparison struct {
 	t           *testing.T
 	kafka, weir *side
-	ranges      map[int16][2]int16 // what Kafka answers to ApiVersions, for the keys Weir serves
-	seen        map[int16]map[int16]int
-	found       []string // "api vN what: field kafka=... weir=..."
+	ranges      map[int16][2]int16 // Kafka's version ranges for the API keys that Weir supports
+	differences []string           // "api vN what: field kafka=... weir=..."
 	exchanges   int
-	number      int
+	topicCount  int
 }
 
-// do sends what build makes for each side and compares the answers, which it returns.
-func (d *duel) do(what string, version int16, build func(s *side) kmsg.Request) (kafka, weir any) {
+// do sends the request that build returns for each side, compares the responses, and returns them.
+func (d *comparison) do(what string, version int16, build func(s *side) kmsg.Request) (kafka, weir any) {
 	d.t.Helper()
 	k := build(d.kafka)
 	w := build(d.weir)
 	k.SetVersion(version)
 	w.SetVersion(version)
-	var ours sync.WaitGroup // at the same time: groups have clocks
+	var ours sync.WaitGroup // concurrently, because groups have timeouts
 	ours.Go(func() { weir = d.weir.send(w) })
 	kafka = d.kafka.send(k)
 	ours.Wait()
-	if kafka == silence || weir == silence {
+	if kafka == noResponse || weir == noResponse {
 		d.t.Logf("%s v%d %s: kafka %T, weir %T", kmsg.NameForKey(k.Key()), version, what, kafka, weir)
 	}
 	d.exchanges++
-	if d.seen[k.Key()] == nil {
-		d.seen[k.Key()] = map[int16]int{}
-	}
-	d.seen[k.Key()][version]++
 	a, b := d.kafka.flatten(kafka), d.weir.flatten(weir)
 	missing := "\x00"
 	for _, path := range slices.Sorted(keysOf(a, b)) {
 		if strings.HasPrefix(path, missing) {
-			continue // one line for an element, not one for each of its fields
+			continue // report a missing element once, not once for each of its fields
 		}
 		av, aok := a[path]
 		bv, bok := b[path]
@@ -246,18 +241,18 @@ func (d *duel) do(what string, version int16, build func(s *side) kmsg.Request) 
 			if strings.HasSuffix(path, "]") && aok != bok {
 				missing = path + "."
 			}
-			d.found = append(d.found, fmt.Sprintf("%s v%d %s: %s kafka=%s weir=%s", kmsg.NameForKey(k.Key()), version, what, path, av, bv))
+			d.differences = append(d.differences, fmt.Sprintf("%s v%d %s: %s kafka=%s weir=%s", kmsg.NameForKey(k.Key()), version, what, path, av, bv))
 		}
 	}
 	return kafka, weir
 }
 
 // each runs f for every version of the key.
-func (d *duel) each(key kmsg.Key, f func(v int16)) {
+func (d *comparison) each(key kmsg.Key, f func(v int16)) {
 	d.t.Helper()
 	r, ok := d.ranges[int16(key)]
 	if !ok {
-		d.t.Errorf("%s is not served by both", key.Name())
+		d.t.Errorf("%s is not supported by both", key.Name())
 		return
 	}
 	for v := r[0]; v <= r[1]; v++ {
@@ -266,16 +261,16 @@ func (d *duel) each(key kmsg.Key, f func(v int16)) {
 }
 
 // last is the highest version of a key.
-func (d *duel) last(key kmsg.Key) int16 { return d.ranges[int16(key)][1] }
+func (d *comparison) last(key kmsg.Key) int16 { return d.ranges[int16(key)][1] }
 
-// clip is the version of a key nearest to v.
-func (d *duel) clip(key kmsg.Key, v int16) int16 {
+// clip returns the supported version of an API that is nearest to v.
+func (d *comparison) clip(key kmsg.Key, v int16) int16 {
 	r := d.ranges[int16(key)]
 	return max(r[0], min(v, r[1]))
 }
 
-// both runs f on each side with its answer.
-func both[R kmsg.Response](d *duel, kafka, weir any, f func(s *side, r R)) {
+// both calls f for each side with that side's response.
+func both[R kmsg.Response](d *comparison, kafka, weir any, f func(s *side, r R)) {
 	if r, ok := kafka.(R); ok {
 		f(d.kafka, r)
 	}
@@ -284,10 +279,10 @@ func both[R kmsg.Response](d *duel, kafka, weir any, f func(s *side, r R)) {
 	}
 }
 
-// topic makes a topic on both sides and waits until both serve it.
-func (d *duel) topic(name string, partitions int32, configs ...string) {
+// topic creates a topic on both sides and waits until both serve it.
+func (d *comparison) topic(name string, partitions int32, configs ...string) {
 	d.t.Helper()
-	if !slices.Contains(configs, "retention.ms") { // records of long ago must stay
+	if !slices.Contains(configs, "retention.ms") { // the records have old timestamps and must not expire
 		configs = append(configs, "retention.ms", "-1")
 	}
 	for _, s := range []*side{d.kafka, d.weir} {
@@ -310,9 +305,8 @@ func (d *duel) topic(name string, partitions int32, configs ...string) {
 	}
 }
 
-// await waits until a side says that a topic has so many led partitions; Kafka
-// answers CreateTopics before it does.
-func (d *duel) await(s *side, name string, partitions int32) {
+// await waits until all partitions of a topic have a leader. Kafka responds to CreateTopics before they do.
+func (d *comparison) await(s *side, name string, partitions int32) {
 	d.t.Helper()
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		req := kmsg.NewPtrListOffsetsRequest()
@@ -336,21 +330,21 @@ func (d *duel) await(s *side, name string, partitions int32) {
 	}
 }
 
-// flatten turns an answer into fields by path, with what must differ masked.
-func (s *side) flatten(answer any) map[string]string {
+// flatten returns the fields of a response by path, and masks those that always differ between brokers.
+func (s *side) flatten(response any) map[string]string {
 	f := fields{into: map[string]string{}, topics: map[[16]byte]string{}}
 	for name, id := range s.ids {
 		f.topics[id] = name
 	}
-	if o, ok := answer.(outcome); ok {
+	if o, ok := response.(outcome); ok {
 		f.into["outcome"] = string(o)
 		return f.into
 	}
-	f.walk("", "", reflect.ValueOf(answer).Elem())
+	f.walk("", "", reflect.ValueOf(response).Elem())
 	return f.into
 }
 
-// fields are the fields of an answer by path; topics names the topics by their ids.
+// fields collects the fields of a response by path. topics maps topic IDs to names.
 type fields struct {
 	into   map[string]string
 	topics map[[16]byte]string
@@ -396,8 +390,7 @@ func (f fields) walk(path, field string, v reflect.Value) {
 	}
 }
 
-// list names the elements of an array by what identifies them, so that the order
-// in which a broker walks its own tables does not count.
+// list keys the elements of an array by their identifying fields, so that the order of the elements is not compared.
 func (f fields) list(path, field string, v reflect.Value) {
 	f.into[path+"[]"] = fmt.Sprint(v.Len())
 	if v.IsNil() {
@@ -425,7 +418,8 @@ func (f fields) identity(v reflect.Value) (string, bool) {
 		return "", false
 	}
 	if p, ok := reflect.TypeAssert[kmsg.DescribeProducersResponseTopicPartitionActiveProducer](v); ok {
-		return fmt.Sprintf("epoch %d, sequence %d", p.ProducerEpoch, p.LastSequence), true // in the order of ids, which each broker gives its own way
+		// Producer IDs differ between brokers, so they cannot identify the element.
+		return fmt.Sprintf("epoch %d, sequence %d", p.ProducerEpoch, p.LastSequence), true
 	}
 	var parts []string
 	for _, name := range []string{"TransactionalID", "TopicID", "Topic", "Name", "Group", "Key", "ApiKey", "ConfigName", "ResourceType", "ResourceName", "InstanceID", "Partition"} {
@@ -452,7 +446,7 @@ func (f fields) identity(v reflect.Value) (string, bool) {
 
 var uuid = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}|-[A-Za-z0-9_-]{22}$`)
 
-// masked is a value, or "set" for what no two brokers share.
+// masked formats a value, or returns "set" for a field that always differs between brokers.
 func masked(field string, v reflect.Value) string {
 	switch field {
 	case "ClusterID", "Host", "ErrorMessage", "ErrMsg", "Dir", "Port", "ProducerID", "SessionID", "TotalBytes", "UsableBytes", "Documentation", "FinalizedFeaturesEpoch", "StartTimestamp", "LastTimestamp":
@@ -476,8 +470,8 @@ func masked(field string, v reflect.Value) string {
 	return fmt.Sprint(v.Interface())
 }
 
-// maskedBatches are batches without what no two brokers share: ids of transactional producers, the
-// times of markers, and therefore checksums.
+// maskedBatches returns a copy of batches with the broker-specific fields cleared: the IDs of transactional producers,
+// the timestamps of markers, and therefore the checksums.
 func maskedBatches(field string, batches []byte) []byte {
 	const crc, attributes, timestamps, producer, epoch, header = 17, 21, 27, 43, 51, 61
 	const transactional, control = 1 << 4, 1 << 5
