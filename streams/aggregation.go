@@ -25,7 +25,7 @@ func defaultSerde[A any](s serde.Serde[A]) func(*build.Options) (serde.Serde[A],
 // functions that open it. R is the type of the opened store.
 type storeKind[K, KR, A, R any] struct {
 	allowed build.Setting
-	closes  build.Closes // zero unless the aggregation is windowed
+	closes  build.WindowClose // zero unless the aggregation is windowed
 	store   func(st *build.Step, name string) graph.Store
 	key     func(serde.Serde[K]) serde.Serde[KR]
 	rows    func(*op.Env, op.State[K, A], op.Next[KR, op.Change[A]]) (R, error)
@@ -38,19 +38,19 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k
 	b, o := g.s.b, collect(opts)
 	store, given := b.StoreName(f.prefix, o)
 	st := b.Next(f.prefix, o, build.Named|build.ForState|k.allowed)
-	st.Need(!f.nilFunc, "the function is nil")
-	st.NeedStoreName(given)
+	st.Require(!f.nilFunc, "the function is nil")
+	st.RequireStoreName(given)
 	value, err := f.value(o)
 	st.Check(err)
 	desc := k.store(st, store)
 	in := g.partitioned(st, store)
-	if in.failed() || st.Bad {
+	if in.failed() || st.Failed {
 		return &Table[KR, A]{}
 	}
 	st.AddProcessor(in.out.Name)
 	st.AddStore(desc)
 	st.Connect(store)
-	if st.Bad {
+	if st.Failed {
 		return &Table[KR, A]{}
 	}
 	out := &flow[KR, op.Change[A]]{Name: st.Name}
@@ -72,7 +72,7 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k
 // table returns the result table of an aggregation.
 func (k storeKind[K, KR, A, R]) table(b *build.Builder, o *build.Options, out *flow[KR, op.Change[A]], state *op.State[K, A]) *Table[KR, A] {
 	if k.closes.End != nil {
-		b.Closes[out.Name] = k.closes
+		b.WindowCloses[out.Name] = k.closes
 	}
 	rows := materializedView(state.Store, &state.Old, func(a *assembly) (op.Lookup[KR, A], error) { return k.view(a.Env, *state) })
 	rows.versioned, rows.history = o.Has(build.Versioned), o.History

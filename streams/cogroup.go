@@ -38,7 +38,7 @@ type cogroupProcessor[K, A any] struct {
 	windows  window.Windows
 	sessions *op.SessionRows[K, A]
 	session  window.SessionWindows
-	join     op.Join[K, A]
+	join     op.Merger[K, A]
 }
 
 // Cogroup starts an aggregation of several streams into one row per key. add returns the aggregate updated with one
@@ -59,7 +59,7 @@ func CogroupWith[K, V, A any](c *Cogrouped[K, A], g *Grouped[K, V], add func(key
 	if c.failed() || g.failed() {
 		return &Cogrouped[K, A]{}
 	}
-	if g.s.b != c.b && c.b.Wrong("CogroupWith "+g.s.out.Name, errors.New("the streams belong to different builders")) {
+	if g.s.b != c.b && c.b.RecordError("CogroupWith "+g.s.out.Name, errors.New("the streams belong to different builders")) {
 		return &Cogrouped[K, A]{}
 	}
 	m := member[K, A]{nilFunc: add == nil}
@@ -85,7 +85,7 @@ func fold[K, V, A any](w *cogroupProcessor[K, A], f op.Fold[K, V, A]) op.Next[K,
 	case w.windowed != nil:
 		return window.Fold(w.windows, w.e, w.operator, w.windowed, f)
 	case w.sessions != nil:
-		return op.Session(w.e, w.operator, w.sessions, window.OfSessions(w.session), f, w.join)
+		return op.Session(w.e, w.operator, w.sessions, window.SessionMillis(w.session), f, w.join)
 	default:
 		return op.Aggregate(w.e, w.operator, w.plain, f)
 	}
@@ -109,7 +109,7 @@ type CogroupedWindows[K, A any] struct {
 
 // WindowedBy groups the records of the streams into windows by timestamp.
 func (c *Cogrouped[K, A]) WindowedBy(w Windows) *CogroupedWindows[K, A] {
-	if c.failed() || c.b.Wrong("WindowedBy of a cogroup", window.Check(window.Windows(w))) {
+	if c.failed() || c.b.RecordError("WindowedBy of a cogroup", window.Check(window.Windows(w))) {
 		return &CogroupedWindows[K, A]{}
 	}
 	return &CogroupedWindows[K, A]{c: c, w: window.Windows(w)}
@@ -131,7 +131,7 @@ type CogroupedSessions[K, A any] struct {
 
 // WindowedBySession groups the records of each key, across all streams, into sessions.
 func (c *Cogrouped[K, A]) WindowedBySession(w SessionWindows) *CogroupedSessions[K, A] {
-	if c.failed() || c.b.Wrong("WindowedBySession of a cogroup", window.CheckSessions(window.SessionWindows(w))) {
+	if c.failed() || c.b.RecordError("WindowedBySession of a cogroup", window.CheckSessions(window.SessionWindows(w))) {
 		return &CogroupedSessions[K, A]{}
 	}
 	return &CogroupedSessions[K, A]{c: c, w: window.SessionWindows(w)}
@@ -144,7 +144,7 @@ func (t *CogroupedSessions[K, A]) Aggregate(initial func() A, merge func(key K, 
 		initial = nil
 	}
 	return cogroup(t.c, initial, value, sessionKind[K, A](t.w, OnWindowUpdate), func(rows *op.SessionRows[K, A]) *cogroupProcessor[K, A] {
-		return &cogroupProcessor[K, A]{sessions: rows, session: t.w, join: op.MergeJoin(initial, merge)}
+		return &cogroupProcessor[K, A]{sessions: rows, session: t.w, join: op.AggregateMerger(initial, merge)}
 	}, opts)
 }
 
@@ -177,14 +177,14 @@ func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.
 		}
 	}
 	st := &build.Step{Builder: b, Options: o, Name: "the cogroup"}
-	st.Need(initial != nil, "the function is nil")
-	st.NeedStoreName(given)
+	st.Require(initial != nil, "the function is nil")
+	st.RequireStoreName(given)
 	var err error
 	state.Value, err = build.PickSerde(o.Value, value)
 	st.Check(err)
 	parents := make([]string, len(c.members))
 	for i, m := range c.members {
-		st.Need(!m.nilFunc, "the function is nil")
+		st.Require(!m.nilFunc, "the function is nil")
 		var key serde.Serde[K]
 		if parents[i], key = m.attach(st, store, newProcessor(i)); i == 0 {
 			state.Key = key
@@ -197,11 +197,11 @@ func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.
 	st.Check(o.Only(build.Named | build.ForState | k.allowed))
 	st.AddStore(k.store(st, store))
 	for _, name := range names {
-		if !st.Bad {
+		if !st.Failed {
 			st.Check(b.Graph.Connect(name, store))
 		}
 	}
-	if st.Bad {
+	if st.Failed {
 		return &Table[KR, A]{}
 	}
 	b.Graph.Copartition(fmt.Sprintf("%s (%s)", merge, build.Caller()), names...)

@@ -15,7 +15,7 @@ type derivedSpec[K, V, V2 any] struct {
 	nilFunc       bool
 	value         serde.Serde[V2]
 	skipRedundant bool // do not forward changes whose old and new values are both null
-	each          func(st *build.Step, a *assembly) op.Each[K, V, V2]
+	each          func(st *build.Step, a *assembly) op.RowFunc[K, V, V2]
 }
 
 // derive adds the operator d downstream of t. The result is materialized only if the user names a store; otherwise
@@ -25,12 +25,12 @@ func derive[K, V, V2 any](t *Table[K, V], d derivedSpec[K, V, V2]) *Table[K, V2]
 		return &Table[K, V2]{}
 	}
 	st := t.b.Next(d.prefix, collect(d.opts), build.Named|build.ForTable|d.allowed)
-	st.Need(!d.nilFunc, "the function is nil")
+	st.Require(!d.nilFunc, "the function is nil")
 	state := optionalState(st, t.key, d.value, d.allowed)
 	st.AddProcessor(t.out.Name)
-	st.KeepIn(state.Store)
+	st.Materialize(state.Store)
 	st.UseRefs()
-	if st.Bad {
+	if st.Failed {
 		return &Table[K, V2]{}
 	}
 	t.b.Graph.KeepKeys(st.Name)
@@ -38,11 +38,11 @@ func derive[K, V, V2 any](t *Table[K, V], d derivedSpec[K, V, V2]) *Table[K, V2]
 		state.Old = t.view.sendOldValues(st, false)
 	}
 	out := &flow[K, op.Change[V2]]{Name: st.Name}
-	each := func(a *assembly) op.Each[K, V, V2] {
-		f, _ := wiring.Once(a, state, func() (op.Each[K, V, V2], error) { return d.each(st, a), nil })
+	each := func(a *assembly) op.RowFunc[K, V, V2] {
+		f, _ := wiring.Once(a, state, func() (op.RowFunc[K, V, V2], error) { return d.each(st, a), nil })
 		return f
 	}
-	wiring.Pass(t.out, out, func(a *assembly, next op.Next[K, op.Change[V2]]) (op.Next[K, op.Change[V]], error) {
+	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K, op.Change[V2]]) (op.Next[K, op.Change[V]], error) {
 		return op.Derive(a.Env, *state, each(a), d.skipRedundant && !t.view.versioned, next)
 	})
 	through := view[K, V2]{
@@ -54,7 +54,7 @@ func derive[K, V, V2 any](t *Table[K, V], d derivedSpec[K, V, V2]) *Table[K, V2]
 			if err != nil {
 				return nil, err
 			}
-			return op.Through(rows, each(a)), nil
+			return op.DerivedLookup(rows, each(a)), nil
 		},
 		sendOldValues: func(reader *build.Step, force bool) bool {
 			state.Old = t.view.sendOldValues(reader, force)

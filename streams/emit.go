@@ -20,7 +20,7 @@ const (
 //	in                           --(a,x)@1--(a,y)@8--(a,z)@12-->
 //	Count, Tumbling 10, onClose  -------------------a[0,10):2@8->
 func (t *TimeWindowed[K, V]) EmitStrategy(e EmitStrategy) *TimeWindowed[K, V] {
-	if t.failed() || t.g.s.b.Wrong("EmitStrategy of "+t.g.s.out.Name, window.CheckEmit(e, window.OpenAfterEnd(t.w) == Forever)) {
+	if t.failed() || t.g.s.b.RecordError("EmitStrategy of "+t.g.s.out.Name, window.CheckEmit(e, window.OpenAfterEnd(t.w) == Forever)) {
 		return &TimeWindowed[K, V]{}
 	}
 	return &TimeWindowed[K, V]{g: t.g, w: t.w, emit: e}
@@ -31,7 +31,7 @@ func (t *TimeWindowed[K, V]) EmitStrategy(e EmitStrategy) *TimeWindowed[K, V] {
 //	in                         --(a,x)@1--(a,y)@8--(b,z)@19---->
 //	Count, Sessions 5, onClose -----------a[1,1]:1--a[8,8]:1-->
 func (t *SessionWindowed[K, V]) EmitStrategy(e EmitStrategy) *SessionWindowed[K, V] {
-	if t.failed() || t.g.s.b.Wrong("EmitStrategy of "+t.g.s.out.Name, window.CheckEmit(e, window.GraceOfSessions(t.w) == Forever)) {
+	if t.failed() || t.g.s.b.RecordError("EmitStrategy of "+t.g.s.out.Name, window.CheckEmit(e, window.SessionGrace(t.w) == Forever)) {
 		return &SessionWindowed[K, V]{}
 	}
 	return &SessionWindowed[K, V]{g: t.g, w: t.w, emit: e}

@@ -29,7 +29,7 @@ func From[K, V any](b *Builder, topic string, key serde.Serde[K], value serde.Se
 //	FromTopics  --a1-b1--a2-->
 func FromTopics[K, V any](b *Builder, topics []string, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Stream[K, V] {
 	s := b.inner.Next("KSTREAM-SOURCE", collect(opts), build.Named|build.TimestampFrom|build.ResetTo)
-	s.Need(key != nil && value != nil, "a serde is nil")
+	s.Require(key != nil && value != nil, "a serde is nil")
 	return sourceStream(s, s.Source(topics, s.Name, false), key, value)
 }
 
@@ -46,14 +46,14 @@ func FromTopics[K, V any](b *Builder, topics []string, key serde.Serde[K], value
 // appears. Using the same pattern twice shares its source node. Options: those of [From].
 func FromPattern[K, V any](b *Builder, topics *regexp.Regexp, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Stream[K, V] {
 	s := b.inner.Next("KSTREAM-SOURCE", collect(opts), build.Named|build.TimestampFrom|build.ResetTo)
-	s.Need(key != nil && value != nil, "a serde is nil")
-	s.Need(topics != nil, "the pattern is nil")
-	return sourceStream(s, s.Matching(topics), key, value)
+	s.Require(key != nil && value != nil, "a serde is nil")
+	s.Require(topics != nil, "the pattern is nil")
+	return sourceStream(s, s.PatternSource(topics), key, value)
 }
 
 // sourceStream returns a stream of the deserialized records of src.
 func sourceStream[K, V any](s *build.Step, src *wiring.Source, key serde.Serde[K], value serde.Serde[V]) *Stream[K, V] {
-	if s.Bad {
+	if s.Failed {
 		return failedStream[K, V]()
 	}
 	out := &flow[K, V]{Name: src.Name}
@@ -81,14 +81,14 @@ func TableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value ser
 		sourceName = o.Name + "-source"
 	}
 	s := b.inner.Next("KTABLE-SOURCE", o, build.Named|build.ForTable&^build.ValueSerde|build.TimestampFrom|build.ResetTo)
-	s.Need(key != nil && value != nil, "a serde is nil")
+	s.Require(key != nil && value != nil, "a serde is nil")
 	if !o.Has(build.Store) {
 		s.Check(o.Only(build.Named | build.TimestampFrom | build.ResetTo))
 	}
 	src := s.Source([]string{topic}, sourceName, true)
 	s.AddProcessor(sourceName)
-	s.KeepIn(o.Store)
-	if s.Bad {
+	s.Materialize(o.Store)
+	if s.Failed {
 		return &Table[K, V]{}
 	}
 	in := &flow[K, V]{Name: sourceName}
@@ -100,14 +100,14 @@ func TableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value ser
 // name when a downstream operator needs lookups.
 func tableOf[K, V any](s *build.Step, in *flow[K, V], state *op.State[K, V], generated string) *Table[K, V] {
 	out := &flow[K, op.Change[V]]{Name: s.Name}
-	wiring.Pass(in, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, V], error) {
+	wiring.Connect(in, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, V], error) {
 		return op.Table(a.Env, *state, next)
 	})
 	materialize := func(reader *build.Step) []string {
 		if state.Store == "" {
-			reader.Need(!s.Builder.RequireNames, "%w: the store of table %s needs a name; set one with Store", build.ErrUnnamed, s.Name)
+			reader.Require(!s.Builder.RequireNames, "%w: the store of table %s needs a name; set one with Store", build.ErrUnnamed, s.Name)
 			state.Store = generated
-			s.KeepIn(generated)
+			s.Materialize(generated)
 		}
 		return []string{state.Store}
 	}

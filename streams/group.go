@@ -35,7 +35,7 @@ func GroupBy[K, V, K2 any](s *Stream[K, V], f func(key K, value V) K2, key serde
 	}
 	check := &build.Step{Builder: s.b, Name: out.out.Name, Options: o}
 	check.Check(o.Only(build.Named | build.ValueSerde))
-	check.Need(key != nil, "a serde is nil")
+	check.Require(key != nil, "a serde is nil")
 	out.key = key
 	return group(check, out)
 }
@@ -63,13 +63,13 @@ func GroupByKey[K, V any](s *Stream[K, V], opts ...Option) *Grouped[K, V] {
 func group[K, V any](check *build.Step, s *Stream[K, V]) *Grouped[K, V] {
 	o := check.Options
 	if o.Has(build.Named) {
-		check.Check(graph.Legal(o.Name))
-		s.b.Given(o.Name)
+		check.Check(graph.CheckName(o.Name))
+		s.b.RecordUserNames(o.Name)
 	}
 	var err error
 	s.value, err = build.PickSerde(o.Value, s.value)
 	check.Check(err)
-	if check.Bad {
+	if check.Failed {
 		return &Grouped[K, V]{}
 	}
 	return &Grouped[K, V]{s: s, name: o.Name}

@@ -33,17 +33,17 @@ func GroupTableBy[K, V, K2, V2 any](t *Table[K, V], f func(key K, value V) (K2, 
 		return &GroupedTable[K2, V2]{}
 	}
 	st := t.b.Next("KTABLE-SELECT", collect(opts), build.Named)
-	st.Need(f != nil, "the function is nil")
-	st.Need(key != nil && value != nil, "a serde is nil")
+	st.Require(f != nil, "the function is nil")
+	st.Require(key != nil && value != nil, "a serde is nil")
 	st.AddProcessor(t.out.Name)
-	if !st.Bad {
+	if !st.Failed {
 		t.view.sendOldValues(st, true)
 	}
-	if st.Bad {
+	if st.Failed {
 		return &GroupedTable[K2, V2]{}
 	}
 	out := &flow[K2, op.Swap[V2]]{Name: st.Name}
-	wiring.Pass(t.out, out, func(a *assembly, next op.Next[K2, op.Swap[V2]]) (op.Next[K, op.Change[V]], error) {
+	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K2, op.Swap[V2]]) (op.Next[K, op.Change[V]], error) {
 		return op.Regroup(a.Env, st.Name, f, key, t.view.versioned, next), nil
 	})
 	return &GroupedTable[K2, V2]{b: t.b, out: out, key: key, value: value, name: st.Options.Name}
@@ -54,7 +54,7 @@ type tableAggregateSpec[K, V, A any] struct {
 	prefix  string
 	nilFunc bool
 	value   serde.Serde[A]
-	funcs   op.Regrouped[K, V, A]
+	funcs   op.TableAggregator[K, V, A]
 }
 
 // aggregateTable adds an aggregation downstream of g. Names are generated in Kafka Streams' order: store, sink, source,
@@ -73,7 +73,7 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], r tableAggregateSpec[K, 
 	if o.Has(build.Named) {
 		sink, src = o.Name+"-sink", o.Name+"-source"
 	}
-	st.Need(!r.nilFunc, "the function is nil")
+	st.Require(!r.nilFunc, "the function is nil")
 	if b.RequireNames && !given {
 		st.Check(fmt.Errorf("%w: the store needs a name; set one with Store", build.ErrUnnamed))
 	}
@@ -83,17 +83,17 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], r tableAggregateSpec[K, 
 	if in == nil {
 		in = g.repartition(st, sink, src, store, given)
 	}
-	if st.Bad {
+	if st.Failed {
 		return &Table[K, A]{}
 	}
 	st.AddProcessor(in.Name)
-	st.KeepIn(store)
-	if st.Bad {
+	st.Materialize(store)
+	if st.Failed {
 		return &Table[K, A]{}
 	}
 	out := &flow[K, op.Change[A]]{Name: st.Name}
 	state := &op.State[K, A]{Operator: st.Name, Store: store, Key: g.key, Value: value}
-	wiring.Pass(in, out, func(a *assembly, next op.Next[K, op.Change[A]]) (op.Next[K, op.Swap[V]], error) {
+	wiring.Connect(in, out, func(a *assembly, next op.Next[K, op.Change[A]]) (op.Next[K, op.Swap[V]], error) {
 		return op.AggregateSwaps(a.Env, *state, r.funcs, next)
 	})
 	return &Table[K, A]{b: b, out: out, key: g.key, value: value, view: storeViewOr(st, state, view[K, A]{})}

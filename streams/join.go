@@ -28,7 +28,7 @@ func Join[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func(key
 	return joinStreams(left, right, joiner[K, L, R, O]{both: join, nilFunc: join == nil}, w, opts)
 }
 
-// LeftJoin is like [Join], but also emits unmatched left records, for which join receives a nil right value. Such a result
+// LeftJoin is like [Merger], but also emits unmatched left records, for which join receives a nil right value. Such a result
 // is emitted when a record on either side advances stream time past the window end plus the grace period. A left record
 // with a null key is emitted immediately.
 //
@@ -84,8 +84,8 @@ func joinStreams[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], f join
 	}
 	j := &streamJoin[K, L, R, O]{joiner: f, windows: window.JoinWindows(w), Step: left.b.Between("Join", left.out.Name, right.out.Name, collect(opts))}
 	j.Check(j.Options.Only(build.Named | build.Store | build.InMemory | build.NoChangelog | build.TopicConfig | build.KeySerde | build.ValueSerde | build.OtherSerde))
-	j.Need(left.b == right.b, "the streams belong to different builders")
-	j.Need(!f.nilFunc, "the function is nil")
+	j.Require(left.b == right.b, "the streams belong to different builders")
+	j.Require(!f.nilFunc, "the function is nil")
 	j.Check(window.CheckJoin(j.windows))
 	same, ok := any(right).(*Stream[K, L])
 	j.self = ok && f.left == nil && f.right == nil && same.out == left.out
@@ -93,12 +93,12 @@ func joinStreams[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], f join
 	j.l, j.r = &l, &r
 	j.resolveSerdes()
 	j.copartition()
-	if j.Bad {
+	if j.Failed {
 		return failedStream[K, O]()
 	}
 	j.assignNames()
 	j.addNodes()
-	if j.Bad {
+	if j.Failed {
 		return failedStream[K, O]()
 	}
 	out := &flow[K, O]{Name: j.merge}
@@ -128,7 +128,7 @@ func (j *streamJoin[K, L, R, O]) resolveSerdes() {
 
 // copartition repartitions each side whose key was changed.
 func (j *streamJoin[K, L, R, O]) copartition() {
-	if j.Bad {
+	if j.Failed {
 		return
 	}
 	rekeyed := j.r.rekeyed
@@ -158,7 +158,7 @@ func (j *streamJoin[K, L, R, O]) assignNames() {
 	lj, rj := b.Generate("KSTREAM-"+this), b.Generate("KSTREAM-"+other)
 	j.merge = j.Suffixed("-merge", b.Generate("KSTREAM-MERGE"))
 	if b.RequireNames {
-		j.Need(j.Options.Has(build.Store), "%w: the join stores need a name; set one with Store", build.ErrUnnamed)
+		j.Require(j.Options.Has(build.Store), "%w: the join stores need a name; set one with Store", build.ErrUnnamed)
 	}
 	left := joins.Side[K, L]{Window: j.Suffixed("-this-windowed", lw), Join: j.Suffixed(thisSuffix, lj), Store: lj, Value: j.l.value}
 	right := joins.Side[K, R]{Window: j.Suffixed("-other-windowed", rw), Join: j.Suffixed(otherSuffix, rj), Store: rj, Value: j.r.value}
@@ -170,12 +170,12 @@ func (j *streamJoin[K, L, R, O]) assignNames() {
 	j.FormerJoinStores(&stores, this, other)
 	left.Store, right.Store = stores[0], stores[1]
 	j.op = &joins.Streams[K, L, R, O]{
-		Left: left, Right: right, Key: j.l.key, Both: j.both, LeftAlone: j.left, RightAlone: j.right,
+		Left: left, Right: right, Key: j.l.key, Both: j.both, LeftOnly: j.left, RightOnly: j.right,
 	}
-	j.op.Before, j.op.After, j.op.Grace = window.Reach(j.windows)
-	j.op.Stay = window.Stay(j.windows)
+	j.op.Before, j.op.After, j.op.Grace = window.JoinMillis(j.windows)
+	j.op.Retention = window.JoinRetention(j.windows)
 	if j.left != nil && !window.IsEager(j.windows) {
-		j.op.Waiting = stores[2]
+		j.op.UnmatchedStore = stores[2]
 	}
 }
 
@@ -193,7 +193,7 @@ func (j *streamJoin[K, L, R, O]) addNodes() {
 		left.Join = j.merge
 		j.AddNode(left.Window, j.l.out.Name)
 		j.AddNode(j.merge, left.Window)
-		j.Keep(j.sideStore(left.Store), left.Window, j.merge)
+		j.AddConnectedStore(j.sideStore(left.Store), left.Window, j.merge)
 		return
 	}
 	j.AddNode(left.Window, j.l.out.Name)
@@ -201,23 +201,23 @@ func (j *streamJoin[K, L, R, O]) addNodes() {
 	j.AddNode(left.Join, left.Window)
 	j.AddNode(right.Join, right.Window)
 	j.AddNode(j.merge, left.Join, right.Join)
-	j.Keep(j.sideStore(left.Store), left.Window, right.Join)
-	j.Keep(j.sideStore(right.Store), right.Window, left.Join)
-	if j.op.Waiting != "" {
-		unmatched := j.Options.KeyValue(j.op.Waiting)
+	j.AddConnectedStore(j.sideStore(left.Store), left.Window, right.Join)
+	j.AddConnectedStore(j.sideStore(right.Store), right.Window, left.Join)
+	if j.op.UnmatchedStore != "" {
+		unmatched := j.Options.KeyValue(j.op.UnmatchedStore)
 		unmatched.Timestamped, unmatched.Cached = false, false
-		j.Keep(unmatched, left.Join, right.Join)
+		j.AddConnectedStore(unmatched, left.Join, right.Join)
 	}
-	if j.Bad {
+	if j.Failed {
 		return
 	}
 	if j.left != nil {
-		g.TakeNullKeys(left.Join)
+		g.AcceptNullKeys(left.Join)
 	}
 	if j.right != nil {
-		g.TakeNullKeys(right.Join)
+		g.AcceptNullKeys(right.Join)
 	}
-	g.Copartition(j.At(), left.Window, right.Window)
+	g.Copartition(j.Describe(), left.Window, right.Window)
 }
 
 // sides holds the two inputs of a stream-stream join in one task.
@@ -253,7 +253,7 @@ func (j *streamJoin[K, L, R, O]) buildSelf(out *flow[K, O]) {
 	}
 	self := joins.Self[K, L, O]{
 		Side: j.op.Left, Key: j.op.Key, Both: both, Before: j.op.Before, After: j.op.After,
-		Stay: window.Stay(j.windows),
+		Retention: window.JoinRetention(j.windows),
 	}
 	j.l.out.Then(func(a *assembly) (op.Next[K, L], error) {
 		next, err := out.Build(a)

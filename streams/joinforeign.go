@@ -68,7 +68,7 @@ type foreignJoin[K, L, KF, R, VR any] struct {
 	join        joins.Joiner[K, L, R, VR]
 	config      joins.Foreign[K, L, KF, R]
 	value       serde.Serde[R]
-	partitioner *op.Place[KF, joins.Subscription[K]]
+	partitioner *op.Partitioner[KF, joins.Subscription[K]]
 	n           foreignNodes
 	st          *build.Step
 }
@@ -84,26 +84,26 @@ func joinForeign[K, L, KF, R, VR any](left *Table[K, L], right *Table[KF, R], ex
 	generated := ""
 	if !o.Has(build.Store) {
 		generated = b.Generate("KTABLE-FK-JOIN-OUTPUT-STATE-STORE")
-		st.Need(!b.RequireNames || o.Has(build.Named), "%w: the join's internal topics need a name; set one with Named", build.ErrUnnamed)
+		st.Require(!b.RequireNames || o.Has(build.Named), "%w: the join's internal topics need a name; set one with Named", build.ErrUnnamed)
 	}
 	st.Check(o.Only(build.Named | build.ForTable | build.PartitionBy))
-	st.Need(!nilFunc && extract != nil, "the function is nil")
+	st.Require(!nilFunc && extract != nil, "the function is nil")
 	if b != right.b {
 		st.Check(errors.New("the tables belong to different builders"))
 	}
 	j := &foreignJoin[K, L, KF, R, VR]{left: left, right: right, extract: extract, join: f, n: n, st: st}
 	j.resolveSerdes(outer)
 	if f := build.Partitioner[func(KF, int32) int32](st); f != nil {
-		j.partitioner = &op.Place[KF, joins.Subscription[K]]{Choose: func(key KF, _ joins.Subscription[K], n int32) int32 { return f(key, n) }}
+		j.partitioner = &op.Partitioner[KF, joins.Subscription[K]]{Choose: func(key KF, _ joins.Subscription[K], n int32) int32 { return f(key, n) }}
 	}
 	state := optionalState[K, VR](st, left.key, nil, build.PartitionBy)
-	if st.Bad {
+	if st.Failed {
 		return &Table[K, VR]{}
 	}
 	results := j.wire()
 	st.AddProcessor(n.resolve)
-	st.KeepIn(state.Store)
-	if st.Bad {
+	st.Materialize(state.Store)
+	if st.Failed {
 		return &Table[K, VR]{}
 	}
 	return tableOf(st, results, state, generated)
@@ -122,10 +122,10 @@ func (j *foreignJoin[K, L, KF, R, VR]) resolveSerdes(outer bool) {
 
 // node adds one processor of the join.
 func (j *foreignJoin[K, L, KF, R, VR]) node(name, parent string, stores ...string) {
-	s := &build.Step{Builder: j.st.Builder, Options: j.st.Options, Name: name, Bad: j.st.Bad}
+	s := &build.Step{Builder: j.st.Builder, Options: j.st.Options, Name: name, Failed: j.st.Failed}
 	s.AddProcessor(parent)
 	s.ConnectAll(stores)
-	j.st.Bad = s.Bad
+	j.st.Failed = s.Failed
 }
 
 // wire adds the nodes and topics of the join and returns its output.
@@ -140,26 +140,26 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 		Key: j.config.Foreign, Value: joins.SubscriptionSerde(j.config.Key), Partition: j.partitioner,
 	})
 	st.AddStore((&build.Options{Set: build.NoCache}).KeyValue(n.store))
-	if st.Bad {
+	if st.Failed {
 		return nil
 	}
 	j.node(n.receive, n.subscribeSource, n.store)
 	j.node(n.respond, n.receive, j.right.view.materialize(st)...)
 	j.node(n.publish, j.right.out.Name, n.store)
-	responses := &flow[K, joins.Answer[R]]{Name: n.responseSink}
-	receivedResponses := build.Through(st, responses, build.Hop[K, joins.Answer[R]]{
+	responses := &flow[K, joins.Response[R]]{Name: n.responseSink}
+	receivedResponses := build.Through(st, responses, build.Hop[K, joins.Response[R]]{
 		Topic: n.response, Sink: n.responseSink, Source: n.responseSource, Parents: []string{n.respond, n.publish},
-		Key: j.config.Key, Value: joins.AnswerSerde(j.value), Partition: &op.Place[K, joins.Answer[R]]{Known: joins.AnswerPartition[R]},
+		Key: j.config.Key, Value: joins.ResponseSerde(j.value), Partition: &op.Partitioner[K, joins.Response[R]]{FromValue: joins.ResponsePartition[R]},
 	})
 	j.node(n.resolve, n.responseSource, j.left.view.materialize(st)...)
-	if st.Bad {
+	if st.Failed {
 		return nil
 	}
-	b.Graph.Copartition(st.At(), n.subscribeSource, j.right.out.Name)
-	b.Graph.Copartition(st.At(), n.responseSource, j.left.out.Name)
+	b.Graph.Copartition(st.Describe(), n.subscribeSource, j.right.out.Name)
+	b.Graph.Copartition(st.Describe(), n.responseSource, j.left.out.Name)
 	j.wireResponses(subscribed, received, responses)
 	results := &flow[K, VR]{Name: n.resolve}
-	wiring.Pass(receivedResponses, results, func(a *assembly, next op.Next[K, VR]) (op.Next[K, joins.Answer[R]], error) {
+	wiring.Connect(receivedResponses, results, func(a *assembly, next op.Next[K, VR]) (op.Next[K, joins.Response[R]], error) {
 		rows, err := j.left.view.open(a)
 		if err != nil {
 			return nil, err
@@ -170,18 +170,18 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 }
 
 // wireResponses connects the operators that produce subscription responses.
-func (j *foreignJoin[K, L, KF, R, VR]) wireResponses(subscribed, received *flow[KF, joins.Subscription[K]], responses *flow[K, joins.Answer[R]]) {
-	wiring.Pass(j.left.out, subscribed, func(a *assembly, next op.Next[KF, joins.Subscription[K]]) (op.Next[K, op.Change[L]], error) {
+func (j *foreignJoin[K, L, KF, R, VR]) wireResponses(subscribed, received *flow[KF, joins.Subscription[K]], responses *flow[K, joins.Response[R]]) {
+	wiring.Connect(j.left.out, subscribed, func(a *assembly, next op.Next[KF, joins.Subscription[K]]) (op.Next[K, op.Change[L]], error) {
 		return joins.Subscribe(a.Env, j.n.subscribe, j.config, j.extract, j.left.view.versioned, next), nil
 	})
-	wiring.Pass(received, responses, func(a *assembly, next op.Next[K, joins.Answer[R]]) (op.Next[KF, joins.Subscription[K]], error) {
+	wiring.Connect(received, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, joins.Subscription[K]], error) {
 		rows, err := j.right.view.open(a)
 		if err != nil {
 			return nil, err
 		}
 		return joins.Receive(a.Env, j.n.receive, j.config, joins.Respond(a.Env, j.n.respond, rows, next))
 	})
-	wiring.Pass(j.right.out, responses, func(a *assembly, next op.Next[K, joins.Answer[R]]) (op.Next[KF, op.Change[R]], error) {
+	wiring.Connect(j.right.out, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, op.Change[R]], error) {
 		return joins.Publish(a.Env, j.n.publish, j.config, j.right.view.versioned, next)
 	})
 }

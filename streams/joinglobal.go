@@ -37,10 +37,10 @@ func GlobalTableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], val
 		source = o.Name + "-source"
 	}
 	s := b.inner.Next("KTABLE-SOURCE", o, build.Named|build.Store)
-	s.Need(key != nil && value != nil, "a serde is nil")
-	s.Check(graph.Legal(topic))
-	s.Check(graph.Legal(store))
-	if s.Bad {
+	s.Require(key != nil && value != nil, "a serde is nil")
+	s.Check(graph.CheckName(topic))
+	s.Check(graph.CheckName(store))
+	if s.Failed {
 		return &GlobalTable[K, V]{}
 	}
 	if err := b.inner.Graph.AddGlobal(source, s.Name, graph.Global{Topic: topic, Store: store}); err != nil {
@@ -77,17 +77,17 @@ func joinGlobal[K, V, KG, VG, O any](s *Stream[K, V], g *GlobalTable[KG, VG], ro
 		return failedStream[K, O]()
 	}
 	st := s.b.Next("KSTREAM-LEFTJOIN", collect(opts), build.Named)
-	st.Need(s.b == g.b, "stream and table belong to different builders")
-	st.Need(!f.nilFunc && rowKey != nil, "the function is nil")
+	st.Require(s.b == g.b, "stream and table belong to different builders")
+	st.Require(!f.nilFunc && rowKey != nil, "the function is nil")
 	st.AddProcessor(s.out.Name)
-	if st.Bad {
+	if st.Failed {
 		return failedStream[K, O]()
 	}
 	if f.unmatched != nil {
-		s.b.Graph.TakeNullKeys(st.Name)
+		s.b.Graph.AcceptNullKeys(st.Name)
 	}
 	join := joins.Table[K, V, KG, VG, O]{
-		Operator: st.Name, Both: f.both, Alone: f.unmatched,
+		Operator: st.Name, Both: f.both, Unmatched: f.unmatched,
 		Key: func(r *processor.Record[K, V]) (KG, bool) { return rowKey(r.Key, r.Value) },
 	}
 	rows := func(a *assembly) (op.Lookup[KG, VG], error) {

@@ -53,9 +53,9 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 	}
 	st := s.b.Between("JoinTable", s.out.Name, t.out.Name, collect(opts))
 	st.Check(st.Options.Only(build.Named | build.KeySerde | build.ValueSerde | build.Grace))
-	st.Need(s.b == t.b, "stream and table belong to different builders")
-	st.Need(!f.nilFunc, "the function is nil")
-	st.Delays(t.view.versioned, t.view.history)
+	st.Require(s.b == t.b, "stream and table belong to different builders")
+	st.Require(!f.nilFunc, "the function is nil")
+	st.CheckGrace(t.view.versioned, t.view.history)
 	in := s
 	if s.rekeyed || st.Options.Has(build.Grace) {
 		in = s.withSerdes(st)
@@ -63,24 +63,24 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 	if s.rekeyed {
 		in = repartition(st, in, st.Suffixed("", s.out.Name))
 	}
-	if st.Bad {
+	if st.Failed {
 		return failedStream[K, O]()
 	}
-	where := st.At()
+	where := st.Describe()
 	st.Name = st.Suffixed("", s.b.Generate(f.prefix))
 	st.AddProcessor(in.out.Name)
 	for _, store := range t.view.materialize(st) {
 		st.Connect(store)
 	}
 	buffer := op.Delay[K, V]{Operator: st.Name, Store: st.Buffer(), Key: in.key, Value: in.value, Grace: st.Options.Grace.Milliseconds()}
-	if st.Bad {
+	if st.Failed {
 		return failedStream[K, O]()
 	}
 	s.b.Graph.Copartition(where, in.out.Name, t.out.Name)
 	if f.unmatched != nil {
-		s.b.Graph.TakeNullKeys(st.Name)
+		s.b.Graph.AcceptNullKeys(st.Name)
 	}
-	join := joins.Table[K, V, K, VT, O]{Operator: st.Name, Key: joins.SameKey[K, V], Both: f.both, Alone: f.unmatched}
+	join := joins.Table[K, V, K, VT, O]{Operator: st.Name, Key: joins.SameKey[K, V], Both: f.both, Unmatched: f.unmatched}
 	return addLookupJoin(in, join, t.view, false, func(e *op.Env, next op.Next[K, V]) (op.Next[K, V], error) {
 		if buffer.Store == "" {
 			return next, nil

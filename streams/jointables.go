@@ -63,18 +63,18 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 	if o.Has(build.Named) {
 		this.Name, other.Name = o.Name+"-join-this", o.Name+"-join-other"
 	}
-	st.Need(!nilFunc, "the function is nil")
+	st.Require(!nilFunc, "the function is nil")
 	if b != right.b {
 		st.Check(errors.New("the tables belong to different builders"))
 	}
 	state := optionalState[K, VR](st, left.key, nil, 0)
-	if !st.Bad {
+	if !st.Failed {
 		this.AddProcessor(left.out.Name)
 		other.AddProcessor(right.out.Name)
-		st.Bad = this.Bad || other.Bad
+		st.Failed = this.Failed || other.Failed
 	}
 	st.AddProcessor(this.Name, other.Name)
-	if st.Bad {
+	if st.Failed {
 		return &Table[K, VR]{}
 	}
 	if kind.Left {
@@ -85,9 +85,9 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 	}
 	this.ConnectAll(right.view.materialize(st))
 	other.ConnectAll(left.view.materialize(st))
-	st.KeepIn(state.Store)
-	b.Graph.Copartition(st.At(), st.Name)
-	if st.Bad || this.Bad || other.Bad {
+	st.Materialize(state.Store)
+	b.Graph.Copartition(st.Describe(), st.Name)
+	if st.Failed || this.Failed || other.Failed {
 		return &Table[K, VR]{}
 	}
 	j := tableJoin[K, L, R, VR]{left: left, right: right, kind: kind, f: f, state: state, this: this.Name, other: other.Name}
@@ -108,20 +108,20 @@ type tableJoin[K, L, R, VR any] struct {
 func (j tableJoin[K, L, R, VR]) wire() *flow[K, op.Change[VR]] {
 	out := &flow[K, op.Change[VR]]{Name: j.state.Operator}
 	merge := &flow[K, op.Change[VR]]{Name: j.state.Operator}
-	wiring.Pass(merge, out, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[VR]], error) {
+	wiring.Connect(merge, out, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[VR]], error) {
 		return op.Materialize(a.Env, *j.state, next)
 	})
 	side := func(name string, versioned bool) joins.TableSide {
 		return joins.TableSide{Operator: name, Old: j.state.Old && j.state.Store == "", Latest: versioned}
 	}
-	wiring.Pass(j.left.out, merge, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[L]], error) {
+	wiring.Connect(j.left.out, merge, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[L]], error) {
 		rows, err := j.right.view.open(a)
 		if err != nil {
 			return nil, err
 		}
 		return joins.Left(a.Env, side(j.this, j.left.view.versioned), j.kind, rows, j.f, next), nil
 	})
-	wiring.Pass(j.right.out, merge, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[R]], error) {
+	wiring.Connect(j.right.out, merge, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[R]], error) {
 		rows, err := j.left.view.open(a)
 		if err != nil {
 			return nil, err

@@ -23,7 +23,7 @@ func (s *Stream[K, V]) Merge(other *Stream[K, V], opts ...Option) *Stream[K, V] 
 		st.Check(errors.New("the streams belong to different builders"))
 	}
 	st.AddProcessor(s.out.Name, other.out.Name)
-	if st.Bad {
+	if st.Failed {
 		return failedStream[K, V]()
 	}
 	out := &flow[K, V]{Name: st.Name}

@@ -14,7 +14,7 @@ import (
 func Process[KI, VI, KO, VO any](s *Stream[KI, VI], supplier func() Processor[KI, VI, KO, VO], opts ...Option) *Stream[KO, VO] {
 	out := process(s, "KSTREAM-PROCESSOR", supplier == nil, opts, func(a *assembly, st *build.Step, next op.Next[KO, VO]) op.Next[KI, VI] {
 		p := op.NewUser(a.Env, st.Name, st.Options.Refs, supplier(), next)
-		a.Run(st.Name, p.Init, p.Close)
+		a.AddLifecycle(st.Name, p.Init, p.Close)
 		return p.Process
 	})
 	out.rekeyed = true
@@ -29,7 +29,7 @@ func Process[KI, VI, KO, VO any](s *Stream[KI, VI], supplier func() Processor[KI
 func ProcessValues[K, V, V2 any](s *Stream[K, V], supplier func() FixedProcessor[K, V, V2], opts ...Option) *Stream[K, V2] {
 	out := process(s, "KSTREAM-PROCESSVALUES", supplier == nil, opts, func(a *assembly, st *build.Step, next op.Next[K, V2]) op.Next[K, V] {
 		p := op.NewFixed(a.Env, st.Name, st.Options.Refs, supplier(), next)
-		a.Run(st.Name, p.Init, p.Close)
+		a.AddLifecycle(st.Name, p.Init, p.Close)
 		return p.Process
 	})
 	if !out.failed() {
@@ -48,10 +48,10 @@ func process[KI, VI, KO, VO any](s *Stream[KI, VI], prefix string, nilFunc bool,
 	if o.Has(build.Named) {
 		s.b.Index-- // as in Kafka Streams, a named processor does not consume an index
 	}
-	st.Need(!nilFunc, "the supplier is nil")
+	st.Require(!nilFunc, "the supplier is nil")
 	st.AddProcessor(s.out.Name)
 	st.UseRefs()
-	if st.Bad {
+	if st.Failed {
 		return failedStream[KO, VO]()
 	}
 	out := &flow[KO, VO]{Name: st.Name}

@@ -21,12 +21,12 @@ func (s *Stream[K, V]) Repartition(opts ...Option) *Stream[K, V] {
 	o := collect(opts)
 	st := &build.Step{Builder: s.b, Options: o, Name: o.Name}
 	if o.Has(build.Named) {
-		st.Check(graph.Legal(o.Name))
+		st.Check(graph.CheckName(o.Name))
 	} else {
 		st.Name = s.b.Generate("KSTREAM-REPARTITION")
 	}
 	st.Check(o.Only(build.Named | build.Partitions | build.PartitionBy | build.KeySerde | build.ValueSerde))
-	st.Need(!o.Has(build.Partitions) || o.Partitions > 0, "a topic needs at least one partition")
+	st.Require(!o.Has(build.Partitions) || o.Partitions > 0, "a topic needs at least one partition")
 	return repartition(st, s.withSerdes(st), st.Name)
 }
 
@@ -38,18 +38,18 @@ type shared[K, V any] struct {
 
 // repartition adds a repartition topic downstream of s, or reuses the one with the same name.
 func repartition[K, V any](st *build.Step, s *Stream[K, V], base string) *Stream[K, V] {
-	b, r := s.b, s.b.Route(base)
+	b, r := s.b, s.b.RepartitionNames(base)
 	if old, ok := b.Repartitions[r.Topic].(shared[K, V]); ok && old.from == s.out {
 		return old.out
 	}
-	partitioner := build.Place[K, V](st)
-	if st.Reroute(r, base, s.out.Name); st.Bad {
+	partitioner := build.SinkPartitioner[K, V](st)
+	if st.AddRepartition(r, base, s.out.Name); st.Failed {
 		return failedStream[K, V]()
 	}
 	s.out.Then(func(a *assembly) (op.Next[K, V], error) {
 		topic := graph.RepartitionTopic(a.Env.ApplicationID(), r.Topic)
 		write := op.SinkAt(a.Env, r.Sink, topic, s.key, s.value, partitioner)
-		if b.Graph.NullKeysCount(r.Filter) {
+		if b.Graph.NeedsNullKeys(r.Filter) {
 			return write, nil
 		}
 		return op.DropNullKeys(a.Env, r.Filter, write), nil

@@ -41,7 +41,7 @@ type SessionWindowed[K, V any] struct {
 //	in                 --(a,x)@1---(a,y)@8----------------(a,z)@30----->
 //	Count, Sessions 10 --a[1,1]:1--a[1,1] gone--a[1,8]:2--a[30,30]:1-->
 func (g *Grouped[K, V]) WindowedBySession(w SessionWindows) *SessionWindowed[K, V] {
-	if g.failed() || g.s.b.Wrong("WindowedBySession of "+g.s.out.Name, window.CheckSessions(window.SessionWindows(w))) {
+	if g.failed() || g.s.b.RecordError("WindowedBySession of "+g.s.out.Name, window.CheckSessions(window.SessionWindows(w))) {
 		return &SessionWindowed[K, V]{}
 	}
 	return &SessionWindowed[K, V]{g: g, w: window.SessionWindows(w)}
@@ -52,7 +52,7 @@ func (t *SessionWindowed[K, V]) failed() bool { return t == nil || t.g.failed() 
 // Count counts the records of each key in each session. Records with a null key are dropped, as are records that arrive
 // after the grace period. Options: those of [TimeWindowed.Count].
 func (t *SessionWindowed[K, V]) Count(opts ...Option) *Table[Windowed[K], int64] {
-	return sessions(t, counter[K, V](), op.SumJoin[K], opts)
+	return sessions(t, counter[K, V](), op.CountMerger[K], opts)
 }
 
 // Reduce combines the values of each key in each session. combine also merges the aggregates of merged sessions.
@@ -61,7 +61,7 @@ func (t *SessionWindowed[K, V]) Reduce(combine func(aggregate, value V) V, opts 
 	if t.failed() {
 		return &Table[Windowed[K], V]{}
 	}
-	return sessions(t, reducer[K](combine, t.g.s.value), op.ReduceJoin[K](combine), opts)
+	return sessions(t, reducer[K](combine, t.g.s.value), op.ReduceMerger[K](combine), opts)
 }
 
 // AggregateSession is [Aggregate] for each key and session. For each record, initial creates an aggregate, merge folds in
@@ -73,16 +73,16 @@ func (t *SessionWindowed[K, V]) Reduce(combine func(aggregate, value V) V, opts 
 func AggregateSession[K, V, A any](t *SessionWindowed[K, V], initial func() A, add func(key K, value V, aggregate A) A, merge func(key K, a, b A) A, value serde.Serde[A], opts ...Option) *Table[Windowed[K], A] {
 	f := aggregator(initial, add, value)
 	f.nilFunc = f.nilFunc || merge == nil
-	return sessions(t, f, op.MergeJoin(initial, merge), opts)
+	return sessions(t, f, op.AggregateMerger(initial, merge), opts)
 }
 
 // sessions aggregates the records of a key in each session.
-func sessions[K, V, A any](t *SessionWindowed[K, V], f aggregateSpec[K, V, A], join op.Join[K, A], opts []Option) *Table[Windowed[K], A] {
+func sessions[K, V, A any](t *SessionWindowed[K, V], f aggregateSpec[K, V, A], join op.Merger[K, A], opts []Option) *Table[Windowed[K], A] {
 	if t.failed() {
 		return &Table[Windowed[K], A]{}
 	}
 	newProcessor := func(e *op.Env, name string, rows *op.SessionRows[K, A]) op.Next[K, V] {
-		return op.Session(e, name, rows, window.OfSessions(t.w), f.fold, join)
+		return op.Session(e, name, rows, window.SessionMillis(t.w), f.fold, join)
 	}
 	return aggregate(t.g, f, sessionKind[K, A](t.w, t.emit), newProcessor, opts)
 }
@@ -91,7 +91,7 @@ func sessions[K, V, A any](t *SessionWindowed[K, V], f aggregateSpec[K, V, A], j
 func sessionKind[K, A any](w window.SessionWindows, emit EmitStrategy) storeKind[K, Windowed[K], A, *op.SessionRows[K, A]] {
 	return storeKind[K, Windowed[K], A, *op.SessionRows[K, A]]{
 		allowed: build.Retention,
-		closes:  build.Closes{After: window.Millis(window.Sum(window.OpenFor(w), time.Millisecond)), End: op.EndOfWindow[K]},
+		closes:  build.WindowClose{After: window.Millis(window.Sum(window.OpenFor(w), time.Millisecond)), End: op.EndOfWindow[K]},
 		store: func(st *build.Step, name string) graph.Store {
 			s := st.Options.KeyValue(name)
 			window.SessionStore(&s, emit)

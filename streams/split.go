@@ -35,7 +35,7 @@ func (s *Stream[K, V]) Split(opts ...Option) *Branches[K, V] {
 	}
 	st := s.b.Next("KSTREAM-BRANCH", collect(opts), build.Named)
 	st.AddProcessor(s.out.Name)
-	if st.Bad {
+	if st.Failed {
 		b.s = failedStream[K, V]()
 		return b
 	}
@@ -77,12 +77,12 @@ func (b *Branches[K, V]) add(predicate func(K, V) bool, nilFunc bool, suffix str
 		suffix = st.Options.Name
 	}
 	st.Name = b.name + suffix
-	st.Need(!nilFunc, "the function is nil")
+	st.Require(!nilFunc, "the function is nil")
 	if b.last {
 		st.Check(errors.New("a branch after the default gets no records"))
 	}
 	st.AddProcessor(b.name)
-	if st.Bad {
+	if st.Failed {
 		return failedStream[K, V]()
 	}
 	out := &flow[K, V]{Name: st.Name}

@@ -84,7 +84,7 @@ func NewWindowStore[K, V any](b *Builder, name string, size time.Duration, key s
 // is written that ends retention later. Options: those of [NewStore].
 func NewSessionStore[K, V any](b *Builder, name string, retention time.Duration, key serde.Serde[K], value serde.Serde[V], opts ...Option) SessionStoreRef[K, V] {
 	return SessionStoreRef[K, V]{newRef(b.inner, name, key, value, opts, 0, func(st *build.Step, s *graph.Store) {
-		st.Need(retention > 0, "the retention %v is not positive", retention)
+		st.Require(retention > 0, "the retention %v is not positive", retention)
 		window.SessionStore(s, OnWindowUpdate)
 		st.Retain(s, retention, false)
 	})}
@@ -94,14 +94,14 @@ func newRef[K, V any](b *build.Builder, name string, key serde.Serde[K], value s
 	o := collect(opts)
 	st := &build.Step{Builder: b, Name: name, Options: o}
 	st.Check(o.Only(build.NoCache | build.InMemory | build.NoChangelog | build.TopicConfig | allowed))
-	st.Need(key != nil && value != nil, "a serde is nil")
+	st.Require(key != nil && value != nil, "a serde is nil")
 	if b.Built {
 		st.Check(errors.New("the topology is already built"))
 	}
 	desc := o.KeyValue(name)
 	desc.Timestamped = false
 	shape(st, &desc)
-	b.Given(name)
+	b.RecordUserNames(name)
 	st.AddStore(desc)
 	return ref[K, V]{b: b, name: name, key: key, value: value}
 }

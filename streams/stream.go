@@ -63,9 +63,9 @@ func add[K, V, K2, V2 any](s *Stream[K, V], sp spec[K2, V2], mk operatorFactory[
 		return failedStream[K2, V2]()
 	}
 	st := s.b.Next(sp.prefix, collect(sp.opts), build.Named|sp.allowed)
-	st.Need(!sp.nilFunc, "the function is nil")
+	st.Require(!sp.nilFunc, "the function is nil")
 	st.AddProcessor(s.out.Name)
-	if st.Bad {
+	if st.Failed {
 		return failedStream[K2, V2]()
 	}
 	out := &flow[K2, V2]{Name: st.Name}

@@ -68,14 +68,14 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 		b.Index-- // a named suppression does not consume an index
 	} else {
 		store = b.Generate("KTABLE-SUPPRESS-STATE-STORE")
-		st.NeedStoreName(o.Has(build.Store))
+		st.RequireStoreName(o.Has(build.Store))
 	}
 	if o.Has(build.Store) {
 		store = o.Store
 	}
 	by, err := suppression[K](b, t.out.Name, s)
 	st.Check(err)
-	st.Need(!t.view.versioned, "a versioned table cannot be suppressed")
+	st.Require(!t.view.versioned, "a versioned table cannot be suppressed")
 	key, err := build.PickSerde(nil, t.key)
 	st.Check(err)
 	value, err := build.PickSerde(nil, t.value)
@@ -83,14 +83,14 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 	st.AddProcessor(t.out.Name)
 	st.AddStore(graph.Store{Name: store, Cached: true, Logged: !o.Has(build.NoChangelog), TopicConfig: o.TopicConfig})
 	st.Connect(store)
-	if st.Bad {
+	if st.Failed {
 		return &Table[K, V]{}
 	}
 	b.Graph.KeepKeys(st.Name)
 	t.view.sendOldValues(st, true) // while an update is buffered, lookups return its old value
 	out := &flow[K, op.Change[V]]{Name: st.Name}
 	state := op.State[K, V]{Operator: st.Name, Store: store, Key: key, Value: value}
-	wiring.Pass(t.out, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, op.Change[V]], error) {
+	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, op.Change[V]], error) {
 		return op.Suppress(a.Env, state, by, next)
 	})
 	rows := view[K, V]{
@@ -113,7 +113,7 @@ func suppression[K any](b *build.Builder, operator string, s Suppressed) (op.Sup
 	if err != nil || !final {
 		return by, err
 	}
-	c, ok := b.Closing(operator)
+	c, ok := b.FindWindowClose(operator)
 	if !ok {
 		return by, errors.New("UntilWindowCloses needs an upstream windowed aggregation")
 	}

@@ -52,11 +52,11 @@ func (t *Table[K, V]) ToStream(opts ...Option) *Stream[K, V] {
 	}
 	st := t.b.Next("KTABLE-TOSTREAM", collect(opts), build.Named)
 	st.AddProcessor(t.out.Name)
-	if st.Bad {
+	if st.Failed {
 		return failedStream[K, V]()
 	}
 	out := &flow[K, V]{Name: st.Name}
-	wiring.Pass(t.out, out, func(a *assembly, next op.Next[K, V]) (op.Next[K, op.Change[V]], error) {
+	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K, V]) (op.Next[K, op.Change[V]], error) {
 		return op.ToStream(next), nil
 	})
 	return &Stream[K, V]{b: t.b, out: out, key: t.key, value: t.value}

@@ -13,7 +13,7 @@ import (
 func (g *GroupedTable[K, V]) Count(opts ...Option) *Table[K, int64] {
 	return aggregateTable(g, tableAggregateSpec[K, V, int64]{
 		prefix: "KTABLE-AGGREGATE", value: serde.Int64(),
-		funcs: op.Regrouped[K, V, int64]{
+		funcs: op.TableAggregator[K, V, int64]{
 			Add:      func(_ K, _ V, old int64, _ bool) int64 { return old + 1 },
 			Subtract: func(_ K, _ V, old int64) int64 { return old - 1 },
 		},
@@ -31,7 +31,7 @@ func (g *GroupedTable[K, V]) Reduce(add, subtract func(aggregate, value V) V, op
 	}
 	return aggregateTable(g, tableAggregateSpec[K, V, V]{
 		prefix: "KTABLE-REDUCE", nilFunc: add == nil || subtract == nil, value: g.value,
-		funcs: op.Regrouped[K, V, V]{
+		funcs: op.TableAggregator[K, V, V]{
 			Add: func(_ K, value V, old V, has bool) V {
 				if !has {
 					return value
@@ -52,7 +52,7 @@ func (g *GroupedTable[K, V]) Reduce(add, subtract func(aggregate, value V) V, op
 func AggregateTable[K, V, A any](g *GroupedTable[K, V], initial func() A, add, subtract func(key K, value V, aggregate A) A, value serde.Serde[A], opts ...Option) *Table[K, A] {
 	return aggregateTable(g, tableAggregateSpec[K, V, A]{
 		prefix: "KTABLE-AGGREGATE", nilFunc: initial == nil || add == nil || subtract == nil, value: value,
-		funcs: op.Regrouped[K, V, A]{
+		funcs: op.TableAggregator[K, V, A]{
 			Add: func(key K, value V, old A, has bool) A {
 				if !has {
 					old = initial()

@@ -31,6 +31,8 @@ func filterTable[K, V any](t *Table[K, V], test func(K, V) bool, want bool, opts
 	}
 	return derive(t, derivedSpec[K, V, V]{
 		prefix: "KTABLE-FILTER", opts: opts, nilFunc: test == nil, value: t.value, skipRedundant: true,
-		each: func(st *build.Step, a *assembly) op.Each[K, V, V] { return op.Keep(a.Env, st.Name, test, want) },
+		each: func(st *build.Step, a *assembly) op.RowFunc[K, V, V] {
+			return op.FilterRows(a.Env, st.Name, test, want)
+		},
 	})
 }

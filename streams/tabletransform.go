@@ -19,10 +19,10 @@ type RowTransformer[K, V, V2 any] = processor.RowTransformer[K, V, V2]
 func TransformTableValues[K, V, V2 any](t *Table[K, V], supplier func() RowTransformer[K, V, V2], opts ...Option) *Table[K, V2] {
 	return derive(t, derivedSpec[K, V, V2]{
 		prefix: "KTABLE-TRANSFORMVALUES", opts: opts, allowed: build.StoreRef, nilFunc: supplier == nil,
-		each: func(st *build.Step, a *assembly) op.Each[K, V, V2] {
+		each: func(st *build.Step, a *assembly) op.RowFunc[K, V, V2] {
 			r := op.NewTransform(a.Env, st.Name, st.Options.Refs, supplier())
-			a.Run(st.Name, r.Init, r.Close)
-			return r.Each
+			a.AddLifecycle(st.Name, r.Init, r.Close)
+			return r.Apply
 		},
 	})
 }

@@ -13,6 +13,6 @@ import (
 func MapTableValues[K, V, V2 any](t *Table[K, V], f func(key K, value V) V2, opts ...Option) *Table[K, V2] {
 	return derive(t, derivedSpec[K, V, V2]{
 		prefix: "KTABLE-MAPVALUES", opts: opts, nilFunc: f == nil,
-		each: func(st *build.Step, a *assembly) op.Each[K, V, V2] { return op.Replace(a.Env, st.Name, f) },
+		each: func(st *build.Step, a *assembly) op.RowFunc[K, V, V2] { return op.MapRows(a.Env, st.Name, f) },
 	})
 }

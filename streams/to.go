@@ -17,13 +17,13 @@ func (s *Stream[K, V]) To(topic string, key serde.Serde[K], value serde.Serde[V]
 		return
 	}
 	st := s.b.Next("KSTREAM-SINK", collect(opts), build.Named|build.PartitionBy)
-	st.Need(key != nil && value != nil, "a serde is nil")
-	st.Check(graph.Legal(topic))
-	partitioner := build.Place[K, V](st)
-	if !st.Bad {
+	st.Require(key != nil && value != nil, "a serde is nil")
+	st.Check(graph.CheckName(topic))
+	partitioner := build.SinkPartitioner[K, V](st)
+	if !st.Failed {
 		st.Check(s.b.Graph.AddSink(st.Name, topic, s.out.Name))
 	}
-	if st.Bad {
+	if st.Failed {
 		return
 	}
 	s.out.Then(func(a *assembly) (op.Next[K, V], error) {

@@ -27,12 +27,12 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 	if in.rekeyed {
 		in = repartition(st, in, st.Name)
 	}
-	if st.Bad {
+	if st.Failed {
 		return &Table[K, V]{}
 	}
 	st.AddProcessor(in.out.Name)
-	st.KeepIn(o.Store)
-	if st.Bad {
+	st.Materialize(o.Store)
+	if st.Failed {
 		return &Table[K, V]{}
 	}
 	return tableOf(st, in.out, &op.State[K, V]{Operator: st.Name, Store: o.Store, Key: in.key, Value: in.value}, name)

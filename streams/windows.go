@@ -48,7 +48,7 @@ func (g *Grouped[K, V]) WindowedBy(w Windows) *TimeWindowed[K, V] {
 	if g.failed() {
 		return &TimeWindowed[K, V]{}
 	}
-	if g.s.b.Wrong("WindowedBy of "+g.s.out.Name, window.Check(window.Windows(w))) {
+	if g.s.b.RecordError("WindowedBy of "+g.s.out.Name, window.Check(window.Windows(w))) {
 		return &TimeWindowed[K, V]{}
 	}
 	return &TimeWindowed[K, V]{g: g, w: window.Windows(w)}
@@ -60,15 +60,15 @@ func (t *TimeWindowed[K, V]) failed() bool { return t == nil || t.g.failed() }
 func windowKind[K, A any](w window.Windows, emit EmitStrategy) storeKind[K, Windowed[K], A, *op.WindowRows[K, A]] {
 	return storeKind[K, Windowed[K], A, *op.WindowRows[K, A]]{
 		allowed: build.Retention,
-		closes:  build.Closes{After: window.Millis(window.OpenAfterEnd(w)), End: op.EndOfWindow[K]},
+		closes:  build.WindowClose{After: window.Millis(window.OpenAfterEnd(w)), End: op.EndOfWindow[K]},
 		store: func(st *build.Step, name string) graph.Store {
 			s := st.Options.KeyValue(name)
-			st.Retain(&s, window.Store(w, &s, emit), window.Slides(w))
+			st.Retain(&s, window.Store(w, &s, emit), window.IsSliding(w))
 			return s
 		},
 		key: func(key serde.Serde[K]) serde.Serde[Windowed[K]] { return serde.TimeWindowed(key, w.Size()) },
 		rows: func(e *op.Env, s op.State[K, A], next op.Next[Windowed[K], op.Change[A]]) (*op.WindowRows[K, A], error) {
-			return op.OpenWindows(e, s, window.Millis(w.Size()), window.Slides(w), next)
+			return op.OpenWindows(e, s, window.Millis(w.Size()), window.IsSliding(w), next)
 		},
 		view: op.OpenWindowRows[K, A],
 	}

@@ -16,7 +16,7 @@ var (
 )
 
 // LooksGenerated reports whether a name has the form of a generated name.
-func Numbered(name string) bool { return numbered.MatchString(name) }
+func LooksGenerated(name string) bool { return numbered.MatchString(name) }
 
 // JoinStore parses the generated name of a stream-stream join store. It returns which store it is (0 left, 1 right,
 // 2 unmatched records) and the number of the join.

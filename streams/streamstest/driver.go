@@ -397,7 +397,7 @@ func (in *InputTopic[K, V]) PipeRecord(r processor.Record[K, V]) error {
 type OutputTopic[K, V any] struct {
 	d     *Driver
 	topic string
-	read  op.Inlet
+	read  op.SourceFunc
 	got   []processor.Record[K, V]
 }
 

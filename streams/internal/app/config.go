@@ -144,10 +144,10 @@ func (c Config) invalidName() (field, why string) {
 	if c.ApplicationID == "" {
 		return "ApplicationID", "is empty"
 	}
-	if err := graph.Legal(c.ApplicationID); err != nil {
+	if err := graph.CheckName(c.ApplicationID); err != nil {
 		return "ApplicationID", err.Error()
 	}
-	if err := graph.Legal(c.DeadLetterTopic); err != nil {
+	if err := graph.CheckName(c.DeadLetterTopic); err != nil {
 		return "DeadLetterTopic", err.Error()
 	}
 	return "", ""

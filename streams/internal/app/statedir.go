@@ -83,7 +83,7 @@ func readOrCreateProcessID(f env.File) (string, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return "", err
 	}
-	if id := strings.TrimSpace(string(buf[:n])); len(id) == length && graph.Legal(id) == nil {
+	if id := strings.TrimSpace(string(buf[:n])); len(id) == length && graph.CheckName(id) == nil {
 		return id, nil
 	}
 	id := rand.Text()

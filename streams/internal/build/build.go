@@ -19,7 +19,7 @@ type Builder struct {
 	Graph        *graph.Builder
 	Sources      map[string]*wiring.Source // by topic
 	Repartitions map[string]any            // repartitioned streams by topic, for reuse
-	Closes       map[string]Closes         // by windowing operator
+	WindowCloses map[string]WindowClose    // by windowing operator
 	Index        int                       // number of the next generated name
 	RequireNames bool                      // reject generated names for stores and repartition topics
 	Built        bool
@@ -37,7 +37,7 @@ func New() *Builder {
 		Sources:      map[string]*wiring.Source{},
 		patterns:     map[string]*wiring.Source{},
 		Repartitions: map[string]any{},
-		Closes:       map[string]Closes{},
+		WindowCloses: map[string]WindowClose{},
 	}
 }
 
@@ -71,8 +71,8 @@ func (b *Builder) Generate(prefix string) string {
 }
 
 // RecordError records err for a call that is not an operator, and reports whether err is non-nil.
-func (b *Builder) Wrong(call string, err error) bool {
+func (b *Builder) RecordError(call string, err error) bool {
 	st := &Step{Builder: b, Name: call, Options: &Options{}}
 	st.Check(err)
-	return st.Bad
+	return st.Failed
 }

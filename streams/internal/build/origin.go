@@ -11,9 +11,9 @@ import (
 
 // RecordUserNames records names that the user supplied. A name that looks generated preserves the topics of an earlier
 // version of the program, and does not change when operators are renumbered.
-func (b *Builder) Given(names ...string) {
+func (b *Builder) RecordUserNames(names ...string) {
 	for _, name := range names {
-		if topology.Numbered(name) {
+		if topology.LooksGenerated(name) {
 			b.userNames = append(b.userNames, name)
 		}
 	}
@@ -25,12 +25,12 @@ func (s *Step) origin(name string) graph.Origin {
 	if call == "" {
 		call, pos = caller()
 	}
-	b.Given(s.Options.Name, s.Options.Store)
+	b.RecordUserNames(s.Options.Name, s.Options.Store)
 	b.declared++
 	given := slices.ContainsFunc(b.userNames, func(given string) bool { return strings.HasPrefix(name, given) })
 	return graph.Origin{
 		Call: strings.TrimPrefix(strings.TrimPrefix(call, "Left"), "Outer"), // inner, left and outer joins store the same records
-		Pos:  pos, Order: b.declared, Generated: topology.Numbered(name) && !given,
+		Pos:  pos, Order: b.declared, Generated: topology.LooksGenerated(name) && !given,
 	}
 }
 
@@ -49,13 +49,13 @@ func (s *Step) FormerJoinStores(stores *[3]string, this, other string) {
 			stores[i] = strings.TrimSuffix(name, "-store") + "-store"
 		}
 	}
-	s.Builder.Given(stores[:]...)
+	s.Builder.RecordUserNames(stores[:]...)
 }
 
 // FormerForeignNames is [Step.FormerJoinStores] for the store and the topics of a foreign-key join.
 func (s *Step) FormerForeignNames(registration, store, response *string) {
 	if r, st, resp, ok := topology.ForeignNames(s.Options.Name); ok {
 		*registration, *store, *response = r, st, resp
-		s.Builder.Given(r, st, resp)
+		s.Builder.RecordUserNames(r, st, resp)
 	}
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // PatternSource adds a source node for the topics that match a regular expression, or returns the existing one.
-func (s *Step) Matching(topics *regexp.Regexp) *wiring.Source {
-	if s.Bad {
+func (s *Step) PatternSource(topics *regexp.Regexp) *wiring.Source {
+	if s.Failed {
 		return nil
 	}
 	p := graph.NewPattern(topics)
@@ -33,12 +33,12 @@ func (s *Step) Matching(topics *regexp.Regexp) *wiring.Source {
 // Source adds a source node for user topics, or returns the existing one.
 func (s *Step) Source(topics []string, name string, table bool) *wiring.Source {
 	topics = slices.Sorted(slices.Values(topics))
-	s.Need(len(topics) > 0, "no topic is named")
+	s.Require(len(topics) > 0, "no topic is named")
 	for i, topic := range topics {
-		s.Check(graph.Legal(topic))
-		s.Need(i == 0 || topic != topics[i-1], "topic %s is named twice", topic)
+		s.Check(graph.CheckName(topic))
+		s.Require(i == 0 || topic != topics[i-1], "topic %s is named twice", topic)
 	}
-	if s.Bad {
+	if s.Failed {
 		return nil
 	}
 	for _, topic := range topics {

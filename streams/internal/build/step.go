@@ -12,7 +12,7 @@ type Step struct {
 	Builder *Builder
 	Name    string // the operator name, or a description of the call until there is one
 	Options *Options
-	Bad     bool // an error was recorded
+	Failed  bool // an error was recorded
 
 	call, pos string // the DSL call and its position, if known; a table may declare its store during a later call
 }
@@ -22,10 +22,10 @@ type Step struct {
 func (b *Builder) Next(prefix string, o *Options, allowed Setting) *Step {
 	s := &Step{Builder: b, Options: o, Name: b.Generate(prefix)}
 	s.call, s.pos = caller()
-	b.Given(o.Name, o.Store)
+	b.RecordUserNames(o.Name, o.Store)
 	if o.Has(Named) {
 		s.Name = o.Name
-		s.Check(graph.Legal(o.Name))
+		s.Check(graph.CheckName(o.Name))
 	}
 	s.Check(o.Only(allowed))
 	if b.Built {
@@ -39,7 +39,7 @@ func (b *Builder) Between(what, left, right string, o *Options) *Step {
 	s := &Step{Builder: b, Options: o, Name: fmt.Sprintf("%s of %s and %s", what, left, right)}
 	if s.Options.Has(Named) {
 		s.Name = s.Options.Name
-		s.Check(graph.Legal(s.Name))
+		s.Check(graph.CheckName(s.Name))
 	}
 	if b.Built {
 		s.Check(errors.New("the topology is built already"))
@@ -56,18 +56,18 @@ func (s *Step) Suffixed(suffix, generated string) string {
 }
 
 // Describe returns the operator's name and source position, for messages.
-func (s *Step) At() string { return fmt.Sprintf("%s (%s)", s.Name, Caller()) }
+func (s *Step) Describe() string { return fmt.Sprintf("%s (%s)", s.Name, Caller()) }
 
 // Check records a non-nil err with the operator's name and source position.
 func (s *Step) Check(err error) {
 	if err != nil {
-		s.Bad = true
+		s.Failed = true
 		s.Builder.errs = append(s.Builder.errs, &TopologyError{Op: s.Name, Pos: Caller(), Err: err})
 	}
 }
 
 // Require records a formatted error unless ok is true.
-func (s *Step) Need(ok bool, format string, args ...any) {
+func (s *Step) Require(ok bool, format string, args ...any) {
 	if !ok {
 		s.Check(fmt.Errorf(format, args...))
 	}
@@ -75,21 +75,21 @@ func (s *Step) Need(ok bool, format string, args ...any) {
 
 // AddProcessor adds the operator to the graph as a child of parents.
 func (s *Step) AddProcessor(parents ...string) {
-	if !s.Bad {
+	if !s.Failed {
 		s.Check(s.Builder.Graph.AddProcessor(s.Name, parents...))
 	}
 }
 
 // AddNode adds one node of an operator that consists of several.
 func (s *Step) AddNode(name string, parents ...string) {
-	if !s.Bad {
+	if !s.Failed {
 		s.Check(s.Builder.Graph.AddProcessor(name, parents...))
 	}
 }
 
 // Connect connects the operator to a store.
 func (s *Step) Connect(store string) {
-	if !s.Bad {
+	if !s.Failed {
 		s.Check(s.Builder.Graph.Connect(s.Name, store))
 	}
 }
@@ -104,7 +104,7 @@ func (s *Step) ConnectAll(stores []string) {
 // UseRefs connects the operator to the stores that the user passed to it.
 func (s *Step) UseRefs() {
 	for i, ref := range s.Options.Refs {
-		s.Need(s.Options.Owners[i] == s.Builder, "store %s belongs to another builder", ref)
+		s.Require(s.Options.Owners[i] == s.Builder, "store %s belongs to another builder", ref)
 		s.Connect(ref)
 	}
 }
@@ -115,10 +115,10 @@ func (b *Builder) CogroupNode(prefix string, o *Options, suffix string, st *Step
 	if o.Has(Named) {
 		name = o.Name + suffix
 	}
-	if st.Bad {
+	if st.Failed {
 		return name
 	}
-	st.Check(graph.Legal(name))
+	st.Check(graph.CheckName(name))
 	st.Check(b.Graph.AddProcessor(name, parents...))
 	return name
 }

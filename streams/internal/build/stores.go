@@ -34,17 +34,17 @@ func (b *Builder) StoreName(prefix string, o *Options) (name string, given bool)
 }
 
 // RequireStoreName records an error if the builder requires names and the store has none.
-func (s *Step) NeedStoreName(given bool) {
+func (s *Step) RequireStoreName(given bool) {
 	if s.Builder.RequireNames && !given {
 		s.Check(fmt.Errorf("%w: of the store; give one with Store", ErrUnnamed))
 	}
 }
 
 // AddConnectedStore declares a store and connects nodes to it.
-func (s *Step) Keep(st graph.Store, nodes ...string) {
+func (s *Step) AddConnectedStore(st graph.Store, nodes ...string) {
 	s.AddStore(st)
 	for _, node := range nodes {
-		if !s.Bad {
+		if !s.Failed {
 			s.Check(s.Builder.Graph.Connect(node, st.Name))
 		}
 	}
@@ -52,19 +52,19 @@ func (s *Step) Keep(st graph.Store, nodes ...string) {
 
 // AddStore declares a store.
 func (s *Step) AddStore(st graph.Store) {
-	if s.Bad {
+	if s.Failed {
 		return
 	}
-	s.Check(graph.Legal(st.Name))
-	s.Need(st.RetentionMs >= 0, "the history of the store is negative")
-	if !s.Bad {
+	s.Check(graph.CheckName(st.Name))
+	s.Require(st.RetentionMs >= 0, "the history of the store is negative")
+	if !s.Failed {
 		st.Origin = s.origin(st.Name)
 		s.Check(s.Builder.Graph.AddStore(st))
 	}
 }
 
 // Materialize gives the operator a key-value or versioned store, unless the name is empty.
-func (s *Step) KeepIn(store string) {
+func (s *Step) Materialize(store string) {
 	if store != "" {
 		s.AddStore(s.Options.KeyValue(store))
 		s.Connect(store)
@@ -84,11 +84,11 @@ func (s *Step) Retain(desc *graph.Store, minimum time.Duration, inclusive bool) 
 }
 
 // CheckGrace validates the grace period of a stream-table join.
-func (s *Step) Delays(versioned bool, history time.Duration) {
-	s.Need(s.Options.Grace >= 0, "the grace period %v is negative", s.Options.Grace)
+func (s *Step) CheckGrace(versioned bool, history time.Duration) {
+	s.Require(s.Options.Grace >= 0, "the grace period %v is negative", s.Options.Grace)
 	if s.Options.Has(Grace) {
-		s.Need(versioned, "a grace period requires a versioned table")
-		s.Need(!versioned || s.Options.Grace <= history, "the grace period %v is longer than the history of the table, which is %v", s.Options.Grace, history)
+		s.Require(versioned, "a grace period requires a versioned table")
+		s.Require(!versioned || s.Options.Grace <= history, "the grace period %v is longer than the history of the table, which is %v", s.Options.Grace, history)
 	}
 }
 
@@ -99,7 +99,7 @@ func (s *Step) Buffer() string {
 		return ""
 	}
 	name := s.Name + "-Buffer"
-	s.Need(s.Options.Has(Named) || !s.Builder.RequireNames, "%w: of the store; give one with Named", ErrUnnamed)
+	s.Require(s.Options.Has(Named) || !s.Builder.RequireNames, "%w: of the store; give one with Named", ErrUnnamed)
 	desc := s.Options.KeyValue(name)
 	desc.Timestamped, desc.Cached = false, false
 	s.AddStore(desc)

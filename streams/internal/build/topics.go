@@ -12,11 +12,11 @@ import (
 
 // RepartitionNames names a repartition topic and its nodes: a null-key filter, a sink, and the source in the next
 // sub-topology.
-type Route struct{ Topic, Filter, Sink, Source string }
+type RepartitionNames struct{ Topic, Filter, Sink, Source string }
 
 // RepartitionNames returns the topic and node names for repartitioning a stream.
-func (b *Builder) Route(base string) Route {
-	r := Route{Topic: base + "-repartition"}
+func (b *Builder) RepartitionNames(base string) RepartitionNames {
+	r := RepartitionNames{Topic: base + "-repartition"}
 	r.Sink, r.Filter, r.Source = b.Generate("KSTREAM-SINK"), b.Generate("KSTREAM-FILTER"), b.Generate("KSTREAM-SOURCE")
 	if !generated(base) {
 		r.Sink, r.Filter, r.Source = r.Topic+"-sink", r.Topic+"-filter", r.Topic+"-source"
@@ -25,10 +25,10 @@ func (b *Builder) Route(base string) Route {
 }
 
 // AddRepartition adds the topic and the nodes that r names, downstream of parent.
-func (s *Step) Reroute(r Route, base, parent string) {
+func (s *Step) AddRepartition(r RepartitionNames, base, parent string) {
 	origin := s.origin(r.Topic)
-	s.Need(!generated(base) || !origin.Generated || !s.Builder.RequireNames, "%w: of the repartition topic; give one with Named", ErrUnnamed)
-	if s.Bad {
+	s.Require(!generated(base) || !origin.Generated || !s.Builder.RequireNames, "%w: of the repartition topic; give one with Named", ErrUnnamed)
+	if s.Failed {
 		return
 	}
 	for _, err := range []error{
@@ -61,12 +61,12 @@ type Hop[K, V any] struct {
 	Parents             []string
 	Key                 serde.Serde[K]
 	Value               serde.Serde[V]
-	Partition           *op.Place[K, V]
+	Partition           *op.Partitioner[K, V]
 }
 
 // Through sends a flow through an internal topic.
 func Through[K, V any](st *Step, from *wiring.Flow[K, V], h Hop[K, V]) *wiring.Flow[K, V] {
-	if st.Bad {
+	if st.Failed {
 		return nil
 	}
 	b := st.Builder
@@ -91,9 +91,9 @@ func Through[K, V any](st *Step, from *wiring.Flow[K, V], h Hop[K, V]) *wiring.F
 }
 
 // SinkPartitioner returns the partitioner from the options, or nil if there is none.
-func Place[K, V any](st *Step) *op.Place[K, V] {
+func SinkPartitioner[K, V any](st *Step) *op.Partitioner[K, V] {
 	if f := Partitioner[func(K, V, int32) int32](st); f != nil {
-		return &op.Place[K, V]{Choose: f}
+		return &op.Partitioner[K, V]{Choose: f}
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func Partitioner[F any](st *Step) (f F) {
 	if st.Options.Has(PartitionBy) {
 		var ok bool
 		f, ok = st.Options.Partition.(F)
-		st.Need(ok, "%T does not choose partitions here, where %T does", st.Options.Partition, f)
+		st.Require(ok, "%T does not choose partitions here, where %T does", st.Options.Partition, f)
 	}
 	return f
 }

@@ -153,11 +153,11 @@ func (b *Builder) AddGlobal(source, table string, g Global) error {
 func (b *Builder) KeepKeys(node string) { b.nodes[node].KeepsKeys = true }
 
 // AcceptNullKeys marks a node as one that processes records with a null key.
-func (b *Builder) TakeNullKeys(node string) { b.nullKeys[node] = true }
+func (b *Builder) AcceptNullKeys(node string) { b.nullKeys[node] = true }
 
 // NeedsNullKeys reports whether this node or any node downstream, including across repartition topics, processes
 // records with a null key.
-func (b *Builder) NullKeysCount(node string) bool {
+func (b *Builder) NeedsNullKeys(node string) bool {
 	seen := map[string]bool{}
 	var visit func(name string) bool
 	visit = func(name string) bool {
@@ -261,8 +261,8 @@ func (b *Builder) subtopology(id int, names []string) Subtopology {
 	slices.Sort(s.Sources)
 	slices.Sort(s.Sinks)
 	s.Sinks = slices.Compact(s.Sinks)
-	slices.Sort(s.Outlets)
-	s.Outlets = slices.Compact(s.Outlets)
+	slices.Sort(s.RepartitionSinks)
+	s.RepartitionSinks = slices.Compact(s.RepartitionSinks)
 	slices.SortFunc(s.Stores, func(a, b Store) int { return strings.Compare(a.Name, b.Name) })
 	slices.SortFunc(s.Repartitions, func(a, b Repartition) int { return strings.Compare(a.Name, b.Name) })
 	for _, c := range b.copartitions {
@@ -281,7 +281,7 @@ func (b *Builder) addTopic(s *Subtopology, kind Kind, topic string) {
 	case kind == Source:
 		s.Sources = append(s.Sources, topic)
 	case internal:
-		s.Outlets = append(s.Outlets, topic)
+		s.RepartitionSinks = append(s.RepartitionSinks, topic)
 	default:
 		s.Sinks = append(s.Sinks, topic)
 	}

@@ -99,15 +99,15 @@ type Repartition struct {
 // Subtopology is a connected component of the topology, whose nodes run in the same tasks. Nodes are connected by
 // edges and by shared stores.
 type Subtopology struct {
-	ID           int
-	Nodes        []Node        // largest subtree first, then by name
-	Sources      []string      // user topics read, sorted
-	Sinks        []string      // user topics written, sorted
-	Repartitions []Repartition // internal topics read, sorted by name
-	Outlets      []string      // internal topics written, sorted, without the application id
-	Stores       []Store       // sorted by name
-	Copartitions []Copartition // in declaration order
-	Global       *Global       // set for a global table, which has no tasks; then only ID and Nodes are set too
+	ID               int
+	Nodes            []Node        // largest subtree first, then by name
+	Sources          []string      // user topics read, sorted
+	Sinks            []string      // user topics written, sorted
+	Repartitions     []Repartition // internal topics read, sorted by name
+	RepartitionSinks []string      // internal topics written, sorted, without the application id
+	Stores           []Store       // sorted by name
+	Copartitions     []Copartition // in declaration order
+	Global           *Global       // set for a global table, which has no tasks; then only ID and Nodes are set too
 }
 
 // Global is a global table: every instance reads its whole topic.

@@ -54,7 +54,7 @@ func TestBuildSplitsAtRepartitionTopics(t *testing.T) {
 	if diff := cmp.Diff([]string{"in"}, up.Sources); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff([]string{"x-repartition"}, up.Outlets); diff != "" {
+	if diff := cmp.Diff([]string{"x-repartition"}, up.RepartitionSinks); diff != "" {
 		t.Error(diff)
 	}
 	if len(up.Stores) != 0 || len(down.Sources) != 0 {

@@ -66,7 +66,7 @@ func (b *Builder) checkNoPatternMatches(topic string) error {
 }
 
 // HasPatterns reports whether the topology reads topics by pattern.
-func (t *Topology) Patterned() bool {
+func (t *Topology) HasPatterns() bool {
 	return slices.ContainsFunc(t.Subtopologies, func(s Subtopology) bool { return slices.ContainsFunc(s.Nodes, hasPattern) })
 }
 
@@ -86,7 +86,7 @@ func (s *Subtopology) Source(topic string) (Node, bool) {
 // Bind resolves the source patterns against the topics of a cluster and returns the resulting topology. The
 // application's own internal topics never match. A topic that matches two patterns is an [ErrOverlap].
 func (t *Topology) Bind(app string, topics []string) (*Topology, error) {
-	if !t.Patterned() {
+	if !t.HasPatterns() {
 		return t, nil
 	}
 	own := map[string]bool{app + topology.TopicSuffix: true}

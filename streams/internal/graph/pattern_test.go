@@ -43,10 +43,10 @@ func TestBindFindsTheTopicsOfPatterns(t *testing.T) {
 	if _, ok := sub.Source("b"); ok {
 		t.Error("b has a source")
 	}
-	if n := unbound.Subtopologies[0]; len(n.Sources) != 1 || len(n.Copartitions[0].Topics) != 1 || !unbound.Patterned() {
+	if n := unbound.Subtopologies[0]; len(n.Sources) != 1 || len(n.Copartitions[0].Topics) != 1 || !unbound.HasPatterns() {
 		t.Errorf("the topology itself became %+v", n)
 	}
-	if same := counting(t, 1); same.Patterned() {
+	if same := counting(t, 1); same.HasPatterns() {
 		t.Error("a topology without patterns has some")
 	} else if b, err := same.Bind("app", []string{"in"}); b != same || err != nil {
 		t.Errorf("got %v, %v", b, err)

@@ -119,7 +119,7 @@ func (t *Topology) upstream(topic string, counts map[string]int32, all bool) int
 	maxCount := int32(0)
 	for i := range t.Subtopologies {
 		s := &t.Subtopologies[i]
-		if !slices.Contains(s.Outlets, topic) {
+		if !slices.Contains(s.RepartitionSinks, topic) {
 			continue
 		}
 		if all && slices.ContainsFunc(s.Repartitions, func(r Repartition) bool { return counts[r.Name] == 0 }) {

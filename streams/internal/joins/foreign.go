@@ -198,11 +198,11 @@ func Receive[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], ne
 }
 
 // Respond responds to a subscription with the current right row.
-func Respond[K, KF, R any](e *op.Env, name string, rows op.Lookup[KF, R], next op.Next[K, Answer[R]]) op.Next[KF, Subscription[K]] {
+func Respond[K, KF, R any](e *op.Env, name string, rows op.Lookup[KF, R], next op.Next[K, Response[R]]) op.Next[KF, Subscription[K]] {
 	return func(r processor.Record[KF, Subscription[K]]) (err error) {
 		e.Enter(name)
 		sub := &r.Value
-		a := Answer[R]{hash: sub.hash, hasHash: sub.hasHash, partition: sub.partition}
+		a := Response[R]{hash: sub.hash, hasHash: sub.hasHash, partition: sub.partition}
 		if !r.NullKey {
 			var at int64
 			if a.value, at, a.hasValue, err = rows(r.Key, op.Now); err != nil {
@@ -225,12 +225,12 @@ func Respond[K, KF, R any](e *op.Env, name string, rows op.Lookup[KF, R], next o
 			}
 		case respondAlways:
 		}
-		return next(processor.Record[K, Answer[R]]{Key: sub.key, Value: a, Timestamp: r.Timestamp, Headers: r.Headers})
+		return next(processor.Record[K, Response[R]]{Key: sub.key, Value: a, Timestamp: r.Timestamp, Headers: r.Headers})
 	}
 }
 
 // Publish sends a change of the right table to all subscribers of the row.
-func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], latest bool, next op.Next[K, Answer[R]]) (op.Next[KF, op.Change[R]], error) {
+func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], latest bool, next op.Next[K, Response[R]]) (op.Next[KF, op.Change[R]], error) {
 	subs, err := f.open(e)
 	if err != nil {
 		return nil, op.Fail(name, processor.Process, err)
@@ -248,9 +248,9 @@ func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], la
 		for sub, err := range subs.kv.Prefix(prefix, statestore.Ascending) {
 			if err == nil {
 				s := &sub.Value
-				err = next(processor.Record[K, Answer[R]]{
+				err = next(processor.Record[K, Response[R]]{
 					Key: s.key, Timestamp: r.Timestamp, Headers: r.Headers,
-					Value: Answer[R]{hash: s.hash, hasHash: s.hasHash, value: r.Value.New, hasValue: !r.NullValue, partition: s.partition},
+					Value: Response[R]{hash: s.hash, hasHash: s.hasHash, value: r.Value.New, hasValue: !r.NullValue, partition: s.partition},
 				})
 			}
 			if err != nil {
@@ -262,9 +262,9 @@ func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], la
 }
 
 // Resolve joins each response with the left row that subscribed, and drops stale responses.
-func Resolve[K, L, KF, R, VR any](e *op.Env, name string, f Foreign[K, L, KF, R], rows op.Lookup[K, L], join Joiner[K, L, R, VR], next op.Next[K, VR]) op.Next[K, Answer[R]] {
+func Resolve[K, L, KF, R, VR any](e *op.Env, name string, f Foreign[K, L, KF, R], rows op.Lookup[K, L], join Joiner[K, L, R, VR], next op.Next[K, VR]) op.Next[K, Response[R]] {
 	hash := f.hasher()
-	return func(r processor.Record[K, Answer[R]]) error {
+	return func(r processor.Record[K, Response[R]]) error {
 		e.Enter(name)
 		left, _, hasLeft, err := rows(r.Key, op.Now)
 		if err != nil {
@@ -289,4 +289,4 @@ func Resolve[K, L, KF, R, VR any](e *op.Env, name string, f Foreign[K, L, KF, R]
 }
 
 // ResponsePartition returns the destination partition of a response.
-func AnswerPartition[R any](a Answer[R]) int32 { return a.partition }
+func ResponsePartition[R any](a Response[R]) int32 { return a.partition }

@@ -40,10 +40,10 @@ func TestMessageFormatMatchesKafkaStreams(t *testing.T) {
 		"0102000000000000000100000000000000027000000003")
 	checkRoundTrip(t, SubscriptionSerde(serde.String()),
 		Subscription[string]{instruction: unsubscribeAndRespond, key: "p", partition: 3}, "81017000000003")
-	checkRoundTrip(t, AnswerSerde(serde.String()),
-		Answer[string]{hash: hash128{1, 2}, hasHash: true, value: "val", hasValue: true},
+	checkRoundTrip(t, ResponseSerde(serde.String()),
+		Response[string]{hash: hash128{1, 2}, hasHash: true, value: "val", hasValue: true},
 		"000000000000000001000000000000000276616c")
-	checkRoundTrip(t, AnswerSerde(serde.String()), Answer[string]{}, "80")
+	checkRoundTrip(t, ResponseSerde(serde.String()), Response[string]{}, "80")
 }
 
 func TestMalformedMessagesAreRejected(t *testing.T) {
@@ -55,7 +55,7 @@ func TestMalformedMessagesAreRejected(t *testing.T) {
 	}
 	for _, text := range []string{"", "01", "0000"} {
 		b, _ := hex.DecodeString(text)
-		if _, err := AnswerSerde(serde.String()).Decode("t", b); !errors.Is(err, errSubscription) {
+		if _, err := ResponseSerde(serde.String()).Decode("t", b); !errors.Is(err, errSubscription) {
 			t.Errorf("response %s: %v", text, err)
 		}
 	}

@@ -11,10 +11,10 @@ import (
 // first the new record joined with stored records, then stored records joined with the new one. The record's join with
 // itself is placed among the latter by timestamp.
 type Self[K, V, O any] struct {
-	Side                Side[K, V]
-	Key                 serde.Serde[K]
-	Before, After, Stay int64 // milliseconds; see [Streams]
-	Both                func(K, V, V) O
+	Side                     Side[K, V]
+	Key                      serde.Serde[K]
+	Before, After, Retention int64 // milliseconds; see [Streams]
+	Both                     func(K, V, V) O
 }
 
 // Open instantiates the operator, which forwards to next.
@@ -64,7 +64,7 @@ func (s *selfJoin[K, V, O]) join(r *processor.Record[K, V]) error {
 	}
 	// A record does not join with itself if it is too old to be stored, or if the window requires the right record to be
 	// strictly earlier or later.
-	selfPending := s.Before >= 0 && s.After >= 0 && r.Timestamp > s.streamTime-s.Stay
+	selfPending := s.Before >= 0 && s.After >= 0 && r.Timestamp > s.streamTime-s.Retention
 	err = s.each(r, s.After, s.Before, func(v V, at int64) error {
 		if selfPending && at > r.Timestamp {
 			selfPending = false

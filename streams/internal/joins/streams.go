@@ -28,11 +28,11 @@ type Streams[K, L, R, O any] struct {
 	Right                Side[K, R]
 	Key                  serde.Serde[K]
 	Before, After, Grace int64 // milliseconds; with a grace period of op.NoEnd, buffered records are never emitted
-	Stay                 int64 // milliseconds after which a late record finds no match
+	Retention            int64 // milliseconds after which a late record finds no match
 	Both                 func(K, L, R) O
-	LeftAlone            func(K, L) O // nil if the left side is not outer
-	RightAlone           func(K, R) O // nil if the right side is not outer
-	Waiting              string       // store for unmatched records; "" if there is none
+	LeftOnly             func(K, L) O // nil if the left side is not outer
+	RightOnly            func(K, R) O // nil if the right side is not outer
+	UnmatchedStore       string       // store for unmatched records; "" if there is none
 }
 
 // Open instantiates the operators of both sides, which forward to next.
@@ -46,23 +46,23 @@ func (j Streams[K, L, R, O]) Open(e *op.Env, next op.Next[K, O]) (left op.Next[K
 		return nil, nil, op.Fail(j.Right.Window, processor.Process, err)
 	}
 	p := &unmatched[K]{
-		env: e, left: j.After, right: j.Before, grace: j.Grace, clock: op.OpenClock(e, j.Waiting), oldest: math.MaxInt64,
+		env: e, left: j.After, right: j.Before, grace: j.Grace, clock: op.OpenClock(e, j.UnmatchedStore), oldest: math.MaxInt64,
 	}
-	if j.Waiting != "" {
-		p.topic = op.Changelog(e.ApplicationID(), j.Waiting)
-		p.emitLeft = unmatchedEmitter(e, j.Left, j.Key, p.topic, j.LeftAlone, next)
-		p.emitRight = unmatchedEmitter(e, j.Right, j.Key, p.topic, j.RightAlone, next)
-		if err := p.open(j.Waiting, j.Key); err != nil {
+	if j.UnmatchedStore != "" {
+		p.topic = op.Changelog(e.ApplicationID(), j.UnmatchedStore)
+		p.emitLeft = unmatchedEmitter(e, j.Left, j.Key, p.topic, j.LeftOnly, next)
+		p.emitRight = unmatchedEmitter(e, j.Right, j.Key, p.topic, j.RightOnly, next)
+		if err := p.open(j.UnmatchedStore, j.Key); err != nil {
 			return nil, nil, op.Fail(j.Left.Join, processor.Process, err)
 		}
 	}
 	l := &joinSide[K, L, R, O]{
-		env: e, side: j.Left, leftSide: true, before: j.Before, after: j.After, retention: j.Stay, own: leftRows, other: rightRows,
-		both: j.Both, joinUnmatched: j.LeftAlone, unmatched: p, next: next,
+		env: e, side: j.Left, leftSide: true, before: j.Before, after: j.After, retention: j.Retention, own: leftRows, other: rightRows,
+		both: j.Both, joinUnmatched: j.LeftOnly, unmatched: p, next: next,
 	}
 	r := &joinSide[K, R, L, O]{
-		env: e, side: j.Right, before: j.After, after: j.Before, retention: j.Stay, own: rightRows, other: leftRows,
-		both: func(k K, r R, l L) O { return j.Both(k, l, r) }, joinUnmatched: j.RightAlone, unmatched: p, next: next,
+		env: e, side: j.Right, before: j.After, after: j.Before, retention: j.Retention, own: rightRows, other: leftRows,
+		both: func(k K, r R, l L) O { return j.Both(k, l, r) }, joinUnmatched: j.RightOnly, unmatched: p, next: next,
 	}
 	return l.process, r.process, nil
 }

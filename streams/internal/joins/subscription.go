@@ -28,7 +28,7 @@ type Subscription[K any] struct {
 }
 
 // Response carries the right row for a subscription, if the row exists.
-type Answer[V any] struct {
+type Response[V any] struct {
 	hash      hash128
 	hasHash   bool
 	value     V
@@ -105,12 +105,14 @@ func (s subscriptionSerde[K]) Decode(topic string, b []byte) (v Subscription[K],
 
 // ResponseSerde returns the serde for responses, in the format of Kafka Streams: version (with bit 0x80 set if there
 // is no hash), hash, value. An empty value means null.
-func AnswerSerde[V any](value serde.Serde[V]) serde.Serde[Answer[V]] { return responseSerde[V]{value} }
+func ResponseSerde[V any](value serde.Serde[V]) serde.Serde[Response[V]] {
+	return responseSerde[V]{value}
+}
 
 type responseSerde[V any] struct{ value serde.Serde[V] }
 
 // Append implements serde.Serde.
-func (s responseSerde[V]) Append(dst []byte, topic string, v Answer[V]) ([]byte, error) {
+func (s responseSerde[V]) Append(dst []byte, topic string, v Response[V]) ([]byte, error) {
 	out := appendHash(dst, responseVersion, v.hash, v.hasHash)
 	if !v.hasValue {
 		return out, nil
@@ -123,7 +125,7 @@ func (s responseSerde[V]) Append(dst []byte, topic string, v Answer[V]) ([]byte,
 }
 
 // Decode implements serde.Serde.
-func (s responseSerde[V]) Decode(topic string, b []byte) (v Answer[V], err error) {
+func (s responseSerde[V]) Decode(topic string, b []byte) (v Response[V], err error) {
 	var rest []byte
 	if v.hash, v.hasHash, rest, err = readHash(b, responseVersion, 0); err != nil || len(rest) == 0 {
 		return v, err

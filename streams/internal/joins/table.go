@@ -8,11 +8,11 @@ import (
 // Table joins each record of a stream with a row of a table. The result has the record's timestamp. Changes to the
 // table produce no results.
 type Table[K, V, KT, VT, O any] struct {
-	Operator string
-	Key      func(r *processor.Record[K, V]) (KT, bool) // returns the lookup key, or false if the record has none
-	Rows     op.Lookup[KT, VT]
-	Both     func(K, V, VT) O
-	Alone    func(K, V) O // for records without a row; nil drops them
+	Operator  string
+	Key       func(r *processor.Record[K, V]) (KT, bool) // returns the lookup key, or false if the record has none
+	Rows      op.Lookup[KT, VT]
+	Both      func(K, V, VT) O
+	Unmatched func(K, V) O // for records without a row; nil drops them
 }
 
 // Open instantiates the operator, which forwards to next.
@@ -24,7 +24,7 @@ func (j Table[K, V, KT, VT, O]) Open(e *op.Env, next op.Next[K, O]) op.Next[K, V
 			return nil
 		}
 		key, ok := j.Key(&r)
-		if !ok && j.Alone == nil {
+		if !ok && j.Unmatched == nil {
 			e.Drop(j.Operator, op.NullKey)
 			return nil
 		}
@@ -38,10 +38,10 @@ func (j Table[K, V, KT, VT, O]) Open(e *op.Env, next op.Next[K, O]) op.Next[K, V
 		if ok {
 			return next(op.WithValue(r, j.Both(r.Key, r.Value, row)))
 		}
-		if e.Miss(j.Operator, op.NoRow); j.Alone == nil {
+		if e.Miss(j.Operator, op.NoRow); j.Unmatched == nil {
 			return nil
 		}
-		return next(op.WithValue(r, j.Alone(r.Key, r.Value)))
+		return next(op.WithValue(r, j.Unmatched(r.Key, r.Value)))
 	}
 }
 

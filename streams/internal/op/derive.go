@@ -4,10 +4,10 @@ import "github.com/weirstream/weir/streams/processor"
 
 // RowFunc computes a row of one table from a row of another; either may be absent. An absent row has the zero value,
 // which is what the functions of a downstream stream receive for a tombstone.
-type Each[K, V, V2 any] func(key K, value V, ok bool) (V2, bool, error)
+type RowFunc[K, V, V2 any] func(key K, value V, ok bool) (V2, bool, error)
 
 // FilterRows keeps the rows for which test returns want.
-func Keep[K, V any](e *Env, name string, test func(K, V) bool, want bool) Each[K, V, V] {
+func FilterRows[K, V any](e *Env, name string, test func(K, V) bool, want bool) RowFunc[K, V, V] {
 	return func(key K, value V, ok bool) (V, bool, error) {
 		e.Enter(name)
 		if !ok || test(key, value) != want {
@@ -18,7 +18,7 @@ func Keep[K, V any](e *Env, name string, test func(K, V) bool, want bool) Each[K
 }
 
 // MapRows maps the value of each row.
-func Replace[K, V, V2 any](e *Env, name string, f func(K, V) V2) Each[K, V, V2] {
+func MapRows[K, V, V2 any](e *Env, name string, f func(K, V) V2) RowFunc[K, V, V2] {
 	return func(key K, value V, ok bool) (v V2, _ bool, err error) {
 		if !ok {
 			return v, false, nil
@@ -30,7 +30,7 @@ func Replace[K, V, V2 any](e *Env, name string, f func(K, V) V2) Each[K, V, V2] 
 
 // Derive computes each row of a table from a row of another table, and stores it if s has a store. If quiet is set
 // and old values are known, tombstones for rows that did not exist are dropped.
-func Derive[K, V, V2 any](e *Env, s State[K, V2], f Each[K, V, V2], quiet bool, next Next[K, Change[V2]]) (Next[K, Change[V]], error) {
+func Derive[K, V, V2 any](e *Env, s State[K, V2], f RowFunc[K, V, V2], quiet bool, next Next[K, Change[V2]]) (Next[K, Change[V]], error) {
 	quiet = quiet && s.Old
 	if s.Store == "" {
 		return derive(s, f, quiet, next), nil
@@ -53,7 +53,7 @@ func Derive[K, V, V2 any](e *Env, s State[K, V2], f Each[K, V, V2], quiet bool, 
 }
 
 // derive is Derive without a store.
-func derive[K, V, V2 any](s State[K, V2], f Each[K, V, V2], quiet bool, next Next[K, Change[V2]]) Next[K, Change[V]] {
+func derive[K, V, V2 any](s State[K, V2], f RowFunc[K, V, V2], quiet bool, next Next[K, Change[V2]]) Next[K, Change[V]] {
 	return func(r processor.Record[K, Change[V]]) error {
 		now, ok, err := f(r.Key, r.Value.New, !r.NullValue)
 		c := Change[V2]{New: now, Late: r.Value.Late}
@@ -98,7 +98,7 @@ func Materialize[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (Next
 }
 
 // DerivedLookup returns the lookup of an unmaterialized table, whose rows are computed from another table on each read.
-func Through[K, V, V2 any](rows Lookup[K, V], f Each[K, V, V2]) Lookup[K, V2] {
+func DerivedLookup[K, V, V2 any](rows Lookup[K, V], f RowFunc[K, V, V2]) Lookup[K, V2] {
 	return func(key K, asOf int64) (v V2, at int64, ok bool, err error) {
 		value, at, ok, err := rows(key, asOf)
 		if err != nil {

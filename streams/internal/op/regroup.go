@@ -135,14 +135,14 @@ func Regroup[K, V, K2, V2 any](e *Env, name string, f func(K, V) (K2, V2), key s
 }
 
 // TableAggregator holds the adder and subtractor of a grouped table. For a group's first row, Add is called with has false.
-type Regrouped[K, V, A any] struct {
+type TableAggregator[K, V, A any] struct {
 	Add      func(key K, value V, old A, has bool) A
 	Subtract func(key K, value V, old A) A
 }
 
 // AggregateSwaps aggregates the rows of each group: it subtracts the old value, then adds the new one. The aggregate's
 // timestamp is the largest timestamp of its rows.
-func AggregateSwaps[K, V, A any](e *Env, s State[K, A], g Regrouped[K, V, A], next Next[K, Change[A]]) (Next[K, Swap[V]], error) {
+func AggregateSwaps[K, V, A any](e *Env, s State[K, A], g TableAggregator[K, V, A], next Next[K, Change[A]]) (Next[K, Swap[V]], error) {
 	table, err := OpenTable(e, s, next)
 	if err != nil {
 		return nil, err

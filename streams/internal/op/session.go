@@ -12,13 +12,13 @@ import (
 type Sessions struct{ Gap, Grace int64 }
 
 // Merger merges the aggregate of an old session into agg, that of the combined session. has reports whether agg exists.
-type Join[K, A any] func(key K, agg A, has bool, old A) A
+type Merger[K, A any] func(key K, agg A, has bool, old A) A
 
 // CountMerger merges counts.
-func SumJoin[K any](_ K, agg int64, _ bool, old int64) int64 { return agg + old }
+func CountMerger[K any](_ K, agg int64, _ bool, old int64) int64 { return agg + old }
 
 // ReduceMerger merges the results of a reduce.
-func ReduceJoin[K, V any](combine func(aggregate, value V) V) Join[K, V] {
+func ReduceMerger[K, V any](combine func(aggregate, value V) V) Merger[K, V] {
 	return func(_ K, agg V, has bool, old V) V {
 		if !has {
 			return old
@@ -28,7 +28,7 @@ func ReduceJoin[K, V any](combine func(aggregate, value V) V) Join[K, V] {
 }
 
 // AggregateMerger merges old sessions one at a time into the result of initial.
-func MergeJoin[K, A any](initial func() A, merge func(key K, a, b A) A) Join[K, A] {
+func AggregateMerger[K, A any](initial func() A, merge func(key K, a, b A) A) Merger[K, A] {
 	return func(key K, agg A, has bool, old A) A {
 		if !has {
 			agg = initial()
@@ -39,7 +39,7 @@ func MergeJoin[K, A any](initial func() A, merge func(key K, a, b A) A) Join[K, 
 
 // Session aggregates the records of each key into one row per session. A record merges all sessions that are within
 // the gap of it: their rows are deleted, and the new session spans them all.
-func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Sessions, fold Fold[K, V, A], merge Join[K, A]) Next[K, V] {
+func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Sessions, fold Fold[K, V, A], merge Merger[K, A]) Next[K, V] {
 	var touched []statestore.Row[K, A]
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
@@ -80,7 +80,7 @@ func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Se
 // mergeSessions merges a record and the sessions in touched into one session. The old rows are deleted first, even if
 // one has the same bounds as the new session. The exception is a session that starts and ends at the record's
 // timestamp, whose row is updated in place.
-func (f Fold[K, V, A]) mergeSessions(e *Env, operator string, rows *SessionRows[K, A], r *processor.Record[K, V], touched []statestore.Row[K, A], start, end int64, merge Join[K, A]) error {
+func (f Fold[K, V, A]) mergeSessions(e *Env, operator string, rows *SessionRows[K, A], r *processor.Record[K, V], touched []statestore.Row[K, A], start, end int64, merge Merger[K, A]) error {
 	var agg, old row[A]
 	for i := range touched {
 		s := &touched[i]

@@ -8,10 +8,10 @@ import (
 )
 
 // SourceFunc passes one polled message through the operators downstream of a source.
-type Inlet func(*processor.Message) error
+type SourceFunc func(*processor.Message) error
 
 // Source deserializes each message and forwards it as a record.
-func Source[K, V any](name string, key serde.Serde[K], value serde.Serde[V], next Next[K, V]) Inlet {
+func Source[K, V any](name string, key serde.Serde[K], value serde.Serde[V], next Next[K, V]) SourceFunc {
 	return func(m *processor.Message) error {
 		r := processor.Record[K, V]{
 			NullKey: m.Key == nil, NullValue: m.Value == nil, Timestamp: m.Timestamp, Headers: m.Headers,
@@ -48,13 +48,13 @@ func Sink[K, V any](e *Env, name, topic string, key serde.Serde[K], value serde.
 }
 
 // Partitioner selects the partition of a record. A negative result means that the key decides.
-type Place[K, V any] struct {
-	Known  func(V) int32           // reads the partition from the value; may be nil
-	Choose func(K, V, int32) int32 // chooses a partition, given the partition count; if nil, the key decides
+type Partitioner[K, V any] struct {
+	FromValue func(V) int32           // reads the partition from the value; may be nil
+	Choose    func(K, V, int32) int32 // chooses a partition, given the partition count; if nil, the key decides
 }
 
 // SinkAt is Sink with a partitioner. If at is nil, the key decides.
-func SinkAt[K, V any](e *Env, name, topic string, key serde.Serde[K], value serde.Serde[V], at *Place[K, V]) Next[K, V] {
+func SinkAt[K, V any](e *Env, name, topic string, key serde.Serde[K], value serde.Serde[V], at *Partitioner[K, V]) Next[K, V] {
 	s := &sink[K, V]{
 		e: e, name: name, topic: topic, key: key, value: value, partitioner: at, kbuf: make([]byte, 0, 64), vbuf: make([]byte, 0, 256),
 	}
@@ -67,8 +67,8 @@ type sink[K, V any] struct {
 	name, topic string
 	key         serde.Serde[K]
 	value       serde.Serde[V]
-	plain       partitioned  // nil if the whole key decides the partition
-	partitioner *Place[K, V] // nil if the key decides
+	plain       partitioned        // nil if the whole key decides the partition
+	partitioner *Partitioner[K, V] // nil if the key decides
 	kbuf, vbuf  []byte
 }
 
@@ -103,10 +103,10 @@ func serializeError(name, part, topic string, err error) error {
 }
 
 // choose sets the partition of o, or the function that computes it.
-func (p *Place[K, V]) choose(o *processor.Outgoing, key K, value V) {
+func (p *Partitioner[K, V]) choose(o *processor.Outgoing, key K, value V) {
 	switch {
-	case p.Known != nil:
-		o.Partition = p.Known(value)
+	case p.FromValue != nil:
+		o.Partition = p.FromValue(value)
 	case p.Choose != nil:
 		o.Choose = func(partitions int32) int32 { return p.Choose(key, value, partitions) }
 	}

@@ -171,7 +171,7 @@ func (r *Transform[K, V, V2]) Init() error {
 }
 
 // Apply is a [RowFunc] that calls the transformer.
-func (r *Transform[K, V, V2]) Each(key K, value V, ok bool) (V2, bool, error) {
+func (r *Transform[K, V, V2]) Apply(key K, value V, ok bool) (V2, bool, error) {
 	r.e.Enter(r.name)
 	v, ok, err := r.t.Transform(key, value, ok)
 	if !ok {

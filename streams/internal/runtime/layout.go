@@ -89,7 +89,7 @@ func (l *Layout) Subtopologies(subscription []string) (all []assign.Subtopology)
 				s.Matched = append(s.Matched, topic)
 			}
 		}
-		for _, name := range sub.Outlets {
+		for _, name := range sub.RepartitionSinks {
 			s.Writes = append(s.Writes, graph.RepartitionTopic(l.app, name))
 		}
 		all = append(all, s)

@@ -76,7 +76,7 @@ func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 // created reports whether the controller knows all source topics. It returns false if the topology has patterns, since
 // the problem may be a pattern that matches no topic.
 func created(ctx context.Context, admin Admin, g *graph.Topology) bool {
-	if g.Patterned() {
+	if g.HasPatterns() {
 		return false
 	}
 	names := g.Sources()
@@ -133,7 +133,7 @@ func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 
 // bind looks up the source topics and resolves patterns against the cluster's topics.
 func bind(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*graph.Topology, map[string]Topic, error) {
-	if !g.Patterned() {
+	if !g.HasPatterns() {
 		topics, err := admin.Topics(ctx, g.Sources())
 		if err != nil {
 			err = fmt.Errorf("describe source topics: %w", err)

@@ -68,7 +68,7 @@ func newIndex(g *graph.Topology) *index {
 			x.nodes[n.Name] = n
 			switch {
 			case len(n.Topics) != 1:
-			case n.Kind == graph.Sink && slices.Contains(sub.Outlets, n.Topics[0]):
+			case n.Kind == graph.Sink && slices.Contains(sub.RepartitionSinks, n.Topics[0]):
 				x.writers[n.Topics[0]] = n.Name
 			case n.Kind == graph.Source && !slices.Contains(sub.Sources, n.Topics[0]):
 				x.readers[n.Topics[0]] = n.Name

@@ -61,7 +61,7 @@ func CheckJoin(w JoinWindows) error {
 func (w JoinWindows) size() time.Duration { return w.before + w.after }
 
 // JoinMillis returns the window bounds and the grace period in milliseconds.
-func Reach(w JoinWindows) (before, after, grace int64) {
+func JoinMillis(w JoinWindows) (before, after, grace int64) {
 	if w.grace > math.MaxInt64-w.size() {
 		return w.before.Milliseconds(), w.after.Milliseconds(), op.NoEnd
 	}
@@ -74,15 +74,15 @@ func IsEager(w JoinWindows) bool { return w.eager }
 // JoinStore configures s as the window store of one join side.
 func JoinStore(w JoinWindows, s *graph.Store) {
 	s.Kind, s.RetainDuplicates, s.Timestamped, s.Cached = graph.Window, true, false, false
-	s.WindowSizeMs, s.RetentionMs = w.size().Milliseconds(), Stay(w)
-	if before, after, grace := Reach(w); grace != op.NoEnd {
+	s.WindowSizeMs, s.RetentionMs = w.size().Milliseconds(), JoinRetention(w)
+	if before, after, grace := JoinMillis(w); grace != op.NoEnd {
 		extendRetention(s, max(s.RetentionMs, before+grace, after+grace)+1)
 	}
 }
 
 // JoinRetention returns how long late records can still match records of the other side, in milliseconds.
-func Stay(w JoinWindows) int64 {
-	if _, _, grace := Reach(w); grace != op.NoEnd {
+func JoinRetention(w JoinWindows) int64 {
+	if _, _, grace := JoinMillis(w); grace != op.NoEnd {
 		return max(1, w.size().Milliseconds()+grace)
 	}
 	return graph.Forever

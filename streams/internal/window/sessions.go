@@ -33,13 +33,13 @@ func CheckSessions(w SessionWindows) error {
 }
 
 // SessionGrace returns the grace period of session windows.
-func GraceOfSessions(w SessionWindows) time.Duration { return w.grace }
+func SessionGrace(w SessionWindows) time.Duration { return w.grace }
 
 // OpenFor returns how long after its last record a session may still grow.
 func OpenFor(w SessionWindows) time.Duration { return Sum(w.gap, w.grace) }
 
 // SessionMillis returns the gap and the grace period in milliseconds.
-func OfSessions(w SessionWindows) op.Sessions {
+func SessionMillis(w SessionWindows) op.Sessions {
 	return op.Sessions{Gap: Millis(w.gap), Grace: Millis(w.grace)}
 }
 

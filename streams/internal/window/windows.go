@@ -99,7 +99,7 @@ func OpenAfterEnd(w Windows) time.Duration {
 }
 
 // IsSliding reports whether w defines sliding windows.
-func Slides(w Windows) bool { return w.shape == sliding }
+func IsSliding(w Windows) bool { return w.shape == sliding }
 
 // Store configures s as the store of a windowed aggregation, and returns the minimum retention.
 func Store(w Windows, s *graph.Store, emit EmitStrategy) (minimum time.Duration) {

@@ -38,7 +38,7 @@ func (f *Flow[K, V]) Build(a *Assembly) (op.Next[K, V], error) {
 }
 
 // Connect links two flows through an operator, which mk instantiates given its downstream operators.
-func Pass[K, V, K2, V2 any](from *Flow[K, V], to *Flow[K2, V2], mk func(a *Assembly, next op.Next[K2, V2]) (op.Next[K, V], error)) {
+func Connect[K, V, K2, V2 any](from *Flow[K, V], to *Flow[K2, V2], mk func(a *Assembly, next op.Next[K2, V2]) (op.Next[K, V], error)) {
 	from.Then(func(a *Assembly) (op.Next[K, V], error) {
 		next, err := to.Build(a)
 		if err != nil {
@@ -57,12 +57,12 @@ type Source struct {
 	Table    bool
 	Times    Timestamps
 
-	feeds []func(*Assembly) (op.Inlet, error)
+	feeds []func(*Assembly) (op.SourceFunc, error)
 }
 
 // Feed connects a source to a flow, with the serdes that deserialize its messages.
 func Feed[K, V any](src *Source, out *Flow[K, V], key serde.Serde[K], value serde.Serde[V]) {
-	src.feeds = append(src.feeds, func(a *Assembly) (op.Inlet, error) {
+	src.feeds = append(src.feeds, func(a *Assembly) (op.SourceFunc, error) {
 		next, err := out.Build(a)
 		if err != nil {
 			return nil, err
@@ -97,6 +97,6 @@ func Once[T any](a *Assembly, key any, open func() (T, error)) (T, error) {
 }
 
 // AddLifecycle registers the functions that initialize and close a node's user code.
-func (a *Assembly) Run(node string, init, end func() error) {
+func (a *Assembly) AddLifecycle(node string, init, end func() error) {
 	a.lifecycles = append(a.lifecycles, lifecycle{node, init, end})
 }

@@ -56,7 +56,7 @@ type patternSource struct {
 type taskSource struct {
 	name  string
 	times Timestamps
-	feeds []op.Inlet
+	feeds []op.SourceFunc
 }
 
 func (t *task) open(a *Assembly, s *Source) error {

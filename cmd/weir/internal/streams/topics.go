@@ -77,7 +77,7 @@ func (e *evidence) owner(topic string) string {
 
 // classifyByName classifies a topic that is not in any saved topology.
 func (e *evidence) classifyByName(topic string) (v verdict, reason string) {
-	reads, numbered := e.readsRepartition(topic), topology.Numbered(topic)
+	reads, numbered := e.readsRepartition(topic), topology.LooksGenerated(topic)
 	switch {
 	case !reads && slices.Contains(e.read, topic):
 		return keep, "input of the application"
