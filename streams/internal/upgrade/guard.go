@@ -53,10 +53,10 @@ type Guard struct {
 	trailer  atomic.Pointer[[]byte] // appended to commit metadata if the topology topic cannot be used
 	tooLarge sync.Once
 
-	mu           sync.Mutex
-	saved        *topology.Snapshot // nil before the first task opens
-	blockedSince time.Time          // when other instances started to block this one from opening tasks
-	attached     int64              // the revision of the last trailer
+	mu       sync.Mutex
+	saved    *topology.Snapshot // nil before the first task opens
+	blocked  blockage
+	attached int64 // the revision of the last trailer
 }
 
 // NewGuard returns a guard, which connects at its first request.
@@ -251,16 +251,26 @@ func (g *Guard) BeforeOpen(ctx context.Context) error {
 	err := g.attempt(ctx, check)
 	running := (*runningError)(nil)
 	if !errors.As(err, &running) {
-		g.blockedSince = time.Time{}
+		g.blocked = blockage{}
 		return err
 	}
-	if g.blockedSince.IsZero() {
-		g.blockedSince = time.Now()
-	}
-	if g.sessionsExpired(g.blockedSince) {
+	if g.sessionsExpired(g.blocked.observe(time.Now())) {
 		return running
 	}
 	return err
+}
+
+// blockage is a period in which other instances keep this one from opening tasks.
+type blockage struct{ first, last time.Time }
+
+// observe records a blocked check and returns the start of the period. A long gap starts a new period: an instance
+// that loses its tasks while it is blocked stops checking, and never sees the block end.
+func (b *blockage) observe(now time.Time) time.Time {
+	if now.Sub(b.last) > 2*attemptTimeout {
+		b.first = now
+	}
+	b.last = now
+	return b.first
 }
 
 func (g *Guard) checkAndSave(ctx context.Context) error {
