@@ -44,7 +44,8 @@ func (visitsCodec) Encode(value any) ([]byte, error) { return json.Marshal(value
 // Decode implements goka.Codec.
 func (visitsCodec) Decode(data []byte) (any, error) {
 	var v visits
-	return v, json.Unmarshal(data, &v)
+	err := json.Unmarshal(data, &v)
+	return v, err
 }
 
 // graphs defines the processors. Two store their input as tables. The third counts each user's

@@ -41,10 +41,11 @@ func each(view *goka.View, f func(user string, v visits) error) error {
 }
 
 func total(view *goka.View) (n int, err error) {
-	return n, each(view, func(_ string, v visits) error {
+	err = each(view, func(_ string, v visits) error {
 		n += v.Clicks
 		return nil
 	})
+	return n, err
 }
 
 func show(view *goka.View, asJSON bool, w io.Writer) error {
