@@ -80,7 +80,7 @@ func createReplicated(ctx context.Context, addr, topic string, partitions, repli
 	for { // until the deletion has finished and the leaders respond
 		_, err := admin.CreateTopic(ctx, int32(partitions), int16(replicas), config, topic)
 		if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
-			if offsets, err := admin.ListEndOffsets(ctx, topic); err == nil && offsets.Error() == nil && err == nil && empty(offsets, partitions) {
+			if offsets, err := admin.ListEndOffsets(ctx, topic); err == nil && offsets.Error() == nil && empty(offsets, partitions) {
 				return nil
 			}
 		} else if ctx.Err() != nil {

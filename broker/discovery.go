@@ -80,7 +80,7 @@ func (n *Node) discoverAsEmpty(ctx context.Context, cluster string, hasID bool) 
 	return n.findCluster(ctx, self, hasID)
 }
 
-// findCluster polls the seeds until the node has a cluster. Meanwhile it serves only Introduce requests.
+// findCluster polls the seeds until the node has a cluster. Meanwhile it serves only Identify requests.
 func (n *Node) findCluster(ctx context.Context, self peer.NodeInfo, hasID bool) (p discovery, err error) {
 	serverCtx, stop := context.WithCancel(ctx)
 	l := n.settings.peerListener()

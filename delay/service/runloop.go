@@ -217,7 +217,7 @@ func (s *Service) runLoop(ctx context.Context, dir string) {
 		case <-ctx.Done():
 			return
 		case membership = <-s.memberships:
-			s.log.Info("delay group membership changed", slog.Int("together", len(membership.Workers)), slog.Int("generation", int(membership.Generation)))
+			s.log.Info("delay group membership changed", slog.Int("instances", len(membership.Workers)), slog.Int("generation", int(membership.Generation)))
 		case <-s.tiers.changed:
 		case <-tick:
 			checkUnserved = true
@@ -341,7 +341,7 @@ func (s *Service) supervise(ctx context.Context, n int32, o *owner.Owner) {
 		}
 		wait := backoff.Delay(failures)
 		s.health.recordError(n, err, s.machine.Clock.Now())
-		s.log.Warn("restarting delay partition", slog.Int("partition", int(n)), slog.Any("error", err), slog.Duration("in", wait))
+		s.log.Warn("restarting delay partition", slog.Int("partition", int(n)), slog.Any("error", err), slog.Duration("backoff", wait))
 		env.Sleep(ctx, s.machine.Clock, wait)
 	}
 }

@@ -51,7 +51,7 @@ func (s *Service) warnUnserved(ctx context.Context, known []string) []string {
 	}
 	for _, text := range all {
 		if !slices.Contains(known, text) {
-			s.log.Warn("a topic looks like a tier", slog.String("but", text))
+			s.log.Warn("a topic looks like a tier", slog.String("problem", text))
 		}
 	}
 	return all

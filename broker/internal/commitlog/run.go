@@ -250,7 +250,7 @@ func (d *Dir) reportMissingLog(t layout.TP) (end int64) {
 		return 0
 	}
 	d.logger.Error("partition directory is missing, recreating it without its records",
-		slog.String("folder", filepath.Join(d.path, t.String())), slog.Int64("had_records_up_to", end),
+		slog.String("directory", filepath.Join(d.path, t.String())), slog.Int64("had_records_up_to", end),
 		slog.String("fix", "they are fetched from other replicas; if there are none, stop this node and restore the directory from a backup"))
 	return end
 }

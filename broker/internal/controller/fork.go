@@ -162,7 +162,7 @@ func (c *Controller) leaveFork(ctx context.Context, r *running) error {
 		}
 		if now := c.o.Env.Clock.Now(); since.IsZero() {
 			since = now
-			c.o.Logger.Warn("waiting to give up this broker's vote", slog.String("because", fork.Error()), slog.Any("error", err))
+			c.o.Logger.Warn("waiting to give up this broker's vote", slog.String("reason", fork.Error()), slog.Any("error", err))
 		} else if now.Sub(since) > 2*c.o.SessionTimeout+appendTimeout {
 			r.raftBlocked.Store(false) // the leader may now need this vote to commit the removal
 		}

@@ -52,7 +52,7 @@ func (s *source) handleGap(ctx context.Context, err error) error {
 		return fmt.Errorf("%w. The connector may have missed changes. To take a new snapshot, set snapshot.mode=when_needed. "+
 			"To continue without them: %s", err, s.resetSteps(steps...))
 	}
-	s.Log.Warn("changes are missing; taking a new snapshot", slog.String("slot", s.Slot), slog.Any("why", err))
+	s.Log.Warn("changes are missing; taking a new snapshot", slog.String("slot", s.Slot), slog.Any("reason", err))
 	if err := s.closeReaders(); err != nil {
 		return err
 	}

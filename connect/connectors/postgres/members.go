@@ -61,7 +61,7 @@ func (s *source) checkMembers(ctx context.Context) error {
 	}
 	note := s.omissions(p)
 	if note != s.note && note != "" {
-		s.Log.Warn("the publication omits changes", slog.String("why", note))
+		s.Log.Warn("the publication omits changes", slog.String("reason", note))
 	}
 	s.note = note
 	return nil
@@ -78,7 +78,7 @@ func (s *source) recordNames(tables []continuity.Table) {
 // repeatSnapshot takes a new snapshot after a table was missing from the publication. It keeps the slot, because a
 // snapshot does not show deletes. All records read so far must have been returned to the worker.
 func (s *source) repeatSnapshot(ctx context.Context) error {
-	s.Log.Warn("changes are missing; taking a new snapshot", slog.String("slot", s.Slot), slog.Any("why", s.pendingGap))
+	s.Log.Warn("changes are missing; taking a new snapshot", slog.String("slot", s.Slot), slog.Any("reason", s.pendingGap))
 	if err := s.closeReaders(); err != nil {
 		return err
 	}

@@ -152,7 +152,7 @@ func (s *source) start(ctx context.Context, todo plan) error {
 	}
 	s.published = true
 	if todo.warning != "" {
-		s.Log.Warn("changes are missing", slog.String("slot", s.Slot), slog.String("why", todo.warning))
+		s.Log.Warn("changes are missing", slog.String("slot", s.Slot), slog.String("reason", todo.warning))
 	}
 	if todo.drop {
 		if err := s.dropSlotWhenIdle(ctx, s.db); err != nil {

@@ -35,7 +35,7 @@ func (w *Worker) start(ctx context.Context, spec workSpec, before *job) *job {
 			case <-before.done:
 			case <-timeout.C:
 				w.log.Warn("task did not stop within the graceful shutdown timeout; its replacement will fence it",
-					slog.String("piece", j.String()))
+					slog.String("work_item", j.String()))
 			}
 		}
 		if ctx.Err() != nil {
@@ -80,7 +80,7 @@ func (w *Worker) supervise(ctx context.Context, spec workSpec) {
 		default:
 			stats.Retries.Add(1)
 			stats.progress.Store(nil)
-			w.log.Error("connector or task failed", slog.String("piece", spec.String()), slog.Any("error", s.Err), slog.Time("next_try", s.Next))
+			w.log.Error("connector or task failed", slog.String("work_item", spec.String()), slog.Any("error", s.Err), slog.Time("next_attempt", s.Next))
 			stats.failure.Store(new(fmt.Sprintf("%v\n\nNext retry at %s.", s.Err, s.Next.UTC().Format(time.RFC3339))))
 		}
 		w.reportActive(spec.workItem)

@@ -172,7 +172,7 @@ func (w *Worker) stopAll() {
 		case <-j.done:
 			w.report(j.workItem, state.Status{State: state.StateUnassigned})
 		case <-deadline.C:
-			w.log.Warn("a task did not stop in time", slog.String("piece", j.String()))
+			w.log.Warn("a task did not stop in time", slog.String("work_item", j.String()))
 			return
 		}
 	}

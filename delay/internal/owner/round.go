@@ -131,7 +131,7 @@ func (o *Owner) startupWait() time.Duration {
 	if r := o.barrier.pending; o.barrier.age(o.now()) >= startupTimeout.Milliseconds() && !r.warned && len(r.missing) > 0 {
 		r.warned = true
 		o.Log.Warn("partitions do not respond; records with a delay.id wait for them, because a replacement or cancel may be there",
-			slog.Int("partition", int(o.Partition)), slog.Any("silent", slices.Sorted(maps.Keys(r.missing))))
+			slog.Int("partition", int(o.Partition)), slog.Any("unresponsive", slices.Sorted(maps.Keys(r.missing))))
 	}
 	return 0
 }

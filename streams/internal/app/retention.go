@@ -56,7 +56,7 @@ func (a *App) raiseConfig(ctx context.Context, admin topicConfigs, topic, key, w
 	if err == nil {
 		err = admin.SetConfig(ctx, topic, key, wanted)
 	}
-	log := a.log.With(slog.String("topic", topic), slog.String("key", key), slog.String("is", configs[key]), slog.String("needed", wanted))
+	log := a.log.With(slog.String("topic", topic), slog.String("key", key), slog.String("value", configs[key]), slog.String("needed", wanted))
 	switch {
 	case err == nil:
 		log.Info("raised the changelog's retention to match its store")

@@ -145,7 +145,7 @@ func (r *globalReader) compare(now map[string]Topic) (err error) {
 	for name, t := range now {
 		if was := r.topics[name]; t.ID != was.ID || t.Partitions > was.Partitions {
 			r.log.Info("the topic of a global table has changed", slog.String("topic", name),
-				slog.Int("partitions", int(t.Partitions)), slog.Bool("created_again", t.ID != was.ID))
+				slog.Int("partitions", int(t.Partitions)), slog.Bool("recreated", t.ID != was.ID))
 			r.topics[name], err = t, errGlobalsChanged
 		}
 	}

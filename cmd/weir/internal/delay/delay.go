@@ -88,7 +88,7 @@ func (d *commands) create() *cobra.Command {
 			for _, name := range tierNames(tiers) {
 				results[name] = nil
 			}
-			return d.cli.Report("there", results)
+			return d.cli.Report("present", results)
 		},
 	}
 	cmd.Flags().StringVar(&target, "target", "delayed", "default target topic of the tiers; created if it does not exist")

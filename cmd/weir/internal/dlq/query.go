@@ -296,9 +296,9 @@ func (l *letterDetail) rows() [][]string {
 	}
 	rows := [][]string{{"letter", l.Letter}, {"state", state}, {"from", l.cells()[3]}, {"failed in", strings.TrimSpace(l.Component + " " + l.Stage)}}
 	if l.Group != "" {
-		rows = append(rows, []string{"taken back by", l.Group})
+		rows = append(rows, []string{"replay group", l.Group})
 	}
-	rows = append(rows, []string{"kind", l.Kind}, []string{"tries", fmt.Sprint(l.Attempts)}, []string{"came back", fmt.Sprint(l.Replays)})
+	rows = append(rows, []string{"kind", l.Kind}, []string{"attempts", fmt.Sprint(l.Attempts)}, []string{"replays", fmt.Sprint(l.Replays)})
 	lines := func(name, text string) {
 		for line := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n") {
 			rows = append(rows, []string{name, line})

@@ -211,7 +211,7 @@ func (t *Task) decision(f *failure) Decision {
 		t.log.Warn("record dropped", f.attrs()...)
 		t.countDrop(f.Err.Operator, skippedByHandler)
 	case decision == DeadLetter:
-		t.log.Warn("sending record to the dead-letter topic", append(f.attrs(), slog.String("letters", t.o.DeadLetters))...)
+		t.log.Warn("sending record to the dead-letter topic", append(f.attrs(), slog.String("dead_letter_topic", t.o.DeadLetters))...)
 		t.countDrop(f.Err.Operator, deadLettered)
 	case decision == Delay && !f.Result:
 		t.log.Warn("delaying record for a later retry", append(f.attrs(), slog.Duration("wait", t.o.Delay))...)

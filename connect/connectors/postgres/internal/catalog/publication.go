@@ -42,7 +42,7 @@ func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
 	if text, fails := v.Guardrail(); fails {
 		return errors.New(text)
 	} else if text != "" {
-		log.Warn("more tables than the guardrail allows", slog.String("why", text))
+		log.Warn("more tables than the guardrail allows", slog.String("reason", text))
 	}
 	statement, err := v.Statement()
 	if err != nil {
@@ -53,13 +53,13 @@ func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
 		return errors.New(strings.Join(refusals[:min(len(refusals), 10)], "\n"))
 	}
 	for _, why := range refusals { // the other tables are still captured
-		log.Warn("a table is not published, so its changes are not captured; fix the cause and restart the task", slog.String("why", why))
+		log.Warn("a table is not published, so its changes are not captured; fix the cause and restart the task", slog.String("reason", why))
 	}
 	for _, why := range v.Withheld {
-		log.Warn("a table keeps its replica identity", slog.String("why", why))
+		log.Warn("a table keeps its replica identity", slog.String("reason", why))
 	}
 	for _, why := range v.Outages() {
-		log.Warn("the publication blocks writes to a table", slog.String("why", why))
+		log.Warn("the publication blocks writes to a table", slog.String("reason", why))
 	}
 	if err := c.setIdentities(ctx, v); err != nil || statement == "" {
 		return err
