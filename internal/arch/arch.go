@@ -29,7 +29,7 @@ type Package struct {
 // Rules configures [Check].
 type Rules struct {
 	Packages map[string]Package // by path relative to the module; "." is the root
-	Maps     []string           // documents whose package map must list exactly the packages in the tree
+	Maps     []string           // documents whose package map must cover the packages in the tree
 }
 
 // ParsedPackage holds the non-test Go files of one directory.

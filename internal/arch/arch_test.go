@@ -83,6 +83,7 @@ func violationCases() []violationCase {
 		{"Prometheus outside telemetry", map[string]string{"driver/m.go": "package driver\n\nimport _ \"github.com/prometheus/client_golang/prometheus\"\n"}, "only internal/telemetry may import"},
 		{"map without a package", map[string]string{"MAP.md": "<!-- map -->\n| `core` | x |\n<!-- /map -->\n"}, "the package map does not list driver"},
 		{"map with a nonexistent package", map[string]string{"MAP.md": "<!-- map -->\n| `core` | x |\n| `driver` | x |\n| `missing` | x |\n<!-- /map -->\n"}, "the package map lists missing"},
+		{"map with only a prefix of a name", map[string]string{"MAP.md": "<!-- map -->\n| `core` | x |\n| `drive` | x |\n<!-- /map -->\n"}, "the package map does not list driver"},
 		{"no map", map[string]string{"MAP.md": "nothing\n"}, "MAP.md: no package map"},
 		{"long chain", longChainFiles(), "10 packages on its longest import chain"},
 	}

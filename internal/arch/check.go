@@ -264,7 +264,8 @@ func complexity(d *ast.FuncDecl) int {
 }
 
 // checkMap compares a document's package map with the packages in the tree. The map consists of the lines between
-// "<!-- map -->" and "<!-- /map -->" that start with "| `path`".
+// "<!-- map -->" and "<!-- /map -->" that start with "| `directory`". Every package must be in or below a listed directory,
+// and every listed directory must contain a package.
 func checkMap(root, doc string, packages []*ParsedPackage) ([]string, error) {
 	text, err := os.ReadFile(filepath.Clean(filepath.Join(root, doc)))
 	if err != nil {
@@ -275,19 +276,23 @@ func checkMap(root, doc string, packages []*ParsedPackage) ([]string, error) {
 	if !found {
 		return []string{doc + ": no package map; put the table of packages between <!-- map --> and <!-- /map -->"}, nil
 	}
-	listed := map[string]bool{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([^`]+)`").FindAllStringSubmatch(body, -1) {
-		listed[m[1]] = true
-	}
 	var out []string
-	for _, p := range packages {
-		if !listed[p.Path] {
-			out = append(out, fmt.Sprintf("%s: the package map does not list %s", doc, p.Path))
+	covered := map[string]bool{}
+	for _, m := range regexp.MustCompile("(?m)^\\| `([^`]+)`").FindAllStringSubmatch(body, -1) {
+		dir, exists := m[1], false
+		for _, p := range packages {
+			if p.Path == dir || strings.HasPrefix(p.Path, dir+"/") {
+				covered[p.Path], exists = true, true
+			}
 		}
-		delete(listed, p.Path)
+		if !exists {
+			out = append(out, fmt.Sprintf("%s: the package map lists %s, which is not in the tree", doc, dir))
+		}
 	}
-	for path := range listed {
-		out = append(out, fmt.Sprintf("%s: the package map lists %s, which is not in the tree", doc, path))
+	for _, p := range packages {
+		if !covered[p.Path] {
+			out = append(out, fmt.Sprintf("%s: the package map does not list %s or a directory above it", doc, p.Path))
+		}
 	}
 	return out, nil
 }
