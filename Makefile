@@ -2,7 +2,7 @@
 .DEFAULT_GOAL := help
 GO ?= go
 
-.PHONY: help build test short full race lint arch docs plant fuzz bench examples conformance ci ci-all
+.PHONY: help build release test short full race lint arch docs plant fuzz bench examples conformance ci ci-all
 
 help: ## list the targets
 	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -10,23 +10,26 @@ help: ## list the targets
 build: ## build bin/weir
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/weir ./cmd/weir
 
-test: ## every test, with Go alone
+release: ## build archives for Linux and macOS into dist: make release VERSION=v1.2.3
+	GO='$(GO)' ./scripts/release '$(VERSION)' $(PLATFORMS)
+
+test: ## run all tests that need only Go
 	$(GO) test ./...
 
-short: ## the tests in their smallest sizes
+short: ## run the tests at their smallest sizes
 	$(GO) test -short ./...
 
-full: ## the tests in their full sizes
+full: ## run the tests at full size
 	TEST_FULL=1 $(GO) test ./...
 
-race: ## the short tests under the race detector
+race: ## run the short tests under the race detector
 	$(GO) test -race -short ./...
 
-lint: ## golangci-lint with the repository's rules
+lint: ## run golangci-lint with the repository's rules
 	golangci-lint run ./...
 	cd conformance && golangci-lint run ./...
 
-arch: ## hold the tree to the house rules
+arch: ## check the import table and the size limits
 	$(GO) test ./internal/arch
 
 docs: ## render the reference pages from the code
@@ -40,20 +43,20 @@ docs: ## render the reference pages from the code
 plant: ## prove that crash tests and simulated clusters catch planted bugs
 	./scripts/plant
 
-fuzz: ## every fuzz target for five seconds
+fuzz: ## run every fuzz target for five seconds
 	./scripts/fuzz
 
-bench: ## micro-benchmarks
+bench: ## run the micro-benchmarks
 	$(GO) test -run '^$$' -bench . ./broker/... ./statestore/... ./internal/...
 
 examples: ## run the example on generated traffic, once
 	$(GO) run ./examples/pv-uv -once
 
-conformance: ## foreign clients and suites against the binary; KAFKA_LIBS adds Kafka's
+conformance: ## run third-party clients and suites against the binary; KAFKA_LIBS adds Kafka's own
 	cd conformance && $(GO) test -count=1 ./...
 
-ci: ## the gate that every change must pass
+ci: ## run the gate that every change must pass
 	./.ci/run
 
-ci-all: ## every stage in full size
+ci-all: ## run every stage at full size
 	./.ci/run --all

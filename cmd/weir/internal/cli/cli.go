@@ -2,6 +2,7 @@
 package cli
 
 import (
+	_ "embed"
 	"fmt"
 	"io"
 	"log/slog"
@@ -68,8 +69,17 @@ func isTerminal(f *os.File) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// Version returns the version of this binary.
+// version is empty, except in release builds: scripts/release overlays the file with one that holds the version.
+//
+//go:embed version.txt
+var version string
+
+// Version returns the version of this binary: the one set by the release build, or else the module version that the go
+// command recorded, as it does for "go install ...@v1.2.3".
 func Version() string {
+	if version != "" {
+		return version
+	}
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
 		return info.Main.Version
 	}
