@@ -28,7 +28,7 @@ const (
 	currentLevel = 4
 )
 
-// TestRollingUpgrade follows the steps of docs/operations.md on a cluster of the previous release, under load.
+// TestRollingUpgrade follows the steps of docs/upgrade.md on a cluster of the previous release, under load.
 func TestRollingUpgrade(t *testing.T) {
 	old := rig.ReleasedBinary(t, previous)
 	o := newOperator(t, rig.Weirs(t, 3, func(c *rig.Fleet) {
