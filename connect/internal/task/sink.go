@@ -72,6 +72,9 @@ type item struct {
 // fetchWait is how long a fetch waits for records.
 const fetchWait = 500 * time.Millisecond
 
+// abortBackoff is the delay before a batch is retried after a rebalance has interrupted its commit.
+const abortBackoff = 500 * time.Millisecond
+
 // Run runs the task until ctx is canceled or the task fails.
 func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 	if s.sink, err = s.Open(ctx); err != nil {
@@ -339,7 +342,7 @@ func (s *Sink) sendDeadLetters(ctx context.Context, deadLetters []*kgo.Record) e
 	}
 	var err error
 	if s.producer != nil {
-		err = s.producer.Send(ctx, deadLetters, false)
+		err = s.sendInTransaction(ctx, deadLetters)
 	} else {
 		err = s.cl.ProduceSync(ctx, deadLetters...).FirstErr()
 	}
@@ -349,10 +352,28 @@ func (s *Sink) sendDeadLetters(ctx context.Context, deadLetters []*kgo.Record) e
 	return nil
 }
 
+// sendInTransaction adds dead letters to the batch's transaction. The producer is idle while there are none, so the
+// broker may have expired its transactional id (after a week by default). The task then continues with a new producer,
+// unless that would abort earlier dead letters of the batch.
+func (s *Sink) sendInTransaction(ctx context.Context, deadLetters []*kgo.Record) error {
+	first := !s.producer.InTransaction()
+	err := s.producer.Send(ctx, deadLetters, false)
+	if !first || !errors.Is(err, kerr.InvalidProducerIDMapping) {
+		return err
+	}
+	producer, err := s.openProducer(ctx)
+	if err != nil {
+		return err
+	}
+	s.producer.Close()
+	s.producer = producer
+	return s.producer.Send(ctx, deadLetters, false)
+}
+
 // commit commits the offsets of items, in the same transaction as their dead letters. The records are already written,
 // so a stopping task gets a grace period to finish the commit.
-func (s *Sink) commit(ctx context.Context, items []item) error {
-	ctx, cancel := withGracePeriod(ctx)
+func (s *Sink) commit(taskCtx context.Context, items []item) error {
+	ctx, cancel := withGracePeriod(taskCtx)
 	defer cancel()
 	if len(items) == 0 {
 		return nil
@@ -373,5 +394,12 @@ func (s *Sink) commit(ctx context.Context, items []item) error {
 	}
 	s.Logger.Debug("a rebalance interrupted the commit; the uncommitted records are redelivered")
 	s.rewind(items)
-	return s.producer.Abort(ctx)
+	if err := s.producer.Abort(ctx); err != nil {
+		return err
+	}
+	// Polls return records while the member rejoins. Without a backoff, the task would write this batch to the target
+	// in a tight loop until the rebalance ends.
+	s.cl.AllowRebalance()
+	env.Sleep(taskCtx, env.RealClock(), abortBackoff)
+	return nil
 }

@@ -28,20 +28,59 @@ func (rejectingSink) Write(context.Context, []*plugin.Record) error {
 
 func (rejectingSink) Close() error { return nil }
 
-// A rebalance between a dead letter and its commit aborts the transaction. The task keeps running and commits the dead letter once.
+// A rebalance between a dead letter and its commit aborts the transaction. The task keeps running and commits the dead
+// letter once. It backs off first, because each attempt writes the batch to the target again.
 func TestSinkResendsDeadLettersAfterAbortedCommit(t *testing.T) {
-	fake, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "in", "dlq"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer fake.Close()
-	fake.ControlKey(int16(kmsg.TxnOffsetCommit), func(req kmsg.Request) (kmsg.Response, error, bool) { // only the first one
+	fake := newDLQCluster(t)
+	var rebalanceEnd time.Time
+	fake.ControlKey(int16(kmsg.TxnOffsetCommit), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		if rebalanceEnd.IsZero() {
+			rebalanceEnd = time.Now().Add(abortBackoff / 2)
+		} else if time.Now().After(rebalanceEnd) {
+			return nil, nil, false
+		}
+		fake.KeepControl()
 		resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
 		resp.Topics = []kmsg.TxnOffsetCommitResponseTopic{
 			{Topic: "in", Partitions: []kmsg.TxnOffsetCommitResponseTopicPartition{{ErrorCode: kerr.IllegalGeneration.Code}}},
 		}
 		return resp, nil, true
 	})
+	expectDeadLetters(t, fake, 3)
+}
+
+// The producer is idle while there are no dead letters, so the broker may expire its transactional id.
+func TestSinkSurvivesAnExpiredTransactionalID(t *testing.T) {
+	fake := newDLQCluster(t)
+	fake.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { // only the first dead letter
+		produce := req.(*kmsg.ProduceRequest)
+		if produce.TransactionID == nil {
+			return nil, nil, false
+		}
+		resp := req.ResponseKind().(*kmsg.ProduceResponse)
+		resp.Topics = []kmsg.ProduceResponseTopic{{
+			Topic: "dlq", TopicID: produce.Topics[0].TopicID,
+			Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: kerr.InvalidProducerIDMapping.Code}},
+		}}
+		return resp, nil, true
+	})
+	expectDeadLetters(t, fake, 2)
+}
+
+func newDLQCluster(t *testing.T) *kfake.Cluster {
+	t.Helper()
+	fake, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "in", "dlq"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(fake.Close)
+	return fake
+}
+
+// expectDeadLetters runs a sink that rejects two records. It checks that the task keeps running, creates wantCreated
+// dead letters, and commits one for each record.
+func expectDeadLetters(t *testing.T, fake *kfake.Cluster, wantCreated int64) {
+	t.Helper()
 	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
 	defer stop()
 	cluster := kafka.Cluster{Brokers: fake.ListenAddrs()}
@@ -85,7 +124,7 @@ func TestSinkResendsDeadLettersAfterAbortedCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	table.Close()
-	if want := []string{"one", "two"}; !slices.Equal(got, want) || s.Counts.DeadLetters.Load() != 3 {
-		t.Errorf("committed %q after sending %d dead letters, want %q after 3", got, s.Counts.DeadLetters.Load(), want)
+	if want := []string{"one", "two"}; !slices.Equal(got, want) || s.Counts.DeadLetters.Load() != wantCreated {
+		t.Errorf("committed %q after creating %d dead letters, want %q after %d", got, s.Counts.DeadLetters.Load(), want, wantCreated)
 	}
 }

@@ -16,14 +16,9 @@ import (
 // the transaction that the task's previous run left open, which would block fetching the group's offsets.
 func (s *Sink) join(ctx context.Context) (err error) {
 	if s.producer = nil; s.DLQTopic != "" && s.keeper == nil {
-		timeout, err := kafka.WithTxnTimeout(ctx, s.Cluster, s.ID, s.Timeout, func(timeout time.Duration) (err error) {
-			s.producer, err = kafka.OpenTxnProducer(ctx, s.Cluster, s.ID, timeout, s.Options...)
-			return err
-		})
-		if err != nil {
+		if s.producer, err = s.openProducer(ctx); err != nil {
 			return err
 		}
-		s.Timeout = timeout
 	}
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(s.Group), kgo.ConsumeTopics(s.Topics...), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
@@ -40,6 +35,19 @@ func (s *Sink) join(ctx context.Context) (err error) {
 		s.producer.Close()
 	}
 	return err
+}
+
+// openProducer opens a producer for dead letters. It lowers s.Timeout to the broker's maximum if necessary.
+func (s *Sink) openProducer(ctx context.Context) (producer *kafka.TxnProducer, err error) {
+	timeout, err := kafka.WithTxnTimeout(ctx, s.Cluster, s.ID, s.Timeout, func(timeout time.Duration) (err error) {
+		producer, err = kafka.OpenTxnProducer(ctx, s.Cluster, s.ID, timeout, s.Options...)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.Timeout = timeout
+	return producer, nil
 }
 
 // client returns the client to its own callbacks.
