@@ -44,10 +44,19 @@ func EnsureTopic(ctx context.Context, cl *kgo.Client, t Topic) (created bool, er
 	if exists, err := hasTopic(ctx, cl, t.Name); exists || err != nil {
 		return false, err
 	}
+	if created, err = CreateTopic(ctx, cl, t); err != nil {
+		return false, err
+	}
+	return created, awaitTopic(ctx, cl, t.Name)
+}
+
+// CreateTopic creates a topic that the caller has found missing. It reports false if the topic exists after all. Unlike
+// [EnsureTopic], it does not wait for the topic to appear in metadata.
+func CreateTopic(ctx context.Context, cl *kgo.Client, t Topic) (created bool, err error) {
 	resp, err := kadm.NewClient(cl).CreateTopic(ctx, t.Partitions, t.Replicas, t.Configs, t.Name)
 	switch {
 	case err == nil, errors.Is(err, kerr.TopicAlreadyExists):
-		return err == nil, awaitTopic(ctx, cl, t.Name)
+		return err == nil, nil
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
 		return false, fmt.Errorf("create topic %s: %w; allow this user to create it, or to describe it once it exists", t.Name, err)
 	case resp.ErrMessage != "" && !strings.Contains(err.Error(), resp.ErrMessage):

@@ -185,7 +185,7 @@ func (a *Admin) Create(ctx context.Context, topics []runtime.Topic, replication 
 			config[k] = &v
 		}
 		topic := kafka.Topic{Name: t.Name, Partitions: t.Partitions, Replicas: replication, Configs: config}
-		if _, err := kafka.EnsureTopic(ctx, a.cl, topic); err != nil {
+		if _, err := kafka.CreateTopic(ctx, a.cl, topic); err != nil { // the caller waits for all topics together
 			return classify(err)
 		}
 	}
