@@ -13,7 +13,6 @@ import (
 
 	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/kafka"
 )
 
 // layout returns a hash of the topics and partitions of a plan. It is the same in all services that have the same plan, and never 0.
@@ -29,34 +28,22 @@ func (p *plan) layout() uint64 {
 }
 
 // verify returns an error unless the cluster has this layout at some time during the call. If it has another one, the service replans.
-func (s *Service) verify(ctx context.Context, layout uint64) error {
-	list, err := s.currentTiers(ctx)
-	if err != nil {
+func (s *Service) verify(ctx context.Context, layout uint64) (err error) {
+	defer func() {
+		if err != nil {
+			s.tiers.notify()
+		}
+	}()
+	table := s.table.Load()
+	// A deleted list has no new tiers.
+	if err := table.AwaitCommitted(ctx); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return err
 	}
-	p, _, err := s.describe(ctx, list)
-	if err == nil && p.layout() != layout {
-		err = errors.New("the tiers or their partitions have changed")
-	}
-	if err != nil {
-		s.tiers.notify()
+	p, _, err := s.describe(ctx, s.tiers.list())
+	if err == nil && (table.outdated(p) || p.layout() != layout) {
+		return errors.New("the tiers or their partitions have changed")
 	}
 	return err
-}
-
-// currentTiers returns the tiers, including all that were added before the call.
-func (s *Service) currentTiers(ctx context.Context) ([]delayformat.Tier, error) {
-	err := s.table.AwaitCommitted(ctx)
-	if err == nil || errors.Is(err, kerr.UnknownTopicOrPartition) { // a deleted list has no new tiers
-		return s.tiers.list(), nil
-	}
-	var fresh tiers // a table stays failed after a fetch error, which must not block records with an id permanently
-	table, err := kafka.OpenTable(ctx, s.cluster, delayformat.TierTopic, fresh.apply(s.log))
-	if err != nil {
-		return nil, err
-	}
-	table.Close()
-	return fresh.list(), nil
 }
 
 // replanPoll is how often a request checks whether the service has replanned.

@@ -119,13 +119,13 @@ func TestAnOwnerRejectsARecreatedCommandTopic(t *testing.T) {
 	b.expect("sent")
 }
 
-// TestVerifyReadsTheListOfTiers covers a service whose tier list reader has failed and missed a new tier.
+// TestVerifyReadsTheListOfTiers covers a service whose tier list reader has failed before a tier is added.
 func TestVerifyReadsTheListOfTiers(t *testing.T) {
 	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	layout := s.plan.Load().layout()
-	s.table.Close()
-	if err := s.verify(t.Context(), layout); err != nil {
+	s.table.Load().Close()
+	if _, err := s.currentPlan(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	tier := delayformat.Tier{Topic: "delay-2s", Delay: 2 * time.Second}

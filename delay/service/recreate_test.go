@@ -1,12 +1,14 @@
 package service
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/delaytopics"
 	"github.com/weirstream/weir/internal/testkit"
 )
 
@@ -39,4 +41,35 @@ func TestADeletedCommandTopic(t *testing.T) {
 	if _, text := callAPI(t, s, "GET", "/delay/messages", ""); text != `{"messages":[]}` {
 		t.Errorf("still waiting: %s", text)
 	}
+}
+
+// TestARecreatedTierList checks that a running service reads the new list, and keeps the pending records of tiers that it lacks.
+func TestARecreatedTierList(t *testing.T) {
+	b := newFixture(t)
+	s, _ := b.serve(Config{})
+	write := b.writer()
+	write("delay-1h", 0, "", "pending", "delay.id", "x")
+	write("delay-1min", 0, "", "before", "delay.id", "y", "delay.ms", "0")
+	b.expect("before")
+	cl, err := s.cluster.Client(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	if _, err := kadm.NewClient(cl).DeleteTopic(t.Context(), delayformat.TierTopic); err != nil {
+		t.Fatal(err)
+	}
+	tier := delayformat.Tier{Topic: "delay-2s", Delay: 2 * time.Second}
+	if err := delaytopics.Create(t.Context(), cl, []delayformat.Tier{tier}, delaytopics.Options{Partitions: 1, Replicas: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if status, text := callAPI(t, s, "POST", "/delay/messages/x/fire", ""); status != 200 {
+		t.Fatal(status, text)
+	}
+	b.expect("pending")
+	if !slices.Contains(s.tiers.list(), tier) {
+		t.Fatalf("the service has not read the new list: %v", s.tiers.list())
+	}
+	b.writer()("delay-2s", 0, "", "after", "delay.id", "z", "delay.ms", "0")
+	b.expect("after")
 }

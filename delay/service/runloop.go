@@ -109,12 +109,19 @@ func (s *Service) prepare(ctx context.Context) error {
 type plan struct {
 	commands uint32
 	logs     [][]owner.Log // by partition
+	listID   [16]byte      // topic id of the tier list; zero if that topic does not exist
 }
 
 // buildPlan computes the current plan. It fails unless every existing tier can be described, because a timeline that
 // continued without a tier would treat that tier's records as sent.
 func (s *Service) buildPlan(ctx context.Context) (*plan, error) {
 	p, state, err := s.describe(ctx, s.tiers.list())
+	if err == nil && s.table.Load().outdated(p) {
+		if err := s.openTierTable(ctx); err != nil && ctx.Err() == nil { // the known tiers are still served
+			s.log.Warn("cannot read the tier list; records with a delay.id wait until a retry succeeds", slog.Any("error", err))
+		}
+		p, state, err = s.describe(ctx, s.tiers.list())
+	}
 	if errors.Is(err, errNoCommands) { // no record with an id is sent without it
 		if err = delaytopics.Create(ctx, s.cl, nil, delaytopics.Options{Partitions: partitions, Replicas: -1}); err == nil {
 			err = fmt.Errorf("%w and has been created again; retry the commands that got no response", errNoCommands)
@@ -130,7 +137,7 @@ var errNoCommands = errors.New("topic " + delayformat.CommandTopic + " was delet
 
 // describe returns the plan for the given tiers, and the state topic. It queries a broker, because s.adm caches metadata.
 func (s *Service) describe(ctx context.Context, list []delayformat.Tier) (*plan, *kmsg.MetadataResponseTopic, error) {
-	names := []string{delayformat.CommandTopic, delayformat.StateTopic}
+	names := []string{delayformat.CommandTopic, delayformat.StateTopic, delayformat.TierTopic}
 	for _, t := range list {
 		names = append(names, t.Topic)
 	}
@@ -139,9 +146,14 @@ func (s *Service) describe(ctx context.Context, list []delayformat.Tier) (*plan,
 		return nil, nil, fmt.Errorf("describe the tiers: %w", err)
 	}
 	found := map[string]*kmsg.MetadataResponseTopic{}
+	var listID [16]byte
 	for i := range topics {
 		d := &topics[i]
 		if d.Topic == nil || d.ErrorCode == kerr.UnknownTopicOrPartition.Code {
+			continue
+		}
+		if *d.Topic == delayformat.TierTopic { // a plan does not need this topic, so its errors are ignored
+			listID = d.TopicID
 			continue
 		}
 		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
@@ -152,7 +164,7 @@ func (s *Service) describe(ctx context.Context, list []delayformat.Tier) (*plan,
 	if found[delayformat.CommandTopic] == nil {
 		return nil, nil, errNoCommands
 	}
-	p := &plan{commands: owner.Number(delayformat.CommandTopic, found[delayformat.CommandTopic].TopicID)}
+	p := &plan{commands: owner.Number(delayformat.CommandTopic, found[delayformat.CommandTopic].TopicID), listID: listID}
 	for _, t := range list {
 		d := found[t.Topic]
 		if d == nil {

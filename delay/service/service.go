@@ -75,9 +75,9 @@ type Service struct {
 	router       responseRouter
 	plan         atomic.Pointer[plan]
 	tiers        tiers
-	table        *kafka.Table           // fills tiers
-	memberships  chan member.Membership // holds only the latest membership
-	jobs         map[int32]*job         // accessed only by runLoop
+	table        atomic.Pointer[tierTable] // fills tiers
+	memberships  chan member.Membership    // holds only the latest membership
+	jobs         map[int32]*job            // accessed only by runLoop
 	health       health
 	trimInterval time.Duration // see owner.Options
 }
@@ -157,10 +157,10 @@ func (s *Service) Run(ctx context.Context) error {
 	if err := s.prepare(ctx); err != nil {
 		return unlessCanceled(ctx, err)
 	}
-	if s.table, err = kafka.OpenTable(ctx, s.cluster, delayformat.TierTopic, s.tiers.apply(s.log)); err != nil {
+	if err := s.openTierTable(ctx); err != nil {
 		return unlessCanceled(ctx, err)
 	}
-	defer s.table.Close()
+	defer func() { s.table.Load().Close() }()
 	if err := s.router.open(ctx, lifetime, s.cluster, s.adm); err != nil {
 		return unlessCanceled(ctx, err)
 	}

@@ -210,6 +210,18 @@ func (t *Table) skipEmptyTail(ctx context.Context, partition int32, next int64) 
 	return err
 }
 
+// Err returns an error if the table has stopped following its topic, because a fetch failed or the table was closed.
+func (t *Table) Err() error {
+	select {
+	case <-t.done:
+		return fmt.Errorf("read %s: %w", t.topic, kgo.ErrClientClosed)
+	default:
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.failed
+}
+
 // Close stops reading and closes the client.
 func (t *Table) Close() {
 	t.stop()

@@ -1,0 +1,87 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// tierTable follows the tier list.
+type tierTable struct {
+	*kafka.Table
+
+	topicID [16]byte
+}
+
+// outdated reports whether the table must be reopened because it has failed, or because its topic was re-created. In
+// the second case the client stalls without a fatal error. A list that is still deleted has nothing to read.
+func (t *tierTable) outdated(p *plan) bool {
+	if p.listID == ([16]byte{}) {
+		return false
+	}
+	return p.listID != t.topicID || t.Err() != nil
+}
+
+// reopenTimeout bounds reading the tier list again, which blocks runLoop.
+const reopenTimeout = 30 * time.Second
+
+// openTierTable reads the tier list into s.tiers and follows it, replacing the previous table if there is one.
+//
+// Only the latest record of each tier is applied: replaying an older tombstone would remove a tier for a moment. Tiers
+// that a re-created list lacks are kept, because a timeline without a tier would treat that tier's records as sent.
+func (s *Service) openTierTable(ctx context.Context) error {
+	old := s.table.Load()
+	if old != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, reopenTimeout)
+		defer cancel()
+	}
+	// The id is read first, so that a topic that is re-created during this call is detected later.
+	topics, err := kafka.DescribeTopics(ctx, s.cl, []string{delayformat.TierTopic})
+	if err != nil {
+		return fmt.Errorf("describe topic %s: %w", delayformat.TierTopic, err)
+	}
+	next := &tierTable{}
+	if len(topics) == 1 {
+		next.topicID = topics[0].TopicID
+	}
+	var mu sync.Mutex
+	apply, latest, caughtUp := s.tiers.apply(s.log), map[string]*kgo.Record{}, false
+	next.Table, err = kafka.OpenTable(ctx, s.cluster, delayformat.TierTopic, func(r *kgo.Record) {
+		mu.Lock()
+		defer mu.Unlock()
+		if caughtUp {
+			apply(r)
+		} else {
+			latest[string(r.Key)] = r
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if old != nil {
+		old.Close()
+		s.cl.PurgeTopicsFromClient(delayformat.TierTopic) // announce would keep writing to the id of a deleted topic
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	for _, t := range s.tiers.list() {
+		if latest[t.Topic] == nil {
+			s.log.Warn("the tier list no longer has this tier; create the tier again, or it is not served after a restart",
+				slog.String("topic", t.Topic))
+		}
+	}
+	for _, r := range latest {
+		apply(r)
+	}
+	caughtUp = true
+	s.table.Store(next)
+	return nil
+}
