@@ -73,7 +73,7 @@ func (n *Node) build(ctx context.Context) (*components, error) {
 	p.files = newFileBudget(env.MaxOpenFiles())
 	dir, err := commitlog.OpenDir(n.env, n.settings.dir, commitlog.DirOptions{
 		ClusterID: n.settings.clusterID, NodeID: n.settings.nodeID, Logger: n.logger, ReadAheadBytes: n.settings.readAhead,
-		RetentionCheck: n.settings.retentionCheck, CheckpointEvery: n.settings.flushCheckpoint, WatermarkEvery: n.settings.hwCheckpoint,
+		RetentionCheckInterval: n.settings.retentionCheck, CheckpointInterval: n.settings.flushCheckpoint, WatermarkInterval: n.settings.hwCheckpoint,
 		Cleaner: n.settings.cleaner, MaxOpenFiles: p.files.logs,
 	})
 	if err != nil {

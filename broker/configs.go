@@ -128,7 +128,7 @@ func (v topicValues) partition(internal bool) partition.Config {
 		AfterMax:        limitMillis(v.int("message.timestamp.after.max.ms")),
 		Compact:         v.hasCleanupPolicy("compact"),
 		Delete:          v.hasCleanupPolicy("delete"),
-		Deep:            internal || v.is("weir.batch.validation", "deep"),
+		DeepValidation:  internal || v.is("weir.batch.validation", "deep"),
 		Recompress:      recompress,
 		Codec:           codec,
 		MaxDecompressed: int(min(max(maxBytes, minBatchLimit)*maxCompressionRatio, partition.DefaultMaxDecompressed)),

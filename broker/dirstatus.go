@@ -61,7 +61,7 @@ func (p *components) unassigned(ctx context.Context) (map[string]bool, error) {
 	}
 	names := map[string]bool{}
 	for _, f := range slices.DeleteFunc(found, assigned) {
-		names[layout.TP{Topic: f.Topic, Partition: f.Partition}.String()] = true
+		names[layout.TopicPartition{Topic: f.Topic, Partition: f.Partition}.String()] = true
 	}
 	return names, nil
 }
@@ -93,7 +93,7 @@ func (s *dirScan) list(ctx context.Context, dir string) []fs.DirEntry {
 func (s *dirScan) scan(ctx context.Context, dir string, unassigned map[string]bool) {
 	for _, e := range s.list(ctx, dir) {
 		path := filepath.Join(dir, e.Name())
-		_, partition := layout.ParseTP(e.Name())
+		_, partition := layout.ParseTopicPartition(e.Name())
 		_, suffix, isSegment := segment.ParseName(e.Name())
 		switch {
 		case isSegment && !e.IsDir() && !strings.HasPrefix(suffix, segment.LogSuffix): // an index holds no records

@@ -99,11 +99,11 @@ func (p *components) lostLogs(newMember bool) (metadata.Lost, error) {
 	}
 	lost := metadata.Lost{
 		Cache: !p.dir.StoppedCleanly(), Default: mode == "pagecache", Internal: p.node.settings.internal != 0,
-		Logs: missing, Ends: ends, Restored: restored, Ahead: p.replicas.LogsAheadOf(image),
+		Logs: missing, Tails: ends, Restored: restored, LogsAhead: p.replicas.LogsAheadOf(image),
 	}
-	if len(lost.Ahead) > 0 && image.Level() < metadata.LevelRestored {
+	if len(lost.LogsAhead) > 0 && image.Level() < metadata.LevelRestored {
 		p.node.logger.Error("logs have later leader epochs than the metadata, as after a restore from a backup, and other brokers may "+
-			"refuse to replicate them: run weir cluster upgrade, then restart this broker", slog.Int("partitions", len(lost.Ahead)))
+			"refuse to replicate them: run weir cluster upgrade, then restart this broker", slog.Int("partitions", len(lost.LogsAhead)))
 	}
 	return lost.For(image, p.node.settings.nodeID), nil
 }

@@ -29,7 +29,7 @@ func (p *components) quarantineFork(fork *controller.ForkError) error {
 		if l.Topic == metadata.ClusterMetadata {
 			continue
 		}
-		dir := filepath.Join(n.settings.dir, layout.TP{Topic: l.Topic, Partition: l.Partition}.String())
+		dir := filepath.Join(n.settings.dir, layout.TopicPartition{Topic: l.Topic, Partition: l.Partition}.String())
 		if err := env.WriteFileAtomic(p.dir.FS(), filepath.Join(dir, layout.DivergedFile), nil); err != nil {
 			return err
 		}

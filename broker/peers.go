@@ -47,7 +47,7 @@ func (p *components) otherReplicas(id peer.PartitionID) (nodes []int32) {
 		return nil
 	}
 	for _, node := range t.Partitions[id.Index].Replicas {
-		if b, ok := image.Broker(node); ok && node != p.node.settings.nodeID && !b.Fenced && b.Level >= metadata.LevelLostEnds {
+		if b, ok := image.Broker(node); ok && node != p.node.settings.nodeID && !b.Fenced && b.Level >= metadata.LevelLostTails {
 			nodes = append(nodes, node)
 		}
 	}

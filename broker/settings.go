@@ -165,7 +165,7 @@ func parseSettings(keys *config.Set, values map[string]string) (settings, error)
 func cleanerOptions(r *configReader) commitlog.CleanerOptions {
 	return commitlog.CleanerOptions{
 		Disabled:       !r.bool("log.cleaner.enable"),
-		Every:          r.millis("log.cleaner.backoff.ms"),
+		Interval:       r.millis("log.cleaner.backoff.ms"),
 		MapBytes:       r.int("log.cleaner.dedupe.buffer.size"),
 		MapLoad:        r.float("log.cleaner.io.buffer.load.factor"),
 		BytesPerSecond: r.float("log.cleaner.io.max.bytes.per.second"),

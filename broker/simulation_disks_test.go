@@ -173,7 +173,7 @@ func (l *load) checkDirectories() {
 	l.await("leftover-directory", func() (err error) {
 		for i, m := range l.w.nodes {
 			for _, dir := range fileNames(m.disk, "/data") {
-				tp, isLog := layout.ParseTP(dir)
+				tp, isLog := layout.ParseTopicPartition(dir)
 				if strings.HasSuffix(dir, layout.DeleteSuffix) {
 					err = errors.Join(err, fmt.Errorf("broker %d has %s", i+1, dir))
 				} else if isLog && tp.Topic != "__cluster_metadata" {
@@ -192,7 +192,7 @@ func (l *load) checkDirectories() {
 func (w *world) checkTxnIndexes(i int) {
 	disk := w.nodes[i].disk
 	for _, name := range fileNames(disk, "/data") {
-		if _, isLog := layout.ParseTP(name); !isLog {
+		if _, isLog := layout.ParseTopicPartition(name); !isLog {
 			continue
 		}
 		for _, base := range segmentBases(disk, "/data/"+name) {

@@ -56,7 +56,7 @@ type Entry struct {
 	Index    *IndexEntry        `json:"index,omitempty"`
 	Aborted  *layout.AbortedTxn `json:"aborted,omitempty"`
 	Producer *producer.Info     `json:"producer,omitempty"`
-	Text     string             `json:"text,omitempty"` // of a small file
+	Text     string             `json:"text,omitempty"` // the contents of a small file
 	Problem  *Problem           `json:"problem,omitempty"`
 }
 

@@ -32,7 +32,7 @@ type directory struct {
 	fs    env.FS
 	path  string
 	names []string
-	topic string // of the partition, "" for a log directory
+	topic string // the partition's topic; "" for a log directory
 }
 
 // open lists a directory, or the one file that path names with its directory.
@@ -47,7 +47,7 @@ func open(fsys env.FS, path string) (directory, error) {
 	}
 	dir = filepath.Clean(dir)
 	f := directory{fs: fsys, path: dir}
-	if t, ok := layout.ParseTP(filepath.Base(dir)); ok {
+	if t, ok := layout.ParseTopicPartition(filepath.Base(dir)); ok {
 		f.topic = t.Topic
 	}
 	entries, err := fsys.ReadDir(dir)
@@ -67,7 +67,7 @@ func open(fsys env.FS, path string) (directory, error) {
 func (f directory) partitions() ([]directory, error) {
 	var out []directory
 	for _, name := range f.names {
-		if _, ok := layout.ParseTP(name); !ok {
+		if _, ok := layout.ParseTopicPartition(name); !ok {
 			continue
 		}
 		path := filepath.Join(f.path, name)
@@ -111,8 +111,8 @@ func (f directory) read(name string) ([]byte, error) {
 func (f directory) hasLogFiles() bool {
 	return slices.ContainsFunc(f.names, func(name string) bool {
 		_, _, ok := segment.ParseName(name)
-		_, isTP := layout.ParseTP(name)
-		return ok || isTP || name == layout.MetaFile || strings.HasSuffix(name, "-checkpoint") || name == layout.TopicFile
+		_, isPartition := layout.ParseTopicPartition(name)
+		return ok || isPartition || name == layout.MetaFile || strings.HasSuffix(name, "-checkpoint") || name == layout.TopicFile
 	})
 }
 

@@ -79,11 +79,11 @@ func TestEachProblemIsFound(t *testing.T) {
 	}
 	replace := func(text string) func([]byte) []byte { return func([]byte) []byte { return []byte(text) } }
 	for name, c := range map[string]struct {
-		file   string
-		change func([]byte) []byte
-		at     int64
-		what   string
-		means  string
+		file        string
+		change      func([]byte) []byte
+		at          int64
+		what        string
+		consequence string
 	}{
 		"a flipped byte":              {first + ".log", set(70, 0xff), 0, "crc", badBatch},
 		"a torn batch":                {first + ".log", func(b []byte) []byte { return b[:len(b)-1] }, -2, "invalid batch", badBatch},
@@ -107,7 +107,7 @@ func TestEachProblemIsFound(t *testing.T) {
 		"an invalid topic ID":         {"/data/a-0/partition.metadata", replace("version: 7"), -1, "partition.metadata", badStart},
 		"invalid epochs":              {"/data/a-0/leader-epoch-checkpoint", replace("x"), -1, "checkpoint", badEpochs},
 		"an epoch beyond":             {"/data/a-0/leader-epoch-checkpoint", replace("0\n1\n3 999\n"), -1, "begins at 999", badEpochs},
-		"recovery points":             {"/data/recovery-point-offset-checkpoint", replace("x"), -1, "checkpoint", badPoints},
+		"recovery points":             {"/data/recovery-point-offset-checkpoint", replace("x"), -1, "checkpoint", badCheckpoint},
 		"a point beyond the log":      {"/data/recovery-point-offset-checkpoint", replace("0\n1\na 0 999\n"), -1, "the log ends at 24", "durable"},
 		"meta.properties":             {"/data/meta.properties", replace("x"), -1, "version", badStart},
 	} {
@@ -119,7 +119,7 @@ func TestEachProblemIsFound(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !slices.ContainsFunc(r.Problems, func(p Problem) bool {
-				return p.File == c.file && (p.Position == c.at || c.at == -2 && p.Position > 0) && strings.Contains(p.What, c.what) && strings.Contains(p.Means, c.means)
+				return p.File == c.file && (p.Position == c.at || c.at == -2 && p.Position > 0) && strings.Contains(p.What, c.what) && strings.Contains(p.Means, c.consequence)
 			}) {
 				t.Errorf("found %+v", r.Problems)
 			}

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	offsetWidth = 8  // of an entry of an .index: relative offset, position
-	timeWidth   = 12 // of a .timeindex: timestamp, relative offset
+	offsetWidth = 8  // size of an .index entry: relative offset, position
+	timeWidth   = 12 // size of a .timeindex entry: timestamp, relative offset
 )
 
 // The consequences of problems.
@@ -31,12 +31,12 @@ const (
 	badIndex = "the broker rebuilds the index when it detects this; no record is lost"
 	lostTxns = "read_committed consumers receive aborted records; stop the broker and delete the segment's .index and .timeindex files, " +
 		"so that the next startup rebuilds its indexes"
-	badTxns     = "read_committed consumers may receive aborted records"
-	badSnapshot = "an older snapshot is used and the log is read from there"
-	badEpochs   = "the whole log is read at the next startup"
-	badPoints   = "the next startup reads the logs from their beginning"
-	badStart    = "a broker refuses to start on the directory"
-	leftover    = "a compaction was interrupted; the next startup finishes or undoes it"
+	badTxns       = "read_committed consumers may receive aborted records"
+	badSnapshot   = "an older snapshot is used and the log is read from there"
+	badEpochs     = "the whole log is read at the next startup"
+	badCheckpoint = "the next startup reads the logs from their beginning"
+	badStart      = "a broker refuses to start on the directory"
+	leftover      = "a compaction was interrupted; the next startup finishes or undoes it"
 )
 
 // Problems with index entries.
@@ -51,7 +51,7 @@ type Report struct {
 	Segments     int       `json:"segments"`
 	Batches      int64     `json:"batches"`
 	Records      int64     `json:"records"`
-	Bytes        int64     `json:"bytes"` // of segments
+	Bytes        int64     `json:"bytes"` // total size of the segments
 	Indexes      int       `json:"indexes"`
 	CleanStopped bool      `json:"clean_stopped"` // the clean shutdown marker exists
 	Problems     []Problem `json:"problems"`
@@ -60,12 +60,12 @@ type Report struct {
 // verifier builds a report.
 type verifier struct {
 	report Report
-	ends   map[layout.TP]int64 // log ends
-	open   map[int64]bool      // producers with a non-empty open transaction in the current partition
+	ends   map[layout.TopicPartition]int64 // log ends
+	open   map[int64]bool                  // producers with a non-empty open transaction in the current partition
 }
 
-func (v *verifier) problem(file string, pos int64, means, what string, args ...any) {
-	v.report.Problems = append(v.report.Problems, Problem{File: file, Position: pos, What: fmt.Sprintf(what, args...), Means: means})
+func (v *verifier) problem(file string, pos int64, consequence, what string, args ...any) {
+	v.report.Problems = append(v.report.Problems, Problem{File: file, Position: pos, What: fmt.Sprintf(what, args...), Means: consequence})
 }
 
 // Verify checks a whole log directory or partition directory: every batch with its checksum and records, and every index,
@@ -82,7 +82,7 @@ func Verify(fsys env.FS, path string) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	v := &verifier{ends: map[layout.TP]int64{}, report: Report{Problems: []Problem{}}}
+	v := &verifier{ends: map[layout.TopicPartition]int64{}, report: Report{Problems: []Problem{}}}
 	if len(f.bases()) > 0 {
 		partitions = append(partitions, f)
 	}
@@ -102,8 +102,8 @@ func Verify(fsys env.FS, path string) (Report, error) {
 // checkDirectory checks the top-level files of a log directory.
 func (v *verifier) checkDirectory(f directory) error {
 	v.report.CleanStopped = f.has(layout.CleanFile)
-	for name, means := range map[string]string{
-		layout.RecoveryFile: badPoints, layout.CleanerFile: badPoints, layout.StartFile: badStart, layout.WatermarkFile: badStart,
+	for name, consequence := range map[string]string{
+		layout.RecoveryFile: badCheckpoint, layout.CleanerFile: badCheckpoint, layout.StartFile: badStart, layout.WatermarkFile: badStart,
 	} {
 		data, err := f.read(name)
 		if missing(err) {
@@ -115,7 +115,7 @@ func (v *verifier) checkDirectory(f directory) error {
 		path := filepath.Join(f.path, name)
 		offsets, err := layout.ParseOffsets(data)
 		if err != nil {
-			v.problem(path, -1, means, "%v", err)
+			v.problem(path, -1, consequence, "%v", err)
 			continue
 		}
 		for tp, offset := range offsets {
@@ -167,7 +167,7 @@ func (v *verifier) checkPartition(f directory) error {
 			}
 		}
 	}
-	if tp, ok := layout.ParseTP(filepath.Base(f.path)); ok && len(bases) > 0 {
+	if tp, ok := layout.ParseTopicPartition(filepath.Base(f.path)); ok && len(bases) > 0 {
 		v.ends[tp] = end
 	}
 	return v.checkOtherFiles(f, end)
@@ -258,9 +258,9 @@ func (v *verifier) entries(f directory, s segmentState, suffix string, width int
 	}
 	v.report.Indexes++
 	data = trimPadding(data, width)
-	if over := len(data) % width; over != 0 {
-		v.problem(path, int64(len(data)-over), badIndex, partialEntry)
-		data = data[:len(data)-over]
+	if extra := len(data) % width; extra != 0 {
+		v.problem(path, int64(len(data)-extra), badIndex, partialEntry)
+		data = data[:len(data)-extra]
 	}
 	return path, data, nil
 }
@@ -278,11 +278,11 @@ func (v *verifier) checkIndex(f directory, s segmentState) error {
 	last, lastPos := int64(-1), int64(-1)
 	for at := 0; at < len(data); at += offsetWidth {
 		offset, pos := s.base+int64(binary.BigEndian.Uint32(data[at:])), int64(binary.BigEndian.Uint32(data[at+4:]))
-		first, begins := s.starts[pos]
+		first, isBatchStart := s.starts[pos]
 		switch {
 		case offset <= last || pos <= lastPos:
 			v.problem(path, int64(at), badIndex, "entry of offset %d, position %d after offset %d, position %d", offset, pos, last, lastPos)
-		case !begins:
+		case !isBatchStart:
 			v.problem(path, int64(at), badIndex, "no batch begins at position %d", pos)
 		case first > offset || offset >= s.end:
 			v.problem(path, int64(at), badIndex, "offset %d is not at position %d, where a batch begins with %d", offset, pos, first)

@@ -97,7 +97,7 @@ func (l *Log) readBuffered(from int64, maxBytes int, minOne bool) (Range, bool) 
 	for at := 0; at < len(buffered); {
 		b, _, err := record.Split(buffered[at:])
 		if err != nil {
-			return Range{}, false // unreachable: they were split before
+			return Range{}, false // unreachable: the batches were already split successfully
 		}
 		at += len(b)
 		if b.NextOffset() <= from {

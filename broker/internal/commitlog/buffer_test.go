@@ -14,11 +14,11 @@ import (
 
 // bufferFixture is a log that gets appends while it is being synced.
 type bufferFixture struct {
-	t     *testing.T
-	fs    *env.MemFS
-	dir   *Dir
-	log   *Log
-	wrote []int // bytes of the writes to segments
+	t      *testing.T
+	fs     *env.MemFS
+	dir    *Dir
+	log    *Log
+	writes []int // bytes of the writes to segments
 }
 
 func newBufferFixture(t *testing.T, c Config) *bufferFixture {
@@ -41,7 +41,7 @@ func (r *bufferFixture) syncWhile(f func()) {
 			f = nil
 			g()
 		case op.Kind == env.OpWrite && strings.HasSuffix(op.Name, ".log"):
-			r.wrote = append(r.wrote, op.Bytes)
+			r.writes = append(r.writes, op.Bytes)
 		}
 		return nil
 	})
@@ -64,22 +64,22 @@ func TestAppendsAreBufferedDuringSync(t *testing.T) {
 	one, two := batchOf(0, 2, "second"), batchOf(0, 3, "third", "fourth")
 	r.syncWhile(func() { r.forSync(one, two) })
 	size := r.log.Size()
-	if len(r.wrote) != 0 || r.log.EndOffset() != 4 || r.log.SyncedOffset() != 1 {
-		t.Fatalf("wrote %d, end %d, synced %d", r.wrote, r.log.EndOffset(), r.log.SyncedOffset())
+	if len(r.writes) != 0 || r.log.EndOffset() != 4 || r.log.SyncedOffset() != 1 {
+		t.Fatalf("wrote %d, end %d, synced %d", r.writes, r.log.EndOffset(), r.log.SyncedOffset())
 	}
 	if err := r.log.Sync(); err != nil {
 		t.Fatal(err)
 	}
-	if len(r.wrote) != 1 || r.wrote[0] != len(one)+len(two) {
-		t.Errorf("the next round wrote %d, not %d in one write", r.wrote, len(one)+len(two))
+	if len(r.writes) != 1 || r.writes[0] != len(one)+len(two) {
+		t.Errorf("the next round wrote %d, not %d in one write", r.writes, len(one)+len(two))
 	}
 	if r.log.SyncedOffset() != 4 || r.log.Size() != size+int64(len(one)+len(two)) {
 		t.Errorf("synced %d, size %d", r.log.SyncedOffset(), r.log.Size())
 	}
 	mustAppend(t, r.log, batchOf(0, 4, "fifth"))
 	r.forSync(batchOf(0, 5, "sixth")) // no sync is in progress
-	if len(r.wrote) != 3 {
-		t.Errorf("wrote %d", r.wrote)
+	if len(r.writes) != 3 {
+		t.Errorf("wrote %d", r.writes)
 	}
 }
 
@@ -98,8 +98,8 @@ func TestAppendsAreNotBuffered(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newBufferFixture(t, c.config)
 			r.syncWhile(func() { c.append(r) })
-			if r.log.Size() == 0 || len(r.wrote) == 0 {
-				t.Errorf("wrote %d", r.wrote)
+			if r.log.Size() == 0 || len(r.writes) == 0 {
+				t.Errorf("wrote %d", r.writes)
 			}
 			if _, err := readAll(r.log, 0); err != nil {
 				t.Error(err)
@@ -179,7 +179,7 @@ func TestBufferIsFlushedOnDemand(t *testing.T) {
 			if err := need(r.log); err != nil {
 				t.Fatal(err)
 			}
-			if len(r.wrote) == 0 {
+			if len(r.writes) == 0 {
 				t.Error("nothing was written")
 			}
 			b := record.Batch(nil)

@@ -67,12 +67,12 @@ type Config struct {
 	IndexIntervalBytes int
 	SegmentIndexBytes  int   // 10 MiB
 	RetentionMs        int64 // 0 keeps nothing that is committed; no limit when negative
-	RetentionBytes     int64 // likewise
+	RetentionBytes     int64 // no limit when negative
 	FileDeleteDelayMs  int64
 	Preallocate        bool
 	Durability         Durability
-	FlushMessages      int64 // never, in PageCache
-	FlushMs            int64 // never, in PageCache
+	FlushMessages      int64 // in PageCache mode; never
+	FlushMs            int64 // in PageCache mode; never
 	Compact, Delete    bool  // cleanup.policy; without Delete, retention removes nothing
 	MinDirtyRatio      float64
 	MinLagMs           int64 // min.compaction.lag.ms

@@ -51,7 +51,7 @@ func (l *Log) SetPurgedOffset(offset int64) error {
 }
 
 // ProducerLast describes the newest data of a producer in a log.
-type ProducerLast = cleaner.Last
+type ProducerLast = cleaner.ProducerLast
 
 // SetCompactionGuard sets the guard. A log without one is never compacted. Call it once, before the first append.
 func (l *Log) SetCompactionGuard(k CompactionGuard) { l.guard.Store(&k) }
@@ -66,8 +66,8 @@ func (d *Dir) SetCleaner(o CleanerOptions) {
 	if o.MapLoad <= 0 {
 		o.MapLoad = 0.9
 	}
-	if o.Every <= 0 {
-		o.Every = 15 * time.Second
+	if o.Interval <= 0 {
+		o.Interval = 15 * time.Second
 	}
 	if old := d.cleaner.Swap(&o); old != nil && *old == o {
 		return
@@ -85,7 +85,7 @@ func (d *Dir) runCleaner(ctx context.Context) {
 	}
 	for {
 		due := make(chan struct{})
-		timer := d.env.Clock.AfterFunc(d.cleaner.Load().Every, func() { close(due) })
+		timer := d.env.Clock.AfterFunc(d.cleaner.Load().Interval, func() { close(due) })
 		select {
 		case <-ctx.Done():
 			timer.Stop()
@@ -173,13 +173,13 @@ func (l *Log) plan() (p plan, err error) {
 	for i, s := range segs[:len(segs)-1] {
 		info := cleaner.Segment{Base: s.Base, Next: segs[i+1].Base, Size: s.Size(), Largest: record.NoTimestamp, First: record.NoTimestamp}
 		if c.MinLagMs > 0 {
-			if err := s.Ready(c.IndexIntervalBytes); err != nil {
+			if err := s.EnsureIndexes(c.IndexIntervalBytes); err != nil {
 				return p, err
 			}
 			info.Largest, _ = s.Largest()
 		}
 		if c.MaxLagMs > 0 {
-			if info.First, err = s.Oldest(); err != nil {
+			if info.First, err = s.ReadFirstTime(); err != nil {
 				return p, err
 			}
 		}
@@ -211,7 +211,7 @@ func (d *Dir) compact(ctx context.Context, l *Log, p plan) error {
 		OnWriteError: l.classifyRewriteError, RefuseHoles: l.Replicated(),
 	}
 	j.Replace = func(o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn) (*segment.Segment, error) {
-		return l.replaceBy(o, old, aborted, truncations, j.Round.Purged())
+		return l.replaceSegments(o, old, aborted, truncations, j.Round.Purged())
 	}
 	j.Round = cleaner.New(cleaner.Options{
 		Map: j.Offsets, From: p.From, Now: d.now(), DeleteRetention: c.DeleteRetentionMs, Aborted: l.AbortedIn(p.From, math.MaxInt64),

@@ -242,7 +242,7 @@ func TestTruncationLowersCleanerOffset(t *testing.T) {
 	if err := l.TruncateTo(20); err != nil {
 		t.Fatal(err)
 	}
-	if at := d.cleaned.Offsets[layout.TP{Topic: "a"}]; at != 20 {
+	if at := d.cleaned.Offsets[layout.TopicPartition{Topic: "a"}]; at != 20 {
 		t.Errorf("cleaner offset %d", at)
 	}
 	fsys.OnOp(env.FailNth(env.OpRename, 1, syscall.EIO))

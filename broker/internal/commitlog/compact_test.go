@@ -147,7 +147,7 @@ func TestCompactionKeepsTheNewestOfEachKey(t *testing.T) {
 		t.Errorf("largest timestamp at %d, %v", found.Offset, err)
 	}
 	d.Clean(t.Context())
-	if s := d.CleanerStats(); s.Uncleanable != 0 || s.Recopied >= 1 || s.MapUsed <= 0 || s.Dirtiest != 0 {
+	if s := d.CleanerStats(); s.Uncleanable != 0 || s.RecopyRatio >= 1 || s.MapUsed <= 0 || s.MaxDirtyRatio != 0 {
 		t.Errorf("stats %+v", s)
 	}
 	for range 3 { // repeat on top of the compacted segments
@@ -296,7 +296,7 @@ func TestAbortedTransactionsAreCompactedWithTheirIndex(t *testing.T) {
 	want := map[string]string{"key 0": "value 42 of key 0", "key 1": "committed"}
 	for round, index := range []int{2, 0, 0} { // each round starts from scratch
 		d.checkpointMu.Lock()
-		d.cleaned.Offsets = map[layout.TP]int64{}
+		d.cleaned.Offsets = map[layout.TopicPartition]int64{}
 		d.checkpointMu.Unlock()
 		d.Clean(t.Context())
 		if diff := cmp.Diff(want, mustValues(t, l)); diff != "" {
@@ -388,7 +388,7 @@ func TestRunCompacts(t *testing.T) {
 // The cleaner checks a compacted log for expired segments as often as for dirty ones.
 func TestCleanerAppliesRetention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := openDir(t, env.NewMemFS(), DirOptions{RetentionCheck: time.Hour})
+		d := openDir(t, env.NewMemFS(), DirOptions{RetentionCheckInterval: time.Hour})
 		c := compacted()
 		c.Delete, c.RetentionMs, c.RetentionBytes = true, 1000, -1
 		both, deleted := openCompacted(t, d, "both", c), c
@@ -409,13 +409,13 @@ func TestCleanerAppliesRetention(t *testing.T) {
 
 func TestCleanerAppliesNewOptions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := openDir(t, env.NewMemFS(), DirOptions{Cleaner: CleanerOptions{Every: time.Hour}})
+		d := openDir(t, env.NewMemFS(), DirOptions{Cleaner: CleanerOptions{Interval: time.Hour}})
 		l := openCompacted(t, d, "a", compacted())
 		defer start(t, d)()
 		churn(t, l, 100, 3)
 		time.Sleep(time.Minute)
 		before := len(*l.segs.Load())
-		d.SetCleaner(CleanerOptions{Every: time.Second})
+		d.SetCleaner(CleanerOptions{Interval: time.Second})
 		time.Sleep(1100 * time.Millisecond)
 		synctest.Wait()
 		if after := len(*l.segs.Load()); before < 10 || after > 3 {

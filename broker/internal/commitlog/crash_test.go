@@ -31,12 +31,12 @@ import (
 
 // model is the expected state of one partition.
 type model struct {
-	exists  bool
-	acked   int64              // SyncedOffset as it was reported
-	end     int64              // of what was appended
-	start   int64              // acknowledged
-	ahead   int64              // how far retention may have gone
-	batches map[int64][]string // the acceptable batches at each base offset
+	exists   bool
+	acked    int64              // the last reported SyncedOffset
+	end      int64              // the end offset of all appends
+	start    int64              // the acknowledged start offset
+	maxStart int64              // the highest start offset that retention may have set
+	batches  map[int64][]string // the acceptable batches at each base offset
 }
 
 // crashRun is one run of a script.
@@ -163,8 +163,8 @@ func (w *crashRun) checkLog(l *Log, m *model, f *fakeReplayer, at string) {
 	if start < m.start {
 		w.violate(at, "start-regressed", "%s starts at %d, acknowledged %d", topic, start, m.start)
 	}
-	if start > m.ahead {
-		w.violate(at, "start-ahead", "%s starts at %d, deleted up to %d", topic, start, m.ahead)
+	if start > m.maxStart {
+		w.violate(at, "start-ahead", "%s starts at %d, deleted up to %d", topic, start, m.maxStart)
 	}
 	if epoch, ok := l.LatestEpoch(); ok {
 		if _, from := l.EpochEnd(epoch - 1); from >= end && from > start {
@@ -288,7 +288,7 @@ func (w *crashRun) update(topic string, f func(m *model)) {
 }
 
 func (w *crashRun) deleteRecords(topic string, before int64) {
-	w.update(topic, func(m *model) { m.ahead = max(m.ahead, before) })
+	w.update(topic, func(m *model) { m.maxStart = max(m.maxStart, before) })
 	if err := w.logs[topic].SetStartOffset(before); err != nil {
 		w.t.Fatalf("set start: %v", err)
 	}
@@ -297,13 +297,13 @@ func (w *crashRun) deleteRecords(topic string, before int64) {
 
 func (w *crashRun) retain() {
 	for topic, l := range w.logs {
-		w.update(topic, func(m *model) { m.ahead = max(m.ahead, l.CheckpointedHighWatermark()) })
+		w.update(topic, func(m *model) { m.maxStart = max(m.maxStart, l.CheckpointedHighWatermark()) })
 	}
 	if err := w.dir.ApplyRetention(); err != nil {
 		w.t.Fatalf("retain: %v", err)
 	}
 	for topic, l := range w.logs {
-		w.update(topic, func(m *model) { m.ahead = max(m.start, l.StartOffset()) })
+		w.update(topic, func(m *model) { m.maxStart = max(m.start, l.StartOffset()) })
 	}
 	w.dir.trash.Empty(true)
 }

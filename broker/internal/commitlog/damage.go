@@ -34,5 +34,5 @@ func (l *Log) scrubState() scrub.State {
 func (d *Dir) ResetRecoveryPoint(topic string, partition int32) error {
 	d.checkpointMu.Lock()
 	defer d.checkpointMu.Unlock()
-	return d.lowerRecoveryPoint(&Log{tp: layout.TP{Topic: topic, Partition: partition}}, 0)
+	return d.lowerRecoveryPoint(&Log{tp: layout.TopicPartition{Topic: topic, Partition: partition}}, 0)
 }

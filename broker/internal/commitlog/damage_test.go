@@ -131,7 +131,7 @@ func TestDamageIsDetectedAndTruncated(t *testing.T) {
 				}
 				for range 10 {
 					if _, found := s.Damaged(); !found && c.refused {
-						t.Fatal("a read has failed, and nothing is found")
+						t.Fatal("no damage was found after a failed read")
 					}
 					_ = s.read(4)
 				}

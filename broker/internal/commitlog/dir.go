@@ -41,20 +41,20 @@ type DirOptions struct {
 	// ReadAheadBytes limits the read-ahead memory for small reads; 64 MiB. It is allocated on demand, in windows of 64 KiB,
 	// and never freed.
 	ReadAheadBytes int64
-	// RetentionCheck, CheckpointEvery and WatermarkEvery are how often Run looks for segments to
-	// delete (5 min), writes recovery points (60 s) and high watermarks (5 s).
-	RetentionCheck, CheckpointEvery, WatermarkEvery time.Duration
-	Cleaner                                         CleanerOptions
-	Faults                                          Faults
+	// RetentionCheckInterval, CheckpointInterval and WatermarkInterval are how often Run looks for segments to delete
+	// (5 min), writes recovery points (60 s) and writes high watermarks (5 s).
+	RetentionCheckInterval, CheckpointInterval, WatermarkInterval time.Duration
+	Cleaner                                                       CleanerOptions
+	Faults                                                        Faults
 }
 
 // CleanerOptions limit the resources that compaction uses.
 type CleanerOptions struct {
 	Disabled       bool
-	Every          time.Duration // how often Run looks for logs to compact; 15 s
+	Interval       time.Duration // how often Run looks for logs to compact; 15 s
 	MapBytes       int64         // size of the offset map; 128 MiB
 	MapLoad        float64       // its load factor; 0.9
-	BytesPerSecond float64       // read, on average; no limit when not positive
+	BytesPerSecond float64       // average read rate; no limit when not positive
 }
 
 // Dir is one log directory. All methods are safe for concurrent use.
@@ -81,8 +81,8 @@ type Dir struct {
 	spare    []*Log
 	wake     chan struct{}
 
-	checkpointMu sync.Mutex         // guards the checkpoints and orders their writes
-	deleted      map[layout.TP]bool // deleted since the checkpoints were last written
+	checkpointMu sync.Mutex                     // guards the checkpoints and orders their writes
+	deleted      map[layout.TopicPartition]bool // deleted since the checkpoints were last written
 	recovery     *checkpoint.File
 	starts       *checkpoint.File
 	watermarks   *checkpoint.File
@@ -99,7 +99,7 @@ type Dir struct {
 
 	mu     sync.Mutex
 	closed bool
-	logs   map[layout.TP]*Log // nil while one is being opened
+	logs   map[layout.TopicPartition]*Log // nil while one is being opened
 }
 
 // Identify returns the owner of a directory, or false if it has none yet.
@@ -128,7 +128,7 @@ func OpenDir(e env.Env, path string, o DirOptions) (*Dir, error) {
 		recovery: c.Recovery, starts: c.Starts, watermarks: c.Watermarks, cleaned: c.Cleaned,
 		syncLock: env.NewDiskLock(), recoverySync: groupcommit.New[*Log](), wake: make(chan struct{}, 1),
 		cleanerChanged: make(chan struct{}, 1), opening: make(chan struct{}, maxConcurrentOpens),
-		logs: map[layout.TP]*Log{}, deleted: map[layout.TP]bool{},
+		logs: map[layout.TopicPartition]*Log{}, deleted: map[layout.TopicPartition]bool{},
 	}
 	d.clean.Store(c.Clean)
 	d.SetCleaner(o.Cleaner)
@@ -145,7 +145,7 @@ func (o DirOptions) withDefaults() DirOptions {
 	fill(&o.MaxOpenFiles, 2048)
 	fill(&o.ReadAheadBytes, 64<<20)
 	for field, value := range map[*time.Duration]time.Duration{
-		&o.RetentionCheck: 5 * time.Minute, &o.CheckpointEvery: time.Minute, &o.WatermarkEvery: 5 * time.Second,
+		&o.RetentionCheckInterval: 5 * time.Minute, &o.CheckpointInterval: time.Minute, &o.WatermarkInterval: 5 * time.Second,
 	} {
 		if *field <= 0 {
 			*field = value
@@ -227,7 +227,7 @@ func (d *Dir) Logs() ([]LogInfo, error) {
 	}
 	var out []LogInfo
 	for _, e := range entries {
-		t, ok := layout.ParseTP(e.Name())
+		t, ok := layout.ParseTopicPartition(e.Name())
 		if !ok || !e.IsDir() {
 			continue
 		}
@@ -250,7 +250,7 @@ func (d *Dir) Logs() ([]LogInfo, error) {
 // topic ID is left untouched, and Open returns a *FileError that wraps ErrForeign. Different logs may be opened
 // concurrently, but no log may be open twice.
 func (d *Dir) Open(topic string, partition int32, topicID [16]byte, c Config, r Replayer) (*Log, error) {
-	t := layout.TP{Topic: topic, Partition: partition}
+	t := layout.TopicPartition{Topic: topic, Partition: partition}
 	if err := d.reserve(t); err != nil {
 		return nil, err
 	}
@@ -282,7 +282,7 @@ func (d *Dir) Open(topic string, partition int32, topicID [16]byte, c Config, r 
 	return l, nil
 }
 
-func (d *Dir) reserve(t layout.TP) error {
+func (d *Dir) reserve(t layout.TopicPartition) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.Err(); err != nil {
@@ -338,7 +338,7 @@ func (d *Dir) open(l *Log) error {
 
 // RemoveFromCheckpoints removes partitions from the checkpoints, in one write. Call it before Delete. Checkpoints are keyed
 // by name, so otherwise a crash in between would make a recreated topic seem to have lost its directories.
-func (d *Dir) RemoveFromCheckpoints(all ...layout.TP) error {
+func (d *Dir) RemoveFromCheckpoints(all ...layout.TopicPartition) error {
 	d.checkpointMu.Lock()
 	d.mu.Lock()
 	for _, t := range all {
@@ -360,13 +360,13 @@ func (d *Dir) RemoveFromCheckpoints(all ...layout.TP) error {
 // Delete closes a partition's log and deletes it. The directory is renamed immediately, so that the partition can be
 // recreated, and is removed after file.delete.delay.ms. Open ranges stay readable. A missing directory is not an error.
 func (d *Dir) Delete(topic string, partition int32) error {
-	return d.remove(layout.TP{Topic: topic, Partition: partition}, layout.DeleteSuffix)
+	return d.remove(layout.TopicPartition{Topic: topic, Partition: partition}, layout.DeleteSuffix)
 }
 
 // DeleteMoved is Delete for a partition that was reassigned to other brokers. They do not have the records in its -stray
 // files, so a directory with such files is renamed to end in -stray and keeps them.
 func (d *Dir) DeleteMoved(topic string, partition int32) error {
-	t := layout.TP{Topic: topic, Partition: partition}
+	t := layout.TopicPartition{Topic: topic, Partition: partition}
 	found, err := stray.Exists(d.env.FS, filepath.Join(d.path, t.String()))
 	switch {
 	case err != nil:
@@ -378,7 +378,7 @@ func (d *Dir) DeleteMoved(topic string, partition int32) error {
 }
 
 // remove renames a partition's directory to end in suffix, and schedules the removal of its log files.
-func (d *Dir) remove(t layout.TP, suffix string) error {
+func (d *Dir) remove(t layout.TopicPartition, suffix string) error {
 	d.mu.Lock()
 	l, open := d.logs[t]
 	if open && l == nil {
@@ -419,7 +419,7 @@ func (d *Dir) remove(t layout.TP, suffix string) error {
 // the metadata. This frees the name and keeps the data for an operator to inspect. Quarantine returns the new path once
 // the rename is durable. A missing directory is not an error.
 func (d *Dir) Quarantine(topic string, partition int32) (string, error) {
-	t := layout.TP{Topic: topic, Partition: partition}
+	t := layout.TopicPartition{Topic: topic, Partition: partition}
 	d.mu.Lock()
 	_, open := d.logs[t]
 	d.mu.Unlock()

@@ -270,7 +270,7 @@ func TestQuarantineKeepsDataUnderAnotherName(t *testing.T) {
 func TestRunSyncsManyLogsInFewRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fsys := env.NewMemFS()
-		d := openDir(t, fsys, DirOptions{WatermarkEvery: time.Second})
+		d := openDir(t, fsys, DirOptions{WatermarkInterval: time.Second})
 		stop := start(t, d)
 		var synced [50]int64
 		var logs [50]*Log
@@ -445,7 +445,7 @@ func TestFailedRollIsTransientOrFatal(t *testing.T) {
 // Logs that had appends are written as usual.
 func TestCleanShutdownWritesNothingForUnchangedLogs(t *testing.T) {
 	fsys := env.NewMemFS()
-	for run, row := range []struct{ touch, minOps, maxBytes int }{{200, 400, 4000}, {0, 0, 10}, {1, 4, 40}, {0, 0, 10}} {
+	for run, row := range []struct{ touch, minOps, maxOps int }{{200, 400, 4000}, {0, 0, 10}, {1, 4, 40}, {0, 0, 10}} {
 		d := openDir(t, fsys, DirOptions{})
 		replayers := make([]fakeReplayer, 200)
 		for i := range replayers {
@@ -459,8 +459,8 @@ func TestCleanShutdownWritesNothingForUnchangedLogs(t *testing.T) {
 		if err := d.close(); err != nil {
 			t.Fatal(err)
 		}
-		if n := fsys.Ops() - before; n < row.minOps || n > row.maxBytes {
-			t.Errorf("run %d: %d disk changes at shutdown, want %d to %d", run, n, row.minOps, row.maxBytes)
+		if n := fsys.Ops() - before; n < row.minOps || n > row.maxOps {
+			t.Errorf("run %d: %d disk changes at shutdown, want %d to %d", run, n, row.minOps, row.maxOps)
 		}
 		fsys, _ = fsys.Crash(env.KeepNothing, 0) // everything must be durable
 	}

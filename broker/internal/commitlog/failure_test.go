@@ -196,7 +196,7 @@ func TestTruncationIsAtomic(t *testing.T) {
 		}
 		disk, _ := fsys.Crash(env.KeepAll, 0)
 		d = openDir(t, disk, DirOptions{})
-		if point, end := d.recovery.Offsets[layout.TP{Topic: "a"}], l.EndOffset(); point > 12 {
+		if point, end := d.recovery.Offsets[layout.TopicPartition{Topic: "a"}], l.EndOffset(); point > 12 {
 			t.Errorf("failure %d: recovery would begin at %d of %d", n, point, end)
 		}
 		l = openLog(t, d, "a", Config{}, state)
@@ -345,7 +345,7 @@ func TestLogIsDeletedInPlaceIfRenameFails(t *testing.T) {
 	}
 	fsys.OnOp(nil)
 	if l, err := d.Open("a", 0, topicID("another"), Config{}, nil); err != nil || l.EndOffset() != 0 {
-		t.Fatalf("a later topic of the name: %v", err)
+		t.Fatalf("a later topic with the same name: %v", err)
 	}
 	d.trash.Empty(false)
 	for topic, exists := range map[string]bool{"a": true, "b": false} {

@@ -106,8 +106,8 @@ func TestLogsThatAreRecoveredTogetherAreDurable(t *testing.T) {
 	}
 	killed, _ := fsys.Crash(env.KeepAll, 0)
 	_, logs = openManyLogs(t, killed)
-	cut, _ := killed.Crash(env.KeepNothing, 0)
-	_, after := openManyLogs(t, cut)
+	crashed, _ := killed.Crash(env.KeepNothing, 0)
+	_, after := openManyLogs(t, crashed)
 	for i, l := range logs {
 		if l.EndOffset() != after[i].EndOffset() || l.SyncedOffset() != l.EndOffset() {
 			t.Errorf("%s ended at %d, synced to %d; after a power failure at %d", l.tp, l.EndOffset(), l.SyncedOffset(), after[i].EndOffset())

@@ -39,11 +39,11 @@ func TestLeaderEpochsAreRebuiltFromLog(t *testing.T) {
 			fsys, _ = fsys.Crash(env.KeepAll, 0)
 			l = openLog(t, openDir(t, fsys, DirOptions{}), "a", Config{}, nil)
 			for _, c := range []struct {
-				ask, epoch int32
-				end        int64
+				query, epoch int32
+				end          int64
 			}{{1, 1, 3}, {2, 1, 3}, {3, 3, 5}, {6, 3, 5}, {7, 7, 6}, {8, -1, -1}, {0, 0, 0}, {-1, -1, -1}} {
-				if epoch, end := l.EpochEnd(c.ask); epoch != c.epoch || end != c.end {
-					t.Errorf("epoch %d: %d ends at %d, want %d at %d", c.ask, epoch, end, c.epoch, c.end)
+				if epoch, end := l.EpochEnd(c.query); epoch != c.epoch || end != c.end {
+					t.Errorf("epoch %d: %d ends at %d, want %d at %d", c.query, epoch, end, c.epoch, c.end)
 				}
 			}
 		})
@@ -71,9 +71,9 @@ func TestALeaderThatWroteNothingLeavesNoEpoch(t *testing.T) {
 		if err := l.AppendAsFollower(stamped(2, 8, "x")); err != nil {
 			t.Fatal(err)
 		}
-		for asked, want := range map[int32]int32{6: 6, 7: 6} {
-			if epoch, end := l.EpochEnd(asked); epoch != want || end != 2 {
-				t.Errorf("epoch %d: %d ends at %d", asked, epoch, end)
+		for query, want := range map[int32]int32{6: 6, 7: 6} {
+			if epoch, end := l.EpochEnd(query); epoch != want || end != 2 {
+				t.Errorf("epoch %d: %d ends at %d", query, epoch, end)
 			}
 		}
 	}

@@ -36,12 +36,12 @@ type Log struct {
 	closed       atomic.Bool
 	scrub        scrub.Log
 
-	tp            layout.TP
+	tp            layout.TopicPartition
 	id            [16]byte
 	path          string // guarded by mu; changes when the log is deleted
 	replayer      Replayer
 	synced        atomic.Int64
-	recoveryPoint atomic.Int64 // recovery point
+	recoveryPoint atomic.Int64 // see RecoveryPoint
 	hw            atomic.Int64
 	guard         atomic.Pointer[CompactionGuard]
 	// uncleanable is set when the log's files cannot be read by a compaction.
@@ -62,7 +62,7 @@ type Log struct {
 	truncating    bool                // a truncation has started and not finished
 	newFiles      bool                // the log's directory has entries that are not synced
 	newDir        bool                // the log's own entry is not synced
-	timer         env.Timer           // of flush.ms
+	timer         env.Timer           // for flush.ms
 	onSync        func(synced int64, err error)
 	txns          aborted.Index
 	deleting      bool    // about to be deleted, so left out of the checkpoints; guarded by Dir.checkpointMu
@@ -135,9 +135,9 @@ func (l *Log) CheckpointedHighWatermark() int64 { return l.hw.Load() }
 // LatestEpoch is the newest leader epoch known.
 func (l *Log) LatestEpoch() (int32, bool) { return l.epochs.Latest() }
 
-// EpochEnd returns the largest known epoch that is not above the given one, and the offset at
-// which it ends (KIP-101, KIP-279); -1 and -1 when the epoch is newer than any known. For an
-// epoch older than any known it returns that epoch, and where the oldest begins.
+// EpochEnd returns the largest known epoch that is not above the given one, and its end offset (KIP-101, KIP-279). It
+// returns -1, -1 if the epoch is newer than all known ones. For an epoch older than all known ones, it returns that epoch
+// and the start offset of the oldest.
 func (l *Log) EpochEnd(epoch int32) (foundEpoch int32, end int64) {
 	return l.epochs.End(epoch, l.EndOffset())
 }
@@ -277,7 +277,7 @@ func (l *Log) write(batches []byte, next int64, mayBuffer bool) error {
 	}
 	for rest := batches; len(rest) > 0; {
 		var b record.Batch
-		b, rest, _ = record.Split(rest) // was split before
+		b, rest, _ = record.Split(rest) // already split successfully
 		l.epochs.Assign(b.LeaderEpoch(), b.BaseOffset(), true)
 		if l.replayer != nil {
 			l.replayer.Replay(b)
@@ -374,7 +374,7 @@ func (l *Log) mustRoll(s *segment.Segment, size int64, c *Config, batches []byte
 	newest := record.NoTimestamp
 	for rest := batches; len(rest) > 0; {
 		var b record.Batch
-		b, rest, _ = record.Split(rest) // was split before
+		b, rest, _ = record.Split(rest) // already split successfully
 		newest = max(newest, b.MaxTimestamp())
 	}
 	age := l.dir.now() - s.Created

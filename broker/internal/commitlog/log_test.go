@@ -301,7 +301,7 @@ func TestRetentionFreesSpaceOnFullDisk(t *testing.T) {
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{})
 	l := openLog(t, d, "a", Config{SegmentBytes: 700, Delete: true, RetentionMs: 1, RetentionBytes: -1}, &fakeReplayer{})
-	for range 10 { // two to a segment
+	for range 10 { // two per segment
 		mustAppend(t, l, batchOf(0, 1, strings.Repeat("x", 230)))
 	}
 	l.SetHighWatermark(10)

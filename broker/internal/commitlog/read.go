@@ -108,7 +108,7 @@ func (l *Log) OffsetForTime(ts, upTo int64) (found TimeOffset, ok bool, err erro
 	}
 	err = l.withSegments(func(segs []*segment.Segment) (err error) {
 		v := l.view(segs)
-		found, ok, err = v.Since(ts, upTo)
+		found, ok, err = v.OffsetForTime(ts, upTo)
 		return err
 	})
 	return found, ok, err
@@ -125,7 +125,7 @@ func (l *Log) MaxTimestamp() (found TimeOffset, ok bool, err error) {
 	}
 	err = l.withSegments(func(segs []*segment.Segment) (err error) {
 		v := l.view(segs)
-		found, ok, err = v.Newest(l.awaitAppend)
+		found, ok, err = v.MaxTimestamp(l.awaitAppend)
 		return err
 	})
 	return found, ok, err

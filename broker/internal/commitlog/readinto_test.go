@@ -88,7 +88,7 @@ func TestReadIntoMatchesRead(t *testing.T) {
 		}
 	}
 	if copied < 1000 || left < 1000 {
-		t.Errorf("%d ranges in memory and %d in files prove little", copied, left)
+		t.Errorf("%d ranges in memory and %d in files are too few to be meaningful", copied, left)
 	}
 }
 

@@ -108,10 +108,10 @@ func TestTheLogEndsAtTheFirstBadBatch(t *testing.T) {
 	for _, row := range []struct {
 		name       string
 		segment    int64
-		offset     int64 // of the bad batch in it
+		offset     int64 // offset of the bad batch
 		hw         int64
 		durability Durability
-		stray      []int64 // segments of which something is kept
+		stray      []int64 // segments that get a -stray file
 	}{
 		{"with segments after it", 4, 7, 0, Fsync, []int64{4, 8, 12, 16}},
 		{"with segments after it, at a segment's start", 4, 4, 0, Fsync, []int64{4, 8, 12, 16}},
@@ -131,7 +131,7 @@ func TestTheLogEndsAtTheFirstBadBatch(t *testing.T) {
 				}
 				before[base] = string(data)
 			}
-			cut := len(before[row.segment]) / 4 * int(row.offset-row.segment) // batches are of one size
+			cut := len(before[row.segment]) / 4 * int(row.offset-row.segment) // all batches have the same size
 			rewrite(t, disk, dataDir+"/a-0/"+segment.Name(row.segment, segment.LogSuffix), func(b []byte) []byte {
 				b[cut+record.HeaderSize] ^= 1
 				before[row.segment] = string(b)
@@ -143,7 +143,7 @@ func TestTheLogEndsAtTheFirstBadBatch(t *testing.T) {
 			if len(want) > 0 {
 				want[row.segment] = before[row.segment][cut:]
 			}
-			if err := env.WriteFile(disk, dataDir+"/"+layout.WatermarkFile, layout.EncodeOffsets(map[layout.TP]int64{{Topic: "a"}: row.hw})); err != nil {
+			if err := env.WriteFile(disk, dataDir+"/"+layout.WatermarkFile, layout.EncodeOffsets(map[layout.TopicPartition]int64{{Topic: "a"}: row.hw})); err != nil {
 				t.Fatal(err)
 			}
 			for range 2 {
@@ -221,7 +221,7 @@ func TestCompactionHolesAreNotDamage(t *testing.T) {
 					at += len(one)
 				}
 			})
-			if err := env.WriteFileAtomic(disk, dataDir+"/"+layout.CleanerFile, layout.EncodeOffsets(map[layout.TP]int64{{Topic: "a"}: row.cleaned})); err != nil {
+			if err := env.WriteFileAtomic(disk, dataDir+"/"+layout.CleanerFile, layout.EncodeOffsets(map[layout.TopicPartition]int64{{Topic: "a"}: row.cleaned})); err != nil {
 				t.Fatal(err)
 			}
 			c := c

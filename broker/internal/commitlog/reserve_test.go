@@ -14,8 +14,8 @@ import (
 // reservingFS records the sizes to which segments are preallocated and truncated.
 type reservingFS struct {
 	env.FS
-	reserved, cut []int64
-	err           error
+	reserved, truncated []int64
+	err                 error
 }
 
 func (f *reservingFS) OpenFile(name string, flag int, perm fs.FileMode) (env.File, error) {
@@ -38,7 +38,7 @@ func (f *reservingFile) Preallocate(size int64) error {
 
 func (f *reservingFile) Truncate(size int64) error {
 	if size > 0 {
-		f.fs.cut = append(f.fs.cut, size)
+		f.fs.truncated = append(f.fs.truncated, size)
 	}
 	return f.File.Truncate(size)
 }
@@ -67,8 +67,8 @@ func TestSegmentSpaceIsPreallocatedAndTrimmed(t *testing.T) {
 			if !slices.Equal(fsys.reserved, c.reserved) {
 				t.Errorf("reserved up to %d, want %d", fsys.reserved, c.reserved)
 			}
-			if want := []int64{8_500_000}; !slices.Equal(fsys.cut, want) {
-				t.Errorf("truncated to %d, want %d", fsys.cut, want)
+			if want := []int64{8_500_000}; !slices.Equal(fsys.truncated, want) {
+				t.Errorf("truncated to %d, want %d", fsys.truncated, want)
 			}
 			if err := l.Close(); err != nil {
 				t.Fatal(err)

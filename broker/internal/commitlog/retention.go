@@ -13,8 +13,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// SetStartOffset moves the log's start up to an offset, which must not be beyond the log's end. It
-// is durable when the call returns nil. A lower offset than the start changes nothing.
+// SetStartOffset advances the log start offset, at most to the log end. The change is durable when the call returns nil.
+// An offset below the current start has no effect.
 func (l *Log) SetStartOffset(offset int64) error {
 	if err := l.usable(); err != nil {
 		return err
@@ -42,7 +42,7 @@ func (l *Log) SetStartOffset(offset int64) error {
 // durableStart returns the start offset that the segment names alone would give after a power failure now.
 func (l *Log) durableStart() int64 { return min(l.firstBase.Load(), (*l.segs.Load())[0].Base) }
 
-// raiseStart moves the start up, but not beyond the end, and reports whether it did.
+// raiseStart advances the log start offset, but not beyond the log end, and reports whether it did.
 func (l *Log) raiseStart(to int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -134,7 +134,7 @@ func (l *Log) exceedsRetentionMs(s *segment.Segment, c *Config) (bool, error) {
 	if !c.Delete || c.RetentionMs < 0 {
 		return false, nil
 	}
-	if err := s.Ready(c.IndexIntervalBytes); err != nil {
+	if err := s.EnsureIndexes(c.IndexIntervalBytes); err != nil {
 		return false, err
 	}
 	newest, _ := s.Largest()
@@ -206,13 +206,13 @@ type truncateOptions struct {
 }
 
 // truncate truncates the log, or restarts it at a later offset, if that is needed. No sync runs in the meantime.
-func (l *Log) truncate(offset int64, how truncateOptions) error {
+func (l *Log) truncate(offset int64, opts truncateOptions) error {
 	d := l.dir
 	d.checkpointMu.Lock()
 	defer d.checkpointMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.usable(); err != nil || offset == l.end.Load() || how.reset != (offset > l.end.Load()) {
+	if err := l.usable(); err != nil || offset == l.end.Load() || opts.reset != (offset > l.end.Load()) {
 		return err
 	}
 	if err := l.flushBuffer(); err != nil {
@@ -221,23 +221,23 @@ func (l *Log) truncate(offset int64, how truncateOptions) error {
 	if err := errors.Join(d.lowerRecoveryPoint(l, offset), d.lowerCleaned(l, offset)); err != nil {
 		return err
 	}
-	if how.save != nil { // after a crash, the next truncation has to know what was committed
+	if opts.save != nil { // after a crash, the next truncation has to know what was committed
 		if err := d.writeWatermarks(); err != nil {
 			return err
 		}
 	}
-	if how.snapshot != nil { // before the segment: recovery removes a snapshot beyond the end, but cannot replace a missing one
-		if err := env.WriteFileAtomic(d.env.FS, l.fileOf(offset, segment.SnapshotSuffix), how.snapshot); err != nil {
+	if opts.snapshot != nil { // before the segment: recovery removes a snapshot beyond the end, but cannot replace a missing one
+		if err := env.WriteFileAtomic(d.env.FS, l.fileOf(offset, segment.SnapshotSuffix), opts.snapshot); err != nil {
 			return d.failUnlessFull("write snapshot", err)
 		}
 	}
-	if err := l.truncateLocked(offset, how); err != nil {
+	if err := l.truncateLocked(offset, opts); err != nil {
 		if l.truncating { // unwrap, so that no error counts as transient: only recovery can repair the log now
 			err = errors.New(err.Error())
 		}
 		return d.failUnlessFull("truncate", err)
 	}
-	if how.reset {
+	if opts.reset {
 		l.epochs.TruncateStart(offset)
 		l.txns.TruncateStart(offset)
 		l.synced.Store(offset)
@@ -246,14 +246,14 @@ func (l *Log) truncate(offset int64, how truncateOptions) error {
 }
 
 // truncateLocked does the work of truncate. The caller holds all locks.
-func (l *Log) truncateLocked(offset int64, how truncateOptions) error {
+func (l *Log) truncateLocked(offset int64, opts truncateOptions) error {
 	segs := *l.segs.Load()
-	keep := slices.IndexFunc(segs, func(s *segment.Segment) bool { return how.reset || s.Base > offset })
+	keep := slices.IndexFunc(segs, func(s *segment.Segment) bool { return opts.reset || s.Base > offset })
 	if keep < 0 {
 		keep = len(segs)
 	}
 	dropped := segs[keep:]
-	rest, end, err := l.truncateLast(slices.Clone(segs[:keep]), offset, how.save)
+	rest, end, err := l.truncateLast(slices.Clone(segs[:keep]), offset, opts.save)
 	if err != nil {
 		return err
 	}
@@ -269,7 +269,7 @@ func (l *Log) truncateLocked(offset int64, how truncateOptions) error {
 	l.mark.Store(nil)
 	l.epochs.TruncateEnd(end)
 	for _, s := range slices.Backward(dropped) {
-		if err := how.save.SaveSegment(s); err != nil {
+		if err := opts.save.SaveSegment(s); err != nil {
 			return err
 		}
 		if err := l.drop(s, 0); err != nil {
@@ -325,7 +325,7 @@ func (l *Log) truncateSegment(s *segment.Segment, offset int64, save *stray.Save
 	if s.Size() == 0 {
 		return s.Base, nil
 	}
-	if err := s.Ready(interval); err != nil {
+	if err := s.EnsureIndexes(interval); err != nil {
 		return 0, err
 	}
 	h, err := s.Log.Acquire(false)

@@ -39,9 +39,9 @@ func (d *Dir) Run(ctx context.Context) error {
 	workers.Go(func() { d.runCleaner(ctx) })
 	workers.Go(func() { d.scrubber.Run(ctx) })
 	o := d.options
-	retention, stop1 := env.Every(d.env.Clock, o.RetentionCheck)
-	points, stop2 := env.Every(d.env.Clock, o.CheckpointEvery)
-	watermarks, stop3 := env.Every(d.env.Clock, o.WatermarkEvery)
+	retention, stop1 := env.Every(d.env.Clock, o.RetentionCheckInterval)
+	points, stop2 := env.Every(d.env.Clock, o.CheckpointInterval)
+	watermarks, stop3 := env.Every(d.env.Clock, o.WatermarkInterval)
 	spaceCheck, stop4 := env.Every(d.env.Clock, spaceCheckInterval)
 	for {
 		var err error
@@ -113,11 +113,11 @@ func (d *Dir) warn(err error) {
 // ApplyRetention deletes the segments that have expired or are before their log's start offset.
 func (d *Dir) ApplyRetention() error { return d.retain(func(*Config) bool { return true }) }
 
-// retain applies retention to the logs that wanted selects.
-func (d *Dir) retain(wanted func(*Config) bool) error {
+// retain applies retention to the logs whose configuration satisfies match.
+func (d *Dir) retain(match func(*Config) bool) error {
 	var errs []error
 	for _, l := range d.openLogs() {
-		if wanted(l.config.Load()) {
+		if match(l.config.Load()) {
 			errs = append(errs, l.retain())
 		}
 	}
@@ -160,7 +160,7 @@ func (d *Dir) Checkpoint() error {
 }
 
 // liveOffsets returns a checkpoint's offsets without the deleted partitions. The caller holds checkpointMu.
-func (d *Dir) liveOffsets(c *checkpoint.File) map[layout.TP]int64 {
+func (d *Dir) liveOffsets(c *checkpoint.File) map[layout.TopicPartition]int64 {
 	offsets := maps.Clone(c.Offsets)
 	for t := range d.deleted {
 		delete(offsets, t)
@@ -218,7 +218,7 @@ func (d *Dir) lowerRecoveryPoint(l *Log, to int64) error {
 // clearCheckpoints removes the checkpoint entries of a partition that is being recreated. Usually there are none. Otherwise
 // the checkpoints are rewritten without all deleted partitions, so that the topic's other partitions need no further write.
 // If records were lost, their end offset, missing, is kept in the high watermark checkpoint.
-func (d *Dir) clearCheckpoints(t layout.TP, missing int64) error {
+func (d *Dir) clearCheckpoints(t layout.TopicPartition, missing int64) error {
 	d.checkpointMu.Lock()
 	defer d.checkpointMu.Unlock()
 	files := []*checkpoint.File{d.watermarks, d.recovery, d.starts, d.cleaned}
@@ -242,7 +242,7 @@ func (d *Dir) clearCheckpoints(t layout.TP, missing int64) error {
 
 // reportMissingLog is called for a log without a directory. If the checkpoints show that it had records, it logs an error
 // and returns the former end offset. Otherwise it returns 0.
-func (d *Dir) reportMissingLog(t layout.TP) (end int64) {
+func (d *Dir) reportMissingLog(t layout.TopicPartition) (end int64) {
 	d.checkpointMu.Lock()
 	defer d.checkpointMu.Unlock()
 	end = max(d.recovery.Offsets[t], d.watermarks.Offsets[t])

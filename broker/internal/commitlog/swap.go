@@ -11,13 +11,13 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 )
 
-// replaceBy finishes a rewritten segment, swaps it in for the old ones, and returns the segment that the log then has. aborted
+// replaceSegments finishes a rewritten segment, swaps it in for the old ones, and returns the segment that the log then has. aborted
 // lists its aborted transactions. The swap removes tombstones or markers below the offset purged. It fails with errStale if
 // the log's truncation count has changed.
-func (l *Log) replaceBy(
+func (l *Log) replaceSegments(
 	o *segment.Rewrite, old []*segment.Segment, aborted []AbortedTxn, truncations, purged int64,
 ) (*segment.Segment, error) {
-	if o.Same() {
+	if o.Unchanged() {
 		return old[0], o.Discard()
 	}
 	var index []byte

@@ -51,7 +51,7 @@ func (c *Controller) currentImage(ctx context.Context, r *running) (*metadata.Im
 	if r.node.CurrentTerm() != term || r.node.State() != raft.Leader {
 		return nil, fmt.Errorf("leadership changed during the request: %w", kerr.NotController)
 	}
-	return r.machine.image.Load(), nil
+	return r.fsm.image.Load(), nil
 }
 
 // wait starts a Raft operation and waits for it in another goroutine, because Raft's futures take no context.
@@ -82,7 +82,7 @@ func (c *Controller) AwaitCurrent(ctx context.Context) error {
 		return fmt.Errorf("the node is starting: %w", kerr.NotController)
 	}
 	if alone, _ := c.standalone(r); alone && c.brokerEpoch.Load() > 0 { // no other node changes the metadata, and this works on a full disk
-		return c.Await(ctx, r.machine.image.Load().Version())
+		return c.Await(ctx, r.fsm.image.Load().Version())
 	}
 	resp, err := c.sendHeartbeat(ctx, r, 0)
 	if err != nil {
@@ -131,7 +131,7 @@ func (c *Controller) commitNoop(ctx context.Context, r *running) (int64, error) 
 
 // awaitApplied returns once the FSM has applied the entry at index, whether or not it is published.
 func (c *Controller) awaitApplied(ctx context.Context, r *running, index int64) error {
-	for r.machine.image.Load().Version() < index {
+	for r.fsm.image.Load().Version() < index {
 		if !c.sleep(ctx, time.Millisecond) {
 			return ctx.Err()
 		}
@@ -158,6 +158,6 @@ func (c *Controller) HandleHeartbeat(ctx context.Context, q peer.Heartbeat) (pee
 	if err != nil {
 		return peer.HeartbeatResponse{}, err
 	}
-	follows, err := c.follows(ctx, r, q.Position)
+	follows, err := c.historyContains(ctx, r, q.Position)
 	return peer.HeartbeatResponse{Index: image.Version(), Forked: !follows}, err
 }

@@ -109,7 +109,7 @@ type Controller struct {
 // running holds the state that exists once Raft has started.
 type running struct {
 	node      *raftnode.Node
-	machine   *fsm
+	fsm       *fsm
 	stores    *raftstore.Stores
 	addresses []string      // this node's addresses
 	unique    chan struct{} // closed once the check for a duplicate process has passed
@@ -258,7 +258,7 @@ func (c *Controller) propose(ctx context.Context, r *running, cmd metadata.Comma
 
 // tryPropose sends a command to the current leader once. NOT_CONTROLLER means that no node accepted it.
 func (c *Controller) tryPropose(ctx context.Context, r *running, cmd metadata.Command) (metadata.Result, error) {
-	if err := r.machine.image.Load().CheckLevel(cmd); err != nil {
+	if err := r.fsm.image.Load().CheckLevel(cmd); err != nil {
 		return metadata.Result{Err: err}, nil //nolint:nilerr // a rejection is reported in the result
 	}
 	at, self := r.node.LeaderAddress()
@@ -292,11 +292,11 @@ func (c *Controller) tryPropose(ctx context.Context, r *running, cmd metadata.Co
 
 // sleep waits for d. It returns false if the controller stops or ctx is done first.
 func (c *Controller) sleep(ctx context.Context, d time.Duration) bool {
-	over := make(chan struct{})
-	timer := c.o.Env.Clock.AfterFunc(d, func() { close(over) })
+	elapsed := make(chan struct{})
+	timer := c.o.Env.Clock.AfterFunc(d, func() { close(elapsed) })
 	defer timer.Stop()
 	select {
-	case <-over:
+	case <-elapsed:
 		return true
 	case <-c.stopped:
 	case <-ctx.Done():

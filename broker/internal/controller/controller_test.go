@@ -328,7 +328,7 @@ func TestACommandAboveTheLevelStaysOutOfTheLog(t *testing.T) {
 func TestConcurrentProposalsShareASync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := env.NewMemFS()
-		n := start(t, nodeOptions{fs: fs, noSyncer: true}) // its lock would keep the bubble from settling
+		n := start(t, nodeOptions{fs: fs, noSyncer: true}) // its lock would block synctest.Wait
 		release := make(chan struct{})
 		var syncs atomic.Int64
 		fs.OnOp(func(op env.Op) error {

@@ -9,8 +9,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// powerCut is the file system after a power cut, and the changes acknowledged before it.
-type powerCut struct {
+// crashImage is the file system after a power failure, and the changes acknowledged before it.
+type crashImage struct {
 	op      env.Op
 	policy  env.Policy
 	fs      *env.MemFS
@@ -20,11 +20,11 @@ type powerCut struct {
 
 // journal records what was acknowledged to clients.
 type journal struct {
-	mu      sync.Mutex
-	topics  []string
-	nextPID int64
-	cuts    []powerCut
-	cutting bool
+	mu        sync.Mutex
+	topics    []string
+	nextPID   int64
+	crashes   []crashImage
+	recording bool
 }
 
 func (j *journal) record(change func()) {
@@ -33,16 +33,16 @@ func (j *journal) record(change func()) {
 	change()
 }
 
-// cutAt simulates a power cut before an operation, once for each crash policy.
-func (j *journal) cutAt(fs *env.MemFS, op env.Op) {
+// crashBefore simulates a power failure before an operation, once for each crash policy.
+func (j *journal) crashBefore(fs *env.MemFS, op env.Op) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if !j.cutting || !op.Kind.Changes() {
+	if !j.recording || !op.Kind.Changes() {
 		return
 	}
 	for _, policy := range env.Policies() {
 		after, _ := fs.Crash(policy, uint64(op.Index))
-		j.cuts = append(j.cuts, powerCut{op: op, policy: policy, fs: after, topics: append([]string(nil), j.topics...), nextPID: j.nextPID})
+		j.crashes = append(j.crashes, crashImage{op: op, policy: policy, fs: after, topics: append([]string(nil), j.topics...), nextPID: j.nextPID})
 	}
 }
 
@@ -68,13 +68,13 @@ func runWorkload(t *testing.T, fs *env.MemFS, j *journal) {
 	}
 }
 
-// TestWhatWasAcknowledgedSurvivesAnyPowerCut cuts the power before every operation
-// that changes the disk, restarts, and checks everything that was acknowledged.
-func TestWhatWasAcknowledgedSurvivesAnyPowerCut(t *testing.T) {
+// TestAcknowledgedChangesSurvivePowerFailure simulates a power failure before every operation that changes the disk,
+// restarts, and checks everything that was acknowledged.
+func TestAcknowledgedChangesSurvivePowerFailure(t *testing.T) {
 	fs := env.NewMemFS()
-	j := &journal{cutting: true}
+	j := &journal{recording: true}
 	fs.OnOp(func(op env.Op) error {
-		j.cutAt(fs, op)
+		j.crashBefore(fs, op)
 		return nil
 	})
 	runWorkload(t, fs, j)
@@ -83,27 +83,27 @@ func TestWhatWasAcknowledgedSurvivesAnyPowerCut(t *testing.T) {
 		step = 17
 	}
 	recovered := 0
-	for i := 0; i < len(j.cuts); i += step {
-		c := &j.cuts[i]
+	for i := 0; i < len(j.crashes); i += step {
+		c := &j.crashes[i]
 		n := start(t, nodeOptions{fs: c.fs})
 		for _, name := range c.topics {
 			topic, ok := n.Image().Topic(name)
 			if !ok {
-				t.Fatalf("cut before %s %s (op %d, policy %d): acknowledged topic %s is gone", c.op.Kind, c.op.Name, c.op.Index, c.policy, name)
+				t.Fatalf("crash before %s %s (op %d, policy %d): acknowledged topic %s is gone", c.op.Kind, c.op.Name, c.op.Index, c.policy, name)
 			}
 			if topic.Partitions[0].LeaderEpoch < 1 {
-				t.Fatalf("cut at op %d: %s has the leader epoch of the previous run", c.op.Index, name)
+				t.Fatalf("crash at op %d: %s has the leader epoch of the previous run", c.op.Index, name)
 			}
 		}
 		r, err := n.Propose(t.Context(), metadata.AllocateProducerIDs{Broker: 1})
 		if err != nil || r.First < c.nextPID {
-			t.Fatalf("cut at op %d: producer ids from %d are handed out twice: %v", c.op.Index, r.First, err)
+			t.Fatalf("crash at op %d: producer ids from %d are handed out twice: %v", c.op.Index, r.First, err)
 		}
 		n.close()
 		c.fs = nil
 		recovered++
 	}
-	t.Logf("%d power cuts", recovered)
+	t.Logf("%d power failures", recovered)
 }
 
 // TestAnyFailedOperationLosesNothingAcknowledged fails each disk operation in turn. Whatever happens to the node, the next

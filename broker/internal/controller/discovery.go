@@ -44,7 +44,7 @@ func (c *Controller) discover(ctx context.Context, r *running) error {
 	var refreshed time.Time
 	var registration int64 // the latest broker epoch at the last refresh
 	for {
-		now, latest := c.o.Env.Clock.Now(), latestRegistration(r.machine.image.Load())
+		now, latest := c.o.Env.Clock.Now(), latestRegistration(r.fsm.image.Load())
 		var at []string
 		switch leader, self := r.node.LeaderAddress(); {
 		case self || len(r.node.Servers()) == 1:
@@ -216,7 +216,7 @@ func (c *Controller) HandleIdentify(ctx context.Context, caller peer.NodeInfo) (
 		}
 	}
 	self := c.identity(r)
-	self.JustBootstrapped = r.machine.image.Load().Version() == 0 && r.node.LastIndex() <= 1
+	self.JustBootstrapped = r.fsm.image.Load().Version() == 0 && r.node.LastIndex() <= 1
 	self.Voters = c.members(r)
 	return self, nil
 }

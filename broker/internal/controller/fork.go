@@ -59,7 +59,7 @@ func (c *Controller) readPosition() (p metadata.Position, err error) {
 
 // position returns the metadata position that this broker has applied, in this run or the previous one.
 func (c *Controller) position(r *running) metadata.Position {
-	if now := r.machine.image.Load().Position(); c.brokerEpoch.Load() > 0 || r.stored.Version == 0 {
+	if now := r.fsm.image.Load().Position(); c.brokerEpoch.Load() > 0 || r.stored.Version == 0 {
 		return now
 	}
 	return r.stored
@@ -92,15 +92,15 @@ func (c *Controller) storePosition(ctx context.Context, r *running) error {
 	return nil
 }
 
-// follows reports, on the leader, whether its history contains a position.
-func (c *Controller) follows(ctx context.Context, r *running, p metadata.Position) (bool, error) {
-	if p.Version > r.machine.image.Load().Version() && p.Version <= int64(r.node.LastIndex()) {
+// historyContains reports, on the leader, whether its history contains a position.
+func (c *Controller) historyContains(ctx context.Context, r *running, p metadata.Position) (bool, error) {
+	if p.Version > r.fsm.image.Load().Version() && p.Version <= int64(r.node.LastIndex()) {
 		// A follower may apply an entry a moment before the leader does.
 		if err := c.wait(ctx, func() raft.Future { return r.node.Barrier(appendTimeout) }); err != nil {
 			return false, err
 		}
 	}
-	return r.machine.image.Load().Follows(p), nil
+	return r.fsm.image.Load().MayDescendFrom(p), nil
 }
 
 // checkCaller compares histories with the first leader that calls. A leader that cannot respond yet may need this node in

@@ -10,8 +10,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/metadata"
 )
 
-// TestViewsAreMadeWhileEntriesAreApplied is for the race detector.
-func TestViewsAreMadeWhileEntriesAreApplied(t *testing.T) {
+// TestViewsAreBuiltWhileEntriesAreApplied is for the race detector.
+func TestViewsAreBuiltWhileEntriesAreApplied(t *testing.T) {
 	entry, err := metadata.Encode(metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: 1}})
 	if err != nil {
 		t.Fatal(err)

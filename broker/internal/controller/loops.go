@@ -46,7 +46,7 @@ func (c *Controller) leaderLoop(ctx context.Context, r *running) error {
 		if len(r.node.Servers()) < 2 || c.barrier(ctx, r) != nil {
 			continue
 		}
-		image, now := r.machine.image.Load(), c.o.Env.Clock.Now()
+		image, now := r.fsm.image.Load(), c.o.Env.Clock.Now()
 		if err := c.reconcileVoters(r, image); err != nil && !errors.Is(err, raft.ErrNotLeader) && !errors.Is(err, raft.ErrRaftShutdown) {
 			c.o.Logger.Warn("failed to update the metadata voters", slog.Any("error", err))
 		}
@@ -94,9 +94,9 @@ func (c *Controller) fenceExpired(ctx context.Context, r *running, image *metada
 func (c *Controller) probeBroker(ctx context.Context, r *running, b metadata.Broker) {
 	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
 	defer cancel()
-	var there peer.NodeInfo
-	err := c.o.Peers.Call(ctx, r.brokerAddress(&b), peer.KeyIdentify, struct{}{}, &there)
-	replaced := err == nil && (there.Empty || there.Node != b.ID || there.Cluster != c.o.ClusterID)
+	var info peer.NodeInfo
+	err := c.o.Peers.Call(ctx, r.brokerAddress(&b), peer.KeyIdentify, struct{}{}, &info)
+	replaced := err == nil && (info.Empty || info.Node != b.ID || info.Cluster != c.o.ClusterID)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tracker.Probed(b.ID, b.Epoch, replaced || peer.IsGone(err))

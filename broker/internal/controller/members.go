@@ -133,8 +133,8 @@ func (c *Controller) rejoin(ctx context.Context, r *running, s raft.Server) erro
 func (c *Controller) requestRejoin(ctx context.Context, r *running, at string) error {
 	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
 	defer cancel()
-	back := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Rejoin: true, Level: metadata.Level, Position: c.position(r)}
-	err := c.o.Peers.Call(ctx, at, peer.KeyJoin, back, new(peer.JoinResponse))
+	req := peer.Join{Node: c.o.NodeID, Address: string(r.node.Self().Address), Rejoin: true, Level: metadata.Level, Position: c.position(r)}
+	err := c.o.Peers.Call(ctx, at, peer.KeyJoin, req, new(peer.JoinResponse))
 	if err == nil {
 		r.readmitted.Store(true)
 	}
@@ -169,7 +169,7 @@ func (c *Controller) admit(ctx context.Context, r *running, j peer.Join) (peer.J
 		return peer.JoinResponse{}, err
 	}
 	// An unlisted node was either removed, or this node was restored from before it joined. In the latter case it must keep its log.
-	if follows, err := c.follows(ctx, r, j.Position); err != nil || !follows {
+	if follows, err := c.historyContains(ctx, r, j.Position); err != nil || !follows {
 		return peer.JoinResponse{}, cmp.Or[error](err, metadata.Refuse(kerr.InconsistentClusterID,
 			"broker %d has older metadata than node %d, as after a restore from a backup", c.o.NodeID, j.Node))
 	}

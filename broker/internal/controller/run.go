@@ -30,23 +30,23 @@ func (c *Controller) Run(ctx context.Context) (err error) {
 		ID: c.o.NodeID, Address: fmt.Sprint("node-", c.o.NodeID), ClusterID: c.o.ClusterID, Clock: c.o.Env.Clock, Logger: c.o.Logger,
 		Incarnation: c.incarnation, Peers: c.o.Peers, ConfiguredAddress: c.o.ConfiguredAddress, Voters: c.o.BootstrapVoters, Member: c.o.Member, JoinedAt: c.o.JoinedAt,
 	}
-	r := &running{stores: s, machine: newFSM(c.o.Logger, c.onApplied, failed), unique: make(chan struct{}), checkLock: env.NewDiskLock()}
+	r := &running{stores: s, fsm: newFSM(c.o.Logger, c.onApplied, failed), unique: make(chan struct{}), checkLock: env.NewDiskLock()}
 	r.tracker.SessionTimeout = c.o.SessionTimeout
 	if r.stored, err = c.readPosition(); err != nil {
 		return err
 	}
 	if c.o.Addresses != nil {
 		if r.addresses, err = c.o.Addresses(ctx); err != nil {
-			return unlessDone(ctx, err)
+			return ignoreIfDone(ctx, err)
 		}
 		o.Address = r.addresses[0]
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	if r.node, err = raftnode.Start(ctx, o, s, r.machine); err != nil {
-		return errors.Join(err, r.machine.fatal) // Raft does not report why it failed to restore a snapshot
+	if r.node, err = raftnode.Start(ctx, o, s, r.fsm); err != nil {
+		return errors.Join(err, r.fsm.fatal) // Raft does not report why it failed to restore a snapshot
 	}
 	c.running.Store(r)
-	e := &publisher{node: c.o.NodeID, fsm: r.machine, logger: c.o.Logger, clock: c.o.Env.Clock, publish: c.publish}
+	e := &publisher{node: c.o.NodeID, fsm: r.fsm, logger: c.o.Logger, clock: c.o.Env.Clock, publish: c.publish}
 	e.reconcile = func(ctx context.Context, from, to *metadata.Image) error {
 		if to.Level() > metadata.BaseLevel {
 			s.ExcludeOlderVersions()
@@ -98,7 +98,7 @@ func (c *Controller) serve(ctx context.Context, r *running, e *publisher) error 
 		err = e.publishLatest(ctx)
 	}
 	if err != nil || ctx.Err() != nil {
-		return unlessDone(ctx, err)
+		return ignoreIfDone(ctx, err)
 	}
 	close(c.ready)
 	return e.run(ctx)
@@ -132,8 +132,8 @@ func (c *Controller) startStandalone(ctx context.Context, r *running) error {
 	}
 }
 
-// unlessDone returns err, or nil if ctx is done.
-func unlessDone(ctx context.Context, err error) error {
+// ignoreIfDone returns err, or nil if ctx is done.
+func ignoreIfDone(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}

@@ -26,14 +26,14 @@ type Lost struct {
 	Internal bool `json:"internal,omitempty"`
 	// Logs lists the partitions whose logs are missing entirely.
 	Logs []PartitionID `json:"logs,omitempty"`
-	// Ends lists the partitions whose logs lost durable records, either at the end or with a missing segment.
-	Ends []PartitionID `json:"ends,omitempty"`
+	// Tails lists the partitions whose logs lost durable records, either at the end or with a missing segment.
+	Tails []PartitionID `json:"ends,omitempty"`
 	// Restored means that the data directory is a copy from before the broker's last registration, so any log may be
-	// missing its tail. The broker also lists all its logs in Ends, for clusters that do not support this field.
+	// missing its tail. The broker also lists all its logs in Tails, for clusters that do not support this field.
 	Restored bool `json:"restored,omitempty"`
-	// Ahead lists the logs with a higher leader epoch than the metadata, as when a backup copied the metadata before the
+	// LogsAhead lists the logs with a higher leader epoch than the metadata, as when a backup copied the metadata before the
 	// logs. Their partitions continue in an epoch above the log's.
-	Ahead []LogEpoch `json:"ahead,omitempty"`
+	LogsAhead []LogEpoch `json:"ahead,omitempty"`
 }
 
 // LogEpoch is the latest leader epoch in the log of a partition.
@@ -45,10 +45,10 @@ type LogEpoch struct {
 // For drops the fields that some broker in the cluster would ignore, because that broker would compute a different ISR.
 func (l Lost) For(cluster *Image, self int32) Lost {
 	if cluster.Level() < LevelRestored {
-		l.Restored, l.Ahead = false, nil
+		l.Restored, l.LogsAhead = false, nil
 	}
-	if l.Restored || slices.ContainsFunc(cluster.Brokers(), func(b Broker) bool { return b.ID != self && b.Level < LevelLostEnds }) {
-		l.Ends = nil
+	if l.Restored || slices.ContainsFunc(cluster.Brokers(), func(b Broker) bool { return b.ID != self && b.Level < LevelLostTails }) {
+		l.Tails = nil
 	}
 	return l
 }
@@ -57,7 +57,7 @@ func (l Lost) For(cluster *Image, self int32) Lost {
 func (l Lost) affects(t *Topic, index int) bool {
 	mode := t.Configs["weir.durability"]
 	switch {
-	case l.Restored, l.wholeLog(t, index), slices.Contains(l.Ends, PartitionID{t.ID, int32(index)}):
+	case l.Restored, l.wholeLog(t, index), slices.Contains(l.Tails, PartitionID{t.ID, int32(index)}):
 		return true
 	case !l.Cache:
 		return false
@@ -113,7 +113,7 @@ func (c RegisterBroker) apply(img *Image, index int64) (*Image, Result) {
 	next.brokers = slices.DeleteFunc(slices.Clone(img.brokers), func(old Broker) bool { return old.ID == b.ID })
 	next.brokers = append(next.brokers, b)
 	slices.SortFunc(next.brokers, func(a, b Broker) int { return int(a.ID) - int(b.ID) })
-	for _, log := range c.Lost.Ahead {
+	for _, log := range c.Lost.LogsAhead {
 		if t, p, err := next.lookupPartition(log.Topic, log.Partition); err == nil && p.LeaderEpoch < log.Epoch {
 			p.LeaderEpoch = log.Epoch
 			p.bumpLeaderEpoch()
@@ -252,11 +252,11 @@ func (i *Image) LiveBrokers() (n int32) {
 func (i *Image) WithoutLeaders(id int32) *Image {
 	next := i.edit()
 	next.updatePartitions(func(_ *Topic, _ int, p *Partition) bool {
-		holds := slices.Contains(p.Replicas, id)
-		if holds {
+		isReplica := slices.Contains(p.Replicas, id)
+		if isReplica {
 			p.Leader = -1
 		}
-		return holds
+		return isReplica
 	})
 	return next
 }

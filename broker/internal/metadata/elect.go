@@ -214,13 +214,13 @@ func removesOnly(isr, want []int32, id int32) bool {
 // follower refresh its metadata although the leader is the same.
 //
 // The epochs are checked first, so that a leader that retries an applied request learns that its state is out of date.
-func (i *Image) alterISR(by int32, want ISRChange) error {
+func (i *Image) alterISR(requester int32, want ISRChange) error {
 	t, p, err := i.lookupPartition(want.Topic, want.Partition)
 	if err != nil {
 		return err
 	}
 	switch {
-	case p.Leader != by && !removesOnly(p.ISR, want.ISR, by) || p.LeaderEpoch != want.LeaderEpoch:
+	case p.Leader != requester && !removesOnly(p.ISR, want.ISR, requester) || p.LeaderEpoch != want.LeaderEpoch:
 		return Refuse(kerr.FencedLeaderEpoch, "broker %d leads %s-%d in epoch %d", p.Leader, t.Name, want.Partition, p.LeaderEpoch)
 	case p.PartitionEpoch != want.PartitionEpoch:
 		return Refuse(kerr.InvalidUpdateVersion, "%s-%d has the partition epoch %d, not %d", t.Name, want.Partition, p.PartitionEpoch, want.PartitionEpoch)
@@ -236,7 +236,7 @@ func (i *Image) alterISR(by int32, want ISRChange) error {
 		}
 	}
 	i.setISR(&p, want.ISR)
-	p.FormerISR = without(p.FormerISR, []int32{by}) // a replica that removes itself may be damaged
+	p.FormerISR = without(p.FormerISR, []int32{requester}) // a replica that removes itself may be damaged
 	p.bumpPartitionEpoch()
 	i.completeReassignment(&p, &t.Partitions[want.Partition], i.uncleanEnabled(t))
 	i.setPartition(t, want.Partition, p)

@@ -19,8 +19,8 @@ func TestUncleanElectionCandidate(t *testing.T) {
 		"one that was in sync again":                  {emptied: true, caughtUp: true, want: 2},
 		"not one that is just being added":            {added: true, want: 3},
 		"an empty one if there is no other":           {emptied: true, alone: true, want: 2},
-		"an empty one, as an older broker would":      {emptied: true, older: metadata.Level - metadata.LevelLostEnds, want: 2},
-		"one that is added, as an older broker would": {added: true, older: metadata.Level - metadata.LevelLostEnds, want: 2},
+		"an empty one, as an older broker would":      {emptied: true, older: metadata.Level - metadata.LevelLostTails, want: 2},
+		"one that is added, as an older broker would": {added: true, older: metadata.Level - metadata.LevelLostTails, want: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			img, id := metadata.Empty(), metadata.PartitionID{Topic: metadata.ID{1}}

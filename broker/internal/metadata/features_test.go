@@ -41,7 +41,7 @@ func TestFeaturesOfANewCluster(t *testing.T) {
 		}
 	}
 	lower, _ := metadata.ApplyCommand(img, 2, metadata.SetFeatures{Features: map[string]int16{metadata.TransactionVersion: 0}})
-	if _, there := lower.Features()[metadata.TransactionVersion]; there {
+	if _, ok := lower.Features()[metadata.TransactionVersion]; ok {
 		t.Error("a feature at level 0 is enabled")
 	}
 	if err := lower.CheckFeature(metadata.TransactionVersion, 1, metadata.SafeDowngrade); err == nil {

@@ -40,8 +40,8 @@ func (i *Image) Position() Position {
 	return p
 }
 
-// Follows reports whether the image may descend from the image at p. A false result is definite; a true one is not.
-func (i *Image) Follows(p Position) bool {
+// MayDescendFrom reports whether the image may descend from the image at p. A false result is definite; a true one is not.
+func (i *Image) MayDescendFrom(p Position) bool {
 	for _, a := range slices.Backward(i.anchors) {
 		switch {
 		case p.Version > a.Previous && p.Version < a.Index:

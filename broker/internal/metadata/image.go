@@ -172,10 +172,10 @@ func (i *Image) Broker(id int32) (*Broker, bool) {
 	return &i.brokers[at], true
 }
 
-// Topic returns the topic of that name.
+// Topic returns the topic with the given name.
 func (i *Image) Topic(name string) (*Topic, bool) { return i.topics.Get(name) }
 
-// Partition returns a partition of the topic of that name.
+// Partition returns a partition of the named topic.
 func (i *Image) Partition(topic string, index int32) (*Partition, bool) {
 	t, ok := i.Topic(topic)
 	if !ok || index < 0 || int(index) >= len(t.Partitions) {
@@ -184,7 +184,7 @@ func (i *Image) Partition(topic string, index int32) (*Partition, bool) {
 	return &t.Partitions[index], true
 }
 
-// TopicByID returns the topic of that id.
+// TopicByID returns the topic with the given id.
 func (i *Image) TopicByID(id ID) (*Topic, bool) { return i.ids.Get(string(id[:])) }
 
 // Topics returns a new slice of all topics, sorted by name.

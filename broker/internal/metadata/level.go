@@ -22,12 +22,12 @@ import (
 
 // The levels, and what each one added.
 const (
-	// LevelLostEnds added Lost.Ends, and the request with which a leader makes its followers delete records.
-	LevelLostEnds = 2
+	// LevelLostTails added Lost.Tails, and the request with which a leader makes its followers delete records.
+	LevelLostTails = 2
 	// LevelEmptied added Partition.Emptied. Levels up to this one predate weir.version: a cluster has them as long as all
 	// its brokers do.
 	LevelEmptied = 3
-	// LevelRestored added weir.version itself, Lost.Restored, Lost.Ahead, Partition.FormerISR, Reassignment.MinISR and
+	// LevelRestored added weir.version itself, Lost.Restored, Lost.LogsAhead, Partition.FormerISR, Reassignment.MinISR and
 	// AllocateProducerIDs.Floor, and a new leader epoch when a replica is removed; between brokers, the producer checkpoint and
 	// the purged offset of a log.
 	LevelRestored = 4
@@ -131,7 +131,7 @@ func (c SetFeatures) level() int16 {
 }
 
 func (c RegisterBroker) level() int16 {
-	if c.Lost.Restored || len(c.Lost.Ahead) > 0 {
+	if c.Lost.Restored || len(c.Lost.LogsAhead) > 0 {
 		return LevelRestored
 	}
 	return BaseLevel

@@ -125,12 +125,12 @@ func TestUnsupportedLevelIsUndecodable(t *testing.T) {
 	newCluster(t, metadata.Level+1).refuses(raise(metadata.Level+1), metadata.ErrUndecodable, "supports up to")
 }
 
-func TestRestoredFallsBackToEndsBeforeUpgrade(t *testing.T) {
-	lost := metadata.Lost{Restored: true, Ends: []metadata.PartitionID{{Topic: topicT}}}
-	if l := lost.For(newCluster(t, metadata.Level).img, 1); l.Restored || len(l.Ends) != 1 {
+func TestRestoredFallsBackToTailsBeforeUpgrade(t *testing.T) {
+	lost := metadata.Lost{Restored: true, Tails: []metadata.PartitionID{{Topic: topicT}}}
+	if l := lost.For(newCluster(t, metadata.Level).img, 1); l.Restored || len(l.Tails) != 1 {
 		t.Errorf("before the level is raised: %+v", l)
 	}
-	if l := lost.For(upgraded(t, 1).img, 1); !l.Restored || len(l.Ends) != 0 {
+	if l := lost.For(upgraded(t, 1).img, 1); !l.Restored || len(l.Tails) != 0 {
 		t.Errorf("afterwards: %+v", l)
 	}
 }
@@ -251,13 +251,13 @@ func TestWasDeletedIgnoresUnknownIDs(t *testing.T) {
 
 func TestLeaderEpochIsRaisedAboveLogEpoch(t *testing.T) {
 	c := upgraded(t, 1, 2)
-	c.must(registration(2, metadata.Level, metadata.Lost{Ahead: []metadata.LogEpoch{{PartitionID: metadata.PartitionID{Topic: topicT}, Epoch: 7}}}))
+	c.must(registration(2, metadata.Level, metadata.Lost{LogsAhead: []metadata.LogEpoch{{PartitionID: metadata.PartitionID{Topic: topicT}, Epoch: 7}}}))
 	if p := c.partition(); p.Leader != 1 || p.LeaderEpoch != 8 || p.UncleanEpoch != 8 {
 		t.Errorf("%+v", p)
 	}
 }
 
-func TestFollowsDetectsForks(t *testing.T) {
+func TestMayDescendFromDetectsForks(t *testing.T) {
 	register := func(c *cluster, incarnation byte) {
 		cmd := registration(1, metadata.Level, metadata.Lost{})
 		cmd.Broker.Incarnation = metadata.ID{incarnation}
@@ -268,18 +268,18 @@ func TestFollowsDetectsForks(t *testing.T) {
 	original.must(metadata.AllocateProducerIDs{})
 	changed := original.img.Position()
 	register(original, 1)
-	if restored.img.Follows(changed) {
+	if restored.img.MayDescendFrom(changed) {
 		t.Error("it follows an image that is ahead of it")
 	}
-	if elected, _ := metadata.ApplyCommand(restored.img, changed.Version+2, metadata.SetFeatures{}); elected.Follows(changed) {
+	if elected, _ := metadata.ApplyCommand(restored.img, changed.Version+2, metadata.SetFeatures{}); elected.MayDescendFrom(changed) {
 		t.Error("it follows a command at an index that an election used in this history")
 	}
 	register(restored, 2)
 	register(restored, 3)
-	if !restored.img.Follows(backup) || !original.img.Follows(changed) || !restored.img.Follows(metadata.Position{}) {
+	if !restored.img.MayDescendFrom(backup) || !original.img.MayDescendFrom(changed) || !restored.img.MayDescendFrom(metadata.Position{}) {
 		t.Error("an image does not follow its own history")
 	}
-	if restored.img.Follows(changed) || restored.img.Follows(original.img.Position()) {
+	if restored.img.MayDescendFrom(changed) || restored.img.MayDescendFrom(original.img.Position()) {
 		t.Error("an image follows a different history")
 	}
 }

@@ -374,7 +374,7 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
-func TestRestoreRefusesWhatSnapshotNeverWrites(t *testing.T) {
+func TestRestoreRejectsInvalidSnapshots(t *testing.T) {
 	topic := `{"name":"a","id":"AQAAAAAAAAAAAAAAAAAAAA","partitions":[{"leader":1}]}`
 	for name, data := range map[string]string{
 		"bad JSON":                   `{`,
@@ -450,12 +450,12 @@ func BenchmarkChangeOneOfTenThousand(b *testing.B) {
 	}
 }
 
-func TestPlaceIsRoundRobin(t *testing.T) {
+func TestAssignReplicasIsRoundRobin(t *testing.T) {
 	img := metadata.Empty()
 	for id := range int32(3) {
 		img, _ = metadata.ApplyCommand(img, int64(id), metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: id + 1}})
 	}
-	got, err := img.Place(4, 2, 1)
+	got, err := img.AssignReplicas(4, 2, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -470,14 +470,14 @@ func TestPlaceIsRoundRobin(t *testing.T) {
 		"no replica":        {1, 0, kerr.InvalidReplicationFactor},
 		"no partition":      {0, 1, kerr.InvalidPartitions},
 	} {
-		if _, err := img.Place(c.partitions, c.factor, 0); !errors.Is(err, c.want) {
+		if _, err := img.AssignReplicas(c.partitions, c.factor, 0); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// TestPlaceUsesFencedBrokers checks that they are used only if there are too few others, and never as leaders.
-func TestPlaceUsesFencedBrokers(t *testing.T) {
+// TestAssignReplicasUsesFencedBrokers checks that they are used only if there are too few others, and never as leaders.
+func TestAssignReplicasUsesFencedBrokers(t *testing.T) {
 	img := metadata.Empty()
 	for id := range int32(4) {
 		img, _ = metadata.ApplyCommand(img, int64(id), metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: id + 1}})
@@ -487,7 +487,7 @@ func TestPlaceUsesFencedBrokers(t *testing.T) {
 		for id := range int32(2) {
 			fenced, _ = metadata.ApplyCommand(fenced, 9, metadata.FenceBroker{ID: id + 1, Epoch: int64(id)})
 		}
-		if got, err := fenced.Place(2, factor, 0); err != nil || !cmp.Equal(got, want) {
+		if got, err := fenced.AssignReplicas(2, factor, 0); err != nil || !cmp.Equal(got, want) {
 			t.Errorf("%d replicas: %v, %v", factor, got, err)
 		}
 	}
@@ -553,17 +553,17 @@ func TestBulkISRChangeCopiesTopicOnce(t *testing.T) {
 	}
 }
 
-// TestLostOmitsEndsForOlderBrokers covers mixed versions: an older broker would ignore Ends and keep the replicas in the ISR.
-func TestLostOmitsEndsForOlderBrokers(t *testing.T) {
-	lost := metadata.Lost{Cache: true, Ends: []metadata.PartitionID{{Partition: 1}}}
+// TestLostOmitsTailsForOlderBrokers covers mixed versions: an older broker would ignore Tails and keep the replicas in the ISR.
+func TestLostOmitsTailsForOlderBrokers(t *testing.T) {
+	lost := metadata.Lost{Cache: true, Tails: []metadata.PartitionID{{Partition: 1}}}
 	img := metadata.Empty()
 	for id, level := range []int16{1, 2, 2} { // broker 0 last registered with its previous version
 		img, _ = metadata.ApplyCommand(img, int64(id)+1, metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: int32(id), Level: level}})
 	}
-	if all := lost.For(img, 0); len(all.Ends) != 1 {
-		t.Errorf("among brokers that support Ends: %+v", all)
+	if all := lost.For(img, 0); len(all.Tails) != 1 {
+		t.Errorf("among brokers that support Tails: %+v", all)
 	}
-	if all := lost.For(img, 1); len(all.Ends) != 0 || !all.Cache {
+	if all := lost.For(img, 1); len(all.Tails) != 0 || !all.Cache {
 		t.Errorf("with an older broker: %+v", all)
 	}
 }

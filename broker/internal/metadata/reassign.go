@@ -61,11 +61,11 @@ func (i *Image) reassign(r Reassignment) error {
 	return nil
 }
 
-// completeReassignment completes a partition's reassignment if that is safe. was is the partition before the command.
+// completeReassignment completes a partition's reassignment if that is safe. old is the partition before the command.
 //
 // Removing a replica bumps the leader epoch. Otherwise a broker with stale metadata would keep fetching, join the ISR when
 // it is assigned again, and only then apply the removal and delete its log, possibly while it is the leader.
-func (i *Image) completeReassignment(p, was *Partition, unclean bool) {
+func (i *Image) completeReassignment(p, old *Partition, unclean bool) {
 	target := without(p.Replicas, p.Removing)
 	left := without(p.ISR, p.Removing)
 	if len(without(p.Adding, p.ISR)) == 0 && len(left) >= p.requiredISRSize(len(target)) {
@@ -74,7 +74,7 @@ func (i *Image) completeReassignment(p, was *Partition, unclean bool) {
 	outside := func(id int32) bool { return slices.Contains(p.Replicas, id) && !slices.Contains(p.ISR, id) }
 	p.Emptied, p.FormerISR = keep(p.Emptied, outside), keep(p.FormerISR, outside)
 	i.elect(p, unclean)
-	if len(without(was.Replicas, p.Replicas)) > 0 && p.LeaderEpoch == was.LeaderEpoch && i.Level() >= LevelRestored {
+	if len(without(old.Replicas, p.Replicas)) > 0 && p.LeaderEpoch == old.LeaderEpoch && i.Level() >= LevelRestored {
 		p.bumpLeaderEpoch()
 	}
 }

@@ -141,9 +141,9 @@ func TestRejectedBatchesAreNotAppended(t *testing.T) {
 		"too far in the past":                 {options: limits, bytes: stamped(now.UnixMilli(), early), want: kerr.InvalidTimestamp, records: []partition.RecordError{badTime(1)}},
 		"a null key on a compacted topic":     {options: compacted, bytes: keyless(now.UnixMilli()), want: kerr.InvalidRecord, records: []partition.RecordError{noKey}},
 		"a null key and a bad timestamp":      {options: compacted, bytes: stampedNull(now.UnixMilli(), early), want: kerr.InvalidRecord, records: []partition.RecordError{{Index: 0, Message: noKey.Message}, badTime(1)}},
-		"records that do not decode, deep":    {options: func(o *partition.Options) { o.Config.Deep = true }, bytes: edit(batch(2), true, func(b record.Batch) { b[64] = 8 }), want: kerr.InvalidRecord},
+		"records that do not decode, deep":    {options: func(o *partition.Options) { o.Config.DeepValidation = true }, bytes: edit(batch(2), true, func(b record.Batch) { b[64] = 8 }), want: kerr.InvalidRecord},
 		"a body that does not decompress":     {options: compacted, bytes: edit(packed(compress.Gzip), true, func(b record.Batch) { b[63] = 9 }), want: kerr.InvalidRecord},
-		"a decompression bomb":                {options: func(o *partition.Options) { o.Config.Deep, o.Config.MaxDecompressed = true, 10 }, bytes: packed(compress.Zstd), want: kerr.InvalidRecord},
+		"a decompression bomb":                {options: func(o *partition.Options) { o.Config.DeepValidation, o.Config.MaxDecompressed = true, 10 }, bytes: packed(compress.Zstd), want: kerr.InvalidRecord},
 		"acks of 2":                           {bytes: batch(1), request: partition.AppendRequest{Acks: 2}, want: kerr.InvalidRequiredAcks},
 		"an older leader epoch":               {bytes: batch(1), request: partition.AppendRequest{CurrentEpoch: 2}, want: kerr.FencedLeaderEpoch},
 		"a newer leader epoch":                {bytes: batch(1), request: partition.AppendRequest{CurrentEpoch: 4}, want: kerr.UnknownLeaderEpoch},
@@ -232,7 +232,7 @@ func TestValidBatchesAreAccepted(t *testing.T) {
 }
 
 func TestDeepValidationCorrectsMaxTimestamp(t *testing.T) {
-	r := newFixture(t, func(o *partition.Options) { o.Config.Deep = true })
+	r := newFixture(t, func(o *partition.Options) { o.Config.DeepValidation = true })
 	r.append(edit(stampedNull(5, 9, 7), true, func(b record.Batch) { b[42] = 200 }))
 	r.sync()
 	if got := r.read(0)[0]; got.MaxTimestamp() != 9 || got.Check() != nil {

@@ -55,7 +55,7 @@ type Config struct {
 	// create time. Setting BeforeMax requires decoding every record.
 	BeforeMax, AfterMax time.Duration
 	Compact, Delete     bool // cleanup.policy
-	Deep                bool // decode every record of every batch
+	DeepValidation      bool // decode every record of every batch
 	// Recompress stores batches with Codec, regardless of the producer's codec.
 	Recompress bool
 	Codec      record.Codec

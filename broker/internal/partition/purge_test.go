@@ -133,14 +133,14 @@ func (c *compactedCluster) want(id int32, resyncs int, keys ...string) {
 	}
 }
 
-// deleteWhileAway replicates a key to the followers and then deletes it while they are down.
-func (c *compactedCluster) deleteWhileAway(away time.Duration) {
+// deleteDuringOutage replicates a key to the followers and then deletes it while they are down.
+func (c *compactedCluster) deleteDuringOutage(outage time.Duration) {
 	c.put("alice", []byte("secret"))
 	c.put("bob", []byte("stays"))
 	c.catchUp(1)
 	c.catchUp(2)
 	c.put("alice", nil)
-	time.Sleep(away)
+	time.Sleep(outage)
 	c.compact()
 }
 
@@ -161,31 +161,31 @@ func TestReplicasNeverMissPurgedTombstones(t *testing.T) {
 	t.Parallel()
 	for name, run := range map[string]func(c *compactedCluster){
 		"a short outage needs no resync": func(c *compactedCluster) {
-			c.deleteWhileAway(0)
+			c.deleteDuringOutage(0)
 			c.catchUp(1)
 			c.want(1, 0, "bob")
 		},
 		"a long outage": func(c *compactedCluster) {
-			c.deleteWhileAway(2 * maxLag)
+			c.deleteDuringOutage(2 * maxLag)
 			c.catchUp(1)
 			c.want(1, 1, "bob")
 		},
 		"the leader has restarted": func(c *compactedCluster) {
-			c.deleteWhileAway(2 * maxLag)
+			c.deleteDuringOutage(2 * maxLag)
 			c.nodes[0].reopen()
 			c.elect(0)
 			c.catchUp(1)
 			c.want(1, 1, "bob")
 		},
 		"the leader has replicated a compacted log": func(c *compactedCluster) {
-			c.deleteWhileAway(2 * maxLag)
+			c.deleteDuringOutage(2 * maxLag)
 			c.catchUp(1)
 			c.elect(1)
 			c.catchUp(2)
 			c.want(2, 2, "bob")
 		},
 		"a replica has lost the tombstone that it had": func(c *compactedCluster) {
-			c.deleteWhileAway(0)
+			c.deleteDuringOutage(0)
 			c.catchUp(1)
 			c.catchUp(2)
 			c.compact()

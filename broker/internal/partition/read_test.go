@@ -297,19 +297,19 @@ func TestAwaitCommit(t *testing.T) {
 				defer cancel()
 				r.p.AwaitCommit(ctx, time.Now().Add(time.Second)) // there is nothing to wait for
 				r.append(batch(3))
-				var caught atomic.Bool
+				var returned atomic.Bool
 				go func() {
 					r.p.AwaitCommit(ctx, time.Now().Add(time.Second))
-					caught.Store(true)
+					returned.Store(true)
 				}()
 				synctest.Wait()
-				if caught.Load() || !r.p.HasUncommitted() {
+				if returned.Load() || !r.p.HasUncommitted() {
 					t.Fatal("AwaitCommit returned before the sync")
 				}
 				c.end(r, cancel)
 				synctest.Wait()
-				if !caught.Load() || r.p.HighWatermark() != c.want {
-					t.Fatalf("returned: %v, high watermark %d", caught.Load(), r.p.HighWatermark())
+				if !returned.Load() || r.p.HighWatermark() != c.want {
+					t.Fatalf("returned: %v, high watermark %d", returned.Load(), r.p.HighWatermark())
 				}
 				if name != "deadline" && name != "cancelled" {
 					r.p.AwaitCommit(t.Context(), time.Now().Add(time.Hour)) // must return immediately

@@ -40,7 +40,7 @@ func TestConcurrentUseKeepsInvariants(t *testing.T) {
 			for {
 				for _, b := range r.read(next) {
 					if b.BaseOffset() > next || b.LastOffset() >= r.p.HighWatermark() {
-						t.Errorf("batch at %d, wanted %d below %d", b.BaseOffset(), next, r.p.HighWatermark())
+						t.Errorf("batch at %d, want %d below %d", b.BaseOffset(), next, r.p.HighWatermark())
 					}
 					next = b.NextOffset()
 				}

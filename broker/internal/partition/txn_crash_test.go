@@ -29,7 +29,7 @@ const (
 
 // crashTxn is one transaction of the workload.
 type crashTxn struct {
-	producer record.Producer // Sequence is the next
+	producer record.Producer // Sequence is the next sequence number
 	state    txnState
 	ended    bool // the marker was acknowledged
 	values   map[int64]string
@@ -77,7 +77,7 @@ func (w *txnWorkload) produce() {
 	w.serial++
 	value := fmt.Sprintf("value-%d-%s", w.serial, strings.Repeat("x", w.rng.IntN(400)))
 	w.guaranteed.txnByValue[value] = at
-	by := record.Producer{ID: int64(id), Epoch: w.epochs[id], Sequence: w.next[id]}
+	prod := record.Producer{ID: int64(id), Epoch: w.epochs[id], Sequence: w.next[id]}
 	w.next[id]++
 	done := appendedAt(func(offset int64, err error) {
 		if err != nil {
@@ -85,7 +85,7 @@ func (w *txnWorkload) produce() {
 		}
 		w.guaranteed.txns[at].values[offset] = value
 	})
-	verification := w.fixture.p.AppendVerified(inTxnOf(by, value), partition.AppendRequest{Acks: 1, CurrentEpoch: -1}, done)
+	verification := w.fixture.p.AppendVerified(inTxnOf(prod, value), partition.AppendRequest{Acks: 1, CurrentEpoch: -1}, done)
 	if verification != nil {
 		verification.Complete(nil)
 	}
@@ -95,8 +95,8 @@ type appendedAt func(offset int64, err error)
 
 func (f appendedAt) Appended(_ int, r partition.AppendResult, err error) { f(r.BaseOffset, err) }
 
-func inTxnOf(by record.Producer, value string) []byte {
-	b := record.NewBuilder(record.Options{Producer: &by, Transactional: true})
+func inTxnOf(prod record.Producer, value string) []byte {
+	b := record.NewBuilder(record.Options{Producer: &prod, Transactional: true})
 	b.Append(1, []byte("k"), []byte(value), nil)
 	return b.Build()
 }

@@ -80,8 +80,8 @@ func TestLostIndexesAreRebuilt(t *testing.T) {
 func (r *fixture) transactions() []commitlog.AbortedTxn {
 	r.t.Helper()
 	for i := range int32(60) {
-		by := record.Producer{ID: 5, Sequence: i}
-		r.append(inTxnOf(by, strings.Repeat("x", 500)))
+		prod := record.Producer{ID: 5, Sequence: i}
+		r.append(inTxnOf(prod, strings.Repeat("x", 500)))
 		r.end(marker(0, record.ControlType(i%3%2)))
 	}
 	aborted := r.log.AbortedIn(0, r.log.EndOffset())

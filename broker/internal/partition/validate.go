@@ -70,7 +70,7 @@ func (p *Partition) validate(buf []byte, r AppendRequest, c *Config, now time.Ti
 // needsDeepValidation reports whether the topic config requires decoding the records. BeforeMax does, because the batch
 // header has only the largest timestamp, not the smallest.
 func (c *Config) needsDeepValidation() bool {
-	return c.Compact || c.LogAppendTime || c.Deep || c.Recompress || c.BeforeMax > 0
+	return c.Compact || c.LogAppendTime || c.DeepValidation || c.Recompress || c.BeforeMax > 0
 }
 
 // timestampOutOfRange reports whether a create time is too far from the broker's clock.

@@ -91,12 +91,12 @@ func (p *Partition) AppendVerified(buf []byte, r AppendRequest, done Completion)
 // verificationFor returns the verification that a batch must wait for, or nil if it can be appended or rejected
 // immediately. The caller holds the mutex.
 func (p *Partition) verificationFor(b record.Batch, r AppendRequest) (*Verification, error) {
-	by := producerKey{b.ProducerID(), b.ProducerEpoch()}
-	v := p.verifying[by]
+	key := producerKey{b.ProducerID(), b.ProducerEpoch()}
+	v := p.verifying[key]
 	if v != nil && v.inFlight {
 		return v, nil
 	}
-	if p.producers.InTransaction(by.id, by.epoch) {
+	if p.producers.InTransaction(key.id, key.epoch) {
 		return nil, nil
 	}
 	if err := p.checkAppend(r); err != nil {
@@ -105,7 +105,7 @@ func (p *Partition) verificationFor(b record.Batch, r AppendRequest) (*Verificat
 	if _, duplicate, err := p.checkProducers(b, r); duplicate || err != nil {
 		return nil, err
 	}
-	if r.ProduceVersion >= bumpingProduceVersion && b.BaseSequence() != 0 && !p.producers.Has(by.id) {
+	if r.ProduceVersion >= bumpingProduceVersion && b.BaseSequence() != 0 && !p.producers.Has(key.id) {
 		// The transaction started in an earlier topic with this name, which was deleted. Its records are lost.
 		return nil, kerr.OutOfOrderSequenceNumber
 	}
@@ -115,18 +115,18 @@ func (p *Partition) verificationFor(b record.Batch, r AppendRequest) (*Verificat
 		}
 		v.lowest = b.BaseSequence()
 	} else {
-		v = &Verification{ProducerID: by.id, ProducerEpoch: by.epoch, partition: p, lowest: b.BaseSequence()}
+		v = &Verification{ProducerID: key.id, ProducerEpoch: key.epoch, partition: p, lowest: b.BaseSequence()}
 	}
 	if p.verifying == nil {
 		p.verifying = make(map[producerKey]*Verification)
 	}
 	if err := p.log.CheckWritable(false); err != nil {
 		if len(p.verifying) <= maxFailed {
-			p.verifying[by] = v // otherwise a later batch that finds space would leave a sequence gap
+			p.verifying[key] = v // otherwise a later batch that finds space would leave a sequence gap
 		}
 		return nil, err
 	}
-	p.verifying[by] = v
+	p.verifying[key] = v
 	return v, nil
 }
 
@@ -172,9 +172,9 @@ func (v *Verification) Complete(err error) {
 		completed = append(completed, w)
 	}
 	v.held, v.bytes, v.inFlight = nil, 0, false
-	by := producerKey{v.ProducerID, v.ProducerEpoch}
-	if keep := err != nil && retriable(err) && len(p.verifying) <= maxFailed; !keep && p.verifying[by] == v {
-		delete(p.verifying, by)
+	key := producerKey{v.ProducerID, v.ProducerEpoch}
+	if keep := err != nil && retriable(err) && len(p.verifying) <= maxFailed; !keep && p.verifying[key] == v {
+		delete(p.verifying, key)
 	}
 	p.mu.Unlock()
 	for _, w := range completed {
@@ -216,19 +216,19 @@ func (p *Partition) invalidateVerifications(batches record.Batch, bumped bool) {
 	for rest := []byte(batches); len(rest) > 0; {
 		var b record.Batch
 		b, rest, _ = record.Split(rest) // already split successfully
-		by := producerKey{b.ProducerID(), machine.Marker{ProducerEpoch: b.ProducerEpoch(), Bumped: bumped}.Ended()}
-		if v := p.verifying[by]; v != nil && b.IsControl() {
+		key := producerKey{b.ProducerID(), machine.Marker{ProducerEpoch: b.ProducerEpoch(), Bumped: bumped}.Ended()}
+		if v := p.verifying[key]; v != nil && b.IsControl() {
 			v.stale = true
-			delete(p.verifying, by)
+			delete(p.verifying, key)
 		}
 	}
 }
 
 // dropFailedVerifications removes the verifications that failed and were not retried. The caller holds the mutex.
 func (p *Partition) dropFailedVerifications() {
-	for by, v := range p.verifying {
+	for key, v := range p.verifying {
 		if !v.inFlight {
-			delete(p.verifying, by)
+			delete(p.verifying, key)
 		}
 	}
 }

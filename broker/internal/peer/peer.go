@@ -133,14 +133,14 @@ type Join struct {
 type JoinResponse struct {
 	Node    int32  `json:"node"`
 	Cluster string `json:"cluster"`
-	Index   uint64 `json:"index,omitempty"` // of the entry that added it as a non-voter, or a later one; 0 for a voter
+	Index   uint64 `json:"index,omitempty"` // the entry that added the node as a non-voter, or a later one; 0 for a voter
 }
 
 // Quorum is the replication state of the metadata log, as seen by its leader.
 type Quorum struct {
 	Leader int32    `json:"leader"`
 	Term   int32    `json:"term"`
-	Index  int64    `json:"index"` // of the last entry that is committed
+	Index  int64    `json:"index"` // the commit index
 	Nodes  []Member `json:"nodes"`
 }
 
@@ -149,7 +149,7 @@ type Member struct {
 	Node        int32  `json:"node"`
 	Address     string `json:"address"`
 	Votes       bool   `json:"votes,omitempty"`
-	Index       int64  `json:"index"`     // of its last entry; -1 where that is not known
+	Index       int64  `json:"index"`     // index of its last entry; -1 if unknown
 	LastContact int64  `json:"heard"`     // time of its last response, in Unix milliseconds; -1 for never
 	CaughtUp    int64  `json:"caught_up"` // when it was last caught up
 }

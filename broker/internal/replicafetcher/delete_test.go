@@ -39,17 +39,17 @@ func TestDeleteWaitsForFollowers(t *testing.T) {
 	const timeout = 990 * time.Millisecond
 	rejection := &peer.Refusal{Code: kerr.UnknownLeaderEpoch.Code}
 	for name, c := range map[string]struct {
-		responses   []*peer.Refusal // from the follower; the last one repeats
-		fencedAfter time.Duration   // when the follower is fenced
-		follows     bool            // another broker leads
-		want        error
-		takes       time.Duration
-		requests    int
+		responses    []*peer.Refusal // from the follower; the last one repeats
+		fencedAfter  time.Duration   // when the follower is fenced
+		follows      bool            // another broker leads
+		want         error
+		wantDuration time.Duration
+		requests     int
 	}{
 		"the follower deletes":       {responses: []*peer.Refusal{nil}, requests: 1},
-		"it does not know the epoch": {responses: []*peer.Refusal{rejection, rejection, nil}, takes: 2 * retryDelay, requests: 3},
-		"it always fails":            {responses: []*peer.Refusal{rejection}, want: kerr.RequestTimedOut, takes: timeout, requests: 20},
-		"it is fenced":               {responses: []*peer.Refusal{rejection}, fencedAfter: 70 * time.Millisecond, takes: 2 * retryDelay, requests: 2},
+		"it does not know the epoch": {responses: []*peer.Refusal{rejection, rejection, nil}, wantDuration: 2 * retryDelay, requests: 3},
+		"it always fails":            {responses: []*peer.Refusal{rejection}, want: kerr.RequestTimedOut, wantDuration: timeout, requests: 20},
+		"it is fenced":               {responses: []*peer.Refusal{rejection}, fencedAfter: 70 * time.Millisecond, wantDuration: 2 * retryDelay, requests: 2},
 		"this broker is a follower":  {responses: []*peer.Refusal{rejection}, follows: true, want: kerr.NotLeaderForPartition},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -91,7 +91,7 @@ func TestDeleteWaitsForFollowers(t *testing.T) {
 					took = time.Since(start)
 					f.o.Peers.Close()
 				})
-				if !errors.Is(got, c.want) || took != c.takes || len(requests) != c.requests {
+				if !errors.Is(got, c.want) || took != c.wantDuration || len(requests) != c.requests {
 					t.Errorf("%v after %v and %d requests", got, took, len(requests))
 				}
 				if slices.ContainsFunc(requests, func(d peer.Deletion) bool { return d.LeaderEpoch != 6 || d.Start != 0 || d.Topic != [16]byte{1} }) {

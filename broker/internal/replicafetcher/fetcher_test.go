@@ -377,13 +377,13 @@ func TestDeadLeadersProbesOnDemand(t *testing.T) {
 // TestProbeWaitsOnlyForDyingLeader covers a killed process that closes its sockets one by one, so clients may notice first.
 func TestProbeWaitsOnlyForDyingLeader(t *testing.T) {
 	for name, c := range map[string]struct {
-		closes time.Duration // when its connection closes; 0 for a leader that responds
-		takes  time.Duration
-		gone   []int32
+		closes       time.Duration // when its connection closes; 0 for a leader that responds
+		wantDuration time.Duration
+		gone         []int32
 	}{
 		"it is alive": {},
-		"it dies":     {closes: 30 * time.Millisecond, takes: 30 * time.Millisecond, gone: []int32{2}},
-		"it hangs":    {closes: time.Second, takes: pingTimeout},
+		"it dies":     {closes: 30 * time.Millisecond, wantDuration: 30 * time.Millisecond, gone: []int32{2}},
+		"it hangs":    {closes: time.Second, wantDuration: pingTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -403,8 +403,8 @@ func TestProbeWaitsOnlyForDyingLeader(t *testing.T) {
 						took = time.Since(start)
 					})
 				})
-				if !slices.Equal(gone, c.gone) || took != c.takes {
-					t.Errorf("dead leaders: %v after %v, want %v after %v", gone, took, c.gone, c.takes)
+				if !slices.Equal(gone, c.gone) || took != c.wantDuration {
+					t.Errorf("dead leaders: %v after %v, want %v after %v", gone, took, c.gone, c.wantDuration)
 				}
 			})
 		})

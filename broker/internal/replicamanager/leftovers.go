@@ -73,7 +73,7 @@ func (r *Replicas) findLeftovers(image *metadata.Image) {
 
 func (r *Replicas) addLeftover(dir commitlog.LogInfo) {
 	var history epochs.History
-	name := filepath.Join(r.o.Dir.Path(), layout.TP{Topic: dir.Topic, Partition: dir.Partition}.String(), layout.EpochFile)
+	name := filepath.Join(r.o.Dir.Path(), layout.TopicPartition{Topic: dir.Topic, Partition: dir.Partition}.String(), layout.EpochFile)
 	epoch := int32(0) // without the file, assume the most conservative epoch
 	if data, err := env.ReadFile(r.o.Dir.FS(), name); err == nil && history.Decode(data) == nil {
 		epoch, _ = history.Latest()
@@ -83,10 +83,10 @@ func (r *Replicas) addLeftover(dir commitlog.LogInfo) {
 
 // deleteLeftovers deletes the leftovers that an image proves obsolete. It runs before the image's partitions are opened.
 func (r *Replicas) deleteLeftovers(image *metadata.Image) {
-	var gone []layout.TP
+	var gone []layout.TopicPartition
 	for _, dir := range r.leftovers {
 		if classifyDir(*dir, image, r.o.NodeID) == deleted {
-			gone = append(gone, layout.TP{Topic: dir.Topic, Partition: dir.Partition})
+			gone = append(gone, layout.TopicPartition{Topic: dir.Topic, Partition: dir.Partition})
 		}
 	}
 	r.removeFromCheckpoints(gone)

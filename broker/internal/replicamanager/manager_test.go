@@ -315,29 +315,29 @@ func TestFailedOpenDoesNotBlockOtherPartitions(t *testing.T) {
 
 // TestLeftoverIsDeletedOnlyWhenProvenObsolete restarts a node that had t-0, with images that no longer assign it.
 func TestLeftoverIsDeletedOnlyWhenProvenObsolete(t *testing.T) {
-	had := topic("t", ledBy(1, 1, 1))
+	original := topic("t", ledBy(1, 1, 1))
 	recreated := topic("t", ledBy(2, 1, 2))
 	recreated.ID = metadata.ID{2}
-	offline, short := ledBy(-1, 2, 2), ledBy(2, 2, 2, 3)
-	short.ISR = []int32{2}
+	offline, underReplicated := ledBy(-1, 2, 2), ledBy(2, 2, 2, 3)
+	underReplicated.ISR = []int32{2}
 	unclean := ledBy(2, 2, 2)
 	unclean.UncleanEpoch = 2
 	for name, c := range map[string]struct {
 		image *metadata.Image
 		kept  bool
 	}{
-		"deleted":                           {image(t, []metadata.ID{had.ID}), false},
-		"deleted and created elsewhere":     {image(t, []metadata.ID{had.ID}, recreated), false},
+		"deleted":                           {image(t, []metadata.ID{original.ID}), false},
+		"deleted and created elsewhere":     {image(t, []metadata.ID{original.ID}, recreated), false},
 		"moved":                             {image(t, nil, topic("t", ledBy(2, 2, 2))), false},
 		"unknown to the metadata":           {image(t, nil), true},
 		"its name has another id":           {image(t, nil, recreated), true},
 		"moved to a broker that is down":    {image(t, nil, topic("t", offline)), true},
 		"moved after an unclean election":   {image(t, nil, topic("t", unclean)), true},
-		"moved, and under-replicated there": {image(t, nil, topic("t", short)), true},
+		"moved, and under-replicated there": {image(t, nil, topic("t", underReplicated)), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fs := env.NewMemFS()
-			t.Run("before", func(t *testing.T) { newFixture(t, fs).mustApply(had) })
+			t.Run("before", func(t *testing.T) { newFixture(t, fs).mustApply(original) })
 			r := newFixture(t, fs)
 			if err := r.apply(c.image); err != nil {
 				t.Fatal(err)

@@ -239,7 +239,7 @@ func (r *Replicas) drop(t *metadata.Topic, image *metadata.Image) {
 }
 
 // partitionsToDelete lists the partitions that drop is going to delete.
-func (r *Replicas) partitionsToDelete(topics []*metadata.Topic, image *metadata.Image) (all []layout.TP) {
+func (r *Replicas) partitionsToDelete(topics []*metadata.Topic, image *metadata.Image) (all []layout.TopicPartition) {
 	for _, t := range topics {
 		h := r.topic(t.Name)
 		if h == nil || h.id != t.ID || !image.WasDeleted(t.ID) {
@@ -247,7 +247,7 @@ func (r *Replicas) partitionsToDelete(topics []*metadata.Topic, image *metadata.
 		}
 		for i, p := range h.partitions {
 			if !p.absent() {
-				all = append(all, layout.TP{Topic: t.Name, Partition: int32(i)})
+				all = append(all, layout.TopicPartition{Topic: t.Name, Partition: int32(i)})
 			}
 		}
 	}
@@ -256,7 +256,7 @@ func (r *Replicas) partitionsToDelete(topics []*metadata.Topic, image *metadata.
 
 // removeFromCheckpoints removes the partitions of deleted topics from the checkpoint files. The partitions are deleted
 // even if this fails: the disk may be full, and the next checkpoint omits them anyway.
-func (r *Replicas) removeFromCheckpoints(all []layout.TP) {
+func (r *Replicas) removeFromCheckpoints(all []layout.TopicPartition) {
 	if len(all) == 0 {
 		return // an election must not wait for a checkpoint that is being written
 	}

@@ -86,7 +86,7 @@ func (d *Deps) planPartitions(img *metadata.Image, t *kmsg.CreatePartitionsReque
 		return n, tooManyPartitions()
 	case t.Assignment == nil:
 		var err error
-		n.Assignments, err = img.Place(int32(added), int32(factor), uint32(img.PartitionCount()))
+		n.Assignments, err = img.AssignReplicas(int32(added), int32(factor), uint32(img.PartitionCount()))
 		return n, err
 	case int64(len(t.Assignment)) != added:
 		return n, metadata.Refuse(kerr.InvalidReplicaAssignment,

@@ -72,7 +72,7 @@ func (d *Deps) assignReplicas(img *metadata.Image, w topicSpec) ([][]int32, erro
 	case w.partitions > maxPartitions:
 		return nil, tooManyPartitions()
 	}
-	return img.Place(w.partitions, w.factor, uint32(img.PartitionCount()))
+	return img.AssignReplicas(w.partitions, w.factor, uint32(img.PartitionCount()))
 }
 
 // defaultFactor returns the default replication factor. A fallback value is capped at the number of brokers: the user

@@ -98,9 +98,9 @@ func (x *List) TruncateEnd(end int64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	n := searchMarker(x.list, end)
-	cut := n < len(x.list)
+	truncated := n < len(x.list)
 	x.list = x.list[:n:n]
-	return cut
+	return truncated
 }
 
 // TruncateStart removes the transactions whose markers are before start.

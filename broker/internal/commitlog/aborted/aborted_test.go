@@ -28,8 +28,8 @@ func TestListMatchesSliceModel(t *testing.T) {
 			"truncate end": func(t *rapid.T) {
 				end := offset("end")
 				left := slices.DeleteFunc(slices.Clone(model), func(x layout.AbortedTxn) bool { return x.Last >= end })
-				if cut := list.TruncateEnd(end); cut != (len(left) < len(model)) {
-					t.Fatalf("TruncateEnd(%d) = %v with %v", end, cut, model)
+				if truncated := list.TruncateEnd(end); truncated != (len(left) < len(model)) {
+					t.Fatalf("TruncateEnd(%d) = %v with %v", end, truncated, model)
 				}
 				model = left
 			},

@@ -14,14 +14,14 @@ import (
 // File is a checkpoint file and its contents. It is not safe for concurrent use.
 type File struct {
 	Path        string
-	Offsets     map[layout.TP]int64 // as last read or written
-	WriteFailed bool                // the file may hold either the old or the new offsets
+	Offsets     map[layout.TopicPartition]int64 // as last read or written
+	WriteFailed bool                            // the file may hold either the old or the new offsets
 }
 
 // Read loads a checkpoint. A missing file counts as empty. For a malformed file, Read returns an empty File and an error
 // that wraps layout.ErrCorrupt.
 func Read(fsys env.FS, path string) (*File, error) {
-	f := &File{Path: path, Offsets: map[layout.TP]int64{}}
+	f := &File{Path: path, Offsets: map[layout.TopicPartition]int64{}}
 	data, err := env.ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return f, nil
@@ -37,14 +37,14 @@ func Read(fsys env.FS, path string) (*File, error) {
 }
 
 // Lower caps the offset of a partition, if it has one.
-func Lower(offsets map[layout.TP]int64, t layout.TP, to int64) {
+func Lower(offsets map[layout.TopicPartition]int64, t layout.TopicPartition, to int64) {
 	if at, ok := offsets[t]; ok {
 		offsets[t] = min(at, to)
 	}
 }
 
 // Write stores the offsets durably, unless the file already holds them. The File takes ownership of the map.
-func (f *File) Write(fsys env.FS, offsets map[layout.TP]int64) error {
+func (f *File) Write(fsys env.FS, offsets map[layout.TopicPartition]int64) error {
 	if !f.WriteFailed && maps.Equal(f.Offsets, offsets) {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 
 const path = "/data/recovery-point-offset-checkpoint"
 
-type points = map[layout.TP]int64
+type points = map[layout.TopicPartition]int64
 
 // diskWith returns a disk with a checkpoint file that contains text.
 func diskWith(t testing.TB, text string) *env.MemFS {

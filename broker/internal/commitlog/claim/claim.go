@@ -199,7 +199,7 @@ func (c *Claim) hasLogs() (bool, error) {
 		return false, fmt.Errorf("list log directory: %w", err)
 	}
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		_, ok := layout.ParseTP(e.Name())
+		_, ok := layout.ParseTopicPartition(e.Name())
 		return ok && e.IsDir()
 	}), nil
 }

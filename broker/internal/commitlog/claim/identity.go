@@ -25,7 +25,7 @@ func Identify(fsys env.FS, dir string) (Owner, bool, error) {
 // Call it only for a directory without Weir metadata. One with such metadata was taken over earlier.
 func CheckKafka(fsys env.FS, dir string) error {
 	meta, err := env.ReadFile(fsys, filepath.Join(dir, layout.MetaFile))
-	if errors.Is(err, fs.ErrNotExist) || err == nil && layout.IsOurs(meta) {
+	if errors.Is(err, fs.ErrNotExist) || err == nil && layout.WrittenByWeir(meta) {
 		return nil
 	}
 	if err != nil {
@@ -36,7 +36,7 @@ func CheckKafka(fsys env.FS, dir string) error {
 		return err
 	}
 	for _, e := range entries {
-		_, isLog := layout.ParseTP(e.Name())
+		_, isLog := layout.ParseTopicPartition(e.Name())
 		if isLog && e.IsDir() || strings.HasSuffix(e.Name(), "checkpoint") {
 			return &layout.FileError{
 				Path: dir, Reason: "is a data directory of Apache Kafka, which has " + e.Name(), Err: layout.ErrForeign,

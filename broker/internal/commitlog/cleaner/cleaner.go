@@ -23,8 +23,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 )
 
-// Last describes the newest data of a producer in the log.
-type Last struct {
+// ProducerLast describes the newest data of a producer in the log.
+type ProducerLast struct {
 	Offset int64 // of its last record; -1 when only a marker is known
 	Epoch  int16
 }
@@ -37,7 +37,7 @@ type Options struct {
 	DeleteRetention int64                   // how long tombstones and markers are kept
 	Unreplicated    func(offset int64) bool // reports whether a replica still has to fetch an offset; may be nil
 	Aborted         []layout.AbortedTxn     // all that have batches from From on
-	Producers       map[int64]Last          // active producers, which may write again
+	Producers       map[int64]ProducerLast  // active producers, which may write again
 	Coders          *record.Coders          // may be nil
 	MaxDecompressed int                     // bytes of one batch
 }

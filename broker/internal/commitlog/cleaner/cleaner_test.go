@@ -20,7 +20,7 @@ type step struct {
 func TestRounds(t *testing.T) {
 	for _, c := range []struct {
 		name, log string
-		producers map[int64]Last
+		producers map[int64]ProducerLast
 		steps     []step
 	}{
 		{
@@ -115,7 +115,7 @@ func TestRounds(t *testing.T) {
 		{
 			name:      "the last batch of an active producer stays for its sequence",
 			log:       "p7: a=1\np7: a=2\np8: a=3\na=4\nb=1\n",
-			producers: map[int64]Last{7: {Offset: 1}},
+			producers: map[int64]ProducerLast{7: {Offset: 1}},
 			steps: []step{
 				{want: "1-1 p7\n3-3 3:a=4\n4-4 4:b=1\n"},
 				{from: 5, want: "1-1 p7\n3-3 3:a=4\n4-4 4:b=1\n"},
@@ -124,7 +124,7 @@ func TestRounds(t *testing.T) {
 		{
 			name:      "an aborted batch that is an active producer's last keeps its marker",
 			log:       "t7: a=1\nt7 abort\nb=1\n",
-			producers: map[int64]Last{7: {Offset: 0}},
+			producers: map[int64]ProducerLast{7: {Offset: 0}},
 			steps: []step{
 				{now: 1000, want: "0-0 t7\n1-1 t7 abort\n2-2 2:b=1\n"},
 				{from: 3, now: 9000, want: "0-0 t7\n1-1 t7 abort\n2-2 2:b=1\n"},
@@ -133,7 +133,7 @@ func TestRounds(t *testing.T) {
 		{
 			name:      "a marker stays when it is all that is known of an active producer",
 			log:       "t7: a=1\nt7 commit\na=2\n",
-			producers: map[int64]Last{7: {Offset: -1}},
+			producers: map[int64]ProducerLast{7: {Offset: -1}},
 			steps: []step{
 				{now: 1000, want: "1-1 t7 commit\n2-2 2:a=2\n"},
 				{from: 3, now: 9000, want: "1-1 t7 commit\n2-2 2:a=2\n"},

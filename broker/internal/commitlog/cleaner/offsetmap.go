@@ -40,12 +40,12 @@ const (
 	maxShards     = 256
 )
 
-// NewOffsetMap returns an empty map with capacity for up to wanted keys, and for at least one. The capacity is limited by
+// NewOffsetMap returns an empty map with capacity for up to maxKeys keys, and for at least one. The capacity is limited by
 // the memory budget in bytes and by the load factor.
-func NewOffsetMap(bytes int64, load float64, wanted int64, seeds [2]maphash.Seed) *OffsetMap {
+func NewOffsetMap(bytes int64, load float64, maxKeys int64, seeds [2]maphash.Seed) *OffsetMap {
 	load = min(max(load, 0.1), 0.95)
 	slots := max(minSlots, bytes/slotBytes)
-	if need := float64(wanted)/load + 1; need < float64(slots) {
+	if need := float64(maxKeys)/load + 1; need < float64(slots) {
 		slots = max(minSlots, int64(need))
 	}
 	shards := 1
@@ -73,7 +73,7 @@ func (m *OffsetMap) prefetch(entries []entry) {
 	for i := range entries {
 		h := entries[i].hash
 		p := m.shard(h)
-		s := &p.slots[p.home(h)]
+		s := &p.slots[p.firstSlot(h)]
 		sum += s.high + uint64(s.next)
 	}
 	m.sink = sum
@@ -115,15 +115,15 @@ func (m *OffsetMap) limit(slots int) int { return int(float64(slots) * m.load) }
 
 func (m *OffsetMap) shard(h Hash) *shard { return &m.shards[h.high&uint64(len(m.shards)-1)] }
 
-// home returns the first slot to probe for a key.
-func (p *shard) home(h Hash) uint64 {
+// firstSlot returns the first slot to probe for a key.
+func (p *shard) firstSlot(h Hash) uint64 {
 	at, _ := bits.Mul64(h.high, uint64(len(p.slots)))
 	return at
 }
 
 // find returns the slot of a key, or the empty one where it would go.
 func (p *shard) find(h Hash) *slot {
-	for at := p.home(h); ; {
+	for at := p.firstSlot(h); ; {
 		s := &p.slots[at]
 		if s.next == 0 || s.Hash == h {
 			return s

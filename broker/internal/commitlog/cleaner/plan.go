@@ -10,7 +10,7 @@ type Segment struct {
 
 // Bounds limit how far a log may be compacted, and determine when compaction is due.
 type Bounds struct {
-	Start    int64 // of the log
+	Start    int64 // the log start offset
 	Cleaned  int64 // offset up to which it was compacted the last time, 0 for never
 	Until    int64 // offsets from here on are not stable
 	Now      int64 // milliseconds, like all times here

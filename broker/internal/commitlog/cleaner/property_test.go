@@ -49,7 +49,7 @@ func TestAReaderSeesTheSameValuesAfterAnyRounds(t *testing.T) {
 		var cleaned, now int64
 		at := int64(rapid.IntRange(0, 3).Draw(t, "start"))
 		open := map[int64]int64{} // first offsets of transactions
-		last := map[int64]Last{}
+		last := map[int64]ProducerLast{}
 		serial := 0
 		add := func(line string) record.Batch {
 			b := parseBatch(t, line, at, rapid.SampledFrom([]record.Codec{record.None, record.Snappy}).Draw(t, "codec"))
@@ -119,7 +119,7 @@ func TestAReaderSeesTheSameValuesAfterAnyRounds(t *testing.T) {
 				if !busy {
 					open[id] = b.BaseOffset()
 				}
-				last[id] = Last{Offset: b.LastOffset()}
+				last[id] = ProducerLast{Offset: b.LastOffset()}
 			case what == 7:
 				end(id, "commit")
 			case what == 8:

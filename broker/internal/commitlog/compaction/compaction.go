@@ -82,7 +82,7 @@ func (j *Job) index(ctx context.Context) error {
 // rewrite filters the segments, merges small ones, and swaps the results in one by one. It leaves them in j.Segments.
 func (j *Job) rewrite(ctx context.Context) error {
 	j.Round.Rewind(j.Aborted(j.Segments[0].Base))
-	end := int64(0) // of the last batch that was read
+	end := int64(0) // end offset of the last batch that was read
 	filter := func(b record.Batch) (record.Batch, error) {
 		end = b.NextOffset()
 		if err := j.throttle(ctx, b); err != nil {

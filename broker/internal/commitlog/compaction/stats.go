@@ -8,11 +8,11 @@ import (
 // Stats are the compaction statistics of a directory. Times are in milliseconds.
 type Stats struct {
 	LastRun          int64   // when the logs were last checked; 0 for never
-	Dirtiest         float64 // the largest dirty ratio at that check
-	Recopied         float64 // bytes written divided by bytes read, in the last compaction
+	MaxDirtyRatio    float64 // the largest dirty ratio at that check
+	RecopyRatio      float64 // bytes written divided by bytes read, in the last compaction
 	MapUsed          float64 // fraction of the offset map that the last compaction filled
-	Took             int64   // of the last compaction
-	Delay            int64   // by how much it exceeded max.compaction.lag.ms
+	DurationMs       int64   // duration of the last compaction
+	Delay            int64   // how far the last compaction was past max.compaction.lag.ms
 	Uncleanable      int     // logs that cannot be compacted
 	UncleanableBytes int64
 }
@@ -34,14 +34,14 @@ func (c *Recorder) Stats() Stats {
 func (c *Recorder) RecordCheck(now int64, dirtiest float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stats.LastRun, c.stats.Dirtiest = now, dirtiest
+	c.stats.LastRun, c.stats.MaxDirtyRatio = now, dirtiest
 }
 
 // RecordRound records the results of a round.
 func (c *Recorder) RecordRound(j *Job, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stats.Recopied = float64(j.written) / float64(max(1, j.read))
+	c.stats.RecopyRatio = float64(j.written) / float64(max(1, j.read))
 	c.stats.MapUsed = j.Offsets.Used()
-	c.stats.Took, c.stats.Delay = took.Milliseconds(), j.Plan.Overdue
+	c.stats.DurationMs, c.stats.Delay = took.Milliseconds(), j.Plan.Overdue
 }

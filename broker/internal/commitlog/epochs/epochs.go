@@ -43,8 +43,7 @@ func (e *History) Latest() (int32, bool) {
 	return e.list[len(e.list)-1].Epoch, true
 }
 
-// End returns the largest known epoch that is not above the given one, and where it ends in a
-// log that ends at logEnd.
+// End returns the largest known epoch that is not above the given one, and its end offset in a log that ends at logEnd.
 func (e *History) End(epoch int32, logEnd int64) (int32, int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

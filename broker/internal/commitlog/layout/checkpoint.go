@@ -43,7 +43,7 @@ func parseLines(data []byte, fields int) ([][]string, error) {
 }
 
 // EncodeOffsets encodes a checkpoint with one offset per partition.
-func EncodeOffsets(offsets map[TP]int64) []byte {
+func EncodeOffsets(offsets map[TopicPartition]int64) []byte {
 	lines := make([]string, 0, len(offsets))
 	for t, o := range offsets {
 		lines = append(lines, fmt.Sprintf("%s %d %d", t.Topic, t.Partition, o))
@@ -53,22 +53,22 @@ func EncodeOffsets(offsets map[TP]int64) []byte {
 }
 
 // ParseOffsets parses the output of EncodeOffsets, or the empty file that Kafka creates at first. Errors wrap ErrCorrupt.
-func ParseOffsets(data []byte) (map[TP]int64, error) {
+func ParseOffsets(data []byte) (map[TopicPartition]int64, error) {
 	if len(data) == 0 {
-		return map[TP]int64{}, nil
+		return map[TopicPartition]int64{}, nil
 	}
 	entries, err := parseLines(data, 3)
 	if err != nil {
 		return nil, err
 	}
-	out := make(map[TP]int64, len(entries))
+	out := make(map[TopicPartition]int64, len(entries))
 	for _, e := range entries {
 		p, err := strconv.ParseInt(e[1], 10, 32)
 		o, err2 := strconv.ParseInt(e[2], 10, 64)
 		if err = errors.Join(err, err2); err != nil || p < 0 || o < 0 {
 			return nil, fmt.Errorf("%w: entry %q", ErrCorrupt, strings.Join(e, " "))
 		}
-		out[TP{e[0], int32(p)}] = o
+		out[TopicPartition{e[0], int32(p)}] = o
 	}
 	return out, nil
 }

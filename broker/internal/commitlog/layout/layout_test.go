@@ -6,19 +6,19 @@ import (
 )
 
 func TestNamesOfDirectories(t *testing.T) {
-	for name, want := range map[string]TP{
+	for name, want := range map[string]TopicPartition{
 		"a-0": {"a", 0}, "with-dashes-12": {"with-dashes", 12}, "a.b_c-7": {"a.b_c", 7},
 	} {
-		if got, ok := ParseTP(name); !ok || got != want || got.String() != name {
+		if got, ok := ParseTopicPartition(name); !ok || got != want || got.String() != name {
 			t.Errorf("%s: %v, %v", name, got, ok)
 		}
 	}
 	for _, name := range []string{"a", "-0", "a-", "a-x", "a-01", "a-0-delete", "a-99999999999", "meta.properties"} {
-		if got, ok := ParseTP(name); ok {
+		if got, ok := ParseTopicPartition(name); ok {
 			t.Errorf("%s parsed as %v", name, got)
 		}
 	}
-	long := TP{strings.Repeat("t", 249), 1000}
+	long := TopicPartition{strings.Repeat("t", 249), 1000}
 	if name := long.RetiredName([16]byte{}, DeleteSuffix); len(name) > 255 || !strings.HasSuffix(name, "-1000."+strings.Repeat("0", 32)+"-delete") {
 		t.Errorf("deleted name of %d bytes: %s", len(name), name)
 	}

@@ -21,8 +21,8 @@ func (m Meta) Encode() []byte {
 	return fmt.Appendf(nil, metaHead+"node.id=%d\ndirectory.id=%s\nversion=1\ncluster.id=%s\n", m.Node, m.Directory, m.Cluster)
 }
 
-// IsOurs reports whether a meta.properties file was written by Weir rather than Kafka.
-func IsOurs(meta []byte) bool { return bytes.HasPrefix(meta, []byte(metaHead)) }
+// WrittenByWeir reports whether a meta.properties file was written by Weir rather than Kafka.
+func WrittenByWeir(meta []byte) bool { return bytes.HasPrefix(meta, []byte(metaHead)) }
 
 // ParseMeta reads the file. Errors wrap ErrCorrupt.
 func ParseMeta(data []byte) (Meta, error) {

@@ -80,36 +80,36 @@ func ParseFirst(name string) (base int64, ok bool) {
 	return base, err == nil && base >= 0 && FirstName(base) == name
 }
 
-// TP identifies a topic partition.
-type TP struct {
+// TopicPartition identifies a partition by topic name and index.
+type TopicPartition struct {
 	Topic     string
 	Partition int32
 }
 
 // String is the name of the partition's directory.
-func (t TP) String() string { return t.Topic + "-" + strconv.Itoa(int(t.Partition)) }
+func (t TopicPartition) String() string { return t.Topic + "-" + strconv.Itoa(int(t.Partition)) }
 
-// ParseTP reads the name of a partition's directory.
-func ParseTP(name string) (TP, bool) {
+// ParseTopicPartition parses the name of a partition's directory.
+func ParseTopicPartition(name string) (TopicPartition, bool) {
 	at := strings.LastIndexByte(name, '-')
 	if at <= 0 || strings.HasSuffix(name, DeleteSuffix) {
-		return TP{}, false
+		return TopicPartition{}, false
 	}
 	n, err := strconv.ParseInt(name[at+1:], 10, 32)
 	if err != nil || n < 0 || strconv.FormatInt(n, 10) != name[at+1:] {
-		return TP{}, false
+		return TopicPartition{}, false
 	}
-	return TP{Topic: name[:at], Partition: int32(n)}, true
+	return TopicPartition{Topic: name[:at], Partition: int32(n)}, true
 }
 
 // RetiredName returns the name for a deleted or quarantined partition directory. It is never a valid partition name, and it
 // fits the file system's length limit.
-func (t TP) RetiredName(unique [16]byte, suffix string) string {
+func (t TopicPartition) RetiredName(unique [16]byte, suffix string) string {
 	suffix = fmt.Sprintf("-%d.%s%s", t.Partition, hex.EncodeToString(unique[:]), suffix)
 	return t.Topic[:min(len(t.Topic), 255-len(suffix))] + suffix
 }
 
-// FormatID writes a 16-byte id as Kafka does: base64 of the URL alphabet without padding.
+// FormatID formats a 16-byte ID as Kafka does, in unpadded URL-safe base64.
 func FormatID(id [16]byte) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
 // ParseID parses the output of FormatID. Errors wrap ErrCorrupt.

@@ -31,7 +31,7 @@ type Replay struct {
 	Segments []*segment.Segment
 	Interval int // bytes between the entries of an index
 	FS       env.FS
-	Dir      string // of the log
+	Dir      string // the log's directory
 	Logger   *slog.Logger
 }
 
@@ -127,7 +127,7 @@ func (r *Replay) load(name string) (ok bool, err error) {
 // segment replays the batches of one segment from the offset from, as long as they end before until. It returns until, or
 // the base offset of the batch that contains it.
 func (r *Replay) segment(s *segment.Segment, from, until int64) (int64, error) {
-	if err := s.Ready(r.Interval); err != nil {
+	if err := s.EnsureIndexes(r.Interval); err != nil {
 		return until, err
 	}
 	h, err := s.Log.Acquire(false)

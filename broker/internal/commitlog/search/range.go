@@ -76,7 +76,7 @@ func (v *View) readSegment(s *segment.Segment, q *Query) (r segment.Range, found
 		return r, false, v.checkHole(s, q.From)
 	}
 	interval := v.Interval
-	if err := s.Ready(interval); err != nil {
+	if err := s.EnsureIndexes(interval); err != nil {
 		return r, false, err
 	}
 	sc := s.Headers(nil)

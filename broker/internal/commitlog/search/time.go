@@ -9,12 +9,12 @@ import (
 type TimeOffset struct {
 	Offset    int64
 	Timestamp int64 // milliseconds
-	Epoch     int32 // of the leader that appended it, -1 when unknown
+	Epoch     int32 // the leader epoch of its batch; -1 if unknown
 }
 
-// Since returns the first record between the log start and upTo whose timestamp is at least ts, in milliseconds. It decodes
+// OffsetForTime returns the first record between the log start and upTo whose timestamp is at least ts, in milliseconds. It decodes
 // one batch, or a few if their headers overstate the maximum timestamp.
-func (v *View) Since(ts, upTo int64) (found TimeOffset, ok bool, err error) {
+func (v *View) OffsetForTime(ts, upTo int64) (found TimeOffset, ok bool, err error) {
 	for _, s := range v.Segments {
 		if s.Base >= upTo {
 			break
@@ -26,13 +26,13 @@ func (v *View) Since(ts, upTo int64) (found TimeOffset, ok bool, err error) {
 	return found, false, nil
 }
 
-// searchTime is Since within one segment.
+// searchTime is OffsetForTime within one segment.
 func (v *View) searchTime(s *segment.Segment, ts, upTo int64) (found TimeOffset, ok bool, err error) {
 	size, interval := s.Size(), v.Interval
 	if size == 0 {
 		return found, false, nil
 	}
-	if err := s.Ready(interval); err != nil {
+	if err := s.EnsureIndexes(interval); err != nil {
 		return found, false, err
 	}
 	if newest, _ := s.Largest(); newest < ts {
@@ -76,16 +76,16 @@ func (v *View) searchBatch(sc *segment.Scanner, p segment.BatchInfo, want func(r
 	return found, false, nil
 }
 
-// Newest returns the first record that has the largest timestamp of the log; ok is false when no record has
+// MaxTimestamp returns the first record that has the largest timestamp of the log; ok is false when no record has
 // one. It calls awaitAppend when a record is in the indexes and not yet in the segment.
-func (v *View) Newest(awaitAppend func()) (found TimeOffset, ok bool, err error) {
+func (v *View) MaxTimestamp(awaitAppend func()) (found TimeOffset, ok bool, err error) {
 	var in *segment.Segment
 	newest, at := record.NoTimestamp, int64(0)
 	for _, s := range v.Segments {
 		if s.Size() == 0 {
 			continue
 		}
-		if err := s.Ready(v.Interval); err != nil {
+		if err := s.EnsureIndexes(v.Interval); err != nil {
 			return found, false, err
 		}
 		if ts, offset := s.Largest(); ts > newest {

@@ -11,7 +11,7 @@ import (
 
 // Reads tracks the reads of a segment for package scrub.
 type Reads struct {
-	lowest  atomic.Int64 // offset that was read since TakeLowest, plus one; 0 for none
+	lowest  atomic.Int64 // the lowest offset read since TakeLowest, plus one; 0 for none
 	Suspect atomic.Bool  // a read has failed
 
 	// The scrubber owns these once the log is open.

@@ -36,7 +36,7 @@ type Rewrite struct {
 	buf         []byte
 	written     int64        // including the bytes in buf
 	placeholder record.Batch // placeholder for the removed last batch of the latest source segment
-	same        bool         // nothing has been removed so far
+	unchanged   bool         // nothing has been removed so far
 	sources     int
 }
 
@@ -45,7 +45,7 @@ const writeChunk = 1 << 20
 
 // NewRewrite returns an empty segment with a base offset. It touches nothing on disk.
 func NewRewrite(pool *Pool, dir string, base int64, interval int) *Rewrite {
-	return &Rewrite{Segment: newWithSuffix(pool, dir, base, layout.CleanedSuffix), pool: pool, interval: interval, same: true}
+	return &Rewrite{Segment: newWithSuffix(pool, dir, base, layout.CleanedSuffix), pool: pool, interval: interval, unchanged: true}
 }
 
 // Each calls visit with every batch of the segment, and whether it is the last. The batch is valid until visit returns.
@@ -92,13 +92,13 @@ func (o *Rewrite) Copy(s *Segment, filter func(record.Batch) (record.Batch, erro
 			return err
 		}
 		if left == nil {
-			o.same = false
+			o.unchanged = false
 			if last {
 				o.placeholder = placeholder(b)
 			}
 			return nil
 		}
-		o.same = o.same && &left[0] == &b[0]
+		o.unchanged = o.unchanged && &left[0] == &b[0]
 		return o.append(left)
 	})
 }
@@ -111,8 +111,8 @@ func (o *Rewrite) Fits(s *Segment, maxBytes int64, maxIndex int) bool {
 	return o.written+s.Size() <= min(maxBytes, math.MaxInt32) && s.Next()-1-o.Base <= math.MaxInt32 && !o.Full(maxIndex)
 }
 
-// Same reports whether the segment is identical to its single source.
-func (o *Rewrite) Same() bool { return o.same && o.sources == 1 }
+// Unchanged reports whether the segment is identical to its single source.
+func (o *Rewrite) Unchanged() bool { return o.unchanged && o.sources == 1 }
 
 func (o *Rewrite) append(b record.Batch) error {
 	o.IndexBatch(b, o.written, o.interval)

@@ -24,7 +24,7 @@ type Scanner struct {
 	file        *File
 	src         io.ReaderAt // nil until the file is opened
 	open        bool        // the scanner opened the file itself
-	pos         int64       // of the batch that Next returns
+	pos         int64       // position of the batch that Next returns
 	end         int64
 	chunk       int
 	whole       bool   // Next returns whole batches, not only their headers
@@ -33,11 +33,11 @@ type Scanner struct {
 	at          int64  // file position of buf[0]
 	truncations uint32 // the segment's count when the scanner was created
 
-	callerBuf []byte  // see SetBuffer
-	wanted    int64   // how many bytes the caller wants in it
-	callerAt  int64   // file position of callerBuf[0]
-	filled    int     // how much of callerBuf holds file data
-	window    *window // holds what was read ahead, or nil
+	callerBuf   []byte  // see SetBuffer
+	callerLimit int64   // how many bytes the caller wants in it
+	callerAt    int64   // file position of callerBuf[0]
+	filled      int     // how much of callerBuf holds file data
+	window      *window // holds what was read ahead, or nil
 }
 
 func (s *Scanner) reset(src io.ReaderAt, file *File, whole bool) {
@@ -57,11 +57,11 @@ func (s *Scanner) setFirstChunk(n int64) { s.chunk = int(min(max(n, nearChunk), 
 
 // SetBuffer makes the scanner read up to n bytes of batches into p, for Range to return. If possible, the read that fetches
 // the first header fills p too.
-func (s *Scanner) SetBuffer(p []byte, n int) { s.callerBuf, s.wanted = p, int64(n) }
+func (s *Scanner) SetBuffer(p []byte, n int) { s.callerBuf, s.callerLimit = p, int64(n) }
 
 // readAhead reads the bytes that the caller may want from pos on, if they fit the caller's buffer.
 func (s *Scanner) readAhead(g *Segment, pos, limit int64) {
-	n := int(min(s.wanted, limit-pos))
+	n := int(min(s.callerLimit, limit-pos))
 	if n > len(s.callerBuf) || n < record.HeaderSize {
 		return
 	}

@@ -22,7 +22,7 @@ import (
 type Segment struct {
 	// The fields that reads use are adjacent, for cache locality.
 	positions positionCache
-	Base      int64 // offset that the segment begins with
+	Base      int64 // the first offset of the segment
 	Log       *File
 	next      atomic.Int64 // stored before size, so that size never covers an offset beyond next
 	size      atomic.Int64
@@ -35,15 +35,15 @@ type Segment struct {
 	times   index
 	load    sync.Mutex // held while indexes are loaded or rebuilt
 
-	timeMu      sync.Mutex
-	maxTime     int64 // largest timestamp, -1 for none
-	maxAt       int64 // last offset of the first batch that has it
-	indexedTime int64 // timestamp of the newest time entry
+	timeMu        sync.Mutex
+	maxTime       int64 // largest timestamp, -1 for none
+	maxTimeOffset int64 // last offset of the first batch that has it
+	indexedTime   int64 // timestamp of the newest time entry
 
 	// guarded by the owner
-	since     int   // bytes since the newest index entry
-	firstTime int64 // max timestamp of the first batch
-	space     space
+	bytesSinceIndex int   // bytes since the newest index entry
+	firstTime       int64 // max timestamp of the first batch
+	space           space
 
 	// The owner guards and uses these.
 	Created int64 // milliseconds; when this process began to write the segment
@@ -111,8 +111,8 @@ func (s *Segment) Append(h io.WriterAt, batches []byte, next int64, interval int
 // FirstTime is the max timestamp of the first batch in milliseconds, -1 when it is not known.
 func (s *Segment) FirstTime() int64 { return s.firstTime }
 
-// Oldest reads the max timestamp of the first batch, in milliseconds; -1 for an empty segment.
-func (s *Segment) Oldest() (timestamp int64, err error) {
+// ReadFirstTime reads the max timestamp of the first batch, in milliseconds; -1 for an empty segment.
+func (s *Segment) ReadFirstTime() (timestamp int64, err error) {
 	if s.size.Load() == 0 {
 		return record.NoTimestamp, nil
 	}
@@ -162,7 +162,7 @@ func (s *Segment) CopyTail(h io.ReaderAt, from, end int64, name string) error {
 	return nil
 }
 
-// SetLoaded sets whether the indexes are loaded. If they are not, Ready loads them.
+// SetLoaded sets whether the indexes are loaded. If they are not, EnsureIndexes loads them.
 func (s *Segment) SetLoaded(yes bool) { s.loaded.Store(yes) }
 
 // NeedsIndexFlush reports whether enough index entries are only in memory that they should be written.
@@ -221,19 +221,19 @@ func (s *Segment) IndexBatch(b record.Batch, pos int64, interval int) {
 		s.firstTime = b.MaxTimestamp()
 	}
 	s.timeMu.Lock()
-	if ts := b.MaxTimestamp(); ts > s.maxTime && b.Count() > 0 { // nothing to find in an emptied batch
-		s.maxTime, s.maxAt = ts, b.LastOffset()
+	if ts := b.MaxTimestamp(); ts > s.maxTime && b.Count() > 0 { // an empty batch has no record to find
+		s.maxTime, s.maxTimeOffset = ts, b.LastOffset()
 	}
 	s.timeMu.Unlock()
-	if s.since > interval && pos > 0 {
+	if s.bytesSinceIndex > interval && pos > 0 {
 		var entry [offsetWidth]byte
 		binary.BigEndian.PutUint32(entry[:], uint32(b.LastOffset()-s.Base))
 		binary.BigEndian.PutUint32(entry[4:], uint32(pos))
 		s.offsets.add(entry[:])
 		s.IndexTime()
-		s.since = 0
+		s.bytesSinceIndex = 0
 	}
-	s.since += b.Length()
+	s.bytesSinceIndex += b.Length()
 }
 
 // IndexTime adds a time index entry if the largest timestamp has grown since the last entry.
@@ -245,7 +245,7 @@ func (s *Segment) IndexTime() {
 	}
 	var entry [timeWidth]byte
 	binary.BigEndian.PutUint64(entry[:], uint64(s.maxTime))
-	binary.BigEndian.PutUint32(entry[8:], uint32(s.maxAt-s.Base))
+	binary.BigEndian.PutUint32(entry[8:], uint32(s.maxTimeOffset-s.Base))
 	s.times.add(entry[:])
 	s.indexedTime = s.maxTime
 }
@@ -276,11 +276,11 @@ func (s *Segment) FlushIndexes() error {
 func (s *Segment) Largest() (timestamp, lastOffset int64) {
 	s.timeMu.Lock()
 	defer s.timeMu.Unlock()
-	return s.maxTime, s.maxAt
+	return s.maxTime, s.maxTimeOffset
 }
 
-// Ready loads the indexes of a sealed segment, and rebuilds them if they are missing or corrupt.
-func (s *Segment) Ready(interval int) error {
+// EnsureIndexes loads the indexes of a sealed segment, and rebuilds them if they are missing or corrupt.
+func (s *Segment) EnsureIndexes(interval int) error {
 	if s.loaded.Load() {
 		return nil
 	}
@@ -293,8 +293,8 @@ func (s *Segment) Ready(interval int) error {
 	if err != nil {
 		return err
 	}
-	lacking := s.times.len() == 0 || s.offsets.len() == 0 && s.size.Load() > int64(2*interval)
-	if !valid || lacking && s.size.Load() > 0 {
+	incomplete := s.times.len() == 0 || s.offsets.len() == 0 && s.size.Load() > int64(2*interval)
+	if !valid || incomplete && s.size.Load() > 0 {
 		if err := s.rebuild(interval); err != nil {
 			return err
 		}
@@ -324,10 +324,10 @@ func (s *Segment) loadMaxTime() error {
 	}
 	s.timeMu.Lock()
 	defer s.timeMu.Unlock()
-	s.maxTime, s.maxAt = record.NoTimestamp, s.Base
+	s.maxTime, s.maxTimeOffset = record.NoTimestamp, s.Base
 	if ok {
 		ts, relative := timeEntry(entry[:])
-		s.maxTime, s.maxAt = ts, s.Base+int64(relative)
+		s.maxTime, s.maxTimeOffset = ts, s.Base+int64(relative)
 	}
 	s.indexedTime = s.maxTime
 	return nil
@@ -382,7 +382,7 @@ func (s *Segment) TruncateIndexes(pos int64) error {
 	if err := errors.Join(s.offsets.truncate(n), s.times.truncate(times)); err != nil {
 		return err
 	}
-	s.since = 0
+	s.bytesSinceIndex = 0
 	return s.loadMaxTime()
 }
 

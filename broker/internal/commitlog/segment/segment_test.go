@@ -92,7 +92,7 @@ func TestIndexesFindTheSameInMemoryAndOnDisk(t *testing.T) {
 			}
 		case "loaded":
 			s.SetLoaded(false)
-			if err := s.Ready(0); err != nil {
+			if err := s.EnsureIndexes(0); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -32,8 +32,8 @@ type windows struct {
 type window struct {
 	pool  *windows
 	refs  atomic.Int32 // its segment, and readers
-	owner *Segment     // that took it last; guarded by the pool's mutex
-	at    int64        // position of the bytes
+	owner *Segment     // the segment that acquired it last; guarded by the pool's mutex
+	at    int64        // file position of the cached bytes
 	bytes []byte
 }
 

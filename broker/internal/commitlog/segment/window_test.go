@@ -129,10 +129,10 @@ func TestWindowsAreEvictedOccasionally(t *testing.T) {
 		return ahead
 	}
 	if !read(a, 1) || read(b, evictEvery-1) {
-		t.Fatal("the first has no window, or the second has")
+		t.Fatal("only the first segment should have a window")
 	}
 	if !read(b, 1) || a.window.Load() != nil {
-		t.Error("the second is not given the window of the first in the end")
+		t.Error("the second segment never got the first one's window")
 	}
 	held, _ := readNext(t, b, 5)
 	if read(a, evictEvery) {

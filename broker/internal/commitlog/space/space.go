@@ -31,10 +31,10 @@ const (
 // the reserve.
 type Disk struct {
 	env.FS
-	name   string // of the reserve
+	name   string // path of the reserve file
 	logger *slog.Logger
 	volume env.Volume // set by Init
-	size   int64      // of the reserve; set by Init
+	size   int64      // size of the reserve; set by Init
 
 	full     atomic.Bool
 	used     atomic.Int64 // bytes that internal records have used while the disk was full

@@ -24,8 +24,8 @@ import (
 // DirName is the directory of the metadata log, inside the data directory.
 const DirName = metadata.ClusterMetadata + "-0"
 
-// moveAside is the fix for a metadata log that a broker in a cluster cannot use.
-const moveAside = "move this directory aside, and start with --join and the address of another broker: the node fetches the metadata from the others"
+// moveAsideAdvice is the fix for a metadata log that a broker in a cluster cannot use.
+const moveAsideAdvice = "move this directory aside, and start with --join and the address of another broker: the node fetches the metadata from the others"
 
 // ErrForeign is returned when the metadata log is not one of ours, such as that
 // of a Kafka controller. Nothing in it was touched.
@@ -133,7 +133,7 @@ func (s *Stores) checkNoLostEntries() error {
 	return &commitlog.FileError{
 		Path: s.snapshots.dir, Err: commitlog.ErrCorrupt,
 		Reason: fmt.Sprintf("the metadata log lacks entries after %d that the other voters may count on", s.log.log.EndOffset()),
-		Fix:    moveAside,
+		Fix:    moveAsideAdvice,
 	}
 }
 
@@ -214,14 +214,14 @@ func checkOurs(fsys env.FS, logDir string) (ours bool, err error) {
 		if err != nil {
 			return false, fmt.Errorf("read %s: %w", filepath.Join(logDir, name), err)
 		}
-		known, mine := owner(name, data)
-		if known && !mine {
+		known, isWeir := owner(name, data)
+		if known && !isWeir {
 			other = name
 		}
-		ours = ours || mine
+		ours = ours || isWeir
 	}
 	if other != "" {
-		return false, notOurs(logDir, other, ours)
+		return false, otherWriterError(logDir, other, ours)
 	}
 	return ours, checkEmpty(fsys, logDir, entries, ours)
 }
@@ -230,14 +230,14 @@ func foreign(logDir, why string) error {
 	return fmt.Errorf("%s: %w (%s); name another log.dirs", logDir, ErrForeign, why)
 }
 
-// notOurs returns the error for a file that identifies another writer. If a second file identifies Weir, the first is damaged.
-func notOurs(logDir, file string, ours bool) error {
+// otherWriterError returns the error for a file that identifies another writer. If a second file identifies Weir, the first is damaged.
+func otherWriterError(logDir, file string, ours bool) error {
 	if !ours {
 		return foreign(logDir, file+" was written by another program")
 	}
 	return &commitlog.FileError{
 		Path: logDir, Err: commitlog.ErrCorrupt, Reason: file + " is damaged",
-		Fix: "restore the data directory from a backup; or, in a cluster, " + moveAside,
+		Fix: "restore the data directory from a backup; or, in a cluster, " + moveAsideAdvice,
 	}
 }
 

@@ -245,7 +245,7 @@ func TestInvalidSnapshotFileIsRejected(t *testing.T) {
 		t.Fatal(err)
 	}
 	if list, err := store.List(); err != nil || len(list) != 0 {
-		t.Fatal("a cancelled snapshot is there")
+		t.Fatal("a canceled snapshot exists")
 	}
 	if err := sink.Close(); err != nil {
 		t.Fatal(err)

@@ -6,10 +6,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Place assigns the replicas of new partitions to the unfenced brokers. Leaders are assigned round-robin from position
+// AssignReplicas assigns the replicas of new partitions to the unfenced brokers. Leaders are assigned round-robin from position
 // start, and followers go to the subsequent brokers. If there are too few unfenced brokers, fenced ones get replicas too,
 // and catch up when they return. It returns a *RefusalError with INVALID_REPLICATION_FACTOR if there are not enough brokers.
-func (i *Image) Place(partitions, factor int32, start uint32) ([][]int32, error) {
+func (i *Image) AssignReplicas(partitions, factor int32, start uint32) ([][]int32, error) {
 	var unfenced, fenced []int32
 	for _, b := range i.brokers {
 		if b.Fenced {
