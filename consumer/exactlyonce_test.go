@@ -196,7 +196,7 @@ func TestLargeRecordsAreDeadLettered(t *testing.T) {
 	if err := large.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: value}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	r := c.run(c.config("in"), func(context.Context, *Record, *Output) error { panic("too large for me") })
+	r := c.run(c.config("in"), func(context.Context, *Record, *Output) error { panic("too large") })
 	c.caughtUp("in")
 	r.shutdown()
 	if deadLetters := c.read("dlq.group"); len(deadLetters) != 1 || !bytes.Equal(deadLetters[0].Value, value) {

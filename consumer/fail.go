@@ -96,7 +96,7 @@ func (c Config) outageAdvice() string {
 		others = "with PerPartition no later record of their partitions can be tried"
 	case Unordered:
 	}
-	return fmt.Sprintf("the consumer waits: %d records in a row became dead letters and no later one has succeeded, "+
+	return fmt.Sprintf("dead-lettering is suspended: %d consecutive records were dead-lettered and no later one has succeeded, "+
 		"which looks like an outage; records that have exhausted their attempts are retried until some record succeeds, and %s; "+
 		"if the records themselves are bad, fix the handler or return consumer.Dead for them", flow.MaxUnproven, others)
 }

@@ -31,7 +31,7 @@ func eachMode(t *testing.T, test func(*cluster, Config)) {
 
 func TestAMinorityOfBadRecordsBecomesDeadLetters(t *testing.T) {
 	eachMode(t, func(c *cluster, config Config) {
-		if config.Order == PerPartition { // or it would wait 120 times
+		if config.Order == PerPartition { // otherwise the backoffs of all 120 bad records add up
 			config.Retries = []time.Duration{}
 		}
 		c.fill(1, 400, 400)
@@ -88,7 +88,7 @@ func TestOutage(t *testing.T) {
 		if deadLetters := c.read("dlq.group"); len(deadLetters) != 10 {
 			c.Errorf("%d dead letters, want 10", len(deadLetters))
 		}
-		if !strings.Contains(c.logged.String(), "the consumer waits") {
+		if !strings.Contains(c.logged.String(), "dead-lettering is suspended") {
 			c.Errorf("the log does not say why:\n%s", c.logged)
 		}
 	})

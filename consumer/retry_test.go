@@ -32,7 +32,7 @@ func TestRetriesPreserveDelayHeaders(t *testing.T) {
 		redelivered.Headers = slices.DeleteFunc(slices.Clone(sent.Headers), func(one kgo.RecordHeader) bool { return h.Add(one.Key, one.Value) })
 		redelivered.Headers = append(redelivered.Headers, kgo.RecordHeader{Key: delayformat.HeaderDue, Value: []byte("60000")})
 		if want, err := h.Read(delayformat.Tier{}, 0); err != nil || want.Topic != "group.retry" || want.ID != "" || want.Partition != -1 {
-			t.Fatalf("the delay service is asked for %+v, %v", want, err)
+			t.Fatalf("the delay request is %+v, %v", want, err)
 		}
 		var history *flow.History
 		if current, history = unwrap(redelivered); history == nil || history.Failures != attempt ||

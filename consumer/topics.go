@@ -27,7 +27,7 @@ type topics struct {
 	deadLetter      string          // the group's dead-letter topic
 	delayTopics     map[string]bool // the delay topics that exist
 	delayServiceUp  atomic.Bool     // a delay service is running
-	groupBatchBytes int32           // groupBatchBytes batch that the retry and dead-letter topics accept
+	groupBatchBytes int32           // the largest batch that the retry and dead-letter topics accept
 
 	ids   map[string][16]byte // topic IDs at startup; zero if the brokers have none
 	since time.Time           // when ids was read

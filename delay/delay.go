@@ -80,8 +80,8 @@ func CancelSync(ctx context.Context, client *kgo.Client, ids ...string) error {
 	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return fmt.Errorf("write a cancel: %w", err)
 	}
-	// Between partitions only the log append time orders records, and a cancel wins within its millisecond. The cancels were
-	// stamped before they were acknowledged, so after another millisecond the broker's clock is past them.
+	// Across partitions, records are ordered only by log append time, and a cancel wins a tie. The cancels got their
+	// timestamps before they were acknowledged, so after another millisecond the broker's clock is past them.
 	timer := time.NewTimer(time.Millisecond)
 	defer timer.Stop()
 	select {

@@ -52,7 +52,7 @@ func find(code string, files []source) error {
 	return fmt.Errorf("%s has the block up to the line %q; copy it again", where, want[best])
 }
 
-// match counts the lines of want that lines begins with.
+// match returns how many leading lines of want match the start of lines.
 func match(want, lines []string) int {
 	at, skipping := 0, false
 	for i, w := range want {

@@ -148,7 +148,7 @@ func TestRecordsArriveWhenTheyAreDue(t *testing.T) {
 		due, ok := delay.Due(r)
 		late, err := strconv.Atoi(header(r, "delay.late.ms"))
 		if now := time.Now(); !ok || err != nil || due.After(now) || due.Before(started) || late < 0 || int64(late) > now.Sub(due).Milliseconds()+1 {
-			t.Errorf("%s was due at %s, was sent %s ms later, and is there at %s", r.Value, due, header(r, "delay.late.ms"), now)
+			t.Errorf("%s was due at %s, was sent %s ms later, and arrived at %s", r.Value, due, header(r, "delay.late.ms"), now)
 		}
 		if header(r, "mine") != "x" || header(r, "delay.ms") != "" || !strings.HasPrefix(header(r, "delay.origin"), "delay-1min-") || len(r.Headers) != 4 {
 			t.Errorf("%d: headers %v", i, r.Headers)

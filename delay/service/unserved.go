@@ -46,7 +46,7 @@ func (s *Service) unservedTopics(ctx context.Context) ([]string, error) {
 func (s *Service) warnUnserved(ctx context.Context, known []string) []string {
 	all, err := s.unservedTopics(ctx)
 	if err != nil {
-		s.log.Debug("cannot check for unserved topics", slog.Any("error", err)) // whatever is wrong, the tiers show it
+		s.log.Debug("cannot check for unserved topics", slog.Any("error", err)) // buildPlan reports the underlying problem
 		return known
 	}
 	for _, text := range all {

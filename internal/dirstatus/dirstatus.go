@@ -13,7 +13,7 @@ import (
 // tag is far above Kafka's own tags, which count from 0 in each structure.
 const tag = 0x5752
 
-// MaxEntries bounds Report.SetAside.
+// MaxEntries bounds Report.Entries.
 const MaxEntries = 100
 
 // Kind is the reason why an entry is not served.
@@ -37,7 +37,7 @@ type Report struct {
 	Refusal   string  `json:"refuses_writes,omitempty"` // why the broker refuses writes
 	SetAside  []Entry `json:"set_aside,omitempty"`
 	Omitted   int     `json:"set_aside_omitted,omitempty"` // entries beyond MaxEntries
-	ScanError string  `json:"scan_error,omitempty"`        // why SetAside may be incomplete
+	ScanError string  `json:"scan_error,omitempty"`        // why Entries may be incomplete
 }
 
 // Add lists an entry, or only counts it when the list is full.

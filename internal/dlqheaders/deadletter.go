@@ -100,7 +100,7 @@ type Error struct {
 // UnknownOrigin returns the origin of a record that was not read from a topic.
 func UnknownOrigin() Origin { return Origin{Partition: -1, Offset: -1, Timestamp: -1} }
 
-// Append appends the dead letter's headers to dst, which holds the record's headers: first those of the dialect also,
+// Append appends the dead letter's headers to dst, which holds the record's headers: first those of the extra dialect,
 // then Weir's. The message and the stack trace are truncated to their limits.
 func (l *DeadLetter) Append(dst []Header, also Dialect) []Header {
 	short := *l

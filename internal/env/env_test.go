@@ -247,7 +247,7 @@ func TestFailedSyncDropsDirtyData(t *testing.T) {
 		}
 		after, _ := m.Crash(KeepNothing, 0)
 		if got := contents(t, after, "/a"); strings.Contains(got, "one") {
-			t.Errorf("%s that pretended success kept %q", kind, got)
+			t.Errorf("%s that falsely reported success kept %q", kind, got)
 		}
 		killed, _ := m.Crash(KeepAll, 0)
 		if got := contents(t, killed, "/a"); got != "one" {

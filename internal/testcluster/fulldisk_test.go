@@ -157,7 +157,7 @@ func (c *fullDiskBroker) produceAsync(cl *kgo.Client, n int) {
 	}
 }
 
-// transaction produces a record in a transaction, calls meanwhile, and then ends the transaction.
+// transaction produces a record in a transaction, calls during, and then ends the transaction.
 func (c *fullDiskBroker) transaction(cl *kgo.Client, key string, end kgo.TransactionEndTry, meanwhile func()) {
 	c.t.Helper()
 	if err := cl.BeginTransaction(); err != nil {

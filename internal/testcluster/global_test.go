@@ -23,7 +23,7 @@ type market struct {
 	brokers   []string
 	cl        *kgo.Client
 	guarantee streams.Guarantee
-	dir       string // of the state
+	dir       string // state directory
 	orders    int
 }
 

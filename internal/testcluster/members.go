@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// BeforeJoin returns an option that makes a client call before ahead of its next JoinGroup request, once armed is set.
+// BeforeJoin returns a client option. Once armed is set, the client calls the hook before its next JoinGroup request.
 func BeforeJoin(armed *atomic.Bool, before func()) kgo.Opt {
 	return kgo.Dialer(func(ctx context.Context, _, host string) (net.Conn, error) {
 		conn, err := env.RealNetwork().Dial(ctx, host)

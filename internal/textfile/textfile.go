@@ -124,10 +124,10 @@ func RecordValue(raw []byte) (value []byte, warnings []string) {
 		return raw, nil
 	}
 	if value = TrimBOM(raw); len(value) < len(raw) {
-		warnings = append(warnings, "the byte order mark is left out")
+		warnings = append(warnings, "the byte order mark was removed")
 	}
 	if bytes.Contains(value, []byte("\r\n")) {
-		warnings = append(warnings, "its CRLF line ends are part of the value")
+		warnings = append(warnings, "its CRLF line endings are part of the value")
 	}
 	if EndsWithBlankLine(value) {
 		warnings = append(warnings, "its empty last line is part of the value")

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrIncompatible means that a topology would give wrong results from the data of an earlier one.
-var ErrIncompatible = errors.New("the topology does not fit the existing data")
+var ErrIncompatible = errors.New("the topology is incompatible with the existing data")
 
 // Change is one difference between two topologies that would cause wrong results.
 type Change struct {

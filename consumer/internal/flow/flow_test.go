@@ -235,7 +235,7 @@ func (w *simulation) commit(succeeds bool) {
 		}
 		for offset := range l.safe {
 			if w.o.Transactional && !safe[offset] {
-				w.fail("%d/%d was committed and is forgotten", l.at.Partition, offset)
+				w.fail("%d/%d was committed, but a later commit omits it", l.at.Partition, offset)
 			}
 		}
 	}

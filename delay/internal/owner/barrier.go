@@ -14,7 +14,7 @@ const (
 	validFor = 500
 	// lookahead is how long before a record is due its round starts, and scanInterval how often the index is checked for that.
 	lookahead, scanInterval = 250, 100
-	// stallTimeout is how long a record that is not cleared may hold up others before it is deferred.
+	// stallTimeout is how long a record that is not cleared may block others before it is deferred.
 	stallTimeout = 750
 	// minDeferral and maxDeferral bound how long a record is deferred at a time.
 	minDeferral, maxDeferral = 20, 5000
@@ -40,7 +40,7 @@ const (
 // partition, and moving records would break the order of each key. Waiting a fixed time for claims would make records
 // late, and would still deliver both records whenever an owner is down for longer than that.
 type barrier struct {
-	done    round  // the last one completed
+	done    round  // the last completed round
 	pending *round // nil if none is in flight
 	started int64  // number of rounds
 
@@ -125,7 +125,7 @@ func (b *barrier) age(now int64) int64 {
 type deferral struct {
 	until int64            // the common time
 	from  int64            // records of the timeline that are due before it are ahead of the deferred ones
-	keys  map[uint64]int64 // by hash: until when the last record of a key was deferred
+	keys  map[uint64]int64 // by key hash: the time to which the key's last record was deferred
 	seed  maphash.Seed
 }
 

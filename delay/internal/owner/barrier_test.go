@@ -14,7 +14,7 @@ func TestARoundClearsOnlyWhatPrecedesIt(t *testing.T) {
 	b.confirm()
 	b.move(moved, 1001, 1001)
 	b.handleAck(&RoundAck{Partition: 0, Next: 8}, 1)
-	b.handleAck(&RoundAck{Partition: 1, Next: 7}, 1) // to an earlier request
+	b.handleAck(&RoundAck{Partition: 1, Next: 7}, 1) // responds to an earlier request
 	if b.cleared(at(4), id, 1000) || !b.cleared(at(4), timeline.ID{}, 1000) {
 		t.Error("before all have responded, exactly the records without an id are cleared")
 	}
@@ -63,7 +63,7 @@ func TestALateRequestSkipsLaterRecords(t *testing.T) {
 		t.Errorf("a late request is bounded by %+v", by)
 	}
 	if (Command{Before: 10}).forPartition(0, 10).By != nil || (Command{}).forPartition(0, 11).By != nil {
-		t.Error("a timely request, or of an earlier version, depends on the broker's clock")
+		t.Error("a timely request, or one from an earlier version, depends on the broker's clock")
 	}
 }
 

@@ -25,9 +25,9 @@ func TestClockJumps(t *testing.T) {
 	pass(time.Hour)
 	check("an hour later", 0, 0)
 	wall = wall.Add(2 * time.Second)
-	check("set by two seconds", 0, 0)
+	check("set forward by two seconds", 0, 0)
 	wall = wall.Add(time.Hour)
-	check("set by an hour", -time.Hour, time.Hour)
+	check("set forward by an hour", -time.Hour, time.Hour)
 	pass(30 * time.Second)
 	check("still ignored", -time.Hour, 0)
 	wall = wall.Add(-time.Hour)
@@ -55,14 +55,14 @@ func TestClockJumps(t *testing.T) {
 func TestRestartedOwnersIgnoreAClockJump(t *testing.T) {
 	at, w := time.Now(), &StableClock{}
 	w.read(at)
-	w.offset -= time.Hour // as if the clock had been set by an hour since
+	w.offset -= time.Hour // as if the clock had jumped forward by an hour
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	for range 2 {
 		o := New(Options{Clock: env.RealClock(), StableClock: w, Counts: &Counts{}, Log: slog.New(slog.DiscardHandler)})
 		for range 2 {
 			if ahead := time.Duration(o.now()-at.UnixMilli()) * time.Millisecond; ahead > -50*time.Minute {
-				t.Errorf("it is %s later than a moment ago", ahead+time.Hour)
+				t.Errorf("the filtered clock advanced by %s", ahead+time.Hour)
 			}
 			_ = o.Run(ctx)
 		}

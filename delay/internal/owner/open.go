@@ -95,7 +95,7 @@ func (o *Owner) checkCommands(ctx context.Context) error {
 		return fmt.Errorf("describe topic %s: %w", delayformat.CommandTopic, err)
 	}
 	if Number(delayformat.CommandTopic, found[delayformat.CommandTopic].ID) != o.Commands {
-		return fmt.Errorf("topic %s was created again; the partition waits until the service has noticed that", delayformat.CommandTopic)
+		return fmt.Errorf("topic %s was created again; the partition is stopped until the service detects the change", delayformat.CommandTopic)
 	}
 	return nil
 }

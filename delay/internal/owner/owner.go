@@ -84,7 +84,7 @@ type Owner struct {
 	limiter   rateLimiter
 	endsRetry time.Time // see findEnds
 
-	commandTrim struct{ offset, at int64 } // of the command topic: see obsoleteCommands
+	commandTrim struct{ offset, at int64 } // a trim point in the command topic; see obsoleteCommands
 
 	overdue struct{ since, until int64 } // deferred records: the earliest due time, and the latest time that one is deferred to
 
@@ -264,7 +264,7 @@ func (o *Owner) fire(ctx context.Context) (time.Duration, error) {
 // maintain checks that the index still exists, and deletes obsolete timeline state.
 func (o *Owner) maintain(ctx context.Context) error {
 	if _, err := o.FS.Stat(o.index); o.index != "" && errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the index directory was deleted; rebuilding the index: %w", err) // before it cannot write any more
+		return fmt.Errorf("the index directory was deleted; rebuilding the index: %w", err) // detected early, before index writes start to fail
 	}
 	if o.startupWait() > 0 {
 		return nil // records that are still unread may be overdue

@@ -136,8 +136,8 @@ func (o *Owner) startupWait() time.Duration {
 	return 0
 }
 
-// scanLimit bounds how many records one scan of the index reads, and scanRate how many the scans for ready records read in a
-// millisecond on average. More would slow down the round that they wait for.
+// scanLimit bounds the records that one index scan reads. scanRate bounds the average records per millisecond that scans
+// for ready records read; a higher rate would slow down the round that those records wait for.
 const scanLimit, scanRate = 100_000, 50
 
 // stall tracks records that are ready but blocked by one that is not cleared.
@@ -148,7 +148,7 @@ type stall struct {
 	since   int64        // when that was first seen; 0 if there was none
 }
 
-// find returns the key of the first record due between two times that is cleared, or that is not, and how many precede it.
+// find returns the key of the first record in a time range whose cleared state is the given one, and how many precede it.
 func (o *Owner) find(from, to int64, cleared bool) (k timeline.Key, ok bool, seen int64, err error) {
 	for e, err := range timeline.Between(o.db, timeline.Key{Due: from}, to+1) {
 		if err != nil || o.barrier.cleared(e.Key, e.ID, e.When()) == cleared {
@@ -161,8 +161,8 @@ func (o *Owner) find(from, to int64, cleared bool) (k timeline.Key, ok bool, see
 	return k, false, seen, nil
 }
 
-// prepareRound starts a round if a record that is due soon needs one. due is when the first record is. It returns how many
-// milliseconds may pass before the next call.
+// prepareRound starts a round if a record that is due soon needs one. due is the first record's due time. It returns how
+// many milliseconds may pass before the next call.
 func (o *Owner) prepareRound(ctx context.Context, now, due int64) (int64, error) {
 	switch {
 	case !o.tl.HasIDs():

@@ -294,6 +294,6 @@ func (o *Owner) count(all []*delivery) {
 			continue
 		}
 		o.Counts.Sent.Add(1)
-		o.Counts.Late.Observe(now - max(d.entry.When(), d.entry.Written)) // a time that was past when it was written means "now"
+		o.Counts.Late.Observe(now - max(d.entry.When(), d.entry.Written)) // a record written with a past due time counts from its write time
 	}
 }

@@ -100,7 +100,7 @@ func TestARecordRejectedTwiceIsDeferred(t *testing.T) {
 	}
 	left, err := o.deferRejected(s, []*delivery{bad, good})
 	if err != nil || len(left) != 1 || left[0] != good || len(s.Send) != 1 || s.Send[0].Offset != 1 {
-		t.Fatalf("%d are left, and sent are %+v, %v", len(left), s.Send, err)
+		t.Fatalf("%d are left, and the step sends %+v, %v", len(left), s.Send, err)
 	}
 	if err := tl.Apply(s, 1); err != nil {
 		t.Fatal(err)

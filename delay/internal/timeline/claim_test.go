@@ -77,8 +77,8 @@ func (p *partitions) converged() bool {
 	return true
 }
 
-// TestOnlyTheNewestRecordOfAnIDWaits writes few ids to any tier of three partitions, while owners die, lose their indexes and
-// are replaced by the version without claims. Once all claims are applied, exactly the newest record of each id waits.
+// TestOnlyTheNewestRecordOfAnIDWaits writes a few ids to random tiers of three partitions, while owners crash, lose their indexes
+// and are replaced by the version without claims. Once all claims are applied, only the newest record of each id is pending.
 func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(*firstSeed, *runs/8) {
@@ -109,7 +109,7 @@ func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 		for _, w := range p.worlds {
 			for e, err := range Between(w.disk, Key{}, 1<<60) {
 				if w.must(err); e.Written != newest[e.ID] {
-					t.Fatalf("seed %d: id %d waits as written at %d, want %d (0 for no second one)", seed, e.ID[0], e.Written, newest[e.ID])
+					t.Fatalf("seed %d: id %d is pending with write time %d, want %d (0 for no second one)", seed, e.ID[0], e.Written, newest[e.ID])
 				}
 				delete(newest, e.ID)
 			}

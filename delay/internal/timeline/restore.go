@@ -113,7 +113,7 @@ func (t *Timeline) FinishRestore(now, state int64) error {
 	}
 	result := Unknown // a record may have been sent, or cancelled so long ago that its override has expired
 	if committed.Seq == t.at.Committed.Seq+1 {
-		result = Sent // by the one commit that the index has missed
+		result = Sent // sent in the one commit that the index has missed
 	}
 	for more := true; more; {
 		s := t.begin(now)

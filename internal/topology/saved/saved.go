@@ -45,7 +45,7 @@ func (a *App) Load(ctx context.Context) (s topology.Snapshot, inTopic bool, err 
 	return a.load(ctx, false)
 }
 
-// LoadToStart is like [App.Load], but returns [ErrResetting] if a reset is incomplete.
+// LoadForStartup is like [App.Load], but returns [ErrResetting] if a reset is incomplete.
 func (a *App) LoadToStart(ctx context.Context) (s topology.Snapshot, inTopic bool, err error) {
 	return a.load(ctx, true)
 }
