@@ -40,7 +40,7 @@ func TestDirReportIsSentOnRequestAndIncludesScanErrors(t *testing.T) {
 	})
 	defer disk.OnOp(nil)
 	report, err := dirstatus.Read(describeDir(t, client, req))
-	if err != nil || len(report.SetAside) != 1 || !strings.Contains(report.ScanError, "permission denied") || report.Refusal != "" {
+	if err != nil || len(report.Entries) != 1 || !strings.Contains(report.ScanError, "permission denied") || report.Refusal != "" {
 		t.Errorf("with an unreadable partition directory: %+v, %v", report, err)
 	}
 }

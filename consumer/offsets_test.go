@@ -140,16 +140,16 @@ func TestSmallOffsetMetadataLimit(t *testing.T) {
 // lossyConn drops an EndTxn request or its response, and then calls lost.
 type lossyConn struct {
 	net.Conn
-	armed   *atomic.Bool
-	arrives bool
-	lost    func()
+	armed          *atomic.Bool
+	deliverRequest bool
+	lost           func()
 }
 
 func (c lossyConn) Write(b []byte) (int, error) {
 	if len(b) < 6 || kmsg.Key(binary.BigEndian.Uint16(b[4:])) != kmsg.EndTxn || !c.armed.CompareAndSwap(true, false) {
 		return c.Conn.Write(b)
 	}
-	if c.arrives {
+	if c.deliverRequest {
 		_, _ = c.Conn.Write(b)
 		_, _ = c.Read(make([]byte, 1))
 	}
@@ -159,8 +159,8 @@ func (c lossyConn) Write(b []byte) (int, error) {
 
 func TestATransactionWithAnUnknownResult(t *testing.T) {
 	t.Parallel()
-	for _, arrives := range []bool{false, true} {
-		t.Run(fmt.Sprintf("committed=%t", arrives), func(t *testing.T) {
+	for _, deliverRequest := range []bool{false, true} {
+		t.Run(fmt.Sprintf("committed=%t", deliverRequest), func(t *testing.T) {
 			c := newCluster(t)
 			c.topic(2, "in", "out")
 			c.fill(2, 10, 10)
@@ -171,7 +171,7 @@ func TestATransactionWithAnUnknownResult(t *testing.T) {
 			config.ExactlyOnce, config.CommitInterval, config.Retries = true, time.Hour, []time.Duration{time.Hour}
 			config.ClientOptions = []kgo.Opt{kgo.Dialer(func(ctx context.Context, _, host string) (net.Conn, error) {
 				conn, err := env.RealNetwork().Dial(ctx, host)
-				return lossyConn{conn, &armed, arrives, cancel}, err
+				return lossyConn{conn, &armed, deliverRequest, cancel}, err
 			})}
 			r := c.run(config, func(_ context.Context, r *Record, out *Output) error {
 				if r.Offset == 0 { // so the transaction changes only the metadata

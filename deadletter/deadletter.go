@@ -65,8 +65,8 @@ const (
 // New creates a server and starts listening. The caller must call Run, which releases the server's resources when it
 // returns. Only the values of ctx are used, not its cancellation.
 func New(ctx context.Context, c Config) (*Server, error) {
-	machine := env.Real()
-	cluster, err := kafka.FromProperties(c.Properties, func(name string) ([]byte, error) { return env.ReadFile(machine.FS, name) })
+	sys := env.Real()
+	cluster, err := kafka.FromProperties(c.Properties, func(name string) ([]byte, error) { return env.ReadFile(sys.FS, name) })
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	}
 	metrics := telemetry.Collector{Metrics: metric.DeadLetters(), Samples: s.service.Samples}
 	s.listen = ops.New(ops.Options{
-		Net: machine.Net, Addr: c.Listen, Key: "listen", Metrics: metrics.Handler(),
+		Net: sys.Net, Addr: c.Listen, Key: "listen", Metrics: metrics.Handler(),
 		Ready: s.ready, Failed: func() error { return nil }, API: s.handler, Log: s.log,
 	})
 	if err := s.listen.Listen(context.WithoutCancel(ctx)); err != nil {

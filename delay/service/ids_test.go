@@ -128,13 +128,13 @@ func TestAReplacementInAPartitionWithoutAnOwner(t *testing.T) {
 func TestTimesInTheWrongUnit(t *testing.T) {
 	b := newFixture(t)
 	s, _ := b.serve(Config{})
-	write, soon := b.writer(), time.Now().Add(time.Hour)
+	write, due := b.writer(), time.Now().Add(time.Hour)
 	write("delay-1h", 0, "", "stays", "delay.id", "x")
-	write("delay-1h", 0, "", "like seconds", "delay.id", "x", "delay.until", fmt.Sprint(soon.Unix()))
-	write("delay-1h", 0, "", "like seconds", "delay.id", "x", "delay.op", "move", "delay.until", fmt.Sprint(soon.Unix()))
-	write("delay-1h", 0, "", "like microseconds", "delay.until", fmt.Sprint(soon.UnixMicro()))
-	write("delay-1h", 0, "", "like nanoseconds", "delay.until", fmt.Sprint(soon.UnixNano()))
-	write("delay-1h", 0, "", "like a time", "delay.ms", fmt.Sprint(soon.UnixMilli()))
+	write("delay-1h", 0, "", "like seconds", "delay.id", "x", "delay.until", fmt.Sprint(due.Unix()))
+	write("delay-1h", 0, "", "like seconds", "delay.id", "x", "delay.op", "move", "delay.until", fmt.Sprint(due.Unix()))
+	write("delay-1h", 0, "", "like microseconds", "delay.until", fmt.Sprint(due.UnixMicro()))
+	write("delay-1h", 0, "", "like nanoseconds", "delay.until", fmt.Sprint(due.UnixNano()))
+	write("delay-1h", 0, "", "like a time", "delay.ms", fmt.Sprint(due.UnixMilli()))
 	for _, r := range b.arrivals(5) {
 		if reason := header(r, "dlq.error.message"); !strings.Contains(reason, "looks "+string(r.Value)) {
 			t.Errorf("%s is in %s: %s", r.Value, r.Topic, reason)
@@ -143,9 +143,9 @@ func TestTimesInTheWrongUnit(t *testing.T) {
 	write("delay-1h", 0, "", "now", "delay.until", "1", "delay.topic", "elsewhere")
 	b.expect("now")
 	for _, c := range []struct{ method, path, body, want string }{
-		{"PATCH", "/delay/messages/x", fmt.Sprintf(`{"until":%d}`, soon.Unix()), "looks like seconds"},
-		{"PATCH", "/delay/messages/x", fmt.Sprintf(`{"ms":%d}`, soon.UnixMilli()), "set until instead"},
-		{"GET", fmt.Sprint("/delay/messages?to=", soon.Unix()), "", "looks like seconds"},
+		{"PATCH", "/delay/messages/x", fmt.Sprintf(`{"until":%d}`, due.Unix()), "looks like seconds"},
+		{"PATCH", "/delay/messages/x", fmt.Sprintf(`{"ms":%d}`, due.UnixMilli()), "set until instead"},
+		{"GET", fmt.Sprint("/delay/messages?to=", due.Unix()), "", "looks like seconds"},
 		{"GET", "/delay/messages/x", "", `"value":"stays"`},
 		{"GET", "/delay", "", `delay.topic\" has no effect`},
 	} {

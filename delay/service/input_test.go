@@ -243,16 +243,16 @@ func TestCancelRacesFiring(t *testing.T) {
 func TestPause(t *testing.T) {
 	b := newFixture(t)
 	s, stop := b.serve(Config{})
-	inOne := func(r *kgo.Record) *kgo.Record {
+	inPartitionOne := func(r *kgo.Record) *kgo.Record {
 		r.Key = []byte("one partition")
 		return r
 	}
-	b.send(inOne(delay.After(plain("orders", "before"), 0)))
+	b.send(inPartitionOne(delay.After(plain("orders", "before"), 0)))
 	b.arrivals(1)
 	if status, text := callAPI(t, s, "POST", "/delay/pause", ""); status != 200 {
 		t.Fatal(status, text)
 	}
-	b.send(delay.After(plain("orders", "x"), 0), inOne(plain("delay-1min", "was due earlier", "delay.until", "5", "delay.target.topic", "orders")))
+	b.send(delay.After(plain("orders", "x"), 0), inPartitionOne(plain("delay-1min", "was due earlier", "delay.until", "5", "delay.target.topic", "orders")))
 	stop()
 	s, _ = b.serve(Config{}) // the pause survives a restart
 	if _, text := callAPI(t, s, "GET", "/delay", ""); !strings.Contains(text, `"paused":true`) || !strings.Contains(text, `"waiting":2,`) {

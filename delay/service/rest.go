@@ -36,11 +36,11 @@ func (s *Service) routes() http.Handler {
 
 // overview is the response to GET /delay.
 type overview struct {
-	Paused  bool    `json:"paused"`
-	Next    int64   `json:"next,omitempty"`    // when the next record is due, in milliseconds since 1970
-	Tiers   []tier  `json:"tiers"`             // from the shortest delay to the longest
-	Late    late    `json:"late.ms"`           // for the records that this instance has sent
-	Missing []int32 `json:"missing,omitempty"` // partitions that did not respond
+	Paused  bool     `json:"paused"`
+	Next    int64    `json:"next,omitempty"`    // when the next record is due, in milliseconds since 1970
+	Tiers   []tier   `json:"tiers"`             // from the shortest delay to the longest
+	Late    lateness `json:"late.ms"`           // for the records that this instance has sent
+	Missing []int32  `json:"missing,omitempty"` // partitions that did not respond
 	// Warnings describe topics that only look like tiers and headers that only look like delay headers, with advice.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -51,7 +51,7 @@ type tier struct {
 	Target string `json:"target,omitempty"`
 }
 
-type late struct {
+type lateness struct {
 	P50 int64 `json:"p50"`
 	P99 int64 `json:"p99"`
 }
@@ -61,7 +61,7 @@ func (s *Service) overview(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := overview{Missing: missing, Late: late{s.counts.Late.Quantile(0.5), s.counts.Late.Quantile(0.99)}, Tiers: []tier{}}
+	all := overview{Missing: missing, Late: lateness{s.counts.Late.Quantile(0.5), s.counts.Late.Quantile(0.99)}, Tiers: []tier{}}
 	all.Warnings, _ = s.unservedTopics(r.Context()) // the rest of the response is useful without them
 	for _, t := range s.tiers.list() {
 		all.Tiers = append(all.Tiers, tier{TierStatus: owner.TierStatus{Topic: t.Topic}, Delay: t.Delay.Milliseconds(), Target: t.Target})

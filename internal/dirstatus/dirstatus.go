@@ -35,18 +35,18 @@ type Entry struct {
 // Report is the state of one data directory.
 type Report struct {
 	Refusal   string  `json:"refuses_writes,omitempty"` // why the broker refuses writes
-	SetAside  []Entry `json:"set_aside,omitempty"`
+	Entries   []Entry `json:"set_aside,omitempty"`
 	Omitted   int     `json:"set_aside_omitted,omitempty"` // entries beyond MaxEntries
 	ScanError string  `json:"scan_error,omitempty"`        // why Entries may be incomplete
 }
 
 // Add lists an entry, or only counts it when the list is full.
 func (r *Report) Add(e Entry) {
-	if len(r.SetAside) >= MaxEntries {
+	if len(r.Entries) >= MaxEntries {
 		r.Omitted++
 		return
 	}
-	r.SetAside = append(r.SetAside, e)
+	r.Entries = append(r.Entries, e)
 }
 
 // Request makes req ask for reports.

@@ -14,15 +14,15 @@ func TestTheListIsBounded(t *testing.T) {
 	}
 	var dir kmsg.DescribeLogDirsResponseDir
 	Attach(&dir, sent)
-	if got, err := Read(&dir); err != nil || len(got.SetAside) != MaxEntries || got.Omitted != 2 {
-		t.Errorf("%d listed, %d omitted, %v", len(got.SetAside), got.Omitted, err)
+	if got, err := Read(&dir); err != nil || len(got.Entries) != MaxEntries || got.Omitted != 2 {
+		t.Errorf("%d listed, %d omitted, %v", len(got.Entries), got.Omitted, err)
 	}
 }
 
 func TestAMissingReportIsEmptyAndAMalformedOneAnError(t *testing.T) {
 	t.Parallel()
 	var dir kmsg.DescribeLogDirsResponseDir
-	if got, err := Read(&dir); err != nil || got.SetAside != nil {
+	if got, err := Read(&dir); err != nil || got.Entries != nil {
 		t.Errorf("without the field: %v, %v", got, err)
 	}
 	dir.UnknownTags.Set(tag, []byte{1})

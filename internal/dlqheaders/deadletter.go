@@ -102,11 +102,11 @@ func UnknownOrigin() Origin { return Origin{Partition: -1, Offset: -1, Timestamp
 
 // Append appends the dead letter's headers to dst, which holds the record's headers: first those of the extra dialect,
 // then Weir's. The message and the stack trace are truncated to their limits.
-func (l *DeadLetter) Append(dst []Header, also Dialect) []Header {
+func (l *DeadLetter) Append(dst []Header, extra Dialect) []Header {
 	short := *l
 	short.Error.Message, short.Error.Stack = truncate(l.Error.Message, MaxMessage), truncate(l.Error.Stack, MaxStack)
-	if also != Weir {
-		dst = short.appendAs(dst, also)
+	if extra != Weir {
+		dst = short.appendAs(dst, extra)
 	}
 	return short.appendAs(dst, Weir)
 }

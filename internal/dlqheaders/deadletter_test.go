@@ -150,8 +150,8 @@ func TestBadNumbersAreAbsent(t *testing.T) {
 // If a record fails in two systems, Read returns the later failure, whose headers come last.
 func TestLastFailureWins(t *testing.T) {
 	first := headers("__connect.errors.topic", "a", "__connect.errors.offset", "1")
-	here := DeadLetter{Origin: Origin{Topic: "b", Partition: 0, Offset: 2, Timestamp: 3}}
-	both := here.Append(first, Streams)
+	local := DeadLetter{Origin: Origin{Topic: "b", Partition: 0, Offset: 2, Timestamp: 3}}
+	both := local.Append(first, Streams)
 	if l, d, _ := Read(both); d != Weir || l.Origin.Topic != "b" {
 		t.Errorf("read %s, %s", d, l.Origin.Topic)
 	}
@@ -194,8 +194,8 @@ func TestRoundTrip(t *testing.T) {
 			own = append(own, Header{rapid.String().Draw(t, "name"), rapid.SliceOf(rapid.Byte()).Draw(t, "value")})
 		}
 		kept := append([]Header(nil), own...)
-		also := rapid.SampledFrom([]Dialect{Weir, Streams, Connect, Share, Spring}).Draw(t, "also")
-		all := l.Append(own, also)
+		extra := rapid.SampledFrom([]Dialect{Weir, Streams, Connect, Share, Spring}).Draw(t, "also")
+		all := l.Append(own, extra)
 		got, d, ok := Read(all)
 		if !ok || d != Weir || got != l {
 			t.Fatalf("%s, %v: %s", d, ok, cmp.Diff(l, got))

@@ -50,9 +50,9 @@ func TestRetryTopicsAndPoisonQueues(t *testing.T) {
 			t.Errorf("%s: after an edit: %s", name, diff)
 		}
 		// If a consumer of such a topic fails, these headers are part of its original record.
-		theirs := slices.DeleteFunc(all, func(h Header) bool { return h.Key == springGroup || h.Key == springAttempts })
+		inherited := slices.DeleteFunc(all, func(h Header) bool { return h.Key == springGroup || h.Key == springAttempts })
 		reader := DeadLetter{Origin: Origin{Topic: "orders-dlt"}}
-		if diff := cmp.Diff(theirs, Original(reader.Append(slices.Clip(theirs), Connect))); diff != "" {
+		if diff := cmp.Diff(inherited, Original(reader.Append(slices.Clip(inherited), Connect))); diff != "" {
 			t.Errorf("%s: in the dead letter of a consumer: %s", name, diff)
 		}
 	}

@@ -94,7 +94,7 @@ func (s *Status) checkDisk(b *Broker, d *kmsg.DescribeLogDirsResponseDir) {
 
 // checkStrays adds hints for data that a broker keeps on disk but does not serve.
 func (s *Status) checkStrays(b *Broker) {
-	for _, e := range b.SetAside {
+	for _, e := range b.Entries {
 		problem := fmt.Sprintf("broker %d has stray data in %s (%d bytes)", b.Node, e.Path, e.Bytes)
 		if e.Kind == dirstatus.Unassigned {
 			problem = fmt.Sprintf("broker %d keeps %s (%d bytes), which the metadata does not assign to it", b.Node, e.Path, e.Bytes)

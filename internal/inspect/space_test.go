@@ -15,9 +15,9 @@ import (
 // TestCheckDiskSpaceReportsFullDisk covers the case where the client's own error is only a timeout.
 func TestCheckDiskSpaceReportsFullDisk(t *testing.T) {
 	t.Parallel()
-	machine, disk := env.Real(), env.NewMemFS()
-	machine.FS = disk
-	node, err := broker.New(broker.Config{Dir: "/data", Listen: "127.0.0.1:0", Env: machine})
+	e, disk := env.Real(), env.NewMemFS()
+	e.FS = disk
+	node, err := broker.New(broker.Config{Dir: "/data", Listen: "127.0.0.1:0", Env: e})
 	if err != nil {
 		t.Fatal(err)
 	}

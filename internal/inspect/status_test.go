@@ -73,7 +73,7 @@ func TestLogDirFindings(t *testing.T) {
 		"the disk of broker 1 has failed": {kerr.KafkaStorageError.Code, dirstatus.Report{}, true},
 		"broker 1 has 7 more stray":       {0, dirstatus.Report{Omitted: 7}, false},
 		"may be incomplete: why":          {0, dirstatus.Report{ScanError: "why"}, false},
-		"stray data in t-stray (3 bytes)": {0, dirstatus.Report{SetAside: []dirstatus.Entry{{Path: "t-stray", Bytes: 3}}}, false},
+		"stray data in t-stray (3 bytes)": {0, dirstatus.Report{Entries: []dirstatus.Entry{{Path: "t-stray", Bytes: 3}}}, false},
 	} {
 		s, dir := Status{Brokers: []Broker{{Node: 1}}}, kmsg.DescribeLogDirsResponseDir{ErrorCode: c.code}
 		dirstatus.Attach(&dir, c.report)

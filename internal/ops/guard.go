@@ -53,9 +53,9 @@ type Guarded struct {
 
 // Protect wraps an API in the guard.
 func (g Guard) Protect(api http.Handler) *Guarded {
-	machine, _ := os.Hostname() // on error, the machine's name is simply not allowed
+	hostname, _ := os.Hostname() // on error, the machine's name is simply not allowed
 	h := &Guarded{guard: g, next: api}
-	for _, host := range slices.Concat(g.Hosts, g.Addrs, []string{"localhost", machine}) {
+	for _, host := range slices.Concat(g.Hosts, g.Addrs, []string{"localhost", hostname}) {
 		h.hosts = append(h.hosts, hostName(host))
 	}
 	for _, origin := range g.Origins {

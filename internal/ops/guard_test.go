@@ -26,7 +26,7 @@ func serveGuarded(g ops.Guard, r *http.Request) *httptest.ResponseRecorder {
 
 func TestHostNames(t *testing.T) {
 	t.Parallel()
-	machine, _ := os.Hostname()
+	hostname, _ := os.Hostname()
 	const loopback, all = "127.0.0.1:80", "[::]:80"
 	for _, c := range []struct {
 		guard        ops.Guard
@@ -44,7 +44,7 @@ func TestHostNames(t *testing.T) {
 		{bound: loopback, local: "127.0.0.1", target: "other.example/health/"},
 		{bound: loopback, local: "127.0.0.1", target: "LOCALHOST.:80/x"},
 		{bound: loopback, local: "127.0.0.1", target: "[fe80::1%25eth0]:80/x"},
-		{bound: loopback, local: "127.0.0.1", target: machine + "/x"},
+		{bound: loopback, local: "127.0.0.1", target: hostname + "/x"},
 		{guard: ops.Guard{Addrs: []string{"worker-1:8083"}}, bound: loopback, local: "127.0.0.1", target: "worker-1/x"},
 		{guard: ops.Guard{Hosts: []string{"a.example:443"}}, bound: loopback, local: "127.0.0.1", target: "a.example/x"},
 		{guard: ops.Guard{Hosts: []string{"*"}}, bound: loopback, local: "127.0.0.1", target: "other.example/x"},

@@ -47,10 +47,10 @@ func newFullDiskBroker(t *testing.T) *fullDiskBroker {
 		disk.SetCapacity(64 << 20)
 		c.fs, c.dir = disk, "/"
 	}
-	machine := env.Real()
-	machine.FS = c.fs
+	e := env.Real()
+	e.FS = c.fs
 	node, err := broker.New(broker.Config{
-		Dir: filepath.Join(c.dir, "data"), Listen: "127.0.0.1:0", Env: machine, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
+		Dir: filepath.Join(c.dir, "data"), Listen: "127.0.0.1:0", Env: e, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		Properties: map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2"},
 	})
 	if err != nil {
@@ -158,7 +158,7 @@ func (c *fullDiskBroker) produceAsync(cl *kgo.Client, n int) {
 }
 
 // transaction produces a record in a transaction, calls during, and then ends the transaction.
-func (c *fullDiskBroker) transaction(cl *kgo.Client, key string, end kgo.TransactionEndTry, meanwhile func()) {
+func (c *fullDiskBroker) transaction(cl *kgo.Client, key string, end kgo.TransactionEndTry, during func()) {
 	c.t.Helper()
 	if err := cl.BeginTransaction(); err != nil {
 		c.t.Fatal(err)
@@ -166,7 +166,7 @@ func (c *fullDiskBroker) transaction(cl *kgo.Client, key string, end kgo.Transac
 	if err := cl.ProduceSync(c.ctx, &kgo.Record{Topic: "in", Key: []byte(key), Value: []byte("x")}).FirstErr(); err != nil {
 		c.t.Fatal(err)
 	}
-	meanwhile()
+	during()
 	if err := cl.EndTransaction(c.ctx, end); err != nil {
 		c.t.Fatalf("end a transaction: %v", err)
 	}

@@ -13,18 +13,18 @@ const RepartitionStep = "repartition"
 // paired by name. The others are paired by their position in the topology, most similar first.
 func match(old, next Snapshot) map[*Entry]*Entry {
 	successor, taken := map[*Entry]*Entry{}, map[*Entry]bool{}
-	var olds, news []*Entry
+	var oldEntries, newEntries []*Entry
 	for i := range next.Entries {
 		n := &next.Entries[i]
 		if o := old.find(n); o != nil && !n.Generated {
 			successor[o] = n
 		} else {
-			news = append(news, n)
+			newEntries = append(newEntries, n)
 		}
 	}
 	for i := range old.Entries {
 		if o := &old.Entries[i]; !o.Removed && successor[o] == nil {
-			olds = append(olds, o)
+			oldEntries = append(oldEntries, o)
 		}
 	}
 	type pair struct {
@@ -32,8 +32,8 @@ func match(old, next Snapshot) map[*Entry]*Entry {
 		score     int
 	}
 	var pairs []pair
-	for _, o := range olds {
-		oldPeers, candidates := compatibleWith(o, olds), compatibleWith(o, news)
+	for _, o := range oldEntries {
+		oldPeers, candidates := compatibleWith(o, oldEntries), compatibleWith(o, newEntries)
 		for i, n := range candidates {
 			if o.Name == n.Name || similar(o, n) {
 				pairs = append(pairs, pair{o, n, score(o, n, len(oldPeers) == len(candidates) && oldPeers[i] == o)})

@@ -341,7 +341,7 @@ func (c Command) forPartition(partition int32, now int64) timeline.Command {
 	if c.By != nil {
 		cmd.By = &timeline.Source{Written: c.By.Written}
 		if c.By.Partition == partition { // offsets of different partitions are not comparable
-			cmd.By.Here, cmd.By.Log, cmd.By.Offset = true, c.By.Log, c.By.Offset
+			cmd.By.SamePartition, cmd.By.Log, cmd.By.Offset = true, c.By.Log, c.By.Offset
 		}
 	}
 	return cmd

@@ -9,7 +9,7 @@ import (
 type partitions struct {
 	t      *testing.T
 	rng    *rand.Rand
-	worlds []*world // only their logs, state and disks are used
+	sims   []*simulation // only their logs, state and disks are used
 	claims []claimBatch
 }
 
@@ -20,7 +20,7 @@ type claimBatch struct {
 
 // commit commits a step of partition n, or aborts it; the owner may die before or after.
 func (p *partitions) commit(n int, s *Step) {
-	p.worlds[n].commit(s, false, func() {
+	p.sims[n].commit(s, false, func() {
 		if len(s.Claims) > 0 {
 			p.claims = append(p.claims, claimBatch{int32(n), AppendClaims(nil, s.Claims)})
 		}
@@ -29,7 +29,7 @@ func (p *partitions) commit(n int, s *Step) {
 
 // ingest reads some records from a log. If old is set, it acts like the version that had no claims.
 func (p *partitions) ingest(n int, log uint32, old bool) {
-	w := p.worlds[n]
+	w := p.sims[n]
 	from := w.tl.Next(log)
 	to := min(from+1+p.rng.Int64N(4), int64(len(w.logs[log])))
 	var entries []Entry
@@ -47,7 +47,7 @@ func (p *partitions) ingest(n int, log uint32, old bool) {
 
 // resolve applies the next batch of claims, if there is one.
 func (p *partitions) resolve(n int) {
-	w := p.worlds[n]
+	w := p.sims[n]
 	at := w.tl.Next(commandLog)
 	if at == int64(len(p.claims)) {
 		return
@@ -59,7 +59,7 @@ func (p *partitions) resolve(n int) {
 
 // work performs one random action of the owner of partition n.
 func (p *partitions) work(n int) {
-	w := p.worlds[n]
+	w := p.sims[n]
 	w.must(w.tl.Announce(w.now, func(s *Step) error { p.commit(n, s); return nil }))
 	if p.rng.IntN(2) == 0 {
 		p.ingest(n, uint32(p.rng.IntN(len(w.logs))), false)
@@ -69,7 +69,7 @@ func (p *partitions) work(n int) {
 }
 
 func (p *partitions) converged() bool {
-	for _, w := range p.worlds {
+	for _, w := range p.sims {
 		if w.hasUnread() || w.tl.Next(commandLog) < int64(len(p.claims)) || !w.tl.Progress().Claimed {
 			return false
 		}
@@ -83,11 +83,11 @@ func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(*firstSeed, *runs/8) {
 		p := &partitions{t: t, rng: rand.New(rand.NewPCG(seed, 2))}
-		p.worlds = []*world{newWorld(t, seed), newWorld(t, seed), newWorld(t, seed)}
+		p.sims = []*simulation{newSimulation(t, seed), newSimulation(t, seed), newSimulation(t, seed)}
 		newest, written := map[ID]int64{}, int64(1)
 		for range 200 {
-			n := p.rng.IntN(len(p.worlds))
-			w, log := p.worlds[n], uint32(p.rng.IntN(3))
+			n := p.rng.IntN(len(p.sims))
+			w, log := p.sims[n], uint32(p.rng.IntN(3))
 			switch choice := p.rng.IntN(100); {
 			case choice < 30:
 				written += p.rng.Int64N(2) // some share a millisecond
@@ -104,9 +104,9 @@ func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 			}
 		}
 		for !p.converged() {
-			p.work(p.rng.IntN(len(p.worlds)))
+			p.work(p.rng.IntN(len(p.sims)))
 		}
-		for _, w := range p.worlds {
+		for _, w := range p.sims {
 			for e, err := range Between(w.disk, Key{}, 1<<60) {
 				if w.must(err); e.Written != newest[e.ID] {
 					t.Fatalf("seed %d: id %d is pending with write time %d, want %d (0 for no second one)", seed, e.ID[0], e.Written, newest[e.ID])
@@ -124,7 +124,7 @@ func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 // dropped a record in another partition. The claim of that record must not drop the replacement.
 func TestAClockThatGoesBackLosesNoID(t *testing.T) {
 	t.Parallel()
-	w, id := newWorld(t, 1), ID{1}
+	w, id := newSimulation(t, 1), ID{1}
 	for offset, written := range []int64{10, 8} {
 		s, err := w.tl.Ingest(1, []Entry{{Key: Key{Due: 100, Offset: int64(offset)}, Written: written, ID: id}}, nil)
 		w.must(err)
@@ -141,7 +141,7 @@ func TestAClockThatGoesBackLosesNoID(t *testing.T) {
 // TestAnInvalidRecordIsSentOnce uses a record whose key is due decades from now.
 func TestAnInvalidRecordIsSentOnce(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	e := Entry{Key: Key{Due: 1 << 42}, Invalid: true}
 	w.logs[0] = []*record{{e: e}}
 	for committed := false; !committed; {

@@ -23,10 +23,10 @@ type Command struct {
 
 // Source is where and when a command was written.
 type Source struct {
-	Written int64 // in milliseconds since 1970
-	Here    bool  // written to this timeline's partition, at Log and Offset
-	Log     uint32
-	Offset  int64
+	Written       int64 // in milliseconds since 1970
+	SamePartition bool  // written to this timeline's partition, at Log and Offset
+	Log           uint32
+	Offset        int64
 }
 
 // Execute returns a step that runs the commands, with one result for each. All records that were written before the
@@ -83,7 +83,7 @@ func (c *Command) affects(r *idRow) bool {
 	switch {
 	case c.By == nil:
 		return true
-	case c.By.Here && c.By.Log == r.key.Log:
+	case c.By.SamePartition && c.By.Log == r.key.Log:
 		return r.key.Offset < c.By.Offset
 	default:
 		return r.written <= c.By.Written

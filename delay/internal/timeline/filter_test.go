@@ -10,7 +10,7 @@ import (
 func TestTheFilterMissesNoID(t *testing.T) {
 	t.Parallel()
 	const steps, perStep = 10, minFilterIDs / 2
-	w := newWorld(t, 1)
+	w := newSimulation(t, 1)
 	check := func(ingested int) {
 		s, falsePositives := w.tl.begin(1), 0
 		for n := range ingested {

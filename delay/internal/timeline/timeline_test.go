@@ -26,7 +26,7 @@ func TestSimulation(t *testing.T) {
 		t.Run(fmt.Sprint(part), func(t *testing.T) {
 			t.Parallel()
 			for seed := range seeds(*firstSeed+part*(limit/parts), limit/parts) {
-				w := newWorld(t, seed)
+				w := newSimulation(t, seed)
 				w.tracef("seed %d", seed)
 				for range 400 {
 					w.step()

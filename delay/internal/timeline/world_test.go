@@ -12,8 +12,8 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// world simulates one partition of three tiers and the owners of its timeline, and holds the expected state of each record.
-type world struct {
+// simulation simulates one partition of three tiers and the owners of its timeline, and holds the expected state of each record.
+type simulation struct {
 	t     testing.TB
 	seed  uint64
 	rng   *rand.Rand
@@ -101,11 +101,11 @@ func (d *disk) powerFail(t testing.TB, lost int) *disk {
 	return left
 }
 
-func (w *world) tracef(format string, args ...any) {
+func (w *simulation) tracef(format string, args ...any) {
 	w.trace = append(w.trace, fmt.Sprintf(format, args...))
 }
 
-func (w *world) fail(format string, args ...any) {
+func (w *simulation) fail(format string, args ...any) {
 	w.t.Helper()
 	for _, line := range w.trace[max(0, len(w.trace)-*lines):] {
 		w.t.Log(line)
@@ -113,16 +113,16 @@ func (w *world) fail(format string, args ...any) {
 	w.t.Fatalf("seed %d: "+format, append([]any{w.seed}, args...)...)
 }
 
-func (w *world) must(err error) {
+func (w *simulation) must(err error) {
 	w.t.Helper()
 	if err != nil {
 		w.fail("%v", err)
 	}
 }
 
-func newWorld(t testing.TB, seed uint64) *world {
+func newSimulation(t testing.TB, seed uint64) *simulation {
 	t.Helper()
-	w := &world{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), now: 1_000_000_000, ids: map[ID]*record{}, results: map[ID]map[Result]bool{}}
+	w := &simulation{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), now: 1_000_000_000, ids: map[ID]*record{}, results: map[ID]map[Result]bool{}}
 	w.disks = []*disk{newDisk(t), newDisk(t)}
 	w.disk = w.disks[0]
 	w.open()
@@ -130,7 +130,7 @@ func newWorld(t testing.TB, seed uint64) *world {
 }
 
 // open does what an owner does at startup.
-func (w *world) open() {
+func (w *simulation) open() {
 	w.t.Helper()
 	var err error
 	w.tl, err = Open(w.disk)
@@ -160,7 +160,7 @@ func (w *world) open() {
 }
 
 // syncModel makes the model's set of ingested records match the read positions of the current index.
-func (w *world) syncModel() {
+func (w *simulation) syncModel() {
 	for log := range w.logs {
 		for _, r := range w.logs[log][w.tl.Next(uint32(log)):] {
 			if r.ingested = false; r.pending && w.ids[r.e.ID] == r {
@@ -176,7 +176,7 @@ func (w *world) syncModel() {
 	}
 }
 
-func (w *world) restore() error {
+func (w *simulation) restore() error {
 	var entries []Record
 	for _, r := range w.state {
 		if r.offset >= w.tl.StateOffset() {
@@ -195,7 +195,7 @@ func (w *world) restore() error {
 
 // commit simulates the transaction of a step. It may abort, and the owner may crash before it sees the outcome. effects
 // is called if the step takes effect.
-func (w *world) commit(s *Step, need bool, effects func()) bool {
+func (w *simulation) commit(s *Step, need bool, effects func()) bool {
 	w.t.Helper()
 	if !need && s.IsLocal() {
 		w.must(w.tl.Apply(s, 0))
@@ -229,7 +229,7 @@ func (w *world) commit(s *Step, need bool, effects func()) bool {
 }
 
 // compact leaves the last record of each key.
-func (w *world) compact() {
+func (w *simulation) compact() {
 	seen := map[string]bool{}
 	var left []stateRecord
 	for _, r := range slices.Backward(w.state) {
@@ -242,7 +242,7 @@ func (w *world) compact() {
 	w.state = left
 }
 
-func (w *world) write() {
+func (w *simulation) write() {
 	log := uint32(w.rng.IntN(len(w.logs)))
 	w.now++
 	w.written++
@@ -260,7 +260,7 @@ func (w *world) write() {
 }
 
 // ingest reads up to limit records from a log.
-func (w *world) ingest(log uint32, limit int64) {
+func (w *simulation) ingest(log uint32, limit int64) {
 	w.t.Helper()
 	from := w.tl.Next(log)
 	to := min(from+limit, int64(len(w.logs[log])))
@@ -284,7 +284,7 @@ func (w *world) ingest(log uint32, limit int64) {
 }
 
 // markIngested updates the model for a newly read record.
-func (w *world) markIngested(r *record) {
+func (w *simulation) markIngested(r *record) {
 	if r.ingested {
 		return
 	}
@@ -301,7 +301,7 @@ func (w *world) markIngested(r *record) {
 	w.ids[r.e.ID] = r
 }
 
-func (w *world) result(id ID, r Result) {
+func (w *simulation) result(id ID, r Result) {
 	if w.results[id] == nil {
 		w.results[id] = map[Result]bool{}
 	}
@@ -310,7 +310,7 @@ func (w *world) result(id ID, r Result) {
 }
 
 // checkSent checks the records that reach the target.
-func (w *world) checkSent(entries []Entry) {
+func (w *simulation) checkSent(entries []Entry) {
 	w.t.Helper()
 	for i, e := range entries {
 		r := w.logs[e.Log][e.Offset]
@@ -334,7 +334,7 @@ func (w *world) checkSent(entries []Entry) {
 	}
 }
 
-func (w *world) fire(limit int) bool {
+func (w *simulation) fire(limit int) bool {
 	w.t.Helper()
 	s, err := w.tl.Fire(w.now, limit, 1000)
 	w.must(err)
@@ -362,7 +362,7 @@ func (w *world) fire(limit int) bool {
 }
 
 // first returns the ingested pending record that is due first.
-func (w *world) first() *record {
+func (w *simulation) first() *record {
 	var best *record
 	for _, log := range w.logs {
 		for _, r := range log {
@@ -375,13 +375,13 @@ func (w *world) first() *record {
 }
 
 // execute ingests all records and then runs a random command.
-func (w *world) execute() {
+func (w *simulation) execute() {
 	w.t.Helper()
 	c := Command{Op: []delayformat.Op{delayformat.Cancel, delayformat.Move, delayformat.Fire}[w.rng.IntN(3)], ID: ID{1 + byte(w.rng.IntN(6))}, Due: w.now - 50 + w.rng.Int64N(300)}
 	if w.rng.IntN(3) == 0 { // it was written a while ago
 		log := uint32(w.rng.IntN(len(w.logs)))
 		at := w.rng.Int64N(int64(len(w.logs[log])) + 1)
-		c.By = &Source{Here: w.rng.IntN(2) == 0, Log: log, Offset: at, Written: w.written}
+		c.By = &Source{SamePartition: w.rng.IntN(2) == 0, Log: log, Offset: at, Written: w.written}
 		if at < int64(len(w.logs[log])) {
 			c.By.Written = w.logs[log][at].e.Written
 		}
@@ -407,7 +407,7 @@ func (w *world) execute() {
 	}
 }
 
-func (w *world) hasUnread() bool {
+func (w *simulation) hasUnread() bool {
 	for log := range w.logs {
 		if w.tl.Next(uint32(log)) < int64(len(w.logs[log])) {
 			return true
@@ -416,12 +416,12 @@ func (w *world) hasUnread() bool {
 	return false
 }
 
-func (w *world) checkResult(c *Command, got Result) {
+func (w *simulation) checkResult(c *Command, got Result) {
 	w.t.Helper()
 	r := w.ids[c.ID]
 	if r != nil && c.By != nil {
 		later := r.e.Written > c.By.Written
-		if c.By.Here && r.e.Log == c.By.Log {
+		if c.By.SamePartition && r.e.Log == c.By.Log {
 			later = r.e.Offset >= c.By.Offset
 		}
 		if later {
@@ -450,7 +450,7 @@ func (w *world) checkResult(c *Command, got Result) {
 	}
 }
 
-func (w *world) step() {
+func (w *simulation) step() {
 	w.t.Helper()
 	switch n := w.rng.IntN(100); {
 	case n < 35:
@@ -493,7 +493,7 @@ func (w *world) step() {
 	}
 }
 
-func (w *world) cleanup() {
+func (w *simulation) cleanup() {
 	w.t.Helper()
 	s, err := w.tl.Cleanup(w.now + w.rng.Int64N(2)*cleanupLag)
 	w.must(err)
@@ -504,7 +504,7 @@ func (w *world) cleanup() {
 }
 
 // finish delivers all remaining records and checks that none was lost.
-func (w *world) finish() {
+func (w *simulation) finish() {
 	w.t.Helper()
 	w.now += 10_000
 	for w.hasUnread() {
@@ -533,7 +533,7 @@ func (w *world) finish() {
 }
 
 // checkNoLeaks checks that no obsolete rows or overrides remain.
-func (w *world) checkNoLeaks() {
+func (w *simulation) checkNoLeaks() {
 	w.t.Helper()
 	w.now += 2 * resultRetention
 	for range 3 {

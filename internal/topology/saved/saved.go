@@ -46,7 +46,7 @@ func (a *App) Load(ctx context.Context) (s topology.Snapshot, inTopic bool, err 
 }
 
 // LoadForStartup is like [App.Load], but returns [ErrResetting] if a reset is incomplete.
-func (a *App) LoadToStart(ctx context.Context) (s topology.Snapshot, inTopic bool, err error) {
+func (a *App) LoadForStartup(ctx context.Context) (s topology.Snapshot, inTopic bool, err error) {
 	return a.load(ctx, true)
 }
 

@@ -134,7 +134,7 @@ type result struct {
 
 // compare loads the saved topology and compares this one with it.
 func (g *Guard) compare(ctx context.Context) (*result, error) {
-	old, inTopic, err := g.app.LoadToStart(ctx)
+	old, inTopic, err := g.app.LoadForStartup(ctx)
 	for err == nil {
 		r, refusal := g.evaluate(ctx, old, topology.Compare(old, g.next, time.Now()))
 		if refusal != nil && !errors.Is(refusal, topology.ErrIncompatible) {
@@ -144,7 +144,7 @@ func (g *Guard) compare(ctx context.Context) (*result, error) {
 			return r, nil
 		}
 		// Another instance of this version may have saved its topology and written the data since the load.
-		if old, inTopic, err = g.app.LoadToStart(ctx); err == nil && old.Revision == r.old.Revision {
+		if old, inTopic, err = g.app.LoadForStartup(ctx); err == nil && old.Revision == r.old.Revision {
 			return r, refusal
 		}
 	}
