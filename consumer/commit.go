@@ -122,9 +122,9 @@ type txnState struct {
 	inDoubt []flow.Commit
 }
 
-func (e *txnState) close() {
-	if e.producer != nil {
-		e.producer.Close()
+func (txn *txnState) close() {
+	if txn.producer != nil {
+		txn.producer.Close()
 	}
 }
 

@@ -19,23 +19,23 @@ type recorder struct {
 
 func newRecorder() *recorder { return &recorder{count: map[string]int{}, order: map[string][]string{}} }
 
-func (b *recorder) record(r *Record) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.count[string(r.Value)]++
-	b.order[string(r.Key)] = append(b.order[string(r.Key)], string(r.Value))
+func (rec *recorder) record(r *Record) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	rec.count[string(r.Value)]++
+	rec.order[string(r.Key)] = append(rec.order[string(r.Key)], string(r.Value))
 }
 
-func (b *recorder) len() int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.count)
+func (rec *recorder) len() int {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	return len(rec.count)
 }
 
 // inOrder fails the test unless the values of each key increase.
-func (b *recorder) inOrder(t *testing.T) {
+func (rec *recorder) inOrder(t *testing.T) {
 	t.Helper()
-	for key, values := range b.order {
+	for key, values := range rec.order {
 		last := -1
 		for _, v := range values {
 			n, _ := strconv.Atoi(v)

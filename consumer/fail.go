@@ -145,18 +145,18 @@ func (s *session) logFailure(level slog.Level, message string, it *flow.Item, in
 }
 
 // allow reports whether a failure should be logged, and how many of its kind were suppressed since the last message.
-func (j *logLimiter) allow(kind string, now time.Time) (suppressed int, due bool) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if t := j.entries[kind]; t != nil && now.Sub(t.at) < failureLogInterval {
+func (l *logLimiter) allow(kind string, now time.Time) (suppressed int, due bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if t := l.entries[kind]; t != nil && now.Sub(t.at) < failureLogInterval {
 		t.suppressed++
 		return 0, false
 	} else if t != nil {
 		suppressed = t.suppressed
 	}
-	if j.entries == nil || len(j.entries) >= maxLogKinds {
-		j.entries = map[string]*logEntry{}
+	if l.entries == nil || len(l.entries) >= maxLogKinds {
+		l.entries = map[string]*logEntry{}
 	}
-	j.entries[kind] = &logEntry{at: now}
+	l.entries[kind] = &logEntry{at: now}
 	return suppressed, true
 }

@@ -153,8 +153,8 @@ type topicSetup struct {
 }
 
 // partitionCounts returns the partition counts of those named topics that exist.
-func (p *topicSetup) partitionCounts(ctx context.Context, names []string) (map[string]int, error) {
-	found, err := kafka.DescribeTopics(ctx, p.cl, names)
+func (setup *topicSetup) partitionCounts(ctx context.Context, names []string) (map[string]int, error) {
+	found, err := kafka.DescribeTopics(ctx, setup.cl, names)
 	if err != nil {
 		return nil, fmt.Errorf("list topics: %w", err)
 	}
@@ -163,50 +163,50 @@ func (p *topicSetup) partitionCounts(ctx context.Context, names []string) (map[s
 		err := kerr.ErrorForCode(t.ErrorCode)
 		switch {
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
-		case err != nil && t.Topic != nil && slices.Contains(p.c.Topics, *t.Topic):
+		case err != nil && t.Topic != nil && slices.Contains(setup.c.Topics, *t.Topic):
 			return nil, fmt.Errorf("topic %s: %w", *t.Topic, err)
 		case t.Topic != nil:
-			existing[*t.Topic], p.ids[*t.Topic] = len(t.Partitions), t.TopicID
+			existing[*t.Topic], setup.ids[*t.Topic] = len(t.Partitions), t.TopicID
 		}
 	}
 	return existing, nil
 }
 
-func (p *topicSetup) run(ctx context.Context) (*topics, error) {
-	t := &topics{retry: dlqheaders.RetryTopic(p.c.Group), deadLetter: dlqheaders.Topic(p.c.Group), delayTopics: map[string]bool{}, ids: p.ids}
+func (setup *topicSetup) run(ctx context.Context) (*topics, error) {
+	t := &topics{retry: dlqheaders.RetryTopic(setup.c.Group), deadLetter: dlqheaders.Topic(setup.c.Group), delayTopics: map[string]bool{}, ids: setup.ids}
 	t.since = time.Now()
-	names := append([]string{t.retry, t.deadLetter}, p.c.Topics...)
+	names := append([]string{t.retry, t.deadLetter}, setup.c.Topics...)
 	for _, tier := range delayformat.Tiers() {
 		names = append(names, tier.Topic)
 	}
-	existing, err := p.partitionCounts(ctx, names)
+	existing, err := setup.partitionCounts(ctx, names)
 	if err != nil {
 		return nil, err
 	}
 	partitions := 1
-	for _, topic := range p.c.Topics {
+	for _, topic := range setup.c.Topics {
 		if existing[topic] == 0 {
 			return nil, fmt.Errorf("%w: %s; create it first, for example with: weir topic create %s", errMissing, topic, topic)
 		}
 		partitions = max(partitions, existing[topic])
 	}
 	if existing[t.retry] == 0 || existing[t.deadLetter] == 0 {
-		return nil, p.createGroupTopics(ctx, t, existing, partitions)
+		return nil, setup.createGroupTopics(ctx, t, existing, partitions)
 	}
-	p.findDelayTopics(ctx, t, existing)
-	t.groupBatchBytes = p.groupBatchLimit(ctx, t)
+	setup.findDelayTopics(ctx, t, existing)
+	t.groupBatchBytes = setup.groupBatchLimit(ctx, t)
 	return t, nil
 }
 
 // createGroupTopics creates the retry and dead-letter topics, and returns errJustCreated.
-func (p *topicSetup) createGroupTopics(ctx context.Context, t *topics, existing map[string]int, partitions int) error {
-	retentionMs, maxBytes := p.limits(ctx)
+func (setup *topicSetup) createGroupTopics(ctx context.Context, t *topics, existing map[string]int, partitions int) error {
+	retentionMs, maxBytes := setup.limits(ctx)
 	for topic, retention := range map[string]string{t.retry: retentionMs, t.deadLetter: "-1"} {
 		if existing[topic] > 0 {
 			continue
 		}
 		configs := map[string]*string{"retention.ms": &retention, "max.message.bytes": new(strconv.Itoa(maxBytes))}
-		if err := p.create(ctx, topic, int32(partitions), configs); err != nil {
+		if err := setup.create(ctx, topic, int32(partitions), configs); err != nil {
 			return err
 		}
 	}
@@ -214,8 +214,8 @@ func (p *topicSetup) createGroupTopics(ctx context.Context, t *topics, existing 
 }
 
 // findDelayTopics records which delay topics exist, if the order uses them, and warns if a needed one is missing.
-func (p *topicSetup) findDelayTopics(ctx context.Context, t *topics, existing map[string]int) {
-	if p.c.Order != Unordered {
+func (setup *topicSetup) findDelayTopics(ctx context.Context, t *topics, existing map[string]int) {
+	if setup.c.Order != Unordered {
 		return
 	}
 	for _, tier := range delayformat.Tiers() { // RetryAfter may ask for any of them
@@ -224,17 +224,17 @@ func (p *topicSetup) findDelayTopics(ctx context.Context, t *topics, existing ma
 		}
 	}
 	missing := ""
-	for _, wait := range p.c.Retries {
+	for _, wait := range setup.c.Retries {
 		if tier := delayformat.TierFor(wait); wait >= minDelayedBackoff && !t.delayTopics[tier] {
 			missing = tier
 		}
 	}
 	if missing != "" {
-		p.c.Logger.Warn("delay topics are missing, so failed records wait in memory; run: weir delay topics create",
+		setup.c.Logger.Warn("delay topics are missing, so failed records wait in memory; run: weir delay topics create",
 			slog.String("missing", missing))
 	}
 	t.delayServiceUp.Store(true)
-	t.checkDelayService(ctx, p.c, p.adm)
+	t.checkDelayService(ctx, setup.c, setup.adm)
 }
 
 // headroom is how much larger a dead letter may be than its record.
@@ -242,12 +242,12 @@ const headroom = 64 << 10
 
 // limits returns retention.ms for the retry topic and max.message.bytes for both group topics. They are derived from
 // the largest values among the input topics. Dead letters are kept forever.
-func (p *topicSetup) limits(ctx context.Context) (retentionMs string, maxBytes int) {
+func (setup *topicSetup) limits(ctx context.Context) (retentionMs string, maxBytes int) {
 	const week = 7 * 24 * time.Hour
 	longest, largest := week.Milliseconds(), int64(1<<20)
-	configs, err := p.adm.DescribeTopicConfigs(ctx, p.c.Topics...)
+	configs, err := setup.adm.DescribeTopicConfigs(ctx, setup.c.Topics...)
 	if err != nil {
-		p.c.Logger.Debug("cannot describe topic configs", slog.Any("error", err))
+		setup.c.Logger.Debug("cannot describe topic configs", slog.Any("error", err))
 	}
 	for _, config := range configs {
 		if ms, ok := intConfig(config, "retention.ms"); ok && longest >= 0 && (ms < 0 || ms > longest) {
@@ -261,8 +261,8 @@ func (p *topicSetup) limits(ctx context.Context) (retentionMs string, maxBytes i
 }
 
 // groupBatchLimit returns the largest batch that both group topics accept.
-func (p *topicSetup) groupBatchLimit(ctx context.Context, t *topics) int32 {
-	configs, err := p.adm.DescribeTopicConfigs(ctx, t.retry, t.deadLetter)
+func (setup *topicSetup) groupBatchLimit(ctx context.Context, t *topics) int32 {
+	configs, err := setup.adm.DescribeTopicConfigs(ctx, t.retry, t.deadLetter)
 	if err != nil || len(configs) == 0 {
 		return defaultBatchBytes
 	}
@@ -286,10 +286,10 @@ func intConfig(config kadm.ResourceConfig, key string) (int64, bool) {
 	return n, err == nil
 }
 
-func (p *topicSetup) create(ctx context.Context, topic string, partitions int32, configs map[string]*string) error {
-	created, err := kafka.EnsureTopic(ctx, p.cl, kafka.Topic{Name: topic, Partitions: partitions, Replicas: -1, Configs: configs})
+func (setup *topicSetup) create(ctx context.Context, topic string, partitions int32, configs map[string]*string) error {
+	created, err := kafka.EnsureTopic(ctx, setup.cl, kafka.Topic{Name: topic, Partitions: partitions, Replicas: -1, Configs: configs})
 	if created {
-		p.c.Logger.Info("created a topic", slog.String("topic", topic), slog.Int("partitions", int(partitions)))
+		setup.c.Logger.Info("created a topic", slog.String("topic", topic), slog.Int("partitions", int(partitions)))
 	}
 	if err != nil && kafka.IsFatal(err) {
 		return fmt.Errorf("the group needs topic %s (%d partitions), which an authorized user can create: %w", topic, partitions, err)

@@ -29,7 +29,7 @@ type responseRouter struct {
 }
 
 // open starts consuming new responses, until close is called.
-func (a *responseRouter) open(ctx, lifetime context.Context, c kafka.Cluster, adm *kadm.Client) error {
+func (rr *responseRouter) open(ctx, lifetime context.Context, c kafka.Cluster, adm *kadm.Client) error {
 	ends, err := adm.ListEndOffsets(ctx, delayformat.ResponseTopic)
 	if err == nil {
 		err = ends.Error()
@@ -39,33 +39,33 @@ func (a *responseRouter) open(ctx, lifetime context.Context, c kafka.Cluster, ad
 	}
 	from := map[int32]kgo.Offset{}
 	ends.Each(func(o kadm.ListedOffset) { from[o.Partition] = kgo.NewOffset().At(o.Offset) })
-	a.cl, err = c.Client(lifetime, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{delayformat.ResponseTopic: from}))
+	rr.cl, err = c.Client(lifetime, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{delayformat.ResponseTopic: from}))
 	if err != nil {
 		return err
 	}
-	a.waiting, a.done = map[string]chan owner.Response{}, make(chan struct{})
+	rr.waiting, rr.done = map[string]chan owner.Response{}, make(chan struct{})
 	go func() {
-		defer close(a.done)
+		defer close(rr.done)
 		for {
-			fetches := a.cl.PollFetches(lifetime)
+			fetches := rr.cl.PollFetches(lifetime)
 			if fetches.IsClientClosed() || lifetime.Err() != nil {
 				return
 			}
-			fetches.EachRecord(a.dispatch)
+			fetches.EachRecord(rr.dispatch)
 		}
 	}()
 	return nil
 }
 
-func (a *responseRouter) close() {
-	a.cl.Close()
-	<-a.done
+func (rr *responseRouter) close() {
+	rr.cl.Close()
+	<-rr.done
 }
 
-func (a *responseRouter) dispatch(r *kgo.Record) {
-	a.mu.Lock()
-	to := a.waiting[string(r.Key)]
-	a.mu.Unlock()
+func (rr *responseRouter) dispatch(r *kgo.Record) {
+	rr.mu.Lock()
+	to := rr.waiting[string(r.Key)]
+	rr.mu.Unlock()
 	var response owner.Response
 	if to == nil || json.Unmarshal(r.Value, &response) != nil {
 		return

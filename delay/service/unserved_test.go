@@ -20,16 +20,16 @@ type logBuffer struct {
 	text bytes.Buffer
 }
 
-func (n *logBuffer) Write(b []byte) (int, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.text.Write(b)
+func (lb *logBuffer) Write(b []byte) (int, error) {
+	lb.mu.Lock()
+	defer lb.mu.Unlock()
+	return lb.text.Write(b)
 }
 
-func (n *logBuffer) count(text string) int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return strings.Count(n.text.String(), text)
+func (lb *logBuffer) count(text string) int {
+	lb.mu.Lock()
+	defer lb.mu.Unlock()
+	return strings.Count(lb.text.String(), text)
 }
 
 // TestAnUnservedTopicIsReported writes to a topic that is named like a tier. It is reported until it is registered.

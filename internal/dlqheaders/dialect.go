@@ -54,47 +54,47 @@ type headerSpec struct {
 }
 
 // encode returns the header value for a dead letter, and false if the field is unset.
-func (c *headerSpec) encode(l *DeadLetter) (value []byte, ok bool) {
-	switch f := c.field(l).(type) {
+func (spec *headerSpec) encode(l *DeadLetter) (value []byte, ok bool) {
+	switch f := spec.field(l).(type) {
 	case *string:
 		return []byte(*f), *f != ""
 	case *int32:
-		if c.binary {
-			return binary.BigEndian.AppendUint32(nil, uint32(*f)), int64(*f) != c.absent
+		if spec.binary {
+			return binary.BigEndian.AppendUint32(nil, uint32(*f)), int64(*f) != spec.absent
 		}
-		return strconv.AppendInt(nil, int64(*f), 10), int64(*f) != c.absent
+		return strconv.AppendInt(nil, int64(*f), 10), int64(*f) != spec.absent
 	case *int64:
-		if c.binary {
-			return binary.BigEndian.AppendUint64(nil, uint64(*f)), *f != c.absent
+		if spec.binary {
+			return binary.BigEndian.AppendUint64(nil, uint64(*f)), *f != spec.absent
 		}
-		return strconv.AppendInt(nil, *f, 10), *f != c.absent
+		return strconv.AppendInt(nil, *f, 10), *f != spec.absent
 	}
 	return nil, false
 }
 
 // decode sets the field from a header value. It ignores invalid values.
-func (c *headerSpec) decode(l *DeadLetter, value []byte) {
-	switch f := c.field(l).(type) {
+func (spec *headerSpec) decode(l *DeadLetter, value []byte) {
+	switch f := spec.field(l).(type) {
 	case *string:
 		*f = string(value)
 	case *int32:
-		if n, ok := c.parseInt(value, 32); ok {
+		if n, ok := spec.parseInt(value, 32); ok {
 			*f = int32(n)
 		}
 	case *int64:
-		if n, ok := c.parseInt(value, 64); ok {
+		if n, ok := spec.parseInt(value, 64); ok {
 			*f = n
 		}
 	}
 }
 
-func (c *headerSpec) parseInt(value []byte, bits int) (int64, bool) {
-	if !c.binary {
+func (spec *headerSpec) parseInt(value []byte, bits int) (int64, bool) {
+	if !spec.binary {
 		n, err := strconv.ParseInt(string(value), 10, bits)
 		return n, err == nil
 	}
 	switch {
-	case len(value) == 1 && c.name == springAttempts: // as older versions of Spring write it
+	case len(value) == 1 && spec.name == springAttempts: // as older versions of Spring write it
 		return int64(value[0]), true
 	case len(value) != bits/8:
 		return 0, false
@@ -302,9 +302,9 @@ func lastDialect(headers []Header) (d Dialect, ok bool) {
 }
 
 // find returns the header's value.
-func (c *headerSpec) find(headers []Header) (value []byte, ok bool) {
+func (spec *headerSpec) find(headers []Header) (value []byte, ok bool) {
 	for _, h := range headers {
-		if h.Key == c.name && (!ok || !c.first) {
+		if h.Key == spec.name && (!ok || !spec.first) {
 			value, ok = h.Value, true
 		}
 	}

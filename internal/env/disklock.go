@@ -8,7 +8,7 @@ type DiskLock chan struct{}
 func NewDiskLock() DiskLock { return make(DiskLock, 1) }
 
 // Lock blocks until the lock is free and acquires it.
-func (t DiskLock) Lock() { t <- struct{}{} }
+func (l DiskLock) Lock() { l <- struct{}{} }
 
 // Unlock releases the lock.
-func (t DiskLock) Unlock() { <-t }
+func (l DiskLock) Unlock() { <-l }

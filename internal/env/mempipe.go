@@ -109,9 +109,9 @@ func (p *pipe) fail(err error) {
 	p.wake.Broadcast()
 }
 
-func (l *deadline) stop() {
-	if l.timer != nil {
-		l.timer.Stop()
+func (dl *deadline) stop() {
+	if dl.timer != nil {
+		dl.timer.Stop()
 	}
 }
 

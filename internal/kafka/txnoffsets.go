@@ -57,11 +57,11 @@ type Member struct {
 // itself must check that it has not lost the partitions in between. A nil CheckMember allows every commit.
 type CheckMember func(member string) error
 
-func (h CheckMember) run(member string) error {
-	if h == nil {
+func (check CheckMember) run(member string) error {
+	if check == nil {
 		return nil
 	}
-	return h(member)
+	return check(member)
 }
 
 // AddOffsets adds offsets to a producer's open transaction, provided that the member is still in its group (KIP-447).

@@ -74,14 +74,14 @@ func newFullDiskBroker(t *testing.T) *fullDiskBroker {
 	return c
 }
 
-func (c *fullDiskBroker) client(opts ...kgo.Opt) *kgo.Client {
-	c.t.Helper()
+func (fb *fullDiskBroker) client(opts ...kgo.Opt) *kgo.Client {
+	fb.t.Helper()
 	backoff := kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond })
-	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.brokers...), backoff}, opts...)...)
+	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(fb.brokers...), backoff}, opts...)...)
 	if err != nil {
-		c.t.Fatal(err)
+		fb.t.Fatal(err)
 	}
-	c.t.Cleanup(cl.Close)
+	fb.t.Cleanup(cl.Close)
 	return cl
 }
 
@@ -91,89 +91,89 @@ const nearlyFull = 256 << 10
 // fill leaves too little space for the next probe. It does not fill the disk to the last byte, because that could also
 // consume the reserve that the broker releases when it runs out of space. No transaction could then end until the disk is
 // emptied.
-func (c *fullDiskBroker) fill() {
-	c.t.Helper()
-	volume, err := c.fs.Volume(c.dir)
+func (fb *fullDiskBroker) fill() {
+	fb.t.Helper()
+	volume, err := fb.fs.Volume(fb.dir)
 	if err != nil {
-		c.t.Fatal(err)
+		fb.t.Fatal(err)
 	}
 	defer func() { _ = volume.Close() }()
-	f, err := c.fs.OpenFile(filepath.Join(c.dir, "filler"), os.O_RDWR|os.O_CREATE, 0o640)
+	f, err := fb.fs.OpenFile(filepath.Join(fb.dir, "filler"), os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
-		c.t.Fatal(err)
+		fb.t.Fatal(err)
 	}
 	_, free, err := volume.Space()
 	if err == nil {
 		_, err = f.WriteAt(make([]byte, free-nearlyFull), 0)
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
-		c.t.Fatal(err)
+		fb.t.Fatal(err)
 	}
 }
 
-func (c *fullDiskBroker) empty() {
-	c.t.Helper()
-	if err := c.fs.Remove(filepath.Join(c.dir, "filler")); err != nil {
-		c.t.Fatal(err)
+func (fb *fullDiskBroker) empty() {
+	fb.t.Helper()
+	if err := fb.fs.Remove(filepath.Join(fb.dir, "filler")); err != nil {
+		fb.t.Fatal(err)
 	}
 }
 
 // await produces with a client that does not retry, until the given number of probes were rejected for a full disk (if
 // refused is true) or accepted (if it is false).
-func (c *fullDiskBroker) await(probe *kgo.Client, refused bool, times int) {
-	c.t.Helper()
+func (fb *fullDiskBroker) await(probe *kgo.Client, refused bool, times int) {
+	fb.t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	value := make([]byte, 2*nearlyFull)
 	for times > 0 {
-		err := probe.ProduceSync(c.ctx, &kgo.Record{Topic: "probes", Value: value}).FirstErr()
+		err := probe.ProduceSync(fb.ctx, &kgo.Record{Topic: "probes", Value: value}).FirstErr()
 		if err != nil && !errors.Is(err, kerr.KafkaStorageError) {
-			c.t.Fatalf("a probe: %v", err)
+			fb.t.Fatalf("a probe: %v", err)
 		}
 		if refused == (err != nil) {
 			times--
 		}
 		select {
 		case <-tick.C:
-		case <-c.ctx.Done():
-			c.t.Fatalf("timed out probing the disk; last result: %v", err)
+		case <-fb.ctx.Done():
+			fb.t.Fatalf("timed out probing the disk; last result: %v", err)
 		}
 	}
 }
 
 // produceAsync sends records without waiting.
-func (c *fullDiskBroker) produceAsync(cl *kgo.Client, n int) {
+func (fb *fullDiskBroker) produceAsync(cl *kgo.Client, n int) {
 	for i := range n {
 		key := fmt.Sprint("k", i%7)
-		cl.Produce(c.ctx, &kgo.Record{Topic: "in", Key: []byte(key), Value: []byte("x")}, func(_ *kgo.Record, err error) {
+		cl.Produce(fb.ctx, &kgo.Record{Topic: "in", Key: []byte(key), Value: []byte("x")}, func(_ *kgo.Record, err error) {
 			if err != nil {
-				c.t.Errorf("a record is lost: %v", err)
+				fb.t.Errorf("a record is lost: %v", err)
 				return
 			}
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.acked[key]++
+			fb.mu.Lock()
+			defer fb.mu.Unlock()
+			fb.acked[key]++
 		})
 	}
 }
 
 // transaction produces a record in a transaction, calls during, and then ends the transaction.
-func (c *fullDiskBroker) transaction(cl *kgo.Client, key string, end kgo.TransactionEndTry, during func()) {
-	c.t.Helper()
+func (fb *fullDiskBroker) transaction(cl *kgo.Client, key string, end kgo.TransactionEndTry, during func()) {
+	fb.t.Helper()
 	if err := cl.BeginTransaction(); err != nil {
-		c.t.Fatal(err)
+		fb.t.Fatal(err)
 	}
-	if err := cl.ProduceSync(c.ctx, &kgo.Record{Topic: "in", Key: []byte(key), Value: []byte("x")}).FirstErr(); err != nil {
-		c.t.Fatal(err)
+	if err := cl.ProduceSync(fb.ctx, &kgo.Record{Topic: "in", Key: []byte(key), Value: []byte("x")}).FirstErr(); err != nil {
+		fb.t.Fatal(err)
 	}
 	during()
-	if err := cl.EndTransaction(c.ctx, end); err != nil {
-		c.t.Fatalf("end a transaction: %v", err)
+	if err := cl.EndTransaction(fb.ctx, end); err != nil {
+		fb.t.Fatalf("end a transaction: %v", err)
 	}
 	if end == kgo.TryCommit {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.acked[key]++
+		fb.mu.Lock()
+		defer fb.mu.Unlock()
+		fb.acked[key]++
 	}
 }
 
@@ -224,23 +224,23 @@ func TestADiskThatFillsAndEmpties(t *testing.T) {
 }
 
 // count runs an application that counts the records of each key exactly once.
-func (c *fullDiskBroker) count() (app *streams.App, end func() error) {
-	c.t.Helper()
+func (fb *fullDiskBroker) count() (app *streams.App, end func() error) {
+	fb.t.Helper()
 	b, str := streams.NewBuilder(), serde.String()
 	counts := streams.GroupByKey(streams.From(b, "in", str, str)).Count(streams.Store("counts"))
 	counts.ToStream().To("counts", str, serde.Int64())
 	top, err := b.Build()
 	if err != nil {
-		c.t.Fatal(err)
+		fb.t.Fatal(err)
 	}
 	app, err = streams.NewApp(top, streams.Config{
-		ApplicationID: "count", Brokers: c.brokers, StateDir: c.t.TempDir(), Guarantee: streams.ExactlyOnceV2,
-		CommitInterval: 50 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(c.t.Output(), nil)),
+		ApplicationID: "count", Brokers: fb.brokers, StateDir: fb.t.TempDir(), Guarantee: streams.ExactlyOnceV2,
+		CommitInterval: 50 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(fb.t.Output(), nil)),
 	})
 	if err != nil {
-		c.t.Fatal(err)
+		fb.t.Fatal(err)
 	}
-	ctx, stop := context.WithCancel(c.ctx)
+	ctx, stop := context.WithCancel(fb.ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -251,21 +251,21 @@ func (c *fullDiskBroker) count() (app *streams.App, end func() error) {
 		<-done
 		return err
 	}
-	c.t.Cleanup(func() { _ = end() }) // before its directory is removed
+	fb.t.Cleanup(func() { _ = end() }) // before its directory is removed
 	select {
 	case <-app.Ready():
 	case <-done:
-		c.t.Fatalf("the application exited with %v", err)
+		fb.t.Fatalf("the application exited with %v", err)
 	}
 	return app, end
 }
 
 // counts returns the last committed count of each key.
-func (c *fullDiskBroker) counts(cl *kgo.Client) map[string]int64 {
-	c.t.Helper()
-	ends, err := kadm.NewClient(cl).ListCommittedOffsets(c.ctx, "counts")
+func (fb *fullDiskBroker) counts(cl *kgo.Client) map[string]int64 {
+	fb.t.Helper()
+	ends, err := kadm.NewClient(cl).ListCommittedOffsets(fb.ctx, "counts")
 	if err != nil {
-		c.t.Fatal(err)
+		fb.t.Fatal(err)
 	}
 	left := map[int32]int64{}
 	ends.Each(func(o kadm.ListedOffset) {
@@ -273,13 +273,13 @@ func (c *fullDiskBroker) counts(cl *kgo.Client) map[string]int64 {
 			left[o.Partition] = o.Offset
 		}
 	})
-	reader := c.client(kgo.ConsumeTopics("counts"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+	reader := fb.client(kgo.ConsumeTopics("counts"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	got := map[string]int64{}
 	for len(left) > 0 {
-		fetches := reader.PollFetches(c.ctx)
+		fetches := reader.PollFetches(fb.ctx)
 		if err := fetches.Err(); err != nil {
-			c.t.Fatal(err)
+			fb.t.Fatal(err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			maps.DeleteFunc(left, func(p int32, end int64) bool { return p == r.Partition && r.Offset >= end-1 })
@@ -288,7 +288,7 @@ func (c *fullDiskBroker) counts(cl *kgo.Client) map[string]int64 {
 			}
 			n, err := serde.Int64().Decode("", r.Value)
 			if err != nil || n <= got[string(r.Key)] {
-				c.t.Errorf("%s is counted to %d after %d, %v", r.Key, n, got[string(r.Key)], err)
+				fb.t.Errorf("%s is counted to %d after %d, %v", r.Key, n, got[string(r.Key)], err)
 			}
 			got[string(r.Key)] = n
 		})

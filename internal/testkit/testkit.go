@@ -28,14 +28,14 @@ func Size[T any](short, normal, full T) T {
 	return normal
 }
 
-// RaiseParallelism raises test parallelism to 12, unless -parallel is given. The default of one test per core leaves a small
+// Overlap raises test parallelism to 12, unless -parallel is given. The default of one test per core leaves a small
 // machine idle while tests wait for timeouts and rebalances. Call it in TestMain.
 func Overlap() {
 	flag.Parse()
 	setDefault("test.parallel", "12")
 }
 
-// ReduceRapidChecks makes rapid try 25 cases of each property instead of 100, for packages where a case opens a database.
+// FewerChecks makes rapid try 25 cases of each property instead of 100, for packages where a case opens a database.
 // It does nothing in full-size runs, under -short (where rapid tries 20), or if a number is given. Call it in TestMain.
 func FewerChecks() {
 	flag.Parse()

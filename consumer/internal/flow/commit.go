@@ -26,13 +26,13 @@ type TxnBatch struct {
 }
 
 // add adds a record if it fits, and reports whether it did.
-func (l *TxnBatch) add(it *Item) bool {
-	if len(l.Items) >= l.MaxRecords || l.BytesLeft <= 0 {
-		l.More = true
+func (b *TxnBatch) add(it *Item) bool {
+	if len(b.Items) >= b.MaxRecords || b.BytesLeft <= 0 {
+		b.More = true
 		return false
 	}
-	l.Items = append(l.Items, it)
-	l.BytesLeft -= it.History.size
+	b.Items = append(b.Items, it)
+	b.BytesLeft -= it.History.size
 	return true
 }
 

@@ -9,26 +9,26 @@ type fetchBuffer struct {
 	index   int             // index of the next record in the first batch
 }
 
-func (u *fetchBuffer) push(records []*kgo.Record) { u.batches = append(u.batches, records) }
+func (b *fetchBuffer) push(records []*kgo.Record) { b.batches = append(b.batches, records) }
 
-func (u *fetchBuffer) len() int {
-	n := -u.index
-	for _, records := range u.batches {
+func (b *fetchBuffer) len() int {
+	n := -b.index
+	for _, records := range b.batches {
 		n += len(records)
 	}
 	return n
 }
 
 // pop returns the next record, or nil.
-func (u *fetchBuffer) pop() *kgo.Record {
-	if len(u.batches) == 0 {
+func (b *fetchBuffer) pop() *kgo.Record {
+	if len(b.batches) == 0 {
 		return nil
 	}
-	first := u.batches[0]
-	r := first[u.index]
-	if u.index++; u.index == len(first) {
-		u.batches[0] = nil // for the garbage collector
-		u.batches, u.index = u.batches[1:], 0
+	first := b.batches[0]
+	r := first[b.index]
+	if b.index++; b.index == len(first) {
+		b.batches[0] = nil // for the garbage collector
+		b.batches, b.index = b.batches[1:], 0
 	}
 	return r
 }

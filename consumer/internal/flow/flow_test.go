@@ -68,62 +68,62 @@ func newSimulation(t *testing.T, seed uint64) *simulation {
 	return w
 }
 
-func (w *simulation) tracef(format string, args ...any) {
-	w.trace = append(w.trace, fmt.Sprintf(format, args...))
+func (sim *simulation) tracef(format string, args ...any) {
+	sim.trace = append(sim.trace, fmt.Sprintf(format, args...))
 }
 
-func (w *simulation) fail(format string, args ...any) {
-	w.t.Helper()
-	w.t.Fatalf("%+v\n%s\n%v", w.o, fmt.Sprintf(format, args...), w.trace[max(0, len(w.trace)-60):])
+func (sim *simulation) fail(format string, args ...any) {
+	sim.t.Helper()
+	sim.t.Fatalf("%+v\n%s\n%v", sim.o, fmt.Sprintf(format, args...), sim.trace[max(0, len(sim.trace)-60):])
 }
 
-func (w *simulation) assign(l *simPartition) {
-	l.state = w.f.Assign(l.at, l)
+func (sim *simulation) assign(l *simPartition) {
+	l.state = sim.f.Assign(l.at, l)
 	l.read = l.committed
 	l.live = maps.Clone(l.safe)
-	w.f.Restore(l.at, int64(l.committed), l.metadata)
-	w.tracef("assign %d from %d", l.at.Partition, l.committed)
+	sim.f.Restore(l.at, int64(l.committed), l.metadata)
+	sim.tracef("assign %d from %d", l.at.Partition, l.committed)
 }
 
-func (w *simulation) step() {
-	switch w.r.IntN(12) {
+func (sim *simulation) step() {
+	switch sim.r.IntN(12) {
 	case 0, 1:
-		w.fetch()
+		sim.fetch()
 	case 2, 3:
-		w.take()
+		sim.take()
 	case 4, 5, 6, 7:
-		w.work()
+		sim.work()
 	case 8:
-		if n := len(w.sent); n > 0 {
-			i := w.r.IntN(n)
-			w.f.Delivered(w.sent[i])
-			w.sent = slices.Delete(w.sent, i, i+1)
+		if n := len(sim.sent); n > 0 {
+			i := sim.r.IntN(n)
+			sim.f.Delivered(sim.sent[i])
+			sim.sent = slices.Delete(sim.sent, i, i+1)
 		}
 	case 9:
-		w.now = w.now.Add(time.Second)
-		w.f.Wake(w.now)
+		sim.now = sim.now.Add(time.Second)
+		sim.f.Wake(sim.now)
 	case 10:
-		w.commit(!w.chaos || w.r.IntN(3) > 0)
+		sim.commit(!sim.chaos || sim.r.IntN(3) > 0)
 	case 11:
-		if w.chaos && w.r.IntN(4) == 0 {
-			w.reassign(w.logs[w.r.IntN(len(w.logs))])
+		if sim.chaos && sim.r.IntN(4) == 0 {
+			sim.reassign(sim.logs[sim.r.IntN(len(sim.logs))])
 		}
 	}
 }
 
-func (w *simulation) take() {
+func (sim *simulation) take() {
 	var buf []*Item
-	if n := len(w.spare); n > 0 {
-		buf, w.spare = w.spare[n-1], w.spare[:n-1]
+	if n := len(sim.spare); n > 0 {
+		buf, sim.spare = sim.spare[n-1], sim.spare[:n-1]
 	}
-	if items := w.f.Take(buf[:0], 1+w.r.IntN(5)); len(items) > 0 {
-		w.runs = append(w.runs, &run{items: items})
+	if items := sim.f.Take(buf[:0], 1+sim.r.IntN(5)); len(items) > 0 {
+		sim.runs = append(sim.runs, &run{items: items})
 	}
 }
 
-func (w *simulation) fetch() {
-	pause, resume, capacity := w.f.PlanFetch()
-	for _, l := range w.logs {
+func (sim *simulation) fetch() {
+	pause, resume, capacity := sim.f.PlanFetch()
+	for _, l := range sim.logs {
 		if slices.Contains(resume, l.at) {
 			l.paused = false
 		}
@@ -131,10 +131,10 @@ func (w *simulation) fetch() {
 			l.paused = true
 		}
 	}
-	if w.f.records+capacity > max(w.o.MaxRecords, 1) {
-		w.fail("capacity for %d where %d of %d are used", capacity, w.f.records, w.o.MaxRecords)
+	if sim.f.records+capacity > max(sim.o.MaxRecords, 1) {
+		sim.fail("capacity for %d where %d of %d are used", capacity, sim.f.records, sim.o.MaxRecords)
 	}
-	l := w.logs[w.r.IntN(len(w.logs))]
+	l := sim.logs[sim.r.IntN(len(sim.logs))]
 	var records []*kgo.Record
 	for ; capacity > 0 && !l.paused && l.state != nil && l.read < len(l.keys); capacity-- {
 		r, key := &kgo.Record{Offset: int64(l.read)}, l.keys[l.read]
@@ -145,76 +145,76 @@ func (w *simulation) fetch() {
 			r.Key = []byte{byte(key)}
 		}
 		records = append(records, r)
-		w.tracef("read %d/%d key %d", l.at.Partition, l.read, key)
+		sim.tracef("read %d/%d key %d", l.at.Partition, l.read, key)
 		l.read++
 	}
-	w.f.Add(l.state, records)
+	sim.f.Add(l.state, records)
 }
 
 // work handles the next record of a run.
-func (w *simulation) work() {
-	if len(w.runs) == 0 {
+func (sim *simulation) work() {
+	if len(sim.runs) == 0 {
 		return
 	}
-	i := w.r.IntN(len(w.runs))
-	run := w.runs[i]
+	i := sim.r.IntN(len(sim.runs))
+	run := sim.runs[i]
 	it := run.items[run.at]
 	l := it.partition.Owner.(*simPartition)
 	if it.partition == l.state {
-		w.checkOrder(l, int(it.Offset))
+		sim.checkOrder(l, int(it.Offset))
 	}
 	run.at++
 	ends := run.at == len(run.items)
-	failed := w.chaos && w.r.IntN(8) == 0
+	failed := sim.chaos && sim.r.IntN(8) == 0
 	if failed {
-		w.tracef("fail %d/%d", l.at.Partition, it.Offset)
-		w.f.Wait(it, w.now.Add(time.Duration(w.r.IntN(3))*time.Second))
+		sim.tracef("fail %d/%d", l.at.Partition, it.Offset)
+		sim.f.Wait(it, sim.now.Add(time.Duration(sim.r.IntN(3))*time.Second))
 	} else {
-		w.handled(l, it)
+		sim.handled(l, it)
 	}
-	if failed || !ends && w.chaos && w.r.IntN(8) == 0 {
-		w.f.Return(run.items[run.at:])
+	if failed || !ends && sim.chaos && sim.r.IntN(8) == 0 {
+		sim.f.Return(run.items[run.at:])
 		ends = true
 	}
 	if ends {
-		w.spare = append(w.spare, run.items)
-		w.runs = slices.Delete(w.runs, i, i+1)
+		sim.spare = append(sim.spare, run.items)
+		sim.runs = slices.Delete(sim.runs, i, i+1)
 	}
 }
 
-func (w *simulation) handled(l *simPartition, it *Item) {
-	w.tracef("handle %d/%d", l.at.Partition, it.Offset)
+func (sim *simulation) handled(l *simPartition, it *Item) {
+	sim.tracef("handle %d/%d", l.at.Partition, it.Offset)
 	if it.partition == l.state {
 		l.handled[it.Offset]++
 		l.live[int(it.Offset)] = true
 	}
-	if w.o.Transactional || w.r.IntN(2) == 0 {
+	if sim.o.Transactional || sim.r.IntN(2) == 0 {
 		it.History = &History{Outputs: []*kgo.Record{it.Record}}
 	}
-	if !w.o.Transactional && w.r.IntN(2) == 0 {
-		w.f.Sent(it)
-		w.sent = append(w.sent, it)
+	if !sim.o.Transactional && sim.r.IntN(2) == 0 {
+		sim.f.Sent(it)
+		sim.sent = append(sim.sent, it)
 	} else {
-		w.f.Finish([]*Item{it})
+		sim.f.Finish([]*Item{it})
 	}
 }
 
 // checkOrder fails the test if starting a record violates the order.
-func (w *simulation) checkOrder(l *simPartition, offset int) {
+func (sim *simulation) checkOrder(l *simPartition, offset int) {
 	if l.live[offset] {
-		w.fail("%d/%d is handled again", l.at.Partition, offset)
+		sim.fail("%d/%d is handled again", l.at.Partition, offset)
 	}
 	for before := l.committed; before < offset; before++ {
-		waits := w.o.Order == PerPartition || w.o.Order == PerKey && l.keys[offset] >= 0 && l.keys[before] == l.keys[offset]
+		waits := sim.o.Order == PerPartition || sim.o.Order == PerKey && l.keys[offset] >= 0 && l.keys[before] == l.keys[offset]
 		if waits && !l.live[before] {
-			w.fail("%d/%d starts before %d is handled", l.at.Partition, offset, before)
+			sim.fail("%d/%d starts before %d is handled", l.at.Partition, offset, before)
 		}
 	}
 }
 
-func (w *simulation) commit(succeeds bool) {
-	batch := TxnBatch{MaxRecords: 1 + w.r.IntN(20), BytesLeft: 1 + w.r.IntN(20*overhead)}
-	commits := w.f.Progress(&batch)
+func (sim *simulation) commit(succeeds bool) {
+	batch := TxnBatch{MaxRecords: 1 + sim.r.IntN(20), BytesLeft: 1 + sim.r.IntN(20*overhead)}
+	commits := sim.f.Progress(&batch)
 	outputs := batch.Items
 	doneOffsets := func(c Commit) map[int]bool {
 		safe := map[int]bool{}
@@ -230,18 +230,18 @@ func (w *simulation) commit(succeeds bool) {
 		safe := doneOffsets(c)
 		for offset := range safe {
 			if !l.live[offset] {
-				w.fail("%d/%d is committed and not handled", l.at.Partition, offset)
+				sim.fail("%d/%d is committed and not handled", l.at.Partition, offset)
 			}
 		}
 		for offset := range l.safe {
-			if w.o.Transactional && !safe[offset] {
-				w.fail("%d/%d was committed, but a later commit omits it", l.at.Partition, offset)
+			if sim.o.Transactional && !safe[offset] {
+				sim.fail("%d/%d was committed, but a later commit omits it", l.at.Partition, offset)
 			}
 		}
 	}
-	w.tracef("commit %v: %v", len(commits), succeeds)
+	sim.tracef("commit %v: %v", len(commits), succeeds)
 	if !succeeds {
-		w.reject(outputs)
+		sim.reject(outputs)
 		return
 	}
 	for _, c := range commits {
@@ -252,53 +252,53 @@ func (w *simulation) commit(succeeds bool) {
 		l := it.partition.Owner.(*simPartition)
 		l.outputs = append(l.outputs, int(it.Offset))
 	}
-	w.f.Committed(commits)
+	sim.f.Committed(commits)
 }
 
 // reject postpones some records whose outputs the broker rejects, as the consumer does for retries. Only unordered
 // records are retried through topics.
-func (w *simulation) reject(outputs []*Item) {
-	if w.o.Order != Unordered {
+func (sim *simulation) reject(outputs []*Item) {
+	if sim.o.Order != Unordered {
 		return
 	}
 	for _, it := range outputs {
-		if w.r.IntN(4) > 0 {
+		if sim.r.IntN(4) > 0 {
 			continue
 		}
-		w.tracef("reject %d/%d", it.partition.Partition, it.Offset)
+		sim.tracef("reject %d/%d", it.partition.Partition, it.Offset)
 		it.History.Outputs = nil
 		delete(it.partition.Owner.(*simPartition).live, int(it.Offset))
-		w.f.Wait(it, w.now.Add(time.Duration(w.r.IntN(3))*time.Second))
+		sim.f.Wait(it, sim.now.Add(time.Duration(sim.r.IntN(3))*time.Second))
 	}
 }
 
 // reassign revokes a partition, sometimes without draining it, and assigns it again.
-func (w *simulation) reassign(l *simPartition) {
-	if w.r.IntN(2) == 0 {
-		w.f.Close(l.state, w.r.IntN(3) > 0)
+func (sim *simulation) reassign(l *simPartition) {
+	if sim.r.IntN(2) == 0 {
+		sim.f.Close(l.state, sim.r.IntN(3) > 0)
 		for range 200 {
 			if !l.state.Busy() {
 				break
 			}
-			w.stepWithoutChaos()
+			sim.stepWithoutChaos()
 		}
-		w.commit(true)
+		sim.commit(true)
 	}
-	w.tracef("drop %d", l.at.Partition)
-	w.f.Drop(l.state)
-	w.assign(l)
+	sim.tracef("drop %d", l.at.Partition)
+	sim.f.Drop(l.state)
+	sim.assign(l)
 }
 
 // stepWithoutChaos runs a step without failures or rebalances.
-func (w *simulation) stepWithoutChaos() {
-	chaos := w.chaos
-	w.chaos = false
-	w.step()
-	w.chaos = chaos
+func (sim *simulation) stepWithoutChaos() {
+	chaos := sim.chaos
+	sim.chaos = false
+	sim.step()
+	sim.chaos = chaos
 }
 
-func (w *simulation) finished() bool {
-	for _, l := range w.logs {
+func (sim *simulation) finished() bool {
+	for _, l := range sim.logs {
 		if l.committed < len(l.keys) {
 			return false
 		}

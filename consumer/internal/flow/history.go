@@ -43,30 +43,30 @@ type retryEntry struct {
 // retryHeap is a min-heap of retries by due time.
 type retryHeap []retryEntry
 
-func (w *retryHeap) push(x retryEntry) { heap.Push(w, x) }
-func (w *retryHeap) pop() *Item {
-	it := (*w)[0].item
-	heap.Pop(w)
+func (h *retryHeap) push(x retryEntry) { heap.Push(h, x) }
+func (h *retryHeap) pop() *Item {
+	it := (*h)[0].item
+	heap.Pop(h)
 	return it
 }
 
 // Len implements heap.Interface, as do the methods below.
-func (w *retryHeap) Len() int           { return len(*w) }
-func (w *retryHeap) Less(i, j int) bool { return (*w)[i].due.Before((*w)[j].due) }
-func (w *retryHeap) Swap(i, j int)      { (*w)[i], (*w)[j] = (*w)[j], (*w)[i] }
+func (h *retryHeap) Len() int           { return len(*h) }
+func (h *retryHeap) Less(i, j int) bool { return (*h)[i].due.Before((*h)[j].due) }
+func (h *retryHeap) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
 
 // Push implements heap.Interface.
-func (w *retryHeap) Push(x any) {
+func (h *retryHeap) Push(x any) {
 	if one, ok := x.(retryEntry); ok {
-		*w = append(*w, one)
+		*h = append(*h, one)
 	}
 }
 
 // Pop implements heap.Interface.
-func (w *retryHeap) Pop() any {
-	last := len(*w) - 1
-	x := (*w)[last]
-	(*w)[last] = retryEntry{}
-	*w = (*w)[:last]
+func (h *retryHeap) Pop() any {
+	last := len(*h) - 1
+	x := (*h)[last]
+	(*h)[last] = retryEntry{}
+	*h = (*h)[:last]
 	return x
 }

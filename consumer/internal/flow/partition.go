@@ -140,24 +140,24 @@ func (q *queue) pop(last int64) *Item {
 // partitionQueue is a round-robin queue of the partitions that may have records to take.
 type partitionQueue struct{ head, tail *PartitionState }
 
-func (t *partitionQueue) push(p *PartitionState) {
+func (q *partitionQueue) push(p *PartitionState) {
 	if p.queued {
 		return
 	}
 	p.queued, p.nextRunnable = true, nil
-	if t.head == nil {
-		t.head = p
+	if q.head == nil {
+		q.head = p
 	} else {
-		t.tail.nextRunnable = p
+		q.tail.nextRunnable = p
 	}
-	t.tail = p
+	q.tail = p
 }
 
 // pop returns the next partition that may still have records, or nil.
-func (t *partitionQueue) pop() *PartitionState {
-	for t.head != nil {
-		p := t.head
-		t.head, p.nextRunnable, p.queued = p.nextRunnable, nil, false
+func (q *partitionQueue) pop() *PartitionState {
+	for q.head != nil {
+		p := q.head
+		q.head, p.nextRunnable, p.queued = p.nextRunnable, nil, false
 		if p.hasWork() {
 			return p
 		}

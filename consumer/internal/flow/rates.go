@@ -58,27 +58,27 @@ type Rates struct {
 const rateWindow = 30 * time.Second
 
 // Update adds a sample of the totals.
-func (p *Rates) Update(now time.Time, arrived, handled int64) {
-	elapsed := now.Sub(p.at).Seconds()
+func (r *Rates) Update(now time.Time, arrived, handled int64) {
+	elapsed := now.Sub(r.at).Seconds()
 	if elapsed <= 0 {
 		return
 	}
-	if first := p.at.IsZero(); !first {
+	if first := r.at.IsZero(); !first {
 		weight := 1 - math.Exp(-elapsed/rateWindow.Seconds())
-		if p.Arriving == 0 && p.Handling == 0 {
+		if r.Arriving == 0 && r.Handling == 0 {
 			weight = 1
 		}
-		p.Arriving += weight * (float64(arrived-p.arrived)/elapsed - p.Arriving)
-		p.Handling += weight * (float64(handled-p.handled)/elapsed - p.Handling)
+		r.Arriving += weight * (float64(arrived-r.arrived)/elapsed - r.Arriving)
+		r.Handling += weight * (float64(handled-r.handled)/elapsed - r.Handling)
 	}
-	p.at, p.arrived, p.handled = now, arrived, handled
+	r.at, r.arrived, r.handled = now, arrived, handled
 }
 
 // CaughtUp estimates when the lag will reach zero. It returns the zero time if there is no lag or it is not shrinking.
-func (p *Rates) CaughtUp(now time.Time, lag int64) time.Time {
-	gain := p.Handling - p.Arriving
-	if float64(lag) < p.Handling { // a lag this small is just the records in flight
-		gain = p.Handling
+func (r *Rates) CaughtUp(now time.Time, lag int64) time.Time {
+	gain := r.Handling - r.Arriving
+	if float64(lag) < r.Handling { // a lag this small is just the records in flight
+		gain = r.Handling
 	}
 	if lag == 0 || gain <= 0 {
 		return time.Time{}

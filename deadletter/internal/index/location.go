@@ -16,14 +16,16 @@ type Location struct {
 }
 
 // String returns TOPIC/PARTITION/OFFSET.
-func (p Location) String() string { return fmt.Sprintf("%s/%d/%d", p.Topic, p.Partition, p.Offset) }
+func (loc Location) String() string {
+	return fmt.Sprintf("%s/%d/%d", loc.Topic, loc.Partition, loc.Offset)
+}
 
 // MarshalText implements encoding.TextMarshaler.
-func (p Location) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
+func (loc Location) MarshalText() ([]byte, error) { return []byte(loc.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (p *Location) UnmarshalText(text []byte) (err error) {
-	*p, err = ParseLocation(string(text))
+func (loc *Location) UnmarshalText(text []byte) (err error) {
+	*loc, err = ParseLocation(string(text))
 	return err
 }
 

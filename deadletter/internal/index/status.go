@@ -47,17 +47,17 @@ type versionedStatus struct {
 
 // Apply applies a record from the status topic. It ignores a record that is older than one already applied for the
 // same dead letter.
-func (f *Statuses) Apply(key, value []byte, offset int64) error {
+func (ss *Statuses) Apply(key, value []byte, offset int64) error {
 	loc, err := ParseLocation(string(key))
 	if err != nil {
 		return err
 	}
-	known, ok := f.all[loc]
+	known, ok := ss.all[loc]
 	if ok && known.offset > offset {
 		return nil
 	}
 	if value == nil {
-		delete(f.all, loc)
+		delete(ss.all, loc)
 		return nil
 	}
 	var status Status
@@ -67,16 +67,16 @@ func (f *Statuses) Apply(key, value []byte, offset int64) error {
 	if !slices.Contains(States(), status.State) {
 		return fmt.Errorf("status of %s: unknown state %q", loc, status.State)
 	}
-	if f.all == nil {
-		f.all = map[Location]versionedStatus{}
+	if ss.all == nil {
+		ss.all = map[Location]versionedStatus{}
 	}
-	f.all[loc] = versionedStatus{status, offset}
+	ss.all[loc] = versionedStatus{status, offset}
 	return nil
 }
 
 // StatusOf returns the status of a dead letter: the stored one, or else its initial status.
-func (f *Statuses) StatusOf(e *Entry) Status {
-	if known, ok := f.all[e.Location]; ok && known.LetterTime == e.Time {
+func (ss *Statuses) StatusOf(e *Entry) Status {
+	if known, ok := ss.all[e.Location]; ok && known.LetterTime == e.Time {
 		return known.Status
 	}
 	if e.Letter.Held() {
@@ -86,12 +86,12 @@ func (f *Statuses) StatusOf(e *Entry) Status {
 }
 
 // Stored returns the status stored for a location, or the zero Status.
-func (f *Statuses) Stored(p Location) Status { return f.all[p].Status }
+func (ss *Statuses) Stored(p Location) Status { return ss.all[p].Status }
 
 // Below returns the locations in a partition that are below offset and have a stored status.
-func (f *Statuses) Below(topic string, partition int32, offset int64) []Location {
+func (ss *Statuses) Below(topic string, partition int32, offset int64) []Location {
 	var old []Location
-	for p := range f.all {
+	for p := range ss.all {
 		if p.Topic == topic && p.Partition == partition && p.Offset < offset {
 			old = append(old, p)
 		}

@@ -17,23 +17,23 @@ type base64JSON struct {
 }
 
 // MarshalJSON implements json.Marshaler.
-func (o jsonBytes) MarshalJSON() ([]byte, error) {
+func (j jsonBytes) MarshalJSON() ([]byte, error) {
 	switch {
-	case o.b == nil:
+	case j.b == nil:
 		return []byte("null"), nil
-	case utf8.Valid(o.b):
-		return json.Marshal(string(o.b))
+	case utf8.Valid(j.b):
+		return json.Marshal(string(j.b))
 	}
-	return json.Marshal(base64JSON{o.b})
+	return json.Marshal(base64JSON{j.b})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (o *jsonBytes) UnmarshalJSON(text []byte) error {
-	o.set, o.b = true, nil
+func (j *jsonBytes) UnmarshalJSON(text []byte) error {
+	j.set, j.b = true, nil
 	var s *string
 	if err := json.Unmarshal(text, &s); err == nil {
 		if s != nil {
-			o.b = []byte(*s)
+			j.b = []byte(*s)
 		}
 		return nil
 	}
@@ -41,6 +41,6 @@ func (o *jsonBytes) UnmarshalJSON(text []byte) error {
 	if err := json.Unmarshal(text, &raw); err != nil || raw.Base64 == nil {
 		return errors.New(`want a string, null, or {"base64": "..."}`)
 	}
-	o.b = raw.Base64
+	j.b = raw.Base64
 	return nil
 }

@@ -168,15 +168,15 @@ func (svc *Service) plan(ctx context.Context, r *Replay) (*Plan, error) {
 	return p, svc.findReaders(ctx, p, failed)
 }
 
-func (h *unroutable) err(r *Replay) error {
-	writers := strings.Join(h.writers, ", ")
+func (u *unroutable) err(r *Replay) error {
+	writers := strings.Join(u.writers, ", ")
 	if r.ToOrigin {
 		return rest.Errorf(http.StatusConflict,
-			"%d dead letters (%s) have no origin topic; choose a topic (--to-topic) or a group (--to-group)", h.letters, writers)
+			"%d dead letters (%s) have no origin topic; choose a topic (--to-topic) or a group (--to-group)", u.letters, writers)
 	}
 	return rest.Errorf(http.StatusConflict, "%d dead letters (%s) name no consumer group to replay to. "+
 		"Choose their origin topic, where every consumer sees them again (--to-origin); "+
-		"the retry topic of a group that reads it (--to-group GROUP); or any other topic (--to-topic TOPIC)", h.letters, writers)
+		"the retry topic of a group that reads it (--to-group GROUP); or any other topic (--to-topic TOPIC)", u.letters, writers)
 }
 
 // describeTargets checks that the target topics exist, and loads their partition counts and configs.

@@ -34,9 +34,9 @@ func newReadProgress() readProgress {
 }
 
 // stale returns the topics that were deleted or recreated.
-func (k *readProgress) stale(existing map[string]kadm.TopicID) []string {
+func (rp *readProgress) stale(existing map[string]kadm.TopicID) []string {
 	var topics []string
-	for topic, id := range k.ids {
+	for topic, id := range rp.ids {
 		if now, ok := existing[topic]; !ok || now != id {
 			topics = append(topics, topic)
 		}
@@ -44,27 +44,27 @@ func (k *readProgress) stale(existing map[string]kadm.TopicID) []string {
 	return topics
 }
 
-func (k *readProgress) forget(topic string) {
-	delete(k.ids, topic)
-	for at := range k.next {
+func (rp *readProgress) forget(topic string) {
+	delete(rp.ids, topic)
+	for at := range rp.next {
 		if at.topic == topic {
-			delete(k.next, at)
-			delete(k.start, at)
+			delete(rp.next, at)
+			delete(rp.start, at)
 		}
 	}
 }
 
 // unread returns the ranges that have not been read yet. For a new partition, that is at most the last limit records.
-func (k *readProgress) unread(spans map[topicPartition]span, existing map[string]kadm.TopicID, limit int64) map[topicPartition]span {
+func (rp *readProgress) unread(spans map[topicPartition]span, existing map[string]kadm.TopicID, limit int64) map[topicPartition]span {
 	unread := map[topicPartition]span{}
 	for at, s := range spans {
-		k.start[at], k.ids[at.topic] = s.from, existing[at.topic]
-		next, ok := k.next[at]
+		rp.start[at], rp.ids[at.topic] = s.from, existing[at.topic]
+		next, ok := rp.next[at]
 		if !ok {
 			next = s.to - limit
 		}
-		if k.next[at] = max(next, s.from); k.next[at] < s.to {
-			unread[at] = span{k.next[at], s.to}
+		if rp.next[at] = max(next, s.from); rp.next[at] < s.to {
+			unread[at] = span{rp.next[at], s.to}
 		}
 	}
 	return unread

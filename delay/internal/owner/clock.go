@@ -21,13 +21,13 @@ type StableClock struct {
 	jumpFilter
 }
 
-func (w *StableClock) read(at time.Time) (now int64, jumped time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.initialized {
-		w.start = at
+func (c *StableClock) read(at time.Time) (now int64, jumped time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.initialized {
+		c.start = at
 	}
-	return w.now(at, at.Sub(w.start))
+	return c.now(at, at.Sub(c.start))
 }
 
 // jumpFilter detects wall clock jumps by comparing the wall clock with a monotonic clock.
@@ -40,18 +40,18 @@ type jumpFilter struct {
 }
 
 // now returns the time in milliseconds since 1970. jumped is the size of a jump, and is reported once for each jump.
-func (w *jumpFilter) now(wall time.Time, elapsed time.Duration) (now int64, jumped time.Duration) {
+func (f *jumpFilter) now(wall time.Time, elapsed time.Duration) (now int64, jumped time.Duration) {
 	ahead := time.Duration(wall.UnixNano()) - elapsed
-	step := ahead - w.offset
+	step := ahead - f.offset
 	switch {
-	case !w.initialized || step.Abs() <= maxStep:
-		w.initialized, w.offset, w.suspect = true, ahead, false
-	case !w.suspect || (ahead-w.suspectOffset).Abs() > maxStep:
-		w.suspect, w.suspectOffset, w.since, jumped = true, ahead, elapsed, step
-	case elapsed-w.since >= jumpHoldoff:
-		w.offset, w.suspect = ahead, false
+	case !f.initialized || step.Abs() <= maxStep:
+		f.initialized, f.offset, f.suspect = true, ahead, false
+	case !f.suspect || (ahead-f.suspectOffset).Abs() > maxStep:
+		f.suspect, f.suspectOffset, f.since, jumped = true, ahead, elapsed, step
+	case elapsed-f.since >= jumpHoldoff:
+		f.offset, f.suspect = ahead, false
 	}
-	return (w.offset + elapsed).Milliseconds(), jumped
+	return (f.offset + elapsed).Milliseconds(), jumped
 }
 
 // rateLimiter is a token bucket that limits the records per second.
@@ -62,17 +62,17 @@ type rateLimiter struct {
 }
 
 // allow returns how many of n records may be sent now. If none may, wait is the time until the next, in milliseconds.
-func (b *rateLimiter) allow(now int64, n int) (allowed int, wait int64) {
-	if b.rate <= 0 {
+func (l *rateLimiter) allow(now int64, n int) (allowed int, wait int64) {
+	if l.rate <= 0 {
 		return n, 0
 	}
-	burst := max(1, float64(b.rate)/10) // a tenth of a second's worth
-	b.tokens = min(burst, b.tokens+float64(max(0, now-b.at))*float64(b.rate)/1000)
-	b.at = now
-	if b.tokens < 1 {
-		return 0, 1 + int64((1-b.tokens)*1000/float64(b.rate))
+	burst := max(1, float64(l.rate)/10) // a tenth of a second's worth
+	l.tokens = min(burst, l.tokens+float64(max(0, now-l.at))*float64(l.rate)/1000)
+	l.at = now
+	if l.tokens < 1 {
+		return 0, 1 + int64((1-l.tokens)*1000/float64(l.rate))
 	}
-	return min(n, int(b.tokens)), 0
+	return min(n, int(l.tokens)), 0
 }
 
-func (b *rateLimiter) consume(n int) { b.tokens -= float64(n) }
+func (l *rateLimiter) consume(n int) { l.tokens -= float64(n) }

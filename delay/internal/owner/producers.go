@@ -20,27 +20,27 @@ import (
 type producerPair struct{ current, next *kafka.TxnProducer }
 
 // open creates the producers, which fences those of earlier owners.
-func (t *producerPair) open(openProducer func(n int) (*kafka.TxnProducer, error)) (err error) {
-	if t.current, err = openProducer(0); err == nil {
-		t.next, err = openProducer(1)
+func (pp *producerPair) open(openProducer func(n int) (*kafka.TxnProducer, error)) (err error) {
+	if pp.current, err = openProducer(0); err == nil {
+		pp.next, err = openProducer(1)
 	}
 	return err
 }
 
 // commit commits the current producer's transaction and switches to the other producer.
-func (t *producerPair) commit(ctx context.Context) error {
-	err := t.current.Commit(ctx)
+func (pp *producerPair) commit(ctx context.Context) error {
+	err := pp.current.Commit(ctx)
 	if err == nil {
-		t.current, t.next = t.next, t.current
+		pp.current, pp.next = pp.next, pp.current
 	}
 	return err
 }
 
-func (t *producerPair) close() {
-	for _, u := range []*kafka.TxnProducer{t.current, t.next} {
+func (pp *producerPair) close() {
+	for _, u := range []*kafka.TxnProducer{pp.current, pp.next} {
 		if u != nil {
 			u.Close()
 		}
 	}
-	*t = producerPair{}
+	*pp = producerPair{}
 }

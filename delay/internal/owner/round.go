@@ -117,9 +117,9 @@ func (o *Owner) verify(ctx context.Context) {
 }
 
 // extend restarts the timeout while the owner is still reading the backlog that existed at startup.
-func (m *startupBarrier) extend(log uint32, from int64, now time.Time) {
-	if from < m.ends[log] {
-		m.until = now.Add(startupTimeout)
+func (b *startupBarrier) extend(log uint32, from int64, now time.Time) {
+	if from < b.ends[log] {
+		b.until = now.Add(startupTimeout)
 	}
 }
 

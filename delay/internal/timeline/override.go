@@ -20,24 +20,24 @@ type Override struct {
 }
 
 // originalKey returns the record's key before it was rescheduled.
-func (n *Override) originalKey() Key { return Key{n.Due, n.Log, n.Offset} }
+func (o *Override) originalKey() Key { return Key{o.Due, o.Log, o.Offset} }
 
 // applyTo reschedules an entry according to the override.
-func (n *Override) applyTo(e *Entry) {
-	e.Key, e.DeferredFrom, e.overridden = n.key(), n.DeferredFrom, true
+func (o *Override) applyTo(e *Entry) {
+	e.Key, e.DeferredFrom, e.overridden = o.key(), o.DeferredFrom, true
 }
 
 // key returns the record's current key, if it is pending.
-func (n *Override) key() Key { return Key{n.Until, n.Log, n.Offset} }
+func (o *Override) key() Key { return Key{o.Until, o.Log, o.Offset} }
 
 // row encodes the override for the index. The row ends with either Outcome or DeferredFrom.
-func (n *Override) row() []byte {
-	b := binary.BigEndian.AppendUint64(nil, uint64(n.Due))
-	b = binary.BigEndian.AppendUint64(b, uint64(n.Until))
-	if n.Outcome == Pending && n.DeferredFrom != 0 {
-		return binary.BigEndian.AppendUint64(b, uint64(n.DeferredFrom))
+func (o *Override) row() []byte {
+	b := binary.BigEndian.AppendUint64(nil, uint64(o.Due))
+	b = binary.BigEndian.AppendUint64(b, uint64(o.Until))
+	if o.Outcome == Pending && o.DeferredFrom != 0 {
+		return binary.BigEndian.AppendUint64(b, uint64(o.DeferredFrom))
 	}
-	return append(b, n.Outcome...)
+	return append(b, o.Outcome...)
 }
 
 func parseOverride(at recordPos, row []byte) (*Override, error) {
