@@ -20,8 +20,8 @@ const Module = "github.com/weirstream/weir"
 
 // Package is one entry of the import table.
 type Package struct {
-	// May lists the packages of this module that it may import. An entry ending in /... allows a whole subtree.
-	May []string
+	// MayImport lists the packages of this module that it may import. An entry ending in /... allows a whole subtree.
+	MayImport []string
 	// Pure forbids I/O, goroutines, locks and clocks, and removes the implicit permission to import the base packages.
 	Pure bool
 }

@@ -137,10 +137,10 @@ func checkTree(t *testing.T, files map[string]string) []string {
 			t.Fatal(err)
 		}
 	}
-	rules := Rules{Maps: []string{"MAP.md"}, Packages: map[string]Package{"core": {Pure: true}, "driver": {May: []string{"core"}}}}
+	rules := Rules{Maps: []string{"MAP.md"}, Packages: map[string]Package{"core": {Pure: true}, "driver": {MayImport: []string{"core"}}}}
 	for i := range 10 {
 		if _, deep := files["deep/d0/d.go"]; deep {
-			rules.Packages[fmt.Sprintf("deep/d%d", i)] = Package{May: []string{"deep/..."}}
+			rules.Packages[fmt.Sprintf("deep/d%d", i)] = Package{MayImport: []string{"deep/..."}}
 		}
 	}
 	violations, err := Check(root, rules)

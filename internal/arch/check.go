@@ -76,7 +76,7 @@ func checkTable(packages []*ParsedPackage, rules Rules) []string {
 }
 
 func mayImport(entry Package, imported string) bool {
-	allowed := entry.May
+	allowed := entry.MayImport
 	if !entry.Pure {
 		allowed = slices.Concat(allowed, basePackages())
 	}
