@@ -153,8 +153,8 @@ type topicSetup struct {
 }
 
 // partitionCounts returns the partition counts of those named topics that exist.
-func (setup *topicSetup) partitionCounts(ctx context.Context, names []string) (map[string]int, error) {
-	found, err := kafka.DescribeTopics(ctx, setup.cl, names)
+func (ts *topicSetup) partitionCounts(ctx context.Context, names []string) (map[string]int, error) {
+	found, err := kafka.DescribeTopics(ctx, ts.cl, names)
 	if err != nil {
 		return nil, fmt.Errorf("list topics: %w", err)
 	}
@@ -163,50 +163,50 @@ func (setup *topicSetup) partitionCounts(ctx context.Context, names []string) (m
 		err := kerr.ErrorForCode(t.ErrorCode)
 		switch {
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
-		case err != nil && t.Topic != nil && slices.Contains(setup.c.Topics, *t.Topic):
+		case err != nil && t.Topic != nil && slices.Contains(ts.c.Topics, *t.Topic):
 			return nil, fmt.Errorf("topic %s: %w", *t.Topic, err)
 		case t.Topic != nil:
-			existing[*t.Topic], setup.ids[*t.Topic] = len(t.Partitions), t.TopicID
+			existing[*t.Topic], ts.ids[*t.Topic] = len(t.Partitions), t.TopicID
 		}
 	}
 	return existing, nil
 }
 
-func (setup *topicSetup) run(ctx context.Context) (*topics, error) {
-	t := &topics{retry: dlqheaders.RetryTopic(setup.c.Group), deadLetter: dlqheaders.Topic(setup.c.Group), delayTopics: map[string]bool{}, ids: setup.ids}
+func (ts *topicSetup) run(ctx context.Context) (*topics, error) {
+	t := &topics{retry: dlqheaders.RetryTopic(ts.c.Group), deadLetter: dlqheaders.Topic(ts.c.Group), delayTopics: map[string]bool{}, ids: ts.ids}
 	t.since = time.Now()
-	names := append([]string{t.retry, t.deadLetter}, setup.c.Topics...)
+	names := append([]string{t.retry, t.deadLetter}, ts.c.Topics...)
 	for _, tier := range delayformat.Tiers() {
 		names = append(names, tier.Topic)
 	}
-	existing, err := setup.partitionCounts(ctx, names)
+	existing, err := ts.partitionCounts(ctx, names)
 	if err != nil {
 		return nil, err
 	}
 	partitions := 1
-	for _, topic := range setup.c.Topics {
+	for _, topic := range ts.c.Topics {
 		if existing[topic] == 0 {
 			return nil, fmt.Errorf("%w: %s; create it first, for example with: weir topic create %s", errMissing, topic, topic)
 		}
 		partitions = max(partitions, existing[topic])
 	}
 	if existing[t.retry] == 0 || existing[t.deadLetter] == 0 {
-		return nil, setup.createGroupTopics(ctx, t, existing, partitions)
+		return nil, ts.createGroupTopics(ctx, t, existing, partitions)
 	}
-	setup.findDelayTopics(ctx, t, existing)
-	t.groupBatchBytes = setup.groupBatchLimit(ctx, t)
+	ts.findDelayTopics(ctx, t, existing)
+	t.groupBatchBytes = ts.groupBatchLimit(ctx, t)
 	return t, nil
 }
 
 // createGroupTopics creates the retry and dead-letter topics, and returns errJustCreated.
-func (setup *topicSetup) createGroupTopics(ctx context.Context, t *topics, existing map[string]int, partitions int) error {
-	retentionMs, maxBytes := setup.limits(ctx)
+func (ts *topicSetup) createGroupTopics(ctx context.Context, t *topics, existing map[string]int, partitions int) error {
+	retentionMs, maxBytes := ts.limits(ctx)
 	for topic, retention := range map[string]string{t.retry: retentionMs, t.deadLetter: "-1"} {
 		if existing[topic] > 0 {
 			continue
 		}
 		configs := map[string]*string{"retention.ms": &retention, "max.message.bytes": new(strconv.Itoa(maxBytes))}
-		if err := setup.create(ctx, topic, int32(partitions), configs); err != nil {
+		if err := ts.create(ctx, topic, int32(partitions), configs); err != nil {
 			return err
 		}
 	}
@@ -214,8 +214,8 @@ func (setup *topicSetup) createGroupTopics(ctx context.Context, t *topics, exist
 }
 
 // findDelayTopics records which delay topics exist, if the order uses them, and warns if a needed one is missing.
-func (setup *topicSetup) findDelayTopics(ctx context.Context, t *topics, existing map[string]int) {
-	if setup.c.Order != Unordered {
+func (ts *topicSetup) findDelayTopics(ctx context.Context, t *topics, existing map[string]int) {
+	if ts.c.Order != Unordered {
 		return
 	}
 	for _, tier := range delayformat.Tiers() { // RetryAfter may ask for any of them
@@ -224,17 +224,17 @@ func (setup *topicSetup) findDelayTopics(ctx context.Context, t *topics, existin
 		}
 	}
 	missing := ""
-	for _, wait := range setup.c.Retries {
+	for _, wait := range ts.c.Retries {
 		if tier := delayformat.TierFor(wait); wait >= minDelayedBackoff && !t.delayTopics[tier] {
 			missing = tier
 		}
 	}
 	if missing != "" {
-		setup.c.Logger.Warn("delay topics are missing, so failed records wait in memory; run: weir delay topics create",
+		ts.c.Logger.Warn("delay topics are missing, so failed records wait in memory; run: weir delay topics create",
 			slog.String("missing", missing))
 	}
 	t.delayServiceUp.Store(true)
-	t.checkDelayService(ctx, setup.c, setup.adm)
+	t.checkDelayService(ctx, ts.c, ts.adm)
 }
 
 // headroom is how much larger a dead letter may be than its record.
@@ -242,12 +242,12 @@ const headroom = 64 << 10
 
 // limits returns retention.ms for the retry topic and max.message.bytes for both group topics. They are derived from
 // the largest values among the input topics. Dead letters are kept forever.
-func (setup *topicSetup) limits(ctx context.Context) (retentionMs string, maxBytes int) {
+func (ts *topicSetup) limits(ctx context.Context) (retentionMs string, maxBytes int) {
 	const week = 7 * 24 * time.Hour
 	longest, largest := week.Milliseconds(), int64(1<<20)
-	configs, err := setup.adm.DescribeTopicConfigs(ctx, setup.c.Topics...)
+	configs, err := ts.adm.DescribeTopicConfigs(ctx, ts.c.Topics...)
 	if err != nil {
-		setup.c.Logger.Debug("cannot describe topic configs", slog.Any("error", err))
+		ts.c.Logger.Debug("cannot describe topic configs", slog.Any("error", err))
 	}
 	for _, config := range configs {
 		if ms, ok := intConfig(config, "retention.ms"); ok && longest >= 0 && (ms < 0 || ms > longest) {
@@ -261,8 +261,8 @@ func (setup *topicSetup) limits(ctx context.Context) (retentionMs string, maxByt
 }
 
 // groupBatchLimit returns the largest batch that both group topics accept.
-func (setup *topicSetup) groupBatchLimit(ctx context.Context, t *topics) int32 {
-	configs, err := setup.adm.DescribeTopicConfigs(ctx, t.retry, t.deadLetter)
+func (ts *topicSetup) groupBatchLimit(ctx context.Context, t *topics) int32 {
+	configs, err := ts.adm.DescribeTopicConfigs(ctx, t.retry, t.deadLetter)
 	if err != nil || len(configs) == 0 {
 		return defaultBatchBytes
 	}
@@ -286,10 +286,10 @@ func intConfig(config kadm.ResourceConfig, key string) (int64, bool) {
 	return n, err == nil
 }
 
-func (setup *topicSetup) create(ctx context.Context, topic string, partitions int32, configs map[string]*string) error {
-	created, err := kafka.EnsureTopic(ctx, setup.cl, kafka.Topic{Name: topic, Partitions: partitions, Replicas: -1, Configs: configs})
+func (ts *topicSetup) create(ctx context.Context, topic string, partitions int32, configs map[string]*string) error {
+	created, err := kafka.EnsureTopic(ctx, ts.cl, kafka.Topic{Name: topic, Partitions: partitions, Replicas: -1, Configs: configs})
 	if created {
-		setup.c.Logger.Info("created a topic", slog.String("topic", topic), slog.Int("partitions", int(partitions)))
+		ts.c.Logger.Info("created a topic", slog.String("topic", topic), slog.Int("partitions", int(partitions)))
 	}
 	if err != nil && kafka.IsFatal(err) {
 		return fmt.Errorf("the group needs topic %s (%d partitions), which an authorized user can create: %w", topic, partitions, err)

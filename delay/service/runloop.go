@@ -289,23 +289,23 @@ func (s *Service) reconcile(ctx context.Context, membership member.Membership, p
 	for n := range p.logs {
 		work = append(work, strconv.Itoa(n))
 	}
-	mine := map[int32]bool{}
+	assigned := map[int32]bool{}
 	for _, name := range rendezvous.Assign(membership.Self, membership.Workers, work) {
 		n, _ := strconv.ParseInt(name, 10, 32) // formatted from a number above
-		mine[int32(n)] = true
+		assigned[int32(n)] = true
 	}
 	for n, j := range s.jobs {
-		if !mine[n] || j.outdated(p) {
+		if !assigned[n] || j.outdated(p) {
 			j.stop()
 		}
 	}
 	for n, j := range s.jobs {
-		if !mine[n] || j.outdated(p) {
+		if !assigned[n] || j.outdated(p) {
 			<-j.done
 			delete(s.jobs, n)
 		}
 	}
-	for n := range mine {
+	for n := range assigned {
 		if s.jobs[n] == nil {
 			s.jobs[n] = s.start(ctx, p, n, dir, engine)
 		}

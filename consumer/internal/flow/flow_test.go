@@ -50,22 +50,22 @@ type run struct {
 
 func newSimulation(t *testing.T, seed uint64) *simulation {
 	r := rand.New(rand.NewPCG(seed, 1))
-	w := &simulation{t: t, r: r, now: time.UnixMilli(0), chaos: true}
-	w.o = Options{Order: Order(r.IntN(3)), MaxRecords: 4 + r.IntN(40), MaxBytes: 1 << 20, Transactional: r.IntN(2) == 0}
+	sim := &simulation{t: t, r: r, now: time.UnixMilli(0), chaos: true}
+	sim.o = Options{Order: Order(r.IntN(3)), MaxRecords: 4 + r.IntN(40), MaxBytes: 1 << 20, Transactional: r.IntN(2) == 0}
 	if r.IntN(3) == 0 {
-		w.o.MaxBytes = 4 * overhead
+		sim.o.MaxBytes = 4 * overhead
 	}
-	w.f = New(w.o)
+	sim.f = New(sim.o)
 	for p := range 1 + r.IntN(4) {
 		l := &simPartition{at: TopicPartition{"t", int32(p)}, live: map[int]bool{}, safe: map[int]bool{}}
 		for range r.IntN(60) {
 			l.keys = append(l.keys, r.IntN(6)-2)
 		}
 		l.handled = make([]int, len(l.keys))
-		w.logs = append(w.logs, l)
-		w.assign(l)
+		sim.logs = append(sim.logs, l)
+		sim.assign(l)
 	}
-	return w
+	return sim
 }
 
 func (sim *simulation) tracef(format string, args ...any) {
@@ -311,28 +311,28 @@ func (sim *simulation) finished() bool {
 func TestFlow(t *testing.T) {
 	runs := testkit.Size(500, 1000, 5000)
 	for seed := range uint64(runs) {
-		w := newSimulation(t, seed)
-		w.tracef("seed %d", seed)
+		sim := newSimulation(t, seed)
+		sim.tracef("seed %d", seed)
 		for range 300 {
-			w.step()
+			sim.step()
 		}
-		w.chaos = false
-		for steps := 0; !w.finished(); steps++ {
-			if w.step(); steps > 200_000 {
-				w.fail("stuck: %d records, %d runs, %d sent", w.f.records, len(w.runs), len(w.sent))
+		sim.chaos = false
+		for steps := 0; !sim.finished(); steps++ {
+			if sim.step(); steps > 200_000 {
+				sim.fail("stuck: %d records, %d runs, %d sent", sim.f.records, len(sim.runs), len(sim.sent))
 			}
 		}
-		if w.f.records != 0 || w.f.bytes != 0 || w.f.outputBytes != 0 {
-			w.fail("%d records of %d bytes are left, and %d bytes of outputs", w.f.records, w.f.bytes, w.f.outputBytes)
+		if sim.f.records != 0 || sim.f.bytes != 0 || sim.f.outputBytes != 0 {
+			sim.fail("%d records of %d bytes are left, and %d bytes of outputs", sim.f.records, sim.f.bytes, sim.f.outputBytes)
 		}
-		for _, l := range w.logs {
+		for _, l := range sim.logs {
 			for offset, key := range l.keys {
 				if key != -2 && l.handled[offset] == 0 {
-					w.fail("%d/%d is lost", l.at.Partition, offset)
+					sim.fail("%d/%d is lost", l.at.Partition, offset)
 				}
-				if n := len(slices.DeleteFunc(slices.Clone(l.outputs), func(o int) bool { return o != offset })); w.o.Transactional &&
+				if n := len(slices.DeleteFunc(slices.Clone(l.outputs), func(o int) bool { return o != offset })); sim.o.Transactional &&
 					key != -2 && n != 1 {
-					w.fail("%d/%d was committed %d times", l.at.Partition, offset, n)
+					sim.fail("%d/%d was committed %d times", l.at.Partition, offset, n)
 				}
 			}
 		}

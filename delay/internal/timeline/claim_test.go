@@ -29,15 +29,15 @@ func (p *partitions) commit(n int, s *Step) {
 
 // ingest reads some records from a log. If old is set, it acts like the version that had no claims.
 func (p *partitions) ingest(n int, log uint32, old bool) {
-	w := p.sims[n]
-	from := w.tl.Next(log)
-	to := min(from+1+p.rng.Int64N(4), int64(len(w.logs[log])))
+	sim := p.sims[n]
+	from := sim.tl.Next(log)
+	to := min(from+1+p.rng.Int64N(4), int64(len(sim.logs[log])))
 	var entries []Entry
-	for _, r := range w.logs[log][from:to] {
+	for _, r := range sim.logs[log][from:to] {
 		entries = append(entries, r.e)
 	}
-	s, err := w.tl.Ingest(w.now, entries, map[uint32]Log{log: {"", to}})
-	w.must(err)
+	s, err := sim.tl.Ingest(sim.now, entries, map[uint32]Log{log: {"", to}})
+	sim.must(err)
 	if old {
 		s.Claims, s.Progress.Claimed, s.mustCommit = nil, false, true
 		s.next[commandLog], s.Progress.Logs[commandLog] = Log{"", int64(len(p.claims))}, Log{"", int64(len(p.claims))} // it skips them
@@ -47,30 +47,30 @@ func (p *partitions) ingest(n int, log uint32, old bool) {
 
 // resolve applies the next batch of claims, if there is one.
 func (p *partitions) resolve(n int) {
-	w := p.sims[n]
-	at := w.tl.Next(commandLog)
+	sim := p.sims[n]
+	at := sim.tl.Next(commandLog)
 	if at == int64(len(p.claims)) {
 		return
 	}
-	s, err := w.tl.Execute(w.now, ParseClaims(p.claims[at].data, p.claims[at].from, int32(n)), map[uint32]Log{commandLog: {"", at + 1}})
-	w.must(err)
+	s, err := sim.tl.Execute(sim.now, ParseClaims(p.claims[at].data, p.claims[at].from, int32(n)), map[uint32]Log{commandLog: {"", at + 1}})
+	sim.must(err)
 	p.commit(n, s)
 }
 
 // work performs one random action of the owner of partition n.
 func (p *partitions) work(n int) {
-	w := p.sims[n]
-	w.must(w.tl.Announce(w.now, func(s *Step) error { p.commit(n, s); return nil }))
+	sim := p.sims[n]
+	sim.must(sim.tl.Announce(sim.now, func(s *Step) error { p.commit(n, s); return nil }))
 	if p.rng.IntN(2) == 0 {
-		p.ingest(n, uint32(p.rng.IntN(len(w.logs))), false)
+		p.ingest(n, uint32(p.rng.IntN(len(sim.logs))), false)
 	} else {
 		p.resolve(n)
 	}
 }
 
 func (p *partitions) converged() bool {
-	for _, w := range p.sims {
-		if w.hasUnread() || w.tl.Next(commandLog) < int64(len(p.claims)) || !w.tl.Progress().Claimed {
+	for _, sim := range p.sims {
+		if sim.hasUnread() || sim.tl.Next(commandLog) < int64(len(p.claims)) || !sim.tl.Progress().Claimed {
 			return false
 		}
 	}
@@ -87,18 +87,18 @@ func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 		newest, written := map[ID]int64{}, int64(1)
 		for range 200 {
 			n := p.rng.IntN(len(p.sims))
-			w, log := p.sims[n], uint32(p.rng.IntN(3))
+			sim, log := p.sims[n], uint32(p.rng.IntN(3))
 			switch choice := p.rng.IntN(100); {
 			case choice < 30:
 				written += p.rng.Int64N(2) // some share a millisecond
-				key := Key{Due: w.now + 1 + p.rng.Int64N(100), Log: log, Offset: int64(len(w.logs[log]))}
+				key := Key{Due: sim.now + 1 + p.rng.Int64N(100), Log: log, Offset: int64(len(sim.logs[log]))}
 				e := Entry{Key: key, Written: written, ID: ID{1 + byte(p.rng.IntN(12))}}
-				w.logs[log], newest[e.ID] = append(w.logs[log], &record{e: e}), written
+				sim.logs[log], newest[e.ID] = append(sim.logs[log], &record{e: e}), written
 			case choice < 40:
 				p.ingest(n, log, true)
 			case choice < 44:
-				w.disk = newDisk(t)
-				w.open()
+				sim.disk = newDisk(t)
+				sim.open()
 			default:
 				p.work(n)
 			}
@@ -106,9 +106,9 @@ func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 		for !p.converged() {
 			p.work(p.rng.IntN(len(p.sims)))
 		}
-		for _, w := range p.sims {
-			for e, err := range Between(w.disk, Key{}, 1<<60) {
-				if w.must(err); e.Written != newest[e.ID] {
+		for _, sim := range p.sims {
+			for e, err := range Between(sim.disk, Key{}, 1<<60) {
+				if sim.must(err); e.Written != newest[e.ID] {
 					t.Fatalf("seed %d: id %d is pending with write time %d, want %d (0 for no second one)", seed, e.ID[0], e.Written, newest[e.ID])
 				}
 				delete(newest, e.ID)
@@ -124,16 +124,16 @@ func TestOnlyTheNewestRecordOfAnIDWaits(t *testing.T) {
 // dropped a record in another partition. The claim of that record must not drop the replacement.
 func TestAClockThatGoesBackLosesNoID(t *testing.T) {
 	t.Parallel()
-	w, id := newSimulation(t, 1), ID{1}
+	sim, id := newSimulation(t, 1), ID{1}
 	for offset, written := range []int64{10, 8} {
-		s, err := w.tl.Ingest(1, []Entry{{Key: Key{Due: 100, Offset: int64(offset)}, Written: written, ID: id}}, nil)
-		w.must(err)
-		w.must(w.tl.Apply(s, 1))
+		s, err := sim.tl.Ingest(1, []Entry{{Key: Key{Due: 100, Offset: int64(offset)}, Written: written, ID: id}}, nil)
+		sim.must(err)
+		sim.must(sim.tl.Apply(s, 1))
 	}
-	s, err := w.tl.Execute(1, ParseClaims(AppendClaims(nil, []Claim{{id, 9}}), 1, 0), nil)
-	w.must(err)
-	w.must(w.tl.Apply(s, 1))
-	if e, err := Find(w.disk, id); e == nil || e.Offset != 1 {
+	s, err := sim.tl.Execute(1, ParseClaims(AppendClaims(nil, []Claim{{id, 9}}), 1, 0), nil)
+	sim.must(err)
+	sim.must(sim.tl.Apply(s, 1))
+	if e, err := Find(sim.disk, id); e == nil || e.Offset != 1 {
 		t.Errorf("%+v waits, %v", e, err)
 	}
 }
@@ -141,19 +141,19 @@ func TestAClockThatGoesBackLosesNoID(t *testing.T) {
 // TestAnInvalidRecordIsSentOnce uses a record whose key is due decades from now.
 func TestAnInvalidRecordIsSentOnce(t *testing.T) {
 	t.Parallel()
-	w := newSimulation(t, 1)
+	sim := newSimulation(t, 1)
 	e := Entry{Key: Key{Due: 1 << 42}, Invalid: true}
-	w.logs[0] = []*record{{e: e}}
+	sim.logs[0] = []*record{{e: e}}
 	for committed := false; !committed; {
-		s, err := w.tl.Ingest(w.now, []Entry{e}, map[uint32]Log{0: {"", 1}})
+		s, err := sim.tl.Ingest(sim.now, []Entry{e}, map[uint32]Log{0: {"", 1}})
 		if err != nil || len(s.Send) != 1 {
 			t.Fatal(s, err)
 		}
-		committed = w.commit(s, false, func() {})
+		committed = sim.commit(s, false, func() {})
 	}
-	w.disk = newDisk(t)
-	w.open()
-	if n, _ := w.tl.Waiting(0); n != 0 {
+	sim.disk = newDisk(t)
+	sim.open()
+	if n, _ := sim.tl.Waiting(0); n != 0 {
 		t.Error("it is pending in a rebuilt index")
 	}
 }

@@ -26,12 +26,12 @@ func TestSimulation(t *testing.T) {
 		t.Run(fmt.Sprint(part), func(t *testing.T) {
 			t.Parallel()
 			for seed := range seeds(*firstSeed+part*(limit/parts), limit/parts) {
-				w := newSimulation(t, seed)
-				w.tracef("seed %d", seed)
+				sim := newSimulation(t, seed)
+				sim.tracef("seed %d", seed)
 				for range 400 {
-					w.step()
+					sim.step()
 				}
-				w.finish()
+				sim.finish()
 			}
 		})
 	}
