@@ -28,7 +28,7 @@ type block struct {
 func (b block) String() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 
 // marker matches a comment that controls how the next block is run.
-var marker = regexp.MustCompile(`^<!-- (not run|goes on after|file): (.+) -->$`)
+var marker = regexp.MustCompile(`^<!-- (not run|ready when|file): (.+) -->$`)
 
 // stop is the marker of a block that begins after Ctrl-C.
 const stop = "<!-- Ctrl-C -->"
@@ -63,7 +63,7 @@ func parse(page, text string) ([]block, error) {
 			continue
 		case line == hidden:
 			language, end = "sh", "-->"
-		case strings.HasPrefix(line, "<!-- not") || strings.HasPrefix(line, "<!-- goes") || strings.HasPrefix(line, "<!-- file") || strings.HasPrefix(line, hidden):
+		case strings.HasPrefix(line, "<!-- not") || strings.HasPrefix(line, "<!-- ready") || strings.HasPrefix(line, "<!-- file") || strings.HasPrefix(line, hidden):
 			return nil, fmt.Errorf("%s:%d: %s is not a valid marker; CONTRIBUTING.md lists them", page, i+1, line)
 		case !fence && line != "" && next != block{}:
 			return nil, fmt.Errorf("%s:%d: the marker above is not followed by a block", page, i+1)
@@ -117,7 +117,7 @@ func read(t *testing.T, page string) []block {
 func TestParse(t *testing.T) {
 	fence := "```"
 	got, err := parse("p.md", strings.ReplaceAll(`
-<!-- goes on after: is ready -->
+<!-- ready when: is ready -->
 ~sh
 weir server
 ~
@@ -146,11 +146,11 @@ weir topic create t
 		t.Errorf("%+v, %v", got, err)
 	}
 	for text, want := range map[string]string{
-		fence + "\nls\n" + fence:                 `names the language ""`,
-		fence + "sh\nls\n":                       "is not closed",
-		"<!-- not run -->\n":                     "is not a valid marker",
-		"<!-- not run: x -->\ntext\n":            "is not followed by a block",
-		"<!-- goes on: x -->\n" + fence + "sh\n": "is not a valid marker",
+		fence + "\nls\n" + fence:               `names the language ""`,
+		fence + "sh\nls\n":                     "is not closed",
+		"<!-- not run -->\n":                   "is not a valid marker",
+		"<!-- not run: x -->\ntext\n":          "is not followed by a block",
+		"<!-- ready: x -->\n" + fence + "sh\n": "is not a valid marker",
 	} {
 		if _, err := parse("p.md", text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", text, err, want)
