@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
-// collector is embedded in Service, whose Describe and Collect methods are public API.
-type collector = telemetry.Collector
+// collector is embedded in Service, whose Describe and Collect methods are public API. As an interface it exposes nothing else.
+type collector = telemetry.PrometheusCollector
 
 // samples returns the current values of the metrics that metric.Delay declares.
 func (s *Service) samples() (out metric.Samples) {

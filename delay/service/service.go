@@ -100,9 +100,10 @@ func New(c Config) (*Service, error) {
 		return nil, errors.New("no broker is configured; set bootstrap.servers")
 	}
 	s.cluster.ClientID, s.cluster.Logger = cmp.Or(s.cluster.ClientID, "weir-delay"), s.log
-	s.collector = collector{Metrics: metric.Delay(), Samples: s.samples}
+	metrics := telemetry.Collector{Metrics: metric.Delay(), Samples: s.samples}
+	s.collector = metrics
 	registry := telemetry.New()
-	registry.Collect(s.collector)
+	registry.Collect(metrics)
 	s.handler = ops.Guard{Hosts: c.Hosts, HostsKey: "--host or Config.Hosts", Addrs: []string{c.Listen}}.Protect(s.routes())
 	if c.Listen == "" {
 		return s, nil

@@ -16,6 +16,9 @@ type Collector struct {
 	Samples func() metric.Samples // called on each scrape
 }
 
+// PrometheusCollector is the interface that a [Collector] implements.
+type PrometheusCollector = prometheus.Collector
+
 // Handler serves the collector's metrics, without those of the Go runtime and the process.
 func (c Collector) Handler() http.Handler {
 	registry := prometheus.NewRegistry()
