@@ -97,24 +97,24 @@ func Dump(fsys env.FS, path string, o DumpOptions, visit func(Entry) error) erro
 	return nil
 }
 
-func (f directory) dump(name string, o DumpOptions, visit func(Entry) error) error {
-	path := filepath.Join(f.path, name)
+func (d directory) dump(name string, o DumpOptions, visit func(Entry) error) error {
+	path := filepath.Join(d.path, name)
 	base, suffix, ok := segment.ParseName(name)
 	if holdsBatches(suffix) {
-		return f.dumpLog(path, o, visit)
+		return d.dumpLog(path, o, visit)
 	}
 	text := slices.Contains([]string{layout.MetaFile, layout.TopicFile, layout.CleanFile}, name) || strings.HasSuffix(name, "-checkpoint")
 	if !ok && !text {
 		return nil
 	}
-	data, err := f.read(name)
+	data, err := d.read(name)
 	if err != nil {
 		return err
 	}
 	if text {
 		return visit(Entry{File: path, Text: string(data)})
 	}
-	if suffix == segment.SnapshotSuffix && f.topic != metadata.ClusterMetadata {
+	if suffix == segment.SnapshotSuffix && d.topic != metadata.ClusterMetadata {
 		return dumpProducers(path, data, visit)
 	}
 	width := map[string]int{segment.IndexSuffix: offsetWidth, segment.TimeSuffix: timeWidth, segment.TxnSuffix: layout.TxnWidth}[suffix]
@@ -168,9 +168,9 @@ func dumpProducers(path string, data []byte, visit func(Entry) error) error {
 	return nil
 }
 
-func (f directory) dumpLog(path string, o DumpOptions, visit func(Entry) error) error {
-	pos, err := batches(f.fs, path, func(pos int64, b record.Batch) error {
-		shown, err := f.describe(pos, b, o)
+func (d directory) dumpLog(path string, o DumpOptions, visit func(Entry) error) error {
+	pos, err := batches(d.fs, path, func(pos int64, b record.Batch) error {
+		shown, err := d.describe(pos, b, o)
 		if err := visit(Entry{File: path, Batch: shown}); err != nil {
 			return err
 		}
@@ -186,7 +186,7 @@ func (f directory) dumpLog(path string, o DumpOptions, visit func(Entry) error) 
 }
 
 // describe converts a batch for output. The error says why it is invalid.
-func (f directory) describe(pos int64, b record.Batch, o DumpOptions) (*Batch, error) {
+func (d directory) describe(pos int64, b record.Batch, o DumpOptions) (*Batch, error) {
 	out := &Batch{
 		Position: pos, Size: len(b), BaseOffset: b.BaseOffset(), LastOffset: b.LastOffset(), Count: b.Count(),
 		LeaderEpoch: b.LeaderEpoch(), Codec: b.Codec().String(), MaxTimestamp: b.MaxTimestamp(), AppendTime: b.IsLogAppendTime(),
@@ -219,7 +219,7 @@ func (f directory) describe(pos int64, b record.Batch, o DumpOptions) (*Batch, e
 			shown.Headers[h.Key] = h.Value
 		}
 		if !b.IsControl() {
-			shown.Decoded = decode(f.topic, r.Key, r.Value)
+			shown.Decoded = decode(d.topic, r.Key, r.Value)
 		}
 		out.Records = append(out.Records, shown)
 	}

@@ -64,21 +64,21 @@ func open(fsys env.FS, path string) (directory, error) {
 }
 
 // partitions returns the partition directories in a log directory.
-func (f directory) partitions() ([]directory, error) {
+func (d directory) partitions() ([]directory, error) {
 	var out []directory
-	for _, name := range f.names {
+	for _, name := range d.names {
 		if _, ok := layout.ParseTopicPartition(name); !ok {
 			continue
 		}
-		path := filepath.Join(f.path, name)
-		info, err := f.fs.Stat(path)
+		path := filepath.Join(d.path, name)
+		info, err := d.fs.Stat(path)
 		if err != nil {
 			return nil, fmt.Errorf("inspect %s: %w", path, err)
 		}
 		if !info.IsDir() {
 			continue
 		}
-		p, err := open(f.fs, path)
+		p, err := open(d.fs, path)
 		if err != nil {
 			return nil, err
 		}
@@ -88,8 +88,8 @@ func (f directory) partitions() ([]directory, error) {
 }
 
 // bases returns the base offsets of the segments, in order.
-func (f directory) bases() (bases []int64) {
-	for _, name := range f.names {
+func (d directory) bases() (bases []int64) {
+	for _, name := range d.names {
 		if base, suffix, ok := segment.ParseName(name); ok && suffix == segment.LogSuffix {
 			bases = append(bases, base)
 		}
@@ -97,10 +97,10 @@ func (f directory) bases() (bases []int64) {
 	return bases
 }
 
-func (f directory) has(name string) bool { return slices.Contains(f.names, name) }
+func (d directory) has(name string) bool { return slices.Contains(d.names, name) }
 
-func (f directory) read(name string) ([]byte, error) {
-	data, err := env.ReadFile(f.fs, filepath.Join(f.path, name))
+func (d directory) read(name string) ([]byte, error) {
+	data, err := env.ReadFile(d.fs, filepath.Join(d.path, name))
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
@@ -108,8 +108,8 @@ func (f directory) read(name string) ([]byte, error) {
 }
 
 // hasLogFiles reports whether anything in the directory looks like a log file.
-func (f directory) hasLogFiles() bool {
-	return slices.ContainsFunc(f.names, func(name string) bool {
+func (d directory) hasLogFiles() bool {
+	return slices.ContainsFunc(d.names, func(name string) bool {
 		_, _, ok := segment.ParseName(name)
 		_, isPartition := layout.ParseTopicPartition(name)
 		return ok || isPartition || name == layout.MetaFile || strings.HasSuffix(name, "-checkpoint") || name == layout.TopicFile

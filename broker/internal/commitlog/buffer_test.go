@@ -31,30 +31,30 @@ func newBufferFixture(t *testing.T, c Config) *bufferFixture {
 var bufferedConfig = Config{SegmentBytes: 4 << 20, Preallocate: true}
 
 // syncWhile appends one batch and syncs it, and calls f during the sync.
-func (r *bufferFixture) syncWhile(f func()) {
-	r.t.Helper()
-	mustAppend(r.t, r.log, batchOf(0, 1, "first"))
-	r.fs.OnOp(func(op env.Op) error {
+func (fx *bufferFixture) syncWhile(f func()) {
+	fx.t.Helper()
+	mustAppend(fx.t, fx.log, batchOf(0, 1, "first"))
+	fx.fs.OnOp(func(op env.Op) error {
 		switch {
 		case op.Kind == env.OpSync && strings.HasSuffix(op.Name, ".log") && f != nil:
 			g := f
 			f = nil
 			g()
 		case op.Kind == env.OpWrite && strings.HasSuffix(op.Name, ".log"):
-			r.writes = append(r.writes, op.Bytes)
+			fx.writes = append(fx.writes, op.Bytes)
 		}
 		return nil
 	})
-	if err := r.log.Sync(); err != nil {
-		r.t.Fatal(err)
+	if err := fx.log.Sync(); err != nil {
+		fx.t.Fatal(err)
 	}
 }
 
-func (r *bufferFixture) forSync(batches ...[]byte) {
-	r.t.Helper()
+func (fx *bufferFixture) forSync(batches ...[]byte) {
+	fx.t.Helper()
 	for _, b := range batches {
-		if _, _, err := r.log.AppendForSync(b, 0); err != nil {
-			r.t.Fatal(err)
+		if _, _, err := fx.log.AppendForSync(b, 0); err != nil {
+			fx.t.Fatal(err)
 		}
 	}
 }

@@ -24,13 +24,13 @@ import (
 // fakeGuard is a CompactionGuard for a log without producers.
 type fakeGuard struct{ at atomic.Int64 }
 
-func (s *fakeGuard) LastStable() int64 { return s.at.Load() }
+func (g *fakeGuard) LastStable() int64 { return g.at.Load() }
 
-func (s *fakeGuard) LastBatches() map[int64]ProducerLast { return nil }
+func (g *fakeGuard) LastBatches() map[int64]ProducerLast { return nil }
 
-func (s *fakeGuard) KeepFrom() int64 { return 1 << 60 }
+func (g *fakeGuard) KeepFrom() int64 { return 1 << 60 }
 
-func (s *fakeGuard) Purge(_ int64, swap func()) { swap() }
+func (g *fakeGuard) Purge(_ int64, swap func()) { swap() }
 
 // allowAll returns a CompactionGuard that lets everything be compacted.
 func allowAll() *fakeGuard {

@@ -68,248 +68,248 @@ func newCrashRun(t testing.TB, c Config, faults Faults, stride int) *crashRun {
 	return w
 }
 
-func (w *crashRun) options() DirOptions { return DirOptions{ClusterID: "c", Faults: w.faults} }
+func (cr *crashRun) options() DirOptions { return DirOptions{ClusterID: "c", Faults: cr.faults} }
 
 // crashBefore simulates a power failure before the operation, once for each crash policy.
-func (w *crashRun) crashBefore(op env.Op) error {
+func (cr *crashRun) crashBefore(op env.Op) error {
 	if op.Kind == env.OpSync && strings.HasSuffix(op.Name, segment.LogSuffix) {
-		w.mu.Lock()
-		f := w.during
-		w.during = func() {}
-		w.mu.Unlock()
+		cr.mu.Lock()
+		f := cr.during
+		cr.during = func() {}
+		cr.mu.Unlock()
 		f()
 	}
 	if !op.Kind.Changes() {
 		return nil
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if op.Index%w.stride != 0 {
+	cr.mu.Lock()
+	defer cr.mu.Unlock()
+	if op.Index%cr.stride != 0 {
 		return nil
 	}
 	for _, policy := range append(env.Policies(), env.KeepAll) {
-		w.seed++
-		disk, lost := w.fs.Crash(policy, w.seed)
+		cr.seed++
+		disk, lost := cr.fs.Crash(policy, cr.seed)
 		if lost.Bytes > 0 {
-			w.lossy[disk.Fingerprint()] = true
+			cr.lossy[disk.Fingerprint()] = true
 		}
-		w.recoveries++
-		at := fmt.Sprintf("power failure before operation %d (%s %s), policy %d, seed %d", op.Index, op.Kind, op.Name, policy, w.seed)
-		w.check(disk, at)
+		cr.recoveries++
+		at := fmt.Sprintf("power failure before operation %d (%s %s), policy %d, seed %d", op.Index, op.Kind, op.Name, policy, cr.seed)
+		cr.check(disk, at)
 	}
 	return nil
 }
 
-func (w *crashRun) violate(at, name, format string, args ...any) {
-	w.violations = append(w.violations, fmt.Sprintf("%s: %s; %s", name, fmt.Sprintf(format, args...), at))
+func (cr *crashRun) violate(at, name, format string, args ...any) {
+	cr.violations = append(cr.violations, fmt.Sprintf("%s: %s; %s", name, fmt.Sprintf(format, args...), at))
 }
 
 // check recovers a disk after a power failure and checks the invariants.
-func (w *crashRun) check(disk *env.MemFS, at string) {
-	d, err := OpenDir(testEnv(disk), dataDir, DirOptions{ClusterID: "c", Faults: w.faults})
+func (cr *crashRun) check(disk *env.MemFS, at string) {
+	d, err := OpenDir(testEnv(disk), dataDir, DirOptions{ClusterID: "c", Faults: cr.faults})
 	if err != nil {
-		w.violate(at, "unopenable", "%v", err)
+		cr.violate(at, "unopenable", "%v", err)
 		return
 	}
 	ends := map[string]int64{}
-	for topic, m := range w.models {
+	for topic, m := range cr.models {
 		f := &fakeReplayer{}
-		l, err := d.Open(topic, 0, topicID(topic), w.config, f)
+		l, err := d.Open(topic, 0, topicID(topic), cr.config, f)
 		if err != nil {
-			w.violate(at, "unopenable", "%v", err)
+			cr.violate(at, "unopenable", "%v", err)
 			continue
 		}
-		w.checkLog(l, m, f, at)
+		cr.checkLog(l, m, f, at)
 		ends[topic] = l.EndOffset()
 	}
 	// Everything that is served now must survive a second power failure.
 	again, _ := disk.Crash(env.KeepNothing, 0)
-	d, err = OpenDir(testEnv(again), dataDir, DirOptions{ClusterID: "c", Faults: w.faults})
+	d, err = OpenDir(testEnv(again), dataDir, DirOptions{ClusterID: "c", Faults: cr.faults})
 	if err != nil {
-		w.violate(at, "unopenable", "after the second crash: %v", err)
+		cr.violate(at, "unopenable", "after the second crash: %v", err)
 		return
 	}
-	for topic := range w.models {
-		l, err := d.Open(topic, 0, topicID(topic), w.config, nil)
+	for topic := range cr.models {
+		l, err := d.Open(topic, 0, topicID(topic), cr.config, nil)
 		if err != nil {
-			w.violate(at, "unopenable", "after the second crash: %v", err)
+			cr.violate(at, "unopenable", "after the second crash: %v", err)
 			continue
 		}
 		if l.EndOffset() < ends[topic] {
-			w.violate(at, "watermark-above-synced", "%s served up to %d, a second crash leaves %d", topic, ends[topic], l.EndOffset())
+			cr.violate(at, "watermark-above-synced", "%s served up to %d, a second crash leaves %d", topic, ends[topic], l.EndOffset())
 		}
 		if _, _, err := l.Append(batchOf(0, 1, "after"), 9); err != nil {
-			w.violate(at, "unopenable", "append: %v", err)
+			cr.violate(at, "unopenable", "append: %v", err)
 		} else if err := l.Sync(); err != nil {
-			w.violate(at, "unopenable", "sync: %v", err)
+			cr.violate(at, "unopenable", "sync: %v", err)
 		}
 	}
 }
 
-func (w *crashRun) checkLog(l *Log, m *model, f *fakeReplayer, at string) {
+func (cr *crashRun) checkLog(l *Log, m *model, f *fakeReplayer, at string) {
 	if gap, ok := l.Gap(); ok {
-		w.violate(at, "false-gap", "a segment at %d is reported as lost", gap)
+		cr.violate(at, "false-gap", "a segment at %d is reported as lost", gap)
 	}
 	topic, start, end := l.tp.Topic, l.StartOffset(), l.EndOffset()
 	if !m.exists && end > 0 {
-		w.violate(at, "deleted-is-back", "%s has offsets up to %d", topic, end)
+		cr.violate(at, "deleted-is-back", "%s has offsets up to %d", topic, end)
 	}
 	if end < m.acked {
-		w.violate(at, "acked-lost", "%s lost offset %d, acknowledged up to %d", topic, end, m.acked)
+		cr.violate(at, "acked-lost", "%s lost offset %d, acknowledged up to %d", topic, end, m.acked)
 	}
 	if l.SyncedOffset() != end {
-		w.violate(at, "watermark-above-synced", "%s ends at %d, synced %d", topic, end, l.SyncedOffset())
+		cr.violate(at, "watermark-above-synced", "%s ends at %d, synced %d", topic, end, l.SyncedOffset())
 	}
 	if start < m.start {
-		w.violate(at, "start-regressed", "%s starts at %d, acknowledged %d", topic, start, m.start)
+		cr.violate(at, "start-regressed", "%s starts at %d, acknowledged %d", topic, start, m.start)
 	}
 	if start > m.maxStart {
-		w.violate(at, "start-ahead", "%s starts at %d, deleted up to %d", topic, start, m.maxStart)
+		cr.violate(at, "start-ahead", "%s starts at %d, deleted up to %d", topic, start, m.maxStart)
 	}
 	if epoch, ok := l.LatestEpoch(); ok {
 		if _, from := l.EpochEnd(epoch - 1); from >= end && from > start {
-			w.violate(at, "epoch-beyond-end", "%s epoch %d begins at %d of %d", topic, epoch, from, end)
+			cr.violate(at, "epoch-beyond-end", "%s epoch %d begins at %d of %d", topic, epoch, from, end)
 		}
 	}
 	data, err := readAll(l, start)
 	if err != nil {
-		w.violate(at, "acked-lost", "%s: %v", topic, err)
+		cr.violate(at, "acked-lost", "%s: %v", topic, err)
 		return
 	}
-	w.checkData(l, m, f, data, at)
+	cr.checkData(l, m, f, data, at)
 }
 
-func (w *crashRun) checkData(l *Log, m *model, f *fakeReplayer, data []byte, at string) {
+func (cr *crashRun) checkData(l *Log, m *model, f *fakeReplayer, data []byte, at string) {
 	topic, next, crc := l.tp.Topic, l.StartOffset(), uint32(0)
 	first := true
 	for len(data) > 0 {
 		b, rest, err := record.Split(data)
 		if err != nil {
-			w.violate(at, "acked-lost", "%s at %d: %v", topic, next, err)
+			cr.violate(at, "acked-lost", "%s at %d: %v", topic, next, err)
 			return
 		}
 		if b.BaseOffset() > next || b.BaseOffset() < next && !first {
-			w.violate(at, "acked-lost", "%s lost offset %d, next is %d", topic, next, b.BaseOffset())
+			cr.violate(at, "acked-lost", "%s lost offset %d, next is %d", topic, next, b.BaseOffset())
 		}
 		if !slices.Contains(m.batches[b.BaseOffset()], string(b)) {
-			w.violate(at, "foreign-data", "%s at %d", topic, b.BaseOffset())
+			cr.violate(at, "foreign-data", "%s at %d", topic, b.BaseOffset())
 		}
 		if b.LastOffset() >= l.StartOffset() {
-			w.checkIndex(l, b, at)
+			cr.checkIndex(l, b, at)
 		}
 		next, crc, data, first = b.NextOffset(), b.CRC(), rest, false
 	}
 	if next != l.EndOffset() {
-		w.violate(at, "acked-lost", "%s lost offset %d of %d", topic, next, l.EndOffset())
+		cr.violate(at, "acked-lost", "%s lost offset %d of %d", topic, next, l.EndOffset())
 	}
 	if crc != 0 && (f.next != next || f.crc != crc) || f.problem != "" {
-		w.violate(at, "replayer-differs", "%s replayer at %d, log at %d %s", topic, f.next, next, f.problem)
+		cr.violate(at, "replayer-differs", "%s replayer at %d, log at %d %s", topic, f.next, next, f.problem)
 	}
 }
 
 // checkIndex looks a batch up by its last offset and by its largest timestamp. Timestamps of the
 // script ascend.
-func (w *crashRun) checkIndex(l *Log, b record.Batch, at string) {
+func (cr *crashRun) checkIndex(l *Log, b record.Batch, at string) {
 	r, err := l.Read(b.LastOffset(), b.NextOffset(), 1, true)
 	if err != nil || r.Len() != len(b) {
-		w.violate(at, "index-wrong", "offset %d: %d bytes of %d, %v", b.LastOffset(), r.Len(), len(b), err)
+		cr.violate(at, "index-wrong", "offset %d: %d bytes of %d, %v", b.LastOffset(), r.Len(), len(b), err)
 		return
 	}
 	r.Release()
 	found, ok, err := l.OffsetForTime(b.MaxTimestamp(), l.EndOffset())
 	if err != nil || !ok || found.Offset != b.LastOffset() {
-		w.violate(at, "index-wrong", "timestamp %d: offset %d, not %d (%v)", b.MaxTimestamp(), found.Offset, b.LastOffset(), err)
+		cr.violate(at, "index-wrong", "timestamp %d: offset %d, not %d (%v)", b.MaxTimestamp(), found.Offset, b.LastOffset(), err)
 	}
 }
 
 // Steps of scripts.
 
-func (w *crashRun) open(topic string) {
-	w.mu.Lock()
-	if w.models[topic] == nil {
-		w.models[topic] = &model{batches: map[int64][]string{}}
+func (cr *crashRun) open(topic string) {
+	cr.mu.Lock()
+	if cr.models[topic] == nil {
+		cr.models[topic] = &model{batches: map[int64][]string{}}
 	}
-	m := w.models[topic]
+	m := cr.models[topic]
 	m.exists = true
-	w.mu.Unlock()
-	l := openLog(w.t, w.dir, topic, w.config, &fakeReplayer{})
+	cr.mu.Unlock()
+	l := openLog(cr.t, cr.dir, topic, cr.config, &fakeReplayer{})
 	l.OnSync(func(synced int64, err error) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
+		cr.mu.Lock()
+		defer cr.mu.Unlock()
 		if err == nil && m.exists {
 			m.acked = max(m.acked, synced)
 		}
 	})
-	w.logs[topic] = l
+	cr.logs[topic] = l
 }
 
 // append adds batches of n records each, with unique contents and ascending timestamps.
-func (w *crashRun) append(topic string, epoch int32, sizes ...int) {
-	l := w.logs[topic]
+func (cr *crashRun) append(topic string, epoch int32, sizes ...int) {
+	l := cr.logs[topic]
 	for _, n := range sizes {
-		w.mu.Lock()
-		m := w.models[topic]
+		cr.mu.Lock()
+		m := cr.models[topic]
 		var values []string
 		for range n {
-			w.serial++
-			values = append(values, fmt.Sprintf("%s %d %s", topic, w.serial, strings.Repeat("x", w.serial%300)))
+			cr.serial++
+			values = append(values, fmt.Sprintf("%s %d %s", topic, cr.serial, strings.Repeat("x", cr.serial%300)))
 		}
-		b := record.Batch(batchOf(0, int64(1000*w.serial), values...))
+		b := record.Batch(batchOf(0, int64(1000*cr.serial), values...))
 		b.SetBaseOffset(m.end)
 		b.SetLeaderEpoch(epoch)
 		m.batches[m.end] = append(m.batches[m.end], string(b))
 		m.end += int64(n)
-		w.mu.Unlock()
+		cr.mu.Unlock()
 		if _, _, err := l.AppendForSync(b, epoch); err != nil {
-			w.t.Fatalf("append: %v", err)
+			cr.t.Fatalf("append: %v", err)
 		}
 	}
 }
 
 // syncAppending appends while a sync is in progress.
-func (w *crashRun) syncAppending(topic string, epoch int32, sizes ...int) {
-	w.mu.Lock()
-	w.during = func() { w.append(topic, epoch, sizes...) }
-	w.mu.Unlock()
-	w.sync(topic)
+func (cr *crashRun) syncAppending(topic string, epoch int32, sizes ...int) {
+	cr.mu.Lock()
+	cr.during = func() { cr.append(topic, epoch, sizes...) }
+	cr.mu.Unlock()
+	cr.sync(topic)
 }
 
-func (w *crashRun) sync(topic string) {
-	if err := w.logs[topic].Sync(); err != nil {
-		w.t.Fatalf("sync: %v", err)
+func (cr *crashRun) sync(topic string) {
+	if err := cr.logs[topic].Sync(); err != nil {
+		cr.t.Fatalf("sync: %v", err)
 	}
-	w.logs[topic].SetHighWatermark(w.logs[topic].SyncedOffset())
+	cr.logs[topic].SetHighWatermark(cr.logs[topic].SyncedOffset())
 }
 
-func (w *crashRun) update(topic string, f func(m *model)) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	f(w.models[topic])
+func (cr *crashRun) update(topic string, f func(m *model)) {
+	cr.mu.Lock()
+	defer cr.mu.Unlock()
+	f(cr.models[topic])
 }
 
-func (w *crashRun) deleteRecords(topic string, before int64) {
-	w.update(topic, func(m *model) { m.maxStart = max(m.maxStart, before) })
-	if err := w.logs[topic].SetStartOffset(before); err != nil {
-		w.t.Fatalf("set start: %v", err)
+func (cr *crashRun) deleteRecords(topic string, before int64) {
+	cr.update(topic, func(m *model) { m.maxStart = max(m.maxStart, before) })
+	if err := cr.logs[topic].SetStartOffset(before); err != nil {
+		cr.t.Fatalf("set start: %v", err)
 	}
-	w.update(topic, func(m *model) { m.start = max(m.start, before) })
+	cr.update(topic, func(m *model) { m.start = max(m.start, before) })
 }
 
-func (w *crashRun) retain() {
-	for topic, l := range w.logs {
-		w.update(topic, func(m *model) { m.maxStart = max(m.maxStart, l.CheckpointedHighWatermark()) })
+func (cr *crashRun) retain() {
+	for topic, l := range cr.logs {
+		cr.update(topic, func(m *model) { m.maxStart = max(m.maxStart, l.CheckpointedHighWatermark()) })
 	}
-	if err := w.dir.ApplyRetention(); err != nil {
-		w.t.Fatalf("retain: %v", err)
+	if err := cr.dir.ApplyRetention(); err != nil {
+		cr.t.Fatalf("retain: %v", err)
 	}
-	for topic, l := range w.logs {
-		w.update(topic, func(m *model) { m.maxStart = max(m.start, l.StartOffset()) })
+	for topic, l := range cr.logs {
+		cr.update(topic, func(m *model) { m.maxStart = max(m.start, l.StartOffset()) })
 	}
-	w.dir.trash.Empty(true)
+	cr.dir.trash.Empty(true)
 }
 
-func (w *crashRun) truncate(topic string, to int64) {
-	w.update(topic, func(m *model) { // the batch that contains the offset is removed too
+func (cr *crashRun) truncate(topic string, to int64) {
+	cr.update(topic, func(m *model) { // the batch that contains the offset is removed too
 		whole := int64(0)
 		for o := range m.batches {
 			if o <= to {
@@ -318,11 +318,11 @@ func (w *crashRun) truncate(topic string, to int64) {
 		}
 		m.acked = min(m.acked, whole)
 	})
-	if err := w.logs[topic].TruncateTo(to); err != nil {
-		w.t.Fatalf("truncate: %v", err)
+	if err := cr.logs[topic].TruncateTo(to); err != nil {
+		cr.t.Fatalf("truncate: %v", err)
 	}
-	w.update(topic, func(m *model) {
-		m.end = w.logs[topic].EndOffset()
+	cr.update(topic, func(m *model) {
+		m.end = cr.logs[topic].EndOffset()
 		m.acked = min(m.acked, m.end)
 		for o := range m.batches {
 			if o >= m.end {
@@ -332,33 +332,33 @@ func (w *crashRun) truncate(topic string, to int64) {
 	})
 }
 
-func (w *crashRun) checkpoint() {
-	if err := w.dir.Checkpoint(); err != nil {
-		w.t.Fatalf("checkpoint: %v", err)
+func (cr *crashRun) checkpoint() {
+	if err := cr.dir.Checkpoint(); err != nil {
+		cr.t.Fatalf("checkpoint: %v", err)
 	}
 }
 
-func (w *crashRun) delete(topic string) {
-	w.update(topic, func(m *model) { m.acked, m.start = 0, 0 })
-	if err := w.dir.Delete(topic, 0); err != nil {
-		w.t.Fatalf("delete: %v", err)
+func (cr *crashRun) delete(topic string) {
+	cr.update(topic, func(m *model) { m.acked, m.start = 0, 0 })
+	if err := cr.dir.Delete(topic, 0); err != nil {
+		cr.t.Fatalf("delete: %v", err)
 	}
-	w.update(topic, func(m *model) { *m = model{batches: map[int64][]string{}} })
-	delete(w.logs, topic)
-	w.dir.trash.Empty(true)
+	cr.update(topic, func(m *model) { *m = model{batches: map[int64][]string{}} })
+	delete(cr.logs, topic)
+	cr.dir.trash.Empty(true)
 }
 
-func (w *crashRun) stop() {
-	if err := w.dir.close(); err != nil {
-		w.t.Fatalf("stop: %v", err)
+func (cr *crashRun) stop() {
+	if err := cr.dir.close(); err != nil {
+		cr.t.Fatalf("stop: %v", err)
 	}
 }
 
-func (w *crashRun) restart() {
-	w.stop()
-	w.dir = openDir(w.t, w.fs, w.options())
+func (cr *crashRun) restart() {
+	cr.stop()
+	cr.dir = openDir(cr.t, cr.fs, cr.options())
 	topics := slices.Collect(func(yield func(string) bool) {
-		for topic := range w.logs {
+		for topic := range cr.logs {
 			if !yield(topic) {
 				return
 			}
@@ -366,9 +366,9 @@ func (w *crashRun) restart() {
 	})
 	slices.Sort(topics)
 	for _, topic := range topics {
-		w.open(topic)
-		if end := w.logs[topic].EndOffset(); end != w.models[topic].end {
-			w.t.Errorf("clean restart: %s ends at %d, not %d", topic, end, w.models[topic].end)
+		cr.open(topic)
+		if end := cr.logs[topic].EndOffset(); end != cr.models[topic].end {
+			cr.t.Errorf("clean restart: %s ends at %d, not %d", topic, end, cr.models[topic].end)
 		}
 	}
 }

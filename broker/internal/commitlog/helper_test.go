@@ -21,10 +21,10 @@ type seededRand struct {
 	src *rand.ChaCha8
 }
 
-func (c *seededRand) Read(p []byte) (int, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.src.Read(p)
+func (r *seededRand) Read(p []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.src.Read(p)
 }
 
 func testEnv(fsys env.FS) env.Env {

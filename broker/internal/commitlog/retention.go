@@ -172,15 +172,15 @@ func (l *Log) ResetTo(offset int64) error {
 // TruncateTo truncates the log so that it ends at offset, or before the batch that contains it, and rewinds the replayer.
 // An offset before the log start empties the log, which restarts there. The truncation is durable when the call returns nil.
 // Reads of open ranges beyond the new end fail.
-func (r Quiesced) TruncateTo(offset int64) error {
-	return r.log.truncate(offset, truncateOptions{})
+func (q Quiesced) TruncateTo(offset int64) error {
+	return q.log.truncate(offset, truncateOptions{})
 }
 
 // SaveAndTruncateTo is TruncateTo for records that may be committed. It saves them in the log's directory as -stray files and
 // logs the names. Each file is durable before the log loses its records. On a full disk nothing is truncated. Truncating at
 // the base offset of a segment does not read that segment, so it may be damaged or missing.
-func (r Quiesced) SaveAndTruncateTo(offset int64) error {
-	l := r.log
+func (q Quiesced) SaveAndTruncateTo(offset int64) error {
+	l := q.log
 	if err := l.CheckWritable(false); err != nil {
 		return err
 	}
@@ -194,8 +194,8 @@ func (r Quiesced) SaveAndTruncateTo(offset int64) error {
 // ResetTo drops all records of a log that ends before offset, and continues at that offset. A follower calls it when the
 // leader has deleted the records in between. The replayer restarts from the snapshot, or empty if there is none. The change
 // is durable when the call returns nil.
-func (r Quiesced) ResetTo(offset int64, snapshot []byte) error {
-	return r.log.truncate(offset, truncateOptions{reset: true, snapshot: snapshot})
+func (q Quiesced) ResetTo(offset int64, snapshot []byte) error {
+	return q.log.truncate(offset, truncateOptions{reset: true, snapshot: snapshot})
 }
 
 // truncateOptions select how a log is truncated.

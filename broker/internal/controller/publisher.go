@@ -48,43 +48,43 @@ type publisher struct {
 const reopenInterval = 10 * time.Second
 
 // run publishes changes until ctx is done or a reconciliation fails.
-func (e *publisher) run(ctx context.Context) error {
-	reopen, stop := env.Every(e.clock, reopenInterval)
+func (pub *publisher) run(ctx context.Context) error {
+	reopen, stop := env.Every(pub.clock, reopenInterval)
 	defer stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-e.fsm.changed:
+		case <-pub.fsm.changed:
 		case <-reopen:
-			if len(e.down) == 0 {
+			if len(pub.down) == 0 {
 				continue
 			}
 		}
-		if err := e.publishLatest(ctx); err != nil {
+		if err := pub.publishLatest(ctx); err != nil {
 			return err
 		}
 	}
 }
 
 // open opens all of this node's replicas without leading any, because the node is not registered yet.
-func (e *publisher) open(ctx context.Context, node int32) error {
-	image := e.fsm.latest()
-	return e.apply(ctx, e.fsm.view(func() *metadata.Image { return image.WithoutLeaders(node) }))
+func (pub *publisher) open(ctx context.Context, node int32) error {
+	image := pub.fsm.latest()
+	return pub.apply(ctx, pub.fsm.view(func() *metadata.Image { return image.WithoutLeaders(node) }))
 }
 
 // publishLatest reconciles this node with the latest image and publishes it. Partitions that fail to open are recorded as
 // leaderless, so they differ from the image in the next call and are retried. They are published as leaderless only if
 // this node should lead them.
-func (e *publisher) publishLatest(ctx context.Context) error {
-	return e.apply(ctx, e.fsm.latest())
+func (pub *publisher) publishLatest(ctx context.Context) error {
+	return pub.apply(ctx, pub.fsm.latest())
 }
 
-func (e *publisher) apply(ctx context.Context, img *metadata.Image) error {
-	if e.applied != nil && img.Version() < e.applied.Version() {
+func (pub *publisher) apply(ctx context.Context, img *metadata.Image) error {
+	if pub.applied != nil && img.Version() < pub.applied.Version() {
 		return nil // Raft installed a snapshot older than the applied image; the later entries will follow
 	}
-	err := e.reconcile(ctx, e.applied, img)
+	err := pub.reconcile(ctx, pub.applied, img)
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the node is stopping, so nothing more is published
 	}
@@ -95,17 +95,17 @@ func (e *publisher) apply(ctx context.Context, img *metadata.Image) error {
 	down := make(map[metadata.TopicPartition]bool, len(failed))
 	for _, f := range failed {
 		tp := metadata.TopicPartition{Topic: f.Topic, Partition: f.Partition}
-		if down[tp] = true; !e.down[tp] {
-			e.logger.Error("partition is offline", slog.String("topic", f.Topic), slog.Int("partition", int(f.Partition)), slog.Any("error", f.Err))
+		if down[tp] = true; !pub.down[tp] {
+			pub.logger.Error("partition is offline", slog.String("topic", f.Topic), slog.Int("partition", int(f.Partition)), slog.Any("error", f.Err))
 		}
 	}
-	e.down, e.applied = down, e.fsm.view(func() *metadata.Image { return img.Offline(down) })
+	pub.down, pub.applied = down, pub.fsm.view(func() *metadata.Image { return img.Offline(down) })
 	led := maps.Clone(down)
 	maps.DeleteFunc(led, func(tp metadata.TopicPartition, _ bool) bool {
 		p, ok := img.Partition(tp.Topic, tp.Partition)
-		return !ok || p.Leader != e.node
+		return !ok || p.Leader != pub.node
 	})
-	e.publish(e.fsm.view(func() *metadata.Image { return img.Offline(led) }))
+	pub.publish(pub.fsm.view(func() *metadata.Image { return img.Offline(led) }))
 	return nil
 }
 

@@ -31,22 +31,22 @@ func leaderOnlyISR(leader, epoch int32) metadata.Partition {
 }
 
 // crash simulates a power loss and restarts the partition on broker 1 as its only replica.
-func (r *fixture) crash() *fixture {
-	r.t.Helper()
-	disk, _ := r.fs.(*env.MemFS).Crash(env.KeepNothing, 1)
-	next := &fixture{t: r.t, fs: disk, change: r.change}
+func (f *fixture) crash() *fixture {
+	f.t.Helper()
+	disk, _ := f.fs.(*env.MemFS).Crash(env.KeepNothing, 1)
+	next := &fixture{t: f.t, fs: disk, change: f.change}
 	next.lead = metadata.Partition{Leader: 1, LeaderEpoch: 9, Replicas: []int32{1}, ISR: []int32{1}}
 	next.open("/data")
 	next.sync()
 	return next
 }
 
-func (r *fixture) purge(offset int64) {
-	r.t.Helper()
-	r.sync()
-	r.p.ProposeISR(func(int32) int64 { return 0 }) // the follower is fenced
-	if _, err := r.p.DeleteRecords(offset); err != nil {
-		r.t.Fatal(err)
+func (f *fixture) purge(offset int64) {
+	f.t.Helper()
+	f.sync()
+	f.p.ProposeISR(func(int32) int64 { return 0 }) // the follower is fenced
+	if _, err := f.p.DeleteRecords(offset); err != nil {
+		f.t.Fatal(err)
 	}
 }
 

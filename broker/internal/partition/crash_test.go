@@ -56,10 +56,10 @@ type pending struct {
 	p guarantee
 }
 
-func (d pending) Appended(_ int, r partition.AppendResult, err error) {
+func (p pending) Appended(_ int, r partition.AppendResult, err error) {
 	if err == nil {
-		d.p.offset = r.BaseOffset
-		d.w.guaranteed.acked = append(d.w.guaranteed.acked, d.p)
+		p.p.offset = r.BaseOffset
+		p.w.guaranteed.acked = append(p.w.guaranteed.acked, p.p)
 	}
 }
 
@@ -84,9 +84,9 @@ func (w *workload) append() {
 	}
 }
 
-func (p guarantee) batch() []byte {
-	b := record.NewBuilder(record.Options{Producer: &p.producer})
-	b.Append(1, []byte("k"), []byte(p.value), nil)
+func (g guarantee) batch() []byte {
+	b := record.NewBuilder(record.Options{Producer: &g.producer})
+	b.Append(1, []byte("k"), []byte(g.value), nil)
 	return b.Build()
 }
 

@@ -36,9 +36,9 @@ func (p *Partition) IsFutureEpoch(epoch int32) bool {
 type changeSignal chan struct{}
 
 // Advanced signals the channel without blocking.
-func (n changeSignal) Advanced(*Partition) {
+func (s changeSignal) Advanced(*Partition) {
 	select {
-	case n <- struct{}{}:
+	case s <- struct{}{}:
 	default:
 	}
 }

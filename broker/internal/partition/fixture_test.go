@@ -69,77 +69,77 @@ func openFixture(t testing.TB, fs env.FS, change func(*partition.Options)) *fixt
 	return r
 }
 
-func (r *fixture) open(path string) {
-	r.t.Helper()
+func (f *fixture) open(path string) {
+	f.t.Helper()
 	e := env.Real()
-	e.FS = r.fs
+	e.FS = f.fs
 	var err error
-	if r.dir, err = commitlog.OpenDir(e, path, commitlog.DirOptions{NodeID: 1}); err != nil {
-		r.t.Fatal(err)
+	if f.dir, err = commitlog.OpenDir(e, path, commitlog.DirOptions{NodeID: 1}); err != nil {
+		f.t.Fatal(err)
 	}
 	o := partition.Options{
 		Topic: "t", Index: 4, TopicID: [16]byte{1}, Producers: producer.New(), Env: e,
-		Logger: slog.New(slog.DiscardHandler), Meter: &r.meter, Config: partition.Config{Delete: true, MaxMessageBytes: 1 << 20},
+		Logger: slog.New(slog.DiscardHandler), Meter: &f.meter, Config: partition.Config{Delete: true, MaxMessageBytes: 1 << 20},
 	}
-	if r.change != nil {
-		r.change(&o)
+	if f.change != nil {
+		f.change(&o)
 	}
 	c := commitlog.Config{SegmentBytes: 8 << 10, IndexIntervalBytes: 256, Durability: o.Config.Durability, Delete: true, RetentionMs: -1, RetentionBytes: -1, Preallocate: true}
 	if path != "/data" {
 		c.SegmentBytes, c.IndexIntervalBytes = 1<<30, 4096
 	}
-	if r.log, err = r.dir.Open(o.Topic, o.Index, o.TopicID, c, o.Producers); err != nil {
-		r.t.Fatal(err)
+	if f.log, err = f.dir.Open(o.Topic, o.Index, o.TopicID, c, o.Producers); err != nil {
+		f.t.Fatal(err)
 	}
-	r.dir.MarkRecovered()
-	o.Log = r.log
-	r.p = partition.New(o)
-	r.epoch++
-	if r.lead.Replicas == nil {
-		r.p.Lead(singleReplica(r.epoch))
+	f.dir.MarkRecovered()
+	o.Log = f.log
+	f.p = partition.New(o)
+	f.epoch++
+	if f.lead.Replicas == nil {
+		f.p.Lead(singleReplica(f.epoch))
 		return
 	}
-	r.p.Lead(r.lead)
+	f.p.Lead(f.lead)
 }
 
 // close stops cleanly.
-func (r *fixture) close() {
-	r.t.Helper()
-	r.p.Close(errors.New("stopped"))
+func (f *fixture) close() {
+	f.t.Helper()
+	f.p.Close(errors.New("stopped"))
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := r.dir.Run(ctx); err != nil {
-		r.t.Fatal(err)
+	if err := f.dir.Run(ctx); err != nil {
+		f.t.Fatal(err)
 	}
 }
 
-func (r *fixture) reopen() {
-	r.t.Helper()
-	r.close()
-	r.open("/data")
+func (f *fixture) reopen() {
+	f.t.Helper()
+	f.close()
+	f.open("/data")
 }
 
-func (r *fixture) sync() {
-	r.t.Helper()
-	if err := r.log.Sync(); err != nil {
-		r.t.Fatal(err)
+func (f *fixture) sync() {
+	f.t.Helper()
+	if err := f.log.Sync(); err != nil {
+		f.t.Fatal(err)
 	}
 }
 
 // append appends without waiting.
-func (r *fixture) append(b []byte) outcome {
-	r.t.Helper()
+func (f *fixture) append(b []byte) outcome {
+	f.t.Helper()
 	var a outcomes
-	r.p.Append(b, partition.AppendRequest{Acks: 1, CurrentEpoch: -1, ProduceVersion: 9}, &a)
-	return a.only(r.t)
+	f.p.Append(b, partition.AppendRequest{Acks: 1, CurrentEpoch: -1, ProduceVersion: 9}, &a)
+	return a.only(f.t)
 }
 
 // read returns the batches that a consumer gets, starting at an offset.
-func (r *fixture) read(from int64) []record.Batch {
-	r.t.Helper()
-	res, err := r.p.Read(partition.ReadRequest{Offset: from, MaxBytes: 1 << 20, MinOne: true, CurrentEpoch: -1})
+func (f *fixture) read(from int64) []record.Batch {
+	f.t.Helper()
+	res, err := f.p.Read(partition.ReadRequest{Offset: from, MaxBytes: 1 << 20, MinOne: true, CurrentEpoch: -1})
 	if err != nil {
-		r.t.Fatal(err)
+		f.t.Fatal(err)
 	}
-	return contents(r.t, res.Range)
+	return contents(f.t, res.Range)
 }

@@ -31,35 +31,35 @@ type outcomes struct {
 	got []outcome
 }
 
-func (a *outcomes) Appended(token int, r partition.AppendResult, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.got = append(a.got, outcome{token, r, err})
+func (o *outcomes) Appended(token int, r partition.AppendResult, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.got = append(o.got, outcome{token, r, err})
 }
 
-func (a *outcomes) all() []outcome {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return slices.Clone(a.got)
+func (o *outcomes) all() []outcome {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Clone(o.got)
 }
 
-func (a *outcomes) len() int          { return len(a.all()) }
-func (a *outcomes) missing(n int) int { return n - a.len() }
+func (o *outcomes) len() int          { return len(o.all()) }
+func (o *outcomes) missing(n int) int { return n - o.len() }
 
-func (a *outcomes) tokens() []int {
+func (o *outcomes) tokens() []int {
 	var out []int
-	for _, got := range a.all() {
+	for _, got := range o.all() {
 		out = append(out, got.token)
 	}
 	return out
 }
 
-func (a *outcomes) only(t testing.TB) outcome {
+func (o *outcomes) only(t testing.TB) outcome {
 	t.Helper()
-	if got := a.all(); len(got) == 1 {
+	if got := o.all(); len(got) == 1 {
 		return got[0]
 	}
-	t.Fatalf("%d completions, want 1", a.len())
+	t.Fatalf("%d completions, want 1", o.len())
 	return outcome{}
 }
 

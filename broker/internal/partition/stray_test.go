@@ -35,7 +35,7 @@ func savedIn(t *testing.T, disk env.FS, dir string) (offsets []int64) {
 	return slices.Compact(offsets)
 }
 
-func (r *fixture) saved() []int64 { return savedIn(r.t.(*testing.T), r.fs, "/data/t-4") }
+func (f *fixture) saved() []int64 { return savedIn(f.t.(*testing.T), f.fs, "/data/t-4") }
 
 func span(from, to int64) (offsets []int64) {
 	for o := from; o < to; o++ {
@@ -57,7 +57,7 @@ func loadedFollower(t *testing.T, high int64) *fixture {
 	return r
 }
 
-func (r *fixture) truncateTo(end int64) error { return r.p.Truncate(5, isr.Tail{Epoch: 3, End: end}) }
+func (f *fixture) truncateTo(end int64) error { return f.p.Truncate(5, isr.Tail{Epoch: 3, End: end}) }
 
 func TestCommittedRecordsAreSavedBeforeATruncation(t *testing.T) {
 	t.Parallel()

@@ -171,8 +171,8 @@ func (w *txnWorkload) read() {
 }
 
 // checkVisible returns an error if a read_committed consumer must not see a value.
-func (m *txnGuarantees) checkVisible(offset int64, value string) []error {
-	switch m.txns[m.txnByValue[value]].state {
+func (g *txnGuarantees) checkVisible(offset int64, value string) []error {
+	switch g.txns[g.txnByValue[value]].state {
 	case txnOpen:
 		return []error{fmt.Errorf("open-seen: offset %d", offset)}
 	case txnAborting:
@@ -182,9 +182,9 @@ func (m *txnGuarantees) checkVisible(offset int64, value string) []error {
 	return nil
 }
 
-func (m *txnGuarantees) clone() txnGuarantees {
-	c := txnGuarantees{txnByValue: maps.Clone(m.txnByValue), read: maps.Clone(m.read)}
-	for _, t := range m.txns {
+func (g *txnGuarantees) clone() txnGuarantees {
+	c := txnGuarantees{txnByValue: maps.Clone(g.txnByValue), read: maps.Clone(g.read)}
+	for _, t := range g.txns {
 		t.values = maps.Clone(t.values)
 		c.txns = append(c.txns, t)
 	}

@@ -77,15 +77,15 @@ func TestLostIndexesAreRebuilt(t *testing.T) {
 }
 
 // transactions writes transactions over several segments, closes the log, and returns the aborted ones.
-func (r *fixture) transactions() []commitlog.AbortedTxn {
-	r.t.Helper()
+func (f *fixture) transactions() []commitlog.AbortedTxn {
+	f.t.Helper()
 	for i := range int32(60) {
 		prod := record.Producer{ID: 5, Sequence: i}
-		r.append(inTxnOf(prod, strings.Repeat("x", 500)))
-		r.end(marker(0, record.ControlType(i%3%2)))
+		f.append(inTxnOf(prod, strings.Repeat("x", 500)))
+		f.end(marker(0, record.ControlType(i%3%2)))
 	}
-	aborted := r.log.AbortedIn(0, r.log.EndOffset())
-	r.close()
+	aborted := f.log.AbortedIn(0, f.log.EndOffset())
+	f.close()
 	return aborted
 }
 

@@ -21,23 +21,23 @@ func marker(epoch int16, t record.ControlType) []byte {
 }
 
 // verified appends as Produce does.
-func (r *fixture) verified(b []byte, token int, to *outcomes) *partition.Verification {
-	return r.p.AppendVerified(b, partition.AppendRequest{Acks: 1, CurrentEpoch: -1, ProduceVersion: 9, Token: token}, to)
+func (f *fixture) verified(b []byte, token int, to *outcomes) *partition.Verification {
+	return f.p.AppendVerified(b, partition.AppendRequest{Acks: 1, CurrentEpoch: -1, ProduceVersion: 9, Token: token}, to)
 }
 
 // end writes a marker.
-func (r *fixture) end(b []byte) {
-	r.t.Helper()
+func (f *fixture) end(b []byte) {
+	f.t.Helper()
 	var got outcomes
-	r.p.Append(b, partition.AppendRequest{Acks: 1, Internal: true, CurrentEpoch: -1}, &got)
-	if a := got.only(r.t); a.err != nil {
-		r.t.Fatalf("marker: %v", a.err)
+	f.p.Append(b, partition.AppendRequest{Acks: 1, Internal: true, CurrentEpoch: -1}, &got)
+	if a := got.only(f.t); a.err != nil {
+		f.t.Fatalf("marker: %v", a.err)
 	}
 }
 
-func (a *outcomes) errs() []error {
+func (o *outcomes) errs() []error {
 	var out []error
-	for _, got := range a.all() {
+	for _, got := range o.all() {
 		out = append(out, got.err)
 	}
 	return out

@@ -43,58 +43,58 @@ type watchers struct {
 	spare   sync.Pool // *[]Watcher
 }
 
-func (s *watchers) add(w *Watch) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	w.in = s
-	s.list = append(s.list, w)
-	w.at = len(s.list)
-	s.count.Store(int32(len(s.list)))
+func (ws *watchers) add(w *Watch) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	w.in = ws
+	ws.list = append(ws.list, w)
+	w.at = len(ws.list)
+	ws.count.Store(int32(len(ws.list)))
 }
 
-func (s *watchers) remove(w *Watch) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (ws *watchers) remove(w *Watch) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
 	if w.at == 0 {
 		return
 	}
-	last := len(s.list) - 1
-	s.list[w.at-1] = s.list[last]
-	s.list[w.at-1].at = w.at
-	s.list[last] = nil
-	s.list = s.list[:last]
+	last := len(ws.list) - 1
+	ws.list[w.at-1] = ws.list[last]
+	ws.list[w.at-1].at = w.at
+	ws.list[last] = nil
+	ws.list = ws.list[:last]
 	w.at = 0
-	s.count.Store(int32(last))
+	ws.count.Store(int32(last))
 }
 
 // markChanged records a change. takeChanged reports it once.
-func (s *watchers) markChanged() {
-	if s.count.Load() > 0 {
-		s.changed.Store(true)
+func (ws *watchers) markChanged() {
+	if ws.count.Load() > 0 {
+		ws.changed.Store(true)
 	}
 }
 
-func (s *watchers) takeChanged() bool { return s.changed.Load() && s.changed.Swap(false) }
+func (ws *watchers) takeChanged() bool { return ws.changed.Load() && ws.changed.Swap(false) }
 
 // notify calls every watcher. A change made before a watcher was added is visible to that watcher's first check. For a
 // later change, the watcher is already in the list.
-func (s *watchers) notify(p *Partition) {
-	if s.count.Load() == 0 {
+func (ws *watchers) notify(p *Partition) {
+	if ws.count.Load() == 0 {
 		return
 	}
-	called, ok := s.spare.Get().(*[]Watcher)
+	called, ok := ws.spare.Get().(*[]Watcher)
 	if !ok {
 		called = new([]Watcher)
 	}
-	s.mu.Lock()
-	for _, entry := range s.list {
+	ws.mu.Lock()
+	for _, entry := range ws.list {
 		*called = append(*called, entry.Watcher)
 	}
-	s.mu.Unlock()
+	ws.mu.Unlock()
 	for _, w := range *called {
 		w.Advanced(p)
 	}
 	clear(*called)
 	*called = (*called)[:0]
-	s.spare.Put(called)
+	ws.spare.Put(called)
 }

@@ -101,18 +101,18 @@ func (c *Client) acquire(ctx context.Context, addr string) (*pooledConn, error) 
 }
 
 // read delivers responses until the connection closes or an unsolicited response arrives.
-func (l *pooledConn) read() {
-	defer close(l.responses)
+func (c *pooledConn) read() {
+	defer close(c.responses)
 	for {
-		response, err := l.Receive()
+		response, err := c.Receive()
 		if err == nil {
 			select {
-			case l.responses <- bytes.Clone(response):
+			case c.responses <- bytes.Clone(response):
 				continue
 			default:
 			}
 		}
-		_ = l.Close()
+		_ = c.Close()
 		return
 	}
 }

@@ -76,13 +76,13 @@ func (c *Conn) SetReadTimeout(d time.Duration) { c.readTimeout = d }
 type timeoutReader struct{ *Conn }
 
 // Read implements io.Reader.
-func (c timeoutReader) Read(b []byte) (int, error) {
-	if c.readTimeout > 0 {
-		if err := c.nc.SetReadDeadline(c.clock.Now().Add(c.readTimeout)); err != nil {
+func (r timeoutReader) Read(b []byte) (int, error) {
+	if r.readTimeout > 0 {
+		if err := r.nc.SetReadDeadline(r.clock.Now().Add(r.readTimeout)); err != nil {
 			return 0, err
 		}
 	}
-	return c.nc.Read(b)
+	return r.nc.Read(b)
 }
 
 // Close closes the connection.

@@ -71,18 +71,18 @@ func (r *ReplicaFetchRequest) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(r.MaxBytes))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(r.Partitions)))
 	for i := range r.Partitions {
-		p := &r.Partitions[i]
-		dst = append(dst, p.Topic[:]...)
-		dst = binary.BigEndian.AppendUint32(dst, uint32(p.Index))
-		dst = binary.BigEndian.AppendUint32(dst, uint32(p.LeaderEpoch))
-		dst = binary.BigEndian.AppendUint32(dst, uint32(p.Tail.Epoch))
-		dst = binary.BigEndian.AppendUint64(dst, uint64(p.Tail.End))
-		dst = binary.BigEndian.AppendUint64(dst, uint64(p.Synced))
+		r := &r.Partitions[i]
+		dst = append(dst, r.Topic[:]...)
+		dst = binary.BigEndian.AppendUint32(dst, uint32(r.Index))
+		dst = binary.BigEndian.AppendUint32(dst, uint32(r.LeaderEpoch))
+		dst = binary.BigEndian.AppendUint32(dst, uint32(r.Tail.Epoch))
+		dst = binary.BigEndian.AppendUint64(dst, uint64(r.Tail.End))
+		dst = binary.BigEndian.AppendUint64(dst, uint64(r.Synced))
 		flags := byte(0)
-		if p.WantRecords {
+		if r.WantRecords {
 			flags |= wantRecordsBit
 		}
-		if p.Remove {
+		if r.Remove {
 			flags |= removeBit
 		}
 		dst = append(dst, flags)
@@ -107,28 +107,28 @@ func (r *ReplicaFetchRequest) Read(b []byte) error {
 }
 
 // Append appends the header that precedes the partition's records.
-func (p *ReplicaFetchResult) Append(dst []byte) []byte {
-	dst = append(dst, p.Topic[:]...)
-	dst = binary.BigEndian.AppendUint32(dst, uint32(p.Index))
-	dst = binary.BigEndian.AppendUint32(dst, uint32(p.LeaderEpoch))
-	dst = binary.BigEndian.AppendUint16(dst, uint16(p.Code))
+func (r *ReplicaFetchResult) Append(dst []byte) []byte {
+	dst = append(dst, r.Topic[:]...)
+	dst = binary.BigEndian.AppendUint32(dst, uint32(r.Index))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(r.LeaderEpoch))
+	dst = binary.BigEndian.AppendUint16(dst, uint16(r.Code))
 	flags := byte(0)
-	if p.Diverged {
+	if r.Diverged {
 		flags |= divergedBit
 	}
-	if p.Refetch {
+	if r.Refetch {
 		flags |= refetchBit
 	}
-	if p.Purged > 0 {
-		dst = binary.BigEndian.AppendUint64(append(dst, flags|purgedBit), uint64(p.Purged))
+	if r.Purged > 0 {
+		dst = binary.BigEndian.AppendUint64(append(dst, flags|purgedBit), uint64(r.Purged))
 	} else {
 		dst = append(dst, flags)
 	}
-	dst = binary.BigEndian.AppendUint32(dst, uint32(p.At.Epoch))
-	dst = binary.BigEndian.AppendUint64(dst, uint64(p.At.End))
-	dst = binary.BigEndian.AppendUint64(dst, uint64(p.HighWatermark))
-	dst = binary.BigEndian.AppendUint64(dst, uint64(p.LogStart))
-	return binary.BigEndian.AppendUint32(dst, uint32(p.Records))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(r.At.Epoch))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(r.At.End))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(r.HighWatermark))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(r.LogStart))
+	return binary.BigEndian.AppendUint32(dst, uint32(r.Records))
 }
 
 // ReplicaFetchResponse iterates over the partitions of a fetch response.
@@ -144,21 +144,21 @@ func ReadReplicaFetchResponse(b []byte) (ReplicaFetchResponse, error) {
 }
 
 // Next returns the next partition and its records, which alias the response. more is false at the end.
-func (a *ReplicaFetchResponse) Next() (p ReplicaFetchResult, records []byte, more bool, err error) {
-	if a.in.Remaining() < fetchResultSize {
-		return p, nil, false, a.in.Done()
+func (r *ReplicaFetchResponse) Next() (p ReplicaFetchResult, records []byte, more bool, err error) {
+	if r.in.Remaining() < fetchResultSize {
+		return p, nil, false, r.in.Done()
 	}
-	p.PartitionID, p.LeaderEpoch = PartitionID{a.in.UUID(), a.in.Int32()}, a.in.Int32()
-	p.Code = a.in.Int16()
-	flags := a.in.Int8()
+	p.PartitionID, p.LeaderEpoch = PartitionID{r.in.UUID(), r.in.Int32()}, r.in.Int32()
+	p.Code = r.in.Int16()
+	flags := r.in.Int8()
 	p.Diverged, p.Refetch = flags&divergedBit != 0, flags&refetchBit != 0
 	if flags&purgedBit != 0 {
-		p.Purged = a.in.Int64()
+		p.Purged = r.in.Int64()
 	}
-	p.At = isr.Tail{Epoch: a.in.Int32(), End: a.in.Int64()}
-	p.HighWatermark, p.LogStart = a.in.Int64(), a.in.Int64()
-	if p.Records = int(a.in.Int32()); p.Records > 0 {
-		records = a.in.Span(p.Records)
+	p.At = isr.Tail{Epoch: r.in.Int32(), End: r.in.Int64()}
+	p.HighWatermark, p.LogStart = r.in.Int64(), r.in.Int64()
+	if p.Records = int(r.in.Int32()); p.Records > 0 {
+		records = r.in.Span(p.Records)
 	}
-	return p, records, true, a.in.Err()
+	return p, records, true, r.in.Err()
 }

@@ -51,13 +51,13 @@ type follower struct {
 }
 
 // Advanced reports progress after a sync. A log that was found damaged appears shorter, and its records are refetched.
-func (c *follower) Advanced(p *partition.Partition) {
-	reported := c.fetcher.reportedSynced(c) // read first, so that a request sent in between does not look like data loss
+func (f *follower) Advanced(p *partition.Partition) {
+	reported := f.fetcher.reportedSynced(f) // read first, so that a request sent in between does not look like data loss
 	switch _, synced := p.Tail(); {
 	case synced > reported:
-		c.fetcher.enqueue(c)
+		f.fetcher.enqueue(f)
 	case synced < reported:
-		c.fetcher.refetch(c, nil)
+		f.fetcher.refetch(f, nil)
 	}
 }
 
@@ -392,11 +392,11 @@ func (f *fetcher) followerFor(part *peer.ReplicaFetchResult) *follower {
 // handleMissedPurge resyncs a log that lacks tombstones or markers which the leader has purged, if the leader still sent
 // records for it. Committed records are saved first, because only the leader knows whether its own log is intact. A
 // response with only a high watermark is ignored: the leader has not seen this log's end yet, and will decide then.
-func (c *follower) handleMissedPurge(part *peer.ReplicaFetchResult) error {
+func (f *follower) handleMissedPurge(part *peer.ReplicaFetchResult) error {
 	if part.Records < 0 {
 		return nil
 	}
-	return c.partition.SaveAndResync(c.epoch)
+	return f.partition.SaveAndResync(f.epoch)
 }
 
 // refetch requests records from the log end again: immediately if err is nil, otherwise after a backoff.

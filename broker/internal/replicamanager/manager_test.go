@@ -75,10 +75,10 @@ func (noFollowers) Follow(context.Context, *partition.Partition, int32, int32) {
 func (noFollowers) Leave(*partition.Partition)                                 {}
 
 // Topic returns no meter.
-func (r *fixture) Topic(string) partition.Meter { return nil }
+func (fx *fixture) Topic(string) partition.Meter { return nil }
 
 // Forget records the topic.
-func (r *fixture) Forget(name string) { r.forgot = append(r.forgot, name) }
+func (fx *fixture) Forget(name string) { fx.forgot = append(fx.forgot, name) }
 
 // stubMachine is a state machine that only records deleted topics.
 type stubMachine struct{ r *fixture }
@@ -121,35 +121,35 @@ func image(t *testing.T, deleted []metadata.ID, topics ...*metadata.Topic) *meta
 }
 
 // applyTopics reconciles an image with exactly these topics. Topics missing from it are marked as deleted.
-func (r *fixture) applyTopics(topics ...*metadata.Topic) error {
-	r.t.Helper()
+func (fx *fixture) applyTopics(topics ...*metadata.Topic) error {
+	fx.t.Helper()
 	var deleted []metadata.ID
-	if r.current != nil {
-		for _, t := range metadata.Diff(r.current, image(r.t, nil, topics...)).Deleted {
+	if fx.current != nil {
+		for _, t := range metadata.Diff(fx.current, image(fx.t, nil, topics...)).Deleted {
 			deleted = append(deleted, t.ID)
 		}
 	}
-	return r.apply(image(r.t, deleted, topics...))
+	return fx.apply(image(fx.t, deleted, topics...))
 }
 
-func (r *fixture) apply(next *metadata.Image) error {
-	err := r.Reconcile(r.t.Context(), r.current, next)
-	r.current = next
+func (fx *fixture) apply(next *metadata.Image) error {
+	err := fx.Reconcile(fx.t.Context(), fx.current, next)
+	fx.current = next
 	return err
 }
 
-func (r *fixture) mustApply(topics ...*metadata.Topic) {
-	r.t.Helper()
-	if err := r.applyTopics(topics...); err != nil {
-		r.t.Fatal(err)
+func (fx *fixture) mustApply(topics ...*metadata.Topic) {
+	fx.t.Helper()
+	if err := fx.applyTopics(topics...); err != nil {
+		fx.t.Fatal(err)
 	}
 }
 
 // append appends a record to t-0 and delivers the result on the returned channel.
-func (r *fixture) append(acks int16) <-chan error {
-	r.t.Helper()
+func (fx *fixture) append(acks int16) <-chan error {
+	fx.t.Helper()
 	done := make(chan error, 1)
-	p, err := r.Partition("t", 0)
+	p, err := fx.Partition("t", 0)
 	if err != nil {
 		done <- err
 		return done
@@ -160,21 +160,21 @@ func (r *fixture) append(acks int16) <-chan error {
 	return done
 }
 
-func (r *fixture) end() int64 {
-	r.t.Helper()
-	p, err := r.Partition("t", 0)
+func (fx *fixture) end() int64 {
+	fx.t.Helper()
+	p, err := fx.Partition("t", 0)
 	if err != nil {
-		r.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
 	return p.Status().End
 }
 
 // dirs returns the topic of each partition directory on disk.
-func (r *fixture) dirs() (names []string) {
-	r.t.Helper()
-	found, err := r.dir.Logs()
+func (fx *fixture) dirs() (names []string) {
+	fx.t.Helper()
+	found, err := fx.dir.Logs()
 	if err != nil {
-		r.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
 	for _, f := range found {
 		names = append(names, f.Topic)

@@ -18,11 +18,11 @@ type List struct {
 }
 
 // In returns the transactions that have batches in [from, to), sorted by marker offset.
-func (x *List) In(from, to int64) []layout.AbortedTxn {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
+func (l *List) In(from, to int64) []layout.AbortedTxn {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
 	var out []layout.AbortedTxn
-	for _, t := range x.list[searchMarker(x.list, from):] {
+	for _, t := range l.list[searchMarker(l.list, from):] {
 		if t.First < to {
 			out = append(out, t)
 		}
@@ -39,26 +39,26 @@ func searchMarker(list []layout.AbortedTxn, offset int64) int {
 }
 
 // Covers reports whether the list has a marker at or after the offset last.
-func (x *List) Covers(last int64) bool {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	return len(x.list) > 0 && x.list[len(x.list)-1].Last >= last
+func (l *List) Covers(last int64) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return len(l.list) > 0 && l.list[len(l.list)-1].Last >= last
 }
 
 // CanAppend reports whether appending t would keep the list in order.
-func (x *List) CanAppend(t layout.AbortedTxn) bool {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	n := len(x.list)
-	return n == 0 || x.list[n-1].Last < t.Last && x.list[n-1].LastStable <= t.LastStable
+func (l *List) CanAppend(t layout.AbortedTxn) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	n := len(l.list)
+	return n == 0 || l.list[n-1].Last < t.Last && l.list[n-1].LastStable <= t.LastStable
 }
 
 // overlapped returns a transaction of the same producer that is still open where the given one starts. One of the two is
 // not in the log, and a client that receives both drops committed records.
-func (x *List) overlapped(by layout.AbortedTxn) (earlier layout.AbortedTxn, found bool) {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	for _, t := range x.list[searchMarker(x.list, by.First):] {
+func (l *List) overlapped(by layout.AbortedTxn) (earlier layout.AbortedTxn, found bool) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, t := range l.list[searchMarker(l.list, by.First):] {
 		if t.ProducerID == by.ProducerID {
 			return t, true
 		}
@@ -67,25 +67,25 @@ func (x *List) overlapped(by layout.AbortedTxn) (earlier layout.AbortedTxn, foun
 }
 
 // Add appends a transaction to the list.
-func (x *List) Add(t layout.AbortedTxn) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.list = append(x.list, t)
+func (l *List) Add(t layout.AbortedTxn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.list = append(l.list, t)
 }
 
 // Len returns the number of transactions.
-func (x *List) Len() int {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	return len(x.list)
+func (l *List) Len() int {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return len(l.list)
 }
 
 // Encode returns the transactions whose markers are in [from, to), in the .txnindex format.
-func (x *List) Encode(from, to int64) []byte {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
+func (l *List) Encode(from, to int64) []byte {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
 	var data []byte
-	for _, t := range x.list[searchMarker(x.list, from):] {
+	for _, t := range l.list[searchMarker(l.list, from):] {
 		if t.Last < to {
 			data = layout.AppendTxn(data, t)
 		}
@@ -94,25 +94,25 @@ func (x *List) Encode(from, to int64) []byte {
 }
 
 // TruncateEnd removes the transactions whose markers are at or after end, and reports whether there were any.
-func (x *List) TruncateEnd(end int64) bool {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	n := searchMarker(x.list, end)
-	truncated := n < len(x.list)
-	x.list = x.list[:n:n]
+func (l *List) TruncateEnd(end int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n := searchMarker(l.list, end)
+	truncated := n < len(l.list)
+	l.list = l.list[:n:n]
 	return truncated
 }
 
 // TruncateStart removes the transactions whose markers are before start.
-func (x *List) TruncateStart(start int64) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.list = slices.DeleteFunc(x.list, func(t layout.AbortedTxn) bool { return t.Last < start })
+func (l *List) TruncateStart(start int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.list = slices.DeleteFunc(l.list, func(t layout.AbortedTxn) bool { return t.Last < start })
 }
 
 // Replace replaces the transactions whose markers are in [from, to).
-func (x *List) Replace(from, to int64, by []layout.AbortedTxn) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.list = slices.Replace(slices.Clone(x.list), searchMarker(x.list, from), searchMarker(x.list, to), by...)
+func (l *List) Replace(from, to int64, by []layout.AbortedTxn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.list = slices.Replace(slices.Clone(l.list), searchMarker(l.list, from), searchMarker(l.list, to), by...)
 }

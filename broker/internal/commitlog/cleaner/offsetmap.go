@@ -116,30 +116,30 @@ func (m *OffsetMap) limit(slots int) int { return int(float64(slots) * m.load) }
 func (m *OffsetMap) shard(h Hash) *shard { return &m.shards[h.high&uint64(len(m.shards)-1)] }
 
 // firstSlot returns the first slot to probe for a key.
-func (p *shard) firstSlot(h Hash) uint64 {
-	at, _ := bits.Mul64(h.high, uint64(len(p.slots)))
+func (sh *shard) firstSlot(h Hash) uint64 {
+	at, _ := bits.Mul64(h.high, uint64(len(sh.slots)))
 	return at
 }
 
 // find returns the slot of a key, or the empty one where it would go.
-func (p *shard) find(h Hash) *slot {
-	for at := p.firstSlot(h); ; {
-		s := &p.slots[at]
+func (sh *shard) find(h Hash) *slot {
+	for at := sh.firstSlot(h); ; {
+		s := &sh.slots[at]
 		if s.next == 0 || s.Hash == h {
 			return s
 		}
-		if at++; at == uint64(len(p.slots)) {
+		if at++; at == uint64(len(sh.slots)) {
 			at = 0
 		}
 	}
 }
 
-func (p *shard) grow(slots int) {
-	old := p.slots
-	p.slots = make([]slot, slots)
+func (sh *shard) grow(slots int) {
+	old := sh.slots
+	sh.slots = make([]slot, slots)
 	for i := range old {
 		if s := &old[i]; s.next != 0 {
-			*p.find(s.Hash) = *s
+			*sh.find(s.Hash) = *s
 		}
 	}
 }

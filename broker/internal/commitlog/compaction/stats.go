@@ -24,24 +24,24 @@ type Recorder struct {
 }
 
 // Stats returns the current statistics, without the fields for uncleanable logs.
-func (c *Recorder) Stats() Stats {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.stats
+func (r *Recorder) Stats() Stats {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.stats
 }
 
 // RecordCheck records that the logs were checked, and their largest dirty ratio.
-func (c *Recorder) RecordCheck(now int64, dirtiest float64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stats.LastRun, c.stats.MaxDirtyRatio = now, dirtiest
+func (r *Recorder) RecordCheck(now int64, dirtiest float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stats.LastRun, r.stats.MaxDirtyRatio = now, dirtiest
 }
 
 // RecordRound records the results of a round.
-func (c *Recorder) RecordRound(j *Job, took time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stats.RecopyRatio = float64(j.written) / float64(max(1, j.read))
-	c.stats.MapUsed = j.Offsets.Used()
-	c.stats.DurationMs, c.stats.Delay = took.Milliseconds(), j.Plan.Overdue
+func (r *Recorder) RecordRound(j *Job, took time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stats.RecopyRatio = float64(j.written) / float64(max(1, j.read))
+	r.stats.MapUsed = j.Offsets.Used()
+	r.stats.DurationMs, r.stats.Delay = took.Milliseconds(), j.Plan.Overdue
 }

@@ -16,12 +16,12 @@ type Throttler struct {
 }
 
 // wait blocks until n more bytes fit the rate limit, or until ctx is canceled.
-func (p *Throttler) wait(ctx context.Context, n int) error {
-	if p.bytes += float64(n); p.Rate > 0 {
-		ahead := time.Duration(p.bytes/p.Rate*float64(time.Second)) - p.Clock.Now().Sub(p.Start)
+func (t *Throttler) wait(ctx context.Context, n int) error {
+	if t.bytes += float64(n); t.Rate > 0 {
+		ahead := time.Duration(t.bytes/t.Rate*float64(time.Second)) - t.Clock.Now().Sub(t.Start)
 		if ahead > minSleep {
 			done := make(chan struct{})
-			timer := p.Clock.AfterFunc(ahead, func() { close(done) })
+			timer := t.Clock.AfterFunc(ahead, func() { close(done) })
 			defer timer.Stop()
 			select {
 			case <-ctx.Done():

@@ -17,36 +17,36 @@ type WriteBuffer struct {
 func (p *Pool) WriteBuffer() WriteBuffer { return WriteBuffer{pool: p} }
 
 // Add appends a copy of b and reports whether it fit.
-func (h *WriteBuffer) Add(b []byte) bool {
-	if len(h.bytes)+len(b) > maxBufferBytes || h.bytes == nil && !h.allocate() {
+func (w *WriteBuffer) Add(b []byte) bool {
+	if len(w.bytes)+len(b) > maxBufferBytes || w.bytes == nil && !w.allocate() {
 		return false
 	}
-	h.bytes = append(h.bytes, b...)
+	w.bytes = append(w.bytes, b...)
 	return true
 }
 
-func (h *WriteBuffer) allocate() bool {
-	if h.pool.buffersInUse.Add(1) > maxBuffers {
-		h.pool.buffersInUse.Add(-1)
+func (w *WriteBuffer) allocate() bool {
+	if w.pool.buffersInUse.Add(1) > maxBuffers {
+		w.pool.buffersInUse.Add(-1)
 		return false
 	}
-	memory, ok := h.pool.buffers.Get().(*[maxBufferBytes]byte)
+	memory, ok := w.pool.buffers.Get().(*[maxBufferBytes]byte)
 	if !ok {
 		memory = new([maxBufferBytes]byte)
 	}
-	h.bytes = memory[:0]
+	w.bytes = memory[:0]
 	return true
 }
 
 // Bytes returns the buffered bytes, which are valid until Drop.
-func (h *WriteBuffer) Bytes() []byte { return h.bytes }
+func (w *WriteBuffer) Bytes() []byte { return w.bytes }
 
 // Drop empties the buffer and returns its memory to the pool.
-func (h *WriteBuffer) Drop() {
-	if h.bytes == nil {
+func (w *WriteBuffer) Drop() {
+	if w.bytes == nil {
 		return
 	}
-	h.pool.buffers.Put((*[maxBufferBytes]byte)(h.bytes[:maxBufferBytes]))
-	h.pool.buffersInUse.Add(-1)
-	h.bytes = nil
+	w.pool.buffers.Put((*[maxBufferBytes]byte)(w.bytes[:maxBufferBytes]))
+	w.pool.buffersInUse.Add(-1)
+	w.bytes = nil
 }

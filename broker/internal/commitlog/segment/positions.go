@@ -17,20 +17,20 @@ type positionCache struct {
 }
 
 // cell returns the cell for a relative offset, or nil, and its value.
-func (r *positionCache) cell(relative uint32) (*atomic.Uint64, uint64) {
-	for i := range r.cells {
-		if hint := r.cells[i].Load(); hint>>32 == uint64(relative) {
-			return &r.cells[i], hint
+func (c *positionCache) cell(relative uint32) (*atomic.Uint64, uint64) {
+	for i := range c.cells {
+		if hint := c.cells[i].Load(); hint>>32 == uint64(relative) {
+			return &c.cells[i], hint
 		}
 	}
 	return nil, 0
 }
 
 // invalidate drops all hints. It must be called before truncated bytes are overwritten.
-func (r *positionCache) invalidate() {
-	r.truncations.Add(1)
-	for i := range r.cells {
-		r.cells[i].Store(0)
+func (c *positionCache) invalidate() {
+	c.truncations.Add(1)
+	for i := range c.cells {
+		c.cells[i].Store(0)
 	}
 }
 

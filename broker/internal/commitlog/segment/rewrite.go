@@ -83,84 +83,84 @@ func (e *WriteError) Unwrap() error { return e.Err }
 
 // Copy appends the filtered batches of the next old segment. filter returns its argument, another batch, or nil. If it removes
 // the last batch, placeholder builds a stand-in, which is written if the new segment ends there. Write errors are *WriteError.
-func (o *Rewrite) Copy(s *Segment, filter func(record.Batch) (record.Batch, error), placeholder func(record.Batch) record.Batch) error {
-	o.placeholder = nil
-	o.sources++
+func (r *Rewrite) Copy(s *Segment, filter func(record.Batch) (record.Batch, error), placeholder func(record.Batch) record.Batch) error {
+	r.placeholder = nil
+	r.sources++
 	return s.Each(func(b record.Batch, last bool) error {
 		left, err := filter(b)
 		if err != nil {
 			return err
 		}
 		if left == nil {
-			o.unchanged = false
+			r.unchanged = false
 			if last {
-				o.placeholder = placeholder(b)
+				r.placeholder = placeholder(b)
 			}
 			return nil
 		}
-		o.unchanged = o.unchanged && &left[0] == &b[0]
-		return o.append(left)
+		r.unchanged = r.unchanged && &left[0] == &b[0]
+		return r.append(left)
 	})
 }
 
 // Written is how many bytes were appended.
-func (o *Rewrite) Written() int64 { return o.written }
+func (r *Rewrite) Written() int64 { return r.written }
 
 // Fits reports whether another segment is certain to fit.
-func (o *Rewrite) Fits(s *Segment, maxBytes int64, maxIndex int) bool {
-	return o.written+s.Size() <= min(maxBytes, math.MaxInt32) && s.Next()-1-o.Base <= math.MaxInt32 && !o.Full(maxIndex)
+func (r *Rewrite) Fits(s *Segment, maxBytes int64, maxIndex int) bool {
+	return r.written+s.Size() <= min(maxBytes, math.MaxInt32) && s.Next()-1-r.Base <= math.MaxInt32 && !r.Full(maxIndex)
 }
 
 // Unchanged reports whether the segment is identical to its single source.
-func (o *Rewrite) Unchanged() bool { return o.unchanged && o.sources == 1 }
+func (r *Rewrite) Unchanged() bool { return r.unchanged && r.sources == 1 }
 
-func (o *Rewrite) append(b record.Batch) error {
-	o.IndexBatch(b, o.written, o.interval)
-	o.buf = append(o.buf, b...)
-	o.written += int64(len(b))
-	if len(o.buf) >= writeChunk {
-		return o.flush()
+func (r *Rewrite) append(b record.Batch) error {
+	r.IndexBatch(b, r.written, r.interval)
+	r.buf = append(r.buf, b...)
+	r.written += int64(len(b))
+	if len(r.buf) >= writeChunk {
+		return r.flush()
 	}
 	return nil
 }
 
 // flush writes the buffer. The first write creates the file, or empties one that a failed attempt left.
-func (o *Rewrite) flush() error {
-	h, err := o.Log.Acquire(true)
+func (r *Rewrite) flush() error {
+	h, err := r.Log.Acquire(true)
 	if err != nil {
 		return &WriteError{err}
 	}
-	defer o.Log.Release()
-	at := o.written - int64(len(o.buf))
+	defer r.Log.Release()
+	at := r.written - int64(len(r.buf))
 	if at == 0 {
 		err = h.Truncate(0)
 	}
 	if err == nil {
-		_, err = h.WriteAt(o.buf, at)
+		_, err = h.WriteAt(r.buf, at)
 	}
 	if err == nil {
-		err = o.FlushIndexes()
+		err = r.FlushIndexes()
 	}
 	if err != nil {
 		return &WriteError{err}
 	}
-	o.buf = o.buf[:0]
+	r.buf = r.buf[:0]
 	return nil
 }
 
 // Finish completes the segment, which ends before the offset next, with its transaction index.
 // Nothing is synced.
-func (o *Rewrite) Finish(next int64, txns []byte) error {
-	if o.placeholder != nil {
-		if err := o.append(o.placeholder); err != nil {
+func (r *Rewrite) Finish(next int64, txns []byte) error {
+	if r.placeholder != nil {
+		if err := r.append(r.placeholder); err != nil {
 			return err
 		}
 	}
-	if err := o.flush(); err != nil {
+	if err := r.flush(); err != nil {
 		return err
 	}
-	err := o.Seal()
-	for _, f := range []*File{o.offsets.file, o.times.file} { // Kafka's tools need them even if empty
+	err := r.Seal()
+	for _, f := range []*File{r.offsets.file, r.times.file} { // Kafka's tools need them even if empty
 		if err == nil {
 			if _, err = f.Acquire(true); err == nil {
 				f.Release()
@@ -168,32 +168,32 @@ func (o *Rewrite) Finish(next int64, txns []byte) error {
 		}
 	}
 	if err == nil && len(txns) > 0 {
-		err = env.WriteFile(o.pool.fs, o.Prefix+TxnSuffix+layout.CleanedSuffix, txns)
+		err = env.WriteFile(r.pool.fs, r.Prefix+TxnSuffix+layout.CleanedSuffix, txns)
 	}
 	if err != nil {
 		return &WriteError{err}
 	}
-	o.Publish(next, o.written)
+	r.Publish(next, r.written)
 	return nil
 }
 
 // Files returns the names of the segment's files before Swap. Some may not exist.
-func (o *Rewrite) Files() (names []string) {
+func (r *Rewrite) Files() (names []string) {
 	for _, suffix := range []string{LogSuffix, IndexSuffix, TimeSuffix, TxnSuffix} {
-		names = append(names, o.Prefix+suffix+layout.CleanedSuffix)
+		names = append(names, r.Prefix+suffix+layout.CleanedSuffix)
 	}
 	return names
 }
 
 // Dir is the directory of the segment's files.
-func (o *Rewrite) Dir() string { return filepath.Dir(o.Prefix) }
+func (r *Rewrite) Dir() string { return filepath.Dir(r.Prefix) }
 
 // Discard removes what was written.
-func (o *Rewrite) Discard() error {
-	o.Retire()
+func (r *Rewrite) Discard() error {
+	r.Retire()
 	var errs []error
-	for _, name := range o.Files() {
-		errs = append(errs, ignoreMissing(o.pool.fs.Remove(name)))
+	for _, name := range r.Files() {
+		errs = append(errs, ignoreMissing(r.pool.fs.Remove(name)))
 	}
 	return errors.Join(errs...)
 }
@@ -201,10 +201,10 @@ func (o *Rewrite) Discard() error {
 // Swap performs steps 2 and 3 once the files are durable. sync must sync their directory. Swap returns the paths of the old
 // files, for removal. The old segments stay readable until they are retired, which the caller does after switching readers
 // to the new one. If sync fails for lack of file descriptors, Swap undoes its changes.
-func (o *Rewrite) Swap(old []*Segment, sync func() error) (trash []string, err error) {
+func (r *Rewrite) Swap(old []*Segment, sync func() error) (trash []string, err error) {
 	rename := func(from, to string) error {
-		name := o.Prefix + TxnSuffix
-		return errors.Join(o.Rename(to), ignoreMissing(o.pool.fs.Rename(name+from, name+to)))
+		name := r.Prefix + TxnSuffix
+		return errors.Join(r.Rename(to), ignoreMissing(r.pool.fs.Rename(name+from, name+to)))
 	}
 	if err := rename(layout.CleanedSuffix, layout.SwapSuffix); err != nil {
 		return nil, err
@@ -219,7 +219,7 @@ func (o *Rewrite) Swap(old []*Segment, sync func() error) (trash []string, err e
 		if i == 0 {
 			others = others[:1] // the snapshot belongs to the new segment
 		}
-		paths, err := s.renameDeleted(o.pool.fs, others)
+		paths, err := s.renameDeleted(r.pool.fs, others)
 		if err != nil {
 			return nil, err
 		}

@@ -38,18 +38,18 @@ type window struct {
 }
 
 // acquire returns an unfilled window with one reference for a segment, or nil.
-func (p *windows) acquire(s *Segment) *window {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (ws *windows) acquire(s *Segment) *window {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
 	var w *window
-	switch n := len(p.free); {
+	switch n := len(ws.free); {
 	case n > 0:
-		w, p.free = p.free[n-1], p.free[:n-1]
-	case len(p.all) < p.limit:
-		w = &window{pool: p, bytes: make([]byte, windowSize)}
-		p.all = append(p.all, w)
+		w, ws.free = ws.free[n-1], ws.free[:n-1]
+	case len(ws.all) < ws.limit:
+		w = &window{pool: ws, bytes: make([]byte, windowSize)}
+		ws.all = append(ws.all, w)
 	default:
-		w = p.evict()
+		w = ws.evict()
 	}
 	if w != nil {
 		w.owner = s
@@ -59,13 +59,13 @@ func (p *windows) acquire(s *Segment) *window {
 }
 
 // evict occasionally takes a window from its segment, unless readers hold it. The caller holds the mutex.
-func (p *windows) evict() *window {
-	if p.misses++; p.misses < evictEvery || len(p.all) == 0 {
+func (ws *windows) evict() *window {
+	if ws.misses++; ws.misses < evictEvery || len(ws.all) == 0 {
 		return nil
 	}
-	p.misses = 0
-	w := p.all[p.oldest]
-	p.oldest = (p.oldest + 1) % len(p.all)
+	ws.misses = 0
+	w := ws.all[ws.oldest]
+	ws.oldest = (ws.oldest + 1) % len(ws.all)
 	if w.owner.window.CompareAndSwap(w, nil) && w.refs.Add(-1) == 0 {
 		return w
 	}

@@ -34,11 +34,11 @@ type Saver struct {
 }
 
 // SaveTail copies a segment's bytes from a position on. After an error no file is left.
-func (v *Saver) SaveTail(s *segment.Segment, from int64) error {
-	if v == nil || from >= s.Size() {
+func (sv *Saver) SaveTail(s *segment.Segment, from int64) error {
+	if sv == nil || from >= s.Size() {
 		return nil
 	}
-	path, err := name(v.FS, s, v.Now)
+	path, err := name(sv.FS, s, sv.Now)
 	if err != nil {
 		return err
 	}
@@ -50,22 +50,22 @@ func (v *Saver) SaveTail(s *segment.Segment, from int64) error {
 	if err := s.CopyTail(h, from, s.Size(), path); err != nil {
 		return fmt.Errorf("save records before a truncation: %w", err)
 	}
-	return v.Sync(path)
+	return sv.Sync(path)
 }
 
 // SaveSegment renames the .log file of a segment that is about to be dropped, which needs no space and reads nothing.
-func (v *Saver) SaveSegment(s *segment.Segment) error {
-	if v == nil || s.Size() == 0 {
+func (sv *Saver) SaveSegment(s *segment.Segment) error {
+	if sv == nil || s.Size() == 0 {
 		return nil
 	}
-	path, err := name(v.FS, s, v.Now)
+	path, err := name(sv.FS, s, sv.Now)
 	if err != nil {
 		return err
 	}
-	if err := v.FS.Rename(s.Log.Name(), path); err != nil {
+	if err := sv.FS.Rename(s.Log.Name(), path); err != nil {
 		return ignoreMissing(err) // a file that has vanished cannot be saved
 	}
-	return v.Sync(path)
+	return sv.Sync(path)
 }
 
 // Exists reports whether a partition directory has stray files.

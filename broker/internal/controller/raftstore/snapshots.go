@@ -191,19 +191,19 @@ type snapshotSink struct {
 	buf   bytes.Buffer
 }
 
-func (k *snapshotSink) ID() string { return k.name }
+func (s *snapshotSink) ID() string { return s.name }
 
-func (k *snapshotSink) Write(p []byte) (int, error) { return k.buf.Write(p) }
+func (s *snapshotSink) Write(p []byte) (int, error) { return s.buf.Write(p) }
 
 // Close makes the snapshot durable.
-func (k *snapshotSink) Close() error {
-	sum := crc32.Checksum(k.buf.Bytes(), crc32.MakeTable(crc32.Castagnoli))
-	data := binary.BigEndian.AppendUint32(k.buf.Bytes(), sum)
-	if err := env.WriteFileAtomic(k.store.fs, filepath.Join(k.store.dir, k.name), data); err != nil {
+func (s *snapshotSink) Close() error {
+	sum := crc32.Checksum(s.buf.Bytes(), crc32.MakeTable(crc32.Castagnoli))
+	data := binary.BigEndian.AppendUint32(s.buf.Bytes(), sum)
+	if err := env.WriteFileAtomic(s.store.fs, filepath.Join(s.store.dir, s.name), data); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	k.store.prune()
+	s.store.prune()
 	return nil
 }
 
-func (k *snapshotSink) Cancel() error { return nil }
+func (s *snapshotSink) Cancel() error { return nil }
