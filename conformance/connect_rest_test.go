@@ -134,7 +134,7 @@ func TestConnectResponsesMatchKafkaConnect(t *testing.T) {
 			}
 		}
 	}
-	known.Rest(t)
+	known.CheckUnused(t)
 }
 
 // noTopics is a state to wait for, because Kafka Connect resets the active topics some time after it has responded.

@@ -245,7 +245,7 @@ func TestPageViewsOverKills(t *testing.T) {
 func TestPageViewsOverBrokerFailures(t *testing.T) {
 	t.Parallel()
 	bin := buildPVUV(t)
-	brokers := rig.Weirs(t, 3, nil)
+	brokers := rig.StartWeirCluster(t, 3, nil)
 	addrs := strings.Join(brokers.Addrs(), ",")
 	baseline := newPVUV(t, bin, addrs, "undisturbed")
 	baseline.start(0)
@@ -265,7 +265,7 @@ func TestPageViewsOverBrokerFailures(t *testing.T) {
 		waitFor(t, "a first commit", func() bool { return committed(t, adm) > before })
 		time.Sleep(time.Duration(rng.IntN(700)) * time.Millisecond)
 		n := brokers.Nodes[rng.IntN(len(brokers.Nodes))]
-		n.End(syscall.SIGKILL)
+		n.Stop(syscall.SIGKILL)
 		got := p.wait()
 		n.Start(t)
 		if got != want {

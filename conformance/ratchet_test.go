@@ -24,7 +24,7 @@ func TestFranzSuite(t *testing.T) {
 		env     []string
 	}{
 		"one broker":     {func(t *testing.T) []string { return []string{newBroker(t).addr} }, []string{"KGO_TEST_RF=1", "KGO_TEST_RECORDS=20000"}},
-		"three replicas": {func(t *testing.T) []string { return rig.Weirs(t, 3, nil).Addrs() }, []string{"KGO_TEST_RF=3", "KGO_TEST_RECORDS=20000"}},
+		"three replicas": {func(t *testing.T) []string { return rig.StartWeirCluster(t, 3, nil).Addrs() }, []string{"KGO_TEST_RF=3", "KGO_TEST_RECORDS=20000"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if testing.Short() && name != "one broker" {
@@ -151,14 +151,14 @@ func writeRatchet(t *testing.T, file string, listed map[string]string) {
 // is interleaved: a line that starts with === names the test that the following lines belong to.
 func excerpt(out []byte, name string) string {
 	var own []byte
-	mine := false
+	inTest := false
 	for line := range bytes.Lines(out) {
 		if fields := bytes.Fields(line); len(fields) > 2 && string(fields[0]) == "===" {
 			test, _, _ := strings.Cut(string(fields[2]), "/")
-			mine = test == name
+			inTest = test == name
 			continue
 		}
-		if mine {
+		if inTest {
 			own = append(own, line...)
 		}
 	}

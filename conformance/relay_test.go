@@ -119,16 +119,16 @@ func (p *relayProcess) kill() {
 // once and in order; an aborted message that became visible would show up as a duplicate.
 func TestRelayExactlyOnce(t *testing.T) {
 	t.Parallel()
-	messages, everyBroker, everyApp := 100_000, 5*time.Second, 7*time.Second
+	messages, brokerKillInterval, appKillInterval := 100_000, 5*time.Second, 7*time.Second
 	if testing.Short() {
-		messages, everyBroker, everyApp = 20_000, 2*time.Second, 3*time.Second
+		messages, brokerKillInterval, appKillInterval = 20_000, 2*time.Second, 3*time.Second
 	}
 	t.Run("weir", func(t *testing.T) {
 		b := newBroker(t)
 		b.createTopic("in", 4)
 		b.createTopic("out", 4)
 		killed := relayUnderKills(t, b.client, b.addr, messages, map[string]*killSchedule{
-			"broker": {every: everyBroker, restart: func() { b.kill(); b.start() }}, "application": {every: everyApp},
+			"broker": {every: brokerKillInterval, restart: func() { b.kill(); b.start() }}, "application": {every: appKillInterval},
 		})
 		if killed < 4 {
 			t.Errorf("only %d kills happened before the last message was copied", killed)
@@ -147,7 +147,7 @@ func TestRelayExactlyOnce(t *testing.T) {
 		if _, err := kadm.NewClient(client()).CreateTopics(t.Context(), 4, 1, nil, "in", "out"); err != nil {
 			t.Fatal(err)
 		}
-		relayUnderKills(t, client, addr, messages, map[string]*killSchedule{"application": {every: everyApp}})
+		relayUnderKills(t, client, addr, messages, map[string]*killSchedule{"application": {every: appKillInterval}})
 	})
 }
 

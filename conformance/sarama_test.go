@@ -16,7 +16,7 @@ import (
 // Toxiproxy, which is the setup that they expect. sarama.txt lists the tests that cannot run, with the reasons.
 func TestSaramaSuite(t *testing.T) {
 	t.Parallel() // the suite is idle most of the time
-	brokers := rig.Weirs(t, saramaBrokers, func(f *rig.Fleet) {
+	brokers := rig.StartWeirCluster(t, saramaBrokers, func(f *rig.MultiBroker) {
 		for i, n := range f.Nodes {
 			n.Set(fmt.Sprint("advertised.listeners=PLAINTEXT://", saramaAddr(i)), "auto.create.topics.enable=false", fmt.Sprint("broker.rack=", n.ID))
 		}

@@ -148,7 +148,7 @@ func TestKafkaTools(t *testing.T) {
 // TestKafkaToolsForClusters runs Kafka's cluster administration tools against three brokers.
 func TestKafkaToolsForClusters(t *testing.T) {
 	libs := kafkaLibs(t)
-	brokers := rig.Weirs(t, 3, func(f *rig.Fleet) {
+	brokers := rig.StartWeirCluster(t, 3, func(f *rig.MultiBroker) {
 		for _, n := range f.Nodes {
 			n.Set("auto.leader.rebalance.enable=false") // otherwise the controller may elect the preferred leaders before the tool does
 		}
@@ -173,7 +173,7 @@ func TestKafkaToolsForClusters(t *testing.T) {
 	want(tool(quorum, "describe", "--status"), "LeaderId:", "CurrentVoters:", "HighWatermark:")
 	want(tool(quorum, "describe", "--replication"), "Leader", "Follower")
 	first := brokers.Nodes[0]
-	first.End(syscall.SIGTERM)
+	first.Stop(syscall.SIGTERM)
 	first.Start(t)
 	brokers.Await()
 	want(tool("org.apache.kafka.tools.LeaderElectionCommand", "--election-type", "preferred", "--all-topic-partitions"), "ompleted")

@@ -16,9 +16,9 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestKafkasPropertiesFileStartsWeir starts Weir with a Kafka properties file that is unchanged except for the directory
+// TestWeirStartsWithKafkaProperties starts Weir with a Kafka properties file that is unchanged except for the directory
 // and the ports. It logs the time from process start to the response to an acks=all produce to an existing topic.
-func TestKafkasPropertiesFileStartsWeir(t *testing.T) {
+func TestWeirStartsWithKafkaProperties(t *testing.T) {
 	client, controller := rig.FreeAddr(t), rig.FreeAddr(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "server.properties")

@@ -11,13 +11,13 @@ import (
 // process and against Apache Kafka.
 func TestStreamsOnBrokers(t *testing.T) {
 	t.Parallel()
-	t.Run("weir", func(t *testing.T) { streamsOn(t, newBroker(t).addr, "") })
+	t.Run("weir", func(t *testing.T) { runStreamsTests(t, newBroker(t).addr, "") })
 	t.Run("kafka", func(t *testing.T) {
-		streamsOn(t, newKafka(t), "TestConformanceOnBroker/(at_least_once|restarts|moves)")
+		runStreamsTests(t, newKafka(t), "TestConformanceOnBroker/(at_least_once|restarts|moves)")
 	})
 }
 
-func streamsOn(t *testing.T, addr, skip string) {
+func runStreamsTests(t *testing.T, addr, skip string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout", "20m", "-run", "OnBroker", "-skip", skip,
 		"-vet=off", "-parallel", "4", fmt.Sprint("-short=", testing.Short()),

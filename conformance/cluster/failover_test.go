@@ -26,7 +26,7 @@ const (
 
 // measureFailovers stops leaders and returns the longest pause of a producer or consumer. Each round uses new clients,
 // so that stale connections to a previously restarted broker do not affect the measurement.
-func measureFailovers(t *testing.T, c *rig.Fleet, sig syscall.Signal, times int) (worst time.Duration) {
+func measureFailovers(t *testing.T, c *rig.MultiBroker, sig syscall.Signal, times int) (worst time.Duration) {
 	t.Helper()
 	client := c.Client()
 	defer client.Close()
@@ -39,7 +39,7 @@ func measureFailovers(t *testing.T, c *rig.Fleet, sig syscall.Signal, times int)
 			t.Fatal("a partition has no leader before any fault")
 		}
 		start := time.Now()
-		n.End(sig)
+		n.Stop(sig)
 		l.awaitProgress(start.Add(time.Second), "a leader was stopped")
 		pause := l.takeLongestPause()
 		t.Logf("%v stopped broker %d: the longest pause is %v", sig, n.ID, pause)
@@ -53,7 +53,7 @@ func measureFailovers(t *testing.T, c *rig.Fleet, sig syscall.Signal, times int)
 
 // TestFailoverAfterCrash measures client pauses, and compares them with Apache Kafka if it is available.
 func TestFailoverAfterCrash(t *testing.T) {
-	ours := measureFailovers(t, rig.Weirs(t, 3, nil), syscall.SIGKILL, *kills)
+	ours := measureFailovers(t, rig.StartWeirCluster(t, 3, nil), syscall.SIGKILL, *kills)
 	if !*timed {
 		return
 	}
@@ -61,7 +61,7 @@ func TestFailoverAfterCrash(t *testing.T) {
 		t.Errorf("clients paused for up to %v, at most %v are allowed", ours, maxCrashPause)
 	}
 	t.Run("Kafka", func(t *testing.T) {
-		if theirs := measureFailovers(t, rig.Kafkas(t, 3, nil), syscall.SIGKILL, *kills); ours >= theirs {
+		if theirs := measureFailovers(t, rig.StartKafkaCluster(t, 3, nil), syscall.SIGKILL, *kills); ours >= theirs {
 			t.Errorf("clients paused for up to %v, and for %v with Kafka", ours, theirs)
 		}
 	})
@@ -69,18 +69,18 @@ func TestFailoverAfterCrash(t *testing.T) {
 
 // TestControlledShutdownPausesClientsBriefly checks that a broker transfers its leaderships before it stops.
 func TestControlledShutdownPausesClientsBriefly(t *testing.T) {
-	if worst := measureFailovers(t, rig.Weirs(t, 3, nil), syscall.SIGTERM, *kills); *timed && worst > maxShutdownPause {
+	if worst := measureFailovers(t, rig.StartWeirCluster(t, 3, nil), syscall.SIGTERM, *kills); *timed && worst > maxShutdownPause {
 		t.Errorf("clients paused for up to %v, at most %v are allowed", worst, maxShutdownPause)
 	}
 }
 
 // TestARollingRestart restarts all brokers, one after the other. Clients have default settings, and see no error.
 func TestARollingRestart(t *testing.T) {
-	c := rig.Weirs(t, 3, nil)
+	c := rig.StartWeirCluster(t, 3, nil)
 	l := newLoad(t, c, "t")
 	for _, n := range c.Nodes {
 		time.Sleep(time.Second)
-		n.End(syscall.SIGTERM)
+		n.Stop(syscall.SIGTERM)
 		n.Start(t)
 		c.Await()
 		l.awaitProgress(time.Now(), "a broker was restarted")

@@ -25,50 +25,50 @@ var (
 // fault is a failure to inject into a cluster. inject returns a function that undoes it.
 type fault struct {
 	name   string
-	inject func(c *rig.Fleet, l *load) (heal func())
+	inject func(c *rig.MultiBroker, l *load) (heal func())
 }
 
-func kill(c *rig.Fleet, l *load, n *rig.Node) func() {
+func kill(c *rig.MultiBroker, l *load, n *rig.Node) func() {
 	if n == nil {
 		n = c.Nodes[rand.IntN(len(c.Nodes))]
 	}
-	n.End(syscall.SIGKILL)
+	n.Stop(syscall.SIGKILL)
 	return func() { n.Start(l.t) }
 }
 
 const killAll = "all brokers are killed"
 
 func allFaults() []fault {
-	randomNode := func(c *rig.Fleet) *rig.Node { return c.Nodes[rand.IntN(len(c.Nodes))] }
+	randomNode := func(c *rig.MultiBroker) *rig.Node { return c.Nodes[rand.IntN(len(c.Nodes))] }
 	return []fault{
-		{"a leader is killed", func(c *rig.Fleet, l *load) func() {
+		{"a leader is killed", func(c *rig.MultiBroker, l *load) func() {
 			client := c.Client()
 			defer client.Close()
 			return kill(c, l, c.Leader(client, l.topic, 0))
 		}},
-		{"the controller is killed", func(c *rig.Fleet, l *load) func() {
+		{"the controller is killed", func(c *rig.MultiBroker, l *load) func() {
 			client := c.Client()
 			defer client.Close()
 			return kill(c, l, c.Controller(client))
 		}},
-		{"a broker is paused", func(c *rig.Fleet, l *load) func() {
+		{"a broker is paused", func(c *rig.MultiBroker, l *load) func() {
 			randomNode(c).Pause(time.Duration(2+rand.IntN(5)) * time.Second)
 			return func() {}
 		}},
-		{"a broker is partitioned from the others", func(c *rig.Fleet, l *load) func() {
+		{"a broker is partitioned from the others", func(c *rig.MultiBroker, l *load) func() {
 			n := randomNode(c)
-			n.Cut(true)
-			return func() { n.Cut(false) }
+			n.SetIsolated(true)
+			return func() { n.SetIsolated(false) }
 		}},
-		{"a disk is full", func(c *rig.Fleet, l *load) func() { return fillDisk(l.t, c.Nodes[2]) }},
-		{"a broker is stopped", func(c *rig.Fleet, l *load) func() {
+		{"a disk is full", func(c *rig.MultiBroker, l *load) func() { return fillDisk(l.t, c.Nodes[2]) }},
+		{"a broker is stopped", func(c *rig.MultiBroker, l *load) func() {
 			n := randomNode(c)
-			n.End(syscall.SIGTERM)
+			n.Stop(syscall.SIGTERM)
 			return func() { n.Start(l.t) }
 		}},
-		{killAll, func(c *rig.Fleet, l *load) func() {
+		{killAll, func(c *rig.MultiBroker, l *load) func() {
 			for _, n := range c.Nodes {
-				n.End(syscall.SIGKILL)
+				n.Stop(syscall.SIGKILL)
 			}
 			return func() {
 				for _, n := range c.Nodes {
@@ -91,7 +91,7 @@ func mountSmallDisk(t *testing.T, n *rig.Node) {
 		return
 	}
 	t.Cleanup(func() {
-		n.End(syscall.SIGKILL)
+		n.Stop(syscall.SIGKILL)
 		if err := syscall.Unmount(data, syscall.MNT_DETACH); err != nil {
 			t.Error(err)
 		}
@@ -104,7 +104,7 @@ func fillDisk(t *testing.T, n *rig.Node) func() {
 	data := filepath.Join(n.Dir, "data")
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(data, &fs); err != nil || fs.Type != 0x01021994 { // tmpfs
-		n.End(syscall.SIGKILL)
+		n.Stop(syscall.SIGKILL)
 		return func() { n.Start(t) }
 	}
 	name := filepath.Join(data, "ballast")
@@ -126,7 +126,7 @@ func fillDisk(t *testing.T, n *rig.Node) func() {
 
 // injectFaults injects at least n faults over at least minDuration: first each of the given ones, then random ones.
 // After each fault it waits for acknowledged writes to all partitions.
-func injectFaults(t *testing.T, c *rig.Fleet, l *load, selected []fault, n int, minDuration time.Duration) {
+func injectFaults(t *testing.T, c *rig.MultiBroker, l *load, selected []fault, n int, minDuration time.Duration) {
 	t.Helper()
 	start := time.Now()
 	done := 0
@@ -148,17 +148,17 @@ func injectFaults(t *testing.T, c *rig.Fleet, l *load, selected []fault, n int, 
 
 // TestFaults injects faults repeatedly and then checks that all guarantees held.
 func TestFaults(t *testing.T) {
-	c := rig.Weirs(t, 3, func(c *rig.Fleet) { mountSmallDisk(t, c.Nodes[2]) })
+	c := rig.StartWeirCluster(t, 3, func(c *rig.MultiBroker) { mountSmallDisk(t, c.Nodes[2]) })
 	l := newLoad(t, c, "t")
 	selected := slices.DeleteFunc(allFaults(), func(f fault) bool { return !strings.Contains(f.name, *only) })
 	injectFaults(t, c, l, selected, *faults, time.Duration(*minutes)*time.Minute)
 	l.finish()
 }
 
-// TestAllAreKilledTenTimes kills all brokers at the same time. Every partition must get a leader again without
+// TestAllBrokersAreKilledTenTimes kills all brokers at the same time. Every partition must get a leader again without
 // intervention and keep all acknowledged records.
-func TestAllAreKilledTenTimes(t *testing.T) {
-	c := rig.Weirs(t, 3, nil)
+func TestAllBrokersAreKilledTenTimes(t *testing.T) {
+	c := rig.StartWeirCluster(t, 3, nil)
 	l := newLoad(t, c, "t")
 	selected := slices.DeleteFunc(allFaults(), func(f fault) bool { return f.name != killAll })
 	injectFaults(t, c, l, selected, testkit.Size(2, 10, 10), 0)

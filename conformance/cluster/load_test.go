@@ -22,7 +22,7 @@ const partitions = 6
 // load is a client workload: two producers, a transactional producer, a consumer and a consumer group.
 type load struct {
 	t       *testing.T
-	c       *rig.Fleet
+	c       *rig.MultiBroker
 	topic   string
 	history history.History
 	failed  atomic.Int32 // records that could not be produced
@@ -36,7 +36,7 @@ type load struct {
 	worst    pause                 // the longest gap between two events of the same kind
 }
 
-func newLoad(t *testing.T, c *rig.Fleet, topic string) *load {
+func newLoad(t *testing.T, c *rig.MultiBroker, topic string) *load {
 	t.Helper()
 	admin := c.Client()
 	defer admin.Close()

@@ -22,14 +22,14 @@ import (
 // operator administers a cluster.
 type operator struct {
 	t      *testing.T
-	c      *rig.Fleet
+	c      *rig.MultiBroker
 	client *kgo.Client
 	adm    *kadm.Client
 	round  int               // counts the calls of changeTopics
 	topics map[string]string // the topics that it created, each with the value of its only record
 }
 
-func newOperator(t *testing.T, c *rig.Fleet) *operator {
+func newOperator(t *testing.T, c *rig.MultiBroker) *operator {
 	client := c.Client(kgo.MetadataMinAge(50 * time.Millisecond))
 	t.Cleanup(client.Close)
 	return &operator{t: t, c: c, client: client, adm: kadm.NewClient(client), topics: map[string]string{}}
@@ -69,8 +69,8 @@ func (o *operator) weir(ctx context.Context, via *rig.Node, args ...string) erro
 // restart starts a broker with a binary, and waits until the next one may be restarted.
 func (o *operator) restart(n *rig.Node, signal syscall.Signal, binary string) {
 	o.t.Helper()
-	n.End(signal)
-	n.Use(binary)
+	n.Stop(signal)
+	n.SetBinary(binary)
 	n.Start(o.t)
 	o.await(func(ctx context.Context) error { return o.weir(ctx, n, "cluster", "status", "--check") })
 	o.awaitSameMetadata()

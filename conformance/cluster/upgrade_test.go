@@ -31,9 +31,9 @@ const (
 // TestRollingUpgrade follows the steps of docs/upgrade.md on a cluster of the previous release, under load.
 func TestRollingUpgrade(t *testing.T) {
 	old := rig.ReleasedBinary(t, previous)
-	o := newOperator(t, rig.Weirs(t, 3, func(c *rig.Fleet) {
+	o := newOperator(t, rig.StartWeirCluster(t, 3, func(c *rig.MultiBroker) {
 		for _, n := range c.Nodes {
-			n.Use(old)
+			n.SetBinary(old)
 			// The previous release ignores this key. New brokers take many snapshots, which it has to read after a rollback.
 			n.Set("metadata.log.max.record.bytes.between.snapshots=2048")
 		}
@@ -71,18 +71,18 @@ func TestRollingUpgrade(t *testing.T) {
 	o.expectJoinRefused(old)
 	o.expectStartRefused(second, old)
 	restart(second, syscall.SIGTERM, rig.Binary(), "back on the new binary")
-	o.expectEmptiedRefused(last, old)
+	o.expectEmptyDirRefused(last, old)
 	restart(last, syscall.SIGTERM, rig.Binary(), "emptied and back on the new binary")
 	o.awaitQuorum()
 	o.awaitLevel(currentLevel)
 	l.finish()
 }
 
-// TestUpgradeOfOneBroker: a single broker can be rolled back until weir cluster upgrade, too.
+// TestUpgradeOfOneBroker checks that a single broker can also be rolled back until weir cluster upgrade has run.
 func TestUpgradeOfOneBroker(t *testing.T) {
 	old := rig.ReleasedBinary(t, previous)
-	o := newOperator(t, rig.Weirs(t, 1, func(c *rig.Fleet) {
-		c.Nodes[0].Use(old)
+	o := newOperator(t, rig.StartWeirCluster(t, 1, func(c *rig.MultiBroker) {
+		c.Nodes[0].SetBinary(old)
 		c.Nodes[0].Set("default.replication.factor=1", "min.insync.replicas=1")
 	}))
 	n := o.c.Nodes[0]
@@ -99,9 +99,9 @@ func TestUpgradeOfOneBroker(t *testing.T) {
 	o.expectRecords()
 }
 
-// TestNewClusterHasCurrentLevel: a new cluster needs no weir cluster upgrade.
+// TestNewClusterHasCurrentLevel checks that a new cluster needs no weir cluster upgrade.
 func TestNewClusterHasCurrentLevel(t *testing.T) {
-	newOperator(t, rig.Weirs(t, 3, nil)).awaitLevel(currentLevel)
+	newOperator(t, rig.StartWeirCluster(t, 3, nil)).awaitLevel(currentLevel)
 }
 
 // awaitLevel waits until each broker reports this weir.version.
@@ -167,11 +167,11 @@ func (o *operator) expectUpgradeRefused(old ...*rig.Node) {
 // expectStartRefused stops a broker, and expects an old binary to exit without changing the data directory.
 func (o *operator) expectStartRefused(n *rig.Node, old string) {
 	o.t.Helper()
-	n.End(syscall.SIGTERM)
+	n.Stop(syscall.SIGTERM)
 	before := o.checksums(filepath.Join(n.Dir, "data"))
 	ctx, cancel := context.WithTimeout(o.t.Context(), time.Minute)
 	defer cancel()
-	n.Use(old)
+	n.SetBinary(old)
 	cmd := n.Command(ctx)
 	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "unreadable quorum-state") {
 		o.t.Errorf("the old binary on an upgraded directory: %v\n%s", err, out)
@@ -229,11 +229,11 @@ func (o *operator) expectJoinRefused(old string) {
 	o.awaitQuorum()
 }
 
-// expectEmptiedRefused empties the directory of a broker, as when its disk is replaced, and starts an old binary on it.
-func (o *operator) expectEmptiedRefused(n *rig.Node, old string) {
+// expectEmptyDirRefused empties the directory of a broker, as when its disk is replaced, and starts an old binary on it.
+func (o *operator) expectEmptyDirRefused(n *rig.Node, old string) {
 	o.t.Helper()
-	n.End(syscall.SIGTERM)
+	n.Stop(syscall.SIGTERM)
 	o.check(os.RemoveAll(filepath.Join(n.Dir, "data")))
-	n.Use(old)
+	n.SetBinary(old)
 	o.expectNotAdmitted(n.Command(o.t.Context()))
 }

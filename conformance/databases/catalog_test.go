@@ -73,7 +73,7 @@ func TestIncludedColumnsAreNotPartOfTheKey(t *testing.T) {
 }
 
 func TestTablesWhoseNamesDifferInCase(t *testing.T) {
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		upper := quoteName(db.kind, "T")
 		db.run("CREATE TABLE t (id int PRIMARY KEY, price double precision)",
 			"CREATE TABLE "+upper+" (other int PRIMARY KEY, id varchar(9))")

@@ -59,10 +59,10 @@ func pooler(t *testing.T, db *database) string {
 		cmd.Process.Kill()
 		cmd.Wait()
 	})
-	through := connect(t, &database{t: t}, "pgx", "postgres://postgres@"+address+"/"+db.name)
-	wait(t, "PgBouncer", func() bool { return through.Ping() == nil })
+	pooled := connect(t, &database{t: t}, "pgx", "postgres://postgres@"+address+"/"+db.name)
+	wait(t, "PgBouncer", func() bool { return pooled.Ping() == nil })
 	for range 3 {
-		tx, err := through.Begin()
+		tx, err := pooled.Begin()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +188,7 @@ func TestPostgreSQLURLParameters(t *testing.T) {
 }
 
 func TestSecondHostIsUsedWhenTheFirstIsDown(t *testing.T) {
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int, price double precision)")
 		url := strings.Replace(db.url, "//", "//"+rig.FreeAddr(t)+",", 1)
 		equal(t, []string{db.readQuery(url, "SELECT 'here' AS v")}, "Struct{v=here}")

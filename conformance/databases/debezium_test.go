@@ -84,8 +84,8 @@ func changesOf(
 	return db, all
 }
 
-// TestChangeEventsMakeACopy feeds real postgres-cdc change events to a sink configured as Debezium's JDBC sink.
-func TestChangeEventsMakeACopy(t *testing.T) {
+// TestChangeEventsReplicateTables feeds real postgres-cdc change events to a sink configured as Debezium's JDBC sink.
+func TestChangeEventsReplicateTables(t *testing.T) {
 	t.Parallel()
 	server := rig.PostgreSQL("wal_level=logical").Start(t)
 	const many = " FROM generate_series(1, 3000) i)" // large enough to be stored out of line (TOAST)
@@ -145,7 +145,7 @@ func copyChanges(t *testing.T, server *rig.Server, mode string, tables, statemen
 		equal(t, to.rows(query), from.rows(query)...)
 	}
 	equal(t, to.rows("SELECT mixed FROM common WHERE id = 1"), "mixed=changed")
-	onEach(t, []string{"mariadb", "sqlite"}, func(t *testing.T, to *database) {
+	forEachDatabase(t, []string{"mariadb", "sqlite"}, func(t *testing.T, to *database) {
 		to.sink(debeziumSink(nil)).mustWrite(cloneRecords(changes, "db.public.common")...)
 		equal(t, to.rows("SELECT id FROM common ORDER BY id"), "id=0", "id=1", "id=4")
 		columns, want := "d, t, t3, ts, ts3, tz, ttz, n, p, j, u, hex(b), pt", "2026-03-04|05:06:07.123456|05:06:07.123|"+
@@ -173,7 +173,7 @@ func cloneRecords(records []*plugin.Record, topic string) (clones []*plugin.Reco
 
 func TestUnchangedToastValueOfAMissingRow(t *testing.T) {
 	t.Parallel()
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int PRIMARY KEY, n int, body text NOT NULL)")
 		s := db.sink(debeziumSink(map[string]string{"collection.name.format": "t"}))
 		r := &plugin.Record{

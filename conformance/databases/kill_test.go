@@ -13,7 +13,7 @@ import (
 // TestKilledWorkers kills a worker with SIGKILL while a source reads a table and a sink inserts the rows into another
 // table, which has no key that would hide duplicates. More rows are inserted meanwhile. Each row must arrive exactly once.
 func TestKilledWorkers(t *testing.T) {
-	onEach(t, allKinds(), func(t *testing.T, from *database) { killWorkers(t, rig.Weir(t), from) })
+	forEachDatabase(t, allKinds(), func(t *testing.T, from *database) { killWorkers(t, rig.StartWeir(t), from) })
 }
 
 func killWorkers(t *testing.T, c *rig.Cluster, from *database) {
@@ -53,7 +53,7 @@ func killWorkers(t *testing.T, c *rig.Cluster, from *database) {
 		}
 		before := count()
 		insert(0)
-		w.until(t, topic, "new rows", func() bool { return count() > before })
+		w.waitUntil(t, topic, "new rows", func() bool { return count() > before })
 		for step := 1; step < steps-1; step++ {
 			time.Sleep(time.Duration(rng.IntN(25)) * time.Millisecond)
 			insert(step)
@@ -62,7 +62,7 @@ func killWorkers(t *testing.T, c *rig.Cluster, from *database) {
 		insert(steps - 1)
 		w.start()
 	}
-	w.until(t, topic, "last rows", func() bool { return count() >= n })
+	w.waitUntil(t, topic, "last rows", func() bool { return count() >= n })
 	time.Sleep(time.Second) // let duplicates arrive
 	var rows, ids, sum int64
 	if err := to.QueryRow("SELECT count(*), count(DISTINCT id), sum(id) FROM numbers").Scan(&rows, &ids, &sum); err != nil {

@@ -57,20 +57,20 @@ func (d *database) statements() (n int) {
 func TestManyTables(t *testing.T) {
 	requireLarge(t)
 	const tables = 2000
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		for i := range tables {
 			db.run(fmt.Sprintf("CREATE TABLE t%d (id int PRIMARY KEY)", i), fmt.Sprintf("INSERT INTO t%d VALUES (1)", i))
 		}
 		to := open(t, "sqlite")
 		to.run("CREATE TABLE ids (id int)")
-		w := startWorkerOn(t, rig.Weir(t))
+		w := startWorkerOn(t, rig.StartWeir(t))
 		started := time.Now()
 		w.startCopy(db, to, "ids", config{"table.whitelist": "t[0-9]+", "incrementing.column.name": "id", "poll.interval.ms": 5000}, config{"table.name.format": "ids"})
 		createdAfter := time.Since(started)
-		w.until(t, "ids", "rows of all tables", func() bool { return len(to.rows("SELECT id FROM ids")) == tables })
+		w.waitUntil(t, "ids", "rows of all tables", func() bool { return len(to.rows("SELECT id FROM ids")) == tables })
 		all := time.Since(started)
 		db.run("INSERT INTO t7 VALUES (2)")
-		w.until(t, "ids", "new row", func() bool { return len(to.rows("SELECT id FROM ids")) == tables+1 })
+		w.waitUntil(t, "ids", "new row", func() bool { return len(to.rows("SELECT id FROM ids")) == tables+1 })
 		before := db.statements()
 		time.Sleep(10 * time.Second)
 		each := (db.statements() - before) / 10
@@ -84,8 +84,8 @@ func TestManyTables(t *testing.T) {
 // TestHugeRow copies a 100 MB row, after the producer's size limit has been raised.
 func TestHugeRow(t *testing.T) {
 	requireLarge(t)
-	w := startWorkerOn(t, rig.Weir(t, "message.max.bytes=104857600"))
-	onEach(t, serverKinds(), func(t *testing.T, from *database) {
+	w := startWorkerOn(t, rig.StartWeir(t, "message.max.bytes=104857600"))
+	forEachDatabase(t, serverKinds(), func(t *testing.T, from *database) {
 		to, topic := open(t, from.kind), "huge-"+from.kind
 		text := map[string]string{"postgresql": "text", "mariadb": "longtext"}[from.kind]
 		for _, d := range []*database{from, to} {
@@ -93,7 +93,7 @@ func TestHugeRow(t *testing.T) {
 		}
 		from.run("INSERT INTO huge VALUES (1, repeat('1234567890', 10000000)), (2, 'last')")
 		w.startCopy(from, to, topic, config{"incrementing.column.name": "id", "errors.tolerance": "none"}, config{"table.name.format": "huge"})
-		w.until(t, topic, "error with advice", func() bool {
+		w.waitUntil(t, topic, "error with advice", func() bool {
 			_, status := w.request("GET", "/connectors/"+topic+"-in/status", nil)
 			return strings.Contains(status, "max.request.size") && strings.Contains(status, "max.message.bytes")
 		})
@@ -101,7 +101,7 @@ func TestHugeRow(t *testing.T) {
 			t.Fatal(status, text)
 		}
 		rows := func() []string { return to.rows("SELECT id, length(body) AS n FROM huge ORDER BY id") }
-		w.until(t, topic, "last row", func() bool { return len(rows()) == 2 })
+		w.waitUntil(t, topic, "last row", func() bool { return len(rows()) == 2 })
 		equal(t, rows(), "id=1 n=100000000", "id=2 n=4")
 		t.Logf("%d MiB", w.resident())
 	})

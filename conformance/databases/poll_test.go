@@ -181,7 +181,7 @@ func keyTypes(d *database) map[string]string {
 // TestPagingByKeysOfEveryType restarts the task after each row, among rows with the same timestamp.
 func TestPagingByKeysOfEveryType(t *testing.T) {
 	t.Parallel()
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		types := keyTypes(db)
 		for i, kind := range slices.Sorted(maps.Keys(types)) {
 			if testing.Short() && i%4 != 0 {
@@ -236,7 +236,7 @@ func TestIndexesUnusableAsKey(t *testing.T) {
 
 func TestKeyThatChanges(t *testing.T) {
 	t.Parallel()
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (n int NOT NULL, a int NOT NULL, at timestamp NOT NULL DEFAULT '2026-01-01', CONSTRAINT k UNIQUE (a))",
 			"INSERT INTO t (n, a) VALUES (3, 1), (2, 2), (1, 3)")
 		p := db.poller("mode=timestamp", "batch.max.rows=1")
@@ -252,7 +252,7 @@ func TestKeyThatChanges(t *testing.T) {
 // TestOutOfRangePositions puts values that do not fit a record or an int64 into the timestamp and incrementing columns.
 func TestOutOfRangePositions(t *testing.T) {
 	t.Parallel()
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		kind, first, second := "timestamp", "'-infinity'", "'infinity'"
 		want := []string{"failed", "failed", "3"}
 		if db.kind == "mariadb" {
@@ -288,7 +288,7 @@ func TestOutOfRangePositions(t *testing.T) {
 
 func TestJoinsSuffixesAndIsolation(t *testing.T) {
 	t.Parallel()
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE orders (id int PRIMARY KEY, at timestamp NOT NULL DEFAULT '2026-01-01')",
 			"INSERT INTO orders (id) VALUES (1), (2), (3)",
 			"CREATE TABLE items (id int PRIMARY KEY, of_order int, at int)", "INSERT INTO items VALUES (9, 1, 0), (8, 2, 0), (7, 2, 0), (6, 3, 0)")
@@ -318,7 +318,7 @@ func TestJoinsSuffixesAndIsolation(t *testing.T) {
 
 func TestTruncatedTable(t *testing.T) {
 	t.Parallel()
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		serial, truncate := "serial", "TRUNCATE t RESTART IDENTITY"
 		if db.kind == "mariadb" {
 			serial, truncate = "int AUTO_INCREMENT", "TRUNCATE t"

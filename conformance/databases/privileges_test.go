@@ -12,7 +12,7 @@ import (
 // TestErrorsNameMissingPrivileges starts with a user who can only log in, and runs the statements that the errors
 // suggest until the connectors work.
 func TestErrorsNameMissingPrivileges(t *testing.T) {
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		own := quoteName(db.kind, "my orders")
 		db.run("CREATE TABLE "+own+" (id int PRIMARY KEY, item varchar(9), n serial)", "INSERT INTO "+own+" (id, item) VALUES (1, 'tea')")
 		user := "some-" + db.name

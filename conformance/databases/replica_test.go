@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// at connects to the named database on another server.
-func (d *database) at(s *rig.Server, name string) *database {
+// connectTo connects to the named database on another server.
+func (d *database) connectTo(s *rig.Server, name string) *database {
 	url := "jdbc:" + s.Scheme + "://127.0.0.1:" + s.Port + "/" + name + "?user=" + s.Admin
 	return connect(d.t, &database{t: d.t, kind: d.kind, url: url, server: s, name: name}, s.Driver, s.DSN(s.Admin, name))
 }
@@ -20,10 +20,10 @@ func TestSourceOnAStandby(t *testing.T) {
 		t.Skip("it starts two servers")
 	}
 	server := rig.PostgreSQL().Start(t)
-	primary := (&database{t: t, kind: "postgresql"}).at(server, "postgres")
+	primary := (&database{t: t, kind: "postgresql"}).connectTo(server, "postgres")
 	primary.run("CREATE TABLE t (id serial PRIMARY KEY, at timestamptz NOT NULL DEFAULT clock_timestamp())", "INSERT INTO t DEFAULT VALUES",
 		"CREATE USER reader", "GRANT SELECT ON t TO reader")
-	standby := primary.at(server.Standby(t), "postgres")
+	standby := primary.connectTo(server.Standby(t), "postgres")
 	var all []*poller
 	for _, mode := range []string{"incrementing", "timestamp", "timestamp+incrementing"} {
 		all = append(all, standby.poller("mode="+mode, "transaction.isolation.mode=SERIALIZABLE",
@@ -84,9 +84,9 @@ func TestSourceOnAMySQLReplica(t *testing.T) {
 		t.Skip("it starts a server")
 	}
 	server := rig.MariaDB().Start(t)
-	all := (&database{t: t, kind: "mariadb"}).at(server, "")
+	all := (&database{t: t, kind: "mariadb"}).connectTo(server, "")
 	all.run("CREATE DATABASE shop")
-	db := all.at(server, "shop")
+	db := all.connectTo(server, "shop")
 	db.run("CREATE TABLE t (id int AUTO_INCREMENT PRIMARY KEY)", "INSERT INTO t VALUES (1)")
 	p := db.poller("mode=incrementing")
 	p.want(true, "1")

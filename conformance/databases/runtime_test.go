@@ -14,7 +14,7 @@ import (
 // waitForRows waits until a query returns the given rows.
 func (w *worker) waitForRows(t *testing.T, topic string, db *database, query, want string) {
 	t.Helper()
-	w.until(t, topic, want, func() bool {
+	w.waitUntil(t, topic, want, func() bool {
 		rows, err := db.query(query)
 		return err == nil && strings.Join(rows, "; ") == want
 	})
@@ -68,8 +68,8 @@ func recreatedTopic(t *testing.T, c *rig.Cluster, db *database, url string) {
 
 const numbersTable = "CREATE TABLE numbers (record_value varchar(9))"
 
-// runtimeOn runs cases on Apache Kafka that the tests of package connect run on Weir.
-func runtimeOn(t *testing.T, c *rig.Cluster) {
+// testRuntimeOn runs cases on Apache Kafka that the tests of package connect run on Weir.
+func testRuntimeOn(t *testing.T, c *rig.Cluster) {
 	t.Run("rejected", func(t *testing.T) { rejectedRowsWithSameTimestamp(t, c) })
 	t.Run("recreated", func(t *testing.T) {
 		db := open(t, "postgresql")
@@ -83,10 +83,10 @@ func TestRecreatedTopicWithOldOffsetsTable(t *testing.T) {
 		t.Skip("each case waits until the sink notices")
 	}
 	t.Parallel()
-	c := rig.Weir(t)
+	c := rig.StartWeir(t)
 	for _, owner := range []bool{true, false} {
 		t.Run(fmt.Sprint("owner-", owner), func(t *testing.T) {
-			onEach(t, serverKinds(), func(t *testing.T, db *database) {
+			forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 				db.run(numbersTable, "CREATE TABLE weir_offsets (connector VARCHAR(200), topic VARCHAR(249), topic_partition INT, "+
 					"next_offset BIGINT NOT NULL, PRIMARY KEY (connector, topic, topic_partition))")
 				url := db.url

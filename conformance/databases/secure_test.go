@@ -21,13 +21,13 @@ import (
 
 // TestSecureKafka runs connectors, commands and a streams application on an Apache Kafka that requires TLS and SASL.
 func TestSecureKafka(t *testing.T) {
-	c := rig.SecureKafka(t)
+	c := rig.StartSecureKafka(t)
 	kinds := allKinds()
 	if !*large {
 		kinds = kinds[:1]
 	}
-	onEach(t, kinds, func(t *testing.T, from *database) { killWorkers(t, c, from) })
-	runtimeOn(t, c)
+	forEachDatabase(t, kinds, func(t *testing.T, from *database) { killWorkers(t, c, from) })
+	testRuntimeOn(t, c)
 	t.Run("commands", func(t *testing.T) { secureCommands(t, c) })
 	t.Run("streams", func(t *testing.T) { secureStreams(t, c) })
 }

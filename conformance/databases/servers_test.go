@@ -23,8 +23,8 @@ type database struct {
 	name   string
 }
 
-// onEach runs a test on a new database of each of the given kinds.
-func onEach(t *testing.T, kinds []string, test func(t *testing.T, db *database)) {
+// forEachDatabase runs a test on a new database of each of the given kinds.
+func forEachDatabase(t *testing.T, kinds []string, test func(t *testing.T, db *database)) {
 	t.Helper()
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) { test(t, open(t, kind)) })
@@ -43,7 +43,7 @@ func open(t *testing.T, kind string) *database {
 		return connect(t, &database{t: t, kind: kind, url: "jdbc:sqlite:" + path}, "sqlite", "file:"+path+"?_pragma=busy_timeout(20000)&_pragma=journal_mode(wal)")
 	}
 	s := servers[kind]
-	if err := s.Once(); err != nil {
+	if err := s.EnsureStarted(); err != nil {
 		t.Fatal(err)
 	}
 	databases.Lock()

@@ -104,7 +104,7 @@ func (r sampler) changes(kind string) []*plugin.Record {
 // TestBatchEqualsSingleWrites writes random batches to one database and their records one by one to another.
 func TestBatchEqualsSingleWrites(t *testing.T) {
 	t.Parallel()
-	onEach(t, allKinds(), func(t *testing.T, batched *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, batched *database) {
 		r, single := sampler{rand.New(rand.NewPCG(*sinkSeed, 1))}, open(t, batched.kind)
 		sinks := map[*database][]*sink{}
 		for _, db := range []*database{batched, single} {
@@ -148,7 +148,7 @@ func TestBatchEqualsSingleWrites(t *testing.T) {
 // TestDeletionsAfterACascade uses a batch whose first delete cascades to the row of the second.
 func TestDeletionsAfterACascade(t *testing.T) {
 	t.Parallel()
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int PRIMARY KEY, boss int, FOREIGN KEY (boss) REFERENCES t (id) ON DELETE CASCADE)",
 			"INSERT INTO t VALUES (0, NULL), (1, NULL), (2, NULL), (4, 2)")
 		deletion := func(id int64) *plugin.Record { return &plugin.Record{Key: plugin.Value{Data: id}} }

@@ -104,7 +104,7 @@ func incompressible(size int) string {
 // TestRecordErrorsAndSystemErrors writes a record that causes an error between two valid ones.
 func TestRecordErrorsAndSystemErrors(t *testing.T) {
 	t.Parallel()
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		config := map[string]string{}
 		if db.kind == "postgresql" { // row security and privileges do not apply to the administrator
 			db.run("CREATE USER "+db.name, "GRANT ALL ON SCHEMA public TO "+db.name, "ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO "+db.name,
@@ -188,7 +188,7 @@ func TestSinkWarnsOfHiddenRows(t *testing.T) {
 // TestUpsertNeedsAKey follows the advice for tables in which an upsert cannot find its row.
 func TestUpsertNeedsAKey(t *testing.T) {
 	t.Parallel()
-	onEach(t, []string{"postgresql", "sqlite"}, func(t *testing.T, db *database) {
+	forEachDatabase(t, []string{"postgresql", "sqlite"}, func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int)")
 		s := db.sink(upserts())
 		s.wantSystemError(`{"id": 1}`, "unique index")

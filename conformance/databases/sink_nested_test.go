@@ -12,7 +12,7 @@ import (
 // record must fail if and only if the server would change the value.
 func TestNestedValuesAreKeptOrFail(t *testing.T) {
 	t.Parallel()
-	onEach(t, []string{"postgresql"}, func(t *testing.T, db *database) {
+	forEachDatabase(t, []string{"postgresql"}, func(t *testing.T, db *database) {
 		db.run("CREATE DOMAIN cents AS numeric(5,2)", "CREATE TYPE span AS RANGE (subtype = cents)",
 			"CREATE TYPE item AS (price cents, gone int, name varchar(5), wait interval day)", "ALTER TYPE item DROP ATTRIBUTE gone",
 			"CREATE TYPE loose AS (price numeric, name text, wait interval)",
@@ -61,7 +61,7 @@ func TestNestedValuesAreKeptOrFail(t *testing.T) {
 
 func TestBooleanStringsAndExtremeFloatsInNewColumns(t *testing.T) {
 	t.Parallel()
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		db.sink(upserts("auto.create", "true")).mustWriteJSON(`{"id": 1, "ok": false, "n": 6.123233995736766e-17}`, `{"id": 2, "ok": "true", "n": 1e300}`)
 		equal(t, db.rows("SELECT count(*) AS n FROM t WHERE ok AND n > 1e299 OR NOT ok AND n > 0"), "n=2")
 	})

@@ -83,7 +83,7 @@ func upserts(more ...string) map[string]string {
 
 func TestTablesForPlainJSON(t *testing.T) {
 	t.Parallel()
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		for _, evolve := range []string{"true", "false"} {
 			s := db.sink(upserts("auto.create", "true", "auto.evolve", evolve, "delete.enabled", "true", "pk.mode", "record_key"))
 			records := plainJSON(t, "null", `{"n": 100, "note": null, "doc": {"a": []}}`, `{"n": 104.99, "note": "x", "doc": []}`,
@@ -106,7 +106,7 @@ func TestTablesForPlainJSON(t *testing.T) {
 // TestOldTablesAreNotAltered writes to a table of the form that earlier versions created for plain JSON.
 func TestOldTablesAreNotAltered(t *testing.T) {
 	t.Parallel()
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (n bigint, f double precision)")
 		s, log := db.loggingSink(map[string]string{"auto.create": "true", "auto.evolve": "true"})
 		s.mustWriteJSON(`{"n": 100, "f": 9007199254740993}`, `{"n": 1.0, "f": 9007199254740995}`)
@@ -137,7 +137,7 @@ func (d *database) alterType(to string) {
 
 func TestTableChangesWhileTheSinkRuns(t *testing.T) {
 	t.Parallel()
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		wide, long := map[bool]string{false: "decimal(30,10)", true: "text"}[db.kind == "sqlite"], `{"n": 12345678901.12345678}`
 		db.run("CREATE TABLE t (id int, n " + wide + ")")
 		s := db.sink(nil)
@@ -178,7 +178,7 @@ func TestTableWithoutTransactionsChanges(t *testing.T) {
 
 func TestGeneratedColumnsOfASink(t *testing.T) {
 	t.Parallel()
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		id := map[string]string{"postgresql": "int GENERATED ALWAYS AS IDENTITY", "mariadb": "int AUTO_INCREMENT", "sqlite": "integer"}[db.kind]
 		db.run("CREATE TABLE t (id " + id + " PRIMARY KEY, n int, twice int GENERATED ALWAYS AS (n * 2) STORED)")
 		s := db.sink(upserts("auto.evolve", "true"))
@@ -193,7 +193,7 @@ func TestGeneratedColumnsOfASink(t *testing.T) {
 // TestUpsertLeavesOtherRows upserts a new key that collides with another row in a second unique index.
 func TestUpsertLeavesOtherRows(t *testing.T) {
 	t.Parallel()
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int PRIMARY KEY, name varchar(9) UNIQUE, city varchar(9))", "INSERT INTO t VALUES (1, 'ann', 'Oslo')")
 		s := db.sink(upserts())
 		s.wantRecordError(`{"id": 2, "name": "ann", "city": "Rome"}`, map[bool]string{true: "UNIQUE", false: "unique"}[db.kind == "sqlite"])
@@ -206,7 +206,7 @@ func TestUpsertLeavesOtherRows(t *testing.T) {
 // TestKeysFindTheirRow deletes by keys that a server could compare in a type other than the column's.
 func TestKeysFindTheirRow(t *testing.T) {
 	t.Parallel()
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		for column, keys := range map[string][3]any{
 			"decimal(30,0)": {"100000000000000000001", "100000000000000000002", "100000000000000000003"},
 			"varchar(9)":    {int64(1), int64(2), "1x"},
@@ -230,7 +230,7 @@ func TestKeysFindTheirRow(t *testing.T) {
 func TestInvalidColumnAndTableNames(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("n", 70)
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		config := map[string]string{"auto.create": "true", "auto.evolve": "true"}
 		s := db.sink(config)
 		s.wantRecordError(`{}`, "no fields")

@@ -13,7 +13,7 @@ import (
 )
 
 func TestSinkContract(t *testing.T) {
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		text := kind(plugin.String)
 		table := quoteName(db.kind, "o'rders; --")
 		plugintest.Sink(t, plugintest.SinkCase{
@@ -39,7 +39,7 @@ func TestSinkContract(t *testing.T) {
 
 // TestSinkModes inserts, upserts, updates and deletes.
 func TestSinkModes(t *testing.T) {
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		key := func(id string) plugin.Value {
 			return plugin.Value{Schema: &plugin.Schema{Kind: plugin.String}, Data: id}
 		}
@@ -80,7 +80,7 @@ func TestSinkModes(t *testing.T) {
 
 // TestSinkRejectsValuesThatDoNotFit expects a dead letter wherever the database would store a different value.
 func TestSinkRejectsValuesThatDoNotFit(t *testing.T) {
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run(`CREATE TABLE t (id bigint NOT NULL PRIMARY KEY, small smallint, v3 varchar(3), price decimal(4,2), must int NOT NULL DEFAULT 1 CHECK (must > 0), d double precision, r real, day date, at timestamp NULL, b boolean)`)
 		s := db.sink(nil)
 		number := &plugin.Schema{Kind: plugin.Int64}
@@ -88,20 +88,20 @@ func TestSinkRejectsValuesThatDoNotFit(t *testing.T) {
 			return &plugin.Record{Value: object("id", number, int64(id), field, k, data)}
 		}
 		long, price := decimal("1.005")
-		much, large := decimal("100.00")
-		moment := &plugin.Schema{Kind: plugin.Int64, Name: plugin.TimestampName}
+		hundred, large := decimal("100.00")
+		timestampSchema := &plugin.Schema{Kind: plugin.Int64, Name: plugin.TimestampName}
 		for i, bad := range []*plugin.Record{
 			row(2, "small", number, int64(40000)),
 			row(2, "small", kind(plugin.String), "many"),
 			row(2, "v3", kind(plugin.String), "four"),
 			row(2, "price", long, price),
-			row(2, "price", much, large),
+			row(2, "price", hundred, large),
 			row(2, "price", kind(plugin.Float64), 1e9),
 			row(2, "must", kind(plugin.Int32), nil),
 			row(2, "must", kind(plugin.Int32), int32(-1)),
 			row(1, "small", number, int64(1)),
 			row(2, "day", kind(plugin.String), "2026-02-30"),
-			row(2, "at", moment, time.Date(300000, 1, 1, 0, 0, 0, 0, time.UTC)),
+			row(2, "at", timestampSchema, time.Date(300000, 1, 1, 0, 0, 0, 0, time.UTC)),
 			row(2, "v3", &plugin.Schema{Kind: plugin.Map, Key: kind(plugin.String), Elem: kind(plugin.String)}, map[string]any{"a": "b"}),
 		} {
 			err := s.write(row(1, "small", number, int64(1)), bad)
@@ -140,13 +140,13 @@ func TestSinkRejectsValuesThatDoNotFit(t *testing.T) {
 
 // TestTimesKeepTheirInstant writes a time into columns with and without a time zone.
 func TestTimesKeepTheirInstant(t *testing.T) {
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		zoned := map[string]string{"postgresql": "timestamptz", "mariadb": "timestamp"}[db.kind]
 		local := map[string]string{"postgresql": "timestamp", "mariadb": "datetime"}[db.kind]
 		db.run("CREATE TABLE t (id bigint PRIMARY KEY, moment " + zoned + " NULL, clock " + local + ")")
-		moment := &plugin.Schema{Kind: plugin.Int64, Name: plugin.TimestampName}
+		timestampSchema := &plugin.Schema{Kind: plugin.Int64, Name: plugin.TimestampName}
 		at := time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)
-		db.sink(map[string]string{"db.timezone": "Europe/Vienna"}).mustWrite(&plugin.Record{Value: object("id", kind(plugin.Int64), int64(1), "moment", moment, at, "clock", moment, at)})
+		db.sink(map[string]string{"db.timezone": "Europe/Vienna"}).mustWrite(&plugin.Record{Value: object("id", kind(plugin.Int64), int64(1), "moment", timestampSchema, at, "clock", timestampSchema, at)})
 		format := map[string]string{"postgresql": "SELECT extract(epoch FROM moment)::bigint AS m, clock::text AS c FROM t", "mariadb": "SELECT unix_timestamp(moment) AS m, cast(clock AS char) AS c FROM t"}[db.kind]
 		equal(t, db.rows(format), fmt.Sprintf("m=%d c=2026-07-01 14:00:00", at.Unix()))
 		s, err := db.source(map[string]string{"mode": "timestamp", "timestamp.column.name": "moment", "validate.non.null": "false", "db.timezone": "Europe/Vienna", "table.whitelist": "t"})

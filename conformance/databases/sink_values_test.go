@@ -444,7 +444,7 @@ func sqliteColumns(r sampler) []columnType {
 // predicts, or its record must fail where the oracle allows that.
 func TestValuesAreKeptOrFail(t *testing.T) {
 	t.Parallel()
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		r := sampler{rand.New(rand.NewPCG(*sinkSeed, 0))}
 		columns := map[string][]columnType{"postgresql": postgresColumns(r), "mariadb": mariadbColumns(r), "sqlite": sqliteColumns(r)}[db.kind]
 		if db.kind == "postgresql" {

@@ -13,7 +13,7 @@ import (
 )
 
 func TestSourceContract(t *testing.T) {
-	onEach(t, serverKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE orders (id int PRIMARY KEY, item varchar(9), changed timestamp(0) NOT NULL)", `INSERT INTO orders VALUES
 			(1, 'a', '2026-01-01 00:00:00'), (2, 'b', '2026-01-01 00:00:00'), (3, NULL, '2026-01-01 00:00:00'), (4, 'd', '2026-01-02 00:00:00'), (5, 'e', '2026-01-03 00:00:00')`)
 		row := func(id int, item, day string) string {
@@ -35,7 +35,7 @@ func TestSourceContract(t *testing.T) {
 
 // TestBulk reads a table without a key repeatedly, and skips the sink's offsets table.
 func TestBulk(t *testing.T) {
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE plain (a int, b varchar(9))", "INSERT INTO plain VALUES (1, 'x'), (1, 'x')")
 		db.sink(nil)
 		s, err := db.source(map[string]string{"mode": "bulk"})
@@ -53,7 +53,7 @@ func TestBulk(t *testing.T) {
 // TestRowsThatCommitLate commits a transaction after rows with later IDs and timestamps are already visible.
 func TestRowsThatCommitLate(t *testing.T) {
 	for _, mode := range []string{"incrementing", "timestamp", "timestamp+incrementing"} {
-		onEach(t, serverKinds(), func(t *testing.T, db *database) {
+		forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 			serial := map[string]string{"postgresql": "bigserial", "mariadb": "bigint AUTO_INCREMENT"}[db.kind]
 			db.run("CREATE TABLE t (id "+serial+" PRIMARY KEY, item varchar(9), changed timestamp(6) NOT NULL DEFAULT current_timestamp(6))", "CREATE TABLE other (id "+serial+" PRIMARY KEY)", "INSERT INTO other VALUES (1), (2), (3)")
 			s, err := db.source(map[string]string{"mode": mode, "timestamp.column.name": "changed", "query": "SELECT * FROM t", "incrementing.column.name": "id"})
@@ -128,7 +128,7 @@ func TestPreparedTransactions(t *testing.T) {
 // TestTablesDoNotWaitForEachOther reads tables with more rows than fit in a batch. An unfinished read of one table must
 // not block another.
 func TestTablesDoNotWaitForEachOther(t *testing.T) {
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		for _, table := range []string{"a", "b", "c", "d", "e", "f"} { // more than there are connections
 			db.run("CREATE TABLE "+table+" (id int PRIMARY KEY, changed timestamp(0) NOT NULL)", "INSERT INTO "+table+" VALUES (1, '2026-01-01 00:00:00'), (2, '2026-01-02 00:00:00'), (3, '2026-01-03 00:00:00')")
 		}
@@ -145,7 +145,7 @@ func TestTablesDoNotWaitForEachOther(t *testing.T) {
 
 // TestRowsInTheCurrentSecond reads timestamps that the database stores in whole seconds.
 func TestRowsInTheCurrentSecond(t *testing.T) {
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		db.run("CREATE TABLE t (id int PRIMARY KEY, changed timestamp(0) NOT NULL DEFAULT current_timestamp)")
 		zone := map[string]string{"postgresql": "America/New_York"}[db.kind] // the server's time zone
 		s, err := db.source(map[string]string{"mode": "timestamp", "timestamp.column.name": "changed", "db.timezone": cmp.Or(zone, "UTC")})

@@ -219,7 +219,7 @@ func TestEveryType(t *testing.T) {
 func (w *worker) wantSameRows(from, to *database, topic, table, copied string) {
 	from.t.Helper()
 	want := from.rows("SELECT * FROM " + quoteName(from.kind, table) + " ORDER BY id")
-	w.until(from.t, topic, "the rows", func() bool { return len(to.rows("SELECT id FROM "+quoteName(to.kind, copied))) >= len(want) })
+	w.waitUntil(from.t, topic, "the rows", func() bool { return len(to.rows("SELECT id FROM "+quoteName(to.kind, copied))) >= len(want) })
 	got := to.rows("SELECT * FROM " + quoteName(to.kind, copied) + " ORDER BY id")
 	for i := range want {
 		if got[i] != want[i] {
@@ -232,7 +232,7 @@ func (w *worker) wantSameRows(from, to *database, topic, table, copied string) {
 // until the limit is raised, and nothing is lost.
 func TestLargeRow(t *testing.T) {
 	w := startWorker(t)
-	onEach(t, serverKinds(), func(t *testing.T, from *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, from *database) {
 		to, topic := open(t, from.kind), "large-"+from.kind
 		text := map[string]string{"postgresql": "text", "mariadb": "longtext"}[from.kind]
 		for _, d := range []*database{from, to} {
@@ -242,16 +242,16 @@ func TestLargeRow(t *testing.T) {
 		source := config{"producer.override.max.request.size": 21_000_000, "incrementing.column.name": "id", "errors.tolerance": "none"}
 		w.startCopy(from, to, topic, source, config{"table.name.format": "large"})
 		rows := func() []string { return to.rows("SELECT id, length(body) AS n FROM large ORDER BY id") }
-		w.until(t, topic, "large row", func() bool { return len(rows()) == 2 })
+		w.waitUntil(t, topic, "large row", func() bool { return len(rows()) == 2 })
 		from.run("INSERT INTO large VALUES (3, repeat('x', 22000000)), (4, 'last')")
-		w.until(t, topic, "error with advice", func() bool {
+		w.waitUntil(t, topic, "error with advice", func() bool {
 			_, status := w.request("GET", "/connectors/"+topic+"-in/status", nil)
 			return strings.Contains(status, "max.request.size")
 		})
 		if status, text := w.request("PATCH", "/connectors/"+topic+"-in/config", config{"producer.override.max.request.size": "30000000"}); status != 200 {
 			t.Fatal(status, text)
 		}
-		w.until(t, topic, "last row", func() bool { return len(rows()) == 4 })
+		w.waitUntil(t, topic, "last row", func() bool { return len(rows()) == 4 })
 		equal(t, rows(), "id=1 n=5", "id=2 n=20000000", "id=3 n=22000000", "id=4 n=4")
 	})
 }
@@ -260,14 +260,14 @@ func TestLargeRow(t *testing.T) {
 // the source if no record can represent them, and otherwise of the sink.
 func TestRowsThatDoNotFit(t *testing.T) {
 	w := startWorker(t)
-	onEach(t, serverKinds(), func(t *testing.T, from *database) {
+	forEachDatabase(t, serverKinds(), func(t *testing.T, from *database) {
 		to, topic := open(t, from.kind), "narrow-"+from.kind
 		badTime := map[string]string{"postgresql": "'24:00'", "mariadb": "'25:00'"}[from.kind]
 		from.run("CREATE TABLE t (id int PRIMARY KEY, n int, item varchar(20), price decimal(9,4), at time)")
 		to.run("CREATE TABLE t (id int PRIMARY KEY, n smallint, item varchar(3), price decimal(5,2), at time)")
 		from.run("INSERT INTO t VALUES (1, 1, 'one', 1.5, '10:00'), (2, 70000, 'two', 1, NULL), (3, 3, 'three', 1, NULL), (4, 4, 'fou', 1.005, NULL), (5, 5, 'fiv', 5, " + badTime + "), (6, 6, 'six', 12345, NULL), (7, NULL, NULL, NULL, NULL)")
 		w.startCopy(from, to, topic, config{"incrementing.column.name": "id"}, config{"table.name.format": "t"})
-		w.until(t, topic, "last row", func() bool { return len(to.rows("SELECT id FROM t WHERE id = 7")) == 1 })
+		w.waitUntil(t, topic, "last row", func() bool { return len(to.rows("SELECT id FROM t WHERE id = 7")) == 1 })
 		equal(t, to.rows("SELECT id, n, item FROM t ORDER BY id"), "id=1 n=1 item=one", "id=7 n=<nil> item=<nil>")
 		if lost := w.deadLetters(topic+"-source-dlq", 1); len(lost) != 1 || !strings.Contains(lost[0], "column at") {
 			t.Errorf("%q", lost)

@@ -17,8 +17,8 @@ func TestWorkerUpgrade(t *testing.T) {
 		t.Skip("it builds the previous release")
 	}
 	old := rig.ReleasedBinary(t, "21819a6")
-	onEach(t, allKinds(), func(t *testing.T, db *database) {
-		w := &worker{rig.WorkWith(t, old, rig.Weir(t), "upgrade"), t}
+	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
+		w := &worker{rig.StartWorkerWithBinary(t, old, rig.StartWeir(t), "upgrade"), t}
 		stamp := map[string]string{"postgresql": "timestamp(3)", "mariadb": "datetime(3)", "sqlite": "timestamp"}[db.kind]
 		db.run("CREATE TABLE orders (id int PRIMARY KEY, price decimal(9,2), changed " + stamp + " NOT NULL)")
 		rows := 0
@@ -45,7 +45,7 @@ func TestWorkerUpgrade(t *testing.T) {
 		awaitRows := func() {
 			t.Helper()
 			for table, to := range copies {
-				w.until(t, table, fmt.Sprint(rows, " rows in ", table), func() bool {
+				w.waitUntil(t, table, fmt.Sprint(rows, " rows in ", table), func() bool {
 					got, _ := to.query("SELECT count(DISTINCT id) AS n FROM " + table)
 					return slices.Equal(got, []string{fmt.Sprint("n=", rows)})
 				})

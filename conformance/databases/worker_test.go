@@ -38,15 +38,15 @@ type worker struct {
 	t *testing.T
 }
 
-func startWorker(t *testing.T) *worker { return &worker{rig.Work(t, "databases"), t} }
+func startWorker(t *testing.T) *worker { return &worker{rig.StartWorker(t, "databases"), t} }
 
 // startWorkerOn is like startWorker, for a cluster that several tests share.
 func startWorkerOn(t *testing.T, c *rig.Cluster) *worker {
-	return &worker{rig.WorkOn(t, c, strings.ReplaceAll(t.Name(), "/", "-")), t}
+	return &worker{rig.StartWorkerOn(t, c, strings.ReplaceAll(t.Name(), "/", "-")), t}
 }
 
 func (w *worker) request(method, path string, body any) (int, string) {
-	return w.Ask(method, path, body)
+	return w.Request(method, path, body)
 }
 func (w *worker) kill()  { w.Kill() }
 func (w *worker) start() { w.Start() }
@@ -80,8 +80,8 @@ func (w *worker) startCopy(from, to *database, topic string, source, sink config
 	w.create(topic+"-out", out)
 }
 
-// until waits until a condition holds. On a timeout it reports the status and the dead letters of both connectors.
-func (w *worker) until(t *testing.T, topic, what string, cond func() bool) {
+// waitUntil waits until a condition holds. On a timeout it reports the status and the dead letters of both connectors.
+func (w *worker) waitUntil(t *testing.T, topic, what string, cond func() bool) {
 	t.Helper()
 	for end := time.Now().Add(3 * time.Minute); !cond(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {

@@ -80,8 +80,8 @@ func (b *browser) screenshot(name string) {
 	}
 }
 
-// TestThePage opens the page, selects a kind of failure, edits and replays one dead letter, and then replays the rest.
-func TestThePage(t *testing.T) {
+// TestWebPage opens the page, selects a kind of failure, edits and replays one dead letter, and then replays the rest.
+func TestWebPage(t *testing.T) {
 	b := newBrowser(t)
 	fx := newFixture(t)
 	fx.createTopics(2, "dlq.billing", "billing.retry")

@@ -40,9 +40,9 @@ func TestMain(m *testing.M) {
 // target is where all records go.
 const target = "arrivals"
 
-func onBoth(t *testing.T, test func(t *testing.T, c *rig.Cluster)) {
+func forEachBroker(t *testing.T, test func(t *testing.T, c *rig.Cluster)) {
 	for name, start := range map[string]func(*testing.T) *rig.Cluster{
-		"weir": func(t *testing.T) *rig.Cluster { return rig.Weir(t) }, "kafka": rig.SecureKafka,
+		"weir": func(t *testing.T) *rig.Cluster { return rig.StartWeir(t) }, "kafka": rig.StartSecureKafka,
 	} {
 		t.Run(name, func(t *testing.T) {
 			if *only != "" && *only != name {
@@ -118,10 +118,10 @@ func (a *arrivals) percentile(q float64) time.Duration {
 	return a.late[int(q*float64(len(a.late)-1))].Round(100 * time.Microsecond)
 }
 
-// TestKilledOwners writes records with random delays while the service is killed again and again. Each arrives once, and none
-// early.
+// TestKilledOwners writes records with random delays while the service is killed repeatedly. Each must arrive exactly
+// once, and never early.
 func TestKilledOwners(t *testing.T) {
-	onBoth(t, func(t *testing.T, c *rig.Cluster) {
+	forEachBroker(t, func(t *testing.T, c *rig.Cluster) {
 		service, n := serve(t, c), *records
 		maxDelay := *spread
 		if maxDelay == 0 {
@@ -178,7 +178,7 @@ func write(ctx context.Context, t *testing.T, cl *kgo.Client, n int, maxDelay ti
 // TestLateness measures lateness under light load and compares it with a naive poller. On a busy machine both are
 // late, so only early deliveries fail the test.
 func TestLateness(t *testing.T) {
-	onBoth(t, func(t *testing.T, c *rig.Cluster) {
+	forEachBroker(t, func(t *testing.T, c *rig.Cluster) {
 		serve(t, c)
 		const warmup, wait = 100, 400 * time.Millisecond
 		n := warmup + *samples
@@ -197,8 +197,8 @@ func TestLateness(t *testing.T) {
 				}
 			}
 		}()
-		machine := make(chan time.Duration, 1)
-		go func() { machine <- timerLateness() }()
+		timerP99 := make(chan time.Duration, 1)
+		go func() { timerP99 <- timerLateness() }()
 		ours, theirs := arrivals{warmup: warmup, times: make([]uint8, n)}, arrivals{warmup: warmup, times: make([]uint8, n)}
 		for ours.distinct < n || theirs.distinct < n {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute+*sampleInterval)
@@ -216,7 +216,7 @@ func TestLateness(t *testing.T) {
 				}
 			})
 		}
-		idle := <-machine
+		idle := <-timerP99
 		t.Logf("p50 %s, p99 %s late; a poller: p50 %s, p99 %s; a timer of this machine: p99 %s",
 			ours.percentile(0.5), ours.percentile(0.99), theirs.percentile(0.5), theirs.percentile(0.99), idle.Round(100*time.Microsecond))
 		if ours.early > 0 {

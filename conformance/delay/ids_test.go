@@ -17,7 +17,7 @@ import (
 // TestIDsWithKilledOwners writes each id twice, to random partitions of two tiers, while one of two services is killed. The
 // first record is made due during the outage, and never arrives. The second arrives once, unless it is canceled.
 func TestIDsWithKilledOwners(t *testing.T) {
-	onBoth(t, func(t *testing.T, c *rig.Cluster) {
+	forEachBroker(t, func(t *testing.T, c *rig.Cluster) {
 		const n, canceled = 300, 50
 		victim := serve(t, c)
 		serve(t, c)

@@ -33,7 +33,7 @@ func TestDeploys(t *testing.T) {
 		t.Run(fmt.Sprint("lane", lane), func(t *testing.T) {
 			t.Parallel()
 			for seed := *first + lane; ; seed = next.Add(1) {
-				t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { run(t, rig.Weir(t), seed) })
+				t.Run(fmt.Sprint("seed", seed), func(t *testing.T) { run(t, rig.StartWeir(t), seed) })
 				if time.Now().After(deadline) {
 					return
 				}
@@ -44,7 +44,7 @@ func TestDeploys(t *testing.T) {
 
 func TestDeploysOnKafka(t *testing.T) {
 	t.Parallel()
-	run(t, rig.SecureKafka(t), *first)
+	run(t, rig.StartSecureKafka(t), *first)
 }
 
 func run(t *testing.T, c *rig.Cluster, seed uint64) {

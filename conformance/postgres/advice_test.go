@@ -21,7 +21,7 @@ func TestDoctorAcceptsRecovery(t *testing.T) {
 	x.values["snapshot.mode"] = "when_needed"
 	x.wantNoFinding(false)
 	db.run(regexp.MustCompile("ALTER PUBLICATION .*").FindString(err.Error()))
-	equal(t, printed(x.mustStart().read(1)), "Struct{id=2} r after Struct{id=2}")
+	equal(t, summaries(x.mustStart().read(1)), "Struct{id=2} r after Struct{id=2}")
 }
 
 // TestIdentityBlocksNothing configures replica identities that would block updates of an already published table.

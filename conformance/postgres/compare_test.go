@@ -101,8 +101,8 @@ func mask(at, text string) string {
 	return "…"
 }
 
-// briefs returns the key and operation of each record.
-func briefs(all []*kgo.Record) []string {
+// summarizeAll returns the key and operation of each record.
+func summarizeAll(all []*kgo.Record) []string {
 	text := make([]string, len(all))
 	for i, r := range all {
 		var key, value struct{ Payload any }

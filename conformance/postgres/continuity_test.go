@@ -26,7 +26,7 @@ func TestRepeatedSnapshotKeepsChanges(t *testing.T) {
 			}).mustStart()
 			x.read(4)
 			db.run("DELETE FROM b WHERE id < 14")
-			got := printed(x.read(1))
+			got := summaries(x.read(1))
 			if state != "running" {
 				x.stop()
 			}
@@ -35,7 +35,7 @@ func TestRepeatedSnapshotKeepsChanges(t *testing.T) {
 				if x.Source == nil {
 					x.mustStart()
 				}
-				if got = append(got, printed(x.read(1))...); state == "restarted" {
+				if got = append(got, summaries(x.read(1))...); state == "restarted" {
 					x.stop()
 				}
 			}
@@ -66,7 +66,7 @@ func TestAbortKeepsTheSlot(t *testing.T) {
 		read = len(b.Records)
 	}
 	x.stop()
-	equal(t, printed(x.mustStart().read(1)), created(2))
+	equal(t, summaries(x.mustStart().read(1)), created(2))
 	x.stop()
 	equal(t, db.list("SELECT slot_name FROM pg_replication_slots WHERE slot_name = '"+db.name+"'"))
 }
@@ -84,7 +84,7 @@ func TestSlotThatRewinds(t *testing.T) {
 	db.run("SELECT pg_copy_logical_replication_slot('" + db.name + "', '" + db.name + "_first', false)")
 	next := func(want string) {
 		t.Helper()
-		equal(t, printed(x.read(1)), want)
+		equal(t, summaries(x.read(1)), want)
 		db.run("INSERT INTO other SELECT coalesce(max(id), 0) + 1 FROM other", "ANALYZE other",
 			"SELECT pg_logical_emit_message(false, 'unread', '')")
 		x.stop()

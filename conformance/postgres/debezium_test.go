@@ -94,22 +94,22 @@ func TestDebezium(t *testing.T) {
 			known.Check(t, "weir has topic "+topic)
 		}
 	}
-	known.Rest(t)
+	known.CheckUnused(t)
 }
 
-func (f *variant) connectorConfig(side string) config {
+func (v *variant) connectorConfig(side string) config {
 	c := config{
-		"topic.prefix": f.name, "slot.name": side + "_" + f.name, "publication.name": side + "_" + f.name, "publication.autocreate.mode": "filtered", "plugin.name": "pgoutput",
+		"topic.prefix": v.name, "slot.name": side + "_" + v.name, "publication.name": side + "_" + v.name, "publication.autocreate.mode": "filtered", "plugin.name": "pgoutput",
 		"key.converter.schemas.enable": true, "value.converter.schemas.enable": true, "poll.interval.ms": 10,
 	}
-	maps.Copy(c, f.config)
+	maps.Copy(c, v.config)
 	return c
 }
 
 // compareTopic reports each difference once for a topic, not once for each record.
 func compareTopic(t *testing.T, known *rig.Differences, topic string, theirs, ours []*kgo.Record) {
 	t.Helper()
-	if a, b := briefs(theirs), briefs(ours); len(a) != len(b) {
+	if a, b := summarizeAll(theirs), summarizeAll(ours); len(a) != len(b) {
 		known.Check(t, fmt.Sprintf("%s: records\ndebezium\n%s\nweir\n%s", topic, strings.Join(a, "\n"), strings.Join(b, "\n")))
 		return
 	}

@@ -17,7 +17,7 @@ func TestChangesBeforeMigrations(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	x := db.task(config{"snapshot.mode": "no_data"}).mustStart()
-	x.until("position", func() bool { return x.offset != nil })
+	x.readUntil("position", func() bool { return x.offset != nil })
 	x.stop()
 	var want []string
 	for i, c := range []struct{ setup, column, value, migration, want string }{
@@ -47,11 +47,11 @@ func TestChangesBeforeMigrations(t *testing.T) {
 		"UPDATE f SET v = 3", "ALTER TABLE f ALTER v SET NOT NULL; ALTER TABLE f RENAME b TO c")
 	want = append(want, "Struct{a=1,b=2} c after Struct{a=1,b=2}", "Struct{a=1,b=2} u before Struct{a=1,b=2} after Struct{a=1,b=2,v=3}")
 	got := x.mustStart().read(len(want))
-	equal(t, printed(got), want...)
+	equal(t, summaries(got), want...)
 	for _, r := range got {
 		after, _ := r.Value.Field("after")
 		if v, ok := after.Field("v"); ok && v.Data == nil && (!v.Schema.Optional || v.Schema.Default != nil) {
-			t.Errorf("%s: a converter would replace the null: %+v", brief(r), v.Schema)
+			t.Errorf("%s: a converter would replace the null: %+v", summarize(r), v.Schema)
 		}
 	}
 }
@@ -130,7 +130,7 @@ func TestValueWithoutSchema(t *testing.T) {
 	wantError(t, b.Records[0].Failed, "several dimensions", "column.exclude.list", "errors.tolerance=all")
 	x.stop()
 	x.values["column.exclude.list"] = "public.a.grid"
-	equal(t, printed(x.mustStart().read(2)), created(2), created(3))
+	equal(t, summaries(x.mustStart().read(2)), created(2), created(3))
 }
 
 // TestValueThatTheServerCannotSend uses text that is not UTF-8, on which the server aborts the stream at every start.
@@ -216,7 +216,7 @@ func TestMessageDuringASnapshot(t *testing.T) {
 	x.mustStart()
 	db.run("SELECT pg_logical_emit_message(false, 'late', ''); INSERT INTO a VALUES (3)")
 	got := x.read(3)
-	equal(t, []string{brief(got[0]), field(got[1], "message.prefix"), brief(got[2])}, rows(2)[1], "late", created(3))
+	equal(t, []string{summarize(got[0]), field(got[1], "message.prefix"), summarize(got[2])}, rows(2)[1], "late", created(3))
 }
 
 // TestBatchesEndWithTransactions checks that a transaction that fits in a batch is never split, even by short Read timeouts.
@@ -235,10 +235,10 @@ func TestBatchesEndWithTransactions(t *testing.T) {
 		some, err := x.batch(ctx)
 		stop()
 		if err != nil && !errors.Is(err, context.DeadlineExceeded) || len(some)%size != 0 || len(some) > 10 {
-			t.Fatal(printed(some), err)
+			t.Fatal(summaries(some), err)
 		}
 		for _, r := range some {
-			equal(t, []string{brief(r)}, created(next))
+			equal(t, []string{summarize(r)}, created(next))
 			next++
 		}
 		if len(some) > 0 && next == 2+5*size { // the position is that of the last complete transaction

@@ -107,7 +107,7 @@ func TestPublicationBlocksNothing(t *testing.T) {
 	x.wantNoFinding(false)
 	x.mustStart()
 	db.run("UPDATE child SET id = 1", "CREATE TABLE b2 PARTITION OF b FOR VALUES IN (2)", "INSERT INTO b VALUES (2)")
-	equal(t, printed(x.read(1)), "Struct{id=2} c after Struct{id=2}")
+	equal(t, summaries(x.read(1)), "Struct{id=2} c after Struct{id=2}")
 	x.stop()
 
 	db.run("CREATE TABLE a_later (id int)")
@@ -120,7 +120,7 @@ func TestPublicationBlocksNothing(t *testing.T) {
 	db.run(suggestedSQL(x.wantFinding(false, "a_later")))
 	x.mustStart()
 	db.run("INSERT INTO a_later VALUES (3)")
-	equal(t, printed(x.read(1)), "null c after Struct{id=3}")
+	equal(t, summaries(x.read(1)), "null c after Struct{id=3}")
 }
 
 // TestUsersPublication uses an existing insert-only publication by partition root, with a name that the server truncates.
@@ -137,7 +137,7 @@ func TestUsersPublication(t *testing.T) {
 	db.run(suggestedSQL(x.wantFinding(true, "does not publish update, delete.")))
 	got := x.mustStart().read(1)
 	db.run("DELETE FROM a")
-	equal(t, printed(append(got, x.read(2)...)), rows(1)[0], "Struct{id=1} d before Struct{id=1}", "Struct{id=1} tombstone")
+	equal(t, summaries(append(got, x.read(2)...)), rows(1)[0], "Struct{id=1} d before Struct{id=1}", "Struct{id=1} tombstone")
 }
 
 // TestKeyColumns checks that a row has the same key in the snapshot and in the stream, and that paging loses no row.
@@ -182,5 +182,5 @@ func TestProtectiveConfigKeys(t *testing.T) {
 	x.values["table.whitelist"] = "public.a"
 	x.mustStart()
 	db.run("INSERT INTO b VALUES (1); INSERT INTO a VALUES (1, 1, 1); UPDATE a SET hidden = 2; UPDATE a SET n = 2")
-	equal(t, printed(x.read(2)), "Struct{id=1} c after Struct{id=1,n=1}", "Struct{id=1} u before Struct{id=1,n=1} after Struct{id=1,n=2}")
+	equal(t, summaries(x.read(2)), "Struct{id=1} c after Struct{id=1,n=1}", "Struct{id=1} u before Struct{id=1,n=1} after Struct{id=1,n=2}")
 }

@@ -20,7 +20,7 @@ func exposed(t *testing.T, r *plugin.Record) string {
 	text := fmt.Sprint(r.Failed)
 	for _, v := range values {
 		if v.Schema != nil && v.Schema.Name != "" && strings.HasSuffix(v.Schema.Name, ".Envelope") {
-			text += brief(r) // the rest is timestamps and positions, which may contain any digits
+			text += summarize(r) // the rest is timestamps and positions, which may contain any digits
 		} else {
 			text += convert.Print(v)
 		}
@@ -79,7 +79,7 @@ func TestHiddenColumns(t *testing.T) {
 		got := x.mustStart().read(3)
 		db.run("UPDATE a SET id = 4 WHERE id = 1; UPDATE a SET score = 2 WHERE id = 2")
 		if got[0].Failed != nil || got[1].Failed == nil || i == 0 && field(got[0], "after.c5") != "[***]" {
-			t.Errorf("%s: %q", key, printed(got))
+			t.Errorf("%s: %q", key, summaries(got))
 		}
 		for _, r := range append(got, x.read(4)...) {
 			if text := exposed(t, r); strings.Contains(text, "4711") || strings.Contains(text, "czQ3MT") {
@@ -109,7 +109,7 @@ func TestHiddenKey(t *testing.T) {
 		x.wantFinding(false, "the key of each record would show it")
 		wantError(t, x.failure(), "public.a.mail", "message.key.columns")
 		x.values[c.key] = c.value
-		equal(t, printed(x.mustStart().read(1)), c.want)
+		equal(t, summaries(x.mustStart().read(1)), c.want)
 		x.stop()
 	}
 }

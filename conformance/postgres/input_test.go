@@ -25,7 +25,7 @@ func TestDroppedSlot(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
 	x := db.task(nil).mustStart()
-	equal(t, printed(x.read(1)), rows(1)...)
+	equal(t, summaries(x.read(1)), rows(1)...)
 	x.stop()
 	db.dropSlot()
 	db.run("INSERT INTO a VALUES (2)")
@@ -33,13 +33,13 @@ func TestDroppedSlot(t *testing.T) {
 	wantError(t, err, "slot "+db.name+" is gone", "snapshot.mode=when_needed", "snapshot.mode=no_data", "--reset")
 	x.values["snapshot.mode"] = "when_needed"
 	x.mustStart()
-	equal(t, printed(x.read(2)), rows(2)...)
+	equal(t, summaries(x.read(2)), rows(2)...)
 	x.stop()
 	db.dropSlot()
 	x.values["snapshot.mode"], x.offset = "no_data", nil
 	x.mustStart()
 	db.run("INSERT INTO a VALUES (3)")
-	equal(t, printed(x.read(1)), "Struct{id=3} c after Struct{id=3}")
+	equal(t, summaries(x.read(1)), "Struct{id=3} c after Struct{id=3}")
 	x.stop()
 	db.dropSlot() // and then it is created again
 	db.run("INSERT INTO a VALUES (4)", "SELECT pg_create_logical_replication_slot('"+db.name+"', 'pgoutput')")
@@ -47,7 +47,7 @@ func TestDroppedSlot(t *testing.T) {
 	x.values["offset.mismatch.strategy"] = "trust_slot"
 	x.mustStart()
 	db.run("INSERT INTO a VALUES (5)")
-	equal(t, printed(x.read(1)), "Struct{id=5} c after Struct{id=5}")
+	equal(t, summaries(x.read(1)), "Struct{id=5} c after Struct{id=5}")
 }
 
 func (d *database) dropSlot() {
@@ -89,7 +89,7 @@ func TestInvalidatedSlot(t *testing.T) {
 	}
 	x.values["snapshot.mode"] = "when_needed"
 	x.mustStart()
-	equal(t, printed(x.read(1)), rows(1)...)
+	equal(t, summaries(x.read(1)), rows(1)...)
 	if !strings.Contains(x.backlog, "At 1MB the server invalidates the slot. Then the connector takes a new snapshot.") {
 		t.Errorf("the status is %q", x.backlog)
 	}
@@ -148,9 +148,9 @@ func TestTableWithoutIdentity(t *testing.T) {
 		t.Fatalf("still %q", found)
 	}
 	x.mustStart()
-	equal(t, printed(x.read(1)), "null r after Struct{n=1,t=x}")
+	equal(t, summaries(x.read(1)), "null r after Struct{n=1,t=x}")
 	db.run("UPDATE a SET n = 2", "DELETE FROM a")
-	equal(t, printed(x.read(3)), "null u before Struct{n=1,t=x} after Struct{n=2,t=x}", "null d before Struct{n=2,t=x}", "null tombstone")
+	equal(t, summaries(x.read(3)), "null u before Struct{n=1,t=x} after Struct{n=2,t=x}", "null d before Struct{n=2,t=x}", "null tombstone")
 }
 
 // suggestedSQL returns the statement that an error suggests.
@@ -186,7 +186,7 @@ func TestDoctor(t *testing.T) {
 		t.Errorf("ran %d statements, want 3", len(ran))
 	}
 	x.mustStart()
-	equal(t, printed(x.read(1)), rows(1)...)
+	equal(t, summaries(x.read(1)), rows(1)...)
 	x.stop()
 	db.run(`REVOKE SELECT ON shop.a FROM "` + user + `"`)
 	x.values["snapshot.mode"] = "always"
@@ -206,7 +206,7 @@ func TestKeysAndColumnsThatChange(t *testing.T) {
 	)
 	got := x.read(8)
 	db.run("DROP TABLE a", "CREATE TABLE a (k uuid PRIMARY KEY)", "INSERT INTO a VALUES ('00000000-0000-4000-8000-000000000001')", "TRUNCATE a")
-	equal(t, printed(append(got, x.read(1)...)),
+	equal(t, summaries(append(got, x.read(1)...)),
 		"Struct{id=1} d before Struct{id=1}", "Struct{id=1} tombstone", "Struct{id=2} c after Struct{id=2,b=x,m=sad}",
 		"Struct{id=3} c after Struct{id=3,b=y,c=7}", "Struct{id=4} c after Struct{id=4,c=7}", "Struct{id=5} c after Struct{id=5,d=z}", "Struct{id=6} c after Struct{id=6,m=ok,d=z}",
 		"Struct{d=z,id=5} u after Struct{id=5,m=ok,d=z}",
@@ -322,7 +322,7 @@ func TestOtherEventTypes(t *testing.T) {
 			case "message":
 				got = append(got, topic+" "+field(r, "message.prefix")+" "+field(r, "message.content")+" "+field(r, "transaction.total_order"))
 			default:
-				got = append(got, topic+" "+brief(r)+" "+field(r, "transaction.total_order"))
+				got = append(got, topic+" "+summarize(r)+" "+field(r, "transaction.total_order"))
 			}
 		}
 	}
@@ -363,7 +363,7 @@ func TestSnapshotOnly(t *testing.T) {
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY, t varchar(9), b text)", "INSERT INTO a VALUES (1, 'secret', 'secret')")
 	x := db.task(config{"snapshot.mode": "initial_only", "column.mask.with.3.chars": "public.a.t", "column.truncate.to.2.chars": "public.a.b"}).mustStart()
-	equal(t, printed(x.read(1)), "Struct{id=1} r after Struct{id=1,t=***,b=se}")
+	equal(t, summaries(x.read(1)), "Struct{id=1} r after Struct{id=1,t=***,b=se}")
 	x.wantNoRecords()
 	x.stop()
 	x.mustStart()
@@ -384,9 +384,9 @@ func TestTablesAreLockedUntilRead(t *testing.T) {
 		t.Error("a table was rewritten before it was read")
 	}
 	db.run("SET lock_timeout = '10s'; ALTER TABLE a ALTER id TYPE bigint")
-	equal(t, printed(append(got, x.read(2)...)), rows(4)...)
+	equal(t, summaries(append(got, x.read(2)...)), rows(4)...)
 	db.run("INSERT INTO a VALUES (5000000000)")
-	equal(t, printed(x.read(1)), "Struct{id=5000000000} c after Struct{id=5000000000}")
+	equal(t, summaries(x.read(1)), "Struct{id=5000000000} c after Struct{id=5000000000}")
 }
 
 // TestShortReads gives each Read call a short timeout, as a worker does that commits at an interval.
@@ -400,7 +400,7 @@ func TestShortReads(t *testing.T) {
 			ctx, stop := context.WithTimeout(t.Context(), time.Millisecond)
 			some, err := x.batch(ctx)
 			stop()
-			if got = append(got, printed(some)...); err != nil && !errors.Is(err, context.DeadlineExceeded) {
+			if got = append(got, summaries(some)...); err != nil && !errors.Is(err, context.DeadlineExceeded) {
 				t.Fatal(err)
 			}
 		}
@@ -442,7 +442,7 @@ func TestFilteredPublication(t *testing.T) {
 	x := db.task(nil).mustStart()
 	got := x.read(1)
 	db.run("INSERT INTO a VALUES (2, 'x', 's'), (21, 'y', 's')")
-	equal(t, printed(append(got, x.read(1)...)), "Struct{id=1} r after Struct{id=1,b=x}", "Struct{id=2} c after Struct{id=2,b=x}")
+	equal(t, summaries(append(got, x.read(1)...)), "Struct{id=1} r after Struct{id=1,b=x}", "Struct{id=2} c after Struct{id=2,b=x}")
 	x.wantNoRecords()
 }
 
@@ -458,7 +458,7 @@ func TestOtherIdentity(t *testing.T) {
 	x.values["message.key.columns"] = "public.a:code"
 	x.mustStart()
 	db.run("INSERT INTO a VALUES (1, 'x')", "DELETE FROM a")
-	equal(t, printed(x.read(3)), "Struct{code=x} c after Struct{id=1,code=x}", "Struct{code=x} d before Struct{id=0,code=x}", "Struct{code=x} tombstone")
+	equal(t, summaries(x.read(3)), "Struct{code=x} c after Struct{id=1,code=x}", "Struct{code=x} d before Struct{id=0,code=x}", "Struct{code=x} tombstone")
 	db.run(suggestedSQL(found[0]))
 	if found := x.check(true); strings.Contains(strings.Join(found, " "), "deleted") {
 		t.Errorf("still %q", found)

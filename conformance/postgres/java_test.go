@@ -26,7 +26,7 @@ func debezium(t *testing.T, more ...string) (w *worker, pid int) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	w = &worker{&rig.Worker{Broker: rig.Weir(t, "message.max.bytes=67108864").Addr(), URL: "http://127.0.0.1:" + port}, t}
+	w = &worker{&rig.Worker{Broker: rig.StartWeir(t, "message.max.bytes=67108864").Addr(), URL: "http://127.0.0.1:" + port}, t}
 	write := func(name string, lines ...string) string {
 		file := filepath.Join(dir, name)
 		if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
@@ -66,7 +66,7 @@ func debezium(t *testing.T, more ...string) (w *worker, pid int) {
 		}
 	})
 	rig.Wait(t, "response from Kafka Connect", func() bool {
-		status, _ := w.Ask("GET", "/connectors", nil)
+		status, _ := w.Request("GET", "/connectors", nil)
 		return status == http.StatusOK
 	})
 	return w, cmd.Process.Pid

@@ -104,7 +104,7 @@ func TestEachBatchIsLostOnce(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return printed(all)
+		return summaries(all)
 	}
 	var got []string
 	until := func(n int) {

@@ -64,8 +64,8 @@ func TestOutboxKilled(t *testing.T) {
 			before = received()
 		}
 		rig.Wait(t, "new event", func() bool {
-			there := db.column("SELECT count(*) FROM pg_tables WHERE schemaname = 'outbox_example'")
-			return there[0] == "4" && received() != before
+			tableCount := db.column("SELECT count(*) FROM pg_tables WHERE schemaname = 'outbox_example'")
+			return tableCount[0] == "4" && received() != before
 		})
 		time.Sleep(time.Duration(rng.IntN(300)) * time.Millisecond)
 		if kill%2 == 1 {

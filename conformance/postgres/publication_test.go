@@ -39,7 +39,7 @@ func TestTableThatLeavesThePublication(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs six databases")
 	}
-	eachState(t, func(t *testing.T, before, after func(*task)) {
+	whileStoppedAndRunning(t, func(t *testing.T, before, after func(*task)) {
 		for name, event := range map[string]string{
 			"removed":       "ALTER PUBLICATION p DROP TABLE a",
 			"created again": "DROP TABLE a; CREATE TABLE a (id int PRIMARY KEY)",
@@ -78,7 +78,7 @@ func TestPublicationThatChanges(t *testing.T) {
 	x.wantInsert(db, 1)
 	x.stop()
 	db.run("ALTER PUBLICATION " + db.name + " DROP TABLE b")
-	x.mustStart().until("note in the status", func() bool { return strings.Contains(x.backlog, "lacks public.b") })
+	x.mustStart().readUntil("note in the status", func() bool { return strings.Contains(x.backlog, "lacks public.b") })
 	db.run("ALTER TABLE c RENAME TO hidden", "INSERT INTO hidden VALUES (1)")
 	x.waitForLog("exclude their new names")
 	db.run("ALTER PUBLICATION " + db.name + " SET (publish = 'insert, update')")

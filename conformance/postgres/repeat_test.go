@@ -10,12 +10,12 @@ func TestAlwaysKeepsDeletes(t *testing.T) {
 	x := db.task(config{"snapshot.mode": "always", "tombstones.on.delete": false, "max.batch.size": 1}).mustStart()
 	x.read(4)
 	db.run("DELETE FROM a WHERE id < 3")
-	equal(t, printed(x.read(1)), "Struct{id=1} d before Struct{id=1}")
+	equal(t, summaries(x.read(1)), "Struct{id=1} d before Struct{id=1}")
 	x.stop() // in the middle of a transaction
-	equal(t, printed(x.mustStart().read(2)), "Struct{id=2} d before Struct{id=2}", "Struct{id=3} r after Struct{id=3}")
+	equal(t, summaries(x.mustStart().read(2)), "Struct{id=2} d before Struct{id=2}", "Struct{id=3} r after Struct{id=3}")
 	x.stop() // in the middle of the snapshot
 	db.run("DELETE FROM a WHERE id = 4")
-	equal(t, printed(x.mustStart().read(1)), "Struct{id=4} d before Struct{id=4}")
+	equal(t, summaries(x.mustStart().read(1)), "Struct{id=4} d before Struct{id=4}")
 	x.wantInsert(db, 5)
 }
 
@@ -33,7 +33,7 @@ func TestSchemaThatIsRenamed(t *testing.T) {
 	for _, rename := range []string{"ALTER SCHEMA old RENAME TO s", "ALTER SCHEMA s RENAME TO old; ALTER SCHEMA next RENAME TO s"} {
 		db.run(rename, "INSERT INTO s.t VALUES (1)")
 		got := x.read(1)
-		equal(t, append(printed(got), field(got[0], "source.schema")), "Struct{id=1} c after Struct{id=1}", "s")
+		equal(t, append(summaries(got), field(got[0], "source.schema")), "Struct{id=1} c after Struct{id=1}", "s")
 	}
 }
 
@@ -51,7 +51,7 @@ func TestSchemasThatSwapNames(t *testing.T) {
 	x.waitForLog("next.u (now in s), s.t (now in old)")
 	db.run("INSERT INTO old.t VALUES (12)", "INSERT INTO s.u VALUES (3)")
 	got := x.read(1)
-	equal(t, append(printed(got), field(got[0], "source.schema")), created(3), "s")
+	equal(t, append(summaries(got), field(got[0], "source.schema")), created(3), "s")
 }
 
 // TestSlotOutlastsUncommittedPosition closes a task as the worker does when it could not commit a batch without records.
@@ -78,5 +78,5 @@ func TestTableThatMovesIntoAnIncludedSchema(t *testing.T) {
 	x.wantInsert(db, 1)
 	db.run("INSERT INTO a VALUES (2); INSERT INTO staging.a VALUES (10); ALTER TABLE a SET SCHEMA old; ALTER TABLE staging.a SET SCHEMA public",
 		"INSERT INTO a VALUES (3)")
-	equal(t, printed(x.read(2)), created(2), created(3))
+	equal(t, summaries(x.read(2)), created(2), created(3))
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// ownServer starts a server for a test that restores or promotes it.
-func ownServer(t *testing.T, settings ...string) *rig.Server {
+// startDedicatedServer starts a server for a test that restores or promotes it.
+func startDedicatedServer(t *testing.T, settings ...string) *rig.Server {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("starts servers of its own")
@@ -25,13 +25,13 @@ func (d *database) version() int {
 	return n / 10000
 }
 
-// on connects to the same database on another server, or on the same server after a restart.
-func (d *database) on(s *rig.Server) *database { return connectTo(d.t, s, d.name) }
+// connectOn connects to the same database on another server, or on the same server after a restart.
+func (d *database) connectOn(s *rig.Server) *database { return connectTo(d.t, s, d.name) }
 
 // moveTo points the task at another server.
 func (t *task) moveTo(s *rig.Server) *database {
 	t.values["database.port"] = s.Port
-	return t.d.on(s)
+	return t.d.connectOn(s)
 }
 
 // started creates table a with row 1, and returns a running task that has read that row.
@@ -41,7 +41,7 @@ func (d *database) started(more config) *task {
 	c := config{"status.update.interval.ms": 100}
 	maps.Copy(c, more)
 	x := d.task(c).mustStart()
-	equal(d.t, printed(x.read(1)), rows(1)...)
+	equal(d.t, summaries(x.read(1)), rows(1)...)
 	return x
 }
 
@@ -51,7 +51,7 @@ func created(id int) string { return fmt.Sprintf("Struct{id=%d} c after Struct{i
 func (t *task) wantInsert(db *database, id int) {
 	db.t.Helper()
 	db.run(fmt.Sprintf("INSERT INTO a VALUES (%d)", id))
-	equal(db.t, printed(t.read(1)), created(id))
+	equal(db.t, summaries(t.read(1)), created(id))
 }
 
 // recoverBySnapshot applies the first remedy for a gap: all rows of table a are sent again, and then its changes.
@@ -62,7 +62,7 @@ func (t *task) recoverBySnapshot(db *database) {
 		t.mustStart()
 	}
 	want := db.list("SELECT format('Struct{id=%s} r after Struct{id=%1$s}', id) FROM a ORDER BY id")
-	equal(db.t, printed(t.read(len(want))), want...)
+	equal(db.t, summaries(t.read(len(want))), want...)
 	t.wantInsert(db, 1000)
 	t.stop()
 	t.mustStart().wantInsert(db, 1001) // the snapshot is not repeated
@@ -76,9 +76,9 @@ func (t *task) recoverBySkipping() *task {
 	return t.mustStart()
 }
 
-// eachState runs a test twice: with a task that is stopped before an event, and with one that is running during it. The
-// test calls before and after around the event.
-func eachState(t *testing.T, test func(t *testing.T, before, after func(*task))) {
+// whileStoppedAndRunning runs a test twice: with a task that is stopped before an event, and with one that is running
+// during it. The test calls before and after around the event.
+func whileStoppedAndRunning(t *testing.T, test func(t *testing.T, before, after func(*task))) {
 	t.Parallel()
 	t.Run("stopped", func(t *testing.T) { test(t, (*task).stop, func(*task) {}) })
 	t.Run("running", func(t *testing.T) {
@@ -92,20 +92,20 @@ func eachState(t *testing.T, test func(t *testing.T, before, after func(*task)))
 
 // TestRestoredFiles restores a copy of the files, which keeps the system identifier, the timeline and the slot.
 func TestRestoredFiles(t *testing.T) {
-	eachState(t, func(t *testing.T, before, after func(*task)) {
-		s := ownServer(t)
+	whileStoppedAndRunning(t, func(t *testing.T, before, after func(*task)) {
+		s := startDedicatedServer(t)
 		db := openOn(t, s)
 		x := db.started(nil)
 		x.stop()
 		backup := s.Backup(t)
-		db = db.on(s)
+		db = db.connectOn(s)
 		x.mustStart() // a restart is not a restore
 		db.run("INSERT INTO a SELECT generate_series(2, 500)")
 		x.read(499)
 		before(x)
 		s.Restore(t, backup)
 		after(x)
-		db = db.on(s)
+		db = db.connectOn(s)
 		wantError(t, x.failure(), "beyond the end", "restored from a backup", "snapshot.mode=when_needed", "--reset")
 
 		stored := x.offset
@@ -118,11 +118,11 @@ func TestRestoredFiles(t *testing.T) {
 			wantError(t, x.failure(), "no longer has transaction", "restored from a backup")
 		}
 		x.values["table.include.list"] = "public.a"
-		equal(t, printed(x.recoverBySkipping().read(1)), created(2))
+		equal(t, summaries(x.recoverBySkipping().read(1)), created(2))
 		x.stop()
 
 		s.Restore(t, backup)
-		db, x.offset = db.on(s), stored
+		db, x.offset = db.connectOn(s), stored
 		db.run("INSERT INTO a SELECT generate_series(2, 900)")
 		x.recoverBySnapshot(db)
 	})
@@ -130,20 +130,20 @@ func TestRestoredFiles(t *testing.T) {
 
 // TestPromotion fails over to a standby that has the slot and everything that the connector has read.
 func TestPromotion(t *testing.T) {
-	eachState(t, func(t *testing.T, before, after func(*task)) {
-		s := ownServer(t)
+	whileStoppedAndRunning(t, func(t *testing.T, before, after func(*task)) {
+		s := startDedicatedServer(t)
 		db := openOn(t, s)
 		x := db.started(nil)
 		x.stop()
 		standby := s.StandbyFrom(t, s.Backup(t))
-		db = db.on(s)
+		db = db.connectOn(s)
 		x.mustStart().wantInsert(db, 2)
 		standby.CatchUp(t, s)
 		standby.Promote(t)
 		// The old primary writes more WAL, but nothing that becomes a record.
 		db.run("CHECKPOINT", "CHECKPOINT")
 		end, _ := strconv.ParseFloat(db.list("SELECT (pg_current_wal_flush_lsn() - '0/0')::text")[0], 64)
-		x.until("position past the fork", func() bool { return x.offset["lsn"].(float64) >= end })
+		x.readUntil("position past the fork", func() bool { return x.offset["lsn"].(float64) >= end })
 		before(x)
 		if err := s.Restart(); err != nil {
 			t.Fatal(err)
@@ -151,7 +151,7 @@ func TestPromotion(t *testing.T) {
 		after(x)
 		db = x.moveTo(standby)
 		db.run("INSERT INTO a VALUES (3)")
-		equal(t, printed(x.mustStart().read(1)), created(3))
+		equal(t, summaries(x.mustStart().read(1)), created(3))
 		x.stop()
 		x.mustStart().wantInsert(db, 4)
 		x.stop()
@@ -162,14 +162,14 @@ func TestPromotion(t *testing.T) {
 
 // TestRecoveryToAnEarlierTime starts a new timeline before changes that the connector has read.
 func TestRecoveryToAnEarlierTime(t *testing.T) {
-	eachState(t, func(t *testing.T, before, after func(*task)) {
-		s := ownServer(t)
+	whileStoppedAndRunning(t, func(t *testing.T, before, after func(*task)) {
+		s := startDedicatedServer(t)
 		db := openOn(t, s)
 		x := db.started(nil)
 		x.stop()
 		recovered := s.StandbyFrom(t, s.Backup(t))
 		recovered.Promote(t)
-		x.mustStart().wantInsert(db.on(s), 2)
+		x.mustStart().wantInsert(db.connectOn(s), 2)
 		before(x)
 		if err := s.Restart(); err != nil {
 			t.Fatal(err)
@@ -185,7 +185,7 @@ func TestRecoveryToAnEarlierTime(t *testing.T) {
 // TestFailoverSlot resumes from the slot that a standby has synchronized.
 func TestFailoverSlot(t *testing.T) {
 	t.Parallel()
-	s := ownServer(t)
+	s := startDedicatedServer(t)
 	db := openOn(t, s)
 	if db.version() < 17 {
 		x := db.task(config{"slot.failover": true})
@@ -197,11 +197,11 @@ func TestFailoverSlot(t *testing.T) {
 	x := db.started(config{"slot.failover": true})
 	x.wantInsert(db, 2)
 	standby.CatchUp(t, s)
-	x.until("synchronized slot", func() bool {
+	x.readUntil("synchronized slot", func() bool {
 		db.run("SELECT pg_log_standby_snapshot()")
 		standby.CatchUp(t, s)
-		standby.Value(t, "SELECT pg_sync_replication_slots()::text")
-		return standby.Value(t, "SELECT count(*) FROM pg_replication_slots WHERE synced AND NOT temporary") == "1"
+		standby.QueryValue(t, "SELECT pg_sync_replication_slots()::text")
+		return standby.QueryValue(t, "SELECT count(*) FROM pg_replication_slots WHERE synced AND NOT temporary") == "1"
 	})
 	x.wantInsert(db, 3) // the standby's slot is behind this
 	x.stop()
@@ -210,18 +210,18 @@ func TestFailoverSlot(t *testing.T) {
 	db = x.moveTo(standby)
 	wantError(t, x.failure(), "after a promotion")
 	standby.Promote(t)
-	equal(t, printed(x.mustStart().read(1)), created(4))
+	equal(t, summaries(x.mustStart().read(1)), created(4))
 	x.wantInsert(db, 5)
 }
 
 // TestStandby reads from a standby, including during its promotion.
 func TestStandby(t *testing.T) {
 	t.Parallel()
-	s := ownServer(t)
+	s := startDedicatedServer(t)
 	db := openOn(t, s)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
 	standby := s.Standby(t, "hot_standby_feedback=on")
-	x := db.on(standby).task(config{"status.update.interval.ms": 100})
+	x := db.connectOn(standby).task(config{"status.update.interval.ms": 100})
 	wantError(t, x.start(), "on the primary")
 	db.run("CREATE PUBLICATION own FOR ALL TABLES")
 	standby.CatchUp(t, s)
@@ -238,7 +238,7 @@ func TestStandby(t *testing.T) {
 	if err := <-started; err != nil {
 		t.Fatal(err)
 	}
-	equal(t, printed(x.read(1)), rows(1)...)
+	equal(t, summaries(x.read(1)), rows(1)...)
 	x.wantInsert(db, 2)
 	x.stop()
 
@@ -249,7 +249,7 @@ func TestStandby(t *testing.T) {
 
 	x.mustStart().wantInsert(db, 3)
 	standby.Promote(t)
-	db = db.on(standby)
+	db = db.connectOn(standby)
 	x.wantInsert(db, 4)
 	if x.offset["timeline"] != 2.0 {
 		t.Errorf("the offset is %v", x.offset)
@@ -261,7 +261,7 @@ func TestStandby(t *testing.T) {
 // TestOtherSystem moves the database to a new cluster that has a slot of the same name and at least as much WAL.
 func TestOtherSystem(t *testing.T) {
 	t.Parallel()
-	old, next := ownServer(t), ownServer(t)
+	old, next := startDedicatedServer(t), startDedicatedServer(t)
 	db, copied := openOn(t, old), openOn(t, next)
 	db.run("SELECT pg_switch_wal()")
 	x := db.started(nil)
@@ -277,7 +277,7 @@ func TestOtherSystem(t *testing.T) {
 	x.values["offset.mismatch.strategy"] = "trust_slot"
 	wantError(t, x.failure(), "another server", "dump", "snapshot.mode=when_needed", "snapshot.mode=no_data")
 	stored := x.offset
-	equal(t, printed(x.recoverBySkipping().read(2)), created(2), created(3))
+	equal(t, summaries(x.recoverBySkipping().read(2)), created(2), created(3))
 	x.stop()
 	x.offset = stored
 	x.recoverBySnapshot(copied)
@@ -286,20 +286,20 @@ func TestOtherSystem(t *testing.T) {
 // TestUpgrade runs pg_upgrade, which changes the system identifier. Since PostgreSQL 17 it keeps the slot.
 func TestUpgrade(t *testing.T) {
 	t.Parallel()
-	s := ownServer(t)
+	s := startDedicatedServer(t)
 	db := openOn(t, s)
 	x := db.started(nil)
 	x.wantInsert(db, 2)
 	x.stop()
 	s.Upgrade(t)
-	db = db.on(s)
+	db = db.connectOn(s)
 	wantError(t, x.failure(), "pg_upgrade", "snapshot.mode=no_data")
 	x.recoverBySkipping().wantInsert(db, 3)
 }
 
 // TestRecreatedDatabase re-creates the database and its slot under the same names.
 func TestRecreatedDatabase(t *testing.T) {
-	eachState(t, func(t *testing.T, before, after func(*task)) {
+	whileStoppedAndRunning(t, func(t *testing.T, before, after func(*task)) {
 		db := open(t)
 		x := db.started(nil)
 		before(x)
@@ -311,7 +311,7 @@ func TestRecreatedDatabase(t *testing.T) {
 		})
 		after(x)
 		admin.run("CREATE DATABASE " + db.name)
-		db = db.on(server)
+		db = db.connectOn(server)
 		db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (7)",
 			"SELECT pg_create_logical_replication_slot('"+db.name+"', 'pgoutput')")
 		wantError(t, x.failure(), "another database", "snapshot.mode=when_needed")
@@ -332,7 +332,7 @@ func TestForeignOffsets(t *testing.T) {
 		for _, name := range fields {
 			x.offset[name] = lsn
 		}
-		x.mustStart().until("identity", func() bool { return x.offset["system_id"] != nil })
+		x.mustStart().readUntil("identity", func() bool { return x.offset["system_id"] != nil })
 		x.wantInsert(db, 2+i)
 	}
 	x.stop()
@@ -360,7 +360,7 @@ func TestIdleSlot(t *testing.T) {
 	if open(t).version() < 18 {
 		t.Skip("idle_replication_slot_timeout needs PostgreSQL 18")
 	}
-	db := openOn(t, ownServer(t, "idle_replication_slot_timeout=1s"))
+	db := openOn(t, startDedicatedServer(t, "idle_replication_slot_timeout=1s"))
 	x := db.started(nil)
 	x.stop()
 	rig.Wait(t, "invalid slot", func() bool {

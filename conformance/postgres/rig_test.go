@@ -43,7 +43,7 @@ var databases atomic.Int64
 
 func open(t *testing.T) *database {
 	t.Helper()
-	if err := server.Once(); err != nil {
+	if err := server.EnsureStarted(); err != nil {
 		t.Fatal(err)
 	}
 	name := fmt.Sprintf("test%d", databases.Add(1))
@@ -110,18 +110,18 @@ type worker struct {
 	t *testing.T
 }
 
-func startWorker(t *testing.T) *worker { return &worker{rig.Work(t, "postgres"), t} }
+func startWorker(t *testing.T) *worker { return &worker{rig.StartWorker(t, "postgres"), t} }
 
 func (w *worker) create(name string, c config) {
 	w.t.Helper()
-	if status, text := w.Ask("PUT", "/connectors/"+name+"/config", c); status != http.StatusCreated && status != http.StatusOK {
+	if status, text := w.Request("PUT", "/connectors/"+name+"/config", c); status != http.StatusCreated && status != http.StatusOK {
 		w.t.Fatalf("%s: %d %s", name, status, text)
 	}
 }
 
 // status returns the states of a connector's tasks, with their errors.
 func (w *worker) status(name string) string {
-	_, text := w.Ask("GET", "/connectors/"+name+"/status", nil)
+	_, text := w.Request("GET", "/connectors/"+name+"/status", nil)
 	return text
 }
 

@@ -59,7 +59,7 @@ func (t *task) wantContinues(insert, words string) {
 	t.d.t.Helper()
 	t.d.run(insert)
 	if got := t.read(1); len(got) != 1 || field(got[0], "op") != "c" || !strings.Contains(t.log.String(), words) {
-		t.d.t.Fatalf("got %q, and want %q in the log:\n%s", printed(got), words, t.log)
+		t.d.t.Fatalf("got %q, and want %q in the log:\n%s", summaries(got), words, t.log)
 	}
 	t.log.Reset()
 }
@@ -97,9 +97,9 @@ func TestInvalidSignals(t *testing.T) {
 	db.signal("snapshot", "")
 	x.wantContinues("INSERT INTO a DEFAULT VALUES", "the supported types are")
 	db.signal("execute-snapshot", `{"data-collections": ["\"public\".\"B.c\""]}`)
-	equal(t, printed(x.read(2)), rows(2)...)
+	equal(t, summaries(x.read(2)), rows(2)...)
 	db.signal("execute-snapshot", filtered(`SELECT * FROM \"B.c\" WHERE id = 2;`))
-	equal(t, printed(x.read(1)), rows(2)[1])
+	equal(t, summaries(x.read(1)), rows(2)[1])
 }
 
 // TestTableChangesUnderSignal locks, alters and drops tables during their incremental snapshot.
@@ -124,10 +124,10 @@ func TestTableChangesUnderSignal(t *testing.T) {
 	db.signal("execute-snapshot", `{"data-collections": ["public.a"]}`)
 	x.wantContinues(insert, "signal")
 	lock.Rollback()
-	equal(t, printed(x.read(1)), "Struct{id=1} r after Struct{id=1,n=3}")
+	equal(t, summaries(x.read(1)), "Struct{id=1} r after Struct{id=1,n=3}")
 	x.stop()
 	db.run("ALTER TABLE a DROP id, ADD PRIMARY KEY (n)")
-	equal(t, printed(x.mustStart().read(2)), "Struct{n=0} r after Struct{n=0}", "Struct{n=1} r after Struct{n=1}")
+	equal(t, summaries(x.mustStart().read(2)), "Struct{n=0} r after Struct{n=0}", "Struct{n=1} r after Struct{n=1}")
 	x.stop()
 	db.run("DROP TABLE a")
 	x.mustStart().wantContinues(insert, "the table was dropped")
@@ -179,5 +179,5 @@ func TestSignalTopic(t *testing.T) {
 		t.Fatal(err)
 	}
 	send(db.name, row(3))
-	equal(t, printed(append(got, x.read(1)...)), rows(3)...)
+	equal(t, summaries(append(got, x.read(1)...)), rows(3)...)
 }

@@ -27,7 +27,7 @@ func TestOverrides(t *testing.T) {
 	got := x.mustStart().read(1)
 	x.stop()
 	db.run("UPDATE a SET t = 'y' WHERE id = 3")
-	equal(t, printed(append(got, x.mustStart().read(5)...)), rows(1)[0], "Struct{id=3} u after Struct{id=3,t=y}", rows(2)[1], rows(4)[3],
+	equal(t, summaries(append(got, x.mustStart().read(5)...)), rows(1)[0], "Struct{id=3} u after Struct{id=3,t=y}", rows(2)[1], rows(4)[3],
 		rows(6)[5], rows(5)[4])
 }
 
@@ -75,7 +75,7 @@ func TestNullsFromBeforeAConstraintStayNull(t *testing.T) {
 	if db.isVersion(18) {
 		db.run("ALTER TABLE a ADD NOT NULL n NOT VALID")
 	}
-	equal(t, printed(db.task(config{}).mustStart().read(1)), "Struct{id=1} r after Struct{id=1}")
+	equal(t, summaries(db.task(config{}).mustStart().read(1)), "Struct{id=1} r after Struct{id=1}")
 }
 
 // TestSnapshotReadsWhatIsPublished compares the tables of a snapshot with the server's own view of each kind of publication.
@@ -120,6 +120,6 @@ func TestTableRenamedDuringSnapshot(t *testing.T) {
 	got = append(got, x.mustStart().read(1)...)
 	x.stop()
 	got = append(got, x.mustStart().read(2)...)
-	equal(t, printed(got), rows(4)...)
+	equal(t, summaries(got), rows(4)...)
 	x.wantNoRecords()
 }

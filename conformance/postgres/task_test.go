@@ -139,20 +139,20 @@ func (t *task) read(n int) []*plugin.Record {
 	for len(all) < n {
 		some, err := t.batch(ctx)
 		if all = append(all, some...); err != nil {
-			t.d.t.Fatalf("after %d of %d records %q: %v\n%s", len(all), n, printed(all), err, t.log)
+			t.d.t.Fatalf("after %d of %d records %q: %v\n%s", len(all), n, summaries(all), err, t.log)
 		}
 	}
 	return all
 }
 
-// until reads until a condition holds. No record may arrive meanwhile.
-func (t *task) until(what string, cond func() bool) {
+// readUntil reads until a condition holds. No record may arrive meanwhile.
+func (t *task) readUntil(what string, cond func() bool) {
 	t.d.t.Helper()
 	rig.Wait(t.d.t, what, func() bool {
 		ctx, stop := context.WithTimeout(t.d.t.Context(), 50*time.Millisecond)
 		defer stop()
 		if some, err := t.batch(ctx); len(some) > 0 || err != nil && !errors.Is(err, context.DeadlineExceeded) {
-			t.d.t.Fatalf("before %s: %q, %v\n%s", what, printed(some), err, t.log)
+			t.d.t.Fatalf("before %s: %q, %v\n%s", what, summaries(some), err, t.log)
 		}
 		return cond()
 	})
@@ -161,7 +161,7 @@ func (t *task) until(what string, cond func() bool) {
 // waitForLog reads until the log contains text.
 func (t *task) waitForLog(text string) {
 	t.d.t.Helper()
-	t.until(text+" in the log", func() bool { return strings.Contains(t.log.String(), text) })
+	t.readUntil(text+" in the log", func() bool { return strings.Contains(t.log.String(), text) })
 }
 
 // failure starts the task unless it is running, and returns the error that stops it. No record may arrive first.
@@ -177,7 +177,7 @@ func (t *task) failure() error {
 	defer stop()
 	for {
 		if some, err := t.batch(ctx); len(some) > 0 {
-			t.d.t.Fatalf("got %q, want an error", printed(some))
+			t.d.t.Fatalf("got %q, want an error", summaries(some))
 		} else if err != nil {
 			return err
 		}
@@ -198,7 +198,7 @@ func (t *task) wantNoRecords() {
 	for {
 		some, err := t.batch(ctx)
 		if len(some) > 0 {
-			t.d.t.Fatalf("unexpected records: %q", printed(some))
+			t.d.t.Fatalf("unexpected records: %q", summaries(some))
 		}
 		if errors.Is(err, context.DeadlineExceeded) {
 			return
@@ -209,16 +209,16 @@ func (t *task) wantNoRecords() {
 	}
 }
 
-// printed summarizes records: key, operation, old row and new row.
-func printed(all []*plugin.Record) []string {
+// summaries returns one line for each record: key, operation, old row and new row.
+func summaries(all []*plugin.Record) []string {
 	text := make([]string, len(all))
 	for i, r := range all {
-		text[i] = brief(r)
+		text[i] = summarize(r)
 	}
 	return text
 }
 
-func brief(r *plugin.Record) string {
+func summarize(r *plugin.Record) string {
 	key := convert.Print(r.Key)
 	if r.Failed != nil {
 		return "failed: " + r.Failed.Error()

@@ -17,7 +17,7 @@ func TestWorkerUpgrade(t *testing.T) {
 		t.Skip("it builds the previous release")
 	}
 	from, to := open(t), open(t)
-	w := &worker{rig.WorkWith(t, rig.ReleasedBinary(t, "21819a6"), rig.Weir(t), "upgrade"), t}
+	w := &worker{rig.StartWorkerWithBinary(t, rig.ReleasedBinary(t, "21819a6"), rig.StartWeir(t), "upgrade"), t}
 	from.run("CREATE TABLE orders (id int PRIMARY KEY, price numeric(9,2), day date, at timestamp, zoned timestamptz, tag uuid)")
 	rows := 0
 	add := func() {

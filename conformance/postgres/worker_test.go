@@ -43,7 +43,7 @@ func TestDelete(t *testing.T) {
 	w.create("cdc", db.source(nil))
 	equal(t, formatRecords(r.next(1)), `{"id":2} c >{"id":2}`)
 
-	if status, message := w.Ask("DELETE", "/connectors/cdc?cleanup=true", nil); status != http.StatusNoContent {
+	if status, message := w.Request("DELETE", "/connectors/cdc?cleanup=true", nil); status != http.StatusNoContent {
 		t.Fatal(status, message)
 	}
 	if left := db.list("SELECT slot_name FROM pg_replication_slots WHERE database = current_database() UNION SELECT pubname FROM pg_publication"); len(left) > 0 {

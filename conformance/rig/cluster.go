@@ -74,8 +74,8 @@ func FreeAddr(t *testing.T) string {
 	return addr
 }
 
-// Weir starts a broker with additional key=value settings.
-func Weir(t *testing.T, settings ...string) *Cluster {
+// StartWeir starts a broker with additional key=value settings.
+func StartWeir(t *testing.T, settings ...string) *Cluster {
 	t.Helper()
 	dir, addr := t.TempDir(), FreeAddr(t)
 	c := &Cluster{Properties: map[string]string{"bootstrap.servers": addr}}
@@ -90,8 +90,8 @@ func Weir(t *testing.T, settings ...string) *Cluster {
 	return c
 }
 
-// SecureKafka starts Apache Kafka with TLS and SCRAM authentication, as in a typical production setup.
-func SecureKafka(t *testing.T) *Cluster {
+// StartSecureKafka starts Apache Kafka with TLS and SCRAM authentication, as in a typical production setup.
+func StartSecureKafka(t *testing.T) *Cluster {
 	t.Helper()
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {

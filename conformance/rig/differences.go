@@ -47,8 +47,8 @@ func (d *Differences) Check(t *testing.T, line string) {
 	}
 }
 
-// Rest reports unused patterns: it fails the test for each allowed difference that did not occur.
-func (d *Differences) Rest(t *testing.T) {
+// CheckUnused fails the test for each allowed difference that did not occur.
+func (d *Differences) CheckUnused(t *testing.T) {
 	t.Helper()
 	for i, matched := range d.matched {
 		if !matched {

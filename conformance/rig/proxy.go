@@ -22,40 +22,40 @@ func newProxy(t *testing.T, to string) *proxy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &proxy{addr: l.Addr().String(), to: to}
-	r.open = sync.NewCond(&r.mu)
-	t.Cleanup(func() { _ = l.Close(); r.setBlocked(false) })
+	p := &proxy{addr: l.Addr().String(), to: to}
+	p.open = sync.NewCond(&p.mu)
+	t.Cleanup(func() { _ = l.Close(); p.setBlocked(false) })
 	go func() {
 		for {
 			in, err := l.Accept()
 			if err != nil {
 				return
 			}
-			go r.forward(in)
+			go p.forward(in)
 		}
 	}()
-	return r
+	return p
 }
 
-func (r *proxy) setBlocked(blocked bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.blocked = blocked
-	r.open.Broadcast()
+func (p *proxy) setBlocked(blocked bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.blocked = blocked
+	p.open.Broadcast()
 }
 
-func (r *proxy) wait() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for r.blocked {
-		r.open.Wait()
+func (p *proxy) wait() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.blocked {
+		p.open.Wait()
 	}
 }
 
-func (r *proxy) forward(in net.Conn) {
+func (p *proxy) forward(in net.Conn) {
 	defer in.Close()
-	r.wait()
-	out, err := net.Dial("tcp", r.to)
+	p.wait()
+	out, err := net.Dial("tcp", p.to)
 	if err != nil {
 		return
 	}
@@ -63,16 +63,16 @@ func (r *proxy) forward(in net.Conn) {
 	go func() {
 		defer in.Close()
 		defer out.Close()
-		r.copy(in, out)
+		p.copy(in, out)
 	}()
-	r.copy(out, in)
+	p.copy(out, in)
 }
 
-func (r *proxy) copy(to io.Writer, from io.Reader) {
+func (p *proxy) copy(to io.Writer, from io.Reader) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buf)
-		r.wait()
+		p.wait()
 		if _, failed := to.Write(buf[:n]); err != nil || failed != nil {
 			return
 		}

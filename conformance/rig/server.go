@@ -44,8 +44,8 @@ type Server struct {
 // DSN returns the database/sql data source name for a user and database.
 func (s *Server) DSN(user, database string) string { return s.dsn(s.Port, user, database) }
 
-// Once starts the server on the first call. Later calls return the same result.
-func (s *Server) Once() error {
+// EnsureStarted starts the server on the first call. Later calls return the same result.
+func (s *Server) EnsureStarted() error {
 	s.once.Do(func() { s.err = s.start() })
 	return s.err
 }

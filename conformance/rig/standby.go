@@ -17,7 +17,7 @@ func (s *Server) Start(t *testing.T) *Server {
 			t.Error(err)
 		}
 	})
-	check(t, s.Once())
+	check(t, s.EnsureStarted())
 	return s
 }
 
@@ -35,20 +35,20 @@ func (s *Server) Standby(t *testing.T, settings ...string) *Server {
 // CatchUp waits until a standby has replayed all that its primary has flushed.
 func (s *Server) CatchUp(t *testing.T, primary *Server) {
 	t.Helper()
-	end := primary.Value(t, "SELECT pg_current_wal_flush_lsn()")
-	Wait(t, "replay of "+end, func() bool { return s.Value(t, "SELECT pg_last_wal_replay_lsn() >= '"+end+"'") == "true" })
+	end := primary.QueryValue(t, "SELECT pg_current_wal_flush_lsn()")
+	Wait(t, "replay of "+end, func() bool { return s.QueryValue(t, "SELECT pg_last_wal_replay_lsn() >= '"+end+"'") == "true" })
 }
 
 // Promote makes a standby a primary, on a new timeline.
 func (s *Server) Promote(t *testing.T) {
 	t.Helper()
-	if s.Value(t, "SELECT pg_promote()") != "true" {
+	if s.QueryValue(t, "SELECT pg_promote()") != "true" {
 		t.Fatal("the standby was not promoted")
 	}
 }
 
-// Value runs a single-value query in the server's default database.
-func (s *Server) Value(t *testing.T, query string) (text string) {
+// QueryValue runs a single-value query in the server's default database.
+func (s *Server) QueryValue(t *testing.T, query string) (text string) {
 	t.Helper()
 	db, err := sql.Open(s.Driver, s.DSN(s.Admin, ""))
 	check(t, err)
@@ -81,8 +81,7 @@ func (s *Server) Restore(t *testing.T, backup string) {
 	check(t, s.launch())
 }
 
-// StandbyFrom starts a standby of a PostgreSQL server from a backup of it, and so with the
-// replication slots that the backup has.
+// StandbyFrom starts a standby of a PostgreSQL server from a backup, including the backup's replication slots.
 func (s *Server) StandbyFrom(t *testing.T, backup string) *Server {
 	t.Helper()
 	standby := PostgreSQL(append(slices.Clone(s.Settings), "primary_conninfo="+s.DSN(s.Admin, "postgres"))...)

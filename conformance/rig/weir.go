@@ -129,20 +129,20 @@ type Worker struct {
 	Broker, URL string
 }
 
-// Work starts a broker and a connect worker, and stops them when the test ends.
-func Work(t *testing.T, group string) *Worker {
+// StartWorker starts a broker and a connect worker, and stops them when the test ends.
+func StartWorker(t *testing.T, group string) *Worker {
 	t.Helper()
-	return WorkOn(t, Weir(t, "message.max.bytes=67108864"), group)
+	return StartWorkerOn(t, StartWeir(t, "message.max.bytes=67108864"), group)
 }
 
-// WorkOn starts a connect worker on an existing cluster.
-func WorkOn(t *testing.T, c *Cluster, group string) *Worker {
+// StartWorkerOn starts a connect worker on an existing cluster.
+func StartWorkerOn(t *testing.T, c *Cluster, group string) *Worker {
 	t.Helper()
-	return WorkWith(t, "", c, group)
+	return StartWorkerWithBinary(t, "", c, group)
 }
 
-// WorkWith is [WorkOn] with another binary, such as that of [ReleasedBinary].
-func WorkWith(t *testing.T, program string, c *Cluster, group string) *Worker {
+// StartWorkerWithBinary is like [StartWorkerOn], but runs another binary, such as a [ReleasedBinary].
+func StartWorkerWithBinary(t *testing.T, program string, c *Cluster, group string) *Worker {
 	t.Helper()
 	dir := t.TempDir()
 	w := &Worker{Cluster: c, Broker: c.Addr(), URL: "http://" + FreeAddr(t)}
@@ -156,7 +156,7 @@ func WorkWith(t *testing.T, program string, c *Cluster, group string) *Worker {
 		t.Fatal(err)
 	}
 	w.Process = Process{t: t, Args: []string{"connect", "worker", properties}, Log: filepath.Join(dir, "worker.log"), Up: func() bool {
-		status, _ := w.Ask("GET", "/health", nil)
+		status, _ := w.Request("GET", "/health", nil)
 		return status == http.StatusOK
 	}}
 	w.Program = program
@@ -171,8 +171,8 @@ func WorkWith(t *testing.T, program string, c *Cluster, group string) *Worker {
 	return w
 }
 
-// Ask sends a request to the REST API and returns the response status and body.
-func (w *Worker) Ask(method, path string, body any) (int, string) {
+// Request sends a request to the REST API and returns the response status and body.
+func (w *Worker) Request(method, path string, body any) (int, string) {
 	text, err := json.Marshal(body)
 	if err != nil {
 		w.t.Fatal(err)

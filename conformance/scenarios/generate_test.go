@@ -98,9 +98,9 @@ func (g *generator) operator() {
 	in := []string{from}
 	switch g.outKind[from] {
 	case kindStream:
-		g.ofStream(in)
+		g.addStreamOp(in)
 	case kindTable:
-		g.ofTable(in)
+		g.addTableOp(in)
 	case kindWindowed:
 		g.ofWindows(in)
 	default:
@@ -108,7 +108,7 @@ func (g *generator) operator() {
 	}
 }
 
-func (g *generator) ofStream(in []string) {
+func (g *generator) addStreamOp(in []string) {
 	switch g.IntN(20) {
 	case 0:
 		g.addNode(kindStream, pick(g, "filter", "filternot"), in, g.n())
@@ -181,7 +181,7 @@ func (g *generator) aggregate(op string, in []string) {
 	g.addNode(kindWindowed, op, in, args...)
 }
 
-func (g *generator) ofTable(in []string) {
+func (g *generator) addTableOp(in []string) {
 	switch g.IntN(12) {
 	case 0, 1:
 		g.addNode(kindTable, pick(g, "filter", "filternot"), in, append(g.table(), g.n())...)

@@ -49,7 +49,7 @@ func startKafka(t *testing.T) *kafka {
 	return &kafka{t, in, bufio.NewScanner(out)}
 }
 
-// run returns the output of Kafka Streams, in the same form as [onWeir].
+// run returns the output of Kafka Streams, in the same form as [runOnWeir].
 func (k *kafka) run(s *scenario) (output []string) {
 	if _, err := fmt.Fprintf(k.in, "%s.\n", s); err != nil {
 		k.t.Fatal(err)

@@ -54,15 +54,15 @@ func (n *node) foreign(_, v string) (string, bool) {
 	return n.keyOf(v), sum(v)%5 != 4
 }
 
-// batches stores the last value of each key and forwards them all on each punctuation.
-type batches struct {
+// batchProcessor stores the last value of each key and forwards them all on each punctuation.
+type batchProcessor struct {
 	n     *node
 	ref   streams.StoreRef[string, string]
 	rows  streams.KV[string, string]
 	batch streams.Context[string, string]
 }
 
-func (p *batches) Init(ctx streams.Context[string, string]) (err error) {
+func (p *batchProcessor) Init(ctx streams.Context[string, string]) (err error) {
 	clock := streams.StreamTime
 	if p.n.is("clock", "wall") {
 		clock = streams.WallClock
@@ -73,7 +73,7 @@ func (p *batches) Init(ctx streams.Context[string, string]) (err error) {
 	return err
 }
 
-func (p *batches) send(now int64) error {
+func (p *batchProcessor) send(now int64) error {
 	var list []streams.Record[string, string]
 	for row, err := range p.rows.All(false) {
 		if err != nil {
@@ -92,14 +92,14 @@ func (p *batches) send(now int64) error {
 	return nil
 }
 
-func (p *batches) Process(r streams.Record[string, string]) error {
+func (p *batchProcessor) Process(r streams.Record[string, string]) error {
 	if r.NullKey {
 		return nil
 	}
 	return p.rows.Put(r.Key, r.Value)
 }
 
-func (p *batches) Close() error { return nil }
+func (p *batchProcessor) Close() error { return nil }
 
 // transformer changes the value of each row and deletes some rows.
 type transformer[K any] struct{ n *node }

@@ -25,7 +25,7 @@ func TestScenarios(t *testing.T) {
 		}
 		for one := range strings.SplitSeq(string(text), "\n.\n") {
 			s := parse(one)
-			t.Logf("\n%s%s%s", s, diff(onWeir(s), k.run(s)), strings.Join(k.explain(s), "\n"))
+			t.Logf("\n%s%s%s", s, diff(runOnWeir(s), k.run(s)), strings.Join(k.explain(s), "\n"))
 		}
 		return
 	}
@@ -45,7 +45,7 @@ func TestScenarios(t *testing.T) {
 		}
 		if known == nil {
 			s = k.shrink(s)
-			t.Errorf("differs, see: go test ./scenarios -seed %d -seeds 1\n%s%s", seed, s, diff(onWeir(s), k.run(s)))
+			t.Errorf("differs, see: go test ./scenarios -seed %d -seeds 1\n%s%s", seed, s, diff(runOnWeir(s), k.run(s)))
 		}
 	}
 	t.Logf("%d scenarios; those that differ, by cause:", seed-*first)
@@ -57,7 +57,7 @@ func TestScenarios(t *testing.T) {
 // agrees reports whether both produce the same output. Any two errors count as equal.
 func (k *kafka) agrees(s *scenario) bool {
 	ours := make(chan []string, 1)
-	go func() { ours <- onWeir(s) }()
+	go func() { ours <- runOnWeir(s) }()
 	theirs := k.run(s)
 	return same(<-ours, theirs)
 }

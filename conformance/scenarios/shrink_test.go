@@ -52,11 +52,11 @@ func simpler(s *scenario) (all []*scenario) {
 		all = append(all, t)
 	}
 	for i, n := range s.nodes {
-		instead := n.in
+		replacements := n.in
 		if n.source() {
-			instead = []string{""}
+			replacements = []string{""}
 		}
-		for _, in := range instead {
+		for _, in := range replacements {
 			t := s.clone()
 			t.nodes = slices.Delete(t.nodes, i, i+1)
 			for _, m := range t.nodes {

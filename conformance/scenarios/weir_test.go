@@ -26,9 +26,9 @@ type (
 // text is the serde of all keys and values.
 func text() serde.Serde[string] { return serde.String() }
 
-// onWeir runs a scenario with streamstest. The output has a line for each output record,
+// runOnWeir runs a scenario with streamstest. The output has a line for each output record,
 // prefixed with the index of its input, and a line for each row left in a store.
-func onWeir(s *scenario) (output []string) {
+func runOnWeir(s *scenario) (output []string) {
 	b := builder{b: streams.NewBuilder(), nodes: map[string]any{}}
 	topology, err := b.build(s)
 	if err != nil {
@@ -129,11 +129,11 @@ func (b *builder) node(n *node) any {
 	}
 	switch first := b.nodes[n.in[0]].(type) {
 	case table:
-		return b.ofTable(n, first)
+		return b.buildTableOp(n, first)
 	case windows:
-		return ofRows(b, n, first)
+		return buildRowOp(b, n, first)
 	case stream:
-		return b.ofStream(n, first)
+		return b.buildStreamOp(n, first)
 	default:
 		panic(n.String())
 	}
@@ -153,7 +153,7 @@ func (b *builder) stream(of any) stream {
 	}
 }
 
-func (b *builder) ofStream(n *node, s stream) any {
+func (b *builder) buildStreamOp(n *node, s stream) any {
 	switch n.op {
 	case "filter":
 		return s.Filter(n.keeps)
@@ -179,7 +179,7 @@ func (b *builder) ofStream(n *node, s stream) any {
 		return s.ToTable(b.storeOptions(n, rowsOf[string])...)
 	case "process":
 		ref := streams.NewStore(b.b, n.name, text(), text())
-		return streams.Process(s, func() streams.Processor[string, string, string, string] { return &batches{n: n, ref: ref} }, ref)
+		return streams.Process(s, func() streams.Processor[string, string, string, string] { return &batchProcessor{n: n, ref: ref} }, ref)
 	case "join", "jointable", "joinglobal":
 		return b.joined(n, s)
 	default:
@@ -220,9 +220,9 @@ func (b *builder) joined(n *node, s stream) any {
 	}
 }
 
-func (b *builder) ofTable(n *node, t table) any {
+func (b *builder) buildTableOp(n *node, t table) any {
 	if n.op != "joinforeign" {
-		return ofRows(b, n, t)
+		return buildRowOp(b, n, t)
 	}
 	r := b.nodes[n.in[1]].(table)
 	if n.is("kind", "left") {
@@ -231,8 +231,8 @@ func (b *builder) ofTable(n *node, t table) any {
 	return streams.JoinForeign(t, r, n.foreign, func(_, l, r string) string { return pair(&l, &r) }, b.storeOptions(n, rowsOf[string])...)
 }
 
-// ofRows builds the operators that apply to any table, whatever its key type.
-func ofRows[K any](b *builder, n *node, t *streams.Table[K, string]) any {
+// buildRowOp builds the operators that apply to any table, whatever its key type.
+func buildRowOp[K any](b *builder, n *node, t *streams.Table[K, string]) any {
 	var opts []streams.Option
 	if _, plain := any(t).(table); plain && n.op != "suppress" && n.op != "tostream" && n.op != "regroup" && !n.is("store", "no") {
 		opts = b.storeOptions(n, rowsOf[string])

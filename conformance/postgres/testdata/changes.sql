@@ -1,4 +1,4 @@
--- What happens while the connectors stream. Each statement is a transaction.
+-- Changes made while the connectors stream. Each statement is a transaction.
 INSERT INTO numbers VALUES (3, -32768, -9223372036854775808, 'NaN', 'Infinity', -0.01, -1, -0.000001, -1200, '-$0.01', true, 1, -1, 4294967295);
 INSERT INTO numbers VALUES (4, 32767, 9223372036854775807, 3.4028235e38, 1e-300, 9999999.99, 999999999, 1e30, 99900, '$1,234,567.89', NULL, 2, 0, 0);
 INSERT INTO numbers (id) VALUES (5);

@@ -1,4 +1,4 @@
--- What is there before the connectors start. Each statement is a transaction.
+-- The initial tables and rows, created before the connectors start. Each statement is a transaction.
 CREATE EXTENSION hstore;
 CREATE EXTENSION citext;
 CREATE EXTENSION ltree;

@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Fleet is a cluster of several brokers.
-type Fleet struct {
+// MultiBroker is a cluster of several brokers.
+type MultiBroker struct {
 	Nodes   []*Node
 	t       *testing.T
 	clients atomic.Int32
@@ -42,10 +42,10 @@ type Node struct {
 	cmd *exec.Cmd // nil while it is not running
 }
 
-// Weirs starts a cluster of n Weir brokers from Kafka-style properties files. prepare, if not nil, runs before they start.
-func Weirs(t *testing.T, n int, prepare func(f *Fleet)) *Fleet {
+// StartWeirCluster starts n Weir brokers from Kafka-style properties files. prepare, if not nil, runs before they start.
+func StartWeirCluster(t *testing.T, n int, prepare func(*MultiBroker)) *MultiBroker {
 	t.Helper()
-	f := newFleet(t, n)
+	f := newMultiBroker(t, n)
 	for _, n := range f.Nodes {
 		listener := n.voter
 		n.peers = newProxy(t, listener)
@@ -56,19 +56,19 @@ func Weirs(t *testing.T, n int, prepare func(f *Fleet)) *Fleet {
 	return f.start(prepare)
 }
 
-// Kafkas starts a cluster of n Apache Kafka brokers. It skips the test if KAFKA_LIBS is not set.
-func Kafkas(t *testing.T, n int, prepare func(f *Fleet)) *Fleet {
+// StartKafkaCluster starts n Apache Kafka brokers. It skips the test if KAFKA_LIBS is not set.
+func StartKafkaCluster(t *testing.T, n int, prepare func(*MultiBroker)) *MultiBroker {
 	t.Helper()
 	libs := os.Getenv("KAFKA_LIBS")
 	if libs == "" {
 		t.Skip("KAFKA_LIBS is not set to the directory of Kafka's jars")
 	}
-	f := newFleet(t, n)
+	f := newMultiBroker(t, n)
 	for _, n := range f.Nodes {
 		n.command = []string{"java", "-Xmx512m", "-cp", libs + "/*", "kafka.Kafka", n.file}
 		n.Set("listeners=PLAINTEXT://"+n.Addr+",CONTROLLER://"+n.voter, "controller.listener.names=CONTROLLER")
 	}
-	return f.start(func(f *Fleet) {
+	return f.start(func(f *MultiBroker) {
 		if prepare != nil {
 			prepare(f)
 		}
@@ -82,9 +82,9 @@ func Kafkas(t *testing.T, n int, prepare func(f *Fleet)) *Fleet {
 	})
 }
 
-func newFleet(t *testing.T, n int) *Fleet {
+func newMultiBroker(t *testing.T, n int) *MultiBroker {
 	t.Helper()
-	f := &Fleet{t: t}
+	f := &MultiBroker{t: t}
 	for id := 1; id <= n; id++ {
 		n := &Node{ID: id, Addr: FreeAddr(t), Dir: t.TempDir(), voter: FreeAddr(t)}
 		n.file, n.log = filepath.Join(n.Dir, "server.properties"), filepath.Join(t.ArtifactDir(), fmt.Sprint("broker", id, ".log"))
@@ -99,9 +99,9 @@ func newFleet(t *testing.T, n int) *Fleet {
 // Set adds lines to the properties of a node; later ones win.
 func (n *Node) Set(lines ...string) { n.lines = append(n.lines, lines...) }
 
-func (f *Fleet) voters() string {
+func (m *MultiBroker) voters() string {
 	var all []string
-	for _, n := range f.Nodes {
+	for _, n := range m.Nodes {
 		all = append(all, fmt.Sprintf("%d@%s", n.ID, n.voter))
 	}
 	return strings.Join(all, ",")
@@ -114,49 +114,49 @@ func (n *Node) configure(t *testing.T, voters string) {
 	}
 }
 
-func (f *Fleet) start(prepare func(f *Fleet)) *Fleet {
-	f.t.Helper()
-	f.t.Cleanup(func() {
+func (m *MultiBroker) start(prepare func(m *MultiBroker)) *MultiBroker {
+	m.t.Helper()
+	m.t.Cleanup(func() {
 		sig := syscall.SIGKILL
-		if f.t.Failed() {
-			f.logStatus()
+		if m.t.Failed() {
+			m.logStatus()
 			sig = syscall.SIGQUIT // dumps the stacks; -artifacts keeps the logs
 		}
-		for _, n := range f.Nodes {
-			n.End(sig)
+		for _, n := range m.Nodes {
+			n.Stop(sig)
 		}
 	})
 	if prepare != nil {
-		prepare(f)
+		prepare(m)
 	}
-	for _, n := range f.Nodes {
-		n.configure(f.t, f.voters())
-		n.Start(f.t)
+	for _, n := range m.Nodes {
+		n.configure(m.t, m.voters())
+		n.Start(m.t)
 	}
-	f.Await()
-	return f
+	m.Await()
+	return m
 }
 
 // logStatus logs the cluster status as each broker reports it.
-func (f *Fleet) logStatus() {
-	for _, n := range f.Nodes {
+func (m *MultiBroker) logStatus() {
+	for _, n := range m.Nodes {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		output, _ := exec.CommandContext(ctx, Binary(), "cluster", "status", "-b", n.Addr).CombinedOutput()
 		cancel()
-		f.t.Logf("status from broker %d:\n%s", n.ID, output)
+		m.t.Logf("status from broker %d:\n%s", n.ID, output)
 	}
 }
 
 // Await waits until all brokers are unfenced.
-func (f *Fleet) Await() {
-	f.t.Helper()
-	client := f.Client()
+func (m *MultiBroker) Await() {
+	m.t.Helper()
+	client := m.Client()
 	defer client.Close()
-	Wait(f.t, "cluster of all brokers", func() bool {
-		ctx, cancel := context.WithTimeout(f.t.Context(), 2*time.Second)
+	Wait(m.t, "cluster of all brokers", func() bool {
+		ctx, cancel := context.WithTimeout(m.t.Context(), 2*time.Second)
 		defer cancel()
 		brokers, err := kadm.NewClient(client).ListBrokers(ctx)
-		return err == nil && len(brokers) == len(f.Nodes)
+		return err == nil && len(brokers) == len(m.Nodes)
 	})
 }
 
@@ -181,8 +181,8 @@ func (n *Node) Start(t *testing.T) {
 	n.cmd = cmd
 }
 
-// Use makes the next start run another binary of weir.
-func (n *Node) Use(binary string) { n.command[0] = binary }
+// SetBinary sets the weir binary for the next start.
+func (n *Node) SetBinary(binary string) { n.command[0] = binary }
 
 // Command returns the command that Start runs, for a start that is expected to fail.
 func (n *Node) Command(ctx context.Context) *exec.Cmd {
@@ -192,8 +192,8 @@ func (n *Node) Command(ctx context.Context) *exec.Cmd {
 // PeerAddr is where other brokers reach the node.
 func (n *Node) PeerAddr() string { return n.voter }
 
-// End stops the process: it sends the signal and waits for the process to exit.
-func (n *Node) End(sig syscall.Signal) {
+// Stop sends the signal and waits for the process to exit.
+func (n *Node) Stop(sig syscall.Signal) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.cmd == nil {
@@ -217,48 +217,48 @@ func (n *Node) Pause(d time.Duration) {
 	}
 }
 
-// Cut simulates a network partition: it stalls or resumes traffic from other brokers without closing connections.
-func (n *Node) Cut(off bool) { n.peers.setBlocked(off) }
+// SetIsolated simulates a network partition: it stalls or resumes traffic from other brokers without closing connections.
+func (n *Node) SetIsolated(isolated bool) { n.peers.setBlocked(isolated) }
 
 // Addrs are the addresses of all nodes.
-func (f *Fleet) Addrs() []string {
+func (m *MultiBroker) Addrs() []string {
 	var all []string
-	for _, n := range f.Nodes {
+	for _, n := range m.Nodes {
 		all = append(all, n.Addr)
 	}
 	return all
 }
 
 // Client returns a client with default settings whose log is saved as a test artifact. The caller closes it.
-func (f *Fleet) Client(opts ...kgo.Opt) *kgo.Client {
-	f.t.Helper()
-	log, err := os.Create(filepath.Join(f.t.ArtifactDir(), fmt.Sprintf("client%d.log", f.clients.Add(1))))
+func (m *MultiBroker) Client(opts ...kgo.Opt) *kgo.Client {
+	m.t.Helper()
+	log, err := os.Create(filepath.Join(m.t.ArtifactDir(), fmt.Sprintf("client%d.log", m.clients.Add(1))))
 	if err != nil {
-		f.t.Fatal(err)
+		m.t.Fatal(err)
 	}
-	f.t.Cleanup(func() { _ = log.Close() })
+	m.t.Cleanup(func() { _ = log.Close() })
 	logger := kgo.WithLogger(kgo.BasicLogger(log, kgo.LogLevelInfo, func() string { return time.Now().Format("15:04:05.000 ") }))
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(f.Addrs()...), logger}, opts...)...)
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(m.Addrs()...), logger}, opts...)...)
 	if err != nil {
-		f.t.Fatal(err)
+		m.t.Fatal(err)
 	}
 	return client
 }
 
 // Leader returns the leader of a partition, or nil if it currently has none.
-func (f *Fleet) Leader(client *kgo.Client, topic string, partition int32) *Node {
-	ctx, cancel := context.WithTimeout(f.t.Context(), 5*time.Second)
+func (m *MultiBroker) Leader(client *kgo.Client, topic string, partition int32) *Node {
+	ctx, cancel := context.WithTimeout(m.t.Context(), 5*time.Second)
 	defer cancel()
 	found, err := kadm.NewClient(client).Metadata(ctx, topic)
 	if err != nil {
 		return nil
 	}
-	return f.node(found.Topics[topic].Partitions[partition].Leader)
+	return m.node(found.Topics[topic].Partitions[partition].Leader)
 }
 
 // Controller returns the active controller, or nil if there currently is none.
-func (f *Fleet) Controller(client *kgo.Client) *Node {
-	ctx, cancel := context.WithTimeout(f.t.Context(), 5*time.Second)
+func (m *MultiBroker) Controller(client *kgo.Client) *Node {
+	ctx, cancel := context.WithTimeout(m.t.Context(), 5*time.Second)
 	defer cancel()
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	topic := kmsg.NewDescribeQuorumRequestTopic()
@@ -268,11 +268,11 @@ func (f *Fleet) Controller(client *kgo.Client) *Node {
 	if err != nil || kerr.ErrorForCode(resp.ErrorCode) != nil || len(resp.Topics) == 0 {
 		return nil
 	}
-	return f.node(resp.Topics[0].Partitions[0].LeaderID)
+	return m.node(resp.Topics[0].Partitions[0].LeaderID)
 }
 
-func (f *Fleet) node(id int32) *Node {
-	for _, n := range f.Nodes {
+func (m *MultiBroker) node(id int32) *Node {
+	for _, n := range m.Nodes {
 		if int32(n.ID) == id {
 			return n
 		}
