@@ -3,7 +3,7 @@
 //
 //	w, err := connect.New(connect.Config{
 //		Properties: map[string]string{"bootstrap.servers": "127.0.0.1:9092"},
-//		Plugins:    []plugin.Connector{mine()},
+//		Plugins:    []plugin.Connector{myConnector()},
 //	})
 //	...
 //	err = w.Run(ctx)
@@ -60,7 +60,7 @@ func New(c Config) (*Worker, error) {
 	if c.Log == nil {
 		c.Log = slog.Default()
 	}
-	machine, levels := env.Real(), newLevels(c.Log.Handler())
+	environment, levels := env.Real(), newLevels(c.Log.Handler())
 	log := slog.New(levels)
 	settings, warnings, err := worker.NewSettings("worker properties", c.Properties)
 	if err != nil {
@@ -80,17 +80,17 @@ func New(c Config) (*Worker, error) {
 		applyHeaderRules(rules, out.Header())
 		routes.ServeHTTP(out, r)
 	}))
-	name, dirs, err := w.open(machine, settings)
+	name, dirs, err := w.open(environment, settings)
 	if err != nil {
 		return nil, err
 	}
-	all := append(connectors.All(machine, dirs), c.Plugins...)
+	all := append(connectors.All(environment, dirs), c.Plugins...)
 	for i := range all {
 		all[i].Version = cmp.Or(all[i].Version, c.Version)
 	}
 	w.worker, err = worker.New(worker.Options{
 		Settings: settings, Catalog: catalog.New(all), Name: name, Log: log,
-		Host:       provider.Host{ReadFile: func(name string) ([]byte, error) { return env.ReadFile(machine.FS, name) }, Getenv: os.LookupEnv},
+		Host:       provider.Host{ReadFile: func(name string) ([]byte, error) { return env.ReadFile(environment.FS, name) }, Getenv: os.LookupEnv},
 		Connectors: c.Connectors,
 		SetLevel:   func(logger, level string) { levels.SetLevel(logger, level) },
 	})
@@ -117,7 +117,7 @@ func guard(s *worker.Settings) ops.Guard {
 }
 
 // open opens the listener. It returns the worker's name and the directories that file connectors may use.
-func (w *Worker) open(machine env.Env, s *worker.Settings) (name string, dirs []string, err error) {
+func (w *Worker) open(environment env.Env, s *worker.Settings) (name string, dirs []string, err error) {
 	dirs = s.List("connectors.file.paths")
 	listeners := s.List("listeners")
 	switch len(listeners) {
@@ -132,7 +132,7 @@ func (w *Worker) open(machine env.Env, s *worker.Settings) (name string, dirs []
 	if err != nil || at.Scheme != "http" || at.Port() == "" {
 		return "", nil, fmt.Errorf("listeners=%s: want http://host:port; for TLS, put a proxy in front of the worker", listeners[0])
 	}
-	w.listen = ops.New(ops.Options{Net: machine.Net, Addr: at.Host, Key: "listeners", Log: w.log, API: w.api})
+	w.listen = ops.New(ops.Options{Net: environment.Net, Addr: at.Host, Key: "listeners", Log: w.log, API: w.api})
 	if err := w.listen.Listen(context.Background()); err != nil { //nolint:forbidigo // New has no context: Run closes the listener
 		return "", nil, err
 	}

@@ -65,50 +65,50 @@ func startWorkerWithLog(t *testing.T, broker string, properties map[string]strin
 		}
 	}}
 	t.Cleanup(u.stop)
-	u.until("a healthy worker", func() bool { status, _ := u.request("GET", "/health", nil); return status == http.StatusOK })
+	u.waitUntil("a healthy worker", func() bool { status, _ := u.request("GET", "/health", nil); return status == http.StatusOK })
 	return u
 }
 
 // request sends a request, and returns the response status and body.
-func (u *restClient) request(method, path string, body any) (int, string) {
-	u.t.Helper()
+func (c *restClient) request(method, path string, body any) (int, string) {
+	c.t.Helper()
 	var text io.Reader
 	if body != nil {
 		b, err := json.Marshal(body)
 		if err != nil {
-			u.t.Fatal(err)
+			c.t.Fatal(err)
 		}
 		text = bytes.NewReader(b)
 	}
-	req, err := http.NewRequest(method, u.url+path, text)
+	req, err := http.NewRequest(method, c.url+path, text)
 	if err != nil {
-		u.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		u.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	defer resp.Body.Close()
 	got, err := io.ReadAll(resp.Body)
 	if err != nil {
-		u.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	return resp.StatusCode, strings.TrimSpace(string(got))
 }
 
 // want sends a request and expects its status.
-func (u *restClient) want(status int, method, path string, body any) string {
-	u.t.Helper()
-	got, text := u.request(method, path, body)
+func (c *restClient) want(status int, method, path string, body any) string {
+	c.t.Helper()
+	got, text := c.request(method, path, body)
 	if got != status {
-		u.t.Fatalf("%s %s: %d %s, want %d", method, path, got, text, status)
+		c.t.Fatalf("%s %s: %d %s, want %d", method, path, got, text, status)
 	}
 	return text
 }
 
-// until polls until cond is true. The workers and brokers under test use the real clock, so the test has to poll.
-func (u *restClient) until(what string, cond func() bool) {
-	u.t.Helper()
+// waitUntil polls until cond is true. The workers and brokers under test use the real clock, so the test has to poll.
+func (c *restClient) waitUntil(what string, cond func() bool) {
+	c.t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	limit := time.After(30 * time.Second)
@@ -116,7 +116,7 @@ func (u *restClient) until(what string, cond func() bool) {
 		select {
 		case <-tick.C:
 		case <-limit:
-			u.t.Fatalf("no %s after 30 s", what)
+			c.t.Fatalf("no %s after 30 s", what)
 		}
 	}
 }
@@ -159,11 +159,11 @@ func TestFileSourceToFileSink(t *testing.T) {
 	u.want(201, "POST", "/connectors", map[string]any{"name": "out", "config": map[string]string{
 		"connector.class": "org.apache.kafka.connect.file.FileStreamSinkConnector", "file": out, "topics": "lines",
 	}})
-	u.until("whole file", func() bool { return read() == lines(0, 3000) })
+	u.waitUntil("whole file", func() bool { return read() == lines(0, 3000) })
 	u.stop()
 	write(lines(3000, 4000))
 	u = startWorker(t, at, nil)
-	u.until("new lines after a restart", func() bool { return read() == lines(0, 4000) })
+	u.waitUntil("new lines after a restart", func() bool { return read() == lines(0, 4000) })
 	if text := u.want(200, "GET", "/connectors/in/offsets", nil); !strings.Contains(text, fmt.Sprintf(`"position":%d`, len(lines(0, 4000)))) {
 		t.Errorf("offsets %s", text)
 	}

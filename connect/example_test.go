@@ -18,7 +18,7 @@ func (emptySource) Read(ctx context.Context) (plugin.Batch, error) {
 
 func (emptySource) Close() error { return nil }
 
-func mine() plugin.Connector {
+func myConnector() plugin.Connector {
 	return plugin.Connector{
 		Class:  "com.example.Nothing",
 		Source: func(context.Context, plugin.Task) (plugin.Source, error) { return emptySource{}, nil },
@@ -29,7 +29,7 @@ func mine() plugin.Connector {
 func Example() {
 	w, err := connect.New(connect.Config{
 		Properties: map[string]string{"bootstrap.servers": "127.0.0.1:9092"},
-		Plugins:    []plugin.Connector{mine()},
+		Plugins:    []plugin.Connector{myConnector()},
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -15,7 +15,7 @@ type headerRule struct {
 	name, value string
 	replace     bool
 	date        bool          // the value is a date, computed for each response
-	ahead       time.Duration // how far the date is after the response time
+	dateOffset  time.Duration // how far the date is after the response time
 }
 
 // parseHeaderRules reads rules such as: add X-Frame-Options: DENY, "set Cache-Control: no-cache, no-store".
@@ -43,7 +43,7 @@ func parseHeaderRules(text string) ([]headerRule, error) {
 			if err != nil {
 				return nil, fmt.Errorf("response.http.headers.config: %q: %s", item, want)
 			}
-			rule.ahead = time.Duration(ms) * time.Millisecond
+			rule.dateOffset = time.Duration(ms) * time.Millisecond
 		}
 		rules = append(rules, rule)
 	}
@@ -53,7 +53,7 @@ func parseHeaderRules(text string) ([]headerRule, error) {
 func applyHeaderRules(rules []headerRule, header http.Header) {
 	for _, rule := range rules {
 		if rule.date {
-			rule.value = time.Now().Add(rule.ahead).UTC().Format(http.TimeFormat)
+			rule.value = time.Now().Add(rule.dateOffset).UTC().Format(http.TimeFormat)
 		}
 		if rule.replace {
 			header.Del(rule.name)

@@ -36,7 +36,7 @@ func TestStatusShowsTheProgressOfALongLoad(t *testing.T) {
 	metrics := func() string { return u.want(200, "GET", "/metrics", nil) }
 	steps <- 2
 	const progress, metric = `"progress":{"what":"rows of orders","done":2,"total":8}`, `kafka_connect_task_progress_done{connector="load",task="0"} 2`
-	u.until("progress", func() bool { return strings.Contains(status(), progress) })
+	u.waitUntil("progress", func() bool { return strings.Contains(status(), progress) })
 	if text := metrics(); !strings.Contains(text, metric) || !strings.Contains(text, `kafka_connect_task_progress_expected{connector="load",task="0"} 8`) {
 		t.Errorf("no progress in %s", text)
 	}
@@ -44,7 +44,7 @@ func TestStatusShowsTheProgressOfALongLoad(t *testing.T) {
 		t.Errorf("the task shows %s", text)
 	}
 	steps <- 8
-	u.until("end of the load", func() bool { return !strings.Contains(status(), "progress") })
+	u.waitUntil("end of the load", func() bool { return !strings.Contains(status(), "progress") })
 	if text := metrics(); !strings.Contains(text, `kafka_connect_task_progress_done{connector="load",task="0"} 0`) {
 		t.Errorf("a finished load shows %s", text)
 	}

@@ -63,7 +63,7 @@ func TestSinkResumesImmediatelyAfterWorkerCrash(t *testing.T) {
 	u.want(201, "POST", "/connectors", map[string]any{"name": "out", "config": map[string]string{
 		"connector.class": "FileStreamSink", "file": out, "topics": "lines", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dlq",
 	}})
-	u.until("lines, without the offset that was never committed", func() bool {
+	u.waitUntil("lines, without the offset that was never committed", func() bool {
 		text, err := os.ReadFile(out)
 		return err == nil && string(text) == "one\ntwo\n"
 	})
@@ -126,29 +126,29 @@ func (*memoryKeeper) Write(context.Context, []*plugin.Record) error {
 	return errors.New("the offsets are missing")
 }
 
-func (l *memoryKeeper) Kept(context.Context, []plugin.Place) (map[plugin.Place]int64, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return maps.Clone(l.next), nil
+func (k *memoryKeeper) Kept(context.Context, []plugin.Place) (map[plugin.Place]int64, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return maps.Clone(k.next), nil
 }
 
-func (l *memoryKeeper) WriteKept(_ context.Context, records []*plugin.Record, spans []plugin.Span) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (k *memoryKeeper) WriteKept(_ context.Context, records []*plugin.Record, spans []plugin.Span) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	for i, r := range records {
 		if r.Value.Data == "bad" {
 			return plugin.BadRecord(i, errors.New("it is bad"))
 		}
 	}
 	for _, s := range spans {
-		l.next[s.Place] = s.Next
+		k.next[s.Place] = s.Next
 	}
 	for _, r := range records {
 		text, _ := r.Value.Data.(string)
-		l.written <- text
+		k.written <- text
 	}
-	l.after()
-	l.after = func() {}
+	k.after()
+	k.after = func() {}
 	return nil
 }
 
@@ -202,7 +202,7 @@ func TestTransactionTimeoutExceedsInterval(t *testing.T) {
 	}
 	defer cl.Close()
 	var open kadm.DescribedTransaction
-	u.until("transaction", func() bool {
+	u.waitUntil("transaction", func() bool {
 		all, err := kadm.NewClient(cl).DescribeTransactions(t.Context(), "weir-connect-in-0")
 		open = all["weir-connect-in-0"]
 		return err == nil && open.State == "Ongoing"

@@ -46,7 +46,7 @@ func (d *target) run(statement string) {
 // waitForRows waits until the table has exactly these rows.
 func (d *target) waitForRows(u *restClient, want string) {
 	d.t.Helper()
-	u.until(fmt.Sprintf("rows %q", want), func() bool {
+	u.waitUntil(fmt.Sprintf("rows %q", want), func() bool {
 		var got string
 		err := d.QueryRow("SELECT group_concat(record_value, ' ') FROM (SELECT * FROM numbers ORDER BY rowid)").Scan(&got)
 		return err == nil && got == want
@@ -98,19 +98,19 @@ func TestRecreatedTopicIsDetectedForSinkWithoutLogStore(t *testing.T) {
 	produce(t, at, "words", "one")
 	u := startWorker(t, at, nil, connector)
 	u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Keeper", "topics": "words"})
-	u.until("first record", func() bool { return len(l.written) == 1 })
+	u.waitUntil("first record", func() bool { return len(l.written) == 1 })
 	u.stop()
 	recreate(t, at, "words", "two", "three")
-	startWorker(t, at, nil, connector).until("records of the new topic", func() bool { return len(l.written) == 3 })
+	startWorker(t, at, nil, connector).waitUntil("records of the new topic", func() bool { return len(l.written) == 3 })
 }
 
 // changeOffsets stops a connector, changes its offsets, and resumes it.
-func (u *restClient) changeOffsets(connector, method string, body any) {
-	u.t.Helper()
+func (c *restClient) changeOffsets(connector, method string, body any) {
+	c.t.Helper()
 	path := "/connectors/" + connector
-	u.request("PUT", path+"/stop", nil)
-	u.until("changed offsets", func() bool { status, _ := u.request(method, path+"/offsets", body); return status == http.StatusOK })
-	u.request("PUT", path+"/resume", nil)
+	c.request("PUT", path+"/stop", nil)
+	c.waitUntil("changed offsets", func() bool { status, _ := c.request(method, path+"/offsets", body); return status == http.StatusOK })
+	c.request("PUT", path+"/resume", nil)
 }
 
 func TestOffsetsOfAnotherClusterStopASink(t *testing.T) {

@@ -102,12 +102,12 @@ func TestResetTopicsIsVisibleImmediately(t *testing.T) {
 	u := startWorker(t, at, nil)
 	u.want(201, "POST", "/connectors", map[string]any{"name": "a", "config": map[string]any{"connector.class": "FileStreamSource", "file": in, "topic": "lines"}})
 	for range 10 {
-		u.until("topic", func() bool {
+		u.waitUntil("topic", func() bool {
 			_, text := u.request("GET", "/connectors/a/topics", nil)
 			return strings.Contains(text, "lines")
 		})
 		u.want(204, "PUT", "/connectors/a/stop", nil)
-		u.until("stop", func() bool {
+		u.waitUntil("stop", func() bool {
 			_, text := u.request("GET", "/connectors/a/status", nil)
 			return strings.Contains(text, "STOPPED")
 		})
@@ -136,7 +136,7 @@ func TestGoodRowsAreWrittenAndBadRowIsDeadLettered(t *testing.T) {
 		"connector.class": "JdbcSinkConnector", "connection.url": url, "topics": "people", "errors.tolerance": "all",
 		"errors.deadletterqueue.topic.name": "people-dlq", "errors.deadletterqueue.context.headers.enable": true,
 	}})
-	u.until("good rows", func() bool { return queryRows(t, db, "SELECT name FROM people ORDER BY id") == "Ann\nBob\nCy\n" })
+	u.waitUntil("good rows", func() bool { return queryRows(t, db, "SELECT name FROM people ORDER BY id") == "Ann\nBob\nCy\n" })
 	deadLetters := consume(t, at, "people-dlq", 2)
 	for i, want := range []struct{ value, stage string }{{"no json", "VALUE_CONVERTER"}, {values[2], "TASK_PUT"}} {
 		if got := deadLetters[i]; string(got.Value) != want.value || header(got, "__connect.errors.stage") != want.stage || header(got, "dlq.origin.topic") != "people" {

@@ -28,8 +28,8 @@ type memorySink struct {
 	values []string
 }
 
-func (b *memorySink) Write(_ context.Context, records []*plugin.Record) error {
-	if b.broken.Load() {
+func (s *memorySink) Write(_ context.Context, records []*plugin.Record) error {
+	if s.broken.Load() {
 		return errors.New("the sink is broken")
 	}
 	var values []string
@@ -40,29 +40,29 @@ func (b *memorySink) Write(_ context.Context, records []*plugin.Record) error {
 		}
 		values = append(values, value)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.values = append(b.values, values...)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.values = append(s.values, values...)
 	return nil
 }
 
 func (*memorySink) Close() error { return nil }
 
-func (b *memorySink) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return strings.Join(b.values, " ")
+func (s *memorySink) String() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return strings.Join(s.values, " ")
 }
 
-func (b *memorySink) connector(keys ...plugin.Key) plugin.Connector {
-	return plugin.Connector{Class: "Memory", Keys: keys, Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return b, nil }}
+func (s *memorySink) connector(keys ...plugin.Key) plugin.Connector {
+	return plugin.Connector{Class: "Memory", Keys: keys, Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return s, nil }}
 }
 
-// untilStatus waits until the status of a connector or task has all texts, and returns it.
-func (u *restClient) untilStatus(of string, texts ...string) (status string) {
-	u.t.Helper()
-	u.until(fmt.Sprintf("status of %s with %q", of, texts), func() bool {
-		_, status = u.request("GET", "/connectors/"+of+"/status", nil)
+// waitForStatus waits until the status of a connector or task has all texts, and returns it.
+func (c *restClient) waitForStatus(of string, texts ...string) (status string) {
+	c.t.Helper()
+	c.waitUntil(fmt.Sprintf("status of %s with %q", of, texts), func() bool {
+		_, status = c.request("GET", "/connectors/"+of+"/status", nil)
 		return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(status, text) })
 	})
 	return status
@@ -75,14 +75,14 @@ func TestASinkThatStartsAtTheEndSkipsNothingWhenItIsRetried(t *testing.T) {
 	u := startWorker(t, at, nil, b.connector())
 	config := map[string]string{"connector.class": "Memory", "topics": "t", "consumer.override.auto.offset.reset": "none"}
 	u.want(201, "PUT", "/connectors/s/config", config)
-	u.untilStatus("s/tasks/0", "FAILED", "set it to earliest or latest")
+	u.waitForStatus("s/tasks/0", "FAILED", "set it to earliest or latest")
 	config["consumer.override.auto.offset.reset"] = "latest"
 	u.want(200, "PUT", "/connectors/s/config", config)
-	u.untilStatus("s/tasks/0", "RUNNING")
+	u.waitForStatus("s/tasks/0", "RUNNING")
 	produce(t, at, "t", "new")
-	u.untilStatus("s/tasks/0", "FAILED", "the sink is broken")
+	u.waitForStatus("s/tasks/0", "FAILED", "the sink is broken")
 	b.broken.Store(false)
-	u.untilStatus("s/tasks/0", "RUNNING")
+	u.waitForStatus("s/tasks/0", "RUNNING")
 	if got := b.String(); got != "new" {
 		t.Errorf("the sink got %q", got)
 	}
@@ -93,14 +93,14 @@ func TestOnlyRejectedKeyStopsStoredConnector(t *testing.T) {
 	u := startWorker(t, at, nil, b.connector())
 	u.want(201, "PUT", "/connectors/odd/config", map[string]string{"connector.class": "Memory", "topics": "t", "size": "large"})
 	u.want(201, "PUT", "/connectors/narrow/config", map[string]string{"connector.class": "Memory", "topics": "t", "only": "some"})
-	u.untilStatus("narrow/tasks/0", "RUNNING")
+	u.waitForStatus("narrow/tasks/0", "RUNNING")
 	u.stop()
 	produce(t, at, "t", "one")
 	u = startWorker(t, at, nil, b.connector(plugin.Key{Name: "size", Type: plugin.Whole}, plugin.Key{Name: "only", Refused: "remove it"}))
-	u.untilStatus("narrow/tasks/0", "FAILED", "only is not supported: remove it")
-	u.until("the record from one sink", func() bool { return b.String() == "one" })
+	u.waitForStatus("narrow/tasks/0", "FAILED", "only is not supported: remove it")
+	u.waitUntil("the record from one sink", func() bool { return b.String() == "one" })
 	u.want(200, "PATCH", "/connectors/narrow/config", map[string]any{"only": nil})
-	u.until("the record from both", func() bool { return b.String() == "one one" })
+	u.waitUntil("the record from both", func() bool { return b.String() == "one one" })
 }
 
 func TestOversizedDeadLetterDoesNotFailTask(t *testing.T) {
@@ -127,7 +127,7 @@ func TestOversizedDeadLetterDoesNotFailTask(t *testing.T) {
 			"connector.class": "Memory", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": deadLetters,
 		})
 	}
-	u.until("the good record", func() bool { return b.String() == "good good" })
+	u.waitUntil("the good record", func() bool { return b.String() == "good good" })
 	if got := consume(t, at, "new", 3)[0]; string(got.Value) != large || header(got, "dlq.truncated") != "" {
 		t.Errorf("the topic that the worker created has a dead letter of %d bytes", len(got.Value))
 	}
@@ -145,7 +145,7 @@ func TestSinkKeepsDeadLettersAndOffsetsInConsumerCluster(t *testing.T) {
 		"connector.class": "Memory", "topics": "t", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dlq",
 		"consumer.override.bootstrap.servers": "PLAINTEXT://" + other,
 	})
-	u.until("the offset", func() bool {
+	u.waitUntil("the offset", func() bool {
 		_, offsets := u.request("GET", "/connectors/s/offsets", nil)
 		return strings.Contains(offsets, `"kafka_offset":2`)
 	})
@@ -190,10 +190,10 @@ func TestSecretsStayOutOfTasksTracesAndLogs(t *testing.T) {
 	})
 	reference := "${file:" + file + ":token}"
 	shown := u.want(201, "PUT", "/connectors/c/config", map[string]string{"connector.class": "Leaky", "token": reference, "typo": "1"})
-	shown += u.untilStatus("c", "RUNNING", "No tasks: token: no table is visible")
+	shown += u.waitForStatus("c", "RUNNING", "No tasks: token: no table is visible")
 	appear <- struct{}{}
-	shown += u.untilStatus("c/tasks/0", "FAILED", reference+" of 7 bytes")
-	u.until("a status without the reason", func() bool { return !strings.Contains(u.untilStatus("c"), "No tasks") })
+	shown += u.waitForStatus("c/tasks/0", "FAILED", reference+" of 7 bytes")
+	u.waitUntil("a status without the reason", func() bool { return !strings.Contains(u.waitForStatus("c"), "No tasks") })
 	shown += u.want(200, "GET", "/connectors/c/tasks", nil)
 	for _, r := range consume(t, at, "connect-configs", 5) {
 		shown += string(r.Value)

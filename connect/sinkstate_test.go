@@ -19,12 +19,12 @@ func TestSinkKeepsItsTableUntilOffsetsAreReset(t *testing.T) {
 	}
 	wantRows := func(name, n string) {
 		t.Helper()
-		u.until(n+" rows in "+name, func() bool { return strings.Contains(queryRows(t, db, "SELECT count(*) FROM "+name), n) })
+		u.waitUntil(n+" rows in "+name, func() bool { return strings.Contains(queryRows(t, db, "SELECT count(*) FROM "+name), n) })
 	}
 	whileStopped := func(method string, body any) {
 		t.Helper()
 		u.request("PUT", "/connectors/s/stop", nil)
-		u.until("new offsets", func() bool {
+		u.waitUntil("new offsets", func() bool {
 			status, _ := u.request(method, "/connectors/s/offsets", body)
 			return status == http.StatusOK
 		})
@@ -35,7 +35,7 @@ func TestSinkKeepsItsTableUntilOffsetsAreReset(t *testing.T) {
 	}
 	committed := kadm.Offsets{}
 	committed.AddOffset("db.main.orders", 0, 0, -1)
-	u.until("offsets", func() bool { return admin(t, b).CommitAllOffsets(t.Context(), "connect-s", committed) == nil })
+	u.waitUntil("offsets", func() bool { return admin(t, b).CommitAllOffsets(t.Context(), "connect-s", committed) == nil })
 	u.want(http.StatusCreated, "PUT", "/connectors/s/config", config)
 	wantRows("orders", "2")
 

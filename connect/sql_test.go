@@ -80,11 +80,11 @@ func TestJDBCSourceToJDBCSink(t *testing.T) {
 		const columns = `"the item", CAST(price AS REAL), substr(at, 1, 23), hex(raw)`
 		return queryRows(t, copies, "SELECT id, "+columns+" FROM orders ORDER BY id") == queryRows(t, shop, "SELECT id, "+columns+` FROM "my orders" ORDER BY id`)
 	}
-	u.until("same rows", same)
+	u.waitUntil("same rows", same)
 	u.stop()
 	run(t, shop, `INSERT INTO "my orders" ("the item") VALUES ('after a restart')`)
 	u = startWorker(t, at, map[string]string{"key.converter": jsonConverter, "value.converter": jsonConverter})
-	u.until("row after a restart", same)
+	u.waitUntil("row after a restart", same)
 	if got := queryRows(t, copies, "SELECT connector, topic, next_offset >= 2501 FROM weir_offsets"); got != "to-copies shop-orders 1\n" {
 		t.Errorf("offsets %q", got)
 	}

@@ -10,7 +10,7 @@ import (
 // lateKeeper is a target that a zombie task still writes to while its successor starts.
 type lateKeeper struct {
 	beforeKept func()
-	written   chan string
+	written    chan string
 }
 
 func (k *lateKeeper) Kept(_ context.Context, partitions []plugin.Place) (map[plugin.Place]int64, error) {
@@ -40,7 +40,7 @@ func TestOffsetAdvancedDuringTakeoverIsNotTruncation(t *testing.T) {
 		Class: "Late", Version: "1", Sink: func(context.Context, plugin.Task) (plugin.Sink, error) { return k, nil },
 	})
 	u.want(201, "PUT", "/connectors/s/config", map[string]string{"connector.class": "Late", "topics": "t"})
-	u.until("a record", func() bool { return len(k.written) > 0 })
+	u.waitUntil("a record", func() bool { return len(k.written) > 0 })
 	if got := <-k.written; got != "2" {
 		t.Errorf("the first record is %s, want 2", got)
 	}

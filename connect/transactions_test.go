@@ -149,10 +149,10 @@ func TestErrorAdviceFixesOversizedRecord(t *testing.T) {
 }
 
 // waitForFailure waits until a connector's status is FAILED and contains text.
-func (u *restClient) waitForFailure(connector, text string) {
-	u.t.Helper()
-	u.until(fmt.Sprintf("error with %q", text), func() bool {
-		_, status := u.request("GET", "/connectors/"+connector+"/status", nil)
+func (c *restClient) waitForFailure(connector, text string) {
+	c.t.Helper()
+	c.waitUntil(fmt.Sprintf("error with %q", text), func() bool {
+		_, status := c.request("GET", "/connectors/"+connector+"/status", nil)
 		return strings.Contains(status, "FAILED") && strings.Contains(status, text)
 	})
 }
@@ -181,7 +181,7 @@ func TestNoRowIsCommittedWithoutItsPosition(t *testing.T) {
 				<-reached
 				if state := map[string]string{"stop": "STOPPED", "pause": "PAUSED"}[event]; state != "" {
 					u.request("PUT", "/connectors/c/"+event, nil)
-					u.until(state, func() bool {
+					u.waitUntil(state, func() bool {
 						_, status := u.request("GET", "/connectors/c/status", nil)
 						return strings.Contains(status, state)
 					})
@@ -200,7 +200,7 @@ func TestAnIntervalBeyondTheBrokersLimitIsShortened(t *testing.T) {
 		"connector.class": "Keyless", "transaction.boundary": "interval", "transaction.boundary.interval.ms": "3600000",
 	})
 	adm := admin(t, at)
-	u.until("transaction of 15 minutes", func() bool {
+	u.waitUntil("transaction of 15 minutes", func() bool {
 		all, _ := adm.DescribeTransactions(t.Context(), "weir-connect-c-0")
 		return all["weir-connect-c-0"].State == "Ongoing" && all["weir-connect-c-0"].TimeoutMillis == 900_000
 	})
@@ -249,7 +249,7 @@ func TestErrorAdviceFixesTransactionTimeout(t *testing.T) {
 	u.request("POST", "/connectors/c/tasks/0/restart", nil)
 	wantRows(t, at, 50)
 	u.request("PUT", "/connectors/c/stop", nil)
-	u.untilStatus("c", "STOPPED", `"tasks":[]`)
+	u.waitForStatus("c", "STOPPED", `"tasks":[]`)
 	u.want(200, "DELETE", "/connectors/c/offsets", nil)
 }
 
@@ -280,7 +280,7 @@ func TestASourceFindsItsOffsetsInAnotherCluster(t *testing.T) {
 	u = startWorker(t, at, nil, table.connector())
 	wantRows(t, other, 20)
 	u.request("PUT", "/connectors/c/stop", nil)
-	u.untilStatus("c", "STOPPED", `"tasks":[]`)
+	u.waitForStatus("c", "STOPPED", `"tasks":[]`)
 	if got := u.want(200, "GET", "/connectors/c/offsets", nil); !strings.Contains(got, `"row":20`) {
 		t.Errorf("the offsets are %s, want row 20", got)
 	}

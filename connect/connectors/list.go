@@ -11,10 +11,10 @@ import (
 )
 
 // All returns the built-in connectors. If dirs is not empty, the file connectors are restricted to those directories.
-func All(machine env.Env, dirs []string) []plugin.Connector {
+func All(environment env.Env, dirs []string) []plugin.Connector {
 	return []plugin.Connector{
-		file.Source(machine.FS, dirs),
-		file.Sink(machine.FS, dirs),
+		file.Source(environment.FS, dirs),
+		file.Sink(environment.FS, dirs),
 		sql.Source(),
 		sql.Sink(),
 		postgres.Source(),

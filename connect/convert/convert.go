@@ -4,7 +4,7 @@ package convert
 
 import "github.com/weirstream/weir/connect/plugin"
 
-// Formats returns all converters that come with Weir.
+// Formats returns the built-in converters.
 func Formats() []plugin.Format {
 	return append([]plugin.Format{jsonFormat(), textFormat(), bytesFormat(), headerFormat()}, numberFormats()...)
 }

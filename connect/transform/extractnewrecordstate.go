@@ -130,7 +130,7 @@ func (x *rowExtractor) apply(r *plugin.Record) (*plugin.Record, error) {
 	if len(x.headers) > 0 {
 		r.Headers = slices.Clone(r.Headers)
 		for _, f := range shape.headers {
-			r.Headers = append(r.Headers, plugin.Header{Name: f.name, Value: plugin.Value{Schema: f.schema, Data: f.of(change)}})
+			r.Headers = append(r.Headers, plugin.Header{Name: f.name, Value: plugin.Value{Schema: f.schema, Data: f.valueIn(change)}})
 		}
 	}
 	switch {
@@ -198,7 +198,7 @@ func (x *rowExtractor) value(shape *changeShape, from *plugin.Schema, row, chang
 		data = append(data, row...)
 	}
 	for _, f := range shape.fields {
-		data = append(data, f.of(change))
+		data = append(data, f.valueIn(change))
 	}
 	return plugin.Value{Schema: s, Data: data}
 }
@@ -312,8 +312,8 @@ func resolveAll(all []reference, s *plugin.Schema) []resolvedField {
 	return resolved
 }
 
-// of returns the field's value in a change event. The parent may be null, as transaction usually is.
-func (f *resolvedField) of(change plugin.Struct) any {
+// valueIn returns the field's value in a change event. The parent may be null, as transaction usually is.
+func (f *resolvedField) valueIn(change plugin.Struct) any {
 	if f.outer < 0 {
 		return change[f.inner]
 	}

@@ -114,8 +114,8 @@ func newRewrite(c plugin.Config, prefix string) (rewrite, error) {
 	return rewrite{regex, replacement}, nil
 }
 
-// of returns the replacement if text matches, and otherwise the fallback.
-func (w rewrite) of(text, fallback string) string {
+// apply returns the replacement if text matches, and otherwise the fallback.
+func (w rewrite) apply(text, fallback string) string {
 	if w.regex == nil {
 		return fallback
 	}
@@ -133,7 +133,7 @@ func (x *topicRouter) apply(r *plugin.Record) error {
 		if len(x.routes) >= maxCachedSchemas {
 			clear(x.routes)
 		}
-		to = &route{topic: x.topic.of(r.Topic, ""), origin: x.origin.of(r.Topic, r.Topic), keys: schemaCache{}, envelopes: schemaCache{}}
+		to = &route{topic: x.topic.apply(r.Topic, ""), origin: x.origin.apply(r.Topic, r.Topic), keys: schemaCache{}, envelopes: schemaCache{}}
 		x.routes[r.Topic] = to
 	}
 	if to.topic == "" {

@@ -148,21 +148,21 @@ func (p pattern) parse(text string) (time.Time, error) {
 }
 
 // word parses the name or zone at the start of text.
-func (c *parsedTime) word(letter byte, layout, text string) (rest string, ok bool) {
+func (pt *parsedTime) word(letter byte, layout, text string) (rest string, ok bool) {
 	t, n := parsePrefix(layout, text)
 	switch letter {
 	case 'M':
-		c.month = int(t.Month())
+		pt.month = int(t.Month())
 	case 'a':
-		c.afternoon = t.Hour() >= 12
+		pt.afternoon = t.Hour() >= 12
 	case 'z', 'Z', 'X':
-		c.zone = t.Location()
+		pt.zone = t.Location()
 	}
 	return text[n:], n > 0
 }
 
 // number parses the digits at the start of text.
-func (c *parsedTime) number(x part, text string, joined bool) (rest string, ok bool) {
+func (pt *parsedTime) number(x part, text string, joined bool) (rest string, ok bool) {
 	digits := len(text) - len(strings.TrimLeft(text, "0123456789"))
 	if joined {
 		digits = min(digits, x.count)
@@ -176,15 +176,15 @@ func (c *parsedTime) number(x part, text string, joined bool) (rest string, ok b
 	}
 	switch x.letter {
 	case 'h', 'K':
-		n, c.twelveHour = n%12, true
+		n, pt.twelveHour = n%12, true
 	case 'k':
 		n %= 24
 	case 'D':
-		c.month = 1
+		pt.month = 1
 	}
 	if to := map[byte]*int{
-		'y': &c.year, 'M': &c.month, 'd': &c.day, 'D': &c.day, 'H': &c.hour, 'k': &c.hour, 'h': &c.hour, 'K': &c.hour,
-		'm': &c.minute, 's': &c.second, 'S': &c.ms,
+		'y': &pt.year, 'M': &pt.month, 'd': &pt.day, 'D': &pt.day, 'H': &pt.hour, 'k': &pt.hour, 'h': &pt.hour, 'K': &pt.hour,
+		'm': &pt.minute, 's': &pt.second, 'S': &pt.ms,
 	}[x.letter]; to != nil {
 		*to = n
 	}

@@ -14,7 +14,7 @@ const (
 	predicatePrefix = classPrefix + "predicates."
 )
 
-// All returns the transforms that come with Weir.
+// All returns the built-in transforms.
 func All() []plugin.Transformation {
 	var all []plugin.Transformation
 	for _, variants := range [][]plugin.Transformation{
@@ -31,7 +31,7 @@ func All() []plugin.Transformation {
 		insertHeader(), regexRouter(), timestampRouter(), valueToKey())
 }
 
-// Predicates returns the predicates that come with Weir.
+// Predicates returns the built-in predicates.
 func Predicates() []plugin.Condition {
 	return []plugin.Condition{hasHeaderKey(), recordIsTombstone(), topicNameMatches()}
 }

@@ -59,8 +59,8 @@ func (m mark) offset() map[string]any {
 	return map[string]any{"position": m.end, "fingerprint": m.fingerprint()}
 }
 
-// storedOffset is where the next line begins. The fingerprint is empty if the file is not known: Kafka Connect and earlier
-// releases store none, and users write none.
+// storedOffset is where the next line begins. The fingerprint is empty if the offset was written by Kafka Connect, an
+// earlier release or a user.
 type storedOffset struct {
 	position    int64
 	fingerprint string

@@ -13,13 +13,13 @@ import (
 
 // Sink returns a connector that appends record values to a file, one per line.
 func Sink(files env.FS, dirs []string) plugin.Connector {
-	appending := &sync.Mutex{}
+	appendMu := &sync.Mutex{}
 	return plugin.Connector{
 		Class: "org.apache.kafka.connect.file.FileStreamSinkConnector",
 		Doc:   "Appends record values to a file, one per line.",
 		Keys:  []plugin.Key{fileKey(dirs, "File to write.")},
 		Sink: func(_ context.Context, t plugin.Task) (plugin.Sink, error) {
-			s := &sink{files: files, name: t.Config.String("file"), appending: appending}
+			s := &sink{files: files, name: t.Config.String("file"), appendMu: appendMu}
 			if err := s.append(nil); err != nil { // a file that cannot be written fails the task now, not at the first record
 				return nil, err
 			}
@@ -32,8 +32,8 @@ type sink struct {
 	files env.FS
 	name  string
 	lines []byte
-	// appending is shared by the sinks of a worker, which may have the same file. An env.FS has no O_APPEND.
-	appending *sync.Mutex
+	// appendMu serializes the sinks of a worker, which may write to the same file. An env.FS has no O_APPEND.
+	appendMu *sync.Mutex
 }
 
 // Write implements plugin.Sink.
@@ -52,12 +52,12 @@ func (s *sink) append(lines []byte) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	s.appending.Lock()
+	s.appendMu.Lock()
 	end, err := file.Size()
 	if err == nil {
 		_, err = file.WriteAt(lines, end)
 	}
-	s.appending.Unlock()
+	s.appendMu.Unlock()
 	if err != nil || len(lines) == 0 {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// remains describes the slot that a deleted connector leaves in the database.
-func remains(c plugin.Config) string {
+// describeLeftovers describes the slot that a deleted connector leaves in the database.
+func describeLeftovers(c plugin.Config) string {
 	return fmt.Sprintf("Replication slot %s stays, and the server retains WAL for it, "+
 		"until a connector resumes from it or you run: SELECT pg_drop_replication_slot('%s')",
 		c.String("slot.name"), c.String("slot.name"))

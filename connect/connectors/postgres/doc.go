@@ -1,7 +1,7 @@
 // Package postgres streams the changes of a PostgreSQL database into topics, in Debezium's
 // format and with its configuration keys. The main files are:
 //
-//	source.go       the life cycle of a task
+//	source.go       the lifecycle of a task
 //	stream.go       streaming of committed changes
 //	snapshot.go     the initial snapshot
 //	incremental.go  incremental snapshots, which run while changes are streamed

@@ -114,7 +114,7 @@ func (s *source) nextChunk(ctx context.Context) (*chunk, error) {
 	if err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(tables, func(p catalog.Published) bool { return p.String() == want.table })
+	at := slices.IndexFunc(tables, func(p catalog.PublishedTable) bool { return p.String() == want.table })
 	if at < 0 {
 		return nil, requestError("the table was dropped, or is no longer published")
 	}
@@ -135,7 +135,7 @@ func (s *source) nextChunk(ctx context.Context) (*chunk, error) {
 	return p, nil
 }
 
-func (s *source) readChunk(ctx context.Context, t *catalog.Published, want request) (*chunk, error) {
+func (s *source) readChunk(ctx context.Context, t *catalog.PublishedTable, want request) (*chunk, error) {
 	var seen string
 	if err := s.db.QueryRow(ctx, "SELECT pg_current_snapshot()::text").Scan(&seen); err != nil || s.missesStreamed(seen) {
 		return nil, err
@@ -172,7 +172,7 @@ func (s *source) readChunk(ctx context.Context, t *catalog.Published, want reque
 
 // checkRowSecurity fails a request if row security hides rows. The check may scan the whole table, so it runs only for
 // the first and the last chunk.
-func (s *source) checkRowSecurity(ctx context.Context, t *catalog.Published) error {
+func (s *source) checkRowSecurity(ctx context.Context, t *catalog.PublishedTable) error {
 	problem, err := s.catalog.RowSecurity(ctx, t.OID)
 	if problem != "" {
 		return requestError(problem)
@@ -181,7 +181,7 @@ func (s *source) checkRowSecurity(ctx context.Context, t *catalog.Published) err
 }
 
 // scanChunk starts a scan after the last key of the previous chunk.
-func (s *source) scanChunk(ctx context.Context, t *catalog.Published, want request) (*scan, error) {
+func (s *source) scanChunk(ctx context.Context, t *catalog.PublishedTable, want request) (*scan, error) {
 	if want.key == nil {
 		if err := s.checkRowSecurity(ctx, t); err != nil {
 			return nil, err

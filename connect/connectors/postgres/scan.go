@@ -18,7 +18,7 @@ import (
 type scan struct {
 	db       *pgx.Conn
 	query    query
-	table    *catalog.Published
+	table    *catalog.PublishedTable
 	shape    *change.Shape
 	from     string
 	columns  []string // the select list
@@ -34,8 +34,8 @@ type scan struct {
 }
 
 // newScan prepares a scan of a table, or of the user's SELECT statement if that is not "".
-func (s *source) newScan(ctx context.Context, db *pgx.Conn, p *catalog.Published, statement string) (*scan, error) {
-	c := s.catalog.On(db)
+func (s *source) newScan(ctx context.Context, db *pgx.Conn, p *catalog.PublishedTable, statement string) (*scan, error) {
+	c := s.catalog.WithConn(db)
 	table, err := c.Describe(ctx, p)
 	if err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func (x *scan) close() error {
 
 // beforeCursor reports whether a row's key sorts at or before the cursor. The server does the comparison, because the
 // order depends on types and collations.
-func (s *source) beforeCursor(ctx context.Context, p *catalog.Published, t *change.Table, row []change.Cell) (bool, error) {
+func (s *source) beforeCursor(ctx context.Context, p *catalog.PublishedTable, t *change.Table, row []change.Cell) (bool, error) {
 	at := s.snapshot.resumed
 	key, ok := keyIn(t, row, at.columns)
 	if !ok { // a duplicate is less harmful than a missing record

@@ -48,7 +48,7 @@ func (s *source) handleSignalRow(ctx context.Context, t *change.Table, row []cha
 
 // processSignals executes signals from the topic and advances incremental snapshots. It runs between transactions.
 func (s *source) processSignals(ctx context.Context) error {
-	arrived, moved := s.signals.topic.Take()
+	arrived, moved := s.signals.topic.Drain()
 	s.unsaved = s.unsaved || moved
 	for _, signal := range arrived {
 		if err := s.handleSignal(ctx, signal); err != nil {
@@ -74,7 +74,7 @@ func (s *source) handleSignal(ctx context.Context, signal debezium.Signal) error
 	case "execute-snapshot":
 		return s.queueSnapshots(ctx, &c)
 	case "stop-snapshot":
-		s.at.requests = slices.DeleteFunc(slices.Clone(s.at.requests), func(r request) bool { return len(c.Tables) == 0 || c.Names(r.table) })
+		s.at.requests = slices.DeleteFunc(slices.Clone(s.at.requests), func(r request) bool { return len(c.Tables) == 0 || c.AppliesTo(r.table) })
 		s.chunk = nil
 	case "pause-snapshot":
 		s.at.paused = true
@@ -96,16 +96,16 @@ func (s *source) queueSnapshots(ctx context.Context, c *debezium.Command) error 
 	}
 	s.at.requests = slices.Clone(s.at.requests)
 	for i := range tables {
-		if name := tables[i].String(); c.Names(name) {
+		if name := tables[i].String(); c.AppliesTo(name) {
 			r := request{table: name, condition: c.Filter(name)}
 			if c.Blocking() && r.condition == "" {
-				r.condition = s.Overrides.Of(name)
+				r.condition = s.Overrides.ForTable(name)
 			}
 			s.at.requests = append(s.at.requests, r)
 		}
 	}
 	unknown := slices.DeleteFunc(slices.Clone(c.Tables), func(item string) bool {
-		return slices.ContainsFunc(tables, func(p catalog.Published) bool { return debezium.Matches(item, p.String()) })
+		return slices.ContainsFunc(tables, func(p catalog.PublishedTable) bool { return debezium.Matches(item, p.String()) })
 	})
 	if len(unknown) > 0 || len(c.Tables) == 0 {
 		s.Log.Warn("signal names tables that are not captured; data-collections takes schema.table names",

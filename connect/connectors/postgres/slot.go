@@ -28,8 +28,8 @@ type slot struct {
 }
 
 // cause describes why a slot was invalidated, and names the relevant setting.
-func (f slot) cause() string {
-	switch f.reason {
+func (state slot) cause() string {
+	switch state.reason {
 	case "", "wal_removed":
 		return "it retained too much WAL (max_slot_wal_keep_size)"
 	case "idle_timeout":
@@ -39,25 +39,25 @@ func (f slot) cause() string {
 	case "wal_level_insufficient":
 		return "the primary's wal_level was not logical"
 	}
-	return "of " + f.reason
+	return "of " + state.reason
 }
 
-func (s *settings) findSlot(ctx context.Context, db *pgx.Conn) (f slot, err error) {
+func (s *settings) findSlot(ctx context.Context, db *pgx.Conn) (state slot, err error) {
 	// The view has conflicting from PostgreSQL 16 on, and invalidation_reason from 17 on.
 	err = db.QueryRow(ctx, `SELECT true, coalesce(plugin, ''), coalesce(database, ''), coalesce(confirmed_flush_lsn - '0/0', 0)::bigint,
 		coalesce(active_pid, 0), coalesce(wal_status = 'lost', false) OR restart_lsn IS NULL,
 		coalesce(to_jsonb(s)->>'invalidation_reason', CASE to_jsonb(s)->>'conflicting' WHEN 'true' THEN 'rows_removed' END, ''),
 		coalesce(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - restart_lsn, 0)::bigint
 		FROM pg_replication_slots s WHERE slot_name = $1`, s.Slot).
-		Scan(&f.exists, &f.plugin, &f.database, &f.confirmed, &f.active, &f.invalidated, &f.reason, &f.retained)
-	f.invalidated = f.invalidated || f.reason != ""
+		Scan(&state.exists, &state.plugin, &state.database, &state.confirmed, &state.active, &state.invalidated, &state.reason, &state.retained)
+	state.invalidated = state.invalidated || state.reason != ""
 	if errors.Is(err, pgx.ErrNoRows) {
 		return slot{}, nil
 	}
 	if err != nil {
-		return f, fmt.Errorf("slot %s: %w", s.Slot, err)
+		return state, fmt.Errorf("slot %s: %w", s.Slot, err)
 	}
-	return f, nil
+	return state, nil
 }
 
 // export is an exported snapshot. Another connection can import it as long as conn stays open and idle. It sees exactly

@@ -30,7 +30,7 @@ type snapshot struct {
 	db        *pgx.Conn // in a transaction that sees the snapshot
 	close     func() error
 	point     uint64
-	tables    []catalog.Published
+	tables    []catalog.PublishedTable
 	xid       int64
 	scan      *scan
 	lookahead []change.Cell // one row of lookahead, needed to flag the last row
@@ -59,10 +59,10 @@ func (s *source) openSnapshot(ctx context.Context, from export, caughtUp bool) e
 	if err := db.QueryRow(ctx, "SELECT pg_snapshot_xmin(pg_current_snapshot())::text::bigint").Scan(&s.snapshot.xid); err != nil {
 		return fmt.Errorf("snapshot: %w", err)
 	}
-	if s.snapshot.tables, err = s.catalog.On(db).PublishedTables(ctx); err != nil {
+	if s.snapshot.tables, err = s.catalog.WithConn(db).PublishedTables(ctx); err != nil {
 		return fmt.Errorf("tables of the snapshot: %w", err)
 	}
-	s.snapshot.tables = slices.DeleteFunc(s.snapshot.tables, func(p catalog.Published) bool { return !s.Snapshots.Has(p.String()) })
+	s.snapshot.tables = slices.DeleteFunc(s.snapshot.tables, func(p catalog.PublishedTable) bool { return !s.Snapshots.Includes(p.String()) })
 	if err := s.lockTables(ctx); err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (s *source) lockTables(ctx context.Context) error {
 		return s.Explain(fmt.Errorf("lock the tables of the snapshot: %w", err))
 	}
 	// On another connection this could wait behind an ALTER TABLE that waits for those locks.
-	if problem, err := s.catalog.On(n.db).RowSecurity(ctx, oids...); err != nil {
+	if problem, err := s.catalog.WithConn(n.db).RowSecurity(ctx, oids...); err != nil {
 		return err
 	} else if problem != "" {
 		return fmt.Errorf("%s. Or omit the table from snapshot.include.collection.list", problem)
@@ -157,8 +157,8 @@ func (s *source) requestRenamed() {
 }
 
 // scanTable prepares the scan of a table in the snapshot.
-func (s *source) scanTable(ctx context.Context, p *catalog.Published) (*scan, error) {
-	statement := s.Overrides.Of(p.String())
+func (s *source) scanTable(ctx context.Context, p *catalog.PublishedTable) (*scan, error) {
+	statement := s.Overrides.ForTable(p.String())
 	x, err := s.newScan(ctx, s.snapshot.db, p, statement)
 	switch {
 	case err != nil:
@@ -172,8 +172,8 @@ func (s *source) scanTable(ctx context.Context, p *catalog.Published) (*scan, er
 }
 
 // readError adds advice to an error from reading a table.
-func (s *source) readError(p *catalog.Published, err error) error {
-	if s.Overrides.Of(p.String()) != "" {
+func (s *source) readError(p *catalog.PublishedTable, err error) error {
+	if s.Overrides.ForTable(p.String()) != "" {
 		return fmt.Errorf("read %s: %w; check %s.%s", p, err, debezium.OverridesKey, p)
 	}
 	return s.Explain(fmt.Errorf("read %s: %w", p, err))
@@ -181,7 +181,7 @@ func (s *source) readError(p *catalog.Published, err error) error {
 
 // find returns the index of a table, or of the next one if the snapshot does not include it.
 func (n *snapshot) find(table string) (index int, included bool) {
-	return slices.BinarySearchFunc(n.tables, table, func(p catalog.Published, name string) int { return strings.Compare(p.String(), name) })
+	return slices.BinarySearchFunc(n.tables, table, func(p catalog.PublishedTable, name string) int { return strings.Compare(p.String(), name) })
 }
 
 // readSnapshot returns the next rows, once the stream has reached the snapshot's point.
@@ -331,7 +331,7 @@ func (s *source) alreadyRead(ctx context.Context, t *change.Table, row []change.
 	switch {
 	case !included || t.String() < at.table:
 		return true, nil
-	case s.Overrides.Of(t.String()) != "": // the statement may not select the row
+	case s.Overrides.ForTable(t.String()) != "": // the statement may not select the row
 		return true, nil
 	case s.snapshot.repeats && t.String() == at.table:
 		return true, nil

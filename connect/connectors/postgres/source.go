@@ -28,7 +28,7 @@ func Source() plugin.Connector {
 		Aliases: []string{"postgres-cdc", "weir.PostgresCdc"},
 		Doc:     "Snapshots PostgreSQL tables, then streams their committed changes.",
 		Keys:    config.Keys(),
-		Check:   check, Clean: clean, Remains: remains, CheckOffset: checkOffset,
+		Check:   check, Clean: clean, Remains: describeLeftovers, CheckOffset: checkOffset,
 		Source: open,
 	}
 }
@@ -62,8 +62,8 @@ type source struct {
 	unchecked bool     // the WAL before the position has not been verified by replay yet
 	unsaved   bool     // the offset has changed in more than its LSN, and is stored without waiting for a record
 	saved     struct {
-		handleCommit uint64 // LSN of the last position returned to the worker
-		time         time.Time
+		commit uint64 // LSN of the last position returned to the worker
+		time   time.Time
 	}
 	nextHeartbeat time.Time // when the next heartbeat is due
 	lastCheck     time.Time // when the slot was last checked
@@ -83,7 +83,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: c.Maker(t, t.Version)}
+	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: c.NewMaker(t, t.Version)}
 	c.OnNotice, s.bareNames = logNotices(t.Log), map[string]bool{}
 	if s.db, err = c.Dial(ctx, s.name()); err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func (s *source) start(ctx context.Context, todo plan) error {
 			s.at.advance(todo.from)
 		}
 		// The snapshot replaces pending incremental snapshots, except for the tables that it excludes.
-		s.at.requests = slices.DeleteFunc(slices.Clone(s.at.requests), func(r request) bool { return s.Snapshots.Has(r.table) })
+		s.at.requests = slices.DeleteFunc(slices.Clone(s.at.requests), func(r request) bool { return s.Snapshots.Includes(r.table) })
 		s.at.tables, s.at.paused, s.at.repeated = &cursor{}, s.at.paused && len(s.at.requests) > 0, todo.repeat
 	}
 	if !todo.temporary {

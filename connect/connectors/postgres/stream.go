@@ -67,7 +67,7 @@ func (s *source) follow(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("follow slot %s: %w", s.Slot, err)
 	}
-	s.saved.handleCommit, s.saved.time = s.at.commit, time.Now()
+	s.saved.commit, s.saved.time = s.at.commit, time.Now()
 	s.stream, s.streamState = stream, streamState{relations: map[uint32]*relation{}, resume: s.at}
 	if !s.unchecked {
 		return nil
@@ -87,7 +87,7 @@ func (s *source) readChanges(ctx context.Context) (plugin.Batch, error) {
 	s.out, s.size, s.pending, s.tx.first = s.pending, s.tx.size, nil, 0
 	for woken := false; ; woken = s.inbox == nil {
 		done, err := s.handleMessages(ctx)
-		if err == nil && !s.reached && (woken || !time.Now().Before(s.due())) {
+		if err == nil && !s.reached && (woken || !time.Now().Before(s.nextDeadline())) {
 			var ready bool
 			ready, err = s.idle(ctx)
 			done = done || ready
@@ -98,7 +98,7 @@ func (s *source) readChanges(ctx context.Context) (plugin.Batch, error) {
 		if done || len(s.out) > 0 && !s.tx.open && !s.stream.Waiting() {
 			return s.endBatch(), nil
 		}
-		timer := time.NewTimer(time.Until(s.due()))
+		timer := time.NewTimer(time.Until(s.nextDeadline()))
 		s.inbox, err = s.stream.Next(ctx, timer.C)
 		if timer.Stop(); err != nil {
 			return s.interrupted(err)
@@ -137,7 +137,7 @@ func (s *source) idle(ctx context.Context) (ready bool, err error) {
 	}
 	beat, err := s.heartbeat(ctx)
 	// Committing a new position lets the server recycle WAL that contains no captured changes.
-	moved := s.at.commit != s.saved.handleCommit && time.Since(s.saved.time) >= s.StatusInterval()
+	moved := s.at.commit != s.saved.commit && time.Since(s.saved.time) >= s.StatusInterval()
 	return beat || moved || s.unsaved || s.pendingGap != nil || len(s.out) > 0, err
 }
 
@@ -187,7 +187,7 @@ func (s *source) batch() plugin.Batch {
 // positions encodes a position for the worker, including the WAL's identity.
 func (s *source) positions(at position) []plugin.Position {
 	at.identity, at.publication, at.members = s.wal.At(at.end()), s.Publication, s.at.members
-	s.saved.handleCommit, s.saved.time, s.unsaved = at.commit, time.Now(), false
+	s.saved.commit, s.saved.time, s.unsaved = at.commit, time.Now(), false
 	return []plugin.Position{{Partition: s.server, Offset: s.signals.topic.AddTo(at.offset())}}
 }
 
@@ -217,7 +217,7 @@ func (s *source) handleMessage(ctx context.Context, m wal.Message) error {
 	case *pglogrepl.RelationMessage:
 		s.handleRelation(x)
 	case *pglogrepl.TypeMessage:
-		s.catalog.Announce(x)
+		s.catalog.RecordType(x)
 	case *pglogrepl.TruncateMessage:
 		return s.handleTruncate(ctx, m, x)
 	case *pglogrepl.LogicalDecodingMessage:
@@ -272,8 +272,8 @@ func (s *source) trackChange(m wal.Message) bool {
 	return true
 }
 
-// moment returns the source metadata of a change. Transaction metadata counts the change under table.
-func (s *source) moment(table string) *change.Moment {
+// changeMetadata returns the source metadata of a change. Transaction metadata counts the change under table.
+func (s *source) changeMetadata(table string) *change.Moment {
 	at := &change.Moment{
 		Time: s.tx.time, Now: time.Now(), Snapshot: "false", Xid: s.tx.xid, LSN: s.tx.lsn, Last: s.at.commit, Origin: s.tx.origin, OriginLSN: s.tx.originLSN,
 	}
@@ -339,7 +339,7 @@ func (s *source) emitChange(ctx context.Context, table *relation, op byte, old, 
 		return nil
 	}
 	s.deduplicate(table.Table, old, cells)
-	s.out = table.Append(s.out, s.moment(table.Table.String()), op, old, cells)
+	s.out = table.Append(s.out, s.changeMetadata(table.Table.String()), op, old, cells)
 	return nil
 }
 
@@ -378,7 +378,7 @@ func (s *source) handleTruncate(ctx context.Context, m wal.Message, x *pglogrepl
 		if s.chunk != nil && s.chunk.shape.Table.String() == table.Table.String() {
 			s.chunk.rows.Clear()
 		}
-		s.out = table.Append(s.out, s.moment(table.Table.String()), change.Truncate, nil, nil)
+		s.out = table.Append(s.out, s.changeMetadata(table.Table.String()), change.Truncate, nil, nil)
 	}
 	return nil
 }
@@ -393,8 +393,8 @@ func (s *source) handleLogicalMessage(m wal.Message, x *pglogrepl.LogicalDecodin
 		s.reached = true
 		return nil
 	}
-	if s.Prefixes.Has(x.Prefix) {
-		at := s.moment("LOGICAL_DECODING_MESSAGE")
+	if s.Prefixes.Includes(x.Prefix) {
+		at := s.changeMetadata("LOGICAL_DECODING_MESSAGE")
 		if !x.Transactional {
 			at.Time, at.Xid, at.LSN = at.Now, 0, m.LSN
 		}

@@ -16,7 +16,7 @@ func (s *source) unchanged(r *relation, old, cells []change.Cell) bool {
 	if len(r.compared) != len(t.Columns) {
 		r.compared = make([]bool, len(t.Columns))
 		for i, c := range t.Columns {
-			r.compared[i] = s.Keeps(t, c.Name) || slices.Contains(t.Key, c.Name)
+			r.compared[i] = s.IncludesColumn(t, c.Name) || slices.Contains(t.Key, c.Name)
 		}
 	}
 	for i, c := range cells {

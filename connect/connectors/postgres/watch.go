@@ -18,8 +18,8 @@ func (s *settings) watchInterval() time.Duration {
 // chunkBackoff is the delay before retrying a chunk whose MVCC snapshot missed a streamed transaction.
 const chunkBackoff = 50 * time.Millisecond
 
-// due returns when an idle task next has work to do.
-func (s *source) due() time.Time {
+// nextDeadline returns when an idle task next has work to do.
+func (s *source) nextDeadline() time.Time {
 	next := s.lastCheck.Add(s.watchInterval())
 	if s.tx.open { // everything else waits for the commit
 		return next
@@ -27,7 +27,7 @@ func (s *source) due() time.Time {
 	if s.unsaved || s.pendingGap != nil {
 		return time.Time{}
 	}
-	if save := s.saved.time.Add(s.StatusInterval()); s.at.commit != s.saved.handleCommit && save.Before(next) {
+	if save := s.saved.time.Add(s.StatusInterval()); s.at.commit != s.saved.commit && save.Before(next) {
 		next = save
 	}
 	if s.Int("heartbeat.interval.ms") > 0 && s.nextHeartbeat.Before(next) {
@@ -44,11 +44,11 @@ func (s *source) due() time.Time {
 
 // heartbeat sends a heartbeat if it is time for one.
 func (s *source) heartbeat(ctx context.Context) (sent bool, err error) {
-	every := s.Duration("heartbeat.interval.ms")
-	if every == 0 || time.Now().Before(s.nextHeartbeat) {
+	interval := s.Duration("heartbeat.interval.ms")
+	if interval == 0 || time.Now().Before(s.nextHeartbeat) {
 		return false, nil
 	}
-	s.nextHeartbeat = time.Now().Add(every)
+	s.nextHeartbeat = time.Now().Add(interval)
 	s.out = append(s.out, s.maker.Heartbeat(s.HeartbeatTopic(), time.Now()))
 	if query := s.String("heartbeat.action.query"); query != "" {
 		_, err = client.Detached(ctx, func(ctx context.Context) (any, error) { return s.db.Exec(ctx, query) })

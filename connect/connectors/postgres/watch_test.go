@@ -9,13 +9,13 @@ import (
 func TestNothingIsDueWhileIdle(t *testing.T) {
 	t.Parallel()
 	s := &source{settings: configured(t), lastCheck: time.Now()}
-	if due := s.due(); !due.After(s.lastCheck) {
+	if due := s.nextDeadline(); !due.After(s.lastCheck) {
 		t.Errorf("without a new position: due at %v", due)
 	}
-	if s.at.commit = 8; s.due().After(s.lastCheck) {
+	if s.at.commit = 8; s.nextDeadline().After(s.lastCheck) {
 		t.Error("a new position is not saved, so the slot retains WAL")
 	}
-	if s.tx.open = true; !s.due().After(s.lastCheck) {
+	if s.tx.open = true; !s.nextDeadline().After(s.lastCheck) {
 		t.Error("due within a transaction, when nothing can be saved")
 	}
 }

@@ -22,7 +22,7 @@ type Item struct {
 	Errors      []string
 	Recommended []string
 	Unknown     bool // no plugin declares the key
-	Rejected    bool // the key has an unsupported value; see [plugin.Key.Rejected]
+	Rejected    bool // the key has an unsupported value; see [plugin.Key.Refused]
 }
 
 // Report is the validation result for a configuration, in key order.
@@ -284,9 +284,9 @@ func (x *checker) unknownClass(key, kind, supported string) {
 }
 
 // tryCreate instantiates a plugin to find further errors, unless the report already has some.
-func (x *checker) tryCreate(key string, make func() error) {
+func (x *checker) tryCreate(key string, create func() error) {
 	if x.report.Errors() == 0 {
-		if err := make(); err != nil {
+		if err := create(); err != nil {
 			x.fail(key, err.Error())
 		}
 	}

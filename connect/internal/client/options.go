@@ -146,9 +146,9 @@ const (
 	ByDuration = "by_duration"
 )
 
-// Reset returns the auto.offset.reset strategy, and the duration for [ByDuration]. An invalid value is an error instead
+// OffsetReset returns the auto.offset.reset strategy, and the duration for [ByDuration]. An invalid value is an error instead
 // of falling back to earliest, because the user may have meant to skip old records.
-func (p Properties) Reset() (strategy string, back time.Duration, err error) {
+func (p Properties) OffsetReset() (strategy string, lookback time.Duration, err error) {
 	value := cmp.Or(p.text("auto.offset.reset"), Earliest)
 	if value == Earliest || value == Latest || value == None {
 		return value, 0, nil
@@ -169,7 +169,7 @@ func (p Properties) Reset() (strategy string, back time.Duration, err error) {
 const wantReset = "want earliest, latest, none, or by_duration with an ISO 8601 duration, as in by_duration:P1DT12H"
 
 func validateReset(value string) string {
-	if _, _, err := (Properties{"auto.offset.reset": value}).Reset(); err != nil {
+	if _, _, err := (Properties{"auto.offset.reset": value}).OffsetReset(); err != nil {
 		return wantReset
 	}
 	return ""

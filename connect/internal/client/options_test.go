@@ -11,7 +11,7 @@ func TestDurationsOfAutoOffsetReset(t *testing.T) {
 		"by_duration:PT1H": time.Hour, " BY_DURATION:p1dt2m": 24*time.Hour + 2*time.Minute, "by_duration:PT0.5S": 500 * time.Millisecond,
 		"by_duration:P": -1, "by_duration:1h": -1, "by_duration:-PT1H": -1, "newest": -1,
 	} {
-		strategy, got, err := Properties{"auto.offset.reset": value}.Reset()
+		strategy, got, err := Properties{"auto.offset.reset": value}.OffsetReset()
 		if (err != nil) != (want < 0) || err == nil && (got != want || strategy != ByDuration) {
 			t.Errorf("%q: %s %s %v, want %s", value, strategy, got, err, want)
 		}

@@ -23,7 +23,7 @@ func (a *API) connectors() []rest.Route {
 		{Pattern: "DELETE /connectors/{name}", Handle: func(r *http.Request) (any, error) {
 			name, clean := r.PathValue("name"), isTrue(r, "cleanup")
 			header := http.Header{}
-			if left := a.Worker.Remains(name); !clean && left != "" {
+			if left := a.Worker.Leftovers(name); !clean && left != "" {
 				header.Set("Weir-Remains", left)
 			}
 			return rest.Response{Status: http.StatusNoContent, Header: header}, a.Worker.Delete(r.Context(), name, clean)
@@ -63,8 +63,8 @@ func showInfo(i worker.Info) connectorInfo {
 	return shown
 }
 
-// showChanged is the response to a new configuration. Clients of Kafka Connect may reject unknown fields, so the warnings are
-// there only on request.
+// showChanged builds the response to a configuration change. Kafka Connect clients may reject unknown fields, so
+// warnings are included only on request.
 func showChanged(r *http.Request, i worker.Info) connectorInfo {
 	shown := showInfo(i)
 	if isTrue(r, "warnings") {

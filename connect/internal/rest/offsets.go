@@ -16,8 +16,8 @@ type position struct {
 func readPositions(all []position) []plugin.Position {
 	read := make([]plugin.Position, len(all))
 	for i, p := range all {
-		state.Numbers(p.Partition)
-		state.Numbers(p.Offset)
+		state.ConvertNumbers(p.Partition)
+		state.ConvertNumbers(p.Offset)
 		read[i] = plugin.Position(p)
 	}
 	return read

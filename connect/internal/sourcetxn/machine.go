@@ -32,7 +32,7 @@ const (
 type Action[R any] struct {
 	Kind       Kind
 	MaxTimeout bool              // Open: use the maximum transaction timeout that the broker allows
-	Until      time.Time         // Read: interrupt the source at this time; zero for never
+	Deadline   time.Time         // Read: interrupt the source at this time; zero for never
 	Records    []R               // Reject, Send
 	Reasons    map[int]error     // Reject: by index in Records
 	Chunk      int               // Send: wait for the broker after this many bytes; 0 for no limit
@@ -159,9 +159,9 @@ func (m *Machine[R]) read() Action[R] {
 	next := Action[R]{Kind: Read}
 	switch {
 	case !m.txn.more && !m.txn.since.IsZero():
-		next.Until = m.txn.since.Add(m.interval())
+		next.Deadline = m.txn.since.Add(m.interval())
 	case !m.txn.began.IsZero():
-		next.Until = m.txn.began.Add(m.timeout)
+		next.Deadline = m.txn.began.Add(m.timeout)
 	}
 	return next
 }

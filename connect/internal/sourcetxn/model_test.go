@@ -104,7 +104,7 @@ func (sim *simulation) run() (ended, violation error) {
 		if sim.fault() {
 			sim.now = sim.now.Add([]time.Duration{20 * time.Second, 2 * defaultTimeout, 2 * brokerMaxTimeout}[sim.rand.IntN(3)])
 		}
-		stopping = stopping || sim.fault() || next.Kind == Read && sim.cursor == len(sim.rows) && next.Until.IsZero()
+		stopping = stopping || sim.fault() || next.Kind == Read && sim.cursor == len(sim.rows) && next.Deadline.IsZero()
 		result, err := sim.do(next)
 		if err != nil {
 			return nil, err
@@ -136,7 +136,7 @@ func (sim *simulation) do(a Action[row]) (r Result[row], violation error) {
 		}
 		r.Timeout = sim.timeout
 	case Read:
-		r = sim.read(a.Until)
+		r = sim.read(a.Deadline)
 	case Reject:
 		r = sim.reject(a)
 	case Send:

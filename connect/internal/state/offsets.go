@@ -72,11 +72,11 @@ func parseObject(text []byte) (map[string]any, error) {
 	if m == nil {
 		return nil, errors.New("want an object")
 	}
-	return Numbers(m).(map[string]any), nil //nolint:errcheck,forcetypeassert // Numbers returns the map that it was given
+	return ConvertNumbers(m).(map[string]any), nil //nolint:errcheck,forcetypeassert // Numbers returns the map that it was given
 }
 
-// Numbers converts each json.Number in data to int64 or float64, the types that positions use. It modifies data in place.
-func Numbers(data any) any {
+// ConvertNumbers converts each json.Number in data to int64 or float64, the types that positions use. It modifies data in place.
+func ConvertNumbers(data any) any {
 	switch x := data.(type) {
 	case json.Number:
 		if n, err := strconv.ParseInt(string(x), 10, 64); err == nil {
@@ -86,11 +86,11 @@ func Numbers(data any) any {
 		return f
 	case map[string]any:
 		for name := range x {
-			x[name] = Numbers(x[name])
+			x[name] = ConvertNumbers(x[name])
 		}
 	case []any:
 		for i := range x {
-			x[i] = Numbers(x[i])
+			x[i] = ConvertNumbers(x[i])
 		}
 	}
 	return data

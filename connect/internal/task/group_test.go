@@ -20,10 +20,10 @@ import (
 // chanSink sends the values that it writes to a channel.
 type chanSink chan string
 
-func (t chanSink) Write(_ context.Context, records []*plugin.Record) error {
+func (s chanSink) Write(_ context.Context, records []*plugin.Record) error {
 	for _, r := range records {
 		text, _ := r.Value.Data.(string)
-		t <- text
+		s <- text
 	}
 	return nil
 }

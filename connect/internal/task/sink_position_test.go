@@ -48,20 +48,20 @@ type fakeKeeper struct {
 	logs map[plugin.Place]string
 }
 
-func (b *fakeKeeper) Kept(context.Context, []plugin.Place) (map[plugin.Place]int64, error) {
-	return map[plugin.Place]int64{{Topic: "in"}: b.next}, nil
+func (k *fakeKeeper) Kept(context.Context, []plugin.Place) (map[plugin.Place]int64, error) {
+	return map[plugin.Place]int64{{Topic: "in"}: k.next}, nil
 }
 
-func (b *fakeKeeper) WriteKept(ctx context.Context, records []*plugin.Record, _ []plugin.Span) error {
-	return b.Write(ctx, records)
+func (k *fakeKeeper) WriteKept(ctx context.Context, records []*plugin.Record, _ []plugin.Span) error {
+	return k.Write(ctx, records)
 }
 
-func (b *fakeKeeper) Logs(context.Context, []plugin.Place) (map[plugin.Place]string, error) {
-	return b.logs, nil
+func (k *fakeKeeper) Logs(context.Context, []plugin.Place) (map[plugin.Place]string, error) {
+	return k.logs, nil
 }
 
-func (b *fakeKeeper) SetLogs(_ context.Context, logs map[plugin.Place]string) error {
-	b.logs = logs
+func (k *fakeKeeper) SetLogs(_ context.Context, logs map[plugin.Place]string) error {
+	k.logs = logs
 	return nil
 }
 

@@ -78,7 +78,7 @@ func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
 	case sourcetxn.Open:
 		r.Timeout, r.Err = s.open(ctx, a.MaxTimeout)
 	case sourcetxn.Read:
-		return s.read(ctx, a.Until)
+		return s.read(ctx, a.Deadline)
 	case sourcetxn.Reject:
 		r.Records, r.Err = s.reject(ctx, a.Records, a.Reasons)
 	case sourcetxn.Send:

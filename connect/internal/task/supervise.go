@@ -40,7 +40,7 @@ type State struct {
 type attempt struct {
 	err           error
 	started       bool
-	lasted        time.Duration // measured from its start
+	duration      time.Duration // measured from its start
 	read, written bool
 }
 
@@ -51,9 +51,9 @@ func (a attempt) probation(repeated bool) time.Duration {
 	case !a.started: // a successful start is enough
 		return 0
 	case a.timeout() > 0:
-		return max(2*a.lasted, minProbation)
-	case !a.written && (a.read || repeated && a.lasted < backoffResetAfter): // it is likely to fail at the same point again
-		return min(max(2*a.lasted, minProbation), maxProbation)
+		return max(2*a.duration, minProbation)
+	case !a.written && (a.read || repeated && a.duration < backoffResetAfter): // it is likely to fail at the same point again
+		return min(max(2*a.duration, minProbation), maxProbation)
 	}
 	return minProbation
 }
@@ -89,7 +89,7 @@ func Supervise(ctx context.Context, counts *Counts, run func(ctx context.Context
 		if ctx.Err() != nil {
 			return
 		}
-		if now.lasted > backoffResetAfter {
+		if now.duration > backoffResetAfter {
 			failures = 1
 		}
 		last, probation = now, now.probation(last.started)
@@ -113,7 +113,7 @@ func runOnce(ctx context.Context, counts *Counts, run func(context.Context, func
 		cancel()
 		watcher.Wait()
 		if a.started = !startedAt.IsZero(); a.started {
-			a.lasted = time.Since(startedAt)
+			a.duration = time.Since(startedAt)
 		}
 		a.read, a.written = counts.Read.Load() > read, counts.Written.Load() > written
 	}()

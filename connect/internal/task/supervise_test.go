@@ -14,7 +14,7 @@ import (
 type fakeRun struct {
 	unreachable   bool // it fails before it has started
 	read, written int64
-	lasts         time.Duration
+	duration      time.Duration
 	err           error
 }
 
@@ -37,7 +37,7 @@ func supervise(t *testing.T, runs ...fakeRun) (running []time.Duration, n int) {
 		counts.Written.Add(r.written)
 		select {
 		case <-ctx.Done():
-		case <-time.After(r.lasts):
+		case <-time.After(r.duration):
 		}
 		return errors.Join(errors.New("failed"), r.err)
 	}, func(s State) {
@@ -51,9 +51,9 @@ func supervise(t *testing.T, runs ...fakeRun) (running []time.Duration, n int) {
 func TestATaskThatCannotSucceedStaysFailed(t *testing.T) {
 	t.Parallel()
 	for name, run := range map[string]fakeRun{
-		"a bad record":                   {read: 1, lasts: 3 * time.Second},
-		"a batch whose start is fine":    {read: 2, written: 1, lasts: 100 * time.Millisecond},
-		"a load that fails near its end": {read: 1000, lasts: 16 * time.Minute},
+		"a bad record":                   {read: 1, duration: 3 * time.Second},
+		"a batch whose start is fine":    {read: 2, written: 1, duration: 100 * time.Millisecond},
+		"a load that fails near its end": {read: 1000, duration: 16 * time.Minute},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			if running, n := supervise(t, run); len(running) != 1 || n < 5 {
@@ -62,12 +62,12 @@ func TestATaskThatCannotSucceedStaysFailed(t *testing.T) {
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		if running, n := supervise(t, fakeRun{lasts: time.Minute}); len(running) != 2 { // the first failure may have been transient
+		if running, n := supervise(t, fakeRun{duration: time.Minute}); len(running) != 2 { // the first failure may have been transient
 			t.Errorf("a query that times out: shown as running %d times in %d runs", len(running), n)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {
-		run := fakeRun{read: 1, written: 0, lasts: 35 * time.Minute, err: &sourcetxn.TimeoutError{Timeout: 30 * time.Minute}}
+		run := fakeRun{read: 1, written: 0, duration: 35 * time.Minute, err: &sourcetxn.TimeoutError{Timeout: 30 * time.Minute}}
 		if running, n := supervise(t, run); len(running) != 1 || n != 2 {
 			t.Errorf("a transaction that times out: shown as running %d times in %d runs", len(running), n)
 		}
@@ -81,9 +81,9 @@ func TestRecoveredTaskIsReportedAsRunning(t *testing.T) {
 		failed, next fakeRun
 		after        time.Duration
 	}{
-		"it connects": {fakeRun{unreachable: true}, fakeRun{lasts: forever}, 0},
-		"it writes":   {fakeRun{read: 1, lasts: time.Hour}, fakeRun{written: 1, lasts: forever}, time.Second},
-		"it is idle":  {fakeRun{lasts: time.Hour}, fakeRun{lasts: forever}, minProbation},
+		"it connects": {fakeRun{unreachable: true}, fakeRun{duration: forever}, 0},
+		"it writes":   {fakeRun{read: 1, duration: time.Hour}, fakeRun{written: 1, duration: forever}, time.Second},
+		"it is idle":  {fakeRun{duration: time.Hour}, fakeRun{duration: forever}, minProbation},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			running, _ := supervise(t, c.failed, c.next)

@@ -45,7 +45,7 @@ func (w *Worker) runTask(ctx context.Context, spec workSpec, started func()) err
 	}
 	info := plugin.Task{
 		Connector: spec.connector, Number: spec.task, Version: connector.Version, Config: plugin.NewConfig(connector.Keys, own), Log: log,
-		Position: func(partition map[string]any) map[string]any { return w.ownOffsets().at(spec.connector, partition) },
+		Position: func(partition map[string]any) map[string]any { return w.ownOffsets().offset(spec.connector, partition) },
 		Progress: w.progress(ctx, spec.workItem, log), Backlog: w.backlog(ctx, spec.workItem, log),
 	}
 	if connector.Source != nil {

@@ -99,15 +99,15 @@ func (s *clusterState) applyStatus(r *kgo.Record) {
 	}
 }
 
-// with calls f with the state while holding the lock. f must not retain the pointers.
-func (s *clusterState) with(f func(*state.Configs, *state.Offsets, *state.Statuses)) {
+// withLock calls f with the state while holding the lock. f must not retain the pointers.
+func (s *clusterState) withLock(f func(*state.Configs, *state.Offsets, *state.Statuses)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.configs, &s.offsets, &s.statuses)
 }
 
 func (s *clusterState) connector(name string) (c state.Connector, ok bool) {
-	s.with(func(configs *state.Configs, _ *state.Offsets, _ *state.Statuses) { c, ok = configs.Connector(name) })
+	s.withLock(func(configs *state.Configs, _ *state.Offsets, _ *state.Statuses) { c, ok = configs.Connector(name) })
 	return c, ok
 }
 
@@ -141,7 +141,7 @@ func (w *Worker) write(ctx context.Context, decide func(*state.Configs) ([]state
 			if err := w.refreshConfigs(ctx); err != nil {
 				return err
 			}
-			w.state.with(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { records, rejected = decide(c) })
+			w.state.withLock(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { records, rejected = decide(c) })
 			if rejected != nil || len(records) == 0 {
 				return nil
 			}

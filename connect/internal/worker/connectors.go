@@ -28,7 +28,7 @@ type Info struct {
 
 // Names returns all connectors, sorted.
 func (w *Worker) Names() (names []string) {
-	w.state.with(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { names = c.Names() })
+	w.state.withLock(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { names = c.Names() })
 	return names
 }
 
@@ -241,7 +241,7 @@ func (w *Worker) Delete(ctx context.Context, name string, clean bool) error {
 			return rest.Errorf(http.StatusInternalServerError, "the connector was deleted, but its cleanup failed: %v", err)
 		}
 	}
-	w.state.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { w.publishStatus(s.DeleteConnector(name)) })
+	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { w.publishStatus(s.DeleteConnector(name)) })
 	return nil
 }
 
@@ -262,9 +262,9 @@ func (w *Worker) clean(ctx context.Context, name string, config map[string]strin
 	return w.deleteOffsets(ctx, name, config)
 }
 
-// Remains describes the resources that stay in the external system if a connector is deleted without cleanup. It returns
+// Leftovers describes the resources that stay in the external system if a connector is deleted without cleanup. It returns
 // "" if there are none.
-func (w *Worker) Remains(name string) string {
+func (w *Worker) Leftovers(name string) string {
 	c, _ := w.state.connector(name)
 	connector := w.Catalog.Connector(c.Config["connector.class"])
 	if connector == nil || connector.Remains == nil {

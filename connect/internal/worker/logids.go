@@ -24,7 +24,7 @@ func (s sinkLogs) Logs(ctx context.Context, partitions []plugin.Place) (map[plug
 		return nil, err
 	}
 	logs := map[plugin.Place]string{}
-	s.w.state.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
+	s.w.state.withLock(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
 		for _, p := range partitions {
 			if log, ok := o.At(s.connector, sinkPartition(p))["log"].(string); ok {
 				logs[p] = log
@@ -49,7 +49,7 @@ func (s sinkLogs) remove(ctx context.Context, moved map[plugin.Place]int64) erro
 		return err
 	}
 	var positions []plugin.Position
-	s.w.state.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
+	s.w.state.withLock(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) {
 		for _, p := range o.Positions(s.connector) {
 			topic, isSink := p.Partition["kafka_topic"].(string)
 			partition, _ := asInt64(p.Partition["kafka_partition"])

@@ -28,15 +28,15 @@ func (w *Worker) ownOffsets() offsetStore {
 	return offsetStore{w.settings.Get("offset.storage.topic"), w.cl, w.state}
 }
 
-func (s offsetStore) at(name string, partition map[string]any) (at map[string]any) {
-	s.state.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { at = o.At(name, partition) })
+func (s offsetStore) offset(name string, partition map[string]any) (at map[string]any) {
+	s.state.withLock(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { at = o.At(name, partition) })
 	return at
 }
 
 // record returns the record that stores a position.
 func (s offsetStore) record(name string, p plugin.Position) (r *kgo.Record, err error) {
 	r = &kgo.Record{Topic: s.topic, Partition: -1}
-	s.state.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { r.Key, r.Value, err = o.Set(name, p) })
+	s.state.withLock(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { r.Key, r.Value, err = o.Set(name, p) })
 	return r, err
 }
 
@@ -108,9 +108,9 @@ func (s *sourceOffsets) refresh(ctx context.Context) error {
 	return nil
 }
 
-func (s *sourceOffsets) at(name string, partition map[string]any) map[string]any {
+func (s *sourceOffsets) offset(name string, partition map[string]any) map[string]any {
 	for _, store := range s.all {
-		if at := store.at(name, partition); at != nil {
+		if at := store.offset(name, partition); at != nil {
 			return at
 		}
 	}
@@ -125,8 +125,8 @@ func (s *sourceOffsets) positions(ctx context.Context, name string) ([]plugin.Po
 	}
 	for i, store := range s.all {
 		var own []plugin.Position
-		store.state.with(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { own = o.Positions(name) })
-		all = append(all, slices.DeleteFunc(own, func(p plugin.Position) bool { return i > 0 && s.all[0].at(name, p.Partition) != nil })...)
+		store.state.withLock(func(_ *state.Configs, o *state.Offsets, _ *state.Statuses) { own = o.Positions(name) })
+		all = append(all, slices.DeleteFunc(own, func(p plugin.Position) bool { return i > 0 && s.all[0].offset(name, p.Partition) != nil })...)
 	}
 	return all, nil
 }

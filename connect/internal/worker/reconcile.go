@@ -19,15 +19,15 @@ type workItem struct {
 	task      int // -1 for the connector itself
 }
 
-func (p workItem) String() string {
-	if p.task < 0 {
-		return p.connector
+func (item workItem) String() string {
+	if item.task < 0 {
+		return item.connector
 	}
-	return fmt.Sprintf("%s-%d", p.connector, p.task)
+	return fmt.Sprintf("%s-%d", item.connector, item.task)
 }
 
 // key returns the name by which the item is assigned. It is unique, because connector names have no control characters.
-func (p workItem) key() string { return fmt.Sprintf("%s\x00%d", p.connector, p.task) }
+func (item workItem) key() string { return fmt.Sprintf("%s\x00%d", item.connector, item.task) }
 
 // workSpec is the desired state of a work item. A job is restarted when its spec changes.
 type workSpec struct {
@@ -62,7 +62,7 @@ func (w *Worker) runLoop(ctx context.Context) {
 // applyLogLevels applies changes to the cluster-wide logger levels.
 func (w *Worker) applyLogLevels(now map[string]string) {
 	var wanted map[string]string
-	w.state.with(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { wanted = c.Loggers() })
+	w.state.withLock(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { wanted = c.Loggers() })
 	for name, level := range wanted {
 		if now[name] != level && w.SetLevel != nil {
 			w.SetLevel(name, level)
@@ -73,7 +73,7 @@ func (w *Worker) applyLogLevels(now map[string]string) {
 
 // countRestart increments the restart count of each work item that a restart request covers.
 func (w *Worker) countRestart(r state.Restart, restarts map[string]int) {
-	w.state.with(func(configs *state.Configs, _ *state.Offsets, statuses *state.Statuses) {
+	w.state.withLock(func(configs *state.Configs, _ *state.Offsets, statuses *state.Statuses) {
 		c, _ := configs.Connector(r.Connector)
 		restart := func(task int, s state.Status) {
 			if !r.OnlyFailed || s.State == state.StateFailed {
@@ -97,7 +97,7 @@ func (w *Worker) countRestart(r state.Restart, restarts map[string]int) {
 func (w *Worker) assignment(restarts map[string]int) map[string]workSpec {
 	all := map[string]workSpec{}
 	var order []string
-	w.state.with(func(configs *state.Configs, _ *state.Offsets, _ *state.Statuses) {
+	w.state.withLock(func(configs *state.Configs, _ *state.Offsets, _ *state.Statuses) {
 		for _, name := range configs.Names() {
 			c, _ := configs.Connector(name)
 			add := func(p workItem, serialized string) {

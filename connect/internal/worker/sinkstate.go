@@ -42,7 +42,7 @@ func (s sinkState) Get(ctx context.Context, key string) (value string, err error
 	if err := s.w.state.offsetTable.Refresh(ctx); err != nil {
 		return "", err
 	}
-	value, _ = s.w.ownOffsets().at(s.connector, statePartition(key))["value"].(string)
+	value, _ = s.w.ownOffsets().offset(s.connector, statePartition(key))["value"].(string)
 	return value, nil
 }
 

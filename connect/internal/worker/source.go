@@ -36,7 +36,7 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 	if w.stats.get(workItem{info.Connector, info.Number}).note.Store(&stores.warning); stores.warning != "" {
 		info.Log.Warn("the source cannot read its offsets", slog.String("reason", stores.warning))
 	}
-	info.Position = func(partition map[string]any) map[string]any { return stores.at(info.Connector, partition) }
+	info.Position = func(partition map[string]any) map[string]any { return stores.offset(info.Connector, partition) }
 	interval := w.interval(values)
 	timeout := interval + sourceTimeout
 	if ms := parseNumber(w.settings.client("producer", values)["transaction.timeout.ms"]); ms > 0 {

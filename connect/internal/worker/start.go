@@ -35,7 +35,7 @@ type startOffsets struct {
 // setStart applies a sink's auto.offset.reset.
 func (w *Worker) setStart(ctx context.Context, s *task.Sink, values map[string]string) error {
 	properties := w.settings.client(client.Consumer, values)
-	strategy, back, err := properties.Reset()
+	strategy, back, err := properties.OffsetReset()
 	if err != nil || strategy == client.Earliest {
 		return err
 	}
@@ -97,9 +97,9 @@ func topicIDs(ctx context.Context, cl *kgo.Client, names []string) (map[string][
 }
 
 // choose returns the starting offsets of partitions, and commits them.
-func (s *startOffsets) choose(ctx context.Context, cl *kgo.Client, places []plugin.Place) (map[plugin.Place]int64, error) {
+func (s *startOffsets) choose(ctx context.Context, cl *kgo.Client, assigned []plugin.Place) (map[plugin.Place]int64, error) {
 	byTopic := map[string][]int32{}
-	for _, tp := range places {
+	for _, tp := range assigned {
 		if tp.Topic != dlqheaders.RetryTopic(s.group) {
 			byTopic[tp.Topic] = append(byTopic[tp.Topic], tp.Partition)
 		}

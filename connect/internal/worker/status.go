@@ -26,7 +26,7 @@ func (w *Worker) Status(name string) (Status, error) {
 		return Status{}, notFound(name)
 	}
 	s := Status{Name: name, Kind: w.kindOf(c.Config), Connector: state.Status{State: state.StateUnassigned}}
-	w.state.with(func(_ *state.Configs, _ *state.Offsets, statuses *state.Statuses) {
+	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, statuses *state.Statuses) {
 		if own, ok := statuses.Connector(name); ok {
 			s.Connector = own
 		}
@@ -52,7 +52,7 @@ func (w *Worker) Topics(name string) (topics []string, err error) {
 	if !w.settings.flag("topic.tracking.enable") {
 		return nil, rest.Errorf(http.StatusForbidden, "Topic tracking is disabled.")
 	}
-	w.state.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { topics = s.Topics(name) })
+	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { topics = s.Topics(name) })
 	return topics, nil
 }
 
@@ -65,7 +65,7 @@ func (w *Worker) ResetTopics(ctx context.Context, name string) error {
 		return rest.Errorf(http.StatusForbidden, "Topic tracking reset is disabled.")
 	}
 	var records []state.Record
-	w.state.with(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { records = s.ResetTopics(name) })
+	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { records = s.ResetTopics(name) })
 	if err := w.cl.ProduceSync(ctx, toKafka(w.settings.Get("status.storage.topic"), records)...).FirstErr(); err != nil {
 		return fmt.Errorf("reset the active topics of %s: %w", name, err)
 	}

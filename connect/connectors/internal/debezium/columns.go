@@ -36,9 +36,9 @@ func NewKeyColumns(text string) (KeyColumns, error) {
 	return all, nil
 }
 
-// Of returns a table's key columns, in configuration order. It returns nil if the configuration names none, and the
+// ForTable returns a table's key columns, in configuration order. It returns nil if the configuration names none, and the
 // table then keeps its own key. missing lists the patterns that match no column.
-func (all KeyColumns) Of(table string, columns []string) (key, missing []string) {
+func (all KeyColumns) ForTable(table string, columns []string) (key, missing []string) {
 	for _, k := range all {
 		if !k.tables.MatchString(table) {
 			continue

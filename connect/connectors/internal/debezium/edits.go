@@ -20,7 +20,7 @@ import (
 
 // EditKeys returns the masking and truncation keys. Their names contain parameters, shown as asterisks.
 func EditKeys() []plugin.Key {
-	return In(GroupRecords, []plugin.Key{
+	return InGroup(GroupRecords, []plugin.Key{
 		{
 			Name: "column.truncate.to.*.chars", Type: plugin.Items, Importance: plugin.Low,
 			Doc: "Columns whose values are truncated to the length in the key.", Refuse: ValidateRegexes,
@@ -48,9 +48,9 @@ type Edit struct {
 // Edits are the masks and truncations of a configuration.
 type Edits []edit
 
-// Of returns a column's edit, or nil. names are the column's names as schema.table.column, and length is its type's
+// ForColumn returns a column's edit, or nil. names are the column's names as schema.table.column, and length is its type's
 // maximum length, or -1. Masks take precedence over truncations.
-func (all Edits) Of(names []string, length int) *Edit {
+func (all Edits) ForColumn(names []string, length int) *Edit {
 	for _, e := range all {
 		if slices.ContainsFunc(names, func(name string) bool { return matchAny(e.columns, name) }) {
 			return e.of(length)

@@ -42,16 +42,16 @@ func NewFilter(c plugin.Config, kind string) (x Filter, err error) {
 	return x, nil
 }
 
-// Has reports whether a name passes the filter.
-func (c *Filter) Has(name string) bool {
-	return (len(c.include) == 0 || matchAny(c.include, name)) && !c.Excludes(name)
+// Includes reports whether a name passes the filter.
+func (f *Filter) Includes(name string) bool {
+	return (len(f.include) == 0 || matchAny(f.include, name)) && !f.Excludes(name)
 }
 
 // Excludes reports whether the exclude list has a name.
-func (c *Filter) Excludes(name string) bool { return matchAny(c.exclude, name) }
+func (f *Filter) Excludes(name string) bool { return matchAny(f.exclude, name) }
 
 // Unmatched returns the expressions in the exclude list that match none of the names.
-func (c *Filter) Unmatched(names []string) []string { return unmatched(c.exclude, names) }
+func (f *Filter) Unmatched(names []string) []string { return unmatched(f.exclude, names) }
 
 func matchAny(list []*regexp.Regexp, name string) bool {
 	return slices.ContainsFunc(list, func(r *regexp.Regexp) bool { return r.MatchString(name) })

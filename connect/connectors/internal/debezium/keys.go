@@ -18,8 +18,8 @@ const (
 	GroupSignals  = "Signals"
 )
 
-// In assigns keys to a group.
-func In(group string, all ...plugin.Key) []plugin.Key {
+// InGroup assigns keys to a group.
+func InGroup(group string, all ...plugin.Key) []plugin.Key {
 	for i := range all {
 		all[i].Group = group
 	}
@@ -35,7 +35,7 @@ func TableKeys() []plugin.Key {
 		}
 		return k
 	}
-	return In(GroupTables, []plugin.Key{
+	return InGroup(GroupTables, []plugin.Key{
 		list("schema.include.list", "Regular expressions for the schemas to capture; all if empty."),
 		list("schema.exclude.list", "Regular expressions for the schemas to exclude."),
 		list("table.include.list", "Regular expressions for the tables to capture, as schema.table; all if empty."),
@@ -88,7 +88,7 @@ func validateKeyColumns(text string) string {
 
 // SignalKeys returns the keys that configure signal channels.
 func SignalKeys() []plugin.Key {
-	return In(GroupSignals, []plugin.Key{
+	return InGroup(GroupSignals, []plugin.Key{
 		{
 			Name: "signal.enabled.channels", Type: plugin.Items, Default: "source",
 			Doc: "Enabled signal channels: source for the table, kafka for the topic.",

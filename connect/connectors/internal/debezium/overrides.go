@@ -32,8 +32,8 @@ func NewOverrides(c plugin.Config) (Overrides, error) {
 	return all, nil
 }
 
-// Of returns the statement for a table, or "". Names are case-insensitive, as in the filters.
-func (all Overrides) Of(table string) string {
+// ForTable returns the statement for a table, or "". Names are case-insensitive, as in the filters.
+func (all Overrides) ForTable(table string) string {
 	if statement, ok := all[table]; ok {
 		return statement
 	}

@@ -44,8 +44,8 @@ func (s Signal) Command() (c Command, err error) {
 	return c, nil
 }
 
-// Names reports whether the command applies to a table.
-func (c *Command) Names(table string) bool {
+// AppliesTo reports whether the command applies to a table.
+func (c *Command) AppliesTo(table string) bool {
 	return slices.ContainsFunc(c.Tables, func(item string) bool { return Matches(item, table) })
 }
 

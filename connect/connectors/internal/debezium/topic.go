@@ -97,8 +97,8 @@ func OpenSignalTopic(ctx context.Context, c plugin.Config, offset map[string]any
 // Active reports whether signals may arrive.
 func (t *SignalTopic) Active() bool { return t != nil && t.deliveries != nil }
 
-// Take returns the signals that have arrived, without waiting. moved reports whether the position has changed.
-func (t *SignalTopic) Take() (signals []Signal, moved bool) {
+// Drain returns the signals that have arrived, without waiting. moved reports whether the position has changed.
+func (t *SignalTopic) Drain() (signals []Signal, moved bool) {
 	for range len(t.deliveries) {
 		d := <-t.deliveries
 		if t.at, moved = d.at, true; d.signal != nil {

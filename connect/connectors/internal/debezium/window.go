@@ -11,7 +11,7 @@ type Window[Row any] struct {
 
 func windowKey(key []string) string { return strings.Join(key, "\x00") }
 
-// Add adds a row, unless one with its key is there.
+// Add adds a row, unless the window already has one with its key.
 func (w *Window[Row]) Add(key []string, row Row) {
 	if w.rows == nil {
 		w.rows = map[string]Row{}

@@ -20,7 +20,7 @@ func (f *Format) defaultValue(c *Column, x *codec) any {
 	if text == "" || !known || x.schema.Kind == plugin.Object || strings.HasPrefix(text, "NULL::") {
 		return nil
 	}
-	if computed(text) {
+	if isComputed(text) {
 		if len(t.Labels) > 0 {
 			return nil
 		}
@@ -47,8 +47,8 @@ func computedDefaults() map[string]string {
 	}
 }
 
-// computed reports whether a default is a function call.
-func computed(text string) bool {
+// isComputed reports whether a default is a function call.
+func isComputed(text string) bool {
 	call := regexp.MustCompile(`^[(]?[A-Za-z0-9_.]+\(.*\)`)
 	return call.MatchString(text) || slices.Contains([]string{"current_timestamp", "current_time", "current_date", "localtime", "localtimestamp"}, strings.ToLower(text))
 }

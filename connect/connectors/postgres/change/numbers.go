@@ -29,7 +29,7 @@ func (f *Format) numeric(modifier int32) codec {
 		}
 	case f.Decimals == "string":
 		return codec{schema: plugin.Schema{Kind: plugin.String}, zero: "0", placeholder: f.Placeholder, read: func(text string) (any, error) {
-			return cmp.Or(special(text), text), nil
+			return cmp.Or(specialName(text), text), nil
 		}}
 	case modifier < 4:
 		return variableScale()
@@ -37,7 +37,7 @@ func (f *Format) numeric(modifier int32) codec {
 	s := named(plugin.Bytes, plugin.DecimalName)
 	s.Params = map[string]string{plugin.ScaleParam: strconv.Itoa(scale), "connect.decimal.precision": strconv.Itoa(precision)}
 	return codec{schema: s, zero: plugin.Decimal{Unscaled: new(big.Int), Scale: scale}, read: func(text string) (any, error) {
-		if special(text) != "" {
+		if specialName(text) != "" {
 			return nil, errSpecial
 		}
 		d, err := plugin.ParseDecimal(text)
@@ -48,8 +48,8 @@ func (f *Format) numeric(modifier int32) codec {
 	}}
 }
 
-// special returns Debezium's name for NaN or an infinity, and "" for other numbers.
-func special(text string) string {
+// specialName returns Debezium's name for NaN or an infinity, and "" for other numbers.
+func specialName(text string) string {
 	switch text {
 	case "NaN":
 		return "NAN"
@@ -70,7 +70,7 @@ func variableScale() codec {
 		{Name: "value", Schema: &plugin.Schema{Kind: plugin.Bytes}},
 	}
 	return codec{schema: s, zero: plugin.Struct{int32(0), []byte{0}}, read: func(text string) (any, error) {
-		if special(text) != "" {
+		if specialName(text) != "" {
 			return nil, errSpecial
 		}
 		if strings.Contains(text, ".") {

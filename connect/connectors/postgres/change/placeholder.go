@@ -60,7 +60,7 @@ func (f *Format) placeholderList(element *plugin.Schema, one any) []any {
 	return list
 }
 
-// numberOf returns n as a value of a schema, nil if the schema's values are not made of one number.
+// numberOf returns n as a value of schema s, or nil if that schema is not numeric.
 func numberOf(s *plugin.Schema, n int8) any {
 	switch s.Name {
 	case plugin.DateName:

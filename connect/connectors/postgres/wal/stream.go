@@ -31,7 +31,7 @@ const (
 
 // Stream is an open replication stream. It reports the confirmed LSN to the server even while the caller is not reading.
 type Stream struct {
-	conn           *pgconn.HijackedConn // a PgConn is for one goroutine, and the stream reads and writes at once
+	conn           *pgconn.HijackedConn // a PgConn is not safe for concurrent use, and the stream reads and writes concurrently
 	packets        chan []Message
 	failed         error // why packets was closed
 	statusInterval time.Duration

@@ -20,21 +20,21 @@ type Catalog struct {
 	DB    *pgx.Conn
 	Types Types
 
-	announced map[uint32]announced // types from the stream's Type messages
+	streamTypes map[uint32]streamType // types from the stream's Type messages
 }
 
-// New returns the catalog as a connection sees it.
+// New returns a catalog that queries through the given connection.
 func New(s *config.Settings, db *pgx.Conn) *Catalog {
 	return &Catalog{Settings: s, DB: db, Types: Types{}}
 }
 
-// On returns the catalog as another connection sees it, which may be in a snapshot.
-func (c *Catalog) On(db *pgx.Conn) *Catalog {
+// WithConn returns a catalog that queries through another connection, which may be in a snapshot.
+func (c *Catalog) WithConn(db *pgx.Conn) *Catalog {
 	return &Catalog{Settings: c.Settings, DB: db, Types: c.Types}
 }
 
 // Describe returns a table with the columns that the publication sends.
-func (c *Catalog) Describe(ctx context.Context, p *Published) (*change.Table, error) {
+func (c *Catalog) Describe(ctx context.Context, p *PublishedTable) (*change.Table, error) {
 	known, err := c.columns(ctx, p.OID)
 	if err != nil {
 		return nil, fmt.Errorf("columns of %s: %w", p, err)
@@ -105,7 +105,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) 
 
 // table builds a table from its columns.
 func (c *Catalog) table(ctx context.Context, schema, name string, columns []attribute) (*change.Table, error) {
-	t := &change.Table{Schema: schema, Name: name, Unique: unique(columns)}
+	t := &change.Table{Schema: schema, Name: name, Unique: uniqueColumns(columns)}
 	t.Key = t.Unique
 	for i := range columns {
 		f := &columns[i]
@@ -128,8 +128,8 @@ func (c *Catalog) table(ctx context.Context, schema, name string, columns []attr
 	return t, c.SetKey(t)
 }
 
-// unique returns the columns that identify a row: the primary key or a unique index. It returns nil for a partial key.
-func unique(columns []attribute) []string {
+// uniqueColumns returns the columns that identify a row: the primary key or a unique index. It returns nil for a partial key.
+func uniqueColumns(columns []attribute) []string {
 	for _, ordinal := range []func(*attribute) int{func(f *attribute) int { return f.primary }, func(f *attribute) int { return f.unique }} {
 		var key []*attribute
 		for i := range columns {

@@ -22,9 +22,9 @@ func Subset(a, b []string) bool {
 	return !slices.ContainsFunc(a, func(name string) bool { return !slices.Contains(b, name) })
 }
 
-// Blocked returns why the server rejects UPDATE or DELETE on a leaf table while it is published, and how to fix that.
+// BlockReason returns why the server rejects UPDATE or DELETE on a leaf table while it is published, and how to fix that.
 // Both are empty if the table is not blocked.
-func (v *Survey) Blocked(t *Table) (why, fix string) {
+func (v *Inventory) BlockReason(t *Table) (why, fix string) {
 	identity := v.IdentityOf(t)
 	if t.Unlogged || !v.Pub.Updates && !v.Pub.Deletes || isIndex(identity) && identity != t.Identity {
 		return "", "" // the server checks an index when it becomes the identity
@@ -36,7 +36,7 @@ func (v *Survey) Blocked(t *Table) (why, fix string) {
 	return v.unpublished(t, columns)
 }
 
-func (v *Survey) unidentified(t *Table, identity string) (why, fix string) {
+func (v *Inventory) unidentified(t *Table, identity string) (why, fix string) {
 	why, fix = "has no replica identity", "Run: ALTER TABLE "+t.Quoted()+" REPLICA IDENTITY "
 	switch {
 	case identity != t.Identity:
@@ -53,18 +53,18 @@ func (v *Survey) unidentified(t *Table, identity string) (why, fix string) {
 }
 
 // unpublished checks a table's replica identity against the publication's column list, row filter and options.
-func (v *Survey) unpublished(t *Table, identity []string) (why, fix string) {
+func (v *Inventory) unpublished(t *Table, identity []string) (why, fix string) {
 	entry, alter := t, "Run: ALTER PUBLICATION "+client.Quote(v.Publication)
 	if root := v.Root(t); root != nil {
 		entry = root
 	}
 	switch {
-	case entry.Listed != nil && (!Subset(identity, entry.Listed) || v.IdentityOf(t) == "FULL"):
+	case entry.ColumnList != nil && (!Subset(identity, entry.ColumnList) || v.IdentityOf(t) == "FULL"):
 		return "has a replica identity that the publication's column list does not cover",
 			"Publish " + entry.String() + " without a column list, and use column.exclude.list"
-	case !Subset(entry.Filtered, identity):
+	case !Subset(entry.FilterColumns, identity):
 		return "has a row filter on columns outside its replica identity", "Run: ALTER TABLE " + t.Quoted() + " REPLICA IDENTITY FULL"
-	case v.Version < generatedSince || entry.Listed != nil:
+	case v.Version < generatedSince || entry.ColumnList != nil:
 		return "", ""
 	case overlap(identity, t.Virtual):
 		return "has a virtual generated column in its replica identity", "Give it a primary key and REPLICA IDENTITY DEFAULT"
@@ -75,42 +75,42 @@ func (v *Survey) unpublished(t *Table, identity []string) (why, fix string) {
 }
 
 // needsGenerated reports whether a new publication has to send generated columns.
-func (v *Survey) needsGenerated() bool {
+func (v *Inventory) needsGenerated() bool {
 	return v.Version >= generatedSince && slices.ContainsFunc(v.NewlyPublished(), func(t *Table) bool {
 		return overlap(t.IdentityColumns(v.IdentityOf(t)), t.Stored)
 	})
 }
 
-// withholdIdentities finds the published tables on which the configured replica identity would make the server reject
+// skipUnsafeIdentities finds the published tables on which the configured replica identity would make the server reject
 // UPDATE and DELETE. They keep their current identity.
-func (v *Survey) withholdIdentities() {
+func (v *Inventory) skipUnsafeIdentities() {
 	for _, t := range v.Tables {
 		identity := v.IdentityOf(t)
 		if identity == t.Identity || t.Partitioned || !t.Sent && t.Ancestor(func(p *Table) bool { return p.Sent }) == nil {
 			continue
 		}
-		why, fix := v.Blocked(t)
+		why, fix := v.BlockReason(t)
 		if why == "" {
 			continue
 		}
 		t.keepsIdentity = true
-		v.Withheld = append(v.Withheld, fmt.Sprintf("with REPLICA IDENTITY %s, %s %s, and the server would refuse UPDATE and DELETE on it "+
+		v.SkippedIdentities = append(v.SkippedIdentities, fmt.Sprintf("with REPLICA IDENTITY %s, %s %s, and the server would refuse UPDATE and DELETE on it "+
 			"for all users. %s. Or remove it from replica.identity.autoset.values", identity, t, why, fix))
 	}
 }
 
-// Adds reports whether the connector puts the wanted tables into the publication by name.
-func (v *Survey) Adds() bool {
+// AddsTablesByName reports whether the connector puts the wanted tables into the publication by name.
+func (v *Inventory) AddsTablesByName() bool {
 	return !v.Pub.All && v.String("publication.autocreate.mode") == "filtered"
 }
 
 // NewlyPublished returns the leaf tables that the connector would add to the publication, captured or not.
-func (v *Survey) NewlyPublished() (all []*Table) {
+func (v *Inventory) NewlyPublished() (all []*Table) {
 	switch {
 	case v.Pub.All && !v.Pub.Exists:
 		return slices.DeleteFunc(slices.Clone(v.Tables), func(t *Table) bool { return t.Partitioned })
-	case v.Adds():
-		for _, t := range v.Wanted() {
+	case v.AddsTablesByName():
+		for _, t := range v.WantedTables() {
 			if !t.Sent {
 				all = append(all, t.Leaves()...)
 			}
@@ -119,10 +119,10 @@ func (v *Survey) NewlyPublished() (all []*Table) {
 	return all
 }
 
-// Refusals returns one message for each of the leaf tables that must not be published.
-func (v *Survey) Refusals(tables []*Table) (found []string) {
+// PublishErrors returns one message for each of the leaf tables that must not be published.
+func (v *Inventory) PublishErrors(tables []*Table) (found []string) {
 	for _, t := range tables {
-		why, fix := v.Blocked(t)
+		why, fix := v.BlockReason(t)
 		if why == "" {
 			continue
 		}
@@ -134,7 +134,7 @@ func (v *Survey) Refusals(tables []*Table) (found []string) {
 }
 
 // exclusionAdvice describes how to keep a table out of the publication.
-func (v *Survey) exclusionAdvice(t *Table) string {
+func (v *Inventory) exclusionAdvice(t *Table) string {
 	switch {
 	case t.String() == v.Signals:
 		return "Or name another table in signal.data.collection"
@@ -146,14 +146,14 @@ func (v *Survey) exclusionAdvice(t *Table) string {
 	return "Or add it to table.exclude.list"
 }
 
-// Outages returns a message for each published table on which the server currently rejects UPDATE and DELETE.
-func (v *Survey) Outages() (found []string) {
+// BlockedWrites returns a message for each published table on which the server currently rejects UPDATE and DELETE.
+func (v *Inventory) BlockedWrites() (found []string) {
 	for _, sent := range v.Tables {
 		if !sent.Sent {
 			continue
 		}
 		for _, t := range sent.Leaves() {
-			if why, fix := v.Blocked(t); why != "" {
+			if why, fix := v.BlockReason(t); why != "" {
 				found = append(found, fmt.Sprintf("%s %s, so the server refuses UPDATE and DELETE on it; inserts still work. %s", t, why, fix))
 			}
 		}
@@ -161,9 +161,9 @@ func (v *Survey) Outages() (found []string) {
 	return found
 }
 
-// Guardrail returns a message if more tables are captured than guardrail.collections.max allows, and whether that is fatal.
-func (v *Survey) Guardrail() (text string, fails bool) {
-	read := slices.DeleteFunc(v.Wanted(), func(t *Table) bool { return !v.Publishes(t) || !v.Captures(t.Schema, t.Name) })
+// CheckGuardrail returns a message if more tables are captured than guardrail.collections.max allows, and whether that is fatal.
+func (v *Inventory) CheckGuardrail() (text string, fails bool) {
+	read := slices.DeleteFunc(v.WantedTables(), func(t *Table) bool { return !v.Publishes(t) || !v.Captures(t.Schema, t.Name) })
 	if limit := v.Int("guardrail.collections.max"); limit > 0 && int64(len(read)) > limit {
 		return fmt.Sprintf("the table filters match %d tables: narrow them, or raise guardrail.collections.max", len(read)),
 			strings.EqualFold(v.String("guardrail.collections.limit.action"), "fail")
@@ -172,4 +172,4 @@ func (v *Survey) Guardrail() (text string, fails bool) {
 }
 
 // Publishes reports whether a wanted table is in the publication once the connector has started.
-func (v *Survey) Publishes(t *Table) bool { return t.Sent || v.Pub.All || v.Adds() }
+func (v *Inventory) Publishes(t *Table) bool { return t.Sent || v.Pub.All || v.AddsTablesByName() }

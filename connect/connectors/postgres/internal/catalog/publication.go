@@ -13,8 +13,8 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 )
 
-// Published is a table that the publication sends.
-type Published struct {
+// PublishedTable is a table that the publication sends.
+type PublishedTable struct {
 	OID          uint32
 	Schema, Name string
 	Partitioned  bool  // it is partitioned, and its partitions are read with it
@@ -22,10 +22,10 @@ type Published struct {
 }
 
 // String returns the name with its schema.
-func (p *Published) String() string { return p.Schema + "." + p.Name }
+func (p *PublishedTable) String() string { return p.Schema + "." + p.Name }
 
 // From returns the table as a FROM item. Tables that inherit from it are excluded, since they are read separately.
-func (p *Published) From() string {
+func (p *PublishedTable) From() string {
 	if p.Partitioned {
 		return client.Quote(p.Schema, p.Name)
 	}
@@ -35,11 +35,11 @@ func (p *Published) From() string {
 // Publish creates the publication if it is missing and the configuration allows it, and adds any missing tables. It
 // never publishes a table on which the server would then reject UPDATE and DELETE.
 func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
-	v, err := c.Survey(ctx)
+	v, err := c.Inventory(ctx)
 	if err != nil {
 		return err
 	}
-	if text, fails := v.Guardrail(); fails {
+	if text, fails := v.CheckGuardrail(); fails {
 		return errors.New(text)
 	} else if text != "" {
 		log.Warn("more tables than the guardrail allows", slog.String("reason", text))
@@ -48,17 +48,17 @@ func (c *Catalog) Publish(ctx context.Context, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	refusals := v.Refusals(v.NewlyPublished())
+	refusals := v.PublishErrors(v.NewlyPublished())
 	if len(refusals) > 0 && !v.Pub.Exists {
 		return errors.New(strings.Join(refusals[:min(len(refusals), 10)], "\n"))
 	}
 	for _, why := range refusals { // the other tables are still captured
 		log.Warn("a table is not published, so its changes are not captured; fix the cause and restart the task", slog.String("reason", why))
 	}
-	for _, why := range v.Withheld {
+	for _, why := range v.SkippedIdentities {
 		log.Warn("a table keeps its replica identity", slog.String("reason", why))
 	}
-	for _, why := range v.Outages() {
+	for _, why := range v.BlockedWrites() {
 		log.Warn("the publication blocks writes to a table", slog.String("reason", why))
 	}
 	if err := c.setIdentities(ctx, v); err != nil || statement == "" {
@@ -79,7 +79,7 @@ func (c *Catalog) runPublication(ctx context.Context, statement string, creates 
 }
 
 // Statement returns the SQL that brings the publication in line with the configuration, or "" if none is needed.
-func (v *Survey) Statement() (string, error) {
+func (v *Inventory) Statement() (string, error) {
 	name, names := client.Quote(v.Publication), strings.Join(v.additions(), ", ")
 	switch mode := v.String("publication.autocreate.mode"); {
 	case v.Pub.Exists && names == "":
@@ -100,7 +100,7 @@ func (v *Survey) Statement() (string, error) {
 	return "CREATE PUBLICATION " + name + " FOR TABLE " + names + v.options(), nil
 }
 
-func (v *Survey) options() string {
+func (v *Inventory) options() string {
 	var all []string
 	if v.Pub.ViaRoot {
 		all = append(all, "publish_via_partition_root = true")
@@ -114,17 +114,17 @@ func (v *Survey) options() string {
 	return " WITH (" + strings.Join(all, ", ") + ")"
 }
 
-// additions returns the tables to publish by name. ONLY keeps out those that inherit from them, but not partitions.
-func (v *Survey) additions() (names []string) {
-	if !v.Adds() {
+// additions returns the tables to publish by name. ONLY excludes those that inherit from them, but not partitions.
+func (v *Inventory) additions() (names []string) {
+	if !v.AddsTablesByName() {
 		return nil
 	}
 	whole := map[*Table]bool{}
 	for _, t := range v.Tables {
 		whole[t] = v.coversLaterPartitions(t)
 	}
-	for _, t := range v.Wanted() {
-		if t.Sent || v.Pub.Exists && v.Refusals(t.Leaves()) != nil {
+	for _, t := range v.WantedTables() {
+		if t.Sent || v.Pub.Exists && v.PublishErrors(t.Leaves()) != nil {
 			continue
 		}
 		if p := t.Ancestor(func(p *Table) bool { return whole[p] }); p != nil {
@@ -139,13 +139,13 @@ func (v *Survey) additions() (names []string) {
 
 // coversLaterPartitions reports whether a new publication names a partitioned table instead of its partitions, so that
 // those that are created later are published too. They inherit the primary key, but no other replica identity.
-func (v *Survey) coversLaterPartitions(t *Table) bool {
+func (v *Inventory) coversLaterPartitions(t *Table) bool {
 	return !v.Pub.Exists && !v.Pub.ViaRoot && t.Partitioned && t.Captured && t.Owned && t.PrimaryKey != nil && !t.Deferrable &&
 		!slices.ContainsFunc(t.Leaves(), func(p *Table) bool { return !p.Captured })
 }
 
 // setIdentities sets the configured replica identities.
-func (c *Catalog) setIdentities(ctx context.Context, v *Survey) error {
+func (c *Catalog) setIdentities(ctx context.Context, v *Inventory) error {
 	for _, t := range v.Tables {
 		identity := v.IdentityOf(t)
 		if identity == t.Identity || t.Partitioned && !v.Pub.ViaRoot {
@@ -182,17 +182,17 @@ func (c *Catalog) withSent() string {
 }
 
 // PublishedTables lists the tables that are both published and captured, in snapshot order.
-func (c *Catalog) PublishedTables(ctx context.Context) ([]Published, error) {
+func (c *Catalog) PublishedTables(ctx context.Context) ([]PublishedTable, error) {
 	rows, err := c.DB.Query(ctx, c.withSent()+`SELECT c.oid, n.nspname, c.relname, c.relkind = 'p', greatest(c.reltuples, 0)::bigint
 		FROM sent JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid = c.relnamespace
 		ORDER BY (n.nspname || '.' || c.relname) COLLATE "C"`, c.Publication)
 	if err != nil {
 		return nil, err
 	}
-	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (p Published, err error) {
+	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (p PublishedTable, err error) {
 		return p, r.Scan(&p.OID, &p.Schema, &p.Name, &p.Partitioned, &p.Rows)
 	})
-	return slices.DeleteFunc(all, func(p Published) bool { return !c.Captures(p.Schema, p.Name) }), err
+	return slices.DeleteFunc(all, func(p PublishedTable) bool { return !c.Captures(p.Schema, p.Name) }), err
 }
 
 // RowFilter returns the publication's row filter for a table, or "" if it has none.

@@ -19,7 +19,7 @@ func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage) (*
 	}
 	columns := make([]attribute, len(r.Columns))
 	for i, column := range r.Columns {
-		columns[i] = counterpart(r, i, known)
+		columns[i] = matchAttribute(r, i, known)
 		columns[i].name, columns[i].typeOID, columns[i].modifier = column.Name, column.DataType, column.TypeModifier
 	}
 	fixKey(r, columns, known)
@@ -56,8 +56,8 @@ func (c *Catalog) SchemaOf(ctx context.Context, oid uint32, oldName string) (sch
 	return schema, lsn, nil
 }
 
-// counterpart returns the current catalog's attribute for a streamed column, as far as it still applies.
-func counterpart(r *pglogrepl.RelationMessage, i int, known []attribute) attribute {
+// matchAttribute returns the current catalog's attribute for a streamed column, as far as it still applies.
+func matchAttribute(r *pglogrepl.RelationMessage, i int, known []attribute) attribute {
 	column := r.Columns[i]
 	at := slices.IndexFunc(known, func(f attribute) bool { return f.name == column.Name })
 	if at >= 0 && known[at].typeOID == column.DataType {
@@ -95,7 +95,7 @@ func fixKey(r *pglogrepl.RelationMessage, columns, known []attribute) {
 	for i, column := range r.Columns {
 		same = same && (column.Flags&1 != 0) == (columns[i].primary > 0)
 	}
-	if r.ReplicaIdentity == 'd' && !same || r.ReplicaIdentity == 'i' && unique(columns) == nil {
+	if r.ReplicaIdentity == 'd' && !same || r.ReplicaIdentity == 'i' && uniqueColumns(columns) == nil {
 		for i, column := range r.Columns {
 			columns[i].primary = int(column.Flags&1) * (i + 1)
 		}

@@ -14,7 +14,7 @@ import (
 type Restriction struct {
 	Table, User string // quoted
 	From        string // the table in a query
-	Total       bool   // no policy lets the user see anything
+	HidesAll    bool   // no policy lets the user see anything
 }
 
 // Advice returns the statements that let the user see all rows.
@@ -53,10 +53,10 @@ func (c *Catalog) Restrictions(ctx context.Context, oids ...uint32) ([]Restricti
 func (c *Catalog) RowSecurity(ctx context.Context, oids ...uint32) (problem string, err error) {
 	restrictions, err := c.Restrictions(ctx, oids...)
 	for _, r := range restrictions {
-		if r.Total {
+		if r.HidesAll {
 			return r.String(), nil
 		}
-		if hides, err := c.hides(ctx, r); err != nil {
+		if hides, err := c.hidesRows(ctx, r); err != nil {
 			return "", fmt.Errorf("check row security of %s: %w", r.Table, err)
 		} else if hides {
 			return r.String(), nil
@@ -65,9 +65,9 @@ func (c *Catalog) RowSecurity(ctx context.Context, oids ...uint32) (problem stri
 	return "", err
 }
 
-// hides reads a table with EXPLAIN ANALYZE, which counts the rows that a policy removes. An index or a pruned partition
+// hidesRows reads a table with EXPLAIN ANALYZE, which counts the rows that a policy removes. An index or a pruned partition
 // would skip rows without counting them.
-func (c *Catalog) hides(ctx context.Context, r Restriction) (hides bool, err error) {
+func (c *Catalog) hidesRows(ctx context.Context, r Restriction) (hides bool, err error) {
 	begin, end := "BEGIN", "ROLLBACK"
 	if c.DB.PgConn().TxStatus() != 'I' {
 		begin, end = "SAVEPOINT policies", "ROLLBACK TO policies; RELEASE policies"
@@ -86,18 +86,18 @@ func (c *Catalog) hides(ctx context.Context, r Restriction) (hides bool, err err
 
 // planNode is a node of the output of EXPLAIN.
 type planNode struct {
-	Role    string  `json:"Parent Relationship"`
-	Gate    string  `json:"One-Time Filter"`
-	Index   string  `json:"Index Cond"`
-	Removed float64 `json:"Rows Removed by Filter"`
-	Loops   float64 `json:"Actual Loops"`
-	Plans   []planNode
+	Role          string  `json:"Parent Relationship"`
+	OneTimeFilter string  `json:"One-Time Filter"`
+	Index         string  `json:"Index Cond"`
+	Removed       float64 `json:"Rows Removed by Filter"`
+	Loops         float64 `json:"Actual Loops"`
+	Plans         []planNode
 }
 
 func (n planNode) removesRows() bool {
 	inputs := slices.DeleteFunc(slices.Clone(n.Plans), func(p planNode) bool {
 		return p.Role == "InitPlan" || p.Role == "SubPlan" // the policy's own queries
 	})
-	closed := n.Gate != "" && (len(inputs) == 0 || inputs[0].Loops == 0)
+	closed := n.OneTimeFilter != "" && (len(inputs) == 0 || inputs[0].Loops == 0)
 	return n.Removed > 0 || n.Index != "" || closed || slices.ContainsFunc(inputs, planNode.removesRows)
 }

@@ -23,7 +23,7 @@ type Table struct {
 	Readable     bool // by the user
 	Owned        bool // by the user
 	Unlogged     bool
-	Secured      bool // row security is enabled
+	RowSecurity  bool // row security is enabled
 
 	Identity        string   // its replica identity, as ALTER TABLE writes it
 	PrimaryKey      []string // nil for none
@@ -31,8 +31,8 @@ type Table struct {
 	IdentityIndex   []string // columns of the replica identity index
 	Columns         []string
 	Stored, Virtual []string // generated columns
-	Listed          []string // in the publication's column list, nil for no list
-	Filtered        []string // in the publication's row filter
+	ColumnList      []string // in the publication's column list, nil for no list
+	FilterColumns   []string // in the publication's row filter
 
 	keepsIdentity bool // replica.identity.autoset.values is not applied to it
 }
@@ -85,22 +85,22 @@ type Publication struct {
 	Owned                                bool // by the user
 }
 
-// Survey is a point-in-time view of the publication and all tables. Its methods do not query the server.
-type Survey struct {
+// Inventory is a point-in-time view of the publication and all tables. Its methods do not query the server.
+type Inventory struct {
 	*config.Settings
-	Version    int // of the server
-	Pub        Publication
-	Tables     []*Table
-	Withheld   []string // one message for each table that replica.identity.autoset.values is not applied to
-	identities []config.Identity
+	Version           int // of the server
+	Pub               Publication
+	Tables            []*Table
+	SkippedIdentities []string // one message for each table that replica.identity.autoset.values is not applied to
+	identities        []config.Identity
 }
 
 // generatedSince is the first version that can publish generated columns, and requires it for a replica identity.
 const generatedSince = 180000
 
-// Survey reads the publication and the tables.
-func (c *Catalog) Survey(ctx context.Context) (v *Survey, err error) {
-	v = &Survey{Settings: c.Settings}
+// Inventory reads the publication and the tables.
+func (c *Catalog) Inventory(ctx context.Context) (v *Inventory, err error) {
+	v = &Inventory{Settings: c.Settings}
 	if v.identities, err = config.Identities(c.String("replica.identity.autoset.values")); err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (c *Catalog) Survey(ctx context.Context) (v *Survey, err error) {
 		return nil, fmt.Errorf("list tables: %w", err)
 	}
 	p.Generated = p.Generated || !p.Exists && v.needsGenerated()
-	v.withholdIdentities()
+	v.skipUnsafeIdentities()
 	return v, nil
 }
 
@@ -158,8 +158,8 @@ func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
 	byOID, parents := map[uint32]*Table{}, map[*Table]uint32{}
 	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (*Table, error) {
 		t, parent := &Table{}, uint32(0)
-		err := r.Scan(&t.OID, &t.Schema, &t.Name, &t.Partitioned, &t.Unlogged, &t.Secured, &t.Sent, &parent, &t.Readable, &t.Owned,
-			&t.Identity, &t.Deferrable, &t.PrimaryKey, &t.IdentityIndex, &t.Columns, &t.Stored, &t.Virtual, &t.Listed, &t.Filtered)
+		err := r.Scan(&t.OID, &t.Schema, &t.Name, &t.Partitioned, &t.Unlogged, &t.RowSecurity, &t.Sent, &parent, &t.Readable, &t.Owned,
+			&t.Identity, &t.Deferrable, &t.PrimaryKey, &t.IdentityIndex, &t.Columns, &t.Stored, &t.Virtual, &t.ColumnList, &t.FilterColumns)
 		t.Captured = c.Captures(t.Schema, t.Name) || t.String() == c.Signals
 		byOID[t.OID], parents[t] = t, parent
 		return t, err
@@ -173,7 +173,7 @@ func (c *Catalog) tables(ctx context.Context) ([]*Table, error) {
 }
 
 // Root returns the table under whose name a partition's changes are or will be published, or nil if it uses its own.
-func (v *Survey) Root(t *Table) (root *Table) {
+func (v *Inventory) Root(t *Table) (root *Table) {
 	if !v.Pub.ViaRoot || t.Sent {
 		return nil
 	}
@@ -188,8 +188,8 @@ func (v *Survey) Root(t *Table) (root *Table) {
 	return root
 }
 
-// Wanted returns the captured tables whose changes are sent under their own names once they are published.
-func (v *Survey) Wanted() []*Table {
+// WantedTables returns the captured tables whose changes are sent under their own names once they are published.
+func (v *Inventory) WantedTables() []*Table {
 	return slices.DeleteFunc(slices.Clone(v.Tables), func(t *Table) bool {
 		return !t.Captured || t.Unlogged || t.Partitioned && !v.Pub.ViaRoot || v.Root(t) != nil
 	})
@@ -197,7 +197,7 @@ func (v *Survey) Wanted() []*Table {
 
 // IdentityOf returns the replica identity that a table has once replica.identity.autoset.values is applied. The server
 // uses each partition's own identity, so a setting for a partitioned table also applies to its partitions.
-func (v *Survey) IdentityOf(t *Table) string {
+func (v *Inventory) IdentityOf(t *Table) string {
 	for p := t; p != nil && !t.keepsIdentity; p = p.Parent {
 		for _, w := range slices.Backward(v.identities) {
 			if p.Captured && w.Tables.MatchString(p.String()) && (p == t || t.Owned && !isIndex(w.Clause)) {

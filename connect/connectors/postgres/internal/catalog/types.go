@@ -14,22 +14,22 @@ import (
 // Types are the types of a database that have been looked up, by OID.
 type Types map[uint32]*change.Type
 
-// announced is the stream's description of a type that is not built in. For a domain it names the base type.
-type announced struct {
+// streamType is the stream's description of a type that is not built in. For a domain it names the base type.
+type streamType struct {
 	schema, name string       // the schema is "" for pg_catalog
 	last         *change.Type // the previous catalog entry, nil if it was never looked up
 }
 
-// Announce records a Type message. The type may have been altered or dropped since.
-func (c *Catalog) Announce(m *pglogrepl.TypeMessage) {
-	if c.announced == nil {
-		c.announced = map[uint32]announced{}
+// RecordType records a Type message. The type may have been altered or dropped since.
+func (c *Catalog) RecordType(m *pglogrepl.TypeMessage) {
+	if c.streamTypes == nil {
+		c.streamTypes = map[uint32]streamType{}
 	}
-	a := announced{schema: m.Namespace, name: m.Name, last: c.Types[m.DataType]}
+	a := streamType{schema: m.Namespace, name: m.Name, last: c.Types[m.DataType]}
 	if a.last == nil {
-		a.last = c.announced[m.DataType].last
+		a.last = c.streamTypes[m.DataType].last
 	}
-	c.announced[m.DataType] = a
+	c.streamTypes[m.DataType] = a
 	delete(c.Types, m.DataType)
 }
 
@@ -39,7 +39,7 @@ func (c *Catalog) typeOf(ctx context.Context, oid uint32) (t *change.Type, err e
 		return t, nil
 	}
 	if t, err = c.lookUpType(ctx, oid); client.IsNoRows(err) {
-		t, err = c.droppedType(ctx, c.announced[oid])
+		t, err = c.droppedType(ctx, c.streamTypes[oid])
 	}
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (c *Catalog) lookUpType(ctx context.Context, oid uint32) (*change.Type, err
 
 // droppedType returns a type that the catalog no longer has, by the name that the stream gave it.
 // If the name does not determine a format, the values remain the text that the server sent.
-func (c *Catalog) droppedType(ctx context.Context, a announced) (*change.Type, error) {
+func (c *Catalog) droppedType(ctx context.Context, a streamType) (*change.Type, error) {
 	if a.last != nil {
 		return a.last, nil
 	}

@@ -20,10 +20,10 @@ func (s *Settings) columnNames(t *change.Table, column string) []string {
 	return names
 }
 
-// Keeps reports whether record values include a column.
-func (s *Settings) Keeps(t *change.Table, column string) bool {
+// IncludesColumn reports whether record values include a column.
+func (s *Settings) IncludesColumn(t *change.Table, column string) bool {
 	names := s.columnNames(t, column)
-	return s.Columns.Has(names[0]) && !slices.ContainsFunc(names, s.Columns.Excludes)
+	return s.Columns.Includes(names[0]) && !slices.ContainsFunc(names, s.Columns.Excludes)
 }
 
 // editOf returns the mask or truncation configured for a column, or nil.
@@ -31,7 +31,7 @@ func (s *Settings) editOf(t *change.Table, c *change.Column) *change.Edit {
 	if t.String() == s.Signals && !s.Captures(t.Schema, t.Name) {
 		return nil
 	}
-	return (*change.Edit)(s.Edits.Of(s.columnNames(t, c.Name), length(c.Type, c.Modifier)))
+	return (*change.Edit)(s.Edits.ForColumn(s.columnNames(t, c.Name), length(c.Type, c.Modifier)))
 }
 
 // length returns a type's maximum length in characters, or -1 if it is unlimited.
@@ -53,7 +53,7 @@ func (s *Settings) SetKey(t *change.Table) error {
 	for i := range t.Columns {
 		names[i] = t.Columns[i].Name
 	}
-	if key, _ := s.KeyColumns.Of(t.String(), names); key != nil {
+	if key, _ := s.KeyColumns.ForTable(t.String(), names); key != nil {
 		t.Key = key
 		return nil
 	}

@@ -34,7 +34,7 @@ func TestFilters(t *testing.T) {
 		}
 	}
 	key := func(table string) []string {
-		found, _ := s.KeyColumns.Of(table, []string{"id", "c", "b"})
+		found, _ := s.KeyColumns.ForTable(table, []string{"id", "c", "b"})
 		return found
 	}
 	if got := fmt.Sprint(key("public.a"), key("shop.x"), key("other.x")); got != "[b c] [id] []" {

@@ -34,7 +34,7 @@ func Keys() []plugin.Key {
 }
 
 func databaseKeys() []plugin.Key {
-	return debezium.In(debezium.GroupDatabase, []plugin.Key{
+	return debezium.InGroup(debezium.GroupDatabase, []plugin.Key{
 		{Name: "database.hostname", Required: true, Importance: plugin.High, Doc: "Host of the PostgreSQL server."},
 		{
 			Name: "database.port", Type: plugin.Whole, Default: "5432", Min: new(int64(1)), Max: new(int64(65535)),
@@ -63,7 +63,7 @@ func databaseKeys() []plugin.Key {
 }
 
 func slotKeys() []plugin.Key {
-	return debezium.In(debezium.GroupSlot, []plugin.Key{
+	return debezium.InGroup(debezium.GroupSlot, []plugin.Key{
 		{
 			Name: "slot.name", Default: "debezium", Importance: plugin.High,
 			Doc: "Replication slot, which must be unique to this connector. It is created if missing.", Refuse: validateSlot,
@@ -115,7 +115,7 @@ func recordKeys() []plugin.Key {
 	flag := func(name, value, doc string) plugin.Key {
 		return plugin.Key{Name: name, Type: plugin.Flag, Default: value, Doc: doc}
 	}
-	return debezium.In(debezium.GroupRecords, []plugin.Key{
+	return debezium.InGroup(debezium.GroupRecords, []plugin.Key{
 		{
 			Name: "topic.prefix", Aliases: []string{"database.server.name"}, Required: true, Importance: plugin.High,
 			Doc:    "Prefix of all topic names, and the source name in records.",
@@ -184,7 +184,7 @@ func recordKeys() []plugin.Key {
 }
 
 func snapshotKeys() []plugin.Key {
-	return debezium.In(debezium.GroupSnapshot, []plugin.Key{
+	return debezium.InGroup(debezium.GroupSnapshot, []plugin.Key{
 		{
 			Name: "snapshot.mode", Default: Initial, Importance: plugin.High,
 			OneOf: []string{Initial, Always, InitialOnly, NoData, Never, WhenNeeded},
@@ -220,7 +220,7 @@ func snapshotKeys() []plugin.Key {
 
 // guardKeys limit what the connector reads.
 func guardKeys() []plugin.Key {
-	return debezium.In(debezium.GroupTables, []plugin.Key{
+	return debezium.InGroup(debezium.GroupTables, []plugin.Key{
 		{
 			Name: "guardrail.collections.max", Type: plugin.Whole, Default: "0", Importance: plugin.Low,
 			Doc: "Maximum number of captured tables, checked at startup; 0 for no limit.",

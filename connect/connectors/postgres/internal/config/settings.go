@@ -101,15 +101,15 @@ func Identities(text string) ([]Identity, error) {
 
 // Captures reports whether the table filters include a table.
 func (s *Settings) Captures(schema, table string) bool {
-	return !builtin(schema) && s.Schemas.Has(schema) && s.Tables.Has(schema+"."+table)
+	return !builtin(schema) && s.Schemas.Includes(schema) && s.Tables.Includes(schema+"."+table)
 }
 
 func builtin(schema string) bool {
 	return schema == "pg_catalog" || schema == "information_schema" || strings.HasPrefix(schema, "pg_toast") || strings.HasPrefix(schema, "pg_temp")
 }
 
-// Maker returns the record builder for a task.
-func (s *Settings) Maker(t plugin.Task, version string) *change.Maker {
+// NewMaker returns the record builder for a task.
+func (s *Settings) NewMaker(t plugin.Task, version string) *change.Maker {
 	c := s.Config
 	m := change.Maker{
 		Format: change.Format{
@@ -119,7 +119,7 @@ func (s *Settings) Maker(t plugin.Task, version string) *change.Maker {
 		},
 		Server: c.String("topic.prefix"), Delimiter: c.String("topic.delimiter"), Database: c.String("database.dbname"), Version: version,
 		Tombstones: c.Flag("tombstones.on.delete"), NameMode: c.String("schema.name.adjustment.mode"), FieldMode: c.String("field.name.adjustment.mode"),
-		Keep: s.Keeps,
+		Keep: s.IncludesColumn,
 	}
 	if len(s.Edits) > 0 {
 		m.Edit = s.editOf

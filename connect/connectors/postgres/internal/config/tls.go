@@ -52,7 +52,7 @@ func driverKeys() []plugin.Key {
 			all = append(all, k)
 		}
 	}
-	return debezium.In(debezium.GroupDatabase, all...)
+	return debezium.InGroup(debezium.GroupDatabase, all...)
 }
 
 func validateFactory(class string) string {

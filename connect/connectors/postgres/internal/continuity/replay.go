@@ -18,13 +18,13 @@ func (m Mark) End() uint64 {
 	return m.LSN + 1
 }
 
-// Encode writes the mark of the position lsn.
+// Encode encodes the mark for the position lsn.
 func (m Mark) Encode(lsn uint64) string {
 	return fmt.Sprintf("%d:%d:%d:%d", m.LSN, m.XID, m.Micros, lsn)
 }
 
-// DecodeMark reads the mark of the position lsn. It returns the zero Mark for that of another position,
-// so that a user can edit the LSN of an offset and leave the rest as it is.
+// DecodeMark decodes the mark for the position lsn. It returns the zero Mark if the mark was encoded for another
+// position, so that a user can edit the LSN of an offset and leave the rest unchanged.
 func DecodeMark(text string, lsn uint64) Mark {
 	var m Mark
 	var of uint64
@@ -40,16 +40,16 @@ func DecodeMark(text string, lsn uint64) Mark {
 // position. Only the WAL's content shows that it has diverged. The restored slot is as old as the backup, so the
 // server can still send that range.
 type Replay struct {
-	last     Mark
-	position uint64
-	awaited  bool // the mark's transaction has not arrived yet
-	done     bool
+	last         Mark
+	position     uint64
+	awaitingMark bool // the mark's transaction has not arrived yet
+	done         bool
 }
 
 // NewReplay returns the replay up to a position. The server sends nothing that was committed before confirmed.
 func NewReplay(last Mark, position, confirmed uint64) *Replay {
-	r := &Replay{last: last, position: position, awaited: last.XID != 0 && confirmed <= last.LSN}
-	r.done = !r.awaited && max(confirmed, last.LSN) >= position
+	r := &Replay{last: last, position: position, awaitingMark: last.XID != 0 && confirmed <= last.LSN}
+	r.done = !r.awaitingMark && max(confirmed, last.LSN) >= position
 	return r
 }
 
@@ -60,22 +60,22 @@ func (r *Replay) Done() bool { return r.done }
 // Begin records the start of a streamed transaction.
 func (r *Replay) Begin(tx Mark) error {
 	switch {
-	case r.awaited && tx != r.last:
+	case r.awaitingMark && tx != r.last:
 		return r.missing()
-	case !r.awaited && tx.LSN < r.position:
+	case !r.awaitingMark && tx.LSN < r.position:
 		return fmt.Errorf("the WAL has transaction %d at %s, where it had none when the connector read it: %s", tx.XID, Format(tx.LSN),
 			restored)
 	}
-	r.awaited, r.done = false, tx.LSN >= r.position
+	r.awaitingMark, r.done = false, tx.LSN >= r.position
 	return nil
 }
 
 // Reached records that the server has sent everything committed before lsn.
 func (r *Replay) Reached(lsn uint64) error {
-	if r.awaited && lsn > r.last.LSN {
+	if r.awaitingMark && lsn > r.last.LSN {
 		return r.missing()
 	}
-	r.done = !r.awaited && lsn >= r.position
+	r.done = !r.awaitingMark && lsn >= r.position
 	return nil
 }
 

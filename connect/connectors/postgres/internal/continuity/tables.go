@@ -33,13 +33,13 @@ type Members struct {
 
 type member struct {
 	Name  uint32 // checksum
-	OID   uint32 // 0 once there is no table of the name
+	OID   uint32 // 0 once no table has this name
 	Entry uint32
 }
 
 const (
-	maxEncoded = 256 // tables in an offset; more are remembered only while the task runs
-	maxAbsent  = 16  // names that are remembered in case a new table gets one
+	maxEncoded = 256 // max tables in an offset; with more, they are tracked only in memory
+	maxAbsent  = 16  // max names of dropped tables that are tracked, in case a new table reuses one
 )
 
 // Changes lists what happened to a publication's members, by their current names.

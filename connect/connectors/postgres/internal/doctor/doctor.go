@@ -20,7 +20,7 @@ const minVersion = 130000
 
 // Check returns the unmet requirements, each with the statement that fixes it. slot checks the replication slot.
 func Check(ctx context.Context, s *config.Settings, slot func(context.Context, *Doctor) error) []plugin.Problem {
-	if problems := contradictions(s); len(problems) > 0 {
+	if problems := conflicts(s); len(problems) > 0 {
 		return problems
 	}
 	db, err := s.Dial(ctx, "weir "+s.String("name")+" check")
@@ -38,8 +38,8 @@ func Check(ctx context.Context, s *config.Settings, slot func(context.Context, *
 	return d.found
 }
 
-// contradictions returns the problems that can be found without connecting.
-func contradictions(s *config.Settings) (found []plugin.Problem) {
+// conflicts returns the problems that can be found without connecting.
+func conflicts(s *config.Settings) (found []plugin.Problem) {
 	for _, kind := range []string{"schema", "table", "column", "message.prefix"} {
 		if s.Has(kind+".include.list") && s.Has(kind+".exclude.list") {
 			found = append(found, plugin.Problem{Key: kind + ".exclude.list", Text: kind + ".include.list and " + kind + ".exclude.list are mutually exclusive"})
@@ -54,9 +54,9 @@ func contradictions(s *config.Settings) (found []plugin.Problem) {
 // Doctor collects the problems found in a database.
 type Doctor struct {
 	*catalog.Catalog
-	found  []plugin.Problem
-	survey *catalog.Survey
-	super  bool
+	found     []plugin.Problem
+	inventory *catalog.Inventory
+	super     bool
 }
 
 // Fail records a problem that keeps the connector from working.
@@ -95,20 +95,20 @@ func (d *Doctor) checkServer(ctx context.Context) error {
 
 // checkPublication checks the publication and all tables that it contains or would contain.
 func (d *Doctor) checkPublication(ctx context.Context) (err error) {
-	if d.survey, err = d.Survey(ctx); err != nil {
+	if d.inventory, err = d.Inventory(ctx); err != nil {
 		return err
 	}
-	v := d.survey
+	v := d.inventory
 	if d.Publication != d.String("publication.name") {
 		d.Warn("publication.name", "the server truncates names to 63 bytes, so the publication is %s", d.Publication)
 	}
-	for _, text := range v.Refusals(v.NewlyPublished()) {
+	for _, text := range v.PublishErrors(v.NewlyPublished()) {
 		d.Fail("publication.autocreate.mode", "%s", text)
 	}
-	for _, text := range v.Withheld {
+	for _, text := range v.SkippedIdentities {
 		d.Fail("replica.identity.autoset.values", "%s", text)
 	}
-	for _, text := range v.Outages() {
+	for _, text := range v.BlockedWrites() {
 		d.Warn("publication.name", "%s", text)
 	}
 	if v.Pub.Exists {
@@ -120,7 +120,7 @@ func (d *Doctor) checkPublication(ctx context.Context) (err error) {
 
 // checkOperations checks that the publication sends every operation that the configuration does not skip.
 func (d *Doctor) checkOperations() {
-	p, name := &d.survey.Pub, client.Quote(d.Publication)
+	p, name := &d.inventory.Pub, client.Quote(d.Publication)
 	var all, missing []string
 	for _, op := range []struct {
 		code, name string
@@ -151,8 +151,8 @@ func (d *Doctor) checkOperations() {
 
 // checkAlter checks that the user may add the missing tables to the publication.
 func (d *Doctor) checkAlter() error {
-	statement, err := d.survey.Statement()
-	if statement != "" && !d.survey.Pub.Owned {
+	statement, err := d.inventory.Statement()
+	if statement != "" && !d.inventory.Pub.Owned {
 		d.Fail("publication.name", "only the owner of publication %s may add tables to it. Let the owner run: %s", d.Publication, statement)
 	}
 	return err
@@ -170,7 +170,7 @@ func (d *Doctor) checkCreate(ctx context.Context) error {
 	if err := d.DB.QueryRow(ctx, "SELECT has_database_privilege(current_database(), 'CREATE')").Scan(&create); err != nil {
 		return err
 	}
-	v := d.survey
+	v := d.inventory
 	switch statement, err := v.Statement(); {
 	case err != nil:
 		d.Fail("publication.name", "%v", err)
@@ -210,7 +210,7 @@ func (d *Doctor) checkUnusedKeys(context.Context) error {
 		d.Warn("signal.enabled.channels", "the signal topic cannot be read: %v", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.All())) {
-		if table, ok := strings.CutPrefix(name, debezium.OverridesKey+"."); ok && d.Overrides.Of(strings.ReplaceAll(table, `"`, "")) == "" {
+		if table, ok := strings.CutPrefix(name, debezium.OverridesKey+"."); ok && d.Overrides.ForTable(strings.ReplaceAll(table, `"`, "")) == "" {
 			d.Warn(debezium.OverridesKey, "it does not list %s, so all its rows are read", table)
 		}
 	}

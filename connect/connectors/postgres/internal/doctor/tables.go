@@ -16,11 +16,11 @@ import (
 
 // checkTables checks the captured tables.
 func (d *Doctor) checkTables(ctx context.Context) error {
-	v := d.survey
+	v := d.inventory
 	if !slices.ContainsFunc(v.Tables, func(t *catalog.Table) bool { return t.Captured }) {
 		d.Warn("table.include.list", "no existing table matches the table filters")
 	}
-	if text, fails := v.Guardrail(); text != "" {
+	if text, fails := v.CheckGuardrail(); text != "" {
 		d.found = append(d.found, plugin.Problem{Key: "guardrail.collections.max", Text: text, Warning: !fails})
 	}
 	for _, t := range v.Tables {
@@ -37,7 +37,7 @@ func (d *Doctor) checkTables(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, t := range v.Wanted() {
+	for _, t := range v.WantedTables() {
 		if !v.Publishes(t) {
 			if v.Pub.Exists && (named || t.String() == d.Signals) {
 				d.reportUnpublished(t, named && !recovers)
@@ -63,7 +63,7 @@ func (d *Doctor) reportUnpublished(t *catalog.Table, fails bool) {
 
 // checkCapturable warns about a table whose changes are never sent, or only under a name that the filters exclude.
 func (d *Doctor) checkCapturable(t *catalog.Table) {
-	v := d.survey
+	v := d.inventory
 	switch root := v.Root(t); {
 	case t.Unlogged:
 		d.Warn("table.include.list", "%s is unlogged, so its changes are not in the WAL. Run: ALTER TABLE %s SET LOGGED", t, t.Quoted())
@@ -82,7 +82,7 @@ func (d *Doctor) checkCapturable(t *catalog.Table) {
 
 // checkTable checks a table that is or will be published.
 func (d *Doctor) checkTable(ctx context.Context, t *catalog.Table) error {
-	if !t.Sent && d.survey.Adds() && !t.Owned {
+	if !t.Sent && d.inventory.AddsTablesByName() && !t.Owned {
 		d.Fail("database.user", "only the owner of %s may publish it. Let a superuser create the publication with it, or: "+
 			"ALTER TABLE %s OWNER TO %s",
 			t, t.Quoted(), client.Quote(d.String("database.user")))
@@ -99,33 +99,33 @@ func (d *Doctor) checkTable(ctx context.Context, t *catalog.Table) error {
 // checkAccess checks that the user's queries can see all rows of a table.
 func (d *Doctor) checkAccess(ctx context.Context, t *catalog.Table) error {
 	mode, user := d.String("snapshot.mode"), client.Quote(d.String("database.user"))
-	snapshot := mode != config.NoData && mode != config.Never && d.Snapshots.Has(t.String())
+	snapshot := mode != config.NoData && mode != config.Never && d.Snapshots.Includes(t.String())
 	if snapshot && !t.Readable {
 		d.Fail("database.user", "the user lacks the privilege to read %s. Run: GRANT USAGE ON SCHEMA %s TO %s; GRANT SELECT ON %s TO %s",
 			t, client.Quote(t.Schema), user, t.Quoted(), user)
 	}
 	needed := snapshot || d.Flag("unavailable.value.read")
-	if !t.Secured || !needed && d.Signals == "" && !debezium.Enabled(d.Config, "kafka") {
+	if !t.RowSecurity || !needed && d.Signals == "" && !debezium.Enabled(d.Config, "kafka") {
 		return nil
 	}
 	restrictions, err := d.Restrictions(ctx, t.OID)
 	for _, r := range restrictions {
 		text := r.String()
-		if !r.Total { // finding out needs a full scan, which is too slow here
+		if !r.HidesAll { // finding out needs a full scan, which is too slow here
 			text = fmt.Sprintf("row security applies to %s; if it hides any row, the table cannot be read. %s", r.Table, r.Advice())
 		}
-		d.found = append(d.found, plugin.Problem{Key: "database.user", Text: text, Warning: !needed || !r.Total})
+		d.found = append(d.found, plugin.Problem{Key: "database.user", Text: text, Warning: !needed || !r.HidesAll})
 	}
 	return err
 }
 
 // checkKey checks that a table's record key exposes no hidden column and is also available for deletes.
 func (d *Doctor) checkKey(ctx context.Context, t *catalog.Table) error {
-	key, override := t.PrimaryKey, d.Overrides.Of(t.String())
-	if override != "" || !d.plain(t) {
-		table, err := d.Describe(ctx, &catalog.Published{OID: t.OID, Schema: t.Schema, Name: t.Name})
+	key, override := t.PrimaryKey, d.Overrides.ForTable(t.String())
+	if override != "" || !d.hasPlainKey(t) {
+		table, err := d.Describe(ctx, &catalog.PublishedTable{OID: t.OID, Schema: t.Schema, Name: t.Name})
 		if err == nil {
-			_, err = d.Maker(plugin.Task{}, "").Shape(table)
+			_, err = d.NewMaker(plugin.Task{}, "").Shape(table)
 		}
 		if d.DB.IsClosed() {
 			return err
@@ -140,8 +140,8 @@ func (d *Doctor) checkKey(ctx context.Context, t *catalog.Table) error {
 		key = table.Key
 		d.checkKeyColumns(t, table)
 	}
-	identity := d.survey.IdentityOf(t)
-	if columns := t.IdentityColumns(identity); columns != nil && !t.Partitioned && d.survey.Pub.Deletes && !catalog.Subset(key, columns) {
+	identity := d.inventory.IdentityOf(t)
+	if columns := t.IdentityColumns(identity); columns != nil && !t.Partitioned && d.inventory.Pub.Deletes && !catalog.Subset(key, columns) {
 		d.Warn("message.key.columns",
 			"the replica identity of %s lacks columns of its key, so the key of a deleted row is unknown. "+
 				"Run: ALTER TABLE %s REPLICA IDENTITY FULL. Or name the columns of the identity in message.key.columns", t, t.Quoted())
@@ -155,7 +155,7 @@ func (d *Doctor) checkKeyColumns(t *catalog.Table, table *change.Table) {
 			"Name other columns in message.key.columns", t, strings.Join(t.PrimaryKey, ", "))
 	}
 	for _, name := range table.Key {
-		if d.Has("column.include.list") && !d.Keeps(table, name) {
+		if d.Has("column.include.list") && !d.IncludesColumn(table, name) {
 			d.Warn("column.include.list", "%s.%s is not listed, but the key of each record has it; "+
 				"message.key.columns names other columns", t,
 				name)
@@ -167,9 +167,9 @@ func (d *Doctor) checkKeyColumns(t *catalog.Table, table *change.Table) {
 func (d *Doctor) checkNames() {
 	var columns, tables []string
 	keyed := len(d.KeyColumns) == 0
-	for _, t := range d.survey.Wanted() {
+	for _, t := range d.inventory.WantedTables() {
 		tables = append(tables, t.String())
-		key, _ := d.KeyColumns.Of(t.String(), t.Columns)
+		key, _ := d.KeyColumns.ForTable(t.String(), t.Columns)
 		keyed = keyed || key != nil
 		for p := t; p != nil; p = p.Parent {
 			for _, name := range t.Columns {
@@ -194,8 +194,8 @@ func (d *Doctor) checkNames() {
 	}
 }
 
-// plain reports whether a table's key is its primary key with no hidden column. Such a table needs no extra queries.
-func (d *Doctor) plain(t *catalog.Table) bool {
+// hasPlainKey reports whether a table's key is its primary key with no hidden column. Such a table needs no extra queries.
+func (d *Doctor) hasPlainKey(t *catalog.Table) bool {
 	return len(d.Edits) == 0 && len(d.KeyColumns) == 0 && !d.Has("column.exclude.list") && !d.Has("column.include.list") &&
-		t.Stored == nil && t.Listed == nil && (t.PrimaryKey != nil || t.IdentityIndex == nil)
+		t.Stored == nil && t.ColumnList == nil && (t.PrimaryKey != nil || t.IdentityIndex == nil)
 }

@@ -26,7 +26,7 @@ const (
 type Event struct {
 	Op       Op
 	Row      plugin.Value
-	Source   plugin.Value // the envelope's field of that name
+	Source   plugin.Value // the envelope's source field
 	Envelope bool         // false for a record that is the row itself
 }
 
@@ -35,7 +35,7 @@ type Reader struct {
 	// CloudEvents matches the schema names of values that have the change in their field "data". It may be nil.
 	CloudEvents *regexp.Regexp
 
-	last    *plugin.Schema // records come in runs with one schema, so the match is remembered
+	last    *plugin.Schema // consecutive records usually share a schema, so the match is cached
 	wrapped bool
 }
 

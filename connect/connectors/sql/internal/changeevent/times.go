@@ -20,7 +20,7 @@ const (
 	secondsPerDay = 24 * 60 * 60
 )
 
-// IsTimeAsNumber reports whether a field has a date, time or duration that Convert leaves a number for this column.
+// IsTimeAsNumber reports whether a field holds a date, time or duration that Convert leaves as a number for this column.
 func IsTimeAsNumber(s *plugin.Schema, column string) bool {
 	if s == nil || s.Kind == plugin.String || !strings.HasPrefix(s.Name, timePrefix) {
 		return false

@@ -61,7 +61,7 @@ func (t Types) list(s *plugin.Schema, data any, column string) (any, error) {
 
 // variableScale reads the fields scale and value of a VariableScaleDecimal.
 func variableScale(data any) (plugin.Decimal, bool) {
-	const maxScale = 200_000 // beyond PostgreSQL's range; it bounds the digits that a short record can ask for
+	const maxScale = 200_000 // beyond PostgreSQL's range; it keeps a short record from expanding into a huge number
 	fields, _ := data.(plugin.Struct)
 	if len(fields) != 2 {
 		return plugin.Decimal{}, false

@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// ExactText follows a text type in MariaDB and MySQL so that a, A, ä and "a " are four keys and
-// not one. The two have other names for the collation, and each reads its own comment.
+// ExactText is a collation clause for text types in MariaDB and MySQL, so that a, A, ä and "a " are four distinct keys.
+// The two servers name the collation differently, and each executes only its own conditional comment.
 const ExactText = " CHARACTER SET utf8mb4 COLLATE /*M!100202 utf8mb4_nopad_bin */ /*!80017 utf8mb4_0900_bin */"
 
 // ColumnType returns the type of a new column for a value. s is nil if the record has no schema.
@@ -101,8 +101,8 @@ func schemaTypes(s *plugin.Schema, keyed bool) (types [3]string, ok bool) {
 	return types, ok
 }
 
-// Outdated reports whether the column has the type that earlier versions created for such a value,
-// and that holds less than the one of [ColumnType].
+// Outdated reports whether the column has the type that earlier versions created for such a value, and that type is
+// narrower than the one that [ColumnType] returns.
 func (c *Column) Outdated(s *plugin.Schema, data any) bool {
 	switch t, _ := typeOf(s, data); {
 	case data == nil:

@@ -96,7 +96,7 @@ func (v value) integer() (int64, bool) {
 	return 0, false
 }
 
-// int64Param returns n as a parameter, without an allocation if the value is that already.
+// int64Param returns n as a parameter. It avoids an allocation if the value is already an int64.
 func (v value) int64Param(n int64) any {
 	if _, same := v.data.(int64); same {
 		return v.data

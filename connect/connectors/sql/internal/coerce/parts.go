@@ -104,7 +104,7 @@ func rangeLength(text string) int {
 	return len(text)
 }
 
-// splitParts returns the strings between the commas, and nil where there is nothing.
+// splitParts splits text at commas. Empty parts are nil.
 func splitParts(text string) (items []any, ok bool) {
 	var out []byte
 	quoted, start := false, 0

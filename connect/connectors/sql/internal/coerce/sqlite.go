@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// A column of SQLite stores any value. Its affinity only decides whether what looks like a number
-// becomes an integer of 64 bits or a float, and that can lose digits.
+// A SQLite column can store any value. Its affinity only decides whether numeric-looking values are converted to a
+// 64-bit integer or a float, which can lose digits.
 
 var errNaN = errors.New("would store NaN as null")
 
@@ -31,7 +31,7 @@ func toUntyped(c *Column, v value) (any, bool, error) {
 	return f, false, nil
 }
 
-// asNumber returns the number that SQLite would make of a value.
+// asNumber returns the number that SQLite would convert a value to.
 func asNumber(v value) (n number, text string, ok bool) {
 	if v.Type != Integer && v.Type != Float && v.Type != Decimal && v.Type != String {
 		return number{}, "", false

@@ -89,8 +89,8 @@ func toTimestamp(c *Column, v value) (any, bool, error) {
 	return text, !kept.Equal(t), err
 }
 
-// round gives a time the precision of the column in the way of its server. It is done here so
-// that a key finds its row again in an UPDATE or a DELETE.
+// round rounds a time to the column's precision, as the server would. It is done here so that a key still matches its
+// row in an UPDATE or a DELETE.
 func (c *Column) round(d time.Duration) time.Duration {
 	if c.database == MariaDB {
 		return d.Truncate(c.tick)
@@ -212,7 +212,7 @@ type scanner struct {
 	failed bool
 }
 
-// skip reads one of some characters, and reports whether it was there.
+// skip consumes the next character if it is one of the given ones, and reports whether it did.
 func (s *scanner) skip(oneOf string) bool {
 	found := s.rest != "" && strings.IndexByte(oneOf, s.rest[0]) >= 0
 	if found {

@@ -77,7 +77,7 @@ func Open(ctx context.Context, c plugin.Config) (*DB, error) {
 	}
 	var failures []error
 	for _, r := range t.routes {
-		if r.onlyAfter != nil && !r.onlyAfter(failures[len(failures)-1]) {
+		if r.shouldTry != nil && !r.shouldTry(failures[len(failures)-1]) {
 			continue
 		}
 		db := sql.OpenDB(r.connector)

@@ -25,13 +25,13 @@ func (mariadb) MaxParams() int { return 65535 }
 
 // Columns queries the primary key separately, because with a join MariaDB opens every table.
 func (mariadb) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
-	const ofTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
+	const whereTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
 	type keyed struct {
 		name string
 		at   int
 	}
 	rows, err := db.QueryContext(ctx,
-		"SELECT column_name, seq_in_index FROM information_schema.statistics"+ofTable+" AND index_name = 'PRIMARY'",
+		"SELECT column_name, seq_in_index FROM information_schema.statistics"+whereTable+" AND index_name = 'PRIMARY'",
 		t.Name, t.Schema, t.Schema)
 	key, err := Collect(rows, err, func(r *sql.Rows, k *keyed) error { return r.Scan(&k.name, &k.at) })
 	if err != nil {
@@ -42,7 +42,7 @@ func (mariadb) Columns(ctx context.Context, db Querier, t Table) ([]Column, erro
 			coalesce(numeric_precision, 0), coalesce(numeric_scale, 0), numeric_precision IS NOT NULL AND column_type LIKE '%unsigned%',
 			coalesce(datetime_precision, 0),
 			column_type, coalesce(collation_name, ''), extra LIKE '%VIRTUAL GENERATED%' OR extra LIKE '%STORED GENERATED%'
-		FROM information_schema.columns`+ofTable+" ORDER BY ordinal_position", t.Name, t.Schema, t.Schema)
+		FROM information_schema.columns`+whereTable+" ORDER BY ordinal_position", t.Name, t.Schema, t.Schema)
 	return Collect(rows, err, func(r *sql.Rows, c *Column) error {
 		var digits int
 		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.HasDefault, &c.AutoIncrement, &c.Precision, &c.Scale, &c.Unsigned, &digits,

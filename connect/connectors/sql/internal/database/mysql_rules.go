@@ -70,21 +70,21 @@ func mysqlSupported() []rule {
 
 func mysqlRejected() []rule {
 	return []rule{
-		{effect: rejected, names: "maxRows", text: "results are never truncated; remove it and filter the rows with query", unless: "-1 0"},
+		{effect: rejected, names: "maxRows", text: "results are never truncated; remove it and filter the rows with query", noopValues: "-1 0"},
 		{
 			effect: rejected, names: "socketFactory socksProxyHost tlsSocketType",
-			text:   "other transports cannot be used; remove it and connect through a local proxy, such as your cloud provider's",
-			unless: "com.mysql.cj.protocol.StandardSocketFactory default",
+			text:       "other transports cannot be used; remove it and connect through a local proxy, such as your cloud provider's",
+			noopValues: "com.mysql.cj.protocol.StandardSocketFactory default",
 		},
 		{
 			effect: rejected, names: "authenticationPlugins disabledAuthenticationPlugins restrictedAuth",
 			text: "authentication methods cannot be restricted; remove it and protect the login with sslMode=VERIFY_IDENTITY",
 		},
 		{
-			effect: rejected,
-			names:  "fipsCompliantJsse KeyManagerFactoryProvider keyStoreProvider sslContextProvider trustManagerFactoryProvider",
-			text:   "Java's security providers cannot be used; remove it and set sslMode=VERIFY_IDENTITY",
-			unless: "false",
+			effect:     rejected,
+			names:      "fipsCompliantJsse KeyManagerFactoryProvider keyStoreProvider sslContextProvider trustManagerFactoryProvider",
+			text:       "Java's security providers cannot be used; remove it and set sslMode=VERIFY_IDENTITY",
+			noopValues: "false",
 		},
 		{
 			effect: rejected, names: "propertiesTransform queryInterceptors connectionLifecycleInterceptors",
@@ -94,17 +94,17 @@ func mysqlRejected() []rule {
 			effect: rejected, names: "galeraAllowedState",
 			text: "the state of a Galera node is not checked; remove it and set sessionVariables=wsrep_sync_wait=1",
 		},
-		{effect: rejected, names: "paranoid", text: "errors name the host and the user; remove it", unless: "false"},
+		{effect: rejected, names: "paranoid", text: "errors name the host and the user; remove it", noopValues: "false"},
 	}
 }
 
 func mysqlIgnored() []rule {
 	return []rule{
 		{
-			effect: ignored,
-			names:  "trustCertificateKeyStoreType trustStoreType clientCertificateKeyStoreType keyStoreType fallbackToSystemKeyStore",
-			text:   "only the stores that the URL names are read, and their type is detected",
-			unless: "JKS PKCS12 false",
+			effect:     ignored,
+			names:      "trustCertificateKeyStoreType trustStoreType clientCertificateKeyStoreType keyStoreType fallbackToSystemKeyStore",
+			text:       "only the stores that the URL names are read, and their type is detected",
+			noopValues: "JKS PKCS12 false",
 		},
 		{
 			effect: ignored,
@@ -117,22 +117,22 @@ func mysqlIgnored() []rule {
 			effect: ignored,
 			names: "connectionTimeZone serverTimezone timezone forceConnectionTimeZoneToSession preserveInstants cacheDefaultTimeZone " +
 				"pureLocalDateTime useLegacyDatetimeCode useTimezone useJDBCCompliantTimezoneShift",
-			text:   "sessions run in UTC, and db.timezone is the zone of times that have none",
-			unless: "UTC",
+			text:       "sessions run in UTC, and db.timezone is the zone of times that have none",
+			noopValues: "UTC",
 		},
 		{
 			effect: ignored,
 			names: "characterEncoding characterSetResults clobCharacterEncoding passwordCharacterEncoding customCharsetMapping " +
 				"detectCustomCollations useUnicode",
-			text:   "text is always sent as UTF-8",
-			unless: "utf8 UTF-8 utf8mb4 true",
+			text:       "text is always sent as UTF-8",
+			noopValues: "utf8 UTF-8 utf8mb4 true",
 		},
 		{
 			effect: ignored,
 			names: "allowLoadLocalInfile allowLoadLocalInfileInPath allowUrlInLocalInfile allowLocalInfile allowMultiQueries " +
 				"permitRedirect autoDeserialize",
-			text:   "the feature is always off",
-			unless: "false",
+			text:       "the feature is always off",
+			noopValues: "false",
 		},
 		{
 			effect: ignored,
@@ -145,7 +145,7 @@ func mysqlIgnored() []rule {
 			effect: ignored, names: "jdbcCompliantTruncation allowNanAndInf sendFractionalSeconds sendFractionalSecondsForTime",
 			text: "values are sent unmodified, and one that does not fit its column fails",
 		},
-		{effect: ignored, names: "createDatabaseIfNotExist", text: "the database must exist", unless: "false"},
+		{effect: ignored, names: "createDatabaseIfNotExist", text: "the database must exist", noopValues: "false"},
 		{effect: ignored, names: "autocommit useAffectedRows", text: "the connectors manage their transactions"},
 		{
 			effect: ignored,

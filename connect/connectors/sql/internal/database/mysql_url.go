@@ -59,7 +59,7 @@ func mysqlTarget(u *jdbcURL, p *params, log *slog.Logger) target {
 		if mode == tlsPrefer { // old servers offer only versions or ciphers that Go does not have
 			plain := &mysqlConnector{config: c.config.Clone(), setup: c.setup, timeout: timeout}
 			plain.config.TLS = nil
-			t.routes = append(t.routes, route{display: display + " without TLS", connector: plain, onlyAfter: isHandshakeError})
+			t.routes = append(t.routes, route{display: display + " without TLS", connector: plain, shouldTry: isHandshakeError})
 		}
 	}
 	return t

@@ -24,10 +24,10 @@ const (
 
 // rule describes how a group of parameters is handled. docs/jdbc-urls.md is rendered from the rules.
 type rule struct {
-	effect effect
-	names  string // separated by spaces; a/b makes b an alias of a
-	text   string // what they do, why they are harmless, or what to do instead
-	unless string // space-separated values that request nothing, and so cause no warning or error
+	effect     effect
+	names      string // separated by spaces; a/b makes b an alias of a
+	text       string // what they do, why they are harmless, or what to do instead
+	noopValues string // space-separated values that are no-ops, and so cause no warning or error
 }
 
 // params are the parameters of a connection, from its URL and from connection.* keys. Reading one that has an invalid value
@@ -125,7 +125,7 @@ func (p *params) apply(r *rule, name string, given param) {
 		} else if name != "user" || given.value != "" {
 			p.values[name] = given
 		}
-	case given.value == "" || slices.Contains(strings.Fields(strings.ToLower(r.unless)), strings.ToLower(given.value)):
+	case given.value == "" || slices.Contains(strings.Fields(strings.ToLower(r.noopValues)), strings.ToLower(given.value)):
 	case r.effect == rejected:
 		p.fail(given, given.name+" is not supported: "+r.text)
 	default:

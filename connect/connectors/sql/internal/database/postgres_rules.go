@@ -48,13 +48,13 @@ func postgresRejected() []rule {
 	return []rule{
 		{
 			effect: rejected, names: "gssEncMode",
-			text:   "there is no GSS encryption; use sslmode=verify-full",
-			unless: "disable allow prefer",
+			text:       "there is no GSS encryption; use sslmode=verify-full",
+			noopValues: "disable allow prefer",
 		},
 		{
 			effect: rejected, names: "sslhostnameverifier",
-			text:   "Java classes cannot be loaded; remove it and use sslmode=verify-full or verify-ca",
-			unless: "org.postgresql.ssl.PGjdbcHostnameVerifier",
+			text:       "Java classes cannot be loaded; remove it and use sslmode=verify-full or verify-ca",
+			noopValues: "org.postgresql.ssl.PGjdbcHostnameVerifier",
 		},
 		{
 			effect: rejected, names: "socketFactory",
@@ -77,29 +77,29 @@ func postgresIgnored() []rule {
 			text: "Kerberos and SSPI authentication are not supported",
 		},
 		{
-			effect: ignored,
-			names:  "prepareThreshold preparedStatementCacheQueries preparedStatementCacheSizeMiB flushCacheOnDdl preferQueryMode",
-			text:   "no statement stays prepared on the server, so poolers work without it",
-			unless: "0",
+			effect:     ignored,
+			names:      "prepareThreshold preparedStatementCacheQueries preparedStatementCacheSizeMiB flushCacheOnDdl preferQueryMode",
+			text:       "no statement stays prepared on the server, so poolers work without it",
+			noopValues: "0",
 		},
-		{effect: ignored, names: "stringtype", text: "the server always parses text as the type of its column", unless: "unspecified"},
+		{effect: ignored, names: "stringtype", text: "the server always parses text as the type of its column", noopValues: "unspecified"},
 		{
 			effect: ignored, names: "loadBalanceHosts hostRecheckSeconds",
-			text:   "hosts are tried in their order whenever a task starts",
-			unless: "false",
+			text:       "hosts are tried in their order whenever a task starts",
+			noopValues: "false",
 		},
 		{
 			effect: ignored, names: "queryTimeout",
-			text:   "a statement may take any time; set socketTimeout, or statement_timeout for the user",
-			unless: "0",
+			text:       "a statement may take any time; set socketTimeout, or statement_timeout for the user",
+			noopValues: "0",
 		},
 		{
 			effect: ignored, names: "sslResponseTimeout scramMaxIterations cancelSignalTimeout",
 			text: "connectTimeout limits the whole login",
 		},
-		{effect: ignored, names: "logServerErrorDetail", text: "errors never include the detail, which may quote a row", unless: "false"},
+		{effect: ignored, names: "logServerErrorDetail", text: "errors never include the detail, which may quote a row", noopValues: "false"},
 		{effect: ignored, names: "localSocketAddress", text: "the system chooses the address to connect from"},
-		{effect: ignored, names: "tcpKeepAlive tcpNoDelay", text: "both are always on", unless: "true"},
+		{effect: ignored, names: "tcpKeepAlive tcpNoDelay", text: "both are always on", noopValues: "true"},
 		{
 			effect: ignored, names: "reWriteBatchedInserts reWriteBatchedInsertsSize",
 			text: "the sink always sends a batch in one round trip",

@@ -94,7 +94,7 @@ func TestUnsupportedParametersAreReported(t *testing.T) {
 					t.Errorf("%v: %+v", c.All(), got)
 				}
 			}
-			for value := range strings.FieldsSeq(r.unless) {
+			for value := range strings.FieldsSeq(r.noopValues) {
 				if got := CheckURL(&plugin.Connector{Keys: Keys()}, config(url+"?"+name+"="+value)); len(got) > 0 {
 					t.Errorf("%s=%s: %+v", name, value, got)
 				}
@@ -134,8 +134,8 @@ func TestReferencePage(t *testing.T) {
 			if r.effect != supported {
 				text = strings.ToUpper(text[:1]) + text[1:] + "."
 			}
-			if r.unless != "" {
-				text += " Accepted without a message: " + code(r.unless) + "."
+			if r.noopValues != "" {
+				text += " Accepted without a message: " + code(r.noopValues) + "."
 			}
 			fmt.Fprintf(&page, "| %s | %s | %s |\n", code(r.names), r.effect, text)
 		}

@@ -44,7 +44,7 @@ func (s sqlite) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 		}
 	}
 	for i := range all {
-		if keys == 1 && all[i].Key == 1 && all[i].Kind == "integer" { // another name of the rowid
+		if keys == 1 && all[i].Key == 1 && all[i].Kind == "integer" { // an alias of the rowid
 			all[i].AutoIncrement, all[i].HasDefault = true, true
 		}
 	}

@@ -36,7 +36,7 @@ func sqliteRules() []rule {
 				"limit_page_count",
 			text: "the connectors' statements need SQLite's default limits",
 		},
-		{effect: ignored, names: "enable_load_extension", text: "extensions are never loaded", unless: "false"},
+		{effect: ignored, names: "enable_load_extension", text: "extensions are never loaded", noopValues: "false"},
 		{
 			effect: ignored,
 			names: "count_changes empty_result_callbacks full_column_names fullsync hexkey_mode jdbc.explicit_readonly " +

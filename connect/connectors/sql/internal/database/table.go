@@ -35,8 +35,8 @@ func ParseTables(text string) []Table {
 	return all
 }
 
-// cutTable reads a name from the beginning of text, up to end. Text in quotes belongs
-// to the name as it is; a quote in it is doubled.
+// cutTable parses a name at the start of text, up to end. Quoted text is taken literally, with a doubled quote as an
+// escape.
 func cutTable(text, end string) (t Table, rest string) {
 	var parts []string
 	for {
@@ -58,7 +58,7 @@ func cutTable(text, end string) (t Table, rest string) {
 	if len(parts) == 1 {
 		return Table{Name: parts[0]}, rest
 	}
-	return Table{Schema: parts[len(parts)-2], Name: parts[len(parts)-1]}, rest // a catalog before them is the connection's
+	return Table{Schema: parts[len(parts)-2], Name: parts[len(parts)-1]}, rest // a leading catalog name is ignored: it is the connection's
 }
 
 // cutQuoted reads a name in quotes, if text begins with one.

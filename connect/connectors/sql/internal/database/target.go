@@ -29,8 +29,8 @@ type target struct {
 type route struct {
 	display   string // for messages, without the password
 	connector driver.Connector
-	// onlyAfter reports whether the route is worth trying after the one before it failed with err; nil for always.
-	onlyAfter func(err error) bool
+	// shouldTry reports whether to try the route after the previous one failed with err; nil means always.
+	shouldTry func(err error) bool
 }
 
 // resolve reads the connection keys and the files that they name. It does not connect. The target is usable only if

@@ -127,8 +127,8 @@ func mockMySQL(conn net.Conn, cert *tls.Certificate) {
 // host name, and one valid. "-" means that no credentials are sent.
 func TestTLSIsAtLeastAsStrictAsTheURL(t *testing.T) {
 	t.Parallel()
-	dir, here := t.TempDir(), net.IPv4(127, 0, 0, 1)
-	misnamed, right, client := selfSigned(), selfSigned(here), selfSigned()
+	dir, loopback := t.TempDir(), net.IPv4(127, 0, 0, 1)
+	misnamed, right, client := selfSigned(), selfSigned(loopback), selfSigned()
 	text := func(c *tls.Certificate) string {
 		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Leaf.Raw}))
 	}
@@ -145,7 +145,7 @@ func TestTLSIsAtLeastAsStrictAsTheURL(t *testing.T) {
 		}
 	}
 	hosts := map[string][]string{}
-	for _, cert := range []*tls.Certificate{nil, selfSigned(here), misnamed, right} {
+	for _, cert := range []*tls.Certificate{nil, selfSigned(loopback), misnamed, right} {
 		hosts[schemePostgres] = append(hosts[schemePostgres], listen(t, func(c net.Conn) { mockPostgres(c, cert) }))
 		hosts[schemeMySQL] = append(hosts[schemeMySQL], listen(t, func(c net.Conn) { mockMySQL(c, cert) }))
 	}

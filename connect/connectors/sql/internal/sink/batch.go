@@ -83,8 +83,8 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 	if t == nil || err != nil {
 		return err
 	}
-	if r.differs != "" {
-		s.warnOnce(t, r.differs, "the key and the value of a record differ in this field. The field is taken from the value, as before, "+
+	if r.mismatchedKey != "" {
+		s.warnOnce(t, r.mismatchedKey, "the key and the value of a record differ in this field. The field is taken from the value, as before, "+
 			"so a tombstone does not find it. A new connector would take it from the key; to do the same, drop the field with ReplaceField")
 	}
 	missing, err := s.adapt(t, r)

@@ -109,7 +109,7 @@ func schemaless(t *testing.T, key, value string) *plugin.Record {
 	return r
 }
 
-// structOf makes a struct of field names and values.
+// structOf builds a struct from field names and values.
 func structOf(name string, fields ...any) plugin.Value {
 	s, data := &plugin.Schema{Kind: plugin.Object, Name: name}, plugin.Struct{}
 	for f := range slices.Chunk(fields, 2) {

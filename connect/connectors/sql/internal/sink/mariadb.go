@@ -27,13 +27,13 @@ const (
 )
 
 func (mariadb) describe(ctx context.Context, db *database.DB, t *table) (err error) {
-	const ofTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
+	const whereTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
 	if t.engine, err = queryText(ctx, db, "SELECT t.engine FROM information_schema.tables t JOIN information_schema.engines e "+
-		"ON e.engine = t.engine AND e.transactions = 'NO'"+ofTable, t.Name, t.Schema, t.Schema); err != nil {
+		"ON e.engine = t.engine AND e.transactions = 'NO'"+whereTable, t.Name, t.Schema, t.Schema); err != nil {
 		return err
 	}
 	type part struct{ index, column string }
-	rows, err := db.QueryContext(ctx, "SELECT index_name, coalesce(column_name, '') FROM information_schema.statistics"+ofTable+
+	rows, err := db.QueryContext(ctx, "SELECT index_name, coalesce(column_name, '') FROM information_schema.statistics"+whereTable+
 		" AND non_unique = 0 ORDER BY index_name", t.Name, t.Schema, t.Schema)
 	parts, err := database.Collect(rows, err, func(r *sql.Rows, p *part) error { return r.Scan(&p.index, &p.column) })
 	if err != nil {

@@ -33,12 +33,12 @@ type keyConfig struct {
 
 // record is a Connect record converted to a table row.
 type record struct {
-	kind    string // insert, upsert, update, remove, truncate or ensure
-	names   []string
-	schemas []*plugin.Schema // nil where there is none
-	values  []any
-	key     []string // columns of the primary key
-	differs string   // a key column whose data differs between the record's key and value
+	kind          string // insert, upsert, update, remove, truncate or ensure
+	names         []string
+	schemas       []*plugin.Schema // nil where there is none
+	values        []any
+	key           []string // columns of the primary key
+	mismatchedKey string   // a key column whose data differs between the record's key and value
 }
 
 func (r *record) set(name string, s *plugin.Schema, data any) {
@@ -165,7 +165,7 @@ func (s *sink) replacesKey(r *record, topic string, e *changeevent.Event, name s
 	case e.Envelope || !s.history.covers(s.names.format, topic):
 		return false
 	}
-	r.differs = name
+	r.mismatchedKey = name
 	return true
 }
 

@@ -43,7 +43,7 @@ func (s *scan) server(ctx context.Context) (server, error) {
 		text = "the server is a replica, which does not know the open transactions of its source, so rows that commit late may be lost; " +
 			"set timestamp.delay.interval.ms to the longest transaction plus the replication lag, or read from the primary"
 	}
-	s.notes.set(subject{topic: "replica"}, text)
+	s.notes.set(noteKey{kind: "replica"}, text)
 	return role, nil
 }
 

@@ -13,24 +13,24 @@ import (
 type notes struct {
 	log    *slog.Logger
 	status func(bytes int64, note string) // may be nil
-	texts  map[subject]string
+	texts  map[noteKey]string
 }
 
-// subject identifies a note; table is "" for a note about the server.
-type subject struct{ table, topic string }
+// noteKey identifies a note; table is "" for a note about the server.
+type noteKey struct{ table, kind string }
 
 func newNotes(log *slog.Logger, status func(int64, string)) *notes {
-	return &notes{log: log, status: status, texts: map[subject]string{}}
+	return &notes{log: log, status: status, texts: map[noteKey]string{}}
 }
 
 // set replaces the note on a subject; "" clears it.
-func (n *notes) set(about subject, text string) {
-	before := n.texts[about]
+func (n *notes) set(key noteKey, text string) {
+	before := n.texts[key]
 	if before == text {
 		return
 	}
-	if delete(n.texts, about); text != "" {
-		n.texts[about] = text
+	if delete(n.texts, key); text != "" {
+		n.texts[key] = text
 	}
 	if before == "" {
 		n.log.Warn("the source cannot guarantee that it sends each row once", slog.String("reason", text))

@@ -55,7 +55,7 @@ type pass struct {
 	keyAt    int   // where the key begins
 
 	previous, current row
-	count             int  // of the rows up to previous
+	count             int  // rows read, up to and including previous
 	peeked            bool // current was read, and is not in a batch yet
 	more              bool // the last batch had no position after it
 	split             bool // a pass without positions has taken more than one transaction
@@ -257,7 +257,7 @@ func (s *scan) fill(p *pass, maxRows int) (b plugin.Batch, err error) {
 // positionBetween returns the position between the previous row and the current one, if there is one.
 func (s *scan) positionBetween(p *pass) (at position, ok bool, err error) {
 	if s.mode == bulk && p.key == nil {
-		return position{}, s.splits(p), nil
+		return position{}, s.shouldSplit(p), nil
 	}
 	a, b := p.previous.values, p.current.values
 	newTime, newNumber := !s.sameTime(p.time(a), p.time(b)), p.numberAt >= 0 && !sameNumber(a[p.numberAt], b[p.numberAt])
@@ -272,11 +272,11 @@ func (s *scan) positionBetween(p *pass) (at position, ok bool, err error) {
 	return at, at.key != "", nil
 }
 
-// splits reports whether a bulk pass without a key has run too long for one transaction.
-func (s *scan) splits(p *pass) bool {
+// shouldSplit reports whether a bulk pass without a key has run too long for one transaction.
+func (s *scan) shouldSplit(p *pass) bool {
 	if !p.split && time.Since(p.started) > bulkTransaction {
 		p.split = true
-		s.notes.set(subject{s.name, "bulk"}, "a pass over "+s.name+" takes too long for one transaction, so a stop repeats the rows "+
+		s.notes.set(noteKey{s.name, "bulk"}, "a pass over "+s.name+" takes too long for one transaction, so a stop repeats the rows "+
 			"that it has sent; a pass over a table with a unique key, and without query.suffix, would be resumed")
 	}
 	return p.split
@@ -323,7 +323,7 @@ func (s *scan) finish(p *pass, b plugin.Batch, complete int, before position) (p
 		return b, err
 	}
 	s.pass = nil
-	if !p.rest || s.mode == bulk || s.limits() { // otherwise the rows after the group are due
+	if !p.rest || s.mode == bulk || s.hasRowLimit() { // otherwise the rows after the group are due
 		s.due = time.Now().Add(s.pollInterval)
 	}
 	switch cut := p.limited && exact; {

@@ -14,18 +14,18 @@ type pattern struct {
 	key, text string
 	name      database.Table
 	regex     *regexp.Regexp // nil if text is not one
-	parts     *regexp.Regexp // see separated; nil if regex is
+	parts     *regexp.Regexp // see separateParts; nil if regex is
 }
 
 func newPattern(key, text string) pattern {
 	regex, _ := regexp.Compile("^(?i:" + text + ")$") // it may still be a name
-	parts, _ := regexp.Compile("^(?i:" + separated(text) + ")$")
+	parts, _ := regexp.Compile("^(?i:" + separateParts(text) + ")$")
 	return pattern{key: key, text: text, name: database.ParseTable(text), regex: regex, parts: parts}
 }
 
-// separated rewrites an expression for a name whose parts are joined by newlines. A single dot matches the newline and .* does
+// separateParts rewrites an expression for a name whose parts are joined by newlines. A single dot matches the newline and .* does
 // not, so the expression has to spell out the parts: user.*_log does not match audit_log in a database named user.
-func separated(text string) string {
+func separateParts(text string) string {
 	return regexp.MustCompile(`\\.|\[(?:\\.|[^]])+]|\.[*+?{]?`).ReplaceAllStringFunc(text, func(token string) string {
 		switch token {
 		case `\.`, "[.]":
@@ -84,13 +84,13 @@ func (p pattern) matches(t database.Table, in location) bool {
 // mappings it may also match across the dots, if it starts like the full name: shop.*secret excludes shop.secret.
 func (p pattern) matchesParts(in location, parts ...string) bool {
 	text := strings.ToLower(strings.NewReplacer(`\.`, ".", "[.]", ".").Replace(strings.TrimPrefix(p.text, "^")))
-	begins := func(n int) bool { return strings.HasPrefix(text, strings.ToLower(strings.Join(parts[:n], "."))+".") }
+	startsWithParts := func(n int) bool { return strings.HasPrefix(text, strings.ToLower(strings.Join(parts[:n], "."))+".") }
 	switch {
 	case p.parts.MatchString(strings.Join(parts, "\n")):
 		return true
 	case !p.regex.MatchString(strings.Join(parts, ".")):
 		return false
-	case len(parts) == 3 && begins(2):
+	case len(parts) == 3 && startsWithParts(2):
 		return true
 	case p.key == "table.whitelist", p.key == "table.include.list":
 		return false
@@ -101,7 +101,7 @@ func (p pattern) matchesParts(in location, parts ...string) bool {
 	case p.key == "table.blacklist":
 		return p.namesSchema(parts[0])
 	}
-	return begins(1) || strings.HasPrefix(text, ".*")
+	return startsWithParts(1) || strings.HasPrefix(text, ".*")
 }
 
 // validateExclusions rejects an expression that Go cannot compile, since it would silently exclude nothing.

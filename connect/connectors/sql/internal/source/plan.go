@@ -101,7 +101,7 @@ func (s *scan) statement(p *plan) string {
 	if text += p.where(); len(order) > 0 {
 		text += "\nORDER BY " + strings.Join(order, ", ")
 	}
-	if s.suffix != "" && (!p.rest || !s.limits()) {
+	if s.suffix != "" && (!p.rest || !s.hasRowLimit()) {
 		text += "\n" + s.suffix
 	}
 	return text
@@ -109,14 +109,14 @@ func (s *scan) statement(p *plan) string {
 
 func (s *scan) computesTime() bool { return s.timed() && s.db.Kind == database.SQLite }
 
-// limits reports whether query.suffix limits the number of rows of a statement that has a position.
-func (s *scan) limits() bool {
+// hasRowLimit reports whether query.suffix limits the number of rows of a statement that has a position.
+func (s *scan) hasRowLimit() bool {
 	return s.suffix != "" && s.mode != bulk && regexp.MustCompile(`(?i)\b(limit|fetch)\b`).MatchString(s.suffix)
 }
 
 // newPlan plans the next pass; nil if there is nothing new.
 func (s *scan) newPlan(ctx context.Context) (*plan, error) {
-	if time.Since(s.described) > s.config.Duration("table.poll.interval.ms") {
+	if time.Since(s.describedAt) > s.config.Duration("table.poll.interval.ms") {
 		if err := s.describe(ctx); err != nil {
 			return nil, err
 		}
@@ -191,7 +191,7 @@ func (s *scan) planByTime(ctx context.Context, p *plan) (*plan, error) {
 		}
 		p.add(s.timeOperand(s.withTime(s.pos, last)), "<=")
 	}
-	p.limited = s.limits()
+	p.limited = s.hasRowLimit()
 	if s.fenced {
 		p.fence = newFence(0)
 	}
@@ -209,7 +209,7 @@ func (s *scan) planByNumber(ctx context.Context, p *plan) (*plan, error) {
 	}
 	p.add(s.numberOperand(s.pos.number), ">")
 	p.add(s.numberOperand(last), "<=")
-	p.last, p.limited = last, s.limits()
+	p.last, p.limited = last, s.hasRowLimit()
 	if !s.fenced {
 		return p, nil
 	}

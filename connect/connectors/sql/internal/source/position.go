@@ -18,11 +18,11 @@ import (
 
 // The fields of an offset. The first three are those of Confluent's connector.
 const (
-	numberField   = "incrementing" // text if no int64 holds it
+	numberField   = "incrementing" // a string if it overflows an int64
 	millisField   = "timestamp"
 	nanosField    = "timestamp_nanos"
 	textField     = "timestamp_text" // the database's text for a time that maps to no instant
-	keyField      = "key"            // of the last row that was sent, while more have its time
+	keyField      = "key"            // key of the last row sent, while more rows share its timestamp
 	bulkField     = "bulk_key"       // of the last row that was sent, during a bulk pass
 	databaseField = "database"       // see scan.load
 	endField      = "table_end"      // see tableEnd

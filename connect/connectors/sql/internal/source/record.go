@@ -45,7 +45,7 @@ func (s *scan) loadSchema(ctx context.Context, p *pass) error {
 			return err
 		}
 		if !slices.Equal(known, s.columns) {
-			s.described = time.Time{}
+			s.describedAt = time.Time{}
 		}
 	}
 	if p.types != nil {

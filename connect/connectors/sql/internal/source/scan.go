@@ -34,7 +34,7 @@ type scan struct {
 	decoder      decode.Decoder
 
 	layout
-	described time.Time // zero if the layout has to be read again
+	describedAt time.Time // zero if the layout has to be read again
 
 	partition map[string]any
 	pos       position          // after the last batch
@@ -49,7 +49,7 @@ type scan struct {
 	progress  progress
 }
 
-// layout is how the rows of a scan are found and ordered.
+// layout describes how the rows of a scan are selected and ordered.
 type layout struct {
 	columns  []database.Column
 	number   *column // nil for none
@@ -92,7 +92,7 @@ func newScan(db *conn, c plugin.Config, t database.Table, notes *notes) *scan {
 func (s *scan) timed() bool    { return s.mode == timestamp || s.mode == both }
 func (s *scan) numbered() bool { return s.mode == incrementing || s.mode == both }
 
-// describe reads the layout from the database, and notes what keeps the scan from seeing all rows.
+// describe reads the layout from the database, and adds a status note for anything that may hide rows from the scan.
 func (s *scan) describe(ctx context.Context) (err error) {
 	l := layout{local: time.UTC, clock: s.db.Zone}
 	if l.columns, err = s.readColumns(ctx); err != nil {
@@ -121,7 +121,7 @@ func (s *scan) describe(ctx context.Context) (err error) {
 	if err := s.checkOrder(ctx); err != nil {
 		return err
 	}
-	s.described = time.Now()
+	s.describedAt = time.Now()
 	return nil
 }
 
@@ -142,7 +142,7 @@ func (s *scan) checkOrder(ctx context.Context) error {
 				"and that row is not sent; run ALTER SEQUENCE with CACHE 1, or use a mode with a timestamp", s.number.Name, s.name)
 		}
 	}
-	s.notes.set(subject{s.name, "order"}, text)
+	s.notes.set(noteKey{s.name, "order"}, text)
 	return nil
 }
 
@@ -187,7 +187,7 @@ func (s *scan) checkRowSecurity(ctx context.Context) error {
 		text = "row security applies to " + s.name + ": rows that its policies hide from the connector's user are not sent, " +
 			"not even if they become visible after the offset has passed them; to send all rows, give that user BYPASSRLS"
 	}
-	s.notes.set(subject{s.name, "row security"}, text)
+	s.notes.set(noteKey{s.name, "row security"}, text)
 	return nil
 }
 

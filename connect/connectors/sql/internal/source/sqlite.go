@@ -68,10 +68,10 @@ func (sqlite) now(ctx context.Context, db *database.DB) (time.Time, error) {
 	return queryTime(ctx, db, "SELECT strftime('%Y-%m-%d %H:%M:%f', 'now')")
 }
 
-// zoneOfText is what follows the seconds of a time in text; {t} is that text.
+// zoneOfText extracts the part of a time string after the seconds; {t} is replaced by that string.
 const zoneOfText = "ltrim(substr({t}, 20), '.0123456789')"
 
-// timeExpr counts microseconds since 1970, and is null for what is not a time. SQLite has no type for times: one column
+// timeExpr counts microseconds since 1970, and is null for other values. SQLite has no type for times: one column
 // may hold text in several forms and numbers in several units, which it would compare as they are. Its own functions round
 // to milliseconds, so they get the whole seconds only. Numbers are read as package decode reads them.
 func (sqlite) timeExpr(expr string) string {
