@@ -53,11 +53,11 @@ type pacedStream struct {
 	inFlight  chan struct{} // semaphore with one slot per in-flight request
 }
 
-func (f *pacedStream) due(n int64) time.Time { return f.startedAt.Add(time.Duration(n) * f.interval) }
+func (s *pacedStream) due(n int64) time.Time { return s.startedAt.Add(time.Duration(n) * s.interval) }
 
 // send sends the records that are due in one request, as soon as Depth allows another.
-func (f *pacedStream) send(ctx context.Context, wait func(context.Context, time.Time) error) error {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", f.load.Addr)
+func (s *pacedStream) send(ctx context.Context, wait func(context.Context, time.Time) error) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.load.Addr)
 	if err != nil {
 		return err
 	}
@@ -65,27 +65,27 @@ func (f *pacedStream) send(ctx context.Context, wait func(context.Context, time.
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	var frames [maxCatchUp + 1][]byte // indexed by record count
 	for n := 1; n <= maxCatchUp; n++ {
-		frames[n] = appendProduce(nil, f.load.Topic, 0, -1, newBatch(f.load.Value, n, 1<<30, 0).Bytes)
+		frames[n] = appendProduce(nil, s.load.Topic, 0, -1, newBatch(s.load.Value, n, 1<<30, 0).Bytes)
 	}
-	go f.readAcks(conn)
+	go s.readAcks(conn)
 	for n := int64(0); ; {
-		if err := wait(ctx, f.due(n)); err != nil {
+		if err := wait(ctx, s.due(n)); err != nil {
 			return err
 		}
 		select {
-		case f.inFlight <- struct{}{}:
+		case s.inFlight <- struct{}{}:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 		now := time.Now()
-		k := min(int64(now.Sub(f.due(n))/f.interval)+1, maxCatchUp)
+		k := min(int64(now.Sub(s.due(n))/s.interval)+1, maxCatchUp)
 		if _, err := conn.Write(frames[k]); err != nil {
 			return err
 		}
 		n += k
-		f.sent.Store(n)
-		if f.window.endedBy(now) {
-			f.ended.Store(true)
+		s.sent.Store(n)
+		if s.window.endedBy(now) {
+			s.ended.Store(true)
 			env.Sleep(ctx, env.RealClock(), time.Second) // wait for the last responses
 			return ctx.Err()
 		}
@@ -93,28 +93,28 @@ func (f *pacedStream) send(ctx context.Context, wait func(context.Context, time.
 }
 
 // readAcks discards Produce responses until the connection closes. Rejected records show up as missing in the fetch.
-func (f *pacedStream) readAcks(conn net.Conn) {
-	response := make([]byte, produceErrorOffset(f.load.Topic)+2+8+8+8+4)
+func (s *pacedStream) readAcks(conn net.Conn) {
+	response := make([]byte, produceErrorOffset(s.load.Topic)+2+8+8+8+4)
 	for {
 		if _, err := io.ReadFull(conn, response); err != nil {
 			return
 		}
-		<-f.inFlight
+		<-s.inFlight
 	}
 }
 
-func (f *pacedStream) receive(ctx context.Context, latency *Histogram) error {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", f.load.Addr)
+func (s *pacedStream) receive(ctx context.Context, latency *Histogram) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.load.Addr)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	head := fetchHeaderSize(f.load.Topic)
+	head := fetchHeaderSize(s.load.Topic)
 	part := []fetchPartition{{}}
 	var frame, buf []byte
-	for !f.ended.Load() || part[0].offset < f.sent.Load() {
-		frame = appendFetch(frame[:0], f.load.Topic, part, 500, 1, 1<<20)
+	for !s.ended.Load() || part[0].offset < s.sent.Load() {
+		frame = appendFetch(frame[:0], s.load.Topic, part, 500, 1, 1<<20)
 		if _, err := conn.Write(frame); err != nil {
 			return err
 		}
@@ -133,13 +133,13 @@ func (f *pacedStream) receive(ctx context.Context, latency *Histogram) error {
 		if _, err := io.ReadFull(conn, buf); err != nil {
 			return noEOF(err)
 		}
-		f.recordLatencies(buf, &part[0], latency)
+		s.recordLatencies(buf, &part[0], latency)
 	}
 	return nil
 }
 
 // recordLatencies records the latency of every record in the complete batches.
-func (f *pacedStream) recordLatencies(batches []byte, part *fetchPartition, latency *Histogram) {
+func (s *pacedStream) recordLatencies(batches []byte, part *fetchPartition, latency *Histogram) {
 	now := time.Now()
 	for len(batches) >= batchHeader {
 		size := 12 + int(binary.BigEndian.Uint32(batches[8:]))
@@ -147,7 +147,7 @@ func (f *pacedStream) recordLatencies(batches []byte, part *fetchPartition, late
 			return
 		}
 		for range binary.BigEndian.Uint32(batches[57:]) {
-			if due := f.due(part.offset); f.window.contains(due) {
+			if due := s.due(part.offset); s.window.contains(due) {
 				latency.Add(now.Sub(due))
 			}
 			part.offset++

@@ -57,7 +57,7 @@ func scaleRows() []*Row {
 }
 
 // measure runs a broker several times on the same data directory.
-func (c *scaleResult) measure(ctx context.Context, s *runner) error {
+func (r *scaleResult) measure(ctx context.Context, s *runner) error {
 	dir, err := os.MkdirTemp(s.dir, "crowd-")
 	if err != nil {
 		return err
@@ -75,9 +75,9 @@ func (c *scaleResult) measure(ctx context.Context, s *runner) error {
 		}
 		switch run {
 		case 0:
-			c.stop1000, err = timedStop(ctx, b)
+			r.stop1000, err = timedStop(ctx, b)
 		case 1:
-			c.stop10000, err = timedStop(ctx, b)
+			r.stop10000, err = timedStop(ctx, b)
 		default:
 			b.Kill()
 		}
@@ -90,8 +90,8 @@ func (c *scaleResult) measure(ctx context.Context, s *runner) error {
 		return err
 	}
 	defer b.Kill()
-	c.restart = took
-	return c.measureCreate(ctx, b)
+	r.restart = took
+	return r.measureCreate(ctx, b)
 }
 
 // fillTopics creates the given number of topics if they do not exist, and writes one record to each partition.
@@ -166,7 +166,7 @@ func timedStop(ctx context.Context, b *Broker) (time.Duration, error) {
 }
 
 // measureCreate creates manyTopics topics in bulk, then measures creating more of them one at a time.
-func (c *scaleResult) measureCreate(ctx context.Context, b *Broker) error {
+func (r *scaleResult) measureCreate(ctx context.Context, b *Broker) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr))
 	if err != nil {
 		return err
@@ -193,6 +193,6 @@ func (c *scaleResult) measureCreate(ctx context.Context, b *Broker) error {
 		}
 	}
 	after, err := process.CPU(b.PID())
-	c.create = (after - before) / moreTopics
+	r.create = (after - before) / moreTopics
 	return err
 }

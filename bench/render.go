@@ -15,7 +15,7 @@ import (
 // WriteMarkdown writes the performance page for rows, with a link to the chart in the file svg. The Markdown document
 // reasons explains missed targets, with one second-level heading per row name.
 func WriteMarkdown(w io.Writer, rows []*Row, svg, reasons string) error {
-	run := fmt.Sprintf("Measured on %s: %s.", time.Now().Format(time.DateOnly), machine())
+	run := fmt.Sprintf("Measured on %s: %s.", time.Now().Format(time.DateOnly), describeMachine())
 	_, err := io.WriteString(w, page.Markdown(workloads(rows, reasons), run, svg))
 	return err
 }
@@ -63,8 +63,8 @@ func workloads(rows []*Row, reasons string) []page.Workload {
 	return all
 }
 
-// machine describes the hardware, the kernel and the Go version.
-func machine() string {
+// describeMachine describes the hardware, the kernel and the Go version.
+func describeMachine() string {
 	kernel, _ := os.ReadFile("/proc/sys/kernel/osrelease")
 	memory, _ := os.ReadFile("/proc/meminfo")
 	total, _, _ := strings.Cut(string(memory), "\n")

@@ -233,8 +233,8 @@ func (s *runner) start(ctx context.Context, name, dir string) (*Broker, error) {
 
 // warmUp runs three times the usual warm-up on a newly started broker, because a JVM has a lot of code to compile. It
 // uses the replication factor and acks of like.
-func (s *runner) warmUp(ctx context.Context, b *Broker, like Load) error {
-	l := Load{BatchBytes: 16 << 10, Duration: 3 * s.report.Warm, Bytes: 2 * maxRoundBytes, Replicas: like.Replicas, Acks: like.Acks}
+func (s *runner) warmUp(ctx context.Context, b *Broker, workload Load) error {
+	l := Load{BatchBytes: 16 << 10, Duration: 3 * s.report.Warm, Bytes: 2 * maxRoundBytes, Replicas: workload.Replicas, Acks: workload.Acks}
 	_, err := s.run(ctx, b, Produce, l)
 	return err
 }

@@ -20,7 +20,7 @@ type store struct {
 	layout   layout
 	db       DB
 	log      Changelog
-	pend     overlay
+	pending  overlay
 	loaded   Batch // rows restored while nothing was pending; they move to pend on the first read or write
 	puts     Batch // versioned stores: the versions put since the last flush, for the changelog
 	listener func(key []byte, old, now version) error
@@ -51,7 +51,7 @@ func Open(db DB, spec Spec, log Changelog) (Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
 	}
-	s := &store{spec: spec, layout: newLayout(spec, id), db: db, log: log, pend: newOverlay()}
+	s := &store{spec: spec, layout: newLayout(spec, id), db: db, log: log, pending: newOverlay()}
 	s.observer, _ = log.(observer)
 	if s.applied, err = s.readProgress(); err != nil {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
@@ -113,11 +113,11 @@ func (s *store) readProgress() (progress, error) {
 }
 
 // append encodes the progress in the format that readProgress decodes.
-func (m progress) append(dst []byte) []byte {
-	dst = binary.BigEndian.AppendUint64(dst, uint64(m.time))
-	dst = binary.BigEndian.AppendUint32(dst, m.seq)
-	if m.floor > minTime {
-		dst = binary.BigEndian.AppendUint64(dst, uint64(m.floor))
+func (p progress) append(dst []byte) []byte {
+	dst = binary.BigEndian.AppendUint64(dst, uint64(p.time))
+	dst = binary.BigEndian.AppendUint32(dst, p.seq)
+	if p.floor > minTime {
+		dst = binary.BigEndian.AppendUint64(dst, uint64(p.floor))
 	}
 	return dst
 }
@@ -129,13 +129,13 @@ func (s *store) Name() string { return s.spec.Name }
 func (s *store) Spec() Spec { return s.spec }
 
 // Dirty implements Store.
-func (s *store) Dirty() bool { return s.pend.first != nil }
+func (s *store) Dirty() bool { return s.pending.first != nil }
 
 // Writes implements Store.
-func (s *store) Writes() uint64 { return s.pend.writes }
+func (s *store) Writes() uint64 { return s.pending.writes }
 
 // PendingBytes implements Store.
-func (s *store) PendingBytes() int { return s.pend.bytes + s.puts.Size() + s.loaded.bytes() }
+func (s *store) PendingBytes() int { return s.pending.bytes + s.puts.Size() + s.loaded.bytes() }
 
 // Flush implements Store.
 func (s *store) Flush() error {
@@ -146,7 +146,7 @@ func (s *store) Flush() error {
 		return s.fail(fmt.Errorf("changelog: %w", err))
 	}
 	for {
-		e, old, now := s.pend.flushNext()
+		e, old, now := s.pending.flushNext()
 		if e == nil {
 			break
 		}
@@ -218,8 +218,8 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 	s.rowBuf = append(s.rowBuf, value...)
 	s.memoSet = false
 	switch {
-	case len(s.pend.byKey) > 0:
-		s.pend.restore(row, s.rowBuf, value != nil, timestamp)
+	case len(s.pending.byKey) > 0:
+		s.pending.restore(row, s.rowBuf, value != nil, timestamp)
 	case value != nil:
 		s.loaded.Put(row, s.rowBuf)
 	default:
@@ -242,7 +242,7 @@ func (s *store) indexLoaded() error {
 				return err
 			}
 		}
-		s.pend.restore(op.Key, v.row, v.live, v.time)
+		s.pending.restore(op.Key, v.row, v.live, v.time)
 	}
 	s.loaded = Batch{}
 	return nil
@@ -254,12 +254,12 @@ func (s *store) Pending(b *Batch) {
 	live := uint32(0)
 	if s.spec.Kind != KindKeyValue {
 		live = s.firstLive(s.flushed)
-		if gone := s.firstLive(s.applied); gone < live {
-			b.DeleteRange(s.layout.segmentRange(gone, live-1))
+		if firstExpired := s.firstLive(s.applied); firstExpired < live {
+			b.DeleteRange(s.layout.segmentRange(firstExpired, live-1))
 		}
 	}
 	s.moveLoaded(b, live)
-	s.pend.drainFlushed(func(key string, v version) {
+	s.pending.drainFlushed(func(key string, v version) {
 		switch {
 		case live > 0 && segmentOf(key) < live:
 		case v.live:
@@ -297,7 +297,7 @@ func segmentOf[B []byte | string](row B) uint32 {
 func (s *store) Discard() {
 	s.memoSet = false
 	s.loaded = Batch{}
-	s.pend.reset()
+	s.pending.reset()
 	s.puts.Reset()
 	s.now, s.flushed = s.applied, s.applied
 }
@@ -349,7 +349,7 @@ func (s *store) get(key []byte) (version, error) {
 	if err := s.indexLoaded(); err != nil {
 		return version{}, err
 	}
-	if e := s.pend.byKey[string(key)]; e != nil {
+	if e := s.pending.byKey[string(key)]; e != nil {
 		return e.cur, nil
 	}
 	return s.read(key)
@@ -357,7 +357,7 @@ func (s *store) get(key []byte) (version, error) {
 
 // getFlushed is get without the changes since the last flush, if the store is cached.
 func (s *store) getFlushed(key []byte) (version, error) {
-	if e := s.pend.byKey[string(key)]; e != nil && e.dirty && s.spec.Cached {
+	if e := s.pending.byKey[string(key)]; e != nil && e.dirty && s.spec.Cached {
 		return e.old, nil
 	}
 	return s.get(key)
@@ -403,10 +403,10 @@ func (s *store) set(key, row []byte, live bool, at int64) error {
 	if err != nil {
 		return err
 	}
-	if err := s.pend.set(key, row, live, at, s.spec.Cached, s.readCopy); err != nil {
+	if err := s.pending.set(key, row, live, at, s.spec.Cached, s.readCopy); err != nil {
 		return err
 	}
-	s.pend.last.origin = origin
+	s.pending.last.origin = origin
 	return nil
 }
 
@@ -435,7 +435,7 @@ func (s *store) scan(from, to []byte, order Order, f func(key []byte, v version)
 	if err := s.indexLoaded(); err != nil {
 		return err
 	}
-	m := merge{store: s, cursor: cursor{o: &s.pend, order: order, from: string(from), to: string(to)}, f: f}
+	m := merge{store: s, cursor: cursor{o: &s.pending, order: order, from: string(from), to: string(to)}, f: f}
 	for p, err := range s.db.Range(from, to, order) {
 		if err != nil {
 			return s.fail(err)

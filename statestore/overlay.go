@@ -214,7 +214,7 @@ type cursor struct {
 	o        *overlay
 	order    Order
 	from, to string // half open
-	passed   []byte
+	lastKey  []byte
 	started  bool
 	pivot    entry
 	at       *entry
@@ -233,7 +233,7 @@ func (c *cursor) peek() *entry {
 	}
 	switch {
 	case c.started:
-		c.pivot.key = string(c.passed)
+		c.pivot.key = string(c.lastKey)
 	case c.order == Descending:
 		c.pivot.key = c.to
 	default:
@@ -268,12 +268,12 @@ func (c *cursor) peek() *entry {
 
 // advanceTo records that the iteration has reached a DB key.
 func (c *cursor) advanceTo(key []byte) {
-	c.passed, c.started = append(c.passed[:0], key...), true
+	c.lastKey, c.started = append(c.lastKey[:0], key...), true
 }
 
 // next advances past the entry that peek returned.
 func (c *cursor) next() {
-	c.passed, c.started = append(c.passed[:0], c.at.key...), true
+	c.lastKey, c.started = append(c.lastKey[:0], c.at.key...), true
 	c.valid = false
 }
 

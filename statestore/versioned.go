@@ -243,7 +243,7 @@ func (s *store) restoreVersion(key, value []byte, at int64) error {
 	s.keyBuf = cell
 	_, stored, err := s.putVersion(key, cell, value != nil, at, func(key, row []byte, live bool, at int64) error {
 		s.memoSet = false
-		s.pend.restore(key, row, live, at)
+		s.pending.restore(key, row, live, at)
 		return nil
 	})
 	if stored && err == nil {

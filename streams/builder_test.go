@@ -89,7 +89,7 @@ func TestBuildReportsErrors(t *testing.T) {
 				streams.GroupByKey(from(b, "in")).Count(store("c"))
 				streams.GroupByKey(from(b, "in2")).Count(store("c"), named("second"))
 			},
-			op: "second", want: "store named c exists",
+			op: "second", want: "store named c already exists",
 		},
 		"illegal store": {
 			build: func(b *builder) { streams.NewStore(b, "k v", str, str) },
@@ -476,7 +476,7 @@ func TestBuilderCannotBeReused(t *testing.T) {
 		t.Error(diff)
 	}
 	_, err = b.Build()
-	if err == nil || !strings.Contains(err.Error(), "built already") || !strings.Contains(err.Error(), "built before") {
+	if err == nil || !strings.Contains(err.Error(), "already built") || !strings.Contains(err.Error(), "already called") {
 		t.Errorf("error %v, want both the operator and the second Build", err)
 	}
 }

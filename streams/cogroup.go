@@ -194,7 +194,7 @@ func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.
 		names[i] = b.CogroupNode("COGROUPKSTREAM-AGGREGATE", o, "-cogroup-agg-"+strconv.Itoa(i), st, parents[i])
 	}
 	merge := b.CogroupNode("COGROUPKSTREAM-MERGE", o, "-cogroup-merge", st, names...)
-	st.Check(o.Only(build.Named | build.ForState | k.allowed))
+	st.Check(o.CheckAllowed(build.Named | build.ForState | k.allowed))
 	st.AddStore(k.store(st, store))
 	for _, name := range names {
 		if !st.Failed {

@@ -68,7 +68,7 @@ func derive[K, V, V2 any](t *Table[K, V], d derivedSpec[K, V, V2]) *Table[K, V2]
 // store options are rejected.
 func optionalState[K, V any](st *build.Step, key serde.Serde[K], value serde.Serde[V], allowed build.Setting) *op.State[K, V] {
 	if !st.Options.Has(build.Store) {
-		st.Check(st.Options.Only(build.Named | build.ValueSerde | allowed))
+		st.Check(st.Options.CheckAllowed(build.Named | build.ValueSerde | allowed))
 	}
 	keys, err := build.PickSerde(nil, key)
 	st.Check(err)

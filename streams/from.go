@@ -83,7 +83,7 @@ func TableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value ser
 	s := b.inner.Next("KTABLE-SOURCE", o, build.Named|build.ForTable&^build.ValueSerde|build.TimestampFrom|build.ResetTo)
 	s.Require(key != nil && value != nil, "a serde is nil")
 	if !o.Has(build.Store) {
-		s.Check(o.Only(build.Named | build.TimestampFrom | build.ResetTo))
+		s.Check(o.CheckAllowed(build.Named | build.TimestampFrom | build.ResetTo))
 	}
 	src := s.Source([]string{topic}, sourceName, true)
 	s.AddProcessor(sourceName)

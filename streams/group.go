@@ -34,7 +34,7 @@ func GroupBy[K, V, K2 any](s *Stream[K, V], f func(key K, value V) K2, key serde
 		return &Grouped[K2, V]{}
 	}
 	check := &build.Step{Builder: s.b, Name: out.out.Name, Options: o}
-	check.Check(o.Only(build.Named | build.ValueSerde))
+	check.Check(o.CheckAllowed(build.Named | build.ValueSerde))
 	check.Require(key != nil, "a serde is nil")
 	out.key = key
 	return group(check, out)
@@ -51,7 +51,7 @@ func GroupByKey[K, V any](s *Stream[K, V], opts ...Option) *Grouped[K, V] {
 	}
 	o := collect(opts)
 	check := &build.Step{Builder: s.b, Name: "GroupByKey of " + s.out.Name, Options: o}
-	check.Check(o.Only(build.Named | build.KeySerde | build.ValueSerde))
+	check.Check(o.CheckAllowed(build.Named | build.KeySerde | build.ValueSerde))
 	var err error
 	keyed := *s
 	keyed.key, err = build.PickSerde(o.Key, s.key)

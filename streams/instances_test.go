@@ -42,26 +42,26 @@ type network struct {
 
 var errDisconnected = errors.New("network disconnected")
 
-func (c *network) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (n *network) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.disconnected {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.disconnected {
 		_ = conn.Close()
 		return nil, errDisconnected
 	}
-	c.conns = append(c.conns, conn)
+	n.conns = append(n.conns, conn)
 	return conn, nil
 }
 
-func (c *network) disconnect() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.disconnected = true
-	for _, conn := range c.conns {
+func (n *network) disconnect() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.disconnected = true
+	for _, conn := range n.conns {
 		_ = conn.Close()
 	}
 }

@@ -28,7 +28,7 @@ func Join[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func(key
 	return joinStreams(left, right, joiner[K, L, R, O]{both: join, nilFunc: join == nil}, w, opts)
 }
 
-// LeftJoin is like [Merger], but also emits unmatched left records, for which join receives a nil right value. Such a result
+// LeftJoin is like [Join], but also emits unmatched left records, for which join receives a nil right value. Such a result
 // is emitted when a record on either side advances stream time past the window end plus the grace period. A left record
 // with a null key is emitted immediately.
 //
@@ -82,8 +82,8 @@ func joinStreams[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], f join
 	if left.failed() || right.failed() {
 		return failedStream[K, O]()
 	}
-	j := &streamJoin[K, L, R, O]{joiner: f, windows: window.JoinWindows(w), Step: left.b.Between("Join", left.out.Name, right.out.Name, collect(opts))}
-	j.Check(j.Options.Only(build.Named | build.Store | build.InMemory | build.NoChangelog | build.TopicConfig | build.KeySerde | build.ValueSerde | build.OtherSerde))
+	j := &streamJoin[K, L, R, O]{joiner: f, windows: window.JoinWindows(w), Step: left.b.NextJoin("Join", left.out.Name, right.out.Name, collect(opts))}
+	j.Check(j.Options.CheckAllowed(build.Named | build.Store | build.InMemory | build.NoChangelog | build.TopicConfig | build.KeySerde | build.ValueSerde | build.OtherSerde))
 	j.Require(left.b == right.b, "the streams belong to different builders")
 	j.Require(!f.nilFunc, "the function is nil")
 	j.Check(window.CheckJoin(j.windows))

@@ -86,7 +86,7 @@ func joinForeign[K, L, KF, R, VR any](left *Table[K, L], right *Table[KF, R], ex
 		generated = b.Generate("KTABLE-FK-JOIN-OUTPUT-STATE-STORE")
 		st.Require(!b.RequireNames || o.Has(build.Named), "%w: the join's internal topics need a name; set one with Named", build.ErrUnnamed)
 	}
-	st.Check(o.Only(build.Named | build.ForTable | build.PartitionBy))
+	st.Check(o.CheckAllowed(build.Named | build.ForTable | build.PartitionBy))
 	st.Require(!nilFunc && extract != nil, "the function is nil")
 	if b != right.b {
 		st.Check(errors.New("the tables belong to different builders"))

@@ -51,8 +51,8 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 	if s.failed() || t.failed() {
 		return failedStream[K, O]()
 	}
-	st := s.b.Between("JoinTable", s.out.Name, t.out.Name, collect(opts))
-	st.Check(st.Options.Only(build.Named | build.KeySerde | build.ValueSerde | build.Grace))
+	st := s.b.NextJoin("JoinTable", s.out.Name, t.out.Name, collect(opts))
+	st.Check(st.Options.CheckAllowed(build.Named | build.KeySerde | build.ValueSerde | build.Grace))
 	st.Require(s.b == t.b, "stream and table belong to different builders")
 	st.Require(!f.nilFunc, "the function is nil")
 	st.CheckGrace(t.view.versioned, t.view.history)

@@ -101,9 +101,9 @@ func next[T any](t *testing.T, r *runningApp, c <-chan T) (v T) {
 	return v
 }
 
-// asApache makes a client use transaction protocol version 2 from its first transaction, as it does after Apache Kafka's
+// withTxnVersion2 makes a client use transaction protocol version 2 from its first transaction, as it does after Apache Kafka's
 // ApiVersions response.
-func asApache() kgo.Opt {
+func withTxnVersion2() kgo.Opt {
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.ApiVersions), 4)
 	return kgo.MaxVersions(versions)
@@ -113,7 +113,7 @@ func asApache() kgo.Opt {
 // then has no partition, but the input offset must still be committed.
 func TestOffsetOfRejectedRecordIsCommittedOnBroker(t *testing.T) {
 	t.Parallel()
-	for name, opts := range map[string][]kgo.Opt{"as is": nil, "version 2": {asApache()}} {
+	for name, opts := range map[string][]kgo.Opt{"as is": nil, "version 2": {withTxnVersion2()}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newBrokerFixture(t, "in")
@@ -146,7 +146,7 @@ func TestOffsetOfRejectedRecordIsCommittedOnBroker(t *testing.T) {
 // the others must be committed.
 func TestTransactionAroundRejectedRecordOnBroker(t *testing.T) {
 	t.Parallel()
-	for name, opts := range map[string][]kgo.Opt{"as is": nil, "version 2": {asApache()}} {
+	for name, opts := range map[string][]kgo.Opt{"as is": nil, "version 2": {withTxnVersion2()}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newBrokerFixture(t, "in", "each")

@@ -120,12 +120,12 @@ func Partitions(n int32) Option {
 // TimestampFrom sets the timestamp extractor of a source. f returns a record's time in milliseconds since the epoch. If it
 // returns a negative time or an error, the [OnInvalidTime] policy applies.
 func TimestampFrom(f func(m *processor.Message) (int64, error)) Option {
-	return option{build.TimestampFrom, func(o *build.Options) { o.Times.From = f }}
+	return option{build.TimestampFrom, func(o *build.Options) { o.Timestamps.From = f }}
 }
 
 // WallClockTime replaces the timestamp of each source record with the wall-clock time at which its processing starts.
 func WallClockTime() Option {
-	return option{build.TimestampFrom, func(o *build.Options) { o.Times.Wall = true }}
+	return option{build.TimestampFrom, func(o *build.Options) { o.Timestamps.Wall = true }}
 }
 
 // InvalidTime is the policy for records whose timestamp is negative or cannot be extracted.
@@ -143,7 +143,7 @@ const (
 
 // OnInvalidTime sets what a source does with records that have an invalid timestamp.
 func OnInvalidTime(policy InvalidTime) Option {
-	return option{build.TimestampFrom, func(o *build.Options) { o.Times.Invalid = policy }}
+	return option{build.TimestampFrom, func(o *build.Options) { o.Timestamps.Invalid = policy }}
 }
 
 // OffsetReset is the position at which a source starts reading a partition that has no committed offset.

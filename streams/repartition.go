@@ -25,7 +25,7 @@ func (s *Stream[K, V]) Repartition(opts ...Option) *Stream[K, V] {
 	} else {
 		st.Name = s.b.Generate("KSTREAM-REPARTITION")
 	}
-	st.Check(o.Only(build.Named | build.Partitions | build.PartitionBy | build.KeySerde | build.ValueSerde))
+	st.Check(o.CheckAllowed(build.Named | build.Partitions | build.PartitionBy | build.KeySerde | build.ValueSerde))
 	st.Require(!o.Has(build.Partitions) || o.Partitions > 0, "a topic needs at least one partition")
 	return repartition(st, s.withSerdes(st), st.Name)
 }

@@ -54,8 +54,8 @@ func newRestartableTask(t tester, build func(b *builder)) *restartableTask {
 }
 
 // Send implements task.Collector.
-func (l *restartableTask) Send(o *processor.Outgoing) error {
-	l.sent = append(l.sent, processor.Message{
+func (rt *restartableTask) Send(o *processor.Outgoing) error {
+	rt.sent = append(rt.sent, processor.Message{
 		Topic: o.Topic, Key: bytes.Clone(o.Key), Value: bytes.Clone(o.Value), Timestamp: o.Timestamp, Headers: cloned(o.Headers),
 	})
 	return nil
@@ -70,51 +70,51 @@ func cloned(headers []processor.Header) []processor.Header {
 }
 
 // start opens the task as a new process would, and resumes from the committed offset.
-func (l *restartableTask) start(t tester) {
+func (rt *restartableTask) start(t tester) {
 	t.Helper()
 	memory, err := statestore.Memory().Open("")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.sent = nil
-	if l.task, err = task.New(l.topo, processor.TaskID{}, task.Options{
-		ApplicationID: "app", Disk: l.disk, Memory: memory, Collector: l, EmitInterval: 0,
+	rt.sent = nil
+	if rt.task, err = task.New(rt.topo, processor.TaskID{}, task.Options{
+		ApplicationID: "app", Disk: rt.disk, Memory: memory, Collector: rt, EmitInterval: 0,
 	}); err != nil {
 		t.Fatal(err)
 	}
-	l.task.Resume(l.committed, l.committed.Metadata != "")
-	for _, c := range l.task.Changelogs() {
-		log := l.logs[c.Topic]
-		if err := l.task.Restore(c.Topic, log[max(0, c.Position):], int64(len(log))); err != nil {
+	rt.task.Resume(rt.committed, rt.committed.Metadata != "")
+	for _, c := range rt.task.Changelogs() {
+		log := rt.logs[c.Topic]
+		if err := rt.task.Restore(c.Topic, log[max(0, c.Position):], int64(len(log))); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := l.task.Load(); err != nil {
+	if err := rt.task.Load(); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.task.Start(); err != nil {
+	if err := rt.task.Start(); err != nil {
 		t.Fatal(err)
 	}
-	for i := int(l.committed.Offset); i < len(l.in); i++ {
-		l.process(t, l.in[i])
+	for i := int(rt.committed.Offset); i < len(rt.in); i++ {
+		rt.process(t, rt.in[i])
 	}
 }
 
-func (l *restartableTask) process(t tester, m processor.Message) {
+func (rt *restartableTask) process(t tester, m processor.Message) {
 	t.Helper()
-	if err := l.task.Enqueue(&m); err != nil {
+	if err := rt.task.Enqueue(&m); err != nil {
 		t.Fatal(err)
 	}
 	for more := true; more; {
 		var err error
-		if more, err = l.task.ProcessNext(); err != nil {
+		if more, err = rt.task.ProcessNext(); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
 // pipe processes records written as key@time or key=value@time.
-func (l *restartableTask) pipe(t tester, recs string) {
+func (rt *restartableTask) pipe(t tester, recs string) {
 	t.Helper()
 	for w := range strings.FieldsSeq(recs) {
 		var at int64
@@ -126,50 +126,50 @@ func (l *restartableTask) pipe(t tester, recs string) {
 		if !given {
 			value = "v"
 		}
-		m := processor.Message{Topic: "in", Offset: int64(len(l.in)), Key: []byte(key), Value: []byte(value), Timestamp: at}
-		l.in = append(l.in, m)
-		l.process(t, m)
+		m := processor.Message{Topic: "in", Offset: int64(len(rt.in)), Key: []byte(key), Value: []byte(value), Timestamp: at}
+		rt.in = append(rt.in, m)
+		rt.process(t, m)
 	}
 }
 
 // commit commits everything that was processed.
-func (l *restartableTask) commit(t tester) {
+func (rt *restartableTask) commit(t tester) {
 	t.Helper()
-	if err := l.task.Flush(); err != nil {
+	if err := rt.task.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	for _, o := range l.task.Offsets() {
-		l.committed = o
+	for _, o := range rt.task.Offsets() {
+		rt.committed = o
 	}
 	acked := map[string]int64{}
-	for _, m := range l.sent {
+	for _, m := range rt.sent {
 		if !strings.HasSuffix(m.Topic, "-changelog") {
-			l.out = append(l.out, fmt.Sprintf("%s=%s@%d", m.Key, m.Value, m.Timestamp))
+			rt.out = append(rt.out, fmt.Sprintf("%s=%s@%d", m.Key, m.Value, m.Timestamp))
 			continue
 		}
-		m.Offset = int64(len(l.logs[m.Topic]))
-		l.logs[m.Topic] = append(l.logs[m.Topic], m)
+		m.Offset = int64(len(rt.logs[m.Topic]))
+		rt.logs[m.Topic] = append(rt.logs[m.Topic], m)
 		acked[m.Topic] = m.Offset
 	}
-	l.sent = nil
-	if err := l.task.Applied(acked); err != nil {
+	rt.sent = nil
+	if err := rt.task.Applied(acked); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // crash restarts the task. Uncommitted work is lost, and so is the disk if wipe is set.
-func (l *restartableTask) crash(t tester, wipe bool) {
+func (rt *restartableTask) crash(t tester, wipe bool) {
 	t.Helper()
-	if err := l.task.Close(); err != nil {
+	if err := rt.task.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if wipe {
 		var err error
-		if l.disk, err = statestore.Memory().Open(""); err != nil {
+		if rt.disk, err = statestore.Memory().Open(""); err != nil {
 			t.Fatal(err)
 		}
 	}
-	l.start(t)
+	rt.start(t)
 }
 
 func bufferingTopologies() map[string]func(b *builder) {

@@ -93,7 +93,7 @@ func NewSessionStore[K, V any](b *Builder, name string, retention time.Duration,
 func newRef[K, V any](b *build.Builder, name string, key serde.Serde[K], value serde.Serde[V], opts []Option, allowed build.Setting, shape func(*build.Step, *graph.Store)) ref[K, V] {
 	o := collect(opts)
 	st := &build.Step{Builder: b, Name: name, Options: o}
-	st.Check(o.Only(build.NoCache | build.InMemory | build.NoChangelog | build.TopicConfig | allowed))
+	st.Check(o.CheckAllowed(build.NoCache | build.InMemory | build.NoChangelog | build.TopicConfig | allowed))
 	st.Require(key != nil && value != nil, "a serde is nil")
 	if b.Built {
 		st.Check(errors.New("the topology is already built"))

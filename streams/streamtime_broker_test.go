@@ -21,7 +21,7 @@ func (w *wordCount) countLines(stateDir string) {
 		lines.WindowedBy(streams.Tumbling(time.Minute)).Count(),
 		lines.WindowedBy(streams.Sliding(time.Minute)).Count(),
 		lines.WindowedBySession(streams.Sessions(time.Minute)).Count(),
-		streams.Cogroup(lines, oneMore).WindowedBy(streams.Hopping(time.Hour, time.Hour)).Aggregate(zero, digits{}),
+		streams.Cogroup(lines, countOne).WindowedBy(streams.Hopping(time.Hour, time.Hour)).Aggregate(zero, digits{}),
 	} {
 		t.ToStream().To(w.prefix+"-counts", windowText{}, digits{})
 	}

@@ -30,17 +30,17 @@ func double(b *builder) *streams.Cogrouped[string, int64] {
 	of := func(value string) *streams.Grouped[string, string] {
 		return streams.GroupByKey(in.Filter(func(_, v string) bool { return v == value }))
 	}
-	return streams.CogroupWith(streams.Cogroup(of("v"), oneMore), of("w"), oneMore)
+	return streams.CogroupWith(streams.Cogroup(of("v"), countOne), of("w"), countOne)
 }
 
-func zero() int64                        { return 0 }
-func oneMore(_, _ string, n int64) int64 { return n + 1 }
-func added(_ string, a, b int64) int64   { return a + b }
+func zero() int64                         { return 0 }
+func countOne(_, _ string, n int64) int64 { return n + 1 }
+func added(_ string, a, b int64) int64    { return a + b }
 
 // last returns the latest emitted value of each row that was not deleted.
-func (l *restartableTask) last() map[string]string {
+func (rt *restartableTask) last() map[string]string {
 	rows := map[string]string{}
-	for _, r := range l.out {
+	for _, r := range rt.out {
 		key, rest, _ := strings.Cut(r, "=")
 		if value, _, _ := strings.Cut(rest, "@"); value == "" {
 			delete(rows, key)
@@ -334,65 +334,65 @@ type referenceCounter struct {
 }
 
 // add counts a record. For sliding windows it adjusts at so that the expected result is unambiguous, and returns it.
-func (p *referenceCounter) add(key string, at int64) (moved int64) {
-	if p.kind == "sliding" && at+p.size+1 > p.now-p.grace {
-		at = max(at, p.now-p.grace) // late for all of its windows or for none
+func (c *referenceCounter) add(key string, at int64) (moved int64) {
+	if c.kind == "sliding" && at+c.size+1 > c.now-c.grace {
+		at = max(at, c.now-c.grace) // late for all of its windows or for none
 	}
 	at = max(at, 0)
-	p.now = max(p.now, at)
-	rows := p.rows[key]
-	switch p.kind {
+	c.now = max(c.now, at)
+	rows := c.rows[key]
+	switch c.kind {
 	case "sliding":
-		if at >= p.now-p.grace {
+		if at >= c.now-c.grace {
 			rows = append(rows, counted{at, at, 1})
 		}
 	case "session":
 		s := counted{at, at, 1}
 		var apart []counted
 		for _, r := range rows {
-			if r.end >= at-p.size && r.start <= at+p.size && r.end >= p.now-p.grace-p.size {
+			if r.end >= at-c.size && r.start <= at+c.size && r.end >= c.now-c.grace-c.size {
 				s = counted{min(s.start, r.start), max(s.end, r.end), s.n + r.n}
 			} else {
 				apart = append(apart, r)
 			}
 		}
-		if s.end >= p.now-p.grace-p.size {
+		if s.end >= c.now-c.grace-c.size {
 			rows = append(apart, s)
 		}
 	default:
-		for start := max(0, at-p.size+p.hop) / p.hop * p.hop; start <= at; start += p.hop {
-			if start+p.size <= p.now-p.grace {
+		for start := max(0, at-c.size+c.hop) / c.hop * c.hop; start <= at; start += c.hop {
+			if start+c.size <= c.now-c.grace {
 				continue
 			}
 			i := slices.IndexFunc(rows, func(r counted) bool { return r.start == start })
 			if i < 0 {
-				i, rows = len(rows), append(rows, counted{start, start + p.size, 0})
+				i, rows = len(rows), append(rows, counted{start, start + c.size, 0})
 			}
 			rows[i].n++
 		}
 	}
-	p.rows[key] = rows
+	c.rows[key] = rows
 	return at
 }
 
 // check compares the rows of an application with what was counted.
-func (p *referenceCounter) check(t *rapid.T, got map[string]string) {
+func (c *referenceCounter) check(t *rapid.T, got map[string]string) {
 	want := map[string]string{}
-	for key, rows := range p.rows {
+	for key, rows := range c.rows {
 		for _, r := range rows {
-			if p.kind != "sliding" {
+			if c.kind != "sliding" {
 				want[fmt.Sprintf("%s[%d,%d)", key, r.start, r.end)] = strconv.FormatInt(r.n, 10)
 				continue
 			}
-			for _, start := range []int64{max(0, r.start-p.size), r.start + 1} { // the window that ends at the record, and the one that starts after it
+			for _, start := range []int64{max(0, r.start-c.size), r.start + 1} { // the window that ends at the record, and the one that starts after it
 				n := 0
 				for _, o := range rows {
-					if start <= o.start && o.start <= start+p.size {
+					if start <= o.start && o.start <= start+c.size {
 						n++
 					}
 				}
 				if n > 0 {
-					want[fmt.Sprintf("%s[%d,%d)", key, start, start+p.size)] = strconv.Itoa(n)
+					want[fmt.Sprintf("%s[%d,%d)", key, start, start+c.size)] = strconv.Itoa(n)
 				}
 			}
 		}
@@ -403,31 +403,31 @@ func (p *referenceCounter) check(t *rapid.T, got map[string]string) {
 }
 
 // app returns a topology that should compute the same counts.
-func (p *referenceCounter) app(t *rapid.T) func(b *builder) {
-	p.emit = rapid.SampledFrom([]string{"updates", "on close", "suppressed"}).Draw(t, "emit")
-	cogroup, opts := p.emit != "on close" && rapid.Bool().Draw(t, "cogroup"), []streams.Option{}
+func (c *referenceCounter) app(t *rapid.T) func(b *builder) {
+	c.emit = rapid.SampledFrom([]string{"updates", "on close", "suppressed"}).Draw(t, "emit")
+	cogroup, opts := c.emit != "on close" && rapid.Bool().Draw(t, "cogroup"), []streams.Option{}
 	if rapid.Bool().Draw(t, "uncached") {
 		opts = append(opts, streams.NoCache())
 	}
-	windows := streams.Hopping(ms(p.size), ms(p.hop)).Grace(ms(p.grace))
-	if p.kind == "sliding" {
-		windows = streams.Sliding(ms(p.size)).Grace(ms(p.grace))
+	windows := streams.Hopping(ms(c.size), ms(c.hop)).Grace(ms(c.grace))
+	if c.kind == "sliding" {
+		windows = streams.Sliding(ms(c.size)).Grace(ms(c.grace))
 	}
-	sessions := streams.Sessions(ms(p.size)).Grace(ms(p.grace))
-	strategy := map[bool]streams.EmitStrategy{true: streams.OnWindowClose}[p.emit == "on close"]
+	sessions := streams.Sessions(ms(c.size)).Grace(ms(c.grace))
+	strategy := map[bool]streams.EmitStrategy{true: streams.OnWindowClose}[c.emit == "on close"]
 	return func(b *builder) {
 		var counts *streams.Table[streams.Windowed[string], int64]
 		switch {
-		case p.kind == "session" && cogroup:
+		case c.kind == "session" && cogroup:
 			counts = double(b).WindowedBySession(sessions).Aggregate(zero, added, digits{}, opts...)
-		case p.kind == "session":
+		case c.kind == "session":
 			counts = single(b).WindowedBySession(sessions).EmitStrategy(strategy).Count(opts...)
 		case cogroup:
 			counts = double(b).WindowedBy(windows).Aggregate(zero, digits{}, opts...)
 		default:
 			counts = single(b).WindowedBy(windows).EmitStrategy(strategy).Count(opts...)
 		}
-		if p.emit == "suppressed" {
+		if c.emit == "suppressed" {
 			counts = counts.Suppress(streams.UntilWindowCloses(streams.Unbounded()))
 		}
 		showWindows(counts, digits{})

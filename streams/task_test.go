@@ -29,11 +29,11 @@ type faulty struct {
 	panicInstead        bool
 }
 
-func (f *faulty) fail(here bool) error {
-	if here && f.panicInstead {
+func (f *faulty) fail(selected bool) error {
+	if selected && f.panicInstead {
 		panic(errUser)
 	}
-	if here {
+	if selected {
 		return errUser
 	}
 	return nil

@@ -21,7 +21,7 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 	name := ""
 	if !o.Has(build.Store) {
 		name = s.b.Generate("KSTREAM-TOTABLE-STATE-STORE")
-		st.Check(o.Only(build.Named | build.KeySerde | build.ValueSerde))
+		st.Check(o.CheckAllowed(build.Named | build.KeySerde | build.ValueSerde))
 	}
 	in := s.withSerdes(st)
 	if in.rekeyed {

@@ -14,7 +14,7 @@ import (
 var ErrIncompatibleTopology = topology.ErrIncompatible
 
 type (
-	// UpgradeError is returned by [App.AddLifecycle] and [Topology.CheckUpgrade] for an incompatible topology. Error lists the
+	// UpgradeError is returned by [App.Run] and [Topology.CheckUpgrade] for an incompatible topology. Error lists the
 	// ways to proceed. Changes has the details, and ApplicationID is empty if only snapshots were compared. Unwrap returns
 	// [ErrIncompatibleTopology].
 	UpgradeError = topology.Error

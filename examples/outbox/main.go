@@ -116,34 +116,34 @@ type demo struct {
 	stdout, stderr io.Writer
 }
 
-func (s *demo) open(ctx context.Context) (err error) {
-	if s.config, err = pgx.ParseConfig(s.dsn); err != nil {
+func (d *demo) open(ctx context.Context) (err error) {
+	if d.config, err = pgx.ParseConfig(d.dsn); err != nil {
 		return fmt.Errorf("-dsn: %w", err)
 	}
-	if s.db, err = pgx.ConnectConfig(ctx, s.config); err != nil {
+	if d.db, err = pgx.ConnectConfig(ctx, d.config); err != nil {
 		return err
 	}
-	if s.warehouseDB, err = pgx.ConnectConfig(ctx, s.config); err != nil {
-		return errors.Join(err, s.db.Close(ctx))
+	if d.warehouseDB, err = pgx.ConnectConfig(ctx, d.config); err != nil {
+		return errors.Join(err, d.db.Close(ctx))
 	}
 	var level string
-	if err = s.db.QueryRow(ctx, "show wal_level").Scan(&level); err == nil && level != "logical" {
+	if err = d.db.QueryRow(ctx, "show wal_level").Scan(&level); err == nil && level != "logical" {
 		err = fmt.Errorf("logical decoding is off (wal_level=%s): run ALTER SYSTEM SET wal_level = logical, and restart the server", level)
 	}
 	if err != nil {
-		return errors.Join(err, s.close(ctx))
+		return errors.Join(err, d.close(ctx))
 	}
 	return nil
 }
 
-func (s *demo) close(ctx context.Context) error {
+func (d *demo) close(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
-	return errors.Join(s.db.Close(ctx), s.warehouseDB.Close(ctx))
+	return errors.Join(d.db.Close(ctx), d.warehouseDB.Close(ctx))
 }
 
 // cleanUp drops everything that the example created in the database. A leftover slot would retain WAL forever.
-func (s *demo) cleanUp(ctx context.Context) error {
-	db, err := pgx.ConnectConfig(ctx, s.config) // an interrupt closes the other connections
+func (d *demo) cleanUp(ctx context.Context) error {
+	db, err := pgx.ConnectConfig(ctx, d.config) // an interrupt closes the other connections
 	if err != nil {
 		return err
 	}
@@ -163,47 +163,47 @@ func (s *demo) cleanUp(ctx context.Context) error {
 }
 
 // run places the orders and returns when the warehouse has processed all their events.
-func (s *demo) run(ctx context.Context) error {
-	if _, err := s.db.Exec(ctx, schema); err != nil {
+func (d *demo) run(ctx context.Context) error {
+	if _, err := d.db.Exec(ctx, schema); err != nil {
 		return err
 	}
-	partitions, err := s.ensureTopic(ctx)
+	partitions, err := d.ensureTopic(ctx)
 	if err != nil {
 		return err
 	}
 	g, runCtx := errgroup.WithContext(ctx)
 	runCtx, stop := context.WithCancel(runCtx)
 	defer stop()
-	if s.worker != "" {
-		if err := submitConnector(ctx, s.worker, connectorConfig(s.config)); err != nil {
+	if d.worker != "" {
+		if err := submitConnector(ctx, d.worker, connectorConfig(d.config)); err != nil {
 			return err
 		}
 	} else {
-		g.Go(func() error { return runWorker(runCtx, s.hosts, connectorConfig(s.config), s.stderr) })
+		g.Go(func() error { return runWorker(runCtx, d.hosts, connectorConfig(d.config), d.stderr) })
 	}
-	w := &warehouse{db: s.warehouseDB, brokers: s.hosts, out: s.stdout}
+	w := &warehouse{db: d.warehouseDB, brokers: d.hosts, out: d.stdout}
 	g.Go(func() error { return w.run(runCtx, partitions) })
 	g.Go(func() error {
 		defer stop()
-		if err := shop(runCtx, s.db, s.orders); err != nil {
+		if err := shop(runCtx, d.db, d.orders); err != nil {
 			return err
 		}
-		return s.awaitEvents(runCtx)
+		return d.awaitEvents(runCtx)
 	})
 	if err := g.Wait(); ctx.Err() != nil { // an interrupt
 		return nil
 	} else if err != nil {
 		return err
 	}
-	return s.verify(ctx)
+	return d.verify(ctx)
 }
 
 //go:embed schema.sql
 var schema string
 
 // ensureTopic creates the events topic unless it exists, and returns its partition count.
-func (s *demo) ensureTopic(ctx context.Context) (partitions int, err error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.hosts...))
+func (d *demo) ensureTopic(ctx context.Context) (partitions int, err error) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(d.hosts...))
 	if err != nil {
 		return 0, err
 	}
@@ -217,12 +217,12 @@ func (s *demo) ensureTopic(ctx context.Context) (partitions int, err error) {
 }
 
 // awaitEvents waits until the warehouse has processed as many events as the outbox holds.
-func (s *demo) awaitEvents(ctx context.Context) error {
+func (d *demo) awaitEvents(ctx context.Context) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		var all bool
-		err := s.db.QueryRow(ctx, "select (select count(*) from outbox_example.heard) >= (select count(*) from outbox_example.outbox)").Scan(&all)
+		err := d.db.QueryRow(ctx, "select (select count(*) from outbox_example.heard) >= (select count(*) from outbox_example.outbox)").Scan(&all)
 		if all || err != nil {
 			return err
 		}
@@ -235,9 +235,9 @@ func (s *demo) awaitEvents(ctx context.Context) error {
 }
 
 // verify checks that the warehouse processed the events of each order exactly once and in order.
-func (s *demo) verify(ctx context.Context) error {
+func (d *demo) verify(ctx context.Context) error {
 	var orders, wrong int
-	err := s.db.QueryRow(ctx, `
+	err := d.db.QueryRow(ctx, `
 		select count(*), count(*) filter (where heard is distinct from '{placed,paid,shipped}')
 		from outbox_example.orders left join (
 			select order_id, array_agg(status order by n) as heard from outbox_example.heard group by order_id
@@ -248,6 +248,6 @@ func (s *demo) verify(ctx context.Context) error {
 	if wrong > 0 {
 		return fmt.Errorf("%d of %d orders have missing, duplicate or reordered events", wrong, orders)
 	}
-	_, err = fmt.Fprintf(s.stdout, "%d orders, %d events, each processed once and in order\n", orders, 3*orders)
+	_, err = fmt.Fprintf(d.stdout, "%d orders, %d events, each processed once and in order\n", orders, 3*orders)
 	return err
 }

@@ -62,7 +62,7 @@ func printable(page string) string {
 	return b.String()
 }
 
-// writeJSON writes one object a line.
+// writeJSON writes one object per line.
 func (t *tally) writeJSON(out io.Writer) error {
 	w := bufio.NewWriter(out)
 	for _, r := range t.sorted() {

@@ -259,7 +259,7 @@ func versionedExpiry(t *testing.T, s Suite) {
 	vs.put(t, "b", 2, 30*minute)
 	commit(t, db, vs)
 	equal(t, "rows after another jump", rowsIn(t, db), 3)
-	equal(t, "a version that ends now is history", vs.asOf(t, "b", 29*minute), "b[120000,1800000)=1@120000")
+	equal(t, "a version that was just replaced is retained", vs.asOf(t, "b", 29*minute), "b[120000,1800000)=1@120000")
 }
 
 func versionedReopen(t *testing.T, s Suite) {

@@ -45,11 +45,11 @@ type mode struct {
 
 // stride returns n such that every nth case runs in this mode. An external broker runs all of them. To keep the in-process
 // broker fast, each case runs there with at most one guarantee, and only a few with restarts.
-func (w mode) stride() int {
+func (m mode) stride() int {
 	switch {
 	case *brokersFlag != "":
 		return testkit.Size(8, 1, 1)
-	case w.restarts:
+	case m.restarts:
 		return testkit.Size(24, 24, 8)
 	}
 	return testkit.Size(8, 6, 2)

@@ -10,8 +10,7 @@ import (
 	"strings"
 )
 
-// testCase is one conformance case: an operator with its settings, and lines
-// that pipe records in or compare what came out.
+// testCase is one conformance case: an operator with its settings, and lines that pipe input records or check the output.
 type testCase struct {
 	id     string
 	prefix string // prefix of its topic names

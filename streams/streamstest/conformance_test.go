@@ -192,7 +192,7 @@ func (r *rig) line(c *testCase, l *caseLine, on target) error {
 	return nil
 }
 
-// read returns a record of the output in the text of a case.
+// read formats an output record as in the case files.
 func (r *rig) read(m *processor.Message) (caseRec, error) {
 	rec := caseRec{at: m.Timestamp}
 	if m.Key != nil {
@@ -209,7 +209,7 @@ func (r *rig) read(m *processor.Message) (caseRec, error) {
 	return rec, nil
 }
 
-// number is the text of a number.
+// number formats a number as text.
 func number(n int64) string { return strconv.FormatInt(n, 10) }
 
 // nullable is a string that lets user functions distinguish null from empty.

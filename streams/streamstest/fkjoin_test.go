@@ -41,7 +41,7 @@ func fkJoinRig(c *testCase) (*rig, error) {
 	}, "L", "R"), nil
 }
 
-// afterBar is the foreign key of a row.
+// afterBar returns a row's foreign key, which is the part of its value after the "|".
 func afterBar(_, v string) (string, bool) {
 	_, key, ok := strings.Cut(v, "|")
 	return key, ok && key != "returnNull"

@@ -33,7 +33,7 @@ type windowCase struct {
 	suppressed bool // emit each row twice: as raw:, and as S: once it is final
 }
 
-// parseWindows reads what all windows have in common; keys are those of one op.
+// parseWindows parses the arguments common to all window types. keys are the additional arguments of one op.
 func parseWindows(c *testCase, keys ...string) (*windowCase, error) {
 	if err := c.only(append(keys, "grace", "agg", "emit", "retention")...); err != nil {
 		return nil, err
@@ -59,8 +59,7 @@ func parseWindows(c *testCase, keys ...string) (*windowCase, error) {
 	}
 }
 
-// duration is an argument in milliseconds; a missing one is def, and a missing
-// one without def is an error.
+// duration parses an argument in milliseconds. A missing argument defaults to def, or is an error if there is no default.
 func (c *testCase) duration(key string, def int64) (time.Duration, error) {
 	if _, ok := c.args[key]; !ok && def < 0 {
 		return 0, fmt.Errorf("op %s needs %s", c.op, key)
@@ -69,7 +68,7 @@ func (c *testCase) duration(key string, def int64) (time.Duration, error) {
 	return time.Duration(n) * time.Millisecond, err
 }
 
-// aligned sets windows of a size and an advance.
+// aligned configures tumbling or hopping windows.
 func (wc *windowCase) aligned(c *testCase) error {
 	size, err := c.duration("size", -1)
 	if err != nil {
@@ -80,14 +79,14 @@ func (wc *windowCase) aligned(c *testCase) error {
 	return err
 }
 
-// slide sets windows of a time difference.
+// slide configures sliding windows.
 func (wc *windowCase) slide(c *testCase) error {
 	diff, err := c.duration("diff", -1)
 	wc.windows, wc.show = streams.Sliding(diff).Grace(wc.grace), windowText{end: "]"}
 	return err
 }
 
-// session sets sessions of a gap.
+// session configures session windows.
 func (wc *windowCase) session(c *testCase) error {
 	gap, err := c.duration("gap", -1)
 	if wc.retention == 0 {

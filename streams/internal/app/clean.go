@@ -23,15 +23,15 @@ import (
 const deletedPrefix = "deleted-"
 
 // delete deletes a subdirectory of the state directory.
-func (h *stateDir) delete(name string) error {
-	from, to := filepath.Join(h.dir, name), filepath.Join(h.dir, deletedPrefix+name)
-	if err := h.fs.RemoveAll(to); err != nil { // left over from an interrupted deletion
+func (d *stateDir) delete(name string) error {
+	from, to := filepath.Join(d.dir, name), filepath.Join(d.dir, deletedPrefix+name)
+	if err := d.fs.RemoveAll(to); err != nil { // left over from an interrupted deletion
 		return err
 	}
-	if err := h.fs.Rename(from, to); err != nil {
+	if err := d.fs.Rename(from, to); err != nil {
 		return err
 	}
-	return h.fs.RemoveAll(to)
+	return d.fs.RemoveAll(to)
 }
 
 // taskUsage counts the open databases of a task directory.
@@ -60,17 +60,17 @@ func (d trackedDB) Close() error {
 
 // clean deletes the task directories that deletable allows and that have been unused for delay, counted from since or
 // from their last close, whichever is later. It returns the deleted tasks. If listing fails, nothing is deleted.
-func (h *stateDir) clean(since time.Time, delay time.Duration, deletable func(id processor.TaskID) bool) ([]processor.TaskID, error) {
-	ids, err := h.storedTasks()
+func (d *stateDir) clean(since time.Time, delay time.Duration, deletable func(id processor.TaskID) bool) ([]processor.TaskID, error) {
+	ids, err := d.storedTasks()
 	if err != nil {
 		return nil, err
 	}
 	var cleaned []processor.TaskID
 	for _, id := range ids {
-		if !deletable(id) || slices.Contains(h.irreplaceable, id) {
+		if !deletable(id) || slices.Contains(d.unloggedTasks, id) {
 			continue
 		}
-		done, err := h.cleanTask(id, since, delay)
+		done, err := d.cleanTask(id, since, delay)
 		if err != nil {
 			return cleaned, fmt.Errorf("state of task %s: %w", id, err)
 		}
@@ -81,10 +81,10 @@ func (h *stateDir) clean(since time.Time, delay time.Duration, deletable func(id
 	return cleaned, nil
 }
 
-func (h *stateDir) cleanTask(id processor.TaskID, since time.Time, delay time.Duration) (done bool, err error) {
-	h.mu.Lock() // prevents a concurrent Open
-	defer h.mu.Unlock()
-	if u := h.used[id]; u != nil {
+func (d *stateDir) cleanTask(id processor.TaskID, since time.Time, delay time.Duration) (done bool, err error) {
+	d.mu.Lock() // prevents a concurrent Open
+	defer d.mu.Unlock()
+	if u := d.used[id]; u != nil {
 		if u.n > 0 {
 			return false, nil
 		}
@@ -95,12 +95,12 @@ func (h *stateDir) cleanTask(id processor.TaskID, since time.Time, delay time.Du
 	if time.Since(since) < delay {
 		return false, nil
 	}
-	return true, h.delete(id.String())
+	return true, d.delete(id.String())
 }
 
 // cleanUp deletes all state.
-func (h *stateDir) cleanUp() error {
-	entries, err := h.fs.ReadDir(h.dir)
+func (d *stateDir) cleanUp() error {
+	entries, err := d.fs.ReadDir(d.dir)
 	if err != nil {
 		return fmt.Errorf("state directory: %w", err)
 	}
@@ -110,9 +110,9 @@ func (h *stateDir) cleanUp() error {
 		switch {
 		case !e.IsDir():
 		case strings.HasPrefix(e.Name(), deletedPrefix):
-			err = errors.Join(err, h.fs.RemoveAll(filepath.Join(h.dir, e.Name())))
+			err = errors.Join(err, d.fs.RemoveAll(filepath.Join(d.dir, e.Name())))
 		case task, e.Name() == globalDir:
-			err = errors.Join(err, h.delete(e.Name()))
+			err = errors.Join(err, d.delete(e.Name()))
 		}
 	}
 	return err

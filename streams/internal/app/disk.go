@@ -11,19 +11,19 @@ import (
 )
 
 // open opens the database in a subdirectory of the state directory.
-func (h *stateDir) open(name string) (statestore.DB, error) {
-	dir := filepath.Join(h.dir, name)
-	db, err := h.engine.Open(dir)
+func (d *stateDir) open(name string) (statestore.DB, error) {
+	dir := filepath.Join(d.dir, name)
+	db, err := d.engine.Open(dir)
 	if err != nil {
-		return nil, h.explain(err)
+		return nil, d.explain(err)
 	}
-	if err := h.recordEngine(dir); err != nil {
-		return nil, h.explain(errors.Join(err, db.Close()))
+	if err := d.recordEngine(dir); err != nil {
+		return nil, d.explain(errors.Join(err, db.Close()))
 	}
-	return explainedDB{db, h.dir}, nil
+	return explainedDB{db, d.dir}, nil
 }
 
-func (h *stateDir) explain(err error) error { return explain(h.dir, err) }
+func (d *stateDir) explain(err error) error { return explain(d.dir, err) }
 
 // diskError is a state directory error with advice on how to fix it.
 type diskError struct {

@@ -43,7 +43,7 @@ func (c *growthCheck) grown(ctx context.Context, admin runtime.Admin, setup *run
 	}
 	response := make(chan map[string]runtime.Topic, 1)
 	go func() {
-		// Canceling would close a connection that others use too. The request ends with the client at the latest.
+		// Canceling would close a shared connection. At the latest, the request ends when the client is closed.
 		now, _ := admin.Topics(context.WithoutCancel(ctx), topics) // discover reports broker errors
 		response <- now
 	}()

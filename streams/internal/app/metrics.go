@@ -56,7 +56,7 @@ func (m *metrics) counter(s task.Series) task.Counter {
 func (a *App) dropGlobal(m *runtime.Message) {
 	const reason = "null_key"
 	for _, table := range a.topology.Graph().Globals() {
-		if table.Topic == m.Topic && a.metrics.counter(task.Series{Measure: task.Drops, Of: table.Store, Reason: reason}).Add(1) == 1 {
+		if table.Topic == m.Topic && a.metrics.counter(task.Series{Measure: task.Drops, Owner: table.Store, Reason: reason}).Add(1) == 1 {
 			task.WarnOfDrop(a.log, task.Example(table.Store, reason, "a table needs keys: produce the records with one", m))
 		}
 	}
@@ -177,15 +177,15 @@ func (s *scrape) addCounters(m *metrics) {
 	for series, c := range m.counters {
 		switch series.Measure {
 		case task.Processed:
-			s.add("streams_processed_records_total", c.Load(), series.Of)
+			s.add("streams_processed_records_total", c.Load(), series.Owner)
 		case task.Commits:
-			s.add("streams_commits_total", c.Load(), series.Of)
+			s.add("streams_commits_total", c.Load(), series.Owner)
 		case task.Errors:
-			s.add("streams_errors_total", c.Load(), series.Of, series.Reason)
+			s.add("streams_errors_total", c.Load(), series.Owner, series.Reason)
 		case task.Drops:
-			s.add("streams_dropped_records_total", c.Load(), series.Of, series.Reason)
+			s.add("streams_dropped_records_total", c.Load(), series.Owner, series.Reason)
 		case task.Misses:
-			s.add("streams_join_misses_total", c.Load(), series.Of, series.Reason)
+			s.add("streams_join_misses_total", c.Load(), series.Owner, series.Reason)
 		}
 	}
 }

@@ -87,9 +87,9 @@ func (a *App) separateEngines(h *stateDir) error {
 // former is the name of the previous engine that wrote it, or empty for a current task directory.
 func (a *App) migrateDir(h *stateDir, name string, id processor.TaskID, former string, recordPositions func(task.Positions)) error {
 	log := a.log.With(slog.String("directory", name))
-	engine, here := h.engine, id.Subtopology
+	engine, subtopology := h.engine, id.Subtopology
 	if former != "" {
-		here = -1
+		subtopology = -1
 		if former != h.engineName() {
 			engine = builtinEngine(former)
 		}
@@ -113,11 +113,11 @@ func (a *App) migrateDir(h *stateDir, name string, id processor.TaskID, former s
 			return errors.Join(f(to), to.Close())
 		},
 	}
-	left, unlogged, err := t.Run(db, here)
-	if here >= 0 && unlogged > 0 {
-		h.irreplaceable = append(h.irreplaceable, id)
+	left, unlogged, err := t.Run(db, subtopology)
+	if subtopology >= 0 && unlogged > 0 {
+		h.unloggedTasks = append(h.unloggedTasks, id)
 	}
-	if err == nil && here >= 0 {
+	if err == nil && subtopology >= 0 {
 		var p task.Positions
 		p, err = task.ReadPositions(db)
 		recordPositions(p)
@@ -159,8 +159,8 @@ func (a *App) hasUnloggedStore() bool {
 	return false
 }
 
-func (h *stateDir) directories() ([]string, error) {
-	entries, err := h.fs.ReadDir(h.dir)
+func (d *stateDir) directories() ([]string, error) {
+	entries, err := d.fs.ReadDir(d.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("state directory: %w", err)
 	}
@@ -174,21 +174,21 @@ func (h *stateDir) directories() ([]string, error) {
 }
 
 // engineName returns the name of the engine in a form that can be part of a file name.
-func (h *stateDir) engineName() string {
+func (d *stateDir) engineName() string {
 	return strings.Map(func(r rune) rune {
 		if r <= ' ' || strings.ContainsRune(`/\:*?"<>|`+uniqueSuffix, r) {
 			return '_'
 		}
 		return r
-	}, h.engine.Name())
+	}, d.engine.Name())
 }
 
 // otherEngine returns the engine that wrote a directory, or "" if it is the configured engine or unknown. The two built-in
 // engines are detected by their files, because earlier releases do not write engineFile. A custom engine may wrap one of
 // them, so this detection applies only if the configured engine is built in.
-func (h *stateDir) otherEngine(dir string) string {
-	found := h.recordedEngine(dir)
-	if entries, err := h.fs.ReadDir(dir); err == nil && builtinEngine(h.engineName()) != nil {
+func (d *stateDir) otherEngine(dir string) string {
+	found := d.recordedEngine(dir)
+	if entries, err := d.fs.ReadDir(dir); err == nil && builtinEngine(d.engineName()) != nil {
 		has := func(prefix string) bool {
 			return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.HasPrefix(e.Name(), prefix) })
 		}
@@ -199,14 +199,14 @@ func (h *stateDir) otherEngine(dir string) string {
 			found = "leveldb"
 		}
 	}
-	if found == h.engineName() {
+	if found == d.engineName() {
 		return ""
 	}
 	return found
 }
 
-func (h *stateDir) recordedEngine(dir string) string {
-	f, err := h.fs.OpenFile(filepath.Join(dir, engineFile), os.O_RDONLY, 0)
+func (d *stateDir) recordedEngine(dir string) string {
+	f, err := d.fs.OpenFile(filepath.Join(dir, engineFile), os.O_RDONLY, 0)
 	if err != nil {
 		return ""
 	}
@@ -220,17 +220,17 @@ func (h *stateDir) recordedEngine(dir string) string {
 }
 
 // recordEngine writes engineFile, if the engine has created the directory.
-func (h *stateDir) recordEngine(dir string) error {
-	if h.engine.Name() == statestore.Memory().Name() || h.recordedEngine(dir) == h.engineName() {
+func (d *stateDir) recordEngine(dir string) error {
+	if d.engine.Name() == statestore.Memory().Name() || d.recordedEngine(dir) == d.engineName() {
 		return nil
 	}
-	f, err := h.fs.OpenFile(filepath.Join(dir, engineFile), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := d.fs.OpenFile(filepath.Join(dir, engineFile), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt([]byte(h.engineName()+"\n"), 0)
+	_, err = f.WriteAt([]byte(d.engineName()+"\n"), 0)
 	return errors.Join(err, f.Close())
 }

@@ -32,7 +32,7 @@ type stateDir struct {
 	lock            io.Closer
 	writeBufferPool func(id processor.TaskID) *writebuffer.Pool // optional; a nil pool disables write buffering for the task
 
-	irreplaceable []processor.TaskID // tasks whose directories had rows without a changelog at startup
+	unloggedTasks []processor.TaskID // tasks whose directories had rows without a changelog at startup
 
 	mu   sync.Mutex
 	used map[processor.TaskID]*taskUsage
@@ -63,9 +63,9 @@ func openStateDir(files env.FS, dir string, engine statestore.Engine) (*stateDir
 }
 
 // loadProcessID reads the process ID, or creates one. It lets a restarted app rejoin the group as the same member.
-func (h *stateDir) loadProcessID() (string, error) {
-	name := filepath.Join(h.dir, processFile)
-	f, err := h.fs.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
+func (d *stateDir) loadProcessID() (string, error) {
+	name := filepath.Join(d.dir, processFile)
+	f, err := d.fs.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return "", err
 	}
@@ -73,7 +73,7 @@ func (h *stateDir) loadProcessID() (string, error) {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return "", fmt.Errorf("%s: %w", processFile, err)
 	}
-	return id, h.fs.SyncDir(h.dir)
+	return id, d.fs.SyncDir(d.dir)
 }
 
 func readOrCreateProcessID(f env.File) (string, error) {
@@ -97,38 +97,38 @@ func readOrCreateProcessID(f env.File) (string, error) {
 }
 
 // Open implements runtime.Databases.
-func (h *stateDir) Open(id processor.TaskID) (statestore.DB, error) {
-	h.mu.Lock()
-	u := h.used[id]
+func (d *stateDir) Open(id processor.TaskID) (statestore.DB, error) {
+	d.mu.Lock()
+	u := d.used[id]
 	if u == nil {
 		u = &taskUsage{}
-		h.used[id] = u
+		d.used[id] = u
 	}
 	u.n++
-	h.mu.Unlock()
-	db, err := h.open(id.String())
+	d.mu.Unlock()
+	db, err := d.open(id.String())
 	if err != nil {
-		h.mu.Lock()
+		d.mu.Lock()
 		u.n--
-		h.mu.Unlock()
+		d.mu.Unlock()
 		return nil, err
 	}
-	if h.writeBufferPool != nil {
-		if pool := h.writeBufferPool(id); pool != nil {
+	if d.writeBufferPool != nil {
+		if pool := d.writeBufferPool(id); pool != nil {
 			db = pool.Wrap(db)
 		}
 	}
-	return trackedDB{db, h, id}, nil
+	return trackedDB{db, d, id}, nil
 }
 
 // openGlobal opens the database of the global tables.
-func (h *stateDir) openGlobal() (statestore.DB, error) {
-	return h.open(globalDir)
+func (d *stateDir) openGlobal() (statestore.DB, error) {
+	return d.open(globalDir)
 }
 
 // Wipe implements runtime.Databases.
-func (h *stateDir) Wipe(id processor.TaskID) error {
-	err := h.delete(id.String())
+func (d *stateDir) Wipe(id processor.TaskID) error {
+	err := d.delete(id.String())
 	if errors.Is(err, fs.ErrNotExist) { // an engine need not keep files
 		return nil
 	}
@@ -136,8 +136,8 @@ func (h *stateDir) Wipe(id processor.TaskID) error {
 }
 
 // storedTasks returns the tasks that have a directory.
-func (h *stateDir) storedTasks() ([]processor.TaskID, error) {
-	names, err := h.directories()
+func (d *stateDir) storedTasks() ([]processor.TaskID, error) {
+	names, err := d.directories()
 	var ids []processor.TaskID
 	for _, name := range names {
 		if id, ok := runtime.ParseTaskID(name); ok {
@@ -148,4 +148,4 @@ func (h *stateDir) storedTasks() ([]processor.TaskID, error) {
 }
 
 // Close unlocks the directory.
-func (h *stateDir) Close() error { return h.lock.Close() }
+func (d *stateDir) Close() error { return d.lock.Close() }

@@ -133,7 +133,7 @@ func currentOwners(members []Member) map[TaskID]string {
 }
 
 // lag returns how many offsets of a task's state the member is missing.
-func (s *candidate) lag(t *Task) int64 { return max(0, t.End-s.state[t.ID]) }
+func (c *candidate) lag(t *Task) int64 { return max(0, t.End-c.state[t.ID]) }
 
 // ready reports whether a member can run a task without a long restore.
 func (a *assignment) ready(s *candidate, t *Task) bool {
@@ -158,7 +158,7 @@ func (a *assignment) hasCapacity(s *candidate) bool {
 	return len(s.Active) < a.base || len(s.Active) == a.base && a.extra > 0
 }
 
-func (a *assignment) give(s *candidate, id TaskID) {
+func (a *assignment) addActive(s *candidate, id TaskID) {
 	if len(s.Active) == a.base {
 		a.extra--
 	}
@@ -170,19 +170,19 @@ func (a *assignment) give(s *candidate, id TaskID) {
 // the extra slots first. A member that is not caught up does not keep a task if another member is.
 func (a *assignment) keep(tasks []Task) (rest []Task) {
 	given := map[TaskID]bool{}
-	owned := func(s *candidate) (mine []*Task) {
+	owned := func(s *candidate) (current []*Task) {
 		for i := range tasks {
 			if t := &tasks[i]; s.owned[t.ID] && (a.ready(s, t) || !a.anyReady(t)) {
-				mine = append(mine, t)
+				current = append(current, t)
 			}
 		}
-		return mine
+		return current
 	}
 	order := slices.SortedStableFunc(slices.Values(a.candidates), func(x, y *candidate) int { return len(owned(y)) - len(owned(x)) })
 	for _, s := range order {
 		for _, t := range owned(s) {
 			if a.hasCapacity(s) {
-				a.give(s, t.ID)
+				a.addActive(s, t.ID)
 				given[t.ID] = true
 			}
 		}
@@ -206,7 +206,7 @@ func (a *assignment) place(tasks []Task, eligible func(*candidate, *Task) bool) 
 			rest = append(rest, *t)
 			continue
 		}
-		a.give(s, t.ID)
+		a.addActive(s, t.ID)
 	}
 	return rest
 }
@@ -255,7 +255,7 @@ func (a *assignment) assignStateful() {
 				cmp.Compare(len(x.Active), len(y.Active)),
 				trueFirst(x.following[m.t.ID], y.following[m.t.ID]))
 		})
-		a.give(s, m.t.ID)
+		a.addActive(s, m.t.ID)
 	}
 }
 
@@ -263,9 +263,9 @@ func (a *assignment) active(id TaskID) *candidate {
 	return a.candidates[slices.IndexFunc(a.candidates, func(s *candidate) bool { return slices.Contains(s.Active, id) })]
 }
 
-func (s *candidate) drop(id TaskID) {
-	s.Active = slices.DeleteFunc(s.Active, func(x TaskID) bool { return x == id })
-	s.perSub[id.Subtopology]--
+func (c *candidate) drop(id TaskID) {
+	c.Active = slices.DeleteFunc(c.Active, func(x TaskID) bool { return x == id })
+	c.perSub[id.Subtopology]--
 }
 
 // assignStateless assigns the stateless tasks, balancing by count.

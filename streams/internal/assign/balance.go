@@ -232,7 +232,7 @@ func (b *balance) assign(c *class, o Options) {
 	for _, r := range c.members {
 		assigned, a := result[r.ID], b.result.Members[r.ID]
 		for _, id := range assigned.Active {
-			if b.taken(r, c.sources[id], b.pools[id.Subtopology].changelogs(id.Partition)) {
+			if b.ownedByOther(r, c.sources[id], b.pools[id.Subtopology].changelogs(id.Partition)) {
 				b.result.Moving = true
 				continue
 			}
@@ -245,8 +245,8 @@ func (b *balance) assign(c *class, o Options) {
 	}
 }
 
-// taken reports whether another member still has a source or a changelog of a task.
-func (b *balance) taken(r *Report, sources, changelogs []Partition) bool {
+// ownedByOther reports whether another member still has a source or a changelog of a task.
+func (b *balance) ownedByOther(r *Report, sources, changelogs []Partition) bool {
 	other := func(x *Report) bool { return x != nil && x != r }
 	return slices.ContainsFunc(sources, func(tp Partition) bool { return other(b.owner[tp]) }) ||
 		slices.ContainsFunc(changelogs, func(tp Partition) bool { return other(b.writer[tp]) })

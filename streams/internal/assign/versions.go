@@ -200,9 +200,9 @@ func (b *balance) chooseLegacy() []*pool {
 	return compatible(pools)
 }
 
-// infer splits the subscription of members without a layout into sets of topics, none of which splits a task. Two
-// topics are known to be of different tasks if one such member has a partition of the first, and another member the
-// same partition of the second. All others stay together.
+// infer partitions the subscription of members without a layout into sets of topics, without splitting any task. Two
+// topics are known to belong to different tasks if one such member owns a partition of the first, and another member
+// owns the same partition of the second. All other topics stay together.
 func (b *balance) infer(legacy []*Report) [][]string {
 	apart := func(x, y string) bool {
 		return slices.ContainsFunc(legacy, func(r *Report) bool {

@@ -48,7 +48,7 @@ func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
 		errs = append(errs, ErrEmpty)
 	}
 	if b.Built {
-		errs = append(errs, errors.New("the builder was built before"))
+		errs = append(errs, errors.New("Build was already called on this builder"))
 	}
 	if len(errs) > 0 {
 		return nil, nil, errors.Join(errs...)

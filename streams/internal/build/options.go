@@ -66,7 +66,7 @@ type Options struct {
 	History     time.Duration
 	Grace       time.Duration
 	Label       string
-	Times       wiring.Timestamps
+	Timestamps  wiring.Timestamps
 	Reset       graph.Reset
 	Partition   any        // func(K, V, int32) int32, or func(K, int32) int32
 	Refs        []string   // store names
@@ -76,8 +76,8 @@ type Options struct {
 // Has reports whether one of the options was given.
 func (o *Options) Has(s Setting) bool { return o.Set&s != 0 }
 
-// Only returns an error if an option outside of allowed was given.
-func (o *Options) Only(allowed Setting) error {
+// CheckAllowed returns an error if an option outside of allowed was given.
+func (o *Options) CheckAllowed(allowed Setting) error {
 	if extra := o.Set &^ allowed; extra != 0 {
 		return fmt.Errorf("%w: %s", ErrOption, extra)
 	}

@@ -24,7 +24,7 @@ func (s *Step) PatternSource(topics *regexp.Regexp) *wiring.Source {
 		s.Check(fmt.Errorf("%w: %w", ErrDuplicate, err))
 		return nil
 	}
-	src := &wiring.Source{Name: s.Name, Pattern: p, Times: s.Options.Times}
+	src := &wiring.Source{Name: s.Name, Pattern: p, Timestamps: s.Options.Timestamps}
 	s.Builder.patterns[p.String()] = src
 	s.Builder.Graph.Reset(s.Name, s.Options.Reset)
 	return src
@@ -52,7 +52,7 @@ func (s *Step) Source(topics []string, name string, table bool) *wiring.Source {
 		return nil
 	}
 	s.Builder.Graph.Reset(name, s.Options.Reset)
-	src := &wiring.Source{Name: name, Topics: topics, Table: table, Times: s.Options.Times}
+	src := &wiring.Source{Name: name, Topics: topics, Table: table, Timestamps: s.Options.Timestamps}
 	for _, topic := range topics {
 		s.Builder.Sources[topic] = src
 	}

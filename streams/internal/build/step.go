@@ -27,22 +27,22 @@ func (b *Builder) Next(prefix string, o *Options, allowed Setting) *Step {
 		s.Name = o.Name
 		s.Check(graph.CheckName(o.Name))
 	}
-	s.Check(o.Only(allowed))
+	s.Check(o.CheckAllowed(allowed))
 	if b.Built {
-		s.Check(errors.New("the topology is built already"))
+		s.Check(errors.New("the topology is already built"))
 	}
 	return s
 }
 
-// Between starts an operator that combines two inputs, without generating a name for it.
-func (b *Builder) Between(what, left, right string, o *Options) *Step {
+// NextJoin starts an operator that combines two inputs, without generating a name for it.
+func (b *Builder) NextJoin(what, left, right string, o *Options) *Step {
 	s := &Step{Builder: b, Options: o, Name: fmt.Sprintf("%s of %s and %s", what, left, right)}
 	if s.Options.Has(Named) {
 		s.Name = s.Options.Name
 		s.Check(graph.CheckName(s.Name))
 	}
 	if b.Built {
-		s.Check(errors.New("the topology is built already"))
+		s.Check(errors.New("the topology is already built"))
 	}
 	return s
 }

@@ -36,7 +36,7 @@ func (b *Builder) StoreName(prefix string, o *Options) (name string, given bool)
 // RequireStoreName records an error if the builder requires names and the store has none.
 func (s *Step) RequireStoreName(given bool) {
 	if s.Builder.RequireNames && !given {
-		s.Check(fmt.Errorf("%w: of the store; give one with Store", ErrUnnamed))
+		s.Check(fmt.Errorf("%w: the store needs a name; set one with Store", ErrUnnamed))
 	}
 }
 
@@ -99,7 +99,7 @@ func (s *Step) Buffer() string {
 		return ""
 	}
 	name := s.Name + "-Buffer"
-	s.Require(s.Options.Has(Named) || !s.Builder.RequireNames, "%w: of the store; give one with Named", ErrUnnamed)
+	s.Require(s.Options.Has(Named) || !s.Builder.RequireNames, "%w: the store needs a name; set one with Named", ErrUnnamed)
 	desc := s.Options.KeyValue(name)
 	desc.Timestamped, desc.Cached = false, false
 	s.AddStore(desc)

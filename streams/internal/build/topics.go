@@ -27,7 +27,7 @@ func (b *Builder) RepartitionNames(base string) RepartitionNames {
 // AddRepartition adds the topic and the nodes that r names, downstream of parent.
 func (s *Step) AddRepartition(r RepartitionNames, base, parent string) {
 	origin := s.origin(r.Topic)
-	s.Require(!generated(base) || !origin.Generated || !s.Builder.RequireNames, "%w: of the repartition topic; give one with Named", ErrUnnamed)
+	s.Require(!generated(base) || !origin.Generated || !s.Builder.RequireNames, "%w: the repartition topic needs a name; set one with Named", ErrUnnamed)
 	if s.Failed {
 		return
 	}

@@ -165,12 +165,12 @@ func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, e
 	first := !b.joined
 	b.joined = true
 	stale := data.Fingerprint != b.fingerprint
-	var refused []runtime.TP
+	var incomplete []runtime.TP
 	if data.Fingerprint == "" {
 		// The assignment is from a leader, or for a predecessor, of an older release. Complete tasks can run until the last
 		// such member is replaced, which triggers a rebalance. Rejoining helps at most once, as that leader would respond the same.
-		assigned, refused = b.splitComplete(assigned)
-		stale = first && len(refused) > 0
+		assigned, incomplete = b.splitComplete(assigned)
+		stale = first && len(incomplete) > 0
 		data.Standby, data.Warmup = nil, nil // the IDs may belong to another topology
 	}
 	b.stale.Store(stale)
@@ -184,26 +184,26 @@ func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, e
 	case stale:
 		b.log.Info("the assignment was made for another topology or partition count; rejoining the group")
 		assigned, data = map[string][]int32{}, assignmentData{}
-	case len(refused) > 0:
+	case len(incomplete) > 0:
 		b.log.Warn("the group's leader runs an older release and another topology; some partitions are not read until it is replaced",
-			slog.Any("partitions", byTopic(refused)))
+			slog.Any("partitions", byTopic(incomplete)))
 	}
 	b.worker.SetAssignment(b.tasks(flatten(assigned)), b.standbyTasks(data.Standby), b.standbyTasks(data.Warmup))
 	return assigned, nil
 }
 
 // splitComplete separates the partitions that form complete tasks from the rest.
-func (b *balancer) splitComplete(assigned map[string][]int32) (whole map[string][]int32, refused []runtime.TP) {
+func (b *balancer) splitComplete(assigned map[string][]int32) (complete map[string][]int32, incomplete []runtime.TP) {
 	all, counts := flatten(assigned), b.worker.Partitions()
 	var kept []runtime.TP
 	for _, tp := range all {
 		if id, ok := b.layout.Task(tp); ok && len(b.layout.Missing(id, all, counts)) == 0 {
 			kept = append(kept, tp)
 		} else {
-			refused = append(refused, tp)
+			incomplete = append(incomplete, tp)
 		}
 	}
-	return byTopic(kept), refused
+	return byTopic(kept), incomplete
 }
 
 // standbyTasks returns the named tasks that have changelogs.

@@ -75,7 +75,7 @@ const fetchWait = 500 * time.Millisecond
 func Dial(ctx context.Context, o Options, r runtime.Rebalancer) (*Worker, error) {
 	ctx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	w := &Worker{
-		o: o, kill: kill, log: o.Logger, member: membership{worker: r, held: map[runtime.TP]bool{}},
+		o: o, kill: kill, log: o.Logger, member: membership{worker: r, owned: map[runtime.TP]bool{}},
 		tracked: map[string]bool{}, dialed: make(chan struct{}), ids: topicIDs{read: map[runtime.TP][16]byte{}},
 		probes: make(probeSlots, maxProbes),
 	}

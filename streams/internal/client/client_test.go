@@ -329,9 +329,9 @@ func TestPatternTopicIsAssignedOnceAllMembersKnowIt(t *testing.T) {
 	notified := 0
 	b := &balancer{layout: runtime.NewLayout("app", graphs.Build()), process: "p", worker: &stubRebalancer{}, topicsChanged: func() { notified++ }}
 	for _, tc := range []struct {
-		mine, theirs []string
-		want         []string
-		notified     int
+		leaderTopics, followerTopics []string
+		want                         []string
+		notified                     int
 	}{
 		{[]string{"a", "x1"}, []string{"a", "x1"}, []string{"a", "x1"}, 0},
 		{[]string{"a", "x1", "x2"}, []string{"a", "x1"}, []string{"a", "x1"}, 2},
@@ -339,8 +339,8 @@ func TestPatternTopicIsAssignedOnceAllMembersKnowIt(t *testing.T) {
 	} {
 		notified = 0
 		g, topics, err := b.MemberBalancer([]kmsg.JoinGroupResponseMember{
-			{MemberID: "m1", ProtocolMetadata: b.JoinGroupMetadata(tc.mine, nil, 1)},
-			{MemberID: "m2", ProtocolMetadata: b.JoinGroupMetadata(tc.theirs, nil, 1)},
+			{MemberID: "m1", ProtocolMetadata: b.JoinGroupMetadata(tc.leaderTopics, nil, 1)},
+			{MemberID: "m2", ProtocolMetadata: b.JoinGroupMetadata(tc.followerTopics, nil, 1)},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -351,7 +351,7 @@ func TestPatternTopicIsAssignedOnceAllMembersKnowIt(t *testing.T) {
 		}
 		var got []string
 		for _, a := range balance(t, g, counts) {
-			b.JoinGroupMetadata(map[string][]string{"m1": tc.mine, "m2": tc.theirs}[a.MemberID], nil, 1)
+			b.JoinGroupMetadata(map[string][]string{"m1": tc.leaderTopics, "m2": tc.followerTopics}[a.MemberID], nil, 1)
 			assigned, err := b.ParseSyncAssignment(a.MemberAssignment)
 			if err != nil {
 				t.Fatal(err)
@@ -360,7 +360,7 @@ func TestPatternTopicIsAssignedOnceAllMembersKnowIt(t *testing.T) {
 		}
 		slices.Sort(got)
 		if diff := cmp.Diff(tc.want, got); diff != "" || notified != tc.notified {
-			t.Errorf("%v and %v: %d notified; %s", tc.mine, tc.theirs, notified, diff)
+			t.Errorf("%v and %v: %d notified; %s", tc.leaderTopics, tc.followerTopics, notified, diff)
 		}
 	}
 }
@@ -408,12 +408,12 @@ func (*stubRebalancer) Lost(context.Context, []runtime.TP)     {}
 
 func (*stubRebalancer) Partitions() map[string]int32 { return nil }
 
-func (n *stubRebalancer) LocalState() (state map[runtime.TaskID]int64, following []runtime.TaskID) {
-	return n.state, n.standby
+func (r *stubRebalancer) LocalState() (state map[runtime.TaskID]int64, following []runtime.TaskID) {
+	return r.state, r.standby
 }
 
-func (n *stubRebalancer) SetAssignment(active, standby, warmup []runtime.TaskID) {
-	n.active, n.standby, n.warmup = active, standby, warmup
+func (r *stubRebalancer) SetAssignment(active, standby, warmup []runtime.TaskID) {
+	r.active, r.standby, r.warmup = active, standby, warmup
 }
 
 func options(t *testing.T) Options {

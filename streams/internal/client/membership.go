@@ -17,14 +17,14 @@ import (
 // membership passes the group's rebalance callbacks on to the worker.
 type membership struct {
 	worker runtime.Rebalancer
-	held   map[runtime.TP]bool // accessed only by the group's callbacks, which run one at a time
+	owned  map[runtime.TP]bool // accessed only by the group's callbacks, which run one at a time
 	guard  kafka.MemberGuard
 	stale  func() bool // reports whether the balancer rejected the last assignment
 }
 
 // restartIfExpelled restarts the worker's tasks from the committed offsets if the member was expelled while it rejoined.
 func (m *membership) restartIfExpelled(ctx context.Context, cl *kgo.Client) {
-	held := slices.Collect(maps.Keys(m.held))
+	held := slices.Collect(maps.Keys(m.owned))
 	if len(held) == 0 {
 		m.guard.Observe(cl, func() {})
 	} else if m.guard.Observe(cl, func() { m.worker.Lost(ctx, held) }) {
@@ -38,7 +38,7 @@ func (m *membership) assigned(ctx context.Context, cl *kgo.Client, tps map[strin
 		return // an empty assignment would make the worker ready
 	}
 	for _, tp := range flatten(tps) {
-		m.held[tp] = true
+		m.owned[tp] = true
 	}
 	m.worker.Assigned(ctx, flatten(tps))
 }
@@ -46,13 +46,13 @@ func (m *membership) assigned(ctx context.Context, cl *kgo.Client, tps map[strin
 func (m *membership) revoked(ctx context.Context, cl *kgo.Client, tps map[string][]int32) {
 	m.restartIfExpelled(ctx, cl)
 	for _, tp := range flatten(tps) {
-		delete(m.held, tp)
+		delete(m.owned, tp)
 	}
 	m.worker.Revoked(ctx, flatten(tps))
 }
 
 func (m *membership) lost(ctx context.Context, _ *kgo.Client, tps map[string][]int32) {
-	clear(m.held)
+	clear(m.owned)
 	m.worker.Lost(ctx, flatten(tps))
 }
 

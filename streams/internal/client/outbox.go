@@ -44,35 +44,35 @@ type heldRecord struct {
 }
 
 // begin prepares for a new transaction.
-func (b *outbox) begin(strict bool, now time.Time) {
-	b.holding, b.strict = true, strict
-	b.started, b.burst, b.opened = now, now, time.Time{}
-	b.waits.reset()
+func (o *outbox) begin(strict bool, now time.Time) {
+	o.holding, o.strict = true, strict
+	o.started, o.burst, o.opened = now, now, time.Time{}
+	o.waits.reset()
 }
 
 // add holds a record, and reports whether all held records should be sent now.
-func (b *outbox) add(r heldRecord, size int) bool {
-	b.records = append(b.records, r)
-	b.bytes += size + recordOverhead
+func (o *outbox) add(r heldRecord, size int) bool {
+	o.records = append(o.records, r)
+	o.bytes += size + recordOverhead
 	switch {
-	case b.strict:
+	case o.strict:
 		return false
-	case b.bytes >= burstBytes:
+	case o.bytes >= burstBytes:
 		return true
-	case len(b.records)%burstRecords != 0:
+	case len(o.records)%burstRecords != 0:
 		return false
 	}
-	last := b.burst
-	b.burst = time.Now()
-	return b.burst.Sub(last) < burstTime
+	last := o.burst
+	o.burst = time.Now()
+	return o.burst.Sub(last) < burstTime
 }
 
 // empty discards the records, and frees the slice if it has grown unusually large.
-func (b *outbox) empty() {
-	clear(b.records)
-	b.records, b.bytes = b.records[:0], 0
-	if cap(b.records) > 16*burstRecords {
-		b.records = nil
+func (o *outbox) empty() {
+	clear(o.records)
+	o.records, o.bytes = o.records[:0], 0
+	if cap(o.records) > 16*burstRecords {
+		o.records = nil
 	}
 }
 

@@ -167,7 +167,7 @@ func (c *choice) choose(topic string, n int) (partition int) {
 	}()
 	partition = int(c.f(int32(n)))
 	if partition >= n {
-		c.err = fmt.Errorf("choose a partition of %s: %d is chosen, there are %d", topic, partition, n)
+		c.err = fmt.Errorf("choose a partition of %s: the partitioner returned %d, but there are only %d partitions", topic, partition, n)
 		return -1
 	}
 	return partition

@@ -17,7 +17,7 @@ func TestUsersChoosePartitions(t *testing.T) {
 	}{
 		"the last":    {choose: func(n int32) int32 { return n - 1 }, want: 5},
 		"left to key": {choose: func(int32) int32 { return -1 }, want: 4},
-		"too many":    {choose: func(n int32) int32 { return n }, want: -1, fails: "choose a partition of t: 6 is chosen, there are 6"},
+		"too many":    {choose: func(n int32) int32 { return n }, want: -1, fails: "choose a partition of t: the partitioner returned 6, but there are only 6 partitions"},
 		"panic":       {choose: func(int32) int32 { panic("no idea") }, want: -1, fails: "panic: no idea"},
 	} {
 		t.Run(name, func(t *testing.T) {

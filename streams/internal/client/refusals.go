@@ -24,38 +24,38 @@ type refusals struct {
 	topics map[string]bool
 }
 
-func (f *refusals) add(topic string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.topics == nil {
-		f.topics = map[string]bool{}
+func (r *refusals) add(topic string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.topics == nil {
+		r.topics = map[string]bool{}
 	}
-	f.topics[topic] = true
+	r.topics[topic] = true
 }
 
-func (f *refusals) has(topic string) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.topics[topic]
+func (r *refusals) has(topic string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.topics[topic]
 }
 
 // aborted records how many records will be resent, if any were rejected.
-func (f *refusals) aborted() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if len(f.topics) > 0 {
-		f.repeat = max(f.repeat, f.sent)
+func (r *refusals) aborted() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.topics) > 0 {
+		r.repeat = max(r.repeat, r.sent)
 	}
-	f.sent = 0
+	r.sent = 0
 }
 
 // committed clears the topics once as many records are committed as the failed commit cycle had.
-func (f *refusals) committed() {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.repeat, f.sent = max(0, f.repeat-f.sent), 0
-	if f.repeat == 0 {
-		clear(f.topics)
+func (r *refusals) committed() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.repeat, r.sent = max(0, r.repeat-r.sent), 0
+	if r.repeat == 0 {
+		clear(r.topics)
 	}
 }
 

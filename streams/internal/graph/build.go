@@ -82,7 +82,7 @@ func (b *Builder) add(n Node) error {
 // AddStore adds a store.
 func (b *Builder) AddStore(s Store) error {
 	if _, ok := b.stores[s.Name]; ok {
-		return fmt.Errorf("a store named %s exists already", s.Name)
+		return fmt.Errorf("a store named %s already exists", s.Name)
 	}
 	b.stores[s.Name] = s
 	return nil
@@ -112,7 +112,7 @@ func (b *Builder) Connect(node, store string) error {
 // read it are added like any other sink and source.
 func (b *Builder) AddRepartition(r Repartition) error {
 	if _, ok := b.repartitions[r.Name]; ok {
-		return fmt.Errorf("a repartition topic named %s exists already", r.Name)
+		return fmt.Errorf("a repartition topic named %s already exists", r.Name)
 	}
 	b.repartitions[r.Name] = r
 	return nil

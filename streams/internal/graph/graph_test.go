@@ -27,7 +27,7 @@ func must(t failer, errs ...error) {
 	}
 }
 
-// counting is in → rekey → x-repartition → count (store c) → out.
+// counting builds in → rekey → x-repartition → count (store c) → out.
 func counting(t *testing.T, partitions int32) *graph.Topology {
 	b := graph.NewBuilder()
 	must(t,
@@ -105,10 +105,10 @@ func TestBuilderRejectsConflicts(t *testing.T) {
 		"topic":             {func(b *graph.Builder) error { return b.AddSource("other", "in") }, "already read by src"},
 		"source name":       {func(b *graph.Builder) error { return b.AddSource("src", "other") }, "taken"},
 		"missing parent":    {func(b *graph.Builder) error { return b.AddSink("k", "t", "missing") }, "missing"},
-		"store":             {func(b *graph.Builder) error { return b.AddStore(graph.Store{Name: "kv"}) }, "exists already"},
+		"store":             {func(b *graph.Builder) error { return b.AddStore(graph.Store{Name: "kv"}) }, "already exists"},
 		"store of no node":  {func(b *graph.Builder) error { return b.Connect("missing", "kv") }, "missing"},
 		"node of no store":  {func(b *graph.Builder) error { return b.Connect("src", "nothing") }, "nothing"},
-		"repartition topic": {func(b *graph.Builder) error { return b.AddRepartition(graph.Repartition{Name: "r"}) }, "exists already"},
+		"repartition topic": {func(b *graph.Builder) error { return b.AddRepartition(graph.Repartition{Name: "r"}) }, "already exists"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := graph.NewBuilder()

@@ -152,8 +152,8 @@ func (t *Topology) copartitionGroups() copartitionGroups {
 }
 
 // of returns the group that contains a topic, or nil if there is none.
-func (m copartitionGroups) of(topic string) []string {
-	for _, set := range m {
+func (g copartitionGroups) of(topic string) []string {
+	for _, set := range g {
 		if slices.Contains(set, topic) {
 			return set
 		}

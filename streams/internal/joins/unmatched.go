@@ -33,24 +33,24 @@ type unmatchedKey[K any] struct {
 }
 
 // open opens the store and finds the oldest unmatched record.
-func (p *unmatched[K]) open(store string, key serde.Serde[K]) error {
+func (u *unmatched[K]) open(store string, key serde.Serde[K]) error {
 	var err error
-	if p.rows, err = op.OpenKeyValue(p.env, store, serde.Serde[unmatchedKey[K]](unmatchedKeySerde[K]{key}), serde.Serde[[][]byte](listSerde{})); err != nil {
+	if u.rows, err = op.OpenKeyValue(u.env, store, serde.Serde[unmatchedKey[K]](unmatchedKeySerde[K]{key}), serde.Serde[[][]byte](listSerde{})); err != nil {
 		return err
 	}
-	for row, err := range p.rows.All(statestore.Ascending) {
+	for row, err := range u.rows.All(statestore.Ascending) {
 		if err != nil {
 			return err
 		}
-		p.oldest = row.Key.at
+		u.oldest = row.Key.at
 		break
 	}
 	return nil
 }
 
 // add buffers an unmatched value, which encode appends to dst.
-func (p *unmatched[K]) add(w unmatchedKey[K], encode func(dst []byte) ([]byte, error)) error {
-	list, _, err := p.rows.Get(w)
+func (u *unmatched[K]) add(w unmatchedKey[K], encode func(dst []byte) ([]byte, error)) error {
+	list, _, err := u.rows.Get(w)
 	if err != nil {
 		return err
 	}
@@ -58,60 +58,60 @@ func (p *unmatched[K]) add(w unmatchedKey[K], encode func(dst []byte) ([]byte, e
 	if err != nil {
 		return err
 	}
-	p.oldest = min(p.oldest, w.at)
-	return p.rows.PutAt(w, append(list, value), w.at)
+	u.oldest = min(u.oldest, w.at)
+	return u.rows.PutAt(w, append(list, value), w.at)
 }
 
 // remove deletes all values under a key, because they have been matched.
-func (p *unmatched[K]) remove(w unmatchedKey[K]) error {
-	if p.rows == nil {
+func (u *unmatched[K]) remove(w unmatchedKey[K]) error {
+	if u.rows == nil {
 		return nil
 	}
-	if _, ok, err := p.rows.Get(w); !ok || err != nil {
+	if _, ok, err := u.rows.Get(w); !ok || err != nil {
 		return err
 	}
-	return p.rows.DeleteAt(w, w.at)
+	return u.rows.DeleteAt(w, w.at)
 }
 
 // replace replaces the values under a key.
-func (p *unmatched[K]) replace(w unmatchedKey[K], values [][]byte) error {
+func (u *unmatched[K]) replace(w unmatchedKey[K], values [][]byte) error {
 	if len(values) == 0 {
-		return p.rows.DeleteAt(w, w.at)
+		return u.rows.DeleteAt(w, w.at)
 	}
-	return p.rows.PutAt(w, values, w.at)
+	return u.rows.PutAt(w, values, w.at)
 }
 
 // late reports whether a record arrived after the grace period.
-func (p *unmatched[K]) late(at int64) bool { return p.grace != op.NoEnd && at+p.grace < p.clock.Now() }
+func (u *unmatched[K]) late(at int64) bool { return u.grace != op.NoEnd && at+u.grace < u.clock.Now() }
 
 // closed reports whether any record that could match one with timestamp at would be late.
-func (p *unmatched[K]) closed(at, span int64) bool {
-	return p.grace != op.NoEnd && at+span+p.grace < p.clock.Now()
+func (u *unmatched[K]) closed(at, span int64) bool {
+	return u.grace != op.NoEnd && at+span+u.grace < u.clock.Now()
 }
 
 // release emits the unmatched records whose windows have closed. span is how long records of the calling side can be
 // matched. The scan is ordered by time, then right before left, then by key, and stops once it has seen an open window
 // on both sides.
-func (p *unmatched[K]) release(operator string, span int64) error {
-	if p.rows == nil || p.oldest > p.clock.Now() || !p.closed(p.oldest, span) {
+func (u *unmatched[K]) release(operator string, span int64) error {
+	if u.rows == nil || u.oldest > u.clock.Now() || !u.closed(u.oldest, span) {
 		return nil
 	}
-	now := p.env.Now().UnixMilli()
-	if now < p.nextScan {
+	now := u.env.Now().UnixMilli()
+	if now < u.nextScan {
 		return nil
 	}
-	p.nextScan = now + p.env.EmitInterval().Milliseconds()
-	p.oldest = math.MaxInt64
+	u.nextScan = now + u.env.EmitInterval().Milliseconds()
+	u.oldest = math.MaxInt64
 	var open [2]bool // the sides on which an open window was seen
-	for row, err := range p.rows.All(statestore.Ascending) {
+	for row, err := range u.rows.All(statestore.Ascending) {
 		if err != nil {
 			return err
 		}
-		p.oldest = row.Key.at
+		u.oldest = row.Key.at
 		if open[0] && open[1] {
 			break
 		}
-		emitted, err := p.releaseRow(operator, row.Key, row.Value)
+		emitted, err := u.releaseRow(operator, row.Key, row.Value)
 		if err != nil {
 			return err
 		}
@@ -127,19 +127,19 @@ func (p *unmatched[K]) release(operator string, span int64) error {
 
 // releaseRow emits the values under one key, unless their window is still open. Each value is removed before it is
 // emitted; otherwise a value that fails would fail again with every input record.
-func (p *unmatched[K]) releaseRow(operator string, w unmatchedKey[K], values [][]byte) (emitted bool, err error) {
-	span, send := p.right, p.emitRight
+func (u *unmatched[K]) releaseRow(operator string, w unmatchedKey[K], values [][]byte) (emitted bool, err error) {
+	span, send := u.right, u.emitRight
 	if w.left {
-		span, send = p.left, p.emitLeft
+		span, send = u.left, u.emitLeft
 	}
-	if !p.closed(w.at, span) {
+	if !u.closed(w.at, span) {
 		return false, nil
 	}
 	for i, value := range values {
-		if err := p.replace(w, values[i+1:]); err != nil {
+		if err := u.replace(w, values[i+1:]); err != nil {
 			return false, err
 		}
-		p.env.Enter(operator)
+		u.env.Enter(operator)
 		if err := send(w, value); err != nil {
 			return false, err
 		}

@@ -77,47 +77,47 @@ func (d Delay[K, V]) Open(e *Env, next Next[K, V]) (Next[K, V], error) {
 }
 
 // process buffers a record. A record with a null key or value is forwarded immediately and does not advance the clock.
-func (p *delay[K, V]) process(r processor.Record[K, V]) error {
+func (d *delay[K, V]) process(r processor.Record[K, V]) error {
 	if r.NullKey || r.NullValue {
-		return p.next(r)
+		return d.next(r)
 	}
-	due := subTime(p.clock.Observe(r.Timestamp), p.grace)
-	p.clock.Save()
+	due := subTime(d.clock.Observe(r.Timestamp), d.grace)
+	d.clock.Save()
 	if due > r.Timestamp {
-		return p.next(r)
+		return d.next(r)
 	}
-	p.e.Enter(p.operator)
-	at := delayKey[K]{r.Timestamp, r.Key, p.seq}
-	p.seq++
-	p.oldest = min(p.oldest, r.Timestamp)
-	if err := p.rows.PutAt(at, delayValue[V]{r.Value, r.Headers}, r.Timestamp); err != nil {
-		return Fail(p.operator, processor.Process, err)
+	d.e.Enter(d.operator)
+	at := delayKey[K]{r.Timestamp, r.Key, d.seq}
+	d.seq++
+	d.oldest = min(d.oldest, r.Timestamp)
+	if err := d.rows.PutAt(at, delayValue[V]{r.Value, r.Headers}, r.Timestamp); err != nil {
+		return Fail(d.operator, processor.Process, err)
 	}
-	return Fail(p.operator, processor.Process, p.release(due))
+	return Fail(d.operator, processor.Process, d.release(due))
 }
 
 // release forwards all buffered records with a timestamp of at most to.
-func (p *delay[K, V]) release(to int64) error {
-	if p.oldest > to {
+func (d *delay[K, V]) release(to int64) error {
+	if d.oldest > to {
 		return nil
 	}
-	for r, err := range p.rows.All(statestore.Ascending) {
+	for r, err := range d.rows.All(statestore.Ascending) {
 		if err != nil {
 			return err
 		}
-		p.oldest = r.Key.at // where to resume after a failure
+		d.oldest = r.Key.at // where to resume after a failure
 		if r.Key.at > to {
 			return nil
 		}
-		if err := p.rows.DeleteAt(r.Key, r.Key.at); err != nil {
+		if err := d.rows.DeleteAt(r.Key, r.Key.at); err != nil {
 			return err
 		}
-		p.result.set(r.Key.key, row[V]{value: r.Value.value, ok: true, at: r.Key.at}, r.Value.headers)
-		if err := p.result.Emit(p.e, func() error { return p.next(p.result.Record) }); err != nil {
+		d.result.set(r.Key.key, row[V]{value: r.Value.value, ok: true, at: r.Key.at}, r.Value.headers)
+		if err := d.result.Emit(d.e, func() error { return d.next(d.result.Record) }); err != nil {
 			return err
 		}
 	}
-	p.oldest = math.MaxInt64
+	d.oldest = math.MaxInt64
 	return nil
 }
 

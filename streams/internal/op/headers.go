@@ -24,44 +24,44 @@ func newHeaderCache[K, V any](e *Env, s State[K, V], sessions bool) *headerCache
 }
 
 // put saves a copy of the headers of the record that last changed a row.
-func (n *headerCache[K]) put(key K, start, end int64, headers []processor.Header) error {
-	if len(headers) == 0 && len(n.byRow) == 0 {
+func (c *headerCache[K]) put(key K, start, end int64, headers []processor.Header) error {
+	if len(headers) == 0 && len(c.byRow) == 0 {
 		return nil
 	}
-	if err := n.encodeKey(key, start, end); err != nil {
+	if err := c.encodeKey(key, start, end); err != nil {
 		return err
 	}
 	if len(headers) == 0 {
-		delete(n.byRow, string(n.buf))
+		delete(c.byRow, string(c.buf))
 		return nil
 	}
 	own := make([]processor.Header, len(headers))
 	for i, h := range headers {
 		own[i] = processor.Header{Key: h.Key, Value: bytes.Clone(h.Value)}
 	}
-	n.byRow[string(n.buf)] = own
+	c.byRow[string(c.buf)] = own
 	return nil
 }
 
 // pop returns the headers of a row and removes them from the cache.
-func (n *headerCache[K]) pop(key K, start, end int64) ([]processor.Header, error) {
-	if len(n.byRow) == 0 {
+func (c *headerCache[K]) pop(key K, start, end int64) ([]processor.Header, error) {
+	if len(c.byRow) == 0 {
 		return nil, nil
 	}
-	if err := n.encodeKey(key, start, end); err != nil {
+	if err := c.encodeKey(key, start, end); err != nil {
 		return nil, err
 	}
-	headers := n.byRow[string(n.buf)]
-	delete(n.byRow, string(n.buf))
+	headers := c.byRow[string(c.buf)]
+	delete(c.byRow, string(c.buf))
 	return headers, nil
 }
 
-// encodeKey writes the cache key of a row to n.buf.
-func (n *headerCache[K]) encodeKey(key K, start, end int64) (err error) {
-	if !n.sessions {
+// encodeKey writes the cache key of a row to c.buf.
+func (c *headerCache[K]) encodeKey(key K, start, end int64) (err error) {
+	if !c.sessions {
 		end = 0
 	}
-	n.buf = binary.BigEndian.AppendUint64(n.buf[:0], uint64(start))
-	n.buf, err = n.key.Append(binary.BigEndian.AppendUint64(n.buf, uint64(end)), key)
+	c.buf = binary.BigEndian.AppendUint64(c.buf[:0], uint64(start))
+	c.buf, err = c.key.Append(binary.BigEndian.AppendUint64(c.buf, uint64(end)), key)
 	return err
 }

@@ -47,35 +47,35 @@ type slider[K, V, A any] struct {
 }
 
 // process handles a record that is on time for at least one window. latest is the start of the newest window.
-func (w *slider[K, V, A]) process(r *processor.Record[K, V], latest int64) (err error) {
-	if r.Timestamp < w.diff {
-		return w.addEarly(r)
+func (s *slider[K, V, A]) process(r *processor.Record[K, V], latest int64) (err error) {
+	if r.Timestamp < s.diff {
+		return s.addEarly(r)
 	}
-	if w.closed, err = w.rows.emitClosed(w.closed, latest); err != nil {
+	if s.closed, err = s.rows.emitClosed(s.closed, latest); err != nil {
 		return err
 	}
-	return w.add(r)
+	return s.add(r)
 }
 
 // fetchNearby loads the windows relevant to a record into w.found, ordered by start: those that contain the record,
 // the one just after it, and those just before it.
-func (w *slider[K, V, A]) fetchNearby(r *processor.Record[K, V]) error {
-	w.e.Enter(w.operator)
-	clear(w.found)
-	w.found = w.found[:0]
-	from := max(0, r.Timestamp-2*w.diff)
-	for f, err := range w.rows.store.Fetch(r.Key, from, r.Timestamp+1, statestore.Ascending) {
+func (s *slider[K, V, A]) fetchNearby(r *processor.Record[K, V]) error {
+	s.e.Enter(s.operator)
+	clear(s.found)
+	s.found = s.found[:0]
+	from := max(0, r.Timestamp-2*s.diff)
+	for f, err := range s.rows.store.Fetch(r.Key, from, r.Timestamp+1, statestore.Ascending) {
 		if err != nil {
-			return Fail(w.operator, processor.Process, err)
+			return Fail(s.operator, processor.Process, err)
 		}
-		w.found = append(w.found, f)
+		s.found = append(s.found, f)
 	}
 	return nil
 }
 
-func (w *slider[K, V, A]) hasWindowAt(at int64) bool {
-	for i := range w.found {
-		if w.found[i].Start == at {
+func (s *slider[K, V, A]) hasWindowAt(at int64) bool {
+	for i := range s.found {
+		if s.found[i].Start == at {
 			return true
 		}
 	}
@@ -91,36 +91,36 @@ type neighbors[A any] struct {
 }
 
 // add updates the windows that contain a record, and creates the windows that it defines.
-func (w *slider[K, V, A]) add(r *processor.Record[K, V]) error {
-	if err := w.fetchNearby(r); err != nil {
+func (s *slider[K, V, A]) add(r *processor.Record[K, V]) error {
+	if err := s.fetchNearby(r); err != nil {
 		return err
 	}
-	n, err := w.updateContaining(r)
+	n, err := s.updateContaining(r)
 	if err != nil || n.duplicate {
 		return err
 	}
-	if n.previous >= 0 && n.previous+1+w.diff >= r.Timestamp && !w.hasWindowAt(n.previous+1) {
-		if err := w.update(r, n.previous+1, row[A]{}); err != nil {
+	if n.previous >= 0 && n.previous+1+s.diff >= r.Timestamp && !s.hasWindowAt(n.previous+1) {
+		if err := s.update(r, n.previous+1, row[A]{}); err != nil {
 			return err
 		}
 	}
-	if begin := r.Timestamp - w.diff; !w.hasWindowAt(begin) {
+	if begin := r.Timestamp - s.diff; !s.hasWindowAt(begin) {
 		if n.previous < begin {
 			n.left = row[A]{}
 		}
-		if err := w.update(r, begin, n.left); err != nil {
+		if err := s.update(r, begin, n.left); err != nil {
 			return err
 		}
 	}
-	return w.createRightWindow(r, n.right)
+	return s.createRightWindow(r, n.right)
 }
 
 // updateContaining updates the windows that contain a record, newest first.
-func (w *slider[K, V, A]) updateContaining(r *processor.Record[K, V]) (n neighbors[A], err error) {
+func (s *slider[K, V, A]) updateContaining(r *processor.Record[K, V]) (n neighbors[A], err error) {
 	n.previous = -1
-	begin := r.Timestamp - w.diff
-	for i := len(w.found) - 1; i >= 0; i-- {
-		f := &w.found[i]
+	begin := r.Timestamp - s.diff
+	for i := len(s.found) - 1; i >= 0; i-- {
+		f := &s.found[i]
 		switch {
 		case f.Start > r.Timestamp:
 			continue
@@ -128,11 +128,11 @@ func (w *slider[K, V, A]) updateContaining(r *processor.Record[K, V]) (n neighbo
 			n.left, n.previous = rowOf(f), f.Timestamp
 			return n, nil
 		case f.Start > begin && !n.right.ok:
-			if n.right, err = w.reread(f); err != nil {
+			if n.right, err = s.reread(f); err != nil {
 				return n, err
 			}
 		}
-		if err := w.update(r, f.Start, rowOf(f)); err != nil {
+		if err := s.update(r, f.Start, rowOf(f)); err != nil {
 			return n, err
 		}
 		if f.Start == begin {
@@ -145,14 +145,14 @@ func (w *slider[K, V, A]) updateContaining(r *processor.Record[K, V]) (n neighbo
 
 // addEarly is add for a record whose left window would start before the epoch. The window [0, diff] contains all such
 // records.
-func (w *slider[K, V, A]) addEarly(r *processor.Record[K, V]) error {
-	if err := w.fetchNearby(r); err != nil {
+func (s *slider[K, V, A]) addEarly(r *processor.Record[K, V]) error {
+	if err := s.fetchNearby(r); err != nil {
 		return err
 	}
 	var all, right row[A]
 	previous := int64(-1)
-	for i := range w.found {
-		f := &w.found[i]
+	for i := range s.found {
+		f := &s.found[i]
 		var err error
 		switch {
 		case f.Start > r.Timestamp:
@@ -160,46 +160,46 @@ func (w *slider[K, V, A]) addEarly(r *processor.Record[K, V]) error {
 			all = rowOf(f)
 			if f.Timestamp < r.Timestamp {
 				previous = f.Timestamp
-			} else if right, err = w.reread(f); err != nil {
+			} else if right, err = s.reread(f); err != nil {
 				return err
 			}
 		default:
-			if right, err = w.reread(f); err == nil {
-				err = w.update(r, f.Start, rowOf(f))
+			if right, err = s.reread(f); err == nil {
+				err = s.update(r, f.Start, rowOf(f))
 			}
 			if err != nil {
 				return err
 			}
 		}
 	}
-	if err := w.createRightWindow(r, right); err != nil {
+	if err := s.createRightWindow(r, right); err != nil {
 		return err
 	}
-	if previous >= 0 && !w.hasWindowAt(previous+1) {
-		if err := w.update(r, previous+1, row[A]{}); err != nil {
+	if previous >= 0 && !s.hasWindowAt(previous+1) {
+		if err := s.update(r, previous+1, row[A]{}); err != nil {
 			return err
 		}
 	}
-	return w.update(r, 0, all)
+	return s.update(r, 0, all)
 }
 
 // createRightWindow creates the window just after a record, if there are later records. They are those of the newest
 // window that contains the record.
-func (w *slider[K, V, A]) createRightWindow(r *processor.Record[K, V], later row[A]) error {
-	if !later.ok || later.at <= r.Timestamp || w.hasWindowAt(r.Timestamp+1) {
+func (s *slider[K, V, A]) createRightWindow(r *processor.Record[K, V], later row[A]) error {
+	if !later.ok || later.at <= r.Timestamp || s.hasWindowAt(r.Timestamp+1) {
 		return nil
 	}
-	return w.rows.put(r.Key, r.Timestamp+1, later, r.Headers)
+	return s.rows.put(r.Key, r.Timestamp+1, later, r.Headers)
 }
 
 // update folds a record into a window's row, unless the window is closed.
-func (w *slider[K, V, A]) update(r *processor.Record[K, V], start int64, from row[A]) error {
-	if start+w.diff < w.closed {
-		w.e.Drop(w.operator, Late)
+func (s *slider[K, V, A]) update(r *processor.Record[K, V], start int64, from row[A]) error {
+	if start+s.diff < s.closed {
+		s.e.Drop(s.operator, Late)
 		return nil
 	}
-	w.e.Enter(w.operator)
-	return w.fold.putWindow(w.rows, r, start, from)
+	s.e.Enter(s.operator)
+	return s.fold.putWindow(s.rows, r, start, from)
 }
 
 func rowOf[K, A any](f *statestore.Row[K, A]) row[A] {
@@ -207,7 +207,7 @@ func rowOf[K, A any](f *statestore.Row[K, A]) row[A] {
 }
 
 // reread reads a row again, because the fold may modify the value that was read first.
-func (w *slider[K, V, A]) reread(f *statestore.Row[K, A]) (row[A], error) {
-	value, at, ok, err := w.rows.store.Get(f.Key, f.Start)
-	return row[A]{value: value, ok: ok, at: at}, Fail(w.operator, processor.Process, err)
+func (s *slider[K, V, A]) reread(f *statestore.Row[K, A]) (row[A], error) {
+	value, at, ok, err := s.rows.store.Get(f.Key, f.Start)
+	return row[A]{value: value, ok: ok, at: at}, Fail(s.operator, processor.Process, err)
 }

@@ -47,8 +47,8 @@ func newFlaky(t *testing.T, v *txnCluster) *countingApp {
 }
 
 // checkDeadLetters verifies that every poison message was dead-lettered once, in order, and every other one forwarded once.
-func (p *countingApp) checkDeadLetters(what string) {
-	p.t.Helper()
+func (a *countingApp) checkDeadLetters(what string) {
+	a.t.Helper()
 	var wantSent, wantDead []int64
 	for i := range int64(rounds * perRound) {
 		if i%5 == poison {
@@ -58,24 +58,24 @@ func (p *countingApp) checkDeadLetters(what string) {
 		}
 	}
 	dead := map[int32][]int64{}
-	for _, m := range p.cluster.read(TP{Topic: "dlq.app", Partition: 0}, 0, 1<<30).Messages {
-		l, _ := tasktest.DeadLetter(p.t, m.Headers)
+	for _, m := range a.cluster.read(TP{Topic: "dlq.app", Partition: 0}, 0, 1<<30).Messages {
+		l, _ := tasktest.DeadLetter(a.t, m.Headers)
 		dead[l.Origin.Partition] = append(dead[l.Origin.Partition], l.Origin.Offset)
 	}
 	for part := range int32(2) {
 		var sent []int64
-		for _, m := range p.cluster.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages {
+		for _, m := range a.cluster.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages {
 			n, err := strconv.ParseInt(string(m.Value), 10, 64)
-			must(p.t, err)
+			must(a.t, err)
 			sent = append(sent, n)
 		}
 		if diff := cmp.Diff(wantSent, sent); diff != "" {
-			p.t.Fatalf("%s: forwarded from partition %d: %s", what, part, diff)
+			a.t.Fatalf("%s: forwarded from partition %d: %s", what, part, diff)
 		}
 		if diff := cmp.Diff(wantDead, dead[part]); diff != "" {
-			p.t.Fatalf("%s: dead letters of %d: %s", what, part, diff)
+			a.t.Fatalf("%s: dead letters of %d: %s", what, part, diff)
 		}
-		p.checkCounts(what, part)
+		a.checkCounts(what, part)
 	}
 }
 

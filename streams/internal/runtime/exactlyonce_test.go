@@ -50,44 +50,44 @@ func newTxnCluster() *txnCluster {
 	return &txnCluster{topics: map[TP][]row{}, committed: map[TP]Offset{}, faults: &faults{at: -1}}
 }
 
-func (v *txnCluster) append(tp TP, m Message, u *fakeTxn, marker bool) int64 {
-	m.Topic, m.Partition, m.Offset = tp.Topic, tp.Partition, int64(len(v.topics[tp]))
-	v.topics[tp] = append(v.topics[tp], row{m, u, marker})
+func (c *txnCluster) append(tp TP, m Message, u *fakeTxn, marker bool) int64 {
+	m.Topic, m.Partition, m.Offset = tp.Topic, tp.Partition, int64(len(c.topics[tp]))
+	c.topics[tp] = append(c.topics[tp], row{m, u, marker})
 	return m.Offset
 }
 
-func (v *txnCluster) feed(n int) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (c *txnCluster) feed(n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for range n {
 		for p := range int32(2) {
 			tp := TP{Topic: "in", Partition: p}
-			i := len(v.topics[tp])
-			v.append(tp, Message{Key: fmt.Appendf(nil, "k%d-%d", p, i%3), Value: []byte("v"), Timestamp: int64(i)}, nil, false)
+			i := len(c.topics[tp])
+			c.append(tp, Message{Key: fmt.Appendf(nil, "k%d-%d", p, i%3), Value: []byte("v"), Timestamp: int64(i)}, nil, false)
 		}
 	}
 }
 
 // end ends a transaction: it writes the markers and, unless aborted, commits the offsets.
-func (v *txnCluster) end(u *fakeTxn, aborted bool) {
+func (c *txnCluster) end(u *fakeTxn, aborted bool) {
 	if u.ended {
 		return
 	}
 	u.ended, u.aborted = true, aborted
 	for tp := range u.parts {
-		v.append(tp, Message{}, u, true)
+		c.append(tp, Message{}, u, true)
 	}
 	if !aborted {
 		for _, o := range u.offsets {
-			v.committed[o.TP] = o
+			c.committed[o.TP] = o
 		}
 	}
 }
 
 // read returns what a read_committed consumer sees from an offset on.
-func (v *txnCluster) read(tp TP, from int64, limit int) (f Fetched) {
+func (c *txnCluster) read(tp TP, from int64, limit int) (f Fetched) {
 	f = Fetched{TP: tp, Next: -1}
-	rows := v.topics[tp]
+	rows := c.topics[tp]
 	f.End = int64(len(rows))
 	if i := slices.IndexFunc(rows, func(r row) bool { return r.txn != nil && !r.txn.ended }); i >= 0 {
 		f.End = int64(i)
@@ -436,37 +436,37 @@ func newCountingApp(t *testing.T, v *txnCluster) *countingApp {
 const rounds, perRound = 8, 5
 
 // drive produces input in rounds, waits until all of it is processed, and stops.
-func (p *countingApp) drive() {
-	p.play(rounds, rounds+1, func(i int) {
+func (a *countingApp) drive() {
+	a.play(rounds, rounds+1, func(i int) {
 		if i < rounds {
-			p.cluster.feed(perRound)
+			a.cluster.feed(perRound)
 		}
 	})
 }
 
 // check verifies that every message took effect exactly once, in order.
-func (p *countingApp) check(what string) {
-	p.t.Helper()
-	v := p.cluster
+func (a *countingApp) check(what string) {
+	a.t.Helper()
+	v := a.cluster
 	for part := range int32(2) {
 		for i, m := range v.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages {
 			if string(m.Value) != strconv.Itoa(i) {
-				p.t.Fatalf("%s: message %d of partition %d was forwarded as %s", what, i, part, m.Value)
+				a.t.Fatalf("%s: message %d of partition %d was forwarded as %s", what, i, part, m.Value)
 			}
 		}
 		if n := len(v.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages); n != rounds*perRound {
-			p.t.Fatalf("%s: %d messages of partition %d were forwarded, want %d", what, n, part, rounds*perRound)
+			a.t.Fatalf("%s: %d messages of partition %d were forwarded, want %d", what, n, part, rounds*perRound)
 		}
-		p.checkCounts(what, part)
+		a.checkCounts(what, part)
 	}
-	if p.disk.wiped > 0 {
-		p.t.Errorf("%s: state was wiped", what)
+	if a.disk.wiped > 0 {
+		a.t.Errorf("%s: state was wiped", what)
 	}
 	last := map[string]int{}
 	for _, m := range v.read(TP{Topic: "out", Partition: 0}, 0, 1<<30).Messages {
 		n, err := strconv.Atoi(string(m.Value))
 		if err != nil || n <= last[string(m.Key)] {
-			p.t.Fatalf("%s: %s was counted to %s after %d", what, m.Key, m.Value, last[string(m.Key)])
+			a.t.Fatalf("%s: %s was counted to %s after %d", what, m.Key, m.Value, last[string(m.Key)])
 		}
 		last[string(m.Key)] = n
 	}
@@ -475,34 +475,34 @@ func (p *countingApp) check(what string) {
 		total += n
 	}
 	if total != 2*rounds*perRound {
-		p.t.Fatalf("%s: outputs count %d messages: %v", what, total, last)
+		a.t.Fatalf("%s: outputs count %d messages: %v", what, total, last)
 	}
 }
 
 // checkCounts verifies that a task's database matches its changelog, and that its position is after the last record.
-func (p *countingApp) checkCounts(what string, part int32) {
-	p.t.Helper()
-	changelog := p.cluster.read(TP{Topic: changelogTopic, Partition: part}, 0, 1<<30)
+func (a *countingApp) checkCounts(what string, part int32) {
+	a.t.Helper()
+	changelog := a.cluster.read(TP{Topic: changelogTopic, Partition: part}, 0, 1<<30)
 	want := map[string]string{}
 	for _, m := range changelog.Messages {
 		want[string(m.Key)] = string(m.Value)
 	}
-	db := p.disk.dbs[TaskID{Partition: part}]
+	db := a.disk.dbs[TaskID{Partition: part}]
 	positions, err := db.Position()
-	must(p.t, err)
+	must(a.t, err)
 	last := changelog.Messages[len(changelog.Messages)-1].Offset
 	if at := positions[changelogTopic]; at <= last || at > changelog.End {
-		p.t.Errorf("%s: the state of %d is at %d, its changelog ends at %d with a record at %d", what, part, at, changelog.End, last)
+		a.t.Errorf("%s: the state of %d is at %d, its changelog ends at %d with a record at %d", what, part, at, changelog.End, last)
 	}
 	store, err := statestore.Open(db, statestore.Spec{Name: "counts", Timestamped: true, Logged: true}, &nolog{})
-	must(p.t, err)
+	must(a.t, err)
 	kv, err := statestore.AsKeyValue(store, tasktest.Text{}, tasktest.Number{})
-	must(p.t, err)
+	must(a.t, err)
 	for key, value := range want {
 		n, _, err := kv.Get(key)
-		must(p.t, err)
+		must(a.t, err)
 		if raw, _ := (tasktest.Number{}).Append(nil, n); string(raw) != value {
-			p.t.Errorf("%s: %s is %d in the store", what, key, n)
+			a.t.Errorf("%s: %s is %d in the store", what, key, n)
 		}
 	}
 }

@@ -16,10 +16,10 @@ import (
 // One partition waits for a retry while another makes progress, a commit happens and a rebalance completes.
 func TestRetryDoesNotBlockOtherTasks(t *testing.T) {
 	inBubble(t, func(b *fixture) {
-		var works atomic.Bool
+		var recovered atomic.Bool
 		b.o.ErrorPolicy = task.ErrorPolicy{OnError: func(task.ErrorEvent) task.Decision { return task.Retry }, Retries: 1000, Backoff: 10 * time.Second}
 		b.prog.Hook = func(_ processor.Host, m *Message) error {
-			if m.Partition == 0 && m.Offset == 2 && !works.Load() {
+			if m.Partition == 0 && m.Offset == 2 && !recovered.Load() {
 				return errors.New("not now")
 			}
 			return nil
@@ -42,7 +42,7 @@ func TestRetryDoesNotBlockOtherTasks(t *testing.T) {
 		}
 		b.log.revoke(b.t.Context(), false, TP{Topic: "in", Partition: 1}, TP{Topic: "in2", Partition: 1}) // returns once a poll has received it
 		synctest.Wait()
-		works.Store(true)
+		recovered.Store(true)
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		if n := b.committed(); n != 6 {
@@ -54,13 +54,13 @@ func TestRetryDoesNotBlockOtherTasks(t *testing.T) {
 
 // A record stops the worker. Earlier work is committed only if the record had no side effects before it failed.
 func TestFailureCommitsOnlyConsistentWork(t *testing.T) {
-	for acts, want := range map[bool]int64{false: 4, true: 0} {
+	for hasEffects, want := range map[bool]int64{false: 4, true: 0} {
 		inBubble(t, func(b *fixture) {
 			b.prog.Hook = func(h processor.Host, m *Message) error {
 				if m.Offset != 4 {
 					return nil
 				}
-				if acts {
+				if hasEffects {
 					must(t, h.Send(Outgoing{Topic: "out"}))
 				}
 				return errors.New("boom")
@@ -73,7 +73,7 @@ func TestFailureCommitsOnlyConsistentWork(t *testing.T) {
 				t.Errorf("ended with %v", err)
 			}
 			if n := b.committed(); n != want || !b.log.left {
-				t.Errorf("acts %v: committed %d, left %v", acts, n, b.log.left)
+				t.Errorf("acts %v: committed %d, left %v", hasEffects, n, b.log.left)
 			}
 			b.stop()
 		})

@@ -62,38 +62,38 @@ func newCommitLimiter(o *WorkerOptions) commitLimiter {
 }
 
 // full reports whether the next commit has reached a limit, given the cached bytes.
-func (p *commitLimiter) full(bytes int) bool { return p.steps >= p.maxSteps || bytes >= p.maxBytes }
+func (l *commitLimiter) full(bytes int) bool { return l.steps >= l.maxSteps || bytes >= l.maxBytes }
 
 // mayAbandon reports whether a slow flush should be abandoned in favor of smaller ones. No record is abandoned twice,
 // since it may be the cause of the slowness, for example when it closes many windows.
-func (p *commitLimiter) mayAbandon() bool { return p.steps > 1 && p.repeat == 0 }
+func (l *commitLimiter) mayAbandon() bool { return l.steps > 1 && l.repeat == 0 }
 
 // abandoned shrinks the next commit to a single change, since the cost per change is unknown.
-func (p *commitLimiter) abandoned() { p.maxBytes, p.repeat = 1, p.steps }
+func (l *commitLimiter) abandoned() { l.maxBytes, l.repeat = 1, l.steps }
 
 // committed adjusts the limits after a commit that flushed the given bytes. flush and total are the flush and commit durations.
-func (p *commitLimiter) committed(bytes int, flush, total time.Duration) {
-	target := p.slowFlush * 2 / 3
+func (l *commitLimiter) committed(bytes int, flush, total time.Duration) {
+	target := l.slowFlush * 2 / 3
 	fits := int(min(float64(bytes)*sizeFactor, float64(bytes)*float64(target)/float64(max(flush, 1)), math.MaxInt32))
-	limited := p.maxBytes != unlimited
-	if bytes > 0 && (flush >= p.slowFlush || limited && (flush > target || bytes >= p.maxBytes)) {
-		p.maxBytes = max(1, fits)
+	limited := l.maxBytes != unlimited
+	if bytes > 0 && (flush >= l.slowFlush || limited && (flush > target || bytes >= l.maxBytes)) {
+		l.maxBytes = max(1, fits)
 	}
-	if p.steps >= p.maxSteps && total < target/2 {
-		p.maxSteps = 2 * p.steps
+	if l.steps >= l.maxSteps && total < target/2 {
+		l.maxSteps = 2 * l.steps
 	}
-	p.repeat = max(0, p.repeat-p.steps)
-	p.steps, p.oversized = 0, 0
+	l.repeat = max(0, l.repeat-l.steps)
+	l.steps, l.oversized = 0, 0
 }
 
 // timedOut shrinks the next commit. It returns an error if the commit cannot shrink and the brokers were responsive.
-func (p *commitLimiter) timedOut(e *TimeoutError) error {
-	p.maxSteps = max(1, p.steps/sizeFactor)
-	if p.steps > 1 || !e.Responsive {
-		p.oversized = 0
+func (l *commitLimiter) timedOut(e *TimeoutError) error {
+	l.maxSteps = max(1, l.steps/sizeFactor)
+	if l.steps > 1 || !e.Responsive {
+		l.oversized = 0
 		return nil
 	}
-	if p.oversized++; p.oversized < maxOversized {
+	if l.oversized++; l.oversized < maxOversized {
 		return nil
 	}
 	return fmt.Errorf("transaction timed out: writing the results of one record or punctuation takes %s or longer, "+

@@ -23,7 +23,7 @@ func (*txnLog) BufferedBytes() int { return 0 }
 
 const txnTimeout = 10 * time.Second
 
-// timedLog has transactions that time out. They open with their first record, and after a timeout with the commit.
+// timedLog has transactions that time out. A transaction opens with its first record or, after a timeout, at the commit.
 type timedLog struct {
 	*fakeLog
 	downstream func() time.Duration // processing time before each record to "out"
@@ -96,15 +96,15 @@ func (b *fixture) startTasks(tasks int32) {
 }
 
 // progress returns the committed records of the slowest task and of all.
-func (b *fixture) progress(tasks int32) (least, sum int64) {
+func (b *fixture) progress(tasks int32) (slowest, sum int64) {
 	b.cluster.mu.Lock()
 	defer b.cluster.mu.Unlock()
-	least = unlimited
+	slowest = unlimited
 	for p := range tasks {
 		n := b.cluster.committed[TP{Topic: "in", Partition: p}].Offset
-		least, sum = min(least, n), sum+n
+		slowest, sum = min(slowest, n), sum+n
 	}
-	return least, sum
+	return slowest, sum
 }
 
 func (b *fixture) wantEachOnce(keys int) {
@@ -120,7 +120,7 @@ func (b *fixture) wantEachOnce(keys int) {
 	}
 }
 
-func takes(d time.Duration) func(processor.Host, *Message) error {
+func sleepHook(d time.Duration) func(processor.Host, *Message) error {
 	return func(processor.Host, *Message) error {
 		time.Sleep(d)
 		return nil
@@ -137,8 +137,8 @@ func TestSlowWorkIsCommitted(t *testing.T) {
 		early    int64 // records of each task that are committed after 25 s
 		timeouts int32
 	}{
-		"many tasks":              {12, 50, func(b *fixture, _ *timedLog) { b.prog.Hook = takes(step) }, 12, 0},
-		"most of the timeout":     {3, 5, func(b *fixture, _ *timedLog) { b.prog.Hook = takes(6 * time.Second) }, 1, 0},
+		"many tasks":              {12, 50, func(b *fixture, _ *timedLog) { b.prog.Hook = sleepHook(step) }, 12, 0},
+		"most of the timeout":     {3, 5, func(b *fixture, _ *timedLog) { b.prog.Hook = sleepHook(6 * time.Second) }, 1, 0},
 		"downstream of the cache": {1, 600, func(_ *fixture, l *timedLog) { l.downstream = func() time.Duration { return step } }, 120, 0},
 		"most of it, cached":      {2, 5, func(_ *fixture, l *timedLog) { l.downstream = func() time.Duration { return 6 * time.Second } }, 0, 0},
 		"too much for a write":    {2, 200, func(_ *fixture, l *timedLog) { l.write = step / 4 }, 0, 1},
@@ -158,7 +158,7 @@ func TestSlowWorkIsCommitted(t *testing.T) {
 			}
 		}, 0, 1},
 		"punctuations": {12, 20, func(b *fixture, _ *timedLog) {
-			b.prog.Hook = takes(step)
+			b.prog.Hook = sleepHook(step)
 			b.prog.Init = func(h processor.Host) error {
 				h.Schedule(time.Second, processor.WallClock, func(int64) error {
 					time.Sleep(time.Second)
@@ -175,11 +175,11 @@ func TestSlowWorkIsCommitted(t *testing.T) {
 				c.slow(b, l)
 				b.startTasks(c.tasks)
 				time.Sleep(25 * time.Second)
-				if least, sum := b.progress(c.tasks); least < c.early {
-					b.t.Errorf("a task has committed %d records and all %d, want %d of each", least, sum, c.early)
+				if slowest, sum := b.progress(c.tasks); slowest < c.early {
+					b.t.Errorf("a task has committed %d records and all %d, want %d of each", slowest, sum, c.early)
 				}
 				for range 60 {
-					if least, _ := b.progress(c.tasks); least < int64(c.records) {
+					if slowest, _ := b.progress(c.tasks); slowest < int64(c.records) {
 						time.Sleep(6 * time.Second)
 					}
 				}
@@ -234,7 +234,7 @@ func TestSlowRecordsAtLeastOnce(t *testing.T) {
 	inBubble(t, func(b *fixture) {
 		l := b.timed(12, 50)
 		b.o.CommitInterval, b.o.TransactionTimeout = time.Second, 0
-		b.prog.Hook = takes(300 * time.Millisecond)
+		b.prog.Hook = sleepHook(300 * time.Millisecond)
 		b.startTasks(12)
 		time.Sleep(13 * time.Second)
 		started := time.Now()

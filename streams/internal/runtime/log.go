@@ -42,7 +42,7 @@ type Admin interface {
 	Created(ctx context.Context, names []string) map[string]bool
 	// Consumed returns the partitions for which the group has committed an offset.
 	Consumed(ctx context.Context) (map[TP]bool, error)
-	// Create creates topics; one that exists already is not an error. A
+	// Create creates topics; one that already exists is not an error. A
 	// replication factor of -1 is the default of the cluster.
 	Create(ctx context.Context, topics []Topic, replication int16) error
 	// DeleteRecords deletes the records before the given offset in each partition.

@@ -20,29 +20,29 @@ type OffsetSums struct {
 func NewOffsetSums() *OffsetSums { return &OffsetSums{at: map[TaskID]int64{}} }
 
 // Set sets a task's offset sum. 0 means that it has no state.
-func (h *OffsetSums) Set(id TaskID, at int64) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.at[id] = at
+func (s *OffsetSums) Set(id TaskID, at int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.at[id] = at
 	if at <= 0 {
-		delete(h.at, id)
+		delete(s.at, id)
 	}
 }
 
 // State returns a copy of all offset sums.
-func (h *OffsetSums) State() map[TaskID]int64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return maps.Clone(h.at)
+func (s *OffsetSums) State() map[TaskID]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.at)
 }
 
 // SetFromPositions sets a task's offset sum from its database's positions. Only positions in its current changelogs count.
-func (h *OffsetSums) SetFromPositions(id TaskID, positions task.Positions, setup *Setup) {
+func (s *OffsetSums) SetFromPositions(id TaskID, positions task.Positions, setup *Setup) {
 	at := int64(0)
 	for _, tp := range setup.Layout.Changelogs(id) {
 		at += positions[task.PositionKey(tp.Topic, setup.TopicIDs)]
 	}
-	h.Set(id, at)
+	s.Set(id, at)
 }
 
 // ParseTaskID parses exactly the format that TaskID.String returns.

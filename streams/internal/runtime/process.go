@@ -76,8 +76,8 @@ func (w *Worker) round() error {
 		}
 		w.busy = w.busy || more
 		cached = others + s.task.PendingBytes()
-		spent := w.limiter.steps > steps && (w.alarm.fired.Load() || w.limiter.full(cached))
-		if spent || s.task.CommitRequested() && s.task.NeedsCommit() {
+		exhausted := w.limiter.steps > steps && (w.alarm.fired.Load() || w.limiter.full(cached))
+		if exhausted || s.task.CommitRequested() && s.task.NeedsCommit() {
 			w.busy = true
 			return nil
 		}

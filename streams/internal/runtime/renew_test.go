@@ -31,8 +31,8 @@ func TestRenew(t *testing.T) {
 	}{
 		"nothing":                       {change: func(*fakeAdmin) {}, unseen: true},
 		"a broker shows too few":        {change: func(a *fakeAdmin) { resize(a, 1, "in2") }, unseen: true},
-		"a broker is behind":            {change: func(a *fakeAdmin) { a.appears["in"] = time.Now().Add(time.Second) }},
-		"a broker stays behind":         {change: func(a *fakeAdmin) { a.appears["in"] = time.Now().Add(time.Hour) }, want: ErrRetry},
+		"a broker is behind":            {change: func(a *fakeAdmin) { a.visibleAt["in"] = time.Now().Add(time.Second) }},
+		"a broker stays behind":         {change: func(a *fakeAdmin) { a.visibleAt["in"] = time.Now().Add(time.Hour) }, want: ErrRetry},
 		"no controller":                 {change: func(a *fakeAdmin) { delete(a.names, "in") }, leaderless: true, want: ErrRetry},
 		"no broker":                     {change: func(a *fakeAdmin) { a.failing = ErrRetry }, unseen: true, want: ErrRetry},
 		"a source outgrows a changelog": {change: func(a *fakeAdmin) { resize(a, 4, "in") }, want: ErrPartitions, remedy: "reset"},
@@ -49,7 +49,7 @@ func TestRenew(t *testing.T) {
 			t.Parallel()
 			inBubble(t, func(b *fixture) {
 				ctx, g := b.t.Context(), b.prog.Topology
-				a := &fakeAdmin{cluster: b.cluster, appears: map[string]time.Time{}, names: map[string]Topic{
+				a := &fakeAdmin{cluster: b.cluster, visibleAt: map[string]time.Time{}, names: map[string]Topic{
 					"in": {Name: "in", ID: "1", Partitions: 3}, "in2": {Name: "in2", ID: "2", Partitions: 3},
 				}}
 				s, err := Prepare(ctx, a, "app", g, SetupOptions{})

@@ -14,17 +14,17 @@ import (
 // fakeAdmin is an Admin for an in-memory cluster.
 type fakeAdmin struct {
 	*cluster
-	names   map[string]Topic
-	rf      int16
-	hidden  int // number of Topics calls that do not show new topics yet
-	appears map[string]time.Time
-	failing error
+	names     map[string]Topic
+	rf        int16
+	hidden    int // number of Topics calls that do not show new topics yet
+	visibleAt map[string]time.Time
+	failing   error
 }
 
 func (a *fakeAdmin) Topics(_ context.Context, names []string) (map[string]Topic, error) {
 	found := map[string]Topic{}
 	for _, n := range names {
-		if t, ok := a.names[n]; ok && !time.Now().Before(a.appears[n]) && (a.hidden == 0 || !strings.HasPrefix(n, "app-")) {
+		if t, ok := a.names[n]; ok && !time.Now().Before(a.visibleAt[n]) && (a.hidden == 0 || !strings.HasPrefix(n, "app-")) {
 			found[n] = t
 		}
 	}
@@ -74,7 +74,7 @@ func TestPrepare(t *testing.T) {
 			t.Errorf("a missing topic gave %v", err)
 		}
 		a.names["in2"] = Topic{Name: "in2", Partitions: 3}
-		a.appears = map[string]time.Time{"in2": time.Now().Add(10 * metadataTimeout)} // brokers may learn late
+		a.visibleAt = map[string]time.Time{"in2": time.Now().Add(10 * metadataTimeout)} // brokers may learn late
 		s, err := Prepare(b.t.Context(), a, "app", b.prog.Topology, SetupOptions{
 			Replication: 2, Changelog: map[string]string{"retention.ms": "-1"}, Log: slog.New(slog.DiscardHandler),
 		})

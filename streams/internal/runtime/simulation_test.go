@@ -142,7 +142,7 @@ func (sim *Simulation) run(ctx context.Context) {
 	}
 }
 
-// Wiped reports whether state was thrown away.
+// Wiped reports whether any state was wiped.
 func (sim *Simulation) Wiped() bool { return sim.disk.wiped > 0 }
 
 // every returns the numbers of every n-th step, without the later polls: most of them find nothing.

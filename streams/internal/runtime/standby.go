@@ -20,33 +20,33 @@ type taskAssignment struct {
 	pending  bool
 }
 
-func (o *taskAssignment) set(active, standby, warmup []TaskID) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.active, o.standbys, o.pending = map[TaskID]bool{}, map[TaskID]bool{}, true
+func (a *taskAssignment) set(active, standby, warmup []TaskID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.active, a.standbys, a.pending = map[TaskID]bool{}, map[TaskID]bool{}, true
 	for _, id := range active {
-		o.active[id] = true
+		a.active[id] = true
 	}
 	for _, id := range standby {
-		o.standbys[id] = false
+		a.standbys[id] = false
 	}
 	for _, id := range warmup {
-		o.standbys[id] = true
+		a.standbys[id] = true
 	}
 }
 
 // markPending makes the next step apply the assignment again.
-func (o *taskAssignment) markPending() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.pending = true
+func (a *taskAssignment) markPending() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.pending = true
 }
 
-func (o *taskAssignment) take() (active, copies map[TaskID]bool, changed bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	changed, o.pending = o.pending, false
-	return o.active, o.standbys, changed
+func (a *taskAssignment) take() (active, copies map[TaskID]bool, changed bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	changed, a.pending = a.pending, false
+	return a.active, a.standbys, changed
 }
 
 // StandbyStep is the kind of a [StandbyEvent].

@@ -234,7 +234,7 @@ func TestFailedCommitIsRetried(t *testing.T) {
 
 func TestFatalErrorStopsTheWorker(t *testing.T) {
 	boom := errors.New("boom")
-	for name, breaks := range map[string]func(b *fixture){
+	for name, inject := range map[string]func(b *fixture){
 		"send":    func(b *fixture) { b.log.sendErr = boom },
 		"commit":  func(b *fixture) { b.log.commitErr = boom },
 		"process": func(b *fixture) { b.prog.Hook = func(processor.Host, *Message) error { return boom } },
@@ -242,7 +242,7 @@ func TestFatalErrorStopsTheWorker(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(b *fixture) {
 				b.start()
-				b.locked(func() { breaks(b) })
+				b.locked(func() { inject(b) })
 				b.feed(3)
 				if err := <-b.done; !errors.Is(err, boom) {
 					t.Errorf("ended with %v", err)
@@ -350,7 +350,7 @@ func TestRestoreComesBeforeProcessing(t *testing.T) {
 }
 
 func TestMismatchedStateIsWiped(t *testing.T) {
-	for name, breaks := range map[string]func(c *cluster){
+	for name, inject := range map[string]func(c *cluster){
 		"changelog is shorter":         func(c *cluster) { c.topics[TP{Topic: changelogTopic, Partition: 0}] = nil },
 		"changelog start has advanced": func(c *cluster) { c.starts[TP{Topic: changelogTopic, Partition: 0}] = 100 },
 	} {
@@ -359,7 +359,7 @@ func TestMismatchedStateIsWiped(t *testing.T) {
 				b.feed(30)
 				b.start()
 				b.end()
-				breaks(b.cluster)
+				inject(b.cluster)
 				b.start()
 				b.end()
 				if rows := rowsOnDisk(t, b.disk.dbs[TaskID{}], 1); rows != 0 {
@@ -445,7 +445,7 @@ func TestPartitionsWithoutACommitStartWhereTheyShould(t *testing.T) {
 func TestFullQueuesPause(t *testing.T) {
 	inBubble(t, func(b *fixture) {
 		b.start()
-		// The other partition has a record that never comes, so this one waits.
+		// The other partition has a record that is never fetched, so this one waits.
 		b.locked(func() { b.w.slots[TaskID{}].task.SetEnd(TP{Topic: "in2", Partition: 0}, -1, 5) })
 		b.feed(50)
 		time.Sleep(firstProbeDelay - pollWait)

@@ -115,7 +115,7 @@ func unusedID(r statestore.Reader, name string) ([]byte, error) {
 		return nil, err
 	}
 	if slices.Contains(names, name) {
-		return nil, fmt.Errorf("%w: store %q exists already", statestore.ErrSpec, name)
+		return nil, fmt.Errorf("%w: store %q already exists", statestore.ErrSpec, name)
 	}
 	last := uint32(0)
 	for _, other := range names {

@@ -50,12 +50,12 @@ func Connect[K, V, K2, V2 any](from *Flow[K, V], to *Flow[K2, V2], mk func(a *As
 
 // Source is a source node: its topics and its downstream flows.
 type Source struct {
-	Name     string
-	Topics   []string       // without the application id
-	Pattern  *graph.Pattern // instead of Topics; nil for none
-	Internal bool
-	Table    bool
-	Times    Timestamps
+	Name       string
+	Topics     []string       // without the application id
+	Pattern    *graph.Pattern // instead of Topics; nil for none
+	Internal   bool
+	Table      bool
+	Timestamps Timestamps
 
 	feeds []func(*Assembly) (op.SourceFunc, error)
 }

@@ -60,7 +60,7 @@ type taskSource struct {
 }
 
 func (t *task) open(a *Assembly, s *Source) error {
-	in := &taskSource{name: s.Name, times: s.Times}
+	in := &taskSource{name: s.Name, times: s.Timestamps}
 	for _, feed := range s.feeds {
 		f, err := feed(a)
 		if err != nil {

@@ -26,8 +26,8 @@ type Pool struct {
 	changes atomic.Int64
 }
 
-// over reports whether the pool exceeds a limit and a database with this usage holds at least its fair share.
-func (p *Pool) over(bytes, changes int64) bool {
+// shouldFlush reports whether the pool exceeds a limit and a database with this usage holds at least its fair share.
+func (p *Pool) shouldFlush(bytes, changes int64) bool {
 	return p.bytes.Load() > p.limit && bytes >= p.limit/p.open.Load() ||
 		p.changes.Load() > maxChanges && changes >= maxChanges/p.open.Load()
 }
@@ -104,7 +104,7 @@ func (d *db) Apply(b *statestore.Batch, positions map[string]int64) error {
 	}
 	maps.Copy(d.positions, positions)
 	d.account(d.changes + int64(b.Len()))
-	if d.pool.over(d.bytes, d.changes) {
+	if d.pool.shouldFlush(d.bytes, d.changes) {
 		return d.flush()
 	}
 	return nil

@@ -25,7 +25,7 @@ type Cleaner struct {
 // Run cleans the database of a sub-topology, or an unused database if subtopology is -1. It deletes rows that can be
 // restored from a changelog. Other rows move to the task that now owns their store, or stay. It returns the number of
 // remaining stores, and how many of those have unlogged rows.
-func (t *Cleaner) Run(db statestore.DB, subtopology int) (left, unlogged int, err error) {
+func (c *Cleaner) Run(db statestore.DB, subtopology int) (left, unlogged int, err error) {
 	p, err := ReadPositions(db)
 	if err != nil {
 		return 0, 0, err
@@ -35,53 +35,53 @@ func (t *Cleaner) Run(db statestore.DB, subtopology int) (left, unlogged int, er
 		return 0, 0, err
 	}
 	for _, name := range names {
-		stays, err := t.cleanStore(db, p, subtopology, name)
-		if err == nil && !stays {
-			err = p.drop(db, t.ApplicationID, name)
+		kept, err := c.cleanStore(db, p, subtopology, name)
+		if err == nil && !kept {
+			err = p.drop(db, c.ApplicationID, name)
 		}
 		if err != nil {
 			return 0, 0, err
 		}
-		if stays {
+		if kept {
 			left++
 		}
-		if stays && !p.restorable(t.ApplicationID, name) {
+		if kept && !p.restorable(c.ApplicationID, name) {
 			unlogged++
 		}
 	}
 	return left, unlogged, nil
 }
 
-func (t *Cleaner) cleanStore(db statestore.DB, p Positions, here int, name string) (stays bool, err error) {
-	owner, logged := t.owner(name)
+func (c *Cleaner) cleanStore(db statestore.DB, p Positions, subtopology int, name string) (kept bool, err error) {
+	owner, logged := c.owner(name)
 	store := slog.String("store", name)
 	switch {
-	case owner >= 0 && owner == here && p.has(spareKey+name):
+	case owner >= 0 && owner == subtopology && p.has(spareKey+name):
 		return true, db.Apply(&statestore.Batch{}, Positions{spareKey + name: none})
-	case owner >= 0 && owner == here:
+	case owner >= 0 && owner == subtopology:
 		return true, nil
-	case p.restorable(t.ApplicationID, name) && (owner < 0 || logged):
-		t.Log.Info("deleting local rows: the store is no longer kept here, and its changelog has them", store)
+	case p.restorable(c.ApplicationID, name) && (owner < 0 || logged):
+		c.Log.Info("deleting local rows: the store is no longer kept here, and its changelog has them", store)
 		return false, nil
 	case owner >= 0 && !p.has(spareKey+name):
 		moved := false
-		err := t.With(owner, func(to statestore.DB) (err error) {
-			moved, err = t.move(to, db, p, name)
+		err := c.With(owner, func(to statestore.DB) (err error) {
+			moved, err = c.move(to, db, p, name)
 			return err
 		})
 		if moved || err != nil {
 			return false, err
 		}
 	}
-	t.Log.Warn("rows of a store without a changelog are not in use, and are kept for a rollback; "+
+	c.Log.Warn("rows of a store without a changelog are not in use, and are kept for a rollback; "+
 		"App.CleanUp deletes them together with all other local state", store)
 	return true, nil
 }
 
 // owner returns the sub-topology that keeps a store on disk, or -1.
-func (t *Cleaner) owner(name string) (subtopology int, logged bool) {
-	for i := range t.Topology.Subtopologies {
-		if s, ok := t.Topology.Subtopologies[i].Store(name); ok && s.Persistent {
+func (c *Cleaner) owner(name string) (subtopology int, logged bool) {
+	for i := range c.Topology.Subtopologies {
+		if s, ok := c.Topology.Subtopologies[i].Store(name); ok && s.Persistent {
 			return i, s.Logged
 		}
 	}
@@ -90,25 +90,25 @@ func (t *Cleaner) owner(name string) (subtopology int, logged bool) {
 
 // move copies a store with its positions, and reports whether the target database now has these rows. If the target
 // already has the store, that is a different copy, unless an earlier move was interrupted just before it finished.
-func (t *Cleaner) move(to, from statestore.DB, p Positions, name string) (moved bool, err error) {
+func (c *Cleaner) move(to, from statestore.DB, p Positions, name string) (moved bool, err error) {
 	names, err := storedb.Stores(to)
 	if err != nil {
 		return false, err
 	}
 	key := moveKey + name
 	if slices.Contains(names, name) {
-		there, err := ReadPositions(to)
-		if err != nil || p.has(key) && there[key] == p[key] {
+		target, err := ReadPositions(to)
+		if err != nil || p.has(key) && target[key] == p[key] {
 			return err == nil, err
 		}
 		return false, from.Apply(&statestore.Batch{}, Positions{spareKey + name: 1})
 	}
-	t.Log.Info("moving a store without a changelog to another task or engine", slog.String("store", name))
-	p[key] = t.Now.UnixNano()
+	c.Log.Info("moving a store without a changelog to another task or engine", slog.String("store", name))
+	p[key] = c.Now.UnixNano()
 	if err := from.Apply(&statestore.Batch{}, Positions{key: p[key]}); err != nil {
 		return false, err
 	}
-	own := p.forStore(t.ApplicationID, name)
+	own := p.forStore(c.ApplicationID, name)
 	own[unloggedKey+name] = 1
 	for key, at := range p {
 		if strings.HasPrefix(key, sourceKey) || strings.HasPrefix(key, inputKey) {

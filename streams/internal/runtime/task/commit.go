@@ -73,7 +73,7 @@ func (t *Task) NeedsCommit() bool {
 // If no partition advanced, it returns all of them. A worker that has lost the task must not commit punctuation output,
 // and the group coordinator checks membership only when offsets are committed.
 func (t *Task) Offsets() []Offset {
-	var moved, still []Offset
+	var advanced, unchanged []Offset
 	for _, q := range t.queues {
 		p := q.position()
 		if p < 0 {
@@ -81,15 +81,15 @@ func (t *Task) Offsets() []Offset {
 		}
 		o := Offset{TP: q.tp, Offset: p, Metadata: Metadata{q.time, t.marks}.encode()}
 		if p == q.committed {
-			still = append(still, o)
+			unchanged = append(unchanged, o)
 		} else {
-			moved = append(moved, o)
+			advanced = append(advanced, o)
 		}
 	}
-	if len(moved) > 0 {
-		return moved
+	if len(advanced) > 0 {
+		return advanced
 	}
-	return still
+	return unchanged
 }
 
 // Applied is the last step of a commit, called after the brokers have acknowledged it. It writes the flushed changes

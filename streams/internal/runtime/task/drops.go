@@ -22,7 +22,7 @@ const (
 // Series identifies a counter.
 type Series struct {
 	Measure Measure
-	Of      string // the task or the operator
+	Owner   string // the task or the operator
 	Reason  string
 }
 
@@ -61,7 +61,7 @@ func (t *Task) counter(s Series) Counter {
 // initCounters looks up the counters that every record and every commit use.
 func (t *Task) initCounters() {
 	t.counters = map[Series]Counter{}
-	t.done, t.commits = t.counter(Series{Measure: Processed, Of: t.id.String()}), t.counter(Series{Measure: Commits, Of: t.id.String()})
+	t.done, t.commits = t.counter(Series{Measure: Processed, Owner: t.id.String()}), t.counter(Series{Measure: Commits, Owner: t.id.String()})
 }
 
 // Drop reasons that result from an error handler's decision.

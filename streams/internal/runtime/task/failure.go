@@ -85,8 +85,8 @@ func (e *ErrorEvent) attrs() []any {
 	return append(append(attrs, example(e.Message)...), slog.Any("error", e.Err.Err))
 }
 
-// ErrorHandler decides about a record that could not be read, processed or
-// sent. It is called from the goroutine that drives the task.
+// ErrorHandler decides what happens to a record that could not be deserialized, processed or sent. It is called from
+// the goroutine that drives the task.
 type ErrorHandler func(e ErrorEvent) Decision
 
 // ErrorPolicy configures how failed records are handled.
@@ -139,9 +139,9 @@ func (t *Task) newFailure(m *processor.Message, cause *processor.Error, err erro
 }
 
 // handleError passes the failure of m, which may be nil, to the error handler and applies its decision. It returns true
-// if the message must stay queued for a retry, and an error if the task cannot continue. acted indicates whether the
+// if the message must stay queued for a retry, and an error if the task cannot continue. hasEffects indicates whether the
 // message had side effects before it failed.
-func (t *Task) handleError(m *processor.Message, err error, acted bool) (again bool, _ error) {
+func (t *Task) handleError(m *processor.Message, err error, hasEffects bool) (retry bool, _ error) {
 	if decided := (*FailureError)(nil); errors.As(cmp.Or(t.fatalErr, err), &decided) {
 		return false, decided
 	}
@@ -159,7 +159,7 @@ func (t *Task) handleError(m *processor.Message, err error, acted bool) (again b
 	if refused := (*changeError)(nil); errors.As(err, &refused) {
 		f.undo = refused.undo && f.isInput()
 	}
-	f.hasEffects = acted || f.undo
+	f.hasEffects = hasEffects || f.undo
 	return t.applyDecision(f)
 }
 

@@ -79,7 +79,7 @@ func bad(value string) *processor.Message {
 	}
 }
 
-// TestDecisions is the table of what each decision does with each failure.
+// TestDecisions checks the outcome of each decision for each kind of failure.
 func TestDecisions(t *testing.T) {
 	const (
 		continues  = "continues"

@@ -27,8 +27,7 @@ func globalRow(t *testing.T, tables *GlobalTables, store, key string) string {
 	return string(value)
 }
 
-// Whatever names, topics and clusters a database has seen, a table has the rows of its
-// topic and no others.
+// A table holds exactly the rows of its topic, whichever store names, topics and clusters the database was used with.
 func TestGlobalTablesHaveTheRowsOfTheirTopics(t *testing.T) {
 	t.Parallel()
 	db, err := statestore.Memory().Open("")

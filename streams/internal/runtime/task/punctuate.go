@@ -19,11 +19,11 @@ type schedule struct {
 type scheduleHeap []*schedule
 
 // Len implements heap.Interface.
-func (a *scheduleHeap) Len() int { return len(*a) }
+func (h *scheduleHeap) Len() int { return len(*h) }
 
 // Less implements heap.Interface.
-func (a *scheduleHeap) Less(i, j int) bool {
-	x, y := (*a)[i], (*a)[j]
+func (h *scheduleHeap) Less(i, j int) bool {
+	x, y := (*h)[i], (*h)[j]
 	if x.due != y.due {
 		return x.due < y.due
 	}
@@ -31,37 +31,37 @@ func (a *scheduleHeap) Less(i, j int) bool {
 }
 
 // Swap implements heap.Interface.
-func (a *scheduleHeap) Swap(i, j int) { (*a)[i], (*a)[j] = (*a)[j], (*a)[i] }
+func (h *scheduleHeap) Swap(i, j int) { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
 
 // Push implements heap.Interface.
-func (a *scheduleHeap) Push(x any) {
+func (h *scheduleHeap) Push(x any) {
 	if s, ok := x.(*schedule); ok {
-		*a = append(*a, s)
+		*h = append(*h, s)
 	}
 }
 
 // Pop implements heap.Interface.
-func (a *scheduleHeap) Pop() any {
-	last := len(*a) - 1
-	s := (*a)[last]
-	(*a)[last] = nil
-	*a = (*a)[:last]
+func (h *scheduleHeap) Pop() any {
+	last := len(*h) - 1
+	s := (*h)[last]
+	(*h)[last] = nil
+	*h = (*h)[:last]
 	return s
 }
 
 // run calls each due schedule once, however many intervals it missed, and preserves its phase. It reports whether it
 // called any. next supplies sequence numbers, so a rescheduled entry runs after those already due at the same time.
-func (a *scheduleHeap) run(now int64, next func() int) (bool, error) {
+func (h *scheduleHeap) run(now int64, next func() int) (bool, error) {
 	called := false
-	for len(*a) > 0 && (*a)[0].due <= now {
-		s := (*a)[0]
+	for len(*h) > 0 && (*h)[0].due <= now {
+		s := (*h)[0]
 		if s.cancelled {
-			heap.Pop(a)
+			heap.Pop(h)
 			continue
 		}
 		s.due += ((now-s.due)/s.every + 1) * s.every
 		s.seq = next()
-		heap.Fix(a, 0)
+		heap.Fix(h, 0)
 		called = true
 		if err := s.call(now); err != nil {
 			return called, err

@@ -159,7 +159,7 @@ func (c *Cluster) forgetStale(stores []graph.Store, p, updates Positions) {
 
 // apply deletes stores, and marks those whose changelog will not have all of their rows.
 func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, updates Positions, present []string, dropped map[string]string) error {
-	// Logged stores go last: after a crash in between, their positions still show a reset.
+	// Logged stores are deleted last, so that after a crash in between their positions still show the reset.
 	logs := func(name string) int { return len(p.changelogKeys(graph.ChangelogTopic(c.ApplicationID, name))) }
 	for _, name := range slices.SortedFunc(maps.Keys(dropped), func(a, b string) int { return logs(a) - logs(b) }) {
 		if err := p.drop(db, c.ApplicationID, name); err != nil {

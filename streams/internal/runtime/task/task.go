@@ -233,7 +233,7 @@ func (t *Task) processNext() (bool, error) {
 	return true, err
 }
 
-// choose returns the queue whose head is next, nil for none.
+// choose returns the queue to process next, or nil if there is none.
 func (t *Task) choose() (*queue, error) {
 	var best *queue
 	for _, q := range t.queues {

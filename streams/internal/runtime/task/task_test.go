@@ -361,7 +361,7 @@ func TestStreamTimePunctuation(t *testing.T) {
 		r.put(t, "in", int64(i), "a", at)
 	}
 	r.drain(t)
-	// The first record fires; missed intervals are skipped and the phase stays.
+	// The first record triggers a punctuation. Missed intervals are skipped, and the phase is preserved.
 	if diff := cmp.Diff([]int64{3, 10, 47, 50}, fired); diff != "" {
 		t.Error(diff)
 	}
