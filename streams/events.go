@@ -23,7 +23,7 @@ const (
 )
 
 // TopicPartition identifies a partition by its Topic and Partition fields.
-type TopicPartition = task.TP
+type TopicPartition = task.TopicPartition
 
 // TaskStatus describes one task; see [App.Tasks]. Its fields are:
 //

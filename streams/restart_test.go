@@ -45,7 +45,7 @@ func newRestartableTask(t tester, build func(b *builder)) *restartableTask {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &restartableTask{topo: topo, logs: map[string][]processor.Message{}, committed: task.Offset{TP: task.TP{Topic: "in"}}}
+	l := &restartableTask{topo: topo, logs: map[string][]processor.Message{}, committed: task.Offset{TopicPartition: task.TopicPartition{Topic: "in"}}}
 	if l.disk, err = statestore.Memory().Open(""); err != nil {
 		t.Fatal(err)
 	}

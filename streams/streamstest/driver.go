@@ -209,7 +209,7 @@ func (d *Driver) reader(topic string) (*subtopology, error) {
 // update puts a record into its global table.
 func (d *Driver) update(m processor.Message) error {
 	d.offsets[m.Topic]++
-	return d.global.Apply(task.TP{Topic: m.Topic}, []processor.Message{m}, d.offsets[m.Topic])
+	return d.global.Apply(task.TopicPartition{Topic: m.Topic}, []processor.Message{m}, d.offsets[m.Topic])
 }
 
 // AdvanceWallClock advances the wall clock and fires each wall-clock punctuation that is due once, however many of its
@@ -323,7 +323,7 @@ func (d *Driver) commit(p *subtopology) error {
 		}
 	}
 	for _, o := range p.task.Offsets() {
-		p.offsets = slices.DeleteFunc(p.offsets, func(old task.Offset) bool { return old.TP == o.TP })
+		p.offsets = slices.DeleteFunc(p.offsets, func(old task.Offset) bool { return old.TopicPartition == o.TopicPartition })
 		p.offsets = append(p.offsets, o)
 		p.waiting = slices.DeleteFunc(p.waiting, func(m processor.Message) bool { return m.Topic == o.Topic && m.Offset < o.Offset })
 	}

@@ -337,7 +337,7 @@ func (a *App) purge(ctx context.Context, admin *client.Admin) {
 		a.mu.Lock()
 		workers := a.workers
 		a.mu.Unlock()
-		before := map[runtime.TP]int64{}
+		before := map[runtime.TopicPartition]int64{}
 		for _, w := range workers {
 			maps.Copy(before, w.Purgeable())
 		}
@@ -399,7 +399,7 @@ func (a *App) Drained(ctx context.Context) (bool, error) {
 }
 
 // TopicPartition identifies a partition.
-type TopicPartition = runtime.TP
+type TopicPartition = runtime.TopicPartition
 
 // Lag implements streams.App.Lag.
 func (a *App) Lag(ctx context.Context) (map[TopicPartition]int64, error) {

@@ -33,7 +33,7 @@ func (o *offsets) Committed(_ context.Context, tps []TopicPartition) (map[TopicP
 		if !ok {
 			at = -1
 		}
-		found[tp] = runtime.Offset{TP: tp, Offset: at}
+		found[tp] = runtime.Offset{TopicPartition: tp, Offset: at}
 	}
 	return found, o.errFor("committed")
 }

@@ -24,46 +24,46 @@ type offsets struct {
 
 // Committed implements runtime.Offsets. It returns an ErrRetry if an offset is part of an open transaction, since that
 // may still commit or abort.
-func (r *offsets) Committed(ctx context.Context, tps []runtime.TP) (map[runtime.TP]runtime.Offset, error) {
+func (r *offsets) Committed(ctx context.Context, tps []runtime.TopicPartition) (map[runtime.TopicPartition]runtime.Offset, error) {
 	all, err := r.adm.FetchOffsets(kadm.RequireStable(ctx), r.group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, classifyLookup(fmt.Errorf("offsets of group %s: %w", r.group, err))
 	}
-	committed := map[runtime.TP]runtime.Offset{}
+	committed := map[runtime.TopicPartition]runtime.Offset{}
 	for _, tp := range tps {
 		o, ok := all.Lookup(tp.Topic, tp.Partition)
 		if !ok {
-			committed[tp] = runtime.Offset{TP: tp, Offset: -1}
+			committed[tp] = runtime.Offset{TopicPartition: tp, Offset: -1}
 			continue
 		}
 		if o.Err != nil {
 			return nil, classifyLookup(fmt.Errorf("offset of %s-%d: %w", tp.Topic, tp.Partition, o.Err))
 		}
-		committed[tp] = runtime.Offset{TP: tp, Offset: o.At, Metadata: o.Metadata}
+		committed[tp] = runtime.Offset{TopicPartition: tp, Offset: o.At, Metadata: o.Metadata}
 	}
 	return committed, nil
 }
 
 // Starts implements runtime.Offsets.
-func (r *offsets) Starts(ctx context.Context, tps []runtime.TP) (map[runtime.TP]int64, error) {
+func (r *offsets) Starts(ctx context.Context, tps []runtime.TopicPartition) (map[runtime.TopicPartition]int64, error) {
 	return listOffsets(ctx, tps, r.adm.ListStartOffsets)
 }
 
 // Ends implements runtime.Offsets.
-func (r *offsets) Ends(ctx context.Context, tps []runtime.TP) (map[runtime.TP]int64, error) {
+func (r *offsets) Ends(ctx context.Context, tps []runtime.TopicPartition) (map[runtime.TopicPartition]int64, error) {
 	return listOffsets(ctx, tps, r.adm.ListEndOffsets)
 }
 
 // Readable implements runtime.Offsets.
-func (r *offsets) Readable(ctx context.Context, tps []runtime.TP) (map[runtime.TP]int64, error) {
+func (r *offsets) Readable(ctx context.Context, tps []runtime.TopicPartition) (map[runtime.TopicPartition]int64, error) {
 	if r.readCommitted {
 		return listOffsets(ctx, tps, r.adm.ListCommittedOffsets)
 	}
 	return r.Ends(ctx, tps)
 }
 
-func listOffsets(ctx context.Context, tps []runtime.TP, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (map[runtime.TP]int64, error) {
-	offsets := map[runtime.TP]int64{}
+func listOffsets(ctx context.Context, tps []runtime.TopicPartition, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (map[runtime.TopicPartition]int64, error) {
+	offsets := map[runtime.TopicPartition]int64{}
 	if len(tps) == 0 {
 		return offsets, nil
 	}
@@ -157,15 +157,15 @@ func (a *Admin) Created(ctx context.Context, names []string) map[string]bool {
 }
 
 // Consumed implements runtime.Admin.
-func (a *Admin) Consumed(ctx context.Context) (map[runtime.TP]bool, error) {
+func (a *Admin) Consumed(ctx context.Context) (map[runtime.TopicPartition]bool, error) {
 	all, err := a.adm.FetchOffsets(ctx, a.group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, classifyLookup(fmt.Errorf("offsets of group %s: %w", a.group, err))
 	}
-	consumed := map[runtime.TP]bool{}
+	consumed := map[runtime.TopicPartition]bool{}
 	all.Each(func(o kadm.OffsetResponse) {
 		if o.Err == nil && o.At >= 0 {
-			consumed[runtime.TP{Topic: o.Topic, Partition: o.Partition}] = true
+			consumed[runtime.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = true
 		}
 	})
 	return consumed, nil
@@ -193,7 +193,7 @@ func (a *Admin) Create(ctx context.Context, topics []runtime.Topic, replication 
 }
 
 // DeleteRecords implements runtime.Admin.
-func (a *Admin) DeleteRecords(ctx context.Context, before map[runtime.TP]int64) error {
+func (a *Admin) DeleteRecords(ctx context.Context, before map[runtime.TopicPartition]int64) error {
 	offsets := kadm.Offsets{}
 	for tp, at := range before {
 		offsets.Add(kadm.Offset{Topic: tp.Topic, Partition: tp.Partition, At: at})

@@ -36,7 +36,7 @@ type balancer struct {
 	started       int64 // Unix milliseconds
 	options       assign.Options
 	worker        runtime.Rebalancer
-	ends          func(tps []runtime.TP) (map[runtime.TP]int64, error)
+	ends          func(tps []runtime.TopicPartition) (map[runtime.TopicPartition]int64, error)
 	unread        func(topic string, partitions int32) bool
 	topicsChanged func()
 	rejoin        func()
@@ -165,7 +165,7 @@ func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, e
 	first := !b.joined
 	b.joined = true
 	stale := data.Fingerprint != b.fingerprint
-	var incomplete []runtime.TP
+	var incomplete []runtime.TopicPartition
 	if data.Fingerprint == "" {
 		// The assignment is from a leader, or for a predecessor, of an older release. Complete tasks can run until the last
 		// such member is replaced, which triggers a rebalance. Rejoining helps at most once, as that leader would respond the same.
@@ -193,9 +193,9 @@ func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, e
 }
 
 // splitComplete separates the partitions that form complete tasks from the rest.
-func (b *balancer) splitComplete(assigned map[string][]int32) (complete map[string][]int32, incomplete []runtime.TP) {
+func (b *balancer) splitComplete(assigned map[string][]int32) (complete map[string][]int32, incomplete []runtime.TopicPartition) {
 	all, counts := flatten(assigned), b.worker.Partitions()
-	var kept []runtime.TP
+	var kept []runtime.TopicPartition
 	for _, tp := range all {
 		if id, ok := b.layout.Task(tp); ok && len(b.layout.Missing(id, all, counts)) == 0 {
 			kept = append(kept, tp)
@@ -212,7 +212,7 @@ func (b *balancer) standbyTasks(names []string) []runtime.TaskID {
 }
 
 // tasks returns the distinct tasks that read the partitions.
-func (b *balancer) tasks(tps []runtime.TP) (ids []runtime.TaskID) {
+func (b *balancer) tasks(tps []runtime.TopicPartition) (ids []runtime.TaskID) {
 	for _, tp := range tps {
 		if id, ok := b.layout.Task(tp); ok && !slices.Contains(ids, id) {
 			ids = append(ids, id)
@@ -251,9 +251,9 @@ func (b *balancer) Balance(c *kgo.ConsumerBalancer, topics map[string]int32) kgo
 
 // changelogEnds returns the changelog end offsets. If they are unavailable, tasks stay where they are.
 func (b *balancer) changelogEnds(changelogs []assign.Partition) map[assign.Partition]int64 {
-	tps := make([]runtime.TP, len(changelogs))
+	tps := make([]runtime.TopicPartition, len(changelogs))
 	for i, tp := range changelogs {
-		tps[i] = runtime.TP(tp)
+		tps[i] = runtime.TopicPartition(tp)
 	}
 	found, err := b.ends(tps)
 	if err != nil {

@@ -45,7 +45,7 @@ func TestNoPartitionMovesAfterAnEmptyPollOnBroker(t *testing.T) {
 		t.Helper()
 		m := &member{
 			gotAssignment: make(chan struct{}, 99), revoked: make(chan struct{}, 99),
-			assigned: make(chan []runtime.TP, 99), resume: make(chan struct{}),
+			assigned: make(chan []runtime.TopicPartition, 99), resume: make(chan struct{}),
 		}
 		close(m.resume)
 		o := o
@@ -88,9 +88,9 @@ func TestNoPartitionMovesAfterAnEmptyPollOnBroker(t *testing.T) {
 
 // A topic that is missing from a broker's metadata is a retriable error.
 func TestOffsetsOfATopicThatIsNew(t *testing.T) {
-	tp := runtime.TP{Topic: "new"}
+	tp := runtime.TopicPartition{Topic: "new"}
 	for _, all := range []kadm.ListedOffsets{{}, {"new": {-1: {Topic: "new", Partition: -1, Err: kerr.LeaderNotAvailable}}}} {
-		_, err := listOffsets(t.Context(), []runtime.TP{tp}, func(context.Context, ...string) (kadm.ListedOffsets, error) { return all, nil })
+		_, err := listOffsets(t.Context(), []runtime.TopicPartition{tp}, func(context.Context, ...string) (kadm.ListedOffsets, error) { return all, nil })
 		if !errors.Is(err, runtime.ErrRetry) {
 			t.Errorf("got %v", err)
 		}

@@ -75,8 +75,8 @@ const fetchWait = 500 * time.Millisecond
 func Dial(ctx context.Context, o Options, r runtime.Rebalancer) (*Worker, error) {
 	ctx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	w := &Worker{
-		o: o, kill: kill, log: o.Logger, member: membership{worker: r, owned: map[runtime.TP]bool{}},
-		tracked: map[string]bool{}, dialed: make(chan struct{}), ids: topicIDs{read: map[runtime.TP][16]byte{}},
+		o: o, kill: kill, log: o.Logger, member: membership{worker: r, owned: map[runtime.TopicPartition]bool{}},
+		tracked: map[string]bool{}, dialed: make(chan struct{}), ids: topicIDs{read: map[runtime.TopicPartition][16]byte{}},
 		probes: make(probeSlots, maxProbes),
 	}
 	for _, topic := range o.Changelogs {
@@ -246,7 +246,7 @@ func (w *Worker) rejoin() {
 const endsWait = 5 * time.Second
 
 // ends lists changelog end offsets during a rebalance.
-func (w *Worker) ends(tps []runtime.TP) (map[runtime.TP]int64, error) {
+func (w *Worker) ends(tps []runtime.TopicPartition) (map[runtime.TopicPartition]int64, error) {
 	<-w.dialed
 	ctx, cancel := context.WithTimeout(w.cl.Context(), endsWait)
 	defer cancel()
@@ -258,31 +258,31 @@ func (w *Worker) unread(topic string, partitions int32) bool {
 	<-w.dialed
 	ctx, cancel := context.WithTimeout(w.cl.Context(), endsWait)
 	defer cancel()
-	tps := make([]runtime.TP, partitions)
+	tps := make([]runtime.TopicPartition, partitions)
 	for p := range partitions {
-		tps[p] = runtime.TP{Topic: topic, Partition: p}
+		tps[p] = runtime.TopicPartition{Topic: topic, Partition: p}
 	}
 	committed, err1 := w.Committed(ctx, tps)
 	starts, err2 := w.Starts(ctx, tps)
 	ends, err3 := w.Ends(ctx, tps)
 	return errors.Join(err1, err2, err3) != nil ||
-		slices.ContainsFunc(tps, func(tp runtime.TP) bool { return max(committed[tp].Offset, starts[tp]) < ends[tp] })
+		slices.ContainsFunc(tps, func(tp runtime.TopicPartition) bool { return max(committed[tp].Offset, starts[tp]) < ends[tp] })
 }
 
 // Kill implements runtime.Log.
 func (w *Worker) Kill() { w.kill() }
 
-func flatten(tps map[string][]int32) []runtime.TP {
-	var all []runtime.TP
+func flatten(tps map[string][]int32) []runtime.TopicPartition {
+	var all []runtime.TopicPartition
 	for topic, partitions := range tps {
 		for _, p := range partitions {
-			all = append(all, runtime.TP{Topic: topic, Partition: p})
+			all = append(all, runtime.TopicPartition{Topic: topic, Partition: p})
 		}
 	}
 	return all
 }
 
-func byTopic(tps []runtime.TP) map[string][]int32 {
+func byTopic(tps []runtime.TopicPartition) map[string][]int32 {
 	by := map[string][]int32{}
 	for _, tp := range tps {
 		by[tp.Topic] = append(by[tp.Topic], tp.Partition)

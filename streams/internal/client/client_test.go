@@ -239,14 +239,14 @@ func TestBalancerAssignsStandbysAndWarmups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			old := &stubRebalancer{state: map[runtime.TaskID]int64{zero: assign.Latest, one: assign.Latest}}
 			fresh := &stubRebalancer{}
-			var requested []runtime.TP
+			var requested []runtime.TopicPartition
 			of := func(process string, n *stubRebalancer) *balancer {
 				return &balancer{
 					layout: statefulLayout(t), process: process, worker: n, rejoin: func() {}, log: slog.New(slog.DiscardHandler),
 					options: assign.Options{Standbys: 1, AcceptableLag: 10_000, Warmups: 2},
-					ends: func(tps []runtime.TP) (map[runtime.TP]int64, error) {
+					ends: func(tps []runtime.TopicPartition) (map[runtime.TopicPartition]int64, error) {
 						requested = tps
-						return map[runtime.TP]int64{tps[0]: test.end, tps[1]: test.end}, test.err
+						return map[runtime.TopicPartition]int64{tps[0]: test.end, tps[1]: test.end}, test.err
 					},
 				}
 			}
@@ -266,7 +266,7 @@ func TestBalancerAssignsStandbysAndWarmups(t *testing.T) {
 				}
 			}
 			log := "app-counts-changelog"
-			if diff := cmp.Diff([]runtime.TP{{Topic: log}, {Topic: log, Partition: 1}}, requested); diff != "" {
+			if diff := cmp.Diff([]runtime.TopicPartition{{Topic: log}, {Topic: log, Partition: 1}}, requested); diff != "" {
 				t.Error(diff)
 			}
 			if diff := cmp.Diff(test.standby, fresh.standby); diff != "" {
@@ -402,9 +402,9 @@ type stubRebalancer struct {
 	active, standby, warmup []runtime.TaskID
 }
 
-func (*stubRebalancer) Assigned(context.Context, []runtime.TP) {}
-func (*stubRebalancer) Revoked(context.Context, []runtime.TP)  {}
-func (*stubRebalancer) Lost(context.Context, []runtime.TP)     {}
+func (*stubRebalancer) Assigned(context.Context, []runtime.TopicPartition) {}
+func (*stubRebalancer) Revoked(context.Context, []runtime.TopicPartition)  {}
+func (*stubRebalancer) Lost(context.Context, []runtime.TopicPartition)     {}
 
 func (*stubRebalancer) Partitions() map[string]int32 { return nil }
 
@@ -429,18 +429,18 @@ func TestWorkerWithoutABroker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tp := runtime.TP{Topic: "a"}
-	w.Pause([]runtime.TP{tp})
-	w.Resume([]runtime.TP{tp})
-	w.Seek(map[runtime.TP]int64{tp: 3})
+	tp := runtime.TopicPartition{Topic: "a"}
+	w.Pause([]runtime.TopicPartition{tp})
+	w.Resume([]runtime.TopicPartition{tp})
+	w.Seek(map[runtime.TopicPartition]int64{tp: 3})
 	if got, err := w.Poll(t.Context(), 0, 10); err != nil || len(got) != 0 {
 		t.Errorf("polled %v, %v", got, err)
 	}
-	if err := w.Restore(map[runtime.TP]int64{{Topic: "log"}: 0}); err != nil {
+	if err := w.Restore(map[runtime.TopicPartition]int64{{Topic: "log"}: 0}); err != nil {
 		t.Error(err)
 	}
-	w.EndRestore([]runtime.TP{{Topic: "log"}})
-	if _, ok := w.Acked(runtime.TP{Topic: "log"}); ok {
+	w.EndRestore([]runtime.TopicPartition{{Topic: "log"}})
+	if _, ok := w.Acked(runtime.TopicPartition{Topic: "log"}); ok {
 		t.Error("something was acknowledged")
 	}
 	if err := w.Send(&runtime.Outgoing{Topic: "log", Key: []byte("k")}); err != nil {
@@ -453,10 +453,10 @@ func TestWorkerWithoutABroker(t *testing.T) {
 	if err := w.Send(&runtime.Outgoing{Topic: "log"}); err == nil {
 		t.Error("sent after a failure")
 	}
-	if _, err := w.Committed(t.Context(), []runtime.TP{tp}); err == nil {
+	if _, err := w.Committed(t.Context(), []runtime.TopicPartition{tp}); err == nil {
 		t.Error("fetched committed offsets without a broker")
 	}
-	if _, err := w.Ends(t.Context(), []runtime.TP{tp}); err == nil {
+	if _, err := w.Ends(t.Context(), []runtime.TopicPartition{tp}); err == nil {
 		t.Error("listed end offsets without a broker")
 	}
 	if got, err := w.Starts(t.Context(), nil); err != nil || len(got) != 0 {

@@ -29,7 +29,7 @@ func (w *Worker) Poll(ctx context.Context, wait time.Duration, limit int) ([]run
 }
 
 // Probe implements runtime.Log.
-func (w *Worker) Probe(ctx context.Context, tp runtime.TP, from int64) (next, end int64, err error) {
+func (w *Worker) Probe(ctx context.Context, tp runtime.TopicPartition, from int64) (next, end int64, err error) {
 	if end, err = w.listOffset(ctx, tp, latestOffset); err != nil || from >= end {
 		return from, end, err
 	}
@@ -58,7 +58,7 @@ const (
 
 // listOffset lists one partition's offset at the worker's isolation level. The admin client would query every broker for
 // all partitions of the topic.
-func (w *Worker) listOffset(ctx context.Context, tp runtime.TP, timestamp int64) (int64, error) {
+func (w *Worker) listOffset(ctx context.Context, tp runtime.TopicPartition, timestamp int64) (int64, error) {
 	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
 	p.Partition, p.Timestamp = tp.Partition, timestamp
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: tp.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
@@ -107,13 +107,13 @@ func (s probeSlots) run(ctx context.Context, next int64, fetch func() (int64, er
 }
 
 // Pause implements runtime.Log.
-func (w *Worker) Pause(tps []runtime.TP) { w.cl.PauseFetchPartitions(byTopic(tps)) }
+func (w *Worker) Pause(tps []runtime.TopicPartition) { w.cl.PauseFetchPartitions(byTopic(tps)) }
 
 // Resume implements runtime.Log.
-func (w *Worker) Resume(tps []runtime.TP) { w.cl.ResumeFetchPartitions(byTopic(tps)) }
+func (w *Worker) Resume(tps []runtime.TopicPartition) { w.cl.ResumeFetchPartitions(byTopic(tps)) }
 
 // Seek implements runtime.Log.
-func (w *Worker) Seek(to map[runtime.TP]int64) {
+func (w *Worker) Seek(to map[runtime.TopicPartition]int64) {
 	offsets := map[string]map[int32]kgo.EpochOffset{}
 	for tp, at := range to {
 		delete(w.ids.read, tp)
@@ -178,7 +178,7 @@ func (p *pollBuffer) convert(fetches kgo.Fetches) []runtime.Fetched {
 	}
 	for _, e := range fetches.Errors() { // data loss first: the same poll may hold the records that follow it
 		if lost := (*kgo.ErrDataLoss)(nil); errors.As(e.Err, &lost) {
-			p.fetched = append(p.fetched, runtime.Fetched{TP: runtime.TP{Topic: lost.Topic, Partition: lost.Partition}, Next: lost.ResetTo, End: lost.ResetTo})
+			p.fetched = append(p.fetched, runtime.Fetched{TopicPartition: runtime.TopicPartition{Topic: lost.Topic, Partition: lost.Partition}, Next: lost.ResetTo, End: lost.ResetTo})
 		}
 	}
 	for _, f := range fetches {
@@ -204,7 +204,7 @@ func (p *pollBuffer) end(from *kgo.FetchPartition) int64 {
 // add appends a partition's records. Transaction markers only advance the position.
 func (p *pollBuffer) add(topic string, from *kgo.FetchPartition) {
 	f := runtime.Fetched{
-		TP: runtime.TP{Topic: topic, Partition: from.Partition}, Next: -1, End: p.end(from),
+		TopicPartition: runtime.TopicPartition{Topic: topic, Partition: from.Partition}, Next: -1, End: p.end(from),
 	}
 	start := len(p.messages)
 	for _, r := range from.Records {

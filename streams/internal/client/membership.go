@@ -17,7 +17,7 @@ import (
 // membership passes the group's rebalance callbacks on to the worker.
 type membership struct {
 	worker runtime.Rebalancer
-	owned  map[runtime.TP]bool // accessed only by the group's callbacks, which run one at a time
+	owned  map[runtime.TopicPartition]bool // accessed only by the group's callbacks, which run one at a time
 	guard  kafka.MemberGuard
 	stale  func() bool // reports whether the balancer rejected the last assignment
 }

@@ -20,15 +20,15 @@ type recordingRebalancer struct {
 	calls chan string
 }
 
-func (w *recordingRebalancer) Assigned(_ context.Context, tps []runtime.TP) {
+func (w *recordingRebalancer) Assigned(_ context.Context, tps []runtime.TopicPartition) {
 	w.calls <- fmt.Sprint("assigned ", len(tps))
 }
 
-func (w *recordingRebalancer) Revoked(_ context.Context, tps []runtime.TP) {
+func (w *recordingRebalancer) Revoked(_ context.Context, tps []runtime.TopicPartition) {
 	w.calls <- fmt.Sprint("revoked ", len(tps))
 }
 
-func (w *recordingRebalancer) Lost(_ context.Context, tps []runtime.TP) {
+func (w *recordingRebalancer) Lost(_ context.Context, tps []runtime.TopicPartition) {
 	w.calls <- fmt.Sprint("lost ", len(tps))
 }
 
@@ -118,7 +118,7 @@ func TestMemberExpelledWhileRejoiningOnBroker(t *testing.T) {
 			if err := w.Send(&runtime.Outgoing{Topic: "out", Value: []byte("v")}); err != nil {
 				t.Fatal(err)
 			}
-			if err := w.Commit(ctx, []runtime.Offset{{TP: runtime.TP{Topic: "a"}, Offset: 0}}); err == nil {
+			if err := w.Commit(ctx, []runtime.Offset{{TopicPartition: runtime.TopicPartition{Topic: "a"}, Offset: 0}}); err == nil {
 				t.Error("committed work from the previous membership")
 			}
 			until("lost" + all)

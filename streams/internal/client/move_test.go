@@ -18,13 +18,13 @@ import (
 type member struct {
 	stubRebalancer
 	gotAssignment, revoked chan struct{}
-	assigned               chan []runtime.TP
+	assigned               chan []runtime.TopicPartition
 	resume                 chan struct{} // closed when Revoked may return
 }
 
-func (m *member) Assigned(_ context.Context, tps []runtime.TP) { m.assigned <- tps }
+func (m *member) Assigned(_ context.Context, tps []runtime.TopicPartition) { m.assigned <- tps }
 
-func (m *member) Revoked(_ context.Context, tps []runtime.TP) {
+func (m *member) Revoked(_ context.Context, tps []runtime.TopicPartition) {
 	if len(tps) > 0 {
 		m.revoked <- struct{}{}
 		<-m.resume
@@ -60,7 +60,7 @@ func TestKillInAMoveOnBroker(t *testing.T) {
 		t.Helper()
 		m := &member{
 			gotAssignment: make(chan struct{}, 9), revoked: make(chan struct{}, 9),
-			assigned: make(chan []runtime.TP, 9), resume: make(chan struct{}),
+			assigned: make(chan []runtime.TopicPartition, 9), resume: make(chan struct{}),
 		}
 		o := o
 		o.Instance, o.Process = instance, instance

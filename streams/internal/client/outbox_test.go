@@ -126,7 +126,7 @@ func transactionalWorker(t *testing.T, timeout time.Duration) (*Worker, *kadm.Cl
 
 func TestTimeoutIsNamedAndNotRepeatedOnBroker(t *testing.T) {
 	t.Parallel()
-	ctx, out := t.Context(), runtime.TP{Topic: "out"}
+	ctx, out := t.Context(), runtime.TopicPartition{Topic: "out"}
 	w, _ := transactionalWorker(t, time.Second)
 	send := func(n int) {
 		for range n {
@@ -153,14 +153,14 @@ func TestTimeoutIsNamedAndNotRepeatedOnBroker(t *testing.T) {
 		t.Errorf("%d bytes are held", held)
 	}
 	check(t, w.Commit(ctx, nil))
-	if ends, err := w.Ends(ctx, []runtime.TP{out}); err != nil || ends[out] < 2+2*burstRecords || w.BufferedBytes() != 0 {
+	if ends, err := w.Ends(ctx, []runtime.TopicPartition{out}); err != nil || ends[out] < 2+2*burstRecords || w.BufferedBytes() != 0 {
 		t.Errorf("ends %v, %v", ends, err)
 	}
 }
 
 func TestProbeOnBroker(t *testing.T) {
 	t.Parallel()
-	ctx, out := t.Context(), runtime.TP{Topic: "out"}
+	ctx, out := t.Context(), runtime.TopicPartition{Topic: "out"}
 	w, adm := transactionalWorker(t, time.Minute)
 	want := func(what string, from, next, end int64) {
 		t.Helper()

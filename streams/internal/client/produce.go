@@ -20,7 +20,7 @@ type sender struct {
 	failure  atomic.Pointer[error]
 	wrote    atomic.Bool  // a record was acknowledged since the transaction began
 	ended    atomic.Int64 // number of completed transactions
-	acks     map[runtime.TP]*ack
+	acks     map[runtime.TopicPartition]*ack
 	slab     slab
 	rotation uint32
 	refused  *refusals // outlives the sender
@@ -29,7 +29,7 @@ type sender struct {
 }
 
 func newSender(cl *kgo.Client, tracked map[string]bool, refused *refusals) *sender {
-	s := &sender{cl: cl, tracked: tracked, acks: map[runtime.TP]*ack{}, refused: refused}
+	s := &sender{cl: cl, tracked: tracked, acks: map[runtime.TopicPartition]*ack{}, refused: refused}
 	if limit, ok := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32); ok {
 		s.maxBytes = int(limit)
 	}
@@ -96,7 +96,7 @@ func (s *sender) send(o *runtime.Outgoing, wait bool) error {
 	}
 	done := s.done
 	if s.tracked[o.Topic] {
-		done = s.ack(runtime.TP{Topic: o.Topic, Partition: o.Partition}).done
+		done = s.ack(runtime.TopicPartition{Topic: o.Topic, Partition: o.Partition}).done
 	}
 	if wait || s.refused.has(o.Topic) {
 		return s.sendAlone(s.cl.Context(), r, done)
@@ -173,7 +173,7 @@ func (c *choice) choose(topic string, n int) (partition int) {
 	return partition
 }
 
-func (s *sender) ack(tp runtime.TP) *ack {
+func (s *sender) ack(tp runtime.TopicPartition) *ack {
 	a := s.acks[tp]
 	if a == nil {
 		a = &ack{}
@@ -239,7 +239,7 @@ func (s *sender) drop(ctx context.Context) error {
 }
 
 // Acked implements runtime.Log.
-func (w *Worker) Acked(tp runtime.TP) (int64, bool) {
+func (w *Worker) Acked(tp runtime.TopicPartition) (int64, bool) {
 	if w.sender == nil {
 		return 0, false
 	}

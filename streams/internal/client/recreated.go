@@ -24,7 +24,7 @@ const (
 
 // topicIDs tracks the topic IDs that a worker's positions belong to.
 type topicIDs struct {
-	read    map[runtime.TP][16]byte // of the records that were fetched since the last seek
+	read    map[runtime.TopicPartition][16]byte // of the records that were fetched since the last seek
 	checked time.Time
 	resp    chan []kmsg.MetadataResponseTopic // nil unless a request is in flight
 }
@@ -35,7 +35,7 @@ func (t *topicIDs) fetched(fetches kgo.Fetches) {
 		for _, topic := range f.Topics {
 			for i := range topic.Partitions {
 				if p := &topic.Partitions[i]; len(p.Records) > 0 && topic.TopicID != [16]byte{} {
-					t.read[runtime.TP{Topic: topic.Topic, Partition: p.Partition}] = topic.TopicID
+					t.read[runtime.TopicPartition{Topic: topic.Topic, Partition: p.Partition}] = topic.TopicID
 				}
 			}
 		}
@@ -50,13 +50,13 @@ func (t *topicIDs) check(ctx context.Context, cl *kgo.Client, offsets []runtime.
 	}
 	var names []string
 	for _, o := range offsets {
-		if _, ok := t.read[o.TP]; ok && !slices.Contains(names, o.Topic) {
+		if _, ok := t.read[o.TopicPartition]; ok && !slices.Contains(names, o.Topic) {
 			names = append(names, o.Topic)
 		}
 	}
 	for _, now := range t.describe(ctx, cl, names) {
 		for _, o := range offsets {
-			was, ok := t.read[o.TP]
+			was, ok := t.read[o.TopicPartition]
 			switch {
 			case !ok || now.Topic == nil || *now.Topic != o.Topic:
 			case now.ErrorCode == kerr.UnknownTopicOrPartition.Code: // it may have been recreated by the time the commit arrives

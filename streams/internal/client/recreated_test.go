@@ -21,7 +21,7 @@ func TestOffsetsOfADeletedTopicAreNotCommittedToItsSuccessor(t *testing.T) {
 			t.Parallel()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			o, tp := options(t), runtime.TP{Topic: "a"}
+			o, tp := options(t), runtime.TopicPartition{Topic: "a"}
 			o.Brokers, o.TransactionalID, o.TransactionTimeout = testcluster.Start(t), id, time.Minute
 			cl, err := kgo.NewClient(kgo.SeedBrokers(o.Brokers...))
 			check(t, err)
@@ -39,7 +39,7 @@ func TestOffsetsOfADeletedTopicAreNotCommittedToItsSuccessor(t *testing.T) {
 			}
 			_, err = adm.DeleteTopic(ctx, "a")
 			check(t, err)
-			offsets := []runtime.Offset{{TP: tp, Offset: 1}}
+			offsets := []runtime.Offset{{TopicPartition: tp, Offset: 1}}
 			commit := func(when string) {
 				check(t, w.Begin(ctx))
 				check(t, w.Send(&runtime.Outgoing{Topic: "out"})) //nolint:contextcheck // Send has none
@@ -52,10 +52,10 @@ func TestOffsetsOfADeletedTopicAreNotCommittedToItsSuccessor(t *testing.T) {
 			_, err = adm.CreateTopic(ctx, 1, 1, nil, "a")
 			check(t, err)
 			commit("to the new topic")
-			if got, err := w.Committed(ctx, []runtime.TP{tp}); err != nil || got[tp].Offset != -1 {
+			if got, err := w.Committed(ctx, []runtime.TopicPartition{tp}); err != nil || got[tp].Offset != -1 {
 				t.Errorf("committed: %v, %v", got, err)
 			}
-			w.Seek(map[runtime.TP]int64{tp: 0})
+			w.Seek(map[runtime.TopicPartition]int64{tp: 0})
 			check(t, w.ids.check(ctx, w.cl, offsets)) // the position now belongs to the new topic
 		})
 	}

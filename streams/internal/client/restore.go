@@ -35,14 +35,14 @@ func newRestorer(ctx context.Context, o *Options, suffix string) (*restorer, err
 		return nil, err
 	}
 	r, committed := &restorer{cl: cl}, o.TransactionalID != ""
-	r.polled.readCommitted, r.tails.byTP = committed, map[runtime.TP]*tail{}
-	r.tails.probe = func(ctx context.Context, tp runtime.TP, next int64) (past, end int64, err error) {
+	r.polled.readCommitted, r.tails.byTP = committed, map[runtime.TopicPartition]*tail{}
+	r.tails.probe = func(ctx context.Context, tp runtime.TopicPartition, next int64) (past, end int64, err error) {
 		return kafka.Tail(ctx, cl, tp.Topic, tp.Partition, next, committed)
 	}
 	return r, nil
 }
 
-func (r *restorer) begin(from map[runtime.TP]int64) {
+func (r *restorer) begin(from map[runtime.TopicPartition]int64) {
 	offsets := map[string]map[int32]kgo.Offset{}
 	for tp, at := range from {
 		if offsets[tp.Topic] == nil {
@@ -70,7 +70,7 @@ func (r *restorer) close() {
 }
 
 // Restore implements runtime.Log.
-func (w *Worker) Restore(from map[runtime.TP]int64) error {
+func (w *Worker) Restore(from map[runtime.TopicPartition]int64) error {
 	if w.restore == nil {
 		var err error
 		if w.restore, err = newRestorer(w.cl.Context(), &w.o, "-restore"); err != nil {
@@ -90,7 +90,7 @@ func (w *Worker) PollRestore(ctx context.Context, wait time.Duration, limit int)
 }
 
 // EndRestore implements runtime.Log.
-func (w *Worker) EndRestore(tps []runtime.TP) {
+func (w *Worker) EndRestore(tps []runtime.TopicPartition) {
 	if w.restore == nil {
 		return
 	}

@@ -20,8 +20,8 @@ const (
 // those silently, so a restore would never reach the end offset. Only a broker response advances a position; elapsed
 // time only decides when to probe.
 type tails struct {
-	probe   func(ctx context.Context, tp runtime.TP, next int64) (past, end int64, err error)
-	byTP    map[runtime.TP]*tail
+	probe   func(ctx context.Context, tp runtime.TopicPartition, next int64) (past, end int64, err error)
+	byTP    map[runtime.TopicPartition]*tail
 	results chan []tailProbe // capacity 1; nil while no probe is running
 	probing sync.WaitGroup
 }
@@ -34,12 +34,12 @@ type tail struct {
 }
 
 type tailProbe struct {
-	tp              runtime.TP
+	tp              runtime.TopicPartition
 	tail            *tail
 	next, past, end int64
 }
 
-func (t *tails) begin(tp runtime.TP, at int64) {
+func (t *tails) begin(tp runtime.TopicPartition, at int64) {
 	t.byTP[tp] = &tail{end: math.MaxInt64}
 	t.byTP[tp].move(at)
 }
@@ -52,9 +52,9 @@ func (t *tail) move(next int64) {
 // background until ctx is done.
 func (t *tails) follow(ctx context.Context, fetched []runtime.Fetched) []runtime.Fetched {
 	for i := range fetched {
-		if f := &fetched[i]; t.byTP[f.TP] != nil && f.Next > t.byTP[f.TP].next {
-			t.byTP[f.TP].move(f.Next)
-			t.byTP[f.TP].end = math.MaxInt64 // f.End excludes open transactions
+		if f := &fetched[i]; t.byTP[f.TopicPartition] != nil && f.Next > t.byTP[f.TopicPartition].next {
+			t.byTP[f.TopicPartition].move(f.Next)
+			t.byTP[f.TopicPartition].end = math.MaxInt64 // f.End excludes open transactions
 		}
 	}
 	select {
@@ -69,7 +69,7 @@ func (t *tails) follow(ctx context.Context, fetched []runtime.Fetched) []runtime
 			}
 			if a.past > a.next {
 				a.tail.next, a.tail.due = a.past, time.Now()
-				fetched = append(fetched, runtime.Fetched{TP: a.tp, Next: a.past, End: a.past})
+				fetched = append(fetched, runtime.Fetched{TopicPartition: a.tp, Next: a.past, End: a.past})
 			}
 		}
 	default:

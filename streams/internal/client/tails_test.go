@@ -13,9 +13,9 @@ import (
 func TestOnlyAProbeAdvancesPastAnEmptyTail(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		tp, probes := runtime.TP{Topic: "log"}, 0
+		tp, probes := runtime.TopicPartition{Topic: "log"}, 0
 		past, err := int64(0), errors.New("unavailable")
-		tails := &tails{byTP: map[runtime.TP]*tail{}, probe: func(_ context.Context, _ runtime.TP, next int64) (int64, int64, error) {
+		tails := &tails{byTP: map[runtime.TopicPartition]*tail{}, probe: func(_ context.Context, _ runtime.TopicPartition, next int64) (int64, int64, error) {
 			probes++
 			return max(next, past), 9, err
 		}}
@@ -29,7 +29,7 @@ func TestOnlyAProbeAdvancesPastAnEmptyTail(t *testing.T) {
 			return next
 		}
 		tails.begin(tp, 0)
-		tails.follow(t.Context(), []runtime.Fetched{{TP: tp, Next: 5, End: 9}})
+		tails.follow(t.Context(), []runtime.Fetched{{TopicPartition: tp, Next: 5, End: 9}})
 		if next := reached(time.Minute); next != 0 {
 			t.Errorf("went to %d without the broker", next)
 		}

@@ -32,7 +32,7 @@ func (t *TopicReader) Topics(ctx context.Context, names []string) (map[string]ru
 }
 
 // Begin implements runtime.TopicReader. Each call creates a new client.
-func (t *TopicReader) Begin(ctx context.Context, from map[runtime.TP]int64) error {
+func (t *TopicReader) Begin(ctx context.Context, from map[runtime.TopicPartition]int64) error {
 	t.Close()
 	var err error
 	if t.r, err = newRestorer(ctx, &t.o, ""); err != nil {

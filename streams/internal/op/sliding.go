@@ -57,7 +57,7 @@ func (s *slider[K, V, A]) process(r *processor.Record[K, V], latest int64) (err 
 	return s.add(r)
 }
 
-// fetchNearby loads the windows relevant to a record into w.found, ordered by start: those that contain the record,
+// fetchNearby loads the windows relevant to a record into s.found, ordered by start: those that contain the record,
 // the one just after it, and those just before it.
 func (s *slider[K, V, A]) fetchNearby(r *processor.Record[K, V]) error {
 	s.e.Enter(s.operator)

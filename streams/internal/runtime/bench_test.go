@@ -19,9 +19,9 @@ type endlessLog struct {
 }
 
 func (l *endlessLog) Poll(ctx context.Context, _ time.Duration, _ int) ([]Fetched, error) {
-	in := TP{Topic: "in"}
+	in := TopicPartition{Topic: "in"}
 	if _, assigned := l.assigned[in]; !assigned {
-		l.r.Assigned(ctx, []TP{in, {Topic: "in2"}})
+		l.r.Assigned(ctx, []TopicPartition{in, {Topic: "in2"}})
 		l.assigned[in] = 0
 	}
 	if l.paused[in] {
@@ -31,7 +31,7 @@ func (l *endlessLog) Poll(ctx context.Context, _ time.Duration, _ int) ([]Fetche
 		l.messages[i].Offset = l.next
 		l.next++
 	}
-	return []Fetched{{TP: in, Messages: l.messages, Next: l.next, End: l.next}}, nil
+	return []Fetched{{TopicPartition: in, Messages: l.messages, Next: l.next, End: l.next}}, nil
 }
 
 // BenchmarkWorker measures the worker loop's cost per record for a count, without a broker.

@@ -97,7 +97,7 @@ func (w *Worker) reconcile(s *slot, db statestore.DB, persistent bool, b bounds)
 	}
 	for _, topic := range w.o.Setup.Topics {
 		// A topic that another task reads by pattern may be recreated at any time, which does not affect this task.
-		stable := w.o.Setup.Layout.Named(topic) || slices.Contains(s.tps, TP{Topic: topic, Partition: s.id.Partition})
+		stable := w.o.Setup.Layout.Named(topic) || slices.Contains(s.tps, TopicPartition{Topic: topic, Partition: s.id.Partition})
 		if persistent && stable && !slices.Contains(w.o.Setup.Repartitions, topic) {
 			c.Inputs[topic] = w.o.Setup.known[topic].ID
 		}

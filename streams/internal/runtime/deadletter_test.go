@@ -58,13 +58,13 @@ func (a *countingApp) checkDeadLetters(what string) {
 		}
 	}
 	dead := map[int32][]int64{}
-	for _, m := range a.cluster.read(TP{Topic: "dlq.app", Partition: 0}, 0, 1<<30).Messages {
+	for _, m := range a.cluster.read(TopicPartition{Topic: "dlq.app", Partition: 0}, 0, 1<<30).Messages {
 		l, _ := tasktest.DeadLetter(a.t, m.Headers)
 		dead[l.Origin.Partition] = append(dead[l.Origin.Partition], l.Origin.Offset)
 	}
 	for part := range int32(2) {
 		var sent []int64
-		for _, m := range a.cluster.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages {
+		for _, m := range a.cluster.read(TopicPartition{Topic: "each", Partition: part}, 0, 1<<30).Messages {
 			n, err := strconv.ParseInt(string(m.Value), 10, 64)
 			must(a.t, err)
 			sent = append(sent, n)

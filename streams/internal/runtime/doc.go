@@ -39,8 +39,8 @@ type (
 	Outgoing = processor.Outgoing
 	// Header is a record header.
 	Header = processor.Header
-	// TP is one partition of a topic.
-	TP = task.TP
+	// TopicPartition is one partition of a topic.
+	TopicPartition = task.TopicPartition
 	// Offset is the position at which consumption of a partition resumes.
 	Offset = task.Offset
 )

@@ -23,8 +23,8 @@ import (
 // are skipped, and a marker ends a transaction in each of its partitions.
 type txnCluster struct {
 	mu              sync.Mutex
-	topics          map[TP][]row
-	committed       map[TP]Offset
+	topics          map[TopicPartition][]row
+	committed       map[TopicPartition]Offset
 	txns            []*fakeTxn
 	epoch           int // of the producer that may write
 	generation      int // of the group
@@ -42,15 +42,15 @@ type row struct {
 // fakeTxn is one transaction.
 type fakeTxn struct {
 	ended, aborted bool
-	parts          map[TP]bool
+	parts          map[TopicPartition]bool
 	offsets        []Offset
 }
 
 func newTxnCluster() *txnCluster {
-	return &txnCluster{topics: map[TP][]row{}, committed: map[TP]Offset{}, faults: &faults{at: -1}}
+	return &txnCluster{topics: map[TopicPartition][]row{}, committed: map[TopicPartition]Offset{}, faults: &faults{at: -1}}
 }
 
-func (c *txnCluster) append(tp TP, m Message, u *fakeTxn, marker bool) int64 {
+func (c *txnCluster) append(tp TopicPartition, m Message, u *fakeTxn, marker bool) int64 {
 	m.Topic, m.Partition, m.Offset = tp.Topic, tp.Partition, int64(len(c.topics[tp]))
 	c.topics[tp] = append(c.topics[tp], row{m, u, marker})
 	return m.Offset
@@ -61,7 +61,7 @@ func (c *txnCluster) feed(n int) {
 	defer c.mu.Unlock()
 	for range n {
 		for p := range int32(2) {
-			tp := TP{Topic: "in", Partition: p}
+			tp := TopicPartition{Topic: "in", Partition: p}
 			i := len(c.topics[tp])
 			c.append(tp, Message{Key: fmt.Appendf(nil, "k%d-%d", p, i%3), Value: []byte("v"), Timestamp: int64(i)}, nil, false)
 		}
@@ -79,14 +79,14 @@ func (c *txnCluster) end(u *fakeTxn, aborted bool) {
 	}
 	if !aborted {
 		for _, o := range u.offsets {
-			c.committed[o.TP] = o
+			c.committed[o.TopicPartition] = o
 		}
 	}
 }
 
 // read returns what a read_committed consumer sees from an offset on.
-func (c *txnCluster) read(tp TP, from int64, limit int) (f Fetched) {
-	f = Fetched{TP: tp, Next: -1}
+func (c *txnCluster) read(tp TopicPartition, from int64, limit int) (f Fetched) {
+	f = Fetched{TopicPartition: tp, Next: -1}
 	rows := c.topics[tp]
 	f.End = int64(len(rows))
 	if i := slices.IndexFunc(rows, func(r row) bool { return r.txn != nil && !r.txn.ended }); i >= 0 {
@@ -153,9 +153,9 @@ func (f *faults) heal(all bool) {
 type txnLog struct {
 	*txnCluster
 	epoch, generation   int
-	assigned, restoring map[TP]int64
-	paused              map[TP]bool
-	acks                map[TP]int64
+	assigned, restoring map[TopicPartition]int64
+	paused              map[TopicPartition]bool
+	acks                map[TopicPartition]int64
 	txn                 *fakeTxn
 	failed              error // of a send
 	join                func()
@@ -189,7 +189,7 @@ func (l *txnLog) Begin(context.Context) error {
 
 func (l *txnLog) Send(o *Outgoing) error {
 	err := l.do("send", "sent", func() {
-		tp := TP{Topic: o.Topic, Partition: max(0, o.Partition)}
+		tp := TopicPartition{Topic: o.Topic, Partition: max(0, o.Partition)}
 		m := Message{Key: slices.Clone(o.Key), Value: slices.Clone(o.Value), Timestamp: o.Timestamp, Headers: o.Headers}
 		if l.atLeastOnce {
 			l.acks[tp] = l.append(tp, m, nil, false)
@@ -200,7 +200,7 @@ func (l *txnLog) Send(o *Outgoing) error {
 			return
 		}
 		if l.txn == nil {
-			l.txn = &fakeTxn{parts: map[TP]bool{}}
+			l.txn = &fakeTxn{parts: map[TopicPartition]bool{}}
 			l.txns = append(l.txns, l.txn)
 		}
 		l.txn.parts[tp] = true
@@ -227,7 +227,7 @@ func (l *txnLog) Commit(_ context.Context, offsets []Offset) error {
 			l.txn.offsets = append(l.txn.offsets, offsets...)
 		default:
 			for _, o := range offsets {
-				l.committed[o.TP] = o
+				l.committed[o.TopicPartition] = o
 			}
 		}
 	})
@@ -262,19 +262,19 @@ func (l *txnLog) Abort(context.Context) error {
 	return nil
 }
 
-func (l *txnLog) Committed(_ context.Context, tps []TP) (found map[TP]Offset, err error) {
-	found = map[TP]Offset{}
+func (l *txnLog) Committed(_ context.Context, tps []TopicPartition) (found map[TopicPartition]Offset, err error) {
+	found = map[TopicPartition]Offset{}
 	unstable := false
 	err = l.do("committed", "", func() {
 		for _, tp := range tps {
 			o, ok := l.committed[tp]
 			if !ok {
-				o = Offset{TP: tp, Offset: -1}
+				o = Offset{TopicPartition: tp, Offset: -1}
 			}
 			found[tp] = o
 		}
 		for _, u := range l.txns {
-			unstable = unstable || !u.ended && slices.ContainsFunc(u.offsets, func(o Offset) bool { return slices.Contains(tps, o.TP) })
+			unstable = unstable || !u.ended && slices.ContainsFunc(u.offsets, func(o Offset) bool { return slices.Contains(tps, o.TopicPartition) })
 		}
 	})
 	if err == nil && unstable {
@@ -283,16 +283,16 @@ func (l *txnLog) Committed(_ context.Context, tps []TP) (found map[TP]Offset, er
 	return found, err
 }
 
-func (l *txnLog) Starts(_ context.Context, tps []TP) (map[TP]int64, error) {
-	found := map[TP]int64{}
+func (l *txnLog) Starts(_ context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
+	found := map[TopicPartition]int64{}
 	for _, tp := range tps {
 		found[tp] = 0
 	}
 	return found, l.faults.step("starts")
 }
 
-func (l *txnLog) Ends(_ context.Context, tps []TP) (map[TP]int64, error) {
-	found := map[TP]int64{}
+func (l *txnLog) Ends(_ context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
+	found := map[TopicPartition]int64{}
 	return found, l.do("ends", "", func() {
 		for _, tp := range tps {
 			found[tp] = int64(len(l.topics[tp]))
@@ -300,8 +300,8 @@ func (l *txnLog) Ends(_ context.Context, tps []TP) (map[TP]int64, error) {
 	})
 }
 
-func (l *txnLog) Readable(_ context.Context, tps []TP) (map[TP]int64, error) {
-	found := map[TP]int64{}
+func (l *txnLog) Readable(_ context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
+	found := map[TopicPartition]int64{}
 	return found, l.do("readable", "", func() {
 		for _, tp := range tps {
 			found[tp] = l.read(tp, 0, 0).End
@@ -331,27 +331,27 @@ func (l *txnLog) Poll(ctx context.Context, wait time.Duration, limit int) (got [
 	return got, err
 }
 
-func (l *txnLog) Pause(tps []TP) {
+func (l *txnLog) Pause(tps []TopicPartition) {
 	for _, tp := range tps {
 		l.paused[tp] = true
 	}
 }
 
-func (l *txnLog) Resume(tps []TP) {
+func (l *txnLog) Resume(tps []TopicPartition) {
 	for _, tp := range tps {
 		delete(l.paused, tp)
 	}
 }
 
-func (l *txnLog) Seek(to map[TP]int64) { maps.Copy(l.assigned, to) }
+func (l *txnLog) Seek(to map[TopicPartition]int64) { maps.Copy(l.assigned, to) }
 
-func (l *txnLog) Acked(tp TP) (int64, bool) {
+func (l *txnLog) Acked(tp TopicPartition) (int64, bool) {
 	last, ok := l.acks[tp]
 	delete(l.acks, tp)
 	return last, ok
 }
 
-func (l *txnLog) Restore(from map[TP]int64) error {
+func (l *txnLog) Restore(from map[TopicPartition]int64) error {
 	maps.Copy(l.restoring, from)
 	return l.faults.step("restore")
 }
@@ -372,7 +372,7 @@ func (l *txnLog) PollRestore(_ context.Context, wait time.Duration, limit int) (
 	return got, err
 }
 
-func (l *txnLog) EndRestore(tps []TP) {
+func (l *txnLog) EndRestore(tps []TopicPartition) {
 	for _, tp := range tps {
 		delete(l.restoring, tp)
 	}
@@ -430,7 +430,7 @@ func newCountingApp(t *testing.T, v *txnCluster) *countingApp {
 	prog.Hook = func(h processor.Host, m *Message) error {
 		return h.Send(Outgoing{Topic: "each", Partition: m.Partition, Key: m.Key, Value: strconv.AppendInt(nil, m.Offset, 10)})
 	}
-	return &countingApp{newSimulation(t, prog, v, TP{Topic: "in", Partition: 0}, TP{Topic: "in", Partition: 1})}
+	return &countingApp{newSimulation(t, prog, v, TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in", Partition: 1})}
 }
 
 const rounds, perRound = 8, 5
@@ -449,12 +449,12 @@ func (a *countingApp) check(what string) {
 	a.t.Helper()
 	v := a.cluster
 	for part := range int32(2) {
-		for i, m := range v.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages {
+		for i, m := range v.read(TopicPartition{Topic: "each", Partition: part}, 0, 1<<30).Messages {
 			if string(m.Value) != strconv.Itoa(i) {
 				a.t.Fatalf("%s: message %d of partition %d was forwarded as %s", what, i, part, m.Value)
 			}
 		}
-		if n := len(v.read(TP{Topic: "each", Partition: part}, 0, 1<<30).Messages); n != rounds*perRound {
+		if n := len(v.read(TopicPartition{Topic: "each", Partition: part}, 0, 1<<30).Messages); n != rounds*perRound {
 			a.t.Fatalf("%s: %d messages of partition %d were forwarded, want %d", what, n, part, rounds*perRound)
 		}
 		a.checkCounts(what, part)
@@ -463,7 +463,7 @@ func (a *countingApp) check(what string) {
 		a.t.Errorf("%s: state was wiped", what)
 	}
 	last := map[string]int{}
-	for _, m := range v.read(TP{Topic: "out", Partition: 0}, 0, 1<<30).Messages {
+	for _, m := range v.read(TopicPartition{Topic: "out", Partition: 0}, 0, 1<<30).Messages {
 		n, err := strconv.Atoi(string(m.Value))
 		if err != nil || n <= last[string(m.Key)] {
 			a.t.Fatalf("%s: %s was counted to %s after %d", what, m.Key, m.Value, last[string(m.Key)])
@@ -482,7 +482,7 @@ func (a *countingApp) check(what string) {
 // checkCounts verifies that a task's database matches its changelog, and that its position is after the last record.
 func (a *countingApp) checkCounts(what string, part int32) {
 	a.t.Helper()
-	changelog := a.cluster.read(TP{Topic: changelogTopic, Partition: part}, 0, 1<<30)
+	changelog := a.cluster.read(TopicPartition{Topic: changelogTopic, Partition: part}, 0, 1<<30)
 	want := map[string]string{}
 	for _, m := range changelog.Messages {
 		want[string(m.Key)] = string(m.Value)

@@ -26,11 +26,11 @@ func TestRetryDoesNotBlockOtherTasks(t *testing.T) {
 		}
 		b.feed(6)
 		b.start()
-		b.log.assign(b.t.Context(), TP{Topic: "in", Partition: 1}, TP{Topic: "in2", Partition: 1})
+		b.log.assign(b.t.Context(), TopicPartition{Topic: "in", Partition: 1}, TopicPartition{Topic: "in2", Partition: 1})
 		synctest.Wait()
 		b.settle()
 		for i := range 300 {
-			b.cluster.add(TP{Topic: "in", Partition: 1}, "other", "v", int64(i))
+			b.cluster.add(TopicPartition{Topic: "in", Partition: 1}, "other", "v", int64(i))
 		}
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
@@ -40,7 +40,7 @@ func TestRetryDoesNotBlockOtherTasks(t *testing.T) {
 		if n := b.cluster.last()["other"]; n != "300" {
 			t.Errorf("counted %s of the other partition", n)
 		}
-		b.log.revoke(b.t.Context(), false, TP{Topic: "in", Partition: 1}, TP{Topic: "in2", Partition: 1}) // returns once a poll has received it
+		b.log.revoke(b.t.Context(), false, TopicPartition{Topic: "in", Partition: 1}, TopicPartition{Topic: "in2", Partition: 1}) // returns once a poll has received it
 		synctest.Wait()
 		recovered.Store(true)
 		time.Sleep(10 * time.Second)

@@ -21,17 +21,17 @@ func must(t *testing.T, err error) {
 // cluster is an in-memory Kafka with one consumer group.
 type cluster struct {
 	mu        sync.Mutex
-	topics    map[TP][]Message
-	committed map[TP]Offset
-	starts    map[TP]int64
-	deleted   map[TP]int64
+	topics    map[TopicPartition][]Message
+	committed map[TopicPartition]Offset
+	starts    map[TopicPartition]int64
+	deleted   map[TopicPartition]int64
 }
 
 func newCluster() *cluster {
-	return &cluster{topics: map[TP][]Message{}, committed: map[TP]Offset{}, starts: map[TP]int64{}, deleted: map[TP]int64{}}
+	return &cluster{topics: map[TopicPartition][]Message{}, committed: map[TopicPartition]Offset{}, starts: map[TopicPartition]int64{}, deleted: map[TopicPartition]int64{}}
 }
 
-func (c *cluster) add(tp TP, key, value string, at int64) {
+func (c *cluster) add(tp TopicPartition, key, value string, at int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.topics[tp] = append(c.topics[tp], Message{
@@ -55,41 +55,41 @@ func (c *cluster) last() map[string]string {
 	return found
 }
 
-func (c *cluster) Committed(_ context.Context, tps []TP) (map[TP]Offset, error) {
+func (c *cluster) Committed(_ context.Context, tps []TopicPartition) (map[TopicPartition]Offset, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	found := map[TP]Offset{}
+	found := map[TopicPartition]Offset{}
 	for _, tp := range tps {
 		o, ok := c.committed[tp]
 		if !ok {
-			o = Offset{TP: tp, Offset: -1}
+			o = Offset{TopicPartition: tp, Offset: -1}
 		}
 		found[tp] = o
 	}
 	return found, nil
 }
 
-func (c *cluster) Starts(_ context.Context, tps []TP) (map[TP]int64, error) {
+func (c *cluster) Starts(_ context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	found := map[TP]int64{}
+	found := map[TopicPartition]int64{}
 	for _, tp := range tps {
 		found[tp] = c.starts[tp]
 	}
 	return found, nil
 }
 
-func (c *cluster) Ends(_ context.Context, tps []TP) (map[TP]int64, error) {
+func (c *cluster) Ends(_ context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	found := map[TP]int64{}
+	found := map[TopicPartition]int64{}
 	for _, tp := range tps {
 		found[tp] = int64(len(c.topics[tp]))
 	}
 	return found, nil
 }
 
-func (c *cluster) Readable(ctx context.Context, tps []TP) (map[TP]int64, error) {
+func (c *cluster) Readable(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
 	return c.Ends(ctx, tps)
 }
 
@@ -98,11 +98,11 @@ type fakeLog struct {
 	*cluster
 	r          Rebalancer
 	wake       chan func() // a rebalance to run during the next poll
-	assigned   map[TP]int64
-	paused     map[TP]bool
-	restoring  map[TP]int64
+	assigned   map[TopicPartition]int64
+	paused     map[TopicPartition]bool
+	restoring  map[TopicPartition]int64
 	sent       []Message
-	acks       map[TP]int64
+	acks       map[TopicPartition]int64
 	sendErr    error
 	commitErr  error
 	aborts     int
@@ -116,12 +116,12 @@ type fakeLog struct {
 
 func newFakeLog(c *cluster, r Rebalancer) *fakeLog {
 	return &fakeLog{
-		cluster: c, r: r, wake: make(chan func()), assigned: map[TP]int64{}, paused: map[TP]bool{},
-		restoring: map[TP]int64{}, acks: map[TP]int64{}, killed: make(chan struct{}),
+		cluster: c, r: r, wake: make(chan func()), assigned: map[TopicPartition]int64{}, paused: map[TopicPartition]bool{},
+		restoring: map[TopicPartition]int64{}, acks: map[TopicPartition]int64{}, killed: make(chan struct{}),
 	}
 }
 
-func (l *fakeLog) assign(ctx context.Context, tps ...TP) {
+func (l *fakeLog) assign(ctx context.Context, tps ...TopicPartition) {
 	l.wake <- func() {
 		committed, _ := l.Committed(ctx, tps)
 		for _, tp := range tps {
@@ -131,7 +131,7 @@ func (l *fakeLog) assign(ctx context.Context, tps ...TP) {
 	}
 }
 
-func (l *fakeLog) revoke(ctx context.Context, lost bool, tps ...TP) {
+func (l *fakeLog) revoke(ctx context.Context, lost bool, tps ...TopicPartition) {
 	l.wake <- func() {
 		if lost {
 			l.r.Lost(ctx, tps)
@@ -177,7 +177,7 @@ func (l *fakeLog) Poll(ctx context.Context, wait time.Duration, limit int) ([]Fe
 	return got, nil
 }
 
-func (l *fakeLog) read(from map[TP]int64, paused map[TP]bool, limit int) []Fetched {
+func (l *fakeLog) read(from map[TopicPartition]int64, paused map[TopicPartition]bool, limit int) []Fetched {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var got []Fetched
@@ -187,38 +187,38 @@ func (l *fakeLog) read(from map[TP]int64, paused map[TP]bool, limit int) []Fetch
 			continue
 		}
 		to := min(int64(len(records)), at+int64(limit))
-		got = append(got, Fetched{TP: tp, Messages: slices.Clone(records[at:to]), Next: to, End: int64(len(records))})
+		got = append(got, Fetched{TopicPartition: tp, Messages: slices.Clone(records[at:to]), Next: to, End: int64(len(records))})
 		from[tp] = to
 	}
 	return got
 }
 
-func (c *cluster) Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error) {
-	ends, err := c.Ends(ctx, []TP{tp})
+func (c *cluster) Probe(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error) {
+	ends, err := c.Ends(ctx, []TopicPartition{tp})
 	return from, ends[tp], err
 }
 
 func (*fakeLog) BufferedBytes() int { return 0 }
 
-func (l *fakeLog) Pause(tps []TP) {
+func (l *fakeLog) Pause(tps []TopicPartition) {
 	for _, tp := range tps {
 		l.paused[tp] = true
 	}
 }
 
-func (l *fakeLog) Resume(tps []TP) {
+func (l *fakeLog) Resume(tps []TopicPartition) {
 	for _, tp := range tps {
 		delete(l.paused, tp)
 	}
 }
 
-func (l *fakeLog) Seek(to map[TP]int64) { maps.Copy(l.assigned, to) }
+func (l *fakeLog) Seek(to map[TopicPartition]int64) { maps.Copy(l.assigned, to) }
 
 func (l *fakeLog) Begin(context.Context) error { return nil }
 
 func (l *fakeLog) Commit(_ context.Context, offsets []Offset) error {
 	for _, m := range l.sent {
-		tp := TP{Topic: m.Topic, Partition: m.Partition}
+		tp := TopicPartition{Topic: m.Topic, Partition: m.Partition}
 		l.add(tp, string(m.Key), string(m.Value), m.Timestamp)
 		l.acks[tp] = int64(len(l.topics[tp]) - 1)
 	}
@@ -230,7 +230,7 @@ func (l *fakeLog) Commit(_ context.Context, offsets []Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, o := range offsets {
-		l.committed[o.TP] = o
+		l.committed[o.TopicPartition] = o
 	}
 	return nil
 }
@@ -242,13 +242,13 @@ func (l *fakeLog) Abort(context.Context) error {
 	return nil
 }
 
-func (l *fakeLog) Acked(tp TP) (int64, bool) {
+func (l *fakeLog) Acked(tp TopicPartition) (int64, bool) {
 	last, ok := l.acks[tp]
 	delete(l.acks, tp)
 	return last, ok
 }
 
-func (l *fakeLog) Restore(from map[TP]int64) error {
+func (l *fakeLog) Restore(from map[TopicPartition]int64) error {
 	maps.Copy(l.restoring, from)
 	return nil
 }
@@ -265,7 +265,7 @@ func (l *fakeLog) PollRestore(_ context.Context, wait time.Duration, limit int) 
 	return l.read(l.restoring, nil, limit), nil
 }
 
-func (l *fakeLog) EndRestore(tps []TP) {
+func (l *fakeLog) EndRestore(tps []TopicPartition) {
 	for _, tp := range tps {
 		delete(l.restoring, tp)
 	}

@@ -20,7 +20,7 @@ type TopicReader interface {
 	// Topics describes those of the named topics that exist.
 	Topics(ctx context.Context, names []string) (map[string]Topic, error)
 	// Begin starts to read partitions from the given offsets, and no others.
-	Begin(ctx context.Context, from map[TP]int64) error
+	Begin(ctx context.Context, from map[TopicPartition]int64) error
 	// Poll returns records of those partitions, after at most wait.
 	Poll(ctx context.Context, wait time.Duration, limit int) ([]Fetched, error)
 }
@@ -98,7 +98,7 @@ func (r *globalReader) read(ctx context.Context, ready func()) error {
 }
 
 // step applies the records of one poll, and removes partitions that have reached their end offset from behind.
-func (r *globalReader) step(ctx context.Context, behind map[TP]int64) error {
+func (r *globalReader) step(ctx context.Context, behind map[TopicPartition]int64) error {
 	fetched, err := r.kafka.Poll(ctx, pollWait, globalPollRecords)
 	if err != nil {
 		return err
@@ -108,11 +108,11 @@ func (r *globalReader) step(ctx context.Context, behind map[TP]int64) error {
 		if f.Next < 0 {
 			continue
 		}
-		if err := r.tables.Apply(f.TP, f.Messages, f.Next); err != nil {
+		if err := r.tables.Apply(f.TopicPartition, f.Messages, f.Next); err != nil {
 			return err
 		}
-		if f.Next >= behind[f.TP] {
-			delete(behind, f.TP)
+		if f.Next >= behind[f.TopicPartition] {
+			delete(behind, f.TopicPartition)
 		}
 	}
 	return nil
@@ -164,7 +164,7 @@ func (r *globalReader) missingTopicError(topic string) error {
 }
 
 // begin starts reading, and returns the end offsets of the partitions that are not caught up.
-func (r *globalReader) begin(ctx context.Context) (behind map[TP]int64, err error) {
+func (r *globalReader) begin(ctx context.Context) (behind map[TopicPartition]int64, err error) {
 	now, err := r.kafka.Topics(ctx, r.names)
 	if err != nil {
 		r.missingSince = time.Time{}
@@ -173,12 +173,12 @@ func (r *globalReader) begin(ctx context.Context) (behind map[TP]int64, err erro
 	if err := r.compare(now); err != nil && !errors.Is(err, errGlobalsChanged) {
 		return nil, err
 	}
-	var tps []TP
+	var tps []TopicPartition
 	ids := map[string]string{}
 	for name, t := range r.topics {
 		ids[name] = t.ID
 		for p := range t.Partitions {
-			tps = append(tps, TP{Topic: name, Partition: p})
+			tps = append(tps, TopicPartition{Topic: name, Partition: p})
 		}
 	}
 	starts, err := r.kafka.Starts(ctx, tps)
@@ -200,7 +200,7 @@ func (r *globalReader) begin(ctx context.Context) (behind map[TP]int64, err erro
 		r.log.Warn("deleted the local rows of a global table: its topic was recreated, was truncated, or is no longer read",
 			slog.String("topic", topic))
 	}
-	maps.DeleteFunc(behind, func(tp TP, end int64) bool { return next[tp] >= end })
+	maps.DeleteFunc(behind, func(tp TopicPartition, end int64) bool { return next[tp] >= end })
 	if len(behind) > 0 {
 		r.log.Info("loading global tables", slog.Int("partitions", len(behind)))
 	}

@@ -19,12 +19,12 @@ import (
 // fakeTopicReader is a TopicReader for one in-memory topic. Each Poll returns one record; after the last, it calls done.
 type fakeTopicReader struct {
 	Offsets
-	log   map[TP][]Message
-	from  map[TP]int64
+	log   map[TopicPartition][]Message
+	from  map[TopicPartition]int64
 	first int64 // of every partition
 	fails int   // how often Poll fails before it works
 	done  context.CancelFunc
-	began []map[TP]int64
+	began []map[TopicPartition]int64
 	id    string
 	idle  func() // if set, called instead of done
 	gone  bool
@@ -37,27 +37,27 @@ func (f *fakeTopicReader) Topics(context.Context, []string) (map[string]Topic, e
 	return map[string]Topic{"g": {ID: f.id, Partitions: int32(max(1, len(f.log)))}}, nil
 }
 
-func (f *fakeTopicReader) Starts(_ context.Context, tps []TP) (map[TP]int64, error) {
-	at := map[TP]int64{}
+func (f *fakeTopicReader) Starts(_ context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
+	at := map[TopicPartition]int64{}
 	for _, tp := range tps {
 		at[tp] = f.first
 	}
 	return at, nil
 }
 
-func (f *fakeTopicReader) Ends(_ context.Context, tps []TP) (map[TP]int64, error) {
-	at := map[TP]int64{}
+func (f *fakeTopicReader) Ends(_ context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
+	at := map[TopicPartition]int64{}
 	for _, tp := range tps {
 		at[tp] = int64(len(f.log[tp]))
 	}
 	return at, nil
 }
 
-func (f *fakeTopicReader) Readable(ctx context.Context, tps []TP) (map[TP]int64, error) {
+func (f *fakeTopicReader) Readable(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
 	return f.Ends(ctx, tps)
 }
 
-func (f *fakeTopicReader) Begin(_ context.Context, from map[TP]int64) error {
+func (f *fakeTopicReader) Begin(_ context.Context, from map[TopicPartition]int64) error {
 	f.from = maps.Clone(from)
 	f.began = append(f.began, from)
 	return nil
@@ -71,7 +71,7 @@ func (f *fakeTopicReader) Poll(context.Context, time.Duration, int) ([]Fetched, 
 	for tp, at := range f.from {
 		if at < int64(len(f.log[tp])) {
 			f.from[tp]++
-			return []Fetched{{TP: tp, Messages: f.log[tp][at : at+1], Next: at + 1, End: int64(len(f.log[tp]))}}, nil
+			return []Fetched{{TopicPartition: tp, Messages: f.log[tp][at : at+1], Next: at + 1, End: int64(len(f.log[tp]))}}, nil
 		}
 	}
 	if f.idle != nil {
@@ -113,7 +113,7 @@ func TestGlobalTablesFollowTheirTopic(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p0, p1 := TP{Topic: "g", Partition: 0}, TP{Topic: "g", Partition: 1}
+	p0, p1 := TopicPartition{Topic: "g", Partition: 0}, TopicPartition{Topic: "g", Partition: 1}
 	row := func(k, v string, at int64) Message {
 		m := Message{Topic: "g", Value: []byte(v), Timestamp: at}
 		if k != "" {
@@ -124,8 +124,8 @@ func TestGlobalTablesFollowTheirTopic(t *testing.T) {
 		}
 		return m
 	}
-	setup := &Setup{Globals: []TP{p0, p1}, TopicIDs: map[string]string{"g": "one"}}
-	f := &fakeTopicReader{id: "one", fails: 1, log: map[TP][]Message{
+	setup := &Setup{Globals: []TopicPartition{p0, p1}, TopicIDs: map[string]string{"g": "one"}}
+	f := &fakeTopicReader{id: "one", fails: 1, log: map[TopicPartition][]Message{
 		p0: {row("a", "1", 1), row("a", "2", 2), row("", "x", 3)},
 		p1: {row("b", "1", 1), row("c", "1", 1), row("b", "", 4)},
 	}}
@@ -148,11 +148,11 @@ func TestGlobalTablesFollowTheirTopic(t *testing.T) {
 	if diff := cmp.Diff(map[string]string{"a": "2@2", "c": "1@1", "d": "1@5"}, follow()); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff([]map[TP]int64{{p0: 3, p1: 3}}, f.began); diff != "" {
+	if diff := cmp.Diff([]map[TopicPartition]int64{{p0: 3, p1: 3}}, f.began); diff != "" {
 		t.Errorf("the second start read again: %s", diff)
 	}
 	f.id = "two"
-	f.log = map[TP][]Message{p0: {row("a", "9", 9)}}
+	f.log = map[TopicPartition][]Message{p0: {row("a", "9", 9)}}
 	if diff := cmp.Diff(map[string]string{"a": "9@9"}, follow()); diff != "" {
 		t.Error(diff)
 	}
@@ -190,7 +190,7 @@ func TestGlobalTablesThatFail(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := &fakeTopicReader{done: func() {}}
-	setup := &Setup{Globals: []TP{{Topic: "g", Partition: 0}}, TopicIDs: map[string]string{}}
+	setup := &Setup{Globals: []TopicPartition{{Topic: "g", Partition: 0}}, TopicIDs: map[string]string{}}
 	if err := ReadGlobals(t.Context(), tables, f, setup, slog.New(slog.DiscardHandler), func() {}); !errors.Is(err, statestore.ErrClosed) {
 		t.Errorf("error %v, want %v", err, statestore.ErrClosed)
 	}
@@ -203,15 +203,15 @@ func TestGlobalTablesSurviveInterruptedLoads(t *testing.T) {
 	db, err := statestore.Memory().Open("")
 	must(t, err)
 	tables := task.NewGlobalTables(b.Build(), db)
-	p0, p1 := TP{Topic: "g", Partition: 0}, TP{Topic: "g", Partition: 1}
-	setup := &Setup{Globals: []TP{p0, p1}}
+	p0, p1 := TopicPartition{Topic: "g", Partition: 0}, TopicPartition{Topic: "g", Partition: 1}
+	setup := &Setup{Globals: []TopicPartition{p0, p1}}
 	ctx, cancel := context.WithCancel(t.Context())
-	f := &fakeTopicReader{done: cancel, log: map[TP][]Message{
+	f := &fakeTopicReader{done: cancel, log: map[TopicPartition][]Message{
 		p0: {{Topic: "g", Key: []byte("a"), Value: []byte("1")}},
 		p1: {{Topic: "g", Key: []byte("b"), Value: []byte("2")}},
 	}}
-	for _, tp := range []TP{p1, p0} { // each start is killed when it has read one partition
-		_, _, err := tables.Reconcile(nil, map[TP]int64{p0: 0, p1: 0}, map[TP]int64{p0: 1, p1: 1})
+	for _, tp := range []TopicPartition{p1, p0} { // each start is killed when it has read one partition
+		_, _, err := tables.Reconcile(nil, map[TopicPartition]int64{p0: 0, p1: 0}, map[TopicPartition]int64{p0: 1, p1: 1})
 		must(t, err)
 		must(t, tables.Apply(tp, f.log[tp], 1))
 	}

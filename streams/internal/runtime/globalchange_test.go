@@ -22,9 +22,9 @@ func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
 		db, err := statestore.Memory().Open("")
 		must(t, err)
 		tables := task.NewGlobalTables(b.Build(), NewGlobalDB(db))
-		p0, p1 := TP{Topic: "g", Partition: 0}, TP{Topic: "g", Partition: 1}
+		p0, p1 := TopicPartition{Topic: "g", Partition: 0}, TopicPartition{Topic: "g", Partition: 1}
 		row := func(key string) []Message { return []Message{{Key: []byte(key), Value: []byte("v")}} }
-		f := &fakeTopicReader{id: "one", log: map[TP][]Message{p0: row("a")}}
+		f := &fakeTopicReader{id: "one", log: map[TopicPartition][]Message{p0: row("a")}}
 		has := func(want map[string]string) {
 			if diff := cmp.Diff(want, rowsOfGlobal(t, tables, "a", "b", "c")); diff != "" {
 				t.Error(diff)
@@ -37,7 +37,7 @@ func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
 				if last := f.began[len(f.began)-1]; last[p0] != 1 {
 					t.Errorf("a new partition made it read from %v", last)
 				}
-				f.id, f.log = "two", map[TP][]Message{p0: row("c")}
+				f.id, f.log = "two", map[TopicPartition][]Message{p0: row("c")}
 			},
 			func() {
 				has(map[string]string{"c": "v@0"})
@@ -49,7 +49,7 @@ func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
 			steps = steps[1:]
 			time.Sleep(globalCheckInterval)
 		}
-		err = ReadGlobals(t.Context(), tables, f, &Setup{Globals: []TP{p0}}, slog.New(slog.DiscardHandler), func() {})
+		err = ReadGlobals(t.Context(), tables, f, &Setup{Globals: []TopicPartition{p0}}, slog.New(slog.DiscardHandler), func() {})
 		if !errors.Is(err, graph.ErrNoTopic) || len(steps) > 0 {
 			t.Errorf("ended with %v, %d steps early", err, len(steps))
 		}
@@ -59,13 +59,13 @@ func TestGlobalTablesFollowChangesOfTheirTopic(t *testing.T) {
 func TestTasksWaitWhileAGlobalTableIsReadAgain(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(b *fixture) {
-		g, tp := graph.NewBuilder(), TP{Topic: "g"}
+		g, tp := graph.NewBuilder(), TopicPartition{Topic: "g"}
 		must(t, g.AddGlobal("source", "table", graph.Global{Topic: "g", Store: "rows"}))
 		db, err := statestore.Memory().Open("")
 		must(t, err)
 		tables := task.NewGlobalTables(g.Build(), NewGlobalDB(db))
 		load := func(id, key string) {
-			_, _, err := tables.Reconcile(map[string]string{"g": id}, map[TP]int64{tp: 0}, map[TP]int64{tp: 1})
+			_, _, err := tables.Reconcile(map[string]string{"g": id}, map[TopicPartition]int64{tp: 0}, map[TopicPartition]int64{tp: 1})
 			must(t, errors.Join(err, tables.Apply(tp, []Message{{Key: []byte(key), Value: []byte("v")}}, 1)))
 		}
 		check := func(key string, committed bool) {

@@ -20,7 +20,7 @@ type Layout struct {
 // TaskSpec is a task and its source partitions.
 type TaskSpec struct {
 	ID         TaskID
-	Partitions []TP
+	Partitions []TopicPartition
 }
 
 // NewLayout returns the layout of an application.
@@ -48,7 +48,7 @@ func (l *Layout) Named(topic string) bool {
 }
 
 // Task returns the task that reads a partition.
-func (l *Layout) Task(tp TP) (TaskID, bool) {
+func (l *Layout) Task(tp TopicPartition) (TaskID, bool) {
 	sub, ok := l.topics[tp.Topic]
 	for i := 0; !ok && i < len(l.graph.Subtopologies); i++ {
 		if n, reads := l.graph.Subtopologies[i].Source(tp.Topic); reads && n.Pattern != nil {
@@ -60,9 +60,9 @@ func (l *Layout) Task(tp TP) (TaskID, bool) {
 
 // Missing returns the topics that a task reads by name but whose partition is not in assigned. partitions holds the
 // partition counts; a topic that lacks the task's partition number is not one of its sources.
-func (l *Layout) Missing(id TaskID, assigned []TP, partitions map[string]int32) (topics []string) {
+func (l *Layout) Missing(id TaskID, assigned []TopicPartition, partitions map[string]int32) (topics []string) {
 	for topic, sub := range l.topics {
-		tp := TP{Topic: topic, Partition: id.Partition}
+		tp := TopicPartition{Topic: topic, Partition: id.Partition}
 		if sub == id.Subtopology && id.Partition < partitions[topic] && !slices.Contains(assigned, tp) {
 			topics = append(topics, topic)
 		}
@@ -85,7 +85,7 @@ func (l *Layout) Subtopologies(subscription []string) (all []assign.Subtopology)
 			}
 		}
 		for _, topic := range subscription {
-			if id, ok := l.Task(TP{Topic: topic}); ok && id.Subtopology == i && !l.Named(topic) {
+			if id, ok := l.Task(TopicPartition{Topic: topic}); ok && id.Subtopology == i && !l.Named(topic) {
 				s.Matched = append(s.Matched, topic)
 			}
 		}
@@ -118,13 +118,13 @@ func (l *Layout) repartition(name string) bool {
 }
 
 // Changelogs returns a task's changelog partitions, or nil if the task does not exist.
-func (l *Layout) Changelogs(id TaskID) []TP {
+func (l *Layout) Changelogs(id TaskID) []TopicPartition {
 	if id.Subtopology < 0 || id.Subtopology >= len(l.changelogs) {
 		return nil
 	}
-	var tps []TP
+	var tps []TopicPartition
 	for _, topic := range l.changelogs[id.Subtopology] {
-		tps = append(tps, TP{Topic: topic, Partition: id.Partition})
+		tps = append(tps, TopicPartition{Topic: topic, Partition: id.Partition})
 	}
 	return tps
 }
@@ -134,7 +134,7 @@ func (l *Layout) Tasks(partitions map[string]int32) []TaskSpec {
 	byID := map[TaskID]*TaskSpec{}
 	for _, topic := range slices.Sorted(maps.Keys(partitions)) {
 		for p := range partitions[topic] {
-			tp := TP{Topic: topic, Partition: p}
+			tp := TopicPartition{Topic: topic, Partition: p}
 			id, ok := l.Task(tp)
 			if !ok {
 				break

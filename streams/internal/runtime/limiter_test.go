@@ -14,8 +14,8 @@ import (
 	"github.com/weirstream/weir/streams/processor"
 )
 
-func (l *txnLog) Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error) {
-	ends, err := l.Readable(ctx, []TP{tp})
+func (l *txnLog) Probe(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error) {
+	ends, err := l.Readable(ctx, []TopicPartition{tp})
 	return from, ends[tp], err
 }
 
@@ -77,7 +77,7 @@ func (b *fixture) timed(tasks int32, records int) *timedLog {
 	}
 	for p := range tasks {
 		for i := range records {
-			b.cluster.add(TP{Topic: "in", Partition: p}, fmt.Sprint(p, "-", i), "v", int64(i))
+			b.cluster.add(TopicPartition{Topic: "in", Partition: p}, fmt.Sprint(p, "-", i), "v", int64(i))
 		}
 	}
 	return l
@@ -88,9 +88,9 @@ func (b *fixture) startTasks(tasks int32) {
 	b.stop, b.done, b.w = stop, make(chan error, 1), NewWorker(b.o)
 	go func() { b.done <- b.w.Run(ctx) }()
 	synctest.Wait()
-	var tps []TP
+	var tps []TopicPartition
 	for p := range tasks {
-		tps = append(tps, TP{Topic: "in", Partition: p}, TP{Topic: "in2", Partition: p})
+		tps = append(tps, TopicPartition{Topic: "in", Partition: p}, TopicPartition{Topic: "in2", Partition: p})
 	}
 	b.log.assign(b.t.Context(), tps...)
 }
@@ -101,7 +101,7 @@ func (b *fixture) progress(tasks int32) (slowest, sum int64) {
 	defer b.cluster.mu.Unlock()
 	slowest = unlimited
 	for p := range tasks {
-		n := b.cluster.committed[TP{Topic: "in", Partition: p}].Offset
+		n := b.cluster.committed[TopicPartition{Topic: "in", Partition: p}].Offset
 		slowest, sum = min(slowest, n), sum+n
 	}
 	return slowest, sum
@@ -109,7 +109,7 @@ func (b *fixture) progress(tasks int32) (slowest, sum int64) {
 
 func (b *fixture) wantEachOnce(keys int) {
 	b.t.Helper()
-	results, last := b.cluster.topics[TP{Topic: "out"}], b.cluster.last()
+	results, last := b.cluster.topics[TopicPartition{Topic: "out"}], b.cluster.last()
 	if len(results) != keys || len(last) != keys {
 		b.t.Errorf("%d results for %d keys, want %d", len(results), len(last), keys)
 	}
@@ -238,7 +238,7 @@ func TestSlowRecordsAtLeastOnce(t *testing.T) {
 		b.startTasks(12)
 		time.Sleep(13 * time.Second)
 		started := time.Now()
-		b.log.revoke(t.Context(), false, TP{Topic: "in"}, TP{Topic: "in2"})
+		b.log.revoke(t.Context(), false, TopicPartition{Topic: "in"}, TopicPartition{Topic: "in2"})
 		b.end()
 		if took := time.Since(started); took > time.Second || len(l.commits) < 10 {
 			t.Errorf("%d commits; rebalance and stop took %s", len(l.commits), took)
@@ -275,17 +275,17 @@ type unavailableLog struct {
 }
 
 func (l *unavailableLog) Poll(ctx context.Context, wait time.Duration, limit int) ([]Fetched, error) {
-	l.paused[TP{Topic: "in2"}] = l.unavailable.Load()
+	l.paused[TopicPartition{Topic: "in2"}] = l.unavailable.Load()
 	got, err := l.fakeLog.Poll(ctx, wait, limit)
 	for i := range got {
-		if got[i].TP == (TP{Topic: "in2"}) {
+		if got[i].TopicPartition == (TopicPartition{Topic: "in2"}) {
 			got[i].End += l.tail
 		}
 	}
 	return got, err
 }
 
-func (l *unavailableLog) Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error) {
+func (l *unavailableLog) Probe(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error) {
 	switch {
 	case l.unavailable.Load() && l.hang:
 		<-ctx.Done()
@@ -327,9 +327,9 @@ func TestTaskWaitsForRecordsThatTheBrokerHas(t *testing.T) {
 				order = append(order, string(m.Key))
 				return nil
 			}
-			b.cluster.add(TP{Topic: "in2"}, "row", "v", 1)
-			b.cluster.add(TP{Topic: "in"}, "event", "v", 2)
-			b.cluster.add(TP{Topic: "in", Partition: 1}, "other task", "v", 3)
+			b.cluster.add(TopicPartition{Topic: "in2"}, "row", "v", 1)
+			b.cluster.add(TopicPartition{Topic: "in"}, "event", "v", 2)
+			b.cluster.add(TopicPartition{Topic: "in", Partition: 1}, "other task", "v", 3)
 			b.startTasks(2)
 			time.Sleep(3 * time.Minute)
 			l.unavailable.Store(false)
@@ -338,7 +338,7 @@ func TestTaskWaitsForRecordsThatTheBrokerHas(t *testing.T) {
 			if got := strings.Join(order, ", "); got != "other task, row, event" {
 				t.Errorf("processed %s", got)
 			}
-			if at := b.cluster.committed[TP{Topic: "in2"}].Offset; at != 5 {
+			if at := b.cluster.committed[TopicPartition{Topic: "in2"}].Offset; at != 5 {
 				t.Errorf("committed %d, before the end of the empty tail", at)
 			}
 			if text := logged.text.String(); strings.Count(text, "task is waiting") != 3 || !strings.Contains(text, "cannot query the broker") {
@@ -362,12 +362,12 @@ func TestEndOffsetsAreRefreshedAfterALongRestore(t *testing.T) {
 			order = append(order, string(m.Key))
 			return nil
 		}
-		b.cluster.add(TP{Topic: changelogTopic}, "k", strings.Repeat("0", 16), 0)
+		b.cluster.add(TopicPartition{Topic: changelogTopic}, "k", strings.Repeat("0", 16), 0)
 		b.o.OnRestore = func(e RestoreEvent) {
 			if e.Step == RestoreStart {
 				time.Sleep(time.Minute)
-				b.cluster.add(TP{Topic: "in2"}, "row", "v", 1)
-				b.cluster.add(TP{Topic: "in"}, "event", "v", 2)
+				b.cluster.add(TopicPartition{Topic: "in2"}, "row", "v", 1)
+				b.cluster.add(TopicPartition{Topic: "in"}, "event", "v", 2)
 				l.unavailable.Store(true)
 			}
 		}

@@ -11,14 +11,14 @@ import (
 type Offsets interface {
 	// Committed returns what the application's group has committed; a partition
 	// without a commit has offset -1.
-	Committed(ctx context.Context, tps []TP) (map[TP]Offset, error)
+	Committed(ctx context.Context, tps []TopicPartition) (map[TopicPartition]Offset, error)
 	// Starts returns the first offset of each partition.
-	Starts(ctx context.Context, tps []TP) (map[TP]int64, error)
+	Starts(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error)
 	// Ends returns the offset after the last record of each partition.
-	Ends(ctx context.Context, tps []TP) (map[TP]int64, error)
+	Ends(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error)
 	// Readable returns the offset up to which each partition can be read now: the last stable offset under exactly-once,
 	// and otherwise the same as Ends.
-	Readable(ctx context.Context, tps []TP) (map[TP]int64, error)
+	Readable(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error)
 }
 
 // Topic is one topic of a cluster, or one to create.
@@ -41,19 +41,19 @@ type Admin interface {
 	// yet. It returns nil if the controller does not respond.
 	Created(ctx context.Context, names []string) map[string]bool
 	// Consumed returns the partitions for which the group has committed an offset.
-	Consumed(ctx context.Context) (map[TP]bool, error)
+	Consumed(ctx context.Context) (map[TopicPartition]bool, error)
 	// Create creates topics; one that already exists is not an error. A
 	// replication factor of -1 is the default of the cluster.
 	Create(ctx context.Context, topics []Topic, replication int16) error
 	// DeleteRecords deletes the records before the given offset in each partition.
-	DeleteRecords(ctx context.Context, before map[TP]int64) error
+	DeleteRecords(ctx context.Context, before map[TopicPartition]int64) error
 	// Close closes the connections.
 	Close()
 }
 
 // Fetched is the result of a poll for one partition.
 type Fetched struct {
-	TP
+	TopicPartition
 	Messages []Message // the slice is valid until the next poll; the record bytes remain valid
 	Next     int64     // offset after the messages, including markers; -1 if nothing was fetched
 	End      int64     // end offset reported by the broker; below earlier records if the log was truncated
@@ -74,14 +74,14 @@ type Log interface {
 	// away between its return and the next call. Any error other than an [ErrRetry] is fatal.
 	Poll(ctx context.Context, wait time.Duration, limit int) ([]Fetched, error)
 	// Pause stops fetching partitions and drops their prefetched records.
-	Pause(tps []TP)
+	Pause(tps []TopicPartition)
 	// Resume undoes Pause.
-	Resume(tps []TP)
+	Resume(tps []TopicPartition)
 	// Seek sets the fetch position of assigned partitions.
-	Seek(to map[TP]int64)
+	Seek(to map[TopicPartition]int64)
 	// Probe queries the broker about a partition that has been read up to from. It returns the first offset at or after
 	// from that may hold a record, and the readable end offset. Records remain only if next is below end.
-	Probe(ctx context.Context, tp TP, from int64) (next, end int64, err error)
+	Probe(ctx context.Context, tp TopicPartition, from int64) (next, end int64, err error)
 	// BufferedBytes returns the size of the sent records that are held in memory until the commit.
 	BufferedBytes() int
 	// Begin starts the commit cycle that the next Commit or Abort ends. Once it returns, no earlier cycle of this worker can
@@ -99,13 +99,13 @@ type Log interface {
 	// Rejoin triggers a rebalance that uses the worker's current state. It does not wait.
 	Rejoin()
 	// Acked returns the offset of the last record acknowledged in a changelog partition since the previous call.
-	Acked(tp TP) (int64, bool)
+	Acked(tp TopicPartition) (int64, bool)
 	// Restore starts reading changelog partitions from the given offsets.
-	Restore(from map[TP]int64) error
+	Restore(from map[TopicPartition]int64) error
 	// PollRestore returns records from those partitions, waiting at most wait.
 	PollRestore(ctx context.Context, wait time.Duration, limit int) ([]Fetched, error)
 	// EndRestore stops reading changelog partitions.
-	EndRestore(tps []TP)
+	EndRestore(tps []TopicPartition)
 	// Close aborts the commit cycle and closes the client. The static member stays in the group, so a restart with the same
 	// instance ID within the session timeout takes over. If leave is set, the member leaves the group immediately.
 	Close(ctx context.Context, leave bool) error
@@ -126,9 +126,9 @@ type Rebalancer interface {
 	// SetAssignment sets the tasks that the worker runs once their partitions are assigned, and its standbys and warm-ups.
 	SetAssignment(active, standby, warmup []TaskID)
 	// Assigned adds partitions to the worker. It is also called when tps is empty.
-	Assigned(ctx context.Context, tps []TP)
+	Assigned(ctx context.Context, tps []TopicPartition)
 	// Revoked takes partitions away. No other member owns them until it returns.
-	Revoked(ctx context.Context, tps []TP)
+	Revoked(ctx context.Context, tps []TopicPartition)
 	// Lost takes away partitions that another member may already own.
-	Lost(ctx context.Context, tps []TP)
+	Lost(ctx context.Context, tps []TopicPartition)
 }

@@ -15,7 +15,7 @@ import (
 // open opens all tasks that are due, batching their offset requests.
 func (w *Worker) open(ctx context.Context) error {
 	var due []*slot
-	var sources, changelogs []TP
+	var sources, changelogs []TopicPartition
 	for _, s := range w.order {
 		if s.state == opening && !time.Now().Before(s.retryAt) && w.hasAllSources(s) {
 			due = append(due, s)
@@ -64,15 +64,15 @@ func (w *Worker) hasAllSources(s *slot) bool {
 
 // bounds holds the offsets that are needed to open a task.
 type bounds struct {
-	committed    map[TP]Offset
-	starts, ends map[TP]int64
-	readable     map[TP]int64 // of sources
+	committed    map[TopicPartition]Offset
+	starts, ends map[TopicPartition]int64
+	readable     map[TopicPartition]int64 // of sources
 }
 
 // bounds fetches the offsets. It does so after Begin, when no earlier commit cycle of this worker can still commit. It
 // fetches committed offsets before end offsets: records are written before their offsets are committed, so the end
 // offsets then cover all committed output.
-func (w *Worker) bounds(ctx context.Context, sources, changelogs []TP) (b bounds, err error) {
+func (w *Worker) bounds(ctx context.Context, sources, changelogs []TopicPartition) (b bounds, err error) {
 	if len(sources) > 0 && !w.inCycle { // standbys alone need no transaction
 		if err := w.begin(ctx); err != nil {
 			return b, fmt.Errorf("begin: %w", err)
@@ -121,7 +121,7 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 	if s.standby {
 		return w.startStandby(s, b)
 	}
-	s.starts = map[TP]Offset{}
+	s.starts = map[TopicPartition]Offset{}
 	for _, tp := range s.tps {
 		c, ok := b.committed[tp]
 		known := ok && c.Offset >= b.starts[tp] && c.Offset <= b.ends[tp]
@@ -129,7 +129,7 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 			w.log.Warn("the committed offset is not in the log any more", slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)), slog.Int64("offset", c.Offset))
 		}
 		if !known {
-			c = Offset{TP: tp, Offset: b.starts[tp], Metadata: c.Metadata}
+			c = Offset{TopicPartition: tp, Offset: b.starts[tp], Metadata: c.Metadata}
 			if w.startsAtEnd(tp, s.id) && (b.committed[tp].Offset >= 0 || !w.o.Setup.Added[tp]) {
 				c.Offset = b.readable[tp]
 			}
@@ -143,7 +143,7 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 
 // startsAtEnd reports whether a partition without a committed offset is read from its end. That never applies to
 // repartition topics, since the application's own records must not be skipped.
-func (w *Worker) startsAtEnd(tp TP, id TaskID) bool {
+func (w *Worker) startsAtEnd(tp TopicPartition, id TaskID) bool {
 	if slices.Contains(w.o.Setup.Repartitions, tp.Topic) {
 		return false
 	}

@@ -30,9 +30,9 @@ func TestLayoutOfPatterns(t *testing.T) {
 	l := NewLayout("app", newPatternCounter(t).Topology)
 	got := l.Tasks(map[string]int32{"other": 1, "in2": 2, "in": 1, "foreign": 3})
 	want := []TaskSpec{
-		{taskID(0, 0), []TP{{Topic: "in", Partition: 0}, {Topic: "in2", Partition: 0}}},
-		{taskID(0, 1), []TP{{Topic: "in2", Partition: 1}}},
-		{taskID(1, 0), []TP{{Topic: "other", Partition: 0}}},
+		{taskID(0, 0), []TopicPartition{{Topic: "in", Partition: 0}, {Topic: "in2", Partition: 0}}},
+		{taskID(0, 1), []TopicPartition{{Topic: "in2", Partition: 1}}},
+		{taskID(1, 0), []TopicPartition{{Topic: "other", Partition: 0}}},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
@@ -97,17 +97,17 @@ func TestPatternTopicsAreAddedAndRemoved(t *testing.T) {
 		b.w.Adopt(&Setup{Layout: b.o.Setup.Layout, Topics: []string{"in", "in2", "in3", "other"}})
 		b.feed(3)
 		b.settle()
-		b.log.assign(t.Context(), TP{Topic: "in3", Partition: 0})
-		b.cluster.add(TP{Topic: "in3", Partition: 0}, "k0", "v", 5)
+		b.log.assign(t.Context(), TopicPartition{Topic: "in3", Partition: 0})
+		b.cluster.add(TopicPartition{Topic: "in3", Partition: 0}, "k0", "v", 5)
 		time.Sleep(2 * time.Second)
 		b.wantCounts("2", "1", "1")
-		b.log.revoke(t.Context(), false, TP{Topic: "in2", Partition: 0})
+		b.log.revoke(t.Context(), false, TopicPartition{Topic: "in2", Partition: 0})
 		b.settle()
 		s := b.status()
-		if diff := cmp.Diff([]TP{{Topic: "in", Partition: 0}, {Topic: "in3", Partition: 0}}, s.Partitions); diff != "" || s.State != "running" {
+		if diff := cmp.Diff([]TopicPartition{{Topic: "in", Partition: 0}, {Topic: "in3", Partition: 0}}, s.Partitions); diff != "" || s.State != "running" {
 			t.Error(s.State, diff)
 		}
-		b.cluster.add(TP{Topic: "in3", Partition: 0}, "k0", "v", 6)
+		b.cluster.add(TopicPartition{Topic: "in3", Partition: 0}, "k0", "v", 6)
 		b.feed(1)
 		time.Sleep(2 * time.Second)
 		b.wantCounts("4", "1", "1")
@@ -116,7 +116,7 @@ func TestPatternTopicsAreAddedAndRemoved(t *testing.T) {
 				t.Errorf("reads %v, %d aborts, %d wiped", b.log.reads, b.log.aborts, b.disk.wiped)
 			}
 		})
-		b.log.revoke(t.Context(), false, TP{Topic: "in", Partition: 0}, TP{Topic: "in3", Partition: 0})
+		b.log.revoke(t.Context(), false, TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in3", Partition: 0})
 		b.settle()
 		if tasks, _ := b.w.Status(); len(tasks) > 0 {
 			t.Errorf("still %+v", tasks)
@@ -166,7 +166,7 @@ func TestSourcesFollowTheirResetPolicy(t *testing.T) {
 				nodes[slices.IndexFunc(nodes, func(n graph.Node) bool { return n.Kind == graph.Source })].Reset = tc.reset
 				b.o.ResetToEnd = tc.toEnd
 				b.feed(1)
-				b.cluster.add(TP{Topic: "in2", Partition: 0}, "own", "v", 1) // a repartition topic
+				b.cluster.add(TopicPartition{Topic: "in2", Partition: 0}, "own", "v", 1) // a repartition topic
 				b.start()
 				time.Sleep(2 * time.Second)
 				if diff := cmp.Diff(tc.want, b.cluster.last()); diff != "" {

@@ -33,7 +33,7 @@ func TestCommitsBeyondTheLog(t *testing.T) {
 	for toEnd, want := range map[bool]int64{false: 4, true: 1} {
 		inBubble(t, func(b *fixture) {
 			b.o.ResetToEnd = toEnd
-			b.cluster.committed[TP{Topic: "in", Partition: 0}] = Offset{TP: TP{Topic: "in", Partition: 0}, Offset: 10}
+			b.cluster.committed[TopicPartition{Topic: "in", Partition: 0}] = Offset{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Offset: 10}
 			b.feed(3)
 			b.start()
 			b.feed(1)
@@ -55,9 +55,9 @@ func TestPartitionIsTruncatedWhileItIsRead(t *testing.T) {
 		b.feed(3)
 		b.start()
 		b.settle()
-		in := TP{Topic: "in", Partition: 0}
+		in := TopicPartition{Topic: "in", Partition: 0}
 		b.locked(func() {
-			must(t, b.w.enqueue([]Fetched{{TP: in, Next: 1, End: 1}}))
+			must(t, b.w.enqueue([]Fetched{{TopicPartition: in, Next: 1, End: 1}}))
 			b.log.assigned[in] = 1
 		})
 		b.settle()

@@ -13,7 +13,7 @@ func (w *Worker) Partitions() map[string]int32 { return w.setup.Load().Partition
 
 // Assigned implements Rebalancer. The tasks open at the next step of Run: a
 // restore may take long, and a rebalance must not.
-func (w *Worker) Assigned(ctx context.Context, tps []TP) {
+func (w *Worker) Assigned(ctx context.Context, tps []TopicPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, tp := range tps {
@@ -48,7 +48,7 @@ func (w *Worker) Assigned(ctx context.Context, tps []TP) {
 
 // Revoked implements Rebalancer. It commits the tasks' work and closes them. If a task loses only some partitions, because
 // their topic was deleted, it restarts with the rest, provided that they are all it needs.
-func (w *Worker) Revoked(ctx context.Context, tps []TP) {
+func (w *Worker) Revoked(ctx context.Context, tps []TopicPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	gone := w.owners(tps)
@@ -57,7 +57,7 @@ func (w *Worker) Revoked(ctx context.Context, tps []TP) {
 	}
 	w.commitOrReset(ctx)
 	for _, s := range gone {
-		if kept := slices.DeleteFunc(slices.Clone(s.tps), func(tp TP) bool { return slices.Contains(tps, tp) }); len(kept) > 0 {
+		if kept := slices.DeleteFunc(slices.Clone(s.tps), func(tp TopicPartition) bool { return slices.Contains(tps, tp) }); len(kept) > 0 {
 			w.closeDirty(s)
 			w.release(tps)
 			w.kafka.Pause(kept)
@@ -74,7 +74,7 @@ func (w *Worker) Revoked(ctx context.Context, tps []TP) {
 }
 
 // Lost implements Rebalancer. Another member may already be running the tasks, so nothing is committed.
-func (w *Worker) Lost(ctx context.Context, tps []TP) {
+func (w *Worker) Lost(ctx context.Context, tps []TopicPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	lost := w.owners(tps)
@@ -116,7 +116,7 @@ func (w *Worker) commitOrReset(ctx context.Context) {
 	}
 }
 
-func (w *Worker) owners(tps []TP) []*slot {
+func (w *Worker) owners(tps []TopicPartition) []*slot {
 	var found []*slot
 	for _, tp := range tps {
 		if s := w.byTP[tp]; s != nil && !slices.Contains(found, s) {

@@ -33,7 +33,7 @@ func (s *Setup) Changed(ctx context.Context, admin Admin) (bool, error) {
 // Stateful returns the source topics of those given tasks that have stores, which includes all joins.
 func (s *Setup) Stateful(tasks []TaskID) (topics []string) {
 	for _, topic := range s.Topics {
-		id, ok := s.Layout.Task(TP{Topic: topic})
+		id, ok := s.Layout.Task(TopicPartition{Topic: topic})
 		if ok && len(s.Layout.graph.Subtopologies[id.Subtopology].Stores) > 0 &&
 			slices.ContainsFunc(tasks, func(t TaskID) bool { return t.Subtopology == id.Subtopology }) {
 			topics = append(topics, topic)
@@ -70,13 +70,13 @@ func (s *Setup) Renew(ctx context.Context, admin Admin, app string, g *graph.Top
 	}
 	maps.Copy(next.Added, s.Added)
 	for topic, n := range next.Partitions {
-		if id, _ := next.Layout.Task(TP{Topic: topic}); s.Partitions[topic] > 0 && n > s.Partitions[topic] &&
+		if id, _ := next.Layout.Task(TopicPartition{Topic: topic}); s.Partitions[topic] > 0 && n > s.Partitions[topic] &&
 			len(g.Subtopologies[id.Subtopology].Stores) > 0 {
 			o.Log.Warn("a source has more partitions, so keys may no longer map to their rows in the stores of its tasks; "+
 				"to start over, stop the application, reset it and call App.CleanUp", slog.String("topic", topic))
 		}
 		for p := s.Partitions[topic]; p < n; p++ {
-			next.Added[TP{Topic: topic, Partition: p}] = true
+			next.Added[TopicPartition{Topic: topic, Partition: p}] = true
 		}
 	}
 	return next, nil
@@ -207,7 +207,7 @@ func (s *Setup) findAdded(ctx context.Context, admin Admin, g *graph.Topology, o
 	}
 	for topic, n := range count {
 		for p := n; n == end[topic] && p < s.Partitions[topic]; p++ {
-			s.Added[TP{Topic: topic, Partition: p}] = true
+			s.Added[TopicPartition{Topic: topic, Partition: p}] = true
 		}
 	}
 	return nil

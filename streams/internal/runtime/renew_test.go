@@ -99,11 +99,11 @@ func TestPartitionsAddedDuringAStop(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(b *fixture) {
 		a := &fakeAdmin{cluster: b.cluster, names: map[string]Topic{"in": {Partitions: 3}, "in2": {Partitions: 3}}}
-		for _, tp := range []TP{{Topic: "in"}, {Topic: "in", Partition: 1}, {Topic: "in2", Partition: 1}} {
-			b.cluster.committed[tp] = Offset{TP: tp}
+		for _, tp := range []TopicPartition{{Topic: "in"}, {Topic: "in", Partition: 1}, {Topic: "in2", Partition: 1}} {
+			b.cluster.committed[tp] = Offset{TopicPartition: tp}
 		}
 		s, err := Prepare(b.t.Context(), a, "app", b.prog.Topology, SetupOptions{ResetToEnd: true})
-		if must(b.t, err); !maps.Equal(s.Added, map[TP]bool{{Topic: "in", Partition: 2}: true}) {
+		if must(b.t, err); !maps.Equal(s.Added, map[TopicPartition]bool{{Topic: "in", Partition: 2}: true}) {
 			b.t.Errorf("added: %v", s.Added)
 		}
 	})
@@ -113,7 +113,7 @@ func TestTaskWaitsForAllItsSources(t *testing.T) {
 	t.Parallel()
 	inBubble(t, func(b *fixture) {
 		b.o.Setup.Partitions = map[string]int32{"in": 1, "in2": 1}
-		second := TP{Topic: "in2"}
+		second := TopicPartition{Topic: "in2"}
 		b.start()
 		b.log.revoke(b.t.Context(), false, second)
 		b.feed(3)

@@ -53,12 +53,12 @@ type RestoreEvent struct {
 	Step            RestoreStep
 	Task            TaskID
 	Store           string
-	Changelog       TP
+	Changelog       TopicPartition
 	From, Next, End int64 // starting offset, next offset, and the offset at which the restore is complete
 	Records         int64 // in this batch; for RestoreEnd and RestoreSuspended, in the whole restore
 }
 
-func (w *Worker) notifyRestore(step RestoreStep, s *slot, tp TP, r *restore, records int64) {
+func (w *Worker) notifyRestore(step RestoreStep, s *slot, tp TopicPartition, r *restore, records int64) {
 	if w.o.OnRestore != nil {
 		w.o.OnRestore(RestoreEvent{
 			Step: step, Task: s.id, Store: r.store, Changelog: tp, From: r.from, Next: r.next, End: r.end, Records: records,
@@ -75,11 +75,11 @@ func (w *Worker) suspend(s *slot) {
 
 // beginRestore starts reading the changelog records that a task's stores are missing.
 func (w *Worker) beginRestore(s *slot, b bounds) error {
-	from := map[TP]int64{}
-	s.restores = map[TP]*restore{}
+	from := map[TopicPartition]int64{}
+	s.restores = map[TopicPartition]*restore{}
 	records := int64(0)
 	for _, c := range s.task.Changelogs() {
-		next, end := max(c.Position, b.starts[c.TP]), b.ends[c.TP]
+		next, end := max(c.Position, b.starts[c.TopicPartition]), b.ends[c.TopicPartition]
 		if end == 0 && !c.Unlogged {
 			w.warnOfLateTable(s, c.Store, b)
 		}
@@ -89,10 +89,10 @@ func (w *Worker) beginRestore(s *slot, b bounds) error {
 			}
 			continue
 		}
-		from[c.TP] = next
+		from[c.TopicPartition] = next
 		r := &restore{store: c.Store, from: next, next: next, end: end, logged: time.Now()}
-		s.restores[c.TP] = r
-		w.notifyRestore(RestoreStart, s, c.TP, r, 0)
+		s.restores[c.TopicPartition] = r
+		w.notifyRestore(RestoreStart, s, c.TopicPartition, r, 0)
 		records += end - next
 	}
 	if len(from) == 0 {
@@ -129,7 +129,7 @@ func (w *Worker) warnOfLateTable(s *slot, store string, b bounds) {
 // restore reads changelogs for restoring tasks and standbys, and starts the tasks that are fully restored. It blocks for
 // records only if no task has other work.
 func (w *Worker) restore(ctx context.Context) error {
-	byTP := map[TP]*slot{}
+	byTP := map[TopicPartition]*slot{}
 	behind := false
 	for _, s := range w.order {
 		for tp := range s.restores {
@@ -153,7 +153,7 @@ func (w *Worker) restore(ctx context.Context) error {
 		return fmt.Errorf("restore: %w", err)
 	}
 	for i := range fetched {
-		if s := byTP[fetched[i].TP]; s != nil {
+		if s := byTP[fetched[i].TopicPartition]; s != nil {
 			if err := w.applyRestored(s, &fetched[i]); err != nil {
 				return err
 			}
@@ -226,7 +226,7 @@ func (w *Worker) applyRestored(s *slot, f *Fetched) error {
 	if s.standby {
 		return w.updateStandby(s, f)
 	}
-	r := s.restores[f.TP]
+	r := s.restores[f.TopicPartition]
 	if r == nil {
 		return nil
 	}
@@ -237,14 +237,14 @@ func (w *Worker) applyRestored(s *slot, f *Fetched) error {
 	r.records += int64(len(f.Messages))
 	r.next = max(r.next, f.Next)
 	w.o.OffsetSums.Set(s.id, s.task.OffsetSum(false))
-	w.notifyRestore(RestoreBatch, s, f.TP, r, int64(len(f.Messages)))
+	w.notifyRestore(RestoreBatch, s, f.TopicPartition, r, int64(len(f.Messages)))
 	if r.next < r.end {
 		w.logProgress(s, f.Topic, r)
 		return nil
 	}
-	w.kafka.EndRestore([]TP{f.TP})
-	delete(s.restores, f.TP)
-	w.notifyRestore(RestoreEnd, s, f.TP, r, r.records)
+	w.kafka.EndRestore([]TopicPartition{f.TopicPartition})
+	delete(s.restores, f.TopicPartition)
+	w.notifyRestore(RestoreEnd, s, f.TopicPartition, r, r.records)
 	w.log.Info("changelog restored", slog.String("task", s.id.String()), slog.String("topic", f.Topic), slog.Int64("records", r.records))
 	return nil
 }
@@ -264,7 +264,7 @@ type TaskStatus struct {
 	Worker     int
 	Standby    bool   // a standby or warm-up task
 	State      string // opening, restoring or running; for a standby, opening or following
-	Partitions []TP
+	Partitions []TopicPartition
 	Processed  int64 // messages since the task opened
 	Dropped    int64 // records since the task opened
 	Restored   int64 // changelog records read since the task was assigned

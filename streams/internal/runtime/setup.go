@@ -32,12 +32,12 @@ type Setup struct {
 	Layout       *Layout
 	Topics       []string // source topics, sorted
 	Tasks        []TaskSpec
-	Changelogs   []string          // topics
-	Repartitions []string          // topics
-	Globals      []TP              // global table partitions, which every instance reads
-	TopicIDs     map[string]string // of the changelogs and global tables, where the broker has ids
-	Partitions   map[string]int32  // of Topics
-	Added        map[TP]bool       // partitions added after the application first ran; never read from their end
+	Changelogs   []string                // topics
+	Repartitions []string                // topics
+	Globals      []TopicPartition        // global table partitions, which every instance reads
+	TopicIDs     map[string]string       // of the changelogs and global tables, where the broker has ids
+	Partitions   map[string]int32        // of Topics
+	Added        map[TopicPartition]bool // partitions added after the application first ran; never read from their end
 
 	known map[string]Topic // metadata of Topics and Changelogs
 
@@ -107,7 +107,7 @@ func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 	if err != nil {
 		return nil, err
 	}
-	s := &Setup{Layout: NewLayout(app, g), TopicIDs: map[string]string{}, Added: map[TP]bool{}, known: map[string]Topic{}}
+	s := &Setup{Layout: NewLayout(app, g), TopicIDs: map[string]string{}, Added: map[TopicPartition]bool{}, known: map[string]Topic{}}
 	maps.Copy(s.known, existing)
 	counts := map[string]int32{}
 	for _, name := range bound.Sources() {
@@ -198,7 +198,7 @@ func (s *Setup) globals(ctx context.Context, admin Admin, g *graph.Topology) err
 		}
 		s.TopicIDs[name] = t.ID
 		for p := range t.Partitions {
-			s.Globals = append(s.Globals, TP{Topic: name, Partition: p})
+			s.Globals = append(s.Globals, TopicPartition{Topic: name, Partition: p})
 		}
 	}
 	return nil

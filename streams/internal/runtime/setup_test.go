@@ -46,8 +46,8 @@ func (a *fakeAdmin) Created(_ context.Context, names []string) map[string]bool {
 	return existing
 }
 
-func (a *fakeAdmin) Consumed(context.Context) (map[TP]bool, error) {
-	found := map[TP]bool{}
+func (a *fakeAdmin) Consumed(context.Context) (map[TopicPartition]bool, error) {
+	found := map[TopicPartition]bool{}
 	for tp := range a.committed {
 		found[tp] = true
 	}
@@ -63,8 +63,8 @@ func (a *fakeAdmin) Create(_ context.Context, topics []Topic, rf int16) error {
 	return nil
 }
 
-func (a *fakeAdmin) DeleteRecords(context.Context, map[TP]int64) error { return nil }
-func (a *fakeAdmin) Close()                                            {}
+func (a *fakeAdmin) DeleteRecords(context.Context, map[TopicPartition]int64) error { return nil }
+func (a *fakeAdmin) Close()                                                        {}
 
 func TestPrepare(t *testing.T) {
 	inBubble(t, func(b *fixture) {

@@ -29,16 +29,16 @@ func NewSimulation(t *testing.T, p task.Program, exactlyOnce bool) *Simulation {
 	t.Helper()
 	v := newTxnCluster()
 	v.atLeastOnce = !exactlyOnce
-	var tps []TP
+	var tps []TopicPartition
 	for _, sub := range p.Graph().Subtopologies {
 		for _, topic := range sub.SourceTopics("app") {
-			tps = append(tps, TP{Topic: topic, Partition: 0})
+			tps = append(tps, TopicPartition{Topic: topic, Partition: 0})
 		}
 	}
 	return newSimulation(t, p, v, tps...)
 }
 
-func newSimulation(t *testing.T, p task.Program, v *txnCluster, tps ...TP) *Simulation {
+func newSimulation(t *testing.T, p task.Program, v *txnCluster, tps ...TopicPartition) *Simulation {
 	t.Helper()
 	sim := &Simulation{t: t, cluster: v, disk: &faultyDatabases{faults: v.faults}}
 	sim.o = WorkerOptions{
@@ -48,7 +48,7 @@ func newSimulation(t *testing.T, p task.Program, v *txnCluster, tps ...TP) *Simu
 	}
 	sim.o.Dial = func(ctx context.Context, r Rebalancer, _ []string) (Log, error) {
 		l := &txnLog{
-			txnCluster: v, assigned: map[TP]int64{}, restoring: map[TP]int64{}, paused: map[TP]bool{}, acks: map[TP]int64{}, generation: v.generation,
+			txnCluster: v, assigned: map[TopicPartition]int64{}, restoring: map[TopicPartition]int64{}, paused: map[TopicPartition]bool{}, acks: map[TopicPartition]int64{}, generation: v.generation,
 		}
 		l.join = func() { r.Assigned(ctx, tps) }
 		return l, nil
@@ -94,7 +94,7 @@ func (sim *Simulation) Starts() int { return sim.starts }
 
 // Read returns the committed records of a topic.
 func (sim *Simulation) Read(topic string) []Message {
-	return sim.cluster.read(TP{Topic: topic, Partition: 0}, 0, 1<<30).Messages
+	return sim.cluster.read(TopicPartition{Topic: topic, Partition: 0}, 0, 1<<30).Messages
 }
 
 // Play produces the batches in order. Failures are injected during the first faultyBatches of them. Each later batch is
@@ -104,7 +104,7 @@ func (sim *Simulation) Play(faultyBatches int, batches ...[]Message) {
 		sim.cluster.mu.Lock()
 		defer sim.cluster.mu.Unlock()
 		for _, m := range batches[i] {
-			sim.cluster.append(TP{Topic: m.Topic, Partition: 0}, m, nil, false)
+			sim.cluster.append(TopicPartition{Topic: m.Topic, Partition: 0}, m, nil, false)
 		}
 	})
 }

@@ -46,7 +46,7 @@ type slot struct {
 	lastProbe       time.Time // when the warm-up last triggered a probing rebalance
 	needsCheckpoint bool      // the standby has restored data that is not checkpointed yet
 
-	tps          []TP // assigned partitions
+	tps          []TopicPartition // assigned partitions
 	state        state
 	retryAt      time.Time
 	openAttempts int
@@ -57,12 +57,12 @@ type slot struct {
 	task     *task.Task // nil while opening
 	disk     statestore.DB
 	memory   statestore.DB
-	starts   map[TP]Offset // offsets at which its partitions resume
-	restores map[TP]*restore
+	starts   map[TopicPartition]Offset // offsets at which its partitions resume
+	restores map[TopicPartition]*restore
 	restored int64 // records
 	history  task.FailureHistory
-	paused   map[TP]bool
-	stalls   map[TP]*stall
+	paused   map[TopicPartition]bool
+	stalls   map[TopicPartition]*stall
 }
 
 // launch starts a restored task.
@@ -73,8 +73,8 @@ func (w *Worker) launch(s *slot) error {
 	if err := s.task.Start(); err != nil {
 		return err
 	}
-	to := map[TP]int64{}
-	s.paused, s.stalls = map[TP]bool{}, map[TP]*stall{}
+	to := map[TopicPartition]int64{}
+	s.paused, s.stalls = map[TopicPartition]bool{}, map[TopicPartition]*stall{}
 	for tp, from := range s.starts {
 		to[tp] = from.Offset
 		s.paused[tp] = false
@@ -83,7 +83,7 @@ func (w *Worker) launch(s *slot) error {
 		}
 	}
 	for _, c := range s.task.Changelogs() {
-		w.kafka.Acked(c.TP) // discard acks from the task's previous run
+		w.kafka.Acked(c.TopicPartition) // discard acks from the task's previous run
 	}
 	w.kafka.Resume(s.tps)
 	w.kafka.Seek(to) // last, because it restarts an in-flight fetch that lacks these partitions
@@ -135,7 +135,7 @@ func (w *Worker) remove(s *slot) error {
 }
 
 // release removes the worker's state for partitions.
-func (w *Worker) release(tps []TP) {
+func (w *Worker) release(tps []TopicPartition) {
 	for _, tp := range tps {
 		delete(w.byTP, tp)
 		delete(w.purge, tp)

@@ -66,7 +66,7 @@ func (w *Worker) awaitSources(ctx context.Context) {
 }
 
 // probe handles the result of a stalled partition's probe, or starts a probe if one is due.
-func (w *Worker) probe(ctx context.Context, s *slot, tp TP, st *stall, now time.Time) {
+func (w *Worker) probe(ctx context.Context, s *slot, tp TopicPartition, st *stall, now time.Time) {
 	select {
 	case a := <-st.result:
 		st.result, st.probeAt = nil, now.Add(min(max(firstProbeDelay, now.Sub(st.since)), maxProbeWait))

@@ -85,12 +85,12 @@ type StandbyEvent struct {
 	Reason          SuspendReason // set for StandbySuspended
 	Task            TaskID
 	Store           string
-	Changelog       TP
+	Changelog       TopicPartition
 	From, Next, End int64 // starting offset, next offset, and last known end offset of the changelog
 	Records         int64 // in this batch; for StandbySuspended, since the start
 }
 
-func (w *Worker) notifyStandby(step StandbyStep, reason SuspendReason, s *slot, tp TP, records int64) {
+func (w *Worker) notifyStandby(step StandbyStep, reason SuspendReason, s *slot, tp TopicPartition, records int64) {
 	if r := s.restores[tp]; w.o.OnStandby != nil {
 		w.o.OnStandby(StandbyEvent{
 			Step: step, Reason: reason, Task: s.id, Store: r.store, Changelog: tp, From: r.from, Next: r.next, End: r.end, Records: records,
@@ -167,23 +167,23 @@ func (w *Worker) promote(s *slot) {
 
 // startStandby starts reading a standby's changelogs.
 func (w *Worker) startStandby(s *slot, b bounds) error {
-	from := map[TP]int64{}
-	s.restores = map[TP]*restore{}
+	from := map[TopicPartition]int64{}
+	s.restores = map[TopicPartition]*restore{}
 	for _, c := range s.task.Changelogs() {
-		next := max(c.Position, b.starts[c.TP])
+		next := max(c.Position, b.starts[c.TopicPartition])
 		if c.Unlogged {
-			next = b.ends[c.TP]
+			next = b.ends[c.TopicPartition]
 		} else if c.Position < 0 { // without a position, the next open would treat the store as unlogged
 			if err := s.task.Restore(c.Topic, nil, next); err != nil {
 				return err
 			}
 			s.needsCheckpoint = true
 		}
-		from[c.TP] = next
-		s.restores[c.TP] = &restore{
-			store: c.Store, from: next, next: next, end: max(next, b.ends[c.TP]), logged: time.Now(), watchOnly: c.Unlogged,
+		from[c.TopicPartition] = next
+		s.restores[c.TopicPartition] = &restore{
+			store: c.Store, from: next, next: next, end: max(next, b.ends[c.TopicPartition]), logged: time.Now(), watchOnly: c.Unlogged,
 		}
-		w.notifyStandby(StandbyStart, 0, s, c.TP, 0)
+		w.notifyStandby(StandbyStart, 0, s, c.TopicPartition, 0)
 	}
 	s.state = following
 	w.log.Info("standby task is following its changelogs", slog.String("task", s.id.String()), slog.Int64("behind", s.unrestored()))
@@ -196,7 +196,7 @@ func (w *Worker) startStandby(s *slot, b bounds) error {
 
 // updateStandby applies fetched changelog records to a standby.
 func (w *Worker) updateStandby(s *slot, f *Fetched) error {
-	r := s.restores[f.TP]
+	r := s.restores[f.TopicPartition]
 	if r == nil {
 		return nil
 	}
@@ -220,7 +220,7 @@ func (w *Worker) updateStandby(s *slot, f *Fetched) error {
 	}
 	r.records += int64(len(f.Messages))
 	w.o.OffsetSums.Set(s.id, s.task.OffsetSum(false))
-	w.notifyStandby(StandbyBatch, 0, s, f.TP, int64(len(f.Messages)))
+	w.notifyStandby(StandbyBatch, 0, s, f.TopicPartition, int64(len(f.Messages)))
 	w.logProgress(s, f.Topic, r)
 	return nil
 }

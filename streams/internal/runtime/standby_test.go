@@ -20,7 +20,7 @@ func (b *fixture) writeChangelog(counts ...int64) {
 	for _, n := range counts {
 		value, err := tasktest.Number{}.Append(nil, n)
 		must(b.t, err)
-		b.cluster.add(TP{Topic: changelogTopic, Partition: 0}, "k0", string(value), 5)
+		b.cluster.add(TopicPartition{Topic: changelogTopic, Partition: 0}, "k0", string(value), 5)
 	}
 }
 
@@ -58,7 +58,7 @@ func firstTask() []TaskID { return []TaskID{{}} }
 func (b *fixture) idle() {
 	b.t.Helper()
 	b.start()
-	b.log.revoke(b.t.Context(), false, TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+	b.log.revoke(b.t.Context(), false, TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 	b.settle()
 }
 
@@ -86,7 +86,7 @@ func TestStandbyTakesOverWithoutARestore(t *testing.T) {
 				if s := b.status(); !s.Standby {
 					t.Errorf("status %+v", s)
 				}
-				b.log.assign(t.Context(), TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+				b.log.assign(t.Context(), TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 				time.Sleep(2 * time.Second)
 				if s := b.status(); s.Standby || s.State != "running" || s.Restored != 0 {
 					t.Errorf("status %+v", s)
@@ -122,7 +122,7 @@ func TestTaskThatMovesAwayStaysAsStandby(t *testing.T) {
 				if s := b.status(); s.Standby {
 					t.Errorf("status %+v", s)
 				}
-				b.log.revoke(t.Context(), lost, TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+				b.log.revoke(t.Context(), lost, TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 				b.settle()
 				if s := b.status(); !s.Standby || s.State != "following" || s.Restored != 0 {
 					t.Errorf("status %+v", s)
@@ -225,7 +225,7 @@ func TestRestoresAreCheckpointedIncrementally(t *testing.T) {
 	for maxBytes, want := range map[int][]int64{1: {0, 7, 14}, 1 << 20: {0, 0, 0}} {
 		inBubble(t, func(b *fixture) {
 			for i := range 20 {
-				b.cluster.add(TP{Topic: changelogTopic, Partition: 0}, fmt.Sprintf("k%d", i), "\x00\x00\x00\x00\x00\x00\x00\x01", 0)
+				b.cluster.add(TopicPartition{Topic: changelogTopic, Partition: 0}, fmt.Sprintf("k%d", i), "\x00\x00\x00\x00\x00\x00\x00\x01", 0)
 			}
 			var at []int64
 			b.o.PollRecords, b.o.RestoreBytes = 7, maxBytes
@@ -261,7 +261,7 @@ func TestRestoreEvents(t *testing.T) {
 		b.writeChangelog(1, 2, 3)
 		b.start()
 		b.settle()
-		b.log.revoke(t.Context(), false, TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+		b.log.revoke(t.Context(), false, TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 		b.settle()
 		b.locked(func() {
 			want := []string{
@@ -273,7 +273,7 @@ func TestRestoreEvents(t *testing.T) {
 			events, b.log.stuck = nil, true
 		})
 		b.writeChangelog(4)
-		b.log.assign(t.Context(), TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+		b.log.assign(t.Context(), TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 		b.settle()
 		b.end()
 		if diff := cmp.Diff([]string{"start 0_0 counts 3..3..4 0", "suspended 0_0 counts 3..3..4 0"}, events); diff != "" {
@@ -317,10 +317,10 @@ func TestStandbyEvents(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		wants("suspended migrated %s 0..3..3 3", "start %s 3..3..4 0", "batch %s 3..4..4 1")
 		b.w.SetAssignment(firstTask(), nil, nil)
-		b.log.assign(t.Context(), TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+		b.log.assign(t.Context(), TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 		b.settle()
 		wants("suspended promoted %s 3..4..4 1")
-		b.log.revoke(t.Context(), false, TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+		b.log.revoke(t.Context(), false, TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 		b.setStandbys(firstTask(), nil)
 		b.setStandbys(nil, nil)
 		wants("start %s 4..4..4 0", "suspended migrated %s 4..4..4 0")

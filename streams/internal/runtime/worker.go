@@ -73,7 +73,7 @@ type Worker struct {
 	mu         sync.Mutex
 	kafka      Log // nil until Run has dialed
 	slots      map[TaskID]*slot
-	byTP       map[TP]*slot
+	byTP       map[TopicPartition]*slot
 	order      []*slot // sorted by task ID, for fair and repeatable scheduling
 	joined     bool
 	inCycle    bool // a commit cycle is open; active tasks open only then
@@ -81,7 +81,7 @@ type Worker struct {
 	batch      statestore.Batch // scratch batch shared by all tasks
 	busy       bool             // tasks had records left after the last round
 	failures   int              // consecutive failures
-	purge      map[TP]int64
+	purge      map[TopicPartition]int64
 	fatal      error // set by a rebalance callback, returned by Run
 
 	limiter         commitLimiter
@@ -94,7 +94,7 @@ type Worker struct {
 func NewWorker(o WorkerOptions) *Worker {
 	return &Worker{
 		o: o, limiter: newCommitLimiter(&o), log: o.Logger.With(slog.Int("worker", o.Index)),
-		slots: map[TaskID]*slot{}, byTP: map[TP]*slot{}, purge: map[TP]int64{},
+		slots: map[TaskID]*slot{}, byTP: map[TopicPartition]*slot{}, purge: map[TopicPartition]int64{},
 	}
 }
 
@@ -248,7 +248,7 @@ func (w *Worker) pollTimeout() time.Duration {
 func (w *Worker) enqueue(fetched []Fetched) error {
 	for i := range fetched {
 		f := &fetched[i]
-		s := w.byTP[f.TP]
+		s := w.byTP[f.TopicPartition]
 		if s == nil || s.state != running {
 			continue
 		}
@@ -257,14 +257,14 @@ func (w *Worker) enqueue(fetched []Fetched) error {
 				return err
 			}
 		}
-		s.task.SetEnd(f.TP, f.Next, f.End)
+		s.task.SetEnd(f.TopicPartition, f.Next, f.End)
 	}
 	return nil
 }
 
 // throttle pauses partitions whose queues are full, and resumes them once they are half empty.
 func (w *Worker) throttle() {
-	var pause, resume []TP
+	var pause, resume []TopicPartition
 	for _, s := range w.order {
 		if s.state != running {
 			continue
@@ -340,7 +340,7 @@ func (w *Worker) commit(ctx context.Context) error {
 	w.lastCommit = time.Now()
 	for _, o := range offsets {
 		if slices.Contains(w.o.Setup.Repartitions, o.Topic) {
-			w.purge[o.TP] = o.Offset
+			w.purge[o.TopicPartition] = o.Offset
 		}
 	}
 	return w.begin(ctx)
@@ -393,7 +393,7 @@ func (w *Worker) begin(ctx context.Context) error {
 func (w *Worker) acked(s *slot) map[string]int64 {
 	acked := map[string]int64{}
 	for _, c := range s.task.Changelogs() {
-		if last, ok := w.kafka.Acked(c.TP); ok {
+		if last, ok := w.kafka.Acked(c.TopicPartition); ok {
 			acked[c.Topic] = last
 		}
 	}
@@ -474,17 +474,17 @@ func (w *Worker) stop(ctx context.Context, err error) error {
 }
 
 // Purgeable returns the committed repartition topic offsets below which records have not been purged yet.
-func (w *Worker) Purgeable() map[TP]int64 {
+func (w *Worker) Purgeable() map[TopicPartition]int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return maps.Clone(w.purge)
 }
 
 // Purged records the offsets below which repartition topics were purged.
-func (w *Worker) Purged(before map[TP]int64) {
+func (w *Worker) Purged(before map[TopicPartition]int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.purge, func(tp TP, at int64) bool {
+	maps.DeleteFunc(w.purge, func(tp TopicPartition, at int64) bool {
 		deleted, ok := before[tp]
 		return ok && at <= deleted
 	})

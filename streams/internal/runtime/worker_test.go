@@ -57,7 +57,7 @@ func inBubble(t *testing.T, test func(b *fixture)) {
 func (b *fixture) start() {
 	b.t.Helper()
 	b.launch()
-	b.log.assign(b.t.Context(), TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+	b.log.assign(b.t.Context(), TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 	synctest.Wait()
 }
 
@@ -83,14 +83,14 @@ func (b *fixture) settle() {
 
 func (b *fixture) feed(n int) {
 	for i := range n {
-		b.cluster.add(TP{Topic: "in", Partition: 0}, fmt.Sprintf("k%d", i%3), "v", int64(i))
+		b.cluster.add(TopicPartition{Topic: "in", Partition: 0}, fmt.Sprintf("k%d", i%3), "v", int64(i))
 	}
 }
 
 func (b *fixture) committed() int64 {
 	b.cluster.mu.Lock()
 	defer b.cluster.mu.Unlock()
-	return b.cluster.committed[TP{Topic: "in", Partition: 0}].Offset
+	return b.cluster.committed[TopicPartition{Topic: "in", Partition: 0}].Offset
 }
 
 // locked runs f while the worker does nothing.
@@ -108,7 +108,7 @@ func (b *fixture) aborts() (n int) {
 func (b *fixture) paused() bool {
 	b.w.mu.Lock()
 	defer b.w.mu.Unlock()
-	return b.w.slots[TaskID{}].paused[TP{Topic: "in", Partition: 0}]
+	return b.w.slots[TaskID{}].paused[TopicPartition{Topic: "in", Partition: 0}]
 }
 
 func (b *fixture) wantCounts(want ...string) {
@@ -274,7 +274,7 @@ func TestDialAndStartFailures(t *testing.T) {
 	})
 	inBubble(t, func(b *fixture) {
 		b.start()
-		b.log.assign(b.t.Context(), TP{Topic: "foreign", Partition: 0})
+		b.log.assign(b.t.Context(), TopicPartition{Topic: "foreign", Partition: 0})
 		b.feed(3)
 		time.Sleep(2 * time.Second)
 		b.wantCounts("1", "1", "1")
@@ -287,7 +287,7 @@ func TestRevokedTaskIsCommittedAndClosed(t *testing.T) {
 		b.o.CommitInterval = time.Hour
 		b.feed(30)
 		b.start()
-		b.log.revoke(b.t.Context(), false, TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+		b.log.revoke(b.t.Context(), false, TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 		synctest.Wait()
 		if n := b.committed(); n != 30 {
 			t.Errorf("committed %d", n)
@@ -295,7 +295,7 @@ func TestRevokedTaskIsCommittedAndClosed(t *testing.T) {
 		if tasks, _ := b.w.Status(); len(tasks) != 0 {
 			t.Errorf("still has %+v", tasks)
 		}
-		b.log.assign(b.t.Context(), TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+		b.log.assign(b.t.Context(), TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 		b.feed(30)
 		b.settle()
 		b.end()
@@ -309,7 +309,7 @@ func TestRevokeWithAFailedCommitAborts(t *testing.T) {
 		b.feed(30)
 		b.start()
 		b.locked(func() { b.log.commitErr = fmt.Errorf("%w: generation is over", ErrRetry) })
-		b.log.revoke(b.t.Context(), false, TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+		b.log.revoke(b.t.Context(), false, TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 		synctest.Wait()
 		if b.aborts() != 1 || b.committed() != 0 {
 			t.Errorf("%d aborts, committed %d", b.aborts(), b.committed())
@@ -323,7 +323,7 @@ func TestLostTaskCommitsNothing(t *testing.T) {
 		b.o.CommitInterval = time.Hour
 		b.feed(30)
 		b.start()
-		b.log.revoke(b.t.Context(), true, TP{Topic: "in", Partition: 0}, TP{Topic: "in2", Partition: 0})
+		b.log.revoke(b.t.Context(), true, TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0})
 		synctest.Wait()
 		if b.committed() != 0 || len(b.cluster.last()) != 0 || b.aborts() != 1 {
 			t.Error("a lost task wrote")
@@ -335,7 +335,7 @@ func TestLostTaskCommitsNothing(t *testing.T) {
 func TestRestoreComesBeforeProcessing(t *testing.T) {
 	inBubble(t, func(b *fixture) {
 		for i := range 250 {
-			b.cluster.add(TP{Topic: changelogTopic, Partition: 0}, "k0", string([]byte{0, 0, 0, 0, 0, 0, 0, byte(i)}), 1)
+			b.cluster.add(TopicPartition{Topic: changelogTopic, Partition: 0}, "k0", string([]byte{0, 0, 0, 0, 0, 0, 0, byte(i)}), 1)
 		}
 		b.feed(1)
 		b.start()
@@ -351,8 +351,8 @@ func TestRestoreComesBeforeProcessing(t *testing.T) {
 
 func TestMismatchedStateIsWiped(t *testing.T) {
 	for name, inject := range map[string]func(c *cluster){
-		"changelog is shorter":         func(c *cluster) { c.topics[TP{Topic: changelogTopic, Partition: 0}] = nil },
-		"changelog start has advanced": func(c *cluster) { c.starts[TP{Topic: changelogTopic, Partition: 0}] = 100 },
+		"changelog is shorter":         func(c *cluster) { c.topics[TopicPartition{Topic: changelogTopic, Partition: 0}] = nil },
+		"changelog start has advanced": func(c *cluster) { c.starts[TopicPartition{Topic: changelogTopic, Partition: 0}] = 100 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(b *fixture) {
@@ -446,7 +446,7 @@ func TestFullQueuesPause(t *testing.T) {
 	inBubble(t, func(b *fixture) {
 		b.start()
 		// The other partition has a record that is never fetched, so this one waits.
-		b.locked(func() { b.w.slots[TaskID{}].task.SetEnd(TP{Topic: "in2", Partition: 0}, -1, 5) })
+		b.locked(func() { b.w.slots[TaskID{}].task.SetEnd(TopicPartition{Topic: "in2", Partition: 0}, -1, 5) })
 		b.feed(50)
 		time.Sleep(firstProbeDelay - pollWait)
 		synctest.Wait()
@@ -465,17 +465,17 @@ func TestFullQueuesPause(t *testing.T) {
 func TestQueryAndPurge(t *testing.T) {
 	inBubble(t, func(b *fixture) {
 		b.feed(3)
-		b.cluster.add(TP{Topic: "in2", Partition: 0}, "k9", "v", 9)
+		b.cluster.add(TopicPartition{Topic: "in2", Partition: 0}, "k9", "v", 9)
 		b.start()
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		if diff := cmp.Diff(map[TP]int64{{Topic: "in2", Partition: 0}: 1}, b.w.Purgeable()); diff != "" {
+		if diff := cmp.Diff(map[TopicPartition]int64{{Topic: "in2", Partition: 0}: 1}, b.w.Purgeable()); diff != "" {
 			t.Error(diff)
 		}
 		if len(b.w.Purgeable()) != 1 {
 			t.Error("records that may not be deleted yet are forgotten")
 		}
-		b.w.Purged(map[TP]int64{{Topic: "in2", Partition: 0}: 1})
+		b.w.Purged(map[TopicPartition]int64{{Topic: "in2", Partition: 0}: 1})
 		if len(b.w.Purgeable()) != 0 {
 			t.Error("the same records are purged twice")
 		}

@@ -79,7 +79,7 @@ func (t *Task) Offsets() []Offset {
 		if p < 0 {
 			continue
 		}
-		o := Offset{TP: q.tp, Offset: p, Metadata: Metadata{q.time, t.marks}.encode()}
+		o := Offset{TopicPartition: q.tp, Offset: p, Metadata: Metadata{q.time, t.marks}.encode()}
 		if p == q.committed {
 			unchanged = append(unchanged, o)
 		} else {

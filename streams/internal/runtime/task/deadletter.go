@@ -155,7 +155,7 @@ func (t *Task) newDeadLetter(f *failure) dlqheaders.DeadLetter {
 
 // originalTimestamp returns the timestamp that a message had before timestamp extraction.
 func (t *Task) originalTimestamp(m *processor.Message) int64 {
-	if q := t.queue(TP{m.Topic, m.Partition}); q != nil && q.stamped {
+	if q := t.queue(TopicPartition{m.Topic, m.Partition}); q != nil && q.stamped {
 		return q.originalTime
 	}
 	return m.Timestamp

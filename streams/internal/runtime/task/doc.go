@@ -20,15 +20,15 @@ type Program interface {
 	NewTask(sub int, h processor.Host) (processor.Task, error)
 }
 
-// TP is one partition of a topic.
-type TP struct {
+// TopicPartition is one partition of a topic.
+type TopicPartition struct {
 	Topic     string
 	Partition int32
 }
 
 // Offset is the position at which consumption of a partition resumes.
 type Offset struct {
-	TP
+	TopicPartition
 	Offset   int64  // of the next record; -1 if nothing is committed
 	Metadata string // partition time and processor metadata; see [Task.Offsets]
 }

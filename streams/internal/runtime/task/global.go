@@ -70,13 +70,13 @@ func (t *GlobalTables) Rows(store string) (processor.GlobalRows, error) {
 
 func rowPrefix(topic string) []byte { return []byte("\x01" + topic + "\x00") }
 
-func (t *GlobalTables) position(tp TP) string {
+func (t *GlobalTables) position(tp TopicPartition) string {
 	return "/" + tp.Topic + "/" + strconv.Itoa(int(tp.Partition)) + "/" + t.ids[tp.Topic]
 }
 
 // Apply writes records from one partition to their table, skipping records without a key. next is the offset at which
 // to resume.
-func (t *GlobalTables) Apply(tp TP, records []processor.Message, next int64) error {
+func (t *GlobalTables) Apply(tp TopicPartition, records []processor.Message, next int64) error {
 	t.batch.Reset()
 	key := rowPrefix(tp.Topic)
 	prefix := len(key)
@@ -124,7 +124,7 @@ func (r *globalRows) Get(dst, key []byte) (value []byte, at int64, ok bool, err 
 // Reconcile returns the offset at which to resume each partition, given the topic IDs and the offset ranges of all
 // partitions. If a stored position falls outside these ranges, its topic was recreated, was truncated or is no longer
 // read. That topic's rows and positions are deleted atomically, and it is returned in dropped.
-func (t *GlobalTables) Reconcile(ids map[string]string, starts, ends map[TP]int64) (next map[TP]int64, dropped []string, err error) {
+func (t *GlobalTables) Reconcile(ids map[string]string, starts, ends map[TopicPartition]int64) (next map[TopicPartition]int64, dropped []string, err error) {
 	p, err := ReadPositions(t.db)
 	if err != nil {
 		return nil, nil, err
@@ -154,7 +154,7 @@ func (t *GlobalTables) Reconcile(ids map[string]string, starts, ends map[TP]int6
 			p[key] = none
 		}
 	}
-	next = map[TP]int64{}
+	next = map[TopicPartition]int64{}
 	for tp, start := range starts {
 		next[tp] = max(start, p[t.position(tp)])
 		p[t.position(tp)] = next[tp]
@@ -186,7 +186,7 @@ const legacyFrom, legacyTo = "\x02", "\xff"
 // upgrade removes data in the legacy layout. Nothing ties legacy rows to their positions, so the topics are reread, as
 // the earlier release also does after a rollback. Legacy rows are carried over only if the topic has since lost records
 // and all legacy positions are valid.
-func (t *GlobalTables) upgrade(p Positions, valid map[string]bool, starts map[TP]int64) error {
+func (t *GlobalTables) upgrade(p Positions, valid map[string]bool, starts map[TopicPartition]int64) error {
 	legacy, trusted := Positions{}, true
 	for key := range p {
 		trusted = trusted && valid[key] && key[0] != '/'
@@ -217,7 +217,7 @@ func (t *GlobalTables) upgrade(p Positions, valid map[string]bool, starts map[TP
 const migrateBatchBytes = 4 << 20
 
 // migrateRows copies the legacy rows of topics whose log start offset is above 0.
-func (t *GlobalTables) migrateRows(starts map[TP]int64) error {
+func (t *GlobalTables) migrateRows(starts map[TopicPartition]int64) error {
 	truncated := map[string]bool{}
 	for tp, start := range starts {
 		truncated[tp.Topic] = truncated[tp.Topic] || start > 0

@@ -37,11 +37,11 @@ func TestGlobalTablesHaveTheRowsOfTheirTopics(t *testing.T) {
 	for range 200 {
 		id := []string{"1", "2"}[random.IntN(2)]
 		var wanted []graph.Global
-		starts, ends, ids := map[TP]int64{}, map[TP]int64{}, map[string]string{}
+		starts, ends, ids := map[TopicPartition]int64{}, map[TopicPartition]int64{}, map[string]string{}
 		names := random.Perm(3)
 		for i, topic := range random.Perm(3)[:1+random.IntN(3)] {
 			wanted = append(wanted, graph.Global{Topic: topics[topic], Store: stores[names[i]]})
-			starts[TP{topics[topic], 0}], ends[TP{topics[topic], 0}], ids[topics[topic]] = 0, 1, id
+			starts[TopicPartition{topics[topic], 0}], ends[TopicPartition{topics[topic], 0}], ids[topics[topic]] = 0, 1, id
 		}
 		tables := globalsOf(t, db, wanted...)
 		next, _, err := tables.Reconcile(ids, starts, ends)
@@ -86,8 +86,8 @@ func TestGlobalTablesOfEarlierReleases(t *testing.T) {
 		var b statestore.Batch
 		b.Put([]byte(c.store+"\x00k"), []byte("12345678v"))
 		must(t, db.Apply(&b, c.positions))
-		tables, tp := globalsOf(t, db, graph.Global{Topic: "a", Store: "x"}), TP{"a", 0}
-		next, _, err := tables.Reconcile(map[string]string{"a": "1"}, map[TP]int64{tp: c.start}, map[TP]int64{tp: 5})
+		tables, tp := globalsOf(t, db, graph.Global{Topic: "a", Store: "x"}), TopicPartition{"a", 0}
+		next, _, err := tables.Reconcile(map[string]string{"a": "1"}, map[TopicPartition]int64{tp: c.start}, map[TopicPartition]int64{tp: 5})
 		must(t, err)
 		if got := globalRow(t, tables, "x", "k"); got != c.want || next[tp] != c.start {
 			t.Errorf("%s: row %q, read from %d", name, got, next[tp])

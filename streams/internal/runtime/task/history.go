@@ -15,30 +15,30 @@ type FailureHistory map[failureKey]*retryState
 
 // failureKey identifies what failed: a message by its partition and offset, anything else by a name.
 type failureKey struct {
-	TP
+	TopicPartition
 	offset int64
 	name   string
 }
 
 func messageKey(m *processor.Message) failureKey {
-	return failureKey{TP: TP{m.Topic, m.Partition}, offset: m.Offset}
+	return failureKey{TopicPartition: TopicPartition{m.Topic, m.Partition}, offset: m.Offset}
 }
 
 // namedKey returns the key of a failure that is not tied to a message. Punctuation failures use the empty name.
 func namedKey(name string) failureKey {
-	return failureKey{TP: TP{Partition: -1}, offset: -1, name: name}
+	return failureKey{TopicPartition: TopicPartition{Partition: -1}, offset: -1, name: name}
 }
 
 // retryState is the failure history of one failureKey.
 type retryState struct {
 	failures    int
-	first       time.Time              // time of the first failure
-	due         time.Time              // time of the next attempt
-	commitFirst bool                   // it had side effects before it failed, so it is retried right after a commit
-	decisions   []pastDecision         // earlier decisions that let the task continue
-	skip        *skip                  // if set, the message is not processed again
-	previous    *dlqheaders.DeadLetter // metadata carried by a redelivered message; nil on first delivery
-	covered     map[TP]int64           // for a named key: the offsets that must be committed before the entry is removed
+	first       time.Time                // time of the first failure
+	due         time.Time                // time of the next attempt
+	commitFirst bool                     // it had side effects before it failed, so it is retried right after a commit
+	decisions   []pastDecision           // earlier decisions that let the task continue
+	skip        *skip                    // if set, the message is not processed again
+	previous    *dlqheaders.DeadLetter   // metadata carried by a redelivered message; nil on first delivery
+	covered     map[TopicPartition]int64 // for a named key: the offsets that must be committed before the entry is removed
 }
 
 // pastDecision is an earlier decision of the error handler to continue.
@@ -66,12 +66,12 @@ func (t *Task) retryStateFor(at failureKey) *retryState {
 		t.o.History[at] = rs
 	}
 	if at.Topic == "" {
-		rs.covered = map[TP]int64{}
+		rs.covered = map[TopicPartition]int64{}
 		for _, q := range t.queues {
 			rs.covered[q.tp] = q.position()
 		}
 		if m := t.current; m != nil {
-			rs.covered[TP{m.Topic, m.Partition}] = m.Offset + 1
+			rs.covered[TopicPartition{m.Topic, m.Partition}] = m.Offset + 1
 		}
 	}
 	if t.failures++; t.failures >= maxFailures {
@@ -109,7 +109,7 @@ func (t *Task) markDone(m *processor.Message) {
 func (t *Task) recordCommit() {
 	t.commits.Add(1)
 	t.failures = 0
-	behind := func(tp TP, offset int64) bool {
+	behind := func(tp TopicPartition, offset int64) bool {
 		q := t.queue(tp)
 		return q != nil && q.committed < offset
 	}
@@ -119,7 +119,7 @@ func (t *Task) recordCommit() {
 				return false
 			}
 		}
-		return !behind(at.TP, at.offset+1) && !rs.due.After(t.Now())
+		return !behind(at.TopicPartition, at.offset+1) && !rs.due.After(t.Now())
 	})
 }
 

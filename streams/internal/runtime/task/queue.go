@@ -4,7 +4,7 @@ import "github.com/weirstream/weir/streams/processor"
 
 // queue buffers the unprocessed messages of one source partition.
 type queue struct {
-	tp           TP
+	tp           TopicPartition
 	ring         []processor.Message // length is a power of two
 	head, len    int
 	stamped      bool  // the head's timestamp has been extracted
@@ -15,7 +15,7 @@ type queue struct {
 	time         int64 // largest timestamp processed; -1 before any
 }
 
-func newQueue(tp TP) *queue {
+func newQueue(tp TopicPartition) *queue {
 	return &queue{tp: tp, next: -1, end: -1, committed: -1, time: -1}
 }
 

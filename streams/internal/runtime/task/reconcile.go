@@ -91,9 +91,9 @@ type Cluster struct {
 	ApplicationID string
 	Partition     int32
 	TopicIDs      map[string]string
-	Starts, Ends  map[TP]int64      // of the changelogs
-	Sources       map[string]Source // by topic; empty for a standby
-	Inputs        map[string]string // ids of the source topics of the whole application, without repartition topics
+	Starts, Ends  map[TopicPartition]int64 // of the changelogs
+	Sources       map[string]Source        // by topic; empty for a standby
+	Inputs        map[string]string        // ids of the source topics of the whole application, without repartition topics
 
 	// OnSuspect, if set, is called for an unlogged store whose rows are kept although they may be out of date.
 	OnSuspect func(store, why string)
@@ -147,7 +147,7 @@ func (c *Cluster) forgetStale(stores []graph.Store, p, updates Positions) {
 		if !s.Logged || !p.has(unloggedKey+s.Name) {
 			continue
 		}
-		tp := TP{graph.ChangelogTopic(c.ApplicationID, s.Name), c.Partition}
+		tp := TopicPartition{graph.ChangelogTopic(c.ApplicationID, s.Name), c.Partition}
 		for _, key := range p.changelogKeys(tp.Topic) {
 			if key != PositionKey(tp.Topic, c.TopicIDs) || p[key] > c.Ends[tp] {
 				updates[key] = none
@@ -182,7 +182,7 @@ func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, updates Posit
 // mismatch returns why the rows of a logged store cannot be used, or "".
 func (c *Cluster) mismatch(db statestore.DB, s *graph.Store, p Positions, present bool) (string, error) {
 	topic := graph.ChangelogTopic(c.ApplicationID, s.Name)
-	start, end := c.Starts[TP{topic, c.Partition}], c.Ends[TP{topic, c.Partition}]
+	start, end := c.Starts[TopicPartition{topic, c.Partition}], c.Ends[TopicPartition{topic, c.Partition}]
 	at, known := p[PositionKey(topic, c.TopicIDs)]
 	switch {
 	case present && p.has(unloggedKey+s.Name):

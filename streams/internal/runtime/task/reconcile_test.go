@@ -59,9 +59,9 @@ func TestMismatchedStoresAreDropped(t *testing.T) {
 	} {
 		db, all := storedDB(t, c.positions, "l", "u"), map[string]string{}
 		for _, committed := range c.committed {
-			log := TP{Topic: "app-l-changelog"}
+			log := TopicPartition{Topic: "app-l-changelog"}
 			cluster := &Cluster{
-				ApplicationID: "app", TopicIDs: map[string]string{log.Topic: "1"}, Starts: map[TP]int64{log: 3}, Ends: map[TP]int64{log: 10},
+				ApplicationID: "app", TopicIDs: map[string]string{log.Topic: "1"}, Starts: map[TopicPartition]int64{log: 3}, Ends: map[TopicPartition]int64{log: 10},
 			}
 			cluster.Inputs = map[string]string{"in": "1"}
 			if committed != standby {

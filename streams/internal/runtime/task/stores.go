@@ -29,7 +29,7 @@ type storeState struct {
 // Changelog is one changelog that a task restores a store from.
 type Changelog struct {
 	Store string
-	TP
+	TopicPartition
 	Position int64 // offset of the first record that the store lacks; -1 for all
 	Unlogged bool  // the store has rows that the changelog lacks
 }
@@ -129,7 +129,7 @@ func (t *Task) Changelogs() []Changelog {
 		if !s.desc.Logged {
 			continue
 		}
-		c := Changelog{Store: s.desc.Name, TP: TP{s.topic, t.id.Partition}, Position: s.position}
+		c := Changelog{Store: s.desc.Name, TopicPartition: TopicPartition{s.topic, t.id.Partition}, Position: s.position}
 		if s.relog != nil { // the backfill needs every key in the changelog
 			c.Position, c.Unlogged = -1, true
 		}

@@ -113,7 +113,7 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 		topics = t.sub.SourceTopics(o.ApplicationID)
 	}
 	for _, topic := range slices.Sorted(slices.Values(topics)) {
-		t.queues = append(t.queues, newQueue(TP{topic, id.Partition}))
+		t.queues = append(t.queues, newQueue(TopicPartition{topic, id.Partition}))
 	}
 	if err := t.openStores(); err != nil {
 		return nil, errors.Join(fmt.Errorf("task %s: %w", id, err), t.closeStores())
@@ -134,7 +134,7 @@ func (t *Task) Start() error {
 // Enqueue appends a message to its partition's queue. The task retains m's slices until the message is processed. A
 // message below the partition's position is a duplicate and is dropped.
 func (t *Task) Enqueue(m *processor.Message) error {
-	q := t.source(TP{m.Topic, m.Partition})
+	q := t.source(TopicPartition{m.Topic, m.Partition})
 	if q == nil {
 		return fmt.Errorf("task %s does not read %s-%d", t.id, m.Topic, m.Partition)
 	}
@@ -148,7 +148,7 @@ func (t *Task) Enqueue(m *processor.Message) error {
 // SetEnd records a partition's end offset and fetch position. next is the offset after everything fetched, including
 // markers and gaps, or -1 if unknown. An end offset below the received messages means that the log was truncated, and
 // those offsets will be delivered again with different messages.
-func (t *Task) SetEnd(tp TP, next, end int64) {
+func (t *Task) SetEnd(tp TopicPartition, next, end int64) {
 	q := t.queue(tp)
 	if q == nil {
 		return
@@ -162,7 +162,7 @@ func (t *Task) SetEnd(tp TP, next, end int64) {
 // Resume sets a partition's starting offset and the partition time committed with it. A starting offset that is not
 // committed counts as progress to commit.
 func (t *Task) Resume(from Offset, committed bool) {
-	q := t.source(from.TP)
+	q := t.source(from.TopicPartition)
 	if q == nil || from.Offset < 0 {
 		return
 	}
@@ -284,7 +284,7 @@ func (t *Task) extractTimestamp(q *queue) error {
 	return nil
 }
 
-func (t *Task) queue(tp TP) *queue {
+func (t *Task) queue(tp TopicPartition) *queue {
 	for _, q := range t.queues {
 		if q.tp == tp {
 			return q
@@ -294,7 +294,7 @@ func (t *Task) queue(tp TP) *queue {
 }
 
 // source is like queue, but if Options.Sources is nil it also creates a queue for a topic that matches a source pattern.
-func (t *Task) source(tp TP) *queue {
+func (t *Task) source(tp TopicPartition) *queue {
 	q := t.queue(tp)
 	if q != nil || t.o.Sources != nil || tp.Partition != t.id.Partition {
 		return q
@@ -314,7 +314,7 @@ func (t *Task) Waiting() bool {
 
 // AwaitsFetch reports whether [Task.Waiting] holds for a partition. It also returns the next offset and the partition's
 // end offset, or -1 if that is unknown.
-func (t *Task) AwaitsFetch(tp TP) (next, end int64, waiting bool) {
+func (t *Task) AwaitsFetch(tp TopicPartition) (next, end int64, waiting bool) {
 	q := t.queue(tp)
 	if q == nil {
 		return -1, -1, false
@@ -323,7 +323,7 @@ func (t *Task) AwaitsFetch(tp TP) (next, end int64, waiting bool) {
 }
 
 // Buffered returns the number of queued messages for a partition.
-func (t *Task) Buffered(tp TP) int {
+func (t *Task) Buffered(tp TopicPartition) int {
 	if q := t.queue(tp); q != nil {
 		return q.len
 	}
@@ -331,8 +331,8 @@ func (t *Task) Buffered(tp TP) int {
 }
 
 // Partitions returns the task's source partitions, sorted by topic.
-func (t *Task) Partitions() []TP {
-	tps := make([]TP, len(t.queues))
+func (t *Task) Partitions() []TopicPartition {
+	tps := make([]TopicPartition, len(t.queues))
 	for i, q := range t.queues {
 		tps[i] = q.tp
 	}
