@@ -268,7 +268,7 @@ func (p *components) run(ctx context.Context) (restart bool, err error) {
 	defer stop(nil)
 	ctx, release := p.withControlledShutdown(ctx)
 	defer release()
-	front, ctx := errgroup.WithContext(ctx)
+	frontend, ctx := errgroup.WithContext(ctx)
 	back, backgroundCtx := errgroup.WithContext(backgroundCtx)
 	background := func(name string, f func(context.Context) error) {
 		back.Go(func() error { return wrapError(name, f(backgroundCtx)) })
@@ -285,9 +285,9 @@ func (p *components) run(ctx context.Context) (restart bool, err error) {
 	if p.admin != nil {
 		background("admin", p.admin.Run)
 	}
-	front.Go(func() error { return p.server.Run(ctx) })
-	front.Go(func() error { return p.startServing(ctx) })
-	front.Go(func() error {
+	frontend.Go(func() error { return p.server.Run(ctx) })
+	frontend.Go(func() error { return p.startServing(ctx) })
+	frontend.Go(func() error {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -297,7 +297,7 @@ func (p *components) run(ctx context.Context) (restart bool, err error) {
 			return rejoin
 		}
 	})
-	err = front.Wait()
+	err = frontend.Wait()
 	stop(nil)
 	err = errors.Join(err, back.Wait())
 	p.replicas.Close()

@@ -45,7 +45,7 @@ func TestDirReportIsSentOnRequestAndIncludesScanErrors(t *testing.T) {
 	}
 }
 
-func TestTheDirectoryReportSaysWhyWritesAreRefused(t *testing.T) {
+func TestDirReportExplainsRefusedWrites(t *testing.T) {
 	t.Parallel()
 	machine, disk := env.Real(), env.NewMemFS()
 	machine.FS = disk

@@ -85,7 +85,7 @@ func (n *Node) findCluster(ctx context.Context, self peer.NodeInfo, hasID bool) 
 	serverCtx, stop := context.WithCancel(ctx)
 	l := n.settings.peerListener()
 	srv := server.New(server.Options{
-		Env: n.env, Logger: n.logger, Routes: []route.Route{peers.Introduce(func() peer.NodeInfo { return self })},
+		Env: n.env, Logger: n.logger, Routes: []route.Route{peers.IdentifyRoute(func() peer.NodeInfo { return self })},
 		Listeners: []server.Listener{{Name: l.name, Addr: l.address(), Protocol: "PLAINTEXT", Peers: true}}, Gate: make(chan struct{}),
 	})
 	done := make(chan error, 1)

@@ -371,7 +371,7 @@ func TestOthersTakeOverFromABrokenDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		t.Log("producers resume after", time.Since(began))
+		t.Log("producers resumed after", time.Since(began))
 	})
 }
 

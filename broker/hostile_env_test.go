@@ -44,7 +44,7 @@ func (l *logBuffer) String() string {
 func TestHostileNames(t *testing.T) {
 	const name = "\x1b[31mred\r\ntime=now level=ERROR msg=forged \x07"
 	log := new(logBuffer)
-	a := attackOn(t, broker.Config{Logger: slog.New(slog.NewTextHandler(log, nil))})
+	a := newHostileFixtureWith(t, broker.Config{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	withName := func(r *rawConn) *rawConn {
 		r.format = kmsg.NewRequestFormatter(kmsg.FormatterClientID(name))
 		return r
@@ -87,12 +87,12 @@ func TestHostileNames(t *testing.T) {
 	}
 }
 
-// TestHostileBits flips a bit in a log file below the high watermark while the broker serves it. Bytes that still parse
+// TestBitFlipsInAServedLog flips a bit in a log file below the high watermark while the broker serves it. Bytes that still parse
 // as a batch go to the client, whose checksum detects the damage; otherwise the fetch returns an error. Records before
 // the damage and other partitions are still served.
-func TestHostileBits(t *testing.T) {
+func TestBitFlipsInAServedLog(t *testing.T) {
 	log, dir := new(logBuffer), t.TempDir()
-	a := attackOn(t, broker.Config{Dir: dir, Logger: slog.New(slog.NewTextHandler(log, nil))})
+	a := newHostileFixtureWith(t, broker.Config{Dir: dir, Logger: slog.New(slog.NewTextHandler(log, nil))})
 	for i, row := range []struct {
 		what string
 		at   int64 // position in the batch
@@ -169,7 +169,7 @@ func TestHostileClock(t *testing.T) {
 	machine := env.Real()
 	clock := &jumpingClock{Clock: machine.Clock}
 	machine.Clock = clock
-	a := attackOn(t, broker.Config{Env: machine, Properties: map[string]string{"log.retention.check.interval.ms": "10"}})
+	a := newHostileFixtureWith(t, broker.Config{Env: machine, Properties: map[string]string{"log.retention.check.interval.ms": "10"}})
 	day := int64(24 * time.Hour / time.Millisecond)
 	now := time.Now().UnixMilli()
 	joined := call[*kmsg.JoinGroupResponse](a.healthy, joinRequest("g", nil))

@@ -12,7 +12,7 @@ import (
 
 // TestHostileGroups sends group requests that no well-behaved client sends. Each row has the expected error.
 func TestHostileGroups(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	join := func(version int16, group string, instance *string, change func(*kmsg.JoinGroupRequest)) func(*rawConn) int16 {
 		return func(r *rawConn) int16 {
 			q := joinRequest(group, instance)

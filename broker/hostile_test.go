@@ -23,8 +23,8 @@ import (
 	"github.com/weirstream/weir/internal/compress"
 )
 
-// underAttack is a node that receives hostile connections, and must keep serving a healthy one throughout.
-type underAttack struct {
+// hostileFixture is a node that receives hostile connections, and must keep serving a healthy one throughout.
+type hostileFixture struct {
 	t          *testing.T
 	addr       string
 	healthy    *rawConn
@@ -32,18 +32,18 @@ type underAttack struct {
 	goroutines int
 }
 
-func attack(t *testing.T) *underAttack {
+func newHostileFixture(t *testing.T) *hostileFixture {
 	t.Helper()
-	return attackOn(t, broker.Config{})
+	return newHostileFixtureWith(t, broker.Config{})
 }
 
-func attackOn(t *testing.T, c broker.Config) *underAttack {
+func newHostileFixtureWith(t *testing.T, c broker.Config) *hostileFixture {
 	t.Helper()
 	if c.Dir == "" {
 		c.Dir = t.TempDir()
 	}
 	addr, _, _ := start(t, c)
-	a := &underAttack{t: t, addr: addr, healthy: dialRaw(t, addr)}
+	a := &hostileFixture{t: t, addr: addr, healthy: dialRaw(t, addr)}
 	a.healthy.create("t", 1)
 	a.healthy.create("c", 1, "cleanup.policy", "compact")
 	awaitCoordinator(a.healthy, "g")
@@ -63,7 +63,7 @@ func heapNow() uint64 {
 }
 
 // wantResponsive checks that the healthy connection gets timely responses.
-func (a *underAttack) wantResponsive() {
+func (a *hostileFixture) wantResponsive() {
 	a.t.Helper()
 	began := time.Now()
 	m := kmsg.NewPtrMetadataRequest()
@@ -83,7 +83,7 @@ type hostileRequest struct {
 }
 
 // run sends each request on its own connection, and checks that the healthy connection is still served after it.
-func (a *underAttack) run(rows []hostileRequest) {
+func (a *hostileFixture) run(rows []hostileRequest) {
 	a.t.Helper()
 	for _, row := range rows {
 		a.t.Run(row.attack, func(t *testing.T) {
@@ -96,7 +96,7 @@ func (a *underAttack) run(rows []hostileRequest) {
 }
 
 // wantNoLeaks checks that no goroutines have leaked, and that the heap has grown by at most limit.
-func (a *underAttack) wantNoLeaks(limit uint64) {
+func (a *hostileFixture) wantNoLeaks(limit uint64) {
 	a.t.Helper()
 	a.wantResponsive()
 	deadline := time.Now().Add(10 * time.Second)
@@ -137,7 +137,7 @@ var uvarintMax = []byte{0xff, 0xff, 0xff, 0xff, 0x0f}
 
 // TestHostileFrames sends each row on a new connection, which must be closed without a response.
 func TestHostileFrames(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	produce := func(version int16) []byte { return framed(requestHeader(0, version, version >= 9)) }
 	rows := []struct {
 		attack string
@@ -187,7 +187,7 @@ func TestHostileFrames(t *testing.T) {
 
 // TestHostileRequests sends well-formed frames with invalid contents. Each row has the expected error.
 func TestHostileRequests(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	bomb := func(codec compress.Codec) []byte {
 		packed, err := new(compress.Coders).Compress(nil, make([]byte, 64<<20), codec)
 		if err != nil {
@@ -266,7 +266,7 @@ func TestHostileRequests(t *testing.T) {
 // TestFetchesOfVeryManyPartitions checks that huge fetches do not block other clients. One that repeats a partition
 // waits until its client disconnects; one with distinct partitions gets a response.
 func TestFetchesOfVeryManyPartitions(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	const n = 100_000
 	hugeFetch := func(index func(i int32) int32) *kmsg.FetchRequest {
 		req := fetchRequest("t", 4, a.healthy.list("t", -1).Offset, 1)
@@ -301,7 +301,7 @@ func TestFetchesOfVeryManyPartitions(t *testing.T) {
 // TestSlowClientsDoNotBlockOthers opens a thousand connections that start a frame and send an occasional byte. Some of
 // them are half-closed.
 func TestSlowClientsDoNotBlockOthers(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	var slow []net.Conn
 	for i := range 1000 {
 		conn, err := net.Dial("tcp", a.addr)
@@ -338,7 +338,7 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 
 // TestLargeRequestsThatNeverEnd checks that their total memory is bounded, however many clients send them.
 func TestLargeRequestsThatNeverEnd(t *testing.T) {
-	a := attackOn(t, broker.Config{Properties: map[string]string{"queued.max.request.bytes": strconv.Itoa(16 << 20)}})
+	a := newHostileFixtureWith(t, broker.Config{Properties: map[string]string{"queued.max.request.bytes": strconv.Itoa(16 << 20)}})
 	part := append(be32(100<<20), make([]byte, 4<<20)...)
 	var large []net.Conn
 	for range 50 {
@@ -364,7 +364,7 @@ func TestLargeRequestsThatNeverEnd(t *testing.T) {
 
 // TestAClientThatNeverReads checks that the broker stops reading from it, and buffers a bounded number of responses.
 func TestAClientThatNeverReads(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	for range 20 {
 		a.healthy.mustProduce("t", plain(strings.Repeat("x", 900_000)))
 	}
@@ -406,7 +406,7 @@ func TestAClientThatNeverReads(t *testing.T) {
 
 // TestLargeResponsesDoNotAccumulate has clients request all metadata repeatedly without reading the responses.
 func TestLargeResponsesDoNotAccumulate(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	for i := range 20 {
 		a.healthy.create(fmt.Sprintf("%s-%d", strings.Repeat("long", 50), i), 20)
 	}
@@ -436,7 +436,7 @@ func TestLargeResponsesDoNotAccumulate(t *testing.T) {
 
 // TestDisconnectsLeakNothing has clients disconnect with requests in flight.
 func TestDisconnectsLeakNothing(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	for i := range 200 {
 		conn, err := net.Dial("tcp", a.addr)
 		if err != nil {
@@ -461,7 +461,7 @@ func TestDisconnectsLeakNothing(t *testing.T) {
 
 // TestUnsupportedApiVersionsVersion expects a version 0 response with the one key that the client needs to retry.
 func TestUnsupportedApiVersionsVersion(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	r := dialRaw(t, a.addr)
 	r.write(framed(requestHeader(18, 99, true), []byte("whatever")))
 	_, body, err := r.frame()

@@ -16,7 +16,7 @@ import (
 // TestHostileTransactions sends transaction requests that no well-behaved client sends. Each row has the expected
 // error. The rows run while the producer with the transactional ID "tx" has an open transaction.
 func TestHostileTransactions(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	a.healthy.findTxn("tx")
 	a.healthy.initTxn("tx", nil)
 	p := a.healthy.initTxn("tx", nil)
@@ -147,7 +147,7 @@ func txnOffsets(p *kmsg.InitProducerIDResponse, n int, metadata string) *kmsg.Tx
 
 // TestAFloodOfTransactionalIDs checks that hundreds of abandoned transactional IDs use little memory.
 func TestAFloodOfTransactionalIDs(t *testing.T) {
-	a := attack(t)
+	a := newHostileFixture(t)
 	a.healthy.findTxn("tx")
 	r := dialRaw(t, a.addr)
 	for i := range 300 {
@@ -157,9 +157,9 @@ func TestAFloodOfTransactionalIDs(t *testing.T) {
 	a.wantNoLeaks(8 << 20)
 }
 
-// TestTwoProducersOfOneID has each new producer fence the previous one. Only what the newest producer
+// TestNewProducerFencesThePreviousOne has each new producer fence the previous one. Only what the newest producer
 // commits is visible.
-func TestTwoProducersOfOneID(t *testing.T) {
+func TestNewProducerFencesThePreviousOne(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("t", 1)
 	r.findTxn("tx")

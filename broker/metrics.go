@@ -102,7 +102,7 @@ func (p *components) registerGauges(self int32, image func() *metadata.Image) {
 	p.registerCleanerGauges()
 	r := p.telemetry
 	count := func(f func() int) func() float64 { return func() float64 { return float64(f()) } }
-	hosted := func() (n int) {
+	countHosted := func() (n int) {
 		p.replicas.Each(func(*partition.Partition) { n++ })
 		return n
 	}
@@ -121,7 +121,7 @@ func (p *components) registerGauges(self int32, image func() *metadata.Image) {
 	r.Gauge("weir_log_directory_full", "1 if the log directory's disk is full and produce requests are rejected, otherwise 0.", nil,
 		flag(func() bool { return p.dir.Full() }))
 	const manager, controller = "kafka_server_replicamanager_", "kafka_controller_kafkacontroller_"
-	r.Gauge(manager+"partitioncount", "Partitions on this node.", nil, count(hosted))
+	r.Gauge(manager+"partitioncount", "Partitions on this node.", nil, count(countHosted))
 	r.Gauge(manager+"leadercount", "Partitions that this node leads.", nil, countPartitions(led))
 	r.Gauge(manager+"underreplicatedpartitions",
 		"Partitions led by this node with fewer in-sync replicas than replicas, not counting those that a reassignment adds.", nil,

@@ -254,7 +254,7 @@ func (i *inspection) resumeTransactions() error {
 
 func TestNoPowerCutOfTheNodeBreaksATransaction(t *testing.T) {
 	want, steps := testkit.Size(20, 150, 1000), testkit.Size(8, 16, 16)
-	v := cutNodes(t, transactional(), want, steps, "", func(disk *env.MemFS) env.FS { return disk })
+	v := runPowerCuts(t, transactional(), want, steps, "", func(disk *env.MemFS) env.FS { return disk })
 	v.report(t)
 	t.Logf("%d cuts with transactions open, %d between a commit and its response; %d tables were found compacted", v.open, v.deciding, v.compacted)
 	if v.cuts < want && !t.Failed() {

@@ -40,17 +40,17 @@ import (
 
 // findings collects the results of all power cuts in a test.
 type findings struct {
-	mu         sync.Mutex
-	cuts       int
-	lossy      map[uint64]bool // fingerprints of states that lost unsynced bytes
-	starting   int             // cuts while a node was starting
-	loading    int             // those of them that hit while groups were loading
-	deleting   int             // cuts while a topic was being deleted
-	open       int             // cuts with open transactions
-	deciding   int             // cuts between a commit request and its response
-	compacted  int             // tables found compacted
-	violations []string
-	sought     string // prefix of the violation that ends the search; "" for any
+	mu            sync.Mutex
+	cuts          int
+	lossy         map[uint64]bool // fingerprints of states that lost unsynced bytes
+	starting      int             // cuts while a node was starting
+	loading       int             // those of them that hit while groups were loading
+	deleting      int             // cuts while a topic was being deleted
+	open          int             // cuts with open transactions
+	deciding      int             // cuts between a commit request and its response
+	compacted     int             // tables found compacted
+	violations    []string
+	wantViolation string // prefix of the violation that ends the search; "" for any
 }
 
 func (v *findings) count(c powerCut) {
@@ -85,7 +85,7 @@ func (v *findings) count(c powerCut) {
 func (v *findings) broken() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return slices.ContainsFunc(v.violations, func(text string) bool { return strings.HasPrefix(text, v.sought) })
+	return slices.ContainsFunc(v.violations, func(text string) bool { return strings.HasPrefix(text, v.wantViolation) })
 }
 
 // inspection checks one node that was started on the disk after a power cut.
@@ -422,10 +422,10 @@ func (v *findings) report(t *testing.T) {
 		v.cuts, v.starting, v.loading, v.deleting, len(v.lossy))
 }
 
-// cutNodes runs workloads until want power cuts were inspected, or one caused the sought violation.
-func cutNodes(t *testing.T, s script, want, steps int, sought string, disk func(*env.MemFS) env.FS) *findings {
+// runPowerCuts runs workloads until want power cuts were inspected, or one caused the wanted violation.
+func runPowerCuts(t *testing.T, s script, want, steps int, wantViolation string, disk func(*env.MemFS) env.FS) *findings {
 	t.Helper()
-	v := &findings{lossy: map[uint64]bool{}, sought: sought}
+	v := &findings{lossy: map[uint64]bool{}, wantViolation: wantViolation}
 	for seed := uint64(1); v.cuts < want && !v.broken(); seed++ {
 		var g errgroup.Group
 		g.SetLimit(4)
@@ -446,7 +446,7 @@ func cutNodes(t *testing.T, s script, want, steps int, sought string, disk func(
 
 func TestNodePowerCutLosesNothingAcknowledged(t *testing.T) {
 	want, steps := testkit.Size(40, 300, 2000), testkit.Size(8, 24, 24)
-	v := cutNodes(t, nonTransactional(), want, steps, "", func(disk *env.MemFS) env.FS { return disk })
+	v := runPowerCuts(t, nonTransactional(), want, steps, "", func(disk *env.MemFS) env.FS { return disk })
 	v.report(t)
 	if v.cuts < want && !t.Failed() {
 		t.Errorf("%d power cuts, want %d", v.cuts, want)
@@ -459,7 +459,7 @@ func TestNodePowerCutLosesNothingAcknowledged(t *testing.T) {
 // TestMissingFsyncIsDetected injects the bug that the power cut tests exist for. The first cut may show it as a
 // record that was read but not yet acknowledged, so the search continues past other violations.
 func TestMissingFsyncIsDetected(t *testing.T) {
-	v := cutNodes(t, nonTransactional(), 500, 24, "acked-lost: orders-", func(disk *env.MemFS) env.FS { return noSyncFS{disk, "/orders-"} })
+	v := runPowerCuts(t, nonTransactional(), 500, 24, "acked-lost: orders-", func(disk *env.MemFS) env.FS { return noSyncFS{disk, "/orders-"} })
 	if !slices.ContainsFunc(v.violations, func(text string) bool {
 		return strings.HasPrefix(text, "acked-lost: orders-") && strings.Contains(text, "offset ")
 	}) {

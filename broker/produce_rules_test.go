@@ -201,7 +201,7 @@ func TestProducePartitionsFailIndependently(t *testing.T) {
 
 func isCode(code int16, want error) bool { return kerr.ErrorForCode(code) == want } //nolint:errorlint // identity is meant
 
-// metadata asks for one topic.
+// metadata requests the metadata of one topic.
 func (r *rawConn) metadata(topic string, create bool) kmsg.MetadataResponseTopic {
 	r.t.Helper()
 	req := kmsg.NewPtrMetadataRequest()

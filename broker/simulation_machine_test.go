@@ -44,7 +44,7 @@ func (m *machine) syncTime(name string) time.Duration {
 
 func (m *machine) host() string { return *m.address.Load() }
 
-// backUp copies the disk of a broker that does not run.
+// backUp copies the disk of a stopped broker.
 func (m *machine) backUp() { m.backup, _ = m.disk.Crash(env.KeepAll, 0) }
 
 // power models a power failure in two steps. The next run sees the disk as it is after the first step.
@@ -75,7 +75,7 @@ func (m *machine) diskHook() func(op env.Op) error {
 			truncated.Store(op.Name, true)
 		case op.Kind == env.OpSync && strings.HasSuffix(op.Name, ".log"):
 			// A log is truncated under locks, and simulated time does not advance while a goroutine waits for a lock.
-			if _, just := truncated.LoadAndDelete(op.Name); !just {
+			if _, wasTruncated := truncated.LoadAndDelete(op.Name); !wasTruncated {
 				latency := m.syncTime(op.Name)
 				m.busyUntil.Store(max(m.busyUntil.Load(), time.Now().Add(latency).UnixNano()))
 				select {
@@ -103,7 +103,7 @@ type jumpyClock struct {
 	by *atomic.Int64
 }
 
-// Now is the time that the clock shows.
+// Now returns the time, including all jumps.
 func (c jumpyClock) Now() time.Time { return c.Clock.Now().Add(time.Duration(c.by.Load())) }
 
 // poweredNetwork fails with the power. Otherwise a broker that has lost power would still do a controlled shutdown.

@@ -162,7 +162,7 @@ func (o operator) changeAddresses() {
 	switch {
 	case len(moved) == 2: // they swap
 		hosts = []string{o.nodes[moved[1]].host(), o.nodes[moved[0]].host()}
-	case len(moved) == 3 && o.coin(): // an old name leads to another broker
+	case len(moved) == 3 && o.coin(): // an old host name resolves to another broker
 		hosts[0] = o.nodes[moved[1]].host()
 	}
 	o.shutDown(o.coin(), moved...)

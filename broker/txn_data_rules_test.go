@@ -41,8 +41,8 @@ func nextProducer(e *kmsg.EndTxnResponse) *kmsg.InitProducerIDResponse {
 	return &kmsg.InitProducerIDResponse{ProducerID: e.ProducerID, ProducerEpoch: e.ProducerEpoch}
 }
 
-// TestReadersOfTransactions checks isolation levels, the last stable offset and aborted ranges with transaction version 2.
-func TestReadersOfTransactions(t *testing.T) {
+// TestFetchIsolationLevels checks isolation levels, the last stable offset and aborted ranges with transaction version 2.
+func TestFetchIsolationLevels(t *testing.T) {
 	r := startRaw(t, nil)
 	r.create("t", 1)
 	r.findTxn("tx")
@@ -137,8 +137,8 @@ func (r *rawConn) offsetOf(stable bool) (int64, int16) {
 	}
 }
 
-// TestOffsetsOfTransactions checks that offsets stay pending until their transaction commits, also across a restart.
-func TestOffsetsOfTransactions(t *testing.T) {
+// TestTransactionalOffsetsArePendingUntilCommit checks that offsets stay pending until their transaction commits, also across a restart.
+func TestTransactionalOffsetsArePendingUntilCommit(t *testing.T) {
 	dir := t.TempDir()
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	r := dialRaw(t, addr)
@@ -214,8 +214,8 @@ func TestHangingTransactionsCanBeEnded(t *testing.T) {
 	wantCode(t, "an older coordinator", call[*kmsg.WriteTxnMarkersResponse](r, mark).Markers[0].Topics[0].Partitions[0].ErrorCode, kerr.TransactionCoordinatorFenced)
 }
 
-// TestFeaturesAreKept checks that feature levels are reported with their epoch, can be changed, and survive a restart.
-func TestFeaturesAreKept(t *testing.T) {
+// TestFeatureLevelsSurviveARestart checks that feature levels are reported with their epoch, can be changed, and survive a restart.
+func TestFeatureLevelsSurviveARestart(t *testing.T) {
 	dir := t.TempDir()
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	r := dialRaw(t, addr)

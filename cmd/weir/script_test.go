@@ -35,18 +35,18 @@ func TestMain(m *testing.M) {
 // TestScripts runs testdata/*.txtar. $ADDR is a broker that all scripts share, and $TAKEN is its port.
 // In addition to testscript's built-in commands, scripts can use:
 //
-//	binary FILE             write a binary file
-//	large FILE N            write a line of N letters
-//	code N program args...  run the program and expect exit code N
-//	freeport NAME...        set variables to unused ports
-//	expand FILE...          expand the variables in files
-//	serves ADDR             wait until a broker responds at ADDR
-//	members GROUP           wait until a group at $ADDR has members and is stable
-//	transact ID TOPIC P     begin a transaction at $ADDR, produce to partition P, and leave it open
-//	answers URL REGEXP      wait until the response from URL matches
-//	holds FILE REGEXP       wait until the contents of FILE match
-//	sum N METRIC PORT...    wait until a metric adds up to N across the admin listeners on these ports
-//	tree DIR FILE           write the names, sizes and hashes of all files under DIR
+//	binary FILE              write a binary file
+//	large FILE N             write a line of N letters
+//	code N program args...   run the program and expect exit code N
+//	freeport NAME...         set variables to unused ports
+//	expand FILE...           expand the variables in files
+//	waitbroker ADDR          wait until a broker responds at ADDR
+//	waitgroup GROUP          wait until a group at $ADDR has members and is stable
+//	transact ID TOPIC P      begin a transaction at $ADDR, produce to partition P, and leave it open
+//	waithttp URL REGEXP      wait until the response from URL matches
+//	waitfile FILE REGEXP     wait until the contents of FILE match
+//	waitsum N METRIC PORT... wait until a metric adds up to N across the admin listeners on these ports
+//	tree DIR FILE            write the names, sizes and hashes of all files under DIR
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	addr := startBroker(t)
@@ -70,8 +70,8 @@ func TestScripts(t *testing.T) {
 			return false, fmt.Errorf("unknown condition %q", name)
 		},
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
-			"binary": writeBinary, "large": writeLarge, "code": exitCode, "freeport": freePort, "expand": expand, "serves": waitForBroker, "members": waitForMembers, "transact": transact, "tree": writeTree,
-			"answers": waitForResponse, "holds": waitForFile, "sum": waitForMetricSum,
+			"binary": writeBinary, "large": writeLarge, "code": exitCode, "freeport": freePort, "expand": expand, "transact": transact, "tree": writeTree,
+			"waitbroker": waitForBroker, "waitgroup": waitForMembers, "waithttp": waitForResponse, "waitfile": waitForFile, "waitsum": waitForMetricSum,
 		},
 	})
 }

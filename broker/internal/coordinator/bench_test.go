@@ -45,8 +45,8 @@ func run(b *testing.B, o coordinator.Options) *coordinator.Runtime {
 	return r
 }
 
-// hosted returns a runtime with a stable group of one member.
-func hosted(b *testing.B) (r *coordinator.Runtime, member string) {
+// runWithGroup returns a runtime with a stable group of one member.
+func runWithGroup(b *testing.B) (r *coordinator.Runtime, member string) {
 	b.Helper()
 	o := group.DefaultOptions()
 	o.InitialDelay = 0
@@ -76,7 +76,7 @@ func hosted(b *testing.B) (r *coordinator.Runtime, member string) {
 }
 
 func BenchmarkHeartbeat(b *testing.B) {
-	r, member := hosted(b)
+	r, member := runWithGroup(b)
 	e := &group.Heartbeat{Group: "g", MemberID: member, Generation: 1}
 	b.ReportAllocs()
 	for b.Loop() {
@@ -89,7 +89,7 @@ func BenchmarkHeartbeat(b *testing.B) {
 }
 
 func BenchmarkOffsetCommit(b *testing.B) {
-	r, member := hosted(b)
+	r, member := runWithGroup(b)
 	e := &group.CommitOffsets{Version: 9, Group: "g", MemberID: member, Generation: 1, Retention: -1}
 	for p := range int32(10) {
 		e.Offsets = append(e.Offsets, group.CommitOffset{Topic: "topic", Partition: p, Offset: 1 << 40, LeaderEpoch: 3})

@@ -40,9 +40,9 @@ func (s *shard) retryLoad() {
 func (s *shard) load(ctx context.Context) {
 	s.mu.Lock()
 	s.queued = false
-	term, epoch, log, logger, wanted := s.term, s.epoch, s.log, s.logger(), s.state == loading
+	term, epoch, log, logger, stillLoading := s.term, s.epoch, s.log, s.logger(), s.state == loading
 	s.mu.Unlock()
-	if !wanted {
+	if !stillLoading {
 		return
 	}
 	clock := s.runtime.options.Env.Clock

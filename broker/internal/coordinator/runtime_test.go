@@ -285,14 +285,14 @@ func TestFailedLoadIsRetried(t *testing.T) {
 	broken[record.HeaderSize] = 0xff
 	builder = record.NewBuilder(record.Options{})
 	builder.Append(1, []byte("worse"), nil, nil)
-	worse := builder.Build()
+	panicking := builder.Build()
 	tests := map[string]struct{ inject, repair func(l *fakeLog) }{
 		"a read fails":         {func(l *fakeLog) { l.readErr = errors.New("disk") }, func(l *fakeLog) { l.readErr = nil }},
 		"not committed":        {func(l *fakeLog) { l.commitErr = errors.New("no sync") }, func(l *fakeLog) { l.commitErr = nil }},
 		"the log ends":         {func(l *fakeLog) { l.gap = true }, func(l *fakeLog) { l.gap = false }},
 		"a batch is truncated": {func(l *fakeLog) { l.batches[0] = cut }, func(l *fakeLog) { l.batches[0] = good }},
 		"a batch is wrong":     {func(l *fakeLog) { l.batches[0] = broken }, func(l *fakeLog) { l.batches[0] = good }},
-		"a record panics":      {func(l *fakeLog) { l.batches[0] = worse }, func(l *fakeLog) { l.batches[0] = good }},
+		"a record panics":      {func(l *fakeLog) { l.batches[0] = panicking }, func(l *fakeLog) { l.batches[0] = good }},
 		"a marker is wrong": {
 			func(l *fakeLog) { l.batches[0] = control([]byte{0}) }, func(l *fakeLog) { l.batches[0] = good },
 		},
@@ -489,7 +489,7 @@ func (b *fixture) reload(log Log) {
 	synctest.Wait()
 }
 
-func TestEndOfRun(t *testing.T) {
+func TestStoppedRuntimeFailsRequests(t *testing.T) {
 	withRuntime(t, Options{}, func(b *fixture) {
 		b.load(&fakeLog{})
 		waiter := b.submit(wait{})

@@ -49,7 +49,7 @@ func (t *decision) list(e *List) {
 		if g == nil {
 			g = newClassic(id, nil)
 		}
-		if !e.wanted[g.state] {
+		if !e.include[g.state] {
 			continue
 		}
 		r := kmsg.NewListGroupsResponseGroup()

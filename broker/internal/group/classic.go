@@ -175,7 +175,7 @@ func (g *classic) count(m *member, n int) {
 	for i := range m.protocols {
 		name := m.protocols[i].name
 		if m.find(name) != &m.protocols[i] {
-			continue // named twice
+			continue // a duplicate
 		}
 		if g.supporters[name] += n; g.supporters[name] == 0 {
 			delete(g.supporters, name)
@@ -341,7 +341,7 @@ func (m *member) metadata(name string) []byte {
 	return nil
 }
 
-// matches reports whether the member already has just these protocols, in this order.
+// matches reports whether the member already has exactly these protocols, in this order.
 func (m *member) matches(protocols []kmsg.JoinGroupRequestProtocol) bool {
 	return slices.EqualFunc(m.protocols, protocols, func(a protocol, b kmsg.JoinGroupRequestProtocol) bool {
 		return a.name == b.Name && bytes.Equal(a.metadata, b.Metadata)

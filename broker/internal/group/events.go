@@ -134,15 +134,15 @@ type CommitOffset struct {
 // records, and the reply waits until they are committed. The reply is a []FetchedTopic.
 type FetchOffsets struct {
 	Group         string
-	All           bool // all that the group has, sorted, instead of Topics
+	All           bool // fetch all of the group's offsets, sorted, instead of Topics
 	Topics        []TopicPartitions
-	RequireStable bool // UNSTABLE_OFFSET_COMMIT where a transaction is open
+	RequireStable bool // return UNSTABLE_OFFSET_COMMIT for partitions with pending transactional offsets
 }
 
 // TopicPartitions names partitions of a topic.
 type TopicPartitions struct {
 	Topic      string
-	TopicID    [16]byte // zero if unknown; offsets of another topic of that name do not count
+	TopicID    [16]byte // zero if unknown; offsets of another topic with the same name are ignored
 	Partitions []int32
 }
 
@@ -153,7 +153,7 @@ type FetchedTopic struct {
 	Partitions []FetchedPartition
 }
 
-// FetchedPartition is an offset; -1 where the group has none.
+// FetchedPartition is the committed offset of one partition, or -1 if the group has none.
 type FetchedPartition struct {
 	Partition   int32
 	Offset      int64
@@ -173,7 +173,7 @@ type DeleteOffsets struct {
 type Describe struct{ Group string }
 
 // List requests the groups of this partition, sorted by id. The reply is a []kmsg.ListGroupsResponseGroup.
-type List struct{ wanted [Dead]bool } // by state
+type List struct{ include [Dead]bool } // by state
 
 // NewList returns a List that filters by state and type names, ignoring case. An empty filter matches everything.
 func NewList(states, types []string) *List {
@@ -181,8 +181,8 @@ func NewList(states, types []string) *List {
 	if !matchesFilter(types, GroupType) {
 		return l
 	}
-	for s := range l.wanted {
-		l.wanted[s] = matchesFilter(states, State(s).String())
+	for s := range l.include {
+		l.include[s] = matchesFilter(states, State(s).String())
 	}
 	return l
 }

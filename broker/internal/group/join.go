@@ -257,9 +257,9 @@ func (t *decision) rebalanceOrComplete(g *classic) {
 	t.prepareRebalance(g)
 }
 
-// prepareRebalance starts a join phase. It lasts until all members have joined, at most for the
-// longest of their rebalance timeouts. Where the group was empty, it lasts for the initial delay, so
-// that members that start together get into one generation.
+// prepareRebalance starts a join phase. It lasts until all members have joined, but no longer than their longest
+// rebalance timeout. If the group was empty, it lasts for the initial delay, so that members that start together
+// join the same generation.
 func (t *decision) prepareRebalance(g *classic) {
 	for _, m := range g.members {
 		if m.sync != 0 {

@@ -11,7 +11,7 @@ import (
 )
 
 // Rejecting an oversized commit must not allocate more than accepting one at the limit.
-func TestALargeCommitIsNotBuilt(t *testing.T) {
+func TestOversizedCommitAllocatesLittle(t *testing.T) {
 	o := DefaultOptions()
 	o.MaxCommitBytes = 1000
 	m := New(o)

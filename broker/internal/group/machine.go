@@ -4,10 +4,10 @@
 //
 // A group of the classic protocol moves through these states:
 //
-//	Empty ── first join ──> PreparingRebalance ── all joined, or time is up ──> CompletingRebalance
+//	Empty ── first join ──> PreparingRebalance ── all joined, or a timeout ───> CompletingRebalance
 //	  ^                       ^            |                                        |
 //	  └──── no members left ──┼────────────┘                 the leader's sync      v
-//	                          └── member joins, leaves, or falls silent ──────── Stable
+//	                          └── member joins, leaves, or times out ─────────── Stable
 //
 // Only Stable and Empty are persisted, as one record with members and assignments. The rest (waiting requests, session
 // deadlines, pending member ids) is in memory and is lost when the partition moves. Members then keep their ids, get a
@@ -37,7 +37,7 @@ type Options struct {
 	MaxMetadata       int           // offset.metadata.max.bytes
 	NewMemberTimeout  time.Duration // how long a new member may wait for its first join to end
 	MaxRecordBytes    int           // maximum size of one log record
-	MaxCommitBytes    int           // what one OffsetCommit may write
+	MaxCommitBytes    int           // maximum bytes that one OffsetCommit may write
 	MaxNewMembers     int           // per group: members whose first join has not completed
 	MaxPendingMembers int           // per machine: member ids issued but not yet used to join
 }
@@ -55,12 +55,12 @@ func DefaultOptions() Options {
 		NewMemberTimeout:  5 * time.Minute,
 		MaxRecordBytes:    1 << 20,
 		MaxCommitBytes:    1 << 20,
-		MaxNewMembers:     10_000, // the record of a group hardly holds as many
+		MaxNewMembers:     10_000, // more would hardly fit in a group metadata record
 		MaxPendingMembers: 1000,
 	}
 }
 
-// Timers of a machine: one for each group, whose ID is the group's, and one for all offsets.
+// The timer kinds: one timer per group, keyed by the group id, and one for offset expiration.
 const (
 	timerGroup  = "group"
 	timerExpire = "expire"

@@ -111,12 +111,12 @@ func (t *decision) metadataTooLong(s string) bool {
 
 // fetch reads offsets; view selects the latest or the committed ones.
 func (d *durable) fetch(f *FetchOffsets, view func(*slot) *Offset) []FetchedTopic {
-	wanted := f.Topics
+	requested := f.Topics
 	if f.All {
-		wanted = d.slots(f.Group, func(s *slot) bool { return view(s) != nil })
+		requested = d.slots(f.Group, func(s *slot) bool { return view(s) != nil })
 	}
-	out := make([]FetchedTopic, len(wanted))
-	for i, w := range wanted {
+	out := make([]FetchedTopic, len(requested))
+	for i, w := range requested {
 		out[i] = FetchedTopic{Topic: w.Topic, TopicID: w.TopicID, Partitions: make([]FetchedPartition, len(w.Partitions))}
 		for j, partition := range w.Partitions {
 			p := &out[i].Partitions[j]
@@ -133,20 +133,20 @@ func (d *durable) fetch(f *FetchOffsets, view func(*slot) *Offset) []FetchedTopi
 }
 
 func (p *FetchedPartition) fill(o *Offset, topicID [16]byte) {
-	if o == nil || otherTopic(o.TopicID, topicID) {
+	if o == nil || isOtherTopic(o.TopicID, topicID) {
 		return
 	}
 	p.Offset, p.LeaderEpoch, p.Metadata = o.Offset, o.LeaderEpoch, o.Metadata
 }
 
-// otherTopic reports whether two ids, as far as they are known, are those of different topics.
-func otherTopic(a, b [16]byte) bool {
+// isOtherTopic reports whether both topic ids are known and differ.
+func isOtherTopic(a, b [16]byte) bool {
 	unknown := [16]byte{}
 	return a != unknown && b != unknown && a != b
 }
 
-// slots returns the sorted partitions of the group whose slots satisfy wanted.
-func (d *durable) slots(group string, wanted func(*slot) bool) []TopicPartitions {
+// slots returns the sorted partitions of the group whose slots satisfy match.
+func (d *durable) slots(group string, match func(*slot) bool) []TopicPartitions {
 	g := d.offsets[group]
 	if g == nil {
 		return nil
@@ -156,7 +156,7 @@ func (d *durable) slots(group string, wanted func(*slot) bool) []TopicPartitions
 		slots := g.topics[topic]
 		w := TopicPartitions{Topic: topic}
 		for _, partition := range slices.Sorted(maps.Keys(slots)) {
-			if wanted(slots[partition]) {
+			if match(slots[partition]) {
 				w.Partitions = append(w.Partitions, partition)
 			}
 		}
@@ -167,13 +167,13 @@ func (d *durable) slots(group string, wanted func(*slot) bool) []TopicPartitions
 	return out
 }
 
-// ofTopic reports whether an offset of a slot, latest or pending, may belong to a topic.
-func (d *durable) ofTopic(s *slot, key offsetKey, topicID [16]byte) bool {
+// mayBelongToTopic reports whether an offset of a slot, latest or pending, may belong to a topic.
+func (d *durable) mayBelongToTopic(s *slot, key offsetKey, topicID [16]byte) bool {
 	if s.latest != nil {
-		return !otherTopic(s.latest.TopicID, topicID)
+		return !isOtherTopic(s.latest.TopicID, topicID)
 	}
 	return slices.ContainsFunc(s.open, func(producerID int64) bool {
-		return !otherTopic(d.txns[producerID].offsets[key].TopicID, topicID)
+		return !isOtherTopic(d.txns[producerID].offsets[key].TopicID, topicID)
 	})
 }
 
@@ -211,7 +211,7 @@ func (t *decision) topicsDeleted(e *TopicsDeleted) {
 		for _, gone := range e.Topics {
 			slots := topics[gone.Name]
 			for _, partition := range slices.Sorted(maps.Keys(slots)) {
-				if t.durable.ofTopic(slots[partition], offsetKey{group, gone.Name, partition}, gone.ID) {
+				if t.durable.mayBelongToTopic(slots[partition], offsetKey{group, gone.Name, partition}, gone.ID) {
 					t.dropOffset(offsetKey{group, gone.Name, partition})
 				}
 			}

@@ -17,7 +17,7 @@ import (
 //
 // A value begins with its version. Versions up to 3 have int16 and int32 lengths, version 4 is
 // flexible. Offsets are written in version 4 (KAFKA-19141: with the topic id as tagged field 0), or
-// in version 1 when the client asked for a retention of its own; groups in version 3.
+// in version 1 if the client requested its own retention time. Groups are written in version 3.
 const (
 	keyOffset0  = 0
 	keyOffset   = 1
@@ -37,8 +37,8 @@ type offsetKey struct {
 	partition    int32
 }
 
-// Offset is one committed offset. Times are milliseconds since 1970; -1 is no leader epoch and no
-// expiry of its own. A zero TopicID is an unknown one.
+// Offset is one committed offset. Times are Unix milliseconds. A LeaderEpoch or ExpireTime of -1 means none, and a
+// zero TopicID means unknown.
 type Offset struct {
 	Offset      int64
 	LeaderEpoch int32
@@ -47,7 +47,7 @@ type Offset struct {
 	ExpireTime  int64
 	TopicID     [16]byte
 
-	order uint64 // of its record among all that were replayed
+	order uint64 // sequence number of its record, in replay order
 }
 
 // metadata is the persisted state of a group. It is immutable.
@@ -200,7 +200,7 @@ func readMember(r *field.Reader, f fields, version int16) memberRecord {
 	return m
 }
 
-// fields reads what is written differently in flexible versions.
+// fields reads the fields whose encoding differs in flexible versions.
 type fields struct {
 	string         func() string
 	nullableString func() *string
@@ -226,7 +226,7 @@ func fieldsOf(r *field.Reader, version int16) fields {
 
 // parsed is a decoded log record.
 type parsed struct {
-	kind     int16 // keyOffset or keyMetadata; -1 for what later Kafkas and other protocols write
+	kind     int16 // keyOffset or keyMetadata; -1 for the record types of newer Kafka versions and other protocols
 	key      offsetKey
 	offset   *Offset   // nil deletes
 	metadata *metadata // nil deletes

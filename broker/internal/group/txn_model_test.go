@@ -93,11 +93,11 @@ func (d *txnDriver) commitIn() {
 		Offsets: []CommitOffset{{Topic: "t", Partition: rapid.Int32Range(0, 2).Draw(d.T, "partition"), Offset: rapid.Int64Range(0, 99).Draw(d.T, "offset")}},
 	}
 	d.waiting[d.token] = e
-	asked := len(d.sends)
+	sendsBefore := len(d.sends)
 	epoch, open := d.model.epochs[e.ProducerID]
 	d.decide(machine.Input{Token: d.token, Event: e})
 	_, waits := d.waiting[d.token]
-	if fresh := !open || e.ProducerEpoch > epoch; fresh != waits || len(d.sends) > asked && !fresh {
+	if fresh := !open || e.ProducerEpoch > epoch; fresh != waits || len(d.sends) > sendsBefore && !fresh {
 		d.Fatalf("epoch %d with epoch %d open (%t): waits %t", e.ProducerEpoch, epoch, open, waits)
 	}
 	if open && e.ProducerEpoch < epoch && d.errs[d.token] == nil {
@@ -119,8 +119,8 @@ func (d *txnDriver) completeSend() {
 	}
 	before := len(d.log)
 	d.decide(machine.Input{Event: machine.SendResult{Send: send, Err: err}})
-	if agreed := err == nil && !d.stale[send.Request]; agreed != (len(d.log) > before) {
-		d.Fatalf("verification succeeded: %t, something was written: %t", agreed, !agreed)
+	if verified := err == nil && !d.stale[send.Request]; verified != (len(d.log) > before) {
+		d.Fatalf("verification succeeded: %t, something was written: %t", verified, !verified)
 	}
 }
 

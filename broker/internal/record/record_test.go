@@ -193,7 +193,7 @@ func TestSplitCutsByLength(t *testing.T) {
 	}
 }
 
-func TestSplitRefuses(t *testing.T) {
+func TestSplitRejectsMalformedBatches(t *testing.T) {
 	with := func(change func(b record.Batch)) record.Batch {
 		b := slices.Clone(sample(record.Options{}))
 		change(b)
@@ -228,7 +228,7 @@ func TestSplitRefuses(t *testing.T) {
 	}
 }
 
-func TestCheckRefuses(t *testing.T) {
+func TestCheckRejectsInvalidBatches(t *testing.T) {
 	put32 := func(at int, v int32) func(record.Batch) {
 		return func(b record.Batch) { binary.BigEndian.PutUint32(b[at:], uint32(v)) }
 	}
@@ -302,7 +302,7 @@ func TestCheckDetectsEveryFlippedBitAfterTheLength(t *testing.T) {
 	}
 }
 
-func TestStampsLeaveTheCRCAlone(t *testing.T) {
+func TestSettingOffsetAndEpochKeepsTheCRC(t *testing.T) {
 	b := sample(record.Options{})
 	crc := b.CRC()
 	b.SetBaseOffset(1 << 40)

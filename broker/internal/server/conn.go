@@ -24,16 +24,16 @@ var errUnsupported = errors.New("unsupported request")
 
 var errNotServing = fmt.Errorf("%w: the node does not serve clients yet", route.ErrClose)
 
-// conn is one client connection. While it is idle and has no pending responses it may sleep: it then has no goroutine
-// and no buffers, only this struct.
+// conn is one client connection. While it is idle and has no pending responses it may be parked: it then has no
+// goroutine and no buffers, only this struct.
 type conn struct {
 	server  *Server
 	session *route.Session
 	client  auth.Client // the session's
 
 	mu        sync.Mutex
-	*awake    // nil while it sleeps
-	asleep    sleeper
+	*active   // nil while parked
+	parking   parkState
 	trusted   bool // authenticated, or the listener needs no authentication; owned by the reader
 	peers     bool // the listener accepts other brokers
 	pinned    bool // the peer is a broker, and handlers keep per-connection state for it; owned by the reader
@@ -43,8 +43,8 @@ type conn struct {
 	dead      bool
 }
 
-// awake is the state of a connection that is not sleeping: its reader, its writer and its pending responses.
-type awake struct {
+// active is the state of a connection that is not parked: its reader, its writer and its pending responses.
+type active struct {
 	nc         wire.Conn
 	frames     *wire.Frames
 	writer     *wire.Writer
@@ -53,7 +53,7 @@ type awake struct {
 	tail       *slot
 	numPending int // number of slots, including those being written
 	bytes      int // total size of their requests
-	parked     bool
+	readerIdle bool
 	writing    bool
 }
 
@@ -72,7 +72,7 @@ func newConn(s *Server, nc net.Conn, from Listener, host string) *conn {
 // holds the mutex, or the connection is new.
 func (c *conn) wake(nc wire.Conn) {
 	s := c.server
-	c.awake = &awake{
+	c.active = &active{
 		nc:     nc,
 		frames: wire.NewFrames(nc, s.o.Env.Clock, &s.buffers, s.o.MaxIdle),
 		writer: wire.NewWriter(nc, s.o.Env.Clock, &s.buffers, s.o.MaxIdle),
@@ -80,7 +80,7 @@ func (c *conn) wake(nc wire.Conn) {
 	c.changed.L = &c.mu
 }
 
-// serve reads and starts requests until the connection sleeps or closes; on close it waits for the writer. It runs on one
+// serve reads and starts requests until the connection is parked or closes; on close it waits for the writer. It runs on one
 // goroutine of group at a time and switches to a new goroutine after each quiet period, because a stack that grew during
 // a request does not shrink while its goroutine is blocked.
 func (c *conn) serve(ctx context.Context, group *sync.WaitGroup) {
@@ -89,7 +89,7 @@ func (c *conn) serve(ctx context.Context, group *sync.WaitGroup) {
 	run = func() {
 		err := c.read(reqCtx)
 		quiet := errors.Is(err, wire.ErrQuiet)
-		if quiet && !c.sleep() {
+		if quiet && !c.park() {
 			group.Go(run)
 			return
 		}
@@ -132,7 +132,7 @@ func (c *conn) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if !c.unpark() {
+		if !c.markBusy() {
 			return nil
 		}
 		err = c.handle(ctx, frame)
@@ -291,8 +291,8 @@ func (c *conn) failLocked(err error) {
 		return
 	}
 	c.dead = true
-	if c.awake == nil {
-		c.closeSleeping()
+	if c.active == nil {
+		c.closeParked()
 	} else {
 		c.changed.Broadcast()
 		if !c.responded {

@@ -15,23 +15,23 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-// sleepFixture is a server on the real network that notifies the test when a connection falls asleep.
-type sleepFixture struct {
+// parkFixture is a server on the real network that notifies the test when a connection is parked.
+type parkFixture struct {
 	*Server
 	*recordingMeter
-	t        *testing.T
-	clock    *manualClock
-	log      *bytes.Buffer // read only after the server has stopped
-	slept    chan uint64   // receives the id of each connection that falls asleep
-	ended    chan error
-	shutdown func() error
+	t         *testing.T
+	clock     *manualClock
+	log       *bytes.Buffer // read only after the server has stopped
+	parkedIDs chan uint64   // receives the id of each connection that is parked
+	ended     chan error
+	shutdown  func() error
 }
 
-// hookedNet is the real network with a socket set that reports sleeping connections and injects errors.
+// hookedNet is the real network with a socket set that reports parked connections and injects errors.
 type hookedNet struct {
 	env.Network
-	slept                        chan uint64
-	socketsErr, keepErr, waitErr error
+	parkedIDs                    chan uint64
+	socketsErr, parkErr, waitErr error
 }
 
 func (r hookedNet) Sockets() (env.Sockets, error) {
@@ -48,13 +48,13 @@ type hookedSockets struct {
 }
 
 func (r *hookedSockets) Park(conn env.Socket, id uint64) (int, error) {
-	if r.network.keepErr != nil {
-		r.network.slept <- id
-		return 0, r.network.keepErr
+	if r.network.parkErr != nil {
+		r.network.parkedIDs <- id
+		return 0, r.network.parkErr
 	}
 	fd, err := r.Sockets.Park(conn, id)
 	if err == nil {
-		r.network.slept <- id
+		r.network.parkedIDs <- id
 	}
 	return fd, err
 }
@@ -142,15 +142,15 @@ func (c *manualClock) advance(d time.Duration) {
 	}
 }
 
-// newSleepFixture starts a server whose network injects the errors in r.
-func newSleepFixture(t *testing.T, o Options, r hookedNet) *sleepFixture {
+// newParkFixture starts a server on the given network, which may inject errors.
+func newParkFixture(t *testing.T, o Options, r hookedNet) *parkFixture {
 	t.Helper()
 	heartbeatRoute, _ := heartbeat()
-	b := &sleepFixture{
-		t: t, clock: &manualClock{}, log: new(bytes.Buffer), slept: make(chan uint64, 1_000_000),
+	b := &parkFixture{
+		t: t, clock: &manualClock{}, log: new(bytes.Buffer), parkedIDs: make(chan uint64, 1_000_000),
 		recordingMeter: &recordingMeter{closed: make(chan string, 1_000_000), refused: make(chan Reason, 10_000)},
 	}
-	r.Network, r.slept = env.RealNetwork(), b.slept
+	r.Network, r.parkedIDs = env.RealNetwork(), b.parkedIDs
 	o.Env, o.Meter, o.Logger = env.Env{Clock: b.clock, Net: r}, b.recordingMeter, slog.New(slog.NewTextHandler(b.log, nil))
 	o.Listeners = []Listener{{Name: "PLAINTEXT", Addr: "127.0.0.1:0", Protocol: "PLAINTEXT", Peers: true}}
 	if o.Routes == nil {
@@ -169,7 +169,7 @@ func newSleepFixture(t *testing.T, o Options, r hookedNet) *sleepFixture {
 	return b
 }
 
-func (b *sleepFixture) dial() net.Conn {
+func (b *parkFixture) dial() net.Conn {
 	b.t.Helper()
 	c, err := new(net.Dialer).DialContext(b.t.Context(), "tcp", b.Addrs()["PLAINTEXT"].String())
 	if err != nil {
@@ -180,10 +180,10 @@ func (b *sleepFixture) dial() net.Conn {
 }
 
 // roundTrip writes a request in chunks and checks the response.
-func (b *sleepFixture) roundTrip(c net.Conn, correlation int32, piece int) {
+func (b *parkFixture) roundTrip(c net.Conn, correlation int32, chunkSize int) {
 	b.t.Helper()
 	for request := frame(correlation, "now"); len(request) > 0; {
-		n := min(piece, len(request))
+		n := min(chunkSize, len(request))
 		if _, err := c.Write(request[:n]); err != nil {
 			b.t.Fatal(err)
 		}
@@ -194,41 +194,41 @@ func (b *sleepFixture) roundTrip(c net.Conn, correlation int32, piece int) {
 	}
 }
 
-// sleeper returns the client and server sides of a sleeping connection.
-func (b *sleepFixture) sleeper() (net.Conn, *conn) {
+// dialParked returns the client and server sides of a parked connection.
+func (b *parkFixture) dialParked() (net.Conn, *conn) {
 	b.t.Helper()
 	c := b.dial()
 	b.roundTrip(c, 1, 1<<10)
-	return c, b.find(<-b.slept)
+	return c, b.find(<-b.parkedIDs)
 }
 
-func (b *sleepFixture) find(id uint64) *conn {
+func (b *parkFixture) find(id uint64) *conn {
 	b.mu.Lock()
 	c := b.conns[id]
 	b.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.awake != nil {
-		b.t.Fatal("the connection does not sleep")
+	if c.active != nil {
+		b.t.Fatal("the connection is not parked")
 	}
 	return c
 }
 
 // expectNoConns waits for the given number of closes and checks that the server tracks no connections.
-func (b *sleepFixture) expectNoConns(closed int) {
+func (b *parkFixture) expectNoConns(closed int) {
 	b.t.Helper()
 	for range closed {
 		<-b.closed
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.conns) != 0 || len(b.perIP) != 0 || b.asleep.first != nil || b.asleep.last != nil {
+	if len(b.conns) != 0 || len(b.perIP) != 0 || b.parked.first != nil || b.parked.last != nil {
 		b.t.Errorf("%d connections of %d addresses are left", len(b.conns), len(b.perIP))
 	}
 }
 
-// kick closes all connections of a client, whether they sleep or not.
-func (b *sleepFixture) kick(client string) {
+// closeClient closes all connections of a client, parked or not.
+func (b *parkFixture) closeClient(client string) {
 	b.mu.Lock()
 	conns := slices.Collect(maps.Values(b.conns))
 	b.mu.Unlock()

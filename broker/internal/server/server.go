@@ -1,6 +1,6 @@
 // Package server owns the listeners and connections of a broker. One goroutine reads a connection and starts its requests
 // in order. Pending responses are queued in slots in the same order, and those that are ready are sent in one write. An
-// idle connection without pending responses sleeps: where the platform supports it, its socket is watched by a shared
+// idle connection without pending responses is parked: where the platform supports it, its socket is watched by a shared
 // poller and needs no goroutine.
 package server
 
@@ -69,17 +69,17 @@ type Options struct {
 	Gate <-chan struct{}
 
 	MaxRequestBytes         int           // socket.request.max.bytes
-	MaxQueuedBytes          int           // queued.max.request.bytes; not above 0 is 1 GiB
-	MaxUnauthenticatedBytes int           // of a frame before authentication; 64 KiB
-	MaxIdle                 time.Duration // connections.max.idle.ms; negative closes none
+	MaxQueuedBytes          int           // queued.max.request.bytes; 0 or less means 1 GiB
+	MaxUnauthenticatedBytes int           // maximum frame size before authentication; default 64 KiB
+	MaxIdle                 time.Duration // connections.max.idle.ms; negative disables the timeout
 	MaxConnections          int           // max.connections; 0 is unlimited
 	MaxConnectionsPerIP     int           // max.connections.per.ip; 0 is unlimited
 	SendBuffer              int           // socket.send.buffer.bytes, in the kernel; 0 leaves it to the kernel
 	ReceiveBuffer           int           // socket.receive.buffer.bytes, as SendBuffer
-	MaxPending              int           // pending responses per connection at which reading pauses; 128
-	MaxPendingBytes         int           // total size of the requests with pending responses; 16 MiB
-	StopGrace               time.Duration // for started requests when the server stops; 2 s
-	GateGrace               time.Duration // how long a request waits at the gate before its connection is closed; 5 s
+	MaxPending              int           // pending responses per connection at which reading pauses; default 128
+	MaxPendingBytes         int           // total size of the requests with pending responses; default 16 MiB
+	StopGrace               time.Duration // for started requests when the server stops; default 2 s
+	GateGrace               time.Duration // how long a request waits at the gate before its connection is closed; default 5 s
 }
 
 // forever is a very long duration that does not overflow when added to a time.
@@ -132,13 +132,13 @@ type Server struct {
 	ready     chan struct{}
 	startedAt time.Time
 	stopping  chan struct{} // closed when the server stops
-	sockets   env.Sockets   // sockets of sleeping connections; nil if unsupported
+	sockets   env.Sockets   // sockets of parked connections; nil if unsupported
 
 	mu     sync.Mutex
 	addrs  map[string]net.Addr
 	conns  map[uint64]*conn // by id
 	perIP  map[string]*address
-	asleep sleepers
+	parked parkedList
 }
 
 // address counts the connections from one host. Their sessions share the host string.
@@ -300,7 +300,7 @@ func (s *Server) Limit(all, perIP int) {
 	s.o.MaxConnections, s.o.MaxConnectionsPerIP = all, perIP
 }
 
-// admit registers a connection, or returns nil where there are too many already.
+// admit registers a connection, or returns nil if there are too many already.
 func (s *Server) admit(nc net.Conn, from Listener) *conn {
 	host, _, err := net.SplitHostPort(nc.RemoteAddr().String())
 	if err != nil {
@@ -355,8 +355,8 @@ func (s *Server) stop(conns *sync.WaitGroup) {
 	conns.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.asleep.timer != nil {
-		s.asleep.timer.Stop()
+	if s.parked.timer != nil {
+		s.parked.timer.Stop()
 	}
 }
 

@@ -80,7 +80,7 @@ func heartbeat() (route.Route, chan *route.Pending) {
 			later <- p
 			return p
 		case "panic":
-			panic("bug: asked for")
+			panic("bug: requested by the test")
 		}
 		return nil
 	}), later
@@ -419,7 +419,7 @@ func TestStopLetsStartedRequestsFinish(t *testing.T) {
 	})
 }
 
-func TestAddressesInUseAreNamed(t *testing.T) {
+func TestListenErrorNamesTheAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
 		l, err := network.Listen(t.Context(), "b:1")

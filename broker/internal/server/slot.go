@@ -50,23 +50,23 @@ func (c *conn) enqueue(s *slot) {
 	c.bytes += s.size
 }
 
-// Ready marks the slot's response as ready to write. A busy reader writes it in its next flush; if the reader is parked,
+// Ready marks the slot's response as ready to write. A busy reader writes it in its next flush; if the reader is idle,
 // Ready starts a goroutine to write it.
 func (s *slot) Ready() {
 	c := s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s.ready = true
-	if c.head == s && c.parked && !c.writing && !c.dead {
+	if c.head == s && c.readerIdle && !c.writing && !c.dead {
 		c.writing = true
 		go c.write()
 	}
 }
 
-// flush writes the ready responses and parks the reader. Until unpark, Ready starts the writes.
+// flush writes the ready responses and marks the reader as idle. Until markBusy, Ready starts the writes.
 func (c *conn) flush() {
 	c.mu.Lock()
-	c.parked = true
+	c.readerIdle = true
 	if c.writing || c.dead || c.head == nil || !c.head.ready {
 		c.mu.Unlock()
 		c.closeIfDrained()
@@ -77,16 +77,16 @@ func (c *conn) flush() {
 	c.write()
 }
 
-// unpark marks the reader as busy and reports whether it may start a request.
-func (c *conn) unpark() bool {
+// markBusy marks the reader as busy and reports whether it may start a request.
+func (c *conn) markBusy() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.parked = false
+	c.readerIdle = false
 	if c.stop && c.numPending == 0 {
 		c.failLocked(nil)
 	}
 	if c.stop { // Ready writes the pending responses
-		c.parked = true
+		c.readerIdle = true
 		for c.numPending > 0 && !c.dead {
 			c.changed.Wait()
 		}
@@ -116,7 +116,7 @@ func (c *conn) waitForCapacity() bool {
 	for c.full() && !c.dead {
 		c.changed.Wait()
 	}
-	c.parked = false
+	c.readerIdle = false
 	return !c.dead
 }
 
@@ -139,7 +139,7 @@ func (c *conn) drain() {
 func (c *conn) closeIfDrained() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.stop && (c.awake == nil || c.parked && c.numPending == 0) {
+	if c.stop && (c.active == nil || c.readerIdle && c.numPending == 0) {
 		c.failLocked(nil)
 	}
 }
@@ -148,7 +148,7 @@ func (c *conn) closeIfDrained() {
 func (c *conn) polls() []route.LongPoll {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.awake == nil {
+	if c.active == nil {
 		return nil
 	}
 	var polls []route.LongPoll
@@ -182,7 +182,7 @@ func (c *conn) write() {
 	c.writing = false
 	c.changed.Broadcast()
 	c.mu.Unlock()
-	c.server.putOut(out)
+	c.server.releaseOut(out)
 	c.closeIfDrained()
 }
 
@@ -258,7 +258,7 @@ func (s *Server) out() *wire.Out {
 	return new(wire.Out)
 }
 
-func (s *Server) putOut(out *wire.Out) {
+func (s *Server) releaseOut(out *wire.Out) {
 	out.Reset()
 	if cap(out.Buf) <= maxPooledBuffer {
 		s.outs.Put(out)

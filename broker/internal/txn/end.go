@@ -88,7 +88,7 @@ func (x *transaction) isRetry(p Producer) bool {
 	return p.ID == x.previousID && p.ID != x.producerID && p.Epoch == maxClientEpoch && x.epoch == 0
 }
 
-// bump ends the transaction with the epoch that the next one has.
+// bump ends the transaction and bumps the epoch for the next one.
 func (t *decision) bump(e *EndTxn, x *transaction) {
 	now := t.now.UnixMilli()
 	next := x.transition(outcome(e.Commit), now)

@@ -34,7 +34,7 @@ type InitProducer struct {
 	Timeout         time.Duration
 	ProducerID      int64 // the producer's current id (KIP-360), or -1
 	ProducerEpoch   int16
-	NewProducerID   int64 // for when it needs another, or -1; see ErrProducerIDNeeded
+	NewProducerID   int64 // used if the producer needs a new id, or -1; see ErrProducerIDNeeded
 }
 
 // AddPartitions is an AddPartitionsToTxn or AddOffsetsToTxn request, or a partition leader's check before it appends the
@@ -56,8 +56,8 @@ type EndTxn struct {
 	ProducerID      int64
 	ProducerEpoch   int16
 	Commit          bool
-	Bump            bool  // transactions v2: each end has an epoch of its own (KIP-890)
-	NewProducerID   int64 // for when the epochs are used up, or -1; see ErrProducerIDNeeded
+	Bump            bool  // transactions v2: each EndTxn bumps the epoch (KIP-890)
+	NewProducerID   int64 // used if the epochs are exhausted, or -1; see ErrProducerIDNeeded
 }
 
 // Describe requests one transactional id. The reply is a *kmsg.DescribeTransactionsResponseTransactionState.
@@ -68,7 +68,7 @@ type Describe struct{ TransactionalID string }
 type List struct {
 	States      map[string]bool
 	ProducerIDs map[int64]bool
-	Duration    time.Duration  // transactions that run longer; negative: all
+	Duration    time.Duration  // only transactions that have run longer than this; negative means all
 	Pattern     *regexp.Regexp // of the transactional id; may be nil
 }
 

@@ -44,7 +44,7 @@ const (
 // Machine keeps the transactional ids of one partition of __transaction_state. It is a
 // machine.Machine. A transactional id moves through these states, each step a record:
 //
-//	Empty ── first partition ──> Ongoing ── EndTxn, or time is up ──> PrepareCommit, PrepareAbort
+//	Empty ── first partition ──> Ongoing ── EndTxn, or a timeout ───> PrepareCommit, PrepareAbort
 //	  ^                             ^                                           |
 //	  └── InitProducerId ───┐       └──────── next transaction ────────┐        | all markers written
 //	                        └──────────── CompleteCommit, CompleteAbort <───────┘

@@ -44,7 +44,7 @@ const modelTimeout = 5 * time.Second
 // modelTxn is a transaction as the model sees it.
 type modelTxn struct {
 	endable bool   // its owner sent EndTxn, or it timed out
-	outcome string // that partitions saw
+	outcome string // the outcome that the partitions saw
 	acked   string // outcome acknowledged to the client
 }
 
@@ -188,11 +188,11 @@ func (w *world) backOff() {
 	w.wait(100 * time.Millisecond)
 }
 
-// mark is what a partition does with a marker.
+// mark applies a marker as a partition would.
 func (w *world) mark(p TopicPartition, m *WriteMarkers) {
 	j := w.open[p]
 	if j == nil {
-		return // twice
+		return // a duplicate marker
 	}
 	outcome := map[bool]string{true: "commit", false: "abort"}[m.Commit]
 	switch {
@@ -258,7 +258,7 @@ type client struct {
 func (c *client) retry(event func(newID int64) any, then func(value any)) error {
 	fresh := int64(noProducer)
 	for {
-		mine := c.w.owner == c
+		wasOwner := c.w.owner == c
 		r, _, lost := c.w.request(event(fresh))
 		switch {
 		case lost:
@@ -267,12 +267,12 @@ func (c *client) retry(event func(newID int64) any, then func(value any)) error 
 			fresh = c.w.nextID
 		case errors.Is(r.Err, kerr.ConcurrentTransactions):
 			c.w.backOff()
-		case r.Err == nil && !mine:
+		case r.Err == nil && !wasOwner:
 			c.w.t.Fatalf("a fenced client got %v", r.Value)
 		case r.Err == nil:
 			then(r.Value)
 			return nil
-		case mine && c.w.owner == c:
+		case wasOwner && c.w.owner == c:
 			c.w.t.Fatalf("the owner of the id got %v", r.Err)
 		default:
 			c.current, c.p = nil, Producer{noProducer, noEpoch}

@@ -27,7 +27,7 @@ func names() [8]string {
 	return [...]string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence"}
 }
 
-// String returns Kafka's name of the state, or the number of one that has none.
+// String returns Kafka's name for the state, or its number if it has no name.
 func (s State) String() string {
 	if all := names(); s >= 0 && int(s) < len(all) {
 		return all[s]
@@ -69,7 +69,7 @@ func (s State) canFollow(from State) bool {
 // Transaction protocol versions, as in transaction.version.
 const (
 	version1 = 0 // partitions are added before they are produced to; Kafka records it as 0
-	version2 = 2 // KIP-890: each end of a transaction has an epoch of its own
+	version2 = 2 // KIP-890: each EndTxn bumps the epoch
 )
 
 // Epochs of a producer id. The last one is never given to a client, so that it can always be fenced.
@@ -122,7 +122,7 @@ func (x *transaction) has(p TopicPartition) bool {
 	return ok
 }
 
-// with returns the partitions and some more, sorted.
+// with returns the sorted union of the transaction's partitions and the given ones.
 func (x *transaction) with(more []TopicPartition) []TopicPartition {
 	all := slices.Concat(x.partitions, more)
 	slices.SortFunc(all, comparePartitions)

@@ -88,7 +88,7 @@ func (d *Decoder) shape(version int16) *lazyShape {
 	s.once.Do(func() {
 		req := d.request(version)
 		s.shape, s.flexible = shapeOf(req), req.IsFlexible()
-		s.blobs = s.shape.holds(blob)
+		s.blobs = s.shape.contains(blob)
 	})
 	return s
 }

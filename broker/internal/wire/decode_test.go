@@ -81,7 +81,7 @@ func TestARequestOfManyTinyElementsIsRefused(t *testing.T) {
 	req.Topics = make([]kmsg.MetadataRequestTopic, 200_000)
 	_, err := NewDecoder(req.Key(), 0, 13).Decode(12, req.AppendTo(nil))
 	if err != nil {
-		t.Errorf("16 bytes of an id for each: %v", err)
+		t.Errorf("a 16-byte id per element: %v", err)
 	}
 	one := kmsg.NewPtrDeleteGroupsRequest()
 	one.Version = 2

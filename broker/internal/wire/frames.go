@@ -56,7 +56,7 @@ type Frames struct {
 	Woken time.Time
 }
 
-// Conn is what is read and written: a connection, or the file of a socket.
+// Conn is a network connection or the file of a socket.
 type Conn interface {
 	io.ReadWriteCloser
 	SetReadDeadline(at time.Time) error

@@ -97,7 +97,7 @@ func TestReadyReportsOnlyWholeFrames(t *testing.T) {
 	})
 }
 
-func TestReadingEndsWithTheReason(t *testing.T) {
+func TestReadErrorsNameTheCause(t *testing.T) {
 	oversized := binary.BigEndian.AppendUint32(nil, 101)
 	for name, c := range map[string]struct {
 		send   []byte

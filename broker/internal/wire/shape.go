@@ -206,8 +206,8 @@ func (f *field) walk(r *Reader) int {
 	return 0
 }
 
-// holds reports whether f is or contains a field of kind k.
-func (f *field) holds(k kind) bool {
-	return f.kind == k || f.elem != nil && f.elem.holds(k) ||
-		slices.ContainsFunc(f.fields, func(f field) bool { return f.holds(k) })
+// contains reports whether f is or contains a field of kind k.
+func (f *field) contains(k kind) bool {
+	return f.kind == k || f.elem != nil && f.elem.contains(k) ||
+		slices.ContainsFunc(f.fields, func(f field) bool { return f.contains(k) })
 }

@@ -95,7 +95,7 @@ func TestEveryRequestOfEveryVersionIsWalkedToItsEnd(t *testing.T) {
 			}
 			again := got.AppendTo(nil)
 			if diff := cmp.Diff(body, again, cmpopts.EquateEmpty()); diff != "" {
-				t.Fatalf("version %d: what was decoded encodes otherwise (-sent +decoded):\n%s", version, diff)
+				t.Fatalf("version %d: the decoded request encodes differently (-sent +decoded):\n%s", version, diff)
 			}
 			for cut := range body {
 				if _, err := d.Decode(version, body[:cut]); err == nil {

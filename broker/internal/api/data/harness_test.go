@@ -50,9 +50,9 @@ type harness struct {
 
 // transactions is a fake transaction coordinator that replies when the test calls reply.
 type transactions struct {
-	mu     sync.Mutex
-	events []*txn.AddPartitions
-	dones  []func([]error, error)
+	mu        sync.Mutex
+	events    []*txn.AddPartitions
+	callbacks []func([]error, error)
 
 	markers []*txn.WriteMarkers
 	mark    func(tp txn.TopicPartition) error // returns the result of a marker write
@@ -72,7 +72,7 @@ func (t *transactions) WriteMarkers(w *txn.WriteMarkers, done func([]error)) {
 func (t *transactions) AddPartitions(e *txn.AddPartitions, done func([]error, error)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.events, t.dones = append(t.events, e), append(t.dones, done)
+	t.events, t.callbacks = append(t.events, e), append(t.callbacks, done)
 }
 
 // reply completes the oldest queued request, with either err or one error per partition.
@@ -83,8 +83,8 @@ func (t *transactions) reply(tb testing.TB, err error, errs ...error) *txn.AddPa
 		t.mu.Unlock()
 		tb.Fatal("the coordinator received no request")
 	}
-	e, done := t.events[0], t.dones[0]
-	t.events, t.dones = t.events[1:], t.dones[1:]
+	e, done := t.events[0], t.callbacks[0]
+	t.events, t.callbacks = t.events[1:], t.callbacks[1:]
 	t.mu.Unlock()
 	done(errs, err)
 	return e
@@ -135,7 +135,7 @@ func (r *harness) current(context.Context) error {
 	return nil
 }
 
-// delete succeeds for all topics except r.timeoutTopic.
+// delete succeeds for all topics except timeoutTopic.
 func (r *harness) delete(_ context.Context, led []*partition.Partition) []error {
 	errs := make([]error, len(led))
 	for i, p := range led {

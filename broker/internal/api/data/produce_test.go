@@ -223,8 +223,8 @@ func FuzzProduce(f *testing.F) {
 		err := o.read(body)
 		req := kmsg.NewPtrProduceRequest()
 		req.Version = version
-		if theirs := req.ReadFrom(body); err == nil && theirs != nil {
-			t.Errorf("accepted a request that kmsg rejects: %v", theirs)
+		if kmsgErr := req.ReadFrom(body); err == nil && kmsgErr != nil {
+			t.Errorf("accepted a request that kmsg rejects: %v", kmsgErr)
 		}
 		if err == nil && len(o.topics) != len(req.Topics) {
 			t.Errorf("read %d topics, kmsg %d", len(o.topics), len(req.Topics))

@@ -215,7 +215,7 @@ func (s *session) enqueue(f *sessionPartition, wake bool) *fetchResponse {
 	return s.waiting
 }
 
-// finish ends the long poll of a response, or of whichever response is waiting if a is nil.
+// finish ends the long poll of a response, or of whichever response is waiting if none is given.
 func (s *session) finish(a *fetchResponse) {
 	s.mu.Lock()
 	if a == nil {

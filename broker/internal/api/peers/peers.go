@@ -39,8 +39,8 @@ func Table(c Controller, replication Replication) []route.Route {
 	}
 }
 
-// Introduce handles peer.KeyIdentify for a node that has no cluster yet and serves no other request.
-func Introduce(introduce func() peer.NodeInfo) route.Route {
+// IdentifyRoute handles peer.KeyIdentify for a node that has no cluster yet and serves no other request.
+func IdentifyRoute(introduce func() peer.NodeInfo) route.Route {
 	return jsonRoute(peer.KeyIdentify, "PeerIntroduce", func(context.Context, struct{}) (peer.NodeInfo, error) { return introduce(), nil })
 }
 

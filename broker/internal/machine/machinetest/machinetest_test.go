@@ -14,16 +14,16 @@ import (
 
 // counter is a machine that counts words. flaw selects a deliberate bug.
 type counter struct {
-	durable map[string]string
-	soft    map[string]string // what durable should be
-	flaw    string
-	turns   int
+	durable   map[string]string
+	inMemory  map[string]string // in-memory state, which should equal durable
+	flaw      string
+	decisions int
 }
 
 type set struct{ words []string }
 
 func (m *counter) Decide(_ time.Time, in machine.Input) machine.Effects {
-	m.turns++
+	m.decisions++
 	e, ok := in.Event.(set)
 	if !ok {
 		return machine.Effects{}
@@ -39,7 +39,7 @@ func (m *counter) Decide(_ time.Time, in machine.Input) machine.Effects {
 	}
 	for _, w := range order {
 		fx.Records = append(fx.Records, machine.Record{Key: []byte(w), Value: []byte("1")})
-		m.soft[w] = "1"
+		m.inMemory[w] = "1"
 		if m.flaw == "changes durable state" {
 			m.durable[w] = "1"
 		}
@@ -66,7 +66,7 @@ func (m *counter) Replay(r machine.Record) error {
 		}
 		return errors.New("no word")
 	}
-	if m.flaw == "remembers more than the log" && m.turns > 2 {
+	if m.flaw == "remembers more than the log" && m.decisions > 2 {
 		m.durable["turns"] = "many"
 	}
 	m.durable[string(r.Key)] = string(r.Value)
@@ -82,7 +82,7 @@ func (m *counter) Query(any) (any, error) { return nil, nil }
 func subject(flaw string) Subject {
 	return Subject{
 		New: func() machine.Machine {
-			return &counter{durable: map[string]string{}, soft: map[string]string{}, flaw: flaw}
+			return &counter{durable: map[string]string{}, inMemory: map[string]string{}, flaw: flaw}
 		},
 		Event: func(t *rapid.T, _ []machine.Reply) any {
 			return set{rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c", "d"}), 0, 4).Draw(t, "words")}
@@ -93,7 +93,7 @@ func subject(flaw string) Subject {
 		Durable: func(m machine.Machine) any { return maps.Clone(m.(*counter).durable) },
 		Consistent: func(m machine.Machine) error {
 			c := m.(*counter)
-			for w := range c.soft {
+			for w := range c.inMemory {
 				if c.durable[w] == "" {
 					return errors.New("not in the log: " + w)
 				}

@@ -80,11 +80,11 @@ func Plan(topics, all kadm.TopicDetails, members []inspect.Broker, replicas int)
 	case replicas > len(brokers):
 		return nil, nil, fmt.Errorf("%d replicas need as many brokers, but only %d are unfenced", replicas, len(brokers))
 	}
-	held := map[int32]int{}
+	replicaCount := map[int32]int{}
 	for _, t := range all {
 		for _, p := range t.Partitions {
 			for _, b := range p.Replicas {
-				held[b]++
+				replicaCount[b]++
 			}
 		}
 	}
@@ -101,9 +101,9 @@ func Plan(topics, all kadm.TopicDetails, members []inspect.Broker, replicas int)
 			next = next[:min(len(next), want)]
 			for len(next) < want {
 				free := slices.DeleteFunc(slices.Clone(brokers), func(b int32) bool { return slices.Contains(next, b) })
-				least := slices.MinFunc(free, func(a, b int32) int { return held[a] - held[b] })
-				held[least]++
-				next = append(next, least)
+				leastLoaded := slices.MinFunc(free, func(a, b int32) int { return replicaCount[a] - replicaCount[b] })
+				replicaCount[leastLoaded]++
+				next = append(next, leastLoaded)
 			}
 			switch {
 			case slices.Equal(next, p.Replicas):

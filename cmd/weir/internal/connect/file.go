@@ -38,9 +38,9 @@ func (c *commands) readConnector(path string) (*connectorFile, error) {
 	return f, nil
 }
 
-func (c *commands) warn(about string, warnings []string) {
+func (c *commands) warn(subject string, warnings []string) {
 	for _, text := range warnings {
-		c.Noticef("warning: %s: %s\n", about, cli.Escape(text))
+		c.Noticef("warning: %s: %s\n", subject, cli.Escape(text))
 	}
 }
 

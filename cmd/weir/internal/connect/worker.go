@@ -57,16 +57,16 @@ func connectRun(c *commands) *cobra.Command {
 			"topics named after the first connector, so they resume after a restart.",
 		Example: "  weir connect run orders.json\n  weir connect run orders.json copy.json --listen 127.0.0.1:8083",
 		RunE: func(cmd *cobra.Command, files []string) error {
-			wanted, first := map[string]map[string]string{}, ""
+			connectors, first := map[string]map[string]string{}, ""
 			for _, file := range files {
 				f, err := c.readConnector(file)
 				if err != nil {
 					return err
 				}
-				if wanted[f.name] != nil {
+				if connectors[f.name] != nil {
 					return fmt.Errorf("%s: another file also defines connector %s", file, f.name)
 				}
-				wanted[f.name] = f.values
+				connectors[f.name] = f.values
 				if first == "" {
 					first = f.name
 				}
@@ -84,7 +84,7 @@ func connectRun(c *commands) *cobra.Command {
 			if listen != "" {
 				properties["listeners"] = "http://" + listen
 			}
-			return c.runWorker(cmd.Context(), level, connect.Config{Properties: properties, Connectors: wanted}, func(string) {})
+			return c.runWorker(cmd.Context(), level, connect.Config{Properties: properties, Connectors: connectors}, func(string) {})
 		},
 	}
 	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")

@@ -30,7 +30,7 @@ func fakeService(w http.ResponseWriter, r *http.Request) {
 	case "GET /delay/messages":
 		_, _ = w.Write([]byte(`{"messages":[{"id":"x","due":1,"target":"orders","key":"k","value":"v"}],"missing":[3]}`))
 	case "GET /delay":
-		_, _ = w.Write([]byte(`{"paused":true,"tiers":[{"topic":"delay-1min","waiting":7,"bytes":9,"target":"delayed"}],"warnings":["delay-4s is no tier yet"]}`))
+		_, _ = w.Write([]byte(`{"paused":true,"tiers":[{"topic":"delay-1min","waiting":7,"bytes":9,"target":"delayed"}],"warnings":["delay-4s is not a tier yet"]}`))
 	case "POST /delay/pause":
 		_, _ = w.Write([]byte(`{"result":"pause"}`))
 	case "GET /broken/delay/messages", "GET /broken/delay":
@@ -40,7 +40,7 @@ func fakeService(w http.ResponseWriter, r *http.Request) {
 		_, _ = w.Write([]byte(`<html>`))
 	default:
 		w.WriteHeader(http.StatusNotFound)
-		_, _ = w.Write([]byte(`{"message":"no record waits"}`))
+		_, _ = w.Write([]byte(`{"message":"no pending record"}`))
 	}
 }
 
@@ -59,7 +59,7 @@ func TestCommands(t *testing.T) {
 	}{
 		{line: "cancel a/b", wantOutput: "a/b|cancelled"},
 		{line: "cancel late", wantErr: "already sent"},
-		{line: "cancel nobody", wantErr: "no record waits"},
+		{line: "cancel nobody", wantErr: "no pending record"},
 		{line: "cancel", wantErr: "wrong number of arguments", usage: true},
 		{line: "move x 10m", wantOutput: "x|moved"},
 		{line: "move x 2027-01-02T15:04:05Z", wantOutput: "x|moved"},
@@ -69,7 +69,7 @@ func TestCommands(t *testing.T) {
 		{line: "list --from yesterday", wantErr: "want a time", usage: true},
 		{line: "show", wantOutput: "delay-1min|7|9|delayed"},
 		{line: "show", wantOutput: "paused"},
-		{line: "show", wantOutput: "delay-4s is no tier yet\n"},
+		{line: "show", wantOutput: "delay-4s is not a tier yet\n"},
 		{line: "show page", wantErr: "is not a delay service"},
 		{line: "pause", wantOutput: "paused"},
 		{line: "list -n 0", wantErr: "want at least 1", usage: true},

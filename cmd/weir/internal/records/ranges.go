@@ -178,7 +178,7 @@ func (rs *ranges) keepLast(ctx context.Context) (err error) {
 	for tp, r := range rs.partitions {
 		end := r.end
 		if from, ok := candidates[tp]; ok { // it may be the offset of a marker or of an aborted record
-			if end, err = r.first(ctx, from, end, rs.tooLate); err != nil {
+			if end, err = r.first(ctx, from, end, rs.pastEndTime); err != nil {
 				return err
 			}
 		}
@@ -189,9 +189,9 @@ func (rs *ranges) keepLast(ctx context.Context) (err error) {
 	return nil
 }
 
-// tooLate reports whether a record ends its partition because of --until. A marker never does: it has the broker's
+// pastEndTime reports whether a record ends its partition because of --until. A marker never does: it has the broker's
 // timestamp, while the records around it may have much older event times.
-func (rs *ranges) tooLate(r *kgo.Record) bool {
+func (rs *ranges) pastEndTime(r *kgo.Record) bool {
 	return !rs.flags.endTime.IsZero() && !r.Attrs.IsControl() && r.Timestamp.UnixMilli() >= rs.flags.endTime.UnixMilli()
 }
 
@@ -203,7 +203,7 @@ func (rs *ranges) admit(client *kgo.Client, records []*kgo.Record) []*kgo.Record
 		r := rs.partitions[topicPartition{record.Topic, record.Partition}]
 		switch {
 		case r == nil: // the partition was added after the start
-			if !rs.bounded && !rs.tooLate(record) {
+			if !rs.bounded && !rs.pastEndTime(record) {
 				admitted = append(admitted, record)
 			}
 		case rs.advance(r, record):
@@ -220,7 +220,7 @@ func (rs *ranges) admit(client *kgo.Client, records []*kgo.Record) []*kgo.Record
 
 // advance moves r past a record, and reports whether the record is in range.
 func (rs *ranges) advance(r *offsetRange, record *kgo.Record) bool {
-	if record.Offset < r.end && rs.tooLate(record) {
+	if record.Offset < r.end && rs.pastEndTime(record) {
 		r.end, r.blocked = record.Offset, false
 	}
 	r.next = record.Offset + 1

@@ -137,16 +137,16 @@ func collectEvidence(ctx context.Context, app *saved.App, topics []string) (*evi
 			candidates = append(candidates, topic)
 		}
 	}
-	e.shorter = map[string]topology.Snapshot{}
+	e.prefixApps = map[string]topology.Snapshot{}
 	for _, id := range e.otherApps {
 		if strings.HasPrefix(app.ID, id+"-") {
 			other := saved.App{ID: id, Cluster: app.Cluster, Client: app.Client}
-			if e.shorter[id], _, err = other.Load(ctx); err != nil && !errors.Is(err, topology.ErrFormat) {
+			if e.prefixApps[id], _, err = other.Load(ctx); err != nil && !errors.Is(err, topology.ErrFormat) {
 				return nil, fmt.Errorf("find the topics of application %s: %w", id, err)
 			}
 		}
 	}
-	e.byApp, err = createdByApps(ctx, adm, candidates)
+	e.createdByApp, err = createdByApps(ctx, adm, candidates)
 	return e, err
 }
 

@@ -10,13 +10,13 @@ import (
 
 // evidence is the cluster state used to decide who owns the topics whose names begin with an application ID.
 type evidence struct {
-	app       string
-	snapshot  topology.Snapshot
-	read      []string        // topics for which the group has committed offsets
-	otherApps []string        // groups, and applications with a saved topology
-	byApp     map[string]bool // topics with the configuration that applications create them with
+	app          string
+	snapshot     topology.Snapshot
+	read         []string        // topics for which the group has committed offsets
+	otherApps    []string        // groups, and applications with a saved topology
+	createdByApp map[string]bool // topics with the configuration that applications create them with
 
-	shorter map[string]topology.Snapshot // snapshots of applications whose ID is a prefix of this one; revision 0 if none is saved
+	prefixApps map[string]topology.Snapshot // snapshots of applications whose ID is a prefix of this one; revision 0 if none is saved
 }
 
 type verdict int
@@ -56,7 +56,7 @@ func (e *evidence) classify(topic string) (v verdict, reason string) {
 	if other := e.owner(topic); other != "" {
 		return keep, "belongs to application " + other
 	}
-	if !e.byApp[topic] {
+	if !e.createdByApp[topic] {
 		return keep, "not created by a stream application"
 	}
 	return e.classifyByName(topic)
@@ -68,7 +68,7 @@ func (e *evidence) owner(topic string) string {
 		if len(other) > len(e.app) && looksInternal(other, topic) && !e.readsRepartition(topic) {
 			return other
 		}
-		if slices.ContainsFunc(e.shorter[other].Entries, func(entry topology.Entry) bool { return entry.Topic(other) == topic }) {
+		if slices.ContainsFunc(e.prefixApps[other].Entries, func(entry topology.Entry) bool { return entry.Topic(other) == topic }) {
 			return other
 		}
 	}
@@ -91,7 +91,7 @@ func (e *evidence) classifyByName(topic string) (v verdict, reason string) {
 		return remove, "repartition topic that the application reads"
 	}
 	for _, other := range e.otherApps {
-		if s, ok := e.shorter[other]; ok && s.Revision == 0 && !numbered {
+		if s, ok := e.prefixApps[other]; ok && s.Revision == 0 && !numbered {
 			return undecided, "may belong to application " + other
 		}
 	}
@@ -109,5 +109,5 @@ func (e *evidence) unambiguous(topic string) bool {
 
 // readsRepartition reports whether the application reads a topic that is not a changelog.
 func (e *evidence) readsRepartition(topic string) bool {
-	return e.byApp[topic] && slices.Contains(e.read, topic) && !strings.HasSuffix(topic, "-changelog")
+	return e.createdByApp[topic] && slices.Contains(e.read, topic) && !strings.HasSuffix(topic, "-changelog")
 }

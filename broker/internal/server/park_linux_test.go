@@ -25,24 +25,24 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 )
 
-func TestSilentConnectionsCostNoGoroutine(t *testing.T) {
-	b := newSleepFixture(t, Options{}, hookedNet{})
-	b.sleeper()
+func TestParkedConnectionsUseNoGoroutine(t *testing.T) {
+	b := newParkFixture(t, Options{}, hookedNet{})
+	b.dialParked()
 	before := runtime.NumGoroutine()
 	for range 100 {
-		b.sleeper()
+		b.dialParked()
 	}
 	for runtime.NumGoroutine() > before {
 		runtime.Gosched() // the last ones are about to end
 	}
 }
 
-func TestASleeperTakesFewBytes(t *testing.T) {
-	b := newSleepFixture(t, Options{}, hookedNet{})
+func TestParkedConnectionUsesLittleMemory(t *testing.T) {
+	b := newParkFixture(t, Options{}, hookedNet{})
 	const n = 300
 	port := b.Addrs()["PLAINTEXT"].(*net.TCPAddr).Port
 	request := frame(1, "now")
-	dialSleeper := func() int { // a client that takes no memory of this process
+	dialRawSocket := func() int { // a client that takes no memory of this process
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		if err == nil {
 			err = unix.Connect(fd, &unix.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}})
@@ -53,26 +53,26 @@ func TestASleeperTakesFewBytes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.find(<-b.slept)
+		b.find(<-b.parkedIDs)
 		return fd
 	}
 	live := func() int {
 		runtime.GC()
-		runtime.GC() // what pools held goes with the second
+		runtime.GC() // sync.Pool releases its items only on the second GC
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
 		return int(m.HeapAlloc)
 	}
 	fds := make([]int, 0, 2*n)
 	for range n {
-		fds = append(fds, dialSleeper())
+		fds = append(fds, dialRawSocket())
 	}
 	before := live()
 	for range n {
-		fds = append(fds, dialSleeper())
+		fds = append(fds, dialRawSocket())
 	}
 	if each := (live() - before) / n; each > 500 {
-		t.Errorf("a connection that sleeps takes %d bytes", each)
+		t.Errorf("a parked connection takes %d bytes", each)
 	}
 	for _, fd := range fds {
 		_ = unix.Close(fd)
@@ -80,18 +80,18 @@ func TestASleeperTakesFewBytes(t *testing.T) {
 	b.expectNoConns(2 * n)
 }
 
-func TestSleepingConnectionsAreServed(t *testing.T) {
+func TestParkedConnectionsAreServed(t *testing.T) {
 	var sessions []*route.Session
 	r := route.New(0, 4, func(_ context.Context, s *route.Session, _ *kmsg.HeartbeatRequest, _ *kmsg.HeartbeatResponse) *route.Pending {
 		sessions = append(sessions, s)
 		return nil
 	})
-	b := newSleepFixture(t, Options{Routes: []route.Route{r}}, hookedNet{})
-	c, _ := b.sleeper()
-	for i, piece := range []int{1 << 10, 1, 7} {
-		b.clock.advance(2 * time.Second) // so that one request alone lets it sleep again
-		b.roundTrip(c, int32(i)+10, piece)
-		b.find(<-b.slept)
+	b := newParkFixture(t, Options{Routes: []route.Route{r}}, hookedNet{})
+	c, _ := b.dialParked()
+	for i, chunkSize := range []int{1 << 10, 1, 7} {
+		b.clock.advance(2 * time.Second) // so that it is parked again right after one request
+		b.roundTrip(c, int32(i)+10, chunkSize)
+		b.find(<-b.parkedIDs)
 	}
 	b.clock.advance(2 * time.Second)
 	if _, err := c.Write(append(frame(20, "now"), frame(21, "now")...)); err != nil {
@@ -100,10 +100,10 @@ func TestSleepingConnectionsAreServed(t *testing.T) {
 	if one, two := readResponse(t, c), readResponse(t, c); one != 20 || two != 21 {
 		t.Errorf("two requests at once: responses to %d and %d", one, two)
 	}
-	b.find(<-b.slept)
+	b.find(<-b.parkedIDs)
 	for _, s := range sessions {
 		if s != sessions[0] || s.ClientAddr != "127.0.0.1" || s.ClientID != "test" {
-			t.Errorf("the session of a connection that slept is %+v, was %+v", s, sessions[0])
+			t.Errorf("the session of a woken connection is %+v, was %+v", s, sessions[0])
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (b fileBody) Release()                               {}
 
 const fileBytes = 8 << 20
 
-func TestSleepingConnectionIsServedFromFile(t *testing.T) {
+func TestParkedConnectionIsServedFromFile(t *testing.T) {
 	file, err := os.Create(filepath.Join(t.TempDir(), "body"))
 	if err != nil {
 		t.Fatal(err)
@@ -130,11 +130,11 @@ func TestSleepingConnectionIsServedFromFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	heartbeatRoute, _ := heartbeat()
-	b := newSleepFixture(t, Options{Routes: []route.Route{heartbeatRoute, route.NewRaw[*kmsg.FetchRequest](0, 4,
+	b := newParkFixture(t, Options{Routes: []route.Route{heartbeatRoute, route.NewRaw[*kmsg.FetchRequest](0, 4,
 		func(context.Context, *route.Session, int16, []byte) (route.Response, *route.Pending, error) {
 			return fileBody{file}, nil, nil
 		})}}, hookedNet{})
-	c, _ := b.sleeper()
+	c, _ := b.dialParked()
 	for range 2 { // from a woken socket, and from one that was kept as a file
 		b.clock.advance(2 * time.Second)
 		if _, err := c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.FetchRequest{Version: 4}, 3)); err != nil {
@@ -144,49 +144,49 @@ func TestSleepingConnectionIsServedFromFile(t *testing.T) {
 		if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got[8:], want) {
 			t.Fatalf("other bytes, %v", err)
 		}
-		b.find(<-b.slept)
+		b.find(<-b.parkedIDs)
 	}
 }
 
-func TestABusyConnectionStaysAwake(t *testing.T) {
-	b := newSleepFixture(t, Options{}, hookedNet{})
-	c, _ := b.sleeper()
+func TestBusyConnectionIsNotParked(t *testing.T) {
+	b := newParkFixture(t, Options{}, hookedNet{})
+	c, _ := b.dialParked()
 	for i := range int32(100) {
 		b.roundTrip(c, i, 1<<10)
 	}
-	if len(b.slept) > 0 {
-		t.Error("a connection slept between two back-to-back requests")
+	if len(b.parkedIDs) > 0 {
+		t.Error("a connection was parked between two back-to-back requests")
 	}
 }
 
-func TestConnectionsSleepAfterLateResponseOrNoRequest(t *testing.T) {
+func TestConnectionsAreParkedAfterLateResponseOrNoRequest(t *testing.T) {
 	r, later := heartbeat()
-	b := newSleepFixture(t, Options{Routes: []route.Route{r}}, hookedNet{})
+	b := newParkFixture(t, Options{Routes: []route.Route{r}}, hookedNet{})
 	b.dial()
 	c := b.dial()
 	if _, err := c.Write(frame(1, "later")); err != nil {
 		t.Fatal(err)
 	}
 	p := <-later
-	first := b.find(<-b.slept) // the idle one, after a second; the other has a pending response
+	first := b.find(<-b.parkedIDs) // the idle one, after a second; the other has a pending response
 	p.Complete()
 	if got := readResponse(t, c); got != 1 {
 		t.Errorf("got the response to %d", got)
 	}
-	if second := b.find(<-b.slept); second == first {
-		t.Error("a connection slept twice")
+	if second := b.find(<-b.parkedIDs); second == first {
+		t.Error("a connection was parked twice")
 	}
 }
 
-// Broker connections never sleep: handlers keep per-broker state for the lifetime of the request context.
-func TestBrokersKeepTheirConnections(t *testing.T) {
+// Broker connections are never parked: handlers keep per-broker state for the lifetime of the request context.
+func TestBrokerConnectionsAreNotParked(t *testing.T) {
 	contexts := make(chan context.Context, 2)
 	private := route.NewPrivate(1000, 0, "Private", func(ctx context.Context, _ *route.Session, _ int16, _ []byte) (route.Response, *route.Pending, error) {
 		contexts <- ctx
 		return emptyResponse{}, nil, nil
 	})
 	heartbeatRoute, _ := heartbeat()
-	b := newSleepFixture(t, Options{Routes: []route.Route{heartbeatRoute, private}}, hookedNet{})
+	b := newParkFixture(t, Options{Routes: []route.Route{heartbeatRoute, private}}, hookedNet{})
 	broker := b.dial()
 	request := frame(7, "now")
 	binary.BigEndian.PutUint16(request[4:], 1000)
@@ -197,9 +197,9 @@ func TestBrokersKeepTheirConnections(t *testing.T) {
 	if got := readResponse(t, broker); got != 7 {
 		t.Fatalf("got the response to %d", got)
 	}
-	b.sleeper() // a client that has been idle for a shorter time
+	b.dialParked() // a client that has been idle for a shorter time
 	if ctx := <-contexts; ctx.Err() != nil {
-		t.Error("the connection of a broker slept")
+		t.Error("the connection of a broker was parked")
 	}
 	_ = broker.Close()
 	<-b.closed
@@ -210,10 +210,10 @@ type emptyResponse struct{}
 
 func (emptyResponse) Respond(*wire.Out) error { return nil }
 
-func TestClientMayCloseSleepingConnection(t *testing.T) {
-	b := newSleepFixture(t, Options{}, hookedNet{})
+func TestClientMayCloseParkedConnection(t *testing.T) {
+	b := newParkFixture(t, Options{}, hookedNet{})
 	for range 50 {
-		c, _ := b.sleeper()
+		c, _ := b.dialParked()
 		_ = c.Close()
 	}
 	b.expectNoConns(50)
@@ -222,18 +222,18 @@ func TestClientMayCloseSleepingConnection(t *testing.T) {
 	}
 }
 
-func TestSleepersAreClosedWhenIdle(t *testing.T) {
-	b := newSleepFixture(t, Options{MaxIdle: time.Minute}, hookedNet{})
-	first, _ := b.sleeper()
+func TestParkedConnectionsTimeOut(t *testing.T) {
+	b := newParkFixture(t, Options{MaxIdle: time.Minute}, hookedNet{})
+	first, _ := b.dialParked()
 	b.clock.advance(40 * time.Second)
-	second, _ := b.sleeper()
-	woken, _ := b.sleeper()
+	second, _ := b.dialParked()
+	woken, _ := b.dialParked()
 	b.clock.advance(30 * time.Second)
 	if readResponse(t, first) != -1 || <-b.refused != Idle || len(b.refused) > 0 {
 		t.Error("the first was not closed as idle, or not alone")
 	}
 	b.roundTrip(woken, 5, 1<<10)
-	b.find(<-b.slept)
+	b.find(<-b.parkedIDs)
 	b.clock.advance(31 * time.Second)
 	if readResponse(t, second) != -1 || <-b.refused != Idle || len(b.refused) > 0 {
 		t.Error("the second was not closed as idle, or not alone")
@@ -244,18 +244,18 @@ func TestSleepersAreClosedWhenIdle(t *testing.T) {
 	}
 	b.expectNoConns(3)
 	b.clock.advance(time.Hour)
-	late, _ := b.sleeper()
+	late, _ := b.dialParked()
 	b.clock.advance(time.Hour)
 	if readResponse(t, late) != -1 {
 		t.Error("a connection after all others is never closed")
 	}
 }
 
-func TestSleepersMayBeIdleForever(t *testing.T) {
+func TestParkedConnectionsMayBeIdleForever(t *testing.T) {
 	for _, idle := range []time.Duration{-time.Millisecond, math.MaxInt64} {
-		b := newSleepFixture(t, Options{MaxIdle: idle}, hookedNet{})
+		b := newParkFixture(t, Options{MaxIdle: idle}, hookedNet{})
 		b.clock.advance(time.Hour)
-		c, _ := b.sleeper()
+		c, _ := b.dialParked()
 		b.clock.advance(1000 * time.Hour)
 		b.roundTrip(c, 2, 1<<10)
 	}
@@ -270,17 +270,17 @@ func descriptors(t *testing.T) int {
 	return len(entries)
 }
 
-func TestStopEndsSleepers(t *testing.T) {
-	warm := newSleepFixture(t, Options{}, hookedNet{}) // opens what Go itself keeps
-	warm.sleeper()
+func TestStopClosesParkedConnections(t *testing.T) {
+	warm := newParkFixture(t, Options{}, hookedNet{}) // opens the descriptors that the Go runtime never closes
+	warm.dialParked()
 	if err := warm.shutdown(); err != nil {
 		t.Fatal(err)
 	}
 	before := descriptors(t)
-	b := newSleepFixture(t, Options{}, hookedNet{})
+	b := newParkFixture(t, Options{}, hookedNet{})
 	var clients []net.Conn
 	for range 100 {
-		c, _ := b.sleeper()
+		c, _ := b.dialParked()
 		clients = append(clients, c)
 	}
 	if err := b.shutdown(); err != nil {
@@ -303,22 +303,22 @@ func TestStopEndsSleepers(t *testing.T) {
 	}
 }
 
-func TestConnectionsThatCannotSleepStayAwake(t *testing.T) {
+func TestConnectionsAreServedIfParkingFails(t *testing.T) {
 	for name, c := range map[string]struct {
 		network hookedNet
 		want    string
 	}{
-		"no set of sockets": {network: hookedNet{socketsErr: syscall.EMFILE}, want: "silent connections cannot sleep"},
-		"no descriptor":     {network: hookedNet{keepErr: syscall.EMFILE}, want: "connection cannot sleep"},
+		"no socket set": {network: hookedNet{socketsErr: syscall.EMFILE}, want: "idle connections cannot be parked"},
+		"no descriptor": {network: hookedNet{parkErr: syscall.EMFILE}, want: "failed to park an idle connection"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newSleepFixture(t, Options{}, c.network)
+			b := newParkFixture(t, Options{}, c.network)
 			client := b.dial()
 			for i := range int32(3) {
 				b.roundTrip(client, i, 1<<10)
 			}
-			if c.network.keepErr != nil {
-				<-b.slept
+			if c.network.parkErr != nil {
+				<-b.parkedIDs
 				b.roundTrip(client, 3, 1<<10)
 			}
 			if err := b.shutdown(); err != nil || !strings.Contains(b.log.String(), c.want) {
@@ -332,39 +332,39 @@ func TestConnectionsThatCannotSleepStayAwake(t *testing.T) {
 // The kernel doubles the requested buffer size to allow for its own overhead.
 func TestSocketBufferSizesAreApplied(t *testing.T) {
 	for _, o := range []Options{{SendBuffer: 50_000}, {ReceiveBuffer: 60_000}, {SendBuffer: 70_000, ReceiveBuffer: 80_000}} {
-		b := newSleepFixture(t, o, hookedNet{})
-		_, c := b.sleeper()
-		for option, asked := range map[int]int{unix.SO_SNDBUF: o.SendBuffer, unix.SO_RCVBUF: o.ReceiveBuffer} {
-			got, err := unix.GetsockoptInt(int(c.asleep.fd), unix.SOL_SOCKET, option)
-			if err != nil || (got == 2*asked) != (asked > 0) {
+		b := newParkFixture(t, o, hookedNet{})
+		_, c := b.dialParked()
+		for option, requested := range map[int]int{unix.SO_SNDBUF: o.SendBuffer, unix.SO_RCVBUF: o.ReceiveBuffer} {
+			got, err := unix.GetsockoptInt(int(c.parking.fd), unix.SOL_SOCKET, option)
+			if err != nil || (got == 2*requested) != (requested > 0) {
 				t.Errorf("%+v: option %d is %d, %v", o, option, got, err)
 			}
 		}
 	}
 }
 
-func TestAServerThatCannotWakeSleepersEnds(t *testing.T) {
-	b := newSleepFixture(t, Options{}, hookedNet{waitErr: io.ErrNoProgress})
+func TestServerStopsIfPollerFails(t *testing.T) {
+	b := newParkFixture(t, Options{}, hookedNet{waitErr: io.ErrNoProgress})
 	if err := <-b.ended; !errors.Is(err, io.ErrNoProgress) {
 		t.Errorf("ended with %v", err)
 	}
 }
 
-func TestASleeperThatFailsWhileItIsWokenEndsOnce(t *testing.T) {
-	for name, fail := range map[string]func(b *sleepFixture, c *conn){
-		"kicked":  func(_ *sleepFixture, c *conn) { c.fail(route.ErrClose) },
-		"idle":    func(b *sleepFixture, _ *conn) { b.clock.advance(time.Hour) },
-		"drained": func(_ *sleepFixture, c *conn) { c.drain() },
+func TestConnectionThatFailsWhileWakingIsClosedOnce(t *testing.T) {
+	for name, fail := range map[string]func(b *parkFixture, c *conn){
+		"kicked":  func(_ *parkFixture, c *conn) { c.fail(route.ErrClose) },
+		"idle":    func(b *parkFixture, _ *conn) { b.clock.advance(time.Hour) },
+		"drained": func(_ *parkFixture, c *conn) { c.drain() },
 	} {
 		for _, woken := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
-				b := newSleepFixture(t, Options{}, hookedNet{})
-				client, c := b.sleeper()
+				b := newParkFixture(t, Options{}, hookedNet{})
+				client, c := b.dialParked()
 				var group sync.WaitGroup
 				if woken {
-					b.removeSleeper(c)
+					b.removeParked(c)
 					fail(b, c)
-					c.fail(wire.ErrIdle) // its sleep is over, but it is not awake
+					c.fail(wire.ErrIdle) // it has left the parked list, but is not active yet
 					c.resume(t.Context(), &group)
 				} else {
 					fail(b, c)
@@ -380,8 +380,8 @@ func TestASleeperThatFailsWhileItIsWokenEndsOnce(t *testing.T) {
 	}
 }
 
-func TestManySleepAndWakeAndFailAtOnce(t *testing.T) {
-	b := newSleepFixture(t, Options{MaxIdle: 1e6 * time.Hour}, hookedNet{})
+func TestConcurrentParkWakeAndFail(t *testing.T) {
+	b := newParkFixture(t, Options{MaxIdle: 1e6 * time.Hour}, hookedNet{})
 	b.clock.step = 2 * time.Second // every request is the first in a while
 	var clients, victims sync.WaitGroup
 	for i := range uint64(8) {
@@ -419,22 +419,22 @@ func TestManySleepAndWakeAndFailAtOnce(t *testing.T) {
 			case <-stop:
 				return
 			case <-responded:
-				b.kick("victim")
+				b.closeClient("victim")
 			}
 		}
 	})
 	clients.Wait()
 	close(stop)
 	victims.Wait()
-	if len(b.slept) < 8*200/2 {
-		t.Errorf("slept %d times only", len(b.slept))
+	if len(b.parkedIDs) < 8*200/2 {
+		t.Errorf("parked only %d times", len(b.parkedIDs))
 	}
 	if err := b.shutdown(); err != nil {
 		t.Error(err)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.conns) != 0 || b.asleep.first != nil {
+	if len(b.conns) != 0 || b.parked.first != nil {
 		t.Errorf("%d connections are left", len(b.conns))
 	}
 }
