@@ -12,14 +12,14 @@ import (
 
 // openAdmin opens the admin listener, if one is configured. Failing to bind the default address does not fail startup,
 // because all brokers on one machine share that default.
-func (p *components) openAdmin(ctx context.Context) error {
-	n := p.node
+func (cs *components) openAdmin(ctx context.Context) error {
+	n := cs.node
 	if n.settings.admin == "" {
 		return nil
 	}
 	admin := ops.New(ops.Options{
-		Net: n.env.Net, Addr: n.settings.admin, Key: "weir.admin.listener", Metrics: p.telemetry.Handler(),
-		Ready: n.ready, Failed: p.health, Full: func() bool { return p.dir.Full() },
+		Net: n.env.Net, Addr: n.settings.admin, Key: "weir.admin.listener", Metrics: cs.telemetry.Handler(),
+		Ready: n.ready, Failed: cs.health, Full: func() bool { return cs.dir.Full() },
 	})
 	err := n.settings.checkDefaultAdmin()
 	if err == nil {
@@ -27,7 +27,7 @@ func (p *components) openAdmin(ctx context.Context) error {
 	}
 	switch {
 	case err == nil:
-		p.admin = admin
+		cs.admin = admin
 	case n.settings.adminRequired:
 		return err
 	default:

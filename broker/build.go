@@ -53,9 +53,9 @@ type components struct {
 // build opens the data directory and the admin port and wires up the components. On failure it closes everything that it
 // opened, and has changed nothing on disk except to initialize an empty directory.
 func (n *Node) build(ctx context.Context) (*components, error) {
-	p := &components{node: n, telemetry: telemetry.New(), serving: make(chan struct{})}
-	p.claims.rejoin = make(chan *rejoinError, 1)
-	meters := newMeters(p.telemetry)
+	cs := &components{node: n, telemetry: telemetry.New(), serving: make(chan struct{})}
+	cs.claims.rejoin = make(chan *rejoinError, 1)
+	meters := newMeters(cs.telemetry)
 	if err := n.checkPorts(ctx); err != nil {
 		return nil, err
 	}
@@ -67,46 +67,46 @@ func (n *Node) build(ctx context.Context) (*components, error) {
 	if err != nil {
 		return nil, dirError(n.settings.dir, err)
 	}
-	if err := p.openAdmin(ctx); err != nil {
+	if err := cs.openAdmin(ctx); err != nil {
 		return nil, err
 	}
-	p.files = newFileBudget(env.MaxOpenFiles())
+	cs.files = newFileBudget(env.MaxOpenFiles())
 	dir, err := commitlog.OpenDir(n.env, n.settings.dir, commitlog.DirOptions{
 		ClusterID: n.settings.clusterID, NodeID: n.settings.nodeID, Logger: n.logger, ReadAheadBytes: n.settings.readAhead,
 		RetentionCheckInterval: n.settings.retentionCheck, CheckpointInterval: n.settings.flushCheckpoint, WatermarkInterval: n.settings.hwCheckpoint,
-		Cleaner: n.settings.cleaner, MaxOpenFiles: p.files.logs,
+		Cleaner: n.settings.cleaner, MaxOpenFiles: cs.files.logs,
 	})
 	if err != nil {
-		return nil, errors.Join(dirError(n.settings.dir, err), p.closeAdmin())
+		return nil, errors.Join(dirError(n.settings.dir, err), cs.closeAdmin())
 	}
-	p.dir = dir
+	cs.dir = dir
 	if conflict != "" {
-		p.claims.resolved = true
-		p.refuseWrites(conflict)
+		cs.claims.resolved = true
+		cs.refuseWrites(conflict)
 	}
-	p.configs = configs{nodeID: n.settings.nodeID, topics: n.topicKeys, brokers: n.brokerKeys, static: n.settings.static, internal: n.settings.internal}
-	p.peers = peer.NewClient(n.env)
-	p.followers = p.newFollowers()
-	p.replicas = replicamanager.New(replicamanager.Options{
-		Env: n.env, Dir: dir, NodeID: n.settings.nodeID, Logger: n.logger, Configs: p.configs.topic, Meters: meters,
-		Image: func() *metadata.Image { return p.controller.Image() }, Groups: n.groupCoordinatorOptions(), Transactions: n.txnCoordinatorOptions(),
-		Followers: p.followers, SendRequest: p.sendToBroker, MaxLag: n.settings.cluster.lag,
-		HasLease: func() bool { return p.controller.HasLease() }, BrokerEpoch: func() int64 { return p.controller.BrokerEpoch() },
+	cs.configs = configs{nodeID: n.settings.nodeID, topics: n.topicKeys, brokers: n.brokerKeys, static: n.settings.static, internal: n.settings.internal}
+	cs.peers = peer.NewClient(n.env)
+	cs.followers = cs.newFollowers()
+	cs.replicas = replicamanager.New(replicamanager.Options{
+		Env: n.env, Dir: dir, NodeID: n.settings.nodeID, Logger: n.logger, Configs: cs.configs.topic, Meters: meters,
+		Image: func() *metadata.Image { return cs.controller.Image() }, Groups: n.groupCoordinatorOptions(), Transactions: n.txnCoordinatorOptions(),
+		Followers: cs.followers, SendRequest: cs.sendToBroker, MaxLag: n.settings.cluster.lag,
+		HasLease: func() bool { return cs.controller.HasLease() }, BrokerEpoch: func() int64 { return cs.controller.BrokerEpoch() },
 		Propose: func(ctx context.Context, c metadata.Command) (metadata.Result, error) {
-			return p.controller.Propose(ctx, c)
+			return cs.controller.Propose(ctx, c)
 		},
 	})
-	p.controller = p.newController(discovered)
-	clients := api.Table(p.deps())
-	routes := append(clients, peers.Table(p.controller, p.replicaFetchDeps())...)
-	p.server = server.New(server.Options{
-		Env: n.env, Logger: n.logger, Routes: routes, Listeners: n.serverListeners(), Meter: newServerMeter(p.telemetry, routes),
+	cs.controller = cs.newController(discovered)
+	clients := api.Table(cs.deps())
+	routes := append(clients, peers.Table(cs.controller, cs.replicaFetchDeps())...)
+	cs.server = server.New(server.Options{
+		Env: n.env, Logger: n.logger, Routes: routes, Listeners: n.serverListeners(), Meter: newServerMeter(cs.telemetry, routes),
 		MaxRequestBytes: int(n.settings.maxRequestBytes), MaxQueuedBytes: n.settings.maxQueuedBytes, MaxIdle: n.settings.idleTimeout,
 		SendBuffer: n.settings.sendBuffer, ReceiveBuffer: n.settings.receiveBuffer,
-		Gate: p.serving,
+		Gate: cs.serving,
 	})
-	p.registerGauges(n.settings.nodeID, p.controller.Image)
-	return p, nil
+	cs.registerGauges(n.settings.nodeID, cs.controller.Image)
+	return cs, nil
 }
 
 // dirError adds advice to an error about an unusable data directory.
@@ -142,11 +142,11 @@ func (n *Node) checkPorts(ctx context.Context) error {
 	return nil
 }
 
-func (p *components) closeAdmin() error {
-	if p.admin == nil {
+func (cs *components) closeAdmin() error {
+	if cs.admin == nil {
 		return nil
 	}
-	return p.admin.Close()
+	return cs.admin.Close()
 }
 
 func (n *Node) serverListeners() []server.Listener {
@@ -158,26 +158,26 @@ func (n *Node) serverListeners() []server.Listener {
 }
 
 // register waits until the listeners are bound and returns this node's broker registration.
-func (p *components) register(ctx context.Context) (metadata.Broker, error) {
+func (cs *components) register(ctx context.Context) (metadata.Broker, error) {
 	select {
-	case <-p.server.Ready():
+	case <-cs.server.Ready():
 	case <-ctx.Done():
 		return metadata.Broker{}, ctx.Err()
 	}
-	addrs := p.server.Addrs()
-	self := metadata.Broker{Rack: p.node.settings.rack}
-	if err := self.Directory.UnmarshalText([]byte(p.dir.ID())); err != nil {
+	addrs := cs.server.Addrs()
+	self := metadata.Broker{Rack: cs.node.settings.rack}
+	if err := self.Directory.UnmarshalText([]byte(cs.dir.ID())); err != nil {
 		return self, fmt.Errorf("directory id: %w", err)
 	}
-	if _, err := p.node.env.Rand.Read(self.Incarnation[:]); err != nil {
+	if _, err := cs.node.env.Rand.Read(self.Incarnation[:]); err != nil {
 		return self, fmt.Errorf("generate incarnation ID: %w", err)
 	}
-	own, err := p.peerAddresses(ctx)
+	own, err := cs.peerAddresses(ctx)
 	if err != nil {
 		return self, err
 	}
 	self.Peer = own[0]
-	for _, l := range p.node.settings.listeners {
+	for _, l := range cs.node.settings.listeners {
 		if l.controller {
 			continue
 		}
@@ -185,7 +185,7 @@ func (p *components) register(ctx context.Context) (metadata.Broker, error) {
 		if err != nil {
 			return self, err
 		}
-		p.node.logger.Info("advertised to clients", slog.String("listener", l.name), slog.String("address", addr.String()))
+		cs.node.logger.Info("advertised to clients", slog.String("listener", l.name), slog.String("address", addr.String()))
 		self.Endpoints = append(self.Endpoints, metadata.Endpoint{Listener: l.name, Protocol: "PLAINTEXT", Host: addr.host, Port: addr.port})
 	}
 	return self, nil
@@ -213,44 +213,44 @@ func hostname() string {
 
 // reconcile is called by the controller to apply a new metadata image. The first call precedes the first client
 // connection, so connection limits are set only here.
-func (p *components) reconcile(ctx context.Context, from, to *metadata.Image) error {
-	current := p.configs.node(to)
-	p.server.Limit(p.files.maxConnections(int(current.int("max.connections"))), int(current.int("max.connections.per.ip")))
-	p.dir.SetCleaner(cleanerOptions(current))
-	return p.replicas.Reconcile(ctx, from, to)
+func (cs *components) reconcile(ctx context.Context, from, to *metadata.Image) error {
+	current := cs.configs.node(to)
+	cs.server.Limit(cs.files.maxConnections(int(current.int("max.connections"))), int(current.int("max.connections.per.ip")))
+	cs.dir.SetCleaner(cleanerOptions(current))
+	return cs.replicas.Reconcile(ctx, from, to)
 }
 
 // deps returns the dependencies of the request handlers.
-func (p *components) deps() api.Deps {
-	n := p.node
+func (cs *components) deps() api.Deps {
+	n := cs.node
 	allowAll := auth.AllowAll{}
 	admin := apiadmin.Deps{
-		NodeID: n.settings.nodeID, Image: p.controller.Image, Propose: p.controller.Change,
+		NodeID: n.settings.nodeID, Image: cs.controller.Image, Propose: cs.controller.Change,
 		TopicKeys: n.topicKeys, BrokerKeys: n.brokerKeys, Static: n.settings.static,
-		Authorizer: allowAll, Quota: quota.Unlimited{}, Rand: n.env.Rand, Logger: n.logger, LogDirs: p.logDirs, Quorum: p.controller.Quorum, SyncMetadata: p.controller.AwaitCurrent,
-		Await: p.controller.Await, DeadLeaders: p.followers.DeadLeaders,
+		Authorizer: allowAll, Quota: quota.Unlimited{}, Rand: n.env.Rand, Logger: n.logger, LogDirs: cs.logDirs, Quorum: cs.controller.Quorum, SyncMetadata: cs.controller.AwaitCurrent,
+		Await: cs.controller.Await, DeadLeaders: cs.followers.DeadLeaders,
 	}
 	return api.Deps{
-		Admin: admin, Coordinator: p.replicas.Groups, Random: n.env.Rand, Logger: n.logger,
+		Admin: admin, Coordinator: cs.replicas.Groups, Random: n.env.Rand, Logger: n.logger,
 		Data: data.Deps{
-			Image: p.controller.Image, Partitions: p.replicas, Transactions: p.replicas.Transactions, SyncMetadata: p.controller.AwaitCurrent, DeleteOnFollowers: p.followers.Delete,
+			Image: cs.controller.Image, Partitions: cs.replicas, Transactions: cs.replicas.Transactions, SyncMetadata: cs.controller.AwaitCurrent, DeleteOnFollowers: cs.followers.Delete,
 			Authorizer: allowAll, Quota: quota.Unlimited{}, Clock: n.env.Clock, Logger: n.logger, Random: rand.Int32, FetchMaxBytes: int(n.settings.fetchMaxBytes), FetchSessions: disabledIfZero(n.settings.fetchSessions),
 		},
 		Txn: txn.Deps{
-			Coordinator: p.replicas.Transactions.Coordinators, GroupPartition: p.replicas.Groups.Partition,
-			ProducerIDs: txn.NewProducerIDs(n.settings.nodeID, p.allocateProducerIDs),
-			Image:       p.controller.Image, Authorizer: allowAll, Logger: n.logger,
+			Coordinator: cs.replicas.Transactions.Coordinators, GroupPartition: cs.replicas.Groups.Partition,
+			ProducerIDs: txn.NewProducerIDs(n.settings.nodeID, cs.allocateProducerIDs),
+			Image:       cs.controller.Image, Authorizer: allowAll, Logger: n.logger,
 		},
 	}
 }
 
 // allocateProducerIDs proposes a block of producer IDs. It sets the block's floor if the cluster's feature level supports that.
-func (p *components) allocateProducerIDs(ctx context.Context, c metadata.Command) (metadata.Result, error) {
-	if block, ok := c.(metadata.AllocateProducerIDs); ok && p.controller.Image().Level() >= metadata.LevelRestored {
-		block.Floor = p.node.env.Clock.Now().UnixMicro()
+func (cs *components) allocateProducerIDs(ctx context.Context, c metadata.Command) (metadata.Result, error) {
+	if block, ok := c.(metadata.AllocateProducerIDs); ok && cs.controller.Image().Level() >= metadata.LevelRestored {
+		block.Floor = cs.node.env.Clock.Now().UnixMicro()
 		c = block
 	}
-	return p.controller.Propose(ctx, c)
+	return cs.controller.Propose(ctx, c)
 }
 
 // disabledIfZero maps a configured 0 to -1, because components treat 0 as "use the default" and -1 as "disabled".
@@ -263,10 +263,10 @@ func disabledIfZero(n int) int {
 
 // run runs all components until ctx is done or one of them fails, then stops them in reverse dependency order:
 // connections first, the log directory last. If restart is true, the caller must build and run the node again.
-func (p *components) run(ctx context.Context) (restart bool, err error) {
+func (cs *components) run(ctx context.Context) (restart bool, err error) {
 	backgroundCtx, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
-	ctx, release := p.withControlledShutdown(ctx)
+	ctx, release := cs.withControlledShutdown(ctx)
 	defer release()
 	frontend, ctx := errgroup.WithContext(ctx)
 	back, backgroundCtx := errgroup.WithContext(backgroundCtx)
@@ -275,59 +275,59 @@ func (p *components) run(ctx context.Context) (restart bool, err error) {
 	}
 	disk, stopDisk := context.WithCancel(context.WithoutCancel(ctx))
 	diskDone := make(chan error, 1)
-	go func() { diskDone <- p.dir.Run(disk) }()
-	background("controller", func(ctx context.Context) error { return clusterError(p.controller.Run(ctx)) })
-	background("coordinators", p.replicas.Run)
-	background("followers", p.followers.Run)
-	background("telemetry", p.telemetry.Run)
-	background("maintenance", p.expireProducers)
-	background("internal topics", p.replicateInternalTopics)
-	if p.admin != nil {
-		background("admin", p.admin.Run)
+	go func() { diskDone <- cs.dir.Run(disk) }()
+	background("controller", func(ctx context.Context) error { return clusterError(cs.controller.Run(ctx)) })
+	background("coordinators", cs.replicas.Run)
+	background("followers", cs.followers.Run)
+	background("telemetry", cs.telemetry.Run)
+	background("maintenance", cs.expireProducers)
+	background("internal topics", cs.replicateInternalTopics)
+	if cs.admin != nil {
+		background("admin", cs.admin.Run)
 	}
-	frontend.Go(func() error { return p.server.Run(ctx) })
-	frontend.Go(func() error { return p.startServing(ctx) })
+	frontend.Go(func() error { return cs.server.Run(ctx) })
+	frontend.Go(func() error { return cs.startServing(ctx) })
 	frontend.Go(func() error {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-backgroundCtx.Done():
 			return errComponentStopped
-		case rejoin := <-p.claims.rejoin:
+		case rejoin := <-cs.claims.rejoin:
 			return rejoin
 		}
 	})
 	err = frontend.Wait()
 	stop(nil)
 	err = errors.Join(err, back.Wait())
-	p.replicas.Close()
-	p.peers.Close()
-	restart, err = p.prepareRestart(err)
+	cs.replicas.Close()
+	cs.peers.Close()
+	restart, err = cs.prepareRestart(err)
 	stopDisk()
 	return restart, errors.Join(err, <-diskDone)
 }
 
 // prepareRestart reports whether the error that ended a run requires a restart, and if so prepares the directory for it.
-func (p *components) prepareRestart(cause error) (restart bool, err error) {
+func (cs *components) prepareRestart(cause error) (restart bool, err error) {
 	if rejoin, ok := errors.AsType[*rejoinError](cause); ok {
-		return true, wrapError("prepare to join cluster "+rejoin.claim.Cluster, p.dropMetadata(rejoin.claim))
+		return true, wrapError("prepare to join cluster "+rejoin.claim.Cluster, cs.dropMetadata(rejoin.claim))
 	}
 	if fork, ok := errors.AsType[*controller.ForkError](cause); ok {
-		return true, wrapError("quarantine diverged metadata", p.quarantineFork(fork))
+		return true, wrapError("quarantine diverged metadata", cs.quarantineFork(fork))
 	}
 	if errors.Is(cause, raftstore.ErrRestart) {
-		p.node.logger.Info("restarting node", slog.Any("cause", raftstore.ErrRestart))
+		cs.node.logger.Info("restarting node", slog.Any("cause", raftstore.ErrRestart))
 		return true, nil
 	}
 	return false, cause
 }
 
 // withControlledShutdown returns a context that is canceled once ctx is done and the controlled shutdown has finished.
-func (p *components) withControlledShutdown(ctx context.Context) (serving context.Context, release func() bool) {
+func (cs *components) withControlledShutdown(ctx context.Context) (serving context.Context, release func() bool) {
 	serving, end := context.WithCancel(context.WithoutCancel(ctx))
 	return serving, context.AfterFunc(ctx, func() {
 		defer end()
-		p.controlledShutdown(context.WithoutCancel(ctx))
+		cs.controlledShutdown(context.WithoutCancel(ctx))
 	})
 }
 
@@ -341,38 +341,38 @@ func wrapError(component string, err error) error {
 }
 
 // startServing starts accepting client connections once every partition that this node leads is ready.
-func (p *components) startServing(ctx context.Context) error {
+func (cs *components) startServing(ctx context.Context) error {
 	select {
-	case <-p.controller.Ready():
+	case <-cs.controller.Ready():
 	case <-ctx.Done():
 		return nil
 	}
-	if self, ok := p.controller.Image().Broker(p.node.settings.nodeID); ok {
-		p.dir.SetBrokerEpoch(self.Epoch)
+	if self, ok := cs.controller.Image().Broker(cs.node.settings.nodeID); ok {
+		cs.dir.SetBrokerEpoch(self.Epoch)
 	}
-	if err := errors.Join(p.bootstrapFeatures(ctx), p.dir.EnsureMeta()); err != nil {
+	if err := errors.Join(cs.bootstrapFeatures(ctx), cs.dir.EnsureMeta()); err != nil {
 		return err
 	}
-	close(p.serving)
-	if p.node.running.Swap(p) == nil { // non-nil after an in-process restart
-		close(p.node.ready)
+	close(cs.serving)
+	if cs.node.running.Swap(cs) == nil { // non-nil after an in-process restart
+		close(cs.node.ready)
 	}
-	p.node.logger.Info("serving", slog.Int("node", int(p.node.settings.nodeID)), slog.String("dir", p.node.settings.dir))
+	cs.node.logger.Info("serving", slog.Int("node", int(cs.node.settings.nodeID)), slog.String("dir", cs.node.settings.dir))
 	return nil
 }
 
 // bootstrapFeatures finalizes the feature levels of a new cluster.
-func (p *components) bootstrapFeatures(ctx context.Context) error {
-	if p.controller.Image().Features()[metadata.MetadataVersion] > 0 {
+func (cs *components) bootstrapFeatures(ctx context.Context) error {
+	if cs.controller.Image().Features()[metadata.MetadataVersion] > 0 {
 		return nil
 	}
 	features := metadata.NewFeatures()
-	if p.controller.Image().CheckLevel(features) != nil { // one of the initial brokers runs an older version
+	if cs.controller.Image().CheckLevel(features) != nil { // one of the initial brokers runs an older version
 		delete(features.Features, metadata.WeirVersion)
 	}
-	r, err := p.controller.Propose(ctx, features) // not Change: this must wait for a quorum without a timeout
+	r, err := cs.controller.Propose(ctx, features) // not Change: this must wait for a quorum without a timeout
 	if err == nil {
-		err = p.controller.Await(ctx, r.Index)
+		err = cs.controller.Await(ctx, r.Index)
 	}
 	if err = errors.Join(err, r.Err); err != nil && ctx.Err() == nil {
 		return fmt.Errorf("finalize cluster features: %w", err)
@@ -381,4 +381,4 @@ func (p *components) bootstrapFeatures(ctx context.Context) error {
 }
 
 // health returns the reason why the node is unhealthy, or nil.
-func (p *components) health() error { return cmp.Or(p.dir.Err(), p.dir.WritesRefused()) }
+func (cs *components) health() error { return cmp.Or(cs.dir.Err(), cs.dir.WritesRefused()) }

@@ -46,35 +46,35 @@ func freeAddr(t *testing.T) string {
 // startCluster starts n nodes with Kafka-style properties.
 func startCluster(t *testing.T, n int) *localCluster {
 	t.Helper()
-	b := &localCluster{t: t, nodes: make([]*runningNode, n)}
+	c := &localCluster{t: t, nodes: make([]*runningNode, n)}
 	var voters []string
 	for i := range n {
-		b.dirs = append(b.dirs, t.TempDir())
-		b.addrs = append(b.addrs, freeAddr(t))
+		c.dirs = append(c.dirs, t.TempDir())
+		c.addrs = append(c.addrs, freeAddr(t))
 		voters = append(voters, fmt.Sprintf("%d@%s", i+1, freeAddr(t)))
 	}
-	b.voters = strings.Join(voters, ",")
+	c.voters = strings.Join(voters, ",")
 	for i := range n {
-		b.start(i, nil)
+		c.start(i, nil)
 	}
 	for i := range n {
-		b.awaitReady(i)
+		c.awaitReady(i)
 	}
 	t.Cleanup(func() {
-		for i := range b.nodes {
-			b.stop(i)
+		for i := range c.nodes {
+			c.stop(i)
 		}
 	})
-	return b
+	return c
 }
 
 // start starts a node without waiting for it.
-func (b *localCluster) start(i int, more map[string]string) {
-	b.t.Helper()
-	_, controller, _ := strings.Cut(strings.Split(b.voters, ",")[i], "@")
+func (c *localCluster) start(i int, more map[string]string) {
+	c.t.Helper()
+	_, controller, _ := strings.Cut(strings.Split(c.voters, ",")[i], "@")
 	properties := map[string]string{
-		"node.id": fmt.Sprint(i + 1), "log.dirs": b.dirs[i], "controller.quorum.voters": b.voters, "process.roles": "broker,controller",
-		"listeners": "PLAINTEXT://" + b.addrs[i] + ",CONTROLLER://" + controller, "controller.listener.names": "CONTROLLER",
+		"node.id": fmt.Sprint(i + 1), "log.dirs": c.dirs[i], "controller.quorum.voters": c.voters, "process.roles": "broker,controller",
+		"listeners": "PLAINTEXT://" + c.addrs[i] + ",CONTROLLER://" + controller, "controller.listener.names": "CONTROLLER",
 		"default.replication.factor": "3", "min.insync.replicas": "2", "group.initial.rebalance.delay.ms": "0",
 		"offsets.topic.num.partitions": "5", "transaction.state.log.num.partitions": "5",
 	}
@@ -85,38 +85,38 @@ func (b *localCluster) start(i int, more map[string]string) {
 	}
 	node, err := broker.New(broker.Config{Properties: properties, Logger: logger})
 	if err != nil {
-		b.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &runningNode{node: node, cancel: cancel, done: make(chan error, 1)}
 	go func() { r.done <- node.Run(ctx) }()
-	b.nodes[i] = r
+	c.nodes[i] = r
 }
 
-func (b *localCluster) awaitReady(i int) {
-	b.t.Helper()
-	r := b.nodes[i]
+func (c *localCluster) awaitReady(i int) {
+	c.t.Helper()
+	r := c.nodes[i]
 	select {
 	case <-r.node.Ready():
 	case err := <-r.done:
-		b.nodes[i] = nil
-		b.t.Fatalf("node %d exited: %v", i+1, err)
+		c.nodes[i] = nil
+		c.t.Fatalf("node %d exited: %v", i+1, err)
 	case <-time.After(30 * time.Second):
-		b.t.Fatalf("node %d is not ready after 30 s", i+1)
+		c.t.Fatalf("node %d is not ready after 30 s", i+1)
 	}
 }
 
 // stop shuts a node down gracefully.
-func (b *localCluster) stop(i int) {
-	b.t.Helper()
-	r := b.nodes[i]
+func (c *localCluster) stop(i int) {
+	c.t.Helper()
+	r := c.nodes[i]
 	if r == nil {
 		return
 	}
-	b.nodes[i] = nil
+	c.nodes[i] = nil
 	r.cancel()
 	if err := <-r.done; err != nil {
-		b.t.Errorf("node %d exited with %v", i+1, err)
+		c.t.Errorf("node %d exited with %v", i+1, err)
 	}
 }
 

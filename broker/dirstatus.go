@@ -24,39 +24,39 @@ const (
 )
 
 // dirStatus reports the stray and unassigned files in the data directory, and why the node refuses writes, if it does.
-func (p *components) dirStatus(ctx context.Context) dirstatus.Report {
+func (cs *components) dirStatus(ctx context.Context) dirstatus.Report {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
-	s := dirScan{fs: p.node.env.FS}
-	if err := p.health(); err != nil {
+	s := dirScan{fs: cs.node.env.FS}
+	if err := cs.health(); err != nil {
 		s.report.Refusal = err.Error()
 	}
-	unassigned, err := p.unassigned(ctx)
+	unassigned, err := cs.unassigned(ctx)
 	s.fail(err)
-	s.scan(ctx, p.node.settings.dir, unassigned)
+	s.scan(ctx, cs.node.settings.dir, unassigned)
 	return s.report
 }
 
 // unassigned returns the names of the partition directories that the metadata does not assign to this node. A directory
 // is created before its image is published, and a node may lag, so this requires up-to-date metadata.
-func (p *components) unassigned(ctx context.Context) (map[string]bool, error) {
-	found, err := p.dir.Logs()
+func (cs *components) unassigned(ctx context.Context) (map[string]bool, error) {
+	found, err := cs.dir.Logs()
 	if err != nil {
 		return nil, err
 	}
 	assigned := func(f commitlog.LogInfo) bool {
-		image := p.controller.Image()
+		image := cs.controller.Image()
 		t, _ := image.Topic(f.Topic)
 		q, known := image.Partition(f.Topic, f.Partition)
 		return f.Topic == metadata.ClusterMetadata ||
-			known && (!f.HasID || t.ID == f.TopicID) && slices.Contains(q.Replicas, p.node.settings.nodeID)
+			known && (!f.HasID || t.ID == f.TopicID) && slices.Contains(q.Replicas, cs.node.settings.nodeID)
 	}
 	if found = slices.DeleteFunc(found, assigned); len(found) == 0 {
 		return map[string]bool{}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, currentTimeout)
 	defer cancel()
-	if err := p.controller.AwaitCurrent(ctx); err != nil {
+	if err := cs.controller.AwaitCurrent(ctx); err != nil {
 		return nil, errors.New("unassigned partition directories are not listed, because the metadata may be stale")
 	}
 	names := map[string]bool{}

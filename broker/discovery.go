@@ -233,7 +233,7 @@ type tcpAddr string
 func (tcpAddr) Network() string { return "tcp" }
 
 // String returns the host:port.
-func (b tcpAddr) String() string { return string(b) }
+func (a tcpAddr) String() string { return string(a) }
 
 // voterAddress returns a node's address in controller.quorum.voters, or "".
 func (n *Node) voterAddress(node int32) string {

@@ -42,18 +42,18 @@ import (
 const epochFile = ".weir_broker_epoch"
 
 // saveEpoch durably stores the broker epoch of this run. If the disk is full, it retries until there is space.
-func (p *components) saveEpoch(ctx context.Context, epoch int64) error {
+func (cs *components) saveEpoch(ctx context.Context, epoch int64) error {
 	for {
-		err := env.WriteFileAtomic(p.dir.FS(), filepath.Join(p.node.settings.dir, epochFile), fmt.Appendln(nil, epoch))
-		if !env.IsNoSpace(err) || !env.Sleep(ctx, p.node.env.Clock, time.Second) {
+		err := env.WriteFileAtomic(cs.dir.FS(), filepath.Join(cs.node.settings.dir, epochFile), fmt.Appendln(nil, epoch))
+		if !env.IsNoSpace(err) || !env.Sleep(ctx, cs.node.env.Clock, time.Second) {
 			return err
 		}
 	}
 }
 
 // lastEpoch returns the broker epoch of the last run on this directory, or -1.
-func (p *components) lastEpoch() (int64, error) {
-	data, err := env.ReadFile(p.dir.FS(), filepath.Join(p.node.settings.dir, epochFile))
+func (cs *components) lastEpoch() (int64, error) {
+	data, err := env.ReadFile(cs.dir.FS(), filepath.Join(cs.node.settings.dir, epochFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return 0, err
 	}
@@ -61,49 +61,49 @@ func (p *components) lastEpoch() (int64, error) {
 	if err != nil { // missing or damaged
 		epoch = -1
 	}
-	return max(epoch, p.dir.CleanEpoch()), nil
+	return max(epoch, cs.dir.CleanEpoch()), nil
 }
 
 // compareEpochs reports whether the directory may differ from the one that this broker's last registered run left (suspect),
 // and whether it is certainly an older copy (restored). Only restored lets another replica take over from the last ISR member.
 // A mismatch alone does not prove a restore: the epoch may be missing because a copy omitted hidden files, and a new
 // member's epoch may come from a cluster that it had bootstrapped itself.
-func (p *components) compareEpochs(image *metadata.Image, newMember bool) (suspect, restored bool, err error) {
-	registered, ok := image.Broker(p.node.settings.nodeID)
-	if !ok || registered.Level < metadata.LevelRestored && p.dir.CleanEpoch() < 0 { // older versions write only the marker
+func (cs *components) compareEpochs(image *metadata.Image, newMember bool) (suspect, restored bool, err error) {
+	registered, ok := image.Broker(cs.node.settings.nodeID)
+	if !ok || registered.Level < metadata.LevelRestored && cs.dir.CleanEpoch() < 0 { // older versions write only the marker
 		return false, false, nil
 	}
-	epoch, err := p.lastEpoch()
+	epoch, err := cs.lastEpoch()
 	if err != nil || epoch == registered.Epoch && !newMember {
 		return false, false, err
 	}
 	if !newMember {
-		p.node.logger.Warn("the data directory is not from this broker's last run, as after a restore from a backup: "+
+		cs.node.logger.Warn("the data directory is not from this broker's last run, as after a restore from a backup: "+
 			"leaving the ISRs and replicating the missing records", slog.Int64("directory_epoch", epoch), slog.Int64("registered_epoch", registered.Epoch))
 	}
 	return true, !newMember && epoch >= 0 && epoch < registered.Epoch, nil
 }
 
 // lostLogs returns which records this node may have lost since its previous runs, for its registration.
-func (p *components) lostLogs(newMember bool) (metadata.Lost, error) {
-	image := p.controller.Image()
-	suspect, restored, err := p.compareEpochs(image, newMember)
+func (cs *components) lostLogs(newMember bool) (metadata.Lost, error) {
+	image := cs.controller.Image()
+	suspect, restored, err := cs.compareEpochs(image, newMember)
 	if err != nil {
 		return metadata.Lost{}, fmt.Errorf("read the epoch of the last run: %w", err)
 	}
-	mode := p.configs.topicDefault(image, "weir.durability")
-	missing, ends := p.replicas.Lost(newMember, suspect)
+	mode := cs.configs.topicDefault(image, "weir.durability")
+	missing, ends := cs.replicas.Lost(newMember, suspect)
 	if newMember && len(missing) > 0 {
-		p.node.logger.Warn("this node has assigned partitions but an empty data directory: replicating them from other brokers; those without another replica start empty",
+		cs.node.logger.Warn("this node has assigned partitions but an empty data directory: replicating them from other brokers; those without another replica start empty",
 			slog.Int("partitions", len(missing)))
 	}
 	lost := metadata.Lost{
-		Cache: !p.dir.StoppedCleanly(), Default: mode == "pagecache", Internal: p.node.settings.internal != 0,
-		Logs: missing, Tails: ends, Restored: restored, LogsAhead: p.replicas.LogsAheadOf(image),
+		Cache: !cs.dir.StoppedCleanly(), Default: mode == "pagecache", Internal: cs.node.settings.internal != 0,
+		Logs: missing, Tails: ends, Restored: restored, LogsAhead: cs.replicas.LogsAheadOf(image),
 	}
 	if len(lost.LogsAhead) > 0 && image.Level() < metadata.LevelRestored {
-		p.node.logger.Error("logs have later leader epochs than the metadata, as after a restore from a backup, and other brokers may "+
+		cs.node.logger.Error("logs have later leader epochs than the metadata, as after a restore from a backup, and other brokers may "+
 			"refuse to replicate them: run weir cluster upgrade, then restart this broker", slog.Int("partitions", len(lost.LogsAhead)))
 	}
-	return lost.For(image, p.node.settings.nodeID), nil
+	return lost.For(image, cs.node.settings.nodeID), nil
 }

@@ -24,38 +24,38 @@ type probedTopic struct {
 
 func newProbedTopic(t *testing.T) *probedTopic {
 	t.Helper()
-	w := &probedTopic{t: t, network: env.NewMemNetwork()}
-	w.disks, _ = startThreeVoters(t, w.network)
+	p := &probedTopic{t: t, network: env.NewMemNetwork()}
+	p.disks, _ = startThreeVoters(t, p.network)
 	all := kgo.SeedBrokers("a:9092", "b:9092", "c:9092")
 	refresh := kgo.MetadataMinAge(250 * time.Millisecond) // one of the three brokers does not know the leader
-	w.out = simClient(t, w.network, "a:9092", all, refresh, kgo.DefaultProduceTopic("t"), kgo.ProduceRequestTimeout(30*time.Second))
-	adm := kadm.NewClient(w.out)
+	p.out = simClient(t, p.network, "a:9092", all, refresh, kgo.DefaultProduceTopic("t"), kgo.ProduceRequestTimeout(30*time.Second))
+	adm := kadm.NewClient(p.out)
 	if _, err := adm.CreateTopic(t.Context(), 1, 3, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
-	w.in = simClient(t, w.network, "a:9092", all, refresh, kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	w.record()
+	p.in = simClient(t, p.network, "a:9092", all, refresh, kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	p.record()
 	topics, err := adm.ListTopics(t.Context(), "t")
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.leader = topics["t"].Partitions[0].Leader
-	return w
+	p.leader = topics["t"].Partitions[0].Leader
+	return p
 }
 
 // record sends one record and reads it, and returns how long each took.
-func (w *probedTopic) record() (sent, read time.Duration) {
-	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), 15*time.Minute)
+func (p *probedTopic) record() (sent, read time.Duration) {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(p.t.Context(), 15*time.Minute)
 	defer cancel()
 	began := time.Now()
-	if err := w.out.ProduceSync(ctx, &kgo.Record{}).FirstErr(); err != nil {
-		w.t.Fatal(err)
+	if err := p.out.ProduceSync(ctx, &kgo.Record{}).FirstErr(); err != nil {
+		p.t.Fatal(err)
 	}
 	sent = time.Since(began)
-	for w.in.PollFetches(ctx).NumRecords() == 0 {
+	for p.in.PollFetches(ctx).NumRecords() == 0 {
 		if ctx.Err() != nil {
-			w.t.Fatal("the record does not arrive")
+			p.t.Fatal("the record does not arrive")
 		}
 	}
 	return sent, time.Since(began) - sent
@@ -68,9 +68,9 @@ const maxFailover = 15 * time.Second
 func TestClientsLeaveAnIsolatedLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newProbedTopic(t)
-		isolate(w.network, w.leader)
-		if sent, read := w.record(); sent > maxFailover || read > maxFailover {
+		p := newProbedTopic(t)
+		isolate(p.network, p.leader)
+		if sent, read := p.record(); sent > maxFailover || read > maxFailover {
 			t.Errorf("a record was sent after %v and arrived after %v", sent, read)
 		}
 	})
@@ -80,11 +80,11 @@ func TestClientsLeaveAnIsolatedLeader(t *testing.T) {
 func TestAFullDiskMovesTheLeader(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newProbedTopic(t)
-		disk := w.disks[w.leader-1]
+		p := newProbedTopic(t)
+		disk := p.disks[p.leader-1]
 		disk.SetCapacity(disk.Used())
 		for range 3 {
-			if sent, read := w.record(); sent > maxFailover || read > maxFailover {
+			if sent, read := p.record(); sent > maxFailover || read > maxFailover {
 				t.Errorf("a record was sent after %v and arrived after %v", sent, read)
 			}
 		}
@@ -95,8 +95,8 @@ func TestAFullDiskMovesTheLeader(t *testing.T) {
 func TestISRIsStableAfterIdlePeriod(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newProbedTopic(t)
-		for _, disk := range w.disks { // so that an ISR check falls between the append and the followers' acknowledgments
+		p := newProbedTopic(t)
+		for _, disk := range p.disks { // so that an ISR check falls between the append and the followers' acknowledgments
 			disk.OnOp(func(op env.Op) error {
 				if op.Kind == env.OpSync && strings.HasSuffix(op.Name, ".log") {
 					time.Sleep(300 * time.Millisecond)
@@ -104,13 +104,13 @@ func TestISRIsStableAfterIdlePeriod(t *testing.T) {
 				return nil
 			})
 		}
-		adm := kadm.NewClient(w.out)
+		adm := kadm.NewClient(p.out)
 		before, err := adm.ListTopics(t.Context(), "t")
 		if err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		w.record()
+		p.record()
 		after, err := adm.ListTopics(t.Context(), "t")
 		if err != nil {
 			t.Fatal(err)

@@ -19,9 +19,9 @@ import (
 // The cluster may have reused the leader epochs in this broker's logs for other records, so comparing epochs cannot find
 // where the logs diverge. Each log is marked, and then treated as corrupt from its first offset: once a leader responds,
 // it is quarantined and replicated again, unless this broker is the last member of its ISR.
-func (p *components) quarantineFork(fork *controller.ForkError) error {
-	n := p.node
-	logs, err := p.dir.Logs()
+func (cs *components) quarantineFork(fork *controller.ForkError) error {
+	n := cs.node
+	logs, err := cs.dir.Logs()
 	if err != nil {
 		return err
 	}
@@ -30,11 +30,11 @@ func (p *components) quarantineFork(fork *controller.ForkError) error {
 			continue
 		}
 		dir := filepath.Join(n.settings.dir, layout.TopicPartition{Topic: l.Topic, Partition: l.Partition}.String())
-		if err := env.WriteFileAtomic(p.dir.FS(), filepath.Join(dir, layout.DivergedFile), nil); err != nil {
+		if err := env.WriteFileAtomic(cs.dir.FS(), filepath.Join(dir, layout.DivergedFile), nil); err != nil {
 			return err
 		}
 	}
-	strayPath, err := p.dir.Quarantine(metadata.ClusterMetadata, 0)
+	strayPath, err := cs.dir.Quarantine(metadata.ClusterMetadata, 0)
 	if err != nil {
 		return err
 	}

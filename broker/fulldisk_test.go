@@ -60,33 +60,33 @@ func (d smallDisk) empty() {
 
 // wantFull checks that produce requests are rejected immediately with a retriable error. The first one, which discovers
 // that the disk is full, may succeed. It returns the values that were accepted.
-func (s *fixture) wantFull(at tp) (accepted []string) {
-	s.t.Helper()
+func (f *fixture) wantFull(at tp) (accepted []string) {
+	f.t.Helper()
 	began := time.Now()
 	for range 3 {
-		if _, err := s.produce(at, -1, batchOf(nil, []string{"the last"})); err == nil {
+		if _, err := f.produce(at, -1, batchOf(nil, []string{"the last"})); err == nil {
 			accepted = append(accepted, "the last")
 		} else if !errors.Is(err, kerr.KafkaStorageError) {
-			s.t.Errorf("produce on a full disk: %v", err)
+			f.t.Errorf("produce on a full disk: %v", err)
 		}
 	}
 	if took := time.Since(began); took > 100*time.Millisecond || len(accepted) > 1 {
-		s.t.Errorf("%d accepted, the others rejected after %v", len(accepted), took)
+		f.t.Errorf("%d accepted, the others rejected after %v", len(accepted), took)
 	}
 	return accepted
 }
 
 // wantWritable checks that a produce request succeeds within a few seconds.
-func (s *fixture) wantWritable(at tp, value string) {
-	s.t.Helper()
+func (f *fixture) wantWritable(at tp, value string) {
+	f.t.Helper()
 	var err error
 	for range 50 {
-		if _, err = s.produce(at, -1, batchOf(nil, []string{value})); err == nil {
+		if _, err = f.produce(at, -1, batchOf(nil, []string{value})); err == nil {
 			return
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	s.t.Errorf("produce with free space: %v", err)
+	f.t.Errorf("produce with free space: %v", err)
 }
 
 // TestABrokerStartsOnAFullDisk checks that it serves consumers and groups, and that deleting a topic frees space.
@@ -95,48 +95,48 @@ func TestABrokerStartsOnAFullDisk(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk := newSmallDisk(t)
-				s := newFixture(t, disk.MemFS)
+				f := newFixture(t, disk.MemFS)
 				at, big := tp{"orders", 0}, tp{"big", 0}
-				s.create(at.topic, 1)
-				s.create(big.topic, 1)
-				s.write(at, "a")
+				f.create(at.topic, 1)
+				f.create(big.topic, 1)
+				f.write(at, "a")
 				for range 4 {
-					s.write(big, strings.Repeat("x", 900_000))
+					f.write(big, strings.Repeat("x", 900_000))
 				}
-				if err := s.findCoordinator(groupCoordinator, "readers"); err != nil {
+				if err := f.findCoordinator(groupCoordinator, "readers"); err != nil {
 					t.Fatal(err)
 				}
-				m, err := s.join("readers")
+				m, err := f.join("readers")
 				if err != nil {
 					t.Fatal(err)
 				}
 				if how == "after a stop" {
-					s.shutdown()
+					f.shutdown()
 				} else {
-					disk.MemFS, _ = s.disk.Crash(env.KeepSome, 1)
+					disk.MemFS, _ = f.disk.Crash(env.KeepSome, 1)
 					disk.SetCapacity(smallDiskBytes)
-					s.shutdown()
+					f.shutdown()
 				}
 				disk.fill()
 
-				s = newFixture(t, disk.MemFS)
-				if accepted := s.wantFull(at); len(accepted) > 0 {
+				f = newFixture(t, disk.MemFS)
+				if accepted := f.wantFull(at); len(accepted) > 0 {
 					t.Error("the broker does not know from the start that the disk is full")
 				}
-				s.wantValues(at, "a")
-				if err := s.commit(m, at, 1); err != nil && !errors.Is(err, kerr.UnknownMemberID) {
+				f.wantValues(at, "a")
+				if err := f.commit(m, at, 1); err != nil && !errors.Is(err, kerr.UnknownMemberID) {
 					t.Errorf("commit: %v", err)
 				}
-				if _, err := s.join("others"); err != nil {
+				if _, err := f.join("others"); err != nil {
 					t.Errorf("join: %v", err)
 				}
-				if err := s.deleteTopic(big.topic); err != nil {
+				if err := f.deleteTopic(big.topic); err != nil {
 					t.Fatalf("delete a topic: %v", err)
 				}
-				s.wantWritable(at, "b")
-				s.wantValues(at, "a", "b")
-				s.shutdown()
-				if !s.stoppedCleanly() {
+				f.wantWritable(at, "b")
+				f.wantValues(at, "a", "b")
+				f.shutdown()
+				if !f.stoppedCleanly() {
 					t.Error("no clean shutdown marker")
 				}
 			})
@@ -149,24 +149,24 @@ func TestABrokerStartsOnAFullDisk(t *testing.T) {
 func TestStartupWaitsForDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newSmallDisk(t)
-		s := newFixture(t, disk.MemFS)
+		f := newFixture(t, disk.MemFS)
 		at := tp{"orders", 0}
-		s.create(at.topic, 1)
-		s.write(at, "a")
-		s.shutdown()
+		f.create(at.topic, 1)
+		f.write(at, "a")
+		f.shutdown()
 		if err := disk.Remove("/data/.weir_reserve"); err != nil {
 			t.Fatal(err)
 		}
 		disk.fill()
 		time.AfterFunc(7*time.Second, disk.empty)
 		began := time.Now()
-		s = newFixture(t, disk.MemFS)
+		f = newFixture(t, disk.MemFS)
 		if took := time.Since(began); took < 7*time.Second {
 			t.Errorf("served after %v, without free space", took)
 		}
-		s.wantWritable(at, "b")
-		s.wantValues(at, "a", "b")
-		s.shutdown()
+		f.wantWritable(at, "b")
+		f.wantValues(at, "a", "b")
+		f.shutdown()
 	})
 }
 
@@ -175,71 +175,71 @@ func TestStartupWaitsForDiskSpace(t *testing.T) {
 func TestTransactionsOnADiskThatFillsAndEmpties(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newSmallDisk(t)
-		s := newFixture(t, disk.MemFS)
+		f := newFixture(t, disk.MemFS)
 		at := tp{"orders", 0}
-		s.create(at.topic, 1)
-		if err := errors.Join(s.findCoordinator(txnCoordinator, "a"), s.findCoordinator(groupCoordinator, "g")); err != nil {
+		f.create(at.topic, 1)
+		if err := errors.Join(f.findCoordinator(txnCoordinator, "a"), f.findCoordinator(groupCoordinator, "g")); err != nil {
 			t.Fatal(err)
 		}
 		var want []string
 		for round := range 5 {
 			kept, dropped := &txnProducer{id: "a", modern: round%2 == 0}, &txnProducer{id: "b", modern: round%2 == 1}
-			if err := errors.Join(s.initTxn(kept), s.initTxn(dropped)); err != nil {
+			if err := errors.Join(f.initTxn(kept), f.initTxn(dropped)); err != nil {
 				t.Fatal(err)
 			}
 			for i := range 3 {
 				value := fmt.Sprint(round, "-", i)
-				if _, err := s.produceIn(kept, at, "k", value); err != nil {
+				if _, err := f.produceIn(kept, at, "k", value); err != nil {
 					t.Fatal(err)
 				}
 				want = append(want, value)
-				if _, err := s.produceIn(dropped, at, "k", "aborted"); err != nil {
+				if _, err := f.produceIn(dropped, at, "k", "aborted"); err != nil {
 					t.Fatal(err)
 				}
 			}
 			disk.fill()
-			want = append(want, s.wantFull(at)...)
-			if _, err := s.produceIn(kept, at, "k", "refused"); !errors.Is(err, kerr.KafkaStorageError) {
+			want = append(want, f.wantFull(at)...)
+			if _, err := f.produceIn(kept, at, "k", "refused"); !errors.Is(err, kerr.KafkaStorageError) {
 				t.Errorf("produce in a transaction: %v", err)
 			}
-			err := errors.Join(s.commitIn(kept, "g", at, int64(len(want))), s.endTxn(kept, true), s.endTxn(dropped, false))
+			err := errors.Join(f.commitIn(kept, "g", at, int64(len(want))), f.endTxn(kept, true), f.endTxn(dropped, false))
 			if err != nil {
 				t.Fatalf("end transactions on a full disk: %v", err)
 			}
-			s.wantCommitted(at, want)
-			if offsets, err := s.committed("g", at); err != nil || offsets[at] != int64(len(want)) {
+			f.wantCommitted(at, want)
+			if offsets, err := f.committed("g", at); err != nil || offsets[at] != int64(len(want)) {
 				t.Errorf("offset %d of %d, %v", offsets[at], len(want), err)
 			}
 			if round%2 == 1 {
 				after, _ := disk.Crash(env.KeepSome, uint64(round))
-				s.shutdown()
+				f.shutdown()
 				disk.MemFS = after
 				disk.SetCapacity(smallDiskBytes)
-				s = newFixture(t, disk.MemFS)
-				s.wantCommitted(at, want)
+				f = newFixture(t, disk.MemFS)
+				f.wantCommitted(at, want)
 			}
 			disk.empty()
-			s.wantWritable(at, fmt.Sprint("plain ", round))
+			f.wantWritable(at, fmt.Sprint("plain ", round))
 			want = append(want, fmt.Sprint("plain ", round))
-			s.wantCommitted(at, want)
+			f.wantCommitted(at, want)
 		}
-		s.shutdown()
-		s = newFixture(t, disk.MemFS)
-		s.wantCommitted(at, want)
-		s.shutdown()
+		f.shutdown()
+		f = newFixture(t, disk.MemFS)
+		f.wantCommitted(at, want)
+		f.shutdown()
 	})
 }
 
 // wantCommitted checks that a read_committed consumer sees exactly these values.
-func (s *fixture) wantCommitted(at tp, want []string) {
-	s.t.Helper()
+func (f *fixture) wantCommitted(at tp, want []string) {
+	f.t.Helper()
 	var got []string
 	err := eventually(func() error {
 		got = nil
-		end, err := s.listOffsetIsolated(at, -1, 1)
+		end, err := f.listOffsetIsolated(at, -1, 1)
 		for next := int64(0); err == nil && next < end; {
 			var rows []row
-			rows, next, err = s.fetchCommitted(at, next)
+			rows, next, err = f.fetchCommitted(at, next)
 			for _, r := range rows {
 				got = append(got, r.value)
 			}
@@ -250,6 +250,6 @@ func (s *fixture) wantCommitted(at tp, want []string) {
 		return err
 	})
 	if err != nil || !slices.Equal(got, want) {
-		s.t.Errorf("committed are %q, %v, want %q", got, err, want)
+		f.t.Errorf("committed are %q, %v, want %q", got, err, want)
 	}
 }

@@ -15,16 +15,16 @@ import (
 )
 
 // expireProducers periodically expires idle producer IDs until ctx is done.
-func (p *components) expireProducers(ctx context.Context) error {
-	ticker := time.NewTicker(p.node.settings.producerCheck)
+func (cs *components) expireProducers(ctx context.Context) error {
+	ticker := time.NewTicker(cs.node.settings.producerCheck)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-ticker.C:
-			idle := p.configs.node(p.controller.Image()).millis("producer.id.expiration.ms")
-			p.replicas.Each(func(q *partition.Partition) { q.ExpireProducers(idle) })
+			idle := cs.configs.node(cs.controller.Image()).millis("producer.id.expiration.ms")
+			cs.replicas.Each(func(q *partition.Partition) { q.ExpireProducers(idle) })
 		}
 	}
 }
@@ -34,8 +34,8 @@ const replicationCheckInterval = 5 * time.Second
 
 // replicateInternalTopics increases the replication factor of internal topics as brokers join. It acts only on the
 // active controller.
-func (p *components) replicateInternalTopics(ctx context.Context) error {
-	due, stop := env.Every(p.node.env.Clock, replicationCheckInterval)
+func (cs *components) replicateInternalTopics(ctx context.Context) error {
+	due, stop := env.Every(cs.node.env.Clock, replicationCheckInterval)
 	defer stop()
 	for {
 		select {
@@ -43,11 +43,11 @@ func (p *components) replicateInternalTopics(ctx context.Context) error {
 			return nil
 		case <-due:
 		}
-		image := p.controller.Image()
-		if len(image.Brokers()) < 2 || !p.controller.IsLeader() {
+		image := cs.controller.Image()
+		if len(image.Brokers()) < 2 || !cs.controller.IsLeader() {
 			continue
 		}
-		current := p.configs.node(image)
+		current := cs.configs.node(image)
 		var c metadata.Reassign
 		for name, key := range map[string]string{
 			metadata.ConsumerOffsets: "offsets.topic.replication.factor", metadata.TransactionState: "transaction.state.log.replication.factor",
@@ -60,20 +60,20 @@ func (p *components) replicateInternalTopics(ctx context.Context) error {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, replicationCheckInterval)
-		if _, err := p.controller.Propose(limited, c); err != nil {
-			p.node.logger.Debug("failed to increase the replication factor of internal topics", slog.Any("error", err))
+		if _, err := cs.controller.Propose(limited, c); err != nil {
+			cs.node.logger.Debug("failed to increase the replication factor of internal topics", slog.Any("error", err))
 		}
 		cancel()
 	}
 }
 
 // logDirs describes the data directory for DescribeLogDirs.
-func (p *components) logDirs() []apiadmin.LogDir {
-	dir := apiadmin.LogDir{Path: p.node.settings.dir, Total: -1, Usable: -1, Err: p.dir.Err(), Report: p.dirStatus}
-	if total, free, err := p.dir.Space(); err == nil {
+func (cs *components) logDirs() []apiadmin.LogDir {
+	dir := apiadmin.LogDir{Path: cs.node.settings.dir, Total: -1, Usable: -1, Err: cs.dir.Err(), Report: cs.dirStatus}
+	if total, free, err := cs.dir.Space(); err == nil {
 		dir.Total, dir.Usable = total, free
 	}
-	p.replicas.Each(func(q *partition.Partition) {
+	cs.replicas.Each(func(q *partition.Partition) {
 		dir.Partitions = append(dir.Partitions, apiadmin.LogSize{Topic: q.Topic(), Partition: q.Index(), Bytes: q.Status().Size})
 	})
 	return []apiadmin.LogDir{dir}

@@ -98,12 +98,12 @@ func (t *topicMeter) Fetched(bytes int) {
 }
 
 // registerGauges registers the metrics that are computed at each scrape.
-func (p *components) registerGauges(self int32, image func() *metadata.Image) {
-	p.registerCleanerGauges()
-	r := p.telemetry
+func (cs *components) registerGauges(self int32, image func() *metadata.Image) {
+	cs.registerCleanerGauges()
+	r := cs.telemetry
 	count := func(f func() int) func() float64 { return func() float64 { return float64(f()) } }
 	countHosted := func() (n int) {
-		p.replicas.Each(func(*partition.Partition) { n++ })
+		cs.replicas.Each(func(*partition.Partition) { n++ })
 		return n
 	}
 	countPartitions := func(f func(*metadata.Partition) bool) func() float64 {
@@ -119,7 +119,7 @@ func (p *components) registerGauges(self int32, image func() *metadata.Image) {
 		}
 	}
 	r.Gauge("weir_log_directory_full", "1 if the log directory's disk is full and produce requests are rejected, otherwise 0.", nil,
-		flag(func() bool { return p.dir.Full() }))
+		flag(func() bool { return cs.dir.Full() }))
 	const manager, controller = "kafka_server_replicamanager_", "kafka_controller_kafkacontroller_"
 	r.Gauge(manager+"partitioncount", "Partitions on this node.", nil, count(countHosted))
 	r.Gauge(manager+"leadercount", "Partitions that this node leads.", nil, countPartitions(led))
@@ -127,7 +127,7 @@ func (p *components) registerGauges(self int32, image func() *metadata.Image) {
 		"Partitions led by this node with fewer in-sync replicas than replicas, not counting those that a reassignment adds.", nil,
 		countPartitions(func(p *metadata.Partition) bool { return led(p) && underReplicated(p) }))
 	r.Gauge(controller+"activecontrollercount", "1 on the node that is the controller, 0 on the others.", nil,
-		flag(func() bool { return p.controller.IsLeader() }))
+		flag(func() bool { return cs.controller.IsLeader() }))
 	r.Gauge(controller+"globaltopiccount", "Topics in the cluster.", nil, count(func() int { return image().TopicCount() }))
 	r.Gauge(controller+"globalpartitioncount", "Partitions in the cluster.", nil, count(func() int { return image().PartitionCount() }))
 	r.Gauge(controller+"activebrokercount", "Registered brokers that are not fenced.", nil,
@@ -145,9 +145,9 @@ func (p *components) registerGauges(self int32, image func() *metadata.Image) {
 func underReplicated(p *metadata.Partition) bool { return len(p.ISR) < len(p.Replicas)-len(p.Adding) }
 
 // registerCleanerGauges registers the log cleaner's metrics.
-func (p *components) registerCleanerGauges() {
+func (cs *components) registerCleanerGauges() {
 	gauge := func(name, help string, f func(s commitlog.CleanerStats) float64) {
-		p.telemetry.Gauge("kafka_log_"+name, help, nil, func() float64 { return f(p.dir.CleanerStats()) })
+		cs.telemetry.Gauge("kafka_log_"+name, help, nil, func() float64 { return f(cs.dir.CleanerStats()) })
 	}
 	gauge("logcleaner_cleaner_recopy_percent", "Bytes written by the last compaction, as a percentage of the bytes read.", func(s commitlog.CleanerStats) float64 { return 100 * s.RecopyRatio })
 	gauge("logcleaner_max_buffer_utilization_percent", "Offset map utilization of the last compaction, in percent.", func(s commitlog.CleanerStats) float64 { return 100 * s.MapUsed })
@@ -158,7 +158,7 @@ func (p *components) registerCleanerGauges() {
 		if s.LastRun == 0 {
 			return 0
 		}
-		return float64(p.node.env.Clock.Now().UnixMilli() - s.LastRun)
+		return float64(cs.node.env.Clock.Now().UnixMilli() - s.LastRun)
 	})
 	gauge("logcleanermanager_uncleanable_partitions_count", "Partitions that the log cleaner skips because it could not read them.", func(s commitlog.CleanerStats) float64 { return float64(s.Uncleanable) })
 	gauge("logcleanermanager_uncleanable_bytes", "Bytes in uncleanable partitions.", func(s commitlog.CleanerStats) float64 { return float64(s.UncleanableBytes) })
@@ -182,47 +182,47 @@ type serverMeter struct {
 }
 
 func newServerMeter(r *telemetry.Registry, routes []route.Route) *serverMeter {
-	c := &serverMeter{r: r, refused: map[server.Reason]*telemetry.Meter{}}
-	c.opened = r.Meter("kafka_server_socket_server_metrics_connection_creation", "Connections accepted.", nil)
-	c.closed = r.Meter("kafka_server_socket_server_metrics_connection_close", "Connections closed.", nil)
+	sm := &serverMeter{r: r, refused: map[server.Reason]*telemetry.Meter{}}
+	sm.opened = r.Meter("kafka_server_socket_server_metrics_connection_creation", "Connections accepted.", nil)
+	sm.closed = r.Meter("kafka_server_socket_server_metrics_connection_close", "Connections closed.", nil)
 	for i := range routes {
 		key := routes[i].Key
-		for int(key) >= len(c.byKey) {
-			c.byKey = append(c.byKey, requestMeter{})
+		for int(key) >= len(sm.byKey) {
+			sm.byKey = append(sm.byKey, requestMeter{})
 		}
 		labels := telemetry.Labels{"request": routes[i].Name}
-		c.byKey[key] = requestMeter{
+		sm.byKey[key] = requestMeter{
 			requests: r.Meter("kafka_network_requestmetrics_requests", "Requests received.", labels),
 			bytes:    r.Meter("kafka_network_requestmetrics_responsebytes", "Response bytes sent.", labels),
 			latency:  r.Histogram("kafka_network_requestmetrics_totaltimems", "Time from receiving a request to sending its response, in milliseconds.", labels),
 		}
 	}
-	return c
+	return sm
 }
 
 // Opened counts a connection.
-func (c *serverMeter) Opened(string) { c.opened.Mark(1) }
+func (sm *serverMeter) Opened(string) { sm.opened.Mark(1) }
 
 // Closed counts a closed connection.
-func (c *serverMeter) Closed(string) { c.closed.Mark(1) }
+func (sm *serverMeter) Closed(string) { sm.closed.Mark(1) }
 
 // Received counts a request.
-func (c *serverMeter) Received(key int16, _ int) { c.byKey[key].requests.Mark(1) }
+func (sm *serverMeter) Received(key int16, _ int) { sm.byKey[key].requests.Mark(1) }
 
 // Responded counts a response.
-func (c *serverMeter) Responded(key int16, bytes int, latency time.Duration) {
-	c.byKey[key].bytes.Mark(int64(bytes))
-	c.byKey[key].latency.Observe(latency)
+func (sm *serverMeter) Responded(key int16, bytes int, latency time.Duration) {
+	sm.byKey[key].bytes.Mark(int64(bytes))
+	sm.byKey[key].latency.Observe(latency)
 }
 
 // Refused counts a connection that the server rejected or closed.
-func (c *serverMeter) Refused(reason server.Reason) {
-	c.mu.Lock()
-	m := c.refused[reason]
+func (sm *serverMeter) Refused(reason server.Reason) {
+	sm.mu.Lock()
+	m := sm.refused[reason]
 	if m == nil {
-		m = c.r.Meter("weir_server_connections_refused", "Connections that the server rejected or closed, by reason.", telemetry.Labels{"reason": string(reason)})
-		c.refused[reason] = m
+		m = sm.r.Meter("weir_server_connections_refused", "Connections that the server rejected or closed, by reason.", telemetry.Labels{"reason": string(reason)})
+		sm.refused[reason] = m
 	}
-	c.mu.Unlock()
+	sm.mu.Unlock()
 	m.Mark(1)
 }

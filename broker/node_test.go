@@ -158,14 +158,14 @@ func consumeWithSarama(t *testing.T, addr, topic string, c *sarama.Config) {
 	defer group.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	h := &saramaReader{want: 10, done: cancel}
+	r := &saramaReader{want: 10, done: cancel}
 	for ctx.Err() == nil {
-		if err := group.Consume(ctx, []string{topic}, h); err != nil && ctx.Err() == nil {
+		if err := group.Consume(ctx, []string{topic}, r); err != nil && ctx.Err() == nil {
 			t.Fatal(err)
 		}
 	}
-	if h.want != 0 {
-		t.Errorf("%d messages were not read", h.want)
+	if r.want != 0 {
+		t.Errorf("%d messages were not read", r.want)
 	}
 }
 
@@ -176,11 +176,11 @@ type saramaReader struct {
 
 func (*saramaReader) Setup(sarama.ConsumerGroupSession) error   { return nil }
 func (*saramaReader) Cleanup(sarama.ConsumerGroupSession) error { return nil }
-func (h *saramaReader) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+func (r *saramaReader) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for m := range claim.Messages() {
 		s.MarkMessage(m, "")
-		if h.want--; h.want == 0 {
-			h.done()
+		if r.want--; r.want == 0 {
+			r.done()
 		}
 	}
 	return nil

@@ -16,9 +16,9 @@ func newFileBudget(limit int) fileBudget {
 }
 
 // maxConnections returns the configured limit (0 is unlimited), capped at the connection budget.
-func (o fileBudget) maxConnections(configured int) int {
-	if o.connections == 0 || configured > 0 && configured <= o.connections {
+func (b fileBudget) maxConnections(configured int) int {
+	if b.connections == 0 || configured > 0 && configured <= b.connections {
 		return configured
 	}
-	return o.connections
+	return b.connections
 }

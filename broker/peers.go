@@ -20,19 +20,19 @@ import (
 )
 
 // newFollowers creates the fetchers that replicate partitions from their leaders on other brokers.
-func (p *components) newFollowers() *replicafetcher.Followers {
-	s := &p.node.settings
+func (cs *components) newFollowers() *replicafetcher.Followers {
+	s := &cs.node.settings
 	return replicafetcher.New(replicafetcher.Options{
-		NodeID: s.nodeID, Clock: p.node.env.Clock, Logger: p.node.logger, Peers: p.peers, Address: p.addressOf,
-		Epoch: func() int64 { return p.controller.BrokerEpoch() }, MaxWait: s.cluster.fetchWait, MaxBytes: s.cluster.fetchBytes,
-		Replicas: p.otherReplicas,
-		Level:    p.levelOf,
+		NodeID: s.nodeID, Clock: cs.node.env.Clock, Logger: cs.node.logger, Peers: cs.peers, Address: cs.addressOf,
+		Epoch: func() int64 { return cs.controller.BrokerEpoch() }, MaxWait: s.cluster.fetchWait, MaxBytes: s.cluster.fetchBytes,
+		Replicas: cs.otherReplicas,
+		Level:    cs.levelOf,
 	})
 }
 
 // levelOf returns the feature level that a broker registered with, or 0 if it is not registered.
-func (p *components) levelOf(node int32) int16 {
-	if b, ok := p.controller.Image().Broker(node); ok {
+func (cs *components) levelOf(node int32) int16 {
+	if b, ok := cs.controller.Image().Broker(node); ok {
 		return b.Level
 	}
 	return 0
@@ -40,14 +40,14 @@ func (p *components) levelOf(node int32) int16 {
 
 // otherReplicas returns the other unfenced brokers that host a replica of the partition. It omits brokers of older
 // versions, which delete records only later.
-func (p *components) otherReplicas(id peer.PartitionID) (nodes []int32) {
-	image := p.controller.Image()
+func (cs *components) otherReplicas(id peer.PartitionID) (nodes []int32) {
+	image := cs.controller.Image()
 	t, ok := image.TopicByID(id.Topic)
 	if !ok || int(id.Index) >= len(t.Partitions) {
 		return nil
 	}
 	for _, node := range t.Partitions[id.Index].Replicas {
-		if b, ok := image.Broker(node); ok && node != p.node.settings.nodeID && !b.Fenced && b.Level >= metadata.LevelLostTails {
+		if b, ok := image.Broker(node); ok && node != cs.node.settings.nodeID && !b.Fenced && b.Level >= metadata.LevelLostTails {
 			nodes = append(nodes, node)
 		}
 	}
@@ -55,29 +55,29 @@ func (p *components) otherReplicas(id peer.PartitionID) (nodes []int32) {
 }
 
 // newController creates the node's metadata controller from the result of cluster discovery.
-func (p *components) newController(discovered discovery) *controller.Controller {
-	n := p.node
+func (cs *components) newController(discovered discovery) *controller.Controller {
+	n := cs.node
 	var seeds []string
 	for _, seed := range n.settings.cluster.seeds {
 		seeds = append(seeds, seed.Address)
 	}
 	return controller.New(controller.Options{
-		Env: n.env, Dir: p.dir, NodeID: n.settings.nodeID, ClusterID: p.dir.ClusterID(), Logger: n.logger,
-		Register: p.register, Lost: p.lostLogs, Registered: p.saveEpoch, Reconcile: p.reconcile, OnClaim: p.handleClaim,
-		Peers: p.peers, Addresses: p.peerAddresses, Seeds: seeds, ConfiguredAddress: n.voterAddress, BootstrapVoters: discovered.voters, Member: discovered.member,
+		Env: n.env, Dir: cs.dir, NodeID: n.settings.nodeID, ClusterID: cs.dir.ClusterID(), Logger: n.logger,
+		Register: cs.register, Lost: cs.lostLogs, Registered: cs.saveEpoch, Reconcile: cs.reconcile, OnClaim: cs.handleClaim,
+		Peers: cs.peers, Addresses: cs.peerAddresses, Seeds: seeds, ConfiguredAddress: n.voterAddress, BootstrapVoters: discovered.voters, Member: discovered.member,
 		JoinedAt: discovered.joinedAt, Foreign: discovered.clusterMismatch,
 		SessionTimeout: n.settings.cluster.session, RebalanceInterval: n.settings.cluster.rebalanceInterval, SnapshotBytes: n.settings.cluster.snapshotBytes,
 	})
 }
 
 // replicaFetchDeps returns the dependencies for serving fetch requests from followers.
-func (p *components) replicaFetchDeps() peers.Replication {
+func (cs *components) replicaFetchDeps() peers.Replication {
 	return peers.Replication{
-		Clock: p.node.env.Clock,
-		Level: p.levelOf,
-		Find:  func(id peer.PartitionID) (*partition.Partition, error) { return p.replicas.ByID(id.Topic, id.Index) },
+		Clock: cs.node.env.Clock,
+		Level: cs.levelOf,
+		Find:  func(id peer.PartitionID) (*partition.Partition, error) { return cs.replicas.ByID(id.Topic, id.Index) },
 		Epoch: func(node int32) int64 {
-			if b, ok := p.controller.Image().Broker(node); ok {
+			if b, ok := cs.controller.Image().Broker(node); ok {
 				return b.Epoch
 			}
 			return 0
@@ -86,33 +86,33 @@ func (p *components) replicaFetchDeps() peers.Replication {
 }
 
 // addressOf returns a broker's inter-broker address, or "" if it is unknown.
-func (p *components) addressOf(node int32) string { return p.controller.AddressOf(node) }
+func (cs *components) addressOf(node int32) string { return cs.controller.AddressOf(node) }
 
 // peerAddresses waits until the listeners are bound and returns this node's inter-broker addresses. The first is the
 // one to register. If controller.quorum.voters disagrees with the listener, the listener's address is returned second,
 // because the voter list may predate an address change.
-func (p *components) peerAddresses(ctx context.Context) ([]string, error) {
+func (cs *components) peerAddresses(ctx context.Context) ([]string, error) {
 	select {
-	case <-p.server.Ready():
+	case <-cs.server.Ready():
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	l := p.node.settings.peerListener()
-	addr, err := advertise(*l, p.server.Addrs()[l.name], hostname())
-	return slices.Compact([]string{cmp.Or(p.node.voterAddress(p.node.settings.nodeID), addr.String()), addr.String()}), err
+	l := cs.node.settings.peerListener()
+	addr, err := advertise(*l, cs.server.Addrs()[l.name], hostname())
+	return slices.Compact([]string{cmp.Or(cs.node.voterAddress(cs.node.settings.nodeID), addr.String()), addr.String()}), err
 }
 
 // sendToBroker sends a request to another broker in the background.
-func (p *components) sendToBroker(node int32, req kmsg.Request, done func(resp kmsg.Response, err error)) {
+func (cs *components) sendToBroker(node int32, req kmsg.Request, done func(resp kmsg.Response, err error)) {
 	go func() {
-		addr := p.addressOf(node)
+		addr := cs.addressOf(node)
 		if addr == "" {
 			done(nil, fmt.Errorf("no known address for node %d", node))
 			return
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), brokerTimeout) //nolint:forbidigo // it outlives the request that caused it
 		defer cancel()
-		done(p.peers.Request(ctx, addr, req))
+		done(cs.peers.Request(ctx, addr, req))
 	}()
 }
 
@@ -120,18 +120,18 @@ func (p *components) sendToBroker(node int32, req kmsg.Request, done func(resp k
 const brokerTimeout = 3 * time.Second
 
 // controlledShutdown transfers this node's leaderships, so that clients can continue immediately while it stops.
-func (p *components) controlledShutdown(ctx context.Context) {
-	if !p.node.settings.cluster.controlledShutdown {
+func (cs *components) controlledShutdown(ctx context.Context) {
+	if !cs.node.settings.cluster.controlledShutdown {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlledShutdownTimeout)
 	defer cancel()
-	left, err := p.controller.Leave(ctx)
+	left, err := cs.controller.Leave(ctx)
 	if err != nil {
-		p.node.logger.Warn("controlled shutdown failed to transfer leadership", slog.Any("error", err))
+		cs.node.logger.Warn("controlled shutdown failed to transfer leadership", slog.Any("error", err))
 	}
 	if left {
-		env.Sleep(ctx, p.node.env.Clock, drainDelay)
+		env.Sleep(ctx, cs.node.env.Clock, drainDelay)
 	}
 }
 

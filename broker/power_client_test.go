@@ -62,12 +62,12 @@ func powerOn(disk env.FS, ahead time.Duration) (*memNode, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &memNode{net: network, cancel: cancel, done: make(chan error, 1)}
-	go func() { p.done <- node.Run(ctx) }()
+	n := &memNode{net: network, cancel: cancel, done: make(chan error, 1)}
+	go func() { n.done <- node.Run(ctx) }()
 	select {
 	case <-node.Ready():
-		return p, nil
-	case err := <-p.done:
+		return n, nil
+	case err := <-n.done:
 		cancel()
 		return nil, fmt.Errorf("the node exited: %w", err)
 	case <-time.After(stuckTimeout):
@@ -77,10 +77,10 @@ func powerOn(disk env.FS, ahead time.Duration) (*memNode, error) {
 }
 
 // shutdown stops the node gracefully and returns Run's error.
-func (p *memNode) shutdown() error {
-	p.cancel()
+func (n *memNode) shutdown() error {
+	n.cancel()
 	select {
-	case err := <-p.done:
+	case err := <-n.done:
 		return err
 	case <-time.After(stuckTimeout):
 		return errors.New("the node does not stop")
@@ -95,8 +95,8 @@ type wireClient struct {
 	inFlight []kmsg.Request // sent, in order
 }
 
-func (p *memNode) connect() (*wireClient, error) {
-	conn, err := p.net.Dial(context.Background(), powerAddr)
+func (n *memNode) connect() (*wireClient, error) {
+	conn, err := n.net.Dial(context.Background(), powerAddr)
 	if err != nil {
 		return nil, err
 	}

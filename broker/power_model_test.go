@@ -23,13 +23,13 @@ type register struct {
 	requested []string
 }
 
-func (s *register) request(value string) { s.requested = append(s.requested, value) }
+func (r *register) request(value string) { r.requested = append(r.requested, value) }
 
-func (s *register) ack() { s.acked, s.requested = s.requested[len(s.requested)-1], nil }
+func (r *register) ack() { r.acked, r.requested = r.requested[len(r.requested)-1], nil }
 
 // allows reports whether value is a legal state after a power cut.
-func (s *register) allows(value string) bool {
-	return value == s.acked || slices.Contains(s.requested, value)
+func (r *register) allows(value string) bool {
+	return value == r.acked || slices.Contains(r.requested, value)
 }
 
 type commitKey struct {
@@ -75,18 +75,18 @@ func newModel() *model {
 	return &model{topics: map[string]*topicModel{}, deleted: map[string]bool{}, commits: map[commitKey]*register{}, pids: map[int64]bool{}, rows: map[string]*register{}}
 }
 
-func (p *model) clone() *model {
-	c := &model{topics: map[string]*topicModel{}, deleted: maps.Clone(p.deleted), commits: map[commitKey]*register{}, pids: maps.Clone(p.pids), rows: map[string]*register{}}
-	for key, t := range p.commits {
+func (m *model) clone() *model {
+	c := &model{topics: map[string]*topicModel{}, deleted: maps.Clone(m.deleted), commits: map[commitKey]*register{}, pids: maps.Clone(m.pids), rows: map[string]*register{}}
+	for key, t := range m.commits {
 		c.commits[key] = t.clone()
 	}
-	for key, t := range p.rows {
+	for key, t := range m.rows {
 		c.rows[key] = t.clone()
 	}
-	for _, x := range p.txns {
+	for _, x := range m.txns {
 		c.txns = append(c.txns, x.clone())
 	}
-	for name, t := range p.topics {
+	for name, t := range m.topics {
 		topicCopy := *t
 		topicCopy.parts, topicCopy.configs = nil, map[string]*register{}
 		for key, value := range t.configs {
@@ -103,28 +103,28 @@ func (p *model) clone() *model {
 	return c
 }
 
-func (s *register) clone() *register { return &register{s.acked, slices.Clone(s.requested)} }
+func (r *register) clone() *register { return &register{r.acked, slices.Clone(r.requested)} }
 
-func (p *model) part(at tp) *partitionModel { return p.topics[at.topic].parts[at.index] }
+func (m *model) part(at tp) *partitionModel { return m.topics[at.topic].parts[at.index] }
 
 // commit returns the model of a committed offset.
-func (p *model) commit(group string, at tp) *register {
+func (m *model) commit(group string, at tp) *register {
 	key := commitKey{group, at}
-	if p.commits[key] == nil {
-		p.commits[key] = &register{}
+	if m.commits[key] == nil {
+		m.commits[key] = &register{}
 	}
-	return p.commits[key]
+	return m.commits[key]
 }
 
 // requestTopic records a request to create a topic, which starts a new incarnation of it.
-func (p *model) requestTopic(name string, partitions int, configs map[string]string) *topicModel {
+func (m *model) requestTopic(name string, partitions int, configs map[string]string) *topicModel {
 	t := &topicModel{configs: map[string]*register{}}
 	for key, value := range configs {
 		t.configs[key] = &register{acked: value}
 	}
 	t.grow(partitions)
-	p.topics[name] = t
-	delete(p.deleted, name)
+	m.topics[name] = t
+	delete(m.deleted, name)
 	return t
 }
 

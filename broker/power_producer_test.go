@@ -124,8 +124,8 @@ func TestProducerSurvivesPowerCuts(t *testing.T) {
 	stop()
 	acked := <-results
 	client.Close()
-	v := &findings{lossy: map[uint64]bool{}}
-	i := &inspection{v: v, model: newModel(), at: "after the last power cut"}
+	f := &findings{lossy: map[uint64]bool{}}
+	i := &inspection{findings: f, model: newModel(), at: "after the last power cut"}
 	if i.c, err = node.connect(); err != nil {
 		t.Fatal(err)
 	}

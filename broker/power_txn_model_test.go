@@ -44,28 +44,28 @@ func (x *txnModel) clone() *txnModel {
 }
 
 // begin records a transaction that is about to start and returns its index.
-func (p *model) begin(id string) int {
-	p.txns = append(p.txns, &txnModel{id: id, offset: -1})
-	return len(p.txns) - 1
+func (m *model) begin(id string) int {
+	m.txns = append(m.txns, &txnModel{id: id, offset: -1})
+	return len(m.txns) - 1
 }
 
 // txnOf returns the transaction that a value was written in, or nil.
-func (p *model) txnOf(value string) *txnModel {
+func (m *model) txnOf(value string) *txnModel {
 	id, rest, ok := strings.Cut(value, "/")
 	end := strings.IndexAny(rest, "./")
 	if !ok || end < 0 {
 		return nil
 	}
 	at, err := strconv.Atoi(rest[:end])
-	if err != nil || at >= len(p.txns) || p.txns[at].id != id {
+	if err != nil || at >= len(m.txns) || m.txns[at].id != id {
 		return nil
 	}
-	return p.txns[at]
+	return m.txns[at]
 }
 
 // last returns a producer's newest committed transaction that satisfies has.
-func (p *model) last(id string, has func(*txnModel) bool) *txnModel {
-	for _, x := range slices.Backward(p.txns) {
+func (m *model) last(id string, has func(*txnModel) bool) *txnModel {
+	for _, x := range slices.Backward(m.txns) {
 		if x.id == id && x.outcome == txnCommitted && has(x) {
 			return x
 		}
@@ -74,9 +74,9 @@ func (p *model) last(id string, has func(*txnModel) bool) *txnModel {
 }
 
 // row returns the model of a key that is written without transactions.
-func (p *model) row(key string) *register {
-	if p.rows[key] == nil {
-		p.rows[key] = &register{}
+func (m *model) row(key string) *register {
+	if m.rows[key] == nil {
+		m.rows[key] = &register{}
 	}
-	return p.rows[key]
+	return m.rows[key]
 }

@@ -46,11 +46,11 @@ func (i *inspection) fenceAll() error {
 }
 
 func (i *inspection) producer(n int) (*txnClient, error) {
-	x := newTxnClient(n, i.c, rand.New(rand.NewPCG(uint64(n), uint64(len(i.model.txns)))), func(f func(*model)) { f(i.model) })
-	if err := i.c.findCoordinator(txnCoordinator, x.id); err != nil {
+	c := newTxnClient(n, i.c, rand.New(rand.NewPCG(uint64(n), uint64(len(i.model.txns)))), func(f func(*model)) { f(i.model) })
+	if err := i.c.findCoordinator(txnCoordinator, c.id); err != nil {
 		return nil, err
 	}
-	return x, x.initProducer()
+	return c, c.initProducer()
 }
 
 // awaitStable waits until no transaction holds back the last stable offset.
@@ -201,9 +201,9 @@ func (i *inspection) checkTable() {
 		}
 	}
 	if kept < written {
-		i.v.mu.Lock()
-		i.v.compacted++
-		i.v.mu.Unlock()
+		i.findings.mu.Lock()
+		i.findings.compacted++
+		i.findings.mu.Unlock()
 	}
 }
 
@@ -309,14 +309,14 @@ func TestTransactionViolationsAreDetected(t *testing.T) {
 			}
 		},
 	} {
-		v := &findings{lossy: map[uint64]bool{}}
+		f := &findings{lossy: map[uint64]bool{}}
 		injected := cut
 		injected.disk, _ = cut.disk.Crash(env.KeepAll, 0)
 		injected.model = cut.model.clone()
 		inject(injected.model)
-		v.inspect(injected, 0)
-		if !slices.ContainsFunc(v.violations, func(text string) bool { return strings.HasPrefix(text, want) }) {
-			t.Errorf("no %q among %q", want, v.violations)
+		f.inspect(injected, 0)
+		if !slices.ContainsFunc(f.violations, func(text string) bool { return strings.HasPrefix(text, want) }) {
+			t.Errorf("no %q among %q", want, f.violations)
 		}
 	}
 }

@@ -50,18 +50,18 @@ func newTxnClient(n int, c *wireClient, rng *rand.Rand, update func(func(m *mode
 }
 
 // initProducer fences the previous user of the transactional ID, which aborts its open transaction.
-func (x *txnClient) initProducer() error {
-	x.update(func(m *model) {
+func (c *txnClient) initProducer() error {
+	c.update(func(m *model) {
 		for _, other := range m.txns {
-			if other.id == x.id && other.outcome == txnOpen {
+			if other.id == c.id && other.outcome == txnOpen {
 				other.outcome = txnAborted
 			}
 		}
 	})
-	if err := x.c.initTxn(x.txnProducer); err != nil {
+	if err := c.c.initTxn(c.txnProducer); err != nil {
 		return err
 	}
-	x.update(func(m *model) { m.pids[x.pid] = true })
+	c.update(func(m *model) { m.pids[c.pid] = true })
 	return nil
 }
 
@@ -91,26 +91,26 @@ func (w *workload) transact(n int, c *wireClient, rng *rand.Rand) error {
 }
 
 // work starts a transaction and writes to it, but does not end it.
-func (x *txnClient) work() (at int, err error) {
-	x.update(func(m *model) { at = m.begin(x.id) })
-	for n := range 1 + x.rng.IntN(3) {
-		if err := x.record(at, n); err != nil {
+func (c *txnClient) work() (at int, err error) {
+	c.update(func(m *model) { at = m.begin(c.id) })
+	for n := range 1 + c.rng.IntN(3) {
+		if err := c.record(at, n); err != nil {
 			return at, err
 		}
 	}
-	if x.rng.IntN(2) == 0 {
-		r := tableRow{fmt.Sprintf("%s/%d", x.id, x.rng.IntN(3)), fmt.Sprintf("%s/%d/%s", x.id, at, strings.Repeat("y", x.rng.IntN(150)))}
-		if x.rng.IntN(4) == 0 {
+	if c.rng.IntN(2) == 0 {
+		r := tableRow{fmt.Sprintf("%s/%d", c.id, c.rng.IntN(3)), fmt.Sprintf("%s/%d/%s", c.id, at, strings.Repeat("y", c.rng.IntN(150)))}
+		if c.rng.IntN(4) == 0 {
 			r.value = ""
 		}
-		x.update(func(m *model) { m.txns[at].rows = append(m.txns[at].rows, r) })
-		if _, err := x.c.produceIn(x.txnProducer, table, r.key, r.value); err != nil {
+		c.update(func(m *model) { m.txns[at].rows = append(m.txns[at].rows, r) })
+		if _, err := c.c.produceIn(c.txnProducer, table, r.key, r.value); err != nil {
 			return at, err
 		}
 	}
-	if x.rng.IntN(2) == 0 {
-		x.update(func(m *model) { m.txns[at].offset = int64(at) })
-		if err := x.c.commitIn(x.txnProducer, txnGroup(x.id), tp{"ledger", 0}, int64(at)); err != nil {
+	if c.rng.IntN(2) == 0 {
+		c.update(func(m *model) { m.txns[at].offset = int64(at) })
+		if err := c.c.commitIn(c.txnProducer, txnGroup(c.id), tp{"ledger", 0}, int64(at)); err != nil {
 			return at, err
 		}
 	}
@@ -118,30 +118,30 @@ func (x *txnClient) work() (at int, err error) {
 }
 
 // record produces one record to the ledger.
-func (x *txnClient) record(at, n int) error {
-	r := txnRecord{ledger()[x.rng.IntN(2)], fmt.Sprintf("%s/%d.%d/%s", x.id, at, n, strings.Repeat("x", x.rng.IntN(150))), -1}
+func (c *txnClient) record(at, n int) error {
+	r := txnRecord{ledger()[c.rng.IntN(2)], fmt.Sprintf("%s/%d.%d/%s", c.id, at, n, strings.Repeat("x", c.rng.IntN(150))), -1}
 	index := 0
-	x.update(func(m *model) {
+	c.update(func(m *model) {
 		index = len(m.txns[at].records)
 		m.txns[at].records = append(m.txns[at].records, r)
 	})
-	offset, err := x.c.produceIn(x.txnProducer, r.at, "k", r.value)
+	offset, err := c.c.produceIn(c.txnProducer, r.at, "k", r.value)
 	if err == nil {
-		x.update(func(m *model) { m.txns[at].records[index].offset = offset })
+		c.update(func(m *model) { m.txns[at].records[index].offset = offset })
 	}
 	return err
 }
 
-func (x *txnClient) end(at int, commit bool) error {
+func (c *txnClient) end(at int, commit bool) error {
 	requested, acked := txnAborted, txnAborted
 	if commit {
 		requested, acked = txnCommitting, txnCommitted
 	}
-	x.update(func(m *model) { m.txns[at].outcome = requested })
-	if err := x.c.endTxn(x.txnProducer, commit); err != nil {
+	c.update(func(m *model) { m.txns[at].outcome = requested })
+	if err := c.c.endTxn(c.txnProducer, commit); err != nil {
 		return err
 	}
-	x.update(func(m *model) { m.txns[at].outcome = acked })
+	c.update(func(m *model) { m.txns[at].outcome = acked })
 	return nil
 }
 

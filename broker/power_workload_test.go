@@ -409,9 +409,9 @@ func (w *workload) configure(c *wireClient, topic, key, value string) error {
 
 // known returns the partitions of topics whose creation was acknowledged and whose
 // deletion was not requested, in order.
-func (p *model) known() []tp {
+func (m *model) known() []tp {
 	var out []tp
-	for name, t := range p.topics {
+	for name, t := range m.topics {
 		if t.live() {
 			for i := range t.partCount {
 				out = append(out, tp{name, int32(i)})

@@ -53,44 +53,44 @@ type findings struct {
 	wantViolation string // prefix of the violation that ends the search; "" for any
 }
 
-func (v *findings) count(c powerCut) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.cuts++
+func (f *findings) count(c powerCut) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.cuts++
 	if c.starting {
-		v.starting++
+		f.starting++
 	}
 	if c.loading {
-		v.loading++
+		f.loading++
 	}
 	if c.lost.Bytes > 0 {
-		v.lossy[c.disk.Fingerprint()] = true
+		f.lossy[c.disk.Fingerprint()] = true
 	}
 	for _, t := range c.model.topics {
 		if t.deleting {
-			v.deleting++
+			f.deleting++
 		}
 	}
 	outcome := func(o txnOutcome) func(*txnModel) bool {
 		return func(x *txnModel) bool { return x.outcome == o }
 	}
 	if slices.ContainsFunc(c.model.txns, outcome(txnOpen)) {
-		v.open++
+		f.open++
 	}
 	if slices.ContainsFunc(c.model.txns, outcome(txnCommitting)) {
-		v.deciding++
+		f.deciding++
 	}
 }
 
-func (v *findings) broken() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return slices.ContainsFunc(v.violations, func(text string) bool { return strings.HasPrefix(text, v.wantViolation) })
+func (f *findings) broken() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.ContainsFunc(f.violations, func(text string) bool { return strings.HasPrefix(text, f.wantViolation) })
 }
 
 // inspection checks one node that was started on the disk after a power cut.
 type inspection struct {
-	v        *findings
+	findings *findings
 	model    *model
 	at       string
 	timedOut bool // transactions that were open at the power cut have timed out by now
@@ -99,9 +99,9 @@ type inspection struct {
 }
 
 func (i *inspection) violate(name, format string, args ...any) {
-	i.v.mu.Lock()
-	defer i.v.mu.Unlock()
-	i.v.violations = append(i.v.violations, fmt.Sprintf("%s: %s; %s", name, fmt.Sprintf(format, args...), i.at))
+	i.findings.mu.Lock()
+	defer i.findings.mu.Unlock()
+	i.findings.violations = append(i.findings.violations, fmt.Sprintf("%s: %s; %s", name, fmt.Sprintf(format, args...), i.at))
 	i.bad = true
 }
 
@@ -115,10 +115,10 @@ func (i *inspection) ok(err error) bool {
 
 // inspect starts a node on the disk after a power cut and checks it. It recurses up to depth times, with
 // further power cuts during startup and after clients have resumed.
-func (v *findings) inspect(c powerCut, depth int) {
-	v.count(c)
+func (f *findings) inspect(c powerCut, depth int) {
+	f.count(c)
 	rng := rand.New(rand.NewPCG(c.seed, 7))
-	i := &inspection{v: v, model: c.model.clone(), at: c.at, timedOut: c.ahead() > 0}
+	i := &inspection{findings: f, model: c.model.clone(), at: c.at, timedOut: c.ahead() > 0}
 	during := &startCuts{cut: c, rng: rng}
 	if depth > 0 {
 		c.disk.OnOp(during.onOp)
@@ -138,7 +138,7 @@ func (v *findings) inspect(c powerCut, depth int) {
 	}
 	i.ok(node.shutdown())
 	for _, cut := range next {
-		v.inspect(cut, depth-1)
+		f.inspect(cut, depth-1)
 	}
 }
 
@@ -409,30 +409,30 @@ func (i *inspection) resume() error {
 	return nil
 }
 
-func (v *findings) report(t *testing.T) {
+func (f *findings) report(t *testing.T) {
 	t.Helper()
-	for n, text := range v.violations {
+	for n, text := range f.violations {
 		if n == 10 {
-			t.Errorf("and %d more", len(v.violations)-n)
+			t.Errorf("and %d more", len(f.violations)-n)
 			break
 		}
 		t.Error(text)
 	}
 	t.Logf("%d power cuts of the whole node, %d of them during a start (%d while groups were loaded), %d while a topic was deleted; %d distinct crash states lost unsynced bytes",
-		v.cuts, v.starting, v.loading, v.deleting, len(v.lossy))
+		f.cuts, f.starting, f.loading, f.deleting, len(f.lossy))
 }
 
 // runPowerCuts runs workloads until want power cuts were inspected, or one caused the wanted violation.
 func runPowerCuts(t *testing.T, s script, want, steps int, wantViolation string, disk func(*env.MemFS) env.FS) *findings {
 	t.Helper()
-	v := &findings{lossy: map[uint64]bool{}, wantViolation: wantViolation}
-	for seed := uint64(1); v.cuts < want && !v.broken(); seed++ {
+	f := &findings{lossy: map[uint64]bool{}, wantViolation: wantViolation}
+	for seed := uint64(1); f.cuts < want && !f.broken(); seed++ {
 		var g errgroup.Group
 		g.SetLimit(4)
 		for _, image := range runWorkload(t, s, seed, steps, 25, disk) {
 			g.Go(func() error {
-				if !v.broken() {
-					v.inspect(image, 1)
+				if !f.broken() {
+					f.inspect(image, 1)
 				}
 				return nil
 			})
@@ -441,7 +441,7 @@ func runPowerCuts(t *testing.T, s script, want, steps int, wantViolation string,
 			t.Fatal(err)
 		}
 	}
-	return v
+	return f
 }
 
 func TestNodePowerCutLosesNothingAcknowledged(t *testing.T) {

@@ -47,42 +47,42 @@ type claimState struct {
 }
 
 // handleClaim handles a request from a cluster that has a member registered at this node's address.
-func (p *components) handleClaim(claim controller.Claim) {
+func (cs *components) handleClaim(claim controller.Claim) {
 	select {
-	case <-p.serving:
+	case <-cs.serving:
 	default:
 		return // the image is not up to date yet; the cluster will retry
 	}
-	p.claims.mu.Lock()
-	defer p.claims.mu.Unlock()
-	n := p.node
+	cs.claims.mu.Lock()
+	defer cs.claims.mu.Unlock()
+	n := cs.node
 	switch {
-	case p.claims.resolved:
-	case !p.matchesClaim(claim):
-		if now := n.env.Clock.Now(); now.Sub(p.claims.lastLogged) > time.Minute {
-			p.claims.lastLogged = now
+	case cs.claims.resolved:
+	case !cs.matchesClaim(claim):
+		if now := n.env.Clock.Now(); now.Sub(cs.claims.lastLogged) > time.Minute {
+			cs.claims.lastLogged = now
 			n.logger.Warn("another cluster has a broker at this address, and its requests are refused; start that broker at its new address, "+
 				"or run weir cluster remove there", slog.String("cluster", claim.Cluster), slog.String("caller", claim.Caller))
 		}
-	case p.canDropMetadata(claim):
-		p.claims.resolved = true
-		p.dir.RefuseWrites(metadata.Refuse(kerr.NotLeaderForPartition, "this node is joining cluster %s", claim.Cluster))
-		p.claims.rejoin <- &rejoinError{claim}
+	case cs.canDropMetadata(claim):
+		cs.claims.resolved = true
+		cs.dir.RefuseWrites(metadata.Refuse(kerr.NotLeaderForPartition, "this node is joining cluster %s", claim.Cluster))
+		cs.claims.rejoin <- &rejoinError{claim}
 	default:
-		reason := p.conflictMessage(claim)
-		if p.dir.WritesRefused() == nil {
-			p.refuseWrites(reason)
+		reason := cs.conflictMessage(claim)
+		if cs.dir.WritesRefused() == nil {
+			cs.refuseWrites(reason)
 		}
-		err := env.WriteFileAtomic(p.dir.FS(), filepath.Join(n.settings.dir, conflictFile), []byte(reason+"\n"))
-		p.claims.resolved = err == nil // on failure, the next claim retries the write
+		err := env.WriteFileAtomic(cs.dir.FS(), filepath.Join(n.settings.dir, conflictFile), []byte(reason+"\n"))
+		cs.claims.resolved = err == nil // on failure, the next claim retries the write
 	}
 }
 
 // matchesClaim reports whether this node can be the member that the caller expects. Addresses are reused, and a stale
 // address must not stop a broker of another cluster, or a node that is configured with a different identity.
-func (p *components) matchesClaim(claim controller.Claim) bool {
-	s := &p.node.settings
-	same := claim.Cluster == p.dir.ClusterID()
+func (cs *components) matchesClaim(claim controller.Claim) bool {
+	s := &cs.node.settings
+	same := claim.Cluster == cs.dir.ClusterID()
 	if claim.Node >= 0 && claim.Node != s.nodeID && (s.hasNodeID || same) {
 		return false
 	}
@@ -91,27 +91,27 @@ func (p *components) matchesClaim(claim controller.Claim) bool {
 
 // canDropMetadata reports whether this node's metadata can be dropped without losing data. If so, any partition
 // directories belong to the caller's cluster and predate the loss of the metadata log.
-func (p *components) canDropMetadata(claim controller.Claim) bool {
-	if !claim.Alone || !p.controller.Image().Unused() {
+func (cs *components) canDropMetadata(claim controller.Claim) bool {
+	if !claim.Alone || !cs.controller.Image().Unused() {
 		return false
 	}
-	logs, err := p.dir.Logs()
+	logs, err := cs.dir.Logs()
 	isData := func(l commitlog.LogInfo) bool { return l.Topic != metadata.ClusterMetadata }
-	return err == nil && (claim.Cluster == p.dir.ClusterID() || !slices.ContainsFunc(logs, isData))
+	return err == nil && (claim.Cluster == cs.dir.ClusterID() || !slices.ContainsFunc(logs, isData))
 }
 
 // conflictMessage explains why this node refuses writes, and what to do.
-func (p *components) conflictMessage(claim controller.Claim) string {
-	dir := p.node.settings.dir
+func (cs *components) conflictMessage(claim controller.Claim) string {
+	dir := cs.node.settings.dir
 	return fmt.Sprintf("this node refuses writes: it runs as a separate cluster, while cluster %[1]s (at %[2]s) has a broker at its address. "+
 		"Records written here are not in that cluster, and can still be read. To rejoin: copy what you need, stop this node, "+
 		"move %[3]s aside and keep it, and start with --join %[2]s. To stay separate: run weir cluster remove in that cluster, "+
 		"delete the file %[4]s, and restart", claim.Cluster, claim.Caller, dir, filepath.Join(dir, conflictFile))
 }
 
-func (p *components) refuseWrites(reason string) {
-	p.dir.RefuseWrites(metadata.Refuse(kerr.KafkaStorageError, "%s", reason))
-	p.node.logger.Error("two clusters claim this node, so it has stopped accepting writes", slog.String("detail", reason))
+func (cs *components) refuseWrites(reason string) {
+	cs.dir.RefuseWrites(metadata.Refuse(kerr.KafkaStorageError, "%s", reason))
+	cs.node.logger.Error("two clusters claim this node, so it has stopped accepting writes", slog.String("detail", reason))
 }
 
 // readConflict returns why an earlier run refused writes, or "".
@@ -125,16 +125,16 @@ func (n *Node) readConflict() (string, error) {
 
 // dropMetadata prepares the directory for joining. It must be called once nothing else uses the directory. If a topic was
 // created at the last moment, it does nothing, and the next run refuses writes.
-func (p *components) dropMetadata(claim controller.Claim) error {
-	if !p.canDropMetadata(claim) {
+func (cs *components) dropMetadata(claim controller.Claim) error {
+	if !cs.canDropMetadata(claim) {
 		return nil
 	}
-	n := p.node
-	if err := p.dir.Delete(metadata.ClusterMetadata, 0); err != nil {
+	n := cs.node
+	if err := cs.dir.Delete(metadata.ClusterMetadata, 0); err != nil {
 		return err
 	}
 	stale := []string{epochFile}
-	if claim.Cluster != p.dir.ClusterID() {
+	if claim.Cluster != cs.dir.ClusterID() {
 		stale = append(stale, layout.MetaFile)
 	}
 	n.logger.Warn("this node has stored nothing, and a cluster has a broker at its address: joining as that broker",

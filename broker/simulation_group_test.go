@@ -33,9 +33,9 @@ type copier struct {
 }
 
 // copyBatch copies one poll of records. After an error the outcome is unknown, so the next incarnation refetches the offsets.
-func (m *copier) copyBatch(ctx context.Context) error {
-	fetched := m.in.PollRecords(ctx, 100)
-	defer m.in.AllowRebalance()
+func (c *copier) copyBatch(ctx context.Context) error {
+	fetched := c.in.PollRecords(ctx, 100)
+	defer c.in.AllowRebalance()
 	if ctx.Err() != nil || fetched.Empty() {
 		return ctx.Err()
 	}
@@ -47,26 +47,26 @@ func (m *copier) copyBatch(ctx context.Context) error {
 	})
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), clientTimeout)
 	defer cancel()
-	if err := m.out.BeginTransaction(); err != nil {
+	if err := c.out.BeginTransaction(); err != nil {
 		return err
 	}
-	err := m.out.ProduceSync(ctx, records...).FirstErr()
+	err := c.out.ProduceSync(ctx, records...).FirstErr()
 	if err == nil {
-		err = m.addOffsets(ctx, next)
+		err = c.addOffsets(ctx, next)
 	}
 	if err != nil {
-		return errors.Join(err, m.out.EndTransaction(ctx, kgo.TryAbort))
+		return errors.Join(err, c.out.EndTransaction(ctx, kgo.TryAbort))
 	}
-	return m.out.EndTransaction(ctx, kgo.TryCommit)
+	return c.out.EndTransaction(ctx, kgo.TryCommit)
 }
 
 // addOffsets adds the group's offsets to the transaction.
-func (m *copier) addOffsets(ctx context.Context, next map[int32]int64) error {
+func (c *copier) addOffsets(ctx context.Context, next map[int32]int64) error {
 	var offsets []kafka.Offset
 	for partition, offset := range next {
 		offsets = append(offsets, kafka.Offset{Topic: source, Partition: partition, Next: offset})
 	}
-	return kafka.AddOffsets(ctx, m.out, m.name, &kafka.Member{Group: copiers, Client: m.in, Implicit: true}, offsets)
+	return kafka.AddOffsets(ctx, c.out, c.name, &kafka.Member{Group: copiers, Client: c.in, Implicit: true}, offsets)
 }
 
 // watchGroup polls the group's committed offsets.

@@ -97,9 +97,9 @@ func newLoad(t *testing.T, w *world) *load {
 type slowConn struct{ net.Conn }
 
 // Write writes after a short delay.
-func (f slowConn) Write(b []byte) (int, error) {
+func (c slowConn) Write(b []byte) (int, error) {
 	time.Sleep(time.Millisecond)
-	return f.Conn.Write(b)
+	return c.Conn.Write(b)
 }
 
 // seedNames are aliases that resolve to the brokers' current addresses.

@@ -40,59 +40,59 @@ func newFixture(t *testing.T, disk *env.MemFS) *fixture {
 	return &fixture{t: t, disk: disk, node: node, wireClient: client}
 }
 
-func (s *fixture) shutdown() {
-	s.t.Helper()
-	s.close()
-	if err := s.node.shutdown(); err != nil {
-		s.t.Fatal(err)
+func (f *fixture) shutdown() {
+	f.t.Helper()
+	f.close()
+	if err := f.node.shutdown(); err != nil {
+		f.t.Fatal(err)
 	}
 }
 
 // stoppedCleanly reports whether the node has left the clean shutdown marker.
-func (s *fixture) stoppedCleanly() bool {
-	s.t.Helper()
-	_, err := s.disk.Stat("/data/.kafka_cleanshutdown")
+func (f *fixture) stoppedCleanly() bool {
+	f.t.Helper()
+	_, err := f.disk.Stat("/data/.kafka_cleanshutdown")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	return err == nil
 }
 
-func (s *fixture) create(topic string, partitions int32) {
-	s.t.Helper()
-	if _, err := s.createTopic(topic, partitions, nil); err != nil {
-		s.t.Fatal(err)
+func (f *fixture) create(topic string, partitions int32) {
+	f.t.Helper()
+	if _, err := f.createTopic(topic, partitions, nil); err != nil {
+		f.t.Fatal(err)
 	}
 }
 
-func (s *fixture) write(at tp, value string) {
-	s.t.Helper()
-	if _, err := s.produce(at, -1, batchOf(nil, []string{value})); err != nil {
-		s.t.Fatalf("produce to %s: %v", at, err)
+func (f *fixture) write(at tp, value string) {
+	f.t.Helper()
+	if _, err := f.produce(at, -1, batchOf(nil, []string{value})); err != nil {
+		f.t.Fatalf("produce to %s: %v", at, err)
 	}
 }
 
 // wantValues checks that a partition holds exactly these values.
-func (s *fixture) wantValues(at tp, want ...string) {
-	s.t.Helper()
-	records, _, err := s.fetch(at, 0)
+func (f *fixture) wantValues(at tp, want ...string) {
+	f.t.Helper()
+	records, _, err := f.fetch(at, 0)
 	if err != nil {
-		s.t.Fatalf("fetch from %s: %v", at, err)
+		f.t.Fatalf("fetch from %s: %v", at, err)
 	}
 	var got []string
 	for _, r := range records {
 		got = append(got, r.value)
 	}
 	if !slices.Equal(got, want) {
-		s.t.Errorf("%s holds %q, want %q", at, got, want)
+		f.t.Errorf("%s holds %q, want %q", at, got, want)
 	}
 }
 
-func (s *fixture) leaders(topic string) string {
-	s.t.Helper()
-	topics, err := s.topics()
+func (f *fixture) leaders(topic string) string {
+	f.t.Helper()
+	topics, err := f.topics()
 	if err != nil {
-		s.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 	return fmt.Sprint(topics[topic].leaders)
 }
@@ -104,12 +104,12 @@ func TestAPartitionServesOnceItsLogOpens(t *testing.T) {
 	for _, cause := range []error{syscall.EMFILE, syscall.ENOSPC, syscall.EIO} {
 		t.Run(cause.Error(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newFixture(t, env.NewMemFS())
-				s.create("orders", 2)
-				s.write(tp{"orders", 0}, "a")
-				s.write(tp{"orders", 1}, "b")
-				disk, _ := s.disk.Crash(env.KeepNothing, 1)
-				s.shutdown()
+				f := newFixture(t, env.NewMemFS())
+				f.create("orders", 2)
+				f.write(tp{"orders", 0}, "a")
+				f.write(tp{"orders", 1}, "b")
+				disk, _ := f.disk.Crash(env.KeepNothing, 1)
+				f.shutdown()
 
 				fail := func(op env.Op) error {
 					if op.Kind == env.OpOpen && strings.Contains(op.Name, "/orders-1/") {
@@ -118,27 +118,27 @@ func TestAPartitionServesOnceItsLogOpens(t *testing.T) {
 					return nil
 				}
 				disk.OnOp(fail)
-				s = newFixture(t, disk)
-				if got := s.leaders("orders"); got != "[1 -1]" {
+				f = newFixture(t, disk)
+				if got := f.leaders("orders"); got != "[1 -1]" {
 					t.Errorf("led by %s", got)
 				}
-				s.wantValues(tp{"orders", 0}, "a")
-				s.shutdown()
-				if s.stoppedCleanly() {
+				f.wantValues(tp{"orders", 0}, "a")
+				f.shutdown()
+				if f.stoppedCleanly() {
 					t.Error("a log that was never recovered counts as stopped cleanly")
 				}
 
-				s = newFixture(t, disk)
+				f = newFixture(t, disk)
 				disk.OnOp(nil)
 				time.Sleep(15 * time.Second)
 				synctest.Wait()
-				if got := s.leaders("orders"); got != "[1 1]" {
+				if got := f.leaders("orders"); got != "[1 1]" {
 					t.Fatalf("once the log can be opened, led by %s", got)
 				}
-				s.write(tp{"orders", 1}, "c")
-				s.wantValues(tp{"orders", 1}, "b", "c")
-				s.shutdown()
-				if !s.stoppedCleanly() {
+				f.write(tp{"orders", 1}, "c")
+				f.wantValues(tp{"orders", 1}, "b", "c")
+				f.shutdown()
+				if !f.stoppedCleanly() {
 					t.Error("no clean shutdown marker once everything was recovered")
 				}
 			})
@@ -149,28 +149,28 @@ func TestAPartitionServesOnceItsLogOpens(t *testing.T) {
 // TestRecoveryFromAFullDisk checks that reads and metadata keep working, and that producers resume once there is space.
 func TestRecoveryFromAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newFixture(t, env.NewMemFS())
+		f := newFixture(t, env.NewMemFS())
 		at := tp{"orders", 0}
-		s.create("orders", 1)
-		s.write(at, "a")
-		s.disk.SetCapacity(1)
+		f.create("orders", 1)
+		f.write(at, "a")
+		f.disk.SetCapacity(1)
 		for range 3 {
-			if _, err := s.produce(at, -1, batchOf(nil, []string{"lost"})); err == nil {
+			if _, err := f.produce(at, -1, batchOf(nil, []string{"lost"})); err == nil {
 				t.Fatal("acknowledged on a full disk")
 			}
 			time.Sleep(time.Second)
 		}
-		s.wantValues(at, "a")
-		if got := s.leaders("orders"); got != "[1]" {
+		f.wantValues(at, "a")
+		if got := f.leaders("orders"); got != "[1]" {
 			t.Errorf("led by %s", got)
 		}
-		s.disk.SetCapacity(0)
-		s.wantWritable(at, "b")
-		s.wantValues(at, "a", "b")
-		if err := eventually(func() error { _, err := s.createTopic("later", 1, nil); return err }); err != nil {
+		f.disk.SetCapacity(0)
+		f.wantWritable(at, "b")
+		f.wantValues(at, "a", "b")
+		if err := eventually(func() error { _, err := f.createTopic("later", 1, nil); return err }); err != nil {
 			t.Errorf("create a topic once there is space: %v", err)
 		}
-		s.shutdown()
+		f.shutdown()
 	})
 }
 
@@ -178,9 +178,9 @@ func TestRecoveryFromAFullDisk(t *testing.T) {
 // after a switch to compaction and a restart.
 func TestUnusualBatchesAreServedUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newFixture(t, env.NewMemFS())
+		f := newFixture(t, env.NewMemFS())
 		at := tp{"odd", 0}
-		if _, err := s.createTopic(at.topic, 1, map[string]string{"segment.bytes": "1024", "min.cleanable.dirty.ratio": "0"}); err != nil {
+		if _, err := f.createTopic(at.topic, 1, map[string]string{"segment.bytes": "1024", "min.cleanable.dirty.ratio": "0"}); err != nil {
 			t.Fatal(err)
 		}
 		k := []byte("k")
@@ -191,7 +191,7 @@ func TestUnusualBatchesAreServedUnchanged(t *testing.T) {
 			mutated(plain("no gzip"), withAttributes(1)), mutated(plain("no snappy"), withAttributes(2)), mutated(plain("no lz4"), withAttributes(3)), mutated(plain("no zstd"), withAttributes(4)),
 			plain(strings.Repeat("a", 700)), plain(strings.Repeat("b", 700)), plain("c"),
 		} {
-			base, err := s.produce(at, -1, b)
+			base, err := f.produce(at, -1, b)
 			if err != nil {
 				t.Fatalf("%x: %v", b, err)
 			}
@@ -202,7 +202,7 @@ func TestUnusualBatchesAreServedUnchanged(t *testing.T) {
 			t.Helper()
 			var got []byte
 			for next := int64(0); len(got) < len(sent); {
-				fetched, err := s.fetchPartition(at, next, 0)
+				fetched, err := f.fetchPartition(at, next, 0)
 				if err != nil || len(fetched.RecordBatches) == 0 {
 					t.Fatalf("%s: fetch at %d: %v", when, next, err)
 				}
@@ -213,19 +213,19 @@ func TestUnusualBatchesAreServedUnchanged(t *testing.T) {
 			if !bytes.Equal(got, sent) {
 				t.Errorf("%s: what was sent is not what is read", when)
 			}
-			if first, err := s.listOffset(at, 0); err != nil || first != 3 {
+			if first, err := f.listOffset(at, 0); err != nil || first != 3 {
 				t.Errorf("%s: the first record with a time is at %d, want 3: %v", when, first, err)
 			}
 		}
 		wantServed("at first")
-		if err := s.setConfig(at.topic, "cleanup.policy", "compact"); err != nil {
+		if err := f.setConfig(at.topic, "cleanup.policy", "compact"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
 		wantServed("compacted")
-		s.shutdown()
-		s = newFixture(t, s.disk)
+		f.shutdown()
+		f = newFixture(t, f.disk)
 		wantServed("after a restart")
-		s.shutdown()
+		f.shutdown()
 	})
 }

@@ -19,9 +19,9 @@ type failingWriter struct {
 	err  error
 }
 
-func (c *failingWriter) Write(b []byte) (int, error) {
-	if c.left--; c.left < 0 {
-		return 0, c.err
+func (w *failingWriter) Write(b []byte) (int, error) {
+	if w.left--; w.left < 0 {
+		return 0, w.err
 	}
 	return len(b), nil
 }

@@ -19,21 +19,21 @@ type recorder struct {
 	uncommitted int
 }
 
-func (d *recorder) Replay(r machine.Record) error {
-	d.replayed = append(d.replayed, string(r.Key)+string(bytes.TrimSpace(r.Value)))
-	d.uncommitted++
+func (rec *recorder) Replay(r machine.Record) error {
+	rec.replayed = append(rec.replayed, string(r.Key)+string(bytes.TrimSpace(r.Value)))
+	rec.uncommitted++
 	if string(r.Value) == "?" {
 		return errors.New("unreadable record")
 	}
 	return nil
 }
 
-func (d *recorder) ReplayMarker(machine.Marker) {
-	d.replayed = append(d.replayed, "|")
-	d.uncommitted++
+func (rec *recorder) ReplayMarker(machine.Marker) {
+	rec.replayed = append(rec.replayed, "|")
+	rec.uncommitted++
 }
 
-func (d *recorder) Commit(n int) { d.uncommitted -= n }
+func (rec *recorder) Commit(n int) { rec.uncommitted -= n }
 
 // batchOf builds a batch from a word: a one-letter key, then the value. T is transactional, Z is compressed, | is a marker.
 func batchOf(word string) record.Batch {
@@ -67,16 +67,16 @@ func TestLoadSkipsSupersededRecords(t *testing.T) {
 		"a compressed batch is flushed":  {"a1 aZ a2", "aZ a2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := &recorder{}
-			buffered := newBacklog(d, slog.New(slog.DiscardHandler))
+			rec := &recorder{}
+			buffered := newBacklog(rec, slog.New(slog.DiscardHandler))
 			for word := range strings.FieldsSeq(c.log) {
 				if err := replayBatch(buffered, batchOf(word)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			buffered.flush()
-			if got := strings.Join(d.replayed, " "); got != c.want || d.uncommitted != 0 {
-				t.Errorf("the machine got %q, %d of it not committed; want %q", got, d.uncommitted, c.want)
+			if got := strings.Join(rec.replayed, " "); got != c.want || rec.uncommitted != 0 {
+				t.Errorf("the machine got %q, %d of it not committed; want %q", got, rec.uncommitted, c.want)
 			}
 		})
 	}

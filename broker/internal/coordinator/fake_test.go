@@ -278,7 +278,7 @@ type fixture struct {
 }
 
 // withRuntime runs a test against a runtime in a synctest bubble.
-func withRuntime(t *testing.T, o Options, test func(b *fixture)) {
+func withRuntime(t *testing.T, o Options, test func(f *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		o.Env, o.Logger = env.Env{Clock: env.Real().Clock}, slog.New(slog.DiscardHandler)
@@ -288,14 +288,14 @@ func withRuntime(t *testing.T, o Options, test func(b *fixture)) {
 		if o.Machine == nil {
 			o.Machine = newFakeMachine
 		}
-		b := &fixture{T: t, Runtime: New(o), done: make(chan error, 1)}
+		f := &fixture{T: t, Runtime: New(o), done: make(chan error, 1)}
 		ctx, cancel := context.WithCancel(t.Context())
-		b.cancel = cancel
-		go func() { b.done <- b.Runtime.Run(ctx) }()
-		test(b)
+		f.cancel = cancel
+		go func() { f.done <- f.Runtime.Run(ctx) }()
+		test(f)
 		cancel()
 		synctest.Wait()
-		if err := <-b.done; err != nil {
+		if err := <-f.done; err != nil {
 			t.Errorf("run: %v", err)
 		}
 	})
@@ -309,52 +309,52 @@ type response struct {
 	times int
 }
 
-func (a *response) count() int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.times
+func (r *response) count() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.times
 }
 
 // submit submits an event to partition 0. Any reply is available after synctest.Wait.
-func (b *fixture) submit(event any) *response {
-	a := &response{}
-	b.Submit(0, event, func(v any, err error) {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.value, a.err = v, err
-		a.times++
+func (f *fixture) submit(event any) *response {
+	r := &response{}
+	f.Submit(0, event, func(v any, err error) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.value, r.err = v, err
+		r.times++
 	})
-	return a
+	return r
 }
 
-func (b *fixture) expect(what string, a *response, value any, err error) {
-	b.Helper()
+func (f *fixture) expect(what string, r *response, value any, err error) {
+	f.Helper()
 	synctest.Wait()
-	if a.count() != 1 || a.value != value || !errors.Is(a.err, err) {
-		b.Fatalf("%s: got %v, %v (%d times), want %v, %v", what, a.value, a.err, a.times, value, err)
+	if r.count() != 1 || r.value != value || !errors.Is(r.err, err) {
+		f.Fatalf("%s: got %v, %v (%d times), want %v, %v", what, r.value, r.err, r.times, value, err)
 	}
 }
 
-func (b *fixture) expectPending(what string, a *response) {
-	b.Helper()
+func (f *fixture) expectPending(what string, r *response) {
+	f.Helper()
 	synctest.Wait()
-	if a.count() != 0 {
-		b.Fatalf("%s: unexpected reply %v, %v", what, a.value, a.err)
+	if r.count() != 0 {
+		f.Fatalf("%s: unexpected reply %v, %v", what, r.value, r.err)
 	}
 }
 
-func (b *fixture) load(log Log) {
-	b.Helper()
-	b.Load(0, 1, log)
+func (f *fixture) load(log Log) {
+	f.Helper()
+	f.Load(0, 1, log)
 	synctest.Wait()
-	b.expect("read", b.submit(read{"?"}), "", nil)
+	f.expect("read", f.submit(read{"?"}), "", nil)
 }
 
-func (b *fixture) query(key string) any {
-	b.Helper()
-	v, err := b.Query(0, read{key})
+func (f *fixture) query(key string) any {
+	f.Helper()
+	v, err := f.Query(0, read{key})
 	if err != nil {
-		b.Fatalf("query: %v", err)
+		f.Fatalf("query: %v", err)
 	}
 	return v
 }

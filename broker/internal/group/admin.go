@@ -9,10 +9,10 @@ import (
 const GroupType = "classic"
 
 // describe handles DescribeGroups for one group. Member metadata is returned only in Stable, when the protocol is known.
-func (t *decision) describe(e *Describe) {
-	g := t.find(e.Group)
+func (dec *decision) describe(e *Describe) {
+	g := dec.find(e.Group)
 	if g == nil {
-		t.reject(kerr.GroupIDNotFound)
+		dec.reject(kerr.GroupIDNotFound)
 		return
 	}
 	r := kmsg.NewDescribeGroupsResponseGroup()
@@ -29,23 +29,23 @@ func (t *decision) describe(e *Describe) {
 		}
 		r.Members = append(r.Members, d)
 	}
-	t.respond(&r)
+	dec.respond(&r)
 }
 
 // list handles ListGroups for the groups of this partition.
-func (t *decision) list(e *List) {
+func (dec *decision) list(e *List) {
 	groups := []kmsg.ListGroupsResponseGroup{}
-	ids := make(map[string]bool, len(t.groups))
-	for id := range t.groups {
+	ids := make(map[string]bool, len(dec.groups))
+	for id := range dec.groups {
 		ids[id] = true
 	}
-	for id := range t.durable.offsets {
-		if t.durable.has(id) {
+	for id := range dec.durable.offsets {
+		if dec.durable.has(id) {
 			ids[id] = true
 		}
 	}
 	for _, id := range sortedKeys(ids) {
-		g := t.groups[id]
+		g := dec.groups[id]
 		if g == nil {
 			g = newClassic(id, nil)
 		}
@@ -56,26 +56,26 @@ func (t *decision) list(e *List) {
 		r.Group, r.ProtocolType, r.GroupState, r.GroupType = id, g.protocolType, g.state.String(), GroupType
 		groups = append(groups, r)
 	}
-	t.respond(groups)
+	dec.respond(groups)
 }
 
 // deleteGroup removes a group without members, and its offsets.
-func (t *decision) deleteGroup(e *DeleteGroup) {
-	g := t.find(e.Group)
+func (dec *decision) deleteGroup(e *DeleteGroup) {
+	g := dec.find(e.Group)
 	switch {
 	case g == nil:
-		t.reject(kerr.GroupIDNotFound)
+		dec.reject(kerr.GroupIDNotFound)
 		return
 	case g.state != Empty:
-		t.reject(kerr.NonEmptyGroup)
+		dec.reject(kerr.NonEmptyGroup)
 		return
 	}
-	for _, w := range t.durable.slots(g.id, func(s *slot) bool { return s.latest != nil || len(s.open) > 0 }) {
+	for _, w := range dec.durable.slots(g.id, func(s *slot) bool { return s.latest != nil || len(s.open) > 0 }) {
 		for _, partition := range w.Partitions {
-			t.dropOffset(offsetKey{g.id, w.Topic, partition})
+			dec.dropOffset(offsetKey{g.id, w.Topic, partition})
 		}
 	}
-	t.write(encodeMetadataKey(g.id), nil)
-	t.forget(g)
-	t.respond(nil)
+	dec.write(encodeMetadataKey(g.id), nil)
+	dec.forget(g)
+	dec.respond(nil)
 }

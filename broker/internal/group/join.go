@@ -12,39 +12,39 @@ import (
 )
 
 // join handles a JoinGroup request.
-func (t *decision) join(e *Join) {
-	g := t.find(e.Group)
+func (dec *decision) join(e *Join) {
+	g := dec.find(e.Group)
 	switch {
-	case e.SessionTimeout < t.options.MinSessionTimeout || e.SessionTimeout > t.options.MaxSessionTimeout:
-		t.reject(kerr.InvalidSessionTimeout)
+	case e.SessionTimeout < dec.options.MinSessionTimeout || e.SessionTimeout > dec.options.MaxSessionTimeout:
+		dec.reject(kerr.InvalidSessionTimeout)
 		return
-	case !e.fits(t.options.MaxRecordBytes):
-		t.reject(kerr.InvalidRequest)
+	case !e.fits(dec.options.MaxRecordBytes):
+		dec.reject(kerr.InvalidRequest)
 		return
 	case g == nil && e.MemberID != "":
-		t.reject(kerr.UnknownMemberID)
+		dec.reject(kerr.UnknownMemberID)
 		return
 	case g == nil:
-		g = t.create(e.Group)
+		g = dec.create(e.Group)
 	}
-	defer t.updateTimer(g)
-	if !t.accepts(g, e.MemberID) {
-		t.reject(kerr.GroupMaxSizeReached)
+	defer dec.updateTimer(g)
+	if !dec.accepts(g, e.MemberID) {
+		dec.reject(kerr.GroupMaxSizeReached)
 		if m := g.byID[e.MemberID]; m != nil {
-			t.expel(g, m)
+			dec.expel(g, m)
 		}
 		delete(g.pendingMembers, e.MemberID)
-		t.maybeCompleteJoin(g)
+		dec.maybeCompleteJoin(g)
 		return
 	}
 	if !g.supports(e.ProtocolType, e.Protocols) {
-		t.reject(kerr.InconsistentGroupProtocol)
+		dec.reject(kerr.InconsistentGroupProtocol)
 		return
 	}
 	if e.MemberID == "" {
-		t.joinNew(g, e)
+		dec.joinNew(g, e)
 	} else {
-		t.joinKnown(g, e)
+		dec.joinKnown(g, e)
 	}
 }
 
@@ -71,16 +71,16 @@ func (e *Join) prefix() string {
 }
 
 // accepts reports whether the group's size limits allow the member to join.
-func (t *decision) accepts(g *classic, memberID string) bool {
+func (dec *decision) accepts(g *classic, memberID string) bool {
 	m := g.byID[memberID]
-	if m == nil && g.numNew() >= t.options.MaxNewMembers {
+	if m == nil && g.numNew() >= dec.options.MaxNewMembers {
 		return false
 	}
 	switch g.state {
 	case PreparingRebalance:
-		return (m != nil && m.join != 0) || g.numJoining() < t.options.MaxSize
+		return (m != nil && m.join != 0) || g.numJoining() < dec.options.MaxSize
 	case CompletingRebalance, Stable:
-		return m != nil || len(g.members) < t.options.MaxSize
+		return m != nil || len(g.members) < dec.options.MaxSize
 	case Empty, Dead:
 	}
 	return true
@@ -88,19 +88,19 @@ func (t *decision) accepts(g *classic, memberID string) bool {
 
 // joinNew handles a join without a member id. From version 4 the client only receives an id and must join again with it,
 // so that a client that never reads the response leaves no member behind (KIP-394).
-func (t *decision) joinNew(g *classic, e *Join) {
+func (dec *decision) joinNew(g *classic, e *Join) {
 	id := e.prefix() + "-" + e.Random
 	if e.InstanceID != nil {
 		if old := g.static[*e.InstanceID]; old != nil {
-			t.replaceStatic(g, old, id, e)
+			dec.replaceStatic(g, old, id, e)
 			return
 		}
 	} else if e.Version >= 4 {
-		t.addPendingMember(g, id, t.now.Add(e.SessionTimeout))
-		t.reply(t.token, Joined{MemberID: id}, kerr.MemberIDRequired)
+		dec.addPendingMember(g, id, dec.now.Add(e.SessionTimeout))
+		dec.reply(dec.token, Joined{MemberID: id}, kerr.MemberIDRequired)
 		return
 	}
-	t.admit(g, id, e)
+	dec.admit(g, id, e)
 }
 
 // pendingID identifies a member id that was issued but not yet used to join.
@@ -108,60 +108,60 @@ type pendingID struct{ group, id string }
 
 // addPendingMember records an issued member id. If too many are pending, the oldest is dropped: clients normally join
 // with their id immediately, and otherwise request a new one.
-func (t *decision) addPendingMember(g *classic, id string, until time.Time) {
+func (dec *decision) addPendingMember(g *classic, id string, until time.Time) {
 	g.pendingMembers[id] = until
-	t.pendingIDs = append(t.pendingIDs, pendingID{g.id, id})
-	if len(t.pendingIDs) <= t.options.MaxPendingMembers {
+	dec.pendingIDs = append(dec.pendingIDs, pendingID{g.id, id})
+	if len(dec.pendingIDs) <= dec.options.MaxPendingMembers {
 		return
 	}
-	oldest := t.pendingIDs[0]
-	t.pendingIDs[0], t.pendingIDs = pendingID{}, t.pendingIDs[1:]
-	g = t.groups[oldest.group]
+	oldest := dec.pendingIDs[0]
+	dec.pendingIDs[0], dec.pendingIDs = pendingID{}, dec.pendingIDs[1:]
+	g = dec.groups[oldest.group]
 	if g == nil || g.pendingMembers[oldest.id].IsZero() {
 		return
 	}
 	delete(g.pendingMembers, oldest.id)
-	t.maybeCompleteJoin(g)
-	t.updateTimer(g)
+	dec.maybeCompleteJoin(g)
+	dec.updateTimer(g)
 }
 
 // joinKnown handles a join with the id of a pending or current member.
-func (t *decision) joinKnown(g *classic, e *Join) {
+func (dec *decision) joinKnown(g *classic, e *Join) {
 	if _, ok := g.pendingMembers[e.MemberID]; ok && e.InstanceID == nil {
-		t.admit(g, e.MemberID, e)
+		dec.admit(g, e.MemberID, e)
 		return
 	}
 	m, err := g.validate(e.MemberID, e.InstanceID)
 	if err != nil {
-		t.reject(err)
+		dec.reject(err)
 		return
 	}
 	switch g.state {
 	case PreparingRebalance:
-		t.rejoin(g, m, e)
+		dec.rejoin(g, m, e)
 	case CompletingRebalance:
 		// Nothing changed, so the response to an earlier join was lost.
 		if m.matches(e.Protocols) {
-			t.respond(t.joinResult(g, m))
+			dec.respond(dec.joinResult(g, m))
 			return
 		}
-		t.rejoin(g, m, e)
+		dec.rejoin(g, m, e)
 	case Stable:
 		// The leader rejoins to trigger a new assignment.
 		if m.id != g.leader && m.matches(e.Protocols) {
-			t.respond(t.joinResult(g, m))
+			dec.respond(dec.joinResult(g, m))
 			return
 		}
-		t.rejoin(g, m, e)
+		dec.rejoin(g, m, e)
 	case Empty, Dead:
-		t.reject(kerr.UnknownMemberID)
+		dec.reject(kerr.UnknownMemberID)
 	}
 }
 
 // admit adds a member.
-func (t *decision) admit(g *classic, id string, e *Join) {
+func (dec *decision) admit(g *classic, id string, e *Join) {
 	delete(g.pendingMembers, id)
-	m := &member{id: strings.Clone(id), isNew: true, join: t.token, sessionDeadline: t.now.Add(t.options.NewMemberTimeout)}
+	m := &member{id: strings.Clone(id), isNew: true, join: dec.token, sessionDeadline: dec.now.Add(dec.options.NewMemberTimeout)}
 	if e.InstanceID != nil {
 		instance := strings.Clone(*e.InstanceID)
 		m.instanceID = &instance
@@ -172,52 +172,52 @@ func (t *decision) admit(g *classic, id string, e *Join) {
 	}
 	g.memberAdded = g.memberAdded || (g.state == PreparingRebalance && g.initial)
 	g.add(m)
-	t.rebalanceOrComplete(g)
+	dec.rebalanceOrComplete(g)
 }
 
 // rejoin updates a member's metadata and makes it wait for the next generation.
-func (t *decision) rejoin(g *classic, m *member, e *Join) {
-	t.reply(m.join, nil, kerr.RebalanceInProgress) // probably from a closed connection
+func (dec *decision) rejoin(g *classic, m *member, e *Join) {
+	dec.reply(m.join, nil, kerr.RebalanceInProgress) // probably from a closed connection
 	g.update(m, e)
-	m.join = t.token
-	t.rebalanceOrComplete(g)
+	m.join = dec.token
+	dec.rebalanceOrComplete(g)
 }
 
 // replaceStatic replaces a static member with its new incarnation and fences the old one (KIP-345). A stable group does
 // not rebalance unless the selected protocol changes.
-func (t *decision) replaceStatic(g *classic, m *member, id string, e *Join) {
-	t.reply(m.join, nil, kerr.FencedInstanceID)
-	t.reply(m.sync, nil, kerr.FencedInstanceID)
-	m.join, m.sync = t.token, 0
+func (dec *decision) replaceStatic(g *classic, m *member, id string, e *Join) {
+	dec.reply(m.join, nil, kerr.FencedInstanceID)
+	dec.reply(m.sync, nil, kerr.FencedInstanceID)
+	m.join, m.sync = dec.token, 0
 	oldLeader := g.leader
 	g.rename(m, id)
 	g.update(m, e)
-	t.touch(m)
+	dec.touch(m)
 	if g.state != Stable {
-		t.rebalanceOrComplete(g)
+		dec.rebalanceOrComplete(g)
 		return
 	}
 	if g.selectProtocol() != g.protocol {
-		t.prepareRebalance(g)
+		dec.prepareRebalance(g)
 		return
 	}
 	g.updateSubscriptions()
-	if !t.persist(g) {
-		t.prepareRebalance(g)
+	if !dec.persist(g) {
+		dec.prepareRebalance(g)
 		return
 	}
-	j := t.joinResult(g, m)
+	j := dec.joinResult(g, m)
 	if e.Version >= 9 {
 		j.SkipAssignment = g.leader == m.id // it remains the leader but must not assign (KIP-814)
 	} else {
 		j.Leader, j.Members = oldLeader, nil // an older client would run the assignor if it saw itself as leader
 	}
 	m.join, m.isNew = 0, false
-	t.respond(j)
+	dec.respond(j)
 }
 
 // joinResult builds the JoinGroup response for a member.
-func (t *decision) joinResult(g *classic, m *member) Joined {
+func (dec *decision) joinResult(g *classic, m *member) Joined {
 	j := Joined{
 		MemberID: m.id, Generation: g.generation, ProtocolType: g.protocolType, Protocol: g.protocol, Leader: g.leader,
 	}
@@ -249,93 +249,93 @@ func (g *classic) validate(memberID string, instanceID *string) (*member, *kerr.
 }
 
 // rebalanceOrComplete starts a join phase, or completes the current one if all members have joined.
-func (t *decision) rebalanceOrComplete(g *classic) {
+func (dec *decision) rebalanceOrComplete(g *classic) {
 	if g.state == PreparingRebalance {
-		t.maybeCompleteJoin(g)
+		dec.maybeCompleteJoin(g)
 		return
 	}
-	t.prepareRebalance(g)
+	dec.prepareRebalance(g)
 }
 
 // prepareRebalance starts a join phase. It lasts until all members have joined, but no longer than their longest
 // rebalance timeout. If the group was empty, it lasts for the initial delay, so that members that start together
 // join the same generation.
-func (t *decision) prepareRebalance(g *classic) {
+func (dec *decision) prepareRebalance(g *classic) {
 	for _, m := range g.members {
 		if m.sync != 0 {
-			t.reply(m.sync, nil, kerr.RebalanceInProgress)
+			dec.reply(m.sync, nil, kerr.RebalanceInProgress)
 			m.sync = 0
-			t.touch(m)
+			dec.touch(m)
 		}
 	}
 	g.syncEnd = zeroTime()
 	g.initial = g.state == Empty
-	g.enter(PreparingRebalance, t.now)
+	g.enter(PreparingRebalance, dec.now)
 	if !g.initial {
-		g.joinEnd = t.now.Add(g.rebalanceTimeout())
-		t.maybeCompleteJoin(g)
+		g.joinEnd = dec.now.Add(g.rebalanceTimeout())
+		dec.maybeCompleteJoin(g)
 		return
 	}
 	g.memberAdded = false
-	g.step = t.options.InitialDelay
+	g.step = dec.options.InitialDelay
 	g.delayLeft = max(g.rebalanceTimeout()-g.step, 0)
-	g.joinEnd = t.now.Add(g.step)
+	g.joinEnd = dec.now.Add(g.step)
 	if g.step <= 0 {
-		t.completeJoin(g)
+		dec.completeJoin(g)
 	}
 }
 
 // maybeCompleteJoin completes the join phase if all members have joined. An initial delay runs to its end unless all
 // members have left.
-func (t *decision) maybeCompleteJoin(g *classic) {
+func (dec *decision) maybeCompleteJoin(g *classic) {
 	if g.state == PreparingRebalance && (!g.initial || len(g.members) == 0) && g.allJoined() {
-		t.completeJoin(g)
+		dec.completeJoin(g)
 	}
 }
 
 // handleJoinTimeout completes a join phase that timed out. An initial delay is extended instead while new members keep
 // arriving, up to the rebalance timeout.
-func (t *decision) handleJoinTimeout(g *classic) {
+func (dec *decision) handleJoinTimeout(g *classic) {
 	if g.initial && g.memberAdded && g.delayLeft != 0 {
 		last := g.step
 		g.memberAdded = false
-		g.step = min(t.options.InitialDelay, g.delayLeft)
+		g.step = min(dec.options.InitialDelay, g.delayLeft)
 		g.delayLeft = max(g.delayLeft-last, 0)
-		g.joinEnd = t.now.Add(g.step)
+		g.joinEnd = dec.now.Add(g.step)
 		return
 	}
-	t.completeJoin(g)
+	dec.completeJoin(g)
 }
 
 // completeJoin completes the join phase. Dynamic members that did not rejoin are removed; static members stay until their
 // session expires.
-func (t *decision) completeJoin(g *classic) {
+func (dec *decision) completeJoin(g *classic) {
 	g.joinEnd = zeroTime()
 	for _, m := range slices.Clone(g.members) {
 		if m.join == 0 && m.instanceID == nil {
-			t.expel(g, m)
+			dec.expel(g, m)
 		}
 	}
 	if len(g.members) > 0 && !g.elect() {
-		g.joinEnd = t.now.Add(max(g.rebalanceTimeout(), time.Second)) // clients may send 0
+		g.joinEnd = dec.now.Add(max(g.rebalanceTimeout(), time.Second)) // clients may send 0
 		return
 	}
 	g.initial = false
 	g.generation++
 	if len(g.members) == 0 {
 		g.protocol = ""
-		g.enter(Empty, t.now)
+		g.enter(Empty, dec.now)
 		g.updateSubscriptions()
-		t.persist(g)
+		dec.persist(g)
 		return
 	}
 	g.protocol = g.selectProtocol()
-	g.enter(CompletingRebalance, t.now)
+	g.enter(CompletingRebalance, dec.now)
 	g.updateSubscriptions()
 	for _, m := range g.members {
-		t.reply(m.join, t.joinResult(g, m), nil)
+		dec.reply(m.join, dec.joinResult(g, m), nil)
 		m.join, m.isNew, m.synced = 0, false, false
-		t.touch(m)
+		dec.touch(m)
 	}
-	g.syncEnd = t.now.Add(g.rebalanceTimeout())
+	g.syncEnd = dec.now.Add(g.rebalanceTimeout())
 }

@@ -133,22 +133,22 @@ func (m *Machine) Decide(now time.Time, in machine.Input) machine.Effects {
 }
 
 // handleRequest handles offset and admin requests.
-func (t *decision) handleRequest(event any) {
+func (dec *decision) handleRequest(event any) {
 	switch e := event.(type) {
 	case *CommitOffsets:
-		t.commitOffsets(e)
+		dec.commitOffsets(e)
 	case *CommitInTransaction:
-		t.commitInTransaction(e)
+		dec.commitInTransaction(e)
 	case *FetchOffsets:
-		t.respond(t.durable.fetch(e, func(s *slot) *Offset { return s.latest }))
+		dec.respond(dec.durable.fetch(e, func(s *slot) *Offset { return s.latest }))
 	case *DeleteOffsets:
-		t.deleteOffsets(e)
+		dec.deleteOffsets(e)
 	case *Describe:
-		t.describe(e)
+		dec.describe(e)
 	case *List:
-		t.list(e)
+		dec.list(e)
 	case *DeleteGroup:
-		t.deleteGroup(e)
+		dec.deleteGroup(e)
 	default:
 		panic(fmt.Sprintf("bug: decision on %T", event))
 	}
@@ -162,86 +162,88 @@ type decision struct {
 	effects machine.Effects
 }
 
-func (t *decision) reply(to machine.Token, value any, err error) {
+func (dec *decision) reply(to machine.Token, value any, err error) {
 	if to != 0 {
-		t.effects.Replies = append(t.effects.Replies, machine.Reply{Token: to, Value: value, Err: err})
+		dec.effects.Replies = append(dec.effects.Replies, machine.Reply{Token: to, Value: value, Err: err})
 	}
 }
 
-func (t *decision) respond(value any) { t.reply(t.token, value, nil) }
+func (dec *decision) respond(value any) { dec.reply(dec.token, value, nil) }
 
-func (t *decision) reject(err *kerr.Error) { t.reply(t.token, nil, err) }
+func (dec *decision) reject(err *kerr.Error) { dec.reply(dec.token, nil, err) }
 
-func (t *decision) write(key, value []byte) {
-	t.effects.Records = append(t.effects.Records, machine.Record{Key: key, Value: value})
+func (dec *decision) write(key, value []byte) {
+	dec.effects.Records = append(dec.effects.Records, machine.Record{Key: key, Value: value})
 }
 
-func (t *decision) dropOffset(key offsetKey) { t.write(encodeOffsetKey(key), nil) }
+func (dec *decision) dropOffset(key offsetKey) { dec.write(encodeOffsetKey(key), nil) }
 
 // find returns a group that has members, pending member ids or records in the log, or nil.
-func (t *decision) find(id string) *classic {
-	if g := t.groups[id]; g != nil {
+func (dec *decision) find(id string) *classic {
+	if g := dec.groups[id]; g != nil {
 		return g
 	}
-	if !t.durable.has(id) {
+	if !dec.durable.has(id) {
 		return nil
 	}
-	return t.create(id)
+	return dec.create(id)
 }
 
-func (t *decision) create(id string) *classic {
-	g := newClassic(id, t.durable.groups[id])
-	t.groups[id] = g
+func (dec *decision) create(id string) *classic {
+	g := newClassic(id, dec.durable.groups[id])
+	dec.groups[id] = g
 	return g
 }
 
 // updateTimer sets the group's timer after its deadlines may have changed, or drops the group if nothing is left of it.
-func (t *decision) updateTimer(g *classic) {
-	if g.state == Empty && len(g.pendingMembers) == 0 && !t.recorded(g.id) {
-		delete(t.groups, g.id)
+func (dec *decision) updateTimer(g *classic) {
+	if g.state == Empty && len(g.pendingMembers) == 0 && !dec.recorded(g.id) {
+		delete(dec.groups, g.id)
 		if !g.armed.IsZero() {
-			t.timer(machine.TimerKey{Kind: timerGroup, ID: g.id}, time.Time{})
+			dec.timer(machine.TimerKey{Kind: timerGroup, ID: g.id}, time.Time{})
 		}
 		return
 	}
 	// Most deadlines only move later, so the timer is left alone then; if it fires early it is set again.
 	if next := g.deadline(); !next.IsZero() && (g.armed.IsZero() || next.Before(g.armed)) {
 		g.armed = next
-		t.timer(machine.TimerKey{Kind: timerGroup, ID: g.id}, next)
+		dec.timer(machine.TimerKey{Kind: timerGroup, ID: g.id}, next)
 	}
 }
 
 // recorded reports whether the group is in the log, or will be after this decision.
-func (t *decision) recorded(id string) bool { return len(t.effects.Records) > 0 || t.durable.has(id) }
+func (dec *decision) recorded(id string) bool {
+	return len(dec.effects.Records) > 0 || dec.durable.has(id)
+}
 
-func (t *decision) timer(key machine.TimerKey, at time.Time) {
-	t.effects.Timers = append(t.effects.Timers, machine.Timer{Key: key, At: at})
+func (dec *decision) timer(key machine.TimerKey, at time.Time) {
+	dec.effects.Timers = append(dec.effects.Timers, machine.Timer{Key: key, At: at})
 }
 
 // handleLoaded builds the in-memory state. Restored members get a full session timeout.
-func (t *decision) handleLoaded() {
-	for _, id := range sortedKeys(t.durable.groups) {
-		g := t.create(id)
+func (dec *decision) handleLoaded() {
+	for _, id := range sortedKeys(dec.durable.groups) {
+		g := dec.create(id)
 		for _, m := range g.members {
-			t.touch(m)
+			dec.touch(m)
 		}
-		if len(g.members) > t.options.MaxSize {
-			t.prepareRebalance(g)
+		if len(g.members) > dec.options.MaxSize {
+			dec.prepareRebalance(g)
 		}
-		t.updateTimer(g)
+		dec.updateTimer(g)
 	}
-	t.timer(machine.TimerKey{Kind: timerExpire}, t.now.Add(t.options.OffsetsCheck))
+	dec.timer(machine.TimerKey{Kind: timerExpire}, dec.now.Add(dec.options.OffsetsCheck))
 }
 
-func (t *decision) handleTimer(key machine.TimerKey) {
+func (dec *decision) handleTimer(key machine.TimerKey) {
 	if key.Kind == timerExpire {
-		t.expireOffsets()
-		t.timer(key, t.now.Add(t.options.OffsetsCheck))
+		dec.expireOffsets()
+		dec.timer(key, dec.now.Add(dec.options.OffsetsCheck))
 		return
 	}
-	if g := t.groups[key.ID]; g != nil {
+	if g := dec.groups[key.ID]; g != nil {
 		g.armed = time.Time{}
-		t.handleDeadlines(g)
-		t.updateTimer(g)
+		dec.handleDeadlines(g)
+		dec.updateTimer(g)
 	}
 }

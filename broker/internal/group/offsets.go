@@ -13,63 +13,63 @@ import (
 )
 
 // commitOffsets handles an OffsetCommit request.
-func (t *decision) commitOffsets(e *CommitOffsets) {
-	g := t.find(e.Group)
+func (dec *decision) commitOffsets(e *CommitOffsets) {
+	g := dec.find(e.Group)
 	if g == nil {
 		if err := validateNewGroupCommit(e); err != nil {
-			t.reject(err)
+			dec.reject(err)
 			return
 		}
-		g = t.create(e.Group)
-		defer t.updateTimer(g)
+		g = dec.create(e.Group)
+		defer dec.updateTimer(g)
 	} else if err := g.validateCommit(e); err != nil {
-		t.reject(err)
+		dec.reject(err)
 		return
 	}
 	if m := g.byID[e.MemberID]; m != nil && (g.state == Stable || g.state == PreparingRebalance) {
-		t.touch(m)
+		dec.touch(m)
 	}
-	errs, err := t.writeOffsets(e.Group, e.Offsets, e.Retention)
+	errs, err := dec.writeOffsets(e.Group, e.Offsets, e.Retention)
 	if err != nil {
-		t.effects.Records = nil
-		t.reject(err)
+		dec.effects.Records = nil
+		dec.reject(err)
 		return
 	}
-	t.respond(errs)
+	dec.respond(errs)
 }
 
 // writeOffsets writes the valid offsets and returns an error for each invalid one. If their total size is too large, the
 // caller must discard the written records.
-func (t *decision) writeOffsets(group string, offsets []CommitOffset, retention time.Duration) ([]error, *kerr.Error) {
+func (dec *decision) writeOffsets(group string, offsets []CommitOffset, retention time.Duration) ([]error, *kerr.Error) {
 	errs := make([]error, len(offsets))
 	size := 0
 	for i := range offsets {
 		o := &offsets[i]
 		switch {
-		case t.metadataTooLong(o.Metadata):
+		case dec.metadataTooLong(o.Metadata):
 			errs[i] = kerr.OffsetMetadataTooLarge
 			continue
 		case len(group) > field.MaxString || len(o.Topic) > field.MaxString || len(o.Metadata) > field.MaxString:
 			errs[i] = kerr.InvalidRequest
 			continue
 		}
-		t.writeOffset(group, o, retention)
-		if size += t.effects.Records[len(t.effects.Records)-1].Size(); size > t.options.MaxCommitBytes {
+		dec.writeOffset(group, o, retention)
+		if size += dec.effects.Records[len(dec.effects.Records)-1].Size(); size > dec.options.MaxCommitBytes {
 			return nil, kerr.InvalidCommitOffsetSize
 		}
 	}
 	return errs, nil
 }
 
-func (t *decision) writeOffset(group string, o *CommitOffset, retention time.Duration) {
+func (dec *decision) writeOffset(group string, o *CommitOffset, retention time.Duration) {
 	v := Offset{
 		Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: o.Metadata,
-		CommitTime: t.now.UnixMilli(), ExpireTime: -1, TopicID: o.TopicID,
+		CommitTime: dec.now.UnixMilli(), ExpireTime: -1, TopicID: o.TopicID,
 	}
 	if retention >= 0 {
-		v.ExpireTime = t.now.Add(retention).UnixMilli()
+		v.ExpireTime = dec.now.Add(retention).UnixMilli()
 	}
-	t.write(encodeOffsetKey(offsetKey{group, o.Topic, o.Partition}), encodeOffset(&v))
+	dec.write(encodeOffsetKey(offsetKey{group, o.Topic, o.Partition}), encodeOffset(&v))
 }
 
 // validateNewGroupCommit checks a commit for an unknown group. Only a client that does not use group membership may
@@ -105,8 +105,8 @@ func (g *classic) validateCommit(e *CommitOffsets) *kerr.Error {
 }
 
 // metadataTooLong measures as Kafka does, in UTF-16 code units.
-func (t *decision) metadataTooLong(s string) bool {
-	return len(s) > t.options.MaxMetadata && len(utf16.Encode([]rune(s))) > t.options.MaxMetadata
+func (dec *decision) metadataTooLong(s string) bool {
+	return len(s) > dec.options.MaxMetadata && len(utf16.Encode([]rune(s))) > dec.options.MaxMetadata
 }
 
 // fetch reads offsets; view selects the latest or the committed ones.
@@ -178,14 +178,14 @@ func (d *durable) mayBelongToTopic(s *slot, key offsetKey, topicID [16]byte) boo
 }
 
 // deleteOffsets handles an OffsetDelete request (KIP-496).
-func (t *decision) deleteOffsets(e *DeleteOffsets) {
-	g := t.find(e.Group)
+func (dec *decision) deleteOffsets(e *DeleteOffsets) {
+	g := dec.find(e.Group)
 	if g == nil {
-		t.reject(kerr.GroupIDNotFound)
+		dec.reject(kerr.GroupIDNotFound)
 		return
 	}
 	if g.state != Empty && g.protocolType != consumerProtocol {
-		t.reject(kerr.NonEmptyGroup)
+		dec.reject(kerr.NonEmptyGroup)
 		return
 	}
 	var errs []error
@@ -195,24 +195,24 @@ func (t *decision) deleteOffsets(e *DeleteOffsets) {
 			key := offsetKey{e.Group, topic.Topic, partition}
 			if g.topics[topic.Topic] {
 				err = kerr.GroupSubscribedToTopic
-			} else if t.durable.latest(key) != nil || t.durable.unstable(key) {
-				t.dropOffset(key)
+			} else if dec.durable.latest(key) != nil || dec.durable.unstable(key) {
+				dec.dropOffset(key)
 			}
 			errs = append(errs, err)
 		}
 	}
-	t.respond(errs)
+	dec.respond(errs)
 }
 
 // topicsDeleted removes the offsets of topics that are gone.
-func (t *decision) topicsDeleted(e *TopicsDeleted) {
-	for _, group := range sortedKeys(t.durable.offsets) {
-		topics := t.durable.offsets[group].topics
+func (dec *decision) topicsDeleted(e *TopicsDeleted) {
+	for _, group := range sortedKeys(dec.durable.offsets) {
+		topics := dec.durable.offsets[group].topics
 		for _, gone := range e.Topics {
 			slots := topics[gone.Name]
 			for _, partition := range slices.Sorted(maps.Keys(slots)) {
-				if t.durable.mayBelongToTopic(slots[partition], offsetKey{group, gone.Name, partition}, gone.ID) {
-					t.dropOffset(offsetKey{group, gone.Name, partition})
+				if dec.durable.mayBelongToTopic(slots[partition], offsetKey{group, gone.Name, partition}, gone.ID) {
+					dec.dropOffset(offsetKey{group, gone.Name, partition})
 				}
 			}
 		}
@@ -220,34 +220,34 @@ func (t *decision) topicsDeleted(e *TopicsDeleted) {
 }
 
 // expireOffsets removes offsets that are past their retention, and the groups that are left with nothing.
-func (t *decision) expireOffsets() {
+func (dec *decision) expireOffsets() {
 	ids := make(map[string]bool)
-	for id := range t.groups {
+	for id := range dec.groups {
 		ids[id] = true
 	}
-	for id := range t.durable.groups {
+	for id := range dec.durable.groups {
 		ids[id] = true
 	}
-	for id := range t.durable.offsets {
+	for id := range dec.durable.offsets {
 		ids[id] = true
 	}
 	for _, id := range sortedKeys(ids) {
-		g := t.find(id)
+		g := dec.find(id)
 		if g == nil {
 			continue
 		}
-		kept := t.expireGroup(g)
-		if kept || g.state != Empty || len(g.pendingMembers) > 0 || t.durable.inTransaction(id) {
+		kept := dec.expireGroup(g)
+		if kept || g.state != Empty || len(g.pendingMembers) > 0 || dec.durable.inTransaction(id) {
 			continue
 		}
-		t.write(encodeMetadataKey(id), nil)
-		t.forget(g)
+		dec.write(encodeMetadataKey(id), nil)
+		dec.forget(g)
 	}
 }
 
 // expireGroup removes a group's expired offsets and reports whether any remain. Retention starts when the group became
 // Empty. It starts at the commit time if that time is unknown, or if the group has members but none subscribes to the topic.
-func (t *decision) expireGroup(g *classic) (kept bool) {
+func (dec *decision) expireGroup(g *classic) (kept bool) {
 	since := int64(-1)
 	live := g.state == Stable && g.protocolType == consumerProtocol && g.topicsKnown
 	switch {
@@ -257,34 +257,34 @@ func (t *decision) expireGroup(g *classic) (kept bool) {
 	default:
 		return true
 	}
-	for _, w := range t.durable.slots(g.id, func(s *slot) bool { return s.latest != nil }) {
+	for _, w := range dec.durable.slots(g.id, func(s *slot) bool { return s.latest != nil }) {
 		for _, partition := range w.Partitions {
 			key := offsetKey{g.id, w.Topic, partition}
-			if g.topics[w.Topic] || t.durable.unstable(key) || !t.expired(t.durable.latest(key), since) {
+			if g.topics[w.Topic] || dec.durable.unstable(key) || !dec.expired(dec.durable.latest(key), since) {
 				kept = true
 				continue
 			}
-			t.dropOffset(key)
+			dec.dropOffset(key)
 		}
 	}
 	return kept
 }
 
-func (t *decision) expired(o *Offset, since int64) bool {
-	now := t.now.UnixMilli()
+func (dec *decision) expired(o *Offset, since int64) bool {
+	now := dec.now.UnixMilli()
 	if o.ExpireTime >= 0 {
 		return now >= o.ExpireTime
 	}
 	if since < 0 {
 		since = o.CommitTime
 	}
-	return now-since >= t.options.OffsetsRetention.Milliseconds()
+	return now-since >= dec.options.OffsetsRetention.Milliseconds()
 }
 
 // forget drops the in-memory state of a deleted group.
-func (t *decision) forget(g *classic) {
-	delete(t.groups, g.id)
+func (dec *decision) forget(g *classic) {
+	delete(dec.groups, g.id)
 	if !g.armed.IsZero() {
-		t.timer(machine.TimerKey{Kind: timerGroup, ID: g.id}, zeroTime())
+		dec.timer(machine.TimerKey{Kind: timerGroup, ID: g.id}, zeroTime())
 	}
 }

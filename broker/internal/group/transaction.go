@@ -24,21 +24,21 @@ type waitingCommit struct {
 
 // commitInTransaction handles a TxnOffsetCommit request. The first commit of a transaction is verified with the transaction
 // coordinator before anything is written; otherwise no marker might ever arrive for it.
-func (t *decision) commitInTransaction(e *CommitInTransaction) {
-	if err := t.validateInTransaction(e); err != nil {
-		t.reject(err)
+func (dec *decision) commitInTransaction(e *CommitInTransaction) {
+	if err := dec.validateInTransaction(e); err != nil {
+		dec.reject(err)
 		return
 	}
-	if open := t.durable.txns[e.ProducerID]; open != nil && open.epoch >= e.ProducerEpoch {
+	if open := dec.durable.txns[e.ProducerID]; open != nil && open.epoch >= e.ProducerEpoch {
 		if open.epoch > e.ProducerEpoch {
-			t.reject(kerr.InvalidProducerEpoch)
+			dec.reject(kerr.InvalidProducerEpoch)
 			return
 		}
-		t.writeInTransaction(t.token, e)
+		dec.writeInTransaction(dec.token, e)
 		return
 	}
-	waits := waitingCommit{t.token, e}
-	for _, j := range t.verifications[e.ProducerID] {
+	waits := waitingCommit{dec.token, e}
+	for _, j := range dec.verifications[e.ProducerID] {
 		if !j.stale && j.req.TransactionalID == e.TransactionalID && j.req.ProducerEpoch == e.ProducerEpoch && j.req.Group == e.Group {
 			j.waiting = append(j.waiting, waits)
 			return
@@ -47,26 +47,26 @@ func (t *decision) commitInTransaction(e *CommitInTransaction) {
 	req := &JoinTransaction{
 		TransactionalID: e.TransactionalID, ProducerID: e.ProducerID, ProducerEpoch: e.ProducerEpoch, Group: e.Group, Add: e.Add,
 	}
-	t.verifications[e.ProducerID] = append(t.verifications[e.ProducerID], &verification{req: req, waiting: []waitingCommit{waits}})
-	t.effects.Sends = append(t.effects.Sends, machine.Send{Broker: -1, Request: req})
+	dec.verifications[e.ProducerID] = append(dec.verifications[e.ProducerID], &verification{req: req, waiting: []waitingCommit{waits}})
+	dec.effects.Sends = append(dec.effects.Sends, machine.Send{Broker: -1, Request: req})
 }
 
 // handleSendResult handles the transaction coordinator's response.
-func (t *decision) handleSendResult(a machine.SendResult) {
+func (dec *decision) handleSendResult(a machine.SendResult) {
 	req, ok := a.Send.Request.(*JoinTransaction)
 	if !ok {
 		return
 	}
-	all := t.verifications[req.ProducerID]
+	all := dec.verifications[req.ProducerID]
 	i := slices.IndexFunc(all, func(j *verification) bool { return j.req == req })
 	if i < 0 {
 		return
 	}
 	j := all[i]
 	if all = slices.Delete(all, i, i+1); len(all) == 0 {
-		delete(t.verifications, req.ProducerID)
+		delete(dec.verifications, req.ProducerID)
 	} else {
-		t.verifications[req.ProducerID] = all
+		dec.verifications[req.ProducerID] = all
 	}
 	err := translateTxnError(a.Err)
 	if err == nil && j.stale {
@@ -74,11 +74,11 @@ func (t *decision) handleSendResult(a machine.SendResult) {
 	}
 	for _, w := range j.waiting {
 		if err != nil {
-			t.reply(w.token, nil, err)
-		} else if invalid := t.validateInTransaction(w.event); invalid != nil {
-			t.reply(w.token, nil, invalid)
+			dec.reply(w.token, nil, err)
+		} else if invalid := dec.validateInTransaction(w.event); invalid != nil {
+			dec.reply(w.token, nil, invalid)
 		} else {
-			t.writeInTransaction(w.token, w.event)
+			dec.writeInTransaction(w.token, w.event)
 		}
 	}
 }
@@ -97,8 +97,8 @@ func translateTxnError(err error) error {
 
 // validateInTransaction checks that a transaction may commit the group's offsets (KIP-447). Requests without member
 // information are allowed, because versions before 3 cannot carry it.
-func (t *decision) validateInTransaction(e *CommitInTransaction) *kerr.Error {
-	g := t.find(e.Group)
+func (dec *decision) validateInTransaction(e *CommitInTransaction) *kerr.Error {
+	g := dec.find(e.Group)
 	switch {
 	case g == nil && e.Generation >= 0:
 		return kerr.IllegalGeneration
@@ -114,17 +114,17 @@ func (t *decision) validateInTransaction(e *CommitInTransaction) *kerr.Error {
 	return nil
 }
 
-func (t *decision) writeInTransaction(to machine.Token, e *CommitInTransaction) {
-	first := len(t.effects.Records)
-	errs, err := t.writeOffsets(e.Group, e.Offsets, -1)
+func (dec *decision) writeInTransaction(to machine.Token, e *CommitInTransaction) {
+	first := len(dec.effects.Records)
+	errs, err := dec.writeOffsets(e.Group, e.Offsets, -1)
 	if err != nil {
-		t.effects.Records = t.effects.Records[:first]
-		t.reply(to, nil, err)
+		dec.effects.Records = dec.effects.Records[:first]
+		dec.reply(to, nil, err)
 		return
 	}
 	by := &machine.Txn{ProducerID: e.ProducerID, ProducerEpoch: e.ProducerEpoch}
-	for i := range t.effects.Records[first:] {
-		t.effects.Records[first+i].Txn = by
+	for i := range dec.effects.Records[first:] {
+		dec.effects.Records[first+i].Txn = by
 	}
-	t.reply(to, errs, nil)
+	dec.reply(to, errs, nil)
 }

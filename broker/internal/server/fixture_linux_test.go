@@ -34,12 +34,12 @@ type hookedNet struct {
 	socketsErr, parkErr, waitErr error
 }
 
-func (r hookedNet) Sockets() (env.Sockets, error) {
-	if r.socketsErr != nil {
-		return nil, r.socketsErr
+func (n hookedNet) Sockets() (env.Sockets, error) {
+	if n.socketsErr != nil {
+		return nil, n.socketsErr
 	}
 	sockets, err := env.RealNetwork().(env.SocketParker).Sockets()
-	return &hookedSockets{sockets, r}, err
+	return &hookedSockets{sockets, n}, err
 }
 
 type hookedSockets struct {
@@ -47,23 +47,23 @@ type hookedSockets struct {
 	network hookedNet
 }
 
-func (r *hookedSockets) Park(conn env.Socket, id uint64) (int, error) {
-	if r.network.parkErr != nil {
-		r.network.parkedIDs <- id
-		return 0, r.network.parkErr
+func (s *hookedSockets) Park(conn env.Socket, id uint64) (int, error) {
+	if s.network.parkErr != nil {
+		s.network.parkedIDs <- id
+		return 0, s.network.parkErr
 	}
-	fd, err := r.Sockets.Park(conn, id)
+	fd, err := s.Sockets.Park(conn, id)
 	if err == nil {
-		r.network.parkedIDs <- id
+		s.network.parkedIDs <- id
 	}
 	return fd, err
 }
 
-func (r *hookedSockets) Wait(ids []uint64) ([]uint64, error) {
-	if r.network.waitErr != nil {
-		return nil, r.network.waitErr
+func (s *hookedSockets) Wait(ids []uint64) ([]uint64, error) {
+	if s.network.waitErr != nil {
+		return nil, s.network.waitErr
 	}
-	return r.Sockets.Wait(ids)
+	return s.Sockets.Wait(ids)
 }
 
 // recordingMeter records closed and refused connections.
@@ -73,8 +73,8 @@ type recordingMeter struct {
 	refused chan Reason
 }
 
-func (l *recordingMeter) Closed(listener string) { l.closed <- listener }
-func (l *recordingMeter) Refused(reason Reason)  { l.refused <- reason }
+func (m *recordingMeter) Closed(listener string) { m.closed <- listener }
+func (m *recordingMeter) Refused(reason Reason)  { m.refused <- reason }
 
 // manualClock is the real time plus an offset that the test controls. Its timers fire only in advance.
 type manualClock struct {
@@ -143,95 +143,95 @@ func (c *manualClock) advance(d time.Duration) {
 }
 
 // newParkFixture starts a server on the given network, which may inject errors.
-func newParkFixture(t *testing.T, o Options, r hookedNet) *parkFixture {
+func newParkFixture(t *testing.T, o Options, n hookedNet) *parkFixture {
 	t.Helper()
 	heartbeatRoute, _ := heartbeat()
-	b := &parkFixture{
+	f := &parkFixture{
 		t: t, clock: &manualClock{}, log: new(bytes.Buffer), parkedIDs: make(chan uint64, 1_000_000),
 		recordingMeter: &recordingMeter{closed: make(chan string, 1_000_000), refused: make(chan Reason, 10_000)},
 	}
-	r.Network, r.parkedIDs = env.RealNetwork(), b.parkedIDs
-	o.Env, o.Meter, o.Logger = env.Env{Clock: b.clock, Net: r}, b.recordingMeter, slog.New(slog.NewTextHandler(b.log, nil))
+	n.Network, n.parkedIDs = env.RealNetwork(), f.parkedIDs
+	o.Env, o.Meter, o.Logger = env.Env{Clock: f.clock, Net: n}, f.recordingMeter, slog.New(slog.NewTextHandler(f.log, nil))
 	o.Listeners = []Listener{{Name: "PLAINTEXT", Addr: "127.0.0.1:0", Protocol: "PLAINTEXT", Peers: true}}
 	if o.Routes == nil {
 		o.Routes = []route.Route{heartbeatRoute}
 	}
-	b.Server = New(o)
+	f.Server = New(o)
 	ctx, cancel := context.WithCancel(t.Context())
-	b.ended = make(chan error, 1)
+	f.ended = make(chan error, 1)
 	go func() {
-		b.ended <- b.Run(ctx)
-		close(b.ended)
+		f.ended <- f.Run(ctx)
+		close(f.ended)
 	}()
-	b.shutdown = sync.OnceValue(func() error { cancel(); return <-b.ended })
-	t.Cleanup(func() { _ = b.shutdown() })
-	<-b.Ready()
-	return b
+	f.shutdown = sync.OnceValue(func() error { cancel(); return <-f.ended })
+	t.Cleanup(func() { _ = f.shutdown() })
+	<-f.Ready()
+	return f
 }
 
-func (b *parkFixture) dial() net.Conn {
-	b.t.Helper()
-	c, err := new(net.Dialer).DialContext(b.t.Context(), "tcp", b.Addrs()["PLAINTEXT"].String())
+func (f *parkFixture) dial() net.Conn {
+	f.t.Helper()
+	c, err := new(net.Dialer).DialContext(f.t.Context(), "tcp", f.Addrs()["PLAINTEXT"].String())
 	if err != nil {
-		b.t.Fatal(err)
+		f.t.Fatal(err)
 	}
-	b.t.Cleanup(func() { _ = c.Close() })
+	f.t.Cleanup(func() { _ = c.Close() })
 	return c
 }
 
 // roundTrip writes a request in chunks and checks the response.
-func (b *parkFixture) roundTrip(c net.Conn, correlation int32, chunkSize int) {
-	b.t.Helper()
+func (f *parkFixture) roundTrip(c net.Conn, correlation int32, chunkSize int) {
+	f.t.Helper()
 	for request := frame(correlation, "now"); len(request) > 0; {
 		n := min(chunkSize, len(request))
 		if _, err := c.Write(request[:n]); err != nil {
-			b.t.Fatal(err)
+			f.t.Fatal(err)
 		}
 		request = request[n:]
 	}
-	if got := readResponse(b.t, c); got != correlation {
-		b.t.Fatalf("got the response to %d, want %d", got, correlation)
+	if got := readResponse(f.t, c); got != correlation {
+		f.t.Fatalf("got the response to %d, want %d", got, correlation)
 	}
 }
 
 // dialParked returns the client and server sides of a parked connection.
-func (b *parkFixture) dialParked() (net.Conn, *conn) {
-	b.t.Helper()
-	c := b.dial()
-	b.roundTrip(c, 1, 1<<10)
-	return c, b.find(<-b.parkedIDs)
+func (f *parkFixture) dialParked() (net.Conn, *conn) {
+	f.t.Helper()
+	c := f.dial()
+	f.roundTrip(c, 1, 1<<10)
+	return c, f.find(<-f.parkedIDs)
 }
 
-func (b *parkFixture) find(id uint64) *conn {
-	b.mu.Lock()
-	c := b.conns[id]
-	b.mu.Unlock()
+func (f *parkFixture) find(id uint64) *conn {
+	f.mu.Lock()
+	c := f.conns[id]
+	f.mu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.active != nil {
-		b.t.Fatal("the connection is not parked")
+		f.t.Fatal("the connection is not parked")
 	}
 	return c
 }
 
 // expectNoConns waits for the given number of closes and checks that the server tracks no connections.
-func (b *parkFixture) expectNoConns(closed int) {
-	b.t.Helper()
+func (f *parkFixture) expectNoConns(closed int) {
+	f.t.Helper()
 	for range closed {
-		<-b.closed
+		<-f.closed
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.conns) != 0 || len(b.perIP) != 0 || b.parked.first != nil || b.parked.last != nil {
-		b.t.Errorf("%d connections of %d addresses are left", len(b.conns), len(b.perIP))
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.conns) != 0 || len(f.perIP) != 0 || f.parked.first != nil || f.parked.last != nil {
+		f.t.Errorf("%d connections of %d addresses are left", len(f.conns), len(f.perIP))
 	}
 }
 
 // closeClient closes all connections of a client, parked or not.
-func (b *parkFixture) closeClient(client string) {
-	b.mu.Lock()
-	conns := slices.Collect(maps.Values(b.conns))
-	b.mu.Unlock()
+func (f *parkFixture) closeClient(client string) {
+	f.mu.Lock()
+	conns := slices.Collect(maps.Values(f.conns))
+	f.mu.Unlock()
 	for _, c := range conns {
 		c.mu.Lock()
 		if c.session.ClientID == client {

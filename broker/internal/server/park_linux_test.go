@@ -26,11 +26,11 @@ import (
 )
 
 func TestParkedConnectionsUseNoGoroutine(t *testing.T) {
-	b := newParkFixture(t, Options{}, hookedNet{})
-	b.dialParked()
+	f := newParkFixture(t, Options{}, hookedNet{})
+	f.dialParked()
 	before := runtime.NumGoroutine()
 	for range 100 {
-		b.dialParked()
+		f.dialParked()
 	}
 	for runtime.NumGoroutine() > before {
 		runtime.Gosched() // the last ones are about to end
@@ -38,9 +38,9 @@ func TestParkedConnectionsUseNoGoroutine(t *testing.T) {
 }
 
 func TestParkedConnectionUsesLittleMemory(t *testing.T) {
-	b := newParkFixture(t, Options{}, hookedNet{})
+	f := newParkFixture(t, Options{}, hookedNet{})
 	const n = 300
-	port := b.Addrs()["PLAINTEXT"].(*net.TCPAddr).Port
+	port := f.Addrs()["PLAINTEXT"].(*net.TCPAddr).Port
 	request := frame(1, "now")
 	dialRawSocket := func() int { // a client that takes no memory of this process
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
@@ -53,7 +53,7 @@ func TestParkedConnectionUsesLittleMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.find(<-b.parkedIDs)
+		f.find(<-f.parkedIDs)
 		return fd
 	}
 	live := func() int {
@@ -77,7 +77,7 @@ func TestParkedConnectionUsesLittleMemory(t *testing.T) {
 	for _, fd := range fds {
 		_ = unix.Close(fd)
 	}
-	b.expectNoConns(2 * n)
+	f.expectNoConns(2 * n)
 }
 
 func TestParkedConnectionsAreServed(t *testing.T) {
@@ -86,21 +86,21 @@ func TestParkedConnectionsAreServed(t *testing.T) {
 		sessions = append(sessions, s)
 		return nil
 	})
-	b := newParkFixture(t, Options{Routes: []route.Route{r}}, hookedNet{})
-	c, _ := b.dialParked()
+	f := newParkFixture(t, Options{Routes: []route.Route{r}}, hookedNet{})
+	c, _ := f.dialParked()
 	for i, chunkSize := range []int{1 << 10, 1, 7} {
-		b.clock.advance(2 * time.Second) // so that it is parked again right after one request
-		b.roundTrip(c, int32(i)+10, chunkSize)
-		b.find(<-b.parkedIDs)
+		f.clock.advance(2 * time.Second) // so that it is parked again right after one request
+		f.roundTrip(c, int32(i)+10, chunkSize)
+		f.find(<-f.parkedIDs)
 	}
-	b.clock.advance(2 * time.Second)
+	f.clock.advance(2 * time.Second)
 	if _, err := c.Write(append(frame(20, "now"), frame(21, "now")...)); err != nil {
 		t.Fatal(err)
 	}
 	if one, two := readResponse(t, c), readResponse(t, c); one != 20 || two != 21 {
 		t.Errorf("two requests at once: responses to %d and %d", one, two)
 	}
-	b.find(<-b.parkedIDs)
+	f.find(<-f.parkedIDs)
 	for _, s := range sessions {
 		if s != sessions[0] || s.ClientAddr != "127.0.0.1" || s.ClientID != "test" {
 			t.Errorf("the session of a woken connection is %+v, was %+v", s, sessions[0])
@@ -130,13 +130,13 @@ func TestParkedConnectionIsServedFromFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	heartbeatRoute, _ := heartbeat()
-	b := newParkFixture(t, Options{Routes: []route.Route{heartbeatRoute, route.NewRaw[*kmsg.FetchRequest](0, 4,
+	f := newParkFixture(t, Options{Routes: []route.Route{heartbeatRoute, route.NewRaw[*kmsg.FetchRequest](0, 4,
 		func(context.Context, *route.Session, int16, []byte) (route.Response, *route.Pending, error) {
 			return fileBody{file}, nil, nil
 		})}}, hookedNet{})
-	c, _ := b.dialParked()
+	c, _ := f.dialParked()
 	for range 2 { // from a woken socket, and from one that was kept as a file
-		b.clock.advance(2 * time.Second)
+		f.clock.advance(2 * time.Second)
 		if _, err := c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.FetchRequest{Version: 4}, 3)); err != nil {
 			t.Fatal(err)
 		}
@@ -144,36 +144,36 @@ func TestParkedConnectionIsServedFromFile(t *testing.T) {
 		if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got[8:], want) {
 			t.Fatalf("other bytes, %v", err)
 		}
-		b.find(<-b.parkedIDs)
+		f.find(<-f.parkedIDs)
 	}
 }
 
 func TestBusyConnectionIsNotParked(t *testing.T) {
-	b := newParkFixture(t, Options{}, hookedNet{})
-	c, _ := b.dialParked()
+	f := newParkFixture(t, Options{}, hookedNet{})
+	c, _ := f.dialParked()
 	for i := range int32(100) {
-		b.roundTrip(c, i, 1<<10)
+		f.roundTrip(c, i, 1<<10)
 	}
-	if len(b.parkedIDs) > 0 {
+	if len(f.parkedIDs) > 0 {
 		t.Error("a connection was parked between two back-to-back requests")
 	}
 }
 
 func TestConnectionsAreParkedAfterLateResponseOrNoRequest(t *testing.T) {
 	r, later := heartbeat()
-	b := newParkFixture(t, Options{Routes: []route.Route{r}}, hookedNet{})
-	b.dial()
-	c := b.dial()
+	f := newParkFixture(t, Options{Routes: []route.Route{r}}, hookedNet{})
+	f.dial()
+	c := f.dial()
 	if _, err := c.Write(frame(1, "later")); err != nil {
 		t.Fatal(err)
 	}
 	p := <-later
-	first := b.find(<-b.parkedIDs) // the idle one, after a second; the other has a pending response
+	first := f.find(<-f.parkedIDs) // the idle one, after a second; the other has a pending response
 	p.Complete()
 	if got := readResponse(t, c); got != 1 {
 		t.Errorf("got the response to %d", got)
 	}
-	if second := b.find(<-b.parkedIDs); second == first {
+	if second := f.find(<-f.parkedIDs); second == first {
 		t.Error("a connection was parked twice")
 	}
 }
@@ -186,8 +186,8 @@ func TestBrokerConnectionsAreNotParked(t *testing.T) {
 		return emptyResponse{}, nil, nil
 	})
 	heartbeatRoute, _ := heartbeat()
-	b := newParkFixture(t, Options{Routes: []route.Route{heartbeatRoute, private}}, hookedNet{})
-	broker := b.dial()
+	f := newParkFixture(t, Options{Routes: []route.Route{heartbeatRoute, private}}, hookedNet{})
+	broker := f.dial()
 	request := frame(7, "now")
 	binary.BigEndian.PutUint16(request[4:], 1000)
 	binary.BigEndian.PutUint16(request[6:], 0)
@@ -197,12 +197,12 @@ func TestBrokerConnectionsAreNotParked(t *testing.T) {
 	if got := readResponse(t, broker); got != 7 {
 		t.Fatalf("got the response to %d", got)
 	}
-	b.dialParked() // a client that has been idle for a shorter time
+	f.dialParked() // a client that has been idle for a shorter time
 	if ctx := <-contexts; ctx.Err() != nil {
 		t.Error("the connection of a broker was parked")
 	}
 	_ = broker.Close()
-	<-b.closed
+	<-f.closed
 }
 
 // emptyResponse is a response without a body.
@@ -211,41 +211,41 @@ type emptyResponse struct{}
 func (emptyResponse) Respond(*wire.Out) error { return nil }
 
 func TestClientMayCloseParkedConnection(t *testing.T) {
-	b := newParkFixture(t, Options{}, hookedNet{})
+	f := newParkFixture(t, Options{}, hookedNet{})
 	for range 50 {
-		c, _ := b.dialParked()
+		c, _ := f.dialParked()
 		_ = c.Close()
 	}
-	b.expectNoConns(50)
-	if len(b.refused) > 0 {
-		t.Errorf("refused: %v", <-b.refused)
+	f.expectNoConns(50)
+	if len(f.refused) > 0 {
+		t.Errorf("refused: %v", <-f.refused)
 	}
 }
 
 func TestParkedConnectionsTimeOut(t *testing.T) {
-	b := newParkFixture(t, Options{MaxIdle: time.Minute}, hookedNet{})
-	first, _ := b.dialParked()
-	b.clock.advance(40 * time.Second)
-	second, _ := b.dialParked()
-	woken, _ := b.dialParked()
-	b.clock.advance(30 * time.Second)
-	if readResponse(t, first) != -1 || <-b.refused != Idle || len(b.refused) > 0 {
+	f := newParkFixture(t, Options{MaxIdle: time.Minute}, hookedNet{})
+	first, _ := f.dialParked()
+	f.clock.advance(40 * time.Second)
+	second, _ := f.dialParked()
+	woken, _ := f.dialParked()
+	f.clock.advance(30 * time.Second)
+	if readResponse(t, first) != -1 || <-f.refused != Idle || len(f.refused) > 0 {
 		t.Error("the first was not closed as idle, or not alone")
 	}
-	b.roundTrip(woken, 5, 1<<10)
-	b.find(<-b.parkedIDs)
-	b.clock.advance(31 * time.Second)
-	if readResponse(t, second) != -1 || <-b.refused != Idle || len(b.refused) > 0 {
+	f.roundTrip(woken, 5, 1<<10)
+	f.find(<-f.parkedIDs)
+	f.clock.advance(31 * time.Second)
+	if readResponse(t, second) != -1 || <-f.refused != Idle || len(f.refused) > 0 {
 		t.Error("the second was not closed as idle, or not alone")
 	}
-	b.clock.advance(time.Minute)
-	if readResponse(t, woken) != -1 || <-b.refused != Idle {
+	f.clock.advance(time.Minute)
+	if readResponse(t, woken) != -1 || <-f.refused != Idle {
 		t.Error("the one that was woken was not closed as idle")
 	}
-	b.expectNoConns(3)
-	b.clock.advance(time.Hour)
-	late, _ := b.dialParked()
-	b.clock.advance(time.Hour)
+	f.expectNoConns(3)
+	f.clock.advance(time.Hour)
+	late, _ := f.dialParked()
+	f.clock.advance(time.Hour)
 	if readResponse(t, late) != -1 {
 		t.Error("a connection after all others is never closed")
 	}
@@ -253,11 +253,11 @@ func TestParkedConnectionsTimeOut(t *testing.T) {
 
 func TestParkedConnectionsMayBeIdleForever(t *testing.T) {
 	for _, idle := range []time.Duration{-time.Millisecond, math.MaxInt64} {
-		b := newParkFixture(t, Options{MaxIdle: idle}, hookedNet{})
-		b.clock.advance(time.Hour)
-		c, _ := b.dialParked()
-		b.clock.advance(1000 * time.Hour)
-		b.roundTrip(c, 2, 1<<10)
+		f := newParkFixture(t, Options{MaxIdle: idle}, hookedNet{})
+		f.clock.advance(time.Hour)
+		c, _ := f.dialParked()
+		f.clock.advance(1000 * time.Hour)
+		f.roundTrip(c, 2, 1<<10)
 	}
 }
 
@@ -277,16 +277,16 @@ func TestStopClosesParkedConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := descriptors(t)
-	b := newParkFixture(t, Options{}, hookedNet{})
+	f := newParkFixture(t, Options{}, hookedNet{})
 	var clients []net.Conn
 	for range 100 {
-		c, _ := b.dialParked()
+		c, _ := f.dialParked()
 		clients = append(clients, c)
 	}
-	if err := b.shutdown(); err != nil {
+	if err := f.shutdown(); err != nil {
 		t.Fatal(err)
 	}
-	b.expectNoConns(100)
+	f.expectNoConns(100)
 	for _, c := range clients {
 		if readResponse(t, c) != -1 {
 			t.Error("a connection outlived its server")
@@ -296,7 +296,7 @@ func TestStopClosesParkedConnections(t *testing.T) {
 	if after := descriptors(t); after > before {
 		t.Errorf("%d descriptors are open, %d were before", after, before)
 	}
-	for _, timer := range b.clock.timers {
+	for _, timer := range f.clock.timers {
 		if timer.Stop() {
 			t.Error("a timer outlived its server")
 		}
@@ -312,19 +312,19 @@ func TestConnectionsAreServedIfParkingFails(t *testing.T) {
 		"no descriptor": {network: hookedNet{parkErr: syscall.EMFILE}, want: "failed to park an idle connection"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newParkFixture(t, Options{}, c.network)
-			client := b.dial()
+			f := newParkFixture(t, Options{}, c.network)
+			client := f.dial()
 			for i := range int32(3) {
-				b.roundTrip(client, i, 1<<10)
+				f.roundTrip(client, i, 1<<10)
 			}
 			if c.network.parkErr != nil {
-				<-b.parkedIDs
-				b.roundTrip(client, 3, 1<<10)
+				<-f.parkedIDs
+				f.roundTrip(client, 3, 1<<10)
 			}
-			if err := b.shutdown(); err != nil || !strings.Contains(b.log.String(), c.want) {
-				t.Errorf("ended with %v, log: %s", err, b.log)
+			if err := f.shutdown(); err != nil || !strings.Contains(f.log.String(), c.want) {
+				t.Errorf("ended with %v, log: %s", err, f.log)
 			}
-			b.expectNoConns(1)
+			f.expectNoConns(1)
 		})
 	}
 }
@@ -332,8 +332,8 @@ func TestConnectionsAreServedIfParkingFails(t *testing.T) {
 // The kernel doubles the requested buffer size to allow for its own overhead.
 func TestSocketBufferSizesAreApplied(t *testing.T) {
 	for _, o := range []Options{{SendBuffer: 50_000}, {ReceiveBuffer: 60_000}, {SendBuffer: 70_000, ReceiveBuffer: 80_000}} {
-		b := newParkFixture(t, o, hookedNet{})
-		_, c := b.dialParked()
+		f := newParkFixture(t, o, hookedNet{})
+		_, c := f.dialParked()
 		for option, requested := range map[int]int{unix.SO_SNDBUF: o.SendBuffer, unix.SO_RCVBUF: o.ReceiveBuffer} {
 			got, err := unix.GetsockoptInt(int(c.parking.fd), unix.SOL_SOCKET, option)
 			if err != nil || (got == 2*requested) != (requested > 0) {
@@ -344,54 +344,54 @@ func TestSocketBufferSizesAreApplied(t *testing.T) {
 }
 
 func TestServerStopsIfPollerFails(t *testing.T) {
-	b := newParkFixture(t, Options{}, hookedNet{waitErr: io.ErrNoProgress})
-	if err := <-b.ended; !errors.Is(err, io.ErrNoProgress) {
+	f := newParkFixture(t, Options{}, hookedNet{waitErr: io.ErrNoProgress})
+	if err := <-f.ended; !errors.Is(err, io.ErrNoProgress) {
 		t.Errorf("ended with %v", err)
 	}
 }
 
 func TestConnectionThatFailsWhileWakingIsClosedOnce(t *testing.T) {
-	for name, fail := range map[string]func(b *parkFixture, c *conn){
+	for name, fail := range map[string]func(f *parkFixture, c *conn){
 		"kicked":  func(_ *parkFixture, c *conn) { c.fail(route.ErrClose) },
-		"idle":    func(b *parkFixture, _ *conn) { b.clock.advance(time.Hour) },
+		"idle":    func(f *parkFixture, _ *conn) { f.clock.advance(time.Hour) },
 		"drained": func(_ *parkFixture, c *conn) { c.drain() },
 	} {
 		for _, woken := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
-				b := newParkFixture(t, Options{}, hookedNet{})
-				client, c := b.dialParked()
+				f := newParkFixture(t, Options{}, hookedNet{})
+				client, c := f.dialParked()
 				var group sync.WaitGroup
 				if woken {
-					b.removeParked(c)
-					fail(b, c)
+					f.removeParked(c)
+					fail(f, c)
 					c.fail(wire.ErrIdle) // it has left the parked list, but is not active yet
 					c.resume(t.Context(), &group)
 				} else {
-					fail(b, c)
+					fail(f, c)
 				}
-				fail(b, c)
+				fail(f, c)
 				if readResponse(t, client) != -1 {
 					t.Error("the connection is still open")
 				}
 				group.Wait()
-				b.expectNoConns(1)
+				f.expectNoConns(1)
 			})
 		}
 	}
 }
 
 func TestConcurrentParkWakeAndFail(t *testing.T) {
-	b := newParkFixture(t, Options{MaxIdle: 1e6 * time.Hour}, hookedNet{})
-	b.clock.step = 2 * time.Second // every request is the first in a while
+	f := newParkFixture(t, Options{MaxIdle: 1e6 * time.Hour}, hookedNet{})
+	f.clock.step = 2 * time.Second // every request is the first in a while
 	var clients, victims sync.WaitGroup
 	for i := range uint64(8) {
 		clients.Go(func() {
 			rng := rand.New(rand.NewPCG(i, 1))
-			c := b.dial()
+			c := f.dial()
 			for n := range int32(200) {
-				if b.roundTrip(c, n, 1+rng.IntN(60)); rng.IntN(20) == 0 {
+				if f.roundTrip(c, n, 1+rng.IntN(60)); rng.IntN(20) == 0 {
 					_ = c.Close()
-					c = b.dial()
+					c = f.dial()
 				}
 			}
 		})
@@ -400,10 +400,10 @@ func TestConcurrentParkWakeAndFail(t *testing.T) {
 	victim := kmsg.NewRequestFormatter(kmsg.FormatterClientID("victim")).AppendRequest(nil, &kmsg.HeartbeatRequest{Version: 4}, 1)
 	for range 4 {
 		victims.Go(func() {
-			for c := b.dial(); ; {
+			for c := f.dial(); ; {
 				if _, err := c.Write(victim); err != nil || readResponse(t, c) == -1 {
 					_ = c.Close()
-					c = b.dial()
+					c = f.dial()
 				}
 				select {
 				case <-stop:
@@ -419,22 +419,22 @@ func TestConcurrentParkWakeAndFail(t *testing.T) {
 			case <-stop:
 				return
 			case <-responded:
-				b.closeClient("victim")
+				f.closeClient("victim")
 			}
 		}
 	})
 	clients.Wait()
 	close(stop)
 	victims.Wait()
-	if len(b.parkedIDs) < 8*200/2 {
-		t.Errorf("parked only %d times", len(b.parkedIDs))
+	if len(f.parkedIDs) < 8*200/2 {
+		t.Errorf("parked only %d times", len(f.parkedIDs))
 	}
-	if err := b.shutdown(); err != nil {
+	if err := f.shutdown(); err != nil {
 		t.Error(err)
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(b.conns) != 0 || b.parked.first != nil {
-		t.Errorf("%d connections are left", len(b.conns))
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.conns) != 0 || f.parked.first != nil {
+		t.Errorf("%d connections are left", len(f.conns))
 	}
 }

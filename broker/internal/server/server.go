@@ -381,15 +381,15 @@ type logLimiter struct {
 }
 
 // allow reports whether a line may be logged now, and how many were suppressed since the last one.
-func (w *logLimiter) allow() (suppressed int, ok bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	now := w.clock.Now()
-	if !w.last.IsZero() && now.Sub(w.last) < time.Second {
-		w.suppressed++
+func (l *logLimiter) allow() (suppressed int, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.clock.Now()
+	if !l.last.IsZero() && now.Sub(l.last) < time.Second {
+		l.suppressed++
 		return 0, false
 	}
-	suppressed = w.suppressed
-	w.last, w.suppressed = now, 0
+	suppressed = l.suppressed
+	l.last, l.suppressed = now, 0
 	return suppressed, true
 }

@@ -7,17 +7,17 @@ import (
 
 // describe handles DescribeTransactions for one id. While markers are being written, it lists only the partitions that
 // still need one.
-func (t *decision) describe(e *Describe) {
-	x := t.find(e.TransactionalID)
+func (dec *decision) describe(e *Describe) {
+	x := dec.find(e.TransactionalID)
 	if x == nil {
-		t.reject(kerr.TransactionalIDNotFound)
+		dec.reject(kerr.TransactionalIDNotFound)
 		return
 	}
 	r := kmsg.NewDescribeTransactionsResponseTransactionState()
 	r.TransactionalID, r.State, r.TimeoutMillis, r.StartTimestamp = e.TransactionalID, x.state.String(), x.timeout, x.started
 	r.ProducerID, r.ProducerEpoch = x.producerID, x.epoch
 	partitions := x.partitions
-	if c := t.completing[e.TransactionalID]; c != nil {
+	if c := dec.completing[e.TransactionalID]; c != nil {
 		partitions = c.left
 	}
 	for _, topic := range topicsOf(partitions) {
@@ -28,29 +28,29 @@ func (t *decision) describe(e *Describe) {
 		}
 		r.Topics = append(r.Topics, d)
 	}
-	t.respond(&r)
+	dec.respond(&r)
 }
 
 // list handles ListTransactions for the ids of this partition.
-func (t *decision) list(e *List) {
+func (dec *decision) list(e *List) {
 	out := []kmsg.ListTransactionsResponseTransactionState{}
-	for _, id := range sortedKeys(t.durable) {
-		x := t.durable[id]
-		if !t.matchesFilter(e, id, x) {
+	for _, id := range sortedKeys(dec.durable) {
+		x := dec.durable[id]
+		if !dec.matchesFilter(e, id, x) {
 			continue
 		}
 		r := kmsg.NewListTransactionsResponseTransactionState()
 		r.TransactionalID, r.ProducerID, r.TransactionState = id, x.producerID, x.state.String()
 		out = append(out, r)
 	}
-	t.respond(out)
+	dec.respond(out)
 }
 
-func (t *decision) matchesFilter(e *List, id string, x *transaction) bool {
+func (dec *decision) matchesFilter(e *List, id string, x *transaction) bool {
 	switch {
 	case len(e.States) > 0 && !e.States[x.state.String()]:
 	case len(e.ProducerIDs) > 0 && !e.ProducerIDs[x.producerID]:
-	case e.Duration >= 0 && t.now.UnixMilli()-x.started <= e.Duration.Milliseconds():
+	case e.Duration >= 0 && dec.now.UnixMilli()-x.started <= e.Duration.Milliseconds():
 	case e.Pattern != nil && !e.Pattern.MatchString(id):
 	default:
 		return true

@@ -7,56 +7,56 @@ import (
 )
 
 // endTxn decides the outcome of a transaction.
-func (t *decision) endTxn(e *EndTxn) {
-	x := t.find(e.TransactionalID)
+func (dec *decision) endTxn(e *EndTxn) {
+	x := dec.find(e.TransactionalID)
 	switch {
 	case e.TransactionalID == "":
-		t.reject(kerr.InvalidRequest)
+		dec.reject(kerr.InvalidRequest)
 	case x == nil:
-		t.reject(kerr.InvalidProducerIDMapping)
+		dec.reject(kerr.InvalidProducerIDMapping)
 	case e.Bump:
-		t.endVersion2(e, x)
+		dec.endVersion2(e, x)
 	default:
-		t.endVersion1(e, x)
+		dec.endVersion1(e, x)
 	}
 }
 
 // endVersion1 handles clients that keep their epoch across transactions. A second EndTxn with the same result is a retry.
-func (t *decision) endVersion1(e *EndTxn, x *transaction) {
+func (dec *decision) endVersion1(e *EndTxn, x *transaction) {
 	switch {
 	case x.producerID != e.ProducerID:
-		t.reject(kerr.InvalidProducerIDMapping)
+		dec.reject(kerr.InvalidProducerIDMapping)
 	case x.epoch != e.ProducerEpoch:
-		t.reject(kerr.ProducerFenced)
+		dec.reject(kerr.ProducerFenced)
 	case x.state == Ongoing:
-		next := x.transition(outcome(e.Commit), t.now.UnixMilli())
+		next := x.transition(outcome(e.Commit), dec.now.UnixMilli())
 		next.version, next.nextID = version1, noProducer
-		t.prepare(e, next)
+		dec.prepare(e, next)
 	default:
-		t.handleRetry(e, x)
+		dec.handleRetry(e, x)
 	}
 }
 
 // endVersion2 handles clients whose epoch is bumped by each EndTxn (KIP-890). A request with the previous epoch is a retry.
 // Unless a transaction is ongoing, the current epoch refers to the next, empty transaction, which can only be aborted.
-func (t *decision) endVersion2(e *EndTxn, x *transaction) {
+func (dec *decision) endVersion2(e *EndTxn, x *transaction) {
 	requester := Producer{e.ProducerID, e.ProducerEpoch}
 	retry := x.isRetry(requester)
 	switch {
-	case x.nextProducer() == requester && !retry && t.isEarlyEnd(x):
-		t.reject(kerr.ConcurrentTransactions)
+	case x.nextProducer() == requester && !retry && dec.isEarlyEnd(x):
+		dec.reject(kerr.ConcurrentTransactions)
 	case x.producerID != e.ProducerID && !retry:
-		t.reject(kerr.InvalidProducerIDMapping)
+		dec.reject(kerr.InvalidProducerIDMapping)
 	case retry && (x.state == Ongoing || x.state == Empty):
-		t.reject(kerr.ProducerFenced)
+		dec.reject(kerr.ProducerFenced)
 	case retry:
-		t.handleRetry(e, x)
+		dec.handleRetry(e, x)
 	case x.epoch != e.ProducerEpoch || x.state.completing():
-		t.reject(kerr.ProducerFenced)
+		dec.reject(kerr.ProducerFenced)
 	case x.state != Ongoing && e.Commit:
-		t.reject(kerr.InvalidTxnState)
+		dec.reject(kerr.InvalidTxnState)
 	default:
-		t.bump(e, x)
+		dec.bump(e, x)
 	}
 }
 
@@ -68,11 +68,11 @@ const earlyEnd = 50 * time.Millisecond
 // (4.3.1). On CONCURRENT_TRANSACTIONS that client sends the records first. Otherwise a commit would fail permanently, and
 // after an abort the records would go into the following transaction. Kafka returns the same error, because it has
 // rarely completed a transaction by the time such a request arrives.
-func (t *decision) isEarlyEnd(x *transaction) bool {
+func (dec *decision) isEarlyEnd(x *transaction) bool {
 	if x.state == Empty || x.state == Ongoing {
 		return false
 	}
-	since := t.now.UnixMilli() - x.updated // negative if the previous coordinator's clock was ahead
+	since := dec.now.UnixMilli() - x.updated // negative if the previous coordinator's clock was ahead
 	return x.state.completing() || since >= 0 && since < earlyEnd.Milliseconds()
 }
 
@@ -89,8 +89,8 @@ func (x *transaction) isRetry(p Producer) bool {
 }
 
 // bump ends the transaction and bumps the epoch for the next one.
-func (t *decision) bump(e *EndTxn, x *transaction) {
-	now := t.now.UnixMilli()
+func (dec *decision) bump(e *EndTxn, x *transaction) {
+	now := dec.now.UnixMilli()
 	next := x.transition(outcome(e.Commit), now)
 	if x.state != Ongoing {
 		next.started, next.partitions = now, nil
@@ -98,14 +98,14 @@ func (t *decision) bump(e *EndTxn, x *transaction) {
 	next.version, next.nextID = version2, noProducer
 	if exhausted(x.epoch) {
 		if e.NewProducerID == noProducer {
-			t.reject(ErrProducerIDNeeded)
+			dec.reject(ErrProducerIDNeeded)
 			return
 		}
 		next.nextID = e.NewProducerID
 	}
 	next.epoch = int16(min(int32(x.epoch)+1, lastEpoch))
-	t.previousEpochs[e.TransactionalID] = x.epoch
-	t.prepare(e, next)
+	dec.previousEpochs[e.TransactionalID] = x.epoch
+	dec.prepare(e, next)
 }
 
 func outcome(commit bool) State {
@@ -115,21 +115,21 @@ func outcome(commit bool) State {
 	return PrepareAbort
 }
 
-func (t *decision) prepare(e *EndTxn, next *transaction) {
-	t.set(e.TransactionalID, next)
-	t.respond(next.nextProducer())
-	t.complete(e.TransactionalID, next)
+func (dec *decision) prepare(e *EndTxn, next *transaction) {
+	dec.set(e.TransactionalID, next)
+	dec.respond(next.nextProducer())
+	dec.complete(e.TransactionalID, next)
 }
 
 // handleRetry handles an EndTxn for a transaction that has already ended.
-func (t *decision) handleRetry(e *EndTxn, x *transaction) {
+func (dec *decision) handleRetry(e *EndTxn, x *transaction) {
 	same := x.state == CompleteCommit && e.Commit || x.state == CompleteAbort && !e.Commit
 	switch {
 	case same:
-		t.respond(x.nextProducer())
+		dec.respond(x.nextProducer())
 	case x.state == outcome(e.Commit):
-		t.reject(kerr.ConcurrentTransactions)
+		dec.reject(kerr.ConcurrentTransactions)
 	default:
-		t.reject(kerr.InvalidTxnState)
+		dec.reject(kerr.InvalidTxnState)
 	}
 }

@@ -9,35 +9,35 @@ import (
 func noTime() time.Time { return time.Time{} }
 
 // armAbortTimer starts the periodic check for timed-out transactions unless it is running.
-func (t *decision) armAbortTimer() {
-	if !t.abortTimerArmed {
-		t.abortTimerArmed = true
-		t.timer(timerAbort, "", t.now.Add(t.options.AbortCheck))
+func (dec *decision) armAbortTimer() {
+	if !dec.abortTimerArmed {
+		dec.abortTimerArmed = true
+		dec.timer(timerAbort, "", dec.now.Add(dec.options.AbortCheck))
 	}
 }
 
 // abortTimedOut aborts transactions that exceeded their timeout. The producer is fenced until it aborts too, so records
 // that it sends in the meantime do not join any transaction.
-func (t *decision) abortTimedOut() {
-	t.abortTimerArmed = false
+func (dec *decision) abortTimedOut() {
+	dec.abortTimerArmed = false
 	var overdue []string
 	early := map[string]futureStart{}
-	for id, x := range t.durable {
+	for id, x := range dec.durable {
 		switch {
 		case x.state != Ongoing:
-		case t.now.UnixMilli()-t.startTime(id, x, early) > int64(x.timeout):
+		case dec.now.UnixMilli()-dec.startTime(id, x, early) > int64(x.timeout):
 			overdue = append(overdue, id)
 		default:
-			t.abortTimerArmed = true
+			dec.abortTimerArmed = true
 		}
 	}
-	t.futureStarts = early
+	dec.futureStarts = early
 	slices.Sort(overdue)
 	for _, id := range overdue {
-		t.abort(id, t.durable[id], 1)
+		dec.abort(id, dec.durable[id], 1)
 	}
-	if t.abortTimerArmed {
-		t.timer(timerAbort, "", t.now.Add(t.options.AbortCheck))
+	if dec.abortTimerArmed {
+		dec.timer(timerAbort, "", dec.now.Add(dec.options.AbortCheck))
 	}
 }
 
@@ -47,10 +47,10 @@ func (t *decision) abortTimedOut() {
 type futureStart struct{ started, seen int64 }
 
 // startTime returns a transaction's start by the local clock. If its recorded start is in the future, it is added to early.
-func (t *decision) startTime(id string, x *transaction, early map[string]futureStart) int64 {
-	a, known := t.futureStarts[id]
+func (dec *decision) startTime(id string, x *transaction, early map[string]futureStart) int64 {
+	a, known := dec.futureStarts[id]
 	if !known || a.started != x.started {
-		a = futureStart{x.started, t.now.UnixMilli()}
+		a = futureStart{x.started, dec.now.UnixMilli()}
 	}
 	if a.started <= a.seen {
 		return a.started
@@ -60,13 +60,13 @@ func (t *decision) startTime(id string, x *transaction, early map[string]futureS
 }
 
 // expire deletes transactional ids that have been idle for Expiration, unless a transaction is in progress.
-func (t *decision) expire() {
-	for _, id := range sortedKeys(t.durable) {
-		x := t.durable[id]
-		if x.state.settled() && t.now.UnixMilli()-x.updated >= t.options.Expiration.Milliseconds() {
-			t.set(id, nil)
-			delete(t.previousEpochs, id)
+func (dec *decision) expire() {
+	for _, id := range sortedKeys(dec.durable) {
+		x := dec.durable[id]
+		if x.state.settled() && dec.now.UnixMilli()-x.updated >= dec.options.Expiration.Milliseconds() {
+			dec.set(id, nil)
+			delete(dec.previousEpochs, id)
 		}
 	}
-	t.timer(timerExpire, "", t.now.Add(t.options.ExpireCheck))
+	dec.timer(timerExpire, "", dec.now.Add(dec.options.ExpireCheck))
 }

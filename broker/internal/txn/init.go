@@ -8,67 +8,67 @@ import (
 
 // initProducer gives a producer an epoch that fences all earlier ones of its transactional id. An
 // ongoing transaction is aborted first, and the producer has to retry.
-func (t *decision) initProducer(e *InitProducer) {
-	x := t.find(e.TransactionalID)
-	switch err := t.checkInit(e, x); {
+func (dec *decision) initProducer(e *InitProducer) {
+	x := dec.find(e.TransactionalID)
+	switch err := dec.checkInit(e, x); {
 	case err != nil:
-		t.reject(err)
+		dec.reject(err)
 	case x == nil:
-		t.create(e)
+		dec.create(e)
 	case x.state.completing():
-		t.reject(kerr.ConcurrentTransactions)
+		dec.reject(kerr.ConcurrentTransactions)
 	case x.state == Ongoing:
-		t.abort(e.TransactionalID, x, 2)
-		t.reject(kerr.ConcurrentTransactions)
+		dec.abort(e.TransactionalID, x, 2)
+		dec.reject(kerr.ConcurrentTransactions)
 	default:
-		t.renew(e, x)
+		dec.renew(e, x)
 	}
 }
 
 // checkInit refuses a timeout that is out of bounds, and a producer that was fenced (KIP-360): it must
 // have the current epoch, or the previous one if it missed the response.
-func (t *decision) checkInit(e *InitProducer, x *transaction) error {
+func (dec *decision) checkInit(e *InitProducer, x *transaction) error {
 	switch {
 	case e.TransactionalID == "" || len(e.TransactionalID) > field.MaxString:
 		return kerr.InvalidRequest
-	case e.Timeout <= 0 || e.Timeout > t.options.MaxTimeout:
+	case e.Timeout <= 0 || e.Timeout > dec.options.MaxTimeout:
 		return kerr.InvalidTransactionTimeout
 	case x == nil || e.ProducerID == noProducer || x.state.completing():
 		return nil
 	case e.ProducerID != x.producerID && (e.ProducerID != x.previousID || !exhausted(e.ProducerEpoch)):
 		return kerr.ProducerFenced
-	case e.ProducerEpoch != x.epoch && (x.state == Ongoing || !t.hasPreviousEpoch(e, x)):
+	case e.ProducerEpoch != x.epoch && (x.state == Ongoing || !dec.hasPreviousEpoch(e, x)):
 		return kerr.ProducerFenced
 	}
 	return nil
 }
 
 // hasPreviousEpoch reports whether the request carries the epoch before the current one.
-func (t *decision) hasPreviousEpoch(e *InitProducer, x *transaction) bool {
-	before, known := t.previousEpochs[e.TransactionalID]
+func (dec *decision) hasPreviousEpoch(e *InitProducer, x *transaction) bool {
+	before, known := dec.previousEpochs[e.TransactionalID]
 	return known && before == e.ProducerEpoch && e.ProducerEpoch != x.epoch
 }
 
-func (t *decision) create(e *InitProducer) {
+func (dec *decision) create(e *InitProducer) {
 	if e.NewProducerID == noProducer {
-		t.reject(ErrProducerIDNeeded)
+		dec.reject(ErrProducerIDNeeded)
 		return
 	}
-	t.finishInit(e, &transaction{producerID: e.NewProducerID, previousID: e.NewProducerID, nextID: noProducer})
+	dec.finishInit(e, &transaction{producerID: e.NewProducerID, previousID: e.NewProducerID, nextID: noProducer})
 }
 
 // renew bumps the epoch, or switches to a new producer id if the epochs are exhausted. A retry gets the original response.
-func (t *decision) renew(e *InitProducer, x *transaction) {
-	next := x.transition(Empty, t.now.UnixMilli())
+func (dec *decision) renew(e *InitProducer, x *transaction) {
+	next := x.transition(Empty, dec.now.UnixMilli())
 	next.partitions = nil
-	retry := e.ProducerID != noProducer && t.hasPreviousEpoch(e, x)
+	retry := e.ProducerID != noProducer && dec.hasPreviousEpoch(e, x)
 	switch {
 	case retry:
 		next.previousID = x.previousID
 	case !exhausted(x.epoch):
 		next.epoch++
 	case e.NewProducerID == noProducer:
-		t.reject(ErrProducerIDNeeded)
+		dec.reject(ErrProducerIDNeeded)
 		return
 	default:
 		next.producerID, next.epoch = e.NewProducerID, 0
@@ -76,27 +76,27 @@ func (t *decision) renew(e *InitProducer, x *transaction) {
 	switch {
 	case retry:
 	case e.ProducerID != noProducer:
-		t.previousEpochs[e.TransactionalID] = x.epoch
+		dec.previousEpochs[e.TransactionalID] = x.epoch
 	default:
-		delete(t.previousEpochs, e.TransactionalID)
+		delete(dec.previousEpochs, e.TransactionalID)
 	}
-	t.finishInit(e, next)
+	dec.finishInit(e, next)
 }
 
-func (t *decision) finishInit(e *InitProducer, x *transaction) {
+func (dec *decision) finishInit(e *InitProducer, x *transaction) {
 	x.state, x.timeout = Empty, int32(e.Timeout.Milliseconds())
-	x.updated, x.started = t.now.UnixMilli(), -1
-	t.set(e.TransactionalID, x)
-	t.respond(Producer{x.producerID, x.epoch})
+	x.updated, x.started = dec.now.UnixMilli(), -1
+	dec.set(e.TransactionalID, x)
+	dec.respond(Producer{x.producerID, x.epoch})
 }
 
 // abort aborts an ongoing transaction and fences its producer by bumping the epoch (KIP-890). A bump of one matches what
 // the producer's own EndTxn would do, so it can continue after it aborts too. A bump of two fences it permanently.
-func (t *decision) abort(id string, x *transaction, epochs int32) {
-	next := x.transition(PrepareAbort, t.now.UnixMilli())
+func (dec *decision) abort(id string, x *transaction, epochs int32) {
+	next := x.transition(PrepareAbort, dec.now.UnixMilli())
 	next.epoch = int16(min(int32(x.epoch)+epochs, lastEpoch))
 	next.version, next.nextID = version2, noProducer
-	delete(t.previousEpochs, id)
-	t.set(id, next)
-	t.complete(id, next)
+	delete(dec.previousEpochs, id)
+	dec.set(id, next)
+	dec.complete(id, next)
 }

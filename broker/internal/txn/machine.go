@@ -91,24 +91,24 @@ func (m *Machine) Decide(now time.Time, in machine.Input) machine.Effects {
 	return t.effects
 }
 
-func (t *decision) decide(event any) {
+func (dec *decision) decide(event any) {
 	switch e := event.(type) {
 	case *InitProducer:
-		t.initProducer(e)
+		dec.initProducer(e)
 	case *AddPartitions:
-		t.addPartitions(e)
+		dec.addPartitions(e)
 	case *EndTxn:
-		t.endTxn(e)
+		dec.endTxn(e)
 	case *Describe:
-		t.describe(e)
+		dec.describe(e)
 	case *List:
-		t.list(e)
+		dec.list(e)
 	case machine.SendResult:
-		t.handleSendResult(e)
+		dec.handleSendResult(e)
 	case machine.Fired:
-		t.handleTimer(e.Key)
+		dec.handleTimer(e.Key)
 	case machine.Loaded:
-		t.handleLoaded()
+		dec.handleLoaded()
 	default:
 		panic(fmt.Sprintf("bug: decision on %T", event))
 	}
@@ -124,65 +124,65 @@ type decision struct {
 }
 
 // find returns the state of a transactional id, including this decision's changes, or nil.
-func (t *decision) find(id string) *transaction {
-	if x, ok := t.changed[id]; ok {
+func (dec *decision) find(id string) *transaction {
+	if x, ok := dec.changed[id]; ok {
 		return x
 	}
-	return t.durable[id]
+	return dec.durable[id]
 }
 
 // set writes a record; nil deletes the id.
-func (t *decision) set(id string, x *transaction) {
+func (dec *decision) set(id string, x *transaction) {
 	r := machine.Record{Key: encodeKey(id)}
 	if x != nil {
 		r.Value = x.encode()
 	}
-	t.effects.Records = append(t.effects.Records, r)
-	if t.changed == nil {
-		t.changed = make(map[string]*transaction, 1)
+	dec.effects.Records = append(dec.effects.Records, r)
+	if dec.changed == nil {
+		dec.changed = make(map[string]*transaction, 1)
 	}
-	t.changed[id] = x
+	dec.changed[id] = x
 }
 
-func (t *decision) respond(value any) { t.reply(t.token, value, nil) }
+func (dec *decision) respond(value any) { dec.reply(dec.token, value, nil) }
 
-func (t *decision) reject(err error) { t.reply(t.token, nil, err) }
+func (dec *decision) reject(err error) { dec.reply(dec.token, nil, err) }
 
-func (t *decision) reply(to machine.Token, value any, err error) {
+func (dec *decision) reply(to machine.Token, value any, err error) {
 	if to != 0 {
-		t.effects.Replies = append(t.effects.Replies, machine.Reply{Token: to, Value: value, Err: err})
+		dec.effects.Replies = append(dec.effects.Replies, machine.Reply{Token: to, Value: value, Err: err})
 	}
 }
 
-func (t *decision) timer(kind, id string, at time.Time) {
-	t.effects.Timers = append(t.effects.Timers, machine.Timer{Key: machine.TimerKey{Kind: kind, ID: id}, At: at})
+func (dec *decision) timer(kind, id string, at time.Time) {
+	dec.effects.Timers = append(dec.effects.Timers, machine.Timer{Key: machine.TimerKey{Kind: kind, ID: id}, At: at})
 }
 
 // handleLoaded resumes the transactions that are in progress according to the log.
-func (t *decision) handleLoaded() {
-	for _, id := range sortedKeys(t.durable) {
-		switch x := t.durable[id]; {
+func (dec *decision) handleLoaded() {
+	for _, id := range sortedKeys(dec.durable) {
+		switch x := dec.durable[id]; {
 		case x.state == Ongoing:
-			t.armAbortTimer()
+			dec.armAbortTimer()
 		case x.state.completing():
-			t.complete(id, x)
+			dec.complete(id, x)
 		}
 	}
-	t.timer(timerExpire, "", t.now.Add(t.options.ExpireCheck))
+	dec.timer(timerExpire, "", dec.now.Add(dec.options.ExpireCheck))
 }
 
-func (t *decision) handleTimer(key machine.TimerKey) {
+func (dec *decision) handleTimer(key machine.TimerKey) {
 	switch key.Kind {
 	case timerAbort:
-		t.abortTimedOut()
+		dec.abortTimedOut()
 	case timerExpire:
-		t.expire()
+		dec.expire()
 	case timerMarkers:
-		t.sendMarkers(key.ID)
+		dec.sendMarkers(key.ID)
 	case timerHold:
-		if c := t.completing[key.ID]; c != nil {
+		if c := dec.completing[key.ID]; c != nil {
 			for _, w := range c.waiting {
-				t.reply(w.token, nil, kerr.ConcurrentTransactions)
+				dec.reply(w.token, nil, kerr.ConcurrentTransactions)
 			}
 			c.waiting = nil
 		}

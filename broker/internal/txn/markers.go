@@ -26,24 +26,24 @@ type waiter struct {
 }
 
 // complete starts writing the markers of a transaction in a Prepare state.
-func (t *decision) complete(id string, x *transaction) {
+func (dec *decision) complete(id string, x *transaction) {
 	if len(x.partitions) == 0 {
-		t.finish(id, x)
+		dec.finish(id, x)
 		return
 	}
-	t.completing[id] = &completion{left: x.partitions}
-	t.sendMarkers(id)
+	dec.completing[id] = &completion{left: x.partitions}
+	dec.sendMarkers(id)
 }
 
 // sendMarkers sends the markers that are not written yet.
-func (t *decision) sendMarkers(id string) {
-	c, x := t.completing[id], t.find(id)
+func (dec *decision) sendMarkers(id string) {
+	c, x := dec.completing[id], dec.find(id)
 	if c == nil || c.sent || x == nil {
 		return
 	}
 	c.sent = true
-	t.effects.Sends = append(t.effects.Sends, machine.Send{Broker: anyBroker, Request: &WriteMarkers{
-		TransactionalID: id, ProducerID: x.producerID, ProducerEpoch: x.epoch, CoordinatorEpoch: t.epoch,
+	dec.effects.Sends = append(dec.effects.Sends, machine.Send{Broker: anyBroker, Request: &WriteMarkers{
+		TransactionalID: id, ProducerID: x.producerID, ProducerEpoch: x.epoch, CoordinatorEpoch: dec.epoch,
 		Commit: x.state == PrepareCommit, Bumped: x.version >= version2, Partitions: c.left,
 	}})
 }
@@ -56,12 +56,12 @@ const anyBroker = -1
 const minBackoff = 10 * time.Millisecond
 
 // handleSendResult handles the result of a WriteMarkers. Undelivered markers are retried after a backoff.
-func (t *decision) handleSendResult(a machine.SendResult) {
+func (dec *decision) handleSendResult(a machine.SendResult) {
 	w, ok := a.Send.Request.(*WriteMarkers)
 	if !ok {
 		return
 	}
-	c, x := t.completing[w.TransactionalID], t.find(w.TransactionalID)
+	c, x := dec.completing[w.TransactionalID], dec.find(w.TransactionalID)
 	if c == nil || x == nil || !c.sent || x.producerID != w.ProducerID || x.epoch != w.ProducerEpoch {
 		return
 	}
@@ -71,11 +71,11 @@ func (t *decision) handleSendResult(a machine.SendResult) {
 		c.left = undelivered(w.Partitions, errs)
 	}
 	if len(c.left) > 0 {
-		c.backoff = min(max(minBackoff, 2*c.backoff), t.options.MarkerRetry)
-		t.timer(timerMarkers, w.TransactionalID, t.now.Add(c.backoff))
+		c.backoff = min(max(minBackoff, 2*c.backoff), dec.options.MarkerRetry)
+		dec.timer(timerMarkers, w.TransactionalID, dec.now.Add(c.backoff))
 		return
 	}
-	t.finish(w.TransactionalID, x)
+	dec.finish(w.TransactionalID, x)
 }
 
 // undelivered returns the partitions that still need a marker. A deleted partition needs none, and neither
@@ -92,39 +92,39 @@ func undelivered(partitions []TopicPartition, errs []error) []TopicPartition {
 }
 
 // finish records that all markers are written and resumes the waiting requests of the next transaction.
-func (t *decision) finish(id string, x *transaction) {
+func (dec *decision) finish(id string, x *transaction) {
 	state := CompleteAbort
 	if x.state == PrepareCommit {
 		state = CompleteCommit
 	}
-	next := x.transition(state, t.now.UnixMilli())
+	next := x.transition(state, dec.now.UnixMilli())
 	next.partitions = nil
 	if x.nextID != noProducer {
 		next.producerID, next.epoch, next.nextID = x.nextID, 0, noProducer
 	}
-	t.set(id, next)
-	c := t.completing[id]
-	delete(t.completing, id)
+	dec.set(id, next)
+	c := dec.completing[id]
+	delete(dec.completing, id)
 	if c == nil || c.waiting == nil {
 		return
 	}
-	t.timer(timerHold, id, noTime())
-	token := t.token
+	dec.timer(timerHold, id, noTime())
+	token := dec.token
 	for _, w := range c.waiting {
-		t.token = w.token
-		t.decide(w.event)
+		dec.token = w.token
+		dec.decide(w.event)
 	}
-	t.token = token
+	dec.token = token
 }
 
 // hold makes a request wait until the previous transaction completes, so that a client that starts its next transaction
 // immediately does not get CONCURRENT_TRANSACTIONS and back off.
-func (t *decision) hold(id string, event any) {
-	c := t.completing[id]
+func (dec *decision) hold(id string, event any) {
+	c := dec.completing[id]
 	if c.waiting == nil {
-		t.timer(timerHold, id, t.now.Add(t.options.MaxHold))
+		dec.timer(timerHold, id, dec.now.Add(dec.options.MaxHold))
 	}
-	c.waiting = append(c.waiting, waiter{t.token, event})
+	c.waiting = append(c.waiting, waiter{dec.token, event})
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -7,26 +7,26 @@ import (
 )
 
 // addPartitions adds partitions to the ongoing transaction, starting one if needed, or only verifies that they are in it.
-func (t *decision) addPartitions(e *AddPartitions) {
-	x := t.find(e.TransactionalID)
+func (dec *decision) addPartitions(e *AddPartitions) {
+	x := dec.find(e.TransactionalID)
 	requester := Producer{e.ProducerID, e.ProducerEpoch}
 	switch {
 	case e.TransactionalID == "":
-		t.reject(kerr.InvalidRequest)
+		dec.reject(kerr.InvalidRequest)
 	case x == nil:
-		t.reject(kerr.InvalidProducerIDMapping)
+		dec.reject(kerr.InvalidProducerIDMapping)
 	case x.state.completing() && x.nextProducer() == requester && !e.Verify:
-		t.hold(e.TransactionalID, e)
+		dec.hold(e.TransactionalID, e)
 	case x.producerID != e.ProducerID:
-		t.reject(kerr.InvalidProducerIDMapping)
+		dec.reject(kerr.InvalidProducerIDMapping)
 	case x.epoch != e.ProducerEpoch:
-		t.reject(kerr.ProducerFenced)
+		dec.reject(kerr.ProducerFenced)
 	case x.state.completing():
-		t.reject(kerr.ConcurrentTransactions)
+		dec.reject(kerr.ConcurrentTransactions)
 	case e.Verify:
-		t.respond(verifyPartitions(x, e.Partitions))
+		dec.respond(verifyPartitions(x, e.Partitions))
 	default:
-		t.addToTransaction(e, x)
+		dec.addToTransaction(e, x)
 	}
 }
 
@@ -40,13 +40,13 @@ func verifyPartitions(x *transaction, partitions []TopicPartition) []error {
 	return errs
 }
 
-func (t *decision) addToTransaction(e *AddPartitions, x *transaction) {
+func (dec *decision) addToTransaction(e *AddPartitions, x *transaction) {
 	isNew := func(p TopicPartition) bool { return !x.has(p) }
 	if x.state == Ongoing && !slices.ContainsFunc(e.Partitions, isNew) {
-		t.respond(make([]error, len(e.Partitions)))
+		dec.respond(make([]error, len(e.Partitions)))
 		return
 	}
-	now := t.now.UnixMilli()
+	now := dec.now.UnixMilli()
 	next := x.transition(Ongoing, now)
 	if x.state != Ongoing {
 		next.started, next.partitions = now, nil
@@ -56,11 +56,11 @@ func (t *decision) addToTransaction(e *AddPartitions, x *transaction) {
 	if e.Explicit {
 		next.version = version1
 	}
-	if len(next.encode())+len(e.TransactionalID) > t.options.MaxRecordBytes {
-		t.reject(kerr.PolicyViolation)
+	if len(next.encode())+len(e.TransactionalID) > dec.options.MaxRecordBytes {
+		dec.reject(kerr.PolicyViolation)
 		return
 	}
-	t.set(e.TransactionalID, next)
-	t.armAbortTimer()
-	t.respond(make([]error, len(e.Partitions)))
+	dec.set(e.TransactionalID, next)
+	dec.armAbortTimer()
+	dec.respond(make([]error, len(e.Partitions)))
 }

@@ -26,74 +26,74 @@ type reservation struct {
 }
 
 // Limit sets the budget in bytes. It must be called before the first reservation.
-func (a *MemoryBudget) Limit(bytes int) { a.limit = bytes }
+func (b *MemoryBudget) Limit(bytes int) { b.limit = bytes }
 
 // grow increases a reservation to the given size. It reports whether it had to wait and whether it succeeded.
-func (a *MemoryBudget) grow(l *reservation, bytes int, clock env.Clock) (waited, ok bool) {
-	if a.limit == 0 {
+func (b *MemoryBudget) grow(l *reservation, bytes int, clock env.Clock) (waited, ok bool) {
+	if b.limit == 0 {
 		return false, true
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	defer a.wakeNext() // the remainder may be enough for another waiter
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	defer b.wakeNext() // the remainder may be enough for another waiter
 	more := bytes - l.bytes
-	enough := func() bool { return a.reserved+more <= a.limit || a.overLimit == nil || a.overLimit == l }
-	if waited = !enough(); waited && !a.wait(l, enough, clock) {
+	enough := func() bool { return b.reserved+more <= b.limit || b.overLimit == nil || b.overLimit == l }
+	if waited = !enough(); waited && !b.wait(l, enough, clock) {
 		return true, false
 	}
-	if a.reserved+more > a.limit {
-		a.overLimit = l
+	if b.reserved+more > b.limit {
+		b.overLimit = l
 	}
-	a.reserved += more
+	b.reserved += more
 	l.bytes = bytes
 	return waited, true
 }
 
 // wait blocks until enough returns true. It returns false on timeout.
-func (a *MemoryBudget) wait(l *reservation, enough func() bool, clock env.Clock) bool {
-	l.wake.L = &a.mu
+func (b *MemoryBudget) wait(l *reservation, enough func() bool, clock env.Clock) bool {
+	l.wake.L = &b.mu
 	late := false
 	timer := clock.AfterFunc(frameGrace, func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
+		b.mu.Lock()
+		defer b.mu.Unlock()
 		late = true
 		l.wake.Signal()
 	})
 	defer timer.Stop()
-	a.waiting = append(a.waiting, l)
+	b.waiting = append(b.waiting, l)
 	for !enough() && !late {
 		l.wake.Wait()
 	}
-	at := slices.Index(a.waiting, l)
-	a.waiting = slices.Delete(a.waiting, at, at+1)
+	at := slices.Index(b.waiting, l)
+	b.waiting = slices.Delete(b.waiting, at, at+1)
 	return !late
 }
 
 // wakeNext wakes the newest waiter. The caller holds the mutex.
-func (a *MemoryBudget) wakeNext() {
-	if n := len(a.waiting); n > 0 {
-		a.waiting[n-1].wake.Signal()
+func (b *MemoryBudget) wakeNext() {
+	if n := len(b.waiting); n > 0 {
+		b.waiting[n-1].wake.Signal()
 	}
 }
 
 // release returns a reservation to the budget.
-func (a *MemoryBudget) release(l *reservation) {
+func (b *MemoryBudget) release(l *reservation) {
 	if l.bytes == 0 {
 		return
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.reserved -= l.bytes
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.reserved -= l.bytes
 	l.bytes = 0
-	if a.overLimit == l {
-		a.overLimit = nil
+	if b.overLimit == l {
+		b.overLimit = nil
 	}
-	a.wakeNext()
+	b.wakeNext()
 }
 
 // hasWaiters reports whether any holder is waiting.
-func (a *MemoryBudget) hasWaiters() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(a.waiting) > 0
+func (b *MemoryBudget) hasWaiters() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.waiting) > 0
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-func taken(a *MemoryBudget) int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.reserved
+func taken(b *MemoryBudget) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.reserved
 }
 
 // For any sizes and order, all holders finish, and together they never exceed the limit plus the largest reservation.
@@ -23,8 +23,8 @@ func TestMemoryBudgetAlwaysMakesProgress(t *testing.T) {
 	const limit, largest = 1000, 700
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
-			var a MemoryBudget
-			a.Limit(limit)
+			var b MemoryBudget
+			b.Limit(limit)
 			var all sync.WaitGroup
 			for i := range uint64(40) {
 				rng := rand.New(rand.NewPCG(seed, i))
@@ -32,18 +32,18 @@ func TestMemoryBudgetAlwaysMakesProgress(t *testing.T) {
 					var l reservation
 					for range 5 {
 						for n, target := 1+rng.IntN(50), 1+rng.IntN(largest); n < target; n *= 2 {
-							a.grow(&l, n, env.RealClock())
+							b.grow(&l, n, env.RealClock())
 							time.Sleep(time.Duration(rng.IntN(1000))) // in the bubble
-							if now := taken(&a); now > limit+largest {
+							if now := taken(&b); now > limit+largest {
 								t.Errorf("seed %d: %d are taken", seed, now)
 							}
 						}
-						a.release(&l)
+						b.release(&l)
 					}
 				})
 			}
 			all.Wait()
-			if now := taken(&a); now != 0 || a.hasWaiters() || a.overLimit != nil {
+			if now := taken(&b); now != 0 || b.hasWaiters() || b.overLimit != nil {
 				t.Errorf("seed %d: %d are taken when all are done", seed, now)
 			}
 		})

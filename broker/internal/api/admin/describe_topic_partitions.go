@@ -33,7 +33,7 @@ type partitionsPage struct {
 	remaining int
 }
 
-func (a *partitionsPage) fill(req *kmsg.DescribeTopicPartitionsRequest) {
+func (page *partitionsPage) fill(req *kmsg.DescribeTopicPartitionsRequest) {
 	names := make([]string, 0, len(req.Topics))
 	for i := range req.Topics {
 		names = append(names, req.Topics[i].Topic)
@@ -45,17 +45,17 @@ func (a *partitionsPage) fill(req *kmsg.DescribeTopicPartitionsRequest) {
 		from = *req.Cursor
 		if from.Partition < 0 || len(names) > 0 && !slices.Contains(names, from.Topic) {
 			for _, name := range names {
-				a.addError(name, kerr.InvalidRequest)
+				page.addError(name, kerr.InvalidRequest)
 			}
 			return
 		}
 	}
 	if len(names) == 0 {
-		a.addAll(from)
+		page.addAll(from)
 		return
 	}
 	for _, name := range names {
-		if name >= from.Topic && !a.addNamed(name, firstPartition(from, name)) {
+		if name >= from.Topic && !page.addNamed(name, firstPartition(from, name)) {
 			return
 		}
 	}
@@ -70,71 +70,71 @@ func firstPartition(from kmsg.DescribeTopicPartitionsRequestCursor, topic string
 }
 
 // addAll adds every topic from the cursor on that the client is authorized to describe.
-func (a *partitionsPage) addAll(from kmsg.DescribeTopicPartitionsRequestCursor) {
-	for t := range a.img.TopicsFrom(from.Topic) {
-		if a.d.Authorizer.Authorize(a.s, route.Describe, route.Topic, t.Name) && !a.addTopic(t, firstPartition(from, t.Name)) {
+func (page *partitionsPage) addAll(from kmsg.DescribeTopicPartitionsRequestCursor) {
+	for t := range page.img.TopicsFrom(from.Topic) {
+		if page.d.Authorizer.Authorize(page.s, route.Describe, route.Topic, t.Name) && !page.addTopic(t, firstPartition(from, t.Name)) {
 			return
 		}
 	}
 }
 
 // addNamed adds a requested topic and reports whether the page can be continued.
-func (a *partitionsPage) addNamed(name string, first int) bool {
-	if err := route.AuthorizeTopic(a.d.Authorizer, a.s, route.Describe, name); err != nil {
-		a.addError(name, err)
+func (page *partitionsPage) addNamed(name string, first int) bool {
+	if err := route.AuthorizeTopic(page.d.Authorizer, page.s, route.Describe, name); err != nil {
+		page.addError(name, err)
 		return true
 	}
-	if t, ok := a.img.Topic(name); ok {
-		return a.addTopic(t, first)
+	if t, ok := page.img.Topic(name); ok {
+		return page.addTopic(t, first)
 	}
 	err := metadata.CheckName(name)
 	if err == nil {
 		err = kerr.UnknownTopicOrPartition
 	}
-	a.addError(name, err)
+	page.addError(name, err)
 	return true
 }
 
-func (a *partitionsPage) addError(name string, err error) {
+func (page *partitionsPage) addError(name string, err error) {
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	out.ErrorCode, out.Topic, out.AuthorizedOperations = route.Code(err), &name, operationsOmitted
 	out.Partitions = []kmsg.DescribeTopicPartitionsResponseTopicPartition{}
-	a.resp.Topics = append(a.resp.Topics, out)
+	page.resp.Topics = append(page.resp.Topics, out)
 }
 
 // addTopic adds a topic's partitions, starting at first. If they do not all fit, it sets the cursor and returns false.
-func (a *partitionsPage) addTopic(t *metadata.Topic, first int) bool {
-	if a.remaining == 0 {
-		a.resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: t.Name}
+func (page *partitionsPage) addTopic(t *metadata.Topic, first int) bool {
+	if page.remaining == 0 {
+		page.resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: t.Name}
 		return false
 	}
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	out.Topic, out.TopicID, out.IsInternal = &t.Name, t.ID, t.Internal
-	out.AuthorizedOperations = a.d.topicOperations(a.s, t.Name)
+	out.AuthorizedOperations = page.d.topicOperations(page.s, t.Name)
 	first = min(first, len(t.Partitions))
-	end := min(first+a.remaining, len(t.Partitions))
+	end := min(first+page.remaining, len(t.Partitions))
 	out.Partitions = make([]kmsg.DescribeTopicPartitionsResponseTopicPartition, 0, end-first)
 	for n := first; n < end; n++ {
-		out.Partitions = append(out.Partitions, a.partition(t, n))
+		out.Partitions = append(out.Partitions, page.partition(t, n))
 	}
-	a.resp.Topics = append(a.resp.Topics, out)
-	a.remaining -= end - first
+	page.resp.Topics = append(page.resp.Topics, out)
+	page.remaining -= end - first
 	if end < len(t.Partitions) {
-		a.resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: t.Name, Partition: int32(end)}
+		page.resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: t.Name, Partition: int32(end)}
 		return false
 	}
 	return true
 }
 
-func (a *partitionsPage) partition(t *metadata.Topic, n int) kmsg.DescribeTopicPartitionsResponseTopicPartition {
+func (page *partitionsPage) partition(t *metadata.Topic, n int) kmsg.DescribeTopicPartitionsResponseTopicPartition {
 	p := &t.Partitions[n]
 	out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
-	err := leaderError(a.img, p, a.s.Listener)
+	err := leaderError(page.img, p, page.s.Listener)
 	out.ErrorCode, out.Partition, out.LeaderID, out.LeaderEpoch = route.Code(err), int32(n), p.Leader, p.LeaderEpoch
 	if err != nil {
 		out.LeaderID = -1
 	}
-	out.Replicas, out.ISR, out.OfflineReplicas = cloneIDs(p.Replicas), cloneIDs(p.ISR), offlineReplicas(a.img, p)
+	out.Replicas, out.ISR, out.OfflineReplicas = cloneIDs(p.Replicas), cloneIDs(p.ISR), offlineReplicas(page.img, p)
 	out.EligibleLeaderReplicas, out.LastKnownELR = []int32{}, []int32{}
 	return out
 }

@@ -93,19 +93,19 @@ type partitionResults struct {
 }
 
 // add adds a partition to the command, or immediately reports that it does not exist.
-func (a *partitionResults) add(topic string, partition int32, report func(err error)) {
-	if _, ok := a.image.Partition(topic, partition); !ok {
+func (pr *partitionResults) add(topic string, partition int32, report func(err error)) {
+	if _, ok := pr.image.Partition(topic, partition); !ok {
 		report(metadata.Refuse(kerr.UnknownTopicOrPartition, "partition %d of topic %q does not exist", partition, topic))
 		return
 	}
-	t, _ := a.image.Topic(topic)
-	a.ids = append(a.ids, metadata.PartitionID{Topic: t.ID, Partition: partition})
-	a.reporters = append(a.reporters, report)
+	t, _ := pr.image.Topic(topic)
+	pr.ids = append(pr.ids, metadata.PartitionID{Topic: t.ID, Partition: partition})
+	pr.reporters = append(pr.reporters, report)
 }
 
 // reportAll reports the command's result for each partition.
-func (a *partitionResults) reportAll(r metadata.Result, err error) {
-	for i, report := range a.reporters {
+func (pr *partitionResults) reportAll(r metadata.Result, err error) {
+	for i, report := range pr.reporters {
 		report(itemError(r, err, i))
 	}
 }

@@ -49,27 +49,27 @@ type metadataBuilder struct {
 }
 
 // allTopics reports whether the request is for all topics. v0 has no null array and uses an empty one instead.
-func (a *metadataBuilder) allTopics() bool {
-	return a.req.Topics == nil || a.req.Version == 0 && len(a.req.Topics) == 0
+func (mb *metadataBuilder) allTopics() bool {
+	return mb.req.Topics == nil || mb.req.Version == 0 && len(mb.req.Topics) == 0
 }
 
 // missingTopics returns the topics to auto-create. It excludes __transaction_state, which is only created once a
 // transaction coordinator is needed.
-func (a *metadataBuilder) missingTopics() []string {
-	img := a.d.Image()
-	if a.req.Version >= 4 && !a.req.AllowAutoTopicCreation || !a.d.brokerBool(img, "auto.create.topics.enable") {
+func (mb *metadataBuilder) missingTopics() []string {
+	img := mb.d.Image()
+	if mb.req.Version >= 4 && !mb.req.AllowAutoTopicCreation || !mb.d.brokerBool(img, "auto.create.topics.enable") {
 		return nil
 	}
 	var names []string
 	requested := map[string]bool{}
-	for i := range a.req.Topics {
-		t := &a.req.Topics[i]
+	for i := range mb.req.Topics {
+		t := &mb.req.Topics[i]
 		if t.Topic == nil || t.TopicID != (metadata.ID{}) || requested[*t.Topic] || *t.Topic == metadata.TransactionState {
 			continue
 		}
 		name := *t.Topic
 		requested[name] = true
-		if _, ok := img.Topic(name); !ok && metadata.CheckName(name) == nil && a.canCreate(name) {
+		if _, ok := img.Topic(name); !ok && metadata.CheckName(name) == nil && mb.canCreate(name) {
 			names = append(names, name)
 		}
 	}
@@ -77,31 +77,31 @@ func (a *metadataBuilder) missingTopics() []string {
 }
 
 // awaitFresh waits while the metadata of the requested topics may be stale.
-func (a *metadataBuilder) awaitFresh(ctx context.Context) {
-	a.d.awaitFresh(ctx, func(img *metadata.Image, dead []int32) bool {
-		a.dead = dead
-		return a.hasDeadLeader(img) || a.hasUnknownTopic(img) && a.d.SyncMetadata(ctx) != nil
+func (mb *metadataBuilder) awaitFresh(ctx context.Context) {
+	mb.d.awaitFresh(ctx, func(img *metadata.Image, dead []int32) bool {
+		mb.dead = dead
+		return mb.hasDeadLeader(img) || mb.hasUnknownTopic(img) && mb.d.SyncMetadata(ctx) != nil
 	})
 }
 
 // hasUnknownTopic reports whether a requested topic is unknown here but may have just been created via another broker.
-func (a *metadataBuilder) hasUnknownTopic(img *metadata.Image) bool {
-	return a.d.SyncMetadata != nil &&
-		slices.ContainsFunc(a.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return lookup(img, keyOf(&t)) == nil })
+func (mb *metadataBuilder) hasUnknownTopic(img *metadata.Image) bool {
+	return mb.d.SyncMetadata != nil &&
+		slices.ContainsFunc(mb.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return lookup(img, keyOf(&t)) == nil })
 }
 
 // hasDeadLeader reports whether the leader of a requested partition has died and no successor is known yet.
-func (a *metadataBuilder) hasDeadLeader(img *metadata.Image) bool {
-	if len(a.dead) == 0 {
+func (mb *metadataBuilder) hasDeadLeader(img *metadata.Image) bool {
+	if len(mb.dead) == 0 {
 		return false
 	}
 	led := func(t *metadata.Topic) bool {
-		return t != nil && slices.ContainsFunc(t.Partitions, func(p metadata.Partition) bool { return slices.Contains(a.dead, p.Leader) })
+		return t != nil && slices.ContainsFunc(t.Partitions, func(p metadata.Partition) bool { return slices.Contains(mb.dead, p.Leader) })
 	}
-	if a.allTopics() {
+	if mb.allTopics() {
 		return slices.ContainsFunc(img.Topics(), led)
 	}
-	return slices.ContainsFunc(a.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return led(lookup(img, keyOf(&t))) })
+	return slices.ContainsFunc(mb.req.Topics, func(t kmsg.MetadataRequestTopic) bool { return led(lookup(img, keyOf(&t))) })
 }
 
 // lookup returns the topic that k identifies, or nil.
@@ -116,43 +116,43 @@ func lookup(img *metadata.Image, k topicKey) *metadata.Topic {
 	return t
 }
 
-func (a *metadataBuilder) canCreate(name string) bool {
-	auth := a.d.Authorizer
-	return auth.Authorize(a.s, route.Describe, route.Topic, name) &&
-		(auth.Authorize(a.s, route.Create, route.Cluster, route.ClusterName) || auth.Authorize(a.s, route.Create, route.Topic, name))
+func (mb *metadataBuilder) canCreate(name string) bool {
+	auth := mb.d.Authorizer
+	return auth.Authorize(mb.s, route.Describe, route.Topic, name) &&
+		(auth.Authorize(mb.s, route.Create, route.Cluster, route.ClusterName) || auth.Authorize(mb.s, route.Create, route.Topic, name))
 }
 
 // fill builds the response from a single image. failed holds the errors of topics that could not be created.
-func (a *metadataBuilder) fill(img *metadata.Image, failed map[string]error) {
-	resp := a.resp
+func (mb *metadataBuilder) fill(img *metadata.Image, failed map[string]error) {
+	resp := mb.resp
 	cluster := img.ClusterID()
-	resp.ClusterID, resp.ControllerID, resp.AuthorizedOperations = &cluster, a.d.NodeID, operationsOmitted
-	if a.req.IncludeClusterAuthorizedOperations {
-		resp.AuthorizedOperations = a.d.clusterOperations(a.s)
+	resp.ClusterID, resp.ControllerID, resp.AuthorizedOperations = &cluster, mb.d.NodeID, operationsOmitted
+	if mb.req.IncludeClusterAuthorizedOperations {
+		resp.AuthorizedOperations = mb.d.clusterOperations(mb.s)
 	}
 	for i := range img.Brokers() {
 		b := &img.Brokers()[i]
-		if e, ok := endpoint(b, a.s.Listener); ok && !b.Fenced {
+		if e, ok := endpoint(b, mb.s.Listener); ok && !b.Fenced {
 			out := kmsg.NewMetadataResponseBroker()
 			out.NodeID, out.Host, out.Port, out.Rack = b.ID, e.Host, e.Port, rack(b)
 			resp.Brokers = append(resp.Brokers, out)
 		}
 	}
 	resp.Topics = []kmsg.MetadataResponseTopic{}
-	if a.allTopics() {
+	if mb.allTopics() {
 		for _, t := range img.Topics() {
-			if a.d.Authorizer.Authorize(a.s, route.Describe, route.Topic, t.Name) {
-				resp.Topics = append(resp.Topics, a.topic(img, t))
+			if mb.d.Authorizer.Authorize(mb.s, route.Describe, route.Topic, t.Name) {
+				resp.Topics = append(resp.Topics, mb.topic(img, t))
 			}
 		}
 		return
 	}
 	seen := map[topicKey]bool{}
-	for i := range a.req.Topics {
-		key := keyOf(&a.req.Topics[i])
+	for i := range mb.req.Topics {
+		key := keyOf(&mb.req.Topics[i])
 		if !seen[key] {
 			seen[key] = true
-			resp.Topics = append(resp.Topics, a.requestedTopic(img, key, failed[key.name]))
+			resp.Topics = append(resp.Topics, mb.requestedTopic(img, key, failed[key.name]))
 		}
 	}
 }
@@ -173,58 +173,58 @@ func keyOf(t *kmsg.MetadataRequestTopic) topicKey {
 }
 
 // requestedTopic returns the response entry for one requested topic. createErr is set if auto-creation failed.
-func (a *metadataBuilder) requestedTopic(img *metadata.Image, k topicKey, createErr error) kmsg.MetadataResponseTopic {
+func (mb *metadataBuilder) requestedTopic(img *metadata.Image, k topicKey, createErr error) kmsg.MetadataResponseTopic {
 	byID := k.id != (metadata.ID{})
-	if byID && a.req.Version < 12 || !byID && !k.named {
-		return a.failedTopic(k, kerr.InvalidRequest)
+	if byID && mb.req.Version < 12 || !byID && !k.named {
+		return mb.failedTopic(k, kerr.InvalidRequest)
 	}
 	if byID {
 		t, ok := img.TopicByID(k.id)
-		if !ok || !a.d.Authorizer.Authorize(a.s, route.Describe, route.Topic, t.Name) {
-			return a.failedTopic(topicKey{id: k.id}, kerr.UnknownTopicID)
+		if !ok || !mb.d.Authorizer.Authorize(mb.s, route.Describe, route.Topic, t.Name) {
+			return mb.failedTopic(topicKey{id: k.id}, kerr.UnknownTopicID)
 		}
-		return a.topic(img, t)
+		return mb.topic(img, t)
 	}
-	if err := route.AuthorizeTopic(a.d.Authorizer, a.s, route.Describe, k.name); err != nil {
-		return a.failedTopic(k, err)
+	if err := route.AuthorizeTopic(mb.d.Authorizer, mb.s, route.Describe, k.name); err != nil {
+		return mb.failedTopic(k, err)
 	}
 	if t, ok := img.Topic(k.name); ok {
-		return a.topic(img, t)
+		return mb.topic(img, t)
 	}
 	if err := metadata.CheckName(k.name); err != nil {
-		return a.failedTopic(k, err)
+		return mb.failedTopic(k, err)
 	}
 	if createErr != nil {
-		return a.failedTopic(k, createErr)
+		return mb.failedTopic(k, createErr)
 	}
-	return a.failedTopic(k, kerr.UnknownTopicOrPartition)
+	return mb.failedTopic(k, kerr.UnknownTopicOrPartition)
 }
 
 // failedTopic returns the response entry for a topic that cannot be described.
-func (a *metadataBuilder) failedTopic(k topicKey, err error) kmsg.MetadataResponseTopic {
+func (mb *metadataBuilder) failedTopic(k topicKey, err error) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
-	out.ErrorCode, out.TopicID = route.LogCode(a.d.Logger, err), k.id
+	out.ErrorCode, out.TopicID = route.LogCode(mb.d.Logger, err), k.id
 	out.Partitions = []kmsg.MetadataResponseTopicPartition{}
 	if k.named {
 		out.Topic, out.IsInternal = &k.name, metadata.IsInternal(k.name)
-	} else if a.req.Version < 12 {
+	} else if mb.req.Version < 12 {
 		out.Topic = new(string)
 	}
 	return out
 }
 
 // topic returns the response entry for an existing topic.
-func (a *metadataBuilder) topic(img *metadata.Image, t *metadata.Topic) kmsg.MetadataResponseTopic {
+func (mb *metadataBuilder) topic(img *metadata.Image, t *metadata.Topic) kmsg.MetadataResponseTopic {
 	out := kmsg.NewMetadataResponseTopic()
 	out.Topic, out.TopicID, out.IsInternal, out.AuthorizedOperations = &t.Name, t.ID, t.Internal, operationsOmitted
-	if a.req.IncludeTopicAuthorizedOperations {
-		out.AuthorizedOperations = a.d.topicOperations(a.s, t.Name)
+	if mb.req.IncludeTopicAuthorizedOperations {
+		out.AuthorizedOperations = mb.d.topicOperations(mb.s, t.Name)
 	}
 	out.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
-		err := leaderError(img, p, a.s.Listener)
-		if slices.Contains(a.dead, p.Leader) {
+		err := leaderError(img, p, mb.s.Listener)
+		if slices.Contains(mb.dead, p.Leader) {
 			err = kerr.LeaderNotAvailable
 		}
 		q := kmsg.NewMetadataResponseTopicPartition()

@@ -18,19 +18,19 @@ import (
 type readySignal chan struct{}
 
 // Ready implements route.Waiter.
-func (w readySignal) Ready() { w <- struct{}{} }
+func (s readySignal) Ready() { s <- struct{}{} }
 
 // Apart from its frame, a request allocates nothing, whether its response is immediate or delayed.
 func TestProduceAndFetchAllocateNothing(t *testing.T) {
-	r := newHarness(t, env.RealFS(), t.TempDir())
-	id := r.topic("t", 4)
+	h := newHarness(t, env.RealFS(), t.TempDir())
+	id := h.topic("t", 4)
 	for i := range int32(4) {
-		r.mustProduce(id, i, batch(50, 100))
+		h.mustProduce(id, i, batch(50, 100))
 	}
 	session := fetchFrom(13, "t", id, 0, 0, 1, 2, 3)
 	session.SessionEpoch = 0
 	fullFetch := session.AppendTo(nil)
-	w := wire.NewWriter(discard{}, r.env.Clock, new(wire.Buffers), time.Minute)
+	w := wire.NewWriter(discard{}, h.env.Clock, new(wire.Buffers), time.Minute)
 	s := &route.Session{Listener: "PLAINTEXT"}
 	var out wire.Out
 	write := func(resp route.Response) {
@@ -40,14 +40,14 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 		out.Reset()
 	}
 	handle := func(key, version int16, body []byte) {
-		resp, pending, err := r.table[key].Start(t.Context(), s, version, body)
+		resp, pending, err := h.table[key].Start(t.Context(), s, version, body)
 		if err != nil || pending != nil {
 			t.Fatalf("%v, pending %v", err, pending != nil)
 		}
 		write(resp)
 	}
 	handle(1, 13, fullFetch)
-	session.SessionID = r.ids
+	session.SessionID = h.ids
 	session.Topics = nil
 	requests := map[string]func(){}
 	for name, c := range map[string]struct {
@@ -80,10 +80,10 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 		req.Topics[0].Partitions[1].FetchOffset = 50 // the log end offset
 		body := req.AppendTo(nil)
 		offset := body[bytes.Index(body, binary.BigEndian.AppendUint64(nil, placeholder)):]
-		p, _ := r.Partition("t", index)
+		p, _ := h.Partition("t", index)
 		return func() {
 			binary.BigEndian.PutUint64(offset, uint64(p.HighWatermark()))
-			resp, pending, err := r.table[1].Start(t.Context(), s, 13, body)
+			resp, pending, err := h.table[1].Start(t.Context(), s, 13, body)
 			if err != nil || pending == nil {
 				t.Fatalf("fetch was not delayed: %v", err)
 			}

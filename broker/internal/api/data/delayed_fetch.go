@@ -98,13 +98,13 @@ type waitTimer struct {
 }
 
 // fire completes the wait when max wait expires.
-func (a *waitTimer) fire() {
-	f := a.fetch.Load()
+func (t *waitTimer) fire() {
+	f := t.fetch.Load()
 	if f == nil {
 		return
 	}
 	f.mu.Lock()
-	wait, due := f.waitID, f.expiry == a
+	wait, due := f.waitID, f.expiry == t
 	f.mu.Unlock()
 	if due {
 		f.tryComplete(wait, true)

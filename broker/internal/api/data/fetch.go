@@ -172,15 +172,15 @@ type finder struct {
 func (f *fetch) finder() finder { return finder{fetch: f, image: f.deps.Image()} }
 
 // find returns the partition that k identifies.
-func (n *finder) find(k *fetchsession.Key) (*partition.Partition, error) {
-	if n.resolved == 0 || n.key.TopicID != k.TopicID || n.key.Topic != k.Topic {
-		f := n.fetch
-		n.key = *k
-		n.topic = topicRef{name: k.Topic, id: k.TopicID}
-		n.resolved++
-		f.deps.resolve(n.image, f.session, route.Read, &n.topic, f.request.version)
+func (fi *finder) find(k *fetchsession.Key) (*partition.Partition, error) {
+	if fi.resolved == 0 || fi.key.TopicID != k.TopicID || fi.key.Topic != k.Topic {
+		f := fi.fetch
+		fi.key = *k
+		fi.topic = topicRef{name: k.Topic, id: k.TopicID}
+		fi.resolved++
+		f.deps.resolve(fi.image, f.session, route.Read, &fi.topic, f.request.version)
 	}
-	return n.fetch.deps.find(&n.topic, k.Index)
+	return fi.fetch.deps.find(&fi.topic, k.Index)
 }
 
 // The minimum encoded sizes of a partition and a topic in a Fetch request.
@@ -200,31 +200,31 @@ type fetchRequest struct {
 	session       fetchsession.Request
 }
 
-func (q *fetchRequest) flexible() bool { return q.version >= 12 }
+func (req *fetchRequest) flexible() bool { return req.version >= 12 }
 
 // read decodes the request.
-func (q *fetchRequest) read(version int16, body []byte, img *metadata.Image) error {
-	q.version = version
-	r := wire.NewReader(body, q.flexible())
-	q.replica = -1
+func (req *fetchRequest) read(version int16, body []byte, img *metadata.Image) error {
+	req.version = version
+	r := wire.NewReader(body, req.flexible())
+	req.replica = -1
 	if version < 15 {
-		q.replica = r.Int32()
+		req.replica = r.Int32()
 	}
-	q.maxWait = time.Duration(r.Int32()) * time.Millisecond
-	q.minBytes = int(r.Int32())
-	q.maxBytes = int(r.Int32())
-	q.readCommitted = r.Int8() == 1
-	q.session.ID, q.session.Epoch, q.session.ByID = 0, fetchsession.NoSession, version >= topicIDVersion
-	q.session.Fetch, q.session.Forget = q.session.Fetch[:0], q.session.Forget[:0]
+	req.maxWait = time.Duration(r.Int32()) * time.Millisecond
+	req.minBytes = int(r.Int32())
+	req.maxBytes = int(r.Int32())
+	req.readCommitted = r.Int8() == 1
+	req.session.ID, req.session.Epoch, req.session.ByID = 0, fetchsession.NoSession, version >= topicIDVersion
+	req.session.Fetch, req.session.Forget = req.session.Fetch[:0], req.session.Forget[:0]
 	if version >= 7 {
-		q.session.ID, q.session.Epoch = r.Int32(), r.Int32()
+		req.session.ID, req.session.Epoch = r.Int32(), r.Int32()
 	}
-	q.readTopics(&r, img)
-	if q.session.Full() {
-		q.session.Deduplicate()
+	req.readTopics(&r, img)
+	if req.session.Full() {
+		req.session.Deduplicate()
 	}
 	if version >= 7 {
-		q.readForgotten(&r, img)
+		req.readForgotten(&r, img)
 	}
 	if version >= 11 {
 		r.String() // the client's rack
@@ -232,55 +232,55 @@ func (q *fetchRequest) read(version int16, body []byte, img *metadata.Image) err
 	r.Tags(func(tag uint32, value []byte) {
 		if tag == 1 { // ReplicaState: id, epoch
 			state := wire.NewReader(value, true)
-			q.replica = state.Int32()
+			req.replica = state.Int32()
 		}
 	})
 	return r.Done()
 }
 
-func (q *fetchRequest) readTopics(r *wire.Reader, img *metadata.Image) {
+func (req *fetchRequest) readTopics(r *wire.Reader, img *metadata.Image) {
 	topics := 0
 	for range r.ArrayLen(minFetchTopicBytes) {
-		t := readTopic(r, q.version, img)
+		t := readTopic(r, req.version, img)
 		for range r.ArrayLen(minFetchPartitionBytes) {
 			p := fetchsession.Partition{
 				Key:          fetchsession.Key{Topic: t.name, TopicID: t.id, Index: r.Int32()},
 				CurrentEpoch: -1, FetchedEpoch: -1,
 			}
-			if q.version >= 9 {
+			if req.version >= 9 {
 				p.CurrentEpoch = r.Int32()
 			}
 			p.Offset = r.Int64()
-			if q.version >= 12 {
+			if req.version >= 12 {
 				p.FetchedEpoch = r.Int32()
 			}
-			if q.version >= 5 {
+			if req.version >= 5 {
 				r.Int64() // the follower's log start offset
 			}
 			p.MaxBytes = r.Int32()
 			r.Tags(nil) // the follower's directory id and high watermark
-			if checkCount(r, topics+len(q.session.Fetch)); !r.Ok() {
+			if checkCount(r, topics+len(req.session.Fetch)); !r.Ok() {
 				return
 			}
-			q.session.Fetch = append(q.session.Fetch, p)
+			req.session.Fetch = append(req.session.Fetch, p)
 		}
 		r.Tags(nil)
 		topics++
-		if checkCount(r, topics+len(q.session.Fetch)); !r.Ok() {
+		if checkCount(r, topics+len(req.session.Fetch)); !r.Ok() {
 			return
 		}
 	}
 }
 
-func (q *fetchRequest) readForgotten(r *wire.Reader, img *metadata.Image) {
+func (req *fetchRequest) readForgotten(r *wire.Reader, img *metadata.Image) {
 	for range r.ArrayLen(minFetchTopicBytes) {
-		t := readTopic(r, q.version, img)
+		t := readTopic(r, req.version, img)
 		for range r.ArrayLen(4) {
 			index := r.Int32()
-			if checkCount(r, len(q.session.Forget)); !r.Ok() {
+			if checkCount(r, len(req.session.Forget)); !r.Ok() {
 				return
 			}
-			q.session.Forget = append(q.session.Forget, fetchsession.Key{Topic: t.name, TopicID: t.id, Index: index})
+			req.session.Forget = append(req.session.Forget, fetchsession.Key{Topic: t.name, TopicID: t.id, Index: index})
 		}
 		if r.Tags(nil); !r.Ok() {
 			return

@@ -45,23 +45,23 @@ func (m *fetchMemory) put(b *wire.Buffer) {
 
 // reserve returns a buffer of at least min(n, smallRange) bytes for one range, or nil if the pool is exhausted. rest is
 // the maximum total size of the response's remaining ranges.
-func (a *fetchResponse) reserve(m *fetchMemory, n, rest int) []byte {
-	if len(a.space) < min(n, smallRange) {
+func (r *fetchResponse) reserve(m *fetchMemory, n, rest int) []byte {
+	if len(r.space) < min(n, smallRange) {
 		b := m.get(min(rest, memoryBlock))
 		if b == nil {
 			return nil
 		}
-		a.blocks = append(a.blocks, b)
-		a.space = b.Bytes
+		r.blocks = append(r.blocks, b)
+		r.space = b.Bytes
 	}
-	return a.space[:min(len(a.space), smallRange)]
+	return r.space[:min(len(r.space), smallRange)]
 }
 
 // free returns the response's buffers to the pool.
-func (a *fetchResponse) free(m *fetchMemory) {
-	for _, b := range a.blocks {
+func (r *fetchResponse) free(m *fetchMemory) {
+	for _, b := range r.blocks {
 		m.put(b)
 	}
-	clear(a.blocks)
-	a.blocks, a.space = a.blocks[:0], nil
+	clear(r.blocks)
+	r.blocks, r.space = r.blocks[:0], nil
 }

@@ -13,20 +13,20 @@ import (
 )
 
 // limitMemory limits the memory of the harness's fetch responses to limit bytes.
-func (r *harness) limitMemory(limit int64) *fetchMemory {
+func (h *harness) limitMemory(limit int64) *fetchMemory {
 	memory := newFetchMemory(limit)
-	r.table[1] = fetchWithMemory(r.deps, memory)
+	h.table[1] = fetchWithMemory(h.deps, memory)
 	return memory
 }
 
 func TestFetchResponseIsIndependentOfMemoryLimit(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 40)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 40)
 		for i := range int32(40) {
-			r.mustProduce(id, i, batch(1, 100), batch(int(i)+1, 700), batch(2, 30_000), batch(1, 10))
+			h.mustProduce(id, i, batch(1, 100), batch(int(i)+1, 700), batch(2, 30_000), batch(1, 10))
 		}
 		fetchAll := func(limit int64, maxBytes int32) []byte {
-			memory := r.limitMemory(limit)
+			memory := h.limitMemory(limit)
 			var all []byte
 			for _, offset := range []int64{0, 1, 5} {
 				for range 2 { // the second fetch finds the read hints that the first left
@@ -36,7 +36,7 @@ func TestFetchResponseIsIndependentOfMemoryLimit(t *testing.T) {
 						p.Partition, p.FetchOffset, p.PartitionMaxBytes = i, offset, maxBytes
 						req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
 					}
-					all = append(all, r.start(req).body()...)
+					all = append(all, h.start(req).body()...)
 				}
 			}
 			if left := memory.left.Load(); left != limit {
@@ -57,38 +57,38 @@ func TestFetchResponseIsIndependentOfMemoryLimit(t *testing.T) {
 
 func TestFetchMemoryIsBounded(t *testing.T) {
 	m := newFetchMemory(2*memoryBlock + 10)
-	var a fetchResponse
+	var r fetchResponse
 	for range 2 {
-		if buf := a.reserve(m, 4096, 1<<30); len(buf) != smallRange {
+		if buf := r.reserve(m, 4096, 1<<30); len(buf) != smallRange {
 			t.Fatalf("reserved %d bytes", len(buf))
 		}
-		a.space = nil
+		r.space = nil
 	}
-	if a.reserve(m, 4096, 1<<30) != nil {
+	if r.reserve(m, 4096, 1<<30) != nil {
 		t.Error("reserved more than the limit")
 	}
-	a.free(m)
-	if left := m.left.Load(); left != 2*memoryBlock+10 || len(a.blocks) != 0 {
+	r.free(m)
+	if left := m.left.Load(); left != 2*memoryBlock+10 || len(r.blocks) != 0 {
 		t.Errorf("%d bytes are available after free", left)
 	}
 }
 
 // A response's records stay readable after the partition is deleted, and its memory is released even if it is never written.
 func TestFetchResponseOutlivesItsPartition(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 3)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 3)
 		for i := range int32(3) {
-			r.mustProduce(id, i, batch(3, 10))
+			h.mustProduce(id, i, batch(3, 10))
 		}
-		memory := r.limitMemory(maxMemory)
-		c := r.start(fetchFrom(12, "t", id, 0, 0, 1, 2))
+		memory := h.limitMemory(maxMemory)
+		c := h.start(fetchFrom(12, "t", id, 0, 0, 1, 2))
 		var out wire.Out
 		if err := c.resp.Respond(&out); err != nil || memory.left.Load() == maxMemory {
 			t.Fatalf("%d bytes are free while a response is unsent, %v", memory.left.Load(), err)
 		}
-		r.remove("t", id)
+		h.remove("t", id)
 		for i := range int32(3) {
-			if err := r.dir.Delete("t", i); err != nil {
+			if err := h.dir.Delete("t", i); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -115,12 +115,12 @@ func TestFetchResponseOutlivesItsPartition(t *testing.T) {
 type panickingQuota struct{ route.Quota }
 
 func TestFetchReleasesMemoryOnPanic(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
-		r.mustProduce(id, 0, batch(3, 10))
-		r.deps.Quota = panickingQuota{}
-		memory := r.limitMemory(maxMemory)
-		c := r.start(fetchFrom(12, "t", id, 0, 0))
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
+		h.mustProduce(id, 0, batch(3, 10))
+		h.deps.Quota = panickingQuota{}
+		memory := h.limitMemory(maxMemory)
+		c := h.start(fetchFrom(12, "t", id, 0, 0))
 		var out wire.Out
 		func() {
 			defer func() {

@@ -36,20 +36,20 @@ type fetchPartition struct {
 }
 
 // Len returns the size of the records in bytes.
-func (a *fetchPartition) Len() int { return a.result.Range.Len() }
+func (fp *fetchPartition) Len() int { return fp.result.Range.Len() }
 
 // ReadAt reads from the records.
-func (a *fetchPartition) ReadAt(p []byte, off int64) (int, error) {
-	return a.result.Range.ReadAt(p, off)
+func (fp *fetchPartition) ReadAt(p []byte, off int64) (int, error) {
+	return fp.result.Range.ReadAt(p, off)
 }
 
 // File returns the file that holds the records and their position in it.
-func (a *fetchPartition) File() (f *os.File, pos int64, ok bool) { return a.result.Range.File() }
+func (fp *fetchPartition) File() (f *os.File, pos int64, ok bool) { return fp.result.Range.File() }
 
 // Release releases the records and their reference to the fetch.
-func (a *fetchPartition) Release() {
-	a.result.Range.Release()
-	a.fetch.release()
+func (fp *fetchPartition) Release() {
+	fp.result.Range.Release()
+	fp.fetch.release()
 }
 
 // topicRun is a run of partitions of one topic that are included in the response.
@@ -148,7 +148,7 @@ func (f *fetch) appendFailure(out *wire.Out) {
 const maxRanges = 1000
 
 // readAll reads every partition within the request's byte limits and returns the total bytes read.
-func (f *fetch) readAll(n *finder) (bytes int) {
+func (f *fetch) readAll(fi *finder) (bytes int) {
 	count := len(f.selected.Partitions)
 	a := &f.response
 	a.topics = a.topics[:0]
@@ -158,7 +158,7 @@ func (f *fetch) readAll(n *finder) (bytes int) {
 	left, files := min(f.request.maxBytes, f.deps.FetchMaxBytes), 0
 	for i := range a.parts {
 		if i%partition.MaxPrefetch == 0 {
-			f.findAndTouch(n, i, min(i+partition.MaxPrefetch, count))
+			f.findAndTouch(fi, i, min(i+partition.MaxPrefetch, count))
 		}
 		part := &a.parts[i]
 		if part.from != nil {
@@ -194,16 +194,16 @@ func (f *fetch) readAll(n *finder) (bytes int) {
 }
 
 // findAndTouch looks up partitions first to end-1 and prefetches their state for the reads that follow.
-func (f *fetch) findAndTouch(n *finder, first, end int) {
+func (f *fetch) findAndTouch(fi *finder, first, end int) {
 	a := &f.response
 	var found [partition.MaxPrefetch]*partition.Partition
 	var offsets [partition.MaxPrefetch]int64
 	count := 0
 	for i := first; i < end; i++ {
 		requested := &f.selected.Partitions[i]
-		p, err := n.find(&requested.Key)
-		if n.resolved > len(a.topics) {
-			a.topics = append(a.topics, n.topic)
+		p, err := fi.find(&requested.Key)
+		if fi.resolved > len(a.topics) {
+			a.topics = append(a.topics, fi.topic)
 		}
 		part := &a.parts[i]
 		*part = fetchPartition{fetch: f, topic: len(a.topics) - 1, from: p}
@@ -220,19 +220,19 @@ func (f *fetch) findAndTouch(n *finder, first, end int) {
 }
 
 // read reads the partition.
-func (a *fetchPartition) read(r partition.ReadRequest) {
-	res, err := a.from.Read(r)
+func (fp *fetchPartition) read(r partition.ReadRequest) {
+	res, err := fp.from.Read(r)
 	if err != nil {
-		a.fail(err)
+		fp.fail(err)
 		return
 	}
-	a.result = res
+	fp.result = res
 }
 
 // fail sets the partition's error.
-func (a *fetchPartition) fail(err error) {
-	a.err, a.code = err, route.LogCode(a.fetch.deps.Logger, err)
-	a.result = partition.ReadResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
+func (fp *fetchPartition) fail(err error) {
+	fp.err, fp.code = err, route.LogCode(fp.fetch.deps.Logger, err)
+	fp.result = partition.ReadResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
 }
 
 // groupByTopic groups the included partitions into runs of the same topic, preserving their order.
@@ -256,18 +256,18 @@ func (f *fetch) sameTopic(i, j int) bool {
 }
 
 // appendPart appends one partition with its records.
-func (f *fetch) appendPart(out *wire.Out, i int, a *fetchPartition, hints []leaderHint) []leaderHint {
-	index, n := f.selected.Partitions[i].Index, a.result.Range.Len()
-	f.appendPartHead(out, index, a)
+func (f *fetch) appendPart(out *wire.Out, i int, fp *fetchPartition, hints []leaderHint) []leaderHint {
+	index, n := f.selected.Partitions[i].Index, fp.result.Range.Len()
+	f.appendPartHead(out, index, fp)
 	out.Buf = appendRecordsLen(out.Buf, n, f.request.flexible())
 	if n > 0 {
 		f.response.refs++
-		out.Splice(a)
+		out.Splice(fp)
 	}
 	if !f.request.flexible() {
 		return hints
 	}
-	h, ok := hintFor(&f.response.topics[a.topic], index, a.err)
+	h, ok := hintFor(&f.response.topics[fp.topic], index, fp.err)
 	if !ok {
 		out.Buf = append(out.Buf, 0)
 		return hints
@@ -285,16 +285,16 @@ func appendRecordsLen(b []byte, n int, flexible bool) []byte {
 }
 
 // appendPartHead appends the partition fields that precede the records.
-func (f *fetch) appendPartHead(out *wire.Out, index int32, a *fetchPartition) {
+func (f *fetch) appendPartHead(out *wire.Out, index int32, fp *fetchPartition) {
 	b := binary.BigEndian.AppendUint32(out.Buf, uint32(index))
-	b = binary.BigEndian.AppendUint16(b, uint16(a.code))
-	b = binary.BigEndian.AppendUint64(b, uint64(a.result.HighWatermark))
-	b = binary.BigEndian.AppendUint64(b, uint64(a.result.LastStable))
+	b = binary.BigEndian.AppendUint16(b, uint16(fp.code))
+	b = binary.BigEndian.AppendUint64(b, uint64(fp.result.HighWatermark))
+	b = binary.BigEndian.AppendUint64(b, uint64(fp.result.LastStable))
 	if f.request.version >= 5 {
-		b = binary.BigEndian.AppendUint64(b, uint64(a.result.LogStart))
+		b = binary.BigEndian.AppendUint64(b, uint64(fp.result.LogStart))
 	}
-	if f.request.readCommitted && a.code == 0 {
-		b = f.appendAborted(b, &a.result)
+	if f.request.readCommitted && fp.code == 0 {
+		b = f.appendAborted(b, &fp.result)
 	} else {
 		b = wire.AppendArrayLen(b, -1, f.request.flexible())
 	}

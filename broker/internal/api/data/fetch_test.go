@@ -28,37 +28,37 @@ func firstFetched(resp *kmsg.FetchResponse) kmsg.FetchResponseTopicPartition {
 }
 
 // mustProduce appends batches to a topic by id and fails the test on an error.
-func (r *harness) mustProduce(id [16]byte, index int32, batches ...[]byte) {
-	r.Helper()
+func (h *harness) mustProduce(id [16]byte, index int32, batches ...[]byte) {
+	h.Helper()
 	for _, b := range batches {
-		if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, produceTo(13, 1, "", id, index, b))); p.ErrorCode != 0 {
-			r.Fatalf("%+v", p)
+		if p := firstProduced(roundTrip[*kmsg.ProduceResponse](h, produceTo(13, 1, "", id, index, b))); p.ErrorCode != 0 {
+			h.Fatalf("%+v", p)
 		}
 	}
 }
 
 func TestFetchReturnsWhatWasProducedInEveryVersion(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 2)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 2)
 		first, second := batch(3, 10), batch(2, 100_000) // one is buffered, the other spliced from its file
-		r.mustProduce(id, 0, first, second)
-		r.mustProduce(id, 1, batch(1, 5))
+		h.mustProduce(id, 0, first, second)
+		h.mustProduce(id, 1, batch(1, 5))
 		for version := int16(4); version <= 18; version++ {
 			for _, isolation := range []int8{0, 1} {
 				req := fetchFrom(version, "t", id, 0, 0, 1)
 				req.IsolationLevel = isolation
-				got := roundTrip[*kmsg.FetchResponse](r, req)
+				got := roundTrip[*kmsg.FetchResponse](h, req)
 				p := firstFetched(got)
 				if p.ErrorCode != 0 || p.HighWatermark != 5 || p.LastStableOffset != 5 || len(p.RecordBatches) != len(first)+len(second) {
-					r.Fatalf("version %d: code %d, high watermark %d, %d bytes", version, p.ErrorCode, p.HighWatermark, len(p.RecordBatches))
+					h.Fatalf("version %d: code %d, high watermark %d, %d bytes", version, p.ErrorCode, p.HighWatermark, len(p.RecordBatches))
 				}
 				b, rest, _ := record.Split(p.RecordBatches)
 				if b.BaseOffset() != 0 || b.LeaderEpoch() != 3 || b.Check() != nil || record.Batch(rest).BaseOffset() != 3 ||
 					record.Batch(rest).Check() != nil {
-					r.Fatalf("version %d: the batches differ from what was produced", version)
+					h.Fatalf("version %d: the batches differ from what was produced", version)
 				}
 				if len(got.Topics[0].Partitions) != 2 || got.Topics[0].Partitions[1].HighWatermark != 1 {
-					r.Fatalf("version %d: %+v", version, got.Topics[0].Partitions[1])
+					h.Fatalf("version %d: %+v", version, got.Topics[0].Partitions[1])
 				}
 			}
 		}
@@ -66,9 +66,9 @@ func TestFetchReturnsWhatWasProducedInEveryVersion(t *testing.T) {
 }
 
 func TestFetchErrorsArePerPartition(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
-		r.mustProduce(id, 0, batch(3, 10))
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
+		h.mustProduce(id, 0, batch(3, 10))
 		fenced, ahead := fetchFrom(12, "t", id, 0, 0), fetchFrom(12, "t", id, 0, 0)
 		fenced.Topics[0].Partitions[0].CurrentLeaderEpoch = 2
 		ahead.Topics[0].Partitions[0].CurrentLeaderEpoch = 9
@@ -87,33 +87,33 @@ func TestFetchErrorsArePerPartition(t *testing.T) {
 		} {
 			c.req.MaxWaitMillis = 60_000
 			start := time.Now()
-			p := firstFetched(roundTrip[*kmsg.FetchResponse](r, c.req))
+			p := firstFetched(roundTrip[*kmsg.FetchResponse](h, c.req))
 			if p.ErrorCode != c.want.Code || p.HighWatermark != -1 || len(p.RecordBatches) != 0 || time.Since(start) != c.after {
-				r.Errorf("%s: %+v after %v, want %v after %v", name, p, time.Since(start), c.want, c.after)
+				h.Errorf("%s: %+v after %v, want %v after %v", name, p, time.Since(start), c.want, c.after)
 			}
 		}
 		replica := fetchFrom(12, "t", id, 0, 0)
 		replica.ReplicaID = 1
-		if got := roundTrip[*kmsg.FetchResponse](r, replica); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
-			r.Errorf("replica id from a client: %+v", got)
+		if got := roundTrip[*kmsg.FetchResponse](h, replica); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
+			h.Errorf("replica id from a client: %+v", got)
 		}
 		tagged := fetchFrom(15, "t", id, 0, 0)
 		tagged.ReplicaState.ID = 1
-		if got := roundTrip[*kmsg.FetchResponse](r, tagged); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
-			r.Errorf("replica id from a client, in a tag: %+v", got)
+		if got := roundTrip[*kmsg.FetchResponse](h, tagged); got.ErrorCode != kerr.ClusterAuthorizationFailed.Code {
+			h.Errorf("replica id from a client, in a tag: %+v", got)
 		}
 	})
 }
 
 func TestFetchRespectsByteLimits(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 3)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 3)
 		one := batch(1, 1000)
 		for i := range int32(3) {
-			r.mustProduce(id, i, batch(1, 1000), batch(1, 1000), batch(1, 1000))
+			h.mustProduce(id, i, batch(1, 1000), batch(1, 1000), batch(1, 1000))
 		}
 		sizes := func(req *kmsg.FetchRequest) (n []int) {
-			for _, p := range roundTrip[*kmsg.FetchResponse](r, req).Topics[0].Partitions {
+			for _, p := range roundTrip[*kmsg.FetchResponse](h, req).Topics[0].Partitions {
 				n = append(n, len(p.RecordBatches)/len(one))
 			}
 			return n
@@ -121,122 +121,122 @@ func TestFetchRespectsByteLimits(t *testing.T) {
 		tiny := fetchFrom(12, "t", id, 0, 0, 1, 2)
 		tiny.MaxBytes = 1
 		if got := sizes(tiny); got[0] != 1 || got[1] != 0 || got[2] != 0 {
-			r.Errorf("1 byte: %v batches", got)
+			h.Errorf("1 byte: %v batches", got)
 		}
 		total := fetchFrom(12, "t", id, 0, 0, 1, 2)
 		total.MaxBytes = int32(4 * len(one))
 		if got := sizes(total); got[0] != 3 || got[1] != 1 || got[2] != 0 {
-			r.Errorf("limit of four batches: %v batches", got)
+			h.Errorf("limit of four batches: %v batches", got)
 		}
 		each := fetchFrom(12, "t", id, 0, 0, 1, 2)
 		for i := range each.Topics[0].Partitions {
 			each.Topics[0].Partitions[i].PartitionMaxBytes = int32(2 * len(one))
 		}
 		if got := sizes(each); got[0] != 2 || got[1] != 2 || got[2] != 2 {
-			r.Errorf("limit of two batches per partition: %v batches", got)
+			h.Errorf("limit of two batches per partition: %v batches", got)
 		}
 		end := fetchFrom(12, "t", id, 3, 0)
 		if got := sizes(end); got[0] != 0 {
-			r.Errorf("at the end: %v batches", got)
+			h.Errorf("at the end: %v batches", got)
 		}
 	})
 }
 
 // Since 4.0, Kafka returns zstd batches to any Fetch version: some consumers with zstd support use versions below 10 (KAFKA-18269).
 func TestOldClientsGetZstd(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
 		packed := batch(10, 100, record.Options{Codec: compress.Zstd})
-		r.mustProduce(id, 0, packed)
+		h.mustProduce(id, 0, packed)
 		for version := int16(4); version < 12; version++ {
-			p := firstFetched(roundTrip[*kmsg.FetchResponse](r, fetchFrom(version, "t", id, 0, 0)))
+			p := firstFetched(roundTrip[*kmsg.FetchResponse](h, fetchFrom(version, "t", id, 0, 0)))
 			if p.ErrorCode != 0 || len(p.RecordBatches) != len(packed) {
-				r.Errorf("version %d: code %d, %d bytes", version, p.ErrorCode, len(p.RecordBatches))
+				h.Errorf("version %d: code %d, %d bytes", version, p.ErrorCode, len(p.RecordBatches))
 			}
 		}
 	})
 }
 
 func TestAFetchWaitsForData(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 2)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 2)
 		wait := fetchFrom(13, "t", id, 0, 0, 1)
 		wait.MaxWaitMillis = 500
 		start := time.Now()
-		if p := firstFetched(roundTrip[*kmsg.FetchResponse](r, wait)); p.ErrorCode != 0 || time.Since(start) != 500*time.Millisecond {
-			r.Errorf("without data: %+v after %v", p, time.Since(start))
+		if p := firstFetched(roundTrip[*kmsg.FetchResponse](h, wait)); p.ErrorCode != 0 || time.Since(start) != 500*time.Millisecond {
+			h.Errorf("without data: %+v after %v", p, time.Since(start))
 		}
 		wait.MaxWaitMillis = 60_000
-		c := r.start(wait)
+		c := h.start(wait)
 		synctest.Wait()
 		if c.done() {
-			r.Fatal("responded without data")
+			h.Fatal("responded without data")
 		}
-		r.mustProduce(id, 1, batch(1, 10))
-		got := awaitResponse[*kmsg.FetchResponse](r, c)
+		h.mustProduce(id, 1, batch(1, 10))
+		got := awaitResponse[*kmsg.FetchResponse](h, c)
 		if n := len(got.Topics[0].Partitions[1].RecordBatches); n == 0 {
-			r.Errorf("woken without data: %+v", got)
+			h.Errorf("woken without data: %+v", got)
 		}
 		more := fetchFrom(13, "t", id, 0, 0, 1)
 		more.MaxWaitMillis, more.MinBytes = 60_000, 3000
-		c = r.start(more)
+		c = h.start(more)
 		for i := range int32(4) {
 			synctest.Wait()
 			if c.done() != (i == 3) {
-				r.Fatalf("after %d batches of 1000: done %v", i, c.done())
+				h.Fatalf("after %d batches of 1000: done %v", i, c.done())
 			}
-			r.mustProduce(id, i%2, batch(1, 1000))
+			h.mustProduce(id, i%2, batch(1, 1000))
 		}
-		awaitResponse[*kmsg.FetchResponse](r, c)
+		awaitResponse[*kmsg.FetchResponse](h, c)
 	})
 }
 
 func TestDelayedFetchFailsWhenTopicIsDeleted(t *testing.T) {
-	withHarness(t, func(r *harness) {
+	withHarness(t, func(h *harness) {
 		for version, want := range map[int16]*kerr.Error{12: kerr.UnknownTopicOrPartition, 13: kerr.UnknownTopicID} {
-			id := r.topic("t", 1)
+			id := h.topic("t", 1)
 			wait := fetchFrom(version, "t", id, 0, 0)
 			wait.MaxWaitMillis = 60_000
-			c := r.start(wait)
+			c := h.start(wait)
 			synctest.Wait()
-			r.remove("t", id)
-			if p := firstFetched(awaitResponse[*kmsg.FetchResponse](r, c)); p.ErrorCode != want.Code {
-				r.Errorf("version %d: %+v", version, p)
+			h.remove("t", id)
+			if p := firstFetched(awaitResponse[*kmsg.FetchResponse](h, c)); p.ErrorCode != want.Code {
+				h.Errorf("version %d: %+v", version, p)
 			}
-			if err := r.dir.Delete("t", 0); err != nil {
-				r.Fatal(err)
+			if err := h.dir.Delete("t", 0); err != nil {
+				h.Fatal(err)
 			}
 		}
 	})
 }
 
 func TestForcedCompletionIsImmediateAndIdempotent(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
 		wait := fetchFrom(13, "t", id, 0, 0)
 		wait.MaxWaitMillis = 60_000
-		c := r.start(wait)
+		c := h.start(wait)
 		start := time.Now()
 		c.resp.(route.LongPoll).ForceComplete()
 		c.resp.(route.LongPoll).ForceComplete()
-		if p := firstFetched(awaitResponse[*kmsg.FetchResponse](r, c)); p.ErrorCode != 0 || time.Since(start) > 0 {
-			r.Errorf("%+v after %v", p, time.Since(start))
+		if p := firstFetched(awaitResponse[*kmsg.FetchResponse](h, c)); p.ErrorCode != 0 || time.Since(start) > 0 {
+			h.Errorf("%+v after %v", p, time.Since(start))
 		}
-		immediate := r.start(fetchFrom(13, "t", id, 0, 0))
+		immediate := h.start(fetchFrom(13, "t", id, 0, 0))
 		immediate.resp.(route.LongPoll).ForceComplete()
-		awaitResponse[*kmsg.FetchResponse](r, immediate)
+		awaitResponse[*kmsg.FetchResponse](h, immediate)
 	})
 }
 
 func TestIncrementalFetchReturnsOnlyChanges(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 3)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 3)
 		full := fetchFrom(13, "t", id, 0, 0, 1, 2)
 		full.SessionEpoch = 0
-		got := roundTrip[*kmsg.FetchResponse](r, full)
+		got := roundTrip[*kmsg.FetchResponse](h, full)
 		session := got.SessionID
 		if session == 0 || len(got.Topics[0].Partitions) != 3 {
-			r.Fatalf("%+v", got)
+			h.Fatalf("%+v", got)
 		}
 		next := func(epoch int32, change func(*kmsg.FetchRequest)) *kmsg.FetchResponse {
 			req := fetchFrom(13, "t", id, 0)
@@ -244,21 +244,21 @@ func TestIncrementalFetchReturnsOnlyChanges(t *testing.T) {
 			if change != nil {
 				change(req)
 			}
-			return roundTrip[*kmsg.FetchResponse](r, req)
+			return roundTrip[*kmsg.FetchResponse](h, req)
 		}
 		if got = next(1, nil); len(got.Topics) != 0 || got.SessionID != session {
-			r.Errorf("nothing changed: %+v", got)
+			h.Errorf("nothing changed: %+v", got)
 		}
-		r.mustProduce(id, 1, batch(1, 10))
+		h.mustProduce(id, 1, batch(1, 10))
 		if got = next(2, nil); len(got.Topics) != 1 || len(got.Topics[0].Partitions) != 1 || got.Topics[0].Partitions[0].Partition != 1 {
-			r.Errorf("one partition changed: %+v", got)
+			h.Errorf("one partition changed: %+v", got)
 		}
 		if got = next(2, nil); got.ErrorCode != kerr.InvalidFetchSessionEpoch.Code {
-			r.Errorf("a repeated epoch: %+v", got)
+			h.Errorf("a repeated epoch: %+v", got)
 		}
 		session++
 		if got = next(3, nil); got.ErrorCode != kerr.FetchSessionIDNotFound.Code {
-			r.Errorf("another session: %+v", got)
+			h.Errorf("another session: %+v", got)
 		}
 		session--
 		if got = next(3, func(req *kmsg.FetchRequest) {
@@ -266,17 +266,17 @@ func TestIncrementalFetchReturnsOnlyChanges(t *testing.T) {
 			forget.TopicID, forget.Partitions = id, []int32{1, 2}
 			req.ForgottenTopics = append(req.ForgottenTopics, forget)
 		}); len(got.Topics) != 0 || got.SessionID != session {
-			r.Errorf("after forgetting: %+v", got)
+			h.Errorf("after forgetting: %+v", got)
 		}
 	})
 }
 
 func TestLargeRangesGoFromTheFileToTheSocket(t *testing.T) {
-	r := newHarness(t, env.RealFS(), t.TempDir())
-	id := r.topic("t", 2)
+	h := newHarness(t, env.RealFS(), t.TempDir())
+	id := h.topic("t", 2)
 	large, small := batch(20, 100_000), batch(2, 10)
-	r.mustProduce(id, 0, small, large, small)
-	r.mustProduce(id, 1, large)
+	h.mustProduce(id, 0, small, large, small)
+	h.mustProduce(id, 1, large)
 	l, err := env.RealNetwork().Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -297,7 +297,7 @@ func TestLargeRangesGoFromTheFileToTheSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.start(fetchFrom(12, "t", id, 0, 0, 1)).writeTo(conn)
+	h.start(fetchFrom(12, "t", id, 0, 0, 1)).writeTo(conn)
 	_ = conn.Close()
 	var resp kmsg.FetchResponse
 	resp.Version = 12
@@ -315,8 +315,8 @@ func TestTruncatedFetchIsRejected(t *testing.T) {
 	for version := int16(4); version <= 18; version++ {
 		body := fetchFrom(version, "t", [16]byte{1}, 5, 0, 1, 2).AppendTo(nil)
 		for cut := range body {
-			var q fetchRequest
-			if err := q.read(version, body[:cut], metadata.Empty()); !errors.Is(err, wire.ErrMalformed) {
+			var req fetchRequest
+			if err := req.read(version, body[:cut], metadata.Empty()); !errors.Is(err, wire.ErrMalformed) {
 				t.Fatalf("version %d: %d of %d bytes: %v", version, cut, len(body), err)
 			}
 		}
@@ -334,19 +334,19 @@ func TestRequestsWithTooManyPartitionsAreRejected(t *testing.T) {
 	produce.Topics[0].Partitions = make([]kmsg.ProduceRequestTopicPartition, 3*maxPartitions)
 	for name, read := range map[string]func() (kept int, err error){
 		"fetched": func() (int, error) {
-			var q fetchRequest
-			err := q.read(7, many.AppendTo(nil), metadata.Empty())
-			return len(q.session.Fetch), err
+			var req fetchRequest
+			err := req.read(7, many.AppendTo(nil), metadata.Empty())
+			return len(req.session.Fetch), err
 		},
 		"forgotten": func() (int, error) {
-			var q fetchRequest
-			err := q.read(7, forget.AppendTo(nil), metadata.Empty())
-			return len(q.session.Forget), err
+			var req fetchRequest
+			err := req.read(7, forget.AppendTo(nil), metadata.Empty())
+			return len(req.session.Forget), err
 		},
 		"produced to": func() (int, error) {
-			o := newProduce(9)
-			err := o.read(produce.AppendTo(nil))
-			return len(o.parts), err
+			pr := newProduce(9)
+			err := pr.read(produce.AppendTo(nil))
+			return len(pr.parts), err
 		},
 	} {
 		if kept, err := read(); err == nil || !strings.Contains(err.Error(), "too many partitions") || kept > maxPartitions+1 {
@@ -396,19 +396,19 @@ func (discard) SetWriteDeadline(time.Time) error { return nil }
 func BenchmarkFetch(b *testing.B) {
 	for name, size := range map[string]int{"gathered": 100, "spliced": 5000} {
 		b.Run(name, func(b *testing.B) {
-			r := newHarness(b, env.RealFS(), b.TempDir())
-			id := r.topic("t", 4)
+			h := newHarness(b, env.RealFS(), b.TempDir())
+			id := h.topic("t", 4)
 			for i := range int32(4) {
-				r.mustProduce(id, i, batch(50, size))
+				h.mustProduce(id, i, batch(50, size))
 			}
 			body := fetchFrom(13, "t", id, 0, 0, 1, 2, 3).AppendTo(nil)
-			w := wire.NewWriter(discard{}, r.env.Clock, new(wire.Buffers), time.Minute)
+			w := wire.NewWriter(discard{}, h.env.Clock, new(wire.Buffers), time.Minute)
 			s := &route.Session{Listener: "PLAINTEXT"}
 			var out wire.Out
 			b.SetBytes(int64(4 * 50 * size))
 			b.ReportAllocs()
 			for b.Loop() {
-				resp, _, err := r.table[1].Start(b.Context(), s, 13, body)
+				resp, _, err := h.table[1].Start(b.Context(), s, 13, body)
 				if err != nil {
 					b.Fatal(err)
 				}

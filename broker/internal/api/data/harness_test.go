@@ -92,17 +92,17 @@ func (t *transactions) reply(tb testing.TB, err error, errs ...error) *txn.AddPa
 
 func newHarness(t testing.TB, fs env.FS, path string) *harness {
 	t.Helper()
-	r := &harness{TB: t, env: env.Real(), parts: map[metadata.TopicPartition]*partition.Partition{}, authorizer: auth.AllowAll{}, durability: commitlog.PageCache}
-	r.env.FS = fs
+	h := &harness{TB: t, env: env.Real(), parts: map[metadata.TopicPartition]*partition.Partition{}, authorizer: auth.AllowAll{}, durability: commitlog.PageCache}
+	h.env.FS = fs
 	var err error
-	if r.dir, err = commitlog.OpenDir(r.env, path, commitlog.DirOptions{NodeID: 1}); err != nil {
+	if h.dir, err = commitlog.OpenDir(h.env, path, commitlog.DirOptions{NodeID: 1}); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- r.dir.Run(ctx) }()
+	go func() { done <- h.dir.Run(ctx) }()
 	t.Cleanup(func() {
-		for _, p := range r.parts {
+		for _, p := range h.parts {
 			p.Close(kerr.NotLeaderForPartition)
 		}
 		cancel()
@@ -110,112 +110,112 @@ func newHarness(t testing.TB, fs env.FS, path string) *harness {
 			t.Error(err)
 		}
 	})
-	r.image, _ = metadata.ApplyCommand(metadata.Empty(), 1, metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{
+	h.image, _ = metadata.ApplyCommand(metadata.Empty(), 1, metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{
 		Level: metadata.Level,
 		ID:    1, Rack: "r", Endpoints: []metadata.Endpoint{{Listener: "PLAINTEXT", Host: "broker", Port: 9092}},
 	}})
-	r.image, _ = metadata.ApplyCommand(r.image, 5, metadata.NewFeatures())
-	r.deps = Deps{
-		Image: r.currentImage, Partitions: r, Transactions: &r.txns, SyncMetadata: r.current, DeleteOnFollowers: r.delete, Authorizer: r, Quota: quota.Unlimited{}, Clock: r.env.Clock,
-		Logger: slog.New(slog.DiscardHandler), Random: func() int32 { r.ids++; return r.ids },
+	h.image, _ = metadata.ApplyCommand(h.image, 5, metadata.NewFeatures())
+	h.deps = Deps{
+		Image: h.currentImage, Partitions: h, Transactions: &h.txns, SyncMetadata: h.current, DeleteOnFollowers: h.delete, Authorizer: h, Quota: quota.Unlimited{}, Clock: h.env.Clock,
+		Logger: slog.New(slog.DiscardHandler), Random: func() int32 { h.ids++; return h.ids },
 	}
-	r.table = []route.Route{
-		Produce(r.deps), Fetch(r.deps), ListOffsets(r.deps), DeleteRecords(r.deps), OffsetForLeaderEpoch(r.deps),
-		WriteTxnMarkers(r.deps), DescribeProducers(r.deps),
-		APIVersions(func() []route.Route { return r.table }, r.currentImage),
+	h.table = []route.Route{
+		Produce(h.deps), Fetch(h.deps), ListOffsets(h.deps), DeleteRecords(h.deps), OffsetForLeaderEpoch(h.deps),
+		WriteTxnMarkers(h.deps), DescribeProducers(h.deps),
+		APIVersions(func() []route.Route { return h.table }, h.currentImage),
 	}
-	return r
+	return h
 }
 
 // current applies the pending election, if any.
-func (r *harness) current(context.Context) error {
-	if r.elect != nil {
-		r.elect()
+func (h *harness) current(context.Context) error {
+	if h.elect != nil {
+		h.elect()
 	}
 	return nil
 }
 
 // delete succeeds for all topics except timeoutTopic.
-func (r *harness) delete(_ context.Context, led []*partition.Partition) []error {
+func (h *harness) delete(_ context.Context, led []*partition.Partition) []error {
 	errs := make([]error, len(led))
 	for i, p := range led {
-		if p.Topic() == r.timeoutTopic {
+		if p.Topic() == h.timeoutTopic {
 			errs[i] = kerr.RequestTimedOut
 		}
 	}
 	return errs
 }
 
-func (r *harness) currentImage() *metadata.Image {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.image
+func (h *harness) currentImage() *metadata.Image {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.image
 }
 
-func (r *harness) Authorize(s *route.Session, op route.Operation, t route.ResourceType, name string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.authorizer.Authorize(s, op, t, name)
+func (h *harness) Authorize(s *route.Session, op route.Operation, t route.ResourceType, name string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.authorizer.Authorize(s, op, t, name)
 }
 
 // Partition looks up a partition as the replica manager would.
-func (r *harness) Partition(topic string, index int32) (*partition.Partition, error) {
-	r.lookups.Add(1)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if p := r.parts[metadata.TopicPartition{Topic: topic, Partition: index}]; p != nil {
+func (h *harness) Partition(topic string, index int32) (*partition.Partition, error) {
+	h.lookups.Add(1)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if p := h.parts[metadata.TopicPartition{Topic: topic, Partition: index}]; p != nil {
 		return p, nil
 	}
 	return nil, kerr.NotLeaderForPartition
 }
 
 // topic creates a topic with n partitions, which this broker leads in epoch 3.
-func (r *harness) topic(name string, n int, change ...func(*partition.Options)) [16]byte {
-	r.Helper()
-	id := metadata.ID{byte(len(r.parts) + 1), byte(len(name))}
+func (h *harness) topic(name string, n int, change ...func(*partition.Options)) [16]byte {
+	h.Helper()
+	id := metadata.ID{byte(len(h.parts) + 1), byte(len(name))}
 	t := metadata.NewTopic{Name: name, ID: id, Internal: name[0] == '_', Assignments: make([][]int32, n)}
 	for i := range n {
 		t.Assignments[i] = []int32{1}
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	img, res := metadata.ApplyCommand(r.image, r.image.Version()+1, metadata.CreateTopics{Topics: []metadata.NewTopic{t}})
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	img, res := metadata.ApplyCommand(h.image, h.image.Version()+1, metadata.CreateTopics{Topics: []metadata.NewTopic{t}})
 	if res.Err != nil {
-		r.Fatal(res.Err)
+		h.Fatal(res.Err)
 	}
-	r.image = img
+	h.image = img
 	for i := range int32(n) {
 		o := partition.Options{
-			Topic: name, Index: i, TopicID: id, Producers: producer.New(), Env: r.env, Logger: slog.New(slog.DiscardHandler),
-			Config: partition.Config{Delete: true, MaxMessageBytes: 8 << 20, Durability: r.durability},
+			Topic: name, Index: i, TopicID: id, Producers: producer.New(), Env: h.env, Logger: slog.New(slog.DiscardHandler),
+			Config: partition.Config{Delete: true, MaxMessageBytes: 8 << 20, Durability: h.durability},
 		}
 		for _, f := range change {
 			f(&o)
 		}
 		var err error
 		c := commitlog.Config{SegmentBytes: 1 << 30, IndexIntervalBytes: 4096, Durability: o.Config.Durability, Delete: true, RetentionMs: -1, RetentionBytes: -1}
-		if o.Log, err = r.dir.Open(name, i, id, c, o.Producers); err != nil {
-			r.Fatal(err)
+		if o.Log, err = h.dir.Open(name, i, id, c, o.Producers); err != nil {
+			h.Fatal(err)
 		}
 		p := partition.New(o)
 		p.Lead(metadata.Partition{LeaderEpoch: 3, Replicas: []int32{0}, ISR: []int32{0}})
-		r.parts[metadata.TopicPartition{Topic: name, Partition: i}] = p
+		h.parts[metadata.TopicPartition{Topic: name, Partition: i}] = p
 	}
 	return id
 }
 
 // remove deletes a topic.
-func (r *harness) remove(name string, id [16]byte) {
-	r.mu.Lock()
-	r.image, _ = metadata.ApplyCommand(r.image, r.image.Version()+1, metadata.DeleteTopics{IDs: []metadata.ID{id}})
+func (h *harness) remove(name string, id [16]byte) {
+	h.mu.Lock()
+	h.image, _ = metadata.ApplyCommand(h.image, h.image.Version()+1, metadata.DeleteTopics{IDs: []metadata.ID{id}})
 	var gone []*partition.Partition
-	for k, p := range r.parts {
+	for k, p := range h.parts {
 		if k.Topic == name {
 			gone = append(gone, p)
-			delete(r.parts, k)
+			delete(h.parts, k)
 		}
 	}
-	r.mu.Unlock()
+	h.mu.Unlock()
 	for _, p := range gone {
 		p.Close(kerr.UnknownTopicOrPartition)
 	}
@@ -223,7 +223,7 @@ func (r *harness) remove(name string, id [16]byte) {
 
 // call is an in-flight request.
 type call struct {
-	r       *harness
+	harness *harness
 	version int16
 	resp    route.Response
 	pending *route.Pending
@@ -235,19 +235,19 @@ type call struct {
 func (c *call) Ready() { close(c.ready) }
 
 // start starts a request.
-func (r *harness) start(req kmsg.Request) *call {
-	r.Helper()
-	for i := range r.table {
-		if rt := &r.table[i]; rt.Key == req.Key() {
-			return r.startBytes(rt, req.GetVersion(), req.AppendTo(nil))
+func (h *harness) start(req kmsg.Request) *call {
+	h.Helper()
+	for i := range h.table {
+		if rt := &h.table[i]; rt.Key == req.Key() {
+			return h.startBytes(rt, req.GetVersion(), req.AppendTo(nil))
 		}
 	}
-	r.Fatalf("no route for %T", req)
+	h.Fatalf("no route for %T", req)
 	return nil
 }
 
-func (r *harness) startBytes(rt *route.Route, version int16, body []byte) *call {
-	c := &call{r: r, version: version, ready: make(chan struct{})}
+func (h *harness) startBytes(rt *route.Route, version int16, body []byte) *call {
+	c := &call{harness: h, version: version, ready: make(chan struct{})}
 	s := &route.Session{Listener: "PLAINTEXT", Principal: auth.Anonymous, Client: new(auth.Client)}
 	c.resp, c.pending, c.err = rt.Start(context.Background(), s, version, body)
 	if c.pending == nil {
@@ -270,9 +270,9 @@ func (c *call) done() bool {
 
 // body waits for the response and returns its bytes.
 func (c *call) body() []byte {
-	c.r.Helper()
+	c.harness.Helper()
 	if c.err != nil {
-		c.r.Fatal(c.err)
+		c.harness.Fatal(c.err)
 	}
 	<-c.ready
 	client, server := net.Pipe()
@@ -287,26 +287,26 @@ func (c *call) body() []byte {
 }
 
 // roundTrip runs a request and returns its decoded response.
-func roundTrip[Resp kmsg.Response](r *harness, req kmsg.Request) Resp {
-	r.Helper()
-	return awaitResponse[Resp](r, r.start(req))
+func roundTrip[Resp kmsg.Response](h *harness, req kmsg.Request) Resp {
+	h.Helper()
+	return awaitResponse[Resp](h, h.start(req))
 }
 
-func awaitResponse[Resp kmsg.Response](r *harness, c *call) Resp {
-	r.Helper()
+func awaitResponse[Resp kmsg.Response](h *harness, c *call) Resp {
+	h.Helper()
 	var none Resp
 	req := kmsg.RequestForKey(none.Key())
 	req.SetVersion(c.version)
 	resp, ok := req.ResponseKind().(Resp)
 	if !ok {
-		r.Fatalf("no %T", none)
+		h.Fatalf("no %T", none)
 	}
 	body := c.body()
 	if err := resp.ReadFrom(body); err != nil {
-		r.Fatalf("version %d: %v in %x", c.version, err, body)
+		h.Fatalf("version %d: %v in %x", c.version, err, body)
 	}
 	if reencoded := resp.AppendTo(nil); string(reencoded) != string(body) {
-		r.Fatalf("version %d: the response is\n%x, kmsg writes it as\n%x", c.version, body, reencoded)
+		h.Fatalf("version %d: the response is\n%x, kmsg writes it as\n%x", c.version, body, reencoded)
 	}
 	return resp
 }
@@ -357,18 +357,18 @@ func fetchFrom(version int16, topic string, id [16]byte, offset int64, indexes .
 
 // writeTo writes the response to conn and reports whether there was one.
 func (c *call) writeTo(conn net.Conn) bool {
-	c.r.Helper()
+	c.harness.Helper()
 	if c.resp == nil {
 		return false
 	}
 	var out wire.Out
 	mark := out.Begin(0, false)
 	if err := c.resp.Respond(&out); err != nil {
-		c.r.Fatal(err)
+		c.harness.Fatal(err)
 	}
 	out.End(mark)
-	if err := wire.NewWriter(conn, c.r.env.Clock, new(wire.Buffers), time.Minute).Write(&out); err != nil {
-		c.r.Error(err)
+	if err := wire.NewWriter(conn, c.harness.env.Clock, new(wire.Buffers), time.Minute).Write(&out); err != nil {
+		c.harness.Error(err)
 	}
 	out.Reset()
 	return true

@@ -41,16 +41,16 @@ func markerCodes(resp *kmsg.WriteTxnMarkersResponse) (codes []int16) {
 }
 
 func TestWriteTxnMarkers(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		r.txns.mark = func(tp txn.TopicPartition) error {
+	withHarness(t, func(h *harness) {
+		h.txns.mark = func(tp txn.TopicPartition) error {
 			if tp.Partition == 1 {
 				return kerr.TransactionCoordinatorFenced
 			}
 			return nil
 		}
 		for _, version := range []int16{1, 2} {
-			r.txns.markers = nil
-			got := markerCodes(roundTrip[*kmsg.WriteTxnMarkersResponse](r, markersRequest(version, 5, -1, 6)))
+			h.txns.markers = nil
+			got := markerCodes(roundTrip[*kmsg.WriteTxnMarkersResponse](h, markersRequest(version, 5, -1, 6)))
 			fenced, invalidID := kerr.TransactionCoordinatorFenced.Code, kerr.InvalidProducerIDMapping.Code
 			if diff := cmp.Diff([]int16{0, fenced, invalidID, invalidID, 0, fenced}, got); diff != "" {
 				t.Errorf("version %d:\n%s", version, diff)
@@ -59,16 +59,16 @@ func TestWriteTxnMarkers(t *testing.T) {
 				ProducerID: 6, ProducerEpoch: 3, CoordinatorEpoch: 9, Commit: true, Bumped: version >= 2,
 				Partitions: []txn.TopicPartition{{Topic: "t", Partition: 0}, {Topic: "t", Partition: 1}},
 			}
-			if len(r.txns.markers) != 2 || !cmp.Equal(r.txns.markers[1], want) {
-				t.Errorf("version %d: %+v", version, r.txns.markers)
+			if len(h.txns.markers) != 2 || !cmp.Equal(h.txns.markers[1], want) {
+				t.Errorf("version %d: %+v", version, h.txns.markers)
 			}
 		}
 		none := markersRequest(1, 5)
 		none.Markers[0].ProducerEpoch = -1
-		if got := markerCodes(roundTrip[*kmsg.WriteTxnMarkersResponse](r, none)); got[0] != kerr.InvalidProducerEpoch.Code {
+		if got := markerCodes(roundTrip[*kmsg.WriteTxnMarkersResponse](h, none)); got[0] != kerr.InvalidProducerEpoch.Code {
 			t.Errorf("no epoch: %v", got)
 		}
-		if got := roundTrip[*kmsg.WriteTxnMarkersResponse](r, markersRequest(1)); len(got.Markers) != 0 {
+		if got := roundTrip[*kmsg.WriteTxnMarkersResponse](h, markersRequest(1)); len(got.Markers) != 0 {
 			t.Errorf("no markers: %+v", got)
 		}
 	})
@@ -83,8 +83,8 @@ func (o allowClusterOp) Authorize(_ *route.Session, op route.Operation, t route.
 
 // TestWriteTxnMarkersRequiresClusterACL checks that either ALTER or CLUSTER_ACTION on the cluster is required.
 func TestWriteTxnMarkersRequiresClusterACL(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		r.txns.mark = func(txn.TopicPartition) error { return nil }
+	withHarness(t, func(h *harness) {
+		h.txns.mark = func(txn.TopicPartition) error { return nil }
 		for name, c := range map[string]struct {
 			authorizer route.Authorizer
 			want       int16
@@ -93,8 +93,8 @@ func TestWriteTxnMarkersRequiresClusterACL(t *testing.T) {
 			"alter":          {allowClusterOp(route.Alter), 0},
 			"cluster action": {allowClusterOp(route.ClusterAction), 0},
 		} {
-			r.authorizer = c.authorizer
-			got := markerCodes(roundTrip[*kmsg.WriteTxnMarkersResponse](r, markersRequest(1, 5)))
+			h.authorizer = c.authorizer
+			got := markerCodes(roundTrip[*kmsg.WriteTxnMarkersResponse](h, markersRequest(1, 5)))
 			if diff := cmp.Diff([]int16{c.want, c.want}, got); diff != "" {
 				t.Errorf("%s:\n%s", name, diff)
 			}
@@ -111,9 +111,9 @@ func describeProducersRequest(topic string, indexes ...int32) *kmsg.DescribeProd
 }
 
 func TestDescribeProducers(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		r.topic("t", 1)
-		p, _ := r.Partition("t", 0)
+	withHarness(t, func(h *harness) {
+		h.topic("t", 1)
+		p, _ := h.Partition("t", 0)
 		done := completion(func(err error) {
 			if err != nil {
 				t.Error(err)
@@ -121,7 +121,7 @@ func TestDescribeProducers(t *testing.T) {
 		})
 		p.Append(batch(2, 1, record.Options{Producer: &record.Producer{ID: 8, Epoch: 1, Sequence: 4}}), partition.AppendRequest{Acks: 1, CurrentEpoch: -1}, done)
 		p.Append(txnBatch(4, 0), partition.AppendRequest{Acks: 1, CurrentEpoch: -1}, done)
-		got := roundTrip[*kmsg.DescribeProducersResponse](r, describeProducersRequest("t", 0, 3, 0, 0)).Topics[0].Partitions
+		got := roundTrip[*kmsg.DescribeProducersResponse](h, describeProducersRequest("t", 0, 3, 0, 0)).Topics[0].Partitions
 		if len(got) != 2 || len(got[0].ActiveProducers) != 2 || got[1].ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			t.Fatalf("%+v", got)
 		}
@@ -133,18 +133,18 @@ func TestDescribeProducers(t *testing.T) {
 		if plain.ProducerID != 8 || plain.CurrentTxnStartOffset != -1 || plain.LastSequence != 5 || plain.LastTimestamp <= 0 {
 			t.Errorf("not in a transaction: %+v", plain)
 		}
-		if p := roundTrip[*kmsg.DescribeProducersResponse](r, describeProducersRequest("none", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.UnknownTopicOrPartition.Code {
+		if p := roundTrip[*kmsg.DescribeProducersResponse](h, describeProducersRequest("none", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			t.Errorf("unknown topic: %+v", p)
 		}
-		if p := roundTrip[*kmsg.DescribeProducersResponse](r, describeProducersRequest("a/b", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.InvalidTopicException.Code {
+		if p := roundTrip[*kmsg.DescribeProducersResponse](h, describeProducersRequest("a/b", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.InvalidTopicException.Code {
 			t.Errorf("invalid topic name: %+v", p)
 		}
 		p.Follow(1, 9)
-		if p := roundTrip[*kmsg.DescribeProducersResponse](r, describeProducersRequest("t", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.NotLeaderForPartition.Code {
+		if p := roundTrip[*kmsg.DescribeProducersResponse](h, describeProducersRequest("t", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.NotLeaderForPartition.Code {
 			t.Errorf("not the leader: %+v", p)
 		}
-		r.authorizer = denyAll{}
-		if p := roundTrip[*kmsg.DescribeProducersResponse](r, describeProducersRequest("t", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+		h.authorizer = denyAll{}
+		if p := roundTrip[*kmsg.DescribeProducersResponse](h, describeProducersRequest("t", 0)).Topics[0].Partitions[0]; p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
 			t.Errorf("forbidden: %+v", p)
 		}
 	})

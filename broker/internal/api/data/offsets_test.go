@@ -20,13 +20,13 @@ import (
 )
 
 func TestListOffsets(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
 		b := record.NewBuilder(record.Options{})
 		for _, ms := range []int64{1000, 3000, 2000} {
 			b.Append(ms, nil, []byte("v"), nil)
 		}
-		r.mustProduce(id, 0, b.Build())
+		h.mustProduce(id, 0, b.Build())
 		for _, c := range []struct {
 			version           int16
 			at                int64
@@ -53,23 +53,23 @@ func TestListOffsets(t *testing.T) {
 			p := kmsg.NewListOffsetsRequestTopicPartition()
 			p.Timestamp = c.at
 			req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{p, p}}}
-			got := roundTrip[*kmsg.ListOffsetsResponse](r, req).Topics[0].Partitions
+			got := roundTrip[*kmsg.ListOffsetsResponse](h, req).Topics[0].Partitions
 			code := int16(0)
 			if c.code != nil {
 				code = c.code.Code
 			}
 			if got[0].Offset != c.offset || got[0].Timestamp != c.timestamp || got[0].ErrorCode != code {
-				r.Errorf("version %d at %d: %+v", c.version, c.at, got[0])
+				h.Errorf("version %d at %d: %+v", c.version, c.at, got[0])
 			}
 			if got[1].ErrorCode != kerr.InvalidRequest.Code {
-				r.Errorf("the same partition twice: %+v", got[1])
+				h.Errorf("the same partition twice: %+v", got[1])
 			}
 		}
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.Version = 4
 		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "none", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{}}}}
-		if got := roundTrip[*kmsg.ListOffsetsResponse](r, req).Topics[0].Partitions[0]; got.ErrorCode != kerr.UnknownTopicOrPartition.Code {
-			r.Errorf("unknown topic: %+v", got)
+		if got := roundTrip[*kmsg.ListOffsetsResponse](h, req).Topics[0].Partitions[0]; got.ErrorCode != kerr.UnknownTopicOrPartition.Code {
+			h.Errorf("unknown topic: %+v", got)
 		}
 	})
 }
@@ -77,21 +77,21 @@ func TestListOffsets(t *testing.T) {
 // TestNewLeaderDoesNotReturnStaleLatestOffset covers a new leader that does not learn in time whether its last records
 // were committed.
 func TestNewLeaderDoesNotReturnStaleLatestOffset(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
-		p := r.parts[metadata.TopicPartition{Topic: "t"}]
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
+		p := h.parts[metadata.TopicPartition{Topic: "t"}]
 		lead := func(epoch int32) {
 			p.Lead(metadata.Partition{LeaderEpoch: epoch, PartitionEpoch: epoch, Replicas: []int32{0, 1}, ISR: []int32{0, 1}})
 		}
 		lead(4)
-		roundTrip[*kmsg.ProduceResponse](r, produceTo(9, 1, "t", id, 0, batch(3, 1)))
+		roundTrip[*kmsg.ProduceResponse](h, produceTo(9, 1, "t", id, 0, batch(3, 1)))
 		lead(5)
 		for version, want := range map[int16]*kerr.Error{4: kerr.LeaderNotAvailable, 5: kerr.OffsetNotAvailable} {
 			req := kmsg.NewPtrListOffsetsRequest()
 			req.Version = version
 			req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: -1, Timestamp: partition.TimeLatest}}}}
-			if got := roundTrip[*kmsg.ListOffsetsResponse](r, req).Topics[0].Partitions[0]; got.ErrorCode != want.Code || got.Offset != -1 {
-				r.Errorf("version %d: %+v", version, got)
+			if got := roundTrip[*kmsg.ListOffsetsResponse](h, req).Topics[0].Partitions[0]; got.ErrorCode != want.Code || got.Offset != -1 {
+				h.Errorf("version %d: %+v", version, got)
 			}
 		}
 	})
@@ -108,16 +108,16 @@ func TestLatestOffsetIncludesAcknowledgedRecords(t *testing.T) {
 		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
 		return req
 	}
-	offset := func(r *harness, c *call) int64 {
-		return awaitResponse[*kmsg.ListOffsetsResponse](r, c).Topics[0].Partitions[0].Offset
+	offset := func(h *harness, c *call) int64 {
+		return awaitResponse[*kmsg.ListOffsetsResponse](h, c).Topics[0].Partitions[0].Offset
 	}
 	until := func(offset int64) kmsg.Request {
 		req := kmsg.NewPtrDeleteRecordsRequest()
 		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: offset}}}}
 		return req
 	}
-	low := func(r *harness, c *call) int64 {
-		return awaitResponse[*kmsg.DeleteRecordsResponse](r, c).Topics[0].Partitions[0].LowWatermark
+	low := func(h *harness, c *call) int64 {
+		return awaitResponse[*kmsg.DeleteRecordsResponse](h, c).Topics[0].Partitions[0].LowWatermark
 	}
 	for name, c := range map[string]struct {
 		req   kmsg.Request
@@ -134,24 +134,24 @@ func TestLatestOffsetIncludesAcknowledgedRecords(t *testing.T) {
 		"delete nothing": {until(0), false, low, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHarness(t, func(r *harness) {
-				r.durability = commitlog.Fsync
-				id := r.topic("t", 1)
+			withHarness(t, func(h *harness) {
+				h.durability = commitlog.Fsync
+				id := h.topic("t", 1)
 				synced := make(chan struct{})
-				r.env.FS.(*env.MemFS).OnOp(func(op env.Op) error {
+				h.env.FS.(*env.MemFS).OnOp(func(op env.Op) error {
 					if op.Kind == env.OpSync {
 						<-synced
 					}
 					return nil
 				})
-				roundTrip[*kmsg.ProduceResponse](r, produceTo(9, 1, "t", id, 0, batch(3, 1)))
-				inFlight := r.start(c.req)
+				roundTrip[*kmsg.ProduceResponse](h, produceTo(9, 1, "t", id, 0, batch(3, 1)))
+				inFlight := h.start(c.req)
 				synctest.Wait()
 				if inFlight.done() == c.waits {
 					t.Errorf("responded before the sync: %v", inFlight.done())
 				}
 				close(synced)
-				if got := c.got(r, inFlight); got != c.want {
+				if got := c.got(h, inFlight); got != c.want {
 					t.Errorf("got %d, want %d", got, c.want)
 				}
 			})
@@ -160,37 +160,37 @@ func TestLatestOffsetIncludesAcknowledgedRecords(t *testing.T) {
 }
 
 func TestUnauthorizedListOffsetsFailsImmediately(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		r.durability = commitlog.Fsync
-		id := r.topic("t", 1)
+	withHarness(t, func(h *harness) {
+		h.durability = commitlog.Fsync
+		id := h.topic("t", 1)
 		synced := make(chan struct{})
-		r.env.FS.(*env.MemFS).OnOp(func(op env.Op) error {
+		h.env.FS.(*env.MemFS).OnOp(func(op env.Op) error {
 			if op.Kind == env.OpSync {
 				<-synced
 			}
 			return nil
 		})
-		roundTrip[*kmsg.ProduceResponse](r, produceTo(9, 1, "t", id, 0, batch(3, 1)))
-		r.authorizer = denyAll{}
+		roundTrip[*kmsg.ProduceResponse](h, produceTo(9, 1, "t", id, 0, batch(3, 1)))
+		h.authorizer = denyAll{}
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.Version = 7
 		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: partition.TimeLatest}}}}
-		inFlight := r.start(req)
+		inFlight := h.start(req)
 		synctest.Wait()
 		if !inFlight.done() {
 			t.Error("the unauthorized request waited for the sync")
 		}
 		close(synced)
-		if got := awaitResponse[*kmsg.ListOffsetsResponse](r, inFlight).Topics[0].Partitions[0]; got.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+		if got := awaitResponse[*kmsg.ListOffsetsResponse](h, inFlight).Topics[0].Partitions[0]; got.ErrorCode != kerr.TopicAuthorizationFailed.Code {
 			t.Errorf("%+v", got)
 		}
 	})
 }
 
 func TestOffsetForLeaderEpoch(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
-		r.mustProduce(id, 0, batch(4, 1))
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
+		h.mustProduce(id, 0, batch(4, 1))
 		for version := int16(2); version <= 4; version++ {
 			for epoch, want := range map[int32]int64{3: 4, 9: -1, 1: -1} {
 				req := kmsg.NewPtrOffsetForLeaderEpochRequest()
@@ -200,12 +200,12 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 				gone := p
 				gone.Partition = 5
 				req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{p, gone}}}
-				got := roundTrip[*kmsg.OffsetForLeaderEpochResponse](r, req).Topics[0].Partitions
+				got := roundTrip[*kmsg.OffsetForLeaderEpochResponse](h, req).Topics[0].Partitions
 				if epoch == 3 && (got[0].EndOffset != want || got[0].LeaderEpoch != 3) || got[0].ErrorCode != 0 {
-					r.Errorf("version %d, epoch %d: %+v", version, epoch, got[0])
+					h.Errorf("version %d, epoch %d: %+v", version, epoch, got[0])
 				}
 				if got[1].ErrorCode != kerr.UnknownTopicOrPartition.Code {
-					r.Errorf("unknown partition: %+v", got[1])
+					h.Errorf("unknown partition: %+v", got[1])
 				}
 			}
 		}
@@ -213,12 +213,12 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 }
 
 func TestDeleteRecords(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
-		r.topic("__in", 1)
-		r.mustProduce(id, 0, batch(4, 1), batch(4, 1))
-		r.mustProduce(r.topic("unreplicated", 1), 0, batch(4, 1))
-		r.timeoutTopic = "unreplicated"
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
+		h.topic("__in", 1)
+		h.mustProduce(id, 0, batch(4, 1), batch(4, 1))
+		h.mustProduce(h.topic("unreplicated", 1), 0, batch(4, 1))
+		h.timeoutTopic = "unreplicated"
 		for _, c := range []struct {
 			topic  string
 			offset int64
@@ -235,40 +235,40 @@ func TestDeleteRecords(t *testing.T) {
 			req := kmsg.NewPtrDeleteRecordsRequest()
 			req.Version = 2
 			req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: c.topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: c.offset}}}}
-			got := roundTrip[*kmsg.DeleteRecordsResponse](r, req).Topics[0].Partitions[0]
+			got := roundTrip[*kmsg.DeleteRecordsResponse](h, req).Topics[0].Partitions[0]
 			if got.LowWatermark != c.low || got.ErrorCode != c.code {
-				r.Errorf("%s to %d: %+v", c.topic, c.offset, got)
+				h.Errorf("%s to %d: %+v", c.topic, c.offset, got)
 			}
 		}
 	})
 }
 
 func TestApiVersions(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		rt := &r.table[len(r.table)-1]
+	withHarness(t, func(h *harness) {
+		rt := &h.table[len(h.table)-1]
 		body := func(version int16, name string) []byte {
 			req := kmsg.NewPtrApiVersionsRequest()
 			req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = version, name, "1.0"
 			return req.AppendTo(nil)
 		}
 		for version, as := range map[int16]int16{0: 0, 1: 1, 2: 2, 3: 3, 4: 4, 5: 0, 99: 0, -1: 0} {
-			c := r.startBytes(rt, version, body(min(max(version, 0), 4), "kgo"))
+			c := h.startBytes(rt, version, body(min(max(version, 0), 4), "kgo"))
 			var resp kmsg.ApiVersionsResponse
 			resp.Version = as
 			if err := resp.ReadFrom(c.body()); err != nil {
-				r.Fatalf("version %d: %v", version, err)
+				h.Fatalf("version %d: %v", version, err)
 			}
 			if unsupported := resp.ErrorCode == kerr.UnsupportedVersion.Code; unsupported != (version != as) {
-				r.Errorf("version %d: %+v", version, resp)
+				h.Errorf("version %d: %+v", version, resp)
 			}
 			if version != as {
 				if len(resp.ApiKeys) != 1 || resp.ApiKeys[0].ApiKey != 18 || resp.ApiKeys[0].MaxVersion != 4 {
-					r.Errorf("version %d: %+v, want ApiVersions alone", version, resp.ApiKeys)
+					h.Errorf("version %d: %+v, want ApiVersions alone", version, resp.ApiKeys)
 				}
 				continue
 			}
-			if len(resp.ApiKeys) != len(r.table) {
-				r.Errorf("version %d lists %d keys of %d", version, len(resp.ApiKeys), len(r.table))
+			if len(resp.ApiKeys) != len(h.table) {
+				h.Errorf("version %d lists %d keys of %d", version, len(resp.ApiKeys), len(h.table))
 			}
 			supported, finalized := 0, 0
 			if as >= 3 {
@@ -279,28 +279,28 @@ func TestApiVersions(t *testing.T) {
 			}
 			if len(resp.SupportedFeatures) != supported || len(resp.FinalizedFeatures) != finalized ||
 				(resp.FinalizedFeaturesEpoch == 5) != (as >= 3) {
-				r.Errorf("version %d: features %+v %+v", version, resp.SupportedFeatures, resp.FinalizedFeatures)
+				h.Errorf("version %d: features %+v %+v", version, resp.SupportedFeatures, resp.FinalizedFeatures)
 			}
 			if k := resp.ApiKeys[0]; k.ApiKey != 0 || k.MinVersion != 0 || k.MaxVersion != 13 {
-				r.Errorf("Produce is advertised as %+v", k)
+				h.Errorf("Produce is advertised as %+v", k)
 			}
 		}
 		for _, name := range []string{"", "-x", "a b", "x\n", strings.Repeat("x", 256)} {
 			var resp kmsg.ApiVersionsResponse
 			resp.Version = 3
-			if err := resp.ReadFrom(r.startBytes(rt, 3, body(3, name)).body()); err != nil || resp.ErrorCode != kerr.InvalidRequest.Code {
-				r.Errorf("software %q: %+v, %v", name, resp, err)
+			if err := resp.ReadFrom(h.startBytes(rt, 3, body(3, name)).body()); err != nil || resp.ErrorCode != kerr.InvalidRequest.Code {
+				h.Errorf("software %q: %+v, %v", name, resp, err)
 			}
 		}
-		if c := r.startBytes(rt, 3, []byte{9}); !errors.Is(c.err, wire.ErrMalformed) {
-			r.Errorf("garbage: %v", c.err)
+		if c := h.startBytes(rt, 3, []byte{9}); !errors.Is(c.err, wire.ErrMalformed) {
+			h.Errorf("garbage: %v", c.err)
 		}
 		s := &route.Session{Client: new(auth.Client)}
-		if _, _, err := rt.Start(r.Context(), s, 3, body(3, "kgo")); err != nil {
-			r.Fatal(err)
+		if _, _, err := rt.Start(h.Context(), s, 3, body(3, "kgo")); err != nil {
+			h.Fatal(err)
 		}
 		if name, version := s.Client.Software(); name != "kgo" || version != "1.0" {
-			r.Errorf("the client is %q %q", name, version)
+			h.Errorf("the client is %q %q", name, version)
 		}
 	})
 }

@@ -99,27 +99,27 @@ const (
 )
 
 // read decodes the request without copying its records.
-func (o *produce) read(body []byte) error {
-	r := wire.NewReader(body, o.flexible())
-	o.txn = nil
+func (pr *produce) read(body []byte) error {
+	r := wire.NewReader(body, pr.flexible())
+	pr.txn = nil
 	if txn, ok := r.NullString(); ok {
-		o.txn = txn
+		pr.txn = txn
 	}
-	o.acks = r.Int16()
-	o.timeout = time.Duration(r.Int32()) * time.Millisecond
+	pr.acks = r.Int16()
+	pr.timeout = time.Duration(r.Int32()) * time.Millisecond
 	for range r.ArrayLen(minProduceTopicBytes) {
-		t := produceTopic{topicRef: readTopic(&r, o.version, o.image), first: len(o.parts)}
+		t := produceTopic{topicRef: readTopic(&r, pr.version, pr.image), first: len(pr.parts)}
 		for range r.ArrayLen(minProducePartitionBytes) {
-			o.parts = append(o.parts, producePart{topic: len(o.topics), index: r.Int32(), records: r.Bytes()})
+			pr.parts = append(pr.parts, producePart{topic: len(pr.topics), index: r.Int32(), records: r.Bytes()})
 			r.Tags(nil)
-			if checkCount(&r, len(o.topics)+len(o.parts)); !r.Ok() {
+			if checkCount(&r, len(pr.topics)+len(pr.parts)); !r.Ok() {
 				return r.Err()
 			}
 		}
 		r.Tags(nil)
-		t.end = len(o.parts)
-		o.topics = append(o.topics, t)
-		if checkCount(&r, len(o.topics)+len(o.parts)); !r.Ok() {
+		t.end = len(pr.parts)
+		pr.topics = append(pr.topics, t)
+		if checkCount(&r, len(pr.topics)+len(pr.parts)); !r.Ok() {
 			return r.Err()
 		}
 	}
@@ -127,18 +127,18 @@ func (o *produce) read(body []byte) error {
 	return r.Done()
 }
 
-func (o *produce) flexible() bool { return o.version >= 9 }
+func (pr *produce) flexible() bool { return pr.version >= 9 }
 
 // append passes each batch to its partition. It returns nil if all partitions already have a result.
-func (o *produce) append(ctx context.Context) *route.Pending {
-	o.remaining.Store(int32(len(o.parts)) + 1)
-	request := partition.AppendRequest{Acks: o.acks, Timeout: o.timeout, CurrentEpoch: -1, ProduceVersion: o.version}
-	requestErr := o.checkRequest()
+func (pr *produce) append(ctx context.Context) *route.Pending {
+	pr.remaining.Store(int32(len(pr.parts)) + 1)
+	request := partition.AppendRequest{Acks: pr.acks, Timeout: pr.timeout, CurrentEpoch: -1, ProduceVersion: pr.version}
+	requestErr := pr.checkRequest()
 	var unverified []pendingVerification
 	current := false
-	for i := range o.topics {
-		t := &o.topics[i]
-		o.deps.resolve(o.image, o.session, route.Write, &t.topicRef, o.version)
+	for i := range pr.topics {
+		t := &pr.topics[i]
+		pr.deps.resolve(pr.image, pr.session, route.Write, &t.topicRef, pr.version)
 		if t.err == nil {
 			t.err = requestErr
 		}
@@ -146,33 +146,33 @@ func (o *produce) append(ctx context.Context) *route.Pending {
 			t.err = kerr.InvalidTopicException
 		}
 		for j := t.first; j < t.end; j++ {
-			part := &o.parts[j]
-			p, err := o.deps.find(&t.topicRef, part.index)
+			part := &pr.parts[j]
+			p, err := pr.deps.find(&t.topicRef, part.index)
 			if err != nil {
-				o.Appended(j, partition.AppendResult{BaseOffset: -1, LogAppendTime: -1, LogStart: -1}, err)
+				pr.Appended(j, partition.AppendResult{BaseOffset: -1, LogAppendTime: -1, LogStart: -1}, err)
 				continue
 			}
 			if !current && !p.Leading() {
 				current = true
-				o.deps.awaitMetadata(ctx)
+				pr.deps.awaitMetadata(ctx)
 			}
 			request.Token = j
-			if v := p.AppendVerified(part.records, request, o); v != nil {
+			if v := p.AppendVerified(part.records, request, pr); v != nil {
 				unverified = append(unverified, pendingVerification{txn.TopicPartition{Topic: t.name, Partition: part.index}, v})
 			}
 			part.records = nil
 		}
 	}
 	if len(unverified) > 0 {
-		o.deps.verify(string(o.txn), o.version, unverified)
+		pr.deps.verify(string(pr.txn), pr.version, unverified)
 	}
-	if o.remaining.Load() == 1 {
+	if pr.remaining.Load() == 1 {
 		return nil
 	}
-	if o.remaining.Add(-1) == 0 {
+	if pr.remaining.Add(-1) == 0 {
 		return nil
 	}
-	return &o.pending
+	return &pr.pending
 }
 
 // newLeaderTimeout is how long a Produce waits for this broker to learn that it is the leader. An error and a retry would
@@ -190,30 +190,30 @@ func (d *Deps) awaitMetadata(ctx context.Context) {
 }
 
 // checkRequest returns the error that fails all partitions of the request, if any.
-func (o *produce) checkRequest() error {
+func (pr *produce) checkRequest() error {
 	switch {
-	case o.acks != partition.AcksAll && o.acks != partition.AcksLeader && o.acks != partition.AcksNone:
+	case pr.acks != partition.AcksAll && pr.acks != partition.AcksLeader && pr.acks != partition.AcksNone:
 		return kerr.InvalidRequiredAcks
-	case !o.transactional():
+	case !pr.transactional():
 		return nil
-	case o.txn == nil, !o.deps.Authorizer.Authorize(o.session, route.Write, route.TransactionalID, string(o.txn)):
+	case pr.txn == nil, !pr.deps.Authorizer.Authorize(pr.session, route.Write, route.TransactionalID, string(pr.txn)):
 		return kerr.TransactionalIDAuthorizationFailed
 	}
 	return nil
 }
 
 // Appended records the result of one partition.
-func (o *produce) Appended(token int, r partition.AppendResult, err error) {
-	o.parts[token].result, o.parts[token].err = r, err
-	if o.remaining.Add(-1) == 0 {
-		o.pending.Complete()
+func (pr *produce) Appended(token int, r partition.AppendResult, err error) {
+	pr.parts[token].result, pr.parts[token].err = r, err
+	if pr.remaining.Add(-1) == 0 {
+		pr.pending.Complete()
 	}
 }
 
 // firstError returns the first error of any partition.
-func (o *produce) firstError() error {
-	for i := range o.parts {
-		if err := o.parts[i].err; err != nil {
+func (pr *produce) firstError() error {
+	for i := range pr.parts {
+		if err := pr.parts[i].err; err != nil {
 			return err
 		}
 	}
@@ -221,14 +221,14 @@ func (o *produce) firstError() error {
 }
 
 // recycle returns the request state to the pool.
-func (o *produce) recycle() {
-	if cap(o.parts) > maxPooledPartitions {
+func (pr *produce) recycle() {
+	if cap(pr.parts) > maxPooledPartitions {
 		return
 	}
-	clear(o.topics)
-	clear(o.parts)
-	o.topics, o.parts = o.topics[:0], o.parts[:0]
-	o.session, o.txn, o.image = nil, nil, nil
-	o.pending.Reset()
-	o.pool.Put(o)
+	clear(pr.topics)
+	clear(pr.parts)
+	pr.topics, pr.parts = pr.topics[:0], pr.parts[:0]
+	pr.session, pr.txn, pr.image = nil, nil, nil
+	pr.pending.Reset()
+	pr.pool.Put(pr)
 }

@@ -9,21 +9,21 @@ import (
 )
 
 // Respond appends the response and recycles the request state.
-func (o *produce) Respond(out *wire.Out) error {
-	flexible := o.flexible()
+func (pr *produce) Respond(out *wire.Out) error {
+	flexible := pr.flexible()
 	var hints []leaderHint
-	b := wire.AppendArrayLen(out.Buf, len(o.topics), flexible)
-	for i := range o.topics {
-		t := &o.topics[i]
-		b = appendTopic(b, &t.topicRef, o.version, flexible)
+	b := wire.AppendArrayLen(out.Buf, len(pr.topics), flexible)
+	for i := range pr.topics {
+		t := &pr.topics[i]
+		b = appendTopic(b, &t.topicRef, pr.version, flexible)
 		b = wire.AppendArrayLen(b, t.end-t.first, flexible)
 		for j := t.first; j < t.end; j++ {
 			var h leaderHint
 			var hinted bool
-			if o.version >= 10 {
-				h, hinted = hintFor(&t.topicRef, o.parts[j].index, o.parts[j].err)
+			if pr.version >= 10 {
+				h, hinted = hintFor(&t.topicRef, pr.parts[j].index, pr.parts[j].err)
 			}
-			b = o.appendPart(b, &o.parts[j])
+			b = pr.appendPart(b, &pr.parts[j])
 			if hinted {
 				hints = append(hints, h)
 				b = wire.AppendTagged(append(b, 1), 0, h.append(nil))
@@ -35,32 +35,32 @@ func (o *produce) Respond(out *wire.Out) error {
 			b = append(b, 0)
 		}
 	}
-	b = appendThrottle(b, o.throttle)
+	b = appendThrottle(b, pr.throttle)
 	if flexible {
-		b = appendNodeEndpoints(b, o.image, o.session.Listener, hints)
+		b = appendNodeEndpoints(b, pr.image, pr.session.Listener, hints)
 	}
 	out.Buf = b
-	o.recycle()
+	pr.recycle()
 	return nil
 }
 
 // appendPart appends a partition's result without its tagged fields.
-func (o *produce) appendPart(b []byte, p *producePart) []byte {
+func (pr *produce) appendPart(b []byte, p *producePart) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(p.index))
 	code := int16(0)
 	if p.err != nil {
-		code = route.LogCode(o.deps.Logger, p.err)
+		code = route.LogCode(pr.deps.Logger, p.err)
 		p.result.BaseOffset, p.result.LogAppendTime = -1, -1
 	}
 	b = binary.BigEndian.AppendUint16(b, uint16(code))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.result.BaseOffset))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.result.LogAppendTime))
-	if o.version >= 5 {
+	if pr.version >= 5 {
 		b = binary.BigEndian.AppendUint64(b, uint64(p.result.LogStart))
 	}
-	if o.version >= 8 {
-		b = appendRecordErrors(b, p.result.RecordErrors, o.flexible())
-		b = wire.AppendNullString(b, p.result.Message, o.flexible())
+	if pr.version >= 8 {
+		b = appendRecordErrors(b, p.result.RecordErrors, pr.flexible())
+		b = wire.AppendNullString(b, p.result.Message, pr.flexible())
 	}
 	return b
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 )
 
-func withHarness(t *testing.T, f func(r *harness)) {
+func withHarness(t *testing.T, f func(h *harness)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { f(newHarness(t, env.NewMemFS(), "/data")) })
 }
@@ -27,41 +27,41 @@ func firstProduced(resp *kmsg.ProduceResponse) kmsg.ProduceResponseTopicPartitio
 }
 
 func TestProduceAppendsInEveryVersion(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
 		want := int64(0)
 		for version := int16(minProduceVersion); version <= 13; version++ {
 			for _, acks := range []int16{1, -1} {
-				got := roundTrip[*kmsg.ProduceResponse](r, produceTo(version, acks, "t", id, 0, batch(3, 10)))
+				got := roundTrip[*kmsg.ProduceResponse](h, produceTo(version, acks, "t", id, 0, batch(3, 10)))
 				if p := firstProduced(got); p.ErrorCode != 0 || p.BaseOffset != want || p.LogAppendTime != -1 {
-					r.Fatalf("version %d: %+v, want offset %d", version, p, want)
+					h.Fatalf("version %d: %+v, want offset %d", version, p, want)
 				}
 				want += 3
 			}
 		}
-		if c := r.start(produceTo(9, 0, "t", id, 0, batch(1, 1))); c.err != nil || c.resp != nil {
-			r.Errorf("acks=0: %v, %v", c.resp, c.err)
+		if c := h.start(produceTo(9, 0, "t", id, 0, batch(1, 1))); c.err != nil || c.resp != nil {
+			h.Errorf("acks=0: %v, %v", c.resp, c.err)
 		}
-		if p, _ := r.Partition("t", 0); p.Status().End != want+1 {
-			r.Errorf("the log ends at %d, want %d", p.Status().End, want+1)
+		if p, _ := h.Partition("t", 0); p.Status().End != want+1 {
+			h.Errorf("the log ends at %d, want %d", p.Status().End, want+1)
 		}
 	})
 }
 
 func TestProduceVersionsThatAreOnlyAdvertisedCloseTheConnection(t *testing.T) {
-	withHarness(t, func(r *harness) {
+	withHarness(t, func(h *harness) {
 		for version := range int16(minProduceVersion) {
-			if c := r.start(produceTo(version, 1, "t", [16]byte{}, 0, nil)); !errors.Is(c.err, wire.ErrMalformed) {
-				r.Errorf("version %d: %v", version, c.err)
+			if c := h.start(produceTo(version, 1, "t", [16]byte{}, 0, nil)); !errors.Is(c.err, wire.ErrMalformed) {
+				h.Errorf("version %d: %v", version, c.err)
 			}
 		}
 	})
 }
 
 func TestEveryPartitionOfAProduceHasItsOwnError(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 2)
-		r.topic("__internal", 1)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 2)
+		h.topic("__internal", 1)
 		corrupt := batch(1, 1)
 		corrupt[30]++
 		for name, c := range map[string]struct {
@@ -81,126 +81,126 @@ func TestEveryPartitionOfAProduceHasItsOwnError(t *testing.T) {
 			good.Partition, good.Records = 1, batch(1, 1)
 			both := c.req
 			both.Topics[0].Partitions = append(both.Topics[0].Partitions, good)
-			got := roundTrip[*kmsg.ProduceResponse](r, both)
+			got := roundTrip[*kmsg.ProduceResponse](h, both)
 			p := firstProduced(got)
 			if p.ErrorCode != c.want.Code || p.BaseOffset != -1 {
-				r.Errorf("%s: %+v, want %v", name, p, c.want)
+				h.Errorf("%s: %+v, want %v", name, p, c.want)
 			}
 			other := got.Topics[0].Partitions[1].ErrorCode
 			alone := c.want == kerr.CorruptMessage || c.want == kerr.InvalidRecord ||
 				name == "unknown partition" || name == "negative index"
 			if alone != (other == 0) {
-				r.Errorf("%s: the good partition got %d", name, other)
+				h.Errorf("%s: the good partition got %d", name, other)
 			}
 			both.Acks = 0
-			if closed := r.start(both); c.want != kerr.InvalidRequiredAcks && !errors.Is(closed.err, route.ErrClose) {
-				r.Errorf("%s with acks=0: %v", name, closed.err)
+			if closed := h.start(both); c.want != kerr.InvalidRequiredAcks && !errors.Is(closed.err, route.ErrClose) {
+				h.Errorf("%s with acks=0: %v", name, closed.err)
 			}
 		}
 	})
 }
 
 func TestProduceReturnsRecordErrors(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1, func(o *partition.Options) { o.Config.Compact = true })
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1, func(o *partition.Options) { o.Config.Compact = true })
 		for version := int16(7); version <= 13; version++ {
-			p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, produceTo(version, 1, "t", id, 0, batch(2, 5))))
+			p := firstProduced(roundTrip[*kmsg.ProduceResponse](h, produceTo(version, 1, "t", id, 0, batch(2, 5))))
 			if p.ErrorCode != kerr.InvalidRecord.Code || version >= 8 && (len(p.ErrorRecords) != 2 || p.ErrorMessage == nil) {
-				r.Errorf("version %d: %+v", version, p)
+				h.Errorf("version %d: %+v", version, p)
 			}
 		}
 	})
 }
 
 func TestNotLeaderErrorIncludesLeaderHint(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
-		p, _ := r.Partition("t", 0)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
+		p, _ := h.Partition("t", 0)
 		p.Follow(1, 4)
 		for version := int16(9); version <= 13; version++ {
-			got := roundTrip[*kmsg.ProduceResponse](r, produceTo(version, 1, "t", id, 0, batch(1, 1)))
+			got := roundTrip[*kmsg.ProduceResponse](h, produceTo(version, 1, "t", id, 0, batch(1, 1)))
 			if firstProduced(got).ErrorCode != kerr.NotLeaderForPartition.Code {
-				r.Fatalf("version %d: %+v", version, got)
+				h.Fatalf("version %d: %+v", version, got)
 			}
 			hinted := len(got.Brokers) == 1 && got.Brokers[0].Host == "broker" && got.Brokers[0].NodeID == 1 && *got.Brokers[0].Rack == "r" &&
 				firstProduced(got).CurrentLeader.LeaderID == 1
 			if hinted != (version >= 10) {
-				r.Errorf("version %d: %+v", version, got)
+				h.Errorf("version %d: %+v", version, got)
 			}
 		}
 		for version := int16(12); version <= 18; version++ {
-			got := roundTrip[*kmsg.FetchResponse](r, fetchFrom(version, "t", id, 0, 0))
+			got := roundTrip[*kmsg.FetchResponse](h, fetchFrom(version, "t", id, 0, 0))
 			p := got.Topics[0].Partitions[0]
 			if p.ErrorCode != kerr.NotLeaderForPartition.Code || p.CurrentLeader.LeaderID != 1 || (len(got.Brokers) == 1) != (version >= 16) {
-				r.Errorf("Fetch version %d: %+v", version, got)
+				h.Errorf("Fetch version %d: %+v", version, got)
 			}
 		}
 	})
 }
 
 func TestProduceWaitsForLeaderElectionMetadata(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 2)
-		p, _ := r.Partition("t", 0)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 2)
+		p, _ := h.Partition("t", 0)
 		p.Follow(2, 4)
-		r.elect = func() { p.Lead(metadata.Partition{LeaderEpoch: 5, Replicas: []int32{0}, ISR: []int32{0}}) }
-		if got := roundTrip[*kmsg.ProduceResponse](r, produceTo(13, 1, "t", id, 0, batch(1, 1))); firstProduced(got).ErrorCode != 0 {
-			r.Fatalf("%+v", got)
+		h.elect = func() { p.Lead(metadata.Partition{LeaderEpoch: 5, Replicas: []int32{0}, ISR: []int32{0}}) }
+		if got := roundTrip[*kmsg.ProduceResponse](h, produceTo(13, 1, "t", id, 0, batch(1, 1))); firstProduced(got).ErrorCode != 0 {
+			h.Fatalf("%+v", got)
 		}
 	})
 }
 
 func TestProduceWaitsForSyncAndKeepsPartitionOrder(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		r.durability = commitlog.Fsync
-		id := r.topic("t", 2)
+	withHarness(t, func(h *harness) {
+		h.durability = commitlog.Fsync
+		id := h.topic("t", 2)
 		req := produceTo(9, -1, "t", id, 0, batch(2, 10))
 		second := kmsg.NewProduceRequestTopicPartition()
 		second.Partition, second.Records = 1, batch(4, 10)
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, second)
 		disk := make(chan struct{})
-		r.env.FS.(*env.MemFS).OnOp(func(op env.Op) error {
+		h.env.FS.(*env.MemFS).OnOp(func(op env.Op) error {
 			if op.Kind == env.OpSync {
 				<-disk
 			}
 			return nil
 		})
-		c := r.start(req)
+		c := h.start(req)
 		if c.pending == nil {
-			r.Fatal("acks=all did not wait for the sync")
+			h.Fatal("acks=all did not wait for the sync")
 		}
 		close(disk)
-		got := awaitResponse[*kmsg.ProduceResponse](r, c)
+		got := awaitResponse[*kmsg.ProduceResponse](h, c)
 		for i, p := range got.Topics[0].Partitions {
 			if p.ErrorCode != 0 || p.BaseOffset != 0 || p.Partition != int32(i) {
-				r.Errorf("%+v", p)
+				h.Errorf("%+v", p)
 			}
 		}
 	})
 }
 
 func TestProduceAndFetchRequireTopicACLs(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
-		r.authorizer = denyAll{}
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
+		h.authorizer = denyAll{}
 		for _, version := range []int16{9, 13} {
-			if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, produceTo(version, 1, "t", id, 0, batch(1, 1)))); p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
-				r.Errorf("Produce version %d: %+v", version, p)
+			if p := firstProduced(roundTrip[*kmsg.ProduceResponse](h, produceTo(version, 1, "t", id, 0, batch(1, 1)))); p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+				h.Errorf("Produce version %d: %+v", version, p)
 			}
-			f := roundTrip[*kmsg.FetchResponse](r, fetchFrom(version, "t", id, 0, 0))
+			f := roundTrip[*kmsg.FetchResponse](h, fetchFrom(version, "t", id, 0, 0))
 			if f.Topics[0].Partitions[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
-				r.Errorf("Fetch version %d: %+v", version, f)
+				h.Errorf("Fetch version %d: %+v", version, f)
 			}
 		}
-		hidden := roundTrip[*kmsg.ProduceResponse](r, produceTo(9, 1, "none", id, 0, batch(1, 1)))
+		hidden := roundTrip[*kmsg.ProduceResponse](h, produceTo(9, 1, "none", id, 0, batch(1, 1)))
 		if firstProduced(hidden).ErrorCode != kerr.TopicAuthorizationFailed.Code {
-			r.Errorf("a topic that does not exist: %+v", hidden)
+			h.Errorf("a topic that does not exist: %+v", hidden)
 		}
 		txn := "x"
 		req := produceTo(9, 1, "t", id, 0, batch(1, 1))
 		req.TransactionID = &txn
-		if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, req)); p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
-			r.Errorf("a transactional id: %+v", p)
+		if p := firstProduced(roundTrip[*kmsg.ProduceResponse](h, req)); p.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+			h.Errorf("a transactional id: %+v", p)
 		}
 	})
 }
@@ -233,8 +233,8 @@ func FuzzProduce(f *testing.F) {
 }
 
 func BenchmarkProduce(b *testing.B) {
-	r := newHarness(b, env.RealFS(), b.TempDir())
-	id := r.topic("t", 1)
+	h := newHarness(b, env.RealFS(), b.TempDir())
+	id := h.topic("t", 1)
 	records := batch(100, 100)
 	body := produceTo(13, 1, "t", id, 0, records).AppendTo(nil)
 	scratch := make([]byte, len(body))
@@ -244,7 +244,7 @@ func BenchmarkProduce(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		copy(scratch, body)
-		resp, _, err := r.table[0].Start(b.Context(), s, 13, scratch)
+		resp, _, err := h.table[0].Start(b.Context(), s, 13, scratch)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -36,9 +36,9 @@ func transactional(records []byte) bool {
 }
 
 // transactional reports whether any batch of the request belongs to a transaction.
-func (o *produce) transactional() bool {
-	for i := range o.parts {
-		if transactional(o.parts[i].records) {
+func (pr *produce) transactional() bool {
+	for i := range pr.parts {
+		if transactional(pr.parts[i].records) {
 			return true
 		}
 	}

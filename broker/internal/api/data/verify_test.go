@@ -36,32 +36,32 @@ func txnProduce(version, acks int16, id [16]byte, batches ...[]byte) *kmsg.Produ
 
 func TestTransactionIsVerifiedOrJoined(t *testing.T) {
 	for version := int16(minProduceVersion); version <= 13; version++ {
-		withHarness(t, func(r *harness) {
-			id := r.topic("t", 2)
-			c := r.start(txnProduce(version, -1, id, txnBatch(4, 0), txnBatch(4, 0)))
-			second := r.start(txnProduce(version, -1, id, txnBatch(4, 1)))
+		withHarness(t, func(h *harness) {
+			id := h.topic("t", 2)
+			c := h.start(txnProduce(version, -1, id, txnBatch(4, 0), txnBatch(4, 0)))
+			second := h.start(txnProduce(version, -1, id, txnBatch(4, 1)))
 			if c.done() || second.done() {
-				r.Fatalf("version %d: responded before the coordinator replied", version)
+				h.Fatalf("version %d: responded before the coordinator replied", version)
 			}
-			e := r.txns.reply(r, nil, nil, nil)
+			e := h.txns.reply(h, nil, nil, nil)
 			if e.TransactionalID != "tx" || e.ProducerID != 4 || e.ProducerEpoch != 2 || e.Verify != (version < 12) ||
 				len(e.Partitions) != 2 || e.Partitions[1] != (txn.TopicPartition{Topic: "t", Partition: 1}) {
-				r.Errorf("version %d: the coordinator received %+v", version, e)
+				h.Errorf("version %d: the coordinator received %+v", version, e)
 			}
-			got := awaitResponse[*kmsg.ProduceResponse](r, c)
+			got := awaitResponse[*kmsg.ProduceResponse](h, c)
 			for _, p := range got.Topics[0].Partitions {
 				if p.ErrorCode != 0 || p.BaseOffset != 0 {
-					r.Errorf("version %d: %+v", version, p)
+					h.Errorf("version %d: %+v", version, p)
 				}
 			}
-			if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](r, second)); p.ErrorCode != 0 || p.BaseOffset != 1 {
-				r.Errorf("version %d, second request: %+v", version, p)
+			if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](h, second)); p.ErrorCode != 0 || p.BaseOffset != 1 {
+				h.Errorf("version %d, second request: %+v", version, p)
 			}
-			if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, txnProduce(version, -1, id, txnBatch(4, 2)))); p.ErrorCode != 0 {
-				r.Errorf("version %d, later in the transaction: %+v", version, p)
+			if p := firstProduced(roundTrip[*kmsg.ProduceResponse](h, txnProduce(version, -1, id, txnBatch(4, 2)))); p.ErrorCode != 0 {
+				h.Errorf("version %d, later in the transaction: %+v", version, p)
 			}
-			if len(r.txns.events) != 0 {
-				r.Errorf("version %d: the coordinator received a second request", version)
+			if len(h.txns.events) != 0 {
+				h.Errorf("version %d: the coordinator received a second request", version)
 			}
 		})
 	}
@@ -82,24 +82,24 @@ func TestVerificationErrors(t *testing.T) {
 		"unexpected error":   {one: errors.New("?"), old: kerr.UnknownServerError, now: kerr.UnknownServerError},
 		"unknown partition":  {one: kerr.UnknownTopicOrPartition, old: kerr.UnknownTopicOrPartition, now: kerr.UnknownTopicOrPartition},
 	} {
-		withHarness(t, func(r *harness) {
-			id := r.topic("t", 1)
+		withHarness(t, func(h *harness) {
+			id := h.topic("t", 1)
 			for _, version := range []int16{10, 11, 12} {
-				call, start := r.start(txnProduce(version, -1, id, txnBatch(4, 0))), time.Now()
+				call, start := h.start(txnProduce(version, -1, id, txnBatch(4, 0))), time.Now()
 				for !call.done() && time.Since(start) < time.Minute {
-					r.txns.reply(r, c.all, c.one)
+					h.txns.reply(h, c.all, c.one)
 					advance(coordinatorBackoff)
 				}
 				want := c.now
 				if version < 11 {
 					want = c.old
 				}
-				if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](r, call)); p.ErrorCode != want.Code || p.BaseOffset != -1 {
-					r.Errorf("%s, version %d: %+v, want %v", name, version, p, want)
+				if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](h, call)); p.ErrorCode != want.Code || p.BaseOffset != -1 {
+					h.Errorf("%s, version %d: %+v, want %v", name, version, p, want)
 				}
 			}
-			if p, _ := r.Partition("t", 0); p.Status().End != 0 {
-				r.Errorf("%s: something was appended", name)
+			if p, _ := h.Partition("t", 0); p.Status().End != 0 {
+				h.Errorf("%s: something was appended", name)
 			}
 		})
 	}
@@ -112,53 +112,53 @@ func advance(d time.Duration) {
 }
 
 func TestVerificationRetriesWhileCoordinatorMoves(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		call := r.start(txnProduce(12, -1, r.topic("t", 1), txnBatch(4, 0)))
-		r.txns.reply(r, kerr.NotCoordinator)
+	withHarness(t, func(h *harness) {
+		call := h.start(txnProduce(12, -1, h.topic("t", 1), txnBatch(4, 0)))
+		h.txns.reply(h, kerr.NotCoordinator)
 		advance(coordinatorBackoff)
-		r.txns.reply(r, nil, kerr.ConcurrentTransactions)
+		h.txns.reply(h, nil, kerr.ConcurrentTransactions)
 		if call.done() {
-			r.Error("the producer got an error while the broker should retry")
+			h.Error("the producer got an error while the broker should retry")
 		}
 		advance(coordinatorBackoff)
-		r.txns.reply(r, nil, nil)
-		if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](r, call)); p.ErrorCode != 0 {
-			r.Errorf("%+v", p)
+		h.txns.reply(h, nil, nil)
+		if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](h, call)); p.ErrorCode != 0 {
+			h.Errorf("%+v", p)
 		}
 	})
 }
 
 func TestVerificationStopsWhenLeadershipMoves(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		call := r.start(txnProduce(12, -1, r.topic("t", 1), txnBatch(4, 0)))
-		p, _ := r.Partition("t", 0)
+	withHarness(t, func(h *harness) {
+		call := h.start(txnProduce(12, -1, h.topic("t", 1), txnBatch(4, 0)))
+		p, _ := h.Partition("t", 0)
 		p.Follow(2, 4)
-		r.txns.reply(r, kerr.NotCoordinator)
-		if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](r, call)); p.ErrorCode != kerr.NotLeaderForPartition.Code {
-			r.Errorf("%+v", p)
+		h.txns.reply(h, kerr.NotCoordinator)
+		if p := firstProduced(awaitResponse[*kmsg.ProduceResponse](h, call)); p.ErrorCode != kerr.NotLeaderForPartition.Code {
+			h.Errorf("%+v", p)
 		}
 	})
 }
 
 func TestTransactionalBatchesRequireTransactionalIDACL(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 2)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 2)
 		nameless := txnProduce(9, -1, id, txnBatch(4, 0), batch(1, 1))
 		nameless.TransactionID = nil
 		for name, req := range map[string]*kmsg.ProduceRequest{
 			"no transactional id": nameless,
 			"id denied":           txnProduce(9, -1, id, batch(1, 1), txnBatch(4, 0)),
 		} {
-			r.authorizer = denyTxn{}
-			for _, p := range roundTrip[*kmsg.ProduceResponse](r, req).Topics[0].Partitions {
+			h.authorizer = denyTxn{}
+			for _, p := range roundTrip[*kmsg.ProduceResponse](h, req).Topics[0].Partitions {
 				if p.ErrorCode != kerr.TransactionalIDAuthorizationFailed.Code {
-					r.Errorf("%s: %+v", name, p)
+					h.Errorf("%s: %+v", name, p)
 				}
 			}
 		}
 		// Without a transactional batch, the transactional id needs no authorization.
-		if p := firstProduced(roundTrip[*kmsg.ProduceResponse](r, txnProduce(9, -1, id, batch(1, 1)))); p.ErrorCode != 0 {
-			r.Errorf("plain batch: %+v", p)
+		if p := firstProduced(roundTrip[*kmsg.ProduceResponse](h, txnProduce(9, -1, id, batch(1, 1)))); p.ErrorCode != 0 {
+			h.Errorf("plain batch: %+v", p)
 		}
 	})
 }
@@ -171,26 +171,26 @@ func (denyTxn) Authorize(_ *route.Session, _ route.Operation, t route.ResourceTy
 }
 
 func TestProduceRejectsMixedProducerIDs(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 2)
-		c := r.start(txnProduce(12, -1, id, txnBatch(4, 0), txnBatch(5, 0)))
-		r.txns.reply(r, nil, nil)
-		got := awaitResponse[*kmsg.ProduceResponse](r, c).Topics[0].Partitions
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 2)
+		c := h.start(txnProduce(12, -1, id, txnBatch(4, 0), txnBatch(5, 0)))
+		h.txns.reply(h, nil, nil)
+		got := awaitResponse[*kmsg.ProduceResponse](h, c).Topics[0].Partitions
 		if got[0].ErrorCode != 0 || got[1].ErrorCode != kerr.InvalidProducerIDMapping.Code {
-			r.Errorf("%+v", got)
+			h.Errorf("%+v", got)
 		}
 	})
 }
 
 func TestTransactionWithoutAcks(t *testing.T) {
-	withHarness(t, func(r *harness) {
-		id := r.topic("t", 1)
-		if c := r.start(txnProduce(12, 0, id, txnBatch(4, 0))); c.err != nil || c.resp != nil || c.pending != nil {
-			r.Fatalf("%v, %v", c.resp, c.err)
+	withHarness(t, func(h *harness) {
+		id := h.topic("t", 1)
+		if c := h.start(txnProduce(12, 0, id, txnBatch(4, 0))); c.err != nil || c.resp != nil || c.pending != nil {
+			h.Fatalf("%v, %v", c.resp, c.err)
 		}
-		r.txns.reply(r, nil, nil)
-		if p, _ := r.Partition("t", 0); p.Status().End != 1 {
-			r.Errorf("log end %d", p.Status().End)
+		h.txns.reply(h, nil, nil)
+		if p, _ := h.Partition("t", 0); p.Status().End != 1 {
+			h.Errorf("log end %d", p.Status().End)
 		}
 	})
 }

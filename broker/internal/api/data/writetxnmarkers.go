@@ -54,8 +54,8 @@ type markerWrite struct {
 	codes []*int16
 }
 
-func (a *markerWrite) fail(err error) {
-	for _, code := range a.codes {
+func (w *markerWrite) fail(err error) {
+	for _, code := range w.codes {
 		*code = route.Code(err)
 	}
 }
@@ -85,22 +85,22 @@ func prepareMarker(in *kmsg.WriteTxnMarkersRequestMarker, out *kmsg.WriteTxnMark
 }
 
 // writeMarkers writes one marker to its partitions and fills in their codes.
-func (d *Deps) writeMarkers(a markerWrite, done func()) {
+func (d *Deps) writeMarkers(w markerWrite, done func()) {
 	var err error
 	switch {
-	case a.event.ProducerID < 0:
+	case w.event.ProducerID < 0:
 		err = kerr.InvalidProducerIDMapping
-	case a.event.ProducerEpoch < 0:
+	case w.event.ProducerEpoch < 0:
 		err = kerr.InvalidProducerEpoch
 	}
 	if err != nil {
-		a.fail(err)
+		w.fail(err)
 		done()
 		return
 	}
-	d.Transactions.WriteMarkers(a.event, func(errs []error) {
+	d.Transactions.WriteMarkers(w.event, func(errs []error) {
 		for i, err := range errs {
-			*a.codes[i] = route.LogCode(d.Logger, err)
+			*w.codes[i] = route.LogCode(d.Logger, err)
 		}
 		done()
 	})

@@ -195,7 +195,7 @@ type call struct {
 	ready    chan struct{}
 }
 
-func (f *call) Ready() { close(f.ready) }
+func (c *call) Ready() { close(c.ready) }
 
 // start encodes a request and starts its handler.
 func (c *cluster) start(req kmsg.Request) *call {

@@ -8,8 +8,8 @@ import (
 )
 
 // checkpoint handles peer.KeyCheckpoint.
-func (c *Replication) checkpoint(_ context.Context, q peer.Checkpoint) (partition.Checkpoint, error) {
-	p, err := c.Find(q.PartitionID)
+func (rep *Replication) checkpoint(_ context.Context, q peer.Checkpoint) (partition.Checkpoint, error) {
+	p, err := rep.Find(q.PartitionID)
 	if err != nil {
 		return partition.Checkpoint{}, err
 	}

@@ -10,11 +10,11 @@ import (
 )
 
 // delete handles peer.KeyDelete: the follower deletes the records that its leader has deleted.
-func (c *Replication) delete(_ context.Context, q peer.Delete) (peer.DeleteResponse, error) {
+func (rep *Replication) delete(_ context.Context, q peer.Delete) (peer.DeleteResponse, error) {
 	a := peer.DeleteResponse{Errs: make([]*peer.Refusal, len(q.Partitions))}
 	partition.DeleteConcurrently(len(q.Partitions), func(i int) {
 		d := &q.Partitions[i]
-		p, err := c.Find(d.PartitionID)
+		p, err := rep.Find(d.PartitionID)
 		switch {
 		case err != nil:
 		case p.NeedsCheckpoint(d.LeaderEpoch, nil, d.Start), p.MayDiverge(d.LeaderEpoch, d.Start):

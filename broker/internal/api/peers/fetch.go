@@ -33,14 +33,14 @@ type Replication struct {
 const maxPartitionBytes = 1 << 20
 
 // fetchRoute handles replica fetches. Each connection from a follower broker has its own session.
-func fetchRoute(c Replication) route.Route {
+func fetchRoute(rep Replication) route.Route {
 	var mu sync.Mutex
 	sessions := map[uint64]*session{} // by connection
 	return route.NewPrivate(peer.KeyReplicaFetch, peer.Version, "PeerCopy", func(ctx context.Context, from *route.Session, _ int16, body []byte) (route.Response, *route.Pending, error) {
 		mu.Lock()
 		s := sessions[from.ConnID]
 		if s == nil {
-			s = &session{c: &c, partitions: map[peer.PartitionID]*sessionPartition{}}
+			s = &session{deps: &rep, partitions: map[peer.PartitionID]*sessionPartition{}}
 			sessions[from.ConnID] = s
 			context.AfterFunc(ctx, func() {
 				mu.Lock()
@@ -56,7 +56,7 @@ func fetchRoute(c Replication) route.Route {
 
 // session is the leader's fetch state for one follower connection.
 type session struct {
-	c       *Replication
+	deps    *Replication
 	request peer.ReplicaFetchRequest // used only by the connection's reader
 
 	mu         sync.Mutex
@@ -97,10 +97,10 @@ func (s *session) handle(body []byte) (route.Response, *route.Pending, error) {
 	s.mu.Lock()
 	s.node = r.Node
 	s.mu.Unlock()
-	a := &fetchResponse{session: s, remaining: max(int(r.MaxBytes), 1), level: s.c.Level(r.Node)}
-	if current := s.c.Epoch(r.Node); current != r.Epoch {
-		a.err = kerr.StaleBrokerEpoch
-		return a, nil, nil
+	resp := &fetchResponse{session: s, remaining: max(int(r.MaxBytes), 1), level: s.deps.Level(r.Node)}
+	if current := s.deps.Epoch(r.Node); current != r.Epoch {
+		resp.err = kerr.StaleBrokerEpoch
+		return resp, nil, nil
 	}
 	for i := range r.Partitions {
 		s.updatePartition(&r.Partitions[i])
@@ -108,11 +108,11 @@ func (s *session) handle(body []byte) (route.Response, *route.Pending, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ready || r.MaxWait <= 0 || s.closed {
-		return a, nil, nil
+		return resp, nil, nil
 	}
-	s.waiting = a
-	a.timer = s.c.Clock.AfterFunc(time.Duration(r.MaxWait)*time.Millisecond, func() { s.finish(a) })
-	return a, &a.pending, nil
+	s.waiting = resp
+	resp.timer = s.deps.Clock.AfterFunc(time.Duration(r.MaxWait)*time.Millisecond, func() { s.finish(resp) })
+	return resp, &resp.pending, nil
 }
 
 // updatePartition applies the follower's request for one partition.
@@ -157,7 +157,7 @@ func (s *session) findPartition(entry *peer.ReplicaFetchPartition) *sessionParti
 	}
 	f = &sessionPartition{id: entry.PartitionID, session: s, next: -1}
 	f.Watcher = f
-	if f.partition, f.err = s.c.Find(entry.PartitionID); f.err == nil {
+	if f.partition, f.err = s.deps.Find(entry.PartitionID); f.err == nil {
 		f.partition.WatchEnd(&f.Watch)
 	}
 	s.mu.Lock()
@@ -171,42 +171,42 @@ func (s *session) findPartition(entry *peer.ReplicaFetchPartition) *sessionParti
 }
 
 // needsResponse reports whether an outstanding fetch has records or lost its leader. The caller holds session.mu.
-func (f *sessionPartition) needsResponse() bool {
-	return f.next >= 0 && (f.partition.EndOffset() > f.next || !f.partition.Leads(f.epoch))
+func (sp *sessionPartition) needsResponse() bool {
+	return sp.next >= 0 && (sp.partition.EndOffset() > sp.next || !sp.partition.Leads(sp.epoch))
 }
 
 // offsetsStale reports whether the high watermark or log start offset has advanced since it was last sent. The caller
 // holds session.mu.
-func (f *sessionPartition) offsetsStale() bool {
-	return f.partition.HighWatermark() > f.sentHighWatermark || f.partition.DeletedOffset() > f.sentLogStart
+func (sp *sessionPartition) offsetsStale() bool {
+	return sp.partition.HighWatermark() > sp.sentHighWatermark || sp.partition.DeletedOffset() > sp.sentLogStart
 }
 
 // Advanced checks the partition after an append, a commit, a deletion of records or a leader change. A new high
 // watermark or log start offset does not end a long poll; it is sent with the next response.
-func (f *sessionPartition) Advanced(*partition.Partition) {
-	s := f.session
+func (sp *sessionPartition) Advanced(*partition.Partition) {
+	s := sp.session
 	s.mu.Lock()
-	awaitsFetch := f.err == nil && f.next >= 0 && f.partition.Leads(f.epoch) && f.partition.AwaitsFetch(s.node)
+	awaitsFetch := sp.err == nil && sp.next >= 0 && sp.partition.Leads(sp.epoch) && sp.partition.AwaitsFetch(s.node)
 	if awaitsFetch {
-		f.err = kerr.UnknownLeaderEpoch // makes the follower fetch again
+		sp.err = kerr.UnknownLeaderEpoch // makes the follower fetch again
 	}
-	wake := awaitsFetch || f.needsResponse()
-	var a *fetchResponse
-	if wake || f.offsetsStale() {
-		a = s.enqueue(f, wake)
+	wake := awaitsFetch || sp.needsResponse()
+	var resp *fetchResponse
+	if wake || sp.offsetsStale() {
+		resp = s.enqueue(sp, wake)
 	}
 	s.mu.Unlock()
-	if a != nil {
-		s.finish(a)
+	if resp != nil {
+		s.finish(resp)
 	}
 }
 
 // enqueue adds a partition to the next response. If wake is set, it returns the waiting response, if any, which should
 // be completed now. The caller holds the mutex.
-func (s *session) enqueue(f *sessionPartition, wake bool) *fetchResponse {
-	if !f.queued {
-		f.queued = true
-		s.queue = append(s.queue, f)
+func (s *session) enqueue(sp *sessionPartition, wake bool) *fetchResponse {
+	if !sp.queued {
+		sp.queued = true
+		s.queue = append(s.queue, sp)
 	}
 	if !wake {
 		return nil
@@ -216,19 +216,19 @@ func (s *session) enqueue(f *sessionPartition, wake bool) *fetchResponse {
 }
 
 // finish ends the long poll of a response, or of whichever response is waiting if none is given.
-func (s *session) finish(a *fetchResponse) {
+func (s *session) finish(resp *fetchResponse) {
 	s.mu.Lock()
-	if a == nil {
-		a = s.waiting
+	if resp == nil {
+		resp = s.waiting
 	}
-	if a == nil || s.waiting != a {
+	if resp == nil || s.waiting != resp {
 		s.mu.Unlock()
 		return
 	}
 	s.waiting = nil
 	s.mu.Unlock()
-	a.timer.Stop()
-	a.pending.Complete()
+	resp.timer.Stop()
+	resp.pending.Complete()
 }
 
 // close cancels the watches on all partitions.
@@ -257,22 +257,22 @@ type fetchResponse struct {
 var _ route.LongPoll = (*fetchResponse)(nil)
 
 // ForceComplete ends the long poll.
-func (a *fetchResponse) ForceComplete() { a.session.finish(a) }
+func (resp *fetchResponse) ForceComplete() { resp.session.finish(resp) }
 
 // Respond encodes the queued partitions.
-func (a *fetchResponse) Respond(out *wire.Out) error {
-	if r := peer.NewRefusal(a.err); r != nil {
+func (resp *fetchResponse) Respond(out *wire.Out) error {
+	if r := peer.NewRefusal(resp.err); r != nil {
 		out.Buf = append(binary.BigEndian.AppendUint16(out.Buf, uint16(r.Code)), r.Detail...)
 		return nil
 	}
 	out.Buf = append(out.Buf, 0, 0)
-	s := a.session
+	s := resp.session
 	s.mu.Lock()
 	queue := s.queue
 	s.queue, s.ready = nil, false
 	s.mu.Unlock()
 	for i, f := range queue {
-		if a.remaining <= 0 || !a.appendPartition(out, f) {
+		if resp.remaining <= 0 || !resp.appendPartition(out, f) {
 			s.postpone(queue[i:])
 			break
 		}
@@ -284,7 +284,7 @@ func (a *fetchResponse) Respond(out *wire.Out) error {
 func (s *session) postpone(rest []*sessionPartition) {
 	s.mu.Lock()
 	rest[0].queued = true
-	others := slices.DeleteFunc(s.queue, func(f *sessionPartition) bool { return f == rest[0] }) // it may have been requeued
+	others := slices.DeleteFunc(s.queue, func(sp *sessionPartition) bool { return sp == rest[0] }) // it may have been requeued
 	s.queue, s.ready = append(slices.Clip(rest), others...), true
 	next := s.waiting // it started waiting before these were requeued
 	s.mu.Unlock()
@@ -293,32 +293,32 @@ func (s *session) postpone(rest []*sessionPartition) {
 
 // appendPartition encodes one partition. If its next batch does not fit in this response, it encodes nothing and returns
 // false. The first batch of a response always fits; otherwise an oversized batch could never be replicated.
-func (a *fetchResponse) appendPartition(out *wire.Out, f *sessionPartition) bool {
-	s := a.session
+func (resp *fetchResponse) appendPartition(out *wire.Out, sp *sessionPartition) bool {
+	s := resp.session
 	s.mu.Lock()
-	f.queued = false
-	next, err, node := f.next, f.err, s.node
-	part := peer.ReplicaFetchResult{PartitionID: f.id, LeaderEpoch: f.epoch, Diverged: f.diverged, At: f.at, HighWatermark: -1, LogStart: -1, Records: -1}
-	part.Refetch = f.resync
-	if f.diverged = false; part.Diverged || err != nil {
-		f.next = -1
+	sp.queued = false
+	next, err, node := sp.next, sp.err, s.node
+	part := peer.ReplicaFetchResult{PartitionID: sp.id, LeaderEpoch: sp.epoch, Diverged: sp.diverged, At: sp.at, HighWatermark: -1, LogStart: -1, Records: -1}
+	part.Refetch = sp.resync
+	if sp.diverged = false; part.Diverged || err != nil {
+		sp.next = -1
 	}
 	s.mu.Unlock()
 	var got partition.FollowerRead
 	if err == nil && !part.Diverged {
-		got, err = f.partition.ReadForFollowerChecked(node, part.LeaderEpoch, next, min(maxPartitionBytes, a.remaining), !a.hasRecords)
+		got, err = sp.partition.ReadForFollowerChecked(node, part.LeaderEpoch, next, min(maxPartitionBytes, resp.remaining), !resp.hasRecords)
 		part.HighWatermark, part.LogStart = got.HighWatermark, got.LogStart
 	}
 	s.mu.Lock()
-	fetching, empty := next >= 0 && f.next == next, got.Range.Len() == 0 && got.LogStart <= next
-	if fetching && empty && a.hasRecords && f.needsResponse() {
+	fetching, empty := next >= 0 && sp.next == next, got.Range.Len() == 0 && got.LogStart <= next
+	if fetching && empty && resp.hasRecords && sp.needsResponse() {
 		s.mu.Unlock()
 		return false
 	}
-	a.addNewerFields(&part, f)
-	f.sentHighWatermark, f.sentLogStart = part.HighWatermark, part.LogStart
+	resp.addNewerFields(&part, sp)
+	sp.sentHighWatermark, sp.sentLogStart = part.HighWatermark, part.LogStart
 	if fetching && (err != nil || !empty) {
-		f.next, part.Records, part.At.End = -1, got.Range.Len(), next
+		sp.next, part.Records, part.At.End = -1, got.Range.Len(), next
 	}
 	s.mu.Unlock()
 	part.Code = codeOf(err)
@@ -327,15 +327,15 @@ func (a *fetchResponse) appendPartition(out *wire.Out, f *sessionPartition) bool
 		got.Range.Release()
 		return true
 	}
-	a.remaining, a.hasRecords = a.remaining-part.Records, true
+	resp.remaining, resp.hasRecords = resp.remaining-part.Records, true
 	out.Splice(got.Range)
 	return true
 }
 
 // addNewerFields sets the fields that only newer followers can read. The caller holds session.mu.
-func (a *fetchResponse) addNewerFields(part *peer.ReplicaFetchResult, f *sessionPartition) {
-	if a.level >= peer.CheckpointLevel && f.partition != nil {
-		part.Refetch, part.Purged = part.Refetch && part.Diverged, f.partition.PurgedOffset()
+func (resp *fetchResponse) addNewerFields(part *peer.ReplicaFetchResult, sp *sessionPartition) {
+	if resp.level >= peer.CheckpointLevel && sp.partition != nil {
+		part.Refetch, part.Purged = part.Refetch && part.Diverged, sp.partition.PurgedOffset()
 	} else {
 		part.Refetch = false
 	}

@@ -374,10 +374,10 @@ func TestFollowerAppliesLeaderDeletion(t *testing.T) {
 func TestClosedSessionLeavesNoWatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLeader(t, 1)
-		s := &session{c: &Replication{Clock: env.RealClock(), Epoch: func(int32) int64 { return 7 }, Find: func(peer.PartitionID) (*partition.Partition, error) {
+		s := &session{deps: &Replication{Clock: env.RealClock(), Epoch: func(int32) int64 { return 7 }, Find: func(peer.PartitionID) (*partition.Partition, error) {
 			return l.partitions[0], nil
 		}}, partitions: map[peer.PartitionID]*sessionPartition{}}
-		s.c.Level = func(int32) int16 { return 0 }
+		s.deps.Level = func(int32) int16 { return 0 }
 		s.close()
 		r := request(fetchFromStart(0))
 		if _, pending, err := s.handle(r.Append(nil)); pending != nil || err != nil {

@@ -63,7 +63,7 @@ type jsonResponse struct {
 }
 
 // Respond encodes the response.
-func (a *jsonResponse) Respond(out *wire.Out) error {
-	out.Buf = peer.AppendResponse(out.Buf, a.value, a.err)
+func (r *jsonResponse) Respond(out *wire.Out) error {
+	out.Buf = peer.AppendResponse(out.Buf, r.value, r.err)
 	return nil
 }

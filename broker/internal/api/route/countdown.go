@@ -10,16 +10,16 @@ type Countdown struct {
 
 // NewCountdown returns a Countdown that calls last after n calls of Done, or immediately if n is 0.
 func NewCountdown(n int, last func()) *Countdown {
-	p := &Countdown{last: last}
-	if p.remaining.Store(int64(n)); n == 0 {
+	c := &Countdown{last: last}
+	if c.remaining.Store(int64(n)); n == 0 {
 		last()
 	}
-	return p
+	return c
 }
 
 // Done records one reply. It may be called from any goroutine.
-func (p *Countdown) Done() {
-	if p.remaining.Add(-1) == 0 {
-		p.last()
+func (c *Countdown) Done() {
+	if c.remaining.Add(-1) == 0 {
+		c.last()
 	}
 }

@@ -138,8 +138,8 @@ func newRoute(key, lo, hi int16) Route {
 type kmsgResponse struct{ resp kmsg.Response }
 
 // Respond appends the encoded response.
-func (e kmsgResponse) Respond(out *wire.Out) error {
-	out.Buf = e.resp.AppendTo(out.Buf)
+func (r kmsgResponse) Respond(out *wire.Out) error {
+	out.Buf = r.resp.AppendTo(out.Buf)
 	return nil
 }
 

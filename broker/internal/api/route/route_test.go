@@ -94,12 +94,12 @@ func TestPendingCompleteRacesWithWait(t *testing.T) {
 func TestCountdown(t *testing.T) {
 	for n := range 3 {
 		var last atomic.Int64
-		p := NewCountdown(n, func() { last.Add(1) })
+		c := NewCountdown(n, func() { last.Add(1) })
 		for i := range n {
 			if last.Load() != 0 {
 				t.Errorf("finished after %d of %d replies", i, n)
 			}
-			p.Done()
+			c.Done()
 		}
 		if last.Load() != 1 {
 			t.Errorf("countdown of %d finished %d times", n, last.Load())

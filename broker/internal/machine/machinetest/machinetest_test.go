@@ -22,8 +22,8 @@ type counter struct {
 
 type set struct{ words []string }
 
-func (m *counter) Decide(_ time.Time, in machine.Input) machine.Effects {
-	m.decisions++
+func (c *counter) Decide(_ time.Time, in machine.Input) machine.Effects {
+	c.decisions++
 	e, ok := in.Event.(set)
 	if !ok {
 		return machine.Effects{}
@@ -34,50 +34,50 @@ func (m *counter) Decide(_ time.Time, in machine.Input) machine.Effects {
 		words[w] = true
 	}
 	order := slices.Sorted(maps.Keys(words))
-	if m.flaw == "walks a map" {
+	if c.flaw == "walks a map" {
 		order = slices.Collect(maps.Keys(words))
 	}
 	for _, w := range order {
 		fx.Records = append(fx.Records, machine.Record{Key: []byte(w), Value: []byte("1")})
-		m.inMemory[w] = "1"
-		if m.flaw == "changes durable state" {
-			m.durable[w] = "1"
+		c.inMemory[w] = "1"
+		if c.flaw == "changes durable state" {
+			c.durable[w] = "1"
 		}
 	}
-	if m.flaw == "forgets a record" && len(fx.Records) > 1 {
+	if c.flaw == "forgets a record" && len(fx.Records) > 1 {
 		fx.Records = fx.Records[1:]
 	}
-	if m.flaw != "does not reply" {
+	if c.flaw != "does not reply" {
 		fx.Replies = append(fx.Replies, machine.Reply{Token: in.Token})
 	}
-	if m.flaw == "replies twice" {
+	if c.flaw == "replies twice" {
 		fx.Replies = append(fx.Replies, machine.Reply{Token: in.Token})
 	}
 	return fx
 }
 
-func (m *counter) Replay(r machine.Record) error {
+func (c *counter) Replay(r machine.Record) error {
 	if len(r.Key) == 0 {
-		if m.flaw == "panics" {
+		if c.flaw == "panics" {
 			_ = r.Key[0]
 		}
-		if m.flaw == "applies a rejected record" {
-			m.durable["?"] = "?"
+		if c.flaw == "applies a rejected record" {
+			c.durable["?"] = "?"
 		}
 		return errors.New("no word")
 	}
-	if m.flaw == "remembers more than the log" && m.decisions > 2 {
-		m.durable["turns"] = "many"
+	if c.flaw == "remembers more than the log" && c.decisions > 2 {
+		c.durable["turns"] = "many"
 	}
-	m.durable[string(r.Key)] = string(r.Value)
+	c.durable[string(r.Key)] = string(r.Value)
 	return nil
 }
 
-func (m *counter) ReplayMarker(machine.Marker) {}
+func (c *counter) ReplayMarker(machine.Marker) {}
 
-func (m *counter) Commit(int) {}
+func (c *counter) Commit(int) {}
 
-func (m *counter) Query(any) (any, error) { return nil, nil }
+func (c *counter) Query(any) (any, error) { return nil, nil }
 
 func subject(flaw string) Subject {
 	return Subject{
@@ -110,16 +110,16 @@ type fakeTB struct {
 	failed bool
 }
 
-func (v *fakeTB) Errorf(string, ...any) { v.failed = true }
-func (v *fakeTB) Error(...any)          { v.failed = true }
-func (v *fakeTB) Fatalf(string, ...any) { v.failed = true }
-func (v *fakeTB) Fatal(...any)          { v.failed = true }
-func (v *fakeTB) Fail()                 { v.failed = true }
-func (v *fakeTB) FailNow()              {}
-func (v *fakeTB) Failed() bool          { return v.failed }
-func (v *fakeTB) Logf(string, ...any)   {}
-func (v *fakeTB) Log(...any)            {}
-func (v *fakeTB) Helper()               {}
+func (f *fakeTB) Errorf(string, ...any) { f.failed = true }
+func (f *fakeTB) Error(...any)          { f.failed = true }
+func (f *fakeTB) Fatalf(string, ...any) { f.failed = true }
+func (f *fakeTB) Fatal(...any)          { f.failed = true }
+func (f *fakeTB) Fail()                 { f.failed = true }
+func (f *fakeTB) FailNow()              {}
+func (f *fakeTB) Failed() bool          { return f.failed }
+func (f *fakeTB) Logf(string, ...any)   {}
+func (f *fakeTB) Log(...any)            {}
+func (f *fakeTB) Helper()               {}
 
 // TestFlawsAreFound checks that each deliberate bug violates the expected invariant.
 func TestFlawsAreFound(t *testing.T) {
@@ -136,9 +136,9 @@ func TestFlawsAreFound(t *testing.T) {
 	}
 	for flaw, invariant := range tests {
 		t.Run(flaw, func(t *testing.T) {
-			v := &fakeTB{TB: t}
-			rapid.Check(v, subject(flaw).Invariants()[invariant].Check)
-			if !v.failed {
+			f := &fakeTB{TB: t}
+			rapid.Check(f, subject(flaw).Invariants()[invariant].Check)
+			if !f.failed {
 				t.Fatal("was not found")
 			}
 		})

@@ -19,10 +19,10 @@ import (
 
 // call sends a request to a delay service and decodes the response into to. An error response that carries a result
 // is decoded as well, and is not returned as an error.
-func (d *commands) call(ctx context.Context, method, path string, body, to any) error {
+func (c *commands) call(ctx context.Context, method, path string, body, to any) error {
 	client := rest.Client{
-		URL: d.url, Timeout: requestTimeout, Name: "delay service",
-		Advice: "start one with: weir delay run" + d.listenFlag() + ", or specify another with --url",
+		URL: c.url, Timeout: requestTimeout, Name: "delay service",
+		Advice: "start one with: weir delay run" + c.listenFlag() + ", or specify another with --url",
 	}
 	_, err := client.Call(ctx, method, path, body, to)
 	if apiErr, ok := errors.AsType[*rest.Error](err); ok {
@@ -37,8 +37,8 @@ func (d *commands) call(ctx context.Context, method, path string, body, to any) 
 }
 
 // listenFlag returns the --listen flag that would start a service at --url, or "" if none is needed.
-func (d *commands) listenFlag() string {
-	target, err := url.Parse(d.url)
+func (c *commands) listenFlag() string {
+	target, err := url.Parse(c.url)
 	if err != nil || target.Port() == "" || target.Host == Address {
 		return ""
 	}
@@ -51,7 +51,7 @@ const requestTimeout = 30 * time.Second
 func recordPath(id, suffix string) string { return "/delay/messages/" + rest.Segment(id) + suffix }
 
 // checkIDs rejects empty record IDs.
-func (d *commands) checkIDs(ids ...string) error {
+func (c *commands) checkIDs(ids ...string) error {
 	if slices.Contains(ids, "") {
 		return cli.Usagef(`the id must not be empty`)
 	}
@@ -59,11 +59,11 @@ func (d *commands) checkIDs(ids ...string) error {
 }
 
 // changeRecord requests a change to one record, and returns an error unless the result is want.
-func (d *commands) changeRecord(ctx context.Context, method, path string, body any, want string) error {
+func (c *commands) changeRecord(ctx context.Context, method, path string, body any, want string) error {
 	var got struct {
 		Result string `json:"result"`
 	}
-	if err := d.call(ctx, method, path, body, &got); err != nil {
+	if err := c.call(ctx, method, path, body, &got); err != nil {
 		return err
 	}
 	switch got.Result {
@@ -78,29 +78,29 @@ func (d *commands) changeRecord(ctx context.Context, method, path string, body a
 	}
 }
 
-func (d *commands) changeCommand(verb, short, method, suffix, done string) *cobra.Command {
+func (c *commands) changeCommand(verb, short, method, suffix, done string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " ID...", Short: short, Args: argRange(1, 1000),
 		Long: short + ". A record's id is the value of its delay.id header.",
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			if err := d.checkIDs(ids...); err != nil {
+			if err := c.checkIDs(ids...); err != nil {
 				return err
 			}
 			results := map[string]error{}
 			for _, id := range ids {
-				results[id] = d.changeRecord(cmd.Context(), method, recordPath(id, suffix), nil, done)
+				results[id] = c.changeRecord(cmd.Context(), method, recordPath(id, suffix), nil, done)
 			}
-			return d.cli.Report(done, results)
+			return c.cli.Report(done, results)
 		},
 	}
 }
 
-func (d *commands) move() *cobra.Command {
+func (c *commands) move() *cobra.Command {
 	return &cobra.Command{
 		Use: "move ID WHEN", Short: "Reschedule a pending record", Args: argRange(2, 2),
 		Example: "  weir delay move order-7 10m\n  weir delay move order-7 2027-01-02T15:04:05Z",
 		RunE: func(cmd *cobra.Command, given []string) error {
-			if err := d.checkIDs(given[0]); err != nil {
+			if err := c.checkIDs(given[0]); err != nil {
 				return err
 			}
 			to := map[string]int64{}
@@ -111,22 +111,22 @@ func (d *commands) move() *cobra.Command {
 			} else {
 				return cli.Usagef("%s: want a time: a delay such as 90s or 10m, or a timestamp such as 2027-01-02T15:04:05Z", given[1])
 			}
-			return d.cli.Report("moved", map[string]error{given[0]: d.changeRecord(cmd.Context(), http.MethodPatch, recordPath(given[0], ""), to, "moved")})
+			return c.cli.Report("moved", map[string]error{given[0]: c.changeRecord(cmd.Context(), http.MethodPatch, recordPath(given[0], ""), to, "moved")})
 		},
 	}
 }
 
-func (d *commands) stateCommand(verb, short, done string) *cobra.Command {
+func (c *commands) stateCommand(verb, short, done string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb, Short: short, Args: argRange(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var got struct {
 				Result string `json:"result"`
 			}
-			if err := d.call(cmd.Context(), http.MethodPost, "/delay/"+verb, nil, &got); err != nil {
+			if err := c.call(cmd.Context(), http.MethodPost, "/delay/"+verb, nil, &got); err != nil {
 				return err
 			}
-			return d.cli.Print(got, []string{"RESULT"}, [][]string{{done}})
+			return c.cli.Print(got, []string{"RESULT"}, [][]string{{done}})
 		},
 	}
 }
@@ -153,7 +153,7 @@ func formatTime(ms int64) string {
 	return time.UnixMilli(ms).Format("2006-01-02 15:04:05.000")
 }
 
-func (d *commands) printAll(value any, list []pendingRecord) error {
+func (c *commands) printAll(value any, list []pendingRecord) error {
 	rows := [][]string{}
 	for i := range list {
 		m := &list[i]
@@ -163,10 +163,10 @@ func (d *commands) printAll(value any, list []pendingRecord) error {
 		}
 		rows = append(rows, []string{m.ID, formatTime(m.Due), m.Target, m.Key, text})
 	}
-	return d.cli.Print(value, []string{"ID", "DUE", "TARGET", "KEY", "VALUE"}, rows)
+	return c.cli.Print(value, []string{"ID", "DUE", "TARGET", "KEY", "VALUE"}, rows)
 }
 
-func (d *commands) list() *cobra.Command {
+func (c *commands) list() *cobra.Command {
 	var target, from, to string
 	var limit int
 	cmd := &cobra.Command{
@@ -190,13 +190,13 @@ func (d *commands) list() *cobra.Command {
 				Messages []pendingRecord `json:"messages"`
 				Missing  []int           `json:"missing,omitempty"`
 			}
-			if err := d.call(cmd.Context(), http.MethodGet, "/delay/messages?"+query.Encode(), nil, &got); err != nil {
+			if err := c.call(cmd.Context(), http.MethodGet, "/delay/messages?"+query.Encode(), nil, &got); err != nil {
 				return err
 			}
 			if len(got.Missing) > 0 {
-				d.cli.Noticef("no service currently owns partitions %v; their pending records are not included\n", got.Missing)
+				c.cli.Noticef("no service currently owns partitions %v; their pending records are not included\n", got.Missing)
 			}
-			return d.printAll(got, got.Messages)
+			return c.printAll(got, got.Messages)
 		},
 	}
 	cmd.Flags().StringVar(&target, "target", "", "only records for this target topic")
@@ -206,19 +206,19 @@ func (d *commands) list() *cobra.Command {
 	return cmd
 }
 
-func (d *commands) show() *cobra.Command {
+func (c *commands) show() *cobra.Command {
 	return &cobra.Command{
 		Use: "show [ID]", Short: "Show the backlog of each tier, or one record", Args: argRange(0, 1),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			if len(ids) > 0 {
-				if err := d.checkIDs(ids...); err != nil {
+				if err := c.checkIDs(ids...); err != nil {
 					return err
 				}
 				var m pendingRecord
-				if err := d.call(cmd.Context(), http.MethodGet, recordPath(ids[0], ""), nil, &m); err != nil {
+				if err := c.call(cmd.Context(), http.MethodGet, recordPath(ids[0], ""), nil, &m); err != nil {
 					return err
 				}
-				return d.printAll(m, []pendingRecord{m})
+				return c.printAll(m, []pendingRecord{m})
 			}
 			var all struct {
 				Paused bool  `json:"paused"`
@@ -238,23 +238,23 @@ func (d *commands) show() *cobra.Command {
 				Missing  []int    `json:"missing,omitempty"`
 				Warnings []string `json:"warnings,omitempty"`
 			}
-			if err := d.call(cmd.Context(), http.MethodGet, "/delay", nil, &all); err != nil {
+			if err := c.call(cmd.Context(), http.MethodGet, "/delay", nil, &all); err != nil {
 				return err
 			}
 			for _, text := range all.Warnings {
-				d.cli.Noticef("%s\n", text)
+				c.cli.Noticef("%s\n", text)
 			}
 			rows := [][]string{}
 			for _, t := range all.Tiers {
 				rows = append(rows, []string{t.Topic, strconv.FormatInt(t.Waiting, 10), strconv.FormatInt(t.Bytes, 10), t.Target})
 			}
 			if all.Paused {
-				d.cli.Noticef("paused; resume with: %s delay resume%s\n", os.Args[0], urlFlag(d.url))
+				c.cli.Noticef("paused; resume with: %s delay resume%s\n", os.Args[0], urlFlag(c.url))
 			}
 			if len(all.Missing) > 0 {
-				d.cli.Noticef("no service currently owns partitions %v; their pending records are not included\n", all.Missing)
+				c.cli.Noticef("no service currently owns partitions %v; their pending records are not included\n", all.Missing)
 			}
-			return d.cli.Print(all, []string{"TIER", "WAITING", "BYTES", "DEFAULT TARGET"}, rows)
+			return c.cli.Print(all, []string{"TIER", "WAITING", "BYTES", "DEFAULT TARGET"}, rows)
 		},
 	}
 }

@@ -58,7 +58,7 @@ func argRange(minArgs, maxArgs int) cobra.PositionalArgs {
 	}
 }
 
-func (d *commands) create() *cobra.Command {
+func (c *commands) create() *cobra.Command {
 	var target string
 	var form delaytopics.Options
 	cmd := &cobra.Command{
@@ -81,14 +81,14 @@ func (d *commands) create() *cobra.Command {
 			for i := range tiers {
 				tiers[i].Target = target
 			}
-			if err := d.createTiers(cmd.Context(), tiers, form); err != nil {
+			if err := c.createTiers(cmd.Context(), tiers, form); err != nil {
 				return err
 			}
 			results := map[string]error{}
 			for _, name := range tierNames(tiers) {
 				results[name] = nil
 			}
-			return d.cli.Report("present", results)
+			return c.cli.Report("present", results)
 		},
 	}
 	cmd.Flags().StringVar(&target, "target", "delayed", "default target topic of the tiers; created if it does not exist")
@@ -98,11 +98,11 @@ func (d *commands) create() *cobra.Command {
 }
 
 // createTiers creates the tier topics.
-func (d *commands) createTiers(ctx context.Context, tiers []delayformat.Tier, form delaytopics.Options) error {
-	if err := d.cli.Ping(ctx); err != nil {
+func (c *commands) createTiers(ctx context.Context, tiers []delayformat.Tier, form delaytopics.Options) error {
+	if err := c.cli.Ping(ctx); err != nil {
 		return err
 	}
-	properties, err := d.cli.Properties()
+	properties, err := c.cli.Properties()
 	if err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func tierNames(tiers []delayformat.Tier) []string {
 	return names
 }
 
-func (d *commands) run() *cobra.Command {
+func (c *commands) run() *cobra.Command {
 	var level string
 	var config service.Config
 	cmd := &cobra.Command{
@@ -136,17 +136,17 @@ func (d *commands) run() *cobra.Command {
 		Example: "  weir delay run\n  weir delay run -b kafka-1:9092,kafka-2:9092 --command-config client.properties",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
-			if config.Log, err = d.cli.Logger(level); err != nil {
+			if config.Log, err = c.cli.Logger(level); err != nil {
 				return err
 			}
-			if config.Properties, err = d.cli.Properties(); err != nil {
+			if config.Properties, err = c.cli.Properties(); err != nil {
 				return err
 			}
 			s, err := service.New(config)
 			if err != nil {
 				return err
 			}
-			return runService(cmd.Context(), d.cli, s)
+			return runService(cmd.Context(), c.cli, s)
 		},
 	}
 	cmd.Flags().StringVar(&level, "log-level", "info", "debug, info, warn or error")

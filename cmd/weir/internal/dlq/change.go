@@ -24,7 +24,7 @@ type editFlags struct {
 	set, remove      []string
 }
 
-func edit(d *apiClient) *cobra.Command {
+func edit(c *apiClient) *cobra.Command {
 	var f editFlags
 	cmd := &cobra.Command{
 		Use: "edit LETTER", Short: "Edit the value, key or headers of a dead letter", Args: exactArgs(1, "a dead letter name"),
@@ -44,19 +44,19 @@ func edit(d *apiClient) *cobra.Command {
 				change["value"] = f.value
 			}
 			if f.file != "" {
-				text, err := d.readInput(f.file)
+				text, err := c.readInput(f.file)
 				if err != nil {
 					return err
 				}
-				change["value"] = bytesJSON(d.cli.RecordValue(f.file, text))
+				change["value"] = bytesJSON(c.cli.RecordValue(f.file, text))
 			}
 			selected := selection{letters: names}
-			if err := d.open(cmd.Context(), selected.topicsToRead()); err != nil {
+			if err := c.open(cmd.Context(), selected.topicsToRead()); err != nil {
 				return err
 			}
-			defer d.close()
+			defer c.close()
 			if len(f.set)+len(f.remove) > 0 {
-				headers, err := d.editedHeaders(cmd.Context(), names[0], &f)
+				headers, err := c.editedHeaders(cmd.Context(), names[0], &f)
 				if err != nil {
 					return err
 				}
@@ -68,13 +68,13 @@ func edit(d *apiClient) *cobra.Command {
 			var edited struct {
 				Letter string `json:"letter"`
 			}
-			if err := d.call(cmd.Context(), http.MethodPost, "/api/letters/"+names[0], nil, change, &edited); err != nil {
+			if err := c.call(cmd.Context(), http.MethodPost, "/api/letters/"+names[0], nil, change, &edited); err != nil {
 				return err
 			}
-			if !d.cli.JSON() {
-				d.cli.Noticef("edited; replay it with: %s dlq replay %s\n", os.Args[0], edited.Letter)
+			if !c.cli.JSON() {
+				c.cli.Noticef("edited; replay it with: %s dlq replay %s\n", os.Args[0], edited.Letter)
 			}
-			return d.cli.PrintLine(edited, edited.Letter)
+			return c.cli.PrintLine(edited, edited.Letter)
 		},
 	}
 	cmd.Flags().StringVar(&f.key, "key", "", "the new key")
@@ -86,9 +86,9 @@ func edit(d *apiClient) *cobra.Command {
 }
 
 // readInput reads a file, or standard input for "-".
-func (d *apiClient) readInput(file string) ([]byte, error) {
+func (c *apiClient) readInput(file string) ([]byte, error) {
 	if file == "-" {
-		return io.ReadAll(d.cli.In)
+		return io.ReadAll(c.cli.In)
 	}
 	return os.ReadFile(filepath.Clean(file))
 }
@@ -102,9 +102,9 @@ func bytesJSON(b []byte) any {
 }
 
 // editedHeaders returns a dead letter's record headers after applying --header and --remove-header.
-func (d *apiClient) editedHeaders(ctx context.Context, name string, f *editFlags) ([]headerRow, error) {
+func (c *apiClient) editedHeaders(ctx context.Context, name string, f *editFlags) ([]headerRow, error) {
 	var l letterDetail
-	if err := d.call(ctx, http.MethodGet, "/api/letters/"+name, nil, nil, &l); err != nil {
+	if err := c.call(ctx, http.MethodGet, "/api/letters/"+name, nil, nil, &l); err != nil {
 		return nil, err
 	}
 	removed := slices.Clone(f.remove)
@@ -152,8 +152,8 @@ type replayState struct {
 	} `json:"refusals"`
 }
 
-func replay(d *apiClient) *cobra.Command {
-	f := &selection{}
+func replay(c *apiClient) *cobra.Command {
+	s := &selection{}
 	var toOrigin, accept, dry bool
 	var toGroup, toTopic string
 	var rate float64
@@ -168,28 +168,28 @@ func replay(d *apiClient) *cobra.Command {
 			if err := checkExclusive(cmd, "to-origin", "to-group", "to-topic"); err != nil {
 				return err
 			}
-			f.addArgs(names)
-			if err := f.checkExplicit(); err != nil {
+			s.addArgs(names)
+			if err := s.checkExplicit(); err != nil {
 				return err
 			}
-			filter, err := f.filter()
+			filter, err := s.filter()
 			if err != nil {
 				return err
 			}
-			if err := d.open(cmd.Context(), f.topicsToRead()); err != nil {
+			if err := c.open(cmd.Context(), s.topicsToRead()); err != nil {
 				return err
 			}
-			defer d.close()
+			defer c.close()
 			request := map[string]any{
 				"filter": filter, "to_origin": toOrigin, "to_group": toGroup, "to_topic": toTopic, "rate": rate, "limit": limit, "accept": accept, "dry_run": dry,
 			}
 			if dry {
-				return d.plan(cmd.Context(), request)
+				return c.plan(cmd.Context(), request)
 			}
-			return d.replay(cmd.Context(), request)
+			return c.replay(cmd.Context(), request)
 		},
 	}
-	f.addChangeFlags(cmd)
+	s.addChangeFlags(cmd)
 	cmd.Flags().BoolVar(&toOrigin, "to-origin", false, "send each record to its original topic, where all consumers see it again")
 	cmd.Flags().StringVar(&toGroup, "to-group", "", "send to the retry topic of this group")
 	cmd.Flags().StringVar(&toTopic, "to-topic", "", "send to this topic")
@@ -200,28 +200,28 @@ func replay(d *apiClient) *cobra.Command {
 	return cmd
 }
 
-func (d *apiClient) plan(ctx context.Context, request any) error {
+func (c *apiClient) plan(ctx context.Context, request any) error {
 	var p response[replayPlan]
-	if err := d.call(ctx, http.MethodPost, "/api/replays", nil, request, &p); err != nil {
+	if err := c.call(ctx, http.MethodPost, "/api/replays", nil, request, &p); err != nil {
 		return err
 	}
 	rows := [][]string{}
 	for _, t := range p.parsed.Targets {
 		rows = append(rows, []string{t.Topic, fmt.Sprint(t.Letters), strings.Join(t.Readers, ","), strings.Join(t.Others, ",")})
 	}
-	if err := d.cli.Print(p.text, []string{"TO", "LETTERS", "READ BY", "OF THESE WITHOUT A FAILURE"}, rows); err != nil {
+	if err := c.cli.Print(p.text, []string{"TO", "LETTERS", "READ BY", "OF THESE WITHOUT A FAILURE"}, rows); err != nil {
 		return err
 	}
-	if !d.cli.JSON() {
-		d.cli.Noticef("%s would be sent, %d in quarantine would stay\n", countOf(p.parsed.Letters, "dead letter", "dead letters"), p.parsed.Quarantined)
+	if !c.cli.JSON() {
+		c.cli.Noticef("%s would be sent, %d in quarantine would stay\n", countOf(p.parsed.Letters, "dead letter", "dead letters"), p.parsed.Quarantined)
 	}
 	return nil
 }
 
 // replay runs a replay and prints its progress. An interrupt stops it once the in-flight records are done.
-func (d *apiClient) replay(ctx context.Context, request any) error {
+func (c *apiClient) replay(ctx context.Context, request any) error {
 	var p response[replayState]
-	if err := d.call(ctx, http.MethodPost, "/api/replays", nil, request, &p); err != nil {
+	if err := c.call(ctx, http.MethodPost, "/api/replays", nil, request, &p); err != nil {
 		return err
 	}
 	path, uncanceled := "/api/replays/"+p.parsed.ID, context.WithoutCancel(ctx)
@@ -230,21 +230,21 @@ func (d *apiClient) replay(ctx context.Context, request any) error {
 		if ctx.Err() != nil {
 			method, query = http.MethodDelete, ""
 		}
-		if err := d.call(uncanceled, method, path+query, nil, nil, &p); err != nil {
+		if err := c.call(uncanceled, method, path+query, nil, nil, &p); err != nil {
 			return err
 		}
 		if p.parsed.State == "running" && p.parsed.Sent != reported {
 			reported = p.parsed.Sent
-			d.cli.Noticef("%d of %d sent\n", reported, p.parsed.Plan.Letters)
+			c.cli.Noticef("%d of %d sent\n", reported, p.parsed.Plan.Letters)
 		}
 	}
 	s := &p.parsed
-	if err := d.cli.Print(p.text, []string{"SENT", "CHANGED BY OTHERS", "REFUSED", "IN QUARANTINE"},
+	if err := c.cli.Print(p.text, []string{"SENT", "CHANGED BY OTHERS", "REFUSED", "IN QUARANTINE"},
 		[][]string{{fmt.Sprint(s.Sent), fmt.Sprint(s.Late), fmt.Sprint(s.Refused), fmt.Sprint(s.Plan.Quarantined)}}); err != nil {
 		return err
 	}
 	for _, r := range s.Refusals {
-		d.cli.Noticef("%s was rejected: %s\n", strconv.Quote(r.Letter), strconv.Quote(r.Error))
+		c.cli.Noticef("%s was rejected: %s\n", strconv.Quote(r.Letter), strconv.Quote(r.Error))
 	}
 	switch {
 	case s.State == "stopped":
@@ -257,8 +257,8 @@ func (d *apiClient) replay(ctx context.Context, request any) error {
 	return nil
 }
 
-func resolve(d *apiClient) *cobra.Command {
-	f := &selection{}
+func resolve(c *apiClient) *cobra.Command {
+	s := &selection{}
 	var reopen, quarantine, dry bool
 	cmd := &cobra.Command{
 		Use: "resolve [TOPIC|LETTER...]", Short: "Mark dead letters as resolved, without sending them",
@@ -274,7 +274,7 @@ func resolve(d *apiClient) *cobra.Command {
 			if quarantine {
 				state = "quarantined"
 			}
-			return d.change(cmd.Context(), f, names, "/api/states", map[string]any{"state": state, "dry_run": dry}, func(raw json.RawMessage) string {
+			return c.change(cmd.Context(), s, names, "/api/states", map[string]any{"state": state, "dry_run": dry}, func(raw json.RawMessage) string {
 				var done struct {
 					Letters int `json:"letters"`
 				}
@@ -283,15 +283,15 @@ func resolve(d *apiClient) *cobra.Command {
 			})
 		},
 	}
-	f.addChangeFlags(cmd)
+	s.addChangeFlags(cmd)
 	cmd.Flags().BoolVar(&reopen, "reopen", false, "reopen dead letters that are resolved, replayed or quarantined")
 	cmd.Flags().BoolVar(&quarantine, "quarantine", false, "exclude dead letters from replays until they are reopened")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "show how many dead letters would change, and change none")
 	return cmd
 }
 
-func purge(d *apiClient) *cobra.Command {
-	f := &selection{}
+func purge(c *apiClient) *cobra.Command {
+	s := &selection{}
 	var erase, dry bool
 	cmd := &cobra.Command{
 		Use: "purge [TOPIC|LETTER...]", Short: "Delete dead letters that have been handled",
@@ -300,37 +300,37 @@ func purge(d *apiClient) *cobra.Command {
 			"that one is handled. With --erase the open ones are rewritten, and all purged ones are deleted immediately.",
 		Example: "  weir dlq purge dlq.billing\n  weir dlq purge dlq.billing --text jane@example.com --state all --erase",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return d.change(cmd.Context(), f, names, "/api/purge", map[string]any{"erase": erase, "dry_run": dry}, func(raw json.RawMessage) string {
+			return c.change(cmd.Context(), s, names, "/api/purge", map[string]any{"erase": erase, "dry_run": dry}, func(raw json.RawMessage) string {
 				var done struct{ Letters, Deleted, Waiting int }
 				_ = json.Unmarshal(raw, &done) // already parsed as valid JSON
 				return fmt.Sprintf("%s purged, %d deleted from disk, %d hidden until earlier ones are handled", countOf(done.Letters, "dead letter", "dead letters"), done.Deleted, done.Waiting)
 			})
 		},
 	}
-	f.addChangeFlags(cmd)
+	s.addChangeFlags(cmd)
 	cmd.Flags().BoolVar(&erase, "erase", false, "delete them from disk now, even if open dead letters precede them")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "show how many dead letters would be purged, and delete none")
 	return cmd
 }
 
 // change requests a change to the selected dead letters, and prints the result.
-func (d *apiClient) change(ctx context.Context, f *selection, names []string, path string, request map[string]any, summary func(json.RawMessage) string) error {
-	f.addArgs(names)
-	if err := f.checkExplicit(); err != nil {
+func (c *apiClient) change(ctx context.Context, s *selection, names []string, path string, request map[string]any, summary func(json.RawMessage) string) error {
+	s.addArgs(names)
+	if err := s.checkExplicit(); err != nil {
 		return err
 	}
-	filter, err := f.filter()
+	filter, err := s.filter()
 	if err != nil {
 		return err
 	}
 	request["filter"] = filter
-	if err := d.open(ctx, f.topicsToRead()); err != nil {
+	if err := c.open(ctx, s.topicsToRead()); err != nil {
 		return err
 	}
-	defer d.close()
+	defer c.close()
 	var done json.RawMessage
-	if err := d.call(ctx, http.MethodPost, path, nil, request, &done); err != nil {
+	if err := c.call(ctx, http.MethodPost, path, nil, request, &done); err != nil {
 		return err
 	}
-	return d.cli.PrintLine(done, summary(done))
+	return c.cli.PrintLine(done, summary(done))
 }

@@ -20,19 +20,19 @@ type apiClient struct {
 }
 
 // open starts an in-process service for topics, or for all if there are none, unless --url is set. The caller must call close.
-func (d *apiClient) open(ctx context.Context, topics []string) error {
-	d.stop = func() {}
-	if d.url != "" {
+func (c *apiClient) open(ctx context.Context, topics []string) error {
+	c.stop = func() {}
+	if c.url != "" {
 		return nil
 	}
-	if err := d.cli.Ping(ctx); err != nil {
+	if err := c.cli.Ping(ctx); err != nil {
 		return err
 	}
-	properties, err := d.cli.Properties()
+	properties, err := c.cli.Properties()
 	if err != nil {
 		return err
 	}
-	log, err := d.cli.Logger("error")
+	log, err := c.cli.Logger("error")
 	if err != nil {
 		return err
 	}
@@ -46,27 +46,27 @@ func (d *apiClient) open(ctx context.Context, topics []string) error {
 		defer close(done)
 		_ = s.Run(serviceCtx) // without a listener it cannot fail
 	}()
-	d.local = s.Handler()
-	d.stop = func() {
+	c.local = s.Handler()
+	c.stop = func() {
 		stop()
 		<-done
 	}
 	return nil
 }
 
-func (d *apiClient) close() { d.stop() }
+func (c *apiClient) close() { c.stop() }
 
-func (d *apiClient) client() rest.Client {
+func (c *apiClient) client() rest.Client {
 	return rest.Client{
-		URL: d.url, Handler: d.local, Name: "dead-letter server", Advice: "start one with: weir dlq serve, or omit --url",
+		URL: c.url, Handler: c.local, Name: "dead-letter server", Advice: "start one with: weir dlq serve, or omit --url",
 	}
 }
 
 // call sends a request and decodes the response into to.
-func (d *apiClient) call(ctx context.Context, method, path string, query url.Values, body, to any) error {
+func (c *apiClient) call(ctx context.Context, method, path string, query url.Values, body, to any) error {
 	if len(query) > 0 {
 		path += "?" + query.Encode()
 	}
-	_, err := d.client().Call(ctx, method, path, body, to)
+	_, err := c.client().Call(ctx, method, path, body, to)
 	return err
 }

@@ -93,14 +93,14 @@ func (r *response[T]) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, &r.parsed)
 }
 
-func topics(d *apiClient) *cobra.Command {
+func topics(c *apiClient) *cobra.Command {
 	return &cobra.Command{
 		Use: "topics [TOPIC...]", Short: "List the topics that have dead letters",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if err := d.open(cmd.Context(), names); err != nil {
+			if err := c.open(cmd.Context(), names); err != nil {
 				return err
 			}
-			defer d.close()
+			defer c.close()
 			var all response[[]struct {
 				Name    string         `json:"name"`
 				States  map[string]int `json:"states"`
@@ -108,7 +108,7 @@ func topics(d *apiClient) *cobra.Command {
 				Oldest  int64          `json:"oldest_ms"`
 				Writers []string       `json:"written_by"`
 			}]
-			if err := d.call(cmd.Context(), http.MethodGet, "/api/topics", nil, nil, &all); err != nil {
+			if err := c.call(cmd.Context(), http.MethodGet, "/api/topics", nil, nil, &all); err != nil {
 				return err
 			}
 			rows := [][]string{}
@@ -118,58 +118,58 @@ func topics(d *apiClient) *cobra.Command {
 					fmt.Sprint(t.Kinds), formatTime(t.Oldest), strings.Join(t.Writers, ","),
 				})
 			}
-			return d.cli.Print(all.text, []string{"TOPIC", "OPEN", "QUARANTINED", "REPLAYED", "RESOLVED", "KINDS", "OLDEST OPEN", "WRITTEN BY"}, rows)
+			return c.cli.Print(all.text, []string{"TOPIC", "OPEN", "QUARANTINED", "REPLAYED", "RESOLVED", "KINDS", "OLDEST OPEN", "WRITTEN BY"}, rows)
 		},
 	}
 }
 
 // openSelection opens the selected topics and returns the selection as a query. On success the caller must call close.
-func (d *apiClient) openSelection(ctx context.Context, f *selection) (url.Values, error) {
-	if err := d.open(ctx, f.topicsToRead()); err != nil {
+func (c *apiClient) openSelection(ctx context.Context, s *selection) (url.Values, error) {
+	if err := c.open(ctx, s.topicsToRead()); err != nil {
 		return nil, err
 	}
-	q, err := f.query()
+	q, err := s.query()
 	if err != nil {
-		d.close()
+		c.close()
 	}
 	return q, err
 }
 
 // printList prints the selected dead letters.
-func (d *apiClient) printList(ctx context.Context, f *selection, limit int) error {
-	q, err := d.openSelection(ctx, f)
+func (c *apiClient) printList(ctx context.Context, s *selection, limit int) error {
+	q, err := c.openSelection(ctx, s)
 	if err != nil {
 		return err
 	}
-	defer d.close()
+	defer c.close()
 	q.Set("limit", fmt.Sprint(limit))
 	var all response[struct {
 		Letters []letterRow `json:"letters"`
 		Total   int         `json:"total"`
 	}]
-	if err := d.call(ctx, http.MethodGet, "/api/letters", q, nil, &all); err != nil {
+	if err := c.call(ctx, http.MethodGet, "/api/letters", q, nil, &all); err != nil {
 		return err
 	}
 	rows := [][]string{}
 	for i := range all.parsed.Letters {
 		rows = append(rows, all.parsed.Letters[i].cells())
 	}
-	if err := d.cli.Print(all.text, letterHeader(), rows); err != nil {
+	if err := c.cli.Print(all.text, letterHeader(), rows); err != nil {
 		return err
 	}
-	if n := len(all.parsed.Letters); !d.cli.JSON() && n < all.parsed.Total {
-		d.cli.Noticef("%d of %d dead letters; --limit shows more\n", n, all.parsed.Total)
+	if n := len(all.parsed.Letters); !c.cli.JSON() && n < all.parsed.Total {
+		c.cli.Noticef("%d of %d dead letters; --limit shows more\n", n, all.parsed.Total)
 	}
 	return nil
 }
 
-func list(d *apiClient) *cobra.Command {
+func list(c *apiClient) *cobra.Command {
 	f, limit := &selection{}, 0
 	cmd := &cobra.Command{
 		Use: "list [TOPIC...]", Short: "List dead letters, newest first",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			f.addArgs(names)
-			return d.printList(cmd.Context(), f, limit)
+			return c.printList(cmd.Context(), f, limit)
 		},
 	}
 	f.addFlags(cmd)
@@ -177,7 +177,7 @@ func list(d *apiClient) *cobra.Command {
 	return cmd
 }
 
-func search(d *apiClient) *cobra.Command {
+func search(c *apiClient) *cobra.Command {
 	f, limit := &selection{}, 0
 	cmd := &cobra.Command{
 		Use: "search TEXT [TOPIC...]", Short: "Find dead letters by text in their key, value, headers or message",
@@ -192,7 +192,7 @@ func search(d *apiClient) *cobra.Command {
 		RunE: func(cmd *cobra.Command, given []string) error {
 			f.addArgs(given[1:])
 			f.text = given[0]
-			return d.printList(cmd.Context(), f, limit)
+			return c.printList(cmd.Context(), f, limit)
 		},
 	}
 	f.addFlags(cmd)
@@ -200,17 +200,17 @@ func search(d *apiClient) *cobra.Command {
 	return cmd
 }
 
-func groups(d *apiClient) *cobra.Command {
-	f := &selection{}
+func groups(c *apiClient) *cobra.Command {
+	s := &selection{}
 	cmd := &cobra.Command{
 		Use: "groups [TOPIC...]", Short: "Count dead letters by kind of failure",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			f.addArgs(names)
-			q, err := d.openSelection(cmd.Context(), f)
+			s.addArgs(names)
+			q, err := c.openSelection(cmd.Context(), s)
 			if err != nil {
 				return err
 			}
-			defer d.close()
+			defer c.close()
 			var all response[struct {
 				Kinds   int `json:"kinds"`
 				Letters int `json:"letters"`
@@ -224,7 +224,7 @@ func groups(d *apiClient) *cobra.Command {
 					Message     string   `json:"message"`
 				} `json:"groups"`
 			}]
-			if err := d.call(cmd.Context(), http.MethodGet, "/api/groups", q, nil, &all); err != nil {
+			if err := c.call(cmd.Context(), http.MethodGet, "/api/groups", q, nil, &all); err != nil {
 				return err
 			}
 			rows := [][]string{}
@@ -234,13 +234,13 @@ func groups(d *apiClient) *cobra.Command {
 					title(g.Class, g.Message),
 				})
 			}
-			if !d.cli.JSON() {
-				d.cli.Noticef("%s, %s\n", countOf(all.parsed.Kinds, "kind of failure", "kinds of failure"), countOf(all.parsed.Letters, "dead letter", "dead letters"))
+			if !c.cli.JSON() {
+				c.cli.Noticef("%s, %s\n", countOf(all.parsed.Kinds, "kind of failure", "kinds of failure"), countOf(all.parsed.Letters, "dead letter", "dead letters"))
 			}
-			return d.cli.Print(all.text, []string{"KIND", "LETTERS", "QUARANTINED", "LAST", "WHERE", "WHY"}, rows)
+			return c.cli.Print(all.text, []string{"KIND", "LETTERS", "QUARANTINED", "LAST", "WHERE", "WHY"}, rows)
 		},
 	}
-	f.addFlags(cmd)
+	s.addFlags(cmd)
 	return cmd
 }
 
@@ -271,20 +271,20 @@ type letterDetail struct {
 	Headers   []headerRow     `json:"headers"`
 }
 
-func show(d *apiClient) *cobra.Command {
+func show(c *apiClient) *cobra.Command {
 	return &cobra.Command{
 		Use: "show LETTER", Short: "Show a dead letter: its record, and why it failed", Args: exactArgs(1, "a dead letter name"),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			f := selection{letters: names}
-			if err := d.open(cmd.Context(), f.topicsToRead()); err != nil {
+			if err := c.open(cmd.Context(), f.topicsToRead()); err != nil {
 				return err
 			}
-			defer d.close()
+			defer c.close()
 			var l response[letterDetail]
-			if err := d.call(cmd.Context(), http.MethodGet, "/api/letters/"+names[0], nil, nil, &l); err != nil {
+			if err := c.call(cmd.Context(), http.MethodGet, "/api/letters/"+names[0], nil, nil, &l); err != nil {
 				return err
 			}
-			return d.cli.Print(l.text, []string{"WHAT", ""}, l.parsed.rows())
+			return c.cli.Print(l.text, []string{"WHAT", ""}, l.parsed.rows())
 		},
 	}
 }
@@ -320,27 +320,27 @@ func (l *letterDetail) rows() [][]string {
 	return rows
 }
 
-func export(d *apiClient) *cobra.Command {
-	f := &selection{}
+func export(c *apiClient) *cobra.Command {
+	s := &selection{}
 	cmd := &cobra.Command{
 		Use: "export [TOPIC|LETTER...]", Short: "Export dead letters and their records as JSON lines",
 		Example: "  weir dlq export dlq.billing --state all >letters.json",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			f.addArgs(names)
-			q, err := d.openSelection(cmd.Context(), f)
+			s.addArgs(names)
+			q, err := c.openSelection(cmd.Context(), s)
 			if err != nil {
 				return err
 			}
-			defer d.close()
-			lines, err := d.client().Stream(cmd.Context(), http.MethodGet, "/api/export?"+q.Encode(), nil)
+			defer c.close()
+			lines, err := c.client().Stream(cmd.Context(), http.MethodGet, "/api/export?"+q.Encode(), nil)
 			if err != nil {
 				return err
 			}
 			defer func() { _ = lines.Close() }()
-			return copyLetters(d.cli.Out, lines)
+			return copyLetters(c.cli.Out, lines)
 		},
 	}
-	f.addFlags(cmd)
+	s.addFlags(cmd)
 	return cmd
 }
 
@@ -368,40 +368,40 @@ func copyLetters(to io.Writer, from io.Reader) error {
 	}
 }
 
-func watch(d *apiClient) *cobra.Command {
-	f := &selection{}
+func watch(c *apiClient) *cobra.Command {
+	s := &selection{}
 	cmd := &cobra.Command{
 		Use: "watch [TOPIC...]", Short: "Print dead letters as they arrive, until interrupted",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			f.addArgs(names)
-			q, err := d.openSelection(cmd.Context(), f)
+			s.addArgs(names)
+			q, err := c.openSelection(cmd.Context(), s)
 			if err != nil {
 				return err
 			}
-			defer d.close()
-			err = d.watch(cmd.Context(), q)
+			defer c.close()
+			err = c.watch(cmd.Context(), q)
 			if cmd.Context().Err() != nil {
 				return nil // an interrupt is the normal way to stop
 			}
 			return err
 		},
 	}
-	f.addFlags(cmd)
+	s.addFlags(cmd)
 	return cmd
 }
 
 // watch polls for new dead letters every second.
-func (d *apiClient) watch(ctx context.Context, q url.Values) error {
+func (c *apiClient) watch(ctx context.Context, q url.Values) error {
 	var page struct {
 		Letters []response[letterRow] `json:"letters"`
 		Last    int64                 `json:"last"`
 	}
 	q.Set("limit", "0")
-	if err := d.call(ctx, http.MethodGet, "/api/letters", q, nil, &page); err != nil {
+	if err := c.call(ctx, http.MethodGet, "/api/letters", q, nil, &page); err != nil {
 		return err
 	}
-	if !d.cli.JSON() {
-		d.cli.Noticef("waiting for dead letters; press Ctrl-C to stop\n")
+	if !c.cli.JSON() {
+		c.cli.Noticef("waiting for dead letters; press Ctrl-C to stop\n")
 	}
 	q.Set("limit", "10000")
 	tick := time.NewTicker(time.Second)
@@ -414,11 +414,11 @@ func (d *apiClient) watch(ctx context.Context, q url.Values) error {
 		}
 		q.Set("after", fmt.Sprint(page.Last))
 		page.Letters = nil
-		if err := d.call(ctx, http.MethodGet, "/api/letters", q, nil, &page); err != nil {
+		if err := c.call(ctx, http.MethodGet, "/api/letters", q, nil, &page); err != nil {
 			return err
 		}
 		for i := len(page.Letters) - 1; i >= 0; i-- {
-			if err := d.cli.PrintLine(page.Letters[i].text, strings.Join(page.Letters[i].parsed.cells(), "  ")); err != nil {
+			if err := c.cli.PrintLine(page.Letters[i].text, strings.Join(page.Letters[i].parsed.cells(), "  ")); err != nil {
 				return err
 			}
 		}

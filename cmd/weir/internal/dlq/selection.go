@@ -21,39 +21,39 @@ type selection struct {
 }
 
 // addFlags adds the filter flags.
-func (f *selection) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.kind, "kind", "", "only this kind of failure: a name from weir dlq groups, or a prefix of one")
-	cmd.Flags().StringVar(&f.group, "group", "", "only dead letters that are replayed to this consumer group")
-	cmd.Flags().StringVar(&f.component, "component", "", "only dead letters from this group, application or connector")
-	cmd.Flags().StringVar(&f.origin, "origin", "", "only dead letters whose records came from this topic")
-	cmd.Flags().StringVar(&f.text, "text", "", "only dead letters with this text in key, value, headers or message")
-	cmd.Flags().StringVar(&f.since, "since", "", "only dead letters written since this time: 24h, or 2026-01-02T15:04:05Z")
-	cmd.Flags().StringVar(&f.until, "until", "", "only dead letters written before this time")
-	cmd.Flags().StringSliceVar(&f.states, "state", nil,
+func (s *selection) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&s.kind, "kind", "", "only this kind of failure: a name from weir dlq groups, or a prefix of one")
+	cmd.Flags().StringVar(&s.group, "group", "", "only dead letters that are replayed to this consumer group")
+	cmd.Flags().StringVar(&s.component, "component", "", "only dead letters from this group, application or connector")
+	cmd.Flags().StringVar(&s.origin, "origin", "", "only dead letters whose records came from this topic")
+	cmd.Flags().StringVar(&s.text, "text", "", "only dead letters with this text in key, value, headers or message")
+	cmd.Flags().StringVar(&s.since, "since", "", "only dead letters written since this time: 24h, or 2026-01-02T15:04:05Z")
+	cmd.Flags().StringVar(&s.until, "until", "", "only dead letters written before this time")
+	cmd.Flags().StringSliceVar(&s.states, "state", nil,
 		"only these states: open, quarantined, replayed, resolved, edited, or all (default: open and quarantined)")
 }
 
 // addChangeFlags adds the flags of commands that change dead letters.
-func (f *selection) addChangeFlags(cmd *cobra.Command) {
-	f.addFlags(cmd)
-	cmd.Flags().BoolVar(&f.all, "all", false, "select the dead letters of all topics")
+func (s *selection) addChangeFlags(cmd *cobra.Command) {
+	s.addFlags(cmd)
+	cmd.Flags().BoolVar(&s.all, "all", false, "select the dead letters of all topics")
 }
 
 // addArgs adds a command's arguments, which are topics or dead letter names.
-func (f *selection) addArgs(names []string) {
+func (s *selection) addArgs(names []string) {
 	for _, name := range names {
 		if strings.Contains(name, "/") {
-			f.letters = append(f.letters, name)
+			s.letters = append(s.letters, name)
 		} else {
-			f.topics = append(f.topics, name)
+			s.topics = append(s.topics, name)
 		}
 	}
 }
 
 // topicsToRead returns the topics that contain the selected dead letters.
-func (f *selection) topicsToRead() []string {
-	topics := slices.Clone(f.topics)
-	for _, l := range f.letters {
+func (s *selection) topicsToRead() []string {
+	topics := slices.Clone(s.topics)
+	for _, l := range s.letters {
 		topic, _, _ := strings.Cut(l, "/")
 		topics = append(topics, topic)
 	}
@@ -62,8 +62,8 @@ func (f *selection) topicsToRead() []string {
 }
 
 // checkExplicit requires either arguments or --all, so that a command cannot change all dead letters by accident.
-func (f *selection) checkExplicit() error {
-	if f.all == (len(f.topics)+len(f.letters) > 0) {
+func (s *selection) checkExplicit() error {
+	if s.all == (len(s.topics)+len(s.letters) > 0) {
 		return cli.Usagef("specify either topics or dead letters, or --all to select everything")
 	}
 	return nil
@@ -85,17 +85,17 @@ func parseTime(flag, text string) (int64, error) {
 }
 
 // query returns the selection as the URL query of a read request.
-func (f *selection) query() (url.Values, error) {
-	q := url.Values{"topic": f.topics, "letter": f.letters, "state": f.states}
-	since, err := parseTime("--since", f.since)
+func (s *selection) query() (url.Values, error) {
+	q := url.Values{"topic": s.topics, "letter": s.letters, "state": s.states}
+	since, err := parseTime("--since", s.since)
 	if err != nil {
 		return nil, err
 	}
-	until, err := parseTime("--until", f.until)
+	until, err := parseTime("--until", s.until)
 	if err != nil {
 		return nil, err
 	}
-	for name, value := range map[string]string{"kind": f.kind, "group": f.group, "component": f.component, "origin": f.origin, "text": f.text, "after": f.after} {
+	for name, value := range map[string]string{"kind": s.kind, "group": s.group, "component": s.component, "origin": s.origin, "text": s.text, "after": s.after} {
 		if value != "" {
 			q.Set(name, value)
 		}
@@ -109,17 +109,17 @@ func (f *selection) query() (url.Values, error) {
 }
 
 // filter returns the selection as the filter in the body of a change request.
-func (f *selection) filter() (map[string]any, error) {
-	since, err := parseTime("--since", f.since)
+func (s *selection) filter() (map[string]any, error) {
+	since, err := parseTime("--since", s.since)
 	if err != nil {
 		return nil, err
 	}
-	until, err := parseTime("--until", f.until)
+	until, err := parseTime("--until", s.until)
 	if err != nil {
 		return nil, err
 	}
 	return map[string]any{
-		"topics": f.topics, "letters": f.letters, "states": f.states, "kind": f.kind, "group": f.group, "component": f.component,
-		"origin": f.origin, "text": f.text, "since_ms": since, "until_ms": until,
+		"topics": s.topics, "letters": s.letters, "states": s.states, "kind": s.kind, "group": s.group, "component": s.component,
+		"origin": s.origin, "text": s.text, "since_ms": since, "until_ms": until,
 	}, nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/deadletter"
 )
 
-func serve(d *apiClient) *cobra.Command {
+func serve(c *apiClient) *cobra.Command {
 	var level, listen string
 	var hosts []string
 	cmd := &cobra.Command{
@@ -20,11 +20,11 @@ func serve(d *apiClient) *cobra.Command {
 			"so by default it listens only on the loopback interface.",
 		Example: "  weir dlq serve\n  weir dlq serve --listen 0.0.0.0:8085 --host letters.example.com",
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			properties, err := d.cli.Properties()
+			properties, err := c.cli.Properties()
 			if err != nil {
 				return err
 			}
-			log, err := d.cli.Logger(level)
+			log, err := c.cli.Logger(level)
 			if err != nil {
 				return err
 			}
@@ -32,7 +32,7 @@ func serve(d *apiClient) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			d.cli.Noticef("dead letters: %s\n", s.URL())
+			c.cli.Noticef("dead letters: %s\n", s.URL())
 			return s.Run(cmd.Context())
 		},
 	}

@@ -47,26 +47,26 @@ type fixture struct {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	s := &fixture{t: t, brokers: testcluster.Start(t)}
+	f := &fixture{t: t, brokers: testcluster.Start(t)}
 	var err error
-	s.cl, err = kgo.NewClient(kgo.SeedBrokers(s.brokers...))
+	f.cl, err = kgo.NewClient(kgo.SeedBrokers(f.brokers...))
 	must(t, err)
-	t.Cleanup(s.cl.Close)
-	s.adm = kadm.NewClient(s.cl)
-	s.create(nil, "in", "out")
-	return s
+	t.Cleanup(f.cl.Close)
+	f.adm = kadm.NewClient(f.cl)
+	f.create(nil, "in", "out")
+	return f
 }
 
-func (s *fixture) create(config map[string]*string, topics ...string) {
-	s.t.Helper()
-	created, err := s.adm.CreateTopics(s.t.Context(), 1, 1, config, topics...)
-	must(s.t, errors.Join(err, created.Error()))
+func (f *fixture) create(config map[string]*string, topics ...string) {
+	f.t.Helper()
+	created, err := f.adm.CreateTopics(f.t.Context(), 1, 1, config, topics...)
+	must(f.t, errors.Join(err, created.Error()))
 }
 
-func (s *fixture) wantTopics(want ...string) {
-	s.t.Helper()
-	found, err := kafka.DescribeTopics(s.t.Context(), s.cl, nil)
-	must(s.t, err)
+func (f *fixture) wantTopics(want ...string) {
+	f.t.Helper()
+	found, err := kafka.DescribeTopics(f.t.Context(), f.cl, nil)
+	must(f.t, err)
 	var got []string
 	for _, t := range found {
 		if strings.HasPrefix(*t.Topic, "app") {
@@ -74,20 +74,20 @@ func (s *fixture) wantTopics(want ...string) {
 		}
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
-		s.t.Fatalf("got topics %v, want %v", got, want)
+		f.t.Fatalf("got topics %v, want %v", got, want)
 	}
 }
 
 // weir runs weir streams, and checks the exit code and that stdout or stderr contains want.
-func (s *fixture) weir(code int, want string, args ...string) []byte {
-	s.t.Helper()
+func (f *fixture) weir(code int, want string, args ...string) []byte {
+	f.t.Helper()
 	var out, errs bytes.Buffer
-	args = slices.Concat([]string{"streams"}, args, []string{"-b", s.brokers[0]})
-	got := cli.Run(s.t.Context(), args, cli.Streams{Out: &out, Err: &errs}, func(c *cli.CLI) []*cobra.Command {
+	args = slices.Concat([]string{"streams"}, args, []string{"-b", f.brokers[0]})
+	got := cli.Run(f.t.Context(), args, cli.Streams{Out: &out, Err: &errs}, func(c *cli.CLI) []*cobra.Command {
 		return []*cobra.Command{command.Command(c)}
 	})
 	if got != code || !strings.Contains(out.String()+errs.String(), want) {
-		s.t.Fatalf("%v: exit code %d, want %d and %q:\n%s%s", args, got, code, want, &out, &errs)
+		f.t.Fatalf("%v: exit code %d, want %d and %q:\n%s%s", args, got, code, want, &out, &errs)
 	}
 	return out.Bytes()
 }
@@ -105,36 +105,36 @@ func counter(t *testing.T, size time.Duration, counts chan<- int64) *streams.Top
 }
 
 // start runs the application "app" until it has its first count, which must be 1.
-func (s *fixture) start(size time.Duration, dir string) (stop func()) {
-	s.t.Helper()
+func (f *fixture) start(size time.Duration, dir string) (stop func()) {
+	f.t.Helper()
 	counts := make(chan int64, 8)
-	return s.run(counter(s.t, size, counts), dir, counts, 1)
+	return f.run(counter(f.t, size, counts), dir, counts, 1)
 }
 
 // run runs a topology as the application "app" until it has reported the wanted counts.
-func (s *fixture) run(built *streams.Topology, dir string, counts <-chan int64, want ...int64) (stop func()) {
-	s.t.Helper()
+func (f *fixture) run(built *streams.Topology, dir string, counts <-chan int64, want ...int64) (stop func()) {
+	f.t.Helper()
 	app, err := streams.NewApp(built, streams.Config{
-		ApplicationID: "app", Brokers: s.brokers, StateDir: dir, CommitInterval: 10 * time.Millisecond,
+		ApplicationID: "app", Brokers: f.brokers, StateDir: dir, CommitInterval: 10 * time.Millisecond,
 		ClientOptions: []kgo.Opt{kgo.HeartbeatInterval(50 * time.Millisecond)},
 	})
-	must(s.t, err)
-	ctx, cancel := context.WithCancel(s.t.Context())
+	must(f.t, err)
+	ctx, cancel := context.WithCancel(f.t.Context())
 	done := make(chan error, 1)
 	go func() { done <- app.Run(ctx) }()
 	for _, w := range want {
 		select {
 		case err := <-done:
-			s.t.Fatal(err)
+			f.t.Fatal(err)
 		case n := <-counts:
 			if n != w {
-				s.t.Errorf("counted %d, want %d", n, w)
+				f.t.Errorf("counted %d, want %d", n, w)
 			}
 		}
 	}
 	return func() {
 		cancel()
-		must(s.t, <-done)
+		must(f.t, <-done)
 	}
 }
 
@@ -173,30 +173,30 @@ func TestResetAppStartsOverWithOldStateDir(t *testing.T) {
 
 func TestResetWithoutSavedTopologyDeletesOnlyOwnTopics(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	s.create(map[string]*string{"message.timestamp.type": new("CreateTime")},
+	f := newFixture(t)
+	f.create(map[string]*string{"message.timestamp.type": new("CreateTime")},
 		"app-counts-changelog", "app-KSTREAM-JOINTHIS-0000000004-store-changelog", "app-in-STATE-STORE-0000000000-changelog",
 		"app-by-word-repartition", "app-by-word-changelog", "app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic",
 		"app-2-counts-changelog", "app-3-counts-changelog", "app-3-weir-topology", "app-idle-counts-changelog", "app-word-counts-changelog",
 		"app-idle-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic", "app-input-changelog", "apple-counts-changelog")
-	s.create(nil, "app-audit-changelog", "app-events")
+	f.create(nil, "app-audit-changelog", "app-events")
 	for group, topics := range map[string][]string{"app": {"in", "app-by-word-repartition", "app-input-changelog"}, "app-2": {"in"}} {
 		offsets := kadm.Offsets{}
 		for _, topic := range topics {
 			offsets.AddOffset(topic, 0, 7, -1)
 		}
-		must(t, s.adm.CommitAllOffsets(t.Context(), group, offsets))
+		must(t, f.adm.CommitAllOffsets(t.Context(), group, offsets))
 	}
 	const idle = "app-idle-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic,app-idle-counts-changelog"
-	s.weir(2, "not the name of an internal topic", "reset", "app", "--delete-topic", "in")
-	s.weir(2, "--to", "reset", "app", "--to", "yesterday")
-	s.weir(1, "--delete-topic "+idle+",app-word-counts-changelog", "reset", "app")
-	s.weir(0, "belongs to application app-2", "reset", "app", "--delete-topic", "app-word-counts-changelog", "--keep-topic", idle)
-	s.wantTopics("app-2-counts-changelog", "app-3-counts-changelog", "app-3-weir-topology", "app-audit-changelog", "app-events",
+	f.weir(2, "not the name of an internal topic", "reset", "app", "--delete-topic", "in")
+	f.weir(2, "--to", "reset", "app", "--to", "yesterday")
+	f.weir(1, "--delete-topic "+idle+",app-word-counts-changelog", "reset", "app")
+	f.weir(0, "belongs to application app-2", "reset", "app", "--delete-topic", "app-word-counts-changelog", "--keep-topic", idle)
+	f.wantTopics("app-2-counts-changelog", "app-3-counts-changelog", "app-3-weir-topology", "app-audit-changelog", "app-events",
 		"app-idle-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000014-topic", "app-idle-counts-changelog", "app-input-changelog",
 		"apple-counts-changelog")
 	for group, want := range map[string]int64{"app": 0, "app-2": 7} {
-		offsets, err := s.adm.FetchOffsets(t.Context(), group)
+		offsets, err := f.adm.FetchOffsets(t.Context(), group)
 		must(t, err)
 		if _, stale := offsets["app-by-word-repartition"]; offsets["in"][0].At != want || stale {
 			t.Errorf("offsets of %s: %v", group, offsets)
@@ -206,21 +206,21 @@ func TestResetWithoutSavedTopologyDeletesOnlyOwnTopics(t *testing.T) {
 
 func TestResetKeepsTopicsOfOtherAppsAndUser(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	s.create(map[string]*string{"message.timestamp.type": new("CreateTime")},
+	f := newFixture(t)
+	f.create(map[string]*string{"message.timestamp.type": new("CreateTime")},
 		"app-eu-totals-changelog", "app-orders-changelog", "app-KSTREAM-REDUCE-STATE-STORE-0000000001-changelog")
-	s.create(map[string]*string{"message.timestamp.type": new("LogAppendTime")}, "app-audit-changelog")
+	f.create(map[string]*string{"message.timestamp.type": new("LogAppendTime")}, "app-audit-changelog")
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("in", 0, 0, -1)
-	must(t, s.adm.CommitAllOffsets(t.Context(), "app", offsets))
-	s.weir(1, "--delete-topic app-eu-totals-changelog", "reset", "app-eu")
+	must(t, f.adm.CommitAllOffsets(t.Context(), "app", offsets))
+	f.weir(1, "--delete-topic app-eu-totals-changelog", "reset", "app-eu")
 
-	app := saved.App{ID: "app", Cluster: kafka.Cluster{Brokers: s.brokers}, Client: s.cl}
+	app := saved.App{ID: "app", Cluster: kafka.Cluster{Brokers: f.brokers}, Client: f.cl}
 	must(t, app.Save(t.Context(), topology.Snapshot{Revision: 1, Entries: []topology.Entry{{Name: "eu-totals"}}}, 1))
-	s.weir(1, "has no internal topics", "reset", "app-eu")
-	s.weir(1, "--delete-topic app-orders-changelog if", "reset", "app")
-	s.weir(0, "was reset", "reset", "app", "--keep-topic", "app-orders-changelog")
-	s.wantTopics("app-audit-changelog", "app-orders-changelog")
+	f.weir(1, "has no internal topics", "reset", "app-eu")
+	f.weir(1, "--delete-topic app-orders-changelog if", "reset", "app")
+	f.weir(0, "was reset", "reset", "app", "--keep-topic", "app-orders-changelog")
+	f.wantTopics("app-audit-changelog", "app-orders-changelog")
 }
 
 func TestAppDoesNotStartAfterIncompleteReset(t *testing.T) {
@@ -271,17 +271,17 @@ func TestResetRewindsAllTopicsOfAPattern(t *testing.T) {
 
 func TestResetMovesPatternTopicsWithoutCommittedOffsets(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	s.create(nil, "app-in", "app-counts-changelog", "app-old-changelog", "not-app-in")
-	must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "app-in", Value: []byte("v")}).FirstErr())
-	app := saved.App{ID: "app", Cluster: kafka.Cluster{Brokers: s.brokers}, Client: s.cl}
+	f := newFixture(t)
+	f.create(nil, "app-in", "app-counts-changelog", "app-old-changelog", "not-app-in")
+	must(t, f.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "app-in", Value: []byte("v")}).FirstErr())
+	app := saved.App{ID: "app", Cluster: kafka.Cluster{Brokers: f.brokers}, Client: f.cl}
 	entry := topology.Entry{Name: "counts", Kind: topology.KeyValue, Operator: "Count", Patterns: []string{"app-.*"}}
 	must(t, app.Save(t.Context(), topology.Snapshot{Revision: 1, Entries: []topology.Entry{entry}}, -1))
 
 	// The pattern also matches the kept changelog and the topology topic, which are not inputs.
-	s.weir(0, "was reset", "reset", "app", "--to", "end", "--rejoin-wait", "0s",
+	f.weir(0, "was reset", "reset", "app", "--to", "end", "--rejoin-wait", "0s",
 		"--keep-topic", "app-counts-changelog", "--delete-topic", "app-old-changelog")
-	offsets, err := s.adm.FetchOffsets(t.Context(), "app")
+	offsets, err := f.adm.FetchOffsets(t.Context(), "app")
 	must(t, err)
 	if got := offsets.Sorted(); len(got) != 1 || got[0].Topic != "app-in" || got[0].At != 1 {
 		t.Fatalf("got offsets %v, want only 1 in app-in", got)
