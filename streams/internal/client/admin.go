@@ -62,7 +62,9 @@ func (r *offsets) Readable(ctx context.Context, tps []runtime.TopicPartition) (m
 	return r.Ends(ctx, tps)
 }
 
-func listOffsets(ctx context.Context, tps []runtime.TopicPartition, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (map[runtime.TopicPartition]int64, error) {
+func listOffsets(
+	ctx context.Context, tps []runtime.TopicPartition, list func(context.Context, ...string) (kadm.ListedOffsets, error),
+) (map[runtime.TopicPartition]int64, error) {
 	offsets := map[runtime.TopicPartition]int64{}
 	if len(tps) == 0 {
 		return offsets, nil

@@ -178,7 +178,9 @@ func (p *pollBuffer) convert(fetches kgo.Fetches) []runtime.Fetched {
 	}
 	for _, e := range fetches.Errors() { // data loss first: the same poll may hold the records that follow it
 		if lost := (*kgo.ErrDataLoss)(nil); errors.As(e.Err, &lost) {
-			p.fetched = append(p.fetched, runtime.Fetched{TopicPartition: runtime.TopicPartition{Topic: lost.Topic, Partition: lost.Partition}, Next: lost.ResetTo, End: lost.ResetTo})
+			p.fetched = append(p.fetched, runtime.Fetched{
+				TopicPartition: runtime.TopicPartition{Topic: lost.Topic, Partition: lost.Partition}, Next: lost.ResetTo, End: lost.ResetTo,
+			})
 		}
 	}
 	for _, f := range fetches {

@@ -40,7 +40,8 @@ func TestRetryDoesNotBlockOtherTasks(t *testing.T) {
 		if n := b.cluster.last()["other"]; n != "300" {
 			t.Errorf("counted %s of the other partition", n)
 		}
-		b.log.revoke(b.t.Context(), false, TopicPartition{Topic: "in", Partition: 1}, TopicPartition{Topic: "in2", Partition: 1}) // returns once a poll has received it
+		// revoke returns once a poll has received the rebalance.
+		b.log.revoke(b.t.Context(), false, TopicPartition{Topic: "in", Partition: 1}, TopicPartition{Topic: "in2", Partition: 1})
 		synctest.Wait()
 		recovered.Store(true)
 		time.Sleep(10 * time.Second)

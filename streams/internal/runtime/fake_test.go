@@ -28,7 +28,10 @@ type cluster struct {
 }
 
 func newCluster() *cluster {
-	return &cluster{topics: map[TopicPartition][]Message{}, committed: map[TopicPartition]Offset{}, starts: map[TopicPartition]int64{}, deleted: map[TopicPartition]int64{}}
+	return &cluster{
+		topics: map[TopicPartition][]Message{}, committed: map[TopicPartition]Offset{},
+		starts: map[TopicPartition]int64{}, deleted: map[TopicPartition]int64{},
+	}
 }
 
 func (c *cluster) add(tp TopicPartition, key, value string, at int64) {

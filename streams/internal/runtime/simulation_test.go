@@ -48,7 +48,8 @@ func newSimulation(t *testing.T, p task.Program, v *txnCluster, tps ...TopicPart
 	}
 	sim.o.Dial = func(ctx context.Context, r Rebalancer, _ []string) (Log, error) {
 		l := &txnLog{
-			txnCluster: v, assigned: map[TopicPartition]int64{}, restoring: map[TopicPartition]int64{}, paused: map[TopicPartition]bool{}, acks: map[TopicPartition]int64{}, generation: v.generation,
+			txnCluster: v, assigned: map[TopicPartition]int64{}, restoring: map[TopicPartition]int64{},
+			paused: map[TopicPartition]bool{}, acks: map[TopicPartition]int64{}, generation: v.generation,
 		}
 		l.join = func() { r.Assigned(ctx, tps) }
 		return l, nil

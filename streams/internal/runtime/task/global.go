@@ -124,7 +124,9 @@ func (r *globalRows) Get(dst, key []byte) (value []byte, at int64, ok bool, err 
 // Reconcile returns the offset at which to resume each partition, given the topic IDs and the offset ranges of all
 // partitions. If a stored position falls outside these ranges, its topic was recreated, was truncated or is no longer
 // read. That topic's rows and positions are deleted atomically, and it is returned in dropped.
-func (t *GlobalTables) Reconcile(ids map[string]string, starts, ends map[TopicPartition]int64) (next map[TopicPartition]int64, dropped []string, err error) {
+func (t *GlobalTables) Reconcile(
+	ids map[string]string, starts, ends map[TopicPartition]int64,
+) (next map[TopicPartition]int64, dropped []string, err error) {
 	p, err := ReadPositions(t.db)
 	if err != nil {
 		return nil, nil, err

@@ -61,7 +61,8 @@ func TestMismatchedStoresAreDropped(t *testing.T) {
 		for _, committed := range c.committed {
 			log := TopicPartition{Topic: "app-l-changelog"}
 			cluster := &Cluster{
-				ApplicationID: "app", TopicIDs: map[string]string{log.Topic: "1"}, Starts: map[TopicPartition]int64{log: 3}, Ends: map[TopicPartition]int64{log: 10},
+				ApplicationID: "app", TopicIDs: map[string]string{log.Topic: "1"},
+				Starts: map[TopicPartition]int64{log: 3}, Ends: map[TopicPartition]int64{log: 10},
 			}
 			cluster.Inputs = map[string]string{"in": "1"}
 			if committed != standby {
