@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/delaytopics"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testkit"
 )
 
@@ -72,4 +73,40 @@ func TestARecreatedTierList(t *testing.T) {
 	}
 	b.writer()("delay-2s", 0, "", "after", "delay.id", "z", "delay.ms", "0")
 	b.expect("after")
+}
+
+// TestARecreatedTierListIsCompleted checks that a running service writes its tiers back to a re-created list. Otherwise the
+// next instance would run without them and skip their pending records.
+func TestARecreatedTierListIsCompleted(t *testing.T) {
+	b := newFixture(t)
+	s, _ := b.serve(Config{})
+	want := s.tiers.list()
+	cl, err := s.cluster.Client(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	if _, err := kadm.NewClient(cl).DeleteTopic(t.Context(), delayformat.TierTopic); err != nil {
+		t.Fatal(err)
+	}
+	want[0].Target = "changed" // the new list wins for the tiers that it has
+	if err := delaytopics.Create(t.Context(), cl, want[:1], delaytopics.Options{Partitions: 1, Replicas: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.currentPlan(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	listed := tiers{changed: make(chan struct{}, 1)}
+	table, err := kafka.OpenTable(t.Context(), s.cluster, delayformat.TierTopic, listed.apply(s.log))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer table.Close()
+	for !slices.Equal(listed.list(), want) {
+		select {
+		case <-listed.changed:
+		case <-time.After(10 * time.Second):
+			t.Fatalf("the list has %v, want %v", listed.list(), want)
+		}
+	}
 }

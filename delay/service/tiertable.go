@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/delaytopics"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -71,17 +73,27 @@ func (s *Service) openTierTable(ctx context.Context) error {
 		s.cl.PurgeTopicsFromClient(delayformat.TierTopic) // announce would keep writing to the id of a deleted topic
 	}
 	mu.Lock()
-	defer mu.Unlock()
-	for _, t := range s.tiers.list() {
-		if latest[t.Topic] == nil {
-			s.log.Warn("the tier list no longer has this tier; create the tier again, or it is not served after a restart",
-				slog.String("topic", t.Topic))
-		}
-	}
+	unlisted := slices.DeleteFunc(s.tiers.list(), func(t delayformat.Tier) bool { return latest[t.Topic] != nil })
 	for _, r := range latest {
 		apply(r)
 	}
 	caughtUp = true
+	mu.Unlock()
 	s.table.Store(next)
+	s.restoreTiers(ctx, unlisted)
 	return nil
+}
+
+// restoreTiers writes tiers back to a re-created list that lacks them. Otherwise an instance that starts later would run
+// without these tiers and skip their pending records, and its layout would never match that of this instance.
+func (s *Service) restoreTiers(ctx context.Context, unlisted []delayformat.Tier) {
+	err := delaytopics.WriteList(ctx, s.cl, unlisted)
+	for _, t := range unlisted {
+		if err != nil {
+			s.log.Error("cannot restore a tier in the tier list; create the tier again, or a restart loses its pending records",
+				slog.String("topic", t.Topic), slog.Any("error", err))
+			continue
+		}
+		s.log.Warn("restored a tier that was missing from the tier list", slog.String("topic", t.Topic))
+	}
 }

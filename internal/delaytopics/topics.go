@@ -67,7 +67,6 @@ func Create(ctx context.Context, cl *kgo.Client, tiers []delayformat.Tier, f Opt
 	if err := createInternal(ctx, cl, f); err != nil {
 		return err
 	}
-	var records []*kgo.Record
 	for _, t := range tiers {
 		if t.Target != "" {
 			if err := checkTarget(t); err != nil {
@@ -84,6 +83,14 @@ func Create(ctx context.Context, cl *kgo.Client, tiers []delayformat.Tier, f Opt
 		if err != nil {
 			return err
 		}
+	}
+	return WriteList(ctx, cl, tiers)
+}
+
+// WriteList adds tiers to the tier list, or replaces their settings there. It does not create or configure their topics.
+func WriteList(ctx context.Context, cl *kgo.Client, tiers []delayformat.Tier) error {
+	var records []*kgo.Record
+	for _, t := range tiers {
 		text, err := json.Marshal(value{t.Delay.Milliseconds(), t.Target})
 		if err != nil {
 			return err
