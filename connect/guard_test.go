@@ -33,7 +33,7 @@ func TestPropertiesReachTheGuard(t *testing.T) {
 		{"PUT", "localhost", ui, level, 200, ""},
 		{"POST", "localhost", ui, level, 403, "access.control.allow.methods"},
 		{"PUT", "localhost", "https://third.example", level, 403, "access.control.allow.origin"},
-		{"PUT", "localhost", "", strings.Repeat(" ", 8<<20) + level, 413, "more than"},
+		{"PUT", "localhost", "", strings.Repeat(" ", 8<<20) + level, 413, "larger than"},
 	} {
 		r := httptest.NewRequest(c.method, "http://"+c.host+"/admin/loggers/root", strings.NewReader(c.body))
 		r.Header.Set("Origin", c.origin)

@@ -100,7 +100,7 @@ func TestComposeFileStartsThreeBrokers(t *testing.T) {
 	c.runUntilSuccess(nil, "topic", "create", "orders", "-b", host)
 	status := c.runUntilSuccess(nil, "cluster", "status", "-b", host)
 	for _, s := range services {
-		row := regexp.MustCompile(c.addr("", s[2]) + ` +in service +\w+ +\d +1 `)
+		row := regexp.MustCompile(c.addr("", s[2]) + ` +online +\w+ +\d +1 `)
 		if !row.MatchString(status) {
 			t.Errorf("the host does not see %s with a replica at its published port:\n%s", s[1], status)
 		}

@@ -108,7 +108,7 @@ func (s *Status) loadBrokers(ctx context.Context, requestor kmsg.Requestor) erro
 			Node: b.NodeID, Address: fmt.Sprintf("%s:%d", b.Host, b.Port), Active: !b.IsFenced, QuorumRole: "-", Free: -1, Total: -1,
 		})
 		if b.IsFenced {
-			s.fail(fmt.Sprintf("broker %d is fenced (out of service)", b.NodeID),
+			s.fail(fmt.Sprintf("broker %d is fenced", b.NodeID),
 				fmt.Sprintf("start it; if it is permanently gone: weir cluster remove %d", b.NodeID))
 		}
 	}

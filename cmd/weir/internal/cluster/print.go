@@ -17,12 +17,12 @@ func statusColumns() []string {
 // statusRows returns one table row per broker.
 func statusRows(s *inspect.Status) (rows [][]string) {
 	for _, b := range s.Brokers {
-		state, free := "in service", "-"
+		state, free := "online", "-"
 		switch {
 		case b.Unresponsive:
-			state = "no answer"
+			state = "unreachable"
 		case !b.Active:
-			state = "out of service"
+			state = "fenced"
 		}
 		if b.Total > 0 {
 			free = fmt.Sprintf("%d%%", b.Free*100/b.Total)

@@ -16,7 +16,7 @@ func TestStatusRowsShowBrokerState(t *testing.T) {
 	for _, row := range statusRows(&inspect.Status{Brokers: []inspect.Broker{{Active: true}, {Unresponsive: true}, {}}}) {
 		states = append(states, row[2])
 	}
-	if diff := cmp.Diff([]string{"in service", "no answer", "out of service"}, states); diff != "" {
+	if diff := cmp.Diff([]string{"online", "unreachable", "fenced"}, states); diff != "" {
 		t.Error(diff)
 	}
 }
