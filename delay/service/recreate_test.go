@@ -76,7 +76,7 @@ func TestARecreatedTierList(t *testing.T) {
 }
 
 // TestARecreatedTierListIsCompleted checks that a running service writes its tiers back to a re-created list. Otherwise the
-// next instance would run without them and skip their pending records.
+// next instance would stop the partitions that have read from them.
 func TestARecreatedTierListIsCompleted(t *testing.T) {
 	b := newFixture(t)
 	s, _ := b.serve(Config{})

@@ -353,7 +353,11 @@ func (s *Service) supervise(ctx context.Context, n int32, o *owner.Owner) {
 		}
 		wait := backoff.Delay(failures)
 		s.health.recordError(n, err, s.machine.Clock.Now())
-		s.log.Warn("restarting delay partition", slog.Int("partition", int(n)), slog.Any("error", err), slog.Duration("backoff", wait))
+		level := slog.LevelWarn
+		if errors.Is(err, owner.ErrUnlistedTier) { // needs an operator
+			level = slog.LevelError
+		}
+		s.log.Log(ctx, level, "restarting delay partition", slog.Int("partition", int(n)), slog.Any("error", err), slog.Duration("backoff", wait))
 		env.Sleep(ctx, s.machine.Clock, wait)
 	}
 }

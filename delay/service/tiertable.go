@@ -84,13 +84,13 @@ func (s *Service) openTierTable(ctx context.Context) error {
 	return nil
 }
 
-// restoreTiers writes tiers back to a re-created list that lacks them. Otherwise an instance that starts later would run
-// without these tiers and skip their pending records, and its layout would never match that of this instance.
+// restoreTiers writes tiers back to a re-created list that lacks them. Otherwise an instance that starts later would stop
+// the partitions that have read from these tiers, and its layout would never match that of this instance.
 func (s *Service) restoreTiers(ctx context.Context, unlisted []delayformat.Tier) {
 	err := delaytopics.WriteList(ctx, s.cl, unlisted)
 	for _, t := range unlisted {
 		if err != nil {
-			s.log.Error("cannot restore a tier in the tier list; create the tier again, or a restart loses its pending records",
+			s.log.Error("cannot restore a tier in the tier list; create the tier again, or delivery stops after a restart",
 				slog.String("topic", t.Topic), slog.Any("error", err))
 			continue
 		}

@@ -139,6 +139,9 @@ func (o *Owner) catchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := o.checkUnlisted(ctx); err != nil { // before the last Replay below, which would skip the records of such a tier
+		return err
+	}
 	topics := make([]string, len(o.Logs))
 	for i, l := range o.Logs {
 		topics[i] = l.Tier.Topic

@@ -107,6 +107,14 @@ func (t *Timeline) tallyOf(log uint32) *tally {
 // Progress returns the last committed progress.
 func (t *Timeline) Progress() Progress { return t.at.Committed }
 
+// Logs returns every log that the committed progress or this index has read from.
+func (t *Timeline) Logs() map[uint32]Log {
+	all := map[uint32]Log{}
+	maps.Copy(all, t.at.Committed.Logs)
+	maps.Copy(all, t.at.Next)
+	return all
+}
+
 // Next returns the next offset to read from a log.
 func (t *Timeline) Next(log uint32) int64 { return t.at.Next[log].Next }
 
