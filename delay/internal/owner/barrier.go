@@ -1,7 +1,6 @@
 package owner
 
 import (
-	"hash/maphash"
 	"maps"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
@@ -63,7 +62,7 @@ type round struct {
 }
 
 func newBarrier() barrier {
-	return barrier{moved: map[timeline.ID]int64{}, deferral: deferral{keys: map[uint64]int64{}, seed: maphash.MakeSeed()}}
+	return barrier{moved: map[timeline.ID]int64{}, deferral: newDeferral()}
 }
 
 // begin starts a round whose request is at an offset.
@@ -118,48 +117,4 @@ func (b *barrier) age(now int64) int64 {
 		return 0
 	}
 	return now - b.pending.start
-}
-
-// deferral keeps the order when a record that is not cleared is put back into the timeline. Such records wait until one
-// common time, and so do the later records that have an id or one of their keys.
-type deferral struct {
-	until int64            // the common time
-	from  int64            // records of the timeline that are due before it are ahead of the deferred ones
-	keys  map[uint64]int64 // by key hash: the time to which the key's last record was deferred
-	seed  maphash.Seed
-}
-
-// expire drops the keys whose records have been sent. first is the timeline's next due time, valid if pending is set.
-func (d *deferral) expire(now, first int64, pending bool) {
-	if now >= d.until && len(d.keys) > 0 {
-		maps.DeleteFunc(d.keys, func(_ uint64, until int64) bool { return !pending || until < first })
-	}
-}
-
-// defers reports whether a record that is due has to wait instead of being sent now, and until when. arrived is set for
-// one that is sent as it is read, without having been in the timeline.
-func (b *barrier) defers(now int64, e *timeline.Entry, key []byte, arrived bool) (until int64, deferred bool) {
-	d := &b.deferral
-	switch {
-	case !b.cleared(e.Key, e.ID, e.When()):
-		if now >= d.until {
-			d.until, d.from = now+min(max(b.age(now)/2, minDeferral), maxDeferral), now+1
-		}
-		if !arrived {
-			d.from = 0
-		}
-		until, deferred = d.until, true
-	case e.ID != (timeline.ID{}):
-		until, deferred = d.until, now < d.until && e.Due >= d.from
-	case key != nil && len(d.keys) > 0:
-		until, deferred = d.keys[maphash.Bytes(d.seed, key)]
-		deferred = deferred && (arrived || now < until && e.Due >= d.from)
-	}
-	if !deferred {
-		return 0, false
-	}
-	if key != nil {
-		d.keys[maphash.Bytes(d.seed, key)] = until
-	}
-	return until, true
 }

@@ -124,6 +124,7 @@ func (o *Owner) prepare(ctx context.Context, s *timeline.Step, now int64) ([]*de
 	}
 	all, entries := make([]*delivery, 0, len(s.Send)), s.Send
 	s.Send = nil
+	o.barrier.deferral.beginStep()
 	for i := range entries {
 		e, w, offline := &entries[i], &requests[i], false
 		if w.invalid == nil {
