@@ -141,9 +141,8 @@ func exportedMembers(typ reflect.Type) (names []string) {
 			}
 		}
 	}
-	pointer := reflect.PointerTo(typ)
-	for i := range pointer.NumMethod() {
-		names = append(names, pointer.Method(i).Name)
+	for method := range reflect.PointerTo(typ).Methods() {
+		names = append(names, method.Name)
 	}
 	return names
 }

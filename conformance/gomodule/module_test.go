@@ -118,8 +118,9 @@ func fileURL(path string) string { return (&url.URL{Scheme: "file", Path: path})
 // trackedFile is a file of the working tree, named by its path from the repository root.
 type trackedFile string
 
-func (f trackedFile) Path() string                 { return string(f) }
-func (f trackedFile) Lstat() (fs.FileInfo, error)  { return os.Lstat(filepath.Join(root, string(f))) }
+func (f trackedFile) Path() string                { return string(f) }
+func (f trackedFile) Lstat() (fs.FileInfo, error) { return os.Lstat(filepath.Join(root, string(f))) }
+
 func (f trackedFile) Open() (io.ReadCloser, error) { return os.Open(filepath.Join(root, string(f))) }
 
 // trackedFiles returns the files that git tracks, which are those that a proxy would see.

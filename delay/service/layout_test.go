@@ -19,10 +19,10 @@ import (
 	"github.com/weirstream/weir/statestore"
 )
 
-// resize sets the number of partitions of a tier.
-func (b *fixture) resize(tier string, n int) {
+// addPartition gives a tier one partition more than the default.
+func (b *fixture) addPartition(tier string) {
 	b.t.Helper()
-	if resp, err := kadm.NewClient(b.cl).UpdatePartitions(b.t.Context(), n, tier); err != nil || resp.Error() != nil {
+	if resp, err := kadm.NewClient(b.cl).UpdatePartitions(b.t.Context(), partitions+1, tier); err != nil || resp.Error() != nil {
 		b.t.Fatal(err, resp.Error())
 	}
 }
@@ -38,7 +38,7 @@ func TestAReplacementInANewPartition(t *testing.T) {
 	for _, tier := range []string{"delay-1h", "delay-1d"} {
 		b.writer()("delay-1min", 0, "", "all owners run", "delay.id", "first", "delay.ms", "0")
 		b.expect("all owners run")
-		b.resize(tier, 5)
+		b.addPartition(tier)
 		write := b.writer()
 		write("delay-1min", 0, "", "old", "delay.id", tier)
 		write(tier, 4, "", "new", "delay.id", tier, "delay.ms", "0")
@@ -53,7 +53,7 @@ func TestTheOwnerOfANewPartitionSkipsEarlierRequests(t *testing.T) {
 	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	callAPI(t, s, "DELETE", "/delay/messages/x", "")
-	b.resize("delay-1h", 5)
+	b.addPartition("delay-1h")
 	b.writer()("delay-1h", 4, "", "new", "delay.id", "x")
 	if status, text := callAPI(t, s, "POST", "/delay/messages/x/fire", ""); status != 200 {
 		t.Fatal(status, text)
@@ -141,11 +141,11 @@ func TestVerifyReadsTheListOfTiers(t *testing.T) {
 func TestACancelReachesANewPartition(t *testing.T) {
 	b := newFixture(t)
 	s, _ := b.serve(Config{})
-	b.resize("delay-1h", 5)
+	b.addPartition("delay-1h")
 	b.writer()("delay-1h", 4, "", "owner 4 runs", "delay.id", "first", "delay.ms", "0")
 	b.writer()("delay-1min", 0, "", "replanned", "delay.id", "second", "delay.ms", "0")
 	b.expect("owner 4 runs", "replanned")
-	b.resize("delay-1d", 5)
+	b.addPartition("delay-1d")
 	write := b.writer()
 	write("delay-1d", 4, "", "cancelled", "delay.id", "x")
 	write("delay-1min", 0, "", "", "delay.id", "x", "delay.op", "cancel")

@@ -17,7 +17,7 @@ func (b Backoff) Delay(n int) time.Duration {
 		d = b.Min << shift
 	}
 	jitter := d / 5
-	return d - jitter + rand.N(jitter+min(jitter, b.Max-d)+1)
+	return d - jitter + rand.N(jitter+min(jitter, b.Max-d)+1) //nolint:gosec // jitter needs no secure randomness
 }
 
 // Wait sleeps for Delay(n). It returns false if ctx is done first.

@@ -128,7 +128,7 @@ const maxWriteAttempts = 10
 func (w *Worker) write(ctx context.Context, decide func(*state.Configs) ([]state.Record, error)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(w.cl.Context(), cancel)() // a REST request can outlive the worker
+	defer context.AfterFunc(w.cl.Context(), cancel)() //nolint:contextcheck // a REST request can outlive the worker
 	if err := w.configWriter.Lock(ctx); err != nil {
 		return fmt.Errorf("change configurations: %w", err)
 	}
@@ -143,7 +143,7 @@ func (w *Worker) write(ctx context.Context, decide func(*state.Configs) ([]state
 			}
 			w.state.withLock(func(c *state.Configs, _ *state.Offsets, _ *state.Statuses) { records, rejected = decide(c) })
 			if rejected != nil || len(records) == 0 {
-				return nil
+				return nil //nolint:nilerr // a rejected change is not a failure of the writer
 			}
 			if err := p.Send(ctx, toKafka(w.settings.Get("config.storage.topic"), records), false); err != nil {
 				return err

@@ -48,7 +48,7 @@ func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
 		errs = append(errs, ErrEmpty)
 	}
 	if b.Built {
-		errs = append(errs, errors.New("Build was already called on this builder"))
+		errs = append(errs, errors.New("builder cannot be reused: Build was already called"))
 	}
 	if len(errs) > 0 {
 		return nil, nil, errors.Join(errs...)

@@ -99,14 +99,14 @@ func (p *page) config(dir string) {
 // headerConstants writes a table for each block of Header… constants of the package in dir.
 func (p *page) headerConstants(dir string) {
 	p.section(dir, "Header constants", func(decl *ast.GenDecl) {
-		rows := ""
+		var rows strings.Builder
 		for _, spec := range decl.Specs {
 			if c, ok := spec.(*ast.ValueSpec); ok && decl.Tok == token.CONST && strings.HasPrefix(c.Names[0].Name, "Header") {
-				rows += fmt.Sprintf("| `%s` | %s |\n", strings.Trim(types.ExprString(c.Values[0]), `"`), markdown(c.Doc, c.Comment))
+				fmt.Fprintf(&rows, "| `%s` | %s |\n", strings.Trim(types.ExprString(c.Values[0]), `"`), markdown(c.Doc, c.Comment))
 			}
 		}
-		if rows != "" {
-			p.printf("\n%s\n\n| header | meaning |\n|---|---|\n%s", markdown(decl.Doc), rows)
+		if rows.Len() > 0 {
+			p.printf("\n%s\n\n| header | meaning |\n|---|---|\n%s", markdown(decl.Doc), rows.String())
 		}
 	})
 }
