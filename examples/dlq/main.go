@@ -100,7 +100,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) (err erro
 	if o.json {
 		err = json.NewEncoder(stdout).Encode(l)
 	} else {
-		_, err = fmt.Fprintf(stdout, "%d orders: %d charged, %d dead letters. %d were replayed, %d are in quarantine.\n", l.In, l.Done, l.Dead, l.Replayed, l.Quarantined)
+		_, err = fmt.Fprintf(stdout, "%d orders: %d charged, %d dead-lettered; %d replayed, %d quarantined\n", l.In, l.Done, l.Dead, l.Replayed, l.Quarantined)
 	}
 	if err != nil || o.once {
 		return err
