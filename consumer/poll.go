@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -19,7 +20,7 @@ func (s *session) pollLoop(ctx context.Context) {
 		s.awaitFreeMemory(ctx)
 		capacity := s.applyFetchPlan()
 		if capacity == 0 {
-			notify(s.commitNow)
+			env.Notify(s.commitNow)
 			select {
 			case <-ctx.Done():
 				return

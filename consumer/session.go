@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -191,11 +192,11 @@ func (s *session) unlockAndNotify() {
 	}
 	s.mu.Unlock()
 	if stopped {
-		notify(s.commitNow)
+		env.Notify(s.commitNow)
 	}
 	if planChanged {
 		s.applyFetchPlan()
-		notify(s.pollWake)
+		env.Notify(s.pollWake)
 	}
 }
 
@@ -221,14 +222,6 @@ func byTopic(partitions []flow.TopicPartition) map[string][]int32 {
 		by[p.Topic] = append(by[p.Topic], p.Partition)
 	}
 	return by
-}
-
-// notify signals c without blocking.
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 func recordPosition(r *Record) string {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/weirstream/weir/bench/process"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // LineBytes is the length of a line in the file benchmarks, and the approximate size of a database row.
@@ -24,10 +25,8 @@ func line(i int64) []byte { return fmt.Appendf(nil, "%0*d", LineBytes, i) }
 // Idle measures the memory of a worker without connectors.
 func (r Run) Idle(ctx context.Context) (*Figures, error) {
 	return r.withWorker(ctx, func(w *worker) (*Figures, error) {
-		select {
-		case <-ctx.Done():
+		if !env.Sleep(ctx, env.RealClock(), 5*time.Second) {
 			return nil, ctx.Err()
-		case <-time.After(5 * time.Second):
 		}
 		resident, err := process.Resident(w.PID())
 		return &Figures{Resident: resident}, err

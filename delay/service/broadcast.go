@@ -30,10 +30,7 @@ type responseRouter struct {
 
 // open starts consuming new responses, until close is called.
 func (rr *responseRouter) open(ctx, lifetime context.Context, c kafka.Cluster, adm *kadm.Client) error {
-	ends, err := adm.ListEndOffsets(ctx, delayformat.ResponseTopic)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := kafka.Check(adm.ListEndOffsets(ctx, delayformat.ResponseTopic))
 	if err != nil {
 		return fmt.Errorf("list end offsets of %s: %w", delayformat.ResponseTopic, err)
 	}

@@ -55,12 +55,7 @@ func (t *tiers) apply(log *slog.Logger) func(*kgo.Record) {
 }
 
 // notify makes the service replan.
-func (t *tiers) notify() {
-	select {
-	case t.changed <- struct{}{}:
-	default:
-	}
-}
+func (t *tiers) notify() { env.Notify(t.changed) }
 
 func (t *tiers) list() []delayformat.Tier {
 	t.mu.Lock()
@@ -86,10 +81,7 @@ func (s *Service) prepare(ctx context.Context) error {
 	var missing []delayformat.Tier
 	none := !found.Has(delayformat.TierTopic)
 	if !none { // a first start may have been interrupted before it wrote its list
-		ends, err := s.adm.ListEndOffsets(ctx, delayformat.TierTopic)
-		if err == nil {
-			err = ends.Error()
-		}
+		ends, err := kafka.Check(s.adm.ListEndOffsets(ctx, delayformat.TierTopic))
 		if err != nil {
 			return fmt.Errorf("topic %s: %w", delayformat.TierTopic, err)
 		}
@@ -189,10 +181,7 @@ func (s *Service) growStateTopic(ctx context.Context, state *kmsg.MetadataRespon
 	if len(state.Partitions) >= n {
 		return nil
 	}
-	resp, err := s.adm.UpdatePartitions(ctx, n, delayformat.StateTopic)
-	if err == nil {
-		err = resp.Error()
-	}
+	_, err := kafka.Check(s.adm.UpdatePartitions(ctx, n, delayformat.StateTopic))
 	if err != nil && !errors.Is(err, kerr.InvalidPartitions) { // another service was faster
 		return fmt.Errorf("add partitions to %s: %w", delayformat.StateTopic, err)
 	}
@@ -214,12 +203,7 @@ func (s *Service) runLoop(ctx context.Context, dir string) {
 	engine := pebble.New(pebble.Options{CacheBytes: indexMemory, Logger: s.log})
 	membership := member.Membership{}
 	tick := make(chan struct{}, 1)
-	timer := s.machine.Clock.AfterFunc(replanInterval, func() {
-		select {
-		case tick <- struct{}{}:
-		default:
-		}
-	})
+	timer := s.machine.Clock.AfterFunc(replanInterval, func() { env.Notify(tick) })
 	defer timer.Stop()
 	defer s.stopAll()
 	var unserved []string

@@ -176,7 +176,7 @@ func (s *Service) Run(ctx context.Context) error {
 		member.Run(ctx, member.Options{
 			Client: s.cl, Group: delayformat.Group, Kind: "delay", Worker: slot.id, Instance: slot.id, Log: s.log,
 			Session: 10 * time.Second, Heartbeat: time.Second, Rebalance: time.Minute,
-		}, s.setMembership)
+		}, s.memberships)
 	})
 	s.runLoop(ctx, slot.dir)
 	group.Wait()
@@ -201,15 +201,6 @@ func (s *Service) awaitBroker(ctx context.Context) error {
 		s.log.Warn("no broker is reachable; retrying", slog.Any("brokers", s.cluster.Brokers), slog.Any("error", err))
 		env.Backoff{Min: minBackoff, Max: maxBackoff}.Wait(ctx, s.machine.Clock, attempt)
 	}
-}
-
-// setMembership passes the latest group membership to runLoop.
-func (s *Service) setMembership(c member.Membership) {
-	select {
-	case <-s.memberships:
-	default:
-	}
-	s.memberships <- c
 }
 
 // defaultDir returns the default directory for the indexes.

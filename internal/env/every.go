@@ -15,10 +15,7 @@ func Every(clock Clock, interval time.Duration) (<-chan struct{}, func()) {
 	mu.Lock()
 	defer mu.Unlock()
 	timer = clock.AfterFunc(interval, func() {
-		select {
-		case c <- struct{}{}:
-		default:
-		}
+		Notify(c)
 		mu.Lock()
 		defer mu.Unlock()
 		if !stopped {
@@ -43,5 +40,13 @@ func Sleep(ctx context.Context, clock Clock, d time.Duration) bool {
 		return true
 	case <-ctx.Done():
 		return false
+	}
+}
+
+// Notify signals c without blocking. With a capacity of one, signals that the receiver has not taken yet merge into one.
+func Notify(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }

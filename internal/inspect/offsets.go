@@ -18,11 +18,11 @@ type Position struct {
 
 // OffsetsAt resolves a position in each partition of topics. An offset outside a partition's range is clamped to it.
 func OffsetsAt(ctx context.Context, adm *kadm.Client, p Position, topics ...string) (kadm.ListedOffsets, error) {
-	starts, err := kafka.CheckOffsets(adm.ListStartOffsets(ctx, topics...))
+	starts, err := kafka.Check(adm.ListStartOffsets(ctx, topics...))
 	if err != nil {
 		return nil, err
 	}
-	ends, err := kafka.CheckOffsets(adm.ListEndOffsets(ctx, topics...))
+	ends, err := kafka.Check(adm.ListEndOffsets(ctx, topics...))
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func OffsetsAt(ctx context.Context, adm *kadm.Client, p Position, topics ...stri
 	case p.End:
 		return ends, nil
 	case !p.After.IsZero():
-		return kafka.CheckOffsets(adm.ListOffsetsAfterMilli(ctx, p.After.UnixMilli(), topics...))
+		return kafka.Check(adm.ListOffsetsAfterMilli(ctx, p.After.UnixMilli(), topics...))
 	}
 	ends.Each(func(end kadm.ListedOffset) {
 		o, _ := starts.Lookup(end.Topic, end.Partition)

@@ -29,3 +29,12 @@ func IsFatal(err error) bool {
 func IsRetriable(err error) bool {
 	return errors.Is(err, kerr.RebalanceInProgress) || errors.Is(err, kerr.IllegalGeneration) || kerr.IsRetriable(err)
 }
+
+// Check passes through the results of a kadm request, and turns the error of any topic, partition or group in the
+// response into the returned error.
+func Check[R interface{ Error() error }](resp R, err error) (R, error) {
+	if err == nil {
+		err = resp.Error()
+	}
+	return resp, err
+}

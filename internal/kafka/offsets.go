@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -61,12 +60,4 @@ func CommitOffsets(ctx context.Context, cl *kgo.Client, offsets []Offset, check 
 		}
 	})
 	return failed
-}
-
-// CheckOffsets passes through the results of a ListOffsets call, and turns any partition's error into the returned error.
-func CheckOffsets(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
-	if err == nil {
-		err = offsets.Error()
-	}
-	return offsets, err
 }

@@ -88,10 +88,7 @@ func ReadPartition(
 const readAhead = 4 << 20
 
 func (t *Table) assignPartitions(ctx context.Context) error {
-	starts, err := t.adm.ListStartOffsets(ctx, t.topic)
-	if err == nil {
-		err = starts.Error()
-	}
+	starts, err := Check(t.adm.ListStartOffsets(ctx, t.topic))
 	if err != nil {
 		return err
 	}

@@ -49,11 +49,11 @@ type memberMetadata struct {
 	Worker  string `json:"worker"`
 }
 
-// Run keeps the worker in its group until ctx is canceled, and then leaves. It calls changed with the membership after
-// each rebalance, and with an empty one when the worker's session may have expired. In that case other workers may take
-// over, so changed must stop the work before it returns.
-func Run(ctx context.Context, o Options, changed func(Membership)) {
-	m := &member{Options: o, changed: changed}
+// Run keeps the worker in its group until ctx is canceled, and then leaves. After each change it puts the membership into
+// updates, which must have a capacity of one, and replaces one that is still pending. An empty membership means that the
+// session has expired and others may have taken over, so the worker must stop its work.
+func Run(ctx context.Context, o Options, updates chan Membership) {
+	m := &member{Options: o, updates: updates}
 	for ctx.Err() == nil {
 		if err := m.joinAndHeartbeat(ctx); err != nil && ctx.Err() == nil {
 			o.Log.Warn("cannot join the worker group; retrying", slog.String("group", o.Group), slog.Any("error", err))
@@ -65,7 +65,7 @@ func Run(ctx context.Context, o Options, changed func(Membership)) {
 
 type member struct {
 	Options
-	changed     func(Membership)
+	updates     chan Membership
 	id          string
 	membership  Membership
 	lastContact time.Time // time of the last successful join or heartbeat
@@ -78,7 +78,7 @@ func (m *member) joinAndHeartbeat(ctx context.Context) error {
 		return err
 	}
 	m.lastContact = time.Now()
-	m.changed(m.membership)
+	m.publish()
 	for {
 		if env.Sleep(ctx, env.RealClock(), m.Heartbeat); ctx.Err() != nil {
 			return nil //nolint:nilerr // the worker is shutting down
@@ -104,7 +104,7 @@ func (m *member) joinAndHeartbeat(ctx context.Context) error {
 func (m *member) checkSessionExpiry() {
 	if m.membership.Self != "" && time.Since(m.lastContact) >= m.Session {
 		m.membership = Membership{}
-		m.changed(m.membership)
+		m.publish()
 	}
 }
 
@@ -230,4 +230,12 @@ func (m *member) leave(ctx context.Context) {
 	if _, err := req.RequestWith(ctx, m.Client); err != nil {
 		m.Log.Debug("cannot leave the group", slog.Any("error", err))
 	}
+}
+
+func (m *member) publish() {
+	select {
+	case <-m.updates:
+	default:
+	}
+	m.updates <- m.membership
 }

@@ -72,10 +72,7 @@ func (d *Dir) SetCleaner(o CleanerOptions) {
 	if old := d.cleaner.Swap(&o); old != nil && *old == o {
 		return
 	}
-	select {
-	case d.cleanerChanged <- struct{}{}:
-	default:
-	}
+	env.Notify(d.cleanerChanged)
 }
 
 // runCleaner periodically compacts the logs that are due and applies retention to compacted logs, until ctx is canceled.

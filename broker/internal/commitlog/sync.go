@@ -52,10 +52,7 @@ func (d *Dir) schedule(l *Log) {
 		d.queue = append(d.queue, l)
 	}
 	d.queueMu.Unlock()
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
+	env.Notify(d.wake)
 }
 
 func (d *Dir) takeQueue() []*Log {
@@ -293,10 +290,7 @@ func (d *Dir) fail(what string, err error) error {
 		d.logger.Error("log directory is offline", slog.String("dir", d.path), slog.Any("error", failed))
 		d.claim.MarkSyncFailed()
 	}
-	select {
-	case d.wake <- struct{}{}: // the syncer notifies the logs
-	default:
-	}
+	env.Notify(d.wake) // the syncer notifies the logs
 	return d.Err()
 }
 

@@ -3,6 +3,8 @@ package partition
 import (
 	"context"
 	"time"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // AwaitEpoch waits until this broker knows the given leader epoch or a later one. A client may learn of an epoch first,
@@ -36,9 +38,4 @@ func (p *Partition) IsFutureEpoch(epoch int32) bool {
 type changeSignal chan struct{}
 
 // Advanced signals the channel without blocking.
-func (s changeSignal) Advanced(*Partition) {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
+func (s changeSignal) Advanced(*Partition) { env.Notify(s) }

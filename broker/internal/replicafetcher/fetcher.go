@@ -124,12 +124,7 @@ func (f *fetcher) enqueue(c *follower) {
 	f.wakeUp()
 }
 
-func (f *fetcher) wakeUp() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
-}
+func (f *fetcher) wakeUp() { env.Notify(f.wake) }
 
 // run keeps a connection to the leader while there are partitions to fetch.
 func (f *fetcher) run(ctx context.Context) error {

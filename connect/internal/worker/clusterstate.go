@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/state"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -76,12 +77,7 @@ func (s *clusterState) applyConfig(r *kgo.Record) {
 }
 
 // notify wakes the worker's run loop.
-func (s *clusterState) notify() {
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
-}
+func (s *clusterState) notify() { env.Notify(s.changed) }
 
 func (s *clusterState) applyOffset(r *kgo.Record) {
 	s.mu.Lock()

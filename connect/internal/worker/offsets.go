@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 // Offsets returns a connector's offsets: source offsets for a source, consumer group offsets for a sink.
@@ -215,10 +216,7 @@ func (w *Worker) alterSinkOffsets(ctx context.Context, name string, config map[s
 			}
 		}
 		if len(reset) > 0 {
-			resp, err := adm.DeleteOffsets(ctx, group, reset)
-			if err == nil {
-				err = resp.Error()
-			}
+			_, err := kafka.Check(adm.DeleteOffsets(ctx, group, reset))
 			return conflictIfActive(err)
 		}
 		return nil

@@ -139,7 +139,7 @@ func (w *Worker) Run(ctx context.Context) error {
 			Client: w.cl, Group: w.settings.Get("group.id"), Kind: "connect", Worker: w.Name, Log: w.log,
 			Session: w.settings.duration("session.timeout.ms"), Heartbeat: w.settings.duration("heartbeat.interval.ms"),
 			Rebalance: w.settings.duration("rebalance.timeout.ms"),
-		}, w.membershipChanged)
+		}, w.membershipUpdates)
 	})
 	w.runLoop(ctx)
 	group.Wait()
@@ -178,13 +178,4 @@ func (w *Worker) loadState(ctx context.Context) error {
 		return fmt.Errorf("read internal topics: %w", err)
 	}
 	return nil
-}
-
-// membershipChanged passes the latest membership to runLoop, replacing one that is still pending.
-func (w *Worker) membershipChanged(c member.Membership) {
-	select {
-	case <-w.membershipUpdates:
-	default:
-	}
-	w.membershipUpdates <- c
 }

@@ -278,10 +278,7 @@ func (svc *Service) deletePurged(ctx context.Context, spans map[topicPartition]s
 			done.Waiting++
 		}
 	}
-	resps, err := svc.adm.DeleteRecords(ctx, deleteBefore)
-	if err == nil {
-		err = resps.Error()
-	}
+	_, err = kafka.Check(svc.adm.DeleteRecords(ctx, deleteBefore))
 	if err != nil {
 		done.Waiting, done.Deleted = done.Waiting+done.Deleted, 0
 		return fmt.Errorf("the dead letters are hidden but could not be deleted: %w", err)

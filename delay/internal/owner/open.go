@@ -146,9 +146,9 @@ func (o *Owner) catchUp(ctx context.Context) error {
 	for i, l := range o.Logs {
 		topics[i] = l.Tier.Topic
 	}
-	starts, err := checkOffsets(o.adm.ListStartOffsets(ctx, topics...))
+	starts, err := kafka.Check(o.adm.ListStartOffsets(ctx, topics...))
 	if err != nil {
-		return err
+		return fmt.Errorf("list offsets: %w", err)
 	}
 	o.starts = map[uint32]int64{}
 	for _, l := range o.Logs {
@@ -166,21 +166,11 @@ func (o *Owner) catchUp(ctx context.Context) error {
 	return o.tl.Replay(o.now(), nil, o.tl.Progress().Logs)
 }
 
-func checkOffsets(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
-	if err == nil {
-		err = offsets.Error()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("list offsets: %w", err)
-	}
-	return offsets, nil
-}
-
 // restoreState reads the state records that the index has not seen.
 func (o *Owner) restoreState(ctx context.Context) error {
-	ends, err := checkOffsets(o.adm.ListEndOffsets(ctx, delayformat.StateTopic))
+	ends, err := kafka.Check(o.adm.ListEndOffsets(ctx, delayformat.StateTopic))
 	if err != nil {
-		return err
+		return fmt.Errorf("list offsets: %w", err)
 	}
 	end, ok := ends.Lookup(delayformat.StateTopic, o.Partition)
 	if !ok {

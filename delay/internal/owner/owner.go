@@ -153,9 +153,9 @@ func (o *Owner) Run(ctx context.Context) error {
 // loop handles events one at a time until ctx is done. The handlers run under work, which outlives ctx by grace.
 func (o *Owner) loop(ctx, work context.Context, fetched <-chan kgo.Fetches) error {
 	wake, trimDue := make(chan struct{}, 1), make(chan struct{}, 1)
-	timer := o.Clock.AfterFunc(idle, func() { signal(wake) })
+	timer := o.Clock.AfterFunc(idle, func() { env.Notify(wake) })
 	defer timer.Stop()
-	trimTimer := o.Clock.AfterFunc(o.TrimInterval, func() { signal(trimDue) })
+	trimTimer := o.Clock.AfterFunc(o.TrimInterval, func() { env.Notify(trimDue) })
 	defer trimTimer.Stop()
 	trimCtx, stop := context.WithCancel(work)
 	defer func() {
@@ -174,7 +174,7 @@ func (o *Owner) loop(ctx, work context.Context, fetched <-chan kgo.Fetches) erro
 		if wait > 0 {
 			timer.Reset(wait)
 		} else {
-			signal(wake) // more records are due, but new fetches get a chance first
+			env.Notify(wake) // more records are due, but new fetches get a chance first
 		}
 		select {
 		case <-ctx.Done():
@@ -198,13 +198,6 @@ func (o *Owner) loop(ctx, work context.Context, fetched <-chan kgo.Fetches) erro
 		}
 	}
 	return nil
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // now returns the time in milliseconds since 1970.
@@ -295,10 +288,7 @@ func (o *Owner) trimLogs(ctx context.Context) {
 	done := make(chan map[uint32]int64, 1)
 	o.trimDone = done
 	go func() {
-		resp, err := o.adm.DeleteRecords(ctx, all)
-		if err == nil {
-			err = resp.Error()
-		}
+		_, err := kafka.Check(o.adm.DeleteRecords(ctx, all))
 		if err != nil {
 			until = nil
 			if ctx.Err() == nil {

@@ -113,7 +113,7 @@ func (o *Owner) verify(ctx context.Context) {
 			return
 		}
 	}
-	signal(o.verified)
+	env.Notify(o.verified)
 }
 
 // extend restarts the timeout while the owner is still reading the backlog that existed at startup.

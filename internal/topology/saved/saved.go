@@ -71,7 +71,7 @@ func (a *App) read(ctx context.Context) (topology.Snapshot, error) {
 	if _, exists, err := a.TopicID(ctx, a.Topic()); err != nil || !exists {
 		return topology.Snapshot{}, err
 	}
-	ends, err := kafka.CheckOffsets(kadm.NewClient(a.Client).ListEndOffsets(ctx, a.Topic()))
+	ends, err := kafka.Check(kadm.NewClient(a.Client).ListEndOffsets(ctx, a.Topic()))
 	if err != nil {
 		return topology.Snapshot{}, err
 	}
@@ -115,10 +115,7 @@ func (a *App) Save(ctx context.Context, s topology.Snapshot, replicas int16) err
 
 // Offsets returns the committed offsets of the application's group.
 func (a *App) Offsets(ctx context.Context) (kadm.OffsetResponses, error) {
-	offsets, err := kadm.NewClient(a.Client).FetchOffsets(ctx, a.ID)
-	if err == nil {
-		err = offsets.Error()
-	}
+	offsets, err := kafka.Check(kadm.NewClient(a.Client).FetchOffsets(ctx, a.ID))
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, fmt.Errorf("offsets of group %s: %w", a.ID, err)
 	}
@@ -135,10 +132,7 @@ var ErrResetting = errors.New("a reset of the application is running or was inte
 // Members returns the members of the application's group. A static member remains in the group for its session timeout
 // after it stops.
 func (a *App) Members(ctx context.Context) ([]kadm.DescribedGroupMember, error) {
-	groups, err := kadm.NewClient(a.Client).DescribeGroups(ctx, a.ID)
-	if err == nil {
-		err = groups.Error()
-	}
+	groups, err := kafka.Check(kadm.NewClient(a.Client).DescribeGroups(ctx, a.ID))
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, fmt.Errorf("describe group %s: %w", a.ID, err)
 	}
@@ -192,14 +186,14 @@ func (a *App) HasData(ctx context.Context, e *topology.Entry) (bool, error) {
 		return false, err
 	}
 	var committed kadm.OffsetResponses
-	starts, err := kafka.CheckOffsets(adm.ListStartOffsets(ctx, topic))
+	starts, err := kafka.Check(adm.ListStartOffsets(ctx, topic))
 	if err == nil && e.Repartition {
 		committed, err = a.Offsets(ctx)
 	}
 	if err != nil {
 		return false, err
 	}
-	ends, err := kafka.CheckOffsets(adm.ListEndOffsets(ctx, topic))
+	ends, err := kafka.Check(adm.ListEndOffsets(ctx, topic))
 	if err != nil {
 		return false, err
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 
@@ -30,7 +31,7 @@ func (c *growthCheck) beforeCommit(ctx context.Context, tasks []runtime.TaskID) 
 		return nil
 	}
 	// The topology may still fit. The new setup is left to discover, since adopting it waits for this worker.
-	notify(a.topicsChanged)
+	env.Notify(a.topicsChanged)
 	_, err := setup.Renew(ctx, admin, a.config.ApplicationID, a.topology.Graph(), a.setupOptions())
 	return err
 }

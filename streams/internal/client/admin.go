@@ -200,10 +200,7 @@ func (a *Admin) DeleteRecords(ctx context.Context, before map[runtime.TopicParti
 	for tp, at := range before {
 		offsets.Add(kadm.Offset{Topic: tp.Topic, Partition: tp.Partition, At: at})
 	}
-	resp, err := a.adm.DeleteRecords(ctx, offsets)
-	if err == nil {
-		err = resp.Error()
-	}
+	_, err := kafka.Check(a.adm.DeleteRecords(ctx, offsets))
 	return classify(err)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 // Command returns weir group.
@@ -96,10 +97,7 @@ func groupReset(c *cli.CLI) *cobra.Command {
 				if err := printReset(c, target, execute); err != nil || !execute {
 					return err
 				}
-				committed, err := adm.CommitOffsets(cmd.Context(), groups[0], target)
-				if err == nil {
-					err = committed.Error()
-				}
+				_, err = kafka.Check(adm.CommitOffsets(cmd.Context(), groups[0], target))
 				if errors.Is(err, kerr.UnknownMemberID) {
 					return fmt.Errorf("group %s has members; stop them first", groups[0])
 				}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/env"
 )
 
 // scanner reads a range of one partition with individual fetch requests. Unlike a consumer, it can see that offsets
@@ -82,9 +83,7 @@ func (s *scanner) fetchWithRetries(ctx context.Context, at, to int64) ([]*kgo.Re
 			return records, next, err
 		}
 		s.metadata = kadm.TopicDetail{}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if !env.Sleep(ctx, env.RealClock(), 100*time.Millisecond) {
 			return nil, 0, ctx.Err()
 		}
 	}

@@ -14,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/topology/saved"
 )
 
@@ -137,10 +139,8 @@ func removeMembers(ctx context.Context, app *saved.App, wait time.Duration) erro
 		if err != nil || !time.Now().Before(deadline) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !env.Sleep(ctx, env.RealClock(), min(wait, 250*time.Millisecond)) {
 			return ctx.Err()
-		case <-time.After(min(wait, 250*time.Millisecond)):
 		}
 	}
 }
@@ -174,10 +174,7 @@ func (p *plan) commit(ctx context.Context, app *saved.App, metadata string) erro
 		o.Metadata = metadata
 		offsets.Add(o)
 	})
-	committed, err := kadm.NewClient(app.Client).CommitOffsets(ctx, app.ID, offsets)
-	if err == nil {
-		err = committed.Error()
-	}
+	_, err := kafka.Check(kadm.NewClient(app.Client).CommitOffsets(ctx, app.ID, offsets))
 	if err != nil {
 		return fmt.Errorf("commit offsets: %w", err)
 	}
