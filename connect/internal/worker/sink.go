@@ -64,6 +64,9 @@ func (w *Worker) subscribeRetryTopic(ctx context.Context, s *task.Sink, values m
 		size := max(int32(s.MaxDeadLetterBytes), defaultMaxMessage)
 		_, err = w.createWithLimit(ctx, cl, kafka.Topic{Name: topic, Partitions: 1, Replicas: -1}, size)
 	}
+	if ctx.Err() != nil {
+		return // the task is stopping
+	}
 	if err != nil {
 		w.log.Warn("cannot set up the retry topic; dead letters cannot be replayed to this sink",
 			slog.String("group", s.Group), slog.Any("error", err))
