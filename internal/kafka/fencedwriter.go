@@ -23,10 +23,7 @@ type FencedWriter struct {
 // blocks the topic's readers.
 func NewFencedWriter(c Cluster, id string, timeout time.Duration, catchUp func(context.Context) error, opts ...kgo.Opt) *FencedWriter {
 	open := func(ctx context.Context) (p *TxnProducer, err error) {
-		_, err = WithTxnTimeout(ctx, c, id, timeout, func(timeout time.Duration) (err error) {
-			p, err = OpenTxnProducer(ctx, c, id, timeout, opts...)
-			return err
-		})
+		p, _, err = OpenTxnProducerCapped(ctx, c, id, timeout, opts...)
 		return p, err
 	}
 	return &FencedWriter{open: open, catchUp: catchUp, lock: make(chan struct{}, 1), closed: make(chan struct{})}

@@ -39,8 +39,7 @@ func OpenTable(ctx context.Context, c Cluster, topic string, apply func(*kgo.Rec
 		return nil, fmt.Errorf("topic %s: %w", topic, err)
 	}
 	go t.run(lifetime)
-	ends, err := t.adm.ListCommittedOffsets(ctx, topic)
-	if err := t.awaitEnds(ctx, ends, err); err != nil {
+	if err := t.AwaitCommitted(ctx); err != nil {
 		t.Close()
 		return nil, err
 	}

@@ -45,6 +45,18 @@ func OpenTxnProducer(ctx context.Context, c Cluster, id string, timeout time.Dur
 	return &TxnProducer{id: id, cl: cl}, nil
 }
 
+// OpenTxnProducerCapped is [OpenTxnProducer], but lowers a timeout that exceeds the broker's maximum. It returns the
+// timeout that it used.
+func OpenTxnProducerCapped(
+	ctx context.Context, c Cluster, id string, timeout time.Duration, opts ...kgo.Opt,
+) (p *TxnProducer, used time.Duration, err error) {
+	used, err = WithTxnTimeout(ctx, c, id, timeout, func(timeout time.Duration) (err error) {
+		p, err = OpenTxnProducer(ctx, c, id, timeout, opts...)
+		return err
+	})
+	return p, used, err
+}
+
 // InTransaction reports whether Send was called since the last commit or abort.
 func (p *TxnProducer) InTransaction() bool { return p.open }
 

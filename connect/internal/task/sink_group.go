@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -38,11 +37,8 @@ func (s *Sink) join(ctx context.Context) (err error) {
 }
 
 // openProducer opens a producer for dead letters. It lowers s.Timeout to the broker's maximum if necessary.
-func (s *Sink) openProducer(ctx context.Context) (producer *kafka.TxnProducer, err error) {
-	timeout, err := kafka.WithTxnTimeout(ctx, s.Cluster, s.ID, s.Timeout, func(timeout time.Duration) (err error) {
-		producer, err = kafka.OpenTxnProducer(ctx, s.Cluster, s.ID, timeout, s.Options...)
-		return err
-	})
+func (s *Sink) openProducer(ctx context.Context) (*kafka.TxnProducer, error) {
+	producer, timeout, err := kafka.OpenTxnProducerCapped(ctx, s.Cluster, s.ID, s.Timeout, s.Options...)
 	if err != nil {
 		return nil, err
 	}

@@ -114,10 +114,7 @@ func (s *Source) open(ctx context.Context, useMaxTimeout bool) (timeout time.Dur
 			return 0, err
 		}
 	}
-	timeout, err = kafka.WithTxnTimeout(ctx, s.Cluster, s.ID, timeout, func(timeout time.Duration) (err error) {
-		s.producer, err = kafka.OpenTxnProducer(ctx, s.Cluster, s.ID, timeout, s.Options...)
-		return err
-	})
+	s.producer, timeout, err = kafka.OpenTxnProducerCapped(ctx, s.Cluster, s.ID, timeout, s.Options...)
 	if err != nil {
 		return 0, err
 	}
