@@ -93,7 +93,7 @@ func (s *Service) broadcast(ctx context.Context, c owner.Command) (responses []o
 		}
 		// Halfway to the timeout gives the widest margin for a broker clock that is ahead or behind.
 		deadline, _ := ctx.Deadline()
-		c.Partitions, c.Before = int32(len(p.logs)), s.machine.Clock.Now().Add(time.Until(deadline)/2).UnixMilli()
+		c.Partitions, c.Before = int32(len(p.logs)), s.env.Clock.Now().Add(time.Until(deadline)/2).UnixMilli()
 	}
 	c.RequestID = rand.Text()
 	got := make(chan owner.Response, len(p.logs))

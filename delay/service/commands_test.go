@@ -42,7 +42,7 @@ func TestCommandsWhileNoServiceRuns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.machine.Clock = shifted{s.machine.Clock, time.Hour}
+	s.env.Clock = shifted{s.env.Clock, time.Hour}
 	stop = b.run(s)
 	b.send(delay.After(plain("orders", "last"), 0))
 	var got []string

@@ -91,7 +91,7 @@ func TestAReplacementInAPartitionWithoutAnOwner(t *testing.T) {
 	own := func(n int32) func() {
 		o := owner.New(owner.Options{
 			Partition: n, Partitions: 2, Logs: p.logs[n], Commands: p.commands, Cluster: s.cluster, Engine: statestore.Memory(),
-			Clock: s.machine.Clock, StableClock: &owner.StableClock{}, FS: s.machine.FS, TrimInterval: time.Minute, Counts: &owner.Counts{}, Log: s.log,
+			Clock: s.env.Clock, StableClock: &owner.StableClock{}, FS: s.env.FS, TrimInterval: time.Minute, Counts: &owner.Counts{}, Log: s.log,
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup

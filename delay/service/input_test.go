@@ -328,7 +328,7 @@ func TestRestartAfterAMonth(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			s.machine.Clock = shifted{s.machine.Clock, 30 * 24 * time.Hour}
+			s.env.Clock = shifted{s.env.Clock, 30 * 24 * time.Hour}
 			b.run(s)
 			r := b.arrivals(1)[0]
 			if string(r.Value) != "later" || !strings.HasPrefix(header(r, "delay.late.ms"), "8639") && !strings.HasPrefix(header(r, "delay.late.ms"), "8640") {

@@ -57,7 +57,7 @@ func (s *Service) currentPlan(ctx context.Context) (*plan, error) {
 		if err == nil {
 			return p, nil
 		}
-		if !env.Sleep(ctx, s.machine.Clock, replanPoll) {
+		if !env.Sleep(ctx, s.env.Clock, replanPoll) {
 			return nil, err
 		}
 	}

@@ -97,7 +97,7 @@ func TestAnOwnerRejectsARecreatedCommandTopic(t *testing.T) {
 	stop()
 	o := owner.New(owner.Options{
 		Partitions: 1, Logs: p.logs[0], Commands: p.commands, Cluster: s.cluster, Engine: statestore.Memory(), TrimInterval: s.trimInterval,
-		Clock: s.machine.Clock, StableClock: &owner.StableClock{}, FS: s.machine.FS, Counts: &owner.Counts{}, Log: slog.New(slog.DiscardHandler),
+		Clock: s.env.Clock, StableClock: &owner.StableClock{}, FS: s.env.FS, Counts: &owner.Counts{}, Log: slog.New(slog.DiscardHandler),
 	})
 	expectError := func(want string) {
 		ctx, cancel := context.WithTimeout(t.Context(), responseTimeout)

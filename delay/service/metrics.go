@@ -13,7 +13,7 @@ type collector = telemetry.PrometheusCollector
 // samples returns the current values of the metrics that metric.Delay declares.
 func (s *Service) samples() (out metric.Samples) {
 	waiting, bytes, held := map[string]int64{}, map[string]int64{}, map[string]int64{}
-	now, overdue, paused := s.machine.Clock.Now().UnixMilli(), 0.0, 0.0
+	now, overdue, paused := s.env.Clock.Now().UnixMilli(), 0.0, 0.0
 	for _, st := range s.health.statuses() {
 		for _, t := range st.Tiers {
 			waiting[t.Topic] += t.Waiting

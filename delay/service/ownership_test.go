@@ -66,7 +66,7 @@ func TestTwoOwners(t *testing.T) {
 	for n := range int32(4) {
 		other := owner.New(owner.Options{
 			Partition: n, Logs: p.logs[n], Commands: p.commands, Cluster: s.cluster, Engine: statestore.Memory(), Dir: "",
-			Clock: s.machine.Clock, StableClock: &owner.StableClock{}, FS: s.machine.FS, TrimInterval: time.Minute, Counts: &owner.Counts{}, Log: s.log,
+			Clock: s.env.Clock, StableClock: &owner.StableClock{}, FS: s.env.FS, TrimInterval: time.Minute, Counts: &owner.Counts{}, Log: s.log,
 		})
 		others.Go(func() { _ = other.Run(ctx) }) // it is fenced, or was not needed
 	}

@@ -249,7 +249,7 @@ func (s *Service) move(r *http.Request) (any, error) {
 	if err := rest.Read(r, maxBodyBytes, &to); err != nil || (to.Until == nil) == (to.MS == nil) {
 		return nil, rest.Errorf(http.StatusBadRequest, `want {"until": MILLISECONDS SINCE 1970} or {"ms": MILLISECONDS FROM NOW}`)
 	}
-	now := s.machine.Clock.Now().UnixMilli()
+	now := s.env.Clock.Now().UnixMilli()
 	var until int64
 	var err error
 	if to.Until != nil {

@@ -203,7 +203,7 @@ func (s *Service) runLoop(ctx context.Context, dir string) {
 	engine := pebble.New(pebble.Options{CacheBytes: indexMemory, Logger: s.log})
 	membership := member.Membership{}
 	tick := make(chan struct{}, 1)
-	timer := s.machine.Clock.AfterFunc(replanInterval, func() { env.Notify(tick) })
+	timer := s.env.Clock.AfterFunc(replanInterval, func() { env.Notify(tick) })
 	defer timer.Stop()
 	defer s.stopAll()
 	var unserved []string
@@ -301,7 +301,7 @@ func (s *Service) start(ctx context.Context, p *plan, n int32, dir string, engin
 	j := &job{logs: p.logs[n], stop: stop, done: make(chan struct{})}
 	j.owner = owner.New(owner.Options{
 		Partition: n, Partitions: int32(len(p.logs)), Logs: j.logs, Tiers: s.tiers.list(), Commands: p.commands, Cluster: s.cluster, Engine: engine, Dir: dir,
-		Clock: s.machine.Clock, StableClock: &s.stableClock, FS: s.machine.FS, CatchUp: s.config.CatchUp, TrimInterval: s.trimInterval, Counts: &s.counts, Log: s.log,
+		Clock: s.env.Clock, StableClock: &s.stableClock, FS: s.env.FS, CatchUp: s.config.CatchUp, TrimInterval: s.trimInterval, Counts: &s.counts, Log: s.log,
 		Layout: p.layout(), Verify: s.verify,
 	})
 	s.health.add(n, j.owner)
@@ -323,12 +323,12 @@ const (
 // supervise restarts an owner whenever it fails. Each run recovers what the previous one committed.
 func (s *Service) supervise(ctx context.Context, n int32, o *owner.Owner) {
 	for failures := 1; ; failures++ {
-		started := s.machine.Clock.Now()
+		started := s.env.Clock.Now()
 		err := o.Run(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		if s.machine.Clock.Now().Sub(started) > maxBackoff {
+		if s.env.Clock.Now().Sub(started) > maxBackoff {
 			failures = 1
 		}
 		backoff := env.Backoff{Min: minBackoff, Max: maxBackoff}
@@ -336,13 +336,13 @@ func (s *Service) supervise(ctx context.Context, n int32, o *owner.Owner) {
 			backoff.Min = minFencedBackoff
 		}
 		wait := backoff.Delay(failures)
-		s.health.recordError(n, err, s.machine.Clock.Now())
+		s.health.recordError(n, err, s.env.Clock.Now())
 		level := slog.LevelWarn
 		if errors.Is(err, owner.ErrUnlistedTier) { // needs an operator
 			level = slog.LevelError
 		}
 		s.log.Log(ctx, level, "restarting delay partition", slog.Int("partition", int(n)), slog.Any("error", err), slog.Duration("backoff", wait))
-		env.Sleep(ctx, s.machine.Clock, wait)
+		env.Sleep(ctx, s.env.Clock, wait)
 	}
 }
 

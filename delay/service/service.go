@@ -62,7 +62,7 @@ type Service struct {
 
 	config      Config
 	cluster     kafka.Cluster
-	machine     env.Env
+	env         env.Env
 	log         *slog.Logger
 	counts      owner.Counts
 	stableClock owner.StableClock
@@ -85,7 +85,7 @@ type Service struct {
 // New creates a service and opens the listener for its REST API. Run starts it.
 func New(c Config) (*Service, error) {
 	s := &Service{
-		config: c, machine: env.Real(), log: c.Log, ready: make(chan struct{}),
+		config: c, env: env.Real(), log: c.Log, ready: make(chan struct{}),
 		trimInterval: 10 * time.Second,
 		memberships:  make(chan member.Membership, 1), jobs: map[int32]*job{}, tiers: tiers{changed: make(chan struct{}, 1)},
 	}
@@ -93,7 +93,7 @@ func New(c Config) (*Service, error) {
 		s.log = slog.Default()
 	}
 	var err error
-	if s.cluster, err = kafka.FromProperties(c.Properties, func(name string) ([]byte, error) { return env.ReadFile(s.machine.FS, name) }); err != nil {
+	if s.cluster, err = kafka.FromProperties(c.Properties, func(name string) ([]byte, error) { return env.ReadFile(s.env.FS, name) }); err != nil {
 		return nil, err
 	}
 	if len(s.cluster.Brokers) == 0 {
@@ -109,7 +109,7 @@ func New(c Config) (*Service, error) {
 		return s, nil
 	}
 	s.listener = ops.New(ops.Options{
-		Net: s.machine.Net, Addr: c.Listen, Key: "listen", Metrics: registry.Handler(), Ready: s.ready, Failed: s.health.failed,
+		Net: s.env.Net, Addr: c.Listen, Key: "listen", Metrics: registry.Handler(), Ready: s.ready, Failed: s.health.failed,
 		API: s.handler, Log: s.log,
 	})
 	return s, s.listener.Listen(context.Background()) //nolint:forbidigo // New has no context: Run closes the listener
@@ -199,7 +199,7 @@ func (s *Service) awaitBroker(ctx context.Context) error {
 			return err
 		}
 		s.log.Warn("no broker is reachable; retrying", slog.Any("brokers", s.cluster.Brokers), slog.Any("error", err))
-		env.Backoff{Min: minBackoff, Max: maxBackoff}.Wait(ctx, s.machine.Clock, attempt)
+		env.Backoff{Min: minBackoff, Max: maxBackoff}.Wait(ctx, s.env.Clock, attempt)
 	}
 }
 

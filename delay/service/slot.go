@@ -39,7 +39,7 @@ func (s *Service) slot(ctx context.Context) (*slot, error) {
 	}
 	for n := range maxSlots {
 		sl := &slot{dir: filepath.Join(dir, "cluster-"+url.PathEscape(m.Cluster), strconv.Itoa(n))}
-		err := sl.acquire(s.machine)
+		err := sl.acquire(s.env)
 		if err == nil {
 			return sl, nil
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// Policy is a task's error handling policy: what happens to records that fail.
+// Policy is a task's error handling policy for records that fail.
 type Policy struct {
 	Connector          string
 	Task               int

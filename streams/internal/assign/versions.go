@@ -163,7 +163,7 @@ func (v *version) replaced(preferred []*pool) map[*pool]bool {
 	return replaced
 }
 
-// drains reports whether a replaced pool keeps running for now, because it has not drained a repartition topic that the
+// drains reports whether a replaced pool must keep running, because it has not drained a repartition topic that the
 // preferred version does not read. A pool that writes new input to such a topic would never finish, so it does not.
 func (b *balance) drains(p *pool, own, preferred *version) bool {
 	retired := func(topic string) bool { return len(own.writers(topic)) > 0 && !preferred.reads(topic) }
