@@ -181,15 +181,16 @@ func newJSONWriter(s *data.Schema) (WriteFunc, error) {
 	}, err
 }
 
-// CopyFields copies the named fields from one struct to another of the same type.
+// CopyFields copies the named fields from one struct to another of the same type, in which they are zero.
 func CopyFields(dst, src reflect.Value, names []string) error {
 	if !isRecord(dst.Type()) {
 		return fmt.Errorf("%v has no fields", dst.Type())
 	}
 	fields, err := fieldsOf(dst.Type())
 	for _, f := range fields {
-		if slices.Contains(names, f.name) {
-			dst.FieldByIndex(f.index).Set(src.FieldByIndex(f.index))
+		if _, ok := f.valueOf(src); ok && slices.Contains(names, f.name) {
+			// By address, because reflect does not copy an embedded field whose type is unexported.
+			f.set(dst.Addr().UnsafePointer(), reflect.NewAt(f.typ, f.enter(src.Addr().UnsafePointer())).Elem())
 		}
 	}
 	return err

@@ -228,14 +228,18 @@ func (d describer) record(t reflect.Type) (*data.Schema, getter, error) {
 		if s.Fields[i].Schema, getters[i], err = d.describe(f.typ, f.tag); err != nil {
 			return nil, nil, f.wrap(f.column, err)
 		}
-		if f.tag.optional { // so that a registry accepts it as a new column
+		if f.tag.optional || f.via != nil { // a registry accepts an optional column as a new one, and a nil pointer is null
 			s.Fields[i].Schema = s.Fields[i].Schema.OrNull()
 		}
 	}
 	return s, func(v reflect.Value) (_ any, err error) {
 		values := make(data.Struct, len(fields))
 		for i := range fields {
-			if values[i], err = getters[i](v.FieldByIndex(fields[i].index)); err != nil {
+			field, ok := fields[i].valueOf(v)
+			if !ok {
+				continue
+			}
+			if values[i], err = getters[i](field); err != nil {
 				return nil, fields[i].wrap(fields[i].column, err)
 			}
 		}

@@ -16,7 +16,8 @@ type field struct {
 	name   string // in Go
 	column string
 	index  []int
-	offset uintptr
+	via    []embedding
+	offset uintptr // in the struct that the last of via points to, or else in the outer one
 	typ    reflect.Type
 	tag    tag
 }
@@ -31,11 +32,15 @@ type tag struct {
 	precision int
 }
 
-// fieldsOf lists the exported fields of a struct, with those of embedded structs in their place.
-func fieldsOf(t reflect.Type) ([]field, error) {
+// fieldsOf lists the exported fields of a struct, with those of embedded structs in their place. outer holds the structs
+// that embed it.
+func fieldsOf(t reflect.Type, outer ...reflect.Type) ([]field, error) {
+	if slices.Contains(outer, t) {
+		return nil, errRecursive
+	}
 	var fields []field
 	for f := range t.Fields() {
-		more, err := expand(f)
+		more, err := expand(f, append(outer, t))
 		if err != nil {
 			return nil, fmt.Errorf("field %s: %w", f.Name, err)
 		}
@@ -49,25 +54,29 @@ func fieldsOf(t reflect.Type) ([]field, error) {
 	return fields, nil
 }
 
-func expand(f reflect.StructField) ([]field, error) {
+func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 	column, options, _ := strings.Cut(f.Tag.Get("row"), ",")
 	if column == "" {
 		column, _, _ = strings.Cut(f.Tag.Get("json"), ",")
 	}
-	embedded := f.Anonymous && column == "" && isRecord(f.Type)
+	inner := f.Type
+	if inner.Kind() == reflect.Pointer {
+		inner = inner.Elem()
+	}
+	embedded := f.Anonymous && isRecord(inner)
 	if column == "-" || !f.IsExported() && !embedded {
 		return nil, nil
 	}
-	if embedded {
-		fields, err := fieldsOf(f.Type)
-		for i := range fields {
-			fields[i].offset += f.Offset
-			fields[i].index = slices.Concat(f.Index, fields[i].index)
-		}
-		return fields, err
-	}
 	t, err := parseTag(options)
-	return []field{{name: f.Name, column: cmp.Or(column, snakeCase(f.Name)), index: f.Index, offset: f.Offset, typ: f.Type, tag: t}}, err
+	if err != nil || !embedded || column != "" {
+		return []field{{name: f.Name, column: cmp.Or(column, snakeCase(f.Name)), index: f.Index, offset: f.Offset, typ: f.Type, tag: t}}, err
+	}
+	fields, err := fieldsOf(inner, outer...)
+	for i := range fields {
+		fields[i].promote(f)
+		fields[i].tag.optional = fields[i].tag.optional || t.optional
+	}
+	return fields, err
 }
 
 func parseTag(options string) (t tag, err error) {

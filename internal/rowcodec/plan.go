@@ -256,6 +256,10 @@ func (c compiler) member(p *Plan, f field, names []string) (err error) {
 	if m.Plan, err = c.plan(s, f.typ, f.tag); err != nil {
 		return f.wrap(m.column, err)
 	}
+	if f.via != nil { // as a step of Enter, so that a null allocates nothing
+		m.Column.offset = 0
+		m.Plan.then(f.enter)
+	}
 	if p.members = append(p.members, m); m.at >= 0 {
 		p.Columns[m.at] = m.Column
 	}

@@ -174,6 +174,9 @@ func (p *Plan) storeRecord(at Pointer, v any, unchanged *[]string) error {
 		if err != nil {
 			return err
 		}
+		if value == nil && !m.Plan.Nullable && p.inNilStruct(m, v) {
+			continue
+		}
 		err = m.Plan.store(m.In(at), value, unchanged)
 		switch missing := errors.Is(err, ErrUnchanged); {
 		case err == nil:
@@ -186,9 +189,16 @@ func (p *Plan) storeRecord(at Pointer, v any, unchanged *[]string) error {
 		default:
 			return m.wrap(m.column, err)
 		}
-		reflect.NewAt(m.typ, m.In(at)).Elem().SetZero()
+		m.clear(p.typ, at)
 	}
 	return nil
+}
+
+// clear sets the member of a struct to zero.
+func (m *member) clear(record reflect.Type, at Pointer) {
+	if _, ok := m.valueOf(reflect.NewAt(record, at)); ok {
+		reflect.NewAt(m.typ, m.enter(at)).Elem().SetZero()
+	}
 }
 
 func (m *member) valueIn(record any) (any, error) {

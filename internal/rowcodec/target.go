@@ -109,7 +109,7 @@ func (t *Target) compile(s *data.Schema, form shape) (*Plan, error) {
 		if err != nil {
 			return nil, f.wrap(f.column, err)
 		}
-		p.then((&Column{offset: f.offset}).In)
+		p.then(f.enter)
 		if t.typ != t.inner {
 			p.then(allocate(t.inner))
 		}
