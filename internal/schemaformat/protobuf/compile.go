@@ -34,6 +34,7 @@ type compiler struct {
 	open    []string // the chain of imports that is being compiled
 	symbols linker.Symbols
 	loose   bool // drop custom options, and skip the checks that reading data does not need
+	pairs   int  // counts toward maxOneofPairs
 }
 
 func newCompiler(refs []schemaformat.Source, loose bool) *compiler {
@@ -93,6 +94,9 @@ func (c *compiler) compile(path, text string) (linker.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkOneofs(parsed.FileDescriptorProto().GetMessageType()); err != nil {
+		return nil, err
+	}
 	deps, err := c.imports(parsed.FileDescriptorProto().GetDependency())
 	if err != nil {
 		return nil, err
@@ -112,6 +116,29 @@ func (c *compiler) compile(path, text string) (linker.File, error) {
 	}
 	file.RemoveAST()
 	return file, handler.Error()
+}
+
+// maxOneofPairs bounds the time for linking and printing a schema with its imports. The linker searches all fields of a
+// message for each oneof, and for each field in one. An optional field of proto3 is a oneof of its own.
+const maxOneofPairs = 5000 * 5000
+
+func (c *compiler) checkOneofs(messages []*descriptorpb.DescriptorProto) error {
+	for _, m := range messages {
+		inOneofs := 0
+		for _, f := range m.GetField() {
+			if f.OneofIndex != nil {
+				inOneofs++
+			}
+		}
+		if c.pairs += max(inOneofs, len(m.GetOneofDecl())) * len(m.GetField()); c.pairs > maxOneofPairs {
+			return fmt.Errorf("too many fields are optional or in a oneof (%d of the %d in message %s): split it into smaller messages",
+				inOneofs, len(m.GetField()), m.GetName())
+		}
+		if err := c.checkOneofs(m.GetNestedType()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *compiler) compileDescriptor(path string, raw []byte) (linker.File, error) {

@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"encoding/base64"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -139,6 +140,23 @@ func TestBadSchemas(t *testing.T) {
 			if err == nil && !tolerated || err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("%.60q: got %v, want %q", text, err, want)
 			}
+		}
+	}
+}
+
+func TestTooManyFieldsInOneofs(t *testing.T) {
+	t.Parallel()
+	for _, c := range [][2]string{
+		{"message M { oneof o { %s } }", "bool f%d = %[1]d;"},
+		{"message Outer { message M { %s } }", "optional bool f%d = %[1]d;"},
+	} {
+		var fields []byte
+		for i := range 5001 {
+			fields = fmt.Appendf(fields, c[1], i+1)
+		}
+		_, err := Parse(proto3+fmt.Sprintf(c[0], fields), nil, true)
+		if err == nil || !strings.Contains(err.Error(), "5001 of the 5001 in message M") {
+			t.Errorf("%s: got %v", c[0], err)
 		}
 	}
 }
