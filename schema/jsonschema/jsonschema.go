@@ -5,6 +5,7 @@ package jsonschema
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -29,7 +30,8 @@ func Serde[T any](client *schema.Client, opts ...schema.Option) *Codec[T] {
 
 // SerdeWithSchema is like [Serde], but registers the given schema and validates each value that it writes. When it reads, a
 // property that a record lacks gets its default from that schema. If the schema is invalid, every call of the serde
-// returns that error.
+// returns that error. The text cannot have a $ref to another schema; to write with a registered schema that has references,
+// use [Serde] with [schema.UseLatest] or [schema.UseID].
 func SerdeWithSchema[T any](client *schema.Client, text string, opts ...schema.Option) *Codec[T] {
 	return newSerde[T](client, text, false, nil, opts)
 }
@@ -50,6 +52,10 @@ func newSerde[T any](client *schema.Client, text string, derived bool, err error
 	var own *format.Schema
 	if err == nil {
 		own, err = format.Parse(text, nil, false)
+	}
+	if missing, ok := errors.AsType[format.MissingReferenceError](err); ok {
+		err = fmt.Errorf("$ref %q is not in the text: define it there, "+
+			"or for a schema with references use jsonschema.Serde with schema.UseLatest", string(missing))
 	}
 	if err == nil {
 		s.fits, err = readerSchema(reflect.TypeFor[T]())

@@ -163,3 +163,11 @@ func TestErrors(t *testing.T) {
 		t.Errorf("got %v and %v", writeErr, readErr)
 	}
 }
+
+func TestGivenSchemaWithAReference(t *testing.T) {
+	t.Parallel()
+	_, err := jsonschema.SerdeWithSchema[any](registrytest.New().Client(), `{"$ref":"money.json"}`).Append(nil, "t", 1)
+	if err == nil || !strings.Contains(err.Error(), "use jsonschema.Serde with schema.UseLatest") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -11,7 +11,7 @@ import (
 )
 
 // Rows returns the option with which [rows.Serde] reads and writes the records of JsonSchemaConverter. The objects that it
-// writes allow no other properties, so adding a field is backward compatible.
+// writes allow no other properties, so adding a field is backward compatible. For keys, add [schema.ForKey].
 func Rows(client *schema.Client, opts ...schema.Option) rows.Option {
 	o := schemaclient.Apply(opts)
 	return rowcodec.Keyed(o.Key, func(key bool) rowcodec.Option { return rowsOption((*schemaclient.Client)(client), o.WithKey(key)) })

@@ -20,6 +20,14 @@ const (
 	rootURL = baseURL + "-"
 )
 
+// MissingReferenceError is a $ref that no reference resolves.
+type MissingReferenceError string
+
+func (e MissingReferenceError) Error() string {
+	return fmt.Sprintf("$ref %q is not among the references of the schema, and URLs and files are never fetched: "+
+		"register that schema, and add a reference with the text of the $ref as its name", string(e))
+}
+
 // loader gives the validator the references of a schema, and nothing else.
 type loader struct {
 	named  map[string]any // by the name of the reference
@@ -43,8 +51,7 @@ func (l *loader) compile(document any) (*lib.Schema, error) {
 	var invalid *lib.SchemaValidationError
 	switch {
 	case errors.As(err, &missing):
-		return nil, fmt.Errorf("$ref %q is not among the references of the schema, and URLs and files are never fetched: "+
-			"register that schema, and add a reference with the text of the $ref as its name", shortURL(missing.URL))
+		return nil, MissingReferenceError(shortURL(missing.URL))
 	case errors.As(err, &invalid):
 		return nil, fmt.Errorf("invalid JSON Schema: %s", strings.TrimSpace(strings.Trim(shortURL(invalid.URL), "#")+" "+causes(invalid.Err)))
 	case err != nil:
@@ -150,8 +157,8 @@ const maxExpansion = 100_000
 func checkExpansion(root *lib.Schema) error {
 	sizes := map[*lib.Schema]int{} // 0 while a subschema is being measured
 	queue := []*lib.Schema{root}
-	var measure func(n *lib.Schema) (int, error)
-	measure = func(n *lib.Schema) (int, error) {
+	var sizeOf func(n *lib.Schema) (int, error)
+	sizeOf = func(n *lib.Schema) (int, error) {
 		if size, seen := sizes[n]; seen && size == 0 {
 			return 0, fmt.Errorf("the $ref at %s leads back to itself: a schema may recur only within a property or an item", path(n))
 		} else if seen {
@@ -161,7 +168,7 @@ func checkExpansion(root *lib.Schema) error {
 		queue = append(queue, nested(n)...)
 		total := 1
 		for _, sub := range inPlace(n) {
-			size, err := measure(sub)
+			size, err := sizeOf(sub)
 			if err != nil {
 				return 0, err
 			}
@@ -173,7 +180,7 @@ func checkExpansion(root *lib.Schema) error {
 		return total, nil
 	}
 	for i := 0; i < len(queue); i++ { //nolint:intrange // the queue grows
-		if _, err := measure(queue[i]); err != nil {
+		if _, err := sizeOf(queue[i]); err != nil {
 			return err
 		}
 	}

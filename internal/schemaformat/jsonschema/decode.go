@@ -87,7 +87,7 @@ func mismatch(s *data.Schema, v any) error {
 func (sh *shape) unionValue(v any, o ConnectOptions) (_ any, err error) {
 	fields := make(data.Struct, len(sh.fields))
 	for i, selector := range sh.selectors {
-		if selector.Validate(v) == nil {
+		if o.validator.validate(selector, v) == nil {
 			fields[i], err = sh.fields[i].value(v, o)
 			return fields, err
 		}

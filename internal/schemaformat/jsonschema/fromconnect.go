@@ -23,6 +23,8 @@ type ConnectOptions struct {
 	OptionalUnlessRequired bool // also in a schema that a converter wrote, a property that is not required is optional
 	KeepNulls              bool // null in an optional field is not replaced with the field's default
 	ExactNumbers           bool // a number without a connect.type is read as a decimal with its own scale, not as a float64
+
+	validator *validator // chooses the branches of unions while a value is decoded
 }
 
 // FromConnect returns the JSON Schema for a Connect schema. For nil it is the schema that accepts everything.

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	lib "github.com/santhosh-tekuri/jsonschema/v6"
 
@@ -39,6 +40,10 @@ type Schema struct {
 	documents map[string]any // by URL, with the references
 	root      *lib.Schema
 	invalid   error // the reason why a leniently parsed schema has no root
+
+	named      map[string]any // the references, by name
+	limited    bool           // validation needs a validator
+	validators sync.Pool
 }
 
 // Parse parses a schema with its references. If lenient is set, a JSON object that is not a valid schema is accepted,
@@ -60,10 +65,11 @@ func Parse(text string, refs []schemaformat.Source, lenient bool) (*Schema, erro
 			return nil, fmt.Errorf("reference %q: %w", ref.Name, err)
 		}
 	}
-	s := &Schema{text: string(appendDocument(nil, document, false)), document: document, documents: l.loaded}
+	s := &Schema{text: string(appendDocument(nil, document, false)), document: document, documents: l.loaded, named: l.named}
 	if s.root, s.invalid = l.compile(document); s.invalid != nil && !lenient {
 		return nil, s.invalid
 	}
+	s.limited = s.invalid == nil && needsLimits(s.root)
 	return s, nil
 }
 
@@ -114,10 +120,12 @@ func (s *Schema) Validate(payload []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := s.root.Validate(v); err != nil {
-		return fmt.Errorf("the record does not match its JSON Schema: %s", causes(err))
-	}
-	return nil
+	return s.withValidator(v, func(c *validator) error {
+		if err := c.validate(s.root, v); err != nil {
+			return fmt.Errorf("the record does not match its JSON Schema: %s", causes(err))
+		}
+		return nil
+	})
 }
 
 // causes returns the first few innermost causes of a validation error on one line.

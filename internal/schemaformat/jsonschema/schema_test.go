@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstream/weir/internal/schemaformat"
 )
@@ -61,6 +62,7 @@ func TestInvalidSchemas(t *testing.T) {
 		`{'type':'record'}`:          "/type",
 		`{'pattern':'('}`:            "missing closing",
 		`{'pattern':'^(?=a'}`:        "missing closing",
+		`{'pattern':'(?<=a'}`:        "missing closing",
 		`{'maximum':1e999999}`:       "digits",
 		`{'$ref':'#/definitions/x'}`: "#/definitions/x",
 		`{'$ref':'#'}`:               "leads back to itself",
@@ -124,6 +126,15 @@ func TestValidate(t *testing.T) {
 		{`{'pattern':'^(?=.*[0-9)])(?!x).'}`, `'x1'`, "pattern"},
 		{`{'pattern':'^(?=.*[0-9)])(?!x).'}`, `'ab'`, "pattern"},
 		{`{'pattern':'(a)\\1(?<!b)'}`, `'aa'`, ""},
+		{`{'pattern':'(a)\\1'}`, `'ab'`, "pattern"},
+		{`{'pattern':'(?<=a)b$'}`, `'cb'`, "pattern"},
+		{`{'pattern':'(?<=a)b$'}`, `'ab\n'`, "pattern"},
+		{`{'pattern':'a(?!b)'}`, `'ab'`, "pattern"},
+		{`{'pattern':'^a{1001}'}`, `'a'`, "pattern"},
+		{`{'pattern':'^(?=a)a|b'}`, `'b'`, ""},
+		{`{'patternProperties':{'(?<!x)a':false}}`, `{'xa':1}`, ""},
+		{`{'patternProperties':{'(?<!x)a':false}}`, `{'ya':1}`, "/ya"},
+		{`{'items':{'$ref':'#'},'format':'date'}`, `['x']`, "not valid date"},
 		{`{}`, `{`, "not JSON"},
 		{`{}`, `1 2`, "text follows"},
 		{`{}`, `{'a':[1e999999]}`, "digits"},
@@ -132,6 +143,33 @@ func TestValidate(t *testing.T) {
 		_, err := parse(t, c[0]).FromJSON(nil, []byte(q(c[1])))
 		wantError(t, err, c[2])
 	}
+}
+
+func TestValidationIsBounded(t *testing.T) {
+	t.Parallel()
+	const branch = `{'type':'array','items':{'$ref':'#'}}`
+	deep := []byte(strings.Repeat("[", 60) + strings.Repeat("]", 60))
+	s := parse(t, `{'allOf':[`+branch+`,`+branch+`]}`)
+	wantError(t, s.Validate(deep), "too many steps")
+	wantError(t, s.Validate([]byte(`[[[]]]`)), "")
+
+	decode, err := parse(t, `{'anyOf':[{'allOf':[`+branch+`,`+branch+`]},{'type':'string'}]}`).Decoder(ConnectOptions{})
+	wantError(t, err, "")
+	_, err = decode(deep)
+	wantError(t, err, "too many steps")
+
+	// anyOf stops at its first match, so a limit on the worst case would refuse this record.
+	wantError(t, parse(t, `{'anyOf':[`+branch+`,`+branch+`]}`).Validate(deep), "")
+}
+
+func TestBacktrackingIsBounded(t *testing.T) {
+	t.Parallel()
+	s := parse(t, `{'not':{'pattern':'^(a+)+\\1$'}}`)
+	wantError(t, s.withValidator(nil, func(c *validator) error {
+		c.patternTime = time.Millisecond
+		return c.validate(s.root, strings.Repeat("a", 60)+"b")
+	}), "simplify the pattern")
+	wantError(t, s.Validate([]byte(`"ab"`)), "")
 }
 
 func TestStoredSchemaThatIsInvalid(t *testing.T) {

@@ -26,6 +26,7 @@ func (s *Schema) Properties() []string {
 }
 
 // Fits is Validate for a schema that was derived from a Go type. Like encoding/json, it ignores the case of names.
+// It needs no limits, because the only unions of such a schema are those with null.
 func (s *Schema) Fits(payload []byte) error {
 	v, err := DecodePayload(payload)
 	if err != nil || s.root.Validate(v) == nil {

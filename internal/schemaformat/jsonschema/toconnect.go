@@ -40,13 +40,23 @@ func (s *Schema) Decoder(o ConnectOptions) (func(payload []byte) (data.Value, er
 	return func(payload []byte) (data.Value, error) {
 		v, err := DecodePayload(payload)
 		if err == nil {
-			v, err = root.value(v, o)
+			v, err = s.convert(root, v, o)
 		}
 		if err != nil {
 			return data.Value{}, err
 		}
 		return data.Value{Schema: &root.schema, Data: v}, nil
 	}, nil
+}
+
+// convert converts a decoded record or default to Connect data.
+func (s *Schema) convert(sh *shape, v any, o ConnectOptions) (converted any, err error) {
+	err = s.withValidator(v, func(c *validator) (err error) {
+		o.validator = c
+		converted, err = sh.value(v, o)
+		return err
+	})
+	return converted, err
 }
 
 // maxShapes bounds a Connect schema, in which every use of a definition is spelled out.
@@ -252,7 +262,7 @@ func (m *mapper) annotate(sh *shape, n *lib.Schema) {
 		}
 	}
 	if n.Default != nil && *n.Default != nil {
-		if v, err := sh.value(*n.Default, m.options); err == nil { // JSON Schema allows a default that is no valid value
+		if v, err := m.convert(sh, *n.Default, m.options); err == nil { // JSON Schema allows a default that is no valid value
 			s.Default = v
 		}
 	}
