@@ -12,7 +12,7 @@ func protobufPackages() map[string]Package {
 			"connect/convert/internal/registered", "connect/plugin", "internal/schemaclient", format + "/...",
 		}},
 		"schema/protobuf": {MayImport: []string{
-			"internal/rowcodec", "internal/schemaclient", "internal/schemaformat", format + "/...", "schema", "schema/data",
+			"internal/rowcodec", "internal/schemaclient", "internal/schemaformat", format + "/...", "schema", "schema/data", "schema/rows",
 		}},
 	}
 }

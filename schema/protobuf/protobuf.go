@@ -19,7 +19,7 @@ import (
 	"github.com/weirstream/weir/schema"
 )
 
-// Codec is the serde that [Serde] returns. It is safe for concurrent use.
+// Codec is a serde for streams and consumer. It is safe for concurrent use. Create it with [Serde].
 type Codec[T proto.Message] struct {
 	client  *schemaclient.Client
 	options schemaclient.Options

@@ -7,11 +7,13 @@ import (
 	"github.com/weirstream/weir/internal/schemaformat/protobuf/protodata"
 	"github.com/weirstream/weir/schema"
 	"github.com/weirstream/weir/schema/data"
+	"github.com/weirstream/weir/schema/rows"
 )
 
-// Rows returns the option with which rows.Serde reads and writes Protobuf through a registry. A pointer is written as
+// Rows returns the option with which [rows.Serde] reads and writes Protobuf through a registry. A pointer is written as
 // an optional field. Both optional fields and wrapper types are read as nullable, and each field of a oneof as a column.
-func Rows(client *schema.Client, opts ...schema.Option) rowcodec.Option {
+// Protobuf has no null list or map, so a nil slice or map is read back as an empty one. For keys, add [schema.ForKey].
+func Rows(client *schema.Client, opts ...schema.Option) rows.Option {
 	o := schemaclient.Apply(opts)
 	return rowcodec.Keyed(o.Key, func(key bool) rowcodec.Option { return rowsOption((*schemaclient.Client)(client), o.WithKey(key)) })
 }

@@ -88,3 +88,16 @@ func TestRowsForKey(t *testing.T) {
 		t.Errorf("a JSON key beside a value with a schema id: %v", err)
 	}
 }
+
+func TestRowsReadNilCollectionsAsEmpty(t *testing.T) {
+	t.Parallel()
+	type row struct {
+		List  []string
+		Map   map[string]int64
+		Bytes []byte
+	}
+	s := rows.Serde[row](protobuf.Rows(registrytest.New().Client()))
+	if got := must(s.Decode("t", must(s.Append(nil, "t", row{})))); got.List == nil || got.Map == nil || got.Bytes != nil {
+		t.Errorf("got %#v", got)
+	}
+}
