@@ -156,7 +156,7 @@ func TestJSONRejectsInvalidOrLossyData(t *testing.T) {
 		"does not match its schema": {Schema: one, Data: plugin.Struct{}},
 		"not a Connect data type":   {Data: struct{}{}},
 		"more than the 1 decimal":   {Schema: &plugin.Schema{Kind: plugin.Bytes, Name: plugin.DecimalName, Params: map[string]string{"scale": "1"}}, Data: plugin.Decimal{Unscaled: big.NewInt(125), Scale: 2}},
-		"has no scale":              {Schema: &plugin.Schema{Kind: plugin.Bytes, Name: plugin.DecimalName}, Data: plugin.Decimal{Unscaled: big.NewInt(1)}},
+		"has no scale":              {Schema: &plugin.Schema{Kind: plugin.Bytes, Name: plugin.DecimalName, Params: map[string]string{"scale": "x"}}, Data: plugin.Decimal{Unscaled: big.NewInt(1)}},
 		"outside of 1970-01-01":     {Schema: &plugin.Schema{Kind: plugin.Int32, Name: plugin.TimeName}, Data: time.UnixMilli(-1)},
 		"the schema type int32":     {Schema: &plugin.Schema{Kind: plugin.Int32}, Data: time.UnixMilli(-1)},
 	} {
@@ -183,6 +183,22 @@ func TestJSONNullsAndDefaults(t *testing.T) {
 		if err != nil || string(got) != c.want || (got == nil) != (c.want == "") {
 			t.Errorf("%v, got %s, want %s", err, got, c.want)
 		}
+	}
+}
+
+// Each value of Protobuf's decimal has its own scale, and the schema need not have one.
+func TestJSONKeepsADecimalWithoutAScale(t *testing.T) {
+	c := converter(t, "JsonConverter", nil)
+	want := plugin.Value{
+		Schema: &plugin.Schema{Kind: plugin.Bytes, Name: plugin.DecimalName},
+		Data:   plugin.Decimal{Unscaled: bigInt("-123456789012345678901234567890"), Scale: 4},
+	}
+	text, err := c.Encode("t", want)
+	if err != nil || !strings.HasSuffix(string(text), `"payload":-12345678901234567890123456.7890}`) {
+		t.Fatalf("wrote %s, %v", text, err)
+	}
+	if got, err := c.Decode("t", text); err != nil || diffData(want, got) != "" {
+		t.Errorf("read %v, %v", got, err)
 	}
 }
 

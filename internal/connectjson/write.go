@@ -158,7 +158,7 @@ func elem(s *data.Schema) *data.Schema {
 }
 
 func (c Codec) appendDecimal(out []byte, s *data.Schema, d data.Decimal) ([]byte, error) {
-	if c.Numeric || s == nil {
+	if c.Numeric || s == nil || s.Params[data.ScaleParam] == "" { // bytes mean nothing without a scale, but a number has its own
 		return append(out, d.String()...), nil
 	}
 	raw, err := DecimalBytes(s, d)
