@@ -3,7 +3,6 @@ package connectjson
 import (
 	"fmt"
 	"math/big"
-	"slices"
 	"strconv"
 	"time"
 
@@ -54,22 +53,16 @@ func DecimalBytes(s *data.Schema, d data.Decimal) ([]byte, error) {
 }
 
 // TwosComplement encodes a number as Java's BigInteger does: big-endian, in the fewest bytes.
-func TwosComplement(n *big.Int) []byte {
+func TwosComplement(n *big.Int) []byte { return PaddedTwosComplement(n, 0) }
+
+// PaddedTwosComplement is TwosComplement in at least size bytes.
+func PaddedTwosComplement(n *big.Int, size int) []byte {
 	if n.Sign() >= 0 {
-		return leadingZero(n.Bytes())
+		return n.FillBytes(make([]byte, max(size, n.BitLen()/8+1)))
 	}
-	raw := new(big.Int).Not(n).Bytes() // -n-1: its inverted bits are n
-	raw = leadingZero(raw)
+	raw := PaddedTwosComplement(new(big.Int).Not(n), size) // -n-1: its inverted bits are n
 	for i := range raw {
 		raw[i] = ^raw[i]
-	}
-	return raw
-}
-
-// leadingZero prepends a zero byte if one is needed for the sign bit.
-func leadingZero(raw []byte) []byte {
-	if len(raw) == 0 || raw[0]&0x80 != 0 {
-		return slices.Insert(raw, 0, 0)
 	}
 	return raw
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/big"
 
 	"github.com/weirstream/weir/internal/schemaformat"
 )
@@ -248,17 +247,4 @@ func (n *Node) Scale() (int, bool) {
 	}
 	scale, _ := n.IntProp("scale")
 	return scale, scale >= -maxDecimalDigits && scale <= maxDecimalDigits
-}
-
-// DecimalBytes returns an integer in big-endian two's complement. The result has at least the given size.
-func DecimalBytes(i *big.Int, size int) []byte {
-	if i.Sign() >= 0 {
-		return i.FillBytes(make([]byte, max(size, i.BitLen()/8+1)))
-	}
-	inverse := new(big.Int).Not(i)
-	b := inverse.FillBytes(make([]byte, max(size, inverse.BitLen()/8+1)))
-	for j := range b {
-		b[j] = ^b[j]
-	}
-	return b
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/internal/connectjson"
 	"github.com/weirstream/weir/internal/schemaformat"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -183,7 +184,7 @@ func decimalBytes(n *Node, d data.Decimal, scale int) ([]byte, error) {
 	if precision, ok := n.IntProp("precision"); ok && len(digits) > precision {
 		return nil, fmt.Errorf("%.60s has more than the %d digits that its type allows", d, precision)
 	}
-	return DecimalBytes(scaled.Unscaled, n.Size), nil
+	return connectjson.PaddedTwosComplement(scaled.Unscaled, n.Size), nil
 }
 
 func appendScalar(dst []byte, n *Node, v any) ([]byte, bool) {

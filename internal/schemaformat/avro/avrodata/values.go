@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirstream/weir/internal/schemaformat/avro"
+	"github.com/weirstream/weir/internal/connectjson"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -89,13 +89,13 @@ func decimalBytes(d data.Decimal, scale, size int) ([]byte, error) {
 		d.Unscaled = new(big.Int)
 	}
 	if d.Scale == scale {
-		return avro.DecimalBytes(d.Unscaled, size), nil
+		return connectjson.PaddedTwosComplement(d.Unscaled, size), nil
 	}
 	scaled, exact := d.Rescale(scale)
 	if !exact {
 		return nil, fmt.Errorf("%.60s has more than the %d decimal places that its schema allows", d, scale)
 	}
-	return avro.DecimalBytes(scaled.Unscaled, size), nil
+	return connectjson.PaddedTwosComplement(scaled.Unscaled, size), nil
 }
 
 func structOf(s *data.Schema, v any) (data.Struct, error) {
