@@ -4,15 +4,22 @@
 // are those of github.com/twmb/avro, such as `avro:"age,default=18"`, `avro:"name,alias=title"` and
 // `avro:"price,decimal(10,2)"` for a big.Rat. A data.Decimal reads and writes the decimals of any schema, and is a string
 // in a schema that is derived from its struct.
+//
+// In a derived schema, a time.Time is a timestamp-nanos and a time.Duration is a long of nanoseconds, unless the tag names
+// another unit, as in `avro:"at,timestamp-millis"`. The zero time is written as the lowest timestamp-nanos.
 package avro
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/big"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	lib "github.com/twmb/avro"
 
@@ -20,46 +27,94 @@ import (
 	"github.com/weirstream/weir/internal/schemaformat"
 	format "github.com/weirstream/weir/internal/schemaformat/avro"
 	"github.com/weirstream/weir/schema"
+	"github.com/weirstream/weir/schema/data"
 )
 
-// Serde returns a serde whose schema is derived from T, which is a struct, a string, a number, a bool or a []byte.
+// Serde returns a serde whose schema is derived from T, which is a struct, a string, a number, a bool, a time or a []byte.
 //
 // It reads the records of any schema that fits T, whatever the names of its record types. Fields that T lacks are skipped.
 // A field of T that the record's schema lacks must be a pointer or have a default, and a field that can be null must be a
 // pointer, a slice or a map. Otherwise the error names the field. If T is any or map[string]any, the serde reads the
 // records of every schema, and writes only with [schema.UseLatest] or [schema.UseID].
 func Serde[T any](client *schema.Client, opts ...schema.Option) *Codec[T] {
-	own, err := schemaFor[T]()
-	return newSerde[T](client, local{schema: own, derived: true, options: typeOptions(reflect.TypeFor[T]())}, err, opts)
+	options, optionsErr := typeOptions(reflect.TypeFor[T]())
+	own, err := schemaFor[T](options)
+	return newSerde[T](client, local{schema: own, derived: true, options: options}, cmp.Or(optionsErr, err), opts)
 }
 
 // SerdeWithSchema is like [Serde], but registers and writes with the given schema, and reads with its defaults and aliases.
-// If the schema is invalid or does not fit T, every call of the serde returns that error.
+// If the schema is invalid or does not fit T, every call of the serde returns that error. The text must define every type
+// that it names; to write with a registered schema that has references, use [Serde] with [schema.UseLatest] or [schema.UseID].
 func SerdeWithSchema[T any](client *schema.Client, text string, opts ...schema.Option) *Codec[T] {
-	options := typeOptions(reflect.TypeFor[T]())
+	options, optionsErr := typeOptions(reflect.TypeFor[T]())
 	own, err := parse(&schemaclient.Schema{Text: text}, options)
+	if err != nil && strings.Contains(err.Error(), "unknown ") { // the library has no type for this error
+		err = fmt.Errorf("%w: define the type in the text, or for a schema with references use avro.Serde with schema.UseLatest", err)
+	}
 	// A type without a schema of its own, such as one with an interface field, is checked for each record.
-	if derived, _ := schemaFor[T](); err == nil && derived != nil {
+	if derived, _ := schemaFor[T](options); err == nil && derived != nil {
 		_, err = local{schema: derived, derived: true}.fit(own, false)
 	}
-	return newSerde[T](client, local{schema: own, options: options}, err, opts)
+	return newSerde[T](client, local{schema: own, options: options}, cmp.Or(optionsErr, err), opts)
+}
+
+// typeOptions returns the custom types that t needs. They are slower than the library's own.
+func typeOptions(t reflect.Type) (options []lib.SchemaOpt, err error) {
+	has := map[reflect.Type]bool{}
+	collectTypes(t, has)
+	if has[reflect.TypeFor[time.Time]()] {
+		options = append(options, nanosType())
+	}
+	if !has[reflect.TypeFor[data.Decimal]()] {
+		return options, nil
+	}
+	if has[reflect.TypeFor[big.Rat]()] { // a custom type applies to all decimals of a schema
+		return nil, errors.New("the type has both data.Decimal and big.Rat fields: use one of the two for all its decimals")
+	}
+	return append(options, decimalTypes()...), nil
+}
+
+// collectTypes adds t and the types of its parts that are encoded.
+func collectTypes(t reflect.Type, types map[reflect.Type]bool) {
+	if types[t] {
+		return
+	}
+	types[t] = true
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		collectTypes(t.Elem(), types)
+	case reflect.Struct:
+		for f := range t.Fields() {
+			if (f.IsExported() || f.Anonymous) && f.Tag.Get("avro") != "-" {
+				collectTypes(f.Type, types)
+			}
+		}
+	default:
+	}
 }
 
 // schemaFor returns the schema of a type, or nil if the type can hold the values of any schema.
-func schemaFor[T any]() (*lib.Schema, error) {
+func schemaFor[T any](options []lib.SchemaOpt) (*lib.Schema, error) {
 	t := reflect.TypeFor[T]()
 	if t == reflect.TypeFor[any]() || t == reflect.TypeFor[map[string]any]() {
 		return nil, nil
 	}
-	if t.Kind() == reflect.Struct || t.Kind() == reflect.Pointer {
-		return lib.SchemaFor[T]()
-	}
 	// The library derives only records.
-	wrapper, err := lib.SchemaFor[struct{ Value T }](lib.WithName("Wrapper"))
+	isRecord := t.Kind() == reflect.Pointer || t.Kind() == reflect.Struct && t != reflect.TypeFor[time.Time]()
+	derive, name := lib.SchemaFor[T], []lib.SchemaOpt(nil)
+	if !isRecord {
+		derive, name = lib.SchemaFor[struct{ Value T }], []lib.SchemaOpt{lib.WithName("Wrapper")}
+	}
+	derived, err := derive(name...)
 	if err != nil {
 		return nil, err
 	}
-	return wrapper.Root().Fields[0].Type.Schema()
+	root := derived.Root()
+	if !isRecord {
+		root = &root.Fields[0].Type
+	}
+	keepNanoseconds(root, t, nil)
+	return root.Schema(options...)
 }
 
 func parse(s *schemaclient.Schema, opts []lib.SchemaOpt) (*lib.Schema, error) {

@@ -96,6 +96,65 @@ func TestStructRoundTrip(t *testing.T) {
 	}
 }
 
+func TestTimesSurviveARoundTrip(t *testing.T) {
+	t.Parallel()
+	type span struct {
+		From time.Time `avro:"at"`
+		For  time.Duration
+	}
+	type stamp struct{ Stamped time.Time }
+	type visit struct {
+		stamp
+		At     time.Time `avro:"at,timestamp-millis"`
+		Left   *time.Time
+		Spans  []span
+		Last   span
+		ByName map[string]time.Time
+		Count  int64 `avro:"count,timestamp-micros"`
+	}
+	exact := time.Unix(1_700_000_000, 123_456_789).UTC()
+	for _, at := range []time.Time{exact, {}, time.Unix(-1, 1).UTC()} {
+		long := span{at, 1000*time.Hour + 1}
+		roundTripOf(t, visit{stamp{at}, at.Truncate(time.Second), &at, []span{long}, long, map[string]time.Time{"a": at}, 7})
+		roundTripOf(t, at)
+	}
+	roundTripOf(t, time.Nanosecond)
+	if a, b := roundTripOf(t, exact), roundTripOf(t, exact.Add(1)); string(a) == string(b) {
+		t.Error("two keys have the same bytes")
+	}
+
+	client := registrytest.New().Client()
+	s := avro.Serde[visit](client)
+	record, err := s.Append(nil, "t", visit{At: exact})
+	errorHas(t, err, "")
+	if got, err := s.Decode("t", record); err != nil || !got.At.Equal(exact.Truncate(time.Millisecond)) || got.Left != nil {
+		t.Errorf("with a unit in the tag: got %v, %v", got, err)
+	}
+	type evolved struct {
+		stamp
+		Added int32 `avro:"added,default=1"`
+	}
+	if got, err := avro.Serde[evolved](client).Decode("t", record); err != nil || got != (evolved{Added: 1}) {
+		t.Errorf("into another struct: got %v, %v", got, err)
+	}
+	_, err = s.Append(nil, "t", visit{stamp: stamp{time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)}})
+	errorHas(t, err, "Stamped")
+	errorHas(t, err, "use timestamp-micros")
+}
+
+func TestUnsupportedSerdesSayWhatToDo(t *testing.T) {
+	t.Parallel()
+	type mixed struct {
+		A data.Decimal
+		B *big.Rat `avro:"b,decimal(10,2)"`
+	}
+	client := registrytest.New().Client()
+	_, err := avro.Serde[mixed](client).Append(nil, "t", mixed{})
+	errorHas(t, err, "use one of the two")
+	_, err = avro.SerdeWithSchema[any](client, recordSchema(`{'name':'owner','type':'a.Person'}`)).Append(nil, "t", nil)
+	errorHas(t, err, "for a schema with references use avro.Serde with schema.UseLatest")
+}
+
 func TestStructReadsTheTypesOfTheWriter(t *testing.T) {
 	t.Parallel()
 	type part struct {

@@ -1,7 +1,6 @@
 package avro
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -13,11 +12,8 @@ import (
 	"github.com/weirstream/weir/schema/data"
 )
 
-// typeOptions returns the options that make Avro's decimals data.Decimal, if the type has such a field.
-func typeOptions(t reflect.Type) []lib.SchemaOpt {
-	if !hasDecimal(t, map[reflect.Type]bool{}) {
-		return nil
-	}
+// decimalTypes returns the options that make Avro's decimals data.Decimal.
+func decimalTypes() []lib.SchemaOpt {
 	return []lib.SchemaOpt{lib.CustomType{
 		LogicalType: "decimal",
 		GoType:      reflect.TypeFor[data.Decimal](),
@@ -49,28 +45,5 @@ func encodeDecimal(v any, n *lib.SchemaNode) (any, error) {
 	if !rounded.Equal(d) || len(strings.TrimPrefix(rounded.Unscaled.String(), "-")) > n.Precision {
 		return nil, fmt.Errorf("the number does not fit in decimal(%d,%d): round it, or widen the schema", n.Precision, n.Scale)
 	}
-	raw := connectjson.TwosComplement(rounded.Unscaled)
-	if missing := n.Size - len(raw); missing > 0 { // a fixed type repeats the sign
-		raw = append(bytes.Repeat([]byte{byte(int8(raw[0]) >> 7)}, missing), raw...)
-	}
-	return raw, nil
-}
-
-func hasDecimal(t reflect.Type, seen map[reflect.Type]bool) bool {
-	if seen[t] {
-		return false
-	}
-	seen[t] = true
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
-		return hasDecimal(t.Elem(), seen)
-	case reflect.Struct:
-		for f := range t.Fields() {
-			if hasDecimal(f.Type, seen) {
-				return true
-			}
-		}
-	default:
-	}
-	return t == reflect.TypeFor[data.Decimal]()
+	return connectjson.PaddedTwosComplement(rounded.Unscaled, n.Size), nil
 }

@@ -62,7 +62,7 @@ func (l local) encoder(s *schemaclient.Schema, own bool) (*coding, error) {
 	if err != nil || !f.skips && !f.resolve {
 		return c, err
 	}
-	// The types of a derived schema would cut times to milliseconds, and turn decimals into text.
+	// The types of a derived schema may have other units of time, and would turn decimals into text.
 	if c.via = l.schema; l.derived {
 		c.via, err = f.root.Schema(append(slices.Clip(l.options), lib.WithLaxNames(nil))...)
 	}
