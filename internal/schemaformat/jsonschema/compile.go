@@ -23,6 +23,7 @@ const (
 // MissingReferenceError is a $ref that no reference resolves.
 type MissingReferenceError string
 
+// Error says how to add the reference.
 func (e MissingReferenceError) Error() string {
 	return fmt.Sprintf("$ref %q is not among the references of the schema, and URLs and files are never fetched: "+
 		"register that schema, and add a reference with the text of the $ref as its name", string(e))

@@ -188,3 +188,13 @@ func TestStoredSchemaThatIsInvalid(t *testing.T) {
 		t.Errorf("got %v", d)
 	}
 }
+
+func TestListOfTypesInASchemaWithReferences(t *testing.T) {
+	t.Parallel()
+	decode, err := parse(t, `{'$ref':'#/definitions/a','definitions':{'a':{'type':['integer','string']}}}`).Decoder(ConnectOptions{})
+	wantError(t, err, "")
+	for _, payload := range []string{`1`, `"a"`} {
+		_, err := decode([]byte(payload))
+		wantError(t, err, "")
+	}
+}

@@ -104,10 +104,12 @@ func (s *Schema) withValidator(record any, use func(*validator) error) (err erro
 
 // validate validates a value with a subschema of the validator's schema.
 func (c *validator) validate(n *lib.Schema, v any) error {
-	if c != nil && n.Bool == nil {
-		n = c.subschemas[n.Location]
+	if c == nil || n.Bool != nil {
+		return n.Validate(v)
 	}
-	return n.Validate(v)
+	counted := *c.subschemas[n.Location]
+	counted.Types = n.Types // n may be one of the copies that byType makes
+	return counted.Validate(v)
 }
 
 // measure returns the number of values in decoded JSON, and their depth.
