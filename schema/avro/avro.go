@@ -5,8 +5,8 @@
 // `avro:"price,decimal(10,2)"` for a big.Rat. A data.Decimal reads and writes the decimals of any schema, and is a string
 // in a schema that is derived from its struct.
 //
-// In a derived schema, a time.Time is a timestamp-nanos and a time.Duration is a long of nanoseconds, unless the tag names
-// another unit, as in `avro:"at,timestamp-millis"`. The zero time is written as the lowest timestamp-nanos.
+// In a derived schema, a time.Time is a timestamp-micros and a time.Duration is a long of nanoseconds, unless the tag names
+// another unit, as in `avro:"at,timestamp-millis"`.
 package avro
 
 import (
@@ -59,19 +59,16 @@ func SerdeWithSchema[T any](client *schema.Client, text string, opts ...schema.O
 }
 
 // typeOptions returns the custom types that t needs. They are slower than the library's own.
-func typeOptions(t reflect.Type) (options []lib.SchemaOpt, err error) {
+func typeOptions(t reflect.Type) ([]lib.SchemaOpt, error) {
 	has := map[reflect.Type]bool{}
 	collectTypes(t, has)
-	if has[reflect.TypeFor[time.Time]()] {
-		options = append(options, nanosType())
-	}
 	if !has[reflect.TypeFor[data.Decimal]()] {
-		return options, nil
+		return nil, nil
 	}
 	if has[reflect.TypeFor[big.Rat]()] { // a custom type applies to all decimals of a schema
 		return nil, errors.New("the type has both data.Decimal and big.Rat fields: use one of the two for all its decimals")
 	}
-	return append(options, decimalTypes()...), nil
+	return decimalTypes(), nil
 }
 
 // collectTypes adds t and the types of its parts that are encoded.
@@ -113,7 +110,7 @@ func schemaFor[T any](options []lib.SchemaOpt) (*lib.Schema, error) {
 	if !isRecord {
 		root = &root.Fields[0].Type
 	}
-	keepNanoseconds(root, t, nil)
+	refineUnits(root, t, nil)
 	return root.Schema(options...)
 }
 

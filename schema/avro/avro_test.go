@@ -112,14 +112,14 @@ func TestTimesSurviveARoundTrip(t *testing.T) {
 		ByName map[string]time.Time
 		Count  int64 `avro:"count,timestamp-micros"`
 	}
-	exact := time.Unix(1_700_000_000, 123_456_789).UTC()
-	for _, at := range []time.Time{exact, {}, time.Unix(-1, 1).UTC()} {
+	exact := time.Unix(1_700_000_000, 123_456_000).UTC()
+	for _, at := range []time.Time{exact, {}, time.Unix(-1, 1000).UTC(), time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)} {
 		long := span{at, 1000*time.Hour + 1}
 		roundTripOf(t, visit{stamp{at}, at.Truncate(time.Second), &at, []span{long}, long, map[string]time.Time{"a": at}, 7})
 		roundTripOf(t, at)
 	}
 	roundTripOf(t, time.Nanosecond)
-	if a, b := roundTripOf(t, exact), roundTripOf(t, exact.Add(1)); string(a) == string(b) {
+	if a, b := roundTripOf(t, exact), roundTripOf(t, exact.Add(time.Microsecond)); string(a) == string(b) {
 		t.Error("two keys have the same bytes")
 	}
 
@@ -137,9 +137,6 @@ func TestTimesSurviveARoundTrip(t *testing.T) {
 	if got, err := avro.Serde[evolved](client).Decode("t", record); err != nil || got != (evolved{Added: 1}) {
 		t.Errorf("into another struct: got %v, %v", got, err)
 	}
-	_, err = s.Append(nil, "t", visit{stamp: stamp{time.Date(9999, 12, 31, 0, 0, 0, 0, time.UTC)}})
-	errorHas(t, err, "Stamped")
-	errorHas(t, err, "use timestamp-micros")
 }
 
 func TestUnsupportedSerdesSayWhatToDo(t *testing.T) {

@@ -2,8 +2,6 @@ package avro
 
 import (
 	"cmp"
-	"fmt"
-	"math"
 	"reflect"
 	"slices"
 	"strings"
@@ -12,52 +10,27 @@ import (
 	lib "github.com/twmb/avro"
 )
 
-// zeroNanos stands for the zero time.Time, which is outside the range of timestamp-nanos.
-const zeroNanos int64 = math.MinInt64
-
-// nanosType returns the option with which timestamp-nanos also holds the zero time.
-func nanosType() lib.SchemaOpt {
-	return lib.CustomType{
-		LogicalType: "timestamp-nanos",
-		GoType:      reflect.TypeFor[time.Time](),
-		Encode: func(v any, _ *lib.SchemaNode) (any, error) {
-			t, _ := v.(time.Time)
-			if t.IsZero() {
-				return zeroNanos, nil
-			}
-			if n := t.UnixNano(); n != zeroNanos && time.Unix(0, n).Equal(t) {
-				return n, nil
-			}
-			return nil, fmt.Errorf("%v is outside the years 1678 to 2261 of timestamp-nanos: use timestamp-micros in the tag or the schema", t)
-		},
-		Decode: func(v any, _ *lib.SchemaNode) (any, error) {
-			if n, _ := v.(int64); n != zeroNanos {
-				return time.Unix(0, n).UTC(), nil
-			}
-			return time.Time{}, nil
-		},
-	}
-}
-
-// keepNanoseconds changes the types that the library has derived from t, so that a time or a duration without a unit
+// refineUnits changes the types that the library has derived from t, so that a time or a duration without a unit
 // in its tag is not cut to milliseconds. tag holds the options of the field.
-func keepNanoseconds(n *lib.SchemaNode, t reflect.Type, tag []string) {
+//
+// A time gets microseconds. timestamp-nanos cannot hold the zero time or the year 9999, and many readers do not know it.
+func refineUnits(n *lib.SchemaNode, t reflect.Type, tag []string) {
 	switch t = indirect(t); {
 	case slices.Contains(tag, n.LogicalType) && n.LogicalType != "":
 	case n.Type == "union":
 		for i := range n.Branches {
-			keepNanoseconds(&n.Branches[i], t, tag)
+			refineUnits(&n.Branches[i], t, tag)
 		}
 	case n.LogicalType == "timestamp-millis" && t == reflect.TypeFor[time.Time]():
-		n.LogicalType = "timestamp-nanos"
+		n.LogicalType = "timestamp-micros"
 	case n.LogicalType == "time-millis" && t == reflect.TypeFor[time.Duration]():
 		*n = lib.SchemaNode{Type: "long"}
 	case n.Type == "array" || n.Type == "map":
-		keepNanoseconds(cmp.Or(n.Items, n.Values), t.Elem(), nil)
+		refineUnits(cmp.Or(n.Items, n.Values), t.Elem(), nil)
 	}
 	for i := range n.Fields {
 		if field, options := goField(t, n.Fields[i].Name); field != nil {
-			keepNanoseconds(&n.Fields[i].Type, field, options)
+			refineUnits(&n.Fields[i].Type, field, options)
 		}
 	}
 }
