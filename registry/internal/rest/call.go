@@ -73,6 +73,20 @@ func immutable(q query) handler {
 	}
 }
 
+// byID answers a query for an id. The parameter subject chooses the context through an alias or a search, and a lagging
+// state may choose one in which the id means another schema. So it answers only if that very subject has the id.
+func byID(q query) handler {
+	return func(c *call) (any, error) {
+		subject := subjects.Qualify(subjects.DefaultContext, c.qualify(c.query.Get("subject")))
+		if _, name := subjects.Split(subject); name != "" {
+			if v, err := c.findID(c.store.State()); err != nil || v.Subject != subject {
+				return fresh(q)(c)
+			}
+		}
+		return immutable(q)(c)
+	}
+}
+
 // update runs a command and returns its result.
 func update[T any](c *call, command func(*subjects.State) (T, []subjects.Record, error)) (result T, err error) {
 	err = c.store.Update(c.Context(), func(s *subjects.State) (records []subjects.Record, err error) {
@@ -83,6 +97,12 @@ func update[T any](c *call, command func(*subjects.State) (T, []subjects.Record,
 		return records, err
 	})
 	return result, err
+}
+
+// PathValue returns a wildcard of the path, which withoutContext has left escaped.
+func (c *call) PathValue(name string) string {
+	value, _ := url.PathUnescape(c.Request.PathValue(name)) // an escaped path is valid
+	return value
 }
 
 // flag reads a boolean parameter. Python's client writes True.

@@ -39,8 +39,8 @@ func routes() map[string]handler {
 
 		"GET /schemas":                   fresh(listSchemas),
 		"GET /schemas/types":             fresh(listTypes),
-		"GET /schemas/ids/{id}":          immutable(schemaByID),
-		"GET /schemas/ids/{id}/schema":   immutable(bare(schemaByID)),
+		"GET /schemas/ids/{id}":          byID(schemaByID),
+		"GET /schemas/ids/{id}/schema":   byID(bare(schemaByID)),
 		"GET /schemas/ids/{id}/subjects": fresh(subjectsOfID),
 		"GET /schemas/ids/{id}/versions": fresh(versionsOfID),
 		"GET /schemas/guids/{guid}":      immutable(schemaByGUID),
@@ -93,6 +93,7 @@ func serve(store Store, handle handler) http.Handler {
 type contextKey struct{}
 
 // withoutContext moves the prefix /contexts/NAME from the path into the request's context, and drops a final slash.
+// It leaves the path escaped, because http.ServeMux would take the subject "/" for a final slash.
 func withoutContext(r *http.Request) *http.Request {
 	ctx, path := r.Context(), "/"+strings.Trim(r.URL.EscapedPath(), "/")
 	if parts := strings.SplitN(path, "/", 4); len(parts) == 4 && parts[1] == "contexts" {
@@ -100,8 +101,7 @@ func withoutContext(r *http.Request) *http.Request {
 		ctx, path = context.WithValue(ctx, contextKey{}, contextName(name)), "/"+parts[3]
 	}
 	r = r.Clone(ctx)
-	r.URL.RawPath = path
-	r.URL.Path, _ = url.PathUnescape(path)
+	r.URL.Path, r.URL.RawPath = path, ""
 	return r
 }
 
@@ -119,7 +119,7 @@ func noRoute(mux *http.ServeMux, w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if len(allowed) == 0 {
-		fail(w, r, rest.Errorf(http.StatusNotFound, "the schema registry has no route %s", r.URL.EscapedPath()))
+		fail(w, r, rest.Errorf(http.StatusNotFound, "the schema registry has no route %s", r.URL.Path))
 		return
 	}
 	w.Header().Set("Allow", strings.Join(allowed, ", "))

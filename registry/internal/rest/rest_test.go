@@ -3,6 +3,7 @@ package rest_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -225,4 +226,55 @@ func TestNoMissIsReportedWithoutBrokers(t *testing.T) {
 		"GET /subjects", "50002",
 		`POST /subjects/s/versions {"schema":"\"long\""}`, "50002",
 	)
+}
+
+// lagging is a store that has not yet read the end of its topic.
+type lagging struct {
+	cutOff
+	current *subjects.State
+}
+
+func (l lagging) Refresh(context.Context) (*subjects.State, error) { return l.current, nil }
+
+func TestLaggingInstanceDoesNotAnswerFromAnotherContext(t *testing.T) {
+	t.Parallel()
+	s := subjects.New(subjects.Options{Formats: all.Formats()})
+	apply := func(_ any, records []subjects.Record, err error) {
+		for _, r := range records {
+			err = errors.Join(err, s.Apply(r))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	apply(s.Register("s", subjects.Request{Text: `"int"`}))
+	apply(s.SetConfig(":.c:moved", subjects.Config{Alias: new(":.:s")}))
+	old := cutOff{s.Clone()}
+	apply(s.Register(":.c:x", subjects.Request{Text: `"long"`}))
+	apply(s.SetConfig("alias", subjects.Config{Alias: new(":.c:x")}))
+	apply(s.DeleteConfig(":.c:moved"))
+	for _, subject := range []string{":.c:x", ":.c:", "x", "alias", ":.c:moved"} {
+		play(t, rest.New(lagging{old, s}),
+			"GET /schemas/ids/1/schema?subject="+subject, `"long"`,
+			"GET /schemas/ids/1?subject="+subject, "~long")
+		play(t, rest.New(old), "GET /schemas/ids/1?subject="+subject, "50002")
+	}
+	play(t, rest.New(lagging{old, s}), "GET /schemas/ids/1/schema?subject=unknown", `"int"`)
+	play(t, rest.New(old), "GET /schemas/ids/1/schema?subject=s", `"int"`, "GET /schemas/ids/1/schema?subject=:.:", `"int"`)
+}
+
+func TestSubjectsThatLookLikePaths(t *testing.T) {
+	t.Parallel()
+	for segment, name := range map[string]string{
+		"%2F": "/", "%2f": "/", "%2F%2F": "//", "%2E": ".", "%2E%2E": "..", "a%2F%2Fb": "a//b", "a%2F..%2Fb": "a/../b", "%252F": "%2F",
+	} {
+		play(t, registrytest.New(),
+			"POST /subjects/"+segment+"/versions "+body("R", "", ""), `{"id":1}`,
+			"GET /subjects", `["`+name+`"]`,
+			"POST /subjects/"+segment+" "+body("R", "", ""), `~"version":1`,
+			"PUT /contexts/.c/config/"+segment+` {"compatibility":"NONE"}`, "~NONE",
+			"GET /config/:.c:"+segment, "~NONE",
+			"DELETE /subjects/"+segment, "[1]",
+		)
+	}
 }
