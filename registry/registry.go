@@ -94,7 +94,7 @@ func New(c Config) (*Server, error) {
 	}
 	s := &Server{stopped: make(chan struct{}), store: topicstore.New(topicstore.Options{
 		Cluster: cluster, Clock: e.Clock, Topic: cmp.Or(c.Topic, "_schemas"), TakeOver: c.TakeOver, Group: c.TakeOverGroup,
-		State: subjects.Options{Formats: cached(all.Formats()), Level: level},
+		State: subjects.Options{Formats: cached(all.Formats()), Level: level, Fingerprints: new(sync.Map)},
 	})}
 	metrics := telemetry.Collector{Metrics: metric.Registry(), Samples: s.samples}
 	s.collector = metrics

@@ -109,11 +109,20 @@ func (s *State) reprint(c *candidate, lenient, normalize bool) (err error) {
 		}
 	}
 	if c.Type == schemaformat.Protobuf {
-		sum := sha256.Sum256([]byte(c.parsed.Identity()))
-		c.Fingerprint = hex.EncodeToString(sum[:16])
+		c.Fingerprint = fingerprint(c.Type, c.parsed)
 	}
 	c.GUID = c.guid()
 	return nil
+}
+
+// fingerprint returns a digest that does not depend on how a schema was printed.
+func fingerprint(format schemaformat.Type, parsed schemaformat.Schema) string {
+	text := parsed.Text
+	if format == schemaformat.Protobuf {
+		text = parsed.Identity
+	}
+	sum := sha256.Sum256([]byte(text()))
+	return hex.EncodeToString(sum[:16])
 }
 
 func sortedReferences(references []Reference) []Reference {

@@ -2,6 +2,7 @@ package subjects
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 
@@ -61,11 +62,17 @@ func (s *State) checkMode(subject string, r Request) error {
 	return nil
 }
 
+// nextVersion skips the numbers that dangling references name, which another registry may have left. A new schema with
+// such a number would change the meaning of the schemas that refer to it.
 func (s *State) nextVersion(subject string) int {
+	next := 1
 	if versions := s.versions[subject]; len(versions) > 0 {
-		return versions[len(versions)-1].Version + 1
+		next = versions[len(versions)-1].Version + 1
 	}
-	return 1
+	for len(s.referrers[versionKey{subject, next}]) > 0 {
+		next++
+	}
+	return next
 }
 
 // assignNew checks a candidate and gives it an id and a version. It returns the soft-deleted versions that it replaces.
@@ -103,13 +110,58 @@ func (c *candidate) adopt(v *Schema) {
 func (s *State) twin(c *candidate) *Schema {
 	for _, text := range []string{c.Text, c.sent, c.Fingerprint} {
 		for _, v := range s.byContent[c.contentKey(text)] {
-			// Another registry may have given one id to two schemas. Such an id is not used again.
-			if !slices.ContainsFunc(s.byID[idKey{contextOf(v.Subject), v.ID}], func(o *Schema) bool { return o.Text != v.Text }) {
+			if !isAmbiguous(s.byID[idKey{contextOf(v.Subject), v.ID}]) {
 				return v
 			}
 		}
 	}
+	if s.takenOver {
+		return s.reprintedTwin(c)
+	}
 	return nil
+}
+
+// isAmbiguous reports whether another registry has given one id to two schemas. Such an id is not used again.
+func isAmbiguous(uses []*Schema) bool {
+	return slices.ContainsFunc(uses, func(v *Schema) bool { return v.Text != uses[0].Text })
+}
+
+// reprintedTwin is twin for the texts that another registry has printed in its own way. It chooses the lowest id.
+func (s *State) reprintedTwin(c *candidate) (twin *Schema) {
+	context, want := contextOf(c.Subject), fingerprint(c.Type, c.parsed)
+	for key, uses := range s.byID {
+		v := uses[0]
+		if key.context != context || v.Type != c.Type || !slices.Equal(v.References, c.References) || !v.hasContract(c.Metadata, c.RuleSet) {
+			continue
+		}
+		if (twin == nil || v.ID < twin.ID) && s.storedFingerprint(v) == want && !isAmbiguous(uses) {
+			twin = v
+		}
+	}
+	return twin
+}
+
+// storedFingerprint returns the fingerprint of a version, or "" if it cannot be parsed. It is computed at its first use
+// and not by Apply, because that would delay the start, and the references may come later in a compacted log.
+func (s *State) storedFingerprint(v *Schema) string {
+	if v.Fingerprint != "" {
+		return v.Fingerprint
+	}
+	cache, key := s.options.Fingerprints, [2]any{idKey{contextOf(v.Subject), v.ID}, v.GUID}
+	if cache != nil {
+		if known, ok := cache.Load(key); ok {
+			return fmt.Sprint(known)
+		}
+	}
+	parsed, err := s.parse(v, true)
+	if err != nil {
+		return ""
+	}
+	sum := fingerprint(v.Type, parsed)
+	if cache != nil {
+		cache.Store(key, sum)
+	}
+	return sum
 }
 
 // assignImported gives a candidate the id and the version that the request names, if they mean nothing else.

@@ -107,6 +107,14 @@ func (x index[K]) remove(key K, v *Schema) {
 type Options struct {
 	Formats []schemaformat.Format
 	Level   Level // the level where no config names one; the default is Backward
+	// Fingerprints spares parsing all schemas for each new one after a takeover. It may be nil.
+	Fingerprints Cache
+}
+
+// Cache is a map that is safe for concurrent use, such as a sync.Map.
+type Cache interface {
+	Load(key any) (value any, ok bool)
+	Store(key, value any)
 }
 
 // State is the content of a registry. Only Apply and KeepIDs change it; the other methods may run concurrently.

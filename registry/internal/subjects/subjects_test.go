@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/weirstream/weir/internal/schemaformat"
@@ -486,4 +487,38 @@ func TestCompactionChangesNothing(t *testing.T) {
 		lossy := &world{State: empty(), t: t} // not even an arbitrary subset stops the replay
 		lossy.apply(slices.DeleteFunc(w.log, func(Record) bool { return random.IntN(2) == 0 })...)
 	}
+}
+
+func TestSchemaThatAnotherRegistryPrintedKeepsItsID(t *testing.T) {
+	w := newWorld(t)
+	w.options.Fingerprints = new(sync.Map)
+	base := Reference{"B", "base", 1}
+	w.apply(
+		stored("top", 1, 1, "t  u", base), stored("base", 1, 2, "x"), // compaction may leave a reference after its user
+		stored("copy", 1, 9, "a   b"), stored("a", 1, 3, "a  b"), stored("broken", 1, 4, "!"), stored(":.c:a", 1, 1, "c  d"),
+		schemaRecord(Schema{Subject: "p", Version: 1, ID: 5, Type: schemaformat.Protobuf, Text: "p # as printed there"}),
+		stored("one", 1, 6, "e  f"), stored("other", 1, 6, "g"),
+		Record{Key: []byte(`{"keytype":"NOOP","magic":0}`), Foreign: true},
+	)
+	w.apply(w.TakeOver()...)
+	w.do(w.DeleteSubject("a", false)) // the record is now this registry's, and the text is not
+	w.add("new-a", "a b").is("new-a/1=3")
+	w.add("new-a", "a b").is("new-a/1=3")
+	w.add("new-top", "t u", base).is("new-top/1=1")
+	w.do(w.Register("new-p", Request{Text: "p", Type: schemaformat.Protobuf})).is("new-p/1=5")
+	w.add("no-reference", "t u").is("no-reference/1=10")
+	w.add("other-context", "c d").is("other-context/1=11")
+	w.add("other-type", "p").is("other-type/1=12")
+	w.add("ambiguous", "e f").is("ambiguous/1=13")
+	w.do(w.Register("contract", Request{Text: "a b", Metadata: json.RawMessage(`{"properties":{"k":"v"}}`)})).is("contract/1=14")
+}
+
+func TestVersionOfADanglingReferenceIsNotAssigned(t *testing.T) {
+	w := newWorld(t)
+	w.apply(stored("top", 1, 1, "t", Reference{"A", "base", 1}, Reference{"B", "base", 2}, Reference{"C", "base", 4}))
+	w.do(w.Register("base", Request{Text: "x", Version: 1})).fails(CodeInvalidSchema, "send 3")
+	w.add("base", "x").is("base/3=2")
+	w.do(w.SetMode("base", Import, true))
+	w.do(w.Register("base", Request{Text: "y", ID: 7})).is("base/5=7")
+	w.do(w.Register("base", Request{Text: "lost", ID: 8, Version: 1})).is("base/1=8") // the way to repair it
 }
