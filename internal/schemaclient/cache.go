@@ -2,10 +2,12 @@ package schemaclient
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/weirstream/weir/internal/unavailable"
 )
@@ -99,4 +101,40 @@ func (c *Cache[K, V]) finish(key K, l *load[V], size int) {
 	}
 	next[key] = entry[V]{l.value, size}
 	c.entries.Store(&next)
+}
+
+// refusedFor is how long a refusal is remembered: a run of bad records must not flood the registry, and a new schema or a
+// changed level must still be noticed.
+const refusedFor = time.Second
+
+// refusals remembers recent errors that are not outages. The zero value is empty, and is safe for concurrent use.
+type refusals[K comparable] struct {
+	mu     sync.Mutex
+	recent map[K]refusal
+}
+
+type refusal struct {
+	err   error
+	until time.Time
+}
+
+func (r *refusals[K]) get(key K, now time.Time) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last := r.recent[key]; now.Before(last.until) {
+		return last.err
+	}
+	return nil
+}
+
+func (r *refusals[K]) add(key K, err error, now time.Time) {
+	if err == nil || errors.Is(err, unavailable.Err) {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.recent == nil || len(r.recent) >= maxEntries {
+		r.recent = map[K]refusal{}
+	}
+	r.recent[key] = refusal{err, now.Add(refusedFor)}
 }

@@ -172,7 +172,7 @@ func TestUnknownIDIsRememberedBriefly(t *testing.T) {
 			wantError(t, err, "not found", false)
 		}
 		s.responses["GET /schemas/ids/1"] = `{"schema":"x"}`
-		time.Sleep(missingFor)
+		time.Sleep(refusedFor)
 		if _, _, err := r.Read(AppendPrefix(nil, 1), nil); err != nil || len(s.requests) != 2 {
 			t.Errorf("%v, requests %v", err, s.requests)
 		}
@@ -360,6 +360,37 @@ func TestCacheIsBounded(t *testing.T) {
 		}
 		if got := len(*c.entries.Load()); got != want {
 			t.Errorf("%d entries of size %d, want %d", got, size, want)
+		}
+	}
+}
+
+func TestRefusalIsRememberedBriefly(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const register = "POST /subjects/t-value/versions"
+		client, s := scripted(t, map[string]string{})
+		w := NewWriter(client, Local{Type: schemaformat.Avro, Text: "x"}, Options{}, textOf)
+		for _, response := range []string{"503 ", `409 {"error_code":409,"message":"price"}`, `{"id":1}`, `{"id":1}`} {
+			s.responses[register] = response
+			if _, _, err := w.Append(nil, "t"); response != "503 " {
+				wantError(t, err, "price", false)
+			}
+		}
+		time.Sleep(refusedFor)
+		if _, _, err := w.Append(nil, "t"); err != nil || len(s.requests) != 3 {
+			t.Errorf("%v, requests %v", err, s.requests)
+		}
+	})
+}
+
+func TestReferenceToAVersionThatWasDeletedAndRegisteredAgain(t *testing.T) {
+	t.Parallel()
+	const top = `{"schema":"top","references":[{"name":"A","subject":"a","version":1}]}`
+	client, s := scripted(t, map[string]string{"GET /schemas/ids/1": top, "GET /schemas/ids/2": top})
+	for i, text := range []string{"old", "new"} {
+		s.responses["GET /subjects/a/versions/1?deleted=true"] = `{"schema":"` + text + `"}`
+		if got, err := client.ByID(t.Context(), i+1); err != nil || got.Refs[0].Text != text {
+			t.Errorf("got %v, %v; want the reference %s", got, err, text)
 		}
 	}
 }

@@ -4,16 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"time"
 
 	"github.com/weirstream/weir/internal/schemaformat"
-	"github.com/weirstream/weir/internal/unavailable"
 )
-
-// missingFor is how long a reader remembers that it could not get a schema, so that a run of bad records does not flood
-// the registry.
-const missingFor = time.Second
 
 var errNoClient = errors.New("the schema registry's client is nil; create one with schema.NewClient")
 
@@ -23,9 +16,7 @@ type Reader[C any] struct {
 	want     schemaformat.Type
 	compile  func(*Schema) (C, error)
 	compiled Cache[schemaID, compiled[C]]
-
-	mu      sync.Mutex
-	missing map[schemaID]failure
+	refused  refusals[schemaID]
 }
 
 // compiled includes the error, since compiling the same schema again would fail again.
@@ -34,15 +25,10 @@ type compiled[C any] struct {
 	err   error
 }
 
-type failure struct {
-	err   error
-	until time.Time
-}
-
 // NewReader returns a reader that calls compile once for each schema. A schema of another type than want is an error,
 // unless want is empty.
 func NewReader[C any](c *Client, want schemaformat.Type, compile func(*Schema) (C, error)) *Reader[C] {
-	return &Reader[C]{client: c, want: want, compile: compile, missing: map[schemaID]failure{}}
+	return &Reader[C]{client: c, want: want, compile: compile}
 }
 
 // Read is ReadContext for a caller that has no context.
@@ -70,18 +56,15 @@ func (r *Reader[C]) load(ctx context.Context, id schemaID) (c compiled[C], err e
 	if r.client == nil {
 		return c, errNoClient
 	}
-	r.mu.Lock()
-	f := r.missing[id]
-	r.mu.Unlock()
-	if r.client.clock.Now().Before(f.until) {
-		return c, f.err
+	if err := r.refused.get(id, r.client.clock.Now()); err != nil {
+		return c, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
 	return r.compiled.Load(ctx, id, func() (c compiled[C], size int, err error) {
 		s, err := r.client.byID(ctx, id)
 		if err != nil {
-			r.remember(id, err)
+			r.refused.add(id, err, r.client.clock.Now())
 			return c, 0, err
 		}
 		if r.want != "" && s.Type != r.want {
@@ -91,16 +74,4 @@ func (r *Reader[C]) load(ctx context.Context, id schemaID) (c compiled[C], err e
 		}
 		return c, s.size(), nil
 	})
-}
-
-func (r *Reader[C]) remember(id schemaID, err error) {
-	if errors.Is(err, unavailable.Err) {
-		return
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.missing) >= maxEntries {
-		clear(r.missing)
-	}
-	r.missing[id] = failure{err, r.client.clock.Now().Add(missingFor)}
 }

@@ -60,7 +60,10 @@ type reference struct {
 	Version int    `json:"version"`
 }
 
+// subjectVersion is a version that a schema refers to, directly or not. Once that schema is permanently deleted, the
+// number may be given to another, so schemas do not share their references.
 type subjectVersion struct {
+	root    schemaID
 	subject string
 	version int
 }
@@ -91,7 +94,7 @@ func (c *Client) byID(ctx context.Context, id schemaID) (*Schema, error) {
 			return nil, 0, fmt.Errorf("get schema %s: %w", id, err)
 		}
 		s.ID = int(id.id)
-		schema, err := c.resolve(ctx, &s)
+		schema, err := c.resolve(ctx, id, &s)
 		if err != nil {
 			return nil, 0, fmt.Errorf("schema %s: %w", id, err)
 		}
@@ -109,7 +112,7 @@ func (c *Client) Latest(ctx context.Context, subject string) (*Schema, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("get the latest version of subject %s: %w", subject, err)
 	}
-	return c.resolve(ctx, &s)
+	return c.resolve(ctx, schemaID{id: int32(s.ID)}, &s)
 }
 
 // ByID returns the schema that has an id.
@@ -132,11 +135,11 @@ func (c *Client) version(ctx context.Context, v subjectVersion) (*stored, error)
 	})
 }
 
-func (c *Client) resolve(ctx context.Context, s *stored) (*Schema, error) {
+func (c *Client) resolve(ctx context.Context, id schemaID, s *stored) (*Schema, error) {
 	if len(s.Text) > schemaformat.MaxSize {
 		return nil, errTooLarge
 	}
-	r := resolver{client: c, done: map[string]bool{}}
+	r := resolver{client: c, root: id, done: map[string]bool{}}
 	if err := r.add(ctx, s.References, nil); err != nil {
 		return nil, err
 	}
@@ -152,6 +155,7 @@ func (c *Client) resolve(ctx context.Context, s *stored) (*Schema, error) {
 // resolver collects the references of a schema, dependencies first.
 type resolver struct {
 	client  *Client
+	root    schemaID
 	sources []schemaformat.Source
 	done    map[string]bool // by name
 	count   int
@@ -160,7 +164,7 @@ type resolver struct {
 
 func (r *resolver) add(ctx context.Context, refs []reference, path []subjectVersion) error {
 	for _, ref := range refs {
-		v := subjectVersion{ref.Subject, ref.Version}
+		v := subjectVersion{r.root, ref.Subject, ref.Version}
 		if r.done[ref.Name] {
 			continue
 		}

@@ -55,6 +55,7 @@ type Writer[C any] struct {
 	own      func() (C, error)
 	topics   Cache[string, Target[C]]
 	subjects Cache[string, Target[C]]
+	refused  refusals[string] // by topic
 }
 
 // NewWriter returns a writer. It does no I/O. compile returns the encoder for a schema. It is called once for the local
@@ -85,34 +86,42 @@ func (w *Writer[C]) Target(ctx context.Context, topic string) (Target[C], error)
 }
 
 func (w *Writer[C]) load(ctx context.Context, topic string) (Target[C], error) {
+	if w.client == nil {
+		return Target[C]{}, errNoClient
+	}
+	if err := w.refused.get(topic, w.client.clock.Now()); err != nil {
+		return Target[C]{}, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	return w.topics.Load(ctx, topic, func() (t Target[C], size int, err error) {
-		if w.client == nil {
-			return t, 0, errNoClient
+	return w.topics.Load(ctx, topic, func() (Target[C], int, error) {
+		t, err := w.fetch(ctx, topic)
+		w.refused.add(topic, err, w.client.clock.Now())
+		return t, 0, err
+	})
+}
+
+func (w *Writer[C]) fetch(ctx context.Context, topic string) (t Target[C], err error) {
+	if topic == "" {
+		t.Compiled, err = w.own()
+		return t, err
+	}
+	o := w.options
+	isStoreKey := o.Key && strings.HasSuffix(topic, "-changelog")
+	if isStoreKey && !o.LookupOnly && !o.Latest {
+		o.Strategy = TopicName // the subject has to tell which schema this store's keys have
+	}
+	subject, err := o.Subject(topic, w.local.Name)
+	if err != nil {
+		return t, err
+	}
+	return w.subjects.Load(ctx, subject, func() (t Target[C], size int, err error) {
+		if isStoreKey && o.Strategy == TopicName && o.ID == 0 {
+			err = w.checkStoreKey(ctx, subject)
 		}
-		if topic == "" {
-			t.Compiled, err = w.own()
-			return t, 0, err
+		if err == nil {
+			t, err = w.find(ctx, subject)
 		}
-		o := w.options
-		isStoreKey := o.Key && strings.HasSuffix(topic, "-changelog")
-		if isStoreKey && !o.LookupOnly && !o.Latest {
-			o.Strategy = TopicName // the subject has to tell which schema this store's keys have
-		}
-		subject, err := o.Subject(topic, w.local.Name)
-		if err != nil {
-			return t, 0, err
-		}
-		t, err = w.subjects.Load(ctx, subject, func() (t Target[C], size int, err error) {
-			if isStoreKey && o.Strategy == TopicName && o.ID == 0 {
-				err = w.checkStoreKey(ctx, subject)
-			}
-			if err == nil {
-				t, err = w.find(ctx, subject)
-			}
-			return t, 0, err
-		})
 		return t, 0, err
 	})
 }
