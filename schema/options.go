@@ -16,6 +16,8 @@ const (
 	RecordNameStrategy = Strategy(schemaclient.RecordName)
 	// TopicRecordNameStrategy names the subject <topic>-<full name>.
 	TopicRecordNameStrategy = Strategy(schemaclient.TopicRecordName)
+	// AssociatedNameStrategy uses the subject that the registry associates with the topic, or else [TopicNameStrategy].
+	AssociatedNameStrategy = Strategy(schemaclient.Associated)
 )
 
 // ForKey makes a serde for keys. The schema id is part of a key's bytes, so such a serde returns an error if the key schema

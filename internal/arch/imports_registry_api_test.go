@@ -7,6 +7,6 @@ func registryAPIPackages() map[string]Package {
 		"registry/internal/rest": {MayImport: []string{"internal/login", "internal/rest", "internal/schemaformat", subjects}},
 		"registry/registrytest":  {MayImport: []string{"internal/schemaformat/all", "registry/internal/rest", subjects, "schema"}},
 		c + "registry":           {MayImport: []string{c + "cli", "internal/login", "registry"}},
-		c + "schema":             {MayImport: []string{c + "cli", "internal/rest", "internal/schemaformat", "internal/schemaformat/all"}},
+		c + "schema":             {MayImport: []string{c + "cli", "internal/rest", "internal/schemaclient", "internal/schemaformat", "internal/schemaformat/all"}},
 	}
 }

@@ -8,7 +8,8 @@ func schemaClientPackages() map[string]Package {
 		"connect/convert/internal/registered": {MayImport: []string{"connect/plugin", "internal/schemaclient", "internal/schemaformat"}},
 		"internal/schemajson":                 {MayImport: []string{"internal/kafka", "internal/rest", "internal/schemaclient", "internal/schemaformat/..."}},
 		"connect/internal/formats":            {MayImport: []string{"connect/plugin", "connect/convert/..."}},
-		"internal/schemaclient":               {MayImport: []string{"internal/schemaformat", "internal/unavailable"}},
+		"internal/schemaclient":               {MayImport: []string{"internal/oauthtoken", "internal/schemaformat", "internal/unavailable"}},
+		"internal/oauthtoken":                 {},
 		"schema":                              {MayImport: []string{"internal/schemaclient", "internal/unavailable"}},
 	}
 }

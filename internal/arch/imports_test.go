@@ -174,7 +174,7 @@ func importTable() map[string]Package {
 			"connect/internal/state":     {MayImport: []string{"connect/plugin"}},
 			"connect/internal/task":      {MayImport: []string{"connect/plugin", "connect/convert", "connect/internal/catalog", "connect/internal/sourcetxn", "internal/kafka", "internal/unavailable"}},
 			"connect/internal/worker":    {MayImport: []string{"internal/login", "internal/provider", "connect/plugin", "connect/internal/...", "internal/rendezvous", "internal/kafka", "internal/member", "internal/rest"}},
-			"internal/kafka":             {MayImport: []string{"internal/dlqheaders", "internal/topicname"}},
+			"internal/kafka":             {MayImport: []string{"internal/oauthtoken", "internal/dlqheaders", "internal/topicname"}},
 			"internal/testcluster":       {MayImport: []string{"broker", "internal/testkit"}},
 			"internal/testkit":           {},
 			"consumer":                   {MayImport: []string{"internal/unavailable", "consumer/internal/flow", "delay", "internal/delayformat", "internal/kafka", "internal/topicname"}},

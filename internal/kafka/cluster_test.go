@@ -23,6 +23,7 @@ import (
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"software.sslmate.com/src/go-pkcs12"
 
+	"github.com/weirstream/weir/internal/oauthtoken"
 	"github.com/weirstream/weir/internal/secure"
 )
 
@@ -211,7 +212,7 @@ func TestTokensAreCached(t *testing.T) {
 		_, _ = w.Write([]byte(`{"access_token":"abc","expires_in":3600}`))
 	}))
 	defer s.Close()
-	source := &tokenSource{endpoint: s.URL, id: "me", secret: "secret", scope: "kafka", client: s.Client()}
+	source := &tokenSource{Source: &oauthtoken.Source{Endpoint: s.URL, ID: "me", Secret: "secret", Scope: "kafka"}, client: s.Client()}
 	for range 3 {
 		if got, err := source.get(context.Background()); err != nil || got.Token != "abc" {
 			t.Fatal(got, err)
@@ -220,7 +221,7 @@ func TestTokensAreCached(t *testing.T) {
 	if requests != 1 {
 		t.Errorf("%d token requests, want 1", requests)
 	}
-	wrong := &tokenSource{endpoint: s.URL, id: "me", secret: "wrong", client: s.Client()}
+	wrong := &tokenSource{Source: &oauthtoken.Source{Endpoint: s.URL, ID: "me", Secret: "wrong"}, client: s.Client()}
 	if _, err := wrong.get(context.Background()); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Errorf("a wrong secret: %v", err)
 	}

@@ -3,20 +3,18 @@ package kafka
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/oauthtoken"
 	"github.com/weirstream/weir/internal/secure"
 )
 
@@ -27,17 +25,16 @@ func (p props) tokenSource(login map[string]string) (*tokenSource, error) {
 	first := func(property, option string) string {
 		return cmp.Or(p.get(prefix+property), p.get(option), login[option], login[prefix+property])
 	}
-	t := &tokenSource{
-		endpoint: p.get(prefix + "token.endpoint.url"), scope: first("scope", "scope"),
-		id: first("client.credentials.client.id", "clientId"), secret: first("client.credentials.client.secret", "clientSecret"),
-		extensions: map[string]string{},
-	}
-	if t.endpoint == "" || t.id == "" {
+	t := &tokenSource{extensions: map[string]string{}, Source: &oauthtoken.Source{
+		Endpoint: p.get(prefix + "token.endpoint.url"), Scope: first("scope", "scope"),
+		ID: first("client.credentials.client.id", "clientId"), Secret: first("client.credentials.client.secret", "clientSecret"),
+	}}
+	if t.Endpoint == "" || t.ID == "" {
 		return nil, errors.New("sasl.mechanism=OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url and " +
 			`sasl.jaas.config=... required clientId="..." clientSecret="...";`)
 	}
 	if strings.EqualFold(p.get(prefix+"header.urlencode"), "true") {
-		t.id, t.secret = url.QueryEscape(t.id), url.QueryEscape(t.secret)
+		t.ID, t.Secret = url.QueryEscape(t.ID), url.QueryEscape(t.Secret)
 	}
 	for name, value := range login {
 		if extension, ok := strings.CutPrefix(name, "extension_"); ok {
@@ -62,57 +59,21 @@ func (p props) loginTimeout(name string) time.Duration {
 	return 10 * time.Second
 }
 
-// tokenSource fetches a token and caches it for most of its lifetime.
+// tokenSource provides the logins of OAUTHBEARER.
 type tokenSource struct {
-	endpoint, id, secret, scope string
-	extensions                  map[string]string
-	client                      *http.Client
+	*oauthtoken.Source
 
-	mu     sync.Mutex
-	token  string
-	expiry time.Time
+	extensions map[string]string
+	client     *http.Client
 }
-
-// maxTokenResponse bounds the size of a token endpoint's response.
-const maxTokenResponse = 1 << 20
 
 func (t *tokenSource) get(ctx context.Context) (oauth.Auth, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.token == "" || !time.Now().Before(t.expiry) {
-		if err := t.fetch(ctx); err != nil {
-			return oauth.Auth{}, fmt.Errorf("token endpoint: %w", err)
-		}
+	token, err := t.Token(ctx, t.client)
+	if errors.Is(err, oauthtoken.ErrRefused) {
+		err = fmt.Errorf("%w, and sasl.oauthbearer.header.urlencode", err)
 	}
-	return oauth.Auth{Token: t.token, Extensions: t.extensions}, nil
-}
-
-func (t *tokenSource) fetch(ctx context.Context) error {
-	form := url.Values{"grant_type": {"client_credentials"}}
-	if t.scope != "" {
-		form.Set("scope", t.scope)
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.endpoint, strings.NewReader(form.Encode()))
 	if err != nil {
-		return err
+		return oauth.Auth{}, fmt.Errorf("token endpoint: %w", err)
 	}
-	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	req.Header.Set("Accept", "application/json")
-	req.SetBasicAuth(t.id, t.secret)
-	resp, err := t.client.Do(req)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = resp.Body.Close() }()
-	var body struct {
-		AccessToken string      `json:"access_token"`
-		ExpiresIn   json.Number `json:"expires_in"` // some servers quote it
-	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, maxTokenResponse)).Decode(&body)
-	if resp.StatusCode != http.StatusOK || err != nil || body.AccessToken == "" {
-		return fmt.Errorf("response %s has no token; check the client id and secret, and sasl.oauthbearer.header.urlencode", resp.Status)
-	}
-	seconds, _ := body.ExpiresIn.Float64() // without it, the token is used once
-	t.token, t.expiry = body.AccessToken, time.Now().Add(time.Duration(seconds*0.8*float64(time.Second)))
-	return nil
+	return oauth.Auth{Token: token, Extensions: t.extensions}, nil
 }

@@ -46,6 +46,7 @@ type Config struct {
 // requests, so it need not be closed.
 type Client struct {
 	servers []server
+	login   Login // nil for none; it overrides the credentials of a URL
 	tls     secure.Settings
 	http    *http.Client // nil unless the user gave one
 	logger  *slog.Logger
@@ -61,7 +62,7 @@ type Client struct {
 // server is one address of the registry.
 type server struct {
 	url    string      // without credentials or a trailing slash
-	header http.Header // includes the credentials
+	header http.Header // includes the credentials of the URL
 }
 
 // New checks a configuration and returns a client. It does no I/O.
@@ -73,6 +74,9 @@ func New(cfg Config) (*Client, error) {
 	c := &Client{servers: servers, tls: tlsSettings(cfg.Properties), http: cfg.HTTPClient, logger: cfg.Logger, clock: env.RealClock()}
 	if c.http != nil && len(c.tls.Values) > 0 {
 		return nil, errors.New("the properties " + sslPrefix + "* do not apply to HTTPClient; configure TLS in its transport")
+	}
+	if c.login, err = c.parseLogin(cfg.Properties); err != nil {
+		return nil, err
 	}
 	if c.logger == nil {
 		c.logger = slog.New(slog.DiscardHandler)
@@ -152,6 +156,13 @@ func (c *Client) send(ctx context.Context, s server, method, path string, body [
 		return err
 	}
 	req.Header = s.header.Clone()
+	if c.login != nil {
+		authorization, err := c.login(ctx)
+		if err != nil {
+			return err
+		}
+		req.Header.Set("Authorization", authorization)
+	}
 	client, err := c.httpClient(req.URL.Scheme)
 	if err != nil {
 		return err
@@ -162,9 +173,12 @@ func (c *Client) send(ctx context.Context, s server, method, path string, body [
 	}
 	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
+	_, optional := result.(*associations)
 	switch {
 	case err != nil:
 		return fmt.Errorf("read the response: %w", err)
+	case resp.StatusCode == http.StatusNotFound && optional: // older registries lack the route
+		return nil
 	case resp.StatusCode != http.StatusOK:
 		return statusError(resp.StatusCode, text)
 	case len(text) > maxResponse:

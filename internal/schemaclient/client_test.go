@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -242,6 +243,8 @@ func TestReferences(t *testing.T) {
 func TestWriter(t *testing.T) {
 	t.Parallel()
 	const id1, latest = `{"id":1}`, "GET /subjects/t-value/versions/latest"
+	const association = "GET /associations/resources/-/t?resourceType=topic&associationType=value"
+	associated := Options{Strategy: Associated}
 	type responses = map[string]string
 	store := func(lookup string) responses {
 		return responses{
@@ -259,6 +262,11 @@ func TestWriter(t *testing.T) {
 		{"t", Options{Key: true, Normalize: true}, responses{"POST /subjects/t-key/versions?normalize=true": id1}, "1 own"},
 		{"t", Options{Strategy: RecordName}, responses{"POST /subjects/a.B/versions": id1}, "1 own"},
 		{"t", Options{Strategy: TopicRecordName, LookupOnly: true}, responses{"POST /subjects/t-a.B": id1}, "1 own"},
+		{"t", associated, responses{association: `[{"subject":"s"}]`, "POST /subjects/s/versions": id1}, "1 own"},
+		{"t", associated, responses{association: `[]`, "POST /subjects/t-value/versions": id1}, "1 own"},
+		{"t", associated, responses{association: `404 {"error_code":404}`, "POST /subjects/t-value/versions": id1}, "1 own"},
+		{"t", associated, responses{association: `[{"subject":"a"},{"subject":"b"}]`}, "associates 2 subjects"},
+		{"t", associated, responses{association: `422 {"error_code":42212,"message":"x"}`}, "associated with topic t"},
 		{"t", Options{LookupOnly: true}, nil, "subject t-value does not have the schema of a.B"},
 		{"t", Options{}, responses{"POST /subjects/t-value/versions": `409 {"error_code":409,"message":"price"}`}, "price (error 40901); make"},
 		{"t", Options{Latest: true}, responses{latest: `{"id":2,"schema":"new"}`}, "2 new"},
@@ -307,7 +315,8 @@ func TestProperties(t *testing.T) {
 		KeyURL + "=": "no schema registry is named", KeyURL + "=u:secret@host:8081": "must be http://",
 		KeyURL + "=http://u:1/secret@host": "%2F",
 		"schema.registry.proxy=x":          "does not support",
-		keyUserInfo + "=secret":            "user:password", keyBasicSource + "=SASL_INHERIT": "URL or USER_INFO",
+		keyUserInfo + "=secret":            "user:password", keyBasicSource + "=SASL_INHERIT": "needs a username",
+		keyBasicSource + "=CUSTOM": "URL, USER_INFO or", keyBearerSource + "=OAUTHBEARER": "needs an http", keyIssuer + "=x": "=OAUTHBEARER",
 		keyBearerSource + "=CUSTOM": "STATIC_TOKEN",
 	} {
 		key, value, _ := strings.Cut(pair, "=")
@@ -332,9 +341,13 @@ func TestLoginOverTLS(t *testing.T) {
 	ca := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
 	withUser := strings.Replace(server.URL, "//", "//u:secret@", 1)
 	for want, properties := range map[string]map[string]string{
-		"Basic dTpzZWNyZXQ=":  {KeyURL: withUser, trust: ca},
-		"Basic YTpi":          {KeyURL: server.URL, trust: ca, keyPrefix + keyUserInfo: "a:b"},
-		"Bearer token":        {KeyURL: server.URL, trust: ca, keyToken: "token"},
+		"Basic dTpzZWNyZXQ=": {KeyURL: withUser, trust: ca},
+		"Basic YTpi":         {KeyURL: server.URL, trust: ca, keyPrefix + keyUserInfo: "a:b"},
+		"Bearer token":       {KeyURL: server.URL, trust: ca, keyToken: "token"},
+		"Basic Yzpk": Properties(map[string]string{
+			KeyURL: withUser, trust: ca, keyBasicSource: "SASL_INHERIT", keyJAAS: `M required username="c" password="d";`, "acks": "all",
+		}),
+		"Basic ZTpm":          {KeyURL: server.URL, trust: ca, keyBasicSource: "SASL_INHERIT", keySASLUser: "e", keySASLPassword: "f"},
 		"truststore.location": {KeyURL: withUser},
 	} {
 		client, err := New(Config{Properties: properties})
@@ -393,4 +406,40 @@ func TestReferenceToAVersionThatWasDeletedAndRegisteredAgain(t *testing.T) {
 			t.Errorf("got %v, %v; want the reference %s", got, err, text)
 		}
 	}
+}
+
+func TestOAuthLogin(t *testing.T) {
+	t.Parallel()
+	var issued atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch id, secret, _ := r.BasicAuth(); {
+		case r.URL.Path != "/token":
+			fmt.Fprintf(w, `{"schema":%q}`, r.Header.Get("Authorization"))
+		case id == "app" && secret == "right" && r.FormValue("scope") == "schemas":
+			fmt.Fprintf(w, `{"access_token":"t%d","expires_in":3600}`, issued.Add(1))
+		default:
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	}))
+	defer server.Close()
+	properties := map[string]string{
+		KeyURL: server.URL, keyBearerSource: "OAUTHBEARER", keyIssuer: server.URL + "/token", keyClientID: "app", keyScope: "schemas",
+	}
+	for _, secret := range []string{"right", "wrong"} {
+		properties[keyClientSecret] = secret
+		client, err := New(Config{Properties: properties})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for id := 1; id <= 2; id++ {
+			if s, err := client.ByID(t.Context(), id); secret == "wrong" {
+				wantError(t, err, "check the client id and secret", true)
+			} else if err != nil || s.Text != "Bearer t1" {
+				t.Errorf("got %v, %v", s, err)
+			}
+		}
+	}
+	properties[keyUserInfo] = "a:b"
+	_, err := NewLogin(properties)
+	wantError(t, err, "not both", false)
 }

@@ -10,6 +10,7 @@ const (
 	TopicName       Strategy = iota // <topic>-key or <topic>-value
 	RecordName                      // the full name of the schema
 	TopicRecordName                 // <topic>-<full name>
+	Associated                      // the subject that the registry associates with the topic, or else as TopicName
 )
 
 // Options holds the settings that all serdes and converters share. The zero value registers the schemas of values under

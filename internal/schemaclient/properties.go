@@ -2,7 +2,6 @@ package schemaclient
 
 import (
 	"cmp"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -29,11 +28,30 @@ const (
 	keyToken        = "bearer.auth.token"              //nolint:gosec // the name of a key
 	keyCluster      = "bearer.auth.logical.cluster"
 	keyPool         = "bearer.auth.identity.pool.id"
+	keyIssuer       = "bearer.auth.issuer.endpoint.url"
+	keyClientID     = "bearer.auth.client.id"
+	keyClientSecret = "bearer.auth.client.secret" //nolint:gosec // the name of a key
+	keyScope        = "bearer.auth.scope"
+	keyJAAS         = "sasl.jaas.config"
+	keySASLUser     = "sasl.username"
+	keySASLPassword = "sasl.password" //nolint:gosec // the name of a key
 )
 
-// IsProperty reports whether a key is meant for the registry's client, as opposed to a Kafka client or a converter.
-func IsProperty(key string) bool {
-	return strings.HasPrefix(key, keyPrefix) || strings.HasPrefix(key, "basic.auth.") || strings.HasPrefix(key, "bearer.auth.")
+type props map[string]string
+
+func (p props) get(key string) string { return cmp.Or(p[keyPrefix+key], p[key]) }
+
+// Properties returns those of a Kafka client's properties that are meant for the registry's client.
+func Properties(all map[string]string) map[string]string {
+	inherits := strings.EqualFold(props(all).get(keyBasicSource), "SASL_INHERIT")
+	own := map[string]string{}
+	for key, value := range all {
+		if strings.HasPrefix(key, keyPrefix) || strings.HasPrefix(key, "basic.auth.") || strings.HasPrefix(key, "bearer.auth.") ||
+			inherits && isKnown(key) {
+			own[key] = value
+		}
+	}
+	return own
 }
 
 func isKnown(key string) bool {
@@ -45,8 +63,10 @@ func isKnown(key string) bool {
 			"truststore.type", "keystore.type", "protocol", // harmless: detected and negotiated
 		}, name)
 	}
-	return key == KeyURL || slices.Contains([]string{keyBasicSource, keyUserInfo, keyBearerSource, keyToken, keyCluster, keyPool},
-		strings.TrimPrefix(key, keyPrefix))
+	return key == KeyURL || slices.Contains([]string{
+		keyBasicSource, keyUserInfo, keyBearerSource, keyToken, keyCluster, keyPool, keyIssuer, keyClientID, keyClientSecret, keyScope,
+		keyJAAS, keySASLUser, keySASLPassword,
+	}, strings.TrimPrefix(key, keyPrefix))
 }
 
 func parseServers(urls []string, properties map[string]string) ([]server, error) {
@@ -54,10 +74,6 @@ func parseServers(urls []string, properties map[string]string) ([]server, error)
 		if !isKnown(key) {
 			return nil, fmt.Errorf("the schema registry's client does not support %s; remove it", key)
 		}
-	}
-	header, err := requestHeader(func(key string) string { return cmp.Or(properties[keyPrefix+key], properties[key]) })
-	if err != nil {
-		return nil, err
 	}
 	var servers []server
 	for _, text := range config.SplitList(cmp.Or(strings.Join(urls, ","), properties[KeyURL])) {
@@ -69,8 +85,8 @@ func parseServers(urls []string, properties map[string]string) ([]server, error)
 		if strings.Contains(u.Path, "@") { // part of a password was taken for the port and the path, which errors show
 			return nil, errors.New("the URL of a schema registry has @ in its path; write a slash in a password as %2F")
 		}
-		s := server{header: header.Clone()}
-		if u.User != nil && header.Get("Authorization") == "" {
+		s := server{header: requestHeader(properties)}
+		if u.User != nil {
 			password, _ := u.User.Password()
 			s.header.Set("Authorization", basic(u.User.Username()+":"+password))
 		}
@@ -84,36 +100,14 @@ func parseServers(urls []string, properties map[string]string) ([]server, error)
 	return servers, nil
 }
 
-func requestHeader(get func(key string) string) (http.Header, error) {
-	user, token := get(keyUserInfo), get(keyToken)
-	basicSource, bearerSource := strings.ToUpper(get(keyBasicSource)), strings.ToUpper(get(keyBearerSource))
-	switch {
-	case !slices.Contains([]string{"", "URL", "USER_INFO"}, basicSource):
-		return nil, fmt.Errorf("%s must be URL or USER_INFO; put user:password in %s", keyBasicSource, keyUserInfo)
-	case !slices.Contains([]string{"", "STATIC_TOKEN"}, bearerSource):
-		return nil, fmt.Errorf("%s must be STATIC_TOKEN; put the token in %s", keyBearerSource, keyToken)
-	case (user != "" || basicSource == "USER_INFO") && !strings.Contains(user, ":"):
-		return nil, fmt.Errorf("%s must be user:password", keyUserInfo)
-	case user != "" && token != "":
-		return nil, fmt.Errorf("set either %s or %s, not both", keyUserInfo, keyToken)
-	}
+func requestHeader(p props) http.Header {
 	header := http.Header{"Content-Type": {contentType}, "Accept": {contentType}, "Confluent-Accept-Unknown-Properties": {"true"}}
-	if user != "" {
-		header.Set("Authorization", basic(user))
-	}
-	if token != "" {
-		header.Set("Authorization", "Bearer "+strings.TrimSpace(token))
-	}
 	for key, name := range map[string]string{keyCluster: "Target-Sr-Cluster", keyPool: "Confluent-Identity-Pool-Id"} {
-		if value := get(key); value != "" {
+		if value := p.get(key); value != "" {
 			header.Set(name, value)
 		}
 	}
-	return header, nil
-}
-
-func basic(userInfo string) string {
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(userInfo))
+	return header
 }
 
 func tlsSettings(properties map[string]string) secure.Settings {

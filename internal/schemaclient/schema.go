@@ -115,6 +115,29 @@ func (c *Client) Latest(ctx context.Context, subject string) (*Schema, error) {
 	return c.resolve(ctx, schemaID{id: int32(s.ID)}, &s)
 }
 
+type associations []struct {
+	Subject string `json:"subject"`
+}
+
+// associatedSubject returns the subject that the registry associates with the keys or values of a topic, or "".
+func (c *Client) associatedSubject(ctx context.Context, topic string, key bool) (string, error) {
+	part := "value"
+	if key {
+		part = "key"
+	}
+	var found associations
+	path := "/associations/resources/-/" + url.PathEscape(topic) + "?resourceType=topic&associationType=" + part
+	switch err := c.call(ctx, http.MethodGet, path, nil, &found); {
+	case err != nil:
+		return "", fmt.Errorf("get the subject that is associated with topic %s: %w", topic, err)
+	case len(found) > 1:
+		return "", fmt.Errorf("the registry associates %d subjects with the %ss of topic %s; use another strategy", len(found), part, topic)
+	case len(found) == 1:
+		return found[0].Subject, nil
+	}
+	return "", nil
+}
+
 // ByID returns the schema that has an id.
 func (c *Client) ByID(ctx context.Context, id int) (*Schema, error) {
 	if id <= 0 || id > math.MaxInt32 {

@@ -111,7 +111,14 @@ func (w *Writer[C]) fetch(ctx context.Context, topic string) (t Target[C], err e
 	if isStoreKey && !o.LookupOnly && !o.Latest {
 		o.Strategy = TopicName // the subject has to tell which schema this store's keys have
 	}
-	subject, err := o.Subject(topic, w.local.Name)
+	var subject string
+	if o.Strategy == Associated {
+		o.Strategy = TopicName
+		subject, err = w.client.associatedSubject(ctx, topic, o.Key)
+	}
+	if subject == "" && err == nil {
+		subject, err = o.Subject(topic, w.local.Name)
+	}
 	if err != nil {
 		return t, err
 	}

@@ -43,12 +43,7 @@ func New(properties map[string]string, read func(name string) ([]byte, error), l
 	if properties[schemaclient.KeyURL] == "" {
 		return nil, nil //nolint:nilnil // no registry
 	}
-	cfg := schemaclient.Config{Properties: map[string]string{}, Logger: logger}
-	for key, value := range properties {
-		if schemaclient.IsProperty(key) {
-			cfg.Properties[key] = value
-		}
-	}
+	cfg := schemaclient.Config{Properties: schemaclient.Properties(properties), Logger: logger}
 	if len(cfg.Properties) == 1 {
 		cfg.HTTPClient = &http.Client{
 			Transport:     asKafkaUser(maps.Clone(properties), read),

@@ -1,10 +1,7 @@
 package schema
 
 import (
-	"cmp"
-	"context"
 	"crypto/tls"
-	"encoding/base64"
 	"os"
 	"strings"
 
@@ -12,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/schemaclient"
 	"github.com/weirstream/weir/internal/secure"
 )
 
@@ -28,15 +26,12 @@ func (c *commands) locate(cmd *cobra.Command) error {
 	if urls := config.SplitList(properties[prefix+"url"]); len(urls) > 0 && !cmd.Flags().Changed("url") {
 		c.api.URL = urls[0]
 	}
-	get := func(key string) string { return cmp.Or(properties[prefix+key], properties[key]) }
-	login := ""
-	if info := get("basic.auth.user.info"); info != "" {
-		login = "Basic " + base64.StdEncoding.EncodeToString([]byte(info))
-	} else if token := get("bearer.auth.token"); token != "" {
-		login = "Bearer " + token
+	login, err := schemaclient.NewLogin(properties)
+	if err != nil {
+		return err
 	}
-	if login != "" {
-		c.api.Login = func(context.Context) (string, error) { return login, nil }
+	if login != nil {
+		c.api.Login = login
 	}
 	stores := map[string]string{}
 	for key, value := range properties {

@@ -18,9 +18,14 @@ const (
 func clientKeys() []plugin.Key {
 	const registry, ssl = "schema.registry.", "schema.registry.ssl."
 	keys := []plugin.Key{
-		{Name: "basic.auth.credentials.source", Doc: "Source of the Basic credentials: URL or USER_INFO."},
+		{Name: "basic.auth.credentials.source", Doc: "Source of the Basic credentials: URL, USER_INFO or SASL_INHERIT."},
 		{Name: "basic.auth.user.info", Type: plugin.Secret, Doc: "Credentials for the registry, as user:password."},
-		{Name: "bearer.auth.credentials.source", Doc: "Source of the bearer token: STATIC_TOKEN."},
+		{Name: "bearer.auth.credentials.source", Doc: "Source of the bearer token: STATIC_TOKEN or OAUTHBEARER."},
+		{Name: "bearer.auth.issuer.endpoint.url", Doc: "Token endpoint for OAUTHBEARER."},
+		{Name: "bearer.auth.client.id", Doc: "Client id for OAUTHBEARER."},
+		{Name: "bearer.auth.client.secret", Type: plugin.Secret, Doc: "Client secret for OAUTHBEARER."},
+		{Name: "bearer.auth.scope", Doc: "Scope to request for OAUTHBEARER."},
+		{Name: "sasl.jaas.config", Type: plugin.Secret, Doc: "Login module with the username and password for SASL_INHERIT."},
 		{Name: "bearer.auth.token", Type: plugin.Secret, Doc: "Bearer token for the registry."},
 		{Name: "bearer.auth.logical.cluster", Doc: "Id of the registry in Confluent Cloud."},
 		{Name: "bearer.auth.identity.pool.id", Doc: "Identity pool in Confluent Cloud."},
@@ -80,7 +85,7 @@ func writerKeys() []plugin.Key {
 	for _, part := range []string{"key", "value"} {
 		keys = append(keys,
 			classKey(part+".subject.name.strategy", "Rule that names the subjects of "+part+"s", strategyPackage,
-				"TopicNameStrategy", "RecordNameStrategy", "TopicRecordNameStrategy"),
+				"TopicNameStrategy", "RecordNameStrategy", "TopicRecordNameStrategy", "AssociatedNameStrategy"),
 			classKey(part+".schema.id.serializer", "Place of the schema id of "+part+"s", idPackage,
 				"PrefixSchemaIdSerializer", "HeaderSchemaIdSerializer"))
 	}
@@ -133,6 +138,8 @@ func readSettings(c plugin.Config, use plugin.Use) settings {
 		o.Strategy = schemaclient.RecordName
 	case "TopicRecordNameStrategy":
 		o.Strategy = schemaclient.TopicRecordName
+	case "AssociatedNameStrategy":
+		o.Strategy = schemaclient.Associated
 	}
 	var strictKey string
 	// As in Confluent's converters, registration takes precedence over a fixed id, and that over the latest version.

@@ -1,0 +1,72 @@
+// Package oauthtoken gets OAuth tokens with the client credentials grant, for logins to Kafka and to a schema registry.
+package oauthtoken
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+)
+
+// maxResponse bounds the size of a token endpoint's response.
+const maxResponse = 1 << 20
+
+// ErrRefused means that the endpoint has answered without a token.
+var ErrRefused = errors.New("has no token; check the client id and secret")
+
+// Source fetches a token and caches it for most of its lifetime. It is safe for concurrent use.
+type Source struct {
+	Endpoint, ID, Secret, Scope string
+
+	mu     sync.Mutex
+	token  string
+	expiry time.Time
+}
+
+// Token returns the cached token, or fetches a new one with client.
+func (t *Source) Token(ctx context.Context, client *http.Client) (string, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.token == "" || !time.Now().Before(t.expiry) {
+		if err := t.fetch(ctx, client); err != nil {
+			return "", err
+		}
+	}
+	return t.token, nil
+}
+
+func (t *Source) fetch(ctx context.Context, client *http.Client) error {
+	form := url.Values{"grant_type": {"client_credentials"}}
+	if t.Scope != "" {
+		form.Set("scope", t.Scope)
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.Endpoint, strings.NewReader(form.Encode()))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	req.Header.Set("Accept", "application/json")
+	req.SetBasicAuth(t.ID, t.Secret)
+	resp, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var body struct {
+		AccessToken string      `json:"access_token"`
+		ExpiresIn   json.Number `json:"expires_in"` // some servers quote it
+	}
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(&body)
+	if resp.StatusCode != http.StatusOK || err != nil || body.AccessToken == "" {
+		return fmt.Errorf("response %s %w", resp.Status, ErrRefused)
+	}
+	seconds, _ := body.ExpiresIn.Float64() // without it, the token is used once
+	t.token, t.expiry = body.AccessToken, time.Now().Add(time.Duration(seconds*0.8*float64(time.Second)))
+	return nil
+}
