@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schemaformat"
 	"github.com/weirstream/weir/internal/toast"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -75,9 +76,9 @@ func (c *Codec) namesSchema(record []byte, header Header) bool {
 	if len(record) > 0 && record[0] == 0 {
 		return true
 	}
-	name := "__value_schema_id"
+	name := schemaformat.ValueHeader
 	if c.settings.Key {
-		name = "__key_schema_id"
+		name = schemaformat.KeyHeader
 	}
 	return header != nil && !bytes.HasPrefix(record, []byte(connectjson.BeforeSchema)) && header(name) != nil
 }

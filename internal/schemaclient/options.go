@@ -1,6 +1,10 @@
 package schemaclient
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/weirstream/weir/internal/schemaformat"
+)
 
 // Strategy is a rule that names the subject of a record.
 type Strategy int
@@ -42,9 +46,9 @@ func (o Options) WithKey(key bool) Options {
 // Header returns the name of the record header that may hold the schema id.
 func (o Options) Header() string {
 	if o.Key {
-		return KeyHeader
+		return schemaformat.KeyHeader
 	}
-	return ValueHeader
+	return schemaformat.ValueHeader
 }
 
 // Subject returns the subject for the records of a topic whose schema has the given full name.

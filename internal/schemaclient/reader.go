@@ -37,7 +37,7 @@ func (r *Reader[C]) Read(data, header []byte) (C, []byte, error) {
 }
 
 // ReadContext returns the compiled schema of a key or value, and its payload, which may share memory with data. header is
-// the value of the record's [KeyHeader] or [ValueHeader], or nil. A Protobuf payload starts with its message indexes.
+// the value of the record's [Options.Header], or nil. A Protobuf payload starts with its message indexes.
 func (r *Reader[C]) ReadContext(ctx context.Context, data, header []byte) (value C, payload []byte, err error) {
 	id, payload, err := split(data, header)
 	if err != nil {

@@ -7,12 +7,6 @@ import (
 	"slices"
 )
 
-// The record headers that may name the schema, in place of a prefix. If a record has several, the last one counts.
-const (
-	KeyHeader   = "__key_schema_id"
-	ValueHeader = "__value_schema_id"
-)
-
 // The first byte of a prefix or header, and its length.
 const (
 	magicID   = 0

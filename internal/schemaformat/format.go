@@ -12,6 +12,12 @@ const (
 	JSON     Type = "JSON"
 )
 
+// The record headers that may name the schema, in place of a prefix. If a record has several, the last one counts.
+const (
+	KeyHeader   = "__key_schema_id"
+	ValueHeader = "__value_schema_id"
+)
+
 // Limits on a schema. They bound the memory and the time that parsing takes.
 const (
 	// MaxSize is the length of the longest schema text, in bytes.

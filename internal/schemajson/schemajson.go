@@ -102,10 +102,10 @@ type Part struct {
 }
 
 // Key returns the key of a record.
-func Key(r *kgo.Record) Part { return Part{r.Key, lastHeader(r, schemaclient.KeyHeader)} }
+func Key(r *kgo.Record) Part { return Part{r.Key, lastHeader(r, schemaformat.KeyHeader)} }
 
 // Value returns the value of a record.
-func Value(r *kgo.Record) Part { return Part{r.Value, lastHeader(r, schemaclient.ValueHeader)} }
+func Value(r *kgo.Record) Part { return Part{r.Value, lastHeader(r, schemaformat.ValueHeader)} }
 
 func lastHeader(r *kgo.Record, name string) []byte {
 	for _, h := range slices.Backward(r.Headers) {
