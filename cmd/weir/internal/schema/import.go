@@ -23,8 +23,9 @@ func importAll(c *commands) *cobra.Command {
 	var from string
 	cmd := &cobra.Command{
 		Use: "import --from URL", Short: "Copy the schemas of another registry, with their ids", Args: cli.Args(cobra.NoArgs),
-		Long: "Copies all versions, also soft-deleted ones, and the configs. It stops if an id or a version already means another\n" +
-			"schema. Run it again to copy what has been added since, and before anything else is registered here.",
+		Long: "Copies all versions, also soft-deleted ones, the aliases, the configs, and the modes of subjects and contexts.\n" +
+			"It stops if an id or a version already means another schema. Run it again to copy what has been added since, and\n" +
+			"before anything else is registered here.",
 		Example: "  weir schema import --from https://registry.example.com",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if u, err := url.Parse(from); err != nil || u.Host == "" {
@@ -53,6 +54,86 @@ func (c *commands) copyFrom(ctx context.Context, source *commands) (int, error) 
 	if err != nil {
 		return 0, err
 	}
+	scopes, err := source.scopes(ctx, all)
+	if err != nil {
+		return 0, err
+	}
+	// The mode of the whole source is not copied: it is usually READONLY only for the move.
+	theirs, err := source.modes(ctx, scopes)
+	if err != nil {
+		return 0, err
+	}
+	modes, err := c.modes(ctx, scopes)
+	if err != nil {
+		return 0, err
+	}
+	// An earlier import may have copied read-only modes, which would refuse this one.
+	maps.DeleteFunc(modes, func(_, mode string) bool { return !strings.HasPrefix(mode, "READONLY") })
+	for scope := range modes {
+		err = errors.Join(err, c.setMode(ctx, scope, ""))
+	}
+	if err == nil {
+		err = c.copyVersions(ctx, source, all, live)
+	}
+	if err == nil {
+		err = c.copyConfigs(ctx, source, scopes)
+	}
+	if err == nil {
+		maps.Copy(modes, theirs)
+	}
+	for scope, mode := range modes {
+		err = errors.Join(err, c.setMode(context.WithoutCancel(ctx), scope, mode))
+	}
+	return len(all), err
+}
+
+// scopes returns the subjects of the versions, their aliases and their contexts. The API cannot list other settings.
+func (c *commands) scopes(ctx context.Context, all []version) ([]string, error) {
+	aliased, err := c.versions(ctx, url.Values{"deleted": {"true"}, "subjectPrefix": {":*:"}, "latestOnly": {"true"}, "aliases": {"true"}})
+	if err != nil {
+		return nil, err
+	}
+	scopes := map[string]bool{}
+	for _, v := range slices.Concat(all, aliased) {
+		for _, subject := range append(v.Aliases, v.Subject) {
+			scopes[subject], scopes[contextPrefix(subject)] = true, true
+		}
+	}
+	delete(scopes, "")
+	return slices.Sorted(maps.Keys(scopes)), nil
+}
+
+// modes returns the modes of the subjects and contexts that have their own.
+func (c *commands) modes(ctx context.Context, scopes []string) (map[string]string, error) {
+	modes := map[string]string{}
+	for _, scope := range scopes {
+		var own struct {
+			Mode string `json:"mode"`
+		}
+		if err := c.get(ctx, "/mode/"+rest.Segment(scope), &own); err != nil && !hasStatus(err, http.StatusNotFound) {
+			return nil, fmt.Errorf("read the mode of %s: %w", scope, err)
+		}
+		if own.Mode != "" {
+			modes[scope] = own.Mode
+		}
+	}
+	return modes, nil
+}
+
+// setMode sets the mode of a subject or a context. The empty mode removes it.
+func (c *commands) setMode(ctx context.Context, scope, mode string) (err error) {
+	if path := "/mode/" + rest.Segment(scope); mode == "" {
+		err = c.call(ctx, http.MethodDelete, path, nil, nil)
+	} else {
+		err = c.call(ctx, http.MethodPut, path+"?force=true", map[string]string{"mode": mode}, nil)
+	}
+	if err != nil {
+		return fmt.Errorf("change the mode of %s: %w", scope, err)
+	}
+	return nil
+}
+
+func (c *commands) copyVersions(ctx context.Context, source *commands, all, live []version) (err error) {
 	// Ids grow, so references mostly come first. The rest waits for the next round.
 	slices.SortStableFunc(all, func(a, b version) int { return cmp.Compare(a.ID, b.ID) })
 	for todo := all; len(todo) > 0; {
@@ -61,22 +142,19 @@ func (c *commands) copyFrom(ctx context.Context, source *commands) (int, error) 
 			if failure := c.importVersion(ctx, &v); failure != nil {
 				failed, err = append(failed, v), fmt.Errorf("import %s: %w", v.label(), failure)
 				if len(v.References) == 0 || !hasStatus(failure, http.StatusUnprocessableEntity) {
-					return 0, err
+					return err
 				}
 			}
 		}
 		if len(failed) == len(todo) {
-			return 0, err
+			return err
 		}
 		todo = failed
 	}
 	if err := c.deleteMissing(ctx, all, live); err != nil {
-		return 0, err
+		return err
 	}
-	if err := c.reserveIDs(ctx, source, all); err != nil {
-		return 0, err
-	}
-	return len(all), c.copyConfigs(ctx, source, all)
+	return c.reserveIDs(ctx, source, all)
 }
 
 // contextPrefix returns the part of a subject that names its context. It is empty for the default context.
@@ -133,21 +211,15 @@ func (c *commands) importVersion(ctx context.Context, v *version) error {
 	if c.get(ctx, v.path()+"?deleted=true", &known) == nil && known.Subject == v.Subject && known.ID == v.ID && known.Schema == v.Schema {
 		return nil
 	}
-	mode := "/mode/" + rest.Segment(v.Subject)
-	var before struct {
-		Mode string `json:"mode"`
-	}
-	if err := c.get(ctx, mode, &before); err != nil && !hasStatus(err, http.StatusNotFound) {
+	before, err := c.modes(ctx, []string{v.Subject})
+	if err != nil {
 		return err
 	}
-	if err := c.call(ctx, http.MethodPut, mode+"?force=true", map[string]string{"mode": "IMPORT"}, nil); err != nil {
+	if err := c.setMode(ctx, v.Subject, "IMPORT"); err != nil {
 		return err
 	}
-	err := c.call(ctx, http.MethodPost, subjectPath(v.Subject)+"/versions", v, nil)
-	if ctx = context.WithoutCancel(ctx); before.Mode == "" {
-		return errors.Join(err, c.call(ctx, http.MethodDelete, mode, nil, nil))
-	}
-	return errors.Join(err, c.call(ctx, http.MethodPut, mode+"?force=true", before, nil))
+	err = c.call(ctx, http.MethodPost, subjectPath(v.Subject)+"/versions", v, nil)
+	return errors.Join(err, c.setMode(context.WithoutCancel(ctx), v.Subject, before[v.Subject]))
 }
 
 // deleteMissing soft-deletes the versions that are not live, the newest first because they may refer to older ones.
@@ -168,12 +240,11 @@ func (c *commands) deleteMissing(ctx context.Context, all, live []version) error
 }
 
 // copyConfigs copies the default config and those of the contexts and the subjects.
-func (c *commands) copyConfigs(ctx context.Context, source *commands, all []version) error {
+func (c *commands) copyConfigs(ctx context.Context, source *commands, scopes []string) error {
 	paths := map[string]bool{"/config": true}
-	for _, v := range all {
-		paths["/config/"+rest.Segment(v.Subject)] = true
-		if prefix := contextPrefix(v.Subject); prefix != "" {
-			paths["/config/"+rest.Segment(prefix)] = true
+	for _, scope := range scopes {
+		paths["/config/"+rest.Segment(scope)] = true
+		if contextPrefix(scope) != "" {
 			paths["/config/"+rest.Segment(":.__GLOBAL:")] = true // the default config includes it only for the default context
 		}
 	}

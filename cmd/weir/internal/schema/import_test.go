@@ -17,6 +17,7 @@ import (
 func TestImport(t *testing.T) {
 	t.Parallel()
 	var urls [3]string
+	registries := map[string]http.Handler{}
 	for i := range urls {
 		registry := registrytest.New()
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -27,7 +28,7 @@ func TestImport(t *testing.T) {
 			registry.ServeHTTP(w, r)
 		}))
 		defer server.Close()
-		urls[i] = server.URL
+		urls[i], registries[server.URL] = server.URL, registry
 	}
 	from, to, taken := urls[0], urls[1], urls[2]
 	config := filepath.Join(t.TempDir(), "client.properties")
@@ -44,6 +45,11 @@ func TestImport(t *testing.T) {
 		}
 		return out.String()
 	}
+	api := func(url, method, path, body string) string {
+		w := httptest.NewRecorder()
+		registries[url].ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), method, path, strings.NewReader(body)))
+		return w.Body.String()
+	}
 	const money = `{"type":"fixed","name":"Money","size":8}`
 	weir(0, from, "register a - --type avro", `"int"`)
 	weir(0, from, "register a - --type avro", `"long"`)
@@ -56,8 +62,17 @@ func TestImport(t *testing.T) {
 	weir(0, from, "register gone - --type avro", `"bytes"`)
 	weir(0, from, "delete gone", "")
 	weir(0, from, "delete gone --permanent", "")
+	api(from, "PUT", "/config/alias", `{"alias":"b"}`)
+	api(from, "PUT", "/mode/b", `{"mode":"READONLY"}`)
+	api(from, "PUT", "/mode/:.eu:", `{"mode":"READONLY_OVERRIDE"}`)
+	api(from, "PUT", "/mode", `{"mode":"READONLY"}`)
 	for range 2 {
 		weir(0, to, "import --from "+from, "")
+		for _, path := range []string{"/subjects/alias/versions", "/mode/b", "/mode/:.eu:", "/mode/a"} {
+			if got, want := api(to, "GET", path, ""), api(from, "GET", path, ""); got != want {
+				t.Errorf("%s: %s, want %s", path, got, want)
+			}
+		}
 		for _, args := range []string{"list --all", "list --all --deleted", "show b", "compatibility b", "compatibility :.eu:a"} {
 			if got, want := weir(0, to, args, ""), weir(0, from, args, ""); got != want {
 				t.Errorf("%s:\n%s\nwant:\n%s", args, got, want)
@@ -69,8 +84,12 @@ func TestImport(t *testing.T) {
 	}
 
 	weir(0, taken, "register other - --type avro", `"string"`)
+	api(taken, "PUT", "/mode/a", `{"mode":"READONLY"}`)
 	if got := weir(1, taken, "import --from "+from, ""); !strings.Contains(got, "a version 1, id 1") {
 		t.Errorf("an id that is taken: %s", got)
+	}
+	if got := api(taken, "GET", "/mode/a", ""); !strings.Contains(got, "READONLY") {
+		t.Errorf("the mode after a failed import: %s", got)
 	}
 	weir(2, to, "import", "")
 }

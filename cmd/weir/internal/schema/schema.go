@@ -52,6 +52,7 @@ type version struct {
 	Schema     string          `json:"schema,omitempty"`
 	Metadata   json.RawMessage `json:"metadata,omitempty"`
 	RuleSet    json.RawMessage `json:"ruleSet,omitempty"`
+	Aliases    []string        `json:"aliases,omitempty"` // only in a list that asks for them
 }
 
 func (v *version) path() string {
