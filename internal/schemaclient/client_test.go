@@ -312,10 +312,10 @@ POST /subjects/t-value/versions {"schemaType":"PROTOBUF","schema":"T","reference
 func TestProperties(t *testing.T) {
 	t.Parallel()
 	for pair, want := range map[string]string{
-		KeyURL + "=": "no schema registry is named", KeyURL + "=u:secret@host:8081": "must be http://",
-		KeyURL + "=http://u:1/secret@host": "%2F",
-		"schema.registry.proxy=x":          "does not support",
-		keyUserInfo + "=secret":            "user:password", keyBasicSource + "=SASL_INHERIT": "needs a username",
+		KeyURL + "=": "no schema registry is named", KeyURL + "=u:hunter2@host:8081": "must be http://",
+		KeyURL + "=http://u:1/hunter2@host": "%2F",
+		"schema.registry.proxy=x":           "does not support",
+		keyUserInfo + "=hunter2":            "user:password", keyBasicSource + "=SASL_INHERIT": "needs a username",
 		keyBasicSource + "=CUSTOM": "URL, USER_INFO or", keyBearerSource + "=OAUTHBEARER": "needs an http", keyIssuer + "=x": "=OAUTHBEARER",
 		keyBearerSource + "=CUSTOM": "STATIC_TOKEN",
 	} {
@@ -323,7 +323,7 @@ func TestProperties(t *testing.T) {
 		properties := map[string]string{KeyURL: "http://registry"}
 		properties[key] = value
 		_, err := New(Config{Properties: properties})
-		if wantError(t, err, want, false); strings.Contains(fmt.Sprint(err), "secret") {
+		if wantError(t, err, want, false); strings.Contains(fmt.Sprint(err), "hunter2") {
 			t.Errorf("a secret in %v", err)
 		}
 	}
