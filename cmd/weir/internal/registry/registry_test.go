@@ -90,9 +90,6 @@ func TestTakeOver(t *testing.T) {
 }
 
 func TestBrokerGoesDownAndReturns(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for the registry's read timeout")
-	}
 	t.Parallel()
 	config := broker.Config{
 		Dir: testkit.MemDir(t), Listen: "127.0.0.1:0", Logger: slog.New(slog.DiscardHandler),
@@ -126,8 +123,10 @@ func TestBrokerGoesDownAndReturns(t *testing.T) {
 	expect(t, url+"/subjects/a/versions", "int", `{"id":1}`)
 	stop()
 	expect(t, url+"/schemas/ids/1/schema", "", `"int"`)
-	expect(t, url+"/schemas/ids/2", "", `"error_code":5000`)
-	expect(t, url+"/subjects/a/versions", "int", `{"id":1}`)
+	if testkit.Full() { // these wait for the registry's read timeout
+		expect(t, url+"/schemas/ids/2", "", `"error_code":5000`)
+		expect(t, url+"/subjects/a/versions", "int", `{"id":1}`)
+	}
 	expect(t, url+"/healthz", "", "ok")
 	startBroker()
 	expect(t, url+"/subjects/b/versions", "long", `{"id":2}`)
