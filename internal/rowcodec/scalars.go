@@ -242,6 +242,15 @@ func (p *Plan) intoBool() {
 		}
 		return p.integer(at, int64(b[0]))
 	}
+	if p.Schema != nil {
+		return
+	}
+	p.text = func(at Pointer, b []byte) error { // MySQL's BIT(1), which is a byte in base64
+		if string(b) != "AA==" && string(b) != "AQ==" {
+			return fmt.Errorf("%.40q is not a boolean; read text into a string", b)
+		}
+		return put(at, string(b) == "AQ==")
+	}
 }
 
 func (p *Plan) intoBytes(t reflect.Type) {
