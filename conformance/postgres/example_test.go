@@ -1,0 +1,30 @@
+package postgres
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/weirstream/weir/internal/testkit"
+)
+
+// TestOrdersExample runs the test of examples/orders on PostgreSQL. That test kills the program three times, and compares
+// its sums with SQL's.
+func TestOrdersExample(t *testing.T) {
+	if !testkit.Full() {
+		t.Skip("the example is killed only with TEST_FULL=1")
+	}
+	t.Parallel()
+	db := open(t)
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-vet=off", "-v", "-run", "TestSumsEqualSQLAfterKill", "./examples/orders")
+	cmd.Dir, cmd.Env = "../..", append(os.Environ(), "TEST_POSTGRES="+server.DSN(server.Admin, db.name))
+	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	if err := cmd.Run(); err != nil {
+		t.Fatal(err)
+	}
+	var equal bool // the query also fails if the test did not run, or used another database
+	err := db.QueryRow("SELECT (SELECT sum(total) FROM revenue) = (SELECT sum(amount) FROM payments)").Scan(&equal)
+	if err != nil || !equal {
+		t.Errorf("the revenue differs from the payments: %v", err)
+	}
+}
