@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/weirstream/weir/schema/jsonschema"
 	"github.com/weirstream/weir/schema/protobuf"
 	"github.com/weirstream/weir/schema/rows"
+	"github.com/weirstream/weir/streams"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -28,10 +30,11 @@ type Order struct {
 	Name string `json:"name" avro:"name"`
 }
 
-// clientJob asks a driver in testdata to serialize Order or, if Value is set, to deserialize that.
+// clientJob asks a client to serialize Order or, if Value is set, to deserialize that.
 type clientJob struct {
 	Format string `json:"format"`
 	Topic  string `json:"topic"`
+	Key    bool   `json:"key"`    // Order is the record's key
 	Header bool   `json:"header"` // write the GUID into a header instead of the id into the value
 	Lookup bool   `json:"lookup"` // do not register
 	Order  Order  `json:"order"`
@@ -42,7 +45,45 @@ type clientJob struct {
 
 type clientDriver func(*testing.T, clientJob) clientJob
 
-const idHeader = "__value_schema_id"
+// part returns the key or the value of a record, and the name of the header for its schema id.
+func part(r *kgo.Record, key bool) (*[]byte, string) {
+	if key {
+		return &r.Key, "__key_schema_id"
+	}
+	return &r.Value, "__value_schema_id"
+}
+
+func headerOf(r *kgo.Record) func(string) []byte {
+	return func(name string) (last []byte) {
+		for _, h := range r.Headers {
+			if h.Key == name {
+				last = h.Value
+			}
+		}
+		return last
+	}
+}
+
+// write serializes the job's order into the key or the value of r.
+func (d clientDriver) write(t *testing.T, j clientJob, r *kgo.Record) {
+	t.Helper()
+	j.Topic = r.Topic
+	result := d(t, j)
+	if j.Header != (result.GUID != nil) {
+		t.Fatalf("%+v: the client wrote the header %x", j, result.GUID)
+	}
+	bytes, header := part(r, j.Key)
+	if *bytes = result.Value; j.Header {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: header, Value: result.GUID})
+	}
+}
+
+// read deserializes the key or the value of r.
+func (d clientDriver) read(t *testing.T, format string, r *kgo.Record, key bool) Order {
+	t.Helper()
+	bytes, header := part(r, key)
+	return d(t, clientJob{Format: format, Topic: r.Topic, Key: key, Value: *bytes, GUID: headerOf(r)(header)}).Order
+}
 
 func startDriver(t *testing.T, cmd *exec.Cmd) clientDriver {
 	t.Helper()
@@ -54,8 +95,11 @@ func startDriver(t *testing.T, cmd *exec.Cmd) clientDriver {
 	succeed(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has ended it
 	jobs, results := json.NewEncoder(in), json.NewDecoder(out)
+	var mu sync.Mutex
 	return func(t *testing.T, j clientJob) (result clientJob) {
 		t.Helper()
+		mu.Lock()
+		defer mu.Unlock()
 		succeed(t, jobs.Encode(j))
 		if err := results.Decode(&result); err != nil || result.Error != "" {
 			t.Fatalf("%+v: %v %s", j, err, result.Error)
@@ -111,64 +155,77 @@ func runRegistry(t *testing.T, c *rig.Cluster) string {
 	return "http://" + addr
 }
 
-// TestConfluentClients sends records from Confluent's serializers to each other, to our serdes and into a table, and from
-// our serdes and that table back to them.
-func TestConfluentClients(t *testing.T) {
+// format is a format of the registry.
+type format struct {
+	name, converter string
+	option          func(*schema.Client, ...schema.Option) rows.Option
+	record          string // the full name of Order
+	typed           flows  // with the format's own serde
+}
+
+func (f format) rows(client *schema.Client, opts ...schema.Option) rows.Codec[Order] {
+	return rows.Serde[Order](f.option(client, opts...), rows.Name(f.record))
+}
+
+// TestRecordsOfOtherClients sends records from each client's serializers to the other clients, to our serdes, through a
+// table and through a streams application, and the results back to the clients. With -short the only client is
+// franz-go's, because Confluent's must be installed.
+func TestRecordsOfOtherClients(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("-short does not install Confluent's clients")
-	}
 	worker := rig.StartWorker(t, "clients")
 	url := runRegistry(t, worker.Cluster)
-	drivers := map[string]clientDriver{"python": startPython(t, url), "go": startGo(t, url)}
+	drivers := map[string]clientDriver{"franz": startFranz(t, url)}
+	if !testing.Short() {
+		drivers["python"], drivers["go"] = startPython(t, url), startGo(t, url)
+	}
 	client, err := schema.NewClient(schema.Config{URLs: []string{url}})
 	succeed(t, err)
 	order := Order{ID: 1 << 40, Name: "чай"}
-	for _, format := range []struct {
-		name, converter string
-		serde           rows.Codec[Order]
-	}{
-		{"avro", "avro.AvroConverter", rows.Serde[Order](avro.Rows(client), rows.Name("Order"))},
-		{"protobuf", "protobuf.ProtobufConverter", rows.Serde[Order](protobuf.Rows(client), rows.Name("shop.Order"))},
-		{"json", "json.JsonSchemaConverter", rows.Serde[Order](jsonschema.Rows(client), rows.Name("Order"))},
+	for _, f := range []format{
+		{"avro", "avro.AvroConverter", avro.Rows, "Order", flowsOf(avro.Serde[Order])},
+		{"protobuf", "protobuf.ProtobufConverter", protobuf.Rows, "shop.Order", generatedFlows},
+		{"json", "json.JsonSchemaConverter", jsonschema.Rows, "Order", flowsOf(jsonschema.Serde[Order])},
 	} {
-		readByAll := func(t *testing.T, topic string, value, guid []byte) {
+		ours := f.rows(client)
+		readByAll := func(t *testing.T, r *kgo.Record) {
 			t.Helper()
 			for name, driver := range drivers {
-				if got := driver(t, clientJob{Format: format.name, Topic: topic, Value: value, GUID: guid}).Order; got != order {
-					t.Errorf("%s read %+v from %s", name, got, topic)
+				if got := driver.read(t, f.name, r, false); got != order {
+					t.Errorf("%s read %+v from %s", name, got, r.Topic)
 				}
 			}
-			header := func(key string) []byte { return map[string][]byte{idHeader: guid}[key] }
-			if got, err := format.serde.DecodeWithHeaders(topic, value, header); err != nil || got != order {
-				t.Errorf("our serde read %+v from %s: %v", got, topic, err)
+			if got, err := ours.DecodeWithHeaders(r.Topic, r.Value, headerOf(r)); err != nil || got != order {
+				t.Errorf("our serde read %+v from %s: %v", got, r.Topic, err)
 			}
 		}
-		t.Run(format.name+"/weir", func(t *testing.T) {
-			value, err := format.serde.Append(nil, format.name, order)
+		t.Run(f.name+"/weir", func(t *testing.T) {
+			value, err := ours.Append(nil, f.name, order)
 			succeed(t, err)
-			readByAll(t, format.name, value, nil)
+			readByAll(t, &kgo.Record{Topic: f.name, Value: value})
 		})
 		for name, driver := range drivers {
-			t.Run(format.name+"/"+name, func(t *testing.T) {
-				topic := format.name + "_" + name
+			topic := f.name + "_" + name
+			t.Run(f.name+"/"+name+"/table", func(t *testing.T) {
 				var records []*kgo.Record
 				for _, j := range []clientJob{{}, {Lookup: true}, {Header: true}} {
-					j.Format, j.Topic, j.Order = format.name, topic, order
-					j = driver(t, j)
-					readByAll(t, topic, j.Value, j.GUID)
-					records = append(records, &kgo.Record{Topic: topic, Value: j.Value})
-					if j.GUID != nil {
-						records[len(records)-1].Headers = []kgo.RecordHeader{{Key: idHeader, Value: j.GUID}}
-					}
+					j.Format, j.Order = f.name, order
+					r := &kgo.Record{Topic: topic}
+					driver.write(t, j, r)
+					readByAll(t, r)
+					records = append(records, r)
 				}
-				if records[2].Headers == nil {
-					t.Error("the client wrote no header")
-				}
-				for _, r := range throughTable(t, worker, url, "io.confluent.connect."+format.converter, records) {
-					readByAll(t, r.Topic, r.Value, nil)
+				for _, r := range throughTable(t, worker, url, "io.confluent.connect."+f.converter, records) {
+					readByAll(t, r)
 				}
 			})
+			for serdes, add := range map[string]flows{"rows": flowsOf(f.rows), "typed": f.typed} {
+				t.Run(f.name+"/"+name+"/streams/"+serdes, func(t *testing.T) {
+					t.Parallel()
+					b, input := streams.NewBuilder(), topic+"_"+serdes
+					add(b, client, input)
+					throughStreams(t, worker.Cluster, b, driver, f.name, input)
+				})
+			}
 		}
 	}
 }

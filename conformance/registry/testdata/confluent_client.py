@@ -31,11 +31,15 @@ for file in FILES:
 Order = message_factory.GetMessageClass(descriptor_pool.Default().FindMessageTypeByName("shop.Order"))
 
 
+def field(job: dict[str, Any]) -> MessageField:
+    return MessageField.KEY if job["key"] else MessageField.VALUE
+
+
 def write(client: SchemaRegistryClient, job: dict[str, Any]) -> dict[str, Any]:
     conf: dict[str, Any] = {"auto.register.schemas": not job["lookup"]}
     if job["header"]:
         conf["schema.id.serializer"] = header_schema_id_serializer
-    ctx, order = SerializationContext(job["topic"], MessageField.VALUE, []), job["order"]
+    ctx, order = SerializationContext(job["topic"], field(job), []), job["order"]
     if job["format"] == "avro":
         value = AvroSerializer(client, json.dumps(AVRO), conf=conf)(order, ctx)
     elif job["format"] == "json":
@@ -46,8 +50,8 @@ def write(client: SchemaRegistryClient, job: dict[str, Any]) -> dict[str, Any]:
 
 
 def read(client: SchemaRegistryClient, job: dict[str, Any]) -> dict[str, Any]:
-    headers = [("__value_schema_id", base64.b64decode(job["guid"]))] if job["guid"] else []
-    ctx, value = SerializationContext(job["topic"], MessageField.VALUE, headers), base64.b64decode(job["value"])
+    headers = [(f"__{field(job).value}_schema_id", base64.b64decode(job["guid"]))] if job["guid"] else []
+    ctx, value = SerializationContext(job["topic"], field(job), headers), base64.b64decode(job["value"])
     if job["format"] == "avro":
         return {"order": AvroDeserializer(client)(value, ctx)}
     if job["format"] == "json":

@@ -26,9 +26,16 @@ type Order struct {
 
 type job struct {
 	Format, Topic, Error string
-	Header, Lookup       bool
+	Key, Header, Lookup  bool
 	Order                Order
 	Value, GUID          []byte
+}
+
+func (j *job) serdeType() serde.Type {
+	if j.Key {
+		return serde.KeySerde
+	}
+	return serde.ValueSerde
 }
 
 func main() {
@@ -71,17 +78,17 @@ func (j *job) write(client schemaregistry.Client, message *dynamicpb.Message) (e
 	switch j.Format {
 	case "avro":
 		var a *avrov2.Serializer
-		if a, err = avrov2.NewSerializer(client, serde.ValueSerde, avrov2.NewSerializerConfig()); err == nil {
+		if a, err = avrov2.NewSerializer(client, j.serdeType(), avrov2.NewSerializerConfig()); err == nil {
 			s, base = a, &a.BaseSerializer
 		}
 	case "json":
 		var a *jsonschema.Serializer
-		if a, err = jsonschema.NewSerializer(client, serde.ValueSerde, jsonschema.NewSerializerConfig()); err == nil {
+		if a, err = jsonschema.NewSerializer(client, j.serdeType(), jsonschema.NewSerializerConfig()); err == nil {
 			s, base = a, &a.BaseSerializer
 		}
 	default:
 		var a *protobuf.Serializer
-		if a, err = protobuf.NewSerializer(client, serde.ValueSerde, protobuf.NewSerializerConfig()); err == nil {
+		if a, err = protobuf.NewSerializer(client, j.serdeType(), protobuf.NewSerializerConfig()); err == nil {
 			s, base, value = a, &a.BaseSerializer, message
 		}
 		message.Set(message.Descriptor().Fields().Get(0), protoreflect.ValueOf(j.Order.ID))
@@ -105,14 +112,14 @@ func (j *job) read(client schemaregistry.Client, message *dynamicpb.Message) (er
 	var into any = &j.Order
 	switch j.Format {
 	case "avro":
-		d, err = avrov2.NewDeserializer(client, serde.ValueSerde, avrov2.NewDeserializerConfig())
+		d, err = avrov2.NewDeserializer(client, j.serdeType(), avrov2.NewDeserializerConfig())
 	case "json":
 		config := jsonschema.NewDeserializerConfig()
 		config.EnableValidation = true
-		d, err = jsonschema.NewDeserializer(client, serde.ValueSerde, config)
+		d, err = jsonschema.NewDeserializer(client, j.serdeType(), config)
 	default:
 		var p *protobuf.Deserializer
-		if p, err = protobuf.NewDeserializer(client, serde.ValueSerde, protobuf.NewDeserializerConfig()); err == nil {
+		if p, err = protobuf.NewDeserializer(client, j.serdeType(), protobuf.NewDeserializerConfig()); err == nil {
 			p.MessageFactory = func(string, string) (any, error) { return message, nil }
 		}
 		d, into = p, message
@@ -122,7 +129,7 @@ func (j *job) read(client schemaregistry.Client, message *dynamicpb.Message) (er
 	}
 	var headers []kafka.Header
 	if j.GUID != nil {
-		headers = []kafka.Header{{Key: "__value_schema_id", Value: j.GUID}}
+		headers = []kafka.Header{{Key: map[bool]string{true: "__key_schema_id", false: "__value_schema_id"}[j.Key], Value: j.GUID}}
 	}
 	if err = d.DeserializeWithHeadersInto(j.Topic, headers, j.Value, into); into == message {
 		fields := message.Descriptor().Fields()
