@@ -9,6 +9,10 @@ import (
 	"github.com/weirstream/weir/schema/data"
 )
 
+// UntypedName is the name of a string schema whose text is the JSON of a value of any type. Unlike a JSON column, the
+// text is not itself the value.
+const UntypedName = "weir.Untyped"
+
 // Temporal returns the integer representation of a time: days, milliseconds of the day, or milliseconds since the
 // epoch.
 func Temporal(s *data.Schema, t time.Time) (int64, error) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 	"sync"
@@ -161,6 +160,9 @@ func (c *Codec) change(s *data.Schema, get getter) getter {
 		parts, _ := value.(data.Struct)
 		after, _ := parts[1].(data.Struct)
 		unchanged, _ := reflect.TypeAssert[[]string](v.FieldByName("Unchanged"))
+		if entries, isMap := parts[1].(map[string]any); isMap {
+			return value, c.restoreEntries(entries, row.Elem, unchanged)
+		}
 		for i, f := range fields {
 			if after == nil || !slices.Contains(unchanged, f.name) {
 				continue
@@ -182,10 +184,10 @@ func newJSONWriter(s *data.Schema) (WriteFunc, error) {
 	}, err
 }
 
-// CopyFields copies the named fields from one struct to another of the same type, in which they are zero.
+// CopyFields copies the named fields from one struct or map to another of the same type, in which they are zero.
 func CopyFields(dst, src reflect.Value, names []string) error {
 	if !isRecord(dst.Type()) {
-		return fmt.Errorf("%v has no fields", dst.Type())
+		return copyEntries(dst, src, names)
 	}
 	fields, err := fieldsOf(dst.Type())
 	for _, f := range fields {

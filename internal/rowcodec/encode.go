@@ -157,7 +157,11 @@ func describeTime(tg tag) (*data.Schema, getter) {
 		}
 	case tg.unit == day:
 		return named(data.Int32, data.DateName), func(v reflect.Value) (any, error) {
-			year, month, date := timeOf(v).Date()
+			t := timeOf(v)
+			if isInfinite(t) {
+				return time.Unix(infiniteUnits(t.Unix() > 0, day)*secondsPerDay, 0).UTC(), nil
+			}
+			year, month, date := t.Date()
 			return time.Date(year, month, date, 0, 0, 0, 0, time.UTC), nil
 		}
 	case tg.unit == time.Second:
@@ -170,7 +174,7 @@ func describeTime(tg tag) (*data.Schema, getter) {
 		return named(data.Int64, debeziumTime+"NanoTimestamp"), number
 	}
 	return named(data.String, debeziumTime+"ZonedTimestamp"), func(v reflect.Value) (any, error) {
-		return timeOf(v).UTC().Format(time.RFC3339Nano), nil
+		return formatTime(timeOf(v)), nil
 	}
 }
 
@@ -254,7 +258,7 @@ func (d describer) collection(t reflect.Type, tg tag) (*data.Schema, getter, err
 	var err error
 	switch {
 	case t == reflect.TypeFor[json.RawMessage]():
-		s = &data.Schema{Kind: data.String, Name: "io.debezium.data.Json", Version: 1}
+		s = &data.Schema{Kind: data.String, Name: jsonName, Version: 1}
 		get = func(v reflect.Value) (any, error) { return string(v.Bytes()), nil }
 	case isBytes(t):
 		s, get = &data.Schema{Kind: data.Bytes}, func(v reflect.Value) (any, error) { return v.Bytes(), nil }

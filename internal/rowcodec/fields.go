@@ -27,10 +27,18 @@ type tag struct {
 	optional  bool          // the column may be absent or null
 	unit      time.Duration // of a time that is a number; 0 if not given
 	timeOfDay bool
+	encoding  string // of bytes or a decimal in a string; empty if not given
 	scaled    bool
 	scale     int
 	precision int
 }
+
+// The values of tag.encoding.
+const (
+	asText   = "text"
+	asBase64 = "base64"
+	asHex    = "hex"
+)
 
 // fieldsOf lists the exported fields of a struct, with those of embedded structs in their place. outer holds the structs
 // that embed it.
@@ -92,6 +100,8 @@ func parseTag(options string) (t tag, err error) {
 			t.optional = true
 		case option == "time":
 			t.timeOfDay = true
+		case option == asText, option == asBase64, option == asHex:
+			t.encoding = option
 		case units[option] != 0:
 			t.unit = units[option]
 		case name == "scale" && number:
@@ -99,7 +109,8 @@ func parseTag(options string) (t tag, err error) {
 		case name == "precision" && number:
 			t.precision = n
 		default:
-			return t, fmt.Errorf("unknown option %q in the row tag; want optional, scale=N, precision=N, time, %s", option, unitNames)
+			return t, fmt.Errorf("unknown option %q in the row tag; want optional, scale=N, precision=N, text, base64, hex, time, %s",
+				option, unitNames)
 		}
 	}
 	return t, nil

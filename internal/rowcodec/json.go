@@ -140,7 +140,7 @@ func compileJSON(p *Plan) step {
 
 func valueStep(p *Plan) step {
 	switch kind := p.Schema.Kind; {
-	case isAny(p.typ):
+	case isAny(p.typ), p.value != nil:
 	case p.Columns != nil:
 		return objectStep(p)
 	case kind <= data.Int64:

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"time"
 	"unsafe"
@@ -49,6 +50,7 @@ type Plan struct {
 	bytes   func(Pointer, []byte) error
 	decimal func(Pointer, data.Decimal) error
 	time    func(Pointer, time.Time) error
+	value   func(Pointer, any) error // takes every value, in place of the others
 }
 
 // side says which row of a change event a plan is for.
@@ -116,6 +118,9 @@ func (p *Plan) then(outer func(Pointer) Pointer) {
 type compiler struct {
 	toast *toast.Placeholder
 	depth int
+
+	// structs is set for a JSON document. It holds the members of the types seen so far, which may be recursive there.
+	structs map[reflect.Type][]member
 }
 
 func (c compiler) plan(s *data.Schema, t reflect.Type, tg tag) (*Plan, error) {
@@ -125,11 +130,9 @@ func (c compiler) plan(s *data.Schema, t reflect.Type, tg tag) (*Plan, error) {
 	if t.Kind() == reflect.Pointer || isNullable(t) {
 		return c.nullable(s, t, tg)
 	}
-	p := &Plan{Schema: s, typ: t, toast: c.toast, Nullable: tg.optional || isAny(t) || t.Kind() == reflect.Slice || t.Kind() == reflect.Map}
-	if !isAny(t) && !p.scalar(t, tg) {
-		if err := c.composite(p, tg); err != nil {
-			return nil, err
-		}
+	p := &Plan{Schema: s, typ: t, toast: c.toast, Nullable: tg.optional || canBeNil(t)}
+	if err := c.fill(p, tg); err != nil {
+		return nil, err
 	}
 	if s == nil {
 		return p, nil
@@ -144,6 +147,63 @@ func (c compiler) plan(s *data.Schema, t reflect.Type, tg tag) (*Plan, error) {
 		return nil, fmt.Errorf("%s does not fit in %v; change the field's type", describe(s), t)
 	}
 	return p, nil
+}
+
+func canBeNil(t reflect.Type) bool {
+	return isAny(t) || t.Kind() == reflect.Slice || t.Kind() == reflect.Map
+}
+
+// fill gives a plan its setters, or the plans of its parts.
+func (c compiler) fill(p *Plan, tg tag) error {
+	switch s, t := p.Schema, p.typ; {
+	case c.structs != nil && decodesItself(t):
+		p.value = p.unmarshal
+	case s != nil && s.Name == connectjson.UntypedName:
+		p.intoUntyped(tg)
+	case isAny(t):
+	case isUnion(s) && !isRecord(t):
+		return c.union(p, tg)
+	case !p.scalar(t, tg):
+		return c.composite(p, tg)
+	}
+	return nil
+}
+
+func isUnion(s *data.Schema) bool {
+	return s != nil && s.Kind == data.Object && (s.Name == "io.confluent.connect.json.OneOf" || s.Name == "io.confluent.connect.avro.Union")
+}
+
+// branchOf returns the index and the value of the branch of a union that is set, or -1.
+func branchOf(v any) (int, any) {
+	branches, _ := v.(data.Struct)
+	for i, value := range branches {
+		if value != nil {
+			return i, value
+		}
+	}
+	return -1, nil
+}
+
+// union stores the branch that is set. A branch that does not fit is an error only for the records that use it.
+func (c compiler) union(p *Plan, tg tag) error {
+	plans, errs := make([]*Plan, len(p.Schema.Fields)), make([]error, len(p.Schema.Fields))
+	for i, f := range p.Schema.Fields {
+		plans[i], errs[i] = c.plan(f.Schema, p.typ, tg)
+	}
+	if !slices.Contains(errs, nil) {
+		return errors.Join(errs...)
+	}
+	p.value = func(at Pointer, v any) error {
+		i, value := branchOf(v)
+		if i < 0 {
+			return errNull
+		}
+		if errs[i] != nil {
+			return errs[i]
+		}
+		return plans[i].store(at, value, nil)
+	}
+	return nil
 }
 
 func (c compiler) nullable(s *data.Schema, t reflect.Type, tg tag) (*Plan, error) {
@@ -197,7 +257,9 @@ func allocate(t reflect.Type) func(Pointer) Pointer {
 
 func (c compiler) composite(p *Plan, tg tag) (err error) {
 	s, t := p.Schema, p.typ
-	p.intoJSON(t)
+	if c.structs == nil {
+		p.text = documentSetter(t, tg)
+	}
 	var key, elem *data.Schema
 	if s != nil {
 		key, elem = s.Key, s.Elem
@@ -207,7 +269,7 @@ func (c compiler) composite(p *Plan, tg tag) (err error) {
 	switch kind := t.Kind(); {
 	case kind == reflect.Struct && is(data.Object):
 		return c.record(p)
-	case kind == reflect.Slice && is(data.List):
+	case (kind == reflect.Slice || kind == reflect.Array) && is(data.List):
 		p.elem, err = c.plan(elem, t.Elem(), tg)
 	case kind == reflect.Map && (is(data.Map) || is(data.Object) && isAny(t.Elem())):
 		if p.key, err = c.plan(key, t.Key(), tag{}); err == nil {
@@ -218,6 +280,9 @@ func (c compiler) composite(p *Plan, tg tag) (err error) {
 }
 
 func (c compiler) record(p *Plan) error {
+	if p.members = c.structs[p.typ]; p.members != nil {
+		return nil
+	}
 	fields, err := fieldsOf(p.typ)
 	if err != nil {
 		return err
@@ -233,7 +298,11 @@ func (c compiler) record(p *Plan) error {
 		}
 	}
 	p.members = make([]member, 0, len(fields))
+	if c.structs != nil {
+		c.structs[p.typ] = p.members[:len(fields)] // filled below: without a schema, every field is a member
+	}
 	for _, f := range fields {
+		f.tag.optional = f.tag.optional || c.structs != nil
 		if err := c.member(p, f, names); err != nil {
 			return err
 		}
@@ -269,7 +338,7 @@ func (c compiler) member(p *Plan, f field, names []string) (err error) {
 // takes reports whether values of s can be stored, so that a wrong type is an error even while its column is null.
 func (p *Plan) takes(s *data.Schema) bool {
 	switch {
-	case isAny(p.typ):
+	case isAny(p.typ), p.value != nil:
 		return true
 	case s.Name == data.DecimalName, s.Name == variableDecimalName && p.members == nil:
 		return p.decimal != nil

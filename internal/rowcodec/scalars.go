@@ -1,8 +1,10 @@
 package rowcodec
 
 import (
+	"bytes"
 	"encoding"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -17,11 +19,16 @@ import (
 )
 
 const (
-	variableDecimalName = "io.debezium.data.VariableScaleDecimal"
+	variableDecimalName  = "io.debezium.data.VariableScaleDecimal"
+	jsonName             = "io.debezium.data.Json"
+	protobufDurationName = "google.protobuf.Duration"
 
 	// maxScale is PostgreSQL's limit of digits. It keeps a short record from making arithmetic allocate a huge number.
 	maxScale = 1 << 17
 )
+
+var errNoEncoding = errors.New("the record does not say how the string holds bytes; " +
+	"add the option base64 or hex to the row tag, as in the connector's binary.handling.mode, or text")
 
 func checkScale(scale int64) error {
 	if scale < -maxScale || scale > maxScale {
@@ -46,10 +53,20 @@ func (p *Plan) scalar(t reflect.Type, tg tag) bool {
 			return u.UnmarshalText(b)
 		}
 		p.decimal = func(at Pointer, d data.Decimal) error { return p.text(at, []byte(d.String())) }
-	default:
-		return p.basic(t, tg)
+	case !p.basic(t, tg):
+		return false
+	}
+	if p.Schema != nil && p.Schema.Params[logicalTypeParam] == "uuid" && (isText(t) || t.Kind() == reflect.String) {
+		p.bytes = p.uuidAsText
 	}
 	return true
+}
+
+func (p *Plan) uuidAsText(at Pointer, b []byte) error {
+	if len(b) != 16 {
+		return fmt.Errorf("%d bytes are not a UUID; use []byte", len(b))
+	}
+	return p.text(at, fmt.Appendf(nil, "%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:]))
 }
 
 func (p *Plan) basic(t reflect.Type, tg tag) bool {
@@ -62,11 +79,14 @@ func (p *Plan) basic(t reflect.Type, tg tag) bool {
 		p.intoBool()
 	case t.Kind() == reflect.String:
 		p.text = func(at Pointer, b []byte) error { return put(at, string(b)) }
-		if p.Schema != nil { // a number in plain JSON is not text
+		if tg.encoding == asText {
+			p.integer = func(at Pointer, n int64) error { return put(at, strconv.FormatInt(n, 10)) }
+		}
+		if p.Schema != nil || tg.encoding == asText { // a number in plain JSON is not text
 			p.decimal = func(at Pointer, d data.Decimal) error { return put(at, d.String()) }
 		}
 	case isBytes(t):
-		p.intoBytes(t)
+		p.intoBytes(t, tg.encoding)
 	default:
 		return false
 	}
@@ -79,7 +99,7 @@ func put[T any](at Pointer, v T) error {
 }
 
 func (p *Plan) intoTime(unit time.Duration) {
-	p.time = put[time.Time]
+	p.time = func(at Pointer, t time.Time) error { return put(at, canonical(t)) }
 	p.integer = func(at Pointer, n int64) (err error) {
 		*(*time.Time)(at), err = fromUnits(n, unit)
 		return err
@@ -107,15 +127,30 @@ func (p *Plan) intoDuration(unit time.Duration) {
 		}
 		return put(at, t.Sub(time.Unix(0, 0)))
 	}
+	if p.Schema != nil && p.Schema.Name == protobufDurationName {
+		p.value = p.storeProtobufDuration
+	}
+}
+
+func (p *Plan) storeProtobufDuration(at Pointer, v any) error {
+	first, _ := data.Value{Schema: p.Schema, Data: v}.Field("seconds")
+	second, _ := data.Value{Schema: p.Schema, Data: v}.Field("nanos")
+	seconds, hasSeconds := first.Data.(int64)
+	nanos, hasNanos := second.Data.(int32)
+	d := time.Duration(seconds)*time.Second + time.Duration(nanos)
+	if !hasSeconds || !hasNanos || int64(d/time.Second) != seconds {
+		return fmt.Errorf("%.40v is out of range for a time.Duration; read it into a struct with the fields Seconds and Nanos", v)
+	}
+	return put(at, d)
 }
 
 // exact lets the setter for decimals also take the other forms in which sources send them.
 func (p *Plan) exact(tg tag) {
+	if p.Schema != nil { // a decimal in base64 would have the type bytes
+		tg.encoding = asText
+	}
 	p.text = func(at Pointer, b []byte) error {
-		d, err := parseDecimal(string(b), p.Schema == nil && tg.scaled, tg.scale)
-		if err != nil && p.Schema == nil && !tg.scaled {
-			return fmt.Errorf(`%w; for a decimal in base64 without its schema, give the scale in a tag such as row:",scale=2"`, err)
-		}
+		d, err := parseDecimal(string(b), tg)
 		if err != nil {
 			return err
 		}
@@ -137,13 +172,28 @@ func (p *Plan) exact(tg tag) {
 	}
 }
 
-func parseDecimal(text string, encoded bool, scale int) (data.Decimal, error) {
-	if encoded {
-		if raw, err := base64.StdEncoding.DecodeString(text); err == nil && len(raw) > 0 {
-			return connectjson.DecimalOf(raw, scale), nil
+// parseDecimal reads a number in text or in base64. "1500" is both, so without an encoding in the tag it refuses every
+// whole number: a column of those then fails at once, not when a value first has four digits.
+func parseDecimal(text string, tg tag) (data.Decimal, error) {
+	if tg.encoding != asBase64 {
+		d, err := data.ParseDecimal(text)
+		switch {
+		case tg.encoding == asText, err == nil && (!tg.scaled || strings.Contains(text, ".")):
+			return d, err
+		case err == nil:
+			return d, fmt.Errorf("%.40q may be a number or base64; add the option text to the row tag for "+
+				"decimal.handling.mode=string, or else base64", text)
 		}
 	}
-	return data.ParseDecimal(text)
+	raw, err := base64.StdEncoding.DecodeString(text)
+	switch {
+	case !tg.scaled:
+		return data.Decimal{}, fmt.Errorf(`cannot read %.40q as a number; for a decimal in base64 without its schema, `+
+			`give the scale in a tag such as row:",scale=2,base64"`, text)
+	case err != nil || len(raw) == 0:
+		return data.Decimal{}, fmt.Errorf("%.40q is not a decimal in base64; check the row tag, or read it into a string", text)
+	}
+	return connectjson.DecimalOf(raw, tg.scale), nil
 }
 
 func (p *Plan) intoDecimal(tg tag) {
@@ -227,8 +277,14 @@ func (p *Plan) intoFloat(t reflect.Type, tg tag) {
 	}
 }
 
-// intoBool also takes 0 and 1, because MySQL and SQLite have no other booleans.
+// intoBool also takes 0 and 1, because MySQL and SQLite have no other booleans, and the words, which __deleted holds.
 func (p *Plan) intoBool() {
+	p.text = func(at Pointer, b []byte) error {
+		if string(b) != "true" && string(b) != "false" {
+			return fmt.Errorf("%.40q is not a boolean; use a string", b)
+		}
+		return put(at, b[0] == 't')
+	}
 	p.boolean = put[bool]
 	p.integer = func(at Pointer, n int64) error {
 		if n != 0 && n != 1 {
@@ -253,29 +309,31 @@ func (p *Plan) intoBool() {
 	}
 }
 
-func (p *Plan) intoBytes(t reflect.Type) {
+func (p *Plan) intoBytes(t reflect.Type, encoding string) {
 	p.bytes = func(at Pointer, b []byte) error { return put(at, append([]byte{}, b...)) }
-	p.text = p.bytes
-	if p.Schema != nil || t == reflect.TypeFor[json.RawMessage]() {
+	if encoding == asText || t == reflect.TypeFor[json.RawMessage]() || p.Schema != nil && p.Schema.Name == jsonName {
+		p.text = p.bytes
 		return
 	}
 	p.text = func(at Pointer, b []byte) (err error) {
-		if *(*[]byte)(at), err = base64.StdEncoding.AppendDecode([]byte{}, b); err != nil {
-			return fmt.Errorf("%w; read text into a string", err)
+		switch {
+		case encoding == asHex:
+			*(*[]byte)(at), err = hex.AppendDecode([]byte{}, b)
+		case encoding == "" && (p.Schema != nil || isHex(b)): // plain JSON has bytes in base64, but hex looks like it
+			return errNoEncoding
+		case bytes.ContainsAny(b, "-_"):
+			*(*[]byte)(at), err = base64.URLEncoding.AppendDecode([]byte{}, b)
+		default:
+			*(*[]byte)(at), err = base64.StdEncoding.AppendDecode([]byte{}, b)
+		}
+		if err != nil {
+			return fmt.Errorf("%w; check the encoding in the row tag, or read text into a string", err)
 		}
 		return nil
 	}
 }
 
-// intoJSON lets a struct, a slice or a map take a column that holds JSON.
-func (p *Plan) intoJSON(t reflect.Type) {
-	p.text = func(at Pointer, b []byte) error {
-		if err := json.Unmarshal(b, reflect.NewAt(t, at).Interface()); err != nil {
-			return fmt.Errorf("the text is not the JSON of a %v: %w", t, err)
-		}
-		return nil
-	}
-}
+func isHex(b []byte) bool { return len(b) > 0 && len(bytes.TrimLeft(b, "0123456789abcdef")) == 0 }
 
 func isBytes(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8

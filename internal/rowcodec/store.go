@@ -25,6 +25,9 @@ var (
 // store is the general path. v is Connect data or, without a schema, parsed JSON. The names of the fields of an after
 // row whose values were not sent are appended to unchanged.
 func (p *Plan) store(at Pointer, v any, unchanged *[]string) error {
+	if p.side != alone && p.members == nil {
+		p.dropUnchanged(v, unchanged)
+	}
 	switch {
 	case v == nil && p.Nullable:
 		return nil
@@ -34,11 +37,21 @@ func (p *Plan) store(at Pointer, v any, unchanged *[]string) error {
 		return ErrUnchanged
 	}
 	at = p.Enter(at)
+	if p.value != nil {
+		return p.value(at, v)
+	}
 	if isAny(p.typ) {
+		if err := p.refuseUnchanged(data.Value{Schema: p.Schema, Data: v}); err != nil {
+			return err
+		}
 		plain, err := untyped(p.Schema, v)
 		*(*any)(at) = plain
 		return err
 	}
+	return p.storeTyped(at, v, unchanged)
+}
+
+func (p *Plan) storeTyped(at Pointer, v any, unchanged *[]string) error {
 	switch x := v.(type) {
 	case data.Struct, map[string]any:
 		return p.storeObject(at, v, unchanged)
@@ -224,13 +237,17 @@ func (p *Plan) storeList(at Pointer, list []any) error {
 	case p.elem == nil || p.key != nil:
 		return p.misfit("an array")
 	}
-	slice := reflect.MakeSlice(p.typ, len(list), len(list))
+	slice := reflect.NewAt(p.typ, at).Elem()
+	if p.typ.Kind() == reflect.Slice {
+		slice.Set(reflect.MakeSlice(p.typ, len(list), len(list)))
+	} else if len(list) != slice.Len() {
+		return p.misfit(fmt.Sprintf("an array of length %d", len(list)))
+	}
 	for i, item := range list {
 		if err := p.elem.store(slice.Index(i).Addr().UnsafePointer(), item, nil); err != nil {
 			return fmt.Errorf("item %d: %w", i, err)
 		}
 	}
-	reflect.NewAt(p.typ, at).Elem().Set(slice)
 	return nil
 }
 
@@ -253,11 +270,25 @@ func (p *Plan) storeMap(at Pointer, entries []data.Entry) error {
 	return nil
 }
 
-// untyped returns a value for a field of type any, in which structs are maps.
-func untyped(s *data.Schema, v any) (_ any, err error) {
+// untyped returns a value for a field of type any, in which structs are maps and a union is its branch.
+func untyped(s *data.Schema, v any) (any, error) {
 	if s == nil {
 		return connectjson.Schemaless(v)
 	}
+	if text, ok := v.(string); ok && s.Name == connectjson.UntypedName {
+		parsed, err := connectjson.Parse([]byte(text))
+		if err != nil {
+			return nil, err
+		}
+		return connectjson.Schemaless(parsed)
+	}
+	if i, value := branchOf(v); i >= 0 && isUnion(s) {
+		return untyped(s.Fields[i].Schema, value)
+	}
+	return untypedParts(s, v)
+}
+
+func untypedParts(s *data.Schema, v any) (_ any, err error) {
 	switch x := v.(type) {
 	case []byte:
 		return slices.Clone(x), nil

@@ -71,12 +71,40 @@ func (t *Target) Bind(s *data.Schema) *Binding {
 	}
 	isObject := s.Kind == data.Object && s.Name != variableDecimalName
 	b.plan, b.err = t.compile(s, t.shapeOf(isObject, len(s.Fields), func(name string) bool { return s.Index(name) >= 0 }))
-	if b.err == nil && t.isChange && s.Index(deletedColumn) >= 0 {
+	switch flag := s.Index(deletedColumn); {
+	case b.err != nil, flag < 0:
+	case t.isChange:
 		b.delete, b.err = t.compile(s, deleted)
-	} else {
-		b.Plan = b.plan
+		return b
+	case b.plan.Columns != nil && b.plan.Columns[flag].Plan == nil:
+		b.plan.Columns[flag].Plan = t.liveOnly(s.Fields[flag].Schema)
 	}
+	b.Plan = b.plan
 	return b
+}
+
+// liveOnly returns the plan for a flag that no field reads. It stores nothing, and makes direct decoders give up on a delete.
+func (t *Target) liveOnly(s *data.Schema) *Plan {
+	refuse := func(_ Pointer, isDeleted bool) error {
+		if isDeleted {
+			return errNoRow
+		}
+		return nil
+	}
+	text := func(at Pointer, b []byte) error { return refuse(at, string(b) == "true") }
+	return &Plan{Schema: s, Nullable: true, typ: reflect.TypeFor[bool](), toast: t.toast, boolean: refuse, text: text}
+}
+
+// showsDelete reports whether the Go type tells a flattened delete from a row.
+func (t *Target) showsDelete(record data.Value) bool {
+	var names []string
+	for name := range columnsOf(record) {
+		names = append(names, name)
+	}
+	return t.fields == nil || slices.ContainsFunc(t.fields, func(f field) bool {
+		i, _ := f.find(names) // storing the field reports the error
+		return i >= 0 && names[i] == deletedColumn
+	})
 }
 
 func (t *Target) shapeOf(isObject bool, columns int, has func(string) bool) shape {
@@ -180,6 +208,8 @@ func (b *Binding) Store(at Pointer, v any) (err error) {
 		return t.storeNull(at)
 	case b.err != nil:
 		return b.err
+	case !t.isChange && isDeleted(record) && !t.showsDelete(record):
+		return fmt.Errorf("%w, or add a field with the tag row:%q", errNoRow, deletedColumn)
 	case b.schema == nil:
 		if p, v, err = t.planFor(v); err != nil {
 			return err
@@ -187,8 +217,13 @@ func (b *Binding) Store(at Pointer, v any) (err error) {
 	case b.delete != nil && isDeleted(record):
 		p = b.delete
 	}
+	return t.storeWith(p, at, v, record)
+}
+
+// storeWith stores v, which is the record's data or its only column.
+func (t *Target) storeWith(p *Plan, at Pointer, v any, record data.Value) error {
 	var unchanged []string
-	if err = p.store(at, v, &unchanged); err != nil {
+	if err := p.store(at, v, &unchanged); err != nil {
 		if row, ok := record.Field("after"); ok && row.IsNull() && !t.isChange && len(p.members) == 1 && p.members[0].name == "" {
 			return errNoRow
 		}
@@ -204,7 +239,7 @@ func (t *Target) storeNull(at Pointer) error {
 	switch {
 	case t.isChange:
 		return put(t.changeField("Op").In(at), "d")
-	case t.typ != t.inner, t.typ.Kind() == reflect.Slice, t.typ.Kind() == reflect.Map, isAny(t.typ), isNullable(t.typ):
+	case t.typ != t.inner, canBeNil(t.typ), isNullable(t.typ):
 		return nil
 	}
 	return errNoRow

@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	day          = 24 * time.Hour
-	unitNames    = "date, seconds, millis, micros or nanos"
-	debeziumTime = "io.debezium.time."
+	day           = 24 * time.Hour
+	secondsPerDay = 24 * 60 * 60
+	unitNames     = "date, seconds, millis, micros or nanos"
+	debeziumTime  = "io.debezium.time."
 
 	// logicalTypeParam holds an Avro logical type that Connect has no name for.
 	logicalTypeParam = "io.confluent.connect.avro.logicalType"
@@ -21,6 +22,9 @@ const (
 	// PostgreSQL's infinity and -infinity in milliseconds, as Debezium sends them in numeric forms.
 	latestMillis   = 9223372036825200000
 	earliestMillis = -9223372036832400000
+	// The same in days.
+	latestDay   = 2146033979
+	earliestDay = -2147472691
 )
 
 var errNoUnit = errors.New(`the record does not say what the number counts; give the unit in a tag such as row:",millis" (` + unitNames + ")")
@@ -31,33 +35,69 @@ func unitOf(s *data.Schema, t tag) time.Duration {
 		return t.unit
 	}
 	logical := s.Params[logicalTypeParam]
-	for _, name := range []string{strings.TrimPrefix(s.Name, debeziumTime), logical[strings.LastIndex(logical, "-")+1:]} {
+	for _, name := range []string{s.Name, logical[strings.LastIndex(logical, "-")+1:]} {
 		switch name {
-		case data.DateName, "Date":
+		case data.DateName, debeziumTime + "Date":
 			return day
-		case data.TimeName, data.TimestampName, "Time", "Timestamp", "millis":
+		case data.TimeName, data.TimestampName, debeziumTime + "Time", debeziumTime + "Timestamp", "millis":
 			return time.Millisecond
-		case "MicroTime", "MicroTimestamp", "MicroDuration", "micros":
+		case debeziumTime + "MicroTime", debeziumTime + "MicroTimestamp", debeziumTime + "MicroDuration", "micros":
 			return time.Microsecond
-		case "NanoTime", "NanoTimestamp", "NanoDuration", "nanos":
+		case debeziumTime + "NanoTime", debeziumTime + "NanoTimestamp", debeziumTime + "NanoDuration", "nanos":
 			return time.Nanosecond
 		}
 	}
 	return t.unit
 }
 
+// infinity returns the time that stands for infinity or -infinity, in whichever form it was sent.
+func infinity(positive bool) time.Time {
+	if positive {
+		return time.UnixMilli(latestMillis).UTC()
+	}
+	return time.UnixMilli(earliestMillis).UTC()
+}
+
+func isInfinite(t time.Time) bool {
+	seconds := t.Unix()
+	return seconds >= latestMillis/1000 || seconds <= earliestMillis/1000 ||
+		seconds == latestDay*secondsPerDay || seconds == earliestDay*secondsPerDay
+}
+
+// canonical replaces the dates that stand for an infinity with that infinity.
+func canonical(t time.Time) time.Time {
+	if isInfinite(t) {
+		return infinity(t.Unix() > 0)
+	}
+	return t
+}
+
+// infiniteUnits returns the number that stands for an infinite time.
+func infiniteUnits(positive bool, unit time.Duration) int64 {
+	switch {
+	case unit == day && positive:
+		return latestDay
+	case unit == day:
+		return earliestDay
+	case unit == time.Second:
+		return infinity(positive).Unix()
+	}
+	return infinity(positive).UnixMilli() // in the finer units too, as Debezium does
+}
+
 // fromUnits returns the time that is n units after the epoch.
 func fromUnits(n int64, unit time.Duration) (time.Time, error) {
-	switch unit {
-	case time.Millisecond:
-		return time.UnixMilli(n).UTC(), nil
-	case time.Microsecond:
-		return time.UnixMicro(n).UTC(), nil
-	case time.Nanosecond:
-		return time.Unix(0, n).UTC(), nil
-	case 0:
+	switch {
+	case unit == 0:
 		return time.Time{}, errNoUnit
-	default: // whole seconds or days
+	case n >= latestMillis, n <= earliestMillis, unit >= time.Second && n == infiniteUnits(n > 0, unit):
+		return infinity(n > 0), nil
+	case unit == time.Millisecond:
+		return time.UnixMilli(n).UTC(), nil
+	case unit == time.Microsecond:
+		return time.UnixMicro(n).UTC(), nil
+	case unit == time.Nanosecond:
+		return time.Unix(0, n).UTC(), nil
 	}
 	seconds := int64(unit / time.Second)
 	if limit := latestMillis / 1000 / seconds; n > limit || n < -limit {
@@ -68,6 +108,9 @@ func fromUnits(n int64, unit time.Duration) (time.Time, error) {
 
 // toUnits returns the whole units from the epoch to t.
 func toUnits(t time.Time, unit time.Duration) (int64, error) {
+	if isInfinite(t) {
+		return infiniteUnits(t.Unix() > 0, unit), nil
+	}
 	if unit >= time.Second {
 		return t.Truncate(unit).Unix() / int64(unit/time.Second), nil
 	}
@@ -79,6 +122,17 @@ func toUnits(t time.Time, unit time.Duration) (int64, error) {
 	return n, nil
 }
 
+// formatTime is the inverse of parseTime.
+func formatTime(t time.Time) string {
+	switch {
+	case !isInfinite(t):
+		return t.UTC().Format(time.RFC3339Nano)
+	case t.Unix() > 0:
+		return "infinity"
+	}
+	return "-infinity"
+}
+
 // parseTime reads a timestamp, a date or a time of day as ISO 8601 and SQL write them. Without a zone it is in UTC.
 func parseTime(text string, unit time.Duration) (time.Time, error) {
 	if t, err := time.Parse(time.RFC3339Nano, text); err == nil {
@@ -88,13 +142,11 @@ func parseTime(text string, unit time.Duration) (time.Time, error) {
 		return fromUnits(n, unit)
 	}
 	switch strings.ToLower(text) {
-	case "infinity":
-		return time.UnixMilli(latestMillis).UTC(), nil
-	case "-infinity":
-		return time.UnixMilli(earliestMillis).UTC(), nil
+	case "infinity", "-infinity":
+		return infinity(text[0] != '-'), nil
 	}
 	if t, ok := parseCalendar(text); ok {
-		return t, nil
+		return canonical(t), nil
 	}
 	return time.Time{}, fmt.Errorf("%.40q is not a date or a time; read it into a string", text)
 }

@@ -18,7 +18,7 @@ func Rows(client *schema.Client, opts ...schema.Option) rows.Option {
 }
 
 func rowsOption(c *schemaclient.Client, o schemaclient.Options) rowcodec.Option {
-	mapping := format.ConnectOptions{Closed: true, KeepNulls: true, ExactNumbers: true}
+	mapping := format.ConnectOptions{Closed: true, KeepNulls: true, ExactNumbers: true, MarkUntyped: true}
 	reader := schemaclient.NewReader(c, schemaformat.JSON, func(s *schemaclient.Schema) (func([]byte) (data.Value, error), error) {
 		parsed, err := format.Parse(s.Text, s.Refs, true)
 		if err != nil {

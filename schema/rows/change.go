@@ -34,7 +34,7 @@ type Change[T any] struct {
 	Source Source `row:",optional"`
 	// Time is when the connector read the change.
 	Time time.Time `row:"ts_ms,millis,optional"`
-	// Unchanged lists the fields of After that have no value, because PostgreSQL does not send a long (TOAST) value
+	// Unchanged lists the fields (or keys) of After that have no value, because PostgreSQL does not send a long (TOAST) value
 	// that an update did not change. They are zero. Use Apply to get a row that is complete.
 	Unchanged []string `row:"-"`
 }
@@ -47,18 +47,21 @@ type Source struct {
 	Schema    string    `row:",optional"`
 	Table     string    `row:",optional"`
 	Time      time.Time `row:"ts_ms,millis,optional"` // of the commit
-	TxID      int64     `row:"txId,optional"`
+	TxID      string    `row:"txId,optional,text"`    // a number in PostgreSQL, but not in every database
 	LSN       int64     `row:",optional"`
 }
 
 var errTruncate = errors.New("the table was truncated, and the event does not name the rows; " +
 	"delete rows with DELETE, or add t to the connector's skipped.operations")
 
+var errNoOldRow = errors.New("the value did not change, so PostgreSQL did not send it, and there is no old row to copy it from, " +
+	"as after a change of the primary key; set REPLICA IDENTITY FULL on the table or unavailable.value.read=true on the connector")
+
 // NeedsOld reports whether Apply needs the old row.
 func (c Change[T]) NeedsOld() bool { return len(c.Unchanged) > 0 }
 
 // Apply returns the row after the change, or nil for a delete. It copies unchanged values from old, and returns an
-// error if it needs old and that is nil. It also returns an error for a truncate.
+// error if it needs old and that is nil, as it is under a row's new primary key. It also returns an error for a truncate.
 func (c Change[T]) Apply(old *T) (*T, error) {
 	switch {
 	case c.Op == Truncate:
@@ -70,7 +73,7 @@ func (c Change[T]) Apply(old *T) (*T, error) {
 	case !c.NeedsOld():
 		return c.After, nil
 	case old == nil:
-		return nil, fmt.Errorf("field %s: %w", strings.Join(c.Unchanged, ", "), rowcodec.ErrUnchanged)
+		return nil, fmt.Errorf("field %s: %w", strings.Join(c.Unchanged, ", "), errNoOldRow)
 	}
 	row := *c.After
 	if err := rowcodec.CopyFields(reflect.ValueOf(&row).Elem(), reflect.ValueOf(old).Elem(), c.Unchanged); err != nil {

@@ -12,7 +12,7 @@ import (
 func ExampleSerde() {
 	type Order struct {
 		ID       int64
-		Total    data.Decimal `row:",scale=2"`
+		Total    data.Decimal `row:",scale=2,base64"`
 		PlacedAt time.Time    `row:",millis"`
 		Note     *string
 	}

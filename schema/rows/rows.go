@@ -17,6 +17,7 @@
 //   - optional: the column may be absent or null, which leaves the zero value.
 //   - scale=N, precision=N: the decimal is written with N places, or as a column of N digits. The scale is also
 //     needed to read a decimal from JSON without a schema.
+//   - base64, hex, text: how a string holds bytes, or a decimal that has no schema. With text, a string also takes numbers.
 //   - date, seconds, millis, micros, nanos: the unit in which a time is written, and in which a number is read if its
 //     schema has none.
 //   - time: the time is written as a time of day.

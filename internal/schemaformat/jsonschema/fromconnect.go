@@ -23,6 +23,7 @@ type ConnectOptions struct {
 	OptionalUnlessRequired bool // also in a schema that a converter wrote, a property that is not required is optional
 	KeepNulls              bool // null in an optional field is not replaced with the field's default
 	ExactNumbers           bool // a number without a connect.type is read as a decimal with its own scale, not as a float64
+	MarkUntyped            bool // a value that is kept as JSON text has the name connectjson.UntypedName, not that of a JSON column
 
 	validator *validator // chooses the branches of unions while a value is decoded
 }

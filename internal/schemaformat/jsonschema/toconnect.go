@@ -8,6 +8,7 @@ import (
 
 	lib "github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/weirstream/weir/internal/connectjson"
 	"github.com/weirstream/weir/internal/schemaformat"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -22,8 +23,12 @@ type shape struct {
 	selectors []*lib.Schema // of a union: a value belongs to the first field whose subschema it matches
 }
 
-func textShape() *shape {
-	return &shape{text: true, schema: data.Schema{Kind: data.String, Optional: true, Name: textName, Version: 1}}
+func (m *mapper) textShape() *shape {
+	name := textName
+	if m.options.MarkUntyped {
+		name = connectjson.UntypedName
+	}
+	return &shape{text: true, schema: data.Schema{Kind: data.String, Optional: true, Name: name, Version: 1}}
 }
 
 // Decoder returns a function that reads a payload as Connect data. All its values have the same schema, which is nil if
@@ -75,7 +80,7 @@ func (m *mapper) shape(n *lib.Schema) *shape {
 		m.err = fmt.Errorf("the schema is too deep, or has more than %d fields with its definitions spelled out: simplify it", maxShapes)
 	}
 	if n == nil || m.open[n] || m.err != nil { // a Connect schema cannot contain itself
-		return textShape()
+		return m.textShape()
 	}
 	m.open[n] = true
 	defer delete(m.open, n)
@@ -129,7 +134,7 @@ func (m *mapper) withoutProperties(n *lib.Schema, all []*lib.Schema) *shape {
 	case n.PatternProperties == nil && (isFalse(rest) || n.Properties != nil && m.source(n).get("connect.index") != nil):
 		return &shape{schema: data.Schema{Kind: data.Object}}
 	}
-	return textShape()
+	return m.textShape()
 }
 
 // conjuncts returns n and the subschemas that hold with it.
@@ -192,7 +197,7 @@ func (m *mapper) union(all []*lib.Schema) *shape {
 	}
 	switch len(sh.fields) {
 	case 0:
-		return textShape()
+		return m.textShape()
 	case 1:
 		sh.fields[0].schema.Optional = sh.schema.Optional
 		return sh.fields[0]

@@ -100,6 +100,9 @@ func (b *planner) message(m protoreflect.MessageDescriptor, params map[string]st
 		annotate(s, params)
 		return s, logicalGetter(s, m), nil
 	}
+	if get := jsonGetter(m); get != nil {
+		return &data.Schema{Kind: data.String, Name: jsonName, Version: 1}, get, nil
+	}
 	if err := b.enter(m); err != nil {
 		return nil, nil, err
 	}

@@ -54,3 +54,25 @@ func TestStructsBecomeColumns(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestStructsKeepInfinity(t *testing.T) {
+	t.Parallel()
+	type period struct {
+		ID    int64
+		At    time.Time
+		Day   time.Time `row:",date"`
+		Milli time.Time `row:",millis"`
+		Nano  time.Time `row:",nanos"`
+	}
+	row, err := rows.Serde[period]().Decode(eventTopic, []byte(
+		`{"id":1,"at":"infinity","day":-2147472691,"milli":9223372036825200000,"nano":-9223372036854775000}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	row.At, row.Day, row.Milli, row.Nano = row.Day, row.Milli, row.Nano, row.At
+	e := newEventSink(t).start()
+	e.mustWrite(&plugin.Record{Topic: eventTopic, Key: written(t, row.ID, rows.Column("id")), Value: written(t, row)})
+	if got, want := e.dump(), "db_main_orders(id,at,day,milli,nano): 1 -infinity infinity -infinity infinity"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -1,0 +1,64 @@
+package rowcodec
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"sync"
+	"time"
+
+	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/toast"
+	"github.com/weirstream/weir/schema/data"
+)
+
+// documentSetter returns the setter for text that holds JSON. A document is read like a row of plain JSON, except that
+// its members may be absent or null, since no schema makes them the same in every row.
+func documentSetter(t reflect.Type, tg tag) func(Pointer, []byte) error {
+	tg.optional = true
+	compile := sync.OnceValues(func() (*Plan, error) {
+		return compiler{toast: &toast.Placeholder{}, structs: map[reflect.Type][]member{}}.plan(nil, t, tg)
+	})
+	return func(at Pointer, b []byte) error {
+		p, err := compile()
+		if err != nil {
+			return err
+		}
+		v, err := connectjson.Parse(b)
+		if err != nil {
+			return fmt.Errorf("the text is not the JSON of a %v: %w", t, err)
+		}
+		return p.store(at, v, nil)
+	}
+}
+
+// intoUntyped reads a value that its schema gives no type. A string takes what is not a JSON string as JSON text.
+func (p *Plan) intoUntyped(tg tag) {
+	set, isString := documentSetter(p.typ, tg), p.typ.Kind() == reflect.String && !isText(p.typ)
+	p.value = func(at Pointer, v any) error {
+		text, _ := v.(string)
+		if isString && (text == "" || text[0] != '"') {
+			return put(at, text)
+		}
+		return set(at, []byte(text))
+	}
+}
+
+// decodesItself reports whether a type in a document is left to encoding/json.
+func decodesItself(t reflect.Type) bool {
+	switch t {
+	case reflect.TypeFor[time.Time](), reflect.TypeFor[data.Decimal]():
+		return false
+	case reflect.TypeFor[json.Number]():
+		return true
+	}
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
+}
+
+func (p *Plan) unmarshal(at Pointer, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, reflect.NewAt(p.typ, at).Interface())
+}
