@@ -25,7 +25,8 @@ type Settings struct {
 	Placeholder string
 	Key         bool
 
-	keyed []func(key bool) Option
+	keyed    []func(key bool) Option
+	formatID any // see Identified
 }
 
 // Option changes the settings of a serde.

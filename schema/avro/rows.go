@@ -19,7 +19,7 @@ func Rows(client *schema.Client, opts ...schema.Option) rows.Option {
 	o := schemaclient.Apply(opts)
 	return rowcodec.Keyed(o.Key, func(key bool) rowcodec.Option {
 		f := rowFormat{client: (*schemaclient.Client)(client), options: o.WithKey(key)}
-		return rowcodec.WithFormat(rowcodec.Format{NewReader: f.newReader, NewWriter: f.newWriter})
+		return rowcodec.Identified(f, rowcodec.WithFormat(rowcodec.Format{NewReader: f.newReader, NewWriter: f.newWriter}))
 	})
 }
 

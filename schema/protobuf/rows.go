@@ -15,7 +15,10 @@ import (
 // Protobuf has no null list or map, so a nil slice or map is read back as an empty one. For keys, add [schema.ForKey].
 func Rows(client *schema.Client, opts ...schema.Option) rows.Option {
 	o := schemaclient.Apply(opts)
-	return rowcodec.Keyed(o.Key, func(key bool) rowcodec.Option { return rowsOption((*schemaclient.Client)(client), o.WithKey(key)) })
+	return rowcodec.Keyed(o.Key, func(key bool) rowcodec.Option {
+		o := o.WithKey(key)
+		return rowcodec.Identified([...]any{schemaformat.Protobuf, client, o}, rowsOption((*schemaclient.Client)(client), o))
+	})
 }
 
 func rowsOption(c *schemaclient.Client, o schemaclient.Options) rowcodec.Option {
