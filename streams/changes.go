@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"bytes"
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/build"
@@ -37,9 +36,16 @@ func TableFromChanges[K, V any, C RowChange[V]](
 	}
 	var events serde.Serde[changeEvent[C]]
 	if changes != nil {
-		events = changeSerde[V, C]{changes}
+		events = changeSerde[C]{changes}
 	}
-	s, source, generated := tableSource(b, topic, key, events, o, build.ValueSerde)
+	// An event without a key is dropped, which must not hide one that concerns all rows, such as a truncation.
+	keyless := func(e changeEvent[C]) (err error) {
+		if !e.change.NeedsOld() {
+			_, err = e.change.Apply(nil)
+		}
+		return err
+	}
+	s, source, generated := tableSource(b, topic, key, events, o, build.ValueSerde, keyless)
 	value, err := build.PickSerde[V](o.Value, nil)
 	if s.Check(err); s.Failed {
 		return &Table[K, V]{}
@@ -52,7 +58,6 @@ func TableFromChanges[K, V any, C RowChange[V]](
 			if err != nil {
 				return op.Fail(s.Name, processor.Process, err)
 			}
-			r.Headers = op.WithoutHeader(r.Headers, op.ValueSchemaHeader)
 			if row != nil {
 				return next(op.WithValue(r, *row))
 			}
@@ -88,36 +93,29 @@ func changedRow[K, V any, C RowChange[V]](r processor.Record[K, changeEvent[C]],
 // change again could lose which columns it lacks.
 type changeEvent[C any] struct {
 	change  C
-	encoded []byte
+	encoded []byte // belongs to the message; an event is never stored, so it does not outlive that
 }
 
 // changeSerde is the serde of a changeEvent.
-type changeSerde[V any, C RowChange[V]] struct{ changes serde.Serde[C] }
-
-// Verbatim makes sources keep the header with the schema ID, which the bytes need in a repartition topic.
-func (changeSerde[V, C]) Verbatim() {}
+type changeSerde[C any] struct{ changes serde.Serde[C] }
 
 // Append implements serde.Serde.
-func (changeSerde[V, C]) Append(dst []byte, _ string, e changeEvent[C]) ([]byte, error) {
+func (changeSerde[C]) Append(dst []byte, _ string, e changeEvent[C]) ([]byte, error) {
 	return append(dst, e.encoded...), nil
 }
 
 // Decode implements serde.Serde.
-func (s changeSerde[V, C]) Decode(topic string, b []byte) (changeEvent[C], error) {
+func (s changeSerde[C]) Decode(topic string, b []byte) (changeEvent[C], error) {
 	return s.DecodeWithHeaders(topic, b, func(string) []byte { return nil })
 }
 
-// DecodeWithHeaders implements serde.HeaderDecoder. It rejects an event that no table can apply, such as a truncation, which
-// would otherwise be dropped for its null key.
-func (s changeSerde[V, C]) DecodeWithHeaders(topic string, b []byte, header func(string) []byte) (e changeEvent[C], err error) {
+// DecodeWithHeaders implements serde.HeaderDecoder.
+func (s changeSerde[C]) DecodeWithHeaders(topic string, b []byte, header func(string) []byte) (e changeEvent[C], err error) {
 	if withHeaders, ok := s.changes.(serde.HeaderDecoder[C]); ok {
 		e.change, err = withHeaders.DecodeWithHeaders(topic, b, header)
 	} else {
 		e.change, err = s.changes.Decode(topic, b)
 	}
-	if err == nil && !e.change.NeedsOld() {
-		_, err = e.change.Apply(nil)
-	}
-	e.encoded = bytes.Clone(b)
+	e.encoded = b
 	return e, err
 }

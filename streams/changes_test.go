@@ -85,6 +85,28 @@ func TestTableFromChanges(t *testing.T) {
 	}
 }
 
+// countedEdit counts how often it is applied.
+type countedEdit struct{ calls *int }
+
+func (countedEdit) NeedsOld() bool { return false }
+func (e countedEdit) Apply(*string) (*string, error) {
+	*e.calls++
+	return new("row"), nil
+}
+func (countedEdit) Append(dst []byte, _ string, _ countedEdit) ([]byte, error) { return dst, nil }
+func (e countedEdit) Decode(string, []byte) (countedEdit, error)               { return e, nil }
+
+func TestTableFromChangesAppliesOnce(t *testing.T) {
+	t.Parallel()
+	for _, key := range []serde.Serde[string]{serde.String(), anyCase{serde.String()}} {
+		b, calls := streams.NewBuilder(), 0
+		streams.TableFromChanges[string, string, countedEdit](b, "in", key, countedEdit{&calls})
+		if driveSource(t, b, streams.Message{Key: []byte("k"), Value: []byte("v")}); calls != 1 {
+			t.Errorf("%T: applied %d times", key, calls)
+		}
+	}
+}
+
 func TestKeysWithManyEncodingsAreRepartitioned(t *testing.T) {
 	t.Parallel()
 	b, key := streams.NewBuilder(), anyCase{serde.String()}
@@ -134,7 +156,6 @@ func TestInvalidSources(t *testing.T) {
 		"needs a func(int64) time.Time": func(b *streams.Builder) { streams.From(b, "in", text, serde.Int64(), now) },
 		"excludes TimestampFrom":        func(b *streams.Builder) { streams.TableFrom(b, "in", text, text, now, streams.WallClockTime()) },
 		"a serde is nil":                func(b *streams.Builder) { streams.TableFromChanges[string, string, edit](b, "in", text, nil) },
-		"use TableFrom":                 func(b *streams.Builder) { streams.GlobalTableFrom[string](b, "in", anyCase{text}, text) },
 	} {
 		b := streams.NewBuilder()
 		declare(b)

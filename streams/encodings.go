@@ -12,18 +12,34 @@ import (
 // The two sides of a join meet only if they are partitioned by the same bytes. With ordinary key serdes, the user sees to that.
 // With a [serde.ManyEncodings], the library has chosen the partitions of one side, so it must also bring the other side there.
 
-// hasManyEncodings reports whether a topic that is read with a key serde may be partitioned by other bytes than the serde writes.
-func hasManyEncodings(key any) bool {
-	s, ok := key.(serde.ManyEncodings)
-	return ok && s.ManyEncodings()
+// needsAligning reports whether a side with the key serde from must be repartitioned to meet a side with the key serde to.
+func needsAligning[K any](from, to serde.Serde[K]) bool {
+	return to != nil && (serde.HasManyEncodings(from) || serde.HasManyEncodings(to)) && !samePartitions(from, to)
 }
 
-// needsAligning reports whether a side with the key serde from must be repartitioned to meet a side with the key serde to.
-func needsAligning(from, to any) bool {
-	if to == nil || !hasManyEncodings(from) && !hasManyEncodings(to) {
+// samePartitions reports whether two key serdes are known to send equal keys to the same partition.
+func samePartitions(a, b any) bool {
+	if reflect.TypeOf(a) != reflect.TypeOf(b) { // a serde that embeds another may have its methods and write other bytes
 		return false
 	}
-	return !reflect.ValueOf(from).Comparable() || from != to
+	if reflect.ValueOf(a).Comparable() && a == b {
+		return true
+	}
+	type windowed interface{ PartitionSerde() any }
+	if x, ok := a.(windowed); ok {
+		y, _ := b.(windowed)
+		return samePartitions(x.PartitionSerde(), y.PartitionSerde())
+	}
+	s, ok := a.(interface{ SameEncoding(other any) bool })
+	return ok && s.SameEncoding(b)
+}
+
+// pickKey sets the key serde of s: from the options, else its own, else the default for the type. Later joins take the serde
+// to describe the partitions, so a stream for which that is not true is marked for a repartition.
+func (s *Stream[K, V]) pickKey(st *build.Step) {
+	key, err := build.PickSerde(st.Options.Key, s.key)
+	st.Check(err)
+	s.key, s.rekeyed = key, s.rekeyed || st.Options.Key != nil && needsAligning(s.key, key)
 }
 
 // alignTables returns the tables of a join. If their partitions may differ, one whose key has many encodings is repartitioned.
@@ -31,7 +47,7 @@ func alignTables[K, L, R any](left *Table[K, L], right *Table[K, R], join *build
 	switch {
 	case left.failed() || right.failed() || left.key == nil || !needsAligning(left.key, right.key):
 		return left, right
-	case hasManyEncodings(right.key):
+	case serde.HasManyEncodings(right.key):
 		return left, alignTable(right, left.key, join)
 	default:
 		return alignTable(left, right.key, join), right

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/registry/registrytest"
+	"github.com/weirstream/weir/schema"
+	"github.com/weirstream/weir/schema/avro"
+	"github.com/weirstream/weir/schema/rows"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 	"github.com/weirstream/weir/streams/streamstest"
@@ -44,6 +49,7 @@ func TestJoinsAlignKeysWithManyEncodings(t *testing.T) {
 	rekeyed := streams.SelectKey(plain, func(key, _ string) string { return key })
 	streams.JoinTable(plain, markedTable, join("plain stream")).To("out", text, text)
 	streams.JoinTable(rekeyed, markedTable, join("rekeyed stream")).To("out", text, text)
+	streams.JoinTable(rekeyed, markedTable, join("key serde"), streams.KeySerde(text), streams.Named("option")).To("out", text, text)
 	streams.JoinTable(markedStream, plainTable, join("plain table")).To("out", text, text)
 	streams.Join(markedStream, plain, join("streams"), streams.Within(time.Hour).Grace(time.Hour)).To("out", text, text)
 	streams.JoinTables(markedTable, plainTable, join("tables"), streams.Named("tables")).ToStream().To("out", text, text)
@@ -84,7 +90,7 @@ func TestJoinsAlignKeysWithManyEncodings(t *testing.T) {
 	for _, phase := range []struct {
 		a, b string
 		want int
-	}{{"t1", "t2", 2 * keys}, {"s1", "s2", 7 * keys}} {
+	}{{"t1", "t2", 2 * keys}, {"s1", "s2", 8 * keys}} {
 		for i := range keys {
 			key := fmt.Append(nil, i)
 			records := []*kgo.Record{{Topic: phase.a, Key: key, Value: key}, {Topic: phase.b, Key: key, Value: key}}
@@ -97,8 +103,8 @@ func TestJoinsAlignKeysWithManyEncodings(t *testing.T) {
 		}
 	}
 	stop()
-	if err := <-done; err != nil || len(seen) != 7*keys {
-		t.Errorf("got %d of %d results and %v: %v", len(seen), 7*keys, err, seen)
+	if err := <-done; err != nil || len(seen) != 8*keys {
+		t.Errorf("got %d of %d results and %v: %v", len(seen), 8*keys, err, seen)
 	}
 }
 
@@ -109,23 +115,41 @@ func (headerEdit) DecodeWithHeaders(_ string, b []byte, header func(string) []by
 	return edit{Op: "set", Text: string(header("__value_schema_id")) + string(b)}, nil
 }
 
-func TestSchemaHeaderDoesNotOutliveItsBytes(t *testing.T) {
+func TestSchemaHeaderStaysWithItsBytes(t *testing.T) {
 	t.Parallel()
+	type stream = *streams.Stream[string, string]
+	const both, onlyKey = "[__key_schema_id __value_schema_id trace]", "[__key_schema_id trace]"
 	text := serde.String()
-	decoding := schemaHeaderSerde{text}
-	for want, source := range map[string]func(*streams.Builder) *streams.Stream[string, string]{
-		"v [__key_schema_id __value_schema_id trace]": func(b *streams.Builder) *streams.Stream[string, string] {
-			return streams.From(b, "in", text, text)
-		},
-		"7v [trace]": func(b *streams.Builder) *streams.Stream[string, string] {
-			return streams.From[string, string](b, "in", decoding, decoding).Repartition()
-		},
-		"7v [__key_schema_id trace]": func(b *streams.Builder) *streams.Stream[string, string] {
-			return streams.TableFromChanges[string, string, edit](b, "in", marked{}, headerEdit{}).ToStream()
-		},
+	from := func(b *streams.Builder) stream { return streams.From(b, "in", text, text) }
+	cached := func(b *streams.Builder) stream { return from(b).ToTable(streams.Store("rows")).ToStream() }
+	add := func(s stream, suffix string) stream {
+		return streams.MapValues(s, func(_, v string) string { return v + suffix })
+	}
+	for name, c := range map[string]struct {
+		want   string
+		source func(*streams.Builder) stream
+	}{
+		"copy":             {"v " + both, from},
+		"repartitioned":    {"v " + both, func(b *streams.Builder) stream { return from(b).Repartition() }},
+		"cached":           {"v " + both, cached},
+		"same value":       {"v " + both, func(b *streams.Builder) stream { return add(from(b), "") }},
+		"new value":        {"v2 " + onlyKey, func(b *streams.Builder) stream { return add(from(b), "2") }},
+		"cached new value": {"v2 " + onlyKey, func(b *streams.Builder) stream { return add(cached(b), "2") }},
+		"aggregate": {"av " + onlyKey, func(b *streams.Builder) stream {
+			return streams.MapValues(streams.GroupByKey(from(b)).Count().ToStream(), func(string, int64) string { return "av" })
+		}},
+		"new key": {"v [__value_schema_id trace]", func(b *streams.Builder) stream {
+			return streams.SelectKey(from(b), func(_, v string) string { return v })
+		}},
+		"decoded": {"7v [trace]", func(b *streams.Builder) stream {
+			return streams.From[string, string](b, "in", schemaHeaderSerde{text}, schemaHeaderSerde{text}).Repartition()
+		}},
+		"changes": {"7v [trace]", func(b *streams.Builder) stream {
+			return streams.TableFromChanges[string, string, edit](b, "in", schemaHeaderSerde{text}, headerEdit{}).ToStream()
+		}},
 	} {
 		b := streams.NewBuilder()
-		source(b).To("out", text, text)
+		c.source(b).To("out", text, text)
 		topology, err := b.Build()
 		if err != nil {
 			t.Fatal(err)
@@ -145,8 +169,76 @@ func TestSchemaHeaderDoesNotOutliveItsBytes(t *testing.T) {
 			}
 			got += fmt.Sprintf("%s %v", m.Value, names)
 		}
-		if closeErr := d.Close(); err != nil || closeErr != nil || got != want {
-			t.Errorf("got %q, %v, %v; want %q", got, err, closeErr, want)
+		if closeErr := d.Close(); err != nil || closeErr != nil || got != c.want {
+			t.Errorf("%s: got %q, %v, %v; want %q", name, got, err, closeErr, c.want)
+		}
+	}
+}
+
+func TestWindowedKeysReadHeaders(t *testing.T) {
+	t.Parallel()
+	text := serde.String()
+	for _, key := range []serde.Serde[streams.Windowed[string]]{
+		serde.TimeWindowed[string](schemaHeaderSerde{text}, time.Hour), serde.SessionWindowed[string](schemaHeaderSerde{text}),
+	} {
+		b := streams.NewBuilder()
+		streams.SelectKey(streams.From(b, "in", key, text), func(w streams.Windowed[string], _ string) string { return w.Key }).
+			To("out", text, text)
+		encoded, _ := key.Append(nil, "in", streams.Windowed[string]{Key: "k"})
+		got := driveSource(t, b, streams.Message{Key: encoded, Headers: []streams.Header{{Key: "__value_schema_id", Value: []byte("7")}}})
+		if len(got) != 1 || got[0] != "7k=@0" {
+			t.Errorf("%T: got %q", key, got)
+		}
+	}
+}
+
+// joinTopics joins a table with another, which is the only join that can need a second repartition of an input.
+func joinTopics[K any](left, right serde.Serde[K]) func(*streams.Builder) {
+	return func(b *streams.Builder) {
+		streams.JoinTables(streams.TableFrom(b, "l", left, serde.String()), streams.TableFrom(b, "r", right, serde.String()),
+			func(_ K, l, _ string) string { return l })
+	}
+}
+
+func TestRepartitionsForEncodings(t *testing.T) {
+	t.Parallel()
+	text, client := serde.String(), registrytest.New().Client()
+	row := func(opts ...rows.Option) serde.Serde[string] { return rows.Serde[string](opts...) }
+	hours := func(s serde.Serde[string]) serde.Serde[streams.Windowed[string]] {
+		return serde.TimeWindowed(s, time.Hour)
+	}
+	id, registered := rows.Column("id"), avro.Serde[string](client, schema.ForKey())
+	for name, c := range map[string]struct {
+		want    int
+		declare func(*streams.Builder)
+	}{
+		"plain":           {0, joinTopics(text, serde.JSON[string]())},
+		"plain windows":   {0, joinTopics(hours(text), serde.SessionWindowed(serde.JSON[string]()))},
+		"windows":         {2, joinTopics(hours(row()), hours(row()))},
+		"sessions":        {3, joinTopics(serde.SessionWindowed(row()), serde.SessionWindowed(row(id)))},
+		"registry":        {2, joinTopics[string](registered, registered)},
+		"equal options":   {2, joinTopics(row(id), row(rows.Column("id")))},
+		"other options":   {3, joinTopics(row(id), row(id, rows.Name("Key")))},
+		"equal formats":   {2, joinTopics(row(avro.Rows(client, schema.ForKey())), row(rows.ForKey(), avro.Rows(client)))},
+		"format and JSON": {3, joinTopics(row(avro.Rows(client)), row())},
+		"other id":        {3, joinTopics(row(avro.Rows(client)), row(avro.Rows(client, schema.UseID(1))))},
+		"other registry":  {3, joinTopics(row(avro.Rows(client)), row(avro.Rows(registrytest.New().Client())))},
+		"merge": {2, func(b *streams.Builder) {
+			streams.GroupByKey(streams.From(b, "l", text, text).Merge(streams.From(b, "r", row(), text).Repartition())).Count()
+		}},
+		"key serde of a group": {1, func(b *streams.Builder) {
+			streams.GroupByKey(streams.From(b, "l", text, text), streams.KeySerde(row())).Count()
+		}},
+		"key serde of a table": {1, func(b *streams.Builder) { streams.From(b, "l", text, text).ToTable(streams.KeySerde(row())) }},
+	} {
+		b := streams.NewBuilder()
+		c.declare(b)
+		topology, err := b.Build()
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		if got := strings.Count(topology.Describe(), "Sink: "); got != c.want {
+			t.Errorf("%s: got %d repartition topics, want %d", name, got, c.want)
 		}
 	}
 }

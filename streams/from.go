@@ -64,7 +64,7 @@ func sourceStream[K, V any](s *build.Step, src *wiring.Source, key serde.Serde[K
 	}
 	out := &flow[K, V]{Name: src.Name}
 	wiring.Feed(src, out, key, value)
-	return &Stream[K, V]{b: s.Builder, out: out, key: key, value: value, rekeyed: hasManyEncodings(key)}
+	return &Stream[K, V]{b: s.Builder, out: out, key: key, value: value, rekeyed: serde.HasManyEncodings(key)}
 }
 
 // TableFrom reads a topic as a table: each record replaces the row of its key,
@@ -77,7 +77,7 @@ func sourceStream[K, V any](s *build.Step, src *wiring.Source, key serde.Serde[K
 // forwards changes without their old values. Options: [Named], [Store], [Versioned], [NoCache], [InMemory],
 // [NoChangelog], [TopicConfig], [TimestampFrom], [WallClockTime], [OnInvalidTime], [ResetTo].
 func TableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Table[K, V] {
-	s, in, generated := tableSource(b, topic, key, value, collect(opts), 0)
+	s, in, generated := tableSource(b, topic, key, value, collect(opts), 0, nil)
 	if s.Failed {
 		return &Table[K, V]{}
 	}
@@ -85,9 +85,10 @@ func TableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value ser
 }
 
 // tableSource adds the nodes of a table that is read from a topic, and returns its input. extra has the options that it accepts
-// beyond those of [TableFrom]. generated is the name for its store if the user has not given one.
+// beyond those of [TableFrom]. generated is the name for its store if the user has not given one. keyless, unless nil, can reject
+// the value of a record without a key.
 func tableSource[K, V any](
-	b *Builder, topic string, key serde.Serde[K], value serde.Serde[V], o *build.Options, extra build.Setting,
+	b *Builder, topic string, key serde.Serde[K], value serde.Serde[V], o *build.Options, extra build.Setting, keyless func(V) error,
 ) (s *build.Step, out *flow[K, V], generated string) {
 	if !o.Has(build.Store) {
 		generated = b.inner.Generate(topic + "-STATE-STORE")
@@ -103,6 +104,13 @@ func tableSource[K, V any](
 		s.Check(o.CheckAllowed(allowed))
 	}
 	in := sourceStream(s, s.Source([]string{topic}, sourceName, true), key, value)
+	if !s.Failed && keyless != nil {
+		checked := &flow[K, V]{Name: in.out.Name}
+		wiring.Connect(in.out, checked, func(_ *assembly, next op.Next[K, V]) (op.Next[K, V], error) {
+			return op.CheckKeyless(checked.Name, keyless, next), nil
+		})
+		in.out = checked
+	}
 	if !s.Failed && in.rekeyed {
 		in = repartition(s, in, s.Name)
 	}

@@ -52,10 +52,8 @@ func GroupByKey[K, V any](s *Stream[K, V], opts ...Option) *Grouped[K, V] {
 	o := collect(opts)
 	check := &build.Step{Builder: s.b, Name: "GroupByKey of " + s.out.Name, Options: o}
 	check.Check(o.CheckAllowed(build.Named | build.KeySerde | build.ValueSerde))
-	var err error
 	keyed := *s
-	keyed.key, err = build.PickSerde(o.Key, s.key)
-	check.Check(err)
+	keyed.pickKey(check)
 	return group(check, &keyed)
 }
 

@@ -15,14 +15,14 @@ import (
 type GlobalTable[K, V any] struct {
 	b     *build.Builder
 	store string // empty after an error
-	topic string
-	key   serde.Serde[K]
-	value serde.Serde[V]
+	open  func(a *assembly) (op.Lookup[K, V], error)
 }
 
 // GlobalTableFrom reads a topic as a global table. The table is loaded completely before the first task starts. After
 // that it is updated in the background, independently of the tasks' stream time. The topic serves as its changelog.
 // Options: [Named], [Store].
+//
+// If the key serde [serde.HasManyEncodings], each key is decoded as it arrives. A record whose key cannot be decoded is dropped.
 //
 //	topic            --(k,1)--(l,5)--(k,2)--(k,~)-->
 //	GlobalTableFrom  --k:1----l:5----k:2----k gone-->
@@ -38,18 +38,45 @@ func GlobalTableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], val
 	}
 	s := b.inner.Next("KTABLE-SOURCE", o, build.Named|build.Store)
 	s.Require(key != nil && value != nil, "a serde is nil")
-	s.Require(!hasManyEncodings(key), "a global table finds rows by the bytes of their keys, and the key serde reads many encodings; "+
-		"use TableFrom, or a key serde that matches the topic exactly")
 	s.Check(graph.CheckName(topic))
 	s.Check(graph.CheckName(store))
 	if s.Failed {
 		return &GlobalTable[K, V]{}
 	}
-	if err := b.inner.Graph.AddGlobal(source, s.Name, graph.Global{Topic: topic, Store: store}); err != nil {
+	table := graph.Global{Topic: topic, Store: store}
+	if serde.HasManyEncodings(key) {
+		table.Keys = &op.GlobalKeys[K]{Topic: topic, Serde: key}
+	}
+	if err := b.inner.Graph.AddGlobal(source, s.Name, table); err != nil {
 		s.Check(fmt.Errorf("%w: %w", build.ErrDuplicate, err))
 		return &GlobalTable[K, V]{}
 	}
-	return &GlobalTable[K, V]{b: b.inner, store: store, topic: topic, key: key, value: value}
+	return &GlobalTable[K, V]{b: b.inner, store: store, open: func(a *assembly) (op.Lookup[K, V], error) {
+		return op.OpenGlobalRows(a.Env, store, topic, key, value)
+	}}
+}
+
+// GlobalTableFromChanges is [GlobalTableFrom] for a topic of change events, as in [TableFromChanges]. The table holds the latest
+// event of each key, which is all that a compacted topic can restore. A lookup therefore fails if that event lacks columns. Events
+// without a key, such as truncations, are dropped.
+func GlobalTableFromChanges[K, V any, C RowChange[V]](
+	b *Builder, topic string, key serde.Serde[K], changes serde.Serde[C], opts ...Option,
+) *GlobalTable[K, V] {
+	events := GlobalTableFrom(b, topic, key, changes, opts...)
+	return &GlobalTable[K, V]{b: events.b, store: events.store, open: func(a *assembly) (op.Lookup[K, V], error) {
+		latest, err := events.open(a)
+		return func(key K, asOf int64) (v V, at int64, ok bool, err error) {
+			change, at, ok, err := latest(key, asOf)
+			if !ok {
+				return v, 0, false, err
+			}
+			row, err := change.Apply(nil)
+			if row == nil || err != nil {
+				return v, 0, false, err
+			}
+			return *row, at, true, nil
+		}, err
+	}}
 }
 
 func (g *GlobalTable[K, V]) failed() bool { return g == nil || g.store == "" }
@@ -92,8 +119,5 @@ func joinGlobal[K, V, KG, VG, O any](s *Stream[K, V], g *GlobalTable[KG, VG], ro
 		Operator: st.Name, Both: f.both, Unmatched: f.unmatched,
 		Key: func(r *processor.Record[K, V]) (KG, bool) { return rowKey(r.Key, r.Value) },
 	}
-	rows := func(a *assembly) (op.Lookup[KG, VG], error) {
-		return op.OpenGlobalRows(a.Env, g.store, g.topic, g.key, g.value)
-	}
-	return addLookupJoin(s, join, view[KG, VG]{open: rows}, s.rekeyed, func(_ *op.Env, next op.Next[K, V]) (op.Next[K, V], error) { return next, nil })
+	return addLookupJoin(s, join, view[KG, VG]{open: g.open}, s.rekeyed, func(_ *op.Env, next op.Next[K, V]) (op.Next[K, V], error) { return next, nil })
 }

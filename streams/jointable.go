@@ -4,6 +4,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/serde"
 )
 
 // JoinTable is a stream-table inner join. It joins each record with the current row for its key, and drops the record if
@@ -85,15 +86,14 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 
 // partitionedLike returns the stream of a join with t, repartitioned if it has to be.
 func partitionedLike[K, V, VT any](st *build.Step, s *Stream[K, V], t *Table[K, VT]) *Stream[K, V] {
-	base := s.out.Name
-	if needsAligning(s.key, t.key) {
-		aligned := *s
-		aligned.key, aligned.rekeyed = t.key, true
-		s, base = &aligned, base+"-"+t.out.Name // a join with another table may need other partitions
-	}
+	given, _ := st.Options.Key.(serde.Serde[K])
 	switch {
+	case needsAligning(s.key, t.key) || given != nil && needsAligning(given, t.key):
+		aligned := s.withSerdes(st)
+		aligned.key = t.key
+		return repartition(st, aligned, st.Suffixed("", s.out.Name+"-"+t.out.Name)) // another table may need other partitions
 	case s.rekeyed:
-		return repartition(st, s.withSerdes(st), st.Suffixed("", base))
+		return repartition(st, s.withSerdes(st), st.Suffixed("", s.out.Name))
 	case st.Options.Has(build.Grace):
 		return s.withSerdes(st)
 	}

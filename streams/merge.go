@@ -30,5 +30,6 @@ func (s *Stream[K, V]) Merge(other *Stream[K, V], opts ...Option) *Stream[K, V] 
 	through := func(a *assembly) (op.Next[K, V], error) { return out.Build(a) }
 	s.out.Then(through)
 	other.out.Then(through)
-	return &Stream[K, V]{b: s.b, out: out, key: s.key, value: s.value, rekeyed: s.rekeyed || other.rekeyed}
+	rekeyed := s.rekeyed || other.rekeyed || needsAligning(other.key, s.key)
+	return &Stream[K, V]{b: s.b, out: out, key: s.key, value: s.value, rekeyed: rekeyed}
 }

@@ -41,9 +41,8 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 // withSerdes returns a copy of s with both serdes set: from the options, else from s, else the default for the type.
 func (s *Stream[K, V]) withSerdes(st *build.Step) *Stream[K, V] {
 	in := *s
+	in.pickKey(st)
 	var err error
-	in.key, err = build.PickSerde(st.Options.Key, s.key)
-	st.Check(err)
 	in.value, err = build.PickSerde(st.Options.Value, s.value)
 	st.Check(err)
 	return &in

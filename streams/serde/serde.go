@@ -31,9 +31,8 @@ type Serde[T any] interface {
 }
 
 // HeaderDecoder is a serde that needs the headers of a record, for example because they hold its schema ID. Sources call
-// DecodeWithHeaders instead of Decode. Stores have no headers, and call Decode. Global tables keep only the header
-// __value_schema_id. A source removes that header, or __key_schema_id for a key, from the records that it forwards, since it
-// does not describe the bytes that a sink writes.
+// DecodeWithHeaders instead of Decode. Stores have no headers, and call Decode. For its values, a global table keeps only the
+// header __value_schema_id.
 type HeaderDecoder[T any] interface {
 	// DecodeWithHeaders is like Decode. header returns the value of the last header with the given key, or nil if there is none.
 	// It is valid only during the call.
@@ -42,10 +41,23 @@ type HeaderDecoder[T any] interface {
 
 // ManyEncodings is a serde that reads equal values from different bytes, such as JSON with and without an envelope. Equal keys of
 // two topics can then be in different partitions. A stream or table that is read with such a key serde is therefore repartitioned
-// by the serde's own encoding, before it is joined, aggregated or stored.
+// by the serde's own encoding, before it is joined, aggregated or stored. A global table stores the key in that encoding.
+//
+// Two such serdes are taken to write the same bytes if they are equal, or if they have the same type and its method
+// SameEncoding(other any) bool returns true.
 type ManyEncodings interface {
 	// ManyEncodings reports whether Decode accepts other bytes for a value than Append writes.
 	ManyEncodings() bool
+}
+
+// HasManyEncodings reports whether s implements [ManyEncodings] and returns true. Without that method, it reports whether s is a
+// [HeaderDecoder], since a schema ID may differ between writers, and may or may not be part of the bytes.
+func HasManyEncodings[T any](s Serde[T]) bool {
+	if many, ok := s.(ManyEncodings); ok {
+		return many.ManyEncodings()
+	}
+	_, ok := s.(HeaderDecoder[T])
+	return ok
 }
 
 // String returns a serde for strings. Invalid UTF-8 passes through unchanged.

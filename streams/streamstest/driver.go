@@ -37,6 +37,7 @@ type Driver struct {
 	global        *task.GlobalTables             // nil if there are none
 	globals       map[string]bool                // topics of global tables
 	globalDB      statestore.DB                  // holds the global tables
+	updates       []processor.Message            // records of global tables that wait for the end of an outage
 	offsets       map[string]int64               // next offset of each source topic
 	pending       []processor.Message            // records waiting to be delivered to a source
 	sent          []processor.Message            // records in user topics that were not drained
@@ -210,14 +211,32 @@ func (d *Driver) reader(topic string) (*subtopology, error) {
 
 // update puts a record into its global table.
 func (d *Driver) update(m processor.Message) error {
-	d.offsets[m.Topic]++
-	return d.global.Apply(task.TopicPartition{Topic: m.Topic}, []processor.Message{m}, d.offsets[m.Topic])
+	d.updates = append(d.updates, m)
+	return d.applyUpdates()
+}
+
+// applyUpdates writes the waiting records to their global tables, until a key serde reports an outage.
+func (d *Driver) applyUpdates() error {
+	for ; len(d.updates) > 0; d.updates = d.updates[1:] {
+		topic := d.updates[0].Topic
+		err := d.global.Apply(task.TopicPartition{Topic: topic}, d.updates[:1], d.offsets[topic]+1)
+		if errors.Is(err, serde.ErrUnavailable) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		d.offsets[topic]++
+	}
+	return nil
 }
 
 // AdvanceWallClock advances the wall clock and fires each wall-clock punctuation that is due once, however many of its
 // intervals have passed.
 func (d *Driver) AdvanceWallClock(by time.Duration) error {
 	d.now = d.now.Add(by)
+	if d.err == nil {
+		d.err = d.applyUpdates()
+	}
 	for _, p := range d.subtopologies {
 		d.run(p, p.task.Punctuate)
 	}
@@ -243,9 +262,9 @@ func (d *Driver) Dropped() (total int, reasons map[string]int) {
 	return total, maps.Clone(d.dropped)
 }
 
-// processPending delivers pending records to their sources until none are left.
+// processPending delivers pending records to their sources until none are left, or a global table has to wait.
 func (d *Driver) processPending() error {
-	for d.err == nil && len(d.pending) > 0 {
+	for d.err == nil && len(d.pending) > 0 && len(d.updates) == 0 {
 		m := d.pending[0]
 		d.pending = d.pending[1:]
 		m.Partition, m.Offset = 0, d.offsets[m.Topic]

@@ -25,7 +25,7 @@ func (a *App) openGlobals(h *stateDir) (*task.GlobalTables, statestore.DB, error
 	}
 	db = runtime.NewGlobalDB(db)
 	tables := task.NewGlobalTables(g, db)
-	tables.OnNullKey = a.dropGlobal
+	tables.OnDrop = a.dropGlobal
 	return tables, db, nil
 }
 

@@ -52,12 +52,11 @@ func (m *metrics) counter(s task.Series) task.Counter {
 	return m.counters[s]
 }
 
-// dropGlobal counts a null-key record that a global table dropped. The metric is labeled with the table's store name.
-func (a *App) dropGlobal(m *runtime.Message) {
-	const reason = "null_key"
+// dropGlobal counts a record that a global table dropped. The metric is labeled with the table's store name.
+func (a *App) dropGlobal(m *runtime.Message, reason, advice string) {
 	for _, table := range a.topology.Graph().Globals() {
 		if table.Topic == m.Topic && a.metrics.counter(task.Series{Measure: task.Drops, Owner: table.Store, Reason: reason}).Add(1) == 1 {
-			task.WarnOfDrop(a.log, task.Example(table.Store, reason, "a table needs keys: produce the records with one", m))
+			task.WarnOfDrop(a.log, task.Example(table.Store, reason, advice, m))
 		}
 	}
 }

@@ -114,6 +114,15 @@ type Subtopology struct {
 type Global struct {
 	Topic string
 	Store string
+	Keys  KeyEncoding // nil if rows are stored under the bytes of their keys
+}
+
+// KeyEncoding gives the keys of a global table one encoding, in which lookups can find them.
+type KeyEncoding interface {
+	// Normalize appends that encoding of a record's key to dst. header returns the last value of one of the record's headers.
+	Normalize(dst, key []byte, header func(string) []byte) ([]byte, error)
+	// Version changes with the encoding, so that rows that were stored under another are read again.
+	Version() string
 }
 
 // Copartition is an operator's requirement that several topics have equal partition counts.

@@ -1,36 +1,14 @@
 package op
 
 import (
-	"slices"
-
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
-
-// The headers in which Confluent's serializers may put a schema ID. Readers prefer them to the ID in the data, so they must not
-// outlive the bytes that they describe.
-const (
-	KeySchemaHeader   = "__key_schema_id"
-	ValueSchemaHeader = "__value_schema_id"
-)
-
-// WithoutHeader returns headers without those that have the given key. It does not modify its argument.
-func WithoutHeader(headers []processor.Header, key string) []processor.Header {
-	matches := func(h processor.Header) bool { return h.Key == key }
-	if !slices.ContainsFunc(headers, matches) {
-		return headers
-	}
-	return slices.DeleteFunc(slices.Clone(headers), matches)
-}
-
-// verbatim is a serde that writes the bytes that it has read, which still need their headers.
-type verbatim interface{ Verbatim() }
 
 // Decoder decodes the keys or the values of a source's messages, for one task.
 type Decoder[T any] struct {
 	serde       serde.Serde[T]
 	withHeaders serde.HeaderDecoder[T] // nil if the serde does not read headers
-	consumes    bool                   // the header with the schema ID does not apply to the decoded value
 	headers     []processor.Header     // of the message that is being decoded
 	header      func(key string) []byte
 	peeked      map[string]decoded[T] // by topic, since the heads of all of a task's queues are peeked at
@@ -46,16 +24,7 @@ type decoded[T any] struct {
 func NewDecoder[T any](s serde.Serde[T]) *Decoder[T] {
 	d := &Decoder[T]{serde: s}
 	d.withHeaders, _ = s.(serde.HeaderDecoder[T])
-	_, keeps := s.(verbatim)
-	d.consumes = d.withHeaders != nil && !keeps
-	d.header = func(key string) []byte {
-		for _, h := range slices.Backward(d.headers) {
-			if h.Key == key {
-				return h.Value
-			}
-		}
-		return nil
-	}
+	d.header = func(key string) []byte { return lastHeader(d.headers, key) }
 	return d
 }
 

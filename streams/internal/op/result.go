@@ -89,6 +89,7 @@ func (r *Result[K, V]) describe() (m *processor.Message, name string, origin uin
 	if plain, ok := r.Key.(partitioned); ok && !r.Record.NullKey {
 		m.Key = plain.PartitionKey(m.Key)
 	}
+	m.Headers = new(marker).unmark(m.Headers, m.Key, m.Value)
 	if r.windowed {
 		name += fmt.Sprintf(" in the window from %d to %d", r.start, r.end)
 	}

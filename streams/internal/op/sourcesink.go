@@ -17,15 +17,13 @@ func Source[K, V any](name string, key serde.Serde[K], value serde.Serde[V], nex
 
 // SourceOf is Source with decoders.
 func SourceOf[K, V any](name string, key *Decoder[K], value *Decoder[V], next Next[K, V]) SourceFunc {
+	var marks marker
 	return func(m *processor.Message) error {
 		r := processor.Record[K, V]{
 			NullKey: m.Key == nil, NullValue: m.Value == nil, Timestamp: m.Timestamp, Headers: m.Headers,
 		}
-		if key.consumes {
-			r.Headers = WithoutHeader(r.Headers, KeySchemaHeader)
-		}
-		if value.consumes {
-			r.Headers = WithoutHeader(r.Headers, ValueSchemaHeader)
+		if len(m.Headers) > 0 {
+			r.Headers = marks.mark(m)
 		}
 		var err error
 		if !r.NullKey {
@@ -36,6 +34,18 @@ func SourceOf[K, V any](name string, key *Decoder[K], value *Decoder[V], next Ne
 		if !r.NullValue {
 			if r.Value, err = value.Decode(m, m.Value); err != nil {
 				return deserializeError(name, "value", m, err)
+			}
+		}
+		return next(r)
+	}
+}
+
+// CheckKeyless fails a record of a source if it has no key and check rejects its value.
+func CheckKeyless[K, V any](source string, check func(V) error, next Next[K, V]) Next[K, V] {
+	return func(r processor.Record[K, V]) error {
+		if r.NullKey && !r.NullValue {
+			if err := check(r.Value); err != nil {
+				return Fail(source, processor.Deserialize, err)
 			}
 		}
 		return next(r)
@@ -82,6 +92,7 @@ type sink[K, V any] struct {
 	plain       partitioned        // nil if the whole key decides the partition
 	partitioner *Partitioner[K, V] // nil if the key decides
 	kbuf, vbuf  []byte
+	marks       marker
 }
 
 func (s *sink[K, V]) send(r processor.Record[K, V]) (err error) {
@@ -106,6 +117,9 @@ func (s *sink[K, V]) send(r processor.Record[K, V]) (err error) {
 			return serializeError(s.name, "value", s.topic, err)
 		}
 		o.Value = s.vbuf
+	}
+	if len(o.Headers) > 0 {
+		o.Headers = s.marks.unmark(o.Headers, o.Key, o.Value)
 	}
 	return Fail(s.name, processor.Process, s.e.Send(o))
 }

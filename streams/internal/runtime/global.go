@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/unavailable"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
@@ -61,7 +62,7 @@ func ReadGlobals(ctx context.Context, t *task.GlobalTables, kafka TopicReader, s
 		case errors.Is(err, errGlobalsChanged):
 			failures = -1
 			continue
-		case !errors.Is(err, ErrRetry):
+		case !errors.Is(err, ErrRetry) && !errors.Is(err, unavailable.Err):
 			return fmt.Errorf("global tables: %w", err)
 		case time.Since(started) > time.Minute: // the last attempt made progress
 			failures = 0
@@ -197,7 +198,8 @@ func (r *globalReader) begin(ctx context.Context) (behind map[TopicPartition]int
 		return nil, err
 	}
 	for _, topic := range dropped {
-		r.log.Warn("deleted the local rows of a global table: its topic was recreated, was truncated, or is no longer read",
+		r.log.Warn("deleted the local rows of a global table: its topic was recreated, was truncated, "+
+			"has another key serde, or is no longer read",
 			slog.String("topic", topic))
 	}
 	maps.DeleteFunc(behind, func(tp TopicPartition, end int64) bool { return next[tp] >= end })

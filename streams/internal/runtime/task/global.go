@@ -3,11 +3,13 @@ package task
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/weirstream/weir/internal/unavailable"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/processor"
@@ -18,15 +20,17 @@ import (
 //
 // Rows and positions are keyed by topic, so store names do not matter. A row's key is 0x01, the topic, 0x00 and the
 // record key. Its value is an eight-byte timestamp followed by the record value. A position's key is /topic/partition/id.
+// If the table has a [graph.KeyEncoding], the record key is normalized, and the id is followed by the encoding's version.
 type GlobalTables struct {
 	db     statestore.DB
-	topics map[string]string // by store
-	ids    map[string]string // by topic
+	topics map[string]string            // by store
+	ids    map[string]string            // by topic
+	keys   map[string]graph.KeyEncoding // by topic
 	batch  statestore.Batch
 	reload Reloader // db, or nil if it is not one
 
-	// OnNullKey, if set, is called for each record that is skipped because it has no key.
-	OnNullKey func(m *processor.Message)
+	// OnDrop, if set, is called for each record that is skipped because of its key.
+	OnDrop func(m *processor.Message, reason, advice string)
 }
 
 // Reloader is a global table database that blocks lookups while a table is being reloaded.
@@ -36,7 +40,7 @@ type Reloader interface {
 	Reloading() bool
 }
 
-// Reloading reports whether a table was emptied and has not caught up, so that tasks must
+// Reloading reports whether a table was emptied or held up by an outage, and has not caught up, so that tasks must
 // wait. It may be called from any goroutine, on nil too.
 func (t *GlobalTables) Reloading() bool { return t != nil && t.reload != nil && t.reload.Reloading() }
 
@@ -50,10 +54,10 @@ func (t *GlobalTables) CaughtUp() error {
 
 // NewGlobalTables returns the global tables of a topology. The caller retains ownership of db.
 func NewGlobalTables(g *graph.Topology, db statestore.DB) *GlobalTables {
-	t := &GlobalTables{db: db, topics: map[string]string{}, ids: map[string]string{}}
+	t := &GlobalTables{db: db, topics: map[string]string{}, ids: map[string]string{}, keys: map[string]graph.KeyEncoding{}}
 	t.reload, _ = db.(Reloader)
 	for _, table := range g.Globals() {
-		t.topics[table.Store], t.ids[table.Topic] = table.Topic, ""
+		t.topics[table.Store], t.ids[table.Topic], t.keys[table.Topic] = table.Topic, "", table.Keys
 	}
 	return t
 }
@@ -74,8 +78,8 @@ func (t *GlobalTables) position(tp TopicPartition) string {
 	return "/" + tp.Topic + "/" + strconv.Itoa(int(tp.Partition)) + "/" + t.ids[tp.Topic]
 }
 
-// Apply writes records from one partition to their table, skipping records without a key. next is the offset at which
-// to resume.
+// Apply writes records from one partition to their table, skipping records without a valid key. next is the offset at which
+// to resume. If the key serde reports an outage, Apply returns that error and writes nothing.
 func (t *GlobalTables) Apply(tp TopicPartition, records []processor.Message, next int64) error {
 	t.batch.Reset()
 	key := rowPrefix(tp.Topic)
@@ -84,12 +88,20 @@ func (t *GlobalTables) Apply(tp TopicPartition, records []processor.Message, nex
 	for i := range records {
 		m := &records[i]
 		if m.Key == nil {
-			if t.OnNullKey != nil {
-				t.OnNullKey(m)
-			}
+			t.drop(m, "null_key", "a table needs keys: produce the records with one")
 			continue
 		}
-		key = append(key[:prefix], m.Key...)
+		full, err := appendKey(key[:prefix], m, t.keys[tp.Topic])
+		if errors.Is(err, unavailable.Err) {
+			if holdErr := t.holdTasks(); holdErr != nil {
+				return holdErr
+			}
+			return fmt.Errorf("key of %s-%d at offset %d: %w", tp.Topic, tp.Partition, m.Offset, err)
+		} else if err != nil {
+			t.drop(m, "invalid_key", "check the table's key serde: "+err.Error())
+			continue
+		}
+		key = full
 		if m.Value == nil {
 			t.batch.Delete(key)
 			key[prefix-1] = 1 // as in headerKey, without a copy
@@ -102,6 +114,27 @@ func (t *GlobalTables) Apply(tp TopicPartition, records []processor.Message, nex
 		t.putHeader(m, key, prefix, value)
 	}
 	return t.db.Apply(&t.batch, map[string]int64{t.position(tp): next})
+}
+
+func (t *GlobalTables) drop(m *processor.Message, reason, advice string) {
+	if t.OnDrop != nil {
+		t.OnDrop(m, reason, advice)
+	}
+}
+
+// appendKey appends the key under which the row of m is stored.
+func appendKey(dst []byte, m *processor.Message, encoding graph.KeyEncoding) ([]byte, error) {
+	if encoding == nil {
+		return append(dst, m.Key...), nil
+	}
+	return encoding.Normalize(dst, m.Key, func(name string) (value []byte) {
+		for _, h := range m.Headers {
+			if h.Key == name {
+				value = h.Value
+			}
+		}
+		return value
+	})
 }
 
 // globalRows implements processor.GlobalRows.
@@ -126,8 +159,8 @@ func (r *globalRows) Get(dst, key []byte) (value []byte, at int64, ok bool, err 
 }
 
 // Reconcile returns the offset at which to resume each partition, given the topic IDs and the offset ranges of all
-// partitions. If a stored position falls outside these ranges, its topic was recreated, was truncated or is no longer
-// read. That topic's rows and positions are deleted atomically, and it is returned in dropped.
+// partitions. If a stored position falls outside these ranges, its topic was recreated, was truncated, is no longer
+// read or has another key encoding. That topic's rows and positions are deleted atomically, and it is returned in dropped.
 func (t *GlobalTables) Reconcile(
 	ids map[string]string, starts, ends map[TopicPartition]int64,
 ) (next map[TopicPartition]int64, dropped []string, err error) {
@@ -137,6 +170,9 @@ func (t *GlobalTables) Reconcile(
 	}
 	for topic := range t.ids {
 		t.ids[topic] = ids[topic]
+		if encoding := t.keys[topic]; encoding != nil {
+			t.ids[topic] += "/" + encoding.Version()
+		}
 	}
 	valid := map[string]bool{}
 	for tp, start := range starts {
@@ -174,7 +210,15 @@ func (t *GlobalTables) prepareDrop(topics []string) error {
 	for _, topic := range topics {
 		t.batch.DeleteRange(rowPrefix(topic), []byte("\x01"+topic+"\x02")) // with their headers
 	}
-	if len(topics) == 0 || t.reload == nil || t.Reloading() {
+	if len(topics) == 0 {
+		return nil
+	}
+	return t.holdTasks()
+}
+
+// holdTasks makes the tasks wait for [GlobalTables.CaughtUp], because their joins would miss rows until then.
+func (t *GlobalTables) holdTasks() error {
+	if t.reload == nil || t.Reloading() {
 		return nil
 	}
 	return t.reload.BeginReload()
