@@ -7,10 +7,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/testcluster"
 	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/registry/registrytest"
+	"github.com/weirstream/weir/schema/avro"
 )
 
 // decodeFunc is a Decoder that also reads the header "id".
@@ -71,6 +75,43 @@ func TestTypedWaitsForTheRegistryAndRejectsBadBytes(t *testing.T) {
 	c.until("all are done", func() bool { return r.Stats().Handled == 2 && r.Stats().Dead == 1 })
 	if s := r.Stats(); s.Failures != 1 || !strings.Contains(c.logged.String(), "decode the value: wrong magic byte") {
 		t.Errorf("%+v\n%s", s, c.logged)
+	}
+	r.shutdown()
+}
+
+func TestMemberExpelledWhileTheRegistryIsDown(t *testing.T) {
+	c := newCluster(t)
+	c.topic(1, "in", "out")
+	registry := registrytest.New()
+	for _, n := range []int64{1, 2} {
+		value, err := avro.Serde[int64](registry.Client()).Append(nil, "in", n)
+		if err == nil {
+			err = c.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: value}).FirstErr()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	registry.SetDown(true)
+	var armed, rejoined atomic.Bool
+	config := c.config("in")
+	config.ExactlyOnce = true
+	config.ClientOptions = []kgo.Opt{
+		kgo.HeartbeatInterval(20 * time.Millisecond), testcluster.BeforeJoin(&armed, func() { rejoined.Store(true) }),
+	}
+	numbers := avro.Serde[int64](registry.Client())
+	r := c.run(config, Typed(numbers, numbers, func(_ context.Context, m Message[int64, int64], out *Output) error {
+		out.Send(&Record{Topic: "out", Value: fmt.Append(nil, m.Value)})
+		return nil
+	}))
+	c.until("the records wait", func() bool { return r.Stats().Waiting != "" })
+	armed.Store(true)
+	c.expel()
+	c.until("the member rejoins", rejoined.Load)
+	registry.SetDown(false)
+	c.caughtUp("in")
+	if s, outs := r.Stats(), c.read("out"); s.Failures != 0 || s.Dead != 0 || len(outs) != 2 {
+		t.Errorf("%d outputs, %+v", len(outs), s)
 	}
 	r.shutdown()
 }
