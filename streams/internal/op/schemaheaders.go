@@ -14,13 +14,13 @@ import (
 // other bytes than were read. A source therefore adds a mark with a checksum of the bytes and the header's value. The mark is
 // a header too, so it follows the record through caches and buffers, and across restarts. A sink removes it.
 
-// schemaHeaders has the header and its mark, for the key and for the value.
-var schemaHeaders = [2]struct{ name, mark string }{
-	{"__key_schema_id", "__streams.key_checksum"},
-	{"__value_schema_id", "__streams.value_checksum"},
-}
+// schemaHeader is the name of a schema header and that of its mark.
+type schemaHeader struct{ name, mark string }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+// schemaHeaders returns the headers for the key and for the value.
+func schemaHeaders() [2]schemaHeader {
+	return [...]schemaHeader{{"__key_schema_id", "__streams.key_checksum"}, {"__value_schema_id", "__streams.value_checksum"}}
+}
 
 // checksumSize is the size of the result of appendChecksum.
 const checksumSize = 2*crc32.Size + 1
@@ -28,7 +28,7 @@ const checksumSize = 2*crc32.Size + 1
 // appendChecksum appends a checksum of a key or a value, which tells a null from an empty one.
 func appendChecksum(dst, b []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, crc32.ChecksumIEEE(b))
-	dst = binary.BigEndian.AppendUint32(dst, crc32.Checksum(b, castagnoli))
+	dst = binary.BigEndian.AppendUint32(dst, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 	if b == nil {
 		return append(dst, 0)
 	}
@@ -56,10 +56,11 @@ func (k *marker) mark(m *processor.Message) []processor.Header {
 	headers := m.Headers
 	k.sums = k.sums[:0]
 	for i, data := range [...][]byte{m.Key, m.Value} {
-		if id := lastHeader(m.Headers, schemaHeaders[i].name); id != nil {
+		names := schemaHeaders()[i]
+		if id := lastHeader(m.Headers, names.name); id != nil {
 			start := len(k.sums)
 			k.sums = append(appendChecksum(k.sums, data), id...)
-			k.headers = append(append(k.headers[:0], headers...), processor.Header{Key: schemaHeaders[i].mark, Value: k.sums[start:]})
+			k.headers = append(append(k.headers[:0], headers...), processor.Header{Key: names.mark, Value: k.sums[start:]})
 			headers = slices.Clip(k.headers)
 		}
 	}
@@ -70,7 +71,7 @@ func (k *marker) mark(m *processor.Message) []processor.Header {
 // processor has given another value stays.
 func (k *marker) unmark(headers []processor.Header, key, value []byte) []processor.Header {
 	for i, data := range [...][]byte{key, value} {
-		names := schemaHeaders[i]
+		names := schemaHeaders()[i]
 		mark := lastHeader(headers, names.mark)
 		if len(mark) < checksumSize {
 			continue
