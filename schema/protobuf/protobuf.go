@@ -24,7 +24,8 @@ type Codec[T proto.Message] struct {
 	client  *schemaclient.Client
 	options schemaclient.Options
 	reader  *schemaclient.Reader[*source]
-	writers sync.Map // protoreflect.MessageDescriptor -> *schemaclient.Writer[[]byte], which yields the message indexes
+	name    protoreflect.FullName // of T, if it is a generated type
+	writers sync.Map              // protoreflect.MessageDescriptor -> *schemaclient.Writer[[]byte], which yields the message indexes
 }
 
 // source is a schema that records were written with.
@@ -44,7 +45,16 @@ func Serde[T proto.Message](client *schema.Client, opts ...schema.Option) *Codec
 		parsed, err := format.Parse(s.Text, s.Refs, true)
 		return &source{schema: parsed}, err
 	})
-	return &Codec[T]{client: c, options: schemaclient.Apply(opts), reader: reader}
+	return &Codec[T]{client: c, options: schemaclient.Apply(opts), reader: reader, name: nameOf[T]()}
+}
+
+func nameOf[T proto.Message]() protoreflect.FullName {
+	var zero T
+	switch any(zero).(type) {
+	case nil, *dynamicpb.Message:
+		return ""
+	}
+	return zero.ProtoReflect().Descriptor().FullName()
 }
 
 // Append appends the schema id, the message indexes and v to dst.
@@ -112,7 +122,7 @@ func (c *Codec[T]) DecodeWithHeaders(_ string, b []byte, header func(key string)
 	if err != nil {
 		return zero, err
 	}
-	written, body, err := from.schema.Message(payload)
+	written, body, err := from.schema.MessageFor(c.name, payload)
 	if err != nil {
 		return zero, err
 	}

@@ -42,6 +42,22 @@ func AppendIndexes(dst []byte, m protoreflect.MessageDescriptor) []byte {
 
 // Message reads the message indexes at the start of a payload. It returns their message and the rest of the payload.
 func (s *Schema) Message(payload []byte) (protoreflect.MessageDescriptor, []byte, error) {
+	return s.message(payload, true)
+}
+
+// MessageFor is Message for a reader that expects a certain message. Writers differ in whether the indexes count the
+// entries of maps, so either count may name it.
+func (s *Schema) MessageFor(expected protoreflect.FullName, payload []byte) (protoreflect.MessageDescriptor, []byte, error) {
+	m, body, err := s.Message(payload)
+	if expected != "" && (err != nil || m.FullName() != expected) {
+		if other, body, err := s.message(payload, false); err == nil && other.FullName() == expected {
+			return other, body, nil
+		}
+	}
+	return m, body, err
+}
+
+func (s *Schema) message(payload []byte, countEntries bool) (protoreflect.MessageDescriptor, []byte, error) {
 	list := s.file.Messages()
 	count, n := binary.Varint(payload)
 	switch {
@@ -56,7 +72,7 @@ func (s *Schema) Message(payload []byte) (protoreflect.MessageDescriptor, []byte
 		if n <= 0 {
 			return nil, nil, errIndexes
 		}
-		if m = messageAt(list, index); m == nil {
+		if m = messageAt(list, index, countEntries); m == nil {
 			return nil, nil, fmt.Errorf("the record has the message index %d, which its schema lacks: check the producer", index)
 		}
 		list, payload = m.Messages(), payload[n:]
@@ -64,11 +80,11 @@ func (s *Schema) Message(payload []byte) (protoreflect.MessageDescriptor, []byte
 	return m, payload, nil
 }
 
-func messageAt(list protoreflect.MessageDescriptors, index int64) protoreflect.MessageDescriptor {
+func messageAt(list protoreflect.MessageDescriptors, index int64, countEntries bool) protoreflect.MessageDescriptor {
 	if index < 0 || index >= int64(list.Len()) {
 		return nil
 	}
-	if m := list.Get(int(index)); !m.IsMapEntry() {
+	if m := list.Get(int(index)); countEntries && !m.IsMapEntry() {
 		return m
 	}
 	// No record is a map entry, so the writer counted only the messages that the text declares.

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 
@@ -255,5 +256,18 @@ func TestJSON(t *testing.T) {
 	}
 	if _, err := mustParse(t, proto3).FromJSON(nil, []byte("{}")); err == nil {
 		t.Error("a file without messages wrote a record")
+	}
+}
+
+func TestIndexesAfterAMap(t *testing.T) {
+	t.Parallel()
+	s := mustParse(t, proto3+`message O { map<string, string> tags = 1; message Paid {} message Refunded {} }`)
+	for _, c := range []struct {
+		index          byte
+		expected, want protoreflect.FullName
+	}{{0, "", "O.Paid"}, {1, "", "O.Paid"}, {1, "O.Refunded", "O.Refunded"}, {2, "O.Refunded", "O.Refunded"}, {0, "O.Refunded", "O.Paid"}} {
+		if m, _, err := s.MessageFor(c.expected, []byte{4, 0, 2 * c.index}); err != nil || m.FullName() != c.want {
+			t.Errorf("%+v: got %v, %v", c, m, err)
+		}
 	}
 }
