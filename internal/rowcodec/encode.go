@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -130,9 +131,9 @@ func describeUnsigned(tg tag) (*data.Schema, getter) {
 
 func describeDuration(tg tag) (*data.Schema, getter) {
 	unit := max(tg.unit, time.Nanosecond)
-	s := &data.Schema{Kind: data.Int64}
+	s := retype.Counting("duration", unit)
 	if name, ok := map[time.Duration]string{time.Nanosecond: "NanoDuration", time.Microsecond: "MicroDuration"}[unit]; ok {
-		s.Name, s.Version = debeziumTime+name, 1
+		s = &data.Schema{Kind: data.Int64, Name: debeziumTime + name, Version: 1}
 	}
 	return s, func(v reflect.Value) (any, error) { return v.Int() / int64(unit), nil }
 }
@@ -165,7 +166,7 @@ func describeTime(tg tag) (*data.Schema, getter) {
 			return time.Date(year, month, date, 0, 0, 0, 0, time.UTC), nil
 		}
 	case tg.unit == time.Second:
-		return &data.Schema{Kind: data.Int64}, number
+		return retype.Counting("timestamp", time.Second), number
 	case tg.unit == time.Millisecond:
 		return named(data.Int64, data.TimestampName), func(v reflect.Value) (any, error) { return timeOf(v).UTC(), nil }
 	case tg.unit == time.Microsecond:
@@ -188,11 +189,15 @@ func decimalSchema(tg tag) *data.Schema {
 
 func (d describer) decimal(tg tag) (*data.Schema, getter) {
 	if tg.scaled {
+		limit, _ := data.NewDecimal(1, -tg.precision).Rescale(0)
 		return decimalSchema(tg), func(v reflect.Value) (any, error) {
 			n, _ := reflect.TypeAssert[data.Decimal](v)
 			scaled, exact := n.Rescale(tg.scale)
 			if !exact {
 				return nil, fmt.Errorf("%v has more than the %d decimal places of its row tag; use Round", n, tg.scale)
+			}
+			if tg.precision > 0 && scaled.Unscaled.CmpAbs(limit.Unscaled) >= 0 {
+				return nil, fmt.Errorf("%v has more than the %d digits of its row tag; raise the precision", scaled, tg.precision)
 			}
 			return scaled, nil
 		}

@@ -18,7 +18,7 @@ import (
 )
 
 // DefaultPlaceholder is the default of Debezium's unavailable.value.placeholder.
-const DefaultPlaceholder = "__debezium_unavailable_value"
+const DefaultPlaceholder = connectjson.Unavailable
 
 const (
 	shapePrefix   = "io.debezium.data.geometry."

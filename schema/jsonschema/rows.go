@@ -45,20 +45,22 @@ func rowWriter(c *schemaclient.Client, o schemaclient.Options, mapping format.Co
 		return nil, err
 	}
 	local := schemaclient.Local{Type: schemaformat.JSON, Name: s.Name, Text: text}
-	writer := schemaclient.NewWriter(c, local, o, func(target *schemaclient.Schema, own bool) (*format.Schema, error) {
+	type encoder = func(dst []byte, v any) ([]byte, error)
+	writer := schemaclient.NewWriter(c, local, o, func(to *schemaclient.Schema, own bool) (encoder, error) {
 		if own {
-			return nil, nil
+			return func(dst []byte, v any) ([]byte, error) { return mapping.Append(dst, s, v) }, nil
 		}
-		return format.Parse(target.Text, target.Refs, true)
-	})
-	return func(dst []byte, topic string, v any) ([]byte, error) {
-		dst, target, err := writer.Append(dst, topic)
+		target, err := format.Parse(to.Text, to.Refs, true)
 		if err != nil {
 			return nil, err
 		}
-		if target != nil {
-			return mapping.AppendValid(dst, s, v, target)
+		return target.Encoder(s, mapping)
+	})
+	return func(dst []byte, topic string, v any) ([]byte, error) {
+		dst, encode, err := writer.Append(dst, topic)
+		if err != nil {
+			return nil, err
 		}
-		return mapping.Append(dst, s, v)
+		return encode(dst, v)
 	}, nil
 }

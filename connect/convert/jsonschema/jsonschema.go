@@ -80,7 +80,7 @@ func (m mapping) Encoder(from *plugin.Schema, to *schemaclient.Schema, own bool)
 	if err != nil {
 		return nil, err
 	}
-	return func(dst []byte, v any) ([]byte, error) { return m.options.AppendValid(dst, from, v, target) }, nil
+	return target.Encoder(from, m.options)
 }
 
 func (m mapping) Decoder(s *schemaclient.Schema) (registered.Decode, error) {

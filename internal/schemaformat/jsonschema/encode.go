@@ -46,15 +46,6 @@ func (o ConnectOptions) Append(dst []byte, s *data.Schema, v any) ([]byte, error
 	return o.appendScalar(dst, s, v)
 }
 
-// AppendValid is like Append, and returns an error if the payload does not match target.
-func (o ConnectOptions) AppendValid(dst []byte, s *data.Schema, v any, target *Schema) ([]byte, error) {
-	out, err := o.Append(dst, s, v)
-	if err == nil {
-		err = target.Validate(out[len(dst):])
-	}
-	return out, err
-}
-
 // holds reports whether v has the Go type of the schema's values.
 func holds(s *data.Schema, v any) bool {
 	switch v.(type) {
@@ -163,7 +154,7 @@ func scaleOf(s *data.Schema) (int, error) {
 }
 
 func (o ConnectOptions) appendDecimal(dst []byte, s *data.Schema, d data.Decimal) (_ []byte, err error) {
-	if s.Name != data.DecimalName { // without a schema, nothing would tell the scale of the bytes
+	if s.Name != data.DecimalName || s.Params[numberParam] != "" { // without a schema, nothing would tell the scale of the bytes
 		return append(dst, d.String()...), nil
 	}
 	if d, err = withScale(s, d); err != nil {

@@ -18,6 +18,7 @@ type shape struct {
 	schema    data.Schema
 	text      bool          // Connect has no type for the value, so it is kept as JSON in a string
 	exact     bool          // the value is a decimal of any scale
+	number    bool          // the value is a JSON number that may have a fraction
 	fields    []*shape      // of a struct or a union; the key and the value of a map that is written as an array
 	elem      *shape        // of a list or a map
 	selectors []*lib.Schema // of a union: a value belongs to the first field whose subschema it matches
@@ -34,13 +35,9 @@ func (m *mapper) textShape() *shape {
 // Decoder returns a function that reads a payload as Connect data. All its values have the same schema, which is nil if
 // the JSON Schema says nothing about their structure.
 func (s *Schema) Decoder(o ConnectOptions) (func(payload []byte) (data.Value, error), error) {
-	if s.invalid != nil {
-		return decodeSchemaless, nil //nolint:nilerr // the records of a schema that another registry accepted stay readable
-	}
-	m := &mapper{Schema: s, options: o, open: map[*lib.Schema]bool{}}
-	root := m.shape(s.root)
-	if m.err != nil || root.text {
-		return decodeSchemaless, m.err
+	root, err := s.shape(o)
+	if err != nil || root.text {
+		return decodeSchemaless, err
 	}
 	return func(payload []byte) (data.Value, error) {
 		v, err := DecodePayload(payload)
@@ -52,6 +49,15 @@ func (s *Schema) Decoder(o ConnectOptions) (func(payload []byte) (data.Value, er
 		}
 		return data.Value{Schema: &root.schema, Data: v}, nil
 	}, nil
+}
+
+func (s *Schema) shape(o ConnectOptions) (*shape, error) {
+	if s.invalid != nil {
+		return textShape(), nil //nolint:nilerr // the records of a schema that another registry accepted stay readable
+	}
+	m := &mapper{Schema: s, options: o, open: map[*lib.Schema]bool{}}
+	root := m.shape(s.root)
+	return root, m.err
 }
 
 // convert converts a decoded record or default to Connect data.
@@ -156,7 +162,7 @@ func (m *mapper) typed(n *lib.Schema, name string) *shape {
 		"integer int8": data.Int8, "integer int16": data.Int16, "integer int32": data.Int32,
 		"number float32": data.Float32, "number bytes": data.Bytes, "string bytes": data.Bytes,
 	}
-	sh := &shape{schema: data.Schema{Kind: cmp.Or(kinds[name+" "+connectType], kinds[name])}}
+	sh := &shape{number: name == "number", schema: data.Schema{Kind: cmp.Or(kinds[name+" "+connectType], kinds[name])}}
 	if name == "number" && connectType == "" && m.options.ExactNumbers {
 		sh.exact, sh.schema = true, data.Schema{Kind: data.Bytes, Name: data.DecimalName, Params: map[string]string{data.ScaleParam: "0"}}
 	}

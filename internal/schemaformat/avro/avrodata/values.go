@@ -81,10 +81,6 @@ func bytesOf(s *data.Schema, v any, size int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return decimalBytes(d, scale, size)
-}
-
-func decimalBytes(d data.Decimal, scale, size int) ([]byte, error) {
 	if d.Unscaled == nil {
 		d.Unscaled = new(big.Int)
 	}

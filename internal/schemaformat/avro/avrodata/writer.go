@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
+	"github.com/weirstream/weir/internal/retype"
 	"github.com/weirstream/weir/internal/schemaformat"
 	"github.com/weirstream/weir/internal/schemaformat/avro"
 	"github.com/weirstream/weir/schema/data"
@@ -112,6 +115,55 @@ func (p *planner) present(s *data.Schema, n *avro.Node) (writeFunc, error) {
 		return p.union(s, n)
 	case n.Kind == avro.Union:
 		return p.branch(s, n)
+	}
+	s, convert, err := retype.Plan(s, meaningOf(n))
+	if err != nil {
+		return nil, err
+	}
+	write, err := p.plain(s, n)
+	if err != nil || convert == nil {
+		return write, err
+	}
+	return func(dst []byte, v any, depth int) ([]byte, error) {
+		v, err := convert(v)
+		if err != nil {
+			return nil, err
+		}
+		return write(dst, v, depth)
+	}, nil
+}
+
+// meaningOf returns the Connect schema of a type, without its parts. The logical type takes precedence over Connect's
+// properties, because it is what other readers see.
+func meaningOf(n *avro.Node) *data.Schema {
+	s := &data.Schema{Kind: data.Object}
+	switch n.Kind {
+	case avro.Record:
+	case avro.Null, avro.Enum, avro.Array, avro.Map:
+		return &data.Schema{}
+	case avro.Fixed:
+		s.Kind = data.Bytes
+	default:
+		s.Kind, _ = primitive(n.Kind)
+	}
+	(&compiler{}).annotate(s, n)
+	logical := n.Prop("logicalType")
+	if scale, ok := n.Scale(); ok {
+		s.Name = data.DecimalName
+		setParam(s, data.ScaleParam, strconv.Itoa(scale))
+		if precision, ok := n.IntProp("precision"); ok && precision != defaultPrecision {
+			setParam(s, precisionParam, strconv.Itoa(precision))
+		}
+	} else if n.Kind != avro.String && (logical == "date" || strings.Contains(logical, "time")) && logical != logicalType(s) {
+		s.Name = ""
+		setParam(s, retype.TimeParam, strings.Replace(logical, "date", "timestamp-days", 1))
+	}
+	return s
+}
+
+// plain plans values that need no conversion.
+func (p *planner) plain(s *data.Schema, n *avro.Node) (writeFunc, error) {
+	switch {
 	case !accepts(n, s):
 		return nil, fmt.Errorf("a value of the type %s cannot be written as Avro's %s", s.Kind, n.TypeName())
 	case s.Kind == data.Object:
@@ -152,9 +204,13 @@ func (p *planner) branch(s *data.Schema, n *avro.Node) (writeFunc, error) {
 	kind, name := (&mapper{Options: p.Options}).kind(s), p.typeName(s.Name)
 	best, bestScore := -1, 0
 	for i, b := range n.Branches {
-		score := 0
-		for _, met := range []bool{true, b.Kind == kind, b.Kind.Named() && (b.Name == name || b.Name == s.Params[enumParam])} {
-			if met && accepts(b, s) {
+		_, convert, err := retype.Plan(s, meaningOf(b))
+		if !accepts(b, s) && convert == nil && err == nil {
+			continue
+		}
+		score := 1
+		for _, met := range []bool{accepts(b, s), b.Kind == kind, b.Kind.Named() && (b.Name == name || b.Name == s.Params[enumParam])} {
+			if met {
 				score++
 			}
 		}
@@ -339,14 +395,9 @@ func scalarWriter(s *data.Schema, n *avro.Node) writeFunc {
 	return bytesWriter(s, n)
 }
 
-// integerWriter converts times to the unit of the Avro type, if it has another than the Connect schema.
 func integerWriter(s *data.Schema, n *avro.Node) writeFunc {
-	from, to := unitOf(s), unitOfLogical(n.Prop("logicalType"))
 	return func(dst []byte, v any, _ int) ([]byte, error) {
 		i, err := integerOf(s, v)
-		if err == nil && from != to && from != 0 && to != 0 {
-			i, err = convertUnit(i, from, to)
-		}
 		if err == nil && n.Kind == avro.Int && i != int64(int32(i)) {
 			err = fmt.Errorf("%d is out of range for an int", i)
 		}
@@ -355,13 +406,8 @@ func integerWriter(s *data.Schema, n *avro.Node) writeFunc {
 }
 
 func bytesWriter(s *data.Schema, n *avro.Node) writeFunc {
-	scale, isDecimal := n.Scale()
-	return func(dst []byte, v any, _ int) (b []byte, err error) {
-		if d, ok := v.(data.Decimal); ok && isDecimal {
-			b, err = decimalBytes(d, scale, n.Size)
-		} else {
-			b, err = bytesOf(s, v, n.Size)
-		}
+	return func(dst []byte, v any, _ int) ([]byte, error) {
+		b, err := bytesOf(s, v, n.Size)
 		if err != nil {
 			return nil, err
 		}

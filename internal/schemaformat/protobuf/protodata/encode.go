@@ -1,6 +1,7 @@
 package protodata
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/weirstream/weir/internal/retype"
 	"github.com/weirstream/weir/internal/schemaformat/protobuf"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -180,6 +182,48 @@ func (o Options) mapSetter(s *data.Schema, f protoreflect.FieldDescriptor) (sett
 }
 
 func (o Options) maker(s *data.Schema, f protoreflect.FieldDescriptor) (maker, error) {
+	s, convert, err := retype.Plan(s, meaningOf(f))
+	if err != nil {
+		return nil, err
+	}
+	value, err := o.plainMaker(s, f)
+	if err != nil || convert == nil {
+		return value, err
+	}
+	return func(v any) (protoreflect.Value, error) {
+		v, err := convert(v)
+		if err != nil {
+			return protoreflect.Value{}, err
+		}
+		return value(v)
+	}, nil
+}
+
+// meaningOf returns the Connect schema of a field's values, without their parts.
+func meaningOf(f protoreflect.FieldDescriptor) *data.Schema {
+	m, params := f.Message(), meta(f)
+	if m != nil && isWrapper(m) {
+		f, m = m.Fields().Get(0), nil
+	}
+	if m == nil {
+		s, _ := scalar(f, params)
+		return s
+	}
+	name, kind := logicalName(m)
+	switch name {
+	case "":
+		return &data.Schema{Kind: data.Object, Name: cmp.Or(meta(m)[nameMeta], string(m.FullName()))}
+	case data.TimestampName: // finer than Connect's
+		params[retype.TimeParam] = "timestamp-nanos"
+	case data.TimeName:
+		params[retype.TimeParam] = "time-nanos"
+	}
+	s := &data.Schema{Kind: kind, Name: name}
+	annotate(s, params)
+	return s
+}
+
+func (o Options) plainMaker(s *data.Schema, f protoreflect.FieldDescriptor) (maker, error) {
 	if m := f.Message(); m != nil {
 		set, err := o.messageSetter(s, m)
 		return func(v any) (protoreflect.Value, error) {

@@ -1,0 +1,168 @@
+package retype
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/schema/data"
+)
+
+// TimeParam is the schema parameter that says what a time counts if its name does not. Its values are formed like
+// Avro's logical types: timestamp, time or duration, a dash, and days, seconds, millis, micros or nanos.
+const TimeParam = "weir.time.type"
+
+const (
+	day          = 24 * time.Hour
+	debeziumTime = "io.debezium.time."
+	// infinity is the least magnitude of the numbers that stand for PostgreSQL's infinite timestamps.
+	infinity = 9223372036825200000
+)
+
+// clock is the meaning of a schema's times.
+type clock struct {
+	counts string        // timestamp, time or duration; the name of a type that has no conversions; or empty for no time
+	unit   time.Duration // 0 if it has no conversions
+}
+
+// timeType returns what TimeParam would be for a schema.
+func timeType(s *data.Schema) string {
+	if given := s.Params[TimeParam]; given != "" {
+		return strings.TrimPrefix(given, "local-")
+	}
+	switch s.Name {
+	case data.DateName, debeziumTime + "Date":
+		return "timestamp-days"
+	case data.TimestampName, debeziumTime + "Timestamp":
+		return "timestamp-millis"
+	case debeziumTime + "MicroTimestamp":
+		return "timestamp-micros"
+	case debeziumTime + "NanoTimestamp", debeziumTime + "ZonedTimestamp", debeziumTime + "IsoTimestamp":
+		return "timestamp-nanos"
+	case data.TimeName, debeziumTime + "Time":
+		return "time-millis"
+	case debeziumTime + "MicroTime":
+		return "time-micros"
+	case debeziumTime + "NanoTime":
+		return "time-nanos"
+	case debeziumTime + "MicroDuration":
+		return "duration-micros"
+	case debeziumTime + "NanoDuration":
+		return "duration-nanos"
+	}
+	return ""
+}
+
+func units() map[string]time.Duration {
+	return map[string]time.Duration{
+		"days": day, "seconds": time.Second, "millis": time.Millisecond, "micros": time.Microsecond, "nanos": time.Nanosecond,
+	}
+}
+
+// Counting returns the schema of a number of units. counts is timestamp, time or duration.
+func Counting(counts string, unit time.Duration) *data.Schema {
+	s := &data.Schema{Kind: data.Int64}
+	for name, u := range units() {
+		if u == unit {
+			s.Params = map[string]string{TimeParam: counts + "-" + name}
+		}
+	}
+	return s
+}
+
+func clockOf(s *data.Schema) clock {
+	counts, name, _ := strings.Cut(timeType(s), "-")
+	if unit := units()[name]; unit != 0 && (isInteger(s.Kind) || s.Kind == data.String && counts == "timestamp") {
+		return clock{counts, unit}
+	}
+	if strings.HasPrefix(s.Name, debeziumTime) {
+		return clock{counts: s.Name}
+	}
+	return clock{}
+}
+
+// holdsTime reports whether the values of a schema are of the type time.Time.
+func holdsTime(s *data.Schema) bool {
+	return s.Name == data.DateName || s.Name == data.TimeName || s.Name == data.TimestampName
+}
+
+func planTime(from, to *data.Schema, source, target clock) (*data.Schema, Func, error) {
+	switch {
+	case source == target && from.Kind == to.Kind && holdsTime(from) == holdsTime(to), holdsTime(from) && from.Name == to.Name:
+		return from, nil, nil
+	// A time of day is the duration since midnight, so those two convert to each other.
+	case source.unit == 0 || target.unit == 0 || (source.counts == "timestamp") != (target.counts == "timestamp"):
+		return nil, nil, refusal(from, to)
+	}
+	return to, func(v any) (any, error) {
+		t, err := source.read(from, v)
+		if err != nil {
+			return nil, err
+		}
+		return target.write(to, t)
+	}, nil
+}
+
+// read returns a value as a time. A duration is the time that long after the epoch.
+func (c clock) read(s *data.Schema, v any) (time.Time, error) {
+	switch v := v.(type) {
+	case time.Time:
+		return v.Truncate(c.unit), nil
+	case string:
+		t, err := time.Parse(time.RFC3339Nano, v)
+		if err != nil {
+			return t, fmt.Errorf("%.40q is not a timestamp in RFC 3339, so it cannot be converted to the registered type", v)
+		}
+		return t, nil
+	}
+	n, ok := integerOf(v)
+	seconds := max(int64(c.unit/time.Second), 1)
+	switch limit := infinity / seconds; {
+	case !ok:
+		return time.Time{}, mismatch(s, v)
+	case n >= limit || n <= -limit:
+		return time.Time{}, fmt.Errorf("the time %d is infinite, or too large to be converted to the registered type", n)
+	case c.unit >= time.Second:
+		return time.Unix(n*seconds, 0), nil
+	}
+	perSecond := int64(time.Second / c.unit)
+	return time.Unix(n/perSecond, n%perSecond*int64(c.unit)), nil
+}
+
+func (c clock) write(s *data.Schema, t time.Time) (any, error) {
+	n, fits := c.count(t)
+	switch t = t.UTC(); {
+	case !t.Truncate(c.unit).Equal(t):
+		return nil, c.misfit(t, "truncate it, or register a finer unit")
+	case c.counts == "time" && (t.Unix() < 0 || t.Sub(time.Unix(0, 0)) > day): // 24:00 is valid
+		return nil, c.misfit(t, "it is not a time of day")
+	case s.Kind == data.String:
+		return t.Format(time.RFC3339Nano), nil
+	case holdsTime(s) && (fits || c.unit == time.Nanosecond): // Protobuf has the seconds and the nanoseconds apart
+		return t, nil
+	case fits && s.Kind == data.Int64:
+		return n, nil
+	case fits && s.Kind == data.Int32 && n == int64(int32(n)):
+		return int32(n), nil
+	}
+	return nil, c.misfit(t, "it is out of range")
+}
+
+// count returns the units from the epoch to t, and whether they fit an int64.
+func (c clock) count(t time.Time) (int64, bool) {
+	if c.unit >= time.Second {
+		return t.Unix() / int64(c.unit/time.Second), true
+	}
+	perSecond := int64(time.Second / c.unit)
+	limit := math.MaxInt64 / perSecond
+	return t.Unix()*perSecond + int64(t.Nanosecond())/int64(c.unit), t.Unix() < limit && t.Unix() >= -limit
+}
+
+func (c clock) misfit(t time.Time, reason string) error {
+	text := t.Format(time.RFC3339Nano)
+	if c.counts != "timestamp" {
+		text = t.Sub(time.Unix(0, 0)).String()
+	}
+	return fmt.Errorf("%s does not fit the registered %s, whose unit is %v: %s", text, c.counts, c.unit, reason)
+}
