@@ -19,6 +19,9 @@ type Local struct {
 	Name    string // the full name, for the strategies that use it
 	Text    string
 	Imports []Import // dependencies first, each once
+	// Evolve, unless nil, returns the text to use instead of Text in a subject that has only other versions. They are given
+	// newest first. The result must not change when it is added to them.
+	Evolve func(versions []*Schema) (string, error)
 }
 
 // Schema returns the local schema in the form of a registered one, without an id.
@@ -141,10 +144,7 @@ func (w *Writer[C]) find(ctx context.Context, subject string) (t Target[C], err 
 	case w.options.Latest:
 		s, err = w.client.Latest(ctx, subject)
 	default:
-		if t.Compiled, err = w.own(); err == nil {
-			t.ID, err = w.submit(ctx, subject, !w.options.LookupOnly)
-		}
-		return t, err
+		return w.findOwn(ctx, subject)
 	}
 	if err == nil {
 		err = s.CheckWritable()
@@ -162,6 +162,63 @@ func (w *Writer[C]) find(ctx context.Context, subject string) (t Target[C], err 
 	return t, nil
 }
 
+func (w *Writer[C]) findOwn(ctx context.Context, subject string) (t Target[C], err error) {
+	if t.Compiled, err = w.own(); err != nil {
+		return t, err
+	}
+	local := w.local
+	if local.Evolve != nil {
+		if t.ID, err = w.submit(ctx, subject, local.Text, false); !hasCode(err, codeNoSubject, codeNoSchema) {
+			return t, err
+		}
+		if local.Text, err = w.evolve(ctx, subject); err != nil {
+			return t, err
+		}
+		if t.Compiled, err = w.compile(local.Schema(), true); err != nil {
+			return t, err
+		}
+	}
+	t.ID, err = w.submit(ctx, subject, local.Text, !w.options.LookupOnly)
+	return t, err
+}
+
+func (w *Writer[C]) evolve(ctx context.Context, subject string) (string, error) {
+	numbers, err := w.client.versionsOf(ctx, subject)
+	if err != nil || len(numbers) == 0 {
+		return w.local.Text, err
+	}
+	var versions []*Schema
+	for _, n := range slices.Backward(numbers) {
+		var s *Schema
+		v, err := w.client.version(ctx, subjectVersion{subject, n})
+		if err == nil {
+			s, err = w.client.resolve(ctx, v)
+		}
+		if err != nil {
+			return "", fmt.Errorf("get version %d of subject %s: %w", n, subject, err)
+		}
+		if s.Type == w.local.Type {
+			versions = append(versions, s)
+		}
+	}
+	text, err := w.local.Evolve(versions)
+	if err != nil {
+		return "", fmt.Errorf("derive the next version of subject %s: %w", subject, err)
+	}
+	return text, nil
+}
+
+// versionsOf returns the versions of a subject in ascending order. A subject that does not exist has none.
+func (c *Client) versionsOf(ctx context.Context, subject string) ([]int, error) {
+	var versions []int
+	err := c.call(ctx, http.MethodGet, subjectPath(subject)+"/versions", nil, &versions)
+	if err != nil && !hasCode(err, codeNoSubject) {
+		return nil, fmt.Errorf("list the versions of subject %s: %w", subject, err)
+	}
+	slices.Sort(versions)
+	return versions, nil
+}
+
 // CheckWritable returns an error if the schema has rules for its writers. A rule may be what encrypts a field.
 func (s *Schema) CheckWritable() error {
 	if s.hasRules {
@@ -173,21 +230,18 @@ func (s *Schema) CheckWritable() error {
 // checkStoreKey refuses a second schema for the keys of a state store. The id is part of a key's bytes, so with another
 // id the store would find none of its entries.
 func (w *Writer[C]) checkStoreKey(ctx context.Context, subject string) error {
-	var versions []int
-	err := w.client.call(ctx, http.MethodGet, subjectPath(subject)+"/versions", nil, &versions)
-	if hasCode(err, codeNoSubject) || err == nil && len(versions) == 0 {
-		return nil
-	} else if err != nil {
-		return fmt.Errorf("list the versions of subject %s: %w", subject, err)
+	versions, err := w.client.versionsOf(ctx, subject)
+	if err != nil || len(versions) == 0 {
+		return err
 	}
 	var first stored
-	path := fmt.Sprint(subjectPath(subject), "/versions/", slices.Min(versions))
+	path := fmt.Sprint(subjectPath(subject), "/versions/", versions[0])
 	if err := w.client.call(ctx, http.MethodGet, path, nil, &first); err != nil {
 		return fmt.Errorf("get the first version of subject %s: %w", subject, err)
 	}
 	same := len(versions) == 1
 	if !w.options.Latest {
-		id, err := w.submit(ctx, subject, false)
+		id, err := w.submit(ctx, subject, w.local.Text, false)
 		if err != nil && !hasCode(err, codeNoSubject, codeNoSchema) {
 			return err
 		}
@@ -201,8 +255,8 @@ func (w *Writer[C]) checkStoreKey(ctx context.Context, subject string) error {
 	return nil
 }
 
-// submit registers or looks up the local schema and its imports, and returns its id.
-func (w *Writer[C]) submit(ctx context.Context, subject string, register bool) (int, error) {
+// submit registers or looks up a text of the local schema and its imports, and returns its id.
+func (w *Writer[C]) submit(ctx context.Context, subject, text string, register bool) (int, error) {
 	var direct []reference
 	known := map[string]reference{}
 	for _, i := range w.local.Imports {
@@ -225,7 +279,7 @@ func (w *Writer[C]) submit(ctx context.Context, subject string, register bool) (
 			direct = append(direct, known[i.Name])
 		}
 	}
-	s, err := w.post(ctx, subject, w.local.Text, direct, register)
+	s, err := w.post(ctx, subject, text, direct, register)
 	return s.ID, err
 }
 

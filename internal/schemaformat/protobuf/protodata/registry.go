@@ -1,6 +1,8 @@
 package protodata
 
 import (
+	"fmt"
+
 	"github.com/weirstream/weir/internal/schemaclient"
 	"github.com/weirstream/weir/internal/schemaformat"
 	"github.com/weirstream/weir/internal/schemaformat/protobuf"
@@ -13,7 +15,28 @@ func (o Options) Local(s *data.Schema) (schemaclient.Local, error) {
 	if err != nil {
 		return schemaclient.Local{}, err
 	}
-	return schemaclient.Local{Type: schemaformat.Protobuf, Name: p.Name(), Text: p.Text()}, nil
+	evolve := func(versions []*schemaclient.Schema) (string, error) { return o.evolve(s, p.Name(), versions) }
+	return schemaclient.Local{Type: schemaformat.Protobuf, Name: p.Name(), Text: p.Text(), Evolve: evolve}, nil
+}
+
+// evolve returns the text of a schema whose fields keep their numbers. Numbered by position, the fields after a dropped
+// one would be read as their neighbors.
+func (o Options) evolve(s *data.Schema, name string, versions []*schemaclient.Schema) (string, error) {
+	var earlier history
+	for _, v := range versions {
+		p, err := protobuf.Parse(v.Text, v.Refs, true)
+		if err != nil {
+			return "", fmt.Errorf("schema %d: %w", v.ID, err)
+		}
+		if selected, err := p.Select(name); err == nil {
+			earlier = append(earlier, selected.Main())
+		}
+	}
+	p, err := generate(s, o, earlier)
+	if err != nil {
+		return "", err
+	}
+	return p.Text(), nil
 }
 
 // EncoderFor returns an encoder for a registered schema. It writes the message that has the name that Local would give

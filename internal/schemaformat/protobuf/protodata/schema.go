@@ -17,7 +17,10 @@ import (
 )
 
 // FromConnect returns the Protobuf schema for a Connect schema. Its main message is the one that records hold.
-func FromConnect(s *data.Schema, o Options) (*protobuf.Schema, error) {
+func FromConnect(s *data.Schema, o Options) (*protobuf.Schema, error) { return generate(s, o, nil) }
+
+// generate numbers the fields as the earlier versions of the main message do, or else by position.
+func generate(s *data.Schema, o Options, earlier history) (*protobuf.Schema, error) {
 	if s == nil {
 		return nil, errors.New("a value without a schema cannot be written as Protobuf: give it a schema, or use JsonConverter")
 	}
@@ -25,7 +28,7 @@ func FromConnect(s *data.Schema, o Options) (*protobuf.Schema, error) {
 		return rawWrapper(wrapper)
 	}
 	g := &generator{Options: o, imports: map[string]bool{}}
-	root, head := &scope{}, "syntax = \"proto3\";\n"
+	root, head := &scope{inner: earlier}, "syntax = \"proto3\";\n"
 	extra := map[string]string{}
 	if s.Kind != data.Object {
 		s, extra[wrapperMeta] = &data.Schema{Kind: data.Object, Fields: []data.Field{{Name: "value", Schema: s}}}, "true"
@@ -108,7 +111,10 @@ type scope struct {
 	known  []declared
 	types  strings.Builder
 	fields strings.Builder
-	number int
+	number int            // the highest so far
+	kept   map[string]int // the numbers of the fields in earlier versions
+	past   history        // of this message
+	inner  history        // of the message that is declared next
 }
 
 type declared struct {
@@ -165,7 +171,8 @@ func (g *generator) declare(in *scope, name string, fields []data.Field, extra m
 		return "", fmt.Errorf("the schema is nested more than %d levels deep: flatten it", schemaformat.MaxDepth)
 	}
 	defer func() { g.depth-- }()
-	body := &scope{path: in.path + "." + name}
+	body := &scope{path: in.path + "." + name, past: in.inner}
+	body.kept, body.number = body.past.numbers()
 	for _, f := range fields {
 		body.claim(scrub(f.Name))
 	}
@@ -200,15 +207,16 @@ func (g *generator) field(in *scope, f data.Field, inOneof bool) error {
 	if isUnion(s) && !inOneof {
 		return g.oneof(in, s)
 	}
+	in.inner = in.past.of(name)
 	label, kind, err := g.fieldType(in, s, inOneof)
 	if err != nil {
 		return err
 	}
-	in.number++
-	number := in.number
-	if tag, err := strconv.Atoi(s.Params[tagParam]); err == nil {
-		number, in.number = tag, max(in.number-1, tag)
+	number, err := strconv.Atoi(s.Params[tagParam])
+	if err != nil {
+		number = cmp.Or(in.kept[name], in.number+1)
 	}
+	in.number = max(in.number, number)
 	if s.Kind == data.List {
 		s = s.Elem
 	}
