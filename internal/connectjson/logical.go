@@ -13,9 +13,6 @@ import (
 // text is not itself the value.
 const UntypedName = "weir.Untyped"
 
-// Unavailable is what Debezium sends by default for a long value that did not change. A decimal has it as its bytes.
-const Unavailable = "__debezium_unavailable_value"
-
 // Temporal returns the integer representation of a time: days, milliseconds of the day, or milliseconds since the
 // epoch.
 func Temporal(s *data.Schema, t time.Time) (int64, error) {
@@ -100,3 +97,6 @@ func DecimalOf(raw []byte, scale int) data.Decimal {
 	}
 	return data.Decimal{Unscaled: n, Scale: scale}
 }
+
+// Unavailable is what Debezium sends by default for a long value that did not change. A decimal has it as its bytes.
+const Unavailable = "__debezium_unavailable_value"

@@ -29,7 +29,8 @@ func TestLatestVersionKeepsItsUnitAndScale(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		settings["auto.register.schemas"], settings["use.latest.version"], settings["latest.compatibility.strict"] = "false", "true", "false"
+		settings["auto.register.schemas"], settings["use.latest.version"] = "false", "true"
+		settings["latest.compatibility.strict"] = "false"
 		latest, err := f.New(plugin.NewConfig(f.Keys, settings), plugin.ForValue)
 		if err != nil {
 			t.Fatal(err)
