@@ -53,7 +53,7 @@ func (s *Schema) Decoder(o ConnectOptions) (func(payload []byte) (data.Value, er
 
 func (s *Schema) shape(o ConnectOptions) (*shape, error) {
 	if s.invalid != nil {
-		return textShape(), nil //nolint:nilerr // the records of a schema that another registry accepted stay readable
+		return &shape{text: true}, nil //nolint:nilerr // the records of a schema that another registry accepted stay readable
 	}
 	m := &mapper{Schema: s, options: o, open: map[*lib.Schema]bool{}}
 	root := m.shape(s.root)
