@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -66,6 +67,7 @@ func TestRecordsWithSchemas(t *testing.T) {
 	want(h, http.MethodGet, "/api/export?text=item", nil, `"value_json"`)
 	want(h, http.MethodPost, letter+"0", map[string]string{"value_json": `{"price":1}`}, "cannot be written in the schema")
 	want(h, http.MethodPost, letter+"0", map[string]string{"value_json": "{}", "value": ""}, "both as bytes and as JSON")
+	want(h, http.MethodPost, letter+"0", map[string]string{"value": "{}"}, "plain text; give it as JSON")
 	want(f.handler, http.MethodPost, letter+"0", map[string]string{"value_json": "{}"}, "set schema.registry.url")
 	for _, offset := range []string{"0", "1"} {
 		var edited struct{ Letter string }
@@ -97,6 +99,39 @@ func TestRegistryOutage(t *testing.T) {
 		case <-f.ctx.Done():
 			t.Fatalf("after the outage: %s", text)
 		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+func TestTextDoesNotReplaceDataWithASchema(t *testing.T) {
+	f := newFixture(t)
+	f.createTopic("dlq.billing", 1)
+	const smallInt, largeInt = "\x00\x00\x00\x00\x00\x00\x00\x2a", "\x00\x00\x01\x00\x00\x00\x00\x2a"
+	type edit = map[string]any
+	inHeader := []kgo.RecordHeader{{Key: "__value_schema_id", Value: []byte(teaInB[:7])}}
+	cases := []struct {
+		old     *kgo.Record
+		edit    edit
+		refused bool
+	}{
+		{&kgo.Record{Value: []byte(teaInB)}, edit{"value": "{}"}, true},
+		{&kgo.Record{Key: []byte(teaInB)}, edit{"key": "7"}, true},
+		{&kgo.Record{Value: []byte(teaInB[7:]), Headers: inHeader}, edit{"value": "{}"}, true},
+		{&kgo.Record{Value: []byte(teaInB)}, edit{"value": edit{"base64": []byte("{}")}}, false},
+		{&kgo.Record{Value: []byte(teaInB)}, edit{"value": nil, "key": "7"}, false},
+		{&kgo.Record{Value: []byte(smallInt)}, edit{"value": "42"}, false},
+		{&kgo.Record{Value: []byte(largeInt)}, edit{"value": smallInt}, false},
+	}
+	var letters []*kgo.Record
+	for _, c := range cases {
+		c.old.Topic = "orders"
+		letters = append(letters, deadLetter(c.old, "no"))
+	}
+	f.produce(letters...)
+	for i, c := range cases {
+		status, text := doRequest(f.handler, http.MethodPost, "/api/letters/dlq.billing/0/"+strconv.Itoa(i), c.edit, nil)
+		if refused := strings.Contains(text, "--registry"); refused != c.refused || (status == http.StatusOK) == refused {
+			t.Errorf("case %d: %d %s", i, status, text)
 		}
 	}
 }

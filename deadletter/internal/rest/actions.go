@@ -58,6 +58,7 @@ func (a *API) edit(r *http.Request) (any, error) {
 	}
 	edit := service.Edit{
 		Key: body.Key.b, SetKey: body.Key.set, Value: body.Value.b, SetValue: body.Value.set, SetHeaders: body.Headers != nil,
+		KeyIsText: body.Key.text, ValueIsText: body.Value.text,
 	}
 	if body.KeyJSON != nil && edit.SetKey || body.ValueJSON != nil && edit.SetValue {
 		return nil, rest.Errorf(http.StatusBadRequest, "a key or value is given both as bytes and as JSON; remove one")

@@ -8,8 +8,9 @@ import (
 
 // jsonBytes encodes bytes in JSON as null, as a string if they are valid UTF-8, or else as {"base64": "..."}.
 type jsonBytes struct {
-	b   []byte
-	set bool // the field was present in the decoded JSON
+	b    []byte
+	set  bool // the field was present in the decoded JSON
+	text bool // it was a string
 }
 
 type base64JSON struct {
@@ -29,11 +30,11 @@ func (j jsonBytes) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (j *jsonBytes) UnmarshalJSON(text []byte) error {
-	j.set, j.b = true, nil
+	*j = jsonBytes{set: true}
 	var s *string
 	if err := json.Unmarshal(text, &s); err == nil {
 		if s != nil {
-			j.b = []byte(*s)
+			j.b, j.text = []byte(*s), true
 		}
 		return nil
 	}

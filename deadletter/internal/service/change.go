@@ -64,6 +64,7 @@ type Edit struct {
 	Key, Value             []byte
 	SetKey, SetValue       bool
 	KeyIsJSON, ValueIsJSON bool                // it is to be written in the schema that the dead letter has
+	KeyIsText, ValueIsText bool                // it was given as text, not as explicit bytes
 	Headers                []dlqheaders.Header // replaces all original headers
 	SetHeaders             bool
 }

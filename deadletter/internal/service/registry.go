@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -141,8 +142,15 @@ func (svc *Service) decodeAgain(ctx context.Context, current map[topicPartition]
 	return nil
 }
 
-// encodeEdit replaces the parts of an edit that are JSON with their encoding in the schemas of r.
+// encodeEdit replaces the parts of an edit that are JSON with their encoding in the schemas of r. It refuses plain text
+// for a part that has a schema, because its readers would fail on the replayed record.
 func (svc *Service) encodeEdit(ctx context.Context, r *kgo.Record, edit *Edit) (err error) {
+	if edit.KeyIsText && dropsSchema(schemajson.Key(r), edit.Key) {
+		return svc.dropsSchemaError("key")
+	}
+	if edit.ValueIsText && dropsSchema(schemajson.Value(r), edit.Value) {
+		return svc.dropsSchemaError("value")
+	}
 	if edit.KeyIsJSON {
 		if edit.Key, err = svc.encode(ctx, "key", schemajson.Key(r), edit.Key); err != nil {
 			return err
@@ -152,6 +160,21 @@ func (svc *Service) encodeEdit(ctx context.Context, r *kgo.Record, edit *Edit) (
 		edit.Value, err = svc.encode(ctx, "value", schemajson.Value(r), edit.Value)
 	}
 	return err
+}
+
+// dropsSchema reports whether text would replace data that has a schema id. Without a header, an id cannot be told from
+// other binary data, such as a large int64. Such data is replaced by its like, which has a zero byte, and so has a prefix.
+func dropsSchema(old schemajson.Part, text []byte) bool {
+	return old.HasSchema() && !slices.Contains(text, 0)
+}
+
+func (svc *Service) dropsSchemaError(name string) error {
+	advice := "give it as JSON (" + name + "_json in the API)"
+	if svc.opts.Schemas == nil {
+		advice = "name the registry with --registry, for the command or the server that it calls, and " + advice
+	}
+	return rest.Errorf(http.StatusBadRequest, "the %s seems to have a schema id, and its readers could not read plain text; %s, "+
+		"or write the bytes as they are with --raw (base64 in the API and the web UI)", name, advice)
 }
 
 func (svc *Service) encode(ctx context.Context, name string, old schemajson.Part, text []byte) ([]byte, error) {

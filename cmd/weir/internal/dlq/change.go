@@ -30,8 +30,8 @@ func edit(c *apiClient) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "edit LETTER", Short: "Edit the value, key or headers of a dead letter", Args: exactArgs(1, "a dead letter name"),
 		Long: "Writes a new dead letter with the edited record, and prints its name. The original stays\n" +
-			"unchanged in its topic, in the state edited. If a registry is named, a key or value that has\n" +
-			"a schema id is given as JSON, and is written with the same schema.",
+			"unchanged in its topic, in the state edited. A key or value that has a schema id is given\n" +
+			"as JSON, and is written with the same schema. That needs --registry; --raw writes it without a schema.",
 		Example: "  weir dlq edit dlq.billing/0/17 --value '{\"price\": 4.50}'\n" +
 			"  weir dlq edit dlq.billing/0/17 --value-file order.json --header currency=EUR",
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -108,7 +108,12 @@ func (c *apiClient) completeEdit(ctx context.Context, name string, f *editFlags,
 		return err
 	}
 	for part, hasSchema := range map[string]bool{"key": l.KeyJSON+l.KeyError != "", "value": l.ValueJSON+l.ValueError != ""} {
-		if text, isText := change[part].(string); isText && hasSchema && !f.raw {
+		text, isText := change[part].(string)
+		switch {
+		case !isText:
+		case f.raw:
+			change[part] = map[string][]byte{"base64": []byte(text)}
+		case hasSchema && !strings.Contains(text, "\x00"): // binary data, such as an int64, may be valid UTF-8
 			delete(change, part)
 			change[part+"_json"] = text
 		}
