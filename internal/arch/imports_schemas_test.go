@@ -5,7 +5,7 @@ func schemaClientPackages() map[string]Package {
 	return map[string]Package{
 		"internal/schemaformat":               {Pure: true},
 		"internal/schemaformat/all":           {MayImport: []string{"internal/schemaformat/..."}},
-		"connect/convert/internal/registered": {MayImport: []string{"connect/plugin", "internal/schemaclient", "internal/schemaformat"}},
+		"connect/convert/internal/registered": {MayImport: []string{"connect/plugin", "internal/schemaclient", "internal/schemaformat", "internal/unavailable"}},
 		"internal/schemajson":                 {MayImport: []string{"internal/kafka", "internal/rest", "internal/schemaclient", "internal/schemaformat/..."}},
 		"connect/internal/formats":            {MayImport: []string{"connect/plugin", "connect/convert/..."}},
 		"internal/schemaclient":               {MayImport: []string{"internal/oauthtoken", "internal/schemaformat", "internal/unavailable"}},

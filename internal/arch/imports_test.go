@@ -172,7 +172,7 @@ func importTable() map[string]Package {
 			"connect/internal/rest":      {MayImport: []string{"internal/login", "connect/plugin", "connect/internal/catalog", "connect/internal/state", "connect/internal/worker", "internal/rest"}},
 			"connect/internal/sourcetxn": {MayImport: []string{"connect/plugin"}, Pure: true},
 			"connect/internal/state":     {MayImport: []string{"connect/plugin"}},
-			"connect/internal/task":      {MayImport: []string{"connect/plugin", "connect/convert", "connect/internal/catalog", "connect/internal/sourcetxn", "internal/kafka", "internal/unavailable"}},
+			"connect/internal/task":      {MayImport: []string{"connect/plugin", "connect/convert", "connect/internal/catalog", "connect/internal/sourcetxn", "internal/kafka", "internal/schemaformat", "internal/unavailable"}},
 			"connect/internal/worker":    {MayImport: []string{"internal/login", "internal/provider", "connect/plugin", "connect/internal/...", "internal/rendezvous", "internal/kafka", "internal/member", "internal/rest"}},
 			"internal/kafka":             {MayImport: []string{"internal/oauthtoken", "internal/dlqheaders", "internal/topicname"}},
 			"internal/testcluster":       {MayImport: []string{"broker", "internal/testkit"}},

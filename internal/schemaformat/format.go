@@ -2,6 +2,11 @@
 // below it implement Avro, Protobuf and JSON Schema. It imports none of them, so a program links only those that it names.
 package schemaformat
 
+import "errors"
+
+// ErrRefused is wrapped by the error of a converter that cannot write any record of a schema. Skipping the record does not help.
+var ErrRefused = errors.New("the schema is refused")
+
 // Type names a schema language, as the field schemaType of the registry's API does.
 type Type string
 

@@ -99,7 +99,7 @@ func TestForbiddenColumnName(t *testing.T) {
 	t.Parallel()
 	_, converter := start(t)
 	_, err := converter().Encode("my-shop", row("unit price"))
-	wantError(t, err, `"unit price"`, "scrub.invalid.names", "field.name.adjustment.mode")
+	wantError(t, err, "the schema is refused", `"unit price"`, "scrub.invalid.names", "field.name.adjustment.mode")
 	if got := roundTrip(t, converter("scrub.invalid.names=true"), row("unit price")); got.Schema.Index("unit_price") != 0 {
 		t.Errorf("got %v", got.Schema)
 	}
@@ -112,7 +112,7 @@ func TestNewColumnsUnderBackward(t *testing.T) {
 	roundTrip(t, c, row("id"))
 	roundTrip(t, c, row("id", "note?"))
 	_, err := c.Encode("my-shop", row("id", "note?", "region"))
-	wantError(t, err, "region", "READER_FIELD_MISSING_DEFAULT_VALUE")
+	wantError(t, err, "the schema is refused", "region", "READER_FIELD_MISSING_DEFAULT_VALUE", "JDBC source", "FORWARD")
 }
 
 func TestLatestVersion(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/schemaformat"
 	"github.com/weirstream/weir/internal/unavailable"
 )
 
@@ -76,7 +77,7 @@ func (p *Policy) handleFailure(f *failure) (*kgo.Record, error) {
 		p.Logger.Warn("record failed", attrs...)
 	}
 	if !p.Tolerate {
-		return nil, fmt.Errorf("%s failed in %s (%s): %w; set errors.tolerance=all to skip such records, and errors.deadletterqueue.topic.name to keep them", where, f.stage, f.class, f.err)
+		return nil, fmt.Errorf("%s failed in %s (%s): %w%s", where, f.stage, f.class, f.err, skipAdvice(f.err))
 	}
 	deadLetter := p.newDeadLetter(f)
 	if p.window.RecordFailure(deadLetter.Fingerprint) > p.MaxFailurePercent {
@@ -99,6 +100,14 @@ func (p *Policy) handleFailure(f *failure) (*kgo.Record, error) {
 			slog.Int("bytes", len(f.record.Key)+len(f.record.Value)))
 	}
 	return out, nil
+}
+
+// skipAdvice says how to skip a failed record, unless that would skip all later records too.
+func skipAdvice(err error) string {
+	if errors.Is(err, schemaformat.ErrRefused) {
+		return ""
+	}
+	return "; set errors.tolerance=all to skip such records, and errors.deadletterqueue.topic.name to keep them"
 }
 
 // excerpt truncates a key or value for logging.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schemaformat"
 	"github.com/weirstream/weir/internal/unavailable"
 )
 
@@ -80,4 +82,14 @@ func TestLongOutageMakesNoDeadLetters(t *testing.T) {
 			t.Errorf("sink: %v, %v", deadLetters, err)
 		}
 	})
+}
+
+func TestNoAdviceToSkipARefusedSchema(t *testing.T) {
+	t.Parallel()
+	policy := Policy{Counts: &Counts{}}
+	for cause, want := range map[error]bool{errors.New("bad value"): true, schemaformat.ErrRefused: false} {
+		if _, err := policy.handleFailure(&failure{err: cause}); !errors.Is(err, cause) || strings.Contains(err.Error(), "tolerance") != want {
+			t.Errorf("%v: got %v", cause, err)
+		}
+	}
 }

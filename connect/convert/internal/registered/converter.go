@@ -8,10 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schemaclient"
 	"github.com/weirstream/weir/internal/schemaformat"
+	"github.com/weirstream/weir/internal/unavailable"
 )
 
 // Mapping translates between Connect's schemas and those of one format. Each converter has its own, so a mapping and the
@@ -101,11 +103,11 @@ func (c *converter) encode(ctx context.Context, topic string, v plugin.Value, id
 	}
 	w, err := c.writer(v.Schema)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, refusal(err)
 	}
 	target, err := w.Target(ctx, topic)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, refusal(err)
 	}
 	out := c.scratch[:0]
 	if !idInHeader {
@@ -122,6 +124,19 @@ func (c *converter) encode(ctx context.Context, topic string, v plugin.Value, id
 		header, out = append(header, out[:n]...), out[n:]
 	}
 	return append([]byte{}, out...), header, nil // an empty payload is not null
+}
+
+// refusal marks an error that all records of a schema get. The registry's advice to give a field a default is for a schema
+// that is written by hand, so it adds what applies to a table.
+func refusal(err error) error {
+	if errors.Is(err, unavailable.Err) {
+		return err
+	}
+	if strings.Contains(err.Error(), "READER_FIELD_MISSING_DEFAULT_VALUE") {
+		err = fmt.Errorf("%w; the JDBC source puts no column defaults in its schemas, so with it a NOT NULL column can be added under "+
+			"the level FORWARD, and dropped under BACKWARD: weir schema compatibility SUBJECT --set LEVEL", err)
+	}
+	return fmt.Errorf("%w: %w", schemaformat.ErrRefused, err)
 }
 
 // indexesLen returns the length of the message indexes at the start of a Protobuf payload: a count, and that many numbers.
