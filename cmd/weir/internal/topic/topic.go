@@ -169,9 +169,13 @@ func alterTopic(cmd *cobra.Command, adm *kadm.Client, topic string, partitions i
 }
 
 func topicDelete(c *cli.CLI) *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	cmd := &cobra.Command{
 		Use: "delete NAME...", Short: "Delete topics and their records", Args: cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, topics []string) error {
+			if !force && slices.Contains(topics, "_schemas") {
+				return errRegistryTopic
+			}
 			return c.Admin(cmd, func(adm *kadm.Client) error {
 				deleted, err := adm.DeleteTopics(cmd.Context(), topics...)
 				if err != nil {
@@ -185,6 +189,12 @@ func topicDelete(c *cli.CLI) *cobra.Command {
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&force, "force", false, "delete _schemas, the topic of the schema registry, too")
+	return cmd
 }
 
-var errNoChanges = errors.New("nothing to change; see --help")
+var (
+	errNoChanges     = errors.New("nothing to change; see --help")
+	errRegistryTopic = errors.New("no topic was deleted: without _schemas, the schema registry assigns its ids again, and existing " +
+		"records are read with the wrong schemas; pass --force if no record with a schema id is needed any more")
+)
