@@ -88,7 +88,8 @@ func TestNoAdviceToSkipARefusedSchema(t *testing.T) {
 	t.Parallel()
 	policy := Policy{Counts: &Counts{}}
 	for cause, want := range map[error]bool{errors.New("bad value"): true, schemaformat.ErrRefused: false} {
-		if _, err := policy.handleFailure(&failure{err: cause}); !errors.Is(err, cause) || strings.Contains(err.Error(), "tolerance") != want {
+		_, err := policy.handleFailure(&failure{err: cause})
+		if !errors.Is(err, cause) || strings.Contains(err.Error(), "tolerance") != want {
 			t.Errorf("%v: got %v", cause, err)
 		}
 	}
