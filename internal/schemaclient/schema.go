@@ -152,10 +152,14 @@ func (c *Client) ByID(ctx context.Context, id int) (*Schema, error) {
 // exceeds Timeout gets further with each retry.
 func (c *Client) version(ctx context.Context, v subjectVersion) (*stored, error) {
 	return c.versions.Load(ctx, v, func() (*stored, int, error) {
-		var s stored
-		err := c.call(ctx, http.MethodGet, subjectPath(v.subject)+"/versions/"+strconv.Itoa(v.version)+"?deleted=true", nil, &s)
-		return &s, len(s.Text), err
+		s, err := c.fetchVersion(ctx, v.subject, v.version)
+		return s, len(s.Text), err
 	})
+}
+
+func (c *Client) fetchVersion(ctx context.Context, subject string, version int) (*stored, error) {
+	s := new(stored)
+	return s, c.call(ctx, http.MethodGet, subjectPath(subject)+"/versions/"+strconv.Itoa(version)+"?deleted=true", nil, s)
 }
 
 func (c *Client) resolve(ctx context.Context, id schemaID, s *stored) (*Schema, error) {

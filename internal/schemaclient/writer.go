@@ -190,9 +190,9 @@ func (w *Writer[C]) evolve(ctx context.Context, subject string) (string, error) 
 	var versions []*Schema
 	for _, n := range slices.Backward(numbers) {
 		var s *Schema
-		v, err := w.client.version(ctx, subjectVersion{subject, n})
+		v, err := w.client.fetchVersion(ctx, subject, n)
 		if err == nil {
-			s, err = w.client.resolve(ctx, v)
+			s, err = w.client.resolve(ctx, schemaID{id: int32(v.ID)}, v)
 		}
 		if err != nil {
 			return "", fmt.Errorf("get version %d of subject %s: %w", n, subject, err)
