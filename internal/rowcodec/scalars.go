@@ -280,10 +280,13 @@ func (p *Plan) intoFloat(t reflect.Type, tg tag) {
 // intoBool also takes 0 and 1, because MySQL and SQLite have no other booleans, and the words, which __deleted holds.
 func (p *Plan) intoBool() {
 	p.text = func(at Pointer, b []byte) error {
-		if string(b) != "true" && string(b) != "false" {
-			return fmt.Errorf("%.40q is not a boolean; use a string", b)
+		switch plain := p.Schema == nil; { // plain JSON has MySQL's BIT(1) as a byte in base64
+		case string(b) == "true", plain && string(b) == "AQ==":
+			return put(at, true)
+		case string(b) == "false", plain && string(b) == "AA==":
+			return put(at, false)
 		}
-		return put(at, b[0] == 't')
+		return fmt.Errorf("%.40q is not a boolean; read text into a string", b)
 	}
 	p.boolean = put[bool]
 	p.integer = func(at Pointer, n int64) error {
@@ -297,15 +300,6 @@ func (p *Plan) intoBool() {
 			return fmt.Errorf("%d bytes are not a boolean; use []byte", len(b))
 		}
 		return p.integer(at, int64(b[0]))
-	}
-	if p.Schema != nil {
-		return
-	}
-	p.text = func(at Pointer, b []byte) error { // MySQL's BIT(1), which is a byte in base64
-		if string(b) != "AA==" && string(b) != "AQ==" {
-			return fmt.Errorf("%.40q is not a boolean; read text into a string", b)
-		}
-		return put(at, string(b) == "AQ==")
 	}
 }
 

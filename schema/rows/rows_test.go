@@ -160,7 +160,7 @@ func TestMisfitNamesTheField(t *testing.T) {
 		{column[float32], kind("double"), `1e300`, "use float64"},
 		{column[bool], kind("int8"), `2`, "not a boolean"},
 		{column[bool], kind("bytes"), `"AQI="`, "not a boolean"},
-		{column[bool], "", `"true"`, "not a boolean"},
+		{column[bool], "", `"yes"`, "not a boolean"},
 		{column[[]byte], "", `"?"`, "into a string"},
 		{column[[]int], kind("string"), `"x"`, "not the JSON"},
 		{column[data.Decimal], "", `"BOI="`, "scale=2"},
