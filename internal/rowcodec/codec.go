@@ -24,6 +24,7 @@ type Codec struct {
 	json     jsonReader
 	registry ReadFunc // nil without a format
 	writer   func() (*writer, error)
+	forKeys  func() *Codec
 	err      error // in the type or the options
 }
 
@@ -35,7 +36,12 @@ type writer struct {
 // New returns the codec for a type. isChange says that it is a rows.Change. Every call fails if the options or the
 // struct tags are invalid.
 func New(t reflect.Type, isChange bool, options []Option) *Codec {
+	return newCodec(t, isChange, false, options)
+}
+
+func newCodec(t reflect.Type, isChange, readsKeys bool, options []Option) *Codec {
 	c := &Codec{}
+	c.forKeys = sync.OnceValue(func() *Codec { return newCodec(t, isChange, true, options) })
 	for _, option := range options {
 		option(&c.settings)
 	}
@@ -45,6 +51,9 @@ func New(t reflect.Type, isChange bool, options []Option) *Codec {
 	placeholder, placeholderErr := toast.NewPlaceholder(cmp.Or(c.settings.Placeholder, toast.DefaultPlaceholder))
 	c.target, c.err = newTarget(t, isChange, &placeholder)
 	c.err = errors.Join(c.err, placeholderErr)
+	if readsKeys || c.settings.Key {
+		c.target.keyRule = &keyRule{c.settings.Ignored}
+	}
 	c.json.target, c.writer = c.target, sync.OnceValues(c.newWriter)
 	switch formats := c.settings.Formats; {
 	case len(formats) > 1:

@@ -24,6 +24,7 @@ type Settings struct {
 	Column      string
 	Placeholder string
 	Key         bool
+	Ignored     []string // columns of a key that need no field
 
 	keyed    []func(key bool) Option
 	formatID any // see Identified

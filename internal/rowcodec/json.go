@@ -49,6 +49,9 @@ func (r *jsonReader) read(record []byte, at Pointer) error {
 	if err != nil {
 		return err
 	}
+	if row, ok := losslessValue(v); ok {
+		return r.target.lossless.read(reflect.NewAt(r.target.typ, at).Elem(), row)
+	}
 	if object, _ := v.(map[string]any); isEnvelope(object) {
 		return r.readEnvelope(record, at)
 	}

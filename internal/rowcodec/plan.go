@@ -36,6 +36,7 @@ type Plan struct {
 	typ     reflect.Type
 	enter   func(Pointer) Pointer
 	toast   *toast.Placeholder
+	keyRule *keyRule
 	side    side
 	scale   int      // of a Decimal schema
 	members []member // the fields of a Go struct
@@ -116,8 +117,9 @@ func (p *Plan) then(outer func(Pointer) Pointer) {
 }
 
 type compiler struct {
-	toast *toast.Placeholder
-	depth int
+	toast   *toast.Placeholder
+	keyRule *keyRule
+	depth   int
 
 	// structs is set for a JSON document. It holds the members of the types seen so far, which may be recursive there.
 	structs map[reflect.Type][]member
@@ -307,7 +309,8 @@ func (c compiler) record(p *Plan) error {
 			return err
 		}
 	}
-	return nil
+	p.keyRule = c.keyRule
+	return c.keyRule.check(p.members, names)
 }
 
 func (c compiler) member(p *Plan, f field, names []string) (err error) {

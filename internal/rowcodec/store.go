@@ -129,6 +129,9 @@ func (p *Plan) storeObject(at Pointer, v any, unchanged *[]string) error {
 	object := data.Value{Schema: p.Schema, Data: v}
 	switch {
 	case p.members != nil:
+		if err := p.keyRule.checkObject(p.members, v); err != nil {
+			return err
+		}
 		return p.storeRecord(at, v, unchanged)
 	case p.decimal != nil:
 		if d, ok := variableDecimal(object); ok {

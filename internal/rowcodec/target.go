@@ -32,10 +32,12 @@ type Target struct {
 	typ      reflect.Type
 	isChange bool // a rows.Change
 	toast    *toast.Placeholder
+	keyRule  *keyRule     // nil unless records are keys
 	inner    reflect.Type // typ without pointers
 	fields   []field      // of inner, if it is a struct
 	plain    [bare + 1]func() (*Plan, error)
 	bindings cache[*Binding]
+	lossless lossless
 }
 
 func newTarget(typ reflect.Type, isChange bool, placeholder *toast.Placeholder) (_ *Target, err error) {
@@ -123,7 +125,7 @@ func (t *Target) shapeOf(isObject bool, columns int, has func(string) bool) shap
 }
 
 func (t *Target) compile(s *data.Schema, form shape) (*Plan, error) {
-	c := compiler{toast: t.toast}
+	c := compiler{toast: t.toast, keyRule: t.keyRule}
 	switch {
 	case t.isChange:
 		return t.compileChange(s, form)

@@ -82,5 +82,8 @@ func (c Change[T]) Apply(old *T) (*T, error) {
 	return &row, nil
 }
 
+// RowSerde returns the Codec[T] with which streams.TableFromChanges stores rows. See [Codec.Lossless].
+func (Change[T]) RowSerde() any { return Serde[T]().Lossless() }
+
 // changeType tells a Change from a struct that embeds one.
 func (Change[T]) changeType() reflect.Type { return reflect.TypeFor[Change[T]]() }

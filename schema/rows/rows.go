@@ -43,16 +43,22 @@ func Column(name string) Option { return func(s *rowcodec.Settings) { s.Column =
 func Name(name string) Option { return func(s *rowcodec.Settings) { s.Name = name } }
 
 // ForKey writes decimals that have no scale in their tag without trailing zeros, so that 1.5 and 1.50 are the same
-// key. Equal values of all other types have equal bytes without it.
+// key. Equal values of all other types have equal bytes without it. It also has the effect of [Codec.ForKeys].
 func ForKey() Option { return func(s *rowcodec.Settings) { s.Key = true } }
+
+// IgnoreKeyColumns names the columns of a key that its struct needs no field for. Keys that differ only in them are equal.
+func IgnoreKeyColumns(names ...string) Option {
+	return func(s *rowcodec.Settings) { s.Ignored = append(s.Ignored, names...) }
+}
 
 // Placeholder sets the connector's unavailable.value.placeholder, if that is not the default.
 func Placeholder(text string) Option { return func(s *rowcodec.Settings) { s.Placeholder = text } }
 
 // Codec is a serde for streams and consumer. It is safe for concurrent use. Create it with [Serde].
 type Codec[T any] struct {
-	codec  *rowcodec.Codec
-	values *sync.Pool // of zero *T, because a value whose address is passed on would escape to the heap
+	codec    *rowcodec.Codec
+	values   *sync.Pool // of zero *T, because a value whose address is passed on would escape to the heap
+	lossless bool
 }
 
 // Serde returns the serde for T, which is a struct, a [Change], or a plain value such as a key of one column.
@@ -67,8 +73,12 @@ func Serde[T any](options ...Option) Codec[T] {
 }
 
 // Append appends v with its schema: in the JSON envelope, or in the format of the registry that an option names.
-func (c Codec[T]) Append(dst []byte, topic string, v T) ([]byte, error) {
-	out, err := c.codec.Append(dst, topic, reflect.ValueOf(&v).Elem())
+func (c Codec[T]) Append(dst []byte, topic string, v T) (out []byte, err error) {
+	if value := reflect.ValueOf(&v).Elem(); c.lossless {
+		out, err = c.codec.AppendLossless(dst, value)
+	} else {
+		out, err = c.codec.Append(dst, topic, value)
+	}
 	if err != nil {
 		return dst, fmt.Errorf("encode %v: %w", reflect.TypeFor[T](), err)
 	}
@@ -97,3 +107,17 @@ func (c Codec[T]) DecodeWithHeaders(topic string, b []byte, header func(key stri
 // ManyEncodings reports that equal values can arrive as different bytes, since each connector names its schemas.
 // Streams therefore repartitions by this serde's own bytes before it joins or aggregates on such a key.
 func (Codec[T]) ManyEncodings() bool { return true }
+
+// ForKeys returns a Codec[T] for which a column without a field is an error, since different keys would be read as equal.
+// Streams and consumer call it for the serde of a topic's keys.
+func (c Codec[T]) ForKeys() any {
+	c.codec = c.codec.ForKeys()
+	return c
+}
+
+// Lossless returns a Codec[T] that writes every field as it is, whatever its tag, in JSON that only this package reads. Streams
+// calls it for the values in stores and internal topics.
+func (c Codec[T]) Lossless() any {
+	c.lossless = true
+	return c
+}

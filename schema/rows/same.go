@@ -4,5 +4,5 @@ package rows
 // uses it to join two tables without a further repartition.
 func (c Codec[T]) SameEncoding(other any) bool {
 	o, ok := other.(Codec[T])
-	return ok && c.codec.SameEncoding(o.codec)
+	return ok && c.lossless == o.lossless && c.codec.SameEncoding(o.codec)
 }

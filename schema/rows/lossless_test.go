@@ -1,0 +1,141 @@
+package rows_test
+
+import (
+	"database/sql"
+	"encoding/json"
+	"math"
+	"net/netip"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/schema/data"
+	"github.com/weirstream/weir/schema/rows"
+)
+
+func appendLossless[T any](v T) ([]byte, error) {
+	s, _ := rows.Serde[T]().Lossless().(rows.Codec[T])
+	return s.Append(nil, "t", v)
+}
+
+func keepsValue[T any](t *testing.T, v T) {
+	t.Helper()
+	b, err := appendLossless(v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := rows.Serde[T]().Decode("t", b); err != nil || !reflect.DeepEqual(got, v) {
+		t.Errorf("%s is read as %+v, %v; want %+v", b, got, err, v)
+	}
+}
+
+// sealed is a type whose state only its JSON shows.
+type sealed struct{ n int }
+
+func (s sealed) MarshalJSON() ([]byte, error)  { return json.Marshal(s.n) }
+func (s *sealed) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &s.n) }
+
+type chain struct{ Next *chain }
+
+func TestLosslessKeepsValues(t *testing.T) {
+	type Audit struct{ By string }
+	type row struct {
+		*Audit
+		Cost     int64         `row:"cost" json:"-"`
+		At       time.Time     `row:",millis"`
+		Wait     time.Duration `row:",seconds"`
+		Total    *data.Decimal `row:",scale=2"`
+		Big      uint64
+		Ratio    float32
+		Text     string
+		Raw      []byte
+		Document json.RawMessage
+		Note     sql.NullString
+		Address  *netip.Addr
+		Sealed   sealed
+		Pair     [2]bool
+		List     []int8
+		Counts   map[int32]string
+		Chain    *chain
+	}
+	total := data.NewDecimal(-123450, 5)
+	keepsValue(t, row{})
+	keepsValue(t, row{Raw: []byte{}, List: []int8{}, Counts: map[int32]string{}, Address: &netip.Addr{}, Note: sql.NullString{Valid: true}})
+	keepsValue(t, row{
+		&Audit{}, math.MinInt64, time.Unix(1, 123456789).UTC(), math.MaxInt64, &total, math.MaxUint64, 0.1, "a\xff\"", []byte{0, 200},
+		json.RawMessage(`{ "a": 1 }`), sql.NullString{String: "😀", Valid: true}, new(netip.IPv6Loopback()), sealed{3}, [2]bool{true},
+		[]int8{-1, 2}, map[int32]string{2: "b", 1: "a"}, &chain{&chain{}},
+	})
+	keepsValue(t, map[string]any{
+		"id": int64(1<<53 + 1), "n": int16(1), "f": 1.0, "d": total, "t": time.Unix(5, 6).UTC(), "b": []byte("x"), "null": nil,
+		"list": []any{"a", map[string]any{"$int64": true}}, "entries": []data.Entry{{Key: int32(1), Value: data.Struct{"x"}}},
+	})
+	keepsValue(t, rows.Change[Audit]{Op: rows.Update, After: &Audit{}, Unchanged: []string{"By"}})
+	keepsValue(t, []float64{math.Inf(1), math.Inf(-1), math.SmallestNonzeroFloat64})
+	keepsValue(t, []time.Time{time.UnixMilli(9223372036825200000).UTC(), time.Date(-44, 3, 15, 0, 0, 0, 1, time.UTC)})
+	keepsValue(t, "text")
+}
+
+func TestLosslessBytesAreStable(t *testing.T) {
+	b, err := appendLossless(struct{ UserAttrs map[string]any }{map[string]any{"c": nil, "b": int64(7), "a": []any{"\xff"}}})
+	const want = `["$row",{"user_attrs":[["a",{"$[]any":[{"$string":{"$base64":"/w=="}}]}],["b",{"$int64":7}],["c",null]]}]`
+	if string(b) != want || err != nil {
+		t.Errorf("got %s, %v", b, err)
+	}
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func readStored[T any](value string) error {
+	return errorOf(rows.Serde[T]().Decode("t", []byte(`["$row",`+value+`]`)))
+}
+
+func TestLosslessErrors(t *testing.T) {
+	cycle := &chain{}
+	cycle.Next = cycle
+	for want, err := range map[string]error{
+		"field C (column c): chan int cannot be stored": errorOf(appendLossless(struct{ C chan int }{})),
+		"entry a: item 0: a rows_test.chain in an":      errorOf(appendLossless(map[string][]any{"a": {chain{}}})),
+		"recursive":                             errorOf(appendLossless(cycle)),
+		"field B: the record has no column b":   readStored[struct{ A, B int }](`{"a":1}`),
+		"field A (column a): the value is null": readStored[struct{ A int }](`{"a":null}`),
+		"item 0: 300 does not fit in int8":      readStored[[]int8](`[300]`),
+		"5 does not fit in time.Duration":       readStored[time.Duration](`5`),
+		"x does not fit in float64":             readStored[float64](`"x"`),
+		"true does not fit in string":           readStored[string](`true`),
+		"does not fit in interface {}":          readStored[any](`{"a":1}`),
+		"[1] does not fit in [2]int":            readStored[[2]int](`[1]`),
+		"1 does not fit in map":                 readStored[map[int]int](`1`),
+		"[[1]] does not fit in map":             readStored[map[int]int](`[[1]]`),
+		"entry a: a does not fit in int":        readStored[map[int]int](`[["a",1]]`),
+		"does not fit in map[interface {}]int":  readStored[map[any]int](`[[{"$[]any":[]},1]]`),
+		"or reset the application":              readStored[chain](`1`),
+	} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %.300v, want %q", err, want)
+		}
+	}
+}
+
+func TestKeyColumnWithoutField(t *testing.T) {
+	type key struct{ ID int64 }
+	type wider struct{ Tenant, ID int64 }
+	envelope, err := rows.Serde[wider]().Append(nil, "t", wider{1, 7})
+	if err != nil {
+		t.Fatal(err)
+	}
+	forKeys, _ := rows.Serde[key]().ForKeys().(rows.Codec[key])
+	for _, record := range [][]byte{envelope, []byte(`{"tenant":1,"ID":7}`)} {
+		for _, s := range []rows.Codec[key]{forKeys, rows.Serde[key](rows.ForKey(), rows.IgnoreKeyColumns("other"))} {
+			if _, err := s.Decode("t", record); err == nil || !strings.Contains(err.Error(), `IgnoreKeyColumns("tenant")`) {
+				t.Errorf("%s: got %v", record, err)
+			}
+		}
+		for _, s := range []rows.Codec[key]{rows.Serde[key](), rows.Serde[key](rows.ForKey(), rows.IgnoreKeyColumns("tenant"))} {
+			if got, err := s.Decode("t", record); err != nil || got.ID != 7 {
+				t.Errorf("%s: got %v, %v", record, got, err)
+			}
+		}
+	}
+}
