@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/weirstream/weir/internal/unavailable"
@@ -34,6 +35,7 @@ func Typed[K, V any](key Decoder[K], value Decoder[V], handle func(ctx context.C
 	if key == nil || value == nil || handle == nil {
 		return nil
 	}
+	key = forKeys(key)
 	return func(ctx context.Context, r *Record, out *Output) (err error) {
 		m := Message[K, V]{NullKey: r.Key == nil, NullValue: r.Value == nil, Record: r}
 		if m.Key, err = decode(key, r, r.Key); err != nil {
@@ -44,6 +46,17 @@ func Typed[K, V any](key Decoder[K], value Decoder[V], handle func(ctx context.C
 		}
 		return handle(ctx, m, out)
 	}
+}
+
+// forKeys returns the variant of a decoder for keys, as described at serde.Serde. A variant of another type comes from a decoder
+// that d embeds, and would bypass d.
+func forKeys[K any](d Decoder[K]) Decoder[K] {
+	if has, ok := d.(interface{ ForKeys() any }); ok {
+		if v, ok := has.ForKeys().(Decoder[K]); ok && reflect.TypeOf(v) == reflect.TypeOf(d) {
+			return v
+		}
+	}
+	return d
 }
 
 // headerDecoder is serde.HeaderDecoder.

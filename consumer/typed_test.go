@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/internal/unavailable"
 	"github.com/weirstream/weir/registry/registrytest"
 	"github.com/weirstream/weir/schema/avro"
+	"github.com/weirstream/weir/schema/rows"
 )
 
 // decodeFunc is a Decoder that also reads the header "id".
@@ -114,4 +115,16 @@ func TestMemberExpelledWhileTheRegistryIsDown(t *testing.T) {
 		t.Errorf("%d outputs, %+v", len(outs), s)
 	}
 	r.shutdown()
+}
+
+func TestTypedRejectsUnreadKeyColumn(t *testing.T) {
+	type key struct{ ID int64 }
+	handler := Typed(rows.Serde[key](), rows.Serde[key](), func(context.Context, Message[key, key], *Output) error { return nil })
+	wider := []byte(`{"tenant":1,"id":7}`)
+	if err := handler(t.Context(), &Record{Key: []byte(`{"id":7}`), Value: wider}, nil); err != nil {
+		t.Error(err)
+	}
+	if err := handler(t.Context(), &Record{Key: wider}, nil); err == nil || !strings.Contains(err.Error(), "column tenant") {
+		t.Errorf("got %v", err)
+	}
 }
