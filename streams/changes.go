@@ -25,8 +25,9 @@ type RowChange[V any] interface {
 //	topic             --(k,insert 1)--(k,update 2)--(k,delete)-->
 //	TableFromChanges  --k:1-----------k:2-----------k gone------>
 //
-// The table always has a store, which holds rows and not events. [ValueSerde] sets their serde. [TimestampFromValue] receives
-// the event. The other options are those of [TableFrom].
+// The table always has a store, which holds rows and not events. [ValueSerde] sets their serde. The default is the lossless
+// encoding of package schema/rows for its events, and JSON for others. [TimestampFromValue] receives the event.
+// The other options are those of [TableFrom].
 func TableFromChanges[K, V any, C RowChange[V]](
 	b *Builder, topic string, key serde.Serde[K], changes serde.Serde[C], opts ...Option,
 ) *Table[K, V] {
@@ -46,7 +47,7 @@ func TableFromChanges[K, V any, C RowChange[V]](
 		return err
 	}
 	s, source, generated := tableSource(b, topic, key, events, o, build.ValueSerde, keyless)
-	value, err := build.PickSerde[V](o.Value, nil)
+	value, err := build.PickSerde(o.Value, rowSerde[V, C]())
 	if s.Check(err); s.Failed {
 		return &Table[K, V]{}
 	}
@@ -69,6 +70,14 @@ func TableFromChanges[K, V any, C RowChange[V]](
 	t := tableOf(s, in, state, generated)
 	t.view.materialize(s)
 	return t
+}
+
+// rowSerde returns the serde that a type of events names for its rows, or nil.
+func rowSerde[V, C any]() (s serde.Serde[V]) {
+	if event, ok := any(new(C)).(interface{ RowSerde() any }); ok {
+		s, _ = event.RowSerde().(serde.Serde[V])
+	}
+	return s
 }
 
 // changedRow returns the row after an event, or nil if there is none.

@@ -45,7 +45,7 @@ func GlobalTableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], val
 	}
 	table := graph.Global{Topic: topic, Store: store}
 	if serde.HasManyEncodings(key) {
-		table.Keys = &op.GlobalKeys[K]{Topic: topic, Serde: key}
+		table.Keys = &op.GlobalKeys[K]{Topic: topic, Serde: op.ForKeys(key)}
 	}
 	if err := b.inner.Graph.AddGlobal(source, s.Name, table); err != nil {
 		s.Check(fmt.Errorf("%w: %w", build.ErrDuplicate, err))

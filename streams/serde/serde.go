@@ -22,6 +22,9 @@ var ErrUnavailable = unavailable.Err
 var ErrLength = errors.New("wrong length")
 
 // Serde encodes and decodes values of one type. The caller handles nulls; neither method receives one.
+//
+// A source's serde may have two more methods, which return a variant of the same type. Streams reads the keys of a topic with
+// the result of ForKeys() any, and writes values to stores and internal topics with that of Lossless() any.
 type Serde[T any] interface {
 	// Append appends the encoding of v to dst and returns the extended slice. topic is the destination topic.
 	Append(dst []byte, topic string, v T) ([]byte, error)

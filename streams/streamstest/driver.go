@@ -136,6 +136,7 @@ func (d *Driver) start(p *subtopology) error {
 		ApplicationID: d.app,
 		Disk:          p.db,
 		Memory:        p.db,
+		OwnState:      true,
 		Globals:       d.global,
 		Collector:     collector{d},
 		Now:           func() time.Time { return d.now },

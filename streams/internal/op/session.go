@@ -1,8 +1,6 @@
 package op
 
 import (
-	"fmt"
-
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -191,16 +189,7 @@ func (t *SessionRows[K, V]) remove(key K, start, end int64, old row[V], h []proc
 
 // OpenSession returns a typed session store of a task.
 func OpenSession[K, V any](s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.Session[K, V], error) {
-	raw, err := s.Store(name)
-	if err != nil {
-		return nil, err
-	}
-	topic := Changelog(s.ApplicationID(), name)
-	w, err := statestore.AsSession(raw, newCodec(s, key, topic), newCodec(s, value, topic))
-	if err != nil {
-		return nil, fmt.Errorf("open store %s: %w", name, err)
-	}
-	return w, nil
+	return openStore(s, name, key, value, statestore.AsSession[K, V])
 }
 
 // OpenSessionRows is [OpenWindowRows] for a session store.

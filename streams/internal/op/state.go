@@ -1,8 +1,6 @@
 package op
 
 import (
-	"fmt"
-
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -39,44 +37,17 @@ func (c codec[T]) Decode(b []byte) (T, error) { return c.serde.Decode(c.topic, b
 
 // OpenKeyValue returns a typed key-value store of a task.
 func OpenKeyValue[K, V any](s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.KeyValue[K, V], error) {
-	raw, err := s.Store(name)
-	if err != nil {
-		return nil, err
-	}
-	topic := Changelog(s.ApplicationID(), name)
-	kv, err := statestore.AsKeyValue(raw, newCodec(s, key, topic), newCodec(s, value, topic))
-	if err != nil {
-		return nil, fmt.Errorf("open store %s: %w", name, err)
-	}
-	return kv, nil
+	return openStore(s, name, key, value, statestore.AsKeyValue[K, V])
 }
 
 // OpenWindow returns a typed window store of a task.
 func OpenWindow[K, V any](s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.Window[K, V], error) {
-	raw, err := s.Store(name)
-	if err != nil {
-		return nil, err
-	}
-	topic := Changelog(s.ApplicationID(), name)
-	w, err := statestore.AsWindow(raw, newCodec(s, key, topic), newCodec(s, value, topic))
-	if err != nil {
-		return nil, fmt.Errorf("open store %s: %w", name, err)
-	}
-	return w, nil
+	return openStore(s, name, key, value, statestore.AsWindow[K, V])
 }
 
 // OpenVersioned returns a typed versioned store of a task.
 func OpenVersioned[K, V any](s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.Versioned[K, V], error) {
-	raw, err := s.Store(name)
-	if err != nil {
-		return nil, err
-	}
-	topic := Changelog(s.ApplicationID(), name)
-	v, err := statestore.AsVersioned(raw, newCodec(s, key, topic), newCodec(s, value, topic))
-	if err != nil {
-		return nil, fmt.Errorf("open store %s: %w", name, err)
-	}
-	return v, nil
+	return openStore(s, name, key, value, statestore.AsVersioned[K, V])
 }
 
 // row is the value of a key, if there is one, and its timestamp.

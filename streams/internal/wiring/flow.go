@@ -80,7 +80,7 @@ func Feed[K, V any](src *Source, out *Flow[K, V], key serde.Serde[K], value serd
 		if err != nil {
 			return nil, err
 		}
-		return op.SourceOf(src.Name, op.NewDecoder(key), values(a), next), nil
+		return op.SourceOf(src.Name, op.NewDecoder(op.ForKeys(key)), values(a), next), nil
 	})
 }
 

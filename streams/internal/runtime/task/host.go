@@ -26,6 +26,9 @@ func (t *Task) Store(name string) (statestore.Store, error) {
 	return nil, fmt.Errorf("task %s has no store %s", t.id, name)
 }
 
+// OwnState returns [Options.OwnState].
+func (t *Task) OwnState() bool { return t.o.OwnState }
+
 // Global implements processor.Host.
 func (t *Task) Global(store string) (processor.GlobalRows, error) { return t.o.Globals.Rows(store) }
 

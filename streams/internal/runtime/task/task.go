@@ -37,6 +37,7 @@ type Options struct {
 	Wait          bool              // do not choose a record while another partition has data that was not fetched yet
 
 	ChangelogConfig map[string]string // overrides each store's topic config
+	OwnState        bool              // only this program has written to the stores, so their keys need no check
 
 	// Block waits during an outage, and reports whether the task may go on. If it is nil, the task rewinds instead.
 	Block func(time.Duration) bool
