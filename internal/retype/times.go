@@ -13,11 +13,12 @@ import (
 // Avro's logical types: timestamp, time or duration, a dash, and days, seconds, millis, micros or nanos.
 const TimeParam = "weir.time.type"
 
+// AvroParam is the schema parameter that holds an Avro logical type for which Connect has no name.
+const AvroParam = "io.confluent.connect.avro.logicalType"
+
 const (
 	day          = 24 * time.Hour
 	debeziumTime = "io.debezium.time."
-	// infinity is the least magnitude of the numbers that stand for PostgreSQL's infinite timestamps.
-	infinity = 9223372036825200000
 )
 
 // clock is the meaning of a schema's times.
@@ -51,7 +52,13 @@ func timeType(s *data.Schema) string {
 	case debeziumTime + "NanoDuration":
 		return "duration-nanos"
 	}
-	return ""
+	return strings.TrimPrefix(s.Params[AvroParam], "local-")
+}
+
+// Unit returns what the times of a schema count, or 0 if the schema does not say.
+func Unit(s *data.Schema) time.Duration {
+	_, name, _ := strings.Cut(timeType(s), "-")
+	return units()[name]
 }
 
 func units() map[string]time.Duration {
@@ -72,8 +79,8 @@ func Counting(counts string, unit time.Duration) *data.Schema {
 }
 
 func clockOf(s *data.Schema) clock {
-	counts, name, _ := strings.Cut(timeType(s), "-")
-	if unit := units()[name]; unit != 0 && (isInteger(s.Kind) || s.Kind == data.String && counts == "timestamp") {
+	counts, _, _ := strings.Cut(timeType(s), "-")
+	if unit := Unit(s); unit != 0 && (isInteger(s.Kind) || s.Kind == data.String && counts == "timestamp") {
 		return clock{counts, unit}
 	}
 	if strings.HasPrefix(s.Name, debeziumTime) {
@@ -110,19 +117,21 @@ func (c clock) read(s *data.Schema, v any) (time.Time, error) {
 	case time.Time:
 		return v.Truncate(c.unit), nil
 	case string:
-		t, err := time.Parse(time.RFC3339Nano, v)
-		if err != nil {
-			return t, fmt.Errorf("%.40q is not a timestamp in RFC 3339, so it cannot be converted to the registered type", v)
+		t, ok := ParseTime(v)
+		if !ok {
+			return t, fmt.Errorf("%.40q is not a timestamp in ISO 8601, so it cannot be converted to the registered type", v)
 		}
 		return t, nil
 	}
 	n, ok := integerOf(v)
 	seconds := max(int64(c.unit/time.Second), 1)
-	switch limit := infinity / seconds; {
+	switch limit := latestMillis / seconds; {
 	case !ok:
 		return time.Time{}, mismatch(s, v)
+	case c.counts == "timestamp" && IsInfiniteUnits(n, c.unit):
+		return Infinity(n > 0), nil
 	case n >= limit || n <= -limit:
-		return time.Time{}, fmt.Errorf("the time %d is infinite, or too large to be converted to the registered type", n)
+		return time.Time{}, fmt.Errorf("the time %d is too large to be converted to the registered type", n)
 	case c.unit >= time.Second:
 		return time.Unix(n*seconds, 0), nil
 	}
@@ -131,6 +140,9 @@ func (c clock) read(s *data.Schema, v any) (time.Time, error) {
 }
 
 func (c clock) write(s *data.Schema, t time.Time) (any, error) {
+	if c.counts == "timestamp" && IsInfinite(t) {
+		return c.writeInfinite(s, t)
+	}
 	n, fits := c.count(t)
 	switch t = t.UTC(); {
 	case !t.Truncate(c.unit).Equal(t):
@@ -147,6 +159,24 @@ func (c clock) write(s *data.Schema, t time.Time) (any, error) {
 		return int32(n), nil
 	}
 	return nil, c.misfit(t, "it is out of range")
+}
+
+// writeInfinite returns an infinity in the form that a source would send under s.
+func (c clock) writeInfinite(s *data.Schema, t time.Time) (any, error) {
+	positive := t.Unix() > 0
+	switch n := InfiniteUnits(positive, c.unit); {
+	case s.Kind == data.String:
+		return FormatTime(t), nil
+	case s.Name == data.DateName:
+		return InfiniteDate(positive), nil
+	case holdsTime(s):
+		return Infinity(positive), nil
+	case s.Kind == data.Int64:
+		return n, nil
+	case s.Kind == data.Int32 && c.unit == day:
+		return int32(n), nil
+	}
+	return nil, c.misfit(t, "it is infinite")
 }
 
 // count returns the units from the epoch to t, and whether they fit an int64.

@@ -153,14 +153,17 @@ func describeTime(tg tag) (*data.Schema, getter) {
 	case tg.timeOfDay:
 		return named(data.Int64, debeziumTime+"MicroTime"), func(v reflect.Value) (any, error) {
 			t := timeOf(v)
+			if t.Location() == time.UTC && t.UnixMicro() == day.Microseconds() { // how SQL's 24:00 is read
+				return t.UnixMicro(), nil
+			}
 			hour, minute, second := t.Clock()
 			return time.Date(1970, 1, 1, hour, minute, second, t.Nanosecond(), time.UTC).UnixMicro(), nil
 		}
 	case tg.unit == day:
 		return named(data.Int32, data.DateName), func(v reflect.Value) (any, error) {
 			t := timeOf(v)
-			if isInfinite(t) {
-				return time.Unix(infiniteUnits(t.Unix() > 0, day)*secondsPerDay, 0).UTC(), nil
+			if retype.IsInfinite(t) {
+				return retype.InfiniteDate(t.Unix() > 0), nil
 			}
 			year, month, date := t.Date()
 			return time.Date(year, month, date, 0, 0, 0, 0, time.UTC), nil
@@ -175,7 +178,7 @@ func describeTime(tg tag) (*data.Schema, getter) {
 		return named(data.Int64, debeziumTime+"NanoTimestamp"), number
 	}
 	return named(data.String, debeziumTime+"ZonedTimestamp"), func(v reflect.Value) (any, error) {
-		return formatTime(timeOf(v)), nil
+		return retype.FormatTime(timeOf(v)), nil
 	}
 }
 

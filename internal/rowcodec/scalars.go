@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -56,7 +57,7 @@ func (p *Plan) scalar(t reflect.Type, tg tag) bool {
 	case !p.basic(t, tg):
 		return false
 	}
-	if p.Schema != nil && p.Schema.Params[logicalTypeParam] == "uuid" && (isText(t) || t.Kind() == reflect.String) {
+	if p.Schema != nil && p.Schema.Params[retype.AvroParam] == "uuid" && (isText(t) || t.Kind() == reflect.String) {
 		p.bytes = p.uuidAsText
 	}
 	return true
@@ -99,7 +100,7 @@ func put[T any](at Pointer, v T) error {
 }
 
 func (p *Plan) intoTime(unit time.Duration) {
-	p.time = func(at Pointer, t time.Time) error { return put(at, canonical(t)) }
+	p.time = func(at Pointer, t time.Time) error { return put(at, retype.Canonical(t)) }
 	p.integer = func(at Pointer, n int64) (err error) {
 		*(*time.Time)(at), err = fromUnits(n, unit)
 		return err

@@ -123,8 +123,13 @@ func (p *Placeholder) list(elem *data.Schema) any {
 			data.Int8: n, data.Int16: int16(n), data.Int32: int32(n), data.Int64: int64(n),
 			data.Float32: float32(n), data.Float64: float64(n), data.Bool: n&1 == 1,
 		}[elem.Kind]
-		if list[i] == nil {
+		switch {
+		case list[i] == nil:
 			return nil
+		case elem.Name == data.DateName:
+			list[i] = time.Unix(int64(n)*secondsPerDay, 0).UTC()
+		case elem.Name == data.TimestampName:
+			list[i] = time.UnixMilli(int64(p.raw[i])).UTC()
 		}
 	}
 	return list

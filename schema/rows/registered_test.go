@@ -60,6 +60,9 @@ type (
 	secondsRow[T any] struct {
 		V T `row:",seconds"`
 	}
+	dateRow[T any] struct {
+		V T `row:",date"`
+	}
 	centsRow[T any] struct {
 		V T `row:",scale=2,precision=4"`
 	}
@@ -90,6 +93,66 @@ func TestRegisteredUnitsAndScales(t *testing.T) {
 			convertsTo[plainRow[data.Decimal]](t, f, centsRow[data.Decimal]{price}, "{19.90}")
 			convertsTo[plainRow[string]](t, f, centsRow[data.Decimal]{price}, "{19.90}")
 		})
+	}
+}
+
+func TestRegisteredInfinityAndPlaceholders(t *testing.T) {
+	t.Parallel()
+	type instant = time.Time
+	never := time.UnixMilli(9223372036825200000).UTC()
+	var placeholder []int32
+	for _, b := range []byte("__debezium_unavailable_value") {
+		placeholder = append(placeholder, int32(b))
+	}
+	for _, f := range []rowFormat{avro.Rows, protobuf.Rows, jsonschema.Rows} {
+		want := fmt.Sprint(plainRow[instant]{never})
+		convertsTo[microsRow[instant]](t, f, plainRow[instant]{never}, want)
+		convertsTo[plainRow[instant]](t, f, dateRow[instant]{never}, want)
+		convertsTo[dateRow[instant]](t, f, millisRow[instant]{never}, want)
+		convertsTo[millisRow[instant]](t, f, microsRow[instant]{never}, want)
+		convertsTo[centsRow[[]data.Decimal]](t, f, plainRow[[]int32]{placeholder}, "!did not change")
+		convertsTo[centsRow[[]*data.Decimal]](t, f, plainRow[[]int32]{placeholder}, "!did not change")
+
+		serde := rows.Serde[rows.Change[dateRow[[]instant]]](f(registrytest.New().Client()))
+		update := rows.Change[dateRow[[]instant]]{Op: rows.Update, After: &dateRow[[]instant]{}, Unchanged: []string{"V"}}
+		record, err := serde.Append(nil, "t", update)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c, err := serde.Decode("t", record); err != nil || !c.NeedsOld() {
+			t.Errorf("an unchanged array of dates: got %+v, %v", c, err)
+		}
+	}
+}
+
+func rewritten[Out, In any](t *testing.T, v In) Out {
+	t.Helper()
+	record, err := rows.Serde[In]().Append(nil, "t", v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := rows.Serde[Out]().Decode("t", record)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
+}
+
+func TestWrittenTimesKeepTheirMeaning(t *testing.T) {
+	t.Parallel()
+	at := time.Unix(1700000000, 0)
+	if got := rewritten[millisRow[time.Time]](t, secondsRow[time.Time]{at}); !got.V.Equal(at) {
+		t.Errorf("seconds with the tag millis: got %v", got.V)
+	}
+	if got := rewritten[microsRow[time.Duration]](t, millisRow[time.Duration]{time.Hour}); got.V != time.Hour {
+		t.Errorf("milliseconds with the tag micros: got %v", got.V)
+	}
+	type clock struct {
+		V time.Time `row:",time"`
+	}
+	endOfDay := rewritten[clock](t, microsRow[time.Duration]{24 * time.Hour})
+	if got := rewritten[plainRow[time.Duration]](t, endOfDay); got.V != 24*time.Hour {
+		t.Errorf("24:00: got %v", got.V)
 	}
 }
 

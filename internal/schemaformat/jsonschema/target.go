@@ -109,7 +109,13 @@ func (o ConnectOptions) adaptParts(from *data.Schema, to *shape) (_ *data.Schema
 	if err != nil || key == nil && elem == nil {
 		return from, nil, err
 	}
-	return &adapted, func(v any) (any, error) { return convertItems(v, key, elem) }, nil
+	check := retype.ListCheck(from.Elem, adapted.Elem)
+	return &adapted, func(v any) (any, error) {
+		if err := check(v); err != nil {
+			return nil, err
+		}
+		return convertItems(v, key, elem)
+	}, nil
 }
 
 func convertItems(v any, key, elem retype.Func) (_ any, err error) {

@@ -170,7 +170,7 @@ func (p *planner) plain(s *data.Schema, n *avro.Node) (writeFunc, error) {
 		return p.record(s, n)
 	case s.Kind == data.List:
 		elem, err := p.value(s.Elem, n.Elem)
-		return listWriter(s, elem), err
+		return checkedList(s, n.Elem, listWriter(s, elem)), err
 	case s.Kind == data.Map:
 		keyType, valueType := &avro.Node{Kind: avro.String}, n.Elem
 		if n.Kind == avro.Array {
@@ -336,6 +336,20 @@ func beginItems(dst []byte, n int) []byte {
 		return dst
 	}
 	return binary.AppendVarint(dst, int64(n))
+}
+
+// checkedList refuses a list that would lose its meaning when its items are converted.
+func checkedList(s *data.Schema, item *avro.Node, write writeFunc) writeFunc {
+	if i := slices.IndexFunc(item.Branches, func(b *avro.Node) bool { return b.Kind != avro.Null }); i >= 0 {
+		item = item.Branches[i]
+	}
+	check := retype.ListCheck(s.Elem, meaningOf(item))
+	return func(dst []byte, v any, depth int) ([]byte, error) {
+		if err := check(v); err != nil {
+			return nil, err
+		}
+		return write(dst, v, depth)
+	}
 }
 
 func listWriter(s *data.Schema, elem writeFunc) writeFunc {

@@ -131,7 +131,11 @@ func (o Options) fieldSetter(s *data.Schema, f protoreflect.FieldDescriptor) (se
 
 func (o Options) listSetter(s *data.Schema, f protoreflect.FieldDescriptor) (setter, error) {
 	value, err := o.maker(s.Elem, f)
+	check := retype.ListCheck(s.Elem, meaningOf(f))
 	return func(m protoreflect.Message, v any) error {
+		if err := check(v); err != nil {
+			return err
+		}
 		items, ok := v.([]any)
 		if !ok {
 			return misfit(s, v)
