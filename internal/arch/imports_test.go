@@ -146,6 +146,7 @@ func importTable() map[string]Package {
 			"connect/connectors/internal/signaltopic":     {MayImport: []string{"connect/plugin", "connect/connectors/internal/debezium", "internal/kafka"}},
 			"connect/connectors/postgres/internal/client": {},
 			"connect/connectors/postgres/internal/config": {MayImport: []string{
+				"internal/toast",
 				"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/change", "connect/connectors/postgres/internal/client",
 			}},
 			"connect/connectors/postgres/internal/catalog": {MayImport: []string{

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/weirstream/weir/internal/toast"
@@ -174,6 +175,7 @@ func (t *Target) compileChange(s *data.Schema, form shape) (*Plan, error) {
 		p, err := c.plan(s, t.typ, tag{})
 		if err == nil {
 			p.members[0].Plan.side, p.members[1].Plan.side = before, after
+			p.memberPlan("Source").memberPlan("LSN").skipOtherText()
 		}
 		return p, err
 	}
@@ -193,6 +195,29 @@ func (t *Target) compileChange(s *data.Schema, form shape) (*Plan, error) {
 		return rowColumn.In(at)
 	})
 	return p, nil
+}
+
+// memberPlan returns the plan of a struct's field, or nil if p is nil or the record lacks the column.
+func (p *Plan) memberPlan(name string) *Plan {
+	for i := 0; p != nil && i < len(p.members); i++ {
+		if p.members[i].name == name {
+			return p.members[i].Plan
+		}
+	}
+	return nil
+}
+
+// skipOtherText leaves an integer zero for text that is not a number. Some databases have a position of several parts.
+func (p *Plan) skipOtherText() {
+	if p == nil {
+		return
+	}
+	p.text = func(at Pointer, b []byte) error {
+		if n, err := strconv.ParseInt(string(b), 10, 64); err == nil {
+			return p.integer(at, n)
+		}
+		return nil
+	}
 }
 
 func (t *Target) changeField(name string) *Column {

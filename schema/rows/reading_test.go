@@ -57,6 +57,21 @@ func TestFlattenedDeleteIsNotARow(t *testing.T) {
 	})
 }
 
+func TestLSNThatIsNotANumber(t *testing.T) {
+	t.Parallel()
+	const envelope = `{"schema":{"type":"struct","fields":[{"type":"string","field":"op"},{"type":"string","optional":true,"field":"before"},
+		{"type":"string","optional":true,"field":"after"},
+		{"type":"struct","field":"source","fields":[{"type":"string","field":"lsn"}]}]},"payload":%s}`
+	for lsn, want := range map[string]int64{"1:3::0:0": 0, "17": 17} {
+		event := fmt.Sprintf(`{"op":"t","before":null,"after":null,"source":{"lsn":%q}}`, lsn)
+		for _, text := range []string{event, fmt.Sprintf(envelope, event)} {
+			if c, err := rows.Serde[rows.Change[string]]().Decode("t", []byte(text)); err != nil || c.Source.LSN != want {
+				t.Errorf("%s: got %+v, %v", text, c, err)
+			}
+		}
+	}
+}
+
 func TestJSONColumns(t *testing.T) {
 	t.Parallel()
 	type address struct {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/toast"
 )
 
 // The snapshot modes.
@@ -148,7 +149,7 @@ func recordKeys() []plugin.Key {
 			Doc: "How columns of unknown types are represented: as text if unset, as bytes if true, omitted if false.",
 		},
 		{
-			Name: "unavailable.value.placeholder", Default: "__debezium_unavailable_value", Importance: plugin.Low,
+			Name: "unavailable.value.placeholder", Default: toast.DefaultPlaceholder, Importance: plugin.Low,
 			Doc: "Placeholder for an unchanged TOAST value, which the server does not send.",
 		},
 		flag("unavailable.value.read", "false",
