@@ -6,7 +6,7 @@ func jsonSchemaPackages() map[string]Package {
 	serde := []string{"schema", "schema/data", "schema/rows", "internal/rowcodec", "internal/schemaclient", "internal/schemaformat"}
 	return map[string]Package{
 		format: {MayImport: []string{
-			"internal/schemaformat", "internal/connectjson", "internal/retype", "schema/data",
+			"internal/schemaformat", "internal/connectjson", "internal/retype", "internal/toast", "schema/data",
 		}},
 		"schema/avro":                {MayImport: append([]string{"internal/schemaformat/avro/...", "internal/connectjson"}, serde...)},
 		"schema/jsonschema":          {MayImport: append([]string{format}, serde...)},

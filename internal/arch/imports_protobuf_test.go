@@ -6,7 +6,7 @@ func protobufPackages() map[string]Package {
 	return map[string]Package{
 		format: {MayImport: []string{"internal/schemaformat"}},
 		format + "/protodata": {MayImport: []string{
-			"internal/connectjson", "internal/retype", "internal/schemaclient", "internal/schemaformat", format, "schema/data",
+			"internal/connectjson", "internal/retype", "internal/toast", "internal/schemaclient", "internal/schemaformat", format, "schema/data",
 		}},
 		"connect/convert/protobuf": {MayImport: []string{
 			"connect/convert/internal/registered", "connect/plugin", "internal/schemaclient", format + "/...",

@@ -6,7 +6,7 @@ func rowPackages() map[string]Package {
 		"schema/data":          {Pure: true},
 		"schema/rows":          {MayImport: []string{"internal/rowcodec"}},
 		"internal/rowcodec":    {MayImport: []string{"internal/connectjson", "internal/retype", "internal/schemaformat", "internal/toast", "schema/data"}},
-		"internal/retype":      {MayImport: []string{"internal/connectjson", "internal/toast", "schema/data"}, Pure: true},
+		"internal/retype":      {MayImport: []string{"internal/connectjson", "schema/data"}, Pure: true},
 		"internal/connectjson": {MayImport: []string{"schema/data"}, Pure: true},
 		"internal/toast":       {MayImport: []string{"internal/connectjson", "schema/data"}, Pure: true},
 	}

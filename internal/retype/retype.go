@@ -5,10 +5,8 @@ package retype
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 
-	"github.com/weirstream/weir/internal/toast"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -30,23 +28,10 @@ func Plan(from, to *data.Schema) (*data.Schema, Func, error) {
 	return from, nil, nil
 }
 
-var errUnchanged = errors.New("the array did not change, so PostgreSQL did not send it, and its placeholder cannot be converted to the " +
-	"registered type: set REPLICA IDENTITY FULL on the table, or unavailable.value.read=true on the connector")
-
-// ListCheck returns the check for a list whose items are written from one schema as another. It refuses the placeholder
-// that has a number for each of its bytes, because converted numbers would look like data.
-func ListCheck(from, to *data.Schema) func(list any) error {
-	_, convert, planErr := Plan(from, to)
-	placeholder, err := toast.NewPlaceholder(toast.DefaultPlaceholder)
-	if convert == nil || planErr != nil { // the format reports planErr when it plans the items
-		return func(any) error { return nil }
-	}
-	return func(list any) error {
-		if items, _ := list.([]any); len(items) > 1 && placeholder.Matches(nil, list) {
-			return errUnchanged
-		}
-		return err
-	}
+// Converts reports whether Plan returns a function.
+func Converts(from, to *data.Schema) bool {
+	_, convert, err := Plan(from, to)
+	return err == nil && convert != nil
 }
 
 func refusal(from, to *data.Schema) error {

@@ -107,6 +107,9 @@ func planTime(from, to *data.Schema, source, target clock) (*data.Schema, Func, 
 		if err != nil {
 			return nil, err
 		}
+		if target.counts == "timestamp" && IsInfinite(t) {
+			return target.writeInfinite(to, t)
+		}
 		return target.write(to, t)
 	}, nil
 }
@@ -140,9 +143,6 @@ func (c clock) read(s *data.Schema, v any) (time.Time, error) {
 }
 
 func (c clock) write(s *data.Schema, t time.Time) (any, error) {
-	if c.counts == "timestamp" && IsInfinite(t) {
-		return c.writeInfinite(s, t)
-	}
 	n, fits := c.count(t)
 	switch t = t.UTC(); {
 	case !t.Truncate(c.unit).Equal(t):

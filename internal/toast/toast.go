@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/big"
 	"slices"
@@ -56,6 +57,24 @@ func NewPlaceholder(text string) (Placeholder, error) {
 			fmt.Sprintf("{%s:%[1]s}", quoted), // hstore as JSON
 		},
 	}, nil
+}
+
+var errConverted = errors.New("the array did not change, so PostgreSQL did not send it, and its placeholder cannot be converted to the " +
+	"registered type: set REPLICA IDENTITY FULL on the table, or unavailable.value.read=true on the connector")
+
+// ListCheck returns the check for a list that is written with a registered schema. If its items are converted, it refuses
+// the default placeholder in the form of one number for each byte, because the converted numbers would look like data.
+func ListCheck(converted bool) func(list any) error {
+	if !converted {
+		return func(any) error { return nil }
+	}
+	p, err := NewPlaceholder(DefaultPlaceholder)
+	return func(list any) error {
+		if items, _ := list.([]any); len(items) > 1 && p.matchesList(nil, items) {
+			return errConverted
+		}
+		return err
+	}
 }
 
 // Matches reports whether the data of a field is the placeholder.

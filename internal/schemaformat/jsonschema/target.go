@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/internal/retype"
+	"github.com/weirstream/weir/internal/toast"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -109,7 +110,7 @@ func (o ConnectOptions) adaptParts(from *data.Schema, to *shape) (_ *data.Schema
 	if err != nil || key == nil && elem == nil {
 		return from, nil, err
 	}
-	check := retype.ListCheck(from.Elem, adapted.Elem)
+	check := toast.ListCheck(elem != nil)
 	return &adapted, func(v any) (any, error) {
 		if err := check(v); err != nil {
 			return nil, err

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/internal/retype"
 	"github.com/weirstream/weir/internal/schemaformat"
 	"github.com/weirstream/weir/internal/schemaformat/avro"
+	"github.com/weirstream/weir/internal/toast"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -343,7 +344,7 @@ func checkedList(s *data.Schema, item *avro.Node, write writeFunc) writeFunc {
 	if i := slices.IndexFunc(item.Branches, func(b *avro.Node) bool { return b.Kind != avro.Null }); i >= 0 {
 		item = item.Branches[i]
 	}
-	check := retype.ListCheck(s.Elem, meaningOf(item))
+	check := toast.ListCheck(retype.Converts(s.Elem, meaningOf(item)))
 	return func(dst []byte, v any, depth int) ([]byte, error) {
 		if err := check(v); err != nil {
 			return nil, err

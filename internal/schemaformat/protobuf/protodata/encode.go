@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/internal/retype"
 	"github.com/weirstream/weir/internal/schemaformat/protobuf"
+	"github.com/weirstream/weir/internal/toast"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -131,7 +132,7 @@ func (o Options) fieldSetter(s *data.Schema, f protoreflect.FieldDescriptor) (se
 
 func (o Options) listSetter(s *data.Schema, f protoreflect.FieldDescriptor) (setter, error) {
 	value, err := o.maker(s.Elem, f)
-	check := retype.ListCheck(s.Elem, meaningOf(f))
+	check := toast.ListCheck(retype.Converts(s.Elem, meaningOf(f)))
 	return func(m protoreflect.Message, v any) error {
 		if err := check(v); err != nil {
 			return err
