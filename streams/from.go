@@ -117,6 +117,9 @@ func tableSource[K, V any](
 	if s.Failed {
 		return s, nil, ""
 	}
+	if serde.HasManyEncodings(key) {
+		b.inner.Graph.RepartitionsTable(in.out.Name, topic)
+	}
 	s.AddProcessor(in.out.Name)
 	s.Materialize(o.Store)
 	return s, in.out, generated

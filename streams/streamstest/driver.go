@@ -263,10 +263,15 @@ func (d *Driver) Dropped() (total int, reasons map[string]int) {
 	return total, maps.Clone(d.dropped)
 }
 
-// processPending delivers pending records to their sources until none are left, or a global table has to wait.
+// processPending delivers pending records to their sources until none are left, or they have to wait for a table.
 func (d *Driver) processPending() error {
-	for d.err == nil && len(d.pending) > 0 && len(d.updates) == 0 {
-		m := d.pending[0]
+	for d.err == nil && len(d.updates) == 0 {
+		i := slices.IndexFunc(d.pending, func(m processor.Message) bool { return !d.held(m.Topic) })
+		if i < 0 {
+			break
+		}
+		m := d.pending[i]
+		copy(d.pending[1:], d.pending[:i])
 		d.pending = d.pending[1:]
 		m.Partition, m.Offset = 0, d.offsets[m.Topic]
 		d.offsets[m.Topic]++
@@ -275,6 +280,18 @@ func (d *Driver) processPending() error {
 		d.run(p, func() error { return p.task.Enqueue(&m) })
 	}
 	return d.err
+}
+
+// held reports whether the records of a topic wait for rows that are on their way to a table of the same sub-topology.
+func (d *Driver) held(topic string) bool {
+	p := d.readers[topic]
+	for repartition, source := range p.sub.Awaited(d.app) {
+		row := func(m processor.Message) bool { return m.Topic == repartition || m.Topic == source }
+		if slices.ContainsFunc(slices.Concat(d.pending, d.readers[source].waiting, p.waiting), row) {
+			return p.sub.Holds(d.app, topic)
+		}
+	}
+	return false
 }
 
 // run calls first, then processes and commits the task's records one at a time until none is ready. If a record must be

@@ -16,6 +16,7 @@ type Builder struct {
 	copartitions []Copartition
 	globals      map[string]Global // by table node
 	nullKeys     map[string]bool   // nodes that process records with a null key
+	tables       map[string]string // source node of a table's implicit repartition → the table's topic
 }
 
 // NewBuilder returns an empty builder.
@@ -27,6 +28,7 @@ func NewBuilder() *Builder {
 		readers:      map[string]string{},
 		nullKeys:     map[string]bool{},
 		globals:      map[string]Global{},
+		tables:       map[string]string{},
 	}
 }
 

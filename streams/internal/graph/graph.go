@@ -93,6 +93,7 @@ type Repartition struct {
 	Name       string // without the application id, with "-repartition"
 	Partitions int32  // 0: as many as the largest topic upstream
 	Changes    bool   // carries table changes instead of stream records
+	Upstream   string // if joins must wait for the rows of a table that it carries: the table's source topic
 	Origin     Origin
 }
 

@@ -59,8 +59,8 @@ type Fetched struct {
 	End      int64     // end offset reported by the broker; below earlier records if the log was truncated
 }
 
-// Log is one worker's Kafka client: a member of the application's group, and a producer. Only Subscribe, Probe and Kill
-// may be called concurrently with other methods.
+// Log is one worker's Kafka client: a member of the application's group, and a producer. Only Subscribe, Probe, Kill
+// and the methods of Offsets may be called concurrently with other methods.
 //
 // The work between two commits is a commit cycle. Under at-least-once, Begin does nothing, Commit waits until all sent
 // records are acknowledged and then commits the offsets, and Abort drops unsent records and waits for the rest. Under

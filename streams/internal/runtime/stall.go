@@ -42,7 +42,8 @@ func (w *Worker) awaitSources(ctx context.Context) {
 		}
 		for _, tp := range s.tps {
 			next, end, waiting := s.task.AwaitsFetch(tp)
-			if !waiting || len(s.tps) == 1 && w.busy { // with a single source, a probe only advances the offset to commit
+			// With a single source, a probe only advances the offset to commit, which is urgent only if a barrier waits for it.
+			if !waiting || len(s.tps) == 1 && w.busy && len(w.barriers) == 0 {
 				delete(s.stalls, tp)
 				continue
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/runtime/barrier"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -87,8 +88,9 @@ type Worker struct {
 	limiter         commitLimiter
 	alarm           alarm
 	blocker         blocker
-	nextTask        int // index in order of the task whose turn is next
-	nextPunctuation int // the same for punctuations
+	barriers        map[int]*barrier.Barrier // by sub-topology; set by Run
+	nextTask        int                      // index in order of the task whose turn is next
+	nextPunctuation int                      // the same for punctuations
 }
 
 // NewWorker returns a worker. Call Run to start it.
@@ -131,6 +133,7 @@ func (w *Worker) dial(ctx context.Context) (Log, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.setup.Store(w.o.Setup)
+	w.barriers = newBarriers(&w.o, w.log)
 	kafka, err := w.o.Dial(ctx, w, w.o.Setup.Topics)
 	if err != nil {
 		return nil, err
@@ -199,12 +202,14 @@ func (w *Worker) step(ctx context.Context) error {
 		return w.commitIfDue(ctx)
 	}
 	w.awaitSources(ctx)
+	w.awaitTables(ctx)
 	if err := w.process(ctx); err != nil {
 		return err
 	}
 	if err := w.punctuate(ctx); err != nil {
 		return err
 	}
+	w.awaitTables(ctx) // a task that has reached its targets may need the next round, and the poll could block
 	w.throttle()
 	return nil
 }
@@ -220,7 +225,10 @@ func (w *Worker) pollTimeout() time.Duration {
 		return 0
 	}
 	now := time.Now()
-	wait := pollWait
+	wait, commitAt := pollWait, w.lastCommit.Add(w.commitInterval())
+	for _, b := range w.barriers {
+		wait = b.Due(wait)
+	}
 	for _, s := range w.order {
 		switch s.state {
 		case opening:
@@ -239,7 +247,7 @@ func (w *Worker) pollTimeout() time.Duration {
 				wait = min(wait, at.Sub(now))
 			}
 			if s.task.NeedsCommit() {
-				wait = min(wait, w.lastCommit.Add(w.o.CommitInterval).Sub(now))
+				wait = min(wait, commitAt.Sub(now))
 			}
 		}
 	}
@@ -297,7 +305,8 @@ const maxBufferedBytes = 16 << 20
 // commitIfDue commits when the interval has passed, the cache or the commit is full, or an operator has requested it.
 func (w *Worker) commitIfDue(ctx context.Context) error {
 	bytes := w.cachedBytes()
-	due := time.Since(w.lastCommit) >= w.o.CommitInterval || bytes >= w.o.CacheBytes || w.limiter.full(bytes) || w.kafka.BufferedBytes() >= maxBufferedBytes
+	due := time.Since(w.lastCommit) >= w.commitInterval() || bytes >= w.o.CacheBytes || w.limiter.full(bytes) ||
+		w.kafka.BufferedBytes() >= maxBufferedBytes
 	if !due && !slices.ContainsFunc(w.order, func(s *slot) bool { return s.state == running && s.task.CommitRequested() }) {
 		return nil
 	}

@@ -13,6 +13,7 @@ type queue struct {
 	end          int64 // end of the partition when it was last seen; -1 if never
 	committed    int64 // offset of the last commit; -1 without one
 	time         int64 // largest timestamp processed; -1 before any
+	hold
 }
 
 func newQueue(tp TopicPartition) *queue {

@@ -34,7 +34,7 @@ type Options struct {
 	OnDrop        func(id processor.TaskID, reason string)
 	EmitInterval  time.Duration     // see [processor.Host]
 	Batch         *statestore.Batch // scratch batch for applying changes; nil allocates one
-	Wait          bool              // do not choose a record while another partition has data that was not fetched yet
+	Wait          bool              // do not choose a record while another partition has data that was not fetched yet; see also [Task.Note]
 
 	ChangelogConfig map[string]string // overrides each store's topic config
 	OwnState        bool              // only this program has written to the stores, so their keys need no check
@@ -91,6 +91,9 @@ type Task struct {
 	scheduleSeq int
 
 	relogging bool // a store may have rows that its changelog lacks
+
+	releasing      bool // see [Task.Releasing]
+	releasingSince time.Time
 }
 
 // New opens the stores of a task. Nothing runs yet.
@@ -121,7 +124,7 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 		topics = t.sub.SourceTopics(o.ApplicationID)
 	}
 	for _, topic := range slices.Sorted(slices.Values(topics)) {
-		t.queues = append(t.queues, newQueue(TopicPartition{topic, id.Partition}))
+		t.addQueue(topic)
 	}
 	if err := t.openStores(); err != nil {
 		return nil, errors.Join(fmt.Errorf("task %s: %w", id, err), t.closeStores())
@@ -262,6 +265,7 @@ func (t *Task) choose() (*queue, error) {
 			best = q
 		}
 	}
+	best = t.unlessHeld(best)
 	if best != nil && t.o.Wait && len(t.queues) > 1 && t.Waiting() {
 		return nil, nil
 	}
@@ -315,8 +319,7 @@ func (t *Task) source(tp TopicPartition) *queue {
 		return q
 	}
 	if _, reads := t.sub.Source(tp.Topic); reads {
-		q = newQueue(tp)
-		t.queues = append(t.queues, q)
+		q = t.addQueue(tp.Topic)
 		slices.SortFunc(t.queues, func(a, b *queue) int { return strings.Compare(a.tp.Topic, b.tp.Topic) })
 	}
 	return q

@@ -1,0 +1,140 @@
+package streams_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/serde"
+	"github.com/weirstream/weir/streams/streamstest"
+)
+
+// ordersTopology joins each order with its customer, and sends the customer or "missed" to "out". The customers' key has many
+// encodings. shape says whether the orders are read as a stream or as a table.
+func ordersTopology(t *testing.T, shape string, customer serde.Serde[string]) *streams.Topology {
+	t.Helper()
+	b, text := streams.NewBuilder(), serde.String()
+	var key serde.Serde[string] = anyCase{text}
+	var orders *streams.Stream[string, string]
+	if shape == "table" {
+		orders = streams.TableFrom(b, "orders", key, text).ToStream()
+	} else {
+		orders = streams.From(b, "orders", key, text)
+	}
+	streams.LeftJoinTable(orders, streams.TableFrom(b, "customers", key, customer), func(_, _ string, row *string) string {
+		if row == nil {
+			return "missed"
+		}
+		return *row
+	}).To("out", text, text)
+	topology, err := b.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return topology
+}
+
+// recovering is a serde whose service is unavailable for the first calls.
+type recovering struct{ remote }
+
+func (r *recovering) Decode(topic string, b []byte) (string, error) {
+	if r.failures.Load() >= 6 {
+		r.up.Store(true)
+	}
+	return r.remote.Decode(topic, b)
+}
+
+func TestJoinWaitsForRepartitionedTable(t *testing.T) {
+	t.Parallel()
+	for _, guarantee := range []streams.Guarantee{streams.AtLeastOnce, streams.ExactlyOnceV2} {
+		for _, shape := range []string{"backlog", "outage"} {
+			t.Run(guarantee.String()+"/"+shape, func(t *testing.T) {
+				t.Parallel()
+				customers, value := 12000, serde.String()
+				if shape == "outage" {
+					customers, value = 100, &recovering{}
+				}
+				joinBacklog(t, ordersTopology(t, "stream", value), guarantee, customers)
+			})
+		}
+	}
+}
+
+// joinBacklog starts an app on customers and on later orders of the last of them. Then it adds a customer with an order.
+func joinBacklog(t *testing.T, topology *streams.Topology, guarantee streams.Guarantee, customers int) {
+	t.Helper()
+	const orders = 50
+	brokers := testcluster.Start(t)
+	ctx, stop := context.WithTimeout(t.Context(), 25*time.Second) // less than the default commit interval
+	defer stop()
+	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics("out"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if _, err := kadm.NewClient(client).CreateTopics(ctx, 4, 1, nil, "customers", "orders", "out"); err != nil {
+		t.Fatal(err)
+	}
+	at := time.Now()
+	produce := func(topic string, from, to int) {
+		var records []*kgo.Record
+		at = at.Add(time.Millisecond)
+		for i := from; i < to; i++ {
+			records = append(records, &kgo.Record{Topic: topic, Key: fmt.Append(nil, "C", i), Value: []byte("found"), Timestamp: at})
+		}
+		if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got := map[string]int{}
+	expect := func(n int) {
+		for got["found"]+got["missed"] < n && ctx.Err() == nil {
+			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got[string(r.Value)]++ })
+		}
+		if got["found"] != n {
+			t.Fatalf("got %v, want %d found", got, n)
+		}
+	}
+	produce("customers", 0, customers)
+	produce("orders", customers-orders, customers)
+	app, err := streams.NewApp(topology, streams.Config{
+		ApplicationID: "app", Brokers: brokers, StateDir: t.TempDir(), Guarantee: guarantee, Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	running := runApp(t, app)
+	expect(orders)
+	produce("customers", customers, customers+1)
+	produce("orders", customers, customers+1)
+	expect(orders + 1)
+	if err := running.shutdown(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestDriverWaitsForRepartitionedTable(t *testing.T) {
+	t.Parallel()
+	for _, shape := range []string{"stream", "table"} {
+		r, text := &remote{}, serde.String()
+		d, err := streamstest.New(ordersTopology(t, shape, r))
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = streamstest.Input(d, "customers", text, text).Pipe("C", "found", 1)
+		err = errors.Join(err, streamstest.Input(d, "orders", text, text).Pipe("c", "order", 2))
+		r.up.Store(true)
+		err = errors.Join(err, d.AdvanceWallClock(time.Minute))
+		if got := d.Drain(); errors.Join(err, d.Close()) != nil || len(got) != 1 || string(got[0].Value) != "found" {
+			t.Errorf("%s: got %+v, %v", shape, got, err)
+		}
+	}
+}
