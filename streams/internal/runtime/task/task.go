@@ -34,7 +34,7 @@ type Options struct {
 	OnDrop        func(id processor.TaskID, reason string)
 	EmitInterval  time.Duration     // see [processor.Host]
 	Batch         *statestore.Batch // scratch batch for applying changes; nil allocates one
-	Wait          bool              // do not choose a record while another partition has data that was not fetched yet; see also [Task.Note]
+	Wait          bool              // wait while another partition has data to fetch, and hold records for a barrier
 
 	ChangelogConfig map[string]string // overrides each store's topic config
 	OwnState        bool              // only this program has written to the stores, so their keys need no check
