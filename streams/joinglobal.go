@@ -14,8 +14,8 @@ import (
 // GlobalTable is a table that is fully replicated to every application instance (GlobalKTable in Kafka Streams).
 type GlobalTable[K, V any] struct {
 	b     *build.Builder
-	store string // empty after an error
-	open  func(a *assembly) (op.Lookup[K, V], error)
+	store string      // empty after an error
+	rows  *view[K, V] // a pointer, so that the type stays comparable
 }
 
 // GlobalTableFrom reads a topic as a global table. The table is loaded completely before the first task starts. After
@@ -51,9 +51,9 @@ func GlobalTableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], val
 		s.Check(fmt.Errorf("%w: %w", build.ErrDuplicate, err))
 		return &GlobalTable[K, V]{}
 	}
-	return &GlobalTable[K, V]{b: b.inner, store: store, open: func(a *assembly) (op.Lookup[K, V], error) {
+	return &GlobalTable[K, V]{b: b.inner, store: store, rows: &view[K, V]{open: func(a *assembly) (op.Lookup[K, V], error) {
 		return op.OpenGlobalRows(a.Env, store, topic, key, value)
-	}}
+	}}}
 }
 
 // GlobalTableFromChanges is [GlobalTableFrom] for a topic of change events, as in [TableFromChanges]. The table holds the latest
@@ -63,8 +63,8 @@ func GlobalTableFromChanges[K, V any, C RowChange[V]](
 	b *Builder, topic string, key serde.Serde[K], changes serde.Serde[C], opts ...Option,
 ) *GlobalTable[K, V] {
 	events := GlobalTableFrom(b, topic, key, changes, opts...)
-	return &GlobalTable[K, V]{b: events.b, store: events.store, open: func(a *assembly) (op.Lookup[K, V], error) {
-		latest, err := events.open(a)
+	return &GlobalTable[K, V]{b: events.b, store: events.store, rows: &view[K, V]{open: func(a *assembly) (op.Lookup[K, V], error) {
+		latest, err := events.rows.open(a)
 		return func(key K, asOf int64) (v V, at int64, ok bool, err error) {
 			change, at, ok, err := latest(key, asOf)
 			if !ok {
@@ -76,7 +76,7 @@ func GlobalTableFromChanges[K, V any, C RowChange[V]](
 			}
 			return *row, at, true, nil
 		}, err
-	}}
+	}}}
 }
 
 func (g *GlobalTable[K, V]) failed() bool { return g == nil || g.store == "" }
@@ -119,5 +119,5 @@ func joinGlobal[K, V, KG, VG, O any](s *Stream[K, V], g *GlobalTable[KG, VG], ro
 		Operator: st.Name, Both: f.both, Unmatched: f.unmatched,
 		Key: func(r *processor.Record[K, V]) (KG, bool) { return rowKey(r.Key, r.Value) },
 	}
-	return addLookupJoin(s, join, view[KG, VG]{open: g.open}, s.rekeyed, func(_ *op.Env, next op.Next[K, V]) (op.Next[K, V], error) { return next, nil })
+	return addLookupJoin(s, join, *g.rows, s.rekeyed, func(_ *op.Env, next op.Next[K, V]) (op.Next[K, V], error) { return next, nil })
 }
