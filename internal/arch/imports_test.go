@@ -127,8 +127,10 @@ func importTable() map[string]Package {
 			"statestore/storetest":              {MayImport: []string{"statestore"}},
 		},
 		map[string]Package{
-			"connect/connectors/sql/internal/changeevent": {MayImport: []string{"connect/plugin", "connect/connectors/sql/internal/database", "internal/connectjson"}},
-			"connect/internal/sinkstate":                  {},
+			"connect/connectors/sql/internal/changeevent": {MayImport: []string{
+				"connect/plugin", "connect/connectors/sql/internal/database", "internal/connectjson", "internal/retype",
+			}},
+			"connect/internal/sinkstate": {},
 
 			"connect/connectors/sql":                   {MayImport: []string{"connect/plugin", "connect/connectors/sql/..."}},
 			"connect/connectors/sql/internal/coerce":   {MayImport: []string{"connect/plugin"}, Pure: true},

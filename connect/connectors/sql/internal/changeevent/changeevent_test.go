@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/retype"
 	"github.com/weirstream/weir/internal/toast"
 )
 
@@ -37,6 +38,14 @@ func TestConvert(t *testing.T) {
 		{my, named("time.MicroTimestamp"), int64(math.MinInt64), "datetime", "no infinite dates"},
 		{my, named("time.MicroTime"), int64(-30*time.Hour-time.Second/2) / 1000, "time", "-30:00:00.5"},
 		{my, named("time.MicroTime"), int64(math.MaxInt64), "time", "beyond 838 hours"},
+		{pg, named("time.MicroDuration"), int64(1500), "time without time zone", "00:00:00.0015"},
+		{pg, named("time.MicroDuration"), int64(-1), "interval", "-1 microseconds"},
+		{pg, named("time.NanoDuration"), int64(1500), "interval", "1.500 microseconds"},
+		{pg, named("time.NanoDuration"), int64(1500), "bigint", "1500"},
+		{pg, retype.Counting("duration", time.Millisecond), int64(2), "interval", "2000 microseconds"},
+		{pg, retype.Counting("duration", time.Second), int64(math.MaxInt64), "time", "beyond 838 hours"},
+		{pg, retype.Counting("timestamp", time.Second), int64(61), "timestamptz", "1970-01-01 00:01:01"},
+		{pg, retype.Counting("timestamp", time.Second), int64(math.MaxInt64), "timestamptz", "infinity"},
 		{my, named("time.ZonedTime"), "01:00:00+02:00", "time", "23:00:00"},
 		{my, named("time.Year"), int32(2026), "year", "2026"},
 		{pg, named("time.ZonedTimestamp"), "2026-01-01T01:00:00.5+02:00", "timestamp", "2025-12-31 23:00:00.5"},

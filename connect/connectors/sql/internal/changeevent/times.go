@@ -3,12 +3,14 @@ package changeevent
 import (
 	"errors"
 	"fmt"
+	"math/big"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/retype"
 )
 
 // The values that sources send for PostgreSQL's infinite dates and timestamps. The bounds are those of the Java driver in
@@ -25,7 +27,40 @@ func IsTimeAsNumber(s *plugin.Schema, column string) bool {
 	if s == nil || s.Kind == plugin.String || !strings.HasPrefix(s.Name, timePrefix) {
 		return false
 	}
-	return s.Name != timePrefix+"Year" && s.Name != durationName && !IsTemporal(column)
+	return s.Name != timePrefix+"Year" && s.Name != durationName && !IsTemporal(column) && (!isDuration(s) || column != "interval")
+}
+
+// IsPlain reports whether Convert leaves a field's data as it is, because its schema adds nothing to a primitive type.
+func IsPlain(s *plugin.Schema) bool {
+	return s != nil && s.Name == "" && s.Kind < plugin.List && s.Params[retype.TimeParam] == ""
+}
+
+func isClock(column string) bool { return column == "time" || column == "time without time zone" }
+
+func isDuration(s *plugin.Schema) bool {
+	return s.Name == durationName || s.Name == timePrefix+"NanoDuration" || strings.HasPrefix(s.Params[retype.TimeParam], "duration-")
+}
+
+// isTime reports whether a field holds a date, a time or a duration.
+func isTime(s *plugin.Schema) bool {
+	return strings.HasPrefix(s.Name, timePrefix) || s.Name == plugin.DateName || s.Name == plugin.TimestampName ||
+		s.Params[retype.TimeParam] != ""
+}
+
+// duration returns a duration as the text for an interval or a time column.
+func duration(n int64, unit time.Duration, column string) (any, error) {
+	switch {
+	case unit == 0:
+		return n, nil
+	case isClock(column):
+		v, err := timeOfDay(n, unit)
+		if at, ok := v.(time.Time); ok { // under this schema it would count as a timestamp
+			return at.Format("15:04:05.999999999"), nil
+		}
+		return v, err
+	}
+	micros := plugin.Decimal{Unscaled: new(big.Int).Mul(big.NewInt(n), big.NewInt(int64(unit))), Scale: 3}
+	return strings.TrimSuffix(micros.String(), ".000") + " microseconds", nil
 }
 
 // IsTemporal reports whether a kind of column holds dates or times.
@@ -33,21 +68,23 @@ func IsTemporal(column string) bool {
 	return strings.HasPrefix(column, "date") && column != "daterange" || strings.HasPrefix(column, "time")
 }
 
-func (t Types) temporal(name string, data any, column string) (any, error) {
+func (t Types) temporal(s *plugin.Schema, data any, column string) (any, error) {
 	n, isNumber := Integer(data)
 	switch {
-	case name == durationName && isNumber && column == "interval":
-		return strconv.FormatInt(n, 10) + " microseconds", nil
+	case isNumber && isDuration(s) && (column == "interval" || isClock(column)):
+		return duration(n, retype.Unit(s), column)
 	case !IsTemporal(column):
 		return data, nil
+	case isNumber && s.Params[retype.TimeParam] == "timestamp-seconds":
+		return t.finite(time.Unix(min(max(n, minusInfiniteTime/1000), infiniteTime/1000), 0).UTC())
 	case isNumber:
-		return t.fromEpoch(strings.TrimPrefix(name, timePrefix), n, data)
+		return t.fromEpoch(strings.TrimPrefix(s.Name, timePrefix), n, data)
 	}
 	switch x := data.(type) {
 	case time.Time:
 		return t.finite(x)
 	case string:
-		return t.iso(strings.TrimPrefix(name, timePrefix), x)
+		return t.iso(strings.TrimPrefix(s.Name, timePrefix), x)
 	}
 	return data, nil
 }

@@ -29,8 +29,8 @@ func (t Types) Convert(s *plugin.Schema, data any, column string) (any, error) {
 		return t.list(s, data, column)
 	case column == "hstore":
 		return hstore(s, data)
-	case strings.HasPrefix(s.Name, timePrefix), s.Name == plugin.DateName, s.Name == plugin.TimestampName:
-		return t.temporal(s.Name, data, column)
+	case isTime(s):
+		return t.temporal(s, data, column)
 	case strings.HasPrefix(s.Name, shapePrefix):
 		return t.shape(plugin.Value{Schema: s, Data: data}, column)
 	case s.Name == decimalName:
@@ -47,7 +47,7 @@ func (t Types) Convert(s *plugin.Schema, data any, column string) (any, error) {
 func (t Types) list(s *plugin.Schema, data any, column string) (any, error) {
 	list, _ := data.([]any)
 	elem, isArray := strings.CutSuffix(column, "[]")
-	if s.Elem == nil || s.Elem.Name == "" || !isArray && s.Elem.Name != decimalName {
+	if s.Elem == nil || s.Elem.Name == "" && !isTime(s.Elem) || !isArray && s.Elem.Name != decimalName {
 		return data, nil
 	}
 	converted := make([]any, len(list))

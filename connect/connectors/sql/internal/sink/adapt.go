@@ -47,8 +47,7 @@ func (s *sink) adapt(t *table, r *record) (next *record, err error) {
 
 // convert returns the logical value of a field, if its column can store it.
 func (s *sink) convert(t *table, name string, schema *plugin.Schema, data any) (any, error) {
-	plain := schema != nil && schema.Name == "" && schema.Kind < plugin.List
-	if schema != s.epochTime && (s.events == nil || plain) {
+	if schema != s.epochTime && (s.events == nil || changeevent.IsPlain(schema)) {
 		return data, nil
 	}
 	kind := s.column(t, name).Kind
