@@ -48,7 +48,7 @@ type Source struct {
 	Table     string    `row:",optional"`
 	Time      time.Time `row:"ts_ms,millis,optional"` // of the commit
 	TxID      string    `row:"txId,optional,text"`    // a number in PostgreSQL, but not in every database
-	LSN       int64     `row:",optional"` // zero if it is not a number
+	LSN       int64     `row:",optional"`             // zero if it is not a number
 }
 
 var errTruncate = errors.New("the table was truncated, and the event does not name the rows; " +
