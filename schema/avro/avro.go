@@ -53,7 +53,7 @@ func SerdeWithSchema[T any](client *schema.Client, text string, opts ...schema.O
 	}
 	// A type without a schema of its own, such as one with an interface field, is checked for each record.
 	if derived, _ := schemaFor[T](options); err == nil && derived != nil {
-		_, err = local{schema: derived, derived: true}.fit(own, false)
+		_, err = local{schema: derived, goType: reflect.TypeFor[T](), derived: true}.fit(own, false)
 	}
 	return newSerde[T](client, local{schema: own, options: options}, cmp.Or(optionsErr, err), opts)
 }
@@ -101,6 +101,8 @@ func schemaFor[T any](options []lib.SchemaOpt) (*lib.Schema, error) {
 	derive, name := lib.SchemaFor[T], []lib.SchemaOpt(nil)
 	if !isRecord {
 		derive, name = lib.SchemaFor[struct{ Value T }], []lib.SchemaOpt{lib.WithName("Wrapper")}
+	} else if base, _, generic := strings.Cut(indirect(t).Name(), "["); generic {
+		name = []lib.SchemaOpt{lib.WithName(base)}
 	}
 	derived, err := derive(name...)
 	if err != nil {
@@ -160,6 +162,7 @@ func newSerde[T any](client *schema.Client, own local, err error, opts []schema.
 	if err != nil {
 		return &Codec[T]{err: fmt.Errorf("make an Avro serde for %s: %w", reflect.TypeFor[T](), err)}
 	}
+	own.goType = reflect.TypeFor[T]()
 	c, o := (*schemaclient.Client)(client), schemaclient.Apply(opts)
 	registered := schemaclient.Local{Type: schemaformat.Avro}
 	if own.schema != nil {

@@ -385,3 +385,31 @@ func TestSmallRecordCannotFillTheMemory(t *testing.T) {
 	_, err = avro.Serde[any](client).Decode("t", record)
 	errorHas(t, err, "scale of a decimal")
 }
+
+func TestNumbersOfAnotherUnit(t *testing.T) {
+	t.Parallel()
+	type (
+		millis struct {
+			V int64 `avro:"v,timestamp-millis"`
+		}
+		generic[T any] struct {
+			V T `avro:"v"`
+		}
+	)
+	for _, c := range []struct{ property, integer, duration string }{
+		{`'doc':''`, "", ""},
+		{`'logicalType':'timestamp-millis'`, "", "field v is a timestamp-millis"},
+		{`'logicalType':'time-micros'`, "not a timestamp-millis", ""},
+		{`'connect.name':'io.debezium.time.NanoDuration'`, "", ""},
+		{`'connect.name':'io.debezium.time.MicroDuration'`, "", "use rows.Serde"},
+		{`'connect.parameters':{'weir.time.type':'duration-millis'}`, "", "use rows.Serde"},
+	} {
+		client, text := registrytest.New().Client(), recordSchema(`{'name':'v','type':{'type':'long',`+c.property+`}}`)
+		record, err := avro.SerdeWithSchema[map[string]any](client, text).Append(nil, "t", map[string]any{"v": 1})
+		errorHas(t, err, "")
+		_, err = avro.Serde[millis](client, schema.UseLatest()).Append(nil, "t", millis{})
+		errorHas(t, err, c.integer)
+		_, err = avro.Serde[generic[*time.Duration]](client).Decode("t", record)
+		errorHas(t, err, c.duration)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -15,6 +16,7 @@ import (
 // local is the schema of a program's type. It is nil for a type that holds any value.
 type local struct {
 	schema  *lib.Schema
+	goType  reflect.Type
 	derived bool // from the Go type
 	options []lib.SchemaOpt
 }
@@ -198,7 +200,7 @@ func (f *fitter) branch(path string, ours, their *lib.SchemaNode, scope names) (
 	case their.Type == "enum" || their.Type == "fixed":
 		return f.rename(*their, their), nil
 	}
-	return *their, nil
+	return *their, checkUnit(path, typeAt(f.goType, path), ours, their)
 }
 
 func (f *fitter) checkNull(path string, ours *lib.SchemaNode) error {

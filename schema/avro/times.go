@@ -8,6 +8,8 @@ import (
 	"time"
 
 	lib "github.com/twmb/avro"
+
+	"github.com/weirstream/weir/internal/schemaformat"
 )
 
 // refineUnits changes the types that the library has derived from t, so that a time or a duration without a unit
@@ -33,6 +35,47 @@ func refineUnits(n *lib.SchemaNode, t reflect.Type, tag []string) {
 			refineUnits(&n.Fields[i].Type, field, options)
 		}
 	}
+}
+
+// checkUnit refuses an integer or a duration whose number would count something else in the registry's schema. The
+// library converts only a time.Time, and a duration that is a time of day.
+func checkUnit(path string, t reflect.Type, ours, their *lib.SchemaNode) error {
+	name, _ := their.Props["connect.name"].(string)
+	params, _ := their.Props["connect.parameters"].(map[string]any)
+	counted, _ := params["weir.time.type"].(string)
+	switch {
+	case t == nil || t.Kind() < reflect.Int || t.Kind() > reflect.Uint64:
+	case t != reflect.TypeFor[time.Duration]():
+		if ours.LogicalType != "" && their.LogicalType != "" && ours.LogicalType != their.LogicalType {
+			return misfit(path, "is a %s in the schema, not a %s: make it a time.Time or a time.Duration", their.LogicalType, ours.LogicalType)
+		}
+	case strings.HasPrefix(their.LogicalType, "time-"), name == "io.debezium.time.NanoDuration", name == "io.debezium.time.NanoTime":
+	case their.LogicalType != "" || counted != "" || strings.HasPrefix(name, "io.debezium.time."):
+		return misfit(path, "is a %s in the schema, not a number of nanoseconds: change its type, or use rows.Serde",
+			cmp.Or(their.LogicalType, counted, name))
+	}
+	return nil
+}
+
+// typeAt returns the Go type of the values at a path of fields, or nil if it is not known.
+func typeAt(t reflect.Type, path string) reflect.Type {
+	rest := strings.Split(path, ".")[1:]
+	for range schemaformat.MaxDepth { // a slice or a map may hold itself
+		switch {
+		case t == nil:
+			return nil
+		case slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map}, t.Kind()):
+			t = t.Elem()
+		case len(rest) == 0:
+			return t
+		case t.Kind() != reflect.Struct:
+			return nil
+		default:
+			t, _ = goField(t, rest[0])
+			rest = rest[1:]
+		}
+	}
+	return nil
 }
 
 // goField returns the type and the tag options of the field that has a name in Avro, or nil. Like the library, it prefers
