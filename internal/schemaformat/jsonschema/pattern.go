@@ -7,6 +7,7 @@ import (
 	"regexp/syntax"
 	"strings"
 	"time"
+	"unicode/utf16"
 
 	"github.com/dlclark/regexp2"
 	lib "github.com/santhosh-tekuri/jsonschema/v6"
@@ -107,24 +108,54 @@ func compileLinear(text string) (*pattern, error) {
 }
 
 func addExpression(list *[]*regexp.Regexp, text string) error {
-	var translated strings.Builder
-	for i := 0; i < len(text); i++ {
-		switch {
-		case strings.HasPrefix(text[i:], `\u`) && i+6 <= len(text):
-			translated.WriteString(`\x{` + text[i+2:i+6] + `}`)
-			i += 5
-		case text[i] == '\\' && i+1 < len(text):
-			translated.WriteString(text[i : i+2])
-			i++
-		default:
-			translated.WriteByte(text[i])
-		}
-	}
-	re, err := regexp.Compile(translated.String())
+	re, err := regexp.Compile(translate(text))
 	if err == nil {
 		*list = append(*list, re)
 	}
 	return err
+}
+
+// The ranges of ECMA-262's \s and \S. Go's know only ASCII.
+const (
+	spaces    = `\t-\r \xa0\x{1680}\x{2000}-\x{200a}\x{2028}\x{2029}\x{202f}\x{205f}\x{3000}\x{feff}-\x{feff}`
+	nonSpaces = `\x00-\x08\x0e-\x1f!-\x9f\xa1-\x{167f}\x{1681}-\x{1fff}\x{200b}-\x{2027}\x{202a}-\x{202e}\x{2030}-\x{205e}` +
+		`\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`
+)
+
+// tokens matches a surrogate pair, a code point, another escape, the class of all characters, or one character.
+var tokens = regexp.MustCompile(`(?s)\\u[dD][89abAB]\w\w\\u[dD][c-fC-F]\w\w|\\u\{\w+\}|\\u\w{4}|\\.|\[\^\]|.`)
+
+// translate rewrites the parts of a pattern that Go lacks or gives another meaning.
+func translate(text string) string {
+	inClass := false
+	return tokens.ReplaceAllStringFunc(text, func(token string) string {
+		if strings.HasPrefix(token, `\u`) && len(token) > 2 {
+			return codePoint(token)
+		}
+		ranges, isSet := map[string]string{`\s`: spaces, `\S`: nonSpaces}[token]
+		switch {
+		case isSet && inClass:
+			return ranges
+		case isSet:
+			return "[" + ranges + "]"
+		case inClass || token == "[":
+			inClass = !strings.HasSuffix(token, "]") || token == `\]`
+		case token == ".":
+			return `[^\n\r\x{2028}\x{2029}]`
+		case token == "[^]":
+			return `(?s:.)`
+		}
+		return token
+	})
+}
+
+// codePoint rewrites \uXXXX, \u{X} or a surrogate pair.
+func codePoint(token string) string {
+	var high, low rune
+	if _, err := fmt.Sscanf(token, `\u%4x\u%4x`, &high, &low); err == nil {
+		return fmt.Sprintf(`\x{%x}`, utf16.DecodeRune(high, low))
+	}
+	return `\x{` + strings.Trim(token[2:], "{}") + `}`
 }
 
 // indexOutsideGroups returns the index of the first such operator after which no group is open, or -1.
