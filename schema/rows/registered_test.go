@@ -228,3 +228,28 @@ func TestProtobufColumnsKeepTheirNumbers(t *testing.T) {
 		}
 	}
 }
+
+func TestProtobufColumnsWithMessagesComeAndGo(t *testing.T) {
+	t.Parallel()
+	type (
+		inner = struct{ X, Y int }
+		first struct {
+			A map[string]inner
+			S string
+			B inner
+		}
+		dropped struct{ B inner }
+		added   struct {
+			S int
+			C struct{ Z bool }
+			B inner
+		}
+	)
+	r := registrytest.New()
+	for range 2 {
+		got := []string{numbersOf[first](t, r), numbersOf[dropped](t, r), numbersOf[added](t, r)}
+		if want := "id 1: a=1 key=1 value=2 x=1 y=2, id 2: b=3 x=1 y=2, id 3: s=4 c=5 z=1"; strings.Join(got, ", ") != want {
+			t.Errorf("got %q, want %s", got, want)
+		}
+	}
+}

@@ -1,6 +1,11 @@
 package protodata
 
-import "google.golang.org/protobuf/reflect/protoreflect"
+import (
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
 
 // history holds the registered versions of a message, the newest first.
 type history []protoreflect.MessageDescriptor
@@ -35,4 +40,45 @@ func (h history) of(field string) (inner history) {
 		}
 	}
 	return inner
+}
+
+// cameBackAs reports whether a field that the latest version lacks had another type before. With its old number, a reader
+// would take the values in old records for the new type.
+func (h history) cameBackAs(field, kind string) bool {
+	for i, m := range h {
+		switch f := m.Fields().ByName(protoreflect.Name(field)); {
+		case f == nil:
+		case f.Message() != nil:
+			return i > 0 && kind != "."+string(f.Message().FullName())
+		case f.Enum() != nil:
+			return i > 0 && kind != "."+string(f.Enum().FullName())
+		default:
+			return i > 0 && kind != f.Kind().String()
+		}
+	}
+	return false
+}
+
+// nested returns the versions of the messages that were declared in this one, by name.
+func (h history) nested() map[string]history {
+	byName := map[string]history{}
+	for _, m := range h {
+		for i := range m.Messages().Len() {
+			if inner := m.Messages().Get(i); !inner.IsMapEntry() {
+				byName[string(inner.Name())] = append(byName[string(inner.Name())], inner)
+			}
+		}
+	}
+	return byName
+}
+
+// retired declares the nested messages whose names are not taken, without fields. A registry refuses to lose a message.
+func (h history) retired(taken map[string]bool) (text string) {
+	nested := h.nested()
+	for _, name := range slices.Sorted(maps.Keys(nested)) {
+		if !taken[name] {
+			text += "message " + name + " {\n" + nested[name].retired(nil) + "}\n"
+		}
+	}
+	return text
 }

@@ -23,13 +23,20 @@ func (o Options) Local(s *data.Schema) (schemaclient.Local, error) {
 // one would be read as their neighbors.
 func (o Options) evolve(s *data.Schema, name string, versions []*schemaclient.Schema) (string, error) {
 	var earlier history
+	var texts []string
 	for _, v := range versions {
 		p, err := protobuf.Parse(v.Text, v.Refs, true)
 		if err != nil {
 			return "", fmt.Errorf("schema %d: %w", v.ID, err)
 		}
 		if selected, err := p.Select(name); err == nil {
-			earlier = append(earlier, selected.Main())
+			earlier, texts = append(earlier, selected.Main()), append(texts, p.Text())
+		}
+	}
+	// A writer that has registered a version finds it again, whatever was registered since.
+	for i := range earlier {
+		if p, err := generate(s, o, earlier[i+1:]); err == nil && p.Text() == texts[i] {
+			return texts[i], nil
 		}
 	}
 	p, err := generate(s, o, earlier)

@@ -144,12 +144,21 @@ func (in *scope) find(s *data.Schema) string {
 	return ""
 }
 
-func (g *generator) typeName(name string) string {
-	if name == "" {
-		g.nameless++
-		return defaultName + strconv.Itoa(g.nameless)
+// typeName returns the name of the type that is declared next. One without a name keeps the name that it had, because
+// the registry compares messages by their names.
+func (g *generator) typeName(in *scope, name string) string {
+	if name != "" {
+		return scrub(name[strings.LastIndexByte(name, '.')+1:])
 	}
-	return scrub(name[strings.LastIndexByte(name, '.')+1:])
+	g.nameless++
+	if len(in.inner) > 0 && strings.HasPrefix(string(in.inner[0].Name()), defaultName) {
+		return string(in.inner[0].Name())
+	}
+	for used := in.past.nested(); ; g.nameless++ {
+		if name = defaultName + strconv.Itoa(g.nameless); used[name] == nil && used[name+"Entry"] == nil {
+			return name
+		}
+	}
 }
 
 // message declares a struct in a scope, and returns its full name.
@@ -157,7 +166,7 @@ func (g *generator) message(in *scope, s *data.Schema, extra map[string]string) 
 	if path := in.find(s); path != "" && s.Name != "" {
 		return path, nil
 	}
-	name := in.claim(g.typeName(s.Name))
+	name := in.claim(g.typeName(in, s.Name))
 	if s.Name != "" && s.Name != name {
 		extra[nameMeta] = s.Name
 	}
@@ -181,6 +190,7 @@ func (g *generator) declare(in *scope, name string, fields []data.Field, extra m
 			return "", fieldError(f.Name, err)
 		}
 	}
+	body.types.WriteString(body.past.retired(body.taken))
 	option := g.option("option (confluent.message_meta) = %s;\n", extra)
 	in.types.WriteString("message " + name + " {\n" + option + body.fields.String() + body.types.String() + "}\n")
 	return body.path, nil
@@ -213,7 +223,9 @@ func (g *generator) field(in *scope, f data.Field, inOneof bool) error {
 		return err
 	}
 	number, err := strconv.Atoi(s.Params[tagParam])
-	if err != nil {
+	if err != nil && in.past.cameBackAs(name, kind) {
+		number = in.number + 1
+	} else if err != nil {
 		number = cmp.Or(in.kept[name], in.number+1)
 	}
 	in.number = max(in.number, number)
@@ -244,7 +256,7 @@ func (g *generator) fieldType(in *scope, s *data.Schema, inOneof bool) (label, k
 		kind, err = g.valueType(in, s.Elem, false)
 		return "repeated ", kind, err
 	case data.Map:
-		name := in.claim(strings.TrimSuffix(g.typeName(s.Name), "Entry"))
+		name := in.claim(strings.TrimSuffix(g.typeName(in, s.Name), "Entry"))
 		kind, err = g.declare(in, in.claim(name+"Entry"), []data.Field{{Name: "key", Schema: s.Key}, {Name: "value", Schema: s.Elem}}, nil)
 		return "repeated ", kind, err
 	default:
@@ -286,7 +298,7 @@ func (g *generator) enum(in *scope, s *data.Schema) string {
 			numbers[symbol], _ = strconv.Atoi(value) // the parser reports the duplicates that a bad number makes
 		}
 	}
-	name := g.typeName(s.Params[enumParam])
+	name := g.typeName(in, s.Params[enumParam])
 	if !slices.Contains(slices.Collect(maps.Values(numbers)), 0) {
 		numbers[strings.ToUpper(name)+"_UNSPECIFIED"] = 0
 	}
