@@ -47,7 +47,8 @@ func checkUnit(path string, t reflect.Type, ours, their *lib.SchemaNode) error {
 	case t == nil || t.Kind() < reflect.Int || t.Kind() > reflect.Uint64:
 	case t != reflect.TypeFor[time.Duration]():
 		if ours.LogicalType != "" && their.LogicalType != "" && ours.LogicalType != their.LogicalType {
-			return misfit(path, "is a %s in the schema, not a %s: make it a time.Time or a time.Duration", their.LogicalType, ours.LogicalType)
+			return misfit(path, "is a %s in the schema, not a %s: make it a time.Time or a time.Duration",
+				their.LogicalType, ours.LogicalType)
 		}
 	case strings.HasPrefix(their.LogicalType, "time-"), name == "io.debezium.time.NanoDuration", name == "io.debezium.time.NanoTime":
 	case their.LogicalType != "" || counted != "" || strings.HasPrefix(name, "io.debezium.time."):
