@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/weirstream/weir/internal/schemaformat"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -19,7 +20,7 @@ type schemaHeader struct{ name, mark string }
 
 // schemaHeaders returns the headers for the key and for the value.
 func schemaHeaders() [2]schemaHeader {
-	return [...]schemaHeader{{"__key_schema_id", "__streams.key_checksum"}, {"__value_schema_id", "__streams.value_checksum"}}
+	return [...]schemaHeader{{schemaformat.KeyHeader, "__streams.key_checksum"}, {schemaformat.ValueHeader, "__streams.value_checksum"}}
 }
 
 // checksumSize is the size of the result of appendChecksum.

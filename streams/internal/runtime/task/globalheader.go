@@ -5,13 +5,14 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
+	"github.com/weirstream/weir/internal/schemaformat"
 	"github.com/weirstream/weir/streams/processor"
 )
 
 // A global table keeps one header of its records, because their values cannot be decoded without it. The header has a row of its
 // own, whose key has 0x01 instead of 0x00 after the topic. Its value is the checksum of the record's row, followed by the header's
 // value. The checksum exposes the header of an earlier record, so that records without one need no extra write.
-const schemaHeader = "__value_schema_id"
+const schemaHeader = schemaformat.ValueHeader
 
 // headerKey returns the key of a row's header. prefix is the length of the row key's prefix.
 func headerKey(rowKey []byte, prefix int) []byte {
