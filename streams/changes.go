@@ -47,7 +47,7 @@ func TableFromChanges[K, V any, C RowChange[V]](
 		return err
 	}
 	s, source, generated := tableSource(b, topic, key, events, o, build.ValueSerde, keyless)
-	value, err := build.PickSerde(o.Value, rowSerde[V, C]())
+	value, err := build.PickSerde(o.Value, build.SourceValue(b.inner, rowSerde[V, C]()))
 	if s.Check(err); s.Failed {
 		return &Table[K, V]{}
 	}

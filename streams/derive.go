@@ -72,7 +72,7 @@ func optionalState[K, V any](st *build.Step, key serde.Serde[K], value serde.Ser
 	}
 	keys, err := build.PickSerde(nil, key)
 	st.Check(err)
-	values, err := build.PickSerde(st.Options.Value, value)
+	values, err := build.PickValue(st.Builder, st.Options.Value, value)
 	st.Check(err)
 	return &op.State[K, V]{Operator: st.Name, Store: st.Options.Store, Key: keys, Value: values}
 }

@@ -64,7 +64,7 @@ func sourceStream[K, V any](s *build.Step, src *wiring.Source, key serde.Serde[K
 	}
 	out := &flow[K, V]{Name: src.Name}
 	wiring.Feed(src, out, key, value)
-	return &Stream[K, V]{b: s.Builder, out: out, key: key, value: op.Lossless(value), rekeyed: serde.HasManyEncodings(key)}
+	return &Stream[K, V]{b: s.Builder, out: out, key: key, value: build.SourceValue(s.Builder, value), rekeyed: serde.HasManyEncodings(key)}
 }
 
 // TableFrom reads a topic as a table: each record replaces the row of its key,
@@ -81,7 +81,8 @@ func TableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value ser
 	if s.Failed {
 		return &Table[K, V]{}
 	}
-	return tableOf(s, in, &op.State[K, V]{Operator: s.Name, Store: s.Options.Store, Key: key, Value: op.Lossless(value)}, generated)
+	state := &op.State[K, V]{Operator: s.Name, Store: s.Options.Store, Key: key, Value: build.SourceValue(s.Builder, value)}
+	return tableOf(s, in, state, generated)
 }
 
 // tableSource adds the nodes of a table that is read from a topic, and returns its input. extra has the options that it accepts

@@ -65,7 +65,7 @@ func group[K, V any](check *build.Step, s *Stream[K, V]) *Grouped[K, V] {
 		s.b.RecordUserNames(o.Name)
 	}
 	var err error
-	s.value, err = build.PickSerde(o.Value, s.value)
+	s.value, err = build.PickValue(s.b, o.Value, s.value)
 	check.Check(err)
 	if check.Failed {
 		return &Grouped[K, V]{}

@@ -121,9 +121,9 @@ func (j *streamJoin[K, L, R, O]) resolveSerdes() {
 	j.l.rekeyed = j.l.rekeyed || needsAligning(j.l.key, key)
 	j.r.rekeyed = j.r.rekeyed || needsAligning(j.r.key, key)
 	j.l.key, j.r.key = key, key
-	j.l.value, err = build.PickSerde(j.Options.Value, j.l.value)
+	j.l.value, err = build.PickValue(j.Builder, j.Options.Value, j.l.value)
 	j.Check(err)
-	j.r.value, err = build.PickSerde(j.Options.Other, j.r.value)
+	j.r.value, err = build.PickValue(j.Builder, j.Options.Other, j.r.value)
 	j.Check(err)
 }
 

@@ -48,6 +48,14 @@ func joinKeepsRow[V any](t *testing.T, record string) {
 		if want := []string{"1=" + show(1, row, row) + "@0"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
+
+		b = streams.NewBuilder()
+		same := func(_ int64, v V) V { return v }
+		mapped := streams.MapTableValues(table(b), same, streams.Store("mapped"))
+		streams.JoinTable(streams.MapValues(streams.From(b, "in", id, value), same), mapped, show).To("out", serde.JSON[int64](), serde.String())
+		if after := driveSource(t, b, rowMessage("table", `{"id":1}`, record, 0), rowMessage("in", "1", record, 0)); !slices.Equal(after, got) {
+			t.Errorf("after MapValues: got %q, want %q", after, got)
+		}
 	}
 }
 

@@ -43,7 +43,7 @@ func (s *Stream[K, V]) withSerdes(st *build.Step) *Stream[K, V] {
 	in := *s
 	in.pickKey(st)
 	var err error
-	in.value, err = build.PickSerde(st.Options.Value, s.value)
+	in.value, err = build.PickValue(s.b, st.Options.Value, s.value)
 	st.Check(err)
 	return &in
 }

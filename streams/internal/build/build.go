@@ -9,6 +9,7 @@ package build
 import (
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/wiring"
@@ -28,6 +29,8 @@ type Builder struct {
 	errs      []error
 	userNames []string // user-supplied names that look like generated ones
 	declared  int      // number of stores and repartition topics
+
+	rows map[reflect.Type]any // the lossless serdes of the sources, by value type
 }
 
 // New returns a topology without operators.
@@ -37,6 +40,7 @@ func New() *Builder {
 		Sources:      map[string]*wiring.Source{},
 		patterns:     map[string]*wiring.Source{},
 		Repartitions: map[string]any{},
+		rows:         map[reflect.Type]any{},
 		WindowCloses: map[string]WindowClose{},
 	}
 }

@@ -2,7 +2,9 @@ package build
 
 import (
 	"fmt"
+	"reflect"
 
+	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -19,6 +21,24 @@ func PickSerde[T any](given any, known serde.Serde[T]) (serde.Serde[T], error) {
 		return known, nil
 	}
 	return defaultSerde[T](), nil
+}
+
+// SourceValue returns the serde with which a source's values are stored. If it has a lossless variant, that replaces JSON as the
+// default for the type, since JSON may lose what the source has read.
+func SourceValue[T any](b *Builder, s serde.Serde[T]) serde.Serde[T] {
+	s, ok := op.Lossless(s)
+	if ok && defaultSerde[T]() == serde.JSON[T]() {
+		b.rows[reflect.TypeFor[T]()] = s
+	}
+	return s
+}
+
+// PickValue is [PickSerde] for values, with the defaults of [SourceValue].
+func PickValue[T any](b *Builder, given any, known serde.Serde[T]) (serde.Serde[T], error) {
+	if known == nil {
+		known, _ = b.rows[reflect.TypeFor[T]()].(serde.Serde[T])
+	}
+	return PickSerde(given, known)
 }
 
 // defaultSerde returns the default serde for T.

@@ -6,12 +6,12 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Lossless returns the variant of a source's value serde for stores and internal topics, or s if it has none.
-func Lossless[T any](s serde.Serde[T]) serde.Serde[T] {
+// Lossless returns the variant of a source's value serde for stores and internal topics, or s and false if it has none.
+func Lossless[T any](s serde.Serde[T]) (serde.Serde[T], bool) {
 	if has, ok := s.(interface{ Lossless() any }); ok {
-		return variant(s, has.Lossless())
+		return variant(s, has.Lossless()), true
 	}
-	return s
+	return s, false
 }
 
 // ForKeys returns the variant of a serde for reading the keys of a topic, or s if it has none.
