@@ -182,6 +182,10 @@ func sessionCount[K any](g *streams.Grouped[K, string]) {
 	g.WindowedBySession(streams.Sessions(time.Hour)).Count(streams.Store("rows"))
 }
 
+func suppressedCount[K any](g *streams.Grouped[K, string]) {
+	g.Count().Suppress(streams.UntilTimeLimit(time.Hour, streams.Unbounded()), streams.Store("rows"))
+}
+
 func TestStoreRefusesOtherKeyBytes(t *testing.T) {
 	t.Parallel()
 	narrow, wide, versioned := rows.Serde[int32](), rows.Serde[int64](), streams.Versioned(time.Hour)
@@ -193,6 +197,7 @@ func TestStoreRefusesOtherKeyBytes(t *testing.T) {
 		"versioned":    {customerTable(narrow, versioned), customerTable(wide, versioned)},
 		"windows":      {countedBy(narrow, windowCount), countedBy(wide, windowCount)},
 		"sessions":     {countedBy(narrow, sessionCount), countedBy(wide, sessionCount)},
+		"suppressed":   {countedBy(narrow, suppressedCount), countedBy(wide, suppressedCount)},
 		"Avro":         {customerTable(wide), inAvro(registrytest.New())},
 		"new registry": {inAvro(registrytest.New()), inAvro(registrytest.New())},
 	} {

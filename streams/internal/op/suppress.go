@@ -2,6 +2,7 @@ package op
 
 import (
 	"errors"
+	"fmt"
 	"math"
 
 	"github.com/weirstream/weir/streams/processor"
@@ -22,6 +23,13 @@ type Suppression[K any] struct {
 // key. A key's position is that of its first buffered change. The buffer is a store with a changelog, so suppressed
 // changes survive a restart.
 func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, Change[V]]) (Next[K, Change[V]], error) {
+	raw, err := e.Store(s.Store)
+	if err != nil {
+		return nil, Fail(s.Operator, processor.Process, err)
+	}
+	if err := checkStoredKeys(e, raw, s.Key); err != nil {
+		return nil, Fail(s.Operator, processor.Process, fmt.Errorf("open store %s: %w", s.Store, err))
+	}
 	b, err := openBuffer(e, s.Store, by.Bytes < math.MaxInt64)
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
