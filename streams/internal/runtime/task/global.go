@@ -21,17 +21,22 @@ import (
 // Rows and positions are keyed by topic, so store names do not matter. A row's key is 0x01, the topic, 0x00 and the
 // record key. Its value is an eight-byte timestamp followed by the record value. A position's key is /topic/partition/id.
 // If the table has a [graph.KeyEncoding], the record key is normalized, and the id is followed by the encoding's version.
+// The same key with [retrySuffix] holds the offset of the partition's first record whose key could not be decoded.
 type GlobalTables struct {
 	db     statestore.DB
 	topics map[string]string            // by store
 	ids    map[string]string            // by topic
 	keys   map[string]graph.KeyEncoding // by topic
+	retry  map[TopicPartition]int64     // those offsets, for this run
 	batch  statestore.Batch
 	reload Reloader // db, or nil if it is not one
 
 	// OnDrop, if set, is called for each record that is skipped because of its key.
 	OnDrop func(m *processor.Message, reason, advice string)
 }
+
+// retrySuffix marks the position from which the next run reads, because its serde may be able to decode the keys.
+const retrySuffix = "/retry"
 
 // Reloader is a global table database that blocks lookups while a table is being reloaded.
 type Reloader interface {
@@ -55,6 +60,7 @@ func (t *GlobalTables) CaughtUp() error {
 // NewGlobalTables returns the global tables of a topology. The caller retains ownership of db.
 func NewGlobalTables(g *graph.Topology, db statestore.DB) *GlobalTables {
 	t := &GlobalTables{db: db, topics: map[string]string{}, ids: map[string]string{}, keys: map[string]graph.KeyEncoding{}}
+	t.retry = map[TopicPartition]int64{}
 	t.reload, _ = db.(Reloader)
 	for _, table := range g.Globals() {
 		t.topics[table.Store], t.ids[table.Topic], t.keys[table.Topic] = table.Topic, "", table.Keys
@@ -99,6 +105,9 @@ func (t *GlobalTables) Apply(tp TopicPartition, records []processor.Message, nex
 			return fmt.Errorf("key of %s-%d at offset %d: %w", tp.Topic, tp.Partition, m.Offset, err)
 		} else if err != nil {
 			t.drop(m, "invalid_key", "check the table's key serde: "+err.Error())
+			if _, ok := t.retry[tp]; !ok {
+				t.retry[tp] = m.Offset
+			}
 			continue
 		}
 		key = full
@@ -113,7 +122,11 @@ func (t *GlobalTables) Apply(tp TopicPartition, records []processor.Message, nex
 		t.batch.Put(key, value)
 		t.putHeader(m, key, prefix, value)
 	}
-	return t.db.Apply(&t.batch, map[string]int64{t.position(tp): next})
+	positions := Positions{t.position(tp): next}
+	if at, ok := t.retry[tp]; ok {
+		positions[t.position(tp)+retrySuffix] = at
+	}
+	return t.db.Apply(&t.batch, positions)
 }
 
 func (t *GlobalTables) drop(m *processor.Message, reason, advice string) {
@@ -176,6 +189,7 @@ func (t *GlobalTables) Reconcile(
 	}
 	valid := map[string]bool{}
 	for tp, start := range starts {
+		valid[t.position(tp)+retrySuffix] = true
 		for _, key := range []string{t.position(tp), t.position(tp)[1:]} {
 			valid[key] = p[key] >= start && p[key] <= ends[tp]
 		}
@@ -198,10 +212,22 @@ func (t *GlobalTables) Reconcile(
 	}
 	next = map[TopicPartition]int64{}
 	for tp, start := range starts {
-		next[tp] = max(start, p[t.position(tp)])
-		p[t.position(tp)] = next[tp]
+		next[tp] = t.resume(p, tp, start)
 	}
 	return next, dropped, t.db.Apply(&t.batch, p)
+}
+
+// resume returns the offset from which to read a partition, and sets it in p.
+func (t *GlobalTables) resume(p Positions, tp TopicPartition, start int64) int64 {
+	key := t.position(tp)
+	retry, stored := p[key+retrySuffix]
+	if _, thisRun := t.retry[tp]; !stored || retry == none {
+		delete(t.retry, tp)
+	} else if !thisRun {
+		p[key], p[key+retrySuffix] = min(p[key], retry), none
+	}
+	p[key] = max(start, p[key])
+	return p[key]
 }
 
 // prepareDrop starts the batch that deletes the rows of topics.

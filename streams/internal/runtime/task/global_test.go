@@ -1,7 +1,9 @@
 package task
 
 import (
+	"errors"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/weirstream/weir/statestore"
@@ -96,6 +98,46 @@ func TestGlobalTablesOfEarlierReleases(t *testing.T) {
 		must(t, err)
 		if _, left, _ := db.Get(nil, []byte(c.store+"\x00k")); left || positions["a/0/1"] >= 0 {
 			t.Errorf("%s: a rollback would not read the topic again: %v", name, positions)
+		}
+	}
+}
+
+// digitKeys rejects keys that are not in it.
+type digitKeys string
+
+func (digitKeys) Version() string { return "1" }
+
+func (d digitKeys) Normalize(dst, key []byte, _ func(string) []byte) ([]byte, error) {
+	if !strings.Contains(string(d), string(key)) {
+		return dst, errors.New("unknown key")
+	}
+	return append(dst, key...), nil
+}
+
+func TestGlobalTableRetriesInvalidKeysAtTheNextStart(t *testing.T) {
+	t.Parallel()
+	db, err := statestore.Memory().Open("")
+	must(t, err)
+	tp, records := TopicPartition{"a", 0}, make([]processor.Message, 4)
+	for i := range records {
+		records[i] = processor.Message{Key: []byte{'0' + byte(i)}, Value: []byte("v"), Offset: int64(i)}
+	}
+	for _, run := range []struct {
+		keys digitKeys
+		from int64
+	}{{"02", 0}, {"012", 1}, {"0123", 3}, {"0123", 4}} {
+		tables := globalsOf(t, db, graph.Global{Topic: "a", Store: "x", Keys: run.keys})
+		for _, want := range []int64{run.from, 4} { // the reader may begin again within a run
+			next, dropped, err := tables.Reconcile(map[string]string{"a": "1"}, map[TopicPartition]int64{tp: 0}, map[TopicPartition]int64{tp: 4})
+			if err != nil || next[tp] != want || len(dropped) > 0 {
+				t.Fatalf("%s: reads from %d, want %d; dropped %v, %v", run.keys, next[tp], want, dropped, err)
+			}
+			must(t, tables.Apply(tp, records[want:], 4))
+		}
+		for _, key := range run.keys {
+			if globalRow(t, tables, "x", string(key)) != "v" {
+				t.Errorf("%s: no row for %c", run.keys, key)
+			}
 		}
 	}
 }
