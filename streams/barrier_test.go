@@ -18,15 +18,20 @@ import (
 )
 
 // ordersTopology joins each order with its customer, and sends the customer or "missed" to "out". The customers' key has many
-// encodings. shape says whether the orders are read as a stream or as a table.
+// encodings. shape says whether the orders are read as a stream, as a table, or as a table that another join waits for.
 func ordersTopology(t *testing.T, shape string, customer serde.Serde[string]) *streams.Topology {
 	t.Helper()
 	b, text := streams.NewBuilder(), serde.String()
 	var key serde.Serde[string] = anyCase{text}
 	var orders *streams.Stream[string, string]
-	if shape == "table" {
+	switch shape {
+	case "table":
 		orders = streams.TableFrom(b, "orders", key, text).ToStream()
-	} else {
+	case "chain":
+		table := streams.TableFrom(b, "orders", key, text, streams.Store("orders"), streams.NoCache())
+		orders = table.ToStream()
+		streams.JoinTable(streams.From(b, "payments", key, text), table, func(_, v, _ string) string { return v })
+	default:
 		orders = streams.From(b, "orders", key, text)
 	}
 	streams.LeftJoinTable(orders, streams.TableFrom(b, "customers", key, customer), func(_, _ string, row *string) string {
@@ -55,14 +60,14 @@ func (r *recovering) Decode(topic string, b []byte) (string, error) {
 func TestJoinWaitsForRepartitionedTable(t *testing.T) {
 	t.Parallel()
 	for _, guarantee := range []streams.Guarantee{streams.AtLeastOnce, streams.ExactlyOnceV2} {
-		for _, shape := range []string{"backlog", "outage"} {
+		for _, shape := range []string{"backlog", "outage", "chain"} {
 			t.Run(guarantee.String()+"/"+shape, func(t *testing.T) {
 				t.Parallel()
 				customers, value := 12000, serde.String()
-				if shape == "outage" {
+				if shape != "backlog" {
 					customers, value = 100, &recovering{}
 				}
-				joinBacklog(t, ordersTopology(t, "stream", value), guarantee, customers)
+				joinBacklog(t, ordersTopology(t, shape, value), guarantee, customers)
 			})
 		}
 	}
@@ -80,7 +85,7 @@ func joinBacklog(t *testing.T, topology *streams.Topology, guarantee streams.Gua
 		t.Fatal(err)
 	}
 	defer client.Close()
-	if _, err := kadm.NewClient(client).CreateTopics(ctx, 4, 1, nil, "customers", "orders", "out"); err != nil {
+	if _, err := kadm.NewClient(client).CreateTopics(ctx, 4, 1, nil, "customers", "orders", "payments", "out"); err != nil {
 		t.Fatal(err)
 	}
 	at := time.Now()
@@ -123,7 +128,7 @@ func joinBacklog(t *testing.T, topology *streams.Topology, guarantee streams.Gua
 
 func TestDriverWaitsForRepartitionedTable(t *testing.T) {
 	t.Parallel()
-	for _, shape := range []string{"stream", "table"} {
+	for _, shape := range []string{"stream", "table", "chain"} {
 		r, text := &remote{}, serde.String()
 		d, err := streamstest.New(ordersTopology(t, shape, r))
 		if err != nil {

@@ -72,7 +72,7 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 		return failedStream[K, O]()
 	}
 	s.b.Graph.Copartition(where, in.out.Name, t.out.Name)
-	s.b.Graph.AwaitRows(t.out.Name)
+	s.b.Graph.AwaitRows(in.out.Name, t.out.Name)
 	if f.unmatched != nil {
 		s.b.Graph.AcceptNullKeys(st.Name)
 	}

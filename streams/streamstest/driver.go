@@ -287,8 +287,9 @@ func (d *Driver) held(topic string) bool {
 	p := d.readers[topic]
 	for repartition, source := range p.sub.Awaited(d.app) {
 		row := func(m processor.Message) bool { return m.Topic == repartition || m.Topic == source }
-		if slices.ContainsFunc(slices.Concat(d.pending, d.readers[source].waiting, p.waiting), row) {
-			return p.sub.Holds(d.app, topic)
+		if p.sub.Rank(d.app, repartition) < p.sub.Rank(d.app, topic) &&
+			slices.ContainsFunc(slices.Concat(d.pending, d.readers[source].waiting, p.waiting), row) {
+			return true
 		}
 	}
 	return false

@@ -14,9 +14,10 @@ type Builder struct {
 	repartitions map[string]Repartition
 	readers      map[string]string // topic → source node
 	copartitions []Copartition
-	globals      map[string]Global // by table node
-	nullKeys     map[string]bool   // nodes that process records with a null key
-	tables       map[string]string // source node of a table's implicit repartition → the table's topic
+	globals      map[string]Global   // by table node
+	nullKeys     map[string]bool     // nodes that process records with a null key
+	tables       map[string]string   // a table's implicit repartition topic → the table's topic
+	waiters      map[string][]string // such a repartition topic → the others that wait for it
 }
 
 // NewBuilder returns an empty builder.
@@ -29,6 +30,7 @@ func NewBuilder() *Builder {
 		nullKeys:     map[string]bool{},
 		globals:      map[string]Global{},
 		tables:       map[string]string{},
+		waiters:      map[string][]string{},
 	}
 }
 

@@ -94,6 +94,7 @@ type Repartition struct {
 	Partitions int32  // 0: as many as the largest topic upstream
 	Changes    bool   // carries table changes instead of stream records
 	Upstream   string // if joins must wait for the rows of a table that it carries: the table's source topic
+	Rank       int    // see [Subtopology.Rank]
 	Origin     Origin
 }
 

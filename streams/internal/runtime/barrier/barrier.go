@@ -11,6 +11,8 @@
 //     the last stable offset below committed rows.
 //  4. The task processes the repartition topic up to there, and then the noted records.
 //
+// The changes of an awaited table may themselves be joined with another table. They are then held too, by their rank.
+//
 // If the source topic has not grown since the last round, that round's result still holds, and a round is one request.
 package barrier
 
@@ -57,7 +59,6 @@ type Barrier struct {
 // round is a round in progress.
 type round struct {
 	progress
-	noted   []*task.Task
 	since   time.Time
 	retryAt time.Time
 	result  chan progress // nil unless an attempt is in flight
@@ -91,9 +92,7 @@ func (b *Barrier) Step(ctx context.Context, c Cluster, tasks []*task.Task, parti
 		}
 		b.round = &round{since: now, progress: progress{reason: "the broker is not responding"}}
 		for _, t := range tasks {
-			if t.Note() {
-				b.round.noted = append(b.round.noted, t)
-			}
+			t.Note()
 		}
 	}
 	if r := b.round; r != nil && r.result == nil && !now.Before(r.retryAt) {
@@ -124,11 +123,7 @@ func (b *Barrier) collect(tasks []*task.Task, now time.Time) bool {
 		return false
 	}
 	for _, t := range tasks {
-		if slices.Contains(r.noted, t) {
-			t.Release(r.targets)
-		} else {
-			t.Truncate(r.targets)
-		}
+		t.Release(r.targets)
 	}
 	b.round, b.last = nil, r.progress
 	return true

@@ -88,7 +88,7 @@ func run(t *testing.T, test func(w *world)) {
 		w.check(errors.Join(b.AddRepartition(graph.Repartition{Name: "rows"}), b.AddSource("table", "rows"),
 			b.AddSource("stream", "orders", "refunds"), b.AddProcessor("join", "table", "stream")))
 		b.RepartitionsTable("table", "customers")
-		b.AwaitRows("table")
+		b.AwaitRows("stream", "table")
 		w.graph = b.Build()
 		w.barrier = barrier.New(w.graph.Subtopologies[0].Awaited("app"), slog.New(slog.NewTextHandler(&w.log, nil)))
 		var err error

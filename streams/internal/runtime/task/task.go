@@ -92,8 +92,7 @@ type Task struct {
 
 	relogging bool // a store may have rows that its changelog lacks
 
-	releasing      bool // see [Task.Releasing]
-	releasingSince time.Time
+	ends map[TopicPartition]int64 // from the last [Task.Release]
 }
 
 // New opens the stores of a task. Nothing runs yet.
