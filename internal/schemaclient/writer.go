@@ -183,7 +183,7 @@ func (w *Writer[C]) findOwn(ctx context.Context, subject string) (t Target[C], e
 }
 
 func (w *Writer[C]) evolve(ctx context.Context, subject string) (string, error) {
-	numbers, err := w.client.versionsOf(ctx, subject)
+	numbers, err := w.client.versionsOf(ctx, subject, true) // topics may still hold records of deleted versions
 	if err != nil || len(numbers) == 0 {
 		return w.local.Text, err
 	}
@@ -209,9 +209,13 @@ func (w *Writer[C]) evolve(ctx context.Context, subject string) (string, error) 
 }
 
 // versionsOf returns the versions of a subject in ascending order. A subject that does not exist has none.
-func (c *Client) versionsOf(ctx context.Context, subject string) ([]int, error) {
+func (c *Client) versionsOf(ctx context.Context, subject string, withDeleted bool) ([]int, error) {
 	var versions []int
-	err := c.call(ctx, http.MethodGet, subjectPath(subject)+"/versions", nil, &versions)
+	path := subjectPath(subject) + "/versions"
+	if withDeleted {
+		path += "?deleted=true"
+	}
+	err := c.call(ctx, http.MethodGet, path, nil, &versions)
 	if err != nil && !hasCode(err, codeNoSubject) {
 		return nil, fmt.Errorf("list the versions of subject %s: %w", subject, err)
 	}
@@ -230,7 +234,7 @@ func (s *Schema) CheckWritable() error {
 // checkStoreKey refuses a second schema for the keys of a state store. The id is part of a key's bytes, so with another
 // id the store would find none of its entries.
 func (w *Writer[C]) checkStoreKey(ctx context.Context, subject string) error {
-	versions, err := w.client.versionsOf(ctx, subject)
+	versions, err := w.client.versionsOf(ctx, subject, false)
 	if err != nil || len(versions) == 0 {
 		return err
 	}

@@ -2,6 +2,7 @@ package protobuf_test
 
 import (
 	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -66,5 +67,41 @@ func TestConverter(t *testing.T) {
 		if at, ok := got.Field("at"); ok && at.Schema.Name != "io.debezium.time.MicroTimestamp" {
 			t.Errorf("the time came back as %+v", at.Schema)
 		}
+	}
+}
+
+func TestNumbersOfDeletedVersionsAreNotReused(t *testing.T) {
+	t.Parallel()
+	registry := registrytest.New()
+	server := httptest.NewServer(registry)
+	defer server.Close()
+	call := func(method, path string) string {
+		response := httptest.NewRecorder()
+		registry.ServeHTTP(response, httptest.NewRequestWithContext(t.Context(), method, path, http.NoBody))
+		if response.Code != http.StatusOK {
+			t.Fatalf("%s %s: %d %s", method, path, response.Code, response.Body)
+		}
+		return response.Body.String()
+	}
+	write := func(columns ...string) {
+		f := protobuf.Format()
+		c, err := f.New(plugin.NewConfig(f.Keys, map[string]string{"schema.registry.url": server.URL}), plugin.ForValue)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, row := &plugin.Schema{Kind: plugin.Object, Name: "Row"}, plugin.Struct{}
+		for _, name := range columns {
+			s.Fields, row = append(s.Fields, plugin.Field{Name: name, Schema: &plugin.Schema{Kind: plugin.String}}), append(row, name)
+		}
+		if _, err := c.Encode("t", plugin.Value{Schema: s, Data: row}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("a", "b", "c")
+	write("a", "b")
+	call(http.MethodDelete, "/subjects/t-value/versions/1")
+	write("a", "b", "d")
+	if text := call(http.MethodGet, "/subjects/t-value/versions/latest/schema"); !strings.Contains(text, "d = 4") {
+		t.Errorf("d did not get a new number:\n%s", text)
 	}
 }
