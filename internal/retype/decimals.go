@@ -22,18 +22,18 @@ func IsDecimal(s *data.Schema) bool {
 }
 
 func planDecimal(from, to *data.Schema) (*data.Schema, Func, error) {
-	var write func(data.Decimal) (any, error)
+	var write func(data.Decimal) any
 	switch {
 	case from.Kind == data.Object && to.Kind == data.Object:
 		return from, nil, nil
 	case IsDecimal(to) && !IsDecimal(from) && from.Kind > data.Float64 && from.Kind != data.String:
 		return nil, nil, refusal(from, to)
 	case to.Kind == data.String:
-		write = func(d data.Decimal) (any, error) {
+		write = func(d data.Decimal) any {
 			if isUnavailable(d) {
-				return connectjson.Unavailable, nil
+				return connectjson.Unavailable
 			}
-			return d.String(), nil
+			return d.String()
 		}
 	case !IsDecimal(to) && to.Kind == data.Bytes: // nothing would tell the scale
 		return nil, nil, refusal(from, to)
@@ -46,16 +46,14 @@ func planDecimal(from, to *data.Schema) (*data.Schema, Func, error) {
 		to = &data.Schema{Kind: data.Object, Name: variableName, Fields: []data.Field{
 			{Name: "scale", Schema: &data.Schema{Kind: data.Int32}}, {Name: "value", Schema: &data.Schema{Kind: data.Bytes}},
 		}}
-		write = func(d data.Decimal) (any, error) {
-			return data.Struct{int32(d.Scale), connectjson.TwosComplement(d.Unscaled)}, nil
-		}
+		write = func(d data.Decimal) any { return data.Struct{int32(d.Scale), connectjson.TwosComplement(d.Unscaled)} }
 	}
 	return to, func(v any) (any, error) {
 		d, err := readDecimal(from, v)
 		if err != nil {
 			return nil, err
 		}
-		return write(d)
+		return write(d), nil
 	}, nil
 }
 

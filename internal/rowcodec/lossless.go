@@ -43,7 +43,10 @@ type lossless struct {
 // Go's other numbers.
 func (e *lossless) dynamicType(mark string) reflect.Type {
 	for _, v := range [...]any{
-		"", int64(0), 0.0, false, map[string]any(nil), []any(nil), time.Time{}, data.Decimal{}, int32(0), int16(0), int8(0), 0, float32(0),
+		"", int64(0), 0.0, false, map[string]any(nil), []any(nil),
+		time.Time{},
+		data.Decimal{},
+		int32(0), int16(0), int8(0), 0, float32(0),
 		[]byte(nil), uint(0), uint8(0), uint16(0), uint32(0), uint64(0), []data.Entry(nil), data.Struct(nil), json.Number(""),
 	} {
 		if t := reflect.TypeOf(v); e.layoutOf(t).mark == mark {

@@ -34,7 +34,7 @@ const (
 	keyScope        = "bearer.auth.scope"
 	keyJAAS         = "sasl.jaas.config"
 	keySASLUser     = "sasl.username"
-	keySASLPassword = "sasl.password" //nolint:gosec // the name of a key
+	keySASLPassword = "sasl.password"
 )
 
 type props map[string]string

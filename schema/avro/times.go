@@ -83,7 +83,7 @@ func typeAt(t reflect.Type, path string) reflect.Type {
 // a tagged field, and then the least deeply embedded one.
 func goField(root reflect.Type, name string) (found reflect.Type, options []string) {
 	structs := []reflect.Type{root}
-	for i := 0; i < len(structs); i++ { //nolint:intrange // the list grows
+	for i := 0; i < len(structs); i++ { // the list grows
 		for f := range structs[i].Fields() {
 			tag, inner := strings.Split(f.Tag.Get("avro"), ","), indirect(f.Type)
 			switch flattened := f.Anonymous && tag[0] == "" || slices.Contains(tag[1:], "inline"); {

@@ -63,9 +63,16 @@ func TestLosslessKeepsValues(t *testing.T) {
 	keepsValue(t, row{})
 	keepsValue(t, row{Raw: []byte{}, List: []int8{}, Counts: map[int32]string{}, Address: &netip.Addr{}, Note: sql.NullString{Valid: true}})
 	keepsValue(t, row{
-		&Audit{}, math.MinInt64, time.Unix(1, 123456789).UTC(), math.MaxInt64, &total, math.MaxUint64, 0.1, "a\xff\"", []byte{0, 200},
-		json.RawMessage(`{ "a": 1 }`), sql.NullString{String: "😀", Valid: true}, new(netip.IPv6Loopback()), sealed{3}, [2]bool{true},
-		[]int8{-1, 2}, map[int32]string{2: "b", 1: "a"}, &chain{&chain{}},
+		&Audit{}, math.MinInt64, time.Unix(1, 123456789).UTC(), math.MaxInt64, &total, math.MaxUint64, 0.1, "a\xff\"",
+		[]byte{0, 200},
+		json.RawMessage(`{ "a": 1 }`),
+		sql.NullString{String: "😀", Valid: true},
+		new(netip.IPv6Loopback()),
+		sealed{3},
+		[2]bool{true},
+		[]int8{-1, 2},
+		map[int32]string{2: "b", 1: "a"},
+		&chain{&chain{}},
 	})
 	keepsValue(t, map[string]any{
 		"id": int64(1<<53 + 1), "n": int16(1), "f": 1.0, "d": total, "t": time.Unix(5, 6).UTC(), "b": []byte("x"), "null": nil,

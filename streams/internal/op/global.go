@@ -54,8 +54,8 @@ func appendFields(dst []byte, t reflect.Type, seen map[reflect.Type]bool) []byte
 	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
 		return appendFields(dst, t.Elem(), seen)
 	case reflect.Struct:
-		for i := range t.NumField() {
-			if f := t.Field(i); f.IsExported() || f.Anonymous {
+		for f := range t.Fields() {
+			if f.IsExported() || f.Anonymous {
 				dst = appendFields(fmt.Appendf(dst, " %s %q", f.Name, f.Tag), f.Type, seen)
 			}
 		}

@@ -1,7 +1,7 @@
 package registered_test
 
 import (
-	"fmt"
+	"bytes"
 	"net/http/httptest"
 	"testing"
 
@@ -48,7 +48,7 @@ func TestLatestVersionKeepsItsUnitAndScale(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, err := latest.Encode(topic, values[1]); err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
+			if got, err := latest.Encode(topic, values[1]); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("%s: got %q, %v; want %q", topic, got, err, want)
 			}
 		}
