@@ -122,8 +122,8 @@ const (
 		`\x{2060}-\x{2fff}\x{3001}-\x{fefe}\x{ff00}-\x{10ffff}`
 )
 
-// tokens matches a surrogate pair, a code point, another escape, the class of all characters, or one character.
-var tokens = regexp.MustCompile(`(?s)\\u[dD][89abAB]\w\w\\u[dD][c-fC-F]\w\w|\\u\{\w+\}|\\u\w{4}|\\.|\[\^\]|.`)
+// tokens matches a surrogate pair, a code point, a dash before \s or \S, another escape, the class of all characters, or one character.
+var tokens = regexp.MustCompile(`(?s)\\u[dD][89abAB]\w\w\\u[dD][c-fC-F]\w\w|\\u\{\w+\}|\\u\w{4}|-\\[sS]|\\.|\[\^\]|.`)
 
 // translate rewrites the parts of a pattern that Go lacks or gives another meaning.
 func translate(text string) string {
@@ -132,12 +132,16 @@ func translate(text string) string {
 		if strings.HasPrefix(token, `\u`) && len(token) > 2 {
 			return codePoint(token)
 		}
-		ranges, isSet := map[string]string{`\s`: spaces, `\S`: nonSpaces}[token]
+		dash := ""
+		if token[0] == '-' {
+			dash = `\-` // not a range
+		}
+		ranges, isSet := map[string]string{`\s`: spaces, `\S`: nonSpaces}[strings.TrimPrefix(token, "-")]
 		switch {
 		case isSet && inClass:
-			return ranges
+			return dash + ranges
 		case isSet:
-			return "[" + ranges + "]"
+			return dash + "[" + ranges + "]"
 		case inClass || token == "[":
 			inClass = !strings.HasSuffix(token, "]") || token == `\]`
 		case token == ".":
