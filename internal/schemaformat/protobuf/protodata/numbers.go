@@ -44,10 +44,12 @@ func (h history) of(field string) (inner history) {
 
 // cameBackAs reports whether a field that the latest version lacks had another type before. With its old number, a reader
 // would take the values in old records for the new type.
-func (h history) cameBackAs(field, kind string) bool {
+func (h history) cameBackAs(field, kind string, repeated bool) bool {
 	for i, m := range h {
 		switch f := m.Fields().ByName(protoreflect.Name(field)); {
 		case f == nil:
+		case repeated != (f.Cardinality() == protoreflect.Repeated):
+			return i > 0
 		case f.Message() != nil:
 			return i > 0 && kind != "."+string(f.Message().FullName())
 		case f.Enum() != nil:

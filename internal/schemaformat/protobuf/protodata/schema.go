@@ -170,6 +170,11 @@ func (g *generator) message(in *scope, s *data.Schema, extra map[string]string) 
 	if s.Name != "" && s.Name != name {
 		extra[nameMeta] = s.Name
 	}
+	for _, m := range in.past.nested()[name] { // other fields may have held this message
+		if !slices.Contains(in.inner, m) {
+			in.inner = append(in.inner, m)
+		}
+	}
 	path, err := g.declare(in, name, s.Fields, extra)
 	in.known = append(in.known, declared{s, path})
 	return path, err
@@ -223,7 +228,7 @@ func (g *generator) field(in *scope, f data.Field, inOneof bool) error {
 		return err
 	}
 	number, err := strconv.Atoi(s.Params[tagParam])
-	if err != nil && in.past.cameBackAs(name, kind) {
+	if err != nil && in.past.cameBackAs(name, kind, label == "repeated ") {
 		number = in.number + 1
 	} else if err != nil {
 		number = cmp.Or(in.kept[name], in.number+1)
@@ -256,6 +261,9 @@ func (g *generator) fieldType(in *scope, s *data.Schema, inOneof bool) (label, k
 		kind, err = g.valueType(in, s.Elem, false)
 		return "repeated ", kind, err
 	case data.Map:
+		if len(in.inner) > 0 && !strings.HasSuffix(string(in.inner[0].Name()), "Entry") { // the field held a struct
+			in.inner = nil
+		}
 		name := in.claim(strings.TrimSuffix(g.typeName(in, s.Name), "Entry"))
 		kind, err = g.declare(in, in.claim(name+"Entry"), []data.Field{{Name: "key", Schema: s.Key}, {Name: "value", Schema: s.Elem}}, nil)
 		return "repeated ", kind, err
