@@ -15,6 +15,9 @@ type embedding struct {
 // promote turns a field of an embedded struct into a field of the struct that embeds it.
 func (f *field) promote(by reflect.StructField) {
 	f.index = slices.Concat(by.Index, f.index)
+	if f.computed { // the outer struct may have a field of the same name
+		f.column = "-" + by.Name + f.column
+	}
 	switch {
 	case by.Type.Kind() == reflect.Pointer:
 		f.via = slices.Insert(f.via, 0, embedding{by.Offset, by.Type.Elem()})

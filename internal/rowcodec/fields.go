@@ -20,6 +20,8 @@ type field struct {
 	offset uintptr // in the struct that the last of via points to, or else in the outer one
 	typ    reflect.Type
 	tag    tag
+
+	computed bool // the field has no column, but the lossless encoding keeps what a program puts in it
 }
 
 // tag holds the options of a struct tag. They also apply to the elements of a slice or a map.
@@ -40,9 +42,15 @@ const (
 	asHex    = "hex"
 )
 
-// fieldsOf lists the exported fields of a struct, with those of embedded structs in their place. outer holds the structs
+// fieldsOf lists the fields of a struct that have a column.
+func fieldsOf(t reflect.Type) ([]field, error) {
+	fields, err := storedFields(t)
+	return slices.DeleteFunc(fields, func(f field) bool { return f.computed }), err
+}
+
+// storedFields lists the exported fields of a struct, with those of embedded structs in their place. outer holds the structs
 // that embed it.
-func fieldsOf(t reflect.Type, outer ...reflect.Type) ([]field, error) {
+func storedFields(t reflect.Type, outer ...reflect.Type) ([]field, error) {
 	if slices.Contains(outer, t) {
 		return nil, errRecursive
 	}
@@ -73,18 +81,28 @@ func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 	}
 	embedded := f.Anonymous && isRecord(inner)
 	if column == "-" || !f.IsExported() && !embedded {
-		return nil, nil
+		return computedField(f), nil
 	}
 	t, err := parseTag(options)
 	if err != nil || !embedded || column != "" {
 		return []field{{name: f.Name, column: cmp.Or(column, snakeCase(f.Name)), index: f.Index, offset: f.Offset, typ: f.Type, tag: t}}, err
 	}
-	fields, err := fieldsOf(inner, outer...)
+	fields, err := storedFields(inner, outer...)
 	for i := range fields {
 		fields[i].promote(f)
 		fields[i].tag.optional = fields[i].tag.optional || t.optional
 	}
 	return fields, err
+}
+
+// computedField returns a field without a column, if encoding/json would store it.
+func computedField(f reflect.StructField) []field {
+	if !f.IsExported() || f.Tag.Get("json") == "-" {
+		return nil
+	}
+	return []field{{
+		name: f.Name, column: "-" + f.Name, index: f.Index, offset: f.Offset, typ: f.Type, tag: tag{optional: true}, computed: true,
+	}}
 }
 
 func parseTag(options string) (t tag, err error) {

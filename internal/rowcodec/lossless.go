@@ -95,10 +95,10 @@ func (e *lossless) layoutOf(t reflect.Type) *layout {
 	}
 	l := &layout{form: formOf(t), mark: "$" + strings.ReplaceAll(t.String(), "interface {}", "any")}
 	if l.form == formRecord {
-		l.fields, l.err = fieldsOf(t)
+		l.fields, l.err = storedFields(t)
 	}
 	if l.form == unsupported || l.form == formRecord && l.err == nil && len(l.fields) == 0 && t.NumField() > 0 {
-		l.err = fmt.Errorf(`%v cannot be stored; give it MarshalText and UnmarshalText, or skip the field with the tag row:"-"`, t)
+		l.err = fmt.Errorf(`%v cannot be stored; give it MarshalText and UnmarshalText, or skip the field with the tag json:"-"`, t)
 	}
 	if strings.HasSuffix(t.PkgPath(), "/weir/schema/rows") && strings.HasPrefix(t.Name(), "Change[") {
 		f, _ := t.FieldByName("Unchanged") // it is not a column, but After is wrong without it
@@ -290,13 +290,18 @@ func (e *lossless) appendMap(dst []byte, v reflect.Value, depth int) ([]byte, er
 
 func (e *lossless) appendRecord(dst []byte, v reflect.Value, fields []field, depth int) (_ []byte, err error) {
 	dst = append(dst, '{')
+	start := len(dst)
 	for i := range fields {
-		if i > 0 {
+		f := &fields[i]
+		value, ok := f.valueOf(v)
+		if f.computed && (!ok || value.IsZero()) {
+			continue
+		}
+		if len(dst) > start {
 			dst = append(dst, ',')
 		}
-		f := &fields[i]
 		dst = append(connectjson.AppendString(dst, f.column), ':')
-		if _, ok := f.valueOf(v); !ok {
+		if !ok {
 			dst = append(dst, "null"...)
 		} else if dst, err = e.appendValue(dst, f.in(v), depth); err != nil {
 			return dst, f.wrap(f.column, err)

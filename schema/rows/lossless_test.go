@@ -146,3 +146,31 @@ func TestKeyColumnWithoutField(t *testing.T) {
 		}
 	}
 }
+
+func TestLosslessKeepsFieldsWithoutColumn(t *testing.T) {
+	type Extra struct {
+		Note string `row:"-"`
+	}
+	type row struct {
+		*Extra
+		ID   int64
+		Note string `row:"-"`
+		Hook func() `row:"-"`
+	}
+	keepsValue(t, row{ID: 1})
+	keepsValue(t, row{Extra: &Extra{"inner"}, Note: "outer"})
+}
+
+// A store has such rows if its topology used serde.JSON for the type before.
+func TestLosslessReadsRowsOfEncodingJSON(t *testing.T) {
+	type row struct {
+		Wait   time.Duration `row:",millis"`
+		Amount int64         `row:"total,optional"`
+	}
+	s, _ := rows.Serde[row]().Lossless().(rows.Codec[row])
+	for _, stored := range []string{`{"Wait":2000000,"Amount":7}`, `{"wait":2,"total":7}`} {
+		if got, err := s.Decode("t", []byte(stored)); err != nil || got != (row{2 * time.Millisecond, 7}) {
+			t.Errorf("%s: got %+v, %v", stored, got, err)
+		}
+	}
+}

@@ -22,10 +22,12 @@
 //     schema has none.
 //   - time: the time is written as a time of day.
 //
-// The tag row:"-" skips a field. docs/rows.md lists the types.
+// The tag row:"-" gives a field no column. docs/rows.md lists the types.
 package rows
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"reflect"
 	"sync"
@@ -93,6 +95,11 @@ func (c Codec[T]) Decode(topic string, b []byte) (T, error) {
 // DecodeWithHeaders is like Decode, and also finds a schema id in the record's headers. header returns the last value
 // of a key, or nil.
 func (c Codec[T]) DecodeWithHeaders(topic string, b []byte, header func(key string) []byte) (T, error) {
+	if c.lossless {
+		if v, ok := fromEncodingJSON[T](b); ok {
+			return v, nil
+		}
+	}
 	var v, zero T
 	p, _ := c.values.Get().(*T)
 	err := c.codec.Decode(topic, b, header, rowcodec.Pointer(p))
@@ -102,6 +109,20 @@ func (c Codec[T]) DecodeWithHeaders(topic string, b []byte, header func(key stri
 		return zero, fmt.Errorf("decode %v: %w", reflect.TypeFor[T](), err)
 	}
 	return v, nil
+}
+
+// fromEncodingJSON reads b if it is exactly what encoding/json writes for a struct. A store has such rows from before its
+// topology used this serde, and the names and units of row tags do not apply to them.
+func fromEncodingJSON[T any](b []byte) (zero T, ok bool) {
+	if !bytes.HasPrefix(b, []byte("{")) || reflect.TypeFor[T]().Kind() == reflect.Map || reflect.TypeFor[T]().Kind() == reflect.Interface {
+		return zero, false
+	}
+	var v T
+	if json.Unmarshal(b, &v) != nil {
+		return zero, false
+	}
+	again, err := json.Marshal(v)
+	return v, err == nil && bytes.Equal(again, b)
 }
 
 // ManyEncodings reports that equal values can arrive as different bytes, since each connector names its schemas.
