@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -28,7 +27,7 @@ func AggregateWindow[K, V, A any](t *TimeWindowed[K, V], initial func() A, add f
 func aggregator[K, V, A any](initial func() A, add func(K, V, A) A, value serde.Serde[A]) aggregateSpec[K, V, A] {
 	return aggregateSpec[K, V, A]{
 		prefix: "KSTREAM-AGGREGATE", nilFunc: initial == nil || add == nil,
-		value: func(o *build.Options) (serde.Serde[A], error) { return build.PickSerde(o.Value, value) },
+		value: value,
 		fold:  op.Aggregator(initial, add),
 	}
 }

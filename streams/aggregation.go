@@ -10,15 +10,10 @@ import (
 
 // aggregateSpec describes an aggregation: how a record updates the aggregate, and how the aggregate is serialized.
 type aggregateSpec[K, V, A any] struct {
-	prefix  string // prefix of the generated operator name and, with STATE-STORE, of the store name
-	nilFunc bool   // the caller passed a nil function
-	value   func(*build.Options) (serde.Serde[A], error)
+	prefix  string         // prefix of the generated operator name and, with STATE-STORE, of the store name
+	nilFunc bool           // the caller passed a nil function
+	value   serde.Serde[A] // unless the option ValueSerde is set
 	fold    op.Fold[K, V, A]
-}
-
-// defaultSerde returns a function that picks the ValueSerde option if it is set, and s otherwise.
-func defaultSerde[A any](s serde.Serde[A]) func(*build.Options) (serde.Serde[A], error) {
-	return func(o *build.Options) (serde.Serde[A], error) { return build.PickSerde(o.Value, s) }
 }
 
 // storeKind holds what differs between plain, windowed and session aggregations: the store, its key serde, and the
@@ -40,7 +35,7 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k
 	st := b.Next(f.prefix, o, build.Named|build.ForState|k.allowed)
 	st.Require(!f.nilFunc, "the function is nil")
 	st.RequireStoreName(given)
-	value, err := f.value(o)
+	value, err := build.PickValue(b, o.Value, f.value)
 	st.Check(err)
 	desc := k.store(st, store)
 	in := g.partitioned(st, store)

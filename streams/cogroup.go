@@ -184,7 +184,7 @@ func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.
 	st.Require(initial != nil, "the function is nil")
 	st.RequireStoreName(given)
 	var err error
-	state.Value, err = build.PickSerde(o.Value, value)
+	state.Value, err = build.PickValue(b, o.Value, value)
 	st.Check(err)
 	parents := make([]string, len(c.members))
 	for i, m := range c.members {

@@ -77,7 +77,7 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], r tableAggregateSpec[K, 
 	if b.RequireNames && !given {
 		st.Check(fmt.Errorf("%w: the store needs a name; set one with Store", build.ErrUnnamed))
 	}
-	value, err := build.PickSerde(o.Value, r.value)
+	value, err := build.PickValue(b, o.Value, r.value)
 	st.Check(err)
 	in := g.repartitioned
 	if in == nil {

@@ -31,6 +31,6 @@ func (t *TimeWindowed[K, V]) Reduce(combine func(aggregate, value V) V, opts ...
 
 func reducer[K, V any](combine func(V, V) V, value serde.Serde[V]) aggregateSpec[K, V, V] {
 	return aggregateSpec[K, V, V]{
-		prefix: "KSTREAM-REDUCE", nilFunc: combine == nil, value: defaultSerde(value), fold: op.Reduce[K](combine),
+		prefix: "KSTREAM-REDUCE", nilFunc: combine == nil, value: value, fold: op.Reduce[K](combine),
 	}
 }

@@ -254,3 +254,23 @@ func TestRestartChecksKeysAfterAnOutage(t *testing.T) {
 	c.registry.SetDown(false)
 	ask("1")
 }
+
+func TestFunctionResultsKeepTheirFields(t *testing.T) {
+	t.Parallel()
+	type order struct {
+		Cost     int64  `row:"cost" json:"-"`
+		Customer string `row:"-"`
+	}
+	b, text := streams.NewBuilder(), serde.String()
+	enriched := streams.MapValues(streams.From(b, "in", text, rows.Serde[order]()), func(_ string, o order) order {
+		return order{o.Cost, "Ann"}
+	}).Repartition()
+	sums := streams.Aggregate(streams.GroupByKey(enriched), func() order { return order{} }, func(_ string, o, sum order) order {
+		return order{sum.Cost + o.Cost, sum.Customer + o.Customer}
+	}, nil, streams.NoCache())
+	streams.MapValues(sums.ToStream(), func(_ string, o order) string { return fmt.Sprint(o) }).To("out", text, text)
+	got := driveSource(t, b, rowMessage("in", "k", `{"cost":5}`, 0), rowMessage("in", "k", `{"cost":2}`, 0))
+	if want := []string{"k={5 Ann}@0", "k={7 AnnAnn}@0"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
