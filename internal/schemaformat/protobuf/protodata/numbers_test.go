@@ -21,9 +21,11 @@ func TestNumbersAcrossVersions(t *testing.T) {
 	}
 	long, short := object("Address", text, "street", "zip", "city"), object("Address", text, "street", "city")
 	list, counts := &data.Schema{Kind: data.List, Elem: text}, &data.Schema{Kind: data.Map, Key: text, Elem: text}
+	person, named := object("Person", text, "name"), object("Address", text, "name", "street")
 	other := object("Row", text, "b")
 	for want, versions := range map[string][]*data.Schema{
 		"city = 3":                  {object("Row", long, "home"), object("Row", short, "home"), object("Row", short, "work", "home")},
+		"name = 4":                  {object("Row", person, "to"), object("Row", long, "home"), object("Row", named, "to")},
 		"string a = 3":              {object("Row", list, "a"), other, object("Row", text, "a")},
 		"repeated string a = 1":     {object("Row", list, "a"), other, object("Row", list, "a", "c")},
 		"message ConnectDefault1 {": {object("Row", object("", text, "x"), "a"), other, object("Row", counts, "a")},

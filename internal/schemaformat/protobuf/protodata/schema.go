@@ -135,9 +135,10 @@ func (in *scope) claim(name string) string {
 	return free
 }
 
+// find returns the message for a struct with this name and these fields. Its other properties belong to the field that holds it.
 func (in *scope) find(s *data.Schema) string {
 	for _, d := range in.known {
-		if d.schema.OrNull().Equal(s.OrNull()) {
+		if (&data.Schema{Name: s.Name, Fields: s.Fields}).Equal(&data.Schema{Name: d.schema.Name, Fields: d.schema.Fields}) {
 			return d.path
 		}
 	}
@@ -170,11 +171,6 @@ func (g *generator) message(in *scope, s *data.Schema, extra map[string]string) 
 	if s.Name != "" && s.Name != name {
 		extra[nameMeta] = s.Name
 	}
-	for _, m := range in.past.nested()[name] { // other fields may have held this message
-		if !slices.Contains(in.inner, m) {
-			in.inner = append(in.inner, m)
-		}
-	}
 	path, err := g.declare(in, name, s.Fields, extra)
 	in.known = append(in.known, declared{s, path})
 	return path, err
@@ -185,7 +181,8 @@ func (g *generator) declare(in *scope, name string, fields []data.Field, extra m
 		return "", fmt.Errorf("the schema is nested more than %d levels deep: flatten it", schemaformat.MaxDepth)
 	}
 	defer func() { g.depth-- }()
-	body := &scope{path: in.path + "." + name, past: in.inner}
+	// The message's own versions come first: other fields may have held it, and this field may have held other messages.
+	body := &scope{path: in.path + "." + name, past: append(in.past.nested()[name], in.inner...)}
 	body.kept, body.number = body.past.numbers()
 	for _, f := range fields {
 		body.claim(scrub(f.Name))
