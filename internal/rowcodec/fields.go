@@ -81,7 +81,7 @@ func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 	}
 	embedded := f.Anonymous && isRecord(inner)
 	if column == "-" || !f.IsExported() && !embedded {
-		return computedField(f), nil
+		return computedField(f, embedded), nil
 	}
 	t, err := parseTag(options)
 	if err != nil || !embedded || column != "" {
@@ -96,8 +96,8 @@ func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 }
 
 // computedField returns a field without a column, if encoding/json would store it.
-func computedField(f reflect.StructField) []field {
-	if !f.IsExported() || f.Tag.Get("json") == "-" {
+func computedField(f reflect.StructField, embedded bool) []field {
+	if !f.IsExported() && !embedded || f.Tag.Get("json") == "-" {
 		return nil
 	}
 	return []field{{

@@ -29,6 +29,7 @@ import (
 const (
 	losslessMark = "$row"
 	binaryMark   = "$base64" // for a string or bytes that are not UTF-8
+	jsonMark     = "$json"   // in a struct, for the result of its MarshalJSON
 
 	// maxValueDepth stops at cyclic values.
 	maxValueDepth = 2000
@@ -71,7 +72,6 @@ const (
 	formDuration
 	formDecimal
 	formText
-	formJSON
 	formPointer
 	formNullable
 	formAny
@@ -82,10 +82,11 @@ const (
 
 // layout is what the lossless encoding needs to know about a type.
 type layout struct {
-	form   form
-	mark   string // of the type in an interface
-	fields []field
-	err    error
+	form    form
+	mark    string // of the type in an interface
+	fields  []field
+	ownJSON bool // a struct has JSON methods, which may hold what its fields do not
+	err     error
 }
 
 func (e *lossless) layoutOf(t reflect.Type) *layout {
@@ -96,8 +97,9 @@ func (e *lossless) layoutOf(t reflect.Type) *layout {
 	l := &layout{form: formOf(t), mark: "$" + strings.ReplaceAll(t.String(), "interface {}", "any")}
 	if l.form == formRecord {
 		l.fields, l.err = storedFields(t)
+		l.ownJSON = hasOwnJSON(t)
 	}
-	if l.form == unsupported || l.form == formRecord && l.err == nil && len(l.fields) == 0 && t.NumField() > 0 {
+	if l.form == unsupported || l.form == formRecord && l.err == nil && len(l.fields) == 0 && t.NumField() > 0 && !l.ownJSON {
 		l.err = fmt.Errorf(`%v cannot be stored; give it MarshalText and UnmarshalText, or skip the field with the tag json:"-"`, t)
 	}
 	if strings.HasSuffix(t.PkgPath(), "/weir/schema/rows") && strings.HasPrefix(t.Name(), "Change[") {
@@ -120,9 +122,7 @@ func formOf(t reflect.Type) form {
 		return formNullable
 	case isText(t) && p.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		return formText
-	case hasHiddenFields(t) && decodesItself(t) && p.Implements(reflect.TypeFor[json.Marshaler]()):
-		return formJSON
-	case hasHiddenFields(t) && isText(t):
+	case hasHiddenFields(t) && isText(t) && !hasOwnJSON(t):
 		return unsupported
 	}
 	return formOfKind(t)
@@ -145,6 +145,12 @@ func formOfKind(t reflect.Type) form {
 		reflect.Bool: formBool, reflect.String: formString, reflect.Pointer: formPointer, reflect.Slice: formList,
 		reflect.Array: formList, reflect.Map: formMap, reflect.Struct: formRecord,
 	}[t.Kind()]
+}
+
+// hasOwnJSON reports whether a struct has JSON methods, and fields that only they may store.
+func hasOwnJSON(t reflect.Type) bool {
+	skipped := slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool { return f.Tag.Get("json") == "-" })
+	return (skipped || hasHiddenFields(t)) && decodesItself(t) && reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
 }
 
 func hasHiddenFields(t reflect.Type) bool {
@@ -182,9 +188,9 @@ func (e *lossless) appendValue(dst []byte, v reflect.Value, depth int) ([]byte, 
 	case formMap:
 		return e.appendMap(dst, v, depth)
 	case formRecord:
-		return e.appendRecord(dst, v, l.fields, depth)
-	case formText, formJSON:
-		return appendMarshaled(dst, v, l.form)
+		return e.appendRecord(dst, v, l, depth)
+	case formText:
+		return appendMarshaled(dst, v)
 	default:
 		return appendScalar(dst, v, l.form), nil
 	}
@@ -232,15 +238,12 @@ func appendText(dst []byte, text string) []byte {
 }
 
 // appendMarshaled writes the zero value as {}, because a type need not have a text for it.
-func appendMarshaled(dst []byte, v reflect.Value, f form) (_ []byte, err error) {
-	var text []byte
+func appendMarshaled(dst []byte, v reflect.Value) ([]byte, error) {
 	if v.IsZero() {
 		return append(dst, "{}"...), nil
-	} else if m, ok := reflect.TypeAssert[encoding.TextMarshaler](v.Addr()); ok && f == formText {
-		text, err = m.MarshalText()
-	} else {
-		text, err = json.Marshal(v.Addr().Interface())
 	}
+	m, _ := reflect.TypeAssert[encoding.TextMarshaler](v.Addr())
+	text, err := m.MarshalText()
 	return appendText(dst, string(text)), err
 }
 
@@ -288,11 +291,18 @@ func (e *lossless) appendMap(dst []byte, v reflect.Value, depth int) ([]byte, er
 	return append(append(append(dst, '['), bytes.Join(pairs, []byte{','})...), ']'), nil
 }
 
-func (e *lossless) appendRecord(dst []byte, v reflect.Value, fields []field, depth int) (_ []byte, err error) {
+func (e *lossless) appendRecord(dst []byte, v reflect.Value, l *layout, depth int) (_ []byte, err error) {
 	dst = append(dst, '{')
 	start := len(dst)
-	for i := range fields {
-		f := &fields[i]
+	if l.ownJSON && !v.IsZero() {
+		text, err := json.Marshal(v.Addr().Interface())
+		if err != nil {
+			return dst, err
+		}
+		dst = appendText(append(dst, `"`+jsonMark+`":`...), string(text))
+	}
+	for i := range l.fields {
+		f := &l.fields[i]
 		value, ok := f.valueOf(v)
 		if f.computed && (!ok || value.IsZero()) {
 			continue

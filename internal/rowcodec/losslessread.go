@@ -57,7 +57,7 @@ func (e *lossless) load(v reflect.Value, x any) error {
 	case formMap:
 		return e.loadMap(v, x)
 	case formRecord:
-		return e.loadRecord(v, x, l.fields)
+		return e.loadRecord(v, x, l)
 	default:
 		return loadScalar(v, x, l.form)
 	}
@@ -81,7 +81,7 @@ func loadScalar(v reflect.Value, x any, f form) error {
 	case string:
 		return loadText(v, x, f)
 	case map[string]any:
-		if len(x) == 0 && (f == formText || f == formJSON) {
+		if len(x) == 0 && f == formText {
 			return nil
 		}
 		text, ok := x[binaryMark].(string)
@@ -126,8 +126,6 @@ func loadText(v reflect.Value, text string, f form) (err error) {
 		*(*time.Time)(at), err = parseTime(text, 0)
 	case formDuration:
 		*(*time.Duration)(at), err = time.ParseDuration(text)
-	case formJSON:
-		err = json.Unmarshal([]byte(text), v.Addr().Interface())
 	case formText:
 		u, _ := reflect.TypeAssert[encoding.TextUnmarshaler](v.Addr())
 		err = u.UnmarshalText([]byte(text))
@@ -191,15 +189,35 @@ func (e *lossless) loadMap(v reflect.Value, x any) error {
 	return nil
 }
 
-func (e *lossless) loadRecord(v reflect.Value, x any, fields []field) error {
+// loadOwnJSON sets the hidden fields of a struct. It leaves the others zero, because they are stored as columns.
+func loadOwnJSON(v reflect.Value, x any, fields []field) error {
+	var text string
+	if err := loadScalar(reflect.ValueOf(&text).Elem(), x, formString); err != nil {
+		return err
+	}
+	err := json.Unmarshal([]byte(text), v.Addr().Interface())
+	for i := range fields {
+		if _, ok := fields[i].valueOf(v); ok {
+			fields[i].in(v).SetZero()
+		}
+	}
+	return err
+}
+
+func (e *lossless) loadRecord(v reflect.Value, x any, l *layout) error {
 	object, ok := x.(map[string]any)
 	if !ok {
 		return storedMisfit(v, x)
 	}
-	for i := range fields {
-		f := &fields[i]
+	if own := object[jsonMark]; own != nil && l.ownJSON {
+		if err := loadOwnJSON(v, own, l.fields); err != nil {
+			return err
+		}
+	}
+	for i := range l.fields {
+		f := &l.fields[i]
 		value, ok := object[f.column]
-		if !ok {
+		if !ok && !f.computed {
 			names := slices.Sorted(maps.Keys(object))
 			at, err := f.find(names)
 			if err != nil {

@@ -36,6 +36,11 @@ type sealed struct{ n int }
 func (s sealed) MarshalJSON() ([]byte, error)  { return json.Marshal(s.n) }
 func (s *sealed) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &s.n) }
 
+type ratio struct{ x float64 }
+
+func (r ratio) MarshalJSON() ([]byte, error)  { return json.Marshal(r.x) }
+func (r *ratio) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &r.x) }
+
 type chain struct{ Next *chain }
 
 func TestLosslessKeepsValues(t *testing.T) {
@@ -117,6 +122,9 @@ func TestLosslessErrors(t *testing.T) {
 		"[[1]] does not fit in map":             readStored[map[int]int](`[[1]]`),
 		"entry a: a does not fit in int":        readStored[map[int]int](`[["a",1]]`),
 		"does not fit in map[interface {}]int":  readStored[map[any]int](`[[{"$[]any":[]},1]]`),
+		"1 does not fit in string":              readStored[sealed](`{"$json":1}`),
+		"cannot unmarshal bool":                 readStored[sealed](`{"$json":"true"}`),
+		"unsupported value: NaN":                errorOf(appendLossless(ratio{math.NaN()})),
 		"or reset the application":              readStored[chain](`1`),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) {
