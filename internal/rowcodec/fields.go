@@ -75,10 +75,7 @@ func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 	if column == "" {
 		column, _, _ = strings.Cut(f.Tag.Get("json"), ",")
 	}
-	inner := f.Type
-	if inner.Kind() == reflect.Pointer {
-		inner = inner.Elem()
-	}
+	inner := pointee(f.Type)
 	embedded := f.Anonymous && isRecord(inner)
 	if column == "-" || !f.IsExported() && !embedded {
 		return computedField(f, embedded), nil
@@ -92,7 +89,18 @@ func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 		fields[i].promote(f)
 		fields[i].tag.optional = fields[i].tag.optional || t.optional
 	}
+	if hasOwnJSON(inner) { // the outer struct need not have these methods
+		fields = append(computedField(f, true), fields...)
+	}
 	return fields, err
+}
+
+// pointee returns the type that a pointer points to, or else t.
+func pointee(t reflect.Type) reflect.Type {
+	if t.Kind() == reflect.Pointer {
+		return t.Elem()
+	}
+	return t
 }
 
 // computedField returns a field without a column, if encoding/json would store it.

@@ -111,7 +111,7 @@ func (e *lossless) layoutOf(t reflect.Type) *layout {
 }
 
 func formOf(t reflect.Type) form {
-	switch p := reflect.PointerTo(t); {
+	switch {
 	case t == reflect.TypeFor[time.Time]():
 		return formTime
 	case t == reflect.TypeFor[time.Duration]():
@@ -120,7 +120,9 @@ func formOf(t reflect.Type) form {
 		return formDecimal
 	case isNullable(t):
 		return formNullable
-	case isText(t) && p.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+	case extendsText(t):
+		return formRecord
+	case hasText(t):
 		return formText
 	case hasHiddenFields(t) && isText(t) && !hasOwnJSON(t):
 		return unsupported
@@ -147,10 +149,54 @@ func formOfKind(t reflect.Type) form {
 	}[t.Kind()]
 }
 
-// hasOwnJSON reports whether a struct has JSON methods, and fields that only they may store.
+func hasText(t reflect.Type) bool {
+	return isText(t) && reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]())
+}
+
+func hasJSON(t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[interface {
+		json.Marshaler
+		json.Unmarshaler
+	}]())
+}
+
+// extendsText reports whether a struct has only exported fields, among them an embedded type such as time.Time. The text
+// methods that it gets from that type leave out its other fields.
+func extendsText(t reflect.Type) bool {
+	if t.Kind() != reflect.Struct || t.NumField() < 2 {
+		return false
+	}
+	embeds := false
+	for f := range t.Fields() {
+		if !f.IsExported() {
+			return false
+		}
+		embeds = embeds || f.Anonymous && hasText(pointee(f.Type))
+	}
+	return embeds
+}
+
+// textHolder returns the address of the value whose text methods store v. A struct that only wraps such a value may replace one
+// of the two methods, which then do not match.
+func textHolder(v reflect.Value) reflect.Value {
+	if t := v.Type(); t.Kind() == reflect.Struct && t.NumField() == 1 {
+		if f := t.Field(0); f.Anonymous && f.IsExported() && hasText(f.Type) {
+			return textHolder(v.Field(0))
+		}
+	}
+	return v.Addr()
+}
+
+// hasOwnJSON reports whether a struct has JSON methods, and fields that only they may store. An embedded type with JSON methods
+// is stored apart, with its fields.
 func hasOwnJSON(t reflect.Type) bool {
-	skipped := slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool { return f.Tag.Get("json") == "-" })
-	return (skipped || hasHiddenFields(t)) && decodesItself(t) && reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
+	return t.Kind() == reflect.Struct && hasJSON(t) && slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
+		if len(f.Index) > 1 && hasJSON(pointee(t.Field(f.Index[0]).Type)) {
+			return false
+		}
+		column, _, _ := strings.Cut(f.Tag.Get("row"), ",")
+		return !f.IsExported() && !f.Anonymous || f.Tag.Get("json") == "-" && (column == "" || column == "-")
+	})
 }
 
 func hasHiddenFields(t reflect.Type) bool {
@@ -242,7 +288,7 @@ func appendMarshaled(dst []byte, v reflect.Value) ([]byte, error) {
 	if v.IsZero() {
 		return append(dst, "{}"...), nil
 	}
-	m, _ := reflect.TypeAssert[encoding.TextMarshaler](v.Addr())
+	m, _ := reflect.TypeAssert[encoding.TextMarshaler](textHolder(v))
 	text, err := m.MarshalText()
 	return appendText(dst, string(text)), err
 }

@@ -127,7 +127,7 @@ func loadText(v reflect.Value, text string, f form) (err error) {
 	case formDuration:
 		*(*time.Duration)(at), err = time.ParseDuration(text)
 	case formText:
-		u, _ := reflect.TypeAssert[encoding.TextUnmarshaler](v.Addr())
+		u, _ := reflect.TypeAssert[encoding.TextUnmarshaler](textHolder(v))
 		err = u.UnmarshalText([]byte(text))
 	default:
 		if f != formFloat || !loadNumber(v, text, f) { // NaN and the infinities

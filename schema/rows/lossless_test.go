@@ -3,6 +3,7 @@ package rows_test
 import (
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"math"
 	"net/netip"
 	"reflect"
@@ -87,6 +88,48 @@ func TestLosslessKeepsValues(t *testing.T) {
 	keepsValue(t, []float64{math.Inf(1), math.Inf(-1), math.SmallestNonzeroFloat64})
 	keepsValue(t, []time.Time{time.UnixMilli(9223372036825200000).UTC(), time.Date(-44, 3, 15, 0, 0, 0, 1, time.UTC)})
 	keepsValue(t, "text")
+}
+
+// dateOnly replaces one of the text methods of time.Time.
+type dateOnly struct{ time.Time }
+
+func (d *dateOnly) UnmarshalText(b []byte) (err error) {
+	d.Time, err = time.Parse(time.DateOnly, string(b))
+	return err
+}
+
+// account has a column for each field, so storing it does not need its JSON methods.
+type account struct {
+	Hash string `row:"hash" json:"-"`
+}
+
+func (account) MarshalJSON() ([]byte, error) { return nil, errors.ErrUnsupported }
+func (*account) UnmarshalJSON([]byte) error  { return errors.ErrUnsupported }
+
+func TestLosslessDoesNotTrustPromotedMethods(t *testing.T) {
+	type nullTime struct {
+		time.Time
+		Valid bool
+	}
+	type endpoint struct {
+		*netip.Addr
+		Port int
+	}
+	type optional struct {
+		*sealed
+		ID int64
+	}
+	type both struct {
+		sealed
+		ratio
+	}
+	at := time.Unix(1, 2).UTC()
+	keepsValue(t, []nullTime{{}, {at, true}})
+	keepsValue(t, []endpoint{{nil, 1}, {new(netip.IPv6Loopback()), 2}})
+	keepsValue(t, []dateOnly{{}, {at}})
+	keepsValue(t, []optional{{nil, 1}, {&sealed{}, 2}, {&sealed{3}, 3}})
+	keepsValue(t, both{sealed{1}, ratio{2}})
+	keepsValue(t, account{"x"})
 }
 
 func TestLosslessBytesAreStable(t *testing.T) {
