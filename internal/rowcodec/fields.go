@@ -81,18 +81,22 @@ func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 		return computedField(f, embedded), nil
 	}
 	t, err := parseTag(options)
+	whole := []field{{name: f.Name, column: cmp.Or(column, snakeCase(f.Name)), index: f.Index, offset: f.Offset, typ: f.Type, tag: t}}
 	if err != nil || !embedded || column != "" {
-		return []field{{name: f.Name, column: cmp.Or(column, snakeCase(f.Name)), index: f.Index, offset: f.Offset, typ: f.Type, tag: t}}, err
+		return whole, err
 	}
 	fields, err := storedFields(inner, outer...)
 	for i := range fields {
 		fields[i].promote(f)
 		fields[i].tag.optional = fields[i].tag.optional || t.optional
 	}
-	if hasOwnJSON(inner) { // the outer struct need not have these methods
-		fields = append(computedField(f, true), fields...)
+	if !hasOwnJSON(inner) {
+		return fields, err
 	}
-	return fields, err
+	if len(fields) == 0 { // it has a value but no columns, so it would stay zero
+		return whole, err
+	}
+	return append(computedField(f, true), fields...), err // the outer struct need not have its JSON methods
 }
 
 // pointee returns the type that a pointer points to, or else t.

@@ -106,6 +106,15 @@ type account struct {
 func (account) MarshalJSON() ([]byte, error) { return nil, errors.ErrUnsupported }
 func (*account) UnmarshalJSON([]byte) error  { return errors.ErrUnsupported }
 
+// quantity has a column, and state that only its JSON shows.
+type quantity struct {
+	Unit string
+	n    int
+}
+
+func (s quantity) MarshalJSON() ([]byte, error)  { return json.Marshal(s.n) }
+func (s *quantity) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &s.n) }
+
 func TestLosslessDoesNotTrustPromotedMethods(t *testing.T) {
 	type nullTime struct {
 		time.Time
@@ -130,6 +139,22 @@ func TestLosslessDoesNotTrustPromotedMethods(t *testing.T) {
 	keepsValue(t, []optional{{nil, 1}, {&sealed{}, 2}, {&sealed{3}, 3}})
 	keepsValue(t, both{sealed{1}, ratio{2}})
 	keepsValue(t, account{"x"})
+	type tagged struct {
+		Tag string
+		quantity
+	}
+	keepsValue(t, tagged{"a", quantity{"b", 1}})
+}
+
+func TestEmbeddedTypeWithoutExportedFieldsIsAColumn(t *testing.T) {
+	type row struct {
+		sealed
+		ID int64
+	}
+	got, err := rows.Serde[row]().Decode("t", []byte(`{"id":1,"sealed":7}`))
+	if err == nil || !strings.Contains(err.Error(), "field sealed") {
+		t.Errorf("got %+v, %v", got, err)
+	}
 }
 
 func TestLosslessBytesAreStable(t *testing.T) {
