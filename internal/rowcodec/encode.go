@@ -63,11 +63,12 @@ func (d describer) nullable(t reflect.Type, tg tag) (*data.Schema, getter, error
 	if t.Kind() == reflect.Pointer {
 		inner = t.Elem()
 	} else {
-		inner, open = inner.Field(0).Type, func(v reflect.Value) reflect.Value {
-			if !v.Field(1).Bool() {
-				return reflect.Value{}
+		held, _ := nullableFields(t)
+		inner, open = held.Type, func(v reflect.Value) reflect.Value {
+			if value, valid := nullableParts(v); valid.Bool() {
+				return value
 			}
-			return v.Field(0)
+			return reflect.Value{}
 		}
 	}
 	s, get, err := d.describe(inner, tg)

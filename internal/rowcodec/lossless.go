@@ -226,7 +226,8 @@ func (e *lossless) appendValue(dst []byte, v reflect.Value, depth int) ([]byte, 
 	case formPointer:
 		return e.appendValue(dst, v.Elem(), depth)
 	case formNullable:
-		return e.appendValue(dst, v.Field(0), depth)
+		value, _ := nullableParts(v)
+		return e.appendValue(dst, value, depth)
 	case formAny:
 		return e.appendDynamic(dst, v.Elem(), depth)
 	case formList:
@@ -244,7 +245,8 @@ func (e *lossless) appendValue(dst []byte, v reflect.Value, depth int) ([]byte, 
 
 func isNull(v reflect.Value, l *layout) bool {
 	if l.form == formNullable {
-		return !v.Field(1).Bool()
+		_, valid := nullableParts(v)
+		return !valid.Bool()
 	}
 	return (l.form == formPointer || canBeNil(v.Type())) && v.IsNil()
 }

@@ -48,8 +48,9 @@ func (e *lossless) load(v reflect.Value, x any) error {
 		v.Set(reflect.New(t.Elem()))
 		return e.load(v.Elem(), x)
 	case formNullable:
-		v.Field(1).SetBool(true)
-		return e.load(v.Field(0), x)
+		value, valid := nullableParts(v)
+		valid.SetBool(true)
+		return e.load(value, x)
 	case formAny:
 		return e.loadDynamic(v, x)
 	case formList:

@@ -129,10 +129,10 @@ func (c compiler) plan(s *data.Schema, t reflect.Type, tg tag) (*Plan, error) {
 	if c.depth++; c.depth > maxDepth {
 		return nil, errRecursive
 	}
-	if t.Kind() == reflect.Pointer || isNullable(t) {
+	if t.Kind() == reflect.Pointer || isNullable(t) && !c.leavesToJSON(t) {
 		return c.nullable(s, t, tg)
 	}
-	p := &Plan{Schema: s, typ: t, toast: c.toast, Nullable: tg.optional || canBeNil(t)}
+	p := &Plan{Schema: s, typ: t, toast: c.toast, Nullable: tg.optional || canBeNil(t) || isNullable(t)}
 	if err := c.fill(p, tg); err != nil {
 		return nil, err
 	}
@@ -151,6 +151,8 @@ func (c compiler) plan(s *data.Schema, t reflect.Type, tg tag) (*Plan, error) {
 	return p, nil
 }
 
+func (c compiler) leavesToJSON(t reflect.Type) bool { return c.structs != nil && decodesItself(t) }
+
 func canBeNil(t reflect.Type) bool {
 	return isAny(t) || t.Kind() == reflect.Slice || t.Kind() == reflect.Map
 }
@@ -158,7 +160,7 @@ func canBeNil(t reflect.Type) bool {
 // fill gives a plan its setters, or the plans of its parts.
 func (c compiler) fill(p *Plan, tg tag) error {
 	switch s, t := p.Schema, p.typ; {
-	case c.structs != nil && decodesItself(t):
+	case c.leavesToJSON(t):
 		p.value = p.unmarshal
 	case s != nil && s.Name == connectjson.UntypedName:
 		p.intoUntyped(tg)
@@ -214,8 +216,9 @@ func (c compiler) nullable(s *data.Schema, t reflect.Type, tg tag) (*Plan, error
 	if t.Kind() == reflect.Pointer {
 		inner, enter = t.Elem(), allocate(t.Elem())
 	} else {
-		inner = t.Field(0).Type
-		valid := Column{offset: t.Field(1).Offset}
+		value, flag := nullableFields(t)
+		inner = value.Type
+		valid := Column{offset: flag.Offset}
 		enter = func(at Pointer) Pointer {
 			*(*bool)(valid.In(at)) = true
 			return at

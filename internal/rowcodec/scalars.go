@@ -338,10 +338,5 @@ func isText(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
 }
 
-// isNullable reports whether t is one of the Null types of database/sql, which hold a value and the field Valid.
-func isNullable(t reflect.Type) bool {
-	return t.PkgPath() == "database/sql" && strings.HasPrefix(t.Name(), "Null")
-}
-
 // isRecord reports whether t is a struct whose fields are columns.
 func isRecord(t reflect.Type) bool { return t.Kind() == reflect.Struct && !isText(t) && !isNullable(t) }
