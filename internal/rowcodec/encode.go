@@ -34,6 +34,8 @@ func (d describer) describe(t reflect.Type, tg tag) (*data.Schema, getter, error
 	switch {
 	case t.Kind() == reflect.Pointer || isNullable(t):
 		return d.nullable(t, tg)
+	case extendsText(t):
+		return nil, nil, embeddedTextError(t)
 	case t == reflect.TypeFor[time.Time]():
 		s, get := describeTime(tg)
 		return s, get, nil

@@ -161,9 +161,9 @@ func hasJSON(t reflect.Type) bool {
 }
 
 // extendsText reports whether a struct has only exported fields, among them an embedded type such as time.Time. The text
-// methods that it gets from that type leave out its other fields.
+// methods that it gets from that type leave out its other fields, and fail on a nil pointer.
 func extendsText(t reflect.Type) bool {
-	if t.Kind() != reflect.Struct || t.NumField() < 2 {
+	if t.Kind() != reflect.Struct || t.NumField() == 1 && t.Field(0).Type.Kind() != reflect.Pointer {
 		return false
 	}
 	embeds := false
@@ -174,6 +174,11 @@ func extendsText(t reflect.Type) bool {
 		embeds = embeds || f.Anonymous && hasText(pointee(f.Type))
 	}
 	return embeds
+}
+
+func embeddedTextError(t reflect.Type) error {
+	return fmt.Errorf("%v embeds a type such as time.Time, whose text does not stand for the whole struct; "+
+		"give that field a name, or use its type directly", t)
 }
 
 // textHolder returns the address of the value whose text methods store v. A struct that only wraps such a value may replace one

@@ -165,6 +165,8 @@ func (c compiler) fill(p *Plan, tg tag) error {
 	case s != nil && s.Name == connectjson.UntypedName:
 		p.intoUntyped(tg)
 	case isAny(t):
+	case extendsText(t):
+		return embeddedTextError(t)
 	case isUnion(s) && !isRecord(t):
 		return c.union(p, tg)
 	case !p.scalar(t, tg):

@@ -53,7 +53,11 @@ func (p *Plan) scalar(t reflect.Type, tg tag) bool {
 			u, _ := reflect.TypeAssert[encoding.TextUnmarshaler](reflect.NewAt(t, at))
 			return u.UnmarshalText(b)
 		}
-		p.decimal = func(at Pointer, d data.Decimal) error { return p.text(at, []byte(d.String())) }
+		unmarshal := p.text
+		p.decimal = func(at Pointer, d data.Decimal) error { return unmarshal(at, []byte(d.String())) }
+		if tg.scaled && tg.encoding == asBase64 && p.Schema == nil { // base64 may look like a number
+			p.exact(tg)
+		}
 	case !p.basic(t, tg):
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"math"
+	"math/big"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -144,6 +145,34 @@ func TestLosslessDoesNotTrustPromotedMethods(t *testing.T) {
 		quantity
 	}
 	keepsValue(t, tagged{"a", quantity{"b", 1}})
+}
+
+func TestColumnDoesNotTrustPromotedText(t *testing.T) {
+	type amount struct{ *big.Int }
+	type stamp struct {
+		time.Time
+		Valid bool
+	}
+	keepsValue(t, []amount{{}, {big.NewInt(12)}})
+	for _, err := range []error{
+		errorOf(rows.Serde[struct{ A amount }]().Decode("t", []byte(`{"a":"12"}`))),
+		errorOf(rows.Serde[struct{ A stamp }]().Decode("t", []byte(`{"a":"2020-01-02T03:04:05Z"}`))),
+		errorOf(rows.Serde[struct{ A stamp }]().Append(nil, "t", struct{ A stamp }{})),
+		errorOf(rows.Serde[stamp]().Append(nil, "t", stamp{})),
+	} {
+		if err == nil || !strings.Contains(err.Error(), "give that field a name") {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestTextTypeReadsDecimalInBase64(t *testing.T) {
+	type row struct {
+		Total big.Rat `row:",scale=2,base64"`
+	}
+	if got, err := rows.Serde[row]().Decode("t", []byte(`{"total":"1500"}`)); err != nil || got.Total.FloatString(2) != "-26467.32" {
+		t.Errorf("got %v, %v", &got.Total, err)
+	}
 }
 
 func TestEmbeddedTypeWithoutExportedFieldsIsAColumn(t *testing.T) {
