@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/rowcodec/gotype"
 	"github.com/weirstream/weir/internal/toast"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -34,7 +35,7 @@ func documentSetter(t reflect.Type, tg tag) func(Pointer, []byte) error {
 
 // intoUntyped reads a value that its schema gives no type. A string takes what is not a JSON string as JSON text.
 func (p *Plan) intoUntyped(tg tag) {
-	set, isString := documentSetter(p.typ, tg), p.typ.Kind() == reflect.String && !isText(p.typ)
+	set, isString := documentSetter(p.typ, tg), p.typ.Kind() == reflect.String && !gotype.IsText(p.typ)
 	p.value = func(at Pointer, v any) error {
 		text, _ := v.(string)
 		if isString && (text == "" || text[0] != '"') {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/internal/connectjson"
 	"github.com/weirstream/weir/internal/retype"
+	"github.com/weirstream/weir/internal/rowcodec/gotype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -32,9 +33,9 @@ func (d describer) describe(t reflect.Type, tg tag) (*data.Schema, getter, error
 		return nil, nil, errRecursive
 	}
 	switch {
-	case t.Kind() == reflect.Pointer || isNullable(t):
+	case t.Kind() == reflect.Pointer || gotype.IsNullable(t):
 		return d.nullable(t, tg)
-	case extendsText(t):
+	case gotype.ExtendsText(t):
 		return nil, nil, embeddedTextError(t)
 	case t == reflect.TypeFor[time.Time]():
 		s, get := describeTime(tg)
@@ -42,7 +43,7 @@ func (d describer) describe(t reflect.Type, tg tag) (*data.Schema, getter, error
 	case t == reflect.TypeFor[data.Decimal]():
 		s, get := d.decimal(tg)
 		return s, get, nil
-	case isText(t) && reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+	case gotype.IsText(t) && reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]()):
 		return &data.Schema{Kind: data.String}, func(v reflect.Value) (any, error) {
 			m, _ := reflect.TypeAssert[encoding.TextMarshaler](v.Addr())
 			text, err := m.MarshalText()
@@ -65,9 +66,9 @@ func (d describer) nullable(t reflect.Type, tg tag) (*data.Schema, getter, error
 	if t.Kind() == reflect.Pointer {
 		inner = t.Elem()
 	} else {
-		held, _ := nullableFields(t)
+		held, _ := gotype.NullableFields(t)
 		inner, open = held.Type, func(v reflect.Value) reflect.Value {
-			if value, valid := nullableParts(v); valid.Bool() {
+			if value, valid := gotype.NullableParts(v); valid.Bool() {
 				return value
 			}
 			return reflect.Value{}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/weirstream/weir/internal/rowcodec/gotype"
 )
 
 // field is a field of a Go struct that stands for a column.
@@ -75,7 +77,7 @@ func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 	if column == "" {
 		column, _, _ = strings.Cut(f.Tag.Get("json"), ",")
 	}
-	inner := pointee(f.Type)
+	inner := gotype.Pointee(f.Type)
 	embedded := f.Anonymous && isRecord(inner)
 	if column == "-" || !f.IsExported() && !embedded {
 		return computedField(f, embedded), nil
@@ -90,21 +92,13 @@ func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 		fields[i].promote(f)
 		fields[i].tag.optional = fields[i].tag.optional || t.optional
 	}
-	if !hasOwnJSON(inner) {
+	if !gotype.HasOwnJSON(inner) {
 		return fields, err
 	}
 	if len(fields) == 0 { // it has a value but no columns, so it would stay zero
 		return whole, err
 	}
 	return append(computedField(f, true), fields...), err // the outer struct need not have its JSON methods
-}
-
-// pointee returns the type that a pointer points to, or else t.
-func pointee(t reflect.Type) reflect.Type {
-	if t.Kind() == reflect.Pointer {
-		return t.Elem()
-	}
-	return t
 }
 
 // computedField returns a field without a column, if encoding/json would store it.

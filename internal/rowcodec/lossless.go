@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/rowcodec/gotype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -97,7 +98,7 @@ func (e *lossless) layoutOf(t reflect.Type) *layout {
 	l := &layout{form: formOf(t), mark: "$" + strings.ReplaceAll(t.String(), "interface {}", "any")}
 	if l.form == formRecord {
 		l.fields, l.err = storedFields(t)
-		l.ownJSON = hasOwnJSON(t)
+		l.ownJSON = gotype.HasOwnJSON(t)
 	}
 	if l.form == unsupported || l.form == formRecord && l.err == nil && len(l.fields) == 0 && t.NumField() > 0 && !l.ownJSON {
 		l.err = fmt.Errorf(`%v cannot be stored; give it MarshalText and UnmarshalText, or skip the field with the tag json:"-"`, t)
@@ -118,13 +119,13 @@ func formOf(t reflect.Type) form {
 		return formDuration
 	case t == reflect.TypeFor[data.Decimal]():
 		return formDecimal
-	case isNullable(t):
+	case gotype.IsNullable(t):
 		return formNullable
-	case extendsText(t):
+	case gotype.ExtendsText(t):
 		return formRecord
-	case hasText(t):
+	case gotype.HasText(t):
 		return formText
-	case hasHiddenFields(t) && isText(t) && !hasOwnJSON(t):
+	case gotype.HasHiddenFields(t) && gotype.IsText(t) && !gotype.HasOwnJSON(t):
 		return unsupported
 	}
 	return formOfKind(t)
@@ -149,65 +150,9 @@ func formOfKind(t reflect.Type) form {
 	}[t.Kind()]
 }
 
-func hasText(t reflect.Type) bool {
-	return isText(t) && reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]())
-}
-
-func hasJSON(t reflect.Type) bool {
-	return reflect.PointerTo(t).Implements(reflect.TypeFor[interface {
-		json.Marshaler
-		json.Unmarshaler
-	}]())
-}
-
-// extendsText reports whether a struct has only exported fields, among them an embedded type such as time.Time. The text
-// methods that it gets from that type leave out its other fields, and fail on a nil pointer.
-func extendsText(t reflect.Type) bool {
-	if t.Kind() != reflect.Struct || t.NumField() == 1 && t.Field(0).Type.Kind() != reflect.Pointer {
-		return false
-	}
-	embeds := false
-	for f := range t.Fields() {
-		if !f.IsExported() {
-			return false
-		}
-		embeds = embeds || f.Anonymous && hasText(pointee(f.Type))
-	}
-	return embeds
-}
-
 func embeddedTextError(t reflect.Type) error {
 	return fmt.Errorf("%v embeds a type such as time.Time, whose text does not stand for the whole struct; "+
 		"give that field a name, or use its type directly", t)
-}
-
-// textHolder returns the address of the value whose text methods store v. A struct that only wraps such a value may replace one
-// of the two methods, which then do not match.
-func textHolder(v reflect.Value) reflect.Value {
-	if t := v.Type(); t.Kind() == reflect.Struct && t.NumField() == 1 {
-		if f := t.Field(0); f.Anonymous && f.IsExported() && hasText(f.Type) {
-			return textHolder(v.Field(0))
-		}
-	}
-	return v.Addr()
-}
-
-// hasOwnJSON reports whether a struct has JSON methods, and fields that only they may store. An embedded type with JSON methods
-// is stored apart, with its fields.
-func hasOwnJSON(t reflect.Type) bool {
-	return t.Kind() == reflect.Struct && hasJSON(t) && slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
-		if len(f.Index) > 1 && hasJSON(pointee(t.Field(f.Index[0]).Type)) {
-			return false
-		}
-		column, _, _ := strings.Cut(f.Tag.Get("row"), ",")
-		return !f.IsExported() && !f.Anonymous || f.Tag.Get("json") == "-" && (column == "" || column == "-")
-	})
-}
-
-func hasHiddenFields(t reflect.Type) bool {
-	return t.Kind() == reflect.Struct && slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
-		return !f.IsExported() && !f.Anonymous
-	})
 }
 
 // AppendLossless appends an addressable value in the lossless encoding, which Decode also reads.
@@ -231,7 +176,7 @@ func (e *lossless) appendValue(dst []byte, v reflect.Value, depth int) ([]byte, 
 	case formPointer:
 		return e.appendValue(dst, v.Elem(), depth)
 	case formNullable:
-		value, _ := nullableParts(v)
+		value, _ := gotype.NullableParts(v)
 		return e.appendValue(dst, value, depth)
 	case formAny:
 		return e.appendDynamic(dst, v.Elem(), depth)
@@ -250,7 +195,7 @@ func (e *lossless) appendValue(dst []byte, v reflect.Value, depth int) ([]byte, 
 
 func isNull(v reflect.Value, l *layout) bool {
 	if l.form == formNullable {
-		_, valid := nullableParts(v)
+		_, valid := gotype.NullableParts(v)
 		return !valid.Bool()
 	}
 	return (l.form == formPointer || canBeNil(v.Type())) && v.IsNil()
@@ -295,7 +240,7 @@ func appendMarshaled(dst []byte, v reflect.Value) ([]byte, error) {
 	if v.IsZero() {
 		return append(dst, "{}"...), nil
 	}
-	m, _ := reflect.TypeAssert[encoding.TextMarshaler](textHolder(v))
+	m, _ := reflect.TypeAssert[encoding.TextMarshaler](gotype.TextHolder(v))
 	text, err := m.MarshalText()
 	return appendText(dst, string(text)), err
 }

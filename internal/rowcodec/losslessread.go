@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/weirstream/weir/internal/rowcodec/gotype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -48,7 +49,7 @@ func (e *lossless) load(v reflect.Value, x any) error {
 		v.Set(reflect.New(t.Elem()))
 		return e.load(v.Elem(), x)
 	case formNullable:
-		value, valid := nullableParts(v)
+		value, valid := gotype.NullableParts(v)
 		valid.SetBool(true)
 		return e.load(value, x)
 	case formAny:
@@ -128,7 +129,7 @@ func loadText(v reflect.Value, text string, f form) (err error) {
 	case formDuration:
 		*(*time.Duration)(at), err = time.ParseDuration(text)
 	case formText:
-		u, _ := reflect.TypeAssert[encoding.TextUnmarshaler](textHolder(v))
+		u, _ := reflect.TypeAssert[encoding.TextUnmarshaler](gotype.TextHolder(v))
 		err = u.UnmarshalText([]byte(text))
 	default:
 		if f != formFloat || !loadNumber(v, text, f) { // NaN and the infinities

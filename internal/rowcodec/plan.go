@@ -15,6 +15,7 @@ import (
 	"unsafe"
 
 	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/rowcodec/gotype"
 	"github.com/weirstream/weir/internal/toast"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -129,10 +130,10 @@ func (c compiler) plan(s *data.Schema, t reflect.Type, tg tag) (*Plan, error) {
 	if c.depth++; c.depth > maxDepth {
 		return nil, errRecursive
 	}
-	if t.Kind() == reflect.Pointer || isNullable(t) && !c.leavesToJSON(t) {
+	if t.Kind() == reflect.Pointer || gotype.IsNullable(t) && !c.leavesToJSON(t) {
 		return c.nullable(s, t, tg)
 	}
-	p := &Plan{Schema: s, typ: t, toast: c.toast, Nullable: tg.optional || canBeNil(t) || isNullable(t)}
+	p := &Plan{Schema: s, typ: t, toast: c.toast, Nullable: tg.optional || canBeNil(t) || gotype.IsNullable(t)}
 	if err := c.fill(p, tg); err != nil {
 		return nil, err
 	}
@@ -165,7 +166,7 @@ func (c compiler) fill(p *Plan, tg tag) error {
 	case s != nil && s.Name == connectjson.UntypedName:
 		p.intoUntyped(tg)
 	case isAny(t):
-	case extendsText(t):
+	case gotype.ExtendsText(t):
 		return embeddedTextError(t)
 	case isUnion(s) && !isRecord(t):
 		return c.union(p, tg)
@@ -218,7 +219,7 @@ func (c compiler) nullable(s *data.Schema, t reflect.Type, tg tag) (*Plan, error
 	if t.Kind() == reflect.Pointer {
 		inner, enter = t.Elem(), allocate(t.Elem())
 	} else {
-		value, flag := nullableFields(t)
+		value, flag := gotype.NullableFields(t)
 		inner = value.Type
 		valid := Column{offset: flag.Offset}
 		enter = func(at Pointer) Pointer {

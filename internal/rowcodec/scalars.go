@@ -16,6 +16,7 @@ import (
 
 	"github.com/weirstream/weir/internal/connectjson"
 	"github.com/weirstream/weir/internal/retype"
+	"github.com/weirstream/weir/internal/rowcodec/gotype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -47,7 +48,7 @@ func (p *Plan) scalar(t reflect.Type, tg tag) bool {
 		p.intoDuration(unitOf(p.Schema, tg))
 	case t == reflect.TypeFor[data.Decimal]():
 		p.intoDecimal(tg)
-	case isText(t):
+	case gotype.IsText(t):
 		p.basic(t, tg) // an enumeration may be a number in the record
 		p.text = func(at Pointer, b []byte) error {
 			u, _ := reflect.TypeAssert[encoding.TextUnmarshaler](reflect.NewAt(t, at))
@@ -61,7 +62,7 @@ func (p *Plan) scalar(t reflect.Type, tg tag) bool {
 	case !p.basic(t, tg):
 		return false
 	}
-	if p.Schema != nil && p.Schema.Params[retype.AvroParam] == "uuid" && (isText(t) || t.Kind() == reflect.String) {
+	if p.Schema != nil && p.Schema.Params[retype.AvroParam] == "uuid" && (gotype.IsText(t) || t.Kind() == reflect.String) {
 		p.bytes = p.uuidAsText
 	}
 	return true
@@ -338,9 +339,7 @@ func isBytes(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8
 }
 
-func isText(t reflect.Type) bool {
-	return reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
-}
-
 // isRecord reports whether t is a struct whose fields are columns.
-func isRecord(t reflect.Type) bool { return t.Kind() == reflect.Struct && !isText(t) && !isNullable(t) }
+func isRecord(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && !gotype.IsText(t) && !gotype.IsNullable(t)
+}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/weirstream/weir/internal/rowcodec/gotype"
 	"github.com/weirstream/weir/internal/toast"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -266,7 +267,7 @@ func (t *Target) storeNull(at Pointer) error {
 	switch {
 	case t.isChange:
 		return put(t.changeField("Op").In(at), "d")
-	case t.typ != t.inner, canBeNil(t.typ), isNullable(t.typ):
+	case t.typ != t.inner, canBeNil(t.typ), gotype.IsNullable(t.typ):
 		return nil
 	}
 	return errNoRow
