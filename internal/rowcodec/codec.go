@@ -112,7 +112,11 @@ func (c *Codec) newWriter() (*writer, error) {
 	if c.err != nil {
 		return nil, c.err
 	}
-	s, get, err := describer{key: c.settings.Key}.describe(c.target.typ, tag{})
+	d := describer{key: c.settings.Key, rows: 1}
+	if c.target.isChange {
+		d.rows++
+	}
+	s, get, err := d.describe(c.target.typ, tag{})
 	if err != nil {
 		return nil, err
 	}

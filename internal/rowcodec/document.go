@@ -33,6 +33,11 @@ func documentSetter(t reflect.Type, tg tag) func(Pointer, []byte) error {
 	}
 }
 
+// misreadAsDocument reports whether reading a column as the JSON of t would leave it null, or take base64 for a number.
+func misreadAsDocument(t reflect.Type, tg tag) bool {
+	return gotype.IsSQLWrapper(t) && (tg.scaled || !decodesItself(t))
+}
+
 // intoUntyped reads a value that its schema gives no type. A string takes what is not a JSON string as JSON text.
 func (p *Plan) intoUntyped(tg tag) {
 	set, isString := documentSetter(p.typ, tg), p.typ.Kind() == reflect.String && !gotype.IsText(p.typ)
@@ -56,7 +61,13 @@ func decodesItself(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
 }
 
-func (p *Plan) unmarshal(at Pointer, v any) error {
+func (p *Plan) unmarshal(at Pointer, v any) (err error) {
+	// Package reflect does not tell a struct's own method from one that it gets from an embedded pointer, which is nil.
+	defer func() {
+		if r := recover(); r != nil {
+			err = fmt.Errorf("UnmarshalJSON of %v panicked: %v; if the type embeds a pointer, use that pointer's type directly", p.typ, r)
+		}
+	}()
 	text, err := json.Marshal(v)
 	if err != nil {
 		return err

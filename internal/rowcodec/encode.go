@@ -26,6 +26,7 @@ type getter func(reflect.Value) (any, error)
 type describer struct {
 	key   bool // equal numbers must have equal bytes
 	depth int
+	rows  int // how many more levels of structs are rows, and not the values of columns
 }
 
 func (d describer) describe(t reflect.Type, tg tag) (*data.Schema, getter, error) {
@@ -43,7 +44,7 @@ func (d describer) describe(t reflect.Type, tg tag) (*data.Schema, getter, error
 	case t == reflect.TypeFor[data.Decimal]():
 		s, get := d.decimal(tg)
 		return s, get, nil
-	case gotype.IsText(t) && reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+	case gotype.HasText(t):
 		return &data.Schema{Kind: data.String}, func(v reflect.Value) (any, error) {
 			m, _ := reflect.TypeAssert[encoding.TextMarshaler](v.Addr())
 			text, err := m.MarshalText()
@@ -231,6 +232,9 @@ func (d describer) decimal(tg tag) (*data.Schema, getter) {
 
 // record leaves the schema without a name, so that renaming a Go type does not change the bytes of a key.
 func (d describer) record(t reflect.Type) (*data.Schema, getter, error) {
+	if d.rows--; gotype.IsSQLWrapper(t) || d.rows < 0 && gotype.IsSQLValue(t) {
+		return nil, nil, sqlValueError(t)
+	}
 	fields, err := fieldsOf(t)
 	if err != nil {
 		return nil, nil, err

@@ -155,6 +155,11 @@ func embeddedTextError(t reflect.Type) error {
 		"give that field a name, or use its type directly", t)
 }
 
+func sqlValueError(t reflect.Type) error {
+	return fmt.Errorf("%v has a Scan or Value method, which rows does not call; use the type of the column's value, "+
+		"such as data.Decimal, time.Time, string or json.RawMessage, in a pointer or sql.Null if it may be null", t)
+}
+
 // AppendLossless appends an addressable value in the lossless encoding, which Decode also reads.
 func (c *Codec) AppendLossless(dst []byte, v reflect.Value) ([]byte, error) {
 	out, err := c.target.lossless.appendValue(append(dst, `["`+losslessMark+`",`...), v, 0)

@@ -170,7 +170,10 @@ func (c compiler) fill(p *Plan, tg tag) error {
 		return embeddedTextError(t)
 	case isUnion(s) && !isRecord(t):
 		return c.union(p, tg)
-	case !p.scalar(t, tg):
+	case p.scalar(t, tg):
+	case c.structs == nil && misreadAsDocument(t, tg):
+		return sqlValueError(t)
+	default:
 		return c.composite(p, tg)
 	}
 	return nil
@@ -220,7 +223,9 @@ func (c compiler) nullable(s *data.Schema, t reflect.Type, tg tag) (*Plan, error
 		inner, enter = t.Elem(), allocate(t.Elem())
 	} else {
 		value, flag := gotype.NullableFields(t)
-		inner = value.Type
+		if inner = value.Type; c.structs != nil && isRecord(inner) { // read as the value, such an object would leave zeros
+			return nil, fmt.Errorf("JSON may hold a %v as its value or as an object with the member Valid; use a pointer or a plain struct", t)
+		}
 		valid := Column{offset: flag.Offset}
 		enter = func(at Pointer) Pointer {
 			*(*bool)(valid.In(at)) = true

@@ -2,8 +2,11 @@ package rows_test
 
 import (
 	"database/sql"
+	"database/sql/driver"
 	"encoding/json"
+	"math/big"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,5 +72,84 @@ func TestTypesLikeSQLNull(t *testing.T) {
 	readsAs(t, json.RawMessage(`[5,null]`), []deletedAt{{at, true}, {}})
 	if got, err := rows.Serde[struct{ At clock }]().Decode("t", []byte(`{"at":5}`)); err == nil {
 		t.Errorf("a number without a unit is read as %+v", got)
+	}
+}
+
+// shownText only changes how it is written as JSON.
+type shownText struct{ sql.NullString }
+
+func (s shownText) MarshalJSON() ([]byte, error) { return json.Marshal(s.String) }
+
+func TestNullTypeWithOnlyMarshalJSON(t *testing.T) {
+	plain, row := struct{ Note *string }{new("a")}, struct{ Note shownText }{shownText{sql.NullString{String: "a", Valid: true}}}
+	readsAs(t, plain, row)
+	readsAs(t, row, plain)
+}
+
+// place is what a program keeps in a JSON column.
+type place struct{ City string }
+
+func (p place) Value() (driver.Value, error) { return json.Marshal(p) }
+
+// numeric is a number in parts.
+type numeric struct {
+	Digits, Exp int64
+	Valid       bool
+}
+
+func (*numeric) Scan(any) error                 { return nil }
+func (n *numeric) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &n.Digits) }
+
+func TestOtherSQLValuesAreRefused(t *testing.T) {
+	type scaled struct {
+		A numeric `row:",scale=2,base64"`
+	}
+	for i, err := range []error{
+		errorOf(rows.Serde[struct{ A numeric }]().Append(nil, "t", struct{ A numeric }{})),
+		errorOf(rows.Serde[struct{ A []*place }]().Append(nil, "t", struct{ A []*place }{})),
+		errorOf(rows.Serde[rows.Change[struct{ A place }]]().Append(nil, "t", rows.Change[struct{ A place }]{})),
+		errorOf(rows.Serde[struct{ A clock }]().Decode("t", []byte(`{"a":"{}"}`))),
+		errorOf(rows.Serde[scaled]().Decode("t", []byte(`{"a":"1500"}`))),
+	} {
+		if err == nil || !strings.Contains(err.Error(), "field A") || !strings.Contains(err.Error(), "such as data.Decimal") {
+			t.Errorf("%d: got %v", i, err)
+		}
+	}
+	if key, err := rows.Serde[numeric]().Append(nil, "t", numeric{}); err == nil {
+		t.Errorf("a key is written as %s", key)
+	}
+}
+
+func TestRowsMayHaveSQLMethods(t *testing.T) {
+	type note struct {
+		ID             int64
+		sql.NullString `row:"text"`
+	}
+	oslo := place{"Oslo"}
+	readsAs(t, oslo, oslo)
+	readsAs(t, rows.Change[place]{Op: rows.Create, After: &oslo}, oslo)
+	readsAs(t, struct{ A json.RawMessage }{[]byte(`{"city":"Oslo"}`)}, struct{ A place }{oslo})
+	readsAs(t, struct{ A note }{note{ID: 1}}, struct{ A note }{note{ID: 1}})
+}
+
+// jsonColumnError returns the error of reading a JSON column into a field A of type T.
+func jsonColumnError[T any](t *testing.T, document string) error {
+	t.Helper()
+	b, err := rows.Serde[struct{ A json.RawMessage }]().Append(nil, "t", struct{ A json.RawMessage }{[]byte(document)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return errorOf(rows.Serde[struct{ A T }]().Decode("t", b))
+}
+
+func TestWrappersThatJSONColumnsRefuse(t *testing.T) {
+	type amount struct{ *big.Int }
+	for want, err := range map[string]error{
+		"embeds a pointer": jsonColumnError[[]amount](t, `[12]`),
+		"member Valid":     jsonColumnError[[]sql.Null[place]](t, `[{"V":{"City":"Oslo"},"Valid":true}]`),
+	} {
+		if err == nil || !strings.Contains(err.Error(), "field A") || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
 	}
 }

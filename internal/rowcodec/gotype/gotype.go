@@ -2,12 +2,19 @@
 package gotype
 
 import (
+	"database/sql/driver"
 	"encoding"
 	"encoding/json"
 	"reflect"
 	"slices"
 	"strings"
 )
+
+// scanner is sql.Scanner, without the import.
+type scanner interface{ Scan(src any) error }
+
+// has reports whether a pointer to t implements I.
+func has[I any](t reflect.Type) bool { return reflect.PointerTo(t).Implements(reflect.TypeFor[I]()) }
 
 // IsNullable reports whether t holds a value and the field Valid, as the Null types of database/sql do. The text methods of such
 // a type cannot stand for it, because text has no null.
@@ -18,15 +25,33 @@ func IsNullable(t reflect.Type) bool {
 	case t.PkgPath() == "database/sql":
 		return strings.HasPrefix(t.Name(), "Null")
 	case t.NumField() == 1: // without methods of its own it is a row of one column
-		return t.Field(0).Anonymous && IsNullable(t.Field(0).Type) &&
-			(IsText(t) || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()))
-	case t.NumField() != 2 || !reflect.PointerTo(t).Implements(reflect.TypeFor[interface{ Scan(src any) error }]()):
+		return embedsNullable(t.Field(0)) && (IsText(t) || has[json.Unmarshaler](t) || has[json.Marshaler](t))
+	case t.NumField() != 2 || !has[scanner](t):
 		return false
 	}
 	// A field with another name than its type's, such as Microseconds, is not simply the column's value.
 	value, valid := t.Field(0), t.Field(1)
 	return value.IsExported() && strings.EqualFold(value.Name, value.Type.Name()) &&
 		valid.Name == "Valid" && valid.Type.Kind() == reflect.Bool
+}
+
+func embedsNullable(f reflect.StructField) bool { return f.Anonymous && IsNullable(f.Type) }
+
+// IsSQLValue reports whether t is a struct that database/sql takes for one value, because it has Scan or Value. A struct that embeds
+// a nullable type beside other fields has these methods by accident.
+func IsSQLValue(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && (has[scanner](t) || has[driver.Valuer](t)) &&
+		(t.NumField() == 1 || !slices.ContainsFunc(reflect.VisibleFields(t), embedsNullable))
+}
+
+// IsSQLWrapper reports whether t is such a value with a flag for null, as pgtype.Numeric is. Its fields are neither columns nor
+// members of a JSON object. A flag with a tag is data.
+func IsSQLWrapper(t reflect.Type) bool {
+	if !IsSQLValue(t) {
+		return false
+	}
+	valid, ok := t.FieldByName("Valid")
+	return ok && valid.Type.Kind() == reflect.Bool && valid.Tag == ""
 }
 
 // NullableFields returns the value and the field Valid of a nullable type. Their offsets also hold in a struct that wraps it.
@@ -46,21 +71,12 @@ func NullableParts(v reflect.Value) (value, valid reflect.Value) {
 }
 
 // IsText reports whether t has UnmarshalText.
-func IsText(t reflect.Type) bool {
-	return reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
-}
+func IsText(t reflect.Type) bool { return has[encoding.TextUnmarshaler](t) }
 
 // HasText reports whether t has both text methods.
-func HasText(t reflect.Type) bool {
-	return IsText(t) && reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]())
-}
+func HasText(t reflect.Type) bool { return IsText(t) && has[encoding.TextMarshaler](t) }
 
-func hasJSON(t reflect.Type) bool {
-	return reflect.PointerTo(t).Implements(reflect.TypeFor[interface {
-		json.Marshaler
-		json.Unmarshaler
-	}]())
-}
+func hasJSON(t reflect.Type) bool { return has[json.Marshaler](t) && has[json.Unmarshaler](t) }
 
 // ExtendsText reports whether a struct has only exported fields, among them an embedded type such as time.Time. The text
 // methods that it gets from that type leave out its other fields, and fail on a nil pointer.
