@@ -38,6 +38,11 @@ func misreadAsDocument(t reflect.Type, tg tag) bool {
 	return gotype.IsSQLWrapper(t) && (tg.scaled || !decodesItself(t))
 }
 
+// takesAnyObject reports whether t would take the object that encoding/json writes for a sql.Null[T], as if that were the T.
+func takesAnyObject(t reflect.Type) bool {
+	return isRecord(t) || isAny(t) || t.Kind() == reflect.Map || t == reflect.TypeFor[json.RawMessage]()
+}
+
 // intoUntyped reads a value that its schema gives no type. A string takes what is not a JSON string as JSON text.
 func (p *Plan) intoUntyped(tg tag) {
 	set, isString := documentSetter(p.typ, tg), p.typ.Kind() == reflect.String && !gotype.IsText(p.typ)
@@ -72,5 +77,9 @@ func (p *Plan) unmarshal(at Pointer, v any) (err error) {
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(text, reflect.NewAt(p.typ, at).Interface())
+	into := reflect.NewAt(p.typ, at)
+	if err = json.Unmarshal(text, into.Interface()); err == nil && gotype.MissedValid(into.Elem()) {
+		return fmt.Errorf("UnmarshalJSON of %v set the embedded value but not Valid; give the type its own method, or use a pointer", p.typ)
+	}
+	return err
 }

@@ -157,7 +157,8 @@ func embeddedTextError(t reflect.Type) error {
 
 func sqlValueError(t reflect.Type) error {
 	return fmt.Errorf("%v has a Scan or Value method, which rows does not call; use the type of the column's value, "+
-		"such as data.Decimal, time.Time, string or json.RawMessage, in a pointer or sql.Null if it may be null", t)
+		"such as data.Decimal, time.Time, string or json.RawMessage, in a pointer or sql.Null if it may be null; "+
+		`if it is a row and its field Valid is a column, tag that field row:"valid"`, t)
 }
 
 // AppendLossless appends an addressable value in the lossless encoding, which Decode also reads.

@@ -223,8 +223,8 @@ func (c compiler) nullable(s *data.Schema, t reflect.Type, tg tag) (*Plan, error
 		inner, enter = t.Elem(), allocate(t.Elem())
 	} else {
 		value, flag := gotype.NullableFields(t)
-		if inner = value.Type; c.structs != nil && isRecord(inner) { // read as the value, such an object would leave zeros
-			return nil, fmt.Errorf("JSON may hold a %v as its value or as an object with the member Valid; use a pointer or a plain struct", t)
+		if inner = value.Type; c.structs != nil && takesAnyObject(inner) {
+			return nil, fmt.Errorf("JSON may hold a %v as its value or an object with a member Valid; use a pointer or the type inside", t)
 		}
 		valid := Column{offset: flag.Offset}
 		enter = func(at Pointer) Pointer {

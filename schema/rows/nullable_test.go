@@ -86,6 +86,21 @@ func TestNullTypeWithOnlyMarshalJSON(t *testing.T) {
 	readsAs(t, row, plain)
 }
 
+func TestStructThatOnlyEmbedsNullType(t *testing.T) {
+	type text struct{ sql.NullString }
+	type key struct {
+		sql.NullString `row:"code"`
+	}
+	a := sql.NullString{String: "a", Valid: true}
+	readsAs(t, struct{ Note text }{text{a}}, struct{ Note string }{"a"})
+	readsAs(t, json.RawMessage(`["a",null]`), []text{{a}, {}})
+	if jsonColumnError[[]text](t, `[{"String":"a","Valid":true}]`) == nil {
+		t.Error("an object is read as text")
+	}
+	readsAs(t, key{a}, struct{ Code string }{"a"})
+	readsAs(t, struct{ Code string }{"a"}, key{a})
+}
+
 // place is what a program keeps in a JSON column.
 type place struct{ City string }
 
@@ -100,6 +115,14 @@ type numeric struct {
 func (*numeric) Scan(any) error                 { return nil }
 func (n *numeric) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &n.Digits) }
 
+// nullPlace relies on Scan to set its flag.
+type nullPlace struct {
+	City  string
+	Valid bool `json:"-"`
+}
+
+func (*nullPlace) Scan(any) error { return nil }
+
 func TestOtherSQLValuesAreRefused(t *testing.T) {
 	type scaled struct {
 		A numeric `row:",scale=2,base64"`
@@ -109,6 +132,7 @@ func TestOtherSQLValuesAreRefused(t *testing.T) {
 		errorOf(rows.Serde[struct{ A []*place }]().Append(nil, "t", struct{ A []*place }{})),
 		errorOf(rows.Serde[rows.Change[struct{ A place }]]().Append(nil, "t", rows.Change[struct{ A place }]{})),
 		errorOf(rows.Serde[struct{ A clock }]().Decode("t", []byte(`{"a":"{}"}`))),
+		jsonColumnError[nullPlace](t, `{"city":"Oslo"}`),
 		errorOf(rows.Serde[scaled]().Decode("t", []byte(`{"a":"1500"}`))),
 	} {
 		if err == nil || !strings.Contains(err.Error(), "field A") || !strings.Contains(err.Error(), "such as data.Decimal") {
@@ -142,11 +166,43 @@ func jsonColumnError[T any](t *testing.T, document string) error {
 	return errorOf(rows.Serde[struct{ A T }]().Decode("t", b))
 }
 
+// scannedTime gets UnmarshalJSON from time.Time.
+type scannedTime struct {
+	time.Time
+	Valid bool
+}
+
+func (*scannedTime) Scan(any) error { return nil }
+
+// parsedTime has its own.
+type parsedTime scannedTime
+
+func (p *parsedTime) UnmarshalJSON(b []byte) error {
+	if p.Valid = string(b) != `""`; !p.Valid {
+		return nil
+	}
+	return p.Time.UnmarshalJSON(b)
+}
+
+func TestJSONColumnDoesNotLoseValid(t *testing.T) {
+	type unscanned scannedTime
+	const times = `["1970-01-01T00:00:05Z",""]`
+	for _, err := range []error{jsonColumnError[[]scannedTime](t, times), jsonColumnError[[]unscanned](t, times)} {
+		if err == nil || !strings.Contains(err.Error(), "field A") || !strings.Contains(err.Error(), "but not Valid") {
+			t.Errorf("got %v", err)
+		}
+	}
+	readsAs(t, json.RawMessage(times), []parsedTime{{time.Unix(5, 0).UTC(), true}, {}})
+}
+
 func TestWrappersThatJSONColumnsRefuse(t *testing.T) {
 	type amount struct{ *big.Int }
 	for want, err := range map[string]error{
 		"embeds a pointer": jsonColumnError[[]amount](t, `[12]`),
 		"member Valid":     jsonColumnError[[]sql.Null[place]](t, `[{"V":{"City":"Oslo"},"Valid":true}]`),
+		"Null[map":         jsonColumnError[[]sql.Null[map[string]any]](t, `[{"V":null,"Valid":false}]`),
+		"Null[interface":   jsonColumnError[[]sql.Null[any]](t, `[{"V":null,"Valid":false}]`),
+		"type inside":      jsonColumnError[[]sql.Null[json.RawMessage]](t, `[{"V":null,"Valid":false}]`),
 	} {
 		if err == nil || !strings.Contains(err.Error(), "field A") || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

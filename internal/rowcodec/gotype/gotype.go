@@ -24,8 +24,10 @@ func IsNullable(t reflect.Type) bool {
 		return false
 	case t.PkgPath() == "database/sql":
 		return strings.HasPrefix(t.Name(), "Null")
-	case t.NumField() == 1: // without methods of its own it is a row of one column
-		return embedsNullable(t.Field(0)) && (IsText(t) || has[json.Unmarshaler](t) || has[json.Marshaler](t))
+	case t.NumField() == 1: // with a tag and without methods it is a row of one column
+		f := t.Field(0)
+		untagged := f.Tag.Get("row") == "" && f.Tag.Get("json") == ""
+		return embedsNullable(f) && (untagged || hasEncoding(t))
 	case t.NumField() != 2 || !has[scanner](t):
 		return false
 	}
@@ -35,23 +37,38 @@ func IsNullable(t reflect.Type) bool {
 		valid.Name == "Valid" && valid.Type.Kind() == reflect.Bool
 }
 
+func hasEncoding(t reflect.Type) bool {
+	return IsText(t) || has[json.Unmarshaler](t) || has[json.Marshaler](t)
+}
+
 func embedsNullable(f reflect.StructField) bool { return f.Anonymous && IsNullable(f.Type) }
 
 // IsSQLValue reports whether t is a struct that database/sql takes for one value, because it has Scan or Value. A struct that embeds
-// a nullable type beside other fields has these methods by accident.
+// a nullable type as a column has these methods by accident.
 func IsSQLValue(t reflect.Type) bool {
 	return t.Kind() == reflect.Struct && (has[scanner](t) || has[driver.Valuer](t)) &&
-		(t.NumField() == 1 || !slices.ContainsFunc(reflect.VisibleFields(t), embedsNullable))
+		!slices.ContainsFunc(reflect.VisibleFields(t), embedsNullable)
 }
 
 // IsSQLWrapper reports whether t is such a value with a flag for null, as pgtype.Numeric is. Its fields are neither columns nor
-// members of a JSON object. A flag with a tag is data.
+// members of a JSON object. A flag with a tag is data, unless that only hides it from JSON.
 func IsSQLWrapper(t reflect.Type) bool {
 	if !IsSQLValue(t) {
 		return false
 	}
 	valid, ok := t.FieldByName("Valid")
-	return ok && valid.Type.Kind() == reflect.Bool && valid.Tag == ""
+	return ok && valid.Type.Kind() == reflect.Bool && (valid.Tag == "" || valid.Tag == `json:"-"`)
+}
+
+// MissedValid reports whether v embeds a value that is set, beside a flag Valid that is not. An UnmarshalJSON that the struct gets
+// from the embedded type leaves it so, and package reflect does not tell that method from the struct's own.
+func MissedValid(v reflect.Value) bool {
+	if t := v.Type(); !IsNullable(t) && (!ExtendsText(t) || t.NumField() != 2) {
+		return false
+	}
+	held, flag := NullableFields(v.Type())
+	value, valid := NullableParts(v)
+	return held.Anonymous && flag.Name == "Valid" && valid.Kind() == reflect.Bool && !valid.Bool() && !value.IsZero()
 }
 
 // NullableFields returns the value and the field Valid of a nullable type. Their offsets also hold in a struct that wraps it.
