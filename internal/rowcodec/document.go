@@ -40,7 +40,8 @@ func misreadAsDocument(t reflect.Type, tg tag) bool {
 
 // takesAnyObject reports whether t would take the object that encoding/json writes for a sql.Null[T], as if that were the T.
 func takesAnyObject(t reflect.Type) bool {
-	return isRecord(t) || isAny(t) || t.Kind() == reflect.Map || t == reflect.TypeFor[json.RawMessage]()
+	t = gotype.Pointee(t)
+	return isRecord(t) || isAny(t) || t.Kind() == reflect.Map || decodesItself(t) && !gotype.IsText(t) && t != reflect.TypeFor[json.Number]()
 }
 
 // intoUntyped reads a value that its schema gives no type. A string takes what is not a JSON string as JSON text.

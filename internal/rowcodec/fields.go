@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/weirstream/weir/internal/rowcodec/gotype"
 )
@@ -83,7 +82,7 @@ func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 		return computedField(f, embedded), nil
 	}
 	t, err := parseTag(options)
-	whole := []field{{name: f.Name, column: cmp.Or(column, snakeCase(f.Name)), index: f.Index, offset: f.Offset, typ: f.Type, tag: t}}
+	whole := []field{{name: f.Name, column: cmp.Or(column, gotype.SnakeCase(f.Name)), index: f.Index, offset: f.Offset, typ: f.Type, tag: t}}
 	if err != nil || !embedded || column != "" {
 		return whole, err
 	}
@@ -138,22 +137,6 @@ func parseTag(options string) (t tag, err error) {
 		}
 	}
 	return t, nil
-}
-
-// snakeCase turns CustomerID into customer_id, and ItemIDs into item_ids.
-func snakeCase(name string) string {
-	var out []rune
-	runes := []rune(name)
-	for i, r := range runes {
-		if i > 0 && unicode.IsUpper(r) && runes[i-1] != '_' {
-			startsWord := i+1 < len(runes) && unicode.IsLower(runes[i+1]) && string(runes[i+1:]) != "s"
-			if !unicode.IsUpper(runes[i-1]) || startsWord {
-				out = append(out, '_')
-			}
-		}
-		out = append(out, unicode.ToLower(r))
-	}
-	return string(out)
 }
 
 func fold(name string) string { return strings.ReplaceAll(strings.ToLower(name), "_", "") }

@@ -44,6 +44,8 @@ type Plan struct {
 	key     *Plan
 	elem    *Plan
 
+	document bool // text holds JSON
+
 	// The setters are nil for the values that the type does not take.
 	integer func(Pointer, int64) error
 	float   func(Pointer, float64) error
@@ -98,7 +100,7 @@ func (p *Plan) PutBool(at Pointer, b bool) bool { return p.boolean != nil && p.b
 
 // PutText stores a copy of a string and reports whether it could.
 func (p *Plan) PutText(at Pointer, b []byte) bool {
-	return p.text != nil && !p.toast.MatchesRaw(b) && p.text(at, b) == nil
+	return p.text != nil && (!p.document || string(b) != "null") && !p.toast.MatchesRaw(b) && p.text(at, b) == nil
 }
 
 // PutBytes stores a copy of bytes, or the decimal that they encode, and reports whether it could.
@@ -271,7 +273,7 @@ func allocate(t reflect.Type) func(Pointer) Pointer {
 func (c compiler) composite(p *Plan, tg tag) (err error) {
 	s, t := p.Schema, p.typ
 	if c.structs == nil {
-		p.text = documentSetter(t, tg)
+		p.text, p.document = documentSetter(t, tg), true
 	}
 	var key, elem *data.Schema
 	if s != nil {
@@ -285,11 +287,19 @@ func (c compiler) composite(p *Plan, tg tag) (err error) {
 	case (kind == reflect.Slice || kind == reflect.Array) && is(data.List):
 		p.elem, err = c.plan(elem, t.Elem(), tg)
 	case kind == reflect.Map && (is(data.Map) || is(data.Object) && isAny(t.Elem())):
-		if p.key, err = c.plan(key, t.Key(), tag{}); err == nil {
+		if p.key, err = c.mapKey(key, t.Key()); err == nil {
 			p.elem, err = c.plan(elem, t.Elem(), tg)
 		}
 	}
 	return err
+}
+
+// mapKey follows encoding/json, which calls UnmarshalJSON for a key only if the type has UnmarshalText too.
+func (c compiler) mapKey(s *data.Schema, t reflect.Type) (*Plan, error) {
+	if !gotype.IsText(t) {
+		c.structs = nil
+	}
+	return c.plan(s, t, tag{})
 }
 
 func (c compiler) record(p *Plan) error {
@@ -300,7 +310,7 @@ func (c compiler) record(p *Plan) error {
 	if err != nil {
 		return err
 	}
-	if len(fields) == 0 {
+	if len(fields) == 0 && (p.Schema != nil || p.typ.NumField() > 0) { // JSON has sets as map[K]struct{}
 		return fmt.Errorf("%v has no exported fields; begin their names with a capital letter", p.typ)
 	}
 	var names []string
@@ -312,6 +322,10 @@ func (c compiler) record(p *Plan) error {
 	}
 	p.members = make([]member, 0, len(fields))
 	if c.structs != nil {
+		if name := gotype.OddJSONField(p.typ); name != "" {
+			return fmt.Errorf(`field %s: a JSON column cannot fill an embedded null type, a string with the option "string", `+
+				`or a member named "-"; change the field, or give %v an UnmarshalJSON`, name, p.typ)
+		}
 		c.structs[p.typ] = p.members[:len(fields)] // filled below: without a schema, every field is a member
 	}
 	for _, f := range fields {

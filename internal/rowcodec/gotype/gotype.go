@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // scanner is sql.Scanner, without the import.
@@ -69,6 +70,20 @@ func MissedValid(v reflect.Value) bool {
 	held, flag := NullableFields(v.Type())
 	value, valid := NullableParts(v)
 	return held.Anonymous && flag.Name == "Valid" && valid.Kind() == reflect.Bool && !valid.Bool() && !value.IsZero()
+}
+
+// OddJSONField returns the name of a field without a row tag that encoding/json does not write as one member with its plain value
+// and a name that a column may have, or "".
+func OddJSONField(t reflect.Type) string {
+	for _, f := range reflect.VisibleFields(t) {
+		tag, held := strings.Split(f.Tag.Get("json"), ","), Pointee(f.Type)
+		flattened := f.Anonymous && tag[0] == "" && IsNullable(held)
+		quoted := held.Kind() == reflect.String && held != reflect.TypeFor[json.Number]() && slices.Contains(tag[1:], "string")
+		if f.Tag.Get("row") == "" && (flattened || quoted || tag[0] == "-" && len(tag) > 1 && tag[1] == "") {
+			return f.Name
+		}
+	}
+	return ""
 }
 
 // NullableFields returns the value and the field Valid of a nullable type. Their offsets also hold in a struct that wraps it.
@@ -147,4 +162,20 @@ func Pointee(t reflect.Type) reflect.Type {
 		return t.Elem()
 	}
 	return t
+}
+
+// SnakeCase turns CustomerID into customer_id, and ItemIDs into item_ids.
+func SnakeCase(name string) string {
+	var out []rune
+	runes := []rune(name)
+	for i, r := range runes {
+		if i > 0 && unicode.IsUpper(r) && runes[i-1] != '_' {
+			startsWord := i+1 < len(runes) && unicode.IsLower(runes[i+1]) && string(runes[i+1:]) != "s"
+			if !unicode.IsUpper(runes[i-1]) || startsWord {
+				out = append(out, '_')
+			}
+		}
+		out = append(out, unicode.ToLower(r))
+	}
+	return string(out)
 }
