@@ -70,7 +70,7 @@ func (p *Plan) inNilStruct(m *member, record any) bool {
 		if len(other.via) < len(m.via) || !slices.Equal(other.via[:len(m.via)], m.via) {
 			return false
 		}
-		value, _ := p.valueIn(&other, record) // a missing column is reported when its own member is stored
+		value, _ := other.valueIn(record) // a missing column is reported when its own member is stored
 		return value != nil
 	})
 }

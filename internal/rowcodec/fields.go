@@ -21,6 +21,7 @@ type field struct {
 	offset uintptr // in the struct that the last of via points to, or else in the outer one
 	typ    reflect.Type
 	tag    tag
+	taken  []string // the columns of all fields of the struct
 
 	computed bool // the field has no column, but the lossless encoding keeps what a program puts in it
 }
@@ -63,8 +64,10 @@ func storedFields(t reflect.Type, outer ...reflect.Type) ([]field, error) {
 		}
 		fields = append(fields, more...)
 	}
+	columns := make([]string, len(fields))
 	for i, f := range fields {
-		if j := slices.IndexFunc(fields[:i], func(o field) bool { return o.column == f.column }); j >= 0 {
+		columns[i], fields[i].taken = f.column, columns
+		if j := slices.Index(columns[:i], f.column); j >= 0 {
 			return nil, fmt.Errorf("fields %s and %s are both column %s; give one another name in a row tag", fields[j].name, f.name, f.column)
 		}
 	}
@@ -141,6 +144,11 @@ func parseTag(options string) (t tag, err error) {
 
 func fold(name string) string { return strings.ReplaceAll(strings.ToLower(name), "_", "") }
 
+// yields reports whether a column is another field's. An absent id is not the _id that another field reads.
+func (f *field) yields(column string) bool {
+	return column != f.column && slices.Contains(f.taken, column)
+}
+
 // find returns the index of the field's column, or -1 for an optional field that has none.
 func (f *field) find(columns []string) (int, error) {
 	if i := slices.Index(columns, f.column); i >= 0 {
@@ -148,7 +156,7 @@ func (f *field) find(columns []string) (int, error) {
 	}
 	found, want := -1, fold(f.column)
 	for i, column := range columns {
-		if fold(column) != want {
+		if fold(column) != want || f.yields(column) || f.yields(gotype.SnakeCase(column)) {
 			continue
 		}
 		if found >= 0 {

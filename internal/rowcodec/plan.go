@@ -6,6 +6,7 @@
 package rowcodec
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -100,7 +101,7 @@ func (p *Plan) PutBool(at Pointer, b bool) bool { return p.boolean != nil && p.b
 
 // PutText stores a copy of a string and reports whether it could.
 func (p *Plan) PutText(at Pointer, b []byte) bool {
-	return p.text != nil && (!p.document || string(b) != "null") && !p.toast.MatchesRaw(b) && p.text(at, b) == nil
+	return p.text != nil && (!p.document || string(bytes.TrimSpace(b)) != "null") && !p.toast.MatchesRaw(b) && p.text(at, b) == nil
 }
 
 // PutBytes stores a copy of bytes, or the decimal that they encode, and reports whether it could.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weirstream/weir/internal/connectjson"
@@ -28,8 +29,8 @@ func (p *Plan) store(at Pointer, v any, unchanged *[]string) error {
 	if p.side != alone && p.members == nil {
 		p.dropUnchanged(v, unchanged)
 	}
-	switch {
-	case p.Nullable && (v == nil || p.document && v == "null"):
+	switch text, _ := v.(string); {
+	case p.Nullable && (v == nil || p.document && strings.TrimSpace(text) == "null"):
 		return nil
 	case v == nil:
 		return errNull
@@ -186,7 +187,7 @@ func variableDecimal(v data.Value) (d data.Decimal, ok bool) {
 func (p *Plan) storeRecord(at Pointer, v any, unchanged *[]string) error {
 	for i := range p.members {
 		m := &p.members[i]
-		value, err := p.valueIn(m, v)
+		value, err := m.valueIn(v)
 		if err != nil {
 			return err
 		}
@@ -217,7 +218,7 @@ func (m *member) clear(record reflect.Type, at Pointer) {
 	}
 }
 
-func (p *Plan) valueIn(m *member, record any) (any, error) {
+func (m *member) valueIn(record any) (any, error) {
 	if fields, ok := record.(data.Struct); ok && m.at >= 0 && m.at < len(fields) {
 		return fields[m.at], nil
 	}
@@ -227,10 +228,6 @@ func (p *Plan) valueIn(m *member, record any) (any, error) {
 	}
 	names := slices.Sorted(maps.Keys(object))
 	i, err := m.find(names)
-	if i >= 0 && slices.ContainsFunc(p.members, func(other member) bool { return other.column == names[i] }) {
-		names = slices.Delete(names, i, i+1) // an absent id is not the _id that another field reads
-		i, err = m.find(names)
-	}
 	if i < 0 {
 		return nil, err
 	}

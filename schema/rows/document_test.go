@@ -73,6 +73,10 @@ func TestJSONColumnsAgreeWithEncodingJSON(t *testing.T) {
 		ID     string `json:"id,omitempty"`
 		Stored string `json:"_id"`
 	}
+	type untagged struct {
+		ID     string
+		Stored string `json:"_id,omitempty"`
+	}
 	type quoted struct {
 		N int64    `json:"n,string"`
 		B bool     `json:"b,string"`
@@ -87,6 +91,7 @@ func TestJSONColumnsAgreeWithEncodingJSON(t *testing.T) {
 	agreesAnywhere(t, &place{"Oslo"}, false)
 	agreesAnywhere(t, (*place)(nil), false)
 	agreesAnywhere(t, ids{Stored: "x"}, false)
+	agrees(t, []untagged{{ID: "a"}, {"a", "x"}}, false)
 	agreesAnywhere(t, quoted{math.MinInt64, true, new(0.1)}, false)
 	agreesAnywhere(t, embeds{place: place{"Oslo"}, UserID: math.MaxUint64}, false)
 	agreesAnywhere(t, []float64{0.1, 1e300, 5e-324}, false)
@@ -122,6 +127,13 @@ func TestJSONColumnsAgreeWithEncodingJSONOrFail(t *testing.T) {
 	agreesAnywhere(t, note{1, a}, true)
 	agreesAnywhere(t, quoted{"a"}, true)
 	agreesAnywhere(t, dash{1, "a"}, true)
+	agrees(t, struct {
+		S string `json:"s,string" row:",optional"`
+	}{"a"}, true)
+	agrees(t, struct {
+		ID             int
+		sql.NullString `row:",optional"`
+	}{1, a}, true)
 	agreesAnywhere(t, []time.Duration{time.Second}, true)
 	agreesAnywhere(t, scannedTime{time.Unix(5, 0).UTC(), true}, true)
 	agreesAnywhere(t, clock{5, true}, true)
@@ -134,4 +146,27 @@ func TestJSONColumnsAgreeWithEncodingJSONOrFail(t *testing.T) {
 	agreesAsMember(t, sql.Null[*place]{V: &place{"Oslo"}, Valid: true}, true)
 	agreesAsMember(t, sql.Null[level]{V: 2, Valid: true}, true)
 	agreesAsMember(t, sql.Null[verbatim]{}, true)
+}
+
+func TestNullDocumentWithSpaceIsNil(t *testing.T) {
+	checkReadings(t, []reading{
+		{column[*place], record("", `"null\n"`), "<nil>"},
+		{column[*place], record(kind("string"), `" null"`), "<nil>"},
+		{column[sql.Null[place]], record(kind("string"), `"null"`), "{{} false}"},
+		{column[sql.NullString], record(kind("string"), `"null"`), "{null true}"},
+		{avroField[struct{ V *place }]("v", `"string"`), "\x02\x0anull\n", "{<nil>}"},
+	})
+}
+
+func TestFieldLeavesAnotherFieldsColumn(t *testing.T) {
+	type ids struct {
+		ID     string `row:",optional"`
+		Stored string `row:"_id"`
+	}
+	checkReadings(t, []reading{
+		{whole[ids], `{"_id":"x"}`, "{ x}"},
+		{whole[ids], `{"ID":"a","_id":"x"}`, "{a x}"},
+		{whole[ids], `["$row",{"_id":"x"}]`, "{ x}"},
+		{whole[ids], `{"schema":{"type":"struct","fields":[{"field":"_id","type":"string"}]},"payload":{"_id":"x"}}`, "{ x}"},
+	})
 }

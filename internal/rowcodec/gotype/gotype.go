@@ -72,14 +72,15 @@ func MissedValid(v reflect.Value) bool {
 	return held.Anonymous && flag.Name == "Valid" && valid.Kind() == reflect.Bool && !valid.Bool() && !value.IsZero()
 }
 
-// OddJSONField returns the name of a field without a row tag that encoding/json does not write as one member with its plain value
-// and a name that a column may have, or "".
+// OddJSONField returns the name of a field that encoding/json does not write as one member with its plain value and a name that
+// a column may have, or "". A name in a row tag settles the name.
 func OddJSONField(t reflect.Type) string {
 	for _, f := range reflect.VisibleFields(t) {
 		tag, held := strings.Split(f.Tag.Get("json"), ","), Pointee(f.Type)
 		flattened := f.Anonymous && tag[0] == "" && IsNullable(held)
 		quoted := held.Kind() == reflect.String && held != reflect.TypeFor[json.Number]() && slices.Contains(tag[1:], "string")
-		if f.Tag.Get("row") == "" && (flattened || quoted || tag[0] == "-" && len(tag) > 1 && tag[1] == "") {
+		column, _, _ := strings.Cut(f.Tag.Get("row"), ",")
+		if quoted && column != "-" || column == "" && (flattened || f.Tag.Get("json") == "-,") {
 			return f.Name
 		}
 	}
