@@ -99,6 +99,19 @@ func (p *pvuv) wait() string {
 	return p.out.String()
 }
 
+// waitOrResume is like wait, but runs the program again if it says so. It does when the only broker dies during a commit of the input.
+func (p *pvuv) waitOrResume() string {
+	p.t.Helper()
+	switch err := p.cmd.Wait(); {
+	case err == nil:
+		return p.out.String()
+	case !strings.Contains(p.output.String(), "run again to resume"):
+		p.t.Fatalf("pv-uv: %v\n%s", err, p.output.String())
+	}
+	p.start(0)
+	return p.wait()
+}
+
 var restoredPattern = regexp.MustCompile(`(\d+) state records restored`)
 
 // restoredRecords returns how many changelog records the run restored.
@@ -222,7 +235,7 @@ func TestPageViewsOverKills(t *testing.T) {
 			_ = p.cmd.Wait()
 			p.start(0)
 		}
-		if got := p.wait(); got != want {
+		if got := p.waitOrResume(); got != want {
 			t.Fatalf("seed %d: after the kill of %s %s\n%s", seed, what, firstDifference(want, got), p.output.String())
 		}
 		reread += p.restoredRecords()
