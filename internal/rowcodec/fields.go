@@ -21,7 +21,7 @@ type field struct {
 	offset uintptr // in the struct that the last of via points to, or else in the outer one
 	typ    reflect.Type
 	tag    tag
-	taken  []string // the columns of all fields of the struct
+	alike  []string // the columns of other fields that differ from column only in case or underscores
 
 	computed bool // the field has no column, but the lossless encoding keeps what a program puts in it
 }
@@ -64,14 +64,25 @@ func storedFields(t reflect.Type, outer ...reflect.Type) ([]field, error) {
 		}
 		fields = append(fields, more...)
 	}
-	columns := make([]string, len(fields))
-	for i, f := range fields {
-		columns[i], fields[i].taken = f.column, columns
-		if j := slices.Index(columns[:i], f.column); j >= 0 {
-			return nil, fmt.Errorf("fields %s and %s are both column %s; give one another name in a row tag", fields[j].name, f.name, f.column)
+	return fields, noteAlike(fields)
+}
+
+// noteAlike sets alike in all fields, and rejects two fields for one column.
+func noteAlike(fields []field) error {
+	byName := map[string][]*field{}
+	for i := range fields {
+		f := &fields[i]
+		name := gotype.Fold(f.column)
+		f.alike = nil // of an embedded struct alone
+		for _, other := range byName[name] {
+			if other.column == f.column {
+				return fmt.Errorf("fields %s and %s are both column %s; give one another name in a row tag", other.name, f.name, f.column)
+			}
+			f.alike, other.alike = append(f.alike, other.column), append(other.alike, f.column)
 		}
+		byName[name] = append(byName[name], f)
 	}
-	return fields, nil
+	return nil
 }
 
 func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
@@ -142,29 +153,13 @@ func parseTag(options string) (t tag, err error) {
 	return t, nil
 }
 
-func fold(name string) string { return strings.ReplaceAll(strings.ToLower(name), "_", "") }
-
-// yields reports whether a column is another field's. An absent id is not the _id that another field reads.
-func (f *field) yields(column string) bool {
-	return column != f.column && slices.Contains(f.taken, column)
-}
-
 // find returns the index of the field's column, or -1 for an optional field that has none.
 func (f *field) find(columns []string) (int, error) {
-	if i := slices.Index(columns, f.column); i >= 0 {
-		return i, nil
-	}
-	found, want := -1, fold(f.column)
-	for i, column := range columns {
-		if fold(column) != want || f.yields(column) || f.yields(gotype.SnakeCase(column)) {
-			continue
-		}
-		if found >= 0 {
-			return -1, fmt.Errorf("field %s matches the columns %s and %s; name one in a row tag", f.name, columns[found], column)
-		}
-		found = i
-	}
-	if found < 0 && !f.tag.optional {
+	found, err := gotype.MatchColumn(columns, f.column, f.alike)
+	switch {
+	case err != nil:
+		return -1, fmt.Errorf("field %s %w", f.name, err)
+	case found < 0 && !f.tag.optional:
 		return -1, fmt.Errorf("field %s: the record has no column %s, only [%.300s]; name the column in a row tag, "+
 			`or tag the field row:",optional"`, f.name, f.column, strings.Join(columns, " "))
 	}

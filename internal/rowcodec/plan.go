@@ -346,9 +346,6 @@ func (c compiler) member(p *Plan, f field, names []string) (err error) {
 		if m.at, err = f.find(names); m.at < 0 {
 			return err
 		}
-		if p.Columns[m.at].Plan != nil {
-			return fmt.Errorf("field %s: another field already reads column %s; remove one", f.name, names[m.at])
-		}
 		s, m.column = p.Schema.Fields[m.at].Schema, names[m.at]
 	}
 	if m.Plan, err = c.plan(s, f.typ, f.tag); err != nil {

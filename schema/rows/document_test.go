@@ -91,7 +91,7 @@ func TestJSONColumnsAgreeWithEncodingJSON(t *testing.T) {
 	agreesAnywhere(t, &place{"Oslo"}, false)
 	agreesAnywhere(t, (*place)(nil), false)
 	agreesAnywhere(t, ids{Stored: "x"}, false)
-	agrees(t, []untagged{{ID: "a"}, {"a", "x"}}, false)
+	agrees(t, []untagged{{ID: "a"}, {"a", "x"}}, true)
 	agreesAnywhere(t, quoted{math.MinInt64, true, new(0.1)}, false)
 	agreesAnywhere(t, embeds{place: place{"Oslo"}, UserID: math.MaxUint64}, false)
 	agreesAnywhere(t, []float64{0.1, 1e300, 5e-324}, false)
@@ -165,8 +165,23 @@ func TestFieldLeavesAnotherFieldsColumn(t *testing.T) {
 	}
 	checkReadings(t, []reading{
 		{whole[ids], `{"_id":"x"}`, "{ x}"},
-		{whole[ids], `{"ID":"a","_id":"x"}`, "{a x}"},
+		{whole[ids], `{"id":"a","_id":"x"}`, "{a x}"},
 		{whole[ids], `["$row",{"_id":"x"}]`, "{ x}"},
 		{whole[ids], `{"schema":{"type":"struct","fields":[{"field":"_id","type":"string"}]},"payload":{"_id":"x"}}`, "{ x}"},
 	})
+}
+
+func TestThirdSpellingOfSimilarColumnsIsAnError(t *testing.T) {
+	type aliases struct {
+		Old    string `row:"userID,optional"`
+		UserID string `row:"user_id,optional"`
+	}
+	for _, text := range []string{
+		`{"userId":"a"}`, `{"userId":"a","user_id":"b"}`, `{"userID":"a","USER_ID":"b"}`,
+		`{"schema":{"type":"struct","fields":[{"field":"userId","type":"string"}]},"payload":{"userId":"a"}}`,
+	} {
+		if got, err := rows.Serde[aliases]().Decode("t", []byte(text)); err == nil || !strings.Contains(err.Error(), "both match the column") {
+			t.Errorf("%s: got %v, %v", text, got, err)
+		}
+	}
 }

@@ -205,7 +205,7 @@ func TestRefusesWhatItCannotRead(t *testing.T) {
 		{whole[struct{ Typo *int }], record("", "1"), "field Typo: the record has no column typo"},
 		{whole[struct{ UserID int }], `{"userId":1,"USER_ID":2}`, "matches the columns"},
 		{whole[struct{ TheValue, Thevalue int }], row, "no column thevalue"},
-		{whole[struct{ ThEvalue, Thevalue int }], row, "already reads"},
+		{whole[struct{ ThEvalue, Thevalue int }], row, "both match"},
 		{whole[struct{ hidden int }], row, "no exported fields"},
 		{whole[badTag], row, `unknown option "milis"`},
 		{whole[twice], row, "both column a"},
