@@ -63,7 +63,7 @@ func (d describer) describe(t reflect.Type, tg tag) (*data.Schema, getter, error
 
 func (d describer) nullable(t reflect.Type, tg tag) (*data.Schema, getter, error) {
 	open := reflect.Value.Elem
-	inner := t
+	var inner reflect.Type
 	if t.Kind() == reflect.Pointer {
 		inner = t.Elem()
 	} else {

@@ -47,7 +47,11 @@ func (p *public) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, &p.n) 
 // samples holds lists of values of one type. dynamic is a list of values for an interface.
 var (
 	dynamic = []any{
-		nil, "", "\xff", int64(1<<53 + 1), 1.0, int16(-1), []byte{}, []any(nil), []any{nil, true}, map[string]any{"$int64": 1},
+		nil, "", "\xff", int64(1<<53 + 1), 1.0, int16(-1),
+		[]byte{},
+		[]any(nil),
+		[]any{nil, true},
+		map[string]any{"$int64": 1},
 		data.NewDecimal(150, 2), time.Unix(1, 2).UTC(),
 	}
 	samples = []any{

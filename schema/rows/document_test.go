@@ -120,7 +120,7 @@ func TestJSONColumnsAgreeWithEncodingJSONOrFail(t *testing.T) {
 	}
 	type dash struct {
 		ID int
-		S  string `json:"-,"`
+		S  string `json:"-,"` //nolint:staticcheck // the odd tag is the subject
 	}
 	a := sql.NullString{String: "a", Valid: true}
 	agreesAnywhere(t, tree{[]*tree{{}, nil, {[]*tree{}}}}, true)

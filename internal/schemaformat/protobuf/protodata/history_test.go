@@ -96,6 +96,7 @@ func (t table) describe(c column, path string) (*data.Schema, any) {
 		}
 		s.Key = &data.Schema{Kind: data.Int64}
 		return s, []data.Entry{{Key: int64(1), Value: elem}}
+	default:
 	}
 	var n int64
 	for _, letter := range path {
