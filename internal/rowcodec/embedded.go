@@ -13,8 +13,11 @@ type embedding struct {
 }
 
 // promote turns a field of an embedded struct into a field of the struct that embeds it.
-func (f *field) promote(by reflect.StructField) {
+func (f *field) promote(outer reflect.Type, by reflect.StructField) {
 	f.index = slices.Concat(by.Index, f.index)
+	if visible, _ := outer.FieldByName(f.name); !slices.Equal(visible.Index, f.index) { // Change.Unchanged tells fields by name
+		f.name = by.Name + "." + f.name
+	}
 	if f.computed { // the outer struct may have a field of the same name
 		f.column = "-" + by.Name + f.column
 	}

@@ -14,7 +14,7 @@ import (
 
 // field is a field of a Go struct that stands for a column.
 type field struct {
-	name   string // in Go
+	name   string // in Go, as a selector that means no other field
 	column string
 	index  []int
 	via    []embedding
@@ -102,7 +102,7 @@ func expand(f reflect.StructField, outer []reflect.Type) ([]field, error) {
 	}
 	fields, err := storedFields(inner, outer...)
 	for i := range fields {
-		fields[i].promote(f)
+		fields[i].promote(outer[len(outer)-1], f)
 		fields[i].tag.optional = fields[i].tag.optional || t.optional
 	}
 	if !gotype.HasOwnJSON(inner) {

@@ -95,3 +95,43 @@ func TestUnchangedValueInAnEmbeddedPointer(t *testing.T) {
 		t.Error("Apply changed the event")
 	}
 }
+
+func TestUnchangedTellsApartFieldsOfOneName(t *testing.T) {
+	t.Parallel()
+	type (
+		Draft struct {
+			Text string `row:"draft"`
+		}
+		Final struct {
+			Text string `row:"final"`
+		}
+		Versions struct {
+			Draft
+			*Final
+		}
+		post struct {
+			Versions
+			Text string
+		}
+	)
+	old := post{Versions{Draft{"old"}, &Final{"old"}}, "old"}
+	for column, want := range map[string]string{
+		"draft": "Versions.Draft.Text: old new new", "final": "Versions.Final.Text: new old new", "text": "Text: new new old",
+	} {
+		row := strings.Replace(`{"draft":"new","final":"new","text":"new"}`, column+`":"new`, column+`":"`+placeholder, 1)
+		c, err := decode[rows.Change[post]](t, `{"op":"u","before":null,"after":`+row+`}`)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := c.Apply(&old)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(c.Unchanged, ",") + ": " + p.Draft.Text + " " + p.Final.Text + " " + p.Text; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+		if b, err := rows.Serde[rows.Change[post]]().Append(nil, "t", c); err != nil || !strings.Contains(string(b), row) {
+			t.Errorf("%s is written as %s, %v", row, b, err)
+		}
+	}
+}
