@@ -28,7 +28,9 @@ type rowFormat struct {
 	options schemaclient.Options
 }
 
-func rowOptions() avrodata.Options { return avrodata.Options{KeepNulls: true, KeepLogicalTypes: true} }
+func rowOptions() avrodata.Options {
+	return avrodata.Options{KeepNulls: true, KeepLogicalTypes: true, AllFields: true}
+}
 
 // rowReader reads the payloads of one schema.
 type rowReader struct {

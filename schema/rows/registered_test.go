@@ -253,3 +253,18 @@ func TestProtobufColumnsWithMessagesComeAndGo(t *testing.T) {
 		}
 	}
 }
+
+func TestColumnThatTheRegisteredSchemaLacksIsAnError(t *testing.T) {
+	t.Parallel()
+	type registered struct {
+		ID     int64
+		UserID *string `row:"userId"`
+	}
+	type written struct {
+		ID     int64
+		UserID *string
+	}
+	for _, format := range []rowFormat{avro.Rows, protobuf.Rows, jsonschema.Rows} {
+		convertsTo[registered](t, format, written{1, new("ann")}, "!user_id")
+	}
+}

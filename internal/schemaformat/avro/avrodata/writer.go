@@ -314,7 +314,20 @@ func (p *planner) record(s *data.Schema, n *avro.Node) (writeFunc, error) {
 		}
 		columns = append(columns, c)
 	}
-	return write, nil
+	return write, p.checkWritten(s, columns)
+}
+
+// checkWritten applies the option AllFields to the columns that write a record.
+func (p *planner) checkWritten(s *data.Schema, columns []column) error {
+	if !p.AllFields {
+		return nil
+	}
+	for i, f := range s.Fields {
+		if !slices.ContainsFunc(columns, func(c column) bool { return c.write != nil && c.index == i }) {
+			return avro.InField(f.Name, errors.New("the Avro schema has no field of exactly this name; rename the field, or leave it out"))
+		}
+	}
+	return nil
 }
 
 func (p *planner) column(s *data.Schema, positions map[string]int, f avro.Field) (column, error) {
