@@ -17,6 +17,8 @@ import (
 var errNoFormat = errors.New("the record starts with a zero byte, like those of a schema registry; " +
 	"give rows.Serde the option of its format: avro.Rows, protobuf.Rows or jsonschema.Rows")
 
+var errUnchangedPointer = errors.New("the event has unchanged values, and its row type is a pointer; use Change[T], not Change[*T]")
+
 // Codec reads and writes one Go type. It is safe for concurrent use.
 type Codec struct {
 	settings Settings
@@ -175,6 +177,9 @@ func (c *Codec) change(s *data.Schema, get getter) getter {
 		unchanged, _ := reflect.TypeAssert[[]string](v.FieldByName("Unchanged"))
 		if entries, isMap := parts[1].(map[string]any); isMap {
 			return value, c.restoreEntries(entries, row.Elem, unchanged)
+		}
+		if after != nil && fields == nil && len(unchanged) > 0 {
+			return nil, errUnchangedPointer
 		}
 		for i, f := range fields {
 			if after == nil || !slices.Contains(unchanged, f.name) {

@@ -135,3 +135,11 @@ func TestUnchangedTellsApartFieldsOfOneName(t *testing.T) {
 		}
 	}
 }
+
+func TestUnchangedValueOfAPointerRowIsNotWrittenAsZero(t *testing.T) {
+	t.Parallel()
+	update := rows.Change[*plainRow[string]]{Op: rows.Update, After: new(&plainRow[string]{}), Unchanged: []string{"V"}}
+	if b, err := rows.Serde[rows.Change[*plainRow[string]]]().Append(nil, "t", update); err == nil {
+		t.Errorf("written as %s", b)
+	}
+}
