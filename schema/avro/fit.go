@@ -149,8 +149,15 @@ func misfit(path, format string, args ...any) error {
 // node derives the reader's type for ours, where the record has their, whose references are in scope.
 func (f *fitter) node(path string, ours, their *lib.SchemaNode, scope names) (lib.SchemaNode, error) {
 	candidates := f.ours.branches(ours)
-	union := lib.SchemaNode{Type: "union"}
+	union, records := lib.SchemaNode{Type: "union"}, 0
 	for _, branch := range scope.branches(their) {
+		if branch.Type == "record" {
+			records++
+		}
+		if f.writing && f.derived && records > 1 { // the library would take the first that fits, whatever its name
+			return union, misfit(path, "is a union of several records in the schema, and a struct does not say which it is: "+
+				"for a whole record, use rows.Serde with rows.Name")
+		}
 		n, err := f.branch(path, closest(candidates, branch), branch, scope)
 		if err != nil || their.Type != "union" {
 			return n, err

@@ -29,7 +29,7 @@ type rowFormat struct {
 }
 
 func rowOptions() avrodata.Options {
-	return avrodata.Options{KeepNulls: true, KeepLogicalTypes: true, AllFields: true}
+	return avrodata.Options{KeepNulls: true, KeepLogicalTypes: true, Strict: true}
 }
 
 // rowReader reads the payloads of one schema.

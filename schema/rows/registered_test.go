@@ -156,34 +156,39 @@ func TestWrittenTimesKeepTheirMeaning(t *testing.T) {
 	}
 }
 
+// clientWith returns the client of a new registry in which the topic t has the given schema.
+func clientWith(t *testing.T, kind, text string) *schema.Client {
+	t.Helper()
+	r, response := registrytest.New(), httptest.NewRecorder()
+	body, _ := json.Marshal(map[string]string{"schema": text, "schemaType": kind})
+	request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/subjects/t-value/versions", bytes.NewReader(body))
+	request.Header.Set("Content-Type", "application/json")
+	if r.ServeHTTP(response, request); response.Code != http.StatusOK {
+		t.Fatal(response.Body)
+	}
+	return r.Client()
+}
+
 func TestRegisteredTypesOfOtherWriters(t *testing.T) {
 	t.Parallel()
-	with := func(kind, text string) *schema.Client {
-		r, response := registrytest.New(), httptest.NewRecorder()
-		body, _ := json.Marshal(map[string]string{"schema": text, "schemaType": kind})
-		request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/subjects/t-value/versions", bytes.NewReader(body))
-		request.Header.Set("Content-Type", "application/json")
-		if r.ServeHTTP(response, request); response.Code != http.StatusOK {
-			t.Fatal(response.Body)
-		}
-		return r.Client()
-	}
 	type (
 		span    = plainRow[time.Duration]
 		instant = plainRow[time.Time]
 		price   = plainRow[data.Decimal]
 	)
-	client := with("AVRO", `{"type":"record","name":"R","fields":[{"name":"v","type":{"type":"long","logicalType":"time-micros"}}]}`)
+	client := clientWith(t, "AVRO", `{"type":"record","name":"R",
+		"fields":[{"name":"v","type":{"type":"long","logicalType":"time-micros"}}]}`)
 	readsBack[span](t, avro.Rows, client, span{9 * time.Hour}, "{9h0m0s}")
 	readsBack[span](t, avro.Rows, client, instant{}, `!field "v"`)
 
-	client = with("PROTOBUF", `syntax = "proto3"; import "google/protobuf/timestamp.proto"; message M { google.protobuf.Timestamp v = 1; }`)
+	client = clientWith(t, "PROTOBUF", `syntax = "proto3"; import "google/protobuf/timestamp.proto";
+		message M { google.protobuf.Timestamp v = 1; }`)
 	readsBack[instant](t, protobuf.Rows, client, instant{time.Unix(0, 1)}, "{1970-01-01 00:00:00.000000001 +0000 UTC}")
 	readsBack[instant](t, protobuf.Rows, client, span{}, "!field v")
 
-	client = with("JSON", `{"type":"object","required":["v"],"properties":{"v":{"type":"number"}}}`)
+	client = clientWith(t, "JSON", `{"type":"object","required":["v"],"properties":{"v":{"type":"number"}}}`)
 	readsBack[price](t, jsonschema.Rows, client, price{data.NewDecimal(1999, 2)}, "{19.99}")
-	client = with("JSON", `{"type":"object","properties":{"v":{"oneOf":[{"type":"boolean"},
+	client = clientWith(t, "JSON", `{"type":"object","properties":{"v":{"oneOf":[{"type":"boolean"},
 		{"type":"integer","title":"io.debezium.time.MicroTimestamp"}]}}}`)
 	record, err := rows.Serde[instant](jsonschema.Rows(client, schema.UseLatest())).Append(nil, "t", instant{time.Unix(1, 0)})
 	if !bytes.HasSuffix(record, []byte(`{"v":1000000}`)) {
@@ -266,5 +271,23 @@ func TestColumnThatTheRegisteredSchemaLacksIsAnError(t *testing.T) {
 	}
 	for _, format := range []rowFormat{avro.Rows, protobuf.Rows, jsonschema.Rows} {
 		convertsTo[registered](t, format, written{1, new("ann")}, "!user_id")
+	}
+}
+
+func TestRecordOfAUnionIsNotGuessed(t *testing.T) {
+	t.Parallel()
+	type Deleted struct {
+		ID int64 `avro:"id"`
+	}
+	client := clientWith(t, "AVRO", `[{"type":"record","name":"shop.Created","fields":[{"name":"id","type":"long"}]},
+		{"type":"record","name":"shop.Deleted","fields":[{"name":"id","type":"long"}]}]`)
+	readsBack[Deleted](t, avro.Rows, client, Deleted{7}, "!several records")
+	_, err := avro.Serde[Deleted](client, schema.UseLatest()).Append(nil, "t", Deleted{7})
+	if err == nil || !strings.Contains(err.Error(), "several records") {
+		t.Errorf("avro.Serde: got the error %v", err)
+	}
+	record, err := rows.Serde[Deleted](avro.Rows(client, schema.UseLatest()), rows.Name("shop.Deleted")).Append(nil, "t", Deleted{7})
+	if !bytes.HasSuffix(record, []byte{2, 14}) { // branch 1, and 7
+		t.Errorf("with a name: got %x, %v", record, err)
 	}
 }

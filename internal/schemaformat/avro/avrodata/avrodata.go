@@ -18,7 +18,7 @@ type Options struct {
 	OptionalMapKeys bool // allow.optional.map.keys
 	KeepNulls       bool // ignore.default.for.nullables: a null is not replaced by its field's default
 	DiscardTypeDoc  bool // discard.type.doc.default: a Connect schema's doc is its field's doc in Avro
-	AllFields       bool // a field that the target schema lacks is an error; Confluent's converter leaves it out
+	Strict          bool // refuse to drop a field that the target schema lacks, or to guess the record of a union
 	// KeepLogicalTypes records a logical type that Connect lacks, such as timestamp-micros, in the parameter
 	// io.confluent.connect.avro.logicalType.
 	KeepLogicalTypes bool

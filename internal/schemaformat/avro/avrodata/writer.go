@@ -222,7 +222,20 @@ func (p *planner) branch(s *data.Schema, n *avro.Node) (writeFunc, error) {
 	if best < 0 {
 		return nil, fmt.Errorf("a value of the type %s fits no branch of the Avro union", s.Kind)
 	}
+	if err := p.checkChosen(n, n.Branches[best], name); err != nil {
+		return nil, err
+	}
 	return p.branchAt(s, n, best)
+}
+
+// checkChosen applies the option Strict to the branch of a union that was chosen for a type of the given name.
+func (p *planner) checkChosen(union, chosen *avro.Node, name string) error {
+	isRival := func(b *avro.Node) bool { return b != chosen && b.Kind == avro.Record }
+	if p.Strict && chosen.Kind == avro.Record && chosen.Name != name && slices.ContainsFunc(union.Branches, isRival) {
+		return fmt.Errorf("the Avro union has several records, and none has the struct's name; "+
+			"for a whole row, give rows.Name the full name of one, such as %s", chosen.Name)
+	}
+	return nil
 }
 
 func (p *planner) branchAt(s *data.Schema, n *avro.Node, i int) (writeFunc, error) {
@@ -317,9 +330,9 @@ func (p *planner) record(s *data.Schema, n *avro.Node) (writeFunc, error) {
 	return write, p.checkWritten(s, columns)
 }
 
-// checkWritten applies the option AllFields to the columns that write a record.
+// checkWritten applies the option Strict to the columns that write a record.
 func (p *planner) checkWritten(s *data.Schema, columns []column) error {
-	if !p.AllFields {
+	if !p.Strict {
 		return nil
 	}
 	for i, f := range s.Fields {
