@@ -142,11 +142,14 @@ type coding struct {
 	raw    bool         // the schema is "bytes", whose payload has no length
 	via    *lib.Schema  // if set, a value is first converted to maps with this schema, so that missing fields get defaults
 	check  *format.Node // if set, a payload must be within the limits for this type
+	keys   func() keyChecker
 }
 
 func newCoding(s *lib.Schema) *coding {
 	root := s.Root()
-	return &coding{schema: s, raw: root.Type == "bytes" && root.LogicalType == ""}
+	c := &coding{schema: s, raw: root.Type == "bytes" && root.LogicalType == ""}
+	c.keys = sync.OnceValue(func() keyChecker { return newKeyChecker(cmp.Or(c.via, s)) })
+	return c
 }
 
 // Codec is a serde for streams and consumer. It is safe for concurrent use. Create it with [Serde] or [SerdeWithSchema].
@@ -225,7 +228,21 @@ func (s *Codec[T]) DecodeWithHeaders(_ string, b []byte, header func(key string)
 	return zero, fmt.Errorf("read %s: %w", reflect.TypeFor[T](), err)
 }
 
+// checkKeys checks the value that p points to, if it has no struct type that was checked against the schema.
+func (c *coding) checkKeys(p any) error {
+	switch p := p.(type) {
+	case *any:
+		return c.keys().check("", *p, c.keys().root)
+	case *map[string]any:
+		return c.keys().check("", *p, c.keys().root)
+	}
+	return nil
+}
+
 func (c *coding) append(dst []byte, v any) ([]byte, error) {
+	if err := c.checkKeys(v); err != nil {
+		return nil, err
+	}
 	if c.via != nil {
 		payload, err := c.via.Encode(v)
 		if err != nil {
