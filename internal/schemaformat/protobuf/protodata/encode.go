@@ -122,6 +122,10 @@ func (o Options) fieldSetter(s *data.Schema, f protoreflect.FieldDescriptor) (se
 	}
 	value, err := o.maker(s, f)
 	return func(m protoreflect.Message, v any) error {
+		if oneof := f.ContainingOneof(); oneof != nil && m.WhichOneof(oneof) != nil { // Set would clear the other field
+			return fmt.Errorf("the oneof %s already has a value in %s: make all but one of its fields null",
+				oneof.Name(), m.WhichOneof(oneof).Name())
+		}
 		x, err := value(v)
 		if err == nil {
 			m.Set(f, x)
