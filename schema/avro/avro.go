@@ -51,11 +51,14 @@ func SerdeWithSchema[T any](client *schema.Client, text string, opts ...schema.O
 	if err != nil && strings.Contains(err.Error(), "unknown ") { // the library has no type for this error
 		err = fmt.Errorf("%w: define the type in the text, or for a schema with references use avro.Serde with schema.UseLatest", err)
 	}
+	l := local{schema: own, options: options}
 	// A type without a schema of its own, such as one with an interface field, is checked for each record.
 	if derived, _ := schemaFor[T](options); err == nil && derived != nil {
-		_, err = local{schema: derived, goType: reflect.TypeFor[T](), derived: true}.fit(own, false)
+		var f *fitter
+		f, err = local{schema: derived, goType: reflect.TypeFor[T](), derived: true}.fit(own, false)
+		l.writeErr = f.ambiguous
 	}
-	return newSerde[T](client, local{schema: own, options: options}, cmp.Or(optionsErr, err), opts)
+	return newSerde[T](client, l, cmp.Or(optionsErr, err), opts)
 }
 
 // typeOptions returns the custom types that t needs. They are slower than the library's own.

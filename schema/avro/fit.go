@@ -19,6 +19,8 @@ type local struct {
 	goType  reflect.Type
 	derived bool // from the Go type
 	options []lib.SchemaOpt
+
+	writeErr error // why the type cannot be written with the schema
 }
 
 // decoder returns the coding that reads the payloads of a registry's schema.
@@ -47,6 +49,9 @@ func (l local) decoder(s *schemaclient.Schema) (*coding, error) {
 
 // encoder returns the coding that writes the payloads of the local schema or of a registry's.
 func (l local) encoder(s *schemaclient.Schema, own bool) (*coding, error) {
+	if l.writeErr != nil {
+		return nil, l.writeErr
+	}
 	if own && l.schema == nil {
 		return nil, errors.New("the type has no Avro schema: use a struct, avro.SerdeWithSchema or schema.UseLatest")
 	} else if own {
@@ -83,6 +88,8 @@ type fitter struct {
 	root    lib.SchemaNode
 	resolve bool // defaults, aliases or enums apply, so the registry's schema alone cannot read into the type
 	skips   bool // the registry's schema has fields that the local one lacks
+
+	ambiguous error // why the type can be read but not written
 }
 
 func (l local) fit(other *lib.Schema, writing bool) (f *fitter, err error) {
@@ -154,9 +161,12 @@ func (f *fitter) node(path string, ours, their *lib.SchemaNode, scope names) (li
 		if branch.Type == "record" {
 			records++
 		}
-		if f.writing && f.derived && records > 1 { // the library would take the first that fits, whatever its name
-			return union, misfit(path, "is a union of several records in the schema, and a struct does not say which it is: "+
+		if f.derived && records > 1 && f.ambiguous == nil { // the library would write the first that fits, whatever its name
+			f.ambiguous = misfit(path, "is a union of several records in the schema, and a struct does not say which it is: "+
 				"for a whole record, use rows.Serde with rows.Name")
+		}
+		if f.writing && f.ambiguous != nil {
+			return union, f.ambiguous
 		}
 		n, err := f.branch(path, closest(candidates, branch), branch, scope)
 		if err != nil || their.Type != "union" {

@@ -18,24 +18,43 @@ func newKeyChecker(s *lib.Schema) keyChecker {
 	return k
 }
 
-// check returns an error if v is a map or a list, and every branch of n that could hold it lacks one of its keys.
-func (k keyChecker) check(path string, v any, n *lib.SchemaNode) (err error) {
-	for _, branch := range k.types.branches(n) {
-		switch object, isMap := v.(map[string]any); {
-		case isMap && len(object) == 1 && n.Type == "union" && object[branchName(branch)] != nil: // a value wrapped in its type's name
-			err = k.check(path, object[branchName(branch)], branch)
-		case isMap && (branch.Type == "record" || branch.Type == "map"):
-			err = k.checkMembers(path, object, branch)
-		case !isMap && branch.Type == "array":
-			err = k.checkItems(path, v, branch.Items)
-		default:
-			continue
+// check returns an error if v is or holds a map that would lose a key, or could be written as the wrong record.
+func (k keyChecker) check(path string, v any, n *lib.SchemaNode) error {
+	branches := k.types.branches(n)
+	object, isMap := v.(map[string]any)
+	for _, branch := range branches {
+		if !isMap && branch.Type == "array" {
+			return k.checkItems(path, v, branch.Items)
 		}
-		if err == nil {
-			break
+		// A value that is wrapped in its type's name, unless that name is just a key of the value.
+		if inner := object[branchName(branch)]; inner != nil && len(object) == 1 && n.Type == "union" {
+			if err := k.check(path, inner, branch); err == nil || k.checkObject(path, object, branches) != nil {
+				return err
+			}
 		}
 	}
-	return err
+	if !isMap {
+		return nil
+	}
+	return k.checkObject(path, object, branches)
+}
+
+// checkObject checks a map against the branch that the library takes: the first whose required fields it has.
+func (k keyChecker) checkObject(path string, object map[string]any, branches []*lib.SchemaNode) error {
+	branches = slices.DeleteFunc(slices.Clone(branches), func(b *lib.SchemaNode) bool { return b.Type != "record" && b.Type != "map" })
+	lacks := func(f lib.SchemaField) bool { _, ok := object[f.Name]; return !ok }
+	required := func(f lib.SchemaField) bool { return !f.HasDefault && lacks(f) }
+	if len(branches) == 0 {
+		return nil
+	}
+	first := max(0, slices.IndexFunc(branches, func(b *lib.SchemaNode) bool { return !slices.ContainsFunc(b.Fields, required) }))
+	for _, b := range branches[first+1:] {
+		if b.Type == "record" && len(b.Fields) == len(object) && !slices.ContainsFunc(b.Fields, lacks) {
+			return misfit(path, "fits both %s and %s of a union: wrap it in a map whose only key is the name of its type",
+				branchName(branches[first]), branchName(b))
+		}
+	}
+	return k.checkMembers(path, object, branches[first])
 }
 
 func branchName(n *lib.SchemaNode) string {

@@ -291,3 +291,36 @@ func TestRecordOfAUnionIsNotGuessed(t *testing.T) {
 		t.Errorf("with a name: got %x, %v", record, err)
 	}
 }
+
+func TestOwnSchemaAndMapsDoNotGuessTheRecordOfAUnion(t *testing.T) {
+	t.Parallel()
+	type object = map[string]any
+	type row struct {
+		ID int64 `avro:"id"`
+	}
+	const text = `[{"type":"record","name":"Created","fields":[{"name":"id","type":"long"}]},
+		{"type":"record","name":"Deleted","fields":[{"name":"id","type":"long"}]}]`
+	client := clientWith(t, "AVRO", text)
+	structs, maps := avro.SerdeWithSchema[row](client, text), avro.Serde[any](client, schema.UseLatest())
+	if b, err := structs.Append(nil, "t", row{7}); err == nil {
+		t.Errorf("a struct is written as %x", b)
+	}
+	if b, err := maps.Append(nil, "t", object{"id": 7}); err == nil {
+		t.Errorf("a map is written as %x", b)
+	}
+	record, err := maps.Append(nil, "t", object{"Deleted": object{"id": 7}})
+	if !bytes.HasSuffix(record, []byte{2, 14}) { // branch 1, and 7
+		t.Errorf("a wrapped map: got %x, %v", record, err)
+	}
+	if got, err := structs.Decode("t", record); err != nil || got.ID != 7 {
+		t.Errorf("read %v, %v", got, err)
+	}
+}
+
+func TestTwoValuesOfAOneofAreAnError(t *testing.T) {
+	t.Parallel()
+	type row struct{ A, B *string }
+	client := clientWith(t, "PROTOBUF", `syntax = "proto3"; message M { oneof x { string a = 1; string b = 2; } }`)
+	readsBack[struct{ A *string }](t, protobuf.Rows, client, row{B: new("b")}, "{<nil>}")
+	readsBack[row](t, protobuf.Rows, client, row{new("a"), new("b")}, "!oneof x")
+}
