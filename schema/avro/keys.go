@@ -1,7 +1,10 @@
 package avro
 
 import (
+	"math/big"
+	"reflect"
 	"slices"
+	"time"
 
 	lib "github.com/twmb/avro"
 )
@@ -34,9 +37,25 @@ func (k keyChecker) check(path string, v any, n *lib.SchemaNode) error {
 		}
 	}
 	if !isMap {
-		return nil
+		return checkStruct(path, v, branches)
 	}
 	return k.checkObject(path, object, branches)
+}
+
+// checkStruct returns an error if v is a struct and several of the branches are records.
+func checkStruct(path string, v any, branches []*lib.SchemaNode) error {
+	isRecord := func(b *lib.SchemaNode) bool { return b.Type == "record" }
+	if i := slices.IndexFunc(branches, isRecord); !slices.ContainsFunc(branches[i+1:], isRecord) {
+		return nil
+	}
+	switch v.(type) {
+	case nil, time.Time, *big.Rat, lib.Duration: // as the logical types are read
+		return nil
+	}
+	if indirect(reflect.TypeOf(v)).Kind() != reflect.Struct {
+		return nil
+	}
+	return misfit(path, "is a struct for a union of several records: wrap it in a map whose only key is the full name of its record")
 }
 
 // checkObject checks a map against the branch that the library takes: the first whose required fields it has.

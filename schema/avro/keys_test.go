@@ -35,3 +35,17 @@ func TestKeyThatTheRecordLacksIsAnError(t *testing.T) {
 		errorHas(t, err, c.want)
 	}
 }
+
+func TestStructInAnyMustNameItsRecordOfAUnion(t *testing.T) {
+	t.Parallel()
+	type row struct{ ID int64 }
+	s := avro.SerdeWithSchema[any](registrytest.New().Client(), `["null",{"type":"record","name":"A","fields":[{"name":"ID","type":"long"}]},
+		{"type":"record","name":"B","fields":[{"name":"ID","type":"long"}]}]`)
+	for _, c := range []struct {
+		value any
+		want  string
+	}{{row{7}, "several records"}, {&row{7}, "several records"}, {map[string]any{"B": row{7}}, ""}, {nil, ""}} {
+		_, err := s.Append(nil, "t", c.value)
+		errorHas(t, err, c.want)
+	}
+}
