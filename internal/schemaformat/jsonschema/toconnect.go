@@ -273,7 +273,7 @@ func (m *mapper) annotate(sh *shape, n *lib.Schema) {
 		}
 	}
 	if n.Default != nil && *n.Default != nil {
-		if v, err := m.convert(sh, *n.Default, m.options); err == nil { // JSON Schema allows a default that is no valid value
+		if v, err := m.convert(sh, *n.Default, m.options); err == nil { // JSON Schema allows a default that is not a valid value
 			s.Default = v
 		}
 	}
