@@ -8,7 +8,7 @@ func jsonSchemaPackages() map[string]Package {
 		format: {MayImport: []string{
 			"internal/schemaformat", "internal/connectjson", "internal/retype", "internal/toast", "schema/data",
 		}},
-		"schema/avro":                {MayImport: append([]string{"internal/schemaformat/avro/...", "internal/connectjson"}, serde...)},
+		"schema/avro":                {MayImport: append([]string{"internal/schemaformat/avro/...", "internal/connectjson", "internal/retype"}, serde...)},
 		"schema/jsonschema":          {MayImport: append([]string{format}, serde...)},
 		"connect/convert/jsonschema": {MayImport: []string{format, "connect/plugin", "connect/convert/internal/registered", "internal/schemaclient"}},
 	}

@@ -9,6 +9,7 @@ import (
 
 	lib "github.com/twmb/avro"
 
+	"github.com/weirstream/weir/internal/retype"
 	"github.com/weirstream/weir/internal/schemaformat"
 )
 
@@ -42,7 +43,7 @@ func refineUnits(n *lib.SchemaNode, t reflect.Type, tag []string) {
 func checkUnit(path string, t reflect.Type, ours, their *lib.SchemaNode) error {
 	name, _ := their.Props["connect.name"].(string)
 	params, _ := their.Props["connect.parameters"].(map[string]any)
-	counted, _ := params["weir.time.type"].(string)
+	counted, _ := params[retype.TimeParam].(string)
 	switch {
 	case t == nil || t.Kind() < reflect.Int || t.Kind() > reflect.Uint64:
 	case t != reflect.TypeFor[time.Duration]():
