@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"strconv"
+	"syscall"
 	"time"
 )
 
@@ -38,15 +39,28 @@ func FreeAddr() (string, error) {
 // claimPort reserves a TCP port by binding the UDP port with the same number. That does not conflict with any server,
 // and the kernel releases it however the process exits. Lock files would need a world-writable directory.
 func claimPort(port int) error {
-	loopback := net.IPv4(127, 0, 0, 1)
-	claim, err := net.ListenUDP("udp", &net.UDPAddr{IP: loopback, Port: port})
+	claim, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: port})
 	if err != nil {
 		return err
 	}
-	probe, err := net.ListenTCP("tcp", &net.TCPAddr{IP: loopback, Port: port})
-	if err != nil {
+	if err := probeTCP(port); err != nil {
 		return errors.Join(err, claim.Close())
 	}
 	time.AfterFunc(portClaimDuration, func() { _ = claim.Close() }) // without the timer, the garbage collector would close it
-	return probe.Close()
+	return nil
+}
+
+// probeTCP returns an error if a server could not bind the port. It does not listen: a child process that is forked
+// meanwhile holds a copy of the socket until it executes its program, and a listening copy would keep the port in use.
+func probeTCP(port int) error {
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return err
+	}
+	syscall.CloseOnExec(fd)
+	err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
+	if err == nil {
+		err = syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}})
+	}
+	return errors.Join(err, syscall.Close(fd))
 }

@@ -1,8 +1,11 @@
 package env
 
 import (
+	"context"
 	"net"
+	"os/exec"
 	"runtime"
+	"sync"
 	"testing"
 )
 
@@ -27,6 +30,29 @@ func TestFreeAddrCanBeBoundRepeatedly(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
+		l, err := net.Listen("tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Close()
+	}
+}
+
+func TestFreeAddrCanBeBoundWhileProcessesStart(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var forks sync.WaitGroup
+	defer forks.Wait()
+	defer cancel()
+	forks.Go(func() {
+		for ctx.Err() == nil {
+			_ = exec.Command("true").Run()
+		}
+	})
+	for range 1000 {
+		addr, err := FreeAddr()
+		if err != nil {
+			t.Fatal(err)
+		}
 		l, err := net.Listen("tcp", addr)
 		if err != nil {
 			t.Fatal(err)

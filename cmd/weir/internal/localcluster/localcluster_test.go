@@ -85,6 +85,7 @@ func (l lines) waitFor(t *testing.T, text string) string {
 	for {
 		select {
 		case line := <-l:
+			t.Log(line)
 			if strings.Contains(line, text) {
 				return line
 			}
@@ -101,7 +102,11 @@ func TestRunStartsAndStopsNodes(t *testing.T) {
 	defer cancel()
 	done := make(chan error, 1)
 	port := freePort(t)
-	go func() { done <- Run(ctx, 1, dir, port, output.printf) }()
+	go func() {
+		err := Run(ctx, 1, dir, port, output.printf)
+		output.printf("Run returned %v", err)
+		done <- err
+	}()
 	var pid int
 	started := output.waitFor(t, "process")
 	if _, err := fmt.Sscanf(started[strings.Index(started, "process"):], "process %d", &pid); err != nil {
