@@ -81,7 +81,10 @@ func TestOnABroker(t *testing.T) {
 	}
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	done := make(chan error, 1)
-	go func() { done <- w.Run(ctx) }()
+	go func() {
+		done <- w.Run(ctx)
+		stop()
+	}()
 	defer func() {
 		stop()
 		if err := <-done; err != nil {

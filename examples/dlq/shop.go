@@ -117,6 +117,10 @@ func (s *shop) produceOrders(ctx context.Context) error {
 	if err := cl.Flush(ctx); err != nil {
 		return err
 	}
+	// Nothing is buffered, but this waits until franz-go knows the topic's partitions. Before that, it would abort instead.
+	if err := cl.AbortBufferedRecords(ctx); err != nil {
+		return err
+	}
 	return cl.EndTransaction(ctx, kgo.TryCommit)
 }
 

@@ -122,6 +122,10 @@ func (f *feeder) commit(ctx context.Context, age time.Duration) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause
 	}
+	// Nothing is buffered, but this waits until franz-go knows the topic's partitions. Before that, it would abort instead.
+	if err := f.client.AbortBufferedRecords(ctx); err != nil {
+		return err
+	}
 	if err := f.client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return fmt.Errorf("commit the input records: %w; run again to resume", err)
 	}

@@ -88,7 +88,7 @@ func (w *Worker) commitTxn(offsets []runtime.Offset) error {
 			return fmt.Errorf("offsets: %w", err)
 		}
 	}
-	if err := w.sender.cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
+	if err := kafka.CommitFlushed(ctx, w.sender.cl); err != nil {
 		return classify(fmt.Errorf("end: %w", err))
 	}
 	w.countCommit()
