@@ -11,7 +11,6 @@ package avro
 
 import (
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/big"
@@ -25,7 +24,6 @@ import (
 
 	"github.com/weirstream/weir/internal/schemaclient"
 	"github.com/weirstream/weir/internal/schemaformat"
-	format "github.com/weirstream/weir/internal/schemaformat/avro"
 	"github.com/weirstream/weir/schema"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -51,14 +49,11 @@ func SerdeWithSchema[T any](client *schema.Client, text string, opts ...schema.O
 	if err != nil && strings.Contains(err.Error(), "unknown ") { // the library has no type for this error
 		err = fmt.Errorf("%w: define the type in the text, or for a schema with references use avro.Serde with schema.UseLatest", err)
 	}
-	l := local{schema: own, options: options}
 	// A type without a schema of its own, such as one with an interface field, is checked for each record.
 	if derived, _ := schemaFor[T](options); err == nil && derived != nil {
-		var f *fitter
-		f, err = local{schema: derived, goType: reflect.TypeFor[T](), derived: true}.fit(own, false)
-		l.writeErr = f.ambiguous
+		_, err = local{schema: derived, goType: reflect.TypeFor[T](), derived: true}.fit(own, false)
 	}
-	return newSerde[T](client, l, cmp.Or(optionsErr, err), opts)
+	return newSerde[T](client, local{schema: own, options: options}, cmp.Or(optionsErr, err), opts)
 }
 
 // typeOptions returns the custom types that t needs. They are slower than the library's own.
@@ -139,22 +134,6 @@ func parse(s *schemaclient.Schema, opts []lib.SchemaOpt) (*lib.Schema, error) {
 	return parsed, nil
 }
 
-// coding reads or writes the payloads of one schema.
-type coding struct {
-	schema *lib.Schema
-	raw    bool         // the schema is "bytes", whose payload has no length
-	via    *lib.Schema  // if set, a value is first converted to maps with this schema, so that missing fields get defaults
-	check  *format.Node // if set, a payload must be within the limits for this type
-	keys   func() keyChecker
-}
-
-func newCoding(s *lib.Schema) *coding {
-	root := s.Root()
-	c := &coding{schema: s, raw: root.Type == "bytes" && root.LogicalType == ""}
-	c.keys = sync.OnceValue(func() keyChecker { return newKeyChecker(cmp.Or(c.via, s)) })
-	return c
-}
-
 // Codec is a serde for streams and consumer. It is safe for concurrent use. Create it with [Serde] or [SerdeWithSchema].
 type Codec[T any] struct {
 	err    error
@@ -169,6 +148,9 @@ func newSerde[T any](client *schema.Client, own local, err error, opts []schema.
 		return &Codec[T]{err: fmt.Errorf("make an Avro serde for %s: %w", reflect.TypeFor[T](), err)}
 	}
 	own.goType = reflect.TypeFor[T]()
+	parts := map[reflect.Type]bool{}
+	collectTypes(own.goType, parts)
+	own.dynamic = parts[reflect.TypeFor[any]()]
 	c, o := (*schemaclient.Client)(client), schemaclient.Apply(opts)
 	registered := schemaclient.Local{Type: schemaformat.Avro}
 	if own.schema != nil {
@@ -229,55 +211,4 @@ func (s *Codec[T]) DecodeWithHeaders(_ string, b []byte, header func(key string)
 		}
 	}
 	return zero, fmt.Errorf("read %s: %w", reflect.TypeFor[T](), err)
-}
-
-// checkKeys checks the value that p points to, if it has no struct type that was checked against the schema.
-func (c *coding) checkKeys(p any) error {
-	switch p := p.(type) {
-	case *any:
-		return c.keys().check("", *p, c.keys().root)
-	case *map[string]any:
-		return c.keys().check("", *p, c.keys().root)
-	}
-	return nil
-}
-
-func (c *coding) append(dst []byte, v any) ([]byte, error) {
-	if err := c.checkKeys(v); err != nil {
-		return nil, err
-	}
-	if c.via != nil {
-		payload, err := c.via.Encode(v)
-		if err != nil {
-			return nil, err
-		}
-		var generic any
-		if _, err := c.via.Decode(payload, &generic); err != nil {
-			return nil, err
-		}
-		v = generic
-	}
-	out, err := c.schema.AppendEncode(dst, v)
-	if err == nil && c.raw {
-		_, size := binary.Varint(out[len(dst):])
-		out = slices.Delete(out, len(dst), len(dst)+size)
-	}
-	return out, err
-}
-
-func (c *coding) decode(payload []byte, v any) error {
-	if c.raw {
-		payload = append(binary.AppendVarint(nil, int64(len(payload))), payload...)
-	}
-	if c.check != nil {
-		d := format.NewDecoder(payload)
-		if d.Skip(c.check); d.Err() != nil {
-			return d.Err()
-		}
-	}
-	rest, err := c.schema.Decode(payload, v, lib.SkipUnknown())
-	if err == nil && len(rest) > 0 {
-		return errors.New("bytes follow the end of the value: the record was not written with the schema that it names")
-	}
-	return err
 }

@@ -19,8 +19,7 @@ type local struct {
 	goType  reflect.Type
 	derived bool // from the Go type
 	options []lib.SchemaOpt
-
-	writeErr error // why the type cannot be written with the schema
+	dynamic bool // the type is or holds an interface
 }
 
 // decoder returns the coding that reads the payloads of a registry's schema.
@@ -29,7 +28,7 @@ func (l local) decoder(s *schemaclient.Schema) (*coding, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := newCoding(writer)
+	c := l.coding(writer)
 	if c.check, err = limits(s); err != nil {
 		return nil, err
 	}
@@ -49,19 +48,16 @@ func (l local) decoder(s *schemaclient.Schema) (*coding, error) {
 
 // encoder returns the coding that writes the payloads of the local schema or of a registry's.
 func (l local) encoder(s *schemaclient.Schema, own bool) (*coding, error) {
-	if l.writeErr != nil {
-		return nil, l.writeErr
-	}
 	if own && l.schema == nil {
 		return nil, errors.New("the type has no Avro schema: use a struct, avro.SerdeWithSchema or schema.UseLatest")
 	} else if own {
-		return newCoding(l.schema), nil
+		return l.coding(l.schema), nil
 	}
 	target, err := parse(s, l.options)
 	if err != nil {
 		return nil, err
 	}
-	c := newCoding(target)
+	c := l.coding(target)
 	if l.schema == nil {
 		return c, nil
 	}
@@ -70,10 +66,14 @@ func (l local) encoder(s *schemaclient.Schema, own bool) (*coding, error) {
 		return c, err
 	}
 	// The types of a derived schema may have other units of time, and would turn decimals into text.
-	if c.via = l.schema; l.derived {
-		c.via, err = f.root.Schema(append(slices.Clip(l.options), lib.WithLaxNames(nil))...)
+	via := l.schema
+	if l.derived {
+		if via, err = f.root.Schema(append(slices.Clip(l.options), lib.WithLaxNames(nil))...); err != nil {
+			return nil, err
+		}
 	}
-	return c, err
+	c.via, c.derivedVia = l.coding(via), l.derived
+	return c, nil
 }
 
 // fitter derives a reader's schema that has the fields of the local schema and the types of the registry's. Avro's own
@@ -88,8 +88,6 @@ type fitter struct {
 	root    lib.SchemaNode
 	resolve bool // defaults, aliases or enums apply, so the registry's schema alone cannot read into the type
 	skips   bool // the registry's schema has fields that the local one lacks
-
-	ambiguous error // why the type can be read but not written
 }
 
 func (l local) fit(other *lib.Schema, writing bool) (f *fitter, err error) {
@@ -156,18 +154,8 @@ func misfit(path, format string, args ...any) error {
 // node derives the reader's type for ours, where the record has their, whose references are in scope.
 func (f *fitter) node(path string, ours, their *lib.SchemaNode, scope names) (lib.SchemaNode, error) {
 	candidates := f.ours.branches(ours)
-	union, records := lib.SchemaNode{Type: "union"}, 0
+	union := lib.SchemaNode{Type: "union"}
 	for _, branch := range scope.branches(their) {
-		if branch.Type == "record" {
-			records++
-		}
-		if f.derived && records > 1 && f.ambiguous == nil { // the library would write the first that fits, whatever its name
-			f.ambiguous = misfit(path, "is a union of several records in the schema, and a struct does not say which it is: "+
-				"for a whole record, use rows.Serde with rows.Name")
-		}
-		if f.writing && f.ambiguous != nil {
-			return union, f.ambiguous
-		}
 		n, err := f.branch(path, closest(candidates, branch), branch, scope)
 		if err != nil || their.Type != "union" {
 			return n, err

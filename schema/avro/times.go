@@ -32,8 +32,8 @@ func refineUnits(n *lib.SchemaNode, t reflect.Type, tag []string) {
 		refineUnits(cmp.Or(n.Items, n.Values), t.Elem(), nil)
 	}
 	for i := range n.Fields {
-		if field, options := goField(t, n.Fields[i].Name); field != nil {
-			refineUnits(&n.Fields[i].Type, field, options)
+		if field, options := goField(t, n.Fields[i].Name); field.Type != nil {
+			refineUnits(&n.Fields[i].Type, field.Type, options)
 		}
 	}
 }
@@ -73,29 +73,30 @@ func typeAt(t reflect.Type, path string) reflect.Type {
 		case t.Kind() != reflect.Struct:
 			return nil
 		default:
-			t, _ = goField(t, rest[0])
-			rest = rest[1:]
+			field, _ := goField(t, rest[0])
+			t, rest = field.Type, rest[1:]
 		}
 	}
 	return nil
 }
 
-// goField returns the type and the tag options of the field that has a name in Avro, or nil. Like the library, it prefers
-// a tagged field, and then the least deeply embedded one.
-func goField(root reflect.Type, name string) (found reflect.Type, options []string) {
-	structs := []reflect.Type{root}
+// goField returns the field that has a name in Avro, or the zero field, and its tag options. Like the library, it prefers
+// a tagged field, and then the least deeply embedded one. The field's index starts at root.
+func goField(root reflect.Type, name string) (found reflect.StructField, options []string) {
+	structs := []reflect.StructField{{Type: root}}
 	for i := 0; i < len(structs); i++ { // the list grows
-		for f := range structs[i].Fields() {
+		for f := range indirect(structs[i].Type).Fields() {
+			f.Index = slices.Concat(structs[i].Index, f.Index)
 			tag, inner := strings.Split(f.Tag.Get("avro"), ","), indirect(f.Type)
 			switch flattened := f.Anonymous && tag[0] == "" || slices.Contains(tag[1:], "inline"); {
 			case flattened && inner.Kind() == reflect.Struct:
-				if !slices.Contains(structs, inner) {
-					structs = append(structs, inner)
+				if !slices.ContainsFunc(structs, func(s reflect.StructField) bool { return indirect(s.Type) == inner }) {
+					structs = append(structs, f)
 				}
 			case tag[0] == name:
-				return f.Type, tag[1:]
-			case tag[0] == "" && f.Name == name && found == nil:
-				found, options = f.Type, tag[1:]
+				return f, tag[1:]
+			case tag[0] == "" && f.Name == name && found.Type == nil:
+				found, options = f, tag[1:]
 			}
 		}
 	}
