@@ -24,6 +24,7 @@ func Rows(client *schema.Client, opts ...schema.Option) rows.Option {
 func rowsOption(c *schemaclient.Client, o schemaclient.Options) rowcodec.Option {
 	mapping := protodata.Options{
 		Enhanced: true, OptionalForNullable: true, WrapperForNullable: true, FlattenUnions: true, IgnoreDefaults: true, ScrubNames: true,
+		Strict: true,
 	}
 	reader := schemaclient.NewReader(c, schemaformat.Protobuf, mapping.DecoderFor)
 	read := func(_ string, record []byte, header rowcodec.Header) (data.Value, error) {

@@ -283,7 +283,7 @@ func TestRecordOfAUnionIsNotGuessed(t *testing.T) {
 		{"type":"record","name":"shop.Deleted","fields":[{"name":"id","type":"long"}]}]`)
 	readsBack[Deleted](t, avro.Rows, client, Deleted{7}, "!several records")
 	_, err := avro.Serde[Deleted](client, schema.UseLatest()).Append(nil, "t", Deleted{7})
-	if err == nil || !strings.Contains(err.Error(), "several records") {
+	if err == nil || !strings.Contains(err.Error(), "could be shop.Created or shop.Deleted") {
 		t.Errorf("avro.Serde: got the error %v", err)
 	}
 	record, err := rows.Serde[Deleted](avro.Rows(client, schema.UseLatest()), rows.Name("shop.Deleted")).Append(nil, "t", Deleted{7})
@@ -314,6 +314,17 @@ func TestOwnSchemaAndMapsDoNotGuessTheRecordOfAUnion(t *testing.T) {
 	}
 	if got, err := structs.Decode("t", record); err != nil || got.ID != 7 {
 		t.Errorf("read %v, %v", got, err)
+	}
+}
+
+func TestRowMustNameItsMessageOfAProtobufFile(t *testing.T) {
+	t.Parallel()
+	type row struct{ A string }
+	client := clientWith(t, "PROTOBUF", `syntax = "proto3"; package shop; message M { string a = 1; } message N { string a = 1; }`)
+	readsBack[row](t, protobuf.Rows, client, row{"a"}, "!several messages")
+	record, err := rows.Serde[row](protobuf.Rows(client, schema.UseLatest()), rows.Name("shop.N")).Append(nil, "t", row{"a"})
+	if !bytes.HasSuffix(record, []byte{2, 2, 10, 1, 'a'}) { // the index of the second message, and the field
+		t.Errorf("got %x, %v", record, err)
 	}
 }
 

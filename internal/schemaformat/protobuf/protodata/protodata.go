@@ -29,6 +29,7 @@ type Options struct {
 	IgnoreDefaults      bool // ignore.default.for.nullables
 	NoRawWrapper        bool // the opposite of wrapper.for.raw.primitives
 	NoUnionIndex        bool // the opposite of generate.index.for.unions
+	Strict              bool // refuse to guess the message of a file
 }
 
 // Names in Connect's schemas.

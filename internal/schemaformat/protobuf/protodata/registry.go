@@ -47,7 +47,7 @@ func (o Options) evolve(s *data.Schema, name string, versions []*schemaclient.Sc
 }
 
 // EncoderFor returns an encoder for a registered schema. It writes the message that has the name that Local would give
-// it, and otherwise the first one.
+// it, and otherwise the first one, unless the option Strict is set.
 func (o Options) EncoderFor(from *data.Schema, to *schemaclient.Schema) (Encoder, error) {
 	p, err := protobuf.Parse(to.Text, to.Refs, true)
 	if err != nil {
@@ -59,6 +59,9 @@ func (o Options) EncoderFor(from *data.Schema, to *schemaclient.Schema) (Encoder
 	}
 	if selected, err := p.Select(string(own.Main().Name())); err == nil {
 		p = selected
+	} else if o.Strict && p.Main().ParentFile().Messages().Len() > 1 {
+		return nil, fmt.Errorf("the Protobuf schema has several messages, and none has the row's name: give rows.Name one, such as %s",
+			p.Main().FullName())
 	}
 	return NewEncoder(from, p.Main(), o)
 }
