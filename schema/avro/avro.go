@@ -206,7 +206,7 @@ func (s *Codec[T]) DecodeWithHeaders(_ string, b []byte, header func(key string)
 	if err == nil {
 		p, _ := s.values.Get().(*T)
 		defer s.release(p)
-		if err = c.decode(payload, p); err == nil {
+		if err = c.decode(payload, p, c.dynamic); err == nil {
 			return *p, nil
 		}
 	}

@@ -17,21 +17,23 @@ type coding struct {
 	written *lib.Schema  // the schema of the payloads
 	raw     bool         // the schema is "bytes", whose payload has no length
 	check   *format.Node // if set, a payload must be within the limits for this type
-	walker  *walker
-	dynamic bool // the Go type is or holds an interface
+	walker  *walker      // of written
+	local   *walker      // of the schema that gives values their shape
+	dynamic bool         // the Go type is or holds an interface
+	lacks   bool         // written has records in unions that the local schema lacks
 
-	via        *coding // if set, a value is first converted to maps with it, so that missing fields get defaults
-	derivedVia bool    // the names of its types are made up
+	via *coding // if set, a value is first converted to maps with it, so that missing fields get defaults
 }
 
 func (l local) coding(s *lib.Schema) *coding {
 	w := newWalker(s, l.options)
-	return &coding{schema: s, written: s, raw: w.root.Type == "bytes" && w.root.LogicalType == "", walker: w, dynamic: l.dynamic}
+	raw := w.root.Type == "bytes" && w.root.LogicalType == ""
+	return &coding{schema: s, written: s, raw: raw, walker: w, local: w, dynamic: l.dynamic}
 }
 
 func (c *coding) append(dst []byte, v any) (out []byte, err error) {
 	if c.via != nil {
-		if v, err = c.via.toMaps(v, !c.derivedVia); err != nil {
+		if v, err = c.toMaps(v); err != nil {
 			return nil, err
 		}
 	}
@@ -48,26 +50,17 @@ func (c *coding) append(dst []byte, v any) (out []byte, err error) {
 	return out, err
 }
 
-// toMaps returns v as it would be read into an any.
-func (c *coding) toMaps(v any, wrap bool) (generic any, err error) {
-	payload, err := c.append(nil, v)
+// toMaps returns v as it would be read into an any, with the choices of c's schema wrapped.
+func (c *coding) toMaps(v any) (generic any, err error) {
+	payload, err := c.via.append(nil, v)
 	if err == nil {
-		err = c.decodeBare(payload, &generic)
-	}
-	if err == nil && wrap {
-		err = c.wrap(payload, &generic)
+		err = c.via.decode(payload, &generic, true)
 	}
 	return generic, err
 }
 
-func (c *coding) decode(payload []byte, v any) error {
-	if err := c.decodeBare(payload, v); err != nil || !c.dynamic {
-		return err
-	}
-	return c.wrap(payload, v)
-}
-
-func (c *coding) decodeBare(payload []byte, v any) error {
+// decode reads a payload into what v points to. With wrap, it wraps the values of choices in the names of their types.
+func (c *coding) decode(payload []byte, v any, wrap bool) error {
 	if c.raw {
 		payload = append(binary.AppendVarint(nil, int64(len(payload))), payload...)
 	}
@@ -77,6 +70,13 @@ func (c *coding) decodeBare(payload []byte, v any) error {
 			return d.Err()
 		}
 	}
+	if wrap = wrap && c.local.choices; wrap || c.lacks {
+		return c.decodeWithBranches(payload, v, wrap)
+	}
+	return c.decodeBare(payload, v)
+}
+
+func (c *coding) decodeBare(payload []byte, v any) error {
 	rest, err := c.schema.Decode(payload, v, lib.SkipUnknown())
 	if err == nil && len(rest) > 0 {
 		return errors.New("bytes follow the end of the value: the record was not written with the schema that it names")
@@ -84,16 +84,21 @@ func (c *coding) decodeBare(payload []byte, v any) error {
 	return err
 }
 
-// wrap names the branches of the choices in the decoded value that v points to. The library can wrap only the values of
-// all unions, also of those that merely allow null, so the payload is decoded a second time to learn the branches.
-func (c *coding) wrap(payload []byte, v any) error {
-	if !c.walker.choices {
-		return nil
-	}
+// decodeWithBranches decodes twice. The library can tell the branches only by wrapping the values of all unions, also of
+// those that merely allow null.
+func (c *coding) decodeWithBranches(payload []byte, v any, wrap bool) error {
 	var tagged any
 	if _, err := c.written.Decode(payload, &tagged, lib.TaggedUnions()); err != nil {
 		return err
 	}
-	c.walker.wrap(reflect.ValueOf(v).Elem(), c.walker.root, tagged)
-	return nil
+	r := branchReader{ours: c.local, their: c.walker}
+	if c.lacks {
+		if err := r.visit(reflect.Value{}, c.local.root, c.walker.root, tagged); err != nil {
+			return err
+		}
+	}
+	if err := c.decodeBare(payload, v); err != nil || !wrap {
+		return err
+	}
+	return r.visit(reflect.ValueOf(v).Elem(), c.local.root, c.walker.root, tagged)
 }

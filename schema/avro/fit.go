@@ -36,6 +36,7 @@ func (l local) decoder(s *schemaclient.Schema) (*coding, error) {
 		return c, nil
 	}
 	f, err := l.fit(writer, false)
+	c.local, c.lacks = newWalker(l.schema, l.options), f.lacks
 	if err != nil || !f.resolve {
 		return c, err
 	}
@@ -62,7 +63,7 @@ func (l local) encoder(s *schemaclient.Schema, own bool) (*coding, error) {
 		return c, nil
 	}
 	f, err := l.fit(target, true)
-	if err != nil || !f.skips && !f.resolve {
+	if err != nil || !f.skips && !f.resolve && (l.derived || !f.lacks) {
 		return c, err
 	}
 	// The types of a derived schema may have other units of time, and would turn decimals into text.
@@ -72,7 +73,8 @@ func (l local) encoder(s *schemaclient.Schema, own bool) (*coding, error) {
 			return nil, err
 		}
 	}
-	c.via, c.derivedVia = l.coding(via), l.derived
+	c.via = l.coding(via)
+	c.via.local = c.walker
 	return c, nil
 }
 
@@ -88,6 +90,7 @@ type fitter struct {
 	root    lib.SchemaNode
 	resolve bool // defaults, aliases or enums apply, so the registry's schema alone cannot read into the type
 	skips   bool // the registry's schema has fields that the local one lacks
+	lacks   bool // it has records in unions that the local one lacks
 }
 
 func (l local) fit(other *lib.Schema, writing bool) (f *fitter, err error) {
@@ -153,10 +156,9 @@ func misfit(path, format string, args ...any) error {
 
 // node derives the reader's type for ours, where the record has their, whose references are in scope.
 func (f *fitter) node(path string, ours, their *lib.SchemaNode, scope names) (lib.SchemaNode, error) {
-	candidates := f.ours.branches(ours)
-	union := lib.SchemaNode{Type: "union"}
-	for _, branch := range scope.branches(their) {
-		n, err := f.branch(path, closest(candidates, branch), branch, scope)
+	union, theirs := lib.SchemaNode{Type: "union"}, scope.branches(their)
+	for _, branch := range theirs {
+		n, err := f.branch(path, counterpart(f.ours.branches(ours), theirs, branch), branch, scope)
 		if err != nil || their.Type != "union" {
 			return n, err
 		}
@@ -165,28 +167,15 @@ func (f *fitter) node(path string, ours, their *lib.SchemaNode, scope names) (li
 	return union, nil
 }
 
-// closest returns the branch of a local union that reads a type.
-func closest(candidates []*lib.SchemaNode, their *lib.SchemaNode) *lib.SchemaNode {
-	score := func(n *lib.SchemaNode) int {
-		switch {
-		case n.Type == their.Type && (n.Name == their.Name || slices.Contains(n.Aliases, fullName(their))):
-			return 3
-		case n.Type == their.Type:
-			return 2
-		case n.Type != "null":
-			return 1
-		}
-		return 0
-	}
-	return slices.MaxFunc(candidates, func(a, b *lib.SchemaNode) int { return score(a) - score(b) })
-}
-
 func isContainer(n *lib.SchemaNode) bool {
 	return n.Type == "record" || n.Type == "array" || n.Type == "map"
 }
 
 func (f *fitter) branch(path string, ours, their *lib.SchemaNode, scope names) (lib.SchemaNode, error) {
 	switch {
+	case ours == nil: // only the records that take this branch fail
+		f.lacks = true
+		return f.rename(lib.SchemaNode{Type: "record"}, their), nil
 	case their.Type == "null":
 		return *their, f.checkNull(path, ours)
 	case ours.Type != their.Type && (isContainer(ours) || isContainer(their)):

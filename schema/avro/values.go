@@ -36,6 +36,8 @@ func newWalker(s *lib.Schema, options []lib.SchemaOpt) *walker {
 	return w
 }
 
+func isRecord(n *lib.SchemaNode) bool { return n.Type == "record" || n.Type == "error" }
+
 func isNull(n *lib.SchemaNode) bool { return n.Type == "null" }
 
 // isChoice reports whether n is a union of several types besides null.
@@ -54,7 +56,7 @@ func family(n *lib.SchemaNode) string {
 	switch {
 	case n.LogicalType != "":
 		return "logical"
-	case n.Type == "record" || n.Type == "error" || n.Type == "map":
+	case isRecord(n) || n.Type == "map":
 		return "record"
 	case n.Type == "enum" || n.Type == "fixed":
 		return n.Type
@@ -174,7 +176,9 @@ func (w *walker) checkUnion(v reflect.Value, n *lib.SchemaNode, depth int) error
 		return w.checkBare(v, n, branches, depth)
 	}
 	misfit := w.fits(inner, named)
-	if misfit == nil {
+	if misfit == nil && named.Type == "map" && !isChoice(n) && w.fits(v, named) == nil {
+		return &valueError{text: `could be a map with the key "map", or a wrapped map: wrap it once more if it is the first`}
+	} else if misfit == nil {
 		return w.check(inner, named, depth+1)
 	}
 	if isChoice(n) || w.checkBare(v, n, branches, depth) != nil {
@@ -184,19 +188,28 @@ func (w *walker) checkUnion(v reflect.Value, n *lib.SchemaNode, depth int) error
 }
 
 func (w *walker) checkBare(v reflect.Value, n *lib.SchemaNode, branches []*lib.SchemaNode, depth int) error {
+	isScalar := v.Kind() <= reflect.Float64 || v.Kind() == reflect.String
+	if isScalar && isChoice(n) && slices.ContainsFunc(branches, func(b *lib.SchemaNode) bool { return family(b) == "" && w.fits(v, b) == nil }) {
+		return nil // the library prefers the branch of the Go type
+	}
 	for i, b := range branches {
 		if isChoice(n) && w.fits(v, b) != nil || isNull(b) && !isChoice(n) {
 			continue
 		}
 		for j, rival := range branches {
-			if j != i && family(b) != "" && family(rival) == family(b) {
+			// A struct such as time.Time also fits a string.
+			if j != i && family(rival) != "" && (family(rival) == family(b) || b.Type == "string") {
 				return &valueError{text: fmt.Sprintf("could be %s or %s of a union: wrap it in a map whose only key is the name of its type, "+
 					"or for a whole record use rows.Serde with rows.Name", branchName(b), branchName(rival))}
 			}
 		}
 		return w.check(v, b, depth+1)
 	}
-	return nil // the library reports that no branch fits
+	var all []string
+	for _, b := range branches {
+		all = append(all, branchName(b))
+	}
+	return &valueError{text: "fits no type of the union of " + strings.Join(all, ", ")}
 }
 
 // unwrap returns the branch that the only key of the map v names, if any, and that key's value.
@@ -230,41 +243,4 @@ func (w *walker) fits(v reflect.Value, branch *lib.SchemaNode) error {
 	}
 	_, err := s.Encode(v.Interface())
 	return err
-}
-
-// wrap puts the values of choices that the settable v holds into maps that name their branch. tagged is the same
-// record, decoded with the names of the branches of all unions.
-func (w *walker) wrap(v reflect.Value, n *lib.SchemaNode, tagged any) {
-	branches := w.types.branches(n)
-	branch := branches[0]
-	if n.Type == "union" {
-		if branch, _ = unwrap(reflect.ValueOf(tagged), branches); branch == nil {
-			return // null
-		}
-		tagged = part(tagged, branchName(branch), 0)
-	}
-	i, whole := 0, concrete(v)
-	for m, value := range w.members(whole, branch) {
-		if m.node != nil && value.CanSet() {
-			w.wrap(value, m.node, part(tagged, m.key, i))
-		} else if m.node != nil && whole.Kind() == reflect.Map {
-			settable := reflect.New(value.Type()).Elem()
-			settable.Set(value)
-			w.wrap(settable, m.node, part(tagged, m.key, i))
-			whole.SetMapIndex(reflect.ValueOf(m.key).Convert(whole.Type().Key()), settable)
-		}
-		i++
-	}
-	if v = reflect.Indirect(v); isChoice(n) && family(branch) != "" && v.IsValid() && reflect.TypeFor[map[string]any]().AssignableTo(v.Type()) {
-		v.Set(reflect.ValueOf(map[string]any{branchName(branch): v.Interface()}))
-	}
-}
-
-// part returns an item or a member of a decoded value, or nil.
-func part(of any, key string, i int) any {
-	if items, _ := of.([]any); i < len(items) {
-		return items[i]
-	}
-	object, _ := of.(map[string]any)
-	return object[key]
 }

@@ -1,0 +1,86 @@
+package avro_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/weirstream/weir/schema"
+	"github.com/weirstream/weir/schema/avro"
+)
+
+const (
+	created = `{'type':'record','name':'Created','fields':[{'name':'id','type':'long'}]}`
+	deleted = `{'type':'record','name':'Deleted','fields':[{'name':'id','type':'long'}]}`
+	ping    = `{'type':'record','name':'Ping','fields':[{'name':'at','type':'long'}]}`
+)
+
+func eventField(branches string) string { return `{'name':'e','type':['null',` + branches + `]}` }
+
+func TestUnionIsReadInTheShapeOfTheLocalSchema(t *testing.T) {
+	t.Parallel()
+	type object = map[string]any
+	const (
+		both    = created + "," + deleted
+		second  = `{'type':'record','name':'Created','namespace':'v2','fields':[{'name':'id','type':'long'},{'name':'sum','type':'long'}]}`
+		grown   = `{'type':'record','name':'Created','fields':[{'name':'id','type':'long'},{'name':'n','type':'long','default':0}]}`
+		renamed = `{'type':'record','name':'Gone','aliases':['Deleted'],'fields':[{'name':'id','type':'long'}]}`
+	)
+	id := object{"id": 1}
+	for _, c := range []struct {
+		name, written, local string
+		value                object
+		want, wantErr        string
+	}{
+		{"the writer adds a type", both, eventField(created), object{"shop.Created": id}, "map[e:map[id:1]]", ""},
+		{"and uses it", both, eventField(created), object{"shop.Deleted": id}, "<nil>", "has a shop.Deleted, which the other schema lacks"},
+		{"the reader adds a type", created, eventField(both), id, "map[e:map[shop.Created:map[id:1]]]", ""},
+		{"an unrelated type", both + "," + ping, eventField(both), object{"shop.Deleted": id}, "map[e:map[shop.Deleted:map[id:1]]]", ""},
+		{"neither type", ping, eventField(both), object{"at": 1}, "<nil>", "has a shop.Ping"},
+		{"an alias of a record", both, eventField(created + "," + renamed), object{"shop.Deleted": id}, "map[e:map[shop.Gone:map[id:1]]]", ""},
+		{
+			"an alias of a field", both + "," + ping, `{'name':'f','aliases':['e'],'type':['null',` + both + `]}`, object{"shop.Deleted": id},
+			"map[f:map[shop.Deleted:map[id:1]]]", "",
+		},
+		{
+			"namespaces", created + "," + second, eventField(grown + "," + second), object{"v2.Created": object{"id": 1, "sum": 5}},
+			"map[e:map[v2.Created:map[id:1 sum:5]]]", "",
+		},
+	} {
+		client, record := foreign(t, eventField(c.written), object{"e": c.value})
+		got, err := avro.SerdeWithSchema[any](client, recordSchema(c.local)).Decode("t", record)
+		if errorHas(t, err, c.wantErr); fmt.Sprint(got) != c.want {
+			t.Errorf("%s: got %v, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+func TestStructReadsOnlyTheRecordOfItsName(t *testing.T) {
+	t.Parallel()
+	type object = map[string]any
+	type Created struct {
+		ID int64 `avro:"id"`
+	}
+	type holder struct {
+		E *Created `avro:"e"`
+	}
+	for name, wantErr := range map[string]string{"shop.Created": "", "shop.Deleted": "has a shop.Deleted"} {
+		client, record := foreign(t, eventField(created+","+deleted+","+ping), object{"e": object{name: object{"id": 1}}})
+		got, err := avro.Serde[holder](client).Decode("t", record)
+		if errorHas(t, err, wantErr); err == nil && got.E.ID != 1 {
+			t.Errorf("got %v", got.E)
+		}
+	}
+}
+
+func TestLatestSchemaMayHaveMoreTypesInAUnion(t *testing.T) {
+	t.Parallel()
+	type object = map[string]any
+	value := object{"e": object{"shop.Deleted": object{"id": 1}}}
+	client, want := foreign(t, eventField(ping+","+created+","+deleted), value)
+	for local, value := range map[string]object{created + "," + deleted: value, deleted: {"e": object{"id": 1}}} {
+		got, err := avro.SerdeWithSchema[any](client, recordSchema(eventField(local)), schema.UseLatest()).Append(nil, "t", value)
+		if err != nil || string(got) != string(want) {
+			t.Errorf("%s: got %x, %v, want %x", local, got, err, want)
+		}
+	}
+}
