@@ -320,11 +320,16 @@ func TestOwnSchemaAndMapsDoNotGuessTheRecordOfAUnion(t *testing.T) {
 func TestRowMustNameItsMessageOfAProtobufFile(t *testing.T) {
 	t.Parallel()
 	type row struct{ A string }
-	client := clientWith(t, "PROTOBUF", `syntax = "proto3"; package shop; message M { string a = 1; } message N { string a = 1; }`)
-	readsBack[row](t, protobuf.Rows, client, row{"a"}, "!several messages")
-	record, err := rows.Serde[row](protobuf.Rows(client, schema.UseLatest()), rows.Name("shop.N")).Append(nil, "t", row{"a"})
-	if !bytes.HasSuffix(record, []byte{2, 2, 10, 1, 'a'}) { // the index of the second message, and the field
-		t.Errorf("got %x, %v", record, err)
+	client := clientWith(t, "PROTOBUF", `syntax = "proto3"; package shop;
+		message M { string a = 1; message N { string a = 2; } } message N { string a = 1; }`)
+	readsBack[row](t, protobuf.Rows, client, row{"a"}, "!does not name a message")
+	readsBack[row](t, protobuf.Rows, clientWith(t, "PROTOBUF", `syntax = "proto3"; enum E { X = 0; }`), row{"a"}, "!declares no message")
+	second := "\x02\x02\x0a\x01a" // the indexes of the message, and the field
+	for name, want := range map[string]string{"shop.N": second, "N": second, "shop.M.N": "\x04\x00\x00\x12\x01a", "other.N": ""} {
+		record, err := rows.Serde[row](protobuf.Rows(client, schema.UseLatest()), rows.Name(name)).Append(nil, "t", row{"a"})
+		if (err != nil) != (want == "") || !bytes.HasSuffix(record, []byte(want)) {
+			t.Errorf("%s: got %x, %v", name, record, err)
+		}
 	}
 }
 

@@ -57,11 +57,15 @@ func (o Options) EncoderFor(from *data.Schema, to *schemaclient.Schema) (Encoder
 	if err != nil {
 		return nil, err
 	}
-	if selected, err := p.Select(string(own.Main().Name())); err == nil {
+	selected, err := p.Select(string(own.Main().FullName()))
+	if err != nil && !o.Strict {
+		selected, err = p.Select(string(own.Main().Name()))
+	}
+	switch {
+	case err == nil:
 		p = selected
-	} else if o.Strict && p.Main().ParentFile().Messages().Len() > 1 {
-		return nil, fmt.Errorf("the Protobuf schema has several messages, and none has the row's name: give rows.Name one, such as %s",
-			p.Main().FullName())
+	case o.Strict && p.Main() != nil && (from.Name != "" || p.Main().ParentFile().Messages().Len() > 1):
+		return nil, fmt.Errorf("the row does not name a message of the Protobuf schema: give rows.Name one, such as %s", p.Main().FullName())
 	}
 	return NewEncoder(from, p.Main(), o)
 }
