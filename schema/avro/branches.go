@@ -4,25 +4,32 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	lib "github.com/twmb/avro"
 )
 
-// counterpart returns the branch of the local type ours that reads the branch from of the record's type theirs.
+// counterpart returns the branch of ours that takes the values of the branch from of theirs, or nil if a union lacks one.
 //
-// The name of a record matters only where it tells several apart. There, the result is nil for a record that the local
-// type lacks. A local record whose name is none of the union's reads the fields that it shares with each.
-func counterpart(ours, theirs []*lib.SchemaNode, from *lib.SchemaNode) *lib.SchemaNode {
+// The name of a record, an enum or a fixed matters only where it tells several types apart. There, the two must be each
+// other's best match, with at least the given likeness.
+func counterpart(ours, theirs []*lib.SchemaNode, from *lib.SchemaNode, least int) *lib.SchemaNode {
 	to := slices.MaxFunc(ours, func(a, b *lib.SchemaNode) int { return likeness(a, from) - likeness(b, from) })
-	if !isRecord(from) || !isRecord(to) || likeness(to, from) == sameFullName {
+	match := likeness(to, from)
+	if match < sameType && len(ours) > 1 && len(theirs) > 1 && !isNull(from) && (isContainer(to) || isContainer(from)) {
+		return nil
+	} else if from.Name == "" || match < sameType {
 		return to
 	}
-	hasBetterMatch := slices.ContainsFunc(theirs, func(other *lib.SchemaNode) bool { return likeness(to, other) > likeness(to, from) })
-	hasRival := slices.ContainsFunc(ours, func(other *lib.SchemaNode) bool {
-		return other != to && likeness(other, from) == likeness(to, from)
-	})
-	if hasBetterMatch || hasRival {
-		return nil
+	for _, other := range ours {
+		if other != to && !isNull(other) && (match < least || likeness(other, from) == match) {
+			return nil
+		}
+	}
+	for _, other := range theirs {
+		if other != from && other.Type == from.Type && (match < least || match < alias && likeness(to, other) > match) {
+			return nil
+		}
 	}
 	return to
 }
@@ -32,17 +39,33 @@ const (
 	unlike = iota
 	notNull
 	sameType
-	sameName
+	sameShortName
+	alias
 	sameFullName
 )
 
+// leastLikeness is what a branch of the local schema needs to read a named type. A struct's name is no promise, so one
+// whose name is none of a union's reads each of its records.
+func (l local) leastLikeness() int {
+	if l.derived {
+		return sameType
+	}
+	return sameShortName
+}
+
 func likeness(ours, their *lib.SchemaNode) int {
-	switch {
-	case ours.Type == their.Type && (fullName(ours) == fullName(their) || slices.Contains(ours.Aliases, fullName(their))):
+	short := func(name string) string { return name[strings.LastIndex(name, ".")+1:] }
+	hasAlias := func(n, of *lib.SchemaNode) bool {
+		return slices.Contains(n.Aliases, fullName(of)) || slices.Contains(n.Aliases, short(of.Name))
+	}
+	switch same := ours.Type == their.Type; {
+	case same && fullName(ours) == fullName(their):
 		return sameFullName
-	case ours.Type == their.Type && (ours.Name == their.Name || slices.Contains(ours.Aliases, their.Name)):
-		return sameName
-	case ours.Type == their.Type:
+	case same && (hasAlias(ours, their) || hasAlias(their, ours)):
+		return alias
+	case same && short(ours.Name) == short(their.Name):
+		return sameShortName
+	case same:
 		return sameType
 	case !isNull(ours):
 		return notNull
@@ -52,7 +75,11 @@ func likeness(ours, their *lib.SchemaNode) int {
 
 // branchReader follows the branches that a record has taken. They are known from the tagged form of the record, in
 // which the library wraps the value of every union in the name of its branch.
-type branchReader struct{ ours, their *walker }
+type branchReader struct {
+	ours, their *walker
+	writing     bool // ours is the schema to write with, not the local one
+	least       int  // for counterpart
+}
 
 // visit returns an error for a branch without a counterpart. If the decoded value v is valid, visit wraps the values of
 // its choices.
@@ -66,18 +93,26 @@ func (r branchReader) visit(v reflect.Value, ours, their *lib.SchemaNode, tagged
 		}
 		tagged = inner.Interface()
 	}
-	to := counterpart(r.ours.types.branches(ours), theirs, from)
-	if to == nil {
-		return fmt.Errorf("the record has a %s, which the other schema lacks: add it to that schema's union", fullName(from))
+	to := counterpart(r.ours.types.branches(ours), theirs, from, r.least)
+	if to == nil || to.Type != from.Type && (isContainer(to) || isContainer(from)) {
+		return r.lacks(from)
 	}
 	if err := r.visitParts(concrete(v), to, from, tagged); err != nil {
 		return err
 	}
 	v = reflect.Indirect(v)
-	if isChoice(ours) && family(to) != "" && v.CanSet() && reflect.TypeFor[map[string]any]().AssignableTo(v.Type()) {
+	wrapped := isChoice(ours) && family(to) != "" && family(to) == family(from)
+	if wrapped && v.CanSet() && reflect.TypeFor[map[string]any]().AssignableTo(v.Type()) {
 		v.Set(reflect.ValueOf(map[string]any{branchName(to): v.Interface()}))
 	}
 	return nil
+}
+
+func (r branchReader) lacks(n *lib.SchemaNode) error {
+	if r.writing {
+		return fmt.Errorf("the value has the type %s, which the registered schema lacks: register a schema that has it", branchName(n))
+	}
+	return fmt.Errorf("the record has the type %s, which the local schema lacks: read it into an any, with a schema that has it", branchName(n))
 }
 
 func (r branchReader) visitParts(v reflect.Value, to, from *lib.SchemaNode, tagged any) (err error) {

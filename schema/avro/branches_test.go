@@ -11,6 +11,7 @@ import (
 const (
 	created = `{'type':'record','name':'Created','fields':[{'name':'id','type':'long'}]}`
 	deleted = `{'type':'record','name':'Deleted','fields':[{'name':'id','type':'long'}]}`
+	dotted  = `{'type':'record','name':'v2.Created','fields':[{'name':'id','type':'long'}]}`
 	ping    = `{'type':'record','name':'Ping','fields':[{'name':'at','type':'long'}]}`
 )
 
@@ -23,6 +24,8 @@ func TestUnionIsReadInTheShapeOfTheLocalSchema(t *testing.T) {
 		both    = created + "," + deleted
 		second  = `{'type':'record','name':'Created','namespace':'v2','fields':[{'name':'id','type':'long'},{'name':'sum','type':'long'}]}`
 		grown   = `{'type':'record','name':'Created','fields':[{'name':'id','type':'long'},{'name':'n','type':'long','default':0}]}`
+		pay     = `{'type':'enum','name':'Pay','symbols':['X']}`
+		ship    = `{'type':'enum','name':'Ship','symbols':['X']}`
 		renamed = `{'type':'record','name':'Gone','aliases':['Deleted'],'fields':[{'name':'id','type':'long'}]}`
 	)
 	id := object{"id": 1}
@@ -32,10 +35,16 @@ func TestUnionIsReadInTheShapeOfTheLocalSchema(t *testing.T) {
 		want, wantErr        string
 	}{
 		{"the writer adds a type", both, eventField(created), object{"shop.Created": id}, "map[e:map[id:1]]", ""},
-		{"and uses it", both, eventField(created), object{"shop.Deleted": id}, "<nil>", "has a shop.Deleted, which the other schema lacks"},
+		{"and uses it", both, eventField(created), object{"shop.Deleted": id}, "<nil>", "has the type shop.Deleted, which the local schema lacks"},
 		{"the reader adds a type", created, eventField(both), id, "map[e:map[shop.Created:map[id:1]]]", ""},
 		{"an unrelated type", both + "," + ping, eventField(both), object{"shop.Deleted": id}, "map[e:map[shop.Deleted:map[id:1]]]", ""},
-		{"neither type", ping, eventField(both), object{"at": 1}, "<nil>", "has a shop.Ping"},
+		{"a dotted name", both, eventField(dotted), object{"shop.Deleted": id}, "<nil>", "has the type shop.Deleted"},
+		{"another record", deleted, eventField(created + ",'string'"), id, "<nil>", "has the type shop.Deleted"},
+		{"another enum", pay + "," + ship, eventField(pay + ",'string'"), object{"shop.Ship": "X"}, "<nil>", "has the type shop.Ship"},
+		{"only other records", deleted + "," + ping, eventField(created), object{"shop.Deleted": id}, "<nil>", "has the type shop.Deleted"},
+		{"the first record", "'string'," + created, eventField("'string'"), object{"string": "x"}, "map[e:x]", ""},
+		{"a name and an alias", deleted, eventField(renamed + "," + deleted), id, "map[e:map[shop.Deleted:map[id:1]]]", ""},
+		{"neither type", ping, eventField(both), object{"at": 1}, "<nil>", "has the type shop.Ping"},
 		{"an alias of a record", both, eventField(created + "," + renamed), object{"shop.Deleted": id}, "map[e:map[shop.Gone:map[id:1]]]", ""},
 		{
 			"an alias of a field", both + "," + ping, `{'name':'f','aliases':['e'],'type':['null',` + both + `]}`, object{"shop.Deleted": id},
@@ -63,7 +72,7 @@ func TestStructReadsOnlyTheRecordOfItsName(t *testing.T) {
 	type holder struct {
 		E *Created `avro:"e"`
 	}
-	for name, wantErr := range map[string]string{"shop.Created": "", "shop.Deleted": "has a shop.Deleted"} {
+	for name, wantErr := range map[string]string{"shop.Created": "", "shop.Deleted": "has the type shop.Deleted"} {
 		client, record := foreign(t, eventField(created+","+deleted+","+ping), object{"e": object{name: object{"id": 1}}})
 		got, err := avro.Serde[holder](client).Decode("t", record)
 		if errorHas(t, err, wantErr); err == nil && got.E.ID != 1 {
@@ -82,5 +91,24 @@ func TestLatestSchemaMayHaveMoreTypesInAUnion(t *testing.T) {
 		if err != nil || string(got) != string(want) {
 			t.Errorf("%s: got %x, %v, want %x", local, got, err, want)
 		}
+	}
+}
+
+func TestBranchThatTheLatestSchemaLacksIsAnError(t *testing.T) {
+	t.Parallel()
+	type object = map[string]any
+	id := object{"id": 1}
+	for _, c := range []struct {
+		latest, local string
+		value         any
+		want          string
+	}{
+		{"'string','long'", `'string','long',{'type':'array','items':'string'}`, []string{"a"}, "has the type array"},
+		{created, created + "," + deleted, object{"shop.Deleted": id}, "has the type shop.Deleted, which the registered schema lacks"},
+		{created + "," + deleted, dotted + "," + deleted, object{"v2.Created": id}, "has the type v2.Created"},
+	} {
+		client, _ := foreign(t, eventField(c.latest)+`,{'name':'more','type':'long','default':0}`, object{"e": nil})
+		_, err := avro.SerdeWithSchema[any](client, recordSchema(eventField(c.local)), schema.UseLatest()).Append(nil, "t", object{"e": c.value})
+		errorHas(t, err, c.want)
 	}
 }

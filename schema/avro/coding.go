@@ -18,9 +18,9 @@ type coding struct {
 	raw     bool         // the schema is "bytes", whose payload has no length
 	check   *format.Node // if set, a payload must be within the limits for this type
 	walker  *walker      // of written
-	local   *walker      // of the schema that gives values their shape
-	dynamic bool         // the Go type is or holds an interface
-	lacks   bool         // written has records in unions that the local schema lacks
+	reader  branchReader
+	dynamic bool // the Go type is or holds an interface
+	lacks   bool // written has records in unions that the local schema lacks
 
 	via *coding // if set, a value is first converted to maps with it, so that missing fields get defaults
 }
@@ -28,7 +28,7 @@ type coding struct {
 func (l local) coding(s *lib.Schema) *coding {
 	w := newWalker(s, l.options)
 	raw := w.root.Type == "bytes" && w.root.LogicalType == ""
-	return &coding{schema: s, written: s, raw: raw, walker: w, local: w, dynamic: l.dynamic}
+	return &coding{schema: s, written: s, raw: raw, walker: w, reader: branchReader{ours: w, their: w}, dynamic: l.dynamic}
 }
 
 func (c *coding) append(dst []byte, v any) (out []byte, err error) {
@@ -70,7 +70,7 @@ func (c *coding) decode(payload []byte, v any, wrap bool) error {
 			return d.Err()
 		}
 	}
-	if wrap = wrap && c.local.choices; wrap || c.lacks {
+	if wrap = wrap && c.reader.ours.choices; wrap || c.lacks {
 		return c.decodeWithBranches(payload, v, wrap)
 	}
 	return c.decodeBare(payload, v)
@@ -91,14 +91,14 @@ func (c *coding) decodeWithBranches(payload []byte, v any, wrap bool) error {
 	if _, err := c.written.Decode(payload, &tagged, lib.TaggedUnions()); err != nil {
 		return err
 	}
-	r := branchReader{ours: c.local, their: c.walker}
+	r := c.reader
 	if c.lacks {
-		if err := r.visit(reflect.Value{}, c.local.root, c.walker.root, tagged); err != nil {
+		if err := r.visit(reflect.Value{}, r.ours.root, r.their.root, tagged); err != nil {
 			return err
 		}
 	}
 	if err := c.decodeBare(payload, v); err != nil || !wrap {
 		return err
 	}
-	return r.visit(reflect.ValueOf(v).Elem(), c.local.root, c.walker.root, tagged)
+	return r.visit(reflect.ValueOf(v).Elem(), r.ours.root, r.their.root, tagged)
 }

@@ -36,7 +36,7 @@ func (l local) decoder(s *schemaclient.Schema) (*coding, error) {
 		return c, nil
 	}
 	f, err := l.fit(writer, false)
-	c.local, c.lacks = newWalker(l.schema, l.options), f.lacks
+	c.reader.ours, c.reader.least, c.lacks = newWalker(l.schema, l.options), l.leastLikeness(), f.lacks
 	if err != nil || !f.resolve {
 		return c, err
 	}
@@ -74,7 +74,7 @@ func (l local) encoder(s *schemaclient.Schema, own bool) (*coding, error) {
 		}
 	}
 	c.via = l.coding(via)
-	c.via.local = c.walker
+	c.via.reader, c.via.lacks = branchReader{ours: c.walker, their: c.via.walker, writing: true, least: alias}, c.via.walker.choices
 	return c, nil
 }
 
@@ -158,7 +158,7 @@ func misfit(path, format string, args ...any) error {
 func (f *fitter) node(path string, ours, their *lib.SchemaNode, scope names) (lib.SchemaNode, error) {
 	union, theirs := lib.SchemaNode{Type: "union"}, scope.branches(their)
 	for _, branch := range theirs {
-		n, err := f.branch(path, counterpart(f.ours.branches(ours), theirs, branch), branch, scope)
+		n, err := f.branch(path, counterpart(f.ours.branches(ours), theirs, branch, f.leastLikeness()), branch, scope)
 		if err != nil || their.Type != "union" {
 			return n, err
 		}
@@ -205,10 +205,13 @@ func (f *fitter) checkNull(path string, ours *lib.SchemaNode) error {
 	return misfit(path, "can be null in the schema, which would be read as zero: make it a pointer")
 }
 
+// renamed begins the names that rename gives.
+const renamed = "Reader__"
+
 // rename gives a derived type a name of its own, since one local type may read several, and an alias that resolves it.
 func (f *fitter) rename(n lib.SchemaNode, their *lib.SchemaNode) lib.SchemaNode {
 	f.named++
-	n.Name, n.Namespace, n.Aliases = fmt.Sprint("Reader", f.named), "", []string{fullName(their)}
+	n.Name, n.Namespace, n.Aliases = fmt.Sprint(renamed, f.named), "", []string{fullName(their)}
 	return n
 }
 

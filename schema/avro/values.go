@@ -1,6 +1,7 @@
 package avro
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -65,7 +66,9 @@ func family(n *lib.SchemaNode) string {
 }
 
 func branchName(n *lib.SchemaNode) string {
-	if n.Name != "" {
+	if strings.HasPrefix(n.Name, renamed) && len(n.Aliases) > 0 {
+		return n.Aliases[0]
+	} else if n.Name != "" {
 		return fullName(n)
 	}
 	return n.Type
@@ -188,8 +191,7 @@ func (w *walker) checkUnion(v reflect.Value, n *lib.SchemaNode, depth int) error
 }
 
 func (w *walker) checkBare(v reflect.Value, n *lib.SchemaNode, branches []*lib.SchemaNode, depth int) error {
-	isScalar := v.Kind() <= reflect.Float64 || v.Kind() == reflect.String
-	if isScalar && isChoice(n) && slices.ContainsFunc(branches, func(b *lib.SchemaNode) bool { return family(b) == "" && w.fits(v, b) == nil }) {
+	if slices.ContainsFunc(branches, func(b *lib.SchemaNode) bool { return b.Type == primitiveOf(v) && b.LogicalType == "" }) {
 		return nil // the library prefers the branch of the Go type
 	}
 	for i, b := range branches {
@@ -198,7 +200,7 @@ func (w *walker) checkBare(v reflect.Value, n *lib.SchemaNode, branches []*lib.S
 		}
 		for j, rival := range branches {
 			// A struct such as time.Time also fits a string.
-			if j != i && family(rival) != "" && (family(rival) == family(b) || b.Type == "string") {
+			if j != i && family(rival) != "" && (family(rival) == family(b) || b.Type == "string" && w.fits(v, rival) == nil) {
 				return &valueError{text: fmt.Sprintf("could be %s or %s of a union: wrap it in a map whose only key is the name of its type, "+
 					"or for a whole record use rows.Serde with rows.Name", branchName(b), branchName(rival))}
 			}
@@ -212,13 +214,35 @@ func (w *walker) checkBare(v reflect.Value, n *lib.SchemaNode, branches []*lib.S
 	return &valueError{text: "fits no type of the union of " + strings.Join(all, ", ")}
 }
 
+// primitiveOf returns the Avro type that the library associates with the Go type of v, or "".
+func primitiveOf(v reflect.Value) string {
+	switch v.Kind() {
+	case reflect.Int8, reflect.Int16, reflect.Int32, reflect.Uint8, reflect.Uint16:
+		return "int"
+	case reflect.Int, reflect.Int64, reflect.Uint, reflect.Uint32, reflect.Uint64:
+		return "long"
+	case reflect.Float32:
+		return "float"
+	case reflect.Float64:
+		return "double"
+	case reflect.String:
+		return "string"
+	case reflect.Slice, reflect.Array:
+		if v.Type().Elem().Kind() == reflect.Uint8 {
+			return "bytes"
+		}
+	default:
+	}
+	return ""
+}
+
 // unwrap returns the branch that the only key of the map v names, if any, and that key's value.
 func unwrap(v reflect.Value, branches []*lib.SchemaNode) (*lib.SchemaNode, reflect.Value) {
 	if !isObject(v) || v.Len() != 1 {
 		return nil, v
 	}
 	key := v.MapKeys()[0]
-	i := slices.IndexFunc(branches, func(b *lib.SchemaNode) bool { return branchName(b) == key.String() })
+	i := slices.IndexFunc(branches, func(b *lib.SchemaNode) bool { return cmp.Or(fullName(b), b.Type) == key.String() })
 	if i < 0 { // the library also accepts a name without its namespace, and one with the logical type
 		i = slices.IndexFunc(branches, func(b *lib.SchemaNode) bool {
 			return b.Name != "" && strings.HasSuffix(fullName(b), "."+key.String()) || key.String() == b.Type+"."+b.LogicalType

@@ -77,6 +77,8 @@ func TestValueMustTellItsBranchOfAUnion(t *testing.T) {
 		{times, object{"long.timestamp-millis": time.Unix(1, 0)}, ""},
 		{enums + ",'string'", "X", ""},
 		{times + ",'double'", 3.0, ""},
+		{times + ",'double'", 5, "field v could be int or long"},
+		{"'string','bytes'," + named, []byte{1}, ""},
 		{"'string',{'type':'long','logicalType':'timestamp-millis'}", time.Unix(1, 0), "field v could be string or long"},
 		{"{'type':'map','values':{'type':'map','values':'string'}}", object{"map": object{}}, "or a wrapped map"},
 		{"'string'," + named, "text", ""},

@@ -65,7 +65,7 @@ func (o Options) EncoderFor(from *data.Schema, to *schemaclient.Schema) (Encoder
 	case err == nil:
 		p = selected
 	case o.Strict && p.Main() != nil && (from.Name != "" || p.Main().ParentFile().Messages().Len() > 1):
-		return nil, fmt.Errorf("the row does not name a message of the Protobuf schema: give rows.Name one, such as %s", p.Main().FullName())
+		return nil, fmt.Errorf("the row does not name a message of the Protobuf schema: give rows.Name one, in place of %q", from.Name)
 	}
 	return NewEncoder(from, p.Main(), o)
 }
