@@ -16,28 +16,27 @@ import (
 func counterpart(ours, theirs []*lib.SchemaNode, from *lib.SchemaNode, least int) *lib.SchemaNode {
 	to := slices.MaxFunc(ours, func(a, b *lib.SchemaNode) int { return likeness(a, from) - likeness(b, from) })
 	match := likeness(to, from)
-	if match < sameType && len(ours) > 1 && len(theirs) > 1 && !isNull(from) && (isContainer(to) || isContainer(from)) {
+	named := match >= sameType && from.Name != ""
+	// A struct's field may convert a scalar, as a time.Time does with text. That is checked for each record.
+	tooUnlike := named && match < least || match < convertible && (least > sameType || isContainer(to) || isContainer(from))
+	tied := hasOther(ours, to, func(other *lib.SchemaNode) bool { return tooUnlike || named && likeness(other, from) == match })
+	taken := hasOther(theirs, from, func(other *lib.SchemaNode) bool { return tooUnlike || named && match < min(alias, likeness(to, other)) })
+	if (tied || taken) && !isNull(from) {
 		return nil
-	} else if from.Name == "" || match < sameType {
-		return to
-	}
-	for _, other := range ours {
-		if other != to && !isNull(other) && (match < least || likeness(other, from) == match) {
-			return nil
-		}
-	}
-	for _, other := range theirs {
-		if other != from && other.Type == from.Type && (match < least || match < alias && likeness(to, other) > match) {
-			return nil
-		}
 	}
 	return to
+}
+
+// hasOther reports whether f holds for a branch that is neither null nor n.
+func hasOther(branches []*lib.SchemaNode, n *lib.SchemaNode, f func(*lib.SchemaNode) bool) bool {
+	return slices.ContainsFunc(branches, func(other *lib.SchemaNode) bool { return other != n && !isNull(other) && f(other) })
 }
 
 // The results of likeness.
 const (
 	unlike = iota
 	notNull
+	convertible
 	sameType
 	sameShortName
 	alias
@@ -51,6 +50,10 @@ func (l local) leastLikeness() int {
 		return sameType
 	}
 	return sameShortName
+}
+
+func areBoth(a, b *lib.SchemaNode, types ...string) bool {
+	return a.LogicalType == b.LogicalType && slices.Contains(types, a.Type) && slices.Contains(types, b.Type)
 }
 
 func likeness(ours, their *lib.SchemaNode) int {
@@ -67,6 +70,9 @@ func likeness(ours, their *lib.SchemaNode) int {
 		return sameShortName
 	case same:
 		return sameType
+	case areBoth(ours, their, "int", "long", "float", "double"),
+		areBoth(ours, their, "string", "enum"), areBoth(ours, their, "string", "bytes"):
+		return convertible
 	case !isNull(ours):
 		return notNull
 	}
@@ -94,14 +100,17 @@ func (r branchReader) visit(v reflect.Value, ours, their *lib.SchemaNode, tagged
 		tagged = inner.Interface()
 	}
 	to := counterpart(r.ours.types.branches(ours), theirs, from, r.least)
-	if to == nil || to.Type != from.Type && (isContainer(to) || isContainer(from)) {
+	if isNull(from) {
+		return nil
+	} else if to == nil || to.Type != from.Type && (isContainer(to) || isContainer(from)) {
 		return r.lacks(from)
 	}
 	if err := r.visitParts(concrete(v), to, from, tagged); err != nil {
 		return err
 	}
 	v = reflect.Indirect(v)
-	wrapped := isChoice(ours) && family(to) != "" && family(to) == family(from)
+	// In writing, wrapping keeps the library from taking another branch than the one that was checked.
+	wrapped := isChoice(ours) && (r.writing || family(to) != "" && family(to) == family(from))
 	if wrapped && v.CanSet() && reflect.TypeFor[map[string]any]().AssignableTo(v.Type()) {
 		v.Set(reflect.ValueOf(map[string]any{branchName(to): v.Interface()}))
 	}

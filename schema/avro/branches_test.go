@@ -1,7 +1,10 @@
 package avro_test
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/weirstream/weir/schema"
@@ -12,6 +15,8 @@ const (
 	created = `{'type':'record','name':'Created','fields':[{'name':'id','type':'long'}]}`
 	deleted = `{'type':'record','name':'Deleted','fields':[{'name':'id','type':'long'}]}`
 	dotted  = `{'type':'record','name':'v2.Created','fields':[{'name':'id','type':'long'}]}`
+	pay     = `{'type':'enum','name':'Pay','symbols':['X']}`
+	ship    = `{'type':'enum','name':'Ship','symbols':['X']}`
 	ping    = `{'type':'record','name':'Ping','fields':[{'name':'at','type':'long'}]}`
 )
 
@@ -24,8 +29,6 @@ func TestUnionIsReadInTheShapeOfTheLocalSchema(t *testing.T) {
 		both    = created + "," + deleted
 		second  = `{'type':'record','name':'Created','namespace':'v2','fields':[{'name':'id','type':'long'},{'name':'sum','type':'long'}]}`
 		grown   = `{'type':'record','name':'Created','fields':[{'name':'id','type':'long'},{'name':'n','type':'long','default':0}]}`
-		pay     = `{'type':'enum','name':'Pay','symbols':['X']}`
-		ship    = `{'type':'enum','name':'Ship','symbols':['X']}`
 		renamed = `{'type':'record','name':'Gone','aliases':['Deleted'],'fields':[{'name':'id','type':'long'}]}`
 	)
 	id := object{"id": 1}
@@ -44,14 +47,22 @@ func TestUnionIsReadInTheShapeOfTheLocalSchema(t *testing.T) {
 		{"only other records", deleted + "," + ping, eventField(created), object{"shop.Deleted": id}, "<nil>", "has the type shop.Deleted"},
 		{"the first record", "'string'," + created, eventField("'string'"), object{"string": "x"}, "map[e:x]", ""},
 		{"a name and an alias", deleted, eventField(renamed + "," + deleted), id, "map[e:map[shop.Deleted:map[id:1]]]", ""},
+		{
+			"an unknown enum and a default", pay + "," + ship + `,{'type':'array','items':['null','Pay']}`,
+			eventField(ship) + `,{'name':'n','type':'long','default':0}`,
+			object{"shop.Ship": "X"},
+			"map[e:X n:0]", "",
+		},
 		{"neither type", ping, eventField(both), object{"at": 1}, "<nil>", "has the type shop.Ping"},
 		{"an alias of a record", both, eventField(created + "," + renamed), object{"shop.Deleted": id}, "map[e:map[shop.Gone:map[id:1]]]", ""},
 		{
-			"an alias of a field", both + "," + ping, `{'name':'f','aliases':['e'],'type':['null',` + both + `]}`, object{"shop.Deleted": id},
+			"an alias of a field", both + "," + ping, `{'name':'f','aliases':['e'],'type':['null',` + both + `]}`,
+			object{"shop.Deleted": id},
 			"map[f:map[shop.Deleted:map[id:1]]]", "",
 		},
 		{
-			"namespaces", created + "," + second, eventField(grown + "," + second), object{"v2.Created": object{"id": 1, "sum": 5}},
+			"namespaces", created + "," + second, eventField(grown + "," + second),
+			object{"v2.Created": object{"id": 1, "sum": 5}},
 			"map[e:map[v2.Created:map[id:1 sum:5]]]", "",
 		},
 	} {
@@ -105,10 +116,94 @@ func TestBranchThatTheLatestSchemaLacksIsAnError(t *testing.T) {
 	}{
 		{"'string','long'", `'string','long',{'type':'array','items':'string'}`, []string{"a"}, "has the type array"},
 		{created, created + "," + deleted, object{"shop.Deleted": id}, "has the type shop.Deleted, which the registered schema lacks"},
+		{created, "'string'," + deleted, object{"shop.Deleted": id}, "has the type shop.Deleted"},
+		{`{'type':'array','items':'long'}`, "'bytes'", []byte("X"), "not bytes"},
+		{`{'type':'map','values':'long'}`, `'long',{'type':'map','values':'long'}`, object{"long": 5}, "has the type long"},
+		{
+			created + `,{'type':'record','name':'Gone','aliases':['Deleted'],'fields':[{'name':'id','type':'long'}]}`,
+			created + "," + deleted,
+			object{"shop.Deleted": id},
+			"",
+		},
+		{"'string','long'", "'int'", 5, ""},
 		{created + "," + deleted, dotted + "," + deleted, object{"v2.Created": id}, "has the type v2.Created"},
 	} {
-		client, _ := foreign(t, eventField(c.latest)+`,{'name':'more','type':'long','default':0}`, object{"e": nil})
-		_, err := avro.SerdeWithSchema[any](client, recordSchema(eventField(c.local)), schema.UseLatest()).Append(nil, "t", object{"e": c.value})
-		errorHas(t, err, c.want)
+		for _, more := range []string{"", `,{'name':'more','type':'long','default':0}`} {
+			client, _ := foreign(t, eventField(c.latest)+more, object{"e": nil})
+			s := avro.SerdeWithSchema[any](client, recordSchema(eventField(c.local)), schema.UseLatest())
+			_, err := s.Append(nil, "t", object{"e": c.value})
+			errorHas(t, err, c.want)
+		}
+	}
+}
+
+func TestStructIsWrittenToAUnionWithAString(t *testing.T) {
+	t.Parallel()
+	type row struct {
+		ID int64 `avro:"id"`
+	}
+	type holder struct {
+		E *row `avro:"e"`
+	}
+	fields := eventField("'string',"+created) + `,{'name':'more','type':'long','default':0}`
+	client, want := foreign(t, fields, map[string]any{"e": map[string]any{"id": 1}})
+	if got, err := avro.Serde[holder](client, schema.UseLatest()).Append(nil, "t", holder{&row{1}}); string(got) != string(want) {
+		t.Errorf("got %x, %v, want %x", got, err, want)
+	}
+}
+
+// Every value crosses every pair of unions, in both directions. It must keep its type if both have that, and may
+// otherwise only be refused, unless each union has a single type.
+func TestValueKeepsItsBranchBetweenAnyTwoUnions(t *testing.T) {
+	t.Parallel()
+	type object = map[string]any
+	type branch struct {
+		text, name string
+		value      any
+	}
+	pool := []branch{
+		{"'long'", "long", 5},
+		{pay, "shop.Pay", "X"},
+		{ship, "shop.Ship", "X"},
+		{created, "shop.Created", object{"id": 1}},
+		{deleted, "shop.Deleted", object{"id": 1}},
+		{`{'type':'map','values':'long'}`, "map", object{"id": 1}},
+	}
+	unions := map[string][]branch{}
+	for i, a := range pool {
+		unions[a.text] = []branch{a}
+		for _, b := range pool[:i] {
+			unions[a.text+","+b.text] = []branch{a, b}
+		}
+	}
+	const more = `,{'name':'more','type':'long','default':0}`
+	for from, branches := range unions {
+		for to, targets := range unions {
+			if len(branches) == 1 && len(targets) == 1 {
+				continue
+			}
+			for _, b := range branches {
+				value := object{"e": object{b.name: b.value}}
+				shared := slices.ContainsFunc(targets, func(other branch) bool { return other.name == b.name })
+				client, record := foreign(t, eventField(from), value)
+				reader := avro.SerdeWithSchema[any](client, recordSchema(eventField(to)+more))
+				read, readErr := reader.Decode("t", record)
+
+				client, _ = foreign(t, eventField(to)+more, object{"e": nil})
+				written, writeErr := avro.SerdeWithSchema[any](client, recordSchema(eventField(from)), schema.UseLatest()).Append(nil, "t", value)
+				if !shared {
+					if readErr == nil || writeErr == nil {
+						t.Errorf("%s of %s is accepted by %s: %v, %v", b.name, from, to, readErr, writeErr)
+					}
+					continue
+				}
+				own := avro.SerdeWithSchema[any](client, recordSchema(eventField(to)+more))
+				want, _ := own.Append(nil, "t", value)
+				again, err := own.Append(nil, "t", read)
+				if err := errors.Join(readErr, writeErr, err); err != nil || !bytes.Equal(written, want) || !bytes.Equal(again, want) {
+					t.Errorf("%s of %s to %s: written %x, read and written %x, want %x: %v", b.name, from, to, written, again, want, err)
+				}
+			}
+		}
 	}
 }

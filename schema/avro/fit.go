@@ -62,20 +62,27 @@ func (l local) encoder(s *schemaclient.Schema, own bool) (*coding, error) {
 	if l.schema == nil {
 		return c, nil
 	}
-	f, err := l.fit(target, true)
-	if err != nil || !f.skips && !f.resolve && (l.derived || !f.lacks) {
-		return c, err
+	c.via, err = l.via(c)
+	return c, err
+}
+
+// via returns the coding through which a value must pass to be written with a registry's schema, or nil.
+func (l local) via(target *coding) (*coding, error) {
+	f, err := l.fit(target.schema, true)
+	// The branches of an explicit schema are translated to those of the target.
+	translates := !l.derived && (hasChoice(l.schema.Root()) || target.walker.choices)
+	if err != nil || !f.skips && !f.resolve && !translates {
+		return nil, err
 	}
-	// The types of a derived schema may have other units of time, and would turn decimals into text.
-	via := l.schema
-	if l.derived {
-		if via, err = f.root.Schema(append(slices.Clip(l.options), lib.WithLaxNames(nil))...); err != nil {
+	s := l.schema
+	if l.derived { // its types may have other units of time, and would turn decimals into text
+		if s, err = f.root.Schema(append(slices.Clip(l.options), lib.WithLaxNames(nil))...); err != nil {
 			return nil, err
 		}
 	}
-	c.via = l.coding(via)
-	c.via.reader, c.via.lacks = branchReader{ours: c.walker, their: c.via.walker, writing: true, least: alias}, c.via.walker.choices
-	return c, nil
+	via := l.coding(s)
+	via.reader, via.lacks = branchReader{ours: target.walker, their: via.walker, writing: true, least: alias}, via.walker.choices || f.lacks
+	return via, nil
 }
 
 // fitter derives a reader's schema that has the fields of the local schema and the types of the registry's. Avro's own
@@ -175,7 +182,7 @@ func (f *fitter) branch(path string, ours, their *lib.SchemaNode, scope names) (
 	switch {
 	case ours == nil: // only the records that take this branch fail
 		f.lacks = true
-		return f.rename(lib.SchemaNode{Type: "record"}, their), nil
+		return f.placeholder(their, scope), nil
 	case their.Type == "null":
 		return *their, f.checkNull(path, ours)
 	case ours.Type != their.Type && (isContainer(ours) || isContainer(their)):
@@ -195,6 +202,28 @@ func (f *fitter) branch(path string, ours, their *lib.SchemaNode, scope names) (
 		return f.rename(*their, their), nil
 	}
 	return *their, checkUnit(path, typeAt(f.goType, path), ours, their)
+}
+
+// placeholder returns a type that Avro's resolution accepts for n, whose values are never read.
+func (f *fitter) placeholder(n *lib.SchemaNode, scope names) lib.SchemaNode {
+	if n.Type == "union" {
+		union := lib.SchemaNode{Type: "union"}
+		for _, branch := range scope.branches(n) {
+			union.Branches = append(union.Branches, f.placeholder(branch, scope))
+		}
+		return union
+	}
+	switch n = scope.branches(n)[0]; {
+	case isRecord(n):
+		return f.rename(lib.SchemaNode{Type: "record"}, n)
+	case n.Name != "":
+		return f.rename(*n, n)
+	case n.Type == "array":
+		return lib.SchemaNode{Type: "array", Items: new(f.placeholder(n.Items, scope))}
+	case n.Type == "map":
+		return lib.SchemaNode{Type: "map", Values: new(f.placeholder(n.Values, scope))}
+	}
+	return *n
 }
 
 func (f *fitter) checkNull(path string, ours *lib.SchemaNode) error {
