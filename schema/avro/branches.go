@@ -37,6 +37,7 @@ const (
 	unlike = iota
 	notNull
 	convertible
+	wider
 	sameType
 	sameShortName
 	alias
@@ -50,10 +51,6 @@ func (l local) leastLikeness() int {
 		return sameType
 	}
 	return sameShortName
-}
-
-func areBoth(a, b *lib.SchemaNode, types ...string) bool {
-	return a.LogicalType == b.LogicalType && slices.Contains(types, a.Type) && slices.Contains(types, b.Type)
 }
 
 func likeness(ours, their *lib.SchemaNode) int {
@@ -70,8 +67,19 @@ func likeness(ours, their *lib.SchemaNode) int {
 		return sameShortName
 	case same:
 		return sameType
-	case areBoth(ours, their, "int", "long", "float", "double"),
-		areBoth(ours, their, "string", "enum"), areBoth(ours, their, "string", "bytes"):
+	}
+	return conversion(ours, their)
+}
+
+// conversion is the likeness of two different types.
+func conversion(ours, their *lib.SchemaNode) int {
+	areBoth := func(types ...string) bool {
+		return ours.LogicalType == their.LogicalType && slices.Contains(types, ours.Type) && slices.Contains(types, their.Type)
+	}
+	switch numbers := areBoth("int", "long", "float", "double"); {
+	case numbers && (ours.Type == "double" || ours.Type == "long" && their.Type == "int"):
+		return wider
+	case numbers, areBoth("string", "enum"), areBoth("string", "bytes"):
 		return convertible
 	case !isNull(ours):
 		return notNull

@@ -126,6 +126,8 @@ func TestBranchThatTheLatestSchemaLacksIsAnError(t *testing.T) {
 			"",
 		},
 		{"'string','long'", "'int'", 5, ""},
+		{"'int','double'", "'float'", 1.5, ""},
+		{"'string','long'", "{'type':'long','logicalType':'time-micros'}", 5, "is a plain long"},
 		{created + "," + deleted, dotted + "," + deleted, object{"v2.Created": id}, "has the type v2.Created"},
 	} {
 		for _, more := range []string{"", `,{'name':'more','type':'long','default':0}`} {
@@ -205,5 +207,17 @@ func TestValueKeepsItsBranchBetweenAnyTwoUnions(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestExplicitSchemaGivesTheUnitOfANumber(t *testing.T) {
+	t.Parallel()
+	field := func(unit string) string {
+		return `{'name':'at','type':{'type':'long','logicalType':'timestamp-` + unit + `'}}`
+	}
+	client, want := foreign(t, field("micros"), map[string]any{"at": 7000})
+	got, err := avro.SerdeWithSchema[any](client, recordSchema(field("millis")), schema.UseLatest()).Append(nil, "t", map[string]any{"at": 7})
+	if !bytes.Equal(got, want) {
+		t.Errorf("got %x, %v, want %x", got, err, want)
 	}
 }

@@ -69,8 +69,8 @@ func (l local) encoder(s *schemaclient.Schema, own bool) (*coding, error) {
 // via returns the coding through which a value must pass to be written with a registry's schema, or nil.
 func (l local) via(target *coding) (*coding, error) {
 	f, err := l.fit(target.schema, true)
-	// The branches of an explicit schema are translated to those of the target.
-	translates := !l.derived && (hasChoice(l.schema.Root()) || target.walker.choices)
+	// An explicit schema says what a value means, such as its branch of a union or its unit of time.
+	translates := !l.derived && !reflect.DeepEqual(l.schema.Root(), target.schema.Root())
 	if err != nil || !f.skips && !f.resolve && !translates {
 		return nil, err
 	}
@@ -201,7 +201,16 @@ func (f *fitter) branch(path string, ours, their *lib.SchemaNode, scope names) (
 	case their.Type == "enum" || their.Type == "fixed":
 		return f.rename(*their, their), nil
 	}
-	return *their, checkUnit(path, typeAt(f.goType, path), ours, their)
+	return *their, cmp.Or(f.checkLogical(path, ours, their), checkUnit(path, typeAt(f.goType, path), ours, their))
+}
+
+// checkLogical refuses to write a time of an explicit schema as a number whose unit is not known.
+func (f *fitter) checkLogical(path string, ours, their *lib.SchemaNode) error {
+	isInteger := func(n *lib.SchemaNode) bool { return n.Type == "int" || n.Type == "long" }
+	if !f.writing || f.derived || !isInteger(ours) || !isInteger(their) || ours.LogicalType == "" || their.LogicalType != "" {
+		return nil
+	}
+	return misfit(path, "is a plain %s in the schema, not a %s: use the same type in both", their.Type, ours.LogicalType)
 }
 
 // placeholder returns a type that Avro's resolution accepts for n, whose values are never read.

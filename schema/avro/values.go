@@ -265,6 +265,9 @@ func (w *walker) fits(v reflect.Value, branch *lib.SchemaNode) error {
 		}
 		w.schemas.Store(branch, s)
 	}
+	if v.CanAddr() { // the methods of a big.Rat have pointer receivers
+		v = v.Addr()
+	}
 	_, err := s.Encode(v.Interface())
 	return err
 }

@@ -2,6 +2,7 @@ package avro_test
 
 import (
 	"bytes"
+	"math/big"
 	"reflect"
 	"testing"
 	"time"
@@ -76,6 +77,7 @@ func TestValueMustTellItsBranchOfAUnion(t *testing.T) {
 		{times, time.Unix(1, 0), "field v could be int or long"},
 		{times, object{"long.timestamp-millis": time.Unix(1, 0)}, ""},
 		{enums + ",'string'", "X", ""},
+		{"'string',{'type':'bytes','logicalType':'decimal','precision':4,'scale':2}", big.NewRat(5, 4), "could be string or bytes"},
 		{times + ",'double'", 3.0, ""},
 		{times + ",'double'", 5, "field v could be int or long"},
 		{"'string','bytes'," + named, []byte{1}, ""},
