@@ -199,18 +199,31 @@ func (f *fitter) branch(path string, ours, their *lib.SchemaNode, scope names) (
 		f.resolve = f.resolve || !slices.Equal(ours.Symbols, their.Symbols)
 		return f.rename(*ours, their), nil
 	case their.Type == "enum" || their.Type == "fixed":
-		return f.rename(*their, their), nil
+		return f.rename(*their, their), f.checkLogical(path, ours, their)
 	}
 	return *their, cmp.Or(f.checkLogical(path, ours, their), checkUnit(path, typeAt(f.goType, path), ours, their))
 }
 
-// checkLogical refuses to write a time of an explicit schema as a number whose unit is not known.
+// checkLogical refuses to write a decimal or a time of an explicit schema as a type that means something else.
 func (f *fitter) checkLogical(path string, ours, their *lib.SchemaNode) error {
-	isInteger := func(n *lib.SchemaNode) bool { return n.Type == "int" || n.Type == "long" }
-	if !f.writing || f.derived || !isInteger(ours) || !isInteger(their) || ours.LogicalType == "" || their.LogicalType != "" {
+	if !f.writing || f.derived || meaning(ours) == "" || meaning(ours) == meaning(their) {
 		return nil
 	}
-	return misfit(path, "is a plain %s in the schema, not a %s: use the same type in both", their.Type, ours.LogicalType)
+	return misfit(path, "is a %s in the schema, not a %s: use the same type in both",
+		cmp.Or(their.LogicalType, "plain "+their.Type), ours.LogicalType)
+}
+
+// meaning is equal for the logical types that convert to each other. It is empty for other types.
+func meaning(n *lib.SchemaNode) string {
+	switch t := n.LogicalType; {
+	case t == "date" || strings.Contains(t, "timestamp-"):
+		return "instant"
+	case strings.HasPrefix(t, "time-"):
+		return "time of day"
+	case strings.HasSuffix(t, "decimal"):
+		return "decimal"
+	}
+	return ""
 }
 
 // placeholder returns a type that Avro's resolution accepts for n, whose values are never read.
