@@ -130,6 +130,7 @@ func TestBranchThatTheLatestSchemaLacksIsAnError(t *testing.T) {
 		{"{'type':'long','logicalType':'timestamp-millis'}", "{'type':'long','logicalType':'time-micros'}", 5, "not a time-micros"},
 		{"'string'", "{'type':'bytes','logicalType':'decimal','precision':4,'scale':2}", "1.25", "is a plain string"},
 		{"'long'", "{'type':'long','logicalType':'serial'}", 5, ""},
+		{"{'type':'int','logicalType':'time-micros'}", "{'type':'long','logicalType':'time-micros'}", 5, "use the same type"},
 		{"'int','double'", "'float'", 1.5, ""},
 		{"'string','long'", "{'type':'long','logicalType':'time-micros'}", 5, "is a plain long"},
 		{created + "," + deleted, dotted + "," + deleted, object{"v2.Created": id}, "has the type v2.Created"},

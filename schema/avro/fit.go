@@ -213,15 +213,18 @@ func (f *fitter) checkLogical(path string, ours, their *lib.SchemaNode) error {
 		cmp.Or(their.LogicalType, "plain "+their.Type), ours.LogicalType)
 }
 
-// meaning is equal for the logical types that convert to each other. It is empty for other types.
+// meaning is equal for the logical types that convert to each other. It is empty for others, and for a logical type on
+// the wrong base type, which Avro ignores.
 func meaning(n *lib.SchemaNode) string {
-	switch t := n.LogicalType; {
-	case t == "date" || strings.Contains(t, "timestamp-"):
-		return "instant"
-	case strings.HasPrefix(t, "time-"):
+	switch t := n.Type + " " + n.LogicalType; t {
+	case "long time-micros", "int time-millis":
 		return "time of day"
-	case strings.HasSuffix(t, "decimal"):
+	case "bytes decimal", "fixed decimal", "bytes big-decimal":
 		return "decimal"
+	default:
+		if t == "int date" || strings.HasPrefix(t, "long timestamp-") || strings.HasPrefix(t, "long local-timestamp-") {
+			return "instant"
+		}
 	}
 	return ""
 }
