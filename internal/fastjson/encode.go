@@ -1,0 +1,181 @@
+package fastjson
+
+import (
+	"encoding/base64"
+	"math"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// The characters with an escape of two bytes, and the second byte of each. The slash is escaped only by other writers.
+const (
+	escapedChars  = "\"\\\b\f\n\r\t/"
+	escapeLetters = `"\bfnrt/`
+)
+
+func encodeBool(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
+	return strconv.AppendBool(dst, v.Bool()), true
+}
+
+func encodeInt(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
+	return strconv.AppendInt(dst, v.Int(), 10), true
+}
+
+func encodeUint(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
+	return strconv.AppendUint(dst, v.Uint(), 10), true
+}
+
+// encodeFloat uses an exponent outside of [1e-6, 1e21), with the bounds rounded to the precision of the value.
+func encodeFloat(p *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
+	f, low, high := v.Float(), 1e-6, 1e21
+	if p.bits == 32 {
+		low, high = float64(float32(low)), float64(float32(high))
+	}
+	switch abs := math.Abs(f); {
+	case abs == 0, low <= abs && abs < high:
+		return strconv.AppendFloat(dst, f, 'f', -1, p.bits), true
+	case math.IsNaN(f), math.IsInf(f, 0):
+		return nil, false
+	}
+	dst = strconv.AppendFloat(dst, f, 'e', -1, p.bits)
+	if last := len(dst) - 1; string(dst[last-2:last]) == "-0" { // 1e-07 is written as 1e-7
+		dst = append(dst[:last-1], dst[last])
+	}
+	return dst, true
+}
+
+func encodeString(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
+	return appendString(dst, v.String())
+}
+
+func appendString(dst []byte, s string) ([]byte, bool) {
+	dst = append(dst, '"')
+	start := 0
+	for i, r := range s {
+		if !needsEscape(r) {
+			continue
+		}
+		if r == utf8.RuneError {
+			if !strings.HasPrefix(s[i:], "\ufffd") {
+				return nil, false
+			}
+			continue
+		}
+		dst = appendEscape(append(dst, s[start:i]...), r)
+		start = i + utf8.RuneLen(r)
+	}
+	return append(append(dst, s[start:]...), '"'), true
+}
+
+// needsEscape is also true for utf8.RuneError, which may stand for an invalid byte.
+func needsEscape(r rune) bool {
+	const below64 uint64 = 1<<' ' - 1 | 1<<'"' | 1<<'&' | 1<<'<' | 1<<'>' // a bit for each character; the first 32 are controls
+	if r < utf8.RuneSelf {
+		return below64>>uint(r)&1 != 0 || r == '\\'
+	}
+	return r == '\u2028' || r == '\u2029' || r == utf8.RuneError
+}
+
+func appendEscape(dst []byte, r rune) []byte {
+	if i := strings.IndexRune(escapedChars, r); i >= 0 {
+		return append(dst, '\\', escapeLetters[i])
+	}
+	const digits = "0123456789abcdef"
+	return append(dst, '\\', 'u', digits[r>>12], digits[r>>8&15], digits[r>>4&15], digits[r&15])
+}
+
+func encodeTime(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
+	dst, err := timeAt(v).AppendText(append(dst, '"'))
+	return append(dst, '"'), err == nil
+}
+
+func encodeBytes(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
+	if v.IsNil() {
+		return append(dst, "null"...), true
+	}
+	return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v.Bytes()), '"'), true
+}
+
+func encodePointer(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
+	if v.IsNil() {
+		return append(dst, "null"...), true
+	}
+	return p.elem.encode(p.elem, dst, v.Elem(), depth)
+}
+
+func encodeSlice(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
+	if v.IsNil() {
+		return append(dst, "null"...), true
+	}
+	dst = append(dst, '[')
+	ok := depth < maxDepth
+	for i := 0; ok && i < v.Len(); i++ {
+		dst, ok = p.elem.encode(p.elem, dst, v.Index(i), depth+1)
+		dst = append(dst, ',')
+	}
+	return closeWith(dst, ']'), ok
+}
+
+func encodeStruct(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
+	dst = append(dst, '{')
+	ok := depth < maxDepth
+	for i := 0; ok && i < len(p.fields); i++ {
+		f := &p.fields[i]
+		member := f.in(v)
+		if f.omitEmpty && isEmpty(member) || f.isZero != nil && f.isZero(member) {
+			continue
+		}
+		dst, ok = f.plan.encode(f.plan, append(dst, f.key...), member, depth+1)
+		dst = append(dst, ',')
+	}
+	return closeWith(dst, '}'), ok
+}
+
+func isEmpty(v reflect.Value) bool {
+	switch v.Kind() {
+	case reflect.Struct:
+		return false
+	case reflect.Slice, reflect.Map:
+		return v.Len() == 0
+	default:
+		return v.IsZero()
+	}
+}
+
+func encodeMap(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
+	if v.IsNil() {
+		return append(dst, "null"...), true
+	}
+	s, _ := p.scratch.Get().(*mapScratch)
+	defer p.release(s)
+	ok := depth < maxDepth
+	for entries := v.MapRange(); ok && entries.Next(); {
+		s.key.SetIterKey(entries)
+		s.elem.SetIterValue(entries)
+		key, start := s.key.String(), len(s.encoded)
+		if s.encoded, ok = appendString(s.encoded, key); ok {
+			s.encoded, ok = p.elem.encode(p.elem, append(s.encoded, ':'), s.elem, depth+1)
+		}
+		s.entries = append(s.entries, mapEntry{key, start, len(s.encoded)})
+	}
+	if !ok {
+		return nil, false
+	}
+	slices.SortFunc(s.entries, func(a, b mapEntry) int { return strings.Compare(a.key, b.key) })
+	dst = append(dst, '{')
+	for _, e := range s.entries {
+		dst = append(append(dst, s.encoded[e.start:e.end]...), ',')
+	}
+	return closeWith(dst, '}'), true
+}
+
+// closeWith ends an array or object. The bracket replaces the comma after the last element, if there is one.
+func closeWith(dst []byte, bracket byte) []byte {
+	if last := len(dst) - 1; dst[last] == ',' {
+		dst = dst[:last]
+	}
+	return append(dst, bracket)
+}

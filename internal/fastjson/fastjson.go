@@ -1,0 +1,105 @@
+// Package fastjson encodes and decodes Go values exactly as encoding/json does, in less time.
+//
+// Its fast path handles the plain cases and gives up on all others. encoding/json then starts again, and its result counts, so
+// every error is that of encoding/json. The fast path takes a type that consists only of:
+//
+//   - booleans, numbers, strings, byte slices and time.Time
+//   - pointers, slices, and maps with string keys
+//   - structs, with the tag options omitempty and omitzero, and with embedded structs if no field name occurs twice
+//
+// Any other type in it, or one with its own JSON or text methods, leaves the whole type to encoding/json. The fast path gives up
+// on a single value for invalid UTF-8, an unpaired surrogate, deep nesting, or a repeated key whose value is a slice.
+//
+// A JSON library is not used because encoded keys decide partitions and find stored state, so no byte may change, and the go.mod
+// of an application can select a version that Weir has never tested. The libraries also differ without reporting an error:
+// segmentio/encoding v0.5.4 ignores omitzero and accepts some integers that overflow. goccy/go-json v0.12.0 comes close, and is
+// somewhat faster than this package, but it relies on unsafe, and keeps a byte slice that a repeated key sets to null.
+package fastjson
+
+import (
+	"encoding/json"
+	"reflect"
+	"sync"
+	"sync/atomic"
+)
+
+// maxDepth is the nesting at which the fast path gives up. encoding/json then applies its own limit, and detects cycles.
+const maxDepth = 100
+
+// Codec encodes and decodes values of one type. It is safe for concurrent use.
+type Codec[T any] struct {
+	used   atomic.Bool
+	plan   func() *plan // returns nil if T has no fast path
+	frames sync.Pool    // of *frame[T]
+}
+
+// frame holds the variables of one call that reflection would move to the heap. It is zero in the pool, but for a buffer.
+type frame[T any] struct {
+	value   T
+	decoder decoder
+}
+
+// New returns a codec for T.
+func New[T any]() *Codec[T] {
+	return &Codec[T]{
+		plan:   sync.OnceValue(func() *plan { return planner{}.plan(reflect.TypeFor[T]()) }),
+		frames: sync.Pool{New: func() any { return new(frame[T]) }},
+	}
+}
+
+// fastPath returns nil for the first value, so that a caller who creates a codec for each value does not pay for a plan each time.
+func (c *Codec[T]) fastPath() *plan {
+	if !c.used.Load() {
+		c.used.Store(true)
+		return nil
+	}
+	return c.plan()
+}
+
+// Append appends the result of json.Marshal(v) to dst. After an error, it returns dst.
+func (c *Codec[T]) Append(dst []byte, v T) ([]byte, error) {
+	if out, ok := c.appendFast(dst, v); ok {
+		return out, nil
+	}
+	b, err := json.Marshal(v)
+	return append(dst, b...), err
+}
+
+// Decode returns the result of json.Unmarshal into a zero T. It shares no memory with b.
+func (c *Codec[T]) Decode(b []byte) (T, error) {
+	if v, ok := c.decodeFast(b); ok {
+		return v, nil
+	}
+	var v T
+	err := json.Unmarshal(b, &v)
+	return v, err
+}
+
+func (c *Codec[T]) appendFast(dst []byte, v T) ([]byte, bool) {
+	p := c.fastPath()
+	if p == nil {
+		return nil, false
+	}
+	f, _ := c.frames.Get().(*frame[T])
+	f.value = v
+	dst, ok := p.encode(p, dst, reflect.ValueOf(&f.value).Elem(), 0)
+	var zero T
+	f.value = zero
+	c.frames.Put(f)
+	return dst, ok
+}
+
+func (c *Codec[T]) decodeFast(b []byte) (v T, ok bool) {
+	p := c.fastPath()
+	if p == nil {
+		return v, false
+	}
+	f, _ := c.frames.Get().(*frame[T])
+	d := &f.decoder
+	d.in = b
+	ok = d.value(p, reflect.ValueOf(&f.value).Elem()) && d.atEnd()
+	v, f.value = f.value, v
+	*d = decoder{unescaped: d.unescaped}
+	c.frames.Put(f)
+	return v, ok
+}
