@@ -219,7 +219,7 @@ func checkSpec(d *ast.GenDecl, spec ast.Spec, at string) []string {
 }
 
 // isEffectivelyConstant reports whether a package variable is, by convention, never reassigned:
-// error sentinels, interface assertions, embedded files, compiled patterns.
+// error sentinels, interface assertions, embedded files, compiled patterns, and caches of what is derived from a Go type.
 func isEffectivelyConstant(d *ast.GenDecl, s *ast.ValueSpec, name string) bool {
 	if name == "_" || strings.HasPrefix(name, "err") || strings.HasPrefix(name, "Err") {
 		return true
@@ -228,6 +228,9 @@ func isEffectivelyConstant(d *ast.GenDecl, s *ast.ValueSpec, name string) bool {
 		if doc != nil && slices.ContainsFunc(doc.List, func(c *ast.Comment) bool { return strings.HasPrefix(c.Text, "//go:embed") }) {
 			return true
 		}
+	}
+	if sel, ok := s.Type.(*ast.SelectorExpr); ok && sel.Sel.Name == "Map" {
+		return strings.HasSuffix(name, "ByType")
 	}
 	if len(s.Values) == 1 {
 		if call, ok := s.Values[0].(*ast.CallExpr); ok {

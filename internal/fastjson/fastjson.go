@@ -20,7 +20,6 @@ import (
 	"encoding/json"
 	"reflect"
 	"sync"
-	"sync/atomic"
 )
 
 // maxDepth is the nesting at which the fast path gives up. encoding/json then applies its own limit, and detects cycles.
@@ -28,9 +27,8 @@ const maxDepth = 100
 
 // Codec encodes and decodes values of one type. It is safe for concurrent use.
 type Codec[T any] struct {
-	used   atomic.Bool
-	plan   func() *plan // returns nil if T has no fast path
-	frames sync.Pool    // of *frame[T]
+	plan   *plan     // nil if T has no fast path
+	frames sync.Pool // of *frame[T]
 }
 
 // frame holds the variables of one call that reflection would move to the heap. It is zero in the pool, but for a buffer.
@@ -39,21 +37,18 @@ type frame[T any] struct {
 	decoder decoder
 }
 
-// New returns a codec for T.
-func New[T any]() *Codec[T] {
-	return &Codec[T]{
-		plan:   sync.OnceValue(func() *plan { return planner{}.plan(reflect.TypeFor[T]()) }),
-		frames: sync.Pool{New: func() any { return new(frame[T]) }},
-	}
-}
+// codecsByType lets a serde be an empty struct, which is equal to every other of its type and costs nothing to create.
+var codecsByType sync.Map //nolint:gochecknoglobals // a cache like that of encoding/json
 
-// fastPath returns nil for the first value, so that a caller who creates a codec for each value does not pay for a plan each time.
-func (c *Codec[T]) fastPath() *plan {
-	if !c.used.Load() {
-		c.used.Store(true)
-		return nil
+// For returns the codec for T.
+func For[T any]() *Codec[T] {
+	t := reflect.TypeFor[T]()
+	cached, ok := codecsByType.Load(t)
+	if !ok {
+		cached, _ = codecsByType.LoadOrStore(t, &Codec[T]{plan: planner{}.plan(t), frames: sync.Pool{New: func() any { return new(frame[T]) }}})
 	}
-	return c.plan()
+	c, _ := cached.(*Codec[T])
+	return c
 }
 
 // Append appends the result of json.Marshal(v) to dst. After an error, it returns dst.
@@ -76,7 +71,7 @@ func (c *Codec[T]) Decode(b []byte) (T, error) {
 }
 
 func (c *Codec[T]) appendFast(dst []byte, v T) ([]byte, bool) {
-	p := c.fastPath()
+	p := c.plan
 	if p == nil {
 		return nil, false
 	}
@@ -90,7 +85,7 @@ func (c *Codec[T]) appendFast(dst []byte, v T) ([]byte, bool) {
 }
 
 func (c *Codec[T]) decodeFast(b []byte) (v T, ok bool) {
-	p := c.fastPath()
+	p := c.plan
 	if p == nil {
 		return v, false
 	}

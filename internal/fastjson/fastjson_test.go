@@ -101,32 +101,10 @@ var unusual = []string{
 	`"a"`, `-12`, `0.000001`, `[[],[[]],null]`, `{"a":{"b":{}},"c":null}`, `"2026-01-02T03:04:05Z"`,
 }
 
-var codecs sync.Map
-
-// shared returns the same codec for all tests of a type, so that they see what earlier values left in its pools.
-func shared[T any]() *Codec[T] {
-	c, ok := codecs.Load(reflect.TypeFor[T]())
-	if !ok {
-		fresh := New[T]()
-		fresh.used.Store(true)
-		c, _ = codecs.LoadOrStore(reflect.TypeFor[T](), fresh)
-	}
-	return c.(*Codec[T])
-}
-
-func TestFastPathStartsWithTheSecondValue(t *testing.T) {
-	c := New[pageView]()
-	for _, want := range []bool{false, true} {
-		if _, fast := c.decodeFast([]byte(view)); fast != want {
-			t.Errorf("fast path: %t, want %t", fast, want)
-		}
-	}
-}
-
 func checkEncode[T any](t *testing.T, v T) {
 	t.Helper()
 	want, wantErr := json.Marshal(v)
-	got, err := shared[T]().Append([]byte("before,"), v)
+	got, err := For[T]().Append([]byte("before,"), v)
 	if string(got) != "before,"+string(want) || fmt.Sprint(err) != fmt.Sprint(wantErr) {
 		t.Fatalf("encode %T:\n got %s, %v\nwant %s, %v", v, got, err, want, wantErr)
 	}
@@ -137,7 +115,7 @@ func checkDecode[T any](t *testing.T, in []byte) {
 	var want T
 	wantErr := json.Unmarshal(in, &want)
 	reused := bytes.Clone(in)
-	got, err := shared[T]().Decode(reused)
+	got, err := For[T]().Decode(reused)
 	clear(reused)
 	if !reflect.DeepEqual(got, want) || fmt.Sprint(err) != fmt.Sprint(wantErr) {
 		t.Fatalf("decode %q as %T:\n got %+v, %v\nwant %+v, %v", in, got, got, err, want, wantErr)
@@ -183,7 +161,7 @@ func FuzzEncode(f *testing.F) {
 
 // Without this test, a fast path that always gave up would pass the others.
 func TestPlainValuesTakeTheFastPath(t *testing.T) {
-	c := shared[record]()
+	c := For[record]()
 	for _, in := range plain {
 		v, decoded := c.decodeFast([]byte(in))
 		if _, encoded := c.appendFast(nil, v); !decoded || !encoded {
@@ -226,7 +204,7 @@ func (*ownZero) IsZero() bool { return true }
 
 func checkSlow[T any](t *testing.T, in string) {
 	t.Helper()
-	if shared[T]().plan() != nil {
+	if For[T]().plan != nil {
 		t.Errorf("%v has a fast path", reflect.TypeFor[T]())
 	}
 	checkDecode[T](t, []byte(in))
@@ -268,7 +246,7 @@ func TestConcurrentCallsShareNothing(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 4 {
 		wg.Go(func() {
-			c, in := shared[map[string][]string](), fmt.Sprintf(`{"a":["\n%d"],"b%d":[]}`, i, i)
+			c, in := For[map[string][]string](), fmt.Sprintf(`{"a":["\n%d"],"b%d":[]}`, i, i)
 			for range 200 {
 				v, err := c.Decode([]byte(in))
 				if out, appendErr := c.Append(nil, v); err != nil || appendErr != nil || string(out) != in {
@@ -285,18 +263,18 @@ func TestAllocations(t *testing.T) {
 		t.Skip("the race detector makes sync.Pool drop values")
 	}
 	in, dst := []byte(view), make([]byte, 0, 1024)
-	if n := testing.AllocsPerRun(100, func() { shared[pageView]().Decode(in) }); n != 3 {
+	if n := testing.AllocsPerRun(100, func() { For[pageView]().Decode(in) }); n != 3 {
 		t.Errorf("Decode allocates %v times for 3 strings", n)
 	}
 	v := record{S: "<", TZ: time.Unix(1, 0), M: map[label]string{"a": "b", "c": "d"}, Next: &record{Raw: in}}
-	if n := testing.AllocsPerRun(100, func() { shared[record]().Append(dst, v) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { For[record]().Append(dst, v) }); n != 0 {
 		t.Errorf("Append allocates %v times", n)
 	}
 }
 
 func BenchmarkPageView(b *testing.B) {
-	standard := &Codec[pageView]{plan: func() *plan { return nil }}
-	for name, c := range map[string]*Codec[pageView]{"fast": New[pageView](), "standard": standard} {
+	standard := &Codec[pageView]{}
+	for name, c := range map[string]*Codec[pageView]{"fast": For[pageView](), "standard": standard} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			in, dst := []byte(view), []byte(nil)

@@ -1,7 +1,7 @@
 // Package serde provides serializers and deserializers for record keys and values.
 //
 // The encodings match Kafka's own serializers (big-endian numbers, UTF-8 text, Kafka Streams' windowed keys), so other
-// clients can read them. All serdes are safe for concurrent use.
+// clients can read them. All serdes are stateless and safe for concurrent use.
 package serde
 
 import (
@@ -139,30 +139,23 @@ func (float64Serde) Decode(_ string, b []byte) (float64, error) {
 //
 // It is several times as fast if T consists of booleans, numbers, strings, time.Time, structs, pointers, slices and maps with
 // string keys. An interface, an array, the tag option "string" or a custom marshaler anywhere in T leaves T to encoding/json.
-// The serde analyzes T once, so keep it instead of calling JSON for each record.
 //
 // Like encoding/json, it ignores unknown fields and leaves missing ones zero. It therefore reads a connector's record, whose row
 // is inside an envelope, as all zeros and without an error. Use the serde of [github.com/weirstream/weir/schema/rows] for those.
-func JSON[T any]() Serde[T] { return jsonSerde[T]{fastjson.New[T]()} }
+func JSON[T any]() Serde[T] { return jsonSerde[T]{} }
 
-type jsonSerde[T any] struct{ codec *fastjson.Codec[T] }
+type jsonSerde[T any] struct{}
 
-// SameEncoding reports whether other is a JSON serde for the same type. See [ManyEncodings].
-func (jsonSerde[T]) SameEncoding(other any) bool {
-	_, ok := other.(jsonSerde[T])
-	return ok
-}
-
-func (s jsonSerde[T]) Append(dst []byte, _ string, v T) ([]byte, error) {
-	out, err := s.codec.Append(dst, v)
+func (jsonSerde[T]) Append(dst []byte, _ string, v T) ([]byte, error) {
+	out, err := fastjson.For[T]().Append(dst, v)
 	if err != nil {
 		return dst, fmt.Errorf("encode json: %w", err)
 	}
 	return out, nil
 }
 
-func (s jsonSerde[T]) Decode(_ string, b []byte) (T, error) {
-	v, err := s.codec.Decode(b)
+func (jsonSerde[T]) Decode(_ string, b []byte) (T, error) {
+	v, err := fastjson.For[T]().Decode(b)
 	if err != nil {
 		return v, fmt.Errorf("decode json: %w", err)
 	}

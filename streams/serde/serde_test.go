@@ -205,10 +205,3 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
-
-func TestJSONSerdesOfOneTypeHaveTheSameEncoding(t *testing.T) {
-	s := serde.JSON[string]().(interface{ SameEncoding(other any) bool })
-	if !s.SameEncoding(serde.JSON[string]()) || s.SameEncoding(serde.String()) {
-		t.Error("SameEncoding must be true only for another JSON serde")
-	}
-}

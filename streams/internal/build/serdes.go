@@ -27,7 +27,7 @@ func PickSerde[T any](given any, known serde.Serde[T]) (serde.Serde[T], error) {
 // default for the type, since JSON may lose what the source has read.
 func SourceValue[T any](b *Builder, s serde.Serde[T]) serde.Serde[T] {
 	s, ok := op.Lossless(s)
-	if ok && reflect.TypeOf(defaultSerde[T]()) == reflect.TypeOf(serde.JSON[T]()) {
+	if ok && defaultSerde[T]() == serde.JSON[T]() {
 		b.rows[reflect.TypeFor[T]()] = s
 	}
 	return s
