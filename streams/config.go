@@ -19,7 +19,7 @@ type Config struct {
 	// Brokers are the host:port addresses of the bootstrap brokers (bootstrap.servers).
 	Brokers []string
 	// Workers is the number of processing goroutines, each with its own Kafka client (num.stream.threads). Workers in
-	// excess of the task count stay idle. The default is 1.
+	// excess of the task count stay idle. The default is 1; [WorkersPerCPU] selects one for each CPU.
 	Workers int
 	// StateDir holds local state, in one subdirectory per application ID (state.dir). Instances on the same machine need
 	// different directories. The default is $XDG_DATA_HOME/weir/streams, or ~/.local/share/weir/streams.
@@ -133,6 +133,10 @@ type Config struct {
 	// Options that change group or offset handling break the app.
 	ClientOptions []kgo.Opt
 }
+
+// WorkersPerCPU, as [Config.Workers], runs one worker for each CPU that the process may use: the value of
+// runtime.GOMAXPROCS when [NewApp] is called, which respects a container's CPU limit.
+const WorkersPerCPU = app.WorkersPerCPU
 
 // Guarantee is the processing guarantee: [AtLeastOnce] or [ExactlyOnceV2]. Its String, MarshalText and UnmarshalText
 // methods use Kafka's names, "at_least_once" and "exactly_once_v2", so it works in flags and configuration files.

@@ -77,7 +77,8 @@ func pipeline(broker, url, dir string, logger *slog.Logger) (*connect.Worker, *s
 		return nil, nil, err
 	}
 	app, err := streams.NewApp(t, streams.Config{
-		ApplicationID: "orders", Brokers: []string{broker}, StateDir: dir, Guarantee: streams.ExactlyOnceV2, Logger: logger,
+		ApplicationID: "orders", Brokers: []string{broker}, StateDir: dir, Workers: streams.WorkersPerCPU,
+		Guarantee: streams.ExactlyOnceV2, Logger: logger,
 	})
 	if err != nil {
 		return nil, nil, err

@@ -87,7 +87,7 @@ func (p *program) run(ctx context.Context) error {
 		return err
 	}
 	app, err := streams.NewApp(t, streams.Config{
-		ApplicationID: p.names.app, Brokers: p.brokers, StateDir: filepath.Join(p.data, "state"),
+		ApplicationID: p.names.app, Brokers: p.brokers, StateDir: filepath.Join(p.data, "state"), Workers: streams.WorkersPerCPU,
 		Guarantee: p.guarantee, CommitInterval: 100 * time.Millisecond, LeaveOnStop: true, Logger: slog.New(slog.NewTextHandler(p.stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {

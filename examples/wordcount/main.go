@@ -37,7 +37,7 @@ func newApp(brokers, dir string) (*streams.App, error) {
 		return nil, err
 	}
 	return streams.NewApp(t, streams.Config{
-		ApplicationID: "wordcount", Brokers: []string{brokers}, StateDir: dir,
+		ApplicationID: "wordcount", Brokers: []string{brokers}, StateDir: dir, Workers: streams.WorkersPerCPU,
 		Guarantee: streams.ExactlyOnceV2, LeaveOnStop: true, Logger: slog.Default(),
 	})
 }

@@ -48,7 +48,7 @@ func TestConfigErrorsNameTheirField(t *testing.T) {
 		},
 		"StopTimeout, TransactionTimeout, ":  func(c *Config) { c.TransactionTimeout = -1 },
 		"Guarantee is unkno":                 func(c *Config) { c.Guarantee = 7 },
-		"Workers":                            func(c *Config) { c.Workers = -1 },
+		"Workers":                            func(c *Config) { c.Workers = -2 },
 		"ClientProperties security.protocol": func(c *Config) { c.ClientProperties = map[string]string{"security.protocol": "TLS"} },
 	} {
 		c := good

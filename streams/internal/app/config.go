@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	goruntime "runtime"
 	"slices"
 	"time"
 
@@ -23,6 +24,9 @@ import (
 
 // ErrConfig is streams.ErrConfig.
 var ErrConfig = errors.New("bad streams configuration")
+
+// WorkersPerCPU is streams.WorkersPerCPU.
+const WorkersPerCPU = -1
 
 // Config mirrors streams.Config, which documents the fields. streams.NewApp converts one to the other, so the compiler
 // checks that they match.
@@ -83,7 +87,7 @@ func (c Config) withDefaults() (Config, error) {
 		return bad("Brokers", "is empty")
 	case c.Guarantee != AtLeastOnce && c.Guarantee != ExactlyOnceV2:
 		return bad("Guarantee", "is unknown")
-	case c.Workers < 0, c.Standbys < 0, c.Warmups < 0, c.ProbingInterval < 0, c.MetadataMaxAge < 0:
+	case c.Workers < 0 && c.Workers != WorkersPerCPU, c.Standbys < 0, c.Warmups < 0, c.ProbingInterval < 0, c.MetadataMaxAge < 0:
 		return bad("Workers, Standbys, Warmups, ProbingInterval and MetadataMaxAge", "must not be negative")
 	case c.Buffered < 0, c.RestoreBytes < 0, c.CommitInterval < 0, c.SessionTimeout < 0, c.StopTimeout < 0, c.TransactionTimeout < 0, c.Retries < 0, c.RetryBackoff < 0, c.ErrorDelay < 0:
 		return bad("Buffered, RestoreBytes, CommitInterval, SessionTimeout, StopTimeout, TransactionTimeout, Retries, RetryBackoff and ErrorDelay", "must not be negative")
@@ -114,6 +118,9 @@ func (c Config) withDefaults() (Config, error) {
 
 // withConstantDefaults fills in the defaults that do not depend on other fields.
 func (c Config) withConstantDefaults() Config {
+	if c.Workers == WorkersPerCPU {
+		c.Workers = goruntime.GOMAXPROCS(0)
+	}
 	c.Workers = cmp.Or(c.Workers, 1)
 	c.CacheBytes = cmp.Or(c.CacheBytes, 10<<20)
 	c.RestoreBytes = cmp.Or(c.RestoreBytes, 64<<20)
