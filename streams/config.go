@@ -130,7 +130,8 @@ type Config struct {
 	// sasl.* and ssl.*. Other keys, such as bootstrap.servers, are ignored.
 	ClientProperties map[string]string
 	// ClientOptions are passed to every Kafka client after the app's own options, for example for TLS, SASL or a dialer.
-	// Options that change group or offset handling break the app.
+	// Options that change group or offset handling break the app. Hooks must not keep a record or its context, since
+	// their memory is reused.
 	ClientOptions []kgo.Opt
 }
 

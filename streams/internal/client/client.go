@@ -51,6 +51,7 @@ type Worker struct {
 	log         *slog.Logger
 	member      membership
 	polled      pollBuffer
+	recycles    bool // see mayRecycle
 	ids         topicIDs
 	probes      probeSlots
 	tracked     map[string]bool
@@ -87,7 +88,7 @@ func Dial(ctx context.Context, o Options, r runtime.Rebalancer) (*Worker, error)
 		kill()
 		return nil, err
 	}
-	w.cl = cl
+	w.cl, w.recycles = cl, mayRecycle(cl)
 	w.offsets = &offsets{adm: kadm.NewClient(cl), group: o.Group, readCommitted: w.transactional()}
 	close(w.dialed)
 	w.polled.readCommitted = w.transactional()
@@ -122,6 +123,7 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 		kgo.ConsumeResetOffset(reset),
 		kgo.FetchMaxWait(fetchWait),
 		kgo.KeepControlRecords(),
+		kgo.WithPools(&recordPool{}),
 		kgo.OnPartitionsAssigned(w.member.assigned),
 		kgo.OnPartitionsRevoked(w.member.revoked),
 		kgo.OnPartitionsLost(w.member.lost),

@@ -87,7 +87,7 @@ func TestPartitionerFollowsSend(t *testing.T) {
 
 func TestSlabCopies(t *testing.T) {
 	var s slab
-	key, value := []byte("key"), bytes.Repeat([]byte("v"), slabBytes)
+	key, value := []byte("key"), bytes.Repeat([]byte("v"), maxSlabBytes)
 	var records []*kgo.Record
 	for i := range 3 * slabRecords {
 		key[0] = byte(i)
@@ -105,7 +105,7 @@ func TestSlabCopies(t *testing.T) {
 			t.Fatalf("record %d is %v", i, r)
 		}
 	}
-	if len(records[1].Value) != slabBytes || records[2].Value == nil || records[3].Value != nil {
+	if len(records[1].Value) != maxSlabBytes || records[2].Value == nil || records[3].Value != nil {
 		t.Error("values changed")
 	}
 	n := testing.AllocsPerRun(1000, func() { s.record(&runtime.Outgoing{Topic: "t", Key: key, Value: key}) })

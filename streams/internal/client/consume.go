@@ -24,6 +24,9 @@ func (w *Worker) Poll(ctx context.Context, wait time.Duration, limit int) ([]run
 	if err := w.check(fetches); err != nil {
 		return nil, err
 	}
+	if w.recycles {
+		defer fetches.EachRecord((*kgo.Record).Recycle)
+	}
 	w.ids.fetched(fetches)
 	return w.polled.convert(fetches), nil
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"runtime/debug"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,6 +21,7 @@ type sender struct {
 	ended    atomic.Int64 // number of completed transactions
 	acks     map[runtime.TopicPartition]*ack
 	slab     slab
+	promise  func(*kgo.Record, error) // done; evaluating the method value for each record would allocate
 	rotation uint32
 	refused  *refusals // outlives the sender
 	outbox   outbox
@@ -30,6 +30,7 @@ type sender struct {
 
 func newSender(cl *kgo.Client, tracked map[string]bool, refused *refusals) *sender {
 	s := &sender{cl: cl, tracked: tracked, acks: map[runtime.TopicPartition]*ack{}, refused: refused}
+	s.promise, s.slab.ctx = s.done, cl.Context()
 	if limit, ok := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32); ok {
 		s.maxBytes = int(limit)
 	}
@@ -91,10 +92,10 @@ func (s *sender) send(o *runtime.Outgoing, wait bool) error {
 		r.Partition = -1
 		r.Offset = int64(s.partitionHash(o))
 		if o.Choose != nil {
-			r.Context = context.WithValue(s.cl.Context(), choiceKey{}, &choice{f: o.Choose})
+			r.Context = context.WithValue(r.Context, choiceKey{}, &choice{f: o.Choose})
 		}
 	}
-	done := s.done
+	done := s.promise
 	if s.tracked[o.Topic] {
 		done = s.ack(runtime.TopicPartition{Topic: o.Topic, Partition: o.Partition}).done
 	}
@@ -151,7 +152,7 @@ type choice struct {
 type choiceKey struct{}
 
 func chosen(r *kgo.Record) *choice {
-	if r.Context == nil {
+	if _, plain := r.Context.(*block); plain || r.Context == nil {
 		return nil
 	}
 	c, _ := r.Context.Value(choiceKey{}).(*choice)
@@ -189,14 +190,20 @@ func (s *sender) ack(tp runtime.TopicPartition) *ack {
 	return a
 }
 
-// done records the first failure. The client calls it from one goroutine.
+// done releases an acknowledged record, or records the first failure. The client calls it from one goroutine.
 func (s *sender) done(r *kgo.Record, err error) {
-	if err == nil {
-		if !s.wrote.Load() {
-			s.wrote.Store(true)
-		}
+	if err != nil {
+		s.fail(r, err)
 		return
 	}
+	if !s.wrote.Load() {
+		s.wrote.Store(true)
+	}
+	s.slab.release(r)
+}
+
+// fail is separate from done because it moves err to the heap.
+func (s *sender) fail(r *kgo.Record, err error) {
 	if c := chosen(r); c != nil && c.err != nil {
 		err = c.err // the record would fail again
 	} else if _, ok := asRefusal(r.Topic, err); ok {
@@ -249,47 +256,4 @@ func (w *Worker) Acked(tp runtime.TopicPartition) (int64, bool) {
 	}
 	last := a.last.Swap(-1)
 	return last, last >= 0
-}
-
-// slab allocates records and byte copies in blocks, so that one allocation serves many records.
-type slab struct {
-	records []kgo.Record
-	bytes   []byte
-}
-
-const (
-	slabRecords = 128
-	slabBytes   = 32 << 10
-)
-
-// record returns a copy of an outgoing record.
-func (s *slab) record(o *runtime.Outgoing) *kgo.Record {
-	if len(s.records) == 0 {
-		s.records = make([]kgo.Record, slabRecords)
-	}
-	r := &s.records[0]
-	s.records = s.records[1:]
-	r.Topic, r.Key, r.Value = o.Topic, s.clone(o.Key), s.clone(o.Value)
-	r.Timestamp = time.UnixMilli(o.Timestamp)
-	if len(o.Headers) > 0 {
-		r.Headers = make([]kgo.RecordHeader, len(o.Headers))
-		for i, h := range o.Headers {
-			r.Headers[i] = kgo.RecordHeader{Key: h.Key, Value: s.clone(h.Value)}
-		}
-	}
-	return r
-}
-
-func (s *slab) clone(b []byte) []byte {
-	switch {
-	case b == nil:
-		return nil
-	case len(b) > slabBytes/8:
-		return append(make([]byte, 0, len(b)), b...)
-	case len(b) > cap(s.bytes)-len(s.bytes):
-		s.bytes = make([]byte, 0, slabBytes)
-	}
-	from := len(s.bytes)
-	s.bytes = append(s.bytes, b...)
-	return s.bytes[from:len(s.bytes):len(s.bytes)]
 }

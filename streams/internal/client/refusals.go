@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,6 +21,7 @@ type refusals struct {
 	sent   int // records since the last commit or abort
 	repeat int // records of the failed commit cycle that are not committed yet
 
+	some   atomic.Bool // topics is not empty; saves a lock for each record
 	mu     sync.Mutex
 	topics map[string]bool
 }
@@ -31,9 +33,13 @@ func (r *refusals) add(topic string) {
 		r.topics = map[string]bool{}
 	}
 	r.topics[topic] = true
+	r.some.Store(true)
 }
 
 func (r *refusals) has(topic string) bool {
+	if !r.some.Load() {
+		return false
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.topics[topic]
@@ -56,6 +62,7 @@ func (r *refusals) committed() {
 	r.repeat, r.sent = max(0, r.repeat-r.sent), 0
 	if r.repeat == 0 {
 		clear(r.topics)
+		r.some.Store(false)
 	}
 }
 

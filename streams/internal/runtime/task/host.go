@@ -36,9 +36,12 @@ func (t *Task) Global(store string) (processor.GlobalRows, error) { return t.o.G
 func (t *Task) Send(o processor.Outgoing) error {
 	t.dirty = true
 	t.effects++
-	err := t.o.Collector.Send(&o)
+	t.sending = o // the address of o would move it to the heap
+	err := t.o.Collector.Send(&t.sending)
+	t.sending = processor.Outgoing{}
 	if errors.Is(err, ErrRefused) {
-		return t.handleRefused(&o, err)
+		refused := o
+		return t.handleRefused(&refused, err)
 	}
 	return t.fail(err)
 }

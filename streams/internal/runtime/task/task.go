@@ -61,7 +61,8 @@ type Task struct {
 	operators       processor.Task // nil before Start
 	queues          []*queue       // by topic
 	current         *processor.Message
-	time            int64 // stream time
+	sending         processor.Outgoing // the argument of Collector.Send
+	time            int64              // stream time
 	processed       int64
 	dropped         int64
 	dirty           bool             // something happened since the last commit
