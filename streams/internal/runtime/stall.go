@@ -33,9 +33,14 @@ type probeResult struct {
 	err       error
 }
 
-// awaitSources monitors the partitions that tasks are waiting for.
-func (w *Worker) awaitSources(ctx context.Context) {
-	now := time.Now()
+// awaitSources monitors the partitions that tasks are waiting for. fetched is the result of the last poll.
+func (w *Worker) awaitSources(ctx context.Context, fetched []Fetched) {
+	now, polled := time.Now(), 0
+	for i := range fetched {
+		polled += len(fetched[i].Messages)
+	}
+	// Under a backlog, partitions only wait for their turn in the polls, and a probe would fetch their records a second time.
+	backlog := w.busy || polled > w.o.PollRecords/2
 	for _, s := range w.order {
 		if s.state != running {
 			continue
@@ -43,7 +48,7 @@ func (w *Worker) awaitSources(ctx context.Context) {
 		for _, tp := range s.tps {
 			next, end, waiting := s.task.AwaitsFetch(tp)
 			// With a single source, a probe only advances the offset to commit, which is urgent only if a barrier waits for it.
-			if !waiting || len(s.tps) == 1 && w.busy && len(w.barriers) == 0 {
+			if !waiting || len(s.tps) == 1 && backlog && len(w.barriers) == 0 {
 				delete(s.stalls, tp)
 				continue
 			}

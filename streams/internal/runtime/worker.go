@@ -201,7 +201,7 @@ func (w *Worker) step(ctx context.Context) error {
 		w.throttle()
 		return w.commitIfDue(ctx)
 	}
-	w.awaitSources(ctx)
+	w.awaitSources(ctx, fetched)
 	w.awaitTables(ctx)
 	if err := w.process(ctx); err != nil {
 		return err
