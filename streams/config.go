@@ -130,8 +130,7 @@ type Config struct {
 	// sasl.* and ssl.*. Other keys, such as bootstrap.servers, are ignored.
 	ClientProperties map[string]string
 	// ClientOptions are passed to every Kafka client after the app's own options, for example for TLS, SASL or a dialer.
-	// Options that change group or offset handling break the app. Hooks must not keep a record or its context, since
-	// their memory is reused.
+	// Options that change group or offset handling break the app. A hook that sees records turns off the reuse of their memory.
 	ClientOptions []kgo.Opt
 }
 

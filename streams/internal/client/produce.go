@@ -30,7 +30,7 @@ type sender struct {
 
 func newSender(cl *kgo.Client, tracked map[string]bool, refused *refusals) *sender {
 	s := &sender{cl: cl, tracked: tracked, acks: map[runtime.TopicPartition]*ack{}, refused: refused}
-	s.promise, s.slab.ctx = s.done, cl.Context()
+	s.promise, s.slab.ctx, s.slab.shared = s.done, cl.Context(), hasRecordHook(cl)
 	if limit, ok := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32); ok {
 		s.maxBytes = int(limit)
 	}

@@ -28,14 +28,22 @@ func (p *recordPool) PutRecords(records []kgo.Record) {
 	p.bySize[bits.Len(uint(cap(records)))].Put(&records)
 }
 
-// mayRecycle reports whether cl's fetched records can go back to its recordPool right after a poll. The user's options may
-// prevent that: another pool might take back the records' bytes, and a hook might see a record after the poll has returned.
+// mayRecycle reports whether cl's fetched records can go back to its recordPool right after a poll. A pool of the user's
+// might take back their bytes too.
 func mayRecycle(cl *kgo.Client) bool {
-	return len(optionList[kgo.Pool](cl, kgo.WithPools)) == 1 &&
-		!slices.ContainsFunc(optionList[kgo.Hook](cl, kgo.WithHooks), func(h kgo.Hook) bool {
-			_, late := h.(kgo.HookFetchRecordUnbuffered)
-			return late
-		})
+	return len(optionList[kgo.Pool](cl, kgo.WithPools)) == 1 && !hasRecordHook(cl)
+}
+
+// hasRecordHook reports whether a hook of the user's sees cl's records. It may keep them, so their memory is not reused.
+func hasRecordHook(cl *kgo.Client) bool {
+	return slices.ContainsFunc(optionList[kgo.Hook](cl, kgo.WithHooks), func(h kgo.Hook) bool {
+		switch h.(type) {
+		case kgo.HookFetchRecordBuffered, kgo.HookFetchRecordUnbuffered,
+			kgo.HookProduceRecordBuffered, kgo.HookProduceRecordPartitioned, kgo.HookProduceRecordUnbuffered:
+			return true
+		}
+		return false
+	})
 }
 
 // optionList returns the arguments of a variadic option, which franz-go reports as a slice of an unexported type.

@@ -136,3 +136,20 @@ func TestTheUsersPoolsAndHooksPreventRecycling(t *testing.T) {
 		w.cl.CloseAllowingRebalance()
 	}
 }
+
+func TestRecordThatAHookMayKeepIsNotReused(t *testing.T) {
+	cl, err := kgo.NewClient(kgo.SeedBrokers("127.0.0.1:1"), kgo.WithHooks(lateHook{})) // it never connects
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	s := newSender(cl, nil, &refusals{})
+	var last *kgo.Record
+	for range slabRecords {
+		last = s.slab.record(&runtime.Outgoing{Topic: "t"})
+		s.done(last, nil)
+	}
+	if last.Topic != "t" {
+		t.Error("the record was cleared for reuse")
+	}
+}

@@ -15,6 +15,7 @@ import (
 // record that failed or was never sent is left to the garbage collector.
 type slab struct {
 	ctx     context.Context // parent of the records' contexts
+	shared  bool            // others may keep the records, so no block is reused
 	current *block
 	left    int       // unused records in current
 	free    sync.Pool // of *block
@@ -26,8 +27,7 @@ const (
 	maxSlabBytes = 128 << 10 // a block's buffer doubles up to this size
 )
 
-// block is the memory of slabRecords records. It is also their context, which leads from a record back to its block
-// even if a client hook wraps it.
+// block is the memory of slabRecords records. It is also their context, which leads from a record back to its block.
 type block struct {
 	context.Context
 	bytes   []byte
@@ -72,7 +72,7 @@ func (s *slab) record(o *runtime.Outgoing) *kgo.Record {
 // release gives back a record that the client no longer uses. It may be called from any goroutine.
 func (s *slab) release(r *kgo.Record) {
 	b, ok := r.Context.Value(blockKey{}).(*block)
-	if !ok || b.acked.Add(1) < slabRecords {
+	if !ok || s.shared || b.acked.Add(1) < slabRecords {
 		return
 	}
 	clear(b.records[:])
