@@ -1,13 +1,15 @@
 package connectjson
 
 import (
+	"bytes"
 	"encoding/base64"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math"
+	"math/bits"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -65,19 +67,17 @@ func appendScalar(out []byte, v any) ([]byte, error) {
 	case bool:
 		return strconv.AppendBool(out, x), nil
 	case []byte:
-		out = append(out, '"')
-		return append(base64.StdEncoding.AppendEncode(out, x), '"'), nil
+		return appendBytes(out, x), nil
 	}
 	return nil, fmt.Errorf("%T is not a Connect data type", v)
 }
 
 // appendNumber appends a float. NaN and the infinities, which JSON cannot represent, become strings.
-func appendNumber(out []byte, f float64, bits int) []byte {
-	text := JavaFloat(f, bits)
+func appendNumber(out []byte, f float64, size int) []byte {
 	if f != f || f-f != 0 {
-		return append(append(append(out, '"'), text...), '"')
+		return append(appendJavaFloat(append(out, '"'), f, size), '"')
 	}
-	return append(out, text...)
+	return appendJavaFloat(out, f, size)
 }
 
 func (c Codec) appendStruct(out []byte, s *data.Schema, fields data.Struct) ([]byte, error) {
@@ -158,21 +158,56 @@ func elem(s *data.Schema) *data.Schema {
 }
 
 func (c Codec) appendDecimal(out []byte, s *data.Schema, d data.Decimal) ([]byte, error) {
-	if c.Numeric || s == nil || s.Params[data.ScaleParam] == "" { // bytes mean nothing without a scale, but a number has its own
+	scale := ""
+	if s != nil && !c.Numeric {
+		scale = s.Params[data.ScaleParam]
+	}
+	if scale == "" { // bytes mean nothing without a scale, but a number has its own
 		return append(out, d.String()...), nil
+	}
+	if d.Unscaled != nil && d.Unscaled.IsInt64() && scale == strconv.Itoa(d.Scale) { // the usual case, without allocations
+		var raw [8]byte
+		n := d.Unscaled.Int64()
+		binary.BigEndian.PutUint64(raw[:], uint64(n))
+		size := bits.Len64(uint64(n^n>>63))/8 + 1
+		return appendBytes(out, raw[8-size:]), nil
 	}
 	raw, err := DecimalBytes(s, d)
 	if err != nil {
 		return nil, err
 	}
-	return appendScalar(out, raw)
+	return appendBytes(out, raw), nil
+}
+
+func appendBytes(out, raw []byte) []byte {
+	return append(base64.StdEncoding.AppendEncode(append(out, '"'), raw), '"')
+}
+
+// plainPrefix returns how many leading bytes of text are printable ASCII that needs no escape.
+func plainPrefix(text string) int {
+	const plain = "" + // indexed by byte
+		"................................xx.xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx.xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx" +
+		"................................................................................................................................"
+	for i := range len(text) {
+		if plain[text[i]] == '.' {
+			return i
+		}
+	}
+	return len(text)
 }
 
 // AppendString escapes a string exactly as Kafka Connect does, so that equal keys go to the same partition
 // regardless of which one wrote them.
 func AppendString(out []byte, text string) []byte {
+	n := plainPrefix(text)
+	if out = append(append(out, '"'), text[:n]...); n < len(text) {
+		out = appendEscaped(out, text[n:])
+	}
+	return append(out, '"')
+}
+
+func appendEscaped(out []byte, text string) []byte {
 	const hex = "0123456789ABCDEF"
-	out = append(out, '"')
 	from := 0
 	for i := 0; i < len(text); {
 		b := text[i]
@@ -213,27 +248,36 @@ func AppendString(out []byte, text string) []byte {
 		i++
 		from = i
 	}
-	return append(append(out, text[from:]...), '"')
+	return append(out, text[from:]...)
 }
 
 // JavaFloat formats a number as Java does, to match the output of Kafka Connect.
-func JavaFloat(f float64, bits int) string {
+func JavaFloat(f float64, size int) string {
+	return string(appendJavaFloat(make([]byte, 0, 32), f, size))
+}
+
+func appendJavaFloat(out []byte, f float64, size int) []byte {
+	start := len(out)
 	switch a := math.Abs(f); {
 	case f != f:
-		return "NaN"
-	case math.IsInf(f, 0):
-		return map[bool]string{true: "Infinity", false: "-Infinity"}[f > 0]
+		return append(out, "NaN"...)
+	case math.IsInf(f, 1):
+		return append(out, "Infinity"...)
+	case math.IsInf(f, -1):
+		return append(out, "-Infinity"...)
 	case a == 0, a >= 1e-3 && a < 1e7:
-		text := strconv.FormatFloat(f, 'f', -1, bits)
-		if !strings.Contains(text, ".") {
-			text += ".0"
-		}
-		return text
+		return withPoint(strconv.AppendFloat(out, f, 'f', -1, size), start)
 	}
-	digits, exponent, _ := strings.Cut(strconv.FormatFloat(f, 'e', -1, bits), "e")
-	if !strings.Contains(digits, ".") {
-		digits += ".0"
+	out = strconv.AppendFloat(out, f, 'e', -1, size)
+	e := bytes.LastIndexByte(out, 'e')
+	exponent, _ := strconv.Atoi(string(out[e+1:]))
+	return strconv.AppendInt(append(withPoint(out[:e], start), 'E'), int64(exponent), 10)
+}
+
+// withPoint gives the number at out[start:] a decimal point if it has none.
+func withPoint(out []byte, start int) []byte {
+	if bytes.IndexByte(out[start:], '.') < 0 {
+		return append(out, ".0"...)
 	}
-	n, _ := strconv.Atoi(exponent)
-	return digits + "E" + strconv.Itoa(n)
+	return out
 }

@@ -20,6 +20,39 @@ type Decimal struct {
 // ParseDecimal parses a number such as "-12.50". The scale is the number of digits after the decimal point, so
 // trailing zeros are preserved.
 func ParseDecimal(text string) (Decimal, error) {
+	if d, ok := parseShortDecimal(text); ok {
+		return d, nil
+	}
+	return parseAnyDecimal(text)
+}
+
+// parseShortDecimal parses a plain number whose digits fit an int64, which is several times faster than math/big.
+func parseShortDecimal(text string) (Decimal, bool) {
+	digits, negative := strings.CutPrefix(text, "-")
+	if digits == "" || digits == "." || len(digits) > 18 {
+		return Decimal{}, false
+	}
+	n, point := int64(0), -1
+	for i := range len(digits) {
+		switch c := digits[i]; {
+		case c-'0' <= 9:
+			n = n*10 + int64(c-'0')
+		case c == '.' && point < 0:
+			point = i
+		default:
+			return Decimal{}, false
+		}
+	}
+	if negative {
+		n = -n
+	}
+	if point < 0 {
+		return NewDecimal(n, 0), true
+	}
+	return NewDecimal(n, len(digits)-1-point), true
+}
+
+func parseAnyDecimal(text string) (Decimal, error) {
 	number, exponent, scientific := strings.Cut(strings.ToLower(text), "e")
 	whole, fraction, _ := strings.Cut(number, ".")
 	unscaled, ok := new(big.Int).SetString(whole+fraction, 10)

@@ -1,0 +1,47 @@
+package connectjson
+
+import (
+	"math"
+	"strconv"
+	"testing"
+
+	"github.com/weirstream/weir/schema/data"
+)
+
+func TestPlainPrefixEndsWhereAnEscapeMayBeNeeded(t *testing.T) {
+	for b := range 256 {
+		text := string([]byte{'a', byte(b), 'z'})
+		if got, want := string(AppendString(nil, text)), `"`+string(appendEscaped(nil, text))+`"`; got != want {
+			t.Errorf("%q is written as %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestSmallDecimalsHaveTheBytesOfLargeOnes(t *testing.T) {
+	for shift := range 64 {
+		for _, n := range []int64{1<<shift - 1, 1 << shift, -1 << shift, -1<<shift - 1} {
+			for _, scale := range []int{2, 3} {
+				s, d := &data.Schema{Params: map[string]string{data.ScaleParam: strconv.Itoa(scale)}}, data.NewDecimal(n, 2)
+				raw, err := DecimalBytes(s, d)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got, err := (Codec{}).Append(nil, s, d); err != nil || string(got) != string(appendBytes(nil, raw)) {
+					t.Errorf("%v with scale %d is written as %s, want the bytes %x: %v", d, scale, got, raw, err)
+				}
+			}
+		}
+	}
+}
+
+func TestFloatsAreAppendedAsJavaWritesThem(t *testing.T) {
+	for want, f := range map[string]float64{
+		"0.0": 0, "-0.0": math.Copysign(0, -1), "12.0": 12, "0.001": 1e-3, "1.0E-4": 1e-4, "1.0E7": 1e7, "-1.25E300": -1.25e300,
+		`"NaN"`: math.NaN(), `"Infinity"`: math.Inf(1), `"-Infinity"`: math.Inf(-1),
+	} {
+		const before = "[1.5e3,"
+		if got := string(appendNumber([]byte(before), f, 64)); got != before+want {
+			t.Errorf("got %s, want %s", got, before+want)
+		}
+	}
+}
