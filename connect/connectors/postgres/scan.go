@@ -139,9 +139,16 @@ func (x *scan) next() ([]change.Cell, error) {
 	x.pageRows++
 	values := x.results.Values()
 	row := make([]change.Cell, len(values))
+	size := 0
+	for _, v := range values {
+		size += len(v)
+	}
+	var text strings.Builder // one allocation for all cells
+	text.Grow(size)
 	for i, v := range values {
 		if row[i].Kind = change.Null; v != nil {
-			row[i] = change.Cell{Kind: change.Text, Text: string(v)}
+			text.Write(v)
+			row[i] = change.Cell{Kind: change.Text, Text: text.String()[text.Len()-len(v):]}
 		}
 	}
 	x.last = row

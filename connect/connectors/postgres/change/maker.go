@@ -23,6 +23,8 @@ type Maker struct {
 	Edit func(t *Table, c *Column) *Edit    // nil leaves all values unchanged
 
 	source, transaction *plugin.Schema
+	lastKey             sourceKey
+	lastSource          plugin.Struct
 }
 
 // Edit is a mask or truncation of a column's values.

@@ -2,6 +2,7 @@ package change
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -35,6 +36,19 @@ type Moment struct {
 	Count func() any // counts a record and returns its transaction metadata; may be nil
 }
 
+// opName returns an operation as a value, without allocating for the frequent ones.
+func opName(op byte) any {
+	switch op {
+	case Read:
+		return string(Read)
+	case Create:
+		return string(Create)
+	case Update:
+		return string(Update)
+	}
+	return string(rune(op))
+}
+
 // orNull turns 0 into null.
 func orNull[N int64 | uint64](n N) any {
 	if n == 0 {
@@ -43,7 +57,28 @@ func orNull[N int64 | uint64](n N) any {
 	return int64(n)
 }
 
+// sourceKey holds all that the source field of a record depends on.
+type sourceKey struct {
+	schema, table, snapshot, origin string
+	time                            time.Time
+	xid                             int64
+	lsn, last, originLSN            uint64
+}
+
+// sourceOf returns the source field of a record. The rows of a snapshot all have the same, so the last one is kept. Each
+// record gets a copy, which transforms may change.
 func (m *Maker) sourceOf(schema, table string, at *Moment) plugin.Struct {
+	if at.Snapshot != "true" {
+		return m.newSource(schema, table, at)
+	}
+	key := sourceKey{schema, table, at.Snapshot, at.Origin, at.Time, at.Xid, at.LSN, at.Last, at.OriginLSN}
+	if key != m.lastKey {
+		m.lastKey, m.lastSource = key, m.newSource(schema, table, at)
+	}
+	return slices.Clone(m.lastSource)
+}
+
+func (m *Maker) newSource(schema, table string, at *Moment) plugin.Struct {
 	sequence := make([]byte, 0, 48)
 	if sequence = append(sequence, '['); at.Last == 0 {
 		sequence = append(sequence, "null"...)
@@ -131,7 +166,7 @@ func (s *Shape) appendEvent(out []*plugin.Record, at *Moment, op byte, key, befo
 		r.Key = plugin.Value{Schema: s.key, Data: key}
 	}
 	r.Value = plugin.Value{Schema: s.envelope, Data: plugin.Struct{
-		before, after, m.sourceOf(s.Table.Schema, s.Table.Name, at), transaction, string(rune(op)), at.Now.UnixMilli(), at.Now.UnixMicro(), at.Now.UnixNano(),
+		before, after, m.sourceOf(s.Table.Schema, s.Table.Name, at), transaction, opName(op), at.Now.UnixMilli(), at.Now.UnixMicro(), at.Now.UnixNano(),
 	}}
 	if out = append(out, r); op == Delete && m.Tombstones {
 		out = append(out, &plugin.Record{Topic: s.Topic, Partition: plugin.AnyPartition, Key: r.Key, Headers: r.Headers})

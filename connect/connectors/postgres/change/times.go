@@ -251,6 +251,36 @@ func cutZone(text string) (rest string, offset int64, err error) {
 
 // zoned converts a timestamptz to UTC.
 func zoned(text string, digits int) (any, error) {
+	if iso, ok := zonedFromUTC(text, digits); ok {
+		return iso, nil
+	}
+	return zonedFromAny(text, digits)
+}
+
+// zonedFromUTC rearranges the usual form of a timestamptz, which needs no arithmetic.
+func zonedFromUTC(text string, digits int) (string, bool) {
+	const form, seconds = "0000-00-00 00:00:00.000000", len("0000-00-00 00:00:00")
+	text, ok := strings.CutSuffix(text, "+00")
+	if !ok || len(text) < seconds || len(text) > len(form) {
+		return "", false
+	}
+	var iso [len(form) + 1]byte
+	copy(iso[:], form)
+	for i := range len(text) {
+		if text[i] != form[i] && (form[i] != '0' || text[i]-'0' > 9) {
+			return "", false
+		}
+		iso[i] = text[i]
+	}
+	end := seconds
+	if digits > 0 {
+		end += 1 + min(digits, 6)
+	}
+	iso[len("0000-00-00")], iso[end] = 'T', 'Z'
+	return string(iso[:end+1]), true
+}
+
+func zonedFromAny(text string, digits int) (any, error) {
 	if strings.HasSuffix(text, "infinity") {
 		return text, nil
 	}

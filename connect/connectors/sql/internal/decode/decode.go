@@ -208,9 +208,16 @@ func toText(data any) (any, error) {
 
 func toDecimal(s *plugin.Schema, data any) (any, error) {
 	scale, _ := strconv.Atoi(s.Params[plugin.ScaleParam])
-	d, err := plugin.ParseDecimal(fmt.Sprint(data))
+	text, ok := data.(string)
+	if !ok {
+		text = fmt.Sprint(data)
+	}
+	d, err := plugin.ParseDecimal(text)
 	if err != nil {
 		return nil, err
+	}
+	if d.Scale == scale {
+		return d, nil
 	}
 	d, whole := d.Rescale(scale)
 	if !whole {
@@ -223,7 +230,9 @@ func integer(kind plugin.Kind, data any) (any, error) {
 	var n int64
 	switch x := data.(type) {
 	case int64:
-		n = x
+		if n = x; kind == plugin.Int64 {
+			return data, nil // n would be allocated again
+		}
 	case bool:
 		if x {
 			n = 1
@@ -259,6 +268,9 @@ func integer(kind plugin.Kind, data any) (any, error) {
 
 func float(kind plugin.Kind, data any) (any, error) {
 	f, ok := data.(float64)
+	if ok && kind == plugin.Float64 {
+		return data, nil // f would be allocated again
+	}
 	if !ok {
 		var err error
 		if f, err = strconv.ParseFloat(fmt.Sprint(data), 64); err != nil {
