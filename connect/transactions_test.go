@@ -20,9 +20,10 @@ import (
 
 // keyless is a table without a key. Its rows are read ten at a time, and the only position is after the last row.
 type keyless struct {
-	rows   []*plugin.Record
-	before func(ctx context.Context, row int) error // called before each batch; may be nil
-	keyed  atomic.Bool                              // a key was added, so each batch has a position
+	rows    []*plugin.Record
+	before  func(ctx context.Context, row int) error // called before each batch; may be nil
+	keyed   atomic.Bool                              // a key was added, so each batch has a position
+	backlog bool                                     // batches have Behind
 }
 
 func (k *keyless) connector() plugin.Connector {
@@ -52,6 +53,7 @@ func (r *keylessReader) Read(ctx context.Context) (b plugin.Batch, err error) {
 	for end := min(r.at+10, len(r.rows)); r.at < end; r.at++ {
 		b.Records = append(b.Records, new(*r.rows[r.at]))
 	}
+	b.Behind = r.backlog && r.at < len(r.rows)
 	if b.More = r.at < len(r.rows) && !r.keyed.Load(); !b.More {
 		b.Positions = []plugin.Position{{Partition: map[string]any{"table": "t"}, Offset: map[string]any{"row": int64(r.at)}}}
 	}

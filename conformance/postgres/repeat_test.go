@@ -1,6 +1,10 @@
 package postgres
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
 
 // TestAlwaysKeepsDeletes expects the changes since the offset before the snapshot, because no snapshot shows a delete.
 func TestAlwaysKeepsDeletes(t *testing.T) {
@@ -67,6 +71,26 @@ func TestSlotOutlastsUncommittedPosition(t *testing.T) {
 	}
 	x.stop()
 	x.mustStart().wantInsert(db, 2)
+}
+
+// TestSlotOutlastsABatchThatWasReadAhead commits one batch of a snapshot after the next was read, as the worker does.
+func TestSlotOutlastsABatchThatWasReadAhead(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2), (3)")
+	x := db.task(config{"slot.drop.on.stop": true, "max.batch.size": 1}).mustStart()
+	first, err := x.Read(t.Context())
+	if err != nil || !first.Behind {
+		t.Fatalf("got %v, %v, want a batch of a backlog", first, err)
+	}
+	if _, err := x.Read(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := x.Source.(plugin.Confirmer).Committed(t.Context(), first.Positions); err != nil {
+		t.Fatal(err)
+	}
+	x.stop()
+	db.run("DO $$ BEGIN ASSERT EXISTS (SELECT FROM pg_replication_slots WHERE database = current_database()); END $$")
 }
 
 // TestTableThatMovesIntoAnIncludedSchema reads, after the move, changes that were made before it.

@@ -75,6 +75,10 @@ type Batch struct {
 	// records yet. The transaction is committed only after a batch without More, which may be empty. If it is aborted,
 	// the source is closed and reopened at its committed positions.
 	More bool
+	// Behind means that the source has a backlog, so that the next Read returns without waiting for new data. The worker
+	// may then call Read while it sends this batch, and commit several batches in one transaction. It never calls two
+	// methods of a source at once.
+	Behind bool
 }
 
 // Source is a source task, which reads from an external system.

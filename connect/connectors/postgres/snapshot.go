@@ -211,10 +211,12 @@ func (s *source) readSnapshot(ctx context.Context) (plugin.Batch, error) {
 	s.Progress("rows of "+n.scan.table.String(), n.count, max(n.scan.table.Rows, n.count+1))
 	if key := n.scan.keyOf(n.sent); !slices.Equal(key, n.scan.keyOf(n.lookahead)) {
 		s.at.tables = &cursor{table: n.scan.table.String(), key: key, columns: n.scan.shape.Table.Unique, unread: s.at.tables.unread}
-		return s.batch(), nil
+		batch := s.batch()
+		batch.Behind = true
+		return batch, nil
 	}
 	// No key distinguishes this row from the next, so a task could not resume here. The Kafka transaction stays open.
-	return plugin.Batch{Records: s.out, More: true}, nil
+	return plugin.Batch{Records: s.out, More: true, Behind: true}, nil
 }
 
 // suspendStream closes the stream until the snapshot is complete.

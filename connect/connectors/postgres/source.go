@@ -69,7 +69,8 @@ type source struct {
 	lastCheck     time.Time // when the slot was last checked
 	reselects     bool      // unavailable.value.read
 	started       bool
-	dirty         bool  // records or positions were read since the last commit
+	unconfirmed   int   // positions that were read, but not committed
+	uncovered     bool  // records were read after the last position
 	failure       error // sticky error: a change may have been consumed without reaching the worker
 
 	snapshot *snapshot   // nil unless a snapshot is running
@@ -223,7 +224,8 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 	if err != nil && err != ctx.Err() { //nolint:errorlint // it is returned unwrapped only if nothing was consumed
 		s.failure = err
 	}
-	s.dirty = s.dirty || len(batch.Records) > 0 || len(batch.Positions) > 0
+	s.unconfirmed += len(batch.Positions)
+	s.uncovered = len(batch.Positions) == 0 && (s.uncovered || len(batch.Records) > 0)
 	return batch, err
 }
 
@@ -248,7 +250,7 @@ func (s *source) read(ctx context.Context) (plugin.Batch, error) {
 
 // Committed implements plugin.Confirmer. It confirms the committed LSN, so that the server can recycle WAL.
 func (s *source) Committed(_ context.Context, positions []plugin.Position) error {
-	s.dirty = false
+	s.unconfirmed -= len(positions) // the worker may have read ahead
 	for _, p := range slices.Backward(positions) {
 		if at, ok := parsePosition(p.Offset); ok && s.stream != nil {
 			s.stream.Confirm(at.commit)
@@ -277,7 +279,7 @@ func (s *source) restarting() bool {
 	case <-s.stopped:
 		return false
 	default:
-		return s.dirty
+		return s.unconfirmed > 0 || s.uncovered
 	}
 }
 

@@ -77,7 +77,7 @@ func Keys(c *plugin.Connector) []plugin.Key {
 	return append(keys,
 		plugin.Key{Name: "topic.creation.groups", Type: plugin.Items, Importance: plugin.Low, Group: groupTopics, Label: "Topic Creation Groups", Doc: "Names of groups of settings for the topics that are created.", Refuse: validateUnique},
 		plugin.Key{Name: "exactly.once.support", Default: "requested", Group: groupExactlyOnce, Label: "Exactly once support", Doc: "Sources always run in transactions, with either value.", Refuse: oneOf("requested", "required")},
-		plugin.Key{Name: "transaction.boundary", Default: "poll", Group: groupExactlyOnce, Label: "Transaction Boundary", Doc: "One transaction per batch (poll), or one per time interval (interval).", Refuse: oneOf("poll", "interval", "connector")},
+		plugin.Key{Name: "transaction.boundary", Default: "poll", Group: groupExactlyOnce, Label: "Transaction Boundary", Doc: "One transaction per batch (poll), or one per time interval (interval). If unset, the batches of a backlog share a transaction for up to 100 ms.", Refuse: oneOf("poll", "interval", "connector")},
 		plugin.Key{Name: "transaction.boundary.interval.ms", Type: plugin.Long, Min: new(int64(0)), Importance: plugin.Low, Group: groupExactlyOnce, Label: "Transaction boundary interval", Doc: "Interval for transaction.boundary=interval. Defaults to the worker's offset.flush.interval.ms."},
 		plugin.Key{Name: "offsets.storage.topic", Importance: plugin.Low, Group: groupOffsets, Label: "Offsets topic", Doc: "Topic for the offsets of this connector.", Ignored: "offsets of all connectors are in the worker's topic"},
 	)

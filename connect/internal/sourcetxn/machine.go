@@ -4,6 +4,10 @@
 // Records and the positions that cover them are committed atomically. A transaction is therefore
 // committed only after a batch without More. When an abort discards the records of earlier batches,
 // the source is reopened and resumes from its committed positions, as after a crash.
+//
+// The batches of a backlog are joined in one transaction, because a commit takes as long as sending thousands of records.
+// A batch that fails must not keep those before it from being committed. So a batch with More or an error is not
+// joined, the first transaction of a source has one batch, and joining ends once the broker has rejected a record.
 package sourcetxn
 
 import (
@@ -33,6 +37,7 @@ type Action[R any] struct {
 	Kind       Kind
 	MaxTimeout bool              // Open: use the maximum transaction timeout that the broker allows
 	Deadline   time.Time         // Read: interrupt the source at this time; zero for never
+	Join       bool              // Read: leave a batch with More or an error to the next Read, and return an empty one
 	Records    []R               // Reject, Send
 	Reasons    map[int]error     // Reject: by index in Records
 	Chunk      int               // Send: wait for the broker after this many bytes; 0 for no limit
@@ -51,6 +56,7 @@ type Result[R any] struct {
 	Records   []R               // Read, Reject
 	Positions []plugin.Position // Read
 	More      bool              // Read
+	Behind    bool              // Read
 	Rejected  map[int]error     // Send: by index; the broker may reject good records together with a bad one
 }
 
@@ -58,6 +64,8 @@ type Result[R any] struct {
 type Config[R any] struct {
 	// Interval is how long a transaction collects batches; 0 commits after each batch without More.
 	Interval time.Duration
+	// JoinFor is how long a transaction collects the batches of a backlog if there is no Interval; 0 for not at all.
+	JoinFor time.Duration
 	// Size returns the size of a record in bytes.
 	Size func(R) int
 	// SimilarTo returns a predicate that matches records which the broker would reject for the same reason as this one.
@@ -75,6 +83,8 @@ type Machine[R any] struct {
 	timeout    time.Duration
 	maxTimeout bool // timeout is the broker's maximum
 	chunk      int
+	committed  bool // since the source was opened
+	rejected   bool // the broker has rejected a record
 
 	batch      Result[R] // read, but not yet part of the transaction
 	txn        transaction
@@ -92,6 +102,7 @@ type transaction struct {
 	positions []plugin.Position
 	count     int       // records sent
 	more      bool      // the last batch had More, so no position covers its records yet
+	joining   bool      // the last batch had Behind, and the next one may join it
 	long      bool      // some batch had More
 	since     time.Time // time of the first batch; zero if there was none
 	began     time.Time // time just before the first send; zero if no transaction is open on the broker
@@ -128,7 +139,7 @@ func (m *Machine[R]) step(r *Result[R]) Action[R] {
 func (m *Machine[R]) succeeded(r *Result[R]) Action[R] {
 	switch m.last.Kind {
 	case Open:
-		m.timeout, m.maxTimeout = r.Timeout, m.last.MaxTimeout
+		m.timeout, m.maxTimeout, m.committed = r.Timeout, m.last.MaxTimeout, false
 		return m.read()
 	case Read:
 		m.batch = *r
@@ -144,6 +155,7 @@ func (m *Machine[R]) succeeded(r *Result[R]) Action[R] {
 	case Commit:
 		positions := m.txn.positions
 		m.txn, m.rejections, m.timeouts, m.rereads = transaction{}, nil, 0, 0
+		m.committed = true
 		return Action[R]{Kind: Confirm, Positions: positions}
 	case Confirm:
 		return m.read()
@@ -159,7 +171,7 @@ func (m *Machine[R]) read() Action[R] {
 	next := Action[R]{Kind: Read}
 	switch {
 	case !m.txn.more && !m.txn.since.IsZero():
-		next.Deadline = m.txn.since.Add(m.interval())
+		next.Deadline, next.Join = m.txn.since.Add(m.interval()), m.txn.joining
 	case !m.txn.began.IsZero():
 		next.Deadline = m.txn.began.Add(m.timeout)
 	}
@@ -168,6 +180,9 @@ func (m *Machine[R]) read() Action[R] {
 
 // interval returns the commit interval. It is shortened if the broker's timeout would leave no time to commit.
 func (m *Machine[R]) interval() time.Duration {
+	if m.txn.joining {
+		return min(m.config.JoinFor, m.timeout/10)
+	}
 	if m.config.Interval >= m.timeout {
 		return m.timeout / 2
 	}
@@ -195,6 +210,7 @@ func (m *Machine[R]) accepted() Action[R] {
 	m.batch = Result[R]{}
 	t.count, t.positions = t.count+len(b.Records), append(t.positions, b.Positions...)
 	t.more, t.long = b.More, t.long || b.More
+	t.joining = b.Behind && !t.long && m.mayJoin()
 	if t.count == 0 && len(t.positions) == 0 {
 		return m.read()
 	}
@@ -206,6 +222,8 @@ func (m *Machine[R]) accepted() Action[R] {
 	}
 	return m.commit()
 }
+
+func (m *Machine[R]) mayJoin() bool { return m.config.Interval == 0 && m.committed && !m.rejected }
 
 func (m *Machine[R]) commit() Action[R] {
 	return Action[R]{Kind: Commit, Positions: m.txn.positions, Count: m.txn.count}

@@ -88,7 +88,7 @@ func similarTo(rejected row, reason error) func(row) bool {
 
 // run runs one task until it ends or is killed, and returns its error.
 func (sim *simulation) run() (ended, violation error) {
-	m := New(Config[row]{Interval: sim.interval, Size: func(r row) int { return r.size }, SimilarTo: similarTo})
+	m := New(Config[row]{Interval: sim.interval, JoinFor: 5 * time.Second, Size: func(r row) int { return r.size }, SimilarTo: similarTo})
 	next, stopping, abortFailed := Action[row]{}, false, false
 	for range 100_000 {
 		if next.Kind == End {
@@ -136,7 +136,10 @@ func (sim *simulation) do(a Action[row]) (r Result[row], violation error) {
 		}
 		r.Timeout = sim.timeout
 	case Read:
-		r = sim.read(a.Deadline)
+		before := sim.cursor
+		if r = sim.read(a.Deadline); a.Join && r.More {
+			sim.cursor, r = before, Result[row]{}
+		}
 	case Reject:
 		r = sim.reject(a)
 	case Send:
@@ -183,6 +186,7 @@ func (sim *simulation) read(until time.Time) (r Result[row]) {
 		}
 	}
 	r.More = sim.cursor > 0 && !sim.rows[sim.cursor-1].boundary
+	r.Behind = sim.cursor < len(sim.rows) && sim.rand.IntN(4) > 0
 	return r
 }
 
@@ -305,6 +309,32 @@ func TestATransactionLastsAsLongAsTheBrokerAllows(t *testing.T) {
 	if long := (*TimeoutError)(nil); !errors.As(ended, &long) || long.Timeout != brokerMaxTimeout || violation != nil || len(sim.log) > 0 {
 		t.Errorf("%d rows are committed: %v, %v", len(sim.log), ended, violation)
 	}
+}
+
+func TestABacklogIsJoined(t *testing.T) {
+	t.Parallel()
+	m := New(Config[row]{JoinFor: time.Second, Size: func(row) int { return 1 }, SimilarTo: similarTo})
+	behind := Result[row]{Records: []row{{}}, Positions: []plugin.Position{{}}, Behind: true}
+	now := time.Unix(1e9, 0)
+	play := func(what string, results []Result[row], want ...Kind) {
+		t.Helper()
+		for i, r := range results {
+			r.Now = now
+			if got := m.Step(r); got.Kind != want[i] {
+				t.Fatalf("%s: action %d is %d, want %d", what, i, got.Kind, want[i])
+			}
+		}
+	}
+	opened := Result[row]{Timeout: time.Minute}
+	play("the first batch is alone", []Result[row]{opened, behind, {}, {}, {}}, Read, Send, Commit, Confirm, Read)
+	play("the next are joined", []Result[row]{behind, {}, behind, {}}, Send, Read, Send, Read)
+	play("until none is ready", []Result[row]{{}, {}, {}, behind, {}}, Commit, Confirm, Read, Send, Read)
+	now = now.Add(time.Second)
+	play("or the time is over", []Result[row]{behind, {}, {}, {}}, Send, Commit, Confirm, Read)
+	rejected := Result[row]{Rejected: map[int]error{0: errInvalid}}
+	other := Result[row]{Records: []row{{id: 1}}, Positions: behind.Positions, Behind: true}
+	play("a rejection", []Result[row]{other, {}, behind, rejected, {}, opened}, Send, Read, Send, Abort, Open, Read)
+	play("ends joining", []Result[row]{other, {}, {}, {}, other, {}}, Send, Commit, Confirm, Read, Send, Commit)
 }
 
 func TestRereadsAreLimited(t *testing.T) {

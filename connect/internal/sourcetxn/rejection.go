@@ -54,6 +54,7 @@ func (m *Machine[R]) reason(r R) error {
 // sent handles the broker's response to the batch, or to a group of the search.
 func (m *Machine[R]) sent(rejected map[int]error) Action[R] {
 	if len(rejected) > 0 {
+		m.rejected = true
 		m.narrowSearch(m.last.Records, rejected)
 		return Action[R]{Kind: Abort} // the producer cannot continue this transaction
 	}

@@ -73,6 +73,9 @@ func (p *Pipeline) encode(ctx context.Context, r *plugin.Record, to *kgo.Record)
 		return nil, failed
 	}
 	*to = kgo.Record{Topic: r.Topic, Partition: r.Partition, Timestamp: r.Time}
+	if len(r.Headers) > 0 {
+		to.Headers = make([]kgo.RecordHeader, 0, len(r.Headers))
+	}
 	var err error
 	if to.Key, err = p.encodePart(ctx, p.Converters.Key, r.Key, to); err != nil {
 		return nil, &failure{stage: stageKey, class: "key.converter", err: err}

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,6 +26,7 @@ type Source struct {
 	ID       string        // transactional id
 	Timeout  time.Duration // initial transaction timeout; raised if a transaction times out
 	Interval time.Duration // transaction interval; 0 for one transaction per batch
+	JoinFor  time.Duration // without an Interval, how long a transaction collects the batches of a backlog
 	Options  []kgo.Opt     // producer options
 
 	// Open creates the plugin's task. It is called after all earlier producers are fenced.
@@ -44,6 +46,9 @@ type Source struct {
 	// The context is therefore replaced only after an interruption.
 	reading   context.Context //nolint:containedctx // see above
 	interrupt context.CancelFunc
+
+	ahead    *readAhead // nil unless the next batch is being read, or waits to be sent
+	encoding sync.Mutex // guards the Policy and the topics, which reading ahead shares with reject
 }
 
 type (
@@ -59,7 +64,7 @@ func (s *Source) Run(ctx context.Context, started func()) (err error) {
 	writing, cancel := withGracePeriod(ctx)
 	defer cancel()
 	defer func() { err = errors.Join(err, s.close()) }()
-	m := sourcetxn.New(sourcetxn.Config[*kgo.Record]{Interval: s.Interval, Size: kafka.Size, SimilarTo: s.similarTo})
+	m := sourcetxn.New(sourcetxn.Config[*kgo.Record]{Interval: s.Interval, JoinFor: s.JoinFor, Size: kafka.Size, SimilarTo: s.similarTo})
 	var next action
 	for next.Kind != sourcetxn.End {
 		r := s.do(ctx, writing, &next)
@@ -78,7 +83,7 @@ func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
 	case sourcetxn.Open:
 		r.Timeout, r.Err = s.open(ctx, a.MaxTimeout)
 	case sourcetxn.Read:
-		return s.read(ctx, a.Deadline)
+		return s.read(ctx, a)
 	case sourcetxn.Reject:
 		r.Records, r.Err = s.reject(ctx, a.Records, a.Reasons)
 	case sourcetxn.Send:
@@ -93,6 +98,7 @@ func (s *Source) do(ctx, writing context.Context, a *action) (r result) {
 		}
 	case sourcetxn.Confirm:
 		if c, ok := s.source.(plugin.Confirmer); ok {
+			s.ahead.wait()
 			if err := c.Committed(writing, a.Positions); err != nil {
 				r.Err = fmt.Errorf("confirm: %w", err)
 			}
@@ -131,6 +137,10 @@ func (s *Source) open(ctx context.Context, useMaxTimeout bool) (timeout time.Dur
 }
 
 func (s *Source) close() (err error) {
+	if s.ahead != nil {
+		s.interrupt()
+		s.ahead.wait()
+	}
 	if s.source != nil {
 		err = s.source.Close()
 	}
@@ -140,28 +150,8 @@ func (s *Source) close() (err error) {
 	if s.reading != nil {
 		s.interrupt()
 	}
-	s.source, s.producer, s.reading = nil, nil, nil
+	s.source, s.producer, s.reading, s.ahead = nil, nil, nil, nil
 	return err
-}
-
-// read reads a batch and encodes its records.
-func (s *Source) read(ctx context.Context, until time.Time) result {
-	if s.reading == nil {
-		s.reading, s.interrupt = context.WithCancel(ctx)
-	}
-	var timer *time.Timer
-	if !until.IsZero() {
-		timer = time.AfterFunc(time.Until(until), s.interrupt)
-	}
-	batch, err := s.source.Read(s.reading) //nolint:contextcheck // it is derived from ctx
-	r := result{Positions: batch.Positions, More: batch.More}
-	if timer != nil && !timer.Stop() {
-		s.reading, err = nil, nil // the error comes from the interruption
-	}
-	if r.Err = err; err == nil && ctx.Err() == nil {
-		r.Records, r.Err = s.encodeAll(ctx, batch.Records)
-	}
-	return r
 }
 
 // send sends records, and returns the errors of those that the broker rejected, by index.

@@ -16,6 +16,17 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
+// encodeBatch returns the result of a Read, with its records encoded.
+func (s *Source) encodeBatch(ctx context.Context, batch plugin.Batch, err error) result {
+	r := result{Positions: batch.Positions, More: batch.More, Behind: batch.Behind, Err: err}
+	if err == nil && ctx.Err() == nil {
+		s.encoding.Lock()
+		defer s.encoding.Unlock()
+		r.Records, r.Err = s.encodeAll(ctx, batch.Records)
+	}
+	return r
+}
+
 // encodeAll converts a batch into Kafka records, and the records that fail into dead letters.
 func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.Record, error) {
 	s.Counts.Read.Add(int64(len(batch)))
@@ -112,6 +123,8 @@ func unsendable(r *kgo.Record, reason error) *failure {
 
 // reject replaces the records that the broker rejects with their dead letters.
 func (s *Source) reject(ctx context.Context, records []*kgo.Record, reasons map[int]error) (kept []*kgo.Record, err error) {
+	s.encoding.Lock()
+	defer s.encoding.Unlock()
 	for i, r := range records {
 		if reason := reasons[i]; reason != nil {
 			if s.DLQTopic != "" && r.Topic == s.DLQTopic {

@@ -107,9 +107,6 @@ func runOnce(ctx context.Context, counts *Counts, run func(context.Context, func
 	var startedAt time.Time
 	var watcher sync.WaitGroup
 	defer func() {
-		if p := recover(); p != nil {
-			a.err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
-		}
 		cancel()
 		watcher.Wait()
 		if a.started = !startedAt.IsZero(); a.started {
@@ -117,6 +114,7 @@ func runOnce(ctx context.Context, counts *Counts, run func(context.Context, func
 		}
 		a.read, a.written = counts.Read.Load() > read, counts.Written.Load() > written
 	}()
+	defer recoverAs(&a.err)
 	a.err = run(ctx, sync.OnceFunc(func() {
 		startedAt = time.Now()
 		watcher.Go(func() { watch(ctx, written) })
@@ -125,6 +123,13 @@ func runOnce(ctx context.Context, counts *Counts, run func(context.Context, func
 		a.err = errors.New("the task exited unexpectedly")
 	}
 	return a
+}
+
+// recoverAs turns a panic into an error. It must be deferred.
+func recoverAs(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+	}
 }
 
 // survives waits until a task has written a record or completed its probation, and reports whether it is still running.

@@ -43,7 +43,7 @@ func (w *Worker) runSource(ctx context.Context, connector *plugin.Connector, val
 		timeout = time.Duration(ms) * time.Millisecond
 	}
 	s := &task.Source{
-		Pipeline: pipeline, Policy: policy, Cluster: cluster, Timeout: timeout, Interval: interval,
+		Pipeline: pipeline, Policy: policy, Cluster: cluster, Timeout: timeout, Interval: interval, JoinFor: joinFor(values),
 		ID:      w.transactionalID(info.Connector, info.Number),
 		Options: opts,
 		Open: func(ctx context.Context) (plugin.Source, error) {
@@ -79,6 +79,15 @@ func (w *Worker) checkCurrent(ctx context.Context, info plugin.Task, config map[
 		return errReplaced
 	}
 	return nil
+}
+
+// joinFor returns how long a transaction collects the batches of a backlog. A connector that sets transaction.boundary
+// gets exactly that boundary.
+func joinFor(values map[string]string) time.Duration {
+	if values["transaction.boundary"] != "" {
+		return 0
+	}
+	return 100 * time.Millisecond
 }
 
 // interval returns the transaction interval, or 0 for one transaction per batch.

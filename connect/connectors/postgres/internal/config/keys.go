@@ -179,7 +179,7 @@ func recordKeys() []plugin.Key {
 		{Name: "topic.heartbeat.name", Importance: plugin.Low, Doc: "Full name of the heartbeat topic; overrides the prefix."},
 		{
 			Name: "max.batch.size", Type: plugin.Whole, Default: "2048", Min: new(int64(1)), Importance: plugin.Low,
-			Doc: "Maximum number of changes in one Kafka transaction.",
+			Doc: "Maximum number of changes or snapshot rows in one batch.",
 		},
 	}...)
 }

@@ -109,7 +109,7 @@ func topicKeys() []plugin.Key {
 		},
 		{
 			Name: "batch.max.rows", Type: plugin.Whole, Default: "1000", Min: new(int64(1)), Importance: plugin.Low,
-			Doc: "Maximum rows per transaction; exceeded if no offset can separate the rows.",
+			Doc: "Maximum rows per batch; exceeded if no offset can separate the rows.",
 		},
 		{
 			Name: "max.buffer.size", Importance: plugin.Low,

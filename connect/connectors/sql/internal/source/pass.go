@@ -241,11 +241,12 @@ func (s *scan) fill(p *pass, maxRows int) (b plugin.Batch, err error) {
 				return b, err
 			case ok && n >= maxRows:
 				p.peeked, p.more, b.Positions = true, false, s.moveTo(at)
+				b.Behind = !p.split // a split pass cannot be resumed, so it must not be reopened after an abort
 				return b, nil
 			case ok:
 				complete, before = n, at
 			case n >= 4*maxRows && !holdsGroup:
-				p.peeked, p.more, b.More = true, true, true
+				p.peeked, p.more, b.More, b.Behind = true, true, true, true
 				return b, nil
 			}
 		}
