@@ -52,6 +52,7 @@ type jsonConverter struct {
 	cacheSize   int // capacity of each schema cache
 	encodeCache map[*plugin.Schema][]byte
 	decodeCache map[string]*plugin.Schema
+	previous    connectjson.Template // of the last decoded record
 	scratch     []byte
 }
 
@@ -108,6 +109,9 @@ func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
 		data, err := c.codec.Read(nil, text)
 		return plugin.Value{Data: data}, err
 	}
+	if data, ok := c.previous.Read(text); ok {
+		return plugin.Value{Schema: c.previous.Schema, Data: data}, nil
+	}
 	schema, payload, err := connectjson.Split(text)
 	if err != nil {
 		return plugin.Value{}, err
@@ -119,6 +123,7 @@ func (c *jsonConverter) Decode(_ string, text []byte) (plugin.Value, error) {
 	if err != nil {
 		return plugin.Value{}, fmt.Errorf("schema: %w", err)
 	}
+	c.previous = c.codec.TemplateOf(text, payload, s)
 	data, err := c.codec.Read(s, payload)
 	return plugin.Value{Schema: s, Data: data}, err
 }

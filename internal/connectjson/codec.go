@@ -61,6 +61,15 @@ func (c Codec) AppendSchema(out []byte, s *data.Schema) ([]byte, error) {
 
 // Parse parses JSON, keeping numbers as json.Number so that no digits are lost.
 func Parse(text []byte) (any, error) {
+	sc := scanner{text: text}
+	if v, ok := sc.value(0); ok && sc.done() {
+		return v, nil
+	}
+	return parseAny(text)
+}
+
+// parseAny is Parse for any depth, and explains what is invalid.
+func parseAny(text []byte) (any, error) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	var v any
