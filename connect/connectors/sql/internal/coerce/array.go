@@ -20,7 +20,9 @@ func AppendText(out []byte, param any) []byte {
 	case int64:
 		return strconv.AppendInt(out, x, 10)
 	case float64:
-		return append(out, FormatFloat(x, 64)...)
+		return appendFloat(out, x, 64)
+	case bool:
+		return strconv.AppendBool(out, x)
 	case []byte:
 		return hex.AppendEncode(append(out, `\x`...), x)
 	}

@@ -122,15 +122,20 @@ func (v value) numberText() string {
 
 // FormatFloat returns the shortest decimal form of a float of 32 or 64 bits, as PostgreSQL reads it.
 func FormatFloat(f float64, width int) string {
+	var buffer [32]byte
+	return string(appendFloat(buffer[:0], f, width))
+}
+
+func appendFloat(out []byte, f float64, width int) []byte {
 	switch size := math.Abs(f); {
 	case math.IsInf(f, 1):
-		return "Infinity"
+		return append(out, "Infinity"...)
 	case math.IsInf(f, -1):
-		return "-Infinity"
+		return append(out, "-Infinity"...)
 	case size != 0 && (size < 1e-7 || size >= 1e21):
-		return strconv.FormatFloat(f, 'e', -1, width)
+		return strconv.AppendFloat(out, f, 'e', -1, width)
 	}
-	return strconv.FormatFloat(f, 'f', -1, width)
+	return strconv.AppendFloat(out, f, 'f', -1, width)
 }
 
 // nonFinite reads the names of NaN and the infinities.
@@ -190,7 +195,20 @@ const (
 	maxMySQLScale     = 30
 )
 
+// toDecimal takes a short cut for a small decimal that fits a column with limits.
 func toDecimal(c *Column, v value) (any, bool, error) {
+	if d, ok := v.data.(plugin.Decimal); ok && c.scaled && c.database == PostgreSQL && d.Unscaled != nil && d.Unscaled.IsInt64() {
+		var buffer [20]byte
+		digits, negative := strings.CutPrefix(string(strconv.AppendInt(buffer[:0], d.Unscaled.Int64(), 10)), "-")
+		n := number{negative, strings.TrimRight(digits, "0"), len(digits) - d.Scale}
+		if n.scale() <= c.scale && n.point <= c.precision-c.scale {
+			return n.String(), false, nil
+		}
+	}
+	return toAnyDecimal(c, v)
+}
+
+func toAnyDecimal(c *Column, v value) (any, bool, error) {
 	text := v.numberText()
 	n, ok := parseNumber(text)
 	switch {

@@ -1,6 +1,7 @@
 package coerce
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 	"strings"
@@ -78,7 +79,7 @@ func toTimestamp(c *Column, v value) (any, bool, error) {
 		t = t.In(c.zone)
 	}
 	if c.zoned && c.database == PostgreSQL {
-		layout += "Z"
+		layout = timestampLayout + "Z"
 	}
 	fraction := time.Duration(t.Nanosecond())
 	kept := t.Add(c.round(fraction) - fraction)
@@ -100,6 +101,11 @@ func (c *Column) round(d time.Duration) time.Duration {
 
 func (c *Column) formatTimestamp(t time.Time, layout string) (string, error) {
 	switch year := t.Year(); {
+	case year > 0 && year < 10000 && strings.HasPrefix(layout, timestampLayout): // package time is much faster at RFC 3339
+		var buffer [40]byte
+		text := t.AppendFormat(buffer[:0], time.RFC3339Nano)
+		text[len(dateLayout)] = ' '
+		return string(append(text[:bytes.LastIndexAny(text, "Z+-")], layout[len(timestampLayout):]...)), nil
 	case year > 0 && (year < 10000 || c.database == PostgreSQL):
 		return t.Format(layout), nil
 	case c.database == PostgreSQL:
