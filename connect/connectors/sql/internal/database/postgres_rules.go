@@ -102,7 +102,7 @@ func postgresIgnored() []rule {
 		{effect: ignored, names: "tcpKeepAlive tcpNoDelay", text: "both are always on", noopValues: "true"},
 		{
 			effect: ignored, names: "reWriteBatchedInserts reWriteBatchedInsertsSize",
-			text: "the sink always sends a batch in one round trip",
+			text: "the sink combines rows by itself where that is safe",
 		},
 		{
 			effect: ignored, names: "adaptiveFetch adaptiveFetchMaximum adaptiveFetchMinimum defaultRowFetchSize maxResultBuffer",

@@ -124,6 +124,15 @@ func (s *sink) commit(ctx context.Context, b *batch, beforeCommit func(*sql.Tx) 
 	if err := s.verify(ctx, s.db, early); err != nil {
 		return err
 	}
+	err := s.transact(ctx, b, beforeCommit, true)
+	if errors.Is(err, errBulk) {
+		s.log.Debug("a bulk write failed, repeating the batch row by row") // without the error, which may quote values
+		return s.transact(ctx, b, beforeCommit, false)
+	}
+	return err
+}
+
+func (s *sink) transact(ctx context.Context, b *batch, beforeCommit func(*sql.Tx) error, bulk bool) error {
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
 		return err
@@ -134,7 +143,10 @@ func (s *sink) commit(ctx context.Context, b *batch, beforeCommit func(*sql.Tx) 
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // no-op after a commit
-	if c, err := s.db.run(ctx, &transaction{tx, conn, map[string]*sql.Stmt{}}, b.changes); err != nil {
+	switch c, err := s.db.run(ctx, &transaction{tx, conn, map[string]*sql.Stmt{}, bulk}, b.changes); {
+	case errors.Is(err, errBulk):
+		return err
+	case err != nil:
 		return s.classify(err, c)
 	}
 	if err := s.verify(ctx, tx, slices.DeleteFunc(slices.Clone(b.tables), func(t *table) bool { return t.engine != "" })); err != nil {

@@ -60,6 +60,7 @@ type transaction struct {
 	*sql.Tx
 	conn     *sql.Conn
 	prepared map[string]*sql.Stmt // they are closed when the transaction ends
+	bulk     bool                 // the dialect may try a faster way, and fail with errBulk
 }
 
 // exec runs a statement, and keeps it prepared for the rest of the transaction.

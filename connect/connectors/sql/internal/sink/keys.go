@@ -173,7 +173,7 @@ func ignoredKeys() []plugin.Key {
 		},
 		{Name: "use.reduction.buffer", Doc: "Whether changes of one row are merged.", Ignored: batches},
 		{Name: "keyed.message.batch.mode", Doc: "Whether changes of one row are merged.", Ignored: batches},
-		{Name: "dialect.postgres.unnest.insert.enabled", Doc: "Whether batches use UNNEST.", Ignored: "a batch always takes one round trip"},
+		{Name: "dialect.postgres.unnest.insert.enabled", Doc: "Whether batches use UNNEST.", Ignored: "the sink does so where that is safe"},
 		{Name: "dialect.sqlserver.identity.insert", Doc: "For SQL Server.", Ignored: dialect},
 		{Name: "dialect.starrocks.catalog.name", Doc: "For StarRocks.", Ignored: dialect},
 		{Name: "mssql.use.merge.holdlock", Doc: "For SQL Server.", Ignored: dialect},

@@ -78,22 +78,47 @@ func (p postgres) upsert(_ *table, key, others []string) string {
 	return conflictClause(p, key, others)
 }
 
-// run sends a statement for each row, all in one round trip. A statement for many rows would not be the
-// same: it checks foreign keys and runs AFTER triggers only at its end, and cannot update a row twice.
-// The statements are unnamed, so that nothing stays on the server and poolers do not matter.
-func (postgres) run(ctx context.Context, tx *transaction, changes []*change) (failed *change, err error) {
-	if len(changes) == 0 {
-		return nil, nil
+// run writes a change in bulk if that is known to have the same effect, and otherwise row by row.
+func (p postgres) run(ctx context.Context, tx *transaction, changes []*change) (*change, error) {
+	// A later row must not satisfy the deferred constraint of an earlier one. A single record keeps
+	// the check at the commit, and it is that attempt which decides whether a record fails.
+	immediate := len(changes) > 1 || len(changes) == 1 && changes[0].rows > 1
+	done := 0
+	for i, c := range changes {
+		bulk, err := p.qualifies(ctx, tx, c)
+		if bulk {
+			if failed, err := runRows(ctx, tx, changes[done:i], immediate); err != nil {
+				return failed, err
+			}
+			done, err = i+1, p.runBulk(ctx, tx, c)
+		}
+		if err != nil {
+			return c, fmt.Errorf("%w: %w", errBulk, err)
+		}
 	}
-	err = tx.conn.Raw(func(driverConn any) error {
+	return runRows(ctx, tx, changes[done:], immediate)
+}
+
+// withPostgres calls f with the connection of a transaction in PostgreSQL.
+func (tx *transaction) withPostgres(f func(*pgconn.PgConn) error) error {
+	return tx.conn.Raw(func(driverConn any) error {
 		conn, ok := driverConn.(interface{ Conn() *pgx.Conn })
 		if !ok {
 			return fmt.Errorf("a %T is not a pgx connection", driverConn)
 		}
-		pipeline := conn.Conn().PgConn().StartPipeline(ctx)
-		// A later row must not satisfy the deferred constraint of an earlier one. A single record keeps
-		// the check at the commit, and it is that attempt which decides whether a record fails.
-		immediate := len(changes) > 1 || changes[0].rows > 1
+		return f(conn.Conn().PgConn())
+	})
+}
+
+// runRows sends a statement for each row, all in one round trip. A statement for many rows is not always the
+// same: it checks foreign keys and runs AFTER triggers only at its end, and cannot update a row twice.
+// The statements are unnamed, so that nothing stays on the server and poolers do not matter.
+func runRows(ctx context.Context, tx *transaction, changes []*change, immediate bool) (failed *change, err error) {
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	err = tx.withPostgres(func(conn *pgconn.PgConn) error {
+		pipeline := conn.StartPipeline(ctx)
 		if immediate {
 			pipeline.SendQueryParams("SET CONSTRAINTS ALL IMMEDIATE", nil, nil, nil, nil)
 		}

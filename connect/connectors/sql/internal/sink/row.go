@@ -123,13 +123,13 @@ func (m *mapping) skipReason(e *changeevent.Event) string {
 	return ""
 }
 
-// row converts an event that is not skipped to a row.
+// row converts an event that is not skipped to a row, which is valid until the next call.
 func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 	if e.Op == changeevent.Truncate {
 		return &record{kind: truncate}, nil
 	}
-	n := len(s.keys.fields) + fieldCount(e.Row)
-	r := &record{kind: s.mode, names: make([]string, 0, n), schemas: make([]*plugin.Schema, 0, n), values: make([]any, 0, n)}
+	r := &s.current
+	*r = record{kind: s.mode, names: r.names[:0], schemas: r.schemas[:0], values: r.values[:0]}
 	if err := s.addKey(r, from, e.Row); err != nil {
 		return nil, err
 	}
@@ -197,17 +197,6 @@ func (m *mapping) addField(r *record, name string, v plugin.Value) {
 		v.Schema = m.epochTime
 	}
 	r.set(name, v.Schema, v.Data)
-}
-
-func fieldCount(v plugin.Value) int {
-	switch data := v.Data.(type) {
-	case plugin.Struct:
-		return len(data)
-	case map[string]any:
-		return len(data)
-	default:
-		return 1
-	}
 }
 
 // eachField calls f for each field of a value. The order is the same for all records with the same fields, so that

@@ -37,6 +37,7 @@ type sink struct {
 	history history
 	routes  map[string]database.Table // keyed by [naming.appendKey]
 	route   []byte                    // buffer for the routes key
+	current record                    // buffer for the row being planned
 	tables  map[database.Table]*table
 	warned  map[warningKey]bool
 }

@@ -20,6 +20,7 @@ type table struct {
 	statements     []*statement              // cache of the most recent statements
 	longNames      map[string]string         // maps a column to the field whose name was truncated to it
 	rowSecurity    bool                      // PostgreSQL's policies apply to the sink
+	bulk           bulkState                 // for PostgreSQL
 
 	// These are set for MariaDB and MySQL.
 	engine     string     // set only if the engine has no transactions

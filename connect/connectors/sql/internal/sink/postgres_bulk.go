@@ -1,0 +1,271 @@
+package sink
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/database"
+)
+
+const (
+	minBulkRows = 100      // fewer rows do not pay for the query of the catalog
+	chunkBytes  = 64 << 10 // the server works on one chunk while the next is encoded
+	bulkPause   = 32       // changes that are written row by row before a table gets another try
+)
+
+// errBulk means that a transaction has to be repeated row by row, which decides whether and why it fails.
+var errBulk = errors.New("bulk write")
+
+// bulkState is what is known about bulk writes to a table.
+type bulkState struct {
+	casts map[string]string // by column, the expression that expands an array; nil until the table has qualified
+	pause int
+}
+
+// obstaclesQuery tells whether anything can see the difference between one statement and a statement for each row:
+// a view, a foreign table, a rule, row security, a trigger, or a default or check that may read the table. Foreign keys and
+// deferrable constraints are triggers too. Only the immediate check of a key into another table is harmless. Other
+// constraints are checked row by row in any case. Above READ COMMITTED the query could miss a recent change.
+const obstaclesQuery = `WITH RECURSIVE tree(id) AS (
+		SELECT to_regclass($1)::oid UNION ALL SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id)
+	SELECT current_setting('transaction_isolation') <> 'read committed' OR EXISTS (SELECT FROM tree WHERE
+		(SELECT relkind NOT IN ('r', 'p') OR relhasrules OR relrowsecurity FROM pg_class WHERE oid = id) IS NOT FALSE
+		OR (SELECT bool_or(tgdeferrable OR tgfoid NOT IN ('"RI_FKey_check_ins"'::regproc, '"RI_FKey_check_upd"'::regproc))
+			FROM pg_trigger WHERE tgrelid = id)
+		OR (SELECT bool_or(m[1] IS NULL OR m[1]::oid >= 16384 OR m[1]::oid::regproc::text ~ '_to_xml|^(pg_catalog.)?ts_')
+			FROM (SELECT adbin::text FROM pg_attrdef WHERE adrelid = id
+				UNION ALL SELECT conbin::text FROM pg_constraint WHERE conrelid = id) e(nodes),
+			regexp_matches(nodes, 'funcid ([0-9]+)|COERCETODOMAIN', 'g') m))`
+
+// castsQuery returns for each column how to expand the array parameter $0, or "" if the column rules out bulk writes: the
+// checks of a domain, also inside another type, may read the table, and COPY parses an interval by the column's fields.
+// The types have no modifiers, since a cast would truncate a value that an assignment rejects.
+const castsQuery = `SELECT attname, CASE
+		WHEN e.typtype NOT IN ('b', 'e') AND e.oid >= 16384 OR e.typtype = 'd' OR e.oid = 'interval'::regtype AND atttypmod >= 0 THEN ''
+		WHEN y.typarray <> 0 AND y.typdelim = ',' THEN 'unnest($0::' || format_type(y.oid, -1) || '[])'
+		ELSE 'unnest($0::text[])::' || format_type(y.oid, -1) END
+	FROM pg_attribute JOIN pg_type y ON y.oid = atttypid
+	JOIN pg_type e ON e.oid = CASE WHEN y.typelem <> 0 AND y.typlen = -1 THEN y.typelem ELSE y.oid END
+	WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped`
+
+func (p postgres) hasObstacles(ctx context.Context, tx *transaction, t *table) (bool, error) {
+	found, err := queryText(ctx, tx, obstaclesQuery, database.Quoted(p, t.Table))
+	return found != "false", err
+}
+
+// qualifies reports whether a change is to be written in bulk.
+func (p postgres) qualifies(ctx context.Context, tx *transaction, c *change) (bool, error) {
+	state := &c.table.bulk
+	switch {
+	case !tx.bulk || c.rows < minBulkRows || len(c.params) == 0 || c.kind != insert && c.kind != upsert:
+		return false, nil
+	case state.pause > 0:
+		state.pause--
+		return false, nil
+	case state.casts != nil:
+		return true, nil
+	}
+	state.pause = bulkPause
+	if found, err := p.hasObstacles(ctx, tx, c.table); found {
+		return false, err
+	}
+	rows, err := tx.QueryContext(ctx, castsQuery, database.Quoted(p, c.table.Table))
+	columns, err := database.Collect(rows, err, func(r *sql.Rows, c *[2]string) error { return r.Scan(&c[0], &c[1]) })
+	if err != nil {
+		return false, err
+	}
+	casts := map[string]string{}
+	for _, column := range columns {
+		if column[1] == "" {
+			return false, nil
+		}
+		casts[column[0]] = column[1]
+	}
+	*state = bulkState{casts: casts}
+	return true, nil
+}
+
+// runBulk writes a change that qualifies. It then looks for obstacles again, under the locks that the write has taken.
+func (p postgres) runBulk(ctx context.Context, tx *transaction, c *change) error {
+	err := tx.withPostgres(func(conn *pgconn.PgConn) error {
+		if c.kind == upsert {
+			return upsertArrays(ctx, conn, c)
+		}
+		names := make([]string, len(c.params))
+		for i, param := range c.params {
+			names[i] = param.column.Name
+		}
+		_, err := conn.CopyFrom(ctx, &copyReader{change: c},
+			"COPY "+database.Quoted(p, c.table.Table)+" ("+database.QuotedList(p, names)+") FROM STDIN")
+		return err
+	})
+	found := false
+	if err == nil {
+		found, err = p.hasObstacles(ctx, tx, c.table)
+	}
+	if err == nil && found {
+		err = errAltered
+	}
+	if err != nil {
+		c.table.bulk = bulkState{pause: bulkPause} // also spares the halves of a batch with a bad record the attempt
+	}
+	return err
+}
+
+// copyReader returns the rows of a change in the text format of COPY.
+type copyReader struct {
+	*change
+	next    int
+	pending bytes.Buffer
+}
+
+// Read implements io.Reader.
+func (r *copyReader) Read(p []byte) (int, error) {
+	for ; r.next < r.rows && r.pending.Len() < len(p); r.next++ {
+		line := r.pending.AvailableBuffer()
+		for _, v := range r.valuesOf(r.next, 1) {
+			if v == nil {
+				line = append(line, `\N`...)
+			} else {
+				line = appendEscaped(line, v, true)
+			}
+			line = append(line, '\t')
+		}
+		line[len(line)-1] = '\n'
+		r.pending.Write(line)
+	}
+	return r.pending.Read(p)
+}
+
+// escape returns what follows a backslash in place of b, in COPY or else in a quoted item of an array, or 0 if b stays.
+func escape(b byte, inCopy bool) byte {
+	switch {
+	case b == '\\' || b == '"' && !inCopy:
+		return b
+	case b > '\r' || !inCopy:
+		return 0
+	case b == '\t':
+		return 't'
+	case b == '\n':
+		return 'n'
+	case b == '\r':
+		return 'r'
+	}
+	return 0
+}
+
+// appendEscaped appends the text of a parameter, escaped as [escape] says.
+func appendEscaped(out []byte, param any, inCopy bool) []byte {
+	start, n := len(out), 0
+	out = coerce.AppendText(out, param)
+	for _, b := range out[start:] {
+		if escape(b, inCopy) != 0 {
+			n++
+		}
+	}
+	from := len(out) - 1
+	for out = append(out, make([]byte, n)...); n > 0; from-- {
+		out[from+n] = out[from]
+		if letter := escape(out[from], inCopy); letter != 0 {
+			out[from+n-1], out[from+n] = '\\', letter
+			n--
+		}
+	}
+	return out
+}
+
+// upsertArrays sends the rows of a change as an array for each column. A statement cannot update a row twice, so a key
+// that repeats starts the next one. Keys that are equal only to the server, such as 1.0 and 1.00, make it fail.
+func upsertArrays(ctx context.Context, conn *pgconn.PgConn, c *change) error {
+	columns := make([]string, len(c.params))
+	for i, p := range c.params {
+		columns[i] = strings.Replace(c.table.bulk.casts[p.column.Name], "$0", fmt.Sprint("$", i+1), 1)
+	}
+	pipeline := conn.StartPipeline(ctx)
+	pipeline.SendPrepare("", strings.TrimSuffix(c.head, "VALUES ")+"SELECT "+strings.Join(columns, ", ")+c.tail, nil)
+	e := newArrayEncoder(c)
+	responses, unsent := 1, 0
+	var err error
+	for e.next < c.rows && err == nil {
+		unsent += e.encode()
+		pipeline.SendQueryPrepared("", e.arrays, nil, nil)
+		if responses++; unsent >= chunkBytes {
+			unsent, err = 0, pipeline.Flush()
+		}
+	}
+	if err == nil {
+		err = pipeline.Sync()
+	}
+	if err == nil {
+		err = receive(pipeline, responses)
+	}
+	return errors.Join(err, pipeline.Close())
+}
+
+// arrayEncoder turns the rows of a change into array literals.
+type arrayEncoder struct {
+	*change
+	next   int
+	arrays [][]byte
+
+	keyParams []int
+	keyText   []byte
+	seed      maphash.Seed
+	lastRow   map[uint64]int // by the hash of a key; a collision only ends a statement early
+}
+
+func newArrayEncoder(c *change) *arrayEncoder {
+	e := &arrayEncoder{change: c, arrays: make([][]byte, len(c.params)), seed: maphash.MakeSeed(), lastRow: make(map[uint64]int, c.rows)}
+	for i, p := range c.params {
+		if slices.Contains(c.key, c.names[p.field]) {
+			e.keyParams = append(e.keyParams, i)
+		}
+	}
+	return e
+}
+
+// encode fills the arrays with the rows of the next statement, and returns their size.
+func (e *arrayEncoder) encode() (size int) {
+	for i := range e.arrays {
+		e.arrays[i] = append(e.arrays[i][:0], '{')
+	}
+	for first := e.next; e.next < e.rows && size < chunkBytes && !e.repeats(first); e.next++ {
+		size = 0
+		for i, v := range e.valuesOf(e.next, 1) {
+			if v == nil {
+				e.arrays[i] = append(e.arrays[i], "NULL,"...)
+			} else {
+				e.arrays[i] = append(appendEscaped(append(e.arrays[i], '"'), v, false), '"', ',')
+			}
+			size += len(e.arrays[i])
+		}
+	}
+	for _, array := range e.arrays {
+		array[len(array)-1] = '}'
+	}
+	return size
+}
+
+// repeats reports whether the key of the next row has occurred since the row first. If not, it notes the key.
+func (e *arrayEncoder) repeats(first int) bool {
+	values := e.valuesOf(e.next, 1)
+	e.keyText = e.keyText[:0]
+	for _, i := range e.keyParams {
+		e.keyText = append(coerce.AppendText(e.keyText, values[i]), 0)
+	}
+	hash := maphash.Bytes(e.seed, e.keyText)
+	if row, seen := e.lastRow[hash]; seen && row >= first {
+		return true
+	}
+	e.lastRow[hash] = e.next
+	return false
+}
