@@ -42,13 +42,13 @@ type packedOp struct {
 }
 
 // Put sets a key.
-func (b *Batch) Put(key, value []byte) { add(b, OpPut, key, value) }
+func (b *Batch) Put(key, value []byte) { b.add(OpPut, key, value) }
 
 // Delete deletes a key.
-func (b *Batch) Delete(key []byte) { add(b, OpDelete, key, nil) }
+func (b *Batch) Delete(key []byte) { b.add(OpDelete, key, nil) }
 
 // DeleteRange deletes the keys in [from, to).
-func (b *Batch) DeleteRange(from, to []byte) { add(b, OpDeleteRange, from, to) }
+func (b *Batch) DeleteRange(from, to []byte) { b.add(OpDeleteRange, from, to) }
 
 // Len returns the number of operations.
 func (b *Batch) Len() int { return len(b.ops) }
@@ -142,8 +142,8 @@ type sortKey struct {
 
 func (b *Batch) keyOf(i int) []byte { return b.buf[b.ops[i].key:b.ops[i].value] }
 
-// add appends an operation. The key may be a string, which avoids a conversion.
-func add[B []byte | string](b *Batch, kind OpKind, key B, value []byte) {
+// add appends an operation.
+func (b *Batch) add(kind OpKind, key, value []byte) {
 	s := packedOp{kind: kind, key: len(b.buf)}
 	b.buf = append(b.buf, key...)
 	s.value = len(b.buf)

@@ -51,7 +51,7 @@ func Open(db DB, spec Spec, log Changelog) (Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
 	}
-	s := &store{spec: spec, layout: newLayout(spec, id), db: db, log: log, pending: newOverlay()}
+	s := &store{spec: spec, layout: newLayout(spec, id), db: db, log: log}
 	s.observer, _ = log.(observer)
 	if s.applied, err = s.readProgress(); err != nil {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
@@ -153,16 +153,15 @@ func (s *store) Flush() error {
 		// The listener is not notified of a row that was created and deleted between two flushes. The row may have advanced
 		// stream time, though, so stores that track stream time still log it.
 		shortLived := s.spec.Cached && !old.live && !now.live
-		s.keyBuf = append(s.keyBuf[:0], e.key...)
 		if !shortLived || s.spec.Kind != KindKeyValue || s.checked {
-			if err := s.logChange(s.keyBuf, now); err != nil {
+			if err := s.logChange(e.key, now); err != nil {
 				return s.fail(fmt.Errorf("changelog: %w", err))
 			}
 		}
 		if shortLived || s.listener == nil {
 			continue
 		}
-		if err := s.notify(s.keyBuf, old, now, e.origin); err != nil {
+		if err := s.notify(e.key, old, now, e.origin); err != nil {
 			return fmt.Errorf("flush store %s: %w", s.spec.Name, err)
 		}
 	}
@@ -218,7 +217,7 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 	s.rowBuf = append(s.rowBuf, value...)
 	s.memoSet = false
 	switch {
-	case len(s.pending.byKey) > 0:
+	case s.pending.byKey.len > 0:
 		s.pending.restore(row, s.rowBuf, value != nil, timestamp)
 	case value != nil:
 		s.loaded.Put(row, s.rowBuf)
@@ -259,13 +258,13 @@ func (s *store) Pending(b *Batch) {
 		}
 	}
 	s.moveLoaded(b, live)
-	s.pending.drainFlushed(func(key string, v version) {
+	s.pending.drainFlushed(func(key []byte, v version) {
 		switch {
 		case live > 0 && segmentOf(key) < live:
 		case v.live:
-			add(b, OpPut, key, v.row)
+			b.Put(key, v.row)
 		default:
-			add(b, OpDelete, key, nil)
+			b.Delete(key)
 		}
 	})
 	if s.flushed != s.applied {
@@ -276,21 +275,24 @@ func (s *store) Pending(b *Batch) {
 
 // moveLoaded moves the restored rows that were never indexed to b. If possible it swaps the batches instead of copying.
 func (s *store) moveLoaded(b *Batch, live uint32) {
+	if s.loaded.Len() == 0 { // a swap would take the memory of b, which the caller reuses for every commit
+		return
+	}
 	if b.Len() == 0 && live == 0 {
 		*b, s.loaded = s.loaded, *b
 		return
 	}
 	for op := range s.loaded.Ops() {
 		if live == 0 || segmentOf(op.Key) >= live {
-			add(b, op.Kind, op.Key, op.Value)
+			b.add(op.Kind, op.Key, op.Value)
 		}
 	}
 	s.loaded.Reset()
 }
 
 // segmentOf returns the segment in the key of a row.
-func segmentOf[B []byte | string](row B) uint32 {
-	return binary.BigEndian.Uint32([]byte(row[idLen : idLen+segmentLen]))
+func segmentOf(row []byte) uint32 {
+	return binary.BigEndian.Uint32(row[idLen:])
 }
 
 // Discard implements Store.
@@ -349,7 +351,7 @@ func (s *store) get(key []byte) (version, error) {
 	if err := s.indexLoaded(); err != nil {
 		return version{}, err
 	}
-	if e := s.pending.byKey[string(key)]; e != nil {
+	if e := s.pending.byKey.find(key); e != nil {
 		return e.cur, nil
 	}
 	return s.read(key)
@@ -357,7 +359,7 @@ func (s *store) get(key []byte) (version, error) {
 
 // getFlushed is get without the changes since the last flush, if the store is cached.
 func (s *store) getFlushed(key []byte) (version, error) {
-	if e := s.pending.byKey[string(key)]; e != nil && e.dirty && s.spec.Cached {
+	if e := s.pending.byKey.find(key); e != nil && e.dirty && s.spec.Cached {
 		return e.old, nil
 	}
 	return s.get(key)
@@ -403,18 +405,11 @@ func (s *store) set(key, row []byte, live bool, at int64) error {
 	if err != nil {
 		return err
 	}
-	if err := s.pending.set(key, row, live, at, s.spec.Cached, s.readCopy); err != nil {
+	if err := s.pending.set(key, row, live, at, s.spec.Cached, s.read); err != nil {
 		return err
 	}
 	s.pending.last.origin = origin
 	return nil
-}
-
-// readCopy returns a copy of the row in the DB, which the caller may retain.
-func (s *store) readCopy(key []byte) (version, error) {
-	v, err := s.read(key)
-	v.row = append([]byte(nil), v.row...)
-	return v, err
 }
 
 // advanceTime advances stream time to a row's time. It returns false if the row has expired.
@@ -435,7 +430,7 @@ func (s *store) scan(from, to []byte, order Order, f func(key []byte, v version)
 	if err := s.indexLoaded(); err != nil {
 		return err
 	}
-	m := merge{store: s, cursor: cursor{o: &s.pending, order: order, from: string(from), to: string(to)}, f: f}
+	m := merge{store: s, cursor: cursor{o: &s.pending, order: order, from: from, to: to}, f: f}
 	for p, err := range s.db.Range(from, to, order) {
 		if err != nil {
 			return s.fail(err)

@@ -1,6 +1,9 @@
 package statestore
 
 import (
+	"bytes"
+	"weak"
+
 	"github.com/tidwall/btree"
 )
 
@@ -16,17 +19,29 @@ type version struct {
 // Reads see cur. The first write after a flush allocates a new cur and leaves the flushed version intact. Later writes
 // reuse that memory.
 type entry struct {
-	key        string
+	key        []byte
 	cur        version
 	old        version // before the first write since the last flush, if the store is cached
 	flushed    version // flushed but not yet moved to a batch
-	hasFlushed bool
-	dirty      bool   // cur was not flushed
-	origin     uint64 // the observer's tag for the last change
 	prev, next *entry
+	origin     uint64 // the observer's tag for the last change
+	hasFlushed bool
+	dirty      bool // cur was not flushed
+	used       uint8
+	inline     [85]byte // holds the key and the rows as far as they fit, and rounds the size of an entry up to 256 bytes
 }
 
-// entryOverhead is an entry's memory usage apart from its key and rows: the struct, its map slot and its index slot.
+// clone returns a copy of b that is valid until the entry is removed.
+func (e *entry) clone(b []byte) []byte {
+	from, to := int(e.used), int(e.used)+len(b)
+	if len(b) == 0 || to > len(e.inline) {
+		return append([]byte(nil), b...)
+	}
+	e.used = uint8(to)
+	return append(e.inline[from:from:to], b...)
+}
+
+// entryOverhead estimates an entry's memory usage apart from its key and rows: the struct and its slots in the indexes.
 const entryOverhead = 240
 
 func (e *entry) size() int {
@@ -37,16 +52,20 @@ func (e *entry) size() int {
 	return n
 }
 
-// overlay holds a store's pending changes. The map serves point reads. The ordered index is only built for iteration.
+// overlay holds a store's pending changes. The hash table serves point reads. The ordered index is only built for iteration.
 type overlay struct {
-	byKey       map[string]*entry
+	byKey       entryTable
 	first, last *entry // dirty entries, ordered by last write
 	flushed     []*entry
 	bytes       int
 	writes      uint64 // number of calls to set
 
+	// Removed entries are reused, in lists linked by next. The garbage collector may take those of a store that has become idle.
+	free    *entry
+	drained weak.Pointer[entry]
+
 	ordered   ordered  // nil until the first iteration
-	unindexed []*entry // not in ordered yet
+	unindexed []*entry // added since ordered was last brought up to date
 	changes   uint64   // incremented when entries are added or removed
 }
 
@@ -58,22 +77,30 @@ type ordered interface {
 	Descend(pivot *entry, f func(*entry) bool)
 }
 
-func newOverlay() overlay { return overlay{byKey: map[string]*entry{}} }
-
 // insert adds an entry for a key that has none.
 func (o *overlay) insert(key []byte) *entry {
-	e := &entry{key: string(key)}
-	o.byKey[e.key] = e
-	o.unindexed = append(o.unindexed, e)
+	if o.drained != (weak.Pointer[entry]{}) {
+		o.free, o.drained = o.drained.Value(), weak.Pointer[entry]{}
+	}
+	e := o.free
+	if e == nil {
+		e = new(entry)
+	}
+	o.free, e.next = e.next, nil
+	e.key = e.clone(key)
+	o.byKey.add(e)
+	if o.ordered != nil {
+		o.unindexed = append(o.unindexed, e)
+	}
 	o.changes++
 	o.bytes += e.size()
 	return e
 }
 
 // set makes a copy of row the current version of a key. If keepOld is set and the key has no entry, set calls old to
-// get the version in the DB.
+// get the version in the DB, and copies that too.
 func (o *overlay) set(key, row []byte, live bool, at int64, keepOld bool, old func(key []byte) (version, error)) error {
-	e := o.byKey[string(key)]
+	e := o.byKey.find(key)
 	if e == nil {
 		var before version
 		if keepOld {
@@ -83,7 +110,7 @@ func (o *overlay) set(key, row []byte, live bool, at int64, keepOld bool, old fu
 			}
 		}
 		e = o.insert(key)
-		e.cur = before
+		e.cur = version{row: e.clone(before.row), live: before.live, time: before.time}
 		o.bytes += len(before.row)
 	}
 	o.writes++
@@ -92,25 +119,26 @@ func (o *overlay) set(key, row []byte, live bool, at int64, keepOld bool, old fu
 		if keepOld {
 			e.old = e.cur
 		}
-		e.cur.row = nil
+		e.cur.row = e.clone(row)
 		e.dirty = true
 	} else {
+		e.cur.row = append(e.cur.row[:0], row...)
 		o.unlink(e)
 	}
 	o.pushBack(e)
-	e.cur = version{row: append(e.cur.row[:0], row...), live: live, time: at}
+	e.cur.live, e.cur.time = live, at
 	o.bytes += e.size() - size
 	return nil
 }
 
 // restore records a copy of row as the flushed version of a key.
 func (o *overlay) restore(key, row []byte, live bool, at int64) {
-	e := o.byKey[string(key)]
+	e := o.byKey.find(key)
 	if e == nil {
 		e = o.insert(key)
 	}
 	size := e.size()
-	v := version{row: append([]byte(nil), row...), live: live, time: at}
+	v := version{row: e.clone(row), live: live, time: at}
 	if !e.hasFlushed {
 		o.flushed = append(o.flushed, e)
 	}
@@ -140,36 +168,34 @@ func (o *overlay) flushNext() (e *entry, old, now version) {
 	return e, old, now
 }
 
-// drainFlushed passes every flushed version to f and removes it.
-func (o *overlay) drainFlushed(f func(key string, v version)) {
+// drainFlushed passes every flushed version to f, which must not retain it, and removes it. Only dirty entries remain.
+func (o *overlay) drainFlushed(f func(key []byte, v version)) {
+	var removed *entry
 	for _, e := range o.flushed {
 		f(e.key, e.flushed)
-		e.flushed, e.hasFlushed = version{}, false
+		if e.dirty {
+			e.flushed, e.hasFlushed = version{}, false
+		} else {
+			*e = entry{next: removed}
+			removed = e
+		}
+	}
+	if removed != nil {
+		o.drained = weak.Make(removed)
 	}
 	clear(o.flushed)
 	o.flushed = o.flushed[:0]
-	o.keepDirty()
-}
-
-// reset removes all entries.
-func (o *overlay) reset() {
-	changes, writes := o.changes+1, o.writes
-	*o = newOverlay()
-	o.changes, o.writes = changes, writes
-}
-
-// keepDirty removes every entry that is not dirty.
-func (o *overlay) keepDirty() {
-	clear(o.byKey)
-	clear(o.unindexed)
-	o.ordered, o.unindexed, o.bytes = nil, o.unindexed[:0], 0
+	o.byKey.reset()
+	o.free, o.ordered, o.unindexed, o.bytes = nil, nil, nil, 0
 	o.changes++
 	for e := o.first; e != nil; e = e.next {
-		o.byKey[e.key] = e
-		o.unindexed = append(o.unindexed, e)
+		o.byKey.add(e)
 		o.bytes += e.size()
 	}
 }
+
+// reset removes all entries.
+func (o *overlay) reset() { *o = overlay{changes: o.changes + 1, writes: o.writes} }
 
 func (o *overlay) pushBack(e *entry) {
 	e.prev, e.next = o.last, nil
@@ -198,7 +224,8 @@ func (o *overlay) unlink(e *entry) {
 // index brings the ordered index up to date.
 func (o *overlay) index() ordered {
 	if o.ordered == nil {
-		o.ordered = btree.NewBTreeGOptions(func(a, b *entry) bool { return a.key < b.key }, btree.Options{NoLocks: true})
+		o.ordered = btree.NewBTreeGOptions(func(a, b *entry) bool { return string(a.key) < string(b.key) }, btree.Options{NoLocks: true})
+		o.unindexed = o.byKey.appendAll(o.unindexed)
 	}
 	for _, e := range o.unindexed {
 		o.ordered.Set(e)
@@ -213,7 +240,7 @@ func (o *overlay) index() ordered {
 type cursor struct {
 	o        *overlay
 	order    Order
-	from, to string // half open
+	from, to []byte // half open
 	lastKey  []byte
 	started  bool
 	pivot    entry
@@ -228,12 +255,12 @@ func (c *cursor) peek() *entry {
 		return c.at
 	}
 	c.at, c.valid, c.changes = nil, true, c.o.changes
-	if len(c.o.byKey) == 0 {
+	if c.o.byKey.len == 0 {
 		return nil
 	}
 	switch {
 	case c.started:
-		c.pivot.key = string(c.lastKey)
+		c.pivot.key = c.lastKey
 	case c.order == Descending:
 		c.pivot.key = c.to
 	default:
@@ -242,25 +269,25 @@ func (c *cursor) peek() *entry {
 	tree := c.o.index()
 	if c.order == Descending {
 		tree.Descend(&c.pivot, func(e *entry) bool {
-			if e.key == c.pivot.key {
+			if bytes.Equal(e.key, c.pivot.key) {
 				return true
 			}
 			c.at = e
 			return false
 		})
-		if c.at != nil && c.at.key < c.from {
+		if c.at != nil && string(c.at.key) < string(c.from) {
 			c.at = nil
 		}
 		return c.at
 	}
 	tree.Ascend(&c.pivot, func(e *entry) bool {
-		if c.started && e.key == c.pivot.key {
+		if c.started && bytes.Equal(e.key, c.pivot.key) {
 			return true
 		}
 		c.at = e
 		return false
 	})
-	if c.at != nil && c.at.key >= c.to {
+	if c.at != nil && string(c.at.key) >= string(c.to) {
 		c.at = nil
 	}
 	return c.at
@@ -280,9 +307,9 @@ func (c *cursor) next() {
 // before reports whether the entry precedes a key in iteration order.
 func (c *cursor) before(e *entry, key []byte) bool {
 	if c.order == Descending {
-		return e.key > string(key)
+		return string(e.key) > string(key)
 	}
-	return e.key < string(key)
+	return string(e.key) < string(key)
 }
 
 // merge is an iteration that merges pending rows with the rows of a DB.
@@ -299,7 +326,7 @@ func (m *merge) row(p Pair) (more bool, err error) {
 	if more, err := m.pendingUntil(p.Key); !more || err != nil {
 		return false, err
 	}
-	if e := m.peek(); e != nil && e.key == string(p.Key) {
+	if e := m.peek(); e != nil && bytes.Equal(e.key, p.Key) {
 		return m.entry(e)
 	}
 	m.advanceTo(p.Key)

@@ -111,7 +111,7 @@ func (s *store) putLogged(key, cell []byte, kind OpKind, at int64) (until int64,
 	}
 	until, stored, err = s.putVersion(key, cell, kind == OpPut, at, s.set)
 	if stored && err == nil && s.spec.Logged {
-		add(&s.puts, kind, key, cell)
+		s.puts.add(kind, key, cell)
 	}
 	return until, stored, err
 }
