@@ -104,11 +104,19 @@ func (d *db) Apply(b *statestore.Batch, positions map[string]int64) error {
 	}
 	maps.Copy(d.positions, positions)
 	d.account(d.changes + int64(b.Len()))
-	if d.pool.shouldFlush(d.bytes, d.changes) {
+	switch {
+	case !d.pool.shouldFlush(d.bytes, d.changes):
+		return nil
+	case d.pool.bytes.Load() <= d.pool.limit && d.changes >= hotChanges*int64(d.rows.count):
+		return d.write()
+	default:
 		return d.flush()
 	}
-	return nil
 }
+
+// hotChanges is the average number of changes per row from which rows stay in the buffer after they were written, memory
+// permitting. They are likely to be read again, and writing all of them once more costs little compared with their changes.
+const hotChanges = 4
 
 // Load implements statestore.DB.
 func (d *db) Load(b *statestore.Batch, positions map[string]int64) error {
@@ -164,9 +172,19 @@ func (d *db) flushForScan() error {
 	return d.flush()
 }
 
-// flush writes the buffer to the database. On failure the buffer is kept. The caller holds mu.
+// flush writes the buffer to the database and empties it. On failure the buffer is kept. The caller holds mu.
 func (d *db) flush() error {
-	if d.rows.count == 0 && len(d.positions) == 0 {
+	if err := d.write(); err != nil || d.rows.count == 0 {
+		return err
+	}
+	d.rows = table{}
+	d.account(0)
+	return nil
+}
+
+// write writes the buffer to the database, and keeps the rows for reads. The caller holds mu.
+func (d *db) write() error {
+	if d.changes == 0 && len(d.positions) == 0 {
 		return nil
 	}
 	var b statestore.Batch
@@ -180,7 +198,6 @@ func (d *db) flush() error {
 	if err := d.DB.Load(&b, d.positions); err != nil {
 		return err
 	}
-	d.rows = table{}
 	clear(d.positions)
 	d.account(0)
 	return nil

@@ -139,6 +139,32 @@ func TestFewRowsThatChangeOftenAreWrittenToo(t *testing.T) {
 	}
 }
 
+func TestHotRowsStayReadableAfterTheyAreWritten(t *testing.T) {
+	for commits, stay := range map[int64]bool{hotChanges - 1: false, hotChanges: true} {
+		p, inner, dbs := pool(t, 1<<20, 1)
+		d := dbs[0].(*db)
+		for at := range commits - 1 {
+			put(t, d, 0, 100, at)
+		}
+		p.changes.Add(maxChanges) // of other databases
+		p.open.Add(maxChanges)
+		p.limit = 1 << 60
+		put(t, d, 0, 100, commits)
+		if at, err := inner[0].Position(); at["log"] != commits || err != nil || inner[0].rows != 100 {
+			t.Errorf("position %v, %v, %d rows", at, err, inner[0].rows)
+		}
+		if d.rows.count > 0 != stay || p.bytes.Load() != d.rows.bytes() {
+			t.Errorf("%d commits: %d rows stay, and %d bytes are counted", commits, d.rows.count, p.bytes.Load())
+		}
+		var b statestore.Batch // bypasses the buffer
+		b.DeleteRange([]byte("key-"), []byte("key."))
+		must(t, d.Apply(&b, nil))
+		if v, ok, err := d.Get(nil, []byte("key-3")); ok || err != nil || inner[0].loads != 1 || p.bytes.Load() != 0 {
+			t.Errorf("a deleted row is %q, %v, after %d loads and with %d bytes", v, err, inner[0].loads, p.bytes.Load())
+		}
+	}
+}
+
 // After the first large commit, small ones are buffered too, so that they do not overtake it.
 func TestSmallCommitsAreWrittenThrough(t *testing.T) {
 	_, inner, dbs := pool(t, 1<<20, 1)
