@@ -132,8 +132,8 @@ func OpenSessions[K, V any](e *Env, s State[K, V], next Next[serde.Windowed[K], 
 	t := &SessionRows[K, V]{e: e, operator: s.Operator, clock: OpenClock(e, clockMark(s.Store)), store: store, cached: spec.Cached, next: next}
 	if spec.Cached {
 		t.headerCache = newHeaderCache(e, s, true)
-		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, func(c *statestore.Change[K, V]) serde.Windowed[K] {
-			return serde.Windowed[K]{Key: c.Key, Start: c.Start, End: c.End}
+		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, func(key K, start, end int64) serde.Windowed[K] {
+			return serde.Windowed[K]{Key: key, Start: start, End: end}
 		}))
 	}
 	if spec.Held {

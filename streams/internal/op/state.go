@@ -68,7 +68,7 @@ func forward[K, V any](next Next[K, Change[V]], key K, now, old row[V], h []proc
 // onFlush returns a flush listener that forwards the changes of a cached store with their cached headers. A row that
 // was inserted and deleted between two flushes is not forwarded.
 func onFlush[K, KR, V any](
-	e *Env, result *Result[K, V], headerCache *headerCache[K], next Next[KR, Change[V]], key func(*statestore.Change[K, V]) KR,
+	e *Env, result *Result[K, V], headerCache *headerCache[K], next Next[KR, Change[V]], key func(key K, start, end int64) KR,
 ) func(statestore.Change[K, V]) error {
 	return func(c statestore.Change[K, V]) error {
 		headers, err := headerCache.pop(c.Key, c.Start, c.End)
@@ -78,10 +78,10 @@ func onFlush[K, KR, V any](
 		if !c.HasOld && !c.HasNew {
 			return nil
 		}
-		now := row[V]{value: c.New, ok: c.HasNew, at: c.Timestamp}
+		now, old := row[V]{value: c.New, ok: c.HasNew, at: c.Timestamp}, row[V]{value: c.Old, ok: c.HasOld}
 		result.set(c.Key, now, headers)
 		result.start, result.end = c.Start, c.End
-		return result.Emit(e, func() error { return forward(next, key(&c), now, row[V]{value: c.Old, ok: c.HasOld}, headers) })
+		return result.Emit(e, func() error { return forward(next, key(c.Key, c.Start, c.End), now, old, headers) })
 	}
 }
 
@@ -110,7 +110,7 @@ func OpenTable[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (*Rows[
 	t.kv, err = OpenKeyValue(e, s.Store, s.Key, s.Value)
 	if err == nil && raw.Spec().Cached {
 		t.next, t.headerCache = nil, newHeaderCache(e, s, false)
-		err = t.kv.OnFlush(onFlush(e, newResult(e, s), t.headerCache, next, func(c *statestore.Change[K, V]) K { return c.Key }))
+		err = t.kv.OnFlush(onFlush(e, newResult(e, s), t.headerCache, next, func(key K, _, _ int64) K { return key }))
 	}
 	return t, Fail(s.Operator, processor.Process, err)
 }

@@ -136,8 +136,8 @@ func OpenWindows[K, V any](e *Env, s State[K, V], size int64, inclusive bool, ne
 	}
 	if spec.Cached {
 		t.headerCache = newHeaderCache(e, s, false)
-		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, func(c *statestore.Change[K, V]) serde.Windowed[K] {
-			return t.key(c.Key, c.Start)
+		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, func(key K, start, _ int64) serde.Windowed[K] {
+			return t.key(key, start)
 		}))
 	}
 	if spec.Held {

@@ -39,6 +39,8 @@ type changelog struct {
 	t *Task
 	s *storeState
 
+	out processor.Outgoing // the change being sent; a local variable would be allocated for each
+
 	sync             SyncCollector // nil if nothing is checked
 	maxSize          int           // largest change that is expected to be accepted
 	earliest, latest int64         // range of timestamps that are expected to be accepted
@@ -125,18 +127,19 @@ func (c *changelog) Log(_ string, key, value []byte, timestamp int64) error {
 // send sends a change. A change without a timestamp gets stream time, or wall-clock time if stream time is unset or rejected.
 func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte, timestamp int64) error {
 	c.t.dirty = true
-	o := processor.Outgoing{Topic: c.s.topic, Partition: c.t.id.Partition, Key: key, Value: value, Timestamp: timestamp}
+	o := &c.out
+	*o = processor.Outgoing{Topic: c.s.topic, Partition: c.t.id.Partition, Key: key, Value: value, Timestamp: timestamp}
 	if timestamp >= 0 {
-		return send(&o)
+		return send(o)
 	}
 	if o.Timestamp = c.t.time; o.Timestamp >= 0 && !c.wallClock {
-		err := send(&o)
+		err := send(o)
 		if c.wallClock = kafkaCode(err) == codeInvalidTimestamp; !c.wallClock {
 			return err
 		}
 	}
 	o.Timestamp = c.t.Now().UnixMilli()
-	return send(&o)
+	return send(o)
 }
 
 // rowKey returns the failure key of a row that a flush could not write to the changelog.
