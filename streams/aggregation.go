@@ -14,6 +14,8 @@ type aggregateSpec[K, V, A any] struct {
 	nilFunc bool           // the caller passed a nil function
 	value   serde.Serde[A] // unless the option ValueSerde is set
 	fold    op.Fold[K, V, A]
+
+	ignoresValues bool // fold does not read the values of records
 }
 
 // storeKind holds what differs between plain, windowed and session aggregations: the store, its key serde, and the
@@ -50,7 +52,11 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k
 	}
 	out := &flow[KR, op.Change[A]]{Name: st.Name}
 	state := &op.State[K, A]{Operator: st.Name, Store: store, Key: in.key, Value: value}
-	in.out.Then(func(a *assembly) (op.Next[K, V], error) {
+	then := in.out.Then
+	if f.ignoresValues {
+		then = in.out.ThenIgnoringValues
+	}
+	then(func(a *assembly) (op.Next[K, V], error) {
 		next, err := out.Build(a)
 		if err != nil {
 			return nil, err

@@ -26,5 +26,5 @@ func (t *TimeWindowed[K, V]) Count(opts ...Option) *Table[Windowed[K], int64] {
 }
 
 func counter[K, V any]() aggregateSpec[K, V, int64] {
-	return aggregateSpec[K, V, int64]{prefix: "KSTREAM-AGGREGATE", value: serde.Int64(), fold: op.Count[K, V]}
+	return aggregateSpec[K, V, int64]{prefix: "KSTREAM-AGGREGATE", value: serde.Int64(), fold: op.Count[K, V], ignoresValues: true}
 }

@@ -15,7 +15,7 @@ func Source[K, V any](name string, key serde.Serde[K], value serde.Serde[V], nex
 	return SourceOf(name, NewDecoder(key), NewDecoder(value), next)
 }
 
-// SourceOf is Source with decoders.
+// SourceOf is Source with decoders. If value is nil, records have the zero value, and still say whether theirs is null.
 func SourceOf[K, V any](name string, key *Decoder[K], value *Decoder[V], next Next[K, V]) SourceFunc {
 	var marks marker
 	return func(m *processor.Message) error {
@@ -31,7 +31,7 @@ func SourceOf[K, V any](name string, key *Decoder[K], value *Decoder[V], next Ne
 				return deserializeError(name, "key", m, err)
 			}
 		}
-		if !r.NullValue {
+		if !r.NullValue && value != nil {
 			if r.Value, err = value.Decode(m, m.Value); err != nil {
 				return deserializeError(name, "value", m, err)
 			}

@@ -18,10 +18,17 @@ import (
 type Flow[K, V any] struct {
 	Name string // node name
 	next []func(*Assembly) (op.Next[K, V], error)
+
+	valuesRead bool // a child reads or forwards values
 }
 
 // Then adds a child operator to the flow.
 func (f *Flow[K, V]) Then(build func(*Assembly) (op.Next[K, V], error)) {
+	f.next, f.valuesRead = append(f.next, build), true
+}
+
+// ThenIgnoringValues is Then for a child that at most checks whether a value is null.
+func (f *Flow[K, V]) ThenIgnoringValues(build func(*Assembly) (op.Next[K, V], error)) {
 	f.next = append(f.next, build)
 }
 
@@ -80,7 +87,12 @@ func Feed[K, V any](src *Source, out *Flow[K, V], key serde.Serde[K], value serd
 		if err != nil {
 			return nil, err
 		}
-		return op.SourceOf(src.Name, op.NewDecoder(op.ForKeys(key)), values(a), next), nil
+		keys := op.NewDecoder(op.ForKeys(key))
+		// Values that nobody reads are decoded only to find bad records. The application's own topics have none, and any bytes are a string.
+		if !out.valuesRead && (src.Internal || any(value) == any(serde.String())) {
+			return op.SourceOf(src.Name, keys, nil, next), nil
+		}
+		return op.SourceOf(src.Name, keys, values(a), next), nil
 	})
 }
 
