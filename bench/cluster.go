@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirstream/weir/bench/internal/brokerconfig"
 	"github.com/weirstream/weir/bench/process"
 )
 
@@ -72,7 +73,8 @@ func (s *runner) startCluster(ctx context.Context, name, dir string) (cluster, e
 	for i := range c {
 		g.Go(func() (err error) {
 			own := filepath.Join(dir, strconv.Itoa(i+1))
-			config := fmt.Sprintf(clusterProperties, i+1, strings.Join(voters, ","), addrs[i], controllers[i], filepath.Join(own, "data"))
+			config := fmt.Sprintf(brokerconfig.ClusterProperties,
+				i+1, strings.Join(voters, ","), addrs[i], controllers[i], filepath.Join(own, "data"))
 			c[i], err = s.startMember(ctx, name, own, addrs[i], config)
 			return err
 		})
@@ -102,18 +104,6 @@ func (s *runner) startMember(ctx context.Context, name, dir, addr, config string
 	}
 	return start(ctx, &Broker{Name: "weir", Addr: addr}, dir, s.report.Program, "server", "--config", file, "--log-level", "warn")
 }
-
-const clusterProperties = `process.roles=broker,controller
-node.id=%d
-controller.quorum.voters=%s
-listeners=PLAINTEXT://%s,CTL://%s
-controller.listener.names=CTL
-listener.security.protocol.map=CTL:PLAINTEXT,PLAINTEXT:PLAINTEXT
-log.dirs=%s
-min.insync.replicas=2
-log.segment.delete.delay.ms=1000
-log.initial.task.delay.ms=1000
-`
 
 // sum adds up a measurement over all brokers under load.
 func (l Load) sum(of func(pid int) (int64, error)) (all int64, err error) {

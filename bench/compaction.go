@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/bench/internal/topics"
 	"github.com/weirstream/weir/bench/process"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -39,7 +40,7 @@ func Compact(ctx context.Context, b *Broker, records int) (*Result, error) {
 		return nil, err
 	}
 	filler := []byte(strings.Repeat("x", 100))
-	if err := produceAll(ctx, client, records, func(i int) *kgo.Record {
+	if err := topics.ProduceAll(ctx, client, records, func(i int) *kgo.Record {
 		return &kgo.Record{Key: strconv.AppendInt(nil, int64(i)*7919%compactKeys, 10), Value: filler}
 	}); err != nil {
 		return nil, err
@@ -67,7 +68,7 @@ func Compact(ctx context.Context, b *Broker, records int) (*Result, error) {
 	rss, err := process.Resident(b.PID())
 	result := &Result{Records: int64(records), Requests: 1, Bytes: full - compactSegment, RSS: rss}
 	result.setInterval(from, to)
-	return result, errors.Join(err, deleteTopic(ctx, b.Addr, compactTopic))
+	return result, errors.Join(err, topics.Delete(ctx, b.Addr, compactTopic))
 }
 
 // awaitCompaction waits until the log has shrunk and its size has been stable for a second. It returns the sample
@@ -112,17 +113,4 @@ func logSize(ctx context.Context, admin *kadm.Client, topic string) (int64, erro
 		return 0, fmt.Errorf("the broker reported no log size for topic %s", topic)
 	}
 	return total, nil
-}
-
-// produceAll produces n records built by record and waits until all are acknowledged.
-func produceAll(ctx context.Context, client *kgo.Client, n int, record func(i int) *kgo.Record) error {
-	var failed error
-	for i := range n {
-		client.Produce(ctx, record(i), func(_ *kgo.Record, err error) {
-			if err != nil {
-				failed = err // callbacks run sequentially, before Flush returns
-			}
-		})
-	}
-	return errors.Join(client.Flush(ctx), failed)
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirstream/weir/bench/internal/frames"
 	"github.com/weirstream/weir/internal/benchclient"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -64,9 +65,10 @@ func (s *pacedStream) send(ctx context.Context, wait func(context.Context, time.
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	var frames [maxCatchUp + 1][]byte // indexed by record count
+	var requests [maxCatchUp + 1][]byte // indexed by record count
 	for n := 1; n <= maxCatchUp; n++ {
-		frames[n] = appendProduce(nil, s.load.Topic, 0, -1, newBatch(s.load.Value, n, 1<<30, 0).Bytes)
+		batch, _ := frames.Batch(s.load.Value, n, 1<<30, 0)
+		requests[n] = frames.AppendProduce(nil, s.load.Topic, 0, -1, batch)
 	}
 	go s.readAcks(conn)
 	for n := int64(0); ; {
@@ -80,7 +82,7 @@ func (s *pacedStream) send(ctx context.Context, wait func(context.Context, time.
 		}
 		now := time.Now()
 		k := min(int64(now.Sub(s.due(n))/s.interval)+1, maxCatchUp)
-		if _, err := conn.Write(frames[k]); err != nil {
+		if _, err := conn.Write(requests[k]); err != nil {
 			return err
 		}
 		n += k
@@ -95,7 +97,7 @@ func (s *pacedStream) send(ctx context.Context, wait func(context.Context, time.
 
 // readAcks discards Produce responses until the connection closes. Rejected records show up as missing in the fetch.
 func (s *pacedStream) readAcks(conn net.Conn) {
-	response := make([]byte, produceErrorOffset(s.load.Topic)+2+8+8+8+4)
+	response := make([]byte, frames.ProduceErrorOffset(s.load.Topic)+2+8+8+8+4)
 	for {
 		if _, err := io.ReadFull(conn, response); err != nil {
 			return
@@ -111,22 +113,22 @@ func (s *pacedStream) receive(ctx context.Context, latency *Histogram) error {
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	head := fetchHeaderSize(s.load.Topic)
-	part := []fetchPartition{{}}
+	head := frames.FetchHeaderSize(s.load.Topic)
+	part := []frames.FetchPartition{{}}
 	var frame, buf []byte
-	for !s.ended.Load() || part[0].offset < s.sent.Load() {
-		frame = appendFetch(frame[:0], s.load.Topic, part, 500, 1, 1<<20)
+	for !s.ended.Load() || part[0].Offset < s.sent.Load() {
+		frame = frames.AppendFetch(frame[:0], s.load.Topic, part, 500, 1, 1<<20)
 		if _, err := conn.Write(frame); err != nil {
 			return err
 		}
-		buf = resize(buf, head+partitionHeaderSize)
+		buf = resize(buf, head+frames.PartitionHeaderSize)
 		if _, err := io.ReadFull(conn, buf); err != nil {
 			return noEOF(err)
 		}
 		if code := int16(binary.BigEndian.Uint16(buf[head+4:])); code != 0 {
 			return fmt.Errorf("%w: fetch: error code %d", errRejected, code)
 		}
-		n := int(int32(binary.BigEndian.Uint32(buf[head+partitionHeaderSize-4:])))
+		n := int(int32(binary.BigEndian.Uint32(buf[head+frames.PartitionHeaderSize-4:])))
 		if n <= 0 {
 			continue
 		}
@@ -140,18 +142,18 @@ func (s *pacedStream) receive(ctx context.Context, latency *Histogram) error {
 }
 
 // recordLatencies records the latency of every record in the complete batches.
-func (s *pacedStream) recordLatencies(batches []byte, part *fetchPartition, latency *Histogram) {
+func (s *pacedStream) recordLatencies(batches []byte, part *frames.FetchPartition, latency *Histogram) {
 	now := time.Now()
-	for len(batches) >= batchHeader {
+	for len(batches) >= frames.BatchHeaderSize {
 		size := 12 + int(binary.BigEndian.Uint32(batches[8:]))
 		if size > len(batches) {
 			return
 		}
 		for range binary.BigEndian.Uint32(batches[57:]) {
-			if due := s.due(part.offset); s.window.contains(due) {
+			if due := s.due(part.Offset); s.window.contains(due) {
 				latency.Add(now.Sub(due))
 			}
-			part.offset++
+			part.Offset++
 		}
 		batches = batches[size:]
 	}

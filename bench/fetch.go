@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/bench/drop"
+	"github.com/weirstream/weir/bench/internal/frames"
 	"github.com/weirstream/weir/internal/benchclient"
 )
 
@@ -67,7 +68,7 @@ func Fill(ctx context.Context, l Load, perPartition int) (Filled, error) {
 	response := make([]byte, s.responseSize)
 	for range f.Batches {
 		for p := range l.Partitions {
-			if _, err := conn.Write(appendProduce(nil, l.Topic, int32(p), -1, batch.Bytes)); err != nil {
+			if _, err := conn.Write(frames.AppendProduce(nil, l.Topic, int32(p), -1, batch.Bytes)); err != nil {
 				return f, err
 			}
 			if _, err := io.ReadFull(conn, response); err != nil {
@@ -86,7 +87,7 @@ type reader struct {
 	load   *Load
 	window *window
 	filled Filled
-	parts  []fetchPartition
+	parts  []frames.FetchPartition
 	buf    []byte
 
 	requests, bytes int64
@@ -96,7 +97,7 @@ type reader struct {
 func newReader(l *Load, w *window, filled Filled, i int) *reader {
 	r := &reader{load: l, window: w, filled: filled}
 	for j := range l.Together {
-		r.parts = append(r.parts, fetchPartition{index: int32((i*l.Together + j) % l.Partitions)})
+		r.parts = append(r.parts, frames.FetchPartition{Index: int32((i*l.Together + j) % l.Partitions)})
 	}
 	return r
 }
@@ -118,7 +119,7 @@ func (r *reader) run(ctx context.Context, addr string) error {
 		if r.window.endedBy(now) {
 			return nil
 		}
-		frame = appendFetch(frame[:0], r.load.Topic, r.parts, 500, 1, r.load.FetchBytes)
+		frame = frames.AppendFetch(frame[:0], r.load.Topic, r.parts, 500, 1, r.load.FetchBytes)
 		if _, err := conn.Write(frame); err != nil {
 			return err
 		}
@@ -142,8 +143,8 @@ func (r *reader) run(ctx context.Context, addr string) error {
 
 // readSingle reads a response with one partition and discards its records.
 func (r *reader) readSingle(conn net.Conn, rest *drop.Dropper) (int64, error) {
-	head := fetchHeaderSize(r.load.Topic)
-	r.buf = resize(r.buf, head+partitionHeaderSize)
+	head := frames.FetchHeaderSize(r.load.Topic)
+	r.buf = resize(r.buf, head+frames.PartitionHeaderSize)
 	if _, err := io.ReadFull(conn, r.buf); err != nil {
 		return 0, noEOF(err)
 	}
@@ -164,14 +165,14 @@ func (r *reader) readMultiple(conn net.Conn) (int64, error) {
 	if _, err := io.ReadFull(conn, r.buf); err != nil {
 		return 0, noEOF(err)
 	}
-	rest, total := r.buf[fetchHeaderSize(r.load.Topic)-4:], int64(0)
+	rest, total := r.buf[frames.FetchHeaderSize(r.load.Topic)-4:], int64(0)
 	for i := range r.parts {
 		n, err := r.advance(&r.parts[i], rest)
 		if err != nil {
 			return 0, err
 		}
 		total += int64(n)
-		rest = rest[partitionHeaderSize+n:]
+		rest = rest[frames.PartitionHeaderSize+n:]
 	}
 	if total == 0 {
 		return 0, errEmptyResponse
@@ -182,15 +183,15 @@ func (r *reader) readMultiple(conn net.Conn) (int64, error) {
 var errEmptyResponse = errors.New("fetch response contains no records")
 
 // advance moves a partition's offset past the fetched records, wrapping around at the end. It returns their size.
-func (r *reader) advance(p *fetchPartition, part []byte) (int, error) {
+func (r *reader) advance(p *frames.FetchPartition, part []byte) (int, error) {
 	if code := int16(binary.BigEndian.Uint16(part[4:])); code != 0 {
 		return 0, fmt.Errorf("%w: fetch: error code %d", errRejected, code)
 	}
-	n := int(int32(binary.BigEndian.Uint32(part[partitionHeaderSize-4:])))
+	n := int(int32(binary.BigEndian.Uint32(part[frames.PartitionHeaderSize-4:])))
 	batch := len(r.filled.Batch.Bytes)
 	if r.load.Raw { // the null broker's offsets are byte positions, and batch boundaries do not matter
-		if p.offset += int64(n); p.offset+int64(r.load.FetchBytes) > int64(r.filled.Batches*batch) {
-			p.offset = 0
+		if p.Offset += int64(n); p.Offset+int64(r.load.FetchBytes) > int64(r.filled.Batches*batch) {
+			p.Offset = 0
 		}
 		return n, nil
 	}
@@ -200,9 +201,9 @@ func (r *reader) advance(p *fetchPartition, part []byte) (int, error) {
 	if n < min(batch, r.load.FetchBytes) {
 		return 0, fmt.Errorf("fetch response has %d bytes, but a batch has %d", n, batch)
 	}
-	p.offset += int64(max(n/batch, 1) * r.filled.Batch.Records) // Kafka truncates the last batch
-	if p.offset >= int64(r.filled.Batches*r.filled.Batch.Records) {
-		p.offset = 0
+	p.Offset += int64(max(n/batch, 1) * r.filled.Batch.Records) // Kafka truncates the last batch
+	if p.Offset >= int64(r.filled.Batches*r.filled.Batch.Records) {
+		p.Offset = 0
 	}
 	return n, nil
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"testing"
+
+	"github.com/weirstream/weir/bench/internal/frames"
 )
 
 // The null broker uses byte positions as offsets. They must advance, and wrap around at the end of the data.
@@ -11,12 +13,12 @@ func TestRawPositionsWrapAround(t *testing.T) {
 	batch := NewBatch(100, 4<<10, 0)
 	l := Load{Raw: true, FetchBytes: 4 << 10}
 	r := reader{load: &l, filled: Filled{Batch: batch, Batches: 3}}
-	part := make([]byte, partitionHeaderSize)
-	binary.BigEndian.PutUint32(part[partitionHeaderSize-4:], 4<<10)
-	var p fetchPartition
+	part := make([]byte, frames.PartitionHeaderSize)
+	binary.BigEndian.PutUint32(part[frames.PartitionHeaderSize-4:], 4<<10)
+	var p frames.FetchPartition
 	var positions []int64
 	for range 4 {
-		positions = append(positions, p.offset)
+		positions = append(positions, p.Offset)
 		if _, err := r.advance(&p, part); err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/weirstream/weir/bench/internal/frames"
 	"github.com/weirstream/weir/bench/internal/page"
 	"github.com/weirstream/weir/bench/process"
 	"github.com/weirstream/weir/internal/env"
@@ -169,8 +170,8 @@ func timedStart(ctx context.Context, start func() (*Broker, error)) (*Broker, ti
 // started.
 func firstProduce(ctx context.Context, addr, topic string, started time.Time) (time.Duration, error) {
 	batch := NewBatch(100, 0, 0)
-	frame := appendProduce(nil, topic, 0, -1, batch.Bytes)
-	code := produceErrorOffset(topic)
+	frame := frames.AppendProduce(nil, topic, 0, -1, batch.Bytes)
+	code := frames.ProduceErrorOffset(topic)
 	for {
 		err := func() error {
 			conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
@@ -207,7 +208,7 @@ func perConnection(ctx context.Context, addr string, memory func() (int64, error
 	if err != nil {
 		return 0, err
 	}
-	frame := appendFrame(nil, 18, 0, func(b []byte) []byte { return b }) // ApiVersions
+	frame := frames.Append(nil, 18, 0, func(b []byte) []byte { return b }) // ApiVersions
 	for range n {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/bench/internal/frames"
 	"github.com/weirstream/weir/bench/internal/page"
 	"github.com/weirstream/weir/bench/process"
 )
@@ -130,14 +131,14 @@ func writeEach(ctx context.Context, addr, topic string, partitions int) error {
 	sent := make(chan error, 1)
 	go func() {
 		for i := range partitions {
-			if _, err := conn.Write(appendProduce(nil, topic, int32(i), 1, batch.Bytes)); err != nil {
+			if _, err := conn.Write(frames.AppendProduce(nil, topic, int32(i), 1, batch.Bytes)); err != nil {
 				sent <- err
 				return
 			}
 		}
 		sent <- nil
 	}()
-	code := produceErrorOffset(topic)
+	code := frames.ProduceErrorOffset(topic)
 	response := make([]byte, code+2+8+8+8+4)
 	for i := range partitions {
 		if _, err := io.ReadFull(conn, response); err != nil {

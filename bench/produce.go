@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weirstream/weir/bench/internal/frames"
 	"github.com/weirstream/weir/internal/benchclient"
 )
 
@@ -72,7 +73,7 @@ type sender struct {
 const ringBytes = 2 << 20
 
 func newSender(l *Load, i int, partitions []int32) *sender {
-	s := &sender{depth: l.Depth, burst: l.Burst, errorOffset: produceErrorOffset(l.Topic)}
+	s := &sender{depth: l.Depth, burst: l.Burst, errorOffset: frames.ProduceErrorOffset(l.Topic)}
 	s.responseSize = s.errorOffset + 2 + 8 + 8 + 8 + 4
 	batch := NewBatch(l.Value, l.BatchBytes, uint64(i))
 	s.batch = len(batch.Bytes)
@@ -83,7 +84,7 @@ func newSender(l *Load, i int, partitions []int32) *sender {
 	for range 2 {
 		for j := range s.frames {
 			s.starts = append(s.starts, len(s.ring))
-			s.ring = appendProduce(s.ring, l.Topic, partitions[(i+j)%len(partitions)], l.Acks, batch.Bytes)
+			s.ring = frames.AppendProduce(s.ring, l.Topic, partitions[(i+j)%len(partitions)], l.Acks, batch.Bytes)
 		}
 	}
 	s.starts = append(s.starts, len(s.ring))

@@ -48,7 +48,7 @@ func workloads(rows []*Row, reasons string) []page.Workload {
 	for _, r := range rows {
 		w := page.Workload{
 			Section: r.Section, Name: r.Name, Headline: headlines()[r.Name],
-			Reason: cmp.Or(page.Section(reasons, r.Name), page.Section(reasons, formerName(r.Name))),
+			Reason: cmp.Or(page.Section(reasons, r.Name), page.Section(reasons, page.FormerName(r.Name))),
 		}
 		for _, m := range r.metrics {
 			w.Figures = append(w.Figures, r.figure(m))

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/bench/carry"
 	"github.com/weirstream/weir/bench/disk"
 	"github.com/weirstream/weir/bench/internal/page"
+	"github.com/weirstream/weir/bench/internal/topics"
 	"github.com/weirstream/weir/bench/process"
 	"github.com/weirstream/weir/internal/benchclient"
 )
@@ -90,7 +91,7 @@ var errNotMeasured = errors.New("the baseline row was not measured")
 // selects reports whether a row is measured. A long row must be selected by name.
 func (r *Report) selects(row *Row) bool {
 	return len(r.Only) == 0 && !row.long || slices.ContainsFunc(r.Only, func(part string) bool {
-		return strings.Contains(row.Name, part) || strings.Contains(formerName(row.Name), part)
+		return strings.Contains(row.Name, part) || strings.Contains(page.FormerName(row.Name), part)
 	})
 }
 
@@ -302,7 +303,7 @@ func (s *runner) run(ctx context.Context, b *Broker, run func(context.Context, L
 		return nil, fmt.Errorf("%s: %w", b.Name, err)
 	}
 	if !l.Raw {
-		err = deleteTopic(ctx, l.Addr, l.Topic)
+		err = topics.Delete(ctx, l.Addr, l.Topic)
 	}
 	return r, err
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/bench/internal/page"
 	"github.com/weirstream/weir/internal/testkit"
 )
 
@@ -51,7 +52,7 @@ func TestOnlySelectsByCurrentAndFormerNames(t *testing.T) {
 	all := rows()
 	for former := range strings.Lines(string(text)) {
 		former = strings.TrimSpace(former)
-		i := slices.IndexFunc(all, func(r *Row) bool { return formerName(r.Name) == former })
+		i := slices.IndexFunc(all, func(r *Row) bool { return page.FormerName(r.Name) == former })
 		if i < 0 {
 			t.Errorf("no row has the former name %q", former)
 			continue

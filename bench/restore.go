@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/bench/internal/topics"
 	"github.com/weirstream/weir/bench/process"
 	"github.com/weirstream/weir/streams"
 )
@@ -52,7 +53,7 @@ func Restore(ctx context.Context, program, addr, dir string) (*Result, error) {
 	for i := range value {
 		value[i] = byte(random.Uint32())
 	}
-	if err := produceAll(ctx, client, restoreRecords, func(i int) *kgo.Record {
+	if err := topics.ProduceAll(ctx, client, restoreRecords, func(i int) *kgo.Record {
 		return &kgo.Record{Key: strconv.AppendInt(nil, int64(i)*7919%restoreKeys, 10), Value: value}
 	}); err != nil {
 		return nil, err

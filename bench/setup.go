@@ -2,17 +2,13 @@ package bench
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net"
 	"strconv"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/bench/internal/topics"
 	"github.com/weirstream/weir/internal/benchclient"
-	"github.com/weirstream/weir/internal/env"
 )
 
 // prepare recreates the topic, so that every run starts with an empty one.
@@ -20,7 +16,7 @@ func prepare(ctx context.Context, l *Load) error {
 	if l.Raw {
 		return nil
 	}
-	return createReplicated(ctx, l.Addr, l.Topic, l.Partitions, l.Replicas, nil)
+	return topics.Recreate(ctx, l.Addr, l.Topic, l.Partitions, l.Replicas, nil)
 }
 
 // leader is a broker with the partitions that it leads.
@@ -64,55 +60,5 @@ func leadersOf(ctx context.Context, l *Load) ([]leader, error) {
 
 // createTopic deletes and recreates a topic. config may be nil.
 func createTopic(ctx context.Context, addr, topic string, partitions int, config map[string]*string) error {
-	return createReplicated(ctx, addr, topic, partitions, 1, config)
-}
-
-func createReplicated(ctx context.Context, addr, topic string, partitions, replicas int, config map[string]*string) error {
-	client, err := benchclient.New(ctx, addr)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	admin := kadm.NewClient(client)
-	deleted, err := admin.DeleteTopics(ctx, topic)
-	if err != nil {
-		return err
-	}
-	if err := deleted.Error(); errors.Is(err, kerr.TopicAuthorizationFailed) {
-		return fmt.Errorf("delete topic %s: %w", topic, err)
-	}
-	for { // until the deletion has finished and the leaders respond
-		_, err := admin.CreateTopic(ctx, int32(partitions), int16(replicas), config, topic)
-		if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
-			if offsets, err := admin.ListEndOffsets(ctx, topic); err == nil && offsets.Error() == nil && empty(offsets, partitions) {
-				return nil
-			}
-		} else if ctx.Err() != nil || errors.Is(err, kerr.TopicAuthorizationFailed) {
-			return fmt.Errorf("create topic %s: %w", topic, err)
-		}
-		if !env.Sleep(ctx, env.RealClock(), 50*time.Millisecond) {
-			return ctx.Err()
-		}
-	}
-}
-
-// deleteTopic deletes a topic and waits for the broker's response.
-func deleteTopic(ctx context.Context, addr, topic string) error {
-	client, err := benchclient.New(ctx, addr)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	_, err = kadm.NewClient(client).DeleteTopic(ctx, topic)
-	return err
-}
-
-func empty(offsets kadm.ListedOffsets, partitions int) bool {
-	n := 0
-	offsets.Each(func(o kadm.ListedOffset) {
-		if o.Offset == 0 {
-			n++
-		}
-	})
-	return n == partitions
+	return topics.Recreate(ctx, addr, topic, partitions, 1, config)
 }

@@ -2,13 +2,12 @@ package bench
 
 import (
 	"context"
-	_ "embed" // the Java side of the comparison
+	_ "embed" // for StreamsApp.java
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/bench/internal/topics"
 	"github.com/weirstream/weir/bench/process"
 )
 
@@ -44,7 +44,7 @@ func (in Input) Fill(ctx context.Context, addr string) error {
 	defer client.Close()
 	filler := strings.Repeat("x", 94)
 	startedAt := time.UnixMilli(1_700_000_000_000)
-	return produceAll(ctx, client, in.Records, func(i int) *kgo.Record {
+	return topics.ProduceAll(ctx, client, in.Records, func(i int) *kgo.Record {
 		key := (i * 7919) % in.Keys
 		return &kgo.Record{
 			Key: []byte("k" + strconv.Itoa(key)), Value: fmt.Appendf(nil, "%06d%s", key/10, filler),
@@ -113,22 +113,10 @@ func Streams(ctx context.Context, r StreamsRun) (*Result, error) {
 
 // clean deletes the application's topics and its directory.
 func (r *StreamsRun) clean(ctx context.Context, admin *kadm.Client) error {
-	if err := deleteTopics(ctx, admin, r.App.ID); err != nil {
+	if err := topics.DeleteAll(ctx, admin, r.App.ID); err != nil {
 		return err
 	}
 	return os.RemoveAll(r.App.Dir)
-}
-
-// deleteTopics deletes the topics whose names begin with prefix.
-func deleteTopics(ctx context.Context, admin *kadm.Client, prefix string) error {
-	topics, err := admin.ListTopics(ctx)
-	if err != nil {
-		return err
-	}
-	topics.FilterInternal()
-	names := slices.DeleteFunc(topics.Names(), func(name string) bool { return !strings.HasPrefix(name, prefix) })
-	_, err = admin.DeleteTopics(ctx, names...)
-	return err
 }
 
 func (r *StreamsRun) command(ctx context.Context) (*exec.Cmd, error) {

@@ -207,6 +207,8 @@ func importTable() map[string]Package {
 			"bench/internal/page":         {Pure: true},
 			"internal/benchclient":        {},
 			"bench/internal/brokerconfig": {MayImport: []string{"internal/benchclient"}},
+			"bench/internal/frames":       {},
+			"bench/internal/topics":       {MayImport: []string{"internal/benchclient"}},
 			"bench/disk":                  {},
 			"bench/drop":                  {},
 			"bench/process":               {},

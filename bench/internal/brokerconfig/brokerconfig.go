@@ -36,6 +36,20 @@ log.initial.task.delay.ms=1000
 log.cleaner.backoff.ms=1000
 `
 
+// ClusterProperties configure a member of a cluster, Weir or Kafka. They are a format with the arguments node ID, voters,
+// client address, controller address and data directory.
+const ClusterProperties = `process.roles=broker,controller
+node.id=%d
+controller.quorum.voters=%s
+listeners=PLAINTEXT://%s,CTL://%s
+controller.listener.names=CTL
+listener.security.protocol.map=CTL:PLAINTEXT,PLAINTEXT:PLAINTEXT
+log.dirs=%s
+min.insync.replicas=2
+log.segment.delete.delay.ms=1000
+log.initial.task.delay.ms=1000
+`
+
 // WeirProperties configure a single Weir node, except for its listeners.
 const WeirProperties = `log.dirs=DIR
 controller.listener.names=CTL
