@@ -12,7 +12,7 @@ import (
 )
 
 // startNull runs a null broker until the test ends.
-func startNull(t *testing.T) string {
+func startNull(t *testing.T, discard bool) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // a test's own listener
 	if err != nil {
@@ -20,7 +20,13 @@ func startNull(t *testing.T) string {
 	}
 	done := make(chan error, 1)
 	dir := t.TempDir()
-	go func() { done <- nullbroker.Serve(t.Context(), env.Real(), ln, dir) }()
+	go func() {
+		if discard {
+			done <- nullbroker.Discard(t.Context(), env.Real(), ln)
+		} else {
+			done <- nullbroker.Serve(t.Context(), env.Real(), ln, dir)
+		}
+	}()
 	t.Cleanup(func() {
 		if err := <-done; err != nil {
 			t.Error(err)
@@ -30,7 +36,7 @@ func startNull(t *testing.T) string {
 }
 
 func TestEveryLoadRunsAgainstTheNullBroker(t *testing.T) {
-	addr := startNull(t)
+	addr := startNull(t, false)
 	for name, l := range map[string]bench.Load{
 		"batches":    {BatchBytes: 16 << 10},
 		"large":      {Value: 1000, BatchBytes: 1 << 20, Depth: 2},
@@ -45,6 +51,18 @@ func TestEveryLoadRunsAgainstTheNullBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 	runUntilCounted(t, "fetch", l, func(ctx context.Context, l bench.Load) (*bench.Result, error) { return bench.Fetch(ctx, l, filled) })
+}
+
+func TestDiscardingBrokerServesOnlyProduce(t *testing.T) {
+	l := bench.Load{Addr: startNull(t, true), Raw: true, BatchBytes: 64 << 10}
+	runUntilCounted(t, "produce", l, bench.Produce)
+	filled, err := bench.Fill(t.Context(), l, 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := bench.Fetch(t.Context(), l, filled); err == nil {
+		t.Error("a fetch succeeded")
+	}
 }
 
 // runUntilCounted runs a workload with increasing durations until it measures at least one record.

@@ -49,12 +49,15 @@ func StartOurs(ctx context.Context, program, dir string, settings ...string) (*B
 
 // StartNull starts the null broker in dir by running program.
 func StartNull(ctx context.Context, program, dir string) (*Broker, error) {
+	return startNull(ctx, program, dir, "--data="+filepath.Join(dir, "data"))
+}
+
+func startNull(ctx context.Context, program, dir, flag string) (*Broker, error) {
 	addr, err := process.FreeAddr()
 	if err != nil {
 		return nil, err
 	}
-	return start(ctx, &Broker{Name: "null", Addr: addr, Null: true}, dir, program,
-		"bench", "null", "--data", filepath.Join(dir, "data"), "--listen", addr)
+	return start(ctx, &Broker{Name: "null", Addr: addr, Null: true}, dir, program, "bench", "null", flag, "--listen", addr)
 }
 
 // ErrNoKafka is returned when Apache Kafka cannot be run on this machine.

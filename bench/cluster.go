@@ -20,8 +20,9 @@ import (
 const clusterSize = 3
 
 // onCluster returns a benchmark that produces to a cluster. The cluster runs only for that benchmark, because idle
-// brokers would take CPU time from the other benchmarks.
-func onCluster(name string, l Load) benchmark {
+// brokers would take CPU time from the other benchmarks. It first runs the same workload for warmUps times the
+// usual warm-up.
+func onCluster(name string, run func(context.Context, Load) (*Result, error), l Load, warmUps int) benchmark {
 	l.Acks, l.Replicas = -1, clusterSize
 	return func(ctx context.Context, s *runner) (*Result, error) {
 		dir, err := os.MkdirTemp(s.dir, "cluster-")
@@ -34,10 +35,12 @@ func onCluster(name string, l Load) benchmark {
 		if err != nil {
 			return nil, err
 		}
-		if err := s.warmUp(ctx, b[0], l); err != nil {
-			return nil, err
+		warm := l
+		warm.Duration, warm.Bytes = time.Duration(warmUps)*s.report.Warm, 2*maxRoundBytes
+		if _, err := s.run(ctx, b[0], run, warm); err != nil {
+			return nil, fmt.Errorf("warm-up: %w", err)
 		}
-		return s.measure(ctx, b[0], Produce, l)
+		return s.measure(ctx, b[0], run, l)
 	}
 }
 

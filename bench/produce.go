@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/bench/internal/frames"
+	"github.com/weirstream/weir/bench/internal/topics"
 	"github.com/weirstream/weir/internal/benchclient"
 )
 
@@ -50,6 +52,39 @@ func Produce(ctx context.Context, l Load) (*Result, error) {
 	r.Records = r.Requests * int64(batch.Records)
 	r.Bytes = r.Requests * int64(len(batch.Bytes))
 	return r, nil
+}
+
+// produceWithClient is like Produce with Conns franz-go clients. If BatchBytes is 0, each waits for every record. Otherwise
+// they choose their own batch size.
+func produceWithClient(ctx context.Context, l Load) (*Result, error) {
+	l = l.withDefaults()
+	if err := prepare(ctx, &l); err != nil {
+		return nil, err
+	}
+	l.Warm *= 10 // the clients must find the leaders and get producer IDs
+	w, r := newWindow(&l), new(Result)
+	var records atomic.Int64
+	acked := func() {
+		if now := time.Now(); w.contains(now) {
+			records.Add(1)
+			w.addBytes(l.Value, now)
+		}
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	g, ctx := errgroup.WithContext(ctx)
+	for range l.Conns {
+		g.Go(func() error {
+			return topics.Stream(ctx, l.Addr, l.Topic, make([]byte, l.Value), l.BatchBytes == 0, acked)
+		})
+	}
+	g.Go(func() error {
+		defer stop()
+		return w.measure(ctx, l, r)
+	})
+	err := g.Wait()
+	r.Records, r.Bytes = records.Load(), records.Load()*int64(l.Value)
+	return r, err
 }
 
 // sender is one producing connection. It alternates between writing and reading in a single goroutine. Responses are

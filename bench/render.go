@@ -30,7 +30,7 @@ func WriteSVG(w io.Writer, rows []*Row) error {
 func headlines() map[string]string {
 	return map[string]string{
 		"produce 100 B, 64 KB batches, 12 partitions":                                page.Throughput,
-		"three replicas, acks=all, 64 KB batches, 6 connections":                     page.Throughput,
+		"three replicas, franz-go, batches":                                          page.Throughput,
 		"produce 100 B, 64 KB batches, 12 partitions, 64 producers, acks=all, fsync": page.Throughput,
 		"fetch 1 MiB at a time, 64 KB batches, 2 connections":                        page.Throughput,
 		"end to end, 10,000 records/s, acks=all":                                     "p99 latency",

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/bench/carry"
 	"github.com/weirstream/weir/bench/disk"
 	"github.com/weirstream/weir/bench/internal/page"
+	"github.com/weirstream/weir/bench/internal/programs"
 	"github.com/weirstream/weir/bench/internal/topics"
 	"github.com/weirstream/weir/bench/process"
 	"github.com/weirstream/weir/internal/benchclient"
@@ -26,7 +27,7 @@ type Report struct {
 	Program   string   // path of the weir binary
 	KafkaLibs string   // directory of Apache Kafka's jars; "" skips Kafka
 	Dir       string   // data directory; a run removes the files that it creates
-	Only      []string // run only rows whose name contains one of these; empty means all
+	Only      []string // run only rows whose name contains one of these, where $ is the end of the name; empty means all
 	Warm      time.Duration
 	Duration  time.Duration // measured time per round
 	Rounds    int           // rounds per row; each round measures Weir, the baseline and Kafka in turn
@@ -34,7 +35,7 @@ type Report struct {
 }
 
 // A Row is one workload of the report. It has one benchmark each for Weir, the baseline and Kafka. A benchmark is skipped
-// if it is nil or returns ErrNoKafka, errNotMeasured or carry.ErrNoPostgres. If Weir's is skipped, so is the row.
+// if it is nil or returns an error for which isSkipped is true. If Weir's is skipped, so is the row.
 type Row struct {
 	Section     string
 	Name        string
@@ -91,7 +92,7 @@ var errNotMeasured = errors.New("the baseline row was not measured")
 // selects reports whether a row is measured. A long row must be selected by name.
 func (r *Report) selects(row *Row) bool {
 	return len(r.Only) == 0 && !row.long || slices.ContainsFunc(r.Only, func(part string) bool {
-		return strings.Contains(row.Name, part) || strings.Contains(page.FormerName(row.Name), part)
+		return strings.Contains(row.Name+"$", part) || strings.Contains(page.FormerName(row.Name)+"$", part)
 	})
 }
 
@@ -175,7 +176,8 @@ func (s *runner) measureWithRetries(ctx context.Context, run benchmark, limit in
 
 // isSkipped reports whether err means that a benchmark cannot run on this machine, as opposed to having failed.
 func isSkipped(err error) bool {
-	return errors.Is(err, ErrNoKafka) || errors.Is(err, errNotMeasured) || errors.Is(err, carry.ErrNoPostgres)
+	return errors.Is(err, programs.ErrNoGo) ||
+		errors.Is(err, ErrNoKafka) || errors.Is(err, errNotMeasured) || errors.Is(err, carry.ErrNoPostgres)
 }
 
 // minFreeSpace covers the data that one row may write, plus a reserve.
@@ -203,6 +205,7 @@ const (
 	allPagecache = "pagecache everywhere" // including internal topics, like Kafka
 	fsync        = "fsync"
 	null         = "null"
+	discard      = "discard" // the null broker that stores nothing
 	kafka        = "kafka"
 )
 
@@ -225,13 +228,15 @@ func (s *runner) broker(ctx context.Context, name string) (*Broker, error) {
 			return nil, err
 		}
 	}
-	return b, s.warmUp(ctx, b, Load{})
+	return b, s.warmUp(ctx, b)
 }
 
 func (s *runner) start(ctx context.Context, name, dir string) (*Broker, error) {
 	switch name {
 	case null:
 		return StartNull(ctx, s.report.Program, dir)
+	case discard:
+		return startNull(ctx, s.report.Program, dir, "--discard")
 	case kafka:
 		return StartKafka(ctx, s.report.KafkaLibs, dir)
 	case weirTLS, kafkaTLS:
@@ -247,10 +252,9 @@ func (s *runner) start(ctx context.Context, name, dir string) (*Broker, error) {
 		"log.segment.delete.delay.ms=1000", "log.cleaner.backoff.ms=1000")
 }
 
-// warmUp runs three times the usual warm-up on a newly started broker, because a JVM has a lot of code to compile. It
-// uses the replication factor and acks of like.
-func (s *runner) warmUp(ctx context.Context, b *Broker, workload Load) error {
-	l := Load{BatchBytes: 16 << 10, Duration: 3 * s.report.Warm, Bytes: 2 * maxRoundBytes, Replicas: workload.Replicas, Acks: workload.Acks}
+// warmUp runs three times the usual warm-up on a newly started broker, because a JVM has a lot of code to compile.
+func (s *runner) warmUp(ctx context.Context, b *Broker) error {
+	l := Load{BatchBytes: 16 << 10, Duration: 3 * s.report.Warm, Bytes: 2 * maxRoundBytes}
 	_, err := s.run(ctx, b, Produce, l)
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/bench/internal/page"
+	"github.com/weirstream/weir/internal/testcluster"
 	"github.com/weirstream/weir/internal/testkit"
 )
 
@@ -65,6 +66,23 @@ func TestOnlySelectsByCurrentAndFormerNames(t *testing.T) {
 	}
 	if (&Report{Only: []string{"synced"}}).selects(all[0]) {
 		t.Errorf("--only synced selects %q", all[0].Name)
+	}
+}
+
+func TestOnlyCanMatchTheEndOfAName(t *testing.T) {
+	r := &Report{Only: []string{"16 KB batches$"}}
+	if !r.selects(&Row{Name: "produce, 16 KB batches"}) || r.selects(&Row{Name: "produce, 16 KB batches, fsync"}) {
+		t.Error("$ does not match just the end")
+	}
+}
+
+func TestClientsCountAcknowledgedRecords(t *testing.T) {
+	t.Parallel()
+	for _, batch := range []int{0, mb} {
+		l := Load{Addr: testcluster.Start(t)[0], Conns: 2, BatchBytes: batch, Duration: time.Minute, Bytes: 1000}
+		if r, err := produceWithClient(t.Context(), l); err != nil || r.Records < 10 {
+			t.Errorf("batches of %d B: %v, %v", batch, r, err)
+		}
 	}
 }
 

@@ -20,6 +20,7 @@ const (
 	sectionLatency      = "End-to-end latency"
 	sectionTransactions = "Transactions and compaction"
 	sectionStreams      = "Streams"
+	sectionPageViews    = "Page views"
 	sectionConnect      = "Connect"
 	sectionConsumer     = "Consumer"
 	sectionFootprint    = "Footprint"
@@ -29,8 +30,8 @@ const (
 // rows returns all rows of the report, in order.
 func rows() []*Row {
 	produced := produceRows()
-	return slices.Concat(produced, replicaRows(), fsyncRows(produced), fetchRows(), latencyRows(), transactionRows(),
-		streamsRows(), connectRows(), consumerRows(), footprintRows(), scaleRows(), securityRows())
+	return slices.Concat(produced, clientRows(), replicaRows(), fsyncRows(produced), fetchRows(), latencyRows(), transactionRows(),
+		streamsRows(), pageViewRows(), connectRows(), consumerRows(), footprintRows(), scaleRows(), securityRows())
 }
 
 const (
@@ -39,30 +40,41 @@ const (
 	mb   = 1_000_000
 )
 
-// onAllBrokers returns the benchmarks that run a workload on Weir with pagecache durability, the null broker and Kafka.
-func onAllBrokers(run func(context.Context, Load) (*Result, error), l Load) (weir, baseline, apache benchmark) {
-	return onBroker(pagecache, run, l), onBroker(null, run, l), onBroker(kafka, run, l)
-}
-
+// loadRow runs a workload on Weir with pagecache durability, the null broker and Kafka.
 func loadRow(name string, run func(context.Context, Load) (*Result, error), l Load, metrics ...metric) *Row {
-	r := &Row{Section: sectionProduce, Name: name, Mode: pagecache, metrics: metrics}
-	r.runWeir, r.runBaseline, r.runKafka = onAllBrokers(run, l)
-	return r
+	return &Row{
+		Section: sectionProduce, Name: name, Mode: pagecache, metrics: metrics,
+		runWeir: onBroker(pagecache, run, l), runBaseline: onBroker(null, run, l), runKafka: onBroker(kafka, run, l),
+	}
 }
 
+// produceRows have a baseline that no broker can beat: one that only reads the requests and responds.
 func produceRows() []*Row {
-	return []*Row{
-		loadRow("produce 100 B, 64 KB batches, 4 partitions", Produce, Load{BatchBytes: kb64},
-			throughput(.65, 2.5), cpuPerRecord(.35)),
-		loadRow("produce 100 B, 64 KB batches, 12 partitions", Produce, Load{BatchBytes: kb64, Partitions: 12},
-			throughput(.65, 2.5), cpuPerRecord(.35)),
-		loadRow("produce 100 B, 16 KB batches", Produce, Load{BatchBytes: kb16},
-			throughput(.65, 2), cpuPerRecord(.4)),
-		loadRow("produce 1 KB, 1 MB batches", Produce, Load{Value: 1000, BatchBytes: mb, Depth: 2},
-			throughput(.7, 1.3), cpuPerByte(.6)),
-		loadRow("produce one record per request, 32 connections", Produce, Load{Conns: 32, Depth: 16, Burst: 16},
-			throughput(0, 4), cpuPerRecord(.25)),
+	row := func(name string, l Load, metrics ...metric) *Row {
+		r := loadRow("produce "+name, Produce, l, metrics...)
+		r.runBaseline = onBroker(discard, Produce, l)
+		return r
 	}
+	return []*Row{
+		row("100 B, 64 KB batches, 4 partitions", Load{BatchBytes: kb64}, throughput(.33, 2.5), cpuPerRecord(.35)),
+		row("100 B, 64 KB batches, 12 partitions", Load{BatchBytes: kb64, Partitions: 12}, throughput(.33, 2.5), cpuPerRecord(.35)),
+		row("100 B, 16 KB batches", Load{BatchBytes: kb16}, throughput(.25, 2), cpuPerRecord(.4)),
+		row("1 KB, 1 MB batches", Load{Value: 1000, BatchBytes: mb, Depth: 2}, throughput(.33, 1.3), cpuPerByte(.6)),
+		row("one record per request, 32 connections", Load{Conns: 32, Depth: 16, Burst: 16}, throughput(0, 4), cpuPerRecord(.25)),
+	}
+}
+
+// clientRows are like replicaRows, with franz-go instead of the generator.
+func clientRows() []*Row {
+	row := func(name string, l Load) *Row {
+		l.Partitions = 12
+		return &Row{
+			Section: sectionCluster, Name: "three replicas, franz-go, " + name, Mode: pagecache, once: true,
+			runWeir: onCluster(pagecache, produceWithClient, l, 1), runKafka: onCluster(kafka, produceWithClient, l, 15),
+			metrics: []metric{throughput(0, 2), cpuPerRecord(0)},
+		}
+	}
+	return []*Row{row("batches", Load{BatchBytes: mb, Conns: 1}), row("single records, 12 producers", Load{Conns: 12})}
 }
 
 // replicaRows produces to three brokers with replication factor 3 and min.insync.replicas=2.
@@ -81,11 +93,11 @@ func replicaRows() []*Row {
 		all = append(all,
 			&Row{
 				Section: sectionCluster, Name: name, Mode: pagecache, once: true, metrics: []metric{throughput(0, 2)},
-				runWeir: onCluster(pagecache, c.load), runKafka: onCluster(kafka, c.load),
+				runWeir: onCluster(pagecache, Produce, c.load, 3), runKafka: onCluster(kafka, Produce, c.load, 3),
 			},
 			&Row{
 				Section: sectionCluster, Name: name + ", fsync", Mode: fsync, once: true, metrics: []metric{throughput(0, 0)},
-				runWeir: onCluster(fsync, c.load),
+				runWeir: onCluster(fsync, Produce, c.load, 3),
 			})
 	}
 	return all
@@ -229,17 +241,20 @@ func streamsBenchmark(run StreamsRun) benchmark {
 		if err != nil {
 			return nil, err
 		}
-		run := run
 		if err := s.fill(ctx, b, run.App.Input); err != nil {
 			return nil, err
 		}
-		s.topics++
-		run.App.Addr = b.Addr
-		run.App.ID += "-" + strconv.Itoa(s.topics) // unique, so that no offsets or state are left from an earlier run
-		run.App.Dir = filepath.Join(s.dir, run.App.ID)
-		run.Program, run.Libs = s.report.Program, s.report.KafkaLibs
-		return Streams(ctx, run)
+		return s.runStreams(ctx, b, s.report.Program, run)
 	}
+}
+
+func (s *runner) runStreams(ctx context.Context, b *Broker, program string, run StreamsRun) (*Result, error) {
+	s.topics++
+	run.App.Addr = b.Addr
+	run.App.ID += "-" + strconv.Itoa(s.topics) // unique, so that no offsets or state are left from an earlier run
+	run.App.Dir = filepath.Join(s.dir, run.App.ID)
+	run.Program, run.Libs = program, s.report.KafkaLibs
+	return Streams(ctx, run)
 }
 
 // consumerRows compares package consumer with plain franz-go.

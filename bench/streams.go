@@ -2,9 +2,9 @@ package bench
 
 import (
 	"context"
-	_ "embed" // for StreamsApp.java
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,12 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/bench/internal/programs"
 	"github.com/weirstream/weir/bench/internal/topics"
 	"github.com/weirstream/weir/bench/process"
 )
-
-//go:embed StreamsApp.java
-var streamsJava []byte
 
 // Input describes the input topic of a topology.
 type Input struct {
@@ -32,24 +30,10 @@ type Input struct {
 
 // Fill writes the input: 100 B records in 4 partitions, with timestamps 2 ms apart.
 func (in Input) Fill(ctx context.Context, addr string) error {
-	const partitions = 4
-	forever := "-1" // the timestamps are years old, so the retention check would delete the records
-	if err := createTopic(ctx, addr, in.Topic, partitions, map[string]*string{"retention.ms": &forever}); err != nil {
-		return err
-	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(in.Topic), kgo.MaxBufferedRecords(100_000))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	filler := strings.Repeat("x", 94)
-	startedAt := time.UnixMilli(1_700_000_000_000)
-	return topics.ProduceAll(ctx, client, in.Records, func(i int) *kgo.Record {
-		key := (i * 7919) % in.Keys
-		return &kgo.Record{
-			Key: []byte("k" + strconv.Itoa(key)), Value: fmt.Appendf(nil, "%06d%s", key/10, filler),
-			Timestamp: startedAt.Add(time.Duration(i) * 2 * time.Millisecond),
-		}
+	return topics.Fill(ctx, addr, in.Topic, 4, in.Records, func(_ time.Time, i int) (key, value []byte) {
+		k := (i * 7919) % in.Keys
+		return []byte("k" + strconv.Itoa(k)), fmt.Appendf(nil, "%06d%s", k/10, filler)
 	})
 }
 
@@ -64,6 +48,8 @@ type StreamsRun struct {
 	// Warm and Records describe the input written by FillStreams. They apply if App has no Input.
 	Warm    int // warm-up records, committed before the measurement starts
 	Records int // total input records
+
+	standalone bool // Program is the application itself, not weir
 }
 
 // defaultInput returns the input of an application that specifies none.
@@ -123,7 +109,9 @@ func (r *StreamsRun) command(ctx context.Context) (*exec.Cmd, error) {
 	a := r.App
 	arguments := []string{a.Topology, a.Guarantee, a.Addr, a.ID, filepath.Join(a.Dir, "state"), a.Input.Topic}
 	if r.Ours {
-		arguments = append([]string{"bench", "streams-app"}, arguments...)
+		if !r.standalone {
+			arguments = append([]string{"bench", "streams-app"}, arguments...)
+		}
 		cmd := exec.Command(r.Program, arguments...) //nolint:gosec,noctx // Stop terminates it and waits
 		if r.Memory > 0 {
 			cmd.Env = append(os.Environ(), fmt.Sprintf("GOMEMLIMIT=%dMiB", r.Memory))
@@ -133,86 +121,34 @@ func (r *StreamsRun) command(ctx context.Context) (*exec.Cmd, error) {
 	if r.Libs == "" {
 		return nil, ErrNoKafka
 	}
-	source := filepath.Join(a.Dir, "StreamsApp.java")
-	if err := os.WriteFile(source, streamsJava, 0o600); err != nil {
-		return nil, err
-	}
-	classes := filepath.Join(r.Libs, "*") + string(os.PathListSeparator) + a.Dir
-	compile := exec.CommandContext(ctx, "javac", "-cp", classes, "-d", a.Dir, source) //nolint:gosec // jars chosen by the user
-	if out, err := compile.CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("javac: %w: %s", err, out)
-	}
-	arguments = append([]string{"-Xmx1g", "-Dlog4j2.level=WARN", "-cp", classes, "StreamsApp"}, arguments...)
-	return exec.Command("java", arguments...), nil //nolint:gosec,noctx // Stop terminates it and waits
+	return programs.KafkaStreams(ctx, r.Libs, a.Dir, arguments)
 }
 
 // measure samples the application after the warm-up and at the end, judging its progress by its committed offsets.
 func (r *StreamsRun) measure(ctx context.Context, admin *kadm.Client, app *process.Process) (*Result, error) {
-	begin, err := r.awaitProgress(ctx, admin, app, func(done, _ int64) bool { return done >= int64(r.App.Input.Warm) })
+	ctx, cancel := context.WithTimeout(ctx, time.Hour)
+	defer cancel()
+	ctx, exited := context.WithCancelCause(ctx)
+	go func() { // ends when the caller stops the application
+		<-app.Done()
+		exited(errors.New("the application exited"))
+	}()
+	in := r.App.Input
+	progress := topics.Progress{Admin: admin, Group: r.App.ID, Input: in.Topic, PID: app.PID()}
+	warm, from, err := progress.Await(ctx, max(1, int64(in.Warm)), math.MaxInt64)
 	if err != nil {
 		return nil, err
 	}
 	// Transaction markers and records that are not yet committed never exceed 1% of the input.
-	end, err := r.awaitProgress(ctx, admin, app, func(done, left int64) bool {
-		return done >= int64(r.App.Input.Records) && left <= int64(r.App.Input.Records)/100
-	})
+	done, to, err := progress.Await(ctx, int64(in.Records), int64(in.Records)/100)
 	if err != nil {
 		return nil, err
 	}
-	if end.done == begin.done {
+	if done == warm {
 		return nil, errors.New("the application finished during the warm-up: use more records")
 	}
 	rss, err := process.Resident(app.PID())
-	result := &Result{Records: end.done - begin.done, Bytes: (end.done - begin.done) * 100, Requests: 1, RSS: rss}
-	result.setInterval(begin.Moment, end.Moment)
+	result := &Result{Records: done - warm, Bytes: (done - warm) * 100, Requests: 1, RSS: rss}
+	result.setInterval(from, to)
 	return result, err
-}
-
-type progress struct {
-	process.Moment
-	done int64 // committed input records
-}
-
-// awaitProgress waits until reached returns true. Its argument done is the number of committed input records, and left
-// is the application's lag over all topics that it reads.
-func (r *StreamsRun) awaitProgress(
-	ctx context.Context, admin *kadm.Client, app *process.Process, reached func(done, left int64) bool,
-) (progress, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Hour)
-	defer cancel()
-	for {
-		select {
-		case <-app.Done():
-			return progress{}, errors.New("the application exited")
-		case <-ctx.Done():
-			return progress{}, context.Cause(ctx)
-		case <-time.After(10 * time.Millisecond):
-		}
-		committed, err := admin.FetchOffsets(ctx, r.App.ID)
-		if err != nil || len(committed) == 0 {
-			continue // the group does not exist yet
-		}
-		var p progress
-		if p.Moment, err = process.Mark(app.PID()); err != nil {
-			return p, err
-		}
-		ends, err := admin.ListEndOffsets(ctx, committed.Offsets().TopicsSet().Topics()...)
-		if err != nil {
-			return p, err
-		}
-		left := int64(0)
-		ends.Each(func(e kadm.ListedOffset) {
-			at := int64(0)
-			if c, ok := committed.Lookup(e.Topic, e.Partition); ok {
-				at = max(0, c.At)
-			}
-			if e.Topic == r.App.Input.Topic {
-				p.done += at
-			}
-			left += e.Offset - at
-		})
-		if reached(p.done, left) {
-			return p, nil
-		}
-	}
 }

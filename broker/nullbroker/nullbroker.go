@@ -1,8 +1,8 @@
-// Package nullbroker is a minimal broker that gives benchmarks an upper bound. It checks
+// Package nullbroker is a minimal broker that gives benchmarks a baseline. It checks
 // the CRC of each batch, appends it to a file and responds. It serves a fetch of one
 // partition by sending a range of that file, and a fetch of several partitions with a
 // plain read and write for each. It stores only the most recently used topic, tracks no
-// offsets and validates nothing else.
+// offsets and validates nothing else. [Discard] does not even check or store.
 package nullbroker
 
 import (
@@ -32,6 +32,17 @@ import (
 // another topic. Any other request closes the connection.
 func Serve(ctx context.Context, e env.Env, ln net.Listener, dir string) error {
 	b := &null{env: e, dir: dir, files: map[int32]*file{}}
+	return b.accept(ctx, ln)
+}
+
+// Discard is like [Serve] for Produce alone, and acknowledges each batch without looking at it.
+// Every broker must at least read a request and respond, so this is a limit for all of them.
+func Discard(ctx context.Context, e env.Env, ln net.Listener) error {
+	b := &null{env: e, discard: true}
+	return b.accept(ctx, ln)
+}
+
+func (b *null) accept(ctx context.Context, ln net.Listener) error {
 	defer b.close()
 	stop := context.AfterFunc(ctx, func() { _ = ln.Close() })
 	defer stop()
@@ -57,11 +68,12 @@ func Serve(ctx context.Context, e env.Env, ln net.Listener, dir string) error {
 var errUnknown = errors.New("unknown request")
 
 type null struct {
-	env   env.Env
-	dir   string
-	mu    sync.Mutex
-	topic string
-	files map[int32]*file
+	env     env.Env
+	dir     string
+	discard bool
+	mu      sync.Mutex
+	topic   string
+	files   map[int32]*file
 }
 
 // file holds the batches of one partition, concatenated.
@@ -213,7 +225,7 @@ func (b *null) handle(frame []byte, out *wire.Out) error {
 	switch {
 	case h.Key == 0 && h.Version == 7:
 		err = b.produce(&r, out)
-	case h.Key == 1 && h.Version == 11:
+	case h.Key == 1 && h.Version == 11 && !b.discard:
 		err = b.fetch(&r, out)
 	default:
 		err = fmt.Errorf("%w: key %d version %d", errUnknown, h.Key, h.Version)
@@ -234,18 +246,7 @@ func (b *null) produce(r *wire.Reader, out *wire.Out) error {
 	if !r.Ok() {
 		return r.Err()
 	}
-	if err := batch.Check(); err != nil {
-		return err
-	}
-	f, err := b.file(topic, partition)
-	if err != nil {
-		return err
-	}
-	f.mu.Lock()
-	pos := f.size.Load()
-	_, err = f.data.WriteAt(batch, pos)
-	f.size.Store(pos + int64(len(batch)))
-	f.mu.Unlock()
+	pos, err := b.store(topic, partition, batch)
 	if err != nil {
 		return err
 	}
@@ -255,6 +256,26 @@ func (b *null) produce(r *wire.Reader, out *wire.Out) error {
 	out.Buf = binary.BigEndian.AppendUint64(out.Buf, 0)
 	out.Buf = binary.BigEndian.AppendUint32(out.Buf, 0) // throttle time
 	return nil
+}
+
+// store checks and appends a batch, and returns its position.
+func (b *null) store(topic []byte, partition int32, batch record.Batch) (int64, error) {
+	if b.discard {
+		return 0, nil
+	}
+	if err := batch.Check(); err != nil {
+		return 0, err
+	}
+	f, err := b.file(topic, partition)
+	if err != nil {
+		return 0, err
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	pos := f.size.Load()
+	_, err = f.data.WriteAt(batch, pos)
+	f.size.Store(pos + int64(len(batch)))
+	return pos, err
 }
 
 // fetch treats offsets as file positions. If too few bytes follow a position, it reads

@@ -3,6 +3,7 @@ package topics
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -91,4 +92,52 @@ func ProduceAll(ctx context.Context, client *kgo.Client, n int, record func(i in
 		})
 	}
 	return errors.Join(client.Flush(ctx), failed)
+}
+
+// Fill recreates a topic and produces n records with franz-go's defaults. Their timestamps are 2 ms apart.
+func Fill(ctx context.Context, addr, topic string, partitions, n int, record func(at time.Time, i int) (key, value []byte)) error {
+	forever := "-1" // the timestamps are years old, so the retention check would delete the records
+	if err := Recreate(ctx, addr, topic, partitions, 1, map[string]*string{"retention.ms": &forever}); err != nil {
+		return err
+	}
+	client, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic), kgo.MaxBufferedRecords(100_000))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return ProduceAll(ctx, client, n, func(i int) *kgo.Record {
+		r := &kgo.Record{Timestamp: time.UnixMilli(1_700_000_000_000 + 2*int64(i))}
+		r.Key, r.Value = record(r.Timestamp, i)
+		return r
+	})
+}
+
+// Stream produces value with changing keys until ctx is done, and calls acked for each acknowledged record. The client has
+// franz-go's defaults, including acks=all and idempotence, but does not compress. If single is set, it waits for each record.
+func Stream(ctx context.Context, addr, topic string, value []byte, single bool, acked func()) error {
+	options := []kgo.Opt{kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression())}
+	if single {
+		options = append(options, kgo.MaxBufferedRecords(1), kgo.ProducerLinger(0))
+	}
+	client, err := kgo.NewClient(options...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	running, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	produced := func(_ *kgo.Record, err error) {
+		if err != nil {
+			fail(err)
+			return
+		}
+		acked()
+	}
+	for i := uint32(0); running.Err() == nil; i++ {
+		client.Produce(running, &kgo.Record{Key: binary.BigEndian.AppendUint32(nil, i), Value: value}, produced)
+	}
+	if ctx.Err() != nil {
+		return nil //nolint:nilerr // it was told to stop
+	}
+	return context.Cause(running)
 }

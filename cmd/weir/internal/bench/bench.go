@@ -138,7 +138,8 @@ func benchReport(c *cli.CLI) *cobra.Command {
 		Long: "Starts the three brokers, runs each workload on each in turn, and writes performance.md\n" +
 			"and performance.svg. Apache Kafka is run from the jars in the directory KAFKA_LIBS.\n" +
 			"An existing page keeps its last section, \"Other measurements\". With --only, it also\n" +
-			"keeps the rows that were not measured, and the chart is not changed.",
+			"keeps the rows that were not measured, and the chart is not changed. The page view\n" +
+			"rows build their programs, so they need Go and must be run in Weir's repository.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			program, err := os.Executable()
 			if err != nil {
@@ -161,7 +162,7 @@ func benchReport(c *cli.CLI) *cobra.Command {
 	f.StringVar(&reasons, "reasons", filepath.Join("bench", "missed.md"),
 		"file with the reasons for missed targets, under a heading for each row")
 	f.StringVar(&r.Dir, "data", "", "data directory (default: the system's temporary directory)")
-	f.StringArrayVar(&r.Only, "only", nil, "run only workloads whose name contains this; repeatable")
+	f.StringArrayVar(&r.Only, "only", nil, "run only workloads whose name contains this, where $ is its end; repeatable")
 	f.DurationVar(&r.Warm, "warm", 2*time.Second, "warm-up time before each round; tripled on a newly started broker")
 	f.DurationVar(&r.Duration, "for", 4*time.Second, "duration of a round, unless it reaches 1 GiB first")
 	f.IntVar(&r.Rounds, "rounds", 3, "rounds in which each broker is measured")
@@ -170,24 +171,31 @@ func benchReport(c *cli.CLI) *cobra.Command {
 
 func benchNull(c *cli.CLI) *cobra.Command {
 	var listen, dir string
+	var discard bool
 	cmd := &cobra.Command{
 		Use: "null", Short: "Run a baseline broker that only validates, appends and responds", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if dir == "" {
+			if dir == "" && !discard {
 				return cli.Usagef("--data: a data directory is required")
 			}
-			if err := os.MkdirAll(dir, 0o750); err != nil {
-				return err
+			if !discard {
+				if err := os.MkdirAll(dir, 0o750); err != nil {
+					return err
+				}
 			}
 			ln, err := new(net.ListenConfig).Listen(cmd.Context(), "tcp", listen)
 			if err != nil {
 				return err
 			}
 			c.Noticef("the null broker is ready on %s\n", ln.Addr())
+			if discard {
+				return nullbroker.Discard(cmd.Context(), env.Real(), ln)
+			}
 			return nullbroker.Serve(cmd.Context(), env.Real(), ln, dir)
 		},
 	}
 	cmd.Flags().StringVarP(&listen, "listen", "l", "127.0.0.1:0", "host:port for clients")
 	cmd.Flags().StringVarP(&dir, "data", "d", "", "data directory")
+	cmd.Flags().BoolVar(&discard, "discard", false, "only read produce requests and respond, without validating or storing")
 	return cmd
 }

@@ -9,6 +9,7 @@ import (
 const (
 	tableStart    = "| Workload |"
 	stealStart    = "Steal time was "
+	methodHeading = "## Method"
 	missedHeading = "## Missed targets"
 )
 
@@ -31,8 +32,8 @@ func (s section) find(prefix string) int {
 	return slices.IndexFunc(s, func(p string) bool { return strings.HasPrefix(p, prefix) })
 }
 
-// mergePage returns the page old with the results in the page fresh, which has only some workloads. It keeps the prose
-// of old, including the date.
+// mergePage returns the page old with the results in the page fresh, which has only some workloads. The sections in fresh
+// bring their prose, which describes how the new results were measured. Only the method keeps its own, with the date.
 func mergePage(old, fresh string) string {
 	all, news := parseSections(old), parseSections(fresh)
 	measured := func(name string) bool { return strings.Contains(fresh, "\n| "+name+" |") }
@@ -41,7 +42,7 @@ func mergePage(old, fresh string) string {
 	}
 	for _, s := range news {
 		if i := slices.IndexFunc(all, func(o section) bool { return o[0] == s[0] }); i >= 0 {
-			all[i] = all[i].merge(s)
+			all[i] = all[i].withProse(s).merge(s)
 			continue
 		}
 		end := slices.IndexFunc(all, func(o section) bool { return o[0] == missedHeading || o[0] == strings.TrimSpace(manualHeading) })
@@ -79,6 +80,19 @@ func (s section) withoutNotes(measured func(name string) bool) section {
 		}
 	}
 	return kept
+}
+
+// withProse replaces the prose with that of a fresh section with the same heading, if that has any.
+func (s section) withProse(fresh section) section {
+	isProse := func(p string) bool {
+		return !strings.HasPrefix(p, "#") && !strings.HasPrefix(p, tableStart) && !strings.HasPrefix(p, stealStart)
+	}
+	prose := slices.DeleteFunc(slices.Clone(fresh), func(p string) bool { return !isProse(p) })
+	if len(prose) == 0 || s[0] == methodHeading || s[0] == missedHeading {
+		return s
+	}
+	at := max(1, slices.IndexFunc(s, isProse))
+	return slices.Insert(slices.DeleteFunc(s, isProse), at, prose...)
 }
 
 // merge adds the results and the notes of a fresh section with the same heading.
