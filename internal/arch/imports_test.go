@@ -210,7 +210,7 @@ func importTable() map[string]Package {
 			"bench/internal/frames":       {},
 			"bench/internal/topics":       {MayImport: []string{"bench/process", "internal/benchclient"}},
 			"bench/internal/programs":     {MayImport: []string{"bench/process"}},
-			"bench/internal/pageviews":    {MayImport: []string{"bench/internal/topics", "registry/registrytest", "schema/avro", "streams", "streams/serde"}},
+			"bench/internal/pageviews":    {MayImport: []string{"bench/internal/topics", "registry/registrytest", "schema/avro", "streams/..."}},
 			"bench/disk":                  {},
 			"bench/drop":                  {},
 			"bench/process":               {},

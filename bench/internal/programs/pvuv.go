@@ -50,7 +50,8 @@ func accessLog(lines int) []byte {
 	for i := range lines {
 		at, visitor := time.UnixMilli(1_700_000_000_000+10*int64(i)).UTC(), random.IntN(100_000)
 		log = fmt.Appendf(log, "10.%d.%d.%d - - [%s] \"GET /articles/%d HTTP/1.1\" 200 %d \"-\" \"Mozilla/5.0\"\n",
-			visitor>>16, visitor>>8&255, visitor&255, at.Format("02/Jan/2006:15:04:05 -0700"), int(random.ExpFloat64()*100)%1000, random.IntN(40_000))
+			visitor>>16, visitor>>8&255, visitor&255, at.Format("02/Jan/2006:15:04:05 -0700"),
+			int(random.ExpFloat64()*100)%1000, random.IntN(40_000))
 	}
 	return log
 }

@@ -37,7 +37,8 @@ func TestPartialRunKeepsOtherRows(t *testing.T) {
 		"| a | 2 |\n|  | 3 |\n| ab | 4 |\n\n" +
 		"Steal time was 3% for \"a\" and 4.5% for \"ab\".\n\n## Missed targets\n\n**a.** Slow.\n\nVery.\n\n**ab.** Slow.\n" +
 		manualHeading + "\nText.\n"
-	const fresh = "# Performance" + table + "| a | 5 |\n\n## Method\n\nFriday.\n\n## One\n\nOther prose." + table + "| a | 6 |\n| c | 7 |\n\n" +
+	const fresh = "# Performance" + table + "| a | 5 |\n\n## Method\n\nFriday.\n\n## One\n\nOther prose." + table +
+		"| a | 6 |\n| c | 7 |\n\n" +
 		"## Two" + table + "| d | 8 |\n\n## Missed targets\n\n**d.** New.\n"
 	const want = "# Performance" + table + "| a | 5 |\n| b | 1 |\n\n## Method\n\nMonday.\n\n## One\n\nOther prose." + table +
 		"| a | 6 |\n| ab | 4 |\n| c | 7 |\n\n" +
