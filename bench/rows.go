@@ -52,6 +52,7 @@ func loadRow(name string, run func(context.Context, Load) (*Result, error), l Lo
 func produceRows() []*Row {
 	row := func(name string, l Load, metrics ...metric) *Row {
 		r := loadRow("produce "+name, Produce, l, metrics...)
+		l.Bytes = 4 * maxRoundBytes // it fills no page cache, and the usual limit would end its round too soon
 		r.runBaseline = onBroker(discard, Produce, l)
 		return r
 	}
