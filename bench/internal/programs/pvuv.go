@@ -43,12 +43,12 @@ func CountAccessLog(ctx context.Context, broker, dir string, lines int) (from, t
 	return from, to, checkTotal(&stdout, lines)
 }
 
-// accessLog returns lines in the combined format: 100 a second, by 100,000 visitors, of 1,000 pages of which a few are popular.
+// accessLog returns lines in the combined format: 10 a second, by 100,000 visitors, of 1,000 pages of which a few are popular.
 func accessLog(lines int) []byte {
 	random := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // the same lines each time
 	var log []byte
 	for i := range lines {
-		at, visitor := time.UnixMilli(1_700_000_000_000+10*int64(i)).UTC(), random.IntN(100_000)
+		at, visitor := time.UnixMilli(1_700_000_000_000+100*int64(i)).UTC(), random.IntN(100_000)
 		log = fmt.Appendf(log, "10.%d.%d.%d - - [%s] \"GET /articles/%d HTTP/1.1\" 200 %d \"-\" \"Mozilla/5.0\"\n",
 			visitor>>16, visitor>>8&255, visitor&255, at.Format("02/Jan/2006:15:04:05 -0700"),
 			int(random.ExpFloat64()*100)%1000, random.IntN(40_000))
