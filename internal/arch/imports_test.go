@@ -203,7 +203,9 @@ func importTable() map[string]Package {
 		map[string]Package{
 			"bench":                       {MayImport: []string{"bench/...", "internal/benchclient", "streams", "streams/serde"}},
 			"bench/idle":                  {MayImport: []string{"bench/process", "consumer"}},
-			"bench/carry":                 {MayImport: []string{"bench/process", "internal/rest"}},
+			"bench/carry":                 {MayImport: []string{"bench/internal/rig", "bench/process"}},
+			"bench/internal/rig":          {MayImport: []string{"bench/process", "internal/rest"}},
+			"bench/internal/tables":       {MayImport: []string{"bench/internal/rig", "bench/process", "internal/rest"}},
 			"bench/internal/page":         {Pure: true},
 			"internal/benchclient":        {},
 			"bench/internal/brokerconfig": {MayImport: []string{"internal/benchclient"}},

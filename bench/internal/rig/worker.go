@@ -1,9 +1,5 @@
-// Package carry implements the Connect benchmarks. It runs connectors on Weir's worker or on Kafka Connect, and measures
-// throughput and resource use.
-//
-// It was exported by accident and is not meant for use outside weir bench. Its exported names remain for compatibility,
-// and it gets no new API.
-package carry
+// Package rig runs a Connect worker and a PostgreSQL server for a benchmark, and measures a connector.
+package rig
 
 import (
 	"context"
@@ -25,8 +21,8 @@ import (
 	"github.com/weirstream/weir/internal/rest"
 )
 
-// Run configures one Connect benchmark: the worker to run and the broker to use.
-type Run struct {
+// Config configures one Connect benchmark: the worker to run and the broker to use.
+type Config struct {
 	Program string // path of the weir binary
 	Libs    string // directory of Apache Kafka's jars; if set, Kafka Connect runs instead
 	Broker  string
@@ -41,27 +37,28 @@ type Figures struct {
 	Resident int64 // the worker's resident memory at the end, in bytes
 }
 
-// worker is a running Connect worker process.
-type worker struct {
-	Run
+// Worker is a running Connect worker process.
+type Worker struct {
+	Config
 	*process.Process
+	Kafka *kadm.Client
 	url   string
-	kafka *kadm.Client
 }
 
-// withWorker starts a worker, calls f and stops the worker.
-func (r Run) withWorker(ctx context.Context, f func(*worker) (*Figures, error)) (figures *Figures, err error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(r.Broker), kgo.MaxBufferedRecords(100_000))
+// WithWorker starts a worker, calls f and stops the worker. If plugins is not empty, Kafka Connect loads the jars in that
+// directory as a plugin.
+func WithWorker(ctx context.Context, c Config, plugins string, f func(*Worker) (*Figures, error)) (figures *Figures, err error) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Broker), kgo.MaxBufferedRecords(100_000))
 	if err != nil {
 		return nil, err
 	}
-	w := &worker{Run: r, kafka: kadm.NewClient(client)}
+	w := &Worker{Config: c, Kafka: kadm.NewClient(client)}
 	defer client.Close()
-	if err := os.Mkdir(r.Dir, 0o750); err != nil {
+	if err := os.Mkdir(c.Dir, 0o750); err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, w.deleteTopics(ctx), os.RemoveAll(r.Dir)) }()
-	if err := w.start(ctx); err != nil {
+	defer func() { err = errors.Join(err, w.deleteTopics(ctx), os.RemoveAll(c.Dir)) }()
+	if err := w.start(ctx, plugins); err != nil {
 		return nil, err
 	}
 	defer w.Stop()
@@ -81,7 +78,7 @@ key.converter=org.apache.kafka.connect.storage.StringConverter
 value.converter=org.apache.kafka.connect.storage.StringConverter
 `
 
-func (w *worker) start(ctx context.Context) error {
+func (w *Worker) start(ctx context.Context, plugins string) error {
 	addr, err := process.FreeAddr()
 	if err != nil {
 		return err
@@ -89,6 +86,13 @@ func (w *worker) start(ctx context.Context) error {
 	w.url = "http://" + addr
 	file := filepath.Join(w.Dir, "worker.properties")
 	text := strings.NewReplacer("BROKER", w.Broker, "URL", w.url, "ID", w.ID).Replace(properties)
+	if plugins != "" {
+		path, err := w.linkPlugin(plugins)
+		if err != nil {
+			return err
+		}
+		text += "plugin.discovery=service_load\nplugin.path=" + path + "\n"
+	}
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return err
 	}
@@ -111,18 +115,46 @@ func (w *worker) start(ctx context.Context) error {
 	})
 }
 
+// linkPlugin returns a plugin.path with the jars as its only plugin. Kafka Connect would isolate the jars from each
+// other if the path were their own directory.
+func (w *Worker) linkPlugin(jars string) (string, error) {
+	jars, err := filepath.Abs(jars)
+	if err != nil {
+		return "", err
+	}
+	path := filepath.Join(w.Dir, "plugins")
+	if err := os.Mkdir(path, 0o750); err != nil {
+		return "", err
+	}
+	return path, os.Symlink(jars, filepath.Join(path, "plugin"))
+}
+
+// PeakMemory returns the highest resident memory of the worker so far, in bytes.
+func (w *Worker) PeakMemory() (int64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", w.PID()))
+	if err != nil {
+		return 0, err
+	}
+	_, peak, _ := strings.Cut(string(status), "VmHWM:")
+	var kb int64
+	if _, err := fmt.Sscan(peak, &kb); err != nil {
+		return 0, fmt.Errorf("read the worker's VmHWM: %w", err)
+	}
+	return kb << 10, nil
+}
+
 // deleteTopics deletes the run's topics.
-func (w *worker) deleteTopics(ctx context.Context) error {
-	topics, err := w.kafka.ListTopics(ctx)
+func (w *Worker) deleteTopics(ctx context.Context) error {
+	topics, err := w.Kafka.ListTopics(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = w.kafka.DeleteTopics(ctx, slices.DeleteFunc(topics.Names(), func(name string) bool { return !strings.HasPrefix(name, w.ID) })...)
+	_, err = w.Kafka.DeleteTopics(ctx, slices.DeleteFunc(topics.Names(), func(name string) bool { return !strings.HasPrefix(name, w.ID) })...)
 	return err
 }
 
 // request sends a REST request to the worker and returns the response body.
-func (w *worker) request(ctx context.Context, method, path string, body any) (string, error) {
+func (w *Worker) request(ctx context.Context, method, path string, body any) (string, error) {
 	client := rest.Client{URL: w.url, Name: "worker", Advice: "see its log"}
 	response, err := client.Stream(ctx, method, path, body)
 	if err != nil {
@@ -133,15 +165,17 @@ func (w *worker) request(ctx context.Context, method, path string, body any) (st
 	return string(text), err
 }
 
-// recordCount is the total number of records in a run, and how many of them are warm-up.
-type recordCount struct{ warm, all int64 }
+// Count is the total number of records in a run, and how many of them are warm-up.
+type Count struct{ Warm, All int64 }
 
-// runTimeout limits the duration of a run.
-const runTimeout = 5 * time.Minute
+const (
+	runTimeout   = 10 * time.Minute
+	pollInterval = 20 * time.Millisecond // polls use the cores that the worker needs
+)
 
-// runConnector runs a connector until it has copied all records. done returns the number copied so far.
-func (w *worker) runConnector(
-	ctx context.Context, config map[string]string, n recordCount, done func(context.Context) (int64, error),
+// RunConnector runs a connector until it has copied all records. done returns the number copied so far.
+func (w *Worker) RunConnector(
+	ctx context.Context, config map[string]string, n Count, done func(context.Context) (int64, error),
 ) (*Figures, error) {
 	config["tasks.max"] = "1"
 	if _, err := w.request(ctx, http.MethodPut, "/connectors/"+w.ID+"/config", config); err != nil {
@@ -155,19 +189,19 @@ func (w *worker) runConnector(
 		switch {
 		case err != nil:
 			status, _ := w.request(ctx, http.MethodGet, "/connectors/"+w.ID+"/status", nil)
-			return nil, fmt.Errorf("copied only %d of %d records: %w; %s; %s", at, n.all, err, status, w.Said())
-		case startCount == 0 && at >= n.all:
+			return nil, fmt.Errorf("copied only %d of %d records: %w; %s; %s", at, n.All, err, status, w.Said())
+		case startCount == 0 && at >= n.All:
 			return nil, errors.New("the connector finished during the warm-up: use more records")
-		case startCount == 0 && at >= n.warm:
+		case startCount == 0 && at >= n.Warm:
 			if f.From, err = process.Mark(w.PID()); err != nil {
 				return nil, err
 			}
 			startCount = at
-		case at >= n.all:
+		case at >= n.All:
 			if f.To, err = process.Mark(w.PID()); err != nil {
 				return nil, err
 			}
-			f.Records = n.all - startCount
+			f.Records = n.All - startCount
 			f.Resident, err = process.Resident(w.PID())
 			return f, err
 		}
@@ -175,14 +209,14 @@ func (w *worker) runConnector(
 		case <-w.Done():
 			return nil, fmt.Errorf("the worker exited: %s", w.Said())
 		case <-limited.Done(): // the next call to done returns the error
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// fill creates a topic with four partitions and writes n records to it.
-func (w *worker) fill(ctx context.Context, topic string, n int64, value func(i int64) []byte) error {
-	if _, err := w.kafka.CreateTopic(ctx, 4, 1, nil, topic); err != nil {
+// Fill creates a topic and writes n records to it.
+func (w *Worker) Fill(ctx context.Context, topic string, partitions int32, n int64, value func(i int64) []byte) error {
+	if _, err := w.Kafka.CreateTopic(ctx, partitions, 1, nil, topic); err != nil {
 		return err
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(w.Broker), kgo.DefaultProduceTopic(topic), kgo.MaxBufferedRecords(100_000))
