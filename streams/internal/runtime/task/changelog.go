@@ -129,6 +129,7 @@ func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte
 	c.t.dirty = true
 	o := &c.out
 	*o = processor.Outgoing{Topic: c.s.topic, Partition: c.t.id.Partition, Key: key, Value: value, Timestamp: timestamp}
+	defer func() { o.Key, o.Value = nil, nil }() // value would keep all entries of the store's last commit in memory
 	if timestamp >= 0 {
 		return send(o)
 	}

@@ -3,8 +3,10 @@ package task
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
+	"weak"
 
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -64,4 +66,32 @@ func TestManyFailuresRequestACommit(t *testing.T) {
 	if !r.CommitRequested() {
 		t.Error("no commit is requested")
 	}
+}
+
+// weakCollector refers weakly to the value of the last changelog record.
+type weakCollector struct{ value weak.Pointer[byte] }
+
+func (c *weakCollector) Send(o *processor.Outgoing) error {
+	if strings.HasSuffix(o.Topic, "-changelog") {
+		c.value = weak.Make(&o.Value[0])
+	}
+	return nil
+}
+
+// A logged value points into the store's entry, which is linked to all other entries of its commit.
+func TestIdleTaskDoesNotRetainItsLastChange(t *testing.T) {
+	logged := &weakCollector{}
+	r := newFixture(t, func(r *fixture) { r.o.Collector = logged })
+	r.put(t, "in", 0, "a", 10)
+	r.drain(t)
+	must(t, r.Flush())
+	if logged.value.Value() == nil {
+		t.Fatal("nothing was logged")
+	}
+	must(t, r.Applied(nil))
+	runtime.GC()
+	if logged.value.Value() != nil {
+		t.Error("the value is still in memory after the commit")
+	}
+	must(t, r.Close())
 }
