@@ -77,7 +77,8 @@ type Batch struct {
 	More bool
 	// Behind means that the source has a backlog, so that the next Read returns without waiting for new data. The worker
 	// may then call Read while it sends this batch, and commit several batches in one transaction. It never calls two
-	// methods of a source at once.
+	// methods of a source at once. If the transaction is aborted, the source is reopened at its committed positions, so a
+	// source that could not read the records again must not set Behind.
 	Behind bool
 }
 

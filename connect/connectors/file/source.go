@@ -28,7 +28,7 @@ func Source(files env.FS, dirs []string) plugin.Connector {
 			{Name: "topic", Required: true, Importance: plugin.High, Doc: "Topic for the lines."},
 			{
 				Name: "batch.size", Type: plugin.Whole, Default: "2000", Min: new(int64(1)), Importance: plugin.Low,
-				Doc: "Maximum number of lines in one batch.",
+				Doc: "Maximum number of lines in one transaction.",
 			},
 		},
 		Source: func(_ context.Context, t plugin.Task) (plugin.Source, error) {
@@ -66,7 +66,6 @@ type source struct {
 	sent   mark     // after the last line that Read returned
 	buffer []byte   // the bytes between sent and read
 	read   mark
-	unread bool // the file had bytes after read
 	// adopted means that the position came without a fingerprint and has to be stored with one.
 	adopted bool
 	// rotated means that another file now has the name, and drained that this one was since read to its end.
@@ -157,7 +156,7 @@ func (s *source) fill() (bool, error) {
 		return false, err
 	}
 	want := int(min(chunk, max(0, size-s.read.end)))
-	s.buffer, s.unread = slices.Grow(s.buffer, want), size-s.read.end > chunk
+	s.buffer = slices.Grow(s.buffer, want)
 	data := s.buffer[len(s.buffer):][:want]
 	n, err := io.ReadFull(io.NewSectionReader(s.file, s.read.end, chunk), data)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -230,10 +229,8 @@ func (s *source) nextBatch() (plugin.Batch, error) {
 		s.warn("the file ends with an empty line, which is sent as a record like any other line", s.sent.end+int64(end))
 	}
 	s.sent, s.buffer, s.adopted = s.sent.after(s.buffer[:end]), s.buffer[end:], false
-	return plugin.Batch{
-		Records: s.records(text), Positions: []plugin.Position{{Partition: s.partition, Offset: s.sent.offset()}},
-		Behind: s.unread || enc.lineLength(s.buffer) > 0,
-	}, nil
+	// Behind is not set, because a file that is rotated meanwhile could not be read again after an abort.
+	return plugin.Batch{Records: s.records(text), Positions: []plugin.Position{{Partition: s.partition, Offset: s.sent.offset()}}}, nil
 }
 
 func (s *source) records(text string) []*plugin.Record {
