@@ -192,3 +192,14 @@ func TestBulkKeepsTheOrderOfChanges(t *testing.T) {
 		mustWrite(slices.Concat(run(int64(1)), deletion(1), run(int64(2)), deletion(2))...)
 	equal(t, db.rows("SELECT * FROM t WHERE id < 3 ORDER BY id"), "id=0 v=2", "id=1 v=<nil>")
 }
+
+// TestBulkKeepsNullsWithoutArrayNulls uses the setting that makes PostgreSQL read NULL in an array as a string.
+func TestBulkKeepsNullsWithoutArrayNulls(t *testing.T) {
+	t.Parallel()
+	db := open(t, "postgresql")
+	db.run("ALTER DATABASE "+db.name+" SET array_nulls = off", "CREATE TABLE t (id int PRIMARY KEY, v text)")
+	if failed := db.bulkSink("upsert").deliver(bulkRecords()...); len(failed) > 0 {
+		t.Fatalf("%d records failed", len(failed))
+	}
+	equal(t, db.rows("SELECT count(v) FROM t"), "count=0")
+}

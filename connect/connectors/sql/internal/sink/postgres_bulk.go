@@ -35,9 +35,11 @@ type bulkState struct {
 // a view, a foreign table, a rule, row security, a trigger, or a default or check that may read the table. Foreign keys and
 // deferrable constraints are triggers too. Only the immediate check of a key into another table is harmless. Other
 // constraints are checked row by row in any case. Above READ COMMITTED the query could miss a recent change.
+// Without array_nulls, a null in an array parameter would be stored as the string NULL.
 const obstaclesQuery = `WITH RECURSIVE tree(id) AS (
 		SELECT to_regclass($1)::oid UNION ALL SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = id)
-	SELECT current_setting('transaction_isolation') <> 'read committed' OR EXISTS (SELECT FROM tree WHERE
+	SELECT current_setting('transaction_isolation') <> 'read committed' OR current_setting('array_nulls') = 'off'
+	OR EXISTS (SELECT FROM tree WHERE
 		(SELECT relkind NOT IN ('r', 'p') OR relhasrules OR relrowsecurity FROM pg_class WHERE oid = id) IS NOT FALSE
 		OR (SELECT bool_or(tgdeferrable OR tgfoid NOT IN ('"RI_FKey_check_ins"'::regproc, '"RI_FKey_check_upd"'::regproc))
 			FROM pg_trigger WHERE tgrelid = id)
