@@ -32,3 +32,15 @@ func TestSchemalessNumbersKeepEveryDigit(t *testing.T) {
 		}
 	}
 }
+
+func TestScaleOfADecimalIsBounded(t *testing.T) {
+	t.Parallel()
+	for scale, valid := range map[string]bool{"16383": true, "-1000": true, "2000000000": false, "-9223372036854775808": false} {
+		text := []byte(`{"schema":{"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"` + scale +
+			`"}},"payload":"AQ=="}`)
+		_, template, plain := readPlainly(Codec{}, text)
+		if _, fast := template.Read(text); plain != valid || fast != valid {
+			t.Errorf("scale %s: read %v, by the template %v; want %v", scale, plain, fast, valid)
+		}
+	}
+}

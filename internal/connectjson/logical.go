@@ -71,10 +71,16 @@ func PaddedTwosComplement(n *big.Int, size int) []byte {
 	return raw
 }
 
+// maxScale bounds the scale of a schema, so that a short record cannot expand into a huge number.
+const maxScale = 1 << 17
+
 func decimalOf(s *data.Schema, raw []byte) (data.Decimal, error) {
 	scale, err := strconv.Atoi(s.Params[data.ScaleParam])
 	if err != nil || len(raw) == 0 {
 		return data.Decimal{}, fmt.Errorf("%d bytes with scale %q are not a decimal", len(raw), s.Params[data.ScaleParam])
+	}
+	if scale < -maxScale || scale > maxScale {
+		return data.Decimal{}, fmt.Errorf("the scale %d of a decimal is beyond the limit of %d", scale, maxScale)
 	}
 	return DecimalOf(raw, scale), nil
 }
