@@ -67,6 +67,24 @@ func TestCountDecodesTheValuesOfAnInputTopic(t *testing.T) {
 	}
 }
 
+func TestCountTakesEachTimestampFromItsOwnValue(t *testing.T) {
+	b := streams.NewBuilder()
+	timeOf := func(v string) time.Time { return time.UnixMilli(int64(v[0])) }
+	in := streams.From(b, "in", str, serde.String(), streams.TimestampFromValue(timeOf))
+	streams.GroupByKey(in).Count().ToStream().To("out", str, serde.Int64())
+	d, reused := pipeValues(t, b), []byte{0}
+	for range 2 {
+		reused[0]++
+		if err := d.PipeMessage(streams.Message{Topic: "in", Key: []byte("k"), Value: reused}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	out, err := streamstest.Output(d, "out", str, serde.Int64()).Drain()
+	if err != nil || len(out) != 2 || out[1].Timestamp != 2 {
+		t.Errorf("counts %v, %v; want the second at time 2", out, err)
+	}
+}
+
 // pipeValues runs a topology over records of the topic "in" that have the same key and timestamp.
 func pipeValues(t *testing.T, b *streams.Builder, values ...[]byte) *streamstest.Driver {
 	t.Helper()

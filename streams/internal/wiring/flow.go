@@ -89,7 +89,8 @@ func Feed[K, V any](src *Source, out *Flow[K, V], key serde.Serde[K], value serd
 		}
 		keys := op.NewDecoder(op.ForKeys(key))
 		// Values that nobody reads are decoded only to find bad records. The application's own topics have none, and any bytes are a string.
-		if !out.valuesRead && (src.Internal || any(value) == any(serde.String())) {
+		// A value that was decoded for its timestamp must be taken from the decoder, or it could be used for the next message.
+		if !out.valuesRead && src.valueTime == nil && (src.Internal || any(value) == any(serde.String())) {
 			return op.SourceOf(src.Name, keys, nil, next), nil
 		}
 		return op.SourceOf(src.Name, keys, values(a), next), nil
