@@ -53,7 +53,8 @@ type Config struct {
 	// partitions that were added after the application first ran.
 	ResetToEnd bool
 	// SessionTimeout is how long the group waits for an unresponsive worker (session.timeout.ms). An instance that restarts
-	// within this time with the same StateDir gets its tasks back immediately. The default is 45 s.
+	// within this time with the same StateDir gets its tasks back immediately. If it restarts with fewer Workers, the tasks of
+	// the missing ones wait for this time. The default is 45 s.
 	SessionTimeout time.Duration
 	// LeaveOnStop leaves the group on a graceful stop, so that other instances take over immediately. Otherwise the tasks
 	// wait up to SessionTimeout for the instance to restart.
