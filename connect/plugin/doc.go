@@ -36,6 +36,7 @@
 //	}
 //	s.Close()
 //
-// A task's methods are never called concurrently. After a failure of the external system the worker closes the task,
-// and creates a new one when it retries.
+// A task's methods are never called concurrently, but its converters and transforms may work on the next batch during
+// Write, so a sink must not modify the schemas, maps and structs that records share. After a failure of the external
+// system the worker closes the task, and creates a new one when it retries.
 package plugin

@@ -64,7 +64,9 @@ type Sink struct {
 	committedLogs map[plugin.Place]string // log ids of the group's committed offsets
 	outdated      map[plugin.Place]int64  // offsets in the target that belong to a deleted topic
 
-	records []plugin.Record // reused for each batch
+	ahead      *sinkBatch      // decoded while the batch before it is written; nil if there is none
+	spare      []plugin.Record // of a finished batch, for reuse
+	blockLimit time.Duration   // replaces maxBlock in tests
 }
 
 // item is a fetched record and its decoded form. record is nil for a control record, and for one that was dropped or has
@@ -121,25 +123,28 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 	watcher.Go(func() { s.watchTopics(reading) })
 	defer func() {
 		stopPolling(nil)
+		s.takeAhead()
 		s.leave(context.WithoutCancel(ctx))
 		watcher.Wait()
 	}()
 	started()
-	for {
-		fetches := s.cl.PollRecords(reading, s.MaxPollRecords)
+	for p := (pace{limit: cmp.Or(s.blockLimit, maxBlock)}); ; {
+		b := s.nextBatch(reading, &p)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err := cmp.Or(context.Cause(reading), fetchError(fetches)); err != nil {
+		if err := cmp.Or(context.Cause(reading), fetchError(b.fetches)); err != nil {
 			return err
 		}
-		if err := s.verify(ctx, fetches); err != nil {
+		if err := s.verify(ctx, b.fetches); err != nil {
 			return err
 		}
-		if err := s.process(ctx, fetches); err != nil {
+		if err := s.process(ctx, reading, b, &p); err != nil {
 			return err
 		}
-		s.cl.AllowRebalance()
+		if s.ahead == nil { // otherwise the task must keep the partitions of that batch
+			s.cl.AllowRebalance()
+		}
 	}
 }
 
@@ -164,56 +169,29 @@ func withGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) 
 	}
 }
 
-// process writes fetched records to the target, and commits their offsets.
-func (s *Sink) process(ctx context.Context, fetches kgo.Fetches) error {
-	if fetches.NumRecords() == 0 {
+// process writes a batch to the target, and commits its offsets. Meanwhile the next batch may be decoded, under reading.
+func (s *Sink) process(ctx, reading context.Context, b *sinkBatch, p *pace) error {
+	if len(b.items) == 0 {
 		return nil // the fetches hold only errors
 	}
-	items, deadLetters, err := s.decodeAll(ctx, fetches)
-	defer clear(s.records) // release the keys and values, which can be large
-	s.Counts.Read.Add(int64(len(items)))
+	defer s.release(b)
+	deadLetters, err := s.decodeAll(ctx, b)
+	s.Counts.Read.Add(int64(b.decoded))
 	if err != nil {
 		return err
+	}
+	if b.bytes <= maxAheadBytes && p.allowsAhead(time.Now()) {
+		s.startAhead(reading)
 	}
 	if err := s.sendDeadLetters(ctx, deadLetters); err != nil {
 		return err
 	}
-	if len(items) > 0 {
-		if err := s.deliver(ctx, items); err != nil {
-			return err
-		}
+	if err := s.deliver(ctx, b.items); err != nil {
+		return err
 	}
-	return s.commit(ctx, items)
-}
-
-// decodeAll decodes fetched records, and applies the error policy to those that fail.
-func (s *Sink) decodeAll(ctx context.Context, fetches kgo.Fetches) (items []item, deadLetters []*kgo.Record, err error) {
-	n := fetches.NumRecords()
-	if cap(s.records) < n {
-		s.records = make([]plugin.Record, n)
-	}
-	s.records, items = s.records[:n], make([]item, 0, n)
-	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
-		for _, r := range p.Records {
-			if err != nil {
-				return
-			}
-			if r.Attrs.IsControl() {
-				items = append(items, item{from: r})
-				continue
-			}
-			to, bad := s.decode(ctx, s.original(r), &s.records[len(items)])
-			if bad != nil {
-				bad.origin, bad.record = origin(r), r
-				var deadLetter *kgo.Record
-				if deadLetter, err = s.handleFailure(bad); deadLetter != nil {
-					deadLetters = append(deadLetters, deadLetter)
-				}
-			}
-			items = append(items, item{from: r, record: to})
-		}
-	})
-	return items, deadLetters, err
+	err = s.commit(ctx, b.items)
+	p.finish(time.Now())
+	return err
 }
 
 // original returns a record from this sink's retry topic as it was first consumed, and any other record unchanged.
@@ -386,9 +364,6 @@ func (s *Sink) sendInTransaction(ctx context.Context, deadLetters []*kgo.Record)
 func (s *Sink) commit(taskCtx context.Context, items []item) error {
 	ctx, cancel := withGracePeriod(taskCtx)
 	defer cancel()
-	if len(items) == 0 {
-		return nil
-	}
 	spans := s.spans(items)
 	offsets := make([]kafka.Offset, len(spans))
 	for i, span := range spans {
@@ -404,6 +379,9 @@ func (s *Sink) commit(taskCtx context.Context, items []item) error {
 		return err
 	}
 	s.Logger.Debug("a rebalance interrupted the commit; the uncommitted records are redelivered")
+	if ahead := s.takeAhead(); ahead != nil {
+		items = slices.Concat(items, ahead.items)
+	}
 	s.rewind(items)
 	if err := s.producer.Abort(ctx); err != nil {
 		return err

@@ -1,0 +1,131 @@
+package task
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// maxBlock is about how long a sink delays a rebalance in order to decode ahead.
+const maxBlock = time.Second
+
+// sinkBatch is the result of one poll.
+type sinkBatch struct {
+	fetches kgo.Fetches
+	items   []item
+	bytes   int
+	records []plugin.Record // storage for the decoded items
+
+	decoded int      // number of items that have been decoded or have failed
+	failed  *failure // of the last of those, until the error policy has seen it
+
+	done     chan struct{} // closed when decoding ahead has ended
+	panicked error         // while decoding ahead
+}
+
+// pace decides whether there is time to decode ahead. Rebalances stay blocked from a poll until the task holds no
+// uncommitted batch, so a slow sink must take one batch at a time, or max.poll.records would not bound that time.
+type pace struct {
+	limit   time.Duration
+	blocked time.Time     // since when rebalances are blocked
+	began   time.Time     // of the current batch
+	took    time.Duration // by the previous batch; 0 if there is none
+}
+
+func (p *pace) finish(now time.Time) { p.took = now.Sub(p.began) }
+
+// allowsAhead reports whether the current batch and another one are expected to end within the limit.
+func (p *pace) allowsAhead(now time.Time) bool {
+	return p.took > 0 && now.Sub(p.blocked)+2*p.took < p.limit
+}
+
+// nextBatch returns the batch that was polled ahead, or else waits for one.
+func (s *Sink) nextBatch(ctx context.Context, p *pace) *sinkBatch {
+	p.began = time.Now()
+	if b := s.takeAhead(); b != nil {
+		return b
+	}
+	fetches := s.cl.PollRecords(ctx, s.MaxPollRecords)
+	p.began = time.Now()
+	p.blocked = p.began
+	return s.newBatch(fetches)
+}
+
+func (s *Sink) newBatch(fetches kgo.Fetches) *sinkBatch {
+	n := fetches.NumRecords()
+	b := &sinkBatch{fetches: fetches, items: make([]item, 0, n)}
+	for r := range fetches.RecordsAll() {
+		b.items = append(b.items, item{from: r})
+		b.bytes += kafka.Size(r)
+	}
+	if cap(s.spare) < n {
+		s.spare = make([]plugin.Record, n)
+	}
+	b.records, s.spare = s.spare[:n], nil
+	return b
+}
+
+func (s *Sink) release(b *sinkBatch) {
+	clear(b.records) // the keys and values can be large
+	s.spare = b.records
+}
+
+// startAhead polls the records that the client has already fetched, and decodes them on another goroutine. The converters
+// and transforms belong to that goroutine until [Sink.takeAhead]. Whatever has an effect, such as a fetch error or the
+// error policy, waits until the batch has its turn.
+func (s *Sink) startAhead(ctx context.Context) {
+	fetches := s.cl.PollRecords(nil, s.MaxPollRecords) //nolint:staticcheck,contextcheck // a nil context makes the call non-blocking
+	if len(fetches) == 0 {
+		return
+	}
+	b := s.newBatch(fetches)
+	s.ahead, b.done = b, make(chan struct{})
+	go func() {
+		defer close(b.done)
+		defer recoverAs(&b.panicked)
+		s.decodeUntilFailure(ctx, b)
+	}()
+}
+
+// takeAhead waits until nothing is being decoded, and returns the batch that was polled ahead, or nil.
+func (s *Sink) takeAhead() *sinkBatch {
+	b := s.ahead
+	if s.ahead = nil; b != nil {
+		<-b.done
+	}
+	return b
+}
+
+// decodeUntilFailure continues to decode a batch. It stops at a failure, since the error policy may end the task there.
+func (s *Sink) decodeUntilFailure(ctx context.Context, b *sinkBatch) {
+	for ; b.failed == nil && b.decoded < len(b.items); b.decoded++ {
+		it := &b.items[b.decoded]
+		if it.from.Attrs.IsControl() {
+			continue
+		}
+		if it.record, b.failed = s.decode(ctx, s.original(it.from), &b.records[b.decoded]); b.failed != nil {
+			b.failed.origin, b.failed.record = origin(it.from), it.from
+		}
+	}
+}
+
+// decodeAll decodes the rest of a batch, and applies the error policy to the records that fail.
+func (s *Sink) decodeAll(ctx context.Context, b *sinkBatch) (deadLetters []*kgo.Record, err error) {
+	if b.panicked != nil {
+		return nil, b.panicked
+	}
+	for s.decodeUntilFailure(ctx, b); b.failed != nil; s.decodeUntilFailure(ctx, b) {
+		deadLetter, err := s.handleFailure(b.failed)
+		if err != nil {
+			return nil, err
+		}
+		if b.failed = nil; deadLetter != nil {
+			deadLetters = append(deadLetters, deadLetter)
+		}
+	}
+	return deadLetters, nil
+}
