@@ -206,6 +206,29 @@ func TestSinkRewindsTheBatchAhead(t *testing.T) {
 	a.expectDeadLetters(t, "b")
 }
 
+// A poll ahead must not wait for a rebalance, which in turn waits for the task.
+func TestSinkDecodesAheadWhileARebalanceWaits(t *testing.T) {
+	t.Parallel()
+	a := newAheadTest(t)
+	blocked := make(chan struct{}, 100)
+	a.Options = []kgo.Opt{kgo.OnPartitionsCallbackBlocked(func(context.Context, *kgo.Client) { blocked <- struct{}{} })}
+	a.onWrite = func(value string) error {
+		if value != "b" {
+			return nil
+		}
+		a.Sink.cl.ForceRebalance()
+		select {
+		case <-blocked:
+			return nil
+		case <-time.After(10 * time.Second):
+			return errors.New("no rebalance waits")
+		}
+	}
+	if err := a.run(t, "abcde", "abcde", 5); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestPace(t *testing.T) {
 	for _, c := range []struct {
 		blocked, took time.Duration
