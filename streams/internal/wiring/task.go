@@ -44,6 +44,10 @@ type task struct {
 	sources  map[string]*taskSource // by full topic name
 	patterns []patternSource        // for topics that are not in sources yet
 	closers  []func() error         // close the user processors, in initialization order
+
+	// The last result of sourceOf, which is called twice for each record.
+	lastTopic  string
+	lastSource *taskSource
 }
 
 // patternSource is a source that subscribes by pattern.
@@ -104,7 +108,11 @@ func (t *task) Process(m *processor.Message) (err error) {
 }
 
 func (t *task) sourceOf(m *processor.Message) (*taskSource, error) {
+	if t.lastSource != nil && m.Topic == t.lastTopic {
+		return t.lastSource, nil
+	}
 	if in, ok := t.sources[m.Topic]; ok {
+		t.lastTopic, t.lastSource = m.Topic, in
 		return in, nil
 	}
 	i := slices.IndexFunc(t.patterns, func(c patternSource) bool { return c.pattern.Match(m.Topic) })
