@@ -29,7 +29,9 @@ type Config struct {
 	// later. State without a changelog is always kept. The default is 10 minutes; a negative value disables cleanup.
 	StateCleanupDelay time.Duration
 	// CommitInterval is the time between commits (commit.interval.ms). It bounds how long results are delayed and, with
-	// AtLeastOnce, how much is reprocessed after a crash. The default is 30 s, or 100 ms with ExactlyOnceV2.
+	// AtLeastOnce, how much is reprocessed after a crash. The default is 30 s, or 100 ms with ExactlyOnceV2. While a
+	// worker is behind its inputs, the default of 100 ms stretches to at most 1 s, or a tenth of TransactionTimeout if that
+	// is less. An interval that is set never stretches.
 	CommitInterval time.Duration
 	// CacheBytes limits the uncommitted store changes that all workers together keep in memory; reaching it triggers an
 	// early commit. The default is 10 MiB; a negative value commits after every change.

@@ -80,18 +80,25 @@ type App struct {
 	workers      []*runtime.Worker
 
 	metrics metrics
+
+	backlogInterval time.Duration // see runtime.WorkerOptions
 }
 
 // New implements streams.NewApp.
 func New(topology task.Program, cfg Config) (*App, error) {
+	configured := cfg.CommitInterval != 0
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	return &App{
+	a := &App{
 		topology: topology, config: cfg, log: cfg.Logger.With(slog.String("application", cfg.ApplicationID)),
 		ready: make(chan struct{}), changed: make(chan struct{}, 1), topicsChanged: make(chan struct{}, 1),
-	}, nil
+	}
+	if cfg.Guarantee == ExactlyOnceV2 && !configured {
+		a.backlogInterval = min(time.Second, cfg.TransactionTimeout/10) // the transaction may be open all that time
+	}
+	return a, nil
 }
 
 // Run implements streams.App.Run.
@@ -229,7 +236,8 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *ru
 				TransactionalID: transactions, TransactionTimeout: c.TransactionTimeout,
 			}, r)
 		}),
-		CommitInterval: c.CommitInterval, CacheBytes: max(1, c.CacheBytes/c.Workers), RestoreBytes: c.RestoreBytes / c.Workers,
+		CommitInterval: c.CommitInterval, BacklogInterval: a.backlogInterval,
+		CacheBytes: max(1, c.CacheBytes/c.Workers), RestoreBytes: c.RestoreBytes / c.Workers,
 		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout, TransactionTimeout: timeout,
 		ResetToEnd: c.ResetToEnd, Leave: c.LeaveOnStop, AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,
 		Counters:    a.metrics.counter,

@@ -97,6 +97,28 @@ func TestCommitIntervalsFollowTheGuarantee(t *testing.T) {
 	}
 }
 
+func TestOnlyTheDefaultCommitIntervalStretches(t *testing.T) {
+	for name, c := range map[string]struct {
+		config Config
+		want   time.Duration
+	}{
+		"default":       {Config{Guarantee: ExactlyOnceV2}, time.Second},
+		"configured":    {Config{Guarantee: ExactlyOnceV2, CommitInterval: 100 * time.Millisecond}, 0},
+		"short timeout": {Config{Guarantee: ExactlyOnceV2, TransactionTimeout: 2 * time.Second}, 200 * time.Millisecond},
+		"long timeout":  {Config{Guarantee: ExactlyOnceV2, TransactionTimeout: time.Minute}, time.Second},
+		"at least once": {Config{}, 0},
+	} {
+		c.config.ApplicationID, c.config.Brokers, c.config.StateDir = "app", []string{"127.0.0.1:1"}, t.TempDir()
+		app, err := New(minimalProgram(t), c.config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if app.backlogInterval != c.want {
+			t.Errorf("%s: the interval in a backlog is %s, want %s", name, app.backlogInterval, c.want)
+		}
+	}
+}
+
 func TestDefaultStateDirFollowsXDG(t *testing.T) {
 	good := Config{ApplicationID: "app", Brokers: []string{"127.0.0.1:1"}}
 	t.Setenv("HOME", "/home/somebody")

@@ -3,8 +3,6 @@ package runtime
 import (
 	"context"
 	"log/slog"
-	"slices"
-	"time"
 
 	"github.com/weirstream/weir/streams/internal/runtime/barrier"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
@@ -32,12 +30,4 @@ func (w *Worker) awaitTables(ctx context.Context) {
 		}
 		w.busy = b.Step(ctx, w.kafka, tasks, w.o.Setup.Partitions) || w.busy
 	}
-}
-
-// commitInterval returns the time from the last commit to the next.
-func (w *Worker) commitInterval() time.Duration {
-	if len(w.barriers) > 0 && slices.ContainsFunc(w.order, func(s *slot) bool { return s.state == running && s.task.CommitAwaited() }) {
-		return min(w.o.CommitInterval, barrier.CommitInterval)
-	}
-	return w.o.CommitInterval
 }

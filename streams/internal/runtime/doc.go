@@ -18,7 +18,7 @@
 //
 // A worker cannot commit while it processes a record or flushes, and either may be slow. So tasks run in short time
 // slices (process.go), a slow flush or a timeout shrinks the next commits (limiter.go), and the Log opens a transaction as
-// late as it can.
+// late as it can. A worker that is behind its inputs may commit less often (interval.go).
 //
 // A task that joins a stream with an implicitly repartitioned table waits for rows that are still upstream (package barrier).
 //

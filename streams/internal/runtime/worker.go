@@ -42,6 +42,7 @@ type WorkerOptions struct {
 	BeforeCommit  func(ctx context.Context, tasks []TaskID) error // an error fails the commit; may be nil
 
 	CommitInterval     time.Duration
+	BacklogInterval    time.Duration // the commit interval while the worker is behind its inputs, if longer; optional
 	TransactionTimeout time.Duration // 0 without transactions
 	CacheBytes         int           // total pending changes that trigger an early commit
 	RestoreBytes       int           // limit on restored data that is not checkpointed yet

@@ -67,6 +67,20 @@ func (t *Task) NeedsCommit() bool {
 	return false
 }
 
+// Backlog returns the number of offsets that the task has yet to process, as far as it knows. It returns 0 if the task is
+// not working on them: if it waits for a retry, or has done nothing since the last commit.
+func (t *Task) Backlog() (offsets int64) {
+	if _, waits := t.RetryAt(); waits || !t.dirty {
+		return 0
+	}
+	for _, q := range t.queues {
+		if p := q.position(); p >= 0 {
+			offsets += max(0, q.end-p)
+		}
+	}
+	return offsets
+}
+
 // Offsets returns the offsets to commit. For each partition that advanced since the last commit, it returns the offset
 // of the first unprocessed message, with the partition time and processor metadata in Kafka Streams' format.
 //

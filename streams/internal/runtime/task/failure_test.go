@@ -394,3 +394,25 @@ func TestRefusedResultLacksOnlyItsInput(t *testing.T) {
 		t.Errorf("dead letter %+v", l)
 	}
 }
+
+func TestBacklogCountsOnlyWhileTheTaskWorksOnIt(t *testing.T) {
+	r := newFixture(t, nil)
+	want := func(offsets int64, when string) {
+		t.Helper()
+		if got := r.Backlog(); got != offsets {
+			t.Errorf("%s the backlog is %d, want %d", when, got, offsets)
+		}
+	}
+	r.put(t, "in", 0, "a", 1)
+	r.SetEnd(TopicPartition{Topic: "in"}, 1, 5000)
+	want(0, "before the first record")
+	r.drain(t)
+	want(4999, "after it")
+	r.retryAt = r.now.Add(time.Second)
+	want(0, "during a backoff")
+	r.now = r.retryAt
+	want(4999, "after the backoff")
+	must(t, r.Flush())
+	must(t, r.Applied(nil))
+	want(0, "after a commit")
+}
