@@ -180,7 +180,7 @@ func (s *Sink) process(ctx, reading context.Context, b *sinkBatch, p *pace) erro
 	if err != nil {
 		return err
 	}
-	if b.bytes <= maxAheadBytes && p.allowsAhead(time.Now()) {
+	if b.bytes <= maxAheadBytes && p.allowsAhead(time.Now(), len(b.items)) {
 		s.startAhead(reading)
 	}
 	if err := s.sendDeadLetters(ctx, deadLetters); err != nil {
@@ -190,7 +190,7 @@ func (s *Sink) process(ctx, reading context.Context, b *sinkBatch, p *pace) erro
 		return err
 	}
 	err = s.commit(ctx, b.items)
-	p.finish(time.Now())
+	p.finish(time.Now(), len(b.items))
 	return err
 }
 

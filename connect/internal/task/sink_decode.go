@@ -34,13 +34,19 @@ type pace struct {
 	blocked time.Time     // since when rebalances are blocked
 	began   time.Time     // of the current batch
 	took    time.Duration // by the previous batch; 0 if there is none
+	records int           // in the previous batch
 }
 
-func (p *pace) finish(now time.Time) { p.took = now.Sub(p.began) }
+func (p *pace) finish(now time.Time, records int) { p.took, p.records = now.Sub(p.began), records }
 
-// allowsAhead reports whether the current batch and another one are expected to end within the limit.
-func (p *pace) allowsAhead(now time.Time) bool {
-	return p.took > 0 && now.Sub(p.blocked)+2*p.took < p.limit
+// allowsAhead reports whether the current batch and another one are expected to end within the limit. A batch with more
+// records than the previous one is expected to take longer in proportion, as when a burst follows a trickle.
+func (p *pace) allowsAhead(now time.Time, records int) bool {
+	if p.took == 0 {
+		return false
+	}
+	expected := max(p.took, p.took/time.Duration(p.records)*time.Duration(records))
+	return now.Sub(p.blocked)+2*expected < p.limit
 }
 
 // nextBatch returns the batch that was polled ahead, or else waits for one.

@@ -232,17 +232,21 @@ func TestSinkDecodesAheadWhileARebalanceWaits(t *testing.T) {
 func TestPace(t *testing.T) {
 	for _, c := range []struct {
 		blocked, took time.Duration
+		records       int // after a batch of 10
 		want          bool
 	}{
-		{0, 0, false}, // the first batch
-		{0, maxBlock / 10, true},
-		{maxBlock / 2, maxBlock / 10, true},
-		{maxBlock * 9 / 10, maxBlock / 10, false},
-		{0, maxBlock / 2, false},
+		{0, 0, 10, false}, // the first batch
+		{0, maxBlock / 10, 10, true},
+		{maxBlock / 2, maxBlock / 10, 10, true},
+		{maxBlock * 9 / 10, maxBlock / 10, 10, false},
+		{0, maxBlock / 2, 10, false},
+		{0, maxBlock / 2, 1, false},
+		{0, maxBlock / 10, 40, true},
+		{0, maxBlock / 10, 50, false}, // a burst
 	} {
-		p := pace{limit: maxBlock, took: c.took}
-		if got := p.allowsAhead(p.blocked.Add(c.blocked)); got != c.want {
-			t.Errorf("blocked for %v after a batch of %v: %v, want %v", c.blocked, c.took, got, c.want)
+		p := pace{limit: maxBlock, took: c.took, records: 10}
+		if got := p.allowsAhead(p.blocked.Add(c.blocked), c.records); got != c.want {
+			t.Errorf("%d records, blocked for %v after a batch of %v: %v, want %v", c.records, c.blocked, c.took, got, c.want)
 		}
 	}
 }
