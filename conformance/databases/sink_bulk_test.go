@@ -102,7 +102,13 @@ func bulkCases() []bulkCase {
 func TestBulkEqualsSingleWrites(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
-	for _, c := range bulkCases() {
+	cases, single := bulkCases(), 1
+	if testing.Short() {
+		kept := []string{"text", "bytea", "text[]", "int UNIQUE", "repeated key", "trigger on a partition", "default"}
+		cases = slices.DeleteFunc(cases, func(c bulkCase) bool { return !slices.Contains(kept, c.name) })
+		single = bulkRows / 2 // too few for a bulk write: a statement for each row, without a transaction for each
+	}
+	for _, c := range cases {
 		for _, mode := range []string{"insert", "upsert"} {
 			if c.name == "rule" && mode == "upsert" { // PostgreSQL does not allow it
 				continue
@@ -124,7 +130,7 @@ func TestBulkEqualsSingleWrites(t *testing.T) {
 				slices.Sort(failed)
 				return append(failed, db.rows("SELECT t::text FROM t ORDER BY id")...)
 			}
-			want, got := outcome(1), outcome(bulkRows)
+			want, got := outcome(single), outcome(bulkRows)
 			if !slices.Equal(got, want) {
 				t.Errorf("%s, %s:\n got %.60q\nwant %.60q", c.name, mode, got, want)
 			}
@@ -202,4 +208,40 @@ func TestBulkKeepsNullsWithoutArrayNulls(t *testing.T) {
 		t.Fatalf("%d records failed", len(failed))
 	}
 	equal(t, db.rows("SELECT count(v) FROM t"), "count=0")
+}
+
+// TestBulkUnderSessionSettings compares bulk and single writes under settings that change how the server reads text.
+func TestBulkUnderSessionSettings(t *testing.T) {
+	t.Parallel()
+	db := open(t, "postgresql")
+	for _, setting := range []string{
+		"DateStyle = 'SQL, DMY'", "TimeZone = 'Asia/Kathmandu'", "IntervalStyle = sql_standard", "standard_conforming_strings = off",
+		"backslash_quote = off", "bytea_output = escape", "extra_float_digits = -5", "xmloption = document", "client_encoding = LATIN1",
+		"transform_null_equals = on",
+	} {
+		db.run("ALTER DATABASE " + db.name + " SET " + setting)
+	}
+	db.run(`CREATE TABLE t (id int PRIMARY KEY, s text, c char(3), b bytea, f float8, d date, z timestamptz, at timestamptz, local timestamp,
+		i interval, x xml, m money, a text[])`)
+	const at = "2024-02-03 04:05:06.000007"
+	records := bulkRecords()
+	for i, r := range records {
+		r.Value.Data = map[string]any{
+			"id": int64(i), "s": `é\'\n`, "c": "abc", "b": []byte("\x00\\\xff"), "f": math.Pi, "d": "2024-02-03", "z": "2024-02-03T04:05:06Z",
+			"at": at, "local": at, "i": "-1 2:03:04", "x": "<a>é</a>", "m": "1.5", "a": []any{"NULL", nil, `\`},
+		}
+	}
+	write := func(mode string, n int) []string {
+		db.run("DELETE FROM t")
+		if err := db.bulkSink(mode).sink.Write(t.Context(), records[:n]); err != nil {
+			t.Fatalf("%s: %v", mode, err)
+		}
+		return db.rows("SELECT t::text, f = pi() AS exact FROM t WHERE id = 0")
+	}
+	want := write("insert", 1)
+	for _, mode := range []string{"insert", "upsert"} {
+		if equal(t, write(mode, bulkRows), want...); !db.wroteInBulk() {
+			t.Errorf("%s: not written in bulk", mode)
+		}
+	}
 }
