@@ -15,7 +15,7 @@ func (w *Worker) commitInterval() time.Duration {
 	switch {
 	case len(w.barriers) > 0 && slices.ContainsFunc(w.order, func(s *slot) bool { return s.state == running && s.task.CommitAwaited() }):
 		return min(w.o.CommitInterval, barrier.CommitInterval)
-	case w.o.BacklogInterval > w.o.CommitInterval && w.behind():
+	case w.o.BacklogInterval > w.o.CommitInterval && w.limiter.commitsWithin(w.o.BacklogInterval) && w.behind():
 		return w.o.BacklogInterval
 	default:
 		return w.o.CommitInterval

@@ -16,7 +16,7 @@ func TestCommitsStretchInABacklog(t *testing.T) {
 		longest time.Duration // between two commits
 	}{
 		"backlog":        {5000, func(*fixture) {}, time.Second},
-		"half is done":   {3000, func(*fixture) {}, 750 * ms},
+		"half is done":   {3000, func(*fixture) {}, 700 * ms},
 		"small backlog":  {minBacklog, func(*fixture) {}, 100 * ms},
 		"fixed interval": {2000, func(b *fixture) { b.o.BacklogInterval = 0 }, 100 * ms},
 		"full cache":     {3000, func(b *fixture) { b.o.CacheBytes = 120_000 }, 240 * ms},
@@ -51,6 +51,31 @@ func TestCommitsStretchInABacklog(t *testing.T) {
 					t.Errorf("commits are up to %s apart, want %s", longest, c.longest)
 				}
 				b.wantEachOnce(c.records)
+			})
+		})
+	}
+}
+
+// Ten times the work would make these commits too slow for a transaction.
+func TestSlowCommitsDoNotStretch(t *testing.T) {
+	t.Parallel()
+	for name, slow := range map[string]func(l *timedLog){
+		"flush": func(l *timedLog) { l.downstream = func() time.Duration { return 20 * time.Millisecond } },
+		"write": func(l *timedLog) { l.write = 6 * time.Millisecond },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			inBubble(t, func(b *fixture) {
+				const records = 2500
+				slow(b.timed(1, records))
+				b.o.BacklogInterval, b.prog.Hook = time.Second, sleepHook(time.Millisecond)
+				b.startTasks(1)
+				time.Sleep(2 * time.Minute)
+				if n := b.aborts(); n != 0 {
+					t.Errorf("%d transactions were aborted", n)
+				}
+				b.end()
+				b.wantEachOnce(records)
 			})
 		})
 	}

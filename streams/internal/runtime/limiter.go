@@ -51,6 +51,9 @@ type commitLimiter struct {
 	steps     int           // since the last commit
 	repeat    int           // steps of an abandoned flush that are not committed yet
 	oversized int           // consecutive timeouts of single-step commits
+
+	lastSteps int           // steps of the last commit
+	lastTotal time.Duration // how long it took
 }
 
 func newCommitLimiter(o *WorkerOptions) commitLimiter {
@@ -63,6 +66,12 @@ func newCommitLimiter(o *WorkerOptions) commitLimiter {
 
 // full reports whether the next commit has reached a limit, given the cached bytes.
 func (l *commitLimiter) full(bytes int) bool { return l.steps >= l.maxSteps || bytes >= l.maxBytes }
+
+// commitsWithin reports whether a commit would now take less than d, at the last commit's time per step. It returns false
+// before the first commit.
+func (l *commitLimiter) commitsWithin(d time.Duration) bool {
+	return float64(l.steps)*float64(l.lastTotal) < float64(l.lastSteps)*float64(d)
+}
 
 // mayAbandon reports whether a slow flush should be abandoned in favor of smaller ones. No record is abandoned twice,
 // since it may be the cause of the slowness, for example when it closes many windows.
@@ -83,6 +92,7 @@ func (l *commitLimiter) committed(bytes int, flush, total time.Duration) {
 		l.maxSteps = 2 * l.steps
 	}
 	l.repeat = max(0, l.repeat-l.steps)
+	l.lastSteps, l.lastTotal = l.steps, total
 	l.steps, l.oversized = 0, 0
 }
 
