@@ -137,7 +137,7 @@ type Config struct {
 	ClientOptions []kgo.Opt
 }
 
-// WorkersPerCPU, as [Config.Workers], runs one worker for each CPU that the process may use: the value of
+// WorkersPerCPU is the value of [Config.Workers] that runs one worker for each CPU that the process may use:
 // runtime.GOMAXPROCS when [NewApp] is called, which respects a container's CPU limit.
 const WorkersPerCPU = app.WorkersPerCPU
 

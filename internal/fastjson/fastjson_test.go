@@ -41,7 +41,7 @@ type (
 		U64     uint64             `json:"u64"`
 		F       float64            `json:"f,omitempty"`
 		F32     float32            `json:"f32,omitzero"`
-		T       time.Time          `json:"t,omitempty"`
+		T       time.Time          `json:"t,omitempty"` //nolint:modernize // users write this
 		TZ      time.Time          `json:"tz,omitzero"`
 		TP      *time.Time         `json:"tp,omitempty"`
 		Raw     []byte             `json:"raw"`
@@ -53,9 +53,9 @@ type (
 		M       map[label]string   `json:"m,omitempty"`
 		Records map[string]*record `json:"r,omitzero"`
 		Bases   map[string]base    `json:"bb"`
-		Inner   base               `json:"in,omitempty,omitzero"`
-		Dash    int                `json:"-,"`
-		Odd     int                `json:"_-.$@#:/ é,"`
+		Inner   base               `json:"in,omitempty,omitzero"` //nolint:modernize // users write this
+		Dash    int                `json:"-,"`                    //nolint:staticcheck // encoding/json accepts it
+		Odd     int                `json:"_-.$@#:/ é,"`           //nolint:staticcheck // encoding/json accepts it
 		Größe   int
 		Ignored func() `json:"-"`
 		hidden  any

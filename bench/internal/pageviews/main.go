@@ -24,7 +24,7 @@ import (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM) //nolint:forbidigo // this is main
 	err := run(ctx, os.Args[1:])
 	stop()
 	if err != nil {
@@ -75,7 +75,7 @@ type app struct {
 func (a app) output() string { return a.id + "-out" }
 
 func (a app) runStreams(ctx context.Context) error {
-	topology, err := a.build()
+	topology, err := a.build() //nolint:contextcheck // the registry in memory has no requests to cancel
 	if err != nil {
 		return err
 	}

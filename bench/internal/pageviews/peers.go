@@ -38,7 +38,7 @@ func (a app) runLoop(ctx context.Context) error {
 		})
 	}
 	if ctx.Err() != nil {
-		return nil //nolint:nilerr // it was told to stop
+		return nil
 	}
 	return context.Cause(running)
 }

@@ -43,7 +43,7 @@ func viewSerde(useAvro bool, topic string) (serde.Serde[view], error) {
 
 // fill recreates a topic with views that are 2 ms apart and keyed by user. They are the same on every run.
 func fill(ctx context.Context, useAvro bool, broker, topic string, records int) error {
-	views, err := viewSerde(useAvro, topic)
+	views, err := viewSerde(useAvro, topic) //nolint:contextcheck // the registry in memory has no requests to cancel
 	if err != nil {
 		return err
 	}

@@ -29,12 +29,12 @@ func (r row) appendCustomer(b []byte) []byte {
 
 // appendNote appends a text that is partly incompressible.
 func (r row) appendNote(b []byte) []byte {
-	return strconv.AppendUint(append(b, "deliver with reference "...), uint64(r)*0x9e3779b97f4a7c15, 16) //nolint:gosec // positive
+	return strconv.AppendUint(append(b, "deliver with reference "...), uint64(r)*0x9e3779b97f4a7c15, 16)
 }
 
 // appendPrice appends the unscaled price as the shortest big-endian two's complement number.
 func (r row) appendPrice(b []byte) []byte {
-	cents := uint64(r.cents()) //nolint:gosec // positive
+	cents := uint64(r.cents())
 	var all [8]byte
 	binary.BigEndian.PutUint64(all[:], cents)
 	return append(b, all[7-bits.Len64(cents)/8:]...)

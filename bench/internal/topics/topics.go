@@ -137,7 +137,7 @@ func Stream(ctx context.Context, addr, topic string, value []byte, single bool, 
 		client.Produce(running, &kgo.Record{Key: binary.BigEndian.AppendUint32(nil, i), Value: value}, produced)
 	}
 	if ctx.Err() != nil {
-		return nil //nolint:nilerr // it was told to stop
+		return nil
 	}
 	return context.Cause(running)
 }

@@ -14,7 +14,7 @@ import (
 // slab allocates produced records in blocks, and reuses a block once all its records are acknowledged. A block with a
 // record that failed or was never sent is left to the garbage collector.
 type slab struct {
-	ctx     context.Context // parent of the records' contexts
+	ctx     context.Context //nolint:containedctx // parent of the records' contexts
 	shared  bool            // others may keep the records, so no block is reused
 	current *block
 	left    int       // unused records in current
@@ -29,11 +29,11 @@ const (
 
 // block is the memory of slabRecords records. It is also their context, which leads from a record back to its block.
 type block struct {
-	context.Context
-	bytes   []byte
-	headers []kgo.RecordHeader
-	records [slabRecords]kgo.Record
-	acked   atomic.Int32
+	context.Context //nolint:containedctx // see above
+	bytes           []byte
+	headers         []kgo.RecordHeader
+	records         [slabRecords]kgo.Record
+	acked           atomic.Int32
 }
 
 type blockKey struct{}
