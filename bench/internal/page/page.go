@@ -37,7 +37,7 @@ func Markdown(workloads []Workload, run, chart string) string {
 	var b strings.Builder
 	b.WriteString("# Performance\n")
 	writeTable(&b, workloads, true)
-	fmt.Fprintf(&b, "\n%s\n\n## Method\n\n%s\n\n%s\n\nA [chart](%s) compares the throughput results.\n",
+	fmt.Fprintf(&b, "\n%s\n\n## Method\n\n%s\n\n%s\n\nA [chart](%s) compares the throughput results of the last complete run.\n",
 		Section(text, "Summary"), run, Section(text, "Method"), chart)
 	for rest := workloads; len(rest) > 0; {
 		n := slices.IndexFunc(rest, func(w Workload) bool { return w.Section != rest[0].Section })
