@@ -210,6 +210,28 @@ func TestBulkKeepsNullsWithoutArrayNulls(t *testing.T) {
 	equal(t, db.rows("SELECT count(v) FROM t"), "count=0")
 }
 
+// TestSinkUnderUnusualSettings uses the settings that change the names of types and the meaning of NULL in an array.
+func TestSinkUnderUnusualSettings(t *testing.T) {
+	t.Parallel()
+	db := open(t, "postgresql")
+	db.run("ALTER DATABASE "+db.name+" SET array_nulls = off", "ALTER DATABASE "+db.name+" SET quote_all_identifiers = on",
+		"CREATE TYPE pair AS (a text, b bytea)", "CREATE TABLE t (id int PRIMARY KEY, a text[], b bytea, j jsonb, p pair)")
+	records := bulkRecords()
+	for i, r := range records {
+		r.Value.Data = map[string]any{
+			"id": int64(i), "a": []any{"NULL", nil}, "b": []byte{0}, "j": map[string]any{"k": "v"}, "p": "(x,)",
+		}
+	}
+	for _, n := range []int{1, bulkRows} {
+		db.run("DELETE FROM t")
+		if err := db.bulkSink("upsert").sink.Write(t.Context(), records[:n]); err != nil {
+			t.Fatalf("%d rows: %v", n, err)
+		}
+		equal(t, db.rows("SELECT DISTINCT a[1] AS a1, a[2] AS a2, encode(b, 'hex') AS b, j ->> 'k' AS k, (p).a FROM t"),
+			"a1=NULL a2=<nil> b=00 k=v a=x")
+	}
+}
+
 // TestBulkUnderSessionSettings compares bulk and single writes under settings that change how the server reads text.
 func TestBulkUnderSessionSettings(t *testing.T) {
 	t.Parallel()

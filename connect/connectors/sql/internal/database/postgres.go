@@ -48,6 +48,10 @@ const defaultIsNextval = `coalesce(y.typcategory = 'N' AND d.adbin::text ~
 const notValidated = `EXISTS (SELECT FROM pg_constraint
 	WHERE conrelid = a.attrelid AND contype = 'n' AND NOT convalidated AND a.attnum = ANY (conkey))`
 
+// PlainTypeNames is a condition for a query that calls format_type. With quote_all_identifiers, that function would return "text"
+// in quotes. The server evaluates the subquery before the first row, and the setting ends with the transaction.
+const PlainTypeNames = `(SELECT set_config('quote_all_identifiers', 'off', true)) = 'off'`
+
 // Columns counts only the first indnkeyatts columns of the primary index as its key: the others are those of INCLUDE.
 func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, error) {
 	rows, err := db.QueryContext(ctx, `SELECT a.attname, format_type(base.id, NULL), NOT a.attnotnull, `+notValidated+`,
@@ -61,7 +65,7 @@ func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 		LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum
 		LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisprimary
 		WHERE c.relname = $1 AND (n.nspname = $2 OR $2 = '' AND pg_table_is_visible(c.oid)) AND c.relkind IN ('r', 'p', 'v', 'm', 'f')
-		AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, t.Name, t.Schema)
+		AND a.attnum > 0 AND NOT a.attisdropped AND `+PlainTypeNames+` ORDER BY a.attnum`, t.Name, t.Schema)
 	return Collect(rows, err, func(r *sql.Rows, c *Column) error {
 		var modifier int
 		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.UnvalidatedNotNull, &c.HasDefault, &c.AutoIncrement, &c.Key, &modifier,

@@ -55,8 +55,8 @@ func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *table) e
 				UNION ALL SELECT 0, rngtypid, -1 FROM pg_range r WHERE y.typtype = 'm' AND to_jsonb(r) ->> 'rngmultitypid' = y.oid::text
 				UNION ALL SELECT 0, y.typbasetype, y.typtypmod WHERE y.typtype = 'd'
 				UNION ALL SELECT 0, y.typelem, -1 WHERE y.typtype = 'b' AND y.typelem <> 0) p)
-		SELECT format_type(whole, NULL), kind::text, format_type(id, modifier) FROM part WHERE kind <> 'b' ORDER BY whole, n`,
-		database.Quoted(p, t.Table))
+		SELECT format_type(whole, NULL), kind::text, format_type(id, modifier) FROM part
+		WHERE kind <> 'b' AND `+database.PlainTypeNames+` ORDER BY whole, n`, database.Quoted(p, t.Table))
 	parts, err := database.Collect(rows, err, func(r *sql.Rows, p *part) error { return r.Scan(&p.whole, &p.kind, &p.declared) })
 	compounds := map[string]coerce.Compound{}
 	for _, p := range parts {
@@ -117,10 +117,14 @@ func runRows(ctx context.Context, tx *transaction, changes []*change, immediate 
 	if len(changes) == 0 {
 		return nil, nil
 	}
+	settings := []string{"SET LOCAL array_nulls = on"} // or a null element would be stored as the string NULL
+	if immediate {
+		settings = append(settings, "SET CONSTRAINTS ALL IMMEDIATE")
+	}
 	err = tx.withPostgres(func(conn *pgconn.PgConn) error {
 		pipeline := conn.StartPipeline(ctx)
-		if immediate {
-			pipeline.SendQueryParams("SET CONSTRAINTS ALL IMMEDIATE", nil, nil, nil, nil)
+		for _, setting := range settings {
+			pipeline.SendQueryParams(setting, nil, nil, nil, nil)
 		}
 		var e encoder
 		for _, c := range changes {
@@ -131,8 +135,8 @@ func runRows(ctx context.Context, tx *transaction, changes []*change, immediate 
 			}
 		}
 		err := pipeline.Sync()
-		if err == nil && immediate {
-			err = receive(pipeline, 1)
+		if err == nil {
+			err = receive(pipeline, len(settings))
 		}
 		for i := 0; i < len(changes) && err == nil; i++ {
 			if err = receive(pipeline, 1+changes[i].rows); err != nil {
