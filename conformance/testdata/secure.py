@@ -101,6 +101,8 @@ def run_kafka(job):
 
 
 run = {"confluent_kafka": run_confluent, "kafka": run_kafka}[sys.argv[1]]
+# On a busy machine, its warnings about slow tasks would push the error out of the reported part of the log.
+logging.getLogger("kafka.net.selector").setLevel(logging.ERROR)
 for line in sys.stdin:
     job, result = SimpleNamespace(**json.loads(line)), {}
     log = io.StringIO()
