@@ -230,6 +230,7 @@ func importTable() map[string]Package {
 		jsonSchemaPackages(),
 		rowPackages(),
 		commandPackages(),
+		consolePackages(),
 		protobufPackages(),
 		registryAPIPackages(),
 		registryPackages(),

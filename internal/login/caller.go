@@ -7,8 +7,10 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/rest"
 )
 
@@ -48,6 +50,29 @@ type callerKey struct{}
 func From(ctx context.Context) *Caller {
 	c, _ := ctx.Value(callerKey{}).(*Caller)
 	return c
+}
+
+// Fork returns a context with a copy of the caller, for a handler that runs on another goroutine.
+func Fork(ctx context.Context) context.Context {
+	c := From(ctx)
+	if c == nil {
+		return ctx
+	}
+	forked := *c
+	forked.changed = nil
+	return context.WithValue(ctx, callerKey{}, &forked)
+}
+
+// Cluster returns the settings of clients that log in to Kafka as the caller, and an ID that is the same for all requests
+// with this credential. The caller must not be nil.
+func (c *Caller) Cluster() (cluster kafka.Cluster, id string, err error) {
+	if c.session == nil {
+		return cluster, "", unauthorized("this API needs a login")
+	}
+	cluster = c.gate.cluster
+	cluster.Options = append(slices.Clip(cluster.Options), kgo.SASL(c.credential.sasl(c.credential.mechanisms[0])))
+	key := c.gate.digest(c.credential)
+	return cluster, string(key[:]), nil
 }
 
 // User returns the caller's name, or "" if the login is off.

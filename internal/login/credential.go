@@ -21,7 +21,7 @@ const (
 	bearer    = "OAUTHBEARER"
 )
 
-// credential is a password or a token, with the mechanisms to try. It is kept only for the duration of its request.
+// credential is a password or a token, with the mechanisms to try. It outlives its request only through [Caller.Cluster].
 type credential struct {
 	user       string // for a token, only a label
 	secret     string

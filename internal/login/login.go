@@ -40,7 +40,8 @@ type Options struct {
 type Gate struct {
 	log        *slog.Logger
 	clock      env.Clock
-	mechanisms []string // for passwords; if there are none, a password is taken as a token
+	cluster    kafka.Cluster // without SASL
+	mechanisms []string      // for passwords; if there are none, a password is taken as a token
 	hashKey    []byte
 	sessions   sessions
 	failures   failures
@@ -83,7 +84,7 @@ func New(o Options) (*Gate, error) {
 	}
 	return &Gate{
 		log: o.Log, clock: o.Clock, mechanisms: mechanisms, hashKey: []byte(rand.Text()), slots: make(chan struct{}, maxConnections),
-		ask: (&brokers{cluster: cluster}).ask,
+		cluster: cluster, ask: (&brokers{cluster: cluster}).ask,
 	}, nil
 }
 

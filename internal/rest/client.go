@@ -34,6 +34,8 @@ type Client struct {
 	TLS func() (*tls.Config, error)
 	// Login, if set, returns the Authorization header for a server that asks for one, or "" if there is no credential.
 	Login func(context.Context) (string, error)
+	// NoRedirects makes a redirect an error, for a client that may call only URL.
+	NoRedirects bool
 }
 
 // Call sends a request with a JSON body, or none if body is nil, and decodes the response into result, unless that is nil.
@@ -146,20 +148,26 @@ func (p inProcess) RoundTrip(r *http.Request) (*http.Response, error) {
 	from, to := io.Pipe()
 	w := &pipeWriter{header: http.Header{}, to: to, status: make(chan int, 1)}
 	go func() {
+		defer func() {
+			if failure := recover(); failure != nil { // as a server does: the request fails, not the process
+				w.WriteHeader(http.StatusInternalServerError)
+				_ = to.CloseWithError(fmt.Errorf("the handler failed: %v", failure)) // never fails
+			}
+		}()
 		p.handler.ServeHTTP(w, r.Clone(r.Context()))
 		w.WriteHeader(http.StatusOK)
 		_ = to.Close() // never fails
 	}()
 	status := <-w.status
-	return &http.Response{StatusCode: status, Header: w.header, Body: from, Request: r, ProtoMajor: 1, ProtoMinor: 1}, nil
+	return &http.Response{StatusCode: status, Header: w.sent, Body: from, Request: r, ProtoMajor: 1, ProtoMinor: 1}, nil
 }
 
 // pipeWriter is a response that the client reads while the handler writes it.
 type pipeWriter struct {
-	header  http.Header
-	to      *io.PipeWriter
-	status  chan int
-	started bool
+	header http.Header
+	sent   http.Header // the header when the response started
+	to     *io.PipeWriter
+	status chan int
 }
 
 // Header implements http.ResponseWriter.
@@ -167,8 +175,8 @@ func (p *pipeWriter) Header() http.Header { return p.header }
 
 // WriteHeader implements http.ResponseWriter.
 func (p *pipeWriter) WriteHeader(status int) {
-	if !p.started {
-		p.started = true
+	if p.sent == nil {
+		p.sent = p.header.Clone()
 		p.status <- status
 	}
 }

@@ -40,7 +40,7 @@ func (c Client) Exchange(req *http.Request) (*http.Response, error) {
 	}
 	req = rewind(req)
 	req.Header.Set("Authorization", header)
-	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	client.CheckRedirect = keepRedirect
 	if resp, err = client.Do(req); err != nil { //nolint:gosec // the user names the URL
 		return nil, c.errUnreachable(err)
 	}
@@ -54,6 +54,9 @@ func (c Client) Exchange(req *http.Request) (*http.Response, error) {
 // first sends a request without a credential, and returns the client that reached the server.
 func (c Client) first(req *http.Request) (*http.Client, *http.Response, error) {
 	client, own := &http.Client{}, (*tls.Config)(nil)
+	if c.NoRedirects {
+		client.CheckRedirect = keepRedirect
+	}
 	if c.Handler != nil {
 		client.Transport = inProcess{c.Handler}
 	} else if c.TLS != nil && req.URL.Scheme == "https" {
@@ -72,8 +75,15 @@ func (c Client) first(req *http.Request) (*http.Client, *http.Response, error) {
 	if err != nil {
 		return nil, nil, c.errUnreachable(err)
 	}
+	if c.NoRedirects && resp.StatusCode/100 == 3 {
+		_ = resp.Body.Close()
+		return nil, nil, fmt.Errorf("the %s redirects to %q, and redirects are not followed; configure its final address",
+			c.Name, resp.Header.Get("Location"))
+	}
 	return client, resp, nil
 }
+
+func keepRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 
 func transport(config *tls.Config) *http.Transport {
 	return secure.Transport(env.RealNetwork(), config)

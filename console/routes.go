@@ -1,0 +1,102 @@
+package console
+
+import (
+	"net/http"
+	"strings"
+
+	"github.com/weirstream/weir/console/internal/overview"
+	"github.com/weirstream/weir/console/internal/proxy"
+	"github.com/weirstream/weir/internal/login"
+	"github.com/weirstream/weir/internal/rest"
+)
+
+// validatePattern is the only route that changes nothing although it is not a GET.
+const validatePattern = "PUT /connect/connector-plugins/{class}/config/validate"
+
+// routes returns the handler of all routes.
+func (s *Server) routes(c Config) (http.Handler, error) {
+	services, err := newServices(c)
+	if err != nil {
+		return nil, err
+	}
+	mux, style := http.NewServeMux(), rest.Style{}
+	style.Mount(mux, serviceRoutes(services)...)
+	style.Mount(mux, s.describe(services))
+	style.Mount(mux, rest.Route{Pattern: "/api/", Permission: login.AnyUser, Handle: func(r *http.Request) (any, error) {
+		return nil, rest.Errorf(http.StatusNotFound, "the console has no route %s %s", r.Method, r.URL.Path)
+	}})
+	if c.ReadOnly {
+		return refuseChanges(mux), nil
+	}
+	return mux, nil
+}
+
+// refuseChanges enforces Config.ReadOnly for all routes, which change nothing on a GET.
+func refuseChanges(mux *http.ServeMux) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, pattern := mux.Handler(r); r.Method != http.MethodGet && r.Method != http.MethodHead && pattern != validatePattern {
+			rest.Style{}.Fail(w, rest.Errorf(http.StatusForbidden, "this console is read-only; use the weir command to make changes"))
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+}
+
+// newServices returns the services by the prefix of their routes. One that does not exist is nil.
+func newServices(c Config) (map[string]*proxy.Service, error) {
+	if c.Registry.Handler == nil && c.Registry.URL == "" {
+		first, _, _ := strings.Cut(c.Properties["schema.registry.url"], ",")
+		if first = strings.TrimSpace(first); strings.HasPrefix(first, "http") {
+			c.Registry.URL = first
+		}
+	}
+	services := map[string]*proxy.Service{}
+	for _, s := range []struct {
+		prefix, name string
+		Service
+	}{
+		{"connect", "Connect worker", c.Connect},
+		{"registry", "schema registry", c.Registry},
+		{"delay", "delay service", c.Delay},
+		{"dlq", "dead-letter service", c.DeadLetters},
+	} {
+		service, err := proxy.New(proxy.Options{Name: s.name, Handler: s.Handler, URL: s.URL, Properties: c.Properties, ReadFile: readFile})
+		if err != nil {
+			return nil, err
+		}
+		services[s.prefix] = service
+	}
+	return services, nil
+}
+
+func serviceRoutes(services map[string]*proxy.Service) (routes []rest.Route) {
+	for prefix, service := range services {
+		if service == nil {
+			continue
+		}
+		handler := http.StripPrefix("/"+prefix, service)
+		routes = append(routes, rest.Route{Pattern: "/" + prefix + "/", Permission: login.AnyUser, Serve: handler})
+		if prefix == "connect" {
+			routes = append(routes, rest.Route{Pattern: validatePattern, Permission: login.AnyUser, Serve: handler})
+		}
+	}
+	return routes
+}
+
+// describe returns the route that tells the pages what this console has. It works while Kafka is down.
+func (s *Server) describe(services map[string]*proxy.Service) rest.Route {
+	about := overview.Console{
+		Services: map[string]bool{}, URLs: map[string]string{}, ReadOnly: s.readOnly, Bootstrap: strings.Join(s.cluster.Brokers, ","),
+		Secure: len(s.cluster.Options) > 0,
+	}
+	for prefix, service := range services {
+		if about.Services[prefix] = service != nil; service != nil && service.URL() != "" {
+			about.URLs[prefix] = service.URL()
+		}
+	}
+	return rest.Route{Pattern: "GET /api/console", Permission: login.AnyUser, Handle: func(r *http.Request) (any, error) {
+		about := about
+		about.User = login.From(r.Context()).User()
+		return about, nil
+	}}
+}
