@@ -29,6 +29,8 @@ func importTable() map[string]Package {
 			"internal/dirstatus":             {},
 			"internal/unavailable":           {Pure: true},
 			"internal/inspect":               {MayImport: []string{"internal/dirstatus", "internal/kafka"}},
+			"internal/appreport":             {MayImport: []string{"internal/kafka", "internal/topicname"}},
+			"internal/why":                   {MayImport: []string{"internal/appreport", "internal/inspect", "internal/kafka"}},
 			"internal/ops":                   {MayImport: []string{"internal/rest"}},
 			"internal/login":                 {MayImport: []string{"internal/kafka", "internal/ops", "internal/rest"}},
 			"internal/testcluster/logintest": {MayImport: []string{"internal/kafka", "internal/testcluster"}},

@@ -1,0 +1,189 @@
+// Package appreport defines the reports that streams apps publish about themselves, and reads and writes their topic.
+//
+// Each instance has two records in the compacted topic [Topic]. The key APP/INSTANCE has its figures, and is written every
+// second while they change. APP/INSTANCE/topology has its topology. Both are written at least once in [Heartbeat], and their
+// values are a [Report] as JSON. A report never contains keys or values of records.
+//
+// Times are Unix milliseconds, and -1 where they are unknown. Rates are records per second. Empty lists are omitted.
+// Fields may be added, but keep their meaning.
+package appreport
+
+import (
+	"strings"
+	"time"
+)
+
+// Topic is the name of the topic. Apps never create it.
+const Topic = "__streams.reports"
+
+const (
+	// Heartbeat is the longest time between two reports of a live instance.
+	Heartbeat = time.Minute
+	// TTL is the time after which a report expires.
+	TTL = 3 * Heartbeat
+	// FailedTTL is the TTL of a failed instance's last report, which somebody will want to read.
+	FailedTTL = time.Hour
+	// MaxBytes limits a record's value, so that it fits Kafka's default max.message.bytes.
+	MaxBytes = 900 << 10
+)
+
+// The states of an instance, and of an app.
+const (
+	Rebalancing = "rebalancing"
+	Running     = "running"
+	Stopping    = "stopping"
+	Stopped     = "stopped"
+	Failed      = "failed"
+	Silent      = "silent" // set by the reader: a report is overdue, so the instance may be dead
+)
+
+// Report describes one instance of an app. Counts are since the instance started.
+type Report struct {
+	App        string `json:"app"`
+	Instance   string `json:"instance"`             // the process ID, which is kept in the state directory
+	Host       string `json:"host,omitempty"`       // the host name, for people
+	Advertised string `json:"advertised,omitempty"` // where it serves queries; not to be trusted
+	State      string `json:"state"`
+	StartedMs  int64  `json:"started_ms"`
+	TimeMs     int64  `json:"time_ms"` // a reader replaces it with the time of arrival
+
+	ExactlyOnce      bool  `json:"exactly_once"`
+	CommitIntervalMs int64 `json:"commit_interval_ms"`
+
+	TopologyID string    `json:"topology_id"` // equal for equal topologies
+	Topology   *Topology `json:"topology,omitempty"`
+
+	Operators []Operator `json:"operators,omitempty"`
+	Drops     []Drop     `json:"drops,omitempty"`
+	Tasks     []Task     `json:"tasks,omitempty"`
+
+	Failure        *Failure `json:"failure,omitempty"`          // why the state is failed
+	BlockedSinceMs int64    `json:"blocked_since_ms,omitempty"` // a worker has been in one step since then; its figures are that old
+	Truncated      bool     `json:"truncated,omitempty"`        // lists were shortened to fit MaxBytes
+}
+
+// Topology has the shape of a topology description in KIP-1331.
+type Topology struct {
+	Subtopologies []Subtopology `json:"subtopologies,omitempty"`
+	GlobalStores  []GlobalStore `json:"global_stores,omitempty"`
+}
+
+// Subtopology is a set of nodes that run in the same tasks.
+type Subtopology struct {
+	ID     string      `json:"id"`
+	Nodes  []Node      `json:"nodes,omitempty"`
+	Stores []StoreSpec `json:"stores,omitempty"`
+}
+
+// The types of a node.
+const (
+	Source    = "source"
+	Processor = "processor"
+	Sink      = "sink"
+)
+
+// Node is a source, a processor or a sink. Topics have their full names.
+type Node struct {
+	Name          string   `json:"name"`
+	Type          string   `json:"type"`
+	SourceTopics  []string `json:"source_topics,omitempty"`
+	SourcePattern string   `json:"source_pattern,omitempty"` // the inputs of the tasks show the topics that match
+	SinkTopic     string   `json:"sink_topic,omitempty"`
+	Internal      bool     `json:"internal,omitempty"` // the topic is a repartition topic
+	Stores        []string `json:"stores,omitempty"`
+	Successors    []string `json:"successors,omitempty"`
+}
+
+// StoreSpec describes a store.
+type StoreSpec struct {
+	Name      string `json:"name"`
+	Kind      string `json:"kind"` // key-value, window, session or versioned
+	Changelog string `json:"changelog,omitempty"`
+	Cached    bool   `json:"cached,omitempty"` // changes are forwarded at a commit
+}
+
+// GlobalStore is a table that every instance reads completely.
+type GlobalStore struct {
+	Source    Node `json:"source"`
+	Processor Node `json:"processor"`
+}
+
+// Operator has the figures of one node, summed over tasks.
+type Operator struct {
+	Name    string  `json:"name"`
+	In      int64   `json:"in"`
+	Out     int64   `json:"out"`
+	InRate  float64 `json:"in_rate"`
+	OutRate float64 `json:"out_rate"`
+}
+
+// Drop counts the records that an operator dropped for one reason.
+type Drop struct {
+	Operator string  `json:"operator"`
+	Reason   string  `json:"reason"`
+	Miss     bool    `json:"miss,omitempty"` // a join found no match; an outer join still emits a result
+	Count    int64   `json:"count"`
+	Rate     float64 `json:"rate"`
+	Advice   string  `json:"advice,omitempty"`
+}
+
+// Task has the figures of an active or standby task.
+type Task struct {
+	ID           string   `json:"id"`                 // sub-topology and partition, as in 0_1
+	Instance     string   `json:"instance,omitempty"` // set in [App.Tasks]
+	Standby      bool     `json:"standby,omitempty"`
+	State        string   `json:"state"` // opening, restoring, running, or following for a standby
+	StreamTimeMs int64    `json:"stream_time_ms"`
+	DiskBytes    int64    `json:"disk_bytes"` // of the database that the task's stores share
+	Inputs       []Input  `json:"inputs,omitempty"`
+	Windows      []Window `json:"windows,omitempty"`
+	Stores       []Store  `json:"stores,omitempty"`
+	Paused       *Failure `json:"paused,omitempty"` // the failure that it waits to retry
+}
+
+// Subtopology returns the ID of the task's sub-topology.
+func (t *Task) Subtopology() string {
+	id, _, _ := strings.Cut(t.ID, "_")
+	return id
+}
+
+// The reasons why an input makes its task wait.
+const (
+	AwaitsFetch = "fetch" // the partition has records that have not arrived, and may be older than the queued ones
+	AwaitsTable = "table" // its records wait for a table to pass through a repartition topic
+)
+
+// Input is a task's progress in a source partition.
+type Input struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Position  int64  `json:"position"`          // the next offset to process
+	Lag       int64  `json:"lag"`               // from there to the last end offset that the task has seen
+	TimeMs    int64  `json:"time_ms"`           // the largest timestamp processed
+	Waiting   string `json:"waiting,omitempty"` // AwaitsFetch or AwaitsTable, if that has lasted for a second
+}
+
+// Window is the next window of an operator to close. For sessions and sliding windows it is the newest one.
+type Window struct {
+	Operator string `json:"operator"`
+	NowMs    int64  `json:"now_ms"`          // the operator's stream time, which only the records that reach it advance
+	ClosesMs int64  `json:"closes_ms"`       // the stream time at which it closes, after the grace period
+	Holds    bool   `json:"holds,omitempty"` // its results are emitted only then
+}
+
+// Store has the figures of one store in one task.
+type Store struct {
+	Name        string `json:"name"`
+	Writes      int64  `json:"writes"`       // since the task opened
+	CachedBytes int64  `json:"cached_bytes"` // changes that are not committed yet
+	Restored    int64  `json:"restored"`     // changelog offsets read by the restore in progress
+	Remaining   int64  `json:"remaining"`    // and those left to read
+}
+
+// Failure locates an error. It lacks the error's text, which may quote a record.
+type Failure struct {
+	Cause    string `json:"cause"` // a phrase from a fixed list, such as "a record could not be deserialized"
+	Operator string `json:"operator,omitempty"`
+	Record   string `json:"record,omitempty"` // as in orders/3 at offset 17
+	Attempts int    `json:"attempts,omitempty"`
+}

@@ -1,0 +1,290 @@
+package why
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/weirstream/weir/internal/appreport"
+)
+
+func instances(f *Facts) (found []Finding) {
+	severity := Problem
+	if f.live() { // others take over
+		severity = Warning
+	}
+	for i := range f.App.Instances {
+		switch r := &f.App.Instances[i]; {
+		case r.State == appreport.Failed:
+			found = append(found, Finding{
+				Kind: Failed, Severity: severity, Operator: cmp.Or(r.Failure, &appreport.Failure{}).Operator,
+				Text:   fmt.Sprintf("Instance %s failed %s ago%s.", instanceName(r), f.since(r.TimeMs), failure(r.Failure)),
+				Advice: "Its log has the error. Fix the cause and start it again. Config.OnError can skip a bad record, or make it a dead letter.",
+			})
+		case r.State == appreport.Silent:
+			found = append(found, Finding{
+				Kind: Silent, Severity: severity,
+				Text:   fmt.Sprintf("Instance %s has not reported for %s.", instanceName(r), f.since(r.TimeMs)),
+				Advice: "It may have been killed, or cannot reach the brokers. Other instances take over its tasks after the session timeout.",
+			})
+		case r.State == appreport.Stopped && !f.live() && f.running():
+			found = append(found, Finding{
+				Kind: NoMembers, Severity: Problem, Advice: "Start the application.",
+				Text: fmt.Sprintf("Instance %s stopped %s ago. The group keeps its tasks for it until the session timeout.",
+					instanceName(r), f.since(r.TimeMs)),
+			})
+		case r.Live() && r.BlockedSinceMs > 0:
+			found = append(found, Finding{
+				Kind: Blocked, Severity: Problem,
+				Text:   fmt.Sprintf("A worker of instance %s has been blocked for %s.", instanceName(r), f.since(r.BlockedSinceMs)),
+				Advice: "A function of the application has not returned, or a commit is waiting for the brokers. A goroutine dump shows which.",
+			})
+		}
+	}
+	return found
+}
+
+// failure returns a clause that starts with a colon, or "".
+func failure(x *appreport.Failure) (text string) {
+	if x == nil {
+		return ""
+	}
+	text = ": " + x.Cause
+	if x.Operator != "" {
+		text += " in " + x.Operator
+	}
+	if x.Record != "" {
+		text += " (" + x.Record + ")"
+	}
+	return text
+}
+
+func (f *Facts) activeTasks() []appreport.Task {
+	return slices.DeleteFunc(slices.Clone(f.App.Tasks), func(t appreport.Task) bool { return t.Standby })
+}
+
+func tasks(f *Facts) (found []Finding) {
+	for _, t := range f.activeTasks() {
+		switch {
+		case t.Paused != nil:
+			found = append(found, Finding{
+				Kind: Paused, Severity: Problem, Task: t.ID, Operator: t.Paused.Operator,
+				Text:   fmt.Sprintf("Task %s is paused after %s%s.", t.ID, count(int64(t.Paused.Attempts), "failed attempt"), failure(t.Paused)),
+				Advice: "It retries by itself, and processes nothing else meanwhile. The application's log has the error.",
+			})
+		case t.State == "restoring":
+			var done, left int64
+			for _, s := range t.Stores {
+				done, left = done+s.Restored, left+s.Remaining
+			}
+			found = append(found, Finding{
+				Kind: Restoring, Severity: Warning, Task: t.ID,
+				Text:   fmt.Sprintf("Task %s is restoring its stores, and has read %d of %s.", t.ID, done, count(done+left, "changelog record")),
+				Advice: "It starts when that is done. To avoid long restores, keep Config.StateDir across restarts, or set Config.Standbys.",
+			})
+		case t.State == "opening":
+			found = append(found, Finding{
+				Kind: Restoring, Severity: Warning, Task: t.ID, Text: fmt.Sprintf("Task %s has not opened yet.", t.ID),
+				Advice: "If this lasts, the application's log says what it is waiting for.",
+			})
+		default:
+			found = append(found, waiting(&t)...)
+		}
+	}
+	return found
+}
+
+func waiting(t *appreport.Task) (found []Finding) {
+	for _, in := range t.Inputs {
+		x, name := Finding{Kind: Waiting, Severity: Warning, Task: t.ID, Topic: in.Topic, Partition: &in.Partition}, inputName(in)
+		switch in.Waiting {
+		case appreport.AwaitsFetch:
+			x.Text = fmt.Sprintf("%s holds back the stream time of task %s. The task processes its inputs in timestamp order, "+
+				"and the records from offset %d have not arrived.", name, t.ID, in.Position)
+			x.Advice, x.Command = "Check that the partition has a leader that the app can reach.", []string{"weir", "topic", "describe", in.Topic}
+		case appreport.AwaitsTable:
+			x.Text = fmt.Sprintf("Task %s holds the records of %s until the table that they join has passed through its repartition topic.",
+				t.ID, name)
+			x.Advice = "The tasks that read the table's topic must catch up and commit first."
+		default:
+			continue
+		}
+		found = append(found, x)
+	}
+	return found
+}
+
+func inputName(in appreport.Input) string { return partitionName(in.Topic, in.Partition) }
+
+// taskWindow is the next window of an operator in one task.
+type taskWindow struct {
+	appreport.Window
+	task *appreport.Task
+}
+
+// windows explains the operators that emit only when a window closes. Each task has its own stream time, which only its own
+// records advance. A quiet partition therefore keeps its windows open, however far the other partitions get.
+func windows(f *Facts) (found []Finding) {
+	byOperator, operators, active := map[string][]taskWindow{}, []string(nil), f.activeTasks()
+	for i := range active {
+		for _, w := range active[i].Windows {
+			if !w.Holds {
+				continue
+			}
+			if byOperator[w.Operator] == nil {
+				operators = append(operators, w.Operator)
+			}
+			byOperator[w.Operator] = append(byOperator[w.Operator], taskWindow{w, &active[i]})
+		}
+	}
+	for _, operator := range operators {
+		all := byOperator[operator]
+		slices.SortStableFunc(all, func(a, b taskWindow) int { return cmp.Compare(a.NowMs, b.NowMs) })
+		ahead := all[len(all)-1].NowMs
+		for _, w := range all {
+			overtaken, idle := w.NowMs < w.ClosesMs && w.ClosesMs <= ahead, f.App.InRate == 0 && w.ClosesMs <= f.Now.UnixMilli()
+			if w.drained() && (overtaken || idle) {
+				found = append(found, w.heldBack(ahead))
+			}
+		}
+		next := slices.MinFunc(all, func(a, b taskWindow) int { return cmp.Compare(a.ClosesMs-a.NowMs, b.ClosesMs-b.NowMs) })
+		found = append(found, next.next())
+	}
+	return found
+}
+
+// drained reports whether the task has processed all its input.
+func (w taskWindow) drained() bool {
+	return len(w.task.Inputs) > 0 && !slices.ContainsFunc(w.task.Inputs, func(in appreport.Input) bool { return in.Lag > 0 })
+}
+
+func (w taskWindow) heldBack(ahead int64) Finding {
+	var inputs []string
+	for _, in := range w.task.Inputs {
+		inputs = append(inputs, inputName(in))
+	}
+	text := fmt.Sprintf("%s holds stream time back: it has no new records for %s, so task %s stays at %s",
+		list(inputs), w.Operator, w.task.ID, moment(w.NowMs))
+	if ahead > w.NowMs {
+		text += fmt.Sprintf(", %s behind the task that is furthest ahead", span(ahead-w.NowMs))
+	}
+	first := w.task.Inputs[0]
+	return Finding{
+		Kind: StreamTime, Severity: Problem, Text: text + ". The results of its open windows are not emitted.",
+		Task: w.task.ID, Operator: w.Operator, Topic: first.Topic, Partition: &first.Partition,
+		Advice: fmt.Sprintf("Only records advance stream time. Produce one to that partition with a timestamp of %s or later, "+
+			"send heartbeat records to all partitions, or emit every update instead of final results.", moment(max(w.ClosesMs, w.NowMs))),
+	}
+}
+
+func (w taskWindow) next() Finding {
+	x := Finding{Kind: NextWindow, Severity: Info, Task: w.task.ID, Operator: w.Operator}
+	x.Text = fmt.Sprintf("%s emits results only when their window closes. The next one closes in task %s at stream time %s",
+		w.Operator, w.task.ID, moment(w.ClosesMs))
+	if w.ClosesMs > w.NowMs {
+		x.Text += fmt.Sprintf(", which is %s ahead.", span(w.ClosesMs-w.NowMs))
+	} else {
+		x.Text += ", which has been reached. Its results are emitted with one of the next records."
+	}
+	return x
+}
+
+func drops(f *Facts) (found []Finding) {
+	byName := f.App.OperatorsByName()
+	for _, d := range f.App.Drops {
+		o := byName[d.Operator]
+		x := Finding{Kind: Drops, Severity: Warning, Operator: d.Operator, Advice: sentence(d.Advice)}
+		verb := "has dropped"
+		if d.Miss {
+			x.Severity, verb = Info, "has found no match for"
+		}
+		if o.Out == 0 && d.Count >= o.In || d.Rate > 0 && o.OutRate == 0 && d.Rate >= o.InRate {
+			x.Severity = Problem
+		}
+		x.Text = fmt.Sprintf("%s %s %s, with the reason %s.", cmp.Or(d.Operator, "The app"), verb, count(d.Count, "record"), d.Reason)
+		if o.In > 0 {
+			x.Text += fmt.Sprintf(" It has received %d and forwarded %d.", o.In, o.Out)
+		}
+		found = append(found, x)
+	}
+	return found
+}
+
+// sentence capitalizes a clause and ends it.
+func sentence(clause string) string {
+	if clause == "" || clause[0] < 'a' || clause[0] > 'z' {
+		return clause
+	}
+	return string(clause[0]-'a'+'A') + clause[1:] + "."
+}
+
+// operators finds the operators at which the records end, unless a window or a drop explains that.
+func operators(f *Facts) (found []Finding) {
+	if f.App.Topology == nil || !f.live() {
+		return nil
+	}
+	byName, explained, cached := f.App.OperatorsByName(), f.explainedOperators(), f.cachedStores()
+	for _, s := range f.App.Topology.Subtopologies {
+		for _, n := range s.Nodes {
+			o := byName[n.Name]
+			switch {
+			case o.In == 0 || len(n.Successors) == 0:
+			case slices.ContainsFunc(n.Stores, func(store string) bool { return cached[store] }) && o.OutRate == 0 && !f.App.Instances[0].ExactlyOnce:
+				found = append(found, Finding{
+					Kind: Cached, Severity: Info, Operator: n.Name, Advice: "For earlier results, lower Config.CommitInterval.",
+					Text: fmt.Sprintf("%s caches its results until the next commit, and the app commits every %s.",
+						n.Name, span(f.App.Instances[0].CommitIntervalMs)),
+				})
+			case o.Out == 0 && !explained[n.Name]:
+				found = append(found, Finding{
+					Kind: NothingPasses, Severity: Warning, Operator: n.Name,
+					Text:   fmt.Sprintf("%s has received %s and forwarded none.", n.Name, count(o.In, "record")),
+					Advice: "If it filters, branches or joins, check its condition against the records.",
+				})
+			}
+		}
+	}
+	return found
+}
+
+func (f *Facts) explainedOperators() map[string]bool {
+	explained, byName := map[string]bool{}, f.App.OperatorsByName()
+	for _, d := range f.App.Drops {
+		explained[d.Operator] = explained[d.Operator] || d.Count >= byName[d.Operator].In
+	}
+	for _, t := range f.App.Tasks {
+		for _, w := range t.Windows {
+			explained[w.Operator] = explained[w.Operator] || w.Holds
+		}
+		if t.Paused != nil {
+			explained[t.Paused.Operator] = true
+		}
+	}
+	return explained
+}
+
+// cachedStores returns the stores that forward their changes at a commit, and have some.
+func (f *Facts) cachedStores() map[string]bool {
+	dirty, cached := map[string]bool{}, map[string]bool{}
+	for _, t := range f.activeTasks() {
+		for _, s := range t.Stores {
+			dirty[s.Name] = dirty[s.Name] || s.CachedBytes > 0
+		}
+	}
+	for _, sub := range f.App.Topology.Subtopologies {
+		for _, s := range sub.Stores {
+			cached[s.Name] = s.Cached && dirty[s.Name]
+		}
+	}
+	return cached
+}
+
+func flowing(f *Facts) []Finding {
+	if f.App.OutRate == 0 {
+		return nil
+	}
+	return []Finding{{
+		Kind: Flowing, Severity: Info,
+		Text: fmt.Sprintf("There is output: the app writes %.0f records a second to %s.", f.App.OutRate, list(f.App.Sinks)),
+	}}
+}
