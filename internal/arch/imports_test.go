@@ -22,6 +22,7 @@ func importTable() map[string]Package {
 			"internal/acl/role":              {MayImport: []string{"internal/acl", "internal/delayformat", "internal/dlqheaders"}, Pure: true},
 			"internal/rendezvous":            {Pure: true},
 			"internal/member":                {},
+			"internal/webui":                 {},
 			"internal/history":               {},
 			"internal/delayformat":           {MayImport: []string{"internal/topicname"}, Pure: true},
 			"internal/topicname":             {Pure: true},

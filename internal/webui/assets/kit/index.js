@@ -1,0 +1,8 @@
+// The kit that pages are built from. See internal/webui/README.md.
+export * from "./api.js";
+export * from "./dom.js";
+export * from "./form.js";
+export * from "./format.js";
+export * from "./router.js";
+export * from "./table.js";
+export * from "./view.js";
