@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/connect"
+	"github.com/weirstream/weir/console"
 	"github.com/weirstream/weir/deadletter"
 	"github.com/weirstream/weir/delay/service"
 )
@@ -47,6 +48,11 @@ func listeners(t *testing.T, addr string) []listener {
 		{"dead letters", func(hosts []string) (program, error) {
 			return deadletter.New(t.Context(), deadletter.Config{Properties: properties, Listen: "127.0.0.1:0", Hosts: hosts, Log: log})
 		}, "/healthz", "/api/replays", "/api/purge", true},
+		{"console", func(hosts []string) (program, error) {
+			// Its proxy is under test, so the service has no guard of its own.
+			service := console.Service{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) })}
+			return console.New(t.Context(), console.Config{Properties: properties, Listen: "127.0.0.1:0", Hosts: hosts, Connect: service, Log: log})
+		}, "/healthz", "/api/console", "/connect/connectors", true},
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/cmd/weir/internal/cluster"
 	"github.com/weirstream/weir/cmd/weir/internal/connect"
+	"github.com/weirstream/weir/cmd/weir/internal/console"
 	"github.com/weirstream/weir/cmd/weir/internal/delay"
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
 	"github.com/weirstream/weir/cmd/weir/internal/group"
@@ -48,7 +49,9 @@ func main() {
 func commands(c *cli.CLI) []*cobra.Command {
 	return []*cobra.Command{
 		server.Command(c),
+		server.Dev(c),
 		server.Health(),
+		console.Command(c),
 		cluster.Command(c),
 		topic.Command(c),
 		records.Produce(c),

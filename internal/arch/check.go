@@ -107,8 +107,9 @@ func checkChains(packages []*ParsedPackage) []string {
 	}
 	var out []string
 	for _, p := range packages {
+		// Like a program, these combine whole components.
 		exempt := strings.HasPrefix(p.Path, "cmd/") || strings.HasPrefix(p.Path, "examples/") ||
-			strings.HasPrefix(p.Path, "internal/testcluster") || p.Path == "weirtest" // like a program, these combine whole components
+			strings.HasPrefix(p.Path, "internal/testcluster") || p.Path == "weirtest" || p.Path == "internal/demo"
 		if d := measure(p.Path); d > maxImportChain && !exempt {
 			out = append(out, fmt.Sprintf("%s: %d packages on its longest import chain, at most %d; flatten it", p.Path, d, maxImportChain))
 		}

@@ -226,6 +226,7 @@ func importTable() map[string]Package {
 			"examples/pv-uv":              {MayImport: []string{"internal/testcluster", "broker", "streams/...", "statestore/..."}},
 			"weirtest":                    {MayImport: []string{"connect", "connect/plugin", "delay", "delay/service", "internal/testcluster", "registry/registrytest"}},
 			"examples/orders":             {MayImport: []string{"broker", "connect", "schema/data", "schema/rows", "streams", "streams/serde"}},
+			"internal/demo":               {MayImport: []string{"consumer", "delay", "internal/kafka", "internal/rest", "schema/...", "streams/..."}},
 			"examples/wordcount":          {MayImport: []string{"broker", "streams", "streams/serde"}},
 			"docs":                        {},
 		},
@@ -252,6 +253,7 @@ func commandPackages() map[string]Package {
 		c + "cli":          {MayImport: []string{"internal/kafka", "internal/rest", "internal/inspect"}},
 		c + "cluster":      {MayImport: []string{c + "cli", c + "localcluster", "internal/inspect"}},
 		c + "connect":      {MayImport: []string{"internal/login", c + "cli", "connect", "internal/rest"}},
+		c + "console":      {MayImport: []string{"internal/login", c + "cli", "console"}},
 		c + "delay":        {MayImport: []string{"internal/login", c + "cli", "delay/service", "internal/delayformat", "internal/delaytopics", "internal/kafka", "internal/rest"}},
 		c + "dlq":          {MayImport: []string{"internal/login", c + "cli", "deadletter", "internal/dlqheaders", "internal/rest"}},
 		c + "group":        {MayImport: []string{c + "cli", "internal/inspect", "internal/kafka"}},
@@ -261,6 +263,7 @@ func commandPackages() map[string]Package {
 		c + "records":      {MayImport: []string{c + "cli", "streams/serde", "internal/inspect", "internal/schemaclient", "internal/schemajson"}},
 		c + "server": {MayImport: []string{
 			"broker", c + "cli", c + "connect", c + "delay", c + "dlq", c + "registry", "internal/kafka", "internal/login", "internal/provider",
+			c + "console", "internal/demo", "internal/rest",
 		}},
 		c + "servicepage": {MayImport: []string{c + "cli", c + "delay", c + "dlq"}},
 		c + "streams":     {MayImport: []string{c + "cli", "internal/topology", "internal/topology/saved", "internal/inspect", "internal/kafka"}},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"log/slog"
+	"net/http"
 	"os"
 	"sync"
 
@@ -63,5 +64,38 @@ type Embedding struct {
 	Properties map[string]string // client properties, and those of the HTTP login; shared between services
 	Listen     string            // address of the HTTP API; empty for none
 	Hosts      []string          // the values of --host
+	AppHosts   []string          // the values of --app-host
+	Dir        string            // directory for local files; empty for the service's default
 	Log        *slog.Logger
+	Services   Services // those that were created earlier
+}
+
+// Service is a service that runs in a broker's process. The zero value stands for one that does not run.
+type Service struct {
+	Run     func(context.Context) error
+	Handler http.Handler
+	URL     string          // empty if it does not listen
+	Ready   <-chan struct{} // nil if the service has no such signal
+}
+
+// Services are the services of a broker's process.
+type Services struct{ Registry, Connect, DeadLetters, Delay, Console Service }
+
+// Server is a service that signals when it is ready.
+type Server interface {
+	Run(context.Context) error
+	Ready() <-chan struct{}
+}
+
+// RunAndAnnounce runs a server until ctx is done, and calls announce once it is ready.
+func RunAndAnnounce(ctx context.Context, s Server, announce func()) error {
+	done := make(chan error, 1)
+	go func() { done <- s.Run(ctx) }()
+	select {
+	case <-s.Ready():
+		announce()
+		return <-done
+	case err := <-done:
+		return err
+	}
 }

@@ -136,7 +136,7 @@ func addHosts(properties map[string]string, hosts []string) {
 }
 
 // Embedded creates a worker that runs in a broker's process. An empty listen disables its REST API.
-func Embedded(c *cli.CLI, s cli.Embedding) (func(context.Context) error, error) {
+func Embedded(c *cli.CLI, s cli.Embedding) (cli.Service, error) {
 	properties := maps.Clone(s.Properties)
 	delete(properties, "ssl.truststore.type") // the broker sets it, and the worker would warn that it has no effect
 	addHosts(properties, s.Hosts)
@@ -145,10 +145,10 @@ func Embedded(c *cli.CLI, s cli.Embedding) (func(context.Context) error, error) 
 	}
 	w, err := connect.New(connect.Config{Properties: properties, Log: s.Log, Version: cli.Version()})
 	if err != nil {
-		return nil, err
+		return cli.Service{}, err
 	}
 	if s.Listen != "" {
 		c.Noticef("connectors: %s, or %s connect create FILE\n", w.URL(), os.Args[0])
 	}
-	return w.Run, nil
+	return cli.Service{Run: w.Run, Handler: w.Handler(), URL: w.URL()}, nil
 }

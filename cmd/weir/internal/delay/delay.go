@@ -167,12 +167,14 @@ func (c *commands) run() *cobra.Command {
 }
 
 // Embedded creates a service that runs in a broker's process. An empty listen disables its REST API.
-func Embedded(c *cli.CLI, e cli.Embedding) (run func(context.Context) error, err error) {
-	s, err := service.New(service.Config{Properties: e.Properties, Listen: e.Listen, Hosts: e.Hosts, Log: e.Log})
+func Embedded(c *cli.CLI, e cli.Embedding) (cli.Service, error) {
+	s, err := service.New(service.Config{Properties: e.Properties, Dir: e.Dir, Listen: e.Listen, Hosts: e.Hosts, Log: e.Log})
 	if err != nil {
-		return nil, err
+		return cli.Service{}, err
 	}
-	return func(ctx context.Context) error { return runService(ctx, c, s) }, nil
+	return cli.Service{
+		Run: func(ctx context.Context) error { return runService(ctx, c, s) }, Handler: s.Handler(), URL: s.URL(), Ready: s.Ready(),
+	}, nil
 }
 
 // showHint returns advice on how to see the pending records of the service at url, or "" if it has no REST API.
@@ -194,14 +196,7 @@ func urlFlag(url string) string {
 
 // runService runs a service, and prints a usage hint once it is ready.
 func runService(ctx context.Context, c *cli.CLI, s *service.Service) error {
-	stopped := make(chan struct{})
-	defer close(stopped)
-	go func() {
-		select {
-		case <-s.Ready():
-			c.Noticef("the delay service is ready: write to delay-1min, delay-5min or another tier%s\n", showHint(s.URL()))
-		case <-stopped:
-		}
-	}()
-	return s.Run(ctx)
+	return cli.RunAndAnnounce(ctx, s, func() {
+		c.Noticef("the delay service is ready: write to delay-1min, delay-5min or another tier%s\n", showHint(s.URL()))
+	})
 }

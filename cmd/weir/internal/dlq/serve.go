@@ -55,11 +55,11 @@ func serve(c *apiClient) *cobra.Command {
 const Address = "127.0.0.1:8085"
 
 // Embedded creates a dead-letter server that runs in a broker's process.
-func Embedded(c *cli.CLI, e cli.Embedding) (func(context.Context) error, error) {
+func Embedded(c *cli.CLI, e cli.Embedding) (cli.Service, error) {
 	s, err := deadletter.New(context.Background(), deadletter.Config{Properties: e.Properties, Listen: e.Listen, Hosts: e.Hosts, Log: e.Log})
 	if err != nil {
-		return nil, err
+		return cli.Service{}, err
 	}
 	c.Noticef("dead letters: %s, or %s dlq groups\n", s.URL(), os.Args[0])
-	return s.Run, nil
+	return cli.Service{Run: s.Run, Handler: s.Handler(), URL: s.URL()}, nil
 }

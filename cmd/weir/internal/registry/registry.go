@@ -60,22 +60,18 @@ func Command(c *cli.CLI) *cobra.Command {
 
 // run runs a registry, and prints its URL once it has read its topic.
 func run(ctx context.Context, c *cli.CLI, r *registry.Server) error {
-	done := make(chan error, 1)
-	go func() { done <- r.Run(ctx) }()
-	select {
-	case <-r.Ready():
+	return cli.RunAndAnnounce(ctx, r, func() {
 		c.Noticef("schema registry: %s, or %s schema list --url %[1]s\n", r.URL(), os.Args[0])
-		return <-done
-	case err := <-done:
-		return err
-	}
+	})
 }
 
 // Embedded creates a registry that runs in a broker's process.
-func Embedded(c *cli.CLI, e cli.Embedding) (func(context.Context) error, error) {
+func Embedded(c *cli.CLI, e cli.Embedding) (cli.Service, error) {
 	r, err := registry.New(registry.Config{ClientProperties: e.Properties, Listen: e.Listen, Hosts: e.Hosts, Logger: e.Log})
 	if err != nil {
-		return nil, err
+		return cli.Service{}, err
 	}
-	return func(ctx context.Context) error { return run(ctx, c, r) }, nil
+	return cli.Service{
+		Run: func(ctx context.Context) error { return run(ctx, c, r) }, Handler: r.Handler(), URL: r.URL(), Ready: r.Ready(),
+	}, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/cmd/weir/internal/connect"
+	"github.com/weirstream/weir/cmd/weir/internal/console"
 	"github.com/weirstream/weir/cmd/weir/internal/delay"
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
 	"github.com/weirstream/weir/cmd/weir/internal/registry"
@@ -23,61 +24,90 @@ import (
 	"github.com/weirstream/weir/internal/login"
 )
 
+// starter creates a service.
+type starter func(*cli.CLI, cli.Embedding) (cli.Service, error)
+
 // embeddedService is a service that runs in a broker's process. It connects to the broker like any other client.
 type embeddedService struct {
-	start  func(*cli.CLI, cli.Embedding) (run func(context.Context) error, err error)
+	start  starter
 	listen string
-	// optionalAPI is set if the service is useful without its REST API. No flag changes that API's address, so a port that
-	// is in use is only a warning. Otherwise only one broker per machine could run the service.
+	// optionalAPI is set if the service is useful without its REST API. No flag of weir server changes that API's address, so a
+	// port that is in use is only a warning. Otherwise only one broker per machine could run the service.
 	optionalAPI bool
 }
 
-func (s embeddedService) open(c *cli.CLI, e cli.Embedding) (func(context.Context) error, error) {
+func (s embeddedService) open(c *cli.CLI, e cli.Embedding) (cli.Service, error) {
 	e.Listen = s.listen
-	run, err := s.start(c, e)
+	service, err := s.start(c, e)
 	if !s.optionalAPI || !errors.Is(err, syscall.EADDRINUSE) {
-		return run, err
+		return service, err
 	}
 	e.Log.Warn("running an embedded service without its REST API: the port is in use", slog.String("address", s.listen))
 	e.Listen = ""
 	return s.start(c, e)
 }
 
-// services returns the embedded services that the flags ask for.
-func (f *serverFlags) services() (all []embeddedService) {
-	if f.registry || f.registryListen != "" {
-		all = append(all, embeddedService{registry.Embedded, cmp.Or(f.registryListen, registry.Address), false})
+// addresses holds the address of each embedded service. One without an address does not run.
+type addresses struct{ registry, connect, dlq, delay, console string }
+
+// addresses returns the services that the flags ask for.
+func (f *serverFlags) addresses() addresses {
+	when := func(on bool, addr string) string {
+		if on {
+			return addr
+		}
+		return ""
 	}
-	if f.connect {
-		all = append(all, embeddedService{connect.Embedded, connect.Address, true})
+	return addresses{
+		registry: cmp.Or(f.registryListen, when(f.registry, registry.Address)),
+		connect:  when(f.connect, connect.Address),
+		dlq:      when(f.dlq, dlq.Address),
+		delay:    when(f.delay, delay.Address),
+		console:  cmp.Or(f.consoleListen, when(f.console, console.Address)),
 	}
-	if f.dlq {
-		all = append(all, embeddedService{f.openDeadLetters, dlq.Address, false})
-	}
-	if f.delay {
-		all = append(all, embeddedService{delay.Embedded, delay.Address, true})
-	}
-	return all
 }
 
-func (f *serverFlags) openDeadLetters(c *cli.CLI, e cli.Embedding) (func(context.Context) error, error) {
-	e.Properties = f.withRegistry(e.Properties)
-	return dlq.Embedded(c, e)
+// start runs the services in a group. The console is last, because it serves the others.
+func (a addresses) start(ctx context.Context, c *cli.CLI, group *errgroup.Group, e cli.Embedding) (_ cli.Services, err error) {
+	for _, s := range []struct {
+		embeddedService
+		into *cli.Service
+	}{
+		{embeddedService{registry.Embedded, a.registry, false}, &e.Services.Registry},
+		{embeddedService{connect.Embedded, a.connect, true}, &e.Services.Connect},
+		{embeddedService{a.withRegistry(dlq.Embedded), a.dlq, false}, &e.Services.DeadLetters},
+		{embeddedService{delay.Embedded, a.delay, true}, &e.Services.Delay},
+		{embeddedService{a.withRegistry(console.Embedded), a.console, false}, &e.Services.Console},
+	} {
+		if s.listen == "" {
+			continue
+		}
+		if *s.into, err = s.open(c, e); err != nil {
+			break
+		}
+		group.Go(func() error { return s.into.Run(ctx) })
+	}
+	return e.Services, err
 }
 
-// withRegistry returns properties that name the embedded schema registry, unless they name another or there is none.
-func (f *serverFlags) withRegistry(properties map[string]string) map[string]string {
+// withRegistry names the embedded schema registry in a service's properties, unless they name another or there is none.
+func (a addresses) withRegistry(start starter) starter {
 	const key = "schema.registry.url"
-	if !f.registry && f.registryListen == "" || properties[key] != "" {
-		return properties
+	return func(c *cli.CLI, e cli.Embedding) (cli.Service, error) {
+		if a.registry == "" || e.Properties[key] != "" {
+			return start(c, e)
+		}
+		scheme, addr, ok := strings.Cut(a.registry, "://")
+		if !ok {
+			scheme, addr = "http", a.registry
+		}
+		e.Properties = maps.Clone(e.Properties)
+		e.Properties[key] = scheme + "://" + dialAddr(addr) // keeps the host name, which a certificate needs
+		if strings.HasSuffix(addr, ":0") {
+			e.Properties[key] = e.Services.Registry.URL
+		}
+		return start(c, e)
 	}
-	scheme, addr, ok := strings.Cut(f.registryListen, "://")
-	if !ok {
-		scheme, addr = "http", cmp.Or(f.registryListen, registry.Address)
-	}
-	properties = maps.Clone(properties)
-	properties[key] = scheme + "://" + dialAddr(addr)
-	return properties
 }
 
 // serviceProperties returns the properties of the embedded services: those of --command-config, or else the broker's own
@@ -124,8 +154,9 @@ func passwordMechanisms(values map[string]string) string {
 	return ""
 }
 
-// runWithServices runs a node and its embedded services. The services stop first, so that they can commit their work.
-func (f *serverFlags) runWithServices(ctx context.Context, c *cli.CLI, node *broker.Node, cfg *broker.Config) error {
+// runWithServices runs a node and, once it is ready, the services that start adds to the group. The services stop first, so
+// that they can commit their work.
+func runWithServices(ctx context.Context, node *broker.Node, start func(context.Context, *errgroup.Group) error) error {
 	nodeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	nodeDone := make(chan error, 1)
@@ -142,17 +173,9 @@ func (f *serverFlags) runWithServices(ctx context.Context, c *cli.CLI, node *bro
 		return <-nodeDone
 	}
 	group, servicesCtx := errgroup.WithContext(servicesCtx)
-	properties, err := f.serviceProperties(node, cfg.Properties, cfg.Logger)
-	for _, service := range f.services() {
-		var run func(context.Context) error
-		if err == nil {
-			run, err = service.open(c, cli.Embedding{Properties: properties, Hosts: f.hosts, Log: cfg.Logger})
-		}
-		if err != nil {
-			stopServices()
-			break
-		}
-		group.Go(func() error { return run(servicesCtx) })
+	err := start(servicesCtx, group)
+	if err != nil {
+		stopServices()
 	}
 	err = errors.Join(err, group.Wait())
 	stop()

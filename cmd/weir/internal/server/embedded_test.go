@@ -21,10 +21,10 @@ func TestEmbeddedServiceRunsIfPortIsInUse(t *testing.T) {
 	addr := taken.Addr().String()
 	for name, service := range map[string]embeddedService{"connect": {connect.Embedded, addr, true}, "delay": {delay.Embedded, addr, true}} {
 		var output strings.Builder
-		run, err := service.open(&cli.CLI{Streams: cli.Streams{Err: &output}}, cli.Embedding{
+		opened, err := service.open(&cli.CLI{Streams: cli.Streams{Err: &output}}, cli.Embedding{
 			Properties: map[string]string{"bootstrap.servers": addr}, Log: slog.New(slog.NewTextHandler(&output, nil)),
 		})
-		if run == nil || err != nil || !strings.Contains(output.String(), "without its REST API") {
+		if opened.Run == nil || err != nil || !strings.Contains(output.String(), "without its REST API") {
 			t.Errorf("%s: %v; output: %s", name, err, output.String())
 		}
 	}

@@ -7,9 +7,11 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/cmd/weir/internal/console"
 	"github.com/weirstream/weir/cmd/weir/internal/delay"
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
 	"github.com/weirstream/weir/cmd/weir/internal/registry"
@@ -20,13 +22,14 @@ type serverFlags struct {
 	clusterKey, commandConfig           string
 	secure                              bool
 	join                                []string
-	hosts                               []string
+	hosts, appHosts                     []string
 	set                                 []string
 	connect                             bool
 	dlq                                 bool
 	delay                               bool
 	registry                            bool
-	registryListen                      string
+	console                             bool
+	registryListen, consoleListen       string
 	changed                             func(flag string) bool
 }
 
@@ -59,10 +62,13 @@ func Command(c *cli.CLI) *cobra.Command {
 		"also run the delay service for topics such as delay-5min, with its REST API at "+delay.Address)
 	cmd.Flags().BoolVar(&f.registry, "registry", false, "also run a schema registry, at "+registry.Address)
 	cmd.Flags().StringVar(&f.registryListen, "registry-listen", "", "run the schema registry at this host:port instead")
+	cmd.Flags().BoolVar(&f.console, "console", false, "also serve the web console, at "+console.Address)
+	cmd.Flags().StringVar(&f.consoleListen, "console-listen", "", "serve the web console at this host:port instead")
+	console.AppHostsFlag(cmd, &f.appHosts)
 	cmd.Flags().StringSliceVar(&f.hosts, "host", nil,
-		"additional host name, for the certificate of --secure and the APIs of --connect, --dlq, --delay and --registry")
+		"additional host name, for the certificate of --secure and the APIs of --connect, --dlq, --delay, --registry and --console")
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "",
-		"client properties for --connect, --dlq, --delay and --registry; by default they connect as the broker")
+		"client properties for --connect, --dlq, --delay, --registry and --console; by default they connect as the broker")
 	cmd.Flags().StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	return cmd
 }
@@ -107,8 +113,14 @@ func serve(ctx context.Context, c *cli.CLI, f *serverFlags) error {
 		case <-ctx.Done():
 		}
 	}()
-	if len(f.services()) > 0 {
-		return f.runWithServices(ctx, c, node, &cfg)
+	if f.addresses() == (addresses{}) {
+		return node.Run(ctx)
 	}
-	return node.Run(ctx)
+	return runWithServices(ctx, node, func(ctx context.Context, group *errgroup.Group) error {
+		properties, err := f.serviceProperties(node, cfg.Properties, logger)
+		if err == nil {
+			_, err = f.addresses().start(ctx, c, group, cli.Embedding{Properties: properties, Hosts: f.hosts, AppHosts: f.appHosts, Log: logger})
+		}
+		return err
+	})
 }
