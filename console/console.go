@@ -20,8 +20,12 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/console/internal/access"
+	"github.com/weirstream/weir/internal/appreport"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/login"
@@ -156,4 +160,35 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-func (s *Server) prepare(context.Context) { close(s.ready) }
+// attemptTimeout bounds one attempt to create the topic for reports.
+const attemptTimeout = 10 * time.Second
+
+// prepare creates the topic for reports. It retries until Kafka has created it or refused to.
+func (s *Server) prepare(ctx context.Context) {
+	err := s.createReportsTopic(ctx)
+	close(s.ready)
+	if err == nil || ctx.Err() != nil {
+		return
+	}
+	s.log.Warn("cannot create the topic that streams applications report to", slog.Any("error", err))
+	backoff := env.Backoff{Min: 200 * time.Millisecond, Max: 10 * time.Second}
+	for attempt := 1; err != nil && !kafka.IsFatal(err) && backoff.Wait(ctx, env.RealClock(), attempt); attempt++ {
+		err = s.createReportsTopic(ctx)
+	}
+}
+
+func (s *Server) createReportsTopic(ctx context.Context) error {
+	if s.readOnly {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	quiet := s.cluster
+	quiet.Logger = nil // each attempt would log the same error
+	client, err := quiet.Client(ctx, kgo.RetryTimeout(time.Second), kgo.DisableClientMetrics())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return appreport.CreateTopic(ctx, client)
+}

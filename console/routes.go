@@ -8,6 +8,7 @@ import (
 	"github.com/weirstream/weir/console/internal/proxy"
 	"github.com/weirstream/weir/internal/login"
 	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/webui"
 )
 
 // validatePattern is the only route that changes nothing although it is not a GET.
@@ -25,6 +26,7 @@ func (s *Server) routes(c Config) (http.Handler, error) {
 	style.Mount(mux, rest.Route{Pattern: "/api/", Permission: login.AnyUser, Handle: func(r *http.Request) (any, error) {
 		return nil, rest.Errorf(http.StatusNotFound, "the console has no route %s %s", r.Method, r.URL.Path)
 	}})
+	style.Mount(mux, rest.Route{Pattern: "/", Permission: login.AnyUser, Serve: webui.Handler()})
 	if c.ReadOnly {
 		return refuseChanges(mux), nil
 	}

@@ -8,7 +8,7 @@ func consolePackages() map[string]Package {
 			c + "...", "internal/appreport", "internal/kafka", "internal/login", "internal/ops", "internal/rest", "internal/schemajson",
 			"internal/topicname", "internal/webui",
 		}},
-		c + "access": {MayImport: []string{"internal/inspect", "internal/kafka", "internal/login", "internal/rest"}},
+		c + "access": {MayImport: []string{"internal/appreport", "internal/inspect", "internal/kafka", "internal/login", "internal/rest"}},
 		c + "proxy":  {MayImport: []string{"internal/kafka", "internal/login", "internal/rest"}},
 		c + "overview": {MayImport: []string{
 			c + "access", c + "proxy", "internal/acl", "internal/appreport", "internal/inspect", "internal/kafka", "internal/login",

@@ -29,7 +29,7 @@ func importTable() map[string]Package {
 			"internal/fastjson":              {},
 			"internal/dirstatus":             {},
 			"internal/unavailable":           {Pure: true},
-			"internal/inspect":               {MayImport: []string{"internal/dirstatus", "internal/kafka"}},
+			"internal/inspect":               {MayImport: []string{"internal/acl", "internal/dirstatus", "internal/kafka"}},
 			"internal/appreport":             {MayImport: []string{"internal/kafka", "internal/topicname"}},
 			"internal/why":                   {MayImport: []string{"internal/appreport", "internal/inspect", "internal/kafka"}},
 			"internal/ops":                   {MayImport: []string{"internal/rest"}},
@@ -247,7 +247,7 @@ func commandPackages() map[string]Package {
 	const c = "cmd/weir/internal/"
 	return map[string]Package{
 		"cmd/weir":         {MayImport: []string{c + "...", "broker"}},
-		c + "acl":          {MayImport: []string{c + "cli", "internal/acl", "internal/acl/role"}},
+		c + "acl":          {MayImport: []string{c + "cli", "internal/acl", "internal/acl/role", "internal/inspect"}},
 		c + "alerts":       {MayImport: []string{c + "cli"}},
 		c + "bench":        {MayImport: []string{"bench", "bench/process", "broker/nullbroker", c + "cli", "internal/benchclient"}},
 		c + "cli":          {MayImport: []string{"internal/kafka", "internal/rest", "internal/inspect"}},
@@ -267,7 +267,7 @@ func commandPackages() map[string]Package {
 		}},
 		c + "servicepage": {MayImport: []string{c + "cli", c + "delay", c + "dlq"}},
 		c + "streams":     {MayImport: []string{c + "cli", "internal/topology", "internal/topology/saved", "internal/inspect", "internal/kafka"}},
-		c + "topic":       {MayImport: []string{c + "cli", "internal/inspect"}},
+		c + "topic":       {MayImport: []string{c + "cli", "internal/inspect", "internal/kafka"}},
 		c + "quota":       {MayImport: []string{c + "cli"}},
 		c + "user":        {MayImport: []string{c + "cli"}},
 		c + "txn":         {MayImport: []string{c + "cli", "internal/inspect"}},

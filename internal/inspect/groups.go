@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/weirstream/weir/internal/kafka"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // GroupSummary is one entry in a list of groups.
@@ -26,9 +26,11 @@ type PartitionLag struct {
 	Partition int32  `json:"partition"`
 	Committed int64  `json:"committed"` // -1 if the group has not committed an offset
 	End       int64  `json:"end"`
-	Lag       int64  `json:"lag"`
+	Lag       int64  `json:"lag"` // without a commit, from the start of the log; -1 if unknown
 	Member    string `json:"member,omitempty"`
 	Host      string `json:"host,omitempty"`
+	// NextMs is the timestamp of the next record, if a [Lookahead] has found it, and otherwise 0.
+	NextMs int64 `json:"-"`
 }
 
 // Group is a consumer group with its lag.
@@ -39,6 +41,7 @@ type Group struct {
 	Members  int            `json:"members"`
 	TotalLag int64          `json:"total_lag"`
 	Lag      []PartitionLag `json:"lag"`
+	Details  []Member       `json:"-"`
 }
 
 // ListGroups returns all groups, sorted by name.
@@ -54,36 +57,43 @@ func ListGroups(ctx context.Context, adm *kadm.Client) ([]GroupSummary, error) {
 	return list, nil
 }
 
-// DescribeGroups returns the state and lag of groups, sorted by name. It fails if one does not exist.
-func DescribeGroups(ctx context.Context, adm *kadm.Client, groups ...string) ([]Group, error) {
-	lags, err := adm.Lag(ctx, slices.Clone(groups)...) // it reorders and overwrites its arguments
-	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		lags, err = kafka.VisibleLag(ctx, adm, groups...)
+// lookaheadTime bounds how long [DescribeGroups] reads ahead of the groups.
+const lookaheadTime = 2 * time.Second
+
+// DescribeGroups returns the state and lag of groups, sorted by name. It fails if one does not exist. It omits the topics
+// that the user may not describe.
+func DescribeGroups(ctx context.Context, client *kgo.Client, names ...string) ([]Group, error) {
+	var groups []*GroupState
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		groups = append(groups, &GroupState{Name: name})
 	}
+	ReadGroups(ctx, client, groups)
+	topics := []string{}
+	for _, g := range groups {
+		switch {
+		case errors.Is(g.Err, kerr.GroupIDNotFound):
+			return nil, fmt.Errorf("group %s %w; weir group list shows those that do", g.Name, ErrNotFound)
+		case g.Err != nil:
+			return nil, fmt.Errorf("group %s: %w", g.Name, g.Err)
+		}
+		topics = append(topics, g.Topics...)
+	}
+	slices.Sort(topics)
+	logs, err := DescribeLogs(ctx, client, slices.Compact(topics))
 	if err != nil {
 		return nil, err
 	}
-	list := []Group{}
-	for _, l := range lags.Sorted() {
-		switch err := l.Error(); {
-		case errors.Is(err, kerr.GroupIDNotFound), err == nil && l.State == "Dead": // older protocol versions report it as Dead
-			return nil, fmt.Errorf("group %s %w; weir group list shows those that do", l.Group, ErrNotFound)
-		case err != nil:
-			return nil, fmt.Errorf("group %s: %w", l.Group, err)
-		}
-		list = append(list, newGroup(l))
+	_ = logs.ReadOffsets(ctx, client) // the partitions that failed have a lag of -1
+	list, lags := make([]Group, len(groups)), make([][]PartitionLag, len(groups))
+	for i, g := range groups {
+		lags[i] = g.Lag(logs)
 	}
-	return list, nil
-}
-
-func newGroup(l kadm.DescribedGroupLag) Group {
-	d := Group{Name: l.Group, State: l.State, Protocol: l.Protocol, Members: len(l.Members), TotalLag: l.Lag.Total(), Lag: []PartitionLag{}}
-	for _, p := range l.Lag.Sorted() {
-		row := PartitionLag{Topic: p.Topic, Partition: p.Partition, Committed: p.Commit.At, End: p.End.Offset, Lag: p.Lag}
-		if p.Member != nil {
-			row.Member, row.Host = p.Member.MemberID, p.Member.ClientHost
+	new(Lookahead).Refine(ctx, client, logs, lags, lookaheadTime)
+	for i, g := range groups {
+		list[i] = Group{Name: g.Name, State: g.State, Protocol: g.Protocol, Members: len(g.Members), Lag: lags[i], Details: g.Members}
+		for _, p := range lags[i] {
+			list[i].TotalLag += max(p.Lag, 0)
 		}
-		d.Lag = append(d.Lag, row)
 	}
-	return d
+	return list, ctx.Err()
 }

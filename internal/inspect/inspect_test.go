@@ -100,12 +100,12 @@ func TestGroupLag(t *testing.T) {
 	list, err := inspect.ListGroups(t.Context(), adm)
 	must(t, err)
 	expect(t, []inspect.GroupSummary{{Name: "g", State: "Stable", ProtocolType: "consumer", Coordinator: 1}}, list)
-	groups, err := inspect.DescribeGroups(t.Context(), adm, "g")
+	groups, err := inspect.DescribeGroups(t.Context(), member, "g")
 	must(t, err)
 	expect(t, []inspect.Group{{Name: "g", State: "Stable", Protocol: "cooperative-sticky", Members: 1, TotalLag: 2, Lag: []inspect.PartitionLag{
 		{Topic: "t", Committed: 1, End: 3, Lag: 2, Member: id},
 		{Topic: "t", Partition: 1, Committed: -1, Member: id},
-	}}}, groups, cmpopts.IgnoreFields(inspect.PartitionLag{}, "Host"))
+	}}}, groups, cmpopts.IgnoreFields(inspect.PartitionLag{}, "Host", "NextMs"), cmpopts.IgnoreFields(inspect.Group{}, "Details"))
 }
 
 func TestOpenTransactionIsListedAndDoesNotHang(t *testing.T) {
@@ -131,9 +131,9 @@ func TestOpenTransactionIsListedAndDoesNotHang(t *testing.T) {
 
 func TestMissingResourcesWrapErrNotFound(t *testing.T) {
 	t.Parallel()
-	_, adm, _ := start(t)
+	brokers, adm, _ := start(t)
 	_, errTopic := inspect.DescribeTopics(t.Context(), adm, "t", "missing")
-	_, errGroup := inspect.DescribeGroups(t.Context(), adm, "missing")
+	_, errGroup := inspect.DescribeGroups(t.Context(), newClient(t, brokers), "missing")
 	_, errTxn := inspect.DescribeTransactions(t.Context(), adm, "missing")
 	for _, err := range []error{errTopic, errGroup, errTxn} {
 		if !errors.Is(err, inspect.ErrNotFound) || !strings.Contains(err.Error(), "missing does not exist") {

@@ -2,6 +2,10 @@ package inspect
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -40,4 +44,29 @@ func OffsetsAt(ctx context.Context, adm *kadm.Client, p Position, topics ...stri
 		starts[o.Topic][o.Partition] = o
 	})
 	return starts, nil
+}
+
+// ErrNoCommits is wrapped by the error for a reset that has no topics.
+var ErrNoCommits = errors.New("has no committed offsets")
+
+// ResetTarget returns the offsets to reset a group to, in topics or else in all topics that it has commits for.
+func ResetTarget(ctx context.Context, adm *kadm.Client, name string, topics []string, to Position) (kadm.Offsets, error) {
+	if len(topics) == 0 {
+		committed, err := adm.FetchOffsets(ctx, name)
+		if err != nil {
+			return nil, fmt.Errorf("group %s: %w", name, err)
+		}
+		if len(committed) == 0 {
+			return nil, fmt.Errorf("group %s %w; specify topics with --topic", name, ErrNoCommits)
+		}
+		topics = slices.Sorted(maps.Keys(committed))
+	}
+	if _, err := TopicMetadata(ctx, adm, topics...); err != nil {
+		return nil, err
+	}
+	target, err := OffsetsAt(ctx, adm, to, topics...)
+	if err != nil {
+		return nil, err
+	}
+	return target.Offsets(), nil
 }

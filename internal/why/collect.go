@@ -21,7 +21,7 @@ import (
 // either, the error wraps inspect.ErrNotFound. Details that cannot be read are listed in Facts.Unread.
 func Collect(ctx context.Context, cl *kgo.Client, name string, app *appreport.App) (*Facts, error) {
 	f, adm := &Facts{Name: name, App: app}, kadm.NewClient(cl)
-	switch groups, err := inspect.DescribeGroups(ctx, adm, name); {
+	switch groups, err := inspect.DescribeGroups(ctx, cl, name); {
 	case err == nil && len(groups) == 1:
 		f.Group = &groups[0]
 	case app == nil && err != nil:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/appreport"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/login"
@@ -39,6 +40,9 @@ type Session struct {
 	views map[any]any
 	work  sync.WaitGroup
 
+	follow  sync.Once
+	reports *appreport.Reader
+
 	requests int // in progress; guarded by Sessions.mu, like used
 	used     time.Time
 }
@@ -65,6 +69,18 @@ func (s *Session) Go(work func(context.Context)) {
 		return
 	}
 	s.work.Go(func() { work(s.ctx) })
+}
+
+// Reports returns the reader of the streams applications' reports, which starts on first use. Do not close it.
+func (s *Session) Reports() *appreport.Reader {
+	s.follow.Do(func() {
+		s.reports = appreport.Follow(s.ctx, s.Cluster, false)
+		s.Go(func(ctx context.Context) {
+			<-ctx.Done()
+			s.reports.Close()
+		})
+	})
+	return s.reports
 }
 
 func (s *Session) close() {

@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // Command returns weir acl.
@@ -67,28 +67,14 @@ func withACLs(ctx context.Context, c *cli.CLI, f func(*kgo.Client, *acl.Set) err
 		return err
 	}
 	defer client.Close()
-	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
-	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-	resp, err := req.RequestWith(ctx, client)
-	if err == nil {
-		err = brokerError(resp.ErrorCode, resp.ErrorMessage, acl.Describe)
-	}
+	bindings, err := inspect.ListACLs(ctx, client)
 	if err != nil {
-		return fmt.Errorf("list the ACLs: %w", err)
+		return fmt.Errorf("list the ACLs: %w", withAdvice(err, acl.Describe))
 	}
 	var set acl.Set
-	for _, r := range resp.Resources {
-		for _, a := range r.ACLs {
-			b := acl.Binding{
-				Resource: acl.Resource{
-					Type: acl.ResourceType(r.ResourceType), Pattern: acl.Pattern(r.ResourcePatternType), Name: r.ResourceName,
-				},
-				Principal: a.Principal, Host: a.Host, Operation: acl.Operation(a.Operation), Permission: acl.Permission(a.PermissionType),
-			}
-			if set, err = set.With(b); err != nil {
-				c.Noticef("warning: ignoring the ACL %q: %s\n", b, cli.Escape(err.Error()))
-			}
+	for _, b := range bindings {
+		if set, err = set.With(b); err != nil {
+			c.Noticef("warning: ignoring the ACL %q: %s\n", b, cli.Escape(err.Error()))
 		}
 	}
 	return f(client, &set)
@@ -96,13 +82,19 @@ func withACLs(ctx context.Context, c *cli.CLI, f func(*kgo.Client, *acl.Set) err
 
 // brokerError returns the error of a response to a request that needs an operation on the cluster.
 func brokerError(code int16, message *string, needs acl.Operation) error {
-	switch err := kerr.ErrorForCode(code); {
+	err := kerr.ErrorForCode(code)
+	if message != nil {
+		err = cli.WithMessage(err, *message)
+	}
+	return withAdvice(err, needs)
+}
+
+func withAdvice(err error, needs acl.Operation) error {
+	switch {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return fmt.Errorf("%w; log in as a super user, or as a user with %s on the cluster", err, needs)
+		return fmt.Errorf("%w; log in as a super user, or as a user with %s on the cluster", kerr.ClusterAuthorizationFailed, needs)
 	case errors.Is(err, kerr.SecurityDisabled):
-		return fmt.Errorf("%w; the broker has no authorizer, so set authorizer.class.name in its configuration", err)
-	case message != nil:
-		return cli.WithMessage(err, *message)
+		return fmt.Errorf("%w; the broker has no authorizer, so set authorizer.class.name in its configuration", kerr.SecurityDisabled)
 	default:
 		return err
 	}

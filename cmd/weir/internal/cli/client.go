@@ -180,12 +180,17 @@ func (c *CLI) Client(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) 
 
 // Admin connects an admin client and runs f with it.
 func (c *CLI) Admin(cmd *cobra.Command, f func(*kadm.Client) error) error {
+	return c.WithClient(cmd, func(client *kgo.Client) error { return f(kadm.NewClient(client)) })
+}
+
+// WithClient runs f with a client, and closes it.
+func (c *CLI) WithClient(cmd *cobra.Command, f func(*kgo.Client) error) error {
 	client, err := c.Client(cmd.Context())
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	return f(kadm.NewClient(client))
+	return f(client)
 }
 
 // Ping returns an error if no broker responds within ConnectTimeout.

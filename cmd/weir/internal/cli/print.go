@@ -12,6 +12,8 @@ import (
 	"text/tabwriter"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 // Print writes value as JSON with -o json, and otherwise the rows as a table.
@@ -80,13 +82,8 @@ func (c *CLI) Report(verb string, results map[string]error) error {
 	return errors.New(summary)
 }
 
-// WithMessage appends a broker's error message to err, unless err already ends with it.
-func WithMessage(err error, message string) error {
-	if err == nil || strings.HasSuffix(err.Error(), message) {
-		return err
-	}
-	return fmt.Errorf("%w (%s)", err, message)
-}
+// WithMessage is [kafka.WithMessage].
+func WithMessage(err error, message string) error { return kafka.WithMessage(err, message) }
 
 // JSON reports whether the output format is JSON.
 func (c *CLI) JSON() bool { return c.Output == "json" }

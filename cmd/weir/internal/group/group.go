@@ -2,16 +2,12 @@
 package group
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/inspect"
@@ -48,8 +44,8 @@ func groupDescribe(c *cli.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "describe NAME...", Short: "Show state, offsets and lag of groups", Args: cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, groups []string) error {
-			return c.Admin(cmd, func(adm *kadm.Client) error {
-				details, err := inspect.DescribeGroups(cmd.Context(), adm, groups...)
+			return c.WithClient(cmd, func(client *kgo.Client) error {
+				details, err := inspect.DescribeGroups(cmd.Context(), client, groups...)
 				if err != nil {
 					return err
 				}
@@ -90,50 +86,24 @@ func groupReset(c *cli.CLI) *cobra.Command {
 				return err
 			}
 			return c.Admin(cmd, func(adm *kadm.Client) error {
-				target, err := resetTarget(cmd.Context(), adm, groups[0], topics, at)
+				target, err := inspect.ResetTarget(cmd.Context(), adm, groups[0], topics, at)
 				if err != nil {
 					return err
 				}
 				if err := printReset(c, target, execute); err != nil || !execute {
 					return err
 				}
-				_, err = kafka.Check(adm.CommitOffsets(cmd.Context(), groups[0], target))
-				if errors.Is(err, kerr.UnknownMemberID) {
-					return fmt.Errorf("group %s has members; stop them first", groups[0])
-				}
-				return err
+				return kafka.ResetOffsets(cmd.Context(), adm, groups[0], target)
 			})
 		},
 	}
 	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics (default: every topic with committed offsets)")
-	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, or "+cli.TimeForms)
+	cmd.Flags().StringVar(&to, "to", "", "start, end, an offset, or "+inspect.TimeForms)
 	cmd.Flags().BoolVar(&execute, "execute", false, "apply the reset; otherwise it is a dry run")
 	if err := cmd.MarkFlagRequired("to"); err != nil {
 		panic("bug: " + err.Error())
 	}
 	return cmd
-}
-
-// resetTarget returns the offsets to reset a group to.
-func resetTarget(ctx context.Context, adm *kadm.Client, name string, topics []string, to inspect.Position) (kadm.Offsets, error) {
-	if len(topics) == 0 {
-		committed, err := adm.FetchOffsets(ctx, name)
-		if err != nil {
-			return nil, fmt.Errorf("group %s: %w", name, err)
-		}
-		if len(committed) == 0 {
-			return nil, fmt.Errorf("group %s has no committed offsets; specify topics with --topic", name)
-		}
-		topics = slices.Sorted(maps.Keys(committed))
-	}
-	if _, err := inspect.TopicMetadata(ctx, adm, topics...); err != nil {
-		return nil, err
-	}
-	target, err := inspect.OffsetsAt(ctx, adm, to, topics...)
-	if err != nil {
-		return nil, err
-	}
-	return target.Offsets(), nil
 }
 
 type resetRow struct {

@@ -76,7 +76,7 @@ func Consume(c *cli.CLI) *cobra.Command {
 	c.RegistryFlag(cmd)
 	flags := cmd.Flags()
 	flags.StringVarP(&f.group, "group", "g", "", "consume as a member of this group and commit")
-	flags.StringVar(&f.from, "from", "start", "start, end, an offset, or "+cli.TimeForms)
+	flags.StringVar(&f.from, "from", "start", "start, end, an offset, or "+inspect.TimeForms)
 	flags.StringVar(&f.until, "until", "",
 		"an end time, written as for --from: each partition stops before its first record at or after it")
 	flags.Int64Var(&f.last, "last", 0, "start with the last N records of each partition; the same as --from -N")
@@ -104,8 +104,8 @@ func (f *consumeFlags) parseRange(given func(flag string) bool) (err error) {
 		return err
 	}
 	var ok bool
-	if f.endTime, ok = cli.ParseTime(f.until, time.Now()); !ok {
-		return cli.Usagef("--until %s: want %s", f.until, cli.TimeForms)
+	if f.endTime, ok = inspect.ParseTime(f.until, time.Now()); !ok {
+		return cli.Usagef("--until %s: want %s", f.until, inspect.TimeForms)
 	}
 	if !f.endTime.After(f.start.After) {
 		return cli.Usagef("--until %s: want a time after --from %s", f.until, f.from)

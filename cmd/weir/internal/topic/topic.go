@@ -2,7 +2,6 @@
 package topic
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 // Command returns weir topic.
@@ -129,7 +129,7 @@ func topicAlter(c *cli.CLI) *cobra.Command {
 				return cli.Usagef("%w", errNoChanges)
 			}
 			return c.Admin(cmd, func(adm *kadm.Client) error {
-				return c.Report("altered", map[string]error{topics[0]: alterTopic(cmd, adm, topics[0], partitions, changes, unset)})
+				return c.Report("altered", map[string]error{topics[0]: kafka.AlterTopic(cmd.Context(), adm, topics[0], partitions, changes, unset)})
 			})
 		},
 	}
@@ -137,35 +137,6 @@ func topicAlter(c *cli.CLI) *cobra.Command {
 	cmd.Flags().StringArrayVarP(&set, "config", "c", nil, "key=value to set, repeatable")
 	cmd.Flags().StringArrayVar(&unset, "delete-config", nil, "key to reset to its default, repeatable")
 	return cmd
-}
-
-func alterTopic(cmd *cobra.Command, adm *kadm.Client, topic string, partitions int, set map[string]*string, unset []string) error {
-	if partitions != 0 {
-		updated, err := adm.UpdatePartitions(cmd.Context(), partitions, topic)
-		if err != nil {
-			return err
-		}
-		r, err := updated.On(topic, nil)
-		if err = cmp.Or(err, r.Err); err != nil {
-			return cli.WithMessage(err, r.ErrMessage)
-		}
-	}
-	var changes []kadm.AlterConfig
-	for key, value := range set {
-		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: value})
-	}
-	for _, key := range unset {
-		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
-	}
-	if len(changes) == 0 {
-		return nil
-	}
-	altered, err := adm.AlterTopicConfigs(cmd.Context(), changes, topic)
-	if err != nil {
-		return err
-	}
-	r, err := altered.On(topic, nil)
-	return cli.WithMessage(cmp.Or(err, r.Err), r.ErrMessage)
 }
 
 func topicDelete(c *cli.CLI) *cobra.Command {

@@ -1,0 +1,176 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// GroupState is what a coordinator knows about a group.
+type GroupState struct {
+	Name, State, ProtocolType, Protocol string
+
+	Members []Member // by ID
+	Topics  []string // that it has commits for, is assigned or subscribes to; sorted
+	Commits kadm.OffsetResponses
+	Err     error // why the members or commits are missing
+}
+
+// Member is a member of a group.
+type Member struct {
+	ID, InstanceID, ClientID, Host string
+	Assigned                       map[string][]int32
+}
+
+// ReadGroups fills in groups that have a name, with a few requests for each coordinator. It does not look for the members
+// of a group whose State is already Empty.
+func ReadGroups(ctx context.Context, client *kgo.Client, groups []*GroupState) {
+	byName, names := make(map[string]*GroupState, len(groups)), make([]string, len(groups))
+	var occupied []string
+	for i, g := range groups {
+		if byName[g.Name], names[i] = g, g.Name; g.State != "Empty" {
+			occupied = append(occupied, g.Name)
+		}
+	}
+	adm := kadm.NewClient(client)
+	describeConsumerGroups(ctx, adm, byName, describeClassicGroups(ctx, client, byName, occupied))
+	for name, fetched := range adm.FetchManyOffsets(ctx, names...) {
+		if g := byName[name]; g != nil {
+			g.Commits, g.Err = fetched.Fetched, cmp.Or(g.Err, fetched.Err)
+		}
+	}
+	for _, g := range groups {
+		for topic := range g.Commits {
+			g.Topics = append(g.Topics, topic)
+		}
+		for _, m := range g.Members {
+			for topic := range m.Assigned {
+				g.Topics = append(g.Topics, topic)
+			}
+		}
+		slices.Sort(g.Topics)
+		g.Topics = slices.Compact(g.Topics)
+		slices.SortFunc(g.Members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	}
+}
+
+// describeClassicGroups returns the names that are not classic groups. The admin client would drop all groups of a
+// coordinator if the user may not describe one of them.
+func describeClassicGroups(ctx context.Context, client *kgo.Client, groups map[string]*GroupState, names []string) (others []string) {
+	if len(names) == 0 {
+		return nil
+	}
+	req := kmsg.NewPtrDescribeGroupsRequest()
+	req.Groups = names
+	for _, shard := range client.RequestSharded(ctx, req) {
+		if sent, ok := shard.Req.(*kmsg.DescribeGroupsRequest); ok && shard.Err != nil {
+			for _, name := range sent.Groups {
+				groups[name].Err = shard.Err
+			}
+		}
+		resp, ok := shard.Resp.(*kmsg.DescribeGroupsResponse)
+		if !ok || shard.Err != nil {
+			continue
+		}
+		for i := range resp.Groups {
+			if g := groups[resp.Groups[i].Group]; g != nil {
+				if g.setClassic(&resp.Groups[i]); errors.Is(g.Err, kerr.GroupIDNotFound) {
+					others = append(others, g.Name)
+				}
+			}
+		}
+	}
+	return others
+}
+
+func (g *GroupState) setClassic(d *kmsg.DescribeGroupsResponseGroup) {
+	if g.Err = kerr.ErrorForCode(d.ErrorCode); g.Err == nil && d.State == "Dead" { // as older protocol versions report it
+		g.Err = kerr.GroupIDNotFound
+	}
+	if g.Err != nil {
+		return
+	}
+	g.State, g.ProtocolType, g.Protocol = d.State, d.ProtocolType, d.Protocol
+	for _, m := range d.Members {
+		member := Member{ID: m.MemberID, InstanceID: textOf(m.InstanceID), ClientID: m.ClientID, Host: m.ClientHost}
+		var subscription kmsg.ConsumerMemberMetadata
+		if d.ProtocolType == "consumer" && subscription.ReadFrom(m.ProtocolMetadata) == nil {
+			g.Topics = append(g.Topics, subscription.Topics...)
+		}
+		var assignment kmsg.ConsumerMemberAssignment
+		if d.ProtocolType == "consumer" && assignment.ReadFrom(m.MemberAssignment) == nil {
+			member.Assigned = map[string][]int32{}
+			for _, t := range assignment.Topics {
+				member.Assigned[t.Topic] = t.Partitions
+			}
+		}
+		g.Members = append(g.Members, member)
+	}
+}
+
+// describeConsumerGroups describes the groups that use the protocol of KIP-848. The others keep their error.
+func describeConsumerGroups(ctx context.Context, adm *kadm.Client, groups map[string]*GroupState, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	described, _ := adm.DescribeConsumerGroups(ctx, names...) // a broker without the request has no such groups
+	for name, d := range described {
+		g := groups[name]
+		if g == nil || d.Err != nil {
+			continue
+		}
+		g.State, g.ProtocolType, g.Protocol, g.Err = d.State, "consumer", d.AssignorName, nil
+		for _, m := range d.Members {
+			member := Member{m.MemberID, textOf(m.InstanceID), m.ClientID, m.ClientHost, map[string][]int32{}}
+			for _, t := range m.Assignment.Sorted() {
+				member.Assigned[t.Topic] = t.Partitions
+			}
+			g.Topics, g.Members = append(g.Topics, m.SubscribedTopics...), append(g.Members, member)
+		}
+	}
+}
+
+// Lag returns the group's progress in all partitions of those of its topics that are in logs, sorted.
+func (g *GroupState) Lag(logs Logs) []PartitionLag {
+	rows := []PartitionLag{}
+	for _, topic := range g.Topics {
+		if l := logs[topic]; l != nil {
+			first := len(rows)
+			for i := range l.Partitions {
+				rows = append(rows, g.lagIn(&l.Partitions[i]))
+			}
+			g.setMembers(topic, rows[first:])
+		}
+	}
+	return rows
+}
+
+func (g *GroupState) lagIn(p *Partition) PartitionLag {
+	row := PartitionLag{Topic: p.Topic, Partition: p.Partition, Committed: -1, End: p.End, Lag: -1}
+	from := max(p.Start, 0)
+	commit, ok := g.Commits[p.Topic][p.Partition]
+	if ok && commit.At >= 0 {
+		row.Committed, from = commit.At, commit.At
+	}
+	if p.End >= 0 && commit.Err == nil {
+		row.Lag = max(p.End-from, 0)
+	}
+	return row
+}
+
+// setMembers names the owner in the rows of one topic, which are indexed by partition.
+func (g *GroupState) setMembers(topic string, rows []PartitionLag) {
+	for _, m := range g.Members {
+		for _, n := range m.Assigned[topic] {
+			if n >= 0 && int(n) < len(rows) {
+				rows[n].Member, rows[n].Host = m.ID, m.Host
+			}
+		}
+	}
+}

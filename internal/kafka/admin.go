@@ -1,0 +1,62 @@
+package kafka
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// WithMessage appends a broker's error message to err, unless err already ends with it.
+func WithMessage(err error, message string) error {
+	if err == nil || strings.HasSuffix(err.Error(), message) {
+		return err
+	}
+	return fmt.Errorf("%w (%s)", err, message)
+}
+
+// AlterTopic raises the number of partitions unless that is 0, sets configs, and returns others to their defaults.
+func AlterTopic(ctx context.Context, adm *kadm.Client, topic string, partitions int, set map[string]*string, unset []string) error {
+	if partitions != 0 {
+		updated, err := adm.UpdatePartitions(ctx, partitions, topic)
+		if err != nil {
+			return err
+		}
+		r, err := updated.On(topic, nil)
+		if err = cmp.Or(err, r.Err); err != nil {
+			return WithMessage(err, r.ErrMessage)
+		}
+	}
+	var changes []kadm.AlterConfig
+	for key, value := range set {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: value})
+	}
+	for _, key := range unset {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	altered, err := adm.AlterTopicConfigs(ctx, changes, topic)
+	if err != nil {
+		return err
+	}
+	r, err := altered.On(topic, nil)
+	return WithMessage(cmp.Or(err, r.Err), r.ErrMessage)
+}
+
+// ErrHasMembers is wrapped by the error for a reset of a group that is not empty.
+var ErrHasMembers = errors.New("has members")
+
+// ResetOffsets commits offsets for a group without joining it.
+func ResetOffsets(ctx context.Context, adm *kadm.Client, group string, offsets kadm.Offsets) error {
+	_, err := Check(adm.CommitOffsets(ctx, group, offsets))
+	if errors.Is(err, kerr.UnknownMemberID) {
+		return fmt.Errorf("group %s %w; stop them first", group, ErrHasMembers)
+	}
+	return err
+}
