@@ -35,6 +35,7 @@ func importTable() map[string]Package {
 			"internal/ops":                   {MayImport: []string{"internal/rest"}},
 			"internal/login":                 {MayImport: []string{"internal/kafka", "internal/ops", "internal/rest"}},
 			"internal/testcluster/logintest": {MayImport: []string{"internal/kafka", "internal/testcluster"}},
+			"internal/recordjson":            {MayImport: []string{"internal/schemaclient", "internal/schemajson"}},
 			"internal/rest":                  {},
 			"internal/released":              {MayImport: []string{"broker", "statestore", "streams/..."}},
 		},
@@ -260,7 +261,7 @@ func commandPackages() map[string]Package {
 		c + "localcluster": {},
 		c + "log":          {MayImport: []string{"broker/logdir", c + "cli"}},
 		c + "pages":        {MayImport: []string{"broker", c + "cli"}},
-		c + "records":      {MayImport: []string{c + "cli", "streams/serde", "internal/inspect", "internal/schemaclient", "internal/schemajson"}},
+		c + "records":      {MayImport: []string{c + "cli", "streams/serde", "internal/inspect", "internal/kafka", "internal/recordjson", "internal/schemaclient", "internal/schemajson"}},
 		c + "server": {MayImport: []string{
 			"broker", c + "cli", c + "connect", c + "delay", c + "dlq", c + "registry", "internal/kafka", "internal/login", "internal/provider",
 			c + "console", "internal/demo", "internal/rest",

@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/schemajson"
 	"github.com/weirstream/weir/internal/textfile"
 )
 
@@ -175,7 +174,7 @@ func (p *lineProducer) recordResult(line int, err error) {
 
 func (f *produceFlags) record(ctx context.Context, line []byte) (r *kgo.Record, err error) {
 	if f.input == inputJSON {
-		return f.jsonRecord(ctx, line)
+		return f.parser.Record(ctx, line)
 	}
 	r = &kgo.Record{Value: line}
 	if f.key != "" {
@@ -188,25 +187,9 @@ func (f *produceFlags) record(ctx context.Context, line []byte) (r *kgo.Record, 
 	if f.tombstone && len(r.Value) == 0 {
 		r.Value = nil
 	}
-	if r.Key, err = f.keys.fromText(r.Key); err != nil {
+	if r.Key, err = f.parser.Keys.FromText(r.Key); err != nil {
 		return nil, err
 	}
-	r.Value, err = f.values.fromText(r.Value)
-	return r, err
-}
-
-func (f *produceFlags) jsonRecord(ctx context.Context, line []byte) (*kgo.Record, error) {
-	j, err := fromJSON(line)
-	if err != nil {
-		return nil, err
-	}
-	r, err := j.record()
-	if err != nil {
-		return nil, err
-	}
-	if r.Key, err = f.keys.fromJSON(ctx, r, schemajson.Key(r), j.KeyJSON); err != nil {
-		return nil, err
-	}
-	r.Value, err = f.values.fromJSON(ctx, r, schemajson.Value(r), j.ValueJSON)
+	r.Value, err = f.parser.Values.FromText(r.Value)
 	return r, err
 }

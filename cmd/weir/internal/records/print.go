@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/recordjson"
 	"github.com/weirstream/weir/internal/schemajson"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -58,7 +59,7 @@ func (f *consumeFlags) writer(c *cli.CLI) (func(r *kgo.Record, key, value decode
 		enc := json.NewEncoder(c.Out)
 		enc.SetEscapeHTML(false)
 		return func(r *kgo.Record, key, value decoded) error {
-			j := toJSON(r)
+			j := recordjson.From(r)
 			j.KeyText, j.KeyJSON = key.fields()
 			j.ValueText, j.ValueJSON = value.fields()
 			return enc.Encode(j)
@@ -92,7 +93,7 @@ type decoded struct {
 	isJSON bool
 }
 
-// fields returns the fields of a [jsonRecord].
+// fields returns the fields of a [recordjson.Line].
 func (d decoded) fields() (*string, json.RawMessage) {
 	if d.isJSON {
 		return nil, json.RawMessage(*d.text)

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync"
 	"time"
 
@@ -17,6 +16,8 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/recordjson"
 )
 
 // deliveryTimeout is how long a record may remain unacknowledged.
@@ -31,7 +32,7 @@ type produceFlags struct {
 	keepPartition    bool // records go to the partition that their JSON names
 
 	keySchema, valueSchema schemaFlags
-	keys, values           partEncoder
+	parser                 recordjson.Parser
 }
 
 // The values of --input.
@@ -73,7 +74,7 @@ func Produce(c *cli.CLI) *cobra.Command {
 			limit := sync.OnceValue(func() int32 { return maxBatch(cmd.Context(), c, topics[0]) })
 			client, err := c.Client(cmd.Context(), append(opts, kgo.ProducerBatchMaxBytesFn(func(topic string) int32 {
 				if topic == "" { // kgo is validating its options
-					return defaultMaxBatch
+					return kafka.DefaultMaxBatchBytes
 				}
 				return limit()
 			}))...)
@@ -140,7 +141,9 @@ func (f *produceFlags) options(c *cli.CLI, topic string) ([]kgo.Opt, error) {
 	case f.key != "" || f.tombstone:
 		return nil, cli.Usagef("--input json has keys and null values in its lines; omit --key and --tombstone")
 	case f.keepPartition:
-		opts = append(opts, kgo.RecordPartitioner(originalPartitioner(c)))
+		opts = append(opts, kgo.RecordPartitioner(recordjson.Partitioner(func(missing int32) {
+			c.Noticef("warning: topic %s has no partition %d; records for missing partitions are partitioned by key\n", topic, missing)
+		})))
 	}
 	switch f.acks {
 	case "all":
@@ -157,26 +160,6 @@ func (f *produceFlags) options(c *cli.CLI, topic string) ([]kgo.Opt, error) {
 	return opts, nil
 }
 
-// originalPartitioner keeps a record's partition if the topic has it. Other records are partitioned by key. Those
-// without a key stay with the rest of their original partition, which preserves their order.
-func originalPartitioner(c *cli.CLI) kgo.Partitioner {
-	return kgo.BasicConsistentPartitioner(func(topic string) func(*kgo.Record, int) int {
-		byKey := kgo.StickyKeyPartitioner(nil).ForTopic(topic)
-		var warn sync.Once
-		return func(r *kgo.Record, n int) int {
-			if int(r.Partition) >= n {
-				warn.Do(func() {
-					c.Noticef("warning: topic %s has no partition %d; records for missing partitions are partitioned by key\n", topic, r.Partition)
-				})
-			}
-			if r.Partition < 0 || int(r.Partition) >= n && r.Key != nil {
-				return byKey.Partition(r, n)
-			}
-			return int(r.Partition) % n
-		}
-	})
-}
-
 func (f *produceFlags) recordHeaders() ([]kgo.RecordHeader, error) {
 	var out []kgo.RecordHeader
 	for _, h := range f.headers {
@@ -189,26 +172,13 @@ func (f *produceFlags) recordHeaders() ([]kgo.RecordHeader, error) {
 	return out, nil
 }
 
-// defaultMaxBatch is the batch size limit to use if the topic's max.message.bytes is unknown.
-const defaultMaxBatch = 1_000_012
-
 // maxBatch returns the topic's batch size limit. It is called once the topic exists. It uses a separate client,
 // because the producing client is blocked until it returns.
 func maxBatch(ctx context.Context, c *cli.CLI, topic string) int32 {
 	client, err := c.Client(ctx)
 	if err != nil {
-		return defaultMaxBatch
+		return kafka.DefaultMaxBatchBytes
 	}
 	defer client.Close()
-	configs, err := kadm.NewClient(client).DescribeTopicConfigs(ctx, topic)
-	if err != nil {
-		return defaultMaxBatch // a broker may hide its configs; it still rejects oversized batches
-	}
-	on, _ := configs.On(topic, nil)
-	for _, cfg := range on.Configs {
-		if n, err := strconv.ParseInt(cfg.MaybeValue(), 10, 32); cfg.Key == "max.message.bytes" && err == nil {
-			return min(max(int32(n), 512), 1<<30) // the range that kgo accepts
-		}
-	}
-	return defaultMaxBatch
+	return kafka.MaxBatchBytes(ctx, client, topic)
 }

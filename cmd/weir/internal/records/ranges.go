@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 type topicPartition struct {
@@ -27,7 +28,7 @@ const noEnd = math.MaxInt64
 
 // offsetRange is the part of one partition that remains to be printed.
 type offsetRange struct {
-	scanner
+	kafka.Scanner
 	next, end int64
 	seeking   bool // no record at or after the time of --from was seen yet
 	blocked   bool // an open transaction begins at end, and hides the offsets from there on
@@ -60,8 +61,10 @@ func newRanges(ctx context.Context, f *consumeFlags, client *kgo.Client, topics 
 			}
 			tp := topicPartition{topic, partition}
 			rs.partitions[tp] = &offsetRange{
-				scanner: scanner{topicPartition: tp, client: client, committed: f.isolation == readCommitted, metadata: details[topic]},
-				end:     noEnd, seeking: !f.start.After.IsZero() && f.group == "",
+				Scanner: kafka.Scanner{
+					Client: client, Topic: topic, Partition: partition, Committed: f.isolation == readCommitted, Metadata: details[topic],
+				},
+				end: noEnd, seeking: !f.start.After.IsZero() && f.group == "",
 			}
 		}
 	}
@@ -178,11 +181,11 @@ func (rs *ranges) keepLast(ctx context.Context) (err error) {
 	for tp, r := range rs.partitions {
 		end := r.end
 		if from, ok := candidates[tp]; ok { // it may be the offset of a marker or of an aborted record
-			if end, err = r.first(ctx, from, end, rs.pastEndTime); err != nil {
+			if end, err = r.First(ctx, from, end, rs.pastEndTime); err != nil {
 				return err
 			}
 		}
-		if r.next, err = r.last(ctx, r.next, end, rs.flags.last); err != nil {
+		if r.next, err = r.Last(ctx, r.next, end, rs.flags.last); err != nil {
 			return err
 		}
 	}
@@ -208,8 +211,8 @@ func (rs *ranges) admit(client *kgo.Client, records []*kgo.Record) []*kgo.Record
 			}
 		case rs.advance(r, record):
 			admitted = append(admitted, record)
-		case r.next >= r.end && !slices.Contains(past[r.topic], r.partition):
-			past[r.topic] = append(past[r.topic], r.partition)
+		case r.next >= r.end && !slices.Contains(past[r.Topic], r.Partition):
+			past[r.Topic] = append(past[r.Topic], r.Partition)
 		}
 	}
 	if len(past) > 0 {
@@ -247,7 +250,7 @@ func (rs *ranges) skipEmptyTails(ctx context.Context) {
 		return
 	}
 	for _, r := range rs.partitions {
-		next, err := r.first(ctx, r.next, r.end, func(*kgo.Record) bool { return true })
+		next, err := r.First(ctx, r.next, r.end, func(*kgo.Record) bool { return true })
 		if err != nil || next < r.end {
 			return // the command cannot exit yet, so the other partitions do not matter
 		}
@@ -267,11 +270,11 @@ func (rs *ranges) done() bool {
 // reportOpenTransactions names the partitions that were read up to an open transaction.
 func (rs *ranges) reportOpenTransactions(c *cli.CLI) {
 	for _, r := range slices.SortedFunc(maps.Values(rs.partitions), func(a, b *offsetRange) int {
-		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	}) {
 		if r.blocked && r.next >= r.end {
 			c.Noticef("%s-%d: stopping at offset %d, where an open transaction begins; --isolation-level %s shows the records from there on\n",
-				r.topic, r.partition, r.end, readUncommitted)
+				r.Topic, r.Partition, r.end, readUncommitted)
 		}
 	}
 }

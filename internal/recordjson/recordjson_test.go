@@ -1,4 +1,4 @@
-package records
+package recordjson
 
 import (
 	"encoding/json"
@@ -25,8 +25,8 @@ func TestJSONKeepsEveryByte(t *testing.T) {
 		for range rapid.IntRange(0, 4).Draw(t, "headers") {
 			want.Headers = append(want.Headers, kgo.RecordHeader{Key: string(data.Draw(t, "name")), Value: data.Draw(t, "header")})
 		}
-		line, _ := json.Marshal(toJSON(want))
-		if got, err := new(produceFlags).jsonRecord(t.Context(), line); err != nil || !reflect.DeepEqual(got, want) {
+		line, _ := json.Marshal(From(want))
+		if got, err := new(Parser).Record(t.Context(), line); err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%s is read as %+v, %v", line, got, err)
 		}
 	})
@@ -47,7 +47,7 @@ func TestInvalidJSONRecords(t *testing.T) {
 		`{"headers":{"a":""},"header_list":[]}`: "differ",
 		`{"header_list":[{"key":"a","key_base64":"YQ=="}]}`: "header_list: a key",
 	} {
-		if _, err := new(produceFlags).jsonRecord(t.Context(), []byte(line)); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := new(Parser).Record(t.Context(), []byte(line)); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %q", line, err, want)
 		}
 	}

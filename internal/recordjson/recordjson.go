@@ -1,4 +1,6 @@
-package records
+// Package recordjson has the JSON lines in which the commands and the console export and import records. A line keeps key, value,
+// headers and timestamp byte for byte.
+package recordjson
 
 import (
 	"bytes"
@@ -17,8 +19,8 @@ import (
 	"github.com/weirstream/weir/internal/textfile"
 )
 
-// jsonRecord is the JSON form of a record, which consume writes and produce reads.
-type jsonRecord struct {
+// Line is the JSON form of a record.
+type Line struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
@@ -41,8 +43,9 @@ type jsonPair struct {
 	ValueBase64 []byte  `json:"value_base64,omitempty"`
 }
 
-func toJSON(r *kgo.Record) jsonRecord {
-	j := jsonRecord{
+// From returns the line for a record.
+func From(r *kgo.Record) Line {
+	j := Line{
 		Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: new(r.Timestamp.UnixMilli()),
 		jsonPair: toPair(r.Key, r.Value), Headers: headerMap(r.Headers),
 	}
@@ -86,9 +89,9 @@ func fitsMap(headers []kgo.RecordHeader) bool {
 	return true
 }
 
-// fromJSON parses a line. Any field may be missing; the partition is -1 then. An unknown field is an error, because
+// parse parses a line. Any field may be missing; the partition is -1 then. An unknown field is an error, because
 // other JSON would otherwise become records with null values, which delete keys.
-func fromJSON(line []byte) (*jsonRecord, error) {
+func parse(line []byte) (*Line, error) {
 	const want = "want one object per line, as weir consume -o json prints it"
 	if !utf8.Valid(line) {
 		return nil, errors.New("it is not UTF-8; save it as UTF-8, and put other bytes into key_base64 or value_base64")
@@ -96,7 +99,7 @@ func fromJSON(line []byte) (*jsonRecord, error) {
 	if !bytes.HasPrefix(bytes.TrimSpace(line), []byte("{")) {
 		return nil, fmt.Errorf("%.40q is not a JSON object; %s, without comments", line, want)
 	}
-	j := jsonRecord{Partition: -1}
+	j := Line{Partition: -1}
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&j); err != nil {
@@ -111,7 +114,7 @@ func fromJSON(line []byte) (*jsonRecord, error) {
 	return &j, nil
 }
 
-func (j *jsonRecord) record() (*kgo.Record, error) {
+func (j *Line) record() (*kgo.Record, error) {
 	r := &kgo.Record{Partition: j.Partition}
 	if j.Timestamp != nil {
 		const limit = math.MaxInt64 / int64(time.Millisecond) // the client counts in nanoseconds
@@ -128,7 +131,7 @@ func (j *jsonRecord) record() (*kgo.Record, error) {
 	return r, err
 }
 
-func (j *jsonRecord) headers() (headers []kgo.RecordHeader, err error) {
+func (j *Line) headers() (headers []kgo.RecordHeader, err error) {
 	if j.HeaderList == nil {
 		for _, key := range slices.Sorted(maps.Keys(j.Headers)) {
 			headers = append(headers, kgo.RecordHeader{Key: key, Value: []byte(j.Headers[key])})
