@@ -1,13 +1,16 @@
 package console
 
 import (
+	"maps"
 	"net/http"
 	"strings"
 
 	"github.com/weirstream/weir/console/internal/overview"
 	"github.com/weirstream/weir/console/internal/proxy"
+	"github.com/weirstream/weir/console/internal/records"
 	"github.com/weirstream/weir/internal/login"
 	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/schemajson"
 	"github.com/weirstream/weir/internal/webui"
 )
 
@@ -20,9 +23,14 @@ func (s *Server) routes(c Config) (http.Handler, error) {
 	if err != nil {
 		return nil, err
 	}
+	codec, err := newCodec(c)
+	if err != nil {
+		return nil, err
+	}
 	mux, style := http.NewServeMux(), rest.Style{}
 	style.Mount(mux, serviceRoutes(services)...)
 	style.Mount(mux, s.describe(services))
+	style.Mount(mux, records.Routes(s.sessions, codec)...)
 	style.Mount(mux, rest.Route{Pattern: "/api/", Permission: login.AnyUser, Handle: func(r *http.Request) (any, error) {
 		return nil, rest.Errorf(http.StatusNotFound, "the console has no route %s %s", r.Method, r.URL.Path)
 	}})
@@ -31,6 +39,13 @@ func (s *Server) routes(c Config) (http.Handler, error) {
 		return refuseChanges(mux), nil
 	}
 	return mux, nil
+}
+
+// newCodec returns the codec of records that have a schema, or nil if there is no registry.
+func newCodec(c Config) (*schemajson.Codec, error) {
+	properties := map[string]string{"schema.registry.url": c.Registry.URL}
+	maps.Copy(properties, c.Properties)
+	return schemajson.New(properties, readFile, c.Log)
 }
 
 // refuseChanges enforces Config.ReadOnly for all routes, which change nothing on a GET.

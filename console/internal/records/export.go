@@ -1,0 +1,102 @@
+package records
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/csv"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/recordjson"
+	"github.com/weirstream/weir/internal/schemajson"
+)
+
+// writeFunc writes one record of an export.
+type writeFunc func(*kgo.Record) error
+
+// export writes all records of a query, one partition after the other. It leaves out aborted and open transactions, since an
+// import would commit their records.
+func (t *topic) export(ctx context.Context, q *query, write writeFunc) error {
+	f := t.newFilter(ctx, q)
+	ranges, err := t.ranges(ctx, q, f)
+	if err != nil {
+		return err
+	}
+	for _, r := range ranges {
+		var failed error
+		scanner := t.scanner(r.partition)
+		err := scanner.Scan(ctx, r.low, min(r.high, r.stable), func(record *kgo.Record) bool {
+			if f.match(ctx, record) {
+				failed = write(record)
+			}
+			return failed == nil
+		})
+		if err := cmp.Or(err, failed); err != nil {
+			return err
+		}
+		if down := t.decoder.down.Load(); down != nil && q.filtered() {
+			return fmt.Errorf("cannot search records that have a schema: %w", *down)
+		}
+	}
+	return nil
+}
+
+// jsonWriter writes the lines of weir consume -o json.
+func (t *topic) jsonWriter(ctx context.Context, w io.Writer) writeFunc {
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	return func(r *kgo.Record) error {
+		line := recordjson.From(r)
+		line.KeyJSON, _ = t.decoder.decode(ctx, schemajson.Key(r)) // the line has the bytes in any case
+		line.ValueJSON, _ = t.decoder.decode(ctx, schemajson.Value(r))
+		return e.Encode(line)
+	}
+}
+
+const csvHeader = "partition,offset,timestamp,key,value,headers\n"
+
+// csvWriter writes rows for people to read. Unlike JSON lines, they do not keep every byte.
+func (t *topic) csvWriter(ctx context.Context, w io.Writer) writeFunc {
+	rows := csv.NewWriter(w)
+	return func(r *kgo.Record) error {
+		headers := make([]string, len(r.Headers))
+		for i, h := range r.Headers {
+			headers[i] = printable([]byte(h.Key)) + "=" + printable(h.Value)
+		}
+		return rows.WriteAll([][]string{{
+			strconv.Itoa(int(r.Partition)), strconv.FormatInt(r.Offset, 10), r.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z"),
+			defuse(printable(t.decoder.text(ctx, schemajson.Key(r)))), defuse(printable(t.decoder.text(ctx, schemajson.Value(r)))),
+			defuse(strings.Join(headers, "\n")),
+		}})
+	}
+}
+
+func printable(b []byte) string {
+	if isText(b) {
+		return string(b)
+	}
+	return "base64:" + base64.StdEncoding.EncodeToString(b)
+}
+
+// defuse puts an apostrophe before each character that could begin a formula in a spreadsheet. That is not only the first one:
+// where the list separator is a semicolon or a tab, a spreadsheet splits our cells there, and at their line breaks.
+func defuse(cell string) string {
+	var out bytes.Buffer
+	atStart := true
+	for _, r := range cell {
+		if atStart && strings.ContainsRune("=+-@＝＋－＠", r) {
+			out.WriteByte('\'')
+		}
+		out.WriteRune(r)
+		atStart = strings.ContainsRune(";\t\r\n", r) || atStart && (r == '"' || unicode.IsSpace(r) || unicode.Is(unicode.Cf, r))
+	}
+	return out.String()
+}

@@ -1,0 +1,203 @@
+package records
+
+import (
+	"bytes"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/schemajson"
+	"github.com/weirstream/weir/internal/unavailable"
+)
+
+// Record is a record as the console shows it.
+type Record struct {
+	Partition int32    `json:"partition"`
+	Offset    int64    `json:"offset"`
+	Timestamp int64    `json:"timestamp_ms"`
+	Key       *Data    `json:"key"`
+	Value     *Data    `json:"value"`
+	Headers   []Header `json:"headers"` // the first ones, if there are very many
+	// HeaderCount is the number of all headers.
+	HeaderCount int `json:"header_count"`
+	// State is empty for a record that read_committed consumers receive. Otherwise it is aborted, open if its transaction is, or
+	// held if it follows an open transaction.
+	State string `json:"state,omitempty"`
+	// Producer is the producer id of a transactional record.
+	Producer *int64 `json:"producer_id,omitempty"`
+}
+
+// Header is one header of a record.
+type Header struct {
+	Name  string `json:"name"`
+	Value *Data  `json:"value"`
+}
+
+// Data is a key or a value, or its beginning. It is always text, so that no JSON parser rounds its numbers.
+type Data struct {
+	Format    string `json:"format"`        // text, schema or binary
+	Text      string `json:"text"`          // JSON for schema; for binary, with \x00 for each byte that is not printable
+	Hex       string `json:"hex,omitempty"` // only for binary
+	Size      int    `json:"size"`          // of all bytes, before decoding
+	Truncated bool   `json:"truncated,omitempty"`
+	Error     string `json:"error,omitempty"` // why data that seems to have a schema was not decoded
+}
+
+// clip is how much of a record is shown.
+type clip struct{ bytes, headers, headerBytes int }
+
+// decoder decodes the keys and values of one request. It is safe for concurrent use.
+type decoder struct {
+	codec *schemajson.Codec // nil without a registry
+	// down is set once the registry was unavailable. Otherwise each record would wait for its timeout.
+	down atomic.Pointer[error]
+}
+
+// decode returns nil and no error for data without a schema.
+func (d *decoder) decode(ctx context.Context, p schemajson.Part) ([]byte, error) {
+	if d.codec == nil || !p.HasSchema() {
+		return nil, nil
+	}
+	if down := d.down.Load(); down != nil {
+		return nil, *down
+	}
+	text, err := d.codec.ToJSON(ctx, p)
+	if err != nil {
+		d.notice(err)
+		return nil, err
+	}
+	return text, nil
+}
+
+func (d *decoder) notice(err error) {
+	if errors.Is(err, unavailable.Err) {
+		d.down.Store(&err)
+	}
+}
+
+// text returns the decoded data, or else its bytes.
+func (d *decoder) text(ctx context.Context, p schemajson.Part) []byte {
+	if text, _ := d.decode(ctx, p); text != nil {
+		return text
+	}
+	return p.Data
+}
+
+// encode returns JSON in the latest schema of a subject, or nil if there is none that it fits.
+func (d *decoder) encode(ctx context.Context, subject string, text []byte) []byte {
+	if d.codec == nil || text == nil {
+		return nil
+	}
+	e, err := d.codec.Encoder(ctx, subject, "")
+	if err != nil {
+		d.notice(err)
+		return nil
+	}
+	data, _ := e.Encode(text)
+	return data
+}
+
+func (d *decoder) show(ctx context.Context, p schemajson.Part, limit int) *Data {
+	text, err := d.decode(ctx, p)
+	if text != nil {
+		return &Data{Format: "schema", Text: string(prefix(text, limit)), Size: len(p.Data), Truncated: len(text) > limit}
+	}
+	data := showBytes(p.Data, limit)
+	if err != nil {
+		data.Error = fmt.Sprintf("%.500s", err)
+	}
+	return data
+}
+
+func showBytes(b []byte, limit int) *Data {
+	if b == nil {
+		return nil
+	}
+	if head := prefix(b, limit); isText(head) {
+		return &Data{Format: "text", Text: string(head), Size: len(b), Truncated: len(head) < len(b)}
+	}
+	head := b[:min(len(b), limit/4)] // a byte takes up to six characters
+	return &Data{Format: "binary", Text: escape(head), Hex: hex.EncodeToString(head), Size: len(b), Truncated: len(head) < len(b)}
+}
+
+// prefix returns at most limit bytes, and does not split a character.
+func prefix(b []byte, limit int) []byte {
+	if len(b) <= limit {
+		return b
+	}
+	end := limit
+	for end > limit-utf8.UTFMax+1 && !utf8.RuneStart(b[end]) {
+		end--
+	}
+	return b[:end]
+}
+
+func isText(b []byte) bool {
+	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' })
+}
+
+func escape(b []byte) string {
+	var text strings.Builder
+	for _, c := range b {
+		if c >= ' ' && c <= '~' && c != '\\' {
+			text.WriteByte(c)
+		} else {
+			text.WriteString(`\x` + hex.EncodeToString([]byte{c}))
+		}
+	}
+	return text.String()
+}
+
+// show renders the hits of a read.
+func (t *topic) show(ctx context.Context, hits []hit, ranges []offsetRange, c clip) []Record {
+	stable := cursor{}
+	for _, r := range ranges {
+		stable[r.partition] = r.stable
+	}
+	var unstable kadm.TopicsSet
+	for _, h := range hits {
+		if h.Offset >= stable[h.Partition] && h.Attrs.IsTransactional() {
+			unstable.Add(h.Topic, h.Partition)
+		}
+	}
+	var producers kadm.DescribedProducersTopics
+	if len(unstable) > 0 {
+		producers, _ = kadm.NewClient(t.client).DescribeProducers(ctx, unstable) // without them, open records are shown as held
+	}
+	records := make([]Record, len(hits))
+	for i, h := range hits {
+		records[i] = t.showRecord(ctx, h.Record, c)
+		p, known := producers[h.Topic].Partitions[h.Partition].ActiveProducers[h.ProducerID]
+		switch {
+		case h.aborted:
+			records[i].State = "aborted"
+		case known && p.CurrentTxnStartOffset >= 0 && p.CurrentTxnStartOffset <= h.Offset:
+			records[i].State = "open"
+		case h.Offset >= stable[h.Partition]:
+			records[i].State = "held"
+		}
+	}
+	return records
+}
+
+func (t *topic) showRecord(ctx context.Context, r *kgo.Record, c clip) Record {
+	shown := Record{
+		Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), Headers: []Header{}, HeaderCount: len(r.Headers),
+		Key: t.decoder.show(ctx, schemajson.Key(r), c.bytes), Value: t.decoder.show(ctx, schemajson.Value(r), c.bytes),
+	}
+	for _, h := range r.Headers[:min(len(r.Headers), c.headers)] {
+		shown.Headers = append(shown.Headers, Header{showBytes([]byte(h.Key), c.headerBytes).Text, showBytes(h.Value, c.headerBytes)})
+	}
+	if r.Attrs.IsTransactional() {
+		shown.Producer = &r.ProducerID
+	}
+	return shown
+}
