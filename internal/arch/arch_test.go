@@ -70,6 +70,8 @@ func violationCases() []violationCase {
 		{"no package comment", map[string]string{"core/core.go": "package core\n"}, "core: no package comment"},
 		{"no doc comment", map[string]string{"core/doc.go": "package core\n\nfunc Step() {}\n"}, "exported Step has no doc comment"},
 		{"long file", map[string]string{"core/long.go": long}, "607 lines, at most 600"},
+		{"long script", map[string]string{"driver/assets/a.js": strings.Repeat("\n", 601)}, "driver/assets/a.js: 601 lines, at most 600"},
+		{"long style sheet", map[string]string{"a.css": strings.Repeat("\n", 601)}, "a.css: 601 lines, at most 600"},
 		{"long function", map[string]string{"core/func.go": "package core\n\nfunc f() {\n" + body + "}\n"}, "f has 88 lines, at most 80"},
 		{"complex function", map[string]string{"core/if.go": "package core\n\nfunc f(x int) {\n" + branches + "}\n"}, "cyclomatic complexity 17"},
 		{"large package", map[string]string{"driver/big.go": big}, "code lines, at most 3000"},
@@ -106,6 +108,8 @@ func TestCheckReportsViolations(t *testing.T) {
 		"core/core.go":     "// Package core decides.\npackage core\n\nimport \"errors\"\n\n// ErrInvalid reports invalid input.\nvar ErrInvalid = errors.New(\"invalid\")\n",
 		"driver/driver.go": "// Package driver acts.\npackage driver\n\nimport _ \"" + Module + "/core\"\n",
 		"MAP.md":           "<!-- map -->\n| `core` | x |\n| `driver` | x |\n<!-- /map -->\n",
+
+		copiedLibraries + "/long.js": strings.Repeat("\n", 601),
 	}
 	if got := checkTree(t, valid); len(got) != 0 {
 		t.Fatalf("violations in the valid tree: %q", got)

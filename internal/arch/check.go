@@ -32,7 +32,10 @@ func Check(root string, rules Rules) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	var out []string
+	out, err := checkAssets(root)
+	if err != nil {
+		return nil, err
+	}
 	out = append(out, checkTable(packages, rules)...)
 	out = append(out, checkChains(packages)...)
 	for _, p := range packages {
@@ -123,9 +126,7 @@ func checkPackage(p *ParsedPackage, entry Package) []string {
 	documented := false
 	for _, f := range p.Files {
 		documented = documented || f.AST.Doc != nil
-		if len(f.Lines) > maxFileLines {
-			out = append(out, fmt.Sprintf("%s: %d lines, at most %d; split it by responsibility", f.Path, len(f.Lines), maxFileLines))
-		}
+		out = append(out, checkLength(f.Path, len(f.Lines))...)
 		for _, decl := range f.AST.Decls {
 			out = append(out, checkDecl(f, decl)...)
 		}

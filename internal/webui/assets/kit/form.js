@@ -1,6 +1,6 @@
 import { refresh, site } from "./api.js";
 import { classes, html, useEffect, useId, useLayoutEffect, useRef, useState } from "./dom.js";
-import { weir } from "./format.js";
+import { shellQuote, weir } from "./format.js";
 import { Code, Failure } from "./view.js";
 
 /** @typedef {string | {value: string, label: string}} Option */
@@ -40,17 +40,30 @@ export function Field({ label, value, onChange, options, rows, type = "text", he
 }
 
 /**
+ * Returns a value once it has stopped changing.
+ * @template T
+ * @param {T} value
+ */
+export function useDebounced(value) {
+  const [settled, setSettled] = useState(value);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(value), 250);
+    return () => clearTimeout(timer);
+  }, [value]);
+  return settled;
+}
+
+/**
  * A search box that calls onChange once the typing pauses.
  * @param {{label: string, value?: string, onChange: (value: string) => void}} props
  */
 export function Search({ label, value = "", onChange }) {
   const [typed, setTyped] = useState(value);
   useLayoutEffect(() => setTyped(value), [value]);
-  useEffect(() => {
-    if (typed === value) return;
-    const timer = setTimeout(() => onChange(typed), 200);
-    return () => clearTimeout(timer);
-  }, [typed]);
+  const settled = useDebounced(typed);
+  useLayoutEffect(() => {
+    if (settled !== value) onChange(settled);
+  }, [settled]);
   const onInput = (/** @type {{target: HTMLInputElement}} */ { target }) => setTyped(target.value);
   return html`<input type="search" aria-label=${label} placeholder=${label} value=${typed} onInput=${onInput} />`;
 }
@@ -81,6 +94,16 @@ export function Dialog({ title, onClose, wide, children }) {
  */
 export function weirKafka(...words) {
   return weir(...words, site.bootstrap ? ["-b", site.bootstrap] : [], site.secure ? ["--command-config", "client.properties"] : []);
+}
+
+/**
+ * Like weirKafka, for a command whose argument may start with a dash, as a group's name can.
+ * @param {string[]} command
+ * @param {string} name
+ * @param {Parameters<typeof weir>} flags
+ */
+export function weirKafkaOn(command, name, ...flags) {
+  return name.startsWith("-") ? `${weirKafka(command, ...flags)} -- ${shellQuote(name)}` : weirKafka(command, name, ...flags);
 }
 
 /**

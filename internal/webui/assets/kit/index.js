@@ -4,5 +4,6 @@ export * from "./dom.js";
 export * from "./form.js";
 export * from "./format.js";
 export * from "./router.js";
+export * from "./status.js";
 export * from "./table.js";
 export * from "./view.js";

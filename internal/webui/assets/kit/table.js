@@ -1,5 +1,5 @@
 import { usePoll } from "./api.js";
-import { classes, html } from "./dom.js";
+import { classes, html, useState } from "./dom.js";
 import { Search } from "./form.js";
 import { count } from "./format.js";
 import { search, setQuery, useRoute } from "./router.js";
@@ -54,6 +54,19 @@ export function Pager({ offset, limit, total, onChange }) {
       <button type="button" disabled=${offset === 0} onClick=${() => onChange(Math.max(0, Math.min(last, offset - limit)))}>Previous</button>
       <button type="button" disabled=${offset + limit >= total} onClick=${() => onChange(offset + limit)}>Next</button>
     </div>`;
+}
+
+/**
+ * A Table whose rows are all loaded, and shown a page at a time.
+ * @template T
+ * @param {Parameters<typeof Table<T>>[0] & {limit?: number}} props
+ */
+export function LongTable({ rows, limit = 100, ...rest }) {
+  const [wanted, setOffset] = useState(0);
+  const offset = wanted < rows.length ? wanted : 0;
+  return html`
+    <${Table} ...${rest} rows=${rows.slice(offset, offset + limit)} />
+    <${Pager} offset=${offset} limit=${limit} total=${rows.length} onChange=${setOffset} />`;
 }
 
 /**

@@ -1,0 +1,153 @@
+// Places the nodes of a graph from left to right. Unconnected parts are laid out one by one, which is much faster, and stacked.
+import { Graph, layout } from "../lib/dagre.js";
+
+/** @typedef {{id: string, width: number, band?: string}} Box */
+/** @typedef {{from: string, to: string, side?: boolean}} Link */
+/** @typedef {{x: number, y: number}} Point */
+/**
+ * Nodes are in reading order, and placed by their centers. An edge's point is the center of its label.
+ * @typedef {{width: number, height: number, nodes: Map<string, Point & {width: number}>,
+ *   edges: Map<string, Point & {path: string}>, bands: {title: string, y: number}[]}} Layout
+ */
+
+export const nodeHeight = 68;
+const margin = 20;
+const gap = 28;
+const bend = 34; // the width in which an edge changes its height
+
+/** @param {Link} link */
+export const edgeID = (link) => JSON.stringify([link.from, link.to]);
+
+/**
+ * Returns the nodes that a node leads to, itself included.
+ * @param {string} start
+ * @param {Link[]} links
+ */
+export function reachable(start, links) {
+  const found = new Set([start]);
+  for (const id of found) for (const link of links) if (link.from === id) found.add(link.to);
+  return found;
+}
+
+/** @param {Link[]} links */
+export const reversed = (links) => links.map(({ from, to }) => ({ from: to, to: from }));
+
+/**
+ * Splits nodes by their bands if they have any. Otherwise it returns the connected parts, the largest first.
+ * @param {Box[]} boxes
+ * @param {Link[]} links
+ */
+function split(boxes, links) {
+  const bands = new Set(boxes.map((box) => box.band));
+  if (!bands.has(undefined)) return [...bands].map((band) => boxes.filter((box) => box.band === band));
+  const both = [...links, ...reversed(links)];
+  const parts = [];
+  for (let rest = boxes; rest.length; ) {
+    const ids = reachable(rest[0].id, both);
+    parts.push(rest.filter((box) => ids.has(box.id)));
+    rest = rest.filter((box) => !ids.has(box.id));
+  }
+  return parts.sort((a, b) => b.length - a.length);
+}
+
+/** @param {Point[]} points @returns {string} a path that is horizontal at each point */
+function curve([first, ...rest]) {
+  const segments = rest.map((p, i) => {
+    const last = rest[i - 1] ?? first;
+    const x = (last.x + p.x) / 2;
+    return `C${x},${last.y} ${x},${p.y} ${p.x},${p.y}`;
+  });
+  return `M${first.x},${first.y}${segments.join("")}`;
+}
+
+/**
+ * Returns the points of an edge, which bends next to its nodes so that its label is on a straight stretch.
+ * @param {Point & {width: number}} from
+ * @param {Point & {width: number}} to
+ * @param {Point & {points: Point[]}} edge as dagre placed it
+ */
+function route(from, to, edge) {
+  const direction = Math.sign(to.x - from.x);
+  if (!direction) return { label: edge, points: edge.points };
+  const lower = direction < 0 ? 20 : 0; // an edge that leads back keeps clear of the one that leads forward
+  const start = { x: from.x + (direction * from.width) / 2, y: from.y + lower };
+  const end = { x: to.x - (direction * to.width) / 2, y: to.y + lower };
+  const arrow = { x: end.x - direction * 7, y: end.y };
+  const between = edge.points.length > 3 ? edge.points.slice(1, -1) : [edge];
+  const [firstY, lastY] = [between[0].y, between[between.length - 1].y];
+  const first = { x: start.x + (firstY === start.y ? 0 : direction * bend), y: firstY };
+  const last = { x: arrow.x - (lastY === end.y ? 0 : direction * bend), y: lastY };
+  const label = between.length > 1 ? edge : { x: (first.x + last.x + direction * 4) / 2, y: edge.y };
+  return { label, points: [start, first, ...between.slice(1, -1), last, arrow, end] };
+}
+
+/**
+ * Adds a part below the others.
+ * @param {Layout} out
+ * @param {Box[]} boxes
+ * @param {Link[]} all
+ */
+function addPart(out, boxes, all) {
+  const ids = new Set(boxes.map((box) => box.id));
+  const links = all.filter((link) => ids.has(link.from) && ids.has(link.to));
+  const graph = new Graph();
+  graph.setGraph({ rankdir: "LR", ranksep: 16, nodesep: 22, edgesep: 14 });
+  for (const box of boxes) graph.setNode(box.id, { width: box.width, height: nodeHeight });
+  for (const link of links) {
+    const forks = Number(links.some((l) => l !== link && l.from === link.from)) + Number(links.some((l) => l !== link && l.to === link.to));
+    graph.setEdge(link.from, link.to, { width: 46 + forks * bend, height: 36, labelpos: "c", weight: link.side ? 1 : 8 });
+  }
+  layout(graph);
+  const move = (/** @type {Point} */ p) => ({ x: p.x + margin, y: p.y + out.height });
+  const placed = boxes.map((box) => ({ ...box, ...move(graph.node(box.id)) }));
+  for (const node of placed.sort((a, b) => a.x - b.x || a.y - b.y)) out.nodes.set(node.id, node);
+  for (const link of links) {
+    const { label, points } = route(graph.node(link.from), graph.node(link.to), graph.edge(link.from, link.to));
+    out.edges.set(edgeID(link), { ...move(label), path: curve(points.map(move)) });
+  }
+  out.width = Math.max(out.width, graph.graph().width + 2 * margin);
+  out.height += graph.graph().height + gap;
+}
+
+/**
+ * Adds nodes without edges below the others, in rows.
+ * @param {Layout} out
+ * @param {Box[]} boxes
+ */
+function addRows(out, boxes) {
+  const limit = Math.max(out.width, 760);
+  let x = margin;
+  for (const { id, width } of boxes) {
+    if (x + width + margin > limit) [x, out.height] = [margin, out.height + nodeHeight + 12];
+    out.nodes.set(id, { x: x + width / 2, y: out.height + nodeHeight / 2, width });
+    out.width = Math.max(out.width, x + width + margin);
+    x += width + 12;
+  }
+  out.height += nodeHeight + gap;
+}
+
+/**
+ * @param {Box[]} boxes
+ * @param {Link[]} links between these boxes
+ * @returns {Layout}
+ */
+export function place(boxes, links) {
+  /** @type {Layout} */
+  const out = { width: 0, height: margin, nodes: new Map(), edges: new Map(), bands: [] };
+  const heading = (/** @type {string} */ title) => {
+    out.bands.push({ title, y: out.height });
+    out.height += 28;
+  };
+  const loose = [];
+  for (const part of split(boxes, links)) {
+    if (part[0].band) heading(part[0].band);
+    if (part[0].band || part.length > 1) addPart(out, part, links);
+    else loose.push(part[0]);
+  }
+  if (loose.length) {
+    heading("Not connected");
+    addRows(out, loose);
+  }
+  out.height += margin - gap;
+  return out;
+}

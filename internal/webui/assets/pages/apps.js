@@ -1,0 +1,218 @@
+// A streams app, as its instances report it: operators, stores, tasks and dropped records.
+import { Graph } from "../kit/graph.js";
+import {
+  Badge, Empty, Loaded, LongTable, Notice, Page, Panel, State, Stats, Tabs,
+  ago, bytes, compact, count, href, html, plural, rate, time, url, usePoll,
+} from "../kit/index.js";
+import { Apps } from "./why.js";
+
+/**
+ * These mirror package appreport, which omits empty lists.
+ * @typedef {{name: string, type: string, source_topics?: string[], source_pattern?: string, sink_topic?: string, internal?: boolean,
+ *   stores?: string[], successors?: string[]}} Node
+ * @typedef {{id: string, nodes?: Node[], stores?: {name: string, kind: string}[]}} Subtopology
+ * @typedef {{name: string, in: number, out: number, in_rate: number, out_rate: number}} Operator
+ * @typedef {{operator: string, reason: string, miss?: boolean, count: number, rate: number, advice?: string}} Drop
+ * @typedef {{cause: string, operator?: string, record?: string}} Failure
+ * @typedef {{id: string, instance: string, standby?: boolean, state: string, stream_time_ms: number, disk_bytes: number, paused?: Failure,
+ *   inputs?: {topic: string, partition: number, lag: number}[], stores?: {restored: number, remaining: number}[]}} Task
+ * @typedef {{instance: string, host?: string, advertised?: string, state: string, started_ms: number, time_ms: number,
+ *   exactly_once: boolean, failure?: Failure}} Instance
+ * @typedef {{id: string, state: string, mixed?: boolean, in_rate: number, out_rate: number, lag: number, instances?: Instance[],
+ *   operators?: Operator[], drops?: Drop[], tasks?: Task[],
+ *   topology?: {subtopologies?: Subtopology[], global_stores?: {source: Node, processor: Node}[]}}} App
+ */
+/** @template T @typedef {import("../kit/table.js").Column<T>[]} Columns */
+
+/**
+ * @template T
+ * @param {T[] | undefined} list
+ * @param {(item: T) => number} figure
+ */
+const sum = (list, figure) => (list ?? []).reduce((total, item) => total + Number(figure(item)), 0);
+
+/**
+ * Shortens the names that the DSL generates: KSTREAM-AGGREGATE-0000000003 is operator 3, "aggregate".
+ * @param {string} name
+ */
+function shorten(name) {
+  const [, verb, number] = /^K(?:STREAM|TABLE)-(.+)-(\d{10})$/.exec(name) ?? [];
+  return verb ? { name: verb.toLowerCase(), caption: `Operator ${Number(number)}` } : { name, caption: "Operator" };
+}
+
+/**
+ * A source or a sink is drawn as its topic.
+ * @param {App} app
+ * @param {Node} node
+ * @param {Operator | undefined} figures
+ * @returns {Omit<import("../kit/graph.js").GraphNode, "id">}
+ */
+function describe(app, node, figures) {
+  const dropped = sum(app.drops, (d) => (d.operator === node.name && !d.miss ? d.count : 0));
+  const passed = node.type === "processor" ? `${compact(figures?.out ?? 0)} out` : `${compact(figures?.in ?? 0)} records`;
+  const note = dropped ? `${compact(dropped)} dropped` : passed;
+  const tone = dropped ? "warn" : undefined;
+  const title = `${node.name}\n${count(figures?.in ?? 0)} in, ${count(figures?.out ?? 0)} out`;
+  if (node.type === "processor") {
+    return { kind: "operator", ...shorten(node.name), note, tone, title, href: dropped ? href(["apps", app.id], { tab: "drops" }) : undefined };
+  }
+  const topics = node.sink_topic ? [node.sink_topic] : (node.source_topics ?? []);
+  const full = topics.join(", ") || node.source_pattern || node.name;
+  return {
+    kind: "topic",
+    caption: node.internal ? "Repartition" : node.type === "source" ? "Source" : "Sink",
+    name: node.internal ? full.replace(`${app.id}-`, "").replace(/-repartition$/, "") : full,
+    href: topics.length === 1 ? href(["topics", topics[0]]) : undefined,
+    title: `${full}\n${title}`,
+    note,
+    tone,
+  };
+}
+
+/**
+ * Returns the nodes and edges of a sub-topology.
+ * @param {App} app
+ * @param {Subtopology} sub
+ * @param {string} band
+ */
+function draw(app, { id, nodes = [], stores = [] }, band) {
+  const figures = new Map(app.operators?.map((o) => [o.name, o]));
+  const inputs = app.tasks?.flatMap((t) => (t.id.startsWith(`${id}_`) && t.inputs) || []);
+  const nodeID = (/** @type {string} */ name) => `${id}/node/${name}`;
+  const storeID = (/** @type {string} */ name) => `${id}/store/${name}`;
+  const edgesOf = (/** @type {Node} */ { name, successors = [], stores: used = [], source_topics: topics }) => [
+    ...successors.map((next) => {
+      // Operators are measured, not edges. An edge has the rate of an end that it does not share with another.
+      const onlyInput = nodes.filter((n) => n.successors?.includes(next)).length === 1;
+      const measured = onlyInput ? figures.get(next)?.in_rate : successors.length === 1 ? figures.get(name)?.out_rate : null;
+      return { from: nodeID(name), to: nodeID(next), rate: measured, lag: sum(inputs, (i) => (topics?.includes(i.topic) ? Math.max(0, Number(i.lag)) : 0)) };
+    }),
+    ...used.map((store) => ({ from: nodeID(name), to: storeID(store), side: true })),
+  ];
+  const storeNode = (/** @type {string} */ name) => ({
+    id: storeID(name), band, kind: "store", caption: "Store", name, note: stores.find((s) => s.name === name)?.kind, href: href(["stores", app.id, name]),
+  });
+  return {
+    nodes: [
+      ...nodes.map((n) => ({ id: nodeID(n.name), band, ...describe(app, n, figures.get(n.name)) })),
+      ...[...new Set(nodes.flatMap((n) => n.stores ?? []))].map(storeNode),
+    ],
+    edges: nodes.flatMap(edgesOf),
+  };
+}
+
+/** @param {{app: App}} props */
+function Topology({ app }) {
+  const parts = [
+    ...(app.topology?.subtopologies ?? []).map((sub) => draw(app, sub, `Sub-topology ${sub.id}`)),
+    ...(app.topology?.global_stores ?? []).map((g, i) => draw(app, { id: `global${i}`, nodes: [g.source, g.processor] }, "Global stores")),
+  ];
+  const nodes = parts.flatMap((part) => part.nodes);
+  if (!nodes.length) return html`<${Empty} title="No topology yet">Each instance reports it at least once a minute.<//>`;
+  return html`<${Graph} label="Operators and stores" nodes=${nodes} edges=${parts.flatMap((part) => part.edges)} />`;
+}
+
+/** @param {Failure | undefined} f */
+const failureText = (f) => f && html`<div class="small bad">${[f.cause, f.operator, f.record].filter(Boolean).join(", ")}</div>`;
+
+/** @param {Task} task */
+function taskState({ state, standby, paused, stores }) {
+  const [restored, remaining] = [sum(stores, (s) => s.restored), sum(stores, (s) => s.remaining)];
+  return html`
+    <span class="row">
+      <${State} state=${paused ? "paused" : state} />
+      ${standby && html`<${Badge}>standby<//>`}
+      ${remaining > 0 && html`<progress aria-label="Restored" value=${restored} max=${restored + remaining} /> ${compact(remaining)} left`}
+    </span>
+    ${failureText(paused)}`;
+}
+
+/** @type {Columns<Task>} */
+const taskColumns = [
+  { label: "Task", class: "mono nowrap", cell: (t) => t.id },
+  { label: "State", cell: taskState },
+  { label: "Inputs", cell: (t) => t.inputs?.map((i) => `${i.topic}/${i.partition}`).join(", ") },
+  { label: "Instance", class: "mono nowrap", optional: true, cell: (t) => t.instance.slice(0, 8) },
+  { label: "Stream time", class: "nowrap", cell: (t) => time(t.stream_time_ms < 0 ? null : t.stream_time_ms) },
+  { label: "Lag", numeric: true, cell: (t) => count(sum(t.inputs, (i) => Math.max(0, Number(i.lag)))) },
+  { label: "On disk", numeric: true, cell: (t) => bytes(t.disk_bytes < 0 ? null : t.disk_bytes) },
+];
+
+/** @type {Columns<Instance>} */
+const instanceColumns = [
+  { label: "Instance", class: "mono nowrap", cell: (i) => html`<span title=${i.instance}>${i.instance.slice(0, 8)}</span>` },
+  { label: "State", cell: (i) => html`<${State} state=${i.state} />${failureText(i.failure)}` },
+  { label: "Host", cell: (i) => i.host },
+  { label: "Serves queries at", optional: true, cell: (i) => i.advertised || "–" },
+  { label: "Guarantee", optional: true, cell: (i) => (i.exactly_once ? "exactly once" : "at least once") },
+  { label: "Started", class: "nowrap", cell: (i) => time(i.started_ms) },
+  { label: "Last report", class: "nowrap", cell: (i) => ago(i.time_ms) },
+];
+
+/** @type {Columns<Operator>} */
+const operatorColumns = [
+  { label: "Operator", cell: (o) => o.name },
+  { label: "In", numeric: true, cell: (o) => count(o.in) },
+  { label: "Out", numeric: true, cell: (o) => count(o.out) },
+  { label: "Rate in", numeric: true, cell: (o) => rate(o.in_rate) },
+  { label: "Rate out", numeric: true, cell: (o) => rate(o.out_rate) },
+];
+
+/** @type {Columns<Drop>} */
+const dropColumns = [
+  { label: "Operator", cell: (d) => d.operator },
+  { label: "Reason", cell: (d) => html`${d.reason}<div class="small muted">${d.advice}</div>` },
+  { label: "Records", numeric: true, cell: (d) => count(d.count) },
+  { label: "Rate", numeric: true, cell: (d) => rate(d.rate) },
+];
+
+/** @param {{app: App}} props */
+function Details({ app }) {
+  const dropped = sum(app.drops, (d) => (d.miss ? 0 : d.count));
+  const live = app.instances?.filter((i) => i.state === "running" || i.state === "rebalancing");
+  /** @type {<T>(id: string, label: string, columns: Columns<T>, rows: T[] | undefined, none: string) => object} */
+  const tab = (id, label, columns, rows, none) => ({
+    id,
+    label,
+    view: () => html`
+      <${Panel} flush>${rows?.length ? html`<${LongTable} label=${label} columns=${columns} rows=${rows} />` : html`<${Empty} title=${none} />`}<//>`,
+  });
+  const stats = [
+    { label: "Reads", value: rate(app.in_rate) },
+    { label: "Writes", value: rate(app.out_rate) },
+    { label: "Lag", value: count(app.lag) },
+    { label: "Dropped", value: count(dropped), tone: dropped > 0 && "warn" },
+    { label: "Live instances", value: count(live?.length ?? 0), tone: !live?.length && "bad" },
+  ];
+  const tabs = [
+    { id: "topology", label: "Topology", view: () => html`<${Panel} flush><${Topology} app=${app} /><//>` },
+    tab("operators", "Operators", operatorColumns, app.operators, "No operator has reported yet"),
+    tab("drops", "Dropped records", dropColumns, app.drops, "No record was dropped"),
+    tab("tasks", "Tasks", taskColumns, app.tasks, "No instance runs a task"),
+    tab("instances", "Instances", instanceColumns, app.instances, "No instance has reported"),
+  ];
+  return html`
+    ${app.mixed && html`<${Notice} tone="warn">The instances run different topologies. This is the topology of the newest.<//>`}
+    <${Stats} items=${stats} />
+    <${Tabs} tabs=${tabs} />`;
+}
+
+/** @param {{id: string}} props */
+function AppPage({ id }) {
+  /** @type {import("../kit/api.js").Poll<App>} */
+  const poll = usePoll(url`api/apps/${id}`);
+  const app = poll.data;
+  const actions = html`
+    <a class="button" href=${href(["groups", id])}>Group</a>
+    <a class="button primary" href=${href(["why", id])}>Why no output?</a>`;
+  return html`
+    <${Page} title=${id} parent=${{ label: "Flow", href: href([]) }} badges=${app && html`<${State} state=${app.state} />`} actions=${actions}
+      summary=${app && `A streams app with ${plural(app.tasks?.filter((t) => !t.standby).length ?? 0, "active task")}`}>
+      <${Loaded} poll=${poll}><${Details} app=${app} /><//>
+    <//>`;
+}
+
+/** @param {import("../kit/router.js").Route} route */
+export default function AppsPage({ path: [id] }) {
+  return id ? html`<${AppPage} id=${id} />` : html`<${Page} title="Apps"><${Apps} page="apps" /><//>`;
+}

@@ -1,0 +1,99 @@
+// The map of a cluster: where records come from, and where they go.
+import { Graph } from "../kit/graph.js";
+import {
+  Empty, Findings, Notice, Page, Panel, Search, compact, count, href, html, plural, rate, search, setQuery, site, usePoll, weirKafka,
+} from "../kit/index.js";
+
+/**
+ * @typedef {{id: string, kind: keyof typeof captions, name: string, detail: string, state: string, health: string,
+ *   rate: number | null, lag: number | null}} Node
+ * @typedef {{nodes: Node[], edges: import("../kit/graph.js").GraphEdge[], omitted: number}} Flow
+ */
+
+const captions = {
+  table: "Table",
+  connector: "Connector",
+  topic: "Topic",
+  app: "App",
+  group: "Group",
+  delay: "Delay",
+  dead_letters: "Dead letters",
+};
+
+/** @param {Node} node @returns {string | undefined} the address of its page */
+function pageOf({ kind, name }) {
+  if (kind === "table") return undefined;
+  if (kind === "delay") return site.services.delay ? href(["delays"]) : undefined;
+  if (kind === "dead_letters") return site.services.dlq ? href(["dead-letters"], { topic: name }) : href(["topics", name]);
+  return href([`${kind}s`, name]);
+}
+
+/** @param {Node} node */
+const toneOf = ({ health }) => (health === "error" ? "bad" : health === "warn" ? "warn" : undefined);
+
+/** @param {Node} node */
+const isSide = ({ kind }) => kind === "delay" || kind === "dead_letters";
+
+/** @param {Node} node @returns {string} its state, if that is worth reading */
+const unusualState = ({ state }) => (state === "running" || state === "stable" ? "" : state === "empty" ? "no members" : state);
+
+/**
+ * @param {Node} node
+ * @param {boolean} connected whether an edge shows its rate
+ */
+function noteOf(node, connected) {
+  if (isSide(node) && node.lag != null) return `${compact(node.lag)} waiting`;
+  return unusualState(node) || (!connected && node.rate ? rate(node.rate) : node.detail);
+}
+
+/** @param {Flow} flow */
+function FlowGraph({ nodes, edges, omitted }) {
+  const connected = new Set(edges.flatMap((e) => [e.from, e.to]));
+  const drawn = nodes.map((n) => ({
+    id: n.id, kind: n.kind, caption: captions[n.kind], name: n.name, note: noteOf(n, connected.has(n.id)), tone: toneOf(n), href: pageOf(n),
+  }));
+  return html`
+    ${omitted > 0 && html`<${Notice}>${plural(omitted, "more node does", "more nodes do")} not fit. Filter by name to see them.<//>`}
+    <${Graph} label="Flow of records" nodes=${drawn} edges=${edges} />`;
+}
+
+/** @param {Node} node */
+function finding(node) {
+  const link = pageOf(node);
+  const lag = node.lag ? (isSide(node) ? plural(node.lag, "record waits", "records wait") : `lag ${count(node.lag)}`) : "";
+  return {
+    tone: toneOf(node),
+    label: captions[node.kind],
+    text: html`
+      ${link ? html`<a class="name" href=${link}>${node.name}</a>` : node.name}
+      <span class="muted aside">${[unusualState(node), lag].filter(Boolean).join(", ") || node.detail}</span>`,
+    links: (node.kind === "app" || node.kind === "group") && html`<a href=${href(["why", node.name])}>Why no output?</a>`,
+  };
+}
+
+/** @param {Node[]} nodes */
+function census(nodes) {
+  const counts = ["connector", "topic", "app", "group"].map((kind) => ({ kind, n: nodes.filter((node) => node.kind === kind).length }));
+  return counts.flatMap(({ kind, n }) => (n ? plural(n, kind) : [])).join(" · ");
+}
+
+/** @param {import("../kit/router.js").Route} route */
+export default function FlowPage({ query }) {
+  /** @type {import("../kit/api.js").Poll<Flow>} */
+  const poll = usePoll(`api/flow${search({ q: query.q })}`);
+  const nodes = poll.data?.nodes ?? [];
+  const troubled = ["bad", "warn"].flatMap((tone) => nodes.filter((node) => toneOf(node) === tone));
+  const filter = html`<${Search} label="Filter by name" value=${query.q} onChange=${(/** @type {string} */ q) => setQuery({ q })} />`;
+  const empty = query.q
+    ? html`<${Empty} title="Nothing matches “${query.q}”">Change or clear the filter.<//>`
+    : html`
+      <${Empty} title="Nothing flows yet" command=${weirKafka("topic", "create", "orders")}>
+        Topics appear here with the connectors, apps and groups that read and write them. Create a topic, or
+        run <code class="nowrap">weir dev --demo</code> for a sample.
+      <//>`;
+  return html`
+    <${Page} title="Flow" summary=${census(nodes) || "Where records come from, and where they go."} actions=${filter}>
+      <${Panel} poll=${poll} empty=${empty} flush>${nodes.length > 0 && html`<${FlowGraph} ...${poll.data} />`}<//>
+      ${troubled.length > 0 && html`<${Panel} title="Needs attention" flush><${Findings} items=${troubled.map(finding)} /><//>`}
+    <//>`;
+}

@@ -1,0 +1,44 @@
+// Tests of the parts of the kit that need no browser. conformance/javascript runs them.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import test from "node:test";
+import { bytes, compact, count, duration, prettyJSON, rate, time, weir } from "./assets/kit/format.js";
+import { edgeID, nodeHeight, place } from "./assets/kit/layout.js";
+
+test("a shell reads a command's words as they were given", () => {
+  const words = ["a b", "", "it's", "$(id)", "`id`", "*", "~", "a\nb", "#", "é;", "-5m", "k=v", "\\", '"'];
+  const printed = execFileSync("sh", ["-c", `weir() { printf '%s\\0' "$@"; }; ${weir(words, false, null, 0)}`], { encoding: "utf8" });
+  assert.deepEqual(printed.split("\0"), [...words, "0", ""]);
+});
+
+test("formats", () => {
+  for (const [got, want] of [
+    [count(9007199254740993n), "9,007,199,254,740,993"],
+    [count(null), "–"],
+    [compact(1234567), "1.23M"],
+    [rate(0.01), "<0.1/s"],
+    [bytes(0), "0 B"],
+    [bytes(1536n), "1.5 KiB"],
+    [duration(999.7), "1 s"],
+    [duration(3_601_000), "1 h"],
+    [duration(-200_000n), "-3 min 20 s"],
+    [time(9007199254740993n), "9007199254740993"],
+    [prettyJSON('{"2":9007199254740993, "1":[1.0,{ }],"a":"x, \\"[: "}'), '{\n  "2": 9007199254740993,\n  "1": [\n    1.0,\n    { }\n  ],\n  "a": "x, \\"[: "\n}'],
+    [prettyJSON("{a, b}"), "{a, b}"],
+  ]) {
+    assert.equal(got, want);
+  }
+});
+
+test("the layout handles cycles and unconnected parts", () => {
+  const boxes = [..."abcdefg"].map((id) => ({ id, width: 120 }));
+  const links = ["ab", "bc", "ca", "ba", "de", "ee"].map(([from, to]) => ({ from, to }));
+  const { nodes, edges, width, height } = place(boxes, links);
+  assert.equal(nodes.size, boxes.length);
+  for (const link of links) assert.doesNotMatch(edges.get(edgeID(link)).path, /NaN|undefined/);
+  assert.ok(nodes.get("d").x < nodes.get("e").x);
+  for (const a of nodes.values()) {
+    assert.ok(a.x >= 60 && a.x + 60 <= width && a.y >= nodeHeight / 2 && a.y + nodeHeight / 2 <= height);
+    for (const b of nodes.values()) assert.ok(a === b || Math.abs(a.x - b.x) >= 120 || Math.abs(a.y - b.y) >= nodeHeight);
+  }
+});
