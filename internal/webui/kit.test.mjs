@@ -42,3 +42,9 @@ test("the layout handles cycles and unconnected parts", () => {
     for (const b of nodes.values()) assert.ok(a === b || Math.abs(a.x - b.x) >= 120 || Math.abs(a.y - b.y) >= nodeHeight);
   }
 });
+
+test("a side branch that leads back does not turn the main path around", () => {
+  const links = [{ from: "topic", to: "group" }, { from: "group", to: "delay", side: true }, { from: "delay", to: "topic", side: true }];
+  const { nodes } = place(["delay", "group", "topic"].map((id) => ({ id, width: 120 })), links);
+  assert.deepEqual([...nodes.keys()], ["topic", "group", "delay"]);
+});

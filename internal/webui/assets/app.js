@@ -36,7 +36,8 @@ function applyTheme(theme) {
 }
 
 function ThemeSwitch() {
-  const isDark = () => (document.documentElement.dataset.theme ?? (matchMedia("(prefers-color-scheme: dark)").matches && "dark")) === "dark";
+  const preferred = matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light";
+  const isDark = () => (document.documentElement.dataset.theme ?? preferred) === "dark";
   const [dark, setDark] = useState(isDark);
   const toggle = () => {
     applyTheme(isDark() ? "light" : "dark");
@@ -72,11 +73,11 @@ function Shell() {
   const main = useRef(/** @type {HTMLElement | null} */ (null));
   const poll = usePoll("api/console", { every: 0 });
   Object.assign(site, poll.data);
-  const exists = (/** @type {typeof allPages[0]} */ p) => (site.pages?.includes(p.name) ?? true) && (!p.service || site.services[p.service]);
-  const pages = poll.data ? allPages.filter(exists) : [];
+  const pages = allPages.filter((p) => poll.data && (site.pages?.includes(p.name) ?? true) && (!p.service || site.services[p.service]));
   const page = path.length ? pages.find((p) => p.name === path[0]) : pages[0];
+  const section = page?.section ?? page?.name;
   const link = (/** @type {typeof allPages[0]} */ p) => html`
-    <a href=${href(p === pages[0] ? [] : [p.name])} aria-current=${p.name === (page?.section ?? page?.name) ? "page" : undefined}>${p.label}</a>`;
+    <a href=${href(p === pages[0] ? [] : [p.name])} aria-current=${p.name === section ? "page" : undefined}>${p.label}</a>`;
   return html`
     <header class="top">
       <button type="button" class="skip" onClick=${() => main.current?.focus()}>Skip to the content</button>

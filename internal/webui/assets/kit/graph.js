@@ -76,7 +76,7 @@ function useZoom(viewport, width) {
   }, []);
   const scale = chosen || Math.min(1, Math.max(readable, available / width));
   const by = (/** @type {number} */ factor) => setChosen(Math.min(2, Math.max(0.2, scale * factor)));
-  return { scale, by, fit: () => setChosen(available / width < readable ? available / width : 0) };
+  return { scale, by, in: () => by(1.25), out: () => by(0.8), fit: () => setChosen(available / width < readable ? available / width : 0) };
 }
 
 /** @param {PointerEvent & {currentTarget: HTMLElement}} event */
@@ -114,14 +114,16 @@ function Edges({ edges, layout, dim, byID }) {
       <defs>${["flowing", "idle"].map(marker)}</defs>
       ${drawn.map(
         ({ edge, at, state }) =>
-          html`<path class=${classes("edge", state, edge.side && "side", dim(edge) && "dim")} d=${at.path} marker-end="url(#${id}-${state})" />`,
+          html`<path class=${classes("edge", state, edge.side && "side", dim(edge) && "dim")} d=${at.path}
+            marker-end="url(#${id}-${state})" />`,
       )}
     </svg>
     ${drawn.map(
       ({ edge, at }) => html`
         <div class=${classes("edge-label", dim(edge) && "dim")} style=${{ left: `${at.x}px`, top: `${at.y}px` }}>
           ${edge.rate != null && html`<span class=${classes("edge-rate", edge.rate > 0 && "flowing")}>${rate(edge.rate)}</span>`}
-          ${Number(edge.lag) > 0 && html`<span class=${classes("edge-lag", byID.get(edge.to)?.tone ?? "neutral")}>lag ${compact(edge.lag)}</span>`}
+          ${Number(edge.lag) > 0 &&
+          html`<span class=${classes("edge-lag", byID.get(edge.to)?.tone ?? "neutral")}>lag ${compact(edge.lag)}</span>`}
         </div>`,
     )}`;
 }
@@ -144,8 +146,8 @@ export function Graph({ label, nodes, edges }) {
   const onKeyDown = (/** @type {KeyboardEvent & {target: HTMLElement}} */ event) => {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
     const next = neighbor(event.key, event.target.dataset.node ?? "", layout, edges);
-    const focus = () => /** @type {HTMLElement} */ (viewport.current?.querySelector(`[data-node="${CSS.escape(next ?? "")}"]`)).focus();
-    const act = next ? focus : { "+": () => zoom.by(1.25), "=": () => zoom.by(1.25), "-": () => zoom.by(0.8), 0: zoom.fit }[event.key];
+    const card = next && viewport.current?.querySelector(`[data-node="${CSS.escape(next)}"]`);
+    const act = card instanceof HTMLElement ? () => card.focus() : { "+": zoom.in, "=": zoom.in, "-": zoom.out, 0: zoom.fit }[event.key];
     if (!act) return;
     event.preventDefault();
     act();
@@ -161,7 +163,9 @@ export function Graph({ label, nodes, edges }) {
         <div class="graph-canvas" style=${{ width: `${layout.width}px`, transform: `scale(${zoom.scale})` }}>
           ${layout.bands.map(({ title, y }) => html`<div class="band" style=${{ top: `${y}px` }}>${title}</div>`)}
           <${Edges} edges=${edges} layout=${layout} byID=${byID} dim=${(/** @type {GraphEdge} */ e) => dim(e.from) || dim(e.to)} />
-          ${[...layout.nodes].map(([id, at]) => html`<${NodeCard} key=${id} node=${byID.get(id)} at=${at} dim=${dim(id)} onActive=${setActive} />`)}
+          ${[...layout.nodes].map(
+            ([id, at]) => html`<${NodeCard} key=${id} node=${byID.get(id)} at=${at} dim=${dim(id)} onActive=${setActive} />`,
+          )}
         </div>
       </div>
     </div>
@@ -171,9 +175,9 @@ export function Graph({ label, nodes, edges }) {
         <span class="optional">Arrow keys move between nodes</span>
       </span>
       <span class="row zoom">
-        <button type="button" class="quiet" aria-label="Zoom out" onClick=${() => zoom.by(0.8)}>−</button>
+        <button type="button" class="quiet" aria-label="Zoom out" onClick=${zoom.out}>−</button>
         <span>${Math.round(zoom.scale * 100)}%</span>
-        <button type="button" class="quiet" aria-label="Zoom in" onClick=${() => zoom.by(1.25)}>+</button>
+        <button type="button" class="quiet" aria-label="Zoom in" onClick=${zoom.in}>+</button>
         <button type="button" class="quiet" onClick=${zoom.fit}>Fit</button>
       </span>
     </div>`;

@@ -92,10 +92,13 @@ function addPart(out, boxes, all) {
   const links = all.filter((link) => ids.has(link.from) && ids.has(link.to));
   const graph = new Graph();
   graph.setGraph({ rankdir: "LR", ranksep: 16, nodesep: 22, edgesep: 14 });
-  for (const box of boxes) graph.setNode(box.id, { width: box.width, height: nodeHeight });
+  // dagre breaks a cycle where it returns to the node that was added first, so the start of the main path goes first.
+  const main = links.filter((link) => !link.side);
+  const order = (/** @type {Box} */ { id }) => (main.some((l) => l.to === id) ? 1 : main.some((l) => l.from === id) ? 0 : 2);
+  for (const box of [...boxes].sort((a, b) => order(a) - order(b))) graph.setNode(box.id, { width: box.width, height: nodeHeight });
   for (const link of links) {
-    const forks = Number(links.some((l) => l !== link && l.from === link.from)) + Number(links.some((l) => l !== link && l.to === link.to));
-    graph.setEdge(link.from, link.to, { width: 46 + forks * bend, height: 36, labelpos: "c", weight: link.side ? 1 : 8 });
+    const forks = links.some((l) => l !== link && (l.from === link.from || l.to === link.to));
+    graph.setEdge(link.from, link.to, { width: forks ? 46 + bend : 46, height: 36, labelpos: "c", weight: link.side ? 1 : 8 });
   }
   layout(graph);
   const move = (/** @type {Point} */ p) => ({ x: p.x + margin, y: p.y + out.height });

@@ -23,9 +23,17 @@ export function State({ state }) {
   return html`<${Badge} tone=${tones.get(words) ?? "warn"}>${words}<//>`;
 }
 
+/** The usual tones and labels of findings. */
+export const severities = {
+  problem: { tone: "bad", label: "Problem" },
+  warning: { tone: "warn", label: "Warning" },
+  info: { tone: "info", label: "Note" },
+};
+
 /**
  * A list of diagnoses, each with what to do about it.
- * @param {{items: {tone: import("./view.js").Tone, label: string, text: unknown, advice?: unknown, command?: string, links?: unknown}[]}} props
+ * @param {{items: {tone: import("./view.js").Tone, label: string, text: unknown, advice?: unknown,
+ *   command?: string, links?: unknown}[]}} props
  */
 export function Findings({ items }) {
   return html`

@@ -48,10 +48,12 @@ export function Table({ label, columns, rows, rowKey, rowClass, sort, onSort }) 
 export function Pager({ offset, limit, total, onChange }) {
   if (offset === 0 && total <= limit) return null;
   const last = Math.max(0, Math.ceil(total / limit) - 1) * limit;
+  const previous = Math.max(0, Math.min(last, offset - limit));
+  const shown = offset < total ? `${count(offset + 1)}–${count(Math.min(total, offset + limit))}` : "0";
   return html`
     <div class="pager row end">
-      <span class="muted">${offset < total ? `${count(offset + 1)}–${count(Math.min(total, offset + limit))}` : "0"} of ${count(total)}</span>
-      <button type="button" disabled=${offset === 0} onClick=${() => onChange(Math.max(0, Math.min(last, offset - limit)))}>Previous</button>
+      <span class="muted">${shown} of ${count(total)}</span>
+      <button type="button" disabled=${offset === 0} onClick=${() => onChange(previous)}>Previous</button>
       <button type="button" disabled=${offset + limit >= total} onClick=${() => onChange(offset + limit)}>Next</button>
     </div>`;
 }

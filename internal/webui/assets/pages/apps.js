@@ -31,6 +31,9 @@ import { Apps } from "./why.js";
  */
 const sum = (list, figure) => (list ?? []).reduce((total, item) => total + Number(figure(item)), 0);
 
+/** @param {Task["inputs"]} inputs */
+const lagOf = (inputs) => sum(inputs, (input) => Math.max(0, Number(input.lag)));
+
 /**
  * Shortens the names that the DSL generates: KSTREAM-AGGREGATE-0000000003 is operator 3, "aggregate".
  * @param {string} name
@@ -54,7 +57,8 @@ function describe(app, node, figures) {
   const tone = dropped ? "warn" : undefined;
   const title = `${node.name}\n${count(figures?.in ?? 0)} in, ${count(figures?.out ?? 0)} out`;
   if (node.type === "processor") {
-    return { kind: "operator", ...shorten(node.name), note, tone, title, href: dropped ? href(["apps", app.id], { tab: "drops" }) : undefined };
+    const drops = dropped ? href(["apps", app.id], { tab: "drops" }) : undefined;
+    return { kind: "operator", ...shorten(node.name), note, tone, title, href: drops };
   }
   const topics = node.sink_topic ? [node.sink_topic] : (node.source_topics ?? []);
   const full = topics.join(", ") || node.source_pattern || node.name;
@@ -85,12 +89,13 @@ function draw(app, { id, nodes = [], stores = [] }, band) {
       // Operators are measured, not edges. An edge has the rate of an end that it does not share with another.
       const onlyInput = nodes.filter((n) => n.successors?.includes(next)).length === 1;
       const measured = onlyInput ? figures.get(next)?.in_rate : successors.length === 1 ? figures.get(name)?.out_rate : null;
-      return { from: nodeID(name), to: nodeID(next), rate: measured, lag: sum(inputs, (i) => (topics?.includes(i.topic) ? Math.max(0, Number(i.lag)) : 0)) };
+      return { from: nodeID(name), to: nodeID(next), rate: measured, lag: lagOf(inputs?.filter((i) => topics?.includes(i.topic))) };
     }),
     ...used.map((store) => ({ from: nodeID(name), to: storeID(store), side: true })),
   ];
   const storeNode = (/** @type {string} */ name) => ({
-    id: storeID(name), band, kind: "store", caption: "Store", name, note: stores.find((s) => s.name === name)?.kind, href: href(["stores", app.id, name]),
+    id: storeID(name), band, kind: "store", caption: "Store", name, note: stores.find((s) => s.name === name)?.kind,
+    href: href(["stores", app.id, name]),
   });
   return {
     nodes: [
@@ -134,7 +139,7 @@ const taskColumns = [
   { label: "Inputs", cell: (t) => t.inputs?.map((i) => `${i.topic}/${i.partition}`).join(", ") },
   { label: "Instance", class: "mono nowrap", optional: true, cell: (t) => t.instance.slice(0, 8) },
   { label: "Stream time", class: "nowrap", cell: (t) => time(t.stream_time_ms < 0 ? null : t.stream_time_ms) },
-  { label: "Lag", numeric: true, cell: (t) => count(sum(t.inputs, (i) => Math.max(0, Number(i.lag)))) },
+  { label: "Lag", numeric: true, cell: (t) => count(lagOf(t.inputs)) },
   { label: "On disk", numeric: true, cell: (t) => bytes(t.disk_bytes < 0 ? null : t.disk_bytes) },
 ];
 
@@ -175,7 +180,9 @@ function Details({ app }) {
     id,
     label,
     view: () => html`
-      <${Panel} flush>${rows?.length ? html`<${LongTable} label=${label} columns=${columns} rows=${rows} />` : html`<${Empty} title=${none} />`}<//>`,
+      <${Panel} flush>
+        ${rows?.length ? html`<${LongTable} label=${label} columns=${columns} rows=${rows} />` : html`<${Empty} title=${none} />`}
+      <//>`,
   });
   const stats = [
     { label: "Reads", value: rate(app.in_rate) },
@@ -206,8 +213,8 @@ function AppPage({ id }) {
     <a class="button" href=${href(["groups", id])}>Group</a>
     <a class="button primary" href=${href(["why", id])}>Why no output?</a>`;
   return html`
-    <${Page} title=${id} parent=${{ label: "Flow", href: href([]) }} badges=${app && html`<${State} state=${app.state} />`} actions=${actions}
-      summary=${app && `A streams app with ${plural(app.tasks?.filter((t) => !t.standby).length ?? 0, "active task")}`}>
+    <${Page} title=${id} parent=${{ label: "Flow", href: href([]) }} badges=${app && html`<${State} state=${app.state} />`}
+      actions=${actions} summary=${app && `A streams app with ${plural(app.tasks?.filter((t) => !t.standby).length ?? 0, "active task")}`}>
       <${Loaded} poll=${poll}><${Details} app=${app} /><//>
     <//>`;
 }

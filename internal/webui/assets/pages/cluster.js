@@ -1,6 +1,6 @@
 // Brokers, the findings of weir cluster status, users and ACLs.
 import {
-  Badge, Command, Empty, Findings, List, Loaded, Page, Panel, Stats, Table, Tabs, bytes, count, href, html, usePoll, weirKafka,
+  Badge, Command, Empty, Findings, List, Loaded, Page, Panel, Stats, Table, Tabs, bytes, count, href, html, severities, usePoll, weirKafka,
 } from "../kit/index.js";
 
 /**
@@ -36,7 +36,7 @@ const brokerColumns = [
   { label: "Quorum", optional: true, cell: (b) => (b.vote === "-" ? "–" : b.vote) },
   { label: "Leaders", numeric: true, cell: (b) => count(b.leads) },
   { label: "Replicas", numeric: true, cell: (b) => count(b.replicas) },
-  { label: "Out of sync", numeric: true, optional: true, cell: (b) => html`<span class=${b.behind ? "warn" : ""}>${count(b.behind)}</span>` },
+  { label: "Out of sync", numeric: true, optional: true, cell: (b) => count(b.behind) },
   { label: "Disk", class: "nowrap", cell: disk },
 ];
 
@@ -51,9 +51,9 @@ function overview(c) {
     { label: "Offline", value: count(c.offline), tone: c.offline > 0 && "bad" },
   ];
   const findings = [
-    ...c.findings.map((f) => ({ tone: f.fails_check ? "bad" : "warn", label: f.fails_check ? "Problem" : "Warning", text: f.what, advice: f.do })),
+    ...c.findings.map((f) => ({ ...(f.fails_check ? severities.problem : severities.warning), text: f.what, advice: f.do })),
     ...(c.findings.length ? [] : [{ tone: "ok", label: "Healthy", text: "No problem was found." }]),
-    ...c.hints.map((f) => ({ tone: "info", label: "Hint", text: f.what, advice: f.do })),
+    ...c.hints.map((f) => ({ ...severities.info, text: f.what, advice: f.do })),
   ];
   return html`
     <${Stats} items=${stats} />

@@ -85,6 +85,7 @@ function ResetDialog({ group, onClose }) {
   /** @type {import("../kit/api.js").Poll<{items: Move[], members: number}>} */
   const preview = usePoll(settled && path + search({ to: settled, topic }), { every: 5000 });
   const members = preview.data?.members ?? group.members;
+  const topics = [{ value: "", label: "All with a commit" }, ...group.topics];
   const current = to === settled && !preview.loading && !preview.error && preview.data?.items.length;
   const choose = (/** @type {string} */ value) => {
     const chosen = targets.find((t) => t.value === value) ?? target;
@@ -97,7 +98,7 @@ function ResetDialog({ group, onClose }) {
       run=${() => request(path, { body: { to, topics: topic ? [topic] : [] } })} onClose=${onClose}>
       ${members > 0 && html`<${Notice} tone="warn">The group has ${plural(members, "member")}. Stop its consumers before you reset it.<//>`}
       <div class="fields">
-        <${Field} label="Topic" value=${topic} onChange=${setTopic} options=${[{ value: "", label: "All with a commit" }, ...group.topics]} />
+        <${Field} label="Topic" value=${topic} onChange=${setTopic} options=${topics} />
         <${Field} label="Move to" value=${target.value} onChange=${choose} options=${targets} />
         ${target.field && html`<${Field} label=${target.field} value=${typed} onChange=${setTyped} help=${target.help} />`}
       </div>
@@ -109,6 +110,7 @@ function ResetDialog({ group, onClose }) {
 
 /** @param {{group: Group}} props */
 function Actions({ group }) {
+  const reset = (/** @type {() => void} */ close) => html`<${ResetDialog} group=${group} onClose=${close} />`;
   const remove = async () => {
     await request(url`api/groups/${group.name}`, { method: "DELETE" });
     navigate(["groups"]);
@@ -116,8 +118,7 @@ function Actions({ group }) {
   return html`
     ${group.app && html`<a class="button" href=${href(["apps", group.name])}>App</a>`}
     <a class="button" href=${href(["why", group.name])}>Why no output?</a>
-    ${group.topics.length > 0 &&
-    html`<${Action} label="Reset offsets…" dialog=${(/** @type {() => void} */ close) => html`<${ResetDialog} group=${group} onClose=${close} />`} />`}
+    ${group.topics.length > 0 && html`<${Action} label="Reset offsets…" dialog=${reset} />`}
     <${Action} label="Delete…" title="Delete the group ${group.name}?" danger disabled=${group.members > 0} run=${remove}
       command=${weirKafkaOn(["group", "delete"], group.name)}>
       ${group.members > 0
@@ -138,7 +139,7 @@ function Partitions({ group }) {
     { label: "End", numeric: true, cell: (p) => count(p.end < 0 ? null : p.end) },
     { label: "Lag", numeric: true, cell: (p) => count(p.lag) },
     { label: "Behind by", numeric: true, cell: (p) => seconds(p.lag_seconds) },
-    { label: "Member", optional: true, cell: (p) => html`<span class="clip muted" title=${p.member}>${clients.get(p.member) ?? "none"}</span>` },
+    { label: "Member", optional: true, cell: (p) => html`<span class="clip muted">${clients.get(p.member) ?? "none"}</span>` },
   ];
   return html`<${LongTable} label="Partitions" columns=${columns} rows=${group.partitions} />`;
 }

@@ -1,6 +1,6 @@
 // Why an app or a group produces no output, in sentences.
 import {
-  Command, Empty, Findings, List, Page, Panel, State, count, href, html, rate, url, usePoll, weirKafka, weirKafkaOn,
+  Command, Empty, Findings, List, Page, Panel, State, count, href, html, rate, severities, url, usePoll, weirKafka, weirKafkaOn,
 } from "../kit/index.js";
 import { groupColumns, noGroups } from "./groups.js";
 
@@ -8,12 +8,6 @@ import { groupColumns, noGroups } from "./groups.js";
  * @typedef {{kind: string, severity: keyof typeof severities, text: string, advice?: string, command?: string[], topic?: string,
  *   task?: string, operator?: string}} Finding
  */
-
-const severities = {
-  problem: { tone: "bad", label: "Problem" },
-  warning: { tone: "warn", label: "Warning" },
-  info: { tone: "info", label: "Note" },
-};
 
 /**
  * The list of apps, each with a link to its view on a page.
