@@ -38,12 +38,7 @@ func (s *store) rows(order Order, keep func(span) bool, prepare func() []bounds)
 				if !keep(at) {
 					return true, nil
 				}
-				r := rawRow{key: key, value: s.valueOf(v.row), time: NoTimestamp}
-				r.start, r.end = s.times(at)
-				if s.spec.Timestamped {
-					r.time = v.time
-				}
-				more, err = f(r)
+				more, err = f(s.rawRow(key, at, v))
 				return more, err
 			})
 			if err != nil || !more {
@@ -52,6 +47,15 @@ func (s *store) rows(order Order, keep func(span) bool, prepare func() []bounds)
 		}
 		return nil
 	}
+}
+
+func (s *store) rawRow(key []byte, at span, v version) rawRow {
+	r := rawRow{key: key, value: s.valueOf(v.row), time: NoTimestamp}
+	r.start, r.end = s.times(at)
+	if s.spec.Timestamped {
+		r.time = v.time
+	}
+	return r
 }
 
 func keepAll(span) bool { return true }

@@ -75,6 +75,7 @@ func (k storeKind[K, KR, A, R]) table(b *build.Builder, o *build.Options, out *f
 	if k.closes.End != nil {
 		b.WindowCloses[out.Name] = k.closes
 	}
+	build.RecordSerdes(b, state.Store, state.Key, state.Value)
 	rows := materializedView(state.Store, &state.Old, func(a *assembly) (op.Lookup[KR, A], error) { return k.view(a.Env, *state) })
 	rows.versioned, rows.history = o.Has(build.Versioned), o.History
 	return &Table[KR, A]{b: b, out: out, key: k.key(state.Key), value: state.Value, view: rows}

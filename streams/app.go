@@ -29,7 +29,11 @@ func NewApp(topology *Topology, cfg Config) (*App, error) {
 		return nil, fmt.Errorf("%w: the topology is nil", ErrConfig)
 	}
 	a, err := app.New(topology, app.Config(cfg))
-	return (*App)(a), err
+	if err != nil {
+		return nil, err
+	}
+	a.SetCodecs(topology.codecs)
+	return (*App)(a), nil
 }
 
 // impl returns the implementation of a. App is a defined type because go doc does not show the methods of an alias.

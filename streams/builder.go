@@ -28,5 +28,5 @@ func (b *Builder) Build() (*Topology, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Topology{graph: g, sources: sources}, nil
+	return &Topology{graph: g, sources: sources, codecs: b.inner.Codecs}, nil
 }

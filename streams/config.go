@@ -96,6 +96,14 @@ type Config struct {
 	// ID accepts no other change, so it can stay in the program.
 	AcceptChanges []string
 
+	// QueryListen is the host:port on which the instance serves its stores to the other instances, to weir streams query and
+	// to the console, and also /metrics, /healthz and /readyz. With https:// before it, the listener uses TLS. If it is
+	// empty, the app does not listen. Without rest.login=true in ClientProperties, anyone who can connect can read all stores.
+	QueryListen string
+	// QueryAdvertise is the host:port at which others reach that listener (application.server). It may start with a scheme.
+	// The default is the address of QueryListen, unless that is a wildcard.
+	QueryAdvertise string
+
 	// Engine is the storage engine of persistent stores. The default is Pebble.
 	Engine statestore.Engine
 	// OnError decides what happens to a record that could not be deserialized, processed, serialized or produced. If it is
@@ -130,7 +138,8 @@ type Config struct {
 	// disable logging, except for the warning about a missing output topic.
 	Logger *slog.Logger
 	// ClientProperties configure TLS and authentication, with the keys of Kafka's client.properties: security.protocol,
-	// sasl.* and ssl.*. Other keys, such as bootstrap.servers, are ignored.
+	// sasl.* and ssl.*. For QueryListen they may also hold rest.login, rest.login.mechanisms, rest.hosts and
+	// listeners.https.ssl.*. Other keys, such as bootstrap.servers, are ignored.
 	ClientProperties map[string]string
 	// ClientOptions are passed to every Kafka client after the app's own options, for example for TLS, SASL or a dialer.
 	// Options that change group or offset handling break the app. A hook that sees records turns off the reuse of their memory.

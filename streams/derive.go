@@ -82,6 +82,7 @@ func storeViewOr[K, V any](st *build.Step, state *op.State[K, V], otherwise view
 	if state.Store == "" {
 		return otherwise
 	}
+	build.RecordSerdes(st.Builder, state.Store, state.Key, state.Value)
 	v := materializedView(state.Store, &state.Old, func(a *assembly) (op.Lookup[K, V], error) { return op.OpenRows(a.Env, *state) })
 	v.versioned, v.history = st.Options.Has(build.Versioned), st.Options.History
 	return v

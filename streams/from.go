@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"regexp"
 	"time"
 
@@ -133,6 +134,7 @@ func tableOf[K, V any](s *build.Step, in *flow[K, V], state *op.State[K, V], gen
 	wiring.Connect(in, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, V], error) {
 		return op.Table(a.Env, *state, next)
 	})
+	build.RecordSerdes(s.Builder, cmp.Or(state.Store, generated), state.Key, state.Value)
 	materialize := func(reader *build.Step) []string {
 		if state.Store == "" {
 			reader.Require(!s.Builder.RequireNames, "%w: the store of table %s needs a name; set one with Store", build.ErrUnnamed, s.Name)

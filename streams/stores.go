@@ -103,5 +103,8 @@ func newRef[K, V any](b *build.Builder, name string, key serde.Serde[K], value s
 	shape(st, &desc)
 	b.RecordUserNames(name)
 	st.AddStore(desc)
+	if !st.Failed {
+		build.RecordSerdes(b, name, key, value)
+	}
 	return ref[K, V]{b: b, name: name, key: key, value: value}
 }

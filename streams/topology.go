@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -12,6 +13,7 @@ import (
 type Topology struct {
 	graph   *graph.Topology
 	sources map[string]*wiring.Source // by node
+	codecs  map[string]op.Codecs      // by store
 }
 
 // Describe returns the topology in the text format of Kafka Streams, without

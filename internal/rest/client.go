@@ -36,6 +36,8 @@ type Client struct {
 	Login func(context.Context) (string, error)
 	// NoRedirects makes a redirect an error, for a client that may call only URL.
 	NoRedirects bool
+	// Transport, if set, replaces TLS. It lets a client that sends many requests keep its connections.
+	Transport http.RoundTripper
 }
 
 // Call sends a request with a JSON body, or none if body is nil, and decodes the response into result, unless that is nil.

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -28,6 +29,7 @@ func (c Client) Exchange(req *http.Request) (*http.Response, error) {
 	if err == nil && header == "" {
 		return resp, nil
 	}
+	_, _ = io.CopyN(io.Discard, resp.Body, maxErrorBody) // so that the connection can be used again
 	_ = resp.Body.Close()
 	switch {
 	case err != nil:
@@ -53,13 +55,13 @@ func (c Client) Exchange(req *http.Request) (*http.Response, error) {
 
 // first sends a request without a credential, and returns the client that reached the server.
 func (c Client) first(req *http.Request) (*http.Client, *http.Response, error) {
-	client, own := &http.Client{}, (*tls.Config)(nil)
+	client, own := &http.Client{Transport: c.Transport}, (*tls.Config)(nil)
 	if c.NoRedirects {
 		client.CheckRedirect = keepRedirect
 	}
 	if c.Handler != nil {
 		client.Transport = inProcess{c.Handler}
-	} else if c.TLS != nil && req.URL.Scheme == "https" {
+	} else if c.Transport == nil && c.TLS != nil && req.URL.Scheme == "https" {
 		var err error
 		if own, err = c.TLS(); err != nil {
 			return nil, nil, err

@@ -1,10 +1,12 @@
 // Package query provides interactive queries: typed reads of a running app's state stores, from any goroutine. Results
 // include uncommitted changes.
 //
-// A query sees the active tasks of this instance. Through App.Stale it also sees standby tasks, which hold recently
-// committed state. Each task is read between two records and is paused during the read; rows are collected before they
-// are returned, so a slow caller does not block it. If a task is not ready, the query returns an error instead of
-// incomplete results; see [KeyValue.Get].
+// [Distributed] reads a store from all instances of the application. The other readers stay in this process.
+//
+// Such a query sees the active tasks of this instance. Through App.Stale it also sees standby tasks, which hold recently
+// committed state. Each task is read between two records and is paused during the read; rows are collected before they are
+// returned, so a slow caller does not block it. If a task is not ready, the query returns an error instead of incomplete
+// results; see [KeyValue.Get].
 package query
 
 import (

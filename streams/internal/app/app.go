@@ -80,6 +80,7 @@ type App struct {
 	workers      []*runtime.Worker
 
 	metrics metrics
+	queries queries
 
 	backlogInterval time.Duration // see runtime.WorkerOptions
 }
@@ -98,6 +99,7 @@ func New(topology task.Program, cfg Config) (*App, error) {
 	if cfg.Guarantee == ExactlyOnceV2 && !configured {
 		a.backlogInterval = min(time.Second, cfg.TransactionTimeout/10) // the transaction may be open all that time
 	}
+	a.queries.router = a.newRouter()
 	return a, nil
 }
 
@@ -106,7 +108,7 @@ func (a *App) Run(ctx context.Context) error {
 	if err := a.begin(); err != nil {
 		return err
 	}
-	err := a.run(ctx)
+	err := a.runAndServe(ctx)
 	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
 		err = nil
 	}
@@ -229,7 +231,7 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *ru
 		Dial: a.guard.Dial(func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
 			return client.Dial(ctx, client.Options{
 				Cluster: a.cluster(strconv.Itoa(i)), Group: c.ApplicationID,
-				Version:  a.guard.Version(),
+				Version: a.guard.Version(), URL: a.queries.advertised,
 				Instance: instance, Process: h.process, Layout: setup.Layout, Topics: topics, OnTopicsChanged: func() { env.Notify(a.topicsChanged) },
 				Assign: assign.Options{Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups}, Changelogs: setup.Changelogs, ResetToEnd: c.ResetToEnd,
 				SessionTimeout:  c.SessionTimeout,
@@ -267,6 +269,7 @@ func (a *App) watch(ctx context.Context) {
 			return
 		case <-a.changed:
 		}
+		a.queries.router.Refresh()
 		tasks, all := a.status()
 		if !all {
 			logged = none

@@ -59,6 +59,9 @@ type Config struct {
 
 	AcceptChanges []string
 
+	QueryListen    string
+	QueryAdvertise string
+
 	Engine           statestore.Engine
 	OnError          task.ErrorHandler
 	OnRestore        func(e runtime.RestoreEvent)
@@ -146,7 +149,7 @@ func (c Config) withConstantDefaults() Config {
 	return c
 }
 
-// invalidName returns the first field whose value is not a legal Kafka name, and the reason.
+// invalidName returns the first field whose value is not a legal Kafka name or address, and the reason.
 func (c Config) invalidName() (field, why string) {
 	if c.ApplicationID == "" {
 		return "ApplicationID", "is empty"
@@ -156,6 +159,9 @@ func (c Config) invalidName() (field, why string) {
 	}
 	if err := graph.CheckName(c.DeadLetterTopic); err != nil {
 		return "DeadLetterTopic", err.Error()
+	}
+	if err := c.queryAddress().Check(); err != nil {
+		return "QueryListen", err.Error()
 	}
 	return "", ""
 }

@@ -12,6 +12,7 @@ import (
 	"reflect"
 
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
@@ -21,6 +22,7 @@ type Builder struct {
 	Sources      map[string]*wiring.Source // by topic
 	Repartitions map[string]any            // repartitioned streams by topic, for reuse
 	WindowCloses map[string]WindowClose    // by windowing operator
+	Codecs       map[string]op.Codecs      // by store; see [RecordSerdes]
 	Index        int                       // number of the next generated name
 	RequireNames bool                      // reject generated names for stores and repartition topics
 	Built        bool
@@ -40,6 +42,7 @@ func New() *Builder {
 		Sources:      map[string]*wiring.Source{},
 		patterns:     map[string]*wiring.Source{},
 		Repartitions: map[string]any{},
+		Codecs:       map[string]op.Codecs{},
 		rows:         map[reflect.Type]any{},
 		WindowCloses: map[string]WindowClose{},
 	}

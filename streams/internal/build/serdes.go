@@ -41,6 +41,11 @@ func PickValue[T any](b *Builder, given any, known serde.Serde[T]) (serde.Serde[
 	return PickSerde(given, known)
 }
 
+// RecordSerdes records the serdes of a store, so that it can be queried as text. The store need not be added.
+func RecordSerdes[K, V any](b *Builder, store string, key serde.Serde[K], value serde.Serde[V]) {
+	b.Codecs[store] = op.Codecs{Key: op.Untyped(key), Value: op.Untyped(value)}
+}
+
 // defaultSerde returns the default serde for T.
 func defaultSerde[T any]() serde.Serde[T] {
 	var s any

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/storequery"
 	"github.com/weirstream/weir/streams/internal/assign"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
@@ -33,6 +34,7 @@ type balancer struct {
 	layout        *runtime.Layout
 	process       string
 	version       string
+	url           string
 	started       int64 // Unix milliseconds
 	options       assign.Options
 	worker        runtime.Rebalancer
@@ -65,6 +67,7 @@ type userData struct {
 	Topology    []byte           `json:"topology,omitempty"` // a packed topologyData
 	Fingerprint string           `json:"fingerprint,omitempty"`
 	Version     string           `json:"version,omitempty"` // see Options.Version
+	storequery.Advertisement
 }
 
 // topologyData repeats each topic name several times, so it is compressed. Kafka stores all members' subscriptions in one
@@ -131,7 +134,7 @@ func (b *balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, 
 	topology := topologyData{Layout: b.layout.Subtopologies(topics), Partitions: b.worker.Partitions()}
 	data := userData{
 		Process: b.process, State: map[string]int64{}, Following: formatTaskIDs(following), Started: b.started, Topology: topology.pack(topics),
-		Version: b.version,
+		Version: b.version, Advertisement: storequery.Advertisement{URL: b.url},
 	}
 	for id, at := range state {
 		data.State[id.String()] = at

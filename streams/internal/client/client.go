@@ -31,6 +31,7 @@ type Options struct {
 	Process         string // process ID, shared by the workers of one state directory
 	Layout          *runtime.Layout
 	Version         string   // of the topology, for [Uses]
+	URL             string   // where the instance serves queries; may be empty
 	Topics          []string // initial subscription
 	OnTopicsChanged func()   // called from any goroutine when a topic may have been created, grown or deleted; must not block
 	Assign          assign.Options
@@ -106,8 +107,8 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 		reset = kgo.RewindOffset(time.Minute)
 	}
 	b := &balancer{
-		version: o.Version,
-		layout:  o.Layout, process: o.Process, started: time.Now().UnixMilli(), options: o.Assign, worker: r,
+		version: o.Version, url: o.URL,
+		layout: o.Layout, process: o.Process, started: time.Now().UnixMilli(), options: o.Assign, worker: r,
 		ends: w.ends, unread: w.unread, topicsChanged: o.OnTopicsChanged, rejoin: w.rejoin, log: o.Logger,
 	}
 	w.member.stale = b.stale.Load

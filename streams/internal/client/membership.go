@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/storequery"
 	"github.com/weirstream/weir/streams/internal/assign"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
@@ -68,4 +69,9 @@ func Uses(m kadm.DescribedGroupMember, topic string) (version string, uses bool)
 	return data.Version, len(layout) == 0 || slices.ContainsFunc(layout, func(s assign.Subtopology) bool {
 		return slices.Contains(slices.Concat(s.Changelogs, s.Sources, s.Writes), topic)
 	})
+}
+
+// Instances returns the instances of the application that have an [Options.URL].
+func (a *Admin) Instances(ctx context.Context) ([]storequery.Instance, error) {
+	return storequery.Find(ctx, a.adm, a.group)
 }

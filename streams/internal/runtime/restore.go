@@ -15,6 +15,7 @@ import (
 type restore struct {
 	store           string
 	from, next, end int64
+	firstEnd        int64 // of a standby: end when it started
 	records         int64
 	logged          time.Time
 	watchOnly       bool // the store has unlogged rows, so a standby only watches for the changelog to grow

@@ -182,6 +182,7 @@ func (w *Worker) startStandby(s *slot, b bounds) error {
 		from[c.TopicPartition] = next
 		s.restores[c.TopicPartition] = &restore{
 			store: c.Store, from: next, next: next, end: max(next, b.ends[c.TopicPartition]), logged: time.Now(), watchOnly: c.Unlogged,
+			firstEnd: b.ends[c.TopicPartition],
 		}
 		w.notifyStandby(StandbyStart, 0, s, c.TopicPartition, 0)
 	}
