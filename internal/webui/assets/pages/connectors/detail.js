@@ -1,0 +1,203 @@
+// One connector: its state, configuration, findings and offsets.
+import {
+  Action, ActionDialog, Badge, Code, Command, Empty, Facts, Field, Page, Panel, Table, Tabs, bytes, count, href, html, navigate, parseJSON,
+  request, search, site, stringifyJSON, usePoll, useState,
+} from "../../kit/index.js";
+import { weirService } from "../services/shared.js";
+import { connectorURL, errorsOf, fileOf, validate } from "./api.js";
+import { Editor } from "./editor.js";
+
+/** @typedef {import("./api.js").Connector} Connector */
+/** @typedef {import("./api.js").Unit} Unit */
+
+/** @type {Record<string, import("../../kit/view.js").Tone>} */
+const tones = { RUNNING: "ok", FAILED: "bad", PAUSED: "warn", RESTARTING: "info" };
+
+/** @param {{state: string}} props */
+const State = ({ state }) => html`<${Badge} tone=${tones[state]}>${state[0] + state.slice(1).toLowerCase()}<//>`;
+
+/** @param {Connector} c */
+const unitsOf = (c) => [c.connector, ...c.tasks];
+
+/** @param {Connector} c */
+const failuresOf = (c) => unitsOf(c).filter((u) => u.state === "FAILED");
+
+/**
+ * A connector counts as failed if one of its tasks has, although the API then calls it running.
+ * @param {{connector: Connector}} props
+ */
+export const OverallState = ({ connector: c }) => html`<${State} state=${failuresOf(c).length ? "FAILED" : c.connector.state} />`;
+
+/** @param {Unit} unit */
+function detailsOf({ trace, progress: p, backlog }) {
+  if (trace) return trace.split("\n")[0];
+  if (p) return `${p.what}: ${count(p.done)}${p.total ? ` of ${count(p.total)}` : ""}`;
+  return backlog ? backlog.note || `Backlog of ${bytes(backlog.bytes)} in the source's log` : "";
+}
+
+/** @param {Connector} c @returns {string} the first explanation that the connector or one of its tasks gives, failures first */
+export const reasonOf = (c) => [...failuresOf(c), ...unitsOf(c)].map(detailsOf).find(Boolean) ?? "";
+
+/** @param {Unit} u */
+const unitName = (u) => (u.id === undefined ? "Connector" : `Task ${u.id}`);
+
+/** @type {import("../../kit/table.js").Column<Unit>[]} */
+const unitColumns = [
+  { label: "Part", class: "nowrap", cell: unitName },
+  { label: "State", cell: (u) => html`<${State} state=${u.state} />` },
+  { label: "Worker", class: "nowrap", cell: (u) => u.worker_id },
+  { label: "Details", cell: (u) => html`<span class="clip" title=${detailsOf(u)}>${detailsOf(u)}</span>` },
+];
+
+/** @param {{connector: Connector}} props */
+function Status({ connector: c }) {
+  const used = usePoll(connectorURL(c.name, "/topics"), { every: 10_000 });
+  /** @type {string[]} */
+  const topics = used.data?.[c.name]?.topics ?? [];
+  const links = topics.toSorted().map((topic, i) => html`${i > 0 && ", "}<a href=${href(["topics", topic])}>${topic}</a>`);
+  const group = c.config["consumer.override.group.id"] ?? `connect-${c.name}`;
+  const facts = {
+    Type: c.type,
+    Topics: links.length ? links : html`<span class="muted">${used.error?.message ?? "None used yet"}</span>`,
+    "Consumer group": c.type === "sink" && html`<a href=${href(["groups", group])}>${group}</a>`,
+  };
+  const repair = html`
+    <a class="button" href=${href(["connectors", c.name], { tab: "doctor" })}>Ask the doctor</a>
+    ${!site.read_only && html`<a class="button" href=${href(["connectors", c.name], { tab: "config" })}>Edit the configuration</a>`}`;
+  return html`
+    ${failuresOf(c).map(
+      (u) => html`
+        <${Panel} title="${unitName(u)} has failed" actions=${repair}><${Code} text=${u.trace ?? "No reason was given."} copy /><//>`,
+    )}
+    <${Panel} title="Tasks" flush><${Table} label="tasks" columns=${unitColumns} rows=${unitsOf(c)} /><//>
+    <${Panel} title="Data"><${Facts} items=${facts} /><//>`;
+}
+
+/** @type {import("../../kit/table.js").Column<{key?: string, text: string}>[]} */
+const findingColumns = [
+  { label: "Verdict", cell: (f) => (f.key ? html`<${Badge} tone="bad">Error<//>` : html`<${Badge} tone="warn">Warning<//>`) },
+  { label: "Key", class: "mono nowrap", cell: (f) => f.key },
+  { label: "Finding", class: "lines", cell: (f) => f.text },
+];
+
+/** @param {{connector: Connector}} props */
+function Doctor({ connector: c }) {
+  const load = async (/** @type {string} */ _, /** @type {{signal: AbortSignal}} */ options) => {
+    const report = await validate(c.config, options);
+    return [...errorsOf(report), ...(report.warnings ?? []).map((text) => ({ text }))];
+  };
+  const poll = usePoll("findings", { every: 0, load });
+  const empty = html`<${Empty} title="No findings">The worker has checked the keys, and the database if the connector uses one.<//>`;
+  return html`
+    <${Panel} title="Findings" flush poll=${poll} empty=${empty}
+      actions=${html`<button type="button" onClick=${poll.reload}>Check again</button>`}>
+      ${Boolean(poll.data?.length) && html`<${Table} label="findings" columns=${findingColumns} rows=${poll.data} />`}
+    <//>
+    <${Command} text=${weirService("connect", "validate", [fileOf(c.name)])} />`;
+}
+
+/** @type {import("../../kit/table.js").Column<{partition: unknown, offset: unknown}>[]} */
+const offsetColumns = [
+  { label: "Partition", class: "mono", cell: (o) => stringifyJSON(o.partition) },
+  { label: "Offset", class: "mono", cell: (o) => stringifyJSON(o.offset) },
+];
+
+/** @param {{name: string, offsets: unknown, onClose: () => void}} props */
+function OffsetsDialog({ name, offsets, onClose }) {
+  const [text, setText] = useState(stringifyJSON(offsets, 2));
+  const run = async () => {
+    parseJSON(text);
+    await request(connectorURL(name, "/offsets"), { method: "PATCH", body: new Blob([text]) });
+  };
+  return html`
+    <${ActionDialog} title="Edit the offsets of ${name}" submit="Save" run=${run} onClose=${onClose}
+      command=${weirService("connect", "offsets", [name], "--set", text.replace(/\n\s*/g, ""))}>
+      <${Field} label="Offsets" rows=${12} value=${text} onChange=${setText} help="An offset of null resets its partition." />
+    <//>`;
+}
+
+/** @param {{connector: Connector}} props */
+function Offsets({ connector: { name, connector } }) {
+  const poll = usePoll(connectorURL(name, "/offsets"), { every: 5000 });
+  const changes = html`
+    <${Action} label="Edit offsets…"
+      dialog=${(/** @type {() => void} */ close) => html`<${OffsetsDialog} name=${name} offsets=${poll.data} onClose=${close} />`} />
+    <${Action} label="Reset offsets…" danger command=${weirService("connect", "offsets", [name], "--reset")}
+      run=${() => request(connectorURL(name, "/offsets"), { method: "DELETE" })}>
+      <p>When it is resumed, ${name} starts from scratch, and may deliver all records again.</p>
+    <//>`;
+  const hint = !site.read_only && html`<span class="muted">Stop the connector to change them.</span>`;
+  return html`
+    <${Panel} title="Offsets" flush poll=${poll} actions=${connector.state === "STOPPED" ? poll.data && changes : hint}
+      empty=${html`<${Empty} title="No offsets yet">They appear when the connector has committed its first records.<//>`}>
+      ${poll.data?.offsets.length > 0 && html`<${Table} label="offsets" columns=${offsetColumns} rows=${poll.data.offsets} />`}
+    <//>`;
+}
+
+/** @param {{connector: Connector, onClose: () => void}} props */
+function RestartDialog({ connector: c, onClose }) {
+  const [onlyFailed, setOnlyFailed] = useState(failuresOf(c).length > 0);
+  return html`
+    <${ActionDialog} title="Restart ${c.name}" submit="Restart" onClose=${onClose}
+      command=${weirService("connect", "restart", [c.name], onlyFailed && "--only-failed")}
+      run=${() => request(connectorURL(c.name, `/restart${search({ includeTasks: true, onlyFailed })}`), { method: "POST" })}>
+      <p>The connector and its tasks continue from their committed offsets.</p>
+      <${Field} type="checkbox" label="Only what has failed" value=${onlyFailed} onChange=${setOnlyFailed} />
+    <//>`;
+}
+
+/** @param {{name: string, onDeleting: (deleting: boolean) => void, onClose: () => void}} props */
+function DeleteDialog({ name, onDeleting, onClose }) {
+  const [cleanup, setCleanup] = useState(false);
+  const run = async () => {
+    onDeleting(true);
+    await request(connectorURL(name, search({ cleanup })), { method: "DELETE" }).catch((error) => {
+      onDeleting(false);
+      throw error;
+    });
+    navigate(["connectors"]);
+  };
+  return html`
+    <${ActionDialog} title="Delete ${name}" submit="Delete" danger run=${run} onClose=${onClose}
+      command=${weirService("connect", "delete", [name], cleanup && "--cleanup")}>
+      <p>Its offsets are kept, so a connector with the same name resumes from them.</p>
+      <${Field} type="checkbox" label="Also remove its offsets, replication slot and own tables" value=${cleanup} onChange=${setCleanup}
+        help="Kafka Connect's workers ignore this. A replication slot that is left makes the database keep its log." />
+    <//>`;
+}
+
+/** @param {{connector: Connector, onDeleting: (deleting: boolean) => void}} props */
+function Actions({ connector: c, onDeleting }) {
+  const { name, connector } = c;
+  const target = (/** @type {string} */ label, /** @type {string} */ effect, verb = label.toLowerCase()) => html`
+    <${Action} key=${verb} label="${label}…" title="${label} ${name}" command=${weirService("connect", verb, [name])}
+      run=${() => request(connectorURL(name, `/${verb}`), { method: "PUT" })}><p>${effect}</p><//>`;
+  const stopped = connector.state === "STOPPED";
+  return html`
+    ${stopped || connector.state === "PAUSED"
+      ? target("Resume", "It continues from its committed offsets.")
+      : target("Pause", "Its tasks stay assigned, and move no records until it is resumed.")}
+    ${!stopped && target("Stop", "Its tasks are shut down until it is resumed. Its offsets can then be changed.")}
+    ${!stopped &&
+    html`<${Action} label="Restart…"
+      dialog=${(/** @type {() => void} */ close) => html`<${RestartDialog} connector=${c} onClose=${close} />`} />`}
+    <${Action} label="Delete…"
+      dialog=${(/** @type {() => void} */ close) => html`<${DeleteDialog} name=${name} onDeleting=${onDeleting} onClose=${close} />`} />`;
+}
+
+/** @param {{connector: Connector, notice: unknown}} props */
+export function Detail({ connector: c, notice }) {
+  const [deleting, setDeleting] = useState(false); // the tabs must then stop polling, or their requests fail
+  const tabs = [
+    { id: "status", label: "Status", view: () => html`<${Status} connector=${c} />` },
+    { id: "config", label: "Configuration", view: () => html`<${Editor} name=${c.name} config=${c.config} />` },
+    { id: "doctor", label: "Doctor", view: () => html`<${Doctor} connector=${c} />` },
+    { id: "offsets", label: "Offsets", view: () => html`<${Offsets} connector=${c} />` },
+  ];
+  return html`
+    <${Page} title=${c.name} parent=${{ label: "Connectors", href: href(["connectors"]) }} summary=${c.config["connector.class"]}
+      badges=${html`<${OverallState} connector=${c} />`} actions=${html`<${Actions} connector=${c} onDeleting=${setDeleting} />`}>
+      ${notice}
+      ${!deleting && html`<${Tabs} tabs=${tabs} />`}
+    <//>`;
+}

@@ -1,0 +1,212 @@
+// The records that wait in the delay service, on a timeline.
+import {
+  Action, ActionDialog, Badge, Code, Dialog, Empty, Facts, Field, Notice, Page, Panel, RequestError, Search, Stats, Table, ago, bytes,
+  count, duration, href, html, plural, prettyJSON, request, search, serviceURL, setQuery, site, time, url, usePoll, useState,
+  weirKafka,
+} from "../kit/index.js";
+import { Histogram, PagedTable, seriesClass, weirService } from "./services/shared.js";
+
+/**
+ * @typedef {{id?: string, due: number, target: string, tier: string, place: string, key?: string, value: string, bytes: number,
+ *   headers?: Record<string, string>}} Pending
+ */
+/** @typedef {{topic: string, waiting: number, bytes: number, "delay.ms": number, target?: string}} Tier */
+/** @typedef {{paused: boolean, next?: number, tiers: Tier[], "late.ms": {p50: number, p99: number}, warnings?: string[]}} Overview */
+
+/** Each request is a record in the service's command topic, so the page polls slowly. */
+const every = 5000;
+const limit = 500;
+const buckets = 60;
+
+const ranges = [
+  { value: "", label: "Any time" },
+  { value: "60000", label: "A minute" },
+  { value: "3600000", label: "An hour" },
+  { value: "86400000", label: "A day" },
+  { value: "604800000", label: "A week" },
+];
+
+/** @type {Record<string, string>} */
+const tooLate = {
+  sent: "The record was already sent.",
+  cancelled: "The record was already canceled.",
+  unknown: "No pending record has this ID.",
+};
+
+/**
+ * @param {string} id
+ * @param {string} rest
+ * @param {import("../kit/api.js").RequestOptions} options
+ */
+async function change(id, rest, options) {
+  try {
+    await request(serviceURL("delay", url`delay/messages/${id}`) + rest, options);
+  } catch (error) {
+    const reason = error instanceof RequestError && tooLate[error.body?.result];
+    throw reason ? new Error(reason) : error;
+  }
+}
+
+/** @typedef {{record: Pending, onClose: () => void}} RecordProps */
+
+/** @param {Pending} m */
+const factsOf = (m) => ({ ID: m.id, Due: `${time(m.due, { millis: true })}, ${ago(m.due)}`, Target: m.target, Key: m.key });
+
+/** @param {RecordProps} props */
+function CancelDialog({ record, onClose }) {
+  const id = record.id ?? "";
+  return html`
+    <${ActionDialog} title="Cancel a pending record" submit="Cancel the record" danger onClose=${onClose}
+      command=${weirService("delay", "cancel", [id])} run=${() => change(id, "", { method: "DELETE" })}>
+      <p>It will never be delivered.</p>
+      <${Facts} items=${factsOf(record)} />
+    <//>`;
+}
+
+/** @param {RecordProps} props */
+function MoveDialog({ record, onClose }) {
+  const id = record.id ?? "";
+  const [now, setNow] = useState(false);
+  const [when, setWhen] = useState(time(record.due).replace(" ", "T"));
+  const until = new Date(when); // in the browser's time zone
+  const command = now ? weirService("delay", "fire", [id]) : weirService("delay", "move", [id, until.toJSON() ?? "TIME"]);
+  const run = () =>
+    now ? change(id, "/fire", { method: "POST" }) : change(id, "", { method: "PATCH", body: { until: until.getTime() } });
+  return html`
+    <${ActionDialog} title="Reschedule a pending record" submit=${now ? "Send" : "Reschedule"}
+      command=${command} run=${run} onClose=${onClose}>
+      <${Facts} items=${factsOf(record)} />
+      <${Field} label="New time" type="datetime-local" step="1" required disabled=${now} value=${when} onChange=${setWhen} />
+      <${Field} label="Send it now" type="checkbox" value=${now} onChange=${setNow} />
+    <//>`;
+}
+
+/** @param {RecordProps} props */
+function RecordDialog({ record: m, onClose }) {
+  return html`
+    <${Dialog} title="Pending record" onClose=${onClose}>
+      <${Facts} items=${{ ...factsOf(m), Tier: m.tier, "Partition and offset": m.place, Size: bytes(m.bytes) }} />
+      <h3>${m.bytes > 1024 ? "Start of the value" : "Value"}</h3>
+      <${Code} text=${prettyJSON(m.value)} />
+      ${m.headers && html`<h3>Headers</h3><${Facts} items=${m.headers} />`}
+      ${!m.id && html`<${Notice}>It has no delay.id header, so it cannot be canceled or rescheduled.<//>`}
+    <//>`;
+}
+
+/** @param {{records: Pending[], from: number}} props the records are sorted by their due time */
+function Timeline({ records, from }) {
+  const start = Math.min(records[0].due, from || Date.now());
+  const span = Math.floor((records[records.length - 1].due - start) / buckets) + 1;
+  const targets = [...new Set(records.map((m) => m.target))].sort();
+  const series = targets.map(() => Array(buckets).fill(0));
+  for (const m of records) series[targets.indexOf(m.target)][Math.floor((m.due - start) / span)]++;
+  const legend = (/** @type {string} */ target, /** @type {number} */ i) =>
+    html`<span><span class="swatch ${seriesClass(i)}" />${i < 5 || targets.length === 6 ? target : "others"}</span>`;
+  return html`
+    <div class="pad stack">
+      <div class="row legend small">${targets.slice(0, 6).map(legend)}</div>
+      <${Histogram} label="Pending records by the time when they are due" series=${series} from=${start} span=${span} />
+    </div>`;
+}
+
+/** @param {(dialog: unknown, record: Pending) => void} open @returns {import("../kit/table.js").Column<Pending>[]} */
+function columnsOf(open) {
+  const button = (/** @type {string} */ label, /** @type {unknown} */ dialog, /** @type {Pending} */ m) =>
+    html`<button type="button" aria-label="${label} ${m.id ?? m.place}" onClick=${() => open(dialog, m)}>${label}</button>`;
+  const changes = (/** @type {Pending} */ m) =>
+    m.id && !site.read_only && [button("Reschedule", MoveDialog, m), button("Cancel", CancelDialog, m)];
+  return [
+    { label: "Due", class: "nowrap", cell: (m) => html`<span title=${time(m.due)}>${ago(m.due)}</span>` },
+    { label: "ID", cell: (m) => html`<span class="clip mono">${m.id ?? "–"}</span>` },
+    { label: "Target", cell: (m) => html`<a class="clip" href=${href(["topics", m.target])}>${m.target}</a>` },
+    { label: "Value", optional: true, class: "preview", cell: (m) => html`<span class="clip mono">${m.value}</span>` },
+    { label: "", cell: (m) => [changes(m), button("Show", RecordDialog, m)] },
+  ];
+}
+
+/** @param {{query: Record<string, string>, tier?: string}} props */
+function Records({ query: { id, target, within = "", from }, tier = "delay-1h" }) {
+  // The dialogs belong to the page, since a row disappears when its record is due.
+  const [opened, setOpened] = useState(/** @type {{dialog: unknown, record: Pending} | null} */ (null));
+  const load = (/** @type {string} */ _, /** @type {{signal: AbortSignal}} */ options) => {
+    const to = Number(within) ? Date.now() + Number(within) : null;
+    return request(serviceURL("delay", `delay/messages${search({ id, target, from, to, limit })}`), options);
+  };
+  const poll = usePoll(`records?${search({ id, target, within, from })}`, { every, load });
+  /** @type {Pending[]} */
+  const records = poll.data?.messages ?? [];
+  const set = (/** @type {string} */ name) => (/** @type {unknown} */ value) =>
+    setQuery({ offset: null, from: null, [name]: String(value) });
+  const tools = html`
+    <${Search} label="Exact ID" value=${id} onChange=${set("id")} />
+    <${Search} label="Exact target topic" value=${target} onChange=${set("target")} />
+    <${Field} inline label="Due within" options=${ranges} value=${within} onChange=${set("within")} />
+    ${from && html`<button type="button" onClick=${() => set("from")("")}>Back to the earliest</button>`}`;
+  const example = `echo 'order 7' | ${weirKafka("produce", tier, "-H", "delay.id=order-7")}`;
+  const empty =
+    id || target || within || from
+      ? html`<${Empty} title="No pending records match">Change or clear the filters.<//>`
+      : html`<${Empty} title="No records are waiting" command=${example}>A record in a tier is sent to its target when it is due.<//>`;
+  const later = () => set("from")(Math.max(records[limit - 1].due, records[0].due + 1));
+  return html`
+    <${Panel} flush poll=${poll} actions=${tools}>
+      ${poll.data?.missing &&
+      html`<${Notice} tone="warn">No instance serves the partitions ${poll.data.missing.join(", ")}. Their records are left out.<//>`}
+      ${records.length === limit &&
+      html`<${Notice}>These are the first ${limit} records. <button type="button" onClick=${later}>Show later ones</button><//>`}
+      ${records.length === 0
+        ? empty
+        : html`
+          <${Timeline} records=${records} from=${Number(from)} />
+          <${PagedTable} label="pending records" rows=${records} rowKey=${(/** @type {Pending} */ m) => `${m.tier}/${m.place}`}
+            columns=${columnsOf((dialog, record) => setOpened({ dialog, record }))} />`}
+    <//>
+    ${opened && html`<${opened.dialog} record=${opened.record} onClose=${() => setOpened(null)} />`}`;
+}
+
+/** @type {import("../kit/table.js").Column<Tier>[]} */
+const tierColumns = [
+  { label: "Tier", cell: (t) => html`<a href=${href(["topics", t.topic])}>${t.topic}</a>` },
+  { label: "Default target", cell: (t) => t.target && html`<a href=${href(["topics", t.target])}>${t.target}</a>` },
+  { label: "Delay", numeric: true, cell: (t) => duration(t["delay.ms"]) },
+  { label: "Waiting", numeric: true, cell: (t) => count(t.waiting) },
+  { label: "Size", numeric: true, cell: (t) => bytes(t.bytes) },
+];
+
+/** @param {{overview: Overview}} props */
+function Figures({ overview: { tiers, next, "late.ms": late, warnings } }) {
+  const sum = (/** @type {"waiting" | "bytes"} */ field) => tiers.reduce((total, t) => total + t[field], 0);
+  const items = [
+    { label: "Waiting", value: plural(sum("waiting"), "record"), note: bytes(sum("bytes")) },
+    { label: "Next due", value: ago(next), note: next && time(next) },
+    { label: "Sent late by", value: duration(late.p50), note: `at the median; ${duration(late.p99)} at the 99th percentile` },
+  ];
+  return html`<${Stats} items=${items} />${warnings?.map((text) => html`<${Notice} tone="warn">${text}<//>`)}`;
+}
+
+/** @param {{paused: boolean}} props */
+function PauseAction({ paused }) {
+  const verb = paused ? "resume" : "pause";
+  return html`
+    <${Action} label=${paused ? "Resume delivery…" : "Pause delivery…"} primary=${paused} command=${weirService("delay", verb)}
+      run=${() => request(serviceURL("delay", `delay/${verb}`), { method: "POST" })}>
+      <p>${paused ? "Overdue records are sent first." : "No record is sent until you resume. Records can still be written."}</p>
+    <//>`;
+}
+
+/** @param {import("../kit/router.js").Route} route */
+export default function Delays({ query }) {
+  /** @type {import("../kit/api.js").Poll<Overview>} */
+  const poll = usePoll(serviceURL("delay", "delay"), { every });
+  const overview = poll.data;
+  return html`
+    <${Page} title="Delays" badges=${overview?.paused && html`<${Badge} tone="warn">Paused<//>`}
+      actions=${overview && html`<${PauseAction} paused=${overview.paused} />`}>
+      ${overview && html`<${Figures} overview=${overview} />`}
+      <${Records} query=${query} tier=${overview?.tiers.at(-1)?.topic} />
+      <${Panel} title="Tiers" flush poll=${poll}
+        empty=${html`<${Empty} title="No tiers" command=${weirKafka("delay", "topics", "create")}>Create the topics for delays:<//>`}>
+        ${Boolean(overview?.tiers.length) && html`<${Table} label="tiers" columns=${tierColumns} rows=${overview?.tiers} />`}
+      <//>
+    <//>`;
+}
