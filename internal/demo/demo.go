@@ -42,6 +42,8 @@ type Config struct {
 	Dir string
 	// Properties are Kafka client properties, and Registry holds those of a schema registry's client.
 	Properties, Registry map[string]string
+	// QueryListen is the host:port on which the app serves its store.
+	QueryListen string
 	// Connect calls the REST API of a worker.
 	Connect rest.Client
 	Log     *slog.Logger

@@ -25,9 +25,10 @@ import (
 )
 
 type devFlags struct {
-	services               addresses
-	listen, data, logLevel string
-	demo, freePorts        bool
+	services           addresses
+	listen, demoListen string
+	data, logLevel     string
+	demo, freePorts    bool
 }
 
 // Dev returns weir dev.
@@ -43,6 +44,7 @@ func Dev(c *cli.CLI) *cobra.Command {
 		{"registry-listen", "the schema registry", registry.Address, &f.services.registry},
 		{"delay-listen", "the delay service", delay.Address, &f.services.delay},
 		{"dlq-listen", "the dead-letter service", dlq.Address, &f.services.dlq},
+		{"demo-listen", "the demo's app, for queries of its store", "127.0.0.1:0", &f.demoListen},
 	}
 	cmd := &cobra.Command{
 		Use: "dev", Short: "Run a broker with all services and the console, for development", Args: cli.Args(cobra.NoArgs),
@@ -105,7 +107,8 @@ func (f *devFlags) run(ctx context.Context, c *cli.CLI) error {
 	return runWithServices(ctx, node, func(ctx context.Context, group *errgroup.Group) error {
 		quiet := &cli.CLI{Streams: cli.Streams{Err: io.Discard}} // the services would each print an address
 		services, err := f.services.start(ctx, quiet, group, cli.Embedding{
-			Dir: filepath.Join(f.data, "delay"), Log: log, Properties: map[string]string{
+			Dir: filepath.Join(f.data, "delay"), AppHosts: []string{"127.0.0.1", "localhost", "::1"}, Log: log,
+			Properties: map[string]string{
 				"bootstrap.servers": node.ClientAddr(), "offset.storage.partitions": "1", "status.storage.partitions": "1",
 			},
 		})
@@ -123,7 +126,7 @@ func (f *devFlags) run(ctx context.Context, c *cli.CLI) error {
 // startDemo runs the demo in a group, and returns a channel that is closed once it is set up.
 func (f *devFlags) startDemo(ctx context.Context, group *errgroup.Group, node *broker.Node, s cli.Services, log *slog.Logger) <-chan struct{} {
 	d := demo.New(demo.Config{
-		Dir: filepath.Join(f.data, "demo"), Log: log,
+		Dir: filepath.Join(f.data, "demo"), QueryListen: f.demoListen, Log: log,
 		Properties: map[string]string{"bootstrap.servers": node.ClientAddr()},
 		Registry:   map[string]string{"schema.registry.url": s.Registry.URL},
 		Connect:    rest.Client{Name: "Connect worker", Handler: s.Connect.Handler},
