@@ -166,11 +166,10 @@ const attemptTimeout = 10 * time.Second
 // prepare creates the topic for reports. It retries until Kafka has created it or refused to.
 func (s *Server) prepare(ctx context.Context) {
 	err := s.createReportsTopic(ctx)
-	close(s.ready)
-	if err == nil || ctx.Err() != nil {
-		return
+	if err != nil && ctx.Err() == nil {
+		s.log.Warn("cannot create the topic that streams applications report to", slog.Any("error", err))
 	}
-	s.log.Warn("cannot create the topic that streams applications report to", slog.Any("error", err))
+	close(s.ready)
 	backoff := env.Backoff{Min: 200 * time.Millisecond, Max: 10 * time.Second}
 	for attempt := 1; err != nil && !kafka.IsFatal(err) && backoff.Wait(ctx, env.RealClock(), attempt); attempt++ {
 		err = s.createReportsTopic(ctx)

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"strings"
@@ -8,9 +9,11 @@ import (
 	"github.com/weirstream/weir/console/internal/overview"
 	"github.com/weirstream/weir/console/internal/proxy"
 	"github.com/weirstream/weir/console/internal/records"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/login"
 	"github.com/weirstream/weir/internal/rest"
 	"github.com/weirstream/weir/internal/schemajson"
+	"github.com/weirstream/weir/internal/topicname"
 	"github.com/weirstream/weir/internal/webui"
 )
 
@@ -30,6 +33,12 @@ func (s *Server) routes(c Config) (http.Handler, error) {
 	mux, style := http.NewServeMux(), rest.Style{}
 	style.Mount(mux, serviceRoutes(services)...)
 	style.Mount(mux, s.describe(services))
+	views := overview.API{
+		Sessions: s.sessions, Clock: env.RealClock(), Internal: topicname.Internal(c.Properties),
+		SchemasTopic: cmp.Or(c.Properties["kafkastore.topic"], "_schemas"),
+		Connect:      services["connect"], Delay: services["delay"], DeadLetters: services["dlq"],
+	}
+	style.Mount(mux, views.Routes()...)
 	style.Mount(mux, records.Routes(s.sessions, codec)...)
 	style.Mount(mux, rest.Route{Pattern: "/api/", Permission: login.AnyUser, Handle: func(r *http.Request) (any, error) {
 		return nil, rest.Errorf(http.StatusNotFound, "the console has no route %s %s", r.Method, r.URL.Path)

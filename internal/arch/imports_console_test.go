@@ -15,7 +15,7 @@ func consolePackages() map[string]Package {
 			"internal/unavailable",
 		}},
 		c + "overview": {MayImport: []string{
-			c + "access", c + "proxy", "internal/acl", "internal/appreport", "internal/inspect", "internal/kafka", "internal/login",
+			c + "access", c + "proxy", "internal/appreport", "internal/delayformat", "internal/inspect", "internal/kafka", "internal/login",
 			"internal/rest", "internal/topicname", "internal/why",
 		}},
 	}

@@ -80,7 +80,8 @@ func describeClassicGroups(ctx context.Context, client *kgo.Client, groups map[s
 		}
 		for i := range resp.Groups {
 			if g := groups[resp.Groups[i].Group]; g != nil {
-				if g.setClassic(&resp.Groups[i]); errors.Is(g.Err, kerr.GroupIDNotFound) {
+				// Apache Kafka does not find such a group. Other brokers describe it without its members.
+				if g.setClassic(&resp.Groups[i]); errors.Is(g.Err, kerr.GroupIDNotFound) || g.State == "Stable" && len(g.Members) == 0 {
 					others = append(others, g.Name)
 				}
 			}
@@ -131,6 +132,7 @@ func describeConsumerGroups(ctx context.Context, adm *kadm.Client, groups map[st
 			for _, t := range m.Assignment.Sorted() {
 				member.Assigned[t.Topic] = t.Partitions
 			}
+			delete(member.Assigned, "") // a broker may send only the IDs of topics
 			g.Topics, g.Members = append(g.Topics, m.SubscribedTopics...), append(g.Members, member)
 		}
 	}

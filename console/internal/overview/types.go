@@ -3,9 +3,13 @@
 //
 // This file has the bodies of all requests and responses. A pointer is null while its value is unknown: a rate, for
 // example, needs two readings. Slices are never null. Rates are per second, and times are Unix milliseconds.
+// The exception is appreport.App, which GET api/apps/{id} returns, and GET api/apps lists without operators and tasks.
 package overview
 
-import "github.com/weirstream/weir/internal/inspect"
+import (
+	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/why"
+)
 
 // Console is the response to GET api/console.
 type Console struct {
@@ -164,6 +168,13 @@ type ResetRow struct {
 	Offset    int64  `json:"offset"`    // after it
 }
 
+// Why is the response to GET api/why/{name}, for a group or an app.
+type Why struct {
+	Name     string        `json:"name"`
+	App      bool          `json:"app"` // whether it has reports
+	Findings []why.Finding `json:"findings"`
+}
+
 // Flow is the response to GET api/flow. With q, it has only what is connected to the nodes with that text in their names.
 type Flow struct {
 	Nodes    []Node    `json:"nodes"`
@@ -174,7 +185,7 @@ type Flow struct {
 
 // Node is a place where records are stored or processed.
 type Node struct {
-	ID     string   `json:"id"`     // kind:name
+	ID     string   `json:"id"`     // kind:name; for a table, table:connector/name
 	Kind   string   `json:"kind"`   // table, connector, topic, app, group, delay or dead_letters
 	Name   string   `json:"name"`   // for dead_letters, a topic
 	Detail string   `json:"detail"` // such as "3 partitions" or a connector's class

@@ -1,0 +1,346 @@
+package overview
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/weirstream/weir/console/internal/access"
+	"github.com/weirstream/weir/internal/appreport"
+	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/dlqheaders"
+)
+
+// The values of Node.Kind and Node.Health.
+const (
+	kindTable, kindConnector, kindTopic, kindApp = "table", "connector", "topic", "app"
+	kindGroup, kindDelay, kindDeadLetters        = "group", "delay", "dead_letters"
+
+	healthy, warning, failing = "ok", "warn", "error"
+)
+
+// sources is what a flow is made of.
+type sources struct {
+	*snapshot
+	apps        []*appreport.App
+	connectors  []connector
+	delays      delays
+	deadLetters []deadLetterTopic
+}
+
+func (a *API) flow(r *http.Request, s *access.Session) (any, error) {
+	var from sources
+	var err, appsErr, connectErr, delayErr, lettersErr error
+	var wg sync.WaitGroup
+	v := viewsOf(s)
+	wg.Go(func() { from.apps, appsErr = readApps(r.Context(), s, firstReadTimeout) })
+	wg.Go(func() { from.connectors, connectErr = ask(a, r, s, &v.connectors, a.Connect, readConnectors) })
+	wg.Go(func() { from.delays, delayErr = ask(a, r, s, &v.delays, a.Delay, readDelays) })
+	wg.Go(func() { from.deadLetters, lettersErr = ask(a, r, s, &v.deadLetters, a.DeadLetters, readDeadLetters) })
+	from.snapshot, err = a.snapshot(r.Context(), s)
+	wg.Wait()
+	if err != nil {
+		return nil, err
+	}
+	missing := slices.Clone(from.problems)
+	if !errors.Is(appsErr, appreport.ErrNoTopic) { // then no app reports, and nothing is missing
+		missing.add("apps", appsErr)
+	}
+	for source, err := range map[string]error{"connect": connectErr, "delay": delayErr, "dlq": lettersErr} {
+		if err != nil {
+			missing = append(missing, Problem{source, err.Error()})
+		}
+	}
+	slices.SortStableFunc(missing, func(a, b Problem) int { return cmp.Compare(a.Source, b.Source) })
+	f := buildGraph(&from).flow(r.URL.Query().Get("q"))
+	f.Problems = missing.list()
+	return f, nil
+}
+
+// builder joins the sources into a graph.
+type builder struct {
+	*sources
+	graph
+	hidden  map[string]bool   // topics that are part of an app or a consumer
+	claimed map[string]bool   // groups that are shown as something else
+	tiers   map[string]bool   // topics that are shown as the delay service
+	letters map[string]*int64 // the dead-letter topics, with the number of open dead letters if it is known
+}
+
+func buildGraph(from *sources) *graph {
+	b := &builder{
+		sources: from, graph: graph{byID: make(map[string]*vertex, len(from.topics)+len(from.groups))},
+		hidden: map[string]bool{}, claimed: map[string]bool{}, tiers: map[string]bool{}, letters: map[string]*int64{},
+	}
+	b.classifyTopics()
+	for i := range b.connectors {
+		b.addConnector(&b.connectors[i])
+	}
+	for _, app := range b.apps {
+		b.addApp(app)
+	}
+	if len(b.tiers) > 0 {
+		b.addDelays()
+	}
+	for _, active := range []bool{true, false} {
+		for i := range b.groups {
+			if g := &b.groups[i]; !b.claimed[g.Name] && g.Members > 0 == active {
+				b.addGroup(g)
+			}
+		}
+	}
+	for i := range b.topics {
+		b.addRemaining(b.topics[i].Name)
+	}
+	return &b.graph
+}
+
+func (b *builder) classifyTopics() {
+	for _, app := range b.apps {
+		for _, s := range cmp.Or(app.Topology, &appreport.Topology{}).Subtopologies {
+			for _, n := range s.Nodes {
+				b.hidden[n.SinkTopic] = b.hidden[n.SinkTopic] || n.Internal
+			}
+			for _, store := range s.Stores { // a table may use its source topic as its changelog
+				b.hidden[store.Changelog] = !slices.Contains(app.Sources, store.Changelog)
+			}
+		}
+	}
+	for _, t := range b.delays.Tiers {
+		b.tiers[t.Topic] = true
+	}
+	for _, c := range b.connectors {
+		b.letters[c.Info.Config["errors.deadletterqueue.topic.name"]] = nil
+	}
+	for _, t := range b.deadLetters {
+		b.letters[t.Name] = new(t.States["open"] + t.States["quarantined"])
+	}
+}
+
+// topicNode returns the node that stands for a topic, or nil if it is not shown.
+func (b *builder) topicNode(name string) *vertex {
+	if v := b.byID[kindTopic+":"+name]; v != nil {
+		return v
+	}
+	t := b.topic(name)
+	open, hasLetters := b.letters[name]
+	switch {
+	case t.Name == "" || t.Internal || b.hidden[name]:
+		return nil
+	case b.tiers[name]:
+		return b.delayNode()
+	case hasLetters || dlqheaders.IsTopic(name):
+		n := Node{Kind: kindDeadLetters, Name: name, Rate: t.Rate, Lag: open}
+		if open != nil && *open > 0 {
+			n.Health = warning
+		}
+		return b.add(n)
+	}
+	n := Node{Kind: kindTopic, Name: name, Detail: count(t.Partitions, "partition"), Rate: t.Rate}
+	if t.Offline > 0 {
+		n.Health = failing
+	} else if t.UnderReplicated > 0 {
+		n.Health = warning
+	}
+	return b.add(n)
+}
+
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// addDeadLetters connects a node to the topic of its dead letters, if that exists.
+func (b *builder) addDeadLetters(from *vertex, topic string) {
+	connect(from, b.topicNode(topic), b.topic(topic).Rate, nil)
+}
+
+// addInputs connects the topics of a group to the node that stands for it.
+func (b *builder) addInputs(to *vertex, group string) {
+	b.claimed[group] = true
+	for _, in := range b.progress[group].inputs {
+		if in.topic == dlqheaders.RetryTopic(group) {
+			b.hidden[in.topic] = true
+			continue
+		}
+		connect(b.topicNode(in.topic), to, in.rate, in.lag)
+	}
+}
+
+func (b *builder) addConnector(c *connector) {
+	class := c.Info.Config["connector.class"]
+	v := b.add(Node{
+		Kind: kindConnector, Name: c.name, Detail: class[strings.LastIndex(class, ".")+1:], State: c.state(), Health: healthOf(c.state()),
+	})
+	topics := c.topics
+	if c.isSink() {
+		g := b.group(c.group())
+		v.Rate, v.Lag, topics = g.Rate, g.Lag, slices.Compact(slices.Sorted(slices.Values(slices.Concat(topics, g.Topics))))
+		b.addInputs(v, c.group())
+	}
+	letters, tables := c.Info.Config["errors.deadletterqueue.topic.name"], map[string]*float64{}
+	for _, topic := range topics {
+		rate := b.topic(topic).Rate
+		switch {
+		case topic == letters || b.topic(topic).Internal:
+			continue
+		case c.isSink():
+			rate = b.progress[c.group()].input(topic).rate
+			connect(b.topicNode(topic), v, nil, nil) // if its group has not read it yet
+		default:
+			v.Rate = plus(v.Rate, rate)
+			connect(v, b.topicNode(topic), rate, nil)
+		}
+		table := c.table(topic)
+		tables[table] = plus(tables[table], rate)
+	}
+	if len(tables) == 0 && !c.isSink() { // it has not written anything yet
+		tables[c.tableList()] = nil
+	}
+	b.addTables(c, v, tables)
+	b.addDeadLetters(v, letters)
+}
+
+func (b *builder) addTables(c *connector, v *vertex, rates map[string]*float64) {
+	delete(rates, "")
+	for _, name := range slices.Sorted(maps.Keys(rates)) {
+		// Another connector's table of the same name is usually in another database.
+		table := b.add(Node{
+			ID: kindTable + ":" + c.name + "/" + name, Kind: kindTable, Name: name, Detail: c.Info.Config["database.dbname"], Rate: rates[name],
+		})
+		if c.isSink() {
+			connect(v, table, table.Rate, nil)
+		} else {
+			connect(table, v, table.Rate, nil)
+		}
+	}
+}
+
+// healthOf rates the state of a connector or an app.
+func healthOf(state string) string {
+	switch state {
+	case appreport.Running:
+		return healthy
+	case appreport.Failed, appreport.Silent:
+		return failing
+	}
+	return warning
+}
+
+func (b *builder) addApp(app *appreport.App) {
+	live := 0
+	for i := range app.Instances {
+		if app.Instances[i].Live() {
+			live++
+		}
+	}
+	n := Node{
+		Kind: kindApp, Name: app.ID, Detail: count(live, "instance"), State: app.State, Health: healthOf(app.State),
+		Rate: &app.InRate, Lag: b.group(app.ID).Lag,
+	}
+	if live > 0 { // its own figure does not wait for a commit
+		n.Lag = &app.Lag
+	}
+	if n.Health == healthy && slices.ContainsFunc(app.Tasks, func(t appreport.Task) bool { return t.Paused != nil }) {
+		n.Health = warning
+	}
+	v, rates, lags := b.add(n), appRates(app), map[string]*int64{}
+	for _, t := range app.Tasks {
+		for _, in := range t.Inputs {
+			lags[in.Topic] = plus(lags[in.Topic], known(in.Lag))
+		}
+	}
+	for _, topic := range app.Sources {
+		committed := b.progress[app.ID].input(topic)
+		connect(b.topicNode(topic), v, cmp.Or(rates[appreport.Source+topic], committed.rate), cmp.Or(lags[topic], committed.lag))
+	}
+	for _, topic := range app.Sinks {
+		connect(v, b.topicNode(topic), rates[appreport.Sink+topic], nil)
+	}
+	b.claimed[app.ID] = true
+	b.addDeadLetters(v, dlqheaders.Topic(app.ID))
+}
+
+// appRates returns the rates of an app's sinks, and of its sources that have one topic, by the node's type and its topic.
+func appRates(app *appreport.App) map[string]*float64 {
+	rates, operators := map[string]*float64{}, app.OperatorsByName()
+	for _, s := range cmp.Or(app.Topology, &appreport.Topology{}).Subtopologies {
+		for _, n := range s.Nodes {
+			if n.Type == appreport.Sink {
+				rates[n.Type+n.SinkTopic] = plus(rates[n.Type+n.SinkTopic], new(operators[n.Name].OutRate))
+			} else if len(n.SourceTopics) == 1 {
+				rates[n.Type+n.SourceTopics[0]] = new(operators[n.Name].InRate)
+			}
+		}
+	}
+	return rates
+}
+
+// delayNode returns the one node that stands for all tiers.
+func (b *builder) delayNode() *vertex {
+	n := Node{Kind: kindDelay, Name: "delays", Detail: count(len(b.tiers), "tier"), Lag: &b.delays.waiting}
+	if b.delays.Paused {
+		n.State, n.Health = "paused", warning
+	}
+	for _, t := range b.delays.Tiers {
+		n.Rate = plus(n.Rate, b.topic(t.Topic).Rate)
+	}
+	return b.add(n)
+}
+
+// addDelays shows the delay service if it is in use.
+func (b *builder) addDelays() {
+	b.claimed[delayformat.Group] = true
+	if b.delays.waiting == 0 && !slices.ContainsFunc(b.delays.targets, func(topic string) bool { return topic != "" }) {
+		return
+	}
+	v := b.delayNode()
+	for _, topic := range b.delays.targets {
+		if !b.tiers[topic] && !b.isRetryTopic(topic) {
+			connect(v, b.topicNode(topic), nil, nil)
+		}
+	}
+	b.addDeadLetters(v, dlqheaders.Topic(delayformat.Name))
+}
+
+// isRetryTopic reports whether a topic holds the retries of a group.
+func (b *builder) isRetryTopic(topic string) bool {
+	group, ok := strings.CutSuffix(topic, dlqheaders.RetryTopic(""))
+	return ok && slices.Contains(b.group(group).Topics, topic)
+}
+
+func (b *builder) addGroup(g *GroupRow) {
+	if !slices.ContainsFunc(g.Topics, func(topic string) bool { return !b.topic(topic).Internal }) {
+		return // such as the workers of Connect
+	}
+	n := Node{Kind: kindGroup, Name: g.Name, Detail: count(g.Members, "member"), State: strings.ToLower(g.State), Rate: g.Rate, Lag: g.Lag}
+	if g.Members == 0 && g.Lag != nil && *g.Lag > 0 {
+		n.Health = warning
+	}
+	v := b.add(n)
+	b.addInputs(v, g.Name)
+	if retries := dlqheaders.RetryTopic(g.Name); slices.Contains(b.delays.targets, retries) {
+		connect(v, b.delayNode(), nil, nil)
+		connect(b.delayNode(), v, b.topic(retries).Rate, nil)
+	}
+	b.addDeadLetters(v, dlqheaders.Topic(g.Name))
+}
+
+// addRemaining adds a topic that nothing may have used yet. Spring names a dead-letter topic after its origin.
+func (b *builder) addRemaining(topic string) {
+	if b.tiers[topic] {
+		return
+	}
+	if v := b.topicNode(topic); v != nil && v.Kind == kindDeadLetters && len(v.links) == 0 {
+		if i := strings.LastIndexAny(topic, ".-_"); i > 0 {
+			connect(b.topicNode(topic[:i]), v, v.Rate, nil)
+		}
+	}
+}

@@ -1,0 +1,12 @@
+package overview
+
+import (
+	"testing"
+
+	"github.com/weirstream/weir/internal/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.Overlap()
+	m.Run()
+}

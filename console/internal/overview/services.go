@@ -1,0 +1,197 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/console/internal/access"
+	"github.com/weirstream/weir/console/internal/proxy"
+	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/login"
+	"github.com/weirstream/weir/internal/rest"
+)
+
+// serviceLifetime is how long the responses of the delay and dead-letter services are used. They ask Kafka for them.
+const serviceLifetime = 3 * time.Second
+
+// getter decodes the response to a GET of a service.
+type getter func(path string, result any) error
+
+// ask returns what read has read from a service for the user of a request, or the zero value if there is no such service.
+func ask[T any](
+	a *API, r *http.Request, s *access.Session, c *cached[T], service *proxy.Service, read func(getter) (T, time.Duration, error),
+) (none T, _ error) {
+	if service == nil {
+		return none, nil
+	}
+	// The load may outlive the request, so it takes a copy of the credential.
+	detached := r.Clone(context.WithoutCancel(login.Fork(r.Context())))
+	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout)
+	defer cancel()
+	value, err := c.get(ctx, s.Go, a.Clock, func(session context.Context, _ T) (T, time.Duration, error) {
+		ctx, cancel := context.WithCancel(detached.Context())
+		defer cancel()
+		defer context.AfterFunc(session, cancel)()
+		return read(func(path string, result any) error { return service.Get(detached.WithContext(ctx), path, result) })
+	})
+	if err != nil {
+		return none, err
+	}
+	return value, nil
+}
+
+// connector is a connector in the format of Kafka Connect's API.
+type connector struct {
+	Info struct {
+		Config map[string]string `json:"config"`
+	} `json:"info"`
+	Status struct {
+		Type      string      `json:"type"`
+		Connector taskState   `json:"connector"`
+		Tasks     []taskState `json:"tasks"`
+	} `json:"status"`
+
+	name   string
+	topics []string // that it has used or is configured for; sorted
+}
+
+type taskState struct {
+	State string `json:"state"`
+}
+
+// lifetimePerConnector lengthens the life of the list, since the topics of each connector take a request.
+const lifetimePerConnector = 50 * time.Millisecond
+
+func readConnectors(get getter) ([]connector, time.Duration, error) {
+	var byName map[string]connector
+	if err := get("/connectors?expand=info&expand=status", &byName); err != nil {
+		return nil, 0, err
+	}
+	var all []connector
+	for i, name := range slices.Sorted(maps.Keys(byName)) {
+		var active map[string]struct {
+			Topics []string `json:"topics"`
+		}
+		if i < maxNodes {
+			_ = get("/connectors/"+rest.Segment(name)+"/topics", &active) // a worker may have topic tracking off
+		}
+		c := byName[name]
+		configured := cmp.Or(c.Info.Config["topic"], c.Info.Config["kafka.topic"])
+		if c.isSink() {
+			configured = c.Info.Config["topics"]
+		}
+		c.name, c.topics = name, slices.Concat(active[name].Topics, config.SplitList(configured))
+		slices.Sort(c.topics)
+		c.topics = slices.Compact(c.topics)
+		all = append(all, c)
+	}
+	return all, time.Duration(min(len(all), maxNodes)) * lifetimePerConnector, nil
+}
+
+func (c *connector) isSink() bool { return c.Status.Type == "sink" }
+
+// group returns the consumer group of a sink.
+func (c *connector) group() string {
+	return cmp.Or(c.Info.Config["consumer.override.group.id"], "connect-"+c.name)
+}
+
+// state is failed if any task has failed, although Connect then calls the connector running.
+func (c *connector) state() string {
+	if slices.Contains(c.Status.Tasks, taskState{"FAILED"}) {
+		return "failed"
+	}
+	return strings.ToLower(c.Status.Connector.State)
+}
+
+// table returns the database table that a connector copies to or from a topic, or "". Connect does not report tables, so
+// it applies the naming rules of Debezium and the JDBC connectors.
+func (c *connector) table(topic string) string {
+	values := c.Info.Config
+	prefix, renamed := cmp.Or(values["topic.prefix"], values["database.server.name"]), c.renamesTopics()
+	switch {
+	case c.isSink() && values["connection.url"] != "":
+		format := cmp.Or(values["table.name.format"], values["collection.name.format"], "${topic}")
+		if strings.HasPrefix(values["connector.class"], "io.debezium.") {
+			topic = strings.ReplaceAll(topic, ".", "_")
+		}
+		if renamed {
+			return format
+		}
+		return strings.ReplaceAll(format, "${topic}", topic)
+	case c.isSink(), values["query"] != "":
+		return ""
+	case values["database.hostname"] != "":
+		prefix += cmp.Or(values["topic.delimiter"], ".")
+	case values["connection.url"] == "":
+		return ""
+	}
+	if renamed {
+		return c.tableList()
+	}
+	if table, ok := strings.CutPrefix(topic, prefix); ok && table != "transaction" && table != "message" {
+		return table
+	}
+	return ""
+}
+
+// renamesTopics reports whether a transform may route records to another topic, as RegexRouter and the outbox's EventRouter do.
+func (c *connector) renamesTopics() bool {
+	return slices.ContainsFunc(config.SplitList(c.Info.Config["transforms"]), func(alias string) bool {
+		return strings.HasSuffix(c.Info.Config["transforms."+alias+".type"], "Router")
+	})
+}
+
+// tableList returns the tables that a source is configured for, as one text.
+func (c *connector) tableList() string {
+	return strings.ReplaceAll(cmp.Or(c.Info.Config["table.include.list"], c.Info.Config["table.whitelist"]), `\.`, ".")
+}
+
+// delays is the state of the delay service.
+type delays struct {
+	Paused bool `json:"paused"`
+	Tiers  []struct {
+		Topic   string `json:"topic"`
+		Waiting int64  `json:"waiting"`
+		Target  string `json:"target"`
+	} `json:"tiers"`
+	Messages []struct {
+		Target string `json:"target"`
+	} `json:"messages"`
+
+	waiting int64
+	targets []string // sorted
+}
+
+func readDelays(get getter) (d delays, _ time.Duration, err error) {
+	if err := get("/delay", &d); err != nil {
+		return d, 0, err
+	}
+	for _, t := range d.Tiers {
+		d.waiting, d.targets = d.waiting+t.Waiting, append(d.targets, t.Target)
+	}
+	if d.waiting > 0 { // each record names its own target, so the next ones are a sample
+		err = get("/delay/messages?limit=100", &d)
+	}
+	for _, m := range d.Messages {
+		d.targets = append(d.targets, m.Target)
+	}
+	slices.Sort(d.targets)
+	d.targets = slices.Compact(d.targets)
+	return d, serviceLifetime, err
+}
+
+// deadLetterTopic is a topic of the dead-letter service.
+type deadLetterTopic struct {
+	Name   string           `json:"name"`
+	States map[string]int64 `json:"states"`
+}
+
+func readDeadLetters(get getter) (topics []deadLetterTopic, _ time.Duration, err error) {
+	err = get("/api/topics", &topics)
+	return topics, serviceLifetime, err
+}

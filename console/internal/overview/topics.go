@@ -1,0 +1,162 @@
+package overview
+
+import (
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/console/internal/access"
+	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/topicname"
+)
+
+// topicRow returns the fields of a topic that need no history.
+func (a *API) topicRow(name string, l *inspect.Log) TopicRow {
+	row := TopicRow{Name: name, Internal: l.Internal || a.Internal(name) || name == a.SchemasTopic, Partitions: len(l.Partitions)}
+	for _, p := range l.Partitions {
+		row.Replicas = max(row.Replicas, len(p.Replicas))
+		if p.Start >= 0 {
+			row.Records += max(p.End-p.Start, 0)
+		}
+		if p.Leader < 0 {
+			row.Offline++
+		} else if len(p.ISR) < len(p.Replicas) {
+			row.UnderReplicated++
+		}
+	}
+	return row
+}
+
+func (a *API) listTopics(r *http.Request, s *access.Session) (any, error) {
+	snap, err := a.snapshot(r.Context(), s)
+	if err != nil {
+		return nil, err
+	}
+	internal := r.URL.Query().Get("internal") == "true"
+	return page(r, snap.topics, func(t *TopicRow) (string, bool) { return t.Name, internal || !t.Internal }, orders[TopicRow]{
+		"name":       by(func(t *TopicRow) string { return t.Name }),
+		"partitions": by(func(t *TopicRow) int { return t.Partitions }),
+		"replicas":   by(func(t *TopicRow) int { return t.Replicas }),
+		"records":    by(func(t *TopicRow) int64 { return t.Records }),
+		"groups":     by(func(t *TopicRow) int { return t.Groups }),
+		"bytes":      byOptional(func(t *TopicRow) *int64 { return t.Bytes }),
+		"rate":       byOptional(func(t *TopicRow) *float64 { return t.Rate }),
+	}, snap.problems)
+}
+
+func checkTopic(name string) error {
+	if err := topicname.Check(name); err != nil {
+		return rest.Errorf(http.StatusBadRequest, "%v", err)
+	}
+	return nil
+}
+
+// showTopic reads the topic itself again, since it may be newer than the snapshot.
+func (a *API) showTopic(r *http.Request, s *access.Session) (any, error) {
+	name := r.PathValue("name")
+	if err := checkTopic(name); err != nil {
+		return nil, err
+	}
+	snap, err := a.snapshot(r.Context(), s)
+	if err != nil {
+		return nil, err
+	}
+	logs, err := inspect.DescribeLogs(r.Context(), s.Client, []string{name})
+	if err != nil {
+		return nil, err
+	}
+	l := logs[name]
+	if l == nil {
+		return nil, fmt.Errorf("topic %s %w, or you may not describe it", name, inspect.ErrNotFound)
+	}
+	_ = logs.ReadOffsets(r.Context(), s.Client) // the partitions that failed have offsets of -1
+	t := Topic{
+		TopicRow: a.topicRow(name, l), ID: base64.RawURLEncoding.EncodeToString(l.ID[:]), Details: l.Partitions,
+		Readers: []Reader{}, History: snap.ends[name].slopes(),
+	}
+	listed := snap.topic(name)
+	t.Rate, t.Bytes, t.Groups = listed.Rate, listed.Bytes, listed.Groups
+	for i := range snap.groups {
+		if g := &snap.groups[i]; slices.Contains(g.Topics, name) && len(t.Readers) < maxLimit {
+			t.Readers = append(t.Readers, Reader{g.Name, g.State, snap.progress[g.Name].input(name).lag})
+		}
+	}
+	return t, nil
+}
+
+func pointers(values map[string]string) map[string]*string {
+	all := map[string]*string{}
+	for key, value := range values {
+		all[key] = &value
+	}
+	return all
+}
+
+func createTopic(r *http.Request, s *access.Session) (any, error) {
+	var t NewTopic
+	if err := cmp.Or(rest.Read(r, maxBody, &t), checkTopic(t.Name)); err != nil {
+		return nil, err
+	}
+	created, err := kafka.EnsureTopic(r.Context(), s.Client, kafka.Topic{
+		Name: t.Name, Partitions: cmp.Or(t.Partitions, -1), Replicas: cmp.Or(t.Replicas, -1), Configs: pointers(t.Configs),
+	})
+	if err == nil && !created {
+		err = rest.Errorf(http.StatusConflict, "topic %s already exists", t.Name)
+	}
+	return rest.Response{Status: http.StatusCreated, Body: t}, err
+}
+
+func (a *API) deleteTopic(r *http.Request, s *access.Session) (any, error) {
+	name := r.PathValue("name")
+	if name == a.SchemasTopic && r.URL.Query().Get("force") != "true" {
+		return nil, rest.Errorf(http.StatusConflict, "without %s, the schema registry assigns its ids again, and existing records are "+
+			"read with the wrong schemas; if none of them is needed any more: weir topic delete --force %[1]s", name)
+	}
+	deleted, err := kadm.NewClient(s.Client).DeleteTopic(r.Context(), name)
+	return rest.Response{Status: http.StatusNoContent}, kafka.WithMessage(err, deleted.ErrMessage)
+}
+
+func listConfigs(r *http.Request, s *access.Session) (any, error) {
+	req, name := kmsg.NewPtrDescribeConfigsRequest(), r.PathValue("name")
+	req.IncludeDocumentation = true
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name}}
+	resp, err := req.RequestWith(r.Context(), s.Client)
+	if err != nil {
+		return nil, err
+	}
+	list := List[Config]{Items: []Config{}, Problems: []Problem{}}
+	for _, resource := range resp.Resources {
+		if err := kerr.ErrorForCode(resource.ErrorCode); err != nil {
+			return nil, fmt.Errorf("describe the configs of topic %s: %w", name, err)
+		}
+		for _, c := range resource.Configs {
+			list.Items = append(list.Items, Config{
+				Name: c.Name, Value: *cmp.Or(c.Value, new("")), Doc: *cmp.Or(c.Documentation, new("")), Sensitive: c.IsSensitive,
+				Source: c.Source.String(), Changed: c.Source == kmsg.ConfigSourceDynamicTopicConfig, ReadOnly: c.ReadOnly,
+			})
+		}
+	}
+	slices.SortFunc(list.Items, func(a, b Config) int { return cmp.Compare(a.Name, b.Name) })
+	list.Total = len(list.Items)
+	return list, nil
+}
+
+func changeConfigs(r *http.Request, s *access.Session) (any, error) {
+	var c ConfigChange
+	if err := rest.Read(r, maxBody, &c); err != nil {
+		return nil, err
+	}
+	err := kafka.AlterTopic(r.Context(), kadm.NewClient(s.Client), r.PathValue("name"), c.Partitions, pointers(c.Set), c.Delete)
+	if err != nil {
+		return nil, err
+	}
+	return listConfigs(r, s)
+}
