@@ -220,7 +220,7 @@ func TestCrossSiteRequestsAreRejected(t *testing.T) {
 	r.Host = "localhost"
 	w := httptest.NewRecorder()
 	f.handler.ServeHTTP(w, r)
-	if policy := w.Header().Get("Content-Security-Policy"); !strings.Contains(policy, "script-src 'sha256-") || strings.Contains(policy, "unsafe") || !strings.Contains(w.Body.String(), "Dead letters") {
+	if policy := w.Header().Get("Content-Security-Policy"); !strings.Contains(policy, "script-src 'self'") || strings.Contains(policy, "unsafe") || w.Code != http.StatusOK {
 		t.Errorf("%d %s", w.Code, policy)
 	}
 }

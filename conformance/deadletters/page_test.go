@@ -1,6 +1,7 @@
 package deadletters
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -9,7 +10,8 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
-// TestWebPage opens the page, selects a kind of failure, edits and replays one dead letter, and then replays the rest.
+// TestWebPage opens the page, selects a kind of failure, edits and replays one dead letter, replays the others of its kind, and
+// resolves the rest.
 func TestWebPage(t *testing.T) {
 	b := browser.New(t)
 	fx := newFixture(t)
@@ -22,41 +24,70 @@ func TestWebPage(t *testing.T) {
 		}
 		fx.produce(newDeadLetter(`{"price": "4,50", "note": "`+evil+`"}`, e))
 	}
-	b.Open(fx.serve())
-	b.AwaitText("#summary", "2 kinds of failure, 30 records")
-	b.AwaitText("#kinds", evil) // as text
-	b.Screenshot("1-kinds")
+	const kinds = `[aria-label="kinds of failure"]`
+	view := func(name string) {
+		b.Screenshot(name)
+		b.CheckAccessibility(name)
+	}
+	url := fx.serve()
+	b.Open(url)
+	b.AwaitText(".page-head", "2 kinds of failure, 30 records")
+	b.AwaitText(kinds, evil) // as text
+	if pages := browser.Eval[string](b, `document.querySelector("nav").innerText`); pages != "Dead letters" {
+		t.Errorf("the navigation has %q", pages)
+	}
+	view("1-kinds")
 
-	b.Click("#kinds tr") // the largest first
-	b.AwaitText("#count", "20 dead letters")
-	b.Click("#letters tr")
-	b.Do(chromedp.WaitVisible("#l-value"))
-	b.Screenshot("2-letter")
-	b.Do(chromedp.SetValue("#l-value", `{"price": 4.50}`))
-	b.Click("#l-save")
-	b.AwaitText("#l-facts", "open")
-	b.Await(`document.getElementById("l-value").before === 'text{"price": 4.50}'`) // the page now shows the edited copy
-	b.Click("#l-replay")
-	b.AwaitText("#s-plan", "1 record to billing.retry")
-	b.Click("#s-start")
-	b.AwaitText("#s-plan", "Done: 1 of 1 record sent")
-	b.Click("#s-close")
+	b.Click(kinds + " a") // the largest first
+	b.AwaitText("h2", "20 dead letters")
+	b.Click(`[aria-label="dead letters"] a`)
+	original := browser.Eval[string](b, "location.hash")
+	b.Fill(`[aria-label="Value"]`, `{"price": 4.50}`)
+	b.ClickText("dialog button", "Add a header")
+	b.Fill(`[aria-label="Header 1 name"]`, "currency")
+	b.Fill(`[aria-label="Header 1 value"]`, "EUR")
+	b.AwaitText("dialog .command", `--value '{"price": 4.50}' --header currency=EUR --url `+url)
+	view("2-letter")
+	b.ClickText("dialog button", "Save as an edited copy")
+	b.ClickText("dialog button", "Replay…") // enabled once the page shows the edited copy
+	b.AwaitText("dialog", "1 record to billing.retry")
+	b.ClickText("dialog button", "Send")
+	b.AwaitText("dialog", "Done: 1 of 1 record sent")
+	b.ClickText("dialog button", "Close")
 
-	b.AwaitText("#count", "19 dead letters")
-	b.Click("#replay")
-	b.AwaitText("#s-plan", "19 records to billing.retry")
-	b.Screenshot("3-plan")
-	b.Click("#s-start")
-	b.AwaitText("#s-plan", "Done: 19 of 19 records sent")
-	b.Screenshot("4-done")
-	b.Click("#s-close")
-	b.AwaitText("#summary", "1 kind of failure, 10 records")
+	b.AwaitText("h2", "19 dead letters")
+	b.ClickText("button", "Replay…")
+	b.AwaitText("dialog", "19 records to billing.retry")
+	view("3-plan")
+	b.ClickText("dialog button", "Send")
+	b.AwaitText("dialog", "Done: 19 of 19 records sent")
+	view("4-done")
+	b.ClickText("dialog button", "Close")
+	b.AwaitText(".page-head", "1 kind of failure, 10 records")
+
+	b.ClickText("button", "Show all kinds")
+	b.AwaitText("h2", "10 dead letters")
+	b.ClickText("button", "Mark as resolved…")
+	b.AwaitText("dialog", "10 dead letters will be marked")
+	b.ClickText("dialog button", "Mark as resolved")
+	b.AwaitText(".empty", "No dead letters")
+	b.Open(url + "/" + original)
+	b.AwaitText("dialog .badge", "edited")
+	for _, line := range b.Errors() {
+		t.Errorf("the browser logged %s", line)
+	}
 	if title := browser.Run(b, chromedp.Title()); title != "Dead letters · Weir" {
 		t.Errorf("text from a dead letter ran as a script: the title is %q", title)
 	}
 
 	values := map[string]int{}
-	fx.read("billing.retry", func(r *kgo.Record) { values[string(r.Value)]++ })
+	fx.read("billing.retry", func(r *kgo.Record) {
+		values[string(r.Value)]++
+		edited := slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == "currency" && string(h.Value) == "EUR" })
+		if edited != (string(r.Value) == `{"price": 4.50}`) {
+			t.Errorf("%s has the headers %q", r.Value, r.Headers)
+		}
+	})
 	if len(values) != 2 || values[`{"price": 4.50}`] != 1 || values[`{"price": "4,50", "note": "`+evil+`"}`] != 19 {
 		t.Errorf("the group got %v", values)
 	}

@@ -203,7 +203,7 @@ func importTable() map[string]Package {
 			"deadletter":                  {MayImport: []string{"internal/login", "internal/topicname", "deadletter/internal/...", "internal/kafka", "internal/ops", "internal/schemajson"}},
 			"deadletter/internal/service": {MayImport: []string{"internal/login", "deadletter/internal/index", "internal/kafka", "internal/rest", "internal/schemajson", "internal/unavailable"}},
 			"deadletter/internal/index":   {MayImport: []string{"internal/dlqheaders"}, Pure: true},
-			"deadletter/internal/rest":    {MayImport: []string{"internal/login", "deadletter/internal/service", "deadletter/internal/index", "internal/rest"}},
+			"deadletter/internal/rest":    {MayImport: []string{"internal/login", "deadletter/internal/service", "deadletter/internal/index", "internal/rest", "internal/webui"}},
 			"examples/dlq":                {MayImport: []string{"consumer", "deadletter", "internal/testcluster"}},
 		},
 		map[string]Package{

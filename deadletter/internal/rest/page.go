@@ -1,37 +1,23 @@
 package rest
 
 import (
-	"crypto/sha256"
-	_ "embed" // the page
-	"encoding/base64"
 	"net/http"
-	"strings"
+
+	"github.com/weirstream/weir/internal/login"
+	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/webui"
 )
 
-//go:embed page.html
-var pageText string
-
-// page serves the web page. Its Content Security Policy allows only the page's own script and style, so the content
-// of a dead letter can never run as code.
-func page() http.Handler {
-	policy := "default-src 'none'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; " +
-		"frame-ancestors 'none'; script-src " +
-		hashOf("script") + "; style-src " + hashOf("style")
-	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		h := w.Header()
-		h.Set("Content-Type", "text/html; charset=utf-8")
-		h.Set("Content-Security-Policy", policy)
-		h.Set("X-Content-Type-Options", "nosniff")
-		h.Set("Referrer-Policy", "no-referrer")
-		h.Set("Cache-Control", "no-cache")
-		_, _ = w.Write([]byte(pageText))
-	})
-}
-
-// hashOf returns the CSP hash source for the page's only element of the given name.
-func hashOf(element string) string {
-	_, text, _ := strings.Cut(pageText, "<"+element+">")
-	text, _, _ = strings.Cut(text, "</"+element+">")
-	sum := sha256.Sum256([]byte(text))
-	return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
+// pageRoutes returns the routes of the web page, which is the console with only its page for dead letters.
+func pageRoutes() []rest.Route {
+	return []rest.Route{
+		{Pattern: "/", Permission: login.AnyUser, Serve: webui.Handler()},
+		{Pattern: "GET /api/console", Permission: login.AnyUser, Handle: func(r *http.Request) (any, error) {
+			user := login.From(r.Context()).User()
+			return map[string]any{
+				"pages": []string{"dead-letters"}, "services": map[string]bool{"dlq": true}, "prefixes": map[string]string{"dlq": ""},
+				"user": user, "secure": user != "",
+			}, nil
+		}},
+	}
 }

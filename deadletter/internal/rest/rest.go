@@ -24,13 +24,11 @@ func style() rest.Style { return rest.Style{Fallback: http.StatusServiceUnavaila
 // Handler serves the API and the web page. The caller must wrap it in an ops.Guard.
 func (a *API) Handler() http.Handler {
 	mux := http.NewServeMux()
-	style().Mount(mux, slices.Concat(a.queryRoutes(), a.actionRoutes())...)
+	style().Mount(mux, slices.Concat(a.queryRoutes(), a.actionRoutes(), pageRoutes())...)
 	style().Mount(mux, rest.Route{Pattern: "/api/", Permission: login.AnyUser, Handle: func(*http.Request) (any, error) {
 		return nil, rest.Errorf(http.StatusNotFound, "no such path or method")
 	}})
-	style().Mount(mux,
-		rest.Route{Pattern: "GET /api/export", Permission: login.ByTopic, Serve: http.HandlerFunc(a.export)},
-		rest.Route{Pattern: "GET /{$}", Permission: login.AnyUser, Serve: page()})
+	style().Mount(mux, rest.Route{Pattern: "GET /api/export", Permission: login.ByTopic, Serve: http.HandlerFunc(a.export)})
 	return mux
 }
 
