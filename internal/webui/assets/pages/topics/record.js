@@ -1,0 +1,181 @@
+// Records in a table, and one record in a dialog.
+import {
+  Badge, Code, Command, Dialog, Facts, Loaded, Notice, Table,
+  absolute, ago, bytes, classes, count, href, html, plural, prettyJSON, setQuery, time, url, usePoll, weirKafka,
+} from "../../kit/index.js";
+import { Produce, draftOf, registryFlag } from "./forms.js";
+
+/** @typedef {import("./read.js").KafkaRecord} KafkaRecord */
+/** @typedef {import("./read.js").Data} Data */
+
+const states = {
+  aborted: { tone: "bad", text: "Its transaction was aborted. Consumers with read_committed skip it." },
+  open: { tone: "warn", text: "Its transaction is still open. Consumers with read_committed wait until that ends." },
+  held: { tone: "neutral", text: "It follows an open transaction. Consumers with read_committed wait until that ends." },
+};
+
+/** @param {KafkaRecord} r */
+export const recordID = (r) => `${r.partition}-${r.offset}`;
+
+/** Returns binary data of 4 or 8 bytes as the integer that Kafka's serializers write so. @param {Data} data */
+function integer({ hex, size }) {
+  return hex && (size === 4 || size === 8)
+    ? { type: `int${size * 8}`, text: String(BigInt.asIntN(size * 8, BigInt(`0x${hex}`))) }
+    : undefined;
+}
+
+/** Returns the search that finds a key, or nothing if it is not known in full. @param {Data | null} key */
+function keySearch(key) {
+  if (!key?.size || key.truncated) return undefined;
+  // A string with a schema may be plain text in the next topic. The server quotes it again where it needs to.
+  if (key.format === "schema" && /^"[a-z][^"\\]*"$/i.test(key.text) && !/^"(true|false|null)"$/.test(key.text)) {
+    return { in: "exact", q: key.text.slice(1, -1) };
+  }
+  return key.hex ? { in: "hex", q: key.hex } : { in: "exact", q: key.text };
+}
+
+/** @param {{data: Data | null}} props */
+function Preview({ data }) {
+  if (!data?.size) return html`<span class="muted absent">${data ? "empty" : "null"}</span>`;
+  const number = integer(data);
+  const tag = number?.type ?? (data.format === "binary" ? "bytes" : data.truncated && bytes(data.size));
+  return html`${tag && html`<span class="tag">${tag}</span>`}${number?.text ?? data.text}`;
+}
+
+/**
+ * A click on a row opens its record. The arrow keys move between the rows.
+ * @param {{topic: string, records: KafkaRecord[], selected?: string, link: (r: KafkaRecord) => string}} props
+ *   link returns the address that opens a record
+ */
+export function RecordTable({ topic, records, selected, link }) {
+  /** @param {KafkaRecord} r */
+  const key = (r) => {
+    const found = keySearch(r.key);
+    const text = html`<${Preview} data=${r.key} />`;
+    return found ? html`<a href=${href(["topics", topic], { tab: "follow", ...found })} title="Follow this key">${text}</a>` : text;
+  };
+  /** @param {KafkaRecord} r */
+  const value = (r) => html`
+    ${r.state && html`<${Badge} tone=${states[r.state].tone} title=${states[r.state].text}>${r.state}<//>`}
+    <${Preview} data=${r.value} />`;
+  /** @type {import("../../kit/table.js").Column<KafkaRecord>[]} */
+  const columns = [
+    { label: "Time", class: "record-time", cell: (r) => time(r.timestamp_ms, { millis: true }) },
+    { label: "Part.", class: "record-partition", numeric: true, cell: (r) => r.partition },
+    {
+      label: "Offset",
+      class: "record-offset",
+      numeric: true,
+      cell: (r) =>
+        html`<a class="open" href=${link(r)} aria-label="Open offset ${r.offset} of partition ${r.partition}">
+        ${String(r.offset)}</a>`,
+    },
+    { label: "Key", class: "record-key", cell: key },
+    { label: "Value", class: "record-value", cell: value },
+    { label: "Headers", class: "record-headers", numeric: true, optional: true, cell: (r) => r.header_count > 0 && count(r.header_count) },
+  ];
+  /** @param {Element | null | undefined} row @returns {HTMLElement | null | undefined} */
+  const opener = (row) => row?.querySelector("a.open");
+  const onClick = (/** @type {{target: Element}} */ { target }) => {
+    if (!target.closest("a") && !String(getSelection())) opener(target.closest("tr"))?.click();
+  };
+  const onKeyDown = (/** @type {KeyboardEvent & {target: Element}} */ event) => {
+    const row = event.target.closest("tr");
+    const next = opener({ ArrowDown: row?.nextElementSibling, ArrowUp: row?.previousElementSibling }[event.key]);
+    if (next) event.preventDefault();
+    next?.focus();
+  };
+  return html`
+    <div class="records" onClick=${onClick} onKeyDown=${onKeyDown}>
+      <${Table} label="Records of ${topic}" columns=${columns} rows=${records} rowKey=${recordID}
+        rowClass=${(/** @type {KafkaRecord} */ r) => classes(r.state, recordID(r) === selected && "selected")} />
+    </div>`;
+}
+
+/** Returns lines of 16 bytes, in hexadecimal and as ASCII. @param {string} hex */
+function dump(hex) {
+  const line = (/** @type {string} */ digits, /** @type {number} */ i) => {
+    const pairs = digits.match(/../g) ?? [];
+    const text = String.fromCharCode(...pairs.map((pair) => Number.parseInt(pair, 16))).replace(/[^ -~]/g, ".");
+    return `${(i * 16).toString(16).padStart(4, "0")}  ${pairs.join(" ").padEnd(47)}  ${text}`;
+  };
+  return (hex.match(/.{1,32}/g) ?? []).map(line).join("\n");
+}
+
+/** @param {{title: string, data: Data | null, absent: string, children?: unknown}} props */
+function Part({ title, data, absent, children }) {
+  const number = data && integer(data);
+  const notes = data && [
+    bytes(data.size),
+    { text: "", schema: "decoded with its schema", binary: "binary" }[data.format],
+    number && `${number.text} as ${number.type}`,
+    data.truncated && "only the beginning is shown",
+  ];
+  return html`
+    <section class="record-part">
+      <div class="row">
+        <h3>${title}</h3>
+        <span class="small muted grow">${notes ? notes.filter(Boolean).join(" · ") : absent}</span>
+        ${children}
+      </div>
+      ${data?.error && !number && html`<${Notice} tone="warn">It seems to have a schema, but cannot be decoded: ${data.error}<//>`}
+      ${data && data.size > 0 && html`<${Code} text=${data.hex ? dump(data.hex) : prettyJSON(data.text)} copy=${!data.truncated} />`}
+    </section>`;
+}
+
+/** @param {{topic: import("../topics.js").Topic, record: KafkaRecord}} props */
+function RecordDetails({ topic, record: r }) {
+  const path = ["topics", topic.name];
+  const found = keySearch(r.key);
+  const draft = draftOf(r);
+  /** @type {import("../../kit/table.js").Column<KafkaRecord["headers"][0]>[]} */
+  const columns = [
+    { label: "Name", class: "mono header-name", cell: (h) => h.name },
+    { label: "Value", class: "mono", cell: (h) => html`<${Preview} data=${h.value} />` },
+    {
+      label: "",
+      cell: ({ name, value }) =>
+        value?.format === "text" && value.size < 200 &&
+          html`<a href=${href(path, { in: "headers", q: `${name}=${value.text}` })}>Search</a>`,
+    },
+  ];
+  const command = weirKafka(
+    "consume", topic.name, "-p", r.partition, "--from", r.offset, "-n", 1, "-o", "json",
+    r.state ? ["--isolation-level", "read_uncommitted"] : [], registryFlag(),
+  );
+  const download = absolute(url`api/topics/${topic.name}/records/${r.partition}/${r.offset}/value`);
+  return html`
+    ${r.state && html`<${Notice} tone=${states[r.state].tone}>${states[r.state].text}<//>`}
+    <${Facts} items=${{
+      Time: html`${time(r.timestamp_ms, { millis: true })} <span class="muted">· ${ago(r.timestamp_ms)}</span>`,
+      Transaction: r.producer_id != null && `${r.state ? "" : "committed, "}by producer ${r.producer_id}`,
+    }} />
+    <${Part} title="Key" data=${r.key} absent="null">
+      ${found && html`<a href=${href(path, found)}>Records with this key</a>
+        <a href=${href(path, { tab: "follow", ...found })}>Follow to other topics</a>`}
+    <//>
+    <${Part} title="Value" data=${r.value} absent="null, which deletes the key in a compacted topic">
+      ${Boolean(r.value?.size) && html`<a href=${download} download>Download</a>`}
+    <//>
+    ${r.header_count > 0 &&
+    html`<section class="record-part">
+      <div class="row">
+        <h3>Headers</h3>
+        ${r.header_count > r.headers.length &&
+          html`<span class="small muted">the first ${r.headers.length} of ${plural(r.header_count, "header")}</span>`}
+      </div>
+      <${Table} label="Headers" columns=${columns} rows=${r.headers} />
+    </section>`}
+    <${Command} text=${command} />
+    ${draft && html`<div class="row end"><${Produce} topic=${topic} label="Produce a copy…" draft=${draft} /></div>`}`;
+}
+
+/** Shows the record that the URL names, as in record=0-12. @param {{topic: import("../topics.js").Topic, id: string}} props */
+export function RecordDialog({ topic, id }) {
+  const [partition, offset = ""] = id.split("-");
+  const poll = usePoll(url`api/topics/${topic.name}/records/${partition}/${offset}`, { every: 0 });
+  return html`
+    <${Dialog} wide title="Partition ${partition}, offset ${offset}" onClose=${() => setQuery({ record: null })}>
+      <${Loaded} poll=${poll}>${(/** @type {KafkaRecord} */ record) => html`<${RecordDetails} topic=${topic} record=${record} />`}<//>
+    <//>`;
+}
