@@ -134,17 +134,40 @@ func (s *Scanner) fetch(ctx context.Context, at, to int64) (Chunk, error) {
 
 func (s *Scanner) decode(raw *kmsg.FetchResponseTopicPartition) (Chunk, error) {
 	opts := kgo.ProcessFetchPartitionOpts{Topic: s.Topic, Partition: s.Partition, KeepControlRecords: true}
-	all, next := kgo.ProcessFetchPartition(opts, raw, kgo.DefaultDecompressor(), nil)
+	all, next := kgo.ProcessFetchPartition(opts, raw, newBoundedDecompressor(), nil)
 	chunk := Chunk{Records: all.Records, Next: next}
 	if !s.Committed {
 		chunk.Aborted = abortedByMarkers(all.Records)
 	} else if len(raw.AbortedTransactions) > 0 {
 		opts.IsolationLevel = kgo.ReadCommitted()
-		committed, _ := kgo.ProcessFetchPartition(opts, raw, kgo.DefaultDecompressor(), nil)
+		committed, _ := kgo.ProcessFetchPartition(opts, raw, newBoundedDecompressor(), nil)
 		chunk.Records, chunk.Aborted = committed.Records, missingFrom(committed.Records, all.Records)
 	}
 	chunk.Records = slices.DeleteFunc(chunk.Records, func(r *kgo.Record) bool { return r.Attrs.IsControl() })
 	return chunk, all.Err
+}
+
+// maxDecompressed bounds a chunk, whose response may have been compressed a thousandfold. Its last batch may exceed the bound.
+const maxDecompressed = 8 << 20
+
+// boundedDecompressor fails once it has returned maxDecompressed bytes. The client then returns the batches before that one.
+type boundedDecompressor struct {
+	next  kgo.Decompressor
+	bytes int
+}
+
+func newBoundedDecompressor() *boundedDecompressor {
+	return &boundedDecompressor{next: kgo.DefaultDecompressor()}
+}
+
+// Decompress implements kgo.Decompressor.
+func (d *boundedDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if d.bytes >= maxDecompressed {
+		return nil, errors.New("the chunk is full")
+	}
+	out, err := d.next.Decompress(src, codec)
+	d.bytes += len(out)
+	return out, err
 }
 
 // missingFrom returns the records of all that kept lacks. Both are in offset order.

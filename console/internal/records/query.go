@@ -26,7 +26,7 @@ const (
 	fromGroup  = "group"
 )
 
-// query holds the parameters of a read. docs/console.md describes them.
+// query holds the parameters of a read. With both cursors, it covers the records between them.
 type query struct {
 	from          string
 	at            int64 // the time in milliseconds, or the offset

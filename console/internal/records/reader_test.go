@@ -252,3 +252,17 @@ func TestASearchStopsAtItsBudget(t *testing.T) {
 		}
 	}
 }
+
+func TestCompressedRecordsCountWithTheirFullSize(t *testing.T) {
+	r := start(t)
+	r.create("t", 1)
+	for range 4 {
+		r.produce(&kgo.Record{Topic: "t", Value: make([]byte, 5<<20)})
+	}
+	topic, err := openTopic(t.Context(), &access.Session{Client: r.client}, "t", &decoder{})
+	r.check(err)
+	q := query{from: fromOldest, partition: -1, limit: 5, key: []byte("k")}
+	if p, err := topic.page(t.Context(), &q, budget{1, time.Minute}); err != nil || p.Scanned != 2 || p.Remaining != 2 {
+		t.Errorf("got %+v, %v", p, err)
+	}
+}
