@@ -31,7 +31,9 @@ function Stop({ name, role, filter }) {
   const reading = useRecords(name, filterParams(filter), { limit: recordsPerTopic, rounds: 2 });
   const { page, error, busy } = reading;
   const link = (/** @type {import("./read.js").KafkaRecord} */ r) => href(["topics", name], { ...filter, record: recordID(r) });
-  const where = filter.everywhere ? "any partition" : `partition ${page?.partitions.join(" or ")}`;
+  const where = filter.everywhere
+    ? "any partition"
+    : `partition ${page?.partitions.join(" or ")}, where the default partitioner puts it`;
   const actions = html`<span class="muted">${role}</span><a class="button" href=${href(["topics", name], filter)}>Open</a>`;
   return html`
     <${Panel} title=${name} actions=${actions} flush>

@@ -58,10 +58,10 @@ export function RecordTable({ topic, records, selected, link }) {
   const value = (r) => html`
     ${r.state && html`<${Badge} tone=${states[r.state].tone} title=${states[r.state].text}>${r.state}<//>`}
     <${Preview} data=${r.value} />`;
-  /** @type {import("../../kit/table.js").Column<KafkaRecord>[]} */
+  /** @type {(import("../../kit/table.js").Column<KafkaRecord> | false)[]} */
   const columns = [
     { label: "Time", class: "record-time", cell: (r) => time(r.timestamp_ms, { millis: true }) },
-    { label: "Part.", class: "record-partition", numeric: true, cell: (r) => r.partition },
+    { label: "Partition", class: "record-partition", numeric: true, cell: (r) => r.partition },
     {
       label: "Offset",
       class: "record-offset",
@@ -72,8 +72,10 @@ export function RecordTable({ topic, records, selected, link }) {
     },
     { label: "Key", class: "record-key", cell: key },
     { label: "Value", class: "record-value", cell: value },
-    { label: "Headers", class: "record-headers", numeric: true, optional: true, cell: (r) => r.header_count > 0 && count(r.header_count) },
+    records.some((r) => r.header_count > 0) &&
+      { label: "Headers", class: "record-headers", numeric: true, optional: true, cell: (r) => count(r.header_count || null) },
   ];
+  const digits = Math.max(5, ...records.map((r) => String(r.offset).length));
   /** @param {Element | null | undefined} row @returns {HTMLElement | null | undefined} */
   const opener = (row) => row?.querySelector("a.open");
   const onClick = (/** @type {{target: Element}} */ { target }) => {
@@ -86,7 +88,7 @@ export function RecordTable({ topic, records, selected, link }) {
     next?.focus();
   };
   return html`
-    <div class="records" onClick=${onClick} onKeyDown=${onKeyDown}>
+    <div class="records" style=${{ "--digits": digits }} onClick=${onClick} onKeyDown=${onKeyDown}>
       <${Table} label="Records of ${topic}" columns=${columns} rows=${records} rowKey=${recordID}
         rowClass=${(/** @type {KafkaRecord} */ r) => classes(r.state, recordID(r) === selected && "selected")} />
     </div>`;

@@ -188,12 +188,13 @@ export function Records({ topic, query }) {
       html`<${Paging} query=${query} reading=${reading} page=${page} />`}`;
   const flags = consumeFlags(selection);
   const range = live ? ["--from", "end"] : [...(from ? ["-n", pageSize] : ["--last", pageSize]), "--exit"];
+  const command = flags && !before && !after && weirKafka("consume", topic.name, range, "-o", "json", flags);
   return html`
     <${Panel} flush actions=${tools}>
       ${mistake && html`<${Notice} tone="warn">${mistake}<//>`}
       ${error && html`<${Failure} error=${error} retry=${reading.more} />`}
       <div class="record-list" aria-busy=${busy}>${page ? body(page) : busy && html`<${Loading} />`}</div>
     <//>
-    ${flags && !before && !after && html`<${Command} text=${weirKafka("consume", topic.name, flags, range, "-o", "json")} />`}
+    ${command && Boolean(page?.records.length) && html`<${Command} text=${command} />`}
     ${query.record && html`<${RecordDialog} key=${query.record} topic=${topic} id=${query.record} />`}`;
 }
