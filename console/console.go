@@ -51,6 +51,7 @@ type Config struct {
 	// Connect, Registry, Delay and DeadLetters are the services to show. The default of Registry is schema.registry.url.
 	Connect, Registry, Delay, DeadLetters Service
 	// AppHosts are the advertised addresses of streams applications that the console may call to query their stores.
+	// Each is a host:port, or a host for all of its ports. With a scheme before it, only that scheme is allowed.
 	AppHosts []string
 	// Log is the server's logger. If nil, the default logger is used.
 	Log *slog.Logger

@@ -9,6 +9,7 @@ import (
 	"github.com/weirstream/weir/console/internal/overview"
 	"github.com/weirstream/weir/console/internal/proxy"
 	"github.com/weirstream/weir/console/internal/records"
+	"github.com/weirstream/weir/console/internal/stores"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/login"
 	"github.com/weirstream/weir/internal/rest"
@@ -40,6 +41,7 @@ func (s *Server) routes(c Config) (http.Handler, error) {
 	}
 	style.Mount(mux, views.Routes()...)
 	style.Mount(mux, records.Routes(s.sessions, codec)...)
+	style.Mount(mux, stores.Routes(s.sessions, stores.Options{Hosts: c.AppHosts, Properties: c.Properties, ReadFile: readFile})...)
 	style.Mount(mux, rest.Route{Pattern: "/api/", Permission: login.AnyUser, Handle: func(r *http.Request) (any, error) {
 		return nil, rest.Errorf(http.StatusNotFound, "the console has no route %s %s", r.Method, r.URL.Path)
 	}})

@@ -89,9 +89,16 @@ func (p *program) run(ctx context.Context) error {
 	app, err := streams.NewApp(t, streams.Config{
 		ApplicationID: p.names.app, Brokers: p.brokers, StateDir: filepath.Join(p.data, "state"), Workers: streams.WorkersPerCPU,
 		Guarantee: p.guarantee, CommitInterval: 100 * time.Millisecond, LeaveOnStop: true, Logger: slog.New(slog.NewTextHandler(p.stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		QueryListen: p.query, Standbys: 1,
 	})
 	if err != nil {
 		return err
+	}
+	if p.query != "" {
+		printf(p.stderr, "to read the counts: weir streams query %s pv-uv '*' -b %s\n", p.names.app, p.brokers[0])
+	}
+	if p.join {
+		return app.Run(ctx)
 	}
 	g, groupCtx := errgroup.WithContext(ctx)
 	counting, stopCounting := context.WithCancel(groupCtx)

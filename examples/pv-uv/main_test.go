@@ -333,7 +333,7 @@ func TestBadInputIsReportedAndWritesNothing(t *testing.T) {
 }
 
 func TestInvalidFlagsAreRejected(t *testing.T) {
-	for _, args := range [][]string{{"-window", "0s"}, {"-window", "1ns"}, {"-uv", "guess"}, {"-guarantee", "exactly_once"}, {"access.log"}, {"-nope"}} {
+	for _, args := range [][]string{{"-window", "0s"}, {"-window", "1ns"}, {"-uv", "guess"}, {"-guarantee", "exactly_once"}, {"access.log"}, {"-nope"}, {"-join"}} {
 		if err := run(t.Context(), args, strings.NewReader(""), io.Discard, io.Discard); err == nil {
 			t.Errorf("%q was accepted", args)
 		}

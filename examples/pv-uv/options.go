@@ -16,11 +16,11 @@ import (
 
 // options are the flags.
 type options struct {
-	input, brokers, uv, data, http string
-	window                         time.Duration
-	once, json                     bool
-	rate                           int
-	guarantee                      streams.Guarantee
+	input, brokers, uv, data, http, query string
+	window                                time.Duration
+	once, json, join                      bool
+	rate                                  int
+	guarantee                             streams.Guarantee
 }
 
 // errUsage reports an invalid command line. The flag package has already printed the details.
@@ -40,6 +40,8 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	f.StringVar(&o.data, "data", "", "data directory, reused by the next run (default: weir/pv-uv in the user's data directory)")
 	f.IntVar(&o.rate, "rate", -1, "lines per second; 0 is unlimited; -1 is 10 for generated live traffic and otherwise unlimited")
 	f.StringVar(&o.http, "http", "127.0.0.1:0", "listen address of the charts page, or off")
+	f.StringVar(&o.query, "query", "", "host:port on which to serve the counts to other instances and to weir streams query")
+	f.BoolVar(&o.join, "join", false, "only count, as one more instance of the run that has the same -input, -window and -uv")
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return o, err
@@ -57,6 +59,8 @@ func (o *options) check(rest []string) error {
 		return fmt.Errorf("-window %s: want whole milliseconds, at least one", o.window)
 	case o.uv != "exact" && o.uv != "hll":
 		return fmt.Errorf("-uv %s: want exact or hll", o.uv)
+	case o.join && (o.brokers == "" || o.data == "" || o.once):
+		return errors.New("-join needs -brokers and its own -data, and does not take -once")
 	}
 	if o.rate < 0 {
 		o.rate = 0

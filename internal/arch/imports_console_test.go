@@ -10,6 +10,7 @@ func consolePackages() map[string]Package {
 		}},
 		c + "access": {MayImport: []string{"internal/appreport", "internal/inspect", "internal/kafka", "internal/login", "internal/rest"}},
 		c + "proxy":  {MayImport: []string{"internal/kafka", "internal/login", "internal/rest"}},
+		c + "stores": {MayImport: []string{c + "access", c + "proxy", "internal/login", "internal/rest", "internal/storequery"}},
 		c + "records": {MayImport: []string{
 			c + "access", "internal/inspect", "internal/kafka", "internal/login", "internal/recordjson", "internal/rest", "internal/schemajson",
 			"internal/unavailable",

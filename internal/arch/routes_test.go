@@ -12,7 +12,7 @@ import (
 func TestRoutesDeclareTheirPermissions(t *testing.T) {
 	t.Parallel()
 	root, direct := os.DirFS("../.."), regexp.MustCompile(`\.HandleFunc\(|[mM]ux\.Handle\(`)
-	for _, dir := range []string{"broker", "cmd", "connect", "console", "deadletter", "delay"} {
+	for _, dir := range []string{"broker", "cmd", "connect", "console", "deadletter", "delay", "streams"} {
 		err := fs.WalkDir(root, dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err

@@ -107,14 +107,19 @@ func Find(ctx context.Context, adm *kadm.Client, app string) ([]Instance, error)
 
 // First calls try with the URL of one instance after another, until one responds. A response may be an error.
 func First(instances []Instance, try func(url string) error) error {
-	err := errors.New("no instance of the application advertises an address; start it with Config.QueryListen")
+	err := errors.New("no running instance of the application advertises an address; start it with Config.QueryListen")
 	for _, in := range instances {
-		err = try(in.URL)
-		if refusal, responded := errors.AsType[*rest.Error](err); err == nil || responded && refusal.Status != StatusWrongInstance {
+		if err = try(in.URL); Responded(err) {
 			break
 		}
 	}
 	return err
+}
+
+// Responded reports whether the result of a call is from a running instance of the application.
+func Responded(err error) bool {
+	refusal, ok := errors.AsType[*rest.Error](err)
+	return err == nil || ok && refusal.Status != StatusWrongInstance
 }
 
 // StatusWrongInstance is the status from a server that is not a running instance of the application: 421 Misdirected Request.

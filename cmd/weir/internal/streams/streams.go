@@ -15,7 +15,7 @@ import (
 
 // Command returns weir streams.
 func Command(c *cli.CLI) *cobra.Command {
-	cmds := []*cobra.Command{describe(c), reset(c)}
+	cmds := []*cobra.Command{describe(c), query(c), reset(c)}
 	c.BrokersFlag(cmds...)
 	return cli.Group("streams", "Describe and reset stream applications", cmds...)
 }
