@@ -186,7 +186,7 @@ function Contents({ app, store, query }) {
       <button type="button" disabled=${!query.cursor} onClick=${() => setQuery({ cursor: null }, { push: true })}>First</button>
       <button type="button" disabled=${!next} onClick=${() => setQuery({ cursor: next }, { push: true })}>Next</button>
     </div>`;
-  const hint = timed && !query.key && html`<span class="small muted">Choose a key to chart it.</span>`;
+  const hint = timed && !query.key && html`<span class="small muted">In order of time span, then key. Choose a key to chart it.</span>`;
   return html`
     <${Filter} key=${search({ ...query, cursor: null })} path=${path} store=${store} query=${query} />
     ${poll.data?.stale && html`<${Notice} tone="warn">A standby answered, so the latest changes may be missing.<//>`}
