@@ -18,6 +18,8 @@ type scanner interface {
 	Scan(first, last []byte, since, until int64, start []byte, order statestore.Order, f func([]byte, *storedRow) bool) error
 }
 
+type lister = func(statestore.Order) iter.Seq2[statestore.Row[string, string], error]
+
 func succeed[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -26,7 +28,7 @@ func succeed[T any](v T, err error) T {
 }
 
 // filled returns a store with random rows, some of them applied or expired, and the function that lists them.
-func filled(t *testing.T, kind statestore.Kind, key func() []byte, rnd *rand.Rand) (scanner, func(statestore.Order) iter.Seq2[statestore.Row[string, string], error]) {
+func filled(t *testing.T, kind statestore.Kind, key func() []byte, rnd *rand.Rand) (scanner, lister) {
 	t.Helper()
 	spec := statestore.Spec{Name: "s", Kind: kind, RetentionMs: 80, WindowSizeMs: 5, Timestamped: kind != statestore.KindSession}
 	if kind == statestore.KindWindow || kind == statestore.KindSession {
@@ -34,7 +36,7 @@ func filled(t *testing.T, kind statestore.Kind, key func() []byte, rnd *rand.Ran
 	}
 	db, c := memory(t), faultyCodec{}
 	s := open(t, db, spec, nil)
-	var all func(statestore.Order) iter.Seq2[statestore.Row[string, string], error]
+	var all lister
 	for i := range int64(100) {
 		switch k, v := string(key()), fmt.Sprint(i); kind {
 		case statestore.KindKeyValue:

@@ -48,6 +48,9 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 		}
 		return o, errUsage
 	}
+	if o.join && (o.brokers == "" || o.data == "" || o.once) {
+		return o, errors.New("-join needs -brokers and its own -data, and does not take -once")
+	}
 	return o, o.check(f.Args())
 }
 
@@ -59,8 +62,6 @@ func (o *options) check(rest []string) error {
 		return fmt.Errorf("-window %s: want whole milliseconds, at least one", o.window)
 	case o.uv != "exact" && o.uv != "hll":
 		return fmt.Errorf("-uv %s: want exact or hll", o.uv)
-	case o.join && (o.brokers == "" || o.data == "" || o.once):
-		return errors.New("-join needs -brokers and its own -data, and does not take -once")
 	}
 	if o.rate < 0 {
 		o.rate = 0

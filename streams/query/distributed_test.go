@@ -53,8 +53,9 @@ func newGroup(t *testing.T, cl *kgo.Client, c streams.Config) *group {
 	succeed(kafka.Check(g.adm.CreateTopics(t.Context(), 2, -1, nil, c.ApplicationID+"-in")))
 	var records []*kgo.Record
 	for i := range int64(16) {
-		topic := c.ApplicationID + "-in"
-		records = append(records, &kgo.Record{Topic: topic, Key: []byte{'a' + byte(i%8)}, Value: []byte("v"), Timestamp: time.UnixMilli(1 + i/8*11)})
+		records = append(records, &kgo.Record{
+			Topic: c.ApplicationID + "-in", Key: []byte{'a' + byte(i%8)}, Value: []byte("v"), Timestamp: time.UnixMilli(1 + i/8*11),
+		})
 	}
 	succeed(0, cl.ProduceSync(t.Context(), records...).FirstErr())
 	return g
@@ -62,7 +63,7 @@ func newGroup(t *testing.T, cl *kgo.Client, c streams.Config) *group {
 
 func plainGroup(t *testing.T, c streams.Config) *group {
 	t.Helper()
-	if c.Brokers = strings.Fields(os.Getenv("WEIR_TEST_BROKERS")); len(c.Brokers) == 0 {
+	if c.Brokers = strings.Split(os.Getenv("WEIR_TEST_BROKERS"), ","); c.Brokers[0] == "" {
 		c.Brokers = testcluster.Start(t)
 	}
 	cl := succeed(kgo.NewClient(kgo.SeedBrokers(c.Brokers...), kgo.MetadataMinAge(10*time.Millisecond)))
@@ -174,7 +175,8 @@ func TestAnyInstanceAnswers(t *testing.T) {
 	}
 	var stores storequery.Stores
 	succeed(rest.Client{URL: instances[0].URL}.Call(ctx, "GET", storequery.StoresPath(g.config.ApplicationID), nil, &stores))
-	if got := fmt.Sprint(stores.Items); got != "[{counts key-value} {filtered key-value} {sessions session} {versions versioned} {windows window}]" {
+	const want = "[{counts key-value} {filtered key-value} {sessions session} {versions versioned} {windows window}]"
+	if got := fmt.Sprint(stores.Items); got != want {
 		t.Errorf("stores: %s", got)
 	}
 

@@ -126,7 +126,8 @@ func (s *Server) prepareClient(properties map[string]string, withLogin bool) err
 	s.transport.Proxy, s.transport.DisableKeepAlives = nil, false
 	s.transport.MaxIdleConnsPerHost, s.transport.IdleConnTimeout = 32, time.Minute
 	s.client = rest.Client{
-		Name: "instance", Advice: "check that it is running, and its QueryAdvertise", Timeout: peerTimeout, Transport: s.transport, NoRedirects: true,
+		Name: "instance", Advice: "check that it is running, and its QueryAdvertise",
+		Timeout: peerTimeout, Transport: s.transport, NoRedirects: true,
 	}
 	if withLogin {
 		s.client.Login, err = kafka.HTTPAuthorization(properties, readFile)

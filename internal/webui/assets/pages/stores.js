@@ -160,7 +160,9 @@ function Value({ row: { value, error } }) {
       <summary class="mono clip" title="Show the whole value">${value.slice(0, 300)}</summary>
       ${open && html`<${Code} text=${prettyJSON(value)} copy />`}
     </details>`;
-  return html`${value.length > 40 ? long : html`<span class="mono">${value}</span>`}${error && html`<div class="small bad">${error}</div>`}`;
+  return html`
+    ${value.length > 40 ? long : html`<span class="mono">${value}</span>`}
+    ${error && html`<div class="small bad">${error}</div>`}`;
 }
 
 /** @param {{app: string, store: Store, query: Query}} props */
