@@ -1,4 +1,4 @@
-// Places the nodes of a graph from left to right. Unconnected parts are laid out one by one, which is much faster, and stacked.
+// Places the nodes of a graph from left to right. Unconnected parts are laid out one by one, which is much faster, and set in rows.
 import { Graph, layout } from "../lib/dagre.js";
 
 /** @typedef {{id: string, width: number, band?: string}} Box */
@@ -47,7 +47,8 @@ function split(boxes, links) {
     parts.push(rest.filter((box) => ids.has(box.id)));
     rest = rest.filter((box) => !ids.has(box.id));
   }
-  return parts.sort((a, b) => b.length - a.length);
+  const size = (/** @type {Box[]} */ part) => part.length + links.filter((l) => !l.side && part.some((box) => box.id === l.to)).length;
+  return parts.sort((a, b) => size(b) - size(a));
 }
 
 /** @param {Point[]} points @returns {string} a path that is horizontal at each point */
@@ -82,12 +83,11 @@ function route(from, to, edge) {
 }
 
 /**
- * Adds a part below the others.
- * @param {Layout} out
+ * Lays out one part. Its addTo puts it into a layout, with its top left corner at a point.
  * @param {Box[]} boxes
  * @param {Link[]} all
  */
-function addPart(out, boxes, all) {
+function arrange(boxes, all) {
   const ids = new Set(boxes.map((box) => box.id));
   const links = all.filter((link) => ids.has(link.from) && ids.has(link.to));
   const graph = new Graph();
@@ -101,32 +101,17 @@ function addPart(out, boxes, all) {
     graph.setEdge(link.from, link.to, { width: forks ? 46 + bend : 46, height: 36, labelpos: "c", weight: link.side ? 1 : 8 });
   }
   layout(graph);
-  const move = (/** @type {Point} */ p) => ({ x: p.x + margin, y: p.y + out.height });
-  const placed = boxes.map((box) => ({ ...box, ...move(graph.node(box.id)) }));
-  for (const node of placed.sort((a, b) => a.x - b.x || a.y - b.y)) out.nodes.set(node.id, node);
-  for (const link of links) {
-    const { label, points } = route(graph.node(link.from), graph.node(link.to), graph.edge(link.from, link.to));
-    out.edges.set(edgeID(link), { ...move(label), path: curve(points.map(move)) });
-  }
-  out.width = Math.max(out.width, graph.graph().width + 2 * margin);
-  out.height += graph.graph().height + gap;
-}
-
-/**
- * Adds nodes without edges below the others, in rows.
- * @param {Layout} out
- * @param {Box[]} boxes
- */
-function addRows(out, boxes) {
-  const limit = Math.max(out.width, 760);
-  let x = margin;
-  for (const { id, width } of boxes) {
-    if (x + width + margin > limit) [x, out.height] = [margin, out.height + nodeHeight + 12];
-    out.nodes.set(id, { x: x + width / 2, y: out.height + nodeHeight / 2, width });
-    out.width = Math.max(out.width, x + width + margin);
-    x += width + 12;
-  }
-  out.height += nodeHeight + gap;
+  const addTo = (/** @type {Layout} */ out, /** @type {Point} */ corner) => {
+    const move = (/** @type {Point} */ p) => ({ x: p.x + corner.x, y: p.y + corner.y });
+    const placed = boxes.map((box) => ({ ...box, ...move(graph.node(box.id)) }));
+    for (const node of placed.sort((a, b) => a.x - b.x || a.y - b.y)) out.nodes.set(node.id, node);
+    for (const link of links) {
+      const { label, points } = route(graph.node(link.from), graph.node(link.to), graph.edge(link.from, link.to));
+      out.edges.set(edgeID(link), { ...move(label), path: curve(points.map(move)) });
+    }
+  };
+  const { width, height } = graph.graph();
+  return { width, height, addTo, spacing: links.length ? 2 * gap : 12, band: boxes[0].band ?? (links.length ? "" : "Not connected") };
 }
 
 /**
@@ -135,22 +120,25 @@ function addRows(out, boxes) {
  * @returns {Layout}
  */
 export function place(boxes, links) {
+  const parts = split(boxes, links).map((part) => arrange(part, links));
+  const right = margin + Math.max(720, ...parts.map((part) => part.width));
   /** @type {Layout} */
-  const out = { width: 0, height: margin, nodes: new Map(), edges: new Map(), bands: [] };
-  const heading = (/** @type {string} */ title) => {
-    out.bands.push({ title, y: out.height });
-    out.height += 28;
-  };
-  const loose = [];
-  for (const part of split(boxes, links)) {
-    if (part[0].band) heading(part[0].band);
-    if (part[0].band || part.length > 1) addPart(out, part, links);
-    else loose.push(part[0]);
+  const out = { width: 0, height: 0, nodes: new Map(), edges: new Map(), bands: [] };
+  let corner = { x: margin, y: margin };
+  let band = "";
+  for (const part of parts) {
+    if (out.height && part.band !== band) corner = { x: margin, y: out.height + gap };
+    if (corner.x + part.width > right) corner = { x: margin, y: out.height + Math.min(gap, part.spacing) };
+    if (part.band !== band) {
+      band = part.band;
+      out.bands.push({ title: band, y: corner.y });
+      corner.y += gap;
+    }
+    part.addTo(out, corner);
+    out.width = Math.max(out.width, corner.x + part.width + margin);
+    out.height = Math.max(out.height, corner.y + part.height);
+    corner.x += part.width + part.spacing;
   }
-  if (loose.length) {
-    heading("Not connected");
-    addRows(out, loose);
-  }
-  out.height += margin - gap;
+  out.height += margin;
   return out;
 }

@@ -68,7 +68,10 @@ export function Boundary({ children }) {
  * Lists the parts of a response that the console could not read.
  * @param {{problems?: {source: string, message: string}[] | null}} props
  */
-export const Problems = ({ problems }) => problems?.map((p) => html`<${Notice} tone="warn"><strong>${p.source}:</strong> ${p.message}<//>`);
+export function Problems({ problems }) {
+  const title = (/** @type {string} */ s) => ({ acls: "ACLs", dlq: "Dead letters" })[s] ?? s.charAt(0).toUpperCase() + s.slice(1);
+  return problems?.map((p) => html`<${Notice} tone="warn"><strong>${title(p.source)}:</strong> ${p.message}<//>`);
+}
 
 export const Loading = () => html`<p class="loading" role="status">Loading…</p>`;
 

@@ -46,8 +46,13 @@ function noteOf(node, connected) {
   return unusualState(node) || (!connected && node.rate ? rate(node.rate) : node.detail);
 }
 
+/** @param {Node} node @returns {boolean} false for a dead-letter topic without work, which nearly every consumer has */
+const isWorthDrawing = ({ kind, lag }) => kind !== "dead_letters" || lag !== 0;
+
 /** @param {Flow} flow */
-function FlowGraph({ nodes, edges, omitted }) {
+function FlowGraph({ nodes, edges: all, omitted }) {
+  const ids = new Set(nodes.map((n) => n.id));
+  const edges = all.filter((e) => ids.has(e.from) && ids.has(e.to));
   const connected = new Set(edges.flatMap((e) => [e.from, e.to]));
   const drawn = nodes.map((n) => ({
     id: n.id, kind: n.kind, caption: captions[n.kind], name: n.name, note: noteOf(n, connected.has(n.id)), tone: toneOf(n), href: pageOf(n),
@@ -60,7 +65,7 @@ function FlowGraph({ nodes, edges, omitted }) {
 /** @param {Node} node */
 function finding(node) {
   const link = pageOf(node);
-  const lag = node.lag ? (isSide(node) ? plural(node.lag, "record waits", "records wait") : `lag ${count(node.lag)}`) : "";
+  const lag = node.lag ? (isSide(node) ? `${count(node.lag)} waiting` : `lag ${count(node.lag)}`) : "";
   return {
     tone: toneOf(node),
     label: captions[node.kind],
@@ -81,7 +86,7 @@ function census(nodes) {
 export default function FlowPage({ query }) {
   /** @type {import("../kit/api.js").Poll<Flow>} */
   const poll = usePoll(`api/flow${search({ q: query.q })}`);
-  const nodes = poll.data?.nodes ?? [];
+  const nodes = poll.data?.nodes.filter((node) => query.q || isWorthDrawing(node)) ?? [];
   const troubled = ["bad", "warn"].flatMap((tone) => nodes.filter((node) => toneOf(node) === tone));
   const filter = html`<${Search} label="Filter by name" value=${query.q} onChange=${(/** @type {string} */ q) => setQuery({ q })} />`;
   const empty = query.q
@@ -93,7 +98,7 @@ export default function FlowPage({ query }) {
       <//>`;
   return html`
     <${Page} title="Flow" summary=${census(nodes) || "Where records come from, and where they go."} actions=${filter}>
-      <${Panel} poll=${poll} empty=${empty} flush>${nodes.length > 0 && html`<${FlowGraph} ...${poll.data} />`}<//>
+      <${Panel} poll=${poll} empty=${empty} flush>${nodes.length > 0 && html`<${FlowGraph} ...${poll.data} nodes=${nodes} />`}<//>
       ${troubled.length > 0 && html`<${Panel} title="Needs attention" flush><${Findings} items=${troubled.map(finding)} /><//>`}
     <//>`;
 }

@@ -21,10 +21,11 @@ const seconds = (/** @type {number | null} */ s) => (s === 0 ? "0 s" : duration(
 const topicLink = (/** @type {string} */ topic) => html`<a href=${href(["topics", topic])}>${topic}</a>`;
 
 /** @param {Row} group */
-function trend({ lag, trend }) {
+function trend({ lag, trend, rate: reads }) {
   if (lag === 0) return html`<span class="ok">caught up</span>`;
   if (lag == null || trend == null) return "–";
-  if (Math.abs(trend) < 0.05) return html`<span class="muted">steady</span>`;
+  // The lag of a healthy group rises and falls with each commit.
+  if (Math.abs(trend) <= (reads ?? 0) / 20) return html`<span class="muted">steady</span>`;
   return trend > 0 ? html`<span class="warn">grows ${rate(trend)}</span>` : html`<span class="ok">shrinks ${rate(-trend)}</span>`;
 }
 
