@@ -43,7 +43,7 @@ const unusualState = ({ state }) => (state === "running" || state === "stable" ?
  */
 function noteOf(node, connected) {
   if (isSide(node) && node.lag != null) return `${compact(node.lag)} waiting`;
-  return unusualState(node) || (!connected && node.rate ? rate(node.rate) : node.detail);
+  return unusualState(node) || (!connected && node.rate ? rate(node.rate) : node.detail.replace(/Connector$/, ""));
 }
 
 /** @param {Node} node @returns {boolean} false for a dead-letter topic without work, which nearly every consumer has */
