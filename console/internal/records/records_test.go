@@ -59,6 +59,16 @@ func TestLargeAndBinaryDataIsShownInPart(t *testing.T) {
 	}
 }
 
+func TestThePayloadOfAnEnvelopeIsShown(t *testing.T) {
+	r := start(t)
+	r.create("t", 1)
+	value := `{"schema":{"doc":"` + strings.Repeat("x", 2000) + `"},"payload":{"id":9007199254740993}}`
+	r.produce(&kgo.Record{Topic: "t", Key: []byte(`{"schema":1,"id":2}`), Value: []byte(value)})
+	if got := r.page("t/records").Records[0]; got.Key.Payload != nil || got.Value.Payload.Text != `{"id":9007199254740993}` {
+		t.Errorf("got %+v and %+v", got.Key, got.Value)
+	}
+}
+
 func TestImportReadsWhatExportWrote(t *testing.T) {
 	r := start(t)
 	r.create("from", 2)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -49,6 +50,8 @@ type Data struct {
 	Size      int    `json:"size"`          // of all bytes, before decoding
 	Truncated bool   `json:"truncated,omitempty"`
 	Error     string `json:"error,omitempty"` // why data that seems to have a schema was not decoded
+	// Payload is set for the JSON envelope of Kafka Connect, whose schema would otherwise fill the part that is shown.
+	Payload *Data `json:"payload,omitempty"`
 }
 
 // clip is how much of a record is shown.
@@ -113,6 +116,10 @@ func (d *decoder) show(ctx context.Context, p schemajson.Part, limit int) *Data 
 	data := showBytes(p.Data, limit)
 	if err != nil {
 		data.Error = fmt.Sprintf("%.500s", err)
+	}
+	var envelope map[string]json.RawMessage
+	if bytes.HasPrefix(p.Data, []byte(`{"schema":`)) && json.Unmarshal(p.Data, &envelope) == nil && len(envelope) == 2 {
+		data.Payload = showBytes(envelope["payload"], limit)
 	}
 	return data
 }

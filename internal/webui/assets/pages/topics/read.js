@@ -2,7 +2,8 @@
 import { request, search, url, useEffect, useRef, useState } from "../../kit/index.js";
 
 /**
- * @typedef {{format: "text" | "schema" | "binary", text: string, hex?: string, size: number, truncated?: boolean, error?: string}} Data
+ * @typedef {{format: "text" | "schema" | "binary", text: string, hex?: string, size: number, truncated?: boolean, error?: string,
+ *   payload?: Data}} Data
  * @typedef {{partition: number, offset: number | bigint, timestamp_ms: number, key: Data | null, value: Data | null,
  *   headers: {name: string, value: Data | null}[], header_count: number, state?: "aborted" | "open" | "held",
  *   producer_id?: number | bigint}} KafkaRecord

@@ -37,6 +37,7 @@ function keySearch(key) {
 /** @param {{data: Data | null}} props */
 function Preview({ data }) {
   if (!data?.size) return html`<span class="muted absent">${data ? "empty" : "null"}</span>`;
+  if (data.payload) return html`<span class="tag">payload</span>${data.payload.text}`;
   const number = integer(data);
   const tag = number?.type ?? (data.format === "binary" ? "bytes" : data.truncated && bytes(data.size));
   return html`${tag && html`<span class="tag">${tag}</span>`}${number?.text ?? data.text}`;
@@ -104,6 +105,9 @@ function dump(hex) {
   return (hex.match(/.{1,32}/g) ?? []).map(line).join("\n");
 }
 
+/** @param {Data} data */
+const code = (data) => html`<${Code} text=${data.hex ? dump(data.hex) : prettyJSON(data.text)} copy=${!data.truncated} />`;
+
 /** @param {{title: string, data: Data | null, absent: string, children?: unknown}} props */
 function Part({ title, data, absent, children }) {
   const number = data && integer(data);
@@ -121,7 +125,11 @@ function Part({ title, data, absent, children }) {
         ${children}
       </div>
       ${data?.error && !number && html`<${Notice} tone="warn">It seems to have a schema, but cannot be decoded: ${data.error}<//>`}
-      ${data && data.size > 0 && html`<${Code} text=${data.hex ? dump(data.hex) : prettyJSON(data.text)} copy=${!data.truncated} />`}
+      ${data?.payload
+        ? html`${code(data.payload)}<details><summary class="small muted">This is the payload. Show it with its schema</summary>
+            ${code(data)}
+          </details>`
+        : data && data.size > 0 && code(data)}
     </section>`;
 }
 
