@@ -25,6 +25,10 @@ const (
 	recordOverhead = 128
 	// maxFetches is the number of concurrent fetches of one read.
 	maxFetches = 8
+	// The first fetches of all partitions share maxFetchBytes, so that they fit the budget even if they are compressed. Each
+	// further fetch of a partition is twice as large.
+	minFetchBytes = 8 << 10
+	maxFetchBytes = 1 << 20
 )
 
 // hit is a record that matches.
@@ -58,16 +62,13 @@ type reader struct {
 
 func (t *topic) newReader(q *query, f *filter, ranges []offsetRange, b budget) *reader {
 	rd := &reader{backward: q.backward(), filter: f, maxBytes: b.bytes, deadline: time.Now().Add(b.time)}
-	fetchBytes, step, reached := int32(128<<10), int64(q.limit), int64(math.MinInt64)
-	if q.filtered() {
-		fetchBytes, step = 1<<20, 1000
-	}
+	reached := int64(math.MinInt64)
 	if rd.backward {
 		reached = math.MaxInt64
 	}
 	for _, r := range ranges {
-		s := &stream{offsetRange: r, scanner: t.scanner(r.partition), step: step, reached: reached}
-		s.scanner.MaxBytes = min(fetchBytes, max(8<<10, int32(8<<20/len(ranges)))) // the first round must fit the budget
+		s := &stream{offsetRange: r, scanner: t.scanner(r.partition), step: int64(q.limit), reached: reached}
+		s.scanner.MaxBytes = max(minFetchBytes, int32(maxFetchBytes/len(ranges)))
 		rd.streams = append(rd.streams, s)
 	}
 	return rd
@@ -79,16 +80,19 @@ func (rd *reader) spent() bool {
 	return bytes >= rd.maxBytes || bytes > 0 && time.Now().After(rd.deadline)
 }
 
-// read returns up to limit records. Once the budget is spent it returns those that it has found, even if an unread record of
-// another partition should come before them.
+// read returns up to limit records. Once the budget is spent, it stops where an unread record might be next, and the
+// continuation finds the other hits again. Only if the budget did not cover one fetch of each partition does it return all its
+// hits, out of order, since the continuation would do no better.
 func (rd *reader) read(ctx context.Context, limit int) ([]hit, error) {
-	if err := rd.fillAll(ctx); err != nil {
+	ordered, err := rd.fillAll(ctx)
+	if err != nil {
 		return nil, err
 	}
 	var hits []hit
 	for len(hits) < limit {
-		s := rd.next()
-		if s == nil {
+		spent := rd.spent()
+		s := rd.next(spent && !ordered)
+		if s == nil || spent && len(s.hits) == 0 {
 			break
 		}
 		if len(s.hits) > 0 {
@@ -100,31 +104,37 @@ func (rd *reader) read(ctx context.Context, limit int) ([]hit, error) {
 	return hits, nil
 }
 
-// fillAll reads once from each partition, because the merge needs a timestamp from all of them.
-func (rd *reader) fillAll(ctx context.Context) error {
+// fillAll reads once from each partition, because the merge needs a timestamp from all of them. It reports whether the
+// budget allowed that. Those with the most unread offsets go first, so that a series of reads neglects none.
+func (rd *reader) fillAll(ctx context.Context) (bool, error) {
+	streams := slices.DeleteFunc(slices.Clone(rd.streams), func(s *stream) bool { return s.low >= s.high })
+	slices.SortStableFunc(streams, func(a, b *stream) int { return cmp.Compare(b.high-b.low, a.high-a.low) })
 	errs := make([]error, maxFetches)
 	var taken atomic.Int64
 	var wg sync.WaitGroup
 	for worker := range errs {
 		wg.Go(func() {
-			for i := taken.Add(1) - 1; i < int64(len(rd.streams)) && errs[worker] == nil && !rd.spent(); i = taken.Add(1) - 1 {
-				errs[worker] = rd.fill(ctx, rd.streams[i])
+			for errs[worker] == nil && !rd.spent() {
+				i := int(taken.Add(1)) - 1
+				if i >= len(streams) {
+					return
+				}
+				errs[worker] = rd.fill(ctx, streams[i])
 			}
 		})
 	}
 	wg.Wait()
-	return cmp.Or(errs...)
+	return int(taken.Load()) >= len(streams), cmp.Or(errs...)
 }
 
-// next returns the stream that is furthest behind, or nil if none has a hit or can be read.
-func (rd *reader) next() (best *stream) {
-	spent := rd.spent()
+// next returns the stream that is furthest behind, or nil if none has a hit or unread offsets.
+func (rd *reader) next(onlyWithHits bool) (best *stream) {
 	var bestTime int64
 	for _, s := range rd.streams {
 		at := s.reached
 		if len(s.hits) > 0 {
 			at = s.hits[0].Timestamp.UnixMilli()
-		} else if spent || s.low >= s.high {
+		} else if onlyWithHits || s.low >= s.high {
 			continue
 		}
 		if best == nil || rd.backward && at >= bestTime || !rd.backward && at < bestTime {
@@ -136,9 +146,6 @@ func (rd *reader) next() (best *stream) {
 
 // fill reads the next offsets of a stream that has no hits.
 func (rd *reader) fill(ctx context.Context, s *stream) error {
-	if s.low >= s.high {
-		return nil
-	}
 	fetch := s.fetchNext
 	if rd.backward {
 		fetch = s.fetchPrevious
@@ -147,6 +154,7 @@ func (rd *reader) fill(ctx context.Context, s *stream) error {
 	if err != nil {
 		return err
 	}
+	s.scanner.MaxBytes = min(2*s.scanner.MaxBytes, maxFetchBytes)
 	rd.scanned.Add(int64(len(records)))
 	rd.bytes.Add(bytes)
 	for _, h := range records {

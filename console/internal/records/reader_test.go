@@ -266,3 +266,46 @@ func TestCompressedRecordsCountWithTheirFullSize(t *testing.T) {
 		t.Errorf("got %+v, %v", p, err)
 	}
 }
+
+// TestAContinuedSearchStaysInOrder has one partition whose fetches cover much more time than those of the other.
+func TestAContinuedSearchStaysInOrder(t *testing.T) {
+	r := start(t)
+	r.create("t", 2, "segment.bytes", "1024")
+	noise, now := rand.NewChaCha8([32]byte{}), time.Now().UnixMilli()
+	for i := range 24 {
+		record := &kgo.Record{Topic: "t", Key: []byte("k"), Timestamp: time.UnixMilli(now + int64(i))}
+		if i%4 != 0 {
+			record.Partition, record.Value = 1, make([]byte, 600)
+			noise.Read(record.Value)
+		}
+		r.produce(record)
+	}
+	topic, err := openTopic(t.Context(), &access.Session{Client: r.client}, "t", &decoder{})
+	r.check(err)
+	q := query{from: fromOldest, partition: -1, limit: 50, search: "k"}
+	var got []int64
+	for more := true; more; {
+		p, err := topic.page(t.Context(), &q, budget{3000, time.Minute})
+		r.check(err)
+		for _, record := range p.Records {
+			got = append(got, record.Timestamp-now)
+		}
+		q.after, _ = parseCursor(p.Newer)
+		more = p.HasNewer
+	}
+	if len(got) != 24 || !slices.IsSorted(got) {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestMorePartitionsThanTheBudgetCovers(t *testing.T) {
+	r := start(t)
+	r.create("t", maxFetches+2)
+	var records []*kgo.Record
+	var want []string
+	for p := range int32(maxFetches + 2) {
+		records, want = append(records, &kgo.Record{Topic: "t", Partition: p, Value: []byte("v")}), append(want, id(p, 0))
+	}
+	r.produce(records...)
+	r.checkWalks("t", want)
+}
