@@ -66,7 +66,7 @@ func plainGroup(t *testing.T, c streams.Config) *group {
 	if c.Brokers = strings.Split(os.Getenv("WEIR_TEST_BROKERS"), ","); c.Brokers[0] == "" {
 		c.Brokers = testcluster.Start(t)
 	}
-	cl := succeed(kgo.NewClient(kgo.SeedBrokers(c.Brokers...), kgo.MetadataMinAge(10*time.Millisecond)))
+	cl := succeed(kgo.NewClient(kgo.SeedBrokers(c.Brokers...), kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(10*time.Millisecond)))
 	t.Cleanup(cl.Close)
 	return newGroup(t, cl, c)
 }
