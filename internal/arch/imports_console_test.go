@@ -17,7 +17,7 @@ func consolePackages() map[string]Package {
 		}},
 		c + "overview": {MayImport: []string{
 			c + "access", c + "proxy", "internal/appreport", "internal/delayformat", "internal/inspect", "internal/kafka", "internal/login",
-			"internal/rest", "internal/topicname", "internal/why",
+			"internal/rest", "internal/topicname", "internal/topology", "internal/why",
 		}},
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // GroupState is what a coordinator knows about a group.
@@ -32,19 +31,20 @@ type Member struct {
 // of a group whose State is already Empty.
 func ReadGroups(ctx context.Context, client *kgo.Client, groups []*GroupState) {
 	byName, names := make(map[string]*GroupState, len(groups)), make([]string, len(groups))
-	var occupied []string
 	for i, g := range groups {
-		if byName[g.Name], names[i] = g, g.Name; g.State != "Empty" {
+		byName[g.Name], names[i] = g, g.Name
+	}
+	// The offsets come first, because they have an error for each group. The admin client describes none of a
+	// coordinator's groups if the user may not describe one of them.
+	adm := kadm.NewClient(client)
+	fetched := adm.FetchManyOffsets(ctx, names...)
+	var occupied []string
+	for _, g := range groups {
+		if g.Commits, g.Err = fetched[g.Name].Fetched, fetched[g.Name].Err; g.Err == nil && g.State != "Empty" {
 			occupied = append(occupied, g.Name)
 		}
 	}
-	adm := kadm.NewClient(client)
-	describeConsumerGroups(ctx, adm, byName, describeClassicGroups(ctx, client, byName, occupied))
-	for name, fetched := range adm.FetchManyOffsets(ctx, names...) {
-		if g := byName[name]; g != nil {
-			g.Commits, g.Err = fetched.Fetched, cmp.Or(g.Err, fetched.Err)
-		}
-	}
+	describeConsumerGroups(ctx, adm, byName, describeClassicGroups(ctx, adm, byName, occupied))
 	for _, g := range groups {
 		for topic := range g.Commits {
 			g.Topics = append(g.Topics, topic)
@@ -60,38 +60,29 @@ func ReadGroups(ctx context.Context, client *kgo.Client, groups []*GroupState) {
 	}
 }
 
-// describeClassicGroups returns the names that are not classic groups. The admin client would drop all groups of a
-// coordinator if the user may not describe one of them.
-func describeClassicGroups(ctx context.Context, client *kgo.Client, groups map[string]*GroupState, names []string) (others []string) {
+// describeClassicGroups returns the names that are not classic groups.
+func describeClassicGroups(ctx context.Context, adm *kadm.Client, groups map[string]*GroupState, names []string) (others []string) {
 	if len(names) == 0 {
 		return nil
 	}
-	req := kmsg.NewPtrDescribeGroupsRequest()
-	req.Groups = names
-	for _, shard := range client.RequestSharded(ctx, req) {
-		if sent, ok := shard.Req.(*kmsg.DescribeGroupsRequest); ok && shard.Err != nil {
-			for _, name := range sent.Groups {
-				groups[name].Err = shard.Err
-			}
+	described, err := adm.DescribeGroups(ctx, names...) // after an error, it has the groups of the other coordinators
+	for _, name := range names {
+		g := groups[name]
+		if d, ok := described[name]; ok {
+			g.setClassic(&d)
+		} else {
+			g.Err = cmp.Or[error](err, kerr.GroupIDNotFound)
 		}
-		resp, ok := shard.Resp.(*kmsg.DescribeGroupsResponse)
-		if !ok || shard.Err != nil {
-			continue
-		}
-		for i := range resp.Groups {
-			if g := groups[resp.Groups[i].Group]; g != nil {
-				// Apache Kafka does not find such a group. Other brokers describe it without its members.
-				if g.setClassic(&resp.Groups[i]); errors.Is(g.Err, kerr.GroupIDNotFound) || g.State == "Stable" && len(g.Members) == 0 {
-					others = append(others, g.Name)
-				}
-			}
+		// Apache Kafka does not find a group of another type. Other brokers describe it without its members.
+		if errors.Is(g.Err, kerr.GroupIDNotFound) || g.Err == nil && g.State == "Stable" && len(g.Members) == 0 {
+			others = append(others, name)
 		}
 	}
 	return others
 }
 
-func (g *GroupState) setClassic(d *kmsg.DescribeGroupsResponseGroup) {
-	if g.Err = kerr.ErrorForCode(d.ErrorCode); g.Err == nil && d.State == "Dead" { // as older protocol versions report it
+func (g *GroupState) setClassic(d *kadm.DescribedGroup) {
+	if g.Err = d.Err; g.Err == nil && d.State == "Dead" { // as older protocol versions report it
 		g.Err = kerr.GroupIDNotFound
 	}
 	if g.Err != nil {
@@ -99,14 +90,11 @@ func (g *GroupState) setClassic(d *kmsg.DescribeGroupsResponseGroup) {
 	}
 	g.State, g.ProtocolType, g.Protocol = d.State, d.ProtocolType, d.Protocol
 	for _, m := range d.Members {
-		member := Member{ID: m.MemberID, InstanceID: textOf(m.InstanceID), ClientID: m.ClientID, Host: m.ClientHost}
-		var subscription kmsg.ConsumerMemberMetadata
-		if d.ProtocolType == "consumer" && subscription.ReadFrom(m.ProtocolMetadata) == nil {
+		member := Member{m.MemberID, textOf(m.InstanceID), m.ClientID, m.ClientHost, map[string][]int32{}}
+		if subscription, ok := m.Join.AsConsumer(); ok {
 			g.Topics = append(g.Topics, subscription.Topics...)
 		}
-		var assignment kmsg.ConsumerMemberAssignment
-		if d.ProtocolType == "consumer" && assignment.ReadFrom(m.MemberAssignment) == nil {
-			member.Assigned = map[string][]int32{}
+		if assignment, ok := m.Assigned.AsConsumer(); ok {
 			for _, t := range assignment.Topics {
 				member.Assigned[t.Topic] = t.Partitions
 			}

@@ -70,7 +70,7 @@ func listACLs(r *http.Request, s *access.Session) (any, error) {
 	bindings, err := inspect.ListACLs(r.Context(), s.Client)
 	var missing problems
 	if errors.Is(err, kerr.SecurityDisabled) {
-		missing.add("acls", errors.New("the cluster has no authorizer, so every user may do everything; to use ACLs, set authorizer.class.name"))
+		missing.add("acls", errors.New("the cluster has no authorizer, so all users may do everything; for ACLs, set authorizer.class.name"))
 	} else if err != nil {
 		missing.add("acls", fmt.Errorf("list the ACLs, which needs Describe on the cluster: %w", err))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/internal/appreport"
 	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/topology"
 )
 
 // The values of Node.Kind and Node.Health.
@@ -113,6 +114,7 @@ func (b *builder) classifyTopics() {
 	}
 	for _, t := range b.delays.Tiers {
 		b.tiers[t.Topic] = true
+		b.hidden[t.Target] = b.isUnused(t.Target) && !slices.Contains(b.delays.targets, t.Target)
 	}
 	for _, c := range b.connectors {
 		b.letters[c.Info.Config["errors.deadletterqueue.topic.name"]] = nil
@@ -120,6 +122,32 @@ func (b *builder) classifyTopics() {
 	for _, t := range b.deadLetters {
 		b.letters[t.Name] = new(t.States["open"] + t.States["quarantined"])
 	}
+}
+
+// isUnused reports whether a topic has neither records nor readers. The services create some topics in advance.
+func (b *builder) isUnused(topic string) bool {
+	t := b.topic(topic)
+	return t.Records == 0 && t.Groups == 0
+}
+
+// belongsToApp reports whether a topic is named like the internal topics of a group's app, which may publish no reports.
+func (b *builder) belongsToApp(topic string) bool {
+	endsWith := func(suffix string) bool { return strings.HasSuffix(topic, suffix) }
+	if !slices.ContainsFunc([]string{"-repartition", "-changelog", topology.TopicSuffix}, endsWith) {
+		return false
+	}
+	for i, c := range topic {
+		if c == '-' && b.group(topic[:i]).Name != "" {
+			return b.topic(topic).Groups == 0 || b.topic(topic).Groups == 1 && slices.Contains(b.group(topic[:i]).Topics, topic)
+		}
+	}
+	return false
+}
+
+// isHidden reports whether a topic would only distract from the flow.
+func (b *builder) isHidden(t *TopicRow) bool {
+	return t.Name == "" || t.Internal || b.hidden[t.Name] || b.belongsToApp(t.Name) ||
+		strings.HasPrefix(t.Name, dlqheaders.Topic("")) && b.isUnused(t.Name)
 }
 
 // topicNode returns the node that stands for a topic, or nil if it is not shown.
@@ -130,7 +158,7 @@ func (b *builder) topicNode(name string) *vertex {
 	t := b.topic(name)
 	open, hasLetters := b.letters[name]
 	switch {
-	case t.Name == "" || t.Internal || b.hidden[name]:
+	case b.isHidden(&t):
 		return nil
 	case b.tiers[name]:
 		return b.delayNode()
@@ -159,7 +187,9 @@ func count(n int, noun string) string {
 
 // addDeadLetters connects a node to the topic of its dead letters, if that exists.
 func (b *builder) addDeadLetters(from *vertex, topic string) {
-	connect(from, b.topicNode(topic), b.topic(topic).Rate, nil)
+	if b.logs[topic] != nil {
+		connect(from, b.topicNode(topic), b.topic(topic).Rate, nil)
+	}
 }
 
 // addInputs connects the topics of a group to the node that stands for it.
@@ -213,7 +243,8 @@ func (b *builder) addTables(c *connector, v *vertex, rates map[string]*float64) 
 	for _, name := range slices.Sorted(maps.Keys(rates)) {
 		// Another connector's table of the same name is usually in another database.
 		table := b.add(Node{
-			ID: kindTable + ":" + c.name + "/" + name, Kind: kindTable, Name: name, Detail: c.Info.Config["database.dbname"], Rate: rates[name],
+			ID: kindTable + ":" + c.name + "/" + name, Kind: kindTable, Name: name,
+			Detail: c.Info.Config["database.dbname"], Rate: rates[name],
 		})
 		if c.isSink() {
 			connect(v, table, table.Rate, nil)
@@ -298,11 +329,17 @@ func (b *builder) delayNode() *vertex {
 // addDelays shows the delay service if it is in use.
 func (b *builder) addDelays() {
 	b.claimed[delayformat.Group] = true
-	if b.delays.waiting == 0 && !slices.ContainsFunc(b.delays.targets, func(topic string) bool { return topic != "" }) {
+	targets := slices.Clone(b.delays.targets)
+	for _, t := range b.delays.Tiers {
+		if !b.isUnused(t.Target) {
+			targets = append(targets, t.Target)
+		}
+	}
+	if b.delays.waiting == 0 && len(targets) == 0 {
 		return
 	}
 	v := b.delayNode()
-	for _, topic := range b.delays.targets {
+	for _, topic := range targets {
 		if !b.tiers[topic] && !b.isRetryTopic(topic) {
 			connect(v, b.topicNode(topic), nil, nil)
 		}

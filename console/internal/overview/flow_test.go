@@ -64,7 +64,7 @@ func TestFlow(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, testcluster.Start(t))
 	f.create(1, "shop.public.orders", "totals", "sum-by-repartition", "sum-s-changelog", "rejects", "dlq.mail", "mail.retry", "delay-5s",
-		"reminders", "unused", "unused.DLT", "alone", "connect-status")
+		"reminders", "unused", "unused.DLT", "alone", "connect-status", "dlq.sum", "delayed", "sum-weir-topology", "mail-x-changelog")
 	f.api.Connect = f.service(map[string]string{
 		"/connectors": `{
 			"cdc": {"status": {"type": "source", "connector": {"state": "RUNNING"}},
@@ -75,7 +75,7 @@ func TestFlow(t *testing.T) {
 		"/connectors/cdc/topics": `{"cdc": {"topics": ["shop.public.orders", "connect-status"]}}`,
 	})
 	f.api.Delay = f.service(map[string]string{
-		"/delay":          `{"tiers": [{"topic": "delay-5s", "waiting": 2}]}`,
+		"/delay":          `{"tiers": [{"topic": "delay-5s", "waiting": 2, "target": "delayed"}]}`,
 		"/delay/messages": `{"messages": [{"target": "reminders"}, {"target": "mail.retry"}]}`,
 	})
 	f.api.DeadLetters = f.service(map[string]string{"/api/topics": `[{"name": "dlq.mail", "states": {"open": 2}}]`})
@@ -94,6 +94,7 @@ func TestFlow(t *testing.T) {
 		Tasks:     []appreport.Task{{ID: "0_0", Inputs: []appreport.Input{{Topic: "shop.public.orders", Lag: 4}}}},
 	})
 	f.produce("totals", 30)
+	f.produce("dlq.mail", 2)
 	for _, c := range [][2]string{
 		{"sum", "shop.public.orders"}, {"connect-out", "totals"}, {"mail", "reminders"}, {"mail", "mail.retry"}, {"weir-delay", "delay-5s"},
 	} {

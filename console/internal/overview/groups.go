@@ -25,7 +25,7 @@ func groupRow(name, state string, members int, lags []inspect.PartitionLag, now 
 			row.Topics = append(row.Topics, lags[i].Topic)
 		}
 		p := groupPartition(&lags[i], now)
-		if p.Committed == nil {
+		if p.Committed == nil && lags[i].Lag != 0 {
 			row.NoCommit++
 		}
 		row.Lag, timeless = plus(row.Lag, p.Lag), timeless || p.Lag != nil && p.LagSeconds == nil

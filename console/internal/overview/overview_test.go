@@ -77,11 +77,11 @@ func TestGroupCatchesUp(t *testing.T) {
 	f.later(10 * time.Second)
 
 	billing := GroupRow{
-		Name: "billing", State: "Empty", Topics: []string{"orders"}, Lag: new(int64(60)), NoCommit: 1,
+		Name: "billing", State: "Empty", Topics: []string{"orders"}, Lag: new(int64(60)),
 		LagSeconds: new(10.0), Rate: new(3.0), Trend: new(-3.0), CatchUpSeconds: new(20.0),
 	}
 	done := GroupRow{
-		Name: "done", State: "Empty", Topics: []string{"orders"}, Lag: new(int64(0)), NoCommit: 1,
+		Name: "done", State: "Empty", Topics: []string{"orders"}, Lag: new(int64(0)),
 		LagSeconds: new(0.0), Rate: new(0.0), Trend: new(0.0), CatchUpSeconds: new(0.0),
 	}
 	equal(t, []GroupRow{done, billing}, get[List[GroupRow]](f, "/api/groups?sort=lag&topic=orders").Items)
@@ -137,7 +137,7 @@ func TestOtherKafka(t *testing.T) {
 	f.produce("orders", 5)
 	member := f.newClient(kgo.ConsumerGroup("new"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(), kgo.ServerSideBalancer())
 	f.must(member.CommitRecords(t.Context(), member.PollRecords(t.Context(), 2).Records()...))
-	f.call("GET /api/groups", 200, `"members":1,"topics":["orders"],"lag":3,"no_commit":2`, `"problems":[]`)
+	f.call("GET /api/groups", 200, `"members":1,"topics":["orders"],"lag":3`, `"problems":[]`)
 	f.call("GET /api/groups/new", 200, `"protocol":"uniform"`, `"host":"127.0.0.1`)
 	f.call("GET /api/flow", 200, `"from":"topic:orders","to":"group:new"`, `"problems":[]`)
 	f.call("GET /api/cluster", 200, `"node":2`)
@@ -184,7 +184,8 @@ func TestCached(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
 			start, took := time.Now(), took
-			got, err := c.get(ctx, func(work func(context.Context)) { go work(t.Context()) }, env.RealClock(), func(_ context.Context, previous int) (int, time.Duration, error) {
+			spawn := func(work func(context.Context)) { go work(t.Context()) }
+			got, err := c.get(ctx, spawn, env.RealClock(), func(_ context.Context, previous int) (int, time.Duration, error) {
 				time.Sleep(took)
 				return previous + 1, time.Minute, failure
 			})

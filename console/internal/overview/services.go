@@ -164,7 +164,7 @@ type delays struct {
 	} `json:"messages"`
 
 	waiting int64
-	targets []string // sorted
+	targets []string // of the next records; sorted
 }
 
 func readDelays(get getter) (d delays, _ time.Duration, err error) {
@@ -172,7 +172,7 @@ func readDelays(get getter) (d delays, _ time.Duration, err error) {
 		return d, 0, err
 	}
 	for _, t := range d.Tiers {
-		d.waiting, d.targets = d.waiting+t.Waiting, append(d.targets, t.Target)
+		d.waiting += t.Waiting
 	}
 	if d.waiting > 0 { // each record names its own target, so the next ones are a sample
 		err = get("/delay/messages?limit=100", &d)

@@ -107,7 +107,8 @@ type GroupRow struct {
 	App          bool     `json:"app"`           // whether api/apps has this name
 	Members      int      `json:"members"`
 	Topics       []string `json:"topics"`
-	// Lag is the sum over the partitions that have a commit, and null if none has. NoCommit counts the other partitions.
+	// Lag is the sum over the partitions that have a commit, and null if none has. NoCommit counts the others, unless
+	// they are empty.
 	Lag      *int64 `json:"lag"`
 	NoCommit int    `json:"no_commit"`
 	// LagSeconds is the age of the oldest record that is next to be read.

@@ -41,7 +41,8 @@ func New(o Options) (*Service, error) {
 	if o.Handler == nil && o.URL == "" {
 		return nil, nil //nolint:nilnil // the service does not exist
 	}
-	if u, err := url.Parse(o.URL); o.URL != "" && (err != nil || u.Host == "" || u.RawQuery != "" || u.Scheme != "http" && u.Scheme != "https") {
+	u, err := url.Parse(o.URL)
+	if o.URL != "" && (err != nil || u.Host == "" || u.RawQuery != "" || u.Scheme != "http" && u.Scheme != "https") {
 		return nil, fmt.Errorf("the URL of the %s: %w", o.Name, rest.ErrURL)
 	}
 	own, err := kafka.HTTPAuthorization(o.Properties, o.ReadFile)
@@ -114,7 +115,8 @@ func (s *Service) outgoing(w http.ResponseWriter, r *http.Request) (*http.Reques
 		base = "http://localhost"
 	}
 	target := base + "/" + strings.TrimPrefix(r.URL.RequestURI(), "/")
-	req, err := http.NewRequestWithContext(login.Fork(r.Context()), r.Method, target, bytes.NewReader(body)) //nolint:gosec // base is configured
+	ctx := login.Fork(r.Context())
+	req, err := http.NewRequestWithContext(ctx, r.Method, target, bytes.NewReader(body)) //nolint:gosec // base is configured
 	if err != nil {
 		return nil, rest.Errorf(http.StatusBadRequest, "invalid path")
 	}
