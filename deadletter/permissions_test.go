@@ -52,7 +52,8 @@ func TestCallersNeedTheACLsOfTheTopics(t *testing.T) {
 	c.Expect(s.URL(), []call{
 		{Request: "GET /", Status: 401},
 		{Request: "GET /healthz", Status: 200},
-		{User: "stranger", Request: "GET /", Status: 200, Has: "<script>"},
+		{User: "stranger", Request: "GET /", Status: 200, Has: "app.js"},
+		{User: "stranger", Request: "GET /api/console", Status: 200, Has: `"user":"stranger"`},
 		{User: "stranger", Request: "GET /api/letters", Status: 200, Has: `"total":0,"last":0`},
 		{User: "reader", Request: "GET /api/letters", Status: 200, Has: `"total":3`},
 		{User: "ann", Request: "GET /api/letters/dlq.payroll/0/0", Status: 403, Has: "Read on topic dlq.payroll"},
