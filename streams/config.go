@@ -104,6 +104,11 @@ type Config struct {
 	// The default is the address of QueryListen, unless that is a wildcard.
 	QueryAdvertise string
 
+	// DisableReports stops the app from publishing its topology and figures, which the console and `weir streams` show. An
+	// app publishes only if the topic __streams.reports exists and it may write there. It never creates that topic, and
+	// never publishes keys or values of records.
+	DisableReports bool
+
 	// Engine is the storage engine of persistent stores. The default is Pebble.
 	Engine statestore.Engine
 	// OnError decides what happens to a record that could not be deserialized, processed, serialized or produced. If it is

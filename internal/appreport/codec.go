@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 
 	"github.com/weirstream/weir/internal/topicname"
 )
@@ -81,16 +80,10 @@ func objects(value []byte) int { return bytes.Count(value, []byte("{")) }
 
 func fits(value []byte) bool { return len(value) <= MaxBytes && objects(value) <= maxObjects }
 
-// controls matches a control character in JSON, escaped or not. It could rewrite the terminal that shows a report.
-var controls = regexp.MustCompile(`(^|[^\\])(\\\\)*\\([bfnrt]|u00[0189]|u007[fF])|[\x7f-\x{9f}]`)
-
 // decode parses a record that is not a tombstone. Whoever may write the topic may write anything.
 func decode(key string, value []byte) (*Report, error) {
 	if !fits(value) {
 		return nil, errors.New("the value is too large")
-	}
-	if (bytes.ContainsAny(value, "\\\x7f") || bytes.IndexByte(value, 0xc2) >= 0) && controls.Match(value) {
-		return nil, errors.New("the value has control characters")
 	}
 	r := new(Report)
 	if err := json.Unmarshal(value, r); err != nil {

@@ -134,6 +134,8 @@ func (a *App) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, h.Close()) }()
+	stopReports := a.startReports(ctx, h)
+	defer func() { stopReports(err) }()
 	admin, err := client.NewAdmin(ctx, a.cluster("admin"), a.config.ApplicationID)
 	if err != nil {
 		return err
@@ -242,7 +244,7 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *ru
 		CacheBytes: max(1, c.CacheBytes/c.Workers), RestoreBytes: c.RestoreBytes / c.Workers,
 		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout, TransactionTimeout: timeout,
 		ResetToEnd: c.ResetToEnd, Leave: c.LeaveOnStop, AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,
-		Counters:    a.metrics.counter,
+		Counters: a.metrics.counter, Flows: a.newFlows(),
 		ErrorPolicy: a.errorPolicy(), OnRestore: c.OnRestore, OnStandby: c.OnStandby, OnChange: func() { env.Notify(a.changed) }, Logger: a.log,
 	})
 }

@@ -62,6 +62,8 @@ type Config struct {
 	QueryListen    string
 	QueryAdvertise string
 
+	DisableReports bool
+
 	Engine           statestore.Engine
 	OnError          task.ErrorHandler
 	OnRestore        func(e runtime.RestoreEvent)

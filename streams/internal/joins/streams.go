@@ -55,6 +55,7 @@ func (j Streams[K, L, R, O]) Open(e *op.Env, next op.Next[K, O]) (left op.Next[K
 		if err := p.open(j.UnmatchedStore, j.Key); err != nil {
 			return nil, nil, op.Fail(j.Left.Join, processor.Process, err)
 		}
+		e.WatchWindow(j.Left.Join, p.clock, true, p.due)
 	}
 	l := &joinSide[K, L, R, O]{
 		env: e, side: j.Left, leftSide: true, before: j.Before, after: j.After, retention: j.Retention, own: leftRows, other: rightRows,

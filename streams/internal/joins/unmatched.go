@@ -89,6 +89,14 @@ func (u *unmatched[K]) closed(at, span int64) bool {
 	return u.grace != op.NoEnd && at+span+u.grace < u.clock.Now()
 }
 
+// due returns the stream time at which the window of the oldest unmatched record has closed, whichever side it is on.
+func (u *unmatched[K]) due() int64 {
+	if u.grace == op.NoEnd || u.oldest == math.MaxInt64 {
+		return op.NoEnd
+	}
+	return u.oldest + max(u.left, u.right) + u.grace + 1
+}
+
 // release emits the unmatched records whose windows have closed. span is how long records of the calling side can be
 // matched. The scan is ordered by time, then right before left, then by key, and stops once it has seen an open window
 // on both sides.

@@ -64,3 +64,13 @@ func (e *Env) Miss(operator string, r Reason) {
 		e.tracker.MissAt(operator, label, advice, r == NoRowYet || r == NoMatchYet)
 	}
 }
+
+// Advice returns the advice for a metric label, and reports whether an operator of the DSL uses that label.
+func Advice(label string) (advice string, known bool) {
+	for r := NullKey; r <= NoMatchYet; r++ {
+		if own, advice := r.explain(); own == label {
+			return advice, true
+		}
+	}
+	return "", false
+}

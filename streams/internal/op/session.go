@@ -39,6 +39,7 @@ func AggregateMerger[K, A any](initial func() A, merge func(key K, a, b A) A) Me
 // the gap of it: their rows are deleted, and the new session spans them all.
 func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Sessions, fold Fold[K, V, A], merge Merger[K, A]) Next[K, V] {
 	var touched []statestore.Row[K, A]
+	e.WatchWindow(operator, rows.clock, rows.emitter != nil, rows.clock.after(addTime(w.Gap, w.Grace)))
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
 			e.Drop(operator, NullKey)

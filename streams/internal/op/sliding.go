@@ -13,6 +13,7 @@ import (
 // existing window whose records it contains, and no record is read twice. Records with a null key or value are dropped.
 func Slide[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], diff, grace int64, fold Fold[K, V, A]) Next[K, V] {
 	w := &slider[K, V, A]{e: e, operator: operator, rows: rows, diff: diff, fold: fold}
+	e.WatchWindow(operator, rows.clock, rows.emitter != nil, rows.clock.after(grace))
 	return func(r processor.Record[K, V]) error {
 		switch {
 		case r.NullKey:

@@ -35,9 +35,11 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
 	topic := Changelog(e.ApplicationID(), s.Store)
+	clock := OpenClock(e, clockMark(s.Store))
+	e.WatchWindow(s.Operator, clock, true, b.due(by.Wait))
 	return (&suppressor[K, V]{
 		e: e, operator: s.Operator, key: newCodec(e, s.Key, topic), value: newCodec(e, s.Value, topic),
-		config: by, buffer: b, clock: OpenClock(e, clockMark(s.Store)), next: next, result: newResult(e, s),
+		config: by, buffer: b, clock: clock, next: next, result: newResult(e, s),
 	}).process, nil
 }
 

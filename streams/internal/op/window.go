@@ -45,6 +45,13 @@ func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Wind
 	if w.Advance == 0 {
 		return unlimitedWindow(e, operator, rows, w.Start, fold)
 	}
+	e.WatchWindow(operator, rows.clock, rows.emitter != nil, func() int64 {
+		closed := w.closeTime(rows.clock.Now())
+		if rows.emitter != nil { // a closed window counts until it is emitted
+			closed = rows.emitter.last
+		}
+		return addTime(addTime(w.firstStart(max(closed, 0)), w.Size), w.Grace)
+	})
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
 			e.Drop(operator, NullKey)

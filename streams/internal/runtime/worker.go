@@ -59,7 +59,8 @@ type WorkerOptions struct {
 	OnRestore func(e RestoreEvent) // may be nil; called from the worker, and must not call back into it
 	OnStandby func(e StandbyEvent) // like OnRestore
 	Counters  task.Counters
-	OnChange  func() // called from the worker when its state or a task's changes; must not call back into it
+	Flows     task.Flows // this worker's own; may be nil
+	OnChange  func()     // called from the worker when its state or a task's changes; must not call back into it
 	Logger    *slog.Logger
 }
 

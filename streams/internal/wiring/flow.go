@@ -43,7 +43,7 @@ func (f *Flow[K, V]) Build(a *Assembly) (op.Next[K, V], error) {
 			}
 			next = append(next, n)
 		}
-		return op.FanOut(next), nil
+		return counted(a, f.Name, op.FanOut(next)), nil
 	})
 }
 
@@ -102,6 +102,7 @@ type Assembly struct {
 	Env        *op.Env
 	built      map[any]any // objects shared by several operators
 	lifecycles []lifecycle
+	counted    map[string]bool // the nodes that have a counter
 }
 
 // lifecycle holds the Init and Close functions of a node's user code.

@@ -1,6 +1,7 @@
 package wiring
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,7 +16,7 @@ import (
 // which they were scheduled. If one fails, those already initialized are closed.
 func NewTask(sub *graph.Subtopology, sources map[string]*Source, h processor.Host) (processor.Task, error) {
 	tk := &task{env: op.NewEnv(h), sources: map[string]*taskSource{}}
-	a := &Assembly{Env: tk.env, built: map[any]any{}}
+	a := &Assembly{Env: tk.env, built: map[any]any{}, counted: map[string]bool{}}
 	for _, n := range sub.Nodes {
 		if n.Kind != graph.Source {
 			continue
@@ -61,10 +62,11 @@ type taskSource struct {
 	name  string
 	times Timestamps
 	feeds []op.SourceFunc
+	read  *int64 // counts the messages
 }
 
 func (t *task) open(a *Assembly, s *Source) error {
-	in := &taskSource{name: s.Name, times: s.Timestamps}
+	in := &taskSource{name: s.Name, times: s.Timestamps, read: cmp.Or(a.counter(s.Name, false), new(int64))}
 	if s.valueTime != nil {
 		in.times.From = s.valueTime(a)
 	}
@@ -93,6 +95,7 @@ func (t *task) Process(m *processor.Message) (err error) {
 	if err != nil {
 		return err
 	}
+	*in.read++
 	t.env.Enter(in.name)
 	defer t.env.Guard(&err)
 	for _, feed := range in.feeds {

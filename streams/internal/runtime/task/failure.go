@@ -101,6 +101,7 @@ type ErrorPolicy struct {
 // FailureError is a record failure that stops the task, as decided by the error handler.
 type FailureError struct {
 	error
+	Cause       Cause
 	Committable bool // the failed record had no side effects, so the work before it can still be committed
 }
 
@@ -190,7 +191,7 @@ func (t *Task) applyDecision(f *failure) (again bool, _ error) {
 		attrs = append(attrs, slog.String("stack", string(f.Err.Stack)))
 	}
 	t.log.Error("record failed", attrs...)
-	return false, &FailureError{fmt.Errorf("task %s: %s: %w", t.id, f.location(), f.err), !f.hasEffects && t.fatalErr == nil}
+	return false, &FailureError{fmt.Errorf("task %s: %s: %w", t.id, f.location(), f.err), f.cause(), !f.hasEffects && t.fatalErr == nil}
 }
 
 // decision returns the decision for a failure. It reuses one made before a rewind, and otherwise calls the handler.
@@ -227,7 +228,7 @@ func (t *Task) decision(f *failure) Decision {
 
 // retryAfter pauses the task until the next attempt.
 func (t *Task) retryAfter(f *failure, wait time.Duration) (again bool, _ error) {
-	f.state.due = t.Now().Add(wait)
+	f.state.due, f.state.cause = t.Now().Add(wait), new(f.cause())
 	t.retryAt = f.state.due
 	t.log.Warn("retrying record", append(f.attrs(), slog.Duration("wait", wait))...)
 	if !f.hasEffects {
@@ -283,7 +284,7 @@ func (t *Task) applySkip(q *queue) (bool, error) {
 		if errors.Is(err, ErrRetry) {
 			return false, err
 		}
-		return false, &FailureError{err, false}
+		return false, &FailureError{err, f.cause(), false}
 	}
 	t.dirty = true
 	t.markDone(m)

@@ -38,6 +38,7 @@ type retryState struct {
 	decisions   []pastDecision           // earlier decisions that let the task continue
 	skip        *skip                    // if set, the message is not processed again
 	previous    *dlqheaders.DeadLetter   // metadata carried by a redelivered message; nil on first delivery
+	cause       *Cause                   // of the last failure that was retried
 	outage      string                   // for the outage's entry: the error, until the task makes progress
 	covered     map[TopicPartition]int64 // for a named key: the offsets that must be committed before the entry is removed
 }

@@ -31,6 +31,7 @@ type Options struct {
 	ErrorPolicy                    // nil OnError fails
 	History       FailureHistory   // carried over from before a rewind; may be nil
 	Counters      Counters         // nil counts for the task alone
+	Flows         Flows            // nil does not count the records of each operator
 	OnDrop        func(id processor.TaskID, reason string)
 	EmitInterval  time.Duration     // see [processor.Host]
 	Batch         *statestore.Batch // scratch batch for applying changes; nil allocates one

@@ -1,0 +1,39 @@
+package op
+
+// watchedWindow is an operator whose next window can be reported.
+type watchedWindow struct {
+	operator string
+	clock    *Clock
+	holds    bool
+	closes   func() int64
+}
+
+// WatchWindow registers an operator with windows. closes returns the stream time at which the next one closes, or NoEnd.
+// holds means that results are emitted only then.
+func (e *Env) WatchWindow(operator string, clock *Clock, holds bool, closes func() int64) {
+	e.windows = append(e.windows, watchedWindow{operator, clock, holds, closes})
+}
+
+// NextWindows calls f for each operator that has a window that will close, with its stream time and that of the close.
+func (e *Env) NextWindows(f func(operator string, now, closes int64, holds bool)) {
+	for _, w := range e.windows {
+		if now, closes := w.clock.Now(), w.closes(); now >= 0 && closes != NoEnd {
+			f(w.operator, now, closes, w.holds)
+		}
+	}
+}
+
+// after returns a function that returns the first time that is more than wait ahead of the clock.
+func (c *Clock) after(wait int64) func() int64 {
+	return func() int64 { return addTime(addTime(c.now, wait), 1) }
+}
+
+// due returns a function that returns the stream time at which the buffer's oldest row has waited long enough.
+func (b *buffer) due(wait int64) func() int64 {
+	return func() int64 {
+		if first, ok := b.order.Min(); ok {
+			return addTime(first.at, wait)
+		}
+		return NoEnd
+	}
+}

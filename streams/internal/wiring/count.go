@@ -1,0 +1,38 @@
+package wiring
+
+import (
+	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// countingHost is a processor.Host that counts the records of each node.
+type countingHost interface {
+	// FlowCounter returns the counter of a node's output or input, or nil if nothing is counted.
+	FlowCounter(node string, out bool) *int64
+}
+
+func (a *Assembly) counter(node string, out bool) *int64 {
+	if h, ok := a.Env.Host.(countingHost); ok {
+		return h.FlowCounter(node, out)
+	}
+	return nil
+}
+
+// counted counts the records that a node passes to next. A node may have several flows: one for each time that its topic is
+// read, or a chain of steps. Only the first to be built counts, and in a chain that is the last step.
+func counted[K, V any](a *Assembly, node string, next op.Next[K, V]) op.Next[K, V] {
+	n := a.counter(node, true)
+	if n == nil || a.counted[node] {
+		return next
+	}
+	a.counted[node] = true
+	return func(r processor.Record[K, V]) error {
+		*n++
+		return next(r)
+	}
+}
+
+// NextWindows calls f for each operator that has an open window. See [op.Env.NextWindows].
+func (t *task) NextWindows(f func(operator string, now, closes int64, holds bool)) {
+	t.env.NextWindows(f)
+}
