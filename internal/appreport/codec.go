@@ -76,7 +76,10 @@ func withoutProcessors(subs []Subtopology) []Subtopology {
 	return short
 }
 
-func objects(value []byte) int { return bytes.Count(value, []byte("{")) }
+// objects returns an upper bound for the number of structs that a value decodes to. In a list, null is one too.
+func objects(value []byte) int {
+	return bytes.Count(value, []byte("{")) + bytes.Count(value, []byte("null"))
+}
 
 func fits(value []byte) bool { return len(value) <= MaxBytes && objects(value) <= maxObjects }
 

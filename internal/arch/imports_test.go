@@ -270,7 +270,7 @@ func commandPackages() map[string]Package {
 			c + "console", "internal/demo", "internal/rest",
 		}},
 		c + "servicepage": {MayImport: []string{c + "cli", c + "delay", c + "dlq"}},
-		c + "streams":     {MayImport: []string{c + "cli", "internal/rest", "internal/storequery", "internal/topology", "internal/topology/saved", "internal/inspect", "internal/kafka"}},
+		c + "streams":     {MayImport: []string{c + "cli", "internal/appreport", "internal/why", "internal/rest", "internal/storequery", "internal/topology", "internal/topology/saved", "internal/inspect", "internal/kafka"}},
 		c + "topic":       {MayImport: []string{c + "cli", "internal/inspect", "internal/kafka"}},
 		c + "quota":       {MayImport: []string{c + "cli"}},
 		c + "user":        {MayImport: []string{c + "cli"}},

@@ -142,8 +142,7 @@ func windows(f *Facts) (found []Finding) {
 		slices.SortStableFunc(all, func(a, b taskWindow) int { return cmp.Compare(a.NowMs, b.NowMs) })
 		ahead := all[len(all)-1].NowMs
 		for _, w := range all {
-			overtaken, idle := w.NowMs < w.ClosesMs && w.ClosesMs <= ahead, f.App.InRate == 0 && w.ClosesMs <= f.Now.UnixMilli()
-			if w.drained() && (overtaken || idle) {
+			if w.drained() && (w.overtakenBy(ahead) || f.App.InRate == 0 && w.overtakenBy(f.Now.UnixMilli())) {
 				found = append(found, w.heldBack(ahead))
 			}
 		}
@@ -152,6 +151,12 @@ func windows(f *Facts) (found []Finding) {
 	}
 	return found
 }
+
+// usualSkewMs is how far the stream time of a task may be behind without a finding. Tasks never close a window at once.
+const usualSkewMs = 5000
+
+// overtakenBy reports whether the window would have closed if the task's stream time had kept up with another time.
+func (w taskWindow) overtakenBy(ms int64) bool { return w.ClosesMs <= ms && ms-w.NowMs >= usualSkewMs }
 
 // drained reports whether the task has processed all its input.
 func (w taskWindow) drained() bool {
@@ -229,7 +234,7 @@ func operators(f *Facts) (found []Finding) {
 			o := byName[n.Name]
 			switch {
 			case o.In == 0 || len(n.Successors) == 0:
-			case slices.ContainsFunc(n.Stores, func(store string) bool { return cached[store] }) && o.OutRate == 0 && !f.App.Instances[0].ExactlyOnce:
+			case o.OutRate == 0 && slices.ContainsFunc(n.Stores, func(store string) bool { return cached[store] }):
 				found = append(found, Finding{
 					Kind: Cached, Severity: Info, Operator: n.Name, Advice: "For earlier results, lower Config.CommitInterval.",
 					Text: fmt.Sprintf("%s caches its results until the next commit, and the app commits every %s.",
@@ -263,8 +268,11 @@ func (f *Facts) explainedOperators() map[string]bool {
 	return explained
 }
 
-// cachedStores returns the stores that forward their changes at a commit, and have some.
+// cachedStores returns the stores that have changes to forward at the next commit, if that may be long enough to notice.
 func (f *Facts) cachedStores() map[string]bool {
+	if f.App.Instances[0].CommitIntervalMs < 1000 {
+		return nil
+	}
 	dirty, cached := map[string]bool{}, map[string]bool{}
 	for _, t := range f.activeTasks() {
 		for _, s := range t.Stores {

@@ -64,8 +64,9 @@ func (f *Facts) readPartitions(ctx context.Context, cl *kgo.Client) {
 	adm := kadm.NewClient(cl)
 	starts, startErr := adm.ListStartOffsets(ctx, visible...)
 	ends, endErr := kafka.Check(adm.ListEndOffsets(ctx, visible...))
-	stable, stableErr := adm.ListCommittedOffsets(ctx, visible...) // after the ends, so that a new record is not taken for an open transaction
-	newest, _ := adm.ListMaxTimestampOffsets(ctx, visible...)      // optional: Kafka has it since 3.0
+	// After the ends, so that a new record is not taken for an open transaction.
+	stable, stableErr := adm.ListCommittedOffsets(ctx, visible...)
+	newest, _ := adm.ListMaxTimestampOffsets(ctx, visible...) // optional: Kafka has it since 3.0
 	f.note("cannot list offsets", cmp.Or(endErr, startErr, stableErr))
 	for _, end := range ends.Offsets().Sorted() {
 		lag, input := read[topicPartition{end.Topic, end.Partition}]

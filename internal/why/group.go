@@ -127,9 +127,18 @@ func topics(partitions []Partition) (topics []string) {
 	return slices.Compact(topics)
 }
 
-// totalLag returns the number of unread records. An app knows it better than its commits do, which may be 30 s old.
+// appKnowsLag reports whether the app's own lag is current. It then knows better than its commits, which may be 30 s old.
+func (f *Facts) appKnowsLag() bool {
+	return f.App != nil && f.App.State == appreport.Running &&
+		!slices.ContainsFunc(f.App.Instances, func(r appreport.Report) bool {
+			return r.State == appreport.Silent || r.Live() && (r.BlockedSinceMs > 0 || r.Truncated)
+		}) &&
+		!slices.ContainsFunc(f.activeTasks(), func(t appreport.Task) bool { return t.State != "running" || t.Paused != nil })
+}
+
+// totalLag returns the number of unread records.
 func (f *Facts) totalLag() (total int64) {
-	if f.live() {
+	if f.appKnowsLag() {
 		return f.App.Lag
 	}
 	for _, p := range f.inputs() {
@@ -147,6 +156,9 @@ func noInput(f *Facts) []Finding {
 		return nil
 	}
 	for _, p := range inputs {
+		if p.Stable < p.End { // a transaction is writing
+			return nil
+		}
 		newest, records = max(newest, p.NewestMs), records+p.End-p.Start
 	}
 	x := Finding{
@@ -173,7 +185,7 @@ func lag(f *Facts) []Finding {
 		return nil
 	}
 	x := Finding{Kind: Lag, Severity: Info, Command: f.describeGroup(), Text: "The lag is " + count(total, "record") + "."}
-	if inputs := f.inputs(); !f.live() && f.running() {
+	if inputs := f.inputs(); !f.appKnowsLag() && f.running() {
 		worst := slices.MaxFunc(inputs, func(a, b Partition) int { return cmp.Compare(a.Lag, b.Lag) })
 		x.Topic, x.Partition = worst.Topic, &worst.Partition
 		x.Text += fmt.Sprintf(" It is largest in %s, with %d.", worst.name(), worst.Lag)

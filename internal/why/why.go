@@ -104,15 +104,15 @@ const maxPerKind = 5
 
 // Explain returns the findings, the most severe first. There is always at least one.
 func Explain(f *Facts) []Finding {
-	rules := []func(*Facts) []Finding{membership, openTransactions, unassigned, noInput, lag, unread}
-	if f.App != nil {
-		rules = slices.Concat([]func(*Facts) []Finding{instances, tasks}, rules[:2],
-			[]func(*Facts) []Finding{windows, drops, operators, flowing}, rules[2:])
-	}
 	var all []Finding
-	for _, rule := range rules {
-		all = append(all, rule(f)...)
+	if f.App != nil {
+		all = slices.Concat(instances(f), tasks(f))
 	}
+	all = slices.Concat(all, membership(f), openTransactions(f))
+	if f.App != nil {
+		all = slices.Concat(all, windows(f), drops(f), operators(f), flowing(f))
+	}
+	all = slices.Concat(all, unassigned(f), noInput(f), lag(f), unread(f))
 	order := []Severity{Problem, Warning, Info}
 	slices.SortStableFunc(all, func(a, b Finding) int { return slices.Index(order, a.Severity) - slices.Index(order, b.Severity) })
 	if len(all) == 0 {

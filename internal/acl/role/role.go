@@ -70,6 +70,7 @@ func streams() Role {
 		need(acl.Topic, "{application-id}-*", "changelogs, repartition topics and the saved topology",
 			acl.Read, acl.Write, acl.Create, acl.Delete, acl.AlterConfigs),
 		need(acl.Topic, dlqheaders.Topic("{application-id}"), "dead letters", acl.Write, acl.Create),
+		need(acl.Topic, "__streams.reports", "reports for the console; optional", acl.Write),
 		need(acl.Group, "{application-id}", "join and commit", acl.Read),
 		need(acl.TransactionalID, "{application-id}-*", "exactly once", acl.Write),
 	}}

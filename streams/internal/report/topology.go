@@ -36,7 +36,8 @@ func describeNode(app string, sub *graph.Subtopology, n *graph.Node) appreport.N
 	d := appreport.Node{Name: n.Name, Type: appreport.Processor, Stores: n.Stores, Successors: n.Children}
 	topics := slices.Clone(n.Topics)
 	for i, topic := range topics {
-		if slices.Contains(sub.RepartitionSinks, topic) || slices.ContainsFunc(sub.Repartitions, func(r graph.Repartition) bool { return r.Name == topic }) {
+		read := slices.ContainsFunc(sub.Repartitions, func(r graph.Repartition) bool { return r.Name == topic })
+		if read || slices.Contains(sub.RepartitionSinks, topic) {
 			topics[i], d.Internal = graph.RepartitionTopic(app, topic), true
 		}
 	}

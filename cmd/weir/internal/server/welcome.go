@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -34,7 +33,7 @@ func welcome(c *cli.CLI, node *broker.Node, dir string) {
 // welcome prints how to connect to a broker that runs with --secure. It names files and never a password, because the
 // output usually ends up in a log.
 func (s *security) welcome(c *cli.CLI, node *broker.Node) {
-	addr, weir, admin := dialAddr(node.ClientAddr()), os.Args[0], shellQuote(s.path(adminFile))
+	addr, weir, admin := dialAddr(node.ClientAddr()), os.Args[0], cli.ShellQuote(s.path(adminFile))
 	c.Noticef("weir is ready on %s with TLS, logins and ACLs, data in %s\n", node.ClientAddr(), s.dir)
 	c.Noticef("Connect as the user %s:\n", adminUser)
 	c.Noticef("  weir:  export %s=%s %s=%s\n", config.EnvBrokers, addr, config.EnvCommandConfig, admin)
@@ -45,16 +44,16 @@ func (s *security) welcome(c *cli.CLI, node *broker.Node) {
 		s.path(adminFile))
 	c.Noticef("  other: %s with %s and the password in that file; trust %s\n", secureProtocol, mechanism, s.path(caFile))
 	c.Noticef("Add a user:   %s user create NAME --write-config NAME.properties; %[1]s acl grant --help\n", weir)
-	c.Noticef("Add a broker: %s server --join %s --cluster-key %s\n", weir, joinAddr(node), shellQuote(s.path(keyFile)))
+	c.Noticef("Add a broker: %s server --join %s --cluster-key %s\n", weir, joinAddr(node), cli.ShellQuote(s.path(keyFile)))
 	c.Noticef("              on another machine with a copy of that file, and with its own --listen and --data\n")
 }
 
 // kcatFlags returns the flags with which kcat logs in as the admin. Its file names the CA by an absolute path, which is stale
 // after the data directory has moved.
 func (s *security) kcatFlags() string {
-	flags, ca := "-F "+shellQuote(s.path(adminKcatFile)), "ssl.ca.location="+s.path(caFile)
+	flags, ca := "-F "+cli.ShellQuote(s.path(adminKcatFile)), "ssl.ca.location="+s.path(caFile)
 	if text, err := os.ReadFile(s.path(adminKcatFile)); err == nil && !strings.Contains(string(text), ca) {
-		flags += " -X " + shellQuote(ca)
+		flags += " -X " + cli.ShellQuote(ca)
 	}
 	return flags
 }
@@ -102,15 +101,6 @@ func ping(ctx context.Context, properties map[string]string) error {
 	}
 	defer client.Close()
 	return client.Ping(ctx)
-}
-
-var shellSafe = regexp.MustCompile(`^[\w./:@%+,-]+$`)
-
-func shellQuote(word string) string {
-	if shellSafe.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 // dialAddr returns the address that local clients use for a listener. A wildcard address becomes 127.0.0.1.

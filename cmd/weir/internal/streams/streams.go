@@ -15,9 +15,9 @@ import (
 
 // Command returns weir streams.
 func Command(c *cli.CLI) *cobra.Command {
-	cmds := []*cobra.Command{describe(c), query(c), reset(c)}
+	cmds := []*cobra.Command{list(c), describe(c), explain(c), query(c), reset(c)}
 	c.BrokersFlag(cmds...)
-	return cli.Group("streams", "Describe and reset stream applications", cmds...)
+	return cli.Group("streams", "List, explain, query and reset stream applications", cmds...)
 }
 
 func withApp(ctx context.Context, c *cli.CLI, id string, f func(*saved.App) error) error {
@@ -38,13 +38,18 @@ func withApp(ctx context.Context, c *cli.CLI, id string, f func(*saved.App) erro
 
 func describe(c *cli.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "describe APP", Short: "Show the saved topology of an application", Args: cli.Args(cobra.ExactArgs(1)),
-		Long: "Shows the stores and repartition topics that an application has saved.\n" +
-			"The output of -o json is a snapshot for Topology.CheckUpgrade.",
+		Use: "describe APP", Short: "Show the figures and the saved topology of an application", Args: cli.Args(cobra.ExactArgs(1)),
+		Long: "Shows the instances, operators, tasks and drops that an application reports, and the stores and repartition topics\n" +
+			"that it has saved. The output of -o json is only the saved part: a snapshot for Topology.CheckUpgrade.\n" +
+			"weir streams list -o json has the reports.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withApp(cmd.Context(), c, args[0], func(app *saved.App) error {
 				s, _, err := app.Load(cmd.Context())
 				if err != nil {
+					return err
+				}
+				reported, err := printReport(cmd.Context(), c, app)
+				if err != nil || reported && s.Revision == 0 {
 					return err
 				}
 				if s.Revision == 0 {

@@ -38,7 +38,8 @@ type Cause struct {
 
 func (e *ErrorEvent) cause() Cause {
 	return Cause{
-		TopicPartition: TopicPartition{e.Topic, e.Partition}, Offset: e.Offset, Operator: e.Err.Operator, Stage: e.Err.Stage, Attempts: e.Attempts,
+		TopicPartition: TopicPartition{e.Topic, e.Partition}, Offset: e.Offset,
+		Operator: e.Err.Operator, Stage: e.Err.Stage, Attempts: e.Attempts,
 	}
 }
 

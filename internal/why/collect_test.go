@@ -1,0 +1,62 @@
+package why
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/appreport"
+	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.Overlap()
+	m.Run()
+}
+
+func TestCollectFindsTheOwnerOfAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(testcluster.Start(t)...), kgo.TransactionalID("billing"), kgo.ProducerLinger(0))
+	must(err)
+	defer cl.Close()
+	adm := kadm.NewClient(cl)
+	_, err = kafka.Check(adm.CreateTopics(ctx, 1, 1, nil, "in"))
+	must(err)
+	if _, err := Collect(ctx, cl, "g", nil); !errors.Is(err, inspect.ErrNotFound) {
+		t.Fatalf("a missing group gave %v", err)
+	}
+	var offsets kadm.Offsets
+	offsets.AddOffset("in", 0, 0, -1)
+	must(adm.CommitAllOffsets(ctx, "g", offsets))
+	must(cl.BeginTransaction())
+	must(cl.ProduceSync(ctx, &kgo.Record{Topic: "in"}, &kgo.Record{Topic: "in"}).FirstErr())
+
+	app := appreport.Merge([]appreport.Report{{App: "g", ExactlyOnce: true}}, time.Now())
+	app.Sinks = []string{"missing"}
+	f, err := Collect(ctx, cl, "g", app)
+	must(err)
+	f.Now = f.Now.Add(10 * time.Second)
+	got := text(Explain(f))
+	for _, want := range []string{
+		"blocks in/0 at offset 0: readers with read_committed cannot see the 2 records from there on. It belongs to transactional ID billing",
+		"cannot describe topic missing: UNKNOWN_TOPIC_OR_PARTITION",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("no %q in:\n%s", want, got)
+		}
+	}
+}

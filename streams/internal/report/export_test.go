@@ -1,0 +1,6 @@
+package report
+
+var (
+	Operators = operators
+	Describe  = describe
+)
