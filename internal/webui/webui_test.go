@@ -105,6 +105,19 @@ func TestFirstPageIsSmall(t *testing.T) {
 	}
 }
 
+func TestEveryPageOfTheShellExists(t *testing.T) {
+	h := Handler()
+	pages := regexp.MustCompile(`\{ name: "([^"]+)"`).FindAllStringSubmatch(request(h, "GET", "/app.js").Body.String(), -1)
+	if len(pages) == 0 {
+		t.Fatal("app.js lists no pages")
+	}
+	for _, m := range pages {
+		if w := request(h, "GET", "/pages/"+m[1]+".js"); !strings.Contains(w.Body.String(), "export default ") {
+			t.Errorf("page %s has no module with a default export: status %d", m[1], w.Code)
+		}
+	}
+}
+
 func TestScriptsNeverTurnTextIntoMarkup(t *testing.T) {
 	forbidden := regexp.MustCompile(`(?i:innerHTML|outerHTML)|insertAdjacentHTML|document\.write|\beval\(|new Function`)
 	err := fs.WalkDir(assets, "assets", func(name string, d fs.DirEntry, err error) error {

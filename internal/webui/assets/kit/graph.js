@@ -171,7 +171,7 @@ export function Graph({ label, nodes, edges }) {
     </div>
     <div class="graph-foot row spread small muted">
       <span class="row legend">
-        <span><i class="flowing" />Records per second</span><span><i />Idle</span><span><i class="side" />Side branch</span>
+        <span><i class="flowing" />Records per second</span><span><i />Idle or not measured</span><span><i class="side" />Side branch</span>
         <span class="optional">Arrow keys move between nodes</span>
       </span>
       <span class="row zoom">

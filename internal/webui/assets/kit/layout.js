@@ -111,7 +111,7 @@ function arrange(boxes, all) {
     }
   };
   const { width, height } = graph.graph();
-  return { width, height, addTo, spacing: links.length ? 2 * gap : 12, band: boxes[0].band ?? (links.length ? "" : "Not connected") };
+  return { width, height, addTo, spacing: links.length ? 5 * gap : 12, band: boxes[0].band ?? (links.length ? "" : "Not connected") };
 }
 
 /**
