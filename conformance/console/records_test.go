@@ -101,7 +101,8 @@ func TestTopicPages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write(kgo.KeyStringRecord("large", strings.Repeat("ten megabytes ", 750_000)), kgo.KeyStringRecord("\x00\xff", "\x00\x20\x00\x00\x00\x00\x00\x01"))
+	write(kgo.KeyStringRecord("large", strings.Repeat("ten megabytes ", 750_000)),
+		kgo.KeyStringRecord("\x00\xff", "\x00\x20\x00\x00\x00\x00\x00\x01"))
 	if err := client.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
@@ -132,8 +133,9 @@ func TestTopicPages(t *testing.T) {
 	look("follow")
 
 	b.ClickText(".tabs a", "Configs")
+	b.AwaitText("tbody", "cleanup.policy")
 	b.Fill("input[type=search]", "retention.ms")
-	b.Await(`document.querySelectorAll("tbody tr").length < 5`)
+	b.AwaitText("tbody tr:last-child", "retention.ms")
 	b.ClickText("tbody tr:last-child button", "Edit")
 	fill("Value", large)
 	b.AwaitText("dialog .command", large)

@@ -214,8 +214,10 @@ func TestSearchAndFindKey(t *testing.T) {
 		&kgo.Record{Topic: "t", Partition: -1, Key: []byte{}, Value: []byte("empty")},
 		&kgo.Record{Topic: "t", Value: []byte("none"), Headers: []kgo.RecordHeader{{Key: "trace", Value: []byte("X1")}}})
 	for query, want := range map[string]string{
-		"key=Ann": "one", "key=An": "", "key=Ann&everywhere=true&q=else": "elsewhere", "key_hex=ff00": "Ärger.*", "key=&everywhere=true": "empty",
-		"q=%C3%A4RGER": "Ärger.*", "q=.*": "Ärger.*", "q=TRACE%3Dx1": "none", "q=x1&in=value": "", "q=ann&in=headers": "", "q=else&in=key": "",
+		"key=Ann": "one", "key=An": "", "key=Ann&everywhere=true&q=else": "elsewhere", "key_hex=ff00": "Ärger.*",
+		"key=&everywhere=true": "empty",
+		"q=%C3%A4RGER":         "Ärger.*", "q=.*": "Ärger.*", "q=TRACE%3Dx1": "none",
+		"q=x1&in=value": "", "q=ann&in=headers": "", "q=else&in=key": "",
 	} {
 		r.values("t/records?"+query, want)
 	}

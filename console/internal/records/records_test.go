@@ -160,7 +160,8 @@ func TestAnExportThatFailsDoesNotLookComplete(t *testing.T) {
 	resp, err := http.Get(r.url + "t/export?q=x")
 	r.check(err)
 	defer resp.Body.Close()
-	if _, err := new(bytes.Buffer).ReadFrom(resp.Body); err == nil || resp.Header.Get("Content-Disposition") != "attachment; filename=t.jsonl" {
+	_, err = new(bytes.Buffer).ReadFrom(resp.Body)
+	if err == nil || resp.Header.Get("Content-Disposition") != "attachment; filename=t.jsonl" {
 		t.Errorf("got %v, %v", resp.Header, err)
 	}
 }

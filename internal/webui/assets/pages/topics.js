@@ -136,5 +136,6 @@ function TopicPage({ name, query }) {
 
 /** @param {import("../kit/router.js").Route} route */
 export default function Topics({ path, query }) {
-  return path.length ? html`<${TopicPage} name=${path[0]} query=${query} />` : html`<${TopicList} internal=${query.internal === "true"} />`;
+  if (path.length) return html`<${TopicPage} name=${path[0]} query=${query} />`;
+  return html`<${TopicList} internal=${query.internal === "true"} />`;
 }

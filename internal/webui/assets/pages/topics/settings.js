@@ -63,7 +63,7 @@ export function Readers({ topic }) {
       label: "State",
       cell: (g) => html`<${Badge} tone=${g.state.toLowerCase() === "stable" ? "ok" : "neutral"}>${g.state.toLowerCase()}<//>`,
     },
-    { label: "Lag in this topic", numeric: true, cell: (g) => (g.lag == null ? html`<span class="muted">no commit</span>` : count(g.lag)) },
+    { label: "Lag", numeric: true, cell: (g) => (g.lag == null ? html`<span class="muted">no commit</span>` : count(g.lag)) },
     {
       label: "",
       cell: (g) => g.lag != null && html`
