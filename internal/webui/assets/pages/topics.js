@@ -116,7 +116,7 @@ function TopicPage({ name, query }) {
   if (topic.rate != null) figures.push(rate(topic.rate));
   const rates = topic.history.map((point) => point.value);
   const chart = rates.some(Boolean) && html`<${Sparkline} values=${rates} label="Recent rate" height=${16} />`;
-  const summary = html`${figures.join(" · ")} ${chart}`;
+  const summary = html`${figures.join(" · ")}<span class="optional topic-rate">${chart}</span>`;
   const actions = html`
     <a class="button" href=${href([], { q: name })}>Show in the flow</a>
     <${Action} label="Delete…" dialog=${(/** @type {() => void} */ close) => html`<${DeleteTopic} topic=${topic} onClose=${close} />`} />
