@@ -136,7 +136,8 @@ func TestLargeReportsAreShortened(t *testing.T) {
 	x, now := new(index), time.Now()
 	x.add(t, r, now, now)
 	a := x.apps("app", now)[0]
-	if !a.Instances[0].Truncated || len(a.Tasks) != 250 || len(a.Operators) != 2 || !slices.Equal(a.Sinks, []string{"out"}) || len(s.Nodes) != 503 {
+	if !a.Instances[0].Truncated || len(a.Tasks) != 250 || len(a.Operators) != 2 || !slices.Equal(a.Sinks, []string{"out"}) ||
+		len(s.Nodes) != 503 {
 		t.Errorf("%d tasks, %d operators, sinks %v", len(a.Tasks), len(a.Operators), a.Sinks)
 	}
 	r = instance("app", strings.Repeat("x", MaxBytes), "0_0")
@@ -190,7 +191,8 @@ func TestReaderWritesTombstones(t *testing.T) {
 	_, err = kadm.NewClient(cl).CreateTopic(ctx, 1, 1, nil, Topic)
 	must(t, err)
 	old := records(t, instance("app", "a", "0_0"))[1]
-	must(t, cl.ProduceSync(ctx, &kgo.Record{Topic: Topic, Key: old.Key, Value: old.Value, Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
+	must(t, cl.ProduceSync(ctx, &kgo.Record{Topic: Topic, Key: old.Key, Value: old.Value,
+		Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
 	r := follow(ctx, cluster, true, 5*time.Millisecond)
 	defer r.Close()
 	if app, err := r.App(ctx, "app"); app != nil || err != nil {

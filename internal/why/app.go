@@ -18,14 +18,16 @@ func instances(f *Facts) (found []Finding) {
 		case r.State == appreport.Failed:
 			found = append(found, Finding{
 				Kind: Failed, Severity: severity, Operator: cmp.Or(r.Failure, &appreport.Failure{}).Operator,
-				Text:   fmt.Sprintf("Instance %s failed %s ago%s.", instanceName(r), f.since(r.TimeMs), failure(r.Failure)),
-				Advice: "Its log has the error. Fix the cause and start it again. Config.OnError can skip a bad record, or make it a dead letter.",
+				Text: fmt.Sprintf("Instance %s failed %s ago%s.", instanceName(r), f.since(r.TimeMs), failure(r.Failure)),
+				Advice: "Its log has the error. Fix the cause and start it again. " +
+					"Config.OnError can skip a bad record, or make it a dead letter.",
 			})
 		case r.State == appreport.Silent:
 			found = append(found, Finding{
 				Kind: Silent, Severity: severity,
-				Text:   fmt.Sprintf("Instance %s has not reported for %s.", instanceName(r), f.since(r.TimeMs)),
-				Advice: "It may have been killed, or cannot reach the brokers. Other instances take over its tasks after the session timeout.",
+				Text: fmt.Sprintf("Instance %s has not reported for %s.", instanceName(r), f.since(r.TimeMs)),
+				Advice: "It may have been killed, or cannot reach the brokers. " +
+					"Other instances take over its tasks after the session timeout.",
 			})
 		case r.State == appreport.Stopped && !f.live() && f.running():
 			found = append(found, Finding{
@@ -36,8 +38,9 @@ func instances(f *Facts) (found []Finding) {
 		case r.Live() && r.BlockedSinceMs > 0:
 			found = append(found, Finding{
 				Kind: Blocked, Severity: Problem,
-				Text:   fmt.Sprintf("A worker of instance %s has been blocked for %s.", instanceName(r), f.since(r.BlockedSinceMs)),
-				Advice: "A function of the application has not returned, or a commit is waiting for the brokers. A goroutine dump shows which.",
+				Text: fmt.Sprintf("A worker of instance %s has been blocked for %s.", instanceName(r), f.since(r.BlockedSinceMs)),
+				Advice: "A function of the application has not returned, or a commit is waiting for the brokers. " +
+					"A goroutine dump shows which.",
 			})
 		}
 	}
@@ -69,7 +72,8 @@ func tasks(f *Facts) (found []Finding) {
 		case t.Paused != nil:
 			found = append(found, Finding{
 				Kind: Paused, Severity: Problem, Task: t.ID, Operator: t.Paused.Operator,
-				Text:   fmt.Sprintf("Task %s is paused after %s%s.", t.ID, count(int64(t.Paused.Attempts), "failed attempt"), failure(t.Paused)),
+				Text: fmt.Sprintf("Task %s is paused after %s%s.", t.ID, count(int64(t.Paused.Attempts), "failed attempt"),
+					failure(t.Paused)),
 				Advice: "It retries by itself, and processes nothing else meanwhile. The application's log has the error.",
 			})
 		case t.State == "restoring":
@@ -79,8 +83,10 @@ func tasks(f *Facts) (found []Finding) {
 			}
 			found = append(found, Finding{
 				Kind: Restoring, Severity: Warning, Task: t.ID,
-				Text:   fmt.Sprintf("Task %s is restoring its stores, and has read %d of %s.", t.ID, done, count(done+left, "changelog record")),
-				Advice: "It starts when that is done. To avoid long restores, keep Config.StateDir across restarts, or set Config.Standbys.",
+				Text: fmt.Sprintf("Task %s is restoring its stores, and has read %d of %s.",
+					t.ID, done, count(done+left, "changelog record")),
+				Advice: "It starts when that is done. " +
+					"To avoid long restores, keep Config.StateDir across restarts, or set Config.Standbys.",
 			})
 		case t.State == "opening":
 			found = append(found, Finding{
@@ -101,7 +107,8 @@ func waiting(t *appreport.Task) (found []Finding) {
 		case appreport.AwaitsFetch:
 			x.Text = fmt.Sprintf("%s holds back the stream time of task %s. The task processes its inputs in timestamp order, "+
 				"and the records from offset %d have not arrived.", name, t.ID, in.Position)
-			x.Advice, x.Command = "Check that the partition has a leader that the app can reach.", []string{"weir", "topic", "describe", in.Topic}
+			x.Advice = "Check that the partition has a leader that the app can reach."
+			x.Command = []string{"weir", "topic", "describe", in.Topic}
 		case appreport.AwaitsTable:
 			x.Text = fmt.Sprintf("Task %s holds the records of %s until the table that they join has passed through its repartition topic.",
 				t.ID, name)

@@ -52,7 +52,8 @@ func TestCollectFindsTheOwnerOfAnOpenTransaction(t *testing.T) {
 	f.Now = f.Now.Add(10 * time.Second)
 	got := text(Explain(f))
 	for _, want := range []string{
-		"blocks in/0 at offset 0: readers with read_committed cannot see the 2 records from there on. It belongs to transactional ID billing",
+		"blocks in/0 at offset 0: readers with read_committed cannot see the 2 records from there on. " +
+			"It belongs to transactional ID billing",
 		"cannot describe topic missing: UNKNOWN_TOPIC_OR_PARTITION",
 	} {
 		if !strings.Contains(got, want) {

@@ -34,7 +34,9 @@ func start(tb testing.TB, b *streams.Builder, flows task.Flows) (*streams.Topolo
 	if err != nil {
 		tb.Fatal(err)
 	}
-	tk, err := task.New(built, processor.TaskID{}, task.Options{ApplicationID: "app", Disk: db, Memory: db, Collector: discard{}, Flows: flows})
+	tk, err := task.New(built, processor.TaskID{}, task.Options{
+		ApplicationID: "app", Disk: db, Memory: db, Collector: discard{}, Flows: flows,
+	})
 	if err == nil {
 		err = tk.Start()
 	}
@@ -59,7 +61,8 @@ func TestOperatorFigures(t *testing.T) {
 	b, flows := streams.NewBuilder(), task.Flows{}
 	kept := from(b, "in").Filter(func(k, _ string) bool { return k != "0" }, streams.Named("filter"))
 	branches := kept.Split(streams.Named("split"))
-	one, rest := branches.Branch(func(k, _ string) bool { return k == "1" }, streams.Named("-one")), branches.Default(streams.Named("-rest"))
+	one := branches.Branch(func(k, _ string) bool { return k == "1" }, streams.Named("-one"))
+	rest := branches.Default(streams.Named("-rest"))
 	one.Merge(rest, streams.Named("merge")).Repartition(streams.Named("r")).To("out", serde.String(), serde.String(), streams.Named("sink"))
 	built, tk := start(t, b, flows)
 	for i := range 5 {
@@ -88,7 +91,8 @@ func TestDescribeUsesFullTopicNames(t *testing.T) {
 	built, _ := start(t, b, nil)
 	d, _ := report.Describe("app", built.Graph())
 	got := fmt.Sprint(d.Subtopologies[1].Nodes[0], d.Subtopologies[1].Stores, d.GlobalStores[0].Source.SourceTopics)
-	if !strings.Contains(got, "source [app-r-repartition]   true") || !strings.HasSuffix(got, "[{counts key-value app-counts-changelog true}] [names]") {
+	if !strings.Contains(got, "source [app-r-repartition]   true") ||
+		!strings.HasSuffix(got, "[{counts key-value app-counts-changelog true}] [names]") {
 		t.Error(got)
 	}
 }

@@ -117,13 +117,16 @@ func TestPublisherFollowsTheTopicAndNeverCreatesIt(t *testing.T) {
 
 func TestPublisherLogsAMissingACLOnce(t *testing.T) {
 	t.Parallel()
-	broker := testcluster.StartSecure(t, map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"})
+	broker := testcluster.StartSecure(t, map[string]string{
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+	})
 	adm := broker.Client(t, testcluster.Admin)
 	_, err := adm.CreateTopic(t.Context(), 1, 1, nil, appreport.Topic)
 	must(t, err)
 	allow := func(op kadm.ACLOperation) {
 		_, err := adm.CreateACLs(t.Context(),
-			kadm.NewACLs().Allow("User:app").AllowHosts("*").Topics(appreport.Topic).Operations(op).ResourcePatternType(kadm.ACLPatternLiteral))
+			kadm.NewACLs().Allow("User:app").AllowHosts("*").Topics(appreport.Topic).Operations(op).
+				ResourcePatternType(kadm.ACLPatternLiteral))
 		must(t, err)
 	}
 	cluster, err := kafka.FromProperties(broker.AddUser(t, "app"), nil)
@@ -159,7 +162,8 @@ func TestSamplerReportsAStuckWorker(t *testing.T) {
 		}
 		time.Sleep(blockedAfter - workerWait)
 		r := s.sample(t.Context())
-		if r.BlockedSinceMs != start.UnixMilli() || r.Operators[0].InRate != 10 || r.Tasks[0].Stores[0].Remaining != 3 || r.Tasks[0].DiskBytes != 7 {
+		if r.BlockedSinceMs != start.UnixMilli() || r.Operators[0].InRate != 10 ||
+			r.Tasks[0].Stores[0].Remaining != 3 || r.Tasks[0].DiskBytes != 7 {
 			t.Errorf("%+v", r)
 		}
 		if release(); s.sample(t.Context()).BlockedSinceMs != 0 {
@@ -172,7 +176,9 @@ func TestTaskReportShowsOnlyLongWaits(t *testing.T) {
 	t.Parallel()
 	now, a, b := time.Now(), runtime.TopicPartition{Topic: "a"}, runtime.TopicPartition{Topic: "b"}
 	r := taskReport(&runtime.TaskFigures{
-		Inputs:  []task.InputFigures{{TopicPartition: a, Position: 2, End: 5}, {TopicPartition: b, Position: -1}, {HeldSince: now.Add(-longWait)}},
+		Inputs: []task.InputFigures{
+			{TopicPartition: a, Position: 2, End: 5}, {TopicPartition: b, Position: -1}, {HeldSince: now.Add(-longWait)},
+		},
 		Stalled: map[runtime.TopicPartition]time.Time{a: now.Add(-longWait), b: now},
 	}, now)
 	if got, want := fmt.Sprint(r.Inputs), "[{a 0 2 3 0 fetch} {b 0 -1 0 0 } { 0 0 0 0 table}]"; got != want {
@@ -189,7 +195,8 @@ func TestReportsQuoteNothingThatARecordCouldBeIn(t *testing.T) {
 		t.Errorf("%+v", list)
 	}
 	for want, err := range map[string]error{
-		"source topic does not exist": graph.ErrNoTopic, "MESSAGE_TOO_LARGE": kerr.MessageTooLarge, "not tied to a record": errors.New("alice"),
+		"source topic does not exist": graph.ErrNoTopic, "MESSAGE_TOO_LARGE": kerr.MessageTooLarge,
+		"not tied to a record": errors.New("alice"),
 	} {
 		if got := fmt.Sprint(failure(fmt.Errorf("key alice: %w", err))); !strings.Contains(got, want) || strings.Contains(got, "alice") {
 			t.Errorf("got %s, want %s", got, want)

@@ -163,7 +163,8 @@ func taskTable(a *appreport.App) table {
 			state = "standby"
 		}
 		t = append(t, []string{
-			task.ID, task.Instance, state, moment(task.StreamTimeMs), moment(closes), number(lag), number(task.DiskBytes), strings.Join(inputs, ","),
+			task.ID, task.Instance, state, moment(task.StreamTimeMs), moment(closes),
+			number(lag), number(task.DiskBytes), strings.Join(inputs, ","),
 		})
 	}
 	return t

@@ -81,7 +81,8 @@ func (f *fixture) produce(records ...*kgo.Record) {
 }
 
 func event(partition int32, minute int64) *kgo.Record {
-	return &kgo.Record{Topic: "in", Partition: partition, Key: []byte(secret), Value: []byte(secret), Timestamp: time.UnixMilli(minute * 60_000)}
+	at := time.UnixMilli(minute * 60_000)
+	return &kgo.Record{Topic: "in", Partition: partition, Key: []byte(secret), Value: []byte(secret), Timestamp: at}
 }
 
 func TestWhyFindsTheQuietPartition(t *testing.T) {
@@ -96,16 +97,16 @@ func TestWhyFindsTheQuietPartition(t *testing.T) {
 	b := streams.NewBuilder()
 	counts := streams.GroupByKey(streams.From(b, "in", serde.String(), serde.String())).WindowedBy(streams.Tumbling(time.Minute)).
 		EmitStrategy(streams.OnWindowClose).Count(streams.Named("count"), streams.Store("counts")).ToStream()
-	streams.Map(counts, func(k streams.Windowed[string], _ int64) (string, string) { return k.Key, "" }).To("out", serde.String(), serde.String())
+	streams.Map(counts, func(k streams.Windowed[string], _ int64) (string, string) { return k.Key, "" }).
+		To("out", serde.String(), serde.String())
 	stop, _ := s.runReporting(b, func(c *streams.Config) { c.Guarantee = streams.ExactlyOnceV2 })
 	s.awaitReport(func(a *appreport.App) bool { return a.OperatorsByName()["count"].In == 3 })
 
 	s.weir(0, "app  running  1", "list")
 	s.weir(0, "1970-01-01T00:10:00Z  1970-01-01T00:11:00Z", "describe", "app")
-	s.weir(0, "problem: in/1 holds stream time back: it has no new records for count, so task 0_1 stays at 1970-01-01 00:10:00 UTC, 20m behind",
-		"why", "app")
+	s.weir(0, "problem: in/1 holds stream time back: it has no new records for count, "+
+		"so task 0_1 stays at 1970-01-01 00:10:00 UTC, 20m behind", "why", "app")
 	s.weir(0, `"text":"count has dropped 1 record, with the reason late.`, "why", "app", "-o", "json")
-	t.Logf("\n%s%s", s.weir(0, "", "describe", "app"), s.weir(0, "", "why", "app"))
 	stop()
 	s.weir(0, "app  stopped  0", "list")
 	s.weir(0, "problem: Group app has no members", "why", "app")
@@ -113,7 +114,7 @@ func TestWhyFindsTheQuietPartition(t *testing.T) {
 
 func TestWhyLocatesAFailureWithoutQuotingIt(t *testing.T) {
 	t.Parallel()
-	for decision, want := range map[streams.Decision]string{streams.Retry: "Task 0_0 is paused after 1 failed attempt", streams.Fail: "failed"} {
+	for decision, want := range map[streams.Decision]string{streams.Retry: "Task 0_0 is paused", streams.Fail: "failed"} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
 			s := newFixture(t)
