@@ -90,6 +90,15 @@ func TestOffsetsAt(t *testing.T) {
 	}
 }
 
+// A consumer takes an offset beyond the end of its epoch for a truncated log, and goes back to that end.
+func TestResetToAnOffsetHasNoLeaderEpoch(t *testing.T) {
+	t.Parallel()
+	_, adm, _ := start(t)
+	target, err := inspect.ResetTarget(t.Context(), adm, "g", []string{"t"}, inspect.Position{Offset: 2})
+	must(t, err)
+	expect(t, kadm.Offset{Topic: "t", At: 2, LeaderEpoch: -1}, target["t"][0])
+}
+
 func TestGroupLag(t *testing.T) {
 	t.Parallel()
 	brokers, adm, _ := start(t)

@@ -41,6 +41,7 @@ func OffsetsAt(ctx context.Context, adm *kadm.Client, p Position, topics ...stri
 	ends.Each(func(end kadm.ListedOffset) {
 		o, _ := starts.Lookup(end.Topic, end.Partition)
 		o.Offset = min(max(p.Offset, o.Offset), end.Offset)
+		o.LeaderEpoch = -1 // with that of the start, a consumer would suspect a truncation and go back to the end of that epoch
 		starts[o.Topic][o.Partition] = o
 	})
 	return starts, nil
