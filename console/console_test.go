@@ -110,6 +110,8 @@ func eachKind(t *testing.T, api http.HandlerFunc, test func(*testing.T, console.
 	t.Run("url", func(t *testing.T) { test(t, console.Service{URL: server.URL + "/"}) })
 }
 
+const storedConfig = `{"connector.class":"File","file":"a","name":"stored"}`
+
 func echo(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	w.Header().Set("Content-Type", r.URL.Query().Get("type"))
@@ -117,6 +119,8 @@ func echo(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/moved":
 		http.Redirect(w, r, "/target", http.StatusFound)
+	case "/connectors/stored/config":
+		fmt.Fprint(w, storedConfig)
 	case "/private":
 		w.WriteHeader(http.StatusUnauthorized)
 	default:
@@ -181,8 +185,13 @@ func TestReadOnly(t *testing.T) {
 	s := start(t, console.Config{ReadOnly: true, Connect: service, Registry: service})
 	expect(t, s, "GET /api/console", 200, `"read_only":true`)
 	expect(t, s, "GET /connect/connectors", 200)
-	expect(t, s, "PUT /connect/connector-plugins/File/config/validate {}", 200)
+	const validate = "PUT /connect/connector-plugins/File/config/validate "
+	expect(t, s, validate+storedConfig, 200, storedConfig)
+	expect(t, s, validate+"[", 400)
+	expect(t, start(t, console.Config{Connect: service}), validate+"{}", 200)
 	for _, request := range []string{
+		validate + "{}", validate + strings.Replace(storedConfig, `"a"`, `"b"`, 1),
+		strings.Replace(validate, "File", "Jdbc", 1) + storedConfig,
 		"POST /api/topics {}", "DELETE /api/topics/a", "PUT /connect/connectors/a/config {}", "DELETE /registry/subjects/a",
 		"PUT /connect/connectors/a/config/validate {}", "PUT /registry/connector-plugins/File/config/validate {}",
 	} {

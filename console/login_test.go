@@ -31,7 +31,7 @@ func TestUsersActWithTheirOwnACLs(t *testing.T) {
 	t.Parallel()
 	c := logintest.Start(t, "alice", "bob")
 	c.CreateTopics("orders", "salaries")
-	c.Allow("alice", "Describe", "orders")
+	c.Allow("alice", "Alter", "orders") // it implies Describe
 	c.AllowGroupsAndTransactions("alice")
 	c.Allow("bob", "Describe") // he may list the groups, but not describe them
 	var offsets kadm.Offsets
@@ -46,8 +46,10 @@ func TestUsersActWithTheirOwnACLs(t *testing.T) {
 	}
 	remote := httptest.NewServer(http.HandlerFunc(whoAmI))
 	defer remote.Close()
+	withPassword := strings.Replace(remote.URL, "//", "//console:secret@", 1)
 	s := start(t, console.Config{
 		Properties: c.Properties(), Listen: "https://127.0.0.1:0", Log: c.Logger(), Registry: console.Service{URL: remote.URL},
+		Delay: console.Service{URL: withPassword},
 		Connect: console.Service{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // it has no login of its own
 			fmt.Fprintf(w, "caller %s, header %q", login.From(r.Context()).User(), r.Header.Get("Authorization"))
 		})},
@@ -65,6 +67,7 @@ func TestUsersActWithTheirOwnACLs(t *testing.T) {
 		{User: "alice", Request: "GET /", Status: 200, Has: "<html"},
 		{User: "alice", Request: "GET /api/console", Status: 200, Has: `"user":"alice"`},
 		{User: "alice", Request: "GET /registry/subjects", Status: 200, Has: "you are alice"},
+		{User: "alice", Request: "GET /delay/delay", Status: 200, Has: "you are alice"},
 		{User: "alice", Request: "GET /connect/connectors", Status: 200, Has: `caller alice, header ""`},
 		{User: admin, Request: "GET /api/topics?internal=true", Status: 200, Has: appreport.Topic},
 		{User: admin, Request: "GET /api/groups", Status: 200, Has: `"topics":["orders","salaries"],"lag":2`},
@@ -93,10 +96,15 @@ func TestUsersActWithTheirOwnACLs(t *testing.T) {
 		{User: "bob", Request: "GET /api/groups/billing", Status: 403},
 		{User: "bob", Request: "DELETE /api/groups/billing", Status: 403},
 		{User: admin, Request: `POST /api/groups/billing/reset {"to":"end"}`, Status: 200},
+		{User: "alice", Request: `PATCH /api/topics/orders/config {"partitions":9}`, Status: 204},
 	}...)
 
 	// Without a login, the console is the user of its properties.
-	s = start(t, console.Config{Properties: c.Broker.Properties("alice"), Registry: console.Service{URL: remote.URL}, Log: c.Logger()})
+	s = start(t, console.Config{
+		Properties: c.Broker.Properties("alice"), Log: c.Logger(),
+		Registry: console.Service{URL: remote.URL}, Delay: console.Service{URL: withPassword},
+	})
+	expect(t, s, "GET /delay/delay", 200, "you are console")
 	expect(t, s, "GET /registry/subjects", 200, "you are alice")
 	expect(t, s, "GET /api/topics", 200, `"total":1`)
 	if <-s.Ready(); !strings.Contains(c.Logged(), "cannot create the topic") {

@@ -1,7 +1,10 @@
 package console
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
+	"io"
 	"maps"
 	"net/http"
 	"strings"
@@ -18,7 +21,7 @@ import (
 	"github.com/weirstream/weir/internal/webui"
 )
 
-// validatePattern is the only route that changes nothing although it is not a GET.
+// validatePattern is the only route of a read-only console that is not a GET.
 const validatePattern = "PUT /connect/connector-plugins/{class}/config/validate"
 
 // routes returns the handler of all routes.
@@ -32,7 +35,7 @@ func (s *Server) routes(c Config) (http.Handler, error) {
 		return nil, err
 	}
 	mux, style := http.NewServeMux(), rest.Style{}
-	style.Mount(mux, serviceRoutes(services)...)
+	style.Mount(mux, serviceRoutes(services, c.ReadOnly)...)
 	style.Mount(mux, s.describe(services))
 	views := overview.API{
 		Sessions: s.sessions, Clock: env.RealClock(), Internal: topicname.Internal(c.Properties),
@@ -97,18 +100,47 @@ func newServices(c Config) (map[string]*proxy.Service, error) {
 	return services, nil
 }
 
-func serviceRoutes(services map[string]*proxy.Service) (routes []rest.Route) {
+func serviceRoutes(services map[string]*proxy.Service, readOnly bool) (routes []rest.Route) {
 	for prefix, service := range services {
 		if service == nil {
 			continue
 		}
 		handler := http.StripPrefix("/"+prefix, service)
 		routes = append(routes, rest.Route{Pattern: "/" + prefix + "/", Permission: login.AnyUser, Serve: handler})
-		if prefix == "connect" {
-			routes = append(routes, rest.Route{Pattern: validatePattern, Permission: login.AnyUser, Serve: handler})
+		if prefix == "connect" && readOnly {
+			validate := onlyStoredConfigs(service, handler)
+			routes = append(routes, rest.Route{Pattern: validatePattern, Permission: login.AnyUser, Serve: validate})
 		}
 	}
 	return routes
+}
+
+// maxConfigBytes bounds the configuration of a connector.
+const maxConfigBytes = 1 << 20
+
+// onlyStoredConfigs lets a read-only console validate only what a connector already runs with. To validate, a worker fills in
+// its secrets and connects to the database, so another configuration could send those secrets to any address.
+func onlyStoredConfigs(worker *proxy.Service, validate http.Handler) http.Handler {
+	const refusal = "this console is read-only, so it validates only the current configuration of a connector"
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var sent, stored map[string]string
+		if err := rest.Read(r, maxConfigBytes, &sent); err != nil {
+			rest.Style{}.Fail(w, err)
+			return
+		}
+		if err := worker.Get(r, "/connectors/"+rest.Segment(sent["name"])+"/config", &stored); err != nil {
+			rest.Style{}.Fail(w, rest.Errorf(http.StatusForbidden, "%s: %v", refusal, err))
+			return
+		}
+		if !maps.Equal(sent, stored) || r.PathValue("class") != stored["connector.class"] {
+			rest.Style{}.Fail(w, rest.Errorf(http.StatusForbidden, refusal))
+			return
+		}
+		body, _ := json.Marshal(stored) // strings never fail
+		r = r.Clone(r.Context())
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		validate.ServeHTTP(w, r)
+	})
 }
 
 // describe returns the route that tells the pages what this console has. It works while Kafka is down.

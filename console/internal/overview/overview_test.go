@@ -43,7 +43,8 @@ func TestTopics(t *testing.T) {
 	f.call("GET /api/topics?internal=true&q=_s", 200, `"name":"_schemas","internal":true`)
 
 	f.call("GET /api/topics/Orders/config", 200, `"name":"retention.ms","value":"9007199254740993","changed":true`)
-	f.call(`PATCH /api/topics/Orders/config {"set":{"cleanup.policy":"compact"},"delete":["retention.ms"],"partitions":3}`, 200,
+	f.call(`PATCH /api/topics/Orders/config {"set":{"cleanup.policy":"compact"},"delete":["retention.ms"],"partitions":3}`, 204)
+	f.call("GET /api/topics/Orders/config", 200,
 		`"value":"compact","changed":true`, `"name":"retention.ms","value":"604800000","changed":false`)
 	f.call("GET /api/topics?q=Orders", 200, `"partitions":3`)
 	f.call("DELETE /api/topics/Orders", 204)

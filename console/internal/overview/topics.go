@@ -155,8 +155,5 @@ func changeConfigs(r *http.Request, s *access.Session) (any, error) {
 		return nil, err
 	}
 	err := kafka.AlterTopic(r.Context(), kadm.NewClient(s.Client), r.PathValue("name"), c.Partitions, pointers(c.Set), c.Delete)
-	if err != nil {
-		return nil, err
-	}
-	return listConfigs(r, s)
+	return rest.Response{Status: http.StatusNoContent}, err
 }

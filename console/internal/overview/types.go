@@ -80,7 +80,7 @@ type NewTopic struct {
 	Configs    map[string]string `json:"configs"`
 }
 
-// Config is an item of the [List] that GET and PATCH api/topics/{name}/config return. It has all keys, sorted by name.
+// Config is an item of the [List] that GET api/topics/{name}/config returns. It has all keys, sorted by name.
 type Config struct {
 	Name      string `json:"name"`
 	Value     string `json:"value"`

@@ -62,11 +62,13 @@ func (s *Service) URL() string {
 	return u.String()
 }
 
-// clientFor returns a client that acts for the user of a request. A user who has logged in never gets the console's credential.
+// clientFor returns a client that acts for the user of a request. A user who has logged in never gets the console's credential,
+// nor one in the service's URL.
 func (s *Service) clientFor(r *http.Request) rest.Client {
 	client := s.client
 	if login.From(r.Context()) != nil {
 		header := r.Header.Get("Authorization")
+		client.URL = s.URL()
 		client.Login = func(context.Context) (string, error) { return header, nil }
 	}
 	return client
@@ -80,13 +82,14 @@ func (s *Service) Get(r *http.Request, path string, result any) error {
 
 // ServeHTTP passes a request on, and streams the response. The console's prefix must have been stripped from its path.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	req, err := s.outgoing(w, r)
+	client := s.clientFor(r)
+	req, err := outgoing(w, r, client)
 	if err != nil {
 		rest.Style{}.Fail(w, err)
 		return
 	}
 	rest.LiftTimeout(w)
-	resp, err := s.clientFor(r).Exchange(req)
+	resp, err := client.Exchange(req)
 	if err != nil {
 		rest.Style{Fallback: http.StatusBadGateway}.Fail(w, err)
 		return
@@ -105,13 +108,13 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // outgoing returns the request for the service. It has none of the browser's headers that the console's guard has checked,
 // such as Host and Origin: the service's guard would compare them with its own address.
-func (s *Service) outgoing(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
+func outgoing(w http.ResponseWriter, r *http.Request, client rest.Client) (*http.Request, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 	if err != nil {
 		return nil, rest.Errorf(http.StatusRequestEntityTooLarge, "read the request body, which may have %d bytes: %v", maxBody, err)
 	}
-	base := s.client.URL
-	if s.client.Handler != nil {
+	base := client.URL
+	if client.Handler != nil {
 		base = "http://localhost"
 	}
 	target := base + "/" + strings.TrimPrefix(r.URL.RequestURI(), "/")
