@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -73,7 +74,7 @@ func (r *rig) check(err error) {
 
 func (r *rig) newClient(opts ...kgo.Opt) *kgo.Client {
 	client, err := r.cluster.Client(context.Background(), append(opts, kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerLinger(0),
-		kgo.ProducerBatchMaxBytes(20<<20))...)
+		kgo.ProducerBatchMaxBytes(20<<20), kgo.TransactionTimeout(10*time.Minute))...) // an open transaction must outlast a slow test
 	r.check(err)
 	r.Cleanup(client.Close)
 	return client
