@@ -32,7 +32,7 @@ func NewApp(topology *Topology, cfg Config) (*App, error) {
 	if err != nil {
 		return nil, err
 	}
-	a.SetCodecs(topology.codecs)
+	app.SetCodecs(a, topology.codecs)
 	return (*App)(a), nil
 }
 

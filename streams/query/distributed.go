@@ -96,7 +96,7 @@ func (d *Distributed[K, V]) Scan(ctx context.Context, r Range[K]) (Page[K, V], e
 }
 
 func (d *Distributed[K, V]) scan(ctx context.Context, r Range[K]) (page Page[K, V], err error) {
-	router := (*app.App)(d.app).Router()
+	router := app.Router((*app.App)(d.app))
 	topic, ok := router.Changelog(d.name)
 	if !ok {
 		return page, ErrNoStore

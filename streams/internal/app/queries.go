@@ -25,11 +25,11 @@ func (a *App) newRouter() *remote.Router {
 	})
 }
 
-// Router returns the router for queries across instances.
-func (a *App) Router() *remote.Router { return a.queries.router }
+// Router returns the router for queries across instances. It is not a method, because those of App are public API.
+func Router(a *App) *remote.Router { return a.queries.router }
 
 // SetCodecs sets the serdes with which stores are shown as text. Call it before Run.
-func (a *App) SetCodecs(byStore map[string]op.Codecs) { a.queries.codecs = byStore }
+func SetCodecs(a *App, byStore map[string]op.Codecs) { a.queries.codecs = byStore }
 
 func (a *App) local() (remote.Local, error) {
 	setup, admin, err := a.setupAndAdmin()
