@@ -38,9 +38,13 @@ func TestScreenshots(t *testing.T) {
 		url, all = startDev(t).url, listPages
 	default:
 		url = startDev(t, "--demo").url
-		time.Sleep(5 * time.Second) // rates need a few samples
 	}
 	b := browser.New(t)
+	if *atURL == "" && !*empty {
+		b.Open(url)
+		b.Await(`document.querySelectorAll(".edge-rate.flowing").length > 5`) // the console measures only while it is open
+		time.Sleep(5 * time.Second)
+	}
 	for page := range strings.SplitSeq(cmp.Or(*pages, all), ",") {
 		b.Open(url + "/#" + page)
 		awaitLoaded(b)

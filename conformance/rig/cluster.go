@@ -59,7 +59,7 @@ func (c *Cluster) responds(t *testing.T) bool {
 func (c *Cluster) Lines() []string {
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(c.Properties)) {
-		all = append(all, name+"="+c.Properties[name])
+		all = append(all, name+"="+strings.ReplaceAll(c.Properties[name], "\n", `\n`))
 	}
 	return all
 }

@@ -62,7 +62,7 @@ func Command(c *cli.CLI) *cobra.Command {
 
 // AppHostsFlag adds --app-host to a command that serves the console.
 func AppHostsFlag(cmd *cobra.Command, hosts *[]string) {
-	cmd.Flags().StringSliceVar(hosts, "app-host", nil, "advertised address of a streams application whose stores the console may query")
+	cmd.Flags().StringSliceVar(hosts, "app-host", nil, "host or host:port of a streams application whose stores the console may query")
 }
 
 // run runs a console, and prints its URL once applications can report to it.
