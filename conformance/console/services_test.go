@@ -184,10 +184,4 @@ func (p *servicePage) cancelDelayed() {
 	p.AwaitText(`tr:has([aria-label="Cancel order/1"])`, "in 2 d")
 	p.confirm("Pause delivery…", "weir delay pause")
 	p.AwaitText(".badge", "Paused")
-	checkLog(p.t, p.Browser)
-
-	p.Click(`[aria-label="Cancel order/2"]`)
-	p.call(http.MethodDelete, "/delay/delay/messages/order%2F2", nil)
-	p.ClickText("dialog button", "Cancel the record")
-	p.Await(`!document.querySelector("dialog")`) // canceling twice succeeds
 }

@@ -125,7 +125,7 @@ function columnsOf(open) {
 }
 
 /** @param {{query: Record<string, string>, tier?: string}} props */
-function Records({ query: { id, target, within = "", from }, tier = "delay-1h" }) {
+function Records({ query: { id, target, within = "", from }, tier = "delay-1min" }) {
   // The dialogs belong to the page, since a row disappears when its record is due.
   const [opened, setOpened] = useState(/** @type {{dialog: unknown, record: Pending} | null} */ (null));
   const load = (/** @type {string} */ _, /** @type {{signal: AbortSignal}} */ options) => {
@@ -203,7 +203,7 @@ export default function Delays({ query }) {
     <${Page} title="Delays" badges=${overview?.paused && html`<${Badge} tone="warn">Paused<//>`}
       actions=${overview && html`<${PauseAction} paused=${overview.paused} />`}>
       ${overview && html`<${Figures} overview=${overview} />`}
-      <${Records} query=${query} tier=${overview?.tiers.at(-1)?.topic} />
+      <${Records} query=${query} tier=${overview?.tiers[0]?.topic} />
       <${Panel} title="Tiers" flush poll=${poll}
         empty=${html`<${Empty} title="No tiers" command=${weirKafka("delay", "topics", "create")}>Create the topics for delays:<//>`}>
         ${Boolean(overview?.tiers.length) && html`<${Table} label="tiers" columns=${tierColumns} rows=${overview?.tiers} />`}

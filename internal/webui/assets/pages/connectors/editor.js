@@ -39,7 +39,7 @@ function Setting({ definition: d, value = "", stored, error, suggestions, onChan
   const help = [d.required && "Required.", d.documentation].filter(Boolean).join(" ");
   const field = { label: d.name, name: d.name, value, onChange, help, error: error && html`<span class="lines">${error}</span>` };
   const text = { ...field, readOnly: site.read_only };
-  if (stored === mask) {
+  if (stored === mask && value !== "") {
     return html`
       <${Field} ...${text} type="password" autocomplete="new-password" placeholder="Unchanged" value=${value === mask ? "" : value}
         onChange=${(/** @type {string} */ typed) => onChange(typed || mask)} />`;
@@ -87,7 +87,7 @@ function JSONDialog({ config, onApply, onClose }) {
   return html`
     <${Dialog} title="Configuration as JSON" wide onClose=${onClose}>
       <${Field} label=${fileOf(config.name ?? "")} rows=${18} value=${text} onChange=${setText} error=${error} readOnly=${site.read_only}
-        help="Paste a connector file, or add keys that the form does not have. Nothing is saved yet." />
+        help="This is the file that the commands read. Paste one, or add keys that the form does not have. Nothing is saved yet." />
       ${!site.read_only &&
       html`<div class="row end"><button type="button" class="primary" onClick=${apply}>Use in the form</button></div>`}
     <//>`;
@@ -156,7 +156,7 @@ function SaveBar({ validation: { busy, asked, error, findings }, changes, isNew,
   if (asked) verdict = html`<span class="ok">The last check found no errors.</span> ${verdict}`;
   if (errors) verdict = html`<span class="bad">The last check found ${plural(errors, "error")}.</span>`;
   return html`
-    <div class="panel save-bar">
+    <div class="save-bar">
       ${error && html`<${Failure} error=${error} />`}
       <div class="row">
         <p class="grow" role="status">${busy ? "Checking…" : verdict}</p>
@@ -212,7 +212,8 @@ export function Editor({ name, config: initial }) {
         ${!declared.loading &&
         html`<${Settings} ...${{ definitions, values, stored, report, errors }} q=${view.q} all=${view.all}
           onChange=${(/** @type {string} */ key, /** @type {string} */ value) => setValues((last) => ({ ...last, [key]: value }))} />`}
-        ${findings?.warnings?.map((text) => html`<${Notice} tone="warn">${text}<//>`)}
+        ${Boolean(findings?.warnings?.length) &&
+        html`<${Notice} tone="warn">${findings?.warnings?.map((text) => html`<p>${text}</p>`)}<//>`}
         ${!site.read_only && html`<${Command} text=${weirService("connect", "create", [fileOf(config.name ?? "")])} />`}
         <${SaveBar} validation=${validation} isNew=${!name} changes=${Object.keys(changesOf(name ? stored : {}, config)).length}
           onCheck=${() => check(config)} />

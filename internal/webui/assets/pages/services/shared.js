@@ -1,5 +1,7 @@
 // What the pages of Connect, the schema registry, delays and dead letters share.
-import { Empty, Pager, Panel, Search, Table, absolute, html, loadStyle, setQuery, site, time, useRoute, weir } from "../../kit/index.js";
+import {
+  Empty, Pager, Panel, Search, Table, absolute, duration, html, loadStyle, plural, setQuery, site, time, useRoute, weir,
+} from "../../kit/index.js";
 
 await loadStyle(import.meta.resolve("./shared.css"));
 
@@ -84,7 +86,9 @@ export function Histogram({ label, series, from, span }) {
     <div class="histogram">
       <svg viewBox="0 0 ${totals.length} 100" preserveAspectRatio="none" role="img" aria-label=${label}>${totals.map(bar)}</svg>
       <div class="row spread small muted">
-        <span>${time(from)}</span><span>The highest bar is ${most}</span><span>${time(from + totals.length * span)}</span>
+        <span>${time(from)}</span>
+        <span>Up to ${plural(most, "record")} per ${duration(span)}</span>
+        <span>${time(from + totals.length * span)}</span>
       </div>
     </div>`;
 }
