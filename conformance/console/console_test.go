@@ -176,7 +176,7 @@ func (s session) repairConnector() {
 	s.AwaitText(".save-bar", "1 key changed")
 	s.CheckAccessibility("a connector's form")
 	s.ClickText("main button", "Save")
-	s.AwaitText(".page-title .badge", "Running")
+	s.AwaitText(".page-title .badge", "running")
 	s.awaitRow("SELECT 1 FROM stats_copy")
 }
 

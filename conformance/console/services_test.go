@@ -77,12 +77,12 @@ func (p *servicePage) createConnector() {
 	p.view("connector-new")
 	p.Fill(`[name="topic"]`, "orders")
 	p.ClickText("button", "Create")
-	p.AwaitText("h1 + .badge", "Running")
+	p.AwaitText("h1 + .badge", "running")
 	p.ClickText(".tabs a", "Offsets")
 	p.AwaitText("td", `"made"`)
 
 	p.confirm("Pause…", "weir connect pause 'my orders/1'")
-	p.AwaitText("h1 + .badge", "Paused")
+	p.AwaitText("h1 + .badge", "paused")
 	p.confirm("Stop…", "weir connect stop")
 	p.ClickText("button", "Edit offsets…")
 	p.Fill("dialog textarea", `{"offsets": [{"partition": {"kind": "orders"}, "offset": {"made": 9007199254740993}}]}`)
@@ -92,7 +92,7 @@ func (p *servicePage) createConnector() {
 	p.confirm("Reset offsets…", "--reset")
 	p.AwaitText(".empty", "No offsets yet")
 	p.confirm("Resume…", "weir connect resume")
-	p.AwaitText("h1 + .badge", "Running")
+	p.AwaitText("h1 + .badge", "running")
 	p.confirm("Restart…", "weir connect restart")
 	p.confirm("Delete…", "weir connect delete")
 	p.AwaitText(".empty", "No connectors yet")
@@ -106,13 +106,13 @@ func (p *servicePage) editConnector() {
 		"api.password": "hunter2", "team": "<b>billing</b>", "errors.log.enable": "true",
 	})
 	p.Open(p.site.url + "/#/connectors")
-	p.AwaitText(".badge", "Failed")
+	p.AwaitText(".badge", "failed")
 	p.view("connector-list")
 	p.ClickText("a", "copy")
 	p.AwaitText(".code", "no such file")
 	p.view("connector-failed")
 	p.ClickText("a", "Ask the doctor")
-	p.AwaitText("td", "team is ignored")
+	p.AwaitText(".findings", "team is ignored")
 	p.view("connector-doctor")
 
 	p.ClickText(".tabs a", "Configuration")
@@ -126,7 +126,7 @@ func (p *servicePage) editConnector() {
 		window.fetch = (url, options) => { if (options.method === "PATCH") window.patch = options.body; return send(url, options) };
 	}; true`)
 	p.ClickText("button", "Save")
-	p.AwaitText("h1 + .badge", "Running")
+	p.AwaitText("h1 + .badge", "running")
 	want, _ := json.Marshal(map[string]any{"errors.log.enable": nil, "file": filepath.Join(dir, "out")})
 	if got := browser.Eval[string](p.Browser, "window.patch"); got != string(want) {
 		p.t.Errorf("the page sent %s, want %s", got, want)

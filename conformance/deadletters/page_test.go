@@ -5,17 +5,23 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/conformance/rig/browser"
 	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
 // TestWebPage opens the page, selects a kind of failure, edits and replays one dead letter, replays the others of its kind, and
-// resolves the rest.
+// resolves the rest after stopping their replay.
 func TestWebPage(t *testing.T) {
 	b := browser.New(t)
 	fx := newFixture(t)
-	fx.createTopics(2, "dlq.billing", "billing.retry")
+	fx.createTopics(2, "dlq.billing", "billing.retry", "orders", "parked")
+	var read kadm.Offsets
+	read.AddOffset("orders", 0, 0, -1)
+	if err := fx.adm.CommitAllOffsets(t.Context(), "shipping", read); err != nil {
+		t.Fatal(err)
+	}
 	const evil = `<img src=x onerror="document.title='hacked'"><script>document.title='hacked'</script>`
 	for i := range 30 {
 		e := dlqheaders.Error{Class: "ParseError", Message: "no price in " + evil}
@@ -67,8 +73,24 @@ func TestWebPage(t *testing.T) {
 
 	b.ClickText("button", "Show all kinds")
 	b.AwaitText("h2", "10 dead letters")
+	b.ClickText("button", "Replay…")
+	b.Fill("dialog select", "origin")
+	b.AwaitText("dialog", "shipping may see them again")
+	b.Await(`document.querySelector("dialog [type=submit]").disabled`)
+	b.Click("dialog [type=checkbox]")
+	b.AwaitText("dialog .command", "--to-origin --yes")
+	b.AwaitText("dialog button", "Send") // enabled
+	b.Fill("dialog select", "topic")
+	b.Fill("dialog [type=text]", "parked")
+	b.Fill("dialog [type=number]", "0.1")
+	b.AwaitText("dialog", "10 records to parked")
+	b.ClickText("dialog button", "Send")
+	b.ClickText("dialog button", "Stop")
+	b.AwaitText("dialog", "Stopped: ")
+	b.ClickText("dialog button", "Close")
+
 	b.ClickText("button", "Mark as resolved…")
-	b.AwaitText("dialog", "10 dead letters will be marked")
+	b.AwaitText("dialog", "dead letters will be marked")
 	b.ClickText("dialog button", "Mark as resolved")
 	b.AwaitText(".empty", "No dead letters")
 	b.Open(url + "/" + original)

@@ -16,15 +16,17 @@ const columns = [
   { label: "Type", class: "nowrap", cell: (c) => c.type },
   { label: "Class", class: "nowrap", optional: true, cell: (c) => shortClass(c.config["connector.class"]) },
   { label: "Tasks running", numeric: true, cell: (c) => `${c.tasks.filter((t) => t.state === "RUNNING").length} of ${c.tasks.length}` },
-  { label: "Details", cell: (c) => html`<span class="clip" title=${reasonOf(c)}>${reasonOf(c)}</span>` },
 ];
+
+/** @type {import("../kit/table.js").Column<Connector>} */
+const details = { label: "Details", cell: (c) => html`<span class="clip" title=${reasonOf(c)}>${reasonOf(c)}</span>` };
 
 function Plugins() {
   const poll = usePoll(serviceURL("connect", "connector-plugins"), { every: 0 });
   const card = (/** @type {{class: string, type: string}} */ p) => html`
     <a href=${href(["connectors"], { new: true, class: p.class })}>
       <span class="row spread"><strong>${shortClass(p.class)}</strong><${Badge}>${p.type}<//></span>
-      <span class="small muted">${p.class}</span>
+      <span class="small muted">${p.class.slice(0, -shortClass(p.class).length - 1)}</span>
     </a>`;
   return html`
     <${Panel} title="Choose a class" poll=${poll}
@@ -61,7 +63,8 @@ function Existing({ name }) {
   return html`
     <${Page} title="Connectors"
       actions=${!site.read_only && html`<a class="button primary" href=${href(["connectors"], { new: true })}>New connector</a>`}>
-      <${NamedList} poll=${poll} label="connectors" columns=${columns} nameOf=${(/** @type {Connector} */ c) => c.name} empty=${empty} />
+      <${NamedList} poll=${poll} label="connectors" columns=${poll.data?.some(reasonOf) ? [...columns, details] : columns}
+        nameOf=${(/** @type {Connector} */ c) => c.name} empty=${empty} />
     <//>`;
 }
 

@@ -6,7 +6,7 @@ import {
 import { api, isUnfinished, originText, tones } from "./dead-letters/api.js";
 import { ReplayDialog, ResolveDialog } from "./dead-letters/changes.js";
 import { LetterDialog } from "./dead-letters/letter.js";
-import { Histogram, offsetOf, seriesClass } from "./services/shared.js";
+import { Histogram, seriesClass } from "./services/shared.js";
 
 /** @typedef {import("./dead-letters/api.js").Filter} Filter */
 /** @typedef {import("./dead-letters/api.js").Summary} Summary */
@@ -88,7 +88,7 @@ const letterColumns = (query) => [
 /** @param {{query: Query, onOpen: (dialog: unknown, filter: Filter) => void}} props */
 function Letters({ query, onOpen }) {
   const { text, topic, state, kind } = query;
-  const offset = offsetOf(query);
+  const offset = Math.max(0, Number.parseInt(query.offset, 10) || 0);
   /** @type {import("../kit/api.js").Poll<{letters: Summary[], total: number, dropped: number}>} */
   const poll = usePoll(api(`letters${search({ text, topic, state, kind, skip: offset || null, limit })}`), { every });
   const { letters = [], total = 0, dropped = 0 } = poll.data ?? {};

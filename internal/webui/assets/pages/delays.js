@@ -1,10 +1,10 @@
 // The records that wait in the delay service, on a timeline.
 import {
-  Action, ActionDialog, Badge, Code, Dialog, Empty, Facts, Field, Notice, Page, Panel, RequestError, Search, Stats, Table, ago, bytes,
-  count, duration, href, html, plural, prettyJSON, request, search, serviceURL, setQuery, site, time, url, usePoll, useState,
-  weirKafka,
+  Action, ActionDialog, Badge, Code, Dialog, Empty, Facts, Field, LongTable, Notice, Page, Panel, RequestError, Search, Stats, Table,
+  ago, bytes, count, duration, href, html, plural, prettyJSON, request, search, serviceURL, setQuery, site, time, url, usePoll,
+  useState, weirKafka,
 } from "../kit/index.js";
-import { Histogram, PagedTable, seriesClass, weirService } from "./services/shared.js";
+import { Histogram, seriesClass, weirService } from "./services/shared.js";
 
 /**
  * @typedef {{id?: string, due: number, target: string, tier: string, place: string, key?: string, value: string, bytes: number,
@@ -104,7 +104,7 @@ function Timeline({ records, from }) {
     html`<span><span class="swatch ${seriesClass(i)}" />${i < 5 || targets.length === 6 ? target : "others"}</span>`;
   return html`
     <div class="pad stack">
-      <div class="row legend small">${targets.slice(0, 6).map(legend)}</div>
+      <div class="row series-names small">${targets.slice(0, 6).map(legend)}</div>
       <${Histogram} label="Pending records by the time when they are due" series=${series} from=${start} span=${span} />
     </div>`;
 }
@@ -136,7 +136,7 @@ function Records({ query: { id, target, within = "", from }, tier = "delay-1min"
   /** @type {Pending[]} */
   const records = poll.data?.messages ?? [];
   const set = (/** @type {string} */ name) => (/** @type {unknown} */ value) =>
-    setQuery({ offset: null, from: null, [name]: String(value) });
+    setQuery({ from: null, [name]: String(value) });
   const tools = html`
     <${Search} label="Exact ID" value=${id} onChange=${set("id")} />
     <${Search} label="Exact target topic" value=${target} onChange=${set("target")} />
@@ -158,7 +158,7 @@ function Records({ query: { id, target, within = "", from }, tier = "delay-1min"
         ? empty
         : html`
           <${Timeline} records=${records} from=${Number(from)} />
-          <${PagedTable} label="pending records" rows=${records} rowKey=${(/** @type {Pending} */ m) => `${m.tier}/${m.place}`}
+          <${LongTable} label="pending records" limit=${25} rows=${records} rowKey=${(/** @type {Pending} */ m) => `${m.tier}/${m.place}`}
             columns=${columnsOf((dialog, record) => setOpened({ dialog, record }))} />`}
     <//>
     ${opened && html`<${opened.dialog} record=${opened.record} onClose=${() => setOpened(null)} />`}`;
@@ -179,7 +179,7 @@ function Figures({ overview: { tiers, next, "late.ms": late, warnings } }) {
   const items = [
     { label: "Waiting", value: plural(sum("waiting"), "record"), note: bytes(sum("bytes")) },
     { label: "Next due", value: ago(next), note: next && time(next) },
-    { label: "Sent late by", value: duration(late.p50), note: `at the median; ${duration(late.p99)} at the 99th percentile` },
+    { label: "Median lateness", value: duration(late.p50), note: `99th percentile: ${duration(late.p99)}` },
   ];
   return html`<${Stats} items=${items} />${warnings?.map((text) => html`<${Notice} tone="warn">${text}<//>`)}`;
 }

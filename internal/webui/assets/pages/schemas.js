@@ -95,7 +95,10 @@ function Versions({ versions, query }) {
   const { subject, version } = shown;
   const link = (/** @type {Version} */ v) => html`
     <a href=${href(["schemas", subject], { version: v.version })} aria-current=${v === shown}>Version ${v.version}</a>`;
-  const history = [{ label: "Version", cell: link }, { label: "Schema ID", numeric: true, cell: (/** @type {Version} */ v) => v.id }];
+  const history = [
+    { label: "Version", class: "nowrap", cell: link },
+    { label: "ID", numeric: true, cell: (/** @type {Version} */ v) => v.id },
+  ];
   const others = versions.filter((v) => v !== shown).map((v) => ({ value: String(v.version), label: `Version ${v.version}` }));
   const compare = (/** @type {string | number} */ other) => setQuery({ version, compare: other }, { push: true });
   const command = weirService("registry", base ? "diff" : "show", [subject, ...(base ? [query.compare] : []), String(version)]);

@@ -1,7 +1,7 @@
 // One connector: its state, configuration, findings and offsets.
 import {
-  Action, ActionDialog, Badge, Code, Command, Empty, Facts, Field, Page, Panel, Table, Tabs, bytes, count, href, html, navigate, parseJSON,
-  request, search, site, stringifyJSON, usePoll, useState,
+  Action, ActionDialog, Code, Command, Empty, Facts, Field, Findings, Page, Panel, State, Table, Tabs, bytes, count, href, html, navigate,
+  parseJSON, request, search, severities, site, stringifyJSON, usePoll, useState,
 } from "../../kit/index.js";
 import { weirService } from "../services/shared.js";
 import { connectorURL, errorsOf, fileOf, validate } from "./api.js";
@@ -9,12 +9,6 @@ import { Editor } from "./editor.js";
 
 /** @typedef {import("./api.js").Connector} Connector */
 /** @typedef {import("./api.js").Unit} Unit */
-
-/** @type {Record<string, import("../../kit/view.js").Tone>} */
-const tones = { RUNNING: "ok", FAILED: "bad", PAUSED: "warn", RESTARTING: "info" };
-
-/** @param {{state: string}} props */
-const State = ({ state }) => html`<${Badge} tone=${tones[state]}>${state[0] + state.slice(1).toLowerCase()}<//>`;
 
 /** @param {Connector} c */
 const unitsOf = (c) => [c.connector, ...c.tasks];
@@ -73,33 +67,31 @@ function Status({ connector: c }) {
     <${Panel} title="Data"><${Facts} items=${facts} /><//>`;
 }
 
-/** @type {import("../../kit/table.js").Column<{key?: string, text: string}>[]} */
-const findingColumns = [
-  { label: "Verdict", cell: (f) => (f.key ? html`<${Badge} tone="bad">Error<//>` : html`<${Badge} tone="warn">Warning<//>`) },
-  { label: "Key", class: "mono nowrap", cell: (f) => f.key },
-  { label: "Finding", class: "lines", cell: (f) => f.text },
-];
-
 /** @param {{connector: Connector}} props */
 function Doctor({ connector: c }) {
+  const describe = (/** @type {string} */ key, /** @type {string} */ text) =>
+    html`<code>${key}</code>: <span class="lines">${text}</span>`;
   const load = async (/** @type {string} */ _, /** @type {{signal: AbortSignal}} */ options) => {
     const report = await validate(c.config, options);
-    return [...errorsOf(report), ...(report.warnings ?? []).map((text) => ({ text }))];
+    return [
+      ...errorsOf(report).map(({ key, text }) => ({ ...severities.problem, text: describe(key, text) })),
+      ...(report.warnings ?? []).map((text) => ({ ...severities.warning, text })),
+    ];
   };
   const poll = usePoll("findings", { every: 0, load });
   const empty = html`<${Empty} title="No findings">The worker has checked the keys, and the database if the connector uses one.<//>`;
   return html`
     <${Panel} title="Findings" flush poll=${poll} empty=${empty}
       actions=${html`<button type="button" onClick=${poll.reload}>Check again</button>`}>
-      ${Boolean(poll.data?.length) && html`<${Table} label="findings" columns=${findingColumns} rows=${poll.data} />`}
+      ${Boolean(poll.data?.length) && html`<${Findings} items=${poll.data} />`}
     <//>
     <${Command} text=${weirService("connect", "validate", [fileOf(c.name)])} />`;
 }
 
 /** @type {import("../../kit/table.js").Column<{partition: unknown, offset: unknown}>[]} */
 const offsetColumns = [
-  { label: "Partition", class: "mono", cell: (o) => stringifyJSON(o.partition) },
-  { label: "Offset", class: "mono", cell: (o) => stringifyJSON(o.offset) },
+  { label: "Partition", cell: (o) => html`<code>${stringifyJSON(o.partition)}</code>` },
+  { label: "Offset", cell: (o) => html`<code>${stringifyJSON(o.offset)}</code>` },
 ];
 
 /** @param {{name: string, offsets: unknown, onClose: () => void}} props */

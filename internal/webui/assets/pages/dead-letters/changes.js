@@ -1,6 +1,7 @@
 // Replaying and resolving. Each dialog shows the result of a dry run before anything changes.
 import {
-  ActionDialog, Dialog, Failure, Field, Loaded, count, html, plural, refresh, request, search, url, useEffect, usePoll, useState,
+  ActionDialog, Dialog, Failure, Field, Loaded, count, html, plural, refresh, request, search, url, useDebounced, useEffect, usePoll,
+  useState,
 } from "../../kit/index.js";
 import { api, weirDLQ } from "./api.js";
 
@@ -60,13 +61,9 @@ const ways = [
 function PlanDialog({ filter, onStart, onClose }) {
   const [way, setWay] = useState("group");
   const [typed, setTyped] = useState("");
-  const [topic, setTopic] = useState(""); // follows typed once the typing pauses
+  const topic = useDebounced(typed);
   const [rate, setRate] = useState("");
   const [accepted, setAccepted] = useState(""); // the groups whose duplicates the user has accepted
-  useEffect(() => {
-    const timer = setTimeout(() => setTopic(typed), 600);
-    return () => clearTimeout(timer);
-  }, [typed]);
   const route = { filter, to_origin: way === "origin", to_topic: way === "topic" ? topic : "" };
   const poll = useDryRun((way !== "topic" || (topic !== "" && topic === typed)) && "replays", route);
   /** @type {Plan | undefined} */

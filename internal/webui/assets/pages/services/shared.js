@@ -1,6 +1,6 @@
 // What the pages of Connect, the schema registry, delays and dead letters share.
 import {
-  Empty, Pager, Panel, Search, Table, absolute, duration, html, loadStyle, plural, setQuery, site, time, useRoute, weir,
+  Empty, LongTable, Panel, Search, absolute, duration, html, loadStyle, plural, setQuery, site, time, useRoute, weir,
 } from "../../kit/index.js";
 
 await loadStyle(import.meta.resolve("./shared.css"));
@@ -23,26 +23,6 @@ export function weirService(service, verb, args = [], ...flags) {
 }
 
 /**
- * Returns the offset of a list's page, which is in the URL.
- * @param {Record<string, string>} query
- */
-export const offsetOf = (query) => Math.max(0, Number.parseInt(query.offset, 10) || 0);
-
-/**
- * A table that is paged in the browser, because the services return whole lists.
- * @template T
- * @param {{label: string, columns: (import("../../kit/table.js").Column<T> | false)[], rows: T[], rowKey: (row: T) => unknown}} props
- */
-export function PagedTable({ rows, ...rest }) {
-  const offset = offsetOf(useRoute().query);
-  const limit = 50;
-  return html`
-    <${Table} rows=${rows.slice(offset, offset + limit)} ...${rest} />
-    <${Pager} offset=${offset} limit=${limit} total=${rows.length}
-      onChange=${(/** @type {number} */ n) => setQuery({ offset: n || null })} />`;
-}
-
-/**
  * Like the kit's List, for a poll that returns all rows. It sorts and filters them by name.
  * @template T
  * @param {{poll: import("../../kit/api.js").Poll<T[]>, label: string, columns: import("../../kit/table.js").Column<T>[],
@@ -52,11 +32,11 @@ export function NamedList({ poll, label, columns, nameOf, empty }) {
   const { q = "" } = useRoute().query;
   const rows = (poll.data ?? []).filter((row) => nameOf(row).toLowerCase().includes(q.toLowerCase()));
   rows.sort((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
-  const onChange = (/** @type {string} */ text) => setQuery({ q: text, offset: null });
+  const onChange = (/** @type {string} */ text) => setQuery({ q: text });
   return html`
     <${Panel} flush poll=${poll} actions=${html`<${Search} label="Filter ${label}" value=${q} onChange=${onChange} />`}
       empty=${q ? html`<${Empty} title="No ${label} match “${q}”">Change or clear the filter.<//>` : empty}>
-      ${rows.length > 0 && html`<${PagedTable} label=${label} columns=${columns} rows=${rows} rowKey=${nameOf} />`}
+      ${rows.length > 0 && html`<${LongTable} label=${label} columns=${columns} rows=${rows} rowKey=${nameOf} />`}
     <//>`;
 }
 
