@@ -26,7 +26,7 @@ const (
 	interval       = time.Second     // between samples
 	locateInterval = 5 * time.Second // between checks whether the topic has been created or deleted
 	attemptTimeout = 10 * time.Second
-	lastTimeout    = time.Second // the longest that the last report delays a stop
+	lastTimeout    = time.Second // the longest that reports delay a stop
 )
 
 // Options describes an instance. The functions are called from other goroutines, and only while the topic exists.
@@ -57,9 +57,10 @@ type publisher struct {
 // Start publishes reports until stop is called, also after ctx is done. stop publishes a last one, with the error that ended
 // the app, or nil.
 func Start(ctx context.Context, o *Options) (stop func(failed error), err error) {
-	ctx = context.WithoutCancel(ctx)
+	ctx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	p, err := newPublisher(ctx, o)
 	if err != nil {
+		kill()
 		return nil, err
 	}
 	running, cancel := context.WithCancel(ctx)
@@ -77,6 +78,9 @@ func Start(ctx context.Context, o *Options) (stop func(failed error), err error)
 		}
 	}()
 	return func(failed error) {
+		defer kill()
+		// This ends the client's context, and not just a request's, which the handshake of a connection ignores.
+		defer time.AfterFunc(lastTimeout, kill).Stop()
 		cancel()
 		<-done
 		p.finish(ctx, failed)
@@ -108,8 +112,6 @@ func (p *publisher) step(ctx context.Context, now time.Time) {
 
 // finish publishes the last report. An app that fails as it starts may not have located the topic yet.
 func (p *publisher) finish(ctx context.Context, failed error) {
-	ctx, cancel := context.WithTimeout(ctx, lastTimeout)
-	defer cancel()
 	if failed != nil && p.locateAt.IsZero() {
 		p.locate(ctx, time.Now())
 	}

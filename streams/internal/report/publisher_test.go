@@ -2,9 +2,11 @@ package report
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -138,6 +140,28 @@ func TestPublisherLogsAMissingACLOnce(t *testing.T) {
 	allow(kadm.OpWrite)
 	if p.run(appreport.Heartbeat/2, adm, 2); strings.Count(p.out.String(), "\n") != 1 {
 		t.Errorf("logged: %s", &p.out)
+	}
+}
+
+func TestAHungBrokerDoesNotHoldUpAStop(t *testing.T) {
+	t.Parallel()
+	for _, failed := range []error{nil, errors.New("failed")} {
+		synctest.Test(t, func(t *testing.T) {
+			o := options()
+			o.Cluster = kafka.Cluster{Brokers: []string{"hung.test:1"}, Logger: slog.New(slog.DiscardHandler), Options: []kgo.Opt{
+				kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
+					conn, _ := net.Pipe()
+					return conn, nil
+				}),
+			}}
+			stop, err := Start(t.Context(), o)
+			must(t, err)
+			synctest.Wait()
+			began := time.Now()
+			if stop(failed); time.Since(began) > lastTimeout {
+				t.Errorf("after the error %v, the stop took %s", failed, time.Since(began))
+			}
+		})
 	}
 }
 
