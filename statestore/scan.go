@@ -21,6 +21,9 @@ func (s *store) Scan(first, last []byte, since, until int64, start []byte, order
 		}
 		left = left.past(bounds{from: row, to: row}, order)
 	}
+	if !sc.timed() && last != nil && bytes.Equal(first, last) && bytes.Compare(left.from, left.to) < 0 {
+		return sc.visitOne(left.from)
+	}
 	for bytes.Compare(left.from, left.to) < 0 {
 		sc.gap = bounds{}
 		if err := s.scan(left.from, left.to, order, sc.visit); err != nil || sc.gap.from == nil {
@@ -90,6 +93,15 @@ func (sc *scanner) visit(row []byte, v version) (bool, error) {
 	}
 	r := sc.store.rawRow(key, at, v)
 	return sc.f(row[idLen:], &Row[[]byte, []byte]{Key: r.key, Value: r.value, Start: r.start, End: r.end, Timestamp: r.time}), nil
+}
+
+// visitOne visits a row if it exists. An iteration would first sort all pending changes, again after each commit.
+func (sc *scanner) visitOne(row []byte) error {
+	v, err := sc.store.get(row)
+	if err == nil && v.live {
+		_, err = sc.visit(row, v)
+	}
+	return err
 }
 
 // gapAround returns a range without matches that includes the row of a key and time, or the zero value if the row matches.

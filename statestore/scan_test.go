@@ -121,3 +121,32 @@ func TestScanSeeksPastOtherKeys(t *testing.T) {
 		t.Errorf("a closed store: %v", err)
 	}
 }
+
+// rangeCounter counts the iterations over a DB.
+type rangeCounter struct {
+	statestore.DB
+	ranges int
+}
+
+func (c *rangeCounter) Range(from, to []byte, order statestore.Order) iter.Seq2[statestore.Pair, error] {
+	c.ranges++
+	return c.DB.Range(from, to, order)
+}
+
+func TestScanOfOneKeyDoesNotIterate(t *testing.T) {
+	db := &rangeCounter{DB: memory(t)}
+	s, key, found := open(t, db, statestore.Spec{Name: "s"}, nil), []byte("k"), ""
+	succeed(0, succeed(statestore.AsKeyValue(s, faultyCodec{}, faultyCodec{})).PutAt("k", "v", 0))
+	db.ranges = 0
+	err := s.(scanner).Scan(key, key, 0, 0, nil, statestore.Descending, func(_ []byte, r *storedRow) bool {
+		found += string(r.Value)
+		return true
+	})
+	if found != "v" || db.ranges > 0 || err != nil {
+		t.Errorf("found %q with %d iterations: %v", found, db.ranges, err)
+	}
+	succeed(0, s.Close())
+	if err := s.(scanner).Scan(key, key, 0, 0, nil, statestore.Ascending, nil); !errors.Is(err, statestore.ErrClosed) {
+		t.Errorf("a closed store: %v", err)
+	}
+}
