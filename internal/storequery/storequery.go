@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -88,13 +89,17 @@ func Find(ctx context.Context, adm *kadm.Client, app string) ([]Instance, error)
 	}
 	var all []Instance
 	for _, m := range group.Members {
-		var ad Advertisement
-		if join, ok := m.Join.AsConsumer(); !ok || json.Unmarshal(join.UserData, &ad) != nil || ad.URL == "" {
+		join, ok := m.Join.AsConsumer()
+		if !ok {
 			continue
 		}
-		i := slices.IndexFunc(all, func(in Instance) bool { return in.URL == ad.URL })
+		address, ok := advertised(join.UserData)
+		if !ok {
+			continue
+		}
+		i := slices.IndexFunc(all, func(in Instance) bool { return in.URL == address })
 		if i < 0 {
-			i, all = len(all), append(all, Instance{URL: ad.URL, Partitions: map[string][]int32{}})
+			i, all = len(all), append(all, Instance{URL: address, Partitions: map[string][]int32{}})
 		}
 		if assigned, ok := m.Assigned.AsConsumer(); ok {
 			for _, t := range assigned.Topics {
@@ -103,6 +108,17 @@ func Find(ctx context.Context, adm *kadm.Client, app string) ([]Instance, error)
 		}
 	}
 	return all, nil
+}
+
+// advertised returns the URL in a member's user data, and reports whether it is only a scheme and an address. With a path or
+// a query, a member could direct the requests of others, and their credentials, to any route of another service.
+func advertised(userData []byte) (string, bool) {
+	var ad Advertisement
+	if json.Unmarshal(userData, &ad) != nil {
+		return "", false
+	}
+	u, err := url.Parse(ad.URL)
+	return ad.URL, err == nil && u.Hostname() != "" && (ad.URL == "http://"+u.Host || ad.URL == "https://"+u.Host)
 }
 
 // First calls try with the URL of one instance after another, until one responds. A response may be an error.
