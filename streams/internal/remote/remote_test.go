@@ -390,6 +390,9 @@ func TestText(t *testing.T) {
 	checkText(t, serde.SessionWindowed(serde.String()), serde.Windowed[string]{Key: "<", End: 2}, `{"Key":"<","Start":0,"End":2}`, true)
 	checkText[opaque](t, opaqueSerde{}, opaque{`{"a":1}`}, `{"a":1}`, false)
 	checkText[opaque](t, opaqueSerde{}, opaque{"a"}, "{text:a}", false)
+	if got, err := format(op.Untyped(serde.String()), "", []byte("a\xff")); got != "0x61ff" || err == nil {
+		t.Errorf("a string that is not UTF-8: %q, %v", got, err)
+	}
 }
 
 func TestAddress(t *testing.T) {

@@ -3,6 +3,7 @@ package remote
 import (
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"reflect"
 	"strings"
@@ -19,13 +20,15 @@ func Encode[K any](s serde.Serde[K], topic string, key K) ([]byte, error) {
 	return append([]byte{}, b...), err
 }
 
-// format returns stored bytes as text. If the serde fails, it returns the bytes as such, and the error.
+// format returns stored bytes as text. If the serde fails or the result is not text, it returns the bytes as such, and the error.
 func format(c op.Codec, topic string, stored []byte) (string, error) {
 	decoded, err := c.Decode(topic, stored)
 	if err != nil {
 		return formatBytes(stored), err
 	}
 	switch v := reflect.ValueOf(decoded); {
+	case v.Kind() == reflect.String && !utf8.ValidString(v.String()): // JSON would make different keys look the same
+		return formatBytes(stored), errors.New("the string is not valid UTF-8")
 	case v.Kind() == reflect.String:
 		return v.String(), nil
 	case isBytes(v):
