@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testcluster"
@@ -89,12 +89,13 @@ func TestIndexExpiresReports(t *testing.T) {
 	x.add(t, instance("dead", "a", "0_0"), start, start)
 	x.add(t, instance("old", "a", "0_0"), start.Add(-time.Hour), start)
 	for _, c := range []struct {
-		after            time.Duration
-		apps, tombstones int
-	}{{0, 2, 2}, {TTL + 1, 1, 2}, {FailedTTL + 1, 0, 2}} {
+		after time.Duration
+		apps  int
+	}{{0, 2}, {TTL + 1, 1}, {FailedTTL + 1, 0}} {
 		now := start.Add(c.after)
-		if apps, tombstones := x.apps("", now), x.expire(now); len(apps) != c.apps || len(tombstones) != c.tombstones {
-			t.Errorf("after %s: %d apps, %d tombstones", c.after, len(apps), len(tombstones))
+		apps := x.apps("", now)
+		if x.expire(now); len(apps) != c.apps || len(x.entries) != 2*c.apps {
+			t.Errorf("after %s: %d apps, %d entries", c.after, len(apps), len(x.entries))
 		}
 	}
 	if x.bytes != 0 {
@@ -156,7 +157,7 @@ func TestReaderFollowsTheTopicThroughItsDeletion(t *testing.T) {
 	must(t, err)
 	defer cl.Close()
 	const interval = 5 * time.Millisecond
-	r := follow(ctx, cluster, true, interval)
+	r := follow(ctx, cluster, interval)
 	defer r.Close()
 	await := func(want string) {
 		t.Helper()
@@ -180,27 +181,14 @@ func TestReaderFollowsTheTopicThroughItsDeletion(t *testing.T) {
 	}
 }
 
-func TestReaderWritesTombstones(t *testing.T) {
+func TestReaderRetriesADenialSeldom(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	cluster := kafka.Cluster{Brokers: testcluster.Start(t)}
-	cl, err := cluster.Client(ctx, kgo.ProducerLinger(0))
-	must(t, err)
-	defer cl.Close()
-	_, err = kadm.NewClient(cl).CreateTopic(ctx, 1, 1, nil, Topic)
-	must(t, err)
-	old := records(t, instance("app", "a", "0_0"))[1]
-	must(t, cl.ProduceSync(ctx, &kgo.Record{Topic: Topic, Key: old.Key, Value: old.Value,
-		Timestamp: time.Now().Add(-time.Hour)}).FirstErr())
-	r := follow(ctx, cluster, true, 5*time.Millisecond)
-	defer r.Close()
-	if app, err := r.App(ctx, "app"); app != nil || err != nil {
-		t.Errorf("an expired app: %v, %v", app, err)
-	}
-	must(t, kafka.ReadPartition(ctx, cluster, Topic, 0, 1, 2, func(r *kgo.Record) {
-		if string(r.Key) != "app/a" || r.Value != nil {
-			t.Errorf("not the tombstone: %s=%s", r.Key, r.Value)
+	for err, want := range map[error]time.Duration{
+		kerr.TopicAuthorizationFailed: deniedInterval, kerr.SaslAuthenticationFailed: deniedInterval,
+		kerr.UnknownTopicOrPartition: checkInterval, ErrNoTopic: checkInterval, context.DeadlineExceeded: checkInterval,
+	} {
+		if got := retryAfter(fmt.Errorf("read: %w", err), checkInterval); got != want {
+			t.Errorf("%v: got %s, want %s", err, got, want)
 		}
-	}))
+	}
 }

@@ -14,7 +14,7 @@ const topologySuffix = "/topology"
 // maxObjects limits the JSON objects in a value. Without it, "{}," would decode to a hundred times its size.
 const maxObjects = 20_000
 
-// Record is a record of the topic. A nil value is a tombstone.
+// Record is a record of the topic.
 type Record struct{ Key, Value []byte }
 
 func (r *Report) key() string { return r.App + "/" + r.Instance }

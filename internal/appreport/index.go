@@ -17,16 +17,16 @@ type index struct {
 }
 
 type entry struct {
-	report *Report // nil if the record had expired when it was read
+	report *Report
 	at     time.Time
 	bytes  int
 }
 
 func (e entry) expired(now time.Time) bool {
-	if e.report != nil && e.report.State == Failed {
+	if e.report.State == Failed {
 		return now.Sub(e.at) > FailedTTL
 	}
-	return e.report == nil || now.Sub(e.at) > TTL
+	return now.Sub(e.at) > TTL
 }
 
 // apply adds a record that was written at a time. It ignores one that is not a report.
@@ -42,7 +42,8 @@ func (x *index) apply(key string, value []byte, at, now time.Time) {
 	r.TimeMs = at.UnixMilli()
 	e := entry{report: r, at: at, bytes: 512 + len(value) + 200*objects(value) + 16*strings.Count(string(value), `",`)}
 	if e.expired(now) {
-		e.report, e.bytes = nil, 128+len(key) // only the key is needed, for its tombstone
+		x.remove(key)
+		return
 	}
 	if x.bytes-x.entries[key].bytes+e.bytes > maxIndexBytes {
 		return
@@ -59,15 +60,13 @@ func (x *index) remove(key string) {
 	delete(x.entries, key)
 }
 
-// expire removes the expired entries, and returns their tombstones.
-func (x *index) expire(now time.Time) (tombstones []Record) {
+// expire removes the expired entries.
+func (x *index) expire(now time.Time) {
 	for key, e := range x.entries {
 		if e.expired(now) {
 			x.remove(key)
-			tombstones = append(tombstones, Record{Key: []byte(key)})
 		}
 	}
-	return tombstones
 }
 
 // apps returns the apps that have an instance that has not expired, sorted by ID. If id is not empty, it returns only that app.

@@ -3,11 +3,10 @@ package appreport
 import (
 	"context"
 	"errors"
-	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/env"
@@ -15,15 +14,15 @@ import (
 )
 
 const (
-	checkInterval = 2 * time.Second // between checks whether the topic has been created or deleted
-	readTimeout   = 30 * time.Second
+	checkInterval  = 2 * time.Second  // between checks whether the topic has been created or deleted
+	deniedInterval = 30 * time.Second // between attempts that are denied, since each is a line in the broker's audit log
+	readTimeout    = 30 * time.Second
 )
 
 // Reader follows the topic. It waits for a missing topic, and starts over if the topic is re-created. Its methods may be
 // called from any goroutine.
 type Reader struct {
 	cluster kafka.Cluster
-	sweep   bool
 	ready   chan struct{}
 	stop    context.CancelFunc
 	done    chan struct{}
@@ -33,27 +32,35 @@ type Reader struct {
 	err   error
 }
 
-// Follow starts a reader, which runs until Close or until ctx is done. With sweep, it writes tombstones for expired reports,
-// as far as the user may write the topic.
-func Follow(ctx context.Context, c kafka.Cluster, sweep bool) *Reader {
-	return follow(ctx, c, sweep, checkInterval)
-}
+// Follow starts a reader, which runs until Close or until ctx is done.
+func Follow(ctx context.Context, c kafka.Cluster) *Reader { return follow(ctx, c, checkInterval) }
 
-func follow(ctx context.Context, c kafka.Cluster, sweep bool, interval time.Duration) *Reader {
+func follow(ctx context.Context, c kafka.Cluster, interval time.Duration) *Reader {
 	ctx, stop := context.WithCancel(ctx)
-	r := &Reader{cluster: c, sweep: sweep, ready: make(chan struct{}), stop: stop, done: make(chan struct{})}
+	r := &Reader{cluster: c, ready: make(chan struct{}), stop: stop, done: make(chan struct{})}
 	go func() {
 		defer close(r.done)
-		for more := true; more; more = env.Sleep(ctx, env.RealClock(), interval) {
-			r.set(nil, r.followTopic(ctx, interval))
+		for {
+			err := r.followTopic(ctx, interval)
+			if r.set(nil, err); !env.Sleep(ctx, env.RealClock(), retryAfter(err, interval)) {
+				return
+			}
 		}
 	}()
 	return r
 }
 
+// retryAfter returns how long to wait after an error.
+func retryAfter(err error, interval time.Duration) time.Duration {
+	if errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.SaslAuthenticationFailed) {
+		return deniedInterval
+	}
+	return interval
+}
+
 // Read returns the current apps, as [Reader.Apps] does.
 func Read(ctx context.Context, c kafka.Cluster) ([]*App, error) {
-	r := Follow(ctx, c, false)
+	r := Follow(ctx, c)
 	defer r.Close()
 	return r.Apps(ctx)
 }
@@ -136,7 +143,7 @@ func (r *Reader) followTopic(ctx context.Context, interval time.Duration) error 
 		if at.TopicID != first.TopicID {
 			return errors.New("topic " + Topic + " was re-created; try again in a moment")
 		}
-		r.expire(ctx, cl, at)
+		r.expire()
 	}
 	return ctx.Err()
 }
@@ -151,21 +158,8 @@ func (r *Reader) apply(x *index, record *kgo.Record) {
 	x.apply(string(record.Key), record.Value, at, now)
 }
 
-// expire forgets the expired reports. Their tombstones get one attempt: readers ignore such reports anyway, and the next
-// reader that starts tries again.
-func (r *Reader) expire(ctx context.Context, cl *kgo.Client, at Location) {
+func (r *Reader) expire() {
 	r.mu.Lock()
-	tombstones := r.index.expire(time.Now())
-	r.mu.Unlock()
-	if !r.sweep {
-		return
-	}
-	for some := range slices.Chunk(tombstones, 1000) {
-		if err := at.Write(ctx, cl, some...); err != nil {
-			if r.cluster.Logger != nil {
-				r.cluster.Logger.Debug("cannot delete expired reports", slog.Any("error", err))
-			}
-			return
-		}
-	}
+	defer r.mu.Unlock()
+	r.index.expire(time.Now())
 }

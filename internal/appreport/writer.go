@@ -20,7 +20,7 @@ import (
 // ErrNoTopic means that the topic does not exist, so that no app publishes reports.
 var ErrNoTopic = errors.New("topic " + Topic + " does not exist; weir console creates it, and so does: weir streams list --create-topic")
 
-// CreateTopic creates the topic unless it exists. Old segments are deleted, so reports expire even if nobody writes tombstones.
+// CreateTopic creates the topic unless it exists. Old segments are deleted, so expired reports need no tombstones.
 func CreateTopic(ctx context.Context, cl *kgo.Client) error {
 	_, err := kafka.EnsureTopic(ctx, cl, kafka.Topic{Name: Topic, Partitions: 1, Replicas: -1, Configs: map[string]*string{
 		"cleanup.policy":            new("compact,delete"),

@@ -74,7 +74,7 @@ func (s *Session) Go(work func(context.Context)) {
 // Reports returns the reader of the streams applications' reports, which starts on first use. Do not close it.
 func (s *Session) Reports() *appreport.Reader {
 	s.follow.Do(func() {
-		s.reports = appreport.Follow(s.ctx, s.Cluster, false)
+		s.reports = appreport.Follow(s.ctx, s.Cluster)
 		s.Go(func(ctx context.Context) {
 			<-ctx.Done()
 			s.reports.Close()

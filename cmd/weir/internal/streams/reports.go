@@ -66,7 +66,7 @@ func readApps(ctx context.Context, c *cli.CLI, create bool) ([]*appreport.App, e
 
 // readReport returns the report of an app, or nil. The commands are useful without one, so an error is only a notice.
 func readReport(ctx context.Context, c *cli.CLI, app *saved.App) *appreport.App {
-	r := appreport.Follow(ctx, app.Cluster, false)
+	r := appreport.Follow(ctx, app.Cluster)
 	defer r.Close()
 	report, err := r.App(ctx, app.ID)
 	if err != nil && !errors.Is(err, appreport.ErrNoTopic) {
