@@ -107,8 +107,13 @@ func TestIndexIgnoresForeignRecords(t *testing.T) {
 	t.Parallel()
 	x, now := new(index), time.Now()
 	for _, r := range [][2]string{
-		{"a/b", "text"}, {"a/b", ""}, {"/", "null"}, {"/", "{}"}, {"a/c", `{"app":"a","instance":"b"}`},
-		{"a/b", `{"app":"a","instance":"b","topology":{}}`}, {"a/b/topology", `{"app":"a","instance":"b/topology"}`},
+		{"a/b", "text"},
+		{"a/b", ""},
+		{"/", "null"},
+		{"/", "{}"},
+		{"a/c", `{"app":"a","instance":"b"}`},
+		{"a/b", `{"app":"a","instance":"b","topology":{}}`},
+		{"a/b/topology", `{"app":"a","instance":"b/topology"}`},
 		{"a/b", `{"app":"a","instance":"b","tasks":[` + strings.Repeat("{},", maxObjects) + `{}]}`},
 		{"a/b", `{"app":"a","instance":"b","tasks":[` + strings.Repeat("null,", maxObjects) + `{}]}`},
 		{"a/b", `{"app":"a","instance":"b","host":"` + strings.Repeat("x", MaxBytes) + `"}`},

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -86,7 +85,7 @@ func (d *Demo) Run(ctx context.Context) error {
 }
 
 func (d *Demo) run(ctx context.Context) (err error) {
-	cluster, err := kafka.FromProperties(d.config.Properties, os.ReadFile)
+	cluster, err := kafka.FromProperties(d.config.Properties, func(name string) ([]byte, error) { return env.ReadFile(env.Real().FS, name) })
 	if err != nil {
 		return err
 	}

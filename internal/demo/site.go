@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"time"
 
 	_ "modernc.org/sqlite" // the driver "sqlite"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // history is how far back the traffic is generated after a pause, so that charts have something to show.
@@ -30,7 +31,7 @@ func openSite(ctx context.Context, file string) (s *site, err error) {
 	if s.file, err = filepath.Abs(file); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(filepath.Dir(s.file), 0o700); err != nil {
+	if err := env.Real().FS.MkdirAll(filepath.Dir(s.file), 0o700); err != nil {
 		return nil, err
 	}
 	if s.db, err = sql.Open("sqlite", s.file+"?_pragma=busy_timeout(60000)&_pragma=journal_mode(wal)&_txlock=immediate"); err != nil {

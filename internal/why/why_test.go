@@ -31,8 +31,10 @@ func healthy() *Facts {
 		Partitions: []Partition{partition(0), partition(1), {Topic: "out", Output: true}},
 		App: &appreport.App{
 			State: appreport.Running, InRate: 2, Sinks: []string{"out"}, Tasks: []appreport.Task{task(0), task(1)},
-			Instances: []appreport.Report{{Instance: "ABCDEFGHIJ", Host: "h", State: appreport.Running, TimeMs: nowMs - minute,
-				ExactlyOnce: true}},
+			Instances: []appreport.Report{{
+				Instance: "ABCDEFGHIJ", Host: "h", State: appreport.Running, TimeMs: nowMs - minute,
+				ExactlyOnce: true,
+			}},
 			Operators: []appreport.Operator{{Name: "count", In: 20, Out: 20}},
 			Topology: &appreport.Topology{Subtopologies: []appreport.Subtopology{{
 				Nodes:  []appreport.Node{{Name: "count", Stores: []string{"counts"}, Successors: []string{"sink"}}},
@@ -70,8 +72,10 @@ func TestExplain(t *testing.T) {
 		"output":  {func(f *Facts) { f.App.OutRate = 3 }, "flowing", "writes 3 records a second to out"},
 		"failed": {func(f *Facts) {
 			f.App.State, f.Group.Members = appreport.Failed, 0
-			f.App.Instances[0].State, f.App.Instances[0].Failure = appreport.Failed, &appreport.Failure{Cause: "bad",
-				Operator: "count", Record: "in/1"}
+			f.App.Instances[0].State, f.App.Instances[0].Failure = appreport.Failed, &appreport.Failure{
+				Cause:    "bad",
+				Operator: "count", Record: "in/1",
+			}
 		}, "failed no_members", "problem failed: Instance ABCDEFGH on h failed 1m ago: bad in count (in/1)."},
 		"failed and replaced": {func(f *Facts) {
 			f.App.Instances = append(f.App.Instances, appreport.Report{State: appreport.Failed})
@@ -83,8 +87,10 @@ func TestExplain(t *testing.T) {
 			f.App.Tasks[1].Paused, f.Partitions[1].Lag = &appreport.Failure{Cause: "bad", Attempts: 2}, 7
 		}, "paused lag", "Task 0_1 is paused after 2 failed attempts: bad."},
 		"restoring": {func(f *Facts) {
-			f.App.Tasks[0].State, f.App.Tasks[0].Stores[0], f.App.Tasks[1].State = "restoring", appreport.Store{Restored: 1,
-				Remaining: 3}, "opening"
+			f.App.Tasks[0].State, f.App.Tasks[0].Stores[0], f.App.Tasks[1].State = "restoring", appreport.Store{
+				Restored:  1,
+				Remaining: 3,
+			}, "opening"
 		}, "restoring restoring", "has read 1 of 4 changelog records"},
 		"a standby is not restoring": {func(f *Facts) { f.App.Tasks[0].State, f.App.Tasks[0].Standby = "opening", true }, "flowing", ""},
 		"waiting": {func(f *Facts) {
@@ -125,10 +131,14 @@ func TestExplain(t *testing.T) {
 		}, "open_transaction", `ID "a\nb", and has been open for 1m. ` +
 			`Make that producer commit, or end the transaction with weir txn abort. Otherwise it is aborted in 14m.`},
 		"transaction on the output": {func(f *Facts) { open(f, 2, owned) }, "open_transaction", "blocks out/0"},
-		"short transaction": {func(f *Facts) { open(f, 0, &inspect.OpenTransaction{ID: "x", StartedMs: nowMs - 100}) },
-			"flowing", ""},
-		"hanging transaction": {func(f *Facts) { open(f, 0, &inspect.OpenTransaction{ProducerID: 7}) }, "open_transaction",
-			"producer 7"},
+		"short transaction": {
+			func(f *Facts) { open(f, 0, &inspect.OpenTransaction{ID: "x", StartedMs: nowMs - 100}) },
+			"flowing", "",
+		},
+		"hanging transaction": {
+			func(f *Facts) { open(f, 0, &inspect.OpenTransaction{ProducerID: 7}) }, "open_transaction",
+			"producer 7",
+		},
 		"unknown transaction": {func(f *Facts) { open(f, 0, nil) }, "open_transaction", "warning"},
 		"an app that reads uncommitted": {func(f *Facts) {
 			open(f, 0, owned)
@@ -138,8 +148,10 @@ func TestExplain(t *testing.T) {
 			open(f, 0, owned)
 			f.App, f.Partitions[0].Committed = nil, 12
 		}, "flowing", ""},
-		"no members": {func(f *Facts) { f.App, f.Group.Members, f.Partitions[0].Lag = nil, 0, 3 }, "no_members lag",
-			"Group app has no members"},
+		"no members": {
+			func(f *Facts) { f.App, f.Group.Members, f.Partitions[0].Lag = nil, 0, 3 }, "no_members lag",
+			"Group app has no members",
+		},
 		"rebalancing": {func(f *Facts) { f.Group.State = "PreparingRebalance" }, "rebalancing", ""},
 		"no reports":  {func(f *Facts) { f.App, f.Group.Protocol = nil, "streams-v2" }, "no_reports no_input", ""},
 		"no topics":   {func(f *Facts) { f.App, f.Partitions = nil, nil }, "unassigned", "problem"},

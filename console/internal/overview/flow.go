@@ -34,6 +34,7 @@ type sources struct {
 	deadLetters []deadLetterTopic
 }
 
+//nolint:contextcheck // ask takes the context from the request
 func (a *API) flow(r *http.Request, s *access.Session) (any, error) {
 	var from sources
 	var err, appsErr, connectErr, delayErr, lettersErr error

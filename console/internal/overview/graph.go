@@ -97,7 +97,7 @@ func (g *graph) flow(q string) Flow {
 		show(g.vertices...)
 		return newFlow(shown, len(g.vertices))
 	}
-	for i := 0; i < len(shown); i++ { // it grows
+	for i := 0; i < len(shown); i++ { //nolint:intrange // shown grows
 		show(shown[i].hiddenNeighbors()...)
 	}
 	return newFlow(shown, g.reachable(q))

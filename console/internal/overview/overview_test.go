@@ -60,7 +60,7 @@ func TestTopics(t *testing.T) {
 	f.call("DELETE /api/topics/_schemas?force=true", 204)
 	f.call(`POST /api/topics {"name":"users"}`, 409, "already exists")
 	f.call(`POST /api/topics {"name":"<b>"}`, 400, "not a valid topic name")
-	f.call(`POST /api/topics {"nmae":"a"}`, 400, "unknown field")
+	f.call(`POST /api/topics {"title":"a"}`, 400, "unknown field")
 	f.call(`POST /api/topics {"name":"a","replicas":9}`, 400, "INVALID_REPLICATION_FACTOR")
 	f.call(`PATCH /api/topics/users/config {"set":{"retention.ms":"soon"}}`, 400, "retention.ms")
 	f.call(`PATCH /api/topics/users/config [`, 400)

@@ -34,7 +34,7 @@ func ask[T any](
 	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout)
 	defer cancel()
 	value, err := c.get(ctx, s.Go, a.Clock, func(session context.Context, _ T) (T, time.Duration, error) {
-		ctx, cancel := context.WithCancel(detached.Context())
+		ctx, cancel := context.WithCancel(detached.Context()) //nolint:contextcheck // it has the credential; the session cancels it
 		defer cancel()
 		defer context.AfterFunc(session, cancel)()
 		return read(func(path string, result any) error { return service.Get(detached.WithContext(ctx), path, result) })

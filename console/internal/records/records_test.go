@@ -75,8 +75,10 @@ func TestImportReadsWhatExportWrote(t *testing.T) {
 	r.create("copy", 2)
 	r.create("small", 1, "max.message.bytes", "1000", "cleanup.policy", "compact")
 	r.produce(&kgo.Record{Topic: "from", Key: []byte{0xff}, Timestamp: time.UnixMilli(time.Now().UnixMilli() - 3600_000)},
-		&kgo.Record{Topic: "from", Partition: 1, Key: []byte{}, Value: []byte(`{"id": 9007199254740993, "a": "<b>"}` + "\r\n"),
-			Headers: []kgo.RecordHeader{{Key: "b"}, {Key: "a", Value: []byte{0xfe}}, {Key: "a", Value: []byte{}}}})
+		&kgo.Record{
+			Topic: "from", Partition: 1, Key: []byte{}, Value: []byte(`{"id": 9007199254740993, "a": "<b>"}` + "\r\n"),
+			Headers: []kgo.RecordHeader{{Key: "b"}, {Key: "a", Value: []byte{0xfe}}, {Key: "a", Value: []byte{}}},
+		})
 	lines := r.get("from/export", 200, "9007199254740993")
 	r.call("POST", "copy/records", "\uFEFF"+strings.ReplaceAll(lines, "\n", "\r\n\r\n"), 200, `{"records":2,"partition":1,"offset":0}`)
 	if got := r.get("copy/export", 200); got != strings.ReplaceAll(lines, `"topic":"from"`, `"topic":"copy"`) {

@@ -420,14 +420,19 @@ func TestListenerIsGuarded(t *testing.T) {
 		method, path, host, origin string
 		want                       int
 	}{
-		{"GET", "", "lb.test", "", 200}, {"GET", "", "other.test", "", 403},
-		{"POST", "/kv/tasks", "", "https://other.test", 403}, {"POST", "/kv/tasks", "", "", 415},
+		{"GET", "", "lb.test", "", 200},
+		{"GET", "", "other.test", "", 403},
+		{"POST", "/kv/tasks", "", "https://other.test", 403},
+		{"POST", "/kv/tasks", "", "", 415},
 	} {
 		req := succeed(http.NewRequestWithContext(t.Context(), tc.method, s.URL+"/apps/app/stores"+tc.path, nil))
 		req.Host = tc.host
 		req.Header.Set("Origin", tc.origin)
 		resp, err := http.DefaultClient.Do(req)
-		if text := succeed(io.ReadAll(succeed(resp, err).Body)); resp.StatusCode != tc.want {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text := succeed(io.ReadAll(resp.Body)); resp.StatusCode != tc.want {
 			t.Errorf("%+v: %d %s", tc, resp.StatusCode, text)
 		}
 		resp.Body.Close()

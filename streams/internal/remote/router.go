@@ -258,7 +258,7 @@ func (r *Router) readWorker(ctx context.Context, w Worker, turn chan struct{}, r
 	}
 	err = w.Readable(req.Store, func(id processor.TaskID, standby bool, stores processor.Stores) error {
 		if !slices.Contains(req.Partitions, id.Partition) || ctx.Err() != nil {
-			return nil
+			return ctx.Err()
 		}
 		store, err := stores.Store(req.Store)
 		if err != nil {

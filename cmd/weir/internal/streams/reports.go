@@ -218,11 +218,11 @@ func printFindings(c *cli.CLI, findings []why.Finding) error {
 			lines = append(lines, "  "+f.Advice)
 		}
 		if len(f.Command) > 0 {
-			line := "  See:"
+			words := []string{"  See:"}
 			for _, word := range f.Command {
-				line += " " + cli.ShellQuote(word)
+				words = append(words, cli.ShellQuote(word))
 			}
-			lines = append(lines, line)
+			lines = append(lines, strings.Join(words, " "))
 		}
 	}
 	for _, line := range lines[1:] {
