@@ -30,6 +30,7 @@ import (
 	"github.com/weirstream/weir/internal/login"
 	"github.com/weirstream/weir/internal/ops"
 	"github.com/weirstream/weir/internal/provider"
+	"github.com/weirstream/weir/internal/tracehook"
 )
 
 // Config configures a worker.
@@ -43,9 +44,15 @@ type Config struct {
 	Connectors map[string]map[string]string
 	// Log is the worker's logger. If it is nil, the default logger is used.
 	Log *slog.Logger
+	// Tracer, if set, creates a span for each record that a sink writes, and for each record with a trace context that a source
+	// sends. See package tracing. Without it, trace headers pass through unchanged.
+	Tracer Tracer
 	// Version is shown by the REST API.
 	Version string
 }
+
+// Tracer creates spans for records. Package tracing implements it with OpenTelemetry.
+type Tracer = tracehook.Tracer
 
 // Worker is one worker of a Connect cluster.
 type Worker struct {
@@ -104,6 +111,7 @@ func New(c Config) (*Worker, error) {
 		Settings: settings, Catalog: catalog.New(all, formats.All()...), Name: name, Log: log,
 		Host:       host,
 		Connectors: c.Connectors,
+		Tracer:     c.Tracer,
 		SetLevel:   func(logger, level string) { levels.SetLevel(logger, level) },
 	})
 	if err != nil {

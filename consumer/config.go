@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/topicname"
+	"github.com/weirstream/weir/internal/tracehook"
 )
 
 // ErrConfig is returned for an invalid [Config]. The error message names the field.
@@ -62,6 +63,9 @@ type Config struct {
 	HandlerTimeout time.Duration
 	// Middleware wraps the handler. The first one is the outermost.
 	Middleware []Middleware
+	// Tracer, if set, creates a span for each attempt, around the middleware, and for each record that is sent. The handler's
+	// context has the span, and its outputs continue the trace. See package tracing.
+	Tracer Tracer
 	// ExactlyOnce commits handler outputs, retries, dead letters and offsets in one transaction. Their readers must use
 	// isolation.level=read_committed. A handler's other side effects may still be repeated.
 	ExactlyOnce bool
@@ -123,7 +127,7 @@ func (c Config) withDefaults() (Config, error) {
 	if err != nil {
 		return bad("ClientProperties", err.Error())
 	}
-	c.ClientOptions = slices.Concat(conn.Options, c.ClientOptions)
+	c.ClientOptions = slices.Concat(conn.Options, tracehook.ClientOptions(c.Tracer), c.ClientOptions)
 	c.Topics = slices.Compact(slices.Sorted(slices.Values(c.Topics)))
 	interval := time.Second
 	if c.ExactlyOnce {

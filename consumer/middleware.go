@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// Middleware wraps a handler, for example to trace, measure or filter records, or to classify errors. It is called once,
+// Middleware wraps a handler, for example to log, measure or filter records, or to classify errors. It is called once,
 // by [New]. The handler that it returns runs for every attempt, and the consumer acts on its result. A panic in next
 // propagates through it.
 type Middleware func(next Handler) Handler
 
-// wrap applies the middleware and the timeout to a handler.
+// wrap applies the middleware, the timeout and the tracer to a handler.
 func (c Config) wrap(handle Handler) (Handler, error) {
 	for i, middleware := range slices.Backward(c.Middleware) {
 		if middleware == nil {
@@ -24,6 +24,9 @@ func (c Config) wrap(handle Handler) (Handler, error) {
 	}
 	if c.HandlerTimeout > 0 {
 		handle = withTimeout(handle, c.HandlerTimeout)
+	}
+	if c.Tracer != nil {
+		handle = withTracer(handle, c.Tracer, c.Group)
 	}
 	return handle, nil
 }

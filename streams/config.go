@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/tracehook"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/app"
 )
@@ -139,6 +140,9 @@ type Config struct {
 	// OnState is called for every state transition, in order and never concurrently. Later transitions wait until it
 	// returns.
 	OnState func(old, now State)
+	// Tracer, if set, creates a span for each record that a task processes, and for each record that is sent as its result. See
+	// package tracing. Without it, trace headers pass through unchanged.
+	Tracer Tracer
 	// Logger receives the app's logs. If it is nil, warnings and errors go to slog.Default(). Use slog.DiscardHandler to
 	// disable logging, except for the warning about a missing output topic.
 	Logger *slog.Logger
@@ -150,6 +154,9 @@ type Config struct {
 	// Options that change group or offset handling break the app. A hook that sees records turns off the reuse of their memory.
 	ClientOptions []kgo.Opt
 }
+
+// Tracer creates spans for records. Package tracing implements it with OpenTelemetry.
+type Tracer = tracehook.Tracer
 
 // WorkersPerCPU is the value of [Config.Workers] that runs one worker for each CPU that the process may use:
 // runtime.GOMAXPROCS when [NewApp] is called, which respects a container's CPU limit.

@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,7 +17,7 @@ import (
 // eventRouter is Debezium's outbox EventRouter. It turns each row that is inserted into an outbox table into an
 // event, and routes it to the topic that the row names.
 func eventRouter() plugin.Transformation {
-	const untraced = "Weir does not write tracing spans"
+	const untraced = "the transform copies the span context to the headers, and creates no span"
 	return plugin.Transformation{
 		Class: debezium + "outbox.EventRouter",
 		Keys: []plugin.Key{
@@ -83,7 +84,7 @@ func eventRouter() plugin.Transformation {
 			},
 			{
 				Name: "tracing.span.context.field", Default: "tracingspancontext", Importance: plugin.Low,
-				Doc: "Column with the tracing span context.", Ignored: untraced,
+				Doc: "Column with the span context, as Java properties. Its traceparent, tracestate and baggage become headers. It may be missing.",
 			},
 			{Name: "tracing.operation.name", Default: "debezium-read", Importance: plugin.Low, Doc: "Name of the span.", Ignored: untraced},
 			{
@@ -173,6 +174,7 @@ type outbox struct {
 	after, time                                   int
 	row                                           *plugin.Schema
 	id, key, payload, timestamp, version, routeBy int
+	spanContext                                   int
 	placements                                    []int
 }
 
@@ -199,7 +201,11 @@ func (x *router) apply(r *plugin.Record) (*plugin.Record, error) {
 	if !ok {
 		return nil, errors.New("the change event has no after row")
 	}
-	return x.event(r, table, change, row)
+	r, err = x.event(r, table, change, row)
+	if r != nil && table.spanContext >= 0 {
+		err = cmp.Or(err, addSpanContext(r, row[table.spanContext]))
+	}
+	return r, err
 }
 
 // handleNonInsert returns the error for a change that is not an insert. Deletes are normal outbox cleanup and are
@@ -346,6 +352,7 @@ func (x *router) table(s *plugin.Schema) (*outbox, error) {
 		return nil, fmt.Errorf("schema %s lacks an after struct or ts_ms", s.Name)
 	}
 	t.row = s.Fields[t.after].Schema
+	t.spanContext = t.row.Index(x.config.String("tracing.span.context.field"))
 	for _, c := range []struct {
 		key      string
 		at       *int

@@ -54,7 +54,7 @@ func (p *Pipeline) decode(ctx context.Context, from *kgo.Record, r *plugin.Recor
 		if isSchemaHeader(p.Converters.Key, h.Key) || isSchemaHeader(p.Converters.Value, h.Key) {
 			continue
 		}
-		v, err := p.Converters.Header.Decode(h.Key, h.Value)
+		v, err := p.decodeHeader(h)
 		if err != nil {
 			return nil, &failure{stage: stageHeader, class: "header.converter", err: err}
 		}
@@ -87,7 +87,7 @@ func (p *Pipeline) encode(ctx context.Context, r *plugin.Record, to *kgo.Record)
 		if isSchemaHeader(p.Converters.Key, h.Name) || isSchemaHeader(p.Converters.Value, h.Name) {
 			continue // it names the schema of an earlier encoding, and readers would prefer it
 		}
-		text, err := p.Converters.Header.Encode(h.Name, h.Value)
+		text, err := p.encodeHeader(h)
 		if err != nil {
 			return nil, &failure{stage: stageHeader, class: "header.converter", err: err}
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/tracehook"
 )
 
 // Sink is a sink task, ready to run.
@@ -37,6 +38,7 @@ type Sink struct {
 	// offsets, so there is no transaction either.
 	DLQCluster *kafka.Cluster
 	DLQOptions []kgo.Opt
+	Tracer     tracehook.Tracer // may be nil
 
 	// Open creates the plugin's task.
 	Open func(ctx context.Context) (plugin.Sink, error)
@@ -72,8 +74,9 @@ type Sink struct {
 // item is a fetched record and its decoded form. record is nil for a control record, and for one that was dropped or has
 // failed; such an item only advances the offset.
 type item struct {
-	from   *kgo.Record
-	record *plugin.Record
+	from    *kgo.Record
+	record  *plugin.Record
+	endSpan func(error) // nil unless the record has an open span
 }
 
 // fetchWait is how long a fetch waits for records.
@@ -170,11 +173,15 @@ func withGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) 
 }
 
 // process writes a batch to the target, and commits its offsets. Meanwhile the next batch may be decoded, under reading.
-func (s *Sink) process(ctx, reading context.Context, b *sinkBatch, p *pace) error {
+func (s *Sink) process(ctx, reading context.Context, b *sinkBatch, p *pace) (err error) {
 	if len(b.items) == 0 {
 		return nil // the fetches hold only errors
 	}
 	defer s.release(b)
+	if s.Tracer != nil {
+		s.startSpans(ctx, b.items)
+		defer func() { s.endSpans(b.items, err) }()
+	}
 	deadLetters, err := s.decodeAll(ctx, b)
 	s.Counts.Read.Add(int64(b.decoded))
 	if err != nil {
@@ -253,6 +260,7 @@ func (s *Sink) dropRejected(ctx context.Context, items []item, bad map[int]error
 		if reason == nil {
 			continue
 		}
+		s.endSpans(items[i:i+1], reason)
 		deadLetter, err := s.handleFailure(&failure{
 			origin: origin(items[i].from), stage: stagePut, class: s.Connector, err: reason, record: items[i].from,
 		})

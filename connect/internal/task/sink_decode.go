@@ -125,6 +125,7 @@ func (s *Sink) decodeAll(ctx context.Context, b *sinkBatch) (deadLetters []*kgo.
 		return nil, b.panicked
 	}
 	for s.decodeUntilFailure(ctx, b); b.failed != nil; s.decodeUntilFailure(ctx, b) {
+		s.endSpans(b.items[b.decoded-1:b.decoded], b.failed.err)
 		deadLetter, err := s.handleFailure(b.failed)
 		if err != nil {
 			return nil, err

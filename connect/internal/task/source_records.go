@@ -38,6 +38,7 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 		to, failed := s.encode(ctx, r, &all[i])
 		if failed != nil {
 			failed.origin, failed.record = sourceOrigin(before.Topic), asText(before)
+			failed.record.Headers = traceHeaders(r) // a transform may have added them
 		}
 		if to != nil && (to.Topic != last || limit == 0) {
 			if err := kafka.CheckTopic(to.Topic); err != nil {

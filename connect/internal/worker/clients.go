@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/client"
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/tracehook"
 )
 
 // producerOptions returns the options of the client that produces a connector's records and dead letters. An error means
@@ -29,7 +30,7 @@ func (w *Worker) producerOptions(values map[string]string, policy *task.Policy) 
 	if w.kindOf(values) == "source" {
 		opts = append(opts, kgo.AllowAutoTopicCreation(), kgo.RecordPartitioner(kafka.Partitioner()))
 	}
-	return opts, err
+	return append(opts, tracehook.ClientOptions(w.Tracer)...), err
 }
 
 // consumerOptions returns the options of a sink's consumer. The session timeout defaults to the worker's, so the

@@ -37,7 +37,7 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 	}
 	s := &task.Sink{
 		Pipeline: pipeline, Policy: policy, Cluster: cluster, ID: w.transactionalID(info.Connector, info.Number), Timeout: sourceTimeout,
-		Group: sinkGroup(info.Connector, values), Topics: topics, Regex: regex != "",
+		Group: sinkGroup(info.Connector, values), Topics: topics, Regex: regex != "", Tracer: w.Tracer,
 		Options: append(opts, w.consumerOptions(values)...), MaxPollRecords: w.settings.client(client.Consumer, values).MaxPollRecords(),
 	}
 	s.DLQOptions = opts

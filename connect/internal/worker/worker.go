@@ -22,6 +22,7 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/member"
 	"github.com/weirstream/weir/internal/provider"
+	"github.com/weirstream/weir/internal/tracehook"
 )
 
 // Options configures a worker.
@@ -34,6 +35,7 @@ type Options struct {
 	// Connectors, if not nil, is the complete set of connectors, by name. All others are deleted at startup.
 	Connectors map[string]map[string]string
 	Log        *slog.Logger
+	Tracer     tracehook.Tracer // may be nil
 }
 
 // Worker runs the connectors and tasks that are assigned to it.

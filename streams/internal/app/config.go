@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/tracehook"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
@@ -73,6 +74,7 @@ type Config struct {
 	ErrorDelay       time.Duration
 	DeadLetterTopic  string
 	OnState          func(old, now State)
+	Tracer           tracehook.Tracer
 	Logger           *slog.Logger
 	ClientProperties map[string]string
 	ClientOptions    []kgo.Opt
@@ -110,7 +112,7 @@ func (c Config) withDefaults() (Config, error) {
 	if err != nil {
 		return bad("ClientProperties", err.Error())
 	}
-	c.ClientOptions = slices.Concat(security.Options, c.ClientOptions)
+	c.ClientOptions = slices.Concat(security.Options, tracehook.ClientOptions(c.Tracer), c.ClientOptions)
 	if c.StateDir == "" {
 		dir, err := dataDir()
 		if err != nil {

@@ -59,8 +59,9 @@ type WorkerOptions struct {
 	OnRestore func(e RestoreEvent) // may be nil; called from the worker, and must not call back into it
 	OnStandby func(e StandbyEvent) // like OnRestore
 	Counters  task.Counters
-	Flows     task.Flows // this worker's own; may be nil
-	OnChange  func()     // called from the worker when its state or a task's changes; must not call back into it
+	Trace     task.TraceFunc // may be nil
+	Flows     task.Flows     // this worker's own; may be nil
+	OnChange  func()         // called from the worker when its state or a task's changes; must not call back into it
 	Logger    *slog.Logger
 }
 

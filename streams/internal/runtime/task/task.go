@@ -32,6 +32,7 @@ type Options struct {
 	History       FailureHistory   // carried over from before a rewind; may be nil
 	Counters      Counters         // nil counts for the task alone
 	Flows         Flows            // nil does not count the records of each operator
+	Trace         TraceFunc        // nil creates no spans
 	OnDrop        func(id processor.TaskID, reason string)
 	EmitInterval  time.Duration     // see [processor.Host]
 	Batch         *statestore.Batch // scratch batch for applying changes; nil allocates one
@@ -233,7 +234,7 @@ func (t *Task) processNext() (bool, error) {
 	q.time = max(q.time, m.Timestamp)
 	t.current = m
 	t.effectsBefore = t.sideEffects()
-	err = t.operators.Process(m)
+	err = t.runOperators(m)
 	again := false
 	if err != nil || t.fatalErr != nil || t.outage != nil {
 		again, err = t.handleError(m, err, t.sideEffects() != t.effectsBefore)

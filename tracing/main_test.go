@@ -1,0 +1,12 @@
+package tracing_test
+
+import (
+	"testing"
+
+	"github.com/weirstream/weir/internal/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.Overlap()
+	m.Run()
+}
