@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -128,6 +130,9 @@ func (c *Codec) ToJSON(ctx context.Context, p Part) ([]byte, error) {
 		return nil, err
 	}
 	text, err := s.ToJSON(nil, payload)
+	if err == nil && !utf8.Valid(text) { // an export with it could not be imported
+		return nil, errors.New("the record is not JSON: it is not UTF-8")
+	}
 	if err != nil || !bytes.ContainsAny(text, "\r\n") {
 		return text, err
 	}
