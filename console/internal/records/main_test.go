@@ -37,6 +37,7 @@ type rig struct {
 	client   *kgo.Client
 	admin    *kadm.Client
 	registry *registrytest.Registry
+	mux      *http.ServeMux
 	url      string
 }
 
@@ -59,7 +60,8 @@ func (r *rig) serve() string {
 	r.check(err)
 	sessions, mux, done := access.New(r.cluster, env.RealClock()), http.NewServeMux(), make(chan struct{})
 	go func() { sessions.Run(r.Context()); close(done) }()
-	rest.Style{}.Mount(mux, Routes(sessions, codec)...)
+	rest.Style{}.Mount(mux, routes(sessions, codec, budget{pageBytes, time.Hour})...) // a slow machine must not end a page
+	r.mux = mux
 	server := httptest.NewServer(mux)
 	r.Cleanup(func() { server.Close(); <-done })
 	return server.URL + "/api/topics/"

@@ -25,56 +25,85 @@ const (
 	// The budget of one page.
 	pageBytes = 64 << 20
 	pageTime  = time.Second
-	// maxRequests bounds the memory of all pages and imports. Further ones wait.
+	// maxRequests bounds the memory of pages, of imports and of downloads. Each kind has its own slots, so that slow transfers
+	// do not hold up pages. Further requests wait.
 	maxRequests = 4
-	// exportTimeout bounds an export, which streams and so needs little memory.
+	// exportTimeout bounds a download.
 	exportTimeout = 10 * time.Minute
+	// An import is not a transaction, so a slow upload must not use up the time for producing.
+	uploadTimeout, produceTimeout = 5 * time.Minute, time.Minute
 )
 
 type api struct {
 	sessions *access.Sessions
 	codec    *schemajson.Codec
-	slots    chan struct{}
+	budget   budget // of one page
+
+	pages, imports, downloads slots
 }
+
+// slots limits concurrent requests.
+type slots chan struct{}
+
+// acquire waits for a slot. Unless it fails, the caller must call release.
+func (s slots) acquire(ctx context.Context) error {
+	select {
+	case s <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return rest.Errorf(http.StatusServiceUnavailable, "the console is busy with other requests for records; retry later")
+	}
+}
+
+func (s slots) release() { <-s }
 
 // Routes returns the routes. codec is nil if there is no schema registry.
 func Routes(sessions *access.Sessions, codec *schemajson.Codec) []rest.Route {
-	a := &api{sessions: sessions, codec: codec, slots: make(chan struct{}, maxRequests)}
+	return routes(sessions, codec, budget{bytes: pageBytes, time: pageTime})
+}
+
+func routes(sessions *access.Sessions, codec *schemajson.Codec, page budget) []rest.Route {
+	a := &api{
+		sessions: sessions, codec: codec, budget: page,
+		pages: make(slots, maxRequests), imports: make(slots, maxRequests), downloads: make(slots, maxRequests),
+	}
 	return []rest.Route{
-		a.route("GET /api/topics/{name}/records", readPage),
+		a.route("GET /api/topics/{name}/records", a.readPage),
 		a.route("GET /api/topics/{name}/records/{partition}/{offset}", readRecord),
-		a.route("POST /api/topics/{name}/records", importLines),
+		{Pattern: "POST /api/topics/{name}/records", Permission: login.AnyUser, Serve: http.HandlerFunc(a.serveImport)},
 		a.download("GET /api/topics/{name}/records/{partition}/{offset}/value", downloadValue),
 		a.download("GET /api/topics/{name}/export", downloadExport),
 	}
 }
 
-func (a *api) open(r *http.Request, s *access.Session) (*topic, error) {
+func (a *api) open(r *http.Request) (*topic, error) {
+	s, err := a.sessions.For(r)
+	if err != nil {
+		return nil, err
+	}
 	return openTopic(r.Context(), s, r.PathValue("name"), &decoder{codec: a.codec})
 }
 
 func (a *api) route(pattern string, handle func(*http.Request, *topic) (any, error)) rest.Route {
-	return a.sessions.Route(pattern, func(r *http.Request, s *access.Session) (any, error) {
-		t, err := a.open(r, s)
+	return a.sessions.Route(pattern, func(r *http.Request, _ *access.Session) (any, error) {
+		t, err := a.open(r)
 		if err != nil {
 			return nil, err
 		}
-		select {
-		case a.slots <- struct{}{}:
-			defer func() { <-a.slots }()
-			return handle(r, t)
-		case <-r.Context().Done():
-			return nil, rest.Errorf(http.StatusServiceUnavailable, "the console is busy with other requests for records; retry later")
+		if err := a.pages.acquire(r.Context()); err != nil {
+			return nil, err
 		}
+		defer a.pages.release()
+		return handle(r, t)
 	})
 }
 
-func readPage(r *http.Request, t *topic) (any, error) {
+func (a *api) readPage(r *http.Request, t *topic) (any, error) {
 	q, err := parseQuery(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
-	return t.page(r.Context(), q, budget{bytes: pageBytes, time: pageTime})
+	return t.page(r.Context(), q, a.budget)
 }
 
 // findRecord returns the record that a request's path names.
@@ -95,7 +124,24 @@ func readRecord(r *http.Request, t *topic) (any, error) {
 	return t.show(r.Context(), []hit{h}, ranges, clip{bytes: 64 << 10, headers: 100, headerBytes: 8 << 10})[0], nil
 }
 
-func importLines(r *http.Request, t *topic) (any, error) {
+func (a *api) serveImport(w http.ResponseWriter, r *http.Request) {
+	// These replace the server's timeouts. A writer may have no deadlines.
+	deadlines := http.NewResponseController(w)
+	_ = deadlines.SetReadDeadline(time.Now().Add(uploadTimeout))
+	_ = deadlines.SetWriteDeadline(time.Now().Add(uploadTimeout + produceTimeout + rest.WriteTimeout))
+	result, err := a.importLines(r)
+	if err != nil {
+		rest.Style{}.Fail(w, access.Status(err))
+		return
+	}
+	rest.Write(w, http.StatusOK, result)
+}
+
+func (a *api) importLines(r *http.Request) (*Produced, error) {
+	if err := a.imports.acquire(r.Context()); err != nil {
+		return nil, err
+	}
+	defer a.imports.release()
 	text, err := io.ReadAll(io.LimitReader(r.Body, maxImportBytes+1))
 	if err != nil {
 		return nil, rest.Errorf(http.StatusBadRequest, "read the request body: %v", err)
@@ -103,29 +149,36 @@ func importLines(r *http.Request, t *topic) (any, error) {
 	if len(text) > maxImportBytes {
 		return nil, rest.Errorf(http.StatusRequestEntityTooLarge, "the file is larger than %d MiB; use weir produce", maxImportBytes>>20)
 	}
-	return t.produce(r.Context(), text)
+	ctx, cancel := context.WithTimeout(r.Context(), produceTimeout)
+	defer cancel()
+	t, err := a.open(r.WithContext(ctx))
+	if err != nil {
+		return nil, err
+	}
+	return t.produce(ctx, text)
 }
 
 // download returns a route whose response is a file. An error after the first byte breaks the connection, so that a part of the
 // file does not pass for the whole.
 func (a *api) download(pattern string, write func(*attachment, *http.Request, *topic) error) rest.Route {
 	serve := func(file *attachment, r *http.Request) error {
-		s, err := a.sessions.For(r)
-		if err != nil {
+		if err := a.downloads.acquire(r.Context()); err != nil {
 			return err
 		}
-		t, err := a.open(r, s)
+		defer a.downloads.release()
+		ctx, cancel := context.WithTimeout(r.Context(), exportTimeout)
+		defer cancel()
+		r = r.WithContext(ctx)
+		t, err := a.open(r)
 		if err != nil {
 			return err
 		}
 		return write(file, r, t)
 	}
 	return rest.Route{Pattern: pattern, Permission: login.AnyUser, Serve: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), exportTimeout)
-		defer cancel()
 		rest.LiftTimeout(w)
 		file := &attachment{w: w}
-		switch err := serve(file, r.WithContext(ctx)); {
+		switch err := serve(file, r); {
 		case err == nil:
 			file.start()
 		case file.started:
