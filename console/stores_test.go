@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/console"
@@ -111,8 +112,16 @@ func TestStoresNeedAnACLEvenIfTheAppHasNoLogin(t *testing.T) {
 	c.Allow("ann", "Read", "app-rows-changelog")
 	properties := c.Broker.Properties(testcluster.Admin)
 	serveStore(t, streams.Config{Brokers: []string{properties["bootstrap.servers"]}, ClientProperties: properties}, c.Client)
-	c.Expect(start(t, console.Config{Properties: c.Properties(), AppHosts: []string{"127.0.0.1"}}).URL(),
+	url := start(t, console.Config{Properties: c.Properties(), AppHosts: []string{"127.0.0.1"}}).URL()
+	c.Expect(url,
 		logintest.Call{User: "ann", Request: "GET /api/apps/app/stores/rows?limit=1", Status: 200, Has: "<b>"},
 		logintest.Call{User: "bob", Request: "GET /api/apps/app/stores/rows", Status: 403, Has: "app-rows-changelog"},
 	)
+
+	// The session remembers the instance, which must not outlast the permission to find it.
+	acls := kadm.NewACLs().Allow("User:ann").AllowHosts().ResourcePatternType(kadm.ACLPatternLiteral).Groups("*").Operations(kadm.OpAll)
+	if _, err := kadm.NewClient(c.Client).DeleteACLs(t.Context(), acls); err != nil {
+		t.Fatal(err)
+	}
+	c.Expect(url, logintest.Call{User: "ann", Request: "GET /api/apps/app/stores/rows", Status: 403, Has: "GROUP_AUTHORIZATION_FAILED"})
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/console/internal/proxy"
@@ -84,8 +85,8 @@ func (o *Options) page(r *http.Request, s *access.Session) (any, error) {
 	return p, err
 }
 
-// responders holds the URL of the instance that last responded, by application. It is tried first, which saves a request to
-// Kafka, and works while a rebalance hides the addresses.
+// responders holds the URL of the instance that last responded, by application. It is tried first, which works while a
+// rebalance hides the addresses.
 type responders struct{ sync.Map }
 
 // call decodes the response of one of the application's instances. If none responds, the error has the status 502.
@@ -101,11 +102,19 @@ func (o *Options) call(r *http.Request, s *access.Session, path string, result a
 		}
 		return failed[url]
 	}
+	find := sync.OnceValues(func() ([]storequery.Instance, error) {
+		return storequery.Find(r.Context(), kadm.NewClient(s.Client), app)
+	})
+	if login.From(r.Context()) != nil { // the ACL may have been revoked since the last response
+		if _, err := find(); errors.Is(err, kerr.GroupAuthorizationFailed) {
+			return err
+		}
+	}
 	known, _ := last.LoadAndDelete(app)
 	if url, ok := known.(string); ok && storequery.Responded(try(url)) {
 		return status(failed[url])
 	}
-	instances, err := storequery.Find(r.Context(), kadm.NewClient(s.Client), app)
+	instances, err := find()
 	if err != nil && !errors.Is(err, storequery.ErrRebalancing) {
 		return err
 	}
