@@ -9,11 +9,17 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/weirstream/weir/console"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/ops"
+	"github.com/weirstream/weir/internal/testcluster"
 )
 
 // start runs a console until the test ends. Without properties, its cluster is down.
@@ -62,12 +68,17 @@ func closedAddress(t testing.TB) string {
 // expect sends a request, given as method, path and body with spaces between them, as the console's page would.
 func expect(t testing.TB, s *console.Server, request string, status int, has ...string) (http.Header, string) {
 	t.Helper()
+	return expectAt(t, s.URL(), request, status, has...)
+}
+
+func expectAt(t testing.TB, base, request string, status int, has ...string) (http.Header, string) {
+	t.Helper()
 	parts := append(strings.SplitN(request, " ", 3), "")
-	req, err := http.NewRequestWithContext(t.Context(), parts[0], s.URL()+parts[1], strings.NewReader(parts[2]))
+	req, err := http.NewRequestWithContext(t.Context(), parts[0], base+parts[1], strings.NewReader(parts[2]))
 	if err != nil {
 		t.Fatal(err)
 	}
-	req.Header = http.Header{"Content-Type": {"application/json"}, "Origin": {s.URL()}, "Cookie": {"a=b"}}
+	req.Header = http.Header{"Content-Type": {"application/json"}, "Origin": {"http://" + req.Host}, "Cookie": {"a=b"}}
 	resp, err := http.DefaultTransport.RoundTrip(req)
 	if err != nil {
 		t.Fatal(err)
@@ -197,4 +208,32 @@ func TestReadOnly(t *testing.T) {
 	} {
 		expect(t, s, request, 403, "read-only")
 	}
+}
+
+// A reverse proxy, or a program's own server, strips its prefix and passes the escaped path on.
+func TestOddNamesBehindAPrefix(t *testing.T) {
+	t.Parallel()
+	brokers := testcluster.Start(t)
+	s := start(t, console.Config{
+		Properties: map[string]string{"bootstrap.servers": brokers[0]}, Connect: console.Service{Handler: http.HandlerFunc(echo)},
+	})
+	front := httptest.NewServer(http.StripPrefix("/kafka/ui", s.Handler()))
+	defer front.Close()
+	cl, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	expect(t, s, `POST /api/topics {"name":"t"}`, 201)
+	for _, name := range []string{"a/b", "a b+c", "100%", "%2F", "größe", "a//b", "../x", "a/", "g/reset", "?#", "-g"} {
+		if err := kafka.ResetOffsets(t.Context(), kadm.NewClient(cl), name, kadm.Offsets{"t": {0: {Topic: "t"}}}); err != nil {
+			t.Fatal(err)
+		}
+		base, segment := front.URL+"/kafka/ui", url.PathEscape(name)
+		expectAt(t, base, "GET /api/groups/"+segment, 200, `"name":"`+name+`"`)
+		expectAt(t, base, "POST /api/groups/"+segment+`/reset {"to":"end"}`, 200)
+		expectAt(t, base, "DELETE /api/groups/"+segment, 204)
+		expectAt(t, base, "GET /connect/connectors/"+segment+"/status", 200, "GET /connectors/"+segment+"/status")
+	}
+	expect(t, s, "GET /api/topics/__consumer_offsets/records?limit=1", 200, `"format":"binary"`)
 }

@@ -116,6 +116,7 @@ func TestReadOnlyConsoleCreatesNoTopic(t *testing.T) {
 	t.Parallel()
 	s := start(t, console.Config{Properties: map[string]string{"bootstrap.servers": testcluster.Start(t)[0]}, ReadOnly: true})
 	<-s.Ready()
+	expect(t, s, "GET /api/apps/none", 404) // unlike the flow, it waits until the reports have been read
 	expect(t, s, "GET /api/flow", 200, `{"nodes":[],"edges":[],"omitted":0,"problems":[]}`)
 	expect(t, s, "GET /api/topics?internal=true", 200, `"total":0`)
 }

@@ -17,8 +17,8 @@ import (
 const firstReadTimeout = 3 * time.Second
 
 // readApps returns the apps, or errPending if their reports have not been read within a time.
-func readApps(ctx context.Context, s *access.Session, timeout time.Duration) ([]*appreport.App, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+func (a *API) readApps(ctx context.Context, s *access.Session, timeout time.Duration) ([]*appreport.App, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout+a.slack)
 	defer cancel()
 	apps, err := s.Reports().Apps(ctx)
 	if err != nil && ctx.Err() != nil {
@@ -28,8 +28,8 @@ func readApps(ctx context.Context, s *access.Session, timeout time.Duration) ([]
 }
 
 // appNames returns the groups that are known to be apps.
-func appNames(ctx context.Context, s *access.Session) map[string]bool {
-	apps, _ := readApps(ctx, s, patience/2) // without reports, an app is shown as a group
+func (a *API) appNames(ctx context.Context, s *access.Session) map[string]bool {
+	apps, _ := a.readApps(ctx, s, patience/2) // without reports, an app is shown as a group
 	names := map[string]bool{}
 	for _, app := range apps {
 		names[app.ID] = true
@@ -37,8 +37,8 @@ func appNames(ctx context.Context, s *access.Session) map[string]bool {
 	return names
 }
 
-func listApps(r *http.Request, s *access.Session) (any, error) {
-	apps, err := readApps(r.Context(), s, firstReadTimeout)
+func (a *API) listApps(r *http.Request, s *access.Session) (any, error) {
+	apps, err := a.readApps(r.Context(), s, firstReadTimeout)
 	var missing problems
 	missing.add("apps", err)
 	rows := make([]appreport.App, len(apps))
@@ -64,9 +64,9 @@ func showApp(r *http.Request, s *access.Session) (any, error) {
 	return app, err
 }
 
-func explain(r *http.Request, s *access.Session) (any, error) {
+func (a *API) explain(r *http.Request, s *access.Session) (any, error) {
 	name := r.PathValue("name")
-	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout+a.slack)
 	defer cancel()
 	app, reportsErr := s.Reports().App(ctx, name)
 	facts, err := why.Collect(r.Context(), s.Client, name, app)

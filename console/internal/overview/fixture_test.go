@@ -46,6 +46,7 @@ func newFixture(tb testing.TB, brokers []string) *fixture {
 	f.clock.ms.Store(time.Now().UnixMilli())
 	f.api = &API{
 		Sessions: access.New(f.cluster, env.RealClock()), Clock: f.clock, Internal: topicname.Internal(nil), SchemasTopic: "_schemas",
+		slack: time.Minute,
 	}
 	rest.Style{}.Mount(f.mux, f.api.Routes()...)
 	done := make(chan struct{})

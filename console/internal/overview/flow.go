@@ -40,7 +40,7 @@ func (a *API) flow(r *http.Request, s *access.Session) (any, error) {
 	var err, appsErr, connectErr, delayErr, lettersErr error
 	var wg sync.WaitGroup
 	v := viewsOf(s)
-	wg.Go(func() { from.apps, appsErr = readApps(r.Context(), s, firstReadTimeout) })
+	wg.Go(func() { from.apps, appsErr = a.readApps(r.Context(), s, firstReadTimeout) })
 	wg.Go(func() { from.connectors, connectErr = ask(a, r, s, &v.connectors, a.Connect, readConnectors) })
 	wg.Go(func() { from.delays, delayErr = ask(a, r, s, &v.delays, a.Delay, readDelays) })
 	wg.Go(func() { from.deadLetters, lettersErr = ask(a, r, s, &v.deadLetters, a.DeadLetters, readDeadLetters) })

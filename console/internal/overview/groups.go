@@ -80,7 +80,7 @@ func (a *API) listGroups(r *http.Request, s *access.Session) (any, error) {
 		"trend":            byOptional(func(g *GroupRow) *float64 { return g.Trend }),
 		"catch_up_seconds": byOptional(func(g *GroupRow) *float64 { return g.CatchUpSeconds }),
 	}, snap.problems)
-	apps := appNames(r.Context(), s)
+	apps := a.appNames(r.Context(), s)
 	for i := range list.Items {
 		list.Items[i].App = apps[list.Items[i].Name]
 	}
@@ -103,7 +103,7 @@ func (a *API) showGroup(r *http.Request, s *access.Session) (any, error) {
 		Partitions: []GroupPartition{}, Details: []Member{}, History: append([]Point{}, snap.progress[d.Name].lag.points...),
 	}
 	listed := snap.group(d.Name)
-	g.ProtocolType, g.Rate, g.App = listed.ProtocolType, listed.Rate, appNames(r.Context(), s)[d.Name]
+	g.ProtocolType, g.Rate, g.App = listed.ProtocolType, listed.Rate, a.appNames(r.Context(), s)[d.Name]
 	g.setTrend(listed.Trend)
 	for i := range d.Lag {
 		g.Partitions = append(g.Partitions, groupPartition(&d.Lag[i], now))

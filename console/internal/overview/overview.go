@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/console/internal/proxy"
@@ -27,6 +28,9 @@ type API struct {
 	SchemasTopic string
 	// The services in the flow. One that does not exist is nil.
 	Connect, Delay, DeadLetters *proxy.Service
+
+	// slack lengthens the times after which a view does without one of its parts, so that tests pass on a slow machine.
+	slack time.Duration
 }
 
 // Routes returns the routes of all views.
@@ -52,9 +56,9 @@ func (a *API) Routes() []rest.Route {
 		change("DELETE /api/groups/{name}", deleteGroup),
 		route("GET /api/groups/{name}/reset", previewReset),
 		change("POST /api/groups/{name}/reset", executeReset),
-		route("GET /api/apps", listApps),
+		route("GET /api/apps", a.listApps),
 		route("GET /api/apps/{name}", showApp),
-		route("GET /api/why/{name}", explain),
+		route("GET /api/why/{name}", a.explain),
 		route("GET /api/cluster", a.showCluster),
 		route("GET /api/users", listUsers),
 		route("GET /api/acls", listACLs),

@@ -31,7 +31,7 @@ func ask[T any](
 	}
 	// The load may outlive the request, so it takes a copy of the credential.
 	detached := r.Clone(context.WithoutCancel(login.Fork(r.Context())))
-	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout+a.slack)
 	defer cancel()
 	value, err := c.get(ctx, s.Go, a.Clock, func(session context.Context, _ T) (T, time.Duration, error) {
 		ctx, cancel := context.WithCancel(detached.Context()) //nolint:contextcheck // it has the credential; the session cancels it

@@ -73,7 +73,7 @@ func (a *API) load(ctx context.Context, cl *kgo.Client, ahead *inspect.Lookahead
 		return nil, 0, fmt.Errorf("list the topics: %w", err)
 	}
 	s := &snapshot{logs: logs}
-	groups := s.readGroups(ctx, cl) // before the end offsets, so that no commit is ahead of them
+	groups := s.readGroups(ctx, cl, stepTimeout+a.slack) // before the end offsets, so that no commit is ahead of them
 	s.problems.add("offsets", logs.ReadOffsets(ctx, cl))
 	s.at = a.Clock.Now()
 	items, lags := len(groups), make([][]inspect.PartitionLag, len(groups))
@@ -81,9 +81,9 @@ func (a *API) load(ctx context.Context, cl *kgo.Client, ahead *inspect.Lookahead
 		lags[i] = g.Lag(logs)
 		items += len(lags[i])
 	}
-	ahead.Refine(ctx, cl, logs, lags, lookaheadTime)
+	ahead.Refine(ctx, cl, logs, lags, lookaheadTime+a.slack)
 	readAhead := a.Clock.Now().Sub(s.at)
-	s.readSizes(ctx, cl, previous)
+	s.readSizes(ctx, cl, previous, stepTimeout+a.slack)
 	readers := s.addGroups(groups, lags, previous)
 	s.ends = make(map[string]series, len(logs))
 	for _, name := range slices.Sorted(maps.Keys(logs)) {
@@ -99,8 +99,8 @@ func (a *API) load(ctx context.Context, cl *kgo.Client, ahead *inspect.Lookahead
 }
 
 // readGroups returns the groups that the user may describe, sorted by name.
-func (s *snapshot) readGroups(ctx context.Context, cl *kgo.Client) []*inspect.GroupState {
-	listing, cancel := context.WithTimeout(ctx, stepTimeout)
+func (s *snapshot) readGroups(ctx context.Context, cl *kgo.Client, timeout time.Duration) []*inspect.GroupState {
+	listing, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	listed, err := kadm.NewClient(cl).ListGroups(listing) // after an error, it has those of the other brokers
 	s.problems.add("groups", err)
@@ -108,7 +108,7 @@ func (s *snapshot) readGroups(ctx context.Context, cl *kgo.Client) []*inspect.Gr
 	for _, g := range listed.Sorted() {
 		groups = append(groups, &inspect.GroupState{Name: g.Group, State: g.State, ProtocolType: g.ProtocolType})
 	}
-	reading, cancel := context.WithTimeout(ctx, stepTimeout)
+	reading, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	inspect.ReadGroups(reading, cl, groups)
 	groups = slices.DeleteFunc(groups, func(g *inspect.GroupState) bool { return errors.Is(g.Err, kerr.GroupAuthorizationFailed) })
@@ -121,11 +121,11 @@ func (s *snapshot) readGroups(ctx context.Context, cl *kgo.Client) []*inspect.Gr
 }
 
 // readSizes reads the sizes of the leaders' replicas. They stay unknown if the user may not describe the cluster.
-func (s *snapshot) readSizes(ctx context.Context, cl *kgo.Client, previous *snapshot) {
+func (s *snapshot) readSizes(ctx context.Context, cl *kgo.Client, previous *snapshot, timeout time.Duration) {
 	if s.sizes, s.sizesExpire = previous.sizes, previous.sizesExpire; s.at.Before(s.sizesExpire) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	dirs, err := kadm.NewClient(cl).DescribeAllLogDirs(ctx, nil)
 	s.sizes, s.sizesExpire = map[string]int64{}, s.at.Add(sizesLifetime)
