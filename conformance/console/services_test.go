@@ -116,6 +116,11 @@ func (p *servicePage) editConnector() {
 	p.view("connector-doctor")
 
 	p.ClickText(".tabs a", "Configuration")
+	p.ClickText("button", "Edit as JSON")
+	p.Await(`document.querySelector("dialog textarea")`)
+	p.Fill("dialog textarea", browser.Eval[string](p.Browser, `document.querySelector("dialog textarea").value.replace("{", '{"blank": "",')`))
+	p.ClickText("dialog button", "Use in the form")
+	p.Await(`!document.querySelector("dialog")`)
 	p.Fill(`[name="api.password"]`, "a typo")
 	p.Fill(`[name="api.password"]`, "")
 	p.Fill(`[name="errors.log.enable"]`, "")
@@ -127,8 +132,9 @@ func (p *servicePage) editConnector() {
 	}; true`)
 	p.ClickText("button", "Save")
 	p.AwaitText("h1 + .badge", "running")
-	want, _ := json.Marshal(map[string]any{"errors.log.enable": nil, "file": filepath.Join(dir, "out")})
-	if got := browser.Eval[string](p.Browser, "window.patch"); got != string(want) {
+	want, _ := json.Marshal(map[string]any{"blank": "", "errors.log.enable": nil, "file": filepath.Join(dir, "out")})
+	const sorted = "JSON.stringify(Object.fromEntries(Object.entries(JSON.parse(window.patch)).sort()))"
+	if got := browser.Eval[string](p.Browser, sorted); got != string(want) {
 		p.t.Errorf("the page sent %s, want %s", got, want)
 	}
 }

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import test from "node:test";
+import { send, url } from "./assets/kit/api.js";
 import { bytes, compact, count, duration, prettyJSON, rate, time, weir } from "./assets/kit/format.js";
 import { edgeID, nodeHeight, place } from "./assets/kit/layout.js";
 
@@ -9,6 +10,12 @@ test("a shell reads a command's words as they were given", () => {
   const words = ["a b", "", "it's", "$(id)", "`id`", "*", "~", "a\nb", "#", "é;", "-5m", "k=v", "\\", '"'];
   const printed = execFileSync("sh", ["-c", `weir() { printf '%s\\0' "$@"; }; ${weir(words, false, null, 0)}`], { encoding: "utf8" });
   assert.deepEqual(printed.split("\0"), [...words, "0", ""]);
+});
+
+test("a name that a browser would resolve is not sent", async () => {
+  for (const path of [url`connect/connectors/${"."}/offsets`, url`api/groups/${".."}`, url`connect/connectors/${"."}?cleanup=true`]) {
+    await assert.rejects(send(path, { method: "DELETE" }), /cannot address/);
+  }
 });
 
 test("formats", () => {

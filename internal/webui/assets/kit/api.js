@@ -71,6 +71,10 @@ export class RequestError extends Error {
  * @param {RequestOptions} [options]
  */
 export async function send(path, { body, method = body === undefined ? "GET" : "POST", signal } = {}) {
+  // A browser resolves these segments, even escaped: DELETE connectors/./offsets would delete the connector "offsets".
+  if (/\/\.\.?(\/|$)/.test(path.split("?")[0])) {
+    throw new RequestError("A browser cannot address the names “.” and “..”. Use the weir command.", 0);
+  }
   const response = await fetch(absolute(path), {
     method,
     signal,
@@ -111,6 +115,9 @@ export const refresh = () => dispatchEvent(new Event("weir-refresh"));
 
 const retryAfterError = 10_000;
 
+/** After this time a poll says that its service hangs. The console's own routes fail earlier. */
+const patience = 20_000;
+
 /**
  * Loads a URL, and again after each interval while the tab is visible. The last data stays after an error, and while only the
  * URL's parameters change.
@@ -137,12 +144,16 @@ export function usePoll(path, { every = 2000, load = request } = {}) {
       controller.abort();
       controller = new AbortController();
       const { signal } = controller;
+      const show = (/** @type {{data?: T, error?: Error}} */ result) =>
+        setState((last) => ({ data: last.path === path ? last.data : undefined, path, ...result }));
+      timer = setTimeout(show, patience, { error: new RequestError("There is no response yet. The service may be busy or hung.", 0) });
       const result = await loader.current(path, { signal }).then(
         (data) => ({ data, error: undefined }),
         (error) => ({ error }),
       );
       if (signal.aborted) return;
-      setState((last) => ({ data: last.path === path ? last.data : undefined, path, ...result }));
+      clearTimeout(timer);
+      show(result);
       if (every) timer = setTimeout(run, result.error ? Math.max(every, retryAfterError) : every);
     };
     const resume = () => due && run();

@@ -80,7 +80,8 @@ function ResetDialog({ group, onClose }) {
   const [target, setTarget] = useState(targets[0]);
   const [typed, setTyped] = useState(target.initial);
   const [topic, setTopic] = useState("");
-  const to = typed.trim();
+  // Without the @, a Unix time would be taken for an offset, and skip all records.
+  const to = target.value === "time" ? typed.trim().replace(/^\d{10,}$/, "@$&") : typed.trim();
   const settled = useDebounced(to);
   const path = url`api/groups/${group.name}/reset`;
   /** @type {import("../kit/api.js").Poll<{items: Move[], members: number}>} */

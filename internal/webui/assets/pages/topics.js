@@ -1,7 +1,7 @@
 // The list of topics, and the page of one topic.
 import {
   Action, ActionDialog, Badge, Empty, Field, List, Loaded, Page, Sparkline, Tabs,
-  bytes, count, href, html, loadStyle, navigate, plural, rate, request, setQuery, url, usePoll, useState, weirKafka,
+  bytes, count, href, html, loadStyle, navigate, plural, rate, request, setQuery, url, usePoll, useState, weirKafka, weirKafkaOn,
 } from "../kit/index.js";
 import { Follow } from "./topics/follow.js";
 import { Produce, parsePairs } from "./topics/forms.js";
@@ -15,7 +15,7 @@ await loadStyle(import.meta.resolve("./topics/topics.css"));
  *   rate: number | null, groups: number, under_replicated: number, offline: number}} TopicRow
  * @typedef {{partition: number, leader: number, replicas: number[], isr: number[], start_offset: number, end_offset: number}} Partition
  * @typedef {{name: string, state: string, lag: number | null}} Reader
- * @typedef {TopicRow & {partition_details: Partition[], readers: Reader[], history: {value: number}[]}} Topic
+ * @typedef {TopicRow & {id: string, partition_details: Partition[], readers: Reader[], history: {value: number}[]}} Topic
  */
 
 /** @param {TopicRow} t */
@@ -48,8 +48,8 @@ function CreateTopic({ onClose }) {
   const [text, setText] = useState("");
   const { pairs, error } = parsePairs(text);
   const configs = pairs.map(([key, value]) => [key.trim(), value.trim()]);
-  const command = weirKafka(
-    "topic", "create", name || "NAME", partitions ? ["-p", partitions] : [], replicas ? ["-r", replicas] : [],
+  const command = weirKafkaOn(
+    ["topic", "create"], name || "NAME", partitions ? ["-p", partitions] : [], replicas ? ["-r", replicas] : [],
     configs.flatMap((pair) => ["-c", pair.join("=")]),
   );
   const run = async () => {
@@ -97,7 +97,7 @@ function DeleteTopic({ topic, onClose }) {
   };
   return html`
     <${ActionDialog} title="Delete ${topic.name}" submit="Delete" danger run=${run} disabled=${typed !== topic.name} onClose=${onClose}
-      command=${weirKafka("topic", "delete", topic.name)}>
+      command=${weirKafkaOn(["topic", "delete"], topic.name)}>
       <p>All its records are lost, and this cannot be undone.
         ${topic.readers.length > 0 && ` It is read by ${plural(topic.readers.length, "group")}.`}</p>
       <${Field} label="Type the topic's name to confirm" value=${typed} onChange=${setTyped} />
@@ -128,9 +128,10 @@ function TopicPage({ name, query }) {
     { id: "groups", label: "Groups", view: () => html`<${Readers} topic=${topic} />` },
     { id: "configs", label: "Configs", view: () => html`<${Configs} topic=${topic} query=${query} />` },
   ];
+  // A topic that was created again has another id. The tabs must then drop the records and cursors of the old one.
   return html`
     <${Page} title=${name} parent=${parent} badges=${badges(topic)} summary=${summary} actions=${actions}>
-      <${Loaded} poll=${poll}><${Tabs} tabs=${tabs} /><//>
+      <${Loaded} poll=${poll}><${Tabs} key=${topic.id} tabs=${tabs} /><//>
     <//>`;
 }
 

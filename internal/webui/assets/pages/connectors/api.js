@@ -77,6 +77,8 @@ export async function update(name, before, after) {
     await request(connectorURL(name, "/config"), { method: "PATCH", body: changesOf(before, after) });
   } catch (error) {
     if (!(error instanceof RequestError) || error.status !== 405) throw error;
-    await request(connectorURL(name, "/config"), { method: "PUT", body: after }); // Kafka Connect before 3.8, which masks nothing
+    // Kafka Connect before 3.8, which masks nothing.
+    const merged = Object.entries({ ...(await request(connectorURL(name, "/config"))), ...changesOf(before, after) });
+    await request(connectorURL(name, "/config"), { method: "PUT", body: Object.fromEntries(merged.filter(([, value]) => value !== null)) });
   }
 }

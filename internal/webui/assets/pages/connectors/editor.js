@@ -174,6 +174,7 @@ function SaveBar({ validation: { busy, asked, error, findings }, changes, isNew,
 export function Editor({ name, config: initial }) {
   const [stored] = useState(initial);
   const [values, setValues] = useState(initial);
+  const [blanks, setBlanks] = useState(initial); // a key that is empty here is meant to be, unlike an emptied field
   const [view, setView] = useState({ q: "", all: false, json: false });
   const form = useRef(/** @type {HTMLFormElement | null} */ (null));
   const declared = usePoll(pluginURL(values["connector.class"], "/config"), { every: 0 });
@@ -184,7 +185,7 @@ export function Editor({ name, config: initial }) {
   }, [report]);
 
   const entries = Object.entries(name ? { ...values, name } : values);
-  const config = Object.fromEntries(entries.filter(([key, value]) => value !== "" || stored[key] === ""));
+  const config = Object.fromEntries(entries.filter(([key, value]) => value !== "" || blanks[key] === ""));
   const fixed = name ? ["connector.class", "name"] : ["connector.class"];
   const definitions = definitionsOf(declared.data ?? [], report, values).filter((d) => !fixed.includes(d.name));
   const errors = errorsOf(findings);
@@ -197,6 +198,10 @@ export function Editor({ name, config: initial }) {
   const onSubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
     check(config, site.read_only ? undefined : save);
+  };
+  const apply = (/** @type {Config} */ pasted) => {
+    setValues(pasted);
+    setBlanks(pasted);
   };
   const set = (/** @type {keyof typeof view} */ what) => (/** @type {unknown} */ to) => setView((last) => ({ ...last, [what]: to }));
   const tools = html`
@@ -219,5 +224,5 @@ export function Editor({ name, config: initial }) {
           onCheck=${() => check(config)} />
       </form>
     <//>
-    ${view.json && html`<${JSONDialog} config=${config} onApply=${setValues} onClose=${() => set("json")(false)} />`}`;
+    ${view.json && html`<${JSONDialog} config=${config} onApply=${apply} onClose=${() => set("json")(false)} />`}`;
 }

@@ -1,7 +1,7 @@
 // The dialogs that produce, import and export records.
 import {
   Action, ActionDialog, Command, Dialog, Field, Notice,
-  absolute, bytes, href, html, plural, prettyJSON, request, search, serviceURL, shellQuote, site, url, usePoll, useState, weirKafka,
+  absolute, bytes, href, html, plural, prettyJSON, request, search, serviceURL, shellQuote, site, url, usePoll, useState, weirKafkaOn,
 } from "../../kit/index.js";
 
 /** @typedef {import("../topics.js").Topic} Topic */
@@ -85,7 +85,7 @@ function ProduceDialog({ topic, draft: initial, onClose }) {
   const line = `{${[draft.partition && `"partition":${draft.partition}`, key.text, value.text, list].filter(Boolean).join(",")}}`;
   const invalid = Boolean(key.error || value.error || headers.error);
   const flags = keySchema || valueSchema ? registryFlag() : [];
-  const command = `printf '%s\\n' ${shellQuote(line)} | ${weirKafka("produce", topic.name, "--input", "json", flags)}`;
+  const command = `printf '%s\\n' ${shellQuote(line)} | ${weirKafkaOn(["produce"], topic.name, "--input", "json", flags)}`;
   const run = async () => {
     setSent(undefined);
     setSent(await produce(topic, new Blob([line])));
@@ -149,7 +149,7 @@ function ImportDialog({ topic, onClose }) {
   };
   return html`
     <${ActionDialog} title="Import into ${topic.name}" submit="Import" run=${run} onClose=${onClose} disabled=${!file || tooLarge}
-      command="${weirKafka("produce", topic.name, "--input", "json", registryFlag())} < ${shellQuote(file?.name ?? "FILE")}">
+      command="${weirKafkaOn(["produce"], topic.name, "--input", "json", registryFlag())} < ${shellQuote(file?.name ?? "FILE")}">
       <p>Each line is a record, as an export writes it. Keys, values, headers, timestamps and partitions are kept.</p>
       <label class="field">
         File of JSON lines
@@ -189,7 +189,7 @@ export function Export({ topic, params, page }) {
       <${Field} label="Records" options=${scopes} value=${page ? scope : "all"} onChange=${setScope}
         help="Only records that read_committed consumers receive." />
       <${Field} label="Format" options=${formats} value=${format} onChange=${setFormat} help=${help} />
-      ${flags && html`<${Command} text="${weirKafka("consume", topic.name, flags, "--exit", "-o", "json")} > ${file}" />`}
+      ${flags && html`<${Command} text="${weirKafkaOn(["consume"], topic.name, flags, "--exit", "-o", "json")} > ${file}" />`}
       <div class="row end">
         <button type="button" onClick=${close}>Cancel</button>
         <a class="button primary" download

@@ -1,7 +1,7 @@
 // Records in a table, and one record in a dialog.
 import {
   Badge, Code, Command, Dialog, Facts, Loaded, Notice, Table,
-  absolute, ago, bytes, classes, count, href, html, plural, prettyJSON, setQuery, time, url, usePoll, weirKafka,
+  absolute, ago, bytes, classes, count, href, html, plural, prettyJSON, setQuery, time, url, usePoll, weirKafkaOn,
 } from "../../kit/index.js";
 import { Produce, draftOf, registryFlag } from "./forms.js";
 
@@ -149,8 +149,8 @@ function RecordDetails({ topic, record: r }) {
           html`<a href=${href(path, { in: "headers", q: `${name}=${value.text}` })}>Search</a>`,
     },
   ];
-  const command = weirKafka(
-    "consume", topic.name, "-p", r.partition, "--from", r.offset, "-n", 1, "-o", "json",
+  const command = weirKafkaOn(
+    ["consume"], topic.name, "-p", r.partition, "--from", r.offset, "-n", 1, "-o", "json",
     r.state ? ["--isolation-level", "read_uncommitted"] : [], registryFlag(),
   );
   const download = absolute(url`api/topics/${topic.name}/records/${r.partition}/${r.offset}/value`);

@@ -1,7 +1,7 @@
 // The tab that browses, searches and tails the records of a topic.
 import {
   Command, Empty, Failure, Field, Loading, Notice, Panel, Search,
-  classes, count, href, html, plural, setQuery, shellQuote, time, weirKafka,
+  classes, count, href, html, plural, setQuery, shellQuote, time, weirKafkaOn,
 } from "../../kit/index.js";
 import { Export, Import, consumeFlags } from "./forms.js";
 import { filterError, filterParams, useRecords } from "./read.js";
@@ -133,7 +133,7 @@ function Nothing({ topic, query, page }) {
   }
   return html`
     <${Empty} title=${query.partition ? "This partition has no records" : "This topic has no records"}
-      command="echo ${shellQuote("key:hello")} | ${weirKafka("produce", topic.name, "--key", ":")}">Produce one, or import a file.<//>`;
+      command="echo ${shellQuote("key:hello")} | ${weirKafkaOn(["produce"], topic.name, "--key", ":")}">Produce one, or import a file.<//>`;
 }
 
 /** @param {{query: Query, reading: Reading, page: RecordPage}} props */
@@ -188,7 +188,7 @@ export function Records({ topic, query }) {
       html`<${Paging} query=${query} reading=${reading} page=${page} />`}`;
   const flags = consumeFlags(selection);
   const range = live ? ["--from", "end"] : [...(from ? ["-n", pageSize] : ["--last", pageSize]), "--exit"];
-  const command = flags && !before && !after && weirKafka("consume", topic.name, range, "-o", "json", flags);
+  const command = flags && !before && !after && weirKafkaOn(["consume"], topic.name, range, "-o", "json", flags);
   return html`
     <${Panel} flush actions=${tools}>
       ${mistake && html`<${Notice} tone="warn">${mistake}<//>`}
