@@ -65,6 +65,7 @@ type Embedding struct {
 	Listen     string            // address of the HTTP API; empty for none
 	Hosts      []string          // the values of --host
 	AppHosts   []string          // the values of --app-host
+	ReadOnly   bool              // the value of --console-read-only
 	Dir        string            // directory for local files; empty for the service's default
 	Log        *slog.Logger
 	Services   Services // those that were created earlier

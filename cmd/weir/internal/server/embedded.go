@@ -63,7 +63,7 @@ func (f *serverFlags) addresses() addresses {
 		connect:  when(f.connect, connect.Address),
 		dlq:      when(f.dlq, dlq.Address),
 		delay:    when(f.delay, delay.Address),
-		console:  cmp.Or(f.consoleListen, when(f.console, console.Address)),
+		console:  cmp.Or(f.consoleListen, when(f.console || f.consoleReadOnly, console.Address)),
 	}
 }
 

@@ -28,7 +28,7 @@ type serverFlags struct {
 	dlq                                 bool
 	delay                               bool
 	registry                            bool
-	console                             bool
+	console, consoleReadOnly            bool
 	registryListen, consoleListen       string
 	changed                             func(flag string) bool
 }
@@ -64,6 +64,7 @@ func Command(c *cli.CLI) *cobra.Command {
 	cmd.Flags().StringVar(&f.registryListen, "registry-listen", "", "run the schema registry at this host:port instead")
 	cmd.Flags().BoolVar(&f.console, "console", false, "also serve the web console, at "+console.Address)
 	cmd.Flags().StringVar(&f.consoleListen, "console-listen", "", "serve the web console at this host:port instead")
+	cmd.Flags().BoolVar(&f.consoleReadOnly, "console-read-only", false, "serve the web console, and let it reject all changes")
 	console.AppHostsFlag(cmd, &f.appHosts)
 	cmd.Flags().StringSliceVar(&f.hosts, "host", nil,
 		"additional host name, for the certificate of --secure and the APIs of --connect, --dlq, --delay, --registry and --console")
@@ -119,7 +120,9 @@ func serve(ctx context.Context, c *cli.CLI, f *serverFlags) error {
 	return runWithServices(ctx, node, func(ctx context.Context, group *errgroup.Group) error {
 		properties, err := f.serviceProperties(node, cfg.Properties, logger)
 		if err == nil {
-			_, err = f.addresses().start(ctx, c, group, cli.Embedding{Properties: properties, Hosts: f.hosts, AppHosts: f.appHosts, Log: logger})
+			_, err = f.addresses().start(ctx, c, group, cli.Embedding{
+				Properties: properties, Hosts: f.hosts, AppHosts: f.appHosts, ReadOnly: f.consoleReadOnly, Log: logger,
+			})
 		}
 		return err
 	})
