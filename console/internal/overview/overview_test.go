@@ -15,6 +15,16 @@ import (
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
+func TestTopicWithRecordsIsNotShownAsEmpty(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, testcluster.Start(t))
+	f.call(`POST /api/topics {"name":"orders"}`, 201)
+	f.call("GET /api/topics", 200, `"bytes":0`)
+	f.produce("orders", 50)
+	f.later(sizesLifetime / 2)
+	f.call("GET /api/topics", 200, `"records":50`, `"bytes":null`)
+}
+
 func TestTopics(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, testcluster.Start(t))

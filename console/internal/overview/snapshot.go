@@ -90,7 +90,8 @@ func (a *API) load(ctx context.Context, cl *kgo.Client, ahead *inspect.Lookahead
 		row := a.topicRow(name, logs[name])
 		s.ends[name] = endsOf(logs[name], previous.ends[name], s.at)
 		row.Rate, row.Groups = s.ends[name].slope(topicWindow), readers[name]
-		if size, ok := s.sizes[name]; ok {
+		// Sizes are older than offsets. A topic that was empty then and has records now has an unknown size.
+		if size, ok := s.sizes[name]; ok && (size > 0 || row.Records == 0) {
 			row.Bytes = &size
 		}
 		s.topics, items = append(s.topics, row), items+row.Partitions

@@ -44,7 +44,7 @@ func (x *Index) Group(f *Filter, buckets int) Kinds {
 		return all
 	}
 	all.From = found[len(found)-1].Time
-	all.Span = (found[0].Time-all.From)/int64(buckets) + 1
+	all.Span = max((found[0].Time-all.From)/int64(buckets)+1, 1000) // the axis is labelled in seconds
 	at := map[string]int{}
 	for _, e := range found { // newest first
 		i, ok := at[e.Letter.Fingerprint]

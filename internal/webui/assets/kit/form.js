@@ -108,10 +108,10 @@ export function weirKafkaOn(command, name, ...flags) {
 
 /**
  * Shows the command that does the same as the page.
- * @param {{text: string}} props
+ * @param {{text: string, label?: string}} props
  */
-export const Command = ({ text }) => html`
-  <div class="command"><p class="small muted">On the command line</p><${Code} text=${text} copy /></div>`;
+export const Command = ({ text, label = "On the command line" }) => html`
+  <div class="command"><p class="small muted">${label}</p><${Code} text=${text} copy /></div>`;
 
 /**
  * @typedef {{title: string, command?: string, run: () => Promise<unknown>, submit?: string, danger?: boolean, disabled?: boolean,

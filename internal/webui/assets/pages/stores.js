@@ -1,8 +1,9 @@
 // The state stores of streams apps: look up a key, page through a range, and chart the windows of a key.
 import {
-  Badge, Code, Command, Empty, Field, List, Notice, Page, Panel, Table, compact, href, html, loadStyle, navigate, prettyJSON, search,
+  Badge, Code, Command, Empty, Field, Notice, Page, Panel, Table, compact, href, html, loadStyle, navigate, prettyJSON, search,
   setQuery, shellQuote, time, url, usePoll, useState, weirKafka,
 } from "../kit/index.js";
+import { Apps } from "./why.js";
 
 await loadStyle(import.meta.resolve("./stores.css"));
 
@@ -23,16 +24,14 @@ const useStores = (/** @type {string} */ app) => usePoll(url`api/apps/${app}/sto
 const Unavailable = ({ reason }) => html`
   <${Empty} title="The stores cannot be queried">${reason[0].toUpperCase()}${reason.slice(1)}.<//>`;
 
-function Apps() {
-  /** @type {import("../kit/table.js").Column<{id: string}>[]} */
-  const columns = [{ label: "App", sort: "id", cell: (app) => html`<a href=${href(["stores", app.id])}>${app.id}</a>` }];
+function AllApps() {
   const empty = html`
     <${Empty} title="No streams apps">
       Start one with <code>Config.QueryListen</code>, and allow its address with the console's <code>--app-host</code>.
     <//>`;
   return html`
     <${Page} title="Stores" summary="Choose an app to read the state of its tables and aggregations.">
-      <${List} url="api/apps" label="apps" columns=${columns} rowKey=${(/** @type {{id: string}} */ app) => app.id} empty=${empty} />
+      <${Apps} page="stores" empty=${empty} />
     <//>`;
 }
 
@@ -222,6 +221,6 @@ function StorePage({ app, name, query }) {
 
 /** @param {import("../kit/router.js").Route} route */
 export default function StoresPage({ path: [app, name], query }) {
-  if (!app) return html`<${Apps} />`;
+  if (!app) return html`<${AllApps} />`;
   return name ? html`<${StorePage} app=${app} name=${name} query=${query} />` : html`<${AppStores} app=${app} />`;
 }

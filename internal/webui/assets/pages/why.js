@@ -11,9 +11,9 @@ import { groupColumns, noGroups } from "./groups.js";
 
 /**
  * The list of apps, each with a link to its view on a page.
- * @param {{page: string, title?: string}} props
+ * @param {{page: string, title?: string, empty?: unknown}} props
  */
-export function Apps({ page, title }) {
+export function Apps({ page, title, empty }) {
   /** @type {import("../kit/table.js").Column<import("./apps.js").App>[]} */
   const columns = [
     { label: "App", sort: "id", cell: (a) => html`<a href=${href([page, a.id])}>${a.id}</a>` },
@@ -22,7 +22,7 @@ export function Apps({ page, title }) {
     { label: "Writes", sort: "out_rate", numeric: true, cell: (a) => rate(a.out_rate) },
     { label: "Lag", sort: "lag", numeric: true, cell: (a) => count(a.lag) },
   ];
-  const empty = html`
+  empty ??= html`
     <${Empty} title="No app has reported">
       An app that is built with Weir's streams library appears here within a minute. It needs permission to write to
       the topic <code>__streams.reports</code>.

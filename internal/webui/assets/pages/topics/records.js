@@ -188,6 +188,7 @@ export function Records({ topic, query }) {
       html`<${Paging} query=${query} reading=${reading} page=${page} />`}`;
   const flags = consumeFlags(selection);
   const range = live ? ["--from", "end"] : [...(from ? ["-n", pageSize] : ["--last", pageSize]), "--exit"];
+  const label = live || from ? undefined : `On the command line, the last ${pageSize} of each partition`;
   const command = flags && !before && !after && weirKafkaOn(["consume"], topic.name, range, "-o", "json", flags);
   return html`
     <${Panel} flush actions=${tools}>
@@ -195,6 +196,6 @@ export function Records({ topic, query }) {
       ${error && html`<${Failure} error=${error} retry=${reading.more} />`}
       <div class="record-list" aria-busy=${busy}>${page ? body(page) : busy && html`<${Loading} />`}</div>
     <//>
-    ${command && Boolean(page?.records.length) && html`<${Command} text=${command} />`}
+    ${command && Boolean(page?.records.length) && html`<${Command} text=${command} label=${label} />`}
     ${query.record && html`<${RecordDialog} key=${query.record} topic=${topic} id=${query.record} />`}`;
 }
