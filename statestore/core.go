@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // progress records how far a store has advanced: its stream time, the last sequence number if it retains duplicates,
@@ -25,6 +26,7 @@ type store struct {
 	puts     Batch // versioned stores: the versions put since the last flush, for the changelog
 	listener func(key []byte, old, now version) error
 	closed   bool
+	ttl      *timeIndex // nil if the store has no TTL
 
 	observer observer // nil if the changelog does not implement observer
 	checked  bool     // the observer may have logged a change since the last flush
@@ -47,7 +49,7 @@ func Open(db DB, spec Spec, log Changelog) (Store, error) {
 	if spec.Logged && log == nil {
 		return nil, fmt.Errorf("%w: store %q is logged and has no changelog", ErrSpec, spec.Name)
 	}
-	id, err := register(db, spec)
+	id, indexed, err := register(db, spec)
 	if err != nil {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
 	}
@@ -57,40 +59,49 @@ func Open(db DB, spec Spec, log Changelog) (Store, error) {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
 	}
 	s.now, s.flushed = s.applied, s.applied
+	if err := s.openIndex(indexed); err != nil {
+		return nil, fmt.Errorf("open store %s: index for the TTL: %w", spec.Name, err)
+	}
 	return s, nil
 }
 
-// register returns a store's ID, assigning one if the store is new. The store's registry row holds the ID and every
-// setting that affects the row layout.
-func register(db DB, spec Spec) (uint32, error) {
-	from, last := []byte(registryPrefix), uint32(0)
-	want := fmt.Sprintf("%s timestamped=%t segment=%d", spec.Kind, spec.Timestamped, newLayout(spec, 0).interval)
-	if spec.Kind == KindKeyValue {
-		want = fmt.Sprintf("%s timestamped=%t", spec.Kind, spec.Timestamped)
+// describeLayout returns every setting that affects the row layout.
+func (s Spec) describeLayout() string {
+	if s.Kind == KindKeyValue {
+		return fmt.Sprintf("%s timestamped=%t", s.Kind, s.Timestamped)
 	}
+	return fmt.Sprintf("%s timestamped=%t segment=%d", s.Kind, s.Timestamped, newLayout(s, 0).interval)
+}
+
+// register returns a store's ID, assigning one if the store is new. The store's registry row holds the ID, the
+// layout, and whether the store has an index for a TTL.
+func register(db DB, spec Spec) (_ uint32, indexed bool, _ error) {
+	from, last := []byte(registryPrefix), uint32(0)
+	want := spec.describeLayout()
 	for p, err := range db.Range(from, prefixEnd(from), Ascending) {
 		if err != nil {
-			return 0, err
+			return 0, false, err
 		}
 		if len(p.Value) < idLen {
-			return 0, fmt.Errorf("registry row %q: %w", p.Key, ErrCorrupt)
+			return 0, false, fmt.Errorf("registry row %q: %w", p.Key, ErrCorrupt)
 		}
 		id := binary.BigEndian.Uint32(p.Value)
 		last = max(last, id)
 		if string(p.Key[len(from):]) != spec.Name {
 			continue
 		}
-		if has := string(p.Value[idLen:]); has != want {
-			return 0, fmt.Errorf("%w: on disk %q, wanted %q", ErrChanged, has, want)
+		has, indexed := strings.CutSuffix(string(p.Value[idLen:]), indexedSuffix)
+		if has != want {
+			return 0, false, fmt.Errorf("%w: on disk %q, wanted %q", ErrChanged, has, want)
 		}
-		return id, nil
+		return id, indexed, nil
 	}
 	if last >= maxStoreID {
-		return 0, fmt.Errorf("too many stores: %w", ErrCorrupt)
+		return 0, false, fmt.Errorf("too many stores: %w", ErrCorrupt)
 	}
 	var b Batch
 	b.Put(append(from, spec.Name...), append(binary.BigEndian.AppendUint32(nil, last+1), want...))
-	return last + 1, db.Apply(&b, nil)
+	return last + 1, false, db.Apply(&b, nil)
 }
 
 // progressKey returns the key of the row that stores the applied progress.
@@ -129,13 +140,19 @@ func (s *store) Name() string { return s.spec.Name }
 func (s *store) Spec() Spec { return s.spec }
 
 // Dirty implements Store.
-func (s *store) Dirty() bool { return s.pending.first != nil }
+func (s *store) Dirty() bool { return s.pending.first != nil || s.ttl != nil && s.ttl.entries.Dirty() }
 
 // Writes implements Store.
 func (s *store) Writes() uint64 { return s.pending.writes }
 
 // PendingBytes implements Store.
-func (s *store) PendingBytes() int { return s.pending.bytes + s.puts.Size() + s.loaded.bytes() }
+func (s *store) PendingBytes() int {
+	n := s.pending.bytes + s.puts.Size() + s.loaded.bytes()
+	if s.ttl != nil {
+		n += s.ttl.entries.pending.bytes
+	}
+	return n
+}
 
 // Flush implements Store.
 func (s *store) Flush() error {
@@ -166,7 +183,7 @@ func (s *store) Flush() error {
 		}
 	}
 	s.flushed, s.checked = s.now, false
-	return nil
+	return s.ttl.flush()
 }
 
 func (s *store) logChange(row []byte, v version) error {
@@ -202,6 +219,11 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 		return s.fail(err)
 	}
 	s.keyBuf = row
+	if s.ttl != nil {
+		if err := s.ttl.restoring(row, value != nil, timestamp); err != nil {
+			return err
+		}
+	}
 	if s.spec.Kind != KindKeyValue {
 		if s.expired(at.end) {
 			return nil
@@ -267,6 +289,9 @@ func (s *store) Pending(b *Batch) {
 			b.Delete(key)
 		}
 	})
+	if s.ttl != nil {
+		s.ttl.entries.Pending(b)
+	}
 	if s.flushed != s.applied {
 		b.Put(s.progressKey(), s.flushed.append(nil))
 		s.applied = s.flushed
@@ -301,6 +326,9 @@ func (s *store) Discard() {
 	s.loaded = Batch{}
 	s.pending.reset()
 	s.puts.Reset()
+	if s.ttl != nil {
+		s.ttl.discard()
+	}
 	s.now, s.flushed = s.applied, s.applied
 }
 
@@ -402,6 +430,9 @@ func (s *store) set(key, row []byte, live bool, at int64) error {
 		return err
 	}
 	origin, err := s.announce(key, version{row: row, live: live, time: at})
+	if err == nil && s.ttl != nil {
+		err = s.ttl.track(key, live, at)
+	}
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@
 package statestore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -139,6 +140,7 @@ type Spec struct {
 	Cached           bool  // the store remembers old values between flushes, which a flush listener requires
 	Held             bool  // manual expiry for window and session stores: rows expire only through Expire, not as stream time advances
 	SegmentMs        int64 // window and session stores: the segment interval, which is the unit of expiry and lookup; 0 selects a default
+	TTLMs            int64 // timestamped key-value stores: the streams runtime deletes a row this long after its timestamp; 0 for never
 }
 
 // Changelog receives the changes of logged stores.
@@ -207,7 +209,7 @@ type KeyValue[K, V any] interface {
 	// GetFlushed is like GetAt, but a cached store returns the value as of the last flush, which is the last one that
 	// its flush listener received.
 	GetFlushed(key K) (value V, timestamp int64, ok bool, err error)
-	// Put sets the value of a key, without a timestamp.
+	// Put sets the value of a key, without a timestamp. In a store with a TTL, the row gets the current stream time.
 	Put(key K, value V) error
 	// PutAt sets the value and timestamp of a key.
 	PutAt(key K, value V, timestamp int64) error
@@ -322,7 +324,7 @@ type Codec[T any] interface {
 
 // check returns an error if the specification is invalid.
 func (s Spec) check() error {
-	if what := s.invalidReason(); what != "" {
+	if what := cmp.Or(s.invalidReason(), s.invalidTTLReason()); what != "" {
 		return fmt.Errorf("%w: %s store %q: %s", ErrSpec, s.Kind, s.Name, what)
 	}
 	return nil
@@ -349,6 +351,13 @@ func (s Spec) invalidReason() string {
 	default:
 		return s.invalidSegmentsReason()
 	}
+}
+
+func (s Spec) invalidTTLReason() string {
+	if s.TTLMs < 0 || s.TTLMs > 0 && (s.Kind != KindKeyValue || !s.Timestamped) {
+		return "only timestamped key-value stores support TTLMs, and it must not be negative"
+	}
+	return ""
 }
 
 func (s Spec) invalidSegmentsReason() string {

@@ -50,6 +50,9 @@ func (h *handle[K, V]) encodeValue(value V, at int64) (err error) {
 
 // write sets the row whose DB key is in h.row.
 func (h *handle[K, V]) write(value V, at int64) error {
+	if at < 0 && h.store.ttl != nil {
+		at = h.store.ttl.stamp
+	}
 	if err := h.encodeValue(value, at); err != nil {
 		return err
 	}

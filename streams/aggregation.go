@@ -97,7 +97,7 @@ func (g *Grouped[K, V]) partitioned(st *build.Step, store string) *Stream[K, V] 
 // plainKind keeps a row for each key.
 func plainKind[K, A any]() storeKind[K, K, A, *op.Rows[K, A]] {
 	return storeKind[K, K, A, *op.Rows[K, A]]{
-		allowed: build.Versioned,
+		allowed: build.Versioned | build.TTL,
 		store:   func(st *build.Step, name string) graph.Store { return st.Options.KeyValue(name) },
 		key:     func(key serde.Serde[K]) serde.Serde[K] { return key },
 		rows:    op.OpenTable[K, A],

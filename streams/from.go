@@ -76,7 +76,7 @@ func sourceStream[K, V any](s *build.Step, src *wiring.Source, key serde.Serde[K
 //
 // The table has a store and a changelog only if [Store] is given or another operator looks up its rows. Otherwise it
 // forwards changes without their old values. Options: [Named], [Store], [Versioned], [NoCache], [InMemory],
-// [NoChangelog], [TopicConfig], [TimestampFrom], [WallClockTime], [OnInvalidTime], [ResetTo].
+// [NoChangelog], [TopicConfig], [TTL], [TimestampFrom], [WallClockTime], [OnInvalidTime], [ResetTo].
 func TableFrom[K, V any](b *Builder, topic string, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Table[K, V] {
 	s, in, generated := tableSource(b, topic, key, value, collect(opts), 0, nil)
 	if s.Failed {
@@ -100,7 +100,7 @@ func tableSource[K, V any](
 		sourceName = o.Name + "-source"
 	}
 	allowed := build.Named | build.TimestampFrom | build.ResetTo | extra
-	s = b.inner.Next("KTABLE-SOURCE", o, allowed|build.ForTable&^build.ValueSerde)
+	s = b.inner.Next("KTABLE-SOURCE", o, allowed|build.TTL|build.ForTable&^build.ValueSerde)
 	s.Require(key != nil && value != nil, "a serde is nil")
 	if !o.Has(build.Store) {
 		s.Check(o.CheckAllowed(allowed))

@@ -75,6 +75,15 @@ func Retention(d time.Duration) Option {
 	return option{build.Retention, func(o *build.Options) { o.Retention = d }}
 }
 
+// TTL gives the rows of a store or table a time to live. A row is deleted when the stream time of its task reaches the row's
+// timestamp plus d, before the record that advances the time is processed. Writes renew a row and reads do not. The
+// deletion is written to the changelog, and a table forwards it like any other, so downstream joins and aggregations
+// retract the row. Nothing expires while a task has no input, and timestamps in the future do not expire rows early.
+//
+// It applies to [NewStore], to [TableFrom], [TableFromChanges] and [Stream.ToTable] with [Store], and to aggregations of a
+// stream without windows. It excludes [Versioned]. d must be at least a millisecond.
+func TTL(d time.Duration) Option { return option{build.TTL, func(o *build.Options) { o.TTL = d }} }
+
 // NoCache disables the record cache of a store, so that every update is forwarded immediately. By default, updates are
 // deduplicated by key and forwarded at the next commit.
 func NoCache() Option { return option{build.NoCache, func(*build.Options) {}} }

@@ -66,13 +66,13 @@ func (r SessionStoreRef[K, V]) Open(ctx processor.Stores) (SessionStore[K, V], e
 }
 
 // NewStore declares a key-value store for processors. Each task has its own instance, with the rows of its partition.
-// Processors that share a store run in the same tasks. Options: [NoCache], [InMemory], [NoChangelog], [TopicConfig].
+// Processors that share a store run in the same tasks. Options: [NoCache], [InMemory], [NoChangelog], [TopicConfig], [TTL].
 func NewStore[K, V any](b *Builder, name string, key serde.Serde[K], value serde.Serde[V], opts ...Option) StoreRef[K, V] {
-	return StoreRef[K, V]{newRef(b.inner, name, key, value, opts, 0, func(*build.Step, *graph.Store) {})}
+	return StoreRef[K, V]{newRef(b.inner, name, key, value, opts, build.TTL, func(*build.Step, *graph.Store) {})}
 }
 
 // NewWindowStore declares a window store for processors, with one row per key and window start. A row expires when a row
-// is written whose window starts size (or [Retention]) later. Options: those of [NewStore] and [Retention].
+// is written whose window starts size (or [Retention]) later. Options: [Retention], and those of [NewStore] except [TTL].
 func NewWindowStore[K, V any](b *Builder, name string, size time.Duration, key serde.Serde[K], value serde.Serde[V], opts ...Option) WindowStoreRef[K, V] {
 	return WindowStoreRef[K, V]{newRef(b.inner, name, key, value, opts, build.Retention, func(st *build.Step, s *graph.Store) {
 		st.Check(window.Check(window.Aligned(size, size)))
@@ -81,7 +81,7 @@ func NewWindowStore[K, V any](b *Builder, name string, size time.Duration, key s
 }
 
 // NewSessionStore declares a session store for processors, with one row per key and session. A row expires when a session
-// is written that ends retention later. Options: those of [NewStore].
+// is written that ends retention later. Options: those of [NewStore] except [TTL].
 func NewSessionStore[K, V any](b *Builder, name string, retention time.Duration, key serde.Serde[K], value serde.Serde[V], opts ...Option) SessionStoreRef[K, V] {
 	return SessionStoreRef[K, V]{newRef(b.inner, name, key, value, opts, 0, func(st *build.Step, s *graph.Store) {
 		st.Require(retention > 0, "the retention %v is not positive", retention)
@@ -99,7 +99,7 @@ func newRef[K, V any](b *build.Builder, name string, key serde.Serde[K], value s
 		st.Check(errors.New("the topology is already built"))
 	}
 	desc := o.KeyValue(name)
-	desc.Timestamped = false
+	desc.Timestamped = o.Has(build.TTL)
 	shape(st, &desc)
 	b.RecordUserNames(name)
 	st.AddStore(desc)

@@ -8,7 +8,7 @@ import (
 // ToTable converts the stream to a table: each record replaces the row of its key, a null value deletes the row, and a
 // record with a null key is dropped. A stream whose key was changed is repartitioned first. The table is materialized
 // under the same conditions as in [TableFrom]. Options: [Named], [Store], [Versioned], [NoCache], [InMemory],
-// [NoChangelog], [TopicConfig], [KeySerde], [ValueSerde].
+// [NoChangelog], [TopicConfig], [TTL], [KeySerde], [ValueSerde].
 //
 //	in       --(k,1)--(l,5)--(k,2)--(k,~)-->
 //	ToTable  --k:1----l:5----k:2----k gone-->
@@ -17,7 +17,7 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 		return &Table[K, V]{}
 	}
 	o := collect(opts)
-	st := s.b.Next("KSTREAM-TOTABLE", o, build.Named|build.ForTable|build.KeySerde)
+	st := s.b.Next("KSTREAM-TOTABLE", o, build.Named|build.ForTable|build.KeySerde|build.TTL)
 	name := ""
 	if !o.Has(build.Store) {
 		name = s.b.Generate("KSTREAM-TOTABLE-STATE-STORE")

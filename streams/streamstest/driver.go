@@ -28,6 +28,7 @@ import (
 type Driver struct {
 	app           string
 	now           time.Time
+	hasStart      bool  // StartAt was given
 	partitions    int32 // partition count of output topics
 	topology      *streams.Topology
 	onError       task.ErrorHandler
@@ -62,8 +63,9 @@ type Option func(*Driver)
 // ApplicationID sets the prefix of internal topics. The default is "test".
 func ApplicationID(id string) Option { return func(d *Driver) { d.app = id } }
 
-// StartAt sets the initial wall-clock time. The default is the Unix epoch.
-func StartAt(t time.Time) Option { return func(d *Driver) { d.now = t } }
+// StartAt sets the initial wall-clock time. The default is the Unix epoch. With StartAt, as in an application, a
+// [streams.TTL] does not follow timestamps that are ahead of the wall clock.
+func StartAt(t time.Time) Option { return func(d *Driver) { d.now, d.hasStart = t, true } }
 
 // OutputPartitions sets the partition count that custom partitioners see for output topics. The default is 1. Drain
 // reports the chosen partition, or 0 if there is no custom partitioner.
@@ -137,6 +139,7 @@ func (d *Driver) start(p *subtopology) error {
 		Disk:          p.db,
 		Memory:        p.db,
 		OwnState:      true,
+		AllowFuture:   !d.hasStart,
 		Globals:       d.global,
 		Collector:     collector{d},
 		Now:           func() time.Time { return d.now },

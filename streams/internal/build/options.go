@@ -31,6 +31,7 @@ const (
 	Label
 	PartitionBy
 	ResetTo
+	TTL
 	// ForState is the set of options that every operator with its own store accepts.
 	ForState = Store | ValueSerde | NoCache | InMemory | NoChangelog | TopicConfig
 	// ForTable is the set of options that every table accepts. A table's store may be versioned.
@@ -42,7 +43,7 @@ func (s Setting) String() string {
 	names := [...]string{
 		"Named", "Store", "KeySerde", "ValueSerde", "Retention", "NoCache", "InMemory",
 		"NoChangelog", "TopicConfig", "Partitions", "TimestampFrom", "a store reference", "Versioned",
-		"OtherSerde", "Grace", "Label", "PartitionBy", "ResetTo",
+		"OtherSerde", "Grace", "Label", "PartitionBy", "ResetTo", "TTL",
 	}
 	for i, name := range names {
 		if s&(1<<i) != 0 {
@@ -65,6 +66,7 @@ type Options struct {
 	Partitions  int32
 	History     time.Duration
 	Grace       time.Duration
+	TTL         time.Duration
 	Label       string
 	Timestamps  wiring.Timestamps
 	Reset       graph.Reset
@@ -78,8 +80,13 @@ func (o *Options) Has(s Setting) bool { return o.Set&s != 0 }
 
 // CheckAllowed returns an error if an option outside of allowed was given.
 func (o *Options) CheckAllowed(allowed Setting) error {
-	if extra := o.Set &^ allowed; extra != 0 {
+	switch extra := o.Set &^ allowed; extra {
+	case 0:
+		return nil
+	case TTL:
+		return fmt.Errorf("%w: TTL is for NewStore, for TableFrom and ToTable with Store, and for aggregations of a stream without "+
+			"windows; a table that is computed from other tables loses its rows when theirs expire", ErrOption)
+	default:
 		return fmt.Errorf("%w: %s", ErrOption, extra)
 	}
-	return nil
 }

@@ -14,7 +14,7 @@ func (o *Options) KeyValue(name string) graph.Store {
 	s := graph.Store{
 		Name: name, Kind: graph.KeyValue, Timestamped: true,
 		Logged: !o.Has(NoChangelog), Cached: !o.Has(NoCache), Persistent: !o.Has(InMemory),
-		TopicConfig: o.TopicConfig,
+		TopicConfig: o.TopicConfig, TTLMs: o.TTL.Milliseconds(),
 	}
 	if o.Has(Versioned) {
 		s.Kind, s.Cached, s.RetentionMs = graph.Versioned, false, graph.Forever
@@ -57,6 +57,10 @@ func (s *Step) AddStore(st graph.Store) {
 	}
 	s.Check(graph.CheckName(st.Name))
 	s.Require(st.RetentionMs >= 0, "the history of the store is negative")
+	if s.Options.Has(TTL) {
+		s.Require(st.TTLMs > 0, "the TTL %v is less than a millisecond", s.Options.TTL)
+		s.Require(st.Kind == graph.KeyValue, "TTL excludes Versioned")
+	}
 	if !s.Failed {
 		st.Origin = s.origin(st.Name)
 		s.Check(s.Builder.Graph.AddStore(st))

@@ -108,6 +108,9 @@ func OpenTable[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (*Rows[
 		return t, Fail(s.Operator, processor.Process, err)
 	}
 	t.kv, err = OpenKeyValue(e, s.Store, s.Key, s.Value)
+	if host, ok := e.Host.(expirer); ok && raw.Spec().TTLMs > 0 {
+		t.forwardExpiry(host, s)
+	}
 	if err == nil && raw.Spec().Cached {
 		t.next, t.headerCache = nil, newHeaderCache(e, s, false)
 		err = t.kv.OnFlush(onFlush(e, newResult(e, s), t.headerCache, next, func(key K, _, _ int64) K { return key }))

@@ -12,9 +12,11 @@ import (
 
 // The keys under which statestore keeps a store. Released versions wrote them, so they do not change.
 const (
-	registryPrefix = "\xffs" // + name: the store's ID, then its layout
-	markPrefix     = "\xfft" // + ID: the store's stream time
-	idLen          = 4       // each row's key starts with the store's ID
+	registryPrefix = "\xffs"    // + name: the store's ID, then its layout
+	markPrefix     = "\xfft"    // + ID: the store's stream time
+	indexPrefix    = "\xffe"    // + ID: the index of a store with a TTL
+	indexedSuffix  = " indexed" // ends the layout of a store that has that index
+	idLen          = 4          // each row's key starts with the store's ID
 )
 
 // prefixEnd returns the first key after all keys with the given prefix, which must not be all 0xff.
@@ -95,7 +97,7 @@ func Copy(to statestore.DB, from statestore.Reader, name string, positions map[s
 	if ok {
 		b.Put(append([]byte(markPrefix), id...), mark)
 	}
-	b.Put([]byte(registryPrefix+name), slices.Concat(id, entry[idLen:]))
+	b.Put([]byte(registryPrefix+name), slices.Concat(id, bytes.TrimSuffix(entry[idLen:], []byte(indexedSuffix)))) // Open rebuilds the index
 	return to.Apply(&b, positions)
 }
 
@@ -128,9 +130,11 @@ func unusedID(r statestore.Reader, name string) ([]byte, error) {
 	return binary.BigEndian.AppendUint32(nil, last+1), nil
 }
 
-// clearStore deletes the rows and the time of the store with an id.
+// clearStore deletes the rows, the index and the time of the store with an id.
 func clearStore(b *statestore.Batch, id []byte) {
 	b.DeleteRange(id, prefixEnd(id))
+	index := append([]byte(indexPrefix), id...)
+	b.DeleteRange(index, prefixEnd(index))
 	b.Delete(append([]byte(markPrefix), id...))
 }
 

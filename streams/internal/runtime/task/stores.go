@@ -24,6 +24,8 @@ type storeState struct {
 	relog    *relog // nil unless the store has rows that its changelog lacks
 
 	retention int64 // changelog retention in milliseconds; 0 if no warning is needed
+
+	expiring expiringStore // nil unless the store has a TTL and the task has started
 }
 
 // Changelog is one changelog that a task restores a store from.
@@ -74,7 +76,7 @@ func spec(desc *graph.Store) statestore.Spec {
 	return statestore.Spec{
 		Name: desc.Name, Kind: kind, RetentionMs: desc.RetentionMs, WindowSizeMs: desc.WindowSizeMs,
 		RetainDuplicates: desc.RetainDuplicates, Timestamped: desc.Timestamped,
-		Logged: desc.Logged, Cached: desc.Cached, Held: desc.Held, SegmentMs: desc.SegmentMs,
+		Logged: desc.Logged, Cached: desc.Cached, Held: desc.Held, SegmentMs: desc.SegmentMs, TTLMs: desc.TTLMs,
 	}
 }
 

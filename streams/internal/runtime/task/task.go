@@ -40,6 +40,7 @@ type Options struct {
 
 	ChangelogConfig map[string]string // overrides each store's topic config
 	OwnState        bool              // only this program has written to the stores, so their keys need no check
+	AllowFuture     bool              // timestamps that are ahead of the wall clock expire rows like any others
 
 	// Block waits during an outage, and reports whether the task may go on. If it is nil, the task rewinds instead.
 	Block func(time.Duration) bool
@@ -93,7 +94,8 @@ type Task struct {
 	wall        scheduleHeap
 	scheduleSeq int
 
-	relogging bool // a store may have rows that its changelog lacks
+	relogging bool    // a store may have rows that its changelog lacks
+	ttl       *expiry // nil if no store has a TTL
 
 	ends map[TopicPartition]int64 // from the last [Task.Release]
 }
@@ -136,6 +138,7 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 
 // Start instantiates the operators. They read the restored stores, so it must follow the last Restore.
 func (t *Task) Start() error {
+	t.startExpiry()
 	operators, err := t.program.NewTask(t.id.Subtopology, t)
 	if err == nil {
 		t.operators = operators
@@ -208,6 +211,11 @@ func (t *Task) ProcessNext() (bool, error) {
 			return more, err
 		}
 	}
+	if t.ttl != nil {
+		if more, err := t.expireNext(); more || err != nil {
+			return more, err
+		}
+	}
 	return t.processNext()
 }
 
@@ -227,8 +235,8 @@ func (t *Task) processNext() (bool, error) {
 		t.commitRequested = true
 		return false, nil
 	}
-	if gone, err := t.applySkip(q); gone || err != nil {
-		return gone, err
+	if more, err := t.beforeRecord(q); more || err != nil {
+		return more, err
 	}
 	t.time = max(t.time, m.Timestamp)
 	q.time = max(q.time, m.Timestamp)

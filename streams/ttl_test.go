@@ -1,0 +1,181 @@
+package streams_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/streamstest"
+)
+
+func countKeys(b *builder, in *strs, opts ...streams.Option) *strs {
+	ref := streams.NewStore[string, int64](b, "seen", str, digits{}, opts...)
+	return streams.Process(in, func() streams.Processor[string, string, string, string] { return &keyCounter{ref: ref} }, ref)
+}
+
+func TestTTL(t *testing.T) {
+	type table = *streams.Table[string, string]
+	rows := func(b *builder, o []streams.Option) table {
+		return streams.TableFrom(b, "in", str, str, append(o, store("s"))...)
+	}
+	plain := func(b *builder, o []streams.Option) { show(rows(b, o), str) }
+	for name, test := range map[string]struct {
+		build       func(b *builder, o []streams.Option)
+		input, want string
+		wallClock   int64
+	}{
+		"writes renew": {
+			build: plain, input: "in a=1@0 b=1@1 a=2@9 c=1@10 c=2@11 c=3@19",
+			want: "a=1@0 b=1@1 a=2@9 c=1@10 b=~@11 c=2@11 a=~@19 c=3@19",
+		},
+		"late update": {build: plain, input: "in a=1@50 a=2@40 b=1@41", want: "a=1@50 a=2@40 a=~@50 b=1@41"},
+		"far future": {
+			build: plain, wallClock: 100, input: "in a=1@0 x=1@9999999 b=1@9 b=2@10",
+			want: "a=1@0 x=1@9999999 b=1@9 a=~@10 b=2@10",
+		},
+		"near future": {build: plain, wallClock: 100, input: "in a=1@90 b=1@95 x=1@500", want: "a=1@90 b=1@95 a=~@100 x=1@500"},
+		"count starts over": {
+			build: func(b *builder, o []streams.Option) {
+				show[int64](streams.GroupByKey(from(b, "in")).Count(o...), digits{})
+			},
+			input: "in a=x@0 a=x@9 a=x@2 a=x@19", want: "a=1@0 a=2@9 a=3@9 a=~@19 a=1@19",
+		},
+		"cogroup": {
+			build: func(b *builder, o []streams.Option) {
+				show[int64](streams.Cogroup(streams.GroupByKey(from(b, "in")), countOne).Aggregate(zero, digits{}, o...), digits{})
+			},
+			input: "in a=x@0 a=x@10", want: "a=1@0 a=~@10 a=1@10",
+		},
+		"downstream aggregate": {
+			build: func(b *builder, o []streams.Option) {
+				byValue := func(k, v string) (string, string) { return v, k }
+				show[int64](streams.GroupTableBy(from(b, "in").ToTable(append(o, store("s"))...), byValue, str, str).Count(), digits{})
+			},
+			input: "in a=x@0 b=x@5 c=y@10", want: "x=1@0 x=2@5 x=1@10 y=1@10",
+		},
+		"foreign key": {
+			build: func(b *builder, o []streams.Option) {
+				foreign := func(_, v string) (string, bool) { return v, true }
+				show(streams.JoinForeign(streams.TableFrom(b, "left", str, str), rows(b, o), foreign, list), str)
+			},
+			input: "in a=1@0\nleft k=a@1\nin b=1@10", want: "k=1a@1 k=~@10",
+		},
+		"lookups do not renew": {
+			build: func(b *builder, o []streams.Option) {
+				streams.JoinTable(from(b, "left"), rows(b, o), list).To("out", str, str)
+			},
+			input: "in a=1@0\nleft a=x@9 a=y@10", want: "a=1x@9",
+		},
+		"processor": {
+			build: func(b *builder, o []streams.Option) { countKeys(b, from(b, "in"), o...).To("out", str, str) },
+			input: "in a=x@20 a=x@29 b=x@0 b=x@38 a=x@39", want: "a=1@20 a=2@29 b=1@0 b=2@38 a=1@39",
+		},
+	} {
+		for variant, option := range map[string]streams.Option{"cached": nil, "uncached": streams.NoCache(), "memory": streams.InMemory()} {
+			t.Run(name+", "+variant, func(t *testing.T) {
+				var opts []streamstest.Option
+				if test.wallClock > 0 {
+					opts = append(opts, streamstest.StartAt(time.UnixMilli(test.wallClock)))
+				}
+				d := start(t, func(b *builder) { test.build(b, []streams.Option{streams.TTL(10 * time.Millisecond), option}) }, opts...)
+				got := strings.Join(strings.Fields(strings.ReplaceAll(pipe(t, d, test.input, new([]string)), "out ", "")), " ")
+				if got != test.want {
+					t.Errorf("got  %s\nwant %s", got, test.want)
+				}
+			})
+		}
+	}
+}
+
+// TestTTLDownstreamFailure checks that a failure to forward an expiry concerns the expired row, not the record that is next.
+func TestTTLDownstreamFailure(t *testing.T) {
+	var skipped []string
+	d := start(t, func(b *builder) {
+		streams.TableFrom(b, "in", str, str, store("s"), streams.TTL(10*time.Millisecond), streams.NoCache()).ToStream().
+			Peek(func(_, v string) {
+				if v == "" {
+					panic(errUser)
+				}
+			}).To("out", str, str)
+	}, streamstest.SkipErrors(func(e *processor.Error) { skipped = append(skipped, e.Error()) }))
+	got := pipe(t, d, "in a=1@0 b=1@10 b=2@11", &skipped)
+	if strings.Count(got, "error: ") != 1 || !strings.Contains(got, `key "a"`) || !strings.HasSuffix(got, "out b=1@10\nout b=2@11\n") {
+		t.Error(got)
+	}
+}
+
+func TestTTLIsRejected(t *testing.T) {
+	hour := streams.TTL(time.Hour)
+	for _, test := range []struct {
+		want  string
+		build func(b *builder)
+	}{
+		{"less than a millisecond", func(b *builder) { countKeys(b, from(b, "in"), streams.TTL(0)) }},
+		{"less than a millisecond", func(b *builder) { streams.GroupByKey(from(b, "in")).Count(streams.TTL(-time.Hour)) }},
+		{"less than a millisecond", func(b *builder) { from(b, "in").ToTable(store("s"), streams.TTL(60)) }},
+		{"excludes Versioned", func(b *builder) { from(b, "in").ToTable(store("s"), hour, streams.Versioned(time.Hour)) }},
+		{"with Store", func(b *builder) { streams.TableFrom(b, "in", str, str, hour) }},
+		{"TTL is for", func(b *builder) { streams.GlobalTableFrom(b, "in", str, str, hour) }},
+		{"TTL is for", func(b *builder) { streams.NewWindowStore(b, "s", time.Hour, str, str, hour) }},
+		{"TTL is for", func(b *builder) {
+			streams.GroupByKey(from(b, "in")).WindowedBy(streams.Tumbling(time.Hour)).Count(hour)
+		}},
+		{"TTL is for", func(b *builder) {
+			streams.GroupTableBy(from(b, "in").ToTable(), func(k, v string) (string, string) { return v, k }, str, str).Count(hour)
+		}},
+	} {
+		b := streams.NewBuilder()
+		test.build(b)
+		if _, err := b.Build(); !strings.Contains(fmt.Sprint(err), test.want) {
+			t.Errorf("%q is missing from: %v", test.want, err)
+		}
+	}
+}
+
+// TestTTLOnBroker adds a TTL to an app with state, restores it, and removes the TTL again.
+func TestTTLOnBroker(t *testing.T) {
+	t.Parallel() // it mostly waits
+	for _, g := range []streams.Guarantee{streams.AtLeastOnce, streams.ExactlyOnceV2} {
+		t.Run(g.String(), func(t *testing.T) {
+			t.Parallel()
+			w, began, sent := wordCountOn(t, embedded(t), g), time.Now().Add(-100*time.Hour), 0
+			run := func(ttl streams.Option, key string, hour time.Duration, want map[string]string) {
+				t.Helper()
+				r := &kgo.Record{Topic: w.prefix + "-lines", Key: []byte("k"), Value: []byte(key), Timestamp: began.Add(hour * time.Hour)}
+				if err := w.cl.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+					t.Fatal(err)
+				}
+				sent++
+				b := streams.NewBuilder()
+				in := streams.Map(from(b, r.Topic), func(_, v string) (string, string) { return v, v })
+				countKeys(b, in, ttl)
+				in.Repartition(streams.Named("one"), streams.Partitions(1)).ToTable(store("rows"), ttl)
+				w.run(w.appOf(b, func(c *streams.Config) { c.StateDir = w.dir }))
+				for _, name := range []string{"seen", "rows"} {
+					got := map[string]string{}
+					w.read(name+"-changelog", func(r *kgo.Record) {
+						got[string(r.Key)] += map[bool]string{false: "+", true: "-"}[r.Value == nil]
+					})
+					if diff := cmp.Diff(want, got); diff != "" {
+						t.Errorf("changelog of %s after %s (-want +got):\n%s", name, key, diff)
+					}
+				}
+			}
+			ttl := streams.TTL(10 * time.Hour)
+			run(nil, "a", 0, map[string]string{"a": "+"})
+			run(ttl, "b", 10, map[string]string{"a": "+-", "b": "+"})
+			w.dir = t.TempDir()
+			run(ttl, "c", 20, map[string]string{"a": "+-", "b": "+-", "c": "+"})
+			run(nil, "d", 40, map[string]string{"a": "+-", "b": "+-", "c": "+", "d": "+"})
+			if w.read("lines", func(*kgo.Record) { sent-- }); sent != 0 {
+				t.Errorf("the app wrote %d records to its input", -sent)
+			}
+		})
+	}
+}
