@@ -194,14 +194,18 @@ func (w *Worker) Close(ctx context.Context, leave bool) error {
 		w.closeProducer(ctx)
 	}
 	w.cl.AllowRebalance()
-	member, _ := w.cl.GroupMetadata()
 	err := w.cl.LeaveGroupContext(ctx)
-	if errors.Is(err, context.DeadlineExceeded) {
+	joining := errors.Is(err, context.DeadlineExceeded)
+	if joining {
 		w.log.Debug("stopped in the middle of a rebalance")
 		err = nil
 	}
-	if leave && w.o.Instance != "" && member != "" {
-		err = errors.Join(err, w.leave(context.WithoutCancel(ctx), member))
+	if leave && w.o.Instance != "" {
+		member, _ := w.cl.GroupMetadata() // empty until the first join completes
+		// Without an ID, the worker may never have reached the group, so a failure to leave it is not an error.
+		if failed := w.leave(context.WithoutCancel(ctx), member, joining); member != "" {
+			err = errors.Join(err, failed)
+		}
 	}
 	w.kill()
 	w.cl.CloseAllowingRebalance()
@@ -211,16 +215,24 @@ func (w *Worker) Close(ctx context.Context, leave bool) error {
 	return nil
 }
 
-// leave removes a static member from its group, which franz-go does not do.
-func (w *Worker) leave(ctx context.Context, member string) error {
+// leave removes a static member from its group, which franz-go does not do. If member is empty, the instance ID identifies it.
+func (w *Worker) leave(ctx context.Context, member string, joining bool) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaveWait)
 	defer cancel()
+	cl := w.cl
+	if joining { // the leave fails the pending join, and a live client would respond by joining again
+		w.kill()
+		if cl, err = w.o.Client(ctx); err != nil {
+			return err
+		}
+		defer cl.Close()
+	}
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group, req.MemberID = w.o.Group, member
 	m := kmsg.NewLeaveGroupRequestMember()
 	m.MemberID, m.InstanceID = member, &w.o.Instance
 	req.Members = append(req.Members, m)
-	resp, err := req.RequestWith(ctx, w.cl)
+	resp, err := req.RequestWith(ctx, cl)
 	if err != nil {
 		return err
 	}
