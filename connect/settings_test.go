@@ -18,6 +18,7 @@ import (
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/appreport"
 	"github.com/weirstream/weir/internal/testcluster"
 )
 
@@ -84,6 +85,18 @@ func TestASinkThatStartsAtTheEndSkipsNothingWhenItIsRetried(t *testing.T) {
 	b.broken.Store(false)
 	u.waitForStatus("s/tasks/0", "RUNNING")
 	if got := b.String(); got != "new" {
+		t.Errorf("the sink got %q", got)
+	}
+}
+
+func TestARegexDoesNotMatchTheReportsOfApps(t *testing.T) {
+	at, b := startBroker(t), &memorySink{}
+	produce(t, at, appreport.Topic, "report")
+	produce(t, at, "__streams.other", "record")
+	u := startWorker(t, at, nil, b.connector())
+	u.want(201, "PUT", "/connectors/s/config", map[string]string{"connector.class": "Memory", "topics.regex": "__streams.*"})
+	u.waitUntil("a record", func() bool { return b.String() != "" })
+	if got := b.String(); got != "record" {
 		t.Errorf("the sink got %q", got)
 	}
 }

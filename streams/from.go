@@ -43,9 +43,9 @@ func FromTopics[K, V any](b *Builder, topics []string, key serde.Serde[K], value
 //	topic a2          -----y------->   (created later)
 //	FromPattern a\d+  --x--y----z-->
 //
-// The brokers' internal topics never match, nor do the app's internal topics and dead-letter topic. A topic can have only
-// one source: if it matches two patterns or another source names it, Build fails, or the app fails when the topic
-// appears. Using the same pattern twice shares its source node. Options: those of [From].
+// The brokers' internal topics and __streams.reports never match, nor do the app's internal topics and dead-letter topic.
+// A topic can have only one source: if it matches two patterns or another source names it, Build fails, or the app fails
+// when the topic appears. Using the same pattern twice shares its source node. Options: those of [From].
 func FromPattern[K, V any](b *Builder, topics *regexp.Regexp, key serde.Serde[K], value serde.Serde[V], opts ...Option) *Stream[K, V] {
 	s := b.inner.Next("KSTREAM-SOURCE", collect(opts), build.Named|build.TimestampFrom|build.ResetTo)
 	s.Require(key != nil && value != nil, "a serde is nil")

@@ -3,11 +3,13 @@ package task
 import (
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/appreport"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -25,8 +27,8 @@ func (s *Sink) join(ctx context.Context) (err error) {
 		kgo.FetchMaxWait(fetchWait), kgo.AdjustFetchOffsetsFn(s.adjustOffsets), kgo.KeepControlRecords(),
 		kgo.OnPartitionsAssigned(s.assigned), kgo.OnOffsetsFetched(s.offsetsFetched),
 	}
-	if s.Regex {
-		opts = append(opts, kgo.ConsumeRegex())
+	if s.Regex { // the client skips only the topics that the brokers mark as internal
+		opts = append(opts, kgo.ConsumeRegex(), kgo.ConsumeExcludeTopics("^"+regexp.QuoteMeta(appreport.Topic)+"$"))
 	}
 	s.joined = make(chan struct{})
 	defer close(s.joined)

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/appreport"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
@@ -144,7 +145,7 @@ func (a *Admin) describe(ctx context.Context, names []string, topics map[string]
 		case err != nil:
 			return classify(fmt.Errorf("topic %s: %w", *d.Topic, err))
 		}
-		t := runtime.Topic{Name: *d.Topic, Partitions: int32(len(d.Partitions)), Internal: d.IsInternal}
+		t := runtime.Topic{Name: *d.Topic, Partitions: int32(len(d.Partitions)), Internal: d.IsInternal || *d.Topic == appreport.Topic}
 		if d.TopicID != ([16]byte{}) {
 			t.ID = hex.EncodeToString(d.TopicID[:])
 		}

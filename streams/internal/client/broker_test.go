@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/appreport"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testcluster"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
@@ -131,5 +133,21 @@ func TestNoTransactionStaysOpenOnBroker(t *testing.T) {
 	}
 	if all, err := adm.DescribeTransactions(t.Context(), "one"); err != nil || all["one"].State == "Ongoing" {
 		t.Errorf("%+v, %v", all, err)
+	}
+}
+
+// Patterns skip internal topics. An app that read the reports would report that, and so never become idle.
+func TestTheTopicOfReportsIsInternal(t *testing.T) {
+	t.Parallel()
+	a, err := NewAdmin(t.Context(), kafka.Cluster{Brokers: testcluster.Start(t)}, "app")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
+	if _, err := kafka.Check(a.adm.CreateTopics(t.Context(), 1, 1, nil, appreport.Topic, "__other")); err != nil {
+		t.Fatal(err)
+	}
+	if all, err := a.AllTopics(t.Context()); err != nil || !all[appreport.Topic].Internal || all["__other"].Internal {
+		t.Errorf("got %+v, %v", all, err)
 	}
 }

@@ -26,7 +26,7 @@ type Topic struct {
 	Name       string
 	ID         string // topic ID; empty if the broker has none
 	Partitions int32
-	Internal   bool              // a broker-internal topic
+	Internal   bool              // a broker-internal topic, or that of the reports of apps; patterns skip it
 	Config     map[string]string // used when creating it
 }
 
