@@ -50,9 +50,10 @@ func Merge(reports []Report, now time.Time) *App {
 	newest := slices.MaxFunc(counted, func(a, b Report) int { return cmp.Compare(a.StartedMs, b.StartedMs) })
 	a := &App{ID: last.App, State: last.State, Topology: newest.Topology}
 	a.addCounts(counted)
+	owners := taskOwners(counted)
 	for i := range counted {
 		if r := &counted[i]; r.Live() {
-			a.addLive(r, newest.TopologyID)
+			a.addLive(r, newest.TopologyID, owners)
 		}
 	}
 	slices.SortStableFunc(a.Tasks, compareTasks)
@@ -106,12 +107,37 @@ func element[K comparable, T any](list *[]T, index map[K]int, key K, initial T) 
 	return &(*list)[i]
 }
 
-func (a *App) addLive(r *Report, topologyID string) {
+// taskKey identifies a task. The IDs of different topologies are unrelated.
+type taskKey struct{ topology, id string }
+
+// taskOwners returns the instance that runs each active task. An instance that was killed, or expelled while it was blocked,
+// still lists the tasks that others have taken over.
+func taskOwners(reports []Report) map[taskKey]*Report {
+	owners := map[taskKey]*Report{}
+	for i := range reports {
+		r := &reports[i]
+		for j := range r.Tasks {
+			key := taskKey{r.TopologyID, r.Tasks[j].ID}
+			if other := owners[key]; !r.Tasks[j].Standby && (other == nil || r.figuresMs() > other.figuresMs()) {
+				owners[key] = r
+			}
+		}
+	}
+	return owners
+}
+
+// figuresMs returns the time at which all figures of the report were current.
+func (r *Report) figuresMs() int64 { return cmp.Or(r.BlockedSinceMs, r.TimeMs) }
+
+func (a *App) addLive(r *Report, topologyID string, owners map[taskKey]*Report) {
 	a.Mixed = a.Mixed || r.TopologyID != topologyID
 	if r.State == Rebalancing {
 		a.State = Rebalancing
 	}
 	for _, t := range r.Tasks {
+		if !t.Standby && owners[taskKey{r.TopologyID, t.ID}] != r {
+			continue
+		}
 		t.Instance = r.Instance
 		a.Tasks = append(a.Tasks, t)
 		for _, in := range t.Inputs {

@@ -80,6 +80,42 @@ func TestIndexSumsTheLiveInstances(t *testing.T) {
 	}
 }
 
+func TestATaskBelongsToTheInstanceThatReportedItLast(t *testing.T) {
+	t.Parallel()
+	x, now := new(index), time.Now()
+	killed, blocked := instance("app", "a", "0_0"), instance("app", "c", "0_0")
+	killed.Operators, blocked.BlockedSinceMs, blocked.TimeMs = nil, 1, 60_000
+	x.add(t, killed, now.Add(-50*time.Second), now)
+	x.add(t, instance("app", "b", "0_0"), now.Add(-time.Second), now)
+	x.add(t, blocked, now, now)
+	if a := x.apps("", now)[0]; len(a.Tasks) != 1 || a.Tasks[0].Instance != "b" || a.Lag != 3 {
+		t.Errorf("%+v", a.Tasks)
+	}
+}
+
+func TestTheStartOfABlockIsOnTheClockOfTheReader(t *testing.T) {
+	t.Parallel()
+	x, now, r := new(index), time.Now(), instance("app", "a", "0_0")
+	r.BlockedSinceMs, r.TimeMs = 1000, 16_000
+	x.add(t, r, now, now)
+	if got := now.UnixMilli() - x.apps("", now)[0].Instances[0].BlockedSinceMs; got != 15_000 {
+		t.Errorf("blocked for %d ms", got)
+	}
+}
+
+func TestSegmentsAreSmall(t *testing.T) {
+	t.Parallel()
+	cl, err := kafka.Cluster{Brokers: testcluster.Start(t)}.Client(t.Context())
+	must(t, err)
+	defer cl.Close()
+	must(t, CreateTopic(t.Context(), cl))
+	topics, err := kadm.NewClient(cl).DescribeTopicConfigs(t.Context(), Topic)
+	must(t, err)
+	if !slices.ContainsFunc(topics[0].Configs, func(c kadm.Config) bool { return c.Key == "segment.bytes" && c.MaybeValue() == "4194304" }) {
+		t.Error("segment.bytes is not 4 MiB")
+	}
+}
+
 func TestIndexExpiresReports(t *testing.T) {
 	t.Parallel()
 	x, start := new(index), time.Now()

@@ -45,7 +45,7 @@ type Report struct {
 	Advertised string `json:"advertised,omitempty"` // where it serves queries; not to be trusted
 	State      string `json:"state"`
 	StartedMs  int64  `json:"started_ms"`
-	TimeMs     int64  `json:"time_ms"` // a reader replaces it with the time of arrival
+	TimeMs     int64  `json:"time_ms"` // a reader replaces it with the time of arrival, and shifts BlockedSinceMs with it
 
 	ExactlyOnce      bool  `json:"exactly_once"`
 	CommitIntervalMs int64 `json:"commit_interval_ms"`

@@ -25,7 +25,8 @@ func CreateTopic(ctx context.Context, cl *kgo.Client) error {
 	_, err := kafka.EnsureTopic(ctx, cl, kafka.Topic{Name: Topic, Partitions: 1, Replicas: -1, Configs: map[string]*string{
 		"cleanup.policy":            new("compact,delete"),
 		"retention.ms":              new(strconv.FormatInt(FailedTTL.Milliseconds(), 10)),
-		"segment.ms":                new("120000"), // a reader starts by reading all of the active segment
+		"segment.ms":                new("120000"),  // a reader starts by reading all of the active segment
+		"segment.bytes":             new("4194304"), // Kafka's cleaner merges segments up to this size, which then expire together
 		"min.cleanable.dirty.ratio": new("0.1"),
 		"message.timestamp.type":    new("LogAppendTime"), // expiry should not depend on the clocks of the apps
 	}})
