@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weirstream/weir/internal/appreport"
+	"github.com/weirstream/weir/internal/dlqheaders"
 )
 
 func instances(f *Facts) (found []Finding) {
@@ -47,6 +49,47 @@ func instances(f *Facts) (found []Finding) {
 	return found
 }
 
+// starting finds the instances that have not joined the group. While the group rebalances, they may just be joining.
+func starting(f *Facts) (found []Finding) {
+	if f.rebalancing() {
+		return nil
+	}
+	severity, busy := Problem, map[string]bool{}
+	for i := range f.App.Tasks {
+		severity, busy[f.App.Tasks[i].Instance] = Warning, true
+	}
+	for i := range f.App.Instances {
+		if r := &f.App.Instances[i]; r.State == appreport.Rebalancing && !busy[r.Instance] && r.BlockedSinceMs == 0 {
+			found = append(found, Finding{
+				Kind: Starting, Severity: severity,
+				Text: fmt.Sprintf("Instance %s has no tasks, and is still starting or joining its group.", instanceName(r)),
+				Advice: "Before it joins, it checks its topology against the saved one, prepares its topics and loads its global tables. " +
+					"If this lasts, see its log.",
+			})
+		}
+	}
+	return found
+}
+
+// settings returns the instance whose configuration is current: the one that started last, of the live ones if there are any.
+func (f *Facts) settings() appreport.Report {
+	candidates := slices.Clone(f.App.Instances)
+	if f.live() {
+		candidates = slices.DeleteFunc(candidates, func(r appreport.Report) bool { return !r.Live() })
+	}
+	return slices.MaxFunc(candidates, func(a, b appreport.Report) int { return cmp.Compare(a.StartedMs, b.StartedMs) })
+}
+
+// nodes returns the nodes of all sub-topologies, or nil if the topology is unknown.
+func (f *Facts) nodes() (nodes []appreport.Node) {
+	if f.App.Topology != nil {
+		for _, s := range f.App.Topology.Subtopologies {
+			nodes = append(nodes, s.Nodes...)
+		}
+	}
+	return nodes
+}
+
 // failure returns a clause that starts with a colon, or "".
 func failure(x *appreport.Failure) (text string) {
 	if x == nil {
@@ -63,6 +106,9 @@ func failure(x *appreport.Failure) (text string) {
 }
 
 func (f *Facts) activeTasks() []appreport.Task {
+	if f.App == nil {
+		return nil
+	}
 	return slices.DeleteFunc(slices.Clone(f.App.Tasks), func(t appreport.Task) bool { return t.Standby })
 }
 
@@ -144,13 +190,14 @@ func windows(f *Facts) (found []Finding) {
 			byOperator[w.Operator] = append(byOperator[w.Operator], taskWindow{w, &active[i]})
 		}
 	}
+	drained, now := f.drainedTasks(), f.Now.UnixMilli()
 	for _, operator := range operators {
 		all := byOperator[operator]
 		slices.SortStableFunc(all, func(a, b taskWindow) int { return cmp.Compare(a.NowMs, b.NowMs) })
-		ahead := all[len(all)-1].NowMs
+		ahead := all[len(all)-1].NowMs // if it is in the future, a timestamp was wrong, and the others need not follow
 		for _, w := range all {
-			if w.drained() && (w.overtakenBy(ahead) || f.App.InRate == 0 && w.overtakenBy(f.Now.UnixMilli())) {
-				found = append(found, w.heldBack(ahead))
+			if drained(w.task) && (w.overtakenBy(min(ahead, now)) || f.App.InRate == 0 && w.overtakenBy(now)) {
+				found = append(found, f.heldBack(w, ahead))
 			}
 		}
 		next := slices.MinFunc(all, func(a, b taskWindow) int { return cmp.Compare(a.ClosesMs-a.NowMs, b.ClosesMs-b.NowMs) })
@@ -165,33 +212,56 @@ const usualSkewMs = 5000
 // overtakenBy reports whether the window would have closed if the task's stream time had kept up with another time.
 func (w taskWindow) overtakenBy(ms int64) bool { return w.ClosesMs <= ms && ms-w.NowMs >= usualSkewMs }
 
-// drained reports whether the task has processed all its input.
-func (w taskWindow) drained() bool {
-	return len(w.task.Inputs) > 0 && !slices.ContainsFunc(w.task.Inputs, func(in appreport.Input) bool { return in.Lag > 0 })
+// drainedTasks returns a function that reports whether a task has processed all the input that the brokers have.
+func (f *Facts) drainedTasks() func(*appreport.Task) bool {
+	read := map[topicPartition]bool{}
+	for _, p := range f.inputs() {
+		read[topicPartition{p.Topic, p.Partition}] = p.Lag == 0
+	}
+	return func(t *appreport.Task) bool {
+		return len(t.Inputs) > 0 && !slices.ContainsFunc(t.Inputs, func(in appreport.Input) bool {
+			return in.Lag > 0 || !read[topicPartition{in.Topic, in.Partition}]
+		})
+	}
 }
 
-func (w taskWindow) heldBack(ahead int64) Finding {
+// internal reports whether a topic is one that users must not produce to.
+func (f *Facts) internal(topic string) bool {
+	if f.App.Topology == nil {
+		return strings.HasPrefix(topic, f.Name+"-") // it may be
+	}
+	return topic == dlqheaders.RetryTopic(f.Name) || slices.ContainsFunc(f.App.Topology.Subtopologies, func(s appreport.Subtopology) bool {
+		return slices.ContainsFunc(s.Nodes, func(n appreport.Node) bool { return n.Internal && n.SinkTopic == topic })
+	})
+}
+
+func (f *Facts) heldBack(w taskWindow, ahead int64) Finding {
 	var inputs []string
 	for _, in := range w.task.Inputs {
 		inputs = append(inputs, inputName(in))
 	}
 	text := fmt.Sprintf("%s holds stream time back: it has no new records for %s, so task %s stays at %s",
 		list(inputs), w.Operator, w.task.ID, moment(w.NowMs))
-	if ahead > w.NowMs {
+	if ahead > f.Now.UnixMilli() {
+		text += fmt.Sprintf(", %s behind the current time", f.since(w.NowMs))
+	} else if ahead > w.NowMs {
 		text += fmt.Sprintf(", %s behind the task that is furthest ahead", span(ahead-w.NowMs))
 	}
-	first := w.task.Inputs[0]
+	subject, target := w.task.Inputs[0], "the app's input, with a key that is repartitioned to this task and"
+	if i := slices.IndexFunc(w.task.Inputs, func(in appreport.Input) bool { return !f.internal(in.Topic) }); i >= 0 {
+		subject, target = w.task.Inputs[i], inputName(w.task.Inputs[i])+" with"
+	}
 	return Finding{
-		Kind: StreamTime, Severity: Problem, Text: text + ". The results of its open windows are not emitted.",
-		Task: w.task.ID, Operator: w.Operator, Topic: first.Topic, Partition: &first.Partition,
-		Advice: fmt.Sprintf("Only records advance stream time. Produce one to that partition with a timestamp of %s or later, "+
-			"send heartbeat records to all partitions, or emit every update instead of final results.", moment(max(w.ClosesMs, w.NowMs))),
+		Kind: StreamTime, Severity: Problem, Text: text + ". Results that wait for its open windows are not emitted.",
+		Task: w.task.ID, Operator: w.Operator, Topic: subject.Topic, Partition: &subject.Partition,
+		Advice: fmt.Sprintf("Only records advance stream time. Produce one to %s a timestamp of %s or later, or send heartbeat records "+
+			"regularly. An aggregation can also emit every update instead of final results.", target, moment(max(w.ClosesMs, w.NowMs))),
 	}
 }
 
 func (w taskWindow) next() Finding {
 	x := Finding{Kind: NextWindow, Severity: Info, Task: w.task.ID, Operator: w.Operator}
-	x.Text = fmt.Sprintf("%s emits results only when their window closes. The next one closes in task %s at stream time %s",
+	x.Text = fmt.Sprintf("%s holds some or all of its results until their window closes. The next one closes in task %s at stream time %s",
 		w.Operator, w.task.ID, moment(w.ClosesMs))
 	if w.ClosesMs > w.NowMs {
 		x.Text += fmt.Sprintf(", which is %s ahead.", span(w.ClosesMs-w.NowMs))
@@ -204,13 +274,13 @@ func (w taskWindow) next() Finding {
 func drops(f *Facts) (found []Finding) {
 	byName := f.App.OperatorsByName()
 	for _, d := range f.App.Drops {
-		o := byName[d.Operator]
+		o, known := byName[d.Operator]
 		x := Finding{Kind: Drops, Severity: Warning, Operator: d.Operator, Advice: sentence(d.Advice)}
 		verb := "has dropped"
 		if d.Miss {
 			x.Severity, verb = Info, "has found no match for"
 		}
-		if o.Out == 0 && d.Count >= o.In || d.Rate > 0 && o.OutRate == 0 && d.Rate >= o.InRate {
+		if known && (o.Out == 0 && d.Count >= o.In || d.Rate > 0 && o.OutRate == 0 && d.Rate >= o.InRate) {
 			x.Severity = Problem
 		}
 		x.Text = fmt.Sprintf("%s %s %s, with the reason %s.", cmp.Or(d.Operator, "The app"), verb, count(d.Count, "record"), d.Reason)
@@ -245,7 +315,7 @@ func operators(f *Facts) (found []Finding) {
 				found = append(found, Finding{
 					Kind: Cached, Severity: Info, Operator: n.Name, Advice: "For earlier results, lower Config.CommitInterval.",
 					Text: fmt.Sprintf("%s caches its results until the next commit, and the app commits every %s.",
-						n.Name, span(f.App.Instances[0].CommitIntervalMs)),
+						n.Name, span(f.settings().CommitIntervalMs)),
 				})
 			case o.Out == 0 && !explained[n.Name]:
 				found = append(found, Finding{
@@ -277,7 +347,7 @@ func (f *Facts) explainedOperators() map[string]bool {
 
 // cachedStores returns the stores that have changes to forward at the next commit, if that may be long enough to notice.
 func (f *Facts) cachedStores() map[string]bool {
-	if f.App.Instances[0].CommitIntervalMs < 1000 {
+	if f.settings().CommitIntervalMs < 1000 {
 		return nil
 	}
 	dirty, cached := map[string]bool{}, map[string]bool{}
@@ -298,8 +368,15 @@ func flowing(f *Facts) []Finding {
 	if f.App.OutRate == 0 {
 		return nil
 	}
+	byName, sinks := f.App.OperatorsByName(), []string(nil)
+	for _, n := range f.nodes() {
+		if n.Type == appreport.Sink && !n.Internal && byName[n.Name].OutRate > 0 {
+			sinks = append(sinks, n.SinkTopic)
+		}
+	}
+	slices.Sort(sinks)
 	return []Finding{{
 		Kind: Flowing, Severity: Info,
-		Text: fmt.Sprintf("There is output: the app writes %.0f records a second to %s.", f.App.OutRate, list(f.App.Sinks)),
+		Text: fmt.Sprintf("There is output: the app writes %.0f records a second to %s.", f.App.OutRate, list(slices.Compact(sinks))),
 	}}
 }

@@ -29,6 +29,7 @@ func Collect(ctx context.Context, cl *kgo.Client, name string, app *appreport.Ap
 	case !errors.Is(err, inspect.ErrNotFound):
 		f.note("cannot describe the group", err)
 	}
+	f.readProtocolType(ctx, cl)
 	f.readPartitions(ctx, cl)
 	f.readOwners(ctx, adm)
 	f.Now = time.Now()
@@ -41,17 +42,41 @@ func (f *Facts) note(what string, err error) {
 	}
 }
 
+// readProtocolType tells consumers without topics from members that never have any, such as the workers of Connect.
+func (f *Facts) readProtocolType(ctx context.Context, cl *kgo.Client) {
+	if f.Group != nil && f.Group.Members > 0 && len(f.Group.Lag) == 0 {
+		g := &inspect.GroupState{Name: f.Name}
+		inspect.ReadGroups(ctx, cl, []*inspect.GroupState{g})
+		f.note("cannot describe the group", g.Err)
+		f.ProtocolType = g.ProtocolType
+	}
+}
+
 type topicPartition struct {
 	topic     string
 	partition int32
 }
 
-func (f *Facts) readPartitions(ctx context.Context, cl *kgo.Client) {
-	read, wanted := map[topicPartition]inspect.PartitionLag{}, []string(nil)
+// groupLag returns the group's progress in all inputs. It is unknown in those that only the app has named.
+func (f *Facts) groupLag() map[topicPartition]inspect.PartitionLag {
+	read := map[topicPartition]inspect.PartitionLag{}
+	for _, t := range f.activeTasks() {
+		for _, in := range t.Inputs {
+			read[topicPartition{in.Topic, in.Partition}] = inspect.PartitionLag{Committed: -1, Lag: -1}
+		}
+	}
 	if f.Group != nil {
 		for _, p := range f.Group.Lag {
-			read[topicPartition{p.Topic, p.Partition}], wanted = p, append(wanted, p.Topic)
+			read[topicPartition{p.Topic, p.Partition}] = p
 		}
+	}
+	return read
+}
+
+func (f *Facts) readPartitions(ctx context.Context, cl *kgo.Client) {
+	read, wanted := f.groupLag(), []string(nil)
+	for p := range read {
+		wanted = append(wanted, p.topic)
 	}
 	if f.App != nil {
 		wanted = append(wanted, f.App.Sinks...)
@@ -72,7 +97,7 @@ func (f *Facts) readPartitions(ctx context.Context, cl *kgo.Client) {
 		lag, input := read[topicPartition{end.Topic, end.Partition}]
 		p := Partition{
 			Topic: end.Topic, Partition: end.Partition, Output: !input, End: end.At, Committed: lag.Committed,
-			Lag: max(lag.Lag, 0), Assigned: lag.Member != "", NewestMs: -1,
+			Lag: lag.Lag, Assigned: lag.Member != "", NewestMs: -1,
 		}
 		p.Start, p.Stable = offsetOr(starts, &p, 0), offsetOr(stable, &p, p.End)
 		if o, ok := newest.Lookup(p.Topic, p.Partition); ok && o.Err == nil {

@@ -34,7 +34,7 @@ func TestCollectFindsTheOwnerOfAnOpenTransaction(t *testing.T) {
 	must(err)
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
-	_, err = kafka.Check(adm.CreateTopics(ctx, 1, 1, nil, "in"))
+	_, err = kafka.Check(adm.CreateTopics(ctx, 1, 1, nil, "in", "new"))
 	must(err)
 	if _, err := Collect(ctx, cl, "g", nil); !errors.Is(err, inspect.ErrNotFound) {
 		t.Fatalf("a missing group gave %v", err)
@@ -46,9 +46,12 @@ func TestCollectFindsTheOwnerOfAnOpenTransaction(t *testing.T) {
 	must(cl.ProduceSync(ctx, &kgo.Record{Topic: "in"}, &kgo.Record{Topic: "in"}).FirstErr())
 
 	app := appreport.Merge([]appreport.Report{{App: "g", ExactlyOnce: true}}, time.Now())
-	app.Sinks = []string{"missing"}
+	app.Sinks, app.Tasks = []string{"missing"}, []appreport.Task{{Inputs: []appreport.Input{{Topic: "new"}}}}
 	f, err := Collect(ctx, cl, "g", app)
 	must(err)
+	if p := f.Partitions[len(f.Partitions)-1]; p.Topic != "new" || p.Output || p.Lag != -1 {
+		t.Errorf("an input that the group does not have is %+v", p)
+	}
 	f.Now = f.Now.Add(10 * time.Second)
 	got := text(Explain(f))
 	for _, want := range []string{

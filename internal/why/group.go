@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/appreport"
+	"github.com/weirstream/weir/internal/inspect"
 )
 
 // running reports whether anything is known to consume for the app or group.
@@ -20,11 +21,39 @@ func (f *Facts) live() bool {
 	return f.App != nil && slices.ContainsFunc(f.App.Instances, func(r appreport.Report) bool { return r.Live() })
 }
 
+// inputs returns the partitions that are read. Where a task reports that it is further than the group's commit, which may be
+// 30 s old, Lag is from there to the broker's end. The task's own lag would be 0 if it cannot fetch.
 func (f *Facts) inputs() []Partition {
-	return slices.DeleteFunc(slices.Clone(f.Partitions), func(p Partition) bool { return p.Output })
+	positions := map[topicPartition]int64{}
+	for _, t := range f.activeTasks() {
+		for _, in := range t.Inputs {
+			if t.State == "running" && t.Paused == nil && in.Position >= 0 {
+				positions[topicPartition{in.Topic, in.Partition}] = in.Position
+			}
+		}
+	}
+	inputs := slices.DeleteFunc(slices.Clone(f.Partitions), func(p Partition) bool { return p.Output })
+	for i := range inputs {
+		p := &inputs[i]
+		at, ok := positions[topicPartition{p.Topic, p.Partition}]
+		if left := p.End - max(at, p.Start); ok && left >= 0 && (p.Lag < 0 || left < p.Lag) {
+			p.Lag = left
+		}
+	}
+	return inputs
+}
+
+// lacksOffsets reports whether the group has partitions that are missing from inputs.
+func (f *Facts) lacksOffsets(inputs []Partition) bool {
+	return f.Group != nil && len(inputs) < len(f.Group.Lag)
 }
 
 func (f *Facts) describeGroup() []string { return []string{"weir", "group", "describe", f.Name} }
+
+func (f *Facts) rebalancing() bool {
+	g := f.Group
+	return g != nil && (strings.HasSuffix(g.State, "Rebalance") || g.State == "Assigning" || g.State == "Reconciling")
+}
 
 func membership(f *Facts) []Finding {
 	switch g := f.Group; {
@@ -35,7 +64,7 @@ func membership(f *Facts) []Finding {
 		}}
 	case g == nil:
 		return nil
-	case strings.HasSuffix(g.State, "Rebalance"), g.State == "Assigning", g.State == "Reconciling":
+	case f.rebalancing():
 		return []Finding{{
 			Kind: Rebalancing, Severity: Warning, Command: f.describeGroup(),
 			Text:   fmt.Sprintf("Group %s is rebalancing, and partitions that move are not read meanwhile.", quote(f.Name)),
@@ -58,7 +87,7 @@ const usualTransaction = 3 * time.Second
 func openTransactions(f *Facts) (found []Finding) {
 	for i := range f.Partitions {
 		p := &f.Partitions[i]
-		uncommitted := !p.Output && (p.Committed > p.Stable || f.App != nil && !f.App.Instances[0].ExactlyOnce) // the reader's isolation
+		uncommitted := !p.Output && (p.Committed > p.Stable || f.App != nil && !f.settings().ExactlyOnce) // the reader's isolation
 		if p.Stable >= p.End || uncommitted {
 			continue
 		}
@@ -69,11 +98,29 @@ func openTransactions(f *Facts) (found []Finding) {
 	return found
 }
 
+// owner returns the live instance of the app that has a transaction, or nil. A worker's transactional ID is APP-INSTANCE-NUMBER.
+func (f *Facts) owner(o *inspect.OpenTransaction) *appreport.Report {
+	for i := 0; o != nil && f.App != nil && i < len(f.App.Instances); i++ {
+		if r := &f.App.Instances[i]; r.Live() && strings.HasPrefix(o.ID, f.Name+"-"+r.Instance+"-") {
+			return r
+		}
+	}
+	return nil
+}
+
 func (f *Facts) openTransaction(p *Partition) Finding {
 	x := Finding{Kind: OpenTransaction, Severity: Problem, Topic: p.Topic, Partition: &p.Partition}
 	x.Text = fmt.Sprintf("An open transaction blocks %s at offset %d: readers with read_committed cannot see the %s from there on.",
 		p.name(), p.Stable, count(p.End-p.Stable, "record"))
-	switch o := p.Open; {
+	switch o, owner := p.Open, f.owner(p.Open); {
+	case owner != nil && f.Now.UnixMilli()-o.StartedMs < owner.CommitIntervalMs+usualTransaction.Milliseconds():
+		x.Severity, x.Advice = Info, "For earlier results, lower Config.CommitInterval."
+		x.Text = fmt.Sprintf("The app's own transaction has %s in %s. Readers with read_committed wait for its commit, which is every %s.",
+			count(p.End-p.Stable, "record"), p.name(), span(owner.CommitIntervalMs))
+	case owner != nil:
+		x.Text += fmt.Sprintf(" It belongs to instance %s, and has been open for %s.", instanceName(owner), f.since(o.StartedMs))
+		x.Advice = "That instance is late with its commit; its log may say why. Do not abort it: the app would only repeat the work."
+		x.Command = []string{"weir", "txn", "describe", o.ID}
 	case o == nil: // it may have been a short one that has just ended
 		x.Severity, x.Command = Warning, []string{"weir", "txn", "list", "--state", "Ongoing"}
 		x.Advice = "Its owner could not be determined. If the offset stays the same, look for it among the ongoing transactions."
@@ -95,14 +142,10 @@ func unassigned(f *Facts) []Finding {
 		return nil
 	}
 	inputs := f.inputs()
-	if !slices.ContainsFunc(inputs, func(p Partition) bool { return p.Assigned }) {
-		return []Finding{{
-			Kind: Unassigned, Severity: Problem, Command: f.describeGroup(),
-			Text:   fmt.Sprintf("No partition is assigned to any member of group %s.", quote(f.Name)),
-			Advice: "Check that the topics that it subscribes to exist, and that its user and yours may describe them.",
-		}}
+	if !f.lacksOffsets(inputs) && !slices.ContainsFunc(inputs, func(p Partition) bool { return p.Assigned }) {
+		return []Finding{f.nothingAssigned()}
 	}
-	left := slices.DeleteFunc(inputs, func(p Partition) bool { return p.Assigned || p.Lag == 0 })
+	left := slices.DeleteFunc(inputs, func(p Partition) bool { return p.Assigned || p.Lag <= 0 })
 	if len(left) == 0 {
 		return nil
 	}
@@ -111,6 +154,24 @@ func unassigned(f *Facts) []Finding {
 		Text:   fmt.Sprintf("No member reads %s, where the group has unread records.", list(names(left))),
 		Advice: "Check that the members still subscribe to the topic.",
 	}}
+}
+
+// nothingAssigned explains a group whose members have none of the partitions that are known.
+func (f *Facts) nothingAssigned() Finding {
+	x := Finding{Command: f.describeGroup()}
+	switch {
+	case f.ProtocolType != "" && f.ProtocolType != "consumer":
+		x.Kind, x.Severity = NoInput, Info
+		x.Text = fmt.Sprintf("Group %s has the protocol type %s, so its members are not consumers.", quote(f.Name), quote(f.ProtocolType))
+	case slices.ContainsFunc(f.Group.Details, func(m inspect.Member) bool { return len(m.Assigned) > 0 }):
+		x.Kind, x.Severity = Unread, Warning
+		x.Text = fmt.Sprintf("Group %s is assigned only topics that are missing, or that you may not describe.", quote(f.Name))
+	default:
+		x.Kind, x.Severity = Unassigned, Problem
+		x.Text = fmt.Sprintf("No partition is assigned to any member of group %s.", quote(f.Name))
+		x.Advice = "Check that the topics that it subscribes to exist, and that its user may describe them."
+	}
+	return x
 }
 
 func names(partitions []Partition) (names []string) {
@@ -127,36 +188,16 @@ func topics(partitions []Partition) (topics []string) {
 	return slices.Compact(topics)
 }
 
-// appKnowsLag reports whether the app's own lag is current. It then knows better than its commits, which may be 30 s old.
-func (f *Facts) appKnowsLag() bool {
-	return f.App != nil && f.App.State == appreport.Running &&
-		!slices.ContainsFunc(f.App.Instances, func(r appreport.Report) bool {
-			return r.State == appreport.Silent || r.Live() && (r.BlockedSinceMs > 0 || r.Truncated)
-		}) &&
-		!slices.ContainsFunc(f.activeTasks(), func(t appreport.Task) bool { return t.State != "running" || t.Paused != nil })
-}
-
-// totalLag returns the number of unread records.
-func (f *Facts) totalLag() (total int64) {
-	if f.appKnowsLag() {
-		return f.App.Lag
-	}
-	for _, p := range f.inputs() {
-		total += p.Lag
-	}
-	return total
-}
-
 // quietInput is the age of the newest record at which the input counts as idle.
 const quietInput = time.Minute
 
 func noInput(f *Facts) []Finding {
 	inputs, newest, records := f.inputs(), int64(-1), int64(0)
-	if len(inputs) == 0 || f.totalLag() > 0 || f.App != nil && f.App.InRate > 0 {
+	if len(inputs) == 0 || f.lacksOffsets(inputs) || f.App != nil && f.App.InRate > 0 {
 		return nil
 	}
 	for _, p := range inputs {
-		if p.Stable < p.End { // a transaction is writing
+		if p.Lag != 0 || p.Stable < p.End { // in the latter case, a transaction is writing
 			return nil
 		}
 		newest, records = max(newest, p.NewestMs), records+p.End-p.Start
@@ -180,12 +221,15 @@ func noInput(f *Facts) []Finding {
 }
 
 func lag(f *Facts) []Finding {
-	total := f.totalLag()
+	inputs, total := f.inputs(), int64(0)
+	for _, p := range inputs {
+		total += max(p.Lag, 0)
+	}
 	if total == 0 {
 		return nil
 	}
 	x := Finding{Kind: Lag, Severity: Info, Command: f.describeGroup(), Text: "The lag is " + count(total, "record") + "."}
-	if inputs := f.inputs(); !f.appKnowsLag() && f.running() {
+	if f.running() {
 		worst := slices.MaxFunc(inputs, func(a, b Partition) int { return cmp.Compare(a.Lag, b.Lag) })
 		x.Topic, x.Partition = worst.Topic, &worst.Partition
 		x.Text += fmt.Sprintf(" It is largest in %s, with %d.", worst.name(), worst.Lag)
@@ -197,6 +241,9 @@ func lag(f *Facts) []Finding {
 func unread(f *Facts) (found []Finding) {
 	for _, what := range f.Unread {
 		found = append(found, Finding{Kind: Unread, Severity: Warning, Text: "These findings may be incomplete: " + what})
+	}
+	if unknown := slices.DeleteFunc(f.inputs(), func(p Partition) bool { return p.Lag >= 0 }); len(unknown) > 0 {
+		found = append(found, Finding{Kind: Unread, Severity: Warning, Text: "The lag in " + list(names(unknown)) + " is unknown."})
 	}
 	return found
 }

@@ -25,6 +25,8 @@ type Facts struct {
 	App        *appreport.App // nil without reports
 	Partitions []Partition    // of its inputs and outputs, sorted
 
+	ProtocolType string // of a group that has members but no topics; otherwise empty
+
 	Unread []string // what could not be read, and why
 }
 
@@ -36,7 +38,7 @@ type Partition struct {
 	Start, End int64 // the log start offset and the high watermark
 	Stable     int64 // the last stable offset
 	Committed  int64 // -1 without a commit
-	Lag        int64 // 0 if only transaction markers follow the committed offset
+	Lag        int64 // 0 if only transaction markers follow the committed offset; -1 if unknown
 	Assigned   bool
 	NewestMs   int64                    // the largest timestamp; -1 if unknown
 	Open       *inspect.OpenTransaction // the one that starts at Stable; nil if unknown
@@ -66,6 +68,7 @@ const (
 	Failed          Kind = "failed"
 	Silent          Kind = "silent"
 	Blocked         Kind = "blocked"
+	Starting        Kind = "starting"
 	NoMembers       Kind = "no_members"
 	Rebalancing     Kind = "rebalancing"
 	Unassigned      Kind = "unassigned"
@@ -106,7 +109,7 @@ const maxPerKind = 5
 func Explain(f *Facts) []Finding {
 	var all []Finding
 	if f.App != nil {
-		all = slices.Concat(instances(f), tasks(f))
+		all = slices.Concat(instances(f), starting(f), tasks(f))
 	}
 	all = slices.Concat(all, membership(f), openTransactions(f))
 	if f.App != nil {

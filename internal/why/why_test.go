@@ -20,7 +20,7 @@ func healthy() *Facts {
 	task := func(p int32) appreport.Task {
 		return appreport.Task{
 			ID: fmt.Sprint("0_", p), State: "running", Inputs: []appreport.Input{{Topic: "in", Partition: p, Position: 10}},
-			Stores: []appreport.Store{{Name: "counts"}},
+			Stores: []appreport.Store{{Name: "counts"}}, Instance: "ABCDEFGHIJ",
 		}
 	}
 	partition := func(p int32) Partition {
@@ -30,14 +30,19 @@ func healthy() *Facts {
 		Name: "app", Now: time.UnixMilli(nowMs), Group: &inspect.Group{State: "Stable", Members: 1},
 		Partitions: []Partition{partition(0), partition(1), {Topic: "out", Output: true}},
 		App: &appreport.App{
-			State: appreport.Running, InRate: 2, Sinks: []string{"out"}, Tasks: []appreport.Task{task(0), task(1)},
+			State: appreport.Running, InRate: 2, Sinks: []string{"errors", "out"}, Tasks: []appreport.Task{task(0), task(1)},
 			Instances: []appreport.Report{{
 				Instance: "ABCDEFGHIJ", Host: "h", State: appreport.Running, TimeMs: nowMs - minute,
 				ExactlyOnce: true,
 			}},
 			Operators: []appreport.Operator{{Name: "count", In: 20, Out: 20}},
 			Topology: &appreport.Topology{Subtopologies: []appreport.Subtopology{{
-				Nodes:  []appreport.Node{{Name: "count", Stores: []string{"counts"}, Successors: []string{"sink"}}},
+				Nodes: []appreport.Node{
+					{Name: "count", Stores: []string{"counts"}, Successors: []string{"sink"}},
+					{Name: "sink", Type: appreport.Sink, SinkTopic: "out"},
+					{Name: "unused", Type: appreport.Sink, SinkTopic: "errors"},
+					{Name: "shuffle", Type: appreport.Sink, SinkTopic: "app-shuffle", Internal: true},
+				},
 				Stores: []appreport.StoreSpec{{Name: "counts", Cached: true}},
 			}}},
 		},
@@ -64,12 +69,71 @@ func open(f *Facts, partition int, o *inspect.OpenTransaction) {
 func TestExplain(t *testing.T) {
 	t.Parallel()
 	owned := &inspect.OpenTransaction{ID: "a\nb", StartedMs: nowMs - minute, TimeoutMs: 15 * minute}
+	own := &inspect.OpenTransaction{ID: "app-ABCDEFGHIJ-0", StartedMs: nowMs - 20_000, TimeoutMs: minute}
 	for name, c := range map[string]struct {
 		change       func(f *Facts)
 		kinds, first string
 	}{
 		"healthy": {func(*Facts) {}, "flowing", "Nothing was found"},
-		"output":  {func(f *Facts) { f.App.OutRate = 3 }, "flowing", "writes 3 records a second to out"},
+		"output": {func(f *Facts) {
+			f.App.OutRate = 3
+			f.App.Operators = append(f.App.Operators,
+				appreport.Operator{Name: "sink", OutRate: 3}, appreport.Operator{Name: "shuffle", OutRate: 3})
+		}, "flowing", "writes 3 records a second to out."},
+		"commits that are behind": {func(f *Facts) { f.App.InRate, f.Partitions[1].Lag = 0, 4 }, "no_input", "have been read"},
+		"an instance that does not report": {func(f *Facts) {
+			f.App.InRate, f.App.Tasks, f.Partitions[1].Lag = 0, f.App.Tasks[:1], 4
+		}, "lag", "The lag is 4 records. It is largest in in/1"},
+		"an app that cannot fetch": {func(f *Facts) {
+			window(f, 1, 40*minute, 41*minute)
+			f.App.InRate, f.Partitions[1].End, f.Partitions[1].Stable, f.Partitions[1].Lag = 0, 13, 13, 5
+		}, "next_window lag", ""},
+		"unknown lag": {func(f *Facts) { f.App, f.Partitions[1].Lag, f.Partitions[1].Assigned = nil, -1, false }, "unread", "in/1 is unknown"},
+		"some offsets are unknown": {func(f *Facts) {
+			f.App, f.Group.Lag, f.Unread = nil, make([]inspect.PartitionLag, 3), []string{"offsets"}
+		}, "unread", ""},
+		"all offsets are unknown": {func(f *Facts) {
+			f.App, f.Partitions, f.Group.Lag, f.Unread = nil, nil, []inspect.PartitionLag{{Member: "m"}}, []string{"offsets"}
+		}, "unread", ""},
+		"hidden topics": {func(f *Facts) {
+			f.App, f.Partitions, f.Group.Details = nil, nil, []inspect.Member{{Assigned: map[string][]int32{"in": {0}}}}
+		}, "unread", "topics that are missing, or that you may not describe"},
+		"workers of Connect": {func(f *Facts) { f.App, f.Partitions, f.ProtocolType = nil, nil, "connect" }, "no_input", "info"},
+		"before the join": {func(f *Facts) {
+			f.App.Instances[0].State, f.App.Tasks, f.Group, f.Partitions = appreport.Rebalancing, nil, nil, nil
+		}, "starting", "problem starting: Instance ABCDEFGH on h has no tasks"},
+		"a second instance before the join": {func(f *Facts) {
+			f.App.Instances = append(f.App.Instances, appreport.Report{State: appreport.Rebalancing, ExactlyOnce: true})
+		}, "starting", "warning"},
+		"a timestamp in the future": {func(f *Facts) {
+			window(f, 0, nowMs+60*minute, nowMs+61*minute)
+			window(f, 1, nowMs-100, nowMs+100)
+		}, "next_window", ""},
+		"a quiet partition and a timestamp in the future": {func(f *Facts) {
+			window(f, 0, nowMs+60*minute, nowMs+61*minute)
+			window(f, 1, 40*minute, 41*minute)
+		}, "stream_time next_window", "1h behind the current time"},
+		"quiet repartition topic": {func(f *Facts) {
+			window(f, 0, nowMs, nowMs+minute)
+			window(f, 1, 40*minute, 41*minute)
+			f.App.Tasks[1].Inputs[0].Topic, f.Partitions[1].Topic = "app-shuffle", "app-shuffle"
+		}, "stream_time next_window", "Produce one to the app's input, with a key that is repartitioned to this task and a timestamp"},
+		"drops of an unknown operator": {func(f *Facts) {
+			f.App.Drops = []appreport.Drop{{Reason: "error", Count: 1, Rate: 1}}
+		}, "drops", "warning"},
+		"the settings of a dead instance": {func(f *Facts) {
+			open(f, 0, owned)
+			f.App.Instances = append([]appreport.Report{{State: appreport.Stopped, StartedMs: 1}}, f.App.Instances...)
+		}, "open_transaction", ""},
+		"its own transaction": {func(f *Facts) {
+			open(f, 2, own)
+			f.App.Instances[0].CommitIntervalMs = 30_000
+		}, "open_transaction", "info open_transaction: The app's own transaction has 5 records in out/0"},
+		"its own transaction is late": {func(f *Facts) { open(f, 2, own) }, "open_transaction", "Do not abort it"},
+		"the transaction of a dead instance": {func(f *Facts) {
+			open(f, 2, own)
+			f.App.Instances[0].State = appreport.Silent
+		}, "silent open_transaction", ""},
 		"failed": {func(f *Facts) {
 			f.App.State, f.Group.Members = appreport.Failed, 0
 			f.App.Instances[0].State, f.App.Instances[0].Failure = appreport.Failed, &appreport.Failure{
