@@ -35,7 +35,8 @@ func NewDistributed[K, V any](app *streams.App, name string, key serde.Serde[K],
 
 // Range selects rows. The zero value selects the first 100 rows of a store. All bounds are inclusive.
 type Range[K any] struct {
-	// Key selects one key. It excludes From and To.
+	// Key selects one key. It excludes From and To. If the task that Kafka's default partitioner chooses has rows of the key,
+	// those of other tasks may be left out. To read a key from all tasks, set From and To to it instead.
 	Key *K
 	// From and To bound the keys, which are compared in serialized form. Nil is unbounded.
 	From, To *K
@@ -46,7 +47,8 @@ type Range[K any] struct {
 	// Limit is the maximum number of rows in a page. The default is 100, and values above 1000 count as 1000.
 	Limit int
 	// Cursor is the Next of the previous page, which had the same bounds and order. It is valid on every instance, and
-	// across restarts and rebalances.
+	// across restarts and rebalances. The exception is a window or session store whose retention has changed, or differs
+	// between instances: the scan may then skip or repeat rows.
 	Cursor string
 }
 
@@ -71,13 +73,21 @@ type Result[K, V any] struct {
 
 // Get returns the row of a key. In a window or session store, that is its latest window or session.
 func (d *Distributed[K, V]) Get(ctx context.Context, key K) (Result[K, V], error) {
-	for r := (Range[K]{Key: &key, Order: statestore.Descending, Limit: 1}); ; {
-		page, err := d.Scan(ctx, r)
-		if len(page.Rows) > 0 {
-			return Result[K, V]{Row: page.Rows[0], Found: true, Stale: page.Stale}, nil
+	return firstRow(ctx, Range[K]{Key: &key, Order: statestore.Descending, Limit: 1}, d.Scan)
+}
+
+// firstRow reads pages until one has a row. An empty page from a standby makes the result stale too: it may have missed a row.
+func firstRow[K, V any](ctx context.Context, r Range[K], scan func(context.Context, Range[K]) (Page[K, V], error)) (Result[K, V], error) {
+	for stale := false; ; {
+		page, err := scan(ctx, r)
+		if err != nil {
+			return Result[K, V]{}, err
+		}
+		if stale = stale || page.Stale; len(page.Rows) > 0 {
+			return Result[K, V]{Row: page.Rows[0], Found: true, Stale: stale}, nil
 		}
 		if r.Cursor = page.Next; r.Cursor == "" {
-			return Result[K, V]{Stale: page.Stale}, err
+			return Result[K, V]{Stale: stale}, nil
 		}
 	}
 }
@@ -86,7 +96,7 @@ func (d *Distributed[K, V]) Get(ctx context.Context, key K) (Result[K, V], error
 // ordered first by segment, a span of time that depends on the retention, so the rows of one key are ordered by time.
 //
 // A task is paused for a few milliseconds at a time. Pages are not a snapshot, but a row that exists during the whole
-// scan is returned exactly once.
+// scan is returned exactly once, except as noted for the Key and Cursor of [Range].
 func (d *Distributed[K, V]) Scan(ctx context.Context, r Range[K]) (Page[K, V], error) {
 	page, err := d.scan(ctx, r)
 	if err != nil {
