@@ -111,7 +111,8 @@ func TestSegmentsAreSmall(t *testing.T) {
 	must(t, CreateTopic(t.Context(), cl))
 	topics, err := kadm.NewClient(cl).DescribeTopicConfigs(t.Context(), Topic)
 	must(t, err)
-	if !slices.ContainsFunc(topics[0].Configs, func(c kadm.Config) bool { return c.Key == "segment.bytes" && c.MaybeValue() == "4194304" }) {
+	small := func(c kadm.Config) bool { return c.Key == "segment.bytes" && c.MaybeValue() == "4194304" }
+	if !slices.ContainsFunc(topics[0].Configs, small) {
 		t.Error("segment.bytes is not 4 MiB")
 	}
 }

@@ -88,7 +88,9 @@ func TestExplain(t *testing.T) {
 			window(f, 1, 40*minute, 41*minute)
 			f.App.InRate, f.Partitions[1].End, f.Partitions[1].Stable, f.Partitions[1].Lag = 0, 13, 13, 5
 		}, "next_window lag", ""},
-		"unknown lag": {func(f *Facts) { f.App, f.Partitions[1].Lag, f.Partitions[1].Assigned = nil, -1, false }, "unread", "in/1 is unknown"},
+		"unknown lag": {func(f *Facts) {
+			f.App, f.Partitions[1].Lag, f.Partitions[1].Assigned = nil, -1, false
+		}, "unread", "in/1 is unknown"},
 		"some offsets are unknown": {func(f *Facts) {
 			f.App, f.Group.Lag, f.Unread = nil, make([]inspect.PartitionLag, 3), []string{"offsets"}
 		}, "unread", ""},
