@@ -4,6 +4,7 @@ package tracehook
 
 import (
 	"context"
+	"regexp"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -17,6 +18,11 @@ const (
 
 // IsHeader reports whether name is that of a W3C header.
 func IsHeader(name string) bool { return name == Parent || name == State || name == Baggage }
+
+var parentFormat = regexp.MustCompile(`^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}(-|$)`) // later versions may add fields
+
+// IsParent reports whether text has the form of a traceparent. Without one, a header named baggage may be the user's data.
+func IsParent(text string) bool { return parentFormat.MatchString(text) }
 
 // Tracer creates spans for records. It must be safe for concurrent use. Header slices are shared between records, so a
 // method that changes the headers gives the record a new slice.

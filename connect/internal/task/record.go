@@ -87,7 +87,7 @@ func (p *Pipeline) encode(ctx context.Context, r *plugin.Record, to *kgo.Record)
 		if isSchemaHeader(p.Converters.Key, h.Name) || isSchemaHeader(p.Converters.Value, h.Name) {
 			continue // it names the schema of an earlier encoding, and readers would prefer it
 		}
-		text, err := p.encodeHeader(h)
+		text, err := p.encodeHeader(r, h)
 		if err != nil {
 			return nil, &failure{stage: stageHeader, class: "header.converter", err: err}
 		}

@@ -173,15 +173,19 @@ func withGracePeriod(ctx context.Context) (context.Context, context.CancelFunc) 
 }
 
 // process writes a batch to the target, and commits its offsets. Meanwhile the next batch may be decoded, under reading.
-func (s *Sink) process(ctx, reading context.Context, b *sinkBatch, p *pace) (err error) {
+func (s *Sink) process(ctx, reading context.Context, b *sinkBatch, p *pace) error {
 	if len(b.items) == 0 {
 		return nil // the fetches hold only errors
 	}
 	defer s.release(b)
-	if s.Tracer != nil {
-		s.startSpans(ctx, b.items)
-		defer func() { s.endSpans(b.items, err) }()
-	}
+	s.startSpans(ctx, b.items)
+	err := errPanicked
+	defer func() { s.endSpans(b.items, err) }()
+	err = s.writeAndCommit(ctx, reading, b, p)
+	return err
+}
+
+func (s *Sink) writeAndCommit(ctx, reading context.Context, b *sinkBatch, p *pace) error {
 	deadLetters, err := s.decodeAll(ctx, b)
 	s.Counts.Read.Add(int64(b.decoded))
 	if err != nil {

@@ -2,6 +2,8 @@ package task
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -10,12 +12,20 @@ import (
 	"github.com/weirstream/weir/internal/tracehook"
 )
 
-// encodeHeader converts a header of a source record. The W3C headers stay text, because no tracer could read them otherwise.
-func (p *Pipeline) encodeHeader(h plugin.Header) ([]byte, error) {
-	if text, ok := h.Value.Data.(string); ok && tracehook.IsHeader(h.Name) {
+var errPanicked = errors.New("the task panicked")
+
+// encodeHeader converts a header of a source record. The W3C headers of a record that is part of a trace stay text, because no
+// tracer could read them otherwise.
+func (p *Pipeline) encodeHeader(r *plugin.Record, h plugin.Header) ([]byte, error) {
+	if text, ok := h.Value.Data.(string); ok && tracehook.IsHeader(h.Name) && slices.ContainsFunc(r.Headers, isTraceParent) {
 		return []byte(text), nil
 	}
 	return p.Converters.Header.Encode(h.Name, h.Value)
+}
+
+func isTraceParent(h plugin.Header) bool {
+	text, _ := h.Value.Data.(string)
+	return h.Name == tracehook.Parent && tracehook.IsParent(text)
 }
 
 // decodeHeader converts a header for a sink. A W3C header that the converter rejects is text: a sink must not start to fail
@@ -45,6 +55,9 @@ func traceHeaders(r *plugin.Record) (headers []kgo.RecordHeader) {
 
 // startSpans starts a span for each record of a batch, since each belongs to another trace.
 func (s *Sink) startSpans(ctx context.Context, items []item) {
+	if s.Tracer == nil {
+		return
+	}
 	for i := range items {
 		if it := &items[i]; !it.from.Attrs.IsControl() {
 			_, it.endSpan = s.Tracer.StartProcess(ctx, s.Group, s.original(it.from))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -36,20 +37,40 @@ func textHeader(name, value string) plugin.Header {
 	return plugin.Header{Name: name, Value: plugin.Value{Data: value}}
 }
 
-func TestTraceHeadersAreTextWithAnyConverter(t *testing.T) {
-	p := quotingPipeline()
-	read := &plugin.Record{Headers: []plugin.Header{textHeader("traceparent", "p"), textHeader("id", "7")}}
-	sent, failed := p.encode(t.Context(), read, &kgo.Record{})
-	if failed != nil || fmt.Sprintf("%s", sent.Headers) != `[{traceparent p} {id "7"}]` {
-		t.Fatalf("%+v, %+v", sent, failed)
+const traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+
+func jsonHeaderPipeline(t *testing.T) Pipeline {
+	t.Helper()
+	converters, err := catalog.New(nil).Converters(map[string]string{
+		"header.converter": "org.apache.kafka.connect.json.JsonConverter", "header.converter.schemas.enable": "false",
+	}, nil)
+	if err != nil {
+		t.Fatal(err)
 	}
-	sent.Key, sent.Value = nil, nil
-	if r, failed := p.decode(t.Context(), sent, &plugin.Record{}); failed != nil || r.Headers[0].Value.Data != "p" {
-		t.Errorf("%+v, %+v", r, failed)
-	}
-	sent.Headers[0].Key = "other"
-	if _, failed := p.decode(t.Context(), sent, &plugin.Record{}); failed == nil {
-		t.Error("another header bypassed the converter")
+	return Pipeline{Converters: converters}
+}
+
+func TestOnlyATraceContextBypassesTheHeaderConverter(t *testing.T) {
+	p := jsonHeaderPipeline(t)
+	for parent, want := range map[string]string{
+		traceparent: `[{tracestate 1a=b} {traceparent ` + traceparent + `} {baggage true=1} {id "7"}]`,
+		"23":        `[{tracestate "1a=b"} {traceparent "23"} {baggage "true=1"} {id "7"}]`,
+	} {
+		read := &plugin.Record{Headers: []plugin.Header{
+			textHeader("tracestate", "1a=b"), textHeader("traceparent", parent), textHeader("baggage", "true=1"), textHeader("id", "7"),
+		}}
+		sent, failed := p.encode(t.Context(), read, &kgo.Record{})
+		if failed != nil || fmt.Sprintf("%s", sent.Headers) != want {
+			t.Fatalf("%s, %+v", sent.Headers, failed)
+		}
+		r, failed := p.decode(t.Context(), sent, &plugin.Record{})
+		if failed != nil || !slices.EqualFunc(r.Headers, read.Headers, func(a, b plugin.Header) bool { return a.Value.Data == b.Value.Data }) {
+			t.Errorf("%+v, %+v", r, failed)
+		}
+		sent.Headers[3].Value = []byte("not JSON")
+		if _, failed := p.decode(t.Context(), sent, &plugin.Record{}); failed == nil {
+			t.Error("another header bypassed the converter")
+		}
 	}
 }
 
@@ -89,5 +110,37 @@ func TestOnlyTheSpanOfTheBadRecordFails(t *testing.T) {
 	s.endSpans(b.items, err)
 	if got := fmt.Sprint(tracer.ended); got != "[1 not quoted 0 <nil> 2 <nil>]" {
 		t.Error(got)
+	}
+}
+
+// failingSink fails each write with the result of a function.
+type failingSink func() error
+
+func (f failingSink) Write(context.Context, []*plugin.Record) error { return f() }
+
+func (failingSink) Close() error { return nil }
+
+func TestSpansOfAFailedWrite(t *testing.T) {
+	config := map[string]string{"connection.password": "hunter22"}
+	refused := errors.New("login with hunter22 refused")
+	for _, c := range []struct {
+		write failingSink
+		want  string
+	}{
+		{func() error { return refused }, "[0 login with *** refused]"},
+		{func() error { return plugin.BadRecord(0, refused) }, "[0 login with *** refused]"},
+		{func() error { panic(refused) }, "[0 the task panicked]"},
+	} {
+		tracer := &endedSpans{}
+		s := &Sink{Pipeline: quotingPipeline(), Policy: tolerantPolicy(), Tracer: tracer, sink: c.write}
+		s.Tolerate, s.Redactor = false, catalog.New(nil).Redactor(config, config, nil)
+		b := &sinkBatch{records: make([]plugin.Record, 1), items: []item{{from: &kgo.Record{}}}}
+		err := func() (err error) {
+			defer recoverAs(&err)
+			return s.process(t.Context(), t.Context(), b, &pace{})
+		}()
+		if got := fmt.Sprint(tracer.ended); err == nil || got != c.want {
+			t.Errorf("got %s after %v, want %s", got, err, c.want)
+		}
 	}
 }
