@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/propagation"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
@@ -56,6 +58,7 @@ func TestInjectReplacesTheContext(t *testing.T) {
 		{"traceparent:\xff tracestate:x=1", "traceparent:NEW", false},
 		{"traceparent:", "traceparent:NEW", false},
 		{own + " tracestate:=== baggage:===", "traceparent:NEW baggage:===", true},
+		{own + " baggage:a=1 baggage:c=%41,b=2,bad", "traceparent:NEW baggage:a=1 baggage:c=%41,b=2,bad", true},
 	} {
 		tracer, spans := recording()
 		ambient, _ := tracer.StartProcess(t.Context(), "g", &kgo.Record{})
@@ -133,5 +136,76 @@ func TestExtractUsesThePropagator(t *testing.T) {
 	}
 	if trace.SpanContextFromContext(tracing.New(tracing.Config{Propagator: propagation.Baggage{}}).Extract(t.Context(), own)).IsValid() {
 		t.Error("the propagator was ignored")
+	}
+}
+
+func TestInjectReplacesBaggageOnlyIfItHasChanged(t *testing.T) {
+	tracer, _ := recording()
+	inherited, end := tracer.StartProcess(t.Context(), "g", &kgo.Record{Headers: headers("baggage:k=in")})
+	defer end(nil)
+	changed := baggage.ContextWithBaggage(inherited, must(baggage.Parse("k=new")))
+	for _, c := range []struct {
+		ctx       context.Context
+		own, want string
+	}{
+		{inherited, "", "baggage:k=in"},
+		{inherited, "baggage:k=own", "baggage:k=own"},
+		{changed, "baggage:k=own baggage:l=own", "baggage:k=new"},
+	} {
+		r := &kgo.Record{Headers: headers(c.own)}
+		tracer.Inject(c.ctx, r)
+		if got := r.Headers[:len(r.Headers)-1]; !cmp.Equal(got, headers(c.want)) {
+			t.Errorf("got %s, want %s", got, c.want)
+		}
+	}
+}
+
+// A record is sent again after its transaction has been aborted, as often as an outage lasts.
+func TestResendsAreSiblings(t *testing.T) {
+	tracer, spans := recording()
+	r := &kgo.Record{Headers: headers("traceparent:" + parent), Context: baggage.ContextWithBaggage(t.Context(), must(baggage.Parse("k=v")))}
+	var contexts []context.Context
+	for range 3 {
+		tracer.OnProduceRecordBuffered(r)
+		tracer.OnProduceRecordBuffered(r) // the hooks may be registered twice
+		tracer.OnProduceRecordUnbuffered(r, nil)
+		tracer.OnProduceRecordUnbuffered(r, nil)
+		contexts = append(contexts, r.Context)
+	}
+	if got := tree(spans.GetSpans(), parentID, ""); got != strings.Repeat("\nsend ", 3) || len(slices.Compact(contexts)) != 1 {
+		t.Errorf("%q, with the context %v", got, r.Context)
+	}
+	if len(r.Headers) != 1 { // the record's size has already been checked
+		t.Errorf("the client's baggage was added: %s", r.Headers)
+	}
+}
+
+// One string that is not UTF-8, or a huge one, makes an OTLP exporter drop its whole batch of spans.
+func TestSpansCanBeExported(t *testing.T) {
+	tracer, spans := recording()
+	_, end := tracer.StartProcess(t.Context(), "g", &kgo.Record{Topic: "\xff"}) // a retry's topic comes from a header
+	end(errors.New("\xff" + strings.Repeat("é", 1<<20)))
+	s := spans.GetSpans()[0]
+	text := s.Name + s.Status.Description
+	for _, a := range s.Attributes {
+		text += fmt.Sprint(a.Value.AsInterface())
+	}
+	if !utf8.ValidString(text) || len(text) > 2<<10 {
+		t.Errorf("%d bytes: %.40q", len(text), text)
+	}
+}
+
+// A program that traces only if it is configured to may put a nil *Tracer in the interface of a Config.
+func TestNilTracerDoesNothing(t *testing.T) {
+	var tracer *tracing.Tracer
+	r := &kgo.Record{Headers: headers("traceparent:" + parent), Context: t.Context()}
+	recorder, _ := recording()
+	ambient, _ := recorder.StartProcess(t.Context(), "g", &kgo.Record{})
+	ctx, end := tracer.StartProcess(tracer.Extract(ambient, nil), "g", r)
+	tracer.Inject(ctx, r)
+	tracer.OnProduceRecordBuffered(r)
+	tracer.OnProduceRecordUnbuffered(r, nil)
+	if end(nil); !cmp.Equal(r.Headers, headers("traceparent:"+parent)) {
+		t.Errorf("%s", r.Headers)
 	}
 }

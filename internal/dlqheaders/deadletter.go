@@ -104,7 +104,7 @@ func UnknownOrigin() Origin { return Origin{Partition: -1, Offset: -1, Timestamp
 // then Weir's. The message and the stack trace are truncated to their limits.
 func (l *DeadLetter) Append(dst []Header, extra Dialect) []Header {
 	short := *l
-	short.Error.Message, short.Error.Stack = truncate(l.Error.Message, MaxMessage), truncate(l.Error.Stack, MaxStack)
+	short.Error.Message, short.Error.Stack = Truncate(l.Error.Message, MaxMessage), Truncate(l.Error.Stack, MaxStack)
 	if extra != Weir {
 		dst = short.appendAs(dst, extra)
 	}
@@ -266,8 +266,8 @@ func NewID(ms int64, random [10]byte) string {
 // ellipsis marks truncated text.
 const ellipsis = "..."
 
-// truncate returns text as valid UTF-8 of at most limit bytes.
-func truncate(text string, limit int) string {
+// Truncate returns text as valid UTF-8 of at most limit bytes.
+func Truncate(text string, limit int) string {
 	text = strings.ToValidUTF8(text, "\uFFFD")
 	if len(text) <= limit {
 		return text

@@ -387,7 +387,7 @@ func FuzzRead(f *testing.F) {
 		if !ok {
 			return
 		}
-		l.Error.Message, l.Error.Stack = truncate(l.Error.Message, MaxMessage), truncate(l.Error.Stack, MaxStack)
+		l.Error.Message, l.Error.Stack = Truncate(l.Error.Message, MaxMessage), Truncate(l.Error.Stack, MaxStack)
 		out := l.Append(nil, d)
 		if again, _, _ := Read(out); len(out) > 0 && again != l {
 			t.Fatal(cmp.Diff(l, again))
