@@ -140,8 +140,8 @@ type Config struct {
 	// OnState is called for every state transition, in order and never concurrently. Later transitions wait until it
 	// returns.
 	OnState func(old, now State)
-	// Tracer, if set, creates a span for each record that a task processes, and for each record that is sent as its result. See
-	// package tracing. Without it, trace headers pass through unchanged.
+	// Tracer creates a span for each record that a task processes, and for each record that is sent as its result. See
+	// package tracing. If it is nil, trace headers pass through unchanged.
 	Tracer Tracer
 	// Logger receives the app's logs. If it is nil, warnings and errors go to slog.Default(). Use slog.DiscardHandler to
 	// disable logging, except for the warning about a missing output topic.
@@ -155,7 +155,7 @@ type Config struct {
 	ClientOptions []kgo.Opt
 }
 
-// Tracer creates spans for records. Package tracing implements it with OpenTelemetry.
+// Tracer creates spans for records. Package tracing implements it with OpenTelemetry, and documents its methods.
 type Tracer = tracehook.Tracer
 
 // WorkersPerCPU is the value of [Config.Workers] that runs one worker for each CPU that the process may use:

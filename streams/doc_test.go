@@ -64,6 +64,7 @@ func TestDocsDescribeAliases(t *testing.T) {
 		"SuspendReason": streams.Migrated, "EmitStrategy": streams.OnWindowClose, "TopologyError": streams.TopologyError{},
 		"InvalidTime": streams.LogAndSkip, "OffsetReset": streams.Earliest, "Suppressed": streams.Suppressed{},
 		"UpgradeError": streams.UpgradeError{}, "TopologyChange": streams.TopologyChange{}, "Letter": streamstest.Letter{},
+		"Tracer": new(streams.Tracer),
 	}
 	for _, dir := range []string{".", "goka", "processor", "query", "serde", "streamstest"} {
 		docs, imports := loadDocs(t, dir)
