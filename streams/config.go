@@ -155,7 +155,8 @@ type Config struct {
 	ClientOptions []kgo.Opt
 }
 
-// Tracer creates spans for records. Package tracing implements it with OpenTelemetry, and documents its methods.
+// Tracer creates spans for records. Package tracing implements it with OpenTelemetry, and documents its methods: StartProcess,
+// Inject, OnProduceRecordBuffered and OnProduceRecordUnbuffered.
 type Tracer = tracehook.Tracer
 
 // WorkersPerCPU is the value of [Config.Workers] that runs one worker for each CPU that the process may use:

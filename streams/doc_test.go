@@ -142,7 +142,11 @@ func exportedMembers(typ reflect.Type) (names []string) {
 			}
 		}
 	}
-	for method := range reflect.PointerTo(typ).Methods() {
+	methods := reflect.PointerTo(typ)
+	if typ.Kind() == reflect.Pointer && typ.Elem().Kind() == reflect.Interface {
+		methods = typ.Elem()
+	}
+	for method := range methods.Methods() {
 		names = append(names, method.Name)
 	}
 	return names
