@@ -164,22 +164,27 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 		if err != nil {
 			return nil, err
 		}
-		return joins.Resolve(a.Env, n.resolve, j.config, rows, j.join, next), nil
+		return joins.Resolve(a.Env, n.resolve, j.config, rows.Forwarded(), j.join, next), nil
 	})
 	return results
 }
 
 // wireResponses connects the operators that produce subscription responses.
 func (j *foreignJoin[K, L, KF, R, VR]) wireResponses(subscribed, received *flow[KF, joins.Subscription[K]], responses *flow[K, joins.Response[R]]) {
+	stores := j.left.view.materialize(j.st)
 	wiring.Connect(j.left.out, subscribed, func(a *assembly, next op.Next[KF, joins.Subscription[K]]) (op.Next[K, op.Change[L]], error) {
-		return joins.Subscribe(a.Env, j.n.subscribe, j.config, j.extract, j.left.view.versioned, next), nil
+		// A row often expires just before its key's next update, which makes the response to the deletion stale. The update must
+		// then get a response even without a match, as in a left join, or the old result would stay.
+		config := j.config
+		config.Outer = config.Outer || op.HasTTL(a.Env, stores)
+		return joins.Subscribe(a.Env, j.n.subscribe, config, j.extract, j.left.view.versioned, next), nil
 	})
 	wiring.Connect(received, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, joins.Subscription[K]], error) {
 		rows, err := j.right.view.open(a)
 		if err != nil {
 			return nil, err
 		}
-		return joins.Receive(a.Env, j.n.receive, j.config, joins.Respond(a.Env, j.n.respond, rows, next))
+		return joins.Receive(a.Env, j.n.receive, j.config, joins.Respond(a.Env, j.n.respond, rows.Forwarded(), next))
 	})
 	wiring.Connect(j.right.out, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, op.Change[R]], error) {
 		return joins.Publish(a.Env, j.n.publish, j.config, j.right.view.versioned, next)

@@ -121,14 +121,18 @@ func (j tableJoin[K, L, R, VR]) wire() *flow[K, op.Change[VR]] {
 		if err != nil {
 			return nil, err
 		}
-		return joins.Left(a.Env, side(j.this, j.left.view.versioned), j.kind, rows, j.f, next), nil
+		return op.JoinSide(a.Env, rows, j.kind == joins.Kind{}, func(rows op.Lookup[K, R]) op.Next[K, op.Change[L]] {
+			return joins.Left(a.Env, side(j.this, j.left.view.versioned), j.kind, rows, j.f, next)
+		}), nil
 	})
 	wiring.Connect(j.right.out, merge, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[R]], error) {
 		rows, err := j.left.view.open(a)
 		if err != nil {
 			return nil, err
 		}
-		return joins.Right(a.Env, side(j.other, j.right.view.versioned), j.kind, rows, j.f, next), nil
+		return op.JoinSide(a.Env, rows, j.kind == joins.Kind{}, func(rows op.Lookup[K, L]) op.Next[K, op.Change[R]] {
+			return joins.Right(a.Env, side(j.other, j.right.view.versioned), j.kind, rows, j.f, next)
+		}), nil
 	})
 	return out
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/serde"
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
@@ -66,6 +67,26 @@ func TestTTL(t *testing.T) {
 			},
 			input: "in a=1@0\nleft k=a@1\nin b=1@10", want: "k=1a@1 k=~@10",
 		},
+		"key returns without a match": {
+			build: func(b *builder, o []streams.Option) {
+				foreign := func(_, v string) (string, bool) { return v, v != "none" }
+				show(streams.JoinForeign(rows(b, o), streams.TableFrom(b, "right", str, str), foreign, list), str)
+			},
+			input: "right x=1@0\nin a=x@1 a=y@11 a=x@12 a=none@22", want: "a=1x@1 a=~@11 a=1x@12 a=~@22",
+		},
+		"suppression": {
+			build: func(b *builder, o []streams.Option) {
+				show(rows(b, o).Suppress(streams.UntilTimeLimit(5*time.Millisecond, streams.Unbounded())), str)
+			},
+			input: "in a=1@0 b=1@6 c=1@10 c=2@15", want: "a=1@0 b=1@6 a=~@10 c=2@15",
+		},
+		"change events": {
+			build: func(b *builder, o []streams.Option) {
+				show(streams.TableFromChanges(b, "in", str, serde.JSON[edit](), append(o, store("s"))...), str)
+			},
+			input: `in a={"Op":"set","Text":"x"}@0 a={"Op":"append","Text":"y"}@9 b={"Op":"set","Text":"z"}@19`,
+			want:  "a=x@0 a=xy@9 a=~@19 b=z@19",
+		},
 		"lookups do not renew": {
 			build: func(b *builder, o []streams.Option) {
 				streams.JoinTable(from(b, "left"), rows(b, o), list).To("out", str, str)
@@ -107,6 +128,42 @@ func TestTTLDownstreamFailure(t *testing.T) {
 	got := pipe(t, d, "in a=1@0 b=1@10 b=2@11", &skipped)
 	if strings.Count(got, "error: ") != 1 || !strings.Contains(got, `key "a"`) || !strings.HasSuffix(got, "out b=1@10\nout b=2@11\n") {
 		t.Error(got)
+	}
+}
+
+// TestTTLDecisions checks that no decision about a failed deletion loses or repeats the record that advanced the clock.
+func TestTTLDecisions(t *testing.T) {
+	for decision, want := range map[streams.Decision]string{
+		streams.Retry: "out a=~@10\nout b=1@10\n", streams.Delay: "out a=~@10\nout b=1@10\n", streams.DeadLetter: "dlq.test a=~@0\nout b=1@10\n",
+	} {
+		for _, cache := range []streams.Option{nil, streams.NoCache()} {
+			failed := false
+			d := start(t, func(b *builder) {
+				streams.TableFrom(b, "in", str, str, store("s"), streams.TTL(10*time.Millisecond), cache).ToStream().
+					Peek(func(_, v string) {
+						if v == "" && !failed {
+							panic(errUser)
+						}
+					}).To("out", str, str)
+			}, streamstest.OnError(func(e streams.ErrorEvent) streams.Decision {
+				if failed = true; !e.Result || string(e.Message.Key) != "a" || len(e.Message.Headers) > 0 {
+					t.Errorf("the failure concerns %+v", e.Message)
+				}
+				return decision
+			}))
+			first := streams.Message{Topic: "in", Key: []byte("a"), Value: []byte("1"), Headers: []processor.Header{{Key: "h"}}}
+			if err := d.PipeMessage(first); err != nil {
+				t.Fatal(err)
+			}
+			d.Drain()
+			got := pipe(t, d, "in b=1@10", new([]string))
+			if err := d.AdvanceWallClock(time.Hour); err != nil {
+				t.Fatal(err)
+			}
+			if got += drained(d); got != want {
+				t.Errorf("decision %v: got %q, want %q", decision, got, want)
+			}
+		}
 	}
 }
 

@@ -84,8 +84,8 @@ func (o *Options) CheckAllowed(allowed Setting) error {
 	case 0:
 		return nil
 	case TTL:
-		return fmt.Errorf("%w: TTL is for NewStore, for TableFrom and ToTable with Store, and for aggregations of a stream without "+
-			"windows; a table that is computed from other tables loses its rows when theirs expire", ErrOption)
+		return fmt.Errorf("%w: TTL is for NewStore, for TableFrom, TableFromChanges and ToTable with Store, and for aggregations "+
+			"of a stream without windows; a table that is computed from other tables follows the expiry of their rows", ErrOption)
 	default:
 		return fmt.Errorf("%w: %s", ErrOption, extra)
 	}

@@ -33,6 +33,7 @@ type Env struct {
 	tracker     tracker   // nil if the host does not implement tracker
 	emitting    describer // the deferred result that is being forwarded, or nil
 	punctuating bool
+	flushing    bool // a cache is forwarding a change
 	windows     []watchedWindow
 }
 
