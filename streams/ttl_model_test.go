@@ -57,7 +57,8 @@ func (d *batchDriver) check(err error) {
 func (d *batchDriver) Send(o *processor.Outgoing) error {
 	switch {
 	case d.readers[o.Topic] != nil:
-		d.sent = append(d.sent, processor.Message{Topic: o.Topic, Key: slices.Clone(o.Key), Value: slices.Clone(o.Value), Timestamp: o.Timestamp})
+		m := processor.Message{Topic: o.Topic, Key: slices.Clone(o.Key), Value: slices.Clone(o.Value), Timestamp: o.Timestamp}
+		d.sent = append(d.sent, m)
 	case o.Topic == "out" && o.Value == nil:
 		delete(d.out, string(o.Key))
 	case o.Topic == "out":
