@@ -26,6 +26,9 @@ type SyncCollector interface {
 	// Limits returns the maximum combined key and value size that the client sends, and reports whether the topic
 	// recently rejected a record.
 	Limits(topic string) (size int, refused bool)
+	// AwaitAcks waits until the brokers have acknowledged all records that were sent. In a transaction it returns at once,
+	// since the records take effect together.
+	AwaitAcks() error
 }
 
 // defaultTimeAhead is how far in the future Kafka accepts timestamps by default (message.timestamp.after.max.ms), less a margin.
@@ -108,6 +111,13 @@ func (c *changelog) Log(_ string, key, value []byte, timestamp int64) error {
 		delete(c.s.relog.deleted, string(key))
 	}
 	c.t.effects++
+	if c.holdBack(key, value, timestamp) {
+		return nil
+	}
+	return c.logNow(key, value, timestamp)
+}
+
+func (c *changelog) logNow(key, value []byte, timestamp int64) error {
 	err := c.send(c.t.o.Collector.Send, key, value, timestamp)
 	switch {
 	case err == nil:

@@ -15,6 +15,7 @@ import (
 type syncStub struct{ *refusingCollector }
 
 func (a syncStub) SendSync(o *processor.Outgoing) error { return a.Send(o) }
+func (a syncStub) AwaitAcks() error                     { return nil }
 func (a syncStub) Limits(string) (int, bool)            { return 1 << 20, false }
 
 // A row may be refused although larger ones are accepted, since limits apply after compression.

@@ -27,7 +27,10 @@ func (t *Task) Flush() error {
 	if t.fatalErr != nil {
 		return fmt.Errorf("task %s: %w", t.id, t.fatalErr)
 	}
-	return t.rewindOnOutage(nil)
+	if err := t.rewindOnOutage(nil); err != nil {
+		return err
+	}
+	return t.logTombstones()
 }
 
 // FlushUnless is like Flush, but calls stop before sending each record and fails if stop returns an error. stop may

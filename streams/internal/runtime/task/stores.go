@@ -25,7 +25,8 @@ type storeState struct {
 
 	retention int64 // changelog retention in milliseconds; 0 if no warning is needed
 
-	expiring expiringStore // nil unless the store has a TTL and the task has started
+	expiring   expiringStore    // nil unless the store has a TTL and the task has started
+	tombstones map[string]int64 // the timestamps of those that are held back until the end of the flush, by key
 }
 
 // Changelog is one changelog that a task restores a store from.

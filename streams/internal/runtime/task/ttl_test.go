@@ -1,0 +1,88 @@
+package task
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+func withTTL(r *fixture) { r.prog.Topology.Subtopologies[0].Stores[0].TTLMs = 10 }
+
+// awaitStub records when the task waits for acknowledgments.
+type awaitStub struct {
+	SyncCollector
+	out *recordingCollector
+	err error
+}
+
+func (*awaitStub) Limits(string) (int, bool) { return 1 << 20, false }
+
+func (a *awaitStub) AwaitAcks() error {
+	a.out.out = append(a.out.out, "await")
+	return a.err
+}
+
+func TestTombstoneWaitsForTheOutput(t *testing.T) {
+	t.Parallel()
+	for _, failure := range []error{nil, ErrRetry} {
+		r := newFixture(t, withTTL)
+		r.sync = &awaitStub{out: r.out, err: failure}
+		r.put(t, "in", 0, "a", 0)
+		r.drain(t)
+		must(t, r.Flush())
+		r.out.out = nil
+		r.put(t, "in", 1, "b", 10)
+		r.drain(t)
+		want := []string{"out:a=0", "app-counts-changelog:b=#", "out:b=1", "await"}
+		if failure == nil {
+			want = append(want, "app-counts-changelog:a=#")
+		}
+		if err := r.Flush(); !errors.Is(err, failure) || !slices.Equal(r.out.out, want) {
+			t.Errorf("sent %q: %v", r.out.out, err)
+		}
+	}
+}
+
+func TestRowThatIsWrittenAgainLosesItsTombstone(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, withTTL)
+	r.sync = &awaitStub{out: r.out}
+	log := &changelog{t: r.Task, s: r.stores[0]}
+	must(t, errors.Join(log.Log("counts", []byte("a"), nil, 0), log.Log("counts", []byte("a"), []byte("1"), 0), r.Flush()))
+	if len(r.out.out) != 1 {
+		t.Errorf("sent %q", r.out.out)
+	}
+}
+
+// A task that has run without a TTL has no clock in its commits, or an outdated one.
+func TestClockStartsAtStreamTime(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		committed Metadata
+		want      int64
+	}{
+		{Metadata{Time: 500}, 500},
+		{Metadata{500, map[string]int64{expiryMark: 100}}, 500},
+		{Metadata{24 * time.Hour.Milliseconds(), map[string]int64{expiryMark: 100}}, 100},
+	} {
+		r := newFixture(t, withTTL)
+		task, err := New(r.prog, processor.TaskID{}, r.o)
+		must(t, err)
+		task.Resume(Offset{TopicPartition: TopicPartition{"in", 0}, Metadata: c.committed.encode()}, true)
+		must(t, task.Start())
+		kv, err := statestore.AsKeyValue(task.stores[0].store, tasktest.Text{}, tasktest.Number{})
+		must(t, err)
+		r.Task = task
+		r.put(t, "in", 0, "late", 1)
+		r.drain(t)
+		must(t, kv.Put("a", 1))
+		if _, at, _, err := kv.GetAt("a"); at != c.want || err != nil {
+			t.Errorf("after %v, a row gets the time %d, want %d: %v", c.committed, at, c.want, err)
+		}
+	}
+}
