@@ -53,12 +53,7 @@ func (w *Worker) Send(o *runtime.Outgoing) error { return w.send(o, false) }
 func (w *Worker) SendSync(o *runtime.Outgoing) error { return w.send(o, true) }
 
 // AwaitAcks implements task.SyncCollector.
-func (w *Worker) AwaitAcks() error {
-	if w.transactional() {
-		return nil
-	}
-	return w.sender.flush(w.sender.cl.Context())
-}
+func (w *Worker) AwaitAcks() error { return w.sender.flush(w.sender.cl.Context()) }
 
 // batchOverhead is an upper bound on the size of a single-record batch, excluding key and value.
 const batchOverhead = 256

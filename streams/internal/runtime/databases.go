@@ -72,7 +72,7 @@ func (w *Worker) tryOpen(s *slot, b bounds) error {
 		Block:         w.blockFunc(),
 		ApplicationID: w.o.ApplicationID, Sources: topics, Disk: s.disk, Memory: s.memory,
 		TopicIDs: w.o.Setup.TopicIDs, Globals: w.o.Globals, Collector: w.kafka, Now: time.Now, Logger: w.log,
-		ChangelogConfig: w.o.Setup.changelogConfig, Flows: w.o.Flows, Trace: w.o.Trace,
+		ChangelogConfig: w.o.Setup.changelogConfig, Flows: w.o.Flows, Trace: w.o.Trace, Transactional: w.o.TransactionTimeout > 0,
 		ErrorPolicy: w.o.ErrorPolicy, History: s.history, Counters: w.o.Counters, EmitInterval: emitInterval, Batch: &w.batch, Wait: true,
 	})
 	return err

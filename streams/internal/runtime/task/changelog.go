@@ -26,8 +26,7 @@ type SyncCollector interface {
 	// Limits returns the maximum combined key and value size that the client sends, and reports whether the topic
 	// recently rejected a record.
 	Limits(topic string) (size int, refused bool)
-	// AwaitAcks waits until the brokers have acknowledged all records that were sent. In a transaction it returns at once,
-	// since the records take effect together.
+	// AwaitAcks waits until the brokers have acknowledged all records that were sent. It is not called in a transaction.
 	AwaitAcks() error
 }
 
@@ -83,10 +82,10 @@ func (c *changelog) withinLimits(size int, timestamp int64) bool {
 	return size <= c.maxSize && (timestamp < 0 || c.earliest <= timestamp && timestamp <= c.latest)
 }
 
-// Check sends a change synchronously, unless it is expected to be accepted.
+// Check sends a change synchronously, unless it is expected to be accepted or must not precede the output.
 func (c *changelog) Check(key, value []byte, timestamp int64) error {
 	size := len(key) + len(value)
-	if c.withinLimits(size, timestamp) && c.t.o.History[c.rowKey(key)] == nil {
+	if (c.withinLimits(size, timestamp) || c.mayBeExpiry(value)) && c.t.o.History[c.rowKey(key)] == nil {
 		return nil
 	}
 	err := c.send(c.sync.SendSync, key, value, timestamp)

@@ -59,6 +59,7 @@ func (t *Task) openStores() error {
 		}
 		t.stores = append(t.stores, s)
 	}
+	t.downstreamFirst = sortDownstreamFirst(t.sub, t.stores)
 	return nil
 }
 
@@ -174,7 +175,7 @@ func (t *Task) closeStores() error {
 		s.store.Discard()
 		errs = append(errs, s.store.Close())
 	}
-	t.stores = nil
+	t.stores, t.downstreamFirst = nil, nil
 	return errors.Join(errs...)
 }
 
@@ -182,6 +183,23 @@ func (t *Task) closeStores() error {
 // those whose flush can write to it: by the depth of the first node that uses
 // it, then by name.
 func flushOrder(sub *graph.Subtopology) []graph.Store {
+	depth := nodeDepths(sub)
+	first := map[string]int{}
+	for i := range sub.Nodes {
+		n := &sub.Nodes[i]
+		for _, s := range n.Stores {
+			if d, ok := first[s]; !ok || depth[n.Name] < d {
+				first[s] = depth[n.Name]
+			}
+		}
+	}
+	return slices.SortedFunc(slices.Values(sub.Stores), func(a, b graph.Store) int {
+		return cmp.Or(cmp.Compare(first[a.Name], first[b.Name]), strings.Compare(a.Name, b.Name))
+	})
+}
+
+// nodeDepths returns the length of the longest path from a source to each node.
+func nodeDepths(sub *graph.Subtopology) map[string]int {
 	depth := map[string]int{}
 	nodes := map[string]*graph.Node{}
 	for i := range sub.Nodes {
@@ -199,17 +217,10 @@ func flushOrder(sub *graph.Subtopology) []graph.Store {
 		depth[name] = d
 		return d
 	}
-	first := map[string]int{}
-	for name, n := range nodes {
-		for _, s := range n.Stores {
-			if d, ok := first[s]; !ok || of(name) < d {
-				first[s] = of(name)
-			}
-		}
+	for name := range nodes {
+		of(name)
 	}
-	return slices.SortedFunc(slices.Values(sub.Stores), func(a, b graph.Store) int {
-		return cmp.Or(cmp.Compare(first[a.Name], first[b.Name]), strings.Compare(a.Name, b.Name))
-	})
+	return depth
 }
 
 // watchedDB reports database errors to the task, so that an error handler cannot skip them.

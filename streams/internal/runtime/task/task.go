@@ -40,6 +40,7 @@ type Options struct {
 
 	ChangelogConfig map[string]string // overrides each store's topic config
 	OwnState        bool              // only this program has written to the stores, so their keys need no check
+	Transactional   bool              // the records of a commit take effect together
 	AllowFuture     bool              // timestamps that are ahead of the wall clock expire rows like any others
 
 	// Block waits during an outage, and reports whether the task may go on. If it is nil, the task rewinds instead.
@@ -93,6 +94,8 @@ type Task struct {
 	stream      scheduleHeap
 	wall        scheduleHeap
 	scheduleSeq int
+
+	downstreamFirst []*storeState // the order in which stores log their tombstones
 
 	relogging bool    // a store may have rows that its changelog lacks
 	ttl       *expiry // nil if no store has a TTL

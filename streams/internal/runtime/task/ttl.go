@@ -3,10 +3,7 @@ package task
 import (
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
-
-	"github.com/weirstream/weir/streams/internal/graph"
 )
 
 // expiringStore is the part of a store with a TTL that is not in statestore.Store.
@@ -114,43 +111,4 @@ func (t *Task) expireNext() (bool, error) {
 		}
 	}
 	return false, nil
-}
-
-// holdBack keeps a tombstone for [Task.logTombstones], and reports whether it did.
-//
-// Under at-least-once, a tombstone that reached the changelog before the output would lose the deletion in a failure: the
-// restored store would lack the row, and no input record would delete it again. The same goes for the stores downstream.
-func (c *changelog) holdBack(key, value []byte, timestamp int64) bool {
-	if c.t.ttl == nil || c.t.sync == nil || c.s.desc.Kind != graph.KeyValue {
-		return false
-	}
-	if value != nil {
-		delete(c.s.tombstones, string(key))
-		return false
-	}
-	if c.s.tombstones == nil {
-		c.s.tombstones = map[string]int64{}
-	}
-	c.s.tombstones[string(key)], c.t.dirty = timestamp, true
-	return true
-}
-
-// logTombstones sends the tombstones of each store once everything downstream of it is acknowledged.
-func (t *Task) logTombstones() error {
-	for _, s := range slices.Backward(t.stores) {
-		if len(s.tombstones) == 0 {
-			continue
-		}
-		if err := t.sync.AwaitAcks(); err != nil {
-			return fmt.Errorf("task %s: %w", t.id, err)
-		}
-		log := newChangelog(t, s)
-		for key, timestamp := range s.tombstones {
-			if err := log.logNow([]byte(key), nil, timestamp); err != nil {
-				return fmt.Errorf("task %s: flush store %s: %w", t.id, s.desc.Name, err)
-			}
-		}
-		s.tombstones = nil
-	}
-	return nil
 }

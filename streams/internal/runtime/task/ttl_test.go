@@ -48,6 +48,16 @@ func TestTombstoneWaitsForTheOutput(t *testing.T) {
 	}
 }
 
+func TestTombstoneDoesNotWaitInATransaction(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, withTTL)
+	r.sync, r.Task.o.Transactional = &awaitStub{out: r.out}, true
+	must(t, errors.Join(newChangelog(r.Task, r.stores[0]).Log("counts", []byte("a"), nil, 0), r.Flush()))
+	if !slices.Equal(r.out.out, []string{"app-counts-changelog:a=#"}) {
+		t.Errorf("sent %q", r.out.out)
+	}
+}
+
 func TestRowThatIsWrittenAgainLosesItsTombstone(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, withTTL)
@@ -84,5 +94,27 @@ func TestClockStartsAtStreamTime(t *testing.T) {
 		if _, at, _, err := kv.GetAt("a"); at != c.want || err != nil {
 			t.Errorf("after %v, a row gets the time %d, want %d: %v", c.committed, at, c.want, err)
 		}
+	}
+}
+
+// strictStub is a topic that has rejected a record, so that changes are checked before a store applies them.
+type strictStub struct{ awaitStub }
+
+func (*strictStub) Limits(string) (int, bool)              { return 1 << 20, true }
+func (s *strictStub) SendSync(o *processor.Outgoing) error { return s.out.Send(o) }
+
+func TestTombstoneOfAnExpiredRowIsNotSentAsACheck(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, withTTL)
+	r.sync = &strictStub{awaitStub{out: r.out}}
+	log := newChangelog(r.Task, r.stores[0])
+	must(t, log.Check([]byte("a"), nil, 10))
+	if len(r.out.out) != 0 {
+		t.Errorf("sent %q", r.out.out)
+	}
+	r.retryStateFor(log.rowKey([]byte("a"))) // a flush could not log it
+	must(t, log.Check([]byte("a"), nil, 10))
+	if len(r.out.out) != 1 {
+		t.Errorf("after a rejection, sent %q", r.out.out)
 	}
 }
