@@ -183,7 +183,7 @@ func (t *Task) closeStores() error {
 // those whose flush can write to it: by the depth of the first node that uses
 // it, then by name.
 func flushOrder(sub *graph.Subtopology) []graph.Store {
-	depth := nodeDepths(sub)
+	depth := sub.Depths()
 	first := map[string]int{}
 	for i := range sub.Nodes {
 		n := &sub.Nodes[i]
@@ -196,31 +196,6 @@ func flushOrder(sub *graph.Subtopology) []graph.Store {
 	return slices.SortedFunc(slices.Values(sub.Stores), func(a, b graph.Store) int {
 		return cmp.Or(cmp.Compare(first[a.Name], first[b.Name]), strings.Compare(a.Name, b.Name))
 	})
-}
-
-// nodeDepths returns the length of the longest path from a source to each node.
-func nodeDepths(sub *graph.Subtopology) map[string]int {
-	depth := map[string]int{}
-	nodes := map[string]*graph.Node{}
-	for i := range sub.Nodes {
-		nodes[sub.Nodes[i].Name] = &sub.Nodes[i]
-	}
-	var of func(name string) int
-	of = func(name string) int {
-		if d, ok := depth[name]; ok {
-			return d
-		}
-		d := 0
-		for _, p := range nodes[name].Parents {
-			d = max(d, of(p)+1)
-		}
-		depth[name] = d
-		return d
-	}
-	for name := range nodes {
-		of(name)
-	}
-	return depth
 }
 
 // watchedDB reports database errors to the task, so that an error handler cannot skip them.

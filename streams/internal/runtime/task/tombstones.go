@@ -63,7 +63,7 @@ func (t *Task) logTombstones() error {
 // sortDownstreamFirst returns the stores by the depth of the node that owns them, deepest first. The reverse of [flushOrder]
 // would not do: there, a join that only reads a table can put it before the tables that it is computed from.
 func sortDownstreamFirst(sub *graph.Subtopology, stores []*storeState) []*storeState {
-	depth := nodeDepths(sub)
+	depth := sub.Depths()
 	return slices.SortedStableFunc(slices.Values(stores), func(a, b *storeState) int {
 		return cmp.Compare(depth[b.desc.Origin.Node], depth[a.desc.Origin.Node])
 	})
