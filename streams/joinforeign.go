@@ -164,20 +164,25 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 		if err != nil {
 			return nil, err
 		}
-		return joins.Resolve(a.Env, n.resolve, j.config, rows.Forwarded(), j.join, next), nil
+		again := joins.Resubscriber[K, L, KF]{Retractions: j.retractions(a), Extract: j.extract}
+		if again.Next, err = subscribed.Build(a); err != nil {
+			return nil, err
+		}
+		return joins.Resolve(a.Env, n.resolve, j.config, rows.Forwarded(), j.join, again, next), nil
 	})
 	return results
 }
 
+// retractions returns the state that the two ends of the join share in a task of the left table.
+func (j *foreignJoin[K, L, KF, R, VR]) retractions(a *assembly) *joins.Retractions[K] {
+	t, _ := wiring.Once(a, j, func() (*joins.Retractions[K], error) { return j.config.NewRetractions(a.Env), nil })
+	return t
+}
+
 // wireResponses connects the operators that produce subscription responses.
 func (j *foreignJoin[K, L, KF, R, VR]) wireResponses(subscribed, received *flow[KF, joins.Subscription[K]], responses *flow[K, joins.Response[R]]) {
-	stores := j.left.view.materialize(j.st)
 	wiring.Connect(j.left.out, subscribed, func(a *assembly, next op.Next[KF, joins.Subscription[K]]) (op.Next[K, op.Change[L]], error) {
-		// A row often expires just before its key's next update, which makes the response to the deletion stale. The update must
-		// then get a response even without a match, as in a left join, or the old result would stay.
-		config := j.config
-		config.Outer = config.Outer || op.HasTTL(a.Env, stores)
-		return joins.Subscribe(a.Env, j.n.subscribe, config, j.extract, j.left.view.versioned, next), nil
+		return joins.Subscribe(a.Env, j.n.subscribe, j.config, j.extract, j.left.view.versioned, j.retractions(a), next), nil
 	})
 	wiring.Connect(received, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, joins.Subscription[K]], error) {
 		rows, err := j.right.view.open(a)

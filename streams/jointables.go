@@ -117,7 +117,7 @@ func (j tableJoin[K, L, R, VR]) wire() *flow[K, op.Change[VR]] {
 		return joins.TableSide{Operator: name, Old: j.state.Old && j.state.Store == "", Latest: versioned}
 	}
 	wiring.Connect(j.left.out, merge, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[L]], error) {
-		rows, err := j.right.view.open(a)
+		rows, err := j.right.view.openForJoin(a)
 		if err != nil {
 			return nil, err
 		}
@@ -126,7 +126,7 @@ func (j tableJoin[K, L, R, VR]) wire() *flow[K, op.Change[VR]] {
 		}), nil
 	})
 	wiring.Connect(j.right.out, merge, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[R]], error) {
-		rows, err := j.left.view.open(a)
+		rows, err := j.left.view.openForJoin(a)
 		if err != nil {
 			return nil, err
 		}
@@ -141,6 +141,8 @@ func (j tableJoin[K, L, R, VR]) wire() *flow[K, op.Change[VR]] {
 // send old values only if both sides do.
 func (j tableJoin[K, L, R, VR]) view() view[K, VR] {
 	return view[K, VR]{
+		joined:    true,
+		unsettled: j.left.view.unsettled || j.right.view.unsettled,
 		materialize: func(reader *build.Step) []string {
 			return append(j.left.view.materialize(reader), j.right.view.materialize(reader)...)
 		},

@@ -103,6 +103,8 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 			return op.SuppressRows(a.Env, state, parent)
 		},
 		sendOldValues: t.view.sendOldValues,
+		joined:        t.view.joined,
+		unsettled:     true,
 	}
 	return &Table[K, V]{b: b, out: out, key: key, value: value, view: rows}
 }

@@ -28,6 +28,19 @@ type view[K, V any] struct {
 	sendOldValues func(reader *build.Step, force bool) bool
 	versioned     bool // lookups are by timestamp, and changes can be out of order
 	history       time.Duration
+	joined        bool // computed from a table-table join, which can change a row several times during one flush
+	// unsettled is set if a flush may never forward the latest row that a lookup finds: it is in the store of a joined table, where
+	// it can change again, or it has yet to pass a suppression.
+	unsettled bool
+}
+
+// openForJoin opens the view for the other side of a table-table join. See [op.JoinSide].
+func (v view[K, V]) openForJoin(a *assembly) (op.Lookup[K, V], error) {
+	rows, err := v.open(a)
+	if err != nil || !v.unsettled {
+		return rows, err
+	}
+	return rows.Forwarded(), nil
 }
 
 // materializedView returns the view of a table that always has a store. It sets *old when old values are requested.

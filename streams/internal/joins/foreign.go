@@ -18,6 +18,7 @@ import (
 // Responses can arrive out of order, because different foreign keys belong to different partitions. If a left row
 // changes its foreign key from A to B, the response for A may arrive last. So each response carries the hash of the
 // left row that subscribed. If the row has changed since, a newer response is due and this one is dropped ([Resolve]).
+// In an inner join, none may be due; retractions.go handles that.
 
 // Foreign is the configuration shared by the nodes of a foreign-key join.
 type Foreign[K, L, KF, R any] struct {
@@ -82,7 +83,10 @@ func (f *Foreign[K, L, KF, R]) keyChanges(
 // Subscribe turns changes of the left table into subscriptions. extract returns a row's foreign key, if it has one.
 // If latest is set, out-of-order updates are dropped (KIP-914). A row whose foreign key changes unsubscribes from the
 // old key without requesting a response, because the response for the new key is sufficient.
-func Subscribe[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], extract func(K, L) (KF, bool), latest bool, next op.Next[KF, Subscription[K]]) op.Next[K, op.Change[L]] {
+func Subscribe[K, L, KF, R any](
+	e *op.Env, name string, f Foreign[K, L, KF, R], extract func(K, L) (KF, bool), latest bool, retractions *Retractions[K],
+	next op.Next[KF, Subscription[K]],
+) op.Next[K, op.Change[L]] {
 	hash, keyChanges := f.hasher(e), f.keyChanges(e, extract)
 	return func(r processor.Record[K, op.Change[L]]) (err error) {
 		if latest && r.Value.Late {
@@ -101,13 +105,17 @@ func Subscribe[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], 
 		if err != nil {
 			return op.Fail(name, processor.Serialize, err)
 		}
+		awaited, track, err := retractions.prepare(r.Key, a.moved, f.Outer)
+		if err != nil {
+			return op.Fail(name, processor.Serialize, err)
+		}
 		send := func(key KF, has bool, what instruction) error {
 			s.instruction = what
-			return next(processor.Record[KF, Subscription[K]]{
+			return sendTracked(retractions, track, next, processor.Record[KF, Subscription[K]]{
 				Key: key, Value: s, NullKey: !has, Timestamp: r.Timestamp, Headers: r.Headers,
 			})
 		}
-		toOld, toNew := f.instructions(a.hadKey, a.hasKey, a.moved)
+		toOld, toNew := f.instructions(a.hasKey, a.moved || awaited)
 		if a.moved {
 			if err := send(a.from, true, toOld); err != nil {
 				return err
@@ -123,14 +131,15 @@ func Subscribe[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], 
 	}
 }
 
-// instructions returns the instructions to send to the old and the new foreign key.
-func (f *Foreign[K, L, KF, R]) instructions(hadKey, hasKey, moved bool) (toOld, toNew instruction) {
+// instructions returns the instructions to send to the old and the new foreign key. mayRetract is set if the row may have a
+// result from another foreign key.
+func (f *Foreign[K, L, KF, R]) instructions(hasKey, mayRetract bool) (toOld, toNew instruction) {
 	switch {
 	case f.Outer:
 		return unsubscribe, respondAlways
 	case !hasKey:
 		return unsubscribeAndRespond, respondIfPresent
-	case hadKey && moved:
+	case mayRetract:
 		return unsubscribe, respondAlways
 	default:
 		return unsubscribe, respondIfPresent
@@ -268,26 +277,60 @@ func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], la
 }
 
 // Resolve joins each response with the left row that subscribed, and drops stale responses.
-func Resolve[K, L, KF, R, VR any](e *op.Env, name string, f Foreign[K, L, KF, R], rows op.Lookup[K, L], join Joiner[K, L, R, VR], next op.Next[K, VR]) op.Next[K, Response[R]] {
+func Resolve[K, L, KF, R, VR any](
+	e *op.Env, name string, f Foreign[K, L, KF, R], rows op.Lookup[K, L], join Joiner[K, L, R, VR], again Resubscriber[K, L, KF],
+	next op.Next[K, VR],
+) op.Next[K, Response[R]] {
 	hash := f.hasher(e)
+	read := func(key K) (left L, at int64, h rowHash, err error) {
+		if left, at, h.exists, err = rows(key, op.Now); err != nil {
+			return left, at, h, op.Fail(name, processor.Process, err)
+		}
+		h.hash, _, err = hash(left, h.exists)
+		return left, at, h, op.Fail(name, processor.Serialize, err)
+	}
+	// recheck replaces a retraction that was dropped as stale.
+	recheck := func(out processor.Record[K, VR], h rowHash) error {
+		left, at, second, err := read(out.Key)
+		if err != nil || second != h { // if each read has another hash, every response is stale and this would never end
+			return err
+		}
+		if h.exists {
+			out.Timestamp = max(out.Timestamp, at)
+			e.Enter(name)
+			if foreign, ok := again.Extract(out.Key, left); ok {
+				s := Subscription[K]{key: out.Key, partition: e.TaskID().Partition}
+				return again.subscribe(processor.Record[KF, Subscription[K]]{
+					Key: foreign, Value: s, Timestamp: out.Timestamp, Headers: out.Headers,
+				}, h)
+			}
+		}
+		out.NullValue = true
+		return next(out)
+	}
 	return func(r processor.Record[K, Response[R]]) error {
 		e.Enter(name)
-		left, _, hasLeft, err := rows(r.Key, op.Now)
+		left, _, h, err := read(r.Key)
 		if err != nil {
-			return op.Fail(name, processor.Process, err)
-		}
-		h, has, err := hash(left, hasLeft)
-		if err != nil {
-			return op.Fail(name, processor.Serialize, err)
+			return err
 		}
 		a := &r.Value
-		if has != a.hasHash || h != a.hash {
-			return nil
+		subscribed := rowHash{a.hash, a.hasHash}
+		stale, lost := h != subscribed, false
+		if !f.Outer {
+			if lost, err = again.observe(r.Key, subscribed, stale, a.hasValue); err != nil {
+				return op.Fail(name, processor.Serialize, err)
+			}
 		}
 		out := processor.Record[K, VR]{Key: r.Key, Timestamp: r.Timestamp, Headers: r.Headers}
-		if hasLeft && (a.hasValue || f.Outer) {
+		switch {
+		case lost:
+			return recheck(out, h)
+		case stale:
+			return nil
+		case h.exists && (a.hasValue || f.Outer):
 			out.Value = join(r.Key, left, true, a.value, a.hasValue)
-		} else {
+		default:
 			out.NullValue = true
 		}
 		return next(out)

@@ -1,22 +1,10 @@
 package op
 
-import (
-	"slices"
-
-	"github.com/weirstream/weir/streams/processor"
-)
+import "github.com/weirstream/weir/streams/processor"
 
 // expirer is a host that expires the rows of stores with a TTL.
 type expirer interface {
 	OnExpire(store string, f func(key []byte, now int64) error)
-}
-
-// HasTTL reports whether the task has one of the stores with a TTL.
-func HasTTL(e *Env, stores []string) bool {
-	return slices.ContainsFunc(stores, func(name string) bool {
-		s, err := e.Store(name)
-		return err == nil && s.Spec().TTLMs > 0
-	})
 }
 
 // forwardExpiry makes the expiry of a row an ordinary deletion, so that downstream operators retract the row.
