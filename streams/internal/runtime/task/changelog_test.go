@@ -8,6 +8,8 @@ import (
 	"testing"
 	"weak"
 
+	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -49,6 +51,49 @@ func TestRowThatAFlushCannotLogIsCheckedAfterARewind(t *testing.T) {
 	must(t, r.Applied(nil))
 	if len(r.o.History) != 0 {
 		t.Errorf("%d retry states are left", len(r.o.History))
+	}
+}
+
+type badTimestampError struct{}
+
+func (badTimestampError) Error() string    { return "bad timestamp" }
+func (badTimestampError) KafkaCode() int16 { return codeInvalidTimestamp }
+
+// wallClockTopic rejects tombstones that do not have the wall clock's time.
+type wallClockTopic struct {
+	syncStub
+	now                int64
+	accepted, rejected int
+}
+
+func (c *wallClockTopic) Send(o *processor.Outgoing) error {
+	switch {
+	case o.Value != nil || !strings.HasSuffix(o.Topic, "-changelog"):
+	case o.Timestamp == c.now:
+		c.accepted++
+	default:
+		c.rejected++
+		return fmt.Errorf("%w: %w", ErrRefused, badTimestampError{})
+	}
+	return nil
+}
+
+// With a real client, each further rejection rewinds the task, which then counts its records twice.
+func TestHeldTombstonesDoNotRetryARejectedStreamTime(t *testing.T) {
+	t.Parallel()
+	topic := &wallClockTopic{}
+	r := newFixture(t, func(r *fixture) { r.o.Collector, topic.now = topic, r.now.UnixMilli() })
+	r.put(t, "in", 0, "a", 7)
+	r.put(t, "in", 1, "b", 7)
+	r.drain(t)
+	must(t, r.Flush())
+	kv, err := statestore.AsKeyValue(r.stores[0].store, tasktest.Text{}, tasktest.Number{})
+	must(t, err)
+	for _, key := range []string{"a", "b"} {
+		must(t, errors.Join(kv.Delete(key), r.Flush()))
+	}
+	if topic.accepted != 2 || topic.rejected != 1 {
+		t.Errorf("%d tombstones were accepted and %d rejected, want 2 and 1", topic.accepted, topic.rejected)
 	}
 }
 

@@ -47,7 +47,7 @@ func (t *Task) relogStore(s *storeState) (err error) {
 		if sent++; sent > relogStep {
 			return nil
 		}
-		if err := newChangelog(t, s).Log(s.desc.Name, []byte(key), nil, statestore.NoTimestamp); err != nil {
+		if err := s.log.Log(s.desc.Name, []byte(key), nil, statestore.NoTimestamp); err != nil {
 			return err
 		}
 	}

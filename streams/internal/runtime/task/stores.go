@@ -17,11 +17,12 @@ import (
 type storeState struct {
 	desc     graph.Store
 	store    statestore.Store
-	topic    string // its changelog
-	key      string // position key in the database
-	position int64  // offset of the next changelog record to restore; -1 for none
-	saved    int64  // position last checkpointed in the database
-	relog    *relog // nil unless the store has rows that its changelog lacks
+	log      *changelog // remembers what the topic accepts
+	topic    string     // its changelog
+	key      string     // position key in the database
+	position int64      // offset of the next changelog record to restore; -1 for none
+	saved    int64      // position last checkpointed in the database
+	relog    *relog     // nil unless the store has rows that its changelog lacks
 
 	retention int64 // changelog retention in milliseconds; 0 if no warning is needed
 
@@ -54,7 +55,8 @@ func (t *Task) openStores() error {
 			return err
 		}
 		t.relogging = t.relogging || s.relog != nil
-		if s.store, err = statestore.Open(watchedDB{db, t}, spec(&desc), newChangelog(t, s)); err != nil {
+		s.log = newChangelog(t, s)
+		if s.store, err = statestore.Open(watchedDB{db, t}, spec(&desc), s.log); err != nil {
 			return fmt.Errorf("open store %s: %w", desc.Name, err)
 		}
 		t.stores = append(t.stores, s)

@@ -49,9 +49,8 @@ func (t *Task) logTombstones() error {
 		if err := t.sync.AwaitAcks(); err != nil {
 			return fmt.Errorf("task %s: %w", t.id, err)
 		}
-		log := newChangelog(t, s)
 		for key, timestamp := range s.tombstones {
-			if err := log.logNow([]byte(key), nil, timestamp); err != nil {
+			if err := s.log.logNow([]byte(key), nil, timestamp); err != nil {
 				return fmt.Errorf("task %s: flush store %s: %w", t.id, s.desc.Name, err)
 			}
 		}
