@@ -41,6 +41,9 @@ func TestServedMetricsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, l := range listeners(t, node.ClientAddr()) {
+		if l.name == "console" {
+			continue // it serves only the metrics of the Go runtime
+		}
 		t.Run(l.name, func(t *testing.T) {
 			p, err := l.start(nil)
 			if err != nil {
