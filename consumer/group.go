@@ -215,17 +215,23 @@ const cancelGrace = time.Second
 
 // drain closes partitions and waits for their running handlers. It cancels the handlers that exceed StopTimeout.
 func (s *session) drain(states []*flow.PartitionState) {
-	s.mu.Lock()
-	for _, p := range states {
-		s.flow.Close(p, !s.paused)
-	}
-	s.mu.Unlock()
+	s.closePartitions(states, true)
 	if s.awaitIdle(states, s.c.StopTimeout) {
 		return
 	}
 	s.c.Logger.Warn("handlers did not finish in time; their records will be redelivered", slog.Duration("timeout", s.c.StopTimeout))
+	s.closePartitions(states, false) // otherwise a canceled attempt could be retried, with its canceled context
 	cancelHandlers(states)
 	s.awaitIdle(states, cancelGrace)
+}
+
+// closePartitions calls [flow.Flow.Close] for each partition. A paused consumer finishes no further records.
+func (s *session) closePartitions(states []*flow.PartitionState, finish bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range states {
+		s.flow.Close(p, finish && !s.paused)
+	}
 }
 
 func cancelHandlers(states []*flow.PartitionState) {
