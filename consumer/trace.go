@@ -24,7 +24,7 @@ func withTracer(next Handler, tracer Tracer, group string) Handler {
 		for _, output := range out.records {
 			tracer.Inject(ctx, output)
 			if output.Context != nil {
-				tracer.Inject(output.Context, output)
+				tracer.Inject(output.Context, output) //nolint:contextcheck // the handler chose this span
 			}
 		}
 		return err

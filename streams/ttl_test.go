@@ -202,9 +202,10 @@ func TestTTLOnBroker(t *testing.T) {
 		t.Run(g.String(), func(t *testing.T) {
 			t.Parallel()
 			w, began, sent := wordCountOn(t, embedded(t), g), time.Now().Add(-100*time.Hour), 0
-			run := func(ttl streams.Option, key string, hour time.Duration, want map[string]string) {
+			run := func(ttl streams.Option, key string, hour int, want map[string]string) {
 				t.Helper()
-				r := &kgo.Record{Topic: w.prefix + "-lines", Key: []byte("k"), Value: []byte(key), Timestamp: began.Add(hour * time.Hour)}
+				at := began.Add(time.Duration(hour) * time.Hour)
+				r := &kgo.Record{Topic: w.prefix + "-lines", Key: []byte("k"), Value: []byte(key), Timestamp: at}
 				if err := w.cl.ProduceSync(t.Context(), r).FirstErr(); err != nil {
 					t.Fatal(err)
 				}

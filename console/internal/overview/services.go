@@ -33,8 +33,9 @@ func ask[T any](
 	detached := r.Clone(context.WithoutCancel(login.Fork(r.Context())))
 	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout+a.slack)
 	defer cancel()
+	//nolint:contextcheck // the detached context has the credential, and the session cancels it
 	value, err := c.get(ctx, s.Go, a.Clock, func(session context.Context, _ T) (T, time.Duration, error) {
-		ctx, cancel := context.WithCancel(detached.Context()) //nolint:contextcheck // it has the credential; the session cancels it
+		ctx, cancel := context.WithCancel(detached.Context())
 		defer cancel()
 		defer context.AfterFunc(session, cancel)()
 		return read(func(path string, result any) error { return service.Get(detached.WithContext(ctx), path, result) })

@@ -102,7 +102,7 @@ func (o *Options) call(r *http.Request, s *access.Session, path string, result a
 		}
 		return failed[url]
 	}
-	find := sync.OnceValues(func() ([]storequery.Instance, error) {
+	find := sync.OnceValues(func() ([]storequery.Instance, error) { //nolint:contextcheck // it uses the request's context
 		return storequery.Find(r.Context(), kadm.NewClient(s.Client), app)
 	})
 	if login.From(r.Context()) != nil { // the ACL may have been revoked since the last response

@@ -166,7 +166,7 @@ func (a *App) run(ctx context.Context) (err error) {
 	}
 	workers := make([]*runtime.Worker, a.config.Workers)
 	for i := range workers {
-		workers[i] = a.worker(i, h, holdings, setup, globals)
+		workers[i] = a.worker(i, h, holdings, setup, globals) //nolint:contextcheck // spans start from the headers of records
 	}
 	a.mu.Lock()
 	a.setup, a.admin, a.workers = setup, admin, workers

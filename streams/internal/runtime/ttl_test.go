@@ -63,8 +63,10 @@ func TestDeletionPassesEveryStoreAfterAFailure(t *testing.T) {
 	t.Parallel()
 	str, ttl := serde.String(), streams.TTL(150*time.Millisecond)
 	batches := [][]runtime.Message{
-		{message("l", "old", "v", 0)}, nil, nil, // time for two commits, since a row passes two caches
-		{message("l", "new", "v", 200)}, nil, nil,
+		{message("l", "old", "v", 0)},
+		nil, nil, // time for two commits, since a row passes two caches
+		{message("l", "new", "v", 200)},
+		nil, nil,
 		nil, // time to recover
 		{message("r", "old", "?", 201), message("r", "new", "?", 202)},
 	}
