@@ -66,9 +66,7 @@ func TestKill9UnderLoad(t *testing.T) {
 			return acked.Load() > ackedBefore+int64(atLeast/kills) && inFlight.Load() > 0 && seen.len() > seenBefore
 		})
 		time.Sleep(time.Duration(rng.IntN(20)) * time.Millisecond)
-		if inFlight.Load() == 0 {
-			t.Error("no request was in flight at the kill")
-		}
+		waitFor(t, "a request in flight", func() bool { return inFlight.Load() > 0 }) // a busy machine can stall the producer
 		b.kill()
 		b.start()
 	}
