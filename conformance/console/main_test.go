@@ -9,11 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
-	"github.com/weirstream/weir/conformance/rig/browser"
 	"github.com/weirstream/weir/internal/demo"
 	"github.com/weirstream/weir/internal/rest"
 	"github.com/weirstream/weir/internal/textfile"
+
+	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/browser"
 )
 
 func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/rest"
 
 	"github.com/weirstream/weir/conformance/rig/browser"
-	"github.com/weirstream/weir/internal/rest"
 )
 
 // TestServicePages uses the pages of Connect, the registry and the delay service. Package deadletters tests its own page.
