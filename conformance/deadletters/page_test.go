@@ -7,8 +7,9 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/weirstream/weir/conformance/rig/browser"
 	"github.com/weirstream/weir/internal/dlqheaders"
+
+	"github.com/weirstream/weir/conformance/rig/browser"
 )
 
 // TestWebPage opens the page, selects a kind of failure, edits and replays one dead letter, replays the others of its kind, and
