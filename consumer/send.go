@@ -139,7 +139,7 @@ func (s *session) sendOneByOne(records []*Record) error {
 		s.resender.client = cl
 	}
 	for _, r := range records {
-		if err := s.resender.client.ProduceSync(s.lifetime, r).FirstErr(); err != nil {
+		if err := kafka.Produce(s.lifetime, s.resender.client, r); err != nil {
 			return fmt.Errorf("send to %s: %w", r.Topic, err)
 		}
 	}

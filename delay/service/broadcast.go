@@ -124,7 +124,7 @@ func (s *Service) broadcast(ctx context.Context, c owner.Command) (responses []o
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := s.cl.ProduceSync(ctx, command).FirstErr(); err != nil {
+	if err := kafka.Produce(ctx, s.cl, command); err != nil {
 		return nil, nil, fmt.Errorf("the command may not have been written: %w", err)
 	}
 	for n := range p.logs {

@@ -97,7 +97,7 @@ func WriteList(ctx context.Context, cl *kgo.Client, tiers []delayformat.Tier) er
 		}
 		records = append(records, &kgo.Record{Topic: delayformat.TierTopic, Key: []byte(t.Topic), Value: text})
 	}
-	if err := cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
+	if err := kafka.Produce(ctx, cl, records...); err != nil {
 		return fmt.Errorf("write the tier list: %w", err)
 	}
 	return nil

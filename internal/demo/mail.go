@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/consumer"
 	"github.com/weirstream/weir/delay"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/schema"
 	"github.com/weirstream/weir/schema/avro"
 	"github.com/weirstream/weir/streams/serde"
@@ -73,9 +74,9 @@ func (m *mail) signUp(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	return m.client.ProduceSync(ctx, &kgo.Record{
+	return kafka.Produce(ctx, m.client, &kgo.Record{
 		Topic: signupsTopic, Key: []byte(name), Value: value, Headers: []kgo.RecordHeader{{Key: "source", Value: []byte("web")}},
-	}).FirstErr()
+	})
 }
 
 // runMailer schedules a reminder for each signup. One with an invalid address becomes a dead letter.

@@ -345,7 +345,7 @@ func (s *Sink) sendDeadLetters(ctx context.Context, deadLetters []*kgo.Record) e
 	if s.producer != nil {
 		err = s.sendInTransaction(ctx, deadLetters)
 	} else {
-		err = cmp.Or(s.dlq, s.cl).ProduceSync(ctx, deadLetters...).FirstErr()
+		err = kafka.Produce(ctx, cmp.Or(s.dlq, s.cl), deadLetters...)
 	}
 	if err != nil {
 		return fmt.Errorf("dead letter to %s: %w", s.DLQTopic, err)

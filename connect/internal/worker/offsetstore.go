@@ -56,7 +56,7 @@ func (s offsetStore) write(ctx context.Context, name string, to []plugin.Positio
 		}
 		records = append(records, r)
 	}
-	if err := s.cl.ProduceSync(ctx, records...).FirstErr(); err != nil {
+	if err := kafka.Produce(ctx, s.cl, records...); err != nil {
 		return fmt.Errorf("offsets: %w", err)
 	}
 	return s.state.offsetTable.Refresh(ctx)

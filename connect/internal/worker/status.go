@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/state"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/rest"
 )
 
@@ -66,7 +67,7 @@ func (w *Worker) ResetTopics(ctx context.Context, name string) error {
 	}
 	var records []state.Record
 	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { records = s.ResetTopics(name) })
-	if err := w.cl.ProduceSync(ctx, toKafka(w.settings.Get("status.storage.topic"), records)...).FirstErr(); err != nil {
+	if err := kafka.Produce(ctx, w.cl, toKafka(w.settings.Get("status.storage.topic"), records)...); err != nil {
 		return fmt.Errorf("reset the active topics of %s: %w", name, err)
 	}
 	return w.state.statusTable.Refresh(ctx)

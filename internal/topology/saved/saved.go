@@ -107,7 +107,7 @@ func (a *App) Save(ctx context.Context, s topology.Snapshot, replicas int16) err
 	closeClient := sync.OnceFunc(cl.Close)
 	defer closeClient()
 	defer context.AfterFunc(ctx, closeClient)()
-	if err := cl.ProduceSync(ctx, &kgo.Record{Topic: a.Topic(), Key: []byte(key), Value: s.Encode()}).FirstErr(); err != nil {
+	if err := kafka.Produce(ctx, cl, &kgo.Record{Topic: a.Topic(), Key: []byte(key), Value: s.Encode()}); err != nil {
 		return fmt.Errorf("write topic %s: %w", a.Topic(), err)
 	}
 	return nil
