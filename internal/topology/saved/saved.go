@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -99,14 +98,12 @@ func (a *App) Save(ctx context.Context, s topology.Snapshot, replicas int16) err
 	if err != nil {
 		return err
 	}
-	// Use a separate client, so that canceling ctx can close it even while the record is in flight.
+	// Use a separate client, so that canceling ctx stops it even while the record is in flight.
 	cl, err := a.Cluster.Client(ctx, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 	if err != nil {
 		return err
 	}
-	closeClient := sync.OnceFunc(cl.Close)
-	defer closeClient()
-	defer context.AfterFunc(ctx, closeClient)()
+	defer cl.Close()
 	if err := kafka.Produce(ctx, cl, &kgo.Record{Topic: a.Topic(), Key: []byte(key), Value: s.Encode()}); err != nil {
 		return fmt.Errorf("write topic %s: %w", a.Topic(), err)
 	}
