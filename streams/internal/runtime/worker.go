@@ -465,9 +465,12 @@ func (w *Worker) reset(ctx context.Context, wait time.Duration) error {
 // its own or another worker's, it leaves the group.
 func (w *Worker) stop(ctx context.Context, err error) error {
 	leave := w.o.Leave || err != nil || ctx.Err() != nil && !errors.Is(context.Cause(ctx), ctx.Err())
-	failure := (*task.FailureError)(nil)
+	failure, stopping := (*task.FailureError)(nil), ctx.Err() != nil
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.o.StopTimeout)
 	defer cancel()
+	if !stopping { // killAfter covers the other case
+		defer context.AfterFunc(ctx, w.kafka.Kill)()
+	}
 	w.mu.Lock()
 	if err == nil || errors.As(err, &failure) && failure.Committable {
 		if failed := w.commit(ctx); skipsCommit(failed) {

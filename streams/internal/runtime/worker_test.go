@@ -514,6 +514,32 @@ func TestWallClockPunctuationOfAWorker(t *testing.T) {
 	})
 }
 
+// blockedLog is a broker that does not acknowledge records.
+type blockedLog struct{ *fakeLog }
+
+func (l blockedLog) Commit(context.Context, []Offset) error { <-l.killed; return errors.New("killed") }
+
+func TestLastCommitOfAFailedWorkerIsKilled(t *testing.T) {
+	inBubble(t, func(b *fixture) {
+		dial := b.o.Dial
+		b.o.Dial = func(ctx context.Context, r Rebalancer, topics []string) (Log, error) {
+			_, err := dial(ctx, r, topics)
+			return blockedLog{b.log}, err
+		}
+		b.prog.Hook = func(_ processor.Host, m *Message) error { return map[int64]error{2: errors.New("boom")}[m.Offset] }
+		b.feed(3)
+		for _, tp := range []TopicPartition{{Topic: "in"}, {Topic: "in2"}} { // so that the last commit is the first
+			b.cluster.committed[tp] = Offset{TopicPartition: tp}
+		}
+		started := time.Now()
+		b.start()
+		if err, d := <-b.done, time.Since(started); err == nil || !strings.Contains(err.Error(), "boom") || d < b.o.StopTimeout {
+			t.Errorf("ended after %v with %v", d, err)
+		}
+		b.stop()
+	})
+}
+
 func TestStopThatTakesTooLongIsKilled(t *testing.T) {
 	inBubble(t, func(b *fixture) {
 		b.prog.Hook = func(processor.Host, *Message) error { <-b.log.killed; return errors.New("killed") }
