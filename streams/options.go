@@ -81,7 +81,7 @@ func Retention(d time.Duration) Option {
 // retract the row. Nothing expires while a task has no input, and timestamps in the future do not expire rows early.
 //
 // It applies to [NewStore], to [TableFrom], [TableFromChanges] and [Stream.ToTable] with [Store], and to aggregations of a
-// stream without windows. It excludes [Versioned]. d must be at least a millisecond.
+// stream without windows. It excludes [Versioned], and in a table [NoChangelog]. d must be at least a millisecond.
 func TTL(d time.Duration) Option { return option{build.TTL, func(o *build.Options) { o.TTL = d }} }
 
 // NoCache disables the record cache of a store, so that every update is forwarded immediately. By default, updates are

@@ -70,6 +70,8 @@ func (s *Step) AddStore(st graph.Store) {
 // Materialize gives the operator a key-value or versioned store, unless the name is empty.
 func (s *Step) Materialize(store string) {
 	if store != "" {
+		s.Require(!s.Options.Has(TTL) || !s.Options.Has(NoChangelog),
+			"a table with TTL needs its changelog, or a row that is lost in a failure would never expire downstream: remove NoChangelog")
 		s.AddStore(s.Options.KeyValue(store))
 		s.Connect(store)
 	}
