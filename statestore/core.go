@@ -175,7 +175,7 @@ func (s *store) Flush() error {
 				return s.fail(fmt.Errorf("changelog: %w", err))
 			}
 		}
-		if shortLived || s.listener == nil {
+		if s.listener == nil || shortLived && (s.observer == nil || !s.observer.Replaying()) {
 			continue
 		}
 		if err := s.notify(e.key, old, now, e.origin); err != nil {

@@ -11,6 +11,8 @@ type observer interface {
 	Check(key, value []byte, timestamp int64) error
 	// Flushing is called with the tag of a row's last change before the flush listener gets the row, and with 0 afterward.
 	Flushing(origin uint64)
+	// Replaying reports whether the flush listener may have been told of rows that the store lacks, before a failure.
+	Replaying() bool
 }
 
 // announce notifies the observer of a row change and returns its tag. Versioned stores log different bytes than they

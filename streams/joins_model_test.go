@@ -110,13 +110,15 @@ func TestJoinForeignBoundsRepeatedSubscriptions(t *testing.T) {
 		}
 	}
 
-	// Every response to these rows is stale.
-	n := 0
-	batchDriverOf(t, func(b *builder) *textTable {
-		l := streams.TableFrom(b, "l", str, str, store("l"))
-		l = streams.MapTableValues(l, func(_, v string) string { n++; return fmt.Sprint(v, n) }, streams.ValueSerde(str))
-		return streams.JoinForeign(l, streams.TableFrom(b, "r", str, str), firstLetter, joinPlus)
-	}).play("l:a=x settle l:a=y")
+	// Every response to these rows is stale: their values change with each read, or with each round trip.
+	for _, readsPerValue := range []int{1, 2, 3} {
+		n := 0
+		clock := func(_, v string) string { n++; return fmt.Sprint(v, n/readsPerValue) }
+		batchDriverOf(t, func(b *builder) *textTable {
+			l := streams.MapTableValues(streams.TableFrom(b, "l", str, str, store("l")), clock, streams.ValueSerde(str))
+			return streams.JoinForeign(l, streams.TableFrom(b, "r", str, str), firstLetter, joinPlus)
+		}).play("l:a=x settle l:a=y")
+	}
 }
 
 // The stale response is not the only one here, so it must not add a tombstone to those of Kafka Streams.

@@ -93,7 +93,8 @@ func Subscribe[K, L, KF, R any](
 			e.Drop(name, op.Outdated)
 			return nil
 		}
-		if r.NullValue && !r.Value.HasOld {
+		replaying := e.Replaying() // then the row may have a result from any foreign key
+		if r.NullValue && !r.Value.HasOld && !replaying {
 			return nil
 		}
 		e.Enter(name)
@@ -115,17 +116,20 @@ func Subscribe[K, L, KF, R any](
 				Key: key, Value: s, NullKey: !has, Timestamp: r.Timestamp, Headers: r.Headers,
 			})
 		}
-		toOld, toNew := f.instructions(a.hasKey, a.moved || awaited)
+		toOld, toNew := f.instructions(a.hasKey, a.moved || awaited || replaying)
 		if a.moved {
 			if err := send(a.from, true, toOld); err != nil {
 				return err
 			}
 		}
-		switch {
-		case a.hasKey || f.Outer:
+		if a.hasKey || f.Outer {
 			return send(a.to, a.hasKey, toNew)
-		case !r.NullValue:
+		}
+		if !r.NullValue {
 			e.Drop(name, op.NullForeignKey)
+		}
+		if replaying && !a.moved {
+			return send(a.to, false, respondAlways)
 		}
 		return nil
 	}
@@ -282,22 +286,10 @@ func Resolve[K, L, KF, R, VR any](
 	next op.Next[K, VR],
 ) op.Next[K, Response[R]] {
 	hash := f.hasher(e)
-	read := func(key K) (left L, at int64, h rowHash, err error) {
-		if left, at, h.exists, err = rows(key, op.Now); err != nil {
-			return left, at, h, op.Fail(name, processor.Process, err)
-		}
-		h.hash, _, err = hash(left, h.exists)
-		return left, at, h, op.Fail(name, processor.Serialize, err)
-	}
 	// recheck replaces a retraction that was dropped as stale.
-	recheck := func(out processor.Record[K, VR], h rowHash) error {
-		left, at, second, err := read(out.Key)
-		if err != nil || second != h { // if each read has another hash, every response is stale and this would never end
-			return err
-		}
+	recheck := func(out processor.Record[K, VR], left L, at int64, h rowHash) error {
 		if h.exists {
 			out.Timestamp = max(out.Timestamp, at)
-			e.Enter(name)
 			if foreign, ok := again.Extract(out.Key, left); ok {
 				s := Subscription[K]{key: out.Key, partition: e.TaskID().Partition}
 				return again.subscribe(processor.Record[KF, Subscription[K]]{
@@ -310,22 +302,26 @@ func Resolve[K, L, KF, R, VR any](
 	}
 	return func(r processor.Record[K, Response[R]]) error {
 		e.Enter(name)
-		left, _, h, err := read(r.Key)
+		left, at, exists, err := rows(r.Key, op.Now)
 		if err != nil {
-			return err
+			return op.Fail(name, processor.Process, err)
 		}
-		a := &r.Value
+		e.Enter(name)
+		h, a := rowHash{exists: exists}, &r.Value
+		if h.hash, _, err = hash(left, exists); err != nil {
+			return op.Fail(name, processor.Serialize, err)
+		}
 		subscribed := rowHash{a.hash, a.hasHash}
 		stale, lost := h != subscribed, false
 		if !f.Outer {
-			if lost, err = again.observe(r.Key, subscribed, stale, a.hasValue); err != nil {
+			if stale, lost, err = again.observe(r.Key, subscribed, stale, a.hasValue); err != nil {
 				return op.Fail(name, processor.Serialize, err)
 			}
 		}
 		out := processor.Record[K, VR]{Key: r.Key, Timestamp: r.Timestamp, Headers: r.Headers}
 		switch {
 		case lost:
-			return recheck(out, h)
+			return recheck(out, left, at, h)
 		case stale:
 			return nil
 		case h.exists && (a.hasValue || f.Outer):

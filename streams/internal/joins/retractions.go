@@ -23,6 +23,13 @@ type rowHash struct {
 	exists bool
 }
 
+// awaited is a response that is due.
+type awaited struct {
+	rowHash
+
+	repeated bool // [Resolve] has asked for it, and the row has had no update since
+}
+
 // Retractions tracks the left rows of one task that await a response which may retract their result. The updates of such a row
 // require a response too, and it need not subscribe again until the last one arrives. This only saves repeated subscriptions,
 // which a row that keeps changing would pile up. It is kept in memory: after a restart, a result may be emitted twice.
@@ -30,19 +37,19 @@ type Retractions[K any] struct {
 	key     serde.Serde[K]
 	topic   string
 	buf     []byte
-	awaited map[string]rowHash // by serialized key
+	awaited map[string]awaited // by serialized key
 }
 
 // NewRetractions returns the state that [Subscribe] and [Resolve] share in a task.
 func (f *Foreign[K, L, KF, R]) NewRetractions(e *op.Env) *Retractions[K] {
 	return &Retractions[K]{
-		key: op.Retrying(e, apart(f.Key, "pk")), topic: op.Changelog(e.ApplicationID(), f.Store), awaited: map[string]rowHash{},
+		key: op.Retrying(e, apart(f.Key, "pk")), topic: op.Changelog(e.ApplicationID(), f.Store), awaited: map[string]awaited{},
 	}
 }
 
 // find returns the response that a row awaits, if any, and selects the row for await and forget. Unless mayAwait is set, it does
 // not serialize the key while no row awaits a response.
-func (t *Retractions[K]) find(key K, mayAwait bool) (h rowHash, ok bool, err error) {
+func (t *Retractions[K]) find(key K, mayAwait bool) (h awaited, ok bool, err error) {
 	if !mayAwait && len(t.awaited) == 0 {
 		return h, false, nil
 	}
@@ -53,15 +60,15 @@ func (t *Retractions[K]) find(key K, mayAwait bool) (h rowHash, ok bool, err err
 	return h, ok, nil
 }
 
-func (t *Retractions[K]) await(h rowHash) { t.awaited[string(t.buf)] = h }
+func (t *Retractions[K]) await(h awaited) { t.awaited[string(t.buf)] = h }
 
 func (t *Retractions[K]) forget() { delete(t.awaited, string(t.buf)) }
 
 // prepare selects a row that has changed. It reports whether the row awaits a response, and whether to track its next one.
-func (t *Retractions[K]) prepare(key K, moved, outer bool) (awaited, track bool, err error) {
+func (t *Retractions[K]) prepare(key K, moved, outer bool) (awaits, track bool, err error) {
 	retracts := moved && !outer
-	_, awaited, err = t.find(key, retracts)
-	return awaited, awaited || retracts && len(t.awaited) < maxAwaited, err
+	_, awaits, err = t.find(key, retracts)
+	return awaits, awaits || retracts && len(t.awaited) < maxAwaited, err
 }
 
 // sendTracked sends a subscription of the selected row. If track is set, the row then awaits the response.
@@ -70,7 +77,7 @@ func sendTracked[K, KF any](
 ) error {
 	err := next(r)
 	if err == nil && track && r.Value.instruction != unsubscribe {
-		t.await(rowHash{r.Value.hash, r.Value.hasHash})
+		t.await(awaited{rowHash: rowHash{r.Value.hash, r.Value.hasHash}})
 	}
 	return err
 }
@@ -82,22 +89,33 @@ type Resubscriber[K, L, KF any] struct {
 	Next    op.Next[KF, Subscription[K]] // the output of [Subscribe]
 }
 
-// observe notes a response, and reports whether dropping it as stale may lose a retraction.
-func (t *Retractions[K]) observe(key K, response rowHash, stale, matched bool) (lost bool, err error) {
-	retracts := stale && !matched
-	h, awaited, err := t.find(key, retracts)
-	if err != nil || !awaited {
-		return retracts, err
+// observe notes a response whose hash differs from the row's or not. It reports whether the response is stale, and whether dropping
+// it may lose a retraction.
+//
+// The hash of a row can change without an update, if its value is computed from the clock, for example. Every response would be
+// stale, and the row would subscribe forever. So a retraction that answers a repeated subscription counts, unless an update followed.
+func (t *Retractions[K]) observe(key K, response rowHash, differs, matched bool) (stale, lost bool, err error) {
+	retracts := differs && !matched
+	h, awaits, err := t.find(key, retracts)
+	if err != nil || !awaits {
+		return differs, retracts, err
 	}
-	if stale && h != response {
-		return false, nil
+	if differs && h.rowHash != response {
+		return true, false, nil
 	}
 	t.forget()
-	return stale, nil
+	if h.repeated {
+		return differs && matched, false, nil
+	}
+	return differs, differs, nil
 }
 
 // subscribe requests a response for the row that was last observed.
 func (s Resubscriber[K, L, KF]) subscribe(r processor.Record[KF, Subscription[K]], h rowHash) error {
 	r.Value.hash, r.Value.hasHash, r.Value.instruction = h.hash, h.exists, respondAlways
-	return sendTracked(s.Retractions, true, s.Next, r)
+	err := s.Next(r)
+	if err == nil {
+		s.await(awaited{h, true})
+	}
+	return err
 }

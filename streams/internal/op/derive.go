@@ -33,7 +33,7 @@ func MapRows[K, V, V2 any](e *Env, name string, f func(K, V) V2) RowFunc[K, V, V
 func Derive[K, V, V2 any](e *Env, s State[K, V2], f RowFunc[K, V, V2], skipRedundant bool, next Next[K, Change[V2]]) (Next[K, Change[V]], error) {
 	skipRedundant = skipRedundant && s.Old
 	if s.Store == "" {
-		return derive(s, f, skipRedundant, next), nil
+		return derive(e, s, f, skipRedundant, next), nil
 	}
 	table, err := OpenTable(e, s, next)
 	if err != nil {
@@ -45,7 +45,7 @@ func Derive[K, V, V2 any](e *Env, s State[K, V2], f RowFunc[K, V, V2], skipRedun
 			return Fail(s.Operator, processor.Process, err)
 		}
 		old, err := table.oldRow(r.Key)
-		if err != nil || skipRedundant && table.next != nil && !ok && !old.ok {
+		if err != nil || skipRedundant && table.next != nil && !ok && !old.ok && !e.Replaying() {
 			return err
 		}
 		return table.put(r.Key, row[V2]{value: now, ok: ok, at: r.Timestamp}, old, r.Headers)
@@ -53,7 +53,7 @@ func Derive[K, V, V2 any](e *Env, s State[K, V2], f RowFunc[K, V, V2], skipRedun
 }
 
 // derive is Derive without a store.
-func derive[K, V, V2 any](s State[K, V2], f RowFunc[K, V, V2], skipRedundant bool, next Next[K, Change[V2]]) Next[K, Change[V]] {
+func derive[K, V, V2 any](e *Env, s State[K, V2], f RowFunc[K, V, V2], skipRedundant bool, next Next[K, Change[V2]]) Next[K, Change[V]] {
 	return func(r processor.Record[K, Change[V]]) error {
 		now, ok, err := f(r.Key, r.Value.New, !r.NullValue)
 		c := Change[V2]{New: now, Late: r.Value.Late}
@@ -63,7 +63,7 @@ func derive[K, V, V2 any](s State[K, V2], f RowFunc[K, V, V2], skipRedundant boo
 		if err != nil {
 			return Fail(s.Operator, processor.Process, err)
 		}
-		if skipRedundant && !ok && !c.HasOld {
+		if skipRedundant && !ok && !c.HasOld && !e.Replaying() {
 			return nil
 		}
 		return next(WithChange(r, c, ok))

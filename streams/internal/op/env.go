@@ -52,6 +52,10 @@ func NewEnv(h processor.Host) *Env {
 	return e
 }
 
+// Replaying reports whether a failure may have left results downstream that the task's stores do not know of. An operator must
+// then forward a deletion even if the row had no old value.
+func (e *Env) Replaying() bool { return e.tracker != nil && e.tracker.Replaying() }
+
 // Enter records which operator is about to call user code or a store, so that a panic can be attributed to it.
 func (e *Env) Enter(operator string) { e.current = operator }
 

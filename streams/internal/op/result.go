@@ -13,6 +13,7 @@ type tracker interface {
 	DropAt(operator, reason, advice string)
 	MissAt(operator, reason, advice string, expected bool)
 	Origin() uint64
+	Replaying() bool
 	TrackResults(f func() (m *processor.Message, name string, origin uint64))
 }
 

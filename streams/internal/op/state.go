@@ -66,7 +66,7 @@ func forward[K, V any](next Next[K, Change[V]], key K, now, old row[V], h []proc
 }
 
 // onFlush returns a flush listener that forwards the changes of a cached store with their cached headers. A row that
-// was inserted and deleted between two flushes is not forwarded.
+// was inserted and deleted between two flushes is not forwarded, unless the task is replaying.
 func onFlush[K, KR, V any](
 	e *Env, result *Result[K, V], headerCache *headerCache[K], next Next[KR, Change[V]], key func(key K, start, end int64) KR,
 ) func(statestore.Change[K, V]) error {
@@ -75,7 +75,7 @@ func onFlush[K, KR, V any](
 		if err != nil {
 			return Fail(result.Operator, processor.Process, err)
 		}
-		if !c.HasOld && !c.HasNew {
+		if !c.HasOld && !c.HasNew && !e.Replaying() {
 			return nil
 		}
 		now, old := row[V]{value: c.New, ok: c.HasNew, at: c.Timestamp}, row[V]{value: c.Old, ok: c.HasOld}

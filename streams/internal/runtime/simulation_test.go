@@ -35,7 +35,11 @@ func NewSimulation(t *testing.T, p task.Program, exactlyOnce bool) *Simulation {
 			tps = append(tps, TopicPartition{Topic: topic, Partition: 0})
 		}
 	}
-	return newSimulation(t, p, v, tps...)
+	sim := newSimulation(t, p, v, tps...)
+	if exactlyOnce {
+		sim.o.TransactionTimeout = time.Hour
+	}
+	return sim
 }
 
 func newSimulation(t *testing.T, p task.Program, v *txnCluster, tps ...TopicPartition) *Simulation {
@@ -101,13 +105,16 @@ func (sim *Simulation) Read(topic string) []Message {
 // Play produces the batches in order. Failures are injected during the first faultyBatches of them. Each later batch is
 // fully processed before the next.
 func (sim *Simulation) Play(faultyBatches int, batches ...[]Message) {
-	sim.play(faultyBatches, len(batches), func(i int) {
-		sim.cluster.mu.Lock()
-		defer sim.cluster.mu.Unlock()
-		for _, m := range batches[i] {
-			sim.cluster.append(TopicPartition{Topic: m.Topic, Partition: 0}, m, nil, false)
-		}
-	})
+	sim.play(faultyBatches, len(batches), func(i int) { sim.Produce(batches[i]...) })
+}
+
+// Produce appends records to their topics.
+func (sim *Simulation) Produce(batch ...Message) {
+	sim.cluster.mu.Lock()
+	defer sim.cluster.mu.Unlock()
+	for _, m := range batch {
+		sim.cluster.append(TopicPartition{Topic: m.Topic, Partition: 0}, m, nil, false)
+	}
 }
 
 // play is like Play, but calls feed to produce each of n rounds.

@@ -126,7 +126,7 @@ func (t *Task) Applied(acked map[string]int64) error {
 			q.committed = p
 		}
 	}
-	t.dirty = false
+	t.dirty, t.commitStart = false, false
 	t.warnOfExpiry()
 	t.recordCommit()
 	return nil

@@ -145,11 +145,11 @@ func (t *Task) RetryAt() (time.Time, bool) {
 	return t.retryAt, !t.retryAt.IsZero()
 }
 
-// needsCommitBefore reports whether the task must commit before it retries m.
+// needsCommitBefore reports whether the task must commit before it processes or retries m.
 func (t *Task) needsCommitBefore(m *processor.Message) bool {
-	if len(t.o.History) == 0 || !t.NeedsCommit() {
+	if len(t.o.History) == 0 && !t.commitStart || !t.NeedsCommit() {
 		return false
 	}
 	rs := t.o.History[messageKey(m)]
-	return rs != nil && rs.commitFirst
+	return t.commitStart || rs != nil && rs.commitFirst
 }

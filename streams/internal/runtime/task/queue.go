@@ -12,6 +12,7 @@ type queue struct {
 	next         int64 // offset after the last message received; -1 before any
 	end          int64 // end of the partition when it was last seen; -1 if never
 	committed    int64 // offset of the last commit; -1 without one
+	replayEnd    int64 // an earlier run may have processed the records below this offset; see replay.go
 	time         int64 // largest timestamp processed; -1 before any
 	hold
 }

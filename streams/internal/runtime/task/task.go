@@ -71,6 +71,7 @@ type Task struct {
 	dropped         int64
 	dirty           bool             // something happened since the last commit
 	commitRequested bool             // an operator requested a commit
+	commitStart     bool             // the starting offsets must be committed before the first record
 	marks           map[string]int64 // processor metadata, committed with the offsets
 	effects         uint64           // number of sends, metadata updates and new schedules
 

@@ -1,0 +1,108 @@
+package runtime_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/serde"
+)
+
+type textTable = streams.Table[string, string]
+
+// retracting returns topologies in which a row of table "l" has a result while its value is "x", and none if it is "y" or "-".
+func retracting(opts ...streams.Option) map[string]func(*streams.Builder) {
+	str := serde.String()
+	isX, first := func(_, v string) bool { return v == "x" }, func(_, l, _ string) string { return l }
+	builds := map[string]func(*streams.Builder){}
+	for name, f := range map[string]func(l, r *textTable) *textTable{
+		"foreign key": func(l, r *textTable) *textTable {
+			return streams.JoinForeign(l, r, func(_, v string) (string, bool) { return v, v != "-" }, first)
+		},
+		"stored filter":  func(l, _ *textTable) *textTable { return l.Filter(isX, streams.Store("f"), streams.NoCache()) },
+		"cached filter":  func(l, _ *textTable) *textTable { return l.Filter(isX, streams.Store("f")) },
+		"filter, joined": func(l, r *textTable) *textTable { return streams.JoinTables(l.Filter(isX), r, first) },
+	} {
+		builds[name] = func(b *streams.Builder) {
+			l := streams.TableFrom(b, "l", str, str, append([]streams.Option{streams.Store("l")}, opts...)...)
+			f(l, streams.TableFrom(b, "r", str, str, streams.Store("r"))).ToStream().To("out", str, str)
+		}
+	}
+	return builds
+}
+
+// The changelog can be ahead of the output. A replayed update then has itself as its old value.
+func TestUpdateRetractsAfterAFailure(t *testing.T) {
+	t.Parallel()
+	batches := [][]runtime.Message{
+		{message("r", "x", "R", 0), message("r", "a", "R", 0), message("r", "b", "R", 0), message("r", "c", "R", 0)},
+		{message("l", "a", "x", 1), message("l", "b", "x", 1), message("l", "c", "x", 1)},
+		nil, nil,
+		{message("l", "a", "y", 2), message("l", "b", "-", 2)},
+		nil, nil,
+	}
+	for name, build := range retracting() {
+		tc := joinCase{build: build, batches: batches, faultyBatches: 6, rows: true}
+		_, run := tc.play(t, false, func(*runtime.Simulation) {})
+		for step, kind := range run.Steps() {
+			if kind != "sent" {
+				continue
+			}
+			rows, _ := tc.play(t, false, func(r *runtime.Simulation) { r.FailAt(step, true) })
+			if !slices.Equal(liveRows(rows), []string{"c=x"}) {
+				t.Errorf("%s, crash at step %d: the output has %v", name, step, rows)
+			}
+		}
+	}
+}
+
+// afterRestart runs a topology once if restart is set, produces a backlog, and returns the output of a second run.
+func afterRestart(t *testing.T, build func(*streams.Builder), restart, exactlyOnce bool, backlog ...runtime.Message) (out string) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		b := streams.NewBuilder()
+		build(b)
+		topology, err := b.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		run := runtime.NewSimulation(t, topology, exactlyOnce)
+		if restart {
+			run.Play(0, nil)
+		}
+		run.Produce(backlog...)
+		run.Play(0, nil, []runtime.Message{message("l", "later", "x", 0), message("l", "later", "", 0)})
+		var records []string
+		for _, m := range run.Read("out") {
+			records = append(records, string(m.Key)+"="+string(m.Value))
+		}
+		out = strings.Join(slices.Compact(records), " ")
+	})
+	return out
+}
+
+// The output can be ahead of the changelog. A cache may then combine the replayed row with its deletion.
+func TestShortLivedRowIsDeletedOnlyInAReplay(t *testing.T) {
+	t.Parallel()
+	backlog := []runtime.Message{message("l", "a", "x", 0), message("l", "a", "", 0)}
+	for name, build := range retracting() {
+		if out := afterRestart(t, build, true, false, backlog...); out != "a=" {
+			t.Errorf("%s, after a restart: %q", name, out)
+		}
+		if out := afterRestart(t, build, false, false, backlog...) + afterRestart(t, build, true, true, backlog...); out != "" {
+			t.Errorf("%s, in the first run or with exactly-once: %q", name, out)
+		}
+	}
+}
+
+func TestRowThatExpiresInTheCacheIsDeletedInAReplay(t *testing.T) {
+	t.Parallel()
+	build := retracting(streams.TTL(time.Millisecond))["cached filter"]
+	if out := afterRestart(t, build, true, false, message("l", "a", "x", 0), message("l", "b", "x", 5)); !strings.HasPrefix(out+" ", "a= ") {
+		t.Errorf("the output is %q", out)
+	}
+}

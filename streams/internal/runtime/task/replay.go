@@ -1,0 +1,30 @@
+package task
+
+import "slices"
+
+// Without transactions, a failure can leave a task's output ahead of its stores or behind them. The old value of a change then
+// says nothing about what is downstream, and a deletion that looks redundant may be the only one that a result gets. So operators
+// forward such deletions too, until the task has committed all input that its previous run may have seen.
+
+// SetReplayEnd records the end offset of a partition when the task opens. hasOffset tells whether the group has an offset for it.
+//
+// A task with stores commits its starting offsets before it processes a record. A partition without an offset has therefore
+// never been processed, and the first run of an application emits no redundant deletions.
+func (t *Task) SetReplayEnd(tp TopicPartition, end int64, hasOffset bool) {
+	q := t.queue(tp)
+	switch {
+	case q == nil || t.o.Transactional || len(t.stores) == 0:
+	case hasOffset:
+		q.replayEnd = end
+	default:
+		t.commitStart = true
+	}
+}
+
+// Replaying reports whether the task's uncommitted work may include records that an earlier run has processed.
+func (t *Task) Replaying() bool {
+	return slices.ContainsFunc(t.queues, func(q *queue) bool { return max(q.committed, 0) < q.replayEnd })
+}
+
+// Replaying implements the observer interface in package statestore.
+func (c *changelog) Replaying() bool { return c.t.Replaying() }
