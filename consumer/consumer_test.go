@@ -4,6 +4,7 @@ import (
 	"context"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -90,5 +91,29 @@ func TestFlowPanicIsNotRecovered(t *testing.T) {
 		}
 	case <-time.After(testTimeout):
 		t.Error("the worker hangs")
+	}
+}
+
+// A canceled attempt does not count and is due again at once. It must not start again while the consumer waits for another
+// handler, since its context stays canceled.
+func TestCanceledHandlerIsNotCalledAgain(t *testing.T) {
+	c := newCluster(t)
+	c.topic(1, "in")
+	c.fill(1, 2, 2)
+	config := c.config("in")
+	config.StopTimeout = 50 * time.Millisecond
+	var calls atomic.Int32
+	r := c.run(config, func(ctx context.Context, r *Record, _ *Output) error {
+		calls.Add(1)
+		if string(r.Key) == "k1" { // ignores the cancellation
+			<-t.Context().Done()
+		}
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	c.until("both handlers run", func() bool { return calls.Load() == 2 })
+	r.shutdown()
+	if n := calls.Load(); n != 2 {
+		t.Errorf("the handler was called %d times for 2 records", n)
 	}
 }
