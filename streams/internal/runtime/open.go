@@ -121,10 +121,11 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 	if s.standby {
 		return w.startStandby(s, b)
 	}
+	logged := slices.ContainsFunc(w.o.Setup.Layout.Changelogs(s.id), func(tp TopicPartition) bool { return b.ends[tp] > 0 })
 	s.starts = map[TopicPartition]Offset{}
 	for _, tp := range s.tps {
 		c, ok := b.committed[tp]
-		s.task.SetReplayEnd(tp, b.ends[tp], ok && c.Offset >= 0)
+		s.task.SetReplayEnd(tp, b.ends[tp], logged || ok && c.Offset >= 0)
 		known := ok && c.Offset >= b.starts[tp] && c.Offset <= b.ends[tp]
 		if !known && c.Offset > 0 {
 			w.log.Warn("the committed offset is not in the log any more", slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)), slog.Int64("offset", c.Offset))

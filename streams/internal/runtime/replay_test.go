@@ -99,6 +99,15 @@ func TestShortLivedRowIsDeletedOnlyInAReplay(t *testing.T) {
 	}
 }
 
+// A group's offsets expire when an application is stopped for a week. Its changelogs and its output do not.
+func TestTaskWithAChangelogReplaysWithoutOffsets(t *testing.T) {
+	t.Parallel()
+	row := message("app-l-changelog", "b", "y", 0)
+	if out := afterRestart(t, retracting()["cached filter"], false, false, row, message("l", "a", "x", 0), message("l", "a", "", 0)); out != "a=" {
+		t.Errorf("the output is %q", out)
+	}
+}
+
 func TestRowThatExpiresInTheCacheIsDeletedInAReplay(t *testing.T) {
 	t.Parallel()
 	build := retracting(streams.TTL(time.Millisecond))["cached filter"]

@@ -6,18 +6,19 @@ import "slices"
 // says nothing about what is downstream, and a deletion that looks redundant may be the only one that a result gets. So operators
 // forward such deletions too, until the task has committed all input that its previous run may have seen.
 
-// SetReplayEnd records the end offset of a partition when the task opens. hasOffset tells whether the group has an offset for it.
+// SetReplayEnd records the end offset of a partition when the task opens. hasRun tells whether the group has an offset for it,
+// or the task has records in a changelog, which outlive offsets.
 //
 // A task with stores commits its starting offsets before it processes a record. A partition without an offset has therefore
 // never been processed, and the first run of an application emits no redundant deletions.
-func (t *Task) SetReplayEnd(tp TopicPartition, end int64, hasOffset bool) {
+func (t *Task) SetReplayEnd(tp TopicPartition, end int64, hasRun bool) {
 	q := t.queue(tp)
 	switch {
 	case q == nil || t.o.Transactional || len(t.stores) == 0:
-	case hasOffset:
+	case hasRun:
 		q.replayEnd = end
 	default:
-		t.commitStart = true
+		t.commitStart, t.commitRequested = true, true
 	}
 }
 
