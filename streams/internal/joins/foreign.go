@@ -239,7 +239,7 @@ func Respond[K, KF, R any](e *op.Env, name string, rows op.Lookup[KF, R], next o
 		case unsubscribeAndRespond:
 			a.value, a.hasValue = *new(R), false
 		case respondIfPresent:
-			if !a.hasValue {
+			if !a.hasValue && !e.Replaying() { // a failed run may have responded with a row that is gone now
 				return nil
 			}
 		case respondAlways:

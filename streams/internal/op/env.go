@@ -34,6 +34,7 @@ type Env struct {
 	emitting    describer // the deferred result that is being forwarded, or nil
 	punctuating bool
 	flushing    bool // a cache is forwarding a change
+	unsure      bool // see [Env.Unsure]
 	windows     []watchedWindow
 }
 
@@ -54,7 +55,14 @@ func NewEnv(h processor.Host) *Env {
 
 // Replaying reports whether a failure may have left results downstream that the task's stores do not know of. An operator must
 // then forward a deletion even if the row had no old value.
-func (e *Env) Replaying() bool { return e.tracker != nil && e.tracker.Replaying() }
+func (e *Env) Replaying() bool { return e.unsure || e.tracker != nil && e.tracker.Replaying() }
+
+// Unsure runs f, which forwards a change whose old value may differ from what is downstream. Operators treat it as in a replay.
+func (e *Env) Unsure(f func() error) error {
+	defer func(was bool) { e.unsure = was }(e.unsure)
+	e.unsure = true
+	return f()
+}
 
 // Enter records which operator is about to call user code or a store, so that a panic can be attributed to it.
 func (e *Env) Enter(operator string) { e.current = operator }

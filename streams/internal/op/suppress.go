@@ -39,7 +39,7 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 	e.WatchWindow(s.Operator, clock, true, b.due(by.Wait))
 	return (&suppressor[K, V]{
 		e: e, operator: s.Operator, key: newCodec(e, s.Key, topic), value: newCodec(e, s.Value, topic),
-		config: by, buffer: b, clock: clock, next: next, result: newResult(e, s),
+		config: by, buffer: b, clock: clock, next: next, result: newResult(e, s), replayed: math.MinInt64,
 	}).process, nil
 }
 
@@ -53,6 +53,7 @@ type suppressor[K, V any] struct {
 	clock    *Clock
 	next     Next[K, Change[V]]
 	result   *Result[K, V]
+	replayed int64 // the latest buffer time of a row that changed during a replay, which may be over when the row is due
 }
 
 func (s *suppressor[K, V]) process(r processor.Record[K, Change[V]]) error {
@@ -91,6 +92,9 @@ func (s *suppressor[K, V]) bufferChange(r *processor.Record[K, Change[V]]) error
 	if err != nil {
 		return err
 	}
+	if s.e.Replaying() {
+		s.replayed = max(s.replayed, w.at)
+	}
 	w.time, w.headers, w.origin = r.Timestamp, r.Headers, s.e.origin()
 	return s.buffer.put(key, w)
 }
@@ -121,7 +125,11 @@ func (s *suppressor[K, V]) emit(key string, w *bufferedRow) error {
 	}
 	s.result.set(k, now, w.headers)
 	s.result.origin = w.origin
-	return s.result.Emit(s.e, func() error { return forward(s.next, k, now, prior, w.headers) })
+	send := func() error { return forward(s.next, k, now, prior, w.headers) }
+	if w.at <= s.replayed {
+		return s.e.Unsure(func() error { return s.result.Emit(s.e, send) })
+	}
+	return s.result.Emit(s.e, send)
 }
 
 func decodeRow[V any](c codec[V], value []byte, at int64) (r row[V], err error) {

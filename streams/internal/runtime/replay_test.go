@@ -115,3 +115,51 @@ func TestRowThatExpiresInTheCacheIsDeletedInAReplay(t *testing.T) {
 		t.Errorf("the output is %q", out)
 	}
 }
+
+// A replay can take the right row's deletion before a subscription that the failed run has answered with that row.
+func TestReplayedSubscriptionRetractsItsResult(t *testing.T) {
+	t.Parallel()
+	build := func(b *streams.Builder) {
+		str := serde.String()
+		l, r := streams.TableFrom(b, "l", str, str), streams.TableFrom(b, "r", str, str, streams.Store("r"), streams.NoCache())
+		streams.JoinForeign(l, r, foreignKey, func(_, l, _ string) string { return l }).ToStream().To("out", str, str)
+	}
+	tc := joinCase{build: build, faultyBatches: 4, rows: true, batches: [][]runtime.Message{
+		{message("r", "x", "R", 0)}, {message("l", "a", "x", 2)}, nil, nil, nil,
+	}}
+	for delay := 130 * time.Millisecond; delay < 400*time.Millisecond; delay += 40 * time.Millisecond {
+		crashAtEachSend(t, &tc, func(r *runtime.Simulation) {
+			time.AfterFunc(delay, func() { r.Produce(message("r", "x", "", 1)) })
+		})
+	}
+}
+
+// A suppressed change can leave the buffer long after the replay in which it got its old value.
+func TestSuppressedUpdateRetractsAfterAFailure(t *testing.T) {
+	t.Parallel()
+	str := serde.String()
+	tc := joinCase{faultyBatches: 5, rows: true, batches: [][]runtime.Message{
+		{message("r", "a", "R", 0), message("l", "a", "x", 0)}, {message("l", "tick", "y", 20)}, {message("l", "a", "y", 21)}, nil, nil,
+		nil, {message("l", "tick", "y", 50)},
+	}, build: func(b *streams.Builder) {
+		l := streams.TableFrom(b, "l", str, str, streams.Store("l")).Suppress(streams.UntilTimeLimit(10*time.Millisecond, streams.Unbounded()))
+		l = l.Filter(func(_, v string) bool { return v == "x" })
+		streams.JoinTables(l, streams.TableFrom(b, "r", str, str), func(_, l, _ string) string { return l }).ToStream().To("out", str, str)
+	}}
+	crashAtEachSend(t, &tc, func(*runtime.Simulation) {})
+}
+
+// crashAtEachSend runs a case once for each record that it sends, crashes just before that record, and checks that no row stays.
+func crashAtEachSend(t *testing.T, tc *joinCase, prepare func(*runtime.Simulation)) {
+	t.Helper()
+	_, run := tc.play(t, false, prepare)
+	for step, kind := range run.Steps() {
+		if kind != "send" {
+			continue
+		}
+		rows, _ := tc.play(t, false, func(r *runtime.Simulation) { prepare(r); r.FailAt(step, true) })
+		if len(liveRows(rows)) > 0 {
+			t.Errorf("crash at step %d: the output has %v", step, rows)
+		}
+	}
+}
