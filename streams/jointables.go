@@ -2,6 +2,7 @@ package streams
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/joins"
@@ -85,14 +86,16 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 	if kind.Right {
 		right.view.sendOldValues(st, true)
 	}
-	this.ConnectAll(right.view.materialize(st))
-	other.ConnectAll(left.view.materialize(st))
+	rightStores, leftStores := right.view.materialize(st), left.view.materialize(st)
+	this.ConnectAll(rightStores)
+	other.ConnectAll(leftStores)
 	st.Materialize(state.Store)
 	b.Graph.Copartition(st.Describe(), st.Name)
 	if st.Failed || this.Failed || other.Failed {
 		return &Table[K, VR]{}
 	}
 	j := tableJoin[K, L, R, VR]{left: left, right: right, kind: kind, f: f, state: state, this: this.Name, other: other.Name}
+	j.shared = slices.ContainsFunc(leftStores, func(s string) bool { return slices.Contains(rightStores, s) })
 	return &Table[K, VR]{b: b, out: j.wire(), key: left.key, value: state.Value, view: storeViewOr(st, state, j.view())}
 }
 
@@ -104,6 +107,7 @@ type tableJoin[K, L, R, VR any] struct {
 	f           joins.Joiner[K, L, R, VR]
 	state       *op.State[K, VR]
 	this, other string // the nodes of the two sides
+	shared      bool   // both sides read the same store
 }
 
 // wire connects both sides to the node that merges their results.
@@ -114,7 +118,7 @@ func (j tableJoin[K, L, R, VR]) wire() *flow[K, op.Change[VR]] {
 		return op.Materialize(a.Env, *j.state, next)
 	})
 	side := func(name string, versioned bool) joins.TableSide {
-		return joins.TableSide{Operator: name, Old: j.state.Old && j.state.Store == "", Latest: versioned}
+		return joins.TableSide{Operator: name, Old: j.state.Old && j.state.Store == "", Latest: versioned, Shared: j.shared}
 	}
 	wiring.Connect(j.left.out, merge, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[L]], error) {
 		rows, err := j.right.view.openForJoin(a)

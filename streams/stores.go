@@ -102,7 +102,7 @@ func newRef[K, V any](b *build.Builder, name string, key serde.Serde[K], value s
 	desc.Timestamped = o.Has(build.TTL)
 	shape(st, &desc)
 	b.RecordUserNames(name)
-	st.AddStore(desc)
+	st.AddProcessorStore(desc)
 	if !st.Failed {
 		build.RecordSerdes(b, name, key, value)
 	}

@@ -50,8 +50,15 @@ func (s *Step) AddConnectedStore(st graph.Store, nodes ...string) {
 	}
 }
 
-// AddStore declares a store.
+// AddStore declares the store of an operator.
 func (s *Step) AddStore(st graph.Store) {
+	s.Require(s.Failed || st.Logged || !s.Options.Has(TTL),
+		"a table with TTL needs its changelog, or a row that is lost in a failure would never expire downstream: remove NoChangelog")
+	s.AddProcessorStore(st)
+}
+
+// AddProcessorStore declares a store that does not forward its changes.
+func (s *Step) AddProcessorStore(st graph.Store) {
 	if s.Failed {
 		return
 	}
@@ -70,8 +77,6 @@ func (s *Step) AddStore(st graph.Store) {
 // Materialize gives the operator a key-value or versioned store, unless the name is empty.
 func (s *Step) Materialize(store string) {
 	if store != "" {
-		s.Require(!s.Options.Has(TTL) || !s.Options.Has(NoChangelog),
-			"a table with TTL needs its changelog, or a row that is lost in a failure would never expire downstream: remove NoChangelog")
 		s.AddStore(s.Options.KeyValue(store))
 		s.Connect(store)
 	}

@@ -23,6 +23,7 @@ type TableSide struct {
 	Operator string
 	Old      bool // send the old result with each change
 	Latest   bool // drop out-of-order updates (KIP-914)
+	Shared   bool // both sides read one store, so a deletion can remove both rows at once
 }
 
 // Left joins the changes of the left table with the rows of the right one.
@@ -59,8 +60,9 @@ func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, thisOuter, otherOuter b
 		case has:
 			r.Timestamp = max(r.Timestamp, at)
 		case !thisOuter, r.NullValue && !r.Value.HasOld:
-			if r.NullValue && e.Replaying() {
-				return next(op.WithChange(r, op.Change[VR]{Late: r.Value.Late}, false))
+			if r.NullValue && (s.Shared || e.Replaying()) {
+				tombstone := op.WithChange(r, op.Change[VR]{Late: r.Value.Late}, false)
+				return e.Unsure(func() error { return next(tombstone) })
 			}
 			return nil
 		}

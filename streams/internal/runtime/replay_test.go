@@ -163,3 +163,20 @@ func crashAtEachSend(t *testing.T, tc *joinCase, prepare func(*runtime.Simulatio
 		}
 	}
 }
+
+// Neither side of the join finds the other's row after the deletion.
+func TestJoinOfTwoViewsOfATableRetracts(t *testing.T) {
+	t.Parallel()
+	str := serde.String()
+	batches := [][]runtime.Message{{message("l", "a", "x", 0), message("l", "b", "x", 0)}, {message("l", "a", "", 1)}}
+	for _, opts := range [][]streams.Option{nil, {streams.Store("l"), streams.NoCache()}} {
+		tc := joinCase{rows: true, batches: batches, build: func(b *streams.Builder) {
+			l := streams.TableFrom(b, "l", str, str, opts...)
+			upper := streams.MapTableValues(l, func(_, v string) string { return strings.ToUpper(v) })
+			streams.JoinTables(l, upper, func(_, l, r string) string { return l + r }).ToStream().To("out", str, str)
+		}}
+		if rows, _ := tc.play(t, true, func(*runtime.Simulation) {}); !slices.Equal(liveRows(rows), []string{"b=xX"}) {
+			t.Errorf("the output has %v", rows)
+		}
+	}
+}
