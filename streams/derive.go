@@ -51,6 +51,7 @@ func derive[K, V, V2 any](t *Table[K, V], d derivedSpec[K, V, V2]) *Table[K, V2]
 		history:     t.view.history,
 		joined:      t.view.joined,
 		unsettled:   t.view.unsettled,
+		inexact:     t.view.inexact,
 		open: func(a *assembly) (op.Lookup[K, V2], error) {
 			rows, err := t.view.open(a)
 			if err != nil {

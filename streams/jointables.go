@@ -147,6 +147,7 @@ func (j tableJoin[K, L, R, VR]) view() view[K, VR] {
 	return view[K, VR]{
 		joined:    true,
 		unsettled: j.left.view.unsettled || j.right.view.unsettled,
+		inexact:   j.shared || j.left.view.inexact || j.right.view.inexact,
 		materialize: func(reader *build.Step) []string {
 			return append(j.left.view.materialize(reader), j.right.view.materialize(reader)...)
 		},

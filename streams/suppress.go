@@ -90,6 +90,7 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 	t.view.sendOldValues(st, true) // while an update is buffered, lookups return its old value
 	out := &flow[K, op.Change[V]]{Name: st.Name}
 	state := op.State[K, V]{Operator: st.Name, Store: store, Key: key, Value: value}
+	by.Unsure = t.view.inexact
 	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, op.Change[V]], error) {
 		return op.Suppress(a.Env, state, by, next)
 	})
@@ -105,6 +106,7 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 		sendOldValues: t.view.sendOldValues,
 		joined:        t.view.joined,
 		unsettled:     true,
+		inexact:       t.view.inexact,
 	}
 	return &Table[K, V]{b: b, out: out, key: key, value: value, view: rows}
 }

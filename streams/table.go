@@ -32,6 +32,9 @@ type view[K, V any] struct {
 	// unsettled is set if a flush may never forward the latest row that a lookup finds: it is in the store of a joined table, where
 	// it can change again, or it has yet to pass a suppression.
 	unsettled bool
+	// inexact is set if old values can be wrong: a join without a store sees a change of a table that both sides read twice, each
+	// time with the other side already changed.
+	inexact bool
 }
 
 // openForJoin opens the view for the other side of a table-table join. See [op.JoinSide].

@@ -17,6 +17,8 @@ type Suppression[K any] struct {
 	Bytes     int64                               // maximum size of the buffer
 	EmitEarly bool                                // when the buffer is full, emit the oldest row instead of failing
 	Final     bool                                // emit final results only, so drop tombstones
+
+	Unsure bool // old values may differ from what is downstream; see [Env.Unsure]
 }
 
 // Suppress buffers the changes of a table and forwards only the last change of each key, ordered by time and then by
@@ -126,7 +128,7 @@ func (s *suppressor[K, V]) emit(key string, w *bufferedRow) error {
 	s.result.set(k, now, w.headers)
 	s.result.origin = w.origin
 	send := func() error { return forward(s.next, k, now, prior, w.headers) }
-	if w.at <= s.replayed {
+	if s.config.Unsure || w.at <= s.replayed {
 		return s.e.Unsure(func() error { return s.result.Emit(s.e, send) })
 	}
 	return s.result.Emit(s.e, send)

@@ -180,3 +180,31 @@ func TestJoinOfTwoViewsOfATableRetracts(t *testing.T) {
 		}
 	}
 }
+
+// The deletion has no old value, and only the buffer's store outlives the restart.
+func TestSuppressedJoinOfTwoViewsRetractsAfterARestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b, str := streams.NewBuilder(), serde.String()
+		l := streams.TableFrom(b, "l", str, str, streams.Store("l"), streams.NoCache())
+		isX := func(_, v string) bool { return v == "x" }
+		streams.JoinTables(l.Filter(isX), l, func(_, l, _ string) string { return l }, streams.ValueSerde(str)).
+			Suppress(streams.UntilTimeLimit(10*time.Millisecond, streams.Unbounded())).Filter(isX).ToStream().To("out", str, str)
+		topology, err := b.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		run := runtime.NewSimulation(t, topology, true)
+		run.Play(0, []runtime.Message{message("l", "a", "x", 0), message("l", "b", "x", 20), message("l", "a", "", 21)})
+		run.Play(0, []runtime.Message{message("l", "c", "x", 50)})
+		var values []string
+		for _, m := range run.Read("out") {
+			if string(m.Key) == "a" {
+				values = append(values, string(m.Value))
+			}
+		}
+		if !slices.Equal(values, []string{"x", ""}) {
+			t.Errorf("the results of the row are %q", values)
+		}
+	})
+}
