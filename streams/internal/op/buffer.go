@@ -31,6 +31,7 @@ type tree interface {
 	Set(p indexEntry) (indexEntry, bool)
 	PopMin() (indexEntry, bool)
 	Min() (indexEntry, bool)
+	Max() (indexEntry, bool)
 	Len() int
 }
 

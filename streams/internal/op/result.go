@@ -14,6 +14,7 @@ type tracker interface {
 	MissAt(operator, reason, advice string, expected bool)
 	Origin() uint64
 	Replaying() bool
+	Resumed() bool
 	TrackResults(f func() (m *processor.Message, name string, origin uint64))
 }
 

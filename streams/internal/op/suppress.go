@@ -39,9 +39,13 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 	topic := Changelog(e.ApplicationID(), s.Store)
 	clock := OpenClock(e, clockMark(s.Store))
 	e.WatchWindow(s.Operator, clock, true, b.due(by.Wait))
+	replayed := int64(math.MinInt64)
+	if last, ok := b.order.Max(); ok && e.tracker != nil && e.tracker.Resumed() { // the store does not say which rows were replayed
+		replayed = last.at
+	}
 	return (&suppressor[K, V]{
 		e: e, operator: s.Operator, key: newCodec(e, s.Key, topic), value: newCodec(e, s.Value, topic),
-		config: by, buffer: b, clock: clock, next: next, result: newResult(e, s), replayed: math.MinInt64,
+		config: by, buffer: b, clock: clock, next: next, result: newResult(e, s), replayed: replayed,
 	}).process, nil
 }
 

@@ -208,3 +208,24 @@ func TestSuppressedJoinOfTwoViewsRetractsAfterARestart(t *testing.T) {
 		}
 	})
 }
+
+// A change that was buffered in a replay has itself as its old value. The task restarts again before the change is due.
+func TestSuppressedUpdateRetractsAfterASecondRestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		str, b := serde.String(), streams.NewBuilder()
+		l := streams.TableFrom(b, "l", str, str, streams.Store("l")).Suppress(streams.UntilTimeLimit(10*time.Millisecond, streams.Unbounded()))
+		l = l.Filter(func(_, v string) bool { return v == "x" })
+		streams.JoinTables(l, streams.TableFrom(b, "r", str, str), func(_, l, _ string) string { return l }).ToStream().To("out", str, str)
+		topology, err := b.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		run := runtime.NewSimulation(t, topology, false)
+		run.Play(0, []runtime.Message{message("r", "a", "R", 0)}, []runtime.Message{message("l", "a", "y", 0)})
+		run.Play(0, nil, []runtime.Message{message("l", "tick", "y", 50)})
+		if out := run.Read("out"); len(out) != 1 || string(out[0].Key) != "a" || out[0].Value != nil {
+			t.Errorf("the output is %v", out)
+		}
+	})
+}

@@ -27,5 +27,10 @@ func (t *Task) Replaying() bool {
 	return slices.ContainsFunc(t.queues, func(q *queue) bool { return max(q.committed, 0) < q.replayEnd })
 }
 
+// Resumed reports whether the task continues an earlier run without transactions. That run may have been a replay itself.
+func (t *Task) Resumed() bool {
+	return slices.ContainsFunc(t.queues, func(q *queue) bool { return q.replayEnd > 0 })
+}
+
 // Replaying implements the observer interface in package statestore.
 func (c *changelog) Replaying() bool { return c.t.Replaying() }
