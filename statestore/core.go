@@ -167,15 +167,15 @@ func (s *store) Flush() error {
 		if e == nil {
 			break
 		}
-		// The listener is not notified of a row that was created and deleted between two flushes. The row may have advanced
-		// stream time, though, so stores that track stream time still log it.
+		// The listener is not notified of a row that was created and deleted between two flushes, except in a replay. The row
+		// may have advanced stream time, though, so stores that track stream time still log it.
 		shortLived := s.spec.Cached && !old.live && !now.live
 		if !shortLived || s.spec.Kind != KindKeyValue || s.checked {
 			if err := s.logChange(e.key, now); err != nil {
 				return s.fail(fmt.Errorf("changelog: %w", err))
 			}
 		}
-		if s.listener == nil || shortLived && (s.observer == nil || !s.observer.Replaying()) {
+		if s.listener == nil || shortLived && !s.replaying() {
 			continue
 		}
 		if err := s.notify(e.key, old, now, e.origin); err != nil {

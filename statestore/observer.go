@@ -48,6 +48,8 @@ func (s *store) announceVersion(key, cell []byte, kind OpKind, at int64) error {
 	return s.observer.Check(key, value, at)
 }
 
+func (s *store) replaying() bool { return s.observer != nil && s.observer.Replaying() }
+
 // notify calls the flush listener.
 func (s *store) notify(row []byte, old, now version, origin uint64) error {
 	if s.observer != nil {

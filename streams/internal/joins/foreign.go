@@ -116,23 +116,28 @@ func Subscribe[K, L, KF, R any](
 				Key: key, Value: s, NullKey: !has, Timestamp: r.Timestamp, Headers: r.Headers,
 			})
 		}
-		toOld, toNew := f.instructions(a.hasKey, a.moved || awaited || replaying)
-		if a.moved {
-			if err := send(a.from, true, toOld); err != nil {
-				return err
-			}
-		}
-		if a.hasKey || f.Outer {
-			return send(a.to, a.hasKey, toNew)
-		}
-		if !r.NullValue {
+		if !a.hasKey && !f.Outer && !r.NullValue {
 			e.Drop(name, op.NullForeignKey)
 		}
-		if replaying && !a.moved {
-			return send(a.to, false, respondAlways)
-		}
-		return nil
+		return f.sendChange(&a, awaited, replaying, send)
 	}
+}
+
+// sendChange sends the subscriptions for a change of a left row.
+func (f *Foreign[K, L, KF, R]) sendChange(a *keyChange[KF], awaited, replaying bool, send func(KF, bool, instruction) error) error {
+	toOld, toNew := f.instructions(a.hasKey, a.moved || awaited || replaying)
+	if a.moved {
+		if err := send(a.from, true, toOld); err != nil {
+			return err
+		}
+	}
+	switch {
+	case a.hasKey || f.Outer:
+		return send(a.to, a.hasKey, toNew)
+	case replaying && !a.moved:
+		return send(a.to, false, respondAlways)
+	}
+	return nil
 }
 
 // instructions returns the instructions to send to the old and the new foreign key. mayRetract is set if the row may have a

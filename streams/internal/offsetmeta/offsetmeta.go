@@ -1,4 +1,5 @@
-package task
+// Package offsetmeta encodes what a task commits with its offsets, in the format of Kafka Streams.
+package offsetmeta
 
 import (
 	"encoding/base64"
@@ -16,9 +17,9 @@ type Metadata struct {
 // metadataVersion is the Kafka Streams metadata version that holds both fields.
 const metadataVersion = 2
 
-// encode returns the metadata in Kafka Streams' format. That is the base64 encoding of the version, the time and, if
+// Encode returns the metadata in Kafka Streams' format. That is the base64 encoding of the version, the time and, if
 // there are marks, their count followed by each mark's name length, name and value. Marks are sorted by name.
-func (m Metadata) encode() string {
+func (m Metadata) Encode() string {
 	b := binary.BigEndian.AppendUint64([]byte{metadataVersion}, uint64(m.Time))
 	if len(m.Marks) > 0 {
 		b = binary.BigEndian.AppendUint32(b, uint32(len(m.Marks)))
@@ -30,9 +31,9 @@ func (m Metadata) encode() string {
 	return base64.StdEncoding.EncodeToString(b)
 }
 
-// DecodeMetadata parses metadata written by Weir or Kafka Streams. For any other input it returns a time of -1 and no
+// Decode parses metadata written by Weir or Kafka Streams. For any other input it returns a time of -1 and no
 // marks.
-func DecodeMetadata(text string) Metadata {
+func Decode(text string) Metadata {
 	m := Metadata{Time: -1, Marks: map[string]int64{}}
 	b, err := base64.StdEncoding.DecodeString(text)
 	if err != nil || len(b) < 9 || b[0] < 1 || b[0] > metadataVersion {

@@ -121,6 +121,12 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 	if s.standby {
 		return w.startStandby(s, b)
 	}
+	w.resume(s, b)
+	return w.beginRestore(s, b)
+}
+
+// resume sets the offsets at which an active task starts.
+func (w *Worker) resume(s *slot, b bounds) {
 	logged := slices.ContainsFunc(w.o.Setup.Layout.Changelogs(s.id), func(tp TopicPartition) bool { return b.ends[tp] > 0 })
 	s.starts = map[TopicPartition]Offset{}
 	for _, tp := range s.tps {
@@ -140,7 +146,6 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 		s.task.SetEnd(tp, -1, b.readable[tp])
 		s.starts[tp] = c
 	}
-	return w.beginRestore(s, b)
 }
 
 // startsAtEnd reports whether a partition without a committed offset is read from its end. That never applies to

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/offsetmeta"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -96,7 +97,7 @@ func (t *Task) Offsets() []Offset {
 		if p < 0 {
 			continue
 		}
-		o := Offset{TopicPartition: q.tp, Offset: p, Metadata: Metadata{q.time, t.marks}.encode()}
+		o := Offset{TopicPartition: q.tp, Offset: p, Metadata: offsetmeta.Metadata{Time: q.time, Marks: t.marks}.Encode()}
 		if p == q.committed {
 			unchanged = append(unchanged, o)
 		} else {

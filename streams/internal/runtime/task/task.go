@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/offsetmeta"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -197,7 +198,7 @@ func (t *Task) Resume(from Offset, committed bool) {
 	if committed {
 		q.committed = from.Offset
 	}
-	m := DecodeMetadata(from.Metadata)
+	m := offsetmeta.Decode(from.Metadata)
 	q.time, t.time = m.Time, max(t.time, m.Time)
 	for name, n := range m.Marks {
 		if old, ok := t.marks[name]; !ok || n > old {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/offsetmeta"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -73,17 +74,17 @@ func TestRowThatIsWrittenAgainLosesItsTombstone(t *testing.T) {
 func TestClockStartsAtStreamTime(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		committed Metadata
+		committed offsetmeta.Metadata
 		want      int64
 	}{
-		{Metadata{Time: 500}, 500},
-		{Metadata{500, map[string]int64{expiryMark: 100}}, 500},
-		{Metadata{24 * time.Hour.Milliseconds(), map[string]int64{expiryMark: 100}}, 100},
+		{offsetmeta.Metadata{Time: 500}, 500},
+		{offsetmeta.Metadata{Time: 500, Marks: map[string]int64{expiryMark: 100}}, 500},
+		{offsetmeta.Metadata{Time: 24 * time.Hour.Milliseconds(), Marks: map[string]int64{expiryMark: 100}}, 100},
 	} {
 		r := newFixture(t, withTTL)
 		task, err := New(r.prog, processor.TaskID{}, r.o)
 		must(t, err)
-		task.Resume(Offset{TopicPartition: TopicPartition{"in", 0}, Metadata: c.committed.encode()}, true)
+		task.Resume(Offset{TopicPartition: TopicPartition{"in", 0}, Metadata: c.committed.Encode()}, true)
 		must(t, task.Start())
 		kv, err := statestore.AsKeyValue(task.stores[0].store, tasktest.Text{}, tasktest.Number{})
 		must(t, err)

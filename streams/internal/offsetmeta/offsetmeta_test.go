@@ -1,0 +1,32 @@
+package offsetmeta
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// The expected strings were written by Kafka Streams' TopicPartitionMetadata.
+func TestCommitMetadataMatchesKafkaStreams(t *testing.T) {
+	t.Parallel()
+	for want, m := range map[string]Metadata{
+		"Av//////////":                         {Time: -1},
+		"AgAAAAAAAAAA":                         {},
+		"AgAAAU1hVXTg":                         {Time: 1431857100000},
+		"AgAAAAAAAABkAAAAAQAAAAJzdAAAAAAAAAAF": {Time: 100, Marks: map[string]int64{"st": 5}},
+	} {
+		if got := m.Encode(); got != want {
+			t.Errorf("%v is %s, want %s", m, got, want)
+		}
+		if m.Marks == nil {
+			m.Marks = map[string]int64{}
+		}
+		if diff := cmp.Diff(m, Decode(want)); diff != "" {
+			t.Errorf("%s: %s", want, diff)
+		}
+	}
+	two := Decode("AgAAAAAAAABkAAAAAgAAAAJzdAAAAAAAAAAFAAAABmNvdW50cwAAAAAAABtY")
+	if diff := cmp.Diff(Metadata{100, map[string]int64{"st": 5, "counts": 7000}}, two); diff != "" {
+		t.Error(diff)
+	}
+}
