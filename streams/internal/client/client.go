@@ -215,9 +215,12 @@ func (w *Worker) Close(ctx context.Context, leave bool) error {
 	return nil
 }
 
+// leaveTimeout limits a LeaveGroup request. Its failure makes a stop fail, so it allows for a busy coordinator.
+const leaveTimeout = 5 * time.Second
+
 // leave removes a static member from its group, which franz-go does not do. If member is empty, the instance ID identifies it.
 func (w *Worker) leave(ctx context.Context, member string, joining bool) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, leaveWait)
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	cl := w.cl
 	if joining { // the leave fails the pending join, and a live client would respond by joining again
