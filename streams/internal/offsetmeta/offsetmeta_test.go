@@ -30,3 +30,16 @@ func TestCommitMetadataMatchesKafkaStreams(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+func TestUnknownCommitMetadataIsIgnored(t *testing.T) {
+	for _, bad := range []string{"", "!", "AA==", "AwAAAU1hVXTg"} {
+		if diff := cmp.Diff(Metadata{-1, map[string]int64{}}, Decode(bad)); diff != "" {
+			t.Errorf("%q: %s", bad, diff)
+		}
+	}
+	for _, truncated := range []string{"AgAAAAAAAABkAAAAAQAAAA==", "AgAAAAAAAABkAAAAAQAAAAJzdAAA"} {
+		if diff := cmp.Diff(Metadata{100, map[string]int64{}}, Decode(truncated)); diff != "" {
+			t.Errorf("%q: %s", truncated, diff)
+		}
+	}
+}

@@ -139,8 +139,12 @@ func TestSuppressedUpdateRetractsAfterAFailure(t *testing.T) {
 	t.Parallel()
 	str := serde.String()
 	tc := joinCase{faultyBatches: 5, rows: true, batches: [][]runtime.Message{
-		{message("r", "a", "R", 0), message("l", "a", "x", 0)}, {message("l", "tick", "y", 20)}, {message("l", "a", "y", 21)}, nil, nil,
-		nil, {message("l", "tick", "y", 50)},
+		{message("r", "a", "R", 0), message("l", "a", "x", 0)},
+		{message("l", "tick", "y", 20)},
+		{message("l", "a", "y", 21)},
+		nil, nil,
+		nil,
+		{message("l", "tick", "y", 50)},
 	}, build: func(b *streams.Builder) {
 		l := streams.TableFrom(b, "l", str, str, streams.Store("l")).Suppress(streams.UntilTimeLimit(10*time.Millisecond, streams.Unbounded()))
 		l = l.Filter(func(_, v string) bool { return v == "x" })

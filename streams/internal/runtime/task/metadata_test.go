@@ -3,23 +3,8 @@ package task
 import (
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/weirstream/weir/streams/internal/offsetmeta"
 )
-
-func TestUnknownCommitMetadataIsIgnored(t *testing.T) {
-	for _, bad := range []string{"", "!", "AA==", "AwAAAU1hVXTg"} {
-		if diff := cmp.Diff(offsetmeta.Metadata{-1, map[string]int64{}}, offsetmeta.Decode(bad)); diff != "" {
-			t.Errorf("%q: %s", bad, diff)
-		}
-	}
-	for _, truncated := range []string{"AgAAAAAAAABkAAAAAQAAAA==", "AgAAAAAAAABkAAAAAQAAAAJzdAAA"} {
-		if diff := cmp.Diff(offsetmeta.Metadata{100, map[string]int64{}}, offsetmeta.Decode(truncated)); diff != "" {
-			t.Errorf("%q: %s", truncated, diff)
-		}
-	}
-}
 
 // Marks are part of every commit. If partitions were committed with different values, the largest wins.
 func TestMarksAreMergedAcrossPartitions(t *testing.T) {
