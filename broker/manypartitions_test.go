@@ -62,7 +62,11 @@ func TestTenThousandPartitionsFitOnANode(t *testing.T) {
 	stop()
 	lap("stopped")
 	addr, _, _ = start(t, broker.Config{Dir: dir})
+	restart := time.Since(began)
 	lap("started again")
+	if restart > 10*time.Second {
+		t.Errorf("the restart took %s", restart)
+	}
 	reader := newClient(t, addr, kgo.ConsumeTopics("wide"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	missing := map[int32]bool{}
 	for i := range partitions {
