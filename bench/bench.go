@@ -2,8 +2,7 @@
 // each request once and resend the same bytes, so that the client is not the bottleneck. They work with any
 // Kafka-compatible broker: Weir, Apache Kafka, and the null broker that serves as a baseline.
 //
-// The package implements weir bench and is not meant for other use. Its exported names remain for compatibility, and
-// it gets no new API.
+// Deprecated: It is exported only for weir bench. It keeps working, and gets no new API.
 package bench
 
 import (

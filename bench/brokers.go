@@ -12,7 +12,7 @@ import (
 
 	"github.com/weirstream/weir/bench/internal/brokerconfig"
 	"github.com/weirstream/weir/bench/process"
-	"github.com/weirstream/weir/internal/benchclient"
+	"github.com/weirstream/weir/internal/kafka/benchclient"
 )
 
 // Broker is a broker process being benchmarked.

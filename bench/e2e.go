@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/bench/internal/frames"
-	"github.com/weirstream/weir/internal/benchclient"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka/benchclient"
 )
 
 // EndToEnd produces single records with acks=all at a fixed rate, regardless of the broker's speed, and fetches them

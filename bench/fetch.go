@@ -13,7 +13,7 @@ import (
 
 	"github.com/weirstream/weir/bench/drop"
 	"github.com/weirstream/weir/bench/internal/frames"
-	"github.com/weirstream/weir/internal/benchclient"
+	"github.com/weirstream/weir/internal/kafka/benchclient"
 )
 
 // Fetch repeatedly reads a topic written by Fill, on Conns connections with one request in flight each. Records are

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/bench/internal/groups"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 func TestGroupWorkloadsFinish(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/weirstream/weir/bench/internal/frames"
 	"github.com/weirstream/weir/bench/internal/topics"
-	"github.com/weirstream/weir/internal/benchclient"
+	"github.com/weirstream/weir/internal/kafka/benchclient"
 )
 
 // Produce sends batches over Conns connections with Depth requests in flight each. A connection writes round-robin to

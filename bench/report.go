@@ -19,7 +19,7 @@ import (
 	"github.com/weirstream/weir/bench/internal/programs"
 	"github.com/weirstream/weir/bench/internal/topics"
 	"github.com/weirstream/weir/bench/process"
-	"github.com/weirstream/weir/internal/benchclient"
+	"github.com/weirstream/weir/internal/kafka/benchclient"
 )
 
 // Report configures a comparison of Weir, a baseline and Apache Kafka.

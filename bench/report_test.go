@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/bench/internal/page"
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // result returns the result of processing the given number of 100 B records in one second.

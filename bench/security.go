@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/bench/internal/brokerconfig"
-	"github.com/weirstream/weir/internal/benchclient"
+	"github.com/weirstream/weir/internal/kafka/benchclient"
 )
 
 // Names of the secured broker configurations. Weir's have pagecache durability.

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/weirstream/weir/bench/internal/topics"
-	"github.com/weirstream/weir/internal/benchclient"
+	"github.com/weirstream/weir/internal/kafka/benchclient"
 )
 
 // prepare recreates the topic, so that every run starts with an empty one.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/weirstream/weir/broker/internal/tlsconfig"
-	"github.com/weirstream/weir/internal/ops"
+	"github.com/weirstream/weir/broker/internal/config/tlsconfig"
+	"github.com/weirstream/weir/internal/httpapi/ops"
 )
 
 // openAdmin opens the admin listener, if one is configured. Failing to bind the default address does not fail startup,

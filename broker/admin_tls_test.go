@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/broker"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/secure"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/security/secure"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func TestAdminListenerServesHTTPS(t *testing.T) {

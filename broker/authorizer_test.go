@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/broker/internal/metadata"
-	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 func TestAuthorizerConfigsAreChecked(t *testing.T) {

@@ -23,9 +23,9 @@ import (
 	"github.com/weirstream/weir/broker/internal/api/txn"
 	"github.com/weirstream/weir/broker/internal/auth"
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/config/groupconfig"
 	"github.com/weirstream/weir/broker/internal/controller"
 	"github.com/weirstream/weir/broker/internal/controller/raftstore"
-	"github.com/weirstream/weir/broker/internal/groupconfig"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/meters"
 	"github.com/weirstream/weir/broker/internal/peer"
@@ -34,7 +34,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/server"
 	"github.com/weirstream/weir/broker/internal/share"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/ops"
+	"github.com/weirstream/weir/internal/httpapi/ops"
 	"github.com/weirstream/weir/internal/telemetry"
 )
 

@@ -5,11 +5,11 @@ import (
 
 	apiadmin "github.com/weirstream/weir/broker/internal/api/admin"
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/config/groupconfig"
+	"github.com/weirstream/weir/broker/internal/config/topicconfig"
 	groupsettings "github.com/weirstream/weir/broker/internal/group/settings"
-	"github.com/weirstream/weir/broker/internal/groupconfig"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
-	"github.com/weirstream/weir/broker/internal/topicconfig"
 	"github.com/weirstream/weir/internal/config"
 )
 

@@ -2,7 +2,7 @@ package broker
 
 import (
 	"github.com/weirstream/weir/broker/internal/api"
-	"github.com/weirstream/weir/broker/internal/keys"
+	"github.com/weirstream/weir/broker/internal/config/keys"
 	"github.com/weirstream/weir/broker/internal/meters"
 	"github.com/weirstream/weir/broker/internal/replicamanager"
 	"github.com/weirstream/weir/broker/internal/share"

@@ -10,7 +10,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/dirscan"
 	"github.com/weirstream/weir/broker/internal/metadata"
-	"github.com/weirstream/weir/internal/dirstatus"
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 // weir cluster status considers a broker down after five seconds, so a report must time out before that.
@@ -20,7 +20,7 @@ const (
 )
 
 // dirStatus reports the stray and unassigned files in the data directory, and why the node refuses writes, if it does.
-func (cs *components) dirStatus(ctx context.Context) dirstatus.Report {
+func (cs *components) dirStatus(ctx context.Context) extension.DirReport {
 	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	unassigned, err := cs.unassigned(ctx)

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker"
-	"github.com/weirstream/weir/internal/dirstatus"
+	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/env"
 )
 
@@ -31,7 +31,7 @@ func TestDirReportIsSentOnRequestAndIncludesScanErrors(t *testing.T) {
 	if dir := describeDir(t, client, req); dir.UnknownTags.Len() != 0 {
 		t.Error("a plain request got a private field")
 	}
-	dirstatus.Request(req)
+	extension.RequestDirReports(req)
 	disk.OnOp(func(op env.Op) error {
 		if op.Kind == env.OpList && strings.HasSuffix(op.Name, "t-0") {
 			return syscall.EACCES
@@ -39,7 +39,7 @@ func TestDirReportIsSentOnRequestAndIncludesScanErrors(t *testing.T) {
 		return nil
 	})
 	defer disk.OnOp(nil)
-	report, err := dirstatus.Read(describeDir(t, client, req))
+	report, err := extension.ReadDirReport(describeDir(t, client, req))
 	if err != nil || len(report.Entries) != 1 || !strings.Contains(report.ScanError, "permission denied") || report.Refusal != "" {
 		t.Errorf("with an unreadable partition directory: %+v, %v", report, err)
 	}
@@ -69,9 +69,9 @@ func TestDirReportExplainsRefusedWrites(t *testing.T) {
 	})
 	client.Produce(t.Context(), &kgo.Record{Topic: "t"}, nil)
 	req := kmsg.NewPtrDescribeLogDirsRequest()
-	dirstatus.Request(req)
+	extension.RequestDirReports(req)
 	for deadline := time.Now().Add(30 * time.Second); ; {
-		report, err := dirstatus.Read(describeDir(t, client, req))
+		report, err := extension.ReadDirReport(describeDir(t, client, req))
 		if strings.Contains(report.Refusal, syscall.EIO.Error()) {
 			return
 		}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // startSimulated starts a node on its own simulated machine, and stops it when the test ends.

@@ -13,12 +13,12 @@ import (
 	"github.com/weirstream/weir/broker/internal/api/peers"
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/auth"
-	"github.com/weirstream/weir/broker/internal/keys"
+	"github.com/weirstream/weir/broker/internal/config/keys"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/broker/internal/server"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // Brokers talk to each other before there is any metadata: to found a cluster, to join one, and to elect its leader. So

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstream/weir/broker/internal/keys"
+	"github.com/weirstream/weir/broker/internal/config/keys"
 	"github.com/weirstream/weir/internal/config"
 )
 

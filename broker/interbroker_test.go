@@ -19,7 +19,7 @@ import (
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // peerSite is a simulated network on which a test starts brokers.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/server"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // listener is one address clients connect to.

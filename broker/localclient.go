@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/broker/internal/auth"
-	"github.com/weirstream/weir/broker/internal/keys"
+	"github.com/weirstream/weir/broker/internal/config/keys"
 	"github.com/weirstream/weir/broker/internal/peer"
 )
 

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/weirstream/weir/broker/internal/config/keys"
 	"github.com/weirstream/weir/broker/internal/controller"
-	"github.com/weirstream/weir/broker/internal/keys"
 )
 
 // lossCheck returns the check that keeps a protected broker from serving with outdated ACLs and users. A broker that

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // describeQuorum returns the metadata quorum as its leader sees it.

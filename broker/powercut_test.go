@@ -15,7 +15,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // The power cut tests run a whole node under load, capture the disk as a power cut

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/broker/internal/compress"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/internal/compress"
 )
 
 // mutated applies change to the batch, recomputes the CRC and returns the batch.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/broker/internal/keys"
+	"github.com/weirstream/weir/broker/internal/config/keys"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/quota"
 	"github.com/weirstream/weir/internal/config"

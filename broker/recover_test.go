@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/broker/logdir"
+	"github.com/weirstream/weir/internal/admin/survivor"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/survivor"
 )
 
 // tryRecover runs a recovery on a machine.

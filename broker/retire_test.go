@@ -12,22 +12,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/inspect"
-	"github.com/weirstream/weir/internal/moveplan"
 )
 
 // retire retires brokers and waits until the plan is done. It leaves it to the controller to plan the moves.
 func retire(t *testing.T, client *kgo.Client, brokers ...int32) {
 	t.Helper()
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	moveplan.Attach(&req.UnknownTags, moveplan.Request{Action: moveplan.Start, Retire: brokers})
+	extension.Attach(&req.UnknownTags, extension.PlanRequest{Action: extension.StartPlan, Retire: brokers})
 	resp, err := req.RequestWith(t.Context(), client.SeedBrokers()[0])
 	if err != nil || resp.ErrorCode != 0 {
 		t.Fatal(err, kerr.ErrorForCode(resp.ErrorCode))
 	}
 	time.Sleep(15 * time.Second)
-	if status, err := inspect.PlanStatus(t.Context(), client.SeedBrokers()[0]); err != nil || status.State != moveplan.Done {
+	if status, err := inspect.PlanStatus(t.Context(), client.SeedBrokers()[0]); err != nil || status.State != extension.PlanDone {
 		t.Fatalf("%+v, %v", status, err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/auth/jwks"
 	"github.com/weirstream/weir/broker/internal/auth/sasl"
-	"github.com/weirstream/weir/broker/internal/auth/saslconfig"
+	"github.com/weirstream/weir/broker/internal/config/saslconfig"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/server"
 	"github.com/weirstream/weir/internal/config"

@@ -3,7 +3,7 @@ package broker
 import (
 	"log/slog"
 
-	"github.com/weirstream/weir/broker/internal/keys"
+	"github.com/weirstream/weir/broker/internal/config/keys"
 )
 
 // rackAware reports whether leaders redirect consumers to followers. An unknown selector is not an error, because earlier

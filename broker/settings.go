@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/broker/internal/commitlog"
+	"github.com/weirstream/weir/broker/internal/config/groupconfig"
 	"github.com/weirstream/weir/broker/internal/controller/raftstore"
-	"github.com/weirstream/weir/broker/internal/groupconfig"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/internal/config"

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstream/weir/broker/internal/tlsconfig"
+	"github.com/weirstream/weir/broker/internal/config/tlsconfig"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // readListenerSecurity checks the security configs that each listener uses, and reads its principal mapping.

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/history"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testing/history"
 )
 
 // copy runs a member of the group that copies the source topic. Its transactions include the consumed offsets.

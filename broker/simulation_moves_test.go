@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/history"
+	"github.com/weirstream/weir/internal/testing/history"
 )
 
 // fill sends batches of several records to the trimmed topic.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/internal/history"
+	"github.com/weirstream/weir/internal/testing/history"
 )
 
 // compareReplicas makes each replica of each partition the leader in turn, and compares what they serve.

@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/admin/placement"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/inspect"
-	"github.com/weirstream/weir/internal/moveplan"
-	"github.com/weirstream/weir/internal/placement"
 )
 
 // TestClustersGrowAndShrink takes simulated clusters from three brokers to five and back, with faults during the moves. The new
@@ -183,7 +183,7 @@ func (o operator) carryOut(c *kgo.Client, retire []int32) {
 		ctx, cancel := context.WithTimeout(o.load.ctx, clientTimeout)
 		defer cancel()
 		status, err := inspect.PlanStatus(ctx, c.SeedBrokers()[0])
-		if err == nil && (status.State != moveplan.Done || status.Moved == 0 || !slices.Equal(status.Retire, retire)) {
+		if err == nil && (status.State != extension.PlanDone || status.Moved == 0 || !slices.Equal(status.Retire, retire)) {
 			err = fmt.Errorf("%+v", status)
 		}
 		return err
@@ -219,12 +219,12 @@ func (o operator) startPlan(c *kgo.Client, retire []int32) error {
 		}
 	}
 	moves, err := placement.Plan(brokers, partitions, placement.BalanceAll)
-	plan := moveplan.Request{Action: moveplan.Start, Retire: retire, Rate: 100_000}
+	plan := extension.PlanRequest{Action: extension.StartPlan, Retire: retire, Rate: 100_000}
 	for _, m := range moves {
-		plan.Moves = append(plan.Moves, moveplan.Move{Topic: ids[m.Topic], Partition: m.Index, From: m.Replicas, To: m.To})
+		plan.Moves = append(plan.Moves, extension.Move{Topic: ids[m.Topic], Partition: m.Index, From: m.Replicas, To: m.To})
 	}
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	moveplan.Attach(&req.UnknownTags, plan)
+	extension.Attach(&req.UnknownTags, plan)
 	resp, sendErr := req.RequestWith(ctx, c.SeedBrokers()[0])
 	if err = errors.Join(err, sendErr); err != nil {
 		return err

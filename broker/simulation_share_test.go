@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/internal/history"
+	"github.com/weirstream/weir/internal/testing/history"
 )
 
 // The share group that works through the source topic, and its dead letters.

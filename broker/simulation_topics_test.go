@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/internal/history"
+	"github.com/weirstream/weir/internal/testing/history"
 )
 
 // shortLivedNames are the names of the topics that are deleted and created again. One of them exists at a time.

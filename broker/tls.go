@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/broker/internal/config/tlsconfig"
 	"github.com/weirstream/weir/broker/internal/metadata"
-	"github.com/weirstream/weir/broker/internal/tlsconfig"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 	"github.com/weirstream/weir/internal/telemetry"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/broker"
-	"github.com/weirstream/weir/internal/secure"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/security/secure"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func TestTLSConfigsThatCannotBeObeyedAreRefused(t *testing.T) {

@@ -29,10 +29,10 @@ import (
 	"github.com/weirstream/weir/connect/internal/worker"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/ops"
-	"github.com/weirstream/weir/internal/provider"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/ops"
+	"github.com/weirstream/weir/internal/security/provider"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 // Config configures a worker.
@@ -44,7 +44,11 @@ type Config struct {
 	// Connectors, if not nil, is the complete set of connector configurations, by name. The worker creates or updates
 	// them at startup, and deletes all other connectors.
 	Connectors map[string]map[string]string
-	// Log is the worker's logger. If it is nil, the default logger is used.
+	// Logger is the worker's logger. If it is nil, the default logger is used.
+	Logger *slog.Logger
+	// Log is the former name of Logger. It is used if Logger is nil.
+	//
+	// Deprecated: Use Logger.
 	Log *slog.Logger
 	// Tracer, if set, creates a span for each record that a sink writes, and for each record with a trace context that a source
 	// sends. See package tracing. Without it, trace headers pass through unchanged.
@@ -66,10 +70,7 @@ type Worker struct {
 
 // New creates a worker and opens the listener for its REST API. An empty listeners property disables the listener.
 func New(c Config) (*Worker, error) {
-	if c.Log == nil {
-		c.Log = slog.Default()
-	}
-	environment, levels := env.Real(), newLevels(c.Log.Handler())
+	environment, levels := env.Real(), newLevels(cmp.Or(c.Logger, c.Log, slog.Default()).Handler())
 	log := slog.New(levels)
 	settings, warnings, err := worker.NewSettings("worker properties", c.Properties)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // startBroker runs a broker until the test ends, and marks the test as parallel.
@@ -46,7 +46,7 @@ func startWorkerWithLog(t *testing.T, broker string, properties map[string]strin
 		"key.converter": "org.apache.kafka.connect.storage.StringConverter", "value.converter": "org.apache.kafka.connect.storage.StringConverter",
 	}
 	maps.Copy(all, properties)
-	w, err := New(Config{Properties: all, Plugins: plugins, Log: slog.New(slog.NewTextHandler(log, nil)), Version: "test"})
+	w, err := New(Config{Properties: all, Plugins: plugins, Logger: slog.New(slog.NewTextHandler(log, nil)), Version: "test"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 func TestPropertiesReachTheGuard(t *testing.T) {
 	t.Parallel()
 	const ui = "https://ui.example"
-	w, err := New(Config{Log: slog.New(slog.DiscardHandler), Properties: map[string]string{
+	w, err := New(Config{Logger: slog.New(slog.DiscardHandler), Properties: map[string]string{
 		"listeners": "", "rest.hosts": "a.example, b.example", "rest.advertised.host.name": "worker-1",
 		"access.control.allow.origin": "https://other.example, " + ui, "access.control.allow.methods": "GET,PUT",
 	}})

@@ -14,7 +14,7 @@ func TestResponsesHaveTheConfiguredHeaders(t *testing.T) {
 	t.Parallel()
 	start := func(rules string) (*Worker, error) {
 		properties := map[string]string{"listeners": "", "response.http.headers.config": rules}
-		return New(Config{Properties: properties, Log: slog.New(slog.DiscardHandler)})
+		return New(Config{Properties: properties, Logger: slog.New(slog.DiscardHandler)})
 	}
 	w, err := start(`add X-A: 1; mode=block, "add X-A: no-cache, no-store", add X-B: 1, SET X-B: 2, setDate Expires: 3600000`)
 	if err != nil {

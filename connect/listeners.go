@@ -13,7 +13,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/worker"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/ops"
+	"github.com/weirstream/weir/internal/httpapi/ops"
 )
 
 // open opens the listeners, and returns the worker's name. The caller closes them after an error.

@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/secure"
-	"github.com/weirstream/weir/internal/testcluster/logintest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/security/secure"
+	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
 )
 
 func runSecured(t *testing.T, c *logintest.Cluster, more map[string]string, plugins ...plugin.Connector) *Worker {
@@ -22,7 +22,7 @@ func runSecured(t *testing.T, c *logintest.Cluster, more map[string]string, plug
 	properties := c.Properties()
 	maps.Copy(properties, map[string]string{"offset.storage.partitions": "1", "status.storage.partitions": "1"})
 	maps.Copy(properties, more)
-	w, err := New(Config{Properties: properties, Plugins: plugins, Log: c.Logger()})
+	w, err := New(Config{Properties: properties, Plugins: plugins, Logger: c.Logger()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // target is a SQLite database into which a sink writes the topic "numbers".

@@ -152,7 +152,7 @@ func TestRequestsWaitForWorkerStartup(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = gone.Close() // nothing listens on this port now
-	w, err := New(Config{Properties: map[string]string{"bootstrap.servers": gone.Addr().String(), "listeners": "http://127.0.0.1:0"}, Log: slog.New(slog.DiscardHandler)})
+	w, err := New(Config{Properties: map[string]string{"bootstrap.servers": gone.Addr().String(), "listeners": "http://127.0.0.1:0"}, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,8 +18,8 @@ import (
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/appreport"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // memorySink is a sink that stores its values, rejects those that start with "bad", and fails while broken is set.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/testcluster/logintest"
+	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
 )
 
 // The users have the ACLs that they need in Kafka Connect, where the consumer neither writes nor has a transactional id.

@@ -25,11 +25,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/console/internal/access"
-	"github.com/weirstream/weir/internal/appreport"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/ops"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/ops"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 	"github.com/weirstream/weir/internal/telemetry"
 )
 
@@ -53,7 +53,11 @@ type Config struct {
 	// AppHosts are the advertised addresses of streams applications that the console may call to query their stores.
 	// Each is a host:port, or a host for all of its ports. With a scheme before it, only that scheme is allowed.
 	AppHosts []string
-	// Log is the server's logger. If nil, the default logger is used.
+	// Logger is the server's logger. If nil, the default logger is used.
+	Logger *slog.Logger
+	// Log is the former name of Logger. It is used if Logger is nil.
+	//
+	// Deprecated: Use Logger.
 	Log *slog.Logger
 }
 
@@ -83,7 +87,7 @@ type Server struct {
 // server's resources when it returns. Only the values of ctx are used, not its cancellation.
 func New(ctx context.Context, c Config) (*Server, error) {
 	sys := env.Real()
-	c.Log = cmp.Or(c.Log, slog.Default())
+	c.Logger = cmp.Or(c.Logger, c.Log, slog.Default())
 	cluster, err := kafka.FromProperties(c.Properties, readFile)
 	if err != nil {
 		return nil, err
@@ -91,16 +95,16 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	if len(cluster.Brokers) == 0 {
 		return nil, errors.New("no brokers are configured; set bootstrap.servers")
 	}
-	cluster.ClientID, cluster.Logger = cmp.Or(cluster.ClientID, "weir-console"), c.Log
-	gate, err := login.New(login.Options{Properties: c.Properties, ReadFile: readFile, Clock: sys.Clock, Log: c.Log})
+	cluster.ClientID, cluster.Logger = cmp.Or(cluster.ClientID, "weir-console"), c.Logger
+	gate, err := login.New(login.Options{Properties: c.Properties, ReadFile: readFile, Clock: sys.Clock, Log: c.Logger})
 	if err != nil {
 		return nil, err
 	}
-	certificate, err := ops.ServerTLS(c.Listen, c.Properties, sys, c.Log)
+	certificate, err := ops.ServerTLS(c.Listen, c.Properties, sys, c.Logger)
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cluster: cluster, readOnly: c.ReadOnly, sessions: access.New(cluster, sys.Clock), ready: make(chan struct{}), log: c.Log}
+	s := &Server{cluster: cluster, readOnly: c.ReadOnly, sessions: access.New(cluster, sys.Clock), ready: make(chan struct{}), log: c.Logger}
 	api, err := s.routes(c)
 	if err != nil {
 		return nil, err

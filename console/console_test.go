@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/console"
+	"github.com/weirstream/weir/internal/httpapi/ops"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/ops"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // start runs a console until the test ends. Without properties, its cluster is down.

@@ -11,11 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/console"
-	"github.com/weirstream/weir/internal/appreport"
+	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/testcluster/logintest"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
 )
 
 // whoAmI is a service with a login.
@@ -48,7 +48,7 @@ func TestUsersActWithTheirOwnACLs(t *testing.T) {
 	defer remote.Close()
 	withPassword := strings.Replace(remote.URL, "//", "//console:secret@", 1)
 	s := start(t, console.Config{
-		Properties: c.Properties(), Listen: "https://127.0.0.1:0", Log: c.Logger(), Registry: console.Service{URL: remote.URL},
+		Properties: c.Properties(), Listen: "https://127.0.0.1:0", Logger: c.Logger(), Registry: console.Service{URL: remote.URL},
 		Delay: console.Service{URL: withPassword},
 		Connect: console.Service{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // it has no login of its own
 			fmt.Fprintf(w, "caller %s, header %q", login.From(r.Context()).User(), r.Header.Get("Authorization"))
@@ -101,7 +101,7 @@ func TestUsersActWithTheirOwnACLs(t *testing.T) {
 
 	// Without a login, the console is the user of its properties.
 	s = start(t, console.Config{
-		Properties: c.Broker.Properties("alice"), Log: c.Logger(),
+		Properties: c.Broker.Properties("alice"), Logger: c.Logger(),
 		Registry: console.Service{URL: remote.URL}, Delay: console.Service{URL: withPassword},
 	})
 	expect(t, s, "GET /delay/delay", 200, "you are console")

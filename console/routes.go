@@ -14,11 +14,11 @@ import (
 	"github.com/weirstream/weir/console/internal/records"
 	"github.com/weirstream/weir/console/internal/stores"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/schemajson"
-	"github.com/weirstream/weir/internal/topicname"
-	"github.com/weirstream/weir/internal/webui"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/httpapi/webui"
+	"github.com/weirstream/weir/internal/kafka/topicname"
+	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
 // validatePattern is the only route of a read-only console that is not a GET.
@@ -59,7 +59,7 @@ func (s *Server) routes(c Config) (http.Handler, error) {
 func newCodec(c Config) (*schemajson.Codec, error) {
 	properties := map[string]string{"schema.registry.url": c.Registry.URL}
 	maps.Copy(properties, c.Properties)
-	return schemajson.New(properties, readFile, c.Log)
+	return schemajson.New(properties, readFile, c.Logger)
 }
 
 // refuseChanges enforces Config.ReadOnly for all routes, which change nothing on a GET.

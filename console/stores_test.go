@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/console"
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/testcluster/logintest"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 )

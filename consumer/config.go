@@ -11,11 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
-	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/topicname"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/kafka/topicname"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 // ErrConfig is returned for an invalid [Config]. The error message names the field.

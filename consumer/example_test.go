@@ -17,7 +17,7 @@ import (
 
 	"github.com/weirstream/weir/consumer"
 	"github.com/weirstream/weir/delay"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // demo starts a broker with the given topics, and produces orders to the first.

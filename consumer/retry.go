@@ -10,9 +10,9 @@ import (
 
 	"github.com/weirstream/weir/consumer/internal/flow"
 	"github.com/weirstream/weir/delay"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 // retryRecord returns a copy of a failed record that is redelivered to the group after wait. Headers appended to the

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
-	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 )
 
 // A retry preserves delay headers that the record already had, from an earlier delay or from its producer. They must

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/consumer/internal/flow"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 // topics describes the auxiliary topics of a consumer, and the IDs of the topics that it reads.

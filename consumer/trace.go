@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 // Tracer creates spans for records. Package tracing implements it with OpenTelemetry.

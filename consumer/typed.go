@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
 )
 
 // Decoder decodes keys or values. The serdes of the packages streams/serde, schema/rows, schema/avro, schema/protobuf and

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/registry/registrytest"
 	"github.com/weirstream/weir/schema/avro"
 	"github.com/weirstream/weir/schema/rows"

@@ -23,13 +23,13 @@ import (
 	"github.com/weirstream/weir/deadletter/internal/rest"
 	"github.com/weirstream/weir/deadletter/internal/service"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/ops"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/ops"
-	"github.com/weirstream/weir/internal/schemajson"
+	"github.com/weirstream/weir/internal/kafka/topicname"
+	"github.com/weirstream/weir/internal/schema/schemajson"
 	"github.com/weirstream/weir/internal/telemetry"
 	"github.com/weirstream/weir/internal/telemetry/metric"
-	"github.com/weirstream/weir/internal/topicname"
 )
 
 // Config selects the dead letters to serve and the address to listen on.
@@ -48,7 +48,11 @@ type Config struct {
 	// Hosts are the host names that requests may use, in addition to IP addresses, localhost and this
 	// machine's name. Requests for other names are rejected.
 	Hosts []string
-	// Log is the server's logger. If nil, the default logger is used.
+	// Logger is the server's logger. If nil, the default logger is used.
+	Logger *slog.Logger
+	// Log is the former name of Logger. It is used if Logger is nil.
+	//
+	// Deprecated: Use Logger.
 	Log *slog.Logger
 }
 
@@ -77,10 +81,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{ready: make(chan struct{}), log: c.Log}
-	if s.log == nil {
-		s.log = slog.Default()
-	}
+	s := &Server{ready: make(chan struct{}), log: cmp.Or(c.Logger, c.Log, slog.Default())}
 	cluster.ClientID, cluster.Logger = cmp.Or(cluster.ClientID, "weir-dlq"), s.log
 	gate, err := login.New(login.Options{Properties: c.Properties, ReadFile: read, Clock: sys.Clock, Log: s.log})
 	if err != nil {

@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/deadletter"
-	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // fixture is a broker and a dead-letter server that reads from it.
@@ -56,7 +56,7 @@ func newFixture(t *testing.T) *fixture {
 func (f *fixture) serve(topics ...string) (h http.Handler, stop func()) {
 	f.t.Helper()
 	s, err := deadletter.New(f.ctx, deadletter.Config{
-		Properties: map[string]string{"bootstrap.servers": strings.Join(f.brokers, ",")}, Topics: topics, Log: slog.New(slog.NewTextHandler(f.t.Output(), nil)),
+		Properties: map[string]string{"bootstrap.servers": strings.Join(f.brokers, ",")}, Topics: topics, Logger: slog.New(slog.NewTextHandler(f.t.Output(), nil)),
 	})
 	if err != nil {
 		f.t.Fatal(err)

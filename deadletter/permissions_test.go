@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/deadletter"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/testcluster/logintest"
+	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
 )
 
 func TestCallersNeedTheACLsOfTheTopics(t *testing.T) {
@@ -35,7 +35,7 @@ func TestCallersNeedTheACLsOfTheTopics(t *testing.T) {
 	if err := kadm.NewClient(c.Client).CommitAllOffsets(t.Context(), "auditors", offsets); err != nil {
 		t.Fatal(err)
 	}
-	s, err := deadletter.New(t.Context(), deadletter.Config{Properties: c.Properties(), Listen: "https://127.0.0.1:0", Log: c.Logger()})
+	s, err := deadletter.New(t.Context(), deadletter.Config{Properties: c.Properties(), Listen: "https://127.0.0.1:0", Logger: c.Logger()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +108,7 @@ func TestMetricsLeaveOutTopicsThatTheServiceMayNotDescribe(t *testing.T) {
 	}
 	defer member.Close()
 	member.PollFetches(ctx)
-	s, err := deadletter.New(ctx, deadletter.Config{Properties: c.Broker.Properties("service"), Listen: "127.0.0.1:0", Log: c.Logger()})
+	s, err := deadletter.New(ctx, deadletter.Config{Properties: c.Broker.Properties("service"), Listen: "127.0.0.1:0", Logger: c.Logger()})
 	if err != nil {
 		t.Fatal(err)
 	}

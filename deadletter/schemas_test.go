@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/deadletter"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/registry/registrytest"
 )
 
@@ -28,7 +28,7 @@ func (f *fixture) serveWithRegistry() (http.Handler, *registrytest.Registry) {
 	server := httptest.NewServer(registry)
 	f.t.Cleanup(server.Close)
 	s, err := deadletter.New(f.ctx, deadletter.Config{
-		Properties: map[string]string{"bootstrap.servers": f.brokers[0], "schema.registry.url": server.URL}, Log: slog.New(slog.DiscardHandler),
+		Properties: map[string]string{"bootstrap.servers": f.brokers[0], "schema.registry.url": server.URL}, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		f.t.Fatal(err)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 )
 
 // After returns a record that is delivered to r's topic d after it was written. Until then it waits in a tier. r is not

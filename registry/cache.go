@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/weirstream/weir/internal/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // generationSize is the number of bytes of schema text in each of the two generations of a cache.

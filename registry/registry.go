@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/ops"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/ops"
-	"github.com/weirstream/weir/internal/schemaformat/all"
+	"github.com/weirstream/weir/internal/schema/schemaformat/all"
 	"github.com/weirstream/weir/internal/telemetry"
 	"github.com/weirstream/weir/internal/telemetry/metric"
 	"github.com/weirstream/weir/registry/internal/rest"

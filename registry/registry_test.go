@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/internal/schemaformat"
-	"github.com/weirstream/weir/internal/schemaformat/all"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaformat/all"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 func TestServesTheAPIUntilItIsStopped(t *testing.T) {

@@ -1,6 +1,6 @@
 package schema
 
-import "github.com/weirstream/weir/internal/schemaclient"
+import "github.com/weirstream/weir/internal/schema/schemaclient"
 
 // Option configures a serde. Without options, a serde is for values, and registers its schema under <topic>-value.
 type Option func(*schemaclient.Options)

@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"net/http"
 
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
 )
 
 // ErrUnavailable is wrapped by the error of a serde whose registry is unreachable, too slow, overloaded or read-only, or

@@ -4,7 +4,6 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/internal/window"
 	"github.com/weirstream/weir/streams/serde"
 )
 
@@ -122,7 +121,7 @@ func windowed[K, V, A any](t *TimeWindowed[K, V], f aggregateSpec[K, V, A], opts
 		return &Table[Windowed[K], A]{}
 	}
 	newProcessor := func(e *op.Env, name string, rows *op.WindowRows[K, A]) op.Next[K, V] {
-		return window.Fold(t.w, e, name, rows, f.fold)
+		return foldWindows(t.w, e, name, rows, f.fold)
 	}
 	return aggregate(t.g, f, windowKind[K, A](t.w, t.emit), newProcessor, opts)
 }

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 
@@ -28,7 +29,7 @@ func NewApp(topology *Topology, cfg Config) (*App, error) {
 	if topology == nil {
 		return nil, fmt.Errorf("%w: the topology is nil", ErrConfig)
 	}
-	a, err := app.New(topology, app.Config(cfg))
+	a, err := app.New(topology, cfg.internal())
 	if err != nil {
 		return nil, err
 	}
@@ -45,16 +46,28 @@ func (a *App) impl() *app.App { return (*app.App)(a) }
 // Run returns an error if a source topic is missing, an internal topic does not fit the topology, the topology is
 // incompatible with existing data, the state directory is in use, or a record fails. Once started, it tolerates broker
 // outages of any length.
-func (a *App) Run(ctx context.Context) error { return a.impl().Run(ctx) }
+func (a *App) Run(ctx context.Context) error {
+	err := a.impl().Run(ctx)
+	if errors.Is(err, ErrIncompatibleTopology) {
+		return runError{err}
+	}
+	return err
+}
 
 // State returns the current state of the app.
-func (a *App) State() State { return a.impl().State() }
+func (a *App) State() State { return State(a.impl().State()) }
 
 // Ready returns a channel that is closed when the app first enters [Running].
 func (a *App) Ready() <-chan struct{} { return a.impl().Ready() }
 
 // Tasks returns the tasks that are currently assigned to this instance.
-func (a *App) Tasks() []TaskStatus { return a.impl().Tasks() }
+func (a *App) Tasks() []TaskStatus {
+	var tasks []TaskStatus
+	for _, t := range a.impl().Tasks() {
+		tasks = append(tasks, newTaskStatus(&t))
+	}
+	return tasks
+}
 
 // Drained reports whether all instances of the application together have committed every source and repartition partition
 // up to its end offset. Caches are flushed at commits, so all results are in the output topics once it returns true.
@@ -64,7 +77,17 @@ func (a *App) Tasks() []TaskStatus { return a.impl().Tasks() }
 func (a *App) Drained(ctx context.Context) (bool, error) { return a.impl().Drained(ctx) }
 
 // Lag returns the consumer lag, the end offset minus the committed offset, of each partition that the application reads.
-func (a *App) Lag(ctx context.Context) (map[TopicPartition]int64, error) { return a.impl().Lag(ctx) }
+func (a *App) Lag(ctx context.Context) (map[TopicPartition]int64, error) {
+	found, err := a.impl().Lag(ctx)
+	if err != nil {
+		return nil, err
+	}
+	lag := make(map[TopicPartition]int64, len(found))
+	for tp, n := range found {
+		lag[TopicPartition(tp)] = n
+	}
+	return lag, nil
+}
 
 // Handler serves the app's metrics in the Prometheus text format, at whatever path it is mounted. It also works before and
 // after Run. A scrape waits at most 250 ms for busy workers and for the brokers, and then reports the last known task
@@ -83,7 +106,7 @@ func (a *App) CleanUp() error { return a.impl().CleanUp() }
 // If another task with the store is not running yet, or the instance has only standby tasks for it, Query returns a
 // [*NotReadyError] after it has visited the running tasks.
 func (a *App) Query(store string, f func(id processor.TaskID, s processor.Stores) error) error {
-	return a.impl().Query(store, f)
+	return queryError(a.impl().Query(store, f))
 }
 
 // Stale returns a view of the app for package query that also reads standby tasks. They hold only committed state, and
@@ -95,5 +118,5 @@ type Stale app.Stale
 
 // Query is like [App.Query], but also visits standby tasks.
 func (s Stale) Query(store string, f func(id processor.TaskID, s processor.Stores) error) error {
-	return app.Stale(s).Query(store, f)
+	return queryError(app.Stale(s).Query(store, f))
 }

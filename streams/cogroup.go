@@ -8,7 +8,6 @@ import (
 
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/internal/window"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -36,9 +35,9 @@ type cogroupProcessor[K, A any] struct {
 
 	plain    *op.Rows[K, A]
 	windowed *op.WindowRows[K, A]
-	windows  window.Windows
+	windows  Windows
 	sessions *op.SessionRows[K, A]
-	session  window.SessionWindows
+	session  SessionWindows
 	join     op.Merger[K, A]
 }
 
@@ -87,9 +86,9 @@ func CogroupWith[K, V, A any](c *Cogrouped[K, A], g *Grouped[K, V], add func(key
 func fold[K, V, A any](w *cogroupProcessor[K, A], f op.Fold[K, V, A]) op.Next[K, V] {
 	switch {
 	case w.windowed != nil:
-		return window.Fold(w.windows, w.e, w.operator, w.windowed, f)
+		return foldWindows(w.windows, w.e, w.operator, w.windowed, f)
 	case w.sessions != nil:
-		return op.Session(w.e, w.operator, w.sessions, window.SessionMillis(w.session), f, w.join)
+		return op.Session(w.e, w.operator, w.sessions, w.session.millis(), f, w.join)
 	default:
 		return op.Aggregate(w.e, w.operator, w.plain, f)
 	}
@@ -108,15 +107,15 @@ func (c *Cogrouped[K, A]) Aggregate(initial func() A, value serde.Serde[A], opts
 // CogroupedWindows is a cogroup with time windows.
 type CogroupedWindows[K, A any] struct {
 	c *Cogrouped[K, A]
-	w window.Windows
+	w Windows
 }
 
 // WindowedBy groups the records of the streams into windows by timestamp.
 func (c *Cogrouped[K, A]) WindowedBy(w Windows) *CogroupedWindows[K, A] {
-	if c.failed() || c.b.RecordError("WindowedBy of a cogroup", window.Check(window.Windows(w))) {
+	if c.failed() || c.b.RecordError("WindowedBy of a cogroup", w.check()) {
 		return &CogroupedWindows[K, A]{}
 	}
-	return &CogroupedWindows[K, A]{c: c, w: window.Windows(w)}
+	return &CogroupedWindows[K, A]{c: c, w: w}
 }
 
 // Aggregate is [Cogrouped.Aggregate] for each key and window. Options: those of
@@ -130,15 +129,15 @@ func (t *CogroupedWindows[K, A]) Aggregate(initial func() A, value serde.Serde[A
 // CogroupedSessions is a cogroup with session windows.
 type CogroupedSessions[K, A any] struct {
 	c *Cogrouped[K, A]
-	w window.SessionWindows
+	w SessionWindows
 }
 
 // WindowedBySession groups the records of each key, across all streams, into sessions.
 func (c *Cogrouped[K, A]) WindowedBySession(w SessionWindows) *CogroupedSessions[K, A] {
-	if c.failed() || c.b.RecordError("WindowedBySession of a cogroup", window.CheckSessions(window.SessionWindows(w))) {
+	if c.failed() || c.b.RecordError("WindowedBySession of a cogroup", w.check()) {
 		return &CogroupedSessions[K, A]{}
 	}
-	return &CogroupedSessions[K, A]{c: c, w: window.SessionWindows(w)}
+	return &CogroupedSessions[K, A]{c: c, w: w}
 }
 
 // Aggregate is [Cogrouped.Aggregate] for each key and session; see [AggregateSession] for merge. Options: those of

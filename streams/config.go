@@ -1,14 +1,16 @@
 package streams
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/tracehook"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/app"
+	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
 // Config configures an [App]. ApplicationID and Brokers are required; the zero value of every other field selects a
@@ -156,23 +158,71 @@ type Config struct {
 	ClientOptions []kgo.Opt
 }
 
-// Tracer creates spans for records. Package tracing implements it with OpenTelemetry, and documents its methods: StartProcess,
-// Inject, OnProduceRecordBuffered and OnProduceRecordUnbuffered.
-type Tracer = tracehook.Tracer
+// internal returns the configuration in the types of the runtime.
+func (c Config) internal() app.Config {
+	in := app.Config{
+		ApplicationID: c.ApplicationID, Brokers: c.Brokers, Workers: c.Workers,
+		StateDir: c.StateDir, StateCleanupDelay: c.StateCleanupDelay, Engine: c.Engine,
+		CommitInterval: c.CommitInterval, CacheBytes: c.CacheBytes, RestoreBytes: c.RestoreBytes, Buffered: c.Buffered,
+		Guarantee: app.Guarantee(c.Guarantee), TransactionTimeout: c.TransactionTimeout, ResetToEnd: c.ResetToEnd,
+		SessionTimeout: c.SessionTimeout, LeaveOnStop: c.LeaveOnStop, StopTimeout: c.StopTimeout,
+		Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups, ProbingInterval: c.ProbingInterval,
+		Replication: c.Replication, ChangelogConfig: c.ChangelogConfig, RepartitionConfig: c.RepartitionConfig,
+		MetadataMaxAge: c.MetadataMaxAge, PurgeInterval: c.PurgeInterval, AcceptChanges: c.AcceptChanges,
+		QueryListen: c.QueryListen, QueryAdvertise: c.QueryAdvertise, DisableReports: c.DisableReports,
+		Retries: c.Retries, RetryBackoff: c.RetryBackoff, ErrorDelay: c.ErrorDelay, DeadLetterTopic: c.DeadLetterTopic,
+		Tracer: c.Tracer, Logger: c.Logger, ClientProperties: c.ClientProperties, ClientOptions: c.ClientOptions,
+	}
+	if c.OnError != nil {
+		in.OnError = func(e task.ErrorEvent) task.Decision { return task.Decision(c.OnError(ErrorEvent(e))) }
+	}
+	if c.OnRestore != nil {
+		in.OnRestore = func(e runtime.RestoreEvent) { c.OnRestore(newRestoreEvent(e)) }
+	}
+	if c.OnStandby != nil {
+		in.OnStandby = func(e runtime.StandbyEvent) { c.OnStandby(newStandbyEvent(e)) }
+	}
+	if c.OnState != nil {
+		in.OnState = func(old, now app.State) { c.OnState(State(old), State(now)) }
+	}
+	return in
+}
+
+// Tracer creates spans for records. Package tracing implements it with OpenTelemetry. It must be safe for concurrent use.
+// Header slices are shared between records, so a method that changes the headers gives the record a new slice.
+type Tracer interface {
+	// StartProcess starts the span in which a consumer group processes r. It returns a context with that span, and a function
+	// that ends it with the result.
+	StartProcess(ctx context.Context, group string, r *kgo.Record) (context.Context, func(error))
+	// Inject replaces the trace context in r's headers with that of ctx, if ctx has one.
+	Inject(ctx context.Context, r *kgo.Record)
+	// OnProduceRecordBuffered starts the span in which a record is sent.
+	OnProduceRecordBuffered(r *kgo.Record)
+	// OnProduceRecordUnbuffered ends that span with the result.
+	OnProduceRecordUnbuffered(r *kgo.Record, err error)
+}
 
 // WorkersPerCPU is the value of [Config.Workers] that runs one worker for each CPU that the process may use:
 // runtime.GOMAXPROCS when [NewApp] is called, which respects a container's CPU limit.
 const WorkersPerCPU = app.WorkersPerCPU
 
-// Guarantee is the processing guarantee: [AtLeastOnce] or [ExactlyOnceV2]. Its String, MarshalText and UnmarshalText
-// methods use Kafka's names, "at_least_once" and "exactly_once_v2", so it works in flags and configuration files.
-type Guarantee = app.Guarantee
+// Guarantee is the processing guarantee: [AtLeastOnce] or [ExactlyOnceV2]. It works in flags and configuration files.
+type Guarantee int
 
 // Processing guarantees.
 const (
 	// AtLeastOnce never loses a record, but after a failure it reprocesses the records since the last commit.
-	AtLeastOnce = app.AtLeastOnce
+	AtLeastOnce = Guarantee(app.AtLeastOnce)
 	// ExactlyOnceV2 commits each worker's output, state and offsets in one transaction, and reads with read_committed.
 	// Consumers of the output must use read_committed too. It requires Kafka 2.5 or later.
-	ExactlyOnceV2 = app.ExactlyOnceV2
+	ExactlyOnceV2 = Guarantee(app.ExactlyOnceV2)
 )
+
+// String returns Kafka's name of the guarantee: at_least_once or exactly_once_v2.
+func (g Guarantee) String() string { return app.Guarantee(g).String() }
+
+// MarshalText returns the name of the guarantee.
+func (g Guarantee) MarshalText() ([]byte, error) { return app.Guarantee(g).MarshalText() }
+
+// UnmarshalText accepts the names that String returns.
+func (g *Guarantee) UnmarshalText(text []byte) error { return (*app.Guarantee)(g).UnmarshalText(text) }

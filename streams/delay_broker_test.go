@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/service"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -31,7 +31,7 @@ func TestDelay(t *testing.T) {
 	if _, err := kadm.NewClient(cl).CreateTopics(ctx, 1, 1, nil, "orders", "shop.retry", "accepted"); err != nil {
 		t.Fatal(err)
 	}
-	delays, err := service.New(service.Config{Properties: map[string]string{"bootstrap.servers": brokers[0]}, Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler)})
+	delays, err := service.New(service.Config{Properties: map[string]string{"bootstrap.servers": brokers[0]}, Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,38 +15,33 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/app"
-	"github.com/weirstream/weir/streams/internal/window"
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
-// TestDocsShowFieldsAndMethods checks that go/doc, which go doc and pkg.go.dev use, finds a documented declaration for
-// each member of the types that users fill in or call. It also fails if an internal type gains a method that the public
-// type does not forward.
+// TestDocsShowFieldsAndMethods checks that go/doc, which go doc and pkg.go.dev use, finds a comment for each exported field.
+// It also fails if App or Stale gains a method that the public type does not forward.
 func TestDocsShowFieldsAndMethods(t *testing.T) {
 	t.Parallel()
 	docs, _ := loadDocs(t, ".")
-	for _, impl := range []reflect.Type{
-		reflect.TypeFor[app.Config](), reflect.TypeFor[app.App](), reflect.TypeFor[app.Stale](), reflect.TypeFor[window.Windows](),
-		reflect.TypeFor[window.SessionWindows](), reflect.TypeFor[window.JoinWindows](), reflect.TypeFor[window.Buffer](),
-	} {
-		typ := docs[impl.Name()]
-		if typ == nil {
-			t.Fatalf("go doc does not show %s", impl.Name())
-		}
-		comments := map[string]string{}
-		for _, m := range typ.Methods {
-			comments[m.Name] = m.Doc
-		}
-		if s, ok := typeSpec(typ).Type.(*ast.StructType); ok {
-			for _, f := range s.Fields.List {
-				comments[f.Names[0].Name] = f.Doc.Text()
+	for name, typ := range docs {
+		switch def := typeSpec(typ).Type.(type) {
+		case *ast.StructType:
+			for _, f := range def.Fields.List {
+				if len(f.Names) > 0 && !strings.HasPrefix(f.Doc.Text(), f.Names[0].Name) {
+					t.Errorf("go doc does not show %s.%s with its comment", name, f.Names[0])
+				}
+			}
+		case *ast.SelectorExpr:
+			if !typeSpec(typ).Assign.IsValid() && name != "App" && name != "Stale" {
+				t.Errorf("go doc does not show the fields of %s, which is defined as %s", name, types.ExprString(def))
 			}
 		}
+	}
+	for _, impl := range []reflect.Type{reflect.TypeFor[app.App](), reflect.TypeFor[app.Stale]()} {
 		for _, name := range exportedMembers(impl) {
-			if !strings.HasPrefix(comments[name], name+" ") {
-				t.Errorf("go doc does not show %s.%s with its comment", typ.Name, name)
+			if !slices.ContainsFunc(docs[impl.Name()].Methods, func(m *doc.Func) bool { return strings.HasPrefix(m.Doc, name+" ") }) {
+				t.Errorf("go doc does not show %s.%s with its comment", impl.Name(), name)
 			}
 		}
 	}
@@ -56,16 +51,7 @@ func TestDocsShowFieldsAndMethods(t *testing.T) {
 // link to it, and an alias of an internal type must name all its exported members.
 func TestDocsDescribeAliases(t *testing.T) {
 	t.Parallel()
-	internal := map[string]any{
-		"Guarantee": streams.AtLeastOnce, "State": streams.Created, "TopicPartition": streams.TopicPartition{},
-		"TaskStatus": streams.TaskStatus{}, "NotReadyError": streams.NotReadyError{}, "ErrorHandler": streams.ErrorHandler(nil),
-		"ErrorEvent": streams.ErrorEvent{}, "Decision": streams.Fail, "RestoreEvent": streams.RestoreEvent{},
-		"RestoreStep": streams.RestoreStart, "StandbyEvent": streams.StandbyEvent{}, "StandbyStep": streams.StandbyStart,
-		"SuspendReason": streams.Migrated, "EmitStrategy": streams.OnWindowClose, "TopologyError": streams.TopologyError{},
-		"InvalidTime": streams.LogAndSkip, "OffsetReset": streams.Earliest, "Suppressed": streams.Suppressed{},
-		"UpgradeError": streams.UpgradeError{}, "TopologyChange": streams.TopologyChange{}, "Letter": streamstest.Letter{},
-		"Tracer": new(streams.Tracer),
-	}
+	internal := map[string]any{"Letter": streamstest.Letter{}}
 	for _, dir := range []string{".", "goka", "processor", "query", "serde", "streamstest"} {
 		docs, imports := loadDocs(t, dir)
 		for name, typ := range docs {

@@ -1,14 +1,26 @@
 package streams
 
 import (
+	"fmt"
+
 	"github.com/weirstream/weir/streams/internal/build"
-	"github.com/weirstream/weir/streams/internal/window"
 )
 
-// TopologyError is one error in a topology; [Builder.Build] joins all of them. Op is the operator name, Pos is the
-// file:line of the call that added the operator, and Err is the cause, which Unwrap returns. Error reports
-// all three.
-type TopologyError = build.TopologyError
+// TopologyError is one error in a topology; [Builder.Build] joins all of them.
+type TopologyError struct {
+	// Op is the name of the operator, given or generated.
+	Op string
+	// Pos is the file:line of the call that added the operator.
+	Pos string
+	// Err is the cause.
+	Err error
+}
+
+// Error returns "operator (file:line): cause".
+func (e *TopologyError) Error() string { return fmt.Sprintf("%s (%s): %v", e.Op, e.Pos, e.Err) }
+
+// Unwrap returns the cause.
+func (e *TopologyError) Unwrap() error { return e.Err }
 
 // Causes of a [TopologyError] that can be tested with errors.Is.
 var (
@@ -20,7 +32,7 @@ var (
 	// ErrOption means that an option does not apply to the operator.
 	ErrOption = build.ErrOption
 	// ErrWindow means that a window definition is invalid.
-	ErrWindow = window.ErrWindow
+	ErrWindow = build.ErrWindow
 	// ErrEmpty means that the topology has no source.
 	ErrEmpty = build.ErrEmpty
 )

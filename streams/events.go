@@ -1,124 +1,134 @@
 package streams
 
 import (
-	"github.com/weirstream/weir/streams/internal/app"
+	"time"
+
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/processor"
 )
 
-// The types in this file are values that the runtime creates and users only read. They are aliases, whose members go doc
-// does not show, so each comment lists them; TestDocsDescribeAliases checks that none is missing.
+// ErrorHandler decides what happens to a failed record. It is called on the task's goroutine.
+type ErrorHandler func(e ErrorEvent) Decision
 
-// State is the lifecycle state of an [App]. String returns its name.
-type State = app.State
+// ErrorEvent describes a failed record.
+type ErrorEvent struct {
+	// Task identifies the task.
+	Task processor.TaskID
+	// Topic is the topic of the record. It is empty if there is no record, as in a punctuation.
+	Topic string
+	// Partition is the partition of the record.
+	Partition int32
+	// Offset is the offset of the record.
+	Offset int64
+	// Message is the consumed record with its extracted timestamp, or nil. It is valid only during the call.
+	Message *processor.Message
+	// Result reports whether Message is instead a deferred result from a cache, suppression, closed window, delayed join or
+	// punctuation. Its key (without the window) and value are encoded as in the operator's store. The position is that of
+	// the record that last updated the result or, if that is unknown, of the one that triggered its emission.
+	Result bool
+	// Err has the operator, the stage and the cause.
+	Err *processor.Error
+	// Attempts is the number of attempts, including this one.
+	Attempts int
+	// FirstFailed is the time of the first failure.
+	FirstFailed time.Time
+}
 
-// States of an app. It alternates between Rebalancing and Running.
-const (
-	Created     = app.Created
-	Rebalancing = app.Rebalancing // joining the group, or opening or restoring tasks
-	Running     = app.Running     // all assigned tasks are running
-	Stopping    = app.Stopping
-	Stopped     = app.Stopped
-	Failed      = app.Failed
-)
-
-// TopicPartition identifies a partition by its Topic and Partition fields.
-type TopicPartition = task.TopicPartition
-
-// TaskStatus describes one task; see [App.Tasks]. Its fields are:
-//
-//   - ID, Worker: the task ID and the index of its worker.
-//   - Standby: whether it is a standby or warm-up replica.
-//   - State: "opening", "restoring" or "running"; for a standby, "opening" or "following".
-//   - Partitions: its input partitions.
-//   - Processed, Dropped: record counts since the task was opened.
-//   - Restored: changelog records read since the task was assigned.
-//   - Unrestored: changelog offsets still to be read.
-//   - Waiting: while the task waits for a service such as a schema registry, the serde's error. See [serde.ErrUnavailable].
-type TaskStatus = runtime.TaskStatus
-
-// NotReadyError means that a task cannot be queried yet. Error describes it, and its fields are:
-//
-//   - Task: the task ID.
-//   - Standby: whether the active task is on another instance.
-//   - State: "opening", "restoring", "following", or "waiting" while a serde's service is unavailable.
-//   - Left: changelog offsets still to be read.
-type NotReadyError = runtime.NotReadyError
-
-// ErrorHandler decides what happens to a failed record: it is a func([ErrorEvent]) [Decision]. It is called on the task's
-// goroutine.
-type ErrorHandler = task.ErrorHandler
-
-// ErrorEvent describes a failed record. Its fields are:
-//
-//   - Task: the task ID.
-//   - Topic, Partition, Offset: the position of the record. Topic is empty if there is none, as in a punctuation.
-//   - Message: the consumed [Message] with its extracted timestamp, or nil. It is valid only during the call.
-//   - Result: whether Message is instead a deferred result from a cache, suppression, closed window, delayed join or
-//     punctuation. Its key (without the window) and value are encoded as in the operator's store. The position is that of
-//     the record that last updated the result or, if that is unknown, of the one that triggered its emission.
-//   - Err: a *processor.Error with the operator, stage and cause.
-//   - Attempts: the number of attempts, including this one.
-//   - FirstFailed: the time of the first failure.
-type ErrorEvent = task.ErrorEvent
-
-// Decision is the result of an [ErrorHandler]. String returns its name.
-type Decision = task.Decision
+// Decision is the result of an [ErrorHandler].
+type Decision int
 
 // Decisions of an error handler.
 const (
-	Fail       = task.Fail       // stop the app with the error
-	Continue   = task.Continue   // log and drop the record
-	Retry      = task.Retry      // retry the record after a backoff
-	DeadLetter = task.DeadLetter // write the record to the dead-letter topic and continue
+	Fail       = Decision(task.Fail)       // stop the app with the error
+	Continue   = Decision(task.Continue)   // log and drop the record
+	Retry      = Decision(task.Retry)      // retry the record after a backoff
+	DeadLetter = Decision(task.DeadLetter) // write the record to the dead-letter topic and continue
 	// Delay redelivers the record after [Config.ErrorDelay] and continues, so later records overtake it. The record keeps
 	// its timestamp and returns through the delay topics to the topic "<ApplicationID>.retry". Its source must also read
 	// that topic (see [FromTopics]); otherwise Delay acts as Fail.
-	Delay = task.Delay
+	Delay = Decision(task.Delay)
 )
 
-// RestoreEvent reports progress in restoring one store; see [Config.OnRestore]. Its fields are:
-//
-//   - Step: the [RestoreStep].
-//   - Task, Store, Changelog: the task ID, the store name and the changelog partition.
-//   - From, Next, End: the starting offset, the next offset to read, and the offset at which the restore is complete.
-//   - Records: the size of the batch, or the total when the restore ends or is suspended.
-type RestoreEvent = runtime.RestoreEvent
+// RestoreEvent reports progress in restoring one store; see [Config.OnRestore].
+type RestoreEvent struct {
+	// Step is the kind of the event.
+	Step RestoreStep
+	// Task identifies the task.
+	Task processor.TaskID
+	// Store is the name of the store.
+	Store string
+	// Changelog is the partition that is read.
+	Changelog TopicPartition
+	// From, Next and End are the starting offset, the next offset to read, and the offset at which the restore is complete.
+	From, Next, End int64
+	// Records is the size of the batch, or the total when the restore ends or is suspended.
+	Records int64
+}
 
-// RestoreStep is the kind of a [RestoreEvent]. String returns its name.
-type RestoreStep = runtime.RestoreStep
+func newRestoreEvent(e runtime.RestoreEvent) RestoreEvent {
+	return RestoreEvent{RestoreStep(e.Step), e.Task, e.Store, TopicPartition(e.Changelog), e.From, e.Next, e.End, e.Records}
+}
+
+// RestoreStep is the kind of a [RestoreEvent].
+type RestoreStep int
 
 // Steps of a restore.
 const (
-	RestoreStart     = runtime.RestoreStart
-	RestoreBatch     = runtime.RestoreBatch
-	RestoreEnd       = runtime.RestoreEnd
-	RestoreSuspended = runtime.RestoreSuspended // stopped before it was complete
+	RestoreStart     = RestoreStep(runtime.RestoreStart)
+	RestoreBatch     = RestoreStep(runtime.RestoreBatch)
+	RestoreEnd       = RestoreStep(runtime.RestoreEnd)
+	RestoreSuspended = RestoreStep(runtime.RestoreSuspended) // stopped before it was complete
 )
 
-// StandbyEvent reports progress in updating one standby store; see [Config.OnStandby]. Its fields are:
-//
-//   - Step, Reason: the [StandbyStep] and, for a suspension, the [SuspendReason].
-//   - Task, Store, Changelog: the task ID, the store name and the changelog partition.
-//   - From, Next, End: the starting offset, the next offset to read, and the last known end offset.
-//   - Records: the size of the batch, or the total when the standby is suspended.
-type StandbyEvent = runtime.StandbyEvent
+// String returns the name of the step.
+func (s RestoreStep) String() string { return runtime.RestoreStep(s).String() }
 
-// StandbyStep is the kind of a [StandbyEvent]. String returns its name.
-type StandbyStep = runtime.StandbyStep
+// StandbyEvent reports progress in updating one standby store; see [Config.OnStandby].
+type StandbyEvent struct {
+	// Step is the kind of the event.
+	Step StandbyStep
+	// Reason is set for a suspension.
+	Reason SuspendReason
+	// Task identifies the task.
+	Task processor.TaskID
+	// Store is the name of the store.
+	Store string
+	// Changelog is the partition that is read.
+	Changelog TopicPartition
+	// From, Next and End are the starting offset, the next offset to read, and the last known end offset.
+	From, Next, End int64
+	// Records is the size of the batch, or the total when the standby is suspended.
+	Records int64
+}
+
+func newStandbyEvent(e runtime.StandbyEvent) StandbyEvent {
+	return StandbyEvent{
+		StandbyStep(e.Step), SuspendReason(e.Reason), e.Task, e.Store, TopicPartition(e.Changelog), e.From, e.Next, e.End, e.Records,
+	}
+}
+
+// StandbyStep is the kind of a [StandbyEvent].
+type StandbyStep int
 
 // Steps of a standby update (KIP-988).
 const (
-	StandbyStart     = runtime.StandbyStart
-	StandbyBatch     = runtime.StandbyBatch
-	StandbySuspended = runtime.StandbySuspended // stopped, with a [SuspendReason]
+	StandbyStart     = StandbyStep(runtime.StandbyStart)
+	StandbyBatch     = StandbyStep(runtime.StandbyBatch)
+	StandbySuspended = StandbyStep(runtime.StandbySuspended) // stopped, with a [SuspendReason]
 )
 
-// SuspendReason is the reason why a standby task stopped. String returns its name.
-type SuspendReason = runtime.SuspendReason
+// String returns the name of the step.
+func (s StandbyStep) String() string { return runtime.StandbyStep(s).String() }
+
+// SuspendReason is the reason why a standby task stopped.
+type SuspendReason int
 
 // Reasons for suspending a standby task.
 const (
-	Migrated = runtime.Migrated // it moved to another instance, or the app is stopping
-	Promoted = runtime.Promoted // it became the active task
+	Migrated = SuspendReason(runtime.Migrated) // it moved to another instance, or the app is stopping
+	Promoted = SuspendReason(runtime.Promoted) // it became the active task
 )
+
+// String returns the name of the reason.
+func (r SuspendReason) String() string { return runtime.SuspendReason(r).String() }

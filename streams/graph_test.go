@@ -74,7 +74,7 @@ func TestResetPoliciesReachTheGraph(t *testing.T) {
 	for _, sub := range topo.Graph().Subtopologies {
 		for _, topic := range []string{"in", "a1", "t", "any"} {
 			if n, ok := sub.Source(topic); ok {
-				got[topic] = n.Reset
+				got[topic] = streams.OffsetReset(n.Reset)
 			}
 		}
 	}

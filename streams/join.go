@@ -7,7 +7,6 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/internal/window"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
@@ -70,7 +69,7 @@ type streamJoin[K, L, R, O any] struct {
 	*build.Step
 	joiner[K, L, R, O]
 
-	windows window.JoinWindows
+	windows JoinWindows
 	l       *Stream[K, L]
 	r       *Stream[K, R]
 	self    bool
@@ -82,11 +81,11 @@ func joinStreams[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], f join
 	if left.failed() || right.failed() {
 		return failedStream[K, O]()
 	}
-	j := &streamJoin[K, L, R, O]{joiner: f, windows: window.JoinWindows(w), Step: left.b.NextJoin("Join", left.out.Name, right.out.Name, collect(opts))}
+	j := &streamJoin[K, L, R, O]{joiner: f, windows: w, Step: left.b.NextJoin("Join", left.out.Name, right.out.Name, collect(opts))}
 	j.Check(j.Options.CheckAllowed(build.Named | build.Store | build.InMemory | build.NoChangelog | build.TopicConfig | build.KeySerde | build.ValueSerde | build.OtherSerde))
 	j.Require(left.b == right.b, "the streams belong to different builders")
 	j.Require(!f.nilFunc, "the function is nil")
-	j.Check(window.CheckJoin(j.windows))
+	j.Check(j.windows.check())
 	same, ok := any(right).(*Stream[K, L])
 	j.self = ok && f.left == nil && f.right == nil && same.out == left.out
 	l, r := *left, *right
@@ -173,9 +172,9 @@ func (j *streamJoin[K, L, R, O]) assignNames() {
 	j.op = &joins.Streams[K, L, R, O]{
 		Left: left, Right: right, Key: j.l.key, Both: j.both, LeftOnly: j.left, RightOnly: j.right,
 	}
-	j.op.Before, j.op.After, j.op.Grace = window.JoinMillis(j.windows)
-	j.op.Retention = window.JoinRetention(j.windows)
-	if j.left != nil && !window.IsEager(j.windows) {
+	j.op.Before, j.op.After, j.op.Grace = j.windows.millis()
+	j.op.Retention = j.windows.retention()
+	if j.left != nil && !j.windows.eager {
 		j.op.UnmatchedStore = stores[2]
 	}
 }
@@ -183,7 +182,7 @@ func (j *streamJoin[K, L, R, O]) assignNames() {
 // sideStore describes the window store of one side.
 func (j *streamJoin[K, L, R, O]) sideStore(name string) graph.Store {
 	s := j.Options.KeyValue(name)
-	window.JoinStore(j.windows, &s)
+	j.windows.configureStore(&s)
 	return s
 }
 
@@ -254,7 +253,7 @@ func (j *streamJoin[K, L, R, O]) buildSelf(out *flow[K, O]) {
 	}
 	self := joins.Self[K, L, O]{
 		Side: j.op.Left, Key: j.op.Key, Both: both, Before: j.op.Before, After: j.op.After,
-		Retention: window.JoinRetention(j.windows),
+		Retention: j.windows.retention(),
 	}
 	j.l.out.Then(func(a *assembly) (op.Next[K, L], error) {
 		next, err := out.Build(a)

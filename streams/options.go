@@ -6,14 +6,13 @@ import (
 
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/window"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
 
 // Forever is an unlimited grace period or retention.
-const Forever = window.Forever
+const Forever = build.Forever
 
 // Option configures one operator. Build returns an error if an option does not apply to its operator.
 type Option interface {
@@ -145,35 +144,35 @@ func WallClockTime() Option {
 }
 
 // InvalidTime is the policy for records whose timestamp is negative or cannot be extracted.
-type InvalidTime = wiring.InvalidTime
+type InvalidTime int
 
 // Policies for invalid timestamps.
 const (
 	// FailOnInvalid fails the record. It is the default.
-	FailOnInvalid = wiring.FailOnInvalid
+	FailOnInvalid = InvalidTime(wiring.FailOnInvalid)
 	// LogAndSkip drops the record.
-	LogAndSkip = wiring.LogAndSkip
+	LogAndSkip = InvalidTime(wiring.LogAndSkip)
 	// UsePartitionTime uses the highest timestamp seen so far in the record's partition. If there is none, the record fails.
-	UsePartitionTime = wiring.UsePartitionTime
+	UsePartitionTime = InvalidTime(wiring.UsePartitionTime)
 )
 
 // OnInvalidTime sets what a source does with records that have an invalid timestamp.
 func OnInvalidTime(policy InvalidTime) Option {
-	return option{build.TimestampFrom, func(o *build.Options) { o.Timestamps.Invalid = policy }}
+	return option{build.TimestampFrom, func(o *build.Options) { o.Timestamps.Invalid = wiring.InvalidTime(policy) }}
 }
 
 // OffsetReset is the position at which a source starts reading a partition that has no committed offset.
-type OffsetReset = graph.Reset
+type OffsetReset int
 
 // Offset reset policies.
 const (
-	Earliest = graph.Earliest
-	Latest   = graph.Latest
+	Earliest = OffsetReset(graph.Earliest)
+	Latest   = OffsetReset(graph.Latest)
 )
 
 // ResetTo sets the offset reset policy (auto.offset.reset) of one source. It overrides [Config.ResetToEnd].
 func ResetTo(where OffsetReset) Option {
-	return option{build.ResetTo, func(o *build.Options) { o.Reset = where }}
+	return option{build.ResetTo, func(o *build.Options) { o.Reset = graph.Reset(where) }}
 }
 
 // PartitionBy sets a custom partitioner; f receives the topic's partition count. If f returns a negative number, and by

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 	"github.com/weirstream/weir/streams/streamstest"

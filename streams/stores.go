@@ -8,7 +8,6 @@ import (
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/internal/window"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -75,8 +74,8 @@ func NewStore[K, V any](b *Builder, name string, key serde.Serde[K], value serde
 // is written whose window starts size (or [Retention]) later. Options: [Retention], and those of [NewStore] except [TTL].
 func NewWindowStore[K, V any](b *Builder, name string, size time.Duration, key serde.Serde[K], value serde.Serde[V], opts ...Option) WindowStoreRef[K, V] {
 	return WindowStoreRef[K, V]{newRef(b.inner, name, key, value, opts, build.Retention, func(st *build.Step, s *graph.Store) {
-		st.Check(window.Check(window.Aligned(size, size)))
-		st.Retain(s, window.Store(window.Aligned(size, size), s, OnWindowUpdate), false)
+		st.Check(Tumbling(size).check())
+		st.Retain(s, Tumbling(size).configureStore(s, OnWindowUpdate), false)
 	})}
 }
 
@@ -85,7 +84,7 @@ func NewWindowStore[K, V any](b *Builder, name string, size time.Duration, key s
 func NewSessionStore[K, V any](b *Builder, name string, retention time.Duration, key serde.Serde[K], value serde.Serde[V], opts ...Option) SessionStoreRef[K, V] {
 	return SessionStoreRef[K, V]{newRef(b.inner, name, key, value, opts, 0, func(st *build.Step, s *graph.Store) {
 		st.Require(retention > 0, "the retention %v is not positive", retention)
-		window.SessionStore(s, OnWindowUpdate)
+		configureSessionStore(s, OnWindowUpdate)
 		st.Retain(s, retention, false)
 	})}
 }

@@ -2,55 +2,63 @@ package streams
 
 import (
 	"errors"
+	"fmt"
+	"math"
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/internal/window"
 	"github.com/weirstream/weir/streams/internal/wiring"
 )
 
 // Buffer configures the buffer of [Table.Suppress] (BufferConfig in Kafka Streams). Create one with [Unbounded],
 // [MaxRecords] or [MaxBytes]. Bounds can be combined, as in MaxRecords(1000).MaxBytes(1<<20).
-type Buffer window.Buffer
+type Buffer struct {
+	records, bytes int64
+	strict         bool // never emit early
+}
 
 // Unbounded returns a buffer with no size limit.
-func Unbounded() Buffer { return Buffer(window.Unbounded()) }
+func Unbounded() Buffer { return Buffer{records: math.MaxInt64, bytes: math.MaxInt64, strict: true} }
 
 // MaxRecords returns a buffer of at most n rows, which emits the oldest rows early when it is full.
-func MaxRecords(n int64) Buffer { return Buffer(window.MaxRecords(n)) }
+func MaxRecords(n int64) Buffer { return Buffer{records: n, bytes: math.MaxInt64} }
 
 // MaxBytes returns a buffer of at most n bytes of keys, values and headers, which emits the oldest rows early when it is
 // full.
-func MaxBytes(n int64) Buffer { return Buffer(window.MaxBytes(n)) }
+func MaxBytes(n int64) Buffer { return Buffer{records: math.MaxInt64, bytes: n} }
 
 // MaxRecords returns b limited to n rows.
-func (b Buffer) MaxRecords(n int64) Buffer { return Buffer(window.Buffer(b).MaxRecords(n)) }
+func (b Buffer) MaxRecords(n int64) Buffer { b.records = n; return b }
 
 // MaxBytes returns b limited to n bytes of keys, values and headers.
-func (b Buffer) MaxBytes(n int64) Buffer { return Buffer(window.Buffer(b).MaxBytes(n)) }
+func (b Buffer) MaxBytes(n int64) Buffer { b.bytes = n; return b }
 
 // EmitEarlyWhenFull returns a buffer like b that emits its oldest rows early when it is full.
-func (b Buffer) EmitEarlyWhenFull() Buffer { return Buffer(window.Buffer(b).EmitEarlyWhenFull()) }
+func (b Buffer) EmitEarlyWhenFull() Buffer { b.strict = false; return b }
 
 // ShutDownWhenFull returns a buffer like b that never emits early. When it is full, the app stops with [ErrBufferFull].
-func (b Buffer) ShutDownWhenFull() Buffer { return Buffer(window.Buffer(b).ShutDownWhenFull()) }
+func (b Buffer) ShutDownWhenFull() Buffer { b.strict = true; return b }
 
 // ErrBufferFull means that a suppression buffer is full and is not allowed to emit early.
 var ErrBufferFull = op.ErrBufferFull
 
 // Suppressed configures [Table.Suppress]. Create one with [UntilTimeLimit] or [UntilWindowCloses].
-type Suppressed = window.Suppressed
+type Suppressed struct {
+	wait   time.Duration
+	final  bool
+	buffer Buffer
+}
 
 // UntilTimeLimit suppresses the updates of a key for wait in stream time, counted from the key's first buffered update.
 func UntilTimeLimit(wait time.Duration, b Buffer) Suppressed {
-	return window.UntilTimeLimit(wait, window.Buffer(b))
+	return Suppressed{wait: wait, buffer: b}
 }
 
 // UntilWindowCloses suppresses the updates of a window until it closes, so that only the final result is emitted. The
 // buffer must be unbounded or use [Buffer.ShutDownWhenFull].
-func UntilWindowCloses(b Buffer) Suppressed { return window.UntilWindowCloses(window.Buffer(b)) }
+func UntilWindowCloses(b Buffer) Suppressed { return Suppressed{final: true, buffer: b} }
 
 // Suppress buffers table updates and emits only the latest one for each key. t is materialized, and the buffer has a
 // changelog. Options: [Named], [Store], [NoChangelog], [TopicConfig].
@@ -118,9 +126,19 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 
 // suppression validates s for the output of the given operator.
 func suppression[K any](b *build.Builder, operator string, s Suppressed) (op.Suppression[K], error) {
-	by, final, err := window.Suppression[K](s)
-	if err != nil || !final {
-		return by, err
+	by := op.Suppression[K]{
+		Wait: millis(s.wait), Time: op.TimeOfRecord[K],
+		Records: s.buffer.records, Bytes: s.buffer.bytes, EmitEarly: !s.buffer.strict, Final: s.final,
+	}
+	switch {
+	case s.buffer.records <= 0 || s.buffer.bytes <= 0:
+		return by, errors.New("a buffer needs capacity for at least one record and one byte")
+	case s.wait < 0:
+		return by, fmt.Errorf("the wait %v is negative", s.wait)
+	case !s.final:
+		return by, nil
+	case by.EmitEarly:
+		return by, errors.New("final results cannot be emitted early: let the buffer be unbounded or shut down when it is full")
 	}
 	c, ok := b.FindWindowClose(operator)
 	if !ok {

@@ -20,11 +20,15 @@ type Topology struct {
 // the application id in the names of internal topics.
 func (t *Topology) Describe() string { return t.graph.Describe() }
 
-// Graph returns the topology's graph. It is meant for the runtime.
+// Graph returns the topology's graph.
+//
+// Deprecated: It is exported only for the runtime. Use [Topology.Describe] or [Topology.Snapshot].
 func (t *Topology) Graph() *graph.Topology { return t.graph }
 
 // NewTask instantiates the operators of a sub-topology and initializes its custom processors. If one fails to initialize,
 // those that were already initialized are closed.
+//
+// Deprecated: It is exported only for the runtime. Run a topology with [NewApp] or package streamstest.
 func (t *Topology) NewTask(sub int, h processor.Host) (processor.Task, error) {
 	if sub < 0 || sub >= len(t.graph.Subtopologies) {
 		return nil, fmt.Errorf("no sub-topology %d", sub)

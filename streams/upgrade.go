@@ -1,10 +1,11 @@
 package streams
 
 import (
+	"errors"
 	"slices"
 	"time"
 
-	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/streams/internal/upgrade"
 )
 
@@ -13,15 +14,55 @@ import (
 // or a store's kind or window size has. It is wrapped in an [*UpgradeError].
 var ErrIncompatibleTopology = topology.ErrIncompatible
 
-type (
-	// UpgradeError is returned by [App.Run] and [Topology.CheckUpgrade] for an incompatible topology. Error lists the
-	// ways to proceed. Changes has the details, and ApplicationID is empty if only snapshots were compared. Unwrap returns
-	// [ErrIncompatibleTopology].
-	UpgradeError = topology.Error
-	// TopologyChange is one reason for an [UpgradeError]. It has a Description, the Fix that preserves the data, the ID for
-	// [Config.AcceptChanges], and the Effect of accepting it.
-	TopologyChange = topology.Change
-)
+// UpgradeError is returned by [App.Run] and [Topology.CheckUpgrade] for an incompatible topology.
+type UpgradeError struct {
+	// ApplicationID is empty if only snapshots were compared.
+	ApplicationID string
+	// Changes are the reasons.
+	Changes []TopologyChange
+}
+
+// TopologyChange is one difference between two topologies that would cause wrong results.
+type TopologyChange struct {
+	// ID identifies the change in [Config.AcceptChanges].
+	ID string
+	// Description says what changed, and where in the program.
+	Description string
+	// Fix says how to make the program compatible with the data.
+	Fix string
+	// Effect says what accepting the change does to the data.
+	Effect string
+}
+
+// Error describes each change and the ways to proceed.
+func (e *UpgradeError) Error() string {
+	inner := topology.Error{ApplicationID: e.ApplicationID}
+	for _, c := range e.Changes {
+		inner.Changes = append(inner.Changes, topology.Change(c))
+	}
+	return inner.Error()
+}
+
+// Unwrap returns [ErrIncompatibleTopology].
+func (e *UpgradeError) Unwrap() error { return ErrIncompatibleTopology }
+
+// runError is an error of [App.Run], in which errors.As finds the refusal of a topology as an [*UpgradeError].
+type runError struct{ error }
+
+func (e runError) Unwrap() error { return e.error }
+
+func (e runError) As(target any) bool {
+	public, wanted := target.(**UpgradeError)
+	refusal, found := errors.AsType[*topology.Error](e.error)
+	if !wanted || !found {
+		return false
+	}
+	*public = &UpgradeError{ApplicationID: refusal.ApplicationID}
+	for _, c := range refusal.Changes {
+		(*public).Changes = append((*public).Changes, TopologyChange(c))
+	}
+	return true
+}
 
 // Snapshot returns a description of the stores and repartition topics as JSON, for
 // [Topology.CheckUpgrade] of a later version. It has no line numbers, so it changes only
@@ -40,7 +81,7 @@ func (t *Topology) CheckUpgrade(snapshot []byte, accept ...string) error {
 	for _, f := range topology.Compare(deployed, upgrade.Snapshot(t.graph), time.Now()) {
 		// A removed entry that was renamed had no data, or the deployed version would not run.
 		if !f.Allowed && !slices.Contains(accept, f.ID) && (!f.Old.Removed || f.RenamedTo == "") {
-			changes = append(changes, f.Change)
+			changes = append(changes, TopologyChange(f.Change))
 		}
 	}
 	if len(changes) > 0 {

@@ -1,42 +1,57 @@
 package streams
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
-	"github.com/weirstream/weir/streams/internal/window"
 	"github.com/weirstream/weir/streams/serde"
 )
 
 // Windows defines time windows. Create one with [Tumbling], [Hopping], [Sliding] or [Unlimited].
-type Windows window.Windows
+type Windows struct {
+	shape                windowShape
+	start                int64 // unlimited windows only
+	size, advance, grace time.Duration
+}
+
+type windowShape int
+
+const (
+	aligned   windowShape = iota // [start, start+size), at multiples of advance since the epoch
+	sliding                      // [start, start+size], aligned to record timestamps
+	unlimited                    // [start, infinity)
+)
 
 // Grace returns w with a grace period: a window accepts late records until stream time reaches its end plus d. With
 // [Forever], windows never close: no record is late, and no row expires.
-func (w Windows) Grace(d time.Duration) Windows { return Windows(window.Windows(w).Grace(d)) }
+func (w Windows) Grace(d time.Duration) Windows {
+	w.grace = d
+	return w
+}
 
 // Size returns the length of a window, or [Forever] for [Unlimited].
-func (w Windows) Size() time.Duration { return window.Windows(w).Size() }
+func (w Windows) Size() time.Duration { return w.size }
 
 // Tumbling returns fixed-size, non-overlapping windows with no grace period.
 //
 //	time      0.........10........20........30
 //	Tumbling  [0,10)    [10,20)   [20,30)
-func Tumbling(size time.Duration) Windows { return Windows(window.Aligned(size, size)) }
+func Tumbling(size time.Duration) Windows { return Hopping(size, size) }
 
 // Hopping returns fixed-size, overlapping windows with no grace period. A new window starts every advance.
 //
 //	time     0....5....10...15...20
 //	Hopping  [0,10)    [10,20)
 //	              [5,15)
-func Hopping(size, advance time.Duration) Windows { return Windows(window.Aligned(size, advance)) }
+func Hopping(size, advance time.Duration) Windows { return Windows{size: size, advance: advance} }
 
 // TimeWindowed is a grouped stream with time windows.
 type TimeWindowed[K, V any] struct {
 	g    *Grouped[K, V]
-	w    window.Windows
+	w    Windows
 	emit EmitStrategy
 }
 
@@ -48,28 +63,99 @@ func (g *Grouped[K, V]) WindowedBy(w Windows) *TimeWindowed[K, V] {
 	if g.failed() {
 		return &TimeWindowed[K, V]{}
 	}
-	if g.s.b.RecordError("WindowedBy of "+g.s.out.Name, window.Check(window.Windows(w))) {
+	if g.s.b.RecordError("WindowedBy of "+g.s.out.Name, w.check()) {
 		return &TimeWindowed[K, V]{}
 	}
-	return &TimeWindowed[K, V]{g: g, w: window.Windows(w)}
+	return &TimeWindowed[K, V]{g: g, w: w}
 }
 
 func (t *TimeWindowed[K, V]) failed() bool { return t == nil || t.g.failed() }
 
 // windowKind keeps a row for each key and window.
-func windowKind[K, A any](w window.Windows, emit EmitStrategy) storeKind[K, Windowed[K], A, *op.WindowRows[K, A]] {
+func windowKind[K, A any](w Windows, emit EmitStrategy) storeKind[K, Windowed[K], A, *op.WindowRows[K, A]] {
 	return storeKind[K, Windowed[K], A, *op.WindowRows[K, A]]{
 		allowed: build.Retention,
-		closes:  build.WindowClose{After: window.Millis(window.OpenAfterEnd(w)), End: op.EndOfWindow[K]},
+		closes:  build.WindowClose{After: millis(w.openAfterEnd()), End: op.EndOfWindow[K]},
 		store: func(st *build.Step, name string) graph.Store {
 			s := st.Options.KeyValue(name)
-			st.Retain(&s, window.Store(w, &s, emit), window.IsSliding(w))
+			st.Retain(&s, w.configureStore(&s, emit), w.shape == sliding)
 			return s
 		},
 		key: func(key serde.Serde[K]) serde.Serde[Windowed[K]] { return serde.TimeWindowed(key, w.Size()) },
 		rows: func(e *op.Env, s op.State[K, A], next op.Next[Windowed[K], op.Change[A]]) (*op.WindowRows[K, A], error) {
-			return op.OpenWindows(e, s, window.Millis(w.Size()), window.IsSliding(w), next)
+			return op.OpenWindows(e, s, millis(w.size), w.shape == sliding, next)
 		},
 		view: op.OpenWindowRows[K, A],
 	}
+}
+
+// check validates time windows.
+func (w Windows) check() error {
+	minimum := time.Millisecond
+	if w.shape == sliding {
+		minimum = 0
+	}
+	switch {
+	case w.shape == unlimited && w.start < 0:
+		return fmt.Errorf("%w: they start before the epoch", ErrWindow)
+	case w.shape != unlimited && (w.size < minimum || w.size%time.Millisecond != 0):
+		return fmt.Errorf("%w: the size %v is not a positive number of milliseconds", ErrWindow, w.size)
+	case w.shape == aligned && (w.advance < time.Millisecond || w.advance%time.Millisecond != 0 || w.advance > w.size):
+		return fmt.Errorf("%w: the advance %v is not a number of milliseconds between 1 and the size", ErrWindow, w.advance)
+	case w.grace < 0:
+		return fmt.Errorf("%w: the grace period %v is negative", ErrWindow, w.grace)
+	default:
+		return nil
+	}
+}
+
+// openAfterEnd returns how long after its end a window can still change. A sliding window includes its end, and the
+// last millisecond of its grace period.
+func (w Windows) openAfterEnd() time.Duration {
+	if w.shape == sliding {
+		return saturatingSum(w.grace, time.Millisecond)
+	}
+	return w.grace
+}
+
+// configureStore configures s as the store of a windowed aggregation, and returns the minimum retention.
+func (w Windows) configureStore(s *graph.Store, emit EmitStrategy) (minimum time.Duration) {
+	s.Kind, s.WindowSizeMs, s.Sliding = graph.Window, millis(w.size), w.shape == sliding
+	minimum = w.size
+	if w.shape == sliding {
+		minimum = saturatingSum(w.size, w.size)
+	}
+	if emit == OnWindowClose {
+		s.Held, s.Cached = true, false
+		if w.shape == aligned {
+			s.SegmentMs = max(w.advance, time.Second).Milliseconds()
+		}
+	}
+	return saturatingSum(minimum, w.grace)
+}
+
+// foldWindows returns the processor that folds records into windows.
+func foldWindows[K, V, A any](w Windows, e *op.Env, name string, rows *op.WindowRows[K, A], fold op.Fold[K, V, A]) op.Next[K, V] {
+	if w.shape == sliding {
+		return op.Slide(e, name, rows, millis(w.size), millis(w.grace), fold)
+	}
+	return op.Window(e, name, rows, op.Windows{
+		Start: w.start, Size: millis(w.size), Advance: w.advance.Milliseconds(), Grace: millis(w.grace),
+	}, fold)
+}
+
+// millis converts a duration to milliseconds, and Forever to op.NoEnd.
+func millis(d time.Duration) int64 {
+	if d == Forever {
+		return op.NoEnd
+	}
+	return d.Milliseconds()
+}
+
+// saturatingSum adds two durations, saturating at Forever.
+func saturatingSum(a, b time.Duration) time.Duration {
+	if a > Forever-b {
+		return Forever
+	}
+	return a + b
 }

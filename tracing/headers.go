@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 // inheritedKey is the context key of the baggage as it was when the context was extracted.

@@ -26,7 +26,7 @@ import (
 	"github.com/weirstream/weir/deadletter"
 	"github.com/weirstream/weir/delay"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 	"github.com/weirstream/weir/weirtest"
@@ -122,7 +122,7 @@ func (p pipeline) startConnect() {
 		Connectors: map[string]map[string]string{"shop": {"connector.class": "Shop"}, "ledger": {
 			"connector.class": "Ledger", "topics": "invoices", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": "rejected",
 		}},
-		Tracer: p.tracer, Log: p.log,
+		Tracer: p.tracer, Logger: p.log,
 	})).Run)
 }
 
@@ -170,7 +170,7 @@ func (p pipeline) startConsumer() {
 
 func (p pipeline) editAndReplay() {
 	letter := p.first("dlq.billing")
-	s := must(deadletter.New(p.Context(), deadletter.Config{Properties: map[string]string{"bootstrap.servers": p.brokers[0]}, Log: p.log}))
+	s := must(deadletter.New(p.Context(), deadletter.Config{Properties: map[string]string{"bootstrap.servers": p.brokers[0]}, Logger: p.log}))
 	p.start(s.Run)
 	post := func(path, body string) {
 		p.await(path, func() bool {

@@ -24,8 +24,8 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/weirstream/weir/internal/dlqheaders"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 	"github.com/weirstream/weir/streams/processor"
 )
 

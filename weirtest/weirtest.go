@@ -23,7 +23,7 @@ import (
 	"github.com/weirstream/weir/connect"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/delay/service"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/registry/registrytest"
 )
 
@@ -106,7 +106,7 @@ func Start(tb testing.TB, opts ...Option) *Cluster {
 	}
 	if o.delay {
 		s, err := service.New(service.Config{
-			Properties: map[string]string{"bootstrap.servers": c.Brokers[0]}, Dir: tb.TempDir(), Listen: anyPort, Log: log,
+			Properties: map[string]string{"bootstrap.servers": c.Brokers[0]}, Dir: tb.TempDir(), Listen: anyPort, Logger: log,
 		})
 		if err != nil {
 			tb.Fatalf("weirtest: delay service: %v", err)
@@ -115,7 +115,7 @@ func Start(tb testing.TB, opts ...Option) *Cluster {
 		c.DelayURL = s.URL()
 	}
 	if o.worker != nil {
-		o.worker.Log, o.worker.Connectors = log, withRegistry(o.worker.Connectors, c.RegistryURL)
+		o.worker.Logger, o.worker.Connectors = log, withRegistry(o.worker.Connectors, c.RegistryURL)
 		c.WorkerURL = startWorker(tb, c.Brokers[0], *o.worker)
 	}
 	return c

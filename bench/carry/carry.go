@@ -1,8 +1,7 @@
 // Package carry implements the Connect benchmarks. It runs connectors on Weir's worker or on Kafka Connect, and measures
 // throughput and resource use.
 //
-// It was exported by accident and is not meant for use outside weir bench. Its exported names remain for compatibility,
-// and it gets no new API.
+// Deprecated: It is exported only for weir bench. It keeps working, and gets no new API.
 package carry
 
 import (

@@ -1,5 +1,4 @@
 // Package drop discards received bytes cheaply, so that a load generator takes little CPU time from the broker.
 //
-// It was exported by accident and is not meant for use outside weir bench. Its exported names remain for compatibility,
-// and it gets no new API.
+// Deprecated: It is exported only for weir bench. It keeps working, and gets no new API.
 package drop

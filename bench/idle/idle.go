@@ -1,8 +1,7 @@
 // Package idle implements the consumer benchmark. It provides group members that discard their records, one built on
 // package consumer and one on plain franz-go.
 //
-// It was exported by accident and is not meant for use outside weir bench. Its exported names remain for compatibility,
-// and it gets no new API.
+// Deprecated: It is exported only for weir bench. It keeps working, and gets no new API.
 package idle
 
 import (

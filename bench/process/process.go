@@ -1,7 +1,6 @@
 // Package process runs the programs that a benchmark compares, and measures their CPU and memory use.
 //
-// It was exported by accident and is not meant for use outside weir bench. Its exported names remain for compatibility,
-// and it gets no new API.
+// Deprecated: It is exported only for weir bench. It keeps working, and gets no new API.
 package process
 
 import (

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/weirstream/weir/broker/internal/controller/recovery"
+	"github.com/weirstream/weir/internal/admin/survivor"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/survivor"
 )
 
 // Recover implements weir cluster recover: it makes the stopped broker with the data directory at path the only voter of

@@ -37,21 +37,21 @@ func listeners(t *testing.T, addr string) []listener {
 	log, properties := slog.New(slog.DiscardHandler), map[string]string{"bootstrap.servers": addr}
 	return []listener{
 		{"connect", func(hosts []string) (program, error) {
-			return connect.New(connect.Config{Log: log, Properties: map[string]string{
+			return connect.New(connect.Config{Logger: log, Properties: map[string]string{
 				"bootstrap.servers": addr, "listeners": "http://127.0.0.1:0", "rest.hosts": strings.Join(hosts, ","),
 				"offset.storage.partitions": "1", "status.storage.partitions": "1",
 			}})
 		}, "/health", "/connector-plugins", "/connectors", false},
 		{"delay", func(hosts []string) (program, error) {
-			return service.New(service.Config{Properties: properties, Dir: t.TempDir(), Listen: "127.0.0.1:0", Hosts: hosts, Log: log})
+			return service.New(service.Config{Properties: properties, Dir: t.TempDir(), Listen: "127.0.0.1:0", Hosts: hosts, Logger: log})
 		}, "/healthz", "/delay/messages?limit=0", "/delay/messages/a/b/c", false},
 		{"dead letters", func(hosts []string) (program, error) {
-			return deadletter.New(t.Context(), deadletter.Config{Properties: properties, Listen: "127.0.0.1:0", Hosts: hosts, Log: log})
+			return deadletter.New(t.Context(), deadletter.Config{Properties: properties, Listen: "127.0.0.1:0", Hosts: hosts, Logger: log})
 		}, "/healthz", "/api/replays", "/api/purge", true},
 		{"console", func(hosts []string) (program, error) {
 			// Its proxy is under test, so the service has no guard of its own.
 			service := console.Service{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) })}
-			return console.New(t.Context(), console.Config{Properties: properties, Listen: "127.0.0.1:0", Hosts: hosts, Connect: service, Log: log})
+			return console.New(t.Context(), console.Config{Properties: properties, Listen: "127.0.0.1:0", Hosts: hosts, Connect: service, Logger: log})
 		}, "/healthz", "/api/console", "/connect/connectors", true},
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/internal/schemaformat/avro"
-	"github.com/weirstream/weir/internal/schemaformat/avro/avrodata"
+	"github.com/weirstream/weir/internal/schema/schemaformat/avro"
+	"github.com/weirstream/weir/internal/schema/schemaformat/avro/avrodata"
 	"github.com/weirstream/weir/schema/data"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/internal/schemaformat"
-	"github.com/weirstream/weir/internal/schemaformat/avro"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaformat/avro"
 )
 
 // generator writes a random schema. Each decision depends only on the seed and on its place in the schema, so two

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/weirstream/weir/internal/history"
+	"github.com/weirstream/weir/internal/testing/history"
 
 	"github.com/weirstream/weir/conformance/rig"
 )

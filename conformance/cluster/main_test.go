@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )

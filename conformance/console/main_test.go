@@ -2,16 +2,17 @@ package console
 
 import (
 	"context"
-	"log/slog"
+	"encoding/json"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/internal/demo"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/textfile"
+	"github.com/weirstream/weir/internal/config/textfile"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/browser"
@@ -95,7 +96,7 @@ func startSecureWeir(t *testing.T) *rig.Cluster {
 	return &rig.Cluster{Properties: properties}
 }
 
-// startServices runs each service and the console as a process with the given flags, and the demo in the test.
+// startServices runs each service and the console as a process with the given flags, and the demo.
 func startServices(t *testing.T, c *rig.Cluster, flags ...string) *site {
 	t.Helper()
 	dir := t.TempDir()
@@ -107,21 +108,32 @@ func startServices(t *testing.T, c *rig.Cluster, flags ...string) *site {
 		"--connect", run("the worker is listening on", "connect", "worker", rig.WriteFile(t, "worker.properties", []byte("listeners=http://127.0.0.1:0"))),
 		"--delay", run("delay show --url", "delay", "run", free, "--index", t.TempDir()),
 		"--dlq", run("dead letters:", "dlq", "serve", free))}
-	d := demo.New(demo.Config{
-		Dir: dir, QueryListen: "127.0.0.1:0", Properties: c.Properties, Connect: s.api("/connect"), Log: slog.New(slog.DiscardHandler),
-		Registry: map[string]string{"schema.registry.url": strings.Replace(registry, "://", "://"+s.login()+"@", 1)},
+	startDemo(t, map[string]any{
+		"Dir": dir, "QueryListen": "127.0.0.1:0", "Properties": c.Properties, "Connect": s.api("/connect").URL,
+		"Registry": map[string]string{"schema.registry.url": strings.Replace(registry, "://", "://"+s.login()+"@", 1)},
 	})
-	failed := make(chan struct{})
-	runUntilCleanup(t, func(ctx context.Context) error {
-		defer close(failed)
-		return d.Run(ctx)
+	return s
+}
+
+// startDemo runs the demo as a process until the test ends, and waits until it is ready.
+func startDemo(t *testing.T, config map[string]any) {
+	t.Helper()
+	text, err := json.Marshal(config)
+	check(t, err)
+	program, log := filepath.Join(t.TempDir(), "demo"), &testkit.LogBuffer{}
+	check(t, rig.Build(program, "./cmd/weir/internal/demo/standalone"))
+	cmd := exec.CommandContext(t.Context(), program, string(text))
+	cmd.Stderr, cmd.Cancel = log, func() error { return cmd.Process.Signal(os.Interrupt) }
+	check(t, cmd.Start())
+	t.Cleanup(func() {
+		if _ = cmd.Wait(); !cmd.ProcessState.Success() {
+			t.Errorf("the demo failed: %s", log)
+		}
 	})
-	select {
-	case <-d.Ready():
-	case <-failed:
+	rig.Wait(t, "the demo", func() bool { return log.String() != "" })
+	if !strings.HasPrefix(log.String(), "the demo is ready") {
 		t.FailNow() // the cleanup reports why
 	}
-	return s
 }
 
 // awaitLoaded waits until the page has a heading or an error, and no panel is loading.

@@ -13,7 +13,7 @@ import (
 func startDelayService(t *testing.T, brokers []string) {
 	t.Helper()
 	s, err := service.New(service.Config{
-		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")}, Dir: t.TempDir(), Log: slog.New(slog.DiscardHandler),
+		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")}, Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)

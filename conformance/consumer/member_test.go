@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/consumer"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestMain runs a group member instead of the tests if CONFORMANCE_MEMBER is set.

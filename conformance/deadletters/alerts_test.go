@@ -15,8 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/weirstream/weir/internal/dlqheaders"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/security/secure"
 
 	"github.com/weirstream/weir/conformance/rig"
 )

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/delay"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/connect/connectors/mysql"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"

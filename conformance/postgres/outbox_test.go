@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"

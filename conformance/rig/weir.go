@@ -38,17 +38,25 @@ func Binary() string {
 			panic(err)
 		}
 		built.path = filepath.Join(built.dir, "weir")
-		root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/weirstream/weir").Output()
-		if err != nil {
-			panic(fmt.Sprintf("find the source of weir: %v", err))
-		}
-		build := exec.Command("go", "build", "-o", built.path, "./cmd/weir")
-		build.Dir = strings.TrimSpace(string(root))
-		if out, err := build.CombinedOutput(); err != nil {
-			panic(fmt.Sprintf("build weir: %v\n%s", err, out))
+		if err := Build(built.path, "./cmd/weir"); err != nil {
+			panic(err)
 		}
 	})
 	return built.path
+}
+
+// Build compiles a program of the module weir, given by its relative path, to a file.
+func Build(file, program string) error {
+	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/weirstream/weir").Output()
+	if err != nil {
+		return fmt.Errorf("find the source of weir: %w", err)
+	}
+	build := exec.Command("go", "build", "-o", file, program)
+	build.Dir = strings.TrimSpace(string(root))
+	if out, err := build.CombinedOutput(); err != nil {
+		return fmt.Errorf("build %s: %w\n%s", program, err, out)
+	}
+	return nil
 }
 
 // Main runs the tests of a package and then stops the servers.

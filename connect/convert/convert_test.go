@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 )
 
 // converter creates the converter with the given simple class name.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 )
 
 // jsonFormat is Kafka's JsonConverter. With schemas enabled a record is {"schema":...,"payload":...}; otherwise it
@@ -146,6 +146,8 @@ func (c *jsonConverter) schemaOf(text []byte) (*plugin.Schema, error) {
 
 // Temporal returns the integer representation of a time for the schema's logical type. Without a suitable logical
 // type, it returns milliseconds since the epoch.
+//
+// Deprecated: It is exported only for the built-in transforms and connectors.
 func Temporal(s *plugin.Schema, t time.Time) int64 {
 	n, err := connectjson.Temporal(s, t)
 	if err != nil {

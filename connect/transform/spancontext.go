@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/textfile"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/config/textfile"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 // maxTraceHeaderBytes is the W3C limit for baggage. A longer value is dropped, because it could make the event too large.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 func TestEventRouterCopiesTheSpanContext(t *testing.T) {

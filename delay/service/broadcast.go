@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/owner"
-	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 )
 
 // responseRouter passes the timelines' responses to the requests that wait for them.

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/delaytopics"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delaytopics"
 )
 
 // TestCommandsWhileNoServiceRuns checks that commands written during downtime are applied before overdue records are sent.

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/weirstream/weir/delay"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/delaytopics"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delaytopics"
 )
 
 // TestAFailedListReturnsAnError guards against an empty list, which would mean that no record is pending.

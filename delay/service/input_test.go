@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/delaytopics"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delaytopics"
 )
 
 // plain builds a record without the helpers of package delay.

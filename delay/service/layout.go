@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 )
 
 // layout returns a hash of the topics and partitions of a plan. It is the same in all services that have the same plan, and never 0.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/weirstream/weir/delay"
 	"github.com/weirstream/weir/delay/internal/owner"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/delaytopics"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delaytopics"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/statestore"
 )
 

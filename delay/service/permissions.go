@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/delay/internal/owner"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/topicname"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/kafka/topicname"
 )
 
 // A pending record belongs to two topics: the tier that stores it, and the target that will receive it. A caller needs the

@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/delaytopics"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delaytopics"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestADeletedCommandTopic checks that the topic is recreated, and that records with an id are still sent once.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/weirstream/weir/delay/internal/owner"
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 )
 
 // routes is the REST API. The caller puts it behind a guard.

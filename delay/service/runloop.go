@@ -17,13 +17,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/delay/internal/owner"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/delaytopics"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/member"
-	"github.com/weirstream/weir/internal/rendezvous"
-	"github.com/weirstream/weir/internal/topicname"
+	"github.com/weirstream/weir/internal/kafka/member"
+	"github.com/weirstream/weir/internal/kafka/rendezvous"
+	"github.com/weirstream/weir/internal/kafka/topicname"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delaytopics"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/statestore/pebble"
 )

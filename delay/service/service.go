@@ -26,12 +26,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/owner"
-	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/ops"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/member"
-	"github.com/weirstream/weir/internal/ops"
+	"github.com/weirstream/weir/internal/kafka/member"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/telemetry"
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
@@ -54,7 +54,11 @@ type Config struct {
 	// CatchUp limits how many records per second each partition sends when they are more than a second overdue, as
 	// after downtime. 0 means no limit.
 	CatchUp int
-	// Log receives the service's log messages. If it is nil, the default logger is used.
+	// Logger receives the service's log messages. If it is nil, the default logger is used.
+	Logger *slog.Logger
+	// Log is the former name of Logger. It is used if Logger is nil.
+	//
+	// Deprecated: Use Logger.
 	Log *slog.Logger
 }
 
@@ -87,12 +91,9 @@ type Service struct {
 // New creates a service and opens the listener for its REST API. Run starts it.
 func New(c Config) (*Service, error) {
 	s := &Service{
-		config: c, env: env.Real(), log: c.Log, ready: make(chan struct{}),
+		config: c, env: env.Real(), log: cmp.Or(c.Logger, c.Log, slog.Default()), ready: make(chan struct{}),
 		trimInterval: 10 * time.Second,
 		memberships:  make(chan member.Membership, 1), jobs: map[int32]*job{}, tiers: tiers{changed: make(chan struct{}, 1)},
-	}
-	if s.log == nil {
-		s.log = slog.Default()
 	}
 	var err error
 	read := func(name string) ([]byte, error) { return env.ReadFile(s.env.FS, name) }

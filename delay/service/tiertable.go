@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/delaytopics"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delaytopics"
 )
 
 // tierTable follows the tier list.

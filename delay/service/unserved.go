@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 )
 
 // unservedTopics returns a warning with advice for each topic that is named like a tier but is not one. A broker may have

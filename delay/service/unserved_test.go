@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/delaytopics"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delaytopics"
 )
 
 // logBuffer captures log output.
@@ -40,7 +40,7 @@ func TestAnUnservedTopicIsReported(t *testing.T) {
 	}
 	b.send(plain("delay-4ms", "tea", "delay.target.topic", "orders"))
 	var log logBuffer
-	s, _ := b.serve(Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
+	s, _ := b.serve(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	advice := "weir delay topics create delay-4ms -b " + b.brokers[0]
 	for _, want := range []string{advice, "delay-5m is not a valid tier name"} {
 		if _, text := callAPI(t, s, "GET", "/delay", ""); !strings.Contains(text, want) || strings.Contains(text, "statistics") {

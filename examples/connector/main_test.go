@@ -17,7 +17,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/connect/plugin/plugintest"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // endpoint records the bodies posted to it and rejects those that start with "bad".

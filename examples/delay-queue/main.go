@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/delay/service"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // options are the flags.
@@ -142,7 +142,7 @@ func runShop(ctx context.Context, o options, brokers []string, stdout, stderr io
 	delays, err := service.New(service.Config{ //nolint:contextcheck // it listens until Run ends
 		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")},
 		Dir:        filepath.Join(o.data, "index"), Listen: "127.0.0.1:0",
-		Log: slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Logger: slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
 		return err

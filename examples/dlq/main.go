@@ -14,7 +14,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 func main() {

@@ -60,7 +60,7 @@ func open(ctx context.Context, brokers []string, o *options, logf func(string, .
 	}
 	s.dlq, err = deadletter.New(ctx, deadletter.Config{
 		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ",")}, Topics: []string{dlqTopic}, Listen: o.http,
-		Log: slog.New(slog.DiscardHandler),
+		Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		s.charged.Close()

@@ -18,7 +18,7 @@ import (
 	"github.com/lovoo/goka/storage"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/statestore/pebble"
 	weirgoka "github.com/weirstream/weir/streams/goka"
 )

@@ -84,7 +84,7 @@ func pipeline(broker, url, dir string, logger *slog.Logger) (*connect.Worker, *s
 		return nil, nil, err
 	}
 	worker, err := connect.New(connect.Config{
-		Properties: map[string]string{"bootstrap.servers": broker, "listeners": ""}, Connectors: connectors(url), Log: logger,
+		Properties: map[string]string{"bootstrap.servers": broker, "listeners": ""}, Connectors: connectors(url), Logger: logger,
 	})
 	return worker, app, err
 }

@@ -55,7 +55,7 @@ func runWorker(ctx context.Context, brokers []string, config map[string]string, 
 	w, err := connect.New(connect.Config{ //nolint:contextcheck // it listens until Run ends
 		Properties: map[string]string{"bootstrap.servers": strings.Join(brokers, ","), "group.id": name, "listeners": ""},
 		Connectors: map[string]map[string]string{name: config},
-		Log:        slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+		Logger:     slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
 		return err

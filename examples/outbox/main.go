@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 func main() {

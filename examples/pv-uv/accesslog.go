@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/internal/textfile"
+	"github.com/weirstream/weir/internal/config/textfile"
 )
 
 // view is the request in one log line.

@@ -13,7 +13,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/weirstream/weir/internal/textfile"
+	"github.com/weirstream/weir/internal/config/textfile"
 )
 
 // maxLine is the maximum length of a valid line; a longer one is counted as invalid.

@@ -14,9 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/storequery"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/streamsmeta/storequery"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 func TestThreeInstancesAnswerAnyKeyWhileOneIsKilled(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams"
 )
 

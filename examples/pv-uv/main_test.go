@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // asProgram is the environment variable that makes the test binary run main, which saves a build.

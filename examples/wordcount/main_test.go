@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams/query"
 	"github.com/weirstream/weir/streams/serde"
 	"github.com/weirstream/weir/streams/streamstest"

@@ -18,18 +18,17 @@ import (
 // Module is the import path of the module that is checked.
 const Module = "github.com/weirstream/weir"
 
-// Package is one entry of the import table.
-type Package struct {
-	// MayImport lists the packages of this module that it may import. An entry ending in /... allows a whole subtree.
-	MayImport []string
-	// Pure forbids I/O, goroutines, locks and clocks, and removes the implicit permission to import the base packages.
-	Pure bool
-}
-
-// Rules configures [Check].
+// Rules configures [Check]. Paths are relative to the module.
 type Rules struct {
-	Packages map[string]Package // by path relative to the module; "." is the root
-	Maps     []string           // documents whose package map must cover the packages in the tree
+	// Components lists what the packages in and below a directory may import besides each other. A package belongs to the
+	// innermost directory that is listed. Each import stands for a directory and all below it.
+	Components map[string][]string
+	// Base lists the directories that every component may import.
+	Base []string
+	// Pure lists the packages that have no I/O, goroutines, locks or clocks. They may import only each other and PureMayImport.
+	Pure, PureMayImport []string
+	// Maps lists the documents whose package map must cover the packages in the tree.
+	Maps []string
 }
 
 // ParsedPackage holds the non-test Go files of one directory.

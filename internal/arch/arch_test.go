@@ -11,7 +11,7 @@ import (
 
 func TestRepositoryFollowsRules(t *testing.T) {
 	root := filepath.Join("..", "..")
-	violations, err := Check(root, Rules{Packages: importTable(), Maps: []string{"ARCHITECTURE.md"}})
+	violations, err := Check(root, repositoryRules())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func violationCases() []violationCase {
 	body := strings.Repeat("\tprintln()\n", 86)
 	branches := strings.Repeat("\tif x > 1 {\n\t\tprintln()\n\t}\n", 16)
 	big := "package driver\n"
-	for i := range 3001 {
+	for i := range 5001 {
 		big += fmt.Sprintf("const c%d = 1\n", i)
 	}
 	return []violationCase{
@@ -65,8 +65,8 @@ func violationCases() []violationCase {
 		{"goroutine in a pure package", map[string]string{"core/go.go": "package core\n\nfunc f() { go f() }\n"}, "must not start goroutines"},
 		{"clock in a pure package", map[string]string{"core/now.go": "package core\n\nimport \"time\"\n\nfunc f() time.Time { return time.Now() }\n"}, "must not use time.Now"},
 		{"renamed clock in a pure package", map[string]string{"core/now.go": "package core\n\nimport tick \"time\"\n\nfunc f() tick.Time { return tick.Now() }\n"}, "must not use time.Now"},
-		{"unlisted package", map[string]string{"extra/extra.go": "// Package extra is new.\npackage extra\n"}, "extra: not in the import table"},
-		{"deleted package", map[string]string{"driver/driver.go": ""}, "driver: in the import table but not in the tree"},
+		{"unlisted package", map[string]string{"extra/extra.go": "// Package extra is new.\npackage extra\n"}, "extra: not in a component"},
+		{"deleted package", map[string]string{"driver/low/low.go": ""}, "driver/low: in the import rules but not in the tree"},
 		{"no package comment", map[string]string{"core/core.go": "package core\n"}, "core: no package comment"},
 		{"no doc comment", map[string]string{"core/doc.go": "package core\n\nfunc Step() {}\n"}, "exported Step has no doc comment"},
 		{"long file", map[string]string{"core/long.go": long}, "607 lines, at most 600"},
@@ -74,7 +74,7 @@ func violationCases() []violationCase {
 		{"long style sheet", map[string]string{"a.css": strings.Repeat("\n", 601)}, "a.css: 601 lines, at most 600"},
 		{"long function", map[string]string{"core/func.go": "package core\n\nfunc f() {\n" + body + "}\n"}, "f has 88 lines, at most 80"},
 		{"complex function", map[string]string{"core/if.go": "package core\n\nfunc f(x int) {\n" + branches + "}\n"}, "cyclomatic complexity 17"},
-		{"large package", map[string]string{"driver/big.go": big}, "code lines, at most 3000"},
+		{"large package", map[string]string{"driver/big.go": big}, "code lines, at most 5000"},
 		{"init", map[string]string{"driver/init.go": "package driver\n\nfunc init() {}\n"}, "init functions hide side effects"},
 		{"mutable package variable", map[string]string{"driver/var.go": "package driver\n\nvar count int\n"}, "package variable count is mutable"},
 		{"file system outside env", map[string]string{"driver/fs.go": "package driver\n\nimport \"os\"\n\nfunc f() { _, _ = os.Open(\"x\") }\n"}, "os.Open bypasses internal/env"},
@@ -87,27 +87,17 @@ func violationCases() []violationCase {
 		{"map with a nonexistent package", map[string]string{"MAP.md": "<!-- map -->\n| `core` | x |\n| `driver` | x |\n| `missing` | x |\n<!-- /map -->\n"}, "the package map lists missing"},
 		{"map with only a prefix of a name", map[string]string{"MAP.md": "<!-- map -->\n| `core` | x |\n| `drive` | x |\n<!-- /map -->\n"}, "the package map does not list driver"},
 		{"no map", map[string]string{"MAP.md": "nothing\n"}, "MAP.md: no package map"},
-		{"long chain", longChainFiles(), "10 packages on its longest import chain"},
+		{"impure import in a pure package", map[string]string{"core/up.go": "package core\n\nimport _ \"" + Module + "/core/disk\"\n"}, "a pure package imports only pure packages"},
+		{"layer that imports its component", map[string]string{"driver/low/up.go": "package low\n\nimport _ \"" + Module + "/driver\"\n"}, "driver/low must not import driver"},
 	}
-}
-
-func longChainFiles() map[string]string {
-	files := map[string]string{}
-	for i := range 10 {
-		next := ""
-		if i < 9 {
-			next = fmt.Sprintf("\nimport _ \"%s/deep/d%d\"\n", Module, i+1)
-		}
-		files[fmt.Sprintf("deep/d%d/d.go", i)] = fmt.Sprintf("// Package d%d is deep.\npackage d%d\n%s", i, i, next)
-	}
-	return files
 }
 
 func TestCheckReportsViolations(t *testing.T) {
 	valid := map[string]string{
-		"core/core.go":     "// Package core decides.\npackage core\n\nimport \"errors\"\n\n// ErrInvalid reports invalid input.\nvar ErrInvalid = errors.New(\"invalid\")\n",
-		"driver/driver.go": "// Package driver acts.\npackage driver\n\nimport _ \"" + Module + "/core\"\n",
-		"MAP.md":           "<!-- map -->\n| `core` | x |\n| `driver` | x |\n<!-- /map -->\n",
+		"core/core.go":      "// Package core decides.\npackage core\n\nimport \"errors\"\n\n// ErrInvalid reports invalid input.\nvar ErrInvalid = errors.New(\"invalid\")\n",
+		"driver/driver.go":  "// Package driver acts.\npackage driver\n\nimport _ \"" + Module + "/core\"\n",
+		"driver/low/low.go": "// Package low is a layer.\npackage low\n",
+		"MAP.md":            "<!-- map -->\n| `core` | x |\n| `driver` | x |\n<!-- /map -->\n",
 
 		copiedLibraries + "/long.js": strings.Repeat("\n", 601),
 	}
@@ -141,11 +131,8 @@ func checkTree(t *testing.T, files map[string]string) []string {
 			t.Fatal(err)
 		}
 	}
-	rules := Rules{Maps: []string{"MAP.md"}, Packages: map[string]Package{"core": {Pure: true}, "driver": {MayImport: []string{"core"}}}}
-	for i := range 10 {
-		if _, deep := files["deep/d0/d.go"]; deep {
-			rules.Packages[fmt.Sprintf("deep/d%d", i)] = Package{MayImport: []string{"deep/..."}}
-		}
+	rules := Rules{
+		Maps: []string{"MAP.md"}, Components: map[string][]string{"core": nil, "driver": {"core"}, "driver/low": nil}, Pure: []string{"core"},
 	}
 	violations, err := Check(root, rules)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // copiedLibraries is the directory of the scripts that are not ours.
-const copiedLibraries = "internal/webui/assets/lib"
+const copiedLibraries = "internal/httpapi/webui/assets/lib"
 
 // checkAssets applies the limit on a file's length to scripts and style sheets.
 func checkAssets(root string) ([]string, error) {

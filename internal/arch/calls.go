@@ -43,14 +43,14 @@ func checkPrometheusImports(p *ParsedPackage, f *File) []string {
 }
 
 // httpViolation returns the reason why a package may not use an identifier of net/http, or "" if it may. Examples are
-// exempt: they model users' programs, which cannot import internal/ops or internal/rest.
+// exempt: they model users' programs, which cannot import internal/httpapi/ops or internal/httpapi/rest.
 func httpViolation(path, name string) string {
-	if path == "internal/ops" || strings.HasPrefix(path, "examples/") {
+	if path == "internal/httpapi/ops" || strings.HasPrefix(path, "examples/") {
 		return ""
 	}
 	switch name {
 	case "Server", "Serve", "ServeTLS", "ListenAndServe", "ListenAndServeTLS":
-		return "serves without the guard and the timeouts; use internal/ops"
+		return "serves without the guard and the timeouts; use internal/httpapi/ops"
 	case "DefaultClient", "Get", "Head", "Post", "PostForm":
 		return "uses the process-wide client, which has no timeout; use rest.Client, or a client of your own"
 	}

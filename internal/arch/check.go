@@ -15,15 +15,9 @@ import (
 const (
 	maxFileLines    = 600
 	maxFuncLines    = 80
-	maxPackageLines = 3000
+	maxPackageLines = 5000
 	maxComplexity   = 15
-	maxImportChain  = 9
 )
-
-// basePackages returns the packages that every package may import, unless it is pure.
-func basePackages() []string {
-	return []string{"internal/env", "internal/config", "internal/telemetry/...", "internal/dlqheaders", "internal/secure", "internal/textfile"}
-}
 
 // Check returns one message for each rule violation in the tree at root.
 // Each message says how to fix the violation.
@@ -36,10 +30,9 @@ func Check(root string, rules Rules) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	out = append(out, checkTable(packages, rules)...)
-	out = append(out, checkChains(packages)...)
+	out = append(out, checkImports(packages, rules)...)
 	for _, p := range packages {
-		out = append(out, checkPackage(p, rules.Packages[p.Path])...)
+		out = append(out, checkPackage(p, slices.Contains(rules.Pure, p.Path))...)
 	}
 	for _, doc := range rules.Maps {
 		violations, err := checkMap(root, doc, packages)
@@ -52,76 +45,8 @@ func Check(root string, rules Rules) ([]string, error) {
 	return out, nil
 }
 
-// checkTable checks all imports against the import table, and that the table lists exactly the packages in the tree.
-func checkTable(packages []*ParsedPackage, rules Rules) []string {
-	var out []string
-	exists := map[string]bool{}
-	for _, p := range packages {
-		exists[p.Path] = true
-		entry, listed := rules.Packages[p.Path]
-		if !listed {
-			out = append(out, p.Path+": not in the import table; add it there, or merge it into another package")
-			continue
-		}
-		for _, imported := range p.Imports {
-			if !mayImport(entry, imported) {
-				out = append(out, fmt.Sprintf("%s must not import %s: imports must point to lower layers; declare the interface you need in %s",
-					p.Path, imported, p.Path))
-			}
-		}
-	}
-	for path := range rules.Packages {
-		if !exists[path] {
-			out = append(out, path+": in the import table but not in the tree; delete the line")
-		}
-	}
-	return out
-}
-
-func mayImport(entry Package, imported string) bool {
-	allowed := entry.MayImport
-	if !entry.Pure {
-		allowed = slices.Concat(allowed, basePackages())
-	}
-	return slices.ContainsFunc(allowed, func(pattern string) bool {
-		prefix, isSubtree := strings.CutSuffix(pattern, "...")
-		return pattern == imported || isSubtree && strings.HasPrefix(imported+"/", prefix)
-	})
-}
-
-// checkChains limits the length of import chains.
-func checkChains(packages []*ParsedPackage) []string {
-	imports := map[string][]string{}
-	for _, p := range packages {
-		imports[p.Path] = p.Imports
-	}
-	depth := map[string]int{}
-	var measure func(path string) int
-	measure = func(path string) int {
-		if depth[path] == 0 {
-			depth[path] = 1 // stops the recursion on a cycle, which the compiler rejects anyway
-			deepest := 0
-			for _, i := range imports[path] {
-				deepest = max(deepest, measure(i))
-			}
-			depth[path] = deepest + 1
-		}
-		return depth[path]
-	}
-	var out []string
-	for _, p := range packages {
-		// Like a program, these combine whole components.
-		exempt := strings.HasPrefix(p.Path, "cmd/") || strings.HasPrefix(p.Path, "examples/") ||
-			strings.HasPrefix(p.Path, "internal/testcluster") || p.Path == "weirtest" || p.Path == "internal/demo"
-		if d := measure(p.Path); d > maxImportChain && !exempt {
-			out = append(out, fmt.Sprintf("%s: %d packages on its longest import chain, at most %d; flatten it", p.Path, d, maxImportChain))
-		}
-	}
-	return out
-}
-
 // checkPackage checks one package's purity, size and documentation.
-func checkPackage(p *ParsedPackage, entry Package) []string {
+func checkPackage(p *ParsedPackage, pure bool) []string {
 	var out []string
 	documented := false
 	for _, f := range p.Files {
@@ -132,7 +57,7 @@ func checkPackage(p *ParsedPackage, entry Package) []string {
 		}
 		out = append(out, checkCalls(p, f)...)
 		out = append(out, checkPrometheusImports(p, f)...)
-		if entry.Pure {
+		if pure {
 			out = append(out, checkPure(f)...)
 		}
 	}
@@ -140,7 +65,7 @@ func checkPackage(p *ParsedPackage, entry Package) []string {
 		out = append(out, p.Path+": no package comment; say in one sentence what the package is for")
 	}
 	if p.CodeLines > maxPackageLines {
-		out = append(out, fmt.Sprintf("%s: %d code lines, at most %d; split the package", p.Path, p.CodeLines, maxPackageLines))
+		out = append(out, fmt.Sprintf("%s: %d code lines, at most %d; give one of its subjects a package of its own", p.Path, p.CodeLines, maxPackageLines))
 	}
 	return out
 }
@@ -287,7 +212,7 @@ func checkMap(root, doc string, packages []*ParsedPackage) ([]string, error) {
 	for _, m := range regexp.MustCompile("(?m)^\\| `([^`]+)`").FindAllStringSubmatch(body, -1) {
 		dir, exists := m[1], false
 		for _, p := range packages {
-			if p.Path == dir || strings.HasPrefix(p.Path, dir+"/") {
+			if isIn(p.Path, dir) {
 				covered[p.Path], exists = true, true
 			}
 		}

@@ -1,370 +1,88 @@
 package arch
 
-import "slices"
+import "strings"
 
-// importTable lists every package in the repository, the packages of this module that it may import in addition to the
-// base packages, and whether it is pure.
-func importTable() map[string]Package {
-	const b = "broker/internal/"
-	return merge(
-		connectorImports(),
-		map[string]Package{
-			"internal/arch":                  {},
-			"internal/env":                   {},
-			"internal/config":                {},
-			"internal/telemetry":             {},
-			"internal/provider":              {},
-			"internal/secure":                {},
-			"internal/textfile":              {},
-			"internal/compress":              {},
-			"internal/telemetry/metric":      {},
-			"internal/dlqheaders":            {Pure: true},
-			"internal/acl":                   {Pure: true},
-			"internal/acl/role":              {MayImport: []string{"internal/acl", "internal/delayformat", "internal/dlqheaders"}, Pure: true},
-			"internal/placement":             {Pure: true},
-			"internal/privatetag":            {},
-			"internal/moveplan":              {MayImport: []string{"internal/privatetag"}},
-			"internal/rendezvous":            {Pure: true},
-			"internal/member":                {},
-			"internal/webui":                 {},
-			"internal/history":               {},
-			"internal/delayformat":           {MayImport: []string{"internal/topicname"}, Pure: true},
-			"internal/topicname":             {Pure: true},
-			"internal/fastjson":              {},
-			"internal/dirstatus":             {MayImport: []string{"internal/privatetag"}},
-			"internal/unavailable":           {Pure: true},
-			"internal/inspect":               {MayImport: []string{"internal/acl", "internal/dirstatus", "internal/kafka", "internal/moveplan"}},
-			"internal/appreport":             {MayImport: []string{"internal/kafka", "internal/topicname"}},
-			"internal/why":                   {MayImport: []string{"internal/appreport", "internal/dlqheaders", "internal/inspect", "internal/kafka"}},
-			"internal/ops":                   {MayImport: []string{"internal/rest"}},
-			"internal/login":                 {MayImport: []string{"internal/kafka", "internal/ops", "internal/rest"}},
-			"internal/testcluster/logintest": {MayImport: []string{"internal/kafka", "internal/testcluster"}},
-			"internal/recordjson":            {MayImport: []string{"internal/kafka", "internal/schemaclient", "internal/schemajson"}},
-			"internal/tracehook":             {},
-			"tracing":                        {MayImport: []string{"internal/tracehook", "streams/processor"}},
-			"internal/rest":                  {},
-			"internal/released":              {MayImport: []string{"broker", "statestore", "streams/..."}},
-		},
-		map[string]Package{
-			"broker":                    {MayImport: []string{"internal/acl", "internal/dirstatus", "internal/ops", b + "..."}},
-			"broker/logdir":             {MayImport: []string{b + "commitlog/...", b + "record", b + "producer", b + "machine/field", b + "txn", b + "metadata", b + "controller/raftstore", b + "controller/recovery", "internal/survivor"}},
-			"broker/nullbroker":         {MayImport: []string{b + "record", b + "wire"}},
-			b + "server":                {MayImport: []string{b + "api", b + "api/route", b + "auth", b + "auth/sasl", b + "quota", b + "wire"}},
-			b + "wire":                  {},
-			b + "api":                   {MayImport: []string{b + "api/...", b + "share/state"}},
-			b + "api/route":             {MayImport: []string{b + "commitlog", b + "metadata", b + "auth", b + "quota", b + "wire"}},
-			b + "api/data":              {MayImport: apiImports()},
-			b + "api/group":             {MayImport: append(apiImports(), b+"group/...", b+"share/state")},
-			b + "api/share":             {MayImport: append(apiImports(), b+"group/settings", b+"machine/field", b+"peer", b+"share/...")},
-			b + "api/security":          {MayImport: append(apiImports(), "internal/acl", b+"auth/sasl")},
-			b + "api/txn":               {MayImport: apiImports()},
-			b + "api/admin":             {MayImport: append(apiImports(), b+"peer", b+"groupconfig", "internal/dirstatus", "internal/moveplan")},
-			b + "api/peers":             {MayImport: append(apiImports(), b+"peer", b+"isr", b+"throttle")},
-			b + "throttle":              {MayImport: []string{b + "metadata"}},
-			b + "controller/voters":     {Pure: true},
-			b + "fetchsession":          {Pure: true},
-			b + "machine":               {Pure: true},
-			b + "machine/field":         {Pure: true},
-			b + "machine/machinetest":   {MayImport: []string{b + "machine"}},
-			b + "group":                 {MayImport: []string{b + "group/...", b + "machine", b + "machine/field", b + "metadata"}, Pure: true},
-			b + "group/assignor":        {Pure: true},
-			b + "group/classic":         {MayImport: []string{b + "machine", b + "machine/field"}, Pure: true},
-			b + "group/consumer":        {MayImport: []string{b + "group/assignor", b + "group/classic", b + "group/membership", b + "group/settings", b + "machine", b + "machine/field", b + "metadata"}, Pure: true},
-			b + "group/membership":      {MayImport: []string{b + "group/assignor", b + "group/settings", b + "machine", b + "machine/field", b + "metadata"}, Pure: true},
-			b + "group/settings":        {Pure: true},
-			b + "group/share":           {MayImport: []string{b + "group/assignor", b + "group/membership", b + "machine", b + "metadata", b + "share/state"}, Pure: true},
-			b + "groupconfig":           {MayImport: []string{b + "group/settings", b + "metadata"}},
-			b + "share":                 {MayImport: []string{b + "group/settings", b + "groupconfig", b + "metadata", b + "partition", b + "share/..."}},
-			b + "share/client":          {MayImport: []string{b + "commitlog", b + "coordinator", b + "metadata", b + "partition", b + "peer", b + "share/state"}},
-			b + "share/delivery":        {MayImport: []string{b + "commitlog", b + "group/settings", b + "metadata", b + "peer", b + "record", b + "share/inflight", b + "share/state", b + "wire", "internal/compress"}},
-			b + "share/inflight":        {MayImport: []string{b + "group/settings", b + "metadata", b + "share/state"}, Pure: true},
-			b + "share/state":           {MayImport: []string{b + "machine", b + "machine/field", b + "metadata"}, Pure: true},
-			b + "dirscan":               {MayImport: []string{b + "commitlog/layout", b + "commitlog/segment", "internal/dirstatus"}},
-			b + "txn":                   {MayImport: []string{b + "machine", b + "machine/field", b + "metadata"}, Pure: true},
-			b + "coordinator":           {MayImport: []string{b + "machine", b + "record"}},
-			b + "producer":              {MayImport: []string{b + "record"}, Pure: true},
-			b + "partition":             {MayImport: []string{b + "producer", b + "machine", b + "commitlog", b + "record", b + "isr", b + "metadata"}},
-			b + "commitlog":             {MayImport: []string{b + "commitlog/...", b + "record"}},
-			b + "commitlog/aborted":     {MayImport: []string{b + "commitlog/layout", b + "commitlog/segment"}},
-			b + "commitlog/claim":       {MayImport: []string{b + "commitlog/layout", b + "commitlog/checkpoint"}},
-			b + "commitlog/cleaner":     {MayImport: []string{b + "commitlog/layout", b + "record"}, Pure: true},
-			b + "commitlog/compaction":  {MayImport: []string{b + "commitlog/cleaner", b + "commitlog/layout", b + "commitlog/segment", b + "record"}},
-			b + "commitlog/epochs":      {MayImport: []string{b + "commitlog/layout"}},
-			b + "commitlog/checkpoint":  {MayImport: []string{b + "commitlog/layout"}},
-			b + "commitlog/layout":      {Pure: true},
-			b + "commitlog/groupcommit": {},
-			b + "commitlog/purged":      {},
-			b + "commitlog/recovery":    {MayImport: []string{b + "commitlog/epochs", b + "commitlog/layout", b + "commitlog/segment", b + "record"}},
-			b + "commitlog/scrub":       {MayImport: []string{b + "commitlog/segment", b + "record"}},
-			b + "commitlog/search":      {MayImport: []string{b + "commitlog/segment", b + "record"}},
-			b + "commitlog/segment":     {MayImport: []string{b + "commitlog/layout", b + "record"}},
-			b + "commitlog/space":       {MayImport: []string{b + "commitlog/layout"}},
-			b + "commitlog/stray":       {MayImport: []string{b + "commitlog/layout", b + "commitlog/segment"}},
-			b + "commitlog/trash":       {MayImport: []string{b + "commitlog/layout"}},
-			b + "record":                {MayImport: []string{"internal/compress"}, Pure: true},
-			b + "metadata":              {MayImport: []string{"internal/acl", "internal/placement"}, Pure: true},
-			b + "controller":            {MayImport: []string{b + "metadata", b + "commitlog", b + "controller/...", b + "peer"}},
-			b + "controller/raftstore":  {MayImport: []string{b + "metadata", b + "commitlog", b + "record"}},
-			b + "controller/raftnode":   {MayImport: []string{b + "metadata", b + "peer"}},
-			b + "controller/recovery":   {MayImport: []string{b + "metadata", b + "commitlog", b + "controller/raftstore", b + "controller/raftnode", b + "peer", "internal/survivor"}},
-			"internal/survivor":         {},
-			b + "controller/liveness":   {MayImport: []string{b + "metadata"}},
-			b + "peer":                  {MayImport: []string{b + "metadata", b + "isr", b + "wire"}},
-			b + "keys":                  {MayImport: []string{b + "auth/saslconfig", b + "groupconfig", b + "quota", b + "tlsconfig", "internal/acl"}},
-			b + "meters":                {MayImport: []string{b + "api/route", b + "commitlog", b + "partition", b + "server"}},
-			b + "topicconfig":           {MayImport: []string{b + "commitlog", b + "partition", b + "record"}},
-			b + "tlsconfig":             {},
-			b + "bootstrap":             {MayImport: []string{b + "peer"}},
-			b + "replicafetcher":        {MayImport: []string{b + "commitlog", b + "partition", b + "peer"}},
-			b + "auth/sasl":             {MayImport: []string{b + "auth/jwks", b + "metadata"}},
-			b + "auth/jwks":             {},
-			b + "auth/saslconfig":       {MayImport: []string{b + "auth/jwks", b + "auth/sasl"}},
-			b + "isr":                   {MayImport: []string{b + "metadata"}, Pure: true},
-			b + "replicamanager":        {MayImport: []string{b + "controller", b + "coordinator", b + "group", b + "share/state", b + "txn", b + "machine", b + "metadata", b + "partition", b + "producer", b + "commitlog/...", b + "record"}},
-			b + "auth":                  {MayImport: []string{"internal/acl", b + "metadata"}},
-			b + "auth/authorizer":       {MayImport: []string{"internal/acl", b + "auth"}},
-			b + "quota":                 {MayImport: []string{b + "auth", b + "metadata"}},
-		},
-		map[string]Package{
-			"streams":                           {MayImport: []string{"internal/tracehook", "internal/topology", "streams/internal/...", "streams/processor", "streams/serde", "statestore", "statestore/pebble"}},
-			"streams/internal/storedb":          {MayImport: []string{"statestore"}, Pure: true},
-			"internal/storequery":               {MayImport: []string{"internal/rest"}},
-			"streams/internal/remote":           {MayImport: []string{"internal/kafka", "internal/login", "internal/ops", "internal/rest", "internal/storequery", "streams/internal/graph", "streams/internal/op", "streams/internal/runtime", "streams/processor", "streams/serde", "statestore"}},
-			"streams/internal/writebuffer":      {MayImport: []string{"statestore"}},
-			"streams/internal/app":              {MayImport: []string{"internal/tracehook", "streams/internal/report", "internal/appreport", "streams/internal/op", "streams/internal/remote", "streams/internal/upgrade", "internal/kafka", "streams/internal/writebuffer", "streams/internal/assign", "streams/internal/client", "streams/internal/graph", "streams/internal/runtime", "streams/internal/runtime/task", "streams/processor", "statestore", "statestore/leveldb", "statestore/pebble"}},
-			"streams/internal/report":           {MayImport: []string{"internal/appreport", "internal/kafka", "streams/internal/graph", "streams/internal/op", "streams/internal/runtime", "streams/internal/runtime/task", "streams/processor"}},
-			"streams/internal/build":            {MayImport: []string{"internal/topology", "streams/internal/graph", "streams/internal/op", "streams/internal/window", "streams/internal/wiring", "streams/serde"}},
-			"streams/internal/op":               {MayImport: []string{"internal/schemaformat", "streams/processor", "streams/serde", "statestore"}},
-			"streams/internal/joins":            {MayImport: []string{"streams/internal/op", "streams/processor", "streams/serde", "statestore"}},
-			"streams/internal/window":           {MayImport: []string{"streams/internal/graph", "streams/internal/op"}},
-			"streams/internal/wiring":           {MayImport: []string{"streams/internal/graph", "streams/internal/op", "streams/processor", "streams/serde"}},
-			"streams/internal/graph":            {MayImport: []string{"internal/topicname", "internal/topology"}, Pure: true},
-			"streams/internal/upgrade":          {MayImport: []string{"internal/kafka", "internal/topology", "internal/topology/saved", "streams/internal/graph", "streams/internal/runtime"}},
-			"internal/topology":                 {Pure: true},
-			"internal/topology/saved":           {MayImport: []string{"internal/kafka", "internal/topology"}},
-			"streams/internal/assign":           {MayImport: []string{"streams/processor"}, Pure: true},
-			"streams/internal/runtime":          {MayImport: []string{"internal/unavailable", "streams/internal/assign", "streams/internal/graph", "streams/internal/runtime/barrier", "streams/internal/runtime/task", "streams/processor", "statestore"}},
-			"streams/internal/runtime/barrier":  {MayImport: []string{"streams/internal/runtime/task"}},
-			"streams/internal/offsetmeta":       {Pure: true},
-			"streams/internal/runtime/task":     {MayImport: []string{"streams/internal/offsetmeta", "internal/schemaformat", "internal/unavailable", "streams/internal/storedb", "internal/dlqheaders", "internal/delayformat", "streams/internal/graph", "streams/processor", "statestore"}, Pure: true},
-			"streams/internal/runtime/tasktest": {MayImport: []string{"streams/internal/graph", "streams/processor", "statestore"}},
-			"streams/internal/client":           {MayImport: []string{"internal/appreport", "internal/storequery", "internal/kafka", "streams/internal/assign", "streams/internal/runtime"}},
-			"streams/processor":                 {MayImport: []string{"statestore"}, Pure: true},
-			"streams/serde":                     {MayImport: []string{"internal/fastjson", "internal/unavailable"}, Pure: true},
-			"streams/query":                     {MayImport: []string{"streams", "streams/internal/app", "streams/internal/remote", "streams/internal/op", "streams/processor", "streams/serde", "statestore"}},
-			"streams/streamstest":               {MayImport: []string{"streams", "streams/...", "statestore", "statestore/leveldb"}},
-			"streams/goka":                      {MayImport: []string{"streams/...", "statestore", "statestore/leveldb"}},
-			"statestore":                        {},
-			"statestore/pebble":                 {MayImport: []string{"statestore"}},
-			"statestore/leveldb":                {MayImport: []string{"statestore"}},
-			"statestore/storetest":              {MayImport: []string{"statestore"}},
-		},
-		map[string]Package{
-			"connect/connectors/sql/internal/changeevent": {MayImport: []string{
-				"connect/plugin", "connect/connectors/internal/database", "internal/connectjson", "internal/retype",
-			}},
-			"connect/internal/sinkstate": {},
+// repositoryRules are the import rules of the repository. In each list, a path stands for itself and all packages below it.
+func repositoryRules() Rules {
+	list := strings.Fields
+	// Every client may use these. The broker may not, since it shares only the protocol with its clients.
+	const clients = "internal/kafka internal/redelivery internal/schema internal/httpapi "
+	return Rules{
+		Maps: list("ARCHITECTURE.md"),
+		Base: list("internal/env internal/config internal/telemetry internal/security/secure internal/redelivery/dlqheaders"),
+		Components: map[string][]string{
+			"broker":     list("internal/admin/extension internal/admin/placement internal/admin/survivor internal/security/acl internal/httpapi/ops"),
+			"streams":    list(clients + "internal/streamsmeta statestore"),
+			"connect":    list(clients + "internal/streamsmeta/appreport internal/security/provider schema/data"),
+			"consumer":   list(clients + "delay"),
+			"delay":      list(clients + "statestore"),
+			"deadletter": list(clients + "internal/admin/inspect"),
+			"registry":   list(clients + "schema"),
+			"console":    list(clients + "internal/admin internal/streamsmeta"),
+			"schema":     list("internal/schema internal/redelivery/unavailable"),
+			"statestore": nil,
+			"tracing":    list("streams/processor"),
 
-			"connect/connectors/sql":                 {MayImport: []string{"connect/connectors/internal/database", "connect/plugin", "connect/connectors/sql/..."}},
-			"connect/connectors/sql/internal/coerce": {MayImport: []string{"connect/plugin"}, Pure: true},
-			"connect/connectors/internal/database":   {MayImport: []string{"connect/plugin", "internal/env", "internal/kafka"}},
-			"connect/connectors/sql/internal/sink":   {MayImport: []string{"connect/connectors/internal/database", "internal/toast", "connect/plugin", "connect/internal/sinkstate", "connect/connectors/sql/internal/..."}},
-			"connect/connectors/sql/internal/decode": {MayImport: []string{"connect/plugin", "connect/connectors/internal/database"}},
-			"connect/connectors/sql/internal/source": {MayImport: []string{
-				"connect/plugin", "connect/connectors/internal/database", "connect/connectors/sql/internal/decode",
-			}},
+			// The layers within a component that must not reach up into the rest of it.
+			"broker/internal/commitlog": list("broker/internal/record"),
+			"broker/internal/partition": in("broker/internal/", "commitlog isr machine metadata producer record"),
+			"broker/internal/api": append(list("internal/admin/extension internal/security/acl"), in("broker/internal/",
+				"auth commitlog config/groupconfig coordinator fetchsession group isr machine metadata partition peer quota record share throttle txn wire")...),
+			"streams/internal/op":      list("streams/processor streams/serde statestore internal/schema/schemaformat"),
+			"streams/internal/runtime": append(list("streams/processor statestore internal/redelivery internal/schema/schemaformat"), in("streams/internal/", "assign graph")...),
+			"connect/plugin":           list("schema/data connect/convert connect/internal/sinkstate"),
+			"connect/connectors":       list("connect/plugin connect/convert connect/internal/httpclient connect/internal/sinkstate internal/kafka internal/schema"),
 
-			"connect/connectors/postgres":        {MayImport: []string{"connect/plugin", "connect/connectors/internal/...", "connect/connectors/postgres/..."}},
-			"connect/connectors/postgres/change": {MayImport: []string{"connect/connectors/internal/debezium", "connect/plugin", "internal/connectjson"}, Pure: true},
-			"connect/connectors/postgres/wal":    {},
+			// Shared code imports no component. Only the test harness starts a broker, and schema/data is the data model.
+			"internal/admin":       list("internal/kafka internal/schema internal/security/acl internal/streamsmeta"),
+			"internal/httpapi":     list("internal/kafka"),
+			"internal/kafka":       list("internal/security/oauthtoken"),
+			"internal/redelivery":  list("internal/kafka"),
+			"internal/schema":      list("internal/httpapi/rest internal/kafka internal/redelivery/unavailable internal/security/oauthtoken schema/data"),
+			"internal/security":    list("internal/redelivery"),
+			"internal/streamsmeta": list("internal/httpapi/rest internal/kafka"),
+			"internal/testing":     list("broker internal/kafka"),
+			"internal/arch":        nil,
+			"internal/config":      nil,
+			"internal/env":         nil,
+			"internal/released":    nil,
+			"internal/telemetry":   nil,
 
-			"connect/connectors/internal/debezium":        {MayImport: []string{"connect/plugin"}},
-			"connect/connectors/internal/signaltopic":     {MayImport: []string{"connect/plugin", "connect/connectors/internal/debezium", "internal/kafka"}},
-			"connect/connectors/postgres/internal/client": {},
-			"connect/connectors/postgres/internal/config": {MayImport: []string{
-				"internal/toast",
-				"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/internal/client",
-			}},
-			"connect/connectors/postgres/internal/catalog": {MayImport: []string{
-				"connect/connectors/postgres/change", "connect/connectors/postgres/internal/client", "connect/connectors/postgres/internal/config",
-				"connect/plugin", "connect/connectors/internal/debezium", "connect/connectors/postgres/internal/continuity",
-			}},
-			"connect/connectors/postgres/internal/continuity": {Pure: true},
-			"connect/connectors/postgres/internal/doctor": {MayImport: []string{
-				"connect/plugin", "connect/connectors/internal/...", "connect/connectors/postgres/change", "connect/connectors/postgres/internal/...",
-			}},
+			// Programs combine components.
+			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams internal/admin internal/security internal/streamsmeta " + clients),
+			"bench":    list("consumer registry/registrytest schema streams internal/httpapi/rest internal/kafka/benchclient"),
+			"examples": list("broker connect consumer deadletter delay schema statestore streams internal/testing/testcluster"),
+			"weirtest": list("connect delay registry/registrytest internal/testing/testcluster"),
+			"docs":     nil,
 		},
-		map[string]Package{
-			"connect":                    {MayImport: []string{"internal/tracehook", "internal/login", "internal/provider", "connect/...", "internal/ops"}},
-			"connect/plugin":             {MayImport: []string{"schema/data"}},
-			"connect/plugin/plugintest":  {MayImport: []string{"connect/internal/sinkstate", "connect/plugin", "connect/convert"}},
-			"connect/convert":            {MayImport: []string{"internal/connectjson", "connect/plugin"}},
-			"connect/transform":          {MayImport: []string{"internal/tracehook", "connect/plugin", "connect/convert"}},
-			"connect/connectors":         {MayImport: []string{"connect/plugin", "connect/connectors/..."}},
-			"connect/connectors/datagen": {MayImport: []string{"connect/plugin"}},
-			"connect/connectors/file":    {MayImport: []string{"connect/plugin", "connect/convert"}},
-			"connect/internal/catalog":   {MayImport: []string{"connect/plugin", "connect/convert", "connect/transform", "connect/internal/client"}},
-			"connect/internal/client":    {MayImport: []string{"connect/plugin"}},
-			"connect/internal/keypage":   {MayImport: []string{"internal/extraconnectors", "connect/plugin", "connect/connectors", "connect/internal/..."}},
-			"connect/internal/rest":      {MayImport: []string{"internal/login", "connect/plugin", "connect/internal/catalog", "connect/internal/state", "connect/internal/worker", "internal/rest"}},
-			"connect/internal/sourcetxn": {MayImport: []string{"connect/plugin"}, Pure: true},
-			"connect/internal/state":     {MayImport: []string{"connect/plugin"}},
-			"connect/internal/task":      {MayImport: []string{"internal/appreport", "internal/tracehook", "connect/plugin", "connect/convert", "connect/internal/catalog", "connect/internal/sinkstate", "connect/internal/sourcetxn", "internal/kafka", "internal/schemaformat", "internal/unavailable"}},
-			"connect/internal/worker":    {MayImport: []string{"internal/tracehook", "internal/login", "internal/provider", "connect/plugin", "connect/internal/...", "internal/rendezvous", "internal/kafka", "internal/member", "internal/rest"}},
-			"internal/kafka":             {MayImport: []string{"internal/oauthtoken", "internal/dlqheaders", "internal/topicname"}},
-			"internal/testcluster":       {MayImport: []string{"broker", "internal/testkit"}},
-			"internal/testkit":           {},
-			"consumer":                   {MayImport: []string{"internal/tracehook", "internal/unavailable", "consumer/internal/flow", "delay", "internal/delayformat", "internal/kafka", "internal/topicname"}},
-			"consumer/internal/flow":     {Pure: true},
-		},
-		map[string]Package{
-			"delay":                   {MayImport: []string{"internal/delayformat"}},
-			"delay/internal/timeline": {MayImport: []string{"internal/delayformat", "statestore"}, Pure: true},
-			"delay/internal/owner":    {MayImport: []string{"delay/internal/timeline", "internal/delayformat", "internal/kafka", "statestore"}},
-			"delay/service":           {MayImport: []string{"internal/topicname", "internal/login", "delay/internal/...", "internal/rendezvous", "internal/delayformat", "internal/delaytopics", "internal/kafka", "internal/member", "internal/ops", "statestore", "statestore/pebble", "internal/rest"}},
-			"internal/delaytopics":    {MayImport: []string{"internal/delayformat", "internal/kafka"}},
-			"examples/delay-queue":    {MayImport: []string{"delay", "delay/service", "internal/testcluster"}},
-		},
-		map[string]Package{
-			"deadletter":                  {MayImport: []string{"internal/login", "internal/topicname", "deadletter/internal/...", "internal/kafka", "internal/ops", "internal/schemajson"}},
-			"deadletter/internal/service": {MayImport: []string{"internal/login", "deadletter/internal/index", "internal/inspect", "internal/kafka", "internal/rest", "internal/schemajson", "internal/unavailable"}},
-			"deadletter/internal/index":   {MayImport: []string{"internal/dlqheaders"}, Pure: true},
-			"deadletter/internal/rest":    {MayImport: []string{"internal/login", "deadletter/internal/service", "deadletter/internal/index", "internal/rest", "internal/webui"}},
-			"examples/dlq":                {MayImport: []string{"consumer", "deadletter", "internal/testcluster"}},
-		},
-		map[string]Package{
-			"bench":                       {MayImport: []string{"bench/...", "internal/benchclient", "streams", "streams/serde"}},
-			"bench/idle":                  {MayImport: []string{"bench/process", "consumer"}},
-			"bench/carry":                 {MayImport: []string{"bench/internal/rig", "bench/process"}},
-			"bench/internal/rig":          {MayImport: []string{"bench/process", "internal/rest"}},
-			"bench/internal/tables":       {MayImport: []string{"bench/internal/rig", "bench/process", "internal/rest"}},
-			"bench/internal/page":         {Pure: true},
-			"internal/benchclient":        {},
-			"bench/internal/brokerconfig": {MayImport: []string{"internal/benchclient"}},
-			"bench/internal/frames":       {},
-			"bench/internal/groups":       {MayImport: []string{"bench/internal/topics", "bench/process"}},
-			"bench/internal/topics":       {MayImport: []string{"bench/process", "internal/benchclient"}},
-			"bench/internal/programs":     {MayImport: []string{"bench/process"}},
-			"bench/internal/pageviews":    {MayImport: []string{"bench/internal/topics", "registry/registrytest", "schema/avro", "streams/..."}},
-			"bench/disk":                  {},
-			"bench/drop":                  {},
-			"bench/process":               {},
-			"examples/consumer":           {MayImport: []string{"consumer"}},
-			"examples/connector":          {MayImport: []string{"connect", "connect/convert", "connect/plugin"}},
-			"examples/goka":               {MayImport: []string{"internal/testcluster", "broker", "streams/...", "statestore/..."}},
-			"examples/outbox":             {MayImport: []string{"internal/testcluster", "connect"}},
-			"examples/pv-uv":              {MayImport: []string{"internal/testcluster", "broker", "streams/...", "statestore/..."}},
-			"weirtest":                    {MayImport: []string{"connect", "connect/plugin", "delay", "delay/service", "internal/testcluster", "registry/registrytest"}},
-			"examples/orders":             {MayImport: []string{"broker", "connect", "schema/data", "schema/rows", "streams", "streams/serde"}},
-			"internal/demo":               {MayImport: []string{"consumer", "delay", "internal/kafka", "internal/rest", "schema/...", "streams/..."}},
-			"examples/wordcount":          {MayImport: []string{"broker", "streams", "streams/serde"}},
-			"docs":                        {},
-		},
-		avroPackages(),
-		jsonSchemaPackages(),
-		rowPackages(),
-		commandPackages(),
-		consolePackages(),
-		protobufPackages(),
-		registryAPIPackages(),
-		registryPackages(),
-		schemaClientPackages(),
-	)
-}
-
-// commandPackages returns the import table entries of the weir binary.
-func commandPackages() map[string]Package {
-	const c = "cmd/weir/internal/"
-	return map[string]Package{
-		"cmd/weir":         {MayImport: []string{c + "...", "broker"}},
-		c + "acl":          {MayImport: []string{c + "cli", "internal/acl", "internal/acl/role", "internal/inspect"}},
-		c + "alerts":       {MayImport: []string{c + "cli"}},
-		c + "bench":        {MayImport: []string{"bench", "bench/process", "broker/nullbroker", c + "cli", "internal/benchclient"}},
-		c + "cli":          {MayImport: []string{"internal/kafka", "internal/rest", "internal/inspect"}},
-		c + "cluster":      {MayImport: []string{c + "cli", c + "localcluster", "broker/logdir", "internal/survivor", "internal/inspect", "internal/moveplan", "internal/placement"}},
-		c + "connect":      {MayImport: []string{"internal/extraconnectors", "internal/login", c + "cli", "connect", "internal/rest"}},
-		c + "console":      {MayImport: []string{"internal/login", c + "cli", "console"}},
-		c + "delay":        {MayImport: []string{"internal/login", c + "cli", "delay/service", "internal/delayformat", "internal/delaytopics", "internal/kafka", "internal/rest"}},
-		c + "dlq":          {MayImport: []string{"internal/login", c + "cli", "deadletter", "internal/dlqheaders", "internal/rest"}},
-		c + "group":        {MayImport: []string{c + "cli", "internal/inspect", "internal/kafka"}},
-		c + "localcluster": {},
-		c + "log":          {MayImport: []string{"broker/logdir", c + "cli"}},
-		c + "plan":         {MayImport: []string{c + "cli"}},
-		c + "pages":        {MayImport: []string{"broker", c + "cli"}},
-		c + "records":      {MayImport: []string{c + "cli", "streams/serde", "internal/inspect", "internal/kafka", "internal/recordjson", "internal/schemaclient", "internal/schemajson"}},
-		c + "server": {MayImport: []string{
-			"broker", c + "cli", c + "connect", c + "delay", c + "dlq", c + "registry", "internal/kafka", "internal/login", "internal/provider",
-			c + "console", "internal/demo", "internal/rest",
-		}},
-		c + "servicepage": {MayImport: []string{c + "cli", c + "delay", c + "dlq"}},
-		c + "streams":     {MayImport: []string{c + "cli", "internal/appreport", "internal/why", "internal/rest", "internal/storequery", "internal/topology", "internal/topology/saved", "internal/inspect", "internal/kafka"}},
-		c + "topic":       {MayImport: []string{c + "cli", "internal/inspect", "internal/kafka"}},
-		c + "quota":       {MayImport: []string{c + "cli"}},
-		c + "user":        {MayImport: []string{c + "cli"}},
-		c + "txn":         {MayImport: []string{c + "cli", "internal/inspect"}},
+		Pure: purePackages(),
+		// They define the interfaces through which pure code reaches stores and connectors, or only compute with cached buffers.
+		PureMayImport: list(`statestore connect/plugin connect/connectors/internal/debezium connect/connectors/mysql/internal/config
+			broker/internal/compress streams/internal/fastjson`),
 	}
 }
 
-// apiImports returns the packages that an API handler may import.
-func apiImports() []string {
-	const b = "broker/internal/"
-	paths := []string{"api/route", "coordinator", "group", "txn", "partition", "metadata", "fetchsession", "record", "wire"}
-	for i := range paths {
-		paths[i] = b + paths[i]
+// purePackages returns the state machines and formats, which have no I/O, goroutines, locks or clocks.
+func purePackages() (paths []string) {
+	for prefix, names := range map[string]string{
+		"broker/internal/": `commitlog/cleaner commitlog/layout controller/voters fetchsession isr machine machine/field metadata producer record txn
+			group group/assignor group/classic group/consumer group/membership group/settings group/share share/inflight share/state`,
+		"streams/":                           "processor serde internal/assign internal/graph internal/runtime/task",
+		"connect/":                           "internal/sourcetxn connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
+		"connect/connectors/mysql/internal/": "change charset ddl gtid jsonb logevent table",
+		"internal/": `admin/placement kafka/rendezvous kafka/topicname redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
+			schema/connectjson schema/retype schema/schemaformat schema/schemaformat/avro schema/toast security/acl security/acl/role streamsmeta/topology`,
+		"": "bench/internal/page consumer/internal/flow deadletter/internal/index delay/internal/timeline registry/internal/subjects schema/data",
+	} {
+		paths = append(paths, in(prefix, names)...)
 	}
 	return paths
 }
 
-func merge(tables ...map[string]Package) map[string]Package {
-	all := map[string]Package{}
-	for _, table := range tables {
-		for path, entry := range table {
-			entry.MayImport = slices.Clip(entry.MayImport)
-			all[path] = entry
-		}
+// in returns each of the space-separated names with a prefix.
+func in(prefix, names string) (paths []string) {
+	for name := range strings.FieldsSeq(names) {
+		paths = append(paths, prefix+name)
 	}
-	return all
-}
-
-// connectorImports lists the packages of mysql-cdc, and of the sinks that are not for SQL or files.
-func connectorImports() map[string]Package {
-	const c, m = "connect/connectors/", "connect/connectors/mysql/internal/"
-	return map[string]Package{
-		c + "mysql":   {MayImport: []string{"connect/plugin", c + "internal/...", m + "..."}},
-		m + "binlog":  {MayImport: []string{m + "ddl", m + "dump", m + "gtid", m + "logevent"}},
-		m + "catalog": {MayImport: []string{m + "charset", m + "config", m + "logevent", m + "table"}},
-		m + "change":  {MayImport: []string{c + "internal/debezium", m + "config", m + "table", "connect/plugin"}, Pure: true},
-		m + "charset": {Pure: true},
-		m + "config":  {MayImport: []string{c + "internal/database", c + "internal/debezium", "connect/plugin"}},
-		m + "ddl":     {Pure: true},
-		m + "doctor": {MayImport: []string{
-			c + "internal/database", c + "internal/debezium", c + "internal/signaltopic", m + "catalog", m + "change", m + "config", "connect/plugin",
-		}},
-		m + "dump":     {MayImport: []string{m + "gtid", m + "logevent"}},
-		m + "gtid":     {Pure: true},
-		m + "jsonb":    {MayImport: []string{m + "logevent"}, Pure: true},
-		m + "logevent": {Pure: true},
-		m + "snapshot": {MayImport: []string{
-			c + "internal/debezium", m + "binlog", m + "catalog", m + "config", m + "ddl", m + "table",
-		}},
-		m + "table": {MayImport: []string{m + "charset", m + "jsonb", m + "logevent"}, Pure: true},
-		c + "redis": {MayImport: []string{
-			c + "internal/unchanged",
-			"connect/convert", "connect/internal/sinkstate", "connect/plugin", "internal/connectjson",
-		}},
-		c + "s3": {MayImport: []string{
-			c + "s3/internal/bucket", c + "s3/internal/format", c + "s3/internal/partitioner", "connect/convert", "connect/plugin",
-		}},
-		c + "s3/internal/bucket":      {MayImport: []string{"connect/internal/httpclient", "connect/plugin"}},
-		c + "s3/internal/format":      {MayImport: []string{"connect/plugin", "internal/connectjson"}},
-		c + "s3/internal/partitioner": {MayImport: []string{"connect/plugin"}},
-		c + "internal/httpsink":       {MayImport: []string{"connect/internal/httpclient", "connect/plugin", "internal/connectjson"}},
-		c + "internal/search": {MayImport: []string{
-			c + "internal/unchanged",
-			"connect/convert", "connect/internal/httpclient", "connect/plugin", "internal/connectjson", "internal/kafka",
-		}},
-		"connect/internal/httpclient": {MayImport: []string{"connect/plugin"}},
-		"internal/extraconnectors":    {MayImport: []string{c + "mysql", c + "redis", c + "s3", "connect/plugin"}},
-		c + "internal/unchanged":      {MayImport: []string{"connect/plugin", "internal/toast"}},
-	}
+	return paths
 }

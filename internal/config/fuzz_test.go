@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/textfile"
+	"github.com/weirstream/weir/internal/config/textfile"
 )
 
 // FuzzParseFile checks that parsing and resolving a properties file never panics, and yields only valid values.

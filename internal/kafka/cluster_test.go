@@ -23,8 +23,8 @@ import (
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"github.com/weirstream/weir/internal/oauthtoken"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/oauthtoken"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 func TestJAAS(t *testing.T) {

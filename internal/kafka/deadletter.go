@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 // DeadLetter builds the dead letter of r for topic. It keeps the key and value, and appends the headers of l, also in

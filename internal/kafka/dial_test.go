@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 func TestClientsAcceptTheHostInTheCommonName(t *testing.T) {

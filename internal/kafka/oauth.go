@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/oauthtoken"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/oauthtoken"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // tokenSource returns a source of the tokens that sasl.oauthbearer.token.endpoint.url issues for a client ID and secret.

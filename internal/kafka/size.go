@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/topicname"
+	"github.com/weirstream/weir/internal/kafka/topicname"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/connect/transform"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // record is the name of a version to write down instead of comparing with those that were.

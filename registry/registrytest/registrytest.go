@@ -9,7 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/weirstream/weir/internal/schemaformat/all"
+	"github.com/weirstream/weir/internal/schema/schemaformat/all"
 	"github.com/weirstream/weir/registry/internal/rest"
 	"github.com/weirstream/weir/registry/internal/subjects"
 	"github.com/weirstream/weir/schema"

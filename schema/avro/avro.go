@@ -22,8 +22,8 @@ import (
 
 	lib "github.com/twmb/avro"
 
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/schema"
 	"github.com/weirstream/weir/schema/data"
 )

@@ -8,7 +8,7 @@ import (
 
 	lib "github.com/twmb/avro"
 
-	format "github.com/weirstream/weir/internal/schemaformat/avro"
+	format "github.com/weirstream/weir/internal/schema/schemaformat/avro"
 )
 
 // coding reads or writes the payloads of one schema.

@@ -8,7 +8,7 @@ import (
 
 	lib "github.com/twmb/avro"
 
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 	"github.com/weirstream/weir/schema/data"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	lib "github.com/twmb/avro"
 
-	"github.com/weirstream/weir/internal/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
 )
 
 // local is the schema of a program's type. It is nil for a type that holds any value.

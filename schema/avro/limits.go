@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/weirstream/weir/internal/schemaclient"
-	format "github.com/weirstream/weir/internal/schemaformat/avro"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	format "github.com/weirstream/weir/internal/schema/schemaformat/avro"
 )
 
 // limits returns the type to check payloads with before the library reads them, or nil if they need no check. The library

@@ -3,11 +3,11 @@ package avro
 import (
 	"sync/atomic"
 
-	"github.com/weirstream/weir/internal/rowcodec"
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/schemaformat"
-	format "github.com/weirstream/weir/internal/schemaformat/avro"
-	"github.com/weirstream/weir/internal/schemaformat/avro/avrodata"
+	"github.com/weirstream/weir/internal/schema/rowcodec"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
+	format "github.com/weirstream/weir/internal/schema/schemaformat/avro"
+	"github.com/weirstream/weir/internal/schema/schemaformat/avro/avrodata"
 	"github.com/weirstream/weir/schema"
 	"github.com/weirstream/weir/schema/data"
 	"github.com/weirstream/weir/schema/rows"

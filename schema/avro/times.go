@@ -9,8 +9,8 @@ import (
 
 	lib "github.com/twmb/avro"
 
-	"github.com/weirstream/weir/internal/retype"
-	"github.com/weirstream/weir/internal/schemaformat"
+	"github.com/weirstream/weir/internal/schema/retype"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // refineUnits changes the types that the library has derived from t, so that a time or a duration without a unit

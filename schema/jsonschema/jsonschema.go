@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/schemaformat"
-	format "github.com/weirstream/weir/internal/schemaformat/jsonschema"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
+	format "github.com/weirstream/weir/internal/schema/schemaformat/jsonschema"
 	"github.com/weirstream/weir/schema"
 )
 

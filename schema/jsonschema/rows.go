@@ -1,10 +1,10 @@
 package jsonschema
 
 import (
-	"github.com/weirstream/weir/internal/rowcodec"
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/schemaformat"
-	format "github.com/weirstream/weir/internal/schemaformat/jsonschema"
+	"github.com/weirstream/weir/internal/schema/rowcodec"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
+	format "github.com/weirstream/weir/internal/schema/schemaformat/jsonschema"
 	"github.com/weirstream/weir/schema"
 	"github.com/weirstream/weir/schema/data"
 	"github.com/weirstream/weir/schema/rows"

@@ -5,9 +5,9 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/schemaformat"
-	format "github.com/weirstream/weir/internal/schemaformat/protobuf"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
+	format "github.com/weirstream/weir/internal/schema/schemaformat/protobuf"
 )
 
 // localSchema returns the file of a message, and those of its imports that a registry does not have built in.

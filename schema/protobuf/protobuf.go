@@ -13,9 +13,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/schemaformat"
-	format "github.com/weirstream/weir/internal/schemaformat/protobuf"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
+	format "github.com/weirstream/weir/internal/schema/schemaformat/protobuf"
 	"github.com/weirstream/weir/schema"
 )
 

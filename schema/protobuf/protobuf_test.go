@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/types/known/apipb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"github.com/weirstream/weir/internal/schemaformat"
-	format "github.com/weirstream/weir/internal/schemaformat/protobuf"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
+	format "github.com/weirstream/weir/internal/schema/schemaformat/protobuf"
 	"github.com/weirstream/weir/registry/registrytest"
 	"github.com/weirstream/weir/schema"
 	"github.com/weirstream/weir/schema/protobuf"

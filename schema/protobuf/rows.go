@@ -1,10 +1,10 @@
 package protobuf
 
 import (
-	"github.com/weirstream/weir/internal/rowcodec"
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/schemaformat"
-	"github.com/weirstream/weir/internal/schemaformat/protobuf/protodata"
+	"github.com/weirstream/weir/internal/schema/rowcodec"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaformat/protobuf/protodata"
 	"github.com/weirstream/weir/schema"
 	"github.com/weirstream/weir/schema/data"
 	"github.com/weirstream/weir/schema/rows"

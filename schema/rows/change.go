@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/internal/rowcodec"
+	"github.com/weirstream/weir/internal/schema/rowcodec"
 )
 
 // Op is the operation of a change event.
@@ -83,6 +83,8 @@ func (c Change[T]) Apply(old *T) (*T, error) {
 }
 
 // RowSerde returns the Codec[T] with which streams.TableFromChanges stores rows. See [Codec.Lossless].
+//
+// Deprecated: It is exported only for streams, which calls it by itself.
 func (Change[T]) RowSerde() any { return Serde[T]().Lossless() }
 
 // changeType tells a Change from a struct that embeds one.

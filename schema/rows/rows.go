@@ -32,7 +32,7 @@ import (
 	"reflect"
 	"sync"
 
-	"github.com/weirstream/weir/internal/rowcodec"
+	"github.com/weirstream/weir/internal/schema/rowcodec"
 )
 
 // Option is an option of [Serde]. The packages of the registry's formats each provide one, named Rows.
@@ -45,7 +45,7 @@ func Column(name string) Option { return func(s *rowcodec.Settings) { s.Column =
 func Name(name string) Option { return func(s *rowcodec.Settings) { s.Name = name } }
 
 // ForKey writes decimals that have no scale in their tag without trailing zeros, so that 1.5 and 1.50 are the same
-// key. Equal values of all other types have equal bytes without it. It also has the effect of [Codec.ForKeys].
+// key. Equal values of all other types have equal bytes without it. It also makes a column without a field an error.
 func ForKey() Option { return func(s *rowcodec.Settings) { s.Key = true } }
 
 // IgnoreKeyColumns names the columns of a key that its struct needs no field for. Keys that differ only in them are equal.
@@ -131,6 +131,8 @@ func (Codec[T]) ManyEncodings() bool { return true }
 
 // ForKeys returns a Codec[T] for which a column without a field is an error, since different keys would be read as equal.
 // Streams and consumer call it for the serde of a topic's keys.
+//
+// Deprecated: It is exported only for streams and consumer. Use the option [ForKey].
 func (c Codec[T]) ForKeys() any {
 	c.codec = c.codec.ForKeys()
 	return c
@@ -138,6 +140,8 @@ func (c Codec[T]) ForKeys() any {
 
 // Lossless returns a Codec[T] that writes every field as it is, whatever its tag, in JSON that only this package reads. Streams
 // calls it for the values in stores and internal topics.
+//
+// Deprecated: It is exported only for streams, which calls it by itself.
 func (c Codec[T]) Lossless() any {
 	c.lossless = true
 	return c

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/internal/rowcodec"
+	"github.com/weirstream/weir/internal/schema/rowcodec"
 	"github.com/weirstream/weir/schema/data"
 	"github.com/weirstream/weir/schema/rows"
 )

@@ -3,7 +3,7 @@ package pebble_test
 import (
 	"testing"
 
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/statestore/pebble"
 	"github.com/weirstream/weir/statestore/storetest"

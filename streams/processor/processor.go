@@ -57,9 +57,13 @@ type Message struct {
 
 // AnyPartition lets the partitioner choose: murmur2 of PartitionKey if there is
 // one, else of Key, and round robin for a record without a key.
+//
+// Deprecated: It is exported only for the runtime.
 const AnyPartition int32 = -1
 
 // Outgoing is a serialized record to be produced. Its slices are valid only during [Host.Send], which copies them as needed.
+//
+// Deprecated: It is exported only for the runtime. A processor uses its [Context].
 type Outgoing struct {
 	Topic        string
 	Partition    int32                        // AnyPartition, or a partition number
@@ -96,6 +100,8 @@ func (p PunctuationType) String() string {
 
 // Host is the interface that a running task provides to its operators. Its methods are called only from the task's
 // goroutine.
+//
+// Deprecated: It is exported only for the runtime. A processor uses its [Context].
 type Host interface {
 	// ApplicationID returns the prefix of the application's internal topics.
 	ApplicationID() string
@@ -138,12 +144,16 @@ type Host interface {
 
 // GlobalRows reads the serialized rows of a global table. The table is updated concurrently, and each read sees the
 // latest value.
+//
+// Deprecated: It is exported only for the runtime. A processor uses its [Context].
 type GlobalRows interface {
 	// Get appends the value of key to dst and returns it with its timestamp in milliseconds.
 	Get(dst, key []byte) (value []byte, at int64, ok bool, err error)
 }
 
 // Task is one instance of a sub-topology.
+//
+// Deprecated: It is exported only for the runtime. A processor uses its [Context].
 type Task interface {
 	// Timestamp extracts the timestamp of m in milliseconds. partitionTime is the highest timestamp processed in m's
 	// partition, or -1 if there is none. ErrSkip means that m has no valid timestamp and must be skipped.

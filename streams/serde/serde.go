@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/weirstream/weir/internal/fastjson"
-	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/streams/internal/fastjson"
 )
 
 // ErrUnavailable is wrapped by the error of a serde that cannot reach a service that it needs, such as a schema registry. The

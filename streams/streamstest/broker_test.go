@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/app"
 	"github.com/weirstream/weir/streams/processor"
@@ -149,7 +149,7 @@ func (k *kafka) run(t *testing.T, c *testCase, topology *streams.Topology, w mod
 	}
 	r := &runningCase{kafka: k, t: t, ctx: ctx, topology: topology, mode: w, dir: testkit.MemDir(t)}
 	r.config = app.Config{
-		ApplicationID: strings.TrimSuffix(c.prefix, "-"), Brokers: k.addrs, Guarantee: w.guarantee, LeaveOnStop: true,
+		ApplicationID: strings.TrimSuffix(c.prefix, "-"), Brokers: k.addrs, Guarantee: app.Guarantee(w.guarantee), LeaveOnStop: true,
 		ChangelogConfig: map[string]string{"retention.ms": forever}, // the cases' timestamps are far in the past
 	}
 	if r.out, err = kgo.NewClient(kgo.SeedBrokers(k.addrs...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),

@@ -1,7 +1,7 @@
 package streamstest
 
 import (
-	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/streams/processor"
 )
 

@@ -81,7 +81,13 @@ func SkipErrors(seen func(*processor.Error)) Option {
 
 // OnError sets the error handler, as in streams.Config. Retries wait for the driver's wall clock: the backoff starts at
 // 100 ms and doubles after each failure, for at most ten retries. Read dead letters with [Driver.DeadLetters].
-func OnError(h streams.ErrorHandler) Option { return func(d *Driver) { d.onError = h } }
+func OnError(h streams.ErrorHandler) Option {
+	return func(d *Driver) {
+		if d.onError = nil; h != nil {
+			d.onError = func(e task.ErrorEvent) task.Decision { return task.Decision(h(streams.ErrorEvent(e))) }
+		}
+	}
+}
 
 // New starts a task for each sub-topology.
 func New(t *streams.Topology, opts ...Option) (*Driver, error) {

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/weirstream/weir/internal/benchclient"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/kafka/benchclient"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // KafkaProperties configure a single Kafka node.

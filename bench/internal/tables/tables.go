@@ -14,7 +14,7 @@ import (
 
 	"github.com/weirstream/weir/bench/internal/rig"
 	"github.com/weirstream/weir/bench/process"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // Connector is the way in which a workload moves the rows.

@@ -10,7 +10,7 @@ import (
 	"testing/iotest"
 
 	"github.com/weirstream/weir/bench/internal/rig"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 func TestTextIsTheFormatOfCopy(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/benchclient"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka/benchclient"
 )
 
 // Recreate deletes a topic if it exists, creates it and waits until its leaders respond. config may be nil.

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 // Anonymous is the principal of an unauthenticated connection.

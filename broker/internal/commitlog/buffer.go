@@ -3,7 +3,6 @@ package commitlog
 import (
 	"math"
 
-	"github.com/weirstream/weir/broker/internal/commitlog/search"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
 )
@@ -82,7 +81,7 @@ func (l *Log) ReadAsReplica(from int64, maxBytes int, minOne bool) (Range, error
 		end = min(end, bufferedFrom)
 	}
 	catchingUp := from < l.hw.Load() // skip the order check for in-sync followers: producers wait for them, and they read fresh data
-	return l.readRange(search.Query{From: from, UpTo: end, MaxBytes: maxBytes, MinOne: minOne, Ordered: catchingUp})
+	return l.readRange(segment.Query{From: from, UpTo: end, MaxBytes: maxBytes, MinOne: minOne, Ordered: catchingUp})
 }
 
 // readBuffered copies whole batches from the buffer, and reports whether it contains the offset from.

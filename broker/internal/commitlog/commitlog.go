@@ -23,7 +23,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/recovery"
-	"github.com/weirstream/weir/broker/internal/commitlog/search"
+	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 )
 
 // Storage errors. Every error of this package wraps one of these or a file system error.
@@ -116,7 +116,7 @@ type Replayer = recovery.Replayer
 type AbortedTxn = layout.AbortedTxn
 
 // TimeOffset is a record found by its timestamp.
-type TimeOffset = search.TimeOffset
+type TimeOffset = segment.TimeOffset
 
 // Faults are injected bugs. With any of them set, the crash tests must fail.
 type Faults struct {

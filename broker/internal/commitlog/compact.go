@@ -12,9 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirstream/weir/broker/internal/commitlog/checkpoint"
 	"github.com/weirstream/weir/broker/internal/commitlog/cleaner"
-	"github.com/weirstream/weir/broker/internal/commitlog/compaction"
+	"github.com/weirstream/weir/broker/internal/commitlog/datadir"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
@@ -199,9 +198,9 @@ func (d *Dir) compact(ctx context.Context, l *Log, p plan) error {
 	end := segs[len(segs)-1].Next()
 	guard := *l.guard.Load()
 	keepFrom := guard.KeepFrom()
-	j := &compaction.Job{
+	j := &compactionJob{
 		Plan: p.Plan, Segments: segs, Files: d.files,
-		Throttler:    compaction.Throttler{Clock: d.env.Clock, Start: startTime, Rate: o.BytesPerSecond},
+		Throttler:    compactionThrottler{Clock: d.env.Clock, Start: startTime, Rate: o.BytesPerSecond},
 		SegmentBytes: c.SegmentBytes, SegmentIndexBytes: c.SegmentIndexBytes, IndexIntervalBytes: c.IndexIntervalBytes,
 		Offsets:      cleaner.NewOffsetMap(o.MapBytes, o.MapLoad, end-p.From, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}),
 		Aborted:      func(from int64) []AbortedTxn { return l.AbortedIn(from, math.MaxInt64) },
@@ -261,7 +260,7 @@ func (d *Dir) lowerCleaned(l *Log, to int64) error {
 		return nil
 	}
 	offsets := d.liveOffsets(d.cleaned)
-	checkpoint.Lower(offsets, l.tp, to)
+	datadir.LowerOffset(offsets, l.tp, to)
 	if err := d.cleaned.Write(d.env.FS, offsets); err != nil {
 		return d.failUnlessFull("write cleaner offsets", err)
 	}

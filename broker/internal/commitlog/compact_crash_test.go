@@ -9,7 +9,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestCompactionSurvivesPowerFailure simulates a power failure before each disk operation of appends, transactions and

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/weirstream/weir/broker/internal/commitlog/search"
+	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -44,7 +44,7 @@ func TestOpenRangesSurviveCompaction(t *testing.T) {
 		r.Release()
 	}
 	// A late reader with the old segment list must not mistake the new file for the old one.
-	if _, err := l.read(old, search.Query{UpTo: 60, MaxBytes: 1 << 20, MinOne: true}); !errors.Is(err, os.ErrNotExist) {
+	if _, err := l.read(old, segment.Query{UpTo: 60, MaxBytes: 1 << 20, MinOne: true}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a file that is gone: %v", err)
 	}
 }

@@ -15,16 +15,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/weirstream/weir/broker/internal/commitlog/checkpoint"
-	"github.com/weirstream/weir/broker/internal/commitlog/claim"
-	"github.com/weirstream/weir/broker/internal/commitlog/compaction"
-	"github.com/weirstream/weir/broker/internal/commitlog/groupcommit"
+	"github.com/weirstream/weir/broker/internal/commitlog/datadir"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/scrub"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
-	"github.com/weirstream/weir/broker/internal/commitlog/space"
-	"github.com/weirstream/weir/broker/internal/commitlog/stray"
-	"github.com/weirstream/weir/broker/internal/commitlog/trash"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -60,16 +54,16 @@ type CleanerOptions struct {
 // Dir is one log directory. All methods are safe for concurrent use.
 type Dir struct {
 	env             env.Env
-	disk            *space.Disk // the file system of env
+	disk            *datadir.Disk // the file system of env
 	path            string
 	options         DirOptions
 	logger          *slog.Logger
 	faults          Faults
-	claim           *claim.Claim
+	claim           *datadir.Claim
 	clean           atomic.Bool // the logs that are not open are in their clean shutdown state
 	epoch           int64       // for the clean shutdown marker
 	files           *segment.Pool
-	trash           *trash.Bin
+	trash           *datadir.Trash
 	failed          atomic.Pointer[error]
 	refused         atomic.Pointer[error]
 	offlineNotified atomic.Bool
@@ -83,19 +77,19 @@ type Dir struct {
 
 	checkpointMu sync.Mutex                     // guards the checkpoints and orders their writes
 	deleted      map[layout.TopicPartition]bool // deleted since the checkpoints were last written
-	recovery     *checkpoint.File
-	starts       *checkpoint.File
-	watermarks   *checkpoint.File
-	cleaned      *checkpoint.File
+	recovery     *datadir.Checkpoint
+	starts       *datadir.Checkpoint
+	watermarks   *datadir.Checkpoint
+	cleaned      *datadir.Checkpoint
 
 	coders         record.Coders
 	cleaner        atomic.Pointer[CleanerOptions]
 	cleanerChanged chan struct{} // signaled when the cleaner options change
-	cleanerStats   compaction.Recorder
+	cleanerStats   compactionRecorder
 	scrubber       scrub.Scrubber
 
 	opening      chan struct{} // semaphore for the logs that are being opened
-	recoverySync *groupcommit.Queue[*Log]
+	recoverySync *commitQueue[*Log]
 
 	mu     sync.Mutex
 	closed bool
@@ -103,10 +97,12 @@ type Dir struct {
 }
 
 // Identify returns the owner of a directory, or false if it has none yet.
-func Identify(fsys env.FS, path string) (claim.Owner, bool, error) { return claim.Identify(fsys, path) }
+func Identify(fsys env.FS, path string) (datadir.Owner, bool, error) {
+	return datadir.Identify(fsys, path)
+}
 
 // CheckKafka returns a *FileError for a data directory of Apache Kafka. Call it only if there is no Weir metadata.
-func CheckKafka(fsys env.FS, path string) error { return claim.CheckKafka(fsys, path) }
+func CheckKafka(fsys env.FS, path string) error { return datadir.CheckKafka(fsys, path) }
 
 // OpenDir locks a log directory, creates meta.properties in a new one, and reads the checkpoints. If the directory is
 // locked, unreadable, or belongs to another cluster or node, it returns a *FileError and changes nothing. A corrupt
@@ -116,9 +112,9 @@ func OpenDir(e env.Env, path string, o DirOptions) (*Dir, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	o = o.withDefaults()
-	disk := space.New(e.FS, path, o.Logger)
+	disk := datadir.NewDisk(e.FS, path, o.Logger)
 	e.FS = disk
-	c, err := claim.Acquire(e, path, claim.Owner{Cluster: o.ClusterID, Node: o.NodeID}, o.Logger)
+	c, err := datadir.Acquire(e, path, datadir.Owner{Cluster: o.ClusterID, Node: o.NodeID}, o.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -126,14 +122,14 @@ func OpenDir(e env.Env, path string, o DirOptions) (*Dir, error) {
 	d := &Dir{
 		env: e, disk: disk, path: path, options: o, logger: o.Logger, faults: o.Faults, claim: c, epoch: c.Epoch,
 		recovery: c.Recovery, starts: c.Starts, watermarks: c.Watermarks, cleaned: c.Cleaned,
-		syncLock: env.NewDiskLock(), recoverySync: groupcommit.New[*Log](), wake: make(chan struct{}, 1),
+		syncLock: env.NewDiskLock(), recoverySync: newCommitQueue[*Log](), wake: make(chan struct{}, 1),
 		cleanerChanged: make(chan struct{}, 1), opening: make(chan struct{}, maxConcurrentOpens),
 		logs: map[layout.TopicPartition]*Log{}, deleted: map[layout.TopicPartition]bool{},
 	}
 	d.clean.Store(c.Clean)
 	d.SetCleaner(o.Cleaner)
 	d.scrubber.Env, d.scrubber.Logger = e, o.Logger
-	d.trash = trash.New(e, o.Logger)
+	d.trash = datadir.NewTrash(e, o.Logger)
 	d.files = segment.NewPool(e.FS, o.MaxOpenFiles, o.ReadAheadBytes)
 	if err := d.trash.Find(path); err != nil {
 		return nil, errors.Join(err, c.Close())
@@ -154,7 +150,7 @@ func (o DirOptions) withDefaults() DirOptions {
 	return o
 }
 
-func (d *Dir) newID() [16]byte { return claim.NewID(d.env.Rand) }
+func (d *Dir) newID() [16]byte { return datadir.NewID(d.env.Rand) }
 
 // random returns a number in [0, limit].
 func (d *Dir) random(limit int64) int64 {
@@ -232,14 +228,14 @@ func (d *Dir) Logs() ([]LogInfo, error) {
 			continue
 		}
 		path := filepath.Join(d.path, e.Name())
-		id, known, err := claim.TopicID(d.env.FS, path)
+		id, known, err := datadir.TopicID(d.env.FS, path)
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			return nil, err
 		}
 		_, statErr := d.env.FS.Stat(filepath.Join(path, layout.DivergedFile))
 		out = append(out, LogInfo{
 			Topic: t.Topic, Partition: t.Partition, TopicID: id, HasID: known && err == nil,
-			Blank: !known && err == nil && claim.IsBlank(d.env.FS, path), Diverged: statErr == nil,
+			Blank: !known && err == nil && datadir.IsBlank(d.env.FS, path), Diverged: statErr == nil,
 		})
 	}
 	return out, nil
@@ -318,7 +314,7 @@ func (d *Dir) open(l *Log) error {
 	if err != nil {
 		return fmt.Errorf("list: %w", err)
 	}
-	id, known, err := claim.TopicID(d.env.FS, l.path)
+	id, known, err := datadir.TopicID(d.env.FS, l.path)
 	if err != nil {
 		return err
 	}
@@ -367,7 +363,7 @@ func (d *Dir) Delete(topic string, partition int32) error {
 // files, so a directory with such files is renamed to end in -stray and keeps them.
 func (d *Dir) DeleteMoved(topic string, partition int32) error {
 	t := layout.TopicPartition{Topic: topic, Partition: partition}
-	found, err := stray.Exists(d.env.FS, filepath.Join(d.path, t.String()))
+	found, err := hasStrayFiles(d.env.FS, filepath.Join(d.path, t.String()))
 	switch {
 	case err != nil:
 		return fmt.Errorf("delete log %s: %w", t, err)
@@ -408,7 +404,7 @@ func (d *Dir) remove(t layout.TopicPartition, suffix string) error {
 	paths := []string{to}
 	if suffix == layout.StraySuffix {
 		d.logger.Warn("partition was reassigned to other brokers, keeping its -stray files", slog.String("dir", to))
-		paths, err = stray.Removable(d.env.FS, to)
+		paths, err = allButStrayFiles(d.env.FS, to)
 	}
 	d.trash.Add(delay, paths...)
 	// If no file descriptor is available, the next checkpoint syncs the directory.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
-	"github.com/weirstream/weir/internal/compress"
+	"github.com/weirstream/weir/broker/internal/compress"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func TestForeignDirectoryIsRejectedUnchanged(t *testing.T) {

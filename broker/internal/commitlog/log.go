@@ -14,9 +14,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/aborted"
 	"github.com/weirstream/weir/broker/internal/commitlog/epochs"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
-	"github.com/weirstream/weir/broker/internal/commitlog/purged"
 	"github.com/weirstream/weir/broker/internal/commitlog/scrub"
-	"github.com/weirstream/weir/broker/internal/commitlog/search"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
@@ -31,7 +29,7 @@ type Log struct {
 	start        atomic.Int64
 	end          atomic.Int64
 	bufferedFrom atomic.Int64 // the first buffered offset, or MaxInt64
-	mark         atomic.Pointer[search.Mark]
+	mark         atomic.Pointer[segment.Mark]
 	config       atomic.Pointer[Config]
 	closed       atomic.Bool
 	scrub        scrub.Log
@@ -50,7 +48,7 @@ type Log struct {
 	// firstBase is the base offset of the first segment as of the last sync.
 	firstBase   atomic.Int64
 	firstMarker atomic.Int64 // see markFirst; -1 without a marker
-	purged      purged.Mark
+	purged      purgedOffset
 	epochs      epochs.History
 
 	mu            sync.Mutex

@@ -20,8 +20,8 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
+	"github.com/weirstream/weir/broker/internal/compress"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/internal/compress"
 	"github.com/weirstream/weir/internal/env"
 )
 

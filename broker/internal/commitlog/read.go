@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"math"
 
-	"github.com/weirstream/weir/broker/internal/commitlog/search"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 )
 
@@ -17,7 +16,7 @@ type Range = segment.Range
 // first batch is longer. It is empty if there is nothing to return. If from is outside the log, the error is
 // ErrOffsetOutOfRange.
 func (l *Log) Read(from, upTo int64, maxBytes int, minOne bool) (Range, error) {
-	return l.readRange(search.Query{From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: minOne})
+	return l.readRange(segment.Query{From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: minOne})
 }
 
 // ReadInto is Read for consumers. The range starts with a non-empty batch if there is one, because compaction leaves empty
@@ -27,15 +26,15 @@ func (l *Log) Read(from, upTo int64, maxBytes int, minOne bool) (Range, error) {
 // sequential reader requests less than half a read-ahead window, the range may point into that window instead.
 // Range.InCallerBuffer distinguishes the two cases.
 func (l *Log) ReadInto(into []byte, from, upTo int64, maxBytes int, minOne bool) (Range, error) {
-	return l.readRange(search.Query{Into: into, From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: minOne, Records: true})
+	return l.readRange(segment.Query{Into: into, From: from, UpTo: upTo, MaxBytes: maxBytes, MinOne: minOne, Records: true})
 }
 
 // ReadOrdered is Read for one batch, whose offsets it compares to those of its neighbors. No checksum covers a base offset.
 func (l *Log) ReadOrdered(from, upTo int64) (Range, error) {
-	return l.readRange(search.Query{From: from, UpTo: upTo, MaxBytes: 1, MinOne: true, Ordered: true})
+	return l.readRange(segment.Query{From: from, UpTo: upTo, MaxBytes: 1, MinOne: true, Ordered: true})
 }
 
-func (l *Log) readRange(q search.Query) (Range, error) {
+func (l *Log) readRange(q segment.Query) (Range, error) {
 	if err := l.usable(); err != nil {
 		return Range{}, err
 	}
@@ -80,7 +79,7 @@ func (l *Log) withSegments(f func(segs []*segment.Segment) error) error {
 }
 
 // read implements readRange for one list of segments.
-func (l *Log) read(segs []*segment.Segment, q search.Query) (Range, error) {
+func (l *Log) read(segs []*segment.Segment, q segment.Query) (Range, error) {
 	end := l.end.Load()
 	if q.From < l.start.Load() || q.From > end {
 		return Range{}, ErrOffsetOutOfRange
@@ -94,9 +93,9 @@ func (l *Log) read(segs []*segment.Segment, q search.Query) (Range, error) {
 }
 
 // view returns the current state of the log for a search over segs.
-func (l *Log) view(segs []*segment.Segment) search.View {
+func (l *Log) view(segs []*segment.Segment) segment.View {
 	c := l.config.Load()
-	return search.View{
+	return segment.View{
 		Segments: segs, Start: l.start.Load(), Mark: l.mark.Load(), RefuseHoles: l.Replicated(),
 		Interval: c.IndexIntervalBytes, MaxDecompressed: c.MaxDecompressed,
 	}

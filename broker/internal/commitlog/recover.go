@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstream/weir/broker/internal/commitlog/claim"
+	"github.com/weirstream/weir/broker/internal/commitlog/datadir"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/recovery"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
@@ -327,7 +327,7 @@ func (l *Log) initStart(start int64) error {
 // writeTopicID writes partition.metadata where it is missing or was never synced.
 func (l *Log) writeTopicID(entries []fs.DirEntry) error {
 	if entries != nil {
-		if _, known, err := claim.TopicID(l.dir.env.FS, l.path); err != nil || known {
+		if _, known, err := datadir.TopicID(l.dir.env.FS, l.path); err != nil || known {
 			return err
 		}
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/commitlog/recovery"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
-	"github.com/weirstream/weir/broker/internal/commitlog/stray"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -184,7 +183,7 @@ func (q Quiesced) SaveAndTruncateTo(offset int64) error {
 	if err := l.CheckWritable(false); err != nil {
 		return err
 	}
-	return l.truncate(offset, truncateOptions{save: &stray.Saver{FS: l.dir.env.FS, Now: l.dir.now(), Sync: func(file string) error {
+	return l.truncate(offset, truncateOptions{save: &straySaver{FS: l.dir.env.FS, Now: l.dir.now(), Sync: func(file string) error {
 		l.dir.logger.Error("truncating records that may have been committed, saving them in a file",
 			slog.String("file", file), slog.String("fix", "inspect them with weir log dump, and archive the file on another disk"))
 		return l.syncStray(file)
@@ -202,7 +201,7 @@ func (q Quiesced) ResetTo(offset int64, snapshot []byte) error {
 type truncateOptions struct {
 	reset    bool   // drop all records and continue at an offset beyond the end
 	snapshot []byte // the replayer's state at that offset
-	save     *stray.Saver
+	save     *straySaver
 }
 
 // truncate truncates the log, or restarts it at a later offset, if that is needed. No sync runs in the meantime.
@@ -295,7 +294,7 @@ func (l *Log) truncateLocked(offset int64, opts truncateOptions) error {
 }
 
 // truncateLast makes the remaining segments end at offset, and returns them with the log end offset.
-func (l *Log) truncateLast(rest []*segment.Segment, offset int64, save *stray.Saver) (_ []*segment.Segment, end int64, err error) {
+func (l *Log) truncateLast(rest []*segment.Segment, offset int64, save *straySaver) (_ []*segment.Segment, end int64, err error) {
 	if len(rest) == 0 {
 		s, err := l.createFirst(offset)
 		if err == nil {
@@ -320,7 +319,7 @@ func (l *Log) truncateLast(rest []*segment.Segment, offset int64, save *stray.Sa
 }
 
 // truncateSegment truncates and syncs the segment that becomes the last, and returns the log end offset.
-func (l *Log) truncateSegment(s *segment.Segment, offset int64, save *stray.Saver) (end int64, err error) {
+func (l *Log) truncateSegment(s *segment.Segment, offset int64, save *straySaver) (end int64, err error) {
 	interval := l.config.Load().IndexIntervalBytes
 	if s.Size() == 0 {
 		return s.Base, nil

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirstream/weir/broker/internal/commitlog/checkpoint"
+	"github.com/weirstream/weir/broker/internal/commitlog/datadir"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/internal/env"
@@ -160,7 +160,7 @@ func (d *Dir) Checkpoint() error {
 }
 
 // liveOffsets returns a checkpoint's offsets without the deleted partitions. The caller holds checkpointMu.
-func (d *Dir) liveOffsets(c *checkpoint.File) map[layout.TopicPartition]int64 {
+func (d *Dir) liveOffsets(c *datadir.Checkpoint) map[layout.TopicPartition]int64 {
 	offsets := maps.Clone(c.Offsets)
 	for t := range d.deleted {
 		delete(offsets, t)
@@ -206,7 +206,7 @@ func (l *Log) saveEpochs() error {
 func (d *Dir) lowerRecoveryPoint(l *Log, to int64) error {
 	if at, ok := d.recovery.Offsets[l.tp]; ok && at > to || d.recovery.WriteFailed {
 		offsets := maps.Clone(d.recovery.Offsets)
-		checkpoint.Lower(offsets, l.tp, to)
+		datadir.LowerOffset(offsets, l.tp, to)
 		if err := d.recovery.Write(d.env.FS, offsets); err != nil {
 			return d.failUnlessFull("write recovery points", err)
 		}
@@ -221,8 +221,8 @@ func (d *Dir) lowerRecoveryPoint(l *Log, to int64) error {
 func (d *Dir) clearCheckpoints(t layout.TopicPartition, missing int64) error {
 	d.checkpointMu.Lock()
 	defer d.checkpointMu.Unlock()
-	files := []*checkpoint.File{d.watermarks, d.recovery, d.starts, d.cleaned}
-	if !slices.ContainsFunc(files, func(c *checkpoint.File) bool { _, ok := c.Offsets[t]; return ok }) {
+	files := []*datadir.Checkpoint{d.watermarks, d.recovery, d.starts, d.cleaned}
+	if !slices.ContainsFunc(files, func(c *datadir.Checkpoint) bool { _, ok := c.Offsets[t]; return ok }) {
 		delete(d.deleted, t)
 		return nil
 	}
@@ -290,7 +290,7 @@ func (d *Dir) VerifyFrom(topic string, partition int32, offset int64) error {
 	d.checkpointMu.Lock()
 	defer d.checkpointMu.Unlock()
 	offsets := maps.Clone(d.recovery.Offsets)
-	checkpoint.Lower(offsets, layout.TopicPartition{Topic: topic, Partition: partition}, offset)
+	datadir.LowerOffset(offsets, layout.TopicPartition{Topic: topic, Partition: partition}, offset)
 	if err := d.recovery.Write(d.env.FS, offsets); err != nil {
 		return d.failUnlessFull("write recovery points", err)
 	}

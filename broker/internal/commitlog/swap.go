@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/weirstream/weir/broker/internal/commitlog/compaction"
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 )
@@ -108,9 +107,6 @@ func (l *Log) recoverSwaps(entries []fs.DirEntry) ([]fs.DirEntry, error) {
 	}
 	return l.dir.env.FS.ReadDir(l.path)
 }
-
-// CleanerStats are the compaction statistics of a directory.
-type CleanerStats = compaction.Stats
 
 // CleanerStats returns the current statistics.
 func (d *Dir) CleanerStats() CleanerStats {

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/weirstream/weir/broker/internal/commitlog/search"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -29,8 +28,8 @@ const (
 // job is the work of one sync round for one log.
 type job struct {
 	log      *Log
-	mark     search.Mark // the log end when the round started
-	segs     []synced    // data files
+	mark     segment.Mark // the log end when the round started
+	segs     []synced     // data files
 	small    []string
 	dirs     []string
 	first    int64                 // base of the log's first segment
@@ -186,7 +185,7 @@ func (l *Log) capture(j *job) error {
 		return err
 	}
 	s := l.active()
-	j.log, j.mark, j.first = l, search.Mark{Segment: s, Offset: l.end.Load(), Pos: s.Size()}, (*l.segs.Load())[0].Base
+	j.log, j.mark, j.first = l, segment.Mark{Segment: s, Offset: l.end.Load(), Pos: s.Size()}, (*l.segs.Load())[0].Base
 	for _, s := range l.dirty {
 		h, err := s.Log.Acquire(false)
 		if err != nil {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/broker/internal/compress"
 	"github.com/weirstream/weir/broker/internal/machine"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/internal/compress"
 )
 
 // recorder is a machine that records what is replayed. It rejects the value "?".

@@ -10,12 +10,12 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
-	"github.com/weirstream/weir/internal/dirstatus"
+	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/env"
 )
 
 // Scan reports the stray files below dir, and the directories named in unassigned. listErr is why that list is missing, or nil.
-func Scan(ctx context.Context, files env.FS, dir string, unassigned map[string]bool, listErr error) dirstatus.Report {
+func Scan(ctx context.Context, files env.FS, dir string, unassigned map[string]bool, listErr error) extension.DirReport {
 	s := dirScan{fs: files}
 	s.fail(listErr)
 	s.scan(ctx, dir, unassigned)
@@ -25,7 +25,7 @@ func Scan(ctx context.Context, files env.FS, dir string, unassigned map[string]b
 // dirScan walks a data directory that is in use, so files may disappear during the walk.
 type dirScan struct {
 	fs     env.FS
-	report dirstatus.Report
+	report extension.DirReport
 }
 
 // fail records the first error. The scan continues, so that one unreadable directory does not hide the others.
@@ -54,19 +54,19 @@ func (s *dirScan) scan(ctx context.Context, dir string, unassigned map[string]bo
 		switch {
 		case isSegment && !e.IsDir() && !strings.HasPrefix(suffix, segment.LogSuffix): // an index holds no records
 		case strings.HasSuffix(e.Name(), layout.StraySuffix):
-			s.add(ctx, path, dirstatus.Stray)
+			s.add(ctx, path, extension.Stray)
 		case unassigned[e.Name()]:
-			s.add(ctx, path, dirstatus.Unassigned)
+			s.add(ctx, path, extension.Unassigned)
 		case partition && e.IsDir():
 			s.scan(ctx, path, nil)
 		}
 	}
 }
 
-func (s *dirScan) add(ctx context.Context, path string, kind dirstatus.Kind) {
+func (s *dirScan) add(ctx context.Context, path string, kind extension.DirEntryKind) {
 	info, err := s.fs.Stat(path)
 	if s.fail(err); err == nil {
-		s.report.Add(dirstatus.Entry{Path: path, Bytes: s.size(ctx, path, info), Kind: kind})
+		s.report.Add(extension.DirEntry{Path: path, Bytes: s.size(ctx, path, info), Kind: kind})
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 // CreateACLs adds ACLs. Each succeeds or fails independently, and one that exists already succeeds.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/metadata"
-	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 func readACL(p acl.Permission) acl.Binding {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 // ID is a topic id, directory id or incarnation id. Its text form is Kafka's: 22 characters of unpadded URL-safe base64.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/weirstream/weir/internal/placement"
+	"github.com/weirstream/weir/internal/admin/placement"
 )
 
 const randomBrokers = 6

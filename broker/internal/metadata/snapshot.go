@@ -11,7 +11,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 // ErrSnapshot is returned by ReadSnapshot for data that is not a valid snapshot.

@@ -14,7 +14,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // guarantees are the records that must survive a power loss: those acknowledged with acks=all, and those that a consumer

@@ -24,7 +24,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/weirstream/weir/internal/compress"
+	"github.com/weirstream/weir/broker/internal/compress"
 )
 
 // Sizes and absent values of the format.

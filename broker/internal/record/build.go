@@ -3,7 +3,7 @@ package record
 import (
 	"encoding/binary"
 
-	"github.com/weirstream/weir/internal/compress"
+	"github.com/weirstream/weir/broker/internal/compress"
 )
 
 // Producer identifies the idempotent producer of a batch and its position in that producer's

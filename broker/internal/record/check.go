@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"github.com/weirstream/weir/internal/compress"
+	"github.com/weirstream/weir/broker/internal/compress"
 )
 
 var (

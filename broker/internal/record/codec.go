@@ -1,6 +1,6 @@
 package record
 
-import "github.com/weirstream/weir/internal/compress"
+import "github.com/weirstream/weir/broker/internal/compress"
 
 // Codec is a batch's compression codec, aliased so that callers need not import compress.
 type Codec = compress.Codec

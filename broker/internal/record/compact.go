@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/weirstream/weir/internal/compress"
+	"github.com/weirstream/weir/broker/internal/compress"
 )
 
 // Support for compaction, which removes records from batches. Offsets, producer and leader epoch never change.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weirstream/weir/internal/compress"
+	"github.com/weirstream/weir/broker/internal/compress"
 )
 
 // CheckRecords decodes every record of body, which is what Body returned for b, and validates the format: the count matches

@@ -3,8 +3,8 @@ package record_test
 import (
 	"testing"
 
+	"github.com/weirstream/weir/broker/internal/compress"
 	"github.com/weirstream/weir/broker/internal/record"
-	"github.com/weirstream/weir/internal/compress"
 )
 
 // FuzzSplit splits arbitrary bytes into batches and walks them as recovery and the deep check do:

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/weirstream/weir/internal/compress"
+	"github.com/weirstream/weir/broker/internal/compress"
 )
 
 // minRecord is the size of the smallest record: six one-byte fields and its length.

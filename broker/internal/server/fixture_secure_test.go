@@ -23,7 +23,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/auth/sasl"
 	"github.com/weirstream/weir/broker/internal/wire"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // fakeSASL accepts the token "USER ok", and "USER token" for a minute. Other tokens select other behavior.

@@ -18,7 +18,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/auth"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 func TestCertificateNamesTheClient(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/weirstream/weir/broker/internal/config/groupconfig"
 	"github.com/weirstream/weir/broker/internal/group/settings"
-	"github.com/weirstream/weir/broker/internal/groupconfig"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/share/client"

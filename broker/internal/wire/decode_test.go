@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // allocated returns how many bytes f allocates.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // countedSocket counts calls. It still has the methods of the socket, with which a Writer could send files in clear.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/redis"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 
 	"github.com/weirstream/weir/conformance/rig"
 )

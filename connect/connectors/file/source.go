@@ -14,8 +14,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/config/textfile"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/textfile"
 )
 
 // Source returns a connector that reads a file's lines and follows it as it grows.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // minVersion introduced script flags and redis.acl_check_cmd, without which write.lua could fail halfway.

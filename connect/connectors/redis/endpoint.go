@@ -13,7 +13,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // errURI quotes no part of the URI, since a password that is not escaped may be parsed as any part.

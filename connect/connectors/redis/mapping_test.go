@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/toast"
+	"github.com/weirstream/weir/internal/schema/toast"
 )
 
 // configOf takes settings such as "type=hash", without the prefix "redis.".

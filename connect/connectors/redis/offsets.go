@@ -14,7 +14,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 
 	"github.com/weirstream/weir/connect/convert/internal/registered"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/schemaformat/avro"
-	"github.com/weirstream/weir/internal/schemaformat/avro/avrodata"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaformat/avro"
+	"github.com/weirstream/weir/internal/schema/schemaformat/avro/avrodata"
 )
 
 // Format returns the converter io.confluent.connect.avro.AvroConverter.

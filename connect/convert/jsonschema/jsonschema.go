@@ -6,8 +6,8 @@ import (
 
 	"github.com/weirstream/weir/connect/convert/internal/registered"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schemaclient"
-	format "github.com/weirstream/weir/internal/schemaformat/jsonschema"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	format "github.com/weirstream/weir/internal/schema/schemaformat/jsonschema"
 )
 
 // Format returns the converter io.confluent.connect.json.JsonSchemaConverter.

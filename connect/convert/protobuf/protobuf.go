@@ -4,9 +4,9 @@ package protobuf
 import (
 	"github.com/weirstream/weir/connect/convert/internal/registered"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schemaclient"
-	format "github.com/weirstream/weir/internal/schemaformat/protobuf"
-	"github.com/weirstream/weir/internal/schemaformat/protobuf/protodata"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	format "github.com/weirstream/weir/internal/schema/schemaformat/protobuf"
+	"github.com/weirstream/weir/internal/schema/schemaformat/protobuf/protodata"
 )
 
 // Format returns the converter io.confluent.connect.protobuf.ProtobufConverter.

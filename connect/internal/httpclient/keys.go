@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // TLSKeys returns Kafka's ssl.* keys for clients, with a prefix such as "https.".

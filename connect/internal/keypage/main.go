@@ -9,13 +9,15 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors"
+	"github.com/weirstream/weir/connect/connectors/mysql"
+	"github.com/weirstream/weir/connect/connectors/redis"
+	"github.com/weirstream/weir/connect/connectors/s3"
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/client"
 	"github.com/weirstream/weir/connect/internal/formats"
 	"github.com/weirstream/weir/connect/internal/worker"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/extraconnectors"
 )
 
 func main() {
@@ -38,7 +40,7 @@ const clientsIntroduction = "A worker sets these with the prefix `producer.`, `c
 	"`consumer.override.` or `admin.override.`. The keys common to all clients also work in a worker's properties without a prefix.\n"
 
 func render() string {
-	c := catalog.New(append(connectors.All(env.Real(), nil), extraconnectors.All()...), formats.All()...)
+	c := catalog.New(append(connectors.All(env.Real(), nil), mysql.Source(), redis.Sink(), s3.Sink()), formats.All()...)
 	p := &page{}
 	p.text.WriteString(introduction)
 	p.section("## Worker", workerKeys())

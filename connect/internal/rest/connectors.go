@@ -8,7 +8,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/worker"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // connectors returns the routes for connector configurations.

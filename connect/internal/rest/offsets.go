@@ -5,7 +5,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 type position struct {

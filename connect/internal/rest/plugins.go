@@ -6,7 +6,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // plugins returns the routes that list plugins and validate configurations.

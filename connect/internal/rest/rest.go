@@ -11,8 +11,8 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/worker"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/telemetry"
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )

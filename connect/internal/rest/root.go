@@ -3,8 +3,8 @@ package rest
 import (
 	"net/http"
 
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // root returns the routes for the worker's version and health.

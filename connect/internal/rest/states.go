@@ -5,7 +5,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/worker"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // states returns the routes for connector status, target state and restarts.

@@ -3,7 +3,7 @@ package rest
 import (
 	"net/http"
 
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // topics returns the routes for a connector's active topics.

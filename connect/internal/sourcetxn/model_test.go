@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // row is a row of the model's source, and the record that it becomes.

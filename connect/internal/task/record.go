@@ -10,7 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 // Pipeline holds the converters and transforms that records pass through between Kafka and an external system.

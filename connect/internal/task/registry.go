@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
 )
 
 // registryConverter is a converter that calls a schema registry. The schema id may be in a header of the record.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schemaformat"
-	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // lateConverter has a registry that is down until a time.

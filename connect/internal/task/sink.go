@@ -14,10 +14,10 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 // Sink is a sink task, ready to run.

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/appreport"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 )
 
 // join creates the group member and, for transactional dead letters, the producer. The producer comes first: it aborts

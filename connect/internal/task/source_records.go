@@ -14,8 +14,8 @@ import (
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 // encodeBatch returns the result of a Read, with its records encoded.

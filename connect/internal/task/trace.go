@@ -9,7 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 var errPanicked = errors.New("the task panicked")

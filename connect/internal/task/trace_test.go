@@ -12,7 +12,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 // quoting is a converter that, like JSON, quotes text and reads nothing else.

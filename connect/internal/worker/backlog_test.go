@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/catalog"
-	"github.com/weirstream/weir/internal/member"
+	"github.com/weirstream/weir/internal/kafka/member"
 )
 
 // TestBacklogIsPublished checks when a worker publishes a task's backlog: at the first report, as soon as a note appears

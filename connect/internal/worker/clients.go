@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/client"
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 // producerOptions returns the options of the client that produces a connector's records and dead letters. An error means

@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // Info describes a connector. Passwords in its configuration are masked.

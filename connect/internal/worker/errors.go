@@ -3,7 +3,7 @@ package worker
 import (
 	"net/http"
 
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 func notFound(name string) error {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 // Offsets returns a connector's offsets: source offsets for a source, consumer group offsets for a sink.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/catalog"
-	"github.com/weirstream/weir/internal/member"
+	"github.com/weirstream/weir/internal/kafka/member"
 )
 
 // TestProgressIsPublished checks when a worker publishes progress: periodically during an operation, once at its end, and

@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/client"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/provider"
+	"github.com/weirstream/weir/internal/security/provider"
 )
 
 // UnsupportedKeys returns the keys of Kafka Connect's worker.properties that a worker rejects or always ignores.

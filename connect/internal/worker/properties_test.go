@@ -17,7 +17,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/provider"
+	"github.com/weirstream/weir/internal/security/provider"
 )
 
 // pairs parses "a=b c=d".

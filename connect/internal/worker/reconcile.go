@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/state"
-	"github.com/weirstream/weir/internal/rendezvous"
+	"github.com/weirstream/weir/internal/kafka/rendezvous"
 )
 
 // workItem identifies a unit of assignment: a connector, or one of its tasks.

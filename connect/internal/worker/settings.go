@@ -9,9 +9,9 @@ import (
 	"github.com/weirstream/weir/connect/internal/client"
 	"github.com/weirstream/weir/connect/internal/httpclient"
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/provider"
+	"github.com/weirstream/weir/internal/security/provider"
 )
 
 // Keys returns the keys of Kafka Connect's worker.properties that the worker itself reads. See findProperty for the others.

@@ -13,8 +13,8 @@ import (
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, values map[string]string, pipeline task.Pipeline, info plugin.Task, started func()) error {

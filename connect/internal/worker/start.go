@@ -18,8 +18,8 @@ import (
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 // startOffsets implements auto.offset.reset. The client's own option would look up the end offset again on every task

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/internal/state"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/rest"
 )
 
 // Status is the status of a connector and its tasks.

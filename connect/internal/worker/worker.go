@@ -20,9 +20,9 @@ import (
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/member"
-	"github.com/weirstream/weir/internal/provider"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/kafka/member"
+	"github.com/weirstream/weir/internal/security/provider"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
 
 // Options configures a worker.

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // fastClock runs a hundred thousand times as fast as the real one.

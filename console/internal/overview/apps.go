@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/console/internal/access"
-	"github.com/weirstream/weir/internal/appreport"
-	"github.com/weirstream/weir/internal/inspect"
-	"github.com/weirstream/weir/internal/why"
+	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/admin/why"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 )
 
 // firstReadTimeout is how long a view waits for the first reading of a source that is only a part of it.

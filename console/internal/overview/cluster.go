@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/console/internal/access"
-	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/admin/inspect"
 )
 
 // statusLifetime is how long the health of the cluster is used. Each broker lists its disk for it.

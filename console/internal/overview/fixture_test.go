@@ -16,9 +16,9 @@ import (
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/topicname"
+	"github.com/weirstream/weir/internal/kafka/topicname"
 )
 
 // clock moves only when the test moves it.

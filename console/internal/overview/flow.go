@@ -11,10 +11,10 @@ import (
 	"sync"
 
 	"github.com/weirstream/weir/console/internal/access"
-	"github.com/weirstream/weir/internal/appreport"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/dlqheaders"
-	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 )
 
 // The values of Node.Kind and Node.Health.

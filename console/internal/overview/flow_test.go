@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/console/internal/proxy"
-	"github.com/weirstream/weir/internal/appreport"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // service returns a service with fixed responses by path.

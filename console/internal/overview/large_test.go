@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // BenchmarkLargeCluster keeps the Flow page open on 5,000 topics and 10,000 groups. One operation is the life of a

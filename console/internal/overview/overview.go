@@ -10,9 +10,9 @@ import (
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/console/internal/proxy"
+	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/inspect"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // maxBody bounds the body of a request.

@@ -12,8 +12,8 @@ import (
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/console/internal/proxy"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // serviceLifetime is how long the responses of the delay and dead-letter services are used. They ask Kafka for them.

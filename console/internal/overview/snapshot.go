@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/console/internal/access"
-	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/admin/inspect"
 )
 
 const (

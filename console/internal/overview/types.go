@@ -7,8 +7,8 @@
 package overview
 
 import (
-	"github.com/weirstream/weir/internal/inspect"
-	"github.com/weirstream/weir/internal/why"
+	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/admin/why"
 )
 
 // Console is the response to GET api/console.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/recordjson"
-	"github.com/weirstream/weir/internal/schemajson"
+	"github.com/weirstream/weir/internal/admin/recordjson"
+	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
 // writeFunc writes one record of an export.

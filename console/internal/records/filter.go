@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/schemajson"
+	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
 // filter selects records by their key and by plain text. It is safe for concurrent use.

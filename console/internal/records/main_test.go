@@ -17,11 +17,11 @@ import (
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/schemajson"
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/schema/schemajson"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/registry/registrytest"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // Page is the result of one read. Its records are exactly those that match between Older and Newer.

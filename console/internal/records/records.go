@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/console/internal/access"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/schemajson"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
 const (

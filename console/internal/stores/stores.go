@@ -18,9 +18,9 @@ import (
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/console/internal/proxy"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/storequery"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/streamsmeta/storequery"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 // Entry is the indexed summary of a dead letter. It does not hold the full record.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/weirstream/weir/deadletter/internal/index"
 	"github.com/weirstream/weir/deadletter/internal/service"
-	"github.com/weirstream/weir/internal/dlqheaders"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 // actionRoutes returns the routes that change dead letters or control replays.

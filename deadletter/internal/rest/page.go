@@ -3,9 +3,9 @@ package rest
 import (
 	"net/http"
 
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/webui"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/httpapi/webui"
 )
 
 // pageRoutes returns the routes of the web page, which is the console with only its page for dead letters.

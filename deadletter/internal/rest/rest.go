@@ -9,8 +9,8 @@ import (
 
 	"github.com/weirstream/weir/deadletter/internal/index"
 	"github.com/weirstream/weir/deadletter/internal/service"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // API exposes a service over HTTP.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/deadletter/internal/index"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // Progress is the progress of a replay.

@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/deadletter/internal/index"
-	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/schemajson"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
 // Options configure a Service.

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // deferralRun drives an owner's timeline and barrier without a broker, in steps of random length.

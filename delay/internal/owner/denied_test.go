@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 )
 
 func TestARecordWaitsForAnACLOnlyWithinTheGrace(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/statestore"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
-	"github.com/weirstream/weir/internal/delayformat"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 )
 
 // The commands for the request and the response of a [barrier] round.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
 )
 
 // maxUnknownHeaders bounds how many names an owner reports.

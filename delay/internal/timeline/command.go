@@ -1,6 +1,6 @@
 package timeline
 
-import "github.com/weirstream/weir/internal/delayformat"
+import "github.com/weirstream/weir/internal/redelivery/delayformat"
 
 // The commands that apply to a whole timeline rather than to one record.
 const (

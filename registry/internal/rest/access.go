@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weirstream/weir/internal/login"
+	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/registry/internal/subjects"
 )
 

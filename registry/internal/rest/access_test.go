@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/testcluster/logintest"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
 	"github.com/weirstream/weir/registry/registrytest"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/schemaformat"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/registry/internal/subjects"
 )
 

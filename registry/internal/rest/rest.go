@@ -11,8 +11,8 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/registry/internal/subjects"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/internal/schemaformat/all"
+	"github.com/weirstream/weir/internal/schema/schemaformat/all"
 	"github.com/weirstream/weir/registry/internal/rest"
 	"github.com/weirstream/weir/registry/internal/subjects"
 	"github.com/weirstream/weir/registry/registrytest"

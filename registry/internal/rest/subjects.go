@@ -3,7 +3,7 @@ package rest
 import (
 	"net/http"
 
-	"github.com/weirstream/weir/internal/login"
+	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/registry/internal/subjects"
 )
 

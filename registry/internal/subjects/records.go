@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstream/weir/internal/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // Record is a record of the topic _schemas. A nil value is a tombstone.

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/weirstream/weir/internal/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // Register returns the version of a subject that is the requested schema, and the records that add it if it is new.

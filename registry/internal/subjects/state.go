@@ -15,7 +15,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/weirstream/weir/internal/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // Latest stands for the highest version of a subject.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/weirstream/weir/internal/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // A toy schema is a list of words. It reads a writer that has all its words. "!" is invalid, "?" is valid only for a

@@ -17,10 +17,10 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/schemaformat/all"
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/testcluster/logintest"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/schema/schemaformat/all"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/registry/internal/subjects"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/dlqheaders"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/tracehook"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
@@ -29,8 +29,7 @@ var ErrConfig = errors.New("bad streams configuration")
 // WorkersPerCPU is streams.WorkersPerCPU.
 const WorkersPerCPU = -1
 
-// Config mirrors streams.Config, which documents the fields. streams.NewApp converts one to the other, so the compiler
-// checks that they match.
+// Config is streams.Config, which documents the fields, in the types of the runtime.
 type Config struct {
 	ApplicationID      string
 	Brokers            []string

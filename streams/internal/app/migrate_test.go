@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )

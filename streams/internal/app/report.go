@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/weirstream/weir/internal/appreport"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 	"github.com/weirstream/weir/streams/internal/report"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"

@@ -28,6 +28,7 @@ type Builder struct {
 	Built        bool
 
 	patterns  map[string]*wiring.Source // by expression
+	newError  func(operator, pos string, cause error) error
 	errs      []error
 	userNames []string // user-supplied names that look like generated ones
 	declared  int      // number of stores and repartition topics
@@ -35,9 +36,10 @@ type Builder struct {
 	rows map[reflect.Type]any // the lossless serdes of the sources, by value type
 }
 
-// New returns a topology without operators.
-func New() *Builder {
+// New returns a topology without operators. newError makes the error of an operator that was added at a file:line.
+func New(newError func(operator, pos string, cause error) error) *Builder {
 	return &Builder{
+		newError:     newError,
 		Graph:        graph.NewBuilder(),
 		Sources:      map[string]*wiring.Source{},
 		patterns:     map[string]*wiring.Source{},

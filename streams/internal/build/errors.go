@@ -9,26 +9,12 @@ import (
 	"strings"
 )
 
-// TopologyError is one error in a topology definition.
-type TopologyError struct {
-	Op  string // name of the operator, given or generated
-	Pos string // file:line of the call that added it
-	Err error
-}
-
-// Error returns "operator (file:line): cause".
-func (e *TopologyError) Error() string {
-	return fmt.Sprintf("%s (%s): %v", e.Op, e.Pos, e.Err)
-}
-
-// Unwrap returns the cause.
-func (e *TopologyError) Unwrap() error { return e.Err }
-
 // Sentinel errors, which package streams exports and documents.
 var (
 	ErrUnnamed   = errors.New("name required")
 	ErrDuplicate = errors.New("duplicate")
 	ErrOption    = errors.New("option does not apply")
+	ErrWindow    = errors.New("bad windows")
 	ErrEmpty     = errors.New("topology has no source")
 )
 

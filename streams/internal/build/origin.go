@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 

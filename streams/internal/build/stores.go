@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/window"
 )
 
 // KeyValue describes a timestamped key-value or versioned store with these
@@ -18,7 +17,7 @@ func (o *Options) KeyValue(name string) graph.Store {
 	}
 	if o.Has(Versioned) {
 		s.Kind, s.Cached, s.RetentionMs = graph.Versioned, false, graph.Forever
-		if o.History != window.Forever {
+		if o.History != Forever {
 			s.RetentionMs = o.History.Milliseconds()
 		}
 	}
@@ -83,15 +82,15 @@ func (s *Step) Materialize(store string) {
 }
 
 // Retain sets the retention of a windowed store to the minimum that its windows need, or to a longer one from the
-// Retention option. For inclusive, see [window.SetRetention].
+// Retention option. For inclusive, see [setRetention].
 func (s *Step) Retain(desc *graph.Store, minimum time.Duration, inclusive bool) {
 	if s.Options.Has(Retention) {
 		if s.Options.Retention < minimum {
-			s.Check(fmt.Errorf("%w: the retention %v is shorter than the windows need, which is %v", window.ErrWindow, s.Options.Retention, minimum))
+			s.Check(fmt.Errorf("%w: the retention %v is shorter than the windows need, which is %v", ErrWindow, s.Options.Retention, minimum))
 		}
 		minimum = s.Options.Retention
 	}
-	window.SetRetention(desc, minimum, inclusive)
+	setRetention(desc, minimum, inclusive)
 }
 
 // CheckGrace validates the grace period of a stream-table join.

@@ -1,5 +1,15 @@
 package build
 
+import (
+	"math"
+	"time"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+// Forever is an infinite grace period, retention or window size.
+const Forever time.Duration = math.MaxInt64
+
 // WindowClose describes when an operator's windows close, for a downstream suppression.
 type WindowClose struct {
 	After int64 // stream time from the end of a window until it closes
@@ -22,4 +32,28 @@ func (b *Builder) FindWindowClose(operator string) (found WindowClose, ok bool) 
 		}
 	}
 	return found, found.End != nil
+}
+
+// setRetention sets the retention of a store. If inclusive is set, rows that are exactly that old are retained too.
+// They are needed for a session that ends exactly one gap before a record, and for the oldest record that the last
+// millisecond of a one-sided join window can match.
+func setRetention(s *graph.Store, retention time.Duration, inclusive bool) {
+	s.RetentionMs = graph.Forever
+	if retention == Forever {
+		return
+	}
+	s.RetentionMs = max(1, retention.Milliseconds())
+	if inclusive {
+		ExtendRetention(s, s.RetentionMs+1)
+	}
+}
+
+// ExtendRetention increases a store's retention without changing its segment interval, because an existing state
+// directory can only be opened with the interval that it was created with.
+func ExtendRetention(s *graph.Store, retention int64) {
+	const minSegmentMs = 60_000 // lower bound of the default segment interval, in milliseconds
+	if s.SegmentMs == 0 {
+		s.SegmentMs = max(s.RetentionMs/2, minSegmentMs)
+	}
+	s.RetentionMs = retention
 }

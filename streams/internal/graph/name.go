@@ -1,6 +1,6 @@
 package graph
 
-import "github.com/weirstream/weir/internal/topicname"
+import "github.com/weirstream/weir/internal/kafka/topicname"
 
 // CheckName returns an error if name is not a valid topic name. The names of operators, stores and applications follow
 // the same rule, because they become part of internal topic names.

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 )
 
 // Pattern selects the topics whose whole name matches a regular expression.

@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/storequery"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/streamsmeta/storequery"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"

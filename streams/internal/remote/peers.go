@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/storequery"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/streamsmeta/storequery"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )
 

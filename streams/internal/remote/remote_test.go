@@ -18,8 +18,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/weirstream/weir/internal/rest"
-	"github.com/weirstream/weir/internal/storequery"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/streamsmeta/storequery"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/weirstream/weir/internal/appreport"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime"

@@ -17,10 +17,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/appreport"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"

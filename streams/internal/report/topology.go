@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/weirstream/weir/internal/appreport"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 

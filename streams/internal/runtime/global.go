@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/serde"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
 )
 
 // blocker lets a task wait inside a call to a serde whose service is unavailable. Worker.mu guards it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 )
 
 func TestInstanceResavesTopologyAfterCanary(t *testing.T) {

@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams"
-	"github.com/weirstream/weir/streams/internal/offsetmeta"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/internal/upgrade"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -63,7 +63,7 @@ func TestAppIsProtectedWithoutACLForTopologyTopic(t *testing.T) {
 	s.refused(version{store: "s", window: time.Hour})
 	offsets, err := s.adm.FetchOffsets(t.Context(), "app")
 	must(t, err)
-	if m := offsetmeta.Decode(offsets["in"][0].Metadata); m.Time != s.at.UnixMilli() {
+	if m := task.DecodeOffsetMetadata(offsets["in"][0].Metadata); m.Time != s.at.UnixMilli() {
 		t.Errorf("the metadata of the commit reads as %+v", m)
 	}
 	if slices.Contains(s.topics(), "app"+topology.TopicSuffix) {

@@ -25,8 +25,8 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/topology"
-	"github.com/weirstream/weir/internal/topology/saved"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime"
 )

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/client"
 	"github.com/weirstream/weir/streams/internal/upgrade"
@@ -193,7 +193,7 @@ func (s *fixture) refused(v version) []string {
 
 func refusedIDs(t *testing.T, err error) (ids []string) {
 	t.Helper()
-	var refusal *streams.UpgradeError
+	var refusal *topology.Error
 	if !errors.As(err, &refusal) || !strings.Contains(err.Error(), "weir streams reset app") {
 		t.Fatalf("got %v, want a refusal", err)
 	}
@@ -367,4 +367,20 @@ func TestUnreadableSnapshotErrorGivesRemedy(t *testing.T) {
 	_, err = s.adm.DeleteTopic(t.Context(), topic)
 	must(t, err)
 	s.save(version{})
+}
+
+func TestRunReturnsThePublicError(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t)
+	s.save(version{store: "s"})
+	s.create("app-s-changelog")
+	s.put("app-s-changelog")
+	app, err := streams.NewApp(version{store: "s", window: time.Hour}.build(t),
+		streams.Config{ApplicationID: "app", Brokers: s.cluster.Brokers, StateDir: t.TempDir()})
+	must(t, err)
+	err = app.Run(t.Context())
+	refusal, ok := errors.AsType[*streams.UpgradeError](err)
+	if !ok || refusal.ApplicationID != "app" || len(refusal.Changes) != 1 || !strings.HasSuffix(err.Error(), refusal.Error()) {
+		t.Errorf("got %v, want an UpgradeError", err)
+	}
 }

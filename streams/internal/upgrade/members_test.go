@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/weirstream/weir/internal/topology"
-	"github.com/weirstream/weir/internal/topology/saved"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/upgrade"
 )

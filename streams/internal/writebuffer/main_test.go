@@ -3,7 +3,7 @@ package writebuffer
 import (
 	"testing"
 
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func TestMain(m *testing.M) {

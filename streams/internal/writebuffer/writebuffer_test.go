@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/statestore/pebble"
 	"github.com/weirstream/weir/statestore/storetest"

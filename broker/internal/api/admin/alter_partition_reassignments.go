@@ -10,8 +10,8 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/moveplan"
 )
 
 // AlterPartitionReassignments handles key 45, versions 0 and 1 (KIP-455). It starts or cancels reassignments, and
@@ -25,8 +25,8 @@ func AlterPartitionReassignments(d Deps) route.Route {
 			d.denyReassignments(req, resp, err)
 			return nil
 		}
-		var plan moveplan.Request
-		if found, err := moveplan.Read(&req.UnknownTags, &plan); err != nil {
+		var plan extension.PlanRequest
+		if found, err := extension.Read(&req.UnknownTags, &plan); err != nil {
 			d.denyReassignments(req, resp, metadata.Refuse(kerr.InvalidRequest, "%s", err))
 			return nil
 		} else if found {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/metadata"
-	"github.com/weirstream/weir/internal/dirstatus"
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 // LogDir describes one log directory for DescribeLogDirs.
@@ -17,7 +17,7 @@ type LogDir struct {
 	Total, Usable int64 // file system bytes; -1 if unknown
 	Partitions    []LogSize
 	// Report scans the directory. It is called only for a request that asks for it.
-	Report func(context.Context) dirstatus.Report
+	Report func(context.Context) extension.DirReport
 }
 
 // LogSize is the size of one partition on disk.
@@ -42,8 +42,8 @@ func DescribeLogDirs(d Deps) route.Route {
 		return route.Go(ctx, func(ctx context.Context) {
 			for _, dir := range d.LogDirs() {
 				out := describeLogDir(&dir, req)
-				if dir.Report != nil && dirstatus.Requested(req) {
-					dirstatus.Attach(&out, dir.Report(ctx))
+				if dir.Report != nil && extension.DirReportsRequested(req) {
+					extension.AttachDirReport(&out, dir.Report(ctx))
 				}
 				resp.Dirs = append(resp.Dirs, out)
 			}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/api/admin"
 	"github.com/weirstream/weir/broker/internal/api/route"
-	"github.com/weirstream/weir/broker/internal/groupconfig"
+	"github.com/weirstream/weir/broker/internal/config/groupconfig"
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/internal/config"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/metadata"
-	"github.com/weirstream/weir/internal/moveplan"
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 // ListPartitionReassignments handles key 46, version 0 (KIP-455). It returns the reassignments in progress.
@@ -22,9 +22,9 @@ func ListPartitionReassignments(d Deps) route.Route {
 			resp.Topics = echoPartitions(req.Topics)
 			return nil
 		}
-		var query moveplan.Query
-		if asked, _ := moveplan.Read(&req.UnknownTags, &query); asked {
-			return route.Go(ctx, func(ctx context.Context) { moveplan.Attach(&resp.UnknownTags, planStatus(d.freshImage(ctx), query)) })
+		var query extension.PlanQuery
+		if asked, _ := extension.Read(&req.UnknownTags, &query); asked {
+			return route.Go(ctx, func(ctx context.Context) { extension.Attach(&resp.UnknownTags, planStatus(d.freshImage(ctx), query)) })
 		}
 		img := d.Image()
 		if req.Topics == nil {

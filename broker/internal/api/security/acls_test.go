@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/auth"
 	"github.com/weirstream/weir/broker/internal/auth/authorizer"
 	"github.com/weirstream/weir/broker/internal/metadata"
-	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 // aclBroker serves the ACL APIs with the real authorizer. User:root is a super user.

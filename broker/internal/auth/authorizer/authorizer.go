@@ -6,7 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/weirstream/weir/broker/internal/auth"
-	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 // Options configures an Authorizer. All fields are required.

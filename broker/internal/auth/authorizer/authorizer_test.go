@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/broker/internal/auth"
-	"github.com/weirstream/weir/internal/acl"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 // fixture is an authorizer with which alice may write to the topic t.

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weirstream/weir/internal/acl"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 // The limits of the audit log, which keep a client from filling the disk or the memory with denials.

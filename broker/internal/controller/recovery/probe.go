@@ -12,8 +12,8 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/peer"
+	"github.com/weirstream/weir/internal/admin/survivor"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/survivor"
 )
 
 const probeTimeout = 2 * time.Second

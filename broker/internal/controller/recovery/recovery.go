@@ -24,8 +24,8 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog"
 	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 	"github.com/weirstream/weir/broker/internal/controller/raftstore"
+	"github.com/weirstream/weir/internal/admin/survivor"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/survivor"
 )
 
 // Run recovers the cluster from the data directory at path. See survivor.Options for when it changes nothing.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/broker/internal/compress"
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/broker/internal/share/inflight"
-	"github.com/weirstream/weir/internal/compress"
 )
 
 // The limits of one batch of dead letters.

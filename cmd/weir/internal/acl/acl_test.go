@@ -12,7 +12,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/acl"
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/testcluster"
+	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // runner returns a function that runs weir acl with client properties, and checks its exit code and output.

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 const dryRunUsage = "print what would change, and change nothing"

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/acl"
+	"github.com/weirstream/weir/internal/security/acl"
 )
 
 // The broker configs that take part in a decision.

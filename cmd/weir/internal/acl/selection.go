@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/acl"
-	"github.com/weirstream/weir/internal/acl/role"
+	"github.com/weirstream/weir/internal/security/acl"
+	"github.com/weirstream/weir/internal/security/acl/role"
 )
 
 // selection holds the flags that name a set of ACLs.

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/weirstream/weir/internal/config/textfile"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/textfile"
 )
 
 // Streams are the standard streams of one invocation. Tests replace them.

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/config/textfile"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/textfile"
 )
 
 const (

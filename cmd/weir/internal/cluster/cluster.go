@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/admin/inspect"
 )
 
 // Command returns weir cluster.

@@ -9,16 +9,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/inspect"
-	"github.com/weirstream/weir/internal/moveplan"
 )
 
 // alterPlan sends a request about a plan to the controller.
-func alterPlan(ctx context.Context, broker kmsg.Requestor, plan *moveplan.Request) error {
+func alterPlan(ctx context.Context, broker kmsg.Requestor, plan *extension.PlanRequest) error {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = 30_000
-	moveplan.Attach(&req.UnknownTags, plan)
+	extension.Attach(&req.UnknownTags, plan)
 	resp, err := req.RequestWith(ctx, broker)
 	if err != nil {
 		return fmt.Errorf("%w; to see whether a plan is running: weir cluster rebalance --wait", err)
@@ -27,7 +27,7 @@ func alterPlan(ctx context.Context, broker kmsg.Requestor, plan *moveplan.Reques
 }
 
 func (p *planCommand) cancelPlan(ctx context.Context) error {
-	if err := alterPlan(ctx, p.broker, &moveplan.Request{Action: moveplan.Cancel}); err != nil {
+	if err := alterPlan(ctx, p.broker, &extension.PlanRequest{Action: extension.CancelPlan}); err != nil {
 		return err
 	}
 	status, err := inspect.PlanStatus(ctx, p.broker)
@@ -64,7 +64,7 @@ func (p *planCommand) follow(ctx context.Context) error {
 			line = reported
 		case id > 0 && status.ID > id:
 			return errors.New("the plan has ended, and another has been started; follow that with --wait")
-		case status.State != moveplan.Running:
+		case status.State != extension.PlanRunning:
 			return p.printEnd(&status)
 		default:
 			id, line = status.ID, progressText(&status, left.measure(ctx, p))
@@ -79,11 +79,11 @@ func (p *planCommand) follow(ctx context.Context) error {
 	}
 }
 
-func (p *planCommand) printEnd(s *moveplan.Status) error {
+func (p *planCommand) printEnd(s *extension.PlanStatus) error {
 	switch {
-	case s.State == moveplan.Canceled:
+	case s.State == extension.PlanCanceled:
 		return errors.New("the plan was canceled: " + progressText(s, 0))
-	case s.State != moveplan.Done:
+	case s.State != extension.PlanDone:
 		return p.PrintLine(s, "no plan is running")
 	case len(s.Retire) > 0:
 		return p.PrintLine(s, fmt.Sprintf("done: %s; retired: broker %s", progressText(s, 0), joinIDs(s.Retire)))
@@ -92,7 +92,7 @@ func (p *planCommand) printEnd(s *moveplan.Status) error {
 }
 
 // progressText describes a plan that has that many bytes left to copy; 0 if that is unknown.
-func progressText(s *moveplan.Status, left int64) string {
+func progressText(s *extension.PlanStatus, left int64) string {
 	text := fmt.Sprintf("%d of %d partitions moved", s.Moved, s.Moves)
 	if s.Skipped > 0 {
 		text += fmt.Sprintf(", %d skipped because their topics or brokers changed", s.Skipped)
@@ -103,7 +103,7 @@ func progressText(s *moveplan.Status, left int64) string {
 	switch {
 	case s.Waiting != "":
 		text += "; " + s.Waiting
-	case s.State == moveplan.Running && s.Moved+s.Skipped == s.Moves && len(s.Retire) > 0:
+	case s.State == extension.PlanRunning && s.Moved+s.Skipped == s.Moves && len(s.Retire) > 0:
 		text += "; handing over votes, which needs a majority of the remaining voters"
 	}
 	return text
@@ -127,7 +127,7 @@ func (l *bytesLeft) measure(ctx context.Context, p *planCommand) int64 {
 func (p *planCommand) readBytesLeft(ctx context.Context) int64 {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	status, err := inspect.QueryPlan(ctx, p.broker, moveplan.Query{Copies: true})
+	status, err := inspect.QueryPlan(ctx, p.broker, extension.PlanQuery{Copies: true})
 	if err != nil || len(status.Copies) == 0 {
 		return 0
 	}
@@ -144,7 +144,7 @@ func (p *planCommand) readBytesLeft(ctx context.Context) int64 {
 }
 
 // sumMissing returns by how many bytes the new replicas are smaller than their leaders, or 0 if a leader's size is unknown.
-func sumMissing(copies []moveplan.Copy, dirs kadm.DescribedAllLogDirs) (bytes int64) {
+func sumMissing(copies []extension.Copy, dirs kadm.DescribedAllLogDirs) (bytes int64) {
 	for _, c := range copies {
 		if len(dirs[c.From]) == 0 {
 			return 0

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/admin/inspect"
 )
 
 // statusColumns returns the column headings for statusRows.

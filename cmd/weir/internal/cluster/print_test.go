@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/admin/inspect"
 )
 
 func TestStatusRowsShowBrokerState(t *testing.T) {

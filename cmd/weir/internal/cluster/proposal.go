@@ -9,9 +9,9 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/weirstream/weir/internal/inspect"
-	"github.com/weirstream/weir/internal/moveplan"
-	"github.com/weirstream/weir/internal/placement"
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/admin/placement"
 )
 
 // proposal is a plan with the figures for the operator's decision.
@@ -23,7 +23,7 @@ type proposal struct {
 	Seconds  int64          `json:"seconds"` // the least that the throttle allows; 0 without one
 	Warnings []string       `json:"warnings"`
 
-	request moveplan.Request
+	request extension.PlanRequest
 }
 
 type move struct {
@@ -72,14 +72,14 @@ func (l *layout) propose(retire []int32, rate int64) (*proposal, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w; add a broker, free some space, or lower the replication factor with weir cluster replicate", err)
 	}
-	p := &proposal{Moves: []move{}, Warnings: warnings, request: moveplan.Request{Action: moveplan.Start, Retire: retire, Rate: rate}}
-	if len(moves) > moveplan.MaxMoves {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("these are the first %d of %d moves; run weir cluster rebalance afterwards", moveplan.MaxMoves, len(moves)))
-		moves = moves[:moveplan.MaxMoves]
+	p := &proposal{Moves: []move{}, Warnings: warnings, request: extension.PlanRequest{Action: extension.StartPlan, Retire: retire, Rate: rate}}
+	if len(moves) > extension.MaxMoves {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("these are the first %d of %d moves; run weir cluster rebalance afterwards", extension.MaxMoves, len(moves)))
+		moves = moves[:extension.MaxMoves]
 	}
 	for _, m := range moves {
 		p.Moves = append(p.Moves, move{m.Topic, m.Index, m.Replicas, m.To, m.Bytes})
-		p.request.Moves = append(p.request.Moves, moveplan.Move{Topic: l.topics[m.Topic].ID, Partition: m.Index, From: m.Replicas, To: m.To})
+		p.request.Moves = append(p.request.Moves, extension.Move{Topic: l.topics[m.Topic].ID, Partition: m.Index, From: m.Replicas, To: m.To})
 	}
 	l.addFigures(p, partitions, moves)
 	return p, nil

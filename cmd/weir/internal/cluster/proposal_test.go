@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/weirstream/weir/internal/inspect"
-	"github.com/weirstream/weir/internal/moveplan"
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/admin/inspect"
 )
 
 // layoutOf returns brokers 1 to 4 with 1000 bytes of disk each, and a topic t whose partitions have 100 bytes each.
@@ -139,8 +139,8 @@ func TestProgressCountsBytes(t *testing.T) {
 	dirs := layoutOf([]int32{1}).dirs
 	dirs[2] = kadm.DescribedLogDirs{"data": {Topics: kadm.DescribedLogDirTopics{"t": {0: {Size: 30}}}}}
 	for leader, want := range map[int32]string{1: "0 of 1 partitions moved, 170 B left to copy", -1: "0 of 1 partitions moved"} {
-		left := sumMissing([]moveplan.Copy{{Topic: "t", From: leader, To: []int32{2, 3, 5}}}, dirs)
-		if got := progressText(&moveplan.Status{Moves: 1}, left); got != want {
+		left := sumMissing([]extension.Copy{{Topic: "t", From: leader, To: []int32{2, 3, 5}}}, dirs)
+		if got := progressText(&extension.PlanStatus{Moves: 1}, left); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/inspect"
-	"github.com/weirstream/weir/internal/moveplan"
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/admin/inspect"
 )
 
 const planHelp = "It shows the plan, asks, and then follows its progress. The controller carries the plan out, so it goes on if this\n" +
@@ -108,13 +108,13 @@ func (p *planCommand) run(ctx context.Context, retire []int32, rate int64, rateG
 	case p.cancel:
 		return p.cancelPlan(ctx)
 	case p.wait && rateGiven:
-		if err := alterPlan(ctx, p.broker, &moveplan.Request{Action: moveplan.Throttle, Rate: rate}); err != nil {
+		if err := alterPlan(ctx, p.broker, &extension.PlanRequest{Action: extension.ThrottlePlan, Rate: rate}); err != nil {
 			return err
 		}
 		fallthrough
 	case p.wait:
 		return p.follow(ctx)
-	case status.State == moveplan.Running:
+	case status.State == extension.PlanRunning:
 		return fmt.Errorf("another plan is running (%s); follow it with weir cluster rebalance --wait, or end it with --cancel", progressText(&status, 0))
 	}
 	return p.start(ctx, retire, rate)
@@ -122,7 +122,7 @@ func (p *planCommand) run(ctx context.Context, retire []int32, rate int64, rateG
 
 // checkRetires fails unless the latest plan retires the named brokers. Otherwise the success of another plan would suggest
 // that they can be switched off.
-func checkRetires(status *moveplan.Status, named []int32) error {
+func checkRetires(status *extension.PlanStatus, named []int32) error {
 	for _, id := range named {
 		if !slices.Contains(status.Retire, id) {
 			return fmt.Errorf("the latest plan does not retire broker %d; to start one that does, leave out --wait and --cancel", id)

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/moveplan"
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 func TestUsageErrors(t *testing.T) {
@@ -39,7 +39,7 @@ func TestWaitAndCancelNeedThePlanOfTheNamedBrokers(t *testing.T) {
 		named, retired []int32
 		ok             bool
 	}{{nil, nil, true}, {nil, []int32{4}, true}, {[]int32{4}, []int32{4, 5}, true}, {[]int32{4}, nil, false}, {[]int32{3, 4}, []int32{4}, false}} {
-		if err := checkRetires(&moveplan.Status{Retire: c.retired}, c.named); (err == nil) != c.ok {
+		if err := checkRetires(&extension.PlanStatus{Retire: c.retired}, c.named); (err == nil) != c.ok {
 			t.Errorf("%+v: got %v", c, err)
 		}
 	}

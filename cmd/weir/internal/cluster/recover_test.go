@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/internal/survivor"
+	"github.com/weirstream/weir/internal/admin/survivor"
 )
 
 func TestRecoverNamesOnlyTheLossesThatApply(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/connect"
-	"github.com/weirstream/weir/internal/extraconnectors"
 )
 
 func connectDoctor(c *commands) *cobra.Command {
@@ -18,7 +17,7 @@ func connectDoctor(c *commands) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			found := connect.Examine(cmd.Context(), f.values, extraconnectors.All()...)
+			found := connect.Examine(cmd.Context(), f.values, extraConnectors()...)
 			rows, errors := [][]string{}, 0
 			for _, f := range found {
 				rows = append(rows, []string{f.Verdict, f.Key, f.Text})

@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/textfile"
+	"github.com/weirstream/weir/internal/config/textfile"
 )
 
 // connectorFile is the configuration of a connector as a user saved it.

@@ -13,8 +13,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/connect"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/extraconnectors"
-	"github.com/weirstream/weir/internal/login"
+	"github.com/weirstream/weir/internal/httpapi/login"
 )
 
 func connectWorker(c *commands) *cobra.Command {
@@ -103,7 +102,7 @@ func (c *commands) runWorker(ctx context.Context, level string, cfg connect.Conf
 	if err != nil {
 		return err
 	}
-	cfg.Log, cfg.Version, cfg.Plugins = log, cli.Version(), extraconnectors.All()
+	cfg.Logger, cfg.Version, cfg.Plugins = log, cli.Version(), extraConnectors()
 	addHosts(cfg.Properties, c.hosts)
 	if c.login {
 		cfg.Properties[login.Key] = "true"
@@ -144,7 +143,7 @@ func Embedded(c *cli.CLI, s cli.Embedding) (cli.Service, error) {
 	if properties["listeners"] = ""; s.Listen != "" {
 		properties["listeners"] = listenerURL(s.Listen)
 	}
-	w, err := connect.New(connect.Config{Properties: properties, Plugins: extraconnectors.All(), Log: s.Log, Version: cli.Version()})
+	w, err := connect.New(connect.Config{Properties: properties, Plugins: extraConnectors(), Logger: s.Log, Version: cli.Version()})
 	if err != nil {
 		return cli.Service{}, err
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/console"
-	"github.com/weirstream/weir/internal/login"
+	"github.com/weirstream/weir/internal/httpapi/login"
 )
 
 // Address is the default address of the console.
@@ -74,7 +74,7 @@ func run(ctx context.Context, c *cli.CLI, s *console.Server) error {
 func Embedded(c *cli.CLI, e cli.Embedding) (cli.Service, error) {
 	service := func(s cli.Service) console.Service { return console.Service{Handler: s.Handler, URL: s.URL} }
 	s, err := console.New(context.Background(), console.Config{
-		Properties: e.Properties, Listen: e.Listen, Hosts: e.Hosts, AppHosts: e.AppHosts, ReadOnly: e.ReadOnly, Log: e.Log,
+		Properties: e.Properties, Listen: e.Listen, Hosts: e.Hosts, AppHosts: e.AppHosts, ReadOnly: e.ReadOnly, Logger: e.Log,
 		Connect: service(e.Services.Connect), Registry: service(e.Services.Registry),
 		Delay: service(e.Services.Delay), DeadLetters: service(e.Services.DeadLetters),
 	})

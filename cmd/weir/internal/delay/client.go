@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // call sends a request to a delay service and decodes the response into to. An error response that carries a result

@@ -11,11 +11,11 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/delay/service"
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/delaytopics"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/delaytopics"
 )
 
 // Address is the default address of the delay service's REST API.
@@ -168,7 +168,7 @@ func (c *commands) run() *cobra.Command {
 
 // Embedded creates a service that runs in a broker's process. An empty listen disables its REST API.
 func Embedded(c *cli.CLI, e cli.Embedding) (cli.Service, error) {
-	s, err := service.New(service.Config{Properties: e.Properties, Dir: e.Dir, Listen: e.Listen, Hosts: e.Hosts, Log: e.Log})
+	s, err := service.New(service.Config{Properties: e.Properties, Dir: e.Dir, Listen: e.Listen, Hosts: e.Hosts, Logger: e.Log})
 	if err != nil {
 		return cli.Service{}, err
 	}

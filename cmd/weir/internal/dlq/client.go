@@ -7,8 +7,8 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/deadletter"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/login"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 // apiClient calls the dead-letter API, either on a server or in this process.
@@ -39,7 +39,7 @@ func (c *apiClient) open(ctx context.Context, topics []string) error {
 	if err != nil {
 		return err
 	}
-	s, err := deadletter.New(ctx, deadletter.Config{Properties: properties, Topics: topics, Log: log})
+	s, err := deadletter.New(ctx, deadletter.Config{Properties: properties, Topics: topics, Logger: log})
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/deadletter"
-	"github.com/weirstream/weir/internal/login"
+	"github.com/weirstream/weir/internal/httpapi/login"
 )
 
 func serve(c *apiClient) *cobra.Command {
@@ -36,7 +36,7 @@ func serve(c *apiClient) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			s, err := deadletter.New(cmd.Context(), deadletter.Config{Properties: properties, Topics: topics, Listen: listen, Hosts: hosts, Log: log})
+			s, err := deadletter.New(cmd.Context(), deadletter.Config{Properties: properties, Topics: topics, Listen: listen, Hosts: hosts, Logger: log})
 			if err != nil {
 				return err
 			}
@@ -56,7 +56,7 @@ const Address = "127.0.0.1:8085"
 
 // Embedded creates a dead-letter server that runs in a broker's process.
 func Embedded(c *cli.CLI, e cli.Embedding) (cli.Service, error) {
-	s, err := deadletter.New(context.Background(), deadletter.Config{Properties: e.Properties, Listen: e.Listen, Hosts: e.Hosts, Log: e.Log})
+	s, err := deadletter.New(context.Background(), deadletter.Config{Properties: e.Properties, Listen: e.Listen, Hosts: e.Hosts, Logger: e.Log})
 	if err != nil {
 		return cli.Service{}, err
 	}

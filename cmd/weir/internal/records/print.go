@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/recordjson"
-	"github.com/weirstream/weir/internal/schemajson"
+	"github.com/weirstream/weir/internal/admin/recordjson"
+	"github.com/weirstream/weir/internal/schema/schemajson"
 	"github.com/weirstream/weir/streams/serde"
 )
 

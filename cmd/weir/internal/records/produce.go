@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/inspect"
+	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/admin/recordjson"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/recordjson"
 )
 
 // deliveryTimeout is how long a record may remain unacknowledged.

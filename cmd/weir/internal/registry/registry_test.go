@@ -15,8 +15,8 @@ import (
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/testcluster"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // start runs weir registry run until the test ends, and returns its URL.

@@ -9,8 +9,8 @@ import (
 	unified "github.com/rogpeppe/go-internal/diff"
 	"github.com/spf13/cobra"
 
-	"github.com/weirstream/weir/internal/schemaformat"
-	"github.com/weirstream/weir/internal/schemaformat/all"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaformat/all"
 )
 
 func diff(c *commands) *cobra.Command {

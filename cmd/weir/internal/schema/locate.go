@@ -9,8 +9,8 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/secure"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // locate applies the settings with which weir consume finds its registry, so that both mean the same one.

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/schemaformat"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 func list(c *commands) *cobra.Command {

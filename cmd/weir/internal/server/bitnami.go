@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/textfile"
+	"github.com/weirstream/weir/internal/config/textfile"
 )
 
 // readBitnami converts the variables of the bitnami/kafka image if they ask for any protection. KAFKA_CFG_ variables become

@@ -13,9 +13,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weirstream/weir/internal/config/textfile"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/secure"
-	"github.com/weirstream/weir/internal/textfile"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // clusterKey holds the secrets that all brokers of a --secure cluster share. Its file is PEM: the CA's key and

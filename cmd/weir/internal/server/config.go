@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/textfile"
+	"github.com/weirstream/weir/internal/config/textfile"
 )
 
 const adminKey = "weir.admin.listener"

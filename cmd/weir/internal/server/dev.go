@@ -18,10 +18,10 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/connect"
 	"github.com/weirstream/weir/cmd/weir/internal/console"
 	"github.com/weirstream/weir/cmd/weir/internal/delay"
+	"github.com/weirstream/weir/cmd/weir/internal/demo"
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
 	"github.com/weirstream/weir/cmd/weir/internal/registry"
-	"github.com/weirstream/weir/internal/demo"
-	"github.com/weirstream/weir/internal/rest"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
 type devFlags struct {

@@ -21,7 +21,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
 	"github.com/weirstream/weir/cmd/weir/internal/registry"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/login"
+	"github.com/weirstream/weir/internal/httpapi/login"
 )
 
 // starter creates a service.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/provider"
-	"github.com/weirstream/weir/internal/textfile"
+	"github.com/weirstream/weir/internal/config/textfile"
+	"github.com/weirstream/weir/internal/security/provider"
 )
 
 // merged returns the values of the layers without validating them. Earlier layers take precedence.

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/login"
-	"github.com/weirstream/weir/internal/secure"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/security/secure"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func must(t *testing.T, err error) {

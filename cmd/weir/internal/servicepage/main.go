@@ -19,7 +19,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/cmd/weir/internal/delay"
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
-	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 func main() {
@@ -46,7 +46,7 @@ func render(root string) (string, error) {
 	p.flags(delay.Command(&cli.CLI{}), "topics", "create")
 	p.config("delay/service")
 	p.printf("\n### Delay headers\n")
-	p.headerConstants("internal/delayformat")
+	p.headerConstants("internal/redelivery/delayformat")
 	p.printf("\n## Dead-letter service\n")
 	p.flags(dlq.Command(&cli.CLI{}), "serve")
 	p.config("deadletter")

@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/internal/inspect"
-	"github.com/weirstream/weir/internal/topology"
-	"github.com/weirstream/weir/internal/topology/saved"
+	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 )
 
 // plan lists the changes of a reset. It is also the JSON output.

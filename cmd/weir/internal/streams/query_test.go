@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/storequery"
+	"github.com/weirstream/weir/internal/streamsmeta/storequery"
 	"github.com/weirstream/weir/streams"
 )
 

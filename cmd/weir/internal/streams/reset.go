@@ -14,10 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/inspect"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/topology/saved"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 )
 
 type resetOptions struct {

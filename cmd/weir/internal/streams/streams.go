@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/topology/saved"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 )
 
 // Command returns weir streams.

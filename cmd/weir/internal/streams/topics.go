@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weirstream/weir/internal/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 )
 
 // evidence is the cluster state used to decide who owns the topics whose names begin with an application ID.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/weirstream/weir/internal/config/textfile"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/textfile"
 )
 
 // postgresTarget translates the parameters of pgJDBC.

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/internal/config/textfile"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/secure"
-	"github.com/weirstream/weir/internal/textfile"
+	"github.com/weirstream/weir/internal/security/secure"
 )
 
 // The TLS modes, using PostgreSQL's names.

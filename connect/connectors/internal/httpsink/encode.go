@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/httpclient"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 )
 
 // maxLine limits what records add to the URL or to the headers. Servers reject about twice as much with a status that

@@ -10,8 +10,8 @@ import (
 	"strconv"
 
 	"github.com/weirstream/weir/connect/internal/httpclient"
-	"github.com/weirstream/weir/internal/connectjson"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 )
 
 // bulkPath asks for the status of each item, because the server omits an item that the filter leaves empty.

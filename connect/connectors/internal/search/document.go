@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 )
 
 // maxIDBytes is the server's limit. It rejects a whole bulk request for one longer id.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/toast"
+	"github.com/weirstream/weir/internal/schema/toast"
 )
 
 // These tests script the responses that are hard to get from a real server. conformance/sinks/search has the rest.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/toast"
+	"github.com/weirstream/weir/internal/schema/toast"
 )
 
 const keyName = "unavailable.value.placeholder"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 )
 
 // errSpecial is returned for NaN and infinity, which a decimal cannot represent.

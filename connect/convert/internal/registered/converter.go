@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schemaclient"
-	"github.com/weirstream/weir/internal/schemaformat"
-	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // Mapping translates between Connect's schemas and those of one format. Each converter has its own, so a mapping and the

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schemaclient"
+	"github.com/weirstream/weir/internal/schema/schemaclient"
 )
 
 const (

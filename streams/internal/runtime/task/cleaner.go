@@ -9,7 +9,6 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/storedb"
 )
 
 // Cleaner removes stores from a database that no longer holds them after a topology change.
@@ -30,7 +29,7 @@ func (c *Cleaner) Run(db statestore.DB, subtopology int) (left, unlogged int, er
 	if err != nil {
 		return 0, 0, err
 	}
-	names, err := storedb.Stores(db)
+	names, err := listStores(db)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -91,7 +90,7 @@ func (c *Cleaner) owner(name string) (subtopology int, logged bool) {
 // move copies a store with its positions, and reports whether the target database now has these rows. If the target
 // already has the store, that is a different copy, unless an earlier move was interrupted just before it finished.
 func (c *Cleaner) move(to, from statestore.DB, p Positions, name string) (moved bool, err error) {
-	names, err := storedb.Stores(to)
+	names, err := listStores(to)
 	if err != nil {
 		return false, err
 	}
@@ -115,7 +114,7 @@ func (c *Cleaner) move(to, from statestore.DB, p Positions, name string) (moved 
 			own[key] = at
 		}
 	}
-	if err := storedb.Copy(to, from, name, own); err != nil {
+	if err := copyStore(to, from, name, own); err != nil {
 		return false, fmt.Errorf("move store %s: %w", name, err)
 	}
 	return true, nil

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/internal/offsetmeta"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -97,7 +96,7 @@ func (t *Task) Offsets() []Offset {
 		if p < 0 {
 			continue
 		}
-		o := Offset{TopicPartition: q.tp, Offset: p, Metadata: offsetmeta.Metadata{Time: q.time, Marks: t.marks}.Encode()}
+		o := Offset{TopicPartition: q.tp, Offset: p, Metadata: OffsetMetadata{Time: q.time, Marks: t.marks}.Encode()}
 		if p == q.committed {
 			unchanged = append(unchanged, o)
 		} else {

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/weirstream/weir/internal/delayformat"
-	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/redelivery/delayformat"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/streams/processor"
 )
 

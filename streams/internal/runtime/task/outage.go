@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/weirstream/weir/internal/unavailable"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
 )
 
 // An outage is a serde's failure to reach a service, such as a schema registry. No record is at fault, so the error handler is

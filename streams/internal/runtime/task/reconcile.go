@@ -9,7 +9,6 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/storedb"
 )
 
 // A task's database stores named positions that describe its rows, like Kafka Streams' checkpoint file. Changelog
@@ -77,7 +76,7 @@ func (p Positions) drop(db statestore.DB, app, store string) error {
 		own[key] = none
 		delete(p, key)
 	}
-	if err := storedb.Drop(db, store, own); err != nil {
+	if err := dropStore(db, store, own); err != nil {
 		return fmt.Errorf("delete store %s: %w", store, err)
 	}
 	return nil
@@ -109,7 +108,7 @@ func Reconcile(db statestore.DB, stores []graph.Store, c *Cluster) (dropped map[
 	if err != nil {
 		return nil, err
 	}
-	present, err := storedb.Stores(db)
+	present, err := listStores(db)
 	if err != nil {
 		return nil, err
 	}

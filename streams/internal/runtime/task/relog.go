@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/internal/storedb"
 )
 
 // relog backfills the changelog of a store that was written while its logging was disabled. It runs before the task
@@ -38,7 +37,7 @@ func (t *Task) relogNext() (bool, error) {
 func (t *Task) relogStore(s *storeState) (err error) {
 	r := s.relog
 	if !r.rowsDone {
-		r.next, err = storedb.Relog(s.store, r.next, relogStep)
+		r.next, err = relogRows(s.store, r.next, relogStep)
 		r.rowsDone = err == nil && r.next == nil
 		return err
 	}

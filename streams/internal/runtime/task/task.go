@@ -10,10 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/internal/dlqheaders"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
-	"github.com/weirstream/weir/streams/internal/offsetmeta"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -198,7 +197,7 @@ func (t *Task) Resume(from Offset, committed bool) {
 	if committed {
 		q.committed = from.Offset
 	}
-	m := offsetmeta.Decode(from.Metadata)
+	m := DecodeOffsetMetadata(from.Metadata)
 	q.time, t.time = m.Time, max(t.time, m.Time)
 	for name, n := range m.Marks {
 		if old, ok := t.marks[name]; !ok || n > old {

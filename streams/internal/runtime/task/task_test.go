@@ -9,7 +9,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/internal/offsetmeta"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -147,7 +146,7 @@ func TestTaskWaitsForPartitionsThatHaveMore(t *testing.T) {
 
 func TestTaskDropsDuplicates(t *testing.T) {
 	r := newFixture(t, nil)
-	r.Resume(Offset{TopicPartition: TopicPartition{"in", 0}, Offset: 5, Metadata: offsetmeta.Metadata{Time: 77}.Encode()}, true)
+	r.Resume(Offset{TopicPartition: TopicPartition{"in", 0}, Offset: 5, Metadata: OffsetMetadata{Time: 77}.Encode()}, true)
 	if r.StreamTime() != 77 {
 		t.Errorf("stream time %d", r.StreamTime())
 	}
@@ -179,7 +178,7 @@ func TestDatabaseIsNeverAheadOfTheCommit(t *testing.T) {
 	if diff := cmp.Diff([]string{changelog + ":a=#", "out:a=2"}, r.out.out); diff != "" {
 		t.Error(diff)
 	}
-	want := []Offset{{TopicPartition: TopicPartition{"in", 0}, Offset: 2, Metadata: offsetmeta.Metadata{Time: 11}.Encode()}}
+	want := []Offset{{TopicPartition: TopicPartition{"in", 0}, Offset: 2, Metadata: OffsetMetadata{Time: 11}.Encode()}}
 	if diff := cmp.Diff(want, r.Offsets()); diff != "" {
 		t.Error(diff)
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/statestore"
-	"github.com/weirstream/weir/streams/internal/offsetmeta"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -74,12 +73,12 @@ func TestRowThatIsWrittenAgainLosesItsTombstone(t *testing.T) {
 func TestClockStartsAtStreamTime(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		committed offsetmeta.Metadata
+		committed OffsetMetadata
 		want      int64
 	}{
-		{offsetmeta.Metadata{Time: 500}, 500},
-		{offsetmeta.Metadata{Time: 500, Marks: map[string]int64{expiryMark: 100}}, 500},
-		{offsetmeta.Metadata{Time: 24 * time.Hour.Milliseconds(), Marks: map[string]int64{expiryMark: 100}}, 100},
+		{OffsetMetadata{Time: 500}, 500},
+		{OffsetMetadata{Time: 500, Marks: map[string]int64{expiryMark: 100}}, 500},
+		{OffsetMetadata{Time: 24 * time.Hour.Milliseconds(), Marks: map[string]int64{expiryMark: 100}}, 100},
 	} {
 		r := newFixture(t, withTTL)
 		task, err := New(r.prog, processor.TaskID{}, r.o)

@@ -12,7 +12,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/logevent"
-	"github.com/weirstream/weir/internal/testkit"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // randomSteps returns the steps of a transaction, and the captured rows that it leaves.

@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/internal/config/textfile"
 	"github.com/weirstream/weir/internal/env"
-	"github.com/weirstream/weir/internal/textfile"
 )
 
 // address returns the URL of the database.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/toast"
+	"github.com/weirstream/weir/internal/schema/toast"
 )
 
 // The snapshot modes.

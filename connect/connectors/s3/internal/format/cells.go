@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 )
 
 // append appends the cells of a value: at least one for each column of the node.

@@ -12,7 +12,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 )
 
 const classPrefix = "io.confluent.connect.s3.format."

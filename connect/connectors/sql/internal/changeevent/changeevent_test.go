@@ -9,8 +9,8 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/retype"
-	"github.com/weirstream/weir/internal/toast"
+	"github.com/weirstream/weir/internal/schema/retype"
+	"github.com/weirstream/weir/internal/schema/toast"
 )
 
 // The values that postgres-cdc sends are tested against real servers in conformance/databases. These are the other sources' values,

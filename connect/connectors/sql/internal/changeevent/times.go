@@ -10,7 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/retype"
+	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // The values that sources send for PostgreSQL's infinite dates and timestamps. The bounds are those of the Java driver in

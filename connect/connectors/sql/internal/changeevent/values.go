@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 )
 
 // Convert returns a field's data in the form that a column of the given kind accepts: a time.Time, a Decimal, or text in

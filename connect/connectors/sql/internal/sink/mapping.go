@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/toast"
+	"github.com/weirstream/weir/internal/schema/toast"
 )
 
 // mapping holds the settings that turn records into rows.

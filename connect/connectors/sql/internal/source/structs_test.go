@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/connectjson"
+	"github.com/weirstream/weir/internal/schema/connectjson"
 	"github.com/weirstream/weir/schema/data"
 	"github.com/weirstream/weir/schema/rows"
 )

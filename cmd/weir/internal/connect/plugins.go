@@ -1,0 +1,14 @@
+package connect
+
+import (
+	"github.com/weirstream/weir/connect/connectors/mysql"
+	"github.com/weirstream/weir/connect/connectors/redis"
+	"github.com/weirstream/weir/connect/connectors/s3"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// extraConnectors returns the connectors that the binary has and package connect does not link, because each brings a large
+// library.
+func extraConnectors() []plugin.Connector {
+	return []plugin.Connector{mysql.Source(), redis.Sink(), s3.Sink()}
+}

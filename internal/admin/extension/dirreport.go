@@ -1,0 +1,65 @@
+package extension
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// MaxDirEntries bounds DirReport.Entries.
+const MaxDirEntries = 100
+
+// DirEntryKind is the reason why an entry is not served.
+type DirEntryKind string
+
+// The kinds of entries.
+const (
+	Stray      DirEntryKind = "stray"      // a file or directory that the broker has renamed to *-stray
+	Unassigned DirEntryKind = "unassigned" // a partition directory that the metadata does not assign to the broker
+)
+
+// DirEntry is a file or directory that the broker keeps and does not serve. It may hold acknowledged records.
+type DirEntry struct {
+	Path  string       `json:"path"`
+	Bytes int64        `json:"bytes"`
+	Kind  DirEntryKind `json:"kind"`
+}
+
+// DirReport is the state of one data directory: its stray and unassigned files, and why the broker refuses writes. A client
+// asks for it in DescribeLogDirs, and gets one in each directory of the response.
+type DirReport struct {
+	Refusal   string     `json:"refuses_writes,omitempty"` // why the broker refuses writes
+	Entries   []DirEntry `json:"set_aside,omitempty"`
+	Omitted   int        `json:"set_aside_omitted,omitempty"` // entries beyond MaxDirEntries
+	ScanError string     `json:"scan_error,omitempty"`        // why Entries may be incomplete
+}
+
+// Add lists an entry, or only counts it when the list is full.
+func (r *DirReport) Add(e DirEntry) {
+	if len(r.Entries) >= MaxDirEntries {
+		r.Omitted++
+		return
+	}
+	r.Entries = append(r.Entries, e)
+}
+
+// RequestDirReports makes req ask for reports.
+func RequestDirReports(req *kmsg.DescribeLogDirsRequest) { Attach(&req.UnknownTags, struct{}{}) }
+
+// DirReportsRequested reports whether req asks for reports.
+func DirReportsRequested(req *kmsg.DescribeLogDirsRequest) bool {
+	found, _ := Read(&req.UnknownTags, new(struct{})) // the content does not matter
+	return found
+}
+
+// AttachDirReport puts a report into a directory of the response.
+func AttachDirReport(dir *kmsg.DescribeLogDirsResponseDir, r DirReport) {
+	Attach(&dir.UnknownTags, r)
+}
+
+// ReadDirReport returns the report in a directory of the response. It is empty if the broker sent none.
+func ReadDirReport(dir *kmsg.DescribeLogDirsResponseDir) (DirReport, error) {
+	var r DirReport
+	if _, err := Read(&dir.UnknownTags, &r); err != nil {
+		return DirReport{}, err
+	}
+	return r, nil
+}

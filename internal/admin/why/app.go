@@ -1,0 +1,382 @@
+package why
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
+)
+
+func instances(f *Facts) (found []Finding) {
+	severity := Problem
+	if f.live() { // others take over
+		severity = Warning
+	}
+	for i := range f.App.Instances {
+		switch r := &f.App.Instances[i]; {
+		case r.State == appreport.Failed:
+			found = append(found, Finding{
+				Kind: Failed, Severity: severity, Operator: cmp.Or(r.Failure, &appreport.Failure{}).Operator,
+				Text: fmt.Sprintf("Instance %s failed %s ago%s.", instanceName(r), f.since(r.TimeMs), failure(r.Failure)),
+				Advice: "Its log has the error. Fix the cause and start it again. " +
+					"Config.OnError can skip a bad record, or make it a dead letter.",
+			})
+		case r.State == appreport.Silent:
+			found = append(found, Finding{
+				Kind: Silent, Severity: severity,
+				Text: fmt.Sprintf("Instance %s has not reported for %s.", instanceName(r), f.since(r.TimeMs)),
+				Advice: "It may have been killed, or cannot reach the brokers. " +
+					"Other instances take over its tasks after the session timeout.",
+			})
+		case r.State == appreport.Stopped && !f.live() && f.running():
+			found = append(found, Finding{
+				Kind: NoMembers, Severity: Problem, Advice: "Start the application.",
+				Text: fmt.Sprintf("Instance %s stopped %s ago. The group keeps its tasks for it until the session timeout.",
+					instanceName(r), f.since(r.TimeMs)),
+			})
+		case r.Live() && r.BlockedSinceMs > 0:
+			found = append(found, Finding{
+				Kind: Blocked, Severity: Problem,
+				Text: fmt.Sprintf("A worker of instance %s has been blocked for %s.", instanceName(r), f.since(r.BlockedSinceMs)),
+				Advice: "A function of the application has not returned, or a commit is waiting for the brokers. " +
+					"A goroutine dump shows which.",
+			})
+		}
+	}
+	return found
+}
+
+// starting finds the instances that have not joined the group. While the group rebalances, they may just be joining.
+func starting(f *Facts) (found []Finding) {
+	if f.rebalancing() {
+		return nil
+	}
+	severity, busy := Problem, map[string]bool{}
+	for i := range f.App.Tasks {
+		severity, busy[f.App.Tasks[i].Instance] = Warning, true
+	}
+	for i := range f.App.Instances {
+		if r := &f.App.Instances[i]; r.State == appreport.Rebalancing && !busy[r.Instance] && r.BlockedSinceMs == 0 {
+			found = append(found, Finding{
+				Kind: Starting, Severity: severity,
+				Text: fmt.Sprintf("Instance %s has no tasks, and is still starting or joining its group.", instanceName(r)),
+				Advice: "Before it joins, it checks its topology against the saved one, prepares its topics and loads its global tables. " +
+					"If this lasts, see its log.",
+			})
+		}
+	}
+	return found
+}
+
+// settings returns the instance whose configuration is current: the one that started last, of the live ones if there are any.
+func (f *Facts) settings() appreport.Report {
+	candidates := slices.Clone(f.App.Instances)
+	if f.live() {
+		candidates = slices.DeleteFunc(candidates, func(r appreport.Report) bool { return !r.Live() })
+	}
+	return slices.MaxFunc(candidates, func(a, b appreport.Report) int { return cmp.Compare(a.StartedMs, b.StartedMs) })
+}
+
+// nodes returns the nodes of all sub-topologies, or nil if the topology is unknown.
+func (f *Facts) nodes() (nodes []appreport.Node) {
+	if f.App.Topology != nil {
+		for _, s := range f.App.Topology.Subtopologies {
+			nodes = append(nodes, s.Nodes...)
+		}
+	}
+	return nodes
+}
+
+// failure returns a clause that starts with a colon, or "".
+func failure(x *appreport.Failure) (text string) {
+	if x == nil {
+		return ""
+	}
+	text = ": " + x.Cause
+	if x.Operator != "" {
+		text += " in " + x.Operator
+	}
+	if x.Record != "" {
+		text += " (" + x.Record + ")"
+	}
+	return text
+}
+
+func (f *Facts) activeTasks() []appreport.Task {
+	if f.App == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(f.App.Tasks), func(t appreport.Task) bool { return t.Standby })
+}
+
+func tasks(f *Facts) (found []Finding) {
+	for _, t := range f.activeTasks() {
+		switch {
+		case t.Paused != nil:
+			found = append(found, Finding{
+				Kind: Paused, Severity: Problem, Task: t.ID, Operator: t.Paused.Operator,
+				Text: fmt.Sprintf("Task %s is paused after %s%s.", t.ID, count(int64(t.Paused.Attempts), "failed attempt"),
+					failure(t.Paused)),
+				Advice: "It retries by itself, and processes nothing else meanwhile. The application's log has the error.",
+			})
+		case t.State == "restoring":
+			var done, left int64
+			for _, s := range t.Stores {
+				done, left = done+s.Restored, left+s.Remaining
+			}
+			found = append(found, Finding{
+				Kind: Restoring, Severity: Warning, Task: t.ID,
+				Text: fmt.Sprintf("Task %s is restoring its stores, and has read %d of %s.",
+					t.ID, done, count(done+left, "changelog record")),
+				Advice: "It starts when that is done. " +
+					"To avoid long restores, keep Config.StateDir across restarts, or set Config.Standbys.",
+			})
+		case t.State == "opening":
+			found = append(found, Finding{
+				Kind: Restoring, Severity: Warning, Task: t.ID, Text: fmt.Sprintf("Task %s has not opened yet.", t.ID),
+				Advice: "If this lasts, the application's log says what it is waiting for.",
+			})
+		default:
+			found = append(found, waiting(&t)...)
+		}
+	}
+	return found
+}
+
+func waiting(t *appreport.Task) (found []Finding) {
+	for _, in := range t.Inputs {
+		x, name := Finding{Kind: Waiting, Severity: Warning, Task: t.ID, Topic: in.Topic, Partition: &in.Partition}, inputName(in)
+		switch in.Waiting {
+		case appreport.AwaitsFetch:
+			x.Text = fmt.Sprintf("%s holds back the stream time of task %s. The task processes its inputs in timestamp order, "+
+				"and the records from offset %d have not arrived.", name, t.ID, in.Position)
+			x.Advice = "Check that the partition has a leader that the app can reach."
+			x.Command = []string{"weir", "topic", "describe", in.Topic}
+		case appreport.AwaitsTable:
+			x.Text = fmt.Sprintf("Task %s holds the records of %s until the table that they join has passed through its repartition topic.",
+				t.ID, name)
+			x.Advice = "The tasks that read the table's topic must catch up and commit first."
+		default:
+			continue
+		}
+		found = append(found, x)
+	}
+	return found
+}
+
+func inputName(in appreport.Input) string { return partitionName(in.Topic, in.Partition) }
+
+// taskWindow is the next window of an operator in one task.
+type taskWindow struct {
+	appreport.Window
+	task *appreport.Task
+}
+
+// windows explains the operators that emit only when a window closes. Each task has its own stream time, which only its own
+// records advance. A quiet partition therefore keeps its windows open, however far the other partitions get.
+func windows(f *Facts) (found []Finding) {
+	byOperator, operators, active := map[string][]taskWindow{}, []string(nil), f.activeTasks()
+	for i := range active {
+		for _, w := range active[i].Windows {
+			if !w.Holds {
+				continue
+			}
+			if byOperator[w.Operator] == nil {
+				operators = append(operators, w.Operator)
+			}
+			byOperator[w.Operator] = append(byOperator[w.Operator], taskWindow{w, &active[i]})
+		}
+	}
+	drained, now := f.drainedTasks(), f.Now.UnixMilli()
+	for _, operator := range operators {
+		all := byOperator[operator]
+		slices.SortStableFunc(all, func(a, b taskWindow) int { return cmp.Compare(a.NowMs, b.NowMs) })
+		ahead := all[len(all)-1].NowMs // if it is in the future, a timestamp was wrong, and the others need not follow
+		for _, w := range all {
+			if drained(w.task) && (w.overtakenBy(min(ahead, now)) || f.App.InRate == 0 && w.overtakenBy(now)) {
+				found = append(found, f.heldBack(w, ahead))
+			}
+		}
+		next := slices.MinFunc(all, func(a, b taskWindow) int { return cmp.Compare(a.ClosesMs-a.NowMs, b.ClosesMs-b.NowMs) })
+		found = append(found, next.next())
+	}
+	return found
+}
+
+// usualSkewMs is how far the stream time of a task may be behind without a finding. Tasks never close a window at once.
+const usualSkewMs = 5000
+
+// overtakenBy reports whether the window would have closed if the task's stream time had kept up with another time.
+func (w taskWindow) overtakenBy(ms int64) bool { return w.ClosesMs <= ms && ms-w.NowMs >= usualSkewMs }
+
+// drainedTasks returns a function that reports whether a task has processed all the input that the brokers have.
+func (f *Facts) drainedTasks() func(*appreport.Task) bool {
+	read := map[topicPartition]bool{}
+	for _, p := range f.inputs() {
+		read[topicPartition{p.Topic, p.Partition}] = p.Lag == 0
+	}
+	return func(t *appreport.Task) bool {
+		return len(t.Inputs) > 0 && !slices.ContainsFunc(t.Inputs, func(in appreport.Input) bool {
+			return in.Lag > 0 || !read[topicPartition{in.Topic, in.Partition}]
+		})
+	}
+}
+
+// internal reports whether a topic is one that users must not produce to.
+func (f *Facts) internal(topic string) bool {
+	if f.App.Topology == nil {
+		return strings.HasPrefix(topic, f.Name+"-") // it may be
+	}
+	return topic == dlqheaders.RetryTopic(f.Name) || slices.ContainsFunc(f.App.Topology.Subtopologies, func(s appreport.Subtopology) bool {
+		return slices.ContainsFunc(s.Nodes, func(n appreport.Node) bool { return n.Internal && n.SinkTopic == topic })
+	})
+}
+
+func (f *Facts) heldBack(w taskWindow, ahead int64) Finding {
+	var inputs []string
+	for _, in := range w.task.Inputs {
+		inputs = append(inputs, inputName(in))
+	}
+	text := fmt.Sprintf("%s holds stream time back: it has no new records for %s, so task %s stays at %s",
+		list(inputs), w.Operator, w.task.ID, moment(w.NowMs))
+	if ahead > f.Now.UnixMilli() {
+		text += fmt.Sprintf(", %s behind the current time", f.since(w.NowMs))
+	} else if ahead > w.NowMs {
+		text += fmt.Sprintf(", %s behind the task that is furthest ahead", span(ahead-w.NowMs))
+	}
+	subject, target := w.task.Inputs[0], "the app's input, with a key that is repartitioned to this task and"
+	if i := slices.IndexFunc(w.task.Inputs, func(in appreport.Input) bool { return !f.internal(in.Topic) }); i >= 0 {
+		subject, target = w.task.Inputs[i], inputName(w.task.Inputs[i])+" with"
+	}
+	return Finding{
+		Kind: StreamTime, Severity: Problem, Text: text + ". Results that wait for its open windows are not emitted.",
+		Task: w.task.ID, Operator: w.Operator, Topic: subject.Topic, Partition: &subject.Partition,
+		Advice: fmt.Sprintf("Only records advance stream time. Produce one to %s a timestamp of %s or later, or send heartbeat records "+
+			"regularly. An aggregation can also emit every update instead of final results.", target, moment(max(w.ClosesMs, w.NowMs))),
+	}
+}
+
+func (w taskWindow) next() Finding {
+	x := Finding{Kind: NextWindow, Severity: Info, Task: w.task.ID, Operator: w.Operator}
+	x.Text = fmt.Sprintf("%s holds some or all of its results until their window closes. The next one closes in task %s at stream time %s",
+		w.Operator, w.task.ID, moment(w.ClosesMs))
+	if w.ClosesMs > w.NowMs {
+		x.Text += fmt.Sprintf(", which is %s ahead.", span(w.ClosesMs-w.NowMs))
+	} else {
+		x.Text += ", which has been reached. Its results are emitted with one of the next records."
+	}
+	return x
+}
+
+func drops(f *Facts) (found []Finding) {
+	byName := f.App.OperatorsByName()
+	for _, d := range f.App.Drops {
+		o, known := byName[d.Operator]
+		x := Finding{Kind: Drops, Severity: Warning, Operator: d.Operator, Advice: sentence(d.Advice)}
+		verb := "has dropped"
+		if d.Miss {
+			x.Severity, verb = Info, "has found no match for"
+		}
+		if known && (o.Out == 0 && d.Count >= o.In || d.Rate > 0 && o.OutRate == 0 && d.Rate >= o.InRate) {
+			x.Severity = Problem
+		}
+		x.Text = fmt.Sprintf("%s %s %s, with the reason %s.", cmp.Or(d.Operator, "The app"), verb, count(d.Count, "record"), d.Reason)
+		if o.In > 0 {
+			x.Text += fmt.Sprintf(" It has received %d and forwarded %d.", o.In, o.Out)
+		}
+		found = append(found, x)
+	}
+	return found
+}
+
+// sentence capitalizes a clause and ends it.
+func sentence(clause string) string {
+	if clause == "" || clause[0] < 'a' || clause[0] > 'z' {
+		return clause
+	}
+	return string(clause[0]-'a'+'A') + clause[1:] + "."
+}
+
+// operators finds the operators at which the records end, unless a window or a drop explains that.
+func operators(f *Facts) (found []Finding) {
+	if f.App.Topology == nil || !f.live() {
+		return nil
+	}
+	byName, explained, cached := f.App.OperatorsByName(), f.explainedOperators(), f.cachedStores()
+	for _, s := range f.App.Topology.Subtopologies {
+		for _, n := range s.Nodes {
+			o := byName[n.Name]
+			switch {
+			case o.In == 0 || len(n.Successors) == 0:
+			case o.OutRate == 0 && slices.ContainsFunc(n.Stores, func(store string) bool { return cached[store] }):
+				found = append(found, Finding{
+					Kind: Cached, Severity: Info, Operator: n.Name, Advice: "For earlier results, lower Config.CommitInterval.",
+					Text: fmt.Sprintf("%s caches its results until the next commit, and the app commits every %s.",
+						n.Name, span(f.settings().CommitIntervalMs)),
+				})
+			case o.Out == 0 && !explained[n.Name]:
+				found = append(found, Finding{
+					Kind: NothingPasses, Severity: Warning, Operator: n.Name,
+					Text:   fmt.Sprintf("%s has received %s and forwarded none.", n.Name, count(o.In, "record")),
+					Advice: "If it filters, branches or joins, check its condition against the records.",
+				})
+			}
+		}
+	}
+	return found
+}
+
+func (f *Facts) explainedOperators() map[string]bool {
+	explained, byName := map[string]bool{}, f.App.OperatorsByName()
+	for _, d := range f.App.Drops {
+		explained[d.Operator] = explained[d.Operator] || d.Count >= byName[d.Operator].In
+	}
+	for _, t := range f.App.Tasks {
+		for _, w := range t.Windows {
+			explained[w.Operator] = explained[w.Operator] || w.Holds
+		}
+		if t.Paused != nil {
+			explained[t.Paused.Operator] = true
+		}
+	}
+	return explained
+}
+
+// cachedStores returns the stores that have changes to forward at the next commit, if that may be long enough to notice.
+func (f *Facts) cachedStores() map[string]bool {
+	if f.settings().CommitIntervalMs < 1000 {
+		return nil
+	}
+	dirty, cached := map[string]bool{}, map[string]bool{}
+	for _, t := range f.activeTasks() {
+		for _, s := range t.Stores {
+			dirty[s.Name] = dirty[s.Name] || s.CachedBytes > 0
+		}
+	}
+	for _, sub := range f.App.Topology.Subtopologies {
+		for _, s := range sub.Stores {
+			cached[s.Name] = s.Cached && dirty[s.Name]
+		}
+	}
+	return cached
+}
+
+func flowing(f *Facts) []Finding {
+	if f.App.OutRate == 0 {
+		return nil
+	}
+	byName, sinks := f.App.OperatorsByName(), []string(nil)
+	for _, n := range f.nodes() {
+		if n.Type == appreport.Sink && !n.Internal && byName[n.Name].OutRate > 0 {
+			sinks = append(sinks, n.SinkTopic)
+		}
+	}
+	slices.Sort(sinks)
+	return []Finding{{
+		Kind: Flowing, Severity: Info,
+		Text: fmt.Sprintf("There is output: the app writes %.0f records a second to %s.", f.App.OutRate, list(slices.Compact(sinks))),
+	}}
+}

@@ -1,0 +1,66 @@
+package why
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/streamsmeta/appreport"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.Overlap()
+	m.Run()
+}
+
+func TestCollectFindsTheOwnerOfAnOpenTransaction(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(testcluster.Start(t)...), kgo.TransactionalID("billing"), kgo.ProducerLinger(0))
+	must(err)
+	defer cl.Close()
+	adm := kadm.NewClient(cl)
+	_, err = kafka.Check(adm.CreateTopics(ctx, 1, 1, nil, "in", "new"))
+	must(err)
+	if _, err := Collect(ctx, cl, "g", nil); !errors.Is(err, inspect.ErrNotFound) {
+		t.Fatalf("a missing group gave %v", err)
+	}
+	var offsets kadm.Offsets
+	offsets.AddOffset("in", 0, 0, -1)
+	must(adm.CommitAllOffsets(ctx, "g", offsets))
+	must(cl.BeginTransaction())
+	must(cl.ProduceSync(ctx, &kgo.Record{Topic: "in"}, &kgo.Record{Topic: "in"}).FirstErr())
+
+	app := appreport.Merge([]appreport.Report{{App: "g", ExactlyOnce: true}}, time.Now())
+	app.Sinks, app.Tasks = []string{"missing"}, []appreport.Task{{Inputs: []appreport.Input{{Topic: "new"}}}}
+	f, err := Collect(ctx, cl, "g", app)
+	must(err)
+	if p := f.Partitions[len(f.Partitions)-1]; p.Topic != "new" || p.Output || p.Lag != -1 {
+		t.Errorf("an input that the group does not have is %+v", p)
+	}
+	f.Now = f.Now.Add(10 * time.Second)
+	got := text(Explain(f))
+	for _, want := range []string{
+		"blocks in/0 at offset 0: readers with read_committed cannot see the 2 records from there on. " +
+			"It belongs to transactional ID billing",
+		"cannot describe topic missing: UNKNOWN_TOPIC_OR_PARTITION",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("no %q in:\n%s", want, got)
+		}
+	}
+}

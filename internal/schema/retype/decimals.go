@@ -1,0 +1,140 @@
+package retype
+
+import (
+	"fmt"
+	"math/big"
+	"strconv"
+
+	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/schema/data"
+)
+
+const (
+	variableName   = "io.debezium.data.VariableScaleDecimal"
+	precisionParam = "connect.decimal.precision"
+	// maxDigits bounds scales and precisions, because a power of ten takes more than linear time.
+	maxDigits = 20_000
+)
+
+// IsDecimal reports whether a schema is Connect's Decimal or Debezium's VariableScaleDecimal.
+func IsDecimal(s *data.Schema) bool {
+	return s.Kind == data.Bytes && s.Name == data.DecimalName || s.Kind == data.Object && s.Name == variableName
+}
+
+func planDecimal(from, to *data.Schema) (*data.Schema, Func, error) {
+	var write func(data.Decimal) any
+	switch {
+	case from.Kind == data.Object && to.Kind == data.Object:
+		return from, nil, nil
+	case IsDecimal(to) && !IsDecimal(from) && from.Kind > data.Float64 && from.Kind != data.String:
+		return nil, nil, refusal(from, to)
+	case to.Kind == data.String:
+		write = func(d data.Decimal) any {
+			if isUnavailable(d) {
+				return connectjson.Unavailable
+			}
+			return d.String()
+		}
+	case !IsDecimal(to) && to.Kind == data.Bytes: // nothing would tell the scale
+		return nil, nil, refusal(from, to)
+	case !IsDecimal(to):
+		return from, nil, nil
+	case to.Kind == data.Bytes:
+		convert, err := toFixed(from, to)
+		return to, convert, err
+	default:
+		to = &data.Schema{Kind: data.Object, Name: variableName, Fields: []data.Field{
+			{Name: "scale", Schema: &data.Schema{Kind: data.Int32}}, {Name: "value", Schema: &data.Schema{Kind: data.Bytes}},
+		}}
+		write = func(d data.Decimal) any { return data.Struct{int32(d.Scale), connectjson.TwosComplement(d.Unscaled)} }
+	}
+	return to, func(v any) (any, error) {
+		d, err := readDecimal(from, v)
+		if err != nil {
+			return nil, err
+		}
+		return write(d), nil
+	}, nil
+}
+
+// toFixed converts to Connect's Decimal. If the target has no scale, each value keeps its own.
+func toFixed(from, to *data.Schema) (Func, error) {
+	scale, err := strconv.Atoi(to.Params[data.ScaleParam])
+	hasScale := err == nil
+	if err := checkScale(scale); err != nil {
+		return nil, err
+	}
+	var limit *big.Int
+	precision, err := strconv.ParseInt(to.Params[precisionParam], 10, 64)
+	// A source answers for the precision that it declares itself. Its placeholder for unchanged values may exceed it.
+	declared := from.Params[precisionParam] == to.Params[precisionParam] && from.Params[data.ScaleParam] == to.Params[data.ScaleParam]
+	if err == nil && !declared && precision > 0 && precision <= maxDigits {
+		limit = new(big.Int).Exp(big.NewInt(10), big.NewInt(precision), nil)
+	}
+	return func(v any) (any, error) {
+		d, err := readDecimal(from, v)
+		if err != nil {
+			return nil, err
+		}
+		if isUnavailable(d) {
+			return data.Decimal{Unscaled: d.Unscaled, Scale: scale}, nil
+		}
+		_, unchanged := v.(data.Decimal)
+		if hasScale && d.Scale != scale {
+			scaled, exact := d.Rescale(scale)
+			if !exact {
+				return nil, fmt.Errorf("%.60s has more than the %d decimal places that its schema allows", d, scale)
+			}
+			d, unchanged = scaled, false
+		}
+		switch {
+		case limit != nil && d.Unscaled.CmpAbs(limit) >= 0:
+			return nil, fmt.Errorf("%.60s has more than the %d digits that its schema allows", d, precision)
+		case unchanged:
+			return v, nil // spares an allocation
+		}
+		return d, nil
+	}, nil
+}
+
+// isUnavailable reports whether a decimal stands for a value that did not change. Rescaled, it would look like data.
+func isUnavailable(d data.Decimal) bool {
+	return d.Unscaled.Sign() > 0 && d.Unscaled.BitLen()/8+1 == len(connectjson.Unavailable) &&
+		string(d.Unscaled.Bytes()) == connectjson.Unavailable
+}
+
+func checkScale(scale int) error {
+	if scale < -maxDigits || scale > maxDigits {
+		return fmt.Errorf("the scale %d of a decimal is beyond the limit of %d", scale, maxDigits)
+	}
+	return nil
+}
+
+// readDecimal returns a number of any type as a decimal whose Unscaled is not nil.
+func readDecimal(s *data.Schema, v any) (data.Decimal, error) {
+	switch v := v.(type) {
+	case data.Decimal:
+		if v.Unscaled == nil {
+			v.Unscaled = new(big.Int)
+		}
+		return v, checkScale(v.Scale)
+	case string:
+		if v == connectjson.Unavailable {
+			return connectjson.DecimalOf([]byte(v), 0), nil
+		}
+		return data.ParseDecimal(v)
+	case float32, float64:
+		return data.ParseDecimal(fmt.Sprint(v)) // the fewest digits that identify it
+	case data.Struct:
+		if i, j := s.Index("scale"), s.Index("value"); i >= 0 && j >= 0 && len(v) == len(s.Fields) {
+			scale, isScale := v[i].(int32)
+			if unscaled, ok := v[j].([]byte); ok && isScale {
+				return connectjson.DecimalOf(unscaled, int(scale)), checkScale(int(scale))
+			}
+		}
+	}
+	if n, ok := integerOf(v); ok {
+		return data.NewDecimal(n, 0), nil
+	}
+	return data.Decimal{}, mismatch(s, v)
+}

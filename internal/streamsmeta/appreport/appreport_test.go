@@ -1,0 +1,236 @@
+package appreport
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.Overlap()
+	m.Run()
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func instance(app, name, task string) *Report {
+	return &Report{
+		App: app, Instance: name, State: Running, TopologyID: "1",
+		Topology: &Topology{Subtopologies: []Subtopology{{ID: "0", Nodes: []Node{
+			{Name: "read", Type: Source, SourceTopics: []string{"in"}},
+			{Name: "shuffle", Type: Sink, SinkTopic: "app-repartition", Internal: true},
+			{Name: "write", Type: Sink, SinkTopic: "out"},
+		}}}},
+		Operators: []Operator{{Name: "read", In: 10, InRate: 2}, {Name: "write", Out: 5, OutRate: 1}},
+		Drops:     []Drop{{Operator: "read", Reason: "late", Count: 1}},
+		Tasks:     []Task{{ID: task, Inputs: []Input{{Topic: "matched", Lag: 3}, {Topic: "app-repartition"}}}},
+	}
+}
+
+func records(t *testing.T, r *Report) []Record {
+	t.Helper()
+	topology, err := r.TopologyRecord()
+	must(t, err)
+	figures, err := r.FiguresRecord()
+	must(t, err)
+	return []Record{topology, figures}
+}
+
+func (x *index) add(t *testing.T, r *Report, at, now time.Time) {
+	t.Helper()
+	for _, record := range records(t, r) {
+		x.apply(string(record.Key), record.Value, at, now)
+	}
+}
+
+func TestIndexSumsTheLiveInstances(t *testing.T) {
+	t.Parallel()
+	x, now := new(index), time.Now()
+	upgraded, stopped := instance("app", "b", "0_2"), instance("app", "c", "0_2")
+	upgraded.TopologyID, stopped.State = "2", Stopped
+	for _, r := range []*Report{instance("app", "a", "0_10"), upgraded, stopped, instance("other", "a", "0_0")} {
+		x.add(t, r, now, now)
+	}
+	x.add(t, instance("app", "killed", "0_2"), now.Add(-rateTTL-time.Second), now)
+	apps := x.apps("", now)
+	a := apps[0]
+	got := fmt.Sprint(len(apps), a.State, a.Mixed, a.Sources, a.Sinks, a.InRate, a.OutRate, a.Lag, a.Operators[0], a.Drops[0].Count)
+	if want := "2runningtrue [in matched] [out] 4 2 6 {read 20 0 4 0} 2"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if len(a.Tasks) != 2 || a.Tasks[0].Instance != "b" || a.Instances[3].State != Silent {
+		t.Errorf("%+v", a)
+	}
+}
+
+func TestATaskBelongsToTheInstanceThatReportedItLast(t *testing.T) {
+	t.Parallel()
+	x, now := new(index), time.Now()
+	killed, blocked := instance("app", "a", "0_0"), instance("app", "c", "0_0")
+	killed.Operators, blocked.BlockedSinceMs, blocked.TimeMs = nil, 1, 60_000
+	x.add(t, killed, now.Add(-50*time.Second), now)
+	x.add(t, instance("app", "b", "0_0"), now.Add(-time.Second), now)
+	x.add(t, blocked, now, now)
+	if a := x.apps("", now)[0]; len(a.Tasks) != 1 || a.Tasks[0].Instance != "b" || a.Lag != 3 {
+		t.Errorf("%+v", a.Tasks)
+	}
+}
+
+func TestTheStartOfABlockIsOnTheClockOfTheReader(t *testing.T) {
+	t.Parallel()
+	x, now, r := new(index), time.Now(), instance("app", "a", "0_0")
+	r.BlockedSinceMs, r.TimeMs = 1000, 16_000
+	x.add(t, r, now, now)
+	if got := now.UnixMilli() - x.apps("", now)[0].Instances[0].BlockedSinceMs; got != 15_000 {
+		t.Errorf("blocked for %d ms", got)
+	}
+}
+
+func TestSegmentsAreSmall(t *testing.T) {
+	t.Parallel()
+	cl, err := kafka.Cluster{Brokers: testcluster.Start(t)}.Client(t.Context())
+	must(t, err)
+	defer cl.Close()
+	must(t, CreateTopic(t.Context(), cl))
+	topics, err := kadm.NewClient(cl).DescribeTopicConfigs(t.Context(), Topic)
+	must(t, err)
+	small := func(c kadm.Config) bool { return c.Key == "segment.bytes" && c.MaybeValue() == "4194304" }
+	if !slices.ContainsFunc(topics[0].Configs, small) {
+		t.Error("segment.bytes is not 4 MiB")
+	}
+}
+
+func TestIndexExpiresReports(t *testing.T) {
+	t.Parallel()
+	x, start := new(index), time.Now()
+	failed := instance("failed", "a", "0_0")
+	failed.State = Failed
+	x.add(t, failed, start, start)
+	x.add(t, instance("dead", "a", "0_0"), start, start)
+	x.add(t, instance("old", "a", "0_0"), start.Add(-time.Hour), start)
+	for _, c := range []struct {
+		after time.Duration
+		apps  int
+	}{{0, 2}, {TTL + 1, 1}, {FailedTTL + 1, 0}} {
+		now := start.Add(c.after)
+		apps := x.apps("", now)
+		if x.expire(now); len(apps) != c.apps || len(x.entries) != 2*c.apps {
+			t.Errorf("after %s: %d apps, %d entries", c.after, len(apps), len(x.entries))
+		}
+	}
+	if x.bytes != 0 {
+		t.Errorf("an empty index has %d bytes", x.bytes)
+	}
+}
+
+func TestIndexIgnoresForeignRecords(t *testing.T) {
+	t.Parallel()
+	x, now := new(index), time.Now()
+	for _, r := range [][2]string{
+		{"a/b", "text"},
+		{"a/b", ""},
+		{"/", "null"},
+		{"/", "{}"},
+		{"a/c", `{"app":"a","instance":"b"}`},
+		{"a/b", `{"app":"a","instance":"b","topology":{}}`},
+		{"a/b/topology", `{"app":"a","instance":"b/topology"}`},
+		{"a/b", `{"app":"a","instance":"b","tasks":[` + strings.Repeat("{},", maxObjects) + `{}]}`},
+		{"a/b", `{"app":"a","instance":"b","tasks":[` + strings.Repeat("null,", maxObjects) + `{}]}`},
+		{"a/b", `{"app":"a","instance":"b","host":"` + strings.Repeat("x", MaxBytes) + `"}`},
+	} {
+		if x.apply(r[0], []byte(r[1]), now, now); len(x.entries) > 0 {
+			t.Fatalf("accepted %.80s", r)
+		}
+	}
+	huge := instance("app", "a", "0_0")
+	huge.Operators = slices.Repeat([]Operator{{Name: "read", InRate: 1e308}}, 2)
+	x.add(t, huge, now, now)
+	_, err := json.Marshal(x.apps("", now))
+	must(t, err)
+	x.bytes = maxIndexBytes
+	if x.add(t, instance("more", "a", "0_0"), now, now); len(x.apps("", now)) != 1 {
+		t.Error("a full index has grown")
+	}
+}
+
+func TestLargeReportsAreShortened(t *testing.T) {
+	t.Parallel()
+	r, long := instance("app", "a", "0_0"), strings.Repeat("x", 2000)
+	s := &r.Topology.Subtopologies[0]
+	s.Nodes = append(s.Nodes, slices.Repeat([]Node{{Name: long, Type: Processor}}, 500)...)
+	r.Tasks = slices.Repeat([]Task{{ID: long}}, 500)
+	x, now := new(index), time.Now()
+	x.add(t, r, now, now)
+	a := x.apps("app", now)[0]
+	if !a.Instances[0].Truncated || len(a.Tasks) != 250 || len(a.Operators) != 2 || !slices.Equal(a.Sinks, []string{"out"}) ||
+		len(s.Nodes) != 503 {
+		t.Errorf("%d tasks, %d operators, sinks %v", len(a.Tasks), len(a.Operators), a.Sinks)
+	}
+	r = instance("app", strings.Repeat("x", MaxBytes), "0_0")
+	_, figuresErr := r.FiguresRecord()
+	if _, err := r.TopologyRecord(); err == nil || figuresErr == nil {
+		t.Error("a report that cannot fit was encoded")
+	}
+}
+
+func TestReaderFollowsTheTopicThroughItsDeletion(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	cluster := kafka.Cluster{Brokers: testcluster.Start(t)}
+	cl, err := cluster.Client(ctx)
+	must(t, err)
+	defer cl.Close()
+	const interval = 5 * time.Millisecond
+	r := follow(ctx, cluster, interval)
+	defer r.Close()
+	await := func(want string) {
+		t.Helper()
+		for tick := time.Tick(interval); ; <-tick {
+			apps, err := r.Apps(ctx)
+			if errors.Is(err, ErrNoTopic) && want == "" || len(apps) == 1 && apps[0].ID == want {
+				return
+			}
+			must(t, ctx.Err())
+		}
+	}
+	for _, app := range []string{"first", "second"} {
+		await("")
+		must(t, CreateTopic(ctx, cl))
+		at, err := Locate(ctx, cl)
+		must(t, err)
+		must(t, at.Write(ctx, cl, records(t, instance(app, "a", "0_0"))...))
+		await(app)
+		_, err = kadm.NewClient(cl).DeleteTopic(ctx, Topic)
+		must(t, err)
+	}
+}
+
+func TestReaderRetriesADenialSeldom(t *testing.T) {
+	t.Parallel()
+	for err, want := range map[error]time.Duration{
+		kerr.TopicAuthorizationFailed: deniedInterval, kerr.SaslAuthenticationFailed: deniedInterval,
+		kerr.UnknownTopicOrPartition: checkInterval, ErrNoTopic: checkInterval, context.DeadlineExceeded: checkInterval,
+	} {
+		if got := retryAfter(fmt.Errorf("read: %w", err), checkInterval); got != want {
+			t.Errorf("%v: got %s, want %s", err, got, want)
+		}
+	}
+}

@@ -1,0 +1,12 @@
+package testcluster_test
+
+import (
+	"testing"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
+)
+
+func TestMain(m *testing.M) {
+	testkit.Overlap()
+	m.Run()
+}

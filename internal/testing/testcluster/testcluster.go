@@ -1,0 +1,78 @@
+// Package testcluster runs brokers inside a test or an example.
+package testcluster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"testing"
+
+	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/testing/testkit"
+)
+
+// Start runs a lightweight broker until the test ends, and returns its addresses. It is for client tests: the broker
+// does not fsync, and its internal topics have 3 partitions instead of 50.
+func Start(tb testing.TB) []string {
+	tb.Helper()
+	return StartWith(tb, nil)
+}
+
+// StartWith is like [Start], with additional broker properties.
+func StartWith(tb testing.TB, extra map[string]string) []string {
+	tb.Helper()
+	return start(tb, extra, nil)
+}
+
+func start(tb testing.TB, extra map[string]string, logger *slog.Logger) []string {
+	tb.Helper()
+	properties := map[string]string{
+		"weir.durability": "pagecache", "offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
+		"share.coordinator.state.topic.num.partitions": "3",
+	}
+	maps.Copy(properties, extra)
+	brokers, shutdown, err := run(tb.Context(), testkit.MemDir(tb), properties, logger)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		if err := shutdown(); err != nil {
+			tb.Error(err)
+		}
+	})
+	return brokers
+}
+
+// Broker runs a broker in this process with its data under dir, and returns its addresses once it is ready. The broker
+// keeps running after ctx is done; calling shutdown stops it and waits for it to exit.
+func Broker(ctx context.Context, dir string) (brokers []string, shutdown func() error, err error) {
+	return run(ctx, dir, map[string]string{}, nil)
+}
+
+func run(
+	ctx context.Context, dir string, properties map[string]string, logger *slog.Logger,
+) (brokers []string, shutdown func() error, err error) {
+	properties["group.initial.rebalance.delay.ms"] = "0"
+	node, err := broker.New(broker.Config{Dir: filepath.Join(dir, "broker"), Listen: "127.0.0.1:0", Properties: properties, Logger: logger})
+	if err != nil {
+		return nil, nil, err
+	}
+	runCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	done := make(chan error, 1)
+	go func() { done <- node.Run(runCtx) }()
+	shutdown = func() error {
+		stop()
+		return <-done
+	}
+	select {
+	case <-node.Ready():
+		return []string{node.ClientAddr()}, shutdown, nil
+	case err := <-done:
+		stop()
+		return nil, nil, err
+	case <-ctx.Done():
+		return nil, nil, errors.Join(ctx.Err(), shutdown())
+	}
+}

@@ -1,0 +1,55 @@
+package task
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"maps"
+	"slices"
+)
+
+// OffsetMetadata is the metadata that is committed with an offset.
+type OffsetMetadata struct {
+	Time  int64            // partition time: the largest timestamp processed, or -1
+	Marks map[string]int64 // processor metadata
+}
+
+// offsetMetadataVersion is the Kafka Streams metadata version that holds both fields.
+const offsetMetadataVersion = 2
+
+// Encode returns the metadata in Kafka Streams' format. That is the base64 encoding of the version, the time and, if
+// there are marks, their count followed by each mark's name length, name and value. Marks are sorted by name.
+func (m OffsetMetadata) Encode() string {
+	b := binary.BigEndian.AppendUint64([]byte{offsetMetadataVersion}, uint64(m.Time))
+	if len(m.Marks) > 0 {
+		b = binary.BigEndian.AppendUint32(b, uint32(len(m.Marks)))
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.Marks)) {
+		b = append(binary.BigEndian.AppendUint32(b, uint32(len(name))), name...)
+		b = binary.BigEndian.AppendUint64(b, uint64(m.Marks[name]))
+	}
+	return base64.StdEncoding.EncodeToString(b)
+}
+
+// DecodeOffsetMetadata parses metadata written by Weir or Kafka Streams. For any other input it returns a time of -1 and no
+// marks.
+func DecodeOffsetMetadata(text string) OffsetMetadata {
+	m := OffsetMetadata{Time: -1, Marks: map[string]int64{}}
+	b, err := base64.StdEncoding.DecodeString(text)
+	if err != nil || len(b) < 9 || b[0] < 1 || b[0] > offsetMetadataVersion {
+		return m
+	}
+	m.Time = max(-1, int64(binary.BigEndian.Uint64(b[1:])))
+	if b = b[9:]; len(b) < 4 {
+		return m
+	}
+	b = b[4:] // skip the count and read marks until the input ends
+	for len(b) >= 4 {
+		n := int64(binary.BigEndian.Uint32(b))
+		if b = b[4:]; int64(len(b)) < n+8 {
+			return m
+		}
+		m.Marks[string(b[:n])] = int64(binary.BigEndian.Uint64(b[n:]))
+		b = b[n+8:]
+	}
+	return m
+}

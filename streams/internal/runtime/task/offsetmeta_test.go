@@ -1,0 +1,45 @@
+package task
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// The expected strings were written by Kafka Streams' TopicPartitionMetadata.
+func TestCommitMetadataMatchesKafkaStreams(t *testing.T) {
+	t.Parallel()
+	for want, m := range map[string]OffsetMetadata{
+		"Av//////////":                         {Time: -1},
+		"AgAAAAAAAAAA":                         {},
+		"AgAAAU1hVXTg":                         {Time: 1431857100000},
+		"AgAAAAAAAABkAAAAAQAAAAJzdAAAAAAAAAAF": {Time: 100, Marks: map[string]int64{"st": 5}},
+	} {
+		if got := m.Encode(); got != want {
+			t.Errorf("%v is %s, want %s", m, got, want)
+		}
+		if m.Marks == nil {
+			m.Marks = map[string]int64{}
+		}
+		if diff := cmp.Diff(m, DecodeOffsetMetadata(want)); diff != "" {
+			t.Errorf("%s: %s", want, diff)
+		}
+	}
+	two := DecodeOffsetMetadata("AgAAAAAAAABkAAAAAgAAAAJzdAAAAAAAAAAFAAAABmNvdW50cwAAAAAAABtY")
+	if diff := cmp.Diff(OffsetMetadata{100, map[string]int64{"st": 5, "counts": 7000}}, two); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestUnknownCommitMetadataIsIgnored(t *testing.T) {
+	for _, bad := range []string{"", "!", "AA==", "AwAAAU1hVXTg"} {
+		if diff := cmp.Diff(OffsetMetadata{-1, map[string]int64{}}, DecodeOffsetMetadata(bad)); diff != "" {
+			t.Errorf("%q: %s", bad, diff)
+		}
+	}
+	for _, truncated := range []string{"AgAAAAAAAABkAAAAAQAAAA==", "AgAAAAAAAABkAAAAAQAAAAJzdAAA"} {
+		if diff := cmp.Diff(OffsetMetadata{100, map[string]int64{}}, DecodeOffsetMetadata(truncated)); diff != "" {
+			t.Errorf("%q: %s", truncated, diff)
+		}
+	}
+}

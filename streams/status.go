@@ -1,0 +1,89 @@
+package streams
+
+import (
+	"github.com/weirstream/weir/streams/internal/app"
+	"github.com/weirstream/weir/streams/internal/runtime"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// State is the lifecycle state of an [App].
+type State int
+
+// States of an app. It alternates between Rebalancing and Running.
+const (
+	Created     = State(app.Created)
+	Rebalancing = State(app.Rebalancing) // joining the group, or opening or restoring tasks
+	Running     = State(app.Running)     // all assigned tasks are running
+	Stopping    = State(app.Stopping)
+	Stopped     = State(app.Stopped)
+	Failed      = State(app.Failed)
+)
+
+// String returns the name of the state.
+func (s State) String() string { return app.State(s).String() }
+
+// TopicPartition identifies a partition.
+type TopicPartition struct {
+	// Topic is the name of the topic.
+	Topic string
+	// Partition is the number of the partition.
+	Partition int32
+}
+
+// TaskStatus describes one task; see [App.Tasks].
+type TaskStatus struct {
+	// ID identifies the task.
+	ID processor.TaskID
+	// Worker is the index of its worker.
+	Worker int
+	// Standby reports whether it is a standby or warm-up replica.
+	Standby bool
+	// State is "opening", "restoring" or "running"; for a standby, "opening" or "following".
+	State string
+	// Partitions are its input partitions.
+	Partitions []TopicPartition
+	// Processed counts the records since the task was opened.
+	Processed int64
+	// Dropped counts the records that operators have dropped since the task was opened.
+	Dropped int64
+	// Restored counts the changelog records read since the task was assigned.
+	Restored int64
+	// Unrestored is the number of changelog offsets still to be read.
+	Unrestored int64
+	// Waiting is the serde's error while the task waits for a service such as a schema registry. See [serde.ErrUnavailable].
+	Waiting string
+}
+
+func newTaskStatus(t *runtime.TaskStatus) TaskStatus {
+	s := TaskStatus{
+		ID: t.ID, Worker: t.Worker, Standby: t.Standby, State: t.State, Waiting: t.Waiting,
+		Processed: t.Processed, Dropped: t.Dropped, Restored: t.Restored, Unrestored: t.Unrestored,
+	}
+	for _, tp := range t.Partitions {
+		s.Partitions = append(s.Partitions, TopicPartition(tp))
+	}
+	return s
+}
+
+// NotReadyError means that a task cannot be queried yet.
+type NotReadyError struct {
+	// Task identifies the task.
+	Task processor.TaskID
+	// Standby reports whether the active task is on another instance.
+	Standby bool
+	// State is "opening", "restoring", "following", or "waiting" while a serde's service is unavailable.
+	State string
+	// Left is the number of changelog offsets still to be read.
+	Left int64
+}
+
+// Error describes the task, its state and its remaining lag.
+func (e *NotReadyError) Error() string { return (*runtime.NotReadyError)(e).Error() }
+
+// queryError gives the result of a query its public type.
+func queryError(err error) error {
+	if notReady, ok := err.(*runtime.NotReadyError); ok { //nolint:errorlint // the runtime does not wrap it
+		return (*NotReadyError)(notReady)
+	}
+	return err
+}
