@@ -1,3 +1,5 @@
+//go:build examples
+
 package bench_test
 
 import (

@@ -111,7 +111,7 @@ func frequentCheckpoints() map[string]string {
 func awaitCheckpoints() { time.Sleep(3 * time.Second) }
 
 // letSettle advances simulated time so that replicas can finish any fetching, truncation or deletion.
-func letSettle() { time.Sleep(testkit.Size(5*time.Second, 20*time.Second, time.Minute)) }
+func letSettle() { time.Sleep(testkit.Size(5*time.Second, time.Minute)) }
 
 // startThreeVoters starts a three-voter cluster, and returns its disks and nodes.
 func startThreeVoters(t *testing.T, network *env.MemNetwork, more ...map[string]string) (disks []*env.MemFS, nodes []*runningNode) {

@@ -29,12 +29,12 @@ func openFiles(t *testing.T) int {
 // TestTenThousandPartitionsFitOnANode creates the partitions in one request, writes to each of them and
 // restarts the node, all within a default open file limit.
 func TestTenThousandPartitionsFitOnANode(t *testing.T) {
-	if testing.Short() || runtime.GOOS != "linux" {
+	if !testkit.Full() || runtime.GOOS != "linux" {
 		t.Skip("takes seconds, and counts descriptors in /proc")
 	}
 	const maxFiles = 4096
-	partitions := testkit.Size[int32](4500, 4500, 10_000) // more than maxFiles in every size
-	dir := testkit.MemDir(t)                              // or the test would measure the disk
+	partitions := testkit.Size[int32](4500, 10_000) // more than maxFiles in every size
+	dir := testkit.MemDir(t)                        // or the test would measure the disk
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	client := newClient(t, addr)
 	began := time.Now()

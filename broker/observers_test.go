@@ -157,7 +157,7 @@ func TestObserversOutliveAllVoters(t *testing.T) {
 func TestManyNodesLoseTheirController(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		network, size := env.NewMemNetwork(), testkit.Size(6, 10, 100)
+		network, size := env.NewMemNetwork(), testkit.Size(6, 100)
 		_, nodes := startJoinedCluster(t, network)
 		machines := []string{"a", "b", "c"}
 		for id := 4; id <= size; id++ {

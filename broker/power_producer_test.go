@@ -85,7 +85,7 @@ func (h *flakyHost) startUntilPowerCut(t *testing.T, disk *env.MemFS) *memNode {
 // once and in order.
 func TestProducerSurvivesPowerCuts(t *testing.T) {
 	t.Parallel()
-	rounds := testkit.Size(3, 6, 25)
+	rounds := testkit.Size(3, 25)
 	h := &flakyHost{rng: rand.New(rand.NewPCG(3, 3)), crashed: make(chan *env.MemFS, 1)}
 	disk := env.NewMemFS()
 	node := h.start(t, disk)

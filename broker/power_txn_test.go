@@ -253,14 +253,14 @@ func (i *inspection) resumeTransactions() error {
 }
 
 func TestNoPowerCutOfTheNodeBreaksATransaction(t *testing.T) {
-	want, steps := testkit.Size(20, 150, 1000), testkit.Size(8, 16, 16)
+	want, steps := testkit.Size(20, 1000), testkit.Size(8, 16)
 	v := runPowerCuts(t, transactional(), want, steps, "", func(disk *env.MemFS) env.FS { return disk })
 	v.report(t)
 	t.Logf("%d cuts with transactions open, %d between a commit and its response; %d tables were found compacted", v.open, v.deciding, v.compacted)
 	if v.cuts < want && !t.Failed() {
 		t.Errorf("%d power cuts, want %d", v.cuts, want)
 	}
-	if !testing.Short() && (v.open == 0 || v.deciding == 0 || v.compacted == 0) {
+	if testkit.Full() && (v.open == 0 || v.deciding == 0 || v.compacted == 0) {
 		t.Error("no transaction open, none being decided, or no table compacted")
 	}
 }

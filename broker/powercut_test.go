@@ -445,13 +445,13 @@ func runPowerCuts(t *testing.T, s script, want, steps int, wantViolation string,
 }
 
 func TestNodePowerCutLosesNothingAcknowledged(t *testing.T) {
-	want, steps := testkit.Size(40, 300, 2000), testkit.Size(8, 24, 24)
+	want, steps := testkit.Size(40, 2000), testkit.Size(8, 24)
 	v := runPowerCuts(t, nonTransactional(), want, steps, "", func(disk *env.MemFS) env.FS { return disk })
 	v.report(t)
 	if v.cuts < want && !t.Failed() {
 		t.Errorf("%d power cuts, want %d", v.cuts, want)
 	}
-	if !testing.Short() && (v.loading == 0 || v.deleting == 0) {
+	if testkit.Full() && (v.loading == 0 || v.deleting == 0) {
 		t.Error("no cut while groups were loaded, or none while a topic was deleted")
 	}
 }

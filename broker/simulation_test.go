@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/security/secure"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 var (
@@ -36,7 +37,7 @@ func TestClustersSurviveFaults(all *testing.T) {
 	first, seeds := uint64(1), *seedsFlag
 	switch {
 	case seeds > 0:
-	case testing.Short():
+	case !testkit.Full():
 		seeds = 1
 	default:
 		seeds = 3

@@ -16,6 +16,8 @@ import (
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // perCodec is how many records each client sends in each codec.
@@ -48,7 +50,7 @@ func testClient(t *testing.T, f clientDriver) {
 	const topic, group = "clients", "readers"
 	b.createTopic(topic, 4)
 	n := perCodec
-	if testing.Short() {
+	if !testkit.Full() {
 		n /= 20
 	}
 	for half := range 2 {

@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // principal is a user and its ACLs, each as "allow|deny OPERATION TYPE NAME [HOST]". A NAME that ends in "-" is a prefix.
@@ -18,7 +19,7 @@ type principal struct {
 	acls []string
 }
 
-// principals returns the principals of the comparison. With -short these are one without ACLs, and two with some.
+// principals returns the principals of the comparison. In the gate these are one without ACLs, and two with some.
 func principals() []principal {
 	all := []principal{
 		{"nobody", nil},
@@ -38,7 +39,7 @@ func principals() []principal {
 			"deny delete topic __consumer_offsets",
 		}},
 	}
-	if testing.Short() {
+	if !testkit.Full() {
 		return all[:3]
 	}
 	for op := range strings.FieldsSeq("create delete alter describe cluster_action describe_configs alter_configs idempotent_write") {

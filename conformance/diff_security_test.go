@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
@@ -40,7 +42,7 @@ func TestSecuredResponsesMatchKafka(t *testing.T) {
 	for _, line := range d.differences {
 		intended.Check(t, line)
 	}
-	if !testing.Short() { // some differences need one of the other principals
+	if testkit.Full() { // some differences need one of the other principals
 		intended.CheckUnused(t)
 	}
 	t.Logf("%d exchanges, %d fields differ", d.exchanges, len(d.differences))
@@ -141,7 +143,7 @@ func diffLogins(d *comparison) {
 	good, metadata := plainOf("", "nobody", password), &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
 	versions := &kmsg.ApiVersionsRequest{ClientSoftwareName: "diff", ClientSoftwareVersion: "1"}
 	d.each(kmsg.SASLAuthenticate, func(v int16) {
-		if testing.Short() && v != d.last(kmsg.SASLAuthenticate) {
+		if !testkit.Full() && v != d.last(kmsg.SASLAuthenticate) {
 			return // both brokers delay their response to a failed login
 		}
 		for name, requests := range map[string][]kmsg.Request{

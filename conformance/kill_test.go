@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestKill9UnderLoad repeatedly kills the broker while an idempotent producer with acks=all has requests in flight. No
@@ -23,7 +25,7 @@ func TestKill9UnderLoad(t *testing.T) {
 	if n, err := strconv.Atoi(os.Getenv("CONFORMANCE_KILLS")); err == nil {
 		kills = n
 	}
-	if testing.Short() {
+	if !testkit.Full() {
 		kills = 5
 	}
 	const partitions, keys, atLeast = 4, 50, 100_000
@@ -76,7 +78,7 @@ func TestKill9UnderLoad(t *testing.T) {
 	}
 	load.Wait()
 	records := b.readAll("load")
-	if n := acked.Load(); n < atLeast && !testing.Short() {
+	if n := acked.Load(); n < atLeast && testkit.Full() {
 		t.Errorf("%d records acknowledged, want at least %d", n, atLeast)
 	}
 	checkExactlyOnceInOrder(t, records, acked.Load())

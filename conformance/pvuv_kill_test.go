@@ -192,10 +192,10 @@ func firstDifference(want, got string) string {
 // not be restored from the changelogs.
 func TestPageViewsOverKills(t *testing.T) {
 	t.Parallel()
-	kills := testkit.Size(2, 20, 20)
+	kills := testkit.Size(2, 20)
 	// The broker serves the batches of a transaction that a kill has aborted, although the client drops them. A lower input
 	// rate keeps that transaction a small part of the run, even when a busy machine delays the commits.
-	slowdown := testkit.Size(1, 2, 2)
+	slowdown := testkit.Size(1, 2)
 	bin := buildPVUV(t)
 	admin := rig.FreeAddr(t)
 	b := newBroker(t, "--set", "weir.admin.listener="+admin)
@@ -240,7 +240,7 @@ func TestPageViewsOverKills(t *testing.T) {
 		}
 		reread += p.restoredRecords()
 	}
-	share := testkit.Size(4, 20, 20) // one kill can read back much more than the average, so few kills get a wider bound
+	share := testkit.Size(4, 20) // one kill can read back much more than the average, so few kills get a wider bound
 	if reread*share > state {
 		t.Errorf("%d state records were restored, of %d that were counted before the kills", reread, state)
 	}
@@ -265,7 +265,7 @@ func TestPageViewsOverBrokerFailures(t *testing.T) {
 	want := baseline.wait()
 	adm := kadm.NewClient(brokers.Client())
 	defer adm.Close()
-	for seed := range testkit.Size(2, 10, 10) {
+	for seed := range testkit.Size(2, 10) {
 		p := newPVUV(t, bin, addrs, fmt.Sprintf("run %d", seed))
 		t.Cleanup(func() {
 			if t.Failed() {

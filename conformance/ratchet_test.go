@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
@@ -27,8 +29,8 @@ func TestFranzSuite(t *testing.T) {
 		"three replicas": {func(t *testing.T) []string { return rig.StartWeirCluster(t, 3, nil).Addrs() }, []string{"KGO_TEST_RF=3", "KGO_TEST_RECORDS=20000"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && name != "one broker" {
-				t.Skip("-short runs on one broker only")
+			if !testkit.Full() && name != "one broker" {
+				t.Skip("the gate runs on one broker only")
 			}
 			listed := readRatchet(t, "kgo.txt")
 			var skip []string
@@ -38,7 +40,7 @@ func TestFranzSuite(t *testing.T) {
 				}
 			}
 			choice := []string{"-skip", strings.Join(skip, "|")} // so that tests that are new in the suite run too
-			if testing.Short() {
+			if !testkit.Full() {
 				choice = []string{"-run", anyOf(runnable(listed))}
 			}
 			scram := newBroker(t, "--set", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "--set", "sasl.enabled.mechanisms=SCRAM-SHA-256",
@@ -71,7 +73,7 @@ func goTest(t *testing.T, env []string, args ...string) []byte {
 }
 
 // readRatchet reads a file of test names and their expected results: "passes", "skips: reason" if the test skips
-// itself, or "not run: reason". With -short it keeps a quarter of the tests that run.
+// itself, or "not run: reason". In the gate it keeps a quarter of the tests that run.
 func readRatchet(t *testing.T, file string) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -84,7 +86,7 @@ func readRatchet(t *testing.T, file string) map[string]string {
 			listed[name] = what
 		}
 	}
-	if testing.Short() {
+	if !testkit.Full() {
 		for i, name := range runnable(listed) {
 			if i%4 != 0 {
 				delete(listed, name)
@@ -132,7 +134,7 @@ func compareRatchet(t *testing.T, file string, listed map[string]string, out []b
 		}
 	}
 	t.Logf("%d tests passed, %d did not run or skipped themselves; broken: %v", passed, len(listed)-passed, broken)
-	if os.Getenv("CONFORMANCE_RATCHET") == "write" && !testing.Short() {
+	if os.Getenv("CONFORMANCE_RATCHET") == "write" && testkit.Full() {
 		writeRatchet(t, file, listed)
 	}
 	return passed

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -120,7 +121,7 @@ func (p *relayProcess) kill() {
 func TestRelayExactlyOnce(t *testing.T) {
 	t.Parallel()
 	messages, brokerKillInterval, appKillInterval := 100_000, 5*time.Second, 7*time.Second
-	if testing.Short() {
+	if !testkit.Full() {
 		messages, brokerKillInterval, appKillInterval = 20_000, 2*time.Second, 3*time.Second
 	}
 	t.Run("weir", func(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
@@ -81,9 +83,7 @@ func TestJavaClient(t *testing.T) {
 
 // TestOldJavaClients runs the oldest Java client that Kafka 4 supports, and the last release before Kafka 4.
 func TestOldJavaClients(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a JVM")
-	}
+	testkit.Soak(t, "needs a JVM")
 	if _, err := exec.LookPath("mvn"); err != nil {
 		t.Skip("Maven is not installed")
 	}

@@ -24,6 +24,8 @@ import (
 	kgoscram "github.com/twmb/franz-go/pkg/sasl/scram"
 	"github.com/xdg-go/scram"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
@@ -141,9 +143,7 @@ func startPython(t *testing.T, python, module string) runJob {
 
 func startFromPyPI(t *testing.T, requirement, module string) runJob {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("-short runs Debian's version only")
-	}
+	testkit.Soak(t, "the gate runs Debian's version only")
 	return startDriver(t, []string{"PYTHONPATH=" + installFromPyPI(t, requirement)}, "python3", "testdata/secure.py", module)
 }
 
@@ -160,9 +160,7 @@ func installFromPyPI(t *testing.T, requirement string) string {
 
 func startKafkaJS(t *testing.T) runJob {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("-short runs kafkajs without security only")
-	}
+	testkit.Soak(t, "the gate runs kafkajs without security only")
 	modules := filepath.Join(installKafkaJS(t), "node_modules")
 	return startDriver(t, []string{"NODE_PATH=" + modules, "KAFKAJS_NO_PARTITIONER_WARNING=1"}, "node", "testdata/secure.js")
 }

@@ -21,6 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
@@ -190,7 +192,7 @@ func TestSecureClients(t *testing.T) {
 	b.createTopic(t, "prices")
 	rig.Allow(t, b.admin, kadm.NewACLs().ResourcePatternType(kadm.ACLPatternLiteral).Topics("prices").Operations(kadm.OpDescribe))
 	logins := []string{scram512, plainLogin, mutualTLS}
-	if !testing.Short() {
+	if testkit.Full() {
 		logins = append(logins, scram256, oauth)
 	}
 	for _, c := range secureClients() {
@@ -202,7 +204,7 @@ func TestSecureClients(t *testing.T) {
 					continue
 				}
 				t.Run(login, func(t *testing.T) { b.roundTrip(t, run, b.job(t, login)) })
-				if login == mutualTLS || testing.Short() && login != scram512 {
+				if login == mutualTLS || !testkit.Full() && login != scram512 {
 					continue
 				}
 				t.Run(login+" with a wrong secret", func(t *testing.T) {
@@ -232,7 +234,7 @@ func TestSecureClients(t *testing.T) {
 			if c.javaStores {
 				testJavaStores(t, b, run)
 			}
-			if c.reauthenticates && !testing.Short() {
+			if c.reauthenticates && testkit.Full() {
 				testReauthentication(t, run)
 			}
 		})

@@ -234,9 +234,6 @@ func strictBroker(t *testing.T) string {
 }
 
 func TestErrorAdviceFixesTransactionTimeout(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it waits for two timeouts")
-	}
 	at, table := strictBroker(t), &keyless{rows: numbered(50, rand.Text)}
 	table.before = func(ctx context.Context, row int) error {
 		if row == 30 && !table.keyed.Load() {
@@ -268,9 +265,6 @@ func TestSinkWithDeadLettersRespectsBrokerMaxTimeout(t *testing.T) {
 }
 
 func TestASourceFindsItsOffsetsInAnotherCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it starts two brokers and two workers")
-	}
 	at, other := startBroker(t), testcluster.Start(t)[0]
 	table := &keyless{rows: numbered(20, rand.Text)}
 	first := &keyless{rows: table.rows[:10]}
@@ -294,9 +288,6 @@ func TestASourceFindsItsOffsetsInAnotherCluster(t *testing.T) {
 }
 
 func TestErrorAdviceFixesMissingTopic(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the producer retries for seconds")
-	}
 	t.Parallel()
 	at := testcluster.StartWith(t, map[string]string{"auto.create.topics.enable": "false"})[0]
 	u := startWorker(t, at, nil, (&keyless{rows: numbered(5, rand.Text)}).connector())

@@ -241,9 +241,6 @@ func (w *wordCount) produceContinuously() (end func() int) {
 // TestInstancesShareTheWorkOnBroker makes instances join, leave and crash under load. The committed output must equal
 // that of a single instance.
 func TestInstancesShareTheWorkOnBroker(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a minute of rebalances")
-	}
 	t.Parallel() // it mostly waits
 	w := wordCountOn(t, embedded(t), streams.ExactlyOnceV2)
 	end := w.produceContinuously()

@@ -146,7 +146,7 @@ func (p pipeline) startStreams() {
 
 // startConsumer fails until the dead letter has been edited, and then sends a delayed invoice.
 func (p pipeline) startConsumer() {
-	backoff := testkit.Size(time.Millisecond, time.Millisecond, 1100*time.Millisecond) // the longest uses the delay topics
+	backoff := testkit.Size(time.Millisecond, 1100*time.Millisecond) // the longest uses the delay topics
 	p.start(must(consumer.New(consumer.Config{
 		Brokers: p.brokers, Group: "billing", Topics: []string{"totals"}, Order: consumer.Unordered, Retries: []time.Duration{backoff},
 		Tracer: p.tracer, Logger: p.log,
@@ -252,7 +252,7 @@ send orders
 	if !cmp.Equal(got, headers("traceparent:"+traceparent(last.SpanContext)+" tracestate:x=1 baggage:k=v")) {
 		t.Errorf("%s", got)
 	}
-	if testkit.Size(false, false, true) { // the retry was sent through a delay topic
+	if testkit.Size(false, true) { // the retry was sent through a delay topic
 		_, rest, _ := strings.Cut(want, "      process totals!")
 		want = strings.TrimSuffix(want, rest) + "\n      send delay-1min" + strings.ReplaceAll(rest, "\n", "\n ")
 	}

@@ -87,7 +87,7 @@ func mountSmallDisk(t *testing.T, n *rig.Node) {
 	if err := os.MkdirAll(data, 0o750); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Mount("tmpfs", data, "tmpfs", 0, testkit.Size("size=256m", "size=3g", "size=3g")); err != nil {
+	if err := syscall.Mount("tmpfs", data, "tmpfs", 0, testkit.Size("size=256m", "size=3g")); err != nil {
 		t.Logf("cannot mount a tmpfs: %v", err)
 		return
 	}
@@ -154,9 +154,7 @@ func TestFaults(t *testing.T) {
 
 // TestFaultsWithSecurity is [TestFaults] with TLS, logins and the authorizer on every listener. The clients are not super users.
 func TestFaultsWithSecurity(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short injects faults without security only")
-	}
+	testkit.Soak(t, "the gate injects faults without security only")
 	allow := func(ops ...kadm.ACLOperation) *kadm.ACLBuilder {
 		return kadm.NewACLs().ResourcePatternType(kadm.ACLPatternLiteral).Operations(ops...)
 	}
@@ -181,6 +179,6 @@ func TestAllBrokersAreKilledTenTimes(t *testing.T) {
 	c := rig.StartWeirCluster(t, 3, nil)
 	l := newLoad(t, c, "t")
 	selected := slices.DeleteFunc(allFaults(), func(f fault) bool { return f.name != killAll })
-	injectFaults(t, c, l, selected, testkit.Size(2, 10, 10), 0)
+	injectFaults(t, c, l, selected, testkit.Size(2, 10), 0)
 	l.finish()
 }

@@ -14,15 +14,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
 // TestGroupsSurviveFailovers kills each broker, and with it each leader and coordinator, while a share group holds
 // records and a member joins a consumer group.
 func TestGroupsSurviveFailovers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short leaves this to the simulated clusters")
-	}
+	testkit.Soak(t, "the gate leaves this to the simulated clusters")
 	o := newOperator(t, rig.StartWeirCluster(t, 3, func(c *rig.MultiBroker) {
 		for _, n := range c.Nodes {
 			n.Set("group.consumer.heartbeat.interval.ms=500", "group.share.heartbeat.interval.ms=500", "group.share.record.lock.duration.ms=15000")

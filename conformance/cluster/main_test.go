@@ -11,6 +11,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	testkit.ShortFlags(map[string]string{"kills": "1", "minutes": "0", "faults": strconv.Itoa(len(allFaults()))})
+	testkit.SmallFlags(map[string]string{"kills": "1", "minutes": "0", "faults": strconv.Itoa(len(allFaults()))})
 	os.Exit(rig.Main(m))
 }

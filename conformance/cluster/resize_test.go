@@ -14,16 +14,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
 // TestGrowAndShrink goes from three brokers to five and back to three others, under load and with kills during the moves.
-// Without -short, the load includes the pv-uv example.
+// At full size, the load includes the pv-uv example.
 func TestGrowAndShrink(t *testing.T) {
 	c := rig.StartWeirCluster(t, 3, nil)
 	o := newOperator(t, c)
 	var views *pageViews
-	if !testing.Short() {
+	if testkit.Full() {
 		views = o.startPageViews()
 	}
 	l := newLoad(t, c, "t")
@@ -77,9 +79,7 @@ func TestThrottledMoveKeepsItsRate(t *testing.T) {
 
 // TestRetireAHungBroker runs the command before the broker is fenced, and then watches the slow move.
 func TestRetireAHungBroker(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it waits for timeouts")
-	}
+	testkit.Soak(t, "it waits for timeouts")
 	c := rig.StartWeirCluster(t, 3, nil)
 	o := newOperator(t, c)
 	o.fill("filled", 3, 2, 12e6)

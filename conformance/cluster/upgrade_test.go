@@ -30,7 +30,7 @@ const (
 )
 
 // TestRollingUpgrade follows the steps of docs/upgrade.md on a cluster of the previous release, under load. It has three
-// voters and, without -short, two brokers that do not vote.
+// voters and, at full size, two brokers that do not vote.
 func TestRollingUpgrade(t *testing.T) {
 	old := rig.ReleasedBinary(t, previous)
 	useOld := func(n *rig.Node) {
@@ -43,7 +43,7 @@ func TestRollingUpgrade(t *testing.T) {
 			useOld(n)
 		}
 	})
-	for range testkit.Size(0, 2, 2) {
+	for range testkit.Size(0, 2) {
 		c.Add(useOld)
 	}
 	o, observers := newOperator(t, c), c.Nodes[3:]

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/browser"
 )
@@ -27,9 +29,7 @@ func TestConsole(t *testing.T) {
 }
 
 func TestConsoleWithLogins(t *testing.T) {
-	if testing.Short() {
-		t.Skip("only in the long form")
-	}
+	testkit.Soak(t, "only in the long form")
 	b := browser.New(t)
 	s := startServices(t, startSecureWeir(t), "--login")
 	b.Open(strings.Replace(s.url, "://", "://"+s.login()+"@", 1) + "/api/console") // the browser remembers the login
@@ -39,9 +39,7 @@ func TestConsoleWithLogins(t *testing.T) {
 }
 
 func TestConsoleOnKafka(t *testing.T) {
-	if testing.Short() {
-		t.Skip("only in the long form")
-	}
+	testkit.Soak(t, "only in the long form")
 	b := browser.New(t)
 	use(t, b, startServices(t, rig.StartSecureKafka(t)))
 }
@@ -226,7 +224,7 @@ func (s session) seePages() {
 			scheme string
 			width  int64
 		}{{"light", 1280}, {"dark", 800}} {
-			if testing.Short() && i%2 != j {
+			if !testkit.Full() && i%2 != j {
 				continue
 			}
 			s.SetView(view.width, 800, view.scheme)

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	testkit.ShortFlags(map[string]string{"records": "5000"})
+	testkit.SmallFlags(map[string]string{"records": "5000"})
 	os.Exit(m.Run())
 }
 

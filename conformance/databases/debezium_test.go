@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/postgres"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -121,7 +122,7 @@ func TestChangeEventsReplicateTables(t *testing.T) {
 		"INSERT INTO emptied VALUES (1)", "TRUNCATE emptied", "INSERT INTO emptied VALUES (2)",
 	}
 	modes := []string{"adaptive", "isostring"}
-	if !testing.Short() {
+	if testkit.Full() {
 		modes = append(modes, "adaptive_time_microseconds", "microseconds")
 	}
 	for _, mode := range modes {

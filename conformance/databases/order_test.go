@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // The server compares these values as equal although it prints them differently, so no offset may fall between them.
@@ -24,9 +26,7 @@ func TestEqualValuesAreNotSplitByAnOffset(t *testing.T) {
 // A source reads the catalog while its statement holds a lock on the table. If the catalog read waited for an ALTER
 // TABLE, which waits for the statement, they would deadlock.
 func TestCatalogIsReadWithoutLockingTheTable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes about a second")
-	}
+	testkit.Soak(t, "it takes about a second")
 	t.Parallel()
 	db := open(t, "postgresql")
 	db.run("CREATE TABLE t (code text DEFAULT 'a', id serial PRIMARY KEY)",
@@ -74,9 +74,7 @@ func TestKeyWithNullsIsNotUsed(t *testing.T) {
 }
 
 func TestColumnsThatMaySkipRowsAreReported(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes more than a second")
-	}
+	testkit.Soak(t, "it takes more than a second")
 	t.Parallel()
 	pg := open(t, "postgresql")
 	pg.run("CREATE TABLE t (id int GENERATED ALWAYS AS IDENTITY (CACHE 20))")

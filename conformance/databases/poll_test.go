@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/sql"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -184,7 +185,7 @@ func TestPagingByKeysOfEveryType(t *testing.T) {
 	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
 		types := keyTypes(db)
 		for i, kind := range slices.Sorted(maps.Keys(types)) {
-			if testing.Short() && i%4 != 0 {
+			if !testkit.Full() && i%4 != 0 {
 				continue
 			}
 			v, table := strings.Split(types[kind], "|"), fmt.Sprint("t", i)

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
@@ -16,9 +18,7 @@ func (d *database) connectTo(s *rig.Server, name string) *database {
 // TestSourceOnAStandby uses a late-committing transaction whose ID is newer than that of every finished transaction, so
 // that a snapshot on the standby does not list it.
 func TestSourceOnAStandby(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it starts two servers")
-	}
+	testkit.Soak(t, "it starts two servers")
 	server := rig.PostgreSQL().Start(t)
 	primary := (&database{t: t, kind: "postgresql"}).connectTo(server, "postgres")
 	primary.run("CREATE TABLE t (id serial PRIMARY KEY, at timestamptz NOT NULL DEFAULT clock_timestamp())", "INSERT INTO t DEFAULT VALUES",
@@ -80,9 +80,7 @@ func TestSourceOnAStandby(t *testing.T) {
 
 // TestSourceOnAMySQLReplica starts a replica's applier thread, and inserts the rows itself instead of replicating them.
 func TestSourceOnAMySQLReplica(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it starts a server")
-	}
+	testkit.Soak(t, "it starts a server")
 	server := rig.MariaDB().Start(t)
 	all := (&database{t: t, kind: "mariadb"}).connectTo(server, "")
 	all.run("CREATE DATABASE shop")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/registry/registrytest"
 	"github.com/weirstream/weir/schema/avro"
 	"github.com/weirstream/weir/schema/data"
@@ -105,7 +106,7 @@ func mariadbSources(t *testing.T) map[string]rowSource {
 		Datetime time.Time `row:",nanos"`
 	}
 	sources := map[string]rowSource{"mariadb": source("micros_long", is(want))}
-	if !testing.Short() {
+	if testkit.Full() {
 		sources["millis"] = source("connect_logical", satisfies(func(m millis) bool { // Protobuf's Timestamp keeps more digits
 			return m.Datetime.Truncate(time.Millisecond).Equal(want.Datetime.Truncate(time.Millisecond))
 		}))
@@ -148,7 +149,7 @@ func generatedSources(t *testing.T) map[string]rowSource {
 			return o.ID == 1 && o.Item != "" && o.Quantity > 0 && strings.HasSuffix(o.Price.String(), "9") && recent(o.OrderedAt)
 		})},
 	}
-	if !testing.Short() {
+	if testkit.Full() {
 		sources["clicks"] = rowSource{datagen("clicks"), hasPrefix("user-"), satisfies(func(c click) bool { return recent(c.ClickedAt) })}
 		sources["readings"] = rowSource{datagen("readings"), hasPrefix("sensor-"), satisfies(func(r reading) bool { return recent(r.MeasuredAt) })}
 	}
@@ -173,7 +174,7 @@ func TestRowsOfSources(t *testing.T) {
 		{"protobuf", "io.confluent.connect.protobuf.ProtobufConverter", []rows.Option{protobuf.Rows(registry.Client())}},
 		{"jsonschema", "io.confluent.connect.json.JsonSchemaConverter", []rows.Option{jsonschema.Rows(registry.Client())}},
 	}
-	if testing.Short() {
+	if !testkit.Full() {
 		formats = formats[:3]
 	}
 	for _, format := range formats {

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
@@ -79,9 +81,7 @@ func testRuntimeOn(t *testing.T, c *rig.Cluster) {
 }
 
 func TestRecreatedTopicWithOldOffsetsTable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("each case waits until the sink notices")
-	}
+	testkit.Soak(t, "each case waits until the sink notices")
 	t.Parallel()
 	c := rig.StartWeir(t)
 	for _, owner := range []bool{true, false} {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // bulkRows is enough rows for a bulk write.
@@ -103,7 +104,7 @@ func TestBulkEqualsSingleWrites(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
 	cases, single := bulkCases(), 1
-	if testing.Short() {
+	if !testkit.Full() {
 		kept := []string{"text", "bytea", "text[]", "int UNIQUE", "repeated key", "trigger on a partition", "default"}
 		cases = slices.DeleteFunc(cases, func(c bulkCase) bool { return !slices.Contains(kept, c.name) })
 		single = bulkRows / 2 // too few for a bulk write: a statement for each row, without a transaction for each

@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -27,7 +28,7 @@ var (
 )
 
 func rounds() int {
-	if testing.Short() {
+	if !testkit.Full() {
 		return min(*sinkRounds, 10)
 	}
 	return *sinkRounds

@@ -7,15 +7,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
 // TestWorkerUpgrade copies tables with a worker of the previous release, stops it, and resumes with the current worker
 // from the same offsets and weir_offsets table. The copies have no key, so a duplicate row would be visible.
 func TestWorkerUpgrade(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it builds the previous release")
-	}
+	testkit.Soak(t, "it builds the previous release")
 	old := rig.ReleasedBinary(t, "21819a6")
 	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {
 		w := &worker{rig.StartWorkerWithBinary(t, old, rig.StartWeir(t), "upgrade"), t}

@@ -28,7 +28,7 @@ func serverKinds() []string { return []string{"postgresql", "mariadb"} }
 func allKinds() []string    { return []string{"postgresql", "mariadb", "sqlite"} }
 
 func TestMain(m *testing.M) {
-	testkit.ShortFlags(map[string]string{"kills": "1", "rows": "8000"})
+	testkit.SmallFlags(map[string]string{"kills": "1", "rows": "8000"})
 	os.Exit(rig.Main(m, slices.Collect(maps.Values(servers))...))
 }
 

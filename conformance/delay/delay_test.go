@@ -33,7 +33,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	testkit.ShortFlags(map[string]string{"records": "5000", "kills": "1", "few": "100"})
+	testkit.SmallFlags(map[string]string{"records": "5000", "kills": "1", "few": "100"})
 	os.Exit(rig.Main(m))
 }
 

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 )
 
@@ -54,7 +56,7 @@ func run(t *testing.T, c *rig.Cluster, seed uint64) {
 	d.changeGlobal("sizes")
 	d.startAll(d.current)
 	steps := 20
-	if testing.Short() {
+	if !testkit.Full() {
 		steps = 7
 	}
 	counts := map[string]int{}
@@ -101,7 +103,7 @@ func (d *deployment) outage() {
 	d.log.Info("TEST killing the broker")
 	d.traffic()
 	d.cluster.Kill()
-	if d.rand.IntN(4) == 0 && !testing.Short() { // longer than the transaction timeout
+	if d.rand.IntN(4) == 0 && testkit.Full() { // longer than the transaction timeout
 		<-time.After(12 * time.Second)
 	}
 	d.cluster.Start()

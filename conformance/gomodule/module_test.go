@@ -15,6 +15,8 @@ import (
 	"golang.org/x/mod/modfile"
 	"golang.org/x/mod/module"
 	"golang.org/x/mod/zip"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 const (
@@ -55,7 +57,7 @@ func TestModuleWorksFromAProxy(t *testing.T) {
 
 	t.Run("go install", func(t *testing.T) {
 		command := modulePath + "/cmd/weir@" + version
-		if testing.Short() {
+		if !testkit.Full() {
 			run(t, bin, env, "go", "install", "-n", command)
 			return
 		}
@@ -72,7 +74,7 @@ func TestModuleWorksFromAProxy(t *testing.T) {
 		writeFile(t, filepath.Join(dir, "main.go"), readFile(t, "testdata/app/main.go"))
 		run(t, dir, env, "go", "mod", "init", "app")
 		run(t, dir, env, "go", "get", modulePath+"/broker@"+version, modulePath+"/streams@"+version)
-		if testing.Short() {
+		if !testkit.Full() {
 			run(t, dir, env, "go", "list", "-deps", ".")
 			return
 		}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
@@ -122,9 +124,7 @@ func copyFrozenServer(t *testing.T, s *rig.Server) string {
 
 func TestRestoredServer(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("copies a server twice; run without -short")
-	}
+	testkit.Soak(t, "copies a server twice")
 	d := openOn(t, startServer(t))
 	task := followIDs(d, nil)
 	backup := copyFrozenServer(t, d.server)

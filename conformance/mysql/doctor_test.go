@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
@@ -69,9 +71,7 @@ func TestDoctorFixesVariables(t *testing.T) {
 }
 
 func TestDoctorFixesOptions(t *testing.T) {
-	if testing.Short() {
-		t.Skip("restarts a server three times")
-	}
+	testkit.Soak(t, "restarts a server three times")
 	t.Parallel()
 	s := startServer(t, "--skip-log-bin", "--binlog-ignore-db=own")
 	db := openOn(t, s).withFirstRow()
@@ -86,9 +86,7 @@ func TestDoctorFixesOptions(t *testing.T) {
 }
 
 func TestDoctorFixesReplica(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts two servers")
-	}
+	testkit.Soak(t, "starts two servers")
 	t.Parallel()
 	db := openOn(t, startServer(t)).withFirstRow()
 	replica := startReplica(t, db.server, byFlavor("--log-replica-updates=OFF", "--log-slave-updates=OFF"))

@@ -178,7 +178,7 @@ func TestBinlogSettings(t *testing.T) {
 
 // The test is not parallel, because it measures the heap.
 func TestRestartsInsideALargeTransaction(t *testing.T) {
-	rows := testkit.Size(50_000, 1_000_000, 1_000_000)
+	rows := testkit.Size(50_000, 1_000_000)
 	settings := []string{"DO 0"}
 	if rig.IsMySQL() {
 		settings = append(settings, "SET binlog_transaction_compression = ON")

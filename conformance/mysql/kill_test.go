@@ -16,6 +16,8 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
@@ -75,9 +77,7 @@ func TestKilled(t *testing.T) {
 
 // TestKilledDuringSnapshot is like TestKilled for a connector that starts while rows change, and is killed during its snapshot.
 func TestKilledDuringSnapshot(t *testing.T) {
-	if testing.Short() {
-		t.Skip("TestKilled is the short form")
-	}
+	testkit.Soak(t, "TestKilled is the short form")
 	t.Parallel()
 	l, w := newWriterLog(open(t), killRows), cdc.StartWorker(t)
 	finish := l.startWriters()

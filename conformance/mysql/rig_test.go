@@ -29,7 +29,7 @@ var (
 var server = rig.BinlogServer()
 
 func TestMain(m *testing.M) {
-	testkit.ShortFlags(map[string]string{"changes": "2000", "kills": "1"})
+	testkit.SmallFlags(map[string]string{"changes": "2000", "kills": "1"})
 	os.Exit(rig.Main(m, server))
 }
 

@@ -7,13 +7,12 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/security/secure"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestMutualTLS uses an account that the server accepts only with a client certificate, on every connection.
 func TestMutualTLS(t *testing.T) {
-	if testing.Short() {
-		t.Skip("restarts a server; the unit tests cover the modes")
-	}
+	testkit.Soak(t, "restarts a server; the unit tests cover the modes")
 	t.Parallel()
 	ca, err := secure.NewCA("ca", time.Now())
 	if err != nil {

@@ -150,7 +150,7 @@ func TestCharacterSets(t *testing.T) {
 	t.Parallel()
 	db, text := open(t), []rune("😀")
 	for r := range rune(0x10000) {
-		if r < 0x500 || int(r)%testkit.Size(50, 1, 1) == 0 {
+		if r < 0x500 || int(r)%testkit.Size(50, 1) == 0 {
 			text = append(text, r)
 		}
 	}

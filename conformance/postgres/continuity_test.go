@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/postgres"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
@@ -17,7 +18,7 @@ func TestRepeatedSnapshotKeepsChanges(t *testing.T) {
 	t.Parallel()
 	for _, state := range []string{"running", "stopped", "restarted"} {
 		t.Run(state, func(t *testing.T) {
-			if testing.Short() && state != "stopped" {
+			if !testkit.Full() && state != "stopped" {
 				t.Skip("takes a second")
 			}
 			db := open(t)
@@ -77,9 +78,7 @@ func TestAbortKeepsTheSlot(t *testing.T) {
 // is unchanged, so the task must continue.
 func TestSlotThatRewinds(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts the task many times")
-	}
+	testkit.Soak(t, "starts the task many times")
 	db := open(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY)", "CREATE TABLE other (id int PRIMARY KEY)", "INSERT INTO a VALUES (1), (2), (3)")
 	x := db.task(config{"max.batch.size": 1, "status.update.interval.ms": 100, "table.include.list": "public.a"}).mustStart()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
@@ -113,9 +114,7 @@ func TestLongValuesOfAnyType(t *testing.T) {
 // TestValueWithoutSchema checks that only the affected record fails, and that both suggested workarounds work.
 func TestValueWithoutSchema(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("starts a worker")
-	}
+	testkit.Soak(t, "starts a worker")
 	db, w := open(t), cdc.StartWorker(t)
 	db.run("CREATE TABLE a (id int PRIMARY KEY, grid int[])", "INSERT INTO a VALUES (1, NULL)")
 	x := db.task(config{"slot.name": db.name + "_task"}).mustStart()

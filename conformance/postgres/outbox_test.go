@@ -57,7 +57,7 @@ func TestOutboxKilled(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	t.Logf("seed %d", seed)
 	received := func() string { return strings.Join(db.list("SELECT count(*) FROM outbox_example.heard"), "") }
-	kills := testkit.Size(2, 6, 6)
+	kills := testkit.Size(2, 6)
 	for kill := range kills {
 		cmd, output := run("-orders", "100000", "-brokers", w.Broker, "-connect", w.URL)
 		before := "0"

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
@@ -38,9 +40,7 @@ func TestRecreatedPublication(t *testing.T) {
 
 // TestTableThatLeavesThePublication expects a connector whose configuration names the table to stop.
 func TestTableThatLeavesThePublication(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs six databases")
-	}
+	testkit.Soak(t, "needs six databases")
 	whileStoppedAndRunning(t, func(t *testing.T, before, after func(*task)) {
 		for name, event := range map[string]string{
 			"removed":       "ALTER PUBLICATION p DROP TABLE a",

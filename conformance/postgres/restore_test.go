@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
@@ -15,9 +17,7 @@ import (
 // startDedicatedServer starts a server for a test that restores or promotes it.
 func startDedicatedServer(t *testing.T, settings ...string) *rig.Server {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts servers of its own")
-	}
+	testkit.Soak(t, "starts servers of its own")
 	return logicalServer(append(settings, "wal_keep_size=128MB")...).Start(t)
 }
 

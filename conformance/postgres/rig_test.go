@@ -23,7 +23,7 @@ func logicalServer(settings ...string) *rig.Server {
 }
 
 func TestMain(m *testing.M) {
-	testkit.ShortFlags(map[string]string{"changes": "2000", "kills": "1"})
+	testkit.SmallFlags(map[string]string{"changes": "2000", "kills": "1"})
 	os.Exit(rig.Main(m, server))
 }
 

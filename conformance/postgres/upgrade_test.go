@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
@@ -14,9 +16,7 @@ import (
 // with the current worker. That release named tables and chose column types as Confluent's sink does, so a sink that has
 // offsets must keep its table and its columns. Only a column that is added later gets the type that Debezium chooses.
 func TestWorkerUpgrade(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it builds the previous release")
-	}
+	testkit.Soak(t, "it builds the previous release")
 	from, to := open(t), open(t)
 	w := cdc.WrapWorker(t, rig.StartWorkerWithBinary(t, rig.ReleasedBinary(t, "21819a6"), rig.StartWeir(t), "upgrade"))
 	from.run("CREATE TABLE orders (id int PRIMARY KEY, price numeric(9,2), day date, at timestamp, zoned timestamptz, tag uuid)")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/schema"
 	"github.com/weirstream/weir/schema/avro"
 	"github.com/weirstream/weir/schema/jsonschema"
@@ -168,14 +169,14 @@ func (f format) rows(client *schema.Client, opts ...schema.Option) rows.Codec[Or
 }
 
 // TestRecordsOfOtherClients sends records from each client's serializers to the other clients, to our serdes, through a
-// table and through a streams application, and the results back to the clients. With -short the only client is
+// table and through a streams application, and the results back to the clients. In the gate the only client is
 // franz-go's, because Confluent's must be installed.
 func TestRecordsOfOtherClients(t *testing.T) {
 	t.Parallel()
 	worker := rig.StartWorker(t, "clients")
 	url := runRegistry(t, worker.Cluster)
 	drivers := map[string]clientDriver{"franz": startFranz(t, url)}
-	if !testing.Short() {
+	if testkit.Full() {
 		drivers["python"], drivers["go"] = startPython(t, url), startGo(t, url)
 	}
 	client, err := schema.NewClient(schema.Config{URLs: []string{url}})

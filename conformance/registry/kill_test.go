@@ -57,7 +57,7 @@ func startInstance(t *testing.T, brokers string) instance {
 // Each client registers one schema after another until the last kill, so that every kill meets writes in progress.
 func registerWhileKilling(t *testing.T, brokers string) {
 	const clients = 1000
-	kills := testkit.Size(3, 3, 12)
+	kills := testkit.Size(3, 12)
 	instances := []instance{startInstance(t, brokers), startInstance(t, brokers), startInstance(t, brokers)}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	var running sync.WaitGroup

@@ -13,9 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
-var killCount = flag.Int("kills", 0, "number of times to kill the worker (default 20, or 3 with -short)")
+var killCount = flag.Int("kills", 0, "number of times to kill the worker (default 20, or 3 without TEST_FULL=1)")
 
 // Kill runs a sink with two tasks under continuous traffic, and kills its worker again and again, each time at a random
 // moment after it has made progress. It returns when everything is committed, with the name of the connector and its
@@ -23,7 +24,7 @@ var killCount = flag.Int("kills", 0, "number of times to kill the worker (defaul
 func Kill(t *testing.T, target Target) (name string, sent []*kgo.Record) {
 	t.Helper()
 	kills := cmp.Or(*killCount, 20)
-	if testing.Short() {
+	if !testkit.Full() {
 		kills = cmp.Or(*killCount, 3)
 	}
 	// Frequent heartbeats let the two tasks finish most rebalances before the next kill.

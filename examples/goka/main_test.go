@@ -1,3 +1,5 @@
+//go:build examples
+
 package main
 
 import (
@@ -42,9 +44,6 @@ func counts(t *testing.T, args ...string) map[string]visits {
 // TestEveryClickIsCountedOnce runs the application twice on one data directory: the second run
 // resumes from the tables of the first, with either kind of storage.
 func TestEveryClickIsCountedOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("goka waits for seconds")
-	}
 	t.Parallel()
 	for _, storage := range []string{"weir", "goka"} {
 		t.Run(storage, func(t *testing.T) {
@@ -68,9 +67,6 @@ func TestEveryClickIsCountedOnce(t *testing.T) {
 }
 
 func TestDefaultOutputIsATable(t *testing.T) {
-	if testing.Short() {
-		t.Skip("goka waits for seconds")
-	}
 	t.Parallel()
 	var out, log bytes.Buffer
 	if err := run(t.Context(), []string{"-clicks", "20", "-verbose"}, &out, &log); err != nil {

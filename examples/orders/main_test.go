@@ -1,3 +1,5 @@
+//go:build examples
+
 package main
 
 import (
@@ -48,7 +50,7 @@ func TestSumsEqualSQLAfterKill(t *testing.T) {
 		return sum
 	}
 	total := func() int64 { return cents("total", "revenue") }
-	kills, unfinished := testkit.Size(0, 0, 3), 0
+	kills, unfinished := testkit.Size(0, 3), 0
 	for range kills {
 		cmd, before := command(ctx, t, dir, "20000"), total()
 		if err := cmd.Start(); err != nil {

@@ -1,3 +1,5 @@
+//go:build examples
+
 package main
 
 import (
@@ -382,15 +384,12 @@ func TestClosedOutputPipe(t *testing.T) {
 // again. With exactly-once, the counts equal those of an uninterrupted run. With at-least-once,
 // no line is lost, unique visitors are exact, and views are never too low.
 func TestGuaranteesHoldAfterKill(t *testing.T) {
-	if testing.Short() {
-		t.Skip("kills of a real process take a while")
-	}
 	t.Parallel()
 	text := seededLog(4000)
 	input := write(t, "access.log", text)
 	want := referenceCounts(text)
 	for guarantee, check := range map[string]func(*testing.T, []string, []string){"exactly_once_v2": compare, "at_least_once": checkAtLeastOnce} {
-		for seed := range testkit.Size[uint64](1, 1, 2) {
+		for seed := range testkit.Size[uint64](1, 2) {
 			t.Run(guarantee, func(t *testing.T) {
 				t.Parallel()
 				check(t, want, killAndRerun(t, seed, "-once", "-json", "-input", input, "-data", t.TempDir(), "-guarantee", guarantee))

@@ -14,9 +14,6 @@ import (
 // TestProgramsStillRun builds and runs programs as they were written for earlier versions. Each fails if its results
 // are not what they were.
 func TestProgramsStillRun(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds programs")
-	}
 	t.Parallel()
 	var programs []string
 	for _, version := range versions(t) {

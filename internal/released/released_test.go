@@ -95,9 +95,6 @@ func plugins() (lines []string) {
 
 // TestPromisesStand compares the tree with all that earlier versions had.
 func TestPromisesStand(t *testing.T) {
-	if testing.Short() {
-		t.Skip("loads every package")
-	}
 	if *record == "" { // else the other tests wait for the new directory
 		t.Parallel()
 	}

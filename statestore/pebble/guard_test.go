@@ -42,7 +42,7 @@ func fillRounds(e statestore.Engine) (done int64, err error) {
 // all that succeeded.
 func TestDiskFullAtEveryWrite(t *testing.T) {
 	t.Parallel()
-	for n := int64(0); ; n += testkit.Size[int64](23, 7, 1) {
+	for n := int64(0); ; n += testkit.Size[int64](23, 1) {
 		disk := vfs.NewMem()
 		var writes atomic.Int64
 		full := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {

@@ -48,11 +48,11 @@ type mode struct {
 func (m mode) stride() int {
 	switch {
 	case *brokersFlag != "":
-		return testkit.Size(8, 1, 1)
+		return testkit.Size(8, 1)
 	case m.restarts:
-		return testkit.Size(24, 24, 8)
+		return testkit.Size(24, 8)
 	}
-	return testkit.Size(8, 6, 2)
+	return testkit.Size(8, 2)
 }
 
 // TestConformanceOnBroker runs the cases in parallel as apps on a broker.

@@ -19,6 +19,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/commitlog/segment"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // fakeGuard is a CompactionGuard for a log without producers.
@@ -426,9 +427,7 @@ func TestCleanerAppliesNewOptions(t *testing.T) {
 
 // TestMillionCommitsOfTenKeysStaySmall simulates __consumer_offsets under churn: each commit is one record in a larger batch.
 func TestMillionCommitsOfTenKeysStaySmall(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a million commits")
-	}
+	testkit.Soak(t, "a million commits")
 	const each = 500
 	c := compacted()
 	c.SegmentBytes, c.IndexIntervalBytes = 1<<20, 4096

@@ -492,7 +492,7 @@ func scripts() []script {
 func planted() Faults { return Faults{SkipSync: os.Getenv("WEIR_PLANT") == "nosync"} }
 
 func TestAcknowledgedDataSurvivesPowerFailure(t *testing.T) {
-	stride := testkit.Size(7, 3, 1)
+	stride := testkit.Size(7, 1)
 	recoveries, lossy := 0, map[uint64]bool{}
 	for _, s := range scripts() {
 		t.Run(s.name, func(t *testing.T) {
@@ -513,7 +513,7 @@ func TestAcknowledgedDataSurvivesPowerFailure(t *testing.T) {
 		})
 	}
 	t.Logf("%d recoveries; %d distinct crash states lost unsynced bytes", recoveries, len(lossy))
-	if !testing.Short() && recoveries < 2000 {
+	if testkit.Full() && recoveries < 2000 {
 		t.Errorf("%d recoveries, want 2000", recoveries)
 	}
 }

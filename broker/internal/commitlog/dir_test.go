@@ -364,7 +364,7 @@ func TestPageCacheSyncsByCountAndTime(t *testing.T) {
 }
 
 func TestManyPartitionsStayWithinOpenFileLimit(t *testing.T) {
-	n := testkit.Size(500, 2000, 10000)
+	n := testkit.Size(500, 10000)
 	fsys := env.NewMemFS()
 	d := openDir(t, fsys, DirOptions{MaxOpenFiles: 100})
 	logs := make([]*Log, n)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // crashImage is the file system after a power failure, and the changes acknowledged before it.
@@ -79,7 +80,7 @@ func TestAcknowledgedChangesSurvivePowerFailure(t *testing.T) {
 	})
 	runWorkload(t, fs, j)
 	step := 1
-	if testing.Short() {
+	if !testkit.Full() {
 		step = 17
 	}
 	recovered := 0
@@ -111,7 +112,7 @@ func TestAcknowledgedChangesSurvivePowerFailure(t *testing.T) {
 func TestAnyFailedOperationLosesNothingAcknowledged(t *testing.T) {
 	kinds := []env.OpKind{env.OpCreate, env.OpWrite, env.OpSync, env.OpSyncDir, env.OpSyncFS, env.OpRename, env.OpTruncate}
 	maxOps := 40
-	if testing.Short() {
+	if !testkit.Full() {
 		maxOps = 8
 	}
 	for _, kind := range kinds {

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestSessionMemoryIsBounded checks that a client that keeps adding partitions loses its session, and that one that keeps
 // creating sessions gets no more.
 func TestSessionMemoryIsBounded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("millions of partitions")
-	}
+	testkit.Soak(t, "millions of partitions")
 	id := int32(0)
 	c := NewCache(DefaultSlots, DefaultEvictAfter, func() int32 { id++; return id })
 	const step = 1 << 17

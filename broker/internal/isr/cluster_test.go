@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // cluster simulates one partition on three brokers, using the real metadata commands. Every asynchronous event is a
@@ -391,7 +392,7 @@ const stepsPerSeed = 2000
 // TestNothingCommittedIsLost simulates one cluster for each seed.
 func TestNothingCommittedIsLost(t *testing.T) {
 	seeds := uint64(400)
-	if testing.Short() {
+	if !testkit.Full() {
 		seeds = 40
 	}
 	committed, truncations := 0, 0
@@ -413,9 +414,7 @@ func TestNothingCommittedIsLost(t *testing.T) {
 
 // TestPlantedBugsAreFound checks that the simulation above detects known bugs.
 func TestPlantedBugsAreFound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs thousands of clusters")
-	}
+	testkit.Soak(t, "runs thousands of clusters")
 	for name, plant := range map[string]func(c *cluster){
 		"a proposal whose response is lost counts as rejected": func(c *cluster) { c.faults.forgetPending = true },
 		"a replica joins before it has caught up":              func(c *cluster) { c.faults.joinEarly = true },

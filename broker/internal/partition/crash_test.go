@@ -227,7 +227,7 @@ func plant(t testing.TB) partition.Faults {
 
 func TestAckedAndReadRecordsSurvivePowerLoss(t *testing.T) {
 	faults := plant(t)
-	seeds := testkit.Size[uint64](8, 60, 300)
+	seeds := testkit.Size[uint64](8, 300)
 	states := map[uint64]bool{}
 	for seed := range seeds {
 		broken, lossy := runCrashes(t, seed, faults)

@@ -286,7 +286,7 @@ func (c txnCrashImage) verify(t testing.TB) (broken []error) {
 // records of open or aborted transactions, before or after a power loss.
 func TestTransactionsSurvivePowerLoss(t *testing.T) {
 	faults := plant(t)
-	seeds, minStates := testkit.Size[uint64](10, 80, 400), testkit.Size(50, 400, 2000)
+	seeds, minStates := testkit.Size[uint64](10, 400), testkit.Size(50, 2000)
 	states := map[uint64]bool{}
 	for seed := range seeds {
 		broken, lossy := runTxnCrashes(t, seed, faults)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/sinks"
 )
@@ -52,9 +54,7 @@ func TestKilledWorkers(t *testing.T) {
 }
 
 func TestKilledWorkersWithStream(t *testing.T) {
-	if testing.Short() {
-		t.Skip("TestKilledWorkers covers the same script")
-	}
+	testkit.Soak(t, "TestKilledWorkers covers the same script")
 	t.Parallel()
 	s := startServer(t)
 	name, sent := sinks.Kill(t, sinks.Target{Config: func(string) map[string]string { return s.config() }})

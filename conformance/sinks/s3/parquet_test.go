@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -64,9 +65,7 @@ func parquetRows(n int) (values []plugin.Value) {
 }
 
 func TestPyarrowReadsParquet(t *testing.T) {
-	if testing.Short() {
-		t.Skip("-short does not install pyarrow")
-	}
+	testkit.Soak(t, "the gate does not install pyarrow")
 	s, dir := startServer(t), t.TempDir()
 	if exec.CommandContext(t.Context(), "python3", "-c", "import pyarrow").Run() != nil {
 		modules := t.TempDir()

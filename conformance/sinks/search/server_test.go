@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
+
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/sinks"
 )
@@ -28,8 +30,8 @@ func startServer(tb testing.TB) server {
 	if running != "" {
 		return server(running)
 	}
-	if home == "" || testing.Short() {
-		tb.Skip("needs OPENSEARCH_HOME, and does not run under -short")
+	if home == "" || !testkit.Full() {
+		tb.Skip("needs OPENSEARCH_HOME and TEST_FULL=1")
 	}
 	must := func(err error) {
 		tb.Helper()

@@ -284,7 +284,7 @@ func (sim *simulation) play() error {
 
 func TestEachRowArrivesOnceOrIsADeadLetter(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testkit.Size(100, 1000, 20_000)) {
+	for seed := range uint64(testkit.Size(100, 20_000)) {
 		sim := newSimulation(seed)
 		if err := sim.play(); err != nil {
 			t.Fatalf("seed %d: %v\n%s", seed, err, strings.Join(sim.trace[max(len(sim.trace)-30, 0):], "\n"))

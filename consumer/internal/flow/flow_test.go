@@ -309,7 +309,7 @@ func (sim *simulation) finished() bool {
 // TestFlow checks the invariants in random simulations: records with the same key run sequentially, only handled
 // records are committed, every record is eventually handled, and transactional outputs are committed exactly once.
 func TestFlow(t *testing.T) {
-	runs := testkit.Size(500, 1000, 5000)
+	runs := testkit.Size(500, 5000)
 	for seed := range uint64(runs) {
 		sim := newSimulation(t, seed)
 		sim.tracef("seed %d", seed)

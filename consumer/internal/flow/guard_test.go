@@ -242,7 +242,7 @@ func (m *outageModel) settled() bool {
 
 func TestGuardAgainstAModel(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testkit.Size(100, 200, 20000)) {
+	for seed := range uint64(testkit.Size(100, 20000)) {
 		m := newOutageModel(t, seed)
 		for range 600 {
 			m.step()

@@ -73,7 +73,7 @@ func randomMetadata(r *rand.Rand, next int64, n int) (m metadata) {
 
 func TestMetadataFitsAndErrsOnTheSafeSide(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testkit.Size(20, 40, 3000)) {
+	for seed := range uint64(testkit.Size(20, 3000)) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		next, n := r.Int64N(1<<r.IntN(45)), []int{1, 40, 500, 5000}[r.IntN(4)]
 		want := randomMetadata(r, next, n)

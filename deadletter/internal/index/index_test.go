@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func newEntry(offset, at int64, l dlqheaders.DeadLetter, value string) *Entry {
@@ -180,9 +181,7 @@ func TestFullIndexKeepsNewest(t *testing.T) {
 
 // Grouping and searching 100,000 entries takes less than a second.
 func TestLargeIndexIsFast(t *testing.T) {
-	if testing.Short() {
-		t.Skip("timing test")
-	}
+	testkit.Soak(t, "timing test")
 	x := New(100_000)
 	value := strings.Repeat("some text of a record, ", 45)
 	start := time.Now()

@@ -87,7 +87,7 @@ func (r *deferralRun) commit(s *timeline.Step, err error) {
 // However slow the owner and its rounds are, each record is sent once and the records of a key keep their order.
 func TestDeferredRecordsKeepTheOrderOfTheirKey(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testkit.Size(50, 150, 2000)) {
+	for seed := range uint64(testkit.Size(50, 2000)) {
 		r := &deferralRun{t: t, o: newOwnerWith(t), rand: rand.New(rand.NewPCG(seed, 0)), now: 1000, written: 1000}
 		r.fixed, r.sent = int64(seed%2), map[string][]int{}
 		r.o.barrier = newBarrier()

@@ -4,6 +4,8 @@ import (
 	"flag"
 	"fmt"
 	"testing"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 var (
@@ -19,7 +21,7 @@ var (
 func TestSimulation(t *testing.T) {
 	const parts = 2
 	limit := *runs
-	if testing.Short() {
+	if !testkit.Full() {
 		limit /= 5
 	}
 	for part := range uint64(parts) {

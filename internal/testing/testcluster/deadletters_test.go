@@ -91,9 +91,6 @@ func await(t *testing.T, what string, done func() bool) {
 // another instance resume. Every invalid record must yield one dead letter, and every other record is forwarded once.
 func TestDeadLettersSurviveACrash(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for a session timeout")
-	}
 	brokers := testcluster.Start(t)
 	produceOrders(t, brokers)
 	first, cut := newApp(t, brokers, orders/poisonEvery/2)

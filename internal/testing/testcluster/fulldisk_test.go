@@ -191,7 +191,7 @@ func TestADiskThatFillsAndEmpties(t *testing.T) {
 	app, end := c.count()
 	probe := c.client(kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	txn := c.client(kgo.TransactionalID("txn"))
-	for range testkit.Size(2, 2, 5) {
+	for range testkit.Size(2, 5) {
 		c.produceAsync(plain, 200)
 		c.transaction(txn, "aborted", kgo.TryAbort, func() {
 			c.fill()

@@ -157,7 +157,7 @@ func TestCountsSurviveDeploys(t *testing.T) {
 		"disk, unlogged, unlogged, orphaned, elsewhere",
 		"unlogged alone, unlogged alone recreated, unlogged alone",
 	}
-	for _, history := range histories[:testkit.Size(1, 3, len(histories))] {
+	for _, history := range histories[:testkit.Size(1, len(histories))] {
 		t.Run(history, func(t *testing.T) {
 			t.Parallel()
 			d, want := newDeploys(t), int64(0)

@@ -17,15 +17,20 @@ import (
 // in every package that does not define a given flag. It has no WEIR_ prefix because a broker would read it as a setting.
 func Full() bool { return os.Getenv("TEST_FULL") == "1" }
 
-// Size returns short under -short, else full if [Full], else normal.
-func Size[T any](short, normal, full T) T {
-	switch {
-	case testing.Short():
-		return short
-	case Full():
+// Size returns full if [Full], and normal otherwise.
+func Size[T any](normal, full T) T {
+	if Full() {
 		return full
 	}
 	return normal
+}
+
+// Soak skips a test unless [Full]. The reason says what makes it slow.
+func Soak(tb testing.TB, reason string) {
+	tb.Helper()
+	if !Full() {
+		tb.Skip(reason + "; TEST_FULL=1 runs it")
+	}
 }
 
 // Overlap raises test parallelism to 12, unless -parallel is given. The default of one test per core leaves a small
@@ -36,18 +41,18 @@ func Overlap() {
 }
 
 // FewerChecks makes rapid try 25 cases of each property instead of 100, for packages where a case opens a database.
-// It does nothing in full-size runs, under -short (where rapid tries 20), or if a number is given. Call it in TestMain.
+// It does nothing in full-size runs, or if a number is given. Call it in TestMain.
 func FewerChecks() {
 	flag.Parse()
-	if !Full() && !testing.Short() && os.Getenv("RAPID_CHECKS") == "" {
+	if !Full() && os.Getenv("RAPID_CHECKS") == "" {
 		setDefault("rapid.checks", "25")
 	}
 }
 
-// ShortFlags overrides flag defaults under -short. Call it in TestMain.
-func ShortFlags(defaults map[string]string) {
+// SmallFlags overrides flag defaults unless [Full]. Call it in TestMain.
+func SmallFlags(defaults map[string]string) {
 	flag.Parse()
-	if !testing.Short() {
+	if Full() {
 		return
 	}
 	for name, value := range defaults {

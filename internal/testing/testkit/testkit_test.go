@@ -12,10 +12,7 @@ import (
 func TestEnvVariableSelectsSize(t *testing.T) {
 	for value, want := range map[string]string{"": "normal", "0": "normal", "1": "full"} {
 		t.Setenv("TEST_FULL", value)
-		if testing.Short() {
-			want = "short"
-		}
-		if got := Size("short", "normal", "full"); got != want {
+		if got := Size("normal", "full"); got != want {
 			t.Errorf("TEST_FULL=%s: %s, want %s", value, got, want)
 		}
 	}

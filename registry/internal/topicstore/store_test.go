@@ -132,7 +132,7 @@ func (w *world) produce(records ...*kgo.Record) {
 func TestInstancesAgreeOnIDs(t *testing.T) {
 	w := newWorld(t)
 	stores := []*Store{w.start(), w.start(), w.start()}
-	ids := make([]int, testkit.Size(60, 60, 3000))
+	ids := make([]int, testkit.Size(60, 3000))
 	var clients sync.WaitGroup
 	for i := range ids {
 		clients.Go(func() {

@@ -83,7 +83,7 @@ func (a *countingApp) checkDeadLetters(what string) {
 // dead-lettered.
 func TestDeadLettersAreExactlyOnce(t *testing.T) {
 	t.Parallel()
-	each := testkit.Size(25, 15, 3)
+	each := testkit.Size(25, 3)
 	var steps []string
 	synctest.Test(t, func(t *testing.T) {
 		p := newFlaky(t, newTxnCluster())
@@ -110,7 +110,7 @@ func TestDeadLettersAreExactlyOnce(t *testing.T) {
 // Fails one step in sixty, over many runs.
 func TestDeadLettersAreExactlyOnceWithManyFailures(t *testing.T) {
 	t.Parallel()
-	seeds := testkit.Size(20, 20, 60)
+	seeds := testkit.Size(20, 60)
 	runs, _ := runSeeds(t, uint64(seeds), newFlaky, (*countingApp).checkDeadLetters)
 	if runs < seeds+seeds/4 { // about 2.3 starts a seed are usual
 		t.Errorf("%d starts: too few failures were injected", runs)

@@ -514,7 +514,7 @@ func (nolog) Log(string, []byte, []byte, int64) error { return nil }
 // Fails one step per run (every step, at full size), transiently or by a crash, before and after the step takes effect.
 func TestExactlyOnceSurvivesAnySingleFailure(t *testing.T) {
 	t.Parallel()
-	each := testkit.Size(9, 5, 1)
+	each := testkit.Size(9, 1)
 	var steps []string
 	synctest.Test(t, func(t *testing.T) {
 		p := newCountingApp(t, newTxnCluster())
@@ -550,7 +550,7 @@ func TestExactlyOnceSurvivesAnySingleFailure(t *testing.T) {
 // Fails one step in sixty, over many runs.
 func TestExactlyOnceWithManyFailures(t *testing.T) {
 	t.Parallel()
-	seeds := testkit.Size(180, 270, 900) // few runs restore records, and which ones do depends on backoff jitter
+	seeds := testkit.Size(180, 900) // few runs restore records, and which ones do depends on backoff jitter
 	runs, restored := runSeeds(t, uint64(seeds), newCountingApp, (*countingApp).check)
 	if runs < 3*seeds || restored < seeds/9 {
 		t.Errorf("%d starts and %d restored records: too few failures were injected", runs, restored)

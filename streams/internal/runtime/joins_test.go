@@ -146,7 +146,7 @@ func (tc *joinCase) play(t *testing.T, exactlyOnce bool, inject func(*runtime.Si
 // of a run without failures.
 func TestJoinsSurviveAnySingleFailure(t *testing.T) {
 	t.Parallel()
-	seeds, each := testkit.Size[uint64](2, 3, 15), testkit.Size(1, 1, 4)
+	seeds, each := testkit.Size[uint64](2, 15), testkit.Size(1, 4)
 	for name, tc := range joinCases() {
 		for _, exactlyOnce := range []bool{false, true} {
 			if tc.exact && !exactlyOnce {

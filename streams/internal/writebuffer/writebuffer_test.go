@@ -38,7 +38,7 @@ func (e engine) Open(dir string) (statestore.DB, error) {
 func TestBufferedDatabasePassesTheEngineSuite(t *testing.T) {
 	for _, limit := range []int{1 << 30, 1 << 17} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {
-			if testing.Short() && limit > 1<<20 {
+			if !testkit.Full() && limit > 1<<20 {
 				t.Skip("the underlying database has the same tests")
 			}
 			storetest.Run(t, storetest.Suite{
@@ -123,9 +123,7 @@ func TestCommitsAreWrittenTogether(t *testing.T) {
 
 // Otherwise a killed process would have to restore days of changes.
 func TestFewRowsThatChangeOftenAreWrittenToo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("five million changes by one goroutine")
-	}
+	testkit.Soak(t, "five million changes by one goroutine")
 	_, inner, dbs := pool(t, 1<<30, 2)
 	for at := range int64(500) {
 		for _, db := range dbs {

@@ -66,7 +66,7 @@ func writeRandomHistory(r *rand.Rand, s *fakeServer) (want []string) {
 }
 
 func TestRandomHistoriesWithRestarts(t *testing.T) {
-	for seed := range testkit.Size[uint64](40, 100, 5000) {
+	for seed := range testkit.Size[uint64](40, 5000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r, s := rand.New(rand.NewPCG(seed, 0)), newServer([]string{"ON", "OFF"}[seed%2])
 			at := s.oldest(t)
