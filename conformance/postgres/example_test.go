@@ -16,7 +16,7 @@ func TestOrdersExample(t *testing.T) {
 	}
 	t.Parallel()
 	db := open(t)
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-vet=off", "-v", "-run", "TestSumsEqualSQLAfterKill", "./examples/orders")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-vet=off", "-tags=examples", "-v", "-run", "TestSumsEqualSQLAfterKill", "./examples/orders")
 	cmd.Dir, cmd.Env = "../..", append(os.Environ(), "TEST_POSTGRES="+server.DSN(server.Admin, db.name))
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	if err := cmd.Run(); err != nil {
