@@ -24,3 +24,10 @@ func (b *LogBuffer) String() string {
 	defer b.mu.Unlock()
 	return b.text.String()
 }
+
+// Reset empties the log.
+func (b *LogBuffer) Reset() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.text.Reset()
+}

@@ -1,4 +1,4 @@
-package testcluster_test
+package streams_test
 
 import (
 	"context"

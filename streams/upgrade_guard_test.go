@@ -1,4 +1,4 @@
-package upgrade_test
+package streams_test
 
 import (
 	"context"
@@ -22,8 +22,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// version is a program that counts the records of "in" by key.
-type version struct {
+// appVersion is a program that counts the records of "in" by key.
+type appVersion struct {
 	filter    bool
 	rekey     bool
 	window    time.Duration
@@ -33,7 +33,7 @@ type version struct {
 	accept    []string
 }
 
-func (v version) build(t *testing.T) *streams.Topology {
+func (v appVersion) build(t *testing.T) *streams.Topology {
 	t.Helper()
 	b := streams.NewBuilder()
 	s := streams.From(b, "in", serde.String(), serde.String())
@@ -69,8 +69,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// fixture is a broker with the application "app".
-type fixture struct {
+// upgradeFixture is a broker with the application "app".
+type upgradeFixture struct {
 	t       *testing.T
 	cluster kafka.Cluster // the application's client configuration
 	cl      *kgo.Client
@@ -80,14 +80,14 @@ type fixture struct {
 	outputs int64
 }
 
-func newFixture(t *testing.T) *fixture {
+func newUpgradeFixture(t *testing.T) *upgradeFixture {
 	t.Helper()
-	return newFixtureOn(t, testcluster.Start(t))
+	return newUpgradeFixtureOn(t, testcluster.Start(t))
 }
 
-func newFixtureOn(t *testing.T, brokers []string, opts ...kgo.Opt) *fixture {
+func newUpgradeFixtureOn(t *testing.T, brokers []string, opts ...kgo.Opt) *upgradeFixture {
 	t.Helper()
-	s := &fixture{t: t, dir: t.TempDir(), at: time.Now().Truncate(time.Hour)}
+	s := &upgradeFixture{t: t, dir: t.TempDir(), at: time.Now().Truncate(time.Hour)}
 	s.cluster = kafka.Cluster{Brokers: brokers, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), Options: opts}
 	s.cl = s.client()
 	s.adm = kadm.NewClient(s.cl)
@@ -95,7 +95,7 @@ func newFixtureOn(t *testing.T, brokers []string, opts ...kgo.Opt) *fixture {
 	return s
 }
 
-func (s *fixture) client(opts ...kgo.Opt) *kgo.Client {
+func (s *upgradeFixture) client(opts ...kgo.Opt) *kgo.Client {
 	s.t.Helper()
 	cl, err := s.cluster.Client(context.WithoutCancel(s.t.Context()), opts...)
 	must(s.t, err)
@@ -103,18 +103,18 @@ func (s *fixture) client(opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-func (s *fixture) create(topics ...string) {
+func (s *upgradeFixture) create(topics ...string) {
 	s.t.Helper()
 	created, err := s.adm.CreateTopics(s.t.Context(), 1, 1, nil, topics...)
 	must(s.t, errors.Join(err, created.Error()))
 }
 
-func (s *fixture) put(topic string) {
+func (s *upgradeFixture) put(topic string) {
 	s.t.Helper()
 	must(s.t, s.cl.ProduceSync(s.t.Context(), &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("v"), Timestamp: s.at}).FirstErr())
 }
 
-func (s *fixture) topics() []string {
+func (s *upgradeFixture) topics() []string {
 	s.t.Helper()
 	found, err := kafka.DescribeTopics(s.t.Context(), s.cl, nil)
 	must(s.t, err)
@@ -129,7 +129,7 @@ func (s *fixture) topics() []string {
 }
 
 // start runs a version until it is ready, or returns its error.
-func (s *fixture) start(v version, dir string) (stop func(), err error) {
+func (s *upgradeFixture) start(v appVersion, dir string) (stop func(), err error) {
 	s.t.Helper()
 	app, err := streams.NewApp(v.build(s.t), streams.Config{
 		ApplicationID: "app", Brokers: s.cluster.Brokers, ClientOptions: s.cluster.Options, Logger: s.cluster.Logger, StateDir: dir,
@@ -156,7 +156,7 @@ func (s *fixture) start(v version, dir string) (stop func(), err error) {
 }
 
 // count sends a record to the running application, and checks the result.
-func (s *fixture) count(want string) {
+func (s *upgradeFixture) count(want string) {
 	s.t.Helper()
 	s.put("in")
 	ctx, cancel := context.WithTimeout(s.t.Context(), time.Minute)
@@ -172,7 +172,7 @@ func (s *fixture) count(want string) {
 }
 
 // deploy runs a version for one record.
-func (s *fixture) deploy(v version, want string) {
+func (s *upgradeFixture) deploy(v appVersion, want string) {
 	s.t.Helper()
 	stop, err := s.start(v, s.dir)
 	must(s.t, err)
@@ -181,7 +181,7 @@ func (s *fixture) deploy(v version, want string) {
 }
 
 // refused starts a version, expects it to be refused, and returns the ids of the changes.
-func (s *fixture) refused(v version) []string {
+func (s *upgradeFixture) refused(v appVersion) []string {
 	s.t.Helper()
 	before := s.topics()
 	_, err := s.start(v, s.t.TempDir())
@@ -204,7 +204,7 @@ func refusedIDs(t *testing.T, err error) (ids []string) {
 }
 
 // guard returns the guard of an instance that has no workers.
-func (s *fixture) guard(v version) *upgrade.Guard {
+func (s *upgradeFixture) guard(v appVersion) *upgrade.Guard {
 	s.t.Helper()
 	g, err := upgrade.NewGuard(s.t.Context(), v.build(s.t).Graph(), upgrade.Options{
 		ApplicationID: "app", Cluster: s.cluster, Process: "guard", Accept: v.accept, Replication: -1, SessionTimeout: -time.Hour,
@@ -215,7 +215,7 @@ func (s *fixture) guard(v version) *upgrade.Guard {
 	return g
 }
 
-func (s *fixture) save(v version) *upgrade.Guard {
+func (s *upgradeFixture) save(v appVersion) *upgrade.Guard {
 	s.t.Helper()
 	g := s.guard(v)
 	must(s.t, g.Check(s.t.Context()))
@@ -227,27 +227,27 @@ const firstStore = "KSTREAM-AGGREGATE-STATE-STORE-0000000001"
 
 func TestARenamedStoreIsRefusedThenKeptOrAccepted(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	stop, err := s.start(version{}, s.dir)
+	s := newUpgradeFixture(t)
+	stop, err := s.start(appVersion{}, s.dir)
 	must(t, err)
 	s.count("1")
-	s.refused(version{filter: true})
+	s.refused(appVersion{filter: true})
 	s.count("2")
 	stop()
-	s.deploy(version{filter: true, store: firstStore}, "3")
-	accept := s.refused(version{filter: true})
-	s.deploy(version{filter: true, accept: accept}, "1")
-	s.save(version{filter: true})
-	s.refused(version{accept: accept}) // the rollback would abandon the new counts
+	s.deploy(appVersion{filter: true, store: firstStore}, "3")
+	accept := s.refused(appVersion{filter: true})
+	s.deploy(appVersion{filter: true, accept: accept}, "1")
+	s.save(appVersion{filter: true})
+	s.refused(appVersion{accept: accept}) // the rollback would abandon the new counts
 }
 
 func TestAnAcceptedWindowSizeStartsEmpty(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	stop, err := s.start(version{store: "s", window: time.Minute}, s.dir)
+	s := newUpgradeFixture(t)
+	stop, err := s.start(appVersion{store: "s", window: time.Minute}, s.dir)
 	must(t, err)
 	s.count("1")
-	next := version{store: "s", window: time.Hour}
+	next := appVersion{store: "s", window: time.Hour}
 	next.accept = s.refused(next)
 	err = s.guard(next).Check(t.Context())
 	if !errors.Is(err, streams.ErrIncompatibleTopology) || !strings.Contains(err.Error(), "stop all") {
@@ -261,25 +261,25 @@ func TestAnAcceptedWindowSizeStartsEmpty(t *testing.T) {
 
 func TestARemovedStoreIsRemembered(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	s.save(version{stateless: true})
+	s := newUpgradeFixture(t)
+	s.save(appVersion{stateless: true})
 	if got := s.topics(); len(got) != 2 {
 		t.Fatalf("a stateless app created topics: %v", got)
 	}
-	s.save(version{store: "s", window: time.Minute})
+	s.save(appVersion{store: "s", window: time.Minute})
 	s.create("app-s-changelog")
 	s.put("app-s-changelog")
-	s.save(version{stateless: true})
-	s.save(version{store: "other"})
-	s.refused(version{store: "s", window: time.Hour})
-	s.save(version{store: "s", window: time.Minute, grace: time.Hour})
+	s.save(appVersion{stateless: true})
+	s.save(appVersion{store: "other"})
+	s.refused(appVersion{store: "s", window: time.Hour})
+	s.save(appVersion{store: "s", window: time.Minute, grace: time.Hour})
 }
 
 func TestOnlyCommittedUnreadRecordsAreData(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := newUpgradeFixture(t)
 	const store = "app-KSTREAM-AGGREGATE-STATE-STORE-0000000002"
-	s.save(version{rekey: true})
+	s.save(appVersion{rekey: true})
 	s.create(store+"-changelog", store+"-repartition")
 	cl := s.client(kgo.TransactionalID("old"))
 	write := func(topic string, end kgo.TransactionEndTry) {
@@ -289,7 +289,7 @@ func TestOnlyCommittedUnreadRecordsAreData(t *testing.T) {
 	}
 	write(store+"-changelog", kgo.TryAbort)
 	write(store+"-repartition", kgo.TryCommit)
-	next := version{rekey: true, filter: true}
+	next := appVersion{rekey: true, filter: true}
 	if got := s.refused(next); len(got) != 1 || !strings.Contains(got[0], "-repartition@") {
 		t.Fatalf("refused for %v", got)
 	}
@@ -301,10 +301,10 @@ func TestOnlyCommittedUnreadRecordsAreData(t *testing.T) {
 
 func TestLateRecordsOfOldInstanceAreDetected(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	s.save(version{})
+	s := newUpgradeFixture(t)
+	s.save(appVersion{})
 	s.create("app-" + firstStore + "-changelog")
-	next := version{filter: true}
+	next := appVersion{filter: true}
 	joining := s.guard(next)
 	must(t, joining.Check(t.Context()))
 	running := s.save(next)
@@ -313,13 +313,13 @@ func TestLateRecordsOfOldInstanceAreDetected(t *testing.T) {
 	refusedIDs(t, running.BeforeOpen(t.Context()))
 	next.accept = s.refused(next)
 	s.save(next)
-	s.save(version{filter: true})
+	s.save(appVersion{filter: true})
 }
 
 func TestLateRecordsAreNotDeletedUnderAnOldInstance(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	old, next := version{store: "s"}, version{store: "s", window: time.Hour}
+	s := newUpgradeFixture(t)
+	old, next := appVersion{store: "s"}, appVersion{store: "s", window: time.Hour}
 	s.save(old)
 	s.create("app-s-changelog")
 	var refusal *streams.UpgradeError
@@ -338,10 +338,10 @@ func TestLateRecordsAreNotDeletedUnderAnOldInstance(t *testing.T) {
 
 func TestInstancesStartConcurrently(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := newUpgradeFixture(t)
 	var all sync.WaitGroup
 	for range 3 {
-		g := s.guard(version{})
+		g := s.guard(appVersion{})
 		all.Go(func() {
 			if err := errors.Join(g.Check(t.Context()), g.BeforeOpen(t.Context())); err != nil {
 				t.Error(err)
@@ -351,31 +351,31 @@ func TestInstancesStartConcurrently(t *testing.T) {
 	all.Wait()
 	s.create("app-" + firstStore + "-changelog")
 	s.put("app-" + firstStore + "-changelog")
-	s.refused(version{filter: true})
+	s.refused(appVersion{filter: true})
 }
 
 func TestUnreadableSnapshotErrorGivesRemedy(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := newUpgradeFixture(t)
 	topic := "app" + topology.TopicSuffix
 	s.create(topic)
 	must(t, s.cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("topology"), Value: []byte(`{"format":2}`)}).FirstErr())
-	err := s.guard(version{}).Check(t.Context())
+	err := s.guard(appVersion{}).Check(t.Context())
 	if !errors.Is(err, topology.ErrFormat) || !strings.Contains(err.Error(), "delete the topic") {
 		t.Fatal(err)
 	}
 	_, err = s.adm.DeleteTopic(t.Context(), topic)
 	must(t, err)
-	s.save(version{})
+	s.save(appVersion{})
 }
 
 func TestRunReturnsThePublicError(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	s.save(version{store: "s"})
+	s := newUpgradeFixture(t)
+	s.save(appVersion{store: "s"})
 	s.create("app-s-changelog")
 	s.put("app-s-changelog")
-	app, err := streams.NewApp(version{store: "s", window: time.Hour}.build(t),
+	app, err := streams.NewApp(appVersion{store: "s", window: time.Hour}.build(t),
 		streams.Config{ApplicationID: "app", Brokers: s.cluster.Brokers, StateDir: t.TempDir()})
 	must(t, err)
 	err = app.Run(t.Context())

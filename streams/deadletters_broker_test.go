@@ -1,4 +1,4 @@
-package testcluster_test
+package streams_test
 
 import (
 	"context"
@@ -74,8 +74,8 @@ func newApp(t *testing.T, brokers []string, crashAfter int64) (*streams.App, *li
 	return app, l
 }
 
-// await waits until done returns true.
-func await(t *testing.T, what string, done func() bool) {
+// awaitCondition waits until done returns true.
+func awaitCondition(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	timeout := time.After(2 * time.Minute)
 	for tick := time.NewTicker(20 * time.Millisecond); !done(); {
@@ -97,7 +97,7 @@ func TestDeadLettersSurviveACrash(t *testing.T) {
 	ctx, kill := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- first.Run(ctx) }()
-	await(t, "the crash", cut.cut.Load)
+	awaitCondition(t, "the crash", cut.cut.Load)
 	kill()
 	<-ended // ignore the error: this instance cannot reach the broker
 
@@ -105,7 +105,7 @@ func TestDeadLettersSurviveACrash(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	go func() { ended <- second.Run(ctx) }()
-	await(t, "the rest", func() bool { drained, err := second.Drained(ctx); return err == nil && drained })
+	awaitCondition(t, "the rest", func() bool { drained, err := second.Drained(ctx); return err == nil && drained })
 	stop()
 	if err := <-ended; err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-package testcluster_test
+package streams_test
 
 import (
 	"context"
@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/broker"
+	weirbroker "github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
@@ -49,7 +49,7 @@ func newFullDiskBroker(t *testing.T) *fullDiskBroker {
 	}
 	e := env.Real()
 	e.FS = c.fs
-	node, err := broker.New(broker.Config{
+	node, err := weirbroker.New(weirbroker.Config{
 		Dir: filepath.Join(c.dir, "data"), Listen: "127.0.0.1:0", Env: e, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		Properties: map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2"},
 	})
@@ -118,7 +118,7 @@ func (fb *fullDiskBroker) empty() {
 	}
 }
 
-// await produces with a client that does not retry, until the given number of probes were rejected for a full disk (if
+// awaitCondition produces with a client that does not retry, until the given number of probes were rejected for a full disk (if
 // refused is true) or accepted (if it is false).
 func (fb *fullDiskBroker) await(probe *kgo.Client, refused bool, times int) {
 	fb.t.Helper()

@@ -1,4 +1,4 @@
-package upgrade_test
+package streams_test
 
 import (
 	"bytes"
@@ -57,10 +57,10 @@ func deny(topic string) kgo.Opt {
 
 func TestAppIsProtectedWithoutACLForTopologyTopic(t *testing.T) {
 	t.Parallel()
-	s := newFixtureOn(t, testcluster.Start(t), deny("app"+topology.TopicSuffix))
-	s.deploy(version{store: "s", window: time.Minute}, "1")
-	s.deploy(version{store: "other"}, "1")
-	s.refused(version{store: "s", window: time.Hour})
+	s := newUpgradeFixtureOn(t, testcluster.Start(t), deny("app"+topology.TopicSuffix))
+	s.deploy(appVersion{store: "s", window: time.Minute}, "1")
+	s.deploy(appVersion{store: "other"}, "1")
+	s.refused(appVersion{store: "s", window: time.Hour})
 	offsets, err := s.adm.FetchOffsets(t.Context(), "app")
 	must(t, err)
 	if m := task.DecodeOffsetMetadata(offsets["in"][0].Metadata); m.Time != s.at.UnixMilli() {
@@ -71,29 +71,29 @@ func TestAppIsProtectedWithoutACLForTopologyTopic(t *testing.T) {
 	}
 
 	s.cluster.Options = nil // once authorized, the app saves the topology to its topic, where it outlives the offsets
-	s.save(version{store: "other"})
+	s.save(appVersion{store: "other"})
 	_, err = s.adm.DeleteGroup(t.Context(), "app")
 	must(t, err)
-	s.refused(version{store: "s", window: time.Hour})
+	s.refused(appVersion{store: "s", window: time.Hour})
 }
 
 func TestUnauthorizedOldTopicCountsAsData(t *testing.T) {
 	t.Parallel()
-	s := newFixtureOn(t, testcluster.Start(t), deny("app-"+firstStore+"-changelog"))
-	s.save(version{})
-	s.save(version{filter: true, accept: s.refused(version{filter: true})})
+	s := newUpgradeFixtureOn(t, testcluster.Start(t), deny("app-"+firstStore+"-changelog"))
+	s.save(appVersion{})
+	s.save(appVersion{filter: true, accept: s.refused(appVersion{filter: true})})
 }
 
 func TestSmallOffsetMetadataLimitDoesNotStopApp(t *testing.T) {
 	t.Parallel()
-	s := newFixtureOn(t, testcluster.StartWith(t, map[string]string{"offset.metadata.max.bytes": "64"}), deny("app"+topology.TopicSuffix))
-	s.deploy(version{}, "1")
+	s := newUpgradeFixtureOn(t, testcluster.StartWith(t, map[string]string{"offset.metadata.max.bytes": "64"}), deny("app"+topology.TopicSuffix))
+	s.deploy(appVersion{}, "1")
 }
 
 // A release without saved topologies would read the topic after a rollback.
 func TestTopologyTopicIsNotCreatedIfPatternMatchesIt(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
+	s := newUpgradeFixture(t)
 	b := streams.NewBuilder()
 	streams.GroupByKey(streams.FromPattern(b, regexp.MustCompile("app.*"), serde.String(), serde.String())).Count()
 	built, err := b.Build()
@@ -114,12 +114,12 @@ func TestTopologyTopicIsNotCreatedIfPatternMatchesIt(t *testing.T) {
 
 func TestASnapshotSurvivesAResetOfOffsets(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	s.deploy(version{}, "1")
+	s := newUpgradeFixture(t)
+	s.deploy(appVersion{}, "1")
 	start := kadm.Offsets{}
 	start.AddOffset("in", 0, 0, -1)
 	must(t, s.adm.CommitAllOffsets(t.Context(), "app", start))
-	if got := s.refused(version{filter: true}); !strings.HasPrefix(got[0], firstStore) {
+	if got := s.refused(appVersion{filter: true}); !strings.HasPrefix(got[0], firstStore) {
 		t.Error(got)
 	}
 }

@@ -1,4 +1,4 @@
-package upgrade_test
+package streams_test
 
 import (
 	"log/slog"
@@ -13,15 +13,15 @@ import (
 
 func TestInstanceResavesTopologyAfterCanary(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	running := s.save(version{})
+	s := newUpgradeFixture(t)
+	running := s.save(appVersion{})
 	s.create("app-" + firstStore + "-changelog")
 	s.put("app-" + firstStore + "-changelog")
-	s.save(version{stateless: true})
+	s.save(appVersion{stateless: true})
 	for range 2 {
 		must(t, running.BeforeOpen(t.Context()))
 	}
-	s.refused(version{filter: true})
+	s.refused(appVersion{filter: true})
 	ends, err := s.adm.ListEndOffsets(t.Context(), "app"+topology.TopicSuffix)
 	must(t, err)
 	if got := ends["app"+topology.TopicSuffix][0].Offset; got != 3 {
@@ -31,17 +31,17 @@ func TestInstanceResavesTopologyAfterCanary(t *testing.T) {
 
 func TestResaveOverRenameDoesNotStopInstance(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	running := s.save(version{})
-	s.save(version{filter: true})
+	s := newUpgradeFixture(t)
+	running := s.save(appVersion{})
+	s.save(appVersion{filter: true})
 	const renamed = "app-KSTREAM-AGGREGATE-STATE-STORE-0000000002-changelog"
 	s.create(renamed)
 	s.put(renamed)
 	for range 2 {
 		must(t, running.BeforeOpen(t.Context()))
 	}
-	s.refused(version{}) // a restart would abandon the canary's rows
-	must(t, s.guard(version{filter: true}).Check(t.Context()))
+	s.refused(appVersion{}) // a restart would abandon the canary's rows
+	must(t, s.guard(appVersion{filter: true}).Check(t.Context()))
 
 	newer := &kgo.Record{Topic: "app" + topology.TopicSuffix, Key: []byte("topology"), Value: []byte(`{"format":2}`)}
 	must(t, s.cl.ProduceSync(t.Context(), newer).FirstErr())
@@ -50,10 +50,10 @@ func TestResaveOverRenameDoesNotStopInstance(t *testing.T) {
 
 func TestStoreReaddedUnderNewNameIsReported(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	s.deploy(version{}, "1")
-	s.save(version{stateless: true})
-	warnings := func(v version) string {
+	s := newUpgradeFixture(t)
+	s.deploy(appVersion{}, "1")
+	s.save(appVersion{stateless: true})
+	warnings := func(v appVersion) string {
 		var text strings.Builder
 		logger := s.cluster.Logger
 		s.cluster.Logger = slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -63,21 +63,21 @@ func TestStoreReaddedUnderNewNameIsReported(t *testing.T) {
 		g.Close()
 		return text.String()
 	}
-	if got := warnings(version{filter: true}); !strings.Contains(got, `streams.Store(\"`+firstStore+`\") to Count`) {
+	if got := warnings(appVersion{filter: true}); !strings.Contains(got, `streams.Store(\"`+firstStore+`\") to Count`) {
 		t.Errorf("logged %q", got)
 	}
-	if got := warnings(version{filter: true, window: time.Minute}); strings.Contains(got, firstStore) {
+	if got := warnings(appVersion{filter: true, window: time.Minute}); strings.Contains(got, firstStore) {
 		t.Errorf("another kind of store: logged %q", got)
 	}
-	s.save(version{filter: true})
-	s.deploy(version{filter: true, store: firstStore}, "2")
+	s.save(appVersion{filter: true})
+	s.deploy(appVersion{filter: true, store: firstStore}, "2")
 }
 
 // The old instance was out of the group while the new version started.
 func TestRejoiningInstanceDoesNotRestoreIncompatibleRecords(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	old, next := version{store: "s"}, version{store: "s", window: time.Hour}
+	s := newUpgradeFixture(t)
+	old, next := appVersion{store: "s"}, appVersion{store: "s", window: time.Hour}
 	running := s.save(old)
 	s.save(next)
 	s.create("app-s-changelog")

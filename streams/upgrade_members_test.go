@@ -1,4 +1,4 @@
-package upgrade_test
+package streams_test
 
 import (
 	"errors"
@@ -23,16 +23,16 @@ func wantStopAll(t *testing.T, err error) {
 
 func TestEmptyStoreCannotChangeWhileOldInstanceRuns(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	next := version{store: "s", window: time.Hour}
+	s := newUpgradeFixture(t)
+	next := appVersion{store: "s", window: time.Hour}
 	joining := s.guard(next)
 	must(t, joining.Check(t.Context()))
-	stop, err := s.start(version{store: "s", window: time.Minute}, s.dir)
+	stop, err := s.start(appVersion{store: "s", window: time.Minute}, s.dir)
 	must(t, err)
 	wantStopAll(t, joining.BeforeOpen(t.Context()))
 	wantStopAll(t, s.guard(next).Check(t.Context()))
-	wantStopAll(t, s.guard(version{store: "s"}).Check(t.Context()))
-	must(t, s.guard(version{store: "other", window: time.Hour}).Check(t.Context()))
+	wantStopAll(t, s.guard(appVersion{store: "s"}).Check(t.Context()))
+	must(t, s.guard(appVersion{store: "other", window: time.Hour}).Check(t.Context()))
 	stop()
 	s.deploy(next, "1")
 	s.deploy(next, "2") // its own records
@@ -40,11 +40,11 @@ func TestEmptyStoreCannotChangeWhileOldInstanceRuns(t *testing.T) {
 
 func TestOnlyOtherVersionsUsingTheStoreBlockStartup(t *testing.T) {
 	t.Parallel()
-	old, next := version{store: "s", window: time.Minute}, version{store: "s", window: time.Hour}
-	for name, member := range map[string]version{"same version": next, "without the store": {store: "other"}} {
+	old, next := appVersion{store: "s", window: time.Minute}, appVersion{store: "s", window: time.Hour}
+	for name, member := range map[string]appVersion{"same version": next, "without the store": {store: "other"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newFixture(t)
+			s := newUpgradeFixture(t)
 			_, err := s.start(member, s.dir)
 			must(t, err)
 			app := saved.App{ID: "app", Cluster: s.cluster, Client: s.cl}
@@ -58,8 +58,8 @@ func TestOnlyOtherVersionsUsingTheStoreBlockStartup(t *testing.T) {
 
 func TestResetDuringStartupKeepsTasksClosed(t *testing.T) {
 	t.Parallel()
-	s := newFixture(t)
-	g := s.guard(version{})
+	s := newUpgradeFixture(t)
+	g := s.guard(appVersion{})
 	must(t, g.Check(t.Context()))
 	mark := func(metadata string) {
 		offsets := kadm.Offsets{}
@@ -77,7 +77,7 @@ func TestResetDuringStartupKeepsTasksClosed(t *testing.T) {
 	must(t, g.BeforeOpen(t.Context()))
 }
 
-func snapshotOf(t *testing.T, v version) topology.Snapshot {
+func snapshotOf(t *testing.T, v appVersion) topology.Snapshot {
 	t.Helper()
 	return upgrade.Snapshot(v.build(t).Graph())
 }
