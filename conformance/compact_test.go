@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // churn creates a compacted topic and writes n records to a few keys, including tombstones, in batches of every codec.
@@ -63,7 +65,7 @@ func awaitCleaned(t *testing.T, dir, topic string) {
 // verifyLogDir runs weir log verify on a directory.
 func verifyLogDir(t *testing.T, dir string) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), weirBin, "log", "verify", dir).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), rig.Binary(), "log", "verify", dir).CombinedOutput()
 	if err != nil {
 		t.Errorf("weir log verify: %v\n%s", err, out)
 	}

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -30,7 +29,7 @@ func connectWorkers(t *testing.T, broker string) []*connectWorker {
 	}
 	return []*connectWorker{
 		startConnect(t, broker, "kafka", java),
-		startConnect(t, broker, "weir", []string{weirBin, "connect", "worker"}),
+		startConnect(t, broker, "weir", []string{rig.Binary(), "connect", "worker"}),
 	}
 }
 
@@ -82,11 +81,7 @@ func startConnect(t *testing.T, broker, name string, command []string) *connectW
 // await waits until a condition holds.
 func (w *connectWorker) await(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !cond(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s: no %s after two minutes", w.name, what)
-		}
-	}
+	rig.Wait(t, w.name+"'s "+what, cond)
 }
 
 func (w *connectWorker) send(method, path string, body any) (status int, text string, err error) {

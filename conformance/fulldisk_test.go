@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestADiskThatFillsAndEmpties runs the test of the same name in internal/testing/testcluster on a small real file system
+// TestADiskThatFillsAndEmpties runs the test of the same name in package streams on a small real file system
 // instead of an in-memory disk.
 func TestADiskThatFillsAndEmpties(t *testing.T) {
 	disk := t.TempDir()
@@ -19,7 +19,7 @@ func TestADiskThatFillsAndEmpties(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	cmd := exec.Command("go", "test", "-count=1", "-v", "-run", "^TestADiskThatFillsAndEmpties$", "./internal/testing/testcluster")
+	cmd := exec.Command("go", "test", "-count=1", "-v", "-run", "^TestADiskThatFillsAndEmpties$", "./streams")
 	cmd.Dir, cmd.Env = "..", append(os.Environ(), "WEIR_TEST_DISK="+disk)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

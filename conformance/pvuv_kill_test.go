@@ -61,17 +61,6 @@ func accessLog(t *testing.T, name string) string {
 	return path
 }
 
-func buildPVUV(t *testing.T) string {
-	t.Helper()
-	bin := filepath.Join(t.TempDir(), "pv-uv")
-	build := exec.Command("go", "build", "-o", bin, "./examples/pv-uv")
-	build.Dir = ".."
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build pv-uv: %v\n%s", err, out)
-	}
-	return bin
-}
-
 func newPVUV(t *testing.T, bin, addr, name string) *pvuv {
 	t.Helper()
 	return &pvuv{t: t, bin: bin, addr: addr, args: []string{
@@ -196,7 +185,7 @@ func TestPageViewsOverKills(t *testing.T) {
 	// The broker serves the batches of a transaction that a kill has aborted, although the client drops them. A lower input
 	// rate keeps that transaction a small part of the run, even when a busy machine delays the commits.
 	slowdown := testkit.Size(1, 2)
-	bin := buildPVUV(t)
+	bin := rig.Program(t, "./examples/pv-uv")
 	admin := rig.FreeAddr(t)
 	b := newBroker(t, "--set", "weir.admin.listener="+admin)
 	baseline := newPVUV(t, bin, b.addr, "undisturbed")
@@ -257,7 +246,7 @@ func TestPageViewsOverKills(t *testing.T) {
 // must equal those of a run without kills.
 func TestPageViewsOverBrokerFailures(t *testing.T) {
 	t.Parallel()
-	bin := buildPVUV(t)
+	bin := rig.Program(t, "./examples/pv-uv")
 	brokers := rig.StartWeirCluster(t, 3, nil)
 	addrs := strings.Join(brokers.Addrs(), ",")
 	baseline := newPVUV(t, bin, addrs, "undisturbed")

@@ -29,7 +29,7 @@ func TestWeirStartsWithKafkaProperties(t *testing.T) {
 	}
 	var took []time.Duration
 	for start := range 6 {
-		cmd := exec.Command(weirBin, "server", "--config", file, "--set", "weir.admin.listener=", "--log-level", "error")
+		cmd := exec.Command(rig.Binary(), "server", "--config", file, "--set", "weir.admin.listener=", "--log-level", "error")
 		started := time.Now()
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)

@@ -9,10 +9,11 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // pageViews runs the pv-uv example with exactly-once on a live access log, and counts the same lines itself.
@@ -34,10 +35,7 @@ type (
 // startPageViews returns once the application has committed a result, so all of its topics exist.
 func (o *operator) startPageViews() *pageViews {
 	o.t.Helper()
-	binary := filepath.Join(o.t.TempDir(), "pv-uv")
-	if out, err := exec.Command("go", "-C", "../..", "build", "-ldflags=-s", "-o", binary, "./examples/pv-uv").CombinedOutput(); err != nil {
-		o.t.Fatalf("build pv-uv: %v\n%s", err, out)
-	}
+	binary := rig.Program(o.t, "./examples/pv-uv")
 	cmd := exec.CommandContext(o.t.Context(), binary,
 		"-input", "-", "-json", "-http", "off", "-data", o.t.TempDir(), "-brokers", strings.Join(o.c.Addrs(), ","))
 	cmd.Stderr = o.t.Output()

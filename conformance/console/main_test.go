@@ -120,8 +120,7 @@ func startDemo(t *testing.T, config map[string]any) {
 	t.Helper()
 	text, err := json.Marshal(config)
 	check(t, err)
-	program, log := filepath.Join(t.TempDir(), "demo"), &testkit.LogBuffer{}
-	check(t, rig.Build(program, "./cmd/weir/internal/demo/standalone"))
+	program, log := rig.Program(t, "./cmd/weir/internal/demo/standalone"), &testkit.LogBuffer{}
 	cmd := exec.CommandContext(t.Context(), program, string(text))
 	cmd.Stderr, cmd.Cancel = log, func() error { return cmd.Process.Signal(os.Interrupt) }
 	check(t, cmd.Start())

@@ -60,7 +60,7 @@ func pooler(t *testing.T, db *database) string {
 		cmd.Wait()
 	})
 	pooled := connect(t, &database{t: t}, "pgx", "postgres://postgres@"+address+"/"+db.name)
-	wait(t, "PgBouncer", func() bool { return pooled.Ping() == nil })
+	rig.Wait(t, "PgBouncer", func() bool { return pooled.Ping() == nil })
 	for range 3 {
 		tx, err := pooled.Begin()
 		if err != nil {

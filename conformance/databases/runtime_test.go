@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
@@ -50,7 +49,7 @@ func recreatedTopic(t *testing.T, c *rig.Cluster, db *database, url string) {
 		defer cl.Close()
 		adm := kadm.NewClient(cl)
 		_, _ = adm.DeleteTopic(t.Context(), topic) // the topic does not exist the first time
-		wait(t, "new topic", func() bool { _, err := adm.CreateTopic(t.Context(), 1, 1, nil, topic); return err == nil })
+		rig.Wait(t, "new topic", func() bool { _, err := adm.CreateTopic(t.Context(), 1, 1, nil, topic); return err == nil })
 		for _, v := range values {
 			if err := cl.ProduceSync(t.Context(), kgo.StringRecord(v)).FirstErr(); err != nil {
 				t.Fatal(err)

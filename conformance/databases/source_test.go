@@ -10,6 +10,8 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/sql"
 	"github.com/weirstream/weir/connect/plugin/plugintest"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 func TestSourceContract(t *testing.T) {
@@ -46,7 +48,7 @@ func TestBulk(t *testing.T) {
 		one := "Struct{a=1,b=x}"
 		equal(t, read(t, s, 4), one, one, one, one)
 		db.run("ALTER TABLE plain ADD COLUMN c int")
-		wait(t, "row with the new column", func() bool { return strings.HasPrefix(read(t, s, 2)[1], one[:len(one)-1]) })
+		rig.Wait(t, "row with the new column", func() bool { return strings.HasPrefix(read(t, s, 2)[1], one[:len(one)-1]) })
 	})
 }
 

@@ -119,13 +119,3 @@ func (w *worker) deadLetters(topic string, n int) []string {
 	}
 	return all
 }
-
-// wait polls until a condition holds. It uses real time, because it waits for other processes.
-func wait(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !cond(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("no %s after two minutes", what)
-		}
-	}
-}

@@ -27,7 +27,7 @@ import (
 func TestAlerts(t *testing.T) {
 	prometheus, promtool := lookPath(t, "prometheus"), lookPath(t, "promtool")
 	dir := t.TempDir()
-	rules, err := exec.Command(weir, "alerts").Output()
+	rules, err := exec.Command(rig.Binary(), "alerts").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func expiringCertificate(t *testing.T, dir string) string {
 	}
 	file, admin := filepath.Join(dir, "broker.pem"), rig.FreeAddr(t)
 	write(t, file, string(store))
-	start(t, "weir is ready", weir, "server", "--data", t.TempDir(), "--admin", admin,
+	start(t, "weir is ready", rig.Binary(), "server", "--data", t.TempDir(), "--admin", admin,
 		"--set", "listeners=SSL://"+rig.FreeAddr(t), "--set", "ssl.keystore.location="+file)
 	return admin
 }
@@ -126,7 +126,7 @@ func (fx *fixture) causeAlerts(dir, worker string) string {
 
 func (fx *fixture) rejectWithoutDeadLetterTopic() {
 	fx.t.Helper()
-	out, err := exec.Command(weir, "group", "alter", "workers", "-b", fx.addr,
+	out, err := exec.Command(rig.Binary(), "group", "alter", "workers", "-b", fx.addr,
 		"-c", "share.auto.offset.reset=earliest", "-c", "errors.deadletterqueue.topic.name=dlq.missing").CombinedOutput()
 	if err != nil {
 		fx.t.Fatalf("%v: %s", err, out)
@@ -178,7 +178,7 @@ func fullDisk(t *testing.T) string {
 // checkPanels runs the queries of each dashboard panel and expects data.
 func checkPanels(t *testing.T, promAddr string) {
 	t.Helper()
-	text, err := exec.Command(weir, "alerts", "--dashboard").Output()
+	text, err := exec.Command(rig.Binary(), "alerts", "--dashboard").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -22,28 +21,7 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// weir is the binary under test; TestMain sets it once.
-var weir string
-
-func TestMain(m *testing.M) {
-	weir = os.Getenv("CONFORMANCE_BIN")
-	if weir != "" {
-		os.Exit(m.Run())
-	}
-	dir, err := os.MkdirTemp("", "weir-bin")
-	if err != nil {
-		panic(err)
-	}
-	weir = filepath.Join(dir, "weir")
-	build := exec.Command("go", "build", "-o", weir, "./cmd/weir")
-	build.Dir = "../.."
-	if out, err := build.CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("build weir: %v\n%s", err, out))
-	}
-	code := m.Run()
-	os.RemoveAll(dir)
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { os.Exit(rig.Main(m)) }
 
 // lookPath returns the path of a program, or skips the test if it is not installed.
 func lookPath(t *testing.T, name string) string {

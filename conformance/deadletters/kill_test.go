@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // deadLetterCount returns the number of dead letters to test with.
@@ -74,7 +76,7 @@ func TestReplayIsKilled(t *testing.T) {
 	args := []string{"dlq", "replay", "dlq.billing", "--text", "no response", "-b", fx.addr}
 	began, kills := time.Now(), 0
 	for kills < 5 {
-		cmd := exec.Command(weir, args...)
+		cmd := exec.Command(rig.Binary(), args...)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -97,7 +99,7 @@ func TestReplayIsKilled(t *testing.T) {
 		}
 		kills++
 	}
-	out, err := exec.Command(weir, append(args, "-o", "json")...).CombinedOutput()
+	out, err := exec.Command(rig.Binary(), append(args, "-o", "json")...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -150,7 +152,7 @@ func (fx *fixture) checkQueries(url string, n int) {
 		fx.t.Errorf("found %d letters", found.Total)
 	}
 	began := time.Now()
-	if out, err := exec.Command(weir, "dlq", "groups", "-b", fx.addr).CombinedOutput(); err != nil {
+	if out, err := exec.Command(rig.Binary(), "dlq", "groups", "-b", fx.addr).CombinedOutput(); err != nil {
 		fx.t.Errorf("%v: %s", err, out)
 	}
 	fx.t.Logf("weir dlq groups reads %d letters and counts them in %v", n, time.Since(began))

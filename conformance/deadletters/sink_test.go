@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // TestReplayToSink edits a record that a sink connector cannot read, and replays it to that connector only.
@@ -37,7 +39,7 @@ func TestReplayToSink(t *testing.T) {
 	awaitFile("first\nthird\n")
 	dlq := func(args ...string) string {
 		t.Helper()
-		out, err := exec.Command(weir, append([]string{"dlq"}, append(args, "-b", fx.addr)...)...).Output()
+		out, err := exec.Command(rig.Binary(), append([]string{"dlq"}, append(args, "-b", fx.addr)...)...).Output()
 		if err != nil {
 			t.Fatalf("%v: %v", args, err)
 		}

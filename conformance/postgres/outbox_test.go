@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -19,12 +18,7 @@ import (
 // example builds examples/outbox, and returns a function that starts it on a database.
 func example(t *testing.T, db *database) func(args ...string) (*exec.Cmd, *bytes.Buffer) {
 	t.Helper()
-	program := filepath.Join(t.TempDir(), "outbox")
-	build := exec.Command("go", "build", "-o", program, "./examples/outbox")
-	build.Dir = "../.."
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	program := rig.Program(t, "./examples/outbox")
 	return func(args ...string) (*exec.Cmd, *bytes.Buffer) {
 		cmd, output := exec.CommandContext(t.Context(), program, append([]string{"-dsn", server.DSN(server.Admin, db.name)}, args...)...), &bytes.Buffer{}
 		cmd.Stdout, cmd.Stderr = output, output

@@ -38,22 +38,32 @@ func Binary() string {
 			panic(err)
 		}
 		built.path = filepath.Join(built.dir, "weir")
-		if err := Build(built.path, "./cmd/weir"); err != nil {
+		if err := build(built.path, "./cmd/weir"); err != nil {
 			panic(err)
 		}
 	})
 	return built.path
 }
 
-// Build compiles a program of the module weir, given by its relative path, to a file.
-func Build(file, program string) error {
+// Program builds a program of the module weir, given by its relative path, and returns the binary.
+func Program(t testing.TB, path string) string {
+	t.Helper()
+	binary := filepath.Join(t.TempDir(), filepath.Base(path))
+	if err := build(binary, path); err != nil {
+		t.Fatal(err)
+	}
+	return binary
+}
+
+// build compiles a program of the module weir, given by its relative path, to a file.
+func build(file, program string) error {
 	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/weirstream/weir").Output()
 	if err != nil {
 		return fmt.Errorf("find the source of weir: %w", err)
 	}
-	build := exec.Command("go", "build", "-o", file, program)
-	build.Dir = strings.TrimSpace(string(root))
-	if out, err := build.CombinedOutput(); err != nil {
+	cmd := exec.Command("go", "build", "-o", file, program)
+	cmd.Dir = strings.TrimSpace(string(root))
+	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", program, err, out)
 	}
 	return nil
@@ -114,6 +124,12 @@ func Spawn(t testing.TB, up func() bool, args ...string) *Process {
 		}
 	})
 	return p
+}
+
+// Printed counts how often a text is in the output, including that of earlier starts.
+func (p *Process) Printed(text string) int {
+	output, _ := os.ReadFile(p.Log) // it does not exist before the first start
+	return bytes.Count(output, []byte(text))
 }
 
 // PID returns the process ID.

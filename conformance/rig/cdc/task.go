@@ -11,12 +11,12 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/weirstream/weir/connect/convert"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
@@ -26,7 +26,7 @@ type Task struct {
 	plugin.Source                   // nil unless it is running
 	Values        map[string]string // the configuration for the next start
 	Offset        map[string]any
-	Log           *LogBuffer
+	Log           *testkit.LogBuffer
 	Backlog       string
 
 	t         *testing.T
@@ -39,34 +39,7 @@ func NewTask(t *testing.T, connector plugin.Connector, name string, config map[s
 	for key, value := range config {
 		values[key] = fmt.Sprint(value)
 	}
-	return &Task{t: t, connector: connector, Values: values, Log: &LogBuffer{}}
-}
-
-// LogBuffer is a log that can be read while a task writes it.
-type LogBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-// Write implements io.Writer.
-func (b *LogBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-// String returns the log.
-func (b *LogBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
-}
-
-// Reset empties the log.
-func (b *LogBuffer) Reset() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.text.Reset()
+	return &Task{t: t, connector: connector, Values: values, Log: &testkit.LogBuffer{}}
 }
 
 // Check returns the connector's validation warnings, or its errors.
