@@ -1,14 +1,15 @@
 # Shortcuts for daily work. The stages of CI are in .ci/run.
 .DEFAULT_GOAL := help
 GO ?= go
+export CGO_ENABLED ?= 0
 
-.PHONY: help build release test short full race lint arch docs plant fuzz bench examples conformance ci ci-all
+.PHONY: help build release test full race lint arch docs plant fuzz bench examples conformance ci ci-all
 
 help: ## list the targets
 	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
 
 build: ## build bin/weir
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/weir ./cmd/weir
+	$(GO) build -trimpath -o bin/weir ./cmd/weir
 
 release: ## build archives for Linux and macOS into dist: make release VERSION=v1.2.3
 	GO='$(GO)' ./scripts/release '$(VERSION)' $(PLATFORMS)
@@ -16,27 +17,24 @@ release: ## build archives for Linux and macOS into dist: make release VERSION=v
 test: ## run all tests that need only Go
 	$(GO) test ./...
 
-short: ## run the tests at their smallest sizes
-	$(GO) test -short ./...
-
 full: ## run the tests at full size
-	TEST_FULL=1 $(GO) test ./...
+	TEST_FULL=1 $(GO) test -timeout 30m -tags examples ./...
 
-race: ## run the short tests under the race detector
-	$(GO) test -race -short ./...
+race: ## run the tests under the race detector
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 30m -tags pebblegozstd,examples ./...
 
 lint: ## run golangci-lint with the repository's rules
 	golangci-lint run ./...
 	cd conformance && golangci-lint run ./...
 
-arch: ## check the import table and the size limits
+arch: ## check the import rules and the size limits
 	$(GO) test ./internal/arch
 
 docs: ## render the reference pages from the code
 	$(GO) run ./cmd/weir docs --dir docs
 	$(GO) test ./connect/connectors/sql/internal/coerce -run Reference -rewrite
 	$(GO) run ./connect/internal/keypage >docs/connect-keys.md
-	$(GO) run ./cmd/weir/internal/servicepage >docs/service-settings.md
+	$(GO) run ./cmd/weir/internal/servicepage/print >docs/service-settings.md
 	$(GO) test ./connect/connectors/internal/database -run TestReferencePage -rewrite
 	$(GO) test ./docs -run TestCompatibilityPageIsCurrent -rewrite
 

@@ -20,11 +20,11 @@ func TestTheREADMEBeginsWithTheExampleAndTheTests(t *testing.T) {
 			commands = append(commands, strings.TrimSpace(command))
 		}
 	}
-	want := []string{"go run ./examples/pv-uv -once", "go test ./..."}
+	want := []string{"CGO_ENABLED=0 go run ./examples/pv-uv -once", "go test ./..."}
 	if !slices.Equal(commands, want) {
 		t.Errorf("the first screen has %q, want %q", commands, want)
 	}
-	if !strings.Contains(contents(t, ".ci/run"), "stage_test() { show "+want[1]+"; }") {
+	if !strings.Contains(contents(t, ".ci/run"), "stage_test() { show "+want[1]+" | ") {
 		t.Errorf("the test stage of .ci/run is not %s", want[1])
 	}
 }

@@ -21,34 +21,72 @@ import (
 
 var runCommands = flag.Bool("commands", false, "run the commands of the pages")
 
-// isolatedEnv is set in a process that runs in its own network namespace.
-const isolatedEnv = "DOCS_ISOLATED"
+// Set in the process that runs one page in its own namespaces: the page, and a directory for its files.
+const pageEnv, scratchEnv = "DOCS_PAGE", "DOCS_SCRATCH"
 
-// TestMain runs the commands in a separate network namespace where Linux allows it. The pages use fixed ports, and the
-// processes that they start should neither accept nor open outside connections.
-func TestMain(m *testing.M) {
-	flag.Parse()
-	isolate := []string{"--net", "--map-root-user", "--"}
-	if !*runCommands || os.Getenv(isolatedEnv) != "" || exec.Command("unshare", append(isolate, "ip", "link", "set", "lo", "up")...).Run() != nil {
-		os.Exit(m.Run())
-	}
-	child := exec.Command("unshare", append(isolate, append([]string{"sh", "-c", `ip link set lo up && exec "$0" "$@"`}, os.Args...)...)...)
-	child.Env = append(os.Environ(), isolatedEnv+"=1")
-	child.Stdout, child.Stderr = os.Stdout, os.Stderr
-	download := exec.Command("go", "mod", "download") // the namespace has no network access
-	download.Stderr = os.Stderr
-	if err := errors.Join(download.Run(), child.Run()); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
+// isolate starts a command with its own network, since the pages use fixed ports, and the processes that they start should
+// neither accept nor open outside connections. It sees the first argument in place of the second, the repository. Go's build
+// cache depends on paths, so the page compiles nothing again.
+var isolate = []string{
+	"--net", "--mount", "--map-root-user", "--",
+	"sh", "-c", `ip link set lo up && mount --bind "$1" "$2" && cd "$2/docs" && shift 2 && exec "$@"`, "sh",
 }
 
 // TestCommands runs the commands of every page in a clean copy of the repository, like a reader who pastes one block
-// after another.
+// after another. The pages run side by side where Linux allows namespaces, and otherwise in turn.
 func TestCommands(t *testing.T) {
 	if !*runCommands {
 		t.Skip("takes minutes; run with -commands")
 	}
+	repository, err := filepath.Abs(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if page := os.Getenv(pageEnv); page != "" {
+		runPage(t, page, repository, os.Getenv(scratchEnv))
+		return
+	}
+	weir := filepath.Join(t.TempDir(), "weir")
+	run(t, exec.Command("go", "-C", root, "mod", "download")) // a namespace has no network access
+	run(t, exec.Command("go", "-C", root, "build", "-buildvcs=false", "-o", weir, "./cmd/weir"))
+	isolated := exec.Command("unshare", append(slices.Clip(isolate), repository, repository, "true")...).Run() == nil
+	for _, page := range pages(t) {
+		if !slices.ContainsFunc(read(t, page), func(b block) bool { return b.language == "sh" }) {
+			continue
+		}
+		t.Run(page, func(t *testing.T) {
+			if isolated {
+				t.Parallel()
+			}
+			scratch := t.TempDir()
+			clone := filepath.Join(scratch, "weir")
+			copyTree(t, clone)
+			copyFile(t, weir, filepath.Join(scratch, "bin", "weir"))
+			if strings.Contains(contents(t, page), "go build -o bin/weir ./cmd/weir") { // which then need not link it again
+				copyFile(t, weir, filepath.Join(clone, "bin", "weir"))
+			}
+			if !isolated {
+				runPage(t, page, clone, scratch)
+				return
+			}
+			child := exec.Command("unshare", append(slices.Clip(isolate), clone, repository, os.Args[0], "-commands", "-test.v", "-test.run=^TestCommands$")...)
+			child.Env = append(os.Environ(), pageEnv+"="+page, scratchEnv+"="+scratch)
+			run(t, child)
+		})
+	}
+}
+
+func run(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	if err := cmd.Run(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// runPage runs the commands of a page in a copy of the repository.
+func runPage(t *testing.T, page, clone, scratch string) {
+	t.Helper()
 	for _, port := range []string{"9092", "9644"} {
 		l, err := net.Listen("tcp", "127.0.0.1:"+port)
 		if err != nil {
@@ -56,43 +94,9 @@ func TestCommands(t *testing.T) {
 		}
 		l.Close()
 	}
-	// Use the same path each time, so that Go's build cache applies. Git ignores it.
-	scratch, err := filepath.Abs(filepath.Join(root, ".ci", "tools", "docs"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	remove := func() {
-		if err := os.RemoveAll(scratch); err != nil {
-			t.Error(err)
-		}
-	}
-	remove()
-	t.Cleanup(remove)
-	clone := filepath.Join(scratch, "weir")
-	env := environment(t, scratch)
-	copyTree(t, clone)
-	build := exec.Command("go", "build", "-o", filepath.Join(scratch, "bin", "weir"), "./cmd/weir")
-	build.Dir, build.Env = clone, env
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	for _, page := range pages(t) {
-		blocks := read(t, page)
-		if !slices.ContainsFunc(blocks, func(b block) bool { return b.language == "sh" }) {
-			continue
-		}
-		t.Run(page, func(t *testing.T) {
-			for _, dir := range []string{clone, filepath.Join(scratch, "home")} {
-				if err := os.RemoveAll(dir); err != nil {
-					t.Fatal(err)
-				}
-			}
-			copyTree(t, clone)
-			s := session{dir: clone, env: env, log: t.Logf}
-			if err := errors.Join(s.run(t.Context(), blocks), s.stopAll()); err != nil {
-				t.Error(err)
-			}
-		})
+	s := session{dir: clone, env: environment(t, scratch), log: t.Logf}
+	if err := errors.Join(s.run(t.Context(), read(t, page)), s.stopAll()); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -102,7 +106,7 @@ func environment(t *testing.T, scratch string) []string {
 	t.Helper()
 	home := filepath.Join(scratch, "home")
 	env := append(os.Environ(), "HOME="+home, "GOPATH="+filepath.Join(home, "go"), "GOBIN=", "XDG_DATA_HOME=", "PATH="+filepath.Join(scratch, "bin")+":"+os.Getenv("PATH"),
-		"GOFLAGS="+os.Getenv("GOFLAGS")+" -buildvcs=false") // the copy has no history
+		"GOFLAGS="+os.Getenv("GOFLAGS")+" -buildvcs=false", pageEnv+"=") // the copy has no history
 	for _, key := range []string{"GOMODCACHE", "GOCACHE", "GOENV"} {
 		value, err := exec.Command("go", "env", key).Output()
 		if err != nil {
@@ -123,17 +127,21 @@ func copyTree(t *testing.T, to string) {
 		t.Fatalf("list the files of the repository: %v", err)
 	}
 	for name := range strings.SplitSeq(strings.TrimSuffix(string(names), "\x00"), "\x00") {
-		info, err := os.Stat(filepath.Join(root, name))
-		if errors.Is(err, os.ErrNotExist) {
-			continue // deleted, and not committed yet
+		if _, err := os.Stat(filepath.Join(root, name)); !errors.Is(err, os.ErrNotExist) { // else deleted, and not committed yet
+			copyFile(t, filepath.Join(root, name), filepath.Join(to, name))
 		}
-		text, readErr := os.ReadFile(filepath.Join(root, name))
-		if err := errors.Join(err, readErr, os.MkdirAll(filepath.Dir(filepath.Join(to, name)), 0o755)); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(to, name), text, info.Mode().Perm()); err != nil {
-			t.Fatal(err)
-		}
+	}
+}
+
+func copyFile(t *testing.T, from, to string) {
+	t.Helper()
+	info, err := os.Stat(from)
+	text, readErr := os.ReadFile(from)
+	if err := errors.Join(err, readErr, os.MkdirAll(filepath.Dir(to), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(to, text, info.Mode().Perm()); err != nil {
+		t.Fatal(err)
 	}
 }
 
