@@ -3,6 +3,7 @@ package telemetry
 import (
 	"math/bits"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,21 +36,24 @@ const (
 type Histogram struct {
 	buckets [bucketCount]deltaCounter
 	count   atomic.Int64
-	sample  metrics.Sample
+	sample  func() metrics.Sample // allocated on first use: it takes 16 KiB, and most APIs are never called
 }
 
 // Histogram registers a summary with Kafka's percentiles, in milliseconds.
 func (r *Registry) Histogram(name, help string, labels Labels) *Histogram {
 	labels = validLabels(labels)
 	r.describe(metric.Description{Name: name, Kind: "summary", Help: help}, labels)
-	h := &Histogram{sample: metrics.NewExpDecaySample(reservoirSize, reservoirAlpha)}
-	for _, q := range []float64{0.5, 0.75, 0.95, 0.98, 0.99, 0.999} {
-		text := strconv.FormatFloat(q, 'g', -1, 64)
-		r.Gauge(name, help, withLabel(labels, "quantile", text), func() float64 { return h.sample.Percentile(q) / 1000 })
-	}
-	r.prom.MustRegister(prometheus.NewCounterFunc(
-		prometheus.CounterOpts{Name: name + "_count", Help: help, ConstLabels: labels},
-		func() float64 { return float64(h.count.Load()) }))
+	h := &Histogram{sample: sync.OnceValue(func() metrics.Sample { return metrics.NewExpDecaySample(reservoirSize, reservoirAlpha) })}
+	r.register(name, labels, func() []prometheus.Metric {
+		series := []prometheus.Metric{prometheus.NewCounterFunc(
+			prometheus.CounterOpts{Name: name + "_count", Help: help, ConstLabels: labels},
+			func() float64 { return float64(h.count.Load()) })}
+		for _, q := range []float64{0.5, 0.75, 0.95, 0.98, 0.99, 0.999} {
+			quantile := withLabel(labels, "quantile", strconv.FormatFloat(q, 'g', -1, 64))
+			series = append(series, newGauge(name, help, quantile, func() float64 { return h.sample().Percentile(q) / 1000 }))
+		}
+		return series
+	})
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.histograms = append(r.histograms, h)
@@ -66,7 +70,7 @@ func (h *Histogram) Observe(d time.Duration) {
 func (h *Histogram) tick() {
 	for i := range h.buckets {
 		for range min(h.buckets[i].reset(), reservoirSize) {
-			h.sample.Update(lowerBound(i))
+			h.sample().Update(lowerBound(i))
 		}
 	}
 }

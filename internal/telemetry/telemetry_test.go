@@ -40,6 +40,7 @@ func TestCountsAreExactAndRatesUpdateOnTicks(t *testing.T) {
 			`kafka_network_requestmetrics_totaltimems_count{request="Fetch"} 100`,
 			`kafka_network_requestmetrics_totaltimems{quantile="0.5",request="Fetch"} 1.92`,
 			"kafka_up 1",
+			"go_goroutines ",
 		} {
 			if !strings.Contains(text, want) {
 				t.Errorf("the scrape lacks %q:\n%s", want, grep(text, "kafka_"))
@@ -58,6 +59,18 @@ func TestCountsAreExactAndRatesUpdateOnTicks(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestRegisteringASeriesTwicePanics(t *testing.T) {
+	r := New()
+	r.Meter("requests", "Requests.", Labels{"api": "Fetch", "listener": "a"})
+	r.Meter("requests", "Requests.", Labels{"api": "Fetch", "listener": "b"})
+	defer func() {
+		if recover() == nil {
+			t.Error("the second registration did not panic")
+		}
+	}()
+	r.Meter("requests", "Requests.", Labels{"listener": "a", "api": "Fetch"})
 }
 
 func grep(text, prefix string) string {
