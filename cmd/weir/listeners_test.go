@@ -23,8 +23,8 @@ type program interface {
 	Handler() http.Handler
 }
 
-// listener is one of the product's HTTP listeners.
-type listener struct {
+// httpListener is one of the product's HTTP listeners.
+type httpListener struct {
 	name         string
 	start        func(hosts []string) (program, error)
 	health       string
@@ -32,10 +32,10 @@ type listener struct {
 	strict       bool
 }
 
-func listeners(t *testing.T, addr string) []listener {
+func listeners(t *testing.T, addr string) []httpListener {
 	t.Helper()
 	log, properties := slog.New(slog.DiscardHandler), map[string]string{"bootstrap.servers": addr}
-	return []listener{
+	return []httpListener{
 		{"connect", func(hosts []string) (program, error) {
 			return connect.New(connect.Config{Logger: log, Properties: map[string]string{
 				"bootstrap.servers": addr, "listeners": "http://127.0.0.1:0", "rest.hosts": strings.Join(hosts, ","),
@@ -155,7 +155,7 @@ func checkProbes(t *testing.T, url string, paths ...string) {
 	}
 }
 
-func (l *listener) checkOrigins(t *testing.T, url string) {
+func (l *httpListener) checkOrigins(t *testing.T, url string) {
 	t.Helper()
 	for _, headers := range [][]string{
 		{"Origin", "https://other.example", "Sec-Fetch-Site", "cross-site"},
@@ -183,7 +183,7 @@ func (l *listener) checkOrigins(t *testing.T, url string) {
 	}
 }
 
-func (l *listener) checkHosts(t *testing.T, url string) {
+func (l *httpListener) checkHosts(t *testing.T, url string) {
 	t.Helper()
 	for method, path := range map[string]string{"GET": l.read, "POST": l.change} {
 		status, text := send(t, method, url+path, "Host", "other.example:80", "Origin", "http://other.example:80")

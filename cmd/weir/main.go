@@ -29,7 +29,6 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/records"
 	"github.com/weirstream/weir/cmd/weir/internal/registry"
 	"github.com/weirstream/weir/cmd/weir/internal/schema"
-	"github.com/weirstream/weir/cmd/weir/internal/server"
 	"github.com/weirstream/weir/cmd/weir/internal/streams"
 	"github.com/weirstream/weir/cmd/weir/internal/topic"
 	"github.com/weirstream/weir/cmd/weir/internal/txn"
@@ -46,12 +45,13 @@ func main() {
 	os.Exit(cli.Run(ctx, os.Args[1:], cli.Streams{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}, commands))
 }
 
-// commands lists the top-level commands. Each has its own package.
+// commands lists the top-level commands. Those that run a broker are in this package, because they combine the services
+// of the others. Each of the others has its own package.
 func commands(c *cli.CLI) []*cobra.Command {
 	return []*cobra.Command{
-		server.Command(c),
-		server.Dev(c),
-		server.Health(),
+		serverCommand(c),
+		devCommand(c),
+		healthCommand(),
 		console.Command(c),
 		cluster.Command(c),
 		plan.Command(c),

@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"regexp"
@@ -24,20 +22,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
-
-func TestMain(m *testing.M) {
-	testscript.Main(m, map[string]func(){"weir": main})
-}
 
 // TestScripts runs testdata/*.txtar. $ADDR is a broker that all scripts share, and $TAKEN is its port.
 // In addition to testscript's built-in commands, scripts can use:
 //
 //	binary FILE              write a binary file
 //	large FILE N             write a line of N letters
-//	code N program args...   run the program and expect exit code N
+//	code N weir args...      run a command and expect exit code N; use exec for one that needs a terminal or a signal
 //	freeport NAME...         set variables to unused ports
 //	expand FILE...           expand the variables in files
 //	waitbroker ADDR          wait until a broker responds at ADDR
@@ -51,13 +46,16 @@ func TestScripts(t *testing.T) {
 	t.Parallel()
 	addr := startBroker(t)
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata",
+		Dir: "testdata", WorkdirRoot: workRoot(t),
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("ADDR", addr)
 			e.Setenv("TAKEN", addr[strings.LastIndexByte(addr, ':')+1:])
 			e.Setenv("GORACE", "atexit_sleep_ms=0") // by default the race detector delays each exit
 			e.Setenv("WEIR_GROUP_INITIAL_REBALANCE_DELAY_MS", "0")
 			e.Setenv("HOME", filepath.Join(e.WorkDir, "home"))
+			r := &commandRunner{dir: testkit.MemDir(t)}
+			e.Values[commandRunnerKey{}] = r
+			e.Defer(r.stop)
 			return nil
 		},
 		Condition: func(name string) (bool, error) {
@@ -76,29 +74,19 @@ func TestScripts(t *testing.T) {
 	})
 }
 
+// workRoot returns a directory like testkit.MemDir, whose own name would look like a generated password to secure.txtar.
+func workRoot(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp(filepath.Dir(testkit.MemDir(t)), "weir-scripts-")
+	must(t, err)
+	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
+	return dir
+}
+
 // startBroker runs a broker until the test and its parallel subtests finish.
 func startBroker(t *testing.T) string {
 	t.Helper()
-	node, err := broker.New(broker.Config{Dir: t.TempDir(), Listen: "127.0.0.1:0", Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- node.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
-	select {
-	case <-node.Ready():
-	case err := <-done:
-		done <- nil
-		t.Fatal(err)
-	}
-	return node.Addrs()["PLAINTEXT"].String()
+	return testcluster.Start(t)[0]
 }
 
 func writeBinary(ts *testscript.TestScript, _ bool, files []string) {
@@ -111,25 +99,6 @@ func writeLarge(ts *testscript.TestScript, _ bool, args []string) {
 	n, err := strconv.Atoi(args[1])
 	ts.Check(err)
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]), bytes.Repeat([]byte("x"), n), 0o600))
-}
-
-func exitCode(ts *testscript.TestScript, _ bool, args []string) {
-	if len(args) < 2 {
-		ts.Fatalf("usage: code N program args...")
-	}
-	want, err := strconv.Atoi(args[0])
-	ts.Check(err)
-	got := 0
-	if err := ts.Exec(args[1], args[2:]...); err != nil {
-		var exit *exec.ExitError
-		if !errors.As(err, &exit) {
-			ts.Fatalf("%v", err)
-		}
-		got = exit.ExitCode()
-	}
-	if got != want {
-		ts.Fatalf("exit code %d, want %d", got, want)
-	}
 }
 
 func freePort(ts *testscript.TestScript, _ bool, names []string) {

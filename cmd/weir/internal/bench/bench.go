@@ -154,7 +154,7 @@ func benchReport(c *cli.CLI) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return writeReport(out, rows, string(explanations), len(r.Only) > 0)
+			return WriteReport(out, rows, string(explanations), len(r.Only) > 0)
 		},
 	}
 	f := cmd.Flags()

@@ -32,9 +32,9 @@ func (s section) find(prefix string) int {
 	return slices.IndexFunc(s, func(p string) bool { return strings.HasPrefix(p, prefix) })
 }
 
-// mergePage returns the page old with the results in the page fresh, which has only some workloads. The sections in fresh
+// MergePage returns the page old with the results in the page fresh, which has only some workloads. The sections in fresh
 // bring their prose, which describes how the new results were measured. Only the method keeps its own, with the date.
-func mergePage(old, fresh string) string {
+func MergePage(old, fresh string) string {
 	all, news := parseSections(old), parseSections(fresh)
 	measured := func(name string) bool { return strings.Contains(fresh, "\n| "+name+" |") }
 	for i := range all {
@@ -45,7 +45,7 @@ func mergePage(old, fresh string) string {
 			all[i] = all[i].withProse(s).merge(s)
 			continue
 		}
-		end := slices.IndexFunc(all, func(o section) bool { return o[0] == missedHeading || o[0] == strings.TrimSpace(manualHeading) })
+		end := slices.IndexFunc(all, func(o section) bool { return o[0] == missedHeading || o[0] == strings.TrimSpace(ManualHeading) })
 		if end < 0 {
 			end = len(all)
 		}

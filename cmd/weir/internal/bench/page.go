@@ -10,12 +10,12 @@ import (
 	"github.com/weirstream/weir/bench"
 )
 
-// manualHeading starts the part of the page that is maintained by hand, with the results of other tools.
-const manualHeading = "\n## Other measurements\n"
+// ManualHeading starts the part of the page that is maintained by hand, with the results of other tools.
+const ManualHeading = "\n## Other measurements\n"
 
-// writeReport writes the page and the chart to dir. It keeps an existing page's text from manualHeading on. If
+// WriteReport writes the page and the chart to dir. It keeps an existing page's text from ManualHeading on. If
 // the run was partial, it only updates the rows of an existing page.
-func writeReport(dir string, rows []*bench.Row, reasons string, partial bool) error {
+func WriteReport(dir string, rows []*bench.Row, reasons string, partial bool) error {
 	const chartName = "performance.svg"
 	path := filepath.Join(dir, "performance.md")
 	old, err := os.ReadFile(path) //nolint:gosec // a path given by the user
@@ -27,9 +27,9 @@ func writeReport(dir string, rows []*bench.Row, reasons string, partial bool) er
 		return err
 	}
 	if partial && len(old) > 0 {
-		return os.WriteFile(path, []byte(mergePage(string(old), page.String())), 0o644) //nolint:gosec // public documentation
+		return os.WriteFile(path, []byte(MergePage(string(old), page.String())), 0o644) //nolint:gosec // public documentation
 	}
-	if i := bytes.Index(old, []byte(manualHeading)); i >= 0 {
+	if i := bytes.Index(old, []byte(ManualHeading)); i >= 0 {
 		page.Write(old[i:])
 	}
 	return errors.Join(

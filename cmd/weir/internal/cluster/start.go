@@ -20,7 +20,7 @@ func clusterStart(c *cli.CLI) *cobra.Command {
 			if err != nil || n < 1 || n > 9 {
 				return cli.Usagef("start %s: want 1 to 9 nodes", args[0])
 			}
-			return localcluster.Run(cmd.Context(), n, args[1], port, c.Noticef)
+			return localcluster.Run(cmd.Context(), n, args[1], port, localcluster.StopTimeout, c.Noticef)
 		},
 	}
 	cmd.Flags().IntVar(&port, "port", 9092, "port of the first node; the others use the following ports")

@@ -177,19 +177,19 @@ func (c *commands) create(ctx context.Context, file string) error {
 		Name     string   `json:"name"`
 		Warnings []string `json:"warnings"` // Kafka Connect ignores the query, and sends none
 	}
-	if err := c.call(ctx, http.MethodPut, connectorPath(f.name, "/config?warnings=true"), f.values, &result); err != nil {
+	if err := c.call(ctx, http.MethodPut, connectorPath(f.Name, "/config?warnings=true"), f.Values, &result); err != nil {
 		return err
 	}
-	c.warn(f.name, result.Warnings)
+	c.warn(f.Name, result.Warnings)
 	at := ""
 	if c.worker != defaultURL {
 		at = " --url " + c.worker
 	}
-	c.Noticef("%s is configured; see it with: %s connect show %s%s\n", f.name, os.Args[0], f.name, at)
+	c.Noticef("%s is configured; see it with: %s connect show %s%s\n", f.Name, os.Args[0], f.Name, at)
 	if !c.JSON() {
 		return nil
 	}
-	result.Warnings = append(append([]string{}, f.warnings...), result.Warnings...)
+	result.Warnings = append(append([]string{}, f.Warnings...), result.Warnings...)
 	return c.Print(result, nil, nil)
 }
 
@@ -351,8 +351,8 @@ func connectValidate(c *commands) *cobra.Command {
 				return err
 			}
 			var report validation
-			path := "/connector-plugins/" + rest.Segment(shortClass(f.values["connector.class"])) + "/config/validate"
-			if err := c.call(cmd.Context(), http.MethodPut, path, f.values, &report); err != nil {
+			path := "/connector-plugins/" + rest.Segment(shortClass(f.Values["connector.class"])) + "/config/validate"
+			if err := c.call(cmd.Context(), http.MethodPut, path, f.Values, &report); err != nil {
 				return err
 			}
 			return c.printValidation(files[0], report)

@@ -17,7 +17,7 @@ func connectDoctor(c *commands) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			found := connect.Examine(cmd.Context(), f.values, extraConnectors()...)
+			found := connect.Examine(cmd.Context(), f.Values, ExtraConnectors()...)
 			rows, errors := [][]string{}, 0
 			for _, f := range found {
 				rows = append(rows, []string{f.Verdict, f.Key, f.Text})

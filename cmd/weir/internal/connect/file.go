@@ -17,24 +17,24 @@ import (
 	"github.com/weirstream/weir/internal/config/textfile"
 )
 
-// connectorFile is the configuration of a connector as a user saved it.
-type connectorFile struct {
-	name     string
-	values   map[string]string
-	warnings []string // about parts of the file that are not used
+// ConnectorFile is the configuration of a connector as a user saved it.
+type ConnectorFile struct {
+	Name     string
+	Values   map[string]string
+	Warnings []string // about parts of the file that are not used
 }
 
 // readConnector reads a file, and prints the warnings about it.
-func (c *commands) readConnector(path string) (*connectorFile, error) {
+func (c *commands) readConnector(path string) (*ConnectorFile, error) {
 	text, err := os.ReadFile(filepath.Clean(path))
 	if err != nil {
 		return nil, err
 	}
-	f, err := parseConnector(path, text)
+	f, err := ParseConnector(path, text)
 	if err != nil {
 		return nil, err
 	}
-	c.warn(path, f.warnings)
+	c.warn(path, f.Warnings)
 	return f, nil
 }
 
@@ -44,13 +44,13 @@ func (c *commands) warn(subject string, warnings []string) {
 	}
 }
 
-// parseConnector reads JSON, flat or with name and config, or properties.
-func parseConnector(path string, text []byte) (*connectorFile, error) {
+// ParseConnector reads JSON, flat or with name and config, or properties.
+func ParseConnector(path string, text []byte) (*ConnectorFile, error) {
 	text, err := textfile.Normalize(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	f := &connectorFile{values: map[string]string{}}
+	f := &ConnectorFile{Values: map[string]string{}}
 	plain := blankComments(text)
 	parse := f.parseProperties // which also explains binary files
 	if regexp.MustCompile(`^\s*(\[\s*)?\{`).Match(plain) && bytes.IndexByte(text, 0) < 0 {
@@ -59,26 +59,26 @@ func parseConnector(path string, text []byte) (*connectorFile, error) {
 	if err := parse(path, text); err != nil {
 		return nil, err
 	}
-	if f.name == "" {
-		f.name = f.values["name"]
+	if f.Name == "" {
+		f.Name = f.Values["name"]
 	}
-	if f.name == "" {
+	if f.Name == "" {
 		return nil, fmt.Errorf(`%s names no connector; add name=NAME, or "name": "NAME" in JSON`, path)
 	}
-	if f.values["connector.class"] == "" {
+	if f.Values["connector.class"] == "" {
 		return nil, fmt.Errorf("%s has no connector.class", path)
 	}
-	f.values["name"] = f.name
+	f.Values["name"] = f.Name
 	return f, nil
 }
 
-func (f *connectorFile) parseProperties(path string, text []byte) error {
+func (f *ConnectorFile) parseProperties(path string, text []byte) error {
 	values, err := textfile.Properties(path, text)
 	if err != nil {
 		return err
 	}
-	f.values = values
-	if f.values["connector.class"] == "" && regexp.MustCompile(`"connector\.class"\s*:`).Match(text) {
+	f.Values = values
+	if f.Values["connector.class"] == "" && regexp.MustCompile(`"connector\.class"\s*:`).Match(text) {
 		start := len(text) - len(bytes.TrimLeft(blankComments(text), " \t\r\n"))
 		return fmt.Errorf("%s:%d: the file contains JSON, which must begin with {; remove the text in front of it", path,
 			lineOf(text, start))
@@ -86,7 +86,7 @@ func (f *connectorFile) parseProperties(path string, text []byte) error {
 	return nil
 }
 
-func (f *connectorFile) parseJSON(path string, text []byte) error {
+func (f *ConnectorFile) parseJSON(path string, text []byte) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
 	var body map[string]any
@@ -95,16 +95,16 @@ func (f *connectorFile) parseJSON(path string, text []byte) error {
 	}
 	if extra := bytes.TrimLeft(text[d.InputOffset():], " \t\r\n"); len(extra) > 0 {
 		line := lineOf(text, len(text)-len(extra))
-		f.warnings = append(f.warnings, fmt.Sprintf("the text from line %d on is ignored: a file holds one connector", line))
+		f.Warnings = append(f.Warnings, fmt.Sprintf("the text from line %d on is ignored: a file holds one connector", line))
 	}
 	if !utf8.Valid(text) {
-		f.warnings = append(f.warnings, "bytes that are not UTF-8 are replaced; save the file as UTF-8")
+		f.Warnings = append(f.Warnings, "bytes that are not UTF-8 are replaced; save the file as UTF-8")
 	}
 	if inner, ok := body["config"].(map[string]any); ok {
-		f.name, _ = body["name"].(string)
+		f.Name, _ = body["name"].(string)
 		for _, key := range slices.Sorted(maps.Keys(body)) {
 			if !slices.Contains([]string{"name", "config", "tasks", "type"}, key) { // the last two are in the responses of a worker
-				f.warnings = append(f.warnings, key+` is ignored: only "name" and the keys inside "config" are read`)
+				f.Warnings = append(f.Warnings, key+` is ignored: only "name" and the keys inside "config" are read`)
 			}
 		}
 		body = inner
@@ -112,7 +112,7 @@ func (f *connectorFile) parseJSON(path string, text []byte) error {
 	for key, value := range body {
 		switch value.(type) {
 		case string, json.Number, bool:
-			f.values[key] = fmt.Sprint(value)
+			f.Values[key] = fmt.Sprint(value)
 		default:
 			return fmt.Errorf("%s: %s: want text, a number or a boolean", path, key)
 		}

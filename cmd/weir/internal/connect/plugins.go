@@ -7,8 +7,8 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// extraConnectors returns the connectors that the binary has and package connect does not link, because each brings a large
+// ExtraConnectors returns the connectors that the binary has and package connect does not link, because each brings a large
 // library.
-func extraConnectors() []plugin.Connector {
+func ExtraConnectors() []plugin.Connector {
 	return []plugin.Connector{mysql.Source(), redis.Sink(), s3.Sink()}
 }

@@ -64,12 +64,12 @@ func connectRun(c *commands) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if connectors[f.name] != nil {
-					return fmt.Errorf("%s: another file also defines connector %s", file, f.name)
+				if connectors[f.Name] != nil {
+					return fmt.Errorf("%s: another file also defines connector %s", file, f.Name)
 				}
-				connectors[f.name] = f.values
+				connectors[f.Name] = f.Values
 				if first == "" {
-					first = f.name
+					first = f.Name
 				}
 			}
 			group := "connect-run-" + first
@@ -102,8 +102,8 @@ func (c *commands) runWorker(ctx context.Context, level string, cfg connect.Conf
 	if err != nil {
 		return err
 	}
-	cfg.Logger, cfg.Version, cfg.Plugins = log, cli.Version(), extraConnectors()
-	addHosts(cfg.Properties, c.hosts)
+	cfg.Logger, cfg.Version, cfg.Plugins = log, cli.Version(), ExtraConnectors()
+	AddHosts(cfg.Properties, c.hosts)
 	if c.login {
 		cfg.Properties[login.Key] = "true"
 	}
@@ -128,8 +128,8 @@ func listenerURL(listen string) string {
 	return "http://" + listen
 }
 
-// addHosts adds the values of --host to the properties of a worker.
-func addHosts(properties map[string]string, hosts []string) {
+// AddHosts adds the values of --host to the properties of a worker.
+func AddHosts(properties map[string]string, hosts []string) {
 	if len(hosts) > 0 {
 		properties["rest.hosts"] = strings.Join(append(config.SplitList(properties["rest.hosts"]), hosts...), ",")
 	}
@@ -139,11 +139,11 @@ func addHosts(properties map[string]string, hosts []string) {
 func Embedded(c *cli.CLI, s cli.Embedding) (cli.Service, error) {
 	properties := maps.Clone(s.Properties)
 	delete(properties, "ssl.truststore.type") // the broker sets it, and the worker would warn that it has no effect
-	addHosts(properties, s.Hosts)
+	AddHosts(properties, s.Hosts)
 	if properties["listeners"] = ""; s.Listen != "" {
 		properties["listeners"] = listenerURL(s.Listen)
 	}
-	w, err := connect.New(connect.Config{Properties: properties, Plugins: extraConnectors(), Logger: s.Log, Version: cli.Version()})
+	w, err := connect.New(connect.Config{Properties: properties, Plugins: ExtraConnectors(), Logger: s.Log, Version: cli.Version()})
 	if err != nil {
 		return cli.Service{}, err
 	}

@@ -177,8 +177,8 @@ func Embedded(c *cli.CLI, e cli.Embedding) (cli.Service, error) {
 	}, nil
 }
 
-// showHint returns advice on how to see the pending records of the service at url, or "" if it has no REST API.
-func showHint(url string) string {
+// ShowHint returns advice on how to see the pending records of the service at url, or "" if it has no REST API.
+func ShowHint(url string) string {
 	if url == "" {
 		return ""
 	}
@@ -197,6 +197,6 @@ func urlFlag(url string) string {
 // runService runs a service, and prints a usage hint once it is ready.
 func runService(ctx context.Context, c *cli.CLI, s *service.Service) error {
 	return cli.RunAndAnnounce(ctx, s, func() {
-		c.Noticef("the delay service is ready: write to delay-1min, delay-5min or another tier%s\n", showHint(s.URL()))
+		c.Noticef("the delay service is ready: write to delay-1min, delay-5min or another tier%s\n", ShowHint(s.URL()))
 	})
 }

@@ -94,11 +94,11 @@ func (d *Demo) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer client.Close()
-	site, err := openSite(ctx, filepath.Join(d.config.Dir, "site.db"))
+	site, err := OpenSite(ctx, filepath.Join(d.config.Dir, "site.db"))
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, site.db.Close()) }()
+	defer func() { err = errors.Join(err, site.DB.Close()) }()
 	if err := createTopics(ctx, client); err != nil {
 		return err
 	}
@@ -113,8 +113,8 @@ func (d *Demo) run(ctx context.Context) (err error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() error { return d.runApp(ctx, cluster.Brokers) })
 	group.Go(func() error { return d.runMailer(ctx, cluster.Brokers, mail) })
-	group.Go(func() error { return every(ctx, time.Second, site.addViews) })
-	group.Go(func() error { return every(ctx, time.Minute, site.prune) })
+	group.Go(func() error { return every(ctx, time.Second, site.AddViews) })
+	group.Go(func() error { return every(ctx, time.Minute, site.Prune) })
 	group.Go(func() error { return every(ctx, 3*time.Second, mail.signUp) })
 	return group.Wait()
 }

@@ -22,8 +22,8 @@ import (
 // Printf prints a message for the user.
 type Printf func(format string, args ...any)
 
-// stopTimeout is how long a node may take to stop before it is killed. A suspended process would never exit.
-const stopTimeout = 15 * time.Second
+// StopTimeout is how long a node may take to stop before it is killed. A suspended process would never exit.
+const StopTimeout = 15 * time.Second
 
 // child is one node process.
 type child struct {
@@ -33,11 +33,8 @@ type child struct {
 }
 
 // Run runs n nodes on consecutive ports starting at port, with their files under dir, until ctx is done or all have exited.
-func Run(ctx context.Context, n int, dir string, port int, printf Printf) error {
-	return run(ctx, n, dir, port, stopTimeout, printf)
-}
-
-func run(ctx context.Context, n int, dir string, port int, timeout time.Duration, printf Printf) error {
+// It kills a node that takes longer than timeout to stop.
+func Run(ctx context.Context, n int, dir string, port int, timeout time.Duration, printf Printf) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err

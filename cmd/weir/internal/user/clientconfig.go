@@ -34,7 +34,7 @@ func prepareClientConfig(c *cli.CLI, name, mechanism, user, password string) (pe
 		return pendingFile{}, fmt.Errorf("--write-config: %w", err)
 	}
 	file := pendingFile{f.Name(), name}
-	_, err = f.WriteString(clientProperties(own, mechanism, user, password))
+	_, err = f.WriteString(ClientProperties(own, mechanism, user, password))
 	if err = errors.Join(err, f.Close()); err != nil {
 		return pendingFile{}, errors.Join(fmt.Errorf("--write-config: %w", err), file.discard())
 	}
@@ -59,9 +59,9 @@ func (f pendingFile) discard() error {
 	return nil
 }
 
-// clientProperties returns the text of a user's file. From the administrator's own properties it takes the brokers and the
+// ClientProperties returns the text of a user's file. From the administrator's own properties it takes the brokers and the
 // trusted certificates, but no key or login.
-func clientProperties(own map[string]string, mechanism, user, password string) string {
+func ClientProperties(own map[string]string, mechanism, user, password string) string {
 	quote := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace
 	out := map[string]string{
 		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": mechanism,
