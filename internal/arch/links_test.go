@@ -67,7 +67,7 @@ func TestLibrariesLinkOnlyWhatTheyNeed(t *testing.T) {
 	for heavy, notIn := range map[string]string{
 		"broker":                        light + "streams connect registry",
 		"github.com/cockroachdb/pebble": light + "broker connect registry",
-		"modernc.org/sqlite":            light + "broker streams registry",
+		"modernc.org/sqlite":            light + "broker streams registry connect/connectors/mysql",
 		"github.com/minio/minio-go":     light + "broker streams connect",
 	} {
 		packages, _ := linking(t, heavy)

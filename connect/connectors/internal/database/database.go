@@ -55,7 +55,7 @@ func WithLogger(ctx context.Context, log *slog.Logger) context.Context {
 	return context.WithValue(ctx, loggerKey{}, log)
 }
 
-// Open connects to the database. Its errors never contain the password.
+// Open connects to the database. Its errors never contain the password. For SQLite, the caller must import modernc.org/sqlite.
 //
 // With several hosts it picks the first suitable one, and all connections of the DB go to that host: a source that listed
 // the open transactions on one server and read rows from another would lose rows. When that host fails, the task fails
@@ -81,7 +81,10 @@ func Open(ctx context.Context, c plugin.Config) (*DB, error) {
 		if r.shouldTry != nil && !r.shouldTry(failures[len(failures)-1]) {
 			continue
 		}
-		db := sql.OpenDB(r.connector)
+		db, err := r.open()
+		if err != nil {
+			return nil, fmt.Errorf("open %s: %w", r.display, err)
+		}
 		db.SetMaxOpenConns(t.connections)
 		kind, err := serverKind(ctx, db, t.Dialect)
 		if err != nil {

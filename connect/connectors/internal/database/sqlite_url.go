@@ -5,8 +5,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-
-	modernc "modernc.org/sqlite"
 )
 
 // sqlitePragmas are the parameters that are run as pragmas on each connection, with busy_timeout first, so that the others wait.
@@ -34,13 +32,9 @@ func sqliteTarget(u *jdbcURL, p *params) target {
 		mode = "ro"
 		query.Set("mode", mode)
 	}
-	connector, err := modernc.NewConnector("file:" + (&url.URL{Path: file}).EscapedPath() + "?" + query.Encode())
-	if err != nil {
-		p.fail(param{key: "connection.url"}, err.Error())
-	}
 	return target{
 		Dialect: sqlite{}, connections: 2, readOnly: mode == "ro" || p.flag("query_only", false),
-		routes: []route{{display: file, connector: connector}},
+		routes: []route{{display: file, sqliteDSN: "file:" + (&url.URL{Path: file}).EscapedPath() + "?" + query.Encode()}},
 	}
 }
 

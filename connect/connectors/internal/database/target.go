@@ -1,6 +1,7 @@
 package database
 
 import (
+	"database/sql"
 	"database/sql/driver"
 	"log/slog"
 	"maps"
@@ -27,10 +28,22 @@ type target struct {
 
 // route is one way to reach the database: a host and its connection settings.
 type route struct {
-	display   string // for messages, without the password
-	connector driver.Connector
+	display   string           // for messages, without the password
+	connector driver.Connector // nil for SQLite
+	sqliteDSN string
 	// shouldTry reports whether to try the route after the previous one failed with err; nil means always.
 	shouldTry func(err error) bool
+}
+
+// open returns a pool for the route. It does not connect.
+//
+// SQLite's driver is found by its registered name, and the source and the sink import it. Importing it here would link
+// the whole database engine into every program that only needs MySQL's parameters.
+func (r route) open() (*sql.DB, error) {
+	if r.connector == nil {
+		return sql.Open("sqlite", r.sqliteDSN)
+	}
+	return sql.OpenDB(r.connector), nil
 }
 
 // resolve reads the connection keys and the files that they name. It does not connect. The target is usable only if

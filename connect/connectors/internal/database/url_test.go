@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	_ "modernc.org/sqlite" // the driver "sqlite"
+
 	"github.com/weirstream/weir/connect/plugin"
 )
 
