@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // eventRouter is Debezium's outbox EventRouter. It turns each row that is inserted into an outbox table into an
@@ -326,13 +327,8 @@ func eventTime(changed any, t *outbox, row plugin.Struct) (time.Time, error) {
 	case time.Time:
 		return at, nil
 	case int64:
-		switch s.Name {
-		case "io.debezium.time.Timestamp":
-			return time.UnixMilli(at), nil
-		case "io.debezium.time.MicroTimestamp":
-			return time.UnixMicro(at), nil
-		case "io.debezium.time.NanoTimestamp":
-			return time.Unix(0, at), nil
+		if counts, unit := retype.DebeziumUnit(s.Name); counts == "timestamp" && unit < time.Second { // not a date
+			return retype.FromEpoch(at, unit), nil
 		}
 	case string:
 		if zoned, err := time.Parse(time.RFC3339Nano, at); err == nil {

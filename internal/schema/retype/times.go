@@ -27,38 +27,71 @@ type clock struct {
 	unit   time.Duration // 0 if it has no conversions
 }
 
-// timeType returns what TimeParam would be for a schema.
-func timeType(s *data.Schema) string {
+// DebeziumUnit returns what the numbers of one of Debezium's types count: timestamp, time or duration, and in which unit.
+// name is that of a schema, such as io.debezium.time.MicroTime. The unit is 0 for all other names.
+func DebeziumUnit(name string) (counts string, unit time.Duration) {
+	switch name {
+	case debeziumTime + "Date":
+		return "timestamp", day
+	case debeziumTime + "Timestamp":
+		return "timestamp", time.Millisecond
+	case debeziumTime + "MicroTimestamp":
+		return "timestamp", time.Microsecond
+	case debeziumTime + "NanoTimestamp":
+		return "timestamp", time.Nanosecond
+	case debeziumTime + "Time":
+		return "time", time.Millisecond
+	case debeziumTime + "MicroTime":
+		return "time", time.Microsecond
+	case debeziumTime + "NanoTime":
+		return "time", time.Nanosecond
+	case debeziumTime + "MicroDuration":
+		return "duration", time.Microsecond
+	case debeziumTime + "NanoDuration":
+		return "duration", time.Nanosecond
+	}
+	return "", 0
+}
+
+// FromEpoch returns the local time that is n units after the epoch. It checks neither for infinities nor for overflow.
+func FromEpoch(n int64, unit time.Duration) time.Time {
+	if unit >= time.Second {
+		return time.Unix(n*int64(unit/time.Second), 0)
+	}
+	perSecond := int64(time.Second / unit)
+	return time.Unix(n/perSecond, n%perSecond*int64(unit))
+}
+
+// timeType returns the two parts of what TimeParam would be for a schema.
+func timeType(s *data.Schema) (counts string, unit time.Duration) {
 	if given := s.Params[TimeParam]; given != "" {
-		return strings.TrimPrefix(given, "local-")
+		return parseTimeType(given)
 	}
 	switch s.Name {
-	case data.DateName, debeziumTime + "Date":
-		return "timestamp-days"
-	case data.TimestampName, debeziumTime + "Timestamp":
-		return "timestamp-millis"
-	case debeziumTime + "MicroTimestamp":
-		return "timestamp-micros"
-	case debeziumTime + "NanoTimestamp", debeziumTime + "ZonedTimestamp", debeziumTime + "IsoTimestamp":
-		return "timestamp-nanos"
-	case data.TimeName, debeziumTime + "Time":
-		return "time-millis"
-	case debeziumTime + "MicroTime":
-		return "time-micros"
-	case debeziumTime + "NanoTime":
-		return "time-nanos"
-	case debeziumTime + "MicroDuration":
-		return "duration-micros"
-	case debeziumTime + "NanoDuration":
-		return "duration-nanos"
+	case data.DateName:
+		return "timestamp", day
+	case data.TimestampName:
+		return "timestamp", time.Millisecond
+	case data.TimeName:
+		return "time", time.Millisecond
+	case debeziumTime + "ZonedTimestamp", debeziumTime + "IsoTimestamp":
+		return "timestamp", time.Nanosecond
 	}
-	return strings.TrimPrefix(s.Params[AvroParam], "local-")
+	if counts, unit = DebeziumUnit(s.Name); unit != 0 {
+		return counts, unit
+	}
+	return parseTimeType(s.Params[AvroParam])
+}
+
+func parseTimeType(text string) (counts string, unit time.Duration) {
+	counts, name, _ := strings.Cut(strings.TrimPrefix(text, "local-"), "-")
+	return counts, units()[name]
 }
 
 // Unit returns what the times of a schema count, or 0 if the schema does not say.
 func Unit(s *data.Schema) time.Duration {
-	_, name, _ := strings.Cut(timeType(s), "-")
-	return units()[name]
+	_, unit := timeType(s)
+	return unit
 }
 
 func units() map[string]time.Duration {
@@ -79,8 +112,7 @@ func Counting(counts string, unit time.Duration) *data.Schema {
 }
 
 func clockOf(s *data.Schema) clock {
-	counts, _, _ := strings.Cut(timeType(s), "-")
-	if unit := Unit(s); unit != 0 && (isInteger(s.Kind) || s.Kind == data.String && counts == "timestamp") {
+	if counts, unit := timeType(s); unit != 0 && (isInteger(s.Kind) || s.Kind == data.String && counts == "timestamp") {
 		return clock{counts, unit}
 	}
 	if strings.HasPrefix(s.Name, debeziumTime) {
@@ -135,11 +167,8 @@ func (c clock) read(s *data.Schema, v any) (time.Time, error) {
 		return Infinity(n > 0), nil
 	case n >= limit || n <= -limit:
 		return time.Time{}, fmt.Errorf("the time %d is too large to be converted to the registered type", n)
-	case c.unit >= time.Second:
-		return time.Unix(n*seconds, 0), nil
 	}
-	perSecond := int64(time.Second / c.unit)
-	return time.Unix(n/perSecond, n%perSecond*int64(c.unit)), nil
+	return FromEpoch(n, c.unit), nil
 }
 
 func (c clock) write(s *data.Schema, t time.Time) (any, error) {

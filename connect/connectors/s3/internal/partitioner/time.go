@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // The values of timestamp.extractor.
@@ -88,13 +89,8 @@ func asTime(v plugin.Value) (time.Time, bool) {
 // fromEpoch reads a number as milliseconds, unless its schema names another unit.
 func fromEpoch(s *plugin.Schema, n int64) time.Time {
 	if s != nil {
-		switch s.Name {
-		case "io.debezium.time.Date":
-			return time.Unix(n*24*60*60, 0)
-		case "io.debezium.time.MicroTimestamp":
-			return time.UnixMicro(n)
-		case "io.debezium.time.NanoTimestamp":
-			return time.Unix(0, n)
+		if counts, unit := retype.DebeziumUnit(s.Name); counts == "timestamp" {
+			return retype.FromEpoch(n, unit)
 		}
 	}
 	return time.UnixMilli(n)

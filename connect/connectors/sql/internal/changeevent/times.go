@@ -94,24 +94,16 @@ func (t Types) fromEpoch(name string, n int64, data any) (any, error) {
 	if strings.HasSuffix(name, "Timestamp") && (n >= infiniteTime || n <= minusInfiniteTime) {
 		return t.infinity(n > 0)
 	}
-	switch name {
-	case "Date":
+	switch counts, unit := retype.DebeziumUnit(timePrefix + name); {
+	case name == "Date":
 		if n != int64(int32(n)) {
 			return nil, errors.New("the number is too large for days since 1970")
 		}
-		return t.finite(time.Unix(n*secondsPerDay, 0).UTC())
-	case "Timestamp":
-		return time.UnixMilli(n).UTC(), nil
-	case "MicroTimestamp":
-		return time.UnixMicro(n).UTC(), nil
-	case "NanoTimestamp":
-		return time.Unix(0, n).UTC(), nil
-	case "Time":
-		return timeOfDay(n, time.Millisecond)
-	case "MicroTime", "MicroDuration":
-		return timeOfDay(n, time.Microsecond)
-	case "NanoTime":
-		return timeOfDay(n, time.Nanosecond)
+		return t.finite(retype.FromEpoch(n, unit).UTC())
+	case counts == "timestamp":
+		return retype.FromEpoch(n, unit).UTC(), nil
+	case counts == "time", name == "MicroDuration":
+		return timeOfDay(n, unit)
 	}
 	return data, nil
 }
