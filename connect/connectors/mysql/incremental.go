@@ -14,7 +14,6 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/snapshot"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
-	"github.com/weirstream/weir/connect/plugin"
 )
 
 // window is a chunk of an incremental snapshot that waits for the stream.
@@ -60,12 +59,12 @@ func (s *source) handleSignal(ctx context.Context, signal debezium.Signal) error
 
 // needsChunk reports whether a chunk can be read. A chunk need not see a transaction that was streamed only in part.
 func (s *source) needsChunk() bool {
-	return len(s.queue.Requests) > 0 && !s.queue.Paused && s.window == nil && s.snapshot == nil && !s.reader.Position().Partial()
+	return s.queue.Running() && s.window == nil && s.snapshot == nil && !s.reader.Position().Partial()
 }
 
 // advanceChunks reads the next chunk, and emits it once the stream has reached its watermark.
 func (s *source) advanceChunks(ctx context.Context) error {
-	if len(s.queue.Requests) == 0 || s.queue.Paused {
+	if !s.queue.Running() {
 		s.window = nil
 		s.chunker.Close()
 		return nil
@@ -114,16 +113,9 @@ func (s *source) emitWindow() {
 	w, first := s.window, len(s.out)
 	s.window, s.unsaved = nil, true
 	s.emitIncremental(w.rows.Rows()...)
-	failed := slices.IndexFunc(s.out[first:], func(r *plugin.Record) bool { return r.Failed != nil })
-	switch {
-	case failed >= 0 && !strings.EqualFold(s.String("errors.tolerance"), "all"): // it would fail the task on every restart
-		s.finishRequest(s.out[first+failed].Failed)
-		s.out = s.out[:first+failed]
-	case w.Final:
-		s.finishRequest(nil)
-	default:
-		s.queue.ResumeAfter(w.last, []string{w.Signature})
-	}
+	end := debezium.ChunkEnd{Last: w.last, Columns: []string{w.Signature}, Final: w.Final}
+	n, _ := s.queue.Advance(s.Log, s.Config, s.out[first:], end)
+	s.out = s.out[:first+n]
 }
 
 func (s *source) emitIncremental(rows ...rowChange) {

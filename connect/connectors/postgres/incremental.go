@@ -38,9 +38,8 @@ import (
 type chunk struct {
 	shape     *change.Shape
 	rows      debezium.Window[[]change.Cell]
-	last      []string // key of the last row
+	end       debezium.ChunkEnd
 	watermark uint64
-	final     bool // the table has no more rows
 }
 
 // lockBackoff is how long to wait before retrying a chunk whose table was locked. Streaming continues meanwhile.
@@ -60,7 +59,7 @@ func (s *source) advanceChunks(ctx context.Context) (err error) {
 		}
 		s.emitChunk(p)
 	}
-	if len(s.at.queue.Requests) == 0 || s.at.queue.Paused || s.snapshot != nil || time.Now().Before(s.signals.retryAt) {
+	if !s.at.queue.Running() || s.snapshot != nil || time.Now().Before(s.signals.retryAt) {
 		return nil
 	}
 	if s.chunk, err = client.Detached(ctx, s.nextChunk); err == nil {
@@ -93,16 +92,8 @@ func (s *source) emitChunk(p *chunk) {
 		s.out = p.shape.Append(s.out, at, change.Read, nil, row)
 	}
 	s.chunk = nil
-	failed := slices.IndexFunc(s.out[first:], func(r *plugin.Record) bool { return r.Failed != nil })
-	switch {
-	case failed >= 0 && !strings.EqualFold(s.String("errors.tolerance"), "all"): // it would fail the task on every restart
-		s.finishRequest(s.out[first+failed].Failed)
-		s.out = s.out[:first+failed]
-	case p.final:
-		s.finishRequest(nil)
-	default:
-		s.at.queue.ResumeAfter(p.last, p.shape.Table.Unique)
-	}
+	n, finished := s.at.queue.Advance(s.Log, s.settings.Config, s.out[first:], p.end)
+	s.out, s.unsaved = s.out[:first+n], s.unsaved || finished
 }
 
 // nextChunk reads the next chunk of the first requested table. It returns nil if the read has to be retried.
@@ -142,22 +133,22 @@ func (s *source) readChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	if err != nil {
 		return nil, err
 	}
-	p := &chunk{shape: x.shape}
+	p := &chunk{shape: x.shape, end: debezium.ChunkEnd{Columns: x.shape.Table.Unique}}
 	for range x.pageSize {
 		row, err := x.next()
 		if err != nil {
 			return nil, err
 		}
-		if p.final = row == nil; p.final {
+		if p.end.Final = row == nil; p.end.Final {
 			break
 		}
-		p.last = x.keyOf(row)
-		p.rows.Add(p.last, row)
+		p.end.Last = x.keyOf(row)
+		p.rows.Add(p.end.Last, row)
 	}
 	if err := x.close(); err != nil {
 		return nil, err
 	}
-	if p.final && want.Key != nil {
+	if p.end.Final && want.Key != nil {
 		if err := s.checkRowSecurity(ctx, t); err != nil {
 			return nil, err
 		}

@@ -33,7 +33,7 @@ func (s *source) nextDeadline() time.Time {
 	if s.Int("heartbeat.interval.ms") > 0 && s.nextHeartbeat.Before(next) {
 		next = s.nextHeartbeat
 	}
-	if retry := time.Now().Add(chunkBackoff); len(s.at.queue.Requests) > 0 && s.chunk == nil && !s.at.queue.Paused && retry.Before(next) {
+	if retry := time.Now().Add(chunkBackoff); s.at.queue.Running() && s.chunk == nil && retry.Before(next) {
 		next = retry
 	}
 	if poll := time.Now().Add(signalInterval); s.signals.topic.Active() && poll.Before(next) {

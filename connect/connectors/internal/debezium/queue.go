@@ -4,6 +4,9 @@ import (
 	"log/slog"
 	"regexp"
 	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // Request is an incremental snapshot of one table, requested by a signal.
@@ -27,6 +30,9 @@ type Queue struct {
 	Requests []Request
 	Paused   bool
 }
+
+// Running reports whether there is a request, and snapshots are not paused.
+func (q *Queue) Running() bool { return len(q.Requests) > 0 && !q.Paused }
 
 // SignalTarget is the part of a task that signals need.
 type SignalTarget struct {
@@ -87,6 +93,32 @@ func (q *Queue) add(c *Command, target SignalTarget) error {
 		target.Log.Warn("signal names tables that are not captured; data-collections takes schema.table names", slog.Any("tables", unknown))
 	}
 	return nil
+}
+
+// ChunkEnd is where a chunk of the running request ends.
+type ChunkEnd struct {
+	Last    []string // key of the last row
+	Columns []string // describes the key's columns, as in a Request
+	Final   bool     // the table has no more rows
+}
+
+// Advance moves the running request past a chunk, given the records of its rows. It returns the number of records that
+// are to be emitted, and whether the request has ended.
+//
+// Unless errors.tolerance is all, a failed record abandons the request, and only the records before it are emitted. If it
+// were emitted it would fail the task, and do so on every restart, because the request is stored in the offset.
+func (q *Queue) Advance(log *slog.Logger, c plugin.Config, records []*plugin.Record, end ChunkEnd) (n int, finished bool) {
+	failed := slices.IndexFunc(records, func(r *plugin.Record) bool { return r.Failed != nil })
+	switch {
+	case failed >= 0 && !strings.EqualFold(c.String("errors.tolerance"), "all"):
+		q.Finish(log, records[failed].Failed)
+		return failed, true
+	case end.Final:
+		q.Finish(log, nil)
+	default:
+		q.ResumeAfter(end.Last, end.Columns)
+	}
+	return len(records), end.Final
 }
 
 // ResumeAfter sets the key after which the running request continues. A nil key restarts it.
