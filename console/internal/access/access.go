@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// idleTimeout is how long a session without requests stays open.
-	idleTimeout = 2 * time.Minute
+	// IdleTimeout is how long a session without requests stays open.
+	IdleTimeout = 2 * time.Minute
 	// maxSessions bounds the connections and the memory of all users.
 	maxSessions = 64
 	// retryTimeout bounds the retries of one Kafka request, since somebody is waiting for the page.
@@ -93,6 +93,9 @@ func (s *Session) close() {
 
 // Sessions holds the open sessions.
 type Sessions struct {
+	// Limit is the number of sessions that may be open. Change it only before the first request.
+	Limit int
+
 	cluster kafka.Cluster
 	clock   env.Clock
 
@@ -102,7 +105,7 @@ type Sessions struct {
 
 // New returns the sessions of a cluster. Its credential is used only for requests without a login.
 func New(cluster kafka.Cluster, clock env.Clock) *Sessions {
-	return &Sessions{cluster: cluster, clock: clock, all: map[string]*Session{}}
+	return &Sessions{Limit: maxSessions, cluster: cluster, clock: clock, all: map[string]*Session{}}
 }
 
 // For returns the session of a request's user. It stays open at least until the request ends. For does no I/O.
@@ -139,8 +142,8 @@ func (ss *Sessions) open(cluster kafka.Cluster) (*Session, error) {
 	switch {
 	case ss.all == nil:
 		return nil, rest.Errorf(http.StatusServiceUnavailable, "the console has stopped")
-	case len(ss.all) >= maxSessions:
-		return nil, rest.Errorf(http.StatusServiceUnavailable, "the console is serving %d users, which is its limit; retry later", maxSessions)
+	case len(ss.all) >= ss.Limit:
+		return nil, rest.Errorf(http.StatusServiceUnavailable, "the console is serving %d users, which is its limit; retry later", ss.Limit)
 	}
 	ctx, stop := context.WithCancel(context.Background()) //nolint:forbidigo // a session must not keep the values of its first request
 	client, err := cluster.Client(ctx, kgo.RetryTimeout(retryTimeout), kgo.DisableClientMetrics(), kgo.MetadataMinAge(100*time.Millisecond))
@@ -153,7 +156,7 @@ func (ss *Sessions) open(cluster kafka.Cluster) (*Session, error) {
 
 // Run closes idle sessions until ctx is done, and then all.
 func (ss *Sessions) Run(ctx context.Context) {
-	for env.Sleep(ctx, ss.clock, idleTimeout/4) {
+	for env.Sleep(ctx, ss.clock, IdleTimeout/4) {
 		for _, s := range ss.removeIdle() {
 			s.close()
 		}
@@ -171,7 +174,7 @@ func (ss *Sessions) removeIdle() (idle []*Session) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	for id, s := range ss.all {
-		if s.requests == 0 && ss.clock.Now().Sub(s.used) >= idleTimeout {
+		if s.requests == 0 && ss.clock.Now().Sub(s.used) >= IdleTimeout {
 			idle = append(idle, s)
 			delete(ss.all, id)
 		}

@@ -18,7 +18,7 @@ const firstReadTimeout = 3 * time.Second
 
 // readApps returns the apps, or errPending if their reports have not been read within a time.
 func (a *API) readApps(ctx context.Context, s *access.Session, timeout time.Duration) ([]*appreport.App, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout+a.slack)
+	ctx, cancel := context.WithTimeout(ctx, timeout+a.Slack)
 	defer cancel()
 	apps, err := s.Reports().Apps(ctx)
 	if err != nil && ctx.Err() != nil {
@@ -66,7 +66,7 @@ func showApp(r *http.Request, s *access.Session) (any, error) {
 
 func (a *API) explain(r *http.Request, s *access.Session) (any, error) {
 	name := r.PathValue("name")
-	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout+a.slack)
+	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout+a.Slack)
 	defer cancel()
 	app, reportsErr := s.Reports().App(ctx, name)
 	facts, err := why.Collect(r.Context(), s.Client, name, app)

@@ -29,8 +29,8 @@ type API struct {
 	// The services in the flow. One that does not exist is nil.
 	Connect, Delay, DeadLetters *proxy.Service
 
-	// slack lengthens the times after which a view does without one of its parts, so that tests pass on a slow machine.
-	slack time.Duration
+	// Slack lengthens the times after which a view does without one of its parts, so that tests pass on a slow machine.
+	Slack time.Duration
 }
 
 // Routes returns the routes of all views.
@@ -39,7 +39,7 @@ func (a *API) Routes() []rest.Route {
 	// change is a route after which the user must not see an older snapshot, even if it has failed halfway.
 	change := func(pattern string, handle func(*http.Request, *access.Session) (any, error)) rest.Route {
 		return route(pattern, func(r *http.Request, s *access.Session) (any, error) {
-			defer viewsOf(s).snapshot.invalidate()
+			defer InvalidateSnapshot(s)
 			return handle(r, s)
 		})
 	}
@@ -76,6 +76,17 @@ type views struct {
 }
 
 func viewsOf(s *access.Session) *views { return access.View(s, func() *views { return new(views) }) }
+
+// InvalidateSnapshot makes the session's next request wait for a new snapshot of the cluster.
+func InvalidateSnapshot(s *access.Session) { viewsOf(s).snapshot.invalidate() }
+
+// SnapshotExpiry returns the time from which a request of the session starts to load a new snapshot.
+func SnapshotExpiry(s *access.Session) time.Time {
+	c := &viewsOf(s).snapshot
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.expires
+}
 
 // problems collects the reasons why parts of a response are missing.
 type problems []Problem

@@ -31,7 +31,7 @@ func ask[T any](
 	}
 	// The load may outlive the request, so it takes a copy of the credential.
 	detached := r.Clone(context.WithoutCancel(login.Fork(r.Context())))
-	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout+a.slack)
+	ctx, cancel := context.WithTimeout(r.Context(), firstReadTimeout+a.Slack)
 	defer cancel()
 	//nolint:contextcheck // the detached context has the credential, and the session cancels it
 	value, err := c.get(ctx, s.Go, a.Clock, func(session context.Context, _ T) (T, time.Duration, error) {

@@ -27,8 +27,8 @@ const (
 	lookaheadTime, lookaheadFactor = 200 * time.Millisecond, 10
 	// stepTimeout bounds each step of a load, so that one broker that hangs leaves time for the other steps.
 	stepTimeout = 4 * time.Second
-	// sizesLifetime is how long the sizes of topics are used, and noSizesLifetime how long they are not asked for after a refusal.
-	sizesLifetime, noSizesLifetime = 15 * time.Second, 5 * time.Minute
+	// SizesLifetime is how long the sizes of topics are used, and noSizesLifetime how long they are not asked for after a refusal.
+	SizesLifetime, noSizesLifetime = 15 * time.Second, 5 * time.Minute
 )
 
 // snapshot is the cluster as one user saw it at one time. It is never changed once it has been loaded.
@@ -73,7 +73,7 @@ func (a *API) load(ctx context.Context, cl *kgo.Client, ahead *inspect.Lookahead
 		return nil, 0, fmt.Errorf("list the topics: %w", err)
 	}
 	s := &snapshot{logs: logs}
-	groups := s.readGroups(ctx, cl, stepTimeout+a.slack) // before the end offsets, so that no commit is ahead of them
+	groups := s.readGroups(ctx, cl, stepTimeout+a.Slack) // before the end offsets, so that no commit is ahead of them
 	s.problems.add("offsets", logs.ReadOffsets(ctx, cl))
 	s.at = a.Clock.Now()
 	items, lags := len(groups), make([][]inspect.PartitionLag, len(groups))
@@ -81,9 +81,9 @@ func (a *API) load(ctx context.Context, cl *kgo.Client, ahead *inspect.Lookahead
 		lags[i] = g.Lag(logs)
 		items += len(lags[i])
 	}
-	ahead.Refine(ctx, cl, logs, lags, lookaheadTime+a.slack)
+	ahead.Refine(ctx, cl, logs, lags, lookaheadTime+a.Slack)
 	readAhead := a.Clock.Now().Sub(s.at)
-	s.readSizes(ctx, cl, previous, stepTimeout+a.slack)
+	s.readSizes(ctx, cl, previous, stepTimeout+a.Slack)
 	readers := s.addGroups(groups, lags, previous)
 	s.ends = make(map[string]series, len(logs))
 	for _, name := range slices.Sorted(maps.Keys(logs)) {
@@ -125,7 +125,7 @@ func (s *snapshot) readSizes(ctx context.Context, cl *kgo.Client, previous *snap
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	dirs, err := kadm.NewClient(cl).DescribeAllLogDirs(ctx, nil)
-	s.sizes, s.sizesExpire = map[string]int64{}, s.at.Add(sizesLifetime)
+	s.sizes, s.sizesExpire = map[string]int64{}, s.at.Add(SizesLifetime)
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		s.sizesExpire = s.at.Add(noSizesLifetime)
 	}

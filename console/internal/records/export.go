@@ -61,7 +61,7 @@ func (t *topic) jsonWriter(ctx context.Context, w io.Writer) writeFunc {
 	}
 }
 
-const csvHeader = "partition,offset,timestamp,key,value,headers\n"
+const CSVHeader = "partition,offset,timestamp,key,value,headers\n"
 
 // csvWriter writes rows for people to read. Unlike JSON lines, they do not keep every byte.
 func (t *topic) csvWriter(ctx context.Context, w io.Writer) writeFunc {

@@ -44,8 +44,8 @@ func (f *filter) match(ctx context.Context, r *kgo.Record) bool {
 		return false
 	}
 	return len(f.search) == 0 ||
-		f.covers("key") && contains(f.decoder.text(ctx, schemajson.Key(r)), f.search) ||
-		f.covers("value") && contains(f.decoder.text(ctx, schemajson.Value(r)), f.search) ||
+		f.covers("key") && ContainsFold(f.decoder.text(ctx, schemajson.Key(r)), f.search) ||
+		f.covers("value") && ContainsFold(f.decoder.text(ctx, schemajson.Value(r)), f.search) ||
 		f.covers("headers") && slices.ContainsFunc(r.Headers, f.inHeader)
 }
 
@@ -66,15 +66,15 @@ func (f *filter) hasKey(ctx context.Context, r *kgo.Record) bool {
 // inHeader searches a header as name=value.
 func (f *filter) inHeader(h kgo.RecordHeader) bool {
 	var buffer [256]byte
-	return contains(append(append(append(buffer[:0], h.Key...), '='), h.Value...), f.search)
+	return ContainsFold(append(append(append(buffer[:0], h.Key...), '='), h.Value...), f.search)
 }
 
-// contains reports whether text contains lower, ignoring case. Its time is linear in the text. ASCII needs no allocation.
-func contains(text, lower []byte) bool {
+// ContainsFold reports whether text contains lower, ignoring case. Its time is linear in the text. ASCII needs no allocation.
+func ContainsFold(text, lower []byte) bool {
 	if slices.ContainsFunc(lower, func(b byte) bool { return b >= utf8.RuneSelf }) {
 		return bytes.Contains(bytes.ToLower(text), lower)
 	}
-	var buffer [2 * maxSearch]byte
+	var buffer [2 * MaxSearch]byte
 	for {
 		window := buffer[:copy(buffer[:], text)]
 		for i, b := range window {

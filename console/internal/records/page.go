@@ -28,7 +28,7 @@ type Page struct {
 	Warning string `json:"warning,omitempty"`
 }
 
-func (t *topic) page(ctx context.Context, q *query, b budget) (*Page, error) {
+func (t *topic) page(ctx context.Context, q *query, b Budget) (*Page, error) {
 	f := t.newFilter(ctx, q)
 	ranges, err := t.ranges(ctx, q, f)
 	if err != nil {

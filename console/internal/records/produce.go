@@ -18,8 +18,8 @@ import (
 
 // The limits of one import, which is held in memory. The command weir produce has none.
 const (
-	maxImportBytes   = 32 << 20
-	maxImportRecords = 100_000
+	MaxImportBytes   = 32 << 20
+	MaxImportRecords = 100_000
 )
 
 // Produced is the result of an import.
@@ -64,8 +64,8 @@ func (t *topic) parse(ctx context.Context, text []byte, maxBatch int32) ([]line,
 		if text = textfile.TrimBOM(text); textfile.IsBlank(text) {
 			continue
 		}
-		if len(lines) == maxImportRecords {
-			return nil, rest.Errorf(http.StatusRequestEntityTooLarge, "there are more than %d records; use weir produce", maxImportRecords)
+		if len(lines) == MaxImportRecords {
+			return nil, rest.Errorf(http.StatusRequestEntityTooLarge, "there are more than %d records; use weir produce", MaxImportRecords)
 		}
 		r, err := parser.Record(ctx, text)
 		if err == nil && kafka.Size(r) > int(maxBatch) {

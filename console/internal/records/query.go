@@ -14,7 +14,7 @@ import (
 const (
 	defaultLimit = 50
 	maxLimit     = 500
-	maxSearch    = 1024 // bytes of a search text
+	MaxSearch    = 1024 // bytes of a search text
 )
 
 // The values of the parameter from.
@@ -93,7 +93,7 @@ func parseQuery(values url.Values) (*query, error) {
 	q.newestFirst = p.Get("order") == fromNewest
 	p.check(q.newestFirst || p.Get("order") == "", "order", fromNewest)
 	p.check(q.limit >= 1 && q.limit <= maxLimit, "limit", "1 to "+strconv.Itoa(maxLimit))
-	p.check(len(q.search) <= maxSearch, "q", "at most "+strconv.Itoa(maxSearch)+" bytes")
+	p.check(len(q.search) <= MaxSearch, "q", "at most "+strconv.Itoa(MaxSearch)+" bytes")
 	p.check(slices.Contains([]string{"", "key", "value", "headers"}, q.in), "in", "key, value or headers")
 	switch q.from {
 	case fromNewest, fromOldest:

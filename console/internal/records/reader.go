@@ -14,17 +14,17 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// budget bounds one read. The bytes bound its memory too. A read that has spent it returns what it has, with a cursor to go on.
-type budget struct {
-	bytes int64
-	time  time.Duration
+// Budget bounds one read. The bytes bound its memory too. A read that has spent it returns what it has, with a cursor to go on.
+type Budget struct {
+	Bytes int64
+	Time  time.Duration
 }
 
 const (
 	// recordOverhead is what a record costs in memory besides its size, so that tiny records also exhaust a budget.
 	recordOverhead = 128
-	// maxFetches is the number of concurrent fetches of one read.
-	maxFetches = 8
+	// MaxFetches is the number of concurrent fetches of one read.
+	MaxFetches = 8
 	// The first fetches of all partitions share maxFetchBytes, so that they fit the budget even if they are compressed. Each
 	// further fetch of a partition is twice as large.
 	minFetchBytes = 8 << 10
@@ -60,8 +60,8 @@ type reader struct {
 	scanned, bytes atomic.Int64
 }
 
-func (t *topic) newReader(q *query, f *filter, ranges []offsetRange, b budget) *reader {
-	rd := &reader{backward: q.backward(), filter: f, maxBytes: b.bytes, deadline: time.Now().Add(b.time)}
+func (t *topic) newReader(q *query, f *filter, ranges []offsetRange, b Budget) *reader {
+	rd := &reader{backward: q.backward(), filter: f, maxBytes: b.Bytes, deadline: time.Now().Add(b.Time)}
 	reached := int64(math.MinInt64)
 	if rd.backward {
 		reached = math.MaxInt64
@@ -109,7 +109,7 @@ func (rd *reader) read(ctx context.Context, limit int) ([]hit, error) {
 func (rd *reader) fillAll(ctx context.Context) (bool, error) {
 	streams := slices.DeleteFunc(slices.Clone(rd.streams), func(s *stream) bool { return s.low >= s.high })
 	slices.SortStableFunc(streams, func(a, b *stream) int { return cmp.Compare(b.high-b.low, a.high-a.low) })
-	errs := make([]error, maxFetches)
+	errs := make([]error, MaxFetches)
 	var taken atomic.Int64
 	var wg sync.WaitGroup
 	for worker := range errs {

@@ -23,11 +23,11 @@ import (
 
 const (
 	// The budget of one page.
-	pageBytes = 64 << 20
+	PageBytes = 64 << 20
 	pageTime  = time.Second
-	// maxRequests bounds the memory of pages, of imports and of downloads. Each kind has its own slots, so that slow transfers
+	// MaxRequests bounds the memory of pages, of imports and of downloads. Each kind has its own slots, so that slow transfers
 	// do not hold up pages. Further requests wait.
-	maxRequests = 4
+	MaxRequests = 4
 	// exportTimeout bounds a download.
 	exportTimeout = 10 * time.Minute
 	// An import is not a transaction, so a slow upload must not use up the time for producing.
@@ -37,7 +37,7 @@ const (
 type api struct {
 	sessions *access.Sessions
 	codec    *schemajson.Codec
-	budget   budget // of one page
+	budget   Budget // of one page
 
 	pages, imports, downloads slots
 }
@@ -59,13 +59,14 @@ func (s slots) release() { <-s }
 
 // Routes returns the routes. codec is nil if there is no schema registry.
 func Routes(sessions *access.Sessions, codec *schemajson.Codec) []rest.Route {
-	return routes(sessions, codec, budget{bytes: pageBytes, time: pageTime})
+	return RoutesWithBudget(sessions, codec, Budget{Bytes: PageBytes, Time: pageTime})
 }
 
-func routes(sessions *access.Sessions, codec *schemajson.Codec, page budget) []rest.Route {
+// RoutesWithBudget is like [Routes], with another budget for each page.
+func RoutesWithBudget(sessions *access.Sessions, codec *schemajson.Codec, page Budget) []rest.Route {
 	a := &api{
 		sessions: sessions, codec: codec, budget: page,
-		pages: make(slots, maxRequests), imports: make(slots, maxRequests), downloads: make(slots, maxRequests),
+		pages: make(slots, MaxRequests), imports: make(slots, MaxRequests), downloads: make(slots, MaxRequests),
 	}
 	return []rest.Route{
 		a.route("GET /api/topics/{name}/records", a.readPage),
@@ -142,12 +143,12 @@ func (a *api) importLines(r *http.Request) (*Produced, error) {
 		return nil, err
 	}
 	defer a.imports.release()
-	text, err := io.ReadAll(io.LimitReader(r.Body, maxImportBytes+1))
+	text, err := io.ReadAll(io.LimitReader(r.Body, MaxImportBytes+1))
 	if err != nil {
 		return nil, rest.Errorf(http.StatusBadRequest, "read the request body: %v", err)
 	}
-	if len(text) > maxImportBytes {
-		return nil, rest.Errorf(http.StatusRequestEntityTooLarge, "the file is larger than %d MiB; use weir produce", maxImportBytes>>20)
+	if len(text) > MaxImportBytes {
+		return nil, rest.Errorf(http.StatusRequestEntityTooLarge, "the file is larger than %d MiB; use weir produce", MaxImportBytes>>20)
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), produceTimeout)
 	defer cancel()
@@ -238,7 +239,7 @@ func downloadExport(file *attachment, r *http.Request, t *topic) error {
 	case "jsonl":
 		write = t.jsonWriter(ctx, out)
 	case "csv":
-		_, _ = out.WriteString(csvHeader) // Flush returns the error
+		_, _ = out.WriteString(CSVHeader) // Flush returns the error
 		write = t.csvWriter(ctx, out)
 	default:
 		return rest.Errorf(http.StatusBadRequest, "format=%.40s: want jsonl or csv", format)

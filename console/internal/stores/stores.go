@@ -121,7 +121,7 @@ func (o *Options) call(r *http.Request, s *access.Session, path string, result a
 	if err != nil {
 		return status(err)
 	}
-	allowed := slices.DeleteFunc(slices.Clone(instances), func(in storequery.Instance) bool { return !o.allows(in.URL) })
+	allowed := slices.DeleteFunc(slices.Clone(instances), func(in storequery.Instance) bool { return !o.Allows(in.URL) })
 	if len(allowed) == 0 && len(instances) > 0 {
 		return status(fmt.Errorf("the console may not call %.200q, which the application advertises; allow it with --app-host", instances[0].URL))
 	}
@@ -149,8 +149,8 @@ func status(err error) error {
 	return rest.Errorf(http.StatusBadGateway, "%v", err)
 }
 
-// allows reports whether an advertised URL is only a scheme and an address, and one of the hosts matches it.
-func (o *Options) allows(advertised string) bool {
+// Allows reports whether an advertised URL is only a scheme and an address, and one of the hosts matches it.
+func (o *Options) Allows(advertised string) bool {
 	u, err := url.Parse(advertised)
 	if err != nil || u.Hostname() == "" || advertised != u.Scheme+"://"+u.Host {
 		return false

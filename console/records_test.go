@@ -1,25 +1,155 @@
-package records
+package console_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/csv"
+	"encoding/json"
+	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/console/internal/access"
+	"github.com/weirstream/weir/console/internal/records"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/schema/schemajson"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/registry/registrytest"
 )
 
-func TestBadRequests(t *testing.T) {
-	r := start(t)
+// rig is a broker and a registry with the routes in front of them.
+type rig struct {
+	*testing.T
+	cluster  kafka.Cluster
+	client   *kgo.Client
+	admin    *kadm.Client
+	registry *registrytest.Registry
+	mux      *http.ServeMux
+	url      string // the topics are below it
+}
+
+func startRecords(t *testing.T) *rig {
+	t.Helper()
+	t.Parallel()
+	r := &rig{T: t, registry: registrytest.New()}
+	r.cluster = kafka.Cluster{Brokers: testcluster.StartWith(t, map[string]string{"log.cleaner.backoff.ms": "20"})}
+	r.client = r.newClient()
+	r.admin = kadm.NewClient(r.client)
+	r.serve()
+	return r
+}
+
+// serve starts the routes with an empty cache of schemas. A slow machine must not end a page.
+func (r *rig) serve() { r.serveWith(records.Budget{Bytes: records.PageBytes, Time: time.Hour}) }
+
+func (r *rig) serveWith(page records.Budget) {
+	registry := httptest.NewServer(r.registry)
+	r.Cleanup(registry.Close)
+	codec, err := schemajson.New(map[string]string{"schema.registry.url": registry.URL}, os.ReadFile, nil)
+	r.check(err)
+	sessions, mux, done := access.New(r.cluster, env.RealClock()), http.NewServeMux(), make(chan struct{})
+	go func() { sessions.Run(r.Context()); close(done) }()
+	rest.Style{}.Mount(mux, records.RoutesWithBudget(sessions, codec, page)...)
+	r.mux = mux
+	server := httptest.NewServer(mux)
+	r.Cleanup(func() { server.Close(); <-done })
+	r.url = server.URL + "/api/topics/"
+}
+
+func (r *rig) check(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func (r *rig) newClient(opts ...kgo.Opt) *kgo.Client {
+	client, err := r.cluster.Client(context.Background(), append(opts, kgo.RecordPartitioner(kafka.Partitioner()), kgo.ProducerLinger(0),
+		kgo.ProducerBatchMaxBytes(20<<20), kgo.TransactionTimeout(10*time.Minute))...) // an open transaction must outlast a slow test
+	r.check(err)
+	r.Cleanup(client.Close)
+	return client
+}
+
+// create takes configs as pairs of key and value.
+func (r *rig) create(name string, partitions int32, configs ...string) {
+	set := map[string]*string{}
+	for i := 0; i < len(configs); i += 2 {
+		set[configs[i]] = &configs[i+1]
+	}
+	_, err := r.admin.CreateTopic(r.Context(), partitions, 1, set, name)
+	r.check(err)
+}
+
+func (r *rig) produce(batch ...*kgo.Record) {
+	r.Helper()
+	r.check(r.client.ProduceSync(r.Context(), batch...).FirstErr())
+}
+
+// call returns the body of a response, which must have the status and contain the texts.
+func (r *rig) call(method, path, body string, status int, has ...string) string {
+	r.Helper()
+	req, err := http.NewRequestWithContext(r.Context(), method, r.url+path, strings.NewReader(body))
+	r.check(err)
+	resp, err := http.DefaultClient.Do(req)
+	r.check(err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	r.check(err)
+	for _, want := range append(has, "") {
+		if resp.StatusCode != status || !strings.Contains(string(text), want) {
+			r.Errorf("%s %.200s: want %d with %s, got %d %.600s", method, path, status, want, resp.StatusCode, text)
+			break
+		}
+	}
+	return string(text)
+}
+
+func (r *rig) get(path string, status int, has ...string) string {
+	r.Helper()
+	return r.call(http.MethodGet, path, "", status, has...)
+}
+
+func (r *rig) page(path string) (p records.Page) {
+	r.Helper()
+	r.check(json.Unmarshal([]byte(r.get(path, http.StatusOK)), &p))
+	return p
+}
+
+// values checks the values of a page, each followed by its state if it has one.
+func (r *rig) values(path, want string) records.Page {
+	r.Helper()
+	p := r.page(path)
+	var got []string
+	for _, record := range p.Records {
+		got = append(got, strings.TrimSuffix(record.Value.Text+":"+record.State, ":"))
+	}
+	if strings.Join(got, " ") != want {
+		r.Errorf("%s: got %q, want %s", path, got, want)
+	}
+	return p
+}
+
+func id(partition int32, offset int64) string { return fmt.Sprintf("%d/%05d", partition, offset) }
+
+func TestBadRequestsForRecords(t *testing.T) {
+	r := startRecords(t)
 	r.create("t", 1)
 	for query, want := range map[string]string{
 		"from=x": "from=x", "from=time": "at=", "from=offset&at=-1": "at=-1", "from=group": "name of a group", "limit=0": "1 to 500",
 		"before=0": "before=0", "after=0--1": "after=", "in=x": "in=x", "key_hex=f": "hexadecimal", "settled=x": "true or false",
-		"partition=x": "partition=x", "q=" + strings.Repeat("x", maxSearch+1): "at most",
+		"partition=x": "partition=x", "q=" + strings.Repeat("x", records.MaxSearch+1): "at most",
 	} {
 		r.get("t/records?"+query, 400, want)
 		r.get("t/export?"+query, 400, want)
@@ -37,7 +167,7 @@ func TestBadRequests(t *testing.T) {
 }
 
 func TestLargeAndBinaryDataIsShownInPart(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1, "max.message.bytes", "20000000")
 	large := bytes.Repeat([]byte("€"), 10<<20/3)
 	r.produce(&kgo.Record{
@@ -60,7 +190,7 @@ func TestLargeAndBinaryDataIsShownInPart(t *testing.T) {
 }
 
 func TestThePayloadOfAnEnvelopeIsShown(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1)
 	value := `{"schema":{"doc":"` + strings.Repeat("x", 2000) + `"},"payload":{"id":9007199254740993}}`
 	r.produce(&kgo.Record{Topic: "t", Key: []byte(`{"schema":1,"id":2}`), Value: []byte(value)})
@@ -70,7 +200,7 @@ func TestThePayloadOfAnEnvelopeIsShown(t *testing.T) {
 }
 
 func TestImportReadsWhatExportWrote(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("from", 2)
 	r.create("copy", 2)
 	r.create("small", 1, "max.message.bytes", "1000", "cleanup.policy", "compact")
@@ -95,8 +225,8 @@ func TestImportReadsWhatExportWrote(t *testing.T) {
 	} {
 		r.call("POST", "small/records", body, 400, want)
 	}
-	r.call("POST", "small/records", strings.Repeat(" ", maxImportBytes+1), 413, "weir produce")
-	r.call("POST", "small/records", strings.Repeat("{}\n", maxImportRecords+1), 413, "weir produce")
+	r.call("POST", "small/records", strings.Repeat(" ", records.MaxImportBytes+1), 413, "weir produce")
+	r.call("POST", "small/records", strings.Repeat("{}\n", records.MaxImportRecords+1), 413, "weir produce")
 	r.call("POST", "missing/records", "{}", 404)
 	if p := r.page("small/records"); len(p.Records) != 2 {
 		t.Errorf("a rejected file was sent in part: %+v", p)
@@ -104,7 +234,7 @@ func TestImportReadsWhatExportWrote(t *testing.T) {
 }
 
 func TestCSVHasNoFormula(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1)
 	want := map[string]string{
 		"=1+1": "'=1+1", "+1": "'+1", "-1": "'-1", "@A1": "'@A1", " \t=1": " \t'=1", "a;=1": "a;'=1", "a\n\"=1": "a\n\"'=1", "＝1": "'＝1",
@@ -115,7 +245,7 @@ func TestCSVHasNoFormula(t *testing.T) {
 		r.produce(&kgo.Record{Topic: "t", Key: []byte(text), Value: []byte(text), Headers: []kgo.RecordHeader{{Key: text}}})
 		cells = append(cells, cell)
 	}
-	rows, err := csv.NewReader(strings.NewReader(r.get("t/export?format=csv", 200, csvHeader))).ReadAll()
+	rows, err := csv.NewReader(strings.NewReader(r.get("t/export?format=csv", 200, records.CSVHeader))).ReadAll()
 	r.check(err)
 	for i, cell := range cells {
 		if row := rows[i+1]; row[3] != cell || row[4] != cell || row[5] != cell+"=" {
@@ -124,8 +254,8 @@ func TestCSVHasNoFormula(t *testing.T) {
 	}
 }
 
-func TestSchemas(t *testing.T) {
-	r := start(t)
+func TestRecordsWithSchemas(t *testing.T) {
+	r := startRecords(t)
 	r.create("t", 8)
 	for subject, schema := range map[string]string{
 		"t-key": `\"string\"`, "t-value": `{\"type\":\"record\",\"name\":\"R\",\"fields\":[{\"name\":\"id\",\"type\":\"long\"}]}`,
@@ -147,14 +277,14 @@ func TestSchemas(t *testing.T) {
 	r.get("t/records", 200, `"hex":"000000006301"`, `"error":"`)
 
 	r.registry.SetDown(true)
-	r.url = r.serve()
+	r.serve()
 	r.get("t/records", 200, `"format":"binary"`, "searched as bytes")
 	r.get("t/export", 200, `"value_base64"`)
 	r.get("t/export?q=740993", 503, "cannot search")
 }
 
 func TestAnExportThatFailsDoesNotLookComplete(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 2)
 	r.produce(&kgo.Record{Topic: "t", Value: bytes.Repeat([]byte("x"), 100<<10)},
 		&kgo.Record{Topic: "t", Partition: 1, Value: []byte{0, 0, 0, 0, 1, 1}})

@@ -1,6 +1,6 @@
 //go:build unix
 
-package overview
+package console_test
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/console/internal/overview"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
@@ -17,7 +18,7 @@ import (
 // snapshot, with a request every two seconds. The broker runs in this process, so %core includes its work too.
 func BenchmarkLargeCluster(b *testing.B) {
 	const topics, groups, pollInterval = 5000, 10_000, 2 * time.Second
-	f := newFixture(b, testcluster.Start(b))
+	f := newViews(b, testcluster.Start(b))
 	var names []string
 	for i := range topics {
 		names = append(names, fmt.Sprint("topic-", i))
@@ -44,14 +45,14 @@ func BenchmarkLargeCluster(b *testing.B) {
 	}
 	first := timed("/api/groups?sort=-lag", fmt.Sprint(`"total":`, groups), `"problems":[]`)
 
-	snapshot := &viewsOf(f.session()).snapshot
+	session := f.session()
 	var slowest time.Duration
 	cpu, start := cpuTime(b), f.clock.Now()
 	for b.Loop() {
-		for ; f.clock.Now().Before(snapshot.expires); f.clock.advance(pollInterval) {
+		for ; f.clock.Now().Before(overview.SnapshotExpiry(session)); f.clock.advance(pollInterval) {
 			slowest = max(slowest, timed("/api/flow"))
 		}
-		snapshot.invalidate() // so that the request waits for the whole load
+		overview.InvalidateSnapshot(session) // so that the request waits for the whole load
 		slowest = max(slowest, timed("/api/groups?sort=-lag"), timed("/api/topics?sort=-rate"))
 	}
 	open := f.clock.Now().Sub(start)

@@ -1,9 +1,10 @@
-package records
+package console_test
 
 import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -12,32 +13,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/console/internal/access"
+	"github.com/weirstream/weir/console/internal/records"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-// walk pages through a topic, and returns the records of each partition in offset order.
-func (r *rig) walk(name string, q query, b budget) (ids []string) {
-	t, err := openTopic(r.Context(), &access.Session{Client: r.client}, name, &decoder{})
-	r.check(err)
+// walk pages through the topic t, and returns the records of each partition in offset order.
+func (r *rig) walk(from, query string) (ids []string) {
+	var cursor string
 	for range 1000 {
-		p, err := t.page(r.Context(), &q, b)
-		r.check(err)
+		p := r.page("t/records?from=" + from + "&" + query + cursor)
 		for _, record := range p.Records {
 			ids = append(ids, id(record.Partition, record.Offset)+record.State)
 		}
 		more := p.HasNewer
-		if q.backward() {
-			q.before, _ = parseCursor(p.Older)
-			more = p.HasOlder
-		} else {
-			q.after, _ = parseCursor(p.Newer)
+		cursor = "&after=" + p.Newer
+		if from == "newest" {
+			cursor, more = "&before="+p.Older, p.HasOlder
 		}
 		if more != (p.Remaining > 0) {
 			r.Errorf("more is %v with %d offsets remaining", more, p.Remaining)
 		}
 		if !more {
-			if q.backward() {
+			if from == "newest" {
 				slices.Reverse(ids)
 			}
 			slices.SortStableFunc(ids, func(a, b string) int { return int(a[0]) - int(b[0]) })
@@ -49,12 +46,13 @@ func (r *rig) walk(name string, q query, b budget) (ids []string) {
 }
 
 // checkWalks expects the same records in both directions, with and without a search, and with the smallest budget.
-func (r *rig) checkWalks(name string, want []string) {
+func (r *rig) checkWalks(want []string) {
 	r.Helper()
 	slices.Sort(want)
-	for _, from := range []string{fromNewest, fromOldest} {
-		for search, b := range map[string]budget{"": {pageBytes, time.Minute}, "V": {1, time.Minute}, "v": {pageBytes, 0}} {
-			if got := r.walk(name, query{from: from, partition: -1, limit: 13, search: search}, b); !slices.Equal(got, want) {
+	for search, b := range map[string]records.Budget{"": {Bytes: records.PageBytes, Time: time.Minute}, "V": {Bytes: 1, Time: time.Minute}, "v": {Bytes: records.PageBytes}} {
+		r.serveWith(b)
+		for _, from := range []string{"newest", "oldest"} {
+			if got := r.walk(from, "limit=13&q="+search); !slices.Equal(got, want) {
 				r.Errorf("from %s with %+v:\ngot  %v\nwant %v", from, b, got, want)
 			}
 		}
@@ -62,38 +60,38 @@ func (r *rig) checkWalks(name string, want []string) {
 }
 
 func TestPagesHaveNoRepeatsOrGaps(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 4, "segment.bytes", "4096") // a fetch ends with its segment
 	rnd := rand.New(rand.NewPCG(1, 2))
 	finished, open := r.newClient(kgo.TransactionalID("finished")), r.newClient(kgo.TransactionalID("open"))
 	states := map[*kgo.Record]string{}
-	batch := func(client *kgo.Client, state string) {
-		var records []*kgo.Record
+	write := func(client *kgo.Client, state string) {
+		var batch []*kgo.Record
 		for i := range 3 + rnd.IntN(8) {
 			record := &kgo.Record{
 				Topic: "t", Partition: int32(i % 3), Value: bytes.Repeat([]byte("v"), 1+rnd.IntN(900)),
 				Timestamp: time.Now().Add(-time.Duration(rnd.IntN(1e4)) * time.Millisecond),
 			}
-			records, states[record] = append(records, record), state
+			batch, states[record] = append(batch, record), state
 		}
-		r.check(client.ProduceSync(t.Context(), records...).FirstErr())
+		r.check(client.ProduceSync(t.Context(), batch...).FirstErr())
 	}
 	transaction := func(commit bool, state string) {
 		r.check(finished.BeginTransaction())
-		batch(finished, state)
+		write(finished, state)
 		r.check(finished.EndTransaction(t.Context(), kgo.TransactionEndTry(commit)))
 	}
 	for range 3 {
 		transaction(true, "")
 		transaction(false, "aborted")
-		batch(r.client, "")
+		write(r.client, "")
 	}
 	r.check(open.BeginTransaction())
-	batch(open, "open")
-	batch(r.client, "held")
+	write(open, "open")
+	write(r.client, "held")
 	transaction(true, "held")
 	r.check(finished.BeginTransaction()) // its records are written after the markers of the last one
-	batch(finished, "open")
+	write(finished, "open")
 	var cut kadm.Offsets
 	cut.AddOffset("t", 1, 5, -1)
 	_, err := kafka.Check(r.admin.DeleteRecords(t.Context(), cut))
@@ -104,23 +102,23 @@ func TestPagesHaveNoRepeatsOrGaps(t *testing.T) {
 			want = append(want, id(record.Partition, record.Offset)+state)
 		}
 	}
-	r.checkWalks("t", want)
+	r.checkWalks(want)
 }
 
 func TestPagesOfACompactedTopic(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1, "cleanup.policy", "compact", "segment.bytes", "2048", "min.cleanable.dirty.ratio", "0")
 	last := map[string]*kgo.Record{}
 	add := func(size int, keys ...string) {
-		var records []*kgo.Record
+		var batch []*kgo.Record
 		for _, key := range keys {
 			last[key] = &kgo.Record{Topic: "t", Key: []byte(key), Value: make([]byte, size)}
 			for i := range size {
 				last[key].Value[i] = "vwxyz0123456789abcdef"[rand.IntN(min(i+1, 21))] // it must not compress
 			}
-			records = append(records, last[key])
+			batch = append(batch, last[key])
 		}
-		r.produce(records...)
+		r.produce(batch...)
 	}
 	for i := range 20 {
 		add(1, append(slices.Repeat([]string{"hot"}, 50), fmt.Sprint(i))...)
@@ -132,13 +130,14 @@ func TestPagesOfACompactedTopic(t *testing.T) {
 		want = append(want, id(0, record.Offset))
 	}
 	for deadline := time.Now().Add(time.Minute); len(r.page("t/records").Records) > len(want) && time.Now().Before(deadline); {
+		<-time.After(10 * time.Millisecond)
 	}
-	r.checkWalks("t", want)
+	r.checkWalks(want)
 	r.get("t/records/0/0", 404, "compacted")
 }
 
 func TestPositions(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 2)
 	now := time.Now().UnixMilli()
 	for i, value := range strings.Fields("a b c d e f") {
@@ -175,7 +174,7 @@ func TestPositions(t *testing.T) {
 }
 
 func TestAnOpenTransactionEndsTailsAndExports(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1)
 	r.produce(&kgo.Record{Topic: "t", Value: []byte("a")})
 	write := func(id, value string) *kgo.Client {
@@ -205,7 +204,7 @@ func TestAnOpenTransactionEndsTailsAndExports(t *testing.T) {
 }
 
 func TestSearchAndFindKey(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 8)
 	byKey := &kgo.Record{Topic: "t", Partition: -1, Key: []byte("Ann"), Value: []byte("one")}
 	r.produce(byKey)
@@ -228,50 +227,47 @@ func TestSearchAndFindKey(t *testing.T) {
 
 func TestContainsAcrossWindows(t *testing.T) {
 	t.Parallel()
-	for at := 2*maxSearch - 8; at < 2*maxSearch+2; at++ {
+	for at := 2*records.MaxSearch - 8; at < 2*records.MaxSearch+2; at++ {
 		text := []byte(strings.Repeat("x", at) + "NeedLe")
-		if !contains(text, []byte("needle")) || contains(text, []byte("needles")) {
+		if !records.ContainsFold(text, []byte("needle")) || records.ContainsFold(text, []byte("needles")) {
 			t.Errorf("wrong at %d", at)
 		}
 	}
 }
 
 func TestASearchStopsAtItsBudget(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1, "segment.bytes", "1024")
 	for i := range 20 {
 		r.produce(&kgo.Record{Topic: "t", Value: fmt.Appendf(nil, "<%d>%0300d", i, 0)})
 	}
-	topic, err := openTopic(t.Context(), &access.Session{Client: r.client}, "t", &decoder{})
-	r.check(err)
-	q := query{from: fromNewest, partition: -1, limit: 5, search: "<0>"}
-	for _, b := range []budget{{1, time.Minute}, {pageBytes, 0}} {
-		if p, err := topic.page(t.Context(), &q, b); err != nil || len(p.Records) > 0 || p.Covered == 0 || p.Covered+p.Remaining != 20 {
-			t.Errorf("got %+v, %v", p, err)
+	query := "limit=5&q=" + url.QueryEscape("<0>")
+	for _, b := range []records.Budget{{Bytes: 1, Time: time.Minute}, {Bytes: records.PageBytes}} {
+		r.serveWith(b)
+		if p := r.page("t/records?from=newest&" + query); len(p.Records) > 0 || p.Covered == 0 || p.Covered+p.Remaining != 20 {
+			t.Errorf("got %+v", p)
 		}
-		if got := r.walk("t", q, b); !slices.Equal(got, []string{id(0, 0)}) {
+		if got := r.walk("newest", query); !slices.Equal(got, []string{id(0, 0)}) {
 			t.Errorf("continuing found %v", got)
 		}
 	}
 }
 
 func TestCompressedRecordsCountWithTheirFullSize(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1)
 	for range 4 {
 		r.produce(&kgo.Record{Topic: "t", Value: make([]byte, 5<<20)})
 	}
-	topic, err := openTopic(t.Context(), &access.Session{Client: r.client}, "t", &decoder{})
-	r.check(err)
-	q := query{from: fromOldest, partition: -1, limit: 5, key: []byte("k")}
-	if p, err := topic.page(t.Context(), &q, budget{1, time.Minute}); err != nil || p.Scanned != 2 || p.Remaining != 2 {
-		t.Errorf("got %+v, %v", p, err)
+	r.serveWith(records.Budget{Bytes: 1, Time: time.Minute})
+	if p := r.page("t/records?from=oldest&limit=5&key=k"); p.Scanned != 2 || p.Remaining != 2 {
+		t.Errorf("got %+v", p)
 	}
 }
 
 // TestAContinuedSearchStaysInOrder has one partition whose fetches cover much more time than those of the other.
 func TestAContinuedSearchStaysInOrder(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 2, "segment.bytes", "1024")
 	noise, now := rand.NewChaCha8([32]byte{}), time.Now().UnixMilli()
 	for i := range 24 {
@@ -282,18 +278,14 @@ func TestAContinuedSearchStaysInOrder(t *testing.T) {
 		}
 		r.produce(record)
 	}
-	topic, err := openTopic(t.Context(), &access.Session{Client: r.client}, "t", &decoder{})
-	r.check(err)
-	q := query{from: fromOldest, partition: -1, limit: 50, search: "k"}
+	r.serveWith(records.Budget{Bytes: 3000, Time: time.Minute})
 	var got []int64
-	for more := true; more; {
-		p, err := topic.page(t.Context(), &q, budget{3000, time.Minute})
-		r.check(err)
+	for more, cursor := true, ""; more; {
+		p := r.page("t/records?from=oldest&limit=50&q=k" + cursor)
 		for _, record := range p.Records {
 			got = append(got, record.Timestamp-now)
 		}
-		q.after, _ = parseCursor(p.Newer)
-		more = p.HasNewer
+		more, cursor = p.HasNewer, "&after="+p.Newer
 	}
 	if len(got) != 24 || !slices.IsSorted(got) {
 		t.Errorf("got %v", got)
@@ -301,13 +293,13 @@ func TestAContinuedSearchStaysInOrder(t *testing.T) {
 }
 
 func TestMorePartitionsThanTheBudgetCovers(t *testing.T) {
-	r := start(t)
-	r.create("t", maxFetches+2)
-	var records []*kgo.Record
+	r := startRecords(t)
+	r.create("t", records.MaxFetches+2)
+	var batch []*kgo.Record
 	var want []string
-	for p := range int32(maxFetches + 2) {
-		records, want = append(records, &kgo.Record{Topic: "t", Partition: p, Value: []byte("v")}), append(want, id(p, 0))
+	for p := range int32(records.MaxFetches + 2) {
+		batch, want = append(batch, &kgo.Record{Topic: "t", Partition: p, Value: []byte("v")}), append(want, id(p, 0))
 	}
-	r.produce(records...)
-	r.checkWalks("t", want)
+	r.produce(batch...)
+	r.checkWalks(want)
 }

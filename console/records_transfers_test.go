@@ -1,4 +1,4 @@
-package records
+package console_test
 
 import (
 	"context"
@@ -10,14 +10,16 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/console/internal/records"
 )
 
 func TestSlowUploadsLeaveRoomForPages(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1)
 	var requests sync.WaitGroup
 	var uploads []*io.PipeWriter
-	for range maxRequests {
+	for range records.MaxRequests {
 		body, upload := io.Pipe()
 		uploads = append(uploads, upload)
 		requests.Go(func() {
@@ -50,7 +52,7 @@ func (s stalled) Write(b []byte) (int, error) {
 }
 
 func TestExportsAreLimited(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1)
 	r.produce(&kgo.Record{Topic: "t", Value: []byte("a")})
 	export := func(ctx context.Context, w http.ResponseWriter) {
@@ -58,7 +60,7 @@ func TestExportsAreLimited(t *testing.T) {
 	}
 	var requests sync.WaitGroup
 	writing, done := make(chan struct{}), make(chan struct{})
-	for range maxRequests {
+	for range records.MaxRequests {
 		requests.Go(func() { export(t.Context(), stalled{httptest.NewRecorder(), writing, done}) })
 		<-writing
 	}
@@ -76,7 +78,7 @@ func TestExportsAreLimited(t *testing.T) {
 
 // A producer may put anything after the id of a JSON Schema.
 func TestMalformedJSONSurvivesExportAndImport(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1)
 	r.create("copy", 1)
 	body := strings.NewReader(`{"schemaType":"JSON","schema":"{}"}`)
@@ -94,7 +96,7 @@ func TestMalformedJSONSurvivesExportAndImport(t *testing.T) {
 }
 
 func TestARecreatedTopicIsReadWithOldCursors(t *testing.T) {
-	r := start(t)
+	r := startRecords(t)
 	r.create("t", 1)
 	r.call("POST", "t/records", strings.Repeat(`{"value":"old"}`+"\n", 3), 200)
 	old := r.values("t/records", "old old old")
