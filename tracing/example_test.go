@@ -7,7 +7,7 @@ import (
 	"go.opentelemetry.io/otel"
 
 	"github.com/weirstream/weir/consumer"
-	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/tracing"
 )
 
@@ -40,7 +40,7 @@ func ExampleTracer_Inject() {
 
 func ExampleTracer_Extract() {
 	tracer := tracing.New(tracing.Config{})
-	process := func(r streams.Record[string, string]) error {
+	process := func(r processor.Record[string, string]) error { // the same type as streams.Record
 		_, span := otel.Tracer("fraud").Start(tracer.Extract(context.Background(), r.Headers), "score")
 		defer span.End()
 		return nil

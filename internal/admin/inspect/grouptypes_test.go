@@ -1,86 +1,22 @@
-package inspect_test
+package inspect
 
 import (
 	"errors"
+	"io"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kversion"
-
-	"github.com/weirstream/weir/internal/admin/inspect"
-	"github.com/weirstream/weir/internal/kafka"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// describe returns the only group, g, and checks that the list agrees with it.
-func describe(t *testing.T, client *kgo.Client) inspect.Group {
-	t.Helper()
-	groups, err := inspect.DescribeGroups(t.Context(), client, "g")
-	must(t, err)
-	list, err := inspect.ListGroups(t.Context(), client)
-	must(t, err)
-	g, listed := groups[0], inspect.ReadListedGroups(t.Context(), client, list)[0]
-	must(t, listed.Err)
-	expect(t, []any{g.Type, g.Members, g.Lag[0].Committed}, []any{listed.Type, len(listed.Members), listed.Commits["t"][0].At})
-	return g
-}
-
-// checkReset resets g to the start, before and after its member leaves.
-func checkReset(t *testing.T, client, member *kgo.Client) {
-	t.Helper()
-	adm := kadm.NewClient(client)
-	target, err := inspect.ResetTarget(t.Context(), adm, "g", nil, inspect.Position{Start: true})
-	must(t, err)
-	if err := kafka.ResetOffsets(t.Context(), adm, "g", target); !errors.Is(err, kafka.ErrHasMembers) {
-		t.Errorf("a reset with a member: %v", err)
+func TestFailedDescribeIsNotAMissingGroup(t *testing.T) {
+	for err, want := range map[error]error{
+		kerr.UnsupportedVersion:        kerr.GroupIDNotFound,
+		kerr.TopicAuthorizationFailed:  kerr.TopicAuthorizationFailed,
+		kerr.CoordinatorLoadInProgress: kerr.CoordinatorLoadInProgress,
+		io.EOF:                         io.EOF,
+	} {
+		if g := (&GroupState{Err: kerr.GroupIDNotFound}); g.found(ShareGroup, err) || !errors.Is(g.Err, want) {
+			t.Errorf("%v: got %v", err, g.Err)
+		}
 	}
-	member.Close()
-	must(t, kafka.ResetOffsets(t.Context(), adm, "g", target))
-	g := describe(t, client)
-	expect(t, []any{"Empty", int64(3)}, []any{g.State, g.TotalLag})
-}
-
-func TestConsumerGroup(t *testing.T) {
-	t.Parallel()
-	brokers, _, _ := start(t)
-	client := newClient(t, brokers)
-	member := newClient(t, brokers, kgo.ConsumerGroup("g"), kgo.ServerSideBalancer(), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
-	must(t, member.CommitRecords(t.Context(), member.PollRecords(t.Context(), 1).Records()...))
-	id, _ := member.GroupMetadata()
-	g := describe(t, client)
-	expect(t, []any{"consumer", "uniform", id, int64(2)}, []any{g.Type, g.Protocol, g.Lag[0].Member, g.TotalLag})
-	checkReset(t, client, member)
-}
-
-func TestShareGroupLagOmitsFinishedRecords(t *testing.T) {
-	t.Parallel()
-	brokers, adm, _ := start(t)
-	offsets := kadm.Offsets{}
-	offsets.AddOffset("t", 0, 0, -1)
-	_, err := kafka.Check(adm.AlterShareGroupOffsets(t.Context(), "g", offsets))
-	must(t, err)
-	client, member := newClient(t, brokers), newClient(t, brokers, kgo.ShareGroup("g"), kgo.ConsumeTopics("t"))
-	records := member.PollFetches(t.Context()).Records()
-	if len(records) != 3 {
-		t.Fatalf("%d records", len(records))
-	}
-	records[0].Ack(kgo.AckAccept)
-	records[2].Ack(kgo.AckAccept)
-	must(t, member.FlushAcks(t.Context()))
-	g := describe(t, client)
-	expect(t, []any{"share", 1, int64(1)}, []any{g.Type, g.Lag[0].Members, g.TotalLag})
-	checkReset(t, client, member)
-}
-
-func TestGroupsWithoutTheRequestsOfKafka4(t *testing.T) {
-	t.Parallel()
-	brokers, _, _ := start(t)
-	client := newClient(t, brokers, kgo.MaxVersions(kversion.V3_0_0()))
-	if _, err := inspect.DescribeGroups(t.Context(), client, "g"); !errors.Is(err, inspect.ErrNotFound) {
-		t.Error(err)
-	}
-	offsets := kadm.Offsets{}
-	offsets.AddOffset("t", 0, 1, -1)
-	must(t, kafka.ResetOffsets(t.Context(), kadm.NewClient(client), "g", offsets))
-	expect(t, "classic", describe(t, client).Type)
 }

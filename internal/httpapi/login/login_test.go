@@ -165,10 +165,10 @@ func TestAnswersAreCachedBriefly(t *testing.T) {
 			t.Errorf("%d logins for one credential", k.logins.Load())
 		}
 		k.cluster = 0
-		time.Sleep(maxAge)
+		time.Sleep(MaxAge)
 		want(403)
 		k.err = errNotSent
-		time.Sleep(maxAge)
+		time.Sleep(MaxAge)
 		want(503)
 		k.err = errLoginFailed
 		want(401)
@@ -193,7 +193,7 @@ func TestFailedLoginsAreLimited(t *testing.T) {
 			return send(t.Context(), api(k.gate), "GET /look", basic(user, password), address).Code
 		}
 		try("ann", "right", "192.0.2.1")
-		time.Sleep(maxAge)
+		time.Sleep(MaxAge)
 		for i := range 100 {
 			try("ann", fmt.Sprint(i), "192.0.2.1")
 		}

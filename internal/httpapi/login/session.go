@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxAge is how long Kafka's answers are used. A deleted user or a revoked ACL stops working after this time.
-	maxAge = 3 * time.Second
+	// MaxAge is how long Kafka's answers are used. A deleted user or a revoked ACL stops working after this time.
+	MaxAge = 3 * time.Second
 	// maxSessions bounds the cached credentials, and maxCachedTopics the topics that are cached for one of them.
 	maxSessions, maxCachedTopics = 1024, 1024
 )
@@ -98,7 +98,7 @@ func (g *Gate) authenticate(r *http.Request) (*Caller, error) {
 			}
 			return nil, err
 		}
-		s.accepted, s.expires, s.mechanism, s.cluster, s.topics = true, now.Add(maxAge), a.mechanism, a.cluster, map[string]operations{}
+		s.accepted, s.expires, s.mechanism, s.cluster, s.topics = true, now.Add(MaxAge), a.mechanism, a.cluster, map[string]operations{}
 	}
 	c.cluster, c.credential.mechanisms = s.cluster, []string{s.mechanism}
 	return c, nil

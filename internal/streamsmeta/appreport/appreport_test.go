@@ -3,25 +3,14 @@ package appreport
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/testing/testcluster"
-	"github.com/weirstream/weir/internal/testing/testkit"
 )
-
-func TestMain(m *testing.M) {
-	testkit.Overlap()
-	m.Run()
-}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -103,20 +92,6 @@ func TestTheStartOfABlockIsOnTheClockOfTheReader(t *testing.T) {
 	}
 }
 
-func TestSegmentsAreSmall(t *testing.T) {
-	t.Parallel()
-	cl, err := kafka.Cluster{Brokers: testcluster.Start(t)}.Client(t.Context())
-	must(t, err)
-	defer cl.Close()
-	must(t, CreateTopic(t.Context(), cl))
-	topics, err := kadm.NewClient(cl).DescribeTopicConfigs(t.Context(), Topic)
-	must(t, err)
-	small := func(c kadm.Config) bool { return c.Key == "segment.bytes" && c.MaybeValue() == "4194304" }
-	if !slices.ContainsFunc(topics[0].Configs, small) {
-		t.Error("segment.bytes is not 4 MiB")
-	}
-}
-
 func TestIndexExpiresReports(t *testing.T) {
 	t.Parallel()
 	x, start := new(index), time.Now()
@@ -187,39 +162,6 @@ func TestLargeReportsAreShortened(t *testing.T) {
 	_, figuresErr := r.FiguresRecord()
 	if _, err := r.TopologyRecord(); err == nil || figuresErr == nil {
 		t.Error("a report that cannot fit was encoded")
-	}
-}
-
-func TestReaderFollowsTheTopicThroughItsDeletion(t *testing.T) {
-	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	cluster := kafka.Cluster{Brokers: testcluster.Start(t)}
-	cl, err := cluster.Client(ctx)
-	must(t, err)
-	defer cl.Close()
-	const interval = 5 * time.Millisecond
-	r := follow(ctx, cluster, interval)
-	defer r.Close()
-	await := func(want string) {
-		t.Helper()
-		for tick := time.Tick(interval); ; <-tick {
-			apps, err := r.Apps(ctx)
-			if errors.Is(err, ErrNoTopic) && want == "" || len(apps) == 1 && apps[0].ID == want {
-				return
-			}
-			must(t, ctx.Err())
-		}
-	}
-	for _, app := range []string{"first", "second"} {
-		await("")
-		must(t, CreateTopic(ctx, cl))
-		at, err := Locate(ctx, cl)
-		must(t, err)
-		must(t, at.Write(ctx, cl, records(t, instance(app, "a", "0_0"))...))
-		await(app)
-		_, err = kadm.NewClient(cl).DeleteTopic(ctx, Topic)
-		must(t, err)
 	}
 }
 

@@ -33,9 +33,10 @@ type Reader struct {
 }
 
 // Follow starts a reader, which runs until Close or until ctx is done.
-func Follow(ctx context.Context, c kafka.Cluster) *Reader { return follow(ctx, c, checkInterval) }
+func Follow(ctx context.Context, c kafka.Cluster) *Reader { return FollowEvery(ctx, c, checkInterval) }
 
-func follow(ctx context.Context, c kafka.Cluster, interval time.Duration) *Reader {
+// FollowEvery is like [Follow], with another interval for checking whether the topic was created or deleted.
+func FollowEvery(ctx context.Context, c kafka.Cluster, interval time.Duration) *Reader {
 	ctx, stop := context.WithCancel(ctx)
 	r := &Reader{cluster: c, ready: make(chan struct{}), stop: stop, done: make(chan struct{})}
 	go func() {

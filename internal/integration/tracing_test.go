@@ -1,4 +1,4 @@
-package tracing_test
+package integration_test
 
 import (
 	"context"
@@ -143,7 +143,7 @@ func TestInjectReplacesBaggageOnlyIfItHasChanged(t *testing.T) {
 	tracer, _ := recording()
 	inherited, end := tracer.StartProcess(t.Context(), "g", &kgo.Record{Headers: headers("baggage:k=in")})
 	defer end(nil)
-	changed := baggage.ContextWithBaggage(inherited, must(baggage.Parse("k=new")))
+	changed := baggage.ContextWithBaggage(inherited, valueOf(baggage.Parse("k=new")))
 	for _, c := range []struct {
 		ctx       context.Context
 		own, want string
@@ -163,7 +163,7 @@ func TestInjectReplacesBaggageOnlyIfItHasChanged(t *testing.T) {
 // A record is sent again after its transaction has been aborted, as often as an outage lasts.
 func TestResendsAreSiblings(t *testing.T) {
 	tracer, spans := recording()
-	r := &kgo.Record{Headers: headers("traceparent:" + parent), Context: baggage.ContextWithBaggage(t.Context(), must(baggage.Parse("k=v")))}
+	r := &kgo.Record{Headers: headers("traceparent:" + parent), Context: baggage.ContextWithBaggage(t.Context(), valueOf(baggage.Parse("k=v")))}
 	var contexts []context.Context
 	for range 3 {
 		tracer.OnProduceRecordBuffered(r)

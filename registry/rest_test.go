@@ -1,4 +1,4 @@
-package rest_test
+package registry_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package tracing_test
+package integration_test
 
 import (
 	"fmt"
@@ -17,7 +17,7 @@ type (
 	table  = streams.Table[string, string]
 )
 
-func from(b *streams.Builder, topic string) *stream {
+func streamFrom(b *streams.Builder, topic string) *stream {
 	return streams.From(b, topic, serde.String(), serde.String())
 }
 
@@ -27,10 +27,10 @@ func tableFrom(b *streams.Builder, topic string, opts ...streams.Option) *table 
 
 func concat(a, b string) string { return a + b }
 
-func join(_, a, b string) string { return a + b }
+func joinValues(_, a, b string) string { return a + b }
 
 func tumbling(b *streams.Builder) *streams.TimeWindowed[string, string] {
-	return streams.GroupByKey(from(b, "l")).WindowedBy(streams.Tumbling(10 * time.Millisecond))
+	return streams.GroupByKey(streamFrom(b, "l")).WindowedBy(streams.Tumbling(10 * time.Millisecond))
 }
 
 func unwindowed(t *streams.Table[streams.Windowed[string], string]) *stream {
@@ -56,15 +56,15 @@ func TestWhichContextAResultCarries(t *testing.T) {
 		build              func(b *streams.Builder) *stream
 	}{
 		{"repartition", "l/k/a/1 l/k/b/2", "a[a] b[b]", func(b *streams.Builder) *stream {
-			return streams.Map(from(b, "l"), func(_, v string) (string, string) { return v, v }).
+			return streams.Map(streamFrom(b, "l"), func(_, v string) (string, string) { return v, v }).
 				Repartition(streams.KeySerde(serde.String()), streams.ValueSerde(serde.String()))
 		}},
 		{"cached aggregate", "l/k/a/1 l/j/b/2 l/k/c/3", "a[a] b[b] ac[c]", func(b *streams.Builder) *stream {
-			return streams.GroupByKey(from(b, "l")).Reduce(concat).ToStream()
+			return streams.GroupByKey(streamFrom(b, "l")).Reduce(concat).ToStream()
 		}},
 		{"window", "l/k/a/1 l/k/b/2", "a[a] ab[b]", func(b *streams.Builder) *stream { return unwindowed(tumbling(b).Reduce(concat)) }},
 		{"session", "l/k/a/1 l/k/b/2", "a[a] [b] ab[b]", func(b *streams.Builder) *stream {
-			return unwindowed(streams.GroupByKey(from(b, "l")).WindowedBySession(streams.Sessions(time.Second)).Reduce(concat))
+			return unwindowed(streams.GroupByKey(streamFrom(b, "l")).WindowedBySession(streams.Sessions(time.Second)).Reduce(concat))
 		}},
 		{"suppress", "l/k/a/1 l/k/b/2 l/j/c/99", "ab[b]", func(b *streams.Builder) *stream {
 			return unwindowed(tumbling(b).Reduce(concat).Suppress(streams.UntilWindowCloses(streams.Unbounded())))
@@ -73,35 +73,35 @@ func TestWhichContextAResultCarries(t *testing.T) {
 			return unwindowed(tumbling(b).EmitStrategy(streams.OnWindowClose).Reduce(concat))
 		}},
 		{"streams", "l/k/a/1 r/k/b/2 l/k/c/3", "ab[b] cb[c]", func(b *streams.Builder) *stream {
-			return streams.Join(from(b, "l"), from(b, "r"), join, within)
+			return streams.Join(streamFrom(b, "l"), streamFrom(b, "r"), joinValues, within)
 		}},
 		{"unmatched", "l/k/a/1 r/j/b/99", "a[]", func(b *streams.Builder) *stream {
-			return streams.LeftJoin(from(b, "l"), from(b, "r"), func(_, v string, _ *string) string { return v }, within)
+			return streams.LeftJoin(streamFrom(b, "l"), streamFrom(b, "r"), func(_, v string, _ *string) string { return v }, within)
 		}},
 		{"table with grace", "r/k/b/1 l/k/a/2 l/j/c/99", "ab[a]", func(b *streams.Builder) *stream {
 			versioned := tableFrom(b, "r", streams.Store("r"), streams.Versioned(time.Hour))
-			return streams.JoinTable(from(b, "l"), versioned, join, streams.Grace(10*time.Millisecond))
+			return streams.JoinTable(streamFrom(b, "l"), versioned, joinValues, streams.Grace(10*time.Millisecond))
 		}},
 		{"tables", "l/k/a/1 r/k/b/2 l/k/c/3", "ab[b] cb[c]", func(b *streams.Builder) *stream {
-			return streams.JoinTables(tableFrom(b, "l"), tableFrom(b, "r"), join).ToStream()
+			return streams.JoinTables(tableFrom(b, "l"), tableFrom(b, "r"), joinValues).ToStream()
 		}},
 		{"foreign key", "r/f/b/1 l/k/a/2 r/f/c/3", "ab[a] ac[c]", func(b *streams.Builder) *stream {
-			return streams.JoinForeign(tableFrom(b, "l"), tableFrom(b, "r"), func(_, _ string) (string, bool) { return "f", true }, join).ToStream()
+			return streams.JoinForeign(tableFrom(b, "l"), tableFrom(b, "r"), func(_, _ string) (string, bool) { return "f", true }, joinValues).ToStream()
 		}},
 		{"punctuation", "l/k/a/1", "tick[]", func(b *streams.Builder) *stream {
-			return streams.Process(from(b, "l"), func() streams.Processor[string, string, string, string] { return ticker{} })
+			return streams.Process(streamFrom(b, "l"), func() streams.Processor[string, string, string, string] { return ticker{} })
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b := streams.NewBuilder()
 			c.build(b).To("out", serde.String(), serde.String())
-			d, err := streamstest.New(must(b.Build()))
-			check(t, err)
+			d, err := streamstest.New(valueOf(b.Build()))
+			must(t, err)
 			defer d.Close()
 			for input := range strings.FieldsSeq(c.inputs) {
 				f := strings.Split(input, "/")
-				check(t, d.PipeMessage(streams.Message{
-					Topic: f[0], Key: []byte(f[1]), Value: []byte(f[2]), Timestamp: must(strconv.ParseInt(f[3], 10, 64)),
+				must(t, d.PipeMessage(streams.Message{
+					Topic: f[0], Key: []byte(f[1]), Value: []byte(f[2]), Timestamp: valueOf(strconv.ParseInt(f[3], 10, 64)),
 					Headers: []streams.Header{{Key: "traceparent", Value: []byte(f[2])}},
 				}))
 			}

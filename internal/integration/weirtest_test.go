@@ -1,8 +1,12 @@
-package weirtest_test
+package integration_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"maps"
+	"net/http"
+	"net/http/httptest"
 	"runtime"
 	"strings"
 	"testing"
@@ -12,10 +16,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay"
+	"github.com/weirstream/weir/registry/registrytest"
 	"github.com/weirstream/weir/weirtest"
 )
 
-func TestStart(t *testing.T) {
+func TestWeirtestStart(t *testing.T) {
 	t.Parallel()
 	c := weirtest.Start(t, weirtest.Topics("later"), weirtest.PartitionedTopics(3, "made"), weirtest.Delay(),
 		weirtest.BrokerProperties(map[string]string{"auto.create.topics.enable": "false"}),
@@ -67,7 +72,7 @@ func TestInvalidTopicFailsTheTest(t *testing.T) {
 	}
 }
 
-func TestTopics(t *testing.T) {
+func TestWeirtestTopics(t *testing.T) {
 	t.Parallel()
 	c := weirtest.Start(t, weirtest.Topics("orders", "invoices"))
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Brokers...))
@@ -79,4 +84,43 @@ func TestTopics(t *testing.T) {
 	if got := fmt.Sprint(topics.Names()); err != nil || got != "[invoices orders]" || c.Registry != nil || c.WorkerURL != "" {
 		t.Errorf("%+v has the topics %s, %v", c, got, err)
 	}
+}
+
+func TestWeirtestRegistry(t *testing.T) {
+	t.Parallel()
+	c := weirtest.Start(t, weirtest.Registry())
+	for _, want := range []int{http.StatusOK, http.StatusServiceUnavailable} {
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, c.RegistryURL+"/subjects", nil)
+		response, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if response.Body.Close(); response.StatusCode != want {
+			t.Errorf("got status %d, want %d", response.StatusCode, want)
+		}
+		c.Registry.SetDown(true)
+	}
+}
+
+func TestConvertersGetTheRegistry(t *testing.T) {
+	t.Parallel()
+	own := httptest.NewServer(registrytest.New())
+	t.Cleanup(own.Close)
+	const avro = "io.confluent.connect.avro.AvroConverter"
+	given := map[string]string{
+		"name": "c", "connector.class": "datagen", "topic": "made", "count": "1",
+		"key.converter": avro, "key.converter.schema.registry.url": own.URL, "value.converter": avro,
+	}
+	want := maps.Clone(given)
+	c := weirtest.Start(t, weirtest.Registry(), weirtest.Worker(map[string]map[string]string{"c": given}))
+	if !maps.Equal(given, want) {
+		t.Errorf("the argument is now %v", given)
+	}
+	want["value.converter.schema.registry.url"] = c.RegistryURL
+	response, err := http.Get(c.WorkerURL + "/connectors/c/config")
+	must(t, err)
+	defer response.Body.Close()
+	var got map[string]string
+	must(t, json.NewDecoder(response.Body).Decode(&got))
+	expect(t, want, got)
 }

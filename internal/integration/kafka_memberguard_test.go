@@ -1,4 +1,4 @@
-package kafka
+package integration_test
 
 import (
 	"context"
@@ -9,21 +9,22 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 func TestMemberGuardDetectsExpulsionDuringRejoin(t *testing.T) {
 	t.Parallel()
-	cluster := Cluster{Brokers: testcluster.Start(t)}
+	cluster := kafka.Cluster{Brokers: testcluster.Start(t)}
 	admin, err := cluster.Client(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer admin.Close()
-	if _, err := EnsureTopic(t.Context(), admin, Topic{Name: "in", Partitions: 1, Replicas: 1}); err != nil {
+	if _, err := kafka.EnsureTopic(t.Context(), admin, kafka.Topic{Name: "in", Partitions: 1, Replicas: 1}); err != nil {
 		t.Fatal(err)
 	}
-	var guard, strict MemberGuard
+	var guard, strict kafka.MemberGuard
 	var armed atomic.Bool
 	assigned := make(chan bool, 10)
 	cl, err := cluster.Client(t.Context(), kgo.ConsumerGroup("group"), kgo.ConsumeTopics("in"), kgo.DisableAutoCommit(),
@@ -54,11 +55,11 @@ func TestMemberGuardDetectsExpulsionDuringRejoin(t *testing.T) {
 		case <-time.After(30 * time.Second):
 			t.Fatalf("%s: no assignment", step)
 		}
-		offsets := []Offset{{Topic: "in"}}
-		if err := CommitOffsets(t.Context(), cl, offsets, guard.Check); err != nil {
+		offsets := []kafka.Offset{{Topic: "in"}}
+		if err := kafka.CommitOffsets(t.Context(), cl, offsets, guard.Check); err != nil {
 			t.Errorf("%s: commit: %v", step, err)
 		}
-		if err := CommitOffsets(t.Context(), cl, offsets, strict.Check); !errors.Is(err, wantStrict) {
+		if err := kafka.CommitOffsets(t.Context(), cl, offsets, strict.Check); !errors.Is(err, wantStrict) {
 			t.Errorf("%s: commit without discarding: got %v, want %v", step, err, wantStrict)
 		}
 	}
@@ -67,5 +68,5 @@ func TestMemberGuardDetectsExpulsionDuringRejoin(t *testing.T) {
 	await("ordinary rebalance", false, nil)
 	armed.Store(true)
 	cl.ForceRebalance()
-	await("expulsion", true, ErrExpelled)
+	await("expulsion", true, kafka.ErrExpelled)
 }

@@ -1,4 +1,4 @@
-package role_test
+package integration_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package kafka
+package integration_test
 
 import (
 	"context"
@@ -9,30 +9,31 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // Two writers increment one counter. The one that was fenced cannot commit its stale value, and catches up before it retries.
 func TestFencedWriterLosesNoUpdate(t *testing.T) {
 	t.Parallel()
-	ctx, cluster := t.Context(), Cluster{Brokers: testcluster.Start(t)}
+	ctx, cluster := t.Context(), kafka.Cluster{Brokers: testcluster.Start(t)}
 	admin, err := cluster.Client(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer admin.Close()
-	if _, err := EnsureTopic(ctx, admin, Topic{Name: "counter", Partitions: 1, Replicas: 1}); err != nil {
+	if _, err := kafka.EnsureTopic(ctx, admin, kafka.Topic{Name: "counter", Partitions: 1, Replicas: 1}); err != nil {
 		t.Fatal(err)
 	}
 	var stored atomic.Int32
-	table, err := OpenTable(ctx, cluster, "counter", func(r *kgo.Record) { stored.Store(int32(r.Value[0])) })
+	table, err := kafka.OpenTable(ctx, cluster, "counter", func(r *kgo.Record) { stored.Store(int32(r.Value[0])) })
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer table.Close()
-	newWriter := func() (*FencedWriter, func() error) {
+	newWriter := func() (*kafka.FencedWriter, func() error) {
 		var counter byte // changes only when this writer catches up or commits
-		w := NewFencedWriter(cluster, "counter", time.Minute, func(ctx context.Context) error {
+		w := kafka.NewFencedWriter(cluster, "counter", time.Minute, func(ctx context.Context) error {
 			err := table.Refresh(ctx)
 			counter = byte(stored.Load())
 			return err
@@ -42,7 +43,7 @@ func TestFencedWriterLosesNoUpdate(t *testing.T) {
 				return err
 			}
 			defer w.Unlock()
-			return w.Attempt(ctx, func(p *TxnProducer) error {
+			return w.Attempt(ctx, func(p *kafka.TxnProducer) error {
 				counter++
 				if err := p.Send(ctx, []*kgo.Record{{Topic: "counter", Value: []byte{counter}}}, false); err != nil {
 					return err

@@ -1,6 +1,7 @@
-package inspect_test
+package integration_test
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -12,16 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func expect[T any](t *testing.T, want, got T, opts ...cmp.Option) {
 	t.Helper()
@@ -38,8 +34,8 @@ func newClient(t *testing.T, brokers []string, opts ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// start runs a broker with the topic "t". Partition 0 has three records, one minute apart from base on; partition 1 is empty.
-func start(t *testing.T) (brokers []string, adm *kadm.Client, base time.Time) {
+// startWithTopic runs a broker with the topic "t". Partition 0 has three records, one minute apart from base on; partition 1 is empty.
+func startWithTopic(t *testing.T) (brokers []string, adm *kadm.Client, base time.Time) {
 	t.Helper()
 	brokers = testcluster.StartWith(t, map[string]string{
 		"group.initial.rebalance.delay.ms": "0", "group.consumer.heartbeat.interval.ms": "100", "group.share.heartbeat.interval.ms": "100",
@@ -54,9 +50,9 @@ func start(t *testing.T) (brokers []string, adm *kadm.Client, base time.Time) {
 	return brokers, adm, base
 }
 
-func TestTopics(t *testing.T) {
+func TestInspectTopics(t *testing.T) {
 	t.Parallel()
-	_, adm, _ := start(t)
+	_, adm, _ := startWithTopic(t)
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("t", 0, 1, -1)
 	must(t, adm.CommitAllOffsets(t.Context(), "g", offsets)) // creates an internal topic
@@ -81,7 +77,7 @@ func TestTopics(t *testing.T) {
 
 func TestOffsetsAt(t *testing.T) {
 	t.Parallel()
-	_, adm, base := start(t)
+	_, adm, base := startWithTopic(t)
 	for position, want := range map[inspect.Position]int64{
 		{Start: true}: 0, {End: true}: 3, {Offset: 2}: 2, {Offset: 99}: 3, {After: base.Add(time.Second)}: 1, {After: time.Now()}: 3,
 	} {
@@ -95,7 +91,7 @@ func TestOffsetsAt(t *testing.T) {
 // A consumer takes an offset beyond the end of its epoch for a truncated log, and goes back to that end.
 func TestResetToAnOffsetHasNoLeaderEpoch(t *testing.T) {
 	t.Parallel()
-	_, adm, _ := start(t)
+	_, adm, _ := startWithTopic(t)
 	target, err := inspect.ResetTarget(t.Context(), adm, "g", []string{"t"}, inspect.Position{Offset: 2})
 	must(t, err)
 	expect(t, kadm.Offset{Topic: "t", At: 2, LeaderEpoch: -1}, target["t"][0])
@@ -103,7 +99,7 @@ func TestResetToAnOffsetHasNoLeaderEpoch(t *testing.T) {
 
 func TestGroupLag(t *testing.T) {
 	t.Parallel()
-	brokers, _, _ := start(t)
+	brokers, _, _ := startWithTopic(t)
 	member := newClient(t, brokers, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.DisableAutoCommit())
 	must(t, member.CommitRecords(t.Context(), member.PollRecords(t.Context(), 1).Records()...))
 	id, _ := member.GroupMetadata()
@@ -121,7 +117,7 @@ func TestGroupLag(t *testing.T) {
 
 func TestOpenTransactionIsListedAndDoesNotHang(t *testing.T) {
 	t.Parallel()
-	brokers, adm, _ := start(t)
+	brokers, adm, _ := startWithTopic(t)
 	producer := newClient(t, brokers, kgo.TransactionalID("id"))
 	must(t, producer.BeginTransaction())
 	must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Partition: 1}).FirstErr())
@@ -142,7 +138,7 @@ func TestOpenTransactionIsListedAndDoesNotHang(t *testing.T) {
 
 func TestMissingResourcesWrapErrNotFound(t *testing.T) {
 	t.Parallel()
-	brokers, adm, _ := start(t)
+	brokers, adm, _ := startWithTopic(t)
 	_, errTopic := inspect.DescribeTopics(t.Context(), adm, "t", "missing")
 	_, errGroup := inspect.DescribeGroups(t.Context(), newClient(t, brokers), "missing")
 	_, errTxn := inspect.DescribeTransactions(t.Context(), adm, "missing")
@@ -155,12 +151,40 @@ func TestMissingResourcesWrapErrNotFound(t *testing.T) {
 
 func TestClusterStatusOfHealthyBroker(t *testing.T) {
 	t.Parallel()
-	brokers, _, _ := start(t)
+	brokers, _, _ := startWithTopic(t)
 	s, err := inspect.ClusterStatus(t.Context(), newClient(t, brokers))
 	must(t, err)
 	expect(t, []inspect.Broker{{Node: 1, Address: brokers[0], Active: true, QuorumRole: "leader", Leaders: 2, Replicas: 2}}, s.Brokers,
 		cmpopts.IgnoreFields(inspect.Broker{}, "Free", "Total"))
 	if slices.ContainsFunc(s.Findings, func(f inspect.Finding) bool { return f.Fails }) {
 		t.Errorf("findings: %v", s.Findings)
+	}
+}
+
+// TestCheckDiskSpaceReportsFullDisk covers the case where the client's own error is only a timeout.
+func TestCheckDiskSpaceReportsFullDisk(t *testing.T) {
+	t.Parallel()
+	e, disk := env.Real(), env.NewMemFS()
+	e.FS = disk
+	node, err := broker.New(broker.Config{Dir: "/data", Listen: "127.0.0.1:0", Env: e})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- node.Run(ctx) }()
+	defer func() { disk.SetCapacity(0); stop(); <-done }()
+	<-node.Ready()
+	client, err := kgo.NewClient(kgo.SeedBrokers(node.Addrs()["PLAINTEXT"].String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := inspect.CheckDiskSpace(t.Context(), kadm.NewClient(client)); err != nil {
+		t.Errorf("a disk without limits: %v", err)
+	}
+	disk.SetCapacity(1)
+	if err := inspect.CheckDiskSpace(t.Context(), kadm.NewClient(client)); err == nil || !strings.Contains(err.Error(), "the disk of broker 1 is full: 0 bytes are free for /data") {
+		t.Errorf("a full disk: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package tracing_test
+package integration_test
 
 import (
 	"context"
@@ -26,7 +26,7 @@ import (
 // that they form the given tree, and that the committed record in the topic out has the context of the last one.
 func expectAfterAbort(t *testing.T, cause *kerr.Error, want string, start func(pipeline)) {
 	t.Helper()
-	fake := must(kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "in", "out")))
+	fake := valueOf(kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "in", "out")))
 	t.Cleanup(fake.Close)
 	fake.ControlKey(int16(kmsg.TxnOffsetCommit), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
@@ -35,10 +35,10 @@ func expectAfterAbort(t *testing.T, cause *kerr.Error, want string, start func(p
 		}
 		return resp, nil, true
 	})
-	client := must(kgo.NewClient(kgo.SeedBrokers(fake.ListenAddrs()...)))
+	client := valueOf(kgo.NewClient(kgo.SeedBrokers(fake.ListenAddrs()...)))
 	defer client.Close()
 	in := &kgo.Record{Topic: "in", Value: []byte("v"), Headers: headers("traceparent:" + parent + " baggage:k=v")}
-	check(t, client.ProduceSync(t.Context(), in).FirstErr())
+	must(t, client.ProduceSync(t.Context(), in).FirstErr())
 
 	spans := tracetest.NewSpanRecorder()
 	tracer := tracing.New(tracing.Config{Provider: sdk.NewTracerProvider(sdk.WithSpanProcessor(spans))})
@@ -63,7 +63,7 @@ func expectAfterAbort(t *testing.T, cause *kerr.Error, want string, start func(p
 func TestConsumerResendsAfterAnAbort(t *testing.T) {
 	t.Parallel()
 	expectAfterAbort(t, kerr.RebalanceInProgress, "\nprocess in\n send out\n send out", func(p pipeline) {
-		p.start(must(consumer.New(consumer.Config{
+		p.start(valueOf(consumer.New(consumer.Config{
 			Brokers: p.brokers, Group: "g", Topics: []string{"in"}, ExactlyOnce: true, Tracer: p.tracer, Logger: p.log,
 		}, func(_ context.Context, r *consumer.Record, out *consumer.Output) error {
 			out.Send(&kgo.Record{Topic: "out", Value: r.Value})
@@ -76,8 +76,8 @@ func TestStreamsDeadLetterAfterAnAbort(t *testing.T) {
 	t.Parallel()
 	expectAfterAbort(t, kerr.InvalidProducerEpoch, strings.Repeat("\nprocess in!\nsend out", 2), func(p pipeline) {
 		b := streams.NewBuilder()
-		streams.Map(from(b, "in"), func(_, _ string) (string, string) { panic("bug") }).To("out", serde.String(), serde.String())
-		p.start(must(streams.NewApp(must(b.Build()), streams.Config{
+		streams.Map(streamFrom(b, "in"), func(_, _ string) (string, string) { panic("bug") }).To("out", serde.String(), serde.String())
+		p.start(valueOf(streams.NewApp(valueOf(b.Build()), streams.Config{
 			ApplicationID: "a", Brokers: p.brokers, StateDir: p.TempDir(), Guarantee: streams.ExactlyOnceV2,
 			CommitInterval: 10 * time.Millisecond, Tracer: p.tracer, Logger: p.log,
 			OnError: func(streams.ErrorEvent) streams.Decision { return streams.DeadLetter }, DeadLetterTopic: "out",

@@ -1,4 +1,4 @@
-package tracing_test
+package integration_test
 
 import (
 	"context"
@@ -32,18 +32,11 @@ import (
 	"github.com/weirstream/weir/weirtest"
 )
 
-func must[T any](v T, err error) T {
+func valueOf[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
 	}
 	return v
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // endpoints is a source of one order that is part of a trace, and a sink that rejects it.
@@ -98,19 +91,19 @@ func (p pipeline) await(what string, done func() bool) {
 
 func (p pipeline) first(topic string) *kgo.Record {
 	p.Helper()
-	client := must(kgo.NewClient(kgo.SeedBrokers(p.brokers...), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted())))
+	client := valueOf(kgo.NewClient(kgo.SeedBrokers(p.brokers...), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted())))
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(p.Context(), time.Minute)
 	defer cancel()
 	fetches := client.PollFetches(ctx)
-	check(p.T, fetches.Err())
+	must(p.T, fetches.Err())
 	return fetches.Records()[0]
 }
 
 func (p pipeline) startConnect() {
 	const text = "org.apache.kafka.connect.storage.StringConverter"
 	e := &endpoints{}
-	p.start(must(connect.New(connect.Config{
+	p.start(valueOf(connect.New(connect.Config{
 		Properties: map[string]string{
 			"bootstrap.servers": p.brokers[0], "listeners": "", "offset.storage.partitions": "1", "status.storage.partitions": "1",
 			"key.converter": text, "value.converter": text,
@@ -137,7 +130,7 @@ func (p pipeline) startStreams() {
 		}
 		return v
 	}, serde.String(), streams.Named("by")).Reduce(concat).ToStream().To("totals", serde.String(), serde.String())
-	p.start(must(streams.NewApp(must(b.Build()), streams.Config{
+	p.start(valueOf(streams.NewApp(valueOf(b.Build()), streams.Config{
 		ApplicationID: "totals", Brokers: p.brokers, StateDir: p.TempDir(), CommitInterval: 10 * time.Millisecond,
 		Tracer: p.tracer, Logger: p.log,
 		OnError: func(streams.ErrorEvent) streams.Decision { return streams.Delay }, ErrorDelay: time.Millisecond,
@@ -147,7 +140,7 @@ func (p pipeline) startStreams() {
 // startConsumer fails until the dead letter has been edited, and then sends a delayed invoice.
 func (p pipeline) startConsumer() {
 	backoff := testkit.Size(time.Millisecond, 1100*time.Millisecond) // the longest uses the delay topics
-	p.start(must(consumer.New(consumer.Config{
+	p.start(valueOf(consumer.New(consumer.Config{
 		Brokers: p.brokers, Group: "billing", Topics: []string{"totals"}, Order: consumer.Unordered, Retries: []time.Duration{backoff},
 		Tracer: p.tracer, Logger: p.log,
 	}, func(ctx context.Context, r *consumer.Record, out *consumer.Output) error {
@@ -170,7 +163,7 @@ func (p pipeline) startConsumer() {
 
 func (p pipeline) editAndReplay() {
 	letter := p.first("dlq.billing")
-	s := must(deadletter.New(p.Context(), deadletter.Config{Properties: map[string]string{"bootstrap.servers": p.brokers[0]}, Logger: p.log}))
+	s := valueOf(deadletter.New(p.Context(), deadletter.Config{Properties: map[string]string{"bootstrap.servers": p.brokers[0]}, Logger: p.log}))
 	p.start(s.Run)
 	post := func(path, body string) {
 		p.await(path, func() bool {

@@ -1,0 +1,74 @@
+package integration_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/internal/security/acl"
+	"github.com/weirstream/weir/internal/security/acl/role"
+	"github.com/weirstream/weir/internal/testing/testkit"
+)
+
+// TestClientsRunWithTheirRoles also fails for a denial that a client tolerates, because a feature would be lost with it.
+func TestClientsRunWithTheirRoles(t *testing.T) {
+	t.Parallel()
+	for _, r := range role.All() {
+		t.Run(r.Name, func(t *testing.T) {
+			t.Parallel()
+			if !testkit.Full() && r.Name != "streams" && r.Name != "weir-consumer" {
+				t.Skip("runs with TEST_FULL=1")
+			}
+			s, ok := scenarios()[r.Name]
+			acls, err := r.ACLs(principal, s.values)
+			if !ok || err != nil {
+				t.Fatalf("the role has no valid scenario: %v", err)
+			}
+			denials, err := play(t, acls, s.play)
+			// A service with fewer brokers than its replication factor looks at default.replication.factor if it may.
+			denials = slices.DeleteFunc(denials, func(line string) bool {
+				return (r.Name == "connect" || r.Name == "registry") && strings.Contains(line, "operation=DescribeConfigs resource=Cluster")
+			})
+			if err != nil || len(denials) > 0 {
+				t.Errorf("error: %v\ndenials: %s", err, denials)
+			}
+		})
+	}
+}
+
+// notExercised reports whether an ACL is for a feature that the scenario of its role does not reach, or that the client
+// can do without.
+func notExercised(name string, b acl.Binding) bool {
+	return slices.Contains([]string{
+		"weir-consumer DescribeConfigs in", "weir-consumer DescribeConfigs g.retry", "weir-consumer DescribeConfigs dlq.g",
+		"streams AlterConfigs app-", "streams Delete app-", "streams Write __streams.reports", "connect DescribeConfigs lines",
+		"delay DescribeConfigs delay-", "delay Delete delay-", "delay Delete __delay_commands", "delay Alter __delay_state",
+		"delay Read __delay_state", "delay Write dlq.delay", "dlq Describe *", "registry Describe schema-registry",
+	}, fmt.Sprint(name, " ", b.Operation, " ", b.Name))
+}
+
+// TestClientsNameTheMissingACL takes each ACL away in turn. The client must need it, and must say so instead of hanging.
+func TestClientsNameTheMissingACL(t *testing.T) {
+	t.Parallel()
+	for _, r := range role.All() {
+		s := scenarios()[r.Name]
+		acls, err := r.ACLs(principal, s.values)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, b := range acls {
+			cheapest := r.Name == "weir-consumer" && b.Name == "dlq.g" && b.Operation == acl.Write
+			if notExercised(r.Name, b) || !testkit.Full() && !cheapest {
+				continue
+			}
+			t.Run(fmt.Sprint(r.Name, " ", b.Operation, " ", b.Resource), func(t *testing.T) {
+				t.Parallel()
+				rest := slices.DeleteFunc(slices.Clone(acls), func(other acl.Binding) bool { return other == b })
+				if _, err := play(t, rest, s.play); err == nil || !namesAuthorization(err.Error()) {
+					t.Errorf("the scenario ended with: %v", err)
+				}
+			})
+		}
+	}
+}
