@@ -9,7 +9,7 @@ func repositoryRules() Rules {
 	const clients = "internal/kafka internal/redelivery internal/schema internal/httpapi "
 	return Rules{
 		Maps: list("ARCHITECTURE.md"),
-		Base: list("internal/env internal/config internal/telemetry internal/security/secure internal/redelivery/dlqheaders"),
+		Base: list("internal/env internal/config internal/jsontext internal/telemetry internal/security/secure internal/redelivery/dlqheaders"),
 		Components: map[string][]string{
 			"broker":     list("internal/admin/extension internal/admin/placement internal/admin/survivor internal/security/acl internal/httpapi/ops"),
 			"streams":    list(clients + "internal/streamsmeta statestore"),
@@ -45,6 +45,7 @@ func repositoryRules() Rules {
 			"internal/arch":        nil,
 			"internal/config":      nil,
 			"internal/env":         nil,
+			"internal/jsontext":    nil,
 			"internal/released":    nil,
 			"internal/telemetry":   nil,
 
@@ -70,7 +71,7 @@ func purePackages() (paths []string) {
 		"streams/":                           "processor serde internal/assign internal/graph internal/runtime/task",
 		"connect/":                           "internal/sourcetxn connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid jsonb logevent table",
-		"internal/": `admin/placement kafka/rendezvous kafka/topicname redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
+		"internal/": `admin/placement jsontext kafka/rendezvous kafka/topicname redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
 			schema/connectjson schema/retype schema/schemaformat schema/schemaformat/avro schema/toast security/acl security/acl/role streamsmeta/topology`,
 		"": "bench/internal/page consumer/internal/flow deadletter/internal/index delay/internal/timeline registry/internal/subjects schema/data",
 	} {

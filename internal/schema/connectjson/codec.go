@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/weirstream/weir/internal/jsontext"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -61,8 +62,8 @@ func (c Codec) AppendSchema(out []byte, s *data.Schema) ([]byte, error) {
 
 // Parse parses JSON, keeping numbers as json.Number so that no digits are lost.
 func Parse(text []byte) (any, error) {
-	sc := scanner{text: text}
-	if v, ok := sc.value(0); ok && sc.done() {
+	sc := scanner{Scanner: jsontext.Scanner{In: text}}
+	if v, ok := sc.value(0); ok && sc.AtEnd() {
 		return v, nil
 	}
 	return parseAny(text)

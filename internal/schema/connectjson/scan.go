@@ -5,8 +5,8 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"strconv"
-	"unicode/utf8"
 
+	"github.com/weirstream/weir/internal/jsontext"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -55,49 +55,27 @@ func (t *Template) Read(text []byte) (v any, ok bool) {
 	if t.prefix == nil || !bytes.HasPrefix(text, t.prefix) {
 		return nil, false
 	}
-	sc := scanner{codec: t.codec, text: text, at: len(t.prefix)}
+	sc := scanner{jsontext.Scanner{In: text, Pos: len(t.prefix)}, t.codec}
 	v, ok = sc.typed(t.Schema, 0)
-	return v, ok && sc.take('}') && sc.done()
+	return v, ok && sc.Token('}') && sc.AtEnd()
 }
 
 // scanner reads valid JSON in one pass. It explains no failure: callers then use encoding/json, whose result counts.
 type scanner struct {
+	jsontext.Scanner
 	codec Codec
-	text  []byte
-	at    int
 }
 
 // maxDepth is the deepest nesting that a scanner reads.
 const maxDepth = 32
 
-// peek skips white space and returns the next byte, or 0 at the end.
-func (sc *scanner) peek() byte {
-	for ; sc.at < len(sc.text); sc.at++ {
-		if b := sc.text[sc.at]; b > ' ' || b != ' ' && b != '\n' && b != '\t' && b != '\r' {
-			return b
-		}
-	}
-	return 0
-}
-
-func (sc *scanner) done() bool { return sc.peek() == 0 && sc.at == len(sc.text) }
-
-// take consumes b if it is the next token.
-func (sc *scanner) take(b byte) bool {
-	if sc.peek() != b {
-		return false
-	}
-	sc.at++
-	return true
-}
-
 // typed reads a value as [Codec.typed] would convert it, and avoids the intermediate form for the common cases.
 func (sc *scanner) typed(s *data.Schema, depth int) (any, bool) {
-	start := sc.at
+	start := sc.Pos
 	if v, ok := sc.direct(s, depth); ok {
 		return v, true
 	}
-	sc.at = start
+	sc.Pos = start
 	v, ok := sc.value(depth)
 	if !ok {
 		return nil, false
@@ -129,7 +107,7 @@ func (sc *scanner) direct(s *data.Schema, depth int) (any, bool) {
 		n, ok := sc.integer(32)
 		return int32(n), ok
 	case data.Float64:
-		number := sc.number()
+		number := sc.Number()
 		if number == nil {
 			return nil, false
 		}
@@ -142,27 +120,27 @@ func (sc *scanner) direct(s *data.Schema, depth int) (any, bool) {
 
 // fields reads an object that has exactly the fields of a struct, in their order.
 func (sc *scanner) fields(s *data.Schema, depth int) (any, bool) {
-	if depth >= maxDepth || !sc.take('{') {
+	if depth >= maxDepth || !sc.Token('{') {
 		return nil, false
 	}
 	fields := make(data.Struct, len(s.Fields))
 	for i := range s.Fields {
-		if i > 0 && !sc.take(',') {
+		if i > 0 && !sc.Token(',') {
 			return nil, false
 		}
-		name, ok := sc.quoted()
-		if !ok || string(name) != s.Fields[i].Name || !sc.take(':') {
+		name, ok := sc.Key()
+		if !ok || string(name) != s.Fields[i].Name {
 			return nil, false
 		}
 		if fields[i], ok = sc.typed(s.Fields[i].Schema, depth+1); !ok {
 			return nil, false
 		}
 	}
-	return fields, sc.take('}')
+	return fields, sc.Token('}')
 }
 
 func (sc *scanner) integer(bits int) (int64, bool) {
-	number := sc.number()
+	number := sc.Number()
 	if number == nil {
 		return 0, false
 	}
@@ -171,7 +149,7 @@ func (sc *scanner) integer(bits int) (int64, bool) {
 }
 
 func (sc *scanner) decimal(s *data.Schema) (any, bool) {
-	text, ok := sc.quoted()
+	text, ok := sc.Text()
 	if !ok {
 		return nil, false
 	}
@@ -186,43 +164,38 @@ func (sc *scanner) decimal(s *data.Schema) (any, bool) {
 
 // value reads any value, as [Parse] returns it.
 func (sc *scanner) value(depth int) (any, bool) {
-	switch sc.peek() {
+	switch sc.Peek() {
 	case '"':
-		text, ok := sc.quoted()
+		text, ok := sc.Text()
 		return string(text), ok
 	case '{':
 		return sc.object(depth)
 	case '[':
 		return sc.array(depth)
 	case 't':
-		return true, sc.word("true")
+		return true, sc.Literal("true")
 	case 'f':
-		return false, sc.word("false")
+		return false, sc.Literal("false")
 	case 'n':
-		return nil, sc.word("null")
+		return nil, sc.Literal("null")
 	}
-	number := sc.number()
+	number := sc.Number()
 	return json.Number(number), number != nil
 }
 
-func (sc *scanner) word(w string) bool {
-	start := sc.at
-	sc.at = min(start+len(w), len(sc.text))
-	return string(sc.text[start:sc.at]) == w
-}
-
 func (sc *scanner) object(depth int) (any, bool) {
-	sc.at++
+	sc.Pos++
 	object := map[string]any{}
-	for !sc.take('}') {
-		if depth >= maxDepth || len(object) > 0 && !sc.take(',') {
+	for !sc.Token('}') {
+		if depth >= maxDepth || len(object) > 0 && !sc.Token(',') {
 			return nil, false
 		}
-		name, ok := sc.quoted()
-		if !ok || !sc.take(':') {
+		key, ok := sc.Key()
+		if !ok {
 			return nil, false
 		}
-		if object[string(name)], ok = sc.value(depth + 1); !ok {
+		name := string(key) // reading the value may overwrite key
+		if object[name], ok = sc.value(depth + 1); !ok {
 			return nil, false
 		}
 	}
@@ -230,10 +203,10 @@ func (sc *scanner) object(depth int) (any, bool) {
 }
 
 func (sc *scanner) array(depth int) (any, bool) {
-	sc.at++
+	sc.Pos++
 	list := []any{}
-	for !sc.take(']') {
-		if depth >= maxDepth || len(list) > 0 && !sc.take(',') {
+	for !sc.Token(']') {
+		if depth >= maxDepth || len(list) > 0 && !sc.Token(',') {
 			return nil, false
 		}
 		v, ok := sc.value(depth + 1)
@@ -243,68 +216,4 @@ func (sc *scanner) array(depth int) (any, bool) {
 		list = append(list, v)
 	}
 	return list, true
-}
-
-// quoted reads a string and returns its content, which may be a part of the text.
-func (sc *scanner) quoted() ([]byte, bool) {
-	if !sc.take('"') {
-		return nil, false
-	}
-	text, start, plain, bits := sc.text, sc.at, true, byte(0)
-	for i := start; i < len(text); i++ {
-		switch b := text[i]; {
-		case b == '"':
-			sc.at = i + 1
-			if plain && (bits < utf8.RuneSelf || utf8.Valid(text[start:i])) {
-				return text[start:i], true
-			}
-			var unquoted string
-			err := json.Unmarshal(text[start-1:i+1], &unquoted)
-			return []byte(unquoted), err == nil
-		case b == '\\':
-			plain = false
-			i++
-		case b < ' ':
-			return nil, false
-		default:
-			bits |= b
-		}
-	}
-	return nil, false
-}
-
-// number reads a number, and returns nil if there is none.
-func (sc *scanner) number() []byte {
-	sc.peek()
-	start := sc.at
-	sc.either('-', '-')
-	ok := sc.either('0', '0') || sc.digits()
-	if ok && sc.either('.', '.') {
-		ok = sc.digits()
-	}
-	if ok && sc.either('e', 'E') {
-		sc.either('+', '-')
-		ok = sc.digits()
-	}
-	if !ok {
-		return nil
-	}
-	return sc.text[start:sc.at]
-}
-
-// either consumes the next byte if it is a or b.
-func (sc *scanner) either(a, b byte) bool {
-	if sc.at == len(sc.text) || sc.text[sc.at] != a && sc.text[sc.at] != b {
-		return false
-	}
-	sc.at++
-	return true
-}
-
-func (sc *scanner) digits() bool {
-	start := sc.at
-	for sc.at < len(sc.text) && sc.text[sc.at]-'0' <= 9 {
-		sc.at++
-	}
-	return sc.at > start
 }

@@ -40,6 +40,7 @@ func FuzzScanner(f *testing.F) {
 		}
 	}
 	f.Add(`{"b":"x","a":1,"z":0}`)
+	f.Add(`{"\ta":"\nb"}`)
 	f.Add(testPayload + `,"more":1`)
 	c, prefix := Codec{Defaults: true}, `{"schema": `+testSchema+`, "payload": `
 	_, template, _ := readPlainly(c, []byte(prefix+testPayload+"}\n"))

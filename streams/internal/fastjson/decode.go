@@ -5,28 +5,33 @@ import (
 	"encoding/base64"
 	"reflect"
 	"strconv"
+
+	"github.com/weirstream/weir/internal/jsontext"
 )
+
+// decoder reads JSON text into values. Its methods return false to give up.
+type decoder struct{ jsontext.Scanner }
 
 // value decodes into v, which is zero unless a key is repeated. It calls the plan at the first byte of a value other than null.
 func (d *decoder) value(p *plan, v reflect.Value) bool {
-	if d.peek() != 'n' {
+	if d.Peek() != 'n' {
 		return p.decode(d, p, v)
 	}
 	if p.elem != nil { // null clears a pointer, slice or map, and leaves other values unchanged
 		v.SetZero()
 	}
-	return d.literal("null")
+	return d.Literal("null")
 }
 
 func decodeBool(d *decoder, _ *plan, v reflect.Value) bool {
-	isTrue := d.literal("true")
+	isTrue := d.Literal("true")
 	v.SetBool(isTrue)
-	return isTrue || d.literal("false")
+	return isTrue || d.Literal("false")
 }
 
 func decodeInt(d *decoder, p *plan, v reflect.Value) bool {
-	negative := d.literal("-")
-	n, ok := d.natural()
+	negative := d.Literal("-")
+	n, ok := d.Natural()
 	limit := uint64(1) << (p.bits - 1)
 	if negative {
 		v.SetInt(-int64(n))
@@ -37,32 +42,32 @@ func decodeInt(d *decoder, p *plan, v reflect.Value) bool {
 }
 
 func decodeUint(d *decoder, p *plan, v reflect.Value) bool {
-	n, ok := d.natural()
+	n, ok := d.Natural()
 	v.SetUint(n)
 	return ok && n>>p.bits == 0
 }
 
 func decodeFloat(d *decoder, p *plan, v reflect.Value) bool {
-	f, err := strconv.ParseFloat(string(d.number()), p.bits)
+	f, err := strconv.ParseFloat(string(d.Number()), p.bits)
 	v.SetFloat(f)
 	return err == nil
 }
 
 // decodeString allocates each string separately, so that a retained one does not keep the rest of its record in memory.
 func decodeString(d *decoder, _ *plan, v reflect.Value) bool {
-	text, ok := d.text()
+	text, ok := d.Text()
 	v.SetString(string(text))
 	return ok
 }
 
 func decodeTime(d *decoder, _ *plan, v reflect.Value) bool {
-	start := d.pos
-	_, ok := d.text()
-	return ok && timeAt(v).UnmarshalJSON(d.in[start:d.pos]) == nil
+	start := d.Pos
+	_, ok := d.Text()
+	return ok && timeAt(v).UnmarshalJSON(d.In[start:d.Pos]) == nil
 }
 
 func decodeBytes(d *decoder, _ *plan, v reflect.Value) bool {
-	text, ok := d.text()
+	text, ok := d.Text()
 	b := make([]byte, base64.StdEncoding.DecodedLen(len(text)))
 	n, err := base64.StdEncoding.Decode(b, text)
 	v.SetBytes(b[:n])
@@ -81,7 +86,7 @@ func decodeSlice(d *decoder, p *plan, v reflect.Value) bool {
 		return false
 	}
 	v.Set(p.empty)
-	return d.list('[', ']', func() bool {
+	return d.List('[', ']', func() bool {
 		n := v.Len()
 		v.Grow(1)
 		v.SetLen(n + 1)
@@ -95,8 +100,8 @@ func decodeMap(d *decoder, p *plan, v reflect.Value) bool {
 	}
 	s, _ := p.scratch.Get().(*mapScratch)
 	defer p.release(s)
-	return d.list('{', '}', func() bool {
-		key, ok := d.key()
+	return d.List('{', '}', func() bool {
+		key, ok := d.Key()
 		s.key.SetString(string(key))
 		s.elem.SetZero()
 		if !ok || !d.value(p.elem, s.elem) {
@@ -109,15 +114,15 @@ func decodeMap(d *decoder, p *plan, v reflect.Value) bool {
 
 func decodeStruct(d *decoder, p *plan, v reflect.Value) bool {
 	next := 0 // members usually come in the order of the fields, which saves the lookup
-	return d.list('{', '}', func() bool {
+	return d.List('{', '}', func() bool {
 		i := next
-		if i == len(p.fields) || !d.literal(p.fields[i].key) {
-			key, ok := d.key()
+		if i == len(p.fields) || !d.Literal(p.fields[i].key) {
+			key, ok := d.Key()
 			if !ok {
 				return false
 			}
 			if i = p.findField(key); i < 0 {
-				return d.skip()
+				return d.Skip()
 			}
 		}
 		next = i + 1

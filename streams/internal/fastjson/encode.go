@@ -8,12 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
-)
 
-// The characters with an escape of two bytes, and the second byte of each. The slash is escaped only by other writers.
-const (
-	escapedChars  = "\"\\\b\f\n\r\t/"
-	escapeLetters = `"\bfnrt/`
+	"github.com/weirstream/weir/internal/jsontext"
 )
 
 func encodeBool(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
@@ -80,8 +76,8 @@ func needsEscape(r rune) bool {
 }
 
 func appendEscape(dst []byte, r rune) []byte {
-	if i := strings.IndexRune(escapedChars, r); i >= 0 {
-		return append(dst, '\\', escapeLetters[i])
+	if i := strings.IndexRune(jsontext.EscapedChars, r); i >= 0 {
+		return append(dst, '\\', jsontext.EscapeLetters[i])
 	}
 	const digits = "0123456789abcdef"
 	return append(dst, '\\', 'u', digits[r>>12], digits[r>>8&15], digits[r>>4&15], digits[r&15])

@@ -20,10 +20,12 @@ import (
 	"encoding/json"
 	"reflect"
 	"sync"
+
+	"github.com/weirstream/weir/internal/jsontext"
 )
 
 // maxDepth is the nesting at which the fast path gives up. encoding/json then applies its own limit, and detects cycles.
-const maxDepth = 100
+const maxDepth = jsontext.MaxDepth
 
 // Codec encodes and decodes values of one type. It is safe for concurrent use.
 type Codec[T any] struct {
@@ -91,10 +93,10 @@ func (c *Codec[T]) decodeFast(b []byte) (v T, ok bool) {
 	}
 	f, _ := c.frames.Get().(*frame[T])
 	d := &f.decoder
-	d.in = b
-	ok = d.value(p, reflect.ValueOf(&f.value).Elem()) && d.atEnd()
+	d.Reset(b)
+	ok = d.value(p, reflect.ValueOf(&f.value).Elem()) && d.AtEnd()
 	v, f.value = f.value, v
-	*d = decoder{unescaped: d.unescaped}
+	d.Reset(nil)
 	c.frames.Put(f)
 	return v, ok
 }

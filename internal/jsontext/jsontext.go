@@ -1,0 +1,236 @@
+// Package jsontext scans JSON for the fast paths of decoders.
+//
+// A scanner explains no failure. Its caller starts again with encoding/json, whose result counts. So a scanner may give up on
+// what is rare, such as invalid UTF-8 or an unpaired surrogate, but must never accept what encoding/json rejects or reads
+// differently. The fuzz tests of its callers, fastjson and connectjson, check that.
+package jsontext
+
+import (
+	"encoding/hex"
+	"math"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// The characters with an escape of two bytes, and the second byte of each. Writers need not escape the slash.
+const (
+	EscapedChars  = "\"\\\b\f\n\r\t/"
+	EscapeLetters = `"\bfnrt/`
+)
+
+// MaxDepth is the nesting at which [Scanner.List] gives up. encoding/json then applies its own limit.
+const MaxDepth = 100
+
+// Scanner reads JSON text. Its methods return false to give up; Pos is then undefined.
+type Scanner struct {
+	In        []byte
+	Pos       int // of the next byte in In
+	depth     int
+	unescaped []byte // the last string that had an escape
+}
+
+// Reset starts on another text, and keeps the scanner's buffer.
+func (s *Scanner) Reset(in []byte) { s.In, s.Pos, s.depth = in, 0, 0 }
+
+// Peek skips white space and returns the next byte, or 0 at the end.
+func (s *Scanner) Peek() byte {
+	for ; s.Pos < len(s.In); s.Pos++ {
+		if c := s.In[s.Pos]; c > ' ' || c != ' ' && c != '\n' && c != '\t' && c != '\r' {
+			return c
+		}
+	}
+	return 0
+}
+
+// AtEnd reports whether only white space is left.
+func (s *Scanner) AtEnd() bool {
+	s.Peek()
+	return s.Pos == len(s.In)
+}
+
+// Token consumes c if it is the next byte after white space.
+func (s *Scanner) Token(c byte) bool {
+	if s.Peek() != c {
+		return false
+	}
+	s.Pos++
+	return true
+}
+
+// Literal consumes word if it comes next, without white space.
+func (s *Scanner) Literal(word string) bool {
+	if rest := s.In[s.Pos:]; len(rest) < len(word) || string(rest[:len(word)]) != word {
+		return false
+	}
+	s.Pos += len(word)
+	return true
+}
+
+// List reads an array or object, and calls element at the start of each element or member.
+func (s *Scanner) List(opening, closing byte, element func() bool) bool {
+	if s.depth == MaxDepth || !s.Token(opening) {
+		return false
+	}
+	if s.Token(closing) {
+		return true
+	}
+	s.depth++
+	for element() {
+		if !s.Token(',') {
+			s.depth--
+			return s.Token(closing)
+		}
+	}
+	return false
+}
+
+// Number skips white space and returns the text of a number. It is nil, which strconv rejects, if the syntax is wrong.
+func (s *Scanner) Number() []byte {
+	s.Peek()
+	start := s.Pos
+	s.either('-', '-')
+	ok := s.either('0', '0') || s.digits()
+	if ok && s.either('.', '.') {
+		ok = s.digits()
+	}
+	if ok && s.either('e', 'E') {
+		s.either('+', '-')
+		ok = s.digits()
+	}
+	if !ok {
+		return nil
+	}
+	return s.In[start:s.Pos]
+}
+
+// either consumes the next byte if it is a or b.
+func (s *Scanner) either(a, b byte) bool {
+	if s.Pos == len(s.In) || s.In[s.Pos] != a && s.In[s.Pos] != b {
+		return false
+	}
+	s.Pos++
+	return true
+}
+
+// Natural reads an integer without a sign. A fraction, an exponent or a digit after a leading zero is left for the caller,
+// which gives up because it expects a delimiter.
+func (s *Scanner) Natural() (n uint64, ok bool) {
+	if s.Literal("0") {
+		return 0, true
+	}
+	in, end := s.In, s.Pos
+	for ; end < len(in) && '0' <= in[end] && in[end] <= '9'; end++ {
+		digit := uint64(in[end] - '0')
+		if n >= math.MaxUint64/10 && n > (math.MaxUint64-digit)/10 {
+			return 0, false
+		}
+		n = n*10 + digit
+	}
+	s.Pos = end
+	return n, n > 0
+}
+
+func (s *Scanner) digits() bool {
+	in, start := s.In, s.Pos
+	end := start
+	for end < len(in) && '0' <= in[end] && in[end] <= '9' {
+		end++
+	}
+	s.Pos = end
+	return end > start
+}
+
+// Text returns the content of a string. It may be a part of In, and is valid until the next call.
+func (s *Scanner) Text() ([]byte, bool) {
+	if !s.Token('"') {
+		return nil, false
+	}
+	run, ok := s.run()
+	if !ok || s.Literal(`"`) {
+		return run, ok
+	}
+	s.unescaped = append(s.unescaped[:0], run...)
+	for ok && s.Literal(`\`) {
+		r, valid := s.escape()
+		if !valid {
+			return nil, false
+		}
+		run, ok = s.run()
+		s.unescaped = append(utf8.AppendRune(s.unescaped, r), run...)
+	}
+	return s.unescaped, ok && s.Literal(`"`)
+}
+
+// run reads the characters of a string up to a quote, backslash or control character, and reports whether they are valid UTF-8.
+func (s *Scanner) run() ([]byte, bool) {
+	rest := s.In[s.Pos:]
+	var union byte
+	for i, c := range rest {
+		if c == '"' || c == '\\' || c < ' ' {
+			s.Pos += i
+			return rest[:i], union < utf8.RuneSelf || utf8.Valid(rest[:i])
+		}
+		union |= c
+	}
+	return nil, false
+}
+
+// escape reads the rest of an escape after its backslash.
+func (s *Scanner) escape() (rune, bool) {
+	if s.Literal("u") {
+		r, ok := s.codeUnit()
+		if !ok || !utf16.IsSurrogate(r) {
+			return r, ok
+		}
+		if !s.Literal(`\u`) {
+			return 0, false
+		}
+		low, ok := s.codeUnit()
+		r = utf16.DecodeRune(r, low)
+		return r, ok && r != utf8.RuneError
+	}
+	if s.Pos == len(s.In) {
+		return 0, false
+	}
+	i := strings.IndexByte(EscapeLetters, s.In[s.Pos])
+	if i < 0 {
+		return 0, false
+	}
+	s.Pos++
+	return rune(EscapedChars[i]), true
+}
+
+func (s *Scanner) codeUnit() (rune, bool) {
+	if len(s.In)-s.Pos < 4 {
+		return 0, false
+	}
+	var unit [2]byte
+	_, err := hex.Decode(unit[:], s.In[s.Pos:s.Pos+4])
+	s.Pos += 4
+	return rune(unit[0])<<8 | rune(unit[1]), err == nil
+}
+
+// Key returns the key of a member, like Text, and consumes the colon.
+func (s *Scanner) Key() ([]byte, bool) {
+	key, ok := s.Text()
+	return key, ok && s.Token(':')
+}
+
+// Skip checks the syntax of a value, and consumes it.
+func (s *Scanner) Skip() bool {
+	switch s.Peek() {
+	case '"':
+		_, ok := s.Text()
+		return ok
+	case '[':
+		return s.List('[', ']', s.Skip)
+	case '{':
+		return s.List('{', '}', func() bool {
+			_, ok := s.Key()
+			return ok && s.Skip()
+		})
+	default:
+		return s.Literal("true") || s.Literal("false") || s.Literal("null") || len(s.Number()) > 0
+	}
+}
