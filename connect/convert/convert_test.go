@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // converter creates the converter with the given simple class name.
@@ -209,7 +210,7 @@ func TestDecimalBytesAreTwosComplement(t *testing.T) {
 		if d := cmp.Diff(want, got); d != "" || err != nil {
 			t.Errorf("%d: %v %s", n, err, d)
 		}
-		if back := connectjson.DecimalOf(got, 0); back.Unscaled.Int64() != n {
+		if back := retype.DecimalOf(got, 0); back.Unscaled.Int64() != n {
 			t.Errorf("%d was decoded as %v", n, back)
 		}
 	}

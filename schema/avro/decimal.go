@@ -8,7 +8,7 @@ import (
 
 	lib "github.com/twmb/avro"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -23,7 +23,7 @@ func decimalTypes() []lib.SchemaOpt {
 			if len(raw) == 0 {
 				return nil, errors.New("the decimal has no digits")
 			}
-			return connectjson.DecimalOf(raw, n.Scale), nil
+			return retype.DecimalOf(raw, n.Scale), nil
 		},
 	}, lib.CustomType{ // once decimals are custom, the library would write the bytes of a string as digits
 		LogicalType: "decimal",
@@ -45,5 +45,5 @@ func encodeDecimal(v any, n *lib.SchemaNode) (any, error) {
 	if !rounded.Equal(d) || len(strings.TrimPrefix(rounded.Unscaled.String(), "-")) > n.Precision {
 		return nil, fmt.Errorf("the number does not fit in decimal(%d,%d): round it, or widen the schema", n.Precision, n.Scale)
 	}
-	return connectjson.PaddedTwosComplement(rounded.Unscaled, n.Size), nil
+	return retype.PaddedTwosComplement(rounded.Unscaled, n.Size), nil
 }

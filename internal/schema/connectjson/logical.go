@@ -2,10 +2,10 @@ package connectjson
 
 import (
 	"fmt"
-	"math/big"
 	"strconv"
 	"time"
 
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -53,22 +53,7 @@ func DecimalBytes(s *data.Schema, d data.Decimal) ([]byte, error) {
 	if !exact {
 		return nil, fmt.Errorf("%v has more than the %d decimal places that its schema allows", d, scale)
 	}
-	return TwosComplement(scaled.Unscaled), nil
-}
-
-// TwosComplement encodes a number as Java's BigInteger does: big-endian, in the fewest bytes.
-func TwosComplement(n *big.Int) []byte { return PaddedTwosComplement(n, 0) }
-
-// PaddedTwosComplement is TwosComplement in at least size bytes.
-func PaddedTwosComplement(n *big.Int, size int) []byte {
-	if n.Sign() >= 0 {
-		return n.FillBytes(make([]byte, max(size, n.BitLen()/8+1)))
-	}
-	raw := PaddedTwosComplement(new(big.Int).Not(n), size) // -n-1: its inverted bits are n
-	for i := range raw {
-		raw[i] = ^raw[i]
-	}
-	return raw
+	return retype.TwosComplement(scaled.Unscaled), nil
 }
 
 // maxScale bounds the scale of a schema, so that a short record cannot expand into a huge number.
@@ -82,27 +67,5 @@ func decimalOf(s *data.Schema, raw []byte) (data.Decimal, error) {
 	if scale < -maxScale || scale > maxScale {
 		return data.Decimal{}, fmt.Errorf("the scale %d of a decimal is beyond the limit of %d", scale, maxScale)
 	}
-	return DecimalOf(raw, scale), nil
+	return retype.DecimalOf(raw, scale), nil
 }
-
-// DecimalOf returns the decimal whose unscaled value is raw, in big-endian two's complement. No bytes are zero.
-func DecimalOf(raw []byte, scale int) data.Decimal {
-	if len(raw) == 0 {
-		return data.Decimal{Unscaled: new(big.Int), Scale: scale}
-	}
-	if len(raw) <= 8 {
-		n := int64(int8(raw[0]))
-		for _, b := range raw[1:] {
-			n = n<<8 | int64(b)
-		}
-		return data.NewDecimal(n, scale)
-	}
-	n := new(big.Int).SetBytes(raw)
-	if raw[0]&0x80 != 0 {
-		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(len(raw)*8)))
-	}
-	return data.Decimal{Unscaled: n, Scale: scale}
-}
-
-// Unavailable is what Debezium sends by default for a long value that did not change. A decimal has it as its bytes.
-const Unavailable = "__debezium_unavailable_value"

@@ -5,7 +5,6 @@ import (
 	"math/big"
 	"strconv"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -31,7 +30,7 @@ func planDecimal(from, to *data.Schema) (*data.Schema, Func, error) {
 	case to.Kind == data.String:
 		write = func(d data.Decimal) any {
 			if isUnavailable(d) {
-				return connectjson.Unavailable
+				return Unavailable
 			}
 			return d.String()
 		}
@@ -46,7 +45,7 @@ func planDecimal(from, to *data.Schema) (*data.Schema, Func, error) {
 		to = &data.Schema{Kind: data.Object, Name: variableName, Fields: []data.Field{
 			{Name: "scale", Schema: &data.Schema{Kind: data.Int32}}, {Name: "value", Schema: &data.Schema{Kind: data.Bytes}},
 		}}
-		write = func(d data.Decimal) any { return data.Struct{int32(d.Scale), connectjson.TwosComplement(d.Unscaled)} }
+		write = func(d data.Decimal) any { return data.Struct{int32(d.Scale), TwosComplement(d.Unscaled)} }
 	}
 	return to, func(v any) (any, error) {
 		d, err := readDecimal(from, v)
@@ -99,8 +98,8 @@ func toFixed(from, to *data.Schema) (Func, error) {
 
 // isUnavailable reports whether a decimal stands for a value that did not change. Rescaled, it would look like data.
 func isUnavailable(d data.Decimal) bool {
-	return d.Unscaled.Sign() > 0 && d.Unscaled.BitLen()/8+1 == len(connectjson.Unavailable) &&
-		string(d.Unscaled.Bytes()) == connectjson.Unavailable
+	return d.Unscaled.Sign() > 0 && d.Unscaled.BitLen()/8+1 == len(Unavailable) &&
+		string(d.Unscaled.Bytes()) == Unavailable
 }
 
 func checkScale(scale int) error {
@@ -119,8 +118,8 @@ func readDecimal(s *data.Schema, v any) (data.Decimal, error) {
 		}
 		return v, checkScale(v.Scale)
 	case string:
-		if v == connectjson.Unavailable {
-			return connectjson.DecimalOf([]byte(v), 0), nil
+		if v == Unavailable {
+			return DecimalOf([]byte(v), 0), nil
 		}
 		return data.ParseDecimal(v)
 	case float32, float64:
@@ -129,7 +128,7 @@ func readDecimal(s *data.Schema, v any) (data.Decimal, error) {
 		if i, j := s.Index("scale"), s.Index("value"); i >= 0 && j >= 0 && len(v) == len(s.Fields) {
 			scale, isScale := v[i].(int32)
 			if unscaled, ok := v[j].([]byte); ok && isScale {
-				return connectjson.DecimalOf(unscaled, int(scale)), checkScale(int(scale))
+				return DecimalOf(unscaled, int(scale)), checkScale(int(scale))
 			}
 		}
 	}
@@ -138,3 +137,40 @@ func readDecimal(s *data.Schema, v any) (data.Decimal, error) {
 	}
 	return data.Decimal{}, mismatch(s, v)
 }
+
+// TwosComplement encodes a number as Java's BigInteger does: big-endian, in the fewest bytes.
+func TwosComplement(n *big.Int) []byte { return PaddedTwosComplement(n, 0) }
+
+// PaddedTwosComplement is TwosComplement in at least size bytes.
+func PaddedTwosComplement(n *big.Int, size int) []byte {
+	if n.Sign() >= 0 {
+		return n.FillBytes(make([]byte, max(size, n.BitLen()/8+1)))
+	}
+	raw := PaddedTwosComplement(new(big.Int).Not(n), size) // -n-1: its inverted bits are n
+	for i := range raw {
+		raw[i] = ^raw[i]
+	}
+	return raw
+}
+
+// DecimalOf returns the decimal whose unscaled value is raw, in big-endian two's complement. No bytes are zero.
+func DecimalOf(raw []byte, scale int) data.Decimal {
+	if len(raw) == 0 {
+		return data.Decimal{Unscaled: new(big.Int), Scale: scale}
+	}
+	if len(raw) <= 8 {
+		n := int64(int8(raw[0]))
+		for _, b := range raw[1:] {
+			n = n<<8 | int64(b)
+		}
+		return data.NewDecimal(n, scale)
+	}
+	n := new(big.Int).SetBytes(raw)
+	if raw[0]&0x80 != 0 {
+		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(len(raw)*8)))
+	}
+	return data.Decimal{Unscaled: n, Scale: scale}
+}
+
+// Unavailable is what Debezium sends by default for a long value that did not change. A decimal has it as its bytes.
+const Unavailable = "__debezium_unavailable_value"

@@ -1,6 +1,6 @@
 // Package retype converts times and decimals from one Connect schema to another. A format that writes with a registered
 // schema matches the fields, describes each of the target's as a Connect schema, and leaves their meaning to this package.
-// Typed rows share its knowledge of units, infinities and times in text.
+// Formats, connectors and typed rows share its knowledge of units, infinities, times in text and the bytes of decimals.
 package retype
 
 import (

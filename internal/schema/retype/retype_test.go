@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -24,7 +23,7 @@ func TestPlan(t *testing.T) {
 		zoned, span    = debezium(data.String, "ZonedTimestamp"), debezium(data.Int64, "NanoDuration")
 		connect, text  = of(data.Int64, data.TimestampName), of(data.String, "")
 		variable       = &data.Schema{Kind: data.Object, Name: variableName, Fields: []data.Field{{Name: "scale"}, {Name: "value"}}}
-		unchanged      = connectjson.DecimalOf([]byte(connectjson.Unavailable), 0)
+		unchanged      = DecimalOf([]byte(Unavailable), 0)
 		price          = data.NewDecimal(1999, 2)
 	)
 	for _, c := range []struct {
@@ -67,9 +66,9 @@ func TestPlan(t *testing.T) {
 		{decimal("2", ""), decimal("2", "4"), data.Decimal{}, "0.00"},
 		{decimal("2", ""), decimal("99999", ""), nil, "!beyond the limit"},
 		{decimal("2", "1"), decimal("2", "1"), price, "19.99"},
-		{variable, decimal("0", "4"), data.Struct{int32(0), []byte(connectjson.Unavailable)}, unchanged.String()},
-		{text, decimal("0", "4"), connectjson.Unavailable, unchanged.String()},
-		{decimal("0", ""), text, unchanged, connectjson.Unavailable},
+		{variable, decimal("0", "4"), data.Struct{int32(0), []byte(Unavailable)}, unchanged.String()},
+		{text, decimal("0", "4"), Unavailable, unchanged.String()},
+		{decimal("0", ""), text, unchanged, Unavailable},
 		{decimal("2", ""), text, price, "19.99"},
 		{decimal("2", ""), variable, price, "[2 [7 207]]"},
 		{decimal("2", ""), of(data.Bytes, ""), nil, "!cannot be written"},

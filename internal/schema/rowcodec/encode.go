@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
 	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -225,7 +224,7 @@ func (d describer) decimal(tg tag) (*data.Schema, getter) {
 		if scale != n.Scale || n.Unscaled == nil {
 			n, _ = n.Rescale(scale)
 		}
-		return data.Struct{int32(scale), connectjson.TwosComplement(n.Unscaled)}, nil
+		return data.Struct{int32(scale), retype.TwosComplement(n.Unscaled)}, nil
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"unsafe"
 
 	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/internal/schema/toast"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -106,7 +107,7 @@ func (p *Plan) PutText(at Pointer, b []byte) bool {
 // PutBytes stores a copy of bytes, or the decimal that they encode, and reports whether it could.
 func (p *Plan) PutBytes(at Pointer, b []byte) bool {
 	if p.Schema.Name == data.DecimalName {
-		return p.decimal != nil && len(b) > 0 && !p.toast.MatchesRaw(b) && p.decimal(at, connectjson.DecimalOf(b, p.scale)) == nil
+		return p.decimal != nil && len(b) > 0 && !p.toast.MatchesRaw(b) && p.decimal(at, retype.DecimalOf(b, p.scale)) == nil
 	}
 	return p.bytes != nil && !p.toast.MatchesRaw(b) && p.bytes(at, b) == nil
 }

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
 	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -198,7 +197,7 @@ func parseDecimal(text string, tg tag) (data.Decimal, error) {
 	case err != nil || len(raw) == 0:
 		return data.Decimal{}, fmt.Errorf("%.40q is not a decimal in base64; check the row tag, or read it into a string", text)
 	}
-	return connectjson.DecimalOf(raw, tg.scale), nil
+	return retype.DecimalOf(raw, tg.scale), nil
 }
 
 func (p *Plan) intoDecimal(tg tag) {
@@ -218,7 +217,7 @@ func (p *Plan) intoDecimal(tg tag) {
 		if len(b) == 0 {
 			return errors.New("a decimal has no digits")
 		}
-		return put(at, connectjson.DecimalOf(b, (*data.Decimal)(at).Scale))
+		return put(at, retype.DecimalOf(b, (*data.Decimal)(at).Scale))
 	}}
 	p.Columns = []Column{{Plan: scale}, {Plan: digits}}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -181,7 +182,7 @@ func variableDecimal(v data.Value) (d data.Decimal, ok bool) {
 	if !ok || len(raw) == 0 {
 		return d, false
 	}
-	return connectjson.DecimalOf(raw, int(n)), true
+	return retype.DecimalOf(raw, int(n)), true
 }
 
 func (p *Plan) storeRecord(at Pointer, v any, unchanged *[]string) error {

@@ -14,12 +14,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
 // DefaultPlaceholder is the default of Debezium's unavailable.value.placeholder.
-const DefaultPlaceholder = connectjson.Unavailable
+const DefaultPlaceholder = retype.Unavailable
 
 const (
 	shapePrefix   = "io.debezium.data.geometry."
@@ -51,7 +51,7 @@ func NewPlaceholder(text string) (Placeholder, error) {
 	sum := md5.Sum(raw)                    //nolint:gosec // as above
 	sum[6], sum[8] = sum[6]&0x0f|0x30, sum[8]&0x3f|0x80
 	return Placeholder{
-		raw: string(raw), number: connectjson.DecimalOf(raw, 0).Unscaled, uuid: fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:]),
+		raw: string(raw), number: retype.DecimalOf(raw, 0).Unscaled, uuid: fmt.Sprintf("%x-%x-%x-%x-%x", sum[:4], sum[4:6], sum[6:8], sum[8:10], sum[10:]),
 		texts: []string{
 			string(raw), base64.StdEncoding.EncodeToString(raw), base64.URLEncoding.EncodeToString(raw), hex.EncodeToString(raw),
 			fmt.Sprintf("{%s:%[1]s}", quoted), // hstore as JSON

@@ -10,7 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // errSpecial is returned for NaN and infinity, which a decimal cannot represent.
@@ -80,7 +80,7 @@ func variableScale() codec {
 		if err != nil {
 			return nil, err
 		}
-		return plugin.Struct{int32(d.Scale), connectjson.TwosComplement(d.Unscaled)}, nil
+		return plugin.Struct{int32(d.Scale), retype.TwosComplement(d.Unscaled)}, nil
 	}}
 }
 

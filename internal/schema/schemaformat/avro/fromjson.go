@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/schema/data"
 )
@@ -184,7 +184,7 @@ func decimalBytes(n *Node, d data.Decimal, scale int) ([]byte, error) {
 	if precision, ok := n.IntProp("precision"); ok && len(digits) > precision {
 		return nil, fmt.Errorf("%.60s has more than the %d digits that its type allows", d, precision)
 	}
-	return connectjson.PaddedTwosComplement(scaled.Unscaled, n.Size), nil
+	return retype.PaddedTwosComplement(scaled.Unscaled, n.Size), nil
 }
 
 func appendScalar(dst []byte, n *Node, v any) ([]byte, bool) {

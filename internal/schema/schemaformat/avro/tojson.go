@@ -5,7 +5,7 @@ import (
 	"math"
 	"strconv"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // maxJSONSize bounds the JSON of one record, which repeats the names of fields and symbols for each value.
@@ -100,7 +100,7 @@ func (w *jsonWriter) float(f float64, bits int) {
 
 func (w *jsonWriter) bytes(n *Node, b []byte) {
 	if scale, ok := n.Scale(); ok && len(b) <= maxDecimalDigits {
-		w.out = append(w.out, connectjson.DecimalOf(b, scale).String()...)
+		w.out = append(w.out, retype.DecimalOf(b, scale).String()...)
 		return
 	}
 	w.out = append(w.out, '"')

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -160,7 +161,7 @@ func bytesValue(s *data.Schema, text string) (any, error) {
 		return nil, errors.New("the decimal has no digits")
 	}
 	scale, err := scaleOf(s)
-	return connectjson.DecimalOf(b, scale), err
+	return retype.DecimalOf(b, scale), err
 }
 
 func (sh *shape) numberValue(n json.Number) (any, error) {

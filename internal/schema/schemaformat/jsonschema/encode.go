@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -163,7 +164,7 @@ func (o ConnectOptions) appendDecimal(dst []byte, s *data.Schema, d data.Decimal
 	if o.NumericDecimals {
 		return append(dst, d.String()...), nil
 	}
-	return appendBase64(dst, connectjson.TwosComplement(d.Unscaled)), nil
+	return appendBase64(dst, retype.TwosComplement(d.Unscaled)), nil
 }
 
 func appendList[T any](dst []byte, list []T, appendItem func([]byte, T) ([]byte, error)) (_ []byte, err error) {

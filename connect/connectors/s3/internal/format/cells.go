@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // append appends the cells of a value: at least one for each column of the node.
@@ -186,5 +187,5 @@ func (n *node) appendDecimal(out []byte, d plugin.Decimal, at levels) ([]byte, e
 		return nil, fmt.Errorf("the number does not fit DECIMAL(%d,%d); change the schema's scale or connect.decimal.precision, or cast it to a string",
 			len(n.limit.String())-1, n.scale)
 	}
-	return append(appendCell(out, n.from, at, n.size), connectjson.PaddedTwosComplement(d.Unscaled, n.size)...), nil
+	return append(appendCell(out, n.from, at, n.size), retype.PaddedTwosComplement(d.Unscaled, n.size)...), nil
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 )
 
 // Convert returns a field's data in the form that a column of the given kind accepts: a time.Time, a Decimal, or text in
@@ -69,7 +69,7 @@ func variableScale(data any) (plugin.Decimal, bool) {
 	}
 	scale, isScale := Integer(fields[0])
 	raw, isBytes := fields[1].([]byte)
-	return connectjson.DecimalOf(raw, int(scale)), isScale && isBytes && scale >= -maxScale && scale <= maxScale
+	return retype.DecimalOf(raw, int(scale)), isScale && isBytes && scale >= -maxScale && scale <= maxScale
 }
 
 // Integer returns an integer of any width as an int64.

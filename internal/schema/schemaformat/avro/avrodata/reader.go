@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/internal/schema/schemaformat/avro"
 	"github.com/weirstream/weir/schema/data"
@@ -224,7 +224,7 @@ func refine(s *data.Schema, read readFunc) (readFunc, error) {
 		scale, err := scaleOf(s)
 		return func(d *avro.Decoder) any {
 			b, _ := read(d).([]byte)
-			return connectjson.DecimalOf(b, scale)
+			return retype.DecimalOf(b, scale)
 		}, err
 	case logical == "date":
 		return func(d *avro.Decoder) any { return time.Unix(int64(d.Int())*secondsPerDay, 0).UTC() }, nil

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -85,13 +85,13 @@ func bytesOf(s *data.Schema, v any, size int) ([]byte, error) {
 		d.Unscaled = new(big.Int)
 	}
 	if d.Scale == scale {
-		return connectjson.PaddedTwosComplement(d.Unscaled, size), nil
+		return retype.PaddedTwosComplement(d.Unscaled, size), nil
 	}
 	scaled, exact := d.Rescale(scale)
 	if !exact {
 		return nil, fmt.Errorf("%.60s has more than the %d decimal places that its schema allows", d, scale)
 	}
-	return connectjson.PaddedTwosComplement(scaled.Unscaled, size), nil
+	return retype.PaddedTwosComplement(scaled.Unscaled, size), nil
 }
 
 func structOf(s *data.Schema, v any) (data.Struct, error) {

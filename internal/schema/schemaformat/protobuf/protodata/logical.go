@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/weirstream/weir/internal/schema/connectjson"
+	"github.com/weirstream/weir/internal/schema/retype"
 	"github.com/weirstream/weir/schema/data"
 )
 
@@ -55,7 +55,7 @@ func logicalSetter(s *data.Schema, described protoreflect.MessageDescriptor) set
 		t, isTime := v.(time.Time)
 		switch t = t.UTC(); {
 		case isDecimal && name == data.DecimalName:
-			m.Set(field(1), protoreflect.ValueOfBytes(connectjson.TwosComplement(cmp.Or(d.Unscaled, new(big.Int)))))
+			m.Set(field(1), protoreflect.ValueOfBytes(retype.TwosComplement(cmp.Or(d.Unscaled, new(big.Int)))))
 			m.Set(field(2), protoreflect.ValueOfUint32(uint32(precision)))
 			setAll(m, 3, d.Scale)
 		case isTime && name == data.DateName:
@@ -109,7 +109,7 @@ func readDecimal(b []byte, scale, declared int, isDeclared bool) (any, error) {
 	if len(b) == 0 {
 		b = []byte{0}
 	}
-	d := connectjson.DecimalOf(b, scale)
+	d := retype.DecimalOf(b, scale)
 	if !isDeclared || scale == declared {
 		return d, nil
 	}
