@@ -8,9 +8,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // compose stands in for a container engine: it turns the Dockerfile and the compose file into the environments of
@@ -50,7 +50,7 @@ func (c *compose) environ(service, text string) (environ []string) {
 	for _, m := range regexp.MustCompile(`(?m)^(?:ENV| +) ([A-Z_]+)(?:=|: )(.*)$`).FindAllStringSubmatch(text, -1) {
 		value := regexp.MustCompile(`[a-z0-9.]*:\d+`).ReplaceAllStringFunc(m[2], func(a string) string { return c.addr(service, a) })
 		if value == "/data" {
-			value = c.t.TempDir()
+			value = testkit.MemDir(c.t)
 		}
 		environ = append(environ, m[1]+"="+value)
 	}
@@ -59,17 +59,16 @@ func (c *compose) environ(service, text string) (environ []string) {
 
 // runUntilSuccess retries a weir command until it succeeds, and returns its output.
 func (c *compose) runUntilSuccess(environ []string, args ...string) string {
-	for deadline := time.Now().Add(time.Minute); ; <-time.After(50 * time.Millisecond) {
+	var out []byte
+	if err := eventually(func() (err error) {
 		cmd := exec.Command("weir", args...)
 		cmd.Env = append([]string{"GORACE=atexit_sleep_ms=0"}, environ...)
-		out, err := cmd.CombinedOutput()
-		if err == nil {
-			return string(out)
-		}
-		if time.Now().After(deadline) {
-			c.t.Fatalf("weir %v: %v\n%s", args, err, out)
-		}
+		out, err = cmd.CombinedOutput()
+		return err
+	}); err != nil {
+		c.t.Fatalf("weir %v: %v\n%s", args, err, out)
 	}
+	return string(out)
 }
 
 func TestComposeFileStartsThreeBrokers(t *testing.T) {

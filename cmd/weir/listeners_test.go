@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/console"
 	"github.com/weirstream/weir/deadletter"
 	"github.com/weirstream/weir/delay/service"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // program is a service with an HTTP API.
@@ -94,8 +95,10 @@ func runUntilCleanup(t *testing.T, run func(context.Context) error) {
 func TestListenersRejectCrossOriginRequests(t *testing.T) {
 	t.Parallel()
 	node, err := broker.New(broker.Config{
-		Dir: t.TempDir(), Listen: "127.0.0.1:0", DefaultAdmin: "127.0.0.1:0",
-		Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"},
+		Dir: testkit.MemDir(t), Listen: "127.0.0.1:0", DefaultAdmin: "127.0.0.1:0",
+		Properties: map[string]string{
+			"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
+		},
 	})
 	if err != nil {
 		t.Fatal(err)

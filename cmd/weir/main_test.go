@@ -8,18 +8,25 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // The tests of most commands are in this package, because a test binary that has a broker or a service takes seconds to link.
 func TestMain(m *testing.M) {
+	if !testkit.Full() {
+		debug.SetGCPercent(400) // also in the child processes, which are small and short-lived
+	}
 	if filepath.Base(os.Args[0]) != "weir" {
 		testkit.Overlap()
 	}
@@ -32,6 +39,17 @@ func TestMain(m *testing.M) {
 		}
 		main()
 	}})
+}
+
+// eventually polls a condition that depends on another process, less and less often. After a minute it returns its last error.
+func eventually(check func() error) error {
+	deadline, backoff := time.Now().Add(time.Minute), env.Backoff{Min: 10 * time.Millisecond, Max: 200 * time.Millisecond}
+	for failures := 1; ; failures++ {
+		if err := check(); err == nil || time.Now().After(deadline) {
+			return err
+		}
+		time.Sleep(backoff.Delay(failures))
+	}
 }
 
 // exitCode implements the script command "code". In full-size runs, each command is a process of its own.
@@ -121,6 +139,7 @@ func (r *commandRunner) stop() {
 
 // runInvocations is the child process of a commandRunner. It exits when its input ends, even during a command.
 func runInvocations() {
+	runtime.GOMAXPROCS(1) // commands mostly wait, and idle threads that spin take time from the other scripts
 	invocations := make(chan invocation)
 	go func() {
 		for requests := gob.NewDecoder(os.Stdin); ; {
@@ -155,4 +174,11 @@ func (i invocation) run() outcome {
 	args := append([]string{}, i.Args...) // cobra takes os.Args for nil
 	code := cli.Run(ctx, args, cli.Streams{In: strings.NewReader(i.Input), Out: &stdout, Err: &stderr}, commands)
 	return outcome{code, stdout.String(), stderr.String()}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

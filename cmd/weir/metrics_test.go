@@ -1,18 +1,19 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/cmd/weir/internal/pages"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestServedMetricsAreDocumented scrapes the broker and each service, and looks up every metric in the reference page.
@@ -23,8 +24,10 @@ func TestServedMetricsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	node, err := broker.New(broker.Config{
-		Dir: t.TempDir(), Listen: "127.0.0.1:0", DefaultAdmin: "127.0.0.1:0",
-		Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"},
+		Dir: testkit.MemDir(t), Listen: "127.0.0.1:0", DefaultAdmin: "127.0.0.1:0",
+		Properties: map[string]string{
+			"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "3",
+		},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -60,15 +63,16 @@ func TestServedMetricsAreDocumented(t *testing.T) {
 func checkMetricsDocumented(t *testing.T, url, page string) {
 	t.Helper()
 	var families [][]string
-	for deadline := time.Now().Add(time.Minute); len(families) == 0; time.Sleep(20 * time.Millisecond) {
+	must(t, eventually(func() error {
 		status, text := send(t, http.MethodGet, url+"/metrics")
-		if time.Now().After(deadline) {
-			t.Fatalf("%s serves no metrics: %d %s", url, status, text)
-		}
 		families = slices.DeleteFunc(regexp.MustCompile(`(?m)^# TYPE (\S+) (\S+)$`).FindAllStringSubmatch(text, -1), func(m []string) bool {
 			return strings.HasPrefix(m[1], "go_") || strings.HasPrefix(m[1], "process_")
 		})
-	}
+		if len(families) == 0 {
+			return fmt.Errorf("%s serves no metrics: %d %s", url, status, text)
+		}
+		return nil
+	}))
 	for _, m := range families {
 		// The broker serves a summary as a gauge for the quantiles and a _count counter.
 		summary := "| `" + strings.TrimSuffix(m[1], "_count") + "` | summary |"

@@ -18,6 +18,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // shell runs commands in this process against one broker.
@@ -106,7 +107,7 @@ func TestConsumeRanges(t *testing.T) {
 // TestConsumeExitsAtEmptyTailBatch appends an empty batch, like one whose records were all removed by compaction.
 func TestConsumeExitsAtEmptyTailBatch(t *testing.T) {
 	t.Parallel()
-	s, dir := shell{T: t}, t.TempDir()
+	s, dir := shell{T: t}, testkit.MemDir(t)
 	brokers, stop, err := testcluster.Broker(t.Context(), dir)
 	s.check(err)
 	s.addr = brokers[0]

@@ -27,7 +27,8 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
-// TestScripts runs testdata/*.txtar. $ADDR is a broker that all scripts share, and $TAKEN is its port.
+// TestScripts runs testdata/*.txtar. A script that mentions $ADDR gets a broker at that address, and $TAKEN is its port.
+// The condition [full] is true in full-size runs.
 // In addition to testscript's built-in commands, scripts can use:
 //
 //	binary FILE              write a binary file
@@ -44,12 +45,22 @@ import (
 //	tree DIR FILE            write the names, sizes and hashes of all files under DIR
 func TestScripts(t *testing.T) {
 	t.Parallel()
-	addr := startBroker(t)
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata", WorkdirRoot: workRoot(t),
 		Setup: func(e *testscript.Env) error {
-			e.Setenv("ADDR", addr)
-			e.Setenv("TAKEN", addr[strings.LastIndexByte(addr, ':')+1:])
+			script, err := os.ReadFile(filepath.Join("testdata", strings.TrimPrefix(filepath.Base(e.WorkDir), "script-")+".txtar"))
+			if err != nil {
+				return err
+			}
+			if bytes.Contains(script, []byte("$ADDR")) {
+				addr := testcluster.Start(e.T().(testing.TB))[0]
+				e.Setenv("ADDR", addr)
+				e.Setenv("TAKEN", addr[strings.LastIndexByte(addr, ':')+1:])
+			}
+			if !testkit.Full() {
+				e.Setenv("WEIR_OFFSETS_TOPIC_NUM_PARTITIONS", "3")
+				e.Setenv("WEIR_TRANSACTION_STATE_LOG_NUM_PARTITIONS", "3")
+			}
 			e.Setenv("GORACE", "atexit_sleep_ms=0") // by default the race detector delays each exit
 			e.Setenv("WEIR_GROUP_INITIAL_REBALANCE_DELAY_MS", "0")
 			e.Setenv("HOME", filepath.Join(e.WorkDir, "home"))
@@ -60,6 +71,8 @@ func TestScripts(t *testing.T) {
 		},
 		Condition: func(name string) (bool, error) {
 			switch name {
+			case "full":
+				return testkit.Full(), nil
 			case "root":
 				return os.Geteuid() == 0, nil
 			case "hangup":
@@ -120,31 +133,21 @@ func waitForBroker(ts *testscript.TestScript, _ bool, args []string) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(args...), kgo.RequestRetries(0))
 	ts.Check(err)
 	defer client.Close()
-	for deadline := time.Now().Add(20 * time.Second); ; <-time.After(5 * time.Millisecond) {
-		err := client.Ping(context.Background())
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			ts.Fatalf("no broker at %s: %v", args[0], err)
-		}
-	}
+	ts.Check(eventually(func() error { return client.Ping(context.Background()) }))
 }
 
 func waitForMembers(ts *testscript.TestScript, _ bool, args []string) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(ts.Getenv("ADDR")))
 	ts.Check(err)
 	defer client.Close()
-	for deadline := time.Now().Add(20 * time.Second); ; <-time.After(5 * time.Millisecond) {
+	ts.Check(eventually(func() error {
 		groups, err := kadm.NewClient(client).DescribeGroups(context.Background(), args...)
 		ts.Check(err)
-		if g := groups[args[0]]; g.State == "Stable" && len(g.Members) > 0 {
-			return
+		if g := groups[args[0]]; g.State != "Stable" || len(g.Members) == 0 {
+			return fmt.Errorf("group %s is %s", args[0], g.State)
 		}
-		if time.Now().After(deadline) {
-			ts.Fatalf("group %s is %s", args[0], groups[args[0]].State)
-		}
-	}
+		return nil
+	}))
 }
 
 func transact(ts *testscript.TestScript, _ bool, args []string) {
@@ -179,15 +182,6 @@ func writeTree(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(os.WriteFile(ts.MkAbs(args[1]), []byte(out.String()), 0o600))
 }
 
-// eventually polls until a condition that depends on another process is true.
-func eventually(ts *testscript.TestScript, what string, cond func() bool) {
-	for deadline := time.Now().Add(30 * time.Second); !cond(); <-time.After(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			ts.Fatalf("timed out after 30 s: %s", what)
-		}
-	}
-}
-
 // get returns the response body, or nil on an error.
 func get(url string) []byte {
 	resp, err := http.Get(url)
@@ -201,32 +195,40 @@ func get(url string) []byte {
 
 func waitForResponse(ts *testscript.TestScript, _ bool, args []string) {
 	want := regexp.MustCompile(args[1])
-	eventually(ts, strings.Join(args, " "), func() bool {
-		text := get(args[0])
-		return text != nil && want.Match(text)
-	})
+	ts.Check(eventually(func() error {
+		if text := get(args[0]); text == nil || !want.Match(text) {
+			return fmt.Errorf("the response is %.1000q", text)
+		}
+		return nil
+	}))
 }
 
 func waitForMetricSum(ts *testscript.TestScript, _ bool, args []string) {
 	line := regexp.MustCompile(`(?m)^` + args[1] + ` (\d+)$`)
-	eventually(ts, strings.Join(args, " "), func() bool {
+	ts.Check(eventually(func() error {
 		total := 0
 		for _, port := range args[2:] {
 			found := line.FindSubmatch(get("http://127.0.0.1:" + port + "/metrics"))
 			if found == nil {
-				return false
+				return fmt.Errorf("port %s does not serve the metric", port)
 			}
 			n, _ := strconv.Atoi(string(found[1]))
 			total += n
 		}
-		return strconv.Itoa(total) == args[0]
-	})
+		if strconv.Itoa(total) != args[0] {
+			return fmt.Errorf("the sum is %d", total)
+		}
+		return nil
+	}))
 }
 
 func waitForFile(ts *testscript.TestScript, _ bool, args []string) {
 	want := regexp.MustCompile(args[1])
-	eventually(ts, strings.Join(args, " "), func() bool {
+	ts.Check(eventually(func() error {
 		text, err := os.ReadFile(ts.MkAbs(args[0]))
-		return err == nil && want.Match(text)
-	})
+		if err == nil && !want.Match(text) {
+			err = fmt.Errorf("the file contains %.1000q", text)
+		}
+		return err
+	}))
 }

@@ -21,13 +21,6 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func startNode(t *testing.T, properties map[string]string) *broker.Node {
 	t.Helper()
 	node, err := broker.New(broker.Config{Properties: properties})
