@@ -139,6 +139,8 @@ func TestFlowWithoutItsServices(t *testing.T) {
 	f.create(1, "orders")
 	f.api.Connect, f.api.Delay, f.api.DeadLetters = f.service(nil), f.service(nil), f.service(nil)
 	flow := getView[overview.Flow](f, "/api/flow")
-	equal(t, []overview.Problem{{"connect", "it is starting"}, {"delay", "it is starting"}, {"dlq", "it is starting"}}, flow.Problems)
+	equal(t, []overview.Problem{
+		{Source: "connect", Message: "it is starting"}, {Source: "delay", Message: "it is starting"}, {Source: "dlq", Message: "it is starting"},
+	}, flow.Problems)
 	equal(t, []string{"topic:orders ok"}, describe(flow))
 }

@@ -27,8 +27,8 @@ func whoAmI(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, "you are ", user)
 }
 
+// It does not run beside the other tests, because a view omits a part that takes longer than a few seconds to read.
 func TestUsersActWithTheirOwnACLs(t *testing.T) {
-	t.Parallel()
 	c := logintest.Start(t, "alice", "bob")
 	c.CreateTopics("orders", "salaries")
 	c.Allow("alice", "Alter", "orders") // it implies Describe

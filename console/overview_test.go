@@ -171,8 +171,8 @@ func TestTopics(t *testing.T) {
 	}
 	topic := getView[overview.Topic](f, "/api/topics/Orders")
 	equal(t, list.Items[0], topic.TopicRow)
-	equal(t, []overview.Reader{{"billing", "Empty", new(int64(30))}}, topic.Readers)
-	equal(t, []overview.Point{{f.clock.Now().UnixMilli(), 2.5}}, topic.History)
+	equal(t, []overview.Reader{{Name: "billing", State: "Empty", Lag: new(int64(30))}}, topic.Readers)
+	equal(t, []overview.Point{{Time: f.clock.Now().UnixMilli(), Value: 2.5}}, topic.History)
 	f.call("GET /api/topics?sort=records&limit=1", 200, `"name":"users"`, `"total":2`)
 	f.call("GET /api/topics?sort=-rate&offset=1", 200, `[{"name":"users"`)
 	f.call("GET /api/topics?offset=9", 200, `"items":[]`)

@@ -41,13 +41,10 @@ func TestReaderFollowsTheTopicThroughItsDeletion(t *testing.T) {
 	defer r.Close()
 	await := func(want string) {
 		t.Helper()
-		for tick := time.Tick(interval); ; <-tick {
+		must(t, until(ctx, func() bool {
 			apps, err := r.Apps(ctx)
-			if errors.Is(err, appreport.ErrNoTopic) && want == "" || len(apps) == 1 && apps[0].ID == want {
-				return
-			}
-			must(t, ctx.Err())
-		}
+			return errors.Is(err, appreport.ErrNoTopic) && want == "" || len(apps) == 1 && apps[0].ID == want
+		}))
 	}
 	for _, app := range []string{"first", "second"} {
 		await("")

@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/security/acl"
 	"github.com/weirstream/weir/internal/testing/testcluster"
@@ -162,15 +161,6 @@ func (w *world) await(ctx context.Context, topic, text string) error {
 		}
 	}
 	return ctx.Err()
-}
-
-func until(ctx context.Context, done func() bool) error {
-	for !done() {
-		if !env.Sleep(ctx, env.RealClock(), 20*time.Millisecond) {
-			return ctx.Err()
-		}
-	}
-	return nil
 }
 
 // call sends a request to a service's API.

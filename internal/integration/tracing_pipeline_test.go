@@ -25,7 +25,6 @@ import (
 	"github.com/weirstream/weir/consumer"
 	"github.com/weirstream/weir/deadletter"
 	"github.com/weirstream/weir/delay"
-	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
@@ -82,10 +81,8 @@ func (p pipeline) await(what string, done func() bool) {
 	p.Helper()
 	ctx, cancel := context.WithTimeout(p.Context(), time.Minute)
 	defer cancel()
-	for !done() {
-		if !env.Sleep(ctx, env.RealClock(), 10*time.Millisecond) {
-			p.Fatalf("timed out waiting for %s", what)
-		}
+	if until(ctx, done) != nil {
+		p.Fatalf("timed out waiting for %s", what)
 	}
 }
 

@@ -10,13 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func TestDeadLettersFitLimitAndNameTruncatedParts(t *testing.T) {
 	t.Parallel()
 	random, data := rand.New(rand.NewPCG(1, 2)), bytes.Repeat([]byte("x"), 1<<17)
 	some := func() []byte { return data[:random.IntN(1<<random.IntN(18))] }
-	for range 3000 {
+	for range testkit.Size(500, 3000) {
 		r := &kgo.Record{Key: some(), Value: some(), Headers: []kgo.RecordHeader{{Key: "own", Value: some()}}}
 		l := dlqheaders.DeadLetter{
 			Origin: dlqheaders.Origin{Topic: "orders"}, Component: "copy", Error: dlqheaders.Error{Message: string(some())},

@@ -61,6 +61,7 @@ func (t *topic) jsonWriter(ctx context.Context, w io.Writer) writeFunc {
 	}
 }
 
+// CSVHeader is the first line of an export in CSV.
 const CSVHeader = "partition,offset,timestamp,key,value,headers\n"
 
 // csvWriter writes rows for people to read. Unlike JSON lines, they do not keep every byte.

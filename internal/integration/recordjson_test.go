@@ -1,4 +1,4 @@
-package recordjson
+package integration_test
 
 import (
 	"encoding/json"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"pgregory.net/rapid"
+
+	"github.com/weirstream/weir/internal/admin/recordjson"
 )
 
 func TestJSONKeepsEveryByte(t *testing.T) {
@@ -25,8 +27,8 @@ func TestJSONKeepsEveryByte(t *testing.T) {
 		for range rapid.IntRange(0, 4).Draw(t, "headers") {
 			want.Headers = append(want.Headers, kgo.RecordHeader{Key: string(data.Draw(t, "name")), Value: data.Draw(t, "header")})
 		}
-		line, _ := json.Marshal(From(want))
-		if got, err := new(Parser).Record(t.Context(), line); err != nil || !reflect.DeepEqual(got, want) {
+		line, _ := json.Marshal(recordjson.From(want))
+		if got, err := new(recordjson.Parser).Record(t.Context(), line); err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("%s is read as %+v, %v", line, got, err)
 		}
 	})
@@ -47,7 +49,7 @@ func TestInvalidJSONRecords(t *testing.T) {
 		`{"headers":{"a":""},"header_list":[]}`: "differ",
 		`{"header_list":[{"key":"a","key_base64":"YQ=="}]}`: "header_list: a key",
 	} {
-		if _, err := new(Parser).Record(t.Context(), []byte(line)); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := new(recordjson.Parser).Record(t.Context(), []byte(line)); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %q", line, err, want)
 		}
 	}
