@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // localCluster is a cluster whose nodes run in this process.
@@ -49,7 +51,7 @@ func startCluster(t *testing.T, n int) *localCluster {
 	c := &localCluster{t: t, nodes: make([]*runningNode, n)}
 	var voters []string
 	for i := range n {
-		c.dirs = append(c.dirs, t.TempDir())
+		c.dirs = append(c.dirs, testkit.MemDir(t))
 		c.addrs = append(c.addrs, freeAddr(t))
 		voters = append(voters, fmt.Sprintf("%d@%s", i+1, freeAddr(t)))
 	}
@@ -160,18 +162,21 @@ func TestThreeNodesAreOneCluster(t *testing.T) {
 // TestMetadataChangeIsVisibleOnAllBrokers checks that once one broker acknowledges a change, all others reflect it.
 func TestMetadataChangeIsVisibleOnAllBrokers(t *testing.T) {
 	t.Parallel()
-	b := startCluster(t, 3)
-	adm := kadm.NewClient(newClient(t, b.addrs[0]))
-	for i := range 8 {
-		topic := fmt.Sprint("t", i)
-		if _, err := adm.CreateTopic(t.Context(), 3, 3, nil, topic); err != nil {
-			t.Fatal(err)
-		}
-		for _, addr := range b.addrs {
-			ends, err := kadm.NewClient(newClient(t, addr)).ListEndOffsets(t.Context(), topic)
-			if err != nil || ends.Error() != nil {
-				t.Fatalf("%s at %s: %v, %v", topic, addr, err, ends.Error())
+	synctest.Test(t, func(t *testing.T) { // in real time, the controller stops waiting for a broker that gets no CPU
+		network := env.NewMemNetwork()
+		startThreeVoters(t, network)
+		adm := kadm.NewClient(simClient(t, network, "a:9092"))
+		for i := range 8 {
+			topic := fmt.Sprint("t", i)
+			if _, err := adm.CreateTopic(t.Context(), 3, 3, nil, topic); err != nil {
+				t.Fatal(err)
+			}
+			for _, addr := range []string{"a:9092", "b:9092", "c:9092"} {
+				ends, err := kadm.NewClient(simClient(t, network, addr)).ListEndOffsets(t.Context(), topic)
+				if err != nil || ends.Error() != nil {
+					t.Fatalf("%s at %s: %v, %v", topic, addr, err, ends.Error())
+				}
 			}
 		}
-	}
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // describeConfig returns one config and its synonyms, as DescribeConfigs reports them.
@@ -60,7 +61,7 @@ const (
 
 // TestConfigsReportTheirSource checks config sources across alterations and a restart.
 func TestConfigsReportTheirSource(t *testing.T) {
-	dir := t.TempDir()
+	dir := testkit.MemDir(t)
 	properties := func() map[string]string { return map[string]string{"log.segment.bytes": "5000"} }
 	addr, _, stop := start(t, broker.Config{Dir: dir, Properties: properties()})
 	r := dialRaw(t, addr)
@@ -211,7 +212,7 @@ func TestCleanerPicksUpNewConfigs(t *testing.T) {
 func TestConnectionLimitsAreDynamic(t *testing.T) {
 	for _, key := range []string{"max.connections", "max.connections.per.ip", "listener.name.plaintext.max.connections"} {
 		t.Run(key, func(t *testing.T) {
-			addr, _, _ := start(t, broker.Config{Dir: t.TempDir(), Properties: map[string]string{key: "1"}})
+			addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t), Properties: map[string]string{key: "1"}})
 			r := dialRaw(t, addr)
 			ping := func(r *rawConn) { call[*kmsg.ApiVersionsResponse](r, kmsg.NewPtrApiVersionsRequest()) }
 			ping(r)

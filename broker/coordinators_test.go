@@ -8,13 +8,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestCoordinatorsFollowTheirTopics has a client create, delete and re-create the offsets and transaction state topics,
 // each time with a different partition count. Every group and transaction must still find its coordinator.
 func TestCoordinatorsFollowTheirTopics(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
+	dir := testkit.MemDir(t)
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	client := newClient(t, addr, kgo.AllowAutoTopicCreation())
 	adm := kadm.NewClient(client)

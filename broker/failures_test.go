@@ -67,17 +67,14 @@ func TestBrokerJoinsAfterMetadataLogIsTrimmed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		network := env.NewMemNetwork()
-		startSimulated(t, network, "a", env.NewMemFS(), map[string]string{"node.id": "1"}).awaitReady(t)
+		settings := map[string]string{"node.id": "1", "metadata.log.max.record.bytes.between.snapshots": fmt.Sprint(snapshotBytes())}
+		startSimulated(t, network, "a", env.NewMemFS(), settings).awaitReady(t)
 		adm := kadm.NewClient(simClient(t, network, "a:9092"))
 		if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {
 			t.Fatal(err)
 		}
-		long := strings.Repeat("0:1,", 8000) + "0:1"
-		for range 120 { // a snapshot is due after 1 MiB
-			change := kadm.AlterConfig{Op: kadm.SetConfig, Name: "leader.replication.throttled.replicas", Value: &long}
-			if r, err := adm.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{change}, "t"); err != nil || r[0].Err != nil {
-				t.Fatal(err, r)
-			}
+		for range 3 {
+			forceSnapshot(t, adm, "t")
 		}
 		startSimulated(t, network, "b", env.NewMemFS(), map[string]string{"node.id": "2", "controller.quorum.bootstrap.servers": "a:9092"}).awaitReady(t)
 		synctest.Wait() // until the other node has applied the registration too
@@ -94,6 +91,7 @@ func startVoter(t *testing.T, network *env.MemNetwork, id int, disk *env.MemFS, 
 	settings := map[string]string{
 		"node.id": fmt.Sprint(id), "controller.quorum.voters": "1@a:9093,2@b:9093,3@c:9093",
 		"listeners": fmt.Sprintf("PLAINTEXT://%s:9092,CONTROLLER://%[1]s:9093", name), "min.insync.replicas": "2",
+		"metadata.log.max.record.bytes.between.snapshots": fmt.Sprint(snapshotBytes()),
 	}
 	for _, m := range more {
 		maps.Copy(settings, m)

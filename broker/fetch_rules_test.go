@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/broker/internal/compress"
 	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestFetchOffsetValidation checks which offsets a fetch may start at, and what it returns.
@@ -134,7 +135,7 @@ func TestListOffsetsIsExactToTheRecord(t *testing.T) {
 
 // TestDeletedRecordsStayDeleted checks that DeleteRecords survives a restart, and requires the delete cleanup policy.
 func TestDeletedRecordsStayDeleted(t *testing.T) {
-	dir := t.TempDir()
+	dir := testkit.MemDir(t)
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	r := dialRaw(t, addr)
 	r.create("cut", 1)
@@ -169,7 +170,7 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 
 // TestAFetchWaits checks that a fetch waits for min bytes or max wait, and no longer than necessary.
 func TestAFetchWaits(t *testing.T) {
-	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
+	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t)})
 	writer, reader := dialRaw(t, addr), dialRaw(t, addr)
 	id := writer.create("waited", 1)
 	wait := func(minBytes, millis int32) (*kmsg.FetchRequest, int32) {
@@ -304,7 +305,7 @@ func TestFetchSessionsReturnOnlyChanges(t *testing.T) {
 // TestResponsesAreInRequestOrder pipelines 1,000 requests of various kinds on one connection,
 // some of them slow.
 func TestResponsesAreInRequestOrder(t *testing.T) {
-	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
+	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t)})
 	r := dialRaw(t, addr)
 	r.create("mixed", 1)
 	awaitCoordinator(r, "mixed-group")

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 const segmentsWritten = 4
@@ -24,9 +25,10 @@ func withSegments(t *testing.T, replicas ...int32) (*env.MemNetwork, []*env.MemF
 	network := env.NewMemNetwork()
 	disks, nodes := startThreeVoters(t, network, frequentCheckpoints())
 	client := simClient(t, network, "a:9092", kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	createOn(t, client, "t", replicas, kmsg.CreateTopicsRequestTopicConfig{Name: "segment.bytes", Value: new("1048576")})
+	segmentBytes := testkit.Size(16<<10, 1<<20)
+	createOn(t, client, "t", replicas, kmsg.CreateTopicsRequestTopicConfig{Name: "segment.bytes", Value: new(fmt.Sprint(segmentBytes))})
 	for range segmentsWritten {
-		if err := client.ProduceSync(t.Context(), &kgo.Record{Value: make([]byte, 600_000)}).FirstErr(); err != nil {
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Value: make([]byte, segmentBytes*6/10)}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}

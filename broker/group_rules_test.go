@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func joinRequest(group string, instance *string) *kmsg.JoinGroupRequest {
@@ -198,7 +199,7 @@ func TestJoinGroupValidation(t *testing.T) {
 // TestStaticMemberSurvivesABrokerRestart checks that members, generation and assignment are restored from the log, and
 // that a new incarnation of the instance replaces the old one without a rebalance.
 func TestStaticMemberSurvivesABrokerRestart(t *testing.T) {
-	dir := t.TempDir()
+	dir := testkit.MemDir(t)
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	r := dialRaw(t, addr)
 	r.create("subscribed", 1)

@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -19,31 +18,14 @@ import (
 	"github.com/weirstream/weir/broker/internal/compress"
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
-
-// logBuffer collects log output. It is safe for concurrent use.
-type logBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
 
 // TestHostileNames uses client IDs and resource names that try to inject terminal escapes and forged lines into the
 // log. They must appear escaped, within the broker's own log lines.
 func TestHostileNames(t *testing.T) {
 	const name = "\x1b[31mred\r\ntime=now level=ERROR msg=forged \x07"
-	log := new(logBuffer)
+	log := new(testkit.LogBuffer)
 	a := newHostileFixtureWith(t, broker.Config{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	withName := func(r *rawConn) *rawConn {
 		r.format = kmsg.NewRequestFormatter(kmsg.FormatterClientID(name))
@@ -91,7 +73,7 @@ func TestHostileNames(t *testing.T) {
 // as a batch go to the client, whose checksum detects the damage; otherwise the fetch returns an error. Records before
 // the damage and other partitions are still served.
 func TestBitFlipsInAServedLog(t *testing.T) {
-	log, dir := new(logBuffer), t.TempDir()
+	log, dir := new(testkit.LogBuffer), testkit.MemDir(t)
 	a := newHostileFixtureWith(t, broker.Config{Dir: dir, Logger: slog.New(slog.NewTextHandler(log, nil))})
 	for i, row := range []struct {
 		what string

@@ -21,6 +21,7 @@ import (
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/broker/internal/compress"
 	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // hostileFixture is a node that receives hostile connections, and must keep serving a healthy one throughout.
@@ -40,7 +41,7 @@ func newHostileFixture(t *testing.T) *hostileFixture {
 func newHostileFixtureWith(t *testing.T, c broker.Config) *hostileFixture {
 	t.Helper()
 	if c.Dir == "" {
-		c.Dir = t.TempDir()
+		c.Dir = testkit.MemDir(t)
 	}
 	addr, _, _ := start(t, c)
 	a := &hostileFixture{t: t, addr: addr, healthy: dialRaw(t, addr)}
@@ -189,7 +190,7 @@ func TestHostileFrames(t *testing.T) {
 func TestHostileRequests(t *testing.T) {
 	a := newHostileFixture(t)
 	bomb := func(codec compress.Codec) []byte {
-		packed, err := new(compress.Coders).Compress(nil, make([]byte, 64<<20), codec)
+		packed, err := new(compress.Coders).Compress(nil, make([]byte, testkit.Size(4<<20, 64<<20)), codec)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -267,7 +268,7 @@ func TestHostileRequests(t *testing.T) {
 // waits until its client disconnects; one with distinct partitions gets a response.
 func TestFetchesOfVeryManyPartitions(t *testing.T) {
 	a := newHostileFixture(t)
-	const n = 100_000
+	n := testkit.Size(20_000, 100_000)
 	hugeFetch := func(index func(i int32) int32) *kmsg.FetchRequest {
 		req := fetchRequest("t", 4, a.healthy.list("t", -1).Offset, 1)
 		one := req.Topics[0].Partitions[0]
@@ -341,7 +342,8 @@ func TestLargeRequestsThatNeverEnd(t *testing.T) {
 	a := newHostileFixtureWith(t, broker.Config{Properties: map[string]string{"queued.max.request.bytes": strconv.Itoa(16 << 20)}})
 	part := append(be32(100<<20), make([]byte, 4<<20)...)
 	var large []net.Conn
-	for range 50 {
+	clients := testkit.Size(24, 50) // in either size, they send more than the heap may grow
+	for range clients {
 		conn, err := net.Dial("tcp", a.addr)
 		if err != nil {
 			t.Fatal(err)
@@ -354,7 +356,7 @@ func TestLargeRequestsThatNeverEnd(t *testing.T) {
 		a.wantResponsive()
 	}
 	if now := heapNow(); now > a.heap+64<<20 {
-		t.Errorf("50 incomplete requests cost %d bytes", now-a.heap)
+		t.Errorf("%d incomplete requests cost %d bytes", clients, now-a.heap)
 	}
 	for _, conn := range large {
 		_ = conn.Close()

@@ -20,6 +20,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/peer"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/security/secure"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // peerSite is a simulated network on which a test starts brokers.
@@ -32,7 +33,7 @@ type peerSite struct {
 
 type peerNode struct {
 	*broker.Node
-	log  *logBuffer
+	log  *testkit.LogBuffer
 	done chan error
 }
 
@@ -66,7 +67,7 @@ func (s *peerSite) start(host string, p map[string]string) *peerNode {
 	s.t.Helper()
 	e := env.Real()
 	e.FS, e.Net = env.NewMemFS(), dialCounter{s.net.Host(host, e.Clock), &s.dials}
-	n := &peerNode{log: new(logBuffer), done: make(chan error, 1)}
+	n := &peerNode{log: new(testkit.LogBuffer), done: make(chan error, 1)}
 	var err error
 	n.Node, err = broker.New(broker.Config{Dir: "/data", Env: e, Logger: slog.New(slog.NewTextHandler(n.log, nil)), Properties: p})
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
-// fileBudget counts the descriptors of this process, which runs the client too.
+// openFiles counts the descriptors of this process, which runs the client too.
 func openFiles(t *testing.T) int {
 	t.Helper()
 	entries, err := os.ReadDir("/proc/self/fd")
@@ -29,12 +29,12 @@ func openFiles(t *testing.T) int {
 // TestTenThousandPartitionsFitOnANode creates the partitions in one request, writes to each of them and
 // restarts the node, all within a default open file limit.
 func TestTenThousandPartitionsFitOnANode(t *testing.T) {
-	if !testkit.Full() || runtime.GOOS != "linux" {
-		t.Skip("takes seconds, and counts descriptors in /proc")
+	testkit.Soak(t, "needs more partitions than the open file limit")
+	if runtime.GOOS != "linux" {
+		t.Skip("counts descriptors in /proc")
 	}
-	const maxFiles = 4096
-	partitions := testkit.Size[int32](4500, 10_000) // more than maxFiles in every size
-	dir := testkit.MemDir(t)                        // or the test would measure the disk
+	const maxFiles, partitions = 4096, int32(10_000)
+	dir := testkit.MemDir(t) // or the test would measure the disk
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	client := newClient(t, addr)
 	began := time.Now()

@@ -260,7 +260,7 @@ func TestNoPowerCutOfTheNodeBreaksATransaction(t *testing.T) {
 	if v.cuts < want && !t.Failed() {
 		t.Errorf("%d power cuts, want %d", v.cuts, want)
 	}
-	if testkit.Full() && (v.open == 0 || v.deciding == 0 || v.compacted == 0) {
+	if !transactional().covered(v) {
 		t.Error("no transaction open, none being decided, or no table compacted")
 	}
 }

@@ -16,7 +16,10 @@ func txnIDs() []string { return []string{"tx-0", "tx-1", "tx-2"} }
 // producer and a read_committed consumer. They use a ledger topic and a continuously compacted
 // table topic.
 func transactional() script {
-	s := script{prepare: (*workload).prepareTransactions}
+	s := script{
+		prepare: (*workload).prepareTransactions,
+		covered: func(f *findings) bool { return f.open > 0 && f.deciding > 0 && f.compacted > 0 },
+	}
 	for n := range txnIDs() {
 		s.clients = append(s.clients, func(w *workload, c *wireClient, rng *rand.Rand) error { return w.transact(n, c, rng) })
 	}

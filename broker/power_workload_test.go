@@ -96,6 +96,8 @@ func (w *workload) update(f func(m *model)) {
 type script struct {
 	prepare func(w *workload, c *wireClient) error
 	clients []func(w *workload, c *wireClient, rng *rand.Rand) error
+	// covered reports whether the power cuts have hit the situations that the script exists for.
+	covered func(f *findings) bool
 }
 
 // runWorkload runs a seeded workload and returns its power cuts. The node sees the disk
@@ -138,9 +140,13 @@ func steady() []tp { return []tp{{"orders", 0}, {"orders", 1}, {"orders", 2}, {"
 
 // nonTransactional returns a workload without transactions.
 func nonTransactional() script {
-	return script{(*workload).prepare, []func(*workload, *wireClient, *rand.Rand) error{
-		(*workload).idempotent, (*workload).plain, (*workload).administer, (*workload).consume,
-	}}
+	return script{
+		prepare: (*workload).prepare,
+		clients: []func(*workload, *wireClient, *rand.Rand) error{
+			(*workload).idempotent, (*workload).plain, (*workload).administer, (*workload).consume,
+		},
+		covered: func(f *findings) bool { return f.loading > 0 && f.deleting > 0 },
+	}
 }
 
 func (w *workload) prepare(c *wireClient) error {

@@ -66,20 +66,57 @@ func (f *findings) count(c powerCut) {
 	if c.lost.Bytes > 0 {
 		f.lossy[c.disk.Fingerprint()] = true
 	}
-	for _, t := range c.model.topics {
-		if t.deleting {
-			f.deleting++
-		}
+	if c.duringDeletion() {
+		f.deleting++
 	}
-	outcome := func(o txnOutcome) func(*txnModel) bool {
-		return func(x *txnModel) bool { return x.outcome == o }
-	}
-	if slices.ContainsFunc(c.model.txns, outcome(txnOpen)) {
+	if c.duringTransaction() {
 		f.open++
 	}
-	if slices.ContainsFunc(c.model.txns, outcome(txnCommitting)) {
+	if c.duringCommit() {
 		f.deciding++
 	}
+}
+
+func (c powerCut) duringDeletion() bool {
+	for _, t := range c.model.topics {
+		if t.deleting {
+			return true
+		}
+	}
+	return false
+}
+
+func (c powerCut) duringTransaction() bool {
+	return slices.ContainsFunc(c.model.txns, func(x *txnModel) bool { return x.outcome == txnOpen })
+}
+
+func (c powerCut) duringCommit() bool {
+	return slices.ContainsFunc(c.model.txns, func(x *txnModel) bool { return x.outcome == txnCommitting })
+}
+
+// sampleCuts returns all power cuts of a workload at full size. Otherwise it returns a few that are spread evenly and
+// end with the last, and one of each rare kind. Without a limit, a slow machine would also get more cuts, because the
+// node's timers write to the disk.
+func sampleCuts(all []powerCut) (sample []powerCut) {
+	const spread = 8
+	if testkit.Full() || len(all) <= spread {
+		return all
+	}
+	for n := 1; n <= spread; n++ {
+		sample = append(sample, all[n*len(all)/spread-1])
+	}
+	for _, kind := range []func(powerCut) bool{powerCut.duringDeletion, powerCut.duringTransaction, powerCut.duringCommit} {
+		if i := slices.IndexFunc(all, kind); i >= 0 && !slices.ContainsFunc(sample, kind) {
+			sample = append(sample, all[i])
+		}
+	}
+	return sample
+}
+
+func (f *findings) lacksLoading() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.loading == 0
 }
 
 func (f *findings) broken() bool {
@@ -119,7 +156,7 @@ func (f *findings) inspect(c powerCut, depth int) {
 	f.count(c)
 	rng := rand.New(rand.NewPCG(c.seed, 7))
 	i := &inspection{findings: f, model: c.model.clone(), at: c.at, timedOut: c.ahead() > 0}
-	during := &startCuts{cut: c, rng: rng}
+	during := &startCuts{cut: c, rng: rng, needsLoading: f.lacksLoading()}
 	if depth > 0 {
 		c.disk.OnOp(during.onOp)
 	}
@@ -151,6 +188,8 @@ type startCuts struct {
 	rng   *rand.Rand
 	taken []powerCut
 	ended bool
+	// needsLoading makes the next cut while groups load certain.
+	needsLoading bool
 }
 
 // onOp is the disk's operation hook. A read of the offsets topic means that groups are loading.
@@ -158,7 +197,12 @@ func (s *startCuts) onOp(op env.Op) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	loads := op.Kind == env.OpRead && strings.Contains(op.Name, "__consumer_offsets")
-	if s.ended || !op.Kind.Changes() && !loads || s.rng.IntN(60) != 0 {
+	if s.ended || !op.Kind.Changes() && !loads {
+		return nil
+	}
+	if loads && s.needsLoading {
+		s.needsLoading = false
+	} else if s.rng.IntN(60) != 0 {
 		return nil
 	}
 	where := fmt.Sprintf("of a start before operation %d (%s %s), after: %s", op.Index, op.Kind, op.Name, s.cut.at)
@@ -422,14 +466,16 @@ func (f *findings) report(t *testing.T) {
 		f.cuts, f.starting, f.loading, f.deleting, len(f.lossy))
 }
 
-// runPowerCuts runs workloads until want power cuts were inspected, or one caused the wanted violation.
+// runPowerCuts runs workloads until want power cuts were inspected, or one caused the wanted violation. If the cuts do not
+// cover the script's situations by then, it goes on to inspect up to maxExtraCuts more.
 func runPowerCuts(t *testing.T, s script, want, steps int, wantViolation string, disk func(*env.MemFS) env.FS) *findings {
 	t.Helper()
 	f := &findings{lossy: map[uint64]bool{}, wantViolation: wantViolation}
-	for seed := uint64(1); f.cuts < want && !f.broken(); seed++ {
+	const maxExtraCuts = 2000
+	for seed := uint64(1); (f.cuts < want || !s.covered(f) && f.cuts < want+maxExtraCuts) && !f.broken(); seed++ {
 		var g errgroup.Group
 		g.SetLimit(4)
-		for _, image := range runWorkload(t, s, seed, steps, 25, disk) {
+		for _, image := range sampleCuts(runWorkload(t, s, seed, steps, 25, disk)) {
 			g.Go(func() error {
 				if !f.broken() {
 					f.inspect(image, 1)
@@ -451,7 +497,7 @@ func TestNodePowerCutLosesNothingAcknowledged(t *testing.T) {
 	if v.cuts < want && !t.Failed() {
 		t.Errorf("%d power cuts, want %d", v.cuts, want)
 	}
-	if testkit.Full() && (v.loading == 0 || v.deleting == 0) {
+	if !nonTransactional().covered(v) {
 		t.Error("no cut while groups were loaded, or none while a topic was deleted")
 	}
 }

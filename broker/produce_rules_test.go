@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/broker/internal/compress"
 	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // mutated applies change to the batch, recomputes the CRC and returns the batch.
@@ -237,7 +238,7 @@ func TestAcksValues(t *testing.T) {
 // TestIdempotence checks that duplicates return the original offset, that gaps and old epochs are rejected,
 // and that all of this still holds after a restart.
 func TestIdempotence(t *testing.T) {
-	dir := t.TempDir()
+	dir := testkit.MemDir(t)
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	r := dialRaw(t, addr)
 	r.create("idem", 1)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // quotaBroker is a simulated broker with the topic t. Its tests use bare connections, which ignore throttle times.
@@ -148,10 +149,12 @@ func TestClientStaysWithinItsByteRate(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			withQuotaBroker(t, nil, func(t *testing.T, b *quotaBroker) {
-				b.set("producer_byte_rate", 1e6)
-				b.set("consumer_byte_rate", 1e6)
+				scale := testkit.Size(4, 1) // divides the quota and the batches
+				quota, batch := 1e6/float64(scale), c.batch/scale
+				b.set("producer_byte_rate", quota)
+				b.set("consumer_byte_rate", quota)
 				other := b.dial("other")
-				var req kmsg.Request = produceOfSize(c.batch)
+				var req kmsg.Request = produceOfSize(batch)
 				for range 1_000_000 / c.batch {
 					other.timed(t, req)
 				}
@@ -163,12 +166,12 @@ func TestClientStaysWithinItsByteRate(t *testing.T) {
 					if f, ok := resp.(*kmsg.FetchResponse); ok {
 						bytes.Add(int64(len(f.Topics[0].Partitions[0].RecordBatches)))
 					} else {
-						bytes.Add(int64(c.batch))
+						bytes.Add(int64(batch))
 					}
 				}
 				for range c.conns {
 					go func() {
-						for conn := b.dial("slow"); conn.call(req, c.pipeline, count) == nil && bytes.Load() < 30e6; {
+						for conn := b.dial("slow"); conn.call(req, c.pipeline, count) == nil && float64(bytes.Load()) < 30*quota; {
 							if c.reconnect {
 								_ = conn.Close()
 								conn = b.dial("slow")
@@ -177,10 +180,11 @@ func TestClientStaysWithinItsByteRate(t *testing.T) {
 					}()
 				}
 				time.Sleep(15 * time.Second)
-				if rate := float64(bytes.Load()) / 15e6; math.Abs(rate-1) > 0.1 {
-					t.Errorf("the average is %.3f MB/s, want 1 within 10%%", rate)
+				rate := float64(bytes.Load()) / 15 / quota
+				if math.Abs(rate-1) > 0.1 {
+					t.Errorf("the average is %.3f times the quota, want 1 within 10%%", rate)
 				}
-				t.Logf("%.3f MB/s", float64(bytes.Load())/15e6)
+				t.Logf("%.3f times the quota", rate)
 				if _, took := other.timed(t, req); took > 50*time.Millisecond {
 					t.Errorf("another client waited %v", took)
 				}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // clusterClient returns a client with the machines a, b and c as its seeds.
@@ -37,10 +38,13 @@ func produceSome(t *testing.T, client *kgo.Client, topic string, n int) (last in
 	return last
 }
 
-// forceSnapshot writes more than the 1 MiB of metadata after which every broker takes a snapshot.
+// snapshotBytes returns the amount of metadata after which a node of startVoter takes a snapshot. At full size it is the default.
+func snapshotBytes() int { return testkit.Size(64<<10, 1<<20) }
+
+// forceSnapshot writes more than snapshotBytes of metadata, in 40 changes.
 func forceSnapshot(t *testing.T, adm *kadm.Client, topic string) {
 	t.Helper()
-	long := strings.Repeat("0:1,", 8000) + "0:1"
+	long := strings.Repeat("0:1,", snapshotBytes()/128) + "0:1"
 	for range 40 {
 		change := kadm.AlterConfig{Op: kadm.SetConfig, Name: "leader.replication.throttled.replicas", Value: &long}
 		if r, err := adm.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{change}, topic); err != nil || r[0].Err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestDedicatedController starts nodes with the settings of Kafka's controller.properties and broker.properties.
@@ -21,7 +22,7 @@ func TestDedicatedController(t *testing.T) {
 	controller := freeAddr(t)
 	c := &localCluster{t: t, nodes: make([]*runningNode, 3), voters: strings.Repeat("0@unused,", 3)}
 	for i := range c.nodes {
-		c.dirs, c.addrs = append(c.dirs, t.TempDir()), append(c.addrs, freeAddr(t))
+		c.dirs, c.addrs = append(c.dirs, testkit.MemDir(t)), append(c.addrs, freeAddr(t))
 		own := map[string]string{"process.roles": "broker", "listeners": "PLAINTEXT://" + c.addrs[i]}
 		if i == 0 {
 			own = map[string]string{"process.roles": "controller", "listeners": "CONTROLLER://" + controller}
@@ -91,7 +92,7 @@ func TestRolesThatCannotWork(t *testing.T) {
 		},
 		"weir cluster voters 5": {"weir.quorum.voters": "5"},
 	} {
-		if _, err := broker.New(broker.Config{Dir: t.TempDir(), Properties: properties}); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := broker.New(broker.Config{Dir: testkit.MemDir(t), Properties: properties}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v: got %v, want %q", properties, err, want)
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/record"
 	"github.com/weirstream/weir/broker/internal/share/inflight"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // shareSite is a cluster in simulated time with the topic "t", which the share group "g" reads from its start.
@@ -78,7 +79,7 @@ func onShareSite(t *testing.T, nodes int, properties map[string]string, test fun
 }
 
 func (s *shareSite) start(i int) {
-	e, p, log := env.Real(), maps.Clone(s.properties), new(logBuffer)
+	e, p, log := env.Real(), maps.Clone(s.properties), new(testkit.LogBuffer)
 	e.FS, e.Net = s.disks[i], s.net.Host(fmt.Sprint("n", i), e.Clock)
 	p["node.id"], p["listeners"] = fmt.Sprint(i), fmt.Sprintf("C://n%d:9092,B://n%[1]d:9093", i)
 	node, err := broker.New(broker.Config{Dir: "/data", Env: e, Logger: slog.New(slog.NewTextHandler(log, nil)), Properties: p})

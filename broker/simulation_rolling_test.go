@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/security/secure"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // roll is one rolling restart. It changes the properties of broker i, on top of the earlier rolls.
@@ -118,7 +119,7 @@ func rollJoined(ca, _ *secure.CA) []roll {
 }
 
 func rollCluster(t *testing.T, joined bool, rolls []roll) {
-	logged := new(logBuffer)
+	logged := new(testkit.LogBuffer)
 	w := &world{
 		t: t, seed: 1, rng: rand.New(rand.NewPCG(1, 20)), net: env.NewMemNetwork(), joined: joined, snapshotBytes: 4096,
 		log: slog.New(slog.NewTextHandler(logged, &slog.HandlerOptions{Level: slog.LevelWarn})),

@@ -35,12 +35,8 @@ func TestClustersSurviveFaults(all *testing.T) {
 		all.Skip(command)
 	}
 	first, seeds := uint64(1), *seedsFlag
-	switch {
-	case seeds > 0:
-	case !testkit.Full():
-		seeds = 1
-	default:
-		seeds = 3
+	if seeds <= 0 {
+		seeds = testkit.Size(1, 3)
 	}
 	if *seedFlag > 0 {
 		first, seeds = *seedFlag, 1

@@ -54,7 +54,7 @@ func TestControllerIsNotOpenByDefaultBesideASecuredListener(t *testing.T) {
 
 func TestUnreadableKeyStoreStopsTheStartBeforeAnyWrite(t *testing.T) {
 	t.Parallel()
-	dir := filepath.Join(t.TempDir(), "data")
+	dir := filepath.Join(testkit.MemDir(t), "data")
 	node, err := broker.New(broker.Config{Dir: dir, Properties: map[string]string{
 		"listeners": "SSL://127.0.0.1:0", "ssl.keystore.location": dir + ".pem",
 	}})

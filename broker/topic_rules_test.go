@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestCreateTopicsValidation sends one topic per row and checks the response.
@@ -141,7 +142,7 @@ func TestDuplicateTopicInCreateRequestIsRejected(t *testing.T) {
 
 // TestManyClientsCreateOneTopic races auto-creation: the topic is created once, and all clients see the same ID.
 func TestManyClientsCreateOneTopic(t *testing.T) {
-	addr, _, _ := start(t, broker.Config{Dir: t.TempDir(), Properties: map[string]string{"num.partitions": "3"}})
+	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t), Properties: map[string]string{"num.partitions": "3"}})
 	ids := make([][16]byte, 16)
 	var all sync.WaitGroup
 	for i := range ids {
@@ -165,7 +166,7 @@ func TestManyClientsCreateOneTopic(t *testing.T) {
 
 // TestPartitionsOnlyGrow also checks that a concurrent producer is not disturbed.
 func TestPartitionsOnlyGrow(t *testing.T) {
-	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
+	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t)})
 	r, producer := dialRaw(t, addr), dialRaw(t, addr)
 	r.create("growing", 2)
 	grow := func(count int32, assigned ...[]int32) int16 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/broker"
 	"github.com/weirstream/weir/broker/internal/record"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // produceInTxn produces a batch of one record in a transaction of tx to partition 0 of topic t.
@@ -139,7 +140,7 @@ func (r *rawConn) offsetOf(stable bool) (int64, int16) {
 
 // TestTransactionalOffsetsArePendingUntilCommit checks that offsets stay pending until their transaction commits, also across a restart.
 func TestTransactionalOffsetsArePendingUntilCommit(t *testing.T) {
-	dir := t.TempDir()
+	dir := testkit.MemDir(t)
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	r := dialRaw(t, addr)
 	r.create("t", 1)
@@ -216,7 +217,7 @@ func TestHangingTransactionsCanBeEnded(t *testing.T) {
 
 // TestFeatureLevelsSurviveARestart checks that feature levels are reported with their epoch, can be changed, and survive a restart.
 func TestFeatureLevelsSurviveARestart(t *testing.T) {
-	dir := t.TempDir()
+	dir := testkit.MemDir(t)
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	r := dialRaw(t, addr)
 	level := func() (level int16, epoch int64) {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/broker"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // committed reads a topic of one partition up to its end, as a read_committed consumer sees it.
@@ -39,7 +40,7 @@ func committed(t *testing.T, addr, topic string, n int) []string {
 // TestFranzCommitsAndAborts runs consecutive transactions with franz-go. Committed records are visible, and aborted
 // ones never are.
 func TestFranzCommitsAndAborts(t *testing.T) {
-	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
+	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t)})
 	dialRaw(t, addr).create("out", 1)
 	c := newClient(t, addr, kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("out"))
 	var want []string
@@ -68,7 +69,7 @@ func TestFranzCommitsAndAborts(t *testing.T) {
 // a consume-transform-produce loop.
 func TestSaramaCommitsAndAborts(t *testing.T) {
 	t.Parallel()
-	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
+	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t)})
 	r := dialRaw(t, addr)
 	r.create("out", 1)
 	r.create("in", 1)
@@ -283,7 +284,7 @@ func TestTransactionsTimeOut(t *testing.T) {
 // TestTransactionsOutliveARestart checks that a decided transaction is completed after the restart, and that an ongoing
 // one continues.
 func TestTransactionsOutliveARestart(t *testing.T) {
-	dir := t.TempDir()
+	dir := testkit.MemDir(t)
 	addr, _, stop := start(t, broker.Config{Dir: dir})
 	r := dialRaw(t, addr)
 	r.create("t", 1)
@@ -304,7 +305,7 @@ func TestTransactionsOutliveARestart(t *testing.T) {
 
 // TestFencedProducerGetsAFatalError uses a real client, which must treat the error as fatal.
 func TestFencedProducerGetsAFatalError(t *testing.T) {
-	addr, _, _ := start(t, broker.Config{Dir: t.TempDir()})
+	addr, _, _ := start(t, broker.Config{Dir: testkit.MemDir(t)})
 	dialRaw(t, addr).create("t", 1)
 	zombie := newClient(t, addr, kgo.TransactionalID("tx"), kgo.DefaultProduceTopic("t"))
 	produce := func(c *kgo.Client, value string) error {

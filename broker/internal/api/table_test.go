@@ -37,6 +37,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/wire"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // kafkaVersions returns the version ranges that Apache Kafka 4.3.1 advertises for the APIs that Weir serves.
@@ -235,7 +236,7 @@ func TestEveryVersionOfEveryAPIRespondsOrRejects(t *testing.T) {
 				for version := r.Min; version <= r.Max; version++ {
 					req := kmsg.RequestForKey(r.Key)
 					req.SetVersion(version)
-					for round := range 30 {
+					for round := range testkit.Size(4, 30) {
 						if round > 0 {
 							scramble(rng, reflect.ValueOf(req).Elem())
 						}

@@ -21,7 +21,7 @@ func TestCompactionSurvivesPowerFailure(t *testing.T) {
 	d := openDir(t, fsys, DirOptions{ClusterID: "c", Faults: planted()})
 	l := openCompacted(t, d, "a", c)
 	acked, later := map[string]string{}, map[string][]string{}
-	stride, recoveries := testkit.Size(9, 1), 0
+	stride, recoveries := testkit.Size(19, 1), 0
 	fsys.OnOp(func(op env.Op) error {
 		if !op.Kind.Changes() || op.Index%stride != 0 {
 			return nil

@@ -427,14 +427,14 @@ func TestCleanerAppliesNewOptions(t *testing.T) {
 
 // TestMillionCommitsOfTenKeysStaySmall simulates __consumer_offsets under churn: each commit is one record in a larger batch.
 func TestMillionCommitsOfTenKeysStaySmall(t *testing.T) {
-	testkit.Soak(t, "a million commits")
 	const each = 500
+	commits := testkit.Size(150_000, 1_000_000) // without compaction, either exceeds the limit below
 	c := compacted()
 	c.SegmentBytes, c.IndexIntervalBytes = 1<<20, 4096
 	d := openDir(t, env.NewMemFS(), DirOptions{})
 	l := openCompacted(t, d, "offsets", c)
 	largest := int64(0)
-	for batch := range 1_000_000 / each {
+	for batch := range commits / each {
 		b := record.NewBuilder(record.Options{})
 		for i := range each {
 			b.Append(1, fmt.Appendf(nil, "group %d", i%10), fmt.Appendf(nil, "offset %d", batch*each+i), nil)
@@ -452,7 +452,7 @@ func TestMillionCommitsOfTenKeysStaySmall(t *testing.T) {
 	if n := len(*l.segs.Load()); n > 3 || largest > 3<<20 {
 		t.Errorf("%d segments; the log grew to %d bytes", n, largest)
 	}
-	if v := mustValues(t, l); len(v) != 10 || v["group 9"] != "offset 999999" {
+	if v := mustValues(t, l); len(v) != 10 || v["group 9"] != fmt.Sprint("offset ", commits-1) {
 		t.Errorf("%d keys, the last is %q", len(v), v["group 9"])
 	}
 }

@@ -513,8 +513,8 @@ func TestAcknowledgedDataSurvivesPowerFailure(t *testing.T) {
 		})
 	}
 	t.Logf("%d recoveries; %d distinct crash states lost unsynced bytes", recoveries, len(lossy))
-	if testkit.Full() && recoveries < 2000 {
-		t.Errorf("%d recoveries, want 2000", recoveries)
+	if want := 2000 / stride; recoveries < want {
+		t.Errorf("%d recoveries, want %d", recoveries, want)
 	}
 }
 

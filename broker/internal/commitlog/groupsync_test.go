@@ -11,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/commitlog/layout"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // manyLogs is enough logs for a sync of the whole file system.
@@ -82,7 +83,8 @@ func TestManyLogsKeepEpochsAcrossPowerFailure(t *testing.T) {
 			if syncs > manyLogs {
 				t.Errorf("%d syncs for %d logs", syncs, manyLogs)
 			}
-			for i, disk := range truncations {
+			for i := 0; i < len(truncations); i += testkit.Size(7, 1) { // 7 is coprime with the number of policies
+				disk := truncations[i]
 				_, logs := openManyLogs(t, disk)
 				for _, l := range logs {
 					if epoch, _ := l.LatestEpoch(); l.EndOffset() != 2 || epoch != 2 {

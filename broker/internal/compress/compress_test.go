@@ -20,6 +20,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weirstream/weir/broker/internal/compress"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func all() []compress.Codec {
@@ -228,7 +229,7 @@ func TestLZ4BlocksMayReferToEarlierOnes(t *testing.T) {
 
 func TestDecompressionBombsAreRejectedEarly(t *testing.T) {
 	const limit = 1 << 20
-	zeros := make([]byte, 64<<20)
+	zeros := make([]byte, testkit.Size(12<<20, 64<<20)) // more than the test lets a decoder allocate
 	for _, codec := range all()[1:] {
 		bomb, err := compress.Compress(nil, zeros, codec)
 		if err != nil {

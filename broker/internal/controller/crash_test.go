@@ -79,10 +79,7 @@ func TestAcknowledgedChangesSurvivePowerFailure(t *testing.T) {
 		return nil
 	})
 	runWorkload(t, fs, j)
-	step := 1
-	if !testkit.Full() {
-		step = 17
-	}
+	step := testkit.Size(17, 1)
 	recovered := 0
 	for i := 0; i < len(j.crashes); i += step {
 		c := &j.crashes[i]
@@ -111,10 +108,7 @@ func TestAcknowledgedChangesSurvivePowerFailure(t *testing.T) {
 // run must find everything that was acknowledged.
 func TestAnyFailedOperationLosesNothingAcknowledged(t *testing.T) {
 	kinds := []env.OpKind{env.OpCreate, env.OpWrite, env.OpSync, env.OpSyncDir, env.OpSyncFS, env.OpRename, env.OpTruncate}
-	maxOps := 40
-	if !testkit.Full() {
-		maxOps = 8
-	}
+	maxOps := testkit.Size(8, 40)
 	for _, kind := range kinds {
 		for nth := 1; nth <= maxOps; nth++ {
 			fs := env.NewMemFS()

@@ -391,10 +391,7 @@ const stepsPerSeed = 2000
 
 // TestNothingCommittedIsLost simulates one cluster for each seed.
 func TestNothingCommittedIsLost(t *testing.T) {
-	seeds := uint64(400)
-	if !testkit.Full() {
-		seeds = 40
-	}
+	seeds := testkit.Size[uint64](40, 400)
 	committed, truncations := 0, 0
 	for seed := range seeds {
 		c := newCluster(seed)
@@ -414,7 +411,7 @@ func TestNothingCommittedIsLost(t *testing.T) {
 
 // TestPlantedBugsAreFound checks that the simulation above detects known bugs.
 func TestPlantedBugsAreFound(t *testing.T) {
-	testkit.Soak(t, "runs thousands of clusters")
+	const rareSeed = 2578 // the first that finds the rarest bug
 	for name, plant := range map[string]func(c *cluster){
 		"a proposal whose response is lost counts as rejected": func(c *cluster) { c.faults.forgetPending = true },
 		"a replica joins before it has caught up":              func(c *cluster) { c.faults.joinEarly = true },
@@ -423,7 +420,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		"a follower truncates to its high watermark":           func(c *cluster) { c.truncateToHigh = true },
 	} {
 		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(10_000) {
+			for i := range uint64(10_000) {
+				seed := (testkit.Size[uint64](rareSeed, 0) + i) % 10_000
 				c := newCluster(seed)
 				plant(c)
 				if err := c.run(stepsPerSeed); err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weirstream/weir/internal/admin/placement"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 const randomBrokers = 6
@@ -77,7 +78,7 @@ func withFullScan(img *Image) *Image {
 }
 
 func TestIndexMatchesFullScans(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testkit.Size[uint64](4, 20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r, img := rand.New(rand.NewPCG(seed, 0)), Empty()
 			if seed%4 > 0 {

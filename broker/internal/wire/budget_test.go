@@ -50,6 +50,14 @@ func TestMemoryBudgetAlwaysMakesProgress(t *testing.T) {
 	}
 }
 
+// earlyTimers is a clock whose timers fire a moment early. Waits for memory then time out before the reads that began with
+// them, instead of at the same instant and in any order.
+type earlyTimers struct{ env.Clock }
+
+func (c earlyTimers) AfterFunc(d time.Duration, f func()) env.Timer {
+	return c.Clock.AfterFunc(d-time.Millisecond, f)
+}
+
 // Clients that send most of a large frame and then stall keep their memory only until another connection needs it. That
 // connection waits no longer for many stalled clients than for one.
 func TestStalledFramesReleaseMemory(t *testing.T) {
@@ -61,7 +69,7 @@ func TestStalledFramesReleaseMemory(t *testing.T) {
 			client, server := pipe(t)
 			t.Cleanup(func() { _ = client.Close() })
 			go func() { _, _ = client.Write(send) }()
-			f := NewFrames(server, env.RealClock(), &buffers, time.Minute)
+			f := NewFrames(server, earlyTimers{env.RealClock()}, &buffers, time.Minute)
 			done := make(chan error, 1)
 			go func() {
 				_, err := f.Next(size)

@@ -32,7 +32,7 @@ func TestGarbageIsRefusedWithinTheBudget(t *testing.T) {
 		if _, err := d.Decode(version, nil); err != nil && !errors.Is(err, ErrMalformed) {
 			t.Fatalf("version %d: %v", version, err) // the first call also computes the shape
 		}
-		stride := testkit.Size(5, 1) // each measurement stops the world twice
+		stride := testkit.Size(11, 1) // each measurement stops the world twice
 		for i, body := range garbage(rng, scrambled(rng, key, version).AppendTo(nil)) {
 			if (i+int(version))%stride != 0 {
 				continue

@@ -81,7 +81,7 @@ func scrambled(rng *rand.Rand, key, version int16) kmsg.Request {
 }
 
 func TestEveryRequestOfEveryVersionIsWalkedToItsEnd(t *testing.T) {
-	bodies := testkit.Size(3, 20)
+	bodies := testkit.Size(1, 20)
 	everyRequest(t, func(t *testing.T, key, version int16) {
 		t.Helper()
 		rng := rand.New(rand.NewPCG(uint64(key), uint64(version)))

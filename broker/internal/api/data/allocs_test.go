@@ -12,6 +12,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/wire"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // readySignal receives a value when a response is ready.
@@ -106,13 +107,13 @@ func TestProduceAndFetchAllocateNothing(t *testing.T) {
 		}
 	})
 	for name, request := range requests {
-		for range 100 {
+		for range testkit.Size(10, 100) {
 			request()
 		}
 		if raceDetector() { // with -race, sync.Pool drops items at random
 			continue
 		}
-		if n := testing.AllocsPerRun(500, request); n >= 1 {
+		if n := testing.AllocsPerRun(testkit.Size(40, 500), request); n >= 1 {
 			t.Errorf("%s: %v allocations", name, n)
 		}
 	}
