@@ -3,6 +3,7 @@ package integration_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -222,7 +223,8 @@ func playDeadLetters(ctx context.Context, w *world) error {
 		return err
 	}
 	if err := w.await(ctx, "out", "fixed"); err != nil {
-		return err
+		replays, _ := call(context.WithoutCancel(ctx), s.Handler(), http.MethodGet, "/api/replays", "")
+		return fmt.Errorf("wait for the replay %s: %w", replays, err)
 	}
 	_, err = post("/api/purge", `{"filter": {"topics": ["dlq.g"], "states": ["open", "replayed"]}, "erase": true}`)
 	return err

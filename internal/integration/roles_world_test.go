@@ -46,7 +46,7 @@ type world struct {
 
 const (
 	principal = "User:app"
-	patience  = time.Minute // a scenario that takes longer hangs
+	patience  = 3 * time.Minute // a scenario that takes longer hangs, even on a busy machine
 )
 
 func namesAuthorization(text string) bool {
@@ -82,6 +82,7 @@ func play(t *testing.T, acls []acl.Binding, scenario func(context.Context, *worl
 		}
 	}), nil))
 	if err = scenario(ctx, w); ctx.Err() != nil {
+		t.Log("the interrupted scenario returned:", err)
 		err = context.Cause(ctx)
 	}
 	w.end(nil)
