@@ -1,12 +1,14 @@
-package avro_test
+package schema_test
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/schema"
 	"github.com/weirstream/weir/schema/avro"
 )
@@ -22,7 +24,7 @@ const (
 
 func eventField(branches string) string { return `{'name':'e','type':['null',` + branches + `]}` }
 
-func TestUnionIsReadInTheShapeOfTheLocalSchema(t *testing.T) {
+func TestAvroUnionIsReadInTheShapeOfTheLocalSchema(t *testing.T) {
 	t.Parallel()
 	type object = map[string]any
 	const (
@@ -74,7 +76,7 @@ func TestUnionIsReadInTheShapeOfTheLocalSchema(t *testing.T) {
 	}
 }
 
-func TestStructReadsOnlyTheRecordOfItsName(t *testing.T) {
+func TestAvroStructReadsOnlyTheRecordOfItsName(t *testing.T) {
 	t.Parallel()
 	type object = map[string]any
 	type Created struct {
@@ -92,7 +94,7 @@ func TestStructReadsOnlyTheRecordOfItsName(t *testing.T) {
 	}
 }
 
-func TestLatestSchemaMayHaveMoreTypesInAUnion(t *testing.T) {
+func TestAvroLatestSchemaMayHaveMoreTypesInAUnion(t *testing.T) {
 	t.Parallel()
 	type object = map[string]any
 	value := object{"e": object{"shop.Deleted": object{"id": 1}}}
@@ -105,7 +107,7 @@ func TestLatestSchemaMayHaveMoreTypesInAUnion(t *testing.T) {
 	}
 }
 
-func TestBranchThatTheLatestSchemaLacksIsAnError(t *testing.T) {
+func TestAvroBranchThatTheLatestSchemaLacksIsAnError(t *testing.T) {
 	t.Parallel()
 	type object = map[string]any
 	id := object{"id": 1}
@@ -144,7 +146,7 @@ func TestBranchThatTheLatestSchemaLacksIsAnError(t *testing.T) {
 	}
 }
 
-func TestStructIsWrittenToAUnionWithAString(t *testing.T) {
+func TestAvroStructIsWrittenToAUnionWithAString(t *testing.T) {
 	t.Parallel()
 	type row struct {
 		ID int64 `avro:"id"`
@@ -161,7 +163,7 @@ func TestStructIsWrittenToAUnionWithAString(t *testing.T) {
 
 // Every value crosses every pair of unions, in both directions. It must keep its type if both have that, and may
 // otherwise only be refused, unless each union has a single type.
-func TestValueKeepsItsBranchBetweenAnyTwoUnions(t *testing.T) {
+func TestAvroValueKeepsItsBranchBetweenAnyTwoUnions(t *testing.T) {
 	t.Parallel()
 	type object = map[string]any
 	type branch struct {
@@ -184,9 +186,11 @@ func TestValueKeepsItsBranchBetweenAnyTwoUnions(t *testing.T) {
 		}
 	}
 	const more = `,{'name':'more','type':'long','default':0}`
-	for from, branches := range unions {
-		for to, targets := range unions {
-			if len(branches) == 1 && len(targets) == 1 {
+	texts, stride := slices.Sorted(maps.Keys(unions)), testkit.Size(5, 1) // in either size, each union is written and read
+	for i, from := range texts {
+		for j, to := range texts {
+			branches, targets := unions[from], unions[to]
+			if len(branches) == 1 && len(targets) == 1 || (i+j)%stride != 0 {
 				continue
 			}
 			for _, b := range branches {
@@ -215,7 +219,7 @@ func TestValueKeepsItsBranchBetweenAnyTwoUnions(t *testing.T) {
 	}
 }
 
-func TestExplicitSchemaGivesTheUnitOfANumber(t *testing.T) {
+func TestAvroExplicitSchemaGivesTheUnitOfANumber(t *testing.T) {
 	t.Parallel()
 	field := func(unit string) string {
 		return `{'name':'at','type':{'type':'long','logicalType':'timestamp-` + unit + `'}}`

@@ -1,4 +1,4 @@
-package avro_test
+package schema_test
 
 import (
 	"encoding/binary"
@@ -24,14 +24,14 @@ type User struct {
 	Email *string `avro:"email"`
 }
 
-func ExampleSerde() {
+func Example_avroSerde() {
 	users := avro.Serde[User](registrytest.New().Client())
 	record, _ := users.Append(nil, "users", User{Name: "Ada", Age: 36})
 	fmt.Println(users.Decode("users", record))
 	// Output: {Ada 36 <nil>} <nil>
 }
 
-func ExampleSerdeWithSchema() {
+func Example_avroSerdeWithSchema() {
 	client := registrytest.New().Client()
 	people := avro.SerdeWithSchema[map[string]any](client, `{"type":"record","name":"Person","fields":[{"name":"name","type":"string"}]}`)
 	record, _ := people.Append(nil, "users", map[string]any{"name": "Ada"})
@@ -83,7 +83,7 @@ type tree struct {
 	Children []tree `avro:"children"`
 }
 
-func TestStructRoundTrip(t *testing.T) {
+func TestAvroStructRoundTrip(t *testing.T) {
 	t.Parallel()
 	roundTripOf(t, tree{"a", &User{"b", 1, new("c")}, []tree{{Label: "d", Children: []tree{}}}})
 	roundTripOf(t, &User{Name: "a"})
@@ -96,7 +96,7 @@ func TestStructRoundTrip(t *testing.T) {
 	}
 }
 
-func TestTimesSurviveARoundTrip(t *testing.T) {
+func TestAvroTimesSurviveARoundTrip(t *testing.T) {
 	t.Parallel()
 	type span struct {
 		From time.Time `avro:"at"`
@@ -139,7 +139,7 @@ func TestTimesSurviveARoundTrip(t *testing.T) {
 	}
 }
 
-func TestUnsupportedSerdesSayWhatToDo(t *testing.T) {
+func TestAvroUnsupportedSerdesSayWhatToDo(t *testing.T) {
 	t.Parallel()
 	type mixed struct {
 		A data.Decimal
@@ -152,7 +152,7 @@ func TestUnsupportedSerdesSayWhatToDo(t *testing.T) {
 	errorHas(t, err, "for a schema with references use avro.Serde with schema.UseLatest")
 }
 
-func TestStructReadsTheTypesOfTheWriter(t *testing.T) {
+func TestAvroStructReadsTheTypesOfTheWriter(t *testing.T) {
 	t.Parallel()
 	type part struct {
 		State string `avro:"state"`
@@ -194,7 +194,7 @@ func TestStructReadsTheTypesOfTheWriter(t *testing.T) {
 	}
 }
 
-func TestStructThatDoesNotFit(t *testing.T) {
+func TestAvroStructThatDoesNotFit(t *testing.T) {
 	t.Parallel()
 	const name = `{'name':'name','type':'string'},`
 	for _, c := range []struct {
@@ -227,7 +227,7 @@ func TestStructThatDoesNotFit(t *testing.T) {
 	errorHas(t, err, "no Avro schema")
 }
 
-func TestStructFromBadBytes(t *testing.T) {
+func TestAvroStructFromBadBytes(t *testing.T) {
 	t.Parallel()
 	registry := registrytest.New()
 	s := avro.Serde[tree](registry.Client())
@@ -241,7 +241,7 @@ func TestStructFromBadBytes(t *testing.T) {
 		"\x07" + prefix:            "magic",
 		"\x00\x00\x00\x00\x63":     "99",
 
-		prefix + strings.Repeat("\x00\x00\x02", 100_000): "read avro_test.tree",
+		prefix + strings.Repeat("\x00\x00\x02", 100_000): "read schema_test.tree",
 	} {
 		_, err := s.Decode("t", []byte(input))
 		errorHas(t, err, want)
@@ -257,7 +257,7 @@ func TestStructFromBadBytes(t *testing.T) {
 	}
 }
 
-func TestStructWritesWithTheLatestSchema(t *testing.T) {
+func TestAvroStructWritesWithTheLatestSchema(t *testing.T) {
 	t.Parallel()
 	client, _ := foreign(t, `{'name':'extra','type':'int','default':5},{'name':'email','type':['string','null']},
 		{'name':'age','type':'int'},{'name':'name','type':'string'}`, map[string]any{"email": nil, "age": 1, "name": ""})
@@ -272,7 +272,7 @@ func TestStructWritesWithTheLatestSchema(t *testing.T) {
 	errorHas(t, err, "field label is not in the record shop.Value and would be lost")
 }
 
-func TestStructWithExactDecimals(t *testing.T) {
+func TestAvroStructWithExactDecimals(t *testing.T) {
 	t.Parallel()
 	type payment struct {
 		Amount data.Decimal  `avro:"amount"`
@@ -304,7 +304,7 @@ func TestStructWithExactDecimals(t *testing.T) {
 	}
 }
 
-func TestStructFromSchemaWithReferences(t *testing.T) {
+func TestAvroStructFromSchemaWithReferences(t *testing.T) {
 	t.Parallel()
 	registry := registrytest.New()
 	for _, c := range [][3]string{
@@ -330,7 +330,7 @@ func TestStructFromSchemaWithReferences(t *testing.T) {
 	errorHas(t, err, "field at") // a long without a unit is not guessed
 }
 
-func TestStructKeyOfAStoreCannotChange(t *testing.T) {
+func TestAvroStructKeyOfAStoreCannotChange(t *testing.T) {
 	t.Parallel()
 	client := registrytest.New().Client()
 	_, err := avro.Serde[int32](client, schema.ForKey()).Append(nil, "app-store-changelog", 1)
@@ -339,7 +339,7 @@ func TestStructKeyOfAStoreCannotChange(t *testing.T) {
 	errorHas(t, err, "key schema of a state store has changed")
 }
 
-func TestStructWritesTheTypesOfAWiderSchema(t *testing.T) {
+func TestAvroStructWritesTheTypesOfAWiderSchema(t *testing.T) {
 	t.Parallel()
 	type payment struct {
 		Amount data.Decimal  `avro:"amount"`
@@ -366,7 +366,7 @@ func TestStructWritesTheTypesOfAWiderSchema(t *testing.T) {
 	errorHas(t, err, "field more is named extra")
 }
 
-func TestSmallRecordCannotFillTheMemory(t *testing.T) {
+func TestAvroSmallRecordCannotFillTheMemory(t *testing.T) {
 	t.Parallel()
 	client, record := foreign(t, `{'name':'a','type':{'type':'array','items':{'type':'array','items':'null'}}}`,
 		map[string]any{"a": []any{[]any{nil}}})
@@ -386,7 +386,7 @@ func TestSmallRecordCannotFillTheMemory(t *testing.T) {
 	errorHas(t, err, "scale of a decimal")
 }
 
-func TestNumbersOfAnotherUnit(t *testing.T) {
+func TestAvroNumbersOfAnotherUnit(t *testing.T) {
 	t.Parallel()
 	type (
 		millis struct {

@@ -1,4 +1,4 @@
-package avro_test
+package schema_test
 
 import (
 	"bytes"
@@ -36,7 +36,7 @@ func foreignRecord(t testing.TB, text string, v any) (*registrytest.Registry, []
 	return r, record
 }
 
-func TestRowsReadForeignRecords(t *testing.T) {
+func TestAvroRowsReadForeignRecords(t *testing.T) {
 	t.Parallel()
 	at := time.Unix(1700000000, 123456000).UTC()
 	r, record := foreignRecord(t, `{"type":"record","name":"R","fields":[
@@ -87,7 +87,7 @@ func TestRowsReadForeignRecords(t *testing.T) {
 	}
 }
 
-func TestRowsReadTheirOwnOutput(t *testing.T) {
+func TestAvroRowsReadTheirOwnOutput(t *testing.T) {
 	t.Parallel()
 	type row struct {
 		ID         int32
@@ -130,7 +130,7 @@ func TestRowsReadTheirOwnOutput(t *testing.T) {
 	}
 }
 
-func ExampleRows() {
+func Example_avroRows() {
 	type Order struct {
 		ID    int64
 		Total data.Decimal
@@ -160,8 +160,8 @@ type eightColumns[D any] struct {
 	Placed   time.Time `avro:"placed"   json:"placed"`
 }
 
-// BenchmarkRows compares typed rows with twmb/avro alone, and with encoding/json on the envelope and on its payload.
-func BenchmarkRows(b *testing.B) {
+// BenchmarkAvroRows compares typed rows with twmb/avro alone, and with encoding/json on the envelope and on its payload.
+func BenchmarkAvroRows(b *testing.B) {
 	b.Run("decimal", func(b *testing.B) {
 		benchmarkRows[data.Decimal](b, `{"type":"bytes","logicalType":"decimal","precision":10,"scale":2}`, *big.NewRat(1999, 100))
 	})

@@ -1,4 +1,4 @@
-package protobuf_test
+package schema_test
 
 import (
 	"errors"
@@ -27,7 +27,7 @@ import (
 
 var _ serde.Serde[*apipb.Api] = (*protobuf.Codec[*apipb.Api])(nil)
 
-func ExampleSerde() {
+func Example_protobufSerde() {
 	client := registrytest.New().Client()
 	methods := protobuf.Serde[*apipb.Method](client) // any generated type
 
@@ -53,7 +53,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func wantError(t *testing.T, want string) func(any, error) {
+func wantFailure(t *testing.T, want string) func(any, error) {
 	return func(_ any, err error) {
 		t.Helper()
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -62,7 +62,7 @@ func wantError(t *testing.T, want string) func(any, error) {
 	}
 }
 
-func TestImportsBecomeReferences(t *testing.T) {
+func TestProtobufImportsBecomeReferences(t *testing.T) {
 	t.Parallel()
 	r := registrytest.New()
 	m := dynamic(t, `import "a/left.proto"; import "right.proto"; message M { L l = 1; R r = 2; }`,
@@ -86,7 +86,7 @@ func TestImportsBecomeReferences(t *testing.T) {
 }
 
 // Generated code need not link a file that it imports only for options.
-func TestImportThatIsNotLinked(t *testing.T) {
+func TestProtobufImportThatIsNotLinked(t *testing.T) {
 	t.Parallel()
 	file := must(protodesc.FileOptions{AllowUnresolvable: true}.New(&descriptorpb.FileDescriptorProto{
 		Name: new("m.proto"), Dependency: []string{"gogo.proto"}, MessageType: []*descriptorpb.DescriptorProto{{Name: new("M")}},
@@ -97,7 +97,7 @@ func TestImportThatIsNotLinked(t *testing.T) {
 	}
 }
 
-func TestRecordsThatDoNotFit(t *testing.T) {
+func TestProtobufRecordsThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	client := registrytest.New().Client()
 	anyType, texts := protobuf.Serde[proto.Message](client), protobuf.Serde[*wrapperspb.StringValue](client)
@@ -105,21 +105,21 @@ func TestRecordsThatDoNotFit(t *testing.T) {
 	if got := must(anyType.Decode("t", number)); !proto.Equal(got, wrapperspb.Int64(7)) {
 		t.Errorf("got %v", got)
 	}
-	wantError(t, "is a google.protobuf.Int64Value, not a *wrapperspb.StringValue")(texts.Decode("t", number))
-	wantError(t, "not a valid")(anyType.Decode("t", number[:len(number)-1]))
-	wantError(t, "message indexes")(anyType.Decode("t", number[:5]))
-	wantError(t, "generated package")(anyType.Decode("u", must(anyType.Append(nil, "u", dynamic(t, "message Unknown {}")))))
+	wantFailure(t, "is a google.protobuf.Int64Value, not a *wrapperspb.StringValue")(texts.Decode("t", number))
+	wantFailure(t, "not a valid")(anyType.Decode("t", number[:len(number)-1]))
+	wantFailure(t, "message indexes")(anyType.Decode("t", number[:5]))
+	wantFailure(t, "generated package")(anyType.Decode("u", must(anyType.Append(nil, "u", dynamic(t, "message Unknown {}")))))
 	other := must(anyType.Append(nil, "v", dynamic(t, "package google.protobuf; message StringValue { int32 value = 1; }")))
-	wantError(t, "field StringValue.value")(texts.Decode("v", other))
-	wantError(t, "nil message")(texts.Append(nil, "t", nil))
-	wantError(t, "UTF-8")(texts.Append(nil, "t", wrapperspb.String("\xff")))
+	wantFailure(t, "field StringValue.value")(texts.Decode("v", other))
+	wantFailure(t, "nil message")(texts.Append(nil, "t", nil))
+	wantFailure(t, "UTF-8")(texts.Append(nil, "t", wrapperspb.String("\xff")))
 
 	latest := protobuf.Serde[*wrapperspb.StringValue](client, schema.UseLatest())
-	wantError(t, "field StringValue.value")(latest.Append(nil, "v", wrapperspb.String("a")))
-	wantError(t, "no message google.protobuf.StringValue")(latest.Append(nil, "u", wrapperspb.String("a")))
+	wantFailure(t, "field StringValue.value")(latest.Append(nil, "v", wrapperspb.String("a")))
+	wantFailure(t, "no message google.protobuf.StringValue")(latest.Append(nil, "u", wrapperspb.String("a")))
 }
 
-func TestLatestVersionAndHeader(t *testing.T) {
+func TestProtobufLatestVersionAndHeader(t *testing.T) {
 	t.Parallel()
 	client := registrytest.New().Client()
 	registered := dynamic(t, "package google.protobuf; message StringValue { string value = 1; }")
@@ -135,7 +135,7 @@ func TestLatestVersionAndHeader(t *testing.T) {
 	}
 }
 
-func TestOutageIsNotTheRecordsFault(t *testing.T) {
+func TestProtobufOutageIsNotTheRecordsFault(t *testing.T) {
 	t.Parallel()
 	r := registrytest.New()
 	r.SetDown(true)

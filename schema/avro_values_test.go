@@ -1,4 +1,4 @@
-package avro_test
+package schema_test
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/schema/avro"
 )
 
-func TestKeyThatTheRecordLacksIsAnError(t *testing.T) {
+func TestAvroKeyThatTheRecordLacksIsAnError(t *testing.T) {
 	t.Parallel()
 	type object = map[string]any
 	client := registrytest.New().Client()
@@ -43,7 +43,7 @@ func TestKeyThatTheRecordLacksIsAnError(t *testing.T) {
 const events = `{'type':'record','name':'A','fields':[{'name':'id','type':'long','default':0}]},
 	{'type':'record','name':'B','fields':[{'name':'id','type':'long','default':0},{'name':'why','type':['null','string'],'default':null}]}`
 
-func TestValueMustTellItsBranchOfAUnion(t *testing.T) {
+func TestAvroValueMustTellItsBranchOfAUnion(t *testing.T) {
 	t.Parallel()
 	type object = map[string]any
 	type row struct {
@@ -95,7 +95,7 @@ func TestValueMustTellItsBranchOfAUnion(t *testing.T) {
 	}
 }
 
-func TestBranchOfAUnionSurvivesReadingAndWriting(t *testing.T) {
+func TestAvroBranchOfAUnionSurvivesReadingAndWriting(t *testing.T) {
 	t.Parallel()
 	type object = map[string]any
 	type Embedded struct {

@@ -1,4 +1,4 @@
-package jsonschema_test
+package schema_test
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/schema/rows"
 )
 
-func ExampleRows() {
+func Example_jsonSchemaRows() {
 	type Payment struct {
 		Amount data.Decimal `row:"amount,scale=2"`
 		PaidAt time.Time    `row:"paid_at"`
@@ -24,7 +24,7 @@ func ExampleRows() {
 	// Output: {12.50 1970-01-01 00:01:00 +0000 UTC <nil>} <nil>
 }
 
-func TestRowsReadTheRecordsOfOtherWriters(t *testing.T) {
+func TestJSONSchemaRowsReadTheRecordsOfOtherWriters(t *testing.T) {
 	t.Parallel()
 	type row struct {
 		ID    int32          `row:"id"`

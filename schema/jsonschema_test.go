@@ -1,4 +1,4 @@
-package jsonschema_test
+package schema_test
 
 import (
 	"encoding/json"
@@ -20,7 +20,7 @@ type Order struct {
 	Note *string `json:"note"`
 }
 
-func ExampleSerde() {
+func Example_jsonSchemaSerde() {
 	orders := jsonschema.Serde[Order](registrytest.New().Client())
 	record, _ := orders.Append(nil, "orders", Order{ID: 7})
 	fmt.Printf("%x %s\n", record[:5], record[5:])
@@ -28,14 +28,14 @@ func ExampleSerde() {
 	fmt.Println(err)
 	// Output:
 	// 0000000001 {"id":7,"note":null}
-	// read jsonschema_test.Order: missing property 'id': correct the field's json tag or type, or make it a pointer
+	// read schema_test.Order: missing property 'id': correct the field's json tag or type, or make it a pointer
 }
 
-func ExampleSerdeWithSchema() {
+func Example_jsonSchemaSerdeWithSchema() {
 	orders := jsonschema.SerdeWithSchema[Order](registrytest.New().Client(), `{"properties": {"id": {"type": "integer", "minimum": 1}}}`)
 	_, err := orders.Append(nil, "orders", Order{})
 	fmt.Println(err)
-	// Output: write jsonschema_test.Order: the record does not match its JSON Schema: at '/id': minimum: got 0, want 1
+	// Output: write schema_test.Order: the record does not match its JSON Schema: at '/id': minimum: got 0, want 1
 }
 
 func wantError(t *testing.T, err error, want string) {
@@ -67,7 +67,7 @@ type everything struct {
 	Skipped  func() `json:"-"`
 }
 
-func TestValuesMatchTheDerivedSchema(t *testing.T) {
+func TestJSONSchemaValuesMatchTheDerivedSchema(t *testing.T) {
 	t.Parallel()
 	client := registrytest.New().Client()
 	small := everything{At: time.Unix(1, 0).UTC(), Price: data.NewDecimal(150, 2), Raw: json.RawMessage(`1`)}
@@ -89,7 +89,7 @@ func TestValuesMatchTheDerivedSchema(t *testing.T) {
 	wantError(t, err, "missing properties")
 }
 
-func TestEvolution(t *testing.T) {
+func TestJSONSchemaEvolution(t *testing.T) {
 	t.Parallel()
 	type first struct {
 		ID int64 `json:"id"`
@@ -117,7 +117,7 @@ func TestEvolution(t *testing.T) {
 	}
 }
 
-func TestNamesOfFields(t *testing.T) {
+func TestJSONSchemaNamesOfFields(t *testing.T) {
 	t.Parallel()
 	type nested struct {
 		Orders []*Order `json:"orders"`
@@ -136,7 +136,7 @@ func TestNamesOfFields(t *testing.T) {
 	wantError(t, err, `none of the fields ["Other"]`)
 }
 
-func TestErrors(t *testing.T) {
+func TestJSONSchemaErrors(t *testing.T) {
 	t.Parallel()
 	registry := registrytest.New()
 	s := jsonschema.Serde[Order](registry.Client())
@@ -164,7 +164,7 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-func TestGivenSchemaWithAReference(t *testing.T) {
+func TestJSONSchemaGivenSchemaWithAReference(t *testing.T) {
 	t.Parallel()
 	_, err := jsonschema.SerdeWithSchema[any](registrytest.New().Client(), `{"$ref":"money.json"}`).Append(nil, "t", 1)
 	if err == nil || !strings.Contains(err.Error(), "use jsonschema.Serde with schema.UseLatest") {

@@ -1,4 +1,4 @@
-package protobuf_test
+package schema_test
 
 import (
 	"fmt"
@@ -16,7 +16,7 @@ import (
 	"github.com/weirstream/weir/schema/rows"
 )
 
-func ExampleRows() {
+func Example_protobufRows() {
 	type Order struct {
 		ID       int64
 		Total    data.Decimal `row:"total,scale=2"`
@@ -32,7 +32,7 @@ func ExampleRows() {
 	// Output: {1 12.50 2026-01-02 03:04:05.006 +0000 UTC <nil>} <nil>
 }
 
-func TestRowsReadOtherProducers(t *testing.T) {
+func TestProtobufRowsReadOtherProducers(t *testing.T) {
 	t.Parallel()
 	client := registrytest.New().Client()
 	m := dynamic(t, `import "google/protobuf/wrappers.proto"; import "google/protobuf/timestamp.proto";
@@ -55,12 +55,12 @@ func TestRowsReadOtherProducers(t *testing.T) {
 	if fmt.Sprint(got) != "{0 x <nil> 2026-01-02 03:04:05.000006 +0000 UTC 1.234}" {
 		t.Errorf("got %v", got)
 	}
-	wantError(t, "Missing")(rows.Serde[struct{ Missing int }](protobuf.Rows(client)).Decode("t", record))
-	wantError(t, "99")(rows.Serde[row](protobuf.Rows(client)).Decode("t", []byte{0, 0, 0, 0, 99, 0}))
-	wantError(t, "array of arrays")(rows.Serde[struct{ A [][]int }](protobuf.Rows(client)).Append(nil, "u", struct{ A [][]int }{}))
+	wantFailure(t, "Missing")(rows.Serde[struct{ Missing int }](protobuf.Rows(client)).Decode("t", record))
+	wantFailure(t, "99")(rows.Serde[row](protobuf.Rows(client)).Decode("t", []byte{0, 0, 0, 0, 99, 0}))
+	wantFailure(t, "array of arrays")(rows.Serde[struct{ A [][]int }](protobuf.Rows(client)).Append(nil, "u", struct{ A [][]int }{}))
 }
 
-func TestMapEntryWithASecondKey(t *testing.T) {
+func TestProtobufMapEntryWithASecondKey(t *testing.T) {
 	t.Parallel()
 	client := registrytest.New().Client()
 	messages := protobuf.Serde[*dynamicpb.Message](client)
@@ -74,7 +74,7 @@ func TestMapEntryWithASecondKey(t *testing.T) {
 	}
 }
 
-func TestRowsForKey(t *testing.T) {
+func TestProtobufRowsForKey(t *testing.T) {
 	t.Parallel()
 	type key struct{ ID data.Decimal }
 	client := registrytest.New().Client()
@@ -89,7 +89,7 @@ func TestRowsForKey(t *testing.T) {
 	}
 }
 
-func TestRowsReadNilCollectionsAsEmpty(t *testing.T) {
+func TestProtobufRowsReadNilCollectionsAsEmpty(t *testing.T) {
 	t.Parallel()
 	type row struct {
 		List  []string
