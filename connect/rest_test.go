@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestRequests sends a sequence of requests and compares the responses with Kafka Connect's.
@@ -101,7 +103,7 @@ func TestResetTopicsIsVisibleImmediately(t *testing.T) {
 	}
 	u := startWorker(t, at, nil)
 	u.want(201, "POST", "/connectors", map[string]any{"name": "a", "config": map[string]any{"connector.class": "FileStreamSource", "file": in, "topic": "lines"}})
-	for range 10 {
+	for range testkit.Size(3, 10) {
 		u.waitUntil("topic", func() bool {
 			_, text := u.request("GET", "/connectors/a/topics", nil)
 			return strings.Contains(text, "lines")

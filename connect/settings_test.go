@@ -20,6 +20,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // memorySink is a sink that stores its values, rejects those that start with "bad", and fails while broken is set.
@@ -172,7 +173,7 @@ func TestSecretsStayOutOfTasksTracesAndLogs(t *testing.T) {
 	if err := os.WriteFile(file, []byte("token=hunter2"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	var log lockedLog
+	var log testkit.LogBuffer
 	var appeared atomic.Bool
 	appear := make(chan struct{})
 	providers := map[string]string{"config.providers": "file", "config.providers.file.class": "FileConfigProvider"}
@@ -212,20 +213,7 @@ func TestSecretsStayOutOfTasksTracesAndLogs(t *testing.T) {
 		shown += string(r.Value)
 	}
 	u.stop()
-	log.mu.Lock()
-	defer log.mu.Unlock()
-	if logged := log.text.String(); strings.Contains(shown+logged, "hunter2") || !strings.Contains(logged, "typo is ignored") {
+	if logged := log.String(); strings.Contains(shown+logged, "hunter2") || !strings.Contains(logged, "typo is ignored") {
 		t.Error(shown, logged)
 	}
-}
-
-type lockedLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lockedLog) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
 }

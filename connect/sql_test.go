@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // sqlite opens a database file, and returns it with the JDBC URL for connectors.
@@ -64,13 +66,15 @@ func TestJDBCSourceToJDBCSink(t *testing.T) {
 	shop, from := sqlite(t)
 	copies, to := sqlite(t)
 	run(t, shop, `CREATE TABLE "my orders" (id INTEGER PRIMARY KEY, "the item" TEXT NOT NULL, price DECIMAL(10,2), at TIMESTAMP, raw BLOB)`)
-	for i := range 2500 {
+	rows := testkit.Size(250, 2500)
+	for i := range rows {
 		run(t, shop, `INSERT INTO "my orders" ("the item", price, at, raw) VALUES (?, ?, ?, ?)`, fmt.Sprintf("item %d", i), fmt.Sprintf("%d.50", i), "2026-01-31 10:00:00.123", []byte{0, byte(i)})
 	}
 	u := startWorker(t, at, map[string]string{"key.converter": jsonConverter, "value.converter": jsonConverter})
 	u.want(201, "POST", "/connectors", map[string]any{"name": "from-shop", "config": map[string]any{
 		"connector.class": "JdbcSourceConnector", "connection.url": from, "mode": "incrementing", "topic.prefix": "shop-", "poll.interval.ms": 50,
-		"transforms": "name", "transforms.name.type": "org.apache.kafka.connect.transforms.RegexRouter", "transforms.name.regex": ".*", "transforms.name.replacement": "shop-orders",
+		"batch.max.rows": rows * 2 / 5, // the last of three batches is not full
+		"transforms":     "name", "transforms.name.type": "org.apache.kafka.connect.transforms.RegexRouter", "transforms.name.regex": ".*", "transforms.name.replacement": "shop-orders",
 	}})
 	u.want(201, "POST", "/connectors", map[string]any{"name": "to-copies", "config": map[string]any{
 		"connector.class": "io.confluent.connect.jdbc.JdbcSinkConnector", "connection.url": to, "topics": "shop-orders", "auto.create": true,
@@ -85,7 +89,7 @@ func TestJDBCSourceToJDBCSink(t *testing.T) {
 	run(t, shop, `INSERT INTO "my orders" ("the item") VALUES ('after a restart')`)
 	u = startWorker(t, at, map[string]string{"key.converter": jsonConverter, "value.converter": jsonConverter})
 	u.waitUntil("row after a restart", same)
-	if got := queryRows(t, copies, "SELECT connector, topic, next_offset >= 2501 FROM weir_offsets"); got != "to-copies shop-orders 1\n" {
+	if got := queryRows(t, copies, fmt.Sprintf("SELECT connector, topic, next_offset > %d FROM weir_offsets", rows)); got != "to-copies shop-orders 1\n" {
 		t.Errorf("offsets %q", got)
 	}
 }

@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 var (
-	seeds    = flag.Int("seeds", 300, "number of histories in TestEachRecordOnce")
+	seeds    = flag.Int("seeds", testkit.Size(60, 300), "number of histories in TestEachRecordOnce")
 	errCrash = errors.New("crash")
 )
 

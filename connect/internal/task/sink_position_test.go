@@ -8,12 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 func TestClassifyOffset(t *testing.T) {
@@ -41,6 +41,19 @@ func TestClassifyOffset(t *testing.T) {
 		}
 	}
 }
+
+// chanSink sends the values that it writes to a channel.
+type chanSink chan string
+
+func (s chanSink) Write(_ context.Context, records []*plugin.Record) error {
+	for _, r := range records {
+		text, _ := r.Value.Data.(string)
+		s <- text
+	}
+	return nil
+}
+
+func (chanSink) Close() error { return nil }
 
 // fakeKeeper is a plugin.Keeper with one stored offset.
 type fakeKeeper struct {
@@ -72,7 +85,12 @@ func (k *fakeKeeper) SetLogs(_ context.Context, logs map[plugin.Place]string) er
 // The client resets an offset that is beyond the log end by itself, so the task has to detect that from the fetches.
 func TestLogTruncationFailsSinkWithOffsetsInTarget(t *testing.T) {
 	t.Parallel()
-	cl, err := kgo.NewClient(kgo.SeedBrokers(testcluster.Start(t)...), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("in"))
+	fake, err := kfake.NewCluster(kfake.SeedTopics(1, "in"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer fake.Close()
+	cl, err := kgo.NewClient(kgo.SeedBrokers(fake.ListenAddrs()...), kgo.DefaultProduceTopic("in"))
 	if err != nil {
 		t.Fatal(err)
 	}

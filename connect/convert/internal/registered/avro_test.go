@@ -1,4 +1,4 @@
-package avro
+package registered_test
 
 import (
 	"errors"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/connect/convert/avro"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/registry/registrytest"
 	"github.com/weirstream/weir/schema"
@@ -24,7 +25,7 @@ func start(t *testing.T) (*registrytest.Registry, func(settings ...string) plugi
 			key, value, _ := strings.Cut(s, "=")
 			values[key] = value
 		}
-		f := Format()
+		f := avro.Format()
 		c, err := f.New(plugin.NewConfig(f.Keys, values), plugin.ForValue)
 		if err != nil {
 			t.Fatal(err)
@@ -67,7 +68,7 @@ func wantError(t *testing.T, err error, wants ...string) {
 	}
 }
 
-func TestValuesComeBack(t *testing.T) {
+func TestAvroValuesComeBack(t *testing.T) {
 	t.Parallel()
 	for _, want := range []plugin.Value{
 		row("id", "note?"),
@@ -82,7 +83,7 @@ func TestValuesComeBack(t *testing.T) {
 	}
 }
 
-func TestNullInColumnWithDefault(t *testing.T) {
+func TestAvroNullInColumnWithDefault(t *testing.T) {
 	t.Parallel()
 	_, converter := start(t)
 	v := row("note?")
@@ -95,7 +96,7 @@ func TestNullInColumnWithDefault(t *testing.T) {
 	}
 }
 
-func TestForbiddenColumnName(t *testing.T) {
+func TestAvroForbiddenColumnName(t *testing.T) {
 	t.Parallel()
 	_, converter := start(t)
 	_, err := converter().Encode("my-shop", row("unit price"))
@@ -105,7 +106,7 @@ func TestForbiddenColumnName(t *testing.T) {
 	}
 }
 
-func TestNewColumnsUnderBackward(t *testing.T) {
+func TestAvroNewColumnsUnderBackward(t *testing.T) {
 	t.Parallel()
 	_, converter := start(t)
 	c := converter()
@@ -115,7 +116,7 @@ func TestNewColumnsUnderBackward(t *testing.T) {
 	wantError(t, err, "the schema is refused", "region", "READER_FIELD_MISSING_DEFAULT_VALUE", "JDBC source", "FORWARD")
 }
 
-func TestLatestVersion(t *testing.T) {
+func TestAvroLatestVersion(t *testing.T) {
 	t.Parallel()
 	_, converter := start(t)
 	roundTrip(t, converter(), row("note?", "id"))
@@ -128,7 +129,7 @@ func TestLatestVersion(t *testing.T) {
 	wantError(t, err, `field "id"`)
 }
 
-func TestBadRecords(t *testing.T) {
+func TestAvroBadRecords(t *testing.T) {
 	t.Parallel()
 	registry, converter := start(t)
 	c := converter()

@@ -1,4 +1,4 @@
-package main
+package markdown
 
 import (
 	"testing"
@@ -10,7 +10,7 @@ import (
 
 func TestKeysWithTheSameReasonShareARow(t *testing.T) {
 	t.Parallel()
-	got := tables([]plugin.Key{
+	got := Tables([]plugin.Key{
 		{Name: "a", Ignored: "tuning"},
 		{Name: "mode", Aliases: []string{"old.mode"}, Default: "x", OneOf: []string{"x", "y"}, Doc: "A | b."},
 		{Name: "mask.*", Refused: "use a view"},

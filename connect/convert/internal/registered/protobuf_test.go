@@ -1,4 +1,4 @@
-package protobuf_test
+package registered_test
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 	"github.com/weirstream/weir/registry/registrytest"
 )
 
-func TestConverter(t *testing.T) {
+func TestProtobufConverter(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(registrytest.New())
 	defer server.Close()
@@ -70,7 +70,7 @@ func TestConverter(t *testing.T) {
 	}
 }
 
-func TestNumbersOfDeletedVersionsAreNotReused(t *testing.T) {
+func TestProtobufNumbersOfDeletedVersionsAreNotReused(t *testing.T) {
 	t.Parallel()
 	registry := registrytest.New()
 	server := httptest.NewServer(registry)

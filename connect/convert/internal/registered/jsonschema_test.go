@@ -1,4 +1,4 @@
-package jsonschema
+package registered_test
 
 import (
 	"net/http"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/connect/convert/jsonschema"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/registry/registrytest"
 	"github.com/weirstream/weir/schema/data"
@@ -21,7 +22,7 @@ func newConverter(t *testing.T, r http.Handler, settings ...string) (plugin.Conv
 		key, value, _ := strings.Cut(setting, "=")
 		values[key] = value
 	}
-	return Format().New(plugin.NewConfig(Format().Keys, values), plugin.ForValue)
+	return jsonschema.Format().New(plugin.NewConfig(jsonschema.Format().Keys, values), plugin.ForValue)
 }
 
 func order(extra ...plugin.Field) plugin.Value {
@@ -30,7 +31,7 @@ func order(extra ...plugin.Field) plugin.Value {
 	return plugin.Value{Schema: s, Data: append(plugin.Struct{data.NewDecimal(1250, 2)}, make([]any, len(extra))...)}
 }
 
-func TestRoundTrip(t *testing.T) {
+func TestJSONSchemaRoundTrip(t *testing.T) {
 	t.Parallel()
 	defaulted := plugin.Field{Name: "note", Schema: &plugin.Schema{Kind: plugin.String, Optional: true, Default: "none"}}
 	for _, c := range []struct {
@@ -57,7 +58,7 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-func TestNewColumn(t *testing.T) {
+func TestJSONSchemaNewColumn(t *testing.T) {
 	t.Parallel()
 	for open, refused := range map[string]bool{"true": true, "false": false} {
 		converter, _ := newConverter(t, registrytest.New(), "object.additional.properties="+open)
@@ -71,7 +72,7 @@ func TestNewColumn(t *testing.T) {
 	}
 }
 
-func TestValidation(t *testing.T) {
+func TestJSONSchemaValidation(t *testing.T) {
 	t.Parallel()
 	registry := registrytest.New()
 	writer, _ := newConverter(t, registry, "object.additional.properties=false")

@@ -1,4 +1,4 @@
-package formats
+package connect
 
 import (
 	"fmt"
@@ -8,11 +8,12 @@ import (
 	"github.com/weirstream/weir/connect/connectors"
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/connect/internal/formats"
 )
 
-func TestConfigurationsAreValidated(t *testing.T) {
+func TestConfigurationsOfRegistryConvertersAreValidated(t *testing.T) {
 	t.Parallel()
-	c := catalog.New(connectors.All(env.Real(), nil), All()...)
+	c := catalog.New(connectors.All(env.Real(), nil), formats.All()...)
 	for _, class := range []string{"avro.AvroConverter", "protobuf.ProtobufConverter", "json.JsonSchemaConverter"} {
 		for url, want := range map[string]string{
 			"http://registry:8081": "<nil>", "${file:/secrets:url}": "<nil>", "": "schema.registry.url", "registry:8081": "must be http://",

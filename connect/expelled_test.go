@@ -1,4 +1,4 @@
-package task
+package connect
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/connect/internal/catalog"
+	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/testing/testcluster"
@@ -30,10 +31,19 @@ func (s chanSink) Write(_ context.Context, records []*plugin.Record) error {
 
 func (chanSink) Close() error { return nil }
 
+// groupClient is a client hook that remembers the newest client that is in a group.
+type groupClient struct{ atomic.Pointer[kgo.Client] }
+
+func (g *groupClient) OnNewClient(cl *kgo.Client) {
+	if cl.OptValue(kgo.ConsumerGroup) != "" {
+		g.Store(cl)
+	}
+}
+
 // TestSinkExpelledWhileRejoining moves the group's offsets while the sink is out of the group. The sink must restart from
 // the new offsets, with and without a dead letter queue.
 func TestSinkExpelledWhileRejoining(t *testing.T) {
-	brokers := testcluster.Start(t)
+	brokers := []string{startBroker(t)}
 	converters, err := catalog.New(nil).Converters(map[string]string{
 		"key.converter": "org.apache.kafka.connect.storage.StringConverter", "value.converter": "org.apache.kafka.connect.storage.StringConverter",
 	}, nil)
@@ -57,11 +67,12 @@ func TestSinkExpelledWhileRejoining(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			s := &Sink{
-				Pipeline: Pipeline{Converters: converters},
-				Policy:   Policy{DLQTopic: deadLetters, Counts: &Counts{}, Logger: slog.New(slog.DiscardHandler)},
+			var member groupClient
+			s := &task.Sink{
+				Pipeline: task.Pipeline{Converters: converters},
+				Policy:   task.Policy{DLQTopic: deadLetters, Counts: &task.Counts{}, Logger: slog.New(slog.DiscardHandler)},
 				Group:    group, Topics: []string{"in"}, MaxPollRecords: 10, ID: group, Timeout: time.Minute,
-				Cluster: kafka.Cluster{Brokers: brokers, Options: []kgo.Opt{testcluster.BeforeJoin(armed, expel)}},
+				Cluster: kafka.Cluster{Brokers: brokers, Options: []kgo.Opt{testcluster.BeforeJoin(armed, expel), kgo.WithHooks(&member)}},
 				Open:    func(context.Context) (plugin.Sink, error) { return written, nil },
 			}
 			ctx, stop := context.WithCancel(t.Context())
@@ -91,7 +102,7 @@ func TestSinkExpelledWhileRejoining(t *testing.T) {
 				}
 			}
 			armed.Store(true)
-			s.cl.ForceRebalance()
+			member.Load().ForceRebalance()
 			select {
 			case err := <-ended:
 				if !errors.Is(err, kafka.ErrExpelled) {
