@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // cluster is a test broker with helper methods.
@@ -22,7 +21,7 @@ type cluster struct {
 	brokers []string
 	cl      *kgo.Client
 	adm     *kadm.Client
-	logged  *logBuffer
+	logged  *testkit.LogBuffer
 }
 
 // testTimeout bounds every wait in a test.
@@ -42,7 +41,7 @@ func newClusterWith(t *testing.T, properties map[string]string) *cluster {
 		t.Fatal(err)
 	}
 	t.Cleanup(cl.Close)
-	return &cluster{T: t, brokers: brokers, cl: cl, adm: kadm.NewClient(cl), logged: &logBuffer{}}
+	return &cluster{T: t, brokers: brokers, cl: cl, adm: kadm.NewClient(cl), logged: &testkit.LogBuffer{}}
 }
 
 func (c *cluster) topic(partitions int32, names ...string) {
@@ -204,24 +203,6 @@ func (c *cluster) read(topic string) []*kgo.Record {
 		})
 	}
 	return all
-}
-
-// logBuffer collects log output. It is safe for concurrent use.
-type logBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
 }
 
 var errFlaky = errors.New("not now")

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // Members join and leave while records fail and produce outputs. No output is missing, and with ExactlyOnce none is
@@ -88,7 +90,7 @@ func TestLargeOutputsTakeSeveralTransactions(t *testing.T) {
 func TestOutputsCountInMemory(t *testing.T) {
 	c := newCluster(t)
 	c.topic(1, "in", "out")
-	const n = 3000
+	n := testkit.Size(1200, 3000) // more than may be in memory
 	c.fill(1, n, n)
 	g := &gate{held: make(chan bool), open: make(chan bool)}
 	config := c.config("in")

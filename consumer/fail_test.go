@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // parseDeadLetter parses the headers of a dead letter.
@@ -72,7 +73,9 @@ func (c *cluster) startFakeDelayService() {
 func TestFailuresKeepTheOrderOfTheirKey(t *testing.T) {
 	c := newCluster(t)
 	c.topic(2, "in")
-	c.fill(2, 20, 2000)
+	n := testkit.Size(400, 2000)
+	dead := n / 100
+	c.fill(2, 20, n)
 	b := newRecorder()
 	var mu sync.Mutex
 	attempts := map[string]int{}
@@ -97,12 +100,12 @@ func TestFailuresKeepTheOrderOfTheirKey(t *testing.T) {
 	stats := r.Stats()
 	r.shutdown()
 	b.inOrder(t)
-	if b.len() != 1980 || stats.Dead != 20 {
-		t.Errorf("%d records are done and %d dead, want 1980 and 20", b.len(), stats.Dead)
+	if b.len() != n-dead || int(stats.Dead) != dead {
+		t.Errorf("%d records are done and %d dead, want %d and %d", b.len(), stats.Dead, n-dead, dead)
 	}
 	deadLetters := c.read("dlq.group")
-	if len(deadLetters) != 20 {
-		t.Fatalf("%d dead letters, want 20", len(deadLetters))
+	if len(deadLetters) != dead {
+		t.Fatalf("%d dead letters, want %d", len(deadLetters), dead)
 	}
 	for _, r := range deadLetters {
 		l := parseDeadLetter(t, r)

@@ -7,13 +7,16 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // A stuck handler eventually pauses its own partition, and no other.
 func TestStuckHandler(t *testing.T) {
 	c := newCluster(t)
 	c.topic(2, "in")
-	c.fill(2, 2, 20_000)
+	each := testkit.Size[int64](2000, 10_000) // more than fit in memory
+	c.fill(2, 2, int(2*each))
 	config := c.config("in")
 	config.MaxRecords = 1000
 	release := make(chan bool)
@@ -25,7 +28,7 @@ func TestStuckHandler(t *testing.T) {
 		done[r.Partition].Add(1)
 		return nil
 	})
-	c.until("the other partition is done", func() bool { return done[1].Load() == 10_000 })
+	c.until("the other partition is done", func() bool { return done[1].Load() == each })
 	c.until("the hanging handler is noticed", func() bool { return r.Stats().Longest > 0 })
 	if stats := r.Stats(); stats.InMemory > 1000 || stats.InMemory < 100 || done[0].Load() != 0 {
 		t.Errorf("%d records are in memory, and %d of the stuck partition are done", stats.InMemory, done[0].Load())
@@ -33,7 +36,7 @@ func TestStuckHandler(t *testing.T) {
 	close(release)
 	c.caughtUp("in")
 	r.shutdown()
-	if done[0].Load() != 10_000 {
+	if done[0].Load() != each {
 		t.Errorf("%d records of the stuck partition are done", done[0].Load())
 	}
 }
@@ -173,7 +176,7 @@ func withoutDelays(t *testing.T, want string, topics []string) {
 }
 
 func TestUnreachableBrokers(t *testing.T) {
-	c := &cluster{T: t, brokers: []string{"127.0.0.1:1"}, logged: &logBuffer{}}
+	c := &cluster{T: t, brokers: []string{"127.0.0.1:1"}, logged: &testkit.LogBuffer{}}
 	r := c.run(c.config("in"), func(context.Context, *Record, *Output) error { return nil })
 	c.until("the failure is logged", func() bool { return strings.Contains(c.logged.String(), "cannot reach Kafka") })
 	r.shutdown()

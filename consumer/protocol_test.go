@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // newProtocolCluster returns a cluster that rebalances quickly, and a configuration for the consumer protocol.
@@ -164,7 +166,7 @@ func TestFencedMemberWaitsForItsCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	c := &cluster{T: t, brokers: fake.ListenAddrs(), cl: cl, adm: kadm.NewClient(cl), logged: &logBuffer{}}
+	c := &cluster{T: t, brokers: fake.ListenAddrs(), cl: cl, adm: kadm.NewClient(cl), logged: &testkit.LogBuffer{}}
 	var held, fenced atomic.Bool
 	released := make(chan struct{})
 	release := sync.OnceFunc(func() { held.Store(false); close(released) })
