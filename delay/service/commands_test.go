@@ -12,12 +12,13 @@ import (
 	"github.com/weirstream/weir/delay"
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/redelivery/delaytopics"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestCommandsWhileNoServiceRuns checks that commands written during downtime are applied before overdue records are sent.
 func TestCommandsWhileNoServiceRuns(t *testing.T) {
 	b := newFixture(t)
-	dir := t.TempDir()
+	dir := testkit.MemDir(t)
 	s, stop := b.serve(Config{Dir: dir})
 	var records, commands []*kgo.Record
 	for i := range 40 {
@@ -86,7 +87,7 @@ func TestCommandsFromOtherPartitions(t *testing.T) {
 
 // TestIngestedRecordsSurviveTierDeletion checks that records already in the index are still delivered.
 func TestIngestedRecordsSurviveTierDeletion(t *testing.T) {
-	b, dir := newFixture(t), t.TempDir()
+	b, dir := newFixture(t), testkit.MemDir(t)
 	s, stop := b.serve(Config{Dir: dir})
 	if err := delaytopics.Create(t.Context(), s.cl, []delayformat.Tier{{Topic: "delay-2s", Delay: 2 * time.Second, Target: "orders"}}, delaytopics.Options{Partitions: 1, Replicas: 1}); err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/delay"
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/redelivery/delaytopics"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestAFailedListReturnsAnError guards against an empty list, which would mean that no record is pending.
@@ -98,7 +99,7 @@ func TestATierWithDeletedRecords(t *testing.T) {
 // TestAKafkaWithoutTopicIDs checks that tiers are distinguished by name.
 func TestAKafkaWithoutTopicIDs(t *testing.T) {
 	b := newFixture(t)
-	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: t.TempDir(), Listen: "127.0.0.1:0"})
+	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: testkit.MemDir(t), Listen: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/owner"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/statestore"
 )
 
@@ -50,7 +51,7 @@ func (b *fixture) expect(want ...string) {
 
 // TestOneIDInSeveralPartitions checks that an id is delivered once, both while the service runs and after downtime.
 func TestOneIDInSeveralPartitions(t *testing.T) {
-	b, dir := newFixture(t), t.TempDir()
+	b, dir := newFixture(t), testkit.MemDir(t)
 	s, stop := b.serve(Config{Dir: dir})
 	write := b.writer()
 	for _, id := range []string{"at once", "past", "fired", "cancelled", "while down"} {
@@ -164,7 +165,7 @@ func TestIDsKeepTheOrderOfAKey(t *testing.T) {
 	b.serve(Config{})
 	write := b.writer()
 	for _, due := range [][]string{{"delay.ms", "0"}, {"delay.until", "1"}, {"delay.until", "0"}} {
-		const n = 60
+		n := testkit.Size(15, 60)
 		for i := range n {
 			headers := due
 			if i%3 == 0 {

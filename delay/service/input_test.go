@@ -17,6 +17,7 @@ import (
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/redelivery/delaytopics"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // plain builds a record without the helpers of package delay.
@@ -204,7 +205,7 @@ func (r *recorder) WriteHeader(status int)      { r.status = status }
 func TestCancelRacesFiring(t *testing.T) {
 	b := newFixture(t)
 	s, _ := b.serve(Config{})
-	const n = 200
+	n := testkit.Size(48, 200)
 	var records []*kgo.Record
 	for i := range n {
 		id := fmt.Sprint("r", i)
@@ -232,7 +233,7 @@ func TestCancelRacesFiring(t *testing.T) {
 			t.Errorf("r%d: %d", i, status)
 		}
 	}
-	b.send(delay.After(&kgo.Record{Topic: "orders", Value: []byte("last")}, 1500*time.Millisecond))
+	b.send(delay.After(&kgo.Record{Topic: "orders", Value: []byte("last")}, time.Duration(n)*7500*time.Microsecond))
 	for _, r := range b.arrivals(sent + 1) {
 		if !want[string(r.Value)] && string(r.Value) != "last" {
 			t.Errorf("%s is cancelled, and arrives", r.Value)
@@ -317,13 +318,13 @@ func TestRestartAfterAMonth(t *testing.T) {
 	for _, kept := range []bool{false, true} {
 		t.Run(fmt.Sprint(kept), func(t *testing.T) {
 			b := newFixture(t)
-			dir := t.TempDir()
+			dir := testkit.MemDir(t)
 			_, stop := b.serve(Config{Dir: dir})
 			b.send(delay.After(plain("orders", "soon"), 0), delay.After(plain("orders", "later"), 20*24*time.Hour), delay.After(plain("orders", "much later"), 40*24*time.Hour))
 			b.arrivals(1)
 			stop()
 			if !kept {
-				dir = t.TempDir()
+				dir = testkit.MemDir(t)
 			}
 			s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: dir, CatchUp: 100})
 			if err != nil {

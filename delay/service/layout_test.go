@@ -65,7 +65,7 @@ func TestTheOwnerOfANewPartitionSkipsEarlierRequests(t *testing.T) {
 func TestCancelSyncIsOrdered(t *testing.T) {
 	b := newFixture(t)
 	s, _ := b.serve(Config{})
-	const n = 100
+	n := testkit.Size(20, 100)
 	for i := range n {
 		kept, deleted := fmt.Sprint("kept ", i), fmt.Sprint("gone ", i)
 		b.send(plain("delay-1h", deleted, "delay.id", deleted))

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weirstream/weir/delay"
 	"github.com/weirstream/weir/delay/internal/owner"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/statestore"
 )
 
@@ -24,11 +25,12 @@ func TestServicesSharePartitions(t *testing.T) {
 	b := newFixture(t)
 	one, stop := b.serve(Config{})
 	two, _ := b.serve(Config{})
-	for deadline := time.Now().Add(30 * time.Second); len(one.health.statuses()) != 2 || len(two.health.statuses()) != 2; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the services have %d and %d timelines", len(one.health.statuses()), len(two.health.statuses()))
+	until(t, func() error {
+		if m, n := len(one.health.statuses()), len(two.health.statuses()); m != 2 || n != 2 {
+			return fmt.Errorf("the services have %d and %d timelines", m, n)
 		}
-	}
+		return nil
+	})
 	var records []*kgo.Record
 	for i := range 100 {
 		records = append(records, delay.After(&kgo.Record{Topic: "orders", Key: fmt.Append(nil, i), Value: fmt.Append(nil, i)}, time.Duration(i)*10*time.Millisecond))
@@ -82,7 +84,7 @@ func TestTwoOwners(t *testing.T) {
 // TestIndexIsDeleted deletes the index of a running service, and then restarts the service.
 func TestIndexIsDeleted(t *testing.T) {
 	b := newFixture(t)
-	dir := t.TempDir()
+	dir := testkit.MemDir(t)
 	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: dir})
 	if err != nil {
 		t.Fatal(err)
@@ -123,7 +125,7 @@ func (h hungConn) Write(b []byte) (int, error) {
 // TestTrimmingDoesNotBlockDelivery makes DeleteRecords hang, as it does when a replica is stuck.
 func TestTrimmingDoesNotBlockDelivery(t *testing.T) {
 	b := newFixture(t)
-	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: t.TempDir()})
+	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: testkit.MemDir(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +148,7 @@ func TestTrimmingDoesNotBlockDelivery(t *testing.T) {
 // TestTiersAreTrimmed checks that sent records are deleted from the tiers, and pending ones are not.
 func TestTiersAreTrimmed(t *testing.T) {
 	b := newFixture(t)
-	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: t.TempDir()})
+	s, err := New(Config{Properties: map[string]string{"bootstrap.servers": b.brokers[0]}, Dir: testkit.MemDir(t)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,11 +171,12 @@ func TestTiersAreTrimmed(t *testing.T) {
 		})
 		return n
 	}
-	for deadline := time.Now().Add(30 * time.Second); held("delay-1min") > 0; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("delay-1min still has %d records", held("delay-1min"))
+	until(t, func() error {
+		if n := held("delay-1min"); n > 0 {
+			return fmt.Errorf("delay-1min still has %d records", n)
 		}
-	}
+		return nil
+	})
 	if held("delay-1h") != 1 {
 		t.Error("a pending record was deleted")
 	}

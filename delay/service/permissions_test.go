@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/redelivery/delaytopics"
 	"github.com/weirstream/weir/internal/testing/testcluster/logintest"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 func startSecured(t *testing.T, c *logintest.Cluster, properties map[string]string, ahead time.Duration) *Service {
@@ -21,7 +22,7 @@ func startSecured(t *testing.T, c *logintest.Cluster, properties map[string]stri
 	if err := delaytopics.Create(t.Context(), c.Client, tiers, delaytopics.Options{Partitions: 1, Replicas: -1}); err != nil {
 		t.Fatal(err)
 	}
-	s, err := New(Config{Properties: properties, Dir: t.TempDir(), Listen: "https://127.0.0.1:0", Logger: c.Logger()})
+	s, err := New(Config{Properties: properties, Dir: testkit.MemDir(t), Listen: "https://127.0.0.1:0", Logger: c.Logger()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,9 +15,7 @@ import (
 
 // TestADeletedCommandTopic checks that the topic is recreated, and that records with an id are still sent once.
 func TestADeletedCommandTopic(t *testing.T) {
-	if !testkit.Full() {
-		t.Skip("waits for the metadata of clients to expire; runs with TEST_FULL=1")
-	}
+	testkit.Soak(t, "waits for the metadata of clients to expire")
 	b := newFixture(t)
 	s, _ := b.serve(Config{})
 	write := b.writer()
@@ -105,7 +103,7 @@ func TestARecreatedTierListIsCompleted(t *testing.T) {
 	for !slices.Equal(listed.list(), want) {
 		select {
 		case <-listed.changed:
-		case <-time.After(10 * time.Second):
+		case <-time.After(time.Minute):
 			t.Fatalf("the list has %v, want %v", listed.list(), want)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/weirstream/weir/delay"
 	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // fixture is a broker with topics, on which tests run services.
@@ -45,9 +46,15 @@ func newFixture(t *testing.T) *fixture {
 // serve runs a service until stop is called, or the test ends.
 func (b *fixture) serve(c Config) (s *Service, stop func()) {
 	b.t.Helper()
+	return b.serveAhead(c, 0)
+}
+
+// serveAhead is like serve, for a service whose clock is ahead.
+func (b *fixture) serveAhead(c Config, by time.Duration) (s *Service, stop func()) {
+	b.t.Helper()
 	c.Properties = map[string]string{"bootstrap.servers": strings.Join(b.brokers, ",")}
 	if c.Dir == "" {
-		c.Dir = b.t.TempDir()
+		c.Dir = testkit.MemDir(b.t)
 	}
 	c.Listen = "127.0.0.1:0"
 	if c.Log == nil {
@@ -57,6 +64,7 @@ func (b *fixture) serve(c Config) (s *Service, stop func()) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
+	s.env.Clock = shifted{s.env.Clock, by}
 	return s, b.run(s)
 }
 
@@ -104,6 +112,18 @@ func (b *fixture) arrivals(n int) []*kgo.Record {
 		got = append(got, fetches.Records()...)
 	}
 	return got
+}
+
+// until polls check until it returns nil, and fails the test with its last error after a minute.
+func until(t *testing.T, check func() error) {
+	t.Helper()
+	deadline := time.Now().Add(time.Minute)
+	for err := check(); err != nil; err = check() {
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+		<-time.After(20 * time.Millisecond)
+	}
 }
 
 func header(r *kgo.Record, name string) string {

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/redelivery/delaytopics"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // TestAnUnlistedTierStopsItsPartition checks that a service does not skip the pending records of a tier that is missing
@@ -17,11 +19,10 @@ import (
 func TestAnUnlistedTierStopsItsPartition(t *testing.T) {
 	for _, name := range []string{"new index", "same index", "topic deleted"} {
 		t.Run(name, func(t *testing.T) {
-			b, dir := newFixture(t), t.TempDir()
+			b, dir := newFixture(t), testkit.MemDir(t)
 			_, stop := b.serve(Config{Dir: dir})
 			write := b.writer()
-			write("delay-5min", 0, "", "pending", "delay.ms", "3000")
-			due := time.Now().Add(3 * time.Second)
+			write("delay-5min", 0, "", "pending", "delay.ms", "240000")
 			write("delay-5min", 0, "", "before", "delay.ms", "0")
 			b.expect("before")
 			stop()
@@ -29,12 +30,11 @@ func TestAnUnlistedTierStopsItsPartition(t *testing.T) {
 			if err := b.cl.ProduceSync(t.Context(), tombstone).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
-			<-time.After(time.Until(due))
-			write("delay-1min", 0, "", "later", "delay.ms", "0") // sending it moves the sent position past "pending"
+			write("delay-1min", 0, "", "later", "delay.ms", "300000") // sending it moves the sent position past "pending"
 			if name != "same index" {
-				dir = t.TempDir()
+				dir = testkit.MemDir(t)
 			}
-			s, _ := b.serve(Config{Dir: dir})
+			s, _ := b.serveAhead(Config{Dir: dir}, 10*time.Minute) // both records are due
 			awaitHealth(t, s, false, "weir delay topics create delay-5min --target")
 
 			if name == "topic deleted" {
@@ -57,13 +57,10 @@ func TestAnUnlistedTierStopsItsPartition(t *testing.T) {
 // awaitHealth waits until the health check has the given result and its response contains want.
 func awaitHealth(t *testing.T, s *Service, healthy bool, want string) {
 	t.Helper()
-	for deadline := time.Now().Add(15 * time.Second); ; <-time.After(20 * time.Millisecond) {
-		status, text := callAPI(t, s, "GET", "/healthz", "")
-		if (status == 200) == healthy && strings.Contains(text, want) {
-			return
+	until(t, func() error {
+		if status, text := callAPI(t, s, "GET", "/healthz", ""); (status == 200) != healthy || !strings.Contains(text, want) {
+			return fmt.Errorf("/healthz returns %d %q, want healthy=%t and %q", status, text, healthy, want)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("/healthz returns %d %q, want healthy=%t and %q", status, text, healthy, want)
-		}
-	}
+		return nil
+	})
 }

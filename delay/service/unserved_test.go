@@ -1,10 +1,8 @@
 package service
 
 import (
-	"bytes"
 	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -12,25 +10,8 @@ import (
 
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 	"github.com/weirstream/weir/internal/redelivery/delaytopics"
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
-
-// logBuffer captures log output.
-type logBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (lb *logBuffer) Write(b []byte) (int, error) {
-	lb.mu.Lock()
-	defer lb.mu.Unlock()
-	return lb.text.Write(b)
-}
-
-func (lb *logBuffer) count(text string) int {
-	lb.mu.Lock()
-	defer lb.mu.Unlock()
-	return strings.Count(lb.text.String(), text)
-}
 
 // TestAnUnservedTopicIsReported writes to a topic that is named like a tier. It is reported until it is registered.
 func TestAnUnservedTopicIsReported(t *testing.T) {
@@ -39,14 +20,14 @@ func TestAnUnservedTopicIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.send(plain("delay-4ms", "tea", "delay.target.topic", "orders"))
-	var log logBuffer
+	var log testkit.LogBuffer
 	s, _ := b.serve(Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	advice := "weir delay topics create delay-4ms -b " + b.brokers[0]
 	for _, want := range []string{advice, "delay-5m is not a valid tier name"} {
 		if _, text := callAPI(t, s, "GET", "/delay", ""); !strings.Contains(text, want) || strings.Contains(text, "statistics") {
 			t.Errorf("want %q: %s", want, text)
 		}
-		if n := log.count(want); n != 1 {
+		if n := strings.Count(log.String(), want); n != 1 {
 			t.Errorf("%q is logged %d times", want, n)
 		}
 	}
@@ -60,7 +41,7 @@ func TestAnUnservedTopicIsReported(t *testing.T) {
 	if _, text := callAPI(t, s, "GET", "/delay", ""); strings.Contains(text, advice) || !strings.Contains(text, "delay-5m is") {
 		t.Error(text)
 	}
-	if n := log.count("delay-5m is"); n != 1 {
+	if n := strings.Count(log.String(), "delay-5m is"); n != 1 {
 		t.Errorf("delay-5m is logged %d times", n)
 	}
 }

@@ -8,17 +8,21 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
-	"github.com/weirstream/weir/internal/testing/testcluster"
 )
 
 // TestOwnersThatOpenAtTheSameTime interleaves two owners so that each holds one of the two producers. Only one owner can
 // send, and it is fenced on its next transaction.
 func TestOwnersThatOpenAtTheSameTime(t *testing.T) {
-	brokers := testcluster.Start(t)
-	cluster := kafka.Cluster{Brokers: brokers}
+	k, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	cluster := kafka.Cluster{Brokers: k.ListenAddrs()}
 	openProducer := func(n int) (*kafka.TxnProducer, error) {
 		return kafka.OpenTxnProducer(t.Context(), cluster, fmt.Sprintf("pair-%d", n), time.Minute)
 	}

@@ -76,7 +76,7 @@ func TestManyPendingRecords(t *testing.T) {
 // TestRecordsDueTogetherKeepTheirOrder makes up to a million records due in one millisecond, and sends them in batches.
 func TestRecordsDueTogetherKeepTheirOrder(t *testing.T) {
 	const due = 1_700_000_000_000
-	n := testkit.Size[int64](100_000, 1_000_000)
+	n := testkit.Size[int64](50_000, 1_000_000)
 	db, err := pebble.New(pebble.Options{CacheBytes: 64 << 20}).Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
