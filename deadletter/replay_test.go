@@ -11,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // headersOf returns headers as text, in order.
@@ -97,7 +99,8 @@ func (f *fixture) seedDeadLetters(n int) {
 // Two servers replay the same dead letters concurrently, and each record is sent once.
 func TestConcurrentReplays(t *testing.T) {
 	f := newFixture(t)
-	f.seedDeadLetters(4000)
+	n := testkit.Size(1200, 4000) // a transaction has up to 500
+	f.seedDeadLetters(n)
 	other, _ := f.serve()
 	var wg sync.WaitGroup
 	var sent [2]progress
@@ -110,31 +113,33 @@ func TestConcurrentReplays(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if sent[0].Sent+sent[1].Sent != 4000 {
+	if sent[0].Sent+sent[1].Sent != n {
 		t.Errorf("the replays sent %d and %d, and skipped %d and %d", sent[0].Sent, sent[1].Sent, sent[0].Late, sent[1].Late)
 	}
-	f.wantExactlyOnce("billing.retry", 4000)
+	f.wantExactlyOnce("billing.retry", n)
 }
 
 // An interrupted replay resumes where it stopped and preserves the order of each key.
 func TestReplayResumes(t *testing.T) {
 	f := newFixture(t)
-	f.seedDeadLetters(3000)
+	total := testkit.Size(600, 3000)
+	f.seedDeadLetters(total)
 	var p progress
-	if status, text := doRequest(f.handler, http.MethodPost, "/api/replays", object{"rate": 5000}, &p); status != http.StatusOK {
+	rate := total / 60 // the replay cannot finish before the test times out
+	if status, text := doRequest(f.handler, http.MethodPost, "/api/replays", object{"rate": rate}, &p); status != http.StatusOK {
 		t.Fatal(text)
 	}
 	for p.Sent == 0 {
 		f.get("/api/replays/"+p.ID+"?wait_ms=1", &p)
 	}
 	f.stop()
-	if n := len(f.records("billing.retry")); n == 0 || n == 3000 {
+	if n := len(f.records("billing.retry")); n == 0 || n == total {
 		t.Fatalf("%d records were sent before the server stopped", n)
 	}
 	f.handler, _ = f.serve()
 	rest := f.replay(object{})
-	f.wantExactlyOnce("billing.retry", 3000)
-	if rest.Sent == 0 || rest.Sent == 3000 {
+	f.wantExactlyOnce("billing.retry", total)
+	if rest.Sent == 0 || rest.Sent == total {
 		t.Errorf("%+v", rest)
 	}
 	last := map[string]int{}

@@ -181,18 +181,18 @@ func TestFullIndexKeepsNewest(t *testing.T) {
 
 // Grouping and searching 100,000 entries takes less than a second.
 func TestLargeIndexIsFast(t *testing.T) {
-	testkit.Soak(t, "timing test")
+	n := testkit.Size[int64](2000, 100_000)
 	x := New(100_000)
 	value := strings.Repeat("some text of a record, ", 45)
 	start := time.Now()
-	for i := range int64(100_000) {
+	for i := range n {
 		l := dlqheaders.DeadLetter{ID: "x", Fingerprint: fmt.Sprint(i % 5), Component: "billing", Error: dlqheaders.Error{Class: "E", Message: fmt.Sprint("no order ", i)}}
 		x.Add(newEntry(i, i, l, value+fmt.Sprint(i)))
 	}
 	t.Log("read", time.Since(start))
 	for name, query := range map[string]func() int{
 		"groups": func() int { return x.Group(&Filter{}, 60).Kinds - 5 },
-		"search": func() int { return len(x.Find(&Filter{Text: "No Order 77777"})) - 1 },
+		"search": func() int { return len(x.Find(&Filter{Text: testkit.Size("No Order 1777", "No Order 77777")})) - 1 },
 		"topics": func() int { return x.Topics([]string{"dlq.a"})[0].Kinds - 5 },
 	} {
 		took := time.Hour
