@@ -4,17 +4,28 @@ import (
 	"archive/tar"
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
-// firstVersion had a single broker and streams only, so "data" is its only archive.
-const firstVersion = "0662153"
+// hasArchive reports whether a version has an archive. The early ones predate some kinds, and later ones must have all.
+func hasArchive(version, name string) bool {
+	names, early := map[string][]string{
+		"0662153": {"data"},
+		"21819a6": {"data", "cluster", "connect", "deadletter", "delay"},
+	}[filepath.Base(version)]
+	return !early || slices.Contains(names, name)
+}
 
 // recordArchive lets write fill an empty directory and stores that as testdata/VERSION/NAME.tar.zst, if -record names
 // a version. Tests call it before t.Parallel, so that all archives exist when the first one is opened.
@@ -37,10 +48,13 @@ func recordArchive(t *testing.T, name string, write func(t *testing.T, version, 
 func eachArchive(t *testing.T, name string, test func(t *testing.T, version, dir string)) {
 	t.Helper()
 	for _, version := range versions(t) {
-		if filepath.Base(version) == firstVersion && name != "data" {
+		if !hasArchive(version, name) {
 			continue
 		}
 		t.Run(filepath.Base(version), func(t *testing.T) {
+			if filepath.Base(version) != latest && !testkit.Full() {
+				requireBuild(t, "opens the data of an older release")
+			}
 			dir := t.TempDir()
 			unpack(t, filepath.Join(version, name+".tar.zst"), dir)
 			test(t, version, dir)
@@ -48,16 +62,29 @@ func eachArchive(t *testing.T, name string, test func(t *testing.T, version, dir
 	}
 }
 
-// expectPortable fails if data names this machine, or a temporary directory on it.
+// expectPortable fails if data names this machine, the checkout, or a temporary directory.
 func expectPortable(t *testing.T, where string, data []byte) {
 	t.Helper()
-	local := []string{filepath.Join(os.TempDir(), "Test")}
+	_, source, _, _ := runtime.Caller(0)
+	local := []string{filepath.Join(os.TempDir(), "Test"), filepath.Dir(source)}
 	if host, _ := os.Hostname(); len(host) > 5 && host != "localhost" { // a shorter name occurs by chance
 		local = append(local, host)
 	}
 	for _, text := range local {
 		if bytes.Contains(data, []byte(text)) {
 			t.Errorf("%s contains %q, which must not be recorded", where, text)
+		}
+	}
+}
+
+// expectPortableRecords is expectPortable for all topics, since pack cannot look into compressed batches.
+func (w *world) expectPortableRecords() {
+	w.t.Helper()
+	topics, err := w.adm.ListTopicsWithInternal(w.t.Context())
+	w.check(err)
+	for _, topic := range topics.Names() {
+		for _, r := range w.records(topic, false) {
+			expectPortable(w.t, topic, fmt.Appendf(nil, "%s %s %s", r.Key, r.Value, r.Headers))
 		}
 	}
 }

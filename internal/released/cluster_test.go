@@ -3,6 +3,7 @@ package released
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"path/filepath"
 	"strconv"
@@ -69,10 +70,16 @@ func recordCluster(t *testing.T, version, dir string) {
 // metadata contains their addresses, so they run on a simulated network, where these are always free.
 func openCluster(t *testing.T, dir string) (w *world, stops []func()) {
 	t.Helper()
+	return openClusterWith(t, dir, nil)
+}
+
+// openClusterWith is openCluster with more properties for the brokers, and options for the world's own client.
+func openClusterWith(t *testing.T, dir string, more map[string]string, opts ...kgo.Opt) (w *world, stops []func()) {
+	t.Helper()
 	network := env.NewMemNetwork()
 	clients := network.Host("client", env.RealClock())
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) { return clients.Dial(ctx, addr) }
-	w = &world{t: t, dir: dir, dial: []kgo.Opt{kgo.Dialer(dial)}}
+	w = &world{t: t, dir: dir, dial: []kgo.Opt{kgo.Dialer(dial)}, own: opts}
 	var nodes []*broker.Node
 	for id := 1; id <= 3; id++ {
 		host, machine := fmt.Sprint("broker", id), env.Real()
@@ -85,6 +92,7 @@ func openCluster(t *testing.T, dir string) (w *world, stops []func()) {
 			"default.replication.factor": "3",
 			"min.insync.replicas":        "2",
 		})
+		maps.Copy(settings, more)
 		node, err := broker.New(broker.Config{Dir: filepath.Join(dir, host), Env: machine, Logger: logger(t), Properties: settings})
 		w.check(err)
 		nodes, stops = append(nodes, node), append(stops, background(t, node.Run))

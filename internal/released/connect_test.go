@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/weirstream/weir/connect"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // TestDataOfConnect starts a worker on the topics and SQLite databases of an earlier version. The worker knows the
@@ -73,9 +74,7 @@ func recordConnect(t *testing.T, _, dir string) {
 	behind := kadm.Offsets{}
 	behind.AddOffset("shop-orders", 0, 0, -1)
 	p.check(p.adm.CommitAllOffsets(t.Context(), "connect-sink", behind))
-	for _, topic := range []string{"connect-configs", "connect-offsets", "connect-status"} {
-		expectPortable(t, topic, fmt.Append(nil, p.values(topic))) // pack cannot look into compressed batches
-	}
+	p.expectPortableRecords()
 }
 
 // pipeline is a worker that copies the table orders from one SQLite database to another, through a topic.
@@ -86,7 +85,7 @@ type pipeline struct {
 	stop         func() // ends the worker
 }
 
-func openPipeline(t *testing.T, dir string) *pipeline {
+func openPipeline(t *testing.T, dir string, plugins ...plugin.Connector) *pipeline {
 	t.Helper()
 	t.Chdir(dir) // the configs name the databases by relative paths, which are right on any machine
 	p := &pipeline{world: open(t, dir)}
@@ -97,8 +96,9 @@ func openPipeline(t *testing.T, dir string) *pipeline {
 		"listeners": "http://127.0.0.1:0", "key.converter": converter, "value.converter": converter,
 		"config.storage.topic": "connect-configs", "offset.storage.topic": "connect-offsets", "status.storage.topic": "connect-status",
 		"offset.storage.partitions": "2", "status.storage.partitions": "2",
+		"config.providers": "file", "config.providers.file.class": "org.apache.kafka.common.config.provider.FileConfigProvider",
 	})
-	worker, err := connect.New(connect.Config{Properties: settings, Log: logger(t)})
+	worker, err := connect.New(connect.Config{Properties: settings, Plugins: plugins, Log: logger(t)})
 	p.check(err)
 	p.api, p.stop = worker.Handler(), background(t, worker.Run)
 	p.await("the worker to start", func() bool {

@@ -58,6 +58,7 @@ func recordLetters(t *testing.T, _, dir string) {
 		l.call(l.api, http.MethodPost, "/api/states", object{"state": state, "filter": only(state)}, nil)
 	}
 	l.call(l.api, http.MethodPost, "/api/purge", object{"filter": object{"text": "purged", "states": []string{"open"}}}, nil)
+	l.expectPortableRecords()
 }
 
 // letters is a dead-letter server for the group billing, which reads the topic orders.

@@ -75,6 +75,7 @@ func recordDelay(t *testing.T, _, dir string) {
 	q.stop()
 	q.schedule("unread", "unread", time.Now())
 	q.expectArrived("delivered", "fired")
+	q.expectPortableRecords()
 }
 
 // queue is a delay service whose records go to the topic orders.

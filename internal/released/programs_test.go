@@ -14,6 +14,7 @@ import (
 // TestProgramsStillRun builds and runs programs as they were written for earlier versions. Each fails if its results
 // are not what they were.
 func TestProgramsStillRun(t *testing.T) {
+	requireBuild(t, "links programs")
 	t.Parallel()
 	var programs []string
 	for _, version := range versions(t) {

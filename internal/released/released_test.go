@@ -4,30 +4,40 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/weirstream/weir/broker"
-	"github.com/weirstream/weir/connect/connectors"
-	"github.com/weirstream/weir/connect/convert"
-	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/connect/transform"
 	"github.com/weirstream/weir/internal/config"
-	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/telemetry/metric"
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // record is the name of a version to write down instead of comparing with those that were.
 var record = flag.String("record", "", "write the API, the keys and the data of this tree to testdata/VERSION")
 
+var build = flag.Bool("build", false, "also run the tests that compile the module or link programs, and open the data of all releases")
+
+// latest is the most recent release.
+const latest = "d5443dbe"
+
 func TestMain(m *testing.M) {
 	testkit.Overlap()
 	os.Exit(m.Run())
 }
 
-// versions are the folders of testdata.
+// requireBuild skips a test unless -build or -record is given. The reason says what makes it slow.
+func requireBuild(t *testing.T, reason string) {
+	t.Helper()
+	if !*build && *record == "" {
+		t.Skip(reason + "; run go test ./internal/released -build")
+	}
+}
+
+// versions are the directories of testdata.
 func versions(t *testing.T) []string {
 	t.Helper()
 	found, err := filepath.Glob("testdata/*/api.txt")
@@ -65,29 +75,44 @@ func settings(t *testing.T) (lines []string) {
 	return lines
 }
 
-// plugins lists the classes that configurations of connect may name, and their keys. An alias is as good as a name.
-func plugins() (lines []string) {
-	add := func(kind, class string, aliases []string, keys []plugin.Key) {
-		for _, name := range append([]string{class}, aliases...) {
-			lines = append(lines, kind+" "+name)
-		}
-		for _, k := range keys {
-			for _, name := range append([]string{k.Name}, k.Aliases...) {
-				lines = append(lines, "key "+class+" "+name)
+// clientMetrics lists the metrics of the components other than the broker.
+func clientMetrics() (lines []string) {
+	for _, m := range slices.Concat(metric.Connect(), metric.Consumer(), metric.DeadLetters(), metric.Delay(), metric.Registry(), metric.Streams()) {
+		lines = append(lines, strings.Join(append([]string{"metric", m.Name}, slices.Sorted(slices.Values(m.Labels))...), " "))
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+// plugins lists the classes that configurations of Connect may name, and their keys. A program prints them, so that this
+// test binary does not have to link the libraries of all connectors.
+func plugins(t *testing.T) []string {
+	t.Helper()
+	run := exec.Command("go", "run", "-ldflags=-s", "./testdata/plugins")
+	run.Stderr = os.Stderr
+	out, err := run.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.Compact(slices.Sorted(strings.SplitSeq(strings.TrimSpace(string(out)), "\n")))
+}
+
+// workerKeys lists the keys of Connect's workers and clients, and those that all connectors have. Their declarations are
+// internal to connect, so they are read from the reference page, which a test of its generator keeps current.
+func workerKeys(t *testing.T) (lines []string) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/connect-keys.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	common, _, _ := strings.Cut(string(page), "\n## Connectors\n")
+	for line := range strings.Lines(common) {
+		if row, ok := strings.CutPrefix(line, "| `"); ok {
+			names, _, _ := strings.Cut(row, "` |")
+			for name := range strings.SplitSeq(names, "`, `") {
+				lines = append(lines, "key connect "+name)
 			}
 		}
-	}
-	for _, p := range connectors.All(env.Real(), nil) {
-		add("connector", p.Class, p.Aliases, p.Keys)
-	}
-	for _, p := range convert.Formats() {
-		add("converter", p.Class, p.Aliases, p.Keys)
-	}
-	for _, p := range transform.All() {
-		add("transform", p.Class, p.Aliases, p.Keys)
-	}
-	for _, p := range transform.Predicates() {
-		add("predicate", p.Class, p.Aliases, p.Keys)
 	}
 	slices.Sort(lines)
 	return slices.Compact(lines)
@@ -95,10 +120,11 @@ func plugins() (lines []string) {
 
 // TestPromisesStand compares the tree with all that earlier versions had.
 func TestPromisesStand(t *testing.T) {
+	requireBuild(t, "compiles the module")
 	if *record == "" { // else the other tests wait for the new directory
 		t.Parallel()
 	}
-	now := slices.Concat(loadSurface(t), settings(t), plugins())
+	now := slices.Concat(loadSurface(t), settings(t), clientMetrics(), plugins(t), workerKeys(t))
 	if *record != "" {
 		dir := filepath.Join("testdata", *record)
 		if err := os.MkdirAll(dir, 0o750); err != nil {

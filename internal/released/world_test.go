@@ -32,6 +32,7 @@ type world struct {
 	dir   string
 	addrs []string
 	dial  []kgo.Opt // how clients reach the addresses
+	own   []kgo.Opt // for the world's own clients, such as a login
 	*kgo.Client
 	adm   *kadm.Client
 	close func()
@@ -43,6 +44,7 @@ func properties(more map[string]string) map[string]string {
 	all := map[string]string{
 		"group.initial.rebalance.delay.ms": "0", "log.cleaner.backoff.ms": "100",
 		"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2",
+		"share.coordinator.state.topic.num.partitions": "2", "group.consumer.max.session.timeout.ms": never,
 		"offsets.retention.minutes": never, "log.retention.ms": "-1", "log.retention.check.interval.ms": never,
 	}
 	maps.Copy(all, more)
@@ -144,6 +146,11 @@ func (w *world) awaitISR(replicas int) {
 }
 
 func (w *world) client(opts ...kgo.Opt) *kgo.Client {
+	return w.anonymousClient(slices.Concat(w.own, opts)...)
+}
+
+// anonymousClient is client without the world's own options.
+func (w *world) anonymousClient(opts ...kgo.Opt) *kgo.Client {
 	common := []kgo.Opt{kgo.SeedBrokers(w.addrs...), kgo.MetadataMinAge(50 * time.Millisecond), kgo.ProducerLinger(0)}
 	c, err := kgo.NewClient(slices.Concat(common, w.dial, opts)...)
 	w.check(err)
