@@ -1,12 +1,12 @@
 package streams
 
 import (
-	"context"
 	"log/slog"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/telemetry/tracehook"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/app"
 	"github.com/weirstream/weir/streams/internal/runtime"
@@ -188,19 +188,10 @@ func (c Config) internal() app.Config {
 	return in
 }
 
-// Tracer creates spans for records. Package tracing implements it with OpenTelemetry. It must be safe for concurrent use.
-// Header slices are shared between records, so a method that changes the headers gives the record a new slice.
-type Tracer interface {
-	// StartProcess starts the span in which a consumer group processes r. It returns a context with that span, and a function
-	// that ends it with the result.
-	StartProcess(ctx context.Context, group string, r *kgo.Record) (context.Context, func(error))
-	// Inject replaces the trace context in r's headers with that of ctx, if ctx has one.
-	Inject(ctx context.Context, r *kgo.Record)
-	// OnProduceRecordBuffered starts the span in which a record is sent.
-	OnProduceRecordBuffered(r *kgo.Record)
-	// OnProduceRecordUnbuffered ends that span with the result.
-	OnProduceRecordUnbuffered(r *kgo.Record, err error)
-}
+// Tracer creates spans for records. It is the same type as the Tracer of packages connect and consumer. Package tracing
+// implements it with OpenTelemetry, and documents its methods: StartProcess, Inject, OnProduceRecordBuffered and
+// OnProduceRecordUnbuffered.
+type Tracer = tracehook.Tracer
 
 // WorkersPerCPU is the value of [Config.Workers] that runs one worker for each CPU that the process may use:
 // runtime.GOMAXPROCS when [NewApp] is called, which respects a container's CPU limit.

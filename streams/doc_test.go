@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/app"
 	"github.com/weirstream/weir/streams/streamstest"
 )
@@ -51,7 +52,7 @@ func TestDocsShowFieldsAndMethods(t *testing.T) {
 // link to it, and an alias of an internal type must name all its exported members.
 func TestDocsDescribeAliases(t *testing.T) {
 	t.Parallel()
-	internal := map[string]any{"Letter": streamstest.Letter{}}
+	internal := map[string]any{"Letter": streamstest.Letter{}, "Tracer": new(streams.Tracer)}
 	for _, dir := range []string{".", "goka", "processor", "query", "serde", "streamstest"} {
 		docs, imports := loadDocs(t, dir)
 		for name, typ := range docs {
