@@ -44,7 +44,7 @@ func snapshotBytes() int { return testkit.Size(64<<10, 1<<20) }
 // forceSnapshot writes more than snapshotBytes of metadata, in 40 changes.
 func forceSnapshot(t *testing.T, adm *kadm.Client, topic string) {
 	t.Helper()
-	long := strings.Repeat("0:1,", snapshotBytes()/128) + "0:1"
+	long := strings.Repeat("0:1,", testkit.Size(500, 8000)) + "0:1"
 	for range 40 {
 		change := kadm.AlterConfig{Op: kadm.SetConfig, Name: "leader.replication.throttled.replicas", Value: &long}
 		if r, err := adm.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{change}, topic); err != nil || r[0].Err != nil {
