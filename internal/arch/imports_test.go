@@ -46,6 +46,7 @@ func repositoryRules() Rules {
 			"internal/config":      nil,
 			"internal/env":         nil,
 			"internal/jsontext":    nil,
+			"internal/integration": nil,
 			"internal/released":    nil,
 			"internal/telemetry":   nil,
 

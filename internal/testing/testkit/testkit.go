@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"testing"
 
 	"github.com/weirstream/weir/internal/env"
@@ -34,8 +35,10 @@ func Soak(tb testing.TB, reason string) {
 }
 
 // Overlap raises test parallelism to 12, unless -parallel is given. The default of one test per core leaves a small
-// machine idle while tests wait for timeouts and rebalances. Call it in TestMain.
+// machine idle while tests wait for timeouts and rebalances. It also makes the garbage collector run less often, which would
+// take a fifth of the time of such tests. Call it in TestMain.
 func Overlap() {
+	debug.SetGCPercent(300)
 	flag.Parse()
 	setDefault("test.parallel", "12")
 }

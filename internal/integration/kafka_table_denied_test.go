@@ -1,4 +1,4 @@
-package testcluster_test
+package integration_test
 
 import (
 	"context"
