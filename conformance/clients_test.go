@@ -16,7 +16,6 @@ import (
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 

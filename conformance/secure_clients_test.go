@@ -22,9 +22,8 @@ import (
 	kgooauth "github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	kgoscram "github.com/twmb/franz-go/pkg/sasl/scram"
-	"github.com/xdg-go/scram"
-
 	"github.com/weirstream/weir/internal/testing/testkit"
+	"github.com/xdg-go/scram"
 
 	"github.com/weirstream/weir/conformance/rig"
 )

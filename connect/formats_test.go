@@ -7,8 +7,8 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors"
 	"github.com/weirstream/weir/connect/internal/catalog"
-	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/connect/internal/formats"
+	"github.com/weirstream/weir/internal/env"
 )
 
 func TestConfigurationsOfRegistryConvertersAreValidated(t *testing.T) {

@@ -90,7 +90,7 @@ func TestScripts(t *testing.T) {
 // workRoot returns a directory like testkit.MemDir, whose own name would look like a generated password to secure.txtar.
 func workRoot(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp(filepath.Dir(testkit.MemDir(t)), "weir-scripts-")
+	dir, err := os.MkdirTemp(filepath.Dir(testkit.MemDir(t)), "weir-scripts-") //nolint:usetesting // see above
 	must(t, err)
 	t.Cleanup(func() { must(t, os.RemoveAll(dir)) })
 	return dir

@@ -120,7 +120,7 @@ func (fx *fixture) causeAlerts(dir, worker string) string {
 	}
 	write(fx.t, filepath.Join(dir, "sink.json"), `{"name": "archive", "config": {"connector.class": "FileStreamSink", "topics": "orders", "file": "`+dir+`/nowhere/file",
 		"value.converter": "org.apache.kafka.connect.storage.StringConverter"}}`)
-	start(fx.t, "", weir, "connect", "run", filepath.Join(dir, "sink.json"), "-b", fx.addr, "--listen", worker)
+	start(fx.t, "", rig.Binary(), "connect", "run", filepath.Join(dir, "sink.json"), "-b", fx.addr, "--listen", worker)
 	return strings.TrimPrefix(fx.serve(), "http://")
 }
 
@@ -153,7 +153,7 @@ func fullDisk(t *testing.T) string {
 		}
 	})
 	admin, addr := rig.FreeAddr(t), rig.FreeAddr(t)
-	start(t, "weir is ready", weir, "server", "--data", filepath.Join(disk, "data"), "--listen", addr, "--admin", admin, "--log-level", "warn")
+	start(t, "weir is ready", rig.Binary(), "server", "--data", filepath.Join(disk, "data"), "--listen", addr, "--admin", admin, "--log-level", "warn")
 	filler, err := os.Create(filepath.Join(disk, "filler"))
 	if err != nil {
 		t.Fatal(err)

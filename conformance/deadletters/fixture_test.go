@@ -87,7 +87,7 @@ type fixture struct {
 func newFixture(t *testing.T, args ...string) *fixture {
 	t.Helper()
 	fx := &fixture{t: t, addr: rig.FreeAddr(t)}
-	start(t, "weir is ready", weir, append([]string{"server", "--data", t.TempDir(), "--listen", fx.addr, "--admin", "", "--set", "group.initial.rebalance.delay.ms=0", "--log-level", "warn"}, args...)...)
+	start(t, "weir is ready", rig.Binary(), append([]string{"server", "--data", t.TempDir(), "--listen", fx.addr, "--admin", "", "--set", "group.initial.rebalance.delay.ms=0", "--log-level", "warn"}, args...)...)
 	var err error
 	if fx.cl, err = kgo.NewClient(kgo.SeedBrokers(fx.addr), kgo.RecordPartitioner(kafka.Partitioner())); err != nil {
 		t.Fatal(err)
@@ -165,7 +165,7 @@ func (fx *fixture) read(topic string, f func(*kgo.Record)) {
 func (fx *fixture) serve() string {
 	fx.t.Helper()
 	url := "http://" + rig.FreeAddr(fx.t)
-	start(fx.t, "dead letters:", weir, "dlq", "serve", "-b", fx.addr, "--listen", strings.TrimPrefix(url, "http://"))
+	start(fx.t, "dead letters:", rig.Binary(), "dlq", "serve", "-b", fx.addr, "--listen", strings.TrimPrefix(url, "http://"))
 	return url
 }
 

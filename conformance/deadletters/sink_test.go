@@ -22,7 +22,7 @@ func TestReplayToSink(t *testing.T) {
 	write(t, filepath.Join(dir, "sink.json"), `{"name": "archive", "config": {"connector.class": "FileStreamSink", "topics": "rows", "file": "`+file+`",
 		"value.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter.schemas.enable": "false",
 		"errors.tolerance": "all", "errors.deadletterqueue.topic.name": "archive-dlq"}}`)
-	start(t, "", weir, "connect", "run", filepath.Join(dir, "sink.json"), "-b", fx.addr)
+	start(t, "", rig.Binary(), "connect", "run", filepath.Join(dir, "sink.json"), "-b", fx.addr)
 	fx.produce(&kgo.Record{Topic: "rows", Value: []byte(`"first"`)}, &kgo.Record{Topic: "rows", Value: []byte(`"sec`)}, &kgo.Record{Topic: "rows", Value: []byte(`"third"`)})
 	awaitFile := func(text string) {
 		t.Helper()

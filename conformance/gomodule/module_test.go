@@ -12,11 +12,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"golang.org/x/mod/modfile"
 	"golang.org/x/mod/module"
 	"golang.org/x/mod/zip"
-
-	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 const (

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	driver "github.com/go-sql-driver/mysql"
-
 	"github.com/weirstream/weir/internal/testing/testkit"
 
 	"github.com/weirstream/weir/conformance/rig"

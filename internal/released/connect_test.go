@@ -98,7 +98,7 @@ func openPipeline(t *testing.T, dir string, plugins ...plugin.Connector) *pipeli
 		"offset.storage.partitions": "2", "status.storage.partitions": "2",
 		"config.providers": "file", "config.providers.file.class": "org.apache.kafka.common.config.provider.FileConfigProvider",
 	})
-	worker, err := connect.New(connect.Config{Properties: settings, Plugins: plugins, Log: logger(t)})
+	worker, err := connect.New(connect.Config{Properties: settings, Plugins: plugins, Logger: logger(t)})
 	p.check(err)
 	p.api, p.stop = worker.Handler(), background(t, worker.Run)
 	p.await("the worker to start", func() bool {

@@ -70,7 +70,7 @@ type letters struct {
 func openLetters(t *testing.T, dir string) *letters {
 	t.Helper()
 	l := &letters{world: open(t, dir)}
-	s, err := deadletter.New(t.Context(), deadletter.Config{Properties: l.clientProperties(), Log: logger(t)})
+	s, err := deadletter.New(t.Context(), deadletter.Config{Properties: l.clientProperties(), Logger: logger(t)})
 	l.check(err)
 	l.api = s.Handler()
 	background(t, s.Run)

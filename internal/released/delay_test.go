@@ -89,7 +89,7 @@ type queue struct {
 func openQueue(t *testing.T, dir string) *queue {
 	t.Helper()
 	q := &queue{world: open(t, dir)}
-	s, err := service.New(service.Config{Properties: q.clientProperties(), Dir: filepath.Join(dir, "index"), Log: logger(t)})
+	s, err := service.New(service.Config{Properties: q.clientProperties(), Dir: filepath.Join(dir, "index"), Logger: logger(t)})
 	q.check(err)
 	q.producer, q.api, q.stop = q.client(), s.Handler(), background(t, s.Run)
 	q.awaitClosed("the delay service to start", s.Ready())

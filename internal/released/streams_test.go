@@ -177,7 +177,7 @@ func (s *shop) runOneCommit() {
 	s.await(fmt.Sprintf("the app to process %d records", want), func() bool {
 		var got int64
 		for _, task := range app.Tasks() {
-			got += int64(task.Processed)
+			got += task.Processed
 		}
 		return got == want
 	})

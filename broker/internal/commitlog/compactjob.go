@@ -14,12 +14,12 @@ import (
 
 // compactionJob is one round of compaction on one log. It does not need the log's lock, because its segments are sealed.
 type compactionJob struct {
-	Plan                cleaner.Plan
-	Segments            []*segment.Segment // the input; after Run, the output
-	Round               *cleaner.Round
-	Offsets             *cleaner.OffsetMap
+	Plan      cleaner.Plan
+	Segments  []*segment.Segment // the input; after Run, the output
+	Round     *cleaner.Round
+	Offsets   *cleaner.OffsetMap
 	Throttler compactionThrottler
-	Files               *segment.Pool
+	Files     *segment.Pool
 
 	SegmentBytes       int64 // small segments are merged up to this size
 	SegmentIndexBytes  int

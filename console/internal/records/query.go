@@ -14,7 +14,8 @@ import (
 const (
 	defaultLimit = 50
 	maxLimit     = 500
-	MaxSearch    = 1024 // bytes of a search text
+	// MaxSearch limits the bytes of a search text.
+	MaxSearch = 1024
 )
 
 // The values of the parameter from.

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// The budget of one page.
+	// PageBytes and pageTime are the budget of one page.
 	PageBytes = 64 << 20
 	pageTime  = time.Second
 	// MaxRequests bounds the memory of pages, of imports and of downloads. Each kind has its own slots, so that slow transfers

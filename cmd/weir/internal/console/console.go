@@ -36,7 +36,7 @@ func Command(c *cli.CLI) *cobra.Command {
 			if needLogin {
 				cfg.Properties[login.Key] = "true"
 			}
-			if cfg.Log, err = c.Logger(level); err != nil {
+			if cfg.Logger, err = c.Logger(level); err != nil {
 				return err
 			}
 			s, err := console.New(cmd.Context(), cfg)

@@ -140,7 +140,7 @@ func (c *commands) run() *cobra.Command {
 		Example: "  weir delay run\n  weir delay run -b kafka-1:9092,kafka-2:9092 --command-config client.properties",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
-			if config.Log, err = c.cli.Logger(level); err != nil {
+			if config.Logger, err = c.cli.Logger(level); err != nil {
 				return err
 			}
 			if config.Properties, err = c.cli.Properties(); err != nil {
