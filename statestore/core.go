@@ -8,7 +8,7 @@ import (
 )
 
 // progress records how far a store has advanced: its stream time, the last sequence number if it retains duplicates,
-// and the earliest unexpired time if Spec.Held is set.
+// and the earliest unexpired time if Spec.Held is set or expiry is limited.
 type progress struct {
 	time  int64
 	seq   uint32
@@ -32,6 +32,8 @@ type store struct {
 	checked  bool     // the observer may have logged a change since the last flush
 
 	now, flushed, applied progress
+	limit                 func(newest int64) int64 // see LimitExpiry; may be nil
+	released              int64                    // the highest argument of Expire, if there is a limit
 
 	memoKey []byte // the last key that was read from the DB, and its row
 	memoRow []byte
@@ -228,9 +230,8 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 		if s.expired(at.end) {
 			return nil
 		}
-		s.now.time = max(s.now.time, at.end)
-		s.now.seq = max(s.now.seq, at.seq)
-		s.flushed.time, s.flushed.seq = max(s.flushed.time, at.end), max(s.flushed.seq, at.seq)
+		s.restored(at.end)
+		s.now.seq, s.flushed.seq = max(s.now.seq, at.seq), max(s.flushed.seq, at.seq)
 	}
 	s.rowBuf = s.rowBuf[:0]
 	if value != nil && s.spec.Timestamped {
@@ -339,38 +340,6 @@ func (s *store) Close() error {
 	return nil
 }
 
-// oldest returns the earliest time that has not expired at the given progress.
-func (s *store) oldest(now progress) int64 {
-	switch {
-	case s.spec.Held:
-		return now.floor
-	case now.time < 0:
-		return minTime
-	case s.spec.Kind == KindVersioned:
-		return now.time - s.spec.RetentionMs
-	default:
-		return now.time - s.spec.RetentionMs + 1
-	}
-}
-
-func (s *store) expired(at int64) bool { return at < s.oldest(s.now) }
-
-// expiredAtApply reports whether a row had expired at the last apply. A row that has expired since then still exists,
-// and so do its unflushed changes.
-func (s *store) expiredAtApply(at int64) bool { return at < s.oldest(s.applied) }
-
-// firstLive returns the first segment that may hold unexpired rows at the given progress.
-func (s *store) firstLive(now progress) uint32 { return s.layout.segment(s.oldest(now)) }
-
-// Expire implements Window and Session.
-func (s *store) Expire(before int64) error {
-	if !s.spec.Held {
-		return s.fail(fmt.Errorf("manual expiry requires Spec.Held: %w", ErrKind))
-	}
-	s.now.floor = max(s.now.floor, before)
-	return nil
-}
-
 // get returns the row for a key in the DB's format. It is valid until the next call.
 func (s *store) get(key []byte) (version, error) {
 	if s.closed {
@@ -441,15 +410,6 @@ func (s *store) set(key, row []byte, live bool, at int64) error {
 	}
 	s.pending.last.origin = origin
 	return nil
-}
-
-// advanceTime advances stream time to a row's time. It returns false if the row has expired.
-func (s *store) advanceTime(at int64) (live bool) {
-	if s.expired(at) {
-		return false
-	}
-	s.now.time = max(s.now.time, at)
-	return true
 }
 
 // scan iterates over the rows in [from, to), merging pending changes over the DB. The slices passed to f are only valid

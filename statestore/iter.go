@@ -35,7 +35,7 @@ func (s *store) rows(order Order, keep func(span) bool, prepare func() []bounds)
 				if at.start == Forever {
 					at.start = v.time // the latest version
 				}
-				if !keep(at) {
+				if !keep(at) || s.ttl.hides(v) {
 					return true, nil
 				}
 				more, err = f(s.rawRow(key, at, v))

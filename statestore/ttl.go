@@ -29,6 +29,7 @@ type timeIndex struct {
 	rows    *store
 	entries *store // only its pending changes and scans are used
 	stamp   int64  // the timestamp of rows that are put without one
+	hideAt  int64  // reads skip the rows that have expired at this time; see HideExpired
 
 	prefix, end []byte // the range of the entries
 
@@ -208,6 +209,14 @@ func (x *timeIndex) restoring(row []byte, live bool, at int64) error {
 // SetTime sets the timestamp of rows that are put without one into a store with a TTL. Like ExpireNext, it is meant for
 // the streams runtime and is not part of [Store].
 func (s *store) SetTime(now int64) { s.ttl.stamp = now }
+
+// HideExpired makes reads skip the rows that have expired at a time, although they are not deleted yet. 0 ends that.
+func (s *store) HideExpired(now int64) { s.ttl.hideAt = now }
+
+// hides reports whether reads skip a row. The index may be nil.
+func (x *timeIndex) hides(v version) bool {
+	return x != nil && x.hideAt > 0 && v.time <= x.hideAt-x.rows.spec.TTLMs
+}
 
 // ExpireNext does one step of expiry in a store with a TTL, and reports whether there was one to do. A step deletes at most
 // one row whose timestamp plus the TTL is at or before now. It first calls f, unless that is nil, with the row's key and

@@ -61,7 +61,9 @@ func (h *handle[K, V]) write(value V, at int64) error {
 
 // read returns the row whose DB key is in h.row.
 func (h *handle[K, V]) read() (value V, at int64, ok bool, err error) {
-	return h.decodeRow(h.store.get(h.row))
+	v, err := h.store.get(h.row)
+	v.live = v.live && !h.store.ttl.hides(v)
+	return h.decodeRow(v, err)
 }
 
 func (h *handle[K, V]) decodeRow(v version, err error) (value V, at int64, ok bool, _ error) {

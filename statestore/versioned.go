@@ -247,7 +247,7 @@ func (s *store) restoreVersion(key, value []byte, at int64) error {
 		return nil
 	})
 	if stored && err == nil {
-		s.flushed.time = max(s.flushed.time, at)
+		s.restored(at)
 	}
 	return err
 }
