@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 )
 
@@ -168,108 +166,6 @@ func waiting(t *appreport.Task) (found []Finding) {
 }
 
 func inputName(in appreport.Input) string { return partitionName(in.Topic, in.Partition) }
-
-// taskWindow is the next window of an operator in one task.
-type taskWindow struct {
-	appreport.Window
-	task *appreport.Task
-}
-
-// windows explains the operators that emit only when a window closes. Each task has its own stream time, which only its own
-// records advance. A quiet partition therefore keeps its windows open, however far the other partitions get.
-func windows(f *Facts) (found []Finding) {
-	byOperator, operators, active := map[string][]taskWindow{}, []string(nil), f.activeTasks()
-	for i := range active {
-		for _, w := range active[i].Windows {
-			if !w.Holds {
-				continue
-			}
-			if byOperator[w.Operator] == nil {
-				operators = append(operators, w.Operator)
-			}
-			byOperator[w.Operator] = append(byOperator[w.Operator], taskWindow{w, &active[i]})
-		}
-	}
-	drained, now := f.drainedTasks(), f.Now.UnixMilli()
-	for _, operator := range operators {
-		all := byOperator[operator]
-		slices.SortStableFunc(all, func(a, b taskWindow) int { return cmp.Compare(a.NowMs, b.NowMs) })
-		ahead := all[len(all)-1].NowMs // if it is in the future, a timestamp was wrong, and the others need not follow
-		for _, w := range all {
-			if drained(w.task) && (w.overtakenBy(min(ahead, now)) || f.App.InRate == 0 && w.overtakenBy(now)) {
-				found = append(found, f.heldBack(w, ahead))
-			}
-		}
-		next := slices.MinFunc(all, func(a, b taskWindow) int { return cmp.Compare(a.ClosesMs-a.NowMs, b.ClosesMs-b.NowMs) })
-		found = append(found, next.next())
-	}
-	return found
-}
-
-// usualSkewMs is how far the stream time of a task may be behind without a finding. Tasks never close a window at once.
-const usualSkewMs = 5000
-
-// overtakenBy reports whether the window would have closed if the task's stream time had kept up with another time.
-func (w taskWindow) overtakenBy(ms int64) bool { return w.ClosesMs <= ms && ms-w.NowMs >= usualSkewMs }
-
-// drainedTasks returns a function that reports whether a task has processed all the input that the brokers have.
-func (f *Facts) drainedTasks() func(*appreport.Task) bool {
-	read := map[topicPartition]bool{}
-	for _, p := range f.inputs() {
-		read[topicPartition{p.Topic, p.Partition}] = p.Lag == 0
-	}
-	return func(t *appreport.Task) bool {
-		return len(t.Inputs) > 0 && !slices.ContainsFunc(t.Inputs, func(in appreport.Input) bool {
-			return in.Lag > 0 || !read[topicPartition{in.Topic, in.Partition}]
-		})
-	}
-}
-
-// internal reports whether a topic is one that users must not produce to.
-func (f *Facts) internal(topic string) bool {
-	if f.App.Topology == nil {
-		return strings.HasPrefix(topic, f.Name+"-") // it may be
-	}
-	return topic == dlqheaders.RetryTopic(f.Name) || slices.ContainsFunc(f.App.Topology.Subtopologies, func(s appreport.Subtopology) bool {
-		return slices.ContainsFunc(s.Nodes, func(n appreport.Node) bool { return n.Internal && n.SinkTopic == topic })
-	})
-}
-
-func (f *Facts) heldBack(w taskWindow, ahead int64) Finding {
-	var inputs []string
-	for _, in := range w.task.Inputs {
-		inputs = append(inputs, inputName(in))
-	}
-	text := fmt.Sprintf("%s holds stream time back: it has no new records for %s, so task %s stays at %s",
-		list(inputs), w.Operator, w.task.ID, moment(w.NowMs))
-	if ahead > f.Now.UnixMilli() {
-		text += fmt.Sprintf(", %s behind the current time", f.since(w.NowMs))
-	} else if ahead > w.NowMs {
-		text += fmt.Sprintf(", %s behind the task that is furthest ahead", span(ahead-w.NowMs))
-	}
-	subject, target := w.task.Inputs[0], "the app's input, with a key that is repartitioned to this task and"
-	if i := slices.IndexFunc(w.task.Inputs, func(in appreport.Input) bool { return !f.internal(in.Topic) }); i >= 0 {
-		subject, target = w.task.Inputs[i], inputName(w.task.Inputs[i])+" with"
-	}
-	return Finding{
-		Kind: StreamTime, Severity: Problem, Text: text + ". Results that wait for its open windows are not emitted.",
-		Task: w.task.ID, Operator: w.Operator, Topic: subject.Topic, Partition: &subject.Partition,
-		Advice: fmt.Sprintf("Only records advance stream time. Produce one to %s a timestamp of %s or later, or send heartbeat records "+
-			"regularly. An aggregation can also emit every update instead of final results.", target, moment(max(w.ClosesMs, w.NowMs))),
-	}
-}
-
-func (w taskWindow) next() Finding {
-	x := Finding{Kind: NextWindow, Severity: Info, Task: w.task.ID, Operator: w.Operator}
-	x.Text = fmt.Sprintf("%s holds some or all of its results until their window closes. The next one closes in task %s at stream time %s",
-		w.Operator, w.task.ID, moment(w.ClosesMs))
-	if w.ClosesMs > w.NowMs {
-		x.Text += fmt.Sprintf(", which is %s ahead.", span(w.ClosesMs-w.NowMs))
-	} else {
-		x.Text += ", which has been reached. Its results are emitted with one of the next records."
-	}
-	return x
-}
 
 func drops(f *Facts) (found []Finding) {
 	byName := f.App.OperatorsByName()

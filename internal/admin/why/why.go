@@ -77,6 +77,8 @@ const (
 	OpenTransaction Kind = "open_transaction"
 	Waiting         Kind = "waiting"
 	StreamTime      Kind = "stream_time"
+	Watermark       Kind = "watermark"
+	MovedTime       Kind = "moved_time"
 	NextWindow      Kind = "next_window"
 	Drops           Kind = "drops"
 	NothingPasses   Kind = "nothing_passes"
@@ -113,7 +115,7 @@ func Explain(f *Facts) []Finding {
 	}
 	all = slices.Concat(all, membership(f), openTransactions(f))
 	if f.App != nil {
-		all = slices.Concat(all, windows(f), drops(f), operators(f), flowing(f))
+		all = slices.Concat(all, watermarks(f), windows(f), fastClock(f), drops(f), operators(f), flowing(f))
 	}
 	all = slices.Concat(all, unassigned(f), noInput(f), lag(f), unread(f))
 	order := []Severity{Problem, Warning, Info}

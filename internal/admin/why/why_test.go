@@ -180,6 +180,25 @@ func TestExplain(t *testing.T) {
 			window(f, 0, 40*minute, 41*minute)
 			f.App.InRate = 0
 		}, "stream_time next_window no_input", "a timestamp of 1970-01-01 00:41:00 UTC or later"},
+		"a watermark behind a backlog": {func(f *Facts) {
+			window(f, 1, 40*minute, 41*minute)
+			holdWatermark(f, 40*minute, appreport.Holder{Reason: appreport.Unread, Task: "0_0", Topic: "in"})
+		}, "watermark next_window", "info watermark: The watermark of task 0_1 is at 1970-01-01 00:40:00 UTC, 1h behind its newest record. " +
+			"Task 0_0 has not processed all records of in/0."},
+		"a watermark behind a task that does not run": {func(f *Facts) {
+			holdWatermark(f, -1, appreport.Holder{Reason: appreport.Unreported, Task: "0_2", Topic: "in", Partition: 2})
+		}, "watermark", "problem watermark: The watermark of task 0_1 has not started"},
+		"a watermark behind open windows": {func(f *Facts) {
+			holdWatermark(f, minute, appreport.Holder{Reason: appreport.Held, Task: "0_0", Topic: "in"})
+		}, "watermark", "Task 0_0, which reads in/0, has yet to forward older results. Caches are flushed"},
+		"a watermark that keeps up": {func(f *Facts) {
+			holdWatermark(f, nowMs-100, appreport.Holder{Reason: appreport.Held, Task: "0_1", Operator: "count"})
+		}, "flowing", ""},
+		"a fast clock in a backlog": {func(f *Facts) {
+			f.App.Drops = []appreport.Drop{{Operator: "count", Reason: "late", Count: 2}}
+			f.App.Tasks[0].Inputs[0].Ahead = &appreport.Ahead{Offset: 3, TimeMs: minute, LeadMs: 5}
+			f.App.Tasks[1].Inputs[0].Ahead = &appreport.Ahead{Offset: 17, TimeMs: 60 * minute, LeadMs: 50 * minute}
+		}, "moved_time drops", "The record at offset 17 of in/1 moved time to 1970-01-01 01:00:00 UTC, which is 50m ahead"},
 		"closed but not emitted": {func(f *Facts) { window(f, 0, nowMs, nowMs-1) }, "next_window", "has been reached"},
 		"some drops": {func(f *Facts) {
 			f.App.Drops = []appreport.Drop{{Operator: "count", Reason: "late", Count: 2, Advice: "raise it"}}
@@ -269,4 +288,8 @@ func TestShareGroupGetsItsOwnAdvice(t *testing.T) {
 			t.Errorf("no %q in:\n%s", want, got)
 		}
 	}
+}
+
+func holdWatermark(f *Facts, at int64, by appreport.Holder) {
+	f.App.Tasks[1].StreamTimeMs, f.App.Tasks[1].Watermark = nowMs, &appreport.Watermark{TimeMs: at, Holder: &by}
 }

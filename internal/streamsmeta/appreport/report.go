@@ -139,6 +139,30 @@ type Task struct {
 	Windows      []Window `json:"windows,omitempty"`
 	Stores       []Store  `json:"stores,omitempty"`
 	Paused       *Failure `json:"paused,omitempty"` // the failure that it waits to retry
+
+	Watermark *Watermark `json:"watermark,omitempty"` // nil if none of its operators depends on time
+}
+
+// Watermark is the lowest watermark of a task's operators.
+type Watermark struct {
+	TimeMs int64   `json:"time_ms"`
+	Holder *Holder `json:"holder,omitempty"` // nil if only the lack of newer records keeps it from advancing
+}
+
+// The reasons why a task holds back a watermark.
+const (
+	Unread     = "unread"     // it has not processed all records of the partition
+	Held       = "held"       // it has older results that are cached, suppressed, unmatched or in open windows
+	Unreported = "unreported" // it has not committed its progress yet
+)
+
+// Holder is the task that keeps a watermark behind the records. It is the watermark's own task, or one upstream of it.
+type Holder struct {
+	Reason    string `json:"reason"`
+	Task      string `json:"task"`
+	Topic     string `json:"topic,omitempty"` // the input of that task, unless Operator is set
+	Partition int32  `json:"partition"`
+	Operator  string `json:"operator,omitempty"`
 }
 
 // Subtopology returns the ID of the task's sub-topology.
@@ -161,13 +185,21 @@ type Input struct {
 	Lag       int64  `json:"lag"`               // from there to the last end offset that the task has seen
 	TimeMs    int64  `json:"time_ms"`           // the largest timestamp processed
 	Waiting   string `json:"waiting,omitempty"` // AwaitsFetch or AwaitsTable, if that has lasted for a second
+	Ahead     *Ahead `json:"ahead,omitempty"`   // nil if the records since the task opened were in order
+}
+
+// Ahead is the record that advanced a partition's time furthest beyond a later record.
+type Ahead struct {
+	Offset int64 `json:"offset"`
+	TimeMs int64 `json:"time_ms"`
+	LeadMs int64 `json:"lead_ms"` // how much older the later record was
 }
 
 // Window is the next window of an operator to close. For sessions and sliding windows it is the newest one.
 type Window struct {
 	Operator string `json:"operator"`
-	NowMs    int64  `json:"now_ms"`          // the operator's stream time, which only the records that reach it advance
-	ClosesMs int64  `json:"closes_ms"`       // the stream time at which it closes, after the grace period
+	NowMs    int64  `json:"now_ms"`          // the operator's time: its newest record, but at most its watermark
+	ClosesMs int64  `json:"closes_ms"`       // the time at which it closes, after the grace period
 	Holds    bool   `json:"holds,omitempty"` // its results are emitted only then
 }
 

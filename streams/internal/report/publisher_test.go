@@ -205,7 +205,7 @@ func TestTaskReportShowsOnlyLongWaits(t *testing.T) {
 		},
 		Stalled: map[runtime.TopicPartition]time.Time{a: now.Add(-longWait), b: now},
 	}, now)
-	if got, want := fmt.Sprint(r.Inputs), "[{a 0 2 3 0 fetch} {b 0 -1 0 0 } { 0 0 0 0 table}]"; got != want {
+	if got, want := fmt.Sprint(r.Inputs), "[{a 0 2 3 0 fetch <nil>} {b 0 -1 0 0  <nil>} { 0 0 0 0 table <nil>}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -144,7 +145,7 @@ func operatorTable(a *appreport.App) table {
 }
 
 func taskTable(a *appreport.App) table {
-	t := table{{"TASK", "INSTANCE", "STATE", "STREAM-TIME", "NEXT-WINDOW", "LAG", "DISK-BYTES", "INPUTS"}}
+	t := table{{"TASK", "INSTANCE", "STATE", "STREAM-TIME", "NEXT-WINDOW", "LAG", "DISK-BYTES", "INPUTS", "WATERMARK", "HELD-BY"}}
 	for i := range a.Tasks {
 		task, closes, lag := &a.Tasks[i], int64(-1), int64(0)
 		for _, w := range task.Windows {
@@ -162,9 +163,13 @@ func taskTable(a *appreport.App) table {
 		} else if task.Standby {
 			state = "standby"
 		}
+		watermark, holder := cmp.Or(task.Watermark, &appreport.Watermark{TimeMs: -1}), "-"
+		if watermark.Holder != nil {
+			holder = watermark.Holder.Task
+		}
 		t = append(t, []string{
 			task.ID, task.Instance, state, moment(task.StreamTimeMs), moment(closes),
-			number(lag), number(task.DiskBytes), strings.Join(inputs, ","),
+			number(lag), number(task.DiskBytes), strings.Join(inputs, ","), moment(watermark.TimeMs), holder,
 		})
 	}
 	return t

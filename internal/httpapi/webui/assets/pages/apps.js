@@ -14,8 +14,10 @@ import { Apps } from "./why.js";
  * @typedef {{name: string, in: number, out: number, in_rate: number, out_rate: number}} Operator
  * @typedef {{operator: string, reason: string, miss?: boolean, count: number, rate: number, advice?: string}} Drop
  * @typedef {{cause: string, operator?: string, record?: string}} Failure
+ * @typedef {{time_ms: number, holder?: {reason: string, task: string, topic?: string, partition: number, operator?: string}}} Watermark
  * @typedef {{id: string, instance: string, standby?: boolean, state: string, stream_time_ms: number, disk_bytes: number, paused?: Failure,
- *   inputs?: {topic: string, partition: number, lag: number}[], stores?: {restored: number, remaining: number}[]}} Task
+ *   inputs?: {topic: string, partition: number, lag: number}[], stores?: {restored: number, remaining: number}[],
+ *   watermark?: Watermark}} Task
  * @typedef {{instance: string, host?: string, advertised?: string, state: string, started_ms: number, time_ms: number,
  *   exactly_once: boolean, failure?: Failure}} Instance
  * @typedef {{id: string, state: string, mixed?: boolean, in_rate: number, out_rate: number, lag: number, instances?: Instance[],
@@ -132,13 +134,22 @@ function taskState({ state, standby, paused, stores }) {
     ${failureText(paused)}`;
 }
 
+/** @param {Task} task */
+function watermarkText({ watermark }) {
+  if (!watermark) return "–";
+  const { time_ms: ms, holder } = watermark;
+  const subject = holder && (holder.operator ?? `task ${holder.task}, ${holder.topic}/${holder.partition}`);
+  return html`<span class="nowrap">${time(ms < 0 ? null : ms)}</span>${subject && html`<div class="small">held back by ${subject}</div>`}`;
+}
+
 /** @type {Columns<Task>} */
 const taskColumns = [
   { label: "Task", class: "mono nowrap", cell: (t) => t.id },
   { label: "State", cell: taskState },
   { label: "Inputs", cell: (t) => t.inputs?.map((i) => `${i.topic}/${i.partition}`).join(", ") },
   { label: "Instance", class: "mono nowrap", optional: true, cell: (t) => t.instance.slice(0, 8) },
-  { label: "Stream time", class: "nowrap", cell: (t) => time(t.stream_time_ms < 0 ? null : t.stream_time_ms) },
+  { label: "Stream time", class: "nowrap", optional: true, cell: (t) => time(t.stream_time_ms < 0 ? null : t.stream_time_ms) },
+  { label: "Watermark", cell: watermarkText },
   { label: "Lag", numeric: true, cell: (t) => count(lagOf(t.inputs)) },
   { label: "On disk", numeric: true, cell: (t) => bytes(t.disk_bytes < 0 ? null : t.disk_bytes) },
 ];
