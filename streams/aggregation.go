@@ -51,8 +51,10 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k
 	}
 	out := &flow[KR, op.Change[A]]{Name: st.Name}
 	state := &op.State[K, A]{Operator: st.Name, Store: store, Key: in.key, Value: value}
+	late := newLateRecords(st, in, st.Name)
+	st.CheckLate()
 	then := in.out.Then
-	if f.ignoresValues {
+	if f.ignoresValues && late == nil {
 		then = in.out.ThenIgnoringValues
 	}
 	then(func(a *assembly) (op.Next[K, V], error) {
@@ -64,7 +66,7 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k
 		if err != nil {
 			return nil, err
 		}
-		return newProcessor(a.Env, st.Name, rows), nil
+		return late.around(a, store, newProcessor(a.Env, st.Name, rows))
 	})
 	return k.table(b, o, out, state)
 }
@@ -73,6 +75,9 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k
 func (k storeKind[K, KR, A, R]) table(b *build.Builder, o *build.Options, out *flow[KR, op.Change[A]], state *op.State[K, A]) *Table[KR, A] {
 	if k.closes.End != nil {
 		b.WindowCloses[out.Name] = k.closes
+		if k.closes.After != op.NoEnd {
+			b.Graph.MarkTimed(out.Name)
+		}
 	}
 	build.RecordSerdes(b, state.Store, state.Key, state.Value)
 	rows := materializedView(state.Store, &state.Old, func(a *assembly) (op.Lookup[KR, A], error) { return k.view(a.Env, *state) })

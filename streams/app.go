@@ -40,8 +40,8 @@ func NewApp(topology *Topology, cfg Config) (*App, error) {
 // impl returns the implementation of a. App is a defined type because go doc does not show the methods of an alias.
 func (a *App) impl() *app.App { return (*app.App)(a) }
 
-// Run creates the internal topics, joins the consumer group and processes records until ctx is canceled. It then commits,
-// closes the tasks and returns nil.
+// Run creates the internal topics, joins the consumer group and processes records until ctx is canceled, or a run with
+// [Config.StopAtEnd] is complete. It then commits, closes the tasks and returns nil.
 //
 // Run returns an error if a source topic is missing, an internal topic does not fit the topology, the topology is
 // incompatible with existing data, the state directory is in use, or a record fails. Once started, it tolerates broker
@@ -70,7 +70,7 @@ func (a *App) Tasks() []TaskStatus {
 }
 
 // Drained reports whether all instances of the application together have committed every source and repartition partition
-// up to its end offset. Caches are flushed at commits, so all results are in the output topics once it returns true.
+// up to its end offset, and all that their watermarks close. Caches are flushed at commits, so all results are in the output topics once it returns true.
 //
 // Drained queries the brokers, so rebalances do not affect it. It returns false until the app has loaded its topics, and
 // while the brokers cannot report the offsets.

@@ -79,7 +79,7 @@ func TestTableFromChanges(t *testing.T) {
 			ToStream().To("out", serde.String(), serde.String())
 		got := driveSource(t, b, event("set", "a", 1), event("append", "b", 2), event("delete", "", 3), event("append", "c", 4),
 			event("set", "d", 5), streams.Message{Key: []byte("k"), Timestamp: 6}, streams.Message{Value: []byte(`{"Op":"truncate"}`)})
-		if want := []string{"k=a@1", "k=ab@2", "k=@3", "process error", "k=d@5", "k=@6", "deserialize error"}; !slices.Equal(got, want) {
+		if want := []string{"k=a@1", "k=ab@2", "k=@3", "process error", "k=d@5", "k=@5", "deserialize error"}; !slices.Equal(got, want) {
 			t.Errorf("%T: got %q, want %q", key, got, want)
 		}
 	}
@@ -144,7 +144,7 @@ func TestTimestampFromValueDecodesOnce(t *testing.T) {
 	id := []streams.Header{{Key: "id", Value: []byte("old")}, {Key: "id", Value: []byte("7")}}
 	got := driveSource(t, b, streams.Message{Value: []byte("early"), Headers: id}, streams.Message{Value: []byte("x"), Headers: id},
 		streams.Message{Value: []byte("bad")}, streams.Message{Timestamp: 9})
-	if want := []string{"=7early@3", "deserialize error", "=@9"}; !slices.Equal(got, want) || calls != 3 {
+	if want := []string{"=7early@3", "deserialize error", "=@3"}; !slices.Equal(got, want) || calls != 3 {
 		t.Errorf("got %q with %d calls, want %q with 3", got, calls, want)
 	}
 }

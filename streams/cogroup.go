@@ -71,12 +71,13 @@ func CogroupWith[K, V, A any](c *Cogrouped[K, A], g *Grouped[K, V], add func(key
 		if in.failed() {
 			return "", nil
 		}
+		late := newLateRecords(st, in, store+"-"+strconv.Itoa(len(c.members)))
 		in.out.Then(func(a *assembly) (op.Next[K, V], error) {
 			w, err := newProcessor(a)
 			if err != nil {
 				return nil, err
 			}
-			return fold(w, op.Aggregator(w.initial, add)), nil
+			return late.around(a, store, fold(w, op.Aggregator(w.initial, add)))
 		})
 		return in.out.Name, in.key
 	}
@@ -198,6 +199,7 @@ func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.
 	}
 	merge := b.CogroupNode("COGROUPKSTREAM-MERGE", o, "-cogroup-merge", st, names...)
 	st.Check(o.CheckAllowed(build.Named | build.ForState | k.allowed))
+	st.CheckLate()
 	st.AddStore(k.store(st, store))
 	for _, name := range names {
 		if !st.Failed {

@@ -80,6 +80,15 @@ type Config struct {
 	// StopTimeout limits the final commit of a graceful stop. The default is 30 s.
 	StopTimeout time.Duration
 
+	// IdleTime lets the last windows close. When all input of an operator has been read, and none has arrived for this long, its
+	// watermark follows the wall clock. Records with older timestamps that arrive after that are late. The default of 0 means
+	// that only records advance time.
+	IdleTime time.Duration
+	// StopAtEnd makes the run bounded. The app reads its sources up to the end offsets that they have when it starts, closes all
+	// windows, commits and leaves the group, and Run returns nil. All instances of the run must set it. A later run continues from
+	// there, and finds records for the closed windows late.
+	StopAtEnd bool
+
 	// Replication is the replication factor of internal topics (replication.factor). The default is the cluster's.
 	Replication int16
 	// ChangelogConfig overrides Kafka topic configs when changelog topics are created.
@@ -91,7 +100,8 @@ type Config struct {
 	// every 5 s.
 	MetadataMaxAge time.Duration
 	// PurgeInterval is the time between deletions of processed records from repartition topics
-	// (repartition.purge.interval.ms). The default is 30 s; a negative value disables purging.
+	// (repartition.purge.interval.ms), and of expired windows from changelogs. The default is 30 s; a negative value disables
+	// the purging of repartition topics.
 	PurgeInterval time.Duration
 
 	// AcceptChanges lets the app start even though its topology is incompatible with existing data. Each element is the ID
@@ -166,6 +176,7 @@ func (c Config) internal() app.Config {
 		CommitInterval: c.CommitInterval, CacheBytes: c.CacheBytes, RestoreBytes: c.RestoreBytes, Buffered: c.Buffered,
 		Guarantee: app.Guarantee(c.Guarantee), TransactionTimeout: c.TransactionTimeout, ResetToEnd: c.ResetToEnd,
 		SessionTimeout: c.SessionTimeout, LeaveOnStop: c.LeaveOnStop, StopTimeout: c.StopTimeout,
+		IdleTime: c.IdleTime, StopAtEnd: c.StopAtEnd,
 		Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups, ProbingInterval: c.ProbingInterval,
 		Replication: c.Replication, ChangelogConfig: c.ChangelogConfig, RepartitionConfig: c.RepartitionConfig,
 		MetadataMaxAge: c.MetadataMaxAge, PurgeInterval: c.PurgeInterval, AcceptChanges: c.AcceptChanges,

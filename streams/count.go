@@ -17,7 +17,7 @@ func (g *Grouped[K, V]) Count(opts ...Option) *Table[K, int64] {
 
 // Count counts the records of each key in each window. Records with a null key are dropped, and a record is not counted
 // in windows whose grace period has ended. A row has the timestamp of its latest record. Options: those of
-// [Grouped.Count] and [Retention].
+// [Grouped.Count], [Retention], [OnLate] and [DeadLetterLate].
 //
 //	in                  --(a,x)@1------(a,y)@8------(a,z)@12------>
 //	Count, Tumbling 10  --a[0,10):1@1--a[0,10):2@8--a[10,20):1@12->

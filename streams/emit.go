@@ -9,9 +9,8 @@ type EmitStrategy int
 const (
 	// OnWindowUpdate emits every update of a window.
 	OnWindowUpdate EmitStrategy = iota
-	// OnWindowClose emits one final result per window, after stream time has passed the window end plus the grace period.
-	// An app checks for closed windows at most once a second and emits them ordered by time, then key. The results are
-	// never cached.
+	// OnWindowClose emits one final result per window, after the watermark has passed the window end plus the grace period.
+	// An app emits closed windows within a second, ordered by time, then key. The results are never cached.
 	OnWindowClose
 )
 

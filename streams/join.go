@@ -21,14 +21,14 @@ import (
 //	Join, 10 ms   -----------(a,1x)@5-------------------->
 //
 // Options: [Named], [Store] (the base name of the stores), [InMemory], [NoChangelog], [TopicConfig], [KeySerde],
-// [ValueSerde] (left values), [OtherSerde] (right values). To keep the stores of an earlier version of the program, pass
+// [ValueSerde] (left values), [OtherSerde] (right values), [OnLate], [DeadLetterLate]. To keep the stores of an earlier version of the program, pass
 // the generated name of any one of them to Store.
 func Join[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], join func(key K, left L, right R) O, w JoinWindows, opts ...Option) *Stream[K, O] {
 	return joinStreams(left, right, joiner[K, L, R, O]{both: join, nilFunc: join == nil}, w, opts)
 }
 
 // LeftJoin is like [Join], but also emits unmatched left records, for which join receives a nil right value. Such a result
-// is emitted when a record on either side advances stream time past the window end plus the grace period. A left record
+// is emitted when the watermark passes the window end plus the grace period. A left record
 // with a null key is emitted immediately.
 //
 //	left              --(a,1)@1-------------------(a,2)@20---->
@@ -82,7 +82,7 @@ func joinStreams[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], f join
 		return failedStream[K, O]()
 	}
 	j := &streamJoin[K, L, R, O]{joiner: f, windows: w, Step: left.b.NextJoin("Join", left.out.Name, right.out.Name, collect(opts))}
-	j.Check(j.Options.CheckAllowed(build.Named | build.Store | build.InMemory | build.NoChangelog | build.TopicConfig | build.KeySerde | build.ValueSerde | build.OtherSerde))
+	j.Check(j.Options.CheckAllowed(build.Named | build.Store | build.InMemory | build.NoChangelog | build.TopicConfig | build.KeySerde | build.ValueSerde | build.OtherSerde | build.ForLate))
 	j.Require(left.b == right.b, "the streams belong to different builders")
 	j.Require(!f.nilFunc, "the function is nil")
 	j.Check(j.windows.check())
@@ -106,6 +106,7 @@ func joinStreams[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], f join
 	} else {
 		j.build(out)
 	}
+	j.CheckLate()
 	return &Stream[K, O]{b: j.Builder, out: out, key: j.op.Key}
 }
 
@@ -236,13 +237,20 @@ func (j *streamJoin[K, L, R, O]) build(out *flow[K, O]) {
 			return s, err
 		})
 	}
+	lateLeft, lateRight := newLateRecords(j.Step, j.l, j.op.Left.Join), newLateRecords(j.Step, j.r, j.op.Right.Join)
 	j.l.out.Then(func(a *assembly) (op.Next[K, L], error) {
 		s, err := open(a)
-		return s.left, err
+		if err != nil {
+			return nil, err
+		}
+		return lateLeft.around(a, j.op.Left.Store, s.left)
 	})
 	j.r.out.Then(func(a *assembly) (op.Next[K, R], error) {
 		s, err := open(a)
-		return s.right, err
+		if err != nil {
+			return nil, err
+		}
+		return lateRight.around(a, j.op.Right.Store, s.right)
 	})
 }
 
@@ -255,11 +263,16 @@ func (j *streamJoin[K, L, R, O]) buildSelf(out *flow[K, O]) {
 		Side: j.op.Left, Key: j.op.Key, Both: both, Before: j.op.Before, After: j.op.After,
 		Retention: j.windows.retention(),
 	}
+	late := newLateRecords(j.Step, j.l, j.merge)
 	j.l.out.Then(func(a *assembly) (op.Next[K, L], error) {
 		next, err := out.Build(a)
 		if err != nil {
 			return nil, err
 		}
-		return self.Open(a.Env, next)
+		process, err := self.Open(a.Env, next)
+		if err != nil {
+			return nil, err
+		}
+		return late.around(a, self.Side.Store, process)
 	})
 }

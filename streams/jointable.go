@@ -71,6 +71,9 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 	if st.Failed {
 		return failedStream[K, O]()
 	}
+	if buffer.Store != "" {
+		s.b.Graph.MarkTimed(st.Name)
+	}
 	s.b.Graph.Copartition(where, in.out.Name, t.out.Name)
 	s.b.Graph.AwaitRows(in.out.Name, t.out.Name)
 	if f.unmatched != nil {

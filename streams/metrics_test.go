@@ -38,7 +38,7 @@ func wantLines(t *testing.T, text string, patterns ...string) {
 func TestDropsAndMisses(t *testing.T) {
 	t.Parallel()
 	w := wordCountOn(t, testcluster.Start(t), streams.AtLeastOnce)
-	if _, err := kadm.NewClient(w.cl).CreateTopics(t.Context(), 1, 1, nil, "in", "rows", "other", "global"); err != nil {
+	if _, err := kadm.NewClient(w.cl).CreateTopics(t.Context(), 1, 1, nil, "in", "rows", "global"); err != nil {
 		t.Fatal(err)
 	}
 	b := streams.NewBuilder()
@@ -49,7 +49,7 @@ func TestDropsAndMisses(t *testing.T) {
 	streams.GroupByKey(in).WindowedBy(streams.Tumbling(time.Second)).Count(streams.Named("window"))
 	streams.JoinTable(in, rows, both, streams.Named("table"))
 	streams.JoinGlobal(in, global, same, both, streams.Named("global"))
-	streams.Join(in, from(b, "other"), both, streams.Within(time.Second), streams.Named("streams"))
+	streams.Join(in, in.Filter(func(_, _ string) bool { return false }), both, streams.Within(time.Second), streams.Named("streams"))
 	streams.JoinTables(counts, rows, func(_ string, _ int64, r string) string { return r }, streams.Named("tables"))
 	streams.JoinForeign(counts, rows, func(k string, _ int64) (string, bool) { return k, true },
 		func(_ string, _ int64, r string) string { return r }, streams.Named("foreign"))

@@ -68,16 +68,16 @@ func OtherSerde[V any](s serde.Serde[V]) Option {
 	return option{build.OtherSerde, func(o *build.Options) { o.Other = s }}
 }
 
-// Retention sets how long, in stream time, a windowed store keeps its rows. The default and minimum is the window size
+// Retention sets how long, in event time, a windowed store keeps its rows. The default and minimum is the window size
 // plus the grace period.
 func Retention(d time.Duration) Option {
 	return option{build.Retention, func(o *build.Options) { o.Retention = d }}
 }
 
-// TTL gives the rows of a store or table a time to live. A row is deleted when the stream time of its task reaches the row's
-// timestamp plus d, before the record that advances the time is processed. Writes renew a row and reads do not. The
+// TTL gives the rows of a store or table a time to live. A row is deleted when the watermark of its task reaches the row's
+// timestamp plus d. No record from that time on finds it. Writes renew a row and reads do not. The
 // deletion is written to the changelog, and a table forwards it like any other, so downstream joins and aggregations
-// retract the row. Nothing expires while a task has no input, and timestamps in the future do not expire rows early.
+// retract the row. Without [Config.IdleTime], nothing expires while a task has no input, and timestamps in the future do not expire rows early.
 //
 // It applies to [NewStore], to [TableFrom], [TableFromChanges] and [Stream.ToTable] with [Store], and to aggregations of a
 // stream without windows. It excludes [Versioned], and in a table [NoChangelog]. d must be at least a millisecond.
@@ -107,7 +107,7 @@ func Versioned(history time.Duration) Option {
 }
 
 // Grace sets the grace period of a join between a stream and a versioned table, to allow for late table updates. A record
-// is buffered until stream time reaches its timestamp plus d, and is then joined with the version that was valid at its
+// is buffered until the watermark reaches its timestamp plus d, and is then joined with the version that was valid at its
 // timestamp. A record that arrives later than that is joined immediately. Buffered records are emitted ordered by
 // timestamp, key and arrival. The buffer has a changelog, so it survives a restart.
 func Grace(d time.Duration) Option {
@@ -132,7 +132,7 @@ func TimestampFrom(f func(m *processor.Message) (int64, error)) Option {
 }
 
 // TimestampFromValue takes the timestamp of each source record from its decoded value, which is decoded only once. V must be the
-// source's value type. A record with a null value keeps its own timestamp. For a time before 1970, such as the zero time, the
+// source's value type. A record with a null value gets the highest timestamp so far in its partition, or 0. For a time before 1970, such as the zero time, the
 // [OnInvalidTime] policy applies. It is accepted wherever [TimestampFrom] is.
 func TimestampFromValue[V any](f func(value V) time.Time) Option {
 	return option{build.TimestampFrom, func(o *build.Options) { o.Timestamps.FromValue = f }}

@@ -13,7 +13,7 @@ import (
 // SessionWindows defines session windows by an inactivity gap and a grace period. Create one with [Sessions].
 type SessionWindows struct{ gap, grace time.Duration }
 
-// Grace returns w with a grace period: a session accepts late records until stream time passes its end plus the gap plus
+// Grace returns w with a grace period: a session accepts late records until the watermark passes its end plus the gap plus
 // d. With [Forever], sessions never close.
 func (w SessionWindows) Grace(d time.Duration) SessionWindows {
 	w.grace = d
@@ -91,7 +91,7 @@ func sessions[K, V, A any](t *SessionWindowed[K, V], f aggregateSpec[K, V, A], j
 // sessionKind keeps a row for each key and session.
 func sessionKind[K, A any](w SessionWindows, emit EmitStrategy) storeKind[K, Windowed[K], A, *op.SessionRows[K, A]] {
 	return storeKind[K, Windowed[K], A, *op.SessionRows[K, A]]{
-		allowed: build.Retention,
+		allowed: build.Retention | build.ForLate,
 		closes:  build.WindowClose{After: millis(saturatingSum(w.openFor(), time.Millisecond)), End: op.EndOfWindow[K]},
 		store: func(st *build.Step, name string) graph.Store {
 			s := st.Options.KeyValue(name)

@@ -93,6 +93,8 @@ func sameTypeSpec[K, V any](s *Stream[K, V], prefix string, nilFunc bool, opts [
 const (
 	// StreamTime advances with the timestamps of the task's records.
 	StreamTime = processor.StreamTime
+	// WatermarkTime advances with the processor's watermark.
+	WatermarkTime = processor.WatermarkTime
 	// WallClock advances with the system clock.
 	WallClock = processor.WallClock
 )

@@ -51,7 +51,7 @@ type Suppressed struct {
 	buffer Buffer
 }
 
-// UntilTimeLimit suppresses the updates of a key for wait in stream time, counted from the key's first buffered update.
+// UntilTimeLimit suppresses the updates of a key for wait in event time, counted from the key's first buffered update.
 func UntilTimeLimit(wait time.Duration, b Buffer) Suppressed {
 	return Suppressed{wait: wait, buffer: b}
 }
@@ -95,6 +95,7 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 		return &Table[K, V]{}
 	}
 	b.Graph.KeepKeys(st.Name)
+	b.Graph.MarkTimed(st.Name)
 	t.view.sendOldValues(st, true) // while an update is buffered, lookups return its old value
 	out := &flow[K, op.Change[V]]{Name: st.Name}
 	state := op.State[K, V]{Operator: st.Name, Store: store, Key: key, Value: value}

@@ -134,7 +134,7 @@ func TestTTLDownstreamFailure(t *testing.T) {
 // TestTTLDecisions checks that no decision about a failed deletion loses or repeats the record that advanced the clock.
 func TestTTLDecisions(t *testing.T) {
 	for decision, want := range map[streams.Decision]string{
-		streams.Retry: "out a=~@10\nout b=1@10\n", streams.Delay: "out a=~@10\nout b=1@10\n", streams.DeadLetter: "dlq.test a=~@0\nout b=1@10\n",
+		streams.Retry: "out b=1@10\nout a=~@10\n", streams.Delay: "out b=1@10\nout a=~@10\n", streams.DeadLetter: "out b=1@10\ndlq.test a=~@0\n",
 	} {
 		for _, cache := range []streams.Option{nil, streams.NoCache()} {
 			failed := false

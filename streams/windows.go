@@ -25,7 +25,7 @@ const (
 	unlimited                    // [start, infinity)
 )
 
-// Grace returns w with a grace period: a window accepts late records until stream time reaches its end plus d. With
+// Grace returns w with a grace period: a window accepts late records until the watermark reaches its end plus d. With
 // [Forever], windows never close: no record is late, and no row expires.
 func (w Windows) Grace(d time.Duration) Windows {
 	w.grace = d
@@ -74,7 +74,7 @@ func (t *TimeWindowed[K, V]) failed() bool { return t == nil || t.g.failed() }
 // windowKind keeps a row for each key and window.
 func windowKind[K, A any](w Windows, emit EmitStrategy) storeKind[K, Windowed[K], A, *op.WindowRows[K, A]] {
 	return storeKind[K, Windowed[K], A, *op.WindowRows[K, A]]{
-		allowed: build.Retention,
+		allowed: build.Retention | build.ForLate,
 		closes:  build.WindowClose{After: millis(w.openAfterEnd()), End: op.EndOfWindow[K]},
 		store: func(st *build.Step, name string) graph.Store {
 			s := st.Options.KeyValue(name)

@@ -59,6 +59,9 @@ func causes() []cause {
 		{"Kafka expires a record in the last millisecond in which others can join it, so it joins nothing in windows without length and grace", eachNode(func(s *scenario, n *node) bool {
 			return n.op == "join" && s.kind(n.in[0]) == kindStream && n.replace("grace", "1000000000")
 		})},
+		{"Kafka emits an unmatched record before its grace period has ended, or only with a later record; Weir when no match can come", eachNode(func(s *scenario, n *node) bool {
+			return n.op == "join" && s.kind(n.in[0]) == kindStream && n.replace("kind", "inner")
+		})},
 		{"Kafka fails on a null key in a left join with a table and grace", func(s *scenario) bool {
 			return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.op == "jointable" && n.arg("grace") != "" && n.is("kind", "left") }) && s.dropNullKeys()
 		}},

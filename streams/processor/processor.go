@@ -84,6 +84,8 @@ const (
 	StreamTime PunctuationType = iota
 	// WallClock advances with the runtime's clock.
 	WallClock
+	// WatermarkTime advances with the processor's watermark; see [CurrentWatermark]. It is like StreamTime otherwise.
+	WatermarkTime
 )
 
 // String returns the name of the clock.
@@ -93,6 +95,8 @@ func (p PunctuationType) String() string {
 		return "stream_time"
 	case WallClock:
 		return "wall_clock"
+	case WatermarkTime:
+		return "watermark"
 	default:
 		return "punctuation(" + strconv.Itoa(int(p)) + ")"
 	}
@@ -263,4 +267,16 @@ type TaskContext interface {
 	Drop(reason string)
 	// Logger returns the logger of the task.
 	Logger() *slog.Logger
+}
+
+// CurrentWatermark returns the watermark of a processor in milliseconds, or -1 before it has one. No older record will reach the
+// processor, unless it was out of order in its source partition or was produced late. Stream time gives no such promise: after
+// a repartition it follows the fastest task upstream. At the end of a bounded run the watermark is [math.MaxInt64].
+//
+// For a context that does not come from package streams, it returns the stream time.
+func CurrentWatermark(ctx TaskContext) int64 {
+	if own, ok := ctx.(interface{ Watermark() int64 }); ok {
+		return own.Watermark()
+	}
+	return ctx.StreamTime()
 }

@@ -18,6 +18,8 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/internal/app"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -27,20 +29,16 @@ var brokersFlag = flag.String("brokers", os.Getenv("WEIR_TEST_BROKERS"), "host:p
 var modes = []mode{
 	{name: "at_least_once", guarantee: streams.AtLeastOnce},
 	{name: "exactly_once_v2", guarantee: streams.ExactlyOnceV2},
-	{name: "restarts", guarantee: streams.ExactlyOnceV2, restarts: true, skip: map[string]string{"SSJR-006": emittedSooner}},
-	{name: "moves", guarantee: streams.ExactlyOnceV2, restarts: true, moves: true, skip: map[string]string{"SSJR-006": emittedSooner}},
+	{name: "restarts", guarantee: streams.ExactlyOnceV2, restarts: true},
+	{name: "moves", guarantee: streams.ExactlyOnceV2, restarts: true, moves: true},
 }
-
-// emittedSooner is the reason to skip a case in the modes that restart.
-const emittedSooner = "after a restart, an outer join rechecks its oldest unmatched record and emits it sooner"
 
 // mode is a configuration in which to run an app.
 type mode struct {
 	name      string
 	guarantee streams.Guarantee
-	restarts  bool              // restart before each "in" line
-	moves     bool              // restart with an empty state directory
-	skip      map[string]string // reasons to skip cases, by ID
+	restarts  bool // restart before each "in" line
+	moves     bool // restart with an empty state directory
 }
 
 // stride returns n such that every nth case runs in this mode. An external broker runs all of them. To keep the in-process
@@ -66,9 +64,6 @@ func TestConformanceOnBroker(t *testing.T) {
 					continue
 				}
 				t.Run(c.id, func(t *testing.T) {
-					if why := w.skip[c.id]; why != "" {
-						t.Skip(why)
-					}
 					t.Parallel()
 					k.replay(t, &c, w)
 				})
@@ -82,6 +77,12 @@ func (k *kafka) replay(t *testing.T, c *testCase, w mode) {
 	t.Helper()
 	c.prefix = fmt.Sprintf("%s-%d-", strings.ToLower(c.id), time.Now().UnixNano())
 	r := c.rig(t)
+	for i := range c.body {
+		// The watermark of two inputs follows a record with a delay, so the unmatched records that it releases come after its own results.
+		if l := &c.body[i]; c.op == "ssjoin" && l.verb == "out" {
+			l.verb = "outsorted"
+		}
+	}
 	var opts []streams.Option
 	if !r.cached {
 		opts = append(opts, streams.NoCache())
@@ -138,19 +139,17 @@ func (k *kafka) run(t *testing.T, c *testCase, topology *streams.Topology, w mod
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
-	forever := "-1"
 	topics := append(topology.Graph().Sources(), c.topic("out"))
 	for _, table := range topology.Graph().Globals() {
 		topics = append(topics, table.Topic)
 	}
-	created, err := k.adm.CreateTopics(ctx, 1, 1, map[string]*string{"retention.ms": &forever}, topics...)
+	created, err := k.adm.CreateTopics(ctx, 1, 1, map[string]*string{"retention.ms": new("-1")}, topics...)
 	if err = errors.Join(err, created.Error()); err != nil {
 		return nil, err
 	}
 	r := &runningCase{kafka: k, t: t, ctx: ctx, topology: topology, mode: w, dir: testkit.MemDir(t)}
 	r.config = app.Config{
 		ApplicationID: strings.TrimSuffix(c.prefix, "-"), Brokers: k.addrs, Guarantee: app.Guarantee(w.guarantee), LeaveOnStop: true,
-		ChangelogConfig: map[string]string{"retention.ms": forever}, // the cases' timestamps are far in the past
 	}
 	if r.out, err = kgo.NewClient(kgo.SeedBrokers(k.addrs...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{c.topic("out"): {0: kgo.NewOffset().At(0)}})); err != nil {
@@ -207,9 +206,9 @@ func (r *runningCase) Pause() error {
 }
 
 // PipeMessage implements target. An app with several input queues processes the lowest timestamp first, so to preserve
-// the order of the case, it waits for earlier records unless they are in the same queue.
+// the order of the case, it waits for earlier records and their watermark, unless there is only one queue.
 func (r *runningCase) PipeMessage(m processor.Message) error {
-	if r.last != "" && (m.Topic != r.last || len(r.program.Graph().Subtopologies) > 1) {
+	if r.last != "" && (len(r.program.Graph().Sources()) > 1 || len(r.program.Graph().Subtopologies) > 1) {
 		if err := r.awaitDrained(); err != nil {
 			return err
 		}
@@ -347,20 +346,29 @@ func (s *stepwise) NewTask(sub int, h processor.Host) (processor.Task, error) {
 			}
 		})
 	}
-	t, err := s.Topology.NewTask(sub, immediateHost{h})
-	return step{t, h}, err
+	t, err := s.Topology.NewTask(sub, immediateHost{h.(*task.Task)})
+	if err != nil {
+		return nil, err
+	}
+	return step{t.(timedTask), h}, nil
 }
 
-type immediateHost struct{ processor.Host }
+type immediateHost struct{ *task.Task }
+
+type timedTask interface {
+	processor.Task
+	Tick() (watermark.Due, error)
+	AwaitsWatermark() bool
+}
 
 func (immediateHost) EmitInterval() time.Duration { return 0 }
 
 type step struct {
-	processor.Task
+	timedTask
 	h processor.Host
 }
 
 func (s step) Process(m *processor.Message) error {
 	s.h.RequestCommit()
-	return s.Task.Process(m)
+	return s.timedTask.Process(m)
 }

@@ -160,6 +160,9 @@ func (c *testCase) parseOp(words []string) error {
 func (c *testCase) parseLine(line int, words []string) error {
 	l := caseLine{line: line, verb: words[0]}
 	rest := words[1:]
+	if l.verb == "weir" && len(c.body) > 0 { // an intended difference replaces the line before
+		l.verb, c.body = "out", c.body[:len(c.body)-1]
+	}
 	switch l.verb {
 	case "in":
 		if len(rest) == 0 {

@@ -2,7 +2,7 @@
 //
 // A [Driver] runs one task per sub-topology, on a single partition. Each piped record is fully processed before Pipe
 // returns: repartition topics are fed back internally, and caches are flushed and committed after every record, so a test
-// sees every update. Stream time advances with the records; the wall clock advances only with [Driver.AdvanceWallClock].
+// sees every update. Event time advances with the records; the wall clock advances only with [Driver.AdvanceWallClock].
 //
 // For serdes that need a schema registry, [github.com/weirstream/weir/registry/registrytest] has one in memory.
 package streamstest
@@ -19,6 +19,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -28,7 +29,8 @@ import (
 type Driver struct {
 	app           string
 	now           time.Time
-	hasStart      bool  // StartAt was given
+	hasStart      bool // StartAt was given
+	time          eventTime
 	partitions    int32 // partition count of output topics
 	topology      *streams.Topology
 	onError       task.ErrorHandler
@@ -100,6 +102,7 @@ func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 		f(d)
 	}
 	g := t.Graph()
+	d.time.plan, d.time.lastInput = watermark.NewPlan(d.app, g), d.now
 	var err error
 	if d.globalDB, err = statestore.Memory().Open(""); err != nil {
 		return nil, err
@@ -151,6 +154,8 @@ func (d *Driver) start(p *subtopology) error {
 		Now:           func() time.Time { return d.now },
 		ErrorPolicy:   task.ErrorPolicy{OnError: d.onError, Retries: 10, Backoff: 100 * time.Millisecond, DeadLetters: d.deadLetterTopic(), Delay: time.Minute},
 		History:       p.trials,
+		Timeline:      d.timeline(p.sub),
+		Reach:         d.reach,
 		OnDrop:        func(_ processor.TaskID, reason string) { d.dropped[reason]++ },
 	})
 	if err != nil {
@@ -198,8 +203,8 @@ func (d *Driver) PipeMessage(m processor.Message) error {
 	if p == nil {
 		return fmt.Errorf("no source reads topic %s", m.Topic)
 	}
-	d.pending = append(d.pending, m)
-	return d.processPending()
+	d.pending, d.time.lastInput = append(d.pending, m), d.now
+	return d.settle()
 }
 
 // reader returns the sub-topology that reads a topic by name or by pattern, or nil if there is none.
@@ -250,7 +255,7 @@ func (d *Driver) AdvanceWallClock(by time.Duration) error {
 	for _, p := range d.subtopologies {
 		d.run(p, p.task.Punctuate)
 	}
-	return d.processPending()
+	return d.settle()
 }
 
 // Drain returns the records written to user topics since the last call, in order. The caller owns the returned bytes.
@@ -311,6 +316,7 @@ func (d *Driver) run(p *subtopology, first func() error) {
 		return
 	}
 	committed := d.checkpoint()
+	p.task.Wake()
 	err := first()
 	for more := true; more && err == nil; {
 		if more, err = p.task.ProcessNext(); err == nil {

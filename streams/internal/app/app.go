@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -21,6 +21,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/internal/upgrade"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -78,6 +79,10 @@ type App struct {
 	setup        *runtime.Setup
 	admin        *client.Admin
 	workers      []*runtime.Worker
+	time         *runtime.Timekeeper // set with setup
+
+	plan *watermark.Plan
+	id   uint32 // see runtime.TimeOptions.Run
 
 	metrics metrics
 	queries queries
@@ -92,7 +97,13 @@ func New(topology task.Program, cfg Config) (*App, error) {
 	if err != nil {
 		return nil, err
 	}
+	if cfg.StopAtEnd {
+		if err := checkBounded(topology.Graph()); err != nil {
+			return nil, err
+		}
+	}
 	a := &App{
+		plan: watermark.NewPlan(cfg.ApplicationID, topology.Graph()), id: max(1, rand.Uint32()), //nolint:gosec // it only tells runs apart
 		topology: topology, config: cfg, log: cfg.Logger.With(slog.String("application", cfg.ApplicationID)),
 		ready: make(chan struct{}), changed: make(chan struct{}, 1), topicsChanged: make(chan struct{}, 1),
 	}
@@ -164,6 +175,12 @@ func (a *App) run(ctx context.Context) (err error) {
 	if db != nil {
 		defer func() { err = errors.Join(err, db.Close()) }()
 	}
+	a.time, err = runtime.NewTimekeeper(ctx, runtime.TimeOptions{
+		Plan: a.plan, Observer: admin.Observer(h.process, a.config.Guarantee == ExactlyOnceV2), IdleTime: a.config.IdleTime, Run: a.id, Logger: a.log,
+	}, setup, a.config.StopAtEnd)
+	if err != nil {
+		return err
+	}
 	workers := make([]*runtime.Worker, a.config.Workers)
 	for i := range workers {
 		workers[i] = a.worker(i, h, holdings, setup, globals) //nolint:contextcheck // spans start from the headers of records
@@ -177,7 +194,19 @@ func (a *App) run(ctx context.Context) (err error) {
 // runWorkers runs the workers and the background goroutines.
 func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *client.Admin, globals *task.GlobalTables, setup *runtime.Setup) error {
 	a.checkOutputs(ctx, admin, setup)
+	outer := ctx
+	ctx, end := context.WithCancel(ctx)
+	defer end()
 	g, gctx := errgroup.WithContext(ctx)
+	if a.config.StopAtEnd {
+		g.Go(func() error {
+			err := a.awaitEnd(gctx)
+			if err == nil {
+				end()
+			}
+			return err
+		})
+	}
 	globalsLoaded := a.readGlobals(gctx, g, admin, globals, setup)
 	g.Go(func() error { return a.discover(gctx, admin, workers) })
 	backgroundCtx, stop := context.WithCancel(gctx)
@@ -185,9 +214,8 @@ func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *
 	var background sync.WaitGroup
 	background.Go(func() { a.watch(backgroundCtx) })
 	background.Go(func() { a.extendChangelogRetention(backgroundCtx, admin, setup) })
-	if a.config.PurgeInterval > 0 {
-		background.Go(func() { a.purge(backgroundCtx, admin) })
-	}
+	background.Go(func() { a.purge(backgroundCtx, admin, workers) })
+	background.Go(func() { a.time.Run(backgroundCtx) })
 	for _, w := range workers {
 		g.Go(func() error {
 			select {
@@ -203,7 +231,11 @@ func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *
 	stopping()
 	stop()
 	background.Wait()
-	return err
+	if !a.config.StopAtEnd || err != nil && (ctx.Err() == nil || !errors.Is(err, ctx.Err())) {
+		return err
+	}
+	a.purgeOnce(outer, admin, workers, map[TopicPartition]int64{}) // the run may have been shorter than the interval
+	return nil
 }
 
 func (a *App) newGuard(ctx context.Context, h *stateDir) (*upgrade.Guard, error) {
@@ -228,12 +260,12 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *ru
 		transactions, timeout = c.ApplicationID+"-"+instance, c.TransactionTimeout
 	}
 	return runtime.NewWorker(runtime.WorkerOptions{
-		Index: i, ApplicationID: c.ApplicationID, Program: a.topology, Setup: setup, Databases: h, Globals: globals, OffsetSums: holdings,
+		Index: i, ApplicationID: c.ApplicationID, Program: a.topology, Setup: setup, Databases: h, Globals: globals, Time: a.time, OffsetSums: holdings,
 		BeforeOpen: a.guard.BeforeOpen, BeforeCommit: (&growthCheck{app: a}).beforeCommit,
 		Dial: a.guard.Dial(func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
 			return client.Dial(ctx, client.Options{
 				Cluster: a.cluster(strconv.Itoa(i)), Group: c.ApplicationID,
-				Version: a.guard.Version(), URL: a.queries.advertised,
+				Version: a.guard.Version(), Run: a.id, URL: a.queries.advertised,
 				Instance: instance, Process: h.process, Layout: setup.Layout, Topics: topics, OnTopicsChanged: func() { env.Notify(a.topicsChanged) },
 				Assign: assign.Options{Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups}, Changelogs: setup.Changelogs, ResetToEnd: c.ResetToEnd,
 				SessionTimeout:  c.SessionTimeout,
@@ -243,7 +275,7 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *ru
 		CommitInterval: c.CommitInterval, BacklogInterval: a.backlogInterval,
 		CacheBytes: max(1, c.CacheBytes/c.Workers), RestoreBytes: c.RestoreBytes / c.Workers,
 		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout, TransactionTimeout: timeout,
-		ResetToEnd: c.ResetToEnd, Leave: c.LeaveOnStop, AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,
+		ResetToEnd: c.ResetToEnd, Leave: c.LeaveOnStop || c.StopAtEnd, AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,
 		Counters: a.metrics.counter, Flows: a.newFlows(), Trace: c.traceFunc(),
 		ErrorPolicy: a.errorPolicy(), OnRestore: c.OnRestore, OnStandby: c.OnStandby, OnChange: func() { env.Notify(a.changed) }, Logger: a.log,
 	})
@@ -252,7 +284,7 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *ru
 // errorPolicy returns the policy for failed records.
 func (a *App) errorPolicy() task.ErrorPolicy {
 	c := &a.config
-	if c.OnError == nil {
+	if c.OnError == nil && !a.topology.Graph().HasDeadLetters() {
 		return task.ErrorPolicy{}
 	}
 	return task.ErrorPolicy{OnError: c.OnError, Retries: c.Retries, Backoff: c.RetryBackoff, DeadLetters: c.DeadLetterTopic, Delay: c.ErrorDelay}
@@ -330,38 +362,6 @@ func (a *App) setState(now State) {
 	}
 }
 
-// purge periodically deletes processed records from repartition topics.
-func (a *App) purge(ctx context.Context, admin *client.Admin) {
-	tick := time.NewTicker(a.config.PurgeInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		a.mu.Lock()
-		workers := a.workers
-		a.mu.Unlock()
-		before := map[runtime.TopicPartition]int64{}
-		for _, w := range workers {
-			maps.Copy(before, w.Purgeable())
-		}
-		if len(before) == 0 {
-			continue
-		}
-		err := admin.DeleteRecords(ctx, before)
-		if err != nil && ctx.Err() == nil {
-			a.log.Warn("purge of repartition topics failed", slog.Any("error", err))
-		}
-		if !errors.Is(err, runtime.ErrRetry) {
-			for _, w := range workers {
-				w.Purged(before)
-			}
-		}
-	}
-}
-
 // State implements streams.App.State.
 func (a *App) State() State {
 	a.mu.Lock()
@@ -396,7 +396,9 @@ func (a *App) Drained(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	done, err := drained(ctx, admin, setup.Tasks)
+	done, err := drained(ctx, cappedOffsets{admin, a.time}, setup.Tasks, func(committed map[TopicPartition]runtime.Offset) bool {
+		return a.plan.Settled(runtime.Commits(committed), a.config.StopAtEnd)
+	})
 	if errors.Is(err, runtime.ErrRetry) {
 		a.log.Debug("cannot check whether the app is drained", slog.Any("error", err))
 		return false, nil

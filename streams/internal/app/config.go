@@ -50,6 +50,8 @@ type Config struct {
 	Warmups            int
 	ProbingInterval    time.Duration
 	StopTimeout        time.Duration
+	IdleTime           time.Duration
+	StopAtEnd          bool
 
 	Replication       int16
 	ChangelogConfig   map[string]string
@@ -93,8 +95,8 @@ func (c Config) withDefaults() (Config, error) {
 		return bad("Brokers", "is empty")
 	case c.Guarantee != AtLeastOnce && c.Guarantee != ExactlyOnceV2:
 		return bad("Guarantee", "is unknown")
-	case c.Workers < 0 && c.Workers != WorkersPerCPU, c.Standbys < 0, c.Warmups < 0, c.ProbingInterval < 0, c.MetadataMaxAge < 0:
-		return bad("Workers, Standbys, Warmups, ProbingInterval and MetadataMaxAge", "must not be negative")
+	case c.Workers < 0 && c.Workers != WorkersPerCPU, c.Standbys < 0, c.Warmups < 0, c.ProbingInterval < 0, c.MetadataMaxAge < 0, c.IdleTime < 0:
+		return bad("Workers, Standbys, Warmups, ProbingInterval, MetadataMaxAge and IdleTime", "must not be negative")
 	case c.Buffered < 0, c.RestoreBytes < 0, c.CommitInterval < 0, c.SessionTimeout < 0, c.StopTimeout < 0, c.TransactionTimeout < 0, c.Retries < 0, c.RetryBackoff < 0, c.ErrorDelay < 0:
 		return bad("Buffered, RestoreBytes, CommitInterval, SessionTimeout, StopTimeout, TransactionTimeout, Retries, RetryBackoff and ErrorDelay", "must not be negative")
 	}

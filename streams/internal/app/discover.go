@@ -71,6 +71,7 @@ func (a *App) refreshSetup(ctx context.Context, admin runtime.Admin, workers []*
 	a.mu.Lock()
 	a.setup = setup
 	a.mu.Unlock()
+	a.time.Adopt(setup)
 	for _, w := range workers {
 		w.Adopt(setup)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/telemetry/metric"
+	"github.com/weirstream/weir/streams/internal/report"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
@@ -159,6 +160,7 @@ func (s *scrape) addTasks(tasks []runtime.TaskStatus, lag map[TopicPartition]int
 			continue
 		}
 		counts[[2]string{"active", t.State}]++
+		s.addWatermark(t.ID, t.Watermark)
 		for _, tp := range t.Partitions {
 			if n, ok := lag[tp]; ok {
 				s.add("streams_lag", n, tp.Topic, strconv.Itoa(int(tp.Partition)))
@@ -167,6 +169,18 @@ func (s *scrape) addTasks(tasks []runtime.TaskStatus, lag map[TopicPartition]int
 	}
 	for labels, n := range counts {
 		s.add("streams_tasks", n, labels[0], labels[1])
+	}
+}
+
+func (s *scrape) addWatermark(id runtime.TaskID, w *task.Watermark) {
+	if w == nil {
+		return
+	}
+	if w.Time >= 0 {
+		s.samples.Add("streams_watermark_timestamp_seconds", float64(w.Time)/1000, s.application, id.String())
+	}
+	if h := report.Holder(id, w.Holder); h != nil {
+		s.add("streams_watermark_holder", 1, id.String(), h.Task, h.Topic, h.Reason)
 	}
 }
 

@@ -10,11 +10,15 @@ import (
 
 // drained reports whether every input partition is committed up to its end offset. Committed offsets are read before end
 // offsets: everything that a committed record produced was written before the commit, so the end offsets include it.
-func drained(ctx context.Context, r runtime.Offsets, work []runtime.TaskSpec) (bool, error) {
+// settled checks the progress of event time in the commits.
+func drained(ctx context.Context, r runtime.Offsets, work []runtime.TaskSpec, settled func(map[TopicPartition]runtime.Offset) bool) (bool, error) {
 	tps := partitions(work)
 	committed, err := r.Committed(ctx, tps)
 	if err != nil {
 		return false, fmt.Errorf("read committed offsets: %w", err)
+	}
+	if !settled(committed) {
+		return false, nil
 	}
 	ends, err := r.Ends(ctx, tps)
 	if err != nil {

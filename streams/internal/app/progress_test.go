@@ -67,7 +67,7 @@ func TestDrainedAndLag(t *testing.T) {
 		"an end is not known":           {offsets{committed: at{in: 0}, starts: at{in: 0, in2: 0}, ends: at{in: 0}}, false, at{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got, err := drained(t.Context(), &tc.o, work); got != tc.drained || err != nil {
+			if got, err := drained(t.Context(), &tc.o, work, settled); got != tc.drained || err != nil {
 				t.Errorf("drained is %v, %v", got, err)
 			}
 			got, err := lag(t.Context(), &tc.o, work)
@@ -82,7 +82,7 @@ func TestDrainedAndLag(t *testing.T) {
 	}
 	for _, request := range []string{"committed", "starts", "ends"} {
 		o := &offsets{starts: at{in: 0, in2: 0}, ends: at{in: 0, in2: 0}, failing: request}
-		if _, err := drained(t.Context(), o, work); !errors.Is(err, errUnavailable) {
+		if _, err := drained(t.Context(), o, work, settled); !errors.Is(err, errUnavailable) {
 			t.Errorf("%s: drained gave %v", request, err)
 		}
 		if _, err := lag(t.Context(), o, work); !errors.Is(err, errUnavailable) {
@@ -90,3 +90,5 @@ func TestDrainedAndLag(t *testing.T) {
 		}
 	}
 }
+
+func settled(map[TopicPartition]runtime.Offset) bool { return true }

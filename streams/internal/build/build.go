@@ -31,7 +31,8 @@ type Builder struct {
 	newError  func(operator, pos string, cause error) error
 	errs      []error
 	userNames []string // user-supplied names that look like generated ones
-	declared  int      // number of stores and repartition topics
+	deferred  []func()
+	declared  int // number of stores and repartition topics
 
 	rows map[reflect.Type]any // the lossless serdes of the sources, by value type
 }
@@ -52,6 +53,11 @@ func New(newError func(operator, pos string, cause error) error) *Builder {
 
 // Finish validates the topology and returns it with its sources, keyed by node name.
 func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
+	for len(b.deferred) > 0 {
+		f := b.deferred[0]
+		b.deferred = b.deferred[1:]
+		f()
+	}
 	errs := b.errs
 	if len(errs) == 0 && len(b.Sources)+len(b.patterns) == 0 {
 		errs = append(errs, ErrEmpty)
@@ -71,6 +77,9 @@ func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
 	}
 	return b.Graph.Build(), sources, nil
 }
+
+// Defer makes Finish call f, which may add operators.
+func (b *Builder) Defer(f func()) { b.deferred = append(b.deferred, f) }
 
 // Generate returns a name with the next number of the builder.
 func (b *Builder) Generate(prefix string) string {

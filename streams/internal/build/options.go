@@ -32,6 +32,10 @@ const (
 	PartitionBy
 	ResetTo
 	TTL
+	OnLate
+	DeadLetterLate
+	// ForLate is the set of options for late records.
+	ForLate = OnLate | DeadLetterLate
 	// ForState is the set of options that every operator with its own store accepts.
 	ForState = Store | ValueSerde | NoCache | InMemory | NoChangelog | TopicConfig
 	// ForTable is the set of options that every table accepts. A table's store may be versioned.
@@ -43,7 +47,7 @@ func (s Setting) String() string {
 	names := [...]string{
 		"Named", "Store", "KeySerde", "ValueSerde", "Retention", "NoCache", "InMemory",
 		"NoChangelog", "TopicConfig", "Partitions", "TimestampFrom", "a store reference", "Versioned",
-		"OtherSerde", "Grace", "Label", "PartitionBy", "ResetTo", "TTL",
+		"OtherSerde", "Grace", "Label", "PartitionBy", "ResetTo", "TTL", "OnLate", "DeadLetterLate",
 	}
 	for i, name := range names {
 		if s&(1<<i) != 0 {
@@ -70,9 +74,23 @@ type Options struct {
 	Label       string
 	Timestamps  wiring.Timestamps
 	Reset       graph.Reset
-	Partition   any        // func(K, V, int32) int32, or func(K, int32) int32
+	Partition   any // func(K, V, int32) int32, or func(K, int32) int32
+	Late        []LateHandler
 	Refs        []string   // store names
 	Owners      []*Builder // the builder of each store in Refs
+}
+
+// LateHandler is the argument of one OnLate.
+type LateHandler struct {
+	Func any  // func(*Stream[K, V])
+	Used bool // an input has those types
+}
+
+// CheckLate fails the step if an OnLate fits none of its inputs.
+func (st *Step) CheckLate() {
+	for _, h := range st.Options.Late {
+		st.Require(h.Used, "%w: the function of OnLate is nil, or no input has its types: %T", ErrOption, h.Func)
+	}
 }
 
 // Has reports whether one of the options was given.

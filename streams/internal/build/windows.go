@@ -12,7 +12,7 @@ const Forever time.Duration = math.MaxInt64
 
 // WindowClose describes when an operator's windows close, for a downstream suppression.
 type WindowClose struct {
-	After int64 // stream time from the end of a window until it closes
+	After int64 // event time from the end of a window until it closes
 	End   any   // func(K, int64) int64; returns the window end of a key
 }
 

@@ -6,10 +6,13 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
@@ -26,7 +29,12 @@ type offsets struct {
 // Committed implements runtime.Offsets. It returns an ErrRetry if an offset is part of an open transaction, since that
 // may still commit or abort.
 func (r *offsets) Committed(ctx context.Context, tps []runtime.TopicPartition) (map[runtime.TopicPartition]runtime.Offset, error) {
-	all, err := r.adm.FetchOffsets(kadm.RequireStable(ctx), r.group)
+	return r.LastCommits(kadm.RequireStable(ctx), tps)
+}
+
+// LastCommits implements runtime.Observer.
+func (r *offsets) LastCommits(ctx context.Context, tps []runtime.TopicPartition) (map[runtime.TopicPartition]runtime.Offset, error) {
+	all, err := r.adm.FetchOffsets(ctx, r.group)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, classifyLookup(fmt.Errorf("offsets of group %s: %w", r.group, err))
 	}
@@ -203,6 +211,36 @@ func (a *Admin) DeleteRecords(ctx context.Context, before map[runtime.TopicParti
 	}
 	_, err := kafka.Check(a.adm.DeleteRecords(ctx, offsets))
 	return classify(err)
+}
+
+// FirstAt returns the offset of each partition's first record at or after a timestamp. It omits partitions without such a record.
+func (a *Admin) FirstAt(ctx context.Context, times map[runtime.TopicPartition]int64) (map[runtime.TopicPartition]int64, error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	for topic, partitions := range byTopic(slices.Collect(maps.Keys(times))) {
+		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
+		for _, partition := range partitions {
+			p := kmsg.NewListOffsetsRequestTopicPartition()
+			p.Partition, p.Timestamp = partition, times[runtime.TopicPartition{Topic: topic, Partition: partition}]
+			t.Partitions = append(t.Partitions, p)
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := req.RequestWith(ctx, a.cl)
+	if err != nil {
+		return nil, classifyLookup(err)
+	}
+	found := map[runtime.TopicPartition]int64{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return nil, classifyLookup(fmt.Errorf("offset of %s-%d: %w", t.Topic, p.Partition, err))
+			}
+			if p.Offset >= 0 {
+				found[runtime.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.Offset
+			}
+		}
+	}
+	return found, nil
 }
 
 // Close implements runtime.Admin.

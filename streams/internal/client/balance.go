@@ -35,6 +35,7 @@ type balancer struct {
 	process       string
 	version       string
 	url           string
+	run           uint32
 	started       int64 // Unix milliseconds
 	options       assign.Options
 	worker        runtime.Rebalancer
@@ -44,6 +45,7 @@ type balancer struct {
 	rejoin        func()
 	log           *slog.Logger
 	stale         atomic.Bool // the last assignment was rejected, and a new one is pending
+	joining       atomic.Bool // the member has yet to get its assignment
 
 	// Accessed only by the group's goroutine.
 	joined      bool   // an assignment has been received
@@ -67,6 +69,7 @@ type userData struct {
 	Topology    []byte           `json:"topology,omitempty"` // a packed topologyData
 	Fingerprint string           `json:"fingerprint,omitempty"`
 	Version     string           `json:"version,omitempty"` // see Options.Version
+	Run         uint32           `json:"run,omitempty"`     // see Options.Run
 	storequery.Advertisement
 }
 
@@ -130,11 +133,12 @@ func (b *balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, 
 	slices.SortFunc(meta.OwnedPartitions, func(x, y kmsg.ConsumerMemberMetadataOwnedPartition) int {
 		return cmp.Compare(x.Topic, y.Topic)
 	})
+	b.joining.Store(true)
 	state, following := b.worker.LocalState()
 	topology := topologyData{Layout: b.layout.Subtopologies(topics), Partitions: b.worker.Partitions()}
 	data := userData{
 		Process: b.process, State: map[string]int64{}, Following: formatTaskIDs(following), Started: b.started, Topology: topology.pack(topics),
-		Version: b.version, Advertisement: storequery.Advertisement{URL: b.url},
+		Version: b.version, Run: b.run, Advertisement: storequery.Advertisement{URL: b.url},
 	}
 	for id, at := range state {
 		data.State[id.String()] = at
@@ -152,6 +156,7 @@ func (b *balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, 
 // ParseSyncAssignment implements kgo.GroupBalancer. It passes the task assignment to the worker. The partitions follow
 // through the client's rebalance callbacks.
 func (b *balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, error) {
+	b.joining.Store(false)
 	assigned, err := kgo.ParseConsumerSyncAssignment(assignment)
 	if err != nil {
 		return nil, err

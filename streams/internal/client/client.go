@@ -31,6 +31,7 @@ type Options struct {
 	Process         string // process ID, shared by the workers of one state directory
 	Layout          *runtime.Layout
 	Version         string   // of the topology, for [Uses]
+	Run             uint32   // see runtime.TimeOptions
 	URL             string   // where the instance serves queries; may be empty
 	Topics          []string // initial subscription
 	OnTopicsChanged func()   // called from any goroutine when a topic may have been created, grown or deleted; must not block
@@ -107,11 +108,11 @@ func (w *Worker) options(r runtime.Rebalancer) []kgo.Opt {
 		reset = kgo.RewindOffset(time.Minute)
 	}
 	b := &balancer{
-		version: o.Version, url: o.URL,
+		version: o.Version, url: o.URL, run: o.Run,
 		layout: o.Layout, process: o.Process, started: time.Now().UnixMilli(), options: o.Assign, worker: r,
 		ends: w.ends, unread: w.unread, topicsChanged: o.OnTopicsChanged, rejoin: w.rejoin, log: o.Logger,
 	}
-	w.member.stale = b.stale.Load
+	w.member.stale, w.member.joining = b.stale.Load, b.joining.Load
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(o.Group),
 		kgo.ConsumeTopics(o.Topics...),
@@ -159,6 +160,17 @@ func (w *Worker) commit(ctx context.Context, offsets []runtime.Offset) error {
 		}
 	}
 	return w.commitOffsets(ctx, offsets)
+}
+
+// CommitAgain implements runtime.Log.
+func (w *Worker) CommitAgain(ctx context.Context, offsets []runtime.Offset) error {
+	if w.member.joining() { // the commit would block the worker until the slowest member has joined
+		return fmt.Errorf("%w: the group is rebalancing", runtime.ErrRetry)
+	}
+	if err := w.ids.check(w.cl.Context(), w.cl, offsets); err != nil { //nolint:contextcheck // the request may outlive the call
+		return err
+	}
+	return w.commitOnce(ctx, offsets)
 }
 
 // commitOffsets commits offsets outside of any transaction.

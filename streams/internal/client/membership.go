@@ -17,10 +17,11 @@ import (
 
 // membership passes the group's rebalance callbacks on to the worker.
 type membership struct {
-	worker runtime.Rebalancer
-	owned  map[runtime.TopicPartition]bool // accessed only by the group's callbacks, which run one at a time
-	guard  kafka.MemberGuard
-	stale  func() bool // reports whether the balancer rejected the last assignment
+	worker  runtime.Rebalancer
+	owned   map[runtime.TopicPartition]bool // accessed only by the group's callbacks, which run one at a time
+	guard   kafka.MemberGuard
+	stale   func() bool // reports whether the balancer rejected the last assignment
+	joining func() bool
 }
 
 // restartIfExpelled restarts the worker's tasks from the committed offsets if the member was expelled while it rejoined.

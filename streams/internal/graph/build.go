@@ -156,6 +156,12 @@ func (b *Builder) AddGlobal(source, table string, g Global) error {
 // KeepKeys marks a node as a table with the same keys as its parent.
 func (b *Builder) KeepKeys(node string) { b.nodes[node].KeepsKeys = true }
 
+// MarkTimed sets [Node.Timed].
+func (b *Builder) MarkTimed(node string) { b.nodes[node].Timed = true }
+
+// MarkDeadLetters sets [Node.DeadLetters].
+func (b *Builder) MarkDeadLetters(node string) { b.nodes[node].DeadLetters = true }
+
 // AcceptNullKeys marks a node as one that processes records with a null key.
 func (b *Builder) AcceptNullKeys(node string) { b.nullKeys[node] = true }
 
@@ -262,7 +268,7 @@ func (b *Builder) subtopology(id int, names []string) Subtopology {
 		}
 		s.Nodes = append(s.Nodes, Node{
 			Name: n.Name, Kind: n.Kind, Topics: slices.Clone(n.Topics), Pattern: n.Pattern, Reset: n.Reset, Stores: slices.Clone(n.Stores),
-			Parents: slices.Clone(n.Parents), Children: slices.Clone(n.Children), KeepsKeys: n.KeepsKeys,
+			Parents: slices.Clone(n.Parents), Children: slices.Clone(n.Children), KeepsKeys: n.KeepsKeys, Timed: n.Timed, DeadLetters: n.DeadLetters,
 		})
 		for _, st := range n.Stores {
 			if !stores[st] {

@@ -33,7 +33,9 @@ type Node struct {
 	Parents  []string // in the order in which they were connected
 	Children []string
 
-	KeepsKeys bool // a table with the keys of its parent, which is a table too
+	KeepsKeys   bool // a table with the keys of its parent, which is a table too
+	Timed       bool // it depends on a watermark, even without a store whose rows expire
+	DeadLetters bool // it writes dead letters, even without an error handler
 }
 
 // Reset is the offset reset policy of a source, for partitions without a committed offset.
@@ -78,6 +80,9 @@ type Store struct {
 	Sliding          bool              // window stores: the windows are sliding windows
 	Origin           Origin
 }
+
+// Expires reports whether rows expire as event time advances.
+func (s *Store) Expires() bool { return s.TTLMs > 0 || s.Kind != KeyValue && s.RetentionMs != Forever }
 
 // Origin records how a store or repartition topic was declared, so that it can be recognized in another version of the
 // program.
@@ -141,6 +146,12 @@ type Topology struct {
 	Subtopologies []Subtopology
 }
 
+// TopicPartition is one partition of a topic.
+type TopicPartition struct {
+	Topic     string
+	Partition int32
+}
+
 // InternalTopic is a topic that the application creates for itself.
 type InternalTopic struct {
 	Name       string            // with the application id
@@ -156,8 +167,13 @@ func RepartitionTopic(app, name string) string { return app + "-" + name }
 func ChangelogTopic(app, store string) string { return app + "-" + store + "-changelog" }
 
 // windowSlackMs is added to the retention of a windowed changelog and to the compaction lag of a versioned one, as in
-// Kafka Streams, so that clock drift on the brokers does not delete records too early.
+// Kafka Streams. The timestamp of a record may be below the time by which its row expires.
 const windowSlackMs = 24 * 60 * 60 * 1000
+
+// ChangelogRetention returns for how many milliseconds of event time a restore needs the records of a store that expires.
+func (s *Store) ChangelogRetention() int64 {
+	return min(s.RetentionMs, math.MaxInt64-windowSlackMs) + windowSlackMs
+}
 
 // Changelog returns the changelog topic of s for an application.
 func (s *Store) Changelog(app string) InternalTopic {
@@ -165,13 +181,10 @@ func (s *Store) Changelog(app string) InternalTopic {
 	switch s.Kind {
 	case KeyValue:
 	case Versioned:
-		cfg["min.compaction.lag.ms"] = strconv.FormatInt(min(s.RetentionMs, math.MaxInt64-windowSlackMs)+windowSlackMs, 10)
+		cfg["min.compaction.lag.ms"] = strconv.FormatInt(s.ChangelogRetention(), 10)
 	case Window, Session:
-		cfg["cleanup.policy"] = "compact,delete"
-		cfg["retention.ms"] = "-1"
-		if s.RetentionMs <= math.MaxInt64-windowSlackMs {
-			cfg["retention.ms"] = strconv.FormatInt(s.RetentionMs+windowSlackMs, 10)
-		}
+		// Brokers would count a retention from their clock, and delete the open windows of old data. The runtime purges instead.
+		cfg["cleanup.policy"], cfg["retention.ms"] = "compact,delete", "-1"
 	}
 	maps.Copy(cfg, s.TopicConfig)
 	return InternalTopic{Name: ChangelogTopic(app, s.Name), Config: cfg}
@@ -227,4 +240,11 @@ func (t *Topology) Sources() []string {
 	}
 	slices.Sort(topics)
 	return slices.Compact(topics)
+}
+
+// HasDeadLetters reports whether any node has [Node.DeadLetters] set.
+func (t *Topology) HasDeadLetters() bool {
+	return slices.ContainsFunc(t.Subtopologies, func(s Subtopology) bool {
+		return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.DeadLetters })
+	})
 }

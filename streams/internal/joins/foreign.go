@@ -254,8 +254,14 @@ func Respond[K, KF, R any](e *op.Env, name string, rows op.Lookup[KF, R], next o
 	}
 }
 
-// Publish sends a change of the right table to all subscribers of the row.
-func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], latest bool, next op.Next[K, Response[R]]) (op.Next[KF, op.Change[R]], error) {
+// Publish sends a change of the right table to all subscribers of the row. receiver is the node of [Receive].
+//
+// A response has the timestamp of the change, as in Kafka Streams. But if a newer subscription has overtaken the change, which the
+// watermark shows, it has that of the subscription, as it would have had from [Respond].
+func Publish[K, L, KF, R any](
+	e *op.Env, name, receiver string, f Foreign[K, L, KF, R], latest bool, next op.Next[K, Response[R]],
+) (op.Next[KF, op.Change[R]], error) {
+	gate := e.Gate(name, receiver)
 	subs, err := f.open(e)
 	if err != nil {
 		return nil, op.Fail(name, processor.Process, err)
@@ -272,9 +278,12 @@ func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], la
 		}
 		for sub, err := range subs.kv.Prefix(prefix, statestore.Ascending) {
 			if err == nil {
-				s := &sub.Value
+				s, at := &sub.Value, r.Timestamp
+				if sub.Timestamp > at && gate.Allow(sub.Timestamp) <= at {
+					at = sub.Timestamp
+				}
 				err = next(processor.Record[K, Response[R]]{
-					Key: s.key, Timestamp: r.Timestamp, Headers: r.Headers,
+					Key: s.key, Timestamp: at, Headers: r.Headers,
 					Value: Response[R]{hash: s.hash, hasHash: s.hasHash, value: r.Value.New, hasValue: !r.NullValue, partition: s.partition},
 				})
 			}

@@ -23,17 +23,17 @@ func (j Self[K, V, O]) Open(e *op.Env, next op.Next[K, O]) (op.Next[K, V], error
 	if err != nil {
 		return nil, op.Fail(j.Side.Window, processor.Process, err)
 	}
-	s := &selfJoin[K, V, O]{Self: j, env: e, rows: rows, streamTime: rows.Time(), next: next}
+	s := &selfJoin[K, V, O]{Self: j, env: e, rows: rows, clock: op.OpenClock(e, op.ClockMark(j.Side.Store), j.Side.Join), next: next}
 	return s.process, nil
 }
 
 type selfJoin[K, V, O any] struct {
 	Self[K, V, O]
 
-	env        *op.Env
-	rows       statestore.Window[K, V]
-	streamTime int64
-	next       op.Next[K, O]
+	env   *op.Env
+	rows  statestore.Window[K, V]
+	clock *op.Clock
+	next  op.Next[K, O]
 }
 
 func (s *selfJoin[K, V, O]) process(r processor.Record[K, V]) error {
@@ -45,7 +45,7 @@ func (s *selfJoin[K, V, O]) process(r processor.Record[K, V]) error {
 		s.env.Drop(s.Side.Join, op.NullValue)
 		return nil
 	}
-	s.streamTime = max(s.streamTime, r.Timestamp)
+	s.clock.Observe(r.Timestamp)
 	if err := s.join(&r); err != nil {
 		return op.Fail(s.Side.Join, processor.Process, err)
 	}
@@ -53,6 +53,9 @@ func (s *selfJoin[K, V, O]) process(r processor.Record[K, V]) error {
 	stored, err := s.rows.Put(r.Key, r.Timestamp, r.Value, r.Timestamp)
 	if err == nil && !stored {
 		s.env.Drop(s.Side.Join, op.Late)
+	}
+	if err == nil {
+		s.clock.Save()
 	}
 	return op.Fail(s.Side.Window, processor.Process, err)
 }
@@ -64,7 +67,7 @@ func (s *selfJoin[K, V, O]) join(r *processor.Record[K, V]) error {
 	}
 	// A record does not join with itself if it is too old to be stored, or if the window requires the right record to be
 	// strictly earlier or later.
-	selfPending := s.Before >= 0 && s.After >= 0 && r.Timestamp > s.streamTime-s.Retention
+	selfPending := s.Before >= 0 && s.After >= 0 && r.Timestamp > s.clock.Now()-s.Retention
 	err = s.each(r, s.After, s.Before, func(v V, at int64) error {
 		if selfPending && at > r.Timestamp {
 			selfPending = false

@@ -1,8 +1,6 @@
 package joins
 
 import (
-	"math"
-
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/processor"
@@ -21,8 +19,8 @@ type Side[K, V any] struct {
 // t-After to t+Before.
 //
 // A record is first joined with the other side's store and then added to its own. Unmatched records of an outer side
-// are buffered in a separate store, ordered by time, until any possible match would be late. A later record on either
-// side then causes them to be emitted as unmatched. Without that store they are emitted immediately.
+// are buffered in a separate store, ordered by time, until any possible match would be late. They are then emitted as
+// unmatched. Without that store they are emitted immediately.
 type Streams[K, L, R, O any] struct {
 	Left                 Side[K, L]
 	Right                Side[K, R]
@@ -46,16 +44,18 @@ func (j Streams[K, L, R, O]) Open(e *op.Env, next op.Next[K, O]) (left op.Next[K
 		return nil, nil, op.Fail(j.Right.Window, processor.Process, err)
 	}
 	p := &unmatched[K]{
-		env: e, left: j.After, right: j.Before, grace: j.Grace, clock: op.OpenClock(e, j.UnmatchedStore), oldest: math.MaxInt64,
+		env: e, operator: j.Left.Join, span: [2]int64{j.Before, j.After}, grace: j.Grace,
+		clock: op.OpenClock(e, j.UnmatchedStore, j.Left.Join, j.Right.Join), oldest: [2]int64{op.NoEnd, op.NoEnd},
 	}
 	if j.UnmatchedStore != "" {
 		p.topic = op.Changelog(e.ApplicationID(), j.UnmatchedStore)
-		p.emitLeft = unmatchedEmitter(e, j.Left, j.Key, p.topic, j.LeftOnly, next)
-		p.emitRight = unmatchedEmitter(e, j.Right, j.Key, p.topic, j.RightOnly, next)
+		p.emit[sideOf(true)] = unmatchedEmitter(e, j.Left, j.Key, p.topic, j.LeftOnly, next)
+		p.emit[sideOf(false)] = unmatchedEmitter(e, j.Right, j.Key, p.topic, j.RightOnly, next)
 		if err := p.open(j.UnmatchedStore, j.Key); err != nil {
 			return nil, nil, op.Fail(j.Left.Join, processor.Process, err)
 		}
 		e.WatchWindow(j.Left.Join, p.clock, true, p.due)
+		e.OnTick(j.Left.Join, p.tick)
 	}
 	l := &joinSide[K, L, R, O]{
 		env: e, side: j.Left, leftSide: true, before: j.Before, after: j.After, retention: j.Retention, own: leftRows, other: rightRows,
@@ -103,7 +103,7 @@ func (s *joinSide[K, V, W, O]) process(r processor.Record[K, V]) error {
 
 func (s *joinSide[K, V, W, O]) join(r *processor.Record[K, V]) error {
 	p := s.unmatched
-	now := p.clock.Observe(r.Timestamp)
+	p.clock.Observe(r.Timestamp)
 	p.clock.Save()
 	switch {
 	case r.NullKey && (r.NullValue || s.joinUnmatched == nil):
@@ -115,24 +115,22 @@ func (s *joinSide[K, V, W, O]) join(r *processor.Record[K, V]) error {
 	case r.NullKey:
 		return s.forwardUnmatched(r)
 	}
-	if r.Timestamp == now {
-		if err := p.release(s.side.Join, s.after); err != nil {
-			return err
-		}
+	if _, err := p.release(); err != nil {
+		return err
 	}
 	if matched, err := s.joinStored(r); err != nil || matched {
 		return err
 	}
-	return s.handleUnmatched(r, now)
+	return s.handleUnmatched(r)
 }
 
-// handleUnmatched handles a record that found no match at stream time now.
-func (s *joinSide[K, V, W, O]) handleUnmatched(r *processor.Record[K, V], now int64) error {
+// handleUnmatched handles a record that found no match.
+func (s *joinSide[K, V, W, O]) handleUnmatched(r *processor.Record[K, V]) error {
 	switch p := s.unmatched; {
 	case s.joinUnmatched == nil: // an inner join does not track later matches, so the miss is only provisional
 		s.env.Miss(s.side.Join, op.NoMatchYet)
 		return nil
-	case p.rows == nil || max(0, r.Timestamp+s.after) < now:
+	case p.rows == nil || p.closed(r.Timestamp, s.after):
 		return s.forwardUnmatched(r)
 	default:
 		return p.add(unmatchedKey[K]{at: r.Timestamp, left: s.leftSide, key: r.Key}, func(dst []byte) ([]byte, error) {
@@ -145,7 +143,7 @@ func (s *joinSide[K, V, W, O]) handleUnmatched(r *processor.Record[K, V], now in
 func (s *joinSide[K, V, W, O]) joinStored(r *processor.Record[K, V]) (matched bool, err error) {
 	from, to := max(0, r.Timestamp-s.before), max(0, r.Timestamp+s.after)
 	if s.unmatched.late(r.Timestamp) { // matches of a late record depend on expiry, so use the same bound as Kafka Streams
-		from = max(from, s.other.Time()-s.retention+1)
+		from = max(from, min(s.other.Time(), s.unmatched.clock.Now())-s.retention+1)
 	}
 	for row, err := range s.other.Fetch(r.Key, from, to, statestore.Ascending) {
 		if err != nil {

@@ -3,33 +3,38 @@ package joins
 import (
 	"encoding/binary"
 	"fmt"
-	"math"
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// unmatched is the state shared by both sides of a join: stream time, and the records that have no match yet.
+// unmatched is the state shared by both sides of a join: its time, and the records that have no match yet. Arrays are
+// indexed by [sideOf].
 type unmatched[K any] struct {
-	env         *op.Env
-	left, right int64 // how long after its timestamp a record of that side can be matched
-	grace       int64
-	clock       *op.Clock // restored from the last commit if the join has a store for unmatched records
-	oldest      int64     // where the last scan ended, or the timestamp of an older record added since; MaxInt64 if empty
-	nextScan    int64     // wall-clock time
+	env      *op.Env
+	operator string
+	span     [2]int64 // how long after its timestamp a record can be matched
+	grace    int64
+	clock    *op.Clock // restored from the last commit if the join has a store for unmatched records
+	oldest   [2]int64  // no record is older; op.NoEnd if there is none
+	stale    bool      // the oldest record has found a match since the last scan
+	throttle op.Throttle
 
-	topic               string                                         // passed to the serdes
-	rows                statestore.KeyValue[unmatchedKey[K], [][]byte] // nil if unmatched records are not buffered
-	emitLeft, emitRight func(w unmatchedKey[K], value []byte) error    // nil if the side is not outer
+	topic string                                         // passed to the serdes
+	rows  statestore.KeyValue[unmatchedKey[K], [][]byte] // nil if unmatched records are not buffered
+	hold  *watermark.Hold
+	emit  [2]func(w unmatchedKey[K], value []byte) error
 }
 
 // unmatchedKey is the store key of unmatched records. The store value is a list of their values.
 type unmatchedKey[K any] struct {
-	at   int64
-	left bool
-	key  K
+	at    int64
+	left  bool
+	key   K
+	bound bool // only at is set, as the bound of a scan
 }
 
 // open opens the store and finds the oldest unmatched record.
@@ -38,14 +43,21 @@ func (u *unmatched[K]) open(store string, key serde.Serde[K]) error {
 	if u.rows, err = op.OpenKeyValue(u.env, store, serde.Serde[unmatchedKey[K]](unmatchedKeySerde[K]{key}), serde.Serde[[][]byte](listSerde{})); err != nil {
 		return err
 	}
+	u.hold = u.env.Hold(u.operator)
+	defer u.updateHold()
 	for row, err := range u.rows.All(statestore.Ascending) {
-		if err != nil {
-			return err
+		if err == nil {
+			u.oldest = [2]int64{row.Key.at, row.Key.at}
 		}
-		u.oldest = row.Key.at
-		break
+		return err
 	}
 	return nil
+}
+
+func (u *unmatched[K]) updateHold() {
+	if u.grace != op.NoEnd {
+		u.hold.Set(min(u.oldest[0], u.oldest[1]))
+	}
 }
 
 // add buffers an unmatched value, which encode appends to dst.
@@ -58,7 +70,8 @@ func (u *unmatched[K]) add(w unmatchedKey[K], encode func(dst []byte) ([]byte, e
 	if err != nil {
 		return err
 	}
-	u.oldest = min(u.oldest, w.at)
+	u.oldest[sideOf(w.left)] = min(u.oldest[sideOf(w.left)], w.at)
+	u.updateHold()
 	return u.rows.PutAt(w, append(list, value), w.at)
 }
 
@@ -70,6 +83,7 @@ func (u *unmatched[K]) remove(w unmatchedKey[K]) error {
 	if _, ok, err := u.rows.Get(w); !ok || err != nil {
 		return err
 	}
+	u.stale = u.stale || w.at <= min(u.oldest[0], u.oldest[1])
 	return u.rows.DeleteAt(w, w.at)
 }
 
@@ -84,75 +98,97 @@ func (u *unmatched[K]) replace(w unmatchedKey[K], values [][]byte) error {
 // late reports whether a record arrived after the grace period.
 func (u *unmatched[K]) late(at int64) bool { return u.grace != op.NoEnd && at+u.grace < u.clock.Now() }
 
-// closed reports whether any record that could match one with timestamp at would be late.
-func (u *unmatched[K]) closed(at, span int64) bool {
-	return u.grace != op.NoEnd && at+span+u.grace < u.clock.Now()
-}
-
-// due returns the stream time at which the window of the oldest unmatched record has closed, whichever side it is on.
-func (u *unmatched[K]) due() int64 {
-	if u.grace == op.NoEnd || u.oldest == math.MaxInt64 {
+// closesAt returns the time from which any record that could match one with timestamp at is late, or op.NoEnd.
+func (u *unmatched[K]) closesAt(at, span int64) int64 {
+	if u.grace == op.NoEnd || at >= op.NoEnd-max(span, 0)-u.grace-1 {
 		return op.NoEnd
 	}
-	return u.oldest + max(u.left, u.right) + u.grace + 1
+	return max(0, at+span) + u.grace + 1
 }
 
-// release emits the unmatched records whose windows have closed. span is how long records of the calling side can be
-// matched. The scan is ordered by time, then right before left, then by key, and stops once it has seen an open window
-// on both sides.
-func (u *unmatched[K]) release(operator string, span int64) error {
-	if u.rows == nil || u.oldest > u.clock.Now() || !u.closed(u.oldest, span) {
-		return nil
+func (u *unmatched[K]) closed(at, span int64) bool {
+	closes := u.closesAt(at, span)
+	return closes != op.NoEnd && closes <= u.clock.Now()
+}
+
+// due returns the time at which the window of the next unmatched record closes.
+func (u *unmatched[K]) due() int64 {
+	return min(u.closesAt(u.oldest[0], u.span[0]), u.closesAt(u.oldest[1], u.span[1]))
+}
+
+// tick emits what has closed. It also finds the oldest record again, so that one that was matched holds nothing back.
+func (u *unmatched[K]) tick() (watermark.Due, error) {
+	u.clock.Tick(u.closesAt(u.clock.Seen(), max(u.span[0], u.span[1])))
+	if u.stale && u.grace != op.NoEnd {
+		return u.scan()
 	}
-	now := u.env.Now().UnixMilli()
-	if now < u.nextScan {
-		return nil
+	return u.release()
+}
+
+// release emits the unmatched records whose windows have closed.
+func (u *unmatched[K]) release() (watermark.Due, error) {
+	if due := u.due(); due == op.NoEnd || due > u.clock.Now() {
+		return watermark.NotDue, nil
 	}
-	u.nextScan = now + u.env.EmitInterval().Milliseconds()
-	u.oldest = math.MaxInt64
-	var open [2]bool // the sides on which an open window was seen
-	for row, err := range u.rows.All(statestore.Ascending) {
+	return u.scan()
+}
+
+// scan emits records ordered by time, then right before left, then by key, until the windows of both sides are open.
+func (u *unmatched[K]) scan() (watermark.Due, error) {
+	if !u.throttle.Open(u.env) {
+		return watermark.DueLater, nil
+	}
+	kept := [2]int64{op.NoEnd, op.NoEnd} // the first record that stays
+	next, left := min(u.oldest[0], u.oldest[1]), op.EmitChunk
+	defer func() {
+		for side, oldest := range u.oldest {
+			u.oldest[side] = max(oldest, min(kept[side], next))
+		}
+		u.updateHold()
+	}()
+	u.stale = false
+	for row, err := range u.rows.Range(unmatchedKey[K]{at: next, bound: true}, unmatchedKey[K]{at: op.NoEnd, bound: true}, statestore.Ascending) {
 		if err != nil {
+			return watermark.DueLater, err
+		}
+		side := sideOf(row.Key.left)
+		switch next = row.Key.at; {
+		case !u.mayHaveClosed(0, next) && !u.mayHaveClosed(1, next):
+			return watermark.NotDue, nil
+		case !u.closed(next, u.span[side]):
+			kept[side] = min(kept[side], next)
+		case left <= 0:
+			u.throttle.Continue()
+			return watermark.DueNow, nil
+		default:
+			left -= len(row.Value)
+			if err := u.releaseRow(row.Key, row.Value); err != nil {
+				return watermark.DueLater, err
+			}
+		}
+	}
+	next = op.NoEnd
+	return watermark.NotDue, nil
+}
+
+// mayHaveClosed reports whether a side may have a record from a time on whose window has closed.
+func (u *unmatched[K]) mayHaveClosed(side byte, from int64) bool {
+	return u.closed(max(from, u.oldest[side]), u.span[side])
+}
+
+// releaseRow emits the values under one key. Each value is removed before it is emitted; otherwise a value that fails would
+// fail again with every input record.
+func (u *unmatched[K]) releaseRow(w unmatchedKey[K], values [][]byte) error {
+	for i, value := range values {
+		if err := u.replace(w, values[i+1:]); err != nil {
 			return err
 		}
-		u.oldest = row.Key.at
-		if open[0] && open[1] {
-			break
-		}
-		emitted, err := u.releaseRow(operator, row.Key, row.Value)
-		if err != nil {
+		u.env.Enter(u.operator)
+		if err := u.emit[sideOf(w.left)](w, value); err != nil {
 			return err
-		}
-		if !emitted {
-			open[sideOf(row.Key.left)] = true
-		}
-		if open[0] && open[1] && len(row.Value) > 1 {
-			break // a second value under the same key also counts as an open window
 		}
 	}
 	return nil
-}
-
-// releaseRow emits the values under one key, unless their window is still open. Each value is removed before it is
-// emitted; otherwise a value that fails would fail again with every input record.
-func (u *unmatched[K]) releaseRow(operator string, w unmatchedKey[K], values [][]byte) (emitted bool, err error) {
-	span, send := u.right, u.emitRight
-	if w.left {
-		span, send = u.left, u.emitLeft
-	}
-	if !u.closed(w.at, span) {
-		return false, nil
-	}
-	for i, value := range values {
-		if err := u.replace(w, values[i+1:]); err != nil {
-			return false, err
-		}
-		u.env.Enter(operator)
-		if err := send(w, value); err != nil {
-			return false, err
-		}
-	}
-	return true, nil
 }
 
 // unmatchedEmitter returns a function that emits a buffered value as an unmatched result.
@@ -189,8 +225,10 @@ type unmatchedKeySerde[K any] struct{ key serde.Serde[K] }
 
 // Append implements serde.Serde.
 func (s unmatchedKeySerde[K]) Append(dst []byte, topic string, w unmatchedKey[K]) ([]byte, error) {
-	dst = append(binary.BigEndian.AppendUint64(dst, uint64(w.at)), sideOf(w.left))
-	return s.key.Append(dst, topic, w.key)
+	if dst = binary.BigEndian.AppendUint64(dst, uint64(w.at)); w.bound {
+		return dst, nil
+	}
+	return s.key.Append(append(dst, sideOf(w.left)), topic, w.key)
 }
 
 // Decode implements serde.Serde.

@@ -18,6 +18,9 @@ func Aggregate[K, V, A any](e *Env, operator string, table *Rows[K, A], fold Fol
 		if err != nil {
 			return err
 		}
+		if old.ok && table.expired(old.at, r.Timestamp) {
+			old = row[A]{}
+		}
 		agg, ok := fold(r.Key, r.Value, false, old.value, old.ok)
 		at := r.Timestamp
 		if old.ok {

@@ -20,6 +20,7 @@ var ErrBufferFull = errors.New("buffer is full")
 type buffer struct {
 	rows  statestore.KeyValue[string, bufferedRow] // by encoded key
 	order tree
+	times tree // the rows by record timestamp; nil unless a watermark downstream depends on them
 	sized bool // bytes are counted
 	bytes int64
 	buf   []byte
@@ -35,10 +36,13 @@ type tree interface {
 	Len() int
 }
 
+func newTree() tree { return btree.NewBTreeGOptions(indexEntry.less, btree.Options{NoLocks: true}) }
+
 // indexEntry orders the rows of a buffer by time, then by key.
 type indexEntry struct {
 	at     int64
 	key    string
+	time   int64
 	size   int64
 	origin uint64
 }
@@ -67,12 +71,15 @@ func openBufferStore(e *Env, store string) (statestore.KeyValue[string, buffered
 	return statestore.AsKeyValue(raw, encodedKey{}, bufferedRowCodec{})
 }
 
-func openBuffer(e *Env, store string, sized bool) (*buffer, error) {
+func openBuffer(e *Env, store string, sized, timed bool) (*buffer, error) {
 	rows, err := openBufferStore(e, store)
 	if err != nil {
 		return nil, err
 	}
-	b := &buffer{rows: rows, order: btree.NewBTreeGOptions(indexEntry.less, btree.Options{NoLocks: true}), sized: sized}
+	b := &buffer{rows: rows, order: newTree(), sized: sized}
+	if timed {
+		b.times = newTree()
+	}
 	for r, err := range rows.All(statestore.Ascending) {
 		if err != nil {
 			return nil, fmt.Errorf("read store %s: %w", store, err)
@@ -104,15 +111,36 @@ func (b *buffer) replace(key string, old, w *bufferedRow) error {
 
 // index adds a row to the index, or updates its size.
 func (b *buffer) index(key string, w *bufferedRow) {
-	p := indexEntry{at: w.at, key: key, origin: w.origin}
+	p := indexEntry{at: w.at, key: key, time: w.time, origin: w.origin}
 	if b.sized {
 		b.buf, _ = bufferedRowCodec{}.Append(b.buf[:0], *w)
 		p.size = int64(len(key) + len(b.buf))
 	}
 	if old, ok := b.order.Set(p); ok {
-		b.bytes -= old.size
+		b.forget(old)
 	}
 	b.bytes += p.size
+	if b.times != nil && w.at != NoEnd {
+		b.times.Set(indexEntry{at: w.time, key: key})
+	}
+}
+
+// forget takes account of an entry that has left the index.
+func (b *buffer) forget(p indexEntry) {
+	b.bytes -= p.size
+	if b.times != nil {
+		b.times.Delete(indexEntry{at: p.time, key: p.key})
+	}
+}
+
+// earliest returns the lowest record timestamp of the rows that will be emitted, or NoEnd if that is of no interest.
+func (b *buffer) earliest() int64 {
+	if b.times != nil {
+		if first, ok := b.times.Min(); ok {
+			return first.at
+		}
+	}
+	return NoEnd
 }
 
 // next removes the oldest row from the index and returns it, if its time is at most due or if the buffer exceeds the
@@ -137,8 +165,10 @@ func (b *buffer) next(due, rows, bytes int64, early bool) (key string, w buffere
 
 // unindex removes a row from the index, and returns its entry.
 func (b *buffer) unindex(key string, at int64) indexEntry {
-	entry, _ := b.order.Delete(indexEntry{at: at, key: key})
-	b.bytes -= entry.size
+	entry, ok := b.order.Delete(indexEntry{at: at, key: key})
+	if ok {
+		b.forget(entry)
+	}
 	return entry
 }
 

@@ -6,17 +6,18 @@ import (
 	"math"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Delay buffers the records of a stream for a grace period of stream time, so that late rows of a versioned table
+// Delay buffers the records of a stream for a grace period of event time, so that late rows of a versioned table
 // arrive before the records that join with them. Records are forwarded in order of timestamp, key and arrival. A
 // record that is later than the grace period is forwarded immediately and releases no others.
 //
 // Buffered records are rows of a store with a changelog. The row key is the timestamp (big-endian int64), the record
 // key, and a sequence number (big-endian uint32) that distinguishes duplicates. The value has the layout described in
-// rowformat.go, without fixed fields. Stream time is saved with every commit, so a restart does not change which
+// rowformat.go, without fixed fields. The time is saved with every commit, so a restart does not change which
 // records are late.
 type Delay[K, V any] struct {
 	Operator string
@@ -33,6 +34,7 @@ type delay[K, V any] struct {
 	grace    int64
 	rows     statestore.KeyValue[delayKey[K], delayValue[V]]
 	clock    *Clock
+	hold     *watermark.Hold
 	oldest   int64  // timestamp of the oldest buffered record; MaxInt64 if there is none
 	seq      uint32 // sequence number of the next row
 	next     Next[K, V]
@@ -41,9 +43,10 @@ type delay[K, V any] struct {
 
 // delayKey is the store key of a buffered record.
 type delayKey[K any] struct {
-	at  int64
-	key K
-	seq uint32
+	at    int64
+	key   K
+	seq   uint32
+	bound bool // only at is set, as the bound of a scan
 }
 
 type delayValue[V any] struct {
@@ -59,7 +62,7 @@ func (d Delay[K, V]) Open(e *Env, next Next[K, V]) (Next[K, V], error) {
 	}
 	topic := Changelog(e.ApplicationID(), d.Store)
 	p := &delay[K, V]{
-		e: e, operator: d.Operator, clock: OpenClock(e, d.Store), grace: d.Grace, oldest: math.MaxInt64, next: next,
+		e: e, operator: d.Operator, clock: OpenClock(e, d.Store, d.Operator), hold: e.Hold(d.Operator), grace: d.Grace, oldest: math.MaxInt64, next: next,
 		result: &Result[K, V]{Operator: d.Operator, Topic: topic, Key: d.Key, Value: d.Value},
 	}
 	p.rows, err = statestore.AsKeyValue(raw, delayKeyCodec[K]{newCodec(e, d.Key, topic)}, delayValueCodec[V]{newCodec(e, d.Value, topic)})
@@ -73,6 +76,10 @@ func (d Delay[K, V]) Open(e *Env, next Next[K, V]) (Next[K, V], error) {
 		p.oldest = min(p.oldest, r.Key.at)
 		p.seq = max(p.seq, r.Key.seq+1)
 	}
+	p.updateHold()
+	e.OnTick(d.Operator, func() (watermark.Due, error) {
+		return p.release(subTime(p.clock.Tick(addTime(p.clock.Seen(), d.Grace)), d.Grace))
+	})
 	return p.process, nil
 }
 
@@ -87,38 +94,51 @@ func (d *delay[K, V]) process(r processor.Record[K, V]) error {
 		return d.next(r)
 	}
 	d.e.Enter(d.operator)
-	at := delayKey[K]{r.Timestamp, r.Key, d.seq}
+	at := delayKey[K]{at: r.Timestamp, key: r.Key, seq: d.seq}
 	d.seq++
 	d.oldest = min(d.oldest, r.Timestamp)
 	if err := d.rows.PutAt(at, delayValue[V]{r.Value, r.Headers}, r.Timestamp); err != nil {
 		return Fail(d.operator, processor.Process, err)
 	}
-	return Fail(d.operator, processor.Process, d.release(due))
+	d.updateHold()
+	_, err := d.release(due)
+	return Fail(d.operator, processor.Process, err)
 }
 
-// release forwards all buffered records with a timestamp of at most to.
-func (d *delay[K, V]) release(to int64) error {
-	if d.oldest > to {
-		return nil
+func (d *delay[K, V]) updateHold() {
+	if d.grace != NoEnd {
+		d.hold.Set(d.oldest)
 	}
-	for r, err := range d.rows.All(statestore.Ascending) {
+}
+
+// release forwards buffered records with a timestamp of at most to.
+func (d *delay[K, V]) release(to int64) (watermark.Due, error) {
+	if d.oldest > to {
+		return watermark.NotDue, nil
+	}
+	defer d.updateHold()
+	left := EmitChunk
+	for r, err := range d.rows.Range(delayKey[K]{at: d.oldest, bound: true}, delayKey[K]{at: NoEnd, bound: true}, statestore.Ascending) {
 		if err != nil {
-			return err
+			return watermark.DueLater, err
 		}
 		d.oldest = r.Key.at // where to resume after a failure
 		if r.Key.at > to {
-			return nil
+			return watermark.NotDue, nil
+		}
+		if left--; left < 0 {
+			return watermark.DueNow, nil
 		}
 		if err := d.rows.DeleteAt(r.Key, r.Key.at); err != nil {
-			return err
+			return watermark.DueLater, err
 		}
 		d.result.set(r.Key.key, row[V]{value: r.Value.value, ok: true, at: r.Key.at}, r.Value.headers)
 		if err := d.result.Emit(d.e, func() error { return d.next(d.result.Record) }); err != nil {
-			return err
+			return watermark.DueNow, err
 		}
 	}
 	d.oldest = math.MaxInt64
-	return nil
+	return watermark.NotDue, nil
 }
 
 // delayKeyCodec encodes a delayKey so that byte order is the order in which records are forwarded.
@@ -126,7 +146,10 @@ type delayKeyCodec[K any] struct{ key codec[K] }
 
 // Append implements statestore.Codec.
 func (c delayKeyCodec[K]) Append(dst []byte, h delayKey[K]) ([]byte, error) {
-	dst, err := c.key.Append(binary.BigEndian.AppendUint64(dst, uint64(h.at)), h.key)
+	if dst = binary.BigEndian.AppendUint64(dst, uint64(h.at)); h.bound {
+		return dst, nil
+	}
+	dst, err := c.key.Append(dst, h.key)
 	return binary.BigEndian.AppendUint32(dst, h.seq), err
 }
 

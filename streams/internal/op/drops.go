@@ -29,7 +29,7 @@ func (r Reason) explain() (label, advice string) {
 		NullKey:        {"null_key", "the operator needs a key: produce the records with one, or set it with SelectKey or GroupBy"},
 		NullValue:      {"null_value", "the operator ignores null values: read the topic as a table if they mean deletions"},
 		NullForeignKey: {"null_foreign_key", "the row has no foreign key: use a left join to keep such rows"},
-		Late:           {"late", "stream time is too far ahead of the record: raise the grace period or the retention, or check the timestamps"},
+		Late:           {"late", "the watermark is too far ahead of the record: raise the grace period or the retention, or check the timestamps"},
 		Outdated:       {"late", "the versioned table has a newer version of the row, and the operator uses only the latest"},
 		BeforeStart:    {"before_start", "the record is older than the start of the window: start it earlier, or check the timestamps"},
 		InvalidTime:    {"invalid_timestamp", "check the producer and TimestampFrom, or choose another OnInvalidTime"},
@@ -45,6 +45,9 @@ func (r Reason) explain() (label, advice string) {
 
 // Drop counts a record that an operator drops.
 func (e *Env) Drop(operator string, r Reason) {
+	if r == Late {
+		e.lateDrops++
+	}
 	label, advice := r.explain()
 	e.drop(operator, label, advice)
 }

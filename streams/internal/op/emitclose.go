@@ -3,9 +3,11 @@ package op
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"sort"
-	"time"
 
+	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -13,24 +15,30 @@ import (
 // closeEmitter emits the row of each window once, when the window has closed.
 //
 // It runs before a record is written, and the store retains every row until the emitter expires it, so a jump in
-// stream time loses no rows. Its progress is saved with the commit: rows emitted but not committed are emitted again.
+// time loses no rows. Its progress is saved with the commit: rows emitted but not committed are emitted again.
 type closeEmitter[K, V any] struct {
-	e        *Env
-	operator string
-	mark     string // name of the last close time in the commit metadata
-	key      serde.Serde[K]
-	topic    string
-	offset   int64 // added to a close time, gives the store time of the first row that is still open
-	retain   int64 // retention of emitted rows, for queries
-	last     int64 // close time up to which all rows were read; initially -1
-	emitted  int64 // close time up to which all rows were emitted
-	nextEmit time.Time
-	read     func(from, to int64, add func(serde.Windowed[K], row[V]) error) error
-	expire   func(before int64) error
-	next     Next[serde.Windowed[K], Change[V]]
-	rows     []closedRow[K, V]
-	result   *Result[K, V]
+	e         *Env
+	operator  string
+	mark      string // name of the last close time in the commit metadata
+	key       serde.Serde[K]
+	topic     string
+	offset    int64  // added to a close time, gives the lowest store time that a row can have and still be open
+	retain    int64  // retention of emitted rows, for queries
+	segment   int64  // the store's segment interval
+	last      int64  // close time up to which all rows were read; initially -1
+	emitted   int64  // close time up to which all rows were emitted
+	unemitted *int64 // see [Env.firstUnemitted]
+	hold      *watermark.Hold
+	throttle  Throttle
+	read      rowScan[K, V]
+	expire    func(before int64) error
+	next      Next[serde.Windowed[K], Change[V]]
+	rows      []closedRow[K, V]
+	result    *Result[K, V]
 }
+
+// rowScan passes the rows with a store time between from and to to add, segment by segment.
+type rowScan[K, V any] func(from, to int64, add func(storeTime int64, key serde.Windowed[K], r row[V]) error) error
 
 type closedRow[K, V any] struct {
 	key   serde.Windowed[K]
@@ -38,37 +46,57 @@ type closedRow[K, V any] struct {
 	row   row[V]
 }
 
-func newCloseEmitter[K, V any](e *Env, s State[K, V], retain int64, read func(from, to int64, add func(serde.Windowed[K], row[V]) error) error, expire func(int64) error, next Next[serde.Windowed[K], Change[V]]) *closeEmitter[K, V] {
+func newCloseEmitter[K, V any](
+	e *Env, s State[K, V], raw statestore.Store, offset int64, read rowScan[K, V], expire func(int64) error, next Next[serde.Windowed[K], Change[V]],
+) *closeEmitter[K, V] {
 	c := &closeEmitter[K, V]{
 		e: e, operator: s.Operator, mark: s.Store, key: Retrying(e, s.Key), topic: Changelog(e.ApplicationID(), s.Store),
-		retain: retain, last: -1, read: read, expire: expire, next: next, result: newWindowResult(e, s),
+		offset: offset, retain: raw.Spec().RetentionMs, segment: NoEnd, last: -1, unemitted: e.firstUnemitted(s.Store), hold: e.Hold(s.Operator),
+		read: read, expire: expire, next: next, result: newWindowResult(e, s),
+	}
+	if segmented, ok := raw.(interface{ SegmentMs() int64 }); ok {
+		c.segment = segmented.SegmentMs()
 	}
 	if last, ok := e.Remembered(s.Store); ok {
 		c.last = last
 	}
-	c.emitted = c.last
+	c.emitted, *c.unemitted = c.last, c.last+offset
+	c.hold.Set(0) // until the first run knows better
 	return c
 }
 
-// run emits the windows that have closed since the last run, ordered by time and then by key, if the emit interval
-// has passed. latest is the store time of the newest row. A row that fails downstream is not emitted again; the
-// remaining rows are emitted by the next run. run returns the time up to which windows are final, which is later than
-// closeTime if an earlier run got further.
-func (c *closeEmitter[K, V]) run(closeTime, latest int64) (final int64, _ error) {
-	err := c.emit(closeTime, latest)
-	return max(closeTime, c.last), err
+// firstUnemitted returns where a store's emitter keeps the store time from which rows have not been emitted.
+func (e *Env) firstUnemitted(store string) *int64 {
+	if e.unemitted[store] == nil {
+		e.unemitted[store] = new(int64)
+	}
+	return e.unemitted[store]
 }
 
-func (c *closeEmitter[K, V]) emit(closeTime, latest int64) error {
-	if closeTime > c.last && closeTime+c.offset > 0 {
-		if now := c.e.Now(); !now.Before(c.nextEmit) {
-			c.nextEmit = now.Add(c.e.EmitInterval())
-			if err := c.collect(closeTime + c.offset - 1); err != nil {
-				return Fail(c.operator, processor.Process, err)
-			}
-			c.last = closeTime
+func (c *closeEmitter[K, V]) progress() (collected, emitted int64) { return c.last, c.emitted }
+
+// run emits windows that have closed since the last run, ordered by time and then by key. A row that fails downstream is not
+// emitted again; the remaining rows are emitted by the next run.
+func (c *closeEmitter[K, V]) run(w *closing, clock *Clock) (due watermark.Due, err error) {
+	closeTime, newest, seen := subTime(clock.Now(), w.lag), w.newest(clock.Now()), clock.Seen()
+	if first := max(0, w.firstOpen(c.last)); first <= seen && first < closeTime+c.offset {
+		if due, err = c.collect(first, closeTime); err != nil {
+			return watermark.DueLater, Fail(c.operator, processor.Process, err)
 		}
 	}
+	if err := c.emit(max(-1, subTime(clock.saveLimit, w.lag))); err != nil {
+		return watermark.DueNow, err
+	}
+	if first := max(0, w.firstOpen(c.last)); first <= seen {
+		c.hold.Set(first)
+	} else {
+		c.hold.Set(watermark.Max)
+	}
+	return due, Fail(c.operator, processor.Process, c.expire(min(max(0, w.firstOpen(c.last)), subTime(newest, c.retain))))
+}
+
+// emit forwards the collected rows, and saves the close time up to a limit.
+func (c *closeEmitter[K, V]) emit(limit int64) error {
 	if c.emitted == c.last {
 		return nil
 	}
@@ -81,27 +109,38 @@ func (c *closeEmitter[K, V]) emit(closeTime, latest int64) error {
 			return err
 		}
 	}
-	c.emitted = c.last
-	c.e.Remember(c.mark, c.last)
-	return Fail(c.operator, processor.Process, c.expire(min(c.last+c.offset, subTime(latest, c.retain))))
+	c.rows, c.emitted = nil, c.last
+	c.e.Remember(c.mark, min(c.last, limit))
+	return nil
 }
 
-// collect adds the rows that are due up to a time.
-func (c *closeEmitter[K, V]) collect(to int64) error {
-	from := int64(0)
-	if c.last >= 0 {
-		from = max(0, c.last+c.offset)
+var errChunkFull = errors.New("enough rows")
+
+// collect reads the rows that have closed, from a store time on. If there are many, it stops at the end of a segment.
+func (c *closeEmitter[K, V]) collect(from, closeTime int64) (watermark.Due, error) {
+	if !c.throttle.Open(c.e) {
+		return watermark.DueLater, nil
 	}
 	c.e.Enter(c.operator)
-	old := len(c.rows)
-	err := c.read(from, to, func(key serde.Windowed[K], r row[V]) error {
+	var rows []closedRow[K, V]
+	due, segment := watermark.NotDue, int64(0)
+	err := c.read(from, closeTime+c.offset-1, func(at int64, key serde.Windowed[K], r row[V]) error {
+		if at/c.segment > segment && len(rows) >= EmitChunk {
+			return errChunkFull
+		}
 		b, err := c.key.Append(nil, c.topic, key.Key)
-		c.rows = append(c.rows, closedRow[K, V]{key, b, r})
+		rows, segment = append(rows, closedRow[K, V]{key, b, r}), at/c.segment
 		return err
 	})
-	due := c.rows[old:]
-	sort.Slice(due, func(i, j int) bool { return due[i].order().less(due[j].order()) }) // generics would compile a sort per table
-	return err
+	if errors.Is(err, errChunkFull) {
+		due, closeTime = watermark.DueNow, (segment+1)*c.segment-c.offset
+		c.throttle.Continue()
+	} else if err != nil {
+		return watermark.DueLater, err
+	}
+	sort.Slice(rows, func(i, j int) bool { return rows[i].order().less(rows[j].order()) }) // generics would compile a sort per table
+	c.rows, c.last, *c.unemitted = append(c.rows, rows...), closeTime, closeTime+c.offset
+	return due, nil
 }
 
 func (r *closedRow[K, V]) order() emitOrder { return emitOrder{r.key.End, r.key.Start, r.bytes} }

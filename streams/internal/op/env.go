@@ -6,11 +6,12 @@
 package op
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime/debug"
-	"time"
 
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -36,13 +37,17 @@ type Env struct {
 	flushing    bool // a cache is forwarding a change
 	unsure      bool // see [Env.Unsure]
 	windows     []watchedWindow
+	lateDrops   int64
+	timeline    *watermark.Timeline
+	timers      []timer           // downstream first
+	unemitted   map[string]*int64 // see [Env.firstUnemitted]
 }
 
 // NewEnv returns the environment of a task.
 func NewEnv(h processor.Host) *Env {
-	e := &Env{Host: h}
+	e := &Env{Host: h, timeline: new(watermark.Timeline), unemitted: map[string]*int64{}}
 	if t, ok := h.(tracker); ok {
-		e.tracker = t
+		e.tracker, e.timeline = t, cmp.Or(t.Timeline(), e.timeline)
 		t.TrackResults(func() (*processor.Message, string, uint64) {
 			if e.emitting == nil {
 				return nil, "", 0
@@ -87,15 +92,15 @@ func (e *Env) Guard(err *error) {
 	}
 }
 
-// Schedule schedules a punctuation on the host. Errors and panics in f are attributed to the operator.
-func (e *Env) Schedule(operator string, every time.Duration, t processor.PunctuationType, f func(now int64) error) (cancel func()) {
-	return e.Host.Schedule(every, t, func(now int64) (err error) {
+// punctuation returns f as a punctuation, whose errors and panics are attributed to the operator.
+func (e *Env) punctuation(operator string, f func(now int64) error) func(now int64) error {
+	return func(now int64) (err error) {
 		e.punctuating = true
 		defer func() { e.punctuating = false }()
 		defer e.Guard(&err)
 		e.Enter(operator)
 		return Fail(operator, processor.Process, f(now))
-	})
+	}
 }
 
 // Fail attributes an error to an operator, unless it is already attributed to one.

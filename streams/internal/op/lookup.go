@@ -61,22 +61,31 @@ func OpenRows[K, V any](e *Env, s State[K, V]) (Lookup[K, V], error) {
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
-	return func(key K, asOf int64) (V, int64, bool, error) {
+	expired := e.expiredRows(raw)
+	return func(key K, asOf int64) (none V, _ int64, _ bool, _ error) {
 		if asOf == LastForwarded {
 			return kv.GetFlushed(key)
 		}
-		return kv.GetAt(key)
+		value, at, ok, err := kv.GetAt(key)
+		if ok && asOf != Now && expired(at, asOf) {
+			return none, 0, false, nil
+		}
+		return value, at, ok, err
 	}, nil
 }
 
-// OpenWindowRows returns the lookup of a table in a window store. A cache can forward a change after stream time has
+// OpenWindowRows returns the lookup of a table in a window store. A cache can forward a change after time has
 // passed its window, so the lookup also finds rows that have expired since the last commit.
 func OpenWindowRows[K, V any](e *Env, s State[K, V]) (Lookup[serde.Windowed[K], V], error) {
 	w, err := OpenWindow(e, s.Store, s.Key, s.Value)
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
-	return func(key serde.Windowed[K], asOf int64) (V, int64, bool, error) {
+	unemitted := e.unemittedRows(s.Store)
+	return func(key serde.Windowed[K], asOf int64) (none V, _ int64, _ bool, _ error) {
+		if unemitted(key.Start, asOf) {
+			return none, 0, false, nil
+		}
 		if asOf != LastForwarded {
 			if v, at, ok, err := w.Get(key.Key, key.Start); ok || err != nil {
 				return v, at, ok, err
@@ -84,4 +93,14 @@ func OpenWindowRows[K, V any](e *Env, s State[K, V]) (Lookup[serde.Windowed[K], 
 		}
 		return w.GetFlushed(key.Key, key.Start)
 	}, nil
+}
+
+// unemittedRows returns a function that reports whether the row with a store time is hidden from a lookup. A table that emits
+// its windows when they close has only the emitted ones for other tables, or a join would emit each result twice.
+func (e *Env) unemittedRows(store string) func(storeTime, asOf int64) bool {
+	if raw, err := e.Store(store); err != nil || !raw.Spec().Held {
+		return func(int64, int64) bool { return false }
+	}
+	first := e.firstUnemitted(store)
+	return func(storeTime, asOf int64) bool { return (asOf == Now || asOf == LastForwarded) && storeTime >= *first }
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -15,6 +16,8 @@ type tracker interface {
 	Origin() uint64
 	Replaying() bool
 	Resumed() bool
+	Timeline() *watermark.Timeline
+	DeadLetter(cause *processor.Error) error
 	TrackResults(f func() (m *processor.Message, name string, origin uint64))
 }
 

@@ -48,7 +48,7 @@ func TestBufferedRowsRoundTrip(t *testing.T) {
 	if b, err = keyCodec.Append(nil, delayKey[string]{at: 258, key: "k", seq: 3}); err != nil || hex.EncodeToString(b) != "00000000000001026b00000003" {
 		t.Fatalf("%x (%v)", b, err)
 	}
-	if back, err := keyCodec.Decode(b); err != nil || back != (delayKey[string]{258, "k", 3}) {
+	if back, err := keyCodec.Decode(b); err != nil || back != (delayKey[string]{at: 258, key: "k", seq: 3}) {
 		t.Errorf("%+v, %v", back, err)
 	}
 	if _, err := keyCodec.Decode(b[:11]); !errors.Is(err, statestore.ErrCorrupt) {

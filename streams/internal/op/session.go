@@ -39,14 +39,15 @@ func AggregateMerger[K, A any](initial func() A, merge func(key K, a, b A) A) Me
 // the gap of it: their rows are deleted, and the new session spans them all.
 func Session[K, V, A any](e *Env, operator string, rows *SessionRows[K, A], w Sessions, fold Fold[K, V, A], merge Merger[K, A]) Next[K, V] {
 	var touched []statestore.Row[K, A]
+	same := func(at int64) int64 { return at }
+	rows.start(closing{lag: addTime(w.Gap, w.Grace), span: 1, firstOpen: same, newest: same})
 	e.WatchWindow(operator, rows.clock, rows.emitter != nil, rows.clock.after(addTime(w.Gap, w.Grace)))
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
 			e.Drop(operator, NullKey)
 			return nil
 		}
-		streamTime := rows.clock.Observe(r.Timestamp)
-		closed, err := rows.emitClosed(subTime(subTime(streamTime, w.Grace), w.Gap), streamTime)
+		closed, err := rows.observe(r.Timestamp) // sessions that end before it are closed
 		if err != nil {
 			return err
 		}
@@ -109,14 +110,10 @@ func (f Fold[K, V, A]) mergeSessions(e *Env, operator string, rows *SessionRows[
 
 // SessionRows is an operator's session store together with its downstream operators.
 type SessionRows[K, V any] struct {
-	e           *Env
-	operator    string
-	clock       *Clock
+	windowTime
 	store       statestore.Session[K, V]
-	cached      bool
 	headerCache *headerCache[K] // nil unless cached
 	next        Next[serde.Windowed[K], Change[V]]
-	emitter     *closeEmitter[K, V] // nil if every update is forwarded
 }
 
 // OpenSessions is [OpenWindows] for sessions.
@@ -130,7 +127,7 @@ func OpenSessions[K, V any](e *Env, s State[K, V], next Next[serde.Windowed[K], 
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
 	spec := raw.Spec()
-	t := &SessionRows[K, V]{e: e, operator: s.Operator, clock: OpenClock(e, clockMark(s.Store)), store: store, cached: spec.Cached, next: next}
+	t := &SessionRows[K, V]{windowTime: newWindowTime(e, s.Operator, s.Store), store: store, next: next}
 	if spec.Cached {
 		t.headerCache = newHeaderCache(e, s, true)
 		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, func(key K, start, end int64) serde.Windowed[K] {
@@ -138,23 +135,16 @@ func OpenSessions[K, V any](e *Env, s State[K, V], next Next[serde.Windowed[K], 
 		}))
 	}
 	if spec.Held {
-		t.emitter = newCloseEmitter(e, s, spec.RetentionMs, t.scan, store.Expire, next)
+		t.emitter = newCloseEmitter(e, s, raw, 0, t.scan, store.Expire, next)
 	}
 	return t, Fail(s.Operator, processor.Process, err)
 }
 
-func (t *SessionRows[K, V]) emitClosed(closeTime, latest int64) (int64, error) {
-	if t.emitter == nil {
-		return closeTime, nil
-	}
-	return t.emitter.run(closeTime, latest)
-}
-
 // scan reads the rows whose sessions end between from and to.
-func (t *SessionRows[K, V]) scan(from, to int64, add func(serde.Windowed[K], row[V]) error) error {
+func (t *SessionRows[K, V]) scan(from, to int64, add func(int64, serde.Windowed[K], row[V]) error) error {
 	for r, err := range t.store.FetchAll(from, to, statestore.Ascending) {
 		if err == nil {
-			err = add(serde.Windowed[K]{Key: r.Key, Start: r.Start, End: r.End}, row[V]{value: r.Value, ok: true, at: r.End})
+			err = add(r.End, serde.Windowed[K]{Key: r.Key, Start: r.Start, End: r.End}, row[V]{value: r.Value, ok: true, at: r.End})
 		}
 		if err != nil {
 			return err
@@ -166,12 +156,13 @@ func (t *SessionRows[K, V]) scan(from, to int64, add func(serde.Windowed[K], row
 func (t *SessionRows[K, V]) put(key K, start, end int64, now, old row[V], h []processor.Header) error {
 	stored, err := t.store.Put(key, start, end, now.value)
 	if err == nil && t.headerCache != nil && stored {
+		t.cached.Lower(end)
 		err = t.headerCache.put(key, start, end, h)
 	}
 	if err == nil && !stored {
 		t.e.Drop(t.operator, Late)
 	}
-	if err != nil || !stored || t.emitter != nil || t.cached {
+	if err != nil || !stored || t.emitter != nil || t.headerCache != nil {
 		return Fail(t.operator, processor.Process, err)
 	}
 	return forward(t.next, serde.Windowed[K]{Key: key, Start: start, End: end}, now, old, h)
@@ -180,9 +171,10 @@ func (t *SessionRows[K, V]) put(key K, start, end int64, now, old row[V], h []pr
 func (t *SessionRows[K, V]) remove(key K, start, end int64, old row[V], h []processor.Header) error {
 	err := t.store.Remove(key, start, end)
 	if err == nil && t.headerCache != nil {
+		t.cached.Lower(end)
 		err = t.headerCache.put(key, start, end, h)
 	}
-	if err != nil || t.emitter != nil || t.cached {
+	if err != nil || t.emitter != nil || t.headerCache != nil {
 		return Fail(t.operator, processor.Process, err)
 	}
 	return forward(t.next, serde.Windowed[K]{Key: key, Start: start, End: end}, row[V]{at: end}, old, h)
@@ -199,7 +191,11 @@ func OpenSessionRows[K, V any](e *Env, s State[K, V]) (Lookup[serde.Windowed[K],
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
-	return func(key serde.Windowed[K], asOf int64) (V, int64, bool, error) {
+	unemitted := e.unemittedRows(s.Store)
+	return func(key serde.Windowed[K], asOf int64) (none V, _ int64, _ bool, _ error) {
+		if unemitted(key.End, asOf) {
+			return none, 0, false, nil
+		}
 		if asOf != LastForwarded {
 			if v, ok, err := w.Get(key.Key, key.Start, key.End); ok || err != nil {
 				return v, key.End, ok, err

@@ -13,6 +13,8 @@ import (
 // existing window whose records it contains, and no record is read twice. Records with a null key or value are dropped.
 func Slide[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], diff, grace int64, fold Fold[K, V, A]) Next[K, V] {
 	w := &slider[K, V, A]{e: e, operator: operator, rows: rows, diff: diff, fold: fold}
+	before := func(at int64) int64 { return at - diff }
+	rows.start(closing{lag: grace, span: diff + 1, firstOpen: before, newest: before})
 	e.WatchWindow(operator, rows.clock, rows.emitter != nil, rows.clock.after(grace))
 	return func(r processor.Record[K, V]) error {
 		switch {
@@ -23,16 +25,20 @@ func Slide[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], diff, g
 			e.Drop(operator, NullValue)
 			return nil
 		}
-		streamTime := rows.clock.Observe(r.Timestamp)
-		if w.closed = subTime(streamTime, grace); r.Timestamp+1+diff <= w.closed {
+		var err error
+		switch w.closed, err = rows.observe(r.Timestamp); {
+		case err != nil:
+		case r.Timestamp+1+diff <= w.closed:
 			e.Drop(operator, Late)
-			return nil
+		case r.Timestamp < diff:
+			err = w.addEarly(&r)
+		default:
+			err = w.add(&r)
 		}
-		if err := w.process(&r, streamTime-diff); err != nil {
-			return err
+		if err == nil {
+			rows.clock.Save()
 		}
-		rows.clock.Save()
-		return nil
+		return err
 	}
 }
 
@@ -45,17 +51,6 @@ type slider[K, V, A any] struct {
 	closed   int64 // windows that end before this time are closed
 	fold     Fold[K, V, A]
 	found    []statestore.Row[K, A]
-}
-
-// process handles a record that is on time for at least one window. latest is the start of the newest window.
-func (s *slider[K, V, A]) process(r *processor.Record[K, V], latest int64) (err error) {
-	if r.Timestamp < s.diff {
-		return s.addEarly(r)
-	}
-	if s.closed, err = s.rows.emitClosed(s.closed, latest); err != nil {
-		return err
-	}
-	return s.add(r)
 }
 
 // fetchNearby loads the windows relevant to a record into s.found, ordered by start: those that contain the record,

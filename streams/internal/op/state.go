@@ -2,6 +2,7 @@ package op
 
 import (
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -96,6 +97,8 @@ type Rows[K, V any] struct {
 	next        Next[K, Change[V]]         // nil if changes are forwarded on flush
 	old         bool                       // next needs old values
 	headerCache *headerCache[K]            // nil unless changes are forwarded on flush
+	cached      *watermark.Hold            // likewise
+	expired     func(row, record int64) bool
 }
 
 // OpenTable opens the store of an operator, once for each task.
@@ -104,7 +107,7 @@ func OpenTable[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (*Rows[
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
-	t := &Rows[K, V]{operator: s.Operator, e: e, next: next, old: s.Old}
+	t := &Rows[K, V]{operator: s.Operator, e: e, next: next, old: s.Old, expired: e.expiredRows(raw)}
 	if raw.Spec().Kind == statestore.KindVersioned {
 		t.versions, err = OpenVersioned(e, s.Store, s.Key, s.Value)
 		return t, Fail(s.Operator, processor.Process, err)
@@ -114,7 +117,7 @@ func OpenTable[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (*Rows[
 		t.forwardExpiry(host, s)
 	}
 	if err == nil && raw.Spec().Cached {
-		t.next, t.headerCache = nil, newHeaderCache(e, s, false)
+		t.next, t.headerCache, t.cached = nil, newHeaderCache(e, s, false), e.timeline.HoldCache(s.Operator, s.Store)
 		err = t.kv.OnFlush(onFlush(e, newResult(e, s), t.headerCache, next, func(key K, _, _ int64) K { return key }))
 	}
 	return t, Fail(s.Operator, processor.Process, err)
@@ -177,6 +180,7 @@ func (t *Rows[K, V]) set(key K, now row[V], h []processor.Header) error {
 	if err != nil || t.headerCache == nil {
 		return err
 	}
+	t.cached.Lower(now.at)
 	return t.headerCache.put(key, 0, 0, h)
 }
 

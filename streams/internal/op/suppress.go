@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
 
 // Suppression configures how long changes are suppressed.
 type Suppression[K any] struct {
-	Wait      int64                               // stream time to wait before a change is forwarded
+	Wait      int64                               // event time to wait before a change is forwarded
 	Time      func(key K, recordTime int64) int64 // returns the time at which the wait starts
 	Records   int64                               // maximum number of buffered rows
 	Bytes     int64                               // maximum size of the buffer
@@ -33,21 +34,30 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 	if err := checkStoredKeys(e, raw, s.Key); err != nil {
 		return nil, Fail(s.Operator, processor.Process, fmt.Errorf("open store %s: %w", s.Store, err))
 	}
-	b, err := openBuffer(e, s.Store, by.Bytes < math.MaxInt64)
+	b, err := openBuffer(e, s.Store, by.Bytes < math.MaxInt64, by.Wait != NoEnd && e.timeline.Follows(s.Operator))
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
 	topic := Changelog(e.ApplicationID(), s.Store)
-	clock := OpenClock(e, clockMark(s.Store))
+	clock := OpenClock(e, ClockMark(s.Store), s.Operator)
 	e.WatchWindow(s.Operator, clock, true, b.due(by.Wait))
 	replayed := int64(math.MinInt64)
 	if last, ok := b.order.Max(); ok && e.tracker != nil && e.tracker.Resumed() { // the store does not say which rows were replayed
 		replayed = last.at
 	}
-	return (&suppressor[K, V]{
+	p := &suppressor[K, V]{
 		e: e, operator: s.Operator, key: newCodec(e, s.Key, topic), value: newCodec(e, s.Value, topic),
-		config: by, buffer: b, clock: clock, next: next, result: newResult(e, s), replayed: replayed,
-	}).process, nil
+		config: by, buffer: b, clock: clock, next: next, result: newResult(e, s), replayed: replayed, hold: e.Hold(s.Operator),
+	}
+	p.hold.Set(b.earliest())
+	e.OnTick(s.Operator, func() (watermark.Due, error) {
+		end := NoEnd
+		if last, ok := b.order.Max(); ok {
+			end = addTime(last.at, by.Wait)
+		}
+		return p.release(subTime(clock.Tick(end), by.Wait), math.MaxInt64, math.MaxInt64)
+	})
+	return p.process, nil
 }
 
 type suppressor[K, V any] struct {
@@ -58,6 +68,7 @@ type suppressor[K, V any] struct {
 	config   Suppression[K]
 	buffer   *buffer
 	clock    *Clock
+	hold     *watermark.Hold
 	next     Next[K, Change[V]]
 	result   *Result[K, V]
 	replayed int64 // the latest buffer time of a row that changed during a replay, which may be over when the row is due
@@ -69,16 +80,31 @@ func (s *suppressor[K, V]) process(r processor.Record[K, Change[V]]) error {
 	if err := s.accept(&r, due); err != nil {
 		return err
 	}
-	for {
-		key, w, ok, err := s.buffer.next(due, s.config.Records, s.config.Bytes, s.config.EmitEarly)
+	s.hold.Lower(s.buffer.earliest())
+	rows, bytes := s.config.Records, s.config.Bytes
+	if first, ok := s.buffer.order.Min(); ok && !s.config.EmitEarly && first.at > due && first.at <= subTime(s.clock.Seen(), s.config.Wait) {
+		rows, bytes = math.MaxInt64, math.MaxInt64 // the limits are for live traffic, and a backlog must not stop the application
+	}
+	_, err := s.release(due, rows, bytes)
+	if err == nil {
+		s.clock.Save()
+	}
+	return err
+}
+
+// release emits rows that were buffered up to due, or that exceed the limits.
+func (s *suppressor[K, V]) release(due, rows, bytes int64) (watermark.Due, error) {
+	defer func() { s.hold.Set(s.buffer.earliest()) }()
+	for range EmitChunk {
+		key, w, ok, err := s.buffer.next(due, rows, bytes, s.config.EmitEarly)
 		if err != nil || !ok {
-			s.clock.Save()
-			return Fail(s.operator, processor.Process, err)
+			return watermark.NotDue, Fail(s.operator, processor.Process, err)
 		}
 		if err := s.emit(key, &w, nil); err != nil {
-			return err
+			return watermark.DueNow, err
 		}
 	}
+	return watermark.DueNow, nil
 }
 
 // accept buffers a change, replacing any buffered change of the same key. Rows that were buffered up to due are about to be emitted.

@@ -3,7 +3,6 @@ package op
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/processor"
@@ -11,33 +10,30 @@ import (
 
 // User runs a user-defined processor.
 type User[KI, VI, KO, VO any] struct {
-	e      *Env
-	name   string
-	stores []string
-	p      processor.Processor[KI, VI, KO, VO]
-	next   Next[KO, VO]
+	userContext[KO, VO]
+	p processor.Processor[KI, VI, KO, VO]
 }
 
 // NewUser returns the operator for p, which may open only these stores.
 func NewUser[KI, VI, KO, VO any](e *Env, name string, stores []string, p processor.Processor[KI, VI, KO, VO], next Next[KO, VO]) *User[KI, VI, KO, VO] {
-	return &User[KI, VI, KO, VO]{e: e, name: name, stores: stores, p: p, next: next}
+	return &User[KI, VI, KO, VO]{newUserContext(e, name, stores, next), p}
 }
 
 // Init initializes the processor.
 func (u *User[KI, VI, KO, VO]) Init() error {
-	u.e.Enter(u.name)
-	return Fail(u.name, processor.Process, u.p.Init(newUserContext(u.e, u.name, u.stores, u.next)))
+	u.Enter(u.name)
+	return Fail(u.name, processor.Process, u.p.Init(u.userContext))
 }
 
 // Process passes one record to the processor.
 func (u *User[KI, VI, KO, VO]) Process(r processor.Record[KI, VI]) error {
-	u.e.Enter(u.name)
+	u.Enter(u.name)
 	return Fail(u.name, processor.Process, u.p.Process(r))
 }
 
 // Close closes the processor.
 func (u *User[KI, VI, KO, VO]) Close() error {
-	u.e.Enter(u.name)
+	u.Enter(u.name)
 	return Fail(u.name, processor.Process, u.p.Close())
 }
 
@@ -48,10 +44,12 @@ type userContext[K, V any] struct {
 	stores []string
 	next   Next[K, V]
 	result *Result[K, V] // for records that a punctuation forwards
+
+	watermark *userWatermark
 }
 
 func newUserContext[K, V any](e *Env, name string, stores []string, next Next[K, V]) userContext[K, V] {
-	return userContext[K, V]{Env: e, name: name, stores: stores, next: next, result: &Result[K, V]{Operator: name}}
+	return userContext[K, V]{Env: e, name: name, stores: stores, next: next, result: &Result[K, V]{Operator: name}, watermark: newUserWatermark(e, name)}
 }
 
 // Drop counts a record that the processor drops.
@@ -60,17 +58,15 @@ func (c userContext[K, V]) Drop(reason string) { c.drop(c.name, reason, "") }
 // Forward sends r downstream.
 func (c userContext[K, V]) Forward(r processor.Record[K, V]) error {
 	if c.punctuating && c.emitting == nil {
+		if r.Timestamp == NoEnd { // the watermark at the end of a bounded run, which no broker would accept
+			r.Timestamp = max(0, c.StreamTime())
+		}
 		c.result.Record = r
 		return c.result.Emit(c.Env, func() error { return c.next(c.result.Record) })
 	}
 	err := c.next(r)
 	c.Enter(c.name)
 	return err
-}
-
-// Schedule calls f periodically.
-func (c userContext[K, V]) Schedule(every time.Duration, t processor.PunctuationType, f func(now int64) error) (cancel func()) {
-	return c.Env.Schedule(c.name, every, t, f)
 }
 
 // Commit requests a commit.

@@ -1,5 +1,7 @@
 package op
 
+import "slices"
+
 // watchedWindow is an operator whose next window can be reported.
 type watchedWindow struct {
 	operator string
@@ -8,13 +10,13 @@ type watchedWindow struct {
 	closes   func() int64
 }
 
-// WatchWindow registers an operator with windows. closes returns the stream time at which the next one closes, or NoEnd.
+// WatchWindow registers an operator with windows. closes returns the time at which the next one closes, or NoEnd.
 // holds means that results are emitted only then.
 func (e *Env) WatchWindow(operator string, clock *Clock, holds bool, closes func() int64) {
 	e.windows = append(e.windows, watchedWindow{operator, clock, holds, closes})
 }
 
-// NextWindows calls f for each operator that has a window that will close, with its stream time and that of the close.
+// NextWindows calls f for each operator that has a window that will close, with its time and that of the close.
 func (e *Env) NextWindows(f func(operator string, now, closes int64, holds bool)) {
 	for _, w := range e.windows {
 		if now, closes := w.clock.Now(), w.closes(); now >= 0 && closes != NoEnd {
@@ -23,12 +25,17 @@ func (e *Env) NextWindows(f func(operator string, now, closes int64, holds bool)
 	}
 }
 
-// after returns a function that returns the first time that is more than wait ahead of the clock.
-func (c *Clock) after(wait int64) func() int64 {
-	return func() int64 { return addTime(addTime(c.now, wait), 1) }
+// AwaitsWatermark reports whether an operator holds results that only its watermark keeps from being emitted.
+func (e *Env) AwaitsWatermark() bool {
+	return slices.ContainsFunc(e.windows, func(w watchedWindow) bool { return w.holds && w.closes() <= w.clock.Seen() })
 }
 
-// due returns a function that returns the stream time at which the buffer's oldest row has waited long enough.
+// after returns a function that returns the first time that is more than wait ahead of the clock.
+func (c *Clock) after(wait int64) func() int64 {
+	return func() int64 { return addTime(addTime(c.Now(), wait), 1) }
+}
+
+// due returns a function that returns the time at which the buffer's oldest row has waited long enough.
 func (b *buffer) due(wait int64) func() int64 {
 	return func() int64 {
 		if first, ok := b.order.Min(); ok {

@@ -19,9 +19,6 @@ func (w Windows) firstStart(at int64) int64 {
 	return max(0, at-w.Size+w.Advance) / w.Advance * w.Advance
 }
 
-// closeTime returns the close time for the stream time at. Windows that end at or before it are closed.
-func (w Windows) closeTime(at int64) int64 { return subTime(at, w.Grace) }
-
 // subTime returns at-by, saturating at MinInt64.
 func subTime(at, by int64) int64 {
 	if by == NoEnd || at < math.MinInt64+by {
@@ -38,27 +35,28 @@ func addTime(at, by int64) int64 {
 	return at + by
 }
 
-// Window aggregates the records of each key into one row per window. A record first advances stream time and is then
+// Window aggregates the records of each key into one row per window. A record first advances time and is then
 // checked against each of its windows, so it may be late for one and on time for the next. Records with a null value
 // are aggregated like any other.
 func Window[K, V, A any](e *Env, operator string, rows *WindowRows[K, A], w Windows, fold Fold[K, V, A]) Next[K, V] {
 	if w.Advance == 0 {
 		return unlimitedWindow(e, operator, rows, w.Start, fold)
 	}
+	firstOpen := func(closeTime int64) int64 { return w.firstStart(max(closeTime, 0)) }
+	rows.start(closing{lag: w.Grace, span: w.Size, firstOpen: firstOpen, newest: func(now int64) int64 { return now / w.Advance * w.Advance }})
 	e.WatchWindow(operator, rows.clock, rows.emitter != nil, func() int64 {
-		closed := w.closeTime(rows.clock.Now())
+		closed := subTime(rows.clock.Now(), w.Grace)
 		if rows.emitter != nil { // a closed window counts until it is emitted
-			closed = rows.emitter.last
+			closed, _ = rows.emitter.progress()
 		}
-		return addTime(addTime(w.firstStart(max(closed, 0)), w.Size), w.Grace)
+		return addTime(addTime(firstOpen(closed), w.Size), w.Grace)
 	})
 	return func(r processor.Record[K, V]) error {
 		if r.NullKey {
 			e.Drop(operator, NullKey)
 			return nil
 		}
-		streamTime := rows.clock.Observe(r.Timestamp)
-		closed, err := rows.emitClosed(w.closeTime(streamTime), streamTime/w.Advance*w.Advance)
+		closed, err := rows.observe(r.Timestamp) // windows that end at or before it are closed
 		if err != nil {
 			return err
 		}
@@ -113,16 +111,12 @@ func (f Fold[K, V, A]) putWindow(rows *WindowRows[K, A], r *processor.Record[K, 
 
 // WindowRows is an operator's window store together with its downstream operators.
 type WindowRows[K, V any] struct {
-	e           *Env
-	operator    string
-	clock       *Clock
+	windowTime
 	size        int64
 	store       statestore.Window[K, V]
-	cached      bool
 	old         bool            // next needs old values, and no cache tracks them
 	headerCache *headerCache[K] // nil unless cached
 	next        Next[serde.Windowed[K], Change[V]]
-	emitter     *closeEmitter[K, V] // nil if every update is forwarded
 }
 
 // OpenWindows opens an operator's window store, once per task. Windows end size after their start. Changes are
@@ -139,7 +133,7 @@ func OpenWindows[K, V any](e *Env, s State[K, V], size int64, inclusive bool, ne
 	}
 	spec := raw.Spec()
 	t := &WindowRows[K, V]{
-		e: e, operator: s.Operator, clock: OpenClock(e, clockMark(s.Store)), size: size, store: store, cached: spec.Cached, old: s.Old && !spec.Cached && !spec.Held, next: next,
+		windowTime: newWindowTime(e, s.Operator, s.Store), size: size, store: store, old: s.Old && !spec.Cached && !spec.Held, next: next,
 	}
 	if spec.Cached {
 		t.headerCache = newHeaderCache(e, s, false)
@@ -148,10 +142,11 @@ func OpenWindows[K, V any](e *Env, s State[K, V], size int64, inclusive bool, ne
 		}))
 	}
 	if spec.Held {
-		t.emitter = newCloseEmitter(e, s, spec.RetentionMs, t.scan, store.Expire, next)
-		if t.emitter.offset = 1 - size; inclusive {
-			t.emitter.offset = -size
+		offset := 1 - size
+		if inclusive {
+			offset = -size
 		}
+		t.emitter = newCloseEmitter(e, s, raw, offset, t.scan, store.Expire, next)
 	}
 	return t, Fail(s.Operator, processor.Process, err)
 }
@@ -160,20 +155,11 @@ func (t *WindowRows[K, V]) key(key K, start int64) serde.Windowed[K] {
 	return serde.Windowed[K]{Key: key, Start: start, End: addTime(start, t.size)}
 }
 
-// emitClosed emits the windows that have closed by closeTime, and returns the time up to which windows are final. See
-// closeEmitter.run.
-func (t *WindowRows[K, V]) emitClosed(closeTime, latest int64) (int64, error) {
-	if t.emitter == nil {
-		return closeTime, nil
-	}
-	return t.emitter.run(closeTime, latest)
-}
-
 // scan reads the rows whose windows start between from and to.
-func (t *WindowRows[K, V]) scan(from, to int64, add func(serde.Windowed[K], row[V]) error) error {
+func (t *WindowRows[K, V]) scan(from, to int64, add func(int64, serde.Windowed[K], row[V]) error) error {
 	for r, err := range t.store.FetchAll(from, to, statestore.Ascending) {
 		if err == nil {
-			err = add(t.key(r.Key, r.Start), row[V]{value: r.Value, ok: true, at: r.Timestamp})
+			err = add(r.Start, t.key(r.Key, r.Start), row[V]{value: r.Value, ok: true, at: r.Timestamp})
 		}
 		if err != nil {
 			return err
@@ -204,12 +190,13 @@ func (t *WindowRows[K, V]) put(key K, start int64, now row[V], h []processor.Hea
 		err = t.store.Delete(key, start, now.at)
 	}
 	if err == nil && t.headerCache != nil && stored {
+		t.cached.Lower(now.at)
 		err = t.headerCache.put(key, start, 0, h)
 	}
 	if err == nil && !stored {
 		t.e.Drop(t.operator, Late)
 	}
-	if err != nil || !stored || t.emitter != nil || t.cached {
+	if err != nil || !stored || t.emitter != nil || t.headerCache != nil {
 		return Fail(t.operator, processor.Process, err)
 	}
 	return forward(t.next, t.key(key, start), now, old, h)

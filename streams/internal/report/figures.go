@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -126,12 +127,18 @@ func taskReport(t *runtime.TaskFigures, now time.Time) appreport.Task {
 		if in.Position >= 0 {
 			input.Lag = max(in.End-in.Position, 0)
 		}
+		if in.Mover.Lead > 0 {
+			input.Ahead = &appreport.Ahead{Offset: in.Mover.Offset, TimeMs: in.Mover.Time, LeadMs: in.Mover.Lead}
+		}
 		if long(t.Stalled[in.TopicPartition]) {
 			input.Waiting = appreport.AwaitsFetch
 		} else if long(in.HeldSince) {
 			input.Waiting = appreport.AwaitsTable
 		}
 		r.Inputs = append(r.Inputs, input)
+	}
+	if t.Watermark != nil {
+		r.Watermark = &appreport.Watermark{TimeMs: t.Watermark.Time, Holder: Holder(t.ID, t.Watermark.Holder)}
 	}
 	for _, w := range t.Windows {
 		r.Windows = append(r.Windows, appreport.Window{Operator: w.Operator, NowMs: w.Now, ClosesMs: w.Closes, Holds: w.Holds})
@@ -143,6 +150,17 @@ func taskReport(t *runtime.TaskFigures, now time.Time) appreport.Task {
 		r.Paused = recordFailure(t.Paused)
 	}
 	return r
+}
+
+// Holder describes what holds back the watermark of a task. It returns nil if nothing does.
+func Holder(id processor.TaskID, c watermark.Cause) *appreport.Holder {
+	if c.Reason == "" {
+		return nil
+	}
+	if c.Topic != "" {
+		id = processor.TaskID{Subtopology: c.Subtopology, Partition: c.Partition}
+	}
+	return &appreport.Holder{Reason: string(c.Reason), Task: id.String(), Topic: c.Topic, Partition: id.Partition, Operator: c.Operator}
 }
 
 func recordFailure(c *task.Cause) *appreport.Failure {

@@ -68,19 +68,22 @@ func (w *Worker) tryOpen(s *slot, b bounds) error {
 	for _, tp := range s.tps {
 		topics = append(topics, tp.Topic)
 	}
-	s.task, err = task.New(w.o.Program, s.id, task.Options{
+	o := task.Options{
 		Block:         w.blockFunc(),
 		ApplicationID: w.o.ApplicationID, Sources: topics, Disk: s.disk, Memory: s.memory,
 		TopicIDs: w.o.Setup.TopicIDs, Globals: w.o.Globals, Collector: w.kafka, Now: time.Now, Logger: w.log,
 		ChangelogConfig: w.o.Setup.changelogConfig, Flows: w.o.Flows, Trace: w.o.Trace, Transactional: w.o.TransactionTimeout > 0,
 		ErrorPolicy: w.o.ErrorPolicy, History: s.history, Counters: w.o.Counters, EmitInterval: emitInterval, Batch: &w.batch, Wait: true,
-	})
+	}
+	if o.Timeline = w.timeline(sub); o.Timeline != nil {
+		o.Reach, o.Run = w.o.Time.reach, w.o.Time.o.Run
+	}
+	s.task, err = task.New(w.o.Program, s.id, o)
 	return err
 }
 
-// emitInterval is how often operators check for results that became due. As in Kafka Streams it is throttled, because
-// each check scans a store.
-const emitInterval = time.Second
+// emitInterval is the least time between two scans of a store for results that are due.
+const emitInterval = 250 * time.Millisecond
 
 // reconcile empties the stores in one of a task's databases that do not match the cluster.
 func (w *Worker) reconcile(s *slot, db statestore.DB, persistent bool, b bounds) error {

@@ -20,6 +20,8 @@
 // slices (process.go), a slow flush or a timeout shrinks the next commits (limiter.go), and the Log opens a transaction as
 // late as it can. A worker that is behind its inputs may commit less often (interval.go).
 //
+// Windows close by watermarks. Tasks commit their progress with their offsets, and a [Timekeeper] reads it (watermarks.go).
+//
 // A task that joins a stream with an implicitly repartitioned table waits for rows that are still upstream (package barrier).
 //
 // A worker also runs standby tasks, which read changelogs into the same kind of database and never process records. When

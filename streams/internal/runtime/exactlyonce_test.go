@@ -212,6 +212,8 @@ func (l *txnLog) Send(o *Outgoing) error {
 	return err
 }
 
+func (*txnLog) CommitAgain(context.Context, []Offset) error { return errors.ErrUnsupported }
+
 func (l *txnLog) Commit(_ context.Context, offsets []Offset) error {
 	if err := cmpErr(l.faults.step("flush"), l.failed); err != nil {
 		return err

@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -218,6 +219,8 @@ func (l *fakeLog) Resume(tps []TopicPartition) {
 func (l *fakeLog) Seek(to map[TopicPartition]int64) { maps.Copy(l.assigned, to) }
 
 func (l *fakeLog) Begin(context.Context) error { return nil }
+
+func (*fakeLog) CommitAgain(context.Context, []Offset) error { return errors.ErrUnsupported }
 
 func (l *fakeLog) Commit(_ context.Context, offsets []Offset) error {
 	for _, m := range l.sent {

@@ -18,6 +18,7 @@ type TaskFigures struct {
 	Standby    bool
 	State      string
 	StreamTime int64
+	Watermark  *task.Watermark
 	Inputs     []task.InputFigures
 	Stalled    map[TopicPartition]time.Time // since when the other inputs wait for a fetch of a partition
 	Windows    []task.WindowFigures
@@ -46,7 +47,7 @@ func (w *Worker) Figures() Figures {
 			t.StreamTime, t.Windows, t.Stores = s.task.StreamTime(), s.task.Windows(), w.storeFigures(s)
 		}
 		if s.task != nil && !s.standby {
-			t.Inputs = s.task.Inputs()
+			t.Inputs, t.Watermark = s.task.Inputs(), s.task.Watermark()
 		}
 		if len(s.tps) > 1 && len(s.stalls) > 0 {
 			t.Stalled = map[TopicPartition]time.Time{}

@@ -15,6 +15,9 @@ func (w *Worker) commitInterval() time.Duration {
 	switch {
 	case len(w.barriers) > 0 && slices.ContainsFunc(w.order, func(s *slot) bool { return s.state == running && s.task.CommitAwaited() }):
 		return min(w.o.CommitInterval, barrier.CommitInterval)
+	case w.o.Time != nil && w.o.Time.bound != nil && !w.behind(), // the run ends with a commit of each sub-topology in turn
+		w.onlyTimeAdvanced():
+		return min(w.o.CommitInterval, barrier.CommitInterval)
 	case w.o.BacklogInterval > w.o.CommitInterval && w.limiter.commitsWithin(w.o.BacklogInterval) && w.behind():
 		return w.o.BacklogInterval
 	default:
@@ -32,4 +35,10 @@ func (w *Worker) behind() bool {
 		}
 	}
 	return backlog > int64(max(minBacklog, w.limiter.steps))
+}
+
+// onlyTimeAdvanced reports whether all input is committed, but not what watermarks have closed since. No cache gains by waiting then.
+func (w *Worker) onlyTimeAdvanced() bool {
+	return slices.ContainsFunc(w.order, func(s *slot) bool { return s.timed() && s.task.HasProgress() }) &&
+		!slices.ContainsFunc(w.order, func(s *slot) bool { return s.state == running && s.task.HasUncommittedInput() })
 }

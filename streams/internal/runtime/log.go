@@ -91,6 +91,9 @@ type Log interface {
 	// partitions were assigned to. After an error the caller must call Abort, and the outcome is known only after the next
 	// Begin. A transaction that was open too long fails with a [*TimeoutError], here or in Send.
 	Commit(ctx context.Context, offsets []Offset) error
+	// CommitAgain commits offsets that were committed before, with new metadata. It is not used with transactions, and does not
+	// end the commit cycle, whether it fails or not.
+	CommitAgain(ctx context.Context, offsets []Offset) error
 	// Abort ends the commit cycle after a failure and clears record errors. An error from it is fatal.
 	Abort(ctx context.Context) error
 	// Subscribe changes the subscribed topics and rejoins the group. It may be called from any goroutine, but not while

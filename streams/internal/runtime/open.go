@@ -129,6 +129,7 @@ func (w *Worker) openSlot(s *slot, b bounds) error {
 func (w *Worker) resume(s *slot, b bounds) {
 	logged := slices.ContainsFunc(w.o.Setup.Layout.Changelogs(s.id), func(tp TopicPartition) bool { return b.ends[tp] > 0 })
 	s.starts = map[TopicPartition]Offset{}
+	w.stopTask(s, b)
 	for _, tp := range s.tps {
 		c, ok := b.committed[tp]
 		s.task.SetReplayEnd(tp, b.ends[tp], logged || ok && c.Offset >= 0)
@@ -151,7 +152,7 @@ func (w *Worker) resume(s *slot, b bounds) {
 // startsAtEnd reports whether a partition without a committed offset is read from its end. That never applies to
 // repartition topics, since the application's own records must not be skipped.
 func (w *Worker) startsAtEnd(tp TopicPartition, id TaskID) bool {
-	if slices.Contains(w.o.Setup.Repartitions, tp.Topic) {
+	if w.o.Setup.isRepartition(tp) {
 		return false
 	}
 	n, _ := w.o.Program.Graph().Subtopologies[id.Subtopology].Source(tp.Topic)

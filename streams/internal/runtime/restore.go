@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
 // restore tracks a task's progress in reading one changelog.
@@ -271,6 +272,7 @@ type TaskStatus struct {
 	Restored   int64  // changelog records read since the task was assigned
 	Unrestored int64  // changelog offsets left to read
 	Waiting    string // the error of a serde whose service is unavailable; empty if there is none
+	Watermark  *task.Watermark
 }
 
 // unrestored returns how many changelog offsets a task still has to read.
@@ -290,7 +292,7 @@ func (w *Worker) Status() (tasks []TaskStatus, ready bool) {
 	for _, s := range w.order {
 		t := TaskStatus{ID: s.id, Worker: w.o.Index, Standby: s.standby, State: s.state.String(), Partitions: slices.Clone(s.tps), Restored: s.restored}
 		if s.task != nil {
-			t.Processed, t.Dropped = s.task.Processed(), s.task.Dropped()
+			t.Processed, t.Dropped, t.Watermark = s.task.Processed(), s.task.Dropped(), s.task.Watermark()
 		}
 		t.Unrestored, t.Waiting = s.unrestored(), s.history.Outage()
 		ready = ready && (s.standby || s.state == running)

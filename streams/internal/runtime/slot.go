@@ -63,6 +63,7 @@ type slot struct {
 	history  task.FailureHistory
 	paused   map[TopicPartition]bool
 	stalls   map[TopicPartition]*stall
+	need     need // as of the task's last tick
 }
 
 // launch starts a restored task.

@@ -37,6 +37,7 @@ type WorkerOptions struct {
 	Databases     Databases
 	OffsetSums    *OffsetSums        // shared by the process
 	Globals       *task.GlobalTables // nil if the topology has none
+	Time          *Timekeeper        // shared by the process; nil lets time follow the highest timestamp
 	Dial          func(ctx context.Context, r Rebalancer, topics []string) (Log, error)
 	BeforeOpen    func(ctx context.Context) error                 // called before active tasks open; an error keeps them closed; may be nil
 	BeforeCommit  func(ctx context.Context, tasks []TaskID) error // an error fails the commit; may be nil
@@ -91,6 +92,7 @@ type Worker struct {
 	limiter         commitLimiter
 	alarm           alarm
 	blocker         blocker
+	time            timeState
 	barriers        map[int]*barrier.Barrier // by sub-topology; set by Run
 	nextTask        int                      // index in order of the task whose turn is next
 	nextPunctuation int                      // the same for punctuations
@@ -101,6 +103,7 @@ func NewWorker(o WorkerOptions) *Worker {
 	return &Worker{
 		o: o, limiter: newCommitLimiter(&o), log: o.Logger.With(slog.Int("worker", o.Index)),
 		slots: map[TaskID]*slot{}, byTP: map[TopicPartition]*slot{}, purge: map[TopicPartition]int64{},
+		time: timeState{expired: map[TopicPartition]int64{}},
 	}
 }
 
@@ -140,6 +143,9 @@ func (w *Worker) dial(ctx context.Context) (Log, error) {
 	kafka, err := w.o.Dial(ctx, w, w.o.Setup.Topics)
 	if err != nil {
 		return nil, err
+	}
+	if w.o.Time != nil && w.o.Time.bound != nil {
+		kafka = cappedLog{kafka, w.o.Time}
 	}
 	w.kafka, w.lastCommit = kafka, time.Now()
 	if len(w.o.Setup.Topics) == 0 { // no assignment will arrive
@@ -206,6 +212,7 @@ func (w *Worker) step(ctx context.Context) error {
 	}
 	w.awaitSources(ctx, fetched)
 	w.awaitTables(ctx)
+	w.wakeTasks()
 	if err := w.process(ctx); err != nil {
 		return err
 	}
@@ -214,7 +221,8 @@ func (w *Worker) step(ctx context.Context) error {
 	}
 	w.awaitTables(ctx) // a task that has reached its targets may need the next round, and the poll could block
 	w.throttle()
-	return nil
+	w.reportTime()
+	return w.commitInterim(ctx)
 }
 
 // pollTimeout returns how long the next poll may block.
@@ -228,7 +236,7 @@ func (w *Worker) pollTimeout() time.Duration {
 		return 0
 	}
 	now := time.Now()
-	wait, commitAt := pollWait, w.lastCommit.Add(w.commitInterval())
+	wait, commitAt := w.timeWait(pollWait), w.lastCommit.Add(w.commitInterval())
 	for _, b := range w.barriers {
 		wait = b.Due(wait)
 	}
@@ -284,11 +292,11 @@ func (w *Worker) throttle() {
 			continue
 		}
 		for tp, paused := range s.paused {
-			switch waiting := s.task.Buffered(tp); {
-			case !paused && waiting >= w.o.Buffered:
+			switch waiting, stopped := s.task.Buffered(tp), s.task.Stopped(tp); {
+			case !paused && (waiting >= w.o.Buffered || stopped):
 				pause = append(pause, tp)
 				s.paused[tp] = true
-			case paused && waiting <= w.o.Buffered/2:
+			case paused && waiting <= w.o.Buffered/2 && !stopped:
 				resume = append(resume, tp)
 				s.paused[tp] = false
 			}
@@ -349,6 +357,7 @@ func (w *Worker) commit(ctx context.Context) error {
 		if err := s.task.Applied(w.acked(s)); err != nil {
 			return err
 		}
+		s.task.Expired(w.time.expired)
 	}
 	w.limiter.committed(bytes, flushed, time.Since(w.lastCommit))
 	w.failures = 0

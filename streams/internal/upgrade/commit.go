@@ -32,12 +32,22 @@ type snapshotLog struct {
 	g *Guard
 }
 
-// Commit implements runtime.Log. Every offset gets the snapshot, because each commit
-// replaces the metadata, and any partition may be the only one that has records.
+// Commit implements runtime.Log.
 func (a *snapshotLog) Commit(ctx context.Context, offsets []runtime.Offset) error {
+	return a.attach(ctx, offsets, a.Log.Commit)
+}
+
+// CommitAgain implements runtime.Log.
+func (a *snapshotLog) CommitAgain(ctx context.Context, offsets []runtime.Offset) error {
+	return a.attach(ctx, offsets, a.Log.CommitAgain)
+}
+
+// attach commits offsets with the snapshot. Every offset gets it, because each commit replaces the metadata, and any partition may be
+// the only one that has records.
+func (a *snapshotLog) attach(ctx context.Context, offsets []runtime.Offset, commit func(context.Context, []runtime.Offset) error) error {
 	trailer := a.g.trailer.Load()
 	if trailer == nil {
-		return a.Log.Commit(ctx, offsets)
+		return commit(ctx, offsets)
 	}
 	offsets = slices.Clone(offsets)
 	for i := range offsets {
@@ -46,7 +56,7 @@ func (a *snapshotLog) Commit(ctx context.Context, offsets []runtime.Offset) erro
 			a.g.warnTooLarge()
 		}
 	}
-	err := a.Log.Commit(ctx, offsets)
+	err := commit(ctx, offsets)
 	if errors.Is(err, kerr.OffsetMetadataTooLarge) { // the brokers allow less than the default
 		a.g.trailer.Store(nil)
 		a.g.warnTooLarge()

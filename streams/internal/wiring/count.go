@@ -2,6 +2,7 @@ package wiring
 
 import (
 	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -36,3 +37,9 @@ func counted[K, V any](a *Assembly, node string, next op.Next[K, V]) op.Next[K, 
 func (t *task) NextWindows(f func(operator string, now, closes int64, holds bool)) {
 	t.env.NextWindows(f)
 }
+
+// Tick calls [op.Env.Tick].
+func (t *task) Tick() (watermark.Due, error) { return t.env.Tick() }
+
+// AwaitsWatermark calls [op.Env.AwaitsWatermark].
+func (t *task) AwaitsWatermark() bool { return t.env.AwaitsWatermark() }

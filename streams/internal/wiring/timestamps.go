@@ -40,6 +40,9 @@ func (t *task) Timestamp(m *processor.Message, partitionTime int64) (int64, erro
 	if err != nil {
 		return 0, err
 	}
+	if m.Value == nil && in.times.FromValue != nil { // its own timestamp is that of another clock
+		return max(0, partitionTime), nil
+	}
 	ms, err := t.extractTimestamp(in, m)
 	if err == nil {
 		return ms, nil
@@ -74,12 +77,9 @@ func (t *task) Timestamp(m *processor.Message, partitionTime int64) (int64, erro
 // undecodableError is the error of a value that could not be decoded to find its time.
 type undecodableError struct{ error }
 
-// valueTime returns an extractor that takes the time from the decoded value. A null value keeps its message's timestamp.
+// valueTime returns an extractor that takes the time from the decoded value.
 func valueTime[V any](source string, values *op.Decoder[V], timeOf func(V) time.Time) func(*processor.Message) (int64, error) {
 	return func(m *processor.Message) (int64, error) {
-		if m.Value == nil {
-			return m.Timestamp, nil
-		}
 		v, err := values.Peek(source, m)
 		if err != nil {
 			return 0, undecodableError{err}

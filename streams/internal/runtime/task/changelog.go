@@ -41,7 +41,8 @@ type changelog struct {
 	t *Task
 	s *storeState
 
-	out processor.Outgoing // the change being sent; a local variable would be allocated for each
+	out    processor.Outgoing // the change being sent; a local variable would be allocated for each
+	expiry expiryHeader
 
 	sync             SyncCollector // nil if nothing is checked
 	maxSize          int           // largest change that is expected to be accepted
@@ -138,6 +139,9 @@ func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte
 	c.t.dirty = true
 	o := &c.out
 	*o = processor.Outgoing{Topic: c.s.topic, Partition: c.t.id.Partition, Key: key, Value: value, Timestamp: timestamp}
+	if c.s.limited != nil && c.sync != nil {
+		o.Headers = c.expiry.headers(c.s.limited)
+	}
 	defer func() { o.Key, o.Value = nil, nil }() // value would keep all entries of the store's last commit in memory
 	if timestamp >= 0 {
 		return send(o)

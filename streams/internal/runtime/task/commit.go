@@ -12,6 +12,11 @@ import (
 // them downstream. Stores are flushed upstream first, repeatedly, until none is dirty.
 func (t *Task) Flush() error {
 	t.commitRequested = false
+	if t.ticker.records > 0 {
+		if _, err := t.tick(); err != nil {
+			return err
+		}
+	}
 	for dirty := true; dirty; {
 		dirty = false
 		for _, s := range t.stores {
@@ -19,8 +24,15 @@ func (t *Task) Flush() error {
 				continue
 			}
 			dirty = true
-			if err := s.store.Flush(); err != nil {
-				return t.rewindOnOutage(fmt.Errorf("task %s: flush store %s: %w", t.id, s.desc.Name, err))
+			if err := t.flushStore(s); err != nil {
+				return err
+			}
+		}
+	}
+	for _, s := range t.stores {
+		if s.limited != nil { // rows may have expired without a write
+			if err := t.flushStore(s); err != nil {
+				return err
 			}
 		}
 	}
@@ -31,6 +43,18 @@ func (t *Task) Flush() error {
 		return err
 	}
 	return t.logTombstones()
+}
+
+// flushStore flushes one store. The operators that its cache has held back then catch up, so that their results are in the same commit.
+func (t *Task) flushStore(s *storeState) error {
+	if err := s.store.Flush(); err != nil {
+		return t.rewindOnOutage(fmt.Errorf("task %s: flush store %s: %w", t.id, s.desc.Name, err))
+	}
+	if t.o.Timeline == nil || !t.o.Timeline.Flushed(s.desc.Name) {
+		return nil
+	}
+	_, err := t.tick()
+	return err
 }
 
 // FlushUnless is like Flush, but calls stop before sending each record and fails if stop returns an error. stop may
@@ -58,10 +82,10 @@ func (s stoppable) Send(o *processor.Outgoing) error {
 }
 
 // NeedsCommit reports whether the task has made any progress since the last commit.
-func (t *Task) NeedsCommit() bool {
-	if t.dirty {
-		return true
-	}
+func (t *Task) NeedsCommit() bool { return t.dirty || t.HasProgress() || t.HasUncommittedInput() }
+
+// HasUncommittedInput reports whether the position in any partition has advanced since the last commit.
+func (t *Task) HasUncommittedInput() bool {
 	for _, q := range t.queues {
 		if p := q.position(); p >= 0 && p != q.committed {
 			return true
@@ -88,7 +112,8 @@ func (t *Task) Backlog() (offsets int64) {
 // of the first unprocessed message, with the partition time and processor metadata in Kafka Streams' format.
 //
 // If no partition advanced, it returns all of them. A worker that has lost the task must not commit punctuation output,
-// and the group coordinator checks membership only when offsets are committed.
+// and the group coordinator checks membership only when offsets are committed. It always returns those that have a
+// progress, since that describes the whole task.
 func (t *Task) Offsets() []Offset {
 	var advanced, unchanged []Offset
 	for _, q := range t.queues {
@@ -96,8 +121,9 @@ func (t *Task) Offsets() []Offset {
 		if p < 0 {
 			continue
 		}
-		o := Offset{TopicPartition: q.tp, Offset: p, Metadata: OffsetMetadata{Time: q.time, Marks: t.marks}.Encode()}
-		if p == q.committed {
+		q.reports.sending = t.metadata(q)
+		o := Offset{TopicPartition: q.tp, Offset: p, Metadata: q.reports.sending.Encode()}
+		if p == q.committed && q.input == nil {
 			unchanged = append(unchanged, o)
 		} else {
 			advanced = append(advanced, o)
@@ -123,10 +149,10 @@ func (t *Task) Applied(acked map[string]int64) error {
 	}
 	for _, q := range t.queues {
 		if p := q.position(); p >= 0 {
-			q.committed = p
+			q.committed, q.reports.metadata, q.reports.published = p, q.reports.sending, q.reports.sending.Progress
 		}
 	}
-	t.dirty, t.commitStart = false, false
+	t.dirty, t.commitStart, t.ticker.news, t.ticker.interimNews = false, false, false, false
 	t.warnOfExpiry()
 	t.recordCommit()
 	return nil

@@ -12,6 +12,20 @@ import (
 
 var errNoDeadLetters = errors.New("there is no dead-letter topic")
 
+// DeadLetter writes the record that the operators are processing to the dead-letter topic, without asking the error handler.
+func (t *Task) DeadLetter(cause *processor.Error) error {
+	m, _, isResult := t.result()
+	if !isResult {
+		m = t.current
+	}
+	f := &failure{ErrorEvent: ErrorEvent{Task: t.id, Err: cause, Message: m, Result: isResult, Attempts: 1, FirstFailed: t.Now()}, state: &retryState{}}
+	if m != nil {
+		f.Topic, f.Partition, f.Offset = m.Topic, m.Partition, m.Offset
+	}
+	t.effects++
+	return t.fail(t.deadLetter(f))
+}
+
 // deadLetter sends the failed record to the dead-letter topic, so that it is committed together with the offset after
 // the record. The dead letter holds the input record or the emitted result, or else the outgoing record, if any. Its
 // timestamp is the failure time, so that retention does not delete it early. If it cannot be sent, the task fails.
@@ -155,7 +169,7 @@ func (t *Task) newDeadLetter(f *failure) dlqheaders.DeadLetter {
 
 // originalTimestamp returns the timestamp that a message had before timestamp extraction.
 func (t *Task) originalTimestamp(m *processor.Message) int64 {
-	if q := t.queue(TopicPartition{m.Topic, m.Partition}); q != nil && q.stamped {
+	if q := t.queue(TopicPartition{Topic: m.Topic, Partition: m.Partition}); q != nil && q.stamped {
 		return q.originalTime
 	}
 	return m.Timestamp

@@ -21,10 +21,7 @@ type Program interface {
 }
 
 // TopicPartition is one partition of a topic.
-type TopicPartition struct {
-	Topic     string
-	Partition int32
-}
+type TopicPartition = graph.TopicPartition
 
 // Offset is the position at which consumption of a partition resumes.
 type Offset struct {

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"encoding/binary"
 	"log/slog"
 	"maps"
 	"strconv"
@@ -8,7 +9,89 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/processor"
 )
+
+// limitedStore is the part of a window, session or versioned store that is not in statestore.Store.
+type limitedStore interface {
+	LimitExpiry(limit func(newest int64) int64)
+	AdvanceExpiry()
+	ExpiryTime() (at int64, lags bool)
+}
+
+// limitExpiry makes a store keep its rows until the watermarks of all its users have passed them.
+func (t *Task) limitExpiry(s *storeState) {
+	if t.o.Timeline == nil || !s.desc.Expires() {
+		return
+	}
+	s.purgeAfter = purgeAfter(&s.desc, t.o.ChangelogConfig)
+	if s.gate = t.o.Timeline.StoreGate(&s.desc); s.desc.Kind == graph.KeyValue {
+		return
+	}
+	s.limited, _ = s.store.(limitedStore)
+	s.limited.LimitExpiry(func(newest int64) int64 {
+		switch {
+		case t.operators == nil:
+			return min(newest, s.restoredAt)
+		case newest > t.time && t.Replaying(): // the store is ahead of the records that are processed again
+			return s.gate.Allow(t.time)
+		default:
+			return s.gate.Allow(s.gate.Counted(newest))
+		}
+	})
+}
+
+// expiryHeaderKey is the header of a changelog record that has the time by which the store's rows had expired, as a big-endian
+// int64. Without it that is the time of the row, and a restore would drop rows that records on their way still need.
+const expiryHeaderKey = "weir.time"
+
+// expiryHeader is memory for that header.
+type expiryHeader struct {
+	list  [1]processor.Header
+	value [8]byte
+}
+
+// headers returns the headers of a store's next changelog record.
+func (h *expiryHeader) headers(s limitedStore) []processor.Header {
+	at, lags := s.ExpiryTime()
+	if !lags {
+		return nil
+	}
+	h.list[0] = processor.Header{Key: expiryHeaderKey, Value: binary.BigEndian.AppendUint64(h.value[:0], uint64(at))}
+	return h.list[:]
+}
+
+func expiryTimeOf(r *processor.Message) int64 {
+	for _, h := range r.Headers {
+		if h.Key == expiryHeaderKey && len(h.Value) == 8 {
+			return int64(binary.BigEndian.Uint64(h.Value))
+		}
+	}
+	return watermark.Max
+}
+
+// Expired sets, for each changelog, the timestamp before which a restore needs no records, as of the last commit.
+func (t *Task) Expired(before map[TopicPartition]int64) {
+	for _, s := range t.stores {
+		if s.limited == nil || s.purgeAfter == 0 {
+			continue
+		}
+		if at, _ := s.limited.ExpiryTime(); at > s.purgeAfter {
+			before[TopicPartition{Topic: s.topic, Partition: t.id.Partition}] = at - s.purgeAfter
+		}
+	}
+}
+
+// purgeAfter returns after how many milliseconds of event time the records of a changelog may be deleted. 0 means never.
+func purgeAfter(s *graph.Store, overrides map[string]string) int64 {
+	config := s.Changelog("").Config
+	maps.Copy(config, overrides)
+	if !s.Logged || !strings.Contains(config["cleanup.policy"], "delete") {
+		return 0
+	}
+	return max(s.ChangelogRetention(), changelogRetention(s, overrides))
+}
 
 // changelogRetention returns how many milliseconds a store's changelog retains a record, measured from the record's
 // timestamp. 0 means forever.

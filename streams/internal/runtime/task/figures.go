@@ -3,6 +3,7 @@ package task
 import (
 	"time"
 
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -38,7 +39,7 @@ type Cause struct {
 
 func (e *ErrorEvent) cause() Cause {
 	return Cause{
-		TopicPartition: TopicPartition{e.Topic, e.Partition}, Offset: e.Offset,
+		TopicPartition: TopicPartition{Topic: e.Topic, Partition: e.Partition}, Offset: e.Offset,
 		Operator: e.Err.Operator, Stage: e.Err.Stage, Attempts: e.Attempts,
 	}
 }
@@ -63,13 +64,14 @@ type InputFigures struct {
 	Position, End int64
 	Time          int64     // the largest timestamp processed
 	HeldSince     time.Time // when its records began to wait for a table; zero if they do not
+	Mover         Mover     // the one with the largest lead since the task opened; zero if the partition is in order
 }
 
 // Inputs returns the progress in each partition.
 func (t *Task) Inputs() []InputFigures {
 	inputs := make([]InputFigures, len(t.queues))
 	for i, q := range t.queues {
-		inputs[i] = InputFigures{TopicPartition: q.tp, Position: q.position(), End: max(q.end, q.next), Time: q.time}
+		inputs[i] = InputFigures{TopicPartition: q.tp, Position: q.position(), End: max(q.end, q.next), Time: q.time, Mover: q.worst}
 		if q.targets != nil && q.len > 0 && q.first().Offset >= q.released {
 			inputs[i].HeldSince = q.since
 		}
@@ -77,7 +79,24 @@ func (t *Task) Inputs() []InputFigures {
 	return inputs
 }
 
-// WindowFigures describes the next window of an operator to close. Times are stream time.
+// Watermark is the lowest watermark of a task's operators.
+type Watermark struct {
+	Time   int64           // -1 before the first record
+	Holder watermark.Cause // zero if only the lack of newer records keeps it from advancing
+}
+
+// Watermark returns the task's watermark, or nil if it has no operator that depends on one, or has not started.
+func (t *Task) Watermark() *Watermark {
+	if t.ticker.operators == nil {
+		return nil
+	}
+	if at, by, ok := t.o.Timeline.Watermark(); ok {
+		return &Watermark{at, by}
+	}
+	return nil
+}
+
+// WindowFigures describes the next window of an operator to close. Times are those of the operator.
 type WindowFigures struct {
 	Operator    string
 	Now, Closes int64

@@ -43,7 +43,7 @@ func TestGlobalTablesHaveTheRowsOfTheirTopics(t *testing.T) {
 		names := random.Perm(3)
 		for i, topic := range random.Perm(3)[:1+random.IntN(3)] {
 			wanted = append(wanted, graph.Global{Topic: topics[topic], Store: stores[names[i]]})
-			starts[TopicPartition{topics[topic], 0}], ends[TopicPartition{topics[topic], 0}], ids[topics[topic]] = 0, 1, id
+			starts[TopicPartition{Topic: topics[topic], Partition: 0}], ends[TopicPartition{Topic: topics[topic], Partition: 0}], ids[topics[topic]] = 0, 1, id
 		}
 		tables := globalsOf(t, db, wanted...)
 		next, _, err := tables.Reconcile(ids, starts, ends)
@@ -88,7 +88,7 @@ func TestGlobalTablesOfEarlierReleases(t *testing.T) {
 		var b statestore.Batch
 		b.Put([]byte(c.store+"\x00k"), []byte("12345678v"))
 		must(t, db.Apply(&b, c.positions))
-		tables, tp := globalsOf(t, db, graph.Global{Topic: "a", Store: "x"}), TopicPartition{"a", 0}
+		tables, tp := globalsOf(t, db, graph.Global{Topic: "a", Store: "x"}), TopicPartition{Topic: "a", Partition: 0}
 		next, _, err := tables.Reconcile(map[string]string{"a": "1"}, map[TopicPartition]int64{tp: c.start}, map[TopicPartition]int64{tp: 5})
 		must(t, err)
 		if got := globalRow(t, tables, "x", "k"); got != c.want || next[tp] != c.start {
@@ -118,7 +118,7 @@ func TestGlobalTableRetriesInvalidKeysAtTheNextStart(t *testing.T) {
 	t.Parallel()
 	db, err := statestore.Memory().Open("")
 	must(t, err)
-	tp, records := TopicPartition{"a", 0}, make([]processor.Message, 4)
+	tp, records := TopicPartition{Topic: "a", Partition: 0}, make([]processor.Message, 4)
 	for i := range records {
 		records[i] = processor.Message{Key: []byte{'0' + byte(i)}, Value: []byte("v"), Offset: int64(i)}
 	}

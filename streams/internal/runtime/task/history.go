@@ -21,7 +21,7 @@ type failureKey struct {
 }
 
 func messageKey(m *processor.Message) failureKey {
-	return failureKey{TopicPartition: TopicPartition{m.Topic, m.Partition}, offset: m.Offset}
+	return failureKey{TopicPartition: TopicPartition{Topic: m.Topic, Partition: m.Partition}, offset: m.Offset}
 }
 
 // namedKey returns the key of a failure that is not tied to a message. Punctuation failures use the empty name.
@@ -73,7 +73,7 @@ func (t *Task) retryStateFor(at failureKey) *retryState {
 			rs.covered[q.tp] = q.position()
 		}
 		if m := t.current; m != nil {
-			rs.covered[TopicPartition{m.Topic, m.Partition}] = m.Offset + 1
+			rs.covered[TopicPartition{Topic: m.Topic, Partition: m.Partition}] = m.Offset + 1
 		}
 	}
 	if t.failures++; t.failures >= maxFailures {

@@ -3,6 +3,8 @@ package task
 import (
 	"slices"
 	"time"
+
+	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
 // hold is a queue's part in making a join wait for a table that arrives through a repartition topic. See package barrier.
@@ -19,9 +21,12 @@ type hold struct {
 
 // addQueue adds the queue of a topic.
 func (t *Task) addQueue(topic string) *queue {
-	q := newQueue(TopicPartition{topic, t.id.Partition})
+	q := newQueue(TopicPartition{Topic: topic, Partition: t.id.Partition})
 	q.rank = t.sub.Rank(t.o.ApplicationID, topic)
 	q.held, q.upstream = t.o.Wait && t.sub.Holds(t.o.ApplicationID, topic), t.program.Graph().IsUpstream(topic)
+	if q.input = t.o.Timeline.AddInput(q.tp); q.input != nil {
+		q.reports.metadata = OffsetMetadata{Time: watermark.None, Progress: new(q.input.Progress(nil))}
+	}
 	t.queues = append(t.queues, q)
 	return q
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
 // The expected strings were written by Kafka Streams' TopicPartitionMetadata.
@@ -26,20 +28,29 @@ func TestCommitMetadataMatchesKafkaStreams(t *testing.T) {
 		}
 	}
 	two := DecodeOffsetMetadata("AgAAAAAAAABkAAAAAgAAAAJzdAAAAAAAAAAFAAAABmNvdW50cwAAAAAAABtY")
-	if diff := cmp.Diff(OffsetMetadata{100, map[string]int64{"st": 5, "counts": 7000}}, two); diff != "" {
+	if diff := cmp.Diff(OffsetMetadata{Time: 100, Marks: map[string]int64{"st": 5, "counts": 7000}}, two); diff != "" {
 		t.Error(diff)
 	}
 }
 
 func TestUnknownCommitMetadataIsIgnored(t *testing.T) {
 	for _, bad := range []string{"", "!", "AA==", "AwAAAU1hVXTg"} {
-		if diff := cmp.Diff(OffsetMetadata{-1, map[string]int64{}}, DecodeOffsetMetadata(bad)); diff != "" {
+		if diff := cmp.Diff(OffsetMetadata{Time: -1, Marks: map[string]int64{}}, DecodeOffsetMetadata(bad)); diff != "" {
 			t.Errorf("%q: %s", bad, diff)
 		}
 	}
 	for _, truncated := range []string{"AgAAAAAAAABkAAAAAQAAAA==", "AgAAAAAAAABkAAAAAQAAAAJzdAAA"} {
-		if diff := cmp.Diff(OffsetMetadata{100, map[string]int64{}}, DecodeOffsetMetadata(truncated)); diff != "" {
+		if diff := cmp.Diff(OffsetMetadata{Time: 100, Marks: map[string]int64{}}, DecodeOffsetMetadata(truncated)); diff != "" {
 			t.Errorf("%q: %s", truncated, diff)
+		}
+	}
+}
+
+func TestProgressFollowsTheMarks(t *testing.T) {
+	for _, marks := range []map[string]int64{{}, {"st": 5}} {
+		m := OffsetMetadata{Time: 100, Marks: marks, Progress: &watermark.Progress{Waiting: 7, Stop: watermark.None}}
+		if diff := cmp.Diff(m, DecodeOffsetMetadata(m.Encode())); diff != "" {
+			t.Error(diff)
 		}
 	}
 }

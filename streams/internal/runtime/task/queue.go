@@ -1,6 +1,9 @@
 package task
 
-import "github.com/weirstream/weir/streams/processor"
+import (
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/processor"
+)
 
 // queue buffers the unprocessed messages of one source partition.
 type queue struct {
@@ -15,15 +18,20 @@ type queue struct {
 	replayEnd    int64 // an earlier run may have processed the records below this offset; see replay.go
 	time         int64 // largest timestamp processed; -1 before any
 	hold
+	eventTime
 }
 
 func newQueue(tp TopicPartition) *queue {
-	return &queue{tp: tp, next: -1, end: -1, committed: -1, time: -1}
+	return &queue{tp: tp, next: -1, end: -1, committed: -1, time: -1, eventTime: eventTime{stop: watermark.None}}
 }
 
 // push appends a message. A message below the next offset is a duplicate and is dropped.
 func (q *queue) push(m *processor.Message) bool {
 	if m.Offset < q.next {
+		return false
+	}
+	if q.stop >= 0 && m.Offset >= q.stop {
+		q.next = max(q.next, q.stop)
 		return false
 	}
 	if q.len == len(q.ring) {
@@ -51,6 +59,9 @@ func (q *queue) pop() {
 	q.head = (q.head + 1) & (len(q.ring) - 1)
 	q.len--
 	q.stamped = false
+	if q.input != nil {
+		q.input.Queued(watermark.None)
+	}
 }
 
 // position returns the offset to commit: the head's offset, or the next offset if the queue is empty.
@@ -62,5 +73,15 @@ func (q *queue) position() int64 {
 }
 
 // drained reports whether the queue is empty and has reached the last known end offset. It returns false until an end
-// offset is known.
-func (q *queue) drained() bool { return q.len == 0 && q.end >= 0 && q.next >= q.end }
+// offset is known, unless a bounded run stops there.
+func (q *queue) drained() bool {
+	return q.len == 0 && (q.end >= 0 && q.next >= q.end || q.stop >= 0 && q.next >= q.stop)
+}
+
+// partitionTime returns the time for a record that has none: the largest timestamp processed, unless that does not count.
+func (q *queue) partitionTime() int64 {
+	if q.input != nil && q.input.Time() >= 0 {
+		return q.input.Time()
+	}
+	return q.time
+}

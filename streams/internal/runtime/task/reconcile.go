@@ -146,7 +146,7 @@ func (c *Cluster) forgetStale(stores []graph.Store, p, updates Positions) {
 		if !s.Logged || !p.has(unloggedKey+s.Name) {
 			continue
 		}
-		tp := TopicPartition{graph.ChangelogTopic(c.ApplicationID, s.Name), c.Partition}
+		tp := TopicPartition{Topic: graph.ChangelogTopic(c.ApplicationID, s.Name), Partition: c.Partition}
 		for _, key := range p.changelogKeys(tp.Topic) {
 			if key != PositionKey(tp.Topic, c.TopicIDs) || p[key] > c.Ends[tp] {
 				updates[key] = none
@@ -181,7 +181,7 @@ func (c *Cluster) apply(db statestore.DB, stores []graph.Store, p, updates Posit
 // mismatch returns why the rows of a logged store cannot be used, or "".
 func (c *Cluster) mismatch(db statestore.DB, s *graph.Store, p Positions, present bool) (string, error) {
 	topic := graph.ChangelogTopic(c.ApplicationID, s.Name)
-	start, end := c.Starts[TopicPartition{topic, c.Partition}], c.Ends[TopicPartition{topic, c.Partition}]
+	start, end := c.Starts[TopicPartition{Topic: topic, Partition: c.Partition}], c.Ends[TopicPartition{Topic: topic, Partition: c.Partition}]
 	at, known := p[PositionKey(topic, c.TopicIDs)]
 	switch {
 	case present && p.has(unloggedKey+s.Name):

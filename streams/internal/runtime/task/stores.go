@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -27,6 +28,11 @@ type storeState struct {
 	retention int64 // changelog retention in milliseconds; 0 if no warning is needed
 
 	expiring   expiringStore    // nil unless the store has a TTL and the task has started
+	gate       *watermark.Gate  // limits the expiry of rows; nil if they do not expire, or the task has no timeline
+	limited    limitedStore     // nil unless gate limits the store's segments
+	restoredAt int64            // the limit for the record that is being restored
+	purgeAfter int64            // see the function
+	ttlTime    int64            // rows have expired by their TTL up to this time
 	tombstones map[string]int64 // the timestamps of those that are held back until the end of the flush, by key
 }
 
@@ -40,7 +46,7 @@ type Changelog struct {
 
 func (t *Task) openStores() error {
 	for _, desc := range flushOrder(t.sub) {
-		s := &storeState{desc: desc, topic: graph.ChangelogTopic(t.o.ApplicationID, desc.Name), position: -1, saved: -1}
+		s := &storeState{desc: desc, topic: graph.ChangelogTopic(t.o.ApplicationID, desc.Name), position: -1, saved: -1, restoredAt: watermark.None, ttlTime: watermark.None}
 		s.key = PositionKey(s.topic, t.o.TopicIDs)
 		s.retention = changelogRetention(&desc, t.o.ChangelogConfig)
 		db := t.o.Memory
@@ -59,6 +65,7 @@ func (t *Task) openStores() error {
 		if s.store, err = statestore.Open(watchedDB{db, t}, spec(&desc), s.log); err != nil {
 			return fmt.Errorf("open store %s: %w", desc.Name, err)
 		}
+		t.limitExpiry(s)
 		t.stores = append(t.stores, s)
 	}
 	t.downstreamFirst = sortDownstreamFirst(t.sub, t.stores)
@@ -135,7 +142,7 @@ func (t *Task) Changelogs() []Changelog {
 		if !s.desc.Logged {
 			continue
 		}
-		c := Changelog{Store: s.desc.Name, TopicPartition: TopicPartition{s.topic, t.id.Partition}, Position: s.position}
+		c := Changelog{Store: s.desc.Name, TopicPartition: TopicPartition{Topic: s.topic, Partition: t.id.Partition}, Position: s.position}
 		if s.relog != nil { // the backfill needs every key in the changelog
 			c.Position, c.Unlogged = -1, true
 		}
@@ -159,6 +166,9 @@ func (t *Task) Restore(topic string, records []processor.Message, next int64) er
 				s.relog.deleted[string(r.Key)] = struct{}{}
 			}
 			continue
+		}
+		if s.limited != nil {
+			s.restoredAt = expiryTimeOf(r)
 		}
 		if err := s.store.Restore(r.Key, r.Value, r.Timestamp); err != nil {
 			return fmt.Errorf("task %s: restore %s from offset %d of %s: %w", t.id, s.desc.Name, r.Offset, topic, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -42,6 +43,11 @@ type Options struct {
 	OwnState        bool              // only this program has written to the stores, so their keys need no check
 	Transactional   bool              // the records of a commit take effect together
 	AllowFuture     bool              // timestamps that are ahead of the wall clock expire rows like any others
+
+	Timeline *watermark.Timeline // the task's own; nil if no watermark depends on it
+	Run      uint32              // see [watermark.Progress.Run]
+	// Reach tells an input what follows after a position in its partition. It may be nil.
+	Reach func(in *watermark.Input, tp TopicPartition, position int64)
 
 	// Block waits during an outage, and reports whether the task may go on. If it is nil, the task rewinds instead.
 	Block func(time.Duration) bool
@@ -76,6 +82,7 @@ type Task struct {
 	effects         uint64           // number of sends, metadata updates and new schedules
 
 	effectsBefore uint64 // side effects before the current message
+	recordFailed  bool   // the current message has gone to the error handler
 	outage        error  // a serde's error that has not been handled yet; see [Task.Await]
 
 	retryAt  time.Time  // the task is paused until then; zero if it is not paused
@@ -100,6 +107,7 @@ type Task struct {
 
 	relogging bool    // a store may have rows that its changelog lacks
 	ttl       *expiry // nil if no store has a TTL
+	ticker    ticker
 
 	ends map[TopicPartition]int64 // from the last [Task.Release]
 }
@@ -146,6 +154,10 @@ func (t *Task) Start() error {
 	operators, err := t.program.NewTask(t.id.Subtopology, t)
 	if err == nil {
 		t.operators = operators
+		if t.o.Timeline != nil {
+			t.ticker.operators, _ = operators.(timedOperators)
+			t.Wake()
+		}
 	}
 	if t.isOutage(err) { // not an ErrRewind: pausing does not delay a start, so the worker has to back off
 		cause := cmp.Or(t.outage, err)
@@ -161,7 +173,7 @@ func (t *Task) Start() error {
 // Enqueue appends a message to its partition's queue. The task retains m's slices until the message is processed. A
 // message below the partition's position is a duplicate and is dropped.
 func (t *Task) Enqueue(m *processor.Message) error {
-	q := t.source(TopicPartition{m.Topic, m.Partition})
+	q := t.source(TopicPartition{Topic: m.Topic, Partition: m.Partition})
 	if q == nil {
 		return fmt.Errorf("task %s does not read %s-%d", t.id, m.Topic, m.Partition)
 	}
@@ -179,6 +191,9 @@ func (t *Task) SetEnd(tp TopicPartition, next, end int64) {
 	q := t.queue(tp)
 	if q == nil {
 		return
+	}
+	if q.stop >= 0 {
+		next, end = min(next, max(q.stop, q.next)), min(end, max(q.stop, q.next))
 	}
 	q.end = end
 	if next > q.next || next >= 0 && end < q.next {
@@ -199,6 +214,16 @@ func (t *Task) Resume(from Offset, committed bool) {
 	}
 	m := DecodeOffsetMetadata(from.Metadata)
 	q.time, t.time = m.Time, max(t.time, m.Time)
+	if q.input != nil {
+		q.input.Resume(m.Time, m.Progress)
+		q.reports = reports{start: from.Offset, metadata: m}
+		if m.Progress != nil && committed {
+			q.reports.published = m.Progress
+		}
+		if m.Progress == nil {
+			q.reports.metadata.Progress = new(q.input.Progress(nil))
+		}
+	}
 	for name, n := range m.Marks {
 		if old, ok := t.marks[name]; !ok || n > old {
 			t.marks[name] = n
@@ -220,7 +245,15 @@ func (t *Task) ProcessNext() (bool, error) {
 			return more, err
 		}
 	}
-	return t.processNext()
+	if t.ticker.mustTick() {
+		if more, err := t.tick(); more || err != nil {
+			return more, err
+		}
+	}
+	if more, err := t.processNext(); more || err != nil || t.ticker.records == 0 {
+		return more, err
+	}
+	return t.tick()
 }
 
 func (t *Task) processNext() (bool, error) {
@@ -244,15 +277,7 @@ func (t *Task) processNext() (bool, error) {
 	}
 	t.time = max(t.time, m.Timestamp)
 	q.time = max(q.time, m.Timestamp)
-	t.current = m
-	t.effectsBefore = t.sideEffects()
-	err = t.runOperators(m)
-	again := false
-	if err != nil || t.fatalErr != nil || t.outage != nil {
-		again, err = t.handleError(m, err, t.sideEffects() != t.effectsBefore)
-	}
-	t.current = nil
-	if again || err != nil {
+	if again, err := t.run(q, m); again || err != nil {
 		return false, err
 	}
 	t.dirty = true
@@ -263,6 +288,19 @@ func (t *Task) processNext() (bool, error) {
 		_, err = t.stream.run(t.time, t.nextSeq)
 	}
 	return true, err
+}
+
+// run passes the head of a queue to the operators, and reports whether it must stay queued for a retry.
+func (t *Task) run(q *queue, m *processor.Message) (again bool, err error) {
+	t.current, t.recordFailed, t.effectsBefore = m, false, t.sideEffects()
+	t.ttl.enter(m.Timestamp)
+	if err = t.runOperators(m); err != nil || t.fatalErr != nil || t.outage != nil {
+		again, err = t.handleError(m, err, t.sideEffects() != t.effectsBefore)
+	}
+	t.ttl.leave()
+	t.current, t.ticker.halted = nil, err != nil
+	t.endRecord(q, m, again || err != nil || t.recordFailed)
+	return again, err
 }
 
 // choose returns the queue to process next, or nil if there is none.
@@ -295,10 +333,13 @@ func (t *Task) extractTimestamp(q *queue) error {
 	for q.len > 0 && !q.stamped {
 		m := q.first()
 		t.current = m
-		at, err := t.operators.Timestamp(m, q.time)
+		at, err := t.operators.Timestamp(m, q.partitionTime())
 		t.current = nil
 		if err == nil {
 			q.originalTime, m.Timestamp, q.stamped = m.Timestamp, at, true
+			if q.input != nil && len(t.queues) > 1 {
+				q.input.Queued(at)
+			}
 			return nil
 		}
 		again := false
@@ -383,7 +424,7 @@ func (t *Task) Close() error {
 	var err error
 	if t.operators != nil {
 		err = t.operators.Close()
-		t.operators = nil
+		t.operators, t.ticker.operators = nil, nil
 	}
 	t.stream, t.wall = nil, nil
 	return errors.Join(err, t.closeStores())

@@ -121,7 +121,7 @@ func TestTaskPicksTheSmallestTimestamp(t *testing.T) {
 
 func TestTaskWaitsForPartitionsThatHaveMore(t *testing.T) {
 	r := newFixture(t, func(r *fixture) { r.o.Wait = true })
-	in, in2 := TopicPartition{"in", 0}, TopicPartition{"in2", 0}
+	in, in2 := TopicPartition{Topic: "in", Partition: 0}, TopicPartition{Topic: "in2", Partition: 0}
 	step := func(want bool) {
 		t.Helper()
 		if got, err := r.ProcessNext(); err != nil || got != want {
@@ -146,7 +146,7 @@ func TestTaskWaitsForPartitionsThatHaveMore(t *testing.T) {
 
 func TestTaskDropsDuplicates(t *testing.T) {
 	r := newFixture(t, nil)
-	r.Resume(Offset{TopicPartition: TopicPartition{"in", 0}, Offset: 5, Metadata: OffsetMetadata{Time: 77}.Encode()}, true)
+	r.Resume(Offset{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Offset: 5, Metadata: OffsetMetadata{Time: 77}.Encode()}, true)
 	if r.StreamTime() != 77 {
 		t.Errorf("stream time %d", r.StreamTime())
 	}
@@ -156,7 +156,7 @@ func TestTaskDropsDuplicates(t *testing.T) {
 	r.put(t, "in", 4, "a", 1)
 	r.put(t, "in", 5, "a", 1)
 	r.put(t, "in", 5, "a", 1)
-	if n := r.Buffered(TopicPartition{"in", 0}); n != 1 {
+	if n := r.Buffered(TopicPartition{Topic: "in", Partition: 0}); n != 1 {
 		t.Errorf("%d messages are queued", n)
 	}
 	if err := r.Enqueue(&processor.Message{Topic: "other"}); err == nil {
@@ -178,7 +178,7 @@ func TestDatabaseIsNeverAheadOfTheCommit(t *testing.T) {
 	if diff := cmp.Diff([]string{changelog + ":a=#", "out:a=2"}, r.out.out); diff != "" {
 		t.Error(diff)
 	}
-	want := []Offset{{TopicPartition: TopicPartition{"in", 0}, Offset: 2, Metadata: OffsetMetadata{Time: 11}.Encode()}}
+	want := []Offset{{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Offset: 2, Metadata: OffsetMetadata{Time: 11}.Encode()}}
 	if diff := cmp.Diff(want, r.Offsets()); diff != "" {
 		t.Error(diff)
 	}
@@ -421,5 +421,15 @@ func TestRequestCommit(t *testing.T) {
 	must(t, r.Flush())
 	if r.CommitRequested() {
 		t.Error("the request outlived its commit")
+	}
+}
+
+func TestQueueAtItsStopNeedsNoEndOffset(t *testing.T) {
+	q := newQueue(TopicPartition{Topic: "in"})
+	if q.next = 3; q.drained() {
+		t.Error("a queue with an unknown end is drained")
+	}
+	if q.stop = 3; !q.drained() {
+		t.Error("other queues would wait for one that is no longer fetched")
 	}
 }

@@ -4,22 +4,27 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/weirstream/weir/streams/internal/watermark"
 )
 
 // expiringStore is the part of a store with a TTL that is not in statestore.Store.
 type expiringStore interface {
 	SetTime(now int64)
+	HideExpired(now int64)
 	ExpireNext(now int64, f func(key []byte, now int64) error) (bool, error)
 }
 
 // expiry is the state of a task that has stores with a TTL.
 //
 // Its clock is the task's stream time, except that it never passes the wall clock. Stream time itself would not do: one
-// record from the far future would empty the stores, and keep them empty.
+// record from the far future would empty the stores, and keep them empty. Rows are deleted when both that clock and the
+// store's watermark have passed them.
 type expiry struct {
 	stores   []*storeState // upstream first
 	now      int64         // -1 before the first record
 	warned   bool
+	more     bool                                         // rows may be due
 	handlers map[string]func(key []byte, now int64) error // by store
 }
 
@@ -61,17 +66,72 @@ func (e *expiry) setTime(now int64) {
 	}
 }
 
+// enter lets the operators see the stores as of a record's time, whether the watermark is behind it or other records were ahead.
+// Tables do that themselves, since they also need the rows that they have yet to retract. e may be nil.
+func (e *expiry) enter(timestamp int64) {
+	if e == nil || e.now < 0 {
+		return
+	}
+	for _, s := range e.stores {
+		now := max(s.ttlTime, min(timestamp, e.now))
+		if s.expiring.SetTime(now); e.handlers[s.desc.Name] == nil && now > s.ttlTime {
+			s.expiring.HideExpired(now)
+		}
+	}
+}
+
+func (e *expiry) leave() {
+	if e == nil || e.now < 0 {
+		return
+	}
+	for _, s := range e.stores {
+		s.expiring.SetTime(max(e.now, s.ttlTime))
+		s.expiring.HideExpired(0)
+	}
+}
+
+// TTLTime returns the clock for TTLs.
+func (t *Task) TTLTime() int64 { return t.ttl.now }
+
+// advanceTTL moves the time of each store with a TTL as far as its watermark allows, and reports whether any has moved.
+func (t *Task) advanceTTL() (moved bool) {
+	if t.ttl == nil {
+		return false
+	}
+	for _, s := range t.ttl.stores {
+		now := t.ttl.now
+		if s.gate != nil {
+			if idle := s.gate.Floor(); idle != watermark.Max {
+				now = max(now, idle)
+			}
+			if now > s.ttlTime {
+				now = s.gate.Allow(now)
+			}
+		}
+		if now > s.ttlTime {
+			s.ttlTime, moved = now, true
+		}
+	}
+	t.ttl.more = t.ttl.more || moved
+	return moved
+}
+
 // OnExpire registers the function with which a table deletes an expired row from its store and forwards the deletion.
 func (t *Task) OnExpire(store string, f func(key []byte, now int64) error) { t.ttl.handlers[store] = f }
 
 // beforeRecord does one step that must precede the processing of a queue's head, and reports whether there was one.
 func (t *Task) beforeRecord(q *queue) (bool, error) {
-	if gone, err := t.applySkip(q); gone || err != nil || t.ttl == nil {
+	if gone, err := t.applySkip(q); gone || err != nil {
 		return gone, err
+	}
+	if t.beginRecord(q, q.first()); t.ttl == nil {
+		return false, nil
 	}
 	if now := t.expiryTime(q.first().Timestamp); now > t.ttl.now {
 		t.ttl.now, t.marks[expiryMark], t.time = now, now, max(t.time, now)
 		t.ttl.setTime(now)
+	}
+	if t.advanceTTL() {
 		return t.expireNext()
 	}
 	return false, nil
@@ -101,7 +161,7 @@ func (t *Task) expireNext() (bool, error) {
 		return false, nil
 	}
 	for _, s := range t.ttl.stores {
-		more, err := s.expiring.ExpireNext(t.ttl.now, t.ttl.handlers[s.desc.Name])
+		more, err := s.expiring.ExpireNext(s.ttlTime, t.ttl.handlers[s.desc.Name])
 		if err != nil {
 			return false, fmt.Errorf("task %s: expire a row of store %s: %w", t.id, s.desc.Name, err)
 		}
@@ -109,6 +169,10 @@ func (t *Task) expireNext() (bool, error) {
 			t.dirty = true
 			return true, nil
 		}
+	}
+	if t.ttl.more {
+		t.ttl.more = false
+		t.Wake() // for the progress
 	}
 	return false, nil
 }

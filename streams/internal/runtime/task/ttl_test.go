@@ -83,7 +83,7 @@ func TestClockStartsAtStreamTime(t *testing.T) {
 		r := newFixture(t, withTTL)
 		task, err := New(r.prog, processor.TaskID{}, r.o)
 		must(t, err)
-		task.Resume(Offset{TopicPartition: TopicPartition{"in", 0}, Metadata: c.committed.Encode()}, true)
+		task.Resume(Offset{TopicPartition: TopicPartition{Topic: "in", Partition: 0}, Metadata: c.committed.Encode()}, true)
 		must(t, task.Start())
 		kv, err := statestore.AsKeyValue(task.stores[0].store, tasktest.Text{}, tasktest.Number{})
 		must(t, err)

@@ -1,0 +1,538 @@
+package streams_test
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/processor"
+	"github.com/weirstream/weir/streams/serde"
+)
+
+// This file builds random pipelines twice: with the DSL, and as plain loops over all input, as a batch job would. The loops know
+// nothing of partitions, order or watermarks.
+
+// facts is the value of every record: the numbers of the input records that it stems from.
+type facts []int
+
+func combine(a, b facts) facts { return slices.Concat(a, b) }
+
+func combineOptional(_ string, a, b *facts) facts {
+	return combine(*cmp.Or(a, &facts{}), *cmp.Or(b, &facts{}))
+}
+
+var factsSerde = serde.JSON[facts]()
+
+// event is a record of the model. The key of a window's result is "key|start|end".
+type event struct {
+	key   string
+	at    int64
+	facts facts
+}
+
+func windowKey(key string, start, end int64) string { return fmt.Sprintf("%s|%d|%d", key, start, end) }
+
+func splitKey(windowed string) (key string, span [2]int64) {
+	key, bounds, ok := strings.Cut(windowed, "|")
+	if ok {
+		mustValue(fmt.Sscanf(bounds, "%d|%d", &span[0], &span[1]))
+	}
+	return key, span
+}
+
+// arrival is an input record.
+type arrival struct {
+	event
+	topic string
+	order int64 // its timestamp plus its delay
+}
+
+type factStream = *streams.Stream[string, facts]
+
+// relation is a stream in both forms.
+type relation struct {
+	build  func(b *streams.Builder) factStream
+	events []event
+}
+
+func (r relation) then(events []event, f func(b *streams.Builder, s factStream) factStream) relation {
+	return relation{func(b *streams.Builder) factStream { return f(b, r.build(b)) }, events}
+}
+
+// pipeline is a random topology with its input and its result.
+type pipeline struct {
+	*rand.Rand
+	prefix  string
+	start   int64 // the first timestamp
+	span    int64
+	records int   // how many records a topic has
+	keys    int   // how many keys there are
+	grace   int64 // no record is further out of order
+	used    map[int64]bool
+
+	topics   []string
+	input    []arrival // in the order of arrival
+	features []string
+	result   relation
+	updates  bool   // only the last record of each key counts
+	observe  func() // is called for each record after each stage
+}
+
+func newPipeline(seed uint64, prefix string, start time.Time, records int) *pipeline {
+	p := &pipeline{
+		Rand: rand.New(rand.NewPCG(seed, 0)), prefix: prefix, start: start.UnixMilli(), span: int64(records) * 200, records: records,
+		used: map[int64]bool{}, observe: func() {},
+	}
+	p.keys, p.grace = 2+p.IntN(10), []int64{0, 500, 3000}[p.IntN(3)]
+	r := p.source()
+	if p.IntN(8) == 0 {
+		r = p.joinForeign(r)
+	}
+	windowed := false // the keys are those of windows
+	for stages := 1 + p.IntN(3); stages > 0; stages-- {
+		if windowed || p.IntN(3) > 0 {
+			r = p.rekey(r)
+		}
+		if p.IntN(6) == 0 {
+			r = p.checkWatermark(r)
+		}
+		last := stages == 1
+		switch n := p.IntN(10); {
+		case n < 2 && last:
+			r, windowed = p.joinWindowedTables(r), true
+		case n < 6:
+			r, windowed = p.aggregate(r, last), true
+		case n < 9:
+			r, windowed = p.joinStreams(r), false
+		default:
+			r, windowed = p.joinVersioned(r), false
+		}
+		r = r.then(r.events, func(_ *streams.Builder, s factStream) factStream {
+			observe := p.observe
+			return s.Peek(func(string, facts) { observe() })
+		})
+	}
+	p.result = r
+	slices.SortStableFunc(p.input, func(a, b arrival) int { return cmp.Compare(a.order, b.order) })
+	return p
+}
+
+func (p *pipeline) choose(features ...string) string {
+	f := features[p.IntN(len(features))]
+	p.features = append(p.features, f)
+	return f
+}
+
+func (p *pipeline) output() string { return p.prefix + "-out" }
+
+func (p *pipeline) topology() (*streams.Topology, error) {
+	b := streams.NewBuilder()
+	p.result.build(b).To(p.output(), serde.String(), factsSerde)
+	return b.Build()
+}
+
+func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+
+// topic adds an input topic. No two input records have the same timestamp, so that no result depends on a tie.
+func (p *pipeline) topic(n int, record func(i int) (key string, at int64)) (name string, events []event) {
+	name = fmt.Sprintf("%s-in%d", p.prefix, len(p.topics))
+	p.topics = append(p.topics, name)
+	for i := range n {
+		key, at := record(i)
+		for p.used[at] {
+			at++
+		}
+		p.used[at] = true
+		e := event{key, at, facts{len(p.input)}}
+		events, p.input = append(events, e), append(p.input, arrival{e, name, at + p.Int64N(max(1, p.grace))})
+	}
+	return name, events
+}
+
+// skewed returns a record. Low keys are frequent, and every third key occurs in only one half of the time, so partitions are
+// unequal, and some start late or fall quiet.
+func (p *pipeline) skewed(int) (key string, at int64) {
+	k := p.IntN(1 + p.IntN(p.keys))
+	if at = p.Int64N(p.span); k%3 == 1 {
+		at = at/2 + int64(k%2)*p.span/2
+	}
+	return fmt.Sprint("k", k), p.start + at
+}
+
+func (p *pipeline) source() relation {
+	name, events := p.topic(p.records/(1+p.IntN(3)), p.skewed)
+	return relation{func(b *streams.Builder) factStream { return streams.From(b, name, serde.String(), factsSerde) }, events}
+}
+
+// other returns the second input of an operator.
+func (p *pipeline) other() relation {
+	r := p.source()
+	if p.IntN(2) == 0 {
+		return r
+	}
+	return p.rekey(r)
+}
+
+// newKey returns a function for keys. It depends on nothing that a replay can change, such as the facts in a window.
+func (p *pipeline) newKey() func(old string, f facts) string {
+	salt, keys := 1+2*p.Uint64N(1<<40), uint64(p.keys)
+	return func(old string, f facts) string {
+		n := uint64(slices.Min(f))
+		if _, span := splitKey(old); span[0] > 0 {
+			n = uint64(span[0] - p.start)
+		}
+		return fmt.Sprint("k", n*salt>>20%keys)
+	}
+}
+
+func (p *pipeline) rekey(r relation) relation {
+	key, events := p.newKey(), slices.Clone(r.events)
+	for i := range events {
+		events[i].key = key(events[i].key, events[i].facts)
+	}
+	explicit := p.choose("hidden repartition", "hidden repartition", "explicit repartition") == "explicit repartition"
+	return r.then(events, func(_ *streams.Builder, s factStream) factStream {
+		s = streams.SelectKey(s, key)
+		if explicit {
+			return s.Repartition(streams.KeySerde(serde.String()), streams.ValueSerde(factsSerde))
+		}
+		return s
+	})
+}
+
+// onTime is a processor that loses the records that are further behind its watermark than their disorder explains.
+type onTime struct {
+	grace int64
+	ctx   processor.FixedContext[facts]
+}
+
+func (o *onTime) Init(ctx processor.FixedContext[facts]) error { o.ctx = ctx; return nil }
+func (*onTime) Close() error                                   { return nil }
+
+func (o *onTime) Process(r processor.Record[string, facts]) error {
+	if r.Timestamp+o.grace < processor.CurrentWatermark(o.ctx) {
+		return nil
+	}
+	return o.ctx.Forward(r.Value)
+}
+
+func (p *pipeline) checkWatermark(r relation) relation {
+	p.choose("processor")
+	return r.then(r.events, func(_ *streams.Builder, s factStream) factStream {
+		return streams.ProcessValues(s, func() streams.FixedProcessor[string, facts, facts] { return &onTime{grace: p.grace} })
+	})
+}
+
+func group(s factStream, opts ...streams.Option) *streams.Grouped[string, facts] {
+	return streams.GroupByKey(s, append(opts, streams.KeySerde(serde.String()), streams.ValueSerde(factsSerde))...)
+}
+
+func byKey(events []event) map[string][]event {
+	groups := map[string][]event{}
+	for _, e := range events {
+		groups[e.key] = append(groups[e.key], e)
+	}
+	for _, g := range groups {
+		slices.SortFunc(g, func(a, b event) int { return cmp.Compare(a.at, b.at) })
+	}
+	return groups
+}
+
+// windowing is a kind of window in both forms.
+type windowing struct {
+	kind          string
+	size, advance int64
+	grace         int64
+}
+
+func (p *pipeline) windowing(kinds ...string) windowing {
+	w := windowing{kind: p.choose(kinds...), size: 1000 * (1 + p.Int64N(8)), grace: p.grace}
+	switch w.advance = w.size; w.kind {
+	case "hopping":
+		w.advance = w.size / (2 + p.Int64N(2))
+	case "sliding", "session":
+		w.size /= 4
+	}
+	return w
+}
+
+// spans returns the windows of a key's sorted events. The second bound of each is its last millisecond.
+func (w windowing) spans(events []event) (spans [][2]int64) {
+	for _, e := range events {
+		switch n := len(spans) - 1; {
+		case w.kind == "sliding":
+			spans = append(spans, [2]int64{e.at - w.size, e.at}, [2]int64{e.at + 1, e.at + 1 + w.size})
+		case w.kind != "session":
+			for start := e.at / w.advance * w.advance; start+w.size > e.at; start -= w.advance {
+				spans = append(spans, [2]int64{start, start + w.size - 1})
+			}
+		case n >= 0 && e.at-spans[n][1] <= w.size:
+			spans[n][1] = e.at
+		default:
+			spans = append(spans, [2]int64{e.at, e.at})
+		}
+	}
+	slices.SortFunc(spans, func(a, b [2]int64) int { return cmp.Compare(a[0], b[0]) })
+	return slices.Compact(spans)
+}
+
+// aggregate returns one event for each window that has any. It has the timestamp of the window's last event.
+func (w windowing) aggregate(events []event) (rows []event) {
+	groups := byKey(events)
+	for _, key := range slices.Sorted(maps.Keys(groups)) {
+		for _, span := range w.spans(groups[key]) {
+			row := event{key: windowKey(key, span[0], span[1])}
+			if w.kind == "tumbling" || w.kind == "hopping" {
+				row.key = windowKey(key, span[0], span[1]+1)
+			}
+			for _, e := range groups[key] {
+				if span[0] <= e.at && e.at <= span[1] {
+					row.at, row.facts = e.at, append(row.facts, e.facts...)
+				}
+			}
+			if row.facts != nil {
+				rows = append(rows, row)
+			}
+		}
+	}
+	return rows
+}
+
+type windowTable = *streams.Table[streams.Windowed[string], facts]
+
+func (w windowing) windows() streams.Windows {
+	if w.kind == "sliding" {
+		return streams.Sliding(millis(w.size)).Grace(millis(w.grace))
+	}
+	return streams.Hopping(millis(w.size), millis(w.advance)).Grace(millis(w.grace))
+}
+
+func (w windowing) sessions() streams.SessionWindows {
+	return streams.Sessions(millis(w.size)).Grace(millis(w.grace))
+}
+
+func (w windowing) table(s factStream, emit string, opts ...streams.Option) (t windowTable) {
+	strategy := streams.OnWindowUpdate
+	if emit == "on close" {
+		strategy = streams.OnWindowClose
+	}
+	if w.kind == "session" {
+		t = group(s).WindowedBySession(w.sessions()).EmitStrategy(strategy).Reduce(combine, opts...)
+	} else {
+		t = group(s).WindowedBy(w.windows()).EmitStrategy(strategy).Reduce(combine, opts...)
+	}
+	return suppressIf(emit, t)
+}
+
+func (w windowing) cogroup(a, b factStream, name, emit string) windowTable {
+	none, add := func() facts { return nil }, func(_ string, a, b facts) facts { return combine(a, b) }
+	both := streams.CogroupWith(streams.Cogroup(group(a), add), group(b, streams.Named(name)), add)
+	if w.kind == "session" {
+		return suppressIf(emit, both.WindowedBySession(w.sessions()).Aggregate(none, add, factsSerde))
+	}
+	return suppressIf(emit, both.WindowedBy(w.windows()).Aggregate(none, factsSerde))
+}
+
+func suppressIf(emit string, t windowTable) windowTable {
+	if emit == "suppressed" {
+		return t.Suppress(streams.UntilWindowCloses(streams.Unbounded()))
+	}
+	return t
+}
+
+func changesOf(t windowTable) factStream {
+	return streams.ToStreamBy(t, func(w streams.Windowed[string], _ facts) string { return windowKey(w.Key, w.Start, w.End) })
+}
+
+// emit chooses how the results of windows are emitted. Only the last stage can have updates.
+func (p *pipeline) emit(last bool, final ...string) string {
+	if last {
+		final = append(final, "updates")
+	}
+	emit := p.choose(final...)
+	p.updates = emit == "updates"
+	return emit
+}
+
+func (p *pipeline) aggregate(r relation, last bool) relation {
+	w := p.windowing("tumbling", "hopping", "sliding", "session")
+	var opts []streams.Option
+	if p.IntN(3) == 0 {
+		opts = append(opts, streams.NoCache())
+	}
+	switch p.choose("one input", "one input", "one input", "merge", "cogroup") {
+	case "merge":
+		o, emit := p.other(), p.emit(last, "on close", "suppressed")
+		return r.then(w.aggregate(slices.Concat(r.events, o.events)), func(b *streams.Builder, s factStream) factStream {
+			return changesOf(w.table(s.Merge(o.build(b)), emit, opts...))
+		})
+	case "cogroup":
+		o, emit, name := p.other(), p.emit(last, "suppressed"), fmt.Sprint("member", len(p.topics))
+		return r.then(w.aggregate(slices.Concat(r.events, o.events)), func(b *streams.Builder, s factStream) factStream {
+			return changesOf(w.cogroup(s, o.build(b), name, emit))
+		})
+	default:
+		emit := p.emit(last, "on close", "suppressed")
+		return r.then(w.aggregate(r.events), func(_ *streams.Builder, s factStream) factStream { return changesOf(w.table(s, emit, opts...)) })
+	}
+}
+
+func (p *pipeline) joinWindowedTables(r relation) relation {
+	w, o := p.windowing("tumbling", "hopping"), p.other()
+	left, right := p.emit(true, "on close", "suppressed"), p.emit(true, "on close", "suppressed")
+	outer := p.choose("inner join of windows", "outer join of windows") == "outer join of windows"
+	p.updates = outer || left == "updates" || right == "updates"
+	var events []event
+	rows := byKey(slices.Concat(w.aggregate(r.events), w.aggregate(o.events)))
+	for _, key := range slices.Sorted(maps.Keys(rows)) {
+		if both := rows[key]; len(both) == 2 {
+			events = append(events, event{key, both[1].at, combine(both[0].facts, both[1].facts)})
+		} else if outer {
+			events = append(events, both[0])
+		}
+	}
+	return r.then(events, func(b *streams.Builder, s factStream) factStream {
+		l, r := w.table(s, left), w.table(o.build(b), right)
+		if outer {
+			return changesOf(streams.OuterJoinTables(l, r, func(_ streams.Windowed[string], l, r *facts) facts { return combineOptional("", l, r) }))
+		}
+		return changesOf(streams.JoinTables(l, r, func(_ streams.Windowed[string], l, r facts) facts { return combine(l, r) }))
+	})
+}
+
+func (p *pipeline) joinStreams(r relation) relation {
+	kind, o := p.choose("inner join", "left join", "outer join", "self join"), r
+	if kind != "self join" {
+		o = p.other()
+	}
+	before, after := p.Int64N(800), p.Int64N(800)
+	var events []event
+	matched := make([]bool, len(o.events))
+	for _, l := range r.events {
+		n := len(events)
+		for i, e := range o.events {
+			if e.key == l.key && l.at-before <= e.at && e.at <= l.at+after {
+				events, matched[i] = append(events, event{l.key, max(l.at, e.at), combine(l.facts, e.facts)}), true
+			}
+		}
+		if len(events) == n && (kind == "left join" || kind == "outer join") {
+			events = append(events, l)
+		}
+	}
+	for i, e := range o.events {
+		if !matched[i] && kind == "outer join" {
+			events = append(events, e)
+		}
+	}
+	w := streams.Within(millis(before)).After(millis(after)).Grace(millis(p.grace))
+	opts := []streams.Option{streams.KeySerde(serde.String()), streams.ValueSerde(factsSerde), streams.OtherSerde(factsSerde)}
+	return r.then(events, func(b *streams.Builder, s factStream) factStream {
+		both := func(_ string, l, r facts) facts { return combine(l, r) }
+		switch kind {
+		case "self join":
+			return streams.Join(s, s, both, w, opts...)
+		case "inner join":
+			return streams.Join(s, o.build(b), both, w, opts...)
+		case "left join":
+			return streams.LeftJoin(s, o.build(b), func(k string, l facts, r *facts) facts { return combineOptional(k, &l, r) }, w, opts...)
+		default:
+			return streams.OuterJoin(s, o.build(b), combineOptional, w, opts...)
+		}
+	})
+}
+
+// joinVersioned joins each event with the row that its key had at its time.
+func (p *pipeline) joinVersioned(r relation) relation {
+	p.choose("versioned table join")
+	name, changes := p.topic(p.records/4, p.skewed)
+	versions, events := byKey(changes), slices.Clone(r.events)
+	for i, e := range events {
+		for _, v := range versions[e.key] {
+			if v.at <= e.at {
+				events[i].facts = combine(e.facts, v.facts)
+			}
+		}
+	}
+	grace := millis(p.grace + 1)
+	return r.then(events, func(b *streams.Builder, s factStream) factStream {
+		t := streams.TableFrom(b, name, serde.String(), factsSerde, streams.Versioned(2*grace), streams.Store(strings.TrimPrefix(name, p.prefix+"-")))
+		return streams.LeftJoinTable(s, t, func(k string, l facts, r *facts) facts { return combineOptional(k, &l, r) },
+			streams.Grace(grace), streams.KeySerde(serde.String()), streams.ValueSerde(factsSerde))
+	})
+}
+
+// joinForeign makes each event a row, and joins it with a table that was written before the first.
+func (p *pipeline) joinForeign(r relation) relation {
+	p.choose("foreign-key join")
+	name, rows := p.topic(p.keys, func(i int) (string, int64) { return fmt.Sprint("k", i), p.start - 10_000 })
+	foreign, key, events := p.newKey(), p.newKey(), slices.Clone(r.events)
+	for i, e := range events {
+		events[i].key, events[i].facts = key("", e.facts), combine(e.facts, byKey(rows)[foreign("", e.facts)][0].facts)
+	}
+	return r.then(events, func(b *streams.Builder, s factStream) factStream {
+		left := streams.SelectKey(s, func(_ string, f facts) string { return fmt.Sprint(f[0]) }).
+			ToTable(streams.KeySerde(serde.String()), streams.ValueSerde(factsSerde))
+		joined := streams.JoinForeign(left, streams.TableFrom(b, name, serde.String(), factsSerde),
+			func(_ string, f facts) (string, bool) { return foreign("", f), true }, func(_ string, l, r facts) facts { return combine(l, r) })
+		present := joined.ToStream().Filter(func(_ string, f facts) bool { return f != nil })
+		return streams.SelectKey(present, key)
+	})
+}
+
+// outcome reduces the output records to what the model predicts. A record without facts is a tombstone.
+func (p *pipeline) outcome(records []event) []event {
+	if !p.updates {
+		return records
+	}
+	last := map[string]event{}
+	for _, r := range records {
+		last[r.key] = r
+	}
+	return slices.DeleteFunc(slices.Collect(maps.Values(last)), func(e event) bool { return e.facts == nil })
+}
+
+// differences returns the rows that are missing from the output, with a minus sign, and those that it should not have.
+func (p *pipeline) differences(records []event) (lines []string) {
+	balance := map[string]int{}
+	for sign, events := range map[int][]event{-1: p.result.events, 1: p.outcome(records)} {
+		for _, e := range events {
+			balance[fmt.Sprintf("%s at %d: %v", e.key, e.at, slices.Sorted(slices.Values(e.facts)))] += sign
+		}
+	}
+	for _, row := range slices.Sorted(maps.Keys(balance)) {
+		if balance[row] != 0 {
+			lines = append(lines, fmt.Sprintf("%+d %s", balance[row], row))
+		}
+	}
+	return lines
+}
+
+// missing is like differences, but allows what a replay under at-least-once may add: duplicates, and records that are emitted both
+// matched and unmatched. Those can extend a session, so any window that covers the expected one will do.
+func (p *pipeline) missing(records []event) (lines []string) {
+	type placed struct {
+		key  string
+		fact int
+	}
+	found := map[placed][][2]int64{}
+	for _, e := range p.outcome(records) {
+		key, span := splitKey(e.key)
+		for _, f := range e.facts {
+			found[placed{key, f}] = append(found[placed{key, f}], span)
+		}
+	}
+	for _, e := range p.result.events {
+		key, span := splitKey(e.key)
+		for _, f := range e.facts {
+			if !slices.ContainsFunc(found[placed{key, f}], func(s [2]int64) bool { return s[0] <= span[0] && span[1] <= s[1] }) {
+				lines = append(lines, fmt.Sprintf("%s at %d lacks %d", e.key, e.at, f))
+			}
+		}
+	}
+	return lines
+}

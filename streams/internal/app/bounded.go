@@ -1,0 +1,54 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime"
+)
+
+// endCheckInterval is how often a bounded run checks whether it is complete.
+const endCheckInterval = 100 * time.Millisecond
+
+// checkBounded returns an error if a bounded run would miss records that the topology writes for itself.
+func checkBounded(g *graph.Topology) error {
+	for _, writer := range g.Subtopologies {
+		for _, topic := range writer.Sinks {
+			if slices.ContainsFunc(g.Subtopologies, func(s graph.Subtopology) bool { _, reads := s.Source(topic); return reads }) {
+				return fmt.Errorf("%w: StopAtEnd would not read what the topology writes to its own input %s: use Repartition instead", ErrConfig, topic)
+			}
+		}
+	}
+	return nil
+}
+
+// awaitEnd returns nil when all instances have committed the end of a bounded run, or ctx is done.
+func (a *App) awaitEnd(ctx context.Context) error {
+	for env.Sleep(ctx, env.RealClock(), endCheckInterval) {
+		switch done, err := a.Drained(ctx); {
+		case done, ctx.Err() != nil, errors.Is(err, ErrNotRunning):
+			return nil
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// cappedOffsets hides the records that a bounded run does not read.
+type cappedOffsets struct {
+	runtime.Offsets
+	time *runtime.Timekeeper
+}
+
+// Ends implements runtime.Offsets.
+func (c cappedOffsets) Ends(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error) {
+	ends, err := c.Offsets.Ends(ctx, tps)
+	c.time.Cap(ends)
+	return ends, err
+}

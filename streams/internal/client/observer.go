@@ -1,0 +1,45 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/streams/internal/runtime"
+)
+
+// observer is a [runtime.Observer].
+type observer struct {
+	offsets
+	process string
+}
+
+// Observer returns the observer of an instance, which uses the connections of a.
+func (a *Admin) Observer(process string, readCommitted bool) runtime.Observer {
+	return &observer{offsets{adm: a.adm, group: a.group, readCommitted: readCommitted}, process}
+}
+
+// Runs implements runtime.Observer.
+func (o *observer) Runs(ctx context.Context) (runs []uint32, ok bool, err error) {
+	groups, err := kafka.Check(o.adm.DescribeGroups(ctx, o.group))
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, true, nil
+	} else if err != nil {
+		return nil, false, classify(err)
+	}
+	for _, m := range groups[o.group].Members {
+		var data userData
+		meta, ok := m.Join.AsConsumer()
+		if !ok || json.Unmarshal(meta.UserData, &data) != nil {
+			return nil, false, nil
+		}
+		if own := m.InstanceID != nil && strings.HasPrefix(*m.InstanceID, o.process); data.Run != 0 || !own {
+			runs = append(runs, data.Run)
+		}
+	}
+	return runs, true, nil
+}

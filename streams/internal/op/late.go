@@ -1,0 +1,35 @@
+package op
+
+import (
+	"errors"
+
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// ErrLate is the error in the dead letter of a late record.
+var ErrLate = errors.New("the record arrived after its grace period")
+
+// WithLate returns process, the operator of a store, such that it passes the records that it drops as late to late. A record that
+// is late for some windows and counts in others is not passed.
+func WithLate[K, V any](e *Env, store string, process, late Next[K, V]) (Next[K, V], error) {
+	raw, err := e.Store(store)
+	if err != nil {
+		return nil, err
+	}
+	return func(r processor.Record[K, V]) error {
+		drops, writes := e.lateDrops, raw.Writes()
+		if err := process(r); err != nil || e.lateDrops == drops || raw.Writes() != writes {
+			return err
+		}
+		return late(r)
+	}, nil
+}
+
+// DeadLetterLate writes the record that an operator has found late to the dead-letter topic.
+func (e *Env) DeadLetterLate(operator string) error {
+	cause := &processor.Error{Operator: operator, Stage: processor.Process, Err: ErrLate}
+	if e.tracker == nil {
+		return cause
+	}
+	return e.tracker.DeadLetter(cause)
+}

@@ -1,0 +1,67 @@
+package op
+
+import (
+	"slices"
+	"time"
+
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// EmitChunk is about how many results an operator emits in one step. A watermark can jump by hours, and the task has to commit
+// and poll while it emits what that has closed.
+const EmitChunk = 1024
+
+// timer is the work of an operator when its time advances without a record.
+type timer struct {
+	operator string
+	tick     func() (watermark.Due, error)
+}
+
+// OnTick registers a function that advances an operator's clock and emits what is due. Operators are instantiated from the
+// sinks upward, and must register in that order.
+func (e *Env) OnTick(operator string, tick func() (watermark.Due, error)) {
+	e.timers = append(e.timers, timer{operator, tick})
+}
+
+// Tick lets all operators catch up with their watermarks, upstream first.
+func (e *Env) Tick() (watermark.Due, error) {
+	due := watermark.NotDue
+	for _, t := range slices.Backward(e.timers) {
+		own, err := e.runTimer(t)
+		if err = e.Handle(err); err != nil {
+			return watermark.NotDue, err
+		}
+		due = max(due, own)
+	}
+	return due, nil
+}
+
+func (e *Env) runTimer(t timer) (_ watermark.Due, err error) {
+	defer e.Guard(&err)
+	e.Enter(t.operator)
+	due, err := t.tick()
+	return due, Fail(t.operator, processor.Process, err)
+}
+
+// Hold returns a hold with which an operator keeps the watermarks downstream behind the records that it has yet to forward.
+func (e *Env) Hold(operator string) *watermark.Hold { return e.timeline.Hold(operator) }
+
+// Gate returns the watermark of some nodes. It sets no limit unless they, or an operator downstream, depend on time.
+func (e *Env) Gate(nodes ...string) *watermark.Gate { return e.timeline.Gate(nodes...) }
+
+// Throttle keeps scans for due results an emit interval apart.
+type Throttle struct{ next time.Time }
+
+// Open reports whether a scan may run now, and if so, starts the next interval.
+func (t *Throttle) Open(e *Env) bool {
+	now := e.Now()
+	if now.Before(t.next) {
+		return false
+	}
+	t.next = now.Add(e.EmitInterval())
+	return true
+}
+
+// Continue lets the next scan run at once, because the last one was cut short.
+func (t *Throttle) Continue() { t.next = time.Time{} }

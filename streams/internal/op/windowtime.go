@@ -1,0 +1,73 @@
+package op
+
+import "github.com/weirstream/weir/streams/internal/watermark"
+
+// closing describes when the windows of an aggregation close. A window's store time is its start, and that of a session its end.
+type closing struct {
+	lag       int64                       // the close time is this far behind the operator's time
+	span      int64                       // all windows of a record are closed at a close time this far after it
+	firstOpen func(closeTime int64) int64 // the store time of the first window that is open at a close time
+	newest    func(now int64) int64       // the store time of the newest window
+}
+
+// emitter is a [closeEmitter] of any type.
+type emitter interface {
+	run(c *closing, clock *Clock) (watermark.Due, error)
+	progress() (collected, emitted int64)
+}
+
+// windowTime closes the windows of a store. The members of a cogroup share it.
+type windowTime struct {
+	closing
+	e        *Env
+	operator string
+	clock    *Clock
+	emitter  emitter         // nil if every update is forwarded
+	open     *watermark.Hold // keeps the windows of other tables while ours can change
+	cached   *watermark.Hold // for the changes in the cache
+}
+
+func newWindowTime(e *Env, operator, store string) windowTime {
+	return windowTime{
+		e: e, operator: operator, clock: OpenClock(e, ClockMark(store), operator),
+		open: e.timeline.HoldOpenWindows(operator, store), cached: e.timeline.HoldCache(operator, store),
+	}
+}
+
+// start sets how windows close, unless another member of a cogroup has.
+func (t *windowTime) start(c closing) {
+	if t.newest != nil {
+		return
+	}
+	t.closing = c
+	t.e.OnTick(t.operator, func() (watermark.Due, error) {
+		_, due, err := t.closeAt(t.clock.Tick(addTime(addTime(t.clock.Seen(), c.span), c.lag)))
+		return due, err
+	})
+}
+
+// observe advances time for a record, and returns the close time.
+func (t *windowTime) observe(at int64) (int64, error) {
+	now := t.clock.Observe(at)
+	if t.emitter == nil {
+		return subTime(now, t.lag), nil
+	}
+	closeTime, _, err := t.closeAt(now)
+	return closeTime, err
+}
+
+// closeAt emits the windows that have closed at a time. It returns the close time, or a later one that an earlier run had reached.
+func (t *windowTime) closeAt(now int64) (closeTime int64, due watermark.Due, err error) {
+	closeTime = subTime(now, t.lag)
+	if t.emitter == nil {
+		t.open.Set(closeTime)
+		return closeTime, watermark.NotDue, nil
+	}
+	due, err = t.emitter.run(&t.closing, t.clock)
+	collected, emitted := t.emitter.progress()
+	if due == watermark.NotDue {
+		emitted = max(emitted, closeTime)
+	}
+	t.open.Set(emitted)
+	return max(closeTime, collected), due, err
+}

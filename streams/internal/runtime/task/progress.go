@@ -1,0 +1,89 @@
+package task
+
+import "github.com/weirstream/weir/streams/internal/watermark"
+
+// reports is what a queue has told the group about its progress. See [watermark.Progress].
+type reports struct {
+	start     int64               // the offset at which the task started
+	metadata  OffsetMetadata      // of the last commit, with the progress of that time
+	published *watermark.Progress // the last that the group has got, in any way; nil for none
+	sending   OffsetMetadata      // in the commit that is under way
+	holds     []watermark.Held    // memory for the next progress
+}
+
+// progress returns the progress of a queue, which is valid until the next call. The queue must have an input.
+func (t *Task) progress(q *queue) watermark.Progress {
+	p := q.input.Progress(q.reports.holds)
+	q.reports.holds = p.Holds
+	if t.hasDueResults() {
+		p.Waiting = watermark.None
+	} else {
+		p.Ended = t.o.Timeline.Ended()
+	}
+	if q.stop >= 0 {
+		p.Stop, p.Run = q.stop, t.o.Run
+	}
+	return p
+}
+
+// metadata returns the metadata for a commit of a queue's position.
+func (t *Task) metadata(q *queue) OffsetMetadata {
+	m := OffsetMetadata{Time: q.time, Marks: t.marks}
+	if q.input != nil {
+		p := t.progress(q)
+		m = m.with(&p)
+	}
+	return m
+}
+
+// compareProgress notes whether a commit, or an interim one, would tell the group anything new.
+func (t *Task) compareProgress() {
+	t.ticker.news, t.ticker.interimNews = false, false
+	for _, q := range t.queues {
+		if q.input == nil || q.position() < 0 {
+			continue
+		}
+		p, published := t.progress(q), q.reports.published
+		t.ticker.news = t.ticker.news || !p.Equal(published) || !p.Equal(q.reports.metadata.Progress)
+		_, p = t.interim(q)
+		t.ticker.interimNews = t.ticker.interimNews || !p.Equal(published)
+	}
+}
+
+// interim returns a queue's last committed offset, and its progress since then.
+func (t *Task) interim(q *queue) (offset int64, p watermark.Progress) {
+	if offset = q.committed; offset < 0 {
+		offset = q.reports.start
+	}
+	p, old := t.progress(q), q.reports.metadata.Progress
+	p.Ahead, p.Committed, p.Waiting, p.Ended = q.position()-offset, old.Committed, old.Waiting, old.Ended
+	return offset, p
+}
+
+// HasProgress reports whether a commit would tell the group anything new about event time.
+func (t *Task) HasProgress() bool { return t.ticker.news }
+
+// HasInterimProgress reports whether [Task.InterimOffsets] would tell the group anything new.
+func (t *Task) HasInterimProgress() bool { return t.ticker.interimNews }
+
+// InterimOffsets returns the offsets of the last commit again, with the progress since then. Without transactions, commits are
+// too far apart for the tasks that wait for this one. Commit them once all output is acknowledged, and then call
+// [Task.InterimCommitted].
+func (t *Task) InterimOffsets() (offsets []Offset) {
+	for _, q := range t.queues {
+		if q.input != nil && q.position() >= 0 {
+			offset, p := t.interim(q)
+			q.reports.sending = q.reports.metadata.with(&p)
+			offsets = append(offsets, Offset{TopicPartition: q.tp, Offset: offset, Metadata: q.reports.sending.Encode()})
+		}
+	}
+	return offsets
+}
+
+// InterimCommitted records that the offsets from [Task.InterimOffsets] were committed.
+func (t *Task) InterimCommitted() {
+	t.ticker.interimNews = false
+	for _, q := range t.queues {
+		q.reports.published = q.reports.sending.Progress
+	}
+}

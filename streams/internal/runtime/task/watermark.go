@@ -1,0 +1,163 @@
+package task
+
+import (
+	"slices"
+
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// A watermark can advance without a record, because other tasks have made progress. So from time to time the task ticks: it
+// takes in the marks that it has reached, and lets operators and stores catch up.
+
+// recordsPerTick is how many records a busy task processes between two ticks.
+const recordsPerTick = 256
+
+// timedOperators is the part of the operators of the DSL that is not in processor.Task.
+type timedOperators interface {
+	Tick() (watermark.Due, error)
+	AwaitsWatermark() bool
+}
+
+// ticker says when a task ticks.
+type ticker struct {
+	operators timedOperators // nil if the task has no timeline, or has not started
+	records   int            // since the last tick
+	woken     bool
+	ticked    bool
+	due       watermark.Due // the result of the last tick
+	// The progress has changed since the last commit, and since the last interim commit.
+	news, interimNews bool
+	halted            bool // a record has stopped the task, so its timestamp must not be saved
+}
+
+// eventTime is a queue's part in the watermarks.
+type eventTime struct {
+	input   *watermark.Input // nil if no watermark depends on the partition
+	begun   bool             // the head has been passed to the input
+	before  watermark.Checkpoint
+	mover   Mover // the last one
+	worst   Mover // the one that a later record was furthest behind
+	stop    int64 // the offset at which a bounded run stops; watermark.None for none
+	reports reports
+}
+
+// Mover is a record that has advanced a partition's time.
+type Mover struct {
+	Offset, Time int64
+	Lead         int64 // how far a later record of the partition was behind it
+}
+
+// Timeline returns [Options.Timeline].
+func (t *Task) Timeline() *watermark.Timeline { return t.o.Timeline }
+
+// Wake makes the next [Task.ProcessNext] tick. The driver calls it when there may be new marks, or the wall clock has advanced.
+func (t *Task) Wake() { t.ticker.woken = true }
+
+// Ticked reports whether the task has ticked since the last call.
+func (t *Task) Ticked() (ticked bool) {
+	ticked, t.ticker.ticked = t.ticker.ticked, false
+	return ticked
+}
+
+// AwaitsWatermark reports whether the task has results that only a new mark can release.
+func (t *Task) AwaitsWatermark() bool {
+	return t.ticker.operators != nil && t.ticker.operators.AwaitsWatermark()
+}
+
+// StopAt makes the task ignore the records of a partition from an offset on.
+func (t *Task) StopAt(tp TopicPartition, offset int64) {
+	if q := t.queue(tp); q != nil {
+		q.stop = offset
+	}
+}
+
+// Stopped reports whether the task has all records of a partition that [Task.StopAt] allows.
+func (t *Task) Stopped(tp TopicPartition) bool {
+	q := t.queue(tp)
+	return q != nil && q.stop >= 0 && q.next >= q.stop
+}
+
+// mustTick reports whether the task has to tick before the next record.
+func (k *ticker) mustTick() bool {
+	return k.operators != nil && (k.woken || k.due == watermark.DueNow || k.records >= recordsPerTick)
+}
+
+// tick advances time without a record, and reports whether that has left work to do.
+func (t *Task) tick() (more bool, err error) {
+	k := &t.ticker
+	if _, waits := t.RetryAt(); waits || k.operators == nil || k.halted {
+		return false, nil
+	}
+	k.woken, k.ticked, k.records = false, true, 0
+	for _, q := range t.queues {
+		t.reach(q)
+	}
+	if k.due, err = k.operators.Tick(); err != nil {
+		return false, err
+	}
+	for _, s := range t.stores {
+		if s.limited != nil {
+			s.limited.AdvanceExpiry()
+		}
+		t.dirty = t.dirty || s.store.Dirty()
+	}
+	more = t.advanceTTL() || k.due == watermark.DueNow
+	t.compareProgress()
+	return more, nil
+}
+
+// reach updates what a queue's input knows of the records that follow.
+func (t *Task) reach(q *queue) {
+	if q.input == nil {
+		return
+	}
+	if q.stop >= 0 && q.position() >= q.stop {
+		q.input.End()
+	}
+	if q.len == 0 && q.next >= q.end {
+		q.input.Mature()
+	}
+	if t.o.Reach != nil {
+		t.o.Reach(q.input, q.tp, q.position())
+	}
+}
+
+// beginRecord lets the head of a queue advance time. If an error handler may skip it, that waits until it has succeeded.
+func (t *Task) beginRecord(q *queue, m *processor.Message) {
+	if q.input == nil || q.begun {
+		return
+	}
+	q.begun, q.before = true, q.input.Checkpoint()
+	q.input.Read(m.Timestamp)
+	if t.o.OnError == nil {
+		q.input.Count(m.Timestamp)
+	}
+}
+
+// endRecord settles whether the head of a queue has advanced time.
+func (t *Task) endRecord(q *queue, m *processor.Message, failed bool) {
+	if q.input == nil {
+		return
+	}
+	q.begun = false
+	t.ticker.records++
+	switch {
+	case failed:
+		q.input.Undo(q.before)
+		return
+	case t.o.OnError != nil:
+		q.input.Count(m.Timestamp)
+	}
+	if m.Timestamp > q.mover.Time && m.Timestamp == q.input.Time() {
+		q.mover = Mover{Offset: m.Offset, Time: m.Timestamp}
+	} else if lead := q.mover.Time - m.Timestamp; lead > q.worst.Lead && !q.input.IsRepartition() {
+		q.worst = Mover{q.mover.Offset, q.mover.Time, lead}
+	}
+}
+
+// hasDueResults reports whether time has closed something that is not emitted yet.
+func (t *Task) hasDueResults() bool {
+	return t.ticker.due != watermark.NotDue || t.ticker.records > 0 || t.ttl != nil && t.ttl.more ||
+		slices.ContainsFunc(t.queues, func(q *queue) bool { return q.begun })
+}

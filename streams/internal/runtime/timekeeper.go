@@ -1,0 +1,251 @@
+package runtime
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/watermark"
+)
+
+// Observer looks at the progress of the whole application. It may be used from any goroutine.
+type Observer interface {
+	// Ends and Readable are those of [Offsets].
+	Ends(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error)
+	Readable(ctx context.Context, tps []TopicPartition) (map[TopicPartition]int64, error)
+	// LastCommits is like [Offsets.Committed], but ignores open transactions.
+	LastCommits(ctx context.Context, tps []TopicPartition) (map[TopicPartition]Offset, error)
+	// Runs returns the [TimeOptions.Run] of each member: 0 for another instance of a release without watermarks. It includes a
+	// predecessor of this instance that has not left. ok is false if the group is rebalancing.
+	Runs(ctx context.Context) (runs []uint32, ok bool, err error)
+}
+
+// TimeOptions configures a [Timekeeper].
+type TimeOptions struct {
+	Plan     *watermark.Plan
+	Observer Observer
+	IdleTime time.Duration // 0 for none
+	Run      uint32        // identifies this run of the instance; not 0
+	Logger   *slog.Logger
+}
+
+// need is how soon the tasks of a worker need new marks.
+type need int
+
+const (
+	noMarks   need = iota
+	lazyMarks      // a watermark lags, which only delays the expiry of state
+	soonMarks      // results wait for a watermark
+)
+
+const (
+	soonInterval    = 15 * time.Millisecond
+	lazyInterval    = 200 * time.Millisecond
+	maxRoundWait    = 500 * time.Millisecond // while nothing changes
+	roundTimeout    = 15 * time.Second
+	membersInterval = 2 * time.Second
+)
+
+// Timekeeper runs the rounds of a [watermark.Tracker] for the workers of one instance. It is silent while no task waits.
+type Timekeeper struct {
+	o      TimeOptions
+	wake   chan struct{}
+	rounds atomic.Int64
+	pace   atomic.Int64 // the current time between two rounds
+
+	mu                    sync.Mutex
+	tracker               *watermark.Tracker
+	setup                 *Setup
+	sources, repartitions []TopicPartition
+	needs                 map[int]need // by worker
+	bound                 *bound       // nil unless the run is bounded
+	opened                int          // counts the tasks that were opened
+	membersAt             time.Time
+}
+
+// NewTimekeeper returns a timekeeper. If bounded is set, it fixes the offsets at which the run stops.
+func NewTimekeeper(ctx context.Context, o TimeOptions, setup *Setup, bounded bool) (*Timekeeper, error) {
+	k := &Timekeeper{o: o, wake: make(chan struct{}, 1), tracker: watermark.NewTracker(o.Plan, o.IdleTime, bounded), needs: map[int]need{}}
+	k.Adopt(setup)
+	if !bounded {
+		return k, nil
+	}
+	var err error
+	k.bound, err = newBound(ctx, &o, setup)
+	return k, err
+}
+
+// Adopt switches to a new setup.
+func (k *Timekeeper) Adopt(s *Setup) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.setup = s
+	k.sources, k.repartitions = k.tracker.SetTopics(s.Partitions)
+}
+
+// Run does rounds until ctx is done.
+func (k *Timekeeper) Run(ctx context.Context) {
+	changedAt, warnedAt := time.Now(), time.Time{}
+	for k.awaitNeed(ctx) {
+		began := time.Now()
+		changed, err := k.round(ctx)
+		if changed {
+			changedAt = time.Now()
+		}
+		if err != nil && ctx.Err() == nil && min(time.Since(changedAt), time.Since(warnedAt)-time.Minute) >= firstReportDelay {
+			warnedAt = time.Now()
+			k.o.Logger.Warn("watermarks cannot advance", slog.Any("error", err))
+		}
+		k.rest(ctx, max(2*time.Since(began), time.Since(changedAt)/4))
+	}
+}
+
+func (k *Timekeeper) need() need {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	most := noMarks
+	switch {
+	case len(k.sources) == 0:
+		return noMarks
+	case k.bound != nil:
+		most = soonMarks
+	case k.o.IdleTime > 0, k.tracker.Legacy(): // no task waits beside an old instance, so none would notice that it has left
+		most = lazyMarks
+	}
+	for _, n := range k.needs {
+		most = max(most, n)
+	}
+	return most
+}
+
+func (k *Timekeeper) awaitNeed(ctx context.Context) bool {
+	for k.need() == noMarks {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-k.wake:
+		}
+	}
+	return ctx.Err() == nil
+}
+
+// rest waits for the next round, for at least wait. A worker that has read newer records, and has results waiting, cuts that short.
+func (k *Timekeeper) rest(ctx context.Context, wait time.Duration) {
+	shortest := lazyInterval
+	if k.need() == soonMarks {
+		shortest = soonInterval
+	}
+	wait = min(max(wait, shortest), maxRoundWait)
+	k.pace.Store(int64(wait))
+	if !env.Sleep(ctx, env.RealClock(), soonInterval) || wait == soonInterval {
+		return
+	}
+	timer := time.NewTimer(wait - soonInterval)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-k.wake:
+	case <-timer.C:
+	}
+}
+
+func (k *Timekeeper) round(ctx context.Context) (changed bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	defer cancel()
+	k.mu.Lock()
+	r, setup, sources, repartitions := k.tracker.Begin(time.Now()), k.setup, k.sources, k.repartitions
+	opened, checkMembers := k.opened, k.tracker.Legacy() || time.Since(k.membersAt) >= membersInterval
+	k.mu.Unlock()
+	if r.Ends, err = k.o.Observer.Ends(ctx, repartitions); err != nil {
+		return false, fmt.Errorf("list end offsets: %w", err)
+	}
+	if k.bound == nil {
+		readable, err := k.o.Observer.Readable(ctx, sources)
+		if err != nil {
+			return false, fmt.Errorf("list end offsets: %w", err)
+		}
+		maps.Copy(r.Ends, readable)
+	}
+	offsets, err := k.o.Observer.LastCommits(ctx, slices.Concat(sources, repartitions))
+	if err != nil {
+		return false, fmt.Errorf("fetch committed offsets: %w", err)
+	}
+	r.Commits = Commits(offsets)
+	if checkMembers {
+		if checkMembers, err = k.checkMembers(ctx, r); err != nil {
+			return false, fmt.Errorf("describe the group: %w", err)
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.setup != setup || r.Legacy && k.opened != opened {
+		return true, nil
+	}
+	if checkMembers {
+		k.membersAt = time.Now()
+	}
+	k.bound.setEnds(r, sources)
+	defer k.rounds.Add(1)
+	return k.tracker.Finish(r), nil
+}
+
+// Commits decodes the progress in committed offsets.
+func Commits(offsets map[TopicPartition]Offset) map[TopicPartition]watermark.Commit {
+	commits := make(map[TopicPartition]watermark.Commit, len(offsets))
+	for tp, o := range offsets {
+		commits[tp] = watermark.Commit{Offset: o.Offset, Progress: task.DecodeOffsetMetadata(o.Metadata).Progress}
+	}
+	return commits
+}
+
+// checkMembers finds out whether the group has an instance of a release without watermarks, if a partition lacks its progress.
+// A bounded run also learns who takes part in it. It reports whether the group has answered.
+func (k *Timekeeper) checkMembers(ctx context.Context, r *watermark.Round) (bool, error) {
+	unreported := false
+	for _, c := range r.Commits {
+		unreported = unreported || c.Progress == nil
+	}
+	if !unreported && k.bound == nil {
+		return false, nil
+	}
+	runs, ok, err := k.o.Observer.Runs(ctx)
+	r.Legacy = unreported && slices.Contains(runs, 0)
+	k.bound.include(runs)
+	return ok, err
+}
+
+// taskOpened records that this instance has got a task, perhaps from the last one of a release without watermarks.
+func (k *Timekeeper) taskOpened() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.opened, k.membersAt = k.opened+1, time.Time{}
+	k.tracker.EndLegacy()
+}
+
+// report takes in how far tasks have read, and how soon their worker needs marks.
+func (k *Timekeeper) report(worker int, n need, timelines []*watermark.Timeline) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, t := range timelines {
+		t.Report(k.tracker)
+	}
+	if n > k.needs[worker] || n == soonMarks && k.tracker.HasNews() {
+		k.pace.Store(int64(soonInterval))
+		env.Notify(k.wake)
+	}
+	k.needs[worker] = n
+}
+
+// reach implements [task.Options.Reach].
+func (k *Timekeeper) reach(in *watermark.Input, _ TopicPartition, position int64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.tracker.Advance(in, position)
+}

@@ -1,0 +1,146 @@
+package runtime
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/watermark"
+)
+
+const (
+	// wakeInterval is how often tasks tick without new marks, for results that were throttled and timestamps that the wall clock reaches.
+	wakeInterval = 50 * time.Millisecond
+	// interimInterval is how often a worker without transactions commits its progress, and backlogInterimInterval how often if it is
+	// behind. Each such commit waits for the producer.
+	interimInterval        = 50 * time.Millisecond
+	backlogInterimInterval = 500 * time.Millisecond
+)
+
+// timeState is a worker's part in the watermarks.
+type timeState struct {
+	round     int64 // the last one that the tasks were woken for
+	wokenAt   time.Time
+	interimAt time.Time
+	need      need
+	changed   []*watermark.Timeline    // scratch
+	expired   map[TopicPartition]int64 // see [Worker.Expired]
+}
+
+// timeline returns the timeline for a new task, or nil if it needs none.
+func (w *Worker) timeline(sub *graph.Subtopology) *watermark.Timeline {
+	if w.o.Time == nil {
+		return nil
+	}
+	w.o.Time.taskOpened()
+	return watermark.NewTimeline(w.o.Time.o.Plan, sub, time.Now)
+}
+
+// timed reports whether a task is running and has a timeline.
+func (s *slot) timed() bool { return s.state == running && s.task.Timeline() != nil }
+
+// wakeTasks lets the tasks tick if there are new marks, or enough time has passed.
+func (w *Worker) wakeTasks() {
+	if w.o.Time == nil {
+		return
+	}
+	round := w.o.Time.rounds.Load()
+	if round == w.time.round && time.Since(w.time.wokenAt) < wakeInterval {
+		return
+	}
+	w.time.round, w.time.wokenAt = round, time.Now()
+	for _, s := range w.order {
+		if s.timed() {
+			s.task.Wake()
+		}
+	}
+}
+
+// reportTime tells the timekeeper how far the tasks have read, and what they wait for.
+func (w *Worker) reportTime() {
+	if w.o.Time == nil {
+		return
+	}
+	most, changed := noMarks, w.time.changed[:0]
+	for _, s := range w.order {
+		if !s.timed() {
+			continue
+		}
+		if s.task.Ticked() {
+			s.need, changed = s.currentNeed(), append(changed, s.task.Timeline())
+		}
+		most = max(most, s.need)
+	}
+	if len(changed) > 0 || most != w.time.need {
+		w.o.Time.report(w.o.Index, most, changed)
+	}
+	clear(changed)
+	w.time.need, w.time.changed = most, changed
+}
+
+func (s *slot) currentNeed() need {
+	switch waiting := s.task.Timeline().Waiting(); {
+	case waiting && s.task.AwaitsWatermark():
+		return soonMarks
+	case waiting, s.task.Timeline().Undecided():
+		return lazyMarks
+	default:
+		return noMarks
+	}
+}
+
+// timeWait returns how long the next poll may block before the watermarks need the worker, or limit if that is less.
+func (w *Worker) timeWait(limit time.Duration) time.Duration {
+	if k := w.o.Time; k != nil && (w.time.need == soonMarks || k.bound != nil) {
+		limit = min(limit, time.Duration(k.pace.Load())/2+time.Millisecond)
+	}
+	if w.o.TransactionTimeout == 0 && slices.ContainsFunc(w.order, w.needsInterimCommit) {
+		limit = min(limit, interimInterval-time.Since(w.time.interimAt))
+	}
+	return limit
+}
+
+// needsInterimCommit reports whether a task has progress that other tasks or instances may be waiting for.
+func (w *Worker) needsInterimCommit(s *slot) bool {
+	return s.timed() && s.task.HasInterimProgress() && (s.task.Timeline().Awaited() || w.o.Time.o.IdleTime > 0 || w.o.Time.bound != nil)
+}
+
+// commitInterim commits the progress of tasks with their last offsets, if that is due. See [task.Task.InterimOffsets].
+func (w *Worker) commitInterim(ctx context.Context) error {
+	since := time.Since(w.time.interimAt)
+	if w.o.TransactionTimeout > 0 || since < interimInterval || since < backlogInterimInterval && w.busy {
+		return nil
+	}
+	var tasks []*slot
+	var offsets []Offset
+	for _, s := range w.order {
+		if w.needsInterimCommit(s) {
+			tasks, offsets = append(tasks, s), append(offsets, s.task.InterimOffsets()...)
+		}
+	}
+	if len(tasks) == 0 {
+		return nil
+	}
+	if err := w.kafka.AwaitAcks(); err != nil {
+		return err
+	}
+	err := w.kafka.CommitAgain(ctx, offsets)
+	if w.time.interimAt = time.Now(); err != nil { // no offset has moved, so there is nothing to undo; it is tried again
+		w.log.Debug("cannot commit the progress of event time", slog.Any("error", err))
+		return nil
+	}
+	for _, s := range tasks {
+		s.task.InterimCommitted()
+	}
+	return nil
+}
+
+// Expired returns, for changelog partitions, the timestamp before which a restore needs no records.
+func (w *Worker) Expired() map[TopicPartition]int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return maps.Clone(w.time.expired)
+}

@@ -1,0 +1,159 @@
+package watermark
+
+import "slices"
+
+// Input is the event time of one partition that a task reads.
+type Input struct {
+	timeline *Timeline
+	tp       TopicPartition
+	source   *source
+	scope    int // the smallest with the source's roots
+
+	time    inputTime // of the records that were processed
+	highest int64     // also of those that failed
+	head    int64     // the timestamp of the next record, or None
+	mark    Mark      // the last one that the task has reached
+	ended   bool
+}
+
+// AddInput adds a partition. It returns nil if no watermark depends on it, or t is nil.
+func (t *Timeline) AddInput(tp TopicPartition) *Input {
+	if t == nil {
+		return nil
+	}
+	s := t.plan.source(tp.Topic)
+	if s == nil || !s.needed {
+		return nil
+	}
+	in := &Input{timeline: t, tp: tp, source: s, scope: t.plan.scope(set{s}), time: inputTime{EventTime: NoEventTime(), nextFuture: None}, highest: None, head: None}
+	t.inputs = append(t.inputs, in)
+	t.link()
+	return in
+}
+
+// Resume continues from a commit. highest is its partition time. p is nil if an earlier release wrote it.
+func (in *Input) Resume(highest int64, p *Progress) {
+	in.highest = highest
+	switch {
+	case p != nil:
+		if in.time.EventTime = p.Committed; in.time.Latest > in.time.Past {
+			in.time.nextFuture = in.time.Latest
+		}
+	case highest != None:
+		in.Count(highest)
+	}
+}
+
+// Queued records the timestamp of the record that is next, or None.
+func (in *Input) Queued(at int64) {
+	if in.head = None; at <= in.timeline.wallFor(at) {
+		in.head = at
+	}
+}
+
+// Read records that a record is about to be processed.
+func (in *Input) Read(at int64) { in.highest = max(in.highest, at) }
+
+// Count lets a record's timestamp advance time.
+func (in *Input) Count(at int64) { in.time.observe(at, in.timeline.wallFor(at)) }
+
+// Checkpoint is the state of an input before a record.
+type Checkpoint struct{ time inputTime }
+
+// Checkpoint returns the state to which [Input.Undo] goes back.
+func (in *Input) Checkpoint() Checkpoint { return Checkpoint{in.time} }
+
+// Time returns the highest timestamp that counted then, or None.
+func (c Checkpoint) Time() int64 { return c.time.value() }
+
+// Time returns the highest timestamp that counts, or None.
+func (in *Input) Time() int64 { return in.time.value() }
+
+// Undo takes back the Count of a record that has failed.
+func (in *Input) Undo(to Checkpoint) { in.time = to.time }
+
+// Mature counts the timestamps that were in the future and no longer are. Call it only when the partition has no unread
+// records, which may be older.
+func (in *Input) Mature() {
+	if in.time.settle(); in.time.nextFuture != None {
+		in.time.mature(in.timeline.wallFor(in.time.Latest))
+	}
+}
+
+// Reach records that the partition has been processed up to a mark.
+func (in *Input) Reach(m Mark) {
+	in.mark, in.ended = m, in.ended || m.final
+}
+
+// End records that a bounded run has processed all that it is going to read from the partition.
+func (in *Input) End() { in.ended = true }
+
+// Assume is for the test driver, which knows its queues and needs no [Tracker]. It states that no record before limit will
+// follow, and that time may advance to idle even without records.
+func (in *Input) Assume(limit, idle int64) {
+	if in.mark.bounds == nil {
+		in.mark.bounds = make([]bound, len(in.timeline.plan.scopes))
+	}
+	for i := range in.mark.bounds {
+		in.mark.bounds[i] = bound{time: limit, idle: idle}
+	}
+}
+
+// IsRepartition reports whether the partition is one of a repartition topic.
+func (in *Input) IsRepartition() bool { return in.source.topic != "" }
+
+// limit returns the time before which no record will follow, apart from the disorder within a partition of the user's. all is
+// the time of all inputs of the gate.
+func (in *Input) limit(scope int, all EventTime) int64 {
+	at := None
+	switch {
+	case in.ended:
+		return Max
+	case in.mark.bounds != nil:
+		at = in.mark.bounds[scope].time
+	}
+	if in.IsRepartition() { // it has several writers, so its own timestamps promise nothing
+		return at
+	}
+	return max(at, in.time.within(all), in.head)
+}
+
+// floor returns the time to which operators advance even without records.
+func (in *Input) floor(scope int) int64 {
+	switch {
+	case in.ended:
+		return Max
+	case in.mark.bounds == nil:
+		return None
+	case in.mark.quiet:
+		return max(in.mark.bounds[scope].idle, in.mark.bounds[scope].top)
+	default:
+		return in.mark.bounds[scope].idle
+	}
+}
+
+// undecided reports whether all records so far were ahead of the wall clock. Other partitions may show that this is a fast clock.
+func (in *Input) undecided() bool { return !in.time.Present && in.time.Latest != None }
+
+// waitingAt returns the lowest limit with which the partition keeps a gate behind the records that it has read, or Max.
+func (in *Input) waitingAt() int64 {
+	lowest := Max
+	for _, g := range in.timeline.gates {
+		if g.alone || !slices.Contains(g.inputs, in) {
+			continue
+		}
+		if all := g.eventTime(); in.limit(g.scope, all) < all.value() {
+			lowest = min(lowest, in.limit(g.scope, all))
+		}
+	}
+	return lowest
+}
+
+// Progress returns the partition's progress. It reuses the memory of holds.
+func (in *Input) Progress(holds []Held) Progress {
+	p := Progress{Committed: in.time.EventTime, Sent: in.time.EventTime, Waiting: in.waitingAt(), Stop: None, Holds: holds[:0]}
+	for _, s := range in.timeline.sinks {
+		p.Holds = append(p.Holds, Held{s.source.key, lowest(s.holds)})
+	}
+	return p
+}

@@ -1,0 +1,241 @@
+// Package watermark decides how far event time may advance, so that the order in which tasks happen to run makes no record
+// late. It is pure: the runtime and the test driver do the I/O. ADR 32 has the reasons for the design.
+//
+// There are two halves:
+//
+//   - A [Timeline] belongs to one task. It follows the timestamps of each input, and knows what operators hold back. From
+//     these, a [Gate] computes the watermark of one operator.
+//   - A [Tracker] looks across tasks. Each task commits its [Progress] with its offsets. From those and the end offsets of the
+//     partitions, the tracker derives a [Mark]: "once you have read this partition up to offset E, no record before time T
+//     will follow".
+//
+// Times are milliseconds since the epoch.
+package watermark
+
+import (
+	"cmp"
+	"hash/fnv"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+const (
+	// None is the time before any record.
+	None int64 = -1
+	// Max is later than every timestamp. As a limit it restricts nothing.
+	Max int64 = math.MaxInt64
+)
+
+// TopicPartition is one partition of a topic.
+type TopicPartition = graph.TopicPartition
+
+// Plan is what the watermarks of a topology depend on. It is immutable.
+//
+// It follows the edges between nodes, and not sub-topologies. Those of a foreign-key join form a cycle, in which each would
+// wait for the other.
+type Plan struct {
+	nodes   map[string]*node
+	sources []*source // upstream first
+	scopes  []set     // see [Plan.scope]
+}
+
+// node is a node of the topology.
+type node struct {
+	*graph.Node
+	sub       *graph.Subtopology
+	ancestors map[string]bool // within its sub-topology
+	sources   set             // its ancestors that are sources, or itself
+}
+
+// source is a source node.
+type source struct {
+	node    *node
+	topic   string  // its repartition topic, or "" if it reads the user's topics
+	key     uint32  // a hash of the topic, under which tasks report what they hold back from it
+	writers []*node // the sinks that write the topic
+	feeds   set     // the sources of those sinks
+	roots   set     // the user's sources that its records come from, or itself
+	depth   int     // the number of repartition topics on the longest way from a root
+
+	needed  bool // its records reach an operator that depends on time
+	awaited bool // they reach one through a repartition topic
+}
+
+// set holds sources, sorted by name.
+type set []*source
+
+func (s set) with(other set) set {
+	all := slices.Concat(s, other)
+	slices.SortFunc(all, func(a, b *source) int { return cmp.Compare(a.node.Name, b.node.Name) })
+	return slices.Compact(all)
+}
+
+func (s set) includes(other set) bool {
+	return !slices.ContainsFunc(other, func(x *source) bool { return !slices.Contains(s, x) })
+}
+
+func (s set) roots() (roots set) {
+	for _, x := range s {
+		roots = roots.with(x.roots)
+	}
+	return roots
+}
+
+// NewPlan returns the plan of an application's topology.
+func NewPlan(app string, g *graph.Topology) *Plan {
+	p := &Plan{nodes: map[string]*node{}}
+	for i := range g.Subtopologies {
+		if sub := &g.Subtopologies[i]; sub.Global == nil {
+			p.addNodes(app, sub)
+		}
+	}
+	for _, s := range p.sources {
+		p.findWriters(app, s)
+	}
+	for _, s := range p.sources {
+		s.findRoots()
+	}
+	slices.SortStableFunc(p.sources, func(a, b *source) int { return a.depth - b.depth })
+	for i := range g.Subtopologies {
+		p.addScopes(&g.Subtopologies[i])
+	}
+	for _, s := range slices.Backward(p.sources) {
+		for _, feed := range s.feeds {
+			feed.needed, feed.awaited = feed.needed || s.needed, feed.awaited || s.needed
+		}
+	}
+	return p
+}
+
+func (p *Plan) addNodes(app string, sub *graph.Subtopology) {
+	depth := sub.Depths()
+	var nodes []*node
+	for i := range sub.Nodes {
+		nodes = append(nodes, &node{Node: &sub.Nodes[i], sub: sub, ancestors: map[string]bool{}})
+	}
+	slices.SortStableFunc(nodes, func(a, b *node) int { return depth[a.Name] - depth[b.Name] })
+	for _, n := range nodes {
+		p.nodes[n.Name] = n
+		for _, name := range n.Parents {
+			n.ancestors[name], n.sources = true, n.sources.with(p.nodes[name].sources)
+			maps.Copy(n.ancestors, p.nodes[name].ancestors)
+		}
+		if n.Kind != graph.Source {
+			continue
+		}
+		s := &source{node: n}
+		if slices.ContainsFunc(sub.Repartitions, func(r graph.Repartition) bool { return slices.Contains(n.Topics, r.Name) }) {
+			h := fnv.New32a()
+			_, _ = h.Write([]byte(n.Topics[0])) // a hash never fails
+			s.topic, s.key = graph.RepartitionTopic(app, n.Topics[0]), h.Sum32()
+		}
+		n.sources, p.sources = set{s}, append(p.sources, s)
+	}
+}
+
+func (p *Plan) findWriters(app string, s *source) {
+	for _, name := range slices.Sorted(maps.Keys(p.nodes)) {
+		n := p.nodes[name]
+		if n.Kind == graph.Sink && len(n.Topics) == 1 && slices.Contains(n.sub.RepartitionSinks, n.Topics[0]) &&
+			graph.RepartitionTopic(app, n.Topics[0]) == s.topic {
+			s.writers, s.feeds = append(s.writers, n), s.feeds.with(n.sources)
+		}
+	}
+}
+
+func (s *source) findRoots() {
+	if s.roots != nil {
+		return
+	}
+	if s.topic == "" {
+		s.roots = set{s}
+	}
+	for _, feed := range s.feeds {
+		feed.findRoots()
+		s.roots, s.depth = s.roots.with(feed.roots), max(s.depth, feed.depth+1)
+	}
+}
+
+// addScopes adds the scope of each node and each store that depends on time.
+func (p *Plan) addScopes(sub *graph.Subtopology) {
+	if sub.Global != nil {
+		return
+	}
+	add := func(sources set) {
+		for _, s := range sources {
+			s.needed = true
+		}
+		if roots := sources.roots(); !slices.ContainsFunc(p.scopes, func(known set) bool { return slices.Equal(known, roots) }) {
+			p.scopes = append(p.scopes, roots)
+		}
+	}
+	for i := range sub.Nodes {
+		if n := p.nodes[sub.Nodes[i].Name]; n.Timed {
+			add(n.sources)
+		}
+	}
+	for i := range sub.Stores {
+		if !sub.Stores[i].Expires() {
+			continue
+		}
+		var all set
+		for _, n := range p.users(sub, sub.Stores[i].Name) {
+			add(n.sources)
+			all = all.with(n.sources)
+		}
+		add(all)
+	}
+}
+
+// users returns the nodes that are connected to a store.
+func (p *Plan) users(sub *graph.Subtopology, store string) (nodes []*node) {
+	for i := range sub.Nodes {
+		if slices.Contains(sub.Nodes[i].Stores, store) {
+			nodes = append(nodes, p.nodes[sub.Nodes[i].Name])
+		}
+	}
+	return nodes
+}
+
+// scope returns the index of the smallest scope that has the roots of the sources.
+//
+// A scope is the set of the user's sources that an operator gets its records from. A partition that has been read to its end
+// lets time advance to the highest timestamp in the scope. The highest in the whole application would not do: a table with
+// today's timestamps would take all protection from a stream that replays last year.
+func (p *Plan) scope(sources set) int {
+	roots, best := sources.roots(), -1
+	for i, s := range p.scopes {
+		if s.includes(roots) && (best < 0 || len(s) < len(p.scopes[best])) {
+			best = i
+		}
+	}
+	return best
+}
+
+// source returns the source that reads a topic, given by its full name, or nil.
+func (p *Plan) source(topic string) *source {
+	for _, s := range p.sources {
+		if s.topic == topic || s.topic == "" && slices.Contains(s.node.Topics, topic) {
+			return s
+		}
+	}
+	for _, s := range p.sources {
+		if s.node.Pattern != nil && s.node.Pattern.Match(topic) {
+			return s
+		}
+	}
+	return nil
+}
+
+// Feeds returns the repartition topics whose records are written, after processing, to the given one.
+func (p *Plan) Feeds(topic string) (topics []string) {
+	for _, s := range p.source(topic).feeds {
+		if s.topic != "" {
+			topics = append(topics, s.topic)
+		}
+	}
+	return topics
+}

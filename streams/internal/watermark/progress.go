@@ -1,0 +1,97 @@
+package watermark
+
+import (
+	"encoding/binary"
+	"slices"
+)
+
+// Progress is what a task commits with the offset of a partition, for other tasks and for its own next start.
+//
+// Under at-least-once, commits are far apart. A task then also commits its last offset again with newer progress, once the
+// brokers have acknowledged all that it has sent. The first group of fields describes the offset, and the second the position
+// up to which the output was sent.
+type Progress struct {
+	Committed EventTime
+	Waiting   int64 // the limit at which the partition keeps an operator waiting; None if results are due; otherwise Max
+	Ended     bool  // a bounded run has closed all windows
+
+	Ahead int64 // the position minus the offset
+	Sent  EventTime
+	Stop  int64  // the offset at which a bounded run stops, or None
+	Run   uint32 // identifies the run of the instance that has set Stop
+	Holds []Held
+}
+
+// Held is the lowest timestamp that a task has yet to write to a repartition topic, for the input that it has processed, or Max.
+type Held struct {
+	topic uint32
+	time  int64
+}
+
+// Equal reports whether p and other are the same. Either may be nil.
+func (p *Progress) Equal(other *Progress) bool {
+	if p == nil || other == nil {
+		return p == other
+	}
+	return p.Committed == other.Committed && p.Waiting == other.Waiting && p.Ended == other.Ended &&
+		p.Ahead == other.Ahead && p.Sent == other.Sent && p.Stop == other.Stop && p.Run == other.Run && slices.Equal(p.Holds, other.Holds)
+}
+
+// held returns what the task holds back from the topic of s. It has not reported that if p is nil, or is from a topology in
+// which no watermark depends on the topic.
+func (p *Progress) held(s *source) (at int64, reported bool) {
+	if p != nil {
+		for _, h := range p.Holds {
+			if h.topic == s.key {
+				return h.time, true
+			}
+		}
+	}
+	return Max, false
+}
+
+// Append appends the encoding of p, a sequence of varints. Later versions may add more at the end.
+func (p *Progress) Append(b []byte) []byte {
+	flag := func(set bool) int64 {
+		if set {
+			return 1
+		}
+		return 0
+	}
+	fields := make([]int64, 0, 16)
+	for _, e := range []EventTime{p.Committed, p.Sent} {
+		fields = append(fields, e.Past, e.Latest-e.Past, int64(e.Futures), flag(e.Present))
+	}
+	fields = append(fields, p.Waiting, flag(p.Ended), p.Ahead, p.Stop, int64(p.Run), int64(len(p.Holds)))
+	for _, h := range p.Holds {
+		fields = append(fields, int64(h.topic), h.time)
+	}
+	for _, n := range fields {
+		b = binary.AppendVarint(b, n)
+	}
+	return b
+}
+
+// DecodeProgress is the inverse of [Progress.Append]. It returns nil for any other input.
+func DecodeProgress(b []byte) *Progress {
+	ok := true
+	next := func() int64 {
+		n, size := binary.Varint(b)
+		if ok = ok && size > 0; ok {
+			b = b[size:]
+		}
+		return n
+	}
+	eventTime := func() EventTime {
+		past := next()
+		return EventTime{past, past + next(), uint8(next()), next() == 1}
+	}
+	p := &Progress{Committed: eventTime(), Sent: eventTime(), Waiting: next(), Ended: next() == 1, Ahead: next(), Stop: next(), Run: uint32(next())}
+	for n := next(); ok && n > 0; n-- {
+		p.Holds = append(p.Holds, Held{uint32(next()), next()})
+	}
+	if !ok {
+		return nil
+	}
+	return p
+}

@@ -1,0 +1,148 @@
+package watermark
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+var (
+	in0, in1 = TopicPartition{Topic: "in"}, TopicPartition{Topic: "in", Partition: 1}
+	shuffle  = TopicPartition{Topic: "app-shuffle"}
+)
+
+// shuffled is an application whose two input partitions feed a window through one repartition partition.
+type shuffled struct {
+	*Tracker
+	now     time.Time
+	ends    map[TopicPartition]int64
+	commits map[TopicPartition]Commit
+	legacy  bool
+}
+
+func newShuffled(idle time.Duration) *shuffled {
+	plan := NewPlan("app", &graph.Topology{Subtopologies: []graph.Subtopology{
+		{RepartitionSinks: []string{"shuffle"}, Nodes: []graph.Node{
+			{Name: "source", Kind: graph.Source, Topics: []string{"in"}, Children: []string{"sink"}},
+			{Name: "sink", Kind: graph.Sink, Topics: []string{"shuffle"}, Parents: []string{"source"}},
+		}},
+		{ID: 1, Repartitions: []graph.Repartition{{Name: "shuffle"}}, Nodes: []graph.Node{
+			{Name: "shuffled", Kind: graph.Source, Topics: []string{"shuffle"}, Children: []string{"window"}},
+			{Name: "window", Kind: graph.Processor, Parents: []string{"shuffled"}, Timed: true},
+		}},
+	}})
+	s := &shuffled{
+		Tracker: NewTracker(plan, idle, false), now: time.UnixMilli(10_000), ends: map[TopicPartition]int64{shuffle: 9},
+		commits: map[TopicPartition]Commit{in0: {Offset: -1}, in1: {Offset: -1}, shuffle: {Offset: -1}},
+	}
+	s.SetTopics(map[string]int32{in0.Topic: 2, shuffle.Topic: 1})
+	return s
+}
+
+func (s *shuffled) commit(tp TopicPartition, offset, end, at int64) *Progress {
+	p := &Progress{Sent: EventTime{Past: at, Latest: at, Present: true}, Holds: []Held{{s.plan.source(shuffle.Topic).key, Max}}}
+	s.ends[tp], s.commits[tp] = end, Commit{offset, p}
+	return p
+}
+
+// settle runs rounds, and returns what the reader of the repartition topic knows once it has read all of it.
+func (s *shuffled) settle() bound {
+	for range 4 {
+		r := s.Begin(s.now)
+		r.Ends, r.Commits, r.Legacy = s.ends, s.commits, s.legacy
+		s.Finish(r)
+	}
+	m, _ := s.Mark(shuffle, 9)
+	return m.bounds[0]
+}
+
+func TestWhatHoldsTimeBack(t *testing.T) {
+	for name, tc := range map[string]struct {
+		second func(s *shuffled)
+		time   int64
+		reason Reason
+	}{
+		"an empty partition":             {func(*shuffled) {}, 900, ""},
+		"a partition that is read":       {func(s *shuffled) { s.commit(in1, 5, 5, 100) }, 900, ""},
+		"unread records":                 {func(s *shuffled) { s.commit(in1, 5, 6, 100) }, 100, Unread},
+		"a task that has not committed":  {func(s *shuffled) { s.ends[in1] = 1 }, None, Unreported},
+		"a commit of an earlier release": {func(s *shuffled) { s.ends[in1], s.commits[in1] = 5, Commit{Offset: 5} }, None, Unreported},
+		"results that are held":          {func(s *shuffled) { s.commit(in1, 5, 5, 100).Holds[0].time = 70 }, 70, HeldBack},
+		"a commit of another topology":   {func(s *shuffled) { s.commit(in1, 5, 5, 100).Holds = nil }, None, Unreported},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShuffled(0)
+			s.commit(in0, 4, 4, 900)
+			tc.second(s)
+			if got := s.settle(); got.time != tc.time || got.by.Reason != tc.reason || tc.reason != "" && got.by.TopicPartition != in1 {
+				t.Errorf("got %+v, want %d, held back by %q", got, tc.time, tc.reason)
+			}
+			if _, ok := s.Mark(shuffle, 8); ok {
+				t.Error("a reader with unread records has reached a mark")
+			}
+		})
+	}
+}
+
+func TestGuaranteeBeginsWhenTheLastOldInstanceHasLeft(t *testing.T) {
+	s := newShuffled(0)
+	s.commit(in0, 4, 4, 900)
+	s.ends[in1], s.commits[in1], s.legacy = 6, Commit{Offset: 5}, true
+	if got := s.settle(); got.time != Max {
+		t.Errorf("beside an old instance: got %+v, want no limit", got)
+	}
+	s.legacy = false
+	s.commit(in1, 5, 6, 100)
+	if got := s.settle(); got.time != 100 {
+		t.Errorf("afterwards: got %+v, want 100", got)
+	}
+}
+
+func TestTimeIsIdleOnlyWhenAllInputIsRead(t *testing.T) {
+	s := newShuffled(time.Second)
+	s.commit(in0, 4, 4, 900)
+	s.commit(in1, 5, 6, 100)
+	s.settle()
+	s.now = s.now.Add(time.Hour)
+	if got := s.settle(); got.time != 100 || got.idle != None {
+		t.Errorf("with an unread record: got %+v", got)
+	}
+	s.commit(in1, 6, 6, 200)
+	s.now = s.now.Add(time.Second)
+	if got := s.settle(); got.time != s.now.UnixMilli() || got.idle != got.time {
+		t.Errorf("got %+v, want the wall clock", got)
+	}
+}
+
+func TestMarksOfASlowReaderStayEvenlySpaced(t *testing.T) {
+	var ms marks
+	const n = 100 * maxMarks
+	for end := range int64(n) {
+		ms.add(Mark{end: end})
+	}
+	for position := range int64(n) {
+		if m, ok := ms.reached(position); !ok || m.end > position || position-m.end > 4*n/maxMarks || len(ms) > maxMarks {
+			t.Fatalf("%d marks; position %d has reached %d", len(ms), position, m.end)
+		}
+	}
+}
+
+func TestProgressRoundTrip(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	at := func() int64 { return []int64{None, Max, r.Int64()}[r.IntN(3)] }
+	for range 200 {
+		p := &Progress{
+			Committed: EventTime{None, r.Int64N(100), 2, true}, Sent: EventTime{Past: 5, Latest: r.Int64()}, Waiting: at(), Ended: r.IntN(2) == 0,
+			Ahead: r.Int64(), Stop: at(), Run: r.Uint32(), Holds: []Held{{r.Uint32(), at()}},
+		}
+		b := p.Append(nil)
+		if got := DecodeProgress(append(b, "fields of a later version"...)); !got.Equal(p) {
+			t.Fatalf("got %+v, want %+v", got, p)
+		}
+		if got := DecodeProgress(b[:r.IntN(len(b))]); got != nil {
+			t.Fatalf("a truncated progress is %+v", got)
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package streams
+
+import (
+	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// OnLate gives the records that a windowed aggregation or a join of two streams drops as late a stream of their own. [Builder.Build]
+// calls f to add its operators, so the generated names of the others stay. A record is not in that stream if it counts in at
+// least one window.
+//
+// The option applies to each input of the operator whose types are K and V, and can be given once for each type.
+//
+//	in                  --(a,x)@1------(a,y)@12------(a,z)@3-->
+//	Count, Tumbling 10  --a[0,10):1----a[10,20):1------------->
+//	late                -----------------------------(a,z)@3-->
+func OnLate[K, V any](f func(late *Stream[K, V])) Option {
+	return option{build.OnLate, func(o *build.Options) { o.Late = append(o.Late, build.LateHandler{Func: f}) }}
+}
+
+// DeadLetterLate writes the records that [OnLate] would get to [Config.DeadLetterTopic], without calling [Config.OnError].
+func DeadLetterLate() Option { return option{build.DeadLetterLate, func(*build.Options) {}} }
+
+// lateRecords is where the late records of one input of an operator go.
+type lateRecords[K, V any] struct {
+	out         *flow[K, V]
+	operator    string
+	deadLetters bool
+}
+
+// newLateRecords returns nil if the options of a step ask for nothing.
+func newLateRecords[K, V any](st *build.Step, in *Stream[K, V], operator string) *lateRecords[K, V] {
+	var handlers []func(*Stream[K, V])
+	for i := range st.Options.Late {
+		if f, ok := st.Options.Late[i].Func.(func(*Stream[K, V])); ok && f != nil {
+			handlers, st.Options.Late[i].Used = append(handlers, f), true
+		}
+	}
+	l := &lateRecords[K, V]{out: &flow[K, V]{Name: operator + "-late"}, operator: operator, deadLetters: st.Options.Has(build.DeadLetterLate)}
+	if len(handlers) == 0 && !l.deadLetters {
+		return nil
+	}
+	in.b.Defer(func() {
+		if st.AddNode(l.out.Name, in.out.Name); st.Failed {
+			return
+		}
+		if l.deadLetters {
+			in.b.Graph.MarkDeadLetters(l.out.Name)
+		}
+		for _, f := range handlers {
+			f(&Stream[K, V]{b: in.b, out: l.out, key: in.key, value: in.value})
+		}
+	})
+	return l
+}
+
+// around returns process, the operator of a store, with its late records diverted. l may be nil.
+func (l *lateRecords[K, V]) around(a *assembly, store string, process op.Next[K, V]) (op.Next[K, V], error) {
+	if l == nil {
+		return process, nil
+	}
+	next, err := l.out.Build(a)
+	if err != nil {
+		return nil, err
+	}
+	return op.WithLate(a.Env, store, process, func(r processor.Record[K, V]) error {
+		if l.deadLetters {
+			if err := a.Env.DeadLetterLate(l.operator); err != nil {
+				return err
+			}
+		}
+		return next(r)
+	})
+}

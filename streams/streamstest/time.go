@@ -1,0 +1,100 @@
+package streamstest
+
+import (
+	"slices"
+	"time"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
+	"github.com/weirstream/weir/streams/internal/watermark"
+	"github.com/weirstream/weir/streams/processor"
+)
+
+// eventTime is the driver's part in the watermarks. It knows all queues, so it needs no tracker.
+type eventTime struct {
+	plan      *watermark.Plan
+	wallClock bool // see [LimitToWallClock]
+	idle      time.Duration
+	lastInput time.Time
+	finishing bool
+	limits    map[string]int64 // the last one given to each repartition topic
+	changed   bool             // one of them has changed
+}
+
+// LimitToWallClock treats timestamps that are ahead of the driver's wall clock as an application does: they do not advance
+// time before the wall clock has reached them. Use it with [StartAt]. Without it, every timestamp counts.
+func LimitToWallClock() Option { return func(d *Driver) { d.time.wallClock = true } }
+
+// IdleTime is [streams.Config.IdleTime]: when the wall clock has advanced by this much since the last record, watermarks follow it.
+func IdleTime(idle time.Duration) Option { return func(d *Driver) { d.time.idle = idle } }
+
+// Finish ends the input, as [streams.Config.StopAtEnd] does: all windows close, and all that is suppressed or unmatched is emitted.
+// Records that are piped afterwards are those of a later run.
+func (d *Driver) Finish() error {
+	d.time.finishing = true
+	defer func() { d.time.finishing = false }()
+	return d.settle()
+}
+
+func (d *Driver) timeline(sub *graph.Subtopology) *watermark.Timeline {
+	if !d.time.wallClock {
+		return watermark.NewTimeline(d.time.plan, sub, nil)
+	}
+	return watermark.NewTimeline(d.time.plan, sub, func() time.Time { return d.now })
+}
+
+// settle processes the pending records, and lets the tasks catch up with their watermarks until nothing changes.
+func (d *Driver) settle() error {
+	for d.processPending() == nil {
+		d.time.changed = false
+		for _, p := range d.subtopologies {
+			if p.task.Timeline() != nil {
+				d.run(p, func() error { return nil })
+			}
+		}
+		if !d.time.changed && !slices.ContainsFunc(d.pending, func(m processor.Message) bool { return !d.held(m.Topic) && len(d.updates) == 0 }) {
+			break
+		}
+	}
+	return d.err
+}
+
+// reach implements task.Options.Reach.
+func (d *Driver) reach(in *watermark.Input, tp task.TopicPartition, _ int64) {
+	limit, floor := d.limit(tp.Topic), watermark.None
+	if old, ok := d.time.limits[tp.Topic]; !ok || old != limit {
+		if d.time.limits == nil {
+			d.time.limits = map[string]int64{}
+		}
+		d.time.limits[tp.Topic], d.time.changed = limit, true
+	}
+	switch {
+	case d.time.finishing && limit == watermark.Max:
+		floor = watermark.Max
+	case d.time.idle > 0 && d.now.Sub(d.time.lastInput) >= d.time.idle:
+		floor = d.now.UnixMilli()
+	}
+	in.Assume(limit, floor)
+}
+
+// limit returns the lowest timestamp that is on its way to the reader of a repartition topic, or watermark.Max.
+func (d *Driver) limit(topic string) int64 {
+	if _, internal := d.internal[topic]; !internal {
+		return watermark.Max
+	}
+	limit := watermark.Max
+	for _, m := range slices.Concat(d.pending, d.readers[topic].waiting) {
+		if m.Topic == topic {
+			limit = min(limit, m.Timestamp)
+		}
+	}
+	for _, p := range d.subtopologies {
+		if p.task != nil && p.task.Timeline() != nil {
+			limit = min(limit, p.task.Timeline().Held(topic))
+		}
+	}
+	for _, feed := range d.time.plan.Feeds(topic) {
+		limit = min(limit, d.limit(feed))
+	}
+	return limit
+}
