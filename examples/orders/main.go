@@ -37,7 +37,7 @@ type revenue struct {
 }
 
 func topology() (*streams.Topology, error) {
-	const late = 7 * 24 * time.Hour // how far out of order rows may arrive
+	const late = 2 * time.Hour // how far one table may be behind the other
 	b, id := streams.NewBuilder(), rows.Serde[int64]()
 	orders := streams.From(b, "shop.orders", id, rows.Serde[order](),
 		streams.TimestampFromValue(func(o order) time.Time { return o.PlacedAt }))

@@ -50,7 +50,7 @@ func openShop(ctx context.Context, dir, postgres string) (s shop, err error) {
 	return s, nil
 }
 
-// sell adds n orders from the last day, out of time order, each with its payment.
+// sell adds n payments from the last hour, out of time order, each with its order.
 func (s shop) sell(ctx context.Context, n int) error {
 	tx, err := s.BeginTx(ctx, nil)
 	if err != nil {
@@ -63,7 +63,7 @@ func (s shop) sell(ctx context.Context, n int) error {
 	}
 	regions, now := []string{"north", "east", "south", "west"}, time.Now().UTC()
 	for id := last + 1; id <= last+n; id++ {
-		paid := now.Add(-time.Duration(id*7919%86400) * time.Second)
+		paid := now.Add(-time.Duration(id*7919%3600) * time.Second)
 		placed := paid.Add(-time.Duration(id%50) * time.Minute)
 		if _, err := tx.ExecContext(ctx, "INSERT INTO orders VALUES ($1, $2, $3)", id, regions[id%4], placed.Format(time.DateTime)); err != nil {
 			return err

@@ -24,11 +24,8 @@ func (p *program) createTopics(ctx context.Context, partitions int32) error {
 	if err := client.Ping(ctx); err != nil {
 		return fmt.Errorf("cannot reach a broker at %v: %w", p.brokers, err)
 	}
-	configs := map[string]*string{}
-	for key, value := range keepForever() {
-		configs[key] = &value
-	}
-	configs["message.timestamp.type"] = new("CreateTime")
+	// Records carry the log's timestamps, which may be very old.
+	configs := map[string]*string{"retention.ms": new("-1"), "message.timestamp.type": new("CreateTime")}
 	created, err := kadm.NewClient(client).CreateTopics(ctx, partitions, -1, configs, p.names.views, p.names.output)
 	if err != nil {
 		return fmt.Errorf("create topics: %w", err)

@@ -40,6 +40,7 @@ type feeder struct {
 	client     *kgo.Client
 	topic      string
 	partitions int
+	ordered    bool // all lines go to one partition; otherwise some could arrive after much newer ones, and be late
 	rate       int
 	firstBad   func(error) // called for the first invalid line
 	txnStart   time.Time   // zero if no transaction is open
@@ -146,6 +147,9 @@ func (f *feeder) send(ctx context.Context, fail context.CancelCauseFunc, number 
 
 // partition puts all lines of a page into one partition, the same on every run.
 func (f *feeder) partition(page string) int32 {
+	if f.ordered {
+		return 0
+	}
 	hash := fnv.New32a()
 	_, _ = io.WriteString(hash, page)
 	return int32(hash.Sum32() % uint32(f.partitions))

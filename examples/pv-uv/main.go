@@ -82,7 +82,7 @@ func (p *program) run(ctx context.Context) error {
 	if err := p.createTopics(ctx, partitions); err != nil {
 		return err
 	}
-	t, err := topology(p.names, p.window, p.uv)
+	t, err := topology(p.names, p.window, p.grace, p.uv)
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (p *program) feed(ctx context.Context, partitions int, app *streams.App) er
 		p.in = generated(p.options, pastTraffic(p.options, since, time.Now()))
 	}
 	f := &feeder{
-		client: client, topic: p.names.views, partitions: partitions, rate: p.rate,
+		client: client, topic: p.names.views, partitions: partitions, ordered: p.grace != streams.Forever, rate: p.rate,
 		firstBad: func(err error) { printf(p.stderr, "%s: not counted: %v\n", p.in.name, err) },
 	}
 	valid, bad, err := f.feed(ctx, p.in)

@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -23,6 +24,9 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/testing/testkit"
+	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/serde"
+	"github.com/weirstream/weir/streams/streamstest"
 )
 
 // asProgram is the environment variable that makes the test binary run main, which saves a build.
@@ -188,6 +192,44 @@ func TestOnceEqualsAnIndependentCount(t *testing.T) {
 	}
 }
 
+func TestGraceCountsAnOrderedLogAndForgetsOldWindows(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	for i := range 5000 {
+		at := time.Date(2015, 5, 17, 0, 0, 7*i, 0, time.UTC).Format("02/Jan/2006:15:04:05 -0700")
+		fmt.Fprintf(&log, "1.1.1.%d - - [%s] \"GET /%d HTTP/1.1\" 200 5\n", i%7, at, i%13)
+	}
+	out, _ := count(t, "-input", write(t, "access.log", log.String()), "-data", t.TempDir(), "-grace", "0s")
+	compare(t, referenceCounts(log.String()), canonicalLines(out))
+
+	n := namesFor("test")
+	limited, err := topology(n, time.Minute, time.Minute, "exact")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := streamstest.New(limited)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	for minute := range int64(100) {
+		if err := streamstest.Input(d, n.views, serde.String(), serde.String()).Pipe("/", "1.1.1.1", minute*60_000); err != nil {
+			t.Fatal(err)
+		}
+	}
+	store, err := streamstest.Window[string, stat](d, "pv-uv", serde.String(), statSerde{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := 0
+	for range store.FetchAll(0, 100*60_000, statestore.Ascending) {
+		rows++
+	}
+	if rows != 4 {
+		t.Errorf("the store has %d rows, want the page and the total of two windows", rows)
+	}
+}
+
 func TestSecondRunFeedsNothingAndPrintsTheSameCounts(t *testing.T) {
 	t.Parallel()
 	input, data := write(t, "access.log", seededLog(2000)), t.TempDir()
@@ -335,7 +377,7 @@ func TestBadInputIsReportedAndWritesNothing(t *testing.T) {
 }
 
 func TestInvalidFlagsAreRejected(t *testing.T) {
-	for _, args := range [][]string{{"-window", "0s"}, {"-window", "1ns"}, {"-uv", "guess"}, {"-guarantee", "exactly_once"}, {"access.log"}, {"-nope"}, {"-join"}} {
+	for _, args := range [][]string{{"-window", "0s"}, {"-window", "1ns"}, {"-grace", "-1s"}, {"-grace", "long"}, {"-uv", "guess"}, {"-guarantee", "exactly_once"}, {"access.log"}, {"-nope"}, {"-join"}} {
 		if err := run(t.Context(), args, strings.NewReader(""), io.Discard, io.Discard); err == nil {
 			t.Errorf("%q was accepted", args)
 		}

@@ -17,7 +17,7 @@ import (
 // options are the flags.
 type options struct {
 	input, brokers, uv, data, http, query string
-	window                                time.Duration
+	window, grace                         time.Duration
 	once, json, join                      bool
 	rate                                  int
 	guarantee                             streams.Guarantee
@@ -32,6 +32,11 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	f.SetOutput(stderr)
 	f.StringVar(&o.input, "input", "", "access log, optionally gzipped; - for standard input (default: generated traffic)")
 	f.DurationVar(&o.window, "window", time.Minute, "window size")
+	o.grace = streams.Forever
+	f.Func("grace", "how far out of order a line may be, such as 5m; older windows are then forgotten (default: no limit)", func(s string) (err error) {
+		o.grace, err = time.ParseDuration(s)
+		return err
+	})
 	f.BoolVar(&o.once, "once", false, "stop when the input is counted")
 	f.BoolVar(&o.json, "json", false, "write one JSON object per line instead of tables")
 	f.StringVar(&o.brokers, "brokers", "", "Kafka brokers as host:port,... (default: an embedded broker)")
@@ -41,7 +46,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	f.IntVar(&o.rate, "rate", -1, "lines per second; 0 is unlimited; -1 is 10 for generated live traffic and otherwise unlimited")
 	f.StringVar(&o.http, "http", "127.0.0.1:0", "listen address of the charts page, or off")
 	f.StringVar(&o.query, "query", "", "host:port on which to serve the counts to other instances and to weir streams query")
-	f.BoolVar(&o.join, "join", false, "only count, as one more instance of the run that has the same -input, -window and -uv")
+	f.BoolVar(&o.join, "join", false, "only count, as one more instance of the run that has the same -input, -window, -grace and -uv")
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return o, err
@@ -60,6 +65,8 @@ func (o *options) check(rest []string) error {
 		return fmt.Errorf("%q is not a flag; specify a log with -input", rest[0])
 	case o.window < time.Millisecond || o.window%time.Millisecond != 0:
 		return fmt.Errorf("-window %s: want whole milliseconds, at least one", o.window)
+	case o.grace < 0 || o.grace != streams.Forever && o.grace%time.Millisecond != 0:
+		return fmt.Errorf("-grace %s: want whole milliseconds, at least 0", o.grace)
 	case o.uv != "exact" && o.uv != "hll":
 		return fmt.Errorf("-uv %s: want exact or hll", o.uv)
 	}
@@ -87,6 +94,10 @@ func (o *options) check(rest []string) error {
 // fingerprint distinguishes runs that must not share topics and state. The 4 is the parser version. Increment it
 // when parsing changes, because a resumed run does not revisit lines that an earlier run has passed.
 func (o *options) fingerprint(in source) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s|%s|%s|%t|4", in.fingerprint, o.window, o.uv, in.live))
+	text := fmt.Appendf(nil, "%s|%s|%s|%t|4", in.fingerprint, o.window, o.uv, in.live)
+	if o.grace != streams.Forever {
+		text = fmt.Append(text, "|", o.grace)
+	}
+	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:6])
 }

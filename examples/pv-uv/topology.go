@@ -9,7 +9,7 @@ import (
 )
 
 // names holds the application ID and topic names of one run. They include a fingerprint of the
-// input, the window size and the -uv mode, so a different run starts from scratch with its own topics.
+// input and of the flags that shape the counts, so a different run starts from scratch with its own topics.
 type names struct{ app, views, output string }
 
 func namesFor(fingerprint string) names {
@@ -17,24 +17,21 @@ func namesFor(fingerprint string) names {
 	return names{app: app, views: app + "-views", output: app + "-output"}
 }
 
-// keepForever disables retention, because records carry the log's timestamps, which may be very old.
-func keepForever() map[string]string { return map[string]string{"retention.ms": "-1"} }
-
 // topology counts the views and the unique visitors of every page, and of all
 // pages together, per window:
 //
 //	views ──FlatMap──▶ page, * ──GroupByKey──▶ WindowedBy ──Aggregate──▶ output
 //
-// The grace period is unlimited, so a line is counted however far out of order it is.
-func topology(n names, window time.Duration, uv string) (*streams.Topology, error) {
+// With an unlimited grace period, a line is counted however far out of order it is, and the store keeps every window.
+func topology(n names, window, grace time.Duration, uv string) (*streams.Topology, error) {
 	b := streams.NewBuilder()
 	views := streams.From(b, n.views, serde.String(), serde.String())
 	pages := streams.FlatMap(views, pageAndTotal, streams.Named("page-and-total"))
 	counts := streams.AggregateWindow(
-		streams.GroupByKey(pages, streams.Named("by-page")).WindowedBy(streams.Tumbling(window).Grace(streams.Forever)),
+		streams.GroupByKey(pages, streams.Named("by-page")).WindowedBy(streams.Tumbling(window).Grace(grace)),
 		newStat(uv),
 		func(_, visitor string, s stat) stat { return s.addView(visitor) },
-		statSerde{}, streams.Store("pv-uv"), streams.TopicConfig(keepForever()))
+		statSerde{}, streams.Store("pv-uv"))
 	streams.MapValues(counts.ToStream(), func(w streams.Windowed[string], s stat) outputLine {
 		return newOutputLine(row{w.Start, w.Key}, pageCounts{s.PV, s.UV})
 	}).To(n.output, windowKeys(window), lineSerde{})
