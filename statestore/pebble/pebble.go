@@ -102,6 +102,7 @@ func (e *engine) Open(dir string) (statestore.DB, error) {
 		MemTableStopWritesThreshold: 4,
 		CompactionConcurrencyRange:  func() (lower, upper int) { return 1, 2 },
 	}
+	po.Experimental.CompactionScheduler = &scheduler{}
 	for i := range po.Levels {
 		po.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
