@@ -6,6 +6,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -132,9 +133,10 @@ func (w workload) run(ctx context.Context, o options) (err error) {
 	return err
 }
 
-// produce sends the nth record. There are 1,000 keys, and as many values.
+// produce sends the nth record. There are 1,000 keys, and as many values. A random header makes it about 100 bytes long.
 func (t *trial) produce(ctx context.Context, n int, at time.Time) {
-	t.cl.Produce(ctx, &kgo.Record{Key: strconv.AppendInt(nil, int64(n%1000), 10), Value: strconv.AppendInt(nil, int64(n*7%1000), 10), Timestamp: at}, nil)
+	padding := []kgo.RecordHeader{{Key: "p", Value: []byte(rand.Text() + rand.Text() + rand.Text())}}
+	t.cl.Produce(ctx, &kgo.Record{Key: []byte(strconv.Itoa(n % 1000)), Value: []byte(strconv.Itoa(n * 7 % 1000)), Timestamp: at, Headers: padding}, nil)
 }
 
 // consume calls f with the end of the window and the count of each result, for some time.

@@ -51,12 +51,12 @@ func (w *Worker) wakeTasks() {
 	if round == w.time.round && time.Since(w.time.wokenAt) < wakeInterval {
 		return
 	}
-	w.time.round, w.time.wokenAt = round, time.Now()
 	for _, s := range w.order {
-		if s.timed() {
+		if s.timed() && (round != w.time.round || s.task.AwaitsClock()) {
 			s.task.Wake()
 		}
 	}
+	w.time.round, w.time.wokenAt = round, time.Now()
 }
 
 // reportTime tells the timekeeper how far the tasks have read, and what they wait for.

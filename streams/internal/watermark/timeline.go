@@ -9,10 +9,11 @@ import (
 
 // Timeline is the event time of one task. The zero value has no inputs, so its gates limit nothing.
 type Timeline struct {
-	plan *Plan
-	sub  *graph.Subtopology
-	now  func() time.Time // nil if timestamps in the future count like any others
-	wall int64            // the last result of now
+	plan  *Plan
+	sub   *graph.Subtopology
+	now   func() time.Time // nil if timestamps in the future count like any others
+	wall  int64            // the last result of now
+	ahead bool             // a timestamp was beyond it
 
 	inputs []*Input
 	gates  []*Gate
@@ -48,6 +49,7 @@ func NewTimeline(p *Plan, sub *graph.Subtopology, now func() time.Time) *Timelin
 func (t *Timeline) wallFor(at int64) int64 {
 	if at > t.wall && t.now != nil {
 		t.wall = t.now().UnixMilli()
+		t.ahead = t.ahead || at > t.wall
 	}
 	return t.wall
 }
@@ -178,6 +180,12 @@ func (t *Timeline) Watermark() (at int64, by Cause, ok bool) {
 // Waiting reports whether a watermark is behind the records that the task has read, so that only a new [Mark] can advance it.
 func (t *Timeline) Waiting() bool {
 	return slices.ContainsFunc(t.inputs, func(in *Input) bool { return in.waitingAt() != Max })
+}
+
+// AwaitsClock reports whether a timestamp was ahead of the wall clock when the task last looked, and clears that.
+func (t *Timeline) AwaitsClock() (ahead bool) {
+	ahead, t.ahead = t.ahead, false
+	return ahead
 }
 
 // Undecided reports whether an input has had only records from the future, so that it needs to know about those of other instances.

@@ -95,7 +95,10 @@ func (t *Task) Punctuate() error {
 		return nil
 	}
 	called, err := t.wall.run(t.Now().UnixMilli(), t.nextSeq)
-	t.dirty = t.dirty || called
+	if called { // its records may have closed windows
+		t.dirty = true
+		t.Wake()
+	}
 	return err
 }
 

@@ -195,6 +195,9 @@ func (t *Task) SetEnd(tp TopicPartition, next, end int64) {
 	if q.stop >= 0 {
 		next, end = min(next, max(q.stop, q.next)), min(end, max(q.stop, q.next))
 	}
+	if q.end != end || next > q.next { // the partition may have reached a mark, or its end
+		t.Wake()
+	}
 	q.end = end
 	if next > q.next || next >= 0 && end < q.next {
 		q.next = next

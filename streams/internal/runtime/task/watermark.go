@@ -54,6 +54,11 @@ func (t *Task) Timeline() *watermark.Timeline { return t.o.Timeline }
 // Wake makes the next [Task.ProcessNext] tick. The driver calls it when there may be new marks, or the wall clock has advanced.
 func (t *Task) Wake() { t.ticker.woken = true }
 
+// AwaitsClock reports whether a later tick may do something, even without new records or marks.
+func (t *Task) AwaitsClock() bool {
+	return t.ticker.due != watermark.NotDue || t.o.Timeline.AwaitsClock()
+}
+
 // Ticked reports whether the task has ticked since the last call.
 func (t *Task) Ticked() (ticked bool) {
 	ticked, t.ticker.ticked = t.ticker.ticked, false
