@@ -35,6 +35,9 @@ type store struct {
 	limit                 func(newest int64) int64 // see LimitExpiry; may be nil
 	released              int64                    // the highest argument of Expire, if there is a limit
 
+	openedAt int64 // no row that the store had when it was opened is later
+	longest  int64 // the length of the longest session since then
+
 	memoKey []byte // the last key that was read from the DB, and its row
 	memoRow []byte
 	memoOK  bool
@@ -60,7 +63,7 @@ func Open(db DB, spec Spec, log Changelog) (Store, error) {
 	if s.applied, err = s.readProgress(); err != nil {
 		return nil, fmt.Errorf("open store %s: %w", spec.Name, err)
 	}
-	s.now, s.flushed = s.applied, s.applied
+	s.now, s.flushed, s.openedAt = s.applied, s.applied, s.applied.time
 	if err := s.openIndex(indexed); err != nil {
 		return nil, fmt.Errorf("open store %s: index for the TTL: %w", spec.Name, err)
 	}
@@ -231,6 +234,7 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 			return nil
 		}
 		s.restored(at.end)
+		s.longest = max(s.longest, at.end-at.start)
 		s.now.seq, s.flushed.seq = max(s.now.seq, at.seq), max(s.flushed.seq, at.seq)
 	}
 	s.rowBuf = s.rowBuf[:0]

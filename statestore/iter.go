@@ -129,14 +129,16 @@ func (s *store) windows(key []byte, from, to int64, order Order) rowIter {
 	})
 }
 
-// sessions iterates over the sessions of a key that end and start within the given bounds.
+// sessions iterates over the sessions of a key that end and start within the given bounds. They are ordered by end, so the scan
+// stops where none can be long enough to start in time. In a backlog, most sessions may be later than that.
 //
 //go:noinline
 func (s *store) sessions(key []byte, earliestEnd, latestStart int64, order Order) rowIter {
 	keep := func(at span) bool { return at.start <= latestStart && !s.expired(at.end) }
 	return s.rows(order, keep, func() []bounds {
-		return s.perSegment(key, earliestEnd, math.MaxInt64, order, func(prefix []byte, from, _ int64) bounds {
-			return bounds{from: appendTime(slices.Clone(prefix), from), to: prefixEnd(prefix)}
+		latestEnd := max(s.openedAt, min(latestStart, Forever-s.longest)+s.longest)
+		return s.perSegment(key, earliestEnd, latestEnd, order, func(prefix []byte, from, to int64) bounds {
+			return bounds{from: appendTime(slices.Clone(prefix), from), to: prefixEnd(appendTime(slices.Clone(prefix), to))}
 		})
 	})
 }
