@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 )
@@ -206,7 +207,7 @@ func operators(f *Facts) (found []Finding) {
 		for _, n := range s.Nodes {
 			o := byName[n.Name]
 			switch {
-			case o.In == 0 || len(n.Successors) == 0:
+			case o.In == 0 || len(n.Successors) == 0 || strings.HasSuffix(n.Name, "-late"): // that of OnLate should forward nothing
 			case o.OutRate == 0 && slices.ContainsFunc(n.Stores, func(store string) bool { return cached[store] }):
 				found = append(found, Finding{
 					Kind: Cached, Severity: Info, Operator: n.Name, Advice: "For earlier results, lower Config.CommitInterval.",

@@ -175,7 +175,7 @@ func fastClock(f *Facts) []Finding {
 			}
 			lead = in.Ahead.LeadMs
 			found = []Finding{{
-				Kind: MovedTime, Severity: Warning, Task: t.ID, Topic: in.Topic, Partition: &in.Partition,
+				Kind: MovedTime, Severity: Problem, Task: t.ID, Topic: in.Topic, Partition: &in.Partition,
 				Text: fmt.Sprintf("The record at offset %d of %s moved time to %s, which is %s ahead of a record after it.",
 					in.Ahead.Offset, inputName(in), moment(in.Ahead.TimeMs), span(lead)),
 				Advice: "If its producer's clock is fast, fix the clock, or reject such timestamps in TimestampFrom. " +

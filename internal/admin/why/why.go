@@ -115,7 +115,7 @@ func Explain(f *Facts) []Finding {
 	}
 	all = slices.Concat(all, membership(f), openTransactions(f))
 	if f.App != nil {
-		all = slices.Concat(all, watermarks(f), windows(f), fastClock(f), drops(f), operators(f), flowing(f))
+		all = slices.Concat(all, fastClock(f), watermarks(f), windows(f), drops(f), operators(f), flowing(f))
 	}
 	all = slices.Concat(all, unassigned(f), noInput(f), lag(f), unread(f))
 	order := []Severity{Problem, Warning, Info}

@@ -199,6 +199,10 @@ func TestExplain(t *testing.T) {
 			f.App.Tasks[0].Inputs[0].Ahead = &appreport.Ahead{Offset: 3, TimeMs: minute, LeadMs: 5}
 			f.App.Tasks[1].Inputs[0].Ahead = &appreport.Ahead{Offset: 17, TimeMs: 60 * minute, LeadMs: 50 * minute}
 		}, "moved_time drops", "The record at offset 17 of in/1 moved time to 1970-01-01 01:00:00 UTC, which is 50m ahead"},
+		"no late records": {func(f *Facts) {
+			f.App.Topology.Subtopologies[0].Nodes = append(f.App.Topology.Subtopologies[0].Nodes, appreport.Node{Name: "count-late", Successors: []string{"sink"}})
+			f.App.Operators = append(f.App.Operators, appreport.Operator{Name: "count-late", In: 20})
+		}, "flowing", ""},
 		"closed but not emitted": {func(f *Facts) { window(f, 0, nowMs, nowMs-1) }, "next_window", "has been reached"},
 		"some drops": {func(f *Facts) {
 			f.App.Drops = []appreport.Drop{{Operator: "count", Reason: "late", Count: 2, Advice: "raise it"}}
