@@ -164,3 +164,17 @@ func TestClosedWindowsAreJoinedOnce(t *testing.T) {
 	})
 	wantOutput(t, pipe(t, d, "l a=v@1\nr a=v@2\nl a=v@11 a=v@21\nr a=v@3 a=v@12", new([]string)), "out a[0,10)=12@3")
 }
+
+func TestForeignKeyResultBeforeAWindowHasTheLaterTimestamp(t *testing.T) {
+	t.Parallel()
+	for _, windowed := range []bool{false, true} {
+		d := start(t, func(b *builder) {
+			table := func(topic string) *textTable { return streams.TableFrom(b, topic, str, str) }
+			joined := streams.JoinForeign(table("l"), table("r"), func(_, v string) (string, bool) { return v, true }, joinPlus).ToStream()
+			if to(joined, "joined", str); windowed {
+				finalCounts(joined)
+			}
+		})
+		wantOutput(t, pipe(t, d, "l a=x@100\nr x=R@50", new([]string)), map[bool]string{false: "joined a=x+R@50", true: "joined a=x+R@100"}[windowed])
+	}
+}

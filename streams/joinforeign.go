@@ -193,6 +193,6 @@ func (j *foreignJoin[K, L, KF, R, VR]) wireResponses(subscribed, received *flow[
 		return joins.Receive(a.Env, j.n.receive, j.config, joins.Respond(a.Env, j.n.respond, rows.Forwarded(), next))
 	})
 	wiring.Connect(j.right.out, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, op.Change[R]], error) {
-		return joins.Publish(a.Env, j.n.publish, j.n.receive, j.config, j.right.view.versioned, next)
+		return joins.Publish(a.Env, j.n.publish, j.config, j.right.view.versioned, next)
 	})
 }

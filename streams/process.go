@@ -54,7 +54,7 @@ func process[KI, VI, KO, VO any](s *Stream[KI, VI], prefix string, nilFunc bool,
 	if st.Failed {
 		return failedStream[KO, VO]()
 	}
-	s.b.Graph.MarkTimed(st.Name)
+	s.b.Graph.MarkCustom(st.Name)
 	out := &flow[KO, VO]{Name: st.Name}
 	s.out.Then(func(a *assembly) (op.Next[KI, VI], error) {
 		next, err := out.Build(a)

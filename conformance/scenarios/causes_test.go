@@ -62,6 +62,10 @@ func causes() []cause {
 		{"Kafka emits an unmatched record before its grace period has ended, or only with a later record; Weir when no match can come", eachNode(func(s *scenario, n *node) bool {
 			return n.op == "join" && s.kind(n.in[0]) == kindStream && n.replace("kind", "inner")
 		})},
+		{"before a window, the result of a foreign-key join has the later timestamp of its rows in Weir, and the right row's in Kafka", eachNode(func(s *scenario, n *node) bool {
+			timed := func(m *node) bool { return m.arg("grace")+m.arg("until")+m.arg("history") != "" && s.descendsFrom(m.name, n.name) }
+			return n.op == "joinforeign" && slices.ContainsFunc(s.nodes, timed) && n.keepFirstInput()
+		})},
 		{"Kafka fails on a null key in a left join with a table and grace", func(s *scenario) bool {
 			return slices.ContainsFunc(s.nodes, func(n *node) bool { return n.op == "jointable" && n.arg("grace") != "" && n.is("kind", "left") }) && s.dropNullKeys()
 		}},

@@ -68,7 +68,9 @@ func (a *App) purgeRepartitions(ctx context.Context, admin purger, workers []*ru
 func (a *App) purgeChangelogs(ctx context.Context, admin purger, workers []*runtime.Worker, purgedAt map[TopicPartition]int64) {
 	times := map[TopicPartition]int64{}
 	for _, w := range workers {
-		maps.Copy(times, w.Expired())
+		for tp, at := range w.Expired() { // a worker also remembers the tasks that it has lost
+			times[tp] = max(times[tp], at)
+		}
 	}
 	maps.DeleteFunc(times, func(tp TopicPartition, at int64) bool { return at < purgedAt[tp]+purgeStep.Milliseconds() })
 	if len(times) == 0 {

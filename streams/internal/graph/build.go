@@ -159,6 +159,9 @@ func (b *Builder) KeepKeys(node string) { b.nodes[node].KeepsKeys = true }
 // MarkTimed sets [Node.Timed].
 func (b *Builder) MarkTimed(node string) { b.nodes[node].Timed = true }
 
+// MarkCustom sets [Node.Custom].
+func (b *Builder) MarkCustom(node string) { b.nodes[node].Custom = true }
+
 // MarkDeadLetters sets [Node.DeadLetters].
 func (b *Builder) MarkDeadLetters(node string) { b.nodes[node].DeadLetters = true }
 
@@ -268,7 +271,7 @@ func (b *Builder) subtopology(id int, names []string) Subtopology {
 		}
 		s.Nodes = append(s.Nodes, Node{
 			Name: n.Name, Kind: n.Kind, Topics: slices.Clone(n.Topics), Pattern: n.Pattern, Reset: n.Reset, Stores: slices.Clone(n.Stores),
-			Parents: slices.Clone(n.Parents), Children: slices.Clone(n.Children), KeepsKeys: n.KeepsKeys, Timed: n.Timed, DeadLetters: n.DeadLetters,
+			Parents: slices.Clone(n.Parents), Children: slices.Clone(n.Children), KeepsKeys: n.KeepsKeys, Timed: n.Timed, Custom: n.Custom, DeadLetters: n.DeadLetters,
 		})
 		for _, st := range n.Stores {
 			if !stores[st] {

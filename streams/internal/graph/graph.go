@@ -35,6 +35,7 @@ type Node struct {
 
 	KeepsKeys   bool // a table with the keys of its parent, which is a table too
 	Timed       bool // it depends on a watermark, even without a store whose rows expire
+	Custom      bool // a processor of the user's, which may or may not read its watermark
 	DeadLetters bool // it writes dead letters, even without an error handler
 }
 

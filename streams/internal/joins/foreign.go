@@ -254,14 +254,12 @@ func Respond[K, KF, R any](e *op.Env, name string, rows op.Lookup[KF, R], next o
 	}
 }
 
-// Publish sends a change of the right table to all subscribers of the row. receiver is the node of [Receive].
+// Publish sends a change of the right table to all subscribers of the row.
 //
-// A response has the timestamp of the change, as in Kafka Streams. But if a newer subscription has overtaken the change, which the
-// watermark shows, it has that of the subscription, as it would have had from [Respond].
-func Publish[K, L, KF, R any](
-	e *op.Env, name, receiver string, f Foreign[K, L, KF, R], latest bool, next op.Next[K, Response[R]],
-) (op.Next[KF, op.Change[R]], error) {
-	gate := e.Gate(name, receiver)
+// A response has the timestamp of the change, as in Kafka Streams. But a newer subscription can overtake the change. If a result
+// downstream depends on the timestamp, it is therefore the later of the two, as in [Respond].
+func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], latest bool, next op.Next[K, Response[R]]) (op.Next[KF, op.Change[R]], error) {
+	timed := e.FeedsTimed(name)
 	subs, err := f.open(e)
 	if err != nil {
 		return nil, op.Fail(name, processor.Process, err)
@@ -279,8 +277,8 @@ func Publish[K, L, KF, R any](
 		for sub, err := range subs.kv.Prefix(prefix, statestore.Ascending) {
 			if err == nil {
 				s, at := &sub.Value, r.Timestamp
-				if sub.Timestamp > at && gate.Allow(sub.Timestamp) <= at {
-					at = sub.Timestamp
+				if timed {
+					at = max(at, sub.Timestamp)
 				}
 				err = next(processor.Record[K, Response[R]]{
 					Key: s.key, Timestamp: at, Headers: r.Headers,

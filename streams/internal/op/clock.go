@@ -71,7 +71,7 @@ func (c *Clock) Seen() int64 { return c.seen.at }
 // Observe takes note of a record's timestamp, and returns the time.
 func (c *Clock) Observe(at int64) int64 {
 	c.seen.at = max(c.seen.at, at)
-	return c.advanceTo(c.seen.at)
+	return c.advanceTo(c.gate.Counted(c.seen.at))
 }
 
 // Tick advances the clock without a record, and returns the time. end is the time by which the operator has emitted all that

@@ -34,7 +34,7 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 	if err := checkStoredKeys(e, raw, s.Key); err != nil {
 		return nil, Fail(s.Operator, processor.Process, fmt.Errorf("open store %s: %w", s.Store, err))
 	}
-	b, err := openBuffer(e, s.Store, by.Bytes < math.MaxInt64, by.Wait != NoEnd && e.timeline.Follows(s.Operator))
+	b, err := openBuffer(e, s.Store, by.Bytes < math.MaxInt64, by.Wait != NoEnd && e.timeline.Follows(s.Operator, true))
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}

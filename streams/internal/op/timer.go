@@ -47,8 +47,8 @@ func (e *Env) runTimer(t timer) (_ watermark.Due, err error) {
 // Hold returns a hold with which an operator keeps the watermarks downstream behind the records that it has yet to forward.
 func (e *Env) Hold(operator string) *watermark.Hold { return e.timeline.Hold(operator) }
 
-// Gate returns the watermark of some nodes. It sets no limit unless they, or an operator downstream, depend on time.
-func (e *Env) Gate(nodes ...string) *watermark.Gate { return e.timeline.Gate(nodes...) }
+// FeedsTimed reports whether the output of a node reaches a window, or any other operator of the DSL that depends on event time.
+func (e *Env) FeedsTimed(node string) bool { return e.timeline.Follows(node, false) }
 
 // Throttle keeps scans for due results an emit interval apart.
 type Throttle struct{ next time.Time }

@@ -108,6 +108,16 @@ func (k *Timekeeper) Cap(ends map[TopicPartition]int64) {
 	}
 }
 
+// learnRuns finds out who takes part in a bounded run. Call it before a task opens, which may come from a new instance.
+func (w *Worker) learnRuns(ctx context.Context) error {
+	if w.o.Time == nil || w.o.Time.bound == nil {
+		return nil
+	}
+	runs, err := stableRuns(ctx, w.o.Time.o.Observer)
+	w.o.Time.bound.include(runs)
+	return err
+}
+
 // stopTask tells a task where it stops, if the run is bounded.
 func (w *Worker) stopTask(s *slot, b bounds) {
 	if w.o.Time == nil || w.o.Time.bound == nil {

@@ -84,6 +84,9 @@ func (w *Worker) bounds(ctx context.Context, sources, changelogs []TopicPartitio
 		}
 	}
 	if len(sources) > 0 {
+		if err := w.learnRuns(ctx); err != nil {
+			return b, fmt.Errorf("describe the group: %w", err)
+		}
 		if b.committed, err = w.kafka.Committed(ctx, sources); err != nil {
 			return b, fmt.Errorf("fetch committed offsets: %w", err)
 		}

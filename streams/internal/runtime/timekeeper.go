@@ -107,6 +107,9 @@ func (k *Timekeeper) Run(ctx context.Context) {
 	}
 }
 
+// closesIdleInput reports whether time advances once all input is read, so that the progress of every task matters.
+func (k *Timekeeper) closesIdleInput() bool { return k.o.IdleTime > 0 || k.bound != nil }
+
 func (k *Timekeeper) need() need {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -15,9 +15,10 @@ const (
 	// wakeInterval is how often tasks tick without new marks, for results that were throttled and timestamps that the wall clock reaches.
 	wakeInterval = 50 * time.Millisecond
 	// interimInterval is how often a worker without transactions commits its progress, and backlogInterimInterval how often if it is
-	// behind. Each such commit waits for the producer.
+	// behind. Each such commit waits for the producer. lazyInterimInterval applies if only processors may be waiting.
 	interimInterval        = 50 * time.Millisecond
 	backlogInterimInterval = 500 * time.Millisecond
+	lazyInterimInterval    = time.Second
 )
 
 // timeState is a worker's part in the watermarks.
@@ -97,21 +98,35 @@ func (w *Worker) timeWait(limit time.Duration) time.Duration {
 	if k := w.o.Time; k != nil && (w.time.need == soonMarks || k.bound != nil) {
 		limit = min(limit, time.Duration(k.pace.Load())/2+time.Millisecond)
 	}
-	if w.o.TransactionTimeout == 0 && slices.ContainsFunc(w.order, w.needsInterimCommit) {
-		limit = min(limit, interimInterval-time.Since(w.time.interimAt))
+	if wait, ok := w.untilInterimCommit(); ok {
+		limit = min(limit, wait)
 	}
 	return limit
 }
 
+// untilInterimCommit returns the time until the next interim commit, and false if none is needed.
+func (w *Worker) untilInterimCommit() (time.Duration, bool) {
+	if w.o.TransactionTimeout > 0 || !slices.ContainsFunc(w.order, w.needsInterimCommit) {
+		return 0, false
+	}
+	interval := interimInterval
+	switch {
+	case !w.o.Time.closesIdleInput() && !slices.ContainsFunc(w.order, func(s *slot) bool { return s.timed() && s.task.Timeline().Urgent() }):
+		interval = lazyInterimInterval
+	case w.busy:
+		interval = backlogInterimInterval
+	}
+	return interval - time.Since(w.time.interimAt), true
+}
+
 // needsInterimCommit reports whether a task has progress that other tasks or instances may be waiting for.
 func (w *Worker) needsInterimCommit(s *slot) bool {
-	return s.timed() && s.task.HasInterimProgress() && (s.task.Timeline().Awaited() || w.o.Time.o.IdleTime > 0 || w.o.Time.bound != nil)
+	return s.timed() && s.task.HasInterimProgress() && (s.task.Timeline().Awaited() || w.o.Time.closesIdleInput())
 }
 
 // commitInterim commits the progress of tasks with their last offsets, if that is due. See [task.Task.InterimOffsets].
 func (w *Worker) commitInterim(ctx context.Context) error {
-	since := time.Since(w.time.interimAt)
-	if w.o.TransactionTimeout > 0 || since < interimInterval || since < backlogInterimInterval && w.busy {
+	if wait, ok := w.untilInterimCommit(); !ok || wait > 0 {
 		return nil
 	}
 	var tasks []*slot
@@ -120,9 +135,6 @@ func (w *Worker) commitInterim(ctx context.Context) error {
 		if w.needsInterimCommit(s) {
 			tasks, offsets = append(tasks, s), append(offsets, s.task.InterimOffsets()...)
 		}
-	}
-	if len(tasks) == 0 {
-		return nil
 	}
 	if err := w.kafka.AwaitAcks(); err != nil {
 		return err

@@ -60,8 +60,8 @@ type source struct {
 	roots   set     // the user's sources that its records come from, or itself
 	depth   int     // the number of repartition topics on the longest way from a root
 
-	needed  bool // its records reach an operator that depends on time
-	awaited bool // they reach one through a repartition topic
+	needed bool // its records reach an operator that may depend on time
+	urgent bool // they reach one that is known to
 }
 
 // set holds sources, sorted by name.
@@ -104,7 +104,7 @@ func NewPlan(app string, g *graph.Topology) *Plan {
 	}
 	for _, s := range slices.Backward(p.sources) {
 		for _, feed := range s.feeds {
-			feed.needed, feed.awaited = feed.needed || s.needed, feed.awaited || s.needed
+			feed.needed, feed.urgent = feed.needed || s.needed, feed.urgent || s.urgent
 		}
 	}
 	return p
@@ -164,17 +164,17 @@ func (p *Plan) addScopes(sub *graph.Subtopology) {
 	if sub.Global != nil {
 		return
 	}
-	add := func(sources set) {
+	add := func(sources set, urgent bool) {
 		for _, s := range sources {
-			s.needed = true
+			s.needed, s.urgent = true, s.urgent || urgent
 		}
 		if roots := sources.roots(); !slices.ContainsFunc(p.scopes, func(known set) bool { return slices.Equal(known, roots) }) {
 			p.scopes = append(p.scopes, roots)
 		}
 	}
 	for i := range sub.Nodes {
-		if n := p.nodes[sub.Nodes[i].Name]; n.Timed {
-			add(n.sources)
+		if n := p.nodes[sub.Nodes[i].Name]; n.Timed || n.Custom {
+			add(n.sources, n.Timed)
 		}
 	}
 	for i := range sub.Stores {
@@ -183,10 +183,10 @@ func (p *Plan) addScopes(sub *graph.Subtopology) {
 		}
 		var all set
 		for _, n := range p.users(sub, sub.Stores[i].Name) {
-			add(n.sources)
+			add(n.sources, true)
 			all = all.with(n.sources)
 		}
-		add(all)
+		add(all, true)
 	}
 }
 

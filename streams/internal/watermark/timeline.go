@@ -57,17 +57,24 @@ func (t *Timeline) wallFor(at int64) int64 {
 // Awaited reports whether other tasks wait for the progress of this one.
 func (t *Timeline) Awaited() bool { return len(t.sinks) > 0 }
 
-// Follows reports whether a watermark depends on the output of a node.
-func (t *Timeline) Follows(name string) bool {
+// Urgent reports whether any of those is known to use its watermark. Otherwise they only have processors, which may never read it.
+func (t *Timeline) Urgent() bool {
+	return slices.ContainsFunc(t.sinks, func(s sink) bool { return s.source.urgent })
+}
+
+// Follows reports whether a watermark depends on the output of a node. That of a processor counts only if custom is set.
+func (t *Timeline) Follows(name string, custom bool) bool {
 	if t.plan == nil {
 		return false
 	}
 	for _, n := range t.plan.nodes {
-		if n.ancestors[name] && (n.Timed || slices.ContainsFunc(n.Stores, t.expires)) {
+		if n.ancestors[name] && (n.Timed || custom && n.Custom || slices.ContainsFunc(n.Stores, t.expires)) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(t.sinks, func(s sink) bool { return isUpstream(&Hold{node: name}, s.source.writers) })
+	return slices.ContainsFunc(t.sinks, func(s sink) bool {
+		return (custom || s.source.urgent) && isUpstream(&Hold{node: name}, s.source.writers)
+	})
 }
 
 func (t *Timeline) expires(store string) bool {
