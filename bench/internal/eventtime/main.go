@@ -32,7 +32,7 @@ type options struct {
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt) //nolint:forbidigo // this is main
 	err := run(ctx)
 	if stop(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -178,7 +178,7 @@ func delay(ctx context.Context, t *trial) error {
 	if slices.Sort(delays); err != nil || len(delays) == 0 {
 		return errors.Join(err, errors.New("there were no results"))
 	}
-	fmt.Printf("delay with %d repartitions: median %v, 99th percentile %v\n", t.repartitions, delays[len(delays)/2], delays[len(delays)*99/100])
+	_, _ = fmt.Fprintf(os.Stdout, "delay with %d repartitions: median %v, 99th percentile %v\n", t.repartitions, delays[len(delays)/2], delays[len(delays)*99/100])
 	return nil
 }
 
@@ -201,7 +201,7 @@ func backlog(size int) func(context.Context, *trial) error {
 			}
 		}
 		cpu, err := process.CPU(t.app.Process.Pid)
-		fmt.Printf("backlog of %d records: %d in closed windows, %d MiB, %v of CPU time\n", size, counted, peak>>20, cpu)
+		_, _ = fmt.Fprintf(os.Stdout, "backlog of %d records: %d in closed windows, %d MiB, %v of CPU time\n", size, counted, peak>>20, cpu)
 		return err
 	}
 }
@@ -219,6 +219,6 @@ func idle(ctx context.Context, t *trial) error {
 	before, errBefore := process.CPU(t.app.Process.Pid)
 	err := t.consume(ctx, period, ignore)
 	after, errAfter := process.CPU(t.app.Process.Pid)
-	fmt.Printf("idle with %d partitions: %.1f %% of a core\n", t.partitions, 100*(after-before).Seconds()/period.Seconds())
+	_, _ = fmt.Fprintf(os.Stdout, "idle with %d partitions: %.1f %% of a core\n", t.partitions, 100*(after-before).Seconds()/period.Seconds())
 	return errors.Join(errBefore, err, errAfter)
 }

@@ -32,7 +32,7 @@ func (a *App) awaitEnd(ctx context.Context) error {
 	for env.Sleep(ctx, env.RealClock(), endCheckInterval) {
 		switch done, err := a.Drained(ctx); {
 		case done, ctx.Err() != nil, errors.Is(err, ErrNotRunning):
-			return nil
+			return nil //nolint:nilerr // the app is stopping, and reports why
 		case err != nil:
 			return err
 		}

@@ -35,7 +35,7 @@ func (o *observer) Runs(ctx context.Context) (runs []uint32, ok bool, err error)
 		var data userData
 		meta, ok := m.Join.AsConsumer()
 		if !ok || json.Unmarshal(meta.UserData, &data) != nil {
-			return nil, false, nil
+			return nil, false, nil //nolint:nilerr // a group that is rebalancing shows no subscriptions
 		}
 		if own := m.InstanceID != nil && strings.HasPrefix(*m.InstanceID, o.process); data.Run != 0 || !own {
 			runs = append(runs, data.Run)
