@@ -63,7 +63,7 @@ func causes() []cause {
 			return n.op == "join" && s.kind(n.in[0]) == kindStream && n.replace("kind", "inner")
 		})},
 		{"before a window, the result of a foreign-key join has the later timestamp of its rows in Weir, and the right row's in Kafka", eachNode(func(s *scenario, n *node) bool {
-			timed := func(m *node) bool { return m.arg("grace")+m.arg("until")+m.arg("history") != "" && s.descendsFrom(m.name, n.name) }
+			timed := func(m *node) bool { return m.arg("grace")+m.arg("until") != "" && s.descendsFrom(m.name, n.name) }
 			return n.op == "joinforeign" && slices.ContainsFunc(s.nodes, timed) && n.keepFirstInput()
 		})},
 		{"Weir's time stays behind the results that an operator upstream still holds; Kafka's follows those that it has emitted", eachNode(func(s *scenario, n *node) bool {

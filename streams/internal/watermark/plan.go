@@ -61,7 +61,7 @@ type source struct {
 	depth   int     // the number of repartition topics on the longest way from a root
 
 	needed bool // its records reach an operator that may depend on time
-	urgent bool // they reach one that is known to
+	urgent bool // they reach one whose results do: not only a processor, or the history of a versioned store
 }
 
 // set holds sources, sorted by name.
@@ -181,12 +181,12 @@ func (p *Plan) addScopes(sub *graph.Subtopology) {
 		if !sub.Stores[i].Expires() {
 			continue
 		}
-		var all set
+		all, urgent := set(nil), sub.Stores[i].Kind != graph.Versioned
 		for _, n := range p.users(sub, sub.Stores[i].Name) {
-			add(n.sources, true)
+			add(n.sources, urgent)
 			all = all.with(n.sources)
 		}
-		add(all, true)
+		add(all, urgent)
 	}
 }
 

@@ -57,29 +57,29 @@ func (t *Timeline) wallFor(at int64) int64 {
 // Awaited reports whether other tasks wait for the progress of this one.
 func (t *Timeline) Awaited() bool { return len(t.sinks) > 0 }
 
-// Urgent reports whether any of those is known to use its watermark. Otherwise they only have processors, which may never read it.
+// Urgent reports whether results are known to wait for that progress. Otherwise only versioned stores do, or processors that may
+// never read their watermark.
 func (t *Timeline) Urgent() bool {
 	return slices.ContainsFunc(t.sinks, func(s sink) bool { return s.source.urgent })
 }
 
-// Follows reports whether a watermark depends on the output of a node. That of a processor counts only if custom is set.
-func (t *Timeline) Follows(name string, custom bool) bool {
+// Follows reports whether a watermark depends on the output of a node. One that is not urgent counts only if all is set.
+func (t *Timeline) Follows(name string, all bool) bool {
 	if t.plan == nil {
 		return false
 	}
+	expires := func(store string) bool {
+		s, _ := t.sub.Store(store)
+		return s.Expires() && (all || s.Kind != graph.Versioned)
+	}
 	for _, n := range t.plan.nodes {
-		if n.ancestors[name] && (n.Timed || custom && n.Custom || slices.ContainsFunc(n.Stores, t.expires)) {
+		if n.ancestors[name] && (n.Timed || all && n.Custom || slices.ContainsFunc(n.Stores, expires)) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(t.sinks, func(s sink) bool {
-		return (custom || s.source.urgent) && isUpstream(&Hold{node: name}, s.source.writers)
+		return (all || s.source.urgent) && isUpstream(&Hold{node: name}, s.source.writers)
 	})
-}
-
-func (t *Timeline) expires(store string) bool {
-	s, _ := t.sub.Store(store)
-	return s.Expires()
 }
 
 // Hold is an operator's statement that it has yet to forward records with timestamps from some time on. It limits the
