@@ -67,7 +67,9 @@ func causes() []cause {
 			return n.op == "joinforeign" && slices.ContainsFunc(s.nodes, timed) && n.keepFirstInput()
 		})},
 		{"Weir's time stays behind the results that an operator upstream still holds; Kafka's follows those that it has emitted", eachNode(func(s *scenario, n *node) bool {
-			holds := func(m *node) bool { return m != n && (m.op == "suppress" || m.is("emit", "close")) && s.descendsFrom(n.name, m.name) }
+			holds := func(m *node) bool {
+				return m != n && (m.op == "suppress" || m.is("emit", "close")) && s.descendsFrom(n.name, m.name)
+			}
 			switch {
 			case !slices.ContainsFunc(s.nodes, holds):
 				return false
@@ -78,7 +80,9 @@ func causes() []cause {
 			}
 		})},
 		{"Kafka expires the versions of a table that records in the grace buffer of a join still need", eachNode(func(s *scenario, n *node) bool {
-			buffers := func(m *node) bool { return m.op == "jointable" && m.arg("grace") != "" && s.descendsFrom(m.in[1], n.name) }
+			buffers := func(m *node) bool {
+				return m.op == "jointable" && m.arg("grace") != "" && s.descendsFrom(m.in[1], n.name)
+			}
 			return n.arg("history") != "" && slices.ContainsFunc(s.nodes, buffers) && n.replace("history", "1000000000")
 		})},
 		{"Kafka fails on a null key in a left join with a table and grace", func(s *scenario) bool {
