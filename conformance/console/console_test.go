@@ -10,11 +10,11 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/weirstream/weir/internal/testing/testkit"
 	_ "modernc.org/sqlite" // the driver "sqlite"
 
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/browser"
-	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
 // markup would add an element with the id planted, if a page took it for HTML.
