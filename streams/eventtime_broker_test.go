@@ -58,6 +58,13 @@ func (l *timedLines) app(change func(*streams.Config)) *streams.App {
 	})
 }
 
+func (l *timedLines) writeMinutes(counts *streams.Table[streams.Windowed[string], int64]) {
+	streams.ToStreamBy(counts, func(w streams.Windowed[string], _ int64) string {
+		return fmt.Sprint((w.Start - l.began.UnixMilli()) / 60_000)
+	}).
+		To(l.prefix+"-counts", str, digits{})
+}
+
 // results returns "minute=count" for each result, sorted.
 func (l *timedLines) results() string {
 	var results []string
@@ -111,6 +118,45 @@ func TestPausedTaskHoldsTheWatermarkOnBroker(t *testing.T) {
 		failing.Store(false)
 		awaitCondition(t, "the closed windows", func() bool { return l.results() == "0=2 1=2 2=1" })
 		wantLines(t, scrape(app), `^streams_watermark_timestamp_seconds\{.*task="1_\d"\} `+fmt.Sprint(l.began.Unix()+180))
+	})
+}
+
+// The wrong timestamp has passed the task before the repartition, and is not ahead of the wall clock.
+func TestRecordThatFailsAfterARepartitionOnBroker(t *testing.T) {
+	t.Parallel()
+	withTimedLines(t, func(t *testing.T, l *timedLines) {
+		var paused atomic.Bool
+		var shuffled atomic.Int64
+		b := streams.NewBuilder()
+		lines := from(b, l.prefix+"-lines").Peek(func(key, _ string) {
+			if key == "1" && paused.Load() {
+				panic(errUser)
+			}
+		}, streams.Named("before"))
+		moved := streams.Map(lines, func(key, _ string) (string, string) { return "all", key }).Repartition(streams.KeySerde(str), streams.ValueSerde(str))
+		counts := streams.GroupByKey(moved.Peek(func(_, partition string) {
+			if shuffled.Add(1); partition == "2" {
+				panic(errUser)
+			}
+		})).WindowedBy(streams.Tumbling(time.Minute)).EmitStrategy(streams.OnWindowClose).Count()
+		l.writeMinutes(counts)
+		app := l.appOf(b, func(c *streams.Config) {
+			c.Guarantee, c.Retries, c.RetryBackoff = l.guarantee, 1000, time.Millisecond
+			c.OnError = func(e streams.ErrorEvent) streams.Decision {
+				return map[bool]streams.Decision{true: streams.Retry, false: streams.Continue}[e.Err.Operator == "before"]
+			}
+		})
+		runApp(t, app)
+		l.send(2, 600)
+		l.send(0, 0, 1)
+		awaitCondition(t, "the first window", func() bool { return l.results() == "0=1" })
+		paused.Store(true)
+		l.send(1, 1, 2)
+		l.send(0, 2, 3)
+		awaitCondition(t, "the faster partition", func() bool { return shuffled.Load() >= 5 })
+		paused.Store(false)
+		awaitCondition(t, "all windows", func() bool { return strings.Count(l.results(), "=") == 3 })
+		l.want("0=1 1=2 2=2")
 	})
 }
 

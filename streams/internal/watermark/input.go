@@ -14,6 +14,13 @@ type Input struct {
 	head    int64     // the timestamp of the next record, or None
 	mark    Mark      // the last one that the task has reached
 	ended   bool
+	checks  []check // by scope; nil in the test driver
+}
+
+// check is the state of [Input.confirm].
+type check struct {
+	confirmed, candidate int64
+	round                int64 // that confirms the candidate; 0 if there is none
 }
 
 // AddInput adds a partition. It returns nil if no watermark depends on it, or t is nil.
@@ -85,6 +92,30 @@ func (in *Input) Reach(m Mark) {
 	in.mark, in.ended = m, in.ended || m.final
 }
 
+// confirm advances the timestamp up to which the task's records are known to have overtaken none of this partition: a round has
+// begun after the task counted them, and the partition has been read up to that round's mark. rounds is the last that has begun.
+//
+// A mark that is ahead of all the task's records needs this. It may stem from a wrong timestamp that failed here, or went to
+// another task. It then says nothing about the order of the older records that were produced after it.
+func (in *Input) confirm(rounds int64) {
+	if in.checks == nil {
+		in.checks = slices.Repeat([]check{{confirmed: None}}, len(in.timeline.plan.scopes))
+	}
+	for i := range in.checks {
+		if c := &in.checks[i]; c.round != 0 && in.mark.round >= c.round {
+			c.confirmed, c.round = c.candidate, 0
+		}
+	}
+	for _, g := range in.timeline.gates {
+		if !slices.Contains(g.inputs, in) {
+			continue
+		}
+		if c := &in.checks[g.scope]; c.round == 0 && g.Top() > c.confirmed {
+			c.candidate, c.round = g.Top(), rounds+1
+		}
+	}
+}
+
 // End records that a bounded run has processed all that it is going to read from the partition.
 func (in *Input) End() { in.ended = true }
 
@@ -111,6 +142,9 @@ func (in *Input) limit(scope int, all EventTime) int64 {
 		return Max
 	case in.mark.bounds != nil:
 		at = in.mark.bounds[scope].time
+	}
+	if top := all.value(); at > top && at != Max && in.checks != nil && in.checks[scope].confirmed < top {
+		at = in.checks[scope].confirmed
 	}
 	if in.IsRepartition() { // it has several writers, so its own timestamps promise nothing
 		return at

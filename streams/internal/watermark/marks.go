@@ -9,6 +9,7 @@ import (
 type Mark struct {
 	end    int64
 	bounds []bound // by scope; shared with the other partitions of the source
+	round  int64   // the records that were in the user's topics when this round began have all arrived, or are held
 	quiet  bool    // the partition has had no records for the idle time
 	final  bool    // a bounded run will write nothing beyond end
 }

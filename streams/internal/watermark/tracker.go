@@ -25,8 +25,10 @@ type Tracker struct {
 	bySource   map[*source][]*partition
 	tops       []EventTime         // by scope
 	written    map[*source][]bound // by scope: the time that the writers of a repartition topic have passed
-	news       bool                // tops has changed since Begin
-	legacy     bool                // see [Round.Legacy]
+	delivered  map[*source]int64   // the [Mark.round] that they have passed
+	rounds     int64
+	news       bool // tops has changed since Begin
+	legacy     bool // see [Round.Legacy]
 }
 
 // partition is what the tracker knows of one partition.
@@ -55,7 +57,7 @@ func (p *partition) position() int64 {
 // NewTracker returns a tracker. If idle is positive, time follows the wall clock once the input has been quiet for that long. In
 // a bounded run, the end offsets of the user's topics are those at which it stops.
 func NewTracker(p *Plan, idle time.Duration, bounded bool) *Tracker {
-	t := &Tracker{plan: p, idle: idle, bounded: bounded, written: map[*source][]bound{}}
+	t := &Tracker{plan: p, idle: idle, bounded: bounded, written: map[*source][]bound{}, delivered: map[*source]int64{}}
 	for range p.scopes {
 		t.tops = append(t.tops, NoEventTime())
 	}
@@ -109,6 +111,7 @@ type Round struct {
 // Begin starts a round.
 func (t *Tracker) Begin(now time.Time) *Round {
 	t.news = false
+	t.rounds++
 	return &Round{tops: slices.Clone(t.tops), began: now}
 }
 
@@ -136,7 +139,7 @@ func (t *Tracker) Finish(r *Round) (changed bool) {
 		if s.topic != "" && s.needed {
 			written := t.passed(s)
 			changed = changed || t.idle == 0 && !slices.Equal(written, t.written[s])
-			t.written[s] = written
+			t.written[s], t.delivered[s] = written, t.passedRound(s)
 		}
 	}
 	return changed || t.news
@@ -198,13 +201,13 @@ func (t *Tracker) allQuiet(sources set, now time.Time) bool {
 
 // addMarks adds a mark to each partition of a source. bounds are those for the user's topics.
 func (t *Tracker) addMarks(s *source, r *Round, bounds []bound) {
-	legacy, final := t.legacy, t.bounded
+	legacy, final, round := t.legacy, t.bounded, t.rounds
 	if s.topic != "" && !legacy {
 		written := t.written[s]
 		if written == nil {
 			return
 		}
-		bounds = slices.Clone(bounds)
+		bounds, round = slices.Clone(bounds), t.delivered[s]
 		for scope := range bounds {
 			bounds[scope].time, bounds[scope].by = written[scope].time, written[scope].by
 			final = final && written[scope].time == Max
@@ -215,7 +218,7 @@ func (t *Tracker) addMarks(s *source, r *Round, bounds []bound) {
 			p.marks = marks{{bounds: bounds}}
 			continue
 		}
-		p.marks.add(Mark{end: p.end, bounds: bounds, quiet: t.isQuiet(p, r.began), final: final})
+		p.marks.add(Mark{end: p.end, bounds: bounds, round: round, quiet: t.isQuiet(p, r.began), final: final})
 		p.marks.trim(p.commit.Offset)
 	}
 }
@@ -242,6 +245,18 @@ func (t *Tracker) passed(s *source) []bound {
 		}
 	}
 	return bounds
+}
+
+// passedRound returns the last round whose marks all writers of a repartition topic have reached.
+func (t *Tracker) passedRound(s *source) int64 {
+	round := t.rounds
+	for _, feed := range s.feeds {
+		for _, p := range t.bySource[feed] {
+			m, _ := p.marks.reached(p.position())
+			round = min(round, m.round)
+		}
+	}
+	return round
 }
 
 // passedBy returns the time before which a partition of feed causes no more records in the topic of s.
@@ -275,6 +290,7 @@ func (t *Tracker) Advance(in *Input, position int64) {
 	if m, ok := t.Mark(in.tp, position); ok {
 		in.Reach(m)
 	}
+	in.confirm(t.rounds)
 	in.time.Present = in.time.Present || t.tops[in.scope].Present
 }
 
