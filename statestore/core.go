@@ -234,7 +234,7 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 			return nil
 		}
 		s.restored(at.end)
-		s.longest = max(s.longest, at.end-at.start)
+		s.noteLength(at.start, at.end)
 		s.now.seq, s.flushed.seq = max(s.now.seq, at.seq), max(s.flushed.seq, at.seq)
 	}
 	s.rowBuf = s.rowBuf[:0]

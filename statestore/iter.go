@@ -143,6 +143,12 @@ func (s *store) sessions(key []byte, earliestEnd, latestStart int64, order Order
 	})
 }
 
+func (s *store) noteLength(start, end int64) {
+	if s.longest = max(s.longest, end-start); start < end && end-start < 0 { // the length overflows
+		s.openedAt = Forever
+	}
+}
+
 // between iterates over the rows of all keys whose time is in [from, to].
 //
 //go:noinline

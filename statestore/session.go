@@ -61,7 +61,7 @@ func (s *session[K, V]) Put(key K, start, end int64, value V) (stored bool, err 
 	if err := s.h.write(value, end); err != nil {
 		return false, err
 	}
-	s.h.store.longest = max(s.h.store.longest, end-start)
+	s.h.store.noteLength(start, end)
 	return s.h.store.advanceTime(end), nil
 }
 

@@ -48,10 +48,7 @@ func (l *timedLines) app(change func(*streams.Config)) *streams.App {
 	lines := from(b, l.prefix+"-lines").Peek(func(key, _ string) { l.peek(key) })
 	counts := streams.GroupBy(lines, func(_, _ string) string { return "all" }, str).
 		WindowedBy(streams.Tumbling(time.Minute)).EmitStrategy(streams.OnWindowClose).Count(store("minutes"))
-	streams.ToStreamBy(counts, func(w streams.Windowed[string], _ int64) string {
-		return fmt.Sprint((w.Start - l.began.UnixMilli()) / 60_000)
-	}).
-		To(l.prefix+"-counts", str, digits{})
+	l.writeMinutes(counts)
 	return l.appOf(b, func(c *streams.Config) {
 		c.Guarantee = l.guarantee
 		change(c)

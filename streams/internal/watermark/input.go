@@ -143,7 +143,7 @@ func (in *Input) limit(scope int, all EventTime) int64 {
 	case in.mark.bounds != nil:
 		at = in.mark.bounds[scope].time
 	}
-	if top := all.value(); at > top && at != Max && in.checks != nil && in.checks[scope].confirmed < top {
+	if top := all.value(); at > top && at != Max && !in.mark.bounds[scope].read && in.checks != nil && in.checks[scope].confirmed < top {
 		at = in.checks[scope].confirmed
 	}
 	if in.IsRepartition() { // it has several writers, so its own timestamps promise nothing

@@ -20,6 +20,7 @@ type bound struct {
 	top  int64 // the highest timestamp in the scope
 	idle int64 // the wall clock if all partitions of the scope are quiet, and otherwise None
 	by   Cause // what keeps time below top
+	read bool  // time is that of a record of the slowest task, so it needs no [Input.confirm]
 }
 
 // maxMarks limits the marks that wait for the reader of one partition.

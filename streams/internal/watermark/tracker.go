@@ -209,7 +209,7 @@ func (t *Tracker) addMarks(s *source, r *Round, bounds []bound) {
 		}
 		bounds, round = slices.Clone(bounds), t.delivered[s]
 		for scope := range bounds {
-			bounds[scope].time, bounds[scope].by = written[scope].time, written[scope].by
+			bounds[scope].time, bounds[scope].by, bounds[scope].read = written[scope].time, written[scope].by, written[scope].read
 			final = final && written[scope].time == Max
 		}
 	}
@@ -235,7 +235,7 @@ func (t *Tracker) passed(s *source) []bound {
 		lowest.time = Max
 		for _, feed := range s.feeds {
 			for _, p := range t.bySource[feed] {
-				if b := t.passedBy(p, feed, s, scope); b.time < lowest.time {
+				if b := t.passedBy(p, feed, s, scope); b.time < lowest.time || b.time == lowest.time && lowest.read && !b.read {
 					*lowest = b
 				}
 			}
@@ -268,19 +268,19 @@ func (t *Tracker) passedBy(p *partition, feed, s *source, scope int) bound {
 	}
 	b := bound{time: None}
 	if m, ok := p.marks.reached(p.position()); ok {
-		b.time, b.by = m.bounds[scope].time, m.bounds[scope].by
+		b.time, b.by, b.read = m.bounds[scope].time, m.bounds[scope].by, m.bounds[scope].read
 	}
 	if progress == nil {
 		return b
 	}
-	if feed.topic == "" {
-		b.time = max(b.time, progress.Sent.within(t.tops[scope]))
+	if sent := progress.Sent.within(t.tops[scope]); feed.topic == "" && sent > b.time {
+		b.time, b.read = sent, true
 	}
 	if b.by.Reason == "" && p.position() < p.end {
 		b.by = feed.cause(p.TopicPartition, Unread)
 	}
 	if held < b.time {
-		b = bound{time: held, by: feed.cause(p.TopicPartition, HeldBack)}
+		b.time, b.by = held, feed.cause(p.TopicPartition, HeldBack)
 	}
 	return b
 }

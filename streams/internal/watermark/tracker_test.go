@@ -76,7 +76,7 @@ func TestWhatHoldsTimeBack(t *testing.T) {
 			s := newShuffled(0)
 			s.commit(in0, 4, 4, 900)
 			tc.second(s)
-			if got := s.settle(); got.time != tc.time || got.by.Reason != tc.reason || tc.reason != "" && got.by.TopicPartition != in1 {
+			if got := s.settle(); got.time != tc.time || tc.reason == Unread && !got.read || got.by.Reason != tc.reason || tc.reason != "" && got.by.TopicPartition != in1 {
 				t.Errorf("got %+v, want %d, held back by %q", got, tc.time, tc.reason)
 			}
 			if _, ok := s.Mark(shuffle, 8); ok {
