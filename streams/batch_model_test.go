@@ -136,8 +136,6 @@ func (p *pipeline) topology() (*streams.Topology, error) {
 	return b.Build()
 }
 
-func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
-
 // topic adds an input topic. No two input records have the same timestamp, so that no result depends on a tie.
 func (p *pipeline) topic(n int, record func(i int) (key string, at int64)) (name string, events []event) {
 	name = fmt.Sprintf("%s-in%d", p.prefix, len(p.topics))
@@ -307,13 +305,13 @@ type windowTable = *streams.Table[streams.Windowed[string], facts]
 
 func (w windowing) windows() streams.Windows {
 	if w.kind == "sliding" {
-		return streams.Sliding(millis(w.size)).Grace(millis(w.grace))
+		return streams.Sliding(ms(w.size)).Grace(ms(w.grace))
 	}
-	return streams.Hopping(millis(w.size), millis(w.advance)).Grace(millis(w.grace))
+	return streams.Hopping(ms(w.size), ms(w.advance)).Grace(ms(w.grace))
 }
 
 func (w windowing) sessions() streams.SessionWindows {
-	return streams.Sessions(millis(w.size)).Grace(millis(w.grace))
+	return streams.Sessions(ms(w.size)).Grace(ms(w.grace))
 }
 
 func (w windowing) table(s factStream, emit string, opts ...streams.Option) (t windowTable) {
@@ -429,7 +427,7 @@ func (p *pipeline) joinStreams(r relation) relation {
 			events = append(events, e)
 		}
 	}
-	w := streams.Within(millis(before)).After(millis(after)).Grace(millis(p.grace))
+	w := streams.Within(ms(before)).After(ms(after)).Grace(ms(p.grace))
 	opts := []streams.Option{streams.KeySerde(serde.String()), streams.ValueSerde(factsSerde), streams.OtherSerde(factsSerde)}
 	return r.then(events, func(b *streams.Builder, s factStream) factStream {
 		both := func(_ string, l, r facts) facts { return combine(l, r) }
@@ -458,7 +456,7 @@ func (p *pipeline) joinVersioned(r relation) relation {
 			}
 		}
 	}
-	grace := millis(p.grace + 1)
+	grace := ms(p.grace + 1)
 	return r.then(events, func(b *streams.Builder, s factStream) factStream {
 		t := streams.TableFrom(b, name, serde.String(), factsSerde, streams.Versioned(2*grace), streams.Store(strings.TrimPrefix(name, p.prefix+"-")))
 		return streams.LeftJoinTable(s, t, func(k string, l facts, r *facts) facts { return combineOptional(k, &l, r) },

@@ -99,8 +99,7 @@ type batchRun struct {
 
 type batchInstance struct {
 	*runningApp
-	dir     string
-	network *network
+	dir string
 }
 
 func newBatchRun(t *testing.T, seed uint64) *batchRun {
@@ -194,7 +193,7 @@ func (r *batchRun) launch(i *batchInstance, ending string) {
 	}
 	cfg := streams.Config{
 		ApplicationID: r.wordCount.prefix, Brokers: r.brokers, StateDir: i.dir, Guarantee: r.guarantee, Workers: 1 + r.IntN(2), LeaveOnStop: true,
-		CommitInterval: millis(20 + r.Int64N(300)), SessionTimeout: 6 * time.Second, TransactionTimeout: 5 * time.Second, StopTimeout: 3 * time.Second,
+		CommitInterval: ms(20 + r.Int64N(300)), SessionTimeout: 6 * time.Second, TransactionTimeout: 5 * time.Second, StopTimeout: 3 * time.Second,
 		Buffered: 10 + r.IntN(100), StopAtEnd: ending == "bounded run",
 		ClientOptions: []kgo.Opt{kgo.Dialer(network.dial), kgo.FetchMaxPartitionBytes(512)},
 		Logger:        slog.New(slog.NewTextHandler(r.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
@@ -202,7 +201,7 @@ func (r *batchRun) launch(i *batchInstance, ending string) {
 	if ending == "closed by idle time" {
 		cfg.IdleTime = 300 * time.Millisecond
 	}
-	i.network, i.runningApp = network, runApp(r.t, mustValue(streams.NewApp(mustValue(r.topology()), cfg)))
+	i.runningApp = runApp(r.t, mustValue(streams.NewApp(mustValue(r.topology()), cfg)))
 }
 
 // supervise restarts the instances that are killed, until done returns true.

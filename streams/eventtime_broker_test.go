@@ -160,7 +160,7 @@ func TestRecordThatFailsAfterARepartitionOnBroker(t *testing.T) {
 func TestBoundedRunOnBroker(t *testing.T) {
 	t.Parallel()
 	withTimedLines(t, func(t *testing.T, l *timedLines) {
-		must(t, l.app(stopAtEnd).Run(t.Context())) // there is no input
+		must(t, l.app(stopAtEnd).Run(t.Context())) // the input topic is empty
 		l.send(0, 0, 1)
 		l.send(2, 1)
 		var sent atomic.Bool

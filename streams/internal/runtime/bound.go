@@ -108,9 +108,12 @@ func (k *Timekeeper) Cap(ends map[TopicPartition]int64) {
 	}
 }
 
+// bounded reports whether the worker is part of a bounded run.
+func (w *Worker) bounded() bool { return w.o.Time != nil && w.o.Time.bound != nil }
+
 // learnRuns finds out who takes part in a bounded run. Call it before a task opens, which may come from a new instance.
 func (w *Worker) learnRuns(ctx context.Context) error {
-	if w.o.Time == nil || w.o.Time.bound == nil {
+	if !w.bounded() {
 		return nil
 	}
 	runs, err := stableRuns(ctx, w.o.Time.o.Observer)
@@ -120,7 +123,7 @@ func (w *Worker) learnRuns(ctx context.Context) error {
 
 // stopTask tells a task where it stops, if the run is bounded.
 func (w *Worker) stopTask(s *slot, b bounds) {
-	if w.o.Time == nil || w.o.Time.bound == nil {
+	if !w.bounded() {
 		return
 	}
 	for _, tp := range s.tps {

@@ -15,7 +15,7 @@ func (w *Worker) commitInterval() time.Duration {
 	switch {
 	case len(w.barriers) > 0 && slices.ContainsFunc(w.order, func(s *slot) bool { return s.state == running && s.task.CommitAwaited() }):
 		return min(w.o.CommitInterval, barrier.CommitInterval)
-	case w.o.Time != nil && w.o.Time.bound != nil && !w.behind(), // the run ends with a commit of each sub-topology in turn
+	case w.bounded() && !w.behind(), // the run ends with a commit of each sub-topology in turn
 		w.onlyTimeAdvanced():
 		return min(w.o.CommitInterval, barrier.CommitInterval)
 	case w.o.BacklogInterval > w.o.CommitInterval && w.limiter.commitsWithin(w.o.BacklogInterval) && w.behind():

@@ -144,7 +144,7 @@ func (w *Worker) dial(ctx context.Context) (Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.o.Time != nil && w.o.Time.bound != nil {
+	if w.bounded() {
 		kafka = cappedLog{kafka, w.o.Time}
 	}
 	w.kafka, w.lastCommit = kafka, time.Now()
@@ -363,7 +363,7 @@ func (w *Worker) commit(ctx context.Context) error {
 	w.failures = 0
 	w.lastCommit = time.Now()
 	for _, o := range offsets {
-		if slices.Contains(w.o.Setup.Repartitions, o.Topic) {
+		if w.o.Setup.isRepartition(o.TopicPartition) {
 			w.purge[o.TopicPartition] = o.Offset
 		}
 	}

@@ -74,9 +74,10 @@ func (q *queue) position() int64 {
 
 // drained reports whether the queue is empty and has reached the last known end offset. It returns false until an end
 // offset is known, unless a bounded run stops there.
-func (q *queue) drained() bool {
-	return q.len == 0 && (q.end >= 0 && q.next >= q.end || q.stop >= 0 && q.next >= q.stop)
-}
+func (q *queue) drained() bool { return q.len == 0 && (q.end >= 0 && q.next >= q.end || q.stopped()) }
+
+// stopped reports whether a bounded run has fetched the partition up to its stop offset.
+func (q *queue) stopped() bool { return q.stop >= 0 && q.next >= q.stop }
 
 // partitionTime returns the time for a record that has none: the largest timestamp processed, unless that does not count.
 func (q *queue) partitionTime() int64 {

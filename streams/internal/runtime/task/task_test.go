@@ -430,6 +430,6 @@ func TestQueueAtItsStopNeedsNoEndOffset(t *testing.T) {
 		t.Error("a queue with an unknown end is drained")
 	}
 	if q.stop = 3; !q.drained() {
-		t.Error("other queues would wait for one that is no longer fetched")
+		t.Error("a queue at its stop offset is not drained")
 	}
 }

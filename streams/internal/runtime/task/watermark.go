@@ -80,7 +80,7 @@ func (t *Task) StopAt(tp TopicPartition, offset int64) {
 // Stopped reports whether the task has all records of a partition that [Task.StopAt] allows.
 func (t *Task) Stopped(tp TopicPartition) bool {
 	q := t.queue(tp)
-	return q != nil && q.stop >= 0 && q.next >= q.stop
+	return q != nil && q.stopped()
 }
 
 // mustTick reports whether the task has to tick before the next record.
