@@ -144,7 +144,7 @@ func (c Config) withConstantDefaults() Config {
 	c.ErrorDelay = cmp.Or(c.ErrorDelay, time.Minute)
 	c.Replication = cmp.Or(c.Replication, -1)
 	c.MetadataMaxAge = cmp.Or(c.MetadataMaxAge, 5*time.Minute)
-	c.PurgeInterval = cmp.Or(c.PurgeInterval, 30*time.Second)
+	c.PurgeInterval = cmp.Or(c.PurgeInterval, defaultPurgeInterval)
 	if c.Engine == nil {
 		c.Engine = defaultEngine()
 	}

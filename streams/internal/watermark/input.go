@@ -70,9 +70,6 @@ type Checkpoint struct{ time inputTime }
 // Checkpoint returns the state to which [Input.Undo] goes back.
 func (in *Input) Checkpoint() Checkpoint { return Checkpoint{in.time} }
 
-// Time returns the highest timestamp that counted then, or None.
-func (c Checkpoint) Time() int64 { return c.time.value() }
-
 // Time returns the highest timestamp that counts, or None.
 func (in *Input) Time() int64 { return in.time.value() }
 

@@ -85,21 +85,25 @@ func (t *Task) Expired(before map[TopicPartition]int64) {
 
 // purgeAfter returns after how many milliseconds of event time the records of a changelog may be deleted. 0 means never.
 func purgeAfter(s *graph.Store, overrides map[string]string) int64 {
-	config := s.Changelog("").Config
-	maps.Copy(config, overrides)
-	if !s.Logged || !strings.Contains(config["cleanup.policy"], "delete") {
+	if _, deletes := changelogConfig(s, overrides); !deletes {
 		return 0
 	}
 	return max(s.ChangelogRetention(), changelogRetention(s, overrides))
 }
 
+// changelogConfig returns the config of a store's changelog, and whether its old records are deleted.
+func changelogConfig(s *graph.Store, overrides map[string]string) (config map[string]string, deletes bool) {
+	config = s.Changelog("").Config
+	maps.Copy(config, overrides)
+	return config, s.Logged && strings.Contains(config["cleanup.policy"], "delete")
+}
+
 // changelogRetention returns how many milliseconds a store's changelog retains a record, measured from the record's
 // timestamp. 0 means forever.
 func changelogRetention(s *graph.Store, overrides map[string]string) int64 {
-	config := s.Changelog("").Config
-	maps.Copy(config, overrides)
+	config, deletes := changelogConfig(s, overrides)
 	ms, err := strconv.ParseInt(config["retention.ms"], 10, 64)
-	if err != nil || !s.Logged || !strings.Contains(config["cleanup.policy"], "delete") || config["message.timestamp.type"] != "CreateTime" {
+	if err != nil || !deletes || config["message.timestamp.type"] != "CreateTime" {
 		return 0
 	}
 	return max(ms, 0)
