@@ -74,6 +74,7 @@ type pipeline struct {
 	keys    int   // how many keys there are
 	grace   int64 // no record is further out of order
 	used    map[int64]bool
+	local   bool // there are no repartitions
 
 	topics   []string
 	input    []arrival // in the order of arrival
@@ -83,12 +84,17 @@ type pipeline struct {
 	observe  func() // is called for each record after each stage
 }
 
-func newPipeline(seed uint64, prefix string, start time.Time, records int) *pipeline {
+func emptyPipeline(seed uint64, prefix string, start time.Time, records int) *pipeline {
 	p := &pipeline{
 		Rand: rand.New(rand.NewPCG(seed, 0)), prefix: prefix, start: start.UnixMilli(), span: int64(records) * 200, records: records,
 		used: map[int64]bool{}, observe: func() {},
 	}
 	p.keys, p.grace = 2+p.IntN(10), []int64{0, 500, 3000}[p.IntN(3)]
+	return p
+}
+
+func newPipeline(seed uint64, prefix string, start time.Time, records int) *pipeline {
+	p := emptyPipeline(seed, prefix, start, records)
 	r := p.source()
 	if p.IntN(8) == 0 {
 		r = p.joinForeign(r)
@@ -101,22 +107,38 @@ func newPipeline(seed uint64, prefix string, start time.Time, records int) *pipe
 		if p.IntN(6) == 0 {
 			r = p.checkWatermark(r)
 		}
-		last := stages == 1
-		switch n := p.IntN(10); {
-		case n < 2 && last:
-			r, windowed = p.joinWindowedTables(r), true
-		case n < 6:
-			r, windowed = p.aggregate(r, last), true
-		case n < 9:
-			r, windowed = p.joinStreams(r), false
-		default:
-			r, windowed = p.joinVersioned(r), false
-		}
+		r, windowed = p.stage(r, stages == 1)
 		r = r.then(r.events, func(_ *streams.Builder, s factStream) factStream {
 			observe := p.observe
 			return s.Peek(func(string, facts) { observe() })
 		})
 	}
+	return p.endWith(r)
+}
+
+// newLocalPipeline returns a pipeline with one stage and one sub-topology.
+func newLocalPipeline(seed uint64, start time.Time, records int) *pipeline {
+	p := emptyPipeline(seed, "t", start, records)
+	p.local = true
+	r, _ := p.stage(p.source(), true)
+	return p.endWith(r)
+}
+
+// stage adds an operator that depends on time, and reports whether the keys of its result are those of windows.
+func (p *pipeline) stage(r relation, last bool) (_ relation, windowed bool) {
+	switch n := p.IntN(10); {
+	case n < 2 && last:
+		return p.joinWindowedTables(r), true
+	case n < 6:
+		return p.aggregate(r, last), true
+	case n < 9:
+		return p.joinStreams(r), false
+	default:
+		return p.joinVersioned(r), false
+	}
+}
+
+func (p *pipeline) endWith(r relation) *pipeline {
 	p.result = r
 	slices.SortStableFunc(p.input, func(a, b arrival) int { return cmp.Compare(a.order, b.order) })
 	return p
@@ -170,7 +192,7 @@ func (p *pipeline) source() relation {
 // other returns the second input of an operator.
 func (p *pipeline) other() relation {
 	r := p.source()
-	if p.IntN(2) == 0 {
+	if p.local || p.IntN(2) == 0 {
 		return r
 	}
 	return p.rekey(r)

@@ -90,8 +90,10 @@ func (f Fold[K, V, A]) mergeSessions(e *Env, operator string, rows *SessionRows[
 		} else if err := rows.remove(r.Key, s.Start, s.End, was, r.Headers); err != nil {
 			return err
 		}
-		e.Enter(operator)
-		agg.value, agg.ok = merge(r.Key, agg.value, agg.ok, s.Value), true
+		if !isMerged(touched, i) {
+			e.Enter(operator)
+			agg.value, agg.ok = merge(r.Key, agg.value, agg.ok, s.Value), true
+		}
 	}
 	e.Enter(operator)
 	agg.value, agg.ok = f(r.Key, r.Value, r.NullValue, agg.value, agg.ok)
@@ -106,6 +108,16 @@ func (f Fold[K, V, A]) mergeSessions(e *Env, operator string, rows *SessionRows[
 		return rows.remove(r.Key, start, end, old, r.Headers)
 	}
 	return rows.put(r.Key, start, end, agg, old, r.Headers)
+}
+
+// isMerged reports whether another session contains sessions[i]. Its tombstone was then lost in a failure.
+func isMerged[K, A any](sessions []statestore.Row[K, A], i int) bool {
+	for j := range sessions {
+		if j != i && sessions[j].Start <= sessions[i].Start && sessions[i].End <= sessions[j].End {
+			return true
+		}
+	}
+	return false
 }
 
 // SessionRows is an operator's session store together with its downstream operators.

@@ -92,8 +92,11 @@ func (s *slider[K, V, A]) add(r *processor.Record[K, V]) error {
 		return err
 	}
 	n, err := s.updateContaining(r)
-	if err != nil || n.duplicate {
+	if err != nil {
 		return err
+	}
+	if n.duplicate {
+		return s.createRightWindow(r, row[A]{})
 	}
 	if n.previous >= 0 && n.previous+1+s.diff >= r.Timestamp && !s.hasWindowAt(n.previous+1) {
 		if err := s.update(r, n.previous+1, row[A]{}); err != nil {
@@ -180,9 +183,15 @@ func (s *slider[K, V, A]) addEarly(r *processor.Record[K, V]) error {
 }
 
 // createRightWindow creates the window just after a record, if there are later records. They are those of the newest
-// window that contains the record.
+// window that contains the record. A replay forwards the window even if it exists, since no other record may ever change it.
 func (s *slider[K, V, A]) createRightWindow(r *processor.Record[K, V], later row[A]) error {
-	if !later.ok || later.at <= r.Timestamp || s.hasWindowAt(r.Timestamp+1) {
+	if n := len(s.found); n > 0 && s.found[n-1].Start == r.Timestamp+1 {
+		if !s.e.Replaying() {
+			return nil
+		}
+		later = rowOf(&s.found[n-1])
+	}
+	if !later.ok || later.at <= r.Timestamp {
 		return nil
 	}
 	return s.rows.put(r.Key, r.Timestamp+1, later, r.Headers)

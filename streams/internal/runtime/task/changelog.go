@@ -41,8 +41,9 @@ type changelog struct {
 	t *Task
 	s *storeState
 
-	out    processor.Outgoing // the change being sent; a local variable would be allocated for each
-	expiry expiryHeader
+	out     processor.Outgoing // the change being sent; a local variable would be allocated for each
+	expiry  expiryHeader
+	windows windowLog
 
 	sync             SyncCollector // nil if nothing is checked
 	maxSize          int           // largest change that is expected to be accepted
@@ -111,7 +112,7 @@ func (c *changelog) Log(_ string, key, value []byte, timestamp int64) error {
 		delete(c.s.relog.deleted, string(key))
 	}
 	c.t.effects++
-	if c.holdBack(key, value, timestamp) {
+	if c.holdBack(key, value, timestamp) || c.windows.add(key, value, timestamp) {
 		return nil
 	}
 	return c.logNow(key, value, timestamp)

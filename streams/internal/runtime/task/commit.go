@@ -47,7 +47,7 @@ func (t *Task) Flush() error {
 
 // flushStore flushes one store. The operators that its cache has held back then catch up, so that their results are in the same commit.
 func (t *Task) flushStore(s *storeState) error {
-	if err := s.store.Flush(); err != nil {
+	if err := s.log.flush(); err != nil {
 		return t.rewindOnOutage(fmt.Errorf("task %s: flush store %s: %w", t.id, s.desc.Name, err))
 	}
 	if t.o.Timeline == nil || !t.o.Timeline.Flushed(s.desc.Name) {

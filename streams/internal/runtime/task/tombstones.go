@@ -12,11 +12,12 @@ import (
 // restored store would lack the row, so it could not expire again, and a cache would not forward a repeated deletion. A
 // key-value store therefore holds its tombstones back until everything downstream of it is acknowledged.
 //
-// This applies to tasks without a TTL too: they get the deletions of expired rows through topics.
+// This applies to tasks without a TTL too: they get the deletions of expired rows through topics. It also applies to session stores,
+// where a tombstone that came before the merged session would lose all records of the old one.
 
 // holdsTombstones reports whether the store's tombstones wait for [Task.logTombstones].
 func (c *changelog) holdsTombstones() bool {
-	return !c.t.o.Transactional && c.t.sync != nil && c.s.desc.Kind == graph.KeyValue
+	return !c.t.o.Transactional && c.t.sync != nil && (c.s.desc.Kind == graph.KeyValue || c.s.desc.Kind == graph.Session)
 }
 
 // holdBack keeps a tombstone for [Task.logTombstones], and reports whether it did.
