@@ -5,7 +5,6 @@ import (
 	"os"
 	"runtime"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -25,16 +24,6 @@ func openFiles(t *testing.T) int {
 		t.Fatal(err)
 	}
 	return len(entries)
-}
-
-// processorTime returns what this process has used. Unlike the wall clock, it does not depend on other processes.
-func processorTime(t *testing.T) time.Duration {
-	t.Helper()
-	var usage syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 // TestTenThousandPartitionsFitOnANode creates the partitions in one request, writes to each of them and
@@ -72,12 +61,11 @@ func TestTenThousandPartitionsFitOnANode(t *testing.T) {
 	client.Close()
 	stop()
 	lap("stopped")
-	before := processorTime(t)
 	addr, _, _ = start(t, broker.Config{Dir: dir})
-	restart := processorTime(t) - before
+	restart := time.Since(began)
 	lap("started again")
 	if restart > 10*time.Second {
-		t.Errorf("the restart took %s of processor time", restart)
+		t.Errorf("the restart took %s", restart)
 	}
 	reader := newClient(t, addr, kgo.ConsumeTopics("wide"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	missing := map[int32]bool{}
