@@ -35,6 +35,15 @@ type event struct {
 	facts facts
 }
 
+// decodeEvent returns the event of an output record. A tombstone has no facts.
+func decodeEvent(topic string, key, value []byte, at int64) event {
+	e := event{key: string(key), at: at}
+	if value != nil {
+		e.facts = mustValue(factsSerde.Decode(topic, value))
+	}
+	return e
+}
+
 func windowKey(key string, start, end int64) string { return fmt.Sprintf("%s|%d|%d", key, start, end) }
 
 func splitKey(windowed string) (key string, span [2]int64) {

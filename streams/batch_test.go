@@ -271,11 +271,7 @@ func (r *batchRun) stopAll() {
 func (r *batchRun) compare() []string {
 	var got []event
 	r.readTopic(r.output(), func(record *kgo.Record) {
-		e := event{key: string(record.Key), at: record.Timestamp.UnixMilli()}
-		if record.Value != nil {
-			e.facts = mustValue(factsSerde.Decode(record.Topic, record.Value))
-		}
-		got = append(got, e)
+		got = append(got, decodeEvent(record.Topic, record.Key, record.Value, record.Timestamp.UnixMilli()))
 	})
 	if r.guarantee == streams.AtLeastOnce && (r.replayed || len(r.instances) > 1) {
 		return r.missing(got)

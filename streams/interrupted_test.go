@@ -1,7 +1,6 @@
 package streams_test
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -174,11 +173,7 @@ func (r *interruptedRun) store(m processor.Message) {
 		r.logs[m.Topic] = append(r.logs[m.Topic], m)
 		return
 	}
-	e := event{key: string(m.Key), at: m.Timestamp}
-	if m.Value != nil {
-		e.facts = mustValue(factsSerde.Decode(m.Topic, m.Value))
-	}
-	r.results = append(r.results, e)
+	r.results = append(r.results, decodeEvent(m.Topic, m.Key, m.Value, m.Timestamp))
 }
 
 // surplus returns what the rows of windows have too much.
@@ -204,9 +199,7 @@ func (r *interruptedRun) surplus() (lines []string) {
 
 // Send implements task.Collector.
 func (r *interruptedRun) Send(o *processor.Outgoing) error {
-	r.unacked = append(r.unacked, processor.Message{
-		Topic: o.Topic, Key: bytes.Clone(o.Key), Value: bytes.Clone(o.Value), Timestamp: o.Timestamp, Headers: cloned(o.Headers),
-	})
+	r.unacked = append(r.unacked, sentMessage(o))
 	return nil
 }
 

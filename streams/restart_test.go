@@ -55,18 +55,17 @@ func newRestartableTask(t tester, build func(b *builder)) *restartableTask {
 
 // Send implements task.Collector.
 func (rt *restartableTask) Send(o *processor.Outgoing) error {
-	rt.sent = append(rt.sent, processor.Message{
-		Topic: o.Topic, Key: bytes.Clone(o.Key), Value: bytes.Clone(o.Value), Timestamp: o.Timestamp, Headers: cloned(o.Headers),
-	})
+	rt.sent = append(rt.sent, sentMessage(o))
 	return nil
 }
 
-func cloned(headers []processor.Header) []processor.Header {
-	var own []processor.Header
-	for _, h := range headers {
-		own = append(own, processor.Header{Key: h.Key, Value: bytes.Clone(h.Value)})
+// sentMessage copies a record, whose memory the task reuses.
+func sentMessage(o *processor.Outgoing) processor.Message {
+	m := processor.Message{Topic: o.Topic, Key: bytes.Clone(o.Key), Value: bytes.Clone(o.Value), Timestamp: o.Timestamp}
+	for _, h := range o.Headers {
+		m.Headers = append(m.Headers, processor.Header{Key: h.Key, Value: bytes.Clone(h.Value)})
 	}
-	return own
+	return m
 }
 
 // start opens the task as a new process would, and resumes from the committed offset.
