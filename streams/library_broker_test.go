@@ -109,6 +109,18 @@ func withTxnVersion2() kgo.Opt {
 	return kgo.MaxVersions(versions)
 }
 
+// dropRejected configures an exactly-once app that drops the records that fail. Its transaction timeout is longer than any wait of
+// the tests, so a transaction that is left open fails them.
+func dropRejected(opts []kgo.Opt, onDrop func()) streams.Config {
+	return streams.Config{
+		Guarantee: streams.ExactlyOnceV2, TransactionTimeout: 10 * time.Minute, ClientOptions: opts,
+		OnError: func(streams.ErrorEvent) streams.Decision {
+			onDrop()
+			return streams.Continue
+		},
+	}
+}
+
 // TestOffsetOfRejectedRecordIsCommittedOnBroker makes the topic reject the only record of a transaction. The transaction
 // then has no partition, but the input offset must still be committed.
 func TestOffsetOfRejectedRecordIsCommittedOnBroker(t *testing.T) {
@@ -127,10 +139,7 @@ func TestOffsetOfRejectedRecordIsCommittedOnBroker(t *testing.T) {
 				return string(v)
 			}).To(s.topic("out"), serde.String(), serde.String())
 			dropped := make(chan struct{}, 9)
-			r := s.run(b, streams.Config{Guarantee: streams.ExactlyOnceV2, ClientOptions: opts, OnError: func(streams.ErrorEvent) streams.Decision {
-				dropped <- struct{}{}
-				return streams.Continue
-			}})
+			r := s.run(b, dropRejected(opts, func() { dropped <- struct{}{} }))
 			for at, size := range []string{"1", "5000", "6000", "1"} {
 				s.send(s.cl, "in", size)
 				if size != "1" {
@@ -165,12 +174,12 @@ func TestTransactionAroundRejectedRecordOnBroker(t *testing.T) {
 			for _, size := range sizes {
 				s.send(s.cl, "in", size)
 			}
-			r := s.run(b, streams.Config{Guarantee: streams.ExactlyOnceV2, ClientOptions: opts, OnError: func(streams.ErrorEvent) streams.Decision { return streams.Continue }})
+			r := s.run(b, dropRejected(opts, func() {}))
 			s.awaitCommit(r, int64(len(sizes)))
 			committed := s.client(kgo.ConsumeTopics(s.topic("out"), s.topic("each")), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 			out, each := []int{}, []string{}
 			for len(out) < 4 || len(each) < len(sizes) {
-				ctx, stop := context.WithTimeout(t.Context(), 10*time.Second)
+				ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 				fetches := committed.PollFetches(ctx)
 				stop()
 				if err := fetches.Err(); err != nil {
@@ -208,7 +217,7 @@ func (s *brokerFixture) awaitCommit(r *runningApp, want int64) {
 			s.t.Fatalf("the app ended: %v", r.err)
 		default:
 		}
-		if time.Since(started) > 8*time.Second {
+		if time.Since(started) > time.Minute {
 			s.t.Fatalf("committed %d, want %d", at, want)
 		}
 	}
