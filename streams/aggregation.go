@@ -79,6 +79,7 @@ func (k storeKind[K, KR, A, R]) table(b *build.Builder, o *build.Options, out *f
 			b.Graph.MarkTimed(out.Name)
 		}
 	}
+	b.Graph.SetRows(out.Name, state.Store)
 	build.RecordSerdes(b, state.Store, state.Key, state.Value)
 	rows := materializedView(state.Store, &state.Old, func(a *assembly) (op.Lookup[KR, A], error) { return k.view(a.Env, *state) })
 	rows.versioned, rows.history = o.Has(build.Versioned), o.History

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
@@ -28,6 +29,7 @@ func derive[K, V, V2 any](t *Table[K, V], d derivedSpec[K, V, V2]) *Table[K, V2]
 	st.Require(!d.nilFunc, "the function is nil")
 	state := optionalState(st, t.key, d.value, d.allowed)
 	st.AddProcessor(t.out.Name)
+	st.SetRole(graph.Derivation)
 	st.Materialize(state.Store)
 	st.UseRefs()
 	if st.Failed {

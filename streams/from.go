@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
@@ -130,6 +131,7 @@ func tableSource[K, V any](
 // tableOf returns a table of the latest value of each key of in. If state has no store, one is added under the generated
 // name when a downstream operator needs lookups.
 func tableOf[K, V any](s *build.Step, in *flow[K, V], state *op.State[K, V], generated string) *Table[K, V] {
+	s.SetRole(graph.TableInput)
 	out := &flow[K, op.Change[V]]{Name: s.Name}
 	wiring.Connect(in, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, V], error) {
 		return op.Table(a.Env, *state, next)

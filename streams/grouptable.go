@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
@@ -36,6 +37,7 @@ func GroupTableBy[K, V, K2, V2 any](t *Table[K, V], f func(key K, value V) (K2, 
 	st.Require(f != nil, "the function is nil")
 	st.Require(key != nil && value != nil, "a serde is nil")
 	st.AddProcessor(t.out.Name)
+	st.SetRole(graph.Regrouping)
 	if !st.Failed {
 		t.view.sendOldValues(st, true)
 	}

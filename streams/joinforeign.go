@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/wiring"
@@ -156,6 +157,8 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 	if st.Failed {
 		return nil
 	}
+	b.Graph.SetRole(n.subscribe, graph.Subscription)
+	b.Graph.SetRole(n.resolve, graph.Resolution)
 	b.Graph.Copartition(st.Describe(), n.subscribeSource, j.right.out.Name)
 	b.Graph.Copartition(st.Describe(), n.responseSource, j.left.out.Name)
 	j.wireResponses(subscribed, received, responses)

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/wiring"
@@ -92,6 +93,11 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 	b.Graph.Copartition(st.Describe(), st.Name)
 	if st.Failed || this.Failed || other.Failed {
 		return &Table[K, VR]{}
+	}
+	st.SetRole(graph.Derivation)
+	this.SetRole(graph.Derivation)
+	if other.SetRole(graph.Matching); kind.Right {
+		other.SetRole(graph.Derivation)
 	}
 	j := &tableJoin[K, L, R, VR]{kind: kind, f: f, state: state, this: this.Name, other: other.Name}
 	j.shared = b.Graph.DependsOn(left.out.Name, rightStores) || b.Graph.DependsOn(right.out.Name, leftStores)

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
@@ -23,13 +24,14 @@ func (s *Stream[K, V]) Merge(other *Stream[K, V], opts ...Option) *Stream[K, V] 
 		st.Check(errors.New("the streams belong to different builders"))
 	}
 	st.AddProcessor(s.out.Name, other.out.Name)
+	st.SetRole(graph.Stateless)
 	if st.Failed {
 		return failedStream[K, V]()
 	}
 	out := &flow[K, V]{Name: st.Name}
 	through := func(a *assembly) (op.Next[K, V], error) { return out.Build(a) }
-	s.out.Then(through)
-	other.out.Then(through)
+	s.out.ThenNode(st.Name, through)
+	other.out.ThenNode(st.Name, through)
 	rekeyed := s.rekeyed || other.rekeyed || needsAligning(other.key, s.key)
 	return &Stream[K, V]{b: s.b, out: out, key: s.key, value: s.value, rekeyed: rekeyed}
 }

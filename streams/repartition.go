@@ -46,7 +46,7 @@ func repartition[K, V any](st *build.Step, s *Stream[K, V], base string) *Stream
 	if st.AddRepartition(r, base, s.out.Name); st.Failed {
 		return failedStream[K, V]()
 	}
-	s.out.Then(func(a *assembly) (op.Next[K, V], error) {
+	s.out.ThenNode(r.Filter, func(a *assembly) (op.Next[K, V], error) {
 		topic := graph.RepartitionTopic(a.Env.ApplicationID(), r.Topic)
 		write := op.SinkAt(a.Env, r.Sink, topic, s.key, s.value, partitioner)
 		if b.Graph.NeedsNullKeys(r.Filter) {

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
@@ -35,12 +36,13 @@ func (s *Stream[K, V]) Split(opts ...Option) *Branches[K, V] {
 	}
 	st := s.b.Next("KSTREAM-BRANCH", collect(opts), build.Named)
 	st.AddProcessor(s.out.Name)
+	st.SetRole(graph.Stateless)
 	if st.Failed {
 		b.s = failedStream[K, V]()
 		return b
 	}
 	b.name = st.Name
-	s.out.Then(func(a *assembly) (op.Next[K, V], error) {
+	s.out.ThenNode(st.Name, func(a *assembly) (op.Next[K, V], error) {
 		cases := make([]op.Case[K, V], len(b.cases))
 		for i, c := range b.cases {
 			next, err := c.out.Build(a)
@@ -82,6 +84,7 @@ func (b *Branches[K, V]) add(predicate func(K, V) bool, nilFunc bool, suffix str
 		st.Check(errors.New("a branch after the default gets no records"))
 	}
 	st.AddProcessor(b.name)
+	st.SetRole(graph.Stateless)
 	if st.Failed {
 		return failedStream[K, V]()
 	}

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -65,11 +66,12 @@ func add[K, V, K2, V2 any](s *Stream[K, V], sp spec[K2, V2], mk operatorFactory[
 	st := s.b.Next(sp.prefix, collect(sp.opts), build.Named|sp.allowed)
 	st.Require(!sp.nilFunc, "the function is nil")
 	st.AddProcessor(s.out.Name)
+	st.SetRole(graph.Stateless)
 	if st.Failed {
 		return failedStream[K2, V2]()
 	}
 	out := &flow[K2, V2]{Name: st.Name}
-	s.out.Then(func(a *assembly) (op.Next[K, V], error) {
+	s.out.ThenNode(st.Name, func(a *assembly) (op.Next[K, V], error) {
 		next, err := out.Build(a)
 		if err != nil {
 			return nil, err

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/wiring"
 	"github.com/weirstream/weir/streams/serde"
@@ -94,6 +95,7 @@ func (t *Table[K, V]) ToStream(opts ...Option) *Stream[K, V] {
 	}
 	st := t.b.Next("KTABLE-TOSTREAM", collect(opts), build.Named)
 	st.AddProcessor(t.out.Name)
+	st.SetRole(graph.Changes)
 	if st.Failed {
 		return failedStream[K, V]()
 	}

@@ -26,7 +26,7 @@ func (s *Stream[K, V]) To(topic string, key serde.Serde[K], value serde.Serde[V]
 	if st.Failed {
 		return
 	}
-	s.out.Then(func(a *assembly) (op.Next[K, V], error) {
+	s.out.ThenNode(st.Name, func(a *assembly) (op.Next[K, V], error) {
 		return op.SinkAt(a.Env, st.Name, topic, key, value, partitioner), nil
 	})
 }

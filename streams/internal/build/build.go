@@ -39,9 +39,11 @@ type Builder struct {
 
 // New returns a topology without operators. newError makes the error of an operator that was added at a file:line.
 func New(newError func(operator, pos string, cause error) error) *Builder {
+	g := graph.NewBuilder()
+	g.Caller = caller
 	return &Builder{
 		newError:     newError,
-		Graph:        graph.NewBuilder(),
+		Graph:        g,
 		Sources:      map[string]*wiring.Source{},
 		patterns:     map[string]*wiring.Source{},
 		Repartitions: map[string]any{},

@@ -19,7 +19,7 @@ var (
 )
 
 // Caller returns the file and line of the nearest call from outside package
-// streams and this one.
+// streams and its internal packages.
 func Caller() string {
 	_, pos := caller()
 	return pos
@@ -29,11 +29,11 @@ func Caller() string {
 // exported function, so a function and its chained method form give the same name.
 func caller() (function, pos string) {
 	const library = "github.com/weirstream/weir/streams"
-	pcs := make([]uintptr, 24)
+	pcs := make([]uintptr, 32)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs)])
 	for {
 		f, more := frames.Next()
-		inside := (strings.HasPrefix(f.Function, library+".") || strings.HasPrefix(f.Function, library+"/internal/build.")) &&
+		inside := (strings.HasPrefix(f.Function, library+".") || strings.HasPrefix(f.Function, library+"/internal/")) &&
 			!strings.HasSuffix(f.File, "_test.go")
 		if !inside || !more {
 			return function, fmt.Sprintf("%s:%d", filepath.Base(f.File), f.Line)

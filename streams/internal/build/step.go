@@ -80,6 +80,13 @@ func (s *Step) AddProcessor(parents ...string) {
 	}
 }
 
+// SetRole gives the operator's node a role.
+func (s *Step) SetRole(r graph.Role) {
+	if !s.Failed {
+		s.Builder.Graph.SetRole(s.Name, r)
+	}
+}
+
 // AddNode adds one node of an operator that consists of several.
 func (s *Step) AddNode(name string, parents ...string) {
 	if !s.Failed {

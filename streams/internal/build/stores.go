@@ -78,6 +78,9 @@ func (s *Step) Materialize(store string) {
 	if store != "" {
 		s.AddStore(s.Options.KeyValue(store))
 		s.Connect(store)
+		if !s.Failed {
+			s.Builder.Graph.SetRows(s.Name, store)
+		}
 	}
 }
 

@@ -42,6 +42,7 @@ func (s *Step) AddRepartition(r RepartitionNames, base, parent string) {
 			return
 		}
 	}
+	s.Builder.Graph.SetRole(r.Filter, graph.Stateless)
 	s.Builder.Sources[r.Topic] = &wiring.Source{Name: r.Source, Topics: []string{r.Topic}, Internal: true}
 }
 
@@ -80,7 +81,7 @@ func Through[K, V any](st *Step, from *wiring.Flow[K, V], h Hop[K, V]) *wiring.F
 			return nil
 		}
 	}
-	from.Then(func(a *wiring.Assembly) (op.Next[K, V], error) {
+	from.ThenNode(h.Sink, func(a *wiring.Assembly) (op.Next[K, V], error) {
 		name := graph.RepartitionTopic(a.Env.ApplicationID(), h.Topic)
 		return op.SinkAt(a.Env, h.Sink, name, h.Key, h.Value, h.Partition), nil
 	})

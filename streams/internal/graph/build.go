@@ -8,6 +8,9 @@ import (
 
 // Builder collects nodes, stores and topics. On a conflict, its methods return an error and change nothing.
 type Builder struct {
+	// Caller returns [Node.Call] and [Node.Pos] for the node that is being added. It may be nil.
+	Caller func() (call, pos string)
+
 	nodes        map[string]*Node
 	order        []string // names in the order of addition
 	stores       map[string]Store
@@ -77,6 +80,9 @@ func (b *Builder) add(n Node) error {
 	}
 	for _, p := range n.Parents {
 		b.nodes[p].Children = append(b.nodes[p].Children, n.Name)
+	}
+	if b.Caller != nil {
+		n.Call, n.Pos = b.Caller()
 	}
 	b.nodes[n.Name] = &n
 	b.order = append(b.order, n.Name)
@@ -155,6 +161,12 @@ func (b *Builder) AddGlobal(source, table string, g Global) error {
 
 // KeepKeys marks a node as a table with the same keys as its parent.
 func (b *Builder) KeepKeys(node string) { b.nodes[node].KeepsKeys = true }
+
+// SetRole sets [Node.Role].
+func (b *Builder) SetRole(node string, r Role) { b.nodes[node].Role = r }
+
+// SetRows sets [Node.Rows].
+func (b *Builder) SetRows(node, store string) { b.nodes[node].Rows = store }
 
 // MarkTimed sets [Node.Timed].
 func (b *Builder) MarkTimed(node string) { b.nodes[node].Timed = true }
@@ -269,10 +281,9 @@ func (b *Builder) subtopology(id int, names []string) Subtopology {
 		if g, ok := b.globals[name]; ok {
 			s.Global = &g
 		}
-		s.Nodes = append(s.Nodes, Node{
-			Name: n.Name, Kind: n.Kind, Topics: slices.Clone(n.Topics), Pattern: n.Pattern, Reset: n.Reset, Stores: slices.Clone(n.Stores),
-			Parents: slices.Clone(n.Parents), Children: slices.Clone(n.Children), KeepsKeys: n.KeepsKeys, Timed: n.Timed, Custom: n.Custom, DeadLetters: n.DeadLetters,
-		})
+		own := *n
+		own.Topics, own.Stores, own.Parents, own.Children = slices.Clone(n.Topics), slices.Clone(n.Stores), slices.Clone(n.Parents), slices.Clone(n.Children)
+		s.Nodes = append(s.Nodes, own)
 		for _, st := range n.Stores {
 			if !stores[st] {
 				stores[st] = true

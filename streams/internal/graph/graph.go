@@ -32,12 +32,33 @@ type Node struct {
 	Stores   []string // the stores that the node is connected to
 	Parents  []string // in the order in which they were connected
 	Children []string
+	Call     string // the DSL function that added the node, such as JoinForeign
+	Pos      string // file:line of that call
+	Role     Role
+	Rows     string // the store that has the rows of the node's table, if there is one
 
 	KeepsKeys   bool // a table with the keys of its parent, which is a table too
 	Timed       bool // it depends on a watermark, even without a store whose rows expire
 	Custom      bool // a processor of the user's, which may or may not read its watermark
 	DeadLetters bool // it writes dead letters, even without an error handler
 }
+
+// Role is what a processor does with the rows of tables.
+type Role int
+
+// The roles.
+const (
+	NoRole       Role = iota // none of those below
+	Stateless                // a stream operator whose output depends only on the current record
+	TableInput               // turns records into the rows of a table
+	Derivation               // computes rows from those of its parents, which are tables
+	Matching                 // the right side of an inner or left join, which has no result without a left row
+	Suppression              // passes on the rows of its parent, but later
+	Changes                  // turns the changes of a table into a stream
+	Regrouping               // sends the changes of a table to their groups
+	Subscription             // sends the left rows of a foreign-key join to their right rows
+	Resolution               // joins the left rows of a foreign-key join with the responses
+)
 
 // Reset is the offset reset policy of a source, for partitions without a committed offset.
 type Reset int

@@ -17,32 +17,41 @@ import (
 // Flow is the output of one node in the topology.
 type Flow[K, V any] struct {
 	Name string // node name
-	next []func(*Assembly) (op.Next[K, V], error)
+	next []child[K, V]
 
 	valuesRead bool // a child reads or forwards values
 	tracked    bool // see [Edge.Track]
 }
 
-// Then adds a child operator to the flow.
-func (f *Flow[K, V]) Then(build func(*Assembly) (op.Next[K, V], error)) {
-	f.next, f.valuesRead = append(f.next, build), true
+// child is an operator that reads a flow.
+type child[K, V any] struct {
+	node  string // empty if no fill can pass through it
+	build func(*Assembly) (op.Next[K, V], error)
+}
+
+// Then adds a child operator to the flow. It gets no rows of a fill.
+func (f *Flow[K, V]) Then(build func(*Assembly) (op.Next[K, V], error)) { f.ThenNode("", build) }
+
+// ThenNode is Then for a child that gets the rows of a fill if they pass through the given node.
+func (f *Flow[K, V]) ThenNode(node string, build func(*Assembly) (op.Next[K, V], error)) {
+	f.next, f.valuesRead = append(f.next, child[K, V]{node, build}), true
 }
 
 // ThenIgnoringValues is Then for a child that at most checks whether a value is null.
 func (f *Flow[K, V]) ThenIgnoringValues(build func(*Assembly) (op.Next[K, V], error)) {
-	f.next = append(f.next, build)
+	f.next = append(f.next, child[K, V]{build: build})
 }
 
 // Build instantiates all operators downstream of the node.
 func (f *Flow[K, V]) Build(a *Assembly) (op.Next[K, V], error) {
 	return Once(a, f, func() (op.Next[K, V], error) {
 		next := make([]op.Next[K, V], 0, len(f.next))
-		for child, build := range f.next {
-			n, err := build(a)
+		for i, c := range f.next {
+			n, err := c.build(a)
 			if err != nil {
 				return nil, err
 			}
-			next = append(next, f.track(a, child, n))
+			next = append(next, f.track(a, i, n))
 		}
 		return counted(a, f.Name, op.FanOut(next)), nil
 	})
@@ -50,7 +59,7 @@ func (f *Flow[K, V]) Build(a *Assembly) (op.Next[K, V], error) {
 
 // Connect links two flows through an operator, which mk instantiates given its downstream operators.
 func Connect[K, V, K2, V2 any](from *Flow[K, V], to *Flow[K2, V2], mk func(a *Assembly, next op.Next[K2, V2]) (op.Next[K, V], error)) {
-	from.Then(func(a *Assembly) (op.Next[K, V], error) {
+	from.ThenNode(to.Name, func(a *Assembly) (op.Next[K, V], error) {
 		next, err := to.Build(a)
 		if err != nil {
 			return nil, err
