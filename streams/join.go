@@ -184,6 +184,7 @@ func (j *streamJoin[K, L, R, O]) assignNames() {
 func (j *streamJoin[K, L, R, O]) sideStore(name string) graph.Store {
 	s := j.Options.KeyValue(name)
 	j.windows.configureStore(&s)
+	j.Builder.Graph.SetKeys(name, graph.Keys{Key: graph.EncodingOf(j.l.key)})
 	return s
 }
 
@@ -207,6 +208,7 @@ func (j *streamJoin[K, L, R, O]) addNodes() {
 	if j.op.UnmatchedStore != "" {
 		unmatched := j.Options.KeyValue(j.op.UnmatchedStore)
 		unmatched.Timestamped, unmatched.Cached = false, false
+		g.SetKeys(unmatched.Name, graph.Keys{Layout: graph.UnmatchedKeys, Key: graph.EncodingOf(j.l.key)})
 		j.AddConnectedStore(unmatched, left.Join, right.Join)
 	}
 	if j.Failed {

@@ -157,6 +157,7 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 	if st.Failed {
 		return nil
 	}
+	b.Graph.SetKeys(n.store, graph.Keys{Layout: graph.SubscriptionKeys, Key: graph.EncodingOf(j.config.Foreign), Responses: n.response})
 	b.Graph.SetRole(n.subscribe, graph.Subscription)
 	b.Graph.SetRole(n.resolve, graph.Resolution)
 	b.Graph.Copartition(st.Describe(), n.subscribeSource, j.right.out.Name)

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/joins"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/serde"
@@ -73,6 +74,7 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 	}
 	if buffer.Store != "" {
 		s.b.Graph.MarkTimed(st.Name)
+		s.b.Graph.SetKeys(buffer.Store, graph.Keys{Layout: graph.DelayedKeys, Key: graph.EncodingOf(in.key)})
 	}
 	s.b.Graph.Copartition(where, in.out.Name, t.out.Name)
 	s.b.Graph.AwaitRows(in.out.Name, t.out.Name)

@@ -96,6 +96,7 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 		return &Table[K, V]{}
 	}
 	b.Graph.KeepKeys(st.Name)
+	b.Graph.SetKeys(store, graph.Keys{Key: graph.EncodingOf(key)})
 	b.Graph.MarkTimed(st.Name)
 	t.view.sendOldValues(st, true) // while an update is buffered, lookups return its old value
 	out := &flow[K, op.Change[V]]{Name: st.Name}

@@ -75,6 +75,7 @@ func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
 	for _, of := range []map[string]*wiring.Source{b.Sources, b.patterns} {
 		for _, src := range of {
 			sources[src.Name] = src
+			b.Graph.SetSourceKey(src.Name, src.Key)
 		}
 	}
 	return b.Graph.Build(), sources, nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -44,6 +45,7 @@ func PickValue[T any](b *Builder, given any, known serde.Serde[T]) (serde.Serde[
 // RecordSerdes records the serdes of a store, so that it can be queried as text. The store need not be added.
 func RecordSerdes[K, V any](b *Builder, store string, key serde.Serde[K], value serde.Serde[V]) {
 	b.Codecs[store] = op.Codecs{Key: op.Untyped(key), Value: op.Untyped(value)}
+	b.Graph.SetKeys(store, graph.Keys{Key: graph.EncodingOf(key)})
 }
 
 // defaultSerde returns the default serde for T.

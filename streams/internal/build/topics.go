@@ -32,7 +32,7 @@ func (s *Step) AddRepartition(r RepartitionNames, base, parent string) {
 		return
 	}
 	for _, err := range []error{
-		s.Builder.Graph.AddRepartition(graph.Repartition{Name: r.Topic, Partitions: s.Options.Partitions, Origin: origin}),
+		s.Builder.Graph.AddRepartition(graph.Repartition{Name: r.Topic, Partitions: s.Options.Partitions, Custom: s.Options.Has(PartitionBy), Origin: origin}),
 		s.Builder.Graph.AddProcessor(r.Filter, parent),
 		s.Builder.Graph.AddSink(r.Sink, r.Topic, r.Filter),
 		s.Builder.Graph.AddSource(r.Source, r.Topic),
@@ -72,7 +72,7 @@ func Through[K, V any](st *Step, from *wiring.Flow[K, V], h Hop[K, V]) *wiring.F
 	}
 	b := st.Builder
 	for _, err := range []error{
-		b.Graph.AddRepartition(graph.Repartition{Name: h.Topic, Changes: true, Origin: st.origin(h.Topic)}),
+		b.Graph.AddRepartition(graph.Repartition{Name: h.Topic, Changes: true, Custom: h.Partition != nil && h.Partition.Choose != nil, Origin: st.origin(h.Topic)}),
 		b.Graph.AddSink(h.Sink, h.Topic, h.Parents...),
 		b.Graph.AddSource(h.Source, h.Topic),
 	} {

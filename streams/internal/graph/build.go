@@ -14,6 +14,7 @@ type Builder struct {
 	nodes        map[string]*Node
 	order        []string // names in the order of addition
 	stores       map[string]Store
+	keys         map[string]Keys // by store
 	repartitions map[string]Repartition
 	readers      map[string]string // topic → source node
 	copartitions []Copartition
@@ -28,6 +29,7 @@ func NewBuilder() *Builder {
 	return &Builder{
 		nodes:        map[string]*Node{},
 		stores:       map[string]Store{},
+		keys:         map[string]Keys{},
 		repartitions: map[string]Repartition{},
 		readers:      map[string]string{},
 		nullKeys:     map[string]bool{},
@@ -287,7 +289,7 @@ func (b *Builder) subtopology(id int, names []string) Subtopology {
 		for _, st := range n.Stores {
 			if !stores[st] {
 				stores[st] = true
-				s.Stores = append(s.Stores, b.stores[st])
+				s.Stores = append(s.Stores, b.withKeys(st))
 			}
 		}
 		for _, t := range n.Topics {

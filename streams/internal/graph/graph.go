@@ -29,6 +29,7 @@ type Node struct {
 	Topics   []string // a source's topics or a sink's topic; internal topics lack the application id
 	Pattern  *Pattern // a source's topic pattern, or nil; [Topology.Bind] adds the matches to Topics
 	Reset    Reset    // sources only
+	Key      Encoding // sources only
 	Stores   []string // the stores that the node is connected to
 	Parents  []string // in the order in which they were connected
 	Children []string
@@ -100,6 +101,7 @@ type Store struct {
 	TTLMs            int64             // key-value stores: how long a row lives after its timestamp; 0 for no limit
 	TopicConfig      map[string]string // overrides for the changelog topic; may be nil
 	Sliding          bool              // window stores: the windows are sliding windows
+	Keys             Keys
 	Origin           Origin
 }
 
@@ -121,6 +123,7 @@ type Repartition struct {
 	Name       string // without the application id, with "-repartition"
 	Partitions int32  // 0: as many as the largest topic upstream
 	Changes    bool   // carries table changes instead of stream records
+	Custom     bool   // a function of the user's chooses the partitions
 	Upstream   string // if joins must wait for the rows of a table that it carries: the table's source topic
 	Rank       int    // see [Subtopology.Rank]
 	Origin     Origin

@@ -28,6 +28,7 @@ type closeEmitter[K, V any] struct {
 	last      int64  // close time up to which all rows were read; initially -1
 	emitted   int64  // close time up to which all rows were emitted
 	unemitted *int64 // see [Env.firstUnemitted]
+	moved     movedRows
 	hold      *watermark.Hold
 	throttle  Throttle
 	read      rowScan[K, V]
@@ -52,7 +53,7 @@ func newCloseEmitter[K, V any](
 	c := &closeEmitter[K, V]{
 		e: e, operator: s.Operator, mark: s.Store, key: Retrying(e, s.Key), topic: Changelog(e.ApplicationID(), s.Store),
 		offset: offset, retain: raw.Spec().RetentionMs, segment: NoEnd, last: -1, unemitted: e.firstUnemitted(s.Store), hold: e.Hold(s.Operator),
-		read: read, expire: expire, next: next, result: newWindowResult(e, s),
+		read: read, expire: expire, next: next, result: newWindowResult(e, s), moved: e.movedRows(s.Store),
 	}
 	if segmented, ok := raw.(interface{ SegmentMs() int64 }); ok {
 		c.segment = segmented.SegmentMs()
@@ -129,8 +130,11 @@ func (c *closeEmitter[K, V]) collect(from, closeTime int64) (watermark.Due, erro
 			return errChunkFull
 		}
 		b, err := c.key.Append(nil, c.topic, key.Key)
+		if err != nil || c.moved.emitted(b, at-c.offset) {
+			return err
+		}
 		rows, segment = append(rows, closedRow[K, V]{key, b, r}), at/c.segment
-		return err
+		return nil
 	})
 	if errors.Is(err, errChunkFull) {
 		due, closeTime = watermark.DueNow, (segment+1)*c.segment-c.offset

@@ -73,7 +73,7 @@ func (s *Setup) Renew(ctx context.Context, admin Admin, app string, g *graph.Top
 		if id, _ := next.Layout.Task(TopicPartition{Topic: topic}); s.Partitions[topic] > 0 && n > s.Partitions[topic] &&
 			len(g.Subtopologies[id.Subtopology].Stores) > 0 {
 			o.Log.Warn("a source has more partitions, so keys may no longer map to their rows in the stores of its tasks; "+
-				"to start over, stop the application, reset it and call App.CleanUp", slog.String("topic", topic))
+				"to start over, stop the application, reset it and call App.CleanUp; App.Resize adds partitions and keeps the state", slog.String("topic", topic))
 		}
 		for p := s.Partitions[topic]; p < n; p++ {
 			next.Added[TopicPartition{Topic: topic, Partition: p}] = true

@@ -256,7 +256,7 @@ func compare(wanted []Topic, existing map[string]Topic) (missing []Topic, err er
 		}
 	}
 	if len(bad) > 0 {
-		return nil, fmt.Errorf("%w: %s. Internal topics follow the partition count of the sources, and their keys cannot move: "+
+		return nil, fmt.Errorf("%w: %s. Internal topics follow the partition count of the sources: move the state with App.Resize, "+
 			"reset the application (weir streams reset) or give it another id", ErrPartitions, strings.Join(bad, "; "))
 	}
 	return missing, nil

@@ -76,6 +76,7 @@ type Source struct {
 	Internal   bool
 	Table      bool
 	Timestamps Timestamps
+	Key        graph.Encoding // set by [Feed]
 
 	feeds     []func(*Assembly) (op.SourceFunc, error)
 	valueTime func(*Assembly) func(*processor.Message) (int64, error) // instantiates Timestamps.FromValue; nil without it
@@ -83,6 +84,7 @@ type Source struct {
 
 // Feed connects a source to a flow, with the serdes that deserialize its messages.
 func Feed[K, V any](src *Source, out *Flow[K, V], key serde.Serde[K], value serde.Serde[V]) {
+	src.Key = graph.EncodingOf(key)
 	values := func(a *Assembly) *op.Decoder[V] {
 		d, _ := Once(a, &value, func() (*op.Decoder[V], error) { return op.NewDecoder(value), nil })
 		return d

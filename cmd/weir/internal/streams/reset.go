@@ -11,11 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/admin/inspect"
-	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 )
@@ -81,7 +79,7 @@ func runReset(ctx context.Context, c *cli.CLI, app *saved.App, o *resetOptions, 
 		return errBlocked
 	}
 	if p.Members > 0 {
-		if err := removeMembers(ctx, app, o.rejoinWait); err != nil {
+		if err := app.RemoveMembers(ctx, o.rejoinWait); err != nil {
 			return err
 		}
 	}
@@ -108,41 +106,6 @@ func (p *plan) checkApplicable(o *resetOptions) error {
 			"add --delete-topic %s if they belong to it, and list the others with --keep-topic", p.Application, strings.Join(names, ",")))
 	}
 	return errors.Join(errs...)
-}
-
-// removeMembers empties the group. The broker cannot distinguish a stopped static member from a running one, but a
-// running one rejoins after its next heartbeat.
-func removeMembers(ctx context.Context, app *saved.App, wait time.Duration) error {
-	members, err := app.Members(ctx)
-	if err != nil || len(members) == 0 {
-		return err
-	}
-	req := kmsg.NewPtrLeaveGroupRequest()
-	req.Group = app.ID
-	for i := range members {
-		m := kmsg.NewLeaveGroupRequestMember()
-		m.MemberID, m.InstanceID = members[i].MemberID, members[i].InstanceID
-		req.Members = append(req.Members, m)
-	}
-	resp, err := req.RequestWith(ctx, app.Client)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
-		return fmt.Errorf("remove the members of group %s: %w", app.ID, err)
-	}
-	for deadline := time.Now().Add(wait); ; {
-		if members, err = app.Members(ctx); len(members) > 0 {
-			return fmt.Errorf("an instance of %s is still running on %s: stop it first; nothing was deleted", app.ID,
-				members[0].ClientHost)
-		}
-		if err != nil || !time.Now().Before(deadline) {
-			return err
-		}
-		if !env.Sleep(ctx, env.RealClock(), min(wait, 250*time.Millisecond)) {
-			return ctx.Err()
-		}
-	}
 }
 
 // apply commits the offsets first, because the broker rejects the commit if an instance has joined meanwhile. The

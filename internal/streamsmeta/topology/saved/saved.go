@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -44,7 +43,7 @@ func (a *App) Load(ctx context.Context) (s topology.Snapshot, inTopic bool, err 
 	return a.load(ctx, false)
 }
 
-// LoadForStartup is like [App.Load], but returns [ErrResetting] if a reset is incomplete.
+// LoadForStartup is like [App.Load], but returns [ErrResetting] if a reset or a resize is incomplete.
 func (a *App) LoadForStartup(ctx context.Context) (s topology.Snapshot, inTopic bool, err error) {
 	return a.load(ctx, true)
 }
@@ -57,8 +56,10 @@ func (a *App) load(ctx context.Context, checkReset bool) (s topology.Snapshot, i
 	offsets, err := a.Offsets(ctx)
 	var metadata []string
 	offsets.Each(func(o kadm.OffsetResponse) { metadata = append(metadata, o.Metadata) })
-	if checkReset && slices.Contains(metadata, Resetting) {
-		return s, false, fmt.Errorf("%w: wait for it, or repeat weir streams reset %s", ErrResetting, a.ID)
+	if checkReset && err == nil {
+		if err := a.checkMarkers(ctx, offsets, inTopic); err != nil {
+			return s, false, err
+		}
 	}
 	if attached, ok := topology.Attached(metadata...); ok && attached.Revision > s.Revision {
 		s, inTopic = attached, false
@@ -126,6 +127,28 @@ const Resetting = "weir streams reset"
 // ErrResetting means that a reset has moved the offsets, and may not have deleted the state.
 var ErrResetting = errors.New("a reset of the application is running or was interrupted")
 
+// checkMarkers returns an error if a reset or a resize is incomplete.
+func (a *App) checkMarkers(ctx context.Context, offsets kadm.OffsetResponses, hasRun bool) (err error) {
+	resizing := a.MarkedResizing(offsets)
+	if len(offsets) == 0 && hasRun { // the marker expires with the other offsets
+		if _, resizing, err = a.TopicID(ctx, a.ResizeTopic()); err != nil && !Denied(err) {
+			return fmt.Errorf("describe topic %s: %w", a.ResizeTopic(), err)
+		}
+	}
+	offsets.Each(func(o kadm.OffsetResponse) {
+		if o.Metadata == Resetting && o.Topic != a.ResizeTopic() {
+			resizing, err = false, fmt.Errorf("%w: wait for it, or repeat weir streams reset %s", ErrResetting, a.ID)
+		}
+	})
+	if resizing {
+		return resizingError{}
+	}
+	if errors.Is(err, ErrResetting) {
+		return err
+	}
+	return nil
+}
+
 // Members returns the members of the application's group. A static member remains in the group for its session timeout
 // after it stops.
 func (a *App) Members(ctx context.Context) ([]kadm.DescribedGroupMember, error) {
@@ -134,6 +157,41 @@ func (a *App) Members(ctx context.Context) ([]kadm.DescribedGroupMember, error) 
 		return nil, fmt.Errorf("describe group %s: %w", a.ID, err)
 	}
 	return groups[a.ID].Members, nil
+}
+
+// RemoveMembers empties the group. The broker cannot distinguish a stopped static member from a running one, but a
+// running one rejoins after its next heartbeat.
+func (a *App) RemoveMembers(ctx context.Context, wait time.Duration) error {
+	members, err := a.Members(ctx)
+	if err != nil || len(members) == 0 {
+		return err
+	}
+	req := kmsg.NewPtrLeaveGroupRequest()
+	req.Group = a.ID
+	for i := range members {
+		m := kmsg.NewLeaveGroupRequestMember()
+		m.MemberID, m.InstanceID = members[i].MemberID, members[i].InstanceID
+		req.Members = append(req.Members, m)
+	}
+	resp, err := req.RequestWith(ctx, a.Client)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return fmt.Errorf("remove the members of group %s: %w", a.ID, err)
+	}
+	for deadline := time.Now().Add(wait); ; {
+		if members, err = a.Members(ctx); len(members) > 0 {
+			return fmt.Errorf("an instance of %s is still running on %s: stop it first; nothing was deleted", a.ID,
+				members[0].ClientHost)
+		}
+		if err != nil || !time.Now().Before(deadline) {
+			return err
+		}
+		if !env.Sleep(ctx, env.RealClock(), min(wait, 250*time.Millisecond)) {
+			return ctx.Err()
+		}
+	}
 }
 
 // TopicID returns the id of a topic, and whether the topic exists.

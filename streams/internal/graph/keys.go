@@ -1,0 +1,92 @@
+package graph
+
+import (
+	"fmt"
+	"hash/fnv"
+	"strings"
+)
+
+// Keys says where the changelog keys of a store have the bytes by which its records were partitioned.
+type Keys struct {
+	Layout    KeyLayout
+	Key       Encoding // of the record's key; for subscriptions, of the foreign key
+	Responses string   // subscriptions only: the repartition topic that leads back to the left table
+}
+
+// KeyLayout is the form of a store's keys. Window and session stores also append their window.
+type KeyLayout int
+
+// The layouts.
+const (
+	PlainKeys        KeyLayout = iota // the record's key
+	UnmatchedKeys                     // timestamp, side, the record's key
+	DelayedKeys                       // timestamp, the record's key, sequence number
+	SubscriptionKeys                  // length of the foreign key, foreign key, key of the left row
+)
+
+// Encoding describes a key serde.
+type Encoding struct {
+	Serde string // its type, without the serdes of windows around it; empty if unknown
+	Tail  int    // how many bytes those windows append; they do not affect the partition
+	Many  bool   // equal keys may have different bytes
+}
+
+// EncodingOf describes a key serde.
+func EncodingOf(key any) (e Encoding) {
+	type windowed interface {
+		PartitionKey(encoded []byte) []byte
+		PartitionSerde() any
+	}
+	for w, ok := key.(windowed); ok; w, ok = key.(windowed) {
+		var sample [64]byte
+		e.Tail += len(sample) - len(w.PartitionKey(sample[:]))
+		key = w.PartitionSerde()
+	}
+	many, ok := key.(interface{ ManyEncodings() bool })
+	e.Serde, e.Many = fmt.Sprintf("%T", key), ok && many.ManyEncodings()
+	return e
+}
+
+// SetKeys sets [Store.Keys]. The store need not be added.
+func (b *Builder) SetKeys(store string, k Keys) { b.keys[store] = k }
+
+// SetSourceKey sets [Node.Key].
+func (b *Builder) SetSourceKey(source string, e Encoding) {
+	if n := b.nodes[source]; n != nil {
+		n.Key = e
+	}
+}
+
+func (b *Builder) withKeys(store string) Store {
+	s := b.stores[store]
+	s.Keys = b.keys[store]
+	return s
+}
+
+// KeyClass is the set of keys that Kafka's default partitioner sends to one partition.
+type KeyClass struct{ Partition, Of int32 }
+
+// Has reports whether a key with this [Hash] is in the class.
+func (c KeyClass) Has(hash uint32) bool { return hash%uint32(c.Of) == uint32(c.Partition) }
+
+// EmittedMark returns the name in the commit metadata of the close time up to which a store has emitted the windows of the class.
+func (c KeyClass) EmittedMark(store string) string {
+	return fmt.Sprintf("%s%d/%d", emittedPrefix(store), c.Partition, c.Of)
+}
+
+// ParseEmittedMark is the inverse of [KeyClass.EmittedMark]. It reports false for other names.
+func ParseEmittedMark(store, name string) (c KeyClass, ok bool) {
+	rest, ok := strings.CutPrefix(name, emittedPrefix(store))
+	if !ok {
+		return c, false
+	}
+	_, err := fmt.Sscanf(rest, "%d/%d", &c.Partition, &c.Of)
+	return c, err == nil && c.Of > 0
+}
+
+// emittedPrefix has a hash of the store's name, since commit metadata is limited to 4 KiB.
+func emittedPrefix(store string) string {
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(store))
+	return fmt.Sprintf("e:%08x:", h.Sum32())
+}

@@ -1,0 +1,123 @@
+package resize
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/streams/internal/graph"
+	"github.com/weirstream/weir/streams/internal/runtime"
+)
+
+// counts are the partition counts of a topic before and after a resize.
+type counts struct{ from, to int32 }
+
+func (c counts) changed() bool { return c.from != c.to }
+
+// route is how records reach the tasks of a store.
+type route struct {
+	counts
+	tail   int                                      // see [graph.Encoding]
+	choose func(key []byte, partitions int32) int32 // nil for the default partitioner
+}
+
+var errShortKey = errors.New("the key or the value is too short for this kind of store")
+
+// partition returns the partition of a key among n.
+func (r *route) partition(key []byte, n int32) (p int32, err error) {
+	if len(key) < r.tail {
+		return 0, errShortKey
+	}
+	if key = key[:len(key)-r.tail]; r.choose == nil {
+		return runtime.Partition(key, n), nil
+	}
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("the function in ResizeOptions.Place panicked: %v", v)
+		}
+	}()
+	if p = r.choose(key, n); p < 0 || p >= n {
+		return 0, fmt.Errorf("the function in ResizeOptions.Place returned %d for %d partitions", p, n)
+	}
+	return p, nil
+}
+
+// move returns the new partition of a key. The key must belong to its present partition: otherwise the route is not the real one.
+func (r *route) move(key []byte, present int32) (int32, error) {
+	if !r.changed() {
+		return present, nil
+	}
+	p, err := r.partition(key, r.from)
+	if err != nil {
+		return 0, err
+	}
+	if p != present {
+		return 0, fmt.Errorf("key %.100q is in partition %d, but belongs in %d of %d; %s", key, present, p, r.from, waysOn)
+	}
+	return r.partition(key, r.to)
+}
+
+const waysOn = "say in ResizeOptions.Place how its records are partitioned, or list it in ResizeOptions.Discard"
+
+// placer finds the new partitions of a changelog's records.
+type placer struct {
+	route
+	layout     graph.KeyLayout
+	head, foot int   // bytes of a changelog key before and after the record's key
+	left       route // subscriptions only: the route to the left table
+}
+
+func newPlacer(s *graph.Store, r route) *placer {
+	const timestamp, sequence, side = 8, 4, 1
+	p := &placer{route: r, layout: s.Keys.Layout}
+	switch {
+	case s.Kind == graph.Window:
+		p.foot = timestamp + sequence
+	case s.Kind == graph.Session:
+		p.foot = 2 * timestamp
+	case p.layout == graph.UnmatchedKeys:
+		p.head = timestamp + side
+	case p.layout == graph.DelayedKeys:
+		p.head, p.foot = timestamp, sequence
+	}
+	return p
+}
+
+// place sets the new partition of a record.
+func (p *placer) place(r *kgo.Record) (err error) {
+	var key []byte
+	switch {
+	case p.layout == graph.SubscriptionKeys:
+		key, err = p.readdress(r)
+	case len(r.Key) < p.head+p.foot:
+		err = errShortKey
+	default:
+		key = r.Key[p.head : len(r.Key)-p.foot]
+	}
+	if err == nil {
+		r.Partition, err = p.move(key, r.Partition)
+	}
+	return err
+}
+
+// readdress gives a subscription the new partition of its left row, with which its value ends. It returns the foreign key.
+func (p *placer) readdress(r *kgo.Record) (foreign []byte, err error) {
+	const size = 4 // of the foreign key's length, and of the partition
+	if len(r.Key) < size || int64(binary.BigEndian.Uint32(r.Key)) > int64(len(r.Key)-size) || r.Value != nil && len(r.Value) < size {
+		return nil, errShortKey
+	}
+	end := size + int(binary.BigEndian.Uint32(r.Key))
+	if r.Value == nil || !p.left.changed() {
+		return r.Key[size:end], nil
+	}
+	at := len(r.Value) - size
+	partition, err := p.left.move(r.Key[end:], int32(binary.BigEndian.Uint32(r.Value[at:])))
+	if err != nil {
+		return nil, fmt.Errorf("in the left table, %w", err)
+	}
+	r.Value = binary.BigEndian.AppendUint32(slices.Clip(r.Value[:at]), uint32(partition))
+	return r.Key[size:end], nil
+}
