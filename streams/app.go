@@ -43,8 +43,8 @@ func (a *App) impl() *app.App { return (*app.App)(a) }
 // Run creates the internal topics, joins the consumer group and processes records until ctx is canceled, or a run with
 // [Config.StopAtEnd] is complete. It then commits, closes the tasks and returns nil.
 //
-// Run returns an error if a source topic is missing, an internal topic does not fit the topology, the topology is
-// incompatible with existing data, the state directory is in use, or a record fails. Once started, it tolerates broker
+// Run returns an error if a source topic is missing (see [Config.WaitForSources]), an internal topic does not fit the topology,
+// the topology is incompatible with existing data, the state directory is in use, or a record fails. Once started, it tolerates broker
 // outages of any length.
 func (a *App) Run(ctx context.Context) error {
 	err := a.impl().Run(ctx)

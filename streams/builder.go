@@ -15,7 +15,7 @@ func RequireNames() BuilderOption { return func(b *Builder) { b.inner.RequireNam
 
 // NewBuilder returns an empty builder.
 func NewBuilder(opts ...BuilderOption) *Builder {
-	b := &Builder{build.New(func(operator, pos string, cause error) error { return &TopologyError{operator, pos, cause} })}
+	b := &Builder{build.New(newTopologyError)}
 	for _, f := range opts {
 		f(b)
 	}

@@ -450,7 +450,7 @@ func TestBuildJoinsErrorsInOrder(t *testing.T) {
 	from(b, "in").Filter(nil, named("two"))
 	_, err := b.Build()
 	lines := strings.Split(err.Error(), "\n")
-	if len(lines) != 2 || !strings.HasPrefix(lines[0], "one (") || !strings.HasPrefix(lines[1], "two (") {
+	if len(lines) != 2 || !strings.Contains(lines[0], " (one): ") || !strings.Contains(lines[1], " (two): ") {
 		t.Errorf("error %q, want one line for each operator, in order", err)
 	}
 }

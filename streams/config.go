@@ -89,7 +89,20 @@ type Config struct {
 	// there, and finds records for the closed windows late.
 	StopAtEnd bool
 
-	// Replication is the replication factor of internal topics (replication.factor). The default is the cluster's.
+	// WaitForSources makes Run wait for missing source topics instead of failing, until they exist or its context is canceled.
+	// That includes the topics of global tables, and a first match for a pattern if the partition count of another topic depends
+	// on it. Meanwhile the state is [Waiting], and the app logs the names once a minute. It reads a topic that it has waited
+	// for from the start, even with ResetToEnd. A topic that is deleted later still fails the app.
+	WaitForSources bool
+	// CreateOutputs makes Run create the missing topics that the topology writes, once its other sources exist. Each gets as many
+	// partitions as the largest topic that feeds it or, if the app also reads it, as the topics that it is joined with. A topic
+	// that exists is never changed. The app's user needs the ACL Create on the missing ones.
+	CreateOutputs bool
+	// OutputTopics has settings for creating output topics, by name. The topics that it lists are created even without
+	// CreateOutputs. A name that the topology does not write is an [ErrConfig].
+	OutputTopics map[string]OutputTopic
+
+	// Replication is the replication factor of the topics that the app creates (replication.factor). The default is the cluster's.
 	Replication int16
 	// ChangelogConfig overrides Kafka topic configs when changelog topics are created.
 	ChangelogConfig map[string]string
@@ -177,12 +190,16 @@ func (c Config) internal() app.Config {
 		Guarantee: app.Guarantee(c.Guarantee), TransactionTimeout: c.TransactionTimeout, ResetToEnd: c.ResetToEnd,
 		SessionTimeout: c.SessionTimeout, LeaveOnStop: c.LeaveOnStop, StopTimeout: c.StopTimeout,
 		IdleTime: c.IdleTime, StopAtEnd: c.StopAtEnd,
+		WaitForSources: c.WaitForSources, CreateOutputs: c.CreateOutputs, OutputTopics: map[string]app.OutputTopic{},
 		Standbys: c.Standbys, AcceptableLag: c.AcceptableLag, Warmups: c.Warmups, ProbingInterval: c.ProbingInterval,
 		Replication: c.Replication, ChangelogConfig: c.ChangelogConfig, RepartitionConfig: c.RepartitionConfig,
 		MetadataMaxAge: c.MetadataMaxAge, PurgeInterval: c.PurgeInterval, AcceptChanges: c.AcceptChanges,
 		QueryListen: c.QueryListen, QueryAdvertise: c.QueryAdvertise, DisableReports: c.DisableReports,
 		Retries: c.Retries, RetryBackoff: c.RetryBackoff, ErrorDelay: c.ErrorDelay, DeadLetterTopic: c.DeadLetterTopic,
 		Tracer: c.Tracer, Logger: c.Logger, ClientProperties: c.ClientProperties, ClientOptions: c.ClientOptions,
+	}
+	for name, t := range c.OutputTopics {
+		in.OutputTopics[name] = app.OutputTopic(t)
 	}
 	if c.OnError != nil {
 		in.OnError = func(e task.ErrorEvent) task.Decision { return task.Decision(c.OnError(ErrorEvent(e))) }
@@ -197,6 +214,15 @@ func (c Config) internal() app.Config {
 		in.OnState = func(old, now app.State) { c.OnState(State(old), State(now)) }
 	}
 	return in
+}
+
+// OutputTopic has the settings with which an app creates an output topic; see [Config.OutputTopics].
+type OutputTopic struct {
+	// Partitions is the partition count. The default is described at [Config.CreateOutputs].
+	Partitions int32
+	// Config has Kafka topic configs, such as cleanup.policy=compact for the changes of a table. The others are the cluster's
+	// defaults.
+	Config map[string]string
 }
 
 // Tracer creates spans for records. It is the same type as the Tracer of packages connect and consumer. Package tracing

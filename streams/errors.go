@@ -3,6 +3,7 @@ package streams
 import (
 	"fmt"
 
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/streams/internal/build"
 )
 
@@ -14,10 +15,22 @@ type TopologyError struct {
 	Pos string
 	// Err is the cause.
 	Err error
+	// Call is the function or method that was called at Pos, such as JoinForeign.
+	Call string
 }
 
-// Error returns "operator (file:line): cause".
-func (e *TopologyError) Error() string { return fmt.Sprintf("%s (%s): %v", e.Op, e.Pos, e.Err) }
+func newTopologyError(operator, pos string, cause error) error {
+	call, _ := build.Call()
+	return &TopologyError{Op: operator, Pos: pos, Err: cause, Call: call}
+}
+
+// Error returns "call at file:line (operator): cause".
+func (e *TopologyError) Error() string {
+	if e.Call == "" {
+		return fmt.Sprintf("%s (%s): %v", e.Op, e.Pos, e.Err)
+	}
+	return fmt.Sprintf("%s: %v", topology.Label(e.Op, e.Call, e.Pos), e.Err)
+}
 
 // Unwrap returns the cause.
 func (e *TopologyError) Unwrap() error { return e.Err }

@@ -27,7 +27,7 @@ type ErrorEvent struct {
 	// punctuation. Its key (without the window) and value are encoded as in the operator's store. The position is that of
 	// the record that last updated the result or, if that is unknown, of the one that triggered its emission.
 	Result bool
-	// Err has the operator, the stage and the cause.
+	// Err has the operator, the call that added it, the stage and the cause.
 	Err *processor.Error
 	// Attempts is the number of attempts, including this one.
 	Attempts int

@@ -41,9 +41,14 @@ func newLateRecords[K, V any](st *build.Step, in *Stream[K, V], operator string)
 	if len(handlers) == 0 && !l.deadLetters {
 		return nil
 	}
+	pos := build.Caller()
 	in.b.Defer(func() {
 		if st.AddNode(l.out.Name, in.out.Name); st.Failed {
 			return
+		}
+		in.b.Graph.SetCall(l.out.Name, "DeadLetterLate", pos)
+		if len(handlers) > 0 {
+			in.b.Graph.SetCall(l.out.Name, "OnLate", pos)
 		}
 		if l.deadLetters {
 			in.b.Graph.MarkDeadLetters(l.out.Name)

@@ -89,12 +89,14 @@ func TestDropsAndMisses(t *testing.T) {
 		series("join_misses", "global", "no_row", "4"), series("join_misses", "streams.*", "no_partner_yet", "4"),
 		series("join_misses", "tables.*", "no_row_yet", "[2-4]"), series("join_misses", "foreign.*", "no_row_yet", "[2-4]"),
 		`^streams_state\{.*state="stopped"\} 1$`,
+		`^streams_operator_info\{.*operator="count",call="Count",pos="metrics_test.go:\d+"\} 1$`,
+		`^streams_operator_info\{.*operator="all",call="GlobalTableFrom",pos="metrics_test.go:\d+"\} 1$`,
 		`^streams_processed_records_total\{.*task="0_0"\} [1-9]`, `^streams_commits_total\{.*task="0_0"\} [1-9]`)
 	wantLines(t, log.String(),
-		`WARN.*operator=count reason=null_key topic=in partition=0 offset=1 key=null .*SelectKey`,
+		`WARN.*operator=count reason=null_key topic=in partition=0 offset=1 key=null .*call="Count at metrics_test.go:\d+".*SelectKey`,
 		`WARN.*operator=window reason=late topic=in partition=0 offset=2 key=late .*grace`,
 		`WARN.*operator=in reason=invalid_timestamp topic=in partition=0 offset=3 key=timeless`,
-		`WARN.*operator=table reason=no_row topic=in partition=0 offset=0 key=a`, `WARN.*operator=all reason=null_key topic=global`)
+		`WARN.*operator=table reason=no_row topic=in partition=0 offset=0 key=a`, `WARN.*operator=all reason=null_key topic=global.*call="GlobalTableFrom at`)
 }
 
 func TestScrapeDoesNotWaitForAHandler(t *testing.T) {

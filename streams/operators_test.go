@@ -35,7 +35,11 @@ func TestOperators(t *testing.T) {
 				if topologies[name] == nil {
 					t.Fatalf("%s: no topology is named %s", td.Pos, name)
 				}
-				d = start(t, topologies[name], streamstest.SkipErrors(func(err *processor.Error) { skipped = append(skipped, err.Error()) }))
+				d = start(t, topologies[name], streamstest.SkipErrors(func(err *processor.Error) {
+					unlocated := *err // line numbers would change the transcripts
+					unlocated.Call = ""
+					skipped = append(skipped, unlocated.Error())
+				}))
 				return ""
 			case "pipe":
 				return pipe(t, d, td.Input, &skipped)

@@ -12,6 +12,7 @@ type State int
 // States of an app. It alternates between Rebalancing and Running.
 const (
 	Created     = State(app.Created)
+	Waiting     = State(app.Waiting)     // source topics are missing; only with [Config.WaitForSources]
 	Rebalancing = State(app.Rebalancing) // joining the group, or opening or restoring tasks
 	Running     = State(app.Running)     // all assigned tasks are running
 	Stopping    = State(app.Stopping)

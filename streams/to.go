@@ -7,7 +7,8 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// To writes the stream to a topic, which must exist. Null keys and values are written as null. Records are partitioned by
+// To writes the stream to a topic, which must exist unless [Config.CreateOutputs] is set.
+// Null keys and values are written as null. Records are partitioned by
 // key as in the Java client; a windowed key is partitioned by its inner key. Options: [Named], [PartitionBy].
 //
 //	in     --a--b--c-->

@@ -20,6 +20,11 @@ type Topology struct {
 // the application id in the names of internal topics.
 func (t *Topology) Describe() string { return t.graph.Describe() }
 
+// DescribeCalls returns the topology as text for people. It names each node by the call that added it, as in
+// "Filter at main.go:78 (KSTREAM-FILTER-0000000001)", and lists its topics, stores and successors. The format may change; to
+// compare topologies, use [Topology.Describe] or [Topology.Snapshot], which have no line numbers.
+func (t *Topology) DescribeCalls() string { return t.graph.DescribeCalls() }
+
 // Graph returns the topology's graph.
 //
 // Deprecated: It is exported only for the runtime. Use [Topology.Describe] or [Topology.Snapshot].

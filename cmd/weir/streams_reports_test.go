@@ -104,9 +104,11 @@ func TestWhyFindsTheQuietPartition(t *testing.T) {
 
 	s.weir(0, "app  running  1", "list")
 	s.weir(0, "1970-01-01T00:10:00Z  1970-01-01T00:11:00Z", "describe", "app")
-	s.weir(0, "problem: in/1 holds stream time back: it has no new records for count, "+
-		"so task 0_1 stays at 1970-01-01 00:10:00 UTC, 20m behind", "why", "app")
-	s.weir(0, `"text":"count has dropped 1 record, with the reason late.`, "why", "app", "-o", "json")
+	s.weir(0, "  Count at streams_reports_test.go:", "describe", "app")
+	s.weir(0, "problem: in/1 holds stream time back: it has no new records for Count at streams_reports_test.go:", "why", "app")
+	s.weir(0, "(count), so task 0_1 stays at 1970-01-01 00:10:00 UTC, 20m behind", "why", "app")
+	s.weir(0, `"operator":"count","call":"Count","pos":"streams_reports_test.go:`, "why", "app", "-o", "json")
+	s.weir(0, `(count) has dropped 1 record, with the reason late.`, "why", "app", "-o", "json")
 	stop()
 	s.weir(0, "app  stopped  0", "list")
 	s.weir(0, "problem: Group app has no members", "why", "app")
@@ -129,7 +131,8 @@ func TestWhyLocatesAFailureWithoutQuotingIt(t *testing.T) {
 				return a.State == appreport.Failed || slices.ContainsFunc(a.Tasks, func(t appreport.Task) bool { return t.Paused != nil })
 			})
 			s.weir(0, want, "why", "app")
-			s.weir(0, ": a record could not be processed in check (in/0 at offset 0).", "why", "app")
+			s.weir(0, ": a record could not be processed in ForEach at streams_reports_test.go:", "why", "app")
+			s.weir(0, " (check), for the record in in/0 at offset 0.", "why", "app")
 			s.weir(0, "check", "describe", "app") // it has no saved topology
 		})
 	}
@@ -164,4 +167,16 @@ func TestWhyExplainsAPlainGroup(t *testing.T) {
 	s.weir(0, "problem: There is no input: no records are in in.", "why", "my group")
 	s.produce(event(0, 1))
 	s.weir(0, "See: weir group describe 'my group'", "why", "my group")
+}
+
+func TestWhyNamesTheMissingSource(t *testing.T) {
+	t.Parallel()
+	s := newStreamsFixture(t)
+	s.weir(0, "No application has reported", "list", "--create-topic")
+	b := streams.NewBuilder()
+	streams.From(b, "orders", serde.String(), serde.String()).To("totals", serde.String(), serde.String())
+	s.runReporting(b, func(c *streams.Config) { c.WaitForSources, c.CreateOutputs = true, true })
+	s.awaitReport(func(a *appreport.App) bool { return a.State == appreport.Waiting })
+	s.weir(0, "waiting for orders", "describe", "app")
+	s.weir(0, "problem: The app is waiting for source topics that do not exist: orders.", "why", "app")
 }

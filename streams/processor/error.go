@@ -3,6 +3,8 @@ package processor
 import (
 	"errors"
 	"fmt"
+
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 )
 
 // ErrStop marks a fatal error. An error that wraps it stops the application without calling the error handler.
@@ -45,11 +47,16 @@ type Error struct {
 	Stage    Stage
 	Err      error
 	Stack    []byte // stack trace of a panic; nil otherwise
+
+	// Call and Pos are the DSL call that added the operator, such as JoinForeign, and its file:line. They are set in the
+	// errors that an error handler, an app or the test driver reports, but not yet in those that Forward returns.
+	Call, Pos string
 }
 
-// Error returns the operator, the stage and the cause on one line.
+// Error returns the operator, the stage and the cause on one line, as in
+// "Map at main.go:78 (KSTREAM-MAP-0000000001): process: panic: no price".
 func (e *Error) Error() string {
-	return e.Operator + ": " + e.Stage.String() + ": " + e.Err.Error()
+	return topology.Label(e.Operator, e.Call, e.Pos) + ": " + e.Stage.String() + ": " + e.Err.Error()
 }
 
 // Unwrap returns the cause.

@@ -3,12 +3,14 @@ package streamstest_test
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -83,7 +85,12 @@ func TestDeadLettersHoldTheOriginalRecord(t *testing.T) {
 		t.Error(diff)
 	}
 	l := letters[0].Letter
-	if l.Stage != "process" || l.Operator != "check" || l.Error.Message != "check: process: panic: a bad word" || !strings.Contains(l.Error.Stack, "deadletters_test.go") || l.Component != "test" {
+	message := regexp.MustCompile(`^MapValues at deadletters_test.go:\d+ \(check\): process: panic: a bad word$`)
+	unlocated := dlqheaders.Error{Class: l.Error.Class, Message: "check: process: panic: a bad word", Stack: l.Error.Stack}
+	if l.Fingerprint != dlqheaders.Fingerprint(unlocated) {
+		t.Error("the fingerprint depends on the call")
+	}
+	if l.Stage != "process" || l.Operator != "check" || !message.MatchString(l.Error.Message) || !strings.Contains(l.Error.Stack, "deadletters_test.go") || l.Component != "test" {
 		t.Errorf("letter %+v", l)
 	}
 	if got := sent(d); got != "seen:k=good counts:k=1 seen:k=bad seen:k=good counts:k=2" {

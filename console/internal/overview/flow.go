@@ -277,6 +277,9 @@ func (b *builder) addApp(app *appreport.App) {
 		Kind: kindApp, Name: app.ID, Detail: count(live, "instance"), State: app.State, Health: healthOf(app.State),
 		Rate: &app.InRate, Lag: b.group(app.ID).Lag,
 	}
+	if app.State == appreport.Waiting {
+		n.Detail = "needs " + strings.Join(app.MissingSources(), ", ")
+	}
 	if live > 0 { // its own figure does not wait for a commit
 		n.Lag = &app.Lag
 	}

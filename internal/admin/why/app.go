@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 )
@@ -17,8 +16,9 @@ func instances(f *Facts) (found []Finding) {
 	for i := range f.App.Instances {
 		switch r := &f.App.Instances[i]; {
 		case r.State == appreport.Failed:
+			cause := cmp.Or(r.Failure, &appreport.Failure{})
 			found = append(found, Finding{
-				Kind: Failed, Severity: severity, Operator: cmp.Or(r.Failure, &appreport.Failure{}).Operator,
+				Kind: Failed, Severity: severity, Operator: cause.Operator, Site: cause.Site,
 				Text: fmt.Sprintf("Instance %s failed %s ago%s.", instanceName(r), f.since(r.TimeMs), failure(r.Failure)),
 				Advice: "Its log has the error. Fix the cause and start it again. " +
 					"Config.OnError can skip a bad record, or make it a dead letter.",
@@ -46,6 +46,23 @@ func instances(f *Facts) (found []Finding) {
 		}
 	}
 	return found
+}
+
+// missingSources names the topics for which instances with Config.WaitForSources are waiting.
+func missingSources(f *Facts) []Finding {
+	topics := f.App.MissingSources()
+	if len(topics) == 0 {
+		return nil
+	}
+	x := Finding{
+		Kind: MissingSource, Severity: Problem, Topic: topics[0], Command: []string{"weir", "topic", "list"},
+		Text:   fmt.Sprintf("The app is waiting for source topics that do not exist: %s.", list(topics)),
+		Advice: "It starts once they do. Check the names, and start the producer or connector that creates them.",
+	}
+	if f.App.State != appreport.Waiting { // another version runs
+		x.Severity, x.Text = Warning, fmt.Sprintf("Some instances are waiting for source topics that do not exist: %s.", list(topics))
+	}
+	return []Finding{x}
 }
 
 // starting finds the instances that have not joined the group. While the group rebalances, they may just be joining.
@@ -96,10 +113,10 @@ func failure(x *appreport.Failure) (text string) {
 	}
 	text = ": " + x.Cause
 	if x.Operator != "" {
-		text += " in " + x.Operator
+		text += " in " + x.Label(x.Operator)
 	}
 	if x.Record != "" {
-		text += " (" + x.Record + ")"
+		text += ", for the record in " + x.Record
 	}
 	return text
 }
@@ -116,7 +133,7 @@ func tasks(f *Facts) (found []Finding) {
 		switch {
 		case t.Paused != nil:
 			found = append(found, Finding{
-				Kind: Paused, Severity: Problem, Task: t.ID, Operator: t.Paused.Operator,
+				Kind: Paused, Severity: Problem, Task: t.ID, Operator: t.Paused.Operator, Site: t.Paused.Site,
 				Text: fmt.Sprintf("Task %s is paused after %s%s.", t.ID, count(int64(t.Paused.Attempts), "failed attempt"),
 					failure(t.Paused)),
 				Advice: "It retries by itself, and processes nothing else meanwhile. The application's log has the error.",
@@ -180,7 +197,7 @@ func drops(f *Facts) (found []Finding) {
 		if known && (o.Out == 0 && d.Count >= o.In || d.Rate > 0 && o.OutRate == 0 && d.Rate >= o.InRate) {
 			x.Severity = Problem
 		}
-		x.Text = fmt.Sprintf("%s %s %s, with the reason %s.", cmp.Or(d.Operator, "The app"), verb, count(d.Count, "record"), d.Reason)
+		x.Text = fmt.Sprintf("%s %s %s, with the reason %s.", cmp.Or(d.Label(d.Operator), "The app"), verb, count(d.Count, "record"), d.Reason)
 		if o.In > 0 {
 			x.Text += fmt.Sprintf(" It has received %d and forwarded %d.", o.In, o.Out)
 		}
@@ -207,17 +224,17 @@ func operators(f *Facts) (found []Finding) {
 		for _, n := range s.Nodes {
 			o := byName[n.Name]
 			switch {
-			case o.In == 0 || len(n.Successors) == 0 || strings.HasSuffix(n.Name, "-late"): // that of OnLate should forward nothing
+			case o.In == 0 || len(n.Successors) == 0 || n.Call == "OnLate": // it forwards nothing while all is well
 			case o.OutRate == 0 && slices.ContainsFunc(n.Stores, func(store string) bool { return cached[store] }):
 				found = append(found, Finding{
 					Kind: Cached, Severity: Info, Operator: n.Name, Advice: "For earlier results, lower Config.CommitInterval.",
 					Text: fmt.Sprintf("%s caches its results until the next commit, and the app commits every %s.",
-						n.Name, span(f.settings().CommitIntervalMs)),
+						n.Label(n.Name), span(f.settings().CommitIntervalMs)),
 				})
 			case o.Out == 0 && !explained[n.Name]:
 				found = append(found, Finding{
 					Kind: NothingPasses, Severity: Warning, Operator: n.Name,
-					Text:   fmt.Sprintf("%s has received %s and forwarded none.", n.Name, count(o.In, "record")),
+					Text:   fmt.Sprintf("%s has received %s and forwarded none.", n.Label(n.Name), count(o.In, "record")),
 					Advice: "If it filters, branches or joins, check its condition against the records.",
 				})
 			}

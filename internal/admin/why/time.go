@@ -13,13 +13,15 @@ import (
 // taskWindow is the next window of an operator in one task.
 type taskWindow struct {
 	appreport.Window
-	task *appreport.Task
+	task  *appreport.Task
+	label string // of the operator
 }
 
 // windows explains the operators that emit only when a window closes. Each task has its own stream time, which only its own
 // records advance. A quiet partition therefore keeps its windows open, however far the other partitions get.
 func windows(f *Facts) (found []Finding) {
 	byOperator, operators, active := map[string][]taskWindow{}, []string(nil), f.activeTasks()
+	sites := f.App.Sites()
 	for i := range active {
 		for _, w := range active[i].Windows {
 			if !w.Holds {
@@ -28,7 +30,7 @@ func windows(f *Facts) (found []Finding) {
 			if byOperator[w.Operator] == nil {
 				operators = append(operators, w.Operator)
 			}
-			byOperator[w.Operator] = append(byOperator[w.Operator], taskWindow{w, &active[i]})
+			byOperator[w.Operator] = append(byOperator[w.Operator], taskWindow{w, &active[i], sites[w.Operator].Label(w.Operator)})
 		}
 	}
 	drained, now := f.drainedTasks(), f.Now.UnixMilli()
@@ -82,7 +84,7 @@ func (f *Facts) heldBack(w taskWindow, ahead int64) Finding {
 		inputs = append(inputs, inputName(in))
 	}
 	text := fmt.Sprintf("%s holds stream time back: it has no new records for %s, so task %s stays at %s",
-		list(inputs), w.Operator, w.task.ID, moment(w.NowMs))
+		list(inputs), w.label, w.task.ID, moment(w.NowMs))
 	if ahead > f.Now.UnixMilli() {
 		text += fmt.Sprintf(", %s behind the current time", f.since(w.NowMs))
 	} else if ahead > w.NowMs {
@@ -103,7 +105,7 @@ func (f *Facts) heldBack(w taskWindow, ahead int64) Finding {
 func (w taskWindow) next() Finding {
 	x := Finding{Kind: NextWindow, Severity: Info, Task: w.task.ID, Operator: w.Operator}
 	x.Text = fmt.Sprintf("%s holds some or all of its results until their window closes. The next one closes in task %s at stream time %s",
-		w.Operator, w.task.ID, moment(w.ClosesMs))
+		w.label, w.task.ID, moment(w.ClosesMs))
 	if w.ClosesMs > w.NowMs {
 		x.Text += fmt.Sprintf(", which is %s ahead.", span(w.ClosesMs-w.NowMs))
 	} else {
@@ -136,7 +138,7 @@ func watermarks(f *Facts) (found []Finding) {
 			x.Text = fmt.Sprintf("The watermark of task %s is at %s, %s behind its newest record.",
 				t.ID, moment(t.Watermark.TimeMs), span(t.StreamTimeMs-t.Watermark.TimeMs))
 		}
-		x.Text += " " + holderText(h)
+		x.Text += " " + f.holderText(h)
 		x.Advice = "No record is lost meanwhile. The watermark advances as that task does."
 		if !slices.ContainsFunc(active, func(a appreport.Task) bool { return a.ID == h.Task && a.State == "running" && a.Paused == nil }) {
 			x.Severity, x.Advice = Problem, fmt.Sprintf("Task %s is not processing records. The watermark advances once it does.", h.Task)
@@ -148,10 +150,10 @@ func watermarks(f *Facts) (found []Finding) {
 	return found
 }
 
-func holderText(h *appreport.Holder) string {
+func (f *Facts) holderText(h *appreport.Holder) string {
 	switch input := partitionName(h.Topic, h.Partition); {
 	case h.Operator != "":
-		return h.Operator + " has yet to forward older results."
+		return f.App.Sites()[h.Operator].Label(h.Operator) + " has yet to forward older results."
 	case h.Reason == appreport.Held:
 		return fmt.Sprintf("Task %s, which reads %s, has yet to forward older results.", h.Task, input)
 	case h.Reason == appreport.Unreported:

@@ -68,6 +68,7 @@ const (
 	Failed          Kind = "failed"
 	Silent          Kind = "silent"
 	Blocked         Kind = "blocked"
+	MissingSource   Kind = "missing_source"
 	Starting        Kind = "starting"
 	NoMembers       Kind = "no_members"
 	Rebalancing     Kind = "rebalancing"
@@ -102,6 +103,8 @@ type Finding struct {
 	Partition *int32 `json:"partition,omitempty"`
 	Task      string `json:"task,omitempty"`
 	Operator  string `json:"operator,omitempty"`
+
+	appreport.Site // of the operator
 }
 
 // maxPerKind limits the findings of one kind, since an app may have thousands of tasks with the same problem.
@@ -111,7 +114,7 @@ const maxPerKind = 5
 func Explain(f *Facts) []Finding {
 	var all []Finding
 	if f.App != nil {
-		all = slices.Concat(instances(f), starting(f), tasks(f))
+		all = slices.Concat(instances(f), missingSources(f), starting(f), tasks(f))
 	}
 	all = slices.Concat(all, membership(f), openTransactions(f))
 	if f.App != nil {
@@ -123,7 +126,18 @@ func Explain(f *Facts) []Finding {
 	if len(all) == 0 {
 		return []Finding{{Kind: Flowing, Severity: Info, Text: "Nothing was found that holds " + quote(f.Name) + " back."}}
 	}
-	return limit(all)
+	return f.withSites(limit(all))
+}
+
+// withSites adds the calls of their operators to the findings that lack one.
+func (f *Facts) withSites(found []Finding) []Finding {
+	if f.App != nil {
+		sites := f.App.Sites()
+		for i := range found {
+			found[i].Site = cmp.Or(found[i].Site, sites[found[i].Operator])
+		}
+	}
+	return found
 }
 
 // limit keeps the first findings of each kind, and mentions the others in the last one kept.

@@ -104,6 +104,13 @@ func TestExplain(t *testing.T) {
 		"before the join": {func(f *Facts) {
 			f.App.Instances[0].State, f.App.Tasks, f.Group, f.Partitions = appreport.Rebalancing, nil, nil, nil
 		}, "starting", "problem starting: Instance ABCDEFGH on h has no tasks"},
+		"missing sources": {func(f *Facts) {
+			f.App.State, f.App.Tasks, f.Group, f.Partitions = appreport.Waiting, nil, nil, nil
+			f.App.Instances[0].State, f.App.Instances[0].MissingSources = appreport.Waiting, []string{"a", "b"}
+		}, "missing_source", "problem missing_source: The app is waiting for source topics that do not exist: a and b."},
+		"missing sources of a new version": {func(f *Facts) {
+			f.App.Instances = append(f.App.Instances, appreport.Report{State: appreport.Waiting, MissingSources: []string{"a"}})
+		}, "missing_source", "warning missing_source: Some instances"},
 		"a second instance before the join": {func(f *Facts) {
 			f.App.Instances = append(f.App.Instances, appreport.Report{State: appreport.Rebalancing, ExactlyOnce: true})
 		}, "starting", "warning"},
@@ -200,7 +207,9 @@ func TestExplain(t *testing.T) {
 			f.App.Tasks[1].Inputs[0].Ahead = &appreport.Ahead{Offset: 17, TimeMs: 60 * minute, LeadMs: 50 * minute}
 		}, "moved_time drops", "The record at offset 17 of in/1 moved time to 1970-01-01 01:00:00 UTC, which is 50m ahead"},
 		"no late records": {func(f *Facts) {
-			f.App.Topology.Subtopologies[0].Nodes = append(f.App.Topology.Subtopologies[0].Nodes, appreport.Node{Name: "count-late", Successors: []string{"sink"}})
+			f.App.Topology.Subtopologies[0].Nodes = append(f.App.Topology.Subtopologies[0].Nodes, appreport.Node{
+				Name: "count-late", Site: appreport.Site{Call: "OnLate"}, Successors: []string{"sink"},
+			})
 			f.App.Operators = append(f.App.Operators, appreport.Operator{Name: "count-late", In: 20})
 		}, "flowing", ""},
 		"closed but not emitted": {func(f *Facts) { window(f, 0, nowMs, nowMs-1) }, "next_window", "has been reached"},
@@ -296,4 +305,25 @@ func TestShareGroupGetsItsOwnAdvice(t *testing.T) {
 
 func holdWatermark(f *Facts, at int64, by appreport.Holder) {
 	f.App.Tasks[1].StreamTimeMs, f.App.Tasks[1].Watermark = nowMs, &appreport.Watermark{TimeMs: at, Holder: &by}
+}
+
+func TestFindingsHaveTheCall(t *testing.T) {
+	t.Parallel()
+	site := appreport.Site{Call: "Count", Pos: "main.go:78"}
+	for name, change := range map[string]func(f *Facts){
+		"nothing passes": func(f *Facts) { f.App.Operators[0].Out = 0 },
+		"window":         func(f *Facts) { window(f, 0, nowMs, nowMs+minute) },
+		"drops": func(f *Facts) {
+			f.App.Drops = []appreport.Drop{{Operator: "count", Reason: "null_key", Count: 1, Site: site}}
+		},
+		"paused":    func(f *Facts) { f.App.Tasks[0].Paused = &appreport.Failure{Operator: "count", Site: site} },
+		"watermark": func(f *Facts) { holdWatermark(f, minute, appreport.Holder{Task: "0_1", Operator: "count"}) },
+	} {
+		f := healthy()
+		f.App.Topology.Subtopologies[0].Nodes[0].Site = site
+		change(f)
+		if x := Explain(f)[0]; x.Site != site || !strings.Contains(x.Text, "Count at main.go:78 (count)") {
+			t.Errorf("%s: %+v", name, x)
+		}
+	}
 }

@@ -27,7 +27,9 @@ type App struct {
 }
 
 // Live reports whether the instance is running, as far as its report shows.
-func (r *Report) Live() bool { return r.State == Running || r.State == Rebalancing }
+func (r *Report) Live() bool {
+	return r.State == Running || r.State == Rebalancing || r.State == Waiting
+}
 
 // rateTTL is how long rates are valid. An instance whose rates drop to zero reports that within a second.
 const rateTTL = 10 * time.Second
@@ -58,6 +60,7 @@ func Merge(reports []Report, now time.Time) *App {
 	}
 	slices.SortStableFunc(a.Tasks, compareTasks)
 	a.addTopics()
+	a.addSites()
 	for _, r := range reports {
 		r.Topology, r.Operators, r.Drops, r.Tasks = nil, nil, nil, nil
 		a.Instances = append(a.Instances, r)
@@ -131,8 +134,8 @@ func (r *Report) figuresMs() int64 { return cmp.Or(r.BlockedSinceMs, r.TimeMs) }
 
 func (a *App) addLive(r *Report, topologyID string, owners map[taskKey]*Report) {
 	a.Mixed = a.Mixed || r.TopologyID != topologyID
-	if r.State == Rebalancing {
-		a.State = Rebalancing
+	if r.State == Rebalancing || a.State == Waiting { // the app is waiting only if all of its instances are
+		a.State = r.State
 	}
 	for _, t := range r.Tasks {
 		if !t.Standby && owners[taskKey{r.TopologyID, t.ID}] != r {
@@ -189,6 +192,47 @@ func (a *App) addTopics() {
 	slices.Sort(a.Sources)
 	slices.Sort(a.Sinks)
 	a.Sources, a.Sinks = slices.Compact(a.Sources), slices.Compact(a.Sinks)
+}
+
+// addSites copies the calls from the topology to the figures. Instances report them only there, to keep the figures small.
+func (a *App) addSites() {
+	sites := a.Sites()
+	for i := range a.Operators {
+		a.Operators[i].Site = sites[a.Operators[i].Name]
+	}
+	for i := range a.Drops {
+		a.Drops[i].Site = sites[a.Drops[i].Operator]
+	}
+}
+
+// Sites returns the call of each operator, by name. A global table goes by the name of its store, as in [Drop].
+func (a *App) Sites() map[string]Site {
+	sites := map[string]Site{}
+	if a.Topology == nil {
+		return sites
+	}
+	for _, g := range a.Topology.GlobalStores {
+		for _, store := range g.Processor.Stores {
+			sites[store] = g.Processor.Site
+		}
+	}
+	for _, s := range a.Topology.Subtopologies {
+		for _, n := range s.Nodes {
+			sites[n.Name] = n.Site
+		}
+	}
+	return sites
+}
+
+// MissingSources returns the topics and patterns for which live instances are waiting, sorted.
+func (a *App) MissingSources() (topics []string) {
+	for i := range a.Instances {
+		if r := &a.Instances[i]; r.State == Waiting {
+			topics = append(topics, r.MissingSources...)
+		}
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
 }
 
 // OperatorsByName returns an index of Operators.

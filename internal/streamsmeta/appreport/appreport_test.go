@@ -61,7 +61,7 @@ func TestIndexSumsTheLiveInstances(t *testing.T) {
 	apps := x.apps("", now)
 	a := apps[0]
 	got := fmt.Sprint(len(apps), a.State, a.Mixed, a.Sources, a.Sinks, a.InRate, a.OutRate, a.Lag, a.Operators[0], a.Drops[0].Count)
-	if want := "2runningtrue [in matched] [out] 4 2 6 {read 20 0 4 0} 2"; got != want {
+	if want := "2runningtrue [in matched] [out] 4 2 6 {read 20 0 4 0 { }} 2"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	if len(a.Tasks) != 2 || a.Tasks[0].Instance != "b" || a.Instances[3].State != Silent {
@@ -173,6 +173,30 @@ func TestReaderRetriesADenialSeldom(t *testing.T) {
 	} {
 		if got := retryAfter(fmt.Errorf("read: %w", err), checkInterval); got != want {
 			t.Errorf("%v: got %s, want %s", err, got, want)
+		}
+	}
+}
+
+func TestMergeAddsTheCalls(t *testing.T) {
+	t.Parallel()
+	r, read, global := instance("app", "a", "0_0"), Site{"From", "main.go:1"}, Site{"GlobalTableFrom", "main.go:2"}
+	r.Topology.Subtopologies[0].Nodes[0].Site = read
+	r.Topology.GlobalStores = []GlobalStore{{Processor: Node{Stores: []string{"rates"}, Site: global}}}
+	r.Drops = append(r.Drops, Drop{Operator: "rates"})
+	if a := Merge([]Report{*r}, time.UnixMilli(0)); a.Operators[0].Site != read || a.Drops[0].Site != read || a.Drops[1].Site != global {
+		t.Errorf("operators %+v, drops %+v", a.Operators, a.Drops)
+	}
+}
+
+func TestAppIsWaitingOnlyIfAllInstancesAre(t *testing.T) {
+	t.Parallel()
+	waiting := Report{Instance: "b", State: Waiting, MissingSources: []string{"in"}, TimeMs: 1}
+	for _, state := range []string{Waiting, Running, Rebalancing} {
+		for _, name := range []string{"a", "c"} {
+			a := Merge([]Report{{Instance: name, State: state}, waiting}, time.UnixMilli(1))
+			if a.State != state || !slices.Equal(a.MissingSources(), []string{"in"}) {
+				t.Errorf("with a %s instance, the app is %s and lacks %v", state, a.State, a.MissingSources())
+			}
 		}
 	}
 }

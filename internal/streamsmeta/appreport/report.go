@@ -11,6 +11,8 @@ package appreport
 import (
 	"strings"
 	"time"
+
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 )
 
 // Topic is the name of the topic. Apps never create it.
@@ -29,6 +31,7 @@ const (
 
 // The states of an instance, and of an app.
 const (
+	Waiting     = "waiting" // for source topics
 	Rebalancing = "rebalancing"
 	Running     = "running"
 	Stopping    = "stopping"
@@ -50,13 +53,14 @@ type Report struct {
 	ExactlyOnce      bool  `json:"exactly_once"`
 	CommitIntervalMs int64 `json:"commit_interval_ms"`
 
-	TopologyID string    `json:"topology_id"` // equal for equal topologies
+	TopologyID string    `json:"topology_id"` // equal for equal topologies, whatever their line numbers
 	Topology   *Topology `json:"topology,omitempty"`
 
 	Operators []Operator `json:"operators,omitempty"`
 	Drops     []Drop     `json:"drops,omitempty"`
 	Tasks     []Task     `json:"tasks,omitempty"`
 
+	MissingSources []string `json:"missing_sources,omitempty"`  // the topics or patterns for which it is waiting
 	Failure        *Failure `json:"failure,omitempty"`          // why the state is failed
 	BlockedSinceMs int64    `json:"blocked_since_ms,omitempty"` // a worker has been in one step since then; its figures are that old
 	Truncated      bool     `json:"truncated,omitempty"`        // lists were shortened to fit MaxBytes
@@ -82,6 +86,15 @@ const (
 	Sink      = "sink"
 )
 
+// Site is the DSL call that added an operator. It is empty in the reports of earlier releases.
+type Site struct {
+	Call string `json:"call,omitempty"` // such as JoinForeign
+	Pos  string `json:"pos,omitempty"`  // file:line
+}
+
+// Label returns the call, its position and the operator's name, for messages.
+func (s Site) Label(operator string) string { return topology.Label(operator, s.Call, s.Pos) }
+
 // Node is a source, a processor or a sink. Topics have their full names.
 type Node struct {
 	Name          string   `json:"name"`
@@ -92,6 +105,7 @@ type Node struct {
 	Internal      bool     `json:"internal,omitempty"` // the topic is a repartition topic
 	Stores        []string `json:"stores,omitempty"`
 	Successors    []string `json:"successors,omitempty"`
+	Site
 }
 
 // StoreSpec describes a store.
@@ -100,6 +114,7 @@ type StoreSpec struct {
 	Kind      string `json:"kind"` // key-value, window, session or versioned
 	Changelog string `json:"changelog,omitempty"`
 	Cached    bool   `json:"cached,omitempty"` // changes are forwarded at a commit
+	Site             // of the operator that declared it
 }
 
 // GlobalStore is a table that every instance reads completely.
@@ -115,6 +130,7 @@ type Operator struct {
 	Out     int64   `json:"out"`
 	InRate  float64 `json:"in_rate"`
 	OutRate float64 `json:"out_rate"`
+	Site            // set in [App.Operators]
 }
 
 // Drop counts the records that an operator dropped for one reason.
@@ -125,6 +141,7 @@ type Drop struct {
 	Count    int64   `json:"count"`
 	Rate     float64 `json:"rate"`
 	Advice   string  `json:"advice,omitempty"`
+	Site             // set in [App.Drops]
 }
 
 // Task has the figures of an active or standby task.
@@ -218,4 +235,5 @@ type Failure struct {
 	Operator string `json:"operator,omitempty"`
 	Record   string `json:"record,omitempty"` // as in orders/3 at offset 17
 	Attempts int    `json:"attempts,omitempty"`
+	Site            // of the operator
 }

@@ -23,6 +23,11 @@ func Streams() []Description {
 			"Failures, by OnError decision: fail, continue, retry, dead_letter or delay.", app, "operator", "decision"),
 		declare("streams_dropped_records_total", Counter, "Records that were dropped.", app, "operator", "reason"),
 		declare("streams_join_misses_total", Counter, "Records for which a join found no match.", app, "operator", "reason"),
+		declare("streams_operator_info", Gauge,
+			"1 for each operator, with the DSL call that added it and its file:line. To add them to a counter, multiply it: "+
+				"`* on (instance, application, operator) group_left (call, pos) streams_operator_info`.",
+			app, "operator", "call", "pos"),
+		declare("streams_missing_source", Gauge, "1 for each source topic or pattern that an app with WaitForSources waits for.", app, "topic"),
 	}
 }
 

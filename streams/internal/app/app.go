@@ -38,9 +38,14 @@ const (
 	Failed
 )
 
+// Waiting is the state of an app whose source topics are missing. Like all states before Stopping, it has a lower value.
+const Waiting State = -1
+
 // String returns the name of the state.
 func (s State) String() string {
 	switch s {
+	case Waiting:
+		return "waiting"
 	case Created:
 		return "created"
 	case Rebalancing:
@@ -84,6 +89,9 @@ type App struct {
 	plan *watermark.Plan
 	id   uint32 // see runtime.TimeOptions.Run
 
+	outputs        []runtime.Topic  // created if they are missing
+	missingSources latest[[]string] // while the state is Waiting
+
 	metrics metrics
 	queries queries
 
@@ -106,6 +114,9 @@ func New(topology task.Program, cfg Config) (*App, error) {
 		plan: watermark.NewPlan(cfg.ApplicationID, topology.Graph()), id: max(1, rand.Uint32()), //nolint:gosec // it only tells runs apart
 		topology: topology, config: cfg, log: cfg.Logger.With(slog.String("application", cfg.ApplicationID)),
 		ready: make(chan struct{}), changed: make(chan struct{}, 1), topicsChanged: make(chan struct{}, 1),
+	}
+	if a.outputs, err = cfg.outputsToCreate(topology.Graph()); err != nil {
+		return nil, err
 	}
 	if cfg.Guarantee == ExactlyOnceV2 && !configured {
 		a.backlogInterval = min(time.Second, cfg.TransactionTimeout/10) // the transaction may be open all that time
@@ -159,7 +170,7 @@ func (a *App) run(ctx context.Context) (err error) {
 	if err := a.guard.Check(ctx); err != nil {
 		return err
 	}
-	setup, err := runtime.Prepare(ctx, admin, a.config.ApplicationID, a.topology.Graph(), a.setupOptions())
+	setup, err := a.prepare(ctx, admin)
 	if err != nil {
 		return err
 	}

@@ -53,6 +53,10 @@ type Config struct {
 	IdleTime           time.Duration
 	StopAtEnd          bool
 
+	WaitForSources bool
+	CreateOutputs  bool
+	OutputTopics   map[string]OutputTopic
+
 	Replication       int16
 	ChangelogConfig   map[string]string
 	RepartitionConfig map[string]string

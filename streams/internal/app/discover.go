@@ -14,7 +14,7 @@ import (
 func (a *App) setupOptions() runtime.SetupOptions {
 	return runtime.SetupOptions{
 		Replication: a.config.Replication, Repartition: a.config.RepartitionConfig, Changelog: a.config.ChangelogConfig,
-		DeadLetters: a.errorPolicy().DeadLetters, ResetToEnd: a.config.ResetToEnd, Log: a.log,
+		DeadLetters: a.errorPolicy().DeadLetters, ResetToEnd: a.config.ResetToEnd, Log: a.log, Outputs: a.outputs,
 	}
 }
 
@@ -86,7 +86,9 @@ func (a *App) checkOutputs(ctx context.Context, admin *client.Admin, setup *runt
 	if log.Handler() == slog.DiscardHandler {
 		log = slog.Default().With(slog.String("application", a.config.ApplicationID))
 	}
-	outputs := setup.Layout.Outputs()
+	outputs := slices.DeleteFunc(setup.Layout.Outputs(), func(topic string) bool {
+		return slices.ContainsFunc(a.outputs, func(t runtime.Topic) bool { return t.Name == topic })
+	})
 	found, err := admin.Topics(ctx, outputs)
 	if err != nil {
 		if ctx.Err() == nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/internal/telemetry/metric"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/report"
 	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
@@ -55,9 +56,12 @@ func (m *metrics) counter(s task.Series) task.Counter {
 
 // dropGlobal counts a record that a global table dropped. The metric is labeled with the table's store name.
 func (a *App) dropGlobal(m *runtime.Message, reason, advice string) {
-	for _, table := range a.topology.Graph().Globals() {
-		if table.Topic == m.Topic && a.metrics.counter(task.Series{Measure: task.Drops, Owner: table.Store, Reason: reason}).Add(1) == 1 {
-			task.WarnOfDrop(a.log, task.Example(table.Store, reason, advice, m))
+	subs := a.topology.Graph().Subtopologies
+	for i := range subs {
+		table := subs[i].Global
+		if table != nil && table.Topic == m.Topic &&
+			a.metrics.counter(task.Series{Measure: task.Drops, Owner: table.Store, Reason: reason}).Add(1) == 1 {
+			task.WarnOfDrop(a.log, task.Example(&subs[i], table.Store, reason, advice, m))
 		}
 	}
 }
@@ -132,7 +136,7 @@ func (a *App) samples(ctx context.Context) metric.Samples {
 	a.refreshMetrics(ctx)
 	s := &scrape{application: a.config.ApplicationID}
 	now := a.State()
-	for state := Created; state <= Failed; state++ {
+	for state := Waiting; state <= Failed; state++ {
 		value := int64(0)
 		if state == now {
 			value = 1
@@ -141,7 +145,33 @@ func (a *App) samples(ctx context.Context) metric.Samples {
 	}
 	s.addTasks(a.metrics.tasks.get(), a.metrics.lag.get())
 	s.addCounters(&a.metrics)
+	s.addOperators(a.topology.Graph())
+	for _, topic := range a.missingSources.get() {
+		s.add("streams_missing_source", 1, topic)
+	}
 	return s.samples
+}
+
+// addOperators adds one sample for each value that the label operator can have, so that a join with it loses no series.
+func (s *scrape) addOperators(g *graph.Topology) {
+	seen := map[string]bool{}
+	add := func(operator, call, pos string) {
+		if !seen[operator] {
+			seen[operator] = true
+			s.add("streams_operator_info", 1, operator, call, pos)
+		}
+	}
+	for i := range g.Subtopologies {
+		sub := &g.Subtopologies[i]
+		if sub.Global != nil {
+			call, pos := sub.Call(sub.Global.Store)
+			add(sub.Global.Store, call, pos)
+			continue
+		}
+		for j := range sub.Nodes {
+			add(sub.Nodes[j].Name, sub.Nodes[j].Call, sub.Nodes[j].Pos)
+		}
+	}
 }
 
 func (s *scrape) addTasks(tasks []runtime.TaskStatus, lag map[TopicPartition]int64) {

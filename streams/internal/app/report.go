@@ -37,7 +37,8 @@ func (a *App) startReports(ctx context.Context, h *stateDir) (stop func(error)) 
 		},
 		Graph: a.topology.Graph(), Cluster: a.cluster("reports"),
 		State: func() string { return a.State().String() }, Workers: a.workerFigures, Counters: a.metrics.counts,
-		DiskBytes: func(id processor.TaskID) int64 { return h.size(filepath.Join(h.dir, id.String())) },
+		MissingSources: a.missingSources.get,
+		DiskBytes:      func(id processor.TaskID) int64 { return h.size(filepath.Join(h.dir, id.String())) },
 	})
 	if err != nil { // the app's other clients have the same options, and fail it
 		a.log.Debug("cannot publish reports", slog.Any("error", err))

@@ -40,7 +40,7 @@ type Builder struct {
 // New returns a topology without operators. newError makes the error of an operator that was added at a file:line.
 func New(newError func(operator, pos string, cause error) error) *Builder {
 	g := graph.NewBuilder()
-	g.Caller = caller
+	g.Caller = Call
 	return &Builder{
 		newError:     newError,
 		Graph:        g,

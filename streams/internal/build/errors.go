@@ -1,6 +1,7 @@
 package build
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"go/token"
@@ -25,9 +26,21 @@ func Caller() string {
 	return pos
 }
 
-// caller is like [Caller], but also returns the name of the DSL function that was called. That is the innermost
-// exported function, so a function and its chained method form give the same name.
+// Call is like [Caller], but also returns the name of the function or method as the user wrote it.
+func Call() (written, pos string) {
+	_, written, pos = callStack()
+	return written, pos
+}
+
+// caller is like [Call], but returns the innermost exported function, so a function and its chained method form give
+// the same name. Saved topologies contain it.
 func caller() (function, pos string) {
+	function, _, pos = callStack()
+	return function, pos
+}
+
+// callStack returns the innermost and the outermost exported function of package streams, and the position of the outermost call.
+func callStack() (inner, outer, pos string) {
 	const library = "github.com/weirstream/weir/streams"
 	pcs := make([]uintptr, 32)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs)])
@@ -36,12 +49,12 @@ func caller() (function, pos string) {
 		inside := (strings.HasPrefix(f.Function, library+".") || strings.HasPrefix(f.Function, library+"/internal/")) &&
 			!strings.HasSuffix(f.File, "_test.go")
 		if !inside || !more {
-			return function, fmt.Sprintf("%s:%d", filepath.Base(f.File), f.Line)
+			return inner, outer, fmt.Sprintf("%s:%d", filepath.Base(f.File), f.Line)
 		}
 		name := strings.TrimSuffix(f.Function, "[...]")
 		name = name[strings.LastIndexByte(name, '.')+1:]
-		if function == "" && token.IsExported(name) && strings.HasPrefix(f.Function, library+".") {
-			function = name
+		if token.IsExported(name) && strings.HasPrefix(f.Function, library+".") {
+			inner, outer = cmp.Or(inner, name), name
 		}
 	}
 }

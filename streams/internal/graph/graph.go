@@ -33,7 +33,7 @@ type Node struct {
 	Stores   []string // the stores that the node is connected to
 	Parents  []string // in the order in which they were connected
 	Children []string
-	Call     string // the DSL function that added the node, such as JoinForeign
+	Call     string // the DSL function or method that the user called, such as JoinForeign; for people, see [Origin.Call]
 	Pos      string // file:line of that call
 	Role     Role
 	Rows     string // the store that has the rows of the node's table, if there is one

@@ -20,25 +20,18 @@ var ErrCopartition = errors.New("co-partition")
 // ErrNoTopic means that a source topic does not exist.
 var ErrNoTopic = errors.New("source topic does not exist")
 
+// ErrCycle means that only a topic's own readers write it, so its partition count cannot be derived.
+var ErrCycle = errors.New("depends on itself")
+
 // Plan computes the number of tasks of each sub-topology, which is the partition count of its largest source, and the
 // internal topics that the application needs. partitions returns the partition count of a user topic, or false if the
 // topic does not exist.
 func (t *Topology) Plan(app string, partitions func(topic string) (int32, bool)) (*Plan, error) {
-	counts := map[string]int32{}
-	var errs []error
-	for _, topic := range t.Sources() {
-		n, ok := partitions(topic)
-		if !ok {
-			errs = append(errs, fmt.Errorf("%w: %s", ErrNoTopic, topic))
-		}
-		counts[topic] = n
-	}
-	if len(errs) > 0 {
-		return nil, errors.Join(errs...)
-	}
-	if err := t.sizeRepartitions(counts); err != nil {
+	counts, err := t.partitionCounts(partitions)
+	if err != nil {
 		return nil, err
 	}
+	var errs []error
 	p := &Plan{}
 	for i := range t.Subtopologies {
 		s := &t.Subtopologies[i]
@@ -64,6 +57,23 @@ func (t *Topology) Plan(app string, partitions func(topic string) (int32, bool))
 	slices.SortFunc(p.Repartitions, byName)
 	slices.SortFunc(p.Changelogs, byName)
 	return p, errors.Join(errs...)
+}
+
+// partitionCounts returns the partition counts of the sources and the repartition topics.
+func (t *Topology) partitionCounts(partitions func(topic string) (int32, bool)) (map[string]int32, error) {
+	counts := map[string]int32{}
+	var errs []error
+	for _, topic := range t.Sources() {
+		n, ok := partitions(topic)
+		if !ok {
+			errs = append(errs, fmt.Errorf("%w: %s", ErrNoTopic, topic))
+		}
+		counts[topic] = n
+	}
+	if len(errs) > 0 {
+		return nil, errors.Join(errs...)
+	}
+	return counts, t.sizeRepartitions(counts)
 }
 
 // sizeRepartitions assigns each repartition topic a partition count: the configured one, that of the largest upstream
@@ -96,21 +106,14 @@ func (t *Topology) sizeRepartitions(counts map[string]int32) error {
 		case sized(func(topic string) int32 { return t.upstream(topic, counts, true) }):
 		case sized(func(topic string) int32 { return largest(groups.of(topic), counts) }):
 		case sized(func(topic string) int32 { return t.upstream(topic, counts, false) }):
-		case t.hasEmptyPattern():
+		case len(t.EmptyPatterns()) > 0:
 			return fmt.Errorf("%w: none matches a pattern, and the partition count of %s depends on it", ErrNoTopic, unsized[0])
 		default:
-			return fmt.Errorf("the partition count of %s depends on itself: set it", unsized[0])
+			return fmt.Errorf("the partition count of %s %w: set it", unsized[0], ErrCycle)
 		}
 	}
 	t.alignCounts(groups, counts)
 	return nil
-}
-
-// hasEmptyPattern reports whether some pattern matches no topic.
-func (t *Topology) hasEmptyPattern() bool {
-	return slices.ContainsFunc(t.Subtopologies, func(s Subtopology) bool {
-		return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Pattern != nil && len(n.Topics) == 0 })
-	})
 }
 
 // upstream returns the largest known source partition count of the sub-topologies that write a topic. It returns 0 if

@@ -165,6 +165,7 @@ func Holder(id processor.TaskID, c watermark.Cause) *appreport.Holder {
 
 func recordFailure(c *task.Cause) *appreport.Failure {
 	f := &appreport.Failure{Operator: c.Operator, Attempts: c.Attempts, Cause: "a record could not be processed"}
+	f.Call, f.Pos = c.Call, c.Pos
 	switch {
 	case c.Outage:
 		f.Cause = "a service that a serde needs, such as the schema registry, is unavailable"

@@ -92,7 +92,8 @@ func TestDescribeUsesFullTopicNames(t *testing.T) {
 	d, _ := report.Describe("app", built.Graph())
 	got := fmt.Sprint(d.Subtopologies[1].Nodes[0], d.Subtopologies[1].Stores, d.GlobalStores[0].Source.SourceTopics)
 	if !strings.Contains(got, "source [app-r-repartition]   true") ||
-		!strings.HasSuffix(got, "[{counts key-value app-counts-changelog true}] [names]") {
+		!strings.Contains(got, "{Repartition figures_test.go:") || !strings.HasSuffix(got, "}}] [names]") ||
+		!strings.Contains(got, "[{counts key-value app-counts-changelog true {Count figures_test.go:") {
 		t.Error(got)
 	}
 }

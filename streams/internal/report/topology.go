@@ -20,7 +20,7 @@ func describe(app string, g *graph.Topology) (*appreport.Topology, string) {
 			s.Nodes = append(s.Nodes, describeNode(app, sub, &sub.Nodes[j]))
 		}
 		for j := range sub.Stores {
-			s.Stores = append(s.Stores, describeStore(app, &sub.Stores[j]))
+			s.Stores = append(s.Stores, describeStore(app, sub, &sub.Stores[j]))
 		}
 		if sub.Global != nil {
 			t.GlobalStores = append(t.GlobalStores, appreport.GlobalStore{Source: s.Nodes[0], Processor: s.Nodes[len(s.Nodes)-1]})
@@ -34,6 +34,7 @@ func describe(app string, g *graph.Topology) (*appreport.Topology, string) {
 
 func describeNode(app string, sub *graph.Subtopology, n *graph.Node) appreport.Node {
 	d := appreport.Node{Name: n.Name, Type: appreport.Processor, Stores: n.Stores, Successors: n.Children}
+	d.Call, d.Pos = n.Call, n.Pos
 	topics := slices.Clone(n.Topics)
 	for i, topic := range topics {
 		read := slices.ContainsFunc(sub.Repartitions, func(r graph.Repartition) bool { return r.Name == topic })
@@ -53,9 +54,10 @@ func describeNode(app string, sub *graph.Subtopology, n *graph.Node) appreport.N
 	return d
 }
 
-func describeStore(app string, s *graph.Store) appreport.StoreSpec {
+func describeStore(app string, sub *graph.Subtopology, s *graph.Store) appreport.StoreSpec {
 	kinds := [...]string{graph.KeyValue: "key-value", graph.Window: "window", graph.Session: "session", graph.Versioned: "versioned"}
 	d := appreport.StoreSpec{Name: s.Name, Kind: kinds[s.Kind], Cached: s.Cached && !s.Held}
+	d.Call, d.Pos = sub.Call(s.Origin.Node)
 	if s.Logged {
 		d.Changelog = graph.ChangelogTopic(app, s.Name)
 	}

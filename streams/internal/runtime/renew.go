@@ -51,6 +51,7 @@ func (s *Setup) Renew(ctx context.Context, admin Admin, app string, g *graph.Top
 	if err := s.checkDeleted(ctx, admin); err != nil {
 		return nil, err
 	}
+	o.Outputs = s.pendingOutputs // an output that was deleted meanwhile is not created again
 	next, err := prepare(ctx, monotonic{admin, s}, app, g, o)
 	if errors.Is(err, graph.ErrNoTopic) { // no topic matches a pattern, or this broker's metadata is stale
 		next, err = Prepare(ctx, monotonic{admin, s}, app, g, o)

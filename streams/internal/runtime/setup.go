@@ -17,7 +17,7 @@ import (
 // ErrPartitions means that an internal topic exists with a partition count that does not match the topology.
 var ErrPartitions = errors.New("partition count does not fit")
 
-// SetupOptions configures how internal topics are created.
+// SetupOptions configures how topics are created.
 type SetupOptions struct {
 	Replication int16             // -1 is the default of the cluster
 	Repartition map[string]string // overrides the default topic config
@@ -25,6 +25,12 @@ type SetupOptions struct {
 	DeadLetters string // topic; empty for none
 	ResetToEnd  bool
 	Log         *slog.Logger
+
+	// Outputs are the output topics to create if they are missing. Without Partitions, they get as many as the topics that feed them.
+	Outputs []Topic
+	// OnMissing makes [Prepare] wait without a limit. It is called after each check with the topics that are missing, or else
+	// with the patterns that match none. If it is nil, a missing source topic is an error.
+	OnMissing func(topics []string)
 }
 
 // Setup describes an application's topics and tasks on a cluster.
@@ -42,35 +48,94 @@ type Setup struct {
 	known map[string]Topic // metadata of Topics and Changelogs
 
 	changelogConfig map[string]string // overrides each store's topic config
+	pendingOutputs  []Topic           // to be created once a pattern matches a topic
 }
 
 // metadataTimeout is how long to wait for a source topic to appear, since brokers learn of a new topic at different
 // times. If the controller knows the topic, there is no limit.
 const metadataTimeout = 5 * time.Second
 
-// Prepare checks the source topics and creates missing internal topics. It returns once all of them appear in the
-// cluster metadata. Existing topics are used unchanged if their partition counts match.
+// Prepare checks the source topics and creates missing internal topics and o.Outputs. It returns once all of them appear in
+// the cluster metadata. Existing internal topics are used unchanged if their partition counts match.
 func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*Setup, error) {
-	deadline := time.Now().Add(metadataTimeout)
+	before, err := existingSources(ctx, admin, g, o)
+	if err != nil {
+		return nil, err
+	}
+	deadline, waiting := time.Now().Add(metadataTimeout), false
 	backoff := env.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
 	for attempt := 1; ; attempt++ {
 		s, err := prepare(ctx, admin, app, g, o)
-		if err == nil {
+		switch missing, isMissing := errors.AsType[*missingError](err); {
+		case err == nil:
+			s.markNew(before)
 			return s, s.findAdded(ctx, admin, g, o)
-		}
-		if !errors.Is(err, graph.ErrNoTopic) {
-			return s, err
-		}
-		if time.Now().After(deadline) {
-			if !created(ctx, admin, g) {
-				return nil, err
-			}
+		case isMissing && o.OnMissing != nil:
+			waiting = true
+			o.OnMissing(missing.topics)
+		case waiting && errors.Is(err, ErrRetry) && ctx.Err() == nil:
+			o.Log.Warn("cannot check for the source topics", slog.Any("error", err))
+		case !isMissing:
+			return nil, err
+		case time.Now().Before(deadline):
+		case !created(ctx, admin, g):
+			return nil, err
+		default:
 			o.Log.Warn("source topics exist, but a broker does not know them yet", slog.Any("error", err))
 		}
 		if !backoff.Wait(ctx, env.RealClock(), attempt) {
-			return nil, err
+			return nil, canceled(ctx, err, waiting)
 		}
 	}
+}
+
+// canceled returns the result of a [Prepare] whose context ended after err. A missing topic is not an error while waiting.
+func canceled(ctx context.Context, err error, waiting bool) error {
+	if waiting {
+		return ctx.Err()
+	}
+	return err
+}
+
+// missingError is a [graph.ErrNoTopic] with the names of the topics, or else with the patterns that match no topic.
+type missingError struct {
+	error
+	topics []string
+}
+
+// Unwrap returns the error.
+func (e *missingError) Unwrap() error { return e.error }
+
+// existingSources returns the source topics that exist before the application waits for any or creates any. It returns nil
+// if it does neither.
+func existingSources(ctx context.Context, admin Admin, g *graph.Topology, o SetupOptions) (map[string]Topic, error) {
+	if o.OnMissing == nil && len(o.Outputs) == 0 {
+		return nil, nil
+	}
+	return describeSources(ctx, admin, g)
+}
+
+// markNew adds the topics that are not in before to [Setup.Added]. All their records were written after the application
+// started, so none may be skipped.
+func (s *Setup) markNew(before map[string]Topic) {
+	for topic, n := range s.Partitions {
+		if _, existed := before[topic]; before == nil || existed || slices.Contains(s.Repartitions, topic) {
+			continue
+		}
+		for p := range n {
+			s.Added[TopicPartition{Topic: topic, Partition: p}] = true
+		}
+	}
+}
+
+// namedSources returns the topics that tasks and global tables read by name, sorted.
+func namedSources(g *graph.Topology) []string {
+	names := g.Sources()
+	for _, table := range g.Globals() {
+		names = append(names, table.Topic)
+	}
+	slices.Sort(names)
+	return names
 }
 
 // created reports whether the controller knows all source topics. It returns false if the topology has patterns, since
@@ -79,28 +144,23 @@ func created(ctx context.Context, admin Admin, g *graph.Topology) bool {
 	if g.HasPatterns() {
 		return false
 	}
-	names := g.Sources()
-	for _, table := range g.Globals() {
-		names = append(names, table.Topic)
-	}
+	names := namedSources(g)
 	existing := admin.Created(ctx, names)
 	return !slices.ContainsFunc(names, func(name string) bool { return !existing[name] })
 }
 
 func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*Setup, error) {
-	bound, sources, err := bind(ctx, admin, app, g, o)
+	pending, err := ensureOutputs(ctx, admin, app, g, o)
 	if err != nil {
 		return nil, err
 	}
-	plan, err := bound.Plan(app, func(topic string) (int32, bool) {
-		t, ok := sources[topic]
-		return t.Partitions, ok
-	})
-	if errors.Is(err, graph.ErrCopartition) {
-		return nil, fmt.Errorf("%w: give these topics the same number of partitions, or call Repartition on one side", err)
-	}
+	bound, sources, err := bind(ctx, admin, app, g, o, nil)
 	if err != nil {
 		return nil, err
+	}
+	plan, err := bound.Plan(app, partitionsOf(sources))
+	if err != nil {
+		return nil, explainPlan(bound, err)
 	}
 	wanted := append(internalTopics(plan.Repartitions, o.Repartition), internalTopics(plan.Changelogs, o.Changelog)...)
 	existing, err := ensureTopics(ctx, admin, wanted, o.Replication)
@@ -128,27 +188,69 @@ func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 	if err := ensureDeadLetterTopic(ctx, admin, counts, o); err != nil {
 		return nil, err
 	}
-	return s, s.globals(ctx, admin, g)
+	s.pendingOutputs = pending
+	s.addGlobals(g, sources)
+	return s, nil
 }
 
-// bind looks up the source topics and resolves patterns against the cluster's topics.
-func bind(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions) (*graph.Topology, map[string]Topic, error) {
-	if !g.HasPatterns() {
-		topics, err := admin.Topics(ctx, g.Sources())
+func partitionsOf(topics map[string]Topic) func(string) (int32, bool) {
+	return func(name string) (int32, bool) {
+		t, ok := topics[name]
+		return t.Partitions, ok
+	}
+}
+
+// explainPlan completes an error from planning a topology whose named sources exist.
+func explainPlan(bound *graph.Topology, err error) error {
+	switch {
+	case errors.Is(err, graph.ErrCopartition):
+		return fmt.Errorf("%w: give these topics the same number of partitions, or call Repartition on one side", err)
+	case errors.Is(err, graph.ErrNoTopic):
+		return &missingError{err, bound.EmptyPatterns()}
+	}
+	return err
+}
+
+// describeSources returns the existing topics that tasks and global tables read, or all topics if there are patterns.
+func describeSources(ctx context.Context, admin Admin, g *graph.Topology) (map[string]Topic, error) {
+	if g.HasPatterns() {
+		topics, err := admin.AllTopics(ctx)
 		if err != nil {
-			err = fmt.Errorf("describe source topics: %w", err)
+			return nil, fmt.Errorf("list topics: %w", err)
 		}
-		return g, topics, err
+		return topics, nil
 	}
-	topics, err := admin.AllTopics(ctx)
+	topics, err := admin.Topics(ctx, namedSources(g))
 	if err != nil {
-		return nil, nil, fmt.Errorf("list topics: %w", err)
+		return nil, fmt.Errorf("describe source topics: %w", err)
 	}
-	var names []string
+	return topics, nil
+}
+
+// bind looks up the source topics and resolves patterns against the cluster's topics. The planned topics, which are about
+// to be created, count as existing, but are not among those returned.
+func bind(ctx context.Context, admin Admin, app string, g *graph.Topology, o SetupOptions, planned []string) (*graph.Topology, map[string]Topic, error) {
+	topics, err := describeSources(ctx, admin, g)
+	if err != nil {
+		return nil, nil, err
+	}
+	names := slices.Clone(planned)
 	for name, t := range topics {
-		if !t.Internal && name != o.DeadLetters {
+		if !t.Internal && name != o.DeadLetters && !slices.Contains(planned, name) {
 			names = append(names, name)
 		}
+	}
+	missing := slices.DeleteFunc(namedSources(g), func(name string) bool {
+		_, exists := topics[name]
+		return exists || slices.Contains(planned, name)
+	})
+	if len(missing) > 0 && g.HasPatterns() { // a listing also omits the topics that the user may not describe
+		if _, err := admin.Topics(ctx, missing); err != nil {
+			return nil, nil, fmt.Errorf("describe source topics: %w", err)
+		}
+	}
+	if len(missing) > 0 {
+		return nil, nil, &missingError{fmt.Errorf("%w: %s", graph.ErrNoTopic, strings.Join(missing, ", ")), missing}
 	}
 	bound, err := g.Bind(app, names)
 	return bound, topics, err
@@ -178,30 +280,15 @@ func ensureDeadLetterTopic(ctx context.Context, admin Admin, sources map[string]
 	return err
 }
 
-// globals finds the partitions of the global tables.
-func (s *Setup) globals(ctx context.Context, admin Admin, g *graph.Topology) error {
-	var names []string
+// addGlobals adds the partitions of the global tables.
+func (s *Setup) addGlobals(g *graph.Topology, sources map[string]Topic) {
 	for _, table := range g.Globals() {
-		names = append(names, table.Topic)
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	existing, err := admin.Topics(ctx, names)
-	if err != nil {
-		return fmt.Errorf("describe topics of global tables: %w", err)
-	}
-	for _, name := range names {
-		t, ok := existing[name]
-		if !ok {
-			return fmt.Errorf("%w: %s", graph.ErrNoTopic, name)
-		}
-		s.TopicIDs[name] = t.ID
+		t := sources[table.Topic]
+		s.TopicIDs[table.Topic] = t.ID
 		for p := range t.Partitions {
-			s.Globals = append(s.Globals, TopicPartition{Topic: name, Partition: p})
+			s.Globals = append(s.Globals, TopicPartition{Topic: table.Topic, Partition: p})
 		}
 	}
-	return nil
 }
 
 func internalTopics(topics []graph.InternalTopic, overrides map[string]string) []Topic {
@@ -222,10 +309,7 @@ func ensureTopics(ctx context.Context, admin Admin, wanted []Topic, replication 
 	if len(wanted) == 0 {
 		return nil, nil
 	}
-	names := make([]string, 0, len(wanted))
-	for _, t := range wanted {
-		names = append(names, t.Name)
-	}
+	names := topicNames(wanted)
 	backoff := env.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	for attempt := 1; ; attempt++ {
 		existing, err := admin.Topics(ctx, names)

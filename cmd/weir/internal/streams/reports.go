@@ -87,6 +87,13 @@ func moment(ms int64) string {
 	return time.UnixMilli(ms).UTC().Format(time.RFC3339)
 }
 
+func call(s appreport.Site) string {
+	if s.Call == "" {
+		return "-"
+	}
+	return s.Call + " at " + s.Pos
+}
+
 // table is a header and its rows.
 type table [][]string
 
@@ -118,6 +125,9 @@ func instanceTable(a *appreport.App) table {
 	for i := range a.Instances {
 		r := &a.Instances[i]
 		state := r.State
+		if r.State == appreport.Waiting {
+			state += " for " + strings.Join(r.MissingSources, ",")
+		}
 		if r.Truncated {
 			state += " (report truncated)"
 		}
@@ -137,9 +147,11 @@ func operatorTable(a *appreport.App) table {
 			}
 		}
 	}
-	t := table{{"OPERATOR", "IN", "OUT", "IN/S", "OUT/S", "TO"}}
+	t := table{{"OPERATOR", "IN", "OUT", "IN/S", "OUT/S", "TO", "CALL"}}
 	for _, o := range a.Operators {
-		t = append(t, []string{o.Name, number(o.In), number(o.Out), rate(o.InRate), rate(o.OutRate), strings.Join(next[o.Name], ",")})
+		t = append(t, []string{
+			o.Name, number(o.In), number(o.Out), rate(o.InRate), rate(o.OutRate), strings.Join(next[o.Name], ","), call(o.Site),
+		})
 	}
 	return t
 }
@@ -188,9 +200,9 @@ func storeTable(a *appreport.App) table {
 }
 
 func dropTable(a *appreport.App) table {
-	t := table{{"DROPPED-BY", "REASON", "RECORDS", "PER-SECOND"}}
+	t := table{{"DROPPED-BY", "REASON", "RECORDS", "PER-SECOND", "CALL"}}
 	for _, d := range a.Drops {
-		t = append(t, []string{d.Operator, d.Reason, number(d.Count), rate(d.Rate)})
+		t = append(t, []string{d.Operator, d.Reason, number(d.Count), rate(d.Rate), call(d.Site)})
 	}
 	return t
 }

@@ -14,6 +14,7 @@ var errNoDeadLetters = errors.New("there is no dead-letter topic")
 
 // DeadLetter writes the record that the operators are processing to the dead-letter topic, without asking the error handler.
 func (t *Task) DeadLetter(cause *processor.Error) error {
+	cause.Call, cause.Pos = t.sub.Call(cause.Operator)
 	m, _, isResult := t.result()
 	if !isResult {
 		m = t.current
@@ -143,10 +144,12 @@ func encodeHeaders(l *dlqheaders.DeadLetter, own []dlqheaders.Header) []processo
 // newDeadLetter returns the dead-letter metadata for a failure.
 func (t *Task) newDeadLetter(f *failure) dlqheaders.DeadLetter {
 	e, o := &f.ErrorEvent, f.sent
+	unlocated := *e.Err // for the fingerprint, which must not change when the code moves to another file
+	unlocated.Call = ""
 	l := dlqheaders.DeadLetter{
 		Origin: dlqheaders.UnknownOrigin(), Component: t.o.ApplicationID, Task: t.id.String(),
 		Stage: e.Err.Stage.String(), Operator: e.Err.Operator,
-		Error:    dlqheaders.Error{Class: dlqheaders.Class(e.Err.Err), Message: e.Err.Error(), Stack: string(e.Err.Stack)},
+		Error:    dlqheaders.Error{Class: dlqheaders.Class(e.Err.Err), Message: unlocated.Error(), Stack: string(e.Err.Stack)},
 		Attempts: int32(e.Attempts), FirstFailedAt: e.FirstFailed.UnixMilli(),
 	}
 	switch {
@@ -164,6 +167,7 @@ func (t *Task) newDeadLetter(f *failure) dlqheaders.DeadLetter {
 	var random [10]byte
 	_, _ = rand.Read(random[:]) // never fails
 	l.Seal(t.Now().UnixMilli(), random)
+	l.Error.Message = e.Err.Error()
 	return l
 }
 

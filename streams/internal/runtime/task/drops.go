@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"strconv"
 
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/processor"
 )
 
@@ -82,7 +83,7 @@ func (t *Task) Drop(reason string) { t.DropAt("", reason, "") }
 // DropAt counts a record that an operator drops, and logs the first of each kind.
 func (t *Task) DropAt(operator, reason, advice string) {
 	if t.countDrop(operator, reason) {
-		WarnOfDrop(t.log, Example(operator, reason, advice, t.currentRecord()))
+		WarnOfDrop(t.log, Example(t.sub, operator, reason, advice, t.currentRecord()))
 	}
 	if t.o.OnDrop != nil {
 		t.o.OnDrop(t.id, reason)
@@ -100,7 +101,7 @@ func (t *Task) MissAt(operator, reason, advice string, usual bool) {
 		return
 	}
 	const msg = "join found no match; more of this kind are only counted"
-	if attrs := Example(operator, reason, advice, t.currentRecord()); usual {
+	if attrs := Example(t.sub, operator, reason, advice, t.currentRecord()); usual {
 		t.log.Info(msg, attrs...)
 	} else {
 		t.log.Warn(msg, attrs...)
@@ -116,8 +117,9 @@ func (t *Task) currentRecord() *processor.Message {
 }
 
 // Example returns the log attributes for the first drop or miss of a kind. m may be nil.
-func Example(operator, reason, advice string, m *processor.Message) []any {
+func Example(sub *graph.Subtopology, operator, reason, advice string, m *processor.Message) []any {
 	attrs := append([]any{slog.String("operator", operator), slog.String("reason", reason)}, example(m)...)
+	attrs = append(attrs, callAttr(sub.Call(operator)))
 	if advice != "" {
 		attrs = append(attrs, slog.String("advice", advice))
 	}

@@ -82,7 +82,7 @@ func (e *ErrorEvent) isInput() bool { return e.Message != nil && !e.Result }
 
 func (e *ErrorEvent) attrs() []any {
 	attrs := []any{slog.String("operator", e.Err.Operator), slog.String("stage", e.Err.Stage.String()), slog.Int("attempts", e.Attempts)}
-	return append(append(attrs, example(e.Message)...), slog.Any("error", e.Err.Err))
+	return append(append(attrs, example(e.Message)...), callAttr(e.Err.Call, e.Err.Pos), slog.Any("error", e.Err.Err))
 }
 
 // ErrorHandler decides what happens to a record that could not be deserialized, processed or sent. It is called from
@@ -119,8 +119,10 @@ type failure struct {
 }
 
 // newFailure describes a failure. If an operator is emitting a buffered result, the failure is attributed to that result.
-// Otherwise it is attributed to m, which may be nil.
-func (t *Task) newFailure(m *processor.Message, cause *processor.Error, err error) *failure {
+// Otherwise it is attributed to m, which may be nil. err must wrap a [processor.Error].
+func (t *Task) newFailure(m *processor.Message, err error) *failure {
+	err = t.locate(err)
+	cause, _ := errors.AsType[*processor.Error](err)
 	f := &failure{ErrorEvent: ErrorEvent{Task: t.id, Err: cause}, err: err}
 	at := namedKey("")
 	if result, name, ok := t.result(); ok {
@@ -147,7 +149,7 @@ func (t *Task) handleError(m *processor.Message, err error, hasEffects bool) (re
 		return false, decided
 	}
 	if t.fatalErr != nil {
-		return false, fmt.Errorf("task %s: %w", t.id, t.fatalErr)
+		return false, fmt.Errorf("task %s: %w", t.id, t.locate(t.fatalErr))
 	}
 	if t.isOutage(err) {
 		return t.pauseForOutage(err, hasEffects)
@@ -155,11 +157,10 @@ func (t *Task) handleError(m *processor.Message, err error, hasEffects bool) (re
 	if err == nil {
 		return false, nil
 	}
-	cause := (*processor.Error)(nil)
-	if !errors.As(err, &cause) {
+	if cause := (*processor.Error)(nil); !errors.As(err, &cause) {
 		return false, fmt.Errorf("task %s: %w", t.id, err)
 	}
-	f := t.newFailure(m, cause, err)
+	f := t.newFailure(m, err)
 	if refused := (*changeError)(nil); errors.As(err, &refused) {
 		f.undo = refused.undo && f.isInput()
 	}
@@ -326,8 +327,7 @@ func (t *Task) Handle(err error) error {
 // handleRefused passes a record that the broker rejected to the error handler. It returns nil if processing of the
 // current message continues.
 func (t *Task) handleRefused(o *processor.Outgoing, err error) error {
-	cause := &processor.Error{Operator: t.sink(o.Topic), Stage: processor.Produce, Err: err}
-	f := t.newFailure(t.current, cause, cause)
+	f := t.newFailure(t.current, &processor.Error{Operator: t.sink(o.Topic), Stage: processor.Produce, Err: err})
 	f.sent, f.hasEffects = o, true
 	if f.Result {
 		f.Message.Key, f.Message.Value, f.Message.Headers = o.Key, o.Value, o.Headers

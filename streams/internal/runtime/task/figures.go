@@ -30,17 +30,18 @@ func (t *Task) FlowCounter(node string, out bool) *int64 {
 type Cause struct {
 	TopicPartition // Topic is empty if there is no input record
 
-	Offset   int64
-	Operator string
-	Stage    processor.Stage
-	Attempts int
-	Outage   bool // a serde's service is unavailable; then only Attempts is set
+	Offset    int64
+	Operator  string
+	Call, Pos string // of the operator
+	Stage     processor.Stage
+	Attempts  int
+	Outage    bool // a serde's service is unavailable; then only Attempts is set
 }
 
 func (e *ErrorEvent) cause() Cause {
 	return Cause{
 		TopicPartition: TopicPartition{Topic: e.Topic, Partition: e.Partition}, Offset: e.Offset,
-		Operator: e.Err.Operator, Stage: e.Err.Stage, Attempts: e.Attempts,
+		Operator: e.Err.Operator, Call: e.Err.Call, Pos: e.Err.Pos, Stage: e.Err.Stage, Attempts: e.Attempts,
 	}
 }
 

@@ -165,7 +165,7 @@ func (t *Task) Start() error {
 		return fmt.Errorf("%w: task %s: %w", ErrRetry, t.id, cause)
 	}
 	if err != nil {
-		return fmt.Errorf("task %s: %w", t.id, err)
+		return fmt.Errorf("task %s: %w", t.id, t.locate(err))
 	}
 	return nil
 }
@@ -426,7 +426,7 @@ func (t *Task) Dropped() int64 { return t.dropped }
 func (t *Task) Close() error {
 	var err error
 	if t.operators != nil {
-		err = t.operators.Close()
+		err = t.locate(t.operators.Close())
 		t.operators, t.ticker.operators = nil, nil
 	}
 	t.stream, t.wall = nil, nil

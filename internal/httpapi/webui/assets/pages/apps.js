@@ -8,18 +8,19 @@ import { Apps } from "./why.js";
 
 /**
  * These mirror package appreport, which omits empty lists.
- * @typedef {{name: string, type: string, source_topics?: string[], source_pattern?: string, sink_topic?: string, internal?: boolean,
+ * @typedef {{call?: string, pos?: string}} Site
+ * @typedef {Site & {name: string, type: string, source_topics?: string[], source_pattern?: string, sink_topic?: string, internal?: boolean,
  *   stores?: string[], successors?: string[]}} Node
- * @typedef {{id: string, nodes?: Node[], stores?: {name: string, kind: string}[]}} Subtopology
- * @typedef {{name: string, in: number, out: number, in_rate: number, out_rate: number}} Operator
- * @typedef {{operator: string, reason: string, miss?: boolean, count: number, rate: number, advice?: string}} Drop
- * @typedef {{cause: string, operator?: string, record?: string}} Failure
+ * @typedef {{id: string, nodes?: Node[], stores?: (Site & {name: string, kind: string})[]}} Subtopology
+ * @typedef {Site & {name: string, in: number, out: number, in_rate: number, out_rate: number}} Operator
+ * @typedef {Site & {operator: string, reason: string, miss?: boolean, count: number, rate: number, advice?: string}} Drop
+ * @typedef {Site & {cause: string, operator?: string, record?: string}} Failure
  * @typedef {{time_ms: number, holder?: {reason: string, task: string, topic?: string, partition: number, operator?: string}}} Watermark
  * @typedef {{id: string, instance: string, standby?: boolean, state: string, stream_time_ms: number, disk_bytes: number, paused?: Failure,
  *   inputs?: {topic: string, partition: number, lag: number}[], stores?: {restored: number, remaining: number}[],
  *   watermark?: Watermark}} Task
  * @typedef {{instance: string, host?: string, advertised?: string, state: string, started_ms: number, time_ms: number,
- *   exactly_once: boolean, failure?: Failure}} Instance
+ *   exactly_once: boolean, missing_sources?: string[], failure?: Failure}} Instance
  * @typedef {{id: string, state: string, mixed?: boolean, in_rate: number, out_rate: number, lag: number, instances?: Instance[],
  *   operators?: Operator[], drops?: Drop[], tasks?: Task[],
  *   topology?: {subtopologies?: Subtopology[], global_stores?: {source: Node, processor: Node}[]}}} App
@@ -36,14 +37,29 @@ const sum = (list, figure) => (list ?? []).reduce((total, item) => total + Numbe
 /** @param {Task["inputs"]} inputs */
 const lagOf = (inputs) => sum(inputs, (input) => Math.max(0, Number(input.lag)));
 
+/** @param {Site} site @returns {string | undefined} as in "JoinForeign at main.go:78"; earlier releases report no calls */
+const callText = ({ call, pos }) => call && `${call} at ${pos}`;
+
+/** @param {string} name */
+const isGenerated = (name) => /^(?:COGROUP)?K(?:STREAM|TABLE)-.+-\d{10}/.test(name);
+
 /**
- * Shortens the names that the DSL generates: KSTREAM-AGGREGATE-0000000003 is operator 3, "aggregate".
+ * Returns the lines of a card. A name that the user gave is its title. A generated one is too long, so the title is the call, and
+ * the caption has the end of the name, which tells the nodes of one call apart.
+ * @param {string} kind
  * @param {string} name
+ * @param {Site} site
  */
-function shorten(name) {
-  const [, verb, number] = /^K(?:STREAM|TABLE)-(.+)-(\d{10})$/.exec(name) ?? [];
-  return verb ? { name: verb.toLowerCase(), caption: `Operator ${Number(number)}` } : { name, caption: "Operator" };
+function heading(kind, name, site) {
+  if (!isGenerated(name)) return { name, caption: kind === "Operator" ? (callText(site) ?? kind) : kind };
+  const [, verb = "", number, suffix = ""] = /^\w+-(.+?)-(\d{10})(.*)$/.exec(name) ?? [];
+  if (!site.call) return kind === "Operator" ? { name: verb.toLowerCase(), caption: `${kind} ${Number(number)}` } : { name, caption: kind };
+  const step = kind === "Operator" ? verb.toLowerCase() + suffix : kind;
+  return { name: site.call, caption: `${site.pos} · ${step} ${Number(number)}` };
 }
+
+/** @param {string | undefined} name @param {Site} site */
+const operatorCell = (name, site) => html`${name}<div class="small muted">${callText(site)}</div>`;
 
 /**
  * A source or a sink is drawn as its topic.
@@ -57,17 +73,18 @@ function describe(app, node, figures) {
   const passed = node.type === "processor" ? `${compact(figures?.out ?? 0)} out` : `${compact(figures?.in ?? 0)} records`;
   const note = dropped ? `${compact(dropped)} dropped` : passed;
   const tone = dropped ? "warn" : undefined;
-  const title = `${node.name}\n${count(figures?.in ?? 0)} in, ${count(figures?.out ?? 0)} out`;
+  const title = [callText(node), node.name, `${count(figures?.in ?? 0)} in, ${count(figures?.out ?? 0)} out`].filter(Boolean).join("\n");
   if (node.type === "processor") {
     const drops = dropped ? href(["apps", app.id], { tab: "drops" }) : undefined;
-    return { kind: "operator", ...shorten(node.name), note, tone, title, href: drops };
+    return { kind: "operator", ...heading("Operator", node.name, node), note, tone, title, href: drops };
   }
   const topics = node.sink_topic ? [node.sink_topic] : (node.source_topics ?? []);
   const full = topics.join(", ") || node.source_pattern || node.name;
   return {
     kind: "topic",
-    caption: node.internal ? "Repartition" : node.type === "source" ? "Source" : "Sink",
-    name: node.internal ? full.replace(`${app.id}-`, "").replace(/-repartition$/, "") : full,
+    ...(node.internal
+      ? heading("Repartition", full.replace(`${app.id}-`, "").replace(/-repartition$/, ""), node)
+      : { name: full, caption: node.type === "source" ? "Source" : "Sink" }),
     href: topics.length === 1 ? href(["topics", topics[0]]) : undefined,
     title: `${full}\n${title}`,
     note,
@@ -95,10 +112,14 @@ function draw(app, { id, nodes = [], stores = [] }, band) {
     }),
     ...used.map((store) => ({ from: nodeID(name), to: storeID(store), side: true })),
   ];
-  const storeNode = (/** @type {string} */ name) => ({
-    id: storeID(name), band, kind: "store", caption: "Store", name, note: stores.find((s) => s.name === name)?.kind,
-    href: href(["stores", app.id, name]),
-  });
+  const storeNode = (/** @type {string} */ name) => {
+    const store = stores.find((s) => s.name === name);
+    const site = store ?? nodes.find((n) => n.stores?.includes(name)) ?? {};
+    return {
+      id: storeID(name), band, kind: "store", ...heading("Store", name, site), note: store?.kind,
+      title: [callText(site), name].filter(Boolean).join("\n"), href: href(["stores", app.id, name]),
+    };
+  };
   return {
     nodes: [
       ...nodes.map((n) => ({ id: nodeID(n.name), band, ...describe(app, n, figures.get(n.name)) })),
@@ -120,7 +141,7 @@ function Topology({ app }) {
 }
 
 /** @param {Failure | undefined} f */
-const failureText = (f) => f && html`<div class="small bad">${[f.cause, f.operator, f.record].filter(Boolean).join(", ")}</div>`;
+const failureText = (f) => f && html`<div class="small bad">${[f.cause, callText(f), f.operator, f.record].filter(Boolean).join(", ")}</div>`;
 
 /** @param {Task} task */
 function taskState({ state, standby, paused, stores }) {
@@ -167,7 +188,7 @@ const instanceColumns = [
 
 /** @type {Columns<Operator>} */
 const operatorColumns = [
-  { label: "Operator", cell: (o) => o.name },
+  { label: "Operator", cell: (o) => operatorCell(o.name, o) },
   { label: "In", numeric: true, cell: (o) => count(o.in) },
   { label: "Out", numeric: true, cell: (o) => count(o.out) },
   { label: "Rate in", numeric: true, cell: (o) => rate(o.in_rate) },
@@ -176,7 +197,7 @@ const operatorColumns = [
 
 /** @type {Columns<Drop>} */
 const dropColumns = [
-  { label: "Operator", cell: (d) => d.operator },
+  { label: "Operator", cell: (d) => operatorCell(d.operator, d) },
   { label: "Reason", cell: (d) => html`${d.reason}<div class="small muted">${d.advice}</div>` },
   { label: "Records", numeric: true, cell: (d) => count(d.count) },
   { label: "Rate", numeric: true, cell: (d) => rate(d.rate) },
@@ -185,7 +206,8 @@ const dropColumns = [
 /** @param {{app: App}} props */
 function Details({ app }) {
   const dropped = sum(app.drops, (d) => (d.miss ? 0 : d.count));
-  const live = app.instances?.filter((i) => i.state === "running" || i.state === "rebalancing");
+  const live = app.instances?.filter((i) => ["running", "rebalancing", "waiting"].includes(i.state));
+  const missing = [...new Set(live?.flatMap((i) => i.missing_sources ?? []))];
   /** @type {<T>(id: string, label: string, columns: Columns<T>, rows: T[] | undefined, none: string) => object} */
   const tab = (id, label, columns, rows, none) => ({
     id,
@@ -211,6 +233,7 @@ function Details({ app }) {
   ];
   return html`
     ${app.mixed && html`<${Notice} tone="warn">The instances run different topologies. This is the topology of the newest.<//>`}
+    ${missing.length > 0 && html`<${Notice} tone="warn">Waiting for source topics that do not exist: ${missing.join(", ")}<//>`}
     <${Stats} items=${stats} />
     <${Tabs} tabs=${tabs} />`;
 }
