@@ -169,7 +169,7 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 		if err != nil {
 			return nil, err
 		}
-		again := joins.Resubscriber[K, L, KF]{Retractions: j.retractions(a), Extract: j.extract}
+		again := joins.Resubscriber[K, L, KF]{Requests: j.requests(a), Extract: j.extract}
 		if again.Next, err = subscribed.Build(a); err != nil {
 			return nil, err
 		}
@@ -178,16 +178,16 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 	return results
 }
 
-// retractions returns the state that the two ends of the join share in a task of the left table.
-func (j *foreignJoin[K, L, KF, R, VR]) retractions(a *assembly) *joins.Retractions[K] {
-	t, _ := wiring.Once(a, j, func() (*joins.Retractions[K], error) { return j.config.NewRetractions(a.Env), nil })
+// requests returns the state that the two ends of the join share in a task of the left table.
+func (j *foreignJoin[K, L, KF, R, VR]) requests(a *assembly) *joins.Requests[K] {
+	t, _ := wiring.Once(a, j, func() (*joins.Requests[K], error) { return j.config.NewRequests(a.Env), nil })
 	return t
 }
 
 // wireResponses connects the operators that produce subscription responses.
 func (j *foreignJoin[K, L, KF, R, VR]) wireResponses(subscribed, received *flow[KF, joins.Subscription[K]], responses *flow[K, joins.Response[R]]) {
 	wiring.Connect(j.left.out, subscribed, func(a *assembly, next op.Next[KF, joins.Subscription[K]]) (op.Next[K, op.Change[L]], error) {
-		return joins.Subscribe(a.Env, j.n.subscribe, j.config, j.extract, j.left.view.versioned, j.retractions(a), next), nil
+		return joins.Subscribe(a.Env, j.n.subscribe, j.config, j.extract, j.left.view.versioned, j.requests(a), next), nil
 	})
 	wiring.Connect(received, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, joins.Subscription[K]], error) {
 		rows, err := j.right.view.open(a)

@@ -19,13 +19,19 @@ func firstLetter(_, v string) (string, bool) { return v[:1], v[0] != '-' }
 
 func batchDriverOf(t *testing.T, build func(b *builder) *textTable) *batchDriver {
 	t.Helper()
+	return newBatchDriver(t, topologyShowing(t, build))
+}
+
+// topologyShowing returns a topology that writes a table to the topic "out".
+func topologyShowing(t *testing.T, build func(b *builder) *textTable) *streams.Topology {
+	t.Helper()
 	b := streams.NewBuilder()
 	show(build(b), str)
 	topology, err := b.Build()
 	if err != nil {
 		t.Fatal(err)
 	}
-	return newBatchDriver(t, topology)
+	return topology
 }
 
 // settle commits and delivers until nothing is in flight.
@@ -40,10 +46,16 @@ func (d *batchDriver) settle() {
 	d.t.Fatalf("still in flight: %v", d.sent)
 }
 
-// play runs the steps "commit", "deliver", "settle" and "topic:key=value", where an empty value deletes. Then it settles.
+// play runs a script, and then settles.
 func (d *batchDriver) play(script string) {
 	d.t.Helper()
-	for at, step := range strings.Fields(script + " settle") {
+	d.run(script + " settle")
+}
+
+// run runs the steps "commit", "deliver", "settle" and "topic:key=value", where an empty value deletes.
+func (d *batchDriver) run(script string) {
+	d.t.Helper()
+	for at, step := range strings.Fields(script) {
 		if f := map[string]func(){"commit": d.commit, "deliver": d.deliver, "settle": d.settle}[step]; f != nil {
 			f()
 			continue

@@ -20,31 +20,54 @@ import (
 // batchDriver runs a topology like an app does: unlike streamstest, it lets changes collect in the caches.
 type batchDriver struct {
 	t       *testing.T
+	dbs     []statestore.DB
 	tasks   []*task.Task
 	readers map[string]*task.Task
 	offsets map[string]int64
 	sent    []processor.Message // to internal topics, and not delivered yet
 	out     map[string]string   // the topic "out", compacted
+	emitted []string            // its records, as key=value
 }
 
 func newBatchDriver(t *testing.T, topology *streams.Topology) *batchDriver {
 	t.Helper()
 	d := &batchDriver{t: t, readers: map[string]*task.Task{}, offsets: map[string]int64{}, out: map[string]string{}}
-	for _, sub := range topology.Graph().Subtopologies {
+	for range topology.Graph().Subtopologies {
 		db, err := statestore.Memory().Open("")
 		d.check(err)
+		t.Cleanup(func() { d.check(db.Close()) })
+		d.dbs = append(d.dbs, db)
+	}
+	t.Cleanup(d.closeTasks)
+	d.check(d.deploy(topology))
+	return d
+}
+
+// deploy commits, and replaces the tasks with those of a topology. They have the same stores and records in flight.
+func (d *batchDriver) deploy(topology *streams.Topology) error {
+	d.commit()
+	d.closeTasks()
+	for i, sub := range topology.Graph().Subtopologies {
 		k, err := task.New(topology, processor.TaskID{Subtopology: sub.ID}, task.Options{
-			ApplicationID: "test", Disk: db, Memory: db, Collector: d, Now: time.Now,
+			ApplicationID: "test", Disk: d.dbs[i], Memory: d.dbs[i], Collector: d, Now: time.Now,
 		})
 		d.check(err)
-		d.check(k.Start())
-		t.Cleanup(func() { d.check(k.Close()); d.check(db.Close()) })
 		d.tasks = append(d.tasks, k)
+		if err := k.Start(); err != nil {
+			return err
+		}
 		for _, topic := range sub.SourceTopics("test") {
 			d.readers[topic] = k
 		}
 	}
-	return d
+	return nil
+}
+
+func (d *batchDriver) closeTasks() {
+	for _, k := range d.tasks {
+		d.check(k.Close())
+	}
+	d.tasks = nil
 }
 
 func (d *batchDriver) check(err error) {
@@ -55,6 +78,9 @@ func (d *batchDriver) check(err error) {
 }
 
 func (d *batchDriver) Send(o *processor.Outgoing) error {
+	if o.Topic == "out" {
+		d.emitted = append(d.emitted, string(o.Key)+"="+string(o.Value))
+	}
 	switch {
 	case d.readers[o.Topic] != nil:
 		m := processor.Message{Topic: o.Topic, Key: slices.Clone(o.Key), Value: slices.Clone(o.Value), Timestamp: o.Timestamp}

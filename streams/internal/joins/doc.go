@@ -5,5 +5,6 @@
 //   - self.go: stream self-joins
 //   - table.go: stream-table joins, including global tables
 //   - tables.go: table-table joins on the primary key
-//   - foreign.go: foreign-key table joins; subscription.go defines the messages that their tasks exchange
+//   - foreign.go: foreign-key table joins; subscription.go defines the messages that their tasks exchange, and
+//     requests.go tracks those that await a response
 package joins

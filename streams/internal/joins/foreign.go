@@ -2,6 +2,7 @@ package joins
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -17,8 +18,8 @@ import (
 //
 // Responses can arrive out of order, because different foreign keys belong to different partitions. If a left row
 // changes its foreign key from A to B, the response for A may arrive last. So each response carries the hash of the
-// left row that subscribed. If the row has changed since, a newer response is due and this one is dropped ([Resolve]).
-// In an inner join, none may be due; retractions.go handles that.
+// left row that subscribed. If the row has changed since, the response is not used ([Resolve]). requests.go
+// makes sure that a newer one follows.
 
 // Foreign is the configuration shared by the nodes of a foreign-key join.
 type Foreign[K, L, KF, R any] struct {
@@ -84,7 +85,7 @@ func (f *Foreign[K, L, KF, R]) keyChanges(
 // If latest is set, out-of-order updates are dropped (KIP-914). A row whose foreign key changes unsubscribes from the
 // old key without requesting a response, because the response for the new key is sufficient.
 func Subscribe[K, L, KF, R any](
-	e *op.Env, name string, f Foreign[K, L, KF, R], extract func(K, L) (KF, bool), latest bool, retractions *Retractions[K],
+	e *op.Env, name string, f Foreign[K, L, KF, R], extract func(K, L) (KF, bool), latest bool, requests *Requests[K],
 	next op.Next[KF, Subscription[K]],
 ) op.Next[K, op.Change[L]] {
 	hash, keyChanges := f.hasher(e), f.keyChanges(e, extract)
@@ -98,6 +99,11 @@ func Subscribe[K, L, KF, R any](
 			return nil
 		}
 		e.Enter(name)
+		id, err := requests.rowID(r.Key)
+		if err != nil {
+			return op.Fail(name, processor.Serialize, err)
+		}
+		last := requests.remove(id) // even if the change fails, the request is for an older row
 		s := Subscription[K]{key: r.Key, partition: e.TaskID().Partition}
 		if s.hash, s.hasHash, err = hash(r.Value.New, !r.NullValue); err != nil {
 			return op.Fail(name, processor.Serialize, err)
@@ -106,17 +112,17 @@ func Subscribe[K, L, KF, R any](
 		if err != nil {
 			return op.Fail(name, processor.Serialize, err)
 		}
-		awaited, track, err := retractions.prepare(r.Key, a.moved, f.Outer)
-		if err != nil {
-			return op.Fail(name, processor.Serialize, err)
-		}
 		send := func(key KF, has bool, what instruction) error {
 			s.instruction = what
-			return sendTracked(retractions, track, next, processor.Record[KF, Subscription[K]]{
+			err := next(processor.Record[KF, Subscription[K]]{
 				Key: key, Value: s, NullKey: !has, Timestamp: r.Timestamp, Headers: r.Headers,
 			})
+			if err == nil && what != unsubscribe {
+				requests.add(id, &s, false)
+			}
+			return err
 		}
-		err = f.sendChange(&a, awaited, replaying, send)
+		err = f.sendChange(&a, last.required, replaying, send)
 		if err == nil && !a.hasKey && !f.Outer && !r.NullValue {
 			e.Drop(name, op.NullForeignKey)
 		}
@@ -124,7 +130,7 @@ func Subscribe[K, L, KF, R any](
 	}
 }
 
-// sendChange sends the subscriptions for a change of a left row.
+// sendChange sends the subscriptions for a change of a left row. awaited is set if a response that may retract its result is due.
 func (f *Foreign[K, L, KF, R]) sendChange(a *keyChange[KF], awaited, replaying bool, send func(KF, bool, instruction) error) error {
 	toOld, toNew := f.instructions(a.hasKey, a.moved || awaited || replaying)
 	if a.moved {
@@ -293,26 +299,29 @@ func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], la
 	}, nil
 }
 
-// Resolve joins each response with the left row that subscribed, and drops stale responses.
+// Resubscriber is what [Resolve] needs to subscribe again.
+type Resubscriber[K, L, KF any] struct {
+	Requests *Requests[K]
+	Extract  func(K, L) (KF, bool)
+	Next     op.Next[KF, Subscription[K]] // the output of [Subscribe]
+}
+
+// subscribe requests a response for a row.
+func (s Resubscriber[K, L, KF]) subscribe(id hash128, r processor.Record[KF, Subscription[K]]) error {
+	s.Requests.remove(id)
+	err := s.Next(r)
+	if err == nil {
+		s.Requests.add(id, &r.Value, true)
+	}
+	return err
+}
+
+// Resolve joins each response with the left row that subscribed. It drops a response that may be for another version of the row.
 func Resolve[K, L, KF, R, VR any](
 	e *op.Env, name string, f Foreign[K, L, KF, R], rows op.Lookup[K, L], join Joiner[K, L, R, VR], again Resubscriber[K, L, KF],
 	next op.Next[K, VR],
 ) op.Next[K, Response[R]] {
 	hash := f.hasher(e)
-	// recheck replaces a retraction that was dropped as stale.
-	recheck := func(out processor.Record[K, VR], left L, at int64, h rowHash) error {
-		if h.exists {
-			out.Timestamp = max(out.Timestamp, at)
-			if foreign, ok := again.Extract(out.Key, left); ok {
-				s := Subscription[K]{key: out.Key, partition: e.TaskID().Partition}
-				return again.subscribe(processor.Record[KF, Subscription[K]]{
-					Key: foreign, Value: s, Timestamp: out.Timestamp, Headers: out.Headers,
-				}, h)
-			}
-		}
-		out.NullValue = true
-		return next(out)
-	}
 	return func(r processor.Record[K, Response[R]]) error {
 		e.Enter(name)
 		left, at, exists, err := rows(r.Key, op.Now)
@@ -320,27 +329,27 @@ func Resolve[K, L, KF, R, VR any](
 			return op.Fail(name, processor.Process, err)
 		}
 		e.Enter(name)
-		h, a := rowHash{exists: exists}, &r.Value
-		if h.hash, _, err = hash(left, exists); err != nil {
+		h, _, hashErr := hash(left, exists)
+		id, err := again.Requests.rowID(r.Key)
+		if err = cmp.Or(hashErr, err); err != nil {
 			return op.Fail(name, processor.Serialize, err)
 		}
-		subscribed := rowHash{a.hash, a.hasHash}
-		stale, lost := h != subscribed, false
-		if !f.Outer {
-			if stale, lost, err = again.observe(r.Key, subscribed, stale, a.hasValue); err != nil {
-				return op.Fail(name, processor.Serialize, err)
-			}
-		}
-		out := processor.Record[K, VR]{Key: r.Key, Timestamp: r.Timestamp, Headers: r.Headers}
-		switch {
-		case lost:
-			return recheck(out, left, at, h)
-		case stale:
+		a, out := &r.Value, processor.Record[K, VR]{Key: r.Key, Timestamp: r.Timestamp, Headers: r.Headers}
+		switch v := again.Requests.classify(id, rowHash{h, exists}, rowHash{a.hash, a.hasHash}, a.hasValue); {
+		case v == superseded, v == doubtful && !exists && (a.hasValue || f.Outer):
 			return nil
-		case h.exists && (a.hasValue || f.Outer):
+		case v == doubtful && exists:
+			out.Timestamp = max(out.Timestamp, at)
+			if foreign, ok := again.Extract(r.Key, left); ok {
+				return again.subscribe(id, processor.Record[KF, Subscription[K]]{
+					Key: foreign, Timestamp: out.Timestamp, Headers: r.Headers,
+					Value: Subscription[K]{hash: h, hasHash: true, instruction: respondAlways, key: r.Key, partition: e.TaskID().Partition},
+				})
+			}
+			*a = Response[R]{}
+		}
+		if out.NullValue = !exists || !a.hasValue && !f.Outer; !out.NullValue {
 			out.Value = join(r.Key, left, true, a.value, a.hasValue)
-		default:
-			out.NullValue = true
 		}
 		return next(out)
 	}

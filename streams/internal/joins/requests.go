@@ -1,0 +1,115 @@
+package joins
+
+import (
+	"fmt"
+	"maps"
+
+	"github.com/weirstream/weir/streams/internal/op"
+	"github.com/weirstream/weir/streams/serde"
+)
+
+// A response whose hash differs from that of the left row does not prove that a newer response is due:
+//
+//   - The row may be the same, with another encoding: its struct has gained a field, or its schema has a new id.
+//   - In an inner join, an update without a match gets no response. If the right row is deleted while its left row is updated,
+//     the deletion's response is the only one that can retract the result.
+//
+// So [Resolve] drops such a response only if the task knows of a subscription that makes up for it. Otherwise it subscribes again
+// and requires a response, which also stores the current hash. That needs no stored state, and holds across restarts and releases.
+// Accepting the response instead could overwrite a newer result from another partition.
+
+// maxRequests limits the memory of [Requests].
+const maxRequests = 1 << 16
+
+// rowHash identifies the version of a left row, or its absence, that a subscription or a response belongs to.
+type rowHash struct {
+	hash   hash128
+	exists bool
+}
+
+// request is the last subscription of a left row, until it has a response.
+type request struct {
+	rowHash
+
+	required bool // it gets a response even without a right row
+	pinned   bool // it is kept when the table is full
+}
+
+// Requests holds the unanswered subscriptions of one task. A request that is forgotten, as in a restart, costs at most a repeated
+// subscription and result.
+//
+// A row whose encoding differs each time would subscribe forever, since only its request shows that a response is current. Repeated
+// subscriptions are therefore pinned, as long as they fill at most half of the table.
+type Requests[K any] struct {
+	key    serde.Serde[K]
+	topic  string
+	buf    []byte
+	byRow  map[hash128]request
+	pinned int
+}
+
+// NewRequests returns the state that [Subscribe] and [Resolve] share in a task.
+func (f *Foreign[K, L, KF, R]) NewRequests(e *op.Env) *Requests[K] {
+	return &Requests[K]{
+		key: op.Retrying(e, apart(f.Key, "pk")), topic: op.Changelog(e.ApplicationID(), f.Store), byRow: map[hash128]request{},
+	}
+}
+
+// rowID returns the hash of a row's key.
+func (t *Requests[K]) rowID(key K) (id hash128, err error) {
+	if t.buf, err = t.key.Append(t.buf[:0], t.topic, key); err != nil {
+		return id, fmt.Errorf("subscription key: %w", err)
+	}
+	return murmur3(t.buf), nil
+}
+
+// remove forgets the request of a row and returns it, or the zero value.
+func (t *Requests[K]) remove(row hash128) request {
+	r, ok := t.byRow[row]
+	if ok {
+		delete(t.byRow, row)
+	}
+	if r.pinned {
+		t.pinned--
+	}
+	return r
+}
+
+// add records the request of a row that has none.
+func (t *Requests[K]) add(row hash128, s *Subscription[K], repeated bool) {
+	if len(t.byRow) >= maxRequests {
+		maps.DeleteFunc(t.byRow, isUnpinned)
+	}
+	r := request{rowHash{s.hash, s.hasHash}, s.instruction != respondIfPresent, repeated && t.pinned < maxRequests/2}
+	if t.byRow[row] = r; r.pinned {
+		t.pinned++
+	}
+}
+
+func isUnpinned(_ hash128, r request) bool { return !r.pinned }
+
+// verdict is what [Resolve] does with a response.
+type verdict int
+
+const (
+	current    verdict = iota // it is for the row as it is now
+	superseded                // a later response decides the result
+	doubtful                  // neither is known
+)
+
+// classify compares a response with its row and the row's request, which it removes if the response answers it.
+func (t *Requests[K]) classify(id hash128, row, response rowHash, matched bool) verdict {
+	last, awaited := t.byRow[id]
+	answers := awaited && last.rowHash == response
+	if answers {
+		t.remove(id)
+	}
+	switch {
+	case row == response, answers && row.exists == response.exists:
+		return current
+	case awaited && !answers && (last.required || matched): // if the right row goes away, another response says so
+		return superseded
+	default:
+		return doubtful
+	}
+}
