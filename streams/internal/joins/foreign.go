@@ -176,9 +176,25 @@ func (f *Foreign[K, L, KF, R]) open(e *op.Env) (*subscriptions[K, KF], error) {
 	if err != nil {
 		return nil, err
 	}
+	raw, err := e.Store(f.Store)
+	if err == nil {
+		err = op.CheckStoredKeys(e, raw, f.Foreign, op.KeyPart{Name: "fk", Cut: func(b []byte) []byte { fk, _ := splitKeys(b); return fk }})
+	}
+	if err == nil {
+		err = op.CheckStoredKeys(e, raw, apart(f.Key, "pk"), op.KeyPart{Name: "pk", Cut: func(b []byte) []byte { _, pk := splitKeys(b); return pk }})
+	}
 	return &subscriptions[K, KF]{
 		kv: kv, key: op.Retrying(e, apart(f.Key, "pk")), foreign: op.Retrying(e, f.Foreign), topic: op.Changelog(e.ApplicationID(), f.Store),
-	}, nil
+	}, err
+}
+
+// splitKeys returns the foreign and the primary key in a key of the subscription store, or nil if it is too short.
+func splitKeys(b []byte) (foreign, primary []byte) {
+	if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
+		return nil, nil
+	}
+	n := 4 + int(binary.BigEndian.Uint32(b))
+	return b[4:n], b[n:]
 }
 
 // prefix returns the store key prefix of all subscriptions to a foreign key.

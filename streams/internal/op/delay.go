@@ -66,6 +66,9 @@ func (d Delay[K, V]) Open(e *Env, next Next[K, V]) (Next[K, V], error) {
 		result: &Result[K, V]{Operator: d.Operator, Topic: topic, Key: d.Key, Value: d.Value},
 	}
 	p.rows, err = statestore.AsKeyValue(raw, delayKeyCodec[K]{newCodec(e, d.Key, topic)}, delayValueCodec[V]{newCodec(e, d.Value, topic)})
+	if err == nil {
+		err = CheckStoredKeys(e, raw, d.Key, KeyPart{Cut: cutDelayedKey})
+	}
 	if err != nil {
 		return nil, Fail(d.Operator, processor.Process, err)
 	}
@@ -162,6 +165,14 @@ func (c delayKeyCodec[K]) Decode(b []byte) (h delayKey[K], err error) {
 	h.at, h.seq = int64(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[n:])
 	h.key, err = c.key.Decode(b[8:n])
 	return h, err
+}
+
+// cutDelayedKey returns the record's key within an encoded delayKey.
+func cutDelayedKey(b []byte) []byte {
+	if len(b) < 12 {
+		return nil
+	}
+	return b[8 : len(b)-4]
 }
 
 type delayValueCodec[V any] struct{ value codec[V] }

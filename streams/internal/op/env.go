@@ -41,11 +41,12 @@ type Env struct {
 	timeline    *watermark.Timeline
 	timers      []timer           // downstream first
 	unemitted   map[string]*int64 // see [Env.firstUnemitted]
+	checked     map[checkedKeys]bool
 }
 
 // NewEnv returns the environment of a task.
 func NewEnv(h processor.Host) *Env {
-	e := &Env{Host: h, timeline: new(watermark.Timeline), unemitted: map[string]*int64{}}
+	e := &Env{Host: h, timeline: new(watermark.Timeline), unemitted: map[string]*int64{}, checked: map[checkedKeys]bool{}}
 	if t, ok := h.(tracker); ok {
 		e.tracker, e.timeline = t, cmp.Or(t.Timeline(), e.timeline)
 		t.TrackResults(func() (*processor.Message, string, uint64) {

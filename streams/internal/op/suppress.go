@@ -3,7 +3,6 @@ package op
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"math"
 
 	"github.com/weirstream/weir/streams/internal/watermark"
@@ -31,8 +30,8 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
 	}
-	if err := checkStoredKeys(e, raw, s.Key); err != nil {
-		return nil, Fail(s.Operator, processor.Process, fmt.Errorf("open store %s: %w", s.Store, err))
+	if err := CheckStoredKeys(e, raw, s.Key, KeyPart{}); err != nil {
+		return nil, Fail(s.Operator, processor.Process, err)
 	}
 	b, err := openBuffer(e, s.Store, by.Bytes < math.MaxInt64, by.Wait != NoEnd && e.timeline.Follows(s.Operator, true))
 	if err != nil {
