@@ -170,7 +170,8 @@ func (s *Codec[T]) release(p *T) {
 	s.values.Put(p)
 }
 
-// Append appends the schema id and the encoding of v to dst. The first call for a topic asks the registry for the id.
+// Append appends the schema id and the encoding of v to dst. The first call for a topic asks the registry for the id. The entries
+// of maps are sorted by key, so equal values have equal bytes.
 func (s *Codec[T]) Append(dst []byte, topic string, v T) ([]byte, error) {
 	if s.err != nil {
 		return dst, s.err

@@ -22,7 +22,8 @@ type coding struct {
 	dynamic bool // the Go type is or holds an interface
 	lacks   bool // written has records in unions that the local schema lacks
 
-	via *coding // if set, a value is first converted to maps with it, so that missing fields get defaults
+	maps *mapOrder // nil if the coding only reads, or the schema has no map
+	via  *coding   // if set, a value is first converted to maps with it, so that missing fields get defaults
 }
 
 func (l local) coding(s *lib.Schema) *coding {
@@ -43,6 +44,9 @@ func (c *coding) append(dst []byte, v any) (out []byte, err error) {
 		}
 	}
 	out, err = c.schema.AppendEncode(dst, v)
+	if err == nil && c.maps != nil {
+		c.maps.sort(out[len(dst):])
+	}
 	if err == nil && c.raw {
 		_, size := binary.Varint(out[len(dst):])
 		out = slices.Delete(out, len(dst), len(dst)+size)

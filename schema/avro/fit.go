@@ -52,15 +52,16 @@ func (l local) encoder(s *schemaclient.Schema, own bool) (*coding, error) {
 	if own && l.schema == nil {
 		return nil, errors.New("the type has no Avro schema: use a struct, avro.SerdeWithSchema or schema.UseLatest")
 	} else if own {
-		return l.coding(l.schema), nil
+		c := l.coding(l.schema)
+		return c, c.sortMaps(&schemaclient.Schema{Text: l.schema.String()})
 	}
 	target, err := parse(s, l.options)
 	if err != nil {
 		return nil, err
 	}
 	c := l.coding(target)
-	if l.schema == nil {
-		return c, nil
+	if err = c.sortMaps(s); err != nil || l.schema == nil {
+		return c, err
 	}
 	c.via, err = l.via(c)
 	return c, err

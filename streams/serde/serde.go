@@ -21,7 +21,8 @@ var ErrUnavailable = unavailable.Err
 // ErrLength is wrapped by the error that Decode returns if the input has the wrong length for the type.
 var ErrLength = errors.New("wrong length")
 
-// Serde encodes and decodes values of one type. The caller handles nulls; neither method receives one.
+// Serde encodes and decodes values of one type. The caller handles nulls; neither method receives one. Append must
+// always write the same bytes for the same value, because they decide the partition of a key and find its row.
 //
 // A source's serde may have two more methods, which return a variant of the same type. Streams reads the keys of a topic with
 // the result of ForKeys() any, and writes values to stores and internal topics with that of Lossless() any.

@@ -205,3 +205,11 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestJSONSortsMaps(t *testing.T) {
+	fast, _ := serde.JSON[map[string]int]().Append(nil, "", map[string]int{"c": 3, "a": 1, "d": 4, "b": 2})
+	slow, _ := serde.JSON[any]().Append(nil, "", map[int]any{3: 0, 10: map[string]int{"b": 2, "a": 1}, 2: 0})
+	if string(fast) != `{"a":1,"b":2,"c":3,"d":4}` || string(slow) != `{"10":{"a":1,"b":2},"2":0,"3":0}` {
+		t.Errorf("got %s and %s", fast, slow)
+	}
+}

@@ -325,16 +325,34 @@ func (d describer) dictionary(t reflect.Type, tg tag) (*data.Schema, getter, err
 	}, errors.Join(keyErr, elemErr)
 }
 
-// mapOf returns the entries as Connect data, in an order that depends only on their keys.
+// mapOf returns the entries as Connect data, in an order that does not depend on theirs.
 func mapOf(key *data.Schema, entries []data.Entry) any {
-	if key.Kind == data.String {
-		m := make(map[string]any, len(entries))
-		for _, e := range entries {
-			name, _ := e.Key.(string)
-			m[name] = e.Value
-		}
-		return m
+	if key.Kind != data.String {
+		slices.SortFunc(entries, compareEntries)
+		return entries
 	}
-	slices.SortFunc(entries, func(a, b data.Entry) int { return bytes.Compare(fmt.Append(nil, a.Key), fmt.Append(nil, b.Key)) })
-	return entries
+	m := byName(entries)
+	if len(m) < len(entries) { // several Go keys have the same text, and the last one wins
+		slices.SortFunc(entries, compareEntries)
+		m = byName(entries)
+	}
+	return m
+}
+
+func byName(entries []data.Entry) map[string]any {
+	m := make(map[string]any, len(entries))
+	for _, e := range entries {
+		name, _ := e.Key.(string)
+		m[name] = e.Value
+	}
+	return m
+}
+
+// compareEntries orders entries by their printed keys. Different keys can print alike, such as {"a b", "c"} and {"a", "b c"}.
+func compareEntries(a, b data.Entry) int {
+	if order := bytes.Compare(fmt.Append(nil, a.Key), fmt.Append(nil, b.Key)); order != 0 {
+		return order
+	}
+	const format = "%[1]q %[2]q %[2]v"
+	return bytes.Compare(fmt.Appendf(nil, format, a.Key, a.Value), fmt.Appendf(nil, format, b.Key, b.Value))
 }
