@@ -30,15 +30,16 @@ type storeKind[K, KR, A, R any] struct {
 
 // aggregate adds an aggregation downstream of g; newProcessor creates its processor. Names are generated in Kafka
 // Streams' order: store, operator, repartition topic.
-func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k storeKind[K, KR, A, R], newProcessor func(*op.Env, string, R) op.Next[K, V], opts []Option) *Table[KR, A] {
+func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k storeKind[K, KR, A, R], newProcessor func(*op.Env, string, R, op.Fold[K, V, A]) op.Next[K, V], opts []Option) *Table[KR, A] {
 	b, o := g.s.b, collect(opts)
 	store, given := b.StoreName(f.prefix, o)
-	st := b.Next(f.prefix, o, build.Named|build.ForState|k.allowed)
+	st := b.Next(f.prefix, o, build.Named|build.ForState|build.DeleteWhen|k.allowed)
 	st.Require(!f.nilFunc, "the function is nil")
 	st.RequireStoreName(given)
 	value, err := build.PickValue(b, o.Value, f.value)
 	st.Check(err)
 	desc := k.store(st, store)
+	fold := f.fold.Deleting(build.Gone[A](st, desc))
 	in := g.partitioned(st, store)
 	if in.failed() || st.Failed {
 		return &Table[KR, A]{}
@@ -66,7 +67,7 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k
 		if err != nil {
 			return nil, err
 		}
-		return late.around(a, store, newProcessor(a.Env, st.Name, rows))
+		return late.around(a, store, newProcessor(a.Env, st.Name, rows, fold))
 	})
 	return k.table(b, o, out, state)
 }
@@ -115,8 +116,8 @@ func plain[K, V, A any](g *Grouped[K, V], f aggregateSpec[K, V, A], opts []Optio
 	if g.failed() {
 		return &Table[K, A]{}
 	}
-	newProcessor := func(e *op.Env, name string, rows *op.Rows[K, A]) op.Next[K, V] {
-		return op.Aggregate(e, name, rows, f.fold)
+	newProcessor := func(e *op.Env, name string, rows *op.Rows[K, A], fold op.Fold[K, V, A]) op.Next[K, V] {
+		return op.Aggregate(e, name, rows, fold)
 	}
 	return aggregate(g, f, plainKind[K, A](), newProcessor, opts)
 }
@@ -126,8 +127,8 @@ func windowed[K, V, A any](t *TimeWindowed[K, V], f aggregateSpec[K, V, A], opts
 	if t.failed() {
 		return &Table[Windowed[K], A]{}
 	}
-	newProcessor := func(e *op.Env, name string, rows *op.WindowRows[K, A]) op.Next[K, V] {
-		return foldWindows(t.w, e, name, rows, f.fold)
+	newProcessor := func(e *op.Env, name string, rows *op.WindowRows[K, A], fold op.Fold[K, V, A]) op.Next[K, V] {
+		return foldWindows(t.w, e, name, rows, fold)
 	}
 	return aggregate(t.g, f, windowKind[K, A](t.w, t.emit), newProcessor, opts)
 }

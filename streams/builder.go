@@ -1,6 +1,10 @@
 package streams
 
-import "github.com/weirstream/weir/streams/internal/build"
+import (
+	"slices"
+
+	"github.com/weirstream/weir/streams/internal/build"
+)
 
 // Builder collects the operators of one topology, like Kafka Streams' StreamsBuilder. It is not safe for concurrent use
 // and cannot be reused after Build.
@@ -23,6 +27,9 @@ func NewBuilder(opts ...BuilderOption) *Builder {
 }
 
 // Build validates and returns the topology. The error joins one [*TopologyError] for each problem, in call order.
+//
+// It is an error if a store or a repartition topic would use the default serde, JSON, for a struct that has only unexported fields.
+// Other data that the default would lose is reported by [Topology.Warnings].
 func (b *Builder) Build() (*Topology, error) {
 	g, sources, err := b.inner.Finish()
 	if err != nil {
@@ -30,3 +37,7 @@ func (b *Builder) Build() (*Topology, error) {
 	}
 	return &Topology{graph: g, sources: sources, codecs: b.inner.Codecs}, nil
 }
+
+// Warnings returns a [*TopologyError] for each problem that does not prevent the topology from running, such as a field that a
+// default serde would drop. An app logs them when it starts, and the test driver logs them with [log/slog.Default].
+func (t *Topology) Warnings() []error { return slices.Clone(t.graph.Warnings) }

@@ -20,6 +20,11 @@ func (s *Stream[K, V]) MapValues[V2 any](f func(key K, value V) V2, opts ...Opti
 	return MapValues(s, f, opts...)
 }
 
+// MapNullable is the function [MapNullable].
+func (s *Stream[K, V]) MapNullable[V2 any](f func(key K, value V, ok bool) (V2, bool), opts ...Option) *Stream[K, V2] {
+	return MapNullable(s, f, opts...)
+}
+
 // FlatMap is the function [FlatMap].
 func (s *Stream[K, V]) FlatMap[K2, V2 any](f func(key K, value V) iter.Seq2[K2, V2], opts ...Option) *Stream[K2, V2] {
 	return FlatMap(s, f, opts...)
@@ -43,6 +48,16 @@ func (s *Stream[K, V]) Process[K2, V2 any](supplier func() Processor[K, V, K2, V
 // ProcessValues is the function [ProcessValues].
 func (s *Stream[K, V]) ProcessValues[V2 any](supplier func() FixedProcessor[K, V, V2], opts ...Option) *Stream[K, V2] {
 	return ProcessValues(s, supplier, opts...)
+}
+
+// ProcessFunc is the function [ProcessFunc].
+func (s *Stream[K, V]) ProcessFunc[K2, V2 any](f func(ctx Context[K2, V2], r Record[K, V]) error, opts ...Option) *Stream[K2, V2] {
+	return ProcessFunc(s, f, opts...)
+}
+
+// ProcessValuesFunc is the function [ProcessValuesFunc].
+func (s *Stream[K, V]) ProcessValuesFunc[V2 any](f func(ctx FixedContext[V2], r Record[K, V]) error, opts ...Option) *Stream[K, V2] {
+	return ProcessValuesFunc(s, f, opts...)
 }
 
 // GroupBy is the function [GroupBy].

@@ -36,6 +36,11 @@ func TestChainedMethodsMatchFunctions(t *testing.T) {
 	p = streams.JoinForeign(streams.OuterJoinTables(p, tables(plain, "t4"), either), tables(plain, "t5"), valueKey, left)
 	p = streams.LeftJoinForeign(p, tables(plain, "t6"), valueKey, leftOr)
 	streams.ToStreamBy(streams.AggregateTable(groups(p), empty, keep, keep, str), value)
+	nullable := func(_, v string, ok bool) (string, bool) { return v, ok }
+	records := func(streams.Context[string, string], streams.Record[string, string]) error { return nil }
+	values := func(streams.FixedContext[string], streams.Record[string, string]) error { return nil }
+	from(chain, "f").MapNullable(nullable).ProcessFunc(records).ProcessValuesFunc(values)
+	streams.ProcessValuesFunc(streams.ProcessFunc(streams.MapNullable(from(plain, "f"), nullable), records), values)
 	one, err := chain.Build()
 	if err != nil {
 		t.Fatal(err)

@@ -32,6 +32,7 @@ type cogroupProcessor[K, A any] struct {
 	e        *op.Env
 	operator string
 	initial  func() A
+	gone     func(A) bool // nil without DeleteWhen
 
 	plain    *op.Rows[K, A]
 	windowed *op.WindowRows[K, A]
@@ -77,7 +78,7 @@ func CogroupWith[K, V, A any](c *Cogrouped[K, A], g *Grouped[K, V], add func(key
 			if err != nil {
 				return nil, err
 			}
-			return late.around(a, store, fold(w, op.Aggregator(w.initial, add)))
+			return late.around(a, store, fold(w, op.Aggregator(w.initial, add).Deleting(w.gone)))
 		})
 		return in.out.Name, in.key
 	}
@@ -163,6 +164,7 @@ func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.
 	out := &flow[KR, op.Change[A]]{}
 	state := &op.State[K, A]{Store: store}
 	names := make([]string, len(c.members)) // operator names, generated after all repartition topics
+	var gone func(A) bool
 	newProcessor := func(i int) func(a *assembly) (*cogroupProcessor[K, A], error) {
 		return func(a *assembly) (*cogroupProcessor[K, A], error) {
 			rows, err := wiring.Once(a, store, func() (rows R, err error) {
@@ -176,7 +178,7 @@ func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.
 				return nil, err
 			}
 			w := use(rows)
-			w.e, w.operator, w.initial = a.Env, names[i], initial
+			w.e, w.operator, w.initial, w.gone = a.Env, names[i], initial, gone
 			return w, nil
 		}
 	}
@@ -198,9 +200,11 @@ func cogroup[K, KR, A, R any](c *Cogrouped[K, A], initial func() A, value serde.
 		names[i] = b.CogroupNode("COGROUPKSTREAM-AGGREGATE", o, "-cogroup-agg-"+strconv.Itoa(i), st, parents[i])
 	}
 	merge := b.CogroupNode("COGROUPKSTREAM-MERGE", o, "-cogroup-merge", st, names...)
-	st.Check(o.CheckAllowed(build.Named | build.ForState | k.allowed))
+	st.Check(o.CheckAllowed(build.Named | build.ForState | build.DeleteWhen | k.allowed))
 	st.CheckLate()
-	st.AddStore(k.store(st, store))
+	desc := k.store(st, store)
+	gone = build.Gone[A](st, desc)
+	st.AddStore(desc)
 	for _, name := range names {
 		if !st.Failed {
 			st.Check(b.Graph.Connect(name, store))

@@ -7,7 +7,7 @@ import (
 
 // Count counts the records of each key. Records with a null key or value are
 // dropped. Options: [Named], [Store], [Versioned], [NoCache], [InMemory],
-// [NoChangelog], [TopicConfig], [ValueSerde] (of int64).
+// [NoChangelog], [TopicConfig], [ValueSerde] (of int64), [DeleteWhen].
 //
 //	in     --(a,x)--(b,y)--(a,z)-->
 //	Count  --a:1----b:1----a:2---->

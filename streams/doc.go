@@ -18,4 +18,8 @@
 // A null key or value is passed to user functions as the zero value, and stays null through Filter, Peek, Merge, Split
 // and To. In a table, a null value is a tombstone: it deletes the row. Aggregations drop records with a null key;
 // non-windowed aggregations also drop records with a null value.
+//
+// [Stream.To] and [Stream.ToTable] take two more things for a tombstone: a nil pointer, and the zero value that the function of a
+// map or flat map returned for a tombstone. Aggregations, joins and processors receive both as live records. [MapNullable] tests
+// for tombstones and makes them, [Stream.DropTombstones] drops them, and [DeleteWhen] deletes the rows of an aggregation.
 package streams

@@ -37,7 +37,7 @@ func samePartitions(a, b any) bool {
 // pickKey sets the key serde of s: from the options, else its own, else the default for the type. Later joins take the serde
 // to describe the partitions, so a stream for which that is not true is marked for a repartition.
 func (s *Stream[K, V]) pickKey(st *build.Step) {
-	key, err := build.PickSerde(st.Options.Key, s.key)
+	key, err := build.PickKey(st.Options.Key, s.key)
 	st.Check(err)
 	s.key, s.rekeyed = key, s.rekeyed || st.Options.Key != nil && needsAligning(s.key, key)
 }
@@ -72,7 +72,7 @@ func alignTable[K, V any](t *Table[K, V], key serde.Serde[K], join *build.Option
 		}
 		return opts
 	}
-	var store []Option
+	store := []Option{keepNilRows()}
 	if join.Has(build.Named) {
 		store = append(store, Store(join.Name+"-aligned-store"))
 	}

@@ -19,8 +19,7 @@ type TopologyError struct {
 	Call string
 }
 
-func newTopologyError(operator, pos string, cause error) error {
-	call, _ := build.Call()
+func newTopologyError(operator, call, pos string, cause error) error {
 	return &TopologyError{Op: operator, Pos: pos, Err: cause, Call: call}
 }
 

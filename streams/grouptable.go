@@ -72,7 +72,8 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], r tableAggregateSpec[K, 
 		store = b.Generate("KTABLE-AGGREGATE-STATE-STORE") // Reduce uses this prefix too
 	}
 	sink, src := b.Generate("KSTREAM-SINK"), b.Generate("KSTREAM-SOURCE")
-	st := b.Next(r.prefix, o, build.Named|build.ForTable)
+	st := b.Next(r.prefix, o, build.Named|build.ForTable|build.DeleteWhen)
+	r.funcs.Gone = build.Gone[A](st, o.KeyValue(store))
 	if o.Has(build.Named) {
 		sink, src = o.Name+"-sink", o.Name+"-source"
 	}

@@ -116,7 +116,7 @@ func (j *streamJoin[K, L, R, O]) resolveSerdes() {
 	if known == nil {
 		known = j.r.key
 	}
-	key, err := build.PickSerde(j.Options.Key, known)
+	key, err := build.PickKey(j.Options.Key, known)
 	j.Check(err)
 	j.l.rekeyed = j.l.rekeyed || needsAligning(j.l.key, key)
 	j.r.rekeyed = j.r.rekeyed || needsAligning(j.r.key, key)
@@ -125,6 +125,7 @@ func (j *streamJoin[K, L, R, O]) resolveSerdes() {
 	j.Check(err)
 	j.r.value, err = build.PickValue(j.Builder, j.Options.Other, j.r.value)
 	j.Check(err)
+	j.UseSerdes(key, j.l.value, j.r.value)
 }
 
 // copartition repartitions each side whose key was changed.

@@ -118,6 +118,7 @@ func (j *foreignJoin[K, L, KF, R, VR]) resolveSerdes(outer bool) {
 	j.config.Foreign, errs[2] = build.PickSerde(nil, j.right.key)
 	j.value, errs[3] = build.PickSerde(nil, j.right.value)
 	j.st.Check(errors.Join(errs[:]...))
+	j.st.UseSerdes(j.config.Key, j.config.Left, j.config.Foreign, j.value)
 	j.config.Store, j.config.Topic, j.config.Outer = j.n.store, j.n.registration+"-vh", outer
 }
 

@@ -75,6 +75,7 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 	if buffer.Store != "" {
 		s.b.Graph.MarkTimed(st.Name)
 		s.b.Graph.SetKeys(buffer.Store, graph.Keys{Layout: graph.DelayedKeys, Key: graph.EncodingOf(in.key)})
+		st.UseSerdes(in.key, in.value)
 	}
 	s.b.Graph.Copartition(where, in.out.Name, t.out.Name)
 	s.b.Graph.AwaitRows(in.out.Name, t.out.Name)

@@ -54,7 +54,7 @@ func newLateRecords[K, V any](st *build.Step, in *Stream[K, V], operator string)
 			in.b.Graph.MarkDeadLetters(l.out.Name)
 		}
 		for _, f := range handlers {
-			f(&Stream[K, V]{b: in.b, out: l.out, key: in.key, value: in.value})
+			f(&Stream[K, V]{b: in.b, out: l.out, key: in.key, value: in.value, mapped: in.mapped})
 		}
 	})
 	return l

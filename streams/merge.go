@@ -29,9 +29,16 @@ func (s *Stream[K, V]) Merge(other *Stream[K, V], opts ...Option) *Stream[K, V] 
 		return failedStream[K, V]()
 	}
 	out := &flow[K, V]{Name: st.Name}
-	through := func(a *assembly) (op.Next[K, V], error) { return out.Build(a) }
-	s.out.ThenNode(st.Name, through)
-	other.out.ThenNode(st.Name, through)
+	mapped := s.mapped || other.mapped
+	for _, in := range []*Stream[K, V]{s, other} {
+		in.out.ThenNode(st.Name, func(a *assembly) (op.Next[K, V], error) {
+			next, err := out.Build(a)
+			if mapped {
+				next = in.nulls(a.Env).Merge(next)
+			}
+			return next, err
+		})
+	}
 	rekeyed := s.rekeyed || other.rekeyed || needsAligning(other.key, s.key)
-	return &Stream[K, V]{b: s.b, out: out, key: s.key, value: s.value, rekeyed: rekeyed}
+	return &Stream[K, V]{b: s.b, out: out, key: s.key, value: s.value, rekeyed: rekeyed, mapped: mapped}
 }

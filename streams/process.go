@@ -7,12 +7,16 @@ import (
 
 // Process passes each record to a custom [Processor], which may forward any number of records. supplier creates one
 // processor per task. The stream is marked for repartitioning. Options: [Named] and any number of [StoreRef],
-// [WindowStoreRef] and [SessionStoreRef].
+// [WindowStoreRef] and [SessionStoreRef]. [ProcessFunc] takes a plain function.
 //
 //	in       --a--b--c-->
 //	Process  --?--?--?-->
 func Process[KI, VI, KO, VO any](s *Stream[KI, VI], supplier func() Processor[KI, VI, KO, VO], opts ...Option) *Stream[KO, VO] {
-	out := process(s, "KSTREAM-PROCESSOR", supplier == nil, opts, func(a *assembly, st *build.Step, next op.Next[KO, VO]) op.Next[KI, VI] {
+	return processRecords(s, supplier, supplier == nil, opts)
+}
+
+func processRecords[KI, VI, KO, VO any](s *Stream[KI, VI], supplier func() Processor[KI, VI, KO, VO], nilFunc bool, opts []Option) *Stream[KO, VO] {
+	out := process(s, "KSTREAM-PROCESSOR", nilFunc, opts, func(a *assembly, st *build.Step, next op.Next[KO, VO]) op.Next[KI, VI] {
 		p := op.NewUser(a.Env, st.Name, st.Options.Refs, supplier(), next)
 		a.AddLifecycle(st.Name, p.Init, p.Close)
 		return p.Process
@@ -27,7 +31,11 @@ func Process[KI, VI, KO, VO any](s *Stream[KI, VI], supplier func() Processor[KI
 //	in             --(a,1)--(b,2)-->
 //	ProcessValues  --(a,?)--(b,?)-->
 func ProcessValues[K, V, V2 any](s *Stream[K, V], supplier func() FixedProcessor[K, V, V2], opts ...Option) *Stream[K, V2] {
-	out := process(s, "KSTREAM-PROCESSVALUES", supplier == nil, opts, func(a *assembly, st *build.Step, next op.Next[K, V2]) op.Next[K, V] {
+	return processValues(s, supplier, supplier == nil, opts)
+}
+
+func processValues[K, V, V2 any](s *Stream[K, V], supplier func() FixedProcessor[K, V, V2], nilFunc bool, opts []Option) *Stream[K, V2] {
+	out := process(s, "KSTREAM-PROCESSVALUES", nilFunc, opts, func(a *assembly, st *build.Step, next op.Next[K, V2]) op.Next[K, V] {
 		p := op.NewFixed(a.Env, st.Name, st.Options.Refs, supplier(), next)
 		a.AddLifecycle(st.Name, p.Init, p.Close)
 		return p.Process

@@ -49,6 +49,11 @@ func repartition[K, V any](st *build.Step, s *Stream[K, V], base string) *Stream
 	s.out.ThenNode(r.Filter, func(a *assembly) (op.Next[K, V], error) {
 		topic := graph.RepartitionTopic(a.Env.ApplicationID(), r.Topic)
 		write := op.SinkAt(a.Env, r.Sink, topic, s.key, s.value, partitioner)
+		if s.forTable {
+			write = s.nulls(a.Env).Resolve(write) // the serde may be unable to write a nil pointer
+		} else {
+			write = s.nulls(a.Env).Mark(write)
+		}
 		if b.Graph.NeedsNullKeys(r.Filter) {
 			return write, nil
 		}
@@ -56,7 +61,8 @@ func repartition[K, V any](st *build.Step, s *Stream[K, V], base string) *Stream
 	})
 	out := &flow[K, V]{Name: r.Source}
 	wiring.Feed(b.Sources[r.Topic], out, s.key, s.value)
-	stream := &Stream[K, V]{b: b, out: out, key: s.key, value: s.value}
+	build.UseRepartitionSerdes(st, s.key, s.value, out)
+	stream := &Stream[K, V]{b: b, out: out, key: s.key, value: s.value, mapped: s.mapped}
 	b.Repartitions[r.Topic] = shared[K, V]{from: s.out, out: stream}
 	return stream
 }

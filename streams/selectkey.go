@@ -14,7 +14,7 @@ func SelectKey[K, V, K2 any](s *Stream[K, V], f func(key K, value V) K2, opts ..
 func selectKey[K, V, K2 any](s *Stream[K, V], f func(K, V) K2, opts []Option) *Stream[K2, V] {
 	sp := spec[K2, V]{prefix: "KSTREAM-KEY-SELECT", opts: opts, nilFunc: f == nil, rekeyed: true}
 	if !s.failed() {
-		sp.value = s.value
+		sp.value, sp.mapped = s.value, s.mapped
 	}
 	return add(s, sp, func(e *op.Env, name string, next op.Next[K2, V]) op.Next[K, V] {
 		return op.SelectKey(e, name, f, next)

@@ -82,8 +82,8 @@ func sessions[K, V, A any](t *SessionWindowed[K, V], f aggregateSpec[K, V, A], j
 	if t.failed() {
 		return &Table[Windowed[K], A]{}
 	}
-	newProcessor := func(e *op.Env, name string, rows *op.SessionRows[K, A]) op.Next[K, V] {
-		return op.Session(e, name, rows, t.w.millis(), f.fold, join)
+	newProcessor := func(e *op.Env, name string, rows *op.SessionRows[K, A], fold op.Fold[K, V, A]) op.Next[K, V] {
+		return op.Session(e, name, rows, t.w.millis(), fold, join)
 	}
 	return aggregate(t.g, f, sessionKind[K, A](t.w, t.emit), newProcessor, opts)
 }

@@ -90,5 +90,5 @@ func (b *Branches[K, V]) add(predicate func(K, V) bool, nilFunc bool, suffix str
 	}
 	out := &flow[K, V]{Name: st.Name}
 	b.cases = append(b.cases, branch[K, V]{predicate, out})
-	return &Stream[K, V]{b: b.s.b, out: out, key: b.s.key, value: b.s.value, rekeyed: b.s.rekeyed}
+	return &Stream[K, V]{b: b.s.b, out: out, key: b.s.key, value: b.s.value, rekeyed: b.s.rekeyed, mapped: b.s.mapped}
 }

@@ -49,19 +49,19 @@ func (r ref[K, V]) apply(o *build.Options) {
 // Name returns the name of the store.
 func (r ref[K, V]) Name() string { return r.name }
 
-// Open returns the task's instance of the store. Call it in the processor's Init.
+// Open returns the task's instance of the store. Call it in the processor's Init, or in the function of [ProcessFunc].
 func (r StoreRef[K, V]) Open(ctx processor.Stores) (KV[K, V], error) {
-	return op.OpenKeyValue(ctx, r.name, r.key, r.value)
+	return op.OpenOnce(ctx, r.name, func() (KV[K, V], error) { return op.OpenKeyValue(ctx, r.name, r.key, r.value) })
 }
 
-// Open returns the task's instance of the store. Call it in the processor's Init.
+// Open returns the task's instance of the store. Call it in the processor's Init, or in the function of [ProcessFunc].
 func (r WindowStoreRef[K, V]) Open(ctx processor.Stores) (WindowStore[K, V], error) {
-	return op.OpenWindow(ctx, r.name, r.key, r.value)
+	return op.OpenOnce(ctx, r.name, func() (WindowStore[K, V], error) { return op.OpenWindow(ctx, r.name, r.key, r.value) })
 }
 
-// Open returns the task's instance of the store. Call it in the processor's Init.
+// Open returns the task's instance of the store. Call it in the processor's Init, or in the function of [ProcessFunc].
 func (r SessionStoreRef[K, V]) Open(ctx processor.Stores) (SessionStore[K, V], error) {
-	return op.OpenSession(ctx, r.name, r.key, r.value)
+	return op.OpenOnce(ctx, r.name, func() (SessionStore[K, V], error) { return op.OpenSession(ctx, r.name, r.key, r.value) })
 }
 
 // NewStore declares a key-value store for processors. Each task has its own instance, with the rows of its partition.

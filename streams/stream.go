@@ -36,6 +36,9 @@ type Stream[K, V any] struct {
 	key     serde.Serde[K] // nil if not known
 	value   serde.Serde[V]
 	rekeyed bool // keys changed since the last partitioning
+	mapped  bool // it can have mapped tombstones; see [op.Nulls]
+
+	forTable bool // only ToTable reads it
 }
 
 // failed reports whether an upstream operator could not be added.
@@ -56,6 +59,7 @@ type spec[K2, V2 any] struct {
 	key     serde.Serde[K2]
 	value   serde.Serde[V2]
 	rekeyed bool
+	mapped  bool
 }
 
 // add adds a stateless operator downstream of s.
@@ -78,7 +82,7 @@ func add[K, V, K2, V2 any](s *Stream[K, V], sp spec[K2, V2], mk operatorFactory[
 		}
 		return mk(a.Env, st.Name, next), nil
 	})
-	return &Stream[K2, V2]{b: s.b, out: out, key: sp.key, value: sp.value, rekeyed: sp.rekeyed}
+	return &Stream[K2, V2]{b: s.b, out: out, key: sp.key, value: sp.value, rekeyed: sp.rekeyed, mapped: sp.mapped}
 }
 
 // sameTypeSpec returns the spec of an operator that preserves the types and serdes of s.
@@ -87,7 +91,7 @@ func sameTypeSpec[K, V any](s *Stream[K, V], prefix string, nilFunc bool, opts [
 		return spec[K, V]{}
 	}
 	return spec[K, V]{
-		prefix: prefix, opts: opts, nilFunc: nilFunc, key: s.key, value: s.value, rekeyed: s.rekeyed,
+		prefix: prefix, opts: opts, nilFunc: nilFunc, key: s.key, value: s.value, rekeyed: s.rekeyed, mapped: s.mapped,
 	}
 }
 

@@ -88,6 +88,7 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 	st.Check(err)
 	value, err := build.PickSerde(nil, t.value)
 	st.Check(err)
+	st.UseSerdes(key, value)
 	st.AddProcessor(t.out.Name)
 	st.SetRole(graph.Suppression)
 	st.AddStore(graph.Store{Name: store, Cached: true, Logged: !o.Has(build.NoChangelog), TopicConfig: o.TopicConfig})

@@ -6,7 +6,8 @@ import (
 )
 
 // Count counts the rows of each group. Options: [Named], [Store], [Versioned],
-// [NoCache], [InMemory], [NoChangelog], [TopicConfig], [ValueSerde] (of int64).
+// [NoCache], [InMemory], [NoChangelog], [TopicConfig], [ValueSerde] (of int64), [DeleteWhen]. A group without rows has the count 0,
+// unless DeleteWhen deletes it.
 //
 //	rows of groups  --x:+a--x:+b--x:-a--y:+a-->
 //	Count           --x:1---x:2---x:1---y:1--->
@@ -60,6 +61,7 @@ func AggregateTable[K, V, A any](g *GroupedTable[K, V], initial func() A, add, s
 				return add(key, value, old)
 			},
 			Subtract: subtract,
+			Initial:  initial,
 		},
 	}, opts)
 }

@@ -7,9 +7,10 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// To writes the stream to a topic, which must exist unless [Config.CreateOutputs] is set.
-// Null keys and values are written as null. Records are partitioned by
-// key as in the Java client; a windowed key is partitioned by its inner key. Options: [Named], [PartitionBy].
+// To writes the stream to a topic, which must exist unless [Config.CreateOutputs] is set. Null keys and values are written as
+// null. So is a value that is a nil pointer or a nil interface, or the zero value that a mapping function returned for a tombstone.
+// Records are partitioned by key as in the Java client; a windowed key is partitioned by its inner key. Options: [Named],
+// [PartitionBy].
 //
 //	in     --a--b--c-->
 //	topic  --a--b--c-->
@@ -28,6 +29,6 @@ func (s *Stream[K, V]) To(topic string, key serde.Serde[K], value serde.Serde[V]
 		return
 	}
 	s.out.ThenNode(st.Name, func(a *assembly) (op.Next[K, V], error) {
-		return op.SinkAt(a.Env, st.Name, topic, key, value, partitioner), nil
+		return s.nulls(a.Env).Resolve(op.SinkAt(a.Env, st.Name, topic, key, value, partitioner)), nil
 	})
 }

@@ -5,8 +5,9 @@ import (
 	"github.com/weirstream/weir/streams/internal/op"
 )
 
-// ToTable converts the stream to a table: each record replaces the row of its key, a null value deletes the row, and a
-// record with a null key is dropped. A stream whose key was changed is repartitioned first. The table is materialized
+// ToTable converts the stream to a table: each record replaces the row of its key, a tombstone deletes the row, and a
+// record with a null key is dropped. Tombstones are the records that [Stream.To] writes with a null value, such as nil
+// pointers. A stream whose key was changed is repartitioned first. The table is materialized
 // under the same conditions as in [TableFrom]. Options: [Named], [Store], [Versioned], [NoCache], [InMemory],
 // [NoChangelog], [TopicConfig], [TTL], [KeySerde], [ValueSerde].
 //
@@ -25,6 +26,7 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 	}
 	in := s.withSerdes(st)
 	if in.rekeyed {
+		in.forTable = true
 		in = repartition(st, in, st.Name)
 	}
 	if st.Failed {
@@ -35,7 +37,11 @@ func (s *Stream[K, V]) ToTable(opts ...Option) *Table[K, V] {
 	if st.Failed {
 		return &Table[K, V]{}
 	}
-	return tableOf(st, in.out, &op.State[K, V]{Operator: st.Name, Store: o.Store, Key: in.key, Value: in.value}, name)
+	rows := in.out
+	if !o.KeepNil {
+		rows = in.resolveTombstones(st.Name)
+	}
+	return tableOf(st, rows, &op.State[K, V]{Operator: st.Name, Store: o.Store, Key: in.key, Value: in.value}, name)
 }
 
 // withSerdes returns a copy of s with both serdes set: from the options, else from s, else the default for the type.

@@ -10,6 +10,7 @@ package streamstest
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -91,7 +92,7 @@ func OnError(h streams.ErrorHandler) Option {
 	}
 }
 
-// New starts a task for each sub-topology.
+// New starts a task for each sub-topology. It logs [streams.Topology.Warnings] with the default logger.
 func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 	d := &Driver{
 		app: "test", now: time.UnixMilli(0).UTC(), partitions: 1, topology: t,
@@ -102,6 +103,7 @@ func New(t *streams.Topology, opts ...Option) (*Driver, error) {
 		f(d)
 	}
 	g := t.Graph()
+	g.LogWarnings(slog.Default())
 	d.time.plan, d.time.lastInput = watermark.NewPlan(d.app, g), d.now
 	var err error
 	if d.globalDB, err = statestore.Memory().Open(""); err != nil {

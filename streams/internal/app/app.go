@@ -146,6 +146,7 @@ func (a *App) begin() error {
 	if a.started.Swap(true) {
 		return errors.New("the app has already been run: create a new one")
 	}
+	a.topology.Graph().LogWarnings(a.log)
 	a.setState(Rebalancing)
 	return nil
 }

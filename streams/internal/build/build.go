@@ -28,17 +28,18 @@ type Builder struct {
 	Built        bool
 
 	patterns  map[string]*wiring.Source // by expression
-	newError  func(operator, pos string, cause error) error
+	newError  func(operator, call, pos string, cause error) error
 	errs      []error
 	userNames []string // user-supplied names that look like generated ones
 	deferred  []func()
 	declared  int // number of stores and repartition topics
 
 	rows map[reflect.Type]any // the lossless serdes of the sources, by value type
+	uses []serdeUse
 }
 
 // New returns a topology without operators. newError makes the error of an operator that was added at a file:line.
-func New(newError func(operator, pos string, cause error) error) *Builder {
+func New(newError func(operator, call, pos string, cause error) error) *Builder {
 	g := graph.NewBuilder()
 	g.Caller = Call
 	return &Builder{
@@ -60,6 +61,7 @@ func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
 		b.deferred = b.deferred[1:]
 		f()
 	}
+	warnings := b.checkDefaultSerdes()
 	errs := b.errs
 	if len(errs) == 0 && len(b.Sources)+len(b.patterns) == 0 {
 		errs = append(errs, ErrEmpty)
@@ -78,7 +80,9 @@ func (b *Builder) Finish() (*graph.Topology, map[string]*wiring.Source, error) {
 			b.Graph.SetSourceKey(src.Name, src.Key)
 		}
 	}
-	return b.Graph.Build(), sources, nil
+	g := b.Graph.Build()
+	g.Warnings = warnings
+	return g, sources, nil
 }
 
 // Defer makes Finish call f, which may add operators.

@@ -34,6 +34,7 @@ const (
 	TTL
 	OnLate
 	DeadLetterLate
+	DeleteWhen
 	// ForLate is the set of options for late records.
 	ForLate = OnLate | DeadLetterLate
 	// ForState is the set of options that every operator with its own store accepts.
@@ -47,7 +48,7 @@ func (s Setting) String() string {
 	names := [...]string{
 		"Named", "Store", "KeySerde", "ValueSerde", "Retention", "NoCache", "InMemory",
 		"NoChangelog", "TopicConfig", "Partitions", "TimestampFrom", "a store reference", "Versioned",
-		"OtherSerde", "Grace", "Label", "PartitionBy", "ResetTo", "TTL", "OnLate", "DeadLetterLate",
+		"OtherSerde", "Grace", "Label", "PartitionBy", "ResetTo", "TTL", "OnLate", "DeadLetterLate", "DeleteWhen",
 	}
 	for i, name := range names {
 		if s&(1<<i) != 0 {
@@ -74,7 +75,9 @@ type Options struct {
 	Label       string
 	Timestamps  wiring.Timestamps
 	Reset       graph.Reset
-	Partition   any // func(K, V, int32) int32, or func(K, int32) int32
+	Partition   any  // func(K, V, int32) int32, or func(K, int32) int32
+	Gone        any  // func(A) bool
+	KeepNil     bool // a nil pointer is a row
 	Late        []LateHandler
 	Refs        []string   // store names
 	Owners      []*Builder // the builder of each store in Refs

@@ -21,7 +21,15 @@ func PickSerde[T any](given any, known serde.Serde[T]) (serde.Serde[T], error) {
 	if known != nil {
 		return known, nil
 	}
-	return defaultSerde[T](), nil
+	return defaultOf[T](false), nil
+}
+
+// PickKey is [PickSerde] for keys. The default fails for a key that it cannot encode in full.
+func PickKey[T any](given any, known serde.Serde[T]) (serde.Serde[T], error) {
+	if given == nil && known == nil {
+		return defaultOf[T](true), nil
+	}
+	return PickSerde(given, known)
 }
 
 // SourceValue returns the serde with which a source's values are stored. If it has a lossless variant, that replaces JSON as the
@@ -42,10 +50,12 @@ func PickValue[T any](b *Builder, given any, known serde.Serde[T]) (serde.Serde[
 	return PickSerde(given, known)
 }
 
-// RecordSerdes records the serdes of a store, so that it can be queried as text. The store need not be added.
+// RecordSerdes records the serdes of a store, so that it can be queried as text. The store need not be added; if it is,
+// its serdes count as used.
 func RecordSerdes[K, V any](b *Builder, store string, key serde.Serde[K], value serde.Serde[V]) {
 	b.Codecs[store] = op.Codecs{Key: op.Untyped(key), Value: op.Untyped(value)}
 	b.Graph.SetKeys(store, graph.Keys{Key: graph.EncodingOf(key)})
+	b.useSerdes(func() (string, bool) { return b.Graph.StoreOperator(store) }, key, value)
 }
 
 // defaultSerde returns the default serde for T.

@@ -62,7 +62,8 @@ func (s *Step) Describe() string { return fmt.Sprintf("%s (%s)", s.Name, Caller(
 func (s *Step) Check(err error) {
 	if err != nil {
 		s.Failed = true
-		s.Builder.errs = append(s.Builder.errs, s.Builder.newError(s.Name, Caller(), err))
+		call, pos := Call()
+		s.Builder.errs = append(s.Builder.errs, s.Builder.newError(s.Name, call, pos, err))
 	}
 }
 

@@ -100,6 +100,12 @@ func (b *Builder) AddStore(s Store) error {
 	return nil
 }
 
+// StoreOperator returns the first node that uses a store, and reports whether the store exists.
+func (b *Builder) StoreOperator(store string) (string, bool) {
+	s, ok := b.stores[store]
+	return s.Origin.Node, ok
+}
+
 // Connect connects an existing node to an existing store.
 func (b *Builder) Connect(node, store string) error {
 	n := b.nodes[node]

@@ -169,6 +169,7 @@ type Copartition struct {
 // read from many goroutines.
 type Topology struct {
 	Subtopologies []Subtopology
+	Warnings      []error // problems that do not prevent it from running
 }
 
 // TopicPartition is one partition of a topic.

@@ -42,6 +42,9 @@ func EncodingOf(key any) (e Encoding) {
 		e.Tail += len(sample) - len(w.PartitionKey(sample[:]))
 		key = w.PartitionSerde()
 	}
+	if checked, ok := key.(interface{ Unchecked() any }); ok { // a default serde, which writes the same bytes
+		key = checked.Unchecked()
+	}
 	many, ok := key.(interface{ ManyEncodings() bool })
 	e.Serde, e.Many = fmt.Sprintf("%T", key), ok && many.ManyEncodings()
 	return e

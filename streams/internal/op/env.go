@@ -42,6 +42,8 @@ type Env struct {
 	timers      []timer           // downstream first
 	unemitted   map[string]*int64 // see [Env.firstUnemitted]
 	checked     map[checkedKeys]bool
+
+	mappedTombstone bool // see tombstone.go
 }
 
 // NewEnv returns the environment of a task.

@@ -26,3 +26,16 @@ func Aggregator[K, V, A any](initial func() A, add func(K, V, A) A) Fold[K, V, A
 		return add(key, value, old), true
 	}
 }
+
+// Deleting returns f, except that it deletes the row if gone is true for the new aggregate. gone may be nil.
+func (f Fold[K, V, A]) Deleting(gone func(A) bool) Fold[K, V, A] {
+	if gone == nil {
+		return f
+	}
+	return func(key K, value V, nullValue bool, old A, has bool) (A, bool) {
+		if agg, ok := f(key, value, nullValue, old, has); ok && !gone(agg) {
+			return agg, true
+		}
+		return *new(A), false
+	}
+}

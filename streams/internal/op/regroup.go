@@ -138,6 +138,27 @@ func Regroup[K, V, K2, V2 any](e *Env, name string, f func(K, V) (K2, V2), key s
 type TableAggregator[K, V, A any] struct {
 	Add      func(key K, value V, old A, has bool) A
 	Subtract func(key K, value V, old A) A
+	Gone     func(A) bool // reports whether to delete the row; may be nil
+	Initial  func() A     // the aggregate of a group whose row Gone has deleted; nil for the zero value
+}
+
+// apply returns the row of a group after a swap.
+func (g *TableAggregator[K, V, A]) apply(key K, s Swap[V], r row[A]) row[A] {
+	if s.HasOld && !r.ok && g.Gone != nil { // the group still had rows, for example with a sum of 0
+		if r.ok = true; g.Initial != nil {
+			r.value = g.Initial()
+		}
+	}
+	if s.HasOld && r.ok {
+		r.value = g.Subtract(key, s.Old, r.value)
+	}
+	if s.HasNew {
+		r.value, r.ok = g.Add(key, s.New, r.value, r.ok), true
+	}
+	if r.ok && g.Gone != nil && g.Gone(r.value) {
+		return row[A]{at: r.at}
+	}
+	return r
 }
 
 // AggregateSwaps aggregates the rows of each group: it subtracts the old value, then adds the new one. The aggregate's
@@ -165,12 +186,7 @@ func AggregateSwaps[K, V, A any](e *Env, s State[K, A], g TableAggregator[K, V, 
 		if old.ok {
 			now.at = max(now.at, old.at)
 		}
-		if r.Value.HasOld && now.ok {
-			now.value = g.Subtract(r.Key, r.Value.Old, now.value)
-		}
-		if r.Value.HasNew {
-			now.value, now.ok = g.Add(r.Key, r.Value.New, now.value, now.ok), true
-		}
+		now = g.apply(r.Key, r.Value, now)
 		if old, err = table.oldRow(r.Key); err != nil {
 			return err
 		}

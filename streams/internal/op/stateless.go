@@ -20,28 +20,31 @@ func Filter[K, V any](e *Env, name string, test func(K, V) bool, want bool, next
 }
 
 // Map replaces key and value.
-func Map[K, V, K2, V2 any](e *Env, name string, f func(K, V) (K2, V2), next Next[K2, V2]) Next[K, V] {
+func Map[K, V, K2, V2 any](in Nulls[K, V], name string, f func(K, V) (K2, V2), next Next[K2, V2]) Next[K, V] {
+	e := in.e
 	return func(r processor.Record[K, V]) error {
 		e.Enter(name)
 		k, v := f(r.Key, r.Value)
-		return next(with(r, k, v))
+		return forwardMapped(e, in.wasNull(r.NullValue), next, with(r, k, v))
 	}
 }
 
 // MapValues replaces the value.
-func MapValues[K, V, V2 any](e *Env, name string, f func(K, V) V2, next Next[K, V2]) Next[K, V] {
+func MapValues[K, V, V2 any](in Nulls[K, V], name string, f func(K, V) V2, next Next[K, V2]) Next[K, V] {
+	e := in.e
 	return func(r processor.Record[K, V]) error {
 		e.Enter(name)
-		return next(WithValue(r, f(r.Key, r.Value)))
+		return forwardMapped(e, in.wasNull(r.NullValue), next, WithValue(r, f(r.Key, r.Value)))
 	}
 }
 
 // FlatMap replaces a record by any number of others.
-func FlatMap[K, V, K2, V2 any](e *Env, name string, f func(K, V) iter.Seq2[K2, V2], next Next[K2, V2]) Next[K, V] {
+func FlatMap[K, V, K2, V2 any](in Nulls[K, V], name string, f func(K, V) iter.Seq2[K2, V2], next Next[K2, V2]) Next[K, V] {
+	e := in.e
 	return func(r processor.Record[K, V]) error {
 		e.Enter(name)
 		for k, v := range f(r.Key, r.Value) {
-			if err := next(with(r, k, v)); err != nil {
+			if err := forwardMapped(e, in.wasNull(r.NullValue), next, with(r, k, v)); err != nil {
 				return err
 			}
 			e.Enter(name)
@@ -51,11 +54,12 @@ func FlatMap[K, V, K2, V2 any](e *Env, name string, f func(K, V) iter.Seq2[K2, V
 }
 
 // FlatMapValues replaces a record by any number of others with the same key.
-func FlatMapValues[K, V, V2 any](e *Env, name string, f func(K, V) iter.Seq[V2], next Next[K, V2]) Next[K, V] {
+func FlatMapValues[K, V, V2 any](in Nulls[K, V], name string, f func(K, V) iter.Seq[V2], next Next[K, V2]) Next[K, V] {
+	e := in.e
 	return func(r processor.Record[K, V]) error {
 		e.Enter(name)
 		for v := range f(r.Key, r.Value) {
-			if err := next(WithValue(r, v)); err != nil {
+			if err := forwardMapped(e, in.wasNull(r.NullValue), next, WithValue(r, v)); err != nil {
 				return err
 			}
 			e.Enter(name)

@@ -37,6 +37,9 @@ func CheckStoredKeys[K any](s processor.Stores, raw statestore.Store, key serde.
 	if h, ok := e.Host.(interface{ OwnState() bool }); ok && h.OwnState() || e.checked[id] {
 		return nil
 	}
+	if checked, ok := key.(interface{ Unchecked() any }); ok { // a default serde would reject the example of isReversible
+		key, _ = checked.Unchecked().(serde.Serde[K])
+	}
 	keys := newCodec(s, key, Changelog(s.ApplicationID(), raw.Name()))
 	check := keyCheck{
 		of: reflect.TypeFor[K](), trusted: serde.HasManyEncodings(key),

@@ -46,10 +46,14 @@ type userContext[K, V any] struct {
 	result *Result[K, V] // for records that a punctuation forwards
 
 	watermark *userWatermark
+	opened    map[string]any // typed stores by name; see [OpenOnce]
 }
 
 func newUserContext[K, V any](e *Env, name string, stores []string, next Next[K, V]) userContext[K, V] {
-	return userContext[K, V]{Env: e, name: name, stores: stores, next: next, result: &Result[K, V]{Operator: name}, watermark: newUserWatermark(e, name)}
+	return userContext[K, V]{
+		Env: e, name: name, stores: stores, next: next, result: &Result[K, V]{Operator: name}, watermark: newUserWatermark(e, name),
+		opened: map[string]any{},
+	}
 }
 
 // Drop counts a record that the processor drops.
@@ -79,6 +83,47 @@ func (c userContext[K, V]) Store(name string) (statestore.Store, error) {
 	}
 	return c.Host.Store(name)
 }
+
+func (c userContext[K, V]) openedStores() map[string]any { return c.opened }
+
+// OpenOnce calls open, unless ctx is the context of a processor that has already opened the store.
+func OpenOnce[S any](ctx processor.Stores, name string, open func() (S, error)) (S, error) {
+	var opened map[string]any
+	if c, ok := ctx.(interface{ openedStores() map[string]any }); ok {
+		opened = c.openedStores()
+	}
+	if store, ok := opened[name].(S); ok {
+		return store, nil
+	}
+	store, err := open()
+	if err == nil && opened != nil {
+		opened[name] = store
+	}
+	return store, err
+}
+
+// Func is a processor that consists of one function. C is the type of its context.
+type Func[C, K, V any] struct {
+	f   func(C, processor.Record[K, V]) error
+	ctx C
+}
+
+// NewFunc returns a task's processor for f.
+func NewFunc[C, K, V any](f func(C, processor.Record[K, V]) error) *Func[C, K, V] {
+	return &Func[C, K, V]{f: f}
+}
+
+// Init keeps the context.
+func (p *Func[C, K, V]) Init(ctx C) error {
+	p.ctx = ctx
+	return nil
+}
+
+// Process calls the function.
+func (p *Func[C, K, V]) Process(r processor.Record[K, V]) error { return p.f(p.ctx, r) }
+
+// Close does nothing.
+func (*Func[C, K, V]) Close() error { return nil }
 
 // Fixed runs a user-defined fixed-key processor.
 type Fixed[K, V, V2 any] struct {

@@ -42,6 +42,9 @@ func (f *Flow[K, V]) ThenIgnoringValues(build func(*Assembly) (op.Next[K, V], er
 	f.next = append(f.next, child[K, V]{build: build})
 }
 
+// IgnoresValues reports whether the flow has children, none of which reads or forwards values.
+func (f *Flow[K, V]) IgnoresValues() bool { return len(f.next) > 0 && !f.valuesRead }
+
 // Build instantiates all operators downstream of the node.
 func (f *Flow[K, V]) Build(a *Assembly) (op.Next[K, V], error) {
 	return Once(a, f, func() (op.Next[K, V], error) {
@@ -98,6 +101,9 @@ func Feed[K, V any](src *Source, out *Flow[K, V], key serde.Serde[K], value serd
 		next, err := out.Build(a)
 		if err != nil {
 			return nil, err
+		}
+		if src.Internal {
+			next = op.UnmarkTombstones(a.Env, next)
 		}
 		keys := op.NewDecoder(op.ForKeys(key))
 		// Values that nobody reads are decoded only to find bad records. The application's own topics have none, and any bytes are a string.
