@@ -299,3 +299,27 @@ func TestResetRefusesOtherTypesOfGroups(t *testing.T) {
 	must(t, member.PollFetches(t.Context()).Err())
 	f.weir(1, "is a consumer group with members", "reset", "app", "--force")
 }
+
+func TestStreamsResetAfterAnInterruptedResize(t *testing.T) {
+	t.Parallel()
+	f, dir := newStreamsFixture(t), t.TempDir()
+	must(t, f.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: []byte("a")}).FirstErr())
+	built, config := counter(t, time.Hour, make(chan int64, 8)), streams.Config{ApplicationID: "app", Brokers: f.brokers, StateDir: dir, StopAtEnd: true}
+	app, err := streams.NewApp(built, config)
+	must(t, err)
+	must(t, app.Run(t.Context()))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	if _, err = app.Resize(ctx, streams.ResizeOptions{Partitions: map[string]int32{"in": 2}, OnProgress: func(p streams.ResizeProgress) {
+		if p.Step == "copy back" {
+			cancel()
+		}
+	}}); !errors.Is(err, context.Canceled) {
+		t.Fatalf("got %v", err)
+	}
+	f.weir(0, "left by an interrupted resize", "reset", "app")
+	f.wantTopics()
+	app, err = streams.NewApp(built, config)
+	must(t, err)
+	must(t, app.Run(t.Context()))
+}

@@ -61,6 +61,7 @@ func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to inspect.P
 		Application: app.ID, DryRun: o.dryRun, Members: len(members),
 		Delete: []topicRow{}, Keep: []topicRow{}, Undecided: []topicRow{}, Offsets: []offsetRow{},
 	}
+	p.addResize(app, topics)
 	p.addTopics(topics, e, o)
 	if len(p.Delete)+len(p.Undecided)+len(e.read)+len(members) == 0 {
 		return nil, fmt.Errorf("application %s has no internal topics and no offsets; weir group list shows the ids that are in use",

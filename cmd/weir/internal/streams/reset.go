@@ -90,6 +90,15 @@ func runReset(ctx context.Context, c *cli.CLI, app *saved.App, o *resetOptions, 
 	return p.print(c)
 }
 
+// addResize adds the topics of an interrupted resize. Its journal sorts first, so the resize cannot be resumed with a part of them.
+func (p *plan) addResize(app *saved.App, topics kadm.TopicDetails) {
+	for _, name := range topics.Names() {
+		if name == app.ResizeTopic() || app.IsStagingTopic(name) {
+			p.Delete = append(p.Delete, topicRow{name, "left by an interrupted resize", topics[name].ID})
+		}
+	}
+}
+
 // checkApplicable returns why the plan cannot be applied, or nil.
 func (p *plan) checkApplicable(o *resetOptions) error {
 	var errs []error
@@ -116,6 +125,11 @@ func (p *plan) apply(ctx context.Context, app *saved.App) error {
 		return fmt.Errorf("an instance of %s has just started: stop it first; nothing was deleted", app.ID)
 	} else if err != nil {
 		return fmt.Errorf("%w\n%s", err, repeat)
+	}
+	if slices.ContainsFunc(p.Delete, func(t topicRow) bool { return t.Topic == app.ResizeTopic() }) {
+		if err := app.MarkResizing(ctx, false); err != nil {
+			return fmt.Errorf("%w\n%s", err, repeat)
+		}
 	}
 	for _, t := range p.Delete {
 		if err := app.Delete(ctx, t.Topic, t.id); err != nil {
