@@ -31,7 +31,7 @@ func retry(ctx context.Context, f func() error) error {
 	backoff := env.Backoff{Min: 10 * time.Millisecond, Max: time.Second}
 	for attempt, deadline := 1, time.Now().Add(retryTimeout); ; attempt++ {
 		err := f()
-		if !errors.Is(err, errNotYet) && !kerr.IsRetriable(err) || time.Now().After(deadline) {
+		if !errors.Is(err, errNotYet) && !kerr.IsRetriable(err) || errors.Is(err, errJournal) || time.Now().After(deadline) {
 			return err
 		}
 		if !backoff.Wait(ctx, env.RealClock(), attempt) {

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -30,6 +31,11 @@ const (
 	// versionHeader has the version of a store with a migration, and "m" after it during the migration. The last record of a partition
 	// says at which version its rows are. Any record can become the last of a new partition.
 	versionHeader = "__streams.version"
+)
+
+var (
+	errDiffers = errors.New("differs from the old changelog")
+	errLost    = errors.New("is lost: the resize cannot be completed; reset the application (weir streams reset)")
 )
 
 func isRewritten(h kgo.RecordHeader) bool { return h.Key == expiryHeader || h.Key == versionHeader }
@@ -221,8 +227,8 @@ func (m *mover) verify(ctx context.Context, step, topic string, s *storeMove) er
 		return err
 	}
 	if sum.String() != s.Checksum {
-		return fmt.Errorf("topic %s differs from the old changelog of store %s: it has %d records with checksum %s, not %d with %s",
-			topic, s.Store, sum.records, sum, s.Records, s.Checksum)
+		return fmt.Errorf("topic %s %w of store %s: it has %d records with checksum %s, not %d with %s",
+			topic, errDiffers, s.Store, sum.records, sum, s.Records, s.Checksum)
 	}
 	return nil
 }
@@ -230,6 +236,9 @@ func (m *mover) verify(ctx context.Context, step, topic string, s *storeMove) er
 // replace recreates a changelog and fills it from the staging topic, unless that is done.
 func (m *mover) replace(ctx context.Context, j *journal, s *storeMove) error {
 	if !s.Filled {
+		if err := m.recheck(ctx, s); err != nil {
+			return err
+		}
 		m.report(stepRecreate, s.Topic, 0, 0)
 		if err := m.recreate(ctx, j, s.Topic, s); err != nil {
 			return err
@@ -243,6 +252,24 @@ func (m *mover) replace(ctx context.Context, j *journal, s *storeMove) error {
 		}
 	}
 	return m.restoreConfig(ctx, s)
+}
+
+// recheck checks a copy that an earlier call has made.
+func (m *mover) recheck(ctx context.Context, s *storeMove) error {
+	if s.placer != nil || s.Staging == "" {
+		return nil
+	}
+	_, exists, err := m.saved.TopicID(ctx, s.Staging)
+	switch {
+	case err != nil:
+		return err
+	case !exists:
+		return fmt.Errorf("topic %s, with the copy of store %s, %w", s.Staging, s.Store, errLost)
+	}
+	if err = m.verify(ctx, stepCheck, s.Staging, s); errors.Is(err, errDiffers) {
+		return fmt.Errorf("%w, so the copy %w", err, errLost)
+	}
+	return err
 }
 
 func (m *mover) fill(ctx context.Context, s *storeMove) error {

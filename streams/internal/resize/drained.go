@@ -57,21 +57,34 @@ func (m *mover) observe(ctx context.Context, p *plan) (o *observation, err error
 	}); err != nil {
 		return nil, err
 	}
+	if err := o.checkNoFill(); err != nil {
+		return nil, err
+	}
+	return o, m.checkDrained(ctx, p, o)
+}
+
+// checkDrained sets o.inputs, and returns an error if they have records that the new tasks cannot process.
+func (m *mover) checkDrained(ctx context.Context, p *plan, o *observation) (err error) {
 	var unread []error
 	for _, name := range p.mustDrain() {
 		if o.inputs[name], err = m.spans(ctx, name, p.topics[name].partitions, true); err != nil {
-			return nil, err
+			return err
 		}
 		if err := m.checkUnread(ctx, name, o, p.grownRoute(name)); errors.Is(err, errUnread) {
 			unread = append(unread, err)
 		} else if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if len(unread) > 0 {
-		return nil, refuse("%w\nstop the producers, and run the application until App.Drained reports true", errors.Join(unread...))
+	if len(unread) == 0 {
+		return nil
 	}
-	return o, nil
+	advice := "stop the producers, and run the application until App.Drained reports true"
+	if slices.ContainsFunc(p.graph.Sources(), func(name string) bool { return p.grownRoute(name) != nil }) {
+		advice = "a source has grown before the application was drained: skip these records with weir group reset and produce them " +
+			"again after the resize, or reset the application (weir streams reset)"
+	}
+	return refuse("%w\n%s", errors.Join(unread...), advice)
 }
 
 // checkTopics returns an error if a topic that the plan depends on has grown or was recreated.

@@ -3,6 +3,7 @@ package resize
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -105,7 +106,7 @@ func (m *mover) send(ctx context.Context, records []*kgo.Record) error {
 // openJournal creates the journal. It fails if a concurrent call has created it first.
 func (m *mover) openJournal(ctx context.Context) error {
 	if err := m.openProducer(ctx); err != nil {
-		return err
+		return refuse("%w", err)
 	}
 	created, err := kafka.EnsureTopic(ctx, m.saved.Client, kafka.Topic{
 		Name: m.saved.ResizeTopic(), Partitions: 1, Replicas: m.Replication, Configs: map[string]*string{"cleanup.policy": new("compact")},
@@ -116,6 +117,9 @@ func (m *mover) openJournal(ctx context.Context) error {
 	return err
 }
 
+// errJournal is not worth a retry, since the producer cannot be used after it.
+var errJournal = errors.New("cannot write the journal")
+
 // writeJournal saves the journal. It fails if another call has taken over.
 func (m *mover) writeJournal(ctx context.Context, j *journal) error {
 	j.Format = journalFormat
@@ -124,7 +128,7 @@ func (m *mover) writeJournal(ctx context.Context, j *journal) error {
 		err = m.send(ctx, []*kgo.Record{{Topic: m.saved.ResizeTopic(), Key: []byte("journal"), Value: value}})
 	}
 	if err != nil {
-		return fmt.Errorf("write the journal: %w", err)
+		return fmt.Errorf("%w: %w", errJournal, err)
 	}
 	return nil
 }

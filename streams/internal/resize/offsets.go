@@ -31,15 +31,19 @@ const (
 	maxMetadata = 4096 - 256
 )
 
-// newOffsets returns the offsets of all sub-topologies that change.
-func (p *plan) newOffsets(o *observation) (offsets []offset, err error) {
+func (o *observation) checkNoFill() error {
 	for _, c := range o.offsets.Sorted() {
 		for name, n := range task.DecodeOffsetMetadata(c.Metadata).Marks {
 			if strings.HasPrefix(name, feedPrefix) && n%2 != 0 {
-				return nil, refuse("a new operator is still being filled: run the application until App.Drained reports true")
+				return refuse("a new operator is still being filled, or a store migrated: run the application until App.Drained reports true")
 			}
 		}
 	}
+	return nil
+}
+
+// newOffsets returns the offsets of all sub-topologies that change. The stores must have been read.
+func (p *plan) newOffsets(o *observation) (offsets []offset, err error) {
 	for i := range p.graph.Subtopologies {
 		sub := &p.graph.Subtopologies[i]
 		if !p.changes(sub) {
@@ -72,7 +76,7 @@ func newLineage(p *plan, sub *graph.Subtopology, o *observation) *lineage {
 		l.tasks = counts{max(l.tasks.from, p.inputs[name].from), max(l.tasks.to, p.inputs[name].to)}
 	}
 	l.regular = !slices.ContainsFunc(l.topics, func(name string) bool { return p.inputs[name] != l.tasks }) &&
-		!slices.ContainsFunc(sub.Stores, func(s graph.Store) bool { return p.routes[s.Name].choose != nil })
+		!slices.ContainsFunc(sub.Stores, func(s graph.Store) bool { return p.o.Place[s.Name] != nil })
 	l.marks = make([]map[string]int64, l.tasks.from)
 	for _, name := range l.topics {
 		for partition := range p.inputs[name].from {
@@ -176,14 +180,14 @@ func (l *lineage) newMarks(partition int32) (map[string]int64, error) {
 	maps.DeleteFunc(marks, func(name string, _ int64) bool { return strings.HasPrefix(name, feedPrefix) })
 	for i := range l.sub.Stores {
 		s := &l.sub.Stores[i]
-		r, ok := l.p.routes[s.Name]
+		r, ok := l.p.placers[s.Name]
 		if !ok {
 			continue
 		}
 		parents := slices.DeleteFunc(l.parents(r.counts, partition), func(parent int32) bool { return l.marks[parent] == nil })
 		l.setClock(marks, s, parents)
 		if s.Held && !slices.Contains(l.p.o.Discard, s.Name) {
-			if err := l.setEmitted(marks, s, r, parents); err != nil {
+			if err := l.setEmitted(marks, s, r, partition, parents); err != nil {
 				return nil, err
 			}
 		}
@@ -250,7 +254,10 @@ func (l *lineage) writers(s *graph.Store) []string {
 }
 
 // setEmitted sets the marks that say which windows of a store have been emitted as final results.
-func (l *lineage) setEmitted(marks map[string]int64, s *graph.Store, r route, parents []int32) error {
+func (l *lineage) setEmitted(marks map[string]int64, s *graph.Store, r *placer, partition int32, parents []int32) error {
+	if r.choose != nil && r.changed() {
+		parents = slices.DeleteFunc(parents, func(parent int32) bool { return !r.moved[counts{parent, partition}] })
+	}
 	lowest, highest := l.bounds(s.Name, parents)
 	if lowest != highest && r.choose != nil {
 		return errors.New("the tasks of store " + s.Name + " have emitted their windows up to different times, and a function places its keys")

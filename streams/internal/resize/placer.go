@@ -68,11 +68,13 @@ type placer struct {
 	layout     graph.KeyLayout
 	head, foot int   // bytes of a changelog key before and after the record's key
 	left       route // subscriptions only: the route to the left table
+
+	moved map[counts]bool // the pairs of an old and a new partition that rows have moved between; only if a function chooses
 }
 
 func newPlacer(s *graph.Store, r route) *placer {
 	const timestamp, sequence, side = 8, 4, 1
-	p := &placer{route: r, layout: s.Keys.Layout}
+	p := &placer{route: r, layout: s.Keys.Layout, moved: map[counts]bool{}}
 	switch {
 	case s.Kind == graph.Window:
 		p.foot = timestamp + sequence
@@ -97,8 +99,12 @@ func (p *placer) place(r *kgo.Record) (err error) {
 	default:
 		key = r.Key[p.head : len(r.Key)-p.foot]
 	}
-	if err == nil {
-		r.Partition, err = p.move(key, r.Partition)
+	if err != nil {
+		return err
+	}
+	old := r.Partition
+	if r.Partition, err = p.move(key, old); p.choose != nil {
+		p.moved[counts{old, r.Partition}] = true
 	}
 	return err
 }

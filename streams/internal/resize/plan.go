@@ -24,8 +24,8 @@ type plan struct {
 	graph  *graph.Topology // with its patterns resolved
 	topics map[string]topic
 
-	inputs  map[string]counts // of the topics that tasks read
-	routes  map[string]route  // by store
+	inputs  map[string]counts  // of the topics that tasks read
+	placers map[string]*placer // by store
 	grow    []Change
 	stores  []*storeMove
 	trailer []byte // the saved topology, if it is kept with the offsets
@@ -61,7 +61,7 @@ func (m *mover) makePlan(ctx context.Context) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{app: m.saved, o: &m.o, topics: topics, inputs: map[string]counts{}, routes: map[string]route{}}
+	p := &plan{app: m.saved, o: &m.o, topics: topics, inputs: map[string]counts{}, placers: map[string]*placer{}}
 	names := slices.DeleteFunc(slices.Collect(maps.Keys(topics)), func(name string) bool {
 		return name == m.DeadLetters || name == m.saved.ResizeTopic() || m.saved.IsStagingTopic(name)
 	})
@@ -202,7 +202,7 @@ func (p *plan) addStore(sub *graph.Subtopology, s *graph.Store, tasks int32) {
 	if s.Keys.Layout == graph.SubscriptionKeys {
 		placer.left = p.leftRoute(s.Keys.Responses)
 	}
-	p.routes[s.Name] = r
+	p.placers[s.Name] = placer
 	move := &storeMove{
 		Change:   Change{Topic: name, From: changelog.partitions, To: tasks, Store: s.Name},
 		Replicas: changelog.replicas, Expires: s.Kind != graph.KeyValue && s.Expires(), placer: placer,

@@ -14,6 +14,7 @@
 package resize
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ type Change struct {
 
 // The steps that [Progress] reports, in their order.
 const (
-	stepScan      = "check keys" // only in a dry run
+	stepScan      = "check keys" // instead of all others
 	stepStage     = "copy"
 	stepCheck     = "check copy"
 	stepGrow      = "add partitions"
@@ -129,12 +130,18 @@ func Run(ctx context.Context, app App, o Options) ([]Change, error) {
 // explain adds the way on to an error.
 func explain(err error) error {
 	switch {
-	case errors.Is(err, ErrRefused):
+	case errors.Is(err, ErrRefused), errors.Is(err, errLost):
 		return err
-	case errors.Is(err, kerr.ProducerFenced), errors.Is(err, kerr.InvalidProducerEpoch):
+	case fenced(err):
 		return fmt.Errorf("another call of App.Resize has taken over, or a transaction timed out: %w", err)
 	}
 	return fmt.Errorf("%w; call App.Resize again before you start the application", err)
+}
+
+// fenced reports whether an error shows that another call has fenced this one, or has recreated the journal.
+func fenced(err error) bool {
+	return errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch) ||
+		errors.Is(err, errJournal) && errors.Is(err, kerr.UnknownTopicID)
 }
 
 func (m *mover) report(step, topic string, done, total int64) {
@@ -152,15 +159,27 @@ func (m *mover) dryRun(ctx context.Context) ([]Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	refusals := p.refusals
+	if err = m.stageAll(ctx, p); err != nil && !errors.Is(err, ErrRefused) {
+		return nil, err
+	}
+	return p.journal().changes(), err
+}
+
+// stageAll copies the stores. In a dry run, and once a store is refused, it only reads them, to name all that cannot move.
+func (m *mover) stageAll(ctx context.Context, p *plan) error {
+	refusals := slices.Clone(p.refusals)
 	for _, s := range p.copied() {
-		if err := m.scan(ctx, s); errors.Is(err, ErrRefused) {
+		do := m.stage
+		if m.o.DryRun || len(refusals) > 0 {
+			do = m.scan
+		}
+		if err := do(ctx, s); errors.Is(err, ErrRefused) {
 			refusals = append(refusals, err)
 		} else if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return p.journal().changes(), errors.Join(refusals...)
+	return errors.Join(refusals...)
 }
 
 // resume deals with the journal of an earlier call. It returns the journal if it has completed that resize.
@@ -221,28 +240,17 @@ func (m *mover) prepare(ctx context.Context, p *plan) (*journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := p.newOffsets(before)
-	if err != nil {
+	if err := m.checkPermissions(ctx, p.journal()); err != nil {
 		return nil, err
 	}
-	var refusals []error
-	for _, s := range p.copied() {
-		do := m.stage
-		if len(refusals) > 0 { // only the names of the other stores are still of interest
-			do = m.scan
-		}
-		if err := do(ctx, s); errors.Is(err, ErrRefused) {
-			refusals = append(refusals, err)
-		} else if err != nil {
-			return nil, err
-		}
-	}
-	if len(refusals) > 0 {
-		return nil, errors.Join(refusals...)
+	if err := m.stageAll(ctx, p); err != nil {
+		return nil, err
 	}
 	j := p.journal()
-	j.Offsets = offsets
-	if err := m.checkPermissions(ctx, j); err != nil {
+	if j.Offsets, err = p.newOffsets(before); err != nil {
+		return nil, err
+	}
+	if err := m.writeJournal(ctx, &journal{}); err != nil { // a fenced call must not set the marker again
 		return nil, err
 	}
 	if err := m.mark(ctx); err != nil {
@@ -257,14 +265,16 @@ func (m *mover) prepare(ctx context.Context, p *plan) (*journal, error) {
 
 // abandon undoes [mover.prepare] after an error.
 func (m *mover) abandon(ctx context.Context, cause error) error {
-	if ctx.Err() != nil {
-		return ctx.Err()
+	if ctx.Err() != nil || fenced(cause) {
+		return cmp.Or(ctx.Err(), cause)
 	}
 	err := m.producer.Abort(ctx)
 	if err == nil {
 		err = m.cleanUp(ctx, &journal{})
 	}
 	switch {
+	case fenced(err): // the cause may be a change that the other call has made
+		return err
 	case err != nil:
 		return fmt.Errorf("%v; then: %w", cause, err) //nolint:errorlint // the marker may remain, so this is not an ErrRefused
 	case errors.Is(cause, ErrRefused):
