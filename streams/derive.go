@@ -53,8 +53,6 @@ func derive[K, V, V2 any](t *Table[K, V], d derivedSpec[K, V, V2]) *Table[K, V2]
 		versioned:   t.view.versioned,
 		history:     t.view.history,
 		joined:      t.view.joined,
-		unsettled:   t.view.unsettled,
-		inexact:     t.view.inexact,
 		trackEdges:  parent.trackEdges,
 		open: func(a *assembly) (op.Lookup[K, V2], error) {
 			rows, err := parent.open(a)
@@ -92,6 +90,5 @@ func storeViewOr[K, V any](st *build.Step, state *op.State[K, V], otherwise view
 	build.RecordSerdes(st.Builder, state.Store, state.Key, state.Value)
 	v := materializedView(state.Store, &state.Old, func(a *assembly) (op.Lookup[K, V], error) { return op.OpenRows(a.Env, *state) })
 	v.versioned, v.history = st.Options.Has(build.Versioned), st.Options.History
-	v.joined, v.unsettled = otherwise.joined, otherwise.joined
 	return v
 }

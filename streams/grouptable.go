@@ -44,7 +44,6 @@ func GroupTableBy[K, V, K2, V2 any](t *Table[K, V], f func(key K, value V) (K2, 
 	if st.Failed {
 		return &GroupedTable[K2, V2]{}
 	}
-	t.view.makeExact(false)
 	out := &flow[K2, op.Swap[V2]]{Name: st.Name}
 	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K2, op.Swap[V2]]) (op.Next[K, op.Change[V]], error) {
 		return op.Regroup(a.Env, st.Name, f, op.Retrying(a.Env, key), t.view.versioned, next), nil

@@ -134,7 +134,6 @@ func (j *foreignJoin[K, L, KF, R, VR]) node(name, parent string, stores ...strin
 func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 	b, n, st := j.left.b, j.n, j.st
 	j.left.view.sendOldValues(st, true)
-	j.left.view.makeExact(false) // the old foreign key must be unsubscribed
 	j.right.view.sendOldValues(st, true)
 	subscribed := &flow[KF, joins.Subscription[K]]{Name: n.subscribe}
 	j.node(n.subscribe, j.left.out.Name)
@@ -195,7 +194,11 @@ func (j *foreignJoin[K, L, KF, R, VR]) wireResponses(subscribed, received *flow[
 		if err != nil {
 			return nil, err
 		}
-		return joins.Receive(a.Env, j.n.receive, j.config, joins.Respond(a.Env, j.n.respond, rows.Forwarded(), next))
+		backlog, err := a.Env.OpenBacklog(j.right.upstream())
+		if err != nil {
+			return nil, err
+		}
+		return joins.Receive(a.Env, j.n.receive, j.config, joins.Respond(a.Env, j.n.respond, rows.Forwarded(), backlog, next))
 	})
 	wiring.Connect(j.right.out, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, op.Change[R]], error) {
 		return joins.Publish(a.Env, j.n.publish, j.config, j.right.view.versioned, next)

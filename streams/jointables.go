@@ -2,6 +2,7 @@ package streams
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -80,12 +81,8 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 	if st.Failed {
 		return &Table[K, VR]{}
 	}
-	if kind.Left {
-		left.view.sendOldValues(st, true)
-	}
-	if kind.Right {
-		right.view.sendOldValues(st, true)
-	}
+	j := &tableJoin[K, L, R, VR]{kind: kind, f: f, state: state, this: this.Name, other: other.Name}
+	j.requestOldValues(st, left, right)
 	rightStores, leftStores := right.view.materialize(st), left.view.materialize(st)
 	this.ConnectAll(rightStores)
 	other.ConnectAll(leftStores)
@@ -99,8 +96,6 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 	if other.SetRole(graph.Matching); kind.Right {
 		other.SetRole(graph.Derivation)
 	}
-	j := &tableJoin[K, L, R, VR]{kind: kind, f: f, state: state, this: this.Name, other: other.Name}
-	j.shared = b.Graph.DependsOn(left.out.Name, rightStores) || b.Graph.DependsOn(right.out.Name, leftStores)
 	out := j.wire(left, right)
 	return &Table[K, VR]{b: b, out: out, key: left.key, value: state.Value, view: storeViewOr(st, state, j.view())}
 }
@@ -113,56 +108,88 @@ type tableJoin[K, L, R, VR any] struct {
 	f           joins.Joiner[K, L, R, VR]
 	state       *op.State[K, VR]
 	this, other string // the nodes of the two sides
-	shared      bool   // a change of one store can reach both sides
+	shared      bool   // one record can change both sides
+}
+
+// requestOldValues finds out whether the sides share an input, and requests the old values that the join needs in any case.
+func (j *tableJoin[K, L, R, VR]) requestOldValues(st *build.Step, left *Table[K, L], right *Table[K, R]) {
+	nodes := left.upstream().Nodes
+	j.shared = slices.ContainsFunc(right.upstream().Nodes, func(n string) bool { return slices.Contains(nodes, n) })
+	if j.kind.Left || j.shared || left.view.joined {
+		left.view.sendOldValues(st, true)
+	}
+	if j.kind.Right || j.shared || right.view.joined {
+		right.view.sendOldValues(st, true)
+	}
+}
+
+// sendsOld reports whether the sides compute old results. Those of shared sides show which tombstones are redundant.
+func (j *tableJoin[K, L, R, VR]) sendsOld() bool {
+	return j.shared || j.state.Old && j.state.Store == ""
+}
+
+// results returns a task's results that wait for a change of one of the tables.
+func (j *tableJoin[K, L, R, VR]) results(a *assembly) *op.DeferredChanges[K, VR] {
+	results, _ := wiring.Once(a, j, func() (*op.DeferredChanges[K, VR], error) {
+		state := *j.state
+		state.Old = j.sendsOld()
+		return joins.NewResults(a.Env, state), nil
+	})
+	return results
+}
+
+// openOutput returns where one side sends its results, given the operators downstream of the join.
+func (j *tableJoin[K, L, R, VR]) openOutput(a *assembly, this, other op.Upstream, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[VR]], error) {
+	results, err := wiring.Once(a, &j.state, func() (*op.DeferredChanges[K, VR], error) {
+		both, err := a.Env.OpenBacklog(this, other)
+		if err == nil {
+			next, err = op.Materialize(a.Env, *j.state, next)
+		}
+		j.results(a).Connect(a.Env, both, next)
+		return j.results(a), err
+	})
+	var awaited *op.Backlog
+	if err == nil && !j.shared {
+		awaited, err = a.Env.OpenBacklog(other)
+	}
+	return results.Input(awaited), err
 }
 
 // wire connects both sides to the node that merges their results, and sets their views.
 func (j *tableJoin[K, L, R, VR]) wire(left *Table[K, L], right *Table[K, R]) *flow[K, op.Change[VR]] {
 	out := &flow[K, op.Change[VR]]{Name: j.state.Operator}
-	merge := &flow[K, op.Change[VR]]{Name: j.state.Operator}
-	wiring.Connect(merge, out, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[VR]], error) {
-		if j.shared && j.state.Store == "" { // see view.inexact
-			return op.WithUnsureOldValues(a.Env, next), nil
+	wiring.Connect(left.out, out, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[L]], error) {
+		rows, err := j.right.open(a)
+		if err == nil {
+			next, err = j.openOutput(a, left.upstream(), right.upstream(), next)
 		}
-		return op.Materialize(a.Env, *j.state, next)
-	})
-	side := func(name string, versioned bool) joins.TableSide {
-		return joins.TableSide{Operator: name, Old: j.state.Old && j.state.Store == "", Latest: versioned, Shared: j.shared}
-	}
-	wiring.Connect(left.out, merge, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[L]], error) {
-		rows, err := j.right.openForJoin(a)
-		if err != nil {
-			return nil, err
-		}
-		return op.JoinSide(a.Env, rows, j.kind == joins.Kind{}, func(rows op.Lookup[K, R]) op.Next[K, op.Change[L]] {
-			return joins.Left(a.Env, side(j.this, j.left.versioned), j.kind, rows, j.f, next)
-		}), nil
+		return joins.Left(a.Env, joins.TableSide{Operator: j.this, Old: j.sendsOld(), Latest: j.left.versioned}, j.kind, rows, j.f, next), err
 	})
 	j.left = left.childView(j.state.Key)
-	wiring.Connect(right.out, merge, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[R]], error) {
-		rows, err := j.left.openForJoin(a)
-		if err != nil {
-			return nil, err
+	wiring.Connect(right.out, out, func(a *assembly, next op.Next[K, op.Change[VR]]) (op.Next[K, op.Change[R]], error) {
+		rows, err := j.left.open(a)
+		if err == nil {
+			next, err = j.openOutput(a, right.upstream(), left.upstream(), next)
 		}
-		return op.JoinSide(a.Env, rows, j.kind == joins.Kind{}, func(rows op.Lookup[K, L]) op.Next[K, op.Change[R]] {
-			return joins.Right(a.Env, side(j.other, j.right.versioned), j.kind, rows, j.f, next)
-		}), nil
+		return joins.Right(a.Env, joins.TableSide{Operator: j.other, Old: j.sendsOld(), Latest: j.right.versioned}, j.kind, rows, j.f, next), err
 	})
-	j.right = right.childView(j.state.Key)
+	if j.right = right.childView(j.state.Key); j.shared {
+		j.trackEdges()
+	}
 	return out
+}
+
+func (j *tableJoin[K, L, R, VR]) trackEdges() {
+	j.left.trackEdges()
+	j.right.trackEdges()
 }
 
 // view returns the view of a join that is not materialized: each lookup reads both tables and joins the rows. It can
 // send old values only if both sides do.
 func (j *tableJoin[K, L, R, VR]) view() view[K, VR] {
 	return view[K, VR]{
-		joined:    true,
-		unsettled: j.left.unsettled || j.right.unsettled,
-		inexact:   j.shared || j.left.inexact || j.right.inexact,
-		trackEdges: func(bool) {
-			j.left.trackEdges(true)
-			j.right.trackEdges(true)
-		},
+		joined:     true,
+		trackEdges: j.trackEdges,
 		materialize: func(reader *build.Step) []string {
 			return append(j.left.materialize(reader), j.right.materialize(reader)...)
 		},
@@ -175,7 +202,7 @@ func (j *tableJoin[K, L, R, VR]) view() view[K, VR] {
 			if err != nil {
 				return nil, err
 			}
-			return joins.Joined(j.kind, left, right, j.f), nil
+			return j.results(a).Lookup(joins.Joined(j.kind, left, right, j.f)), nil
 		},
 		sendOldValues: func(reader *build.Step, _ bool) bool {
 			j.state.Old = j.left.sendOldValues(reader, true) && j.right.sendOldValues(reader, true)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 )
 
@@ -58,8 +59,9 @@ func (m modelTable) join(other modelTable, outer int, opts ...streams.Option) mo
 	return j
 }
 
-// randomJoin derives tables from two topics, most of them from the first, and joins two of them.
-func randomJoin(b *builder, random *rand.Rand) modelTable {
+// randomJoin derives tables from two topics, most of them from the first, and joins two of them. Only if suppress is set
+// may one of them be suppressed.
+func randomJoin(b *builder, random *rand.Rand, suppress bool) modelTable {
 	stored := func(name string) []streams.Option {
 		return []streams.Option{streams.ValueSerde(str), store(name), streams.NoCache()}[:max(1, random.IntN(4))]
 	}
@@ -74,6 +76,9 @@ func randomJoin(b *builder, random *rand.Rand) modelTable {
 			upper := streams.MapTableValues(m.textTable, func(_, v string) string { return strings.ToUpper(v) }, opts...)
 			last = modelTable{upper, func(l, r string) string { return strings.ToUpper(m.row(l, r)) }}
 		case 2:
+			if !suppress {
+				continue
+			}
 			last = modelTable{m.Suppress(streams.UntilTimeLimit(3*time.Millisecond, streams.MaxRecords(1+random.Int64N(3)))), m.row}
 		default:
 			last = m.join(pick(), random.IntN(3), opts...)
@@ -93,11 +98,11 @@ func regrouped(table *textTable) *textTable {
 // One change can reach a join on both sides.
 func TestJoinsOfOneTableAgainstModel(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(1000) {
+	for seed := range uint64(testkit.Size(400, 20000)) {
 		random, regroup := rand.New(rand.NewPCG(seed, 0)), seed%2 == 0
 		var model modelTable
 		d := batchDriverOf(t, func(b *builder) *textTable {
-			if model = randomJoin(b, random); regroup {
+			if model = randomJoin(b, random, true); regroup {
 				return regrouped(model.textTable)
 			}
 			return model.textTable
@@ -136,7 +141,7 @@ func TestSuppressedJoinOfOneTableHidesIntermediateResults(t *testing.T) {
 		show(streams.JoinTables(suppressed, rows, func(_, l, _ string) string { return l }), str)
 	})
 	got := pipe(t, d, "in a=x@1 a=y@20 a=z@40 b=z@60", new([]string))
-	if values := slices.Compact(regexp.MustCompile(`.\+.`).FindAllString(got, -1)); !slices.Equal(values, []string{"x+x", "y+y", "z+z"}) {
+	if values := slices.Compact(regexp.MustCompile(`.\+.`).FindAllString(got, -1)); !slices.Equal(values, []string{"y+y", "z+z"}) {
 		t.Errorf("got %q", got)
 	}
 }
@@ -151,7 +156,7 @@ func TestSuppressedJoinWithAStoredViewHidesIntermediateResults(t *testing.T) {
 		show(streams.JoinTables(left, right, joinPlus, streams.ValueSerde(str)).
 			Suppress(streams.UntilTimeLimit(5*time.Millisecond, streams.Unbounded())), str)
 	})
-	if got, want := pipe(t, d, "in a=x@1 a=y@20 a=z@40", new([]string)), "out a=x+x@1\nout a=y+y@20\n"; got != want {
+	if got, want := pipe(t, d, "in a=x@1 a=y@20 a=z@40", new([]string)), "out a=y+y@20\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

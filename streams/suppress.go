@@ -102,14 +102,12 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 	t.view.sendOldValues(st, true) // while an update is buffered, lookups return its old value
 	out := &flow[K, op.Change[V]]{Name: st.Name}
 	state := op.State[K, V]{Operator: st.Name, Store: store, Key: key, Value: value}
-	by.Unsure = t.view.inexact
 	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, op.Change[V]], error) {
 		return op.Suppress(a.Env, state, by, next)
 	})
 	input := t.childView(key)
 	rows := view[K, V]{
 		materialize: func(reader *build.Step) []string {
-			t.view.makeExact(false) // lookups return the old values of buffered changes
 			return append(t.view.materialize(reader), store)
 		},
 		open: func(a *assembly) (op.Lookup[K, V], error) {
@@ -120,9 +118,6 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 			return op.SuppressRows(a.Env, state, parent)
 		},
 		sendOldValues: t.view.sendOldValues,
-		joined:        t.view.joined,
-		unsettled:     true,
-		inexact:       t.view.inexact,
 		trackEdges:    input.trackEdges,
 	}
 	return &Table[K, V]{b: b, out: out, key: key, value: value, view: rows}

@@ -29,23 +29,10 @@ type view[K, V any] struct {
 	sendOldValues func(reader *build.Step, force bool) bool
 	versioned     bool // lookups are by timestamp, and changes can be out of order
 	history       time.Duration
-	joined        bool // computed from a table-table join, which can change a row several times during one flush
-	// unsettled is set if a flush may never forward the latest row that a lookup finds: it is in the store of a joined table, where
-	// it can change again, or it has yet to pass a suppression.
-	unsettled bool
-	// inexact is set if old values can be wrong: a join without a store sees a change of a table that both sides read twice, each
-	// time with the other side already changed.
-	inexact bool
-	// trackEdges makes old values exact, at the price of intermediate results; see [wiring.Edge]. joined is set if the reader is a
-	// join or feeds one. It is nil for a table with a store, which supplies the old values.
-	trackEdges func(joined bool)
-}
-
-// makeExact calls trackEdges, if there is one.
-func (v view[K, V]) makeExact(joined bool) {
-	if v.trackEdges != nil {
-		v.trackEdges(joined)
-	}
+	joined        bool // computed from a table-table join, without a store in between
+	// trackEdges makes lookups return the rows that the reader has received, while a change passes from one child of a table to the
+	// next; see [wiring.Edge]. It needs old values. It is nil for a table with a store.
+	trackEdges func()
 }
 
 // childView returns the view of t for the operator that was last connected to it.
@@ -55,22 +42,18 @@ func (t *Table[K, V]) childView(key serde.Serde[K]) view[K, V] {
 		rows, err := t.view.open(a)
 		return edge.Lookup(a, rows), err
 	}
-	v.trackEdges = func(joined bool) {
-		if joined {
-			edge.Track()
+	v.trackEdges = func() {
+		if edge.Track(); t.view.trackEdges != nil {
+			t.view.trackEdges()
 		}
-		t.view.makeExact(joined)
 	}
 	return v
 }
 
-// openForJoin opens the view for the other side of a table-table join. See [op.JoinSide].
-func (v view[K, V]) openForJoin(a *assembly) (op.Lookup[K, V], error) {
-	rows, err := v.open(a)
-	if err != nil || !v.unsettled {
-		return rows, err
-	}
-	return rows.Forwarded(), nil
+// upstream returns the nodes and stores that the changes of t pass through. Later operators can add stores.
+func (t *Table[K, V]) upstream() (u op.Upstream) {
+	u.Nodes, u.Stores = t.b.Graph.Lineage(t.out.Name)
+	return u
 }
 
 // materializedView returns the view of a table that always has a store. It sets *old when old values are requested.

@@ -214,20 +214,21 @@ func (b *Builder) NeedsNullKeys(node string) bool {
 // Parents returns the parents of a node, in the order in which they were connected. Callers must not modify the slice.
 func (b *Builder) Parents(name string) []string { return b.nodes[name].Parents }
 
-// DependsOn reports whether a node, or one upstream of it in its sub-topology, owns one of the stores. Nodes that only look up
-// rows do not count, since they do not pass on the store's changes.
-func (b *Builder) DependsOn(node string, stores []string) bool {
-	seen := map[string]bool{}
-	var visit func(name string) bool
-	visit = func(name string) bool {
-		if seen[name] {
-			return false
+// Lineage returns a node and those upstream of it in its sub-topology, and the stores that have their rows.
+func (b *Builder) Lineage(node string) (nodes, stores []string) {
+	nodes = []string{node}
+	for i := 0; i < len(nodes); i++ {
+		n := b.nodes[nodes[i]]
+		if n.Rows != "" {
+			stores = append(stores, n.Rows)
 		}
-		seen[name] = true
-		owns := slices.ContainsFunc(stores, func(s string) bool { return b.stores[s].Origin.Node == name })
-		return owns || slices.ContainsFunc(b.nodes[name].Parents, visit)
+		for _, p := range n.Parents {
+			if !slices.Contains(nodes, p) {
+				nodes = append(nodes, p)
+			}
+		}
 	}
-	return visit(node)
+	return nodes, stores
 }
 
 // upstream returns the sources that a node is fed from.

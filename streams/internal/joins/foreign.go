@@ -244,35 +244,56 @@ func Receive[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], ne
 	}, nil
 }
 
-// Respond responds to a subscription with the current right row.
-func Respond[K, KF, R any](e *op.Env, name string, rows op.Lookup[KF, R], next op.Next[K, Response[R]]) op.Next[KF, Subscription[K]] {
-	return func(r processor.Record[KF, Subscription[K]]) (err error) {
+// Respond responds to a subscription with the right row that was last forwarded.
+//
+// If there is none, it may be in the backlog of the right table. The response then waits for that, and is sent only if there is
+// still no row. Otherwise [Publish] has responded.
+func Respond[K, KF, R any](
+	e *op.Env, name string, rows op.Lookup[KF, R], backlog *op.Backlog, next op.Next[K, Response[R]],
+) op.Next[KF, Subscription[K]] {
+	send := func(r *processor.Record[KF, Subscription[K]], value R, ok bool) error {
+		a := Response[R]{hash: r.Value.hash, hasHash: r.Value.hasHash, value: value, hasValue: ok, partition: r.Value.partition}
+		return next(processor.Record[K, Response[R]]{Key: r.Value.key, Value: a, Timestamp: r.Timestamp, Headers: r.Headers})
+	}
+	unmatched := op.NewDeferred(e, op.State[KF, Subscription[K]]{Operator: name}, backlog, func(r processor.Record[KF, Subscription[K]]) error {
+		value, _, ok, err := rows(r.Key, op.Now)
+		if ok || err != nil {
+			return err
+		}
+		return send(&r, value, false)
+	})
+	return func(r processor.Record[KF, Subscription[K]]) error {
 		e.Enter(name)
-		sub := &r.Value
-		a := Response[R]{hash: sub.hash, hasHash: sub.hasHash, partition: sub.partition}
-		if !r.NullKey {
-			var at int64
-			if a.value, at, a.hasValue, err = rows(r.Key, op.Now); err != nil {
-				return op.Fail(name, processor.Process, err)
-			}
-			if a.hasValue {
-				r.Timestamp = max(r.Timestamp, at)
-			} else if sub.instruction == respondIfPresent || sub.instruction == respondAlways {
-				e.Miss(name, op.NoRowYet)
-			}
-		}
-		switch sub.instruction {
-		case unsubscribe:
+		var none R
+		what := r.Value.instruction
+		if what == unsubscribe {
 			return nil
-		case unsubscribeAndRespond:
-			a.value, a.hasValue = *new(R), false
-		case respondIfPresent:
-			if !a.hasValue && !e.Replaying() { // a failed run may have responded with a row that is gone now
-				return nil
-			}
-		case respondAlways:
 		}
-		return next(processor.Record[K, Response[R]]{Key: sub.key, Value: a, Timestamp: r.Timestamp, Headers: r.Headers})
+		if r.NullKey {
+			return send(&r, none, false)
+		}
+		value, at, ok, err := rows(r.Key, op.Now)
+		if err != nil {
+			return op.Fail(name, processor.Process, err)
+		}
+		if ok {
+			r.Timestamp = max(r.Timestamp, at)
+		}
+		switch {
+		case what == unsubscribeAndRespond:
+			return send(&r, none, false)
+		case ok:
+			return send(&r, value, true)
+		}
+		e.Miss(name, op.NoRowYet)
+		switch {
+		case what == respondIfPresent && !e.Replaying(): // a failed run may have responded with a row that is gone now
+			return nil
+		case backlog.Empty():
+			return send(&r, none, false)
+		}
+		unmatched.Add(r)
+		return nil
 	}
 }
 

@@ -23,7 +23,16 @@ type TableSide struct {
 	Operator string
 	Old      bool // send the old result with each change
 	Latest   bool // drop out-of-order updates (KIP-914)
-	Shared   bool // both sides read one store, so a deletion can remove both rows at once
+}
+
+// NewResults returns the queue in which the results of a join wait for the changes of its tables.
+func NewResults[K, VR any](e *op.Env, s op.State[K, VR]) *op.DeferredChanges[K, VR] {
+	keys := op.Retrying(e, s.Key)
+	var buf []byte
+	return op.NewDeferredChanges(s, func(key K) (_ [2]uint64, err error) {
+		buf, err = keys.Append(buf[:0], "", key)
+		return murmur3(buf), err
+	})
 }
 
 // Left joins the changes of the left table with the rows of the right one.
@@ -39,30 +48,24 @@ func Right[K, L, R, VR any](e *op.Env, s TableSide, kind Kind, rows op.Lookup[K,
 // joinTable joins the changes of this table with the other table. thisOuter and otherOuter specify whether a row of
 // that table has a result without a match. A result has the larger timestamp of its two rows.
 //
-// If old results are sent, each must equal the result that was sent before. A change is therefore joined with the row
-// that the other table last forwarded, not with a newer one in its cache. When that cache is flushed in turn, its change
-// is joined with this table's row.
+// A change is joined with the row that the other table last forwarded, not with a newer one in its cache. So each old result
+// equals the result before it, and if both rows are deleted, the first deletion still finds a match.
 func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, thisOuter, otherOuter bool, rows op.Lookup[K, VO], f Joiner[K, V, VO, VR], next op.Next[K, op.Change[VR]]) op.Next[K, op.Change[V]] {
-	asOf := op.Now
-	if s.Old {
-		asOf = op.LastForwarded
-	}
 	return func(r processor.Record[K, op.Change[V]]) error {
 		if s.Latest && r.Value.Late {
 			e.Drop(s.Operator, op.Outdated)
 			return nil
 		}
 		e.Enter(s.Operator)
-		other, at, has, err := lookupOther(e, s.Operator, rows, &r, asOf)
+		other, at, has, err := lookupOther(e, s.Operator, rows, &r)
 		switch {
 		case err != nil:
 			return err
 		case has:
 			r.Timestamp = max(r.Timestamp, at)
 		case !thisOuter, r.NullValue && !r.Value.HasOld:
-			if r.NullValue && (s.Shared || e.Replaying()) {
-				tombstone := op.WithChange(r, op.Change[VR]{Late: r.Value.Late}, false)
-				return e.Unsure(func() error { return next(tombstone) })
+			if r.NullValue && e.Replaying() {
+				return next(op.WithChange(r, op.Change[VR]{Late: r.Value.Late}, false))
 			}
 			return nil
 		}
@@ -84,8 +87,8 @@ func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, thisOuter, otherOuter b
 }
 
 // lookupOther returns the other table's row for a change, and counts a miss if a new row has no match.
-func lookupOther[K, V, VO any](e *op.Env, name string, rows op.Lookup[K, VO], r *processor.Record[K, V], asOf int64) (VO, int64, bool, error) {
-	other, at, has, err := rows(r.Key, asOf)
+func lookupOther[K, V, VO any](e *op.Env, name string, rows op.Lookup[K, VO], r *processor.Record[K, V]) (VO, int64, bool, error) {
+	other, at, has, err := rows(r.Key, op.LastForwarded)
 	if err == nil && !has && !r.NullValue {
 		e.Miss(name, op.NoRowYet)
 	}

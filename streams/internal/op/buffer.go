@@ -98,17 +98,6 @@ func (b *buffer) put(key string, w bufferedRow) error {
 	return nil
 }
 
-// replace overwrites a row with one that may have another time, and sets the origin of old. If the changelog rejects the new row,
-// the old one stays buffered.
-func (b *buffer) replace(key string, old, w *bufferedRow) error {
-	if err := b.rows.PutAt(key, *w, w.time); err != nil {
-		return err
-	}
-	old.origin = b.unindex(key, old.at).origin
-	b.index(key, w)
-	return nil
-}
-
 // index adds a row to the index, or updates its size.
 func (b *buffer) index(key string, w *bufferedRow) {
 	p := indexEntry{at: w.at, key: key, time: w.time, origin: w.origin}

@@ -34,13 +34,14 @@ type Env struct {
 	tracker     tracker   // nil if the host does not implement tracker
 	emitting    describer // the deferred result that is being forwarded, or nil
 	punctuating bool
-	flushing    bool // a cache is forwarding a change
-	unsure      bool // see [Env.Unsure]
+	replaying   bool // see [Env.asReplay]
 	windows     []watchedWindow
 	lateDrops   int64
 	timeline    *watermark.Timeline
 	timers      []timer           // downstream first
 	unemitted   map[string]*int64 // see [Env.firstUnemitted]
+	deferred    map[string]*int   // see [Env.deferredCount]
+	settlers    []settler         // downstream first
 	checked     map[checkedKeys]bool
 
 	mappedTombstone bool // see tombstone.go
@@ -48,7 +49,7 @@ type Env struct {
 
 // NewEnv returns the environment of a task.
 func NewEnv(h processor.Host) *Env {
-	e := &Env{Host: h, timeline: new(watermark.Timeline), unemitted: map[string]*int64{}, checked: map[checkedKeys]bool{}}
+	e := &Env{Host: h, timeline: new(watermark.Timeline), unemitted: map[string]*int64{}, deferred: map[string]*int{}, checked: map[checkedKeys]bool{}}
 	if t, ok := h.(tracker); ok {
 		e.tracker, e.timeline = t, cmp.Or(t.Timeline(), e.timeline)
 		t.TrackResults(func() (*processor.Message, string, uint64) {
@@ -63,18 +64,13 @@ func NewEnv(h processor.Host) *Env {
 
 // Replaying reports whether a failure may have left results downstream that the task's stores do not know of. An operator must
 // then forward a deletion even if the row had no old value.
-func (e *Env) Replaying() bool { return e.unsure || e.tracker != nil && e.tracker.Replaying() }
+func (e *Env) Replaying() bool { return e.replaying || e.tracker != nil && e.tracker.Replaying() }
 
-// Unsure runs f, which forwards a change whose old value may differ from what is downstream. Operators treat it as in a replay.
-func (e *Env) Unsure(f func() error) error {
-	defer func(was bool) { e.unsure = was }(e.unsure)
-	e.unsure = true
+// asReplay runs f, which forwards a buffered change. If the change was made during a replay, operators treat it as part of one.
+func (e *Env) asReplay(replayed bool, f func() error) error {
+	defer func(was bool) { e.replaying = was }(e.replaying)
+	e.replaying = e.replaying || replayed
 	return f()
-}
-
-// WithUnsureOldValues passes all changes to next under [Env.Unsure].
-func WithUnsureOldValues[K, V any](e *Env, next Next[K, V]) Next[K, V] {
-	return func(r processor.Record[K, V]) error { return e.Unsure(func() error { return next(r) }) }
 }
 
 // Enter records which operator is about to call user code or a store, so that a panic can be attributed to it.

@@ -1,7 +1,6 @@
 package op
 
 import (
-	"bytes"
 	"encoding/binary"
 
 	"github.com/weirstream/weir/streams/processor"
@@ -35,11 +34,7 @@ func (c *headerCache[K]) put(key K, start, end int64, headers []processor.Header
 		delete(c.byRow, string(c.buf))
 		return nil
 	}
-	own := make([]processor.Header, len(headers))
-	for i, h := range headers {
-		own[i] = processor.Header{Key: h.Key, Value: bytes.Clone(h.Value)}
-	}
-	c.byRow[string(c.buf)] = own
+	c.byRow[string(c.buf)] = cloneHeaders(headers)
 	return nil
 }
 

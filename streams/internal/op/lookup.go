@@ -25,19 +25,6 @@ func (l Lookup[K, V]) Forwarded() Lookup[K, V] {
 	return func(key K, _ int64) (V, int64, bool, error) { return l(key, LastForwarded) }
 }
 
-// JoinSide opens one side of a table-table join, which reads the other table's rows as they were last forwarded. During a flush
-// it reads the latest rows, which are about to be forwarded too, and so avoids an intermediate result. A deletion in an inner
-// join cannot: if both rows are deleted, neither side would find a match, and their result would stay.
-func JoinSide[K, V, VO any](e *Env, other Lookup[K, VO], inner bool, open func(Lookup[K, VO]) Next[K, V]) Next[K, V] {
-	latest, forwarded := open(other), open(other.Forwarded())
-	return func(r processor.Record[K, V]) error {
-		if !e.flushing || inner && r.NullValue {
-			return forwarded(r)
-		}
-		return latest(r)
-	}
-}
-
 // OpenRows returns the lookup of a table in a key-value or versioned store.
 func OpenRows[K, V any](e *Env, s State[K, V]) (Lookup[K, V], error) {
 	raw, err := e.Store(s.Store)

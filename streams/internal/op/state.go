@@ -82,8 +82,6 @@ func onFlush[K, KR, V any](
 		now, old := row[V]{value: c.New, ok: c.HasNew, at: c.Timestamp}, row[V]{value: c.Old, ok: c.HasOld}
 		result.set(c.Key, now, headers)
 		result.start, result.end = c.Start, c.End
-		e.flushing = true
-		defer func() { e.flushing = false }()
 		return result.Emit(e, func() error { return forward(next, key(c.Key, c.Start, c.End), now, old, headers) })
 	}
 }

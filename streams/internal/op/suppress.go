@@ -18,8 +18,6 @@ type Suppression[K any] struct {
 	Bytes     int64                               // maximum size of the buffer
 	EmitEarly bool                                // when the buffer is full, emit the oldest row instead of failing
 	Final     bool                                // emit final results only, so drop tombstones
-
-	Unsure bool // old values may differ from what is downstream; see [Env.Unsure]
 }
 
 // Suppress buffers the changes of a table and forwards only the last change of each key, ordered by time and then by
@@ -76,7 +74,7 @@ type suppressor[K, V any] struct {
 func (s *suppressor[K, V]) process(r processor.Record[K, Change[V]]) error {
 	s.e.Enter(s.operator)
 	due := subTime(s.clock.Observe(r.Timestamp), s.config.Wait)
-	if err := s.accept(&r, due); err != nil {
+	if err := s.accept(&r); err != nil {
 		return err
 	}
 	s.hold.Lower(s.buffer.earliest())
@@ -99,32 +97,24 @@ func (s *suppressor[K, V]) release(due, rows, bytes int64) (watermark.Due, error
 		if err != nil || !ok {
 			return watermark.NotDue, Fail(s.operator, processor.Process, err)
 		}
-		if err := s.emit(key, &w, nil); err != nil {
+		if err := s.emit(key, &w); err != nil {
 			return watermark.DueNow, err
 		}
 	}
 	return watermark.DueNow, nil
 }
 
-// accept buffers a change, replacing any buffered change of the same key. Rows that were buffered up to due are about to be emitted.
-func (s *suppressor[K, V]) accept(r *processor.Record[K, Change[V]], due int64) error {
+// accept buffers a change, replacing any buffered change of the same key.
+func (s *suppressor[K, V]) accept(r *processor.Record[K, Change[V]]) error {
 	b, err := s.key.Append(nil, r.Key)
 	if err != nil {
 		return Fail(s.operator, processor.Process, err)
 	}
-	key, stepwise := string(b), s.config.Unsure && !s.config.Final
+	key := string(b)
 	w, buffered, err := s.buffer.rows.Get(key)
 	switch {
-	case err != nil:
-	case buffered && stepwise && w.at <= due:
-		// A join of a table with itself sends a change in two steps. If the first were merged into a row that is due, the
-		// intermediate result would be emitted, and its correction suppressed.
-		next := bufferedRow{at: s.config.Time(r.Key, r.Timestamp), prior: w.value}
-		if err = s.fill(&next, r); err == nil {
-			return s.emit(key, &w, &next)
-		}
-	case buffered:
-	case stepwise || !s.deletesUnknownRow(r):
+	case err != nil, buffered:
+	case !s.deletesUnknownRow(r):
 		w.at = s.config.Time(r.Key, r.Timestamp)
 		w.prior, err = s.encode(r.Value.Old, r.Value.HasOld)
 	case s.config.Final:
@@ -163,9 +153,8 @@ func (s *suppressor[K, V]) encode(value V, ok bool) ([]byte, error) {
 	return s.value.Append([]byte{}, value)
 }
 
-// emit forwards a row that is due. A row that cannot be deserialized stays in the store. successor, if not nil, is buffered first,
-// so that lookups during the call find the emitted value.
-func (s *suppressor[K, V]) emit(key string, w, successor *bufferedRow) error {
+// emit forwards a row that is due. A row that cannot be deserialized stays in the store.
+func (s *suppressor[K, V]) emit(key string, w *bufferedRow) error {
 	k, err := s.key.Decode([]byte(key))
 	if err != nil {
 		return Fail(s.operator, processor.Process, err)
@@ -175,11 +164,7 @@ func (s *suppressor[K, V]) emit(key string, w, successor *bufferedRow) error {
 		return Fail(s.operator, processor.Process, err)
 	}
 	prior, err := decodeRow(s.value, w.prior, 0)
-	switch {
-	case err != nil:
-	case successor != nil:
-		err = s.buffer.replace(key, w, successor)
-	default:
+	if err == nil {
 		err = s.buffer.remove(key, w)
 	}
 	if err != nil || s.config.Final && !now.ok {
@@ -188,10 +173,7 @@ func (s *suppressor[K, V]) emit(key string, w, successor *bufferedRow) error {
 	s.result.set(k, now, w.headers)
 	s.result.origin = w.origin
 	send := func() error { return forward(s.next, k, now, prior, w.headers) }
-	if s.config.Unsure || w.at <= s.replayed {
-		return s.e.Unsure(func() error { return s.result.Emit(s.e, send) })
-	}
-	return s.result.Emit(s.e, send)
+	return s.e.asReplay(w.at <= s.replayed, func() error { return s.result.Emit(s.e, send) })
 }
 
 func decodeRow[V any](c codec[V], value []byte, at int64) (r row[V], err error) {

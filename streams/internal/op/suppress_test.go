@@ -3,7 +3,6 @@ package op
 import (
 	"errors"
 	"math"
-	"slices"
 	"testing"
 
 	"github.com/weirstream/weir/statestore"
@@ -53,47 +52,5 @@ func TestUndecodableSuppressedRowStaysInStore(t *testing.T) {
 	}
 	if w, ok, err := rows.Get("k"); !ok || err != nil || string(w.value) != "v" {
 		t.Errorf("row %+v, %v, %v", w, ok, err)
-	}
-}
-
-// smallChangelog rejects rows of more than 100 bytes when they are written.
-type smallChangelog struct{ statestore.Changelog }
-
-func (smallChangelog) Writing(size int, _ int64) (uint64, bool) { return 0, size > 100 }
-func (smallChangelog) Check(_, _ []byte, _ int64) error         { return errors.ErrUnsupported }
-func (smallChangelog) Flushing(uint64)                          {}
-func (smallChangelog) Replaying() bool                          { return false }
-
-func TestDueRowIsEmittedAfterItsSuccessorIsRejected(t *testing.T) {
-	db, err := statestore.Memory().Open("")
-	if err != nil {
-		t.Fatal(err)
-	}
-	store, err := statestore.Open(db, statestore.Spec{Name: "s", Logged: true}, smallChangelog{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var emitted []string
-	e := NewEnv(oneStore{store: store})
-	process, err := Suppress(e, State[string, string]{Operator: "o", Store: "s", Key: serde.String(), Value: serde.String()},
-		Suppression[string]{Wait: 5, Time: TimeOfRecord[string], Records: math.MaxInt64, Bytes: math.MaxInt64, Unsure: true},
-		func(r processor.Record[string, Change[string]]) error {
-			emitted = append(emitted, r.Value.New)
-			return nil
-		})
-	if err != nil {
-		t.Fatal(err)
-	}
-	send := func(key, value string, at int64) error {
-		return process(processor.Record[string, Change[string]]{Key: key, Value: Change[string]{New: value}, Timestamp: at})
-	}
-	if err := send("a", "due", 1); err != nil {
-		t.Fatal(err)
-	}
-	if err := send("a", string(make([]byte, 200)), 20); !errors.Is(err, errors.ErrUnsupported) {
-		t.Fatalf("error %v", err)
-	}
-	if err := send("b", "later", 21); err != nil || !slices.Equal(emitted, []string{"due"}) {
-		t.Errorf("emitted %q, error %v", emitted, err)
 	}
 }

@@ -34,7 +34,11 @@ func (e *Env) Tick() (watermark.Due, error) {
 		}
 		due = max(due, own)
 	}
-	return due, nil
+	released, err := e.settle()
+	if released { // the records have held back the watermarks downstream
+		due = watermark.DueNow
+	}
+	return due, err
 }
 
 func (e *Env) runTimer(t timer) (_ watermark.Due, err error) {

@@ -41,5 +41,8 @@ func (t *task) NextWindows(f func(operator string, now, closes int64, holds bool
 // Tick calls [op.Env.Tick].
 func (t *task) Tick() (watermark.Due, error) { return t.env.Tick() }
 
+// Settle calls [op.Env.Settle].
+func (t *task) Settle() error { return t.env.Settle() }
+
 // AwaitsWatermark calls [op.Env.AwaitsWatermark].
 func (t *task) AwaitsWatermark() bool { return t.env.AwaitsWatermark() }

@@ -15,7 +15,7 @@ import (
 // the join already finds the new row on the other side. The new result is then right, but the old result is one that was never
 // sent, and an aggregation would subtract it. A tracked edge hides a change from lookups until its child has received it.
 //
-// The join then emits an intermediate result, from one new and one old row. So edges are tracked only where old results matter.
+// The join then computes an intermediate result, from one new and one old row, which [op.DeferredChanges] merges with the next.
 type Edge[K, V any] struct {
 	from    *Flow[K, op.Change[V]]
 	key     serde.Serde[K]

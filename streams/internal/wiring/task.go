@@ -107,7 +107,7 @@ func (t *task) Process(m *processor.Message) (err error) {
 			return err
 		}
 	}
-	return nil
+	return t.env.Settle()
 }
 
 func (t *task) sourceOf(m *processor.Message) (*taskSource, error) {

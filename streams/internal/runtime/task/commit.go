@@ -12,6 +12,9 @@ import (
 // them downstream. Stores are flushed upstream first, repeatedly, until none is dirty.
 func (t *Task) Flush() error {
 	t.commitRequested = false
+	if err := t.settle(); err != nil {
+		return err
+	}
 	if t.ticker.records > 0 {
 		if _, err := t.tick(); err != nil {
 			return err
@@ -50,11 +53,24 @@ func (t *Task) flushStore(s *storeState) error {
 	if err := s.log.flush(); err != nil {
 		return t.rewindOnOutage(fmt.Errorf("task %s: flush store %s: %w", t.id, s.desc.Name, err))
 	}
+	if err := t.settle(); err != nil {
+		return err
+	}
 	if t.o.Timeline == nil || !t.o.Timeline.Flushed(s.desc.Name) {
 		return nil
 	}
 	_, err := t.tick()
 	return err
+}
+
+// settle lets joins emit the results that have waited for a cache.
+func (t *Task) settle() error {
+	if operators, ok := t.operators.(interface{ Settle() error }); ok {
+		if err := operators.Settle(); err != nil {
+			return t.rewindOnOutage(fmt.Errorf("task %s: emit the results of a join: %w", t.id, err))
+		}
+	}
+	return nil
 }
 
 // FlushUnless is like Flush, but calls stop before sending each record and fails if stop returns an error. stop may
