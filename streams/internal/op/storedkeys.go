@@ -161,8 +161,8 @@ func fillExample(v reflect.Value, depth int) {
 func allocateParts(v reflect.Value) (parts []reflect.Value) {
 	switch kind := v.Kind(); {
 	case kind == reflect.Struct:
-		for i := range v.NumField() {
-			parts = append(parts, v.Field(i))
+		for _, field := range v.Fields() {
+			parts = append(parts, field)
 		}
 	case kind == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
