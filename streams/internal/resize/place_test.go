@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -37,7 +36,7 @@ func (r *rig) produceByNumber(records ...*kgo.Record) {
 
 func TestAProducerWithAnotherPartitioner(t *testing.T) {
 	t.Parallel()
-	c := idleCounter(t, testcluster.Start(t), 2, func(b *streams.Builder) *streams.Table[string, int64] {
+	c := idleCounter(t, func(b *streams.Builder) *streams.Table[string, int64] {
 		g := streams.GroupByKey(source(b))
 		g.Count(streams.Store("more"))
 		return g.Count(streams.Store("counts"))
@@ -156,7 +155,7 @@ func TestStoresThatCanOnlyBeDiscarded(t *testing.T) {
 
 func TestAStoreWhoseInputDoesNotGrow(t *testing.T) {
 	t.Parallel()
-	c := idleCounter(t, testcluster.Start(t), 2, func(b *streams.Builder) *streams.Table[string, int64] {
+	c := idleCounter(t, func(b *streams.Builder) *streams.Table[string, int64] {
 		in := source(b)
 		in.Merge(streams.From(b, "other", serde.String(), serde.String())).ForEach(func(_, _ string) {})
 		return streams.GroupByKey(in).Count(streams.Store("counts"))

@@ -47,13 +47,7 @@ func (m *mover) makePlan(ctx context.Context) (*plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	snapshot, inTopic, err := m.saved.LoadForStartup(ctx)
-	if errors.Is(err, saved.ErrResizing) { // a dry run
-		snapshot, inTopic, err = m.saved.Load(ctx)
-	}
-	if errors.Is(err, saved.ErrResetting) || errors.Is(err, topology.ErrFormat) {
-		return nil, refuse("%w", err)
-	}
+	snapshot, inTopic, err := m.loadTopology(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -83,6 +77,18 @@ func (m *mover) makePlan(ctx context.Context) (*plan, error) {
 		}
 	}
 	return p, nil
+}
+
+// loadTopology returns the saved topology, and reports whether it is in its topic.
+func (m *mover) loadTopology(ctx context.Context) (s topology.Snapshot, inTopic bool, err error) {
+	s, inTopic, err = m.saved.LoadForStartup(ctx)
+	if errors.Is(err, saved.ErrResizing) { // only in a dry run
+		s, inTopic, err = m.saved.Load(ctx)
+	}
+	if errors.Is(err, saved.ErrResetting) || errors.Is(err, topology.ErrFormat) {
+		err = refuse("%w", err)
+	}
+	return s, inTopic, err
 }
 
 // checkSaved returns an error if there is something to do, and another topology may have written the internal topics.

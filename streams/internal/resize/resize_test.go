@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -46,12 +47,12 @@ type counter struct {
 // newCounter returns a counter with two partitions that has counted one round. count may be nil.
 func newCounter(t *testing.T, count func(*streams.Builder) *streams.Table[string, int64]) *counter {
 	t.Helper()
-	c := idleCounter(t, testcluster.Start(t), 2, count)
+	c := idleCounter(t, count)
 	c.round()
 	return c
 }
 
-func idleCounter(t *testing.T, brokers []string, partitions int32, count func(*streams.Builder) *streams.Table[string, int64]) *counter {
+func idleCounter(t *testing.T, count func(*streams.Builder) *streams.Table[string, int64]) *counter {
 	t.Helper()
 	if count == nil {
 		count = func(b *streams.Builder) *streams.Table[string, int64] {
@@ -59,7 +60,7 @@ func idleCounter(t *testing.T, brokers []string, partitions int32, count func(*s
 		}
 	}
 	got := &results{updates: map[string]string{}}
-	return &counter{got: got, rig: newRigOn(t, brokers, map[string]int32{"in": partitions}, func(b *streams.Builder) {
+	return &counter{got: got, rig: newRig(t, map[string]int32{"in": 2}, func(b *streams.Builder) {
 		count(b).ToStream().ForEach(func(key string, n int64) { got.update(key, digits(n)) })
 	})}
 }
@@ -266,7 +267,7 @@ func TestTheTopologyMustBeDeployed(t *testing.T) {
 
 func TestTheApplicationMustBeStopped(t *testing.T) {
 	t.Parallel()
-	c := idleCounter(t, testcluster.Start(t), 2, nil)
+	c := idleCounter(t, nil)
 	c.config.LeaveOnStop = false
 	c.round()
 	c.refused(to(3), "has members", "Force")
@@ -412,7 +413,7 @@ func TestRecordsKeepTheirOrderTimeAndHeaders(t *testing.T) {
 			if r.Partition != streams.KeyPartition(r.Key, n) || version != "" && (len(r.Headers) != len(own)+1 || string(r.Headers[len(own)].Value) != version) {
 				t.Errorf("key %s is in partition %d, with the headers %v", r.Key, r.Partition, r.Headers)
 			}
-			byKey[string(r.Key)] = append(byKey[string(r.Key)], fmt.Sprint(r.Value == nil, r.Value, r.Timestamp.UnixMilli(), own))
+			byKey[string(r.Key)] = append(byKey[string(r.Key)], fmt.Sprintf("%t %q %d %v", r.Value == nil, r.Value, r.Timestamp.UnixMilli(), own))
 		}
 		return byKey
 	}
@@ -462,9 +463,37 @@ func TestMissingPermissions(t *testing.T) {
 	r.drain()
 }
 
+func TestMarksThatDoNotFitTogether(t *testing.T) {
+	t.Parallel()
+	c := newCounter(t, nil)
+	committed, err := c.adm.FetchOffsets(c.ctx, "app")
+	c.check(err)
+	offsets := kadm.Offsets{}
+	for _, o := range committed.Sorted() {
+		o.Metadata = task.OffsetMetadata{Marks: map[string]int64{strings.Repeat(fmt.Sprint(o.Partition), 2000): 0}}.Encode()
+		offsets.Add(o.Offset)
+	}
+	c.check(c.adm.CommitAllOffsets(c.ctx, "app", offsets))
+	c.refused(to(3), "do not fit into the metadata", "choose a multiple")
+	c.resize(to(4))
+	c.round()
+}
+
+// The pattern matches the topology topic, so the topology is saved with the offsets.
+func TestAPatternAndATopologyInTheOffsets(t *testing.T) {
+	t.Parallel()
+	c := newCounter(t, func(b *streams.Builder) *streams.Table[string, int64] {
+		in := streams.FromPattern(b, regexp.MustCompile("in|app-weir-.*"), serde.String(), serde.String())
+		return streams.GroupByKey(in).Count(streams.Store("counts"))
+	})
+	c.resize(to(3))
+	c.resize(to(4))
+	c.round()
+}
+
 func TestACanceledContext(t *testing.T) {
 	t.Parallel()
-	c := idleCounter(t, testcluster.Start(t), 2, nil)
+	c := idleCounter(t, nil)
 	ctx, cancel := context.WithCancel(c.ctx)
 	cancel()
 	if _, err := c.app().Resize(ctx, to(3)); !errors.Is(err, context.Canceled) {
