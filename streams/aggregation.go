@@ -84,7 +84,7 @@ func (k storeKind[K, KR, A, R]) table(b *build.Builder, o *build.Options, out *f
 	build.RecordSerdes(b, state.Store, state.Key, state.Value)
 	rows := materializedView(state.Store, &state.Old, func(a *assembly) (op.Lookup[KR, A], error) { return k.view(a.Env, *state) })
 	rows.versioned, rows.history = o.Has(build.Versioned), o.History
-	return &Table[KR, A]{b: b, out: out, key: k.key(state.Key), value: state.Value, view: rows}
+	return (&Table[KR, A]{b: b, out: out, key: k.key(state.Key), value: state.Value, view: rows}).receiving()
 }
 
 // partitioned returns the stream of g partitioned by key. If that needs a repartition topic, the topic is named after

@@ -66,7 +66,7 @@ func derive[K, V, V2 any](t *Table[K, V], d derivedSpec[K, V, V2]) *Table[K, V2]
 			return state.Old
 		},
 	}
-	return &Table[K, V2]{b: t.b, out: out, key: t.key, value: state.Value, view: storeViewOr(st, state, through)}
+	return (&Table[K, V2]{b: t.b, out: out, key: t.key, value: state.Value, view: storeViewOr(st, state, through)}).receiving()
 }
 
 // optionalState returns the state of a table that is materialized only if the user names a store. Without a store, the

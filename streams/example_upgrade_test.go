@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"math"
+	"regexp"
 	"time"
 
 	"github.com/weirstream/weir/streams"
@@ -55,5 +57,50 @@ func ExampleTopologyChange() {
 	cfg := streams.Config{AcceptChanges: []string{"counts@f26c59b2"}}
 	hourly := clicksPerPage(false, time.Hour, streams.Store("counts"))
 	fmt.Println(hourly.CheckUpgrade(deployed, cfg.AcceptChanges...))
+	// Output: <nil>
+}
+
+// usersPerRegion builds a version that stores the users, and one that also counts them.
+func usersPerRegion(count bool) *streams.Topology {
+	b := streams.NewBuilder()
+	users := streams.TableFrom(b, "users", serde.String(), serde.String(), streams.Store("users"))
+	if count {
+		byRegion := func(user, region string) (string, string) { return region, user }
+		streams.GroupTableBy(users, byRegion, serde.String(), serde.String()).Count(streams.Store("per-region"))
+	}
+	t, err := b.Build()
+	if err != nil {
+		log.Fatal(err)
+	}
+	return t
+}
+
+// A new aggregation of an existing table starts with that table's rows.
+func ExampleTopology_PlanUpgrade() {
+	deployed := usersPerRegion(false).Snapshot()
+
+	steps, err := usersPerRegion(true).PlanUpgrade(deployed)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, step := range steps {
+		fmt.Println(regexp.MustCompile(`:\d+`).ReplaceAllString(step, "")) // without the line number
+	}
+	// Output: store per-region (Count at example_upgrade_test.go) is filled from store users
+}
+
+// The first version of a program stored balances in euros. The second stores cents.
+func ExampleMigrate() {
+	type balanceInEuros struct{ Euros float64 }
+	type balance struct{ Cents int64 }
+
+	toCents := streams.Migrate(1, serde.JSON[balanceInEuros](), func(_ string, old balanceInEuros) (balance, bool) {
+		return balance{Cents: int64(math.Round(old.Euros * 100))}, true
+	})
+	b := streams.NewBuilder()
+	streams.NewStore(b, "balances", serde.String(), serde.JSON[balance](), toCents)
+	streams.From(b, "payments", serde.String(), serde.String())
+	_, err := b.Build()
+	fmt.Println(err)
 	// Output: <nil>
 }

@@ -145,7 +145,7 @@ func tableOf[K, V any](s *build.Step, in *flow[K, V], state *op.State[K, V], gen
 		}
 		return []string{state.Store}
 	}
-	return &Table[K, V]{b: s.Builder, out: out, key: state.Key, value: state.Value, view: view[K, V]{
+	return (&Table[K, V]{b: s.Builder, out: out, key: state.Key, value: state.Value, view: view[K, V]{
 		materialize: materialize,
 		open:        func(a *assembly) (op.Lookup[K, V], error) { return op.OpenRows(a.Env, *state) },
 		versioned:   s.Options.Has(build.Versioned),
@@ -158,5 +158,5 @@ func tableOf[K, V any](s *build.Step, in *flow[K, V], state *op.State[K, V], gen
 			state.Old = true
 			return true
 		},
-	}}
+	}}).receiving()
 }

@@ -99,7 +99,7 @@ func aggregateTable[K, V, A any](g *GroupedTable[K, V], r tableAggregateSpec[K, 
 	wiring.Connect(in, out, func(a *assembly, next op.Next[K, op.Change[A]]) (op.Next[K, op.Swap[V]], error) {
 		return op.AggregateSwaps(a.Env, *state, r.funcs, next)
 	})
-	return &Table[K, A]{b: b, out: out, key: g.key, value: value, view: storeViewOr(st, state, view[K, A]{})}
+	return (&Table[K, A]{b: b, out: out, key: g.key, value: value, view: storeViewOr(st, state, view[K, A]{})}).receiving()
 }
 
 // repartition adds the repartition topic of the grouping. It is named after the store if the grouping has no name.

@@ -65,6 +65,7 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 	where := st.Describe()
 	st.Name = st.Suffixed("", s.b.Generate(f.prefix))
 	st.AddProcessor(in.out.Name)
+	st.SetRole(graph.TableLookup)
 	for _, store := range t.view.materialize(st) {
 		st.Connect(store)
 	}
@@ -83,11 +84,16 @@ func joinTable[K, V, VT, O any](s *Stream[K, V], t *Table[K, VT], f rowJoiner[K,
 		s.b.Graph.AcceptNullKeys(st.Name)
 	}
 	join := joins.Table[K, V, K, VT, O]{Operator: st.Name, Key: joins.SameKey[K, V], Both: f.both, Unmatched: f.unmatched}
-	return addLookupJoin(in, join, t.view, false, func(e *op.Env, next op.Next[K, V]) (op.Next[K, V], error) {
-		if buffer.Store == "" {
-			return next, nil
+	return addLookupJoin(in, join, t.view, false, func(e *op.Env, next op.Next[K, V]) (_ op.Next[K, V], err error) {
+		if buffer.Store != "" {
+			next, err = buffer.Open(e, next)
 		}
-		return buffer.Open(e, next)
+		if e.HasRouter() && err == nil {
+			removed := buffer
+			removed.Key, removed.Value = build.FormerSerdes(s.b, st.Options, in.key, in.value)
+			removed.Receive(e, next)
+		}
+		return next, err
 	})
 }
 

@@ -97,7 +97,7 @@ func joinTables[K, L, R, VR any](left *Table[K, L], right *Table[K, R], kind joi
 		other.SetRole(graph.Derivation)
 	}
 	out := j.wire(left, right)
-	return &Table[K, VR]{b: b, out: out, key: left.key, value: state.Value, view: storeViewOr(st, state, j.view())}
+	return (&Table[K, VR]{b: b, out: out, key: left.key, value: state.Value, view: storeViewOr(st, state, j.view())}).receiving()
 }
 
 // tableJoin is a table-table join under construction.

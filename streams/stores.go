@@ -65,7 +65,7 @@ func (r SessionStoreRef[K, V]) Open(ctx processor.Stores) (SessionStore[K, V], e
 }
 
 // NewStore declares a key-value store for processors. Each task has its own instance, with the rows of its partition.
-// Processors that share a store run in the same tasks. Options: [NoCache], [InMemory], [NoChangelog], [TopicConfig], [TTL].
+// Processors that share a store run in the same tasks. Options: [NoCache], [InMemory], [NoChangelog], [TopicConfig], [TTL], [Migrate].
 func NewStore[K, V any](b *Builder, name string, key serde.Serde[K], value serde.Serde[V], opts ...Option) StoreRef[K, V] {
 	return StoreRef[K, V]{newRef(b.inner, name, key, value, opts, build.TTL, func(*build.Step, *graph.Store) {})}
 }
@@ -92,7 +92,7 @@ func NewSessionStore[K, V any](b *Builder, name string, retention time.Duration,
 func newRef[K, V any](b *build.Builder, name string, key serde.Serde[K], value serde.Serde[V], opts []Option, allowed build.Setting, shape func(*build.Step, *graph.Store)) ref[K, V] {
 	o := collect(opts)
 	st := &build.Step{Builder: b, Name: name, Options: o}
-	st.Check(o.CheckAllowed(build.NoCache | build.InMemory | build.NoChangelog | build.TopicConfig | allowed))
+	st.Check(o.CheckAllowed(build.NoCache | build.InMemory | build.NoChangelog | build.TopicConfig | build.Migrate | allowed))
 	st.Require(key != nil && value != nil, "a serde is nil")
 	if b.Built {
 		st.Check(errors.New("the topology is already built"))

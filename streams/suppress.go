@@ -90,7 +90,9 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 	st.Check(err)
 	st.UseSerdes(key, value)
 	st.AddProcessor(t.out.Name)
-	st.SetRole(graph.Suppression)
+	if st.SetRole(graph.Suppression); s.final {
+		st.SetRole(graph.FinalSuppression)
+	}
 	st.AddStore(graph.Store{Name: store, Cached: true, Logged: !o.Has(build.NoChangelog), TopicConfig: o.TopicConfig})
 	st.Connect(store)
 	if st.Failed {
@@ -120,7 +122,7 @@ func (t *Table[K, V]) Suppress(s Suppressed, opts ...Option) *Table[K, V] {
 		sendOldValues: t.view.sendOldValues,
 		trackEdges:    input.trackEdges,
 	}
-	return &Table[K, V]{b: b, out: out, key: key, value: value, view: rows}
+	return (&Table[K, V]{b: b, out: out, key: key, value: value, view: rows}).receiving()
 }
 
 // suppression validates s for the output of the given operator.

@@ -2,16 +2,15 @@ package streams
 
 import (
 	"errors"
-	"slices"
-	"time"
 
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/streams/internal/upgrade"
 )
 
 // ErrIncompatibleTopology means that a topology would compute wrong results from the data of an earlier version of the
-// application. Either the generated name of a non-empty store or of a repartition topic with unread records has changed,
-// or a store's kind or window size has. It is wrapped in an [*UpgradeError].
+// application. For example, the generated name of a non-empty store or of a repartition topic with unread records has changed,
+// a store's kind or window size has, a new operator cannot get the rows of its table, or a removed one holds records that
+// no other can take. It is wrapped in an [*UpgradeError].
 var ErrIncompatibleTopology = topology.ErrIncompatible
 
 // UpgradeError is returned by [App.Run] and [Topology.CheckUpgrade] for an incompatible topology.
@@ -70,22 +69,29 @@ func (e runError) As(target any) bool {
 func (t *Topology) Snapshot() []byte { return upgrade.Snapshot(t.graph).Encode() }
 
 // CheckUpgrade returns the [*UpgradeError] that an app with this topology would get if all topics of the deployed version
-// had data. snapshot is that version's [Topology.Snapshot], or the output of "weir streams describe -o json", which also
-// includes the stores of earlier versions. accept corresponds to [Config.AcceptChanges].
+// had data, and its source topics all their records. snapshot is that version's [Topology.Snapshot], or the output of
+// "weir streams describe -o json", which also includes the stores of earlier versions. accept corresponds to
+// [Config.AcceptChanges]. [Topology.PlanUpgrade] also says what will happen to the state.
 func (t *Topology) CheckUpgrade(snapshot []byte, accept ...string) error {
+	_, err := t.PlanUpgrade(snapshot, accept...)
+	return err
+}
+
+// PlanUpgrade is like [Topology.CheckUpgrade], and also describes what the deploy will do: one line for each operator that is
+// filled from an existing table, each removed operator that hands over its records, and each store that is migrated. The app
+// logs the same lines when it starts. They are for people, and their wording may change.
+func (t *Topology) PlanUpgrade(snapshot []byte, accept ...string) (steps []string, err error) {
 	deployed, err := topology.Decode(snapshot)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var changes []TopologyChange
-	for _, f := range topology.Compare(deployed, upgrade.Snapshot(t.graph), time.Now()) {
-		// A removed entry that was renamed had no data, or the deployed version would not run.
-		if !f.Allowed && !slices.Contains(accept, f.ID) && (!f.Old.Removed || f.RenamedTo == "") {
-			changes = append(changes, TopologyChange(f.Change))
-		}
+	refused, steps := upgrade.Preview(t.graph, deployed, accept)
+	if len(refused) == 0 {
+		return steps, nil
 	}
-	if len(changes) > 0 {
-		return &UpgradeError{Changes: changes}
+	e := &UpgradeError{}
+	for _, c := range refused {
+		e.Changes = append(e.Changes, TopologyChange(c))
 	}
-	return nil
+	return steps, e
 }

@@ -52,7 +52,23 @@ type Finding struct {
 	RenamedTo string // the new name of Old, if that is the change
 	Delete    bool   // accepting it deletes the topic of Old
 	Allowed   bool   // the change is evidently intended, so it only causes a warning
+
+	Also      []Entry  // accepting it deletes these topics too, and their data counts like that of Old
+	Evidence  Evidence // what makes the change matter
+	Exclusive bool     // instances that use the topic of Old must be stopped first, even if the change is allowed
 }
+
+// Evidence is what the cluster must have for a finding to matter.
+type Evidence int
+
+// The kinds of evidence.
+const (
+	Records      Evidence = iota // a changelog has a record, or a repartition topic an unread one
+	Rows                         // a changelog has a row that was not deleted
+	Written                      // the topic has ever had a record
+	Consumed                     // the application has read one of [Entry.Sources]
+	Unrepeatable                 // likewise, and the records cannot all be read again
+)
 
 // Compare returns the changes from the saved topology to the next one.
 func Compare(saved, next Snapshot, now time.Time) []Finding {
@@ -64,9 +80,9 @@ func Compare(saved, next Snapshot, now time.Time) []Finding {
 	var found []Finding
 	for i := range saved.Entries {
 		old := &saved.Entries[i]
-		moved, sameName := successor[old], next.find(old)
+		moved, sameName := successor[old], next.Find(old)
 		if moved == nil && old.RenamedTo != "" && sameName == nil && now.Sub(time.UnixMilli(old.RenamedAt)) < renameWatch {
-			moved = next.find(&Entry{Name: old.RenamedTo, Repartition: old.Repartition})
+			moved = next.Find(&Entry{Name: old.RenamedTo, Repartition: old.Repartition})
 		}
 		if moved != nil && moved != sameName {
 			found = append(found, renamed(old, moved))
@@ -96,9 +112,9 @@ func readded(old *Entry, saved, next Snapshot, continued map[*Entry]bool) []Find
 		return nil
 	}
 	for i := range next.Entries {
-		if n := &next.Entries[i]; !continued[n] && saved.find(n) == nil && related(old, n) && readable(old, n) && similar(old, n) {
+		if n := &next.Entries[i]; !continued[n] && saved.Find(n) == nil && related(old, n) && readable(old, n) && similar(old, n) {
 			return []Finding{{Old: *old, Allowed: true, Change: Change{
-				Description: fmt.Sprintf("%s: %s, was removed earlier, and is back as %s", location(n), withData(old), n.Name),
+				Description: fmt.Sprintf("%s: %s, was removed earlier, and is back as %s", Location(n), withData(old), n.Name),
 				Fix:         keepName(old, n),
 				Effect:      "the store starts empty",
 			}}}
@@ -120,9 +136,11 @@ func checkSameName(old, sameName, moved *Entry, isSuccessor bool) []Finding {
 		return []Finding{reused(old, sameName, moved != nil || isSuccessor)}
 	case !readable(old, sameName):
 		return []Finding{reshaped(old, sameName)}
+	case sameName.Version != old.Version:
+		return []Finding{migrated(old, sameName)}
 	case switched && !old.Repartition:
 		return []Finding{{Old: *old, Allowed: true, Change: Change{
-			Description: fmt.Sprintf("%s: %s of %s, and now reads %s", location(sameName), withData(old), inputs(old), inputs(sameName)),
+			Description: fmt.Sprintf("%s: %s of %s, and now reads %s", Location(sameName), withData(old), inputs(old), inputs(sameName)),
 			Effect:      "the store keeps its rows; to start empty, give it a new name with " + nameOption(sameName),
 		}}}
 	}
@@ -134,8 +152,8 @@ func inputs(e *Entry) string { return strings.Join(slices.Concat(e.Sources, e.Pa
 func renamed(old, next *Entry) Finding {
 	f := Finding{Old: *old, RenamedTo: next.Name, Allowed: !old.Generated && !next.Generated}
 	f.Change = Change{
-		ID:          changeID("renamed", old, next),
-		Description: fmt.Sprintf("%s: %s, and is now named %s", location(next), withData(old), next.Name),
+		ID:          ChangeID("renamed", old, next),
+		Description: fmt.Sprintf("%s: %s, and is now named %s", Location(next), withData(old), next.Name),
 		Fix:         keepName(old, next),
 		Effect:      "the store starts empty",
 	}
@@ -156,9 +174,9 @@ func reused(old, next *Entry, shifted bool) Finding {
 		fix += "; or, if the data is meant for it, " + keepName(old, next)
 	}
 	return Finding{Old: *old, Delete: true, Change: Change{
-		ID: changeID("reused", old, next),
+		ID: ChangeID("reused", old, next),
 		Description: fmt.Sprintf("%s: %s of another operator (%s of %s), whose generated name has passed to this one",
-			location(next), withData(old), old.Operator, inputs(old)),
+			Location(next), withData(old), old.Operator, inputs(old)),
 		Fix:    fix,
 		Effect: deleteEffect,
 	}}
@@ -168,8 +186,8 @@ const deleteEffect = "that DELETES the records, and all instances must be stoppe
 
 func reshaped(old, next *Entry) Finding {
 	f := Finding{Old: *old, Delete: true, Change: Change{
-		ID:          changeID("reshaped", old, next),
-		Description: fmt.Sprintf("%s: %s, and changes from %s to %s", location(next), withData(old), old.Shape(), next.Shape()),
+		ID:          ChangeID("reshaped", old, next),
+		Description: fmt.Sprintf("%s: %s, and changes from %s to %s", Location(next), withData(old), old.Shape(), next.Shape()),
 		Fix:         "undo the change, or start empty under a new name with " + nameOption(next),
 		Effect:      deleteEffect,
 	}}
@@ -182,15 +200,30 @@ func reshaped(old, next *Entry) Finding {
 	return f
 }
 
-// changeID hashes both sides of a change, so that an ID that is left in a program does not accept a later change.
-func changeID(change string, old, next *Entry) string {
+// migrated reports a store whose version has changed.
+func migrated(old, next *Entry) Finding {
+	f := Finding{Old: *old, Change: Change{
+		ID:          ChangeID(fmt.Sprint("version ", old.Version, next.Version), old, next),
+		Description: fmt.Sprintf("%s: %s of version %d, and the program reads version %d", Location(next), withData(old), old.Version, next.Version),
+	}}
+	if next.Version > old.Version {
+		f.Allowed, f.Exclusive, f.Effect = true, true, "the rows are migrated, and earlier versions of the program can no longer start"
+	} else {
+		f.Delete, f.Fix, f.Effect = true, "deploy a program that has the store's latest streams.Migrate", deleteEffect
+	}
+	return f
+}
+
+// ChangeID hashes both sides of a change, so that an ID that is left in a program does not accept a later change.
+func ChangeID(change string, old, next *Entry) string {
 	for _, e := range []*Entry{old, next} {
 		change += fmt.Sprintf(" %q %q %q %q %q %q", e.Name, e.Shape(), e.Operator, e.Sources, e.Patterns, e.Path)
 	}
 	return fmt.Sprintf("%s@%08x", old.Name, crc32.ChecksumIEEE([]byte(change)))
 }
 
-func location(e *Entry) string {
+// Location describes where the operator of an entry is in the program.
+func Location(e *Entry) string {
 	if e.Pos == "" {
 		return e.Operator
 	}

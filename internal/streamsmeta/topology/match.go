@@ -16,7 +16,7 @@ func match(old, next Snapshot) map[*Entry]*Entry {
 	var oldEntries, newEntries []*Entry
 	for i := range next.Entries {
 		n := &next.Entries[i]
-		if o := old.find(n); o != nil && !n.Generated {
+		if o := old.Find(n); o != nil && !n.Generated {
 			successor[o] = n
 		} else {
 			newEntries = append(newEntries, n)

@@ -11,6 +11,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -19,9 +21,11 @@ const format = 1
 
 // Snapshot describes the internal topics of an application.
 type Snapshot struct {
-	Format   int     `json:"format"`
-	Revision int64   `json:"revision,omitempty"` // counts the saves
-	Entries  []Entry `json:"entries"`            // in the order of declaration, then the removed ones
+	Format   int   `json:"format"`
+	Revision int64 `json:"revision,omitempty"` // counts the saves
+	// Tracked is set by releases whose tasks commit which operators they keep up to date. They also write [Entry.Selection].
+	Tracked bool    `json:"tracked,omitempty"`
+	Entries []Entry `json:"entries"` // in the order of declaration, then the removed ones
 }
 
 // The kinds of entry. Each has its own record format.
@@ -47,6 +51,11 @@ type Entry struct {
 	Kind        string `json:"kind"`
 	Window      string `json:"window,omitempty"` // the size, as in "1m0s"
 
+	// Version is that of a store's last migration. It is encoded in the kind, so that earlier releases refuse the store.
+	Version int `json:"-"`
+	// Selection has the operators upstream that decide which rows a table has, if the entry is computed from one.
+	Selection []string `json:"selection,omitempty"`
+
 	// The position in the topology identifies an entry whose name is generated.
 	Operator string   `json:"operator"`           // the DSL function, such as Count
 	Sources  []string `json:"sources,omitempty"`  // user topics upstream, sorted
@@ -60,6 +69,15 @@ type Entry struct {
 	// in milliseconds since the epoch. An old instance may have written to it since.
 	RenamedTo string `json:"renamed_to,omitempty"`
 	RenamedAt int64  `json:"renamed_at,omitempty"`
+
+	// Tracked is set if the entry was removed from a snapshot with [Snapshot.Tracked].
+	Tracked bool `json:"tracked,omitempty"`
+	// Returned is the revision in which the entry came back after a removal that was not tracked.
+	Returned int64 `json:"returned,omitempty"`
+	// Handover is the revision in which a buffer was removed whose rows go to another operator. Behind has the entries that
+	// were computed from the buffer's output.
+	Handover int64    `json:"handover,omitempty"`
+	Behind   []string `json:"behind,omitempty"`
 
 	Pos string `json:"-"` // file and line of the operator, if it is in this program
 }
@@ -83,9 +101,16 @@ func (e *Entry) Shape() string {
 // TopicSuffix is appended to the application id to name the topology topic, which holds the snapshot.
 const TopicSuffix = "-weir-topology"
 
+const versionInfix = ", version "
+
 // Encode returns the snapshot as indented JSON.
 func (s Snapshot) Encode() []byte {
 	s.Format, s.Entries = format, append([]Entry{}, s.Entries...)
+	for i := range s.Entries {
+		if e := &s.Entries[i]; e.Version > 0 {
+			e.Kind += versionInfix + strconv.Itoa(e.Version)
+		}
+	}
 	text, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {
 		panic("bug: " + err.Error())
@@ -105,6 +130,13 @@ func Decode(text []byte) (Snapshot, error) {
 	if s.Format != format {
 		return Snapshot{}, fmt.Errorf("%w: it has format %d, and this version of Weir reads format %d", ErrFormat, s.Format, format)
 	}
+	for i := range s.Entries {
+		e := &s.Entries[i]
+		if kind, version, ok := strings.Cut(e.Kind, versionInfix); ok {
+			e.Kind = kind
+			e.Version, _ = strconv.Atoi(version)
+		}
+	}
 	return s, nil
 }
 
@@ -116,11 +148,15 @@ const renameWatch = 3 * 24 * time.Hour
 // the entries that next lacks. unconfirmed are the findings that passed only because
 // their topics had no data.
 func (s Snapshot) Next(next Snapshot, unconfirmed []Finding, now time.Time) Snapshot {
-	out := Snapshot{Revision: s.Revision + 1, Entries: slices.Clone(next.Entries)}
+	out := Snapshot{Revision: s.Revision + 1, Tracked: next.Tracked, Entries: slices.Clone(next.Entries)}
 	for _, old := range s.Entries {
-		if next.find(&old) != nil {
+		if e := out.Find(&old); e != nil {
+			if e.Returned = old.Returned; old.Removed && !old.Tracked {
+				e.Returned = out.Revision
+			}
 			continue
 		}
+		old.Tracked = old.Tracked || !old.Removed && s.Tracked
 		since := now.UnixMilli()
 		if old.RenamedTo != "" {
 			since = old.RenamedAt
@@ -139,6 +175,9 @@ func (s Snapshot) Next(next Snapshot, unconfirmed []Finding, now time.Time) Snap
 // Describes reports whether s, without its removed entries, is the topology next.
 func (s Snapshot) Describes(next Snapshot) bool {
 	current := slices.DeleteFunc(slices.Clone(s.Entries), func(e Entry) bool { return e.Removed })
+	for i := range current {
+		current[i].Returned = 0
+	}
 	return bytes.Equal(Snapshot{Entries: current}.Encode(), Snapshot{Entries: next.Entries}.Encode())
 }
 
@@ -160,8 +199,8 @@ func (s Snapshot) Inputs(app string, topics []string) []string {
 	})
 }
 
-// find returns the entry with the topic of e, or nil.
-func (s Snapshot) find(e *Entry) *Entry {
+// Find returns the entry with the topic of e, or nil.
+func (s Snapshot) Find(e *Entry) *Entry {
 	for i := range s.Entries {
 		if sameTopic(&s.Entries[i], e) {
 			return &s.Entries[i]

@@ -273,7 +273,7 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *ru
 	}
 	return runtime.NewWorker(runtime.WorkerOptions{
 		Index: i, ApplicationID: c.ApplicationID, Program: a.topology, Setup: setup, Databases: h, Globals: globals, Time: a.time, OffsetSums: holdings,
-		BeforeOpen: a.guard.BeforeOpen, BeforeCommit: (&growthCheck{app: a}).beforeCommit,
+		BeforeOpen: a.guard.BeforeOpen, Plan: a.guard.Plan, BeforeCommit: (&growthCheck{app: a}).beforeCommit,
 		Dial: a.guard.Dial(func(ctx context.Context, r runtime.Rebalancer, topics []string) (runtime.Log, error) {
 			return client.Dial(ctx, client.Options{
 				Cluster: a.cluster(strconv.Itoa(i)), Group: c.ApplicationID,
@@ -408,9 +408,12 @@ func (a *App) Drained(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	done, err := drained(ctx, cappedOffsets{admin, a.time}, setup.Tasks, func(committed map[TopicPartition]runtime.Offset) bool {
-		return a.plan.Settled(runtime.Commits(committed), a.config.StopAtEnd)
-	})
+	done, err := a.guard.Deployed(ctx, func() ([]runtime.TaskState, error) { return taskStates(ctx, admin, setup) })
+	if done {
+		done, err = drained(ctx, cappedOffsets{admin, a.time}, setup.Tasks, func(committed map[TopicPartition]runtime.Offset) bool {
+			return a.plan.Settled(runtime.Commits(committed), a.config.StopAtEnd)
+		})
+	}
 	if errors.Is(err, runtime.ErrRetry) {
 		a.log.Debug("cannot check whether the app is drained", slog.Any("error", err))
 		return false, nil

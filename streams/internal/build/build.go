@@ -41,7 +41,7 @@ type Builder struct {
 // New returns a topology without operators. newError makes the error of an operator that was added at a file:line.
 func New(newError func(operator, call, pos string, cause error) error) *Builder {
 	g := graph.NewBuilder()
-	g.Caller = Call
+	g.Caller = callStack
 	return &Builder{
 		newError:     newError,
 		Graph:        g,

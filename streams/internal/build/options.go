@@ -35,10 +35,11 @@ const (
 	OnLate
 	DeadLetterLate
 	DeleteWhen
+	Migrate
 	// ForLate is the set of options for late records.
 	ForLate = OnLate | DeadLetterLate
 	// ForState is the set of options that every operator with its own store accepts.
-	ForState = Store | ValueSerde | NoCache | InMemory | NoChangelog | TopicConfig
+	ForState = Store | ValueSerde | NoCache | InMemory | NoChangelog | TopicConfig | Migrate
 	// ForTable is the set of options that every table accepts. A table's store may be versioned.
 	ForTable = ForState | Versioned
 )
@@ -48,7 +49,7 @@ func (s Setting) String() string {
 	names := [...]string{
 		"Named", "Store", "KeySerde", "ValueSerde", "Retention", "NoCache", "InMemory",
 		"NoChangelog", "TopicConfig", "Partitions", "TimestampFrom", "a store reference", "Versioned",
-		"OtherSerde", "Grace", "Label", "PartitionBy", "ResetTo", "TTL", "OnLate", "DeadLetterLate", "DeleteWhen",
+		"OtherSerde", "Grace", "Label", "PartitionBy", "ResetTo", "TTL", "OnLate", "DeadLetterLate", "DeleteWhen", "Migrate",
 	}
 	for i, name := range names {
 		if s&(1<<i) != 0 {
@@ -79,6 +80,7 @@ type Options struct {
 	Gone        any  // func(A) bool
 	KeepNil     bool // a nil pointer is a row
 	Late        []LateHandler
+	Migrations  []Migration
 	Refs        []string   // store names
 	Owners      []*Builder // the builder of each store in Refs
 }

@@ -67,6 +67,7 @@ func (s *Step) AddProcessorStore(st graph.Store) {
 		s.Require(st.TTLMs > 0, "the TTL %v is less than a millisecond", s.Options.TTL)
 		s.Require(st.Kind == graph.KeyValue, "TTL excludes Versioned")
 	}
+	s.addMigrations(&st)
 	if !s.Failed {
 		st.Origin = s.origin(st.Name)
 		s.Check(s.Builder.Graph.AddStore(st))

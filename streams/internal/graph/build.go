@@ -8,8 +8,8 @@ import (
 
 // Builder collects nodes, stores and topics. On a conflict, its methods return an error and change nothing.
 type Builder struct {
-	// Caller returns [Node.Call] and [Node.Pos] for the node that is being added. It may be nil.
-	Caller func() (call, pos string)
+	// Caller returns [Node.Function], [Node.Call] and [Node.Pos] for the node that is being added. It may be nil.
+	Caller func() (function, call, pos string)
 
 	nodes        map[string]*Node
 	order        []string // names in the order of addition
@@ -84,7 +84,7 @@ func (b *Builder) add(n Node) error {
 		b.nodes[p].Children = append(b.nodes[p].Children, n.Name)
 	}
 	if b.Caller != nil {
-		n.Call, n.Pos = b.Caller()
+		n.Function, n.Call, n.Pos = b.Caller()
 	}
 	b.nodes[n.Name] = &n
 	b.order = append(b.order, n.Name)
@@ -175,6 +175,13 @@ func (b *Builder) SetRole(node string, r Role) { b.nodes[node].Role = r }
 
 // SetRows sets [Node.Rows].
 func (b *Builder) SetRows(node, store string) { b.nodes[node].Rows = store }
+
+// SetMigrations sets [Store.Migrations].
+func (b *Builder) SetMigrations(store string, list []Migration) {
+	s := b.stores[store]
+	s.Migrations = list
+	b.stores[store] = s
+}
 
 // MarkTimed sets [Node.Timed].
 func (b *Builder) MarkTimed(node string) { b.nodes[node].Timed = true }

@@ -35,6 +35,7 @@ type Node struct {
 	Children []string
 	Call     string // the DSL function or method that the user called, such as JoinForeign; for people, see [Origin.Call]
 	Pos      string // file:line of that call
+	Function string // like Call, but the same for a function and its chained method
 	Role     Role
 	Rows     string // the store that has the rows of the node's table, if there is one
 
@@ -49,17 +50,22 @@ type Role int
 
 // The roles.
 const (
-	NoRole       Role = iota // none of those below
-	Stateless                // a stream operator whose output depends only on the current record
-	TableInput               // turns records into the rows of a table
-	Derivation               // computes rows from those of its parents, which are tables
-	Matching                 // the right side of an inner or left join, which has no result without a left row
-	Suppression              // passes on the rows of its parent, but later
-	Changes                  // turns the changes of a table into a stream
-	Regrouping               // sends the changes of a table to their groups
-	Subscription             // sends the left rows of a foreign-key join to their right rows
-	Resolution               // joins the left rows of a foreign-key join with the responses
+	NoRole           Role = iota // none of those below
+	Stateless                    // a stream operator whose output depends only on the current record
+	TableInput                   // turns records into the rows of a table
+	Derivation                   // computes rows from those of its parents, which are tables
+	Matching                     // the right side of an inner or left join, which has no result without a left row
+	Suppression                  // passes on the rows of its parent, but later
+	FinalSuppression             // passes on the rows of its parent when their windows have closed
+	Changes                      // turns the changes of a table into a stream
+	TableLookup                  // joins a stream with a table
+	Regrouping                   // sends the changes of a table to their groups
+	Subscription                 // sends the left rows of a foreign-key join to their right rows
+	Resolution                   // joins the left rows of a foreign-key join with the responses
 )
+
+// Suppresses reports whether the node is a suppression. Its first store is its buffer.
+func (n *Node) Suppresses() bool { return n.Role == Suppression || n.Role == FinalSuppression }
 
 // Reset is the offset reset policy of a source, for partitions without a committed offset.
 type Reset int
@@ -102,7 +108,24 @@ type Store struct {
 	TopicConfig      map[string]string // overrides for the changelog topic; may be nil
 	Sliding          bool              // window stores: the windows are sliding windows
 	Keys             Keys
+	Migrations       []Migration // by ascending version, without gaps
 	Origin           Origin
+}
+
+// Migration converts the rows of a store from the previous version to Version.
+type Migration struct {
+	Version int
+	// Convert returns the new value of a row, and whether the row stays. topic is passed to the serdes. The value of a row
+	// that does not stay is nil if the user's function did not return one.
+	Convert func(topic string, key, value []byte) (converted []byte, keep bool, err error)
+}
+
+// Version returns the version of the rows that the store's serde reads.
+func (s *Store) Version() int {
+	if len(s.Migrations) == 0 {
+		return 0
+	}
+	return s.Migrations[len(s.Migrations)-1].Version
 }
 
 // Expires reports whether rows expire as event time advances.

@@ -42,7 +42,20 @@ func Left[K, L, R, VR any](e *op.Env, s TableSide, kind Kind, rows op.Lookup[K, 
 
 // Right joins the changes of the right table with the rows of the left one.
 func Right[K, L, R, VR any](e *op.Env, s TableSide, kind Kind, rows op.Lookup[K, L], f Joiner[K, L, R, VR], next op.Next[K, op.Change[VR]]) op.Next[K, op.Change[R]] {
-	return joinTable(e, s, kind.Right, kind.Left, rows, flip(f), next)
+	join := joinTable(e, s, kind.Right, kind.Left, rows, flip(f), next)
+	if !e.HasRouter() {
+		return join
+	}
+	return func(r processor.Record[K, op.Change[R]]) error {
+		if !e.Filling() {
+			return join(r)
+		}
+		// A fill sends each result once, and the left side sends those that have a left row.
+		if _, _, matched, err := rows(r.Key, op.Now); matched || !kind.Right || err != nil {
+			return op.Fail(s.Operator, processor.Process, err)
+		}
+		return join(r)
+	}
 }
 
 // joinTable joins the changes of this table with the other table. thisOuter and otherOuter specify whether a row of

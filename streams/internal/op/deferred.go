@@ -185,7 +185,7 @@ func (c *DeferredChanges[K, V]) Connect(e *Env, awaited *Backlog, next Next[K, C
 // Input returns an input whose changes are deferred unless other is empty. If other is nil, they always are.
 func (c *DeferredChanges[K, V]) Input(other *Backlog) Next[K, Change[V]] {
 	return func(r processor.Record[K, Change[V]]) error {
-		if *c.queue.count == 0 && other != nil && other.Empty() {
+		if *c.queue.count == 0 && other != nil && other.Empty() || c.queue.e.Filling() { // no table changes during a fill
 			return c.next(r)
 		}
 		id, i, ok, err := c.find(r.Key)

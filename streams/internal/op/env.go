@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"runtime/debug"
 
+	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -43,6 +44,7 @@ type Env struct {
 	deferred    map[string]*int   // see [Env.deferredCount]
 	settlers    []settler         // downstream first
 	checked     map[checkedKeys]bool
+	router      *fill.Router // nil unless the task has stored rows to send
 
 	mappedTombstone bool // see tombstone.go
 }
@@ -50,6 +52,9 @@ type Env struct {
 // NewEnv returns the environment of a task.
 func NewEnv(h processor.Host) *Env {
 	e := &Env{Host: h, timeline: new(watermark.Timeline), unemitted: map[string]*int64{}, deferred: map[string]*int{}, checked: map[checkedKeys]bool{}}
+	if f, ok := h.(filler); ok {
+		e.router = f.Router()
+	}
 	if t, ok := h.(tracker); ok {
 		e.tracker, e.timeline = t, cmp.Or(t.Timeline(), e.timeline)
 		t.TrackResults(func() (*processor.Message, string, uint64) {

@@ -43,6 +43,7 @@ type Result[K, V any] struct {
 	Key      serde.Serde[K] // nil if the operator has none
 	Value    serde.Serde[V]
 
+	store      string // empty if the operator has none
 	Record     processor.Record[K, V]
 	start, end int64 // window bounds, if windowed
 	windowed   bool
@@ -50,7 +51,7 @@ type Result[K, V any] struct {
 }
 
 func newResult[K, V any](e *Env, s State[K, V]) *Result[K, V] {
-	return &Result[K, V]{Operator: s.Operator, Topic: Changelog(e.ApplicationID(), s.Store), Key: s.Key, Value: s.Value}
+	return &Result[K, V]{Operator: s.Operator, Topic: Changelog(e.ApplicationID(), s.Store), Key: s.Key, Value: s.Value, store: s.Store}
 }
 
 func newWindowResult[K, V any](e *Env, s State[K, V]) *Result[K, V] {

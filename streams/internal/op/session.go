@@ -140,11 +140,13 @@ func OpenSessions[K, V any](e *Env, s State[K, V], next Next[serde.Windowed[K], 
 	}
 	spec := raw.Spec()
 	t := &SessionRows[K, V]{windowTime: newWindowTime(e, s.Operator, s.Store), store: store, next: next}
+	windowed := func(key K, start, end int64) serde.Windowed[K] {
+		return serde.Windowed[K]{Key: key, Start: start, End: end}
+	}
+	offerRows(e, s, true, next, windowed)
 	if spec.Cached {
 		t.headerCache = newHeaderCache(e, s, true)
-		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, func(key K, start, end int64) serde.Windowed[K] {
-			return serde.Windowed[K]{Key: key, Start: start, End: end}
-		}))
+		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, windowed))
 	}
 	if spec.Held {
 		t.emitter = newCloseEmitter(e, s, raw, 0, t.scan, store.Expire, next)

@@ -71,12 +71,13 @@ func forward[K, V any](next Next[K, Change[V]], key K, now, old row[V], h []proc
 func onFlush[K, KR, V any](
 	e *Env, result *Result[K, V], headerCache *headerCache[K], next Next[KR, Change[V]], key func(key K, start, end int64) KR,
 ) func(statestore.Change[K, V]) error {
+	incomplete := e.incomplete(result.store)
 	return func(c statestore.Change[K, V]) error {
 		headers, err := headerCache.pop(c.Key, c.Start, c.End)
 		if err != nil {
 			return Fail(result.Operator, processor.Process, err)
 		}
-		if !c.HasOld && !c.HasNew && !e.Replaying() {
+		if !c.HasOld && !c.HasNew && !incomplete && !e.Replaying() {
 			return nil
 		}
 		now, old := row[V]{value: c.New, ok: c.HasNew, at: c.Timestamp}, row[V]{value: c.Old, ok: c.HasOld}
@@ -104,6 +105,10 @@ func OpenTable[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) (*Rows[
 	raw, err := e.Store(s.Store)
 	if err != nil {
 		return nil, Fail(s.Operator, processor.Process, err)
+	}
+	offerRows(e, s, false, next, func(key K, _, _ int64) K { return key })
+	if e.incomplete(s.Store) {
+		next = withUnknownDeletions(e, next)
 	}
 	t := &Rows[K, V]{operator: s.Operator, e: e, next: next, old: s.Old, expired: e.expiredRows(raw)}
 	if raw.Spec().Kind == statestore.KindVersioned {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 
+	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
@@ -54,7 +55,12 @@ func Suppress[K, V any](e *Env, s State[K, V], by Suppression[K], next Next[K, C
 		}
 		return p.release(subTime(clock.Tick(end), by.Wait), math.MaxInt64, math.MaxInt64)
 	})
-	return p.process, nil
+	if e.router == nil {
+		return p.process, nil
+	}
+	emitted := bufferedChanges(e, s, false, next)
+	e.router.Tables[s.Store] = func(r *fill.Row, _ bool) error { return emitted(r) }
+	return p.processOrFill, nil
 }
 
 type suppressor[K, V any] struct {
@@ -69,6 +75,27 @@ type suppressor[K, V any] struct {
 	next     Next[K, Change[V]]
 	result   *Result[K, V]
 	replayed int64 // the latest buffer time of a row that changed during a replay, which may be over when the row is due
+}
+
+// processOrFill is process for a task with a router. If the suppression is new itself, it buffers an existing row until its window
+// closes. Otherwise a row passes unless the buffer has a change of it; the buffer then supplies the row that was last emitted.
+func (s *suppressor[K, V]) processOrFill(r processor.Record[K, Change[V]]) error {
+	switch target := s.e.router.Target; target {
+	case "":
+		return s.process(r)
+	case s.operator:
+		err := s.accept(&r)
+		s.hold.Lower(s.buffer.earliest())
+		return err
+	}
+	key, err := s.key.Append(nil, r.Key)
+	if err != nil {
+		return Fail(s.operator, processor.Process, err)
+	}
+	if _, buffered, err := s.buffer.rows.Get(string(key)); buffered || err != nil {
+		return Fail(s.operator, processor.Process, err)
+	}
+	return s.next(r)
 }
 
 func (s *suppressor[K, V]) process(r processor.Record[K, Change[V]]) error {

@@ -29,3 +29,11 @@ func (u *untyped[T]) Encode(topic string, fill func(any) error) ([]byte, error) 
 	}
 	return u.serde.Append(nil, topic, v)
 }
+
+// SerdeOf returns the serde that [Untyped] has made a codec from.
+func SerdeOf(c Codec) any {
+	u, _ := c.(interface{ typed() any })
+	return u.typed()
+}
+
+func (u *untyped[T]) typed() any { return u.serde }

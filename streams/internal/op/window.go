@@ -135,11 +135,11 @@ func OpenWindows[K, V any](e *Env, s State[K, V], size int64, inclusive bool, ne
 	t := &WindowRows[K, V]{
 		windowTime: newWindowTime(e, s.Operator, s.Store), size: size, store: store, old: s.Old && !spec.Cached && !spec.Held, next: next,
 	}
+	windowed := func(key K, start, _ int64) serde.Windowed[K] { return t.key(key, start) }
+	offerRows(e, s, true, next, windowed)
 	if spec.Cached {
 		t.headerCache = newHeaderCache(e, s, false)
-		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, func(key K, start, _ int64) serde.Windowed[K] {
-			return t.key(key, start)
-		}))
+		err = store.OnFlush(onFlush(e, newWindowResult(e, s), t.headerCache, next, windowed))
 	}
 	if spec.Held {
 		offset := 1 - size

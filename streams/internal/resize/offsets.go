@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
@@ -23,10 +24,6 @@ import (
 //   - Final results continue from the lowest close time, and skip what a parent has emitted. See [graph.KeyClass.EmittedMark].
 
 const (
-	// feedPrefix begins the marks with the state of a new operator's fill. An odd value means that the fill is in progress.
-	feedPrefix = "feed/"
-	// feedsMark is the same in all tasks.
-	feedsMark = "feeds"
 	// maxMetadata is the default of offset.metadata.max.bytes, less room for the progress that a running task adds.
 	maxMetadata = 4096 - 256
 )
@@ -34,7 +31,7 @@ const (
 func (o *observation) checkNoFill() error {
 	for _, c := range o.offsets.Sorted() {
 		for name, n := range task.DecodeOffsetMetadata(c.Metadata).Marks {
-			if strings.HasPrefix(name, feedPrefix) && n%2 != 0 {
+			if strings.HasPrefix(name, fill.Prefix) && n%2 != 0 {
 				return refuse("a new operator is still being filled, or a store migrated: run the application until App.Drained reports true")
 			}
 		}
@@ -172,12 +169,8 @@ func (l *lineage) newMarks(partition int32) (map[string]int64, error) {
 	for _, parent := range l.parents(l.tasks, partition) {
 		mergeMax(marks, l.marks[parent])
 	}
-	for _, old := range l.marks {
-		if n, ok := old[feedsMark]; ok {
-			mergeMax(marks, map[string]int64{feedsMark: n})
-		}
-	}
-	maps.DeleteFunc(marks, func(name string, _ int64) bool { return strings.HasPrefix(name, feedPrefix) })
+	maps.DeleteFunc(marks, func(name string, _ int64) bool { return strings.HasPrefix(name, fill.Prefix) })
+	marks[fill.MovedMark] = 0
 	for i := range l.sub.Stores {
 		s := &l.sub.Stores[i]
 		r, ok := l.p.placers[s.Name]

@@ -60,6 +60,11 @@ func (w *Worker) tryOpen(s *slot, b bounds) error {
 			return err
 		}
 	}
+	if p := b.plans[s.id]; p != nil && len(p.Handovers) > 0 && s.memory == nil {
+		if s.memory, err = statestore.Memory().Open(""); err != nil {
+			return err
+		}
+	}
 	// A promoted standby's in-memory database has rows too.
 	if err := errors.Join(w.reconcile(s, s.disk, true, b), w.reconcile(s, s.memory, false, b)); err != nil {
 		return err
@@ -74,6 +79,7 @@ func (w *Worker) tryOpen(s *slot, b bounds) error {
 		TopicIDs: w.o.Setup.TopicIDs, Globals: w.o.Globals, Collector: w.kafka, Now: time.Now, Logger: w.log,
 		ChangelogConfig: w.o.Setup.changelogConfig, Flows: w.o.Flows, Trace: w.o.Trace, Transactional: w.o.TransactionTimeout > 0,
 		ErrorPolicy: w.o.ErrorPolicy, History: s.history, Counters: w.o.Counters, EmitInterval: emitInterval, Batch: &w.batch, Wait: true,
+		Plan: b.plans[s.id],
 	}
 	if o.Timeline = w.timeline(sub); o.Timeline != nil {
 		o.Reach, o.Run = w.o.Time.reach, w.o.Time.o.Run

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
@@ -27,6 +28,9 @@ func (w *Worker) open(ctx context.Context) error {
 		return nil
 	}
 	b, err := w.bounds(ctx, sources, changelogs)
+	if err == nil {
+		err = w.plan(ctx, due, &b)
+	}
 	if errors.Is(err, ErrRetry) { // tasks that are already running can continue
 		wait := backoff(w.failures)
 		w.failures++
@@ -67,6 +71,7 @@ type bounds struct {
 	committed    map[TopicPartition]Offset
 	starts, ends map[TopicPartition]int64
 	readable     map[TopicPartition]int64 // of sources
+	plans        map[TaskID]*fill.Plan    // of active tasks; may be nil
 }
 
 // bounds fetches the offsets. It does so after Begin, when no earlier commit cycle of this worker can still commit. It
@@ -147,6 +152,9 @@ func (w *Worker) resume(s *slot, b bounds) {
 			}
 		}
 		s.task.Resume(c, known)
+		if known {
+			c.Offset = s.task.Reread(tp, b.starts[tp])
+		}
 		s.task.SetEnd(tp, -1, b.readable[tp])
 		s.starts[tp] = c
 	}

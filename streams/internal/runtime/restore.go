@@ -82,9 +82,6 @@ func (w *Worker) beginRestore(s *slot, b bounds) error {
 	records := int64(0)
 	for _, c := range s.task.Changelogs() {
 		next, end := max(c.Position, b.starts[c.TopicPartition]), b.ends[c.TopicPartition]
-		if end == 0 && !c.Unlogged {
-			w.warnOfLateTable(s, c.Store, b)
-		}
 		if next >= end {
 			if err := s.task.Restore(c.Topic, nil, end); err != nil {
 				return err
@@ -107,25 +104,6 @@ func (w *Worker) beginRestore(s *slot, b bounds) error {
 		return fmt.Errorf("restore task %s: %w", s.id, err)
 	}
 	return nil
-}
-
-// warnOfLateTable is called for a store with an empty changelog. If the store is the table of a topic that the application
-// has already consumed, it is missing the rows for those records.
-func (w *Worker) warnOfLateTable(s *slot, store string, b bounds) {
-	sub := &w.o.Program.Graph().Subtopologies[s.id.Subtopology]
-	desc, _ := sub.Store(store)
-	if desc.Origin.Call != "TableFrom" {
-		return
-	}
-	for _, tp := range s.tps {
-		source, _ := sub.Source(tp.Topic)
-		if slices.Contains(source.Children, desc.Origin.Node) && b.committed[tp].Offset > b.starts[tp] {
-			w.log.Warn("the store of a table is new, and lacks the rows that were read before: joins find no match for them; "+
-				"stop the application and run `weir streams reset`, or reset the offsets of this topic to its start",
-				slog.String("task", s.id.String()), slog.String("store", store), slog.String("topic", tp.Topic),
-				slog.Int64("start", b.starts[tp]), slog.Int64("committed", b.committed[tp].Offset))
-		}
-	}
 }
 
 // restore reads changelogs for restoring tasks and standbys, and starts the tasks that are fully restored. It blocks for

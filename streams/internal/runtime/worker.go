@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/runtime/barrier"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/processor"
@@ -39,8 +40,10 @@ type WorkerOptions struct {
 	Globals       *task.GlobalTables // nil if the topology has none
 	Time          *Timekeeper        // shared by the process; nil lets time follow the highest timestamp
 	Dial          func(ctx context.Context, r Rebalancer, topics []string) (Log, error)
-	BeforeOpen    func(ctx context.Context) error                 // called before active tasks open; an error keeps them closed; may be nil
-	BeforeCommit  func(ctx context.Context, tasks []TaskID) error // an error fails the commit; may be nil
+	BeforeOpen    func(ctx context.Context) error // called before active tasks open; an error keeps them closed; may be nil
+	// Plan returns what each active task has to do before it processes records. It is called after BeforeOpen, and may be nil.
+	Plan         func(ctx context.Context, tasks []TaskState) ([]*fill.Plan, error)
+	BeforeCommit func(ctx context.Context, tasks []TaskID) error // an error fails the commit; may be nil
 
 	CommitInterval     time.Duration
 	BacklogInterval    time.Duration // the commit interval while the worker is behind its inputs, if longer; optional
@@ -541,6 +544,10 @@ func (w *Worker) Query(store string, stale bool, f func(id TaskID, s processor.S
 			missing = &NotReadyError{Task: s.id, State: s.state.String(), Left: s.unrestored()}
 			continue
 		}
+		if s.task.Migrating(store) || s.task.Filling(store) {
+			missing = &NotReadyError{Task: s.id, State: "upgrading"}
+			continue
+		}
 		if err := f(s.id, s.task); err != nil {
 			return err
 		}
@@ -552,7 +559,7 @@ func (w *Worker) Query(store string, stale bool, f func(id TaskID, s processor.S
 type NotReadyError struct {
 	Task    TaskID
 	Standby bool   // the active task runs elsewhere
-	State   string // opening, restoring, following, or waiting for a service that a serde needs
+	State   string // opening, restoring, following, upgrading, or waiting for a service that a serde needs
 	Left    int64  // changelog offsets left to read
 }
 

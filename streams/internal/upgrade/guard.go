@@ -9,11 +9,11 @@ package upgrade
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -45,13 +45,15 @@ type Options struct {
 
 // Guard checks and saves the topology of one running instance.
 type Guard struct {
+	*program
 	o        Options
 	app      *saved.App
 	log      *slog.Logger
-	next     topology.Snapshot
 	noTopic  bool                   // the topology reads or writes the topology topic's name, so older releases would treat it as a user topic
 	trailer  atomic.Pointer[[]byte] // appended to commit metadata if the topology topic cannot be used
 	tooLarge sync.Once
+	latest   atomic.Pointer[topology.Snapshot] // the last that was or would be saved; set by Check
+	deployed atomic.Bool                       // see [Guard.Deployed]
 
 	mu       sync.Mutex
 	saved    *topology.Snapshot // nil before the first task opens
@@ -70,7 +72,7 @@ func NewGuard(ctx context.Context, g *graph.Topology, o Options) (*Guard, error)
 		_, reads := s.Source(app.Topic())
 		return reads || slices.Contains(s.Sinks, app.Topic())
 	})
-	return &Guard{o: o, app: app, log: o.Cluster.Logger, next: Snapshot(g), noTopic: matched}, nil
+	return &Guard{o: o, app: app, log: o.Cluster.Logger, program: newProgram(g), noTopic: matched}, nil
 }
 
 // Close closes the connections.
@@ -127,20 +129,41 @@ func (g *Guard) attempt(ctx context.Context, f func(context.Context) error) erro
 type result struct {
 	old         topology.Snapshot
 	inTopic     bool
-	unconfirmed []topology.Finding  // their topics have no data
-	passed      []topology.Finding  // accepted or allowed, with data
-	delete      map[string][16]byte // topic ids
+	unconfirmed []topology.Finding // their topics have no data
+	passed      []topology.Finding // accepted or allowed, with data
+	delete      []deletion         // in the order in which they must go
+	steps       []string
+}
+
+// deletion is a topic that an accepted change deletes.
+type deletion struct {
+	topic string
+	id    [16]byte
+}
+
+func (r *result) deletedTopics() (topics []string) {
+	for _, d := range r.delete {
+		topics = append(topics, d.topic)
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
 }
 
 // compare loads the saved topology and compares this one with it.
 func (g *Guard) compare(ctx context.Context) (*result, error) {
 	old, inTopic, err := g.app.LoadForStartup(ctx)
 	for err == nil {
-		r, refusal := g.evaluate(ctx, old, topology.Compare(old, g.next, time.Now()))
+		h, failed := g.history(ctx, old)
+		if failed != nil {
+			return nil, failed
+		}
+		d := g.program.compare(old, h, time.Now())
+		r, refusal := g.evaluate(ctx, old, d.found)
 		if refusal != nil && !errors.Is(refusal, topology.ErrIncompatible) {
 			return nil, refusal
 		}
-		if r.inTopic = inTopic; refusal == nil && len(r.delete) == 0 {
+		g.latest.Store(new(g.following(old, r.unconfirmed, time.Now())))
+		if r.inTopic, r.steps = inTopic, d.steps; refusal == nil && len(r.delete) == 0 {
 			return r, nil
 		}
 		// Another instance of this version may have saved its topology and written the data since the load.
@@ -157,11 +180,11 @@ func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot, found []top
 	if err != nil {
 		return nil, err
 	}
-	r := &result{old: old, delete: map[string][16]byte{}}
+	r := &result{old: old}
 	var refused []topology.Change
 	for _, f := range found {
 		topic, accepted := f.Old.Topic(g.app.ID), g.accepts(f)
-		id, data, err := g.hasData(ctx, &f.Old)
+		topics, data, err := g.hasData(ctx, &f)
 		if saved.Denied(err) { // the ACLs for the old name may have been removed while the data remains
 			f.Description += " (assumed, as this user may not read topic " + topic + ")"
 			data, err = true, nil
@@ -177,7 +200,7 @@ func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot, found []top
 		default:
 			r.passed = append(r.passed, f)
 			if f.Delete {
-				r.delete[topic] = id
+				r.delete = append(r.delete, topics...)
 			}
 		}
 	}
@@ -185,17 +208,25 @@ func (g *Guard) evaluate(ctx context.Context, old topology.Snapshot, found []top
 		return r, &topology.Error{ApplicationID: g.app.ID, Changes: refused}
 	}
 	if len(shared) > 0 {
-		return r, &runningError{"this version changes the window size, kind or operator of", shared}
+		return r, &runningError{"this version changes the window size, kind, version or operator of", shared}
 	}
 	return r, nil
 }
 
-// hasData reports whether the topic of an entry has data, and returns its id.
-func (g *Guard) hasData(ctx context.Context, e *topology.Entry) (id [16]byte, data bool, err error) {
-	if id, _, err = g.app.TopicID(ctx, e.Topic(g.app.ID)); err == nil {
-		data, err = g.app.HasData(ctx, e)
+// hasData reports whether a finding matters, and returns its topics. That of [topology.Finding.Old] comes last: as long as it
+// exists, a start that follows a crash, or runs at the same time, makes the same finding.
+func (g *Guard) hasData(ctx context.Context, f *topology.Finding) (topics []deletion, data bool, err error) {
+	for _, e := range append(slices.Clone(f.Also), f.Old) {
+		id, exists, failed := g.app.TopicID(ctx, e.Topic(g.app.ID))
+		if exists || failed != nil {
+			topics = append(topics, deletion{e.Topic(g.app.ID), id})
+		}
+		if failed == nil && !data {
+			data, failed = g.hasEvidence(ctx, f.Evidence, &e)
+		}
+		err = cmp.Or(err, failed)
 	}
-	return id, data, err
+	return topics, data, err
 }
 
 func (g *Guard) checkAtStart(ctx context.Context) error {
@@ -206,6 +237,11 @@ func (g *Guard) checkAtStart(ctx context.Context) error {
 	if len(r.delete) > 0 {
 		if err := g.deleteTopics(ctx, r); err != nil {
 			return err
+		}
+	}
+	for _, step := range r.steps {
+		if r.old.Revision > 0 {
+			g.log.Info("the topology changed", slog.String("step", step))
 		}
 	}
 	for _, f := range r.passed {
@@ -226,10 +262,10 @@ func (g *Guard) deleteTopics(ctx context.Context, r *result) error {
 		return err
 	}
 	if len(others) > 0 {
-		return &runningError{"an accepted change deletes", slices.Sorted(maps.Keys(r.delete))}
+		return &runningError{"an accepted change deletes", r.deletedTopics()}
 	}
-	for topic, id := range r.delete {
-		if err := g.app.Delete(ctx, topic, id); saved.Denied(err) {
+	for _, d := range r.delete {
+		if err := g.app.Delete(ctx, d.topic, d.id); saved.Denied(err) {
 			return fmt.Errorf("%w; allow this user to delete it, or delete it and create it again", err)
 		} else if err != nil {
 			return err
@@ -285,7 +321,7 @@ func (g *Guard) checkAndSave(ctx context.Context) error {
 }
 
 func (g *Guard) checkAgain(ctx context.Context) error {
-	if _, err := g.evaluate(ctx, *g.saved, topology.Compare(*g.saved, g.next, time.Now())); err != nil {
+	if _, err := g.evaluate(ctx, *g.saved, topology.Compare(*g.saved, g.snapshot, time.Now())); err != nil {
 		return err
 	}
 	return g.resave(ctx)
@@ -297,12 +333,12 @@ func (r *result) checkNoDeletions() error {
 		return nil
 	}
 	return fmt.Errorf("%w: an instance of another topology wrote to %s after this one started: stop all instances, then start this version",
-		topology.ErrIncompatible, strings.Join(slices.Sorted(maps.Keys(r.delete)), ", "))
+		topology.ErrIncompatible, strings.Join(r.deletedTopics(), ", "))
 }
 
 // save saves this topology. An application that has never had an internal topic saves nothing.
 func (g *Guard) save(ctx context.Context, r *result) error {
-	s := r.old.Next(g.next, r.unconfirmed, time.Now())
+	s := g.following(r.old, r.unconfirmed, time.Now())
 	same := s
 	same.Revision = r.old.Revision
 	unchanged := bytes.Equal(same.Encode(), r.old.Encode())
@@ -326,17 +362,21 @@ func (g *Guard) resave(ctx context.Context) error {
 	defer cancel()
 	old, _, err := g.app.Load(limited)
 	// If g.attached is newer, it is waiting for the next commit or the brokers rejected it as too large.
-	if err == nil && !old.Describes(g.next) && old.Revision >= g.attached {
+	if err == nil && !old.Describes(g.snapshot) && old.Revision >= g.attached {
 		now := time.Now()
-		found := topology.Compare(old, g.next, now)
-		r, refusal := g.evaluate(ctx, old, slices.DeleteFunc(slices.Clone(found), func(f topology.Finding) bool { return !f.Delete }))
+		found := topology.Compare(old, g.snapshot, now)
+		r, refusal := g.evaluate(ctx, old, slices.DeleteFunc(slices.Clone(found), func(f topology.Finding) bool { return !f.Delete && !f.Exclusive }))
 		if refusal == nil {
 			refusal = r.checkNoDeletions()
 		}
 		if refusal != nil {
 			return refusal
 		}
-		err = g.write(limited, old.Next(g.next, slices.DeleteFunc(found, g.accepts), now))
+		s := g.following(old, slices.DeleteFunc(found, g.accepts), now)
+		g.latest.Store(&s)
+		err = g.write(limited, s)
+	} else if err == nil && old.Describes(g.snapshot) {
+		g.latest.Store(&old)
 	}
 	if err != nil && ctx.Err() == nil {
 		g.log.Warn("cannot update the saved topology; the next rebalance or start tries again", slog.Any("error", err))

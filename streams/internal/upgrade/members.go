@@ -16,7 +16,7 @@ import (
 
 // Version identifies the topology among the members of the group.
 func (g *Guard) Version() string {
-	sum := sha256.Sum256(g.next.Encode())
+	sum := sha256.Sum256(g.snapshot.Encode())
 	return hex.EncodeToString(sum[:8])
 }
 
@@ -35,7 +35,7 @@ func (g *Guard) others(ctx context.Context) ([]kadm.DescribedGroupMember, error)
 func (g *Guard) sharedTopics(ctx context.Context, found []topology.Finding) ([]string, error) {
 	var topics []string
 	for _, f := range found {
-		if f.Delete || f.RenamedTo == "" && !g.accepts(f) {
+		if f.Exclusive || f.Evidence == topology.Records && (f.Delete || f.RenamedTo == "" && !g.accepts(f)) {
 			topics = append(topics, f.Old.Topic(g.app.ID))
 		}
 	}

@@ -2,18 +2,21 @@ package upgrade
 
 import (
 	"cmp"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
 // Snapshot describes the stores with a changelog and the repartition topics of a topology.
 func Snapshot(g *graph.Topology) topology.Snapshot {
-	x := newIndex(g)
+	feeds := fill.Find(g)
+	x := newIndex(feeds.Index)
 	type declared struct {
 		topology.Entry
 		order int
@@ -21,11 +24,12 @@ func Snapshot(g *graph.Topology) topology.Snapshot {
 	var all []declared
 	add := func(e topology.Entry, o graph.Origin, node string) {
 		e.Generated, e.Operator, e.Pos = o.Generated, o.Call, o.Pos
-		x.upstream(node, &e, map[string]bool{})
-		x.downstream(node, &e, map[string]bool{})
-		for _, list := range []*[]string{&e.Sources, &e.Patterns, &e.Sinks} {
-			slices.Sort(*list)
-			*list = slices.Compact(*list)
+		at := x.position(node)
+		e.Sources, e.Patterns, e.Path, e.Sinks = at.Sources, at.Patterns, at.Path, at.Sinks
+		for _, f := range feeds.All {
+			if f.Kind != fill.Output && f.Target == e.Name && f.Remote() == e.Repartition {
+				e.Selection = f.Selection
+			}
 		}
 		all = append(all, declared{e, o.Order})
 	}
@@ -34,55 +38,51 @@ func Snapshot(g *graph.Topology) topology.Snapshot {
 		for j := range sub.Stores {
 			if s := &sub.Stores[j]; s.Logged {
 				kind, window := x.shape(s)
-				add(topology.Entry{Name: s.Name, Kind: kind, Window: window}, s.Origin, s.Origin.Node)
+				add(topology.Entry{Name: s.Name, Kind: kind, Window: window, Version: s.Version()}, s.Origin, s.Origin.Node)
 			}
 		}
 		for _, r := range sub.Repartitions {
-			add(topology.Entry{Name: r.Name, Repartition: true, Kind: topicKind(&r)}, r.Origin, x.writers[r.Name])
+			add(topology.Entry{Name: r.Name, Repartition: true, Kind: topicKind(&r)}, r.Origin, x.Writers[r.Name])
 		}
 	}
 	slices.SortStableFunc(all, func(a, b declared) int { return cmp.Compare(a.order, b.order) })
-	var s topology.Snapshot
+	s := topology.Snapshot{Tracked: true}
 	for i := range all {
 		s.Entries = append(s.Entries, all[i].Entry)
 	}
 	return s
 }
 
-// index looks up nodes, stores and repartition topics across all sub-topologies.
+// index adds the store that each node writes to a [graph.Index].
 type index struct {
-	nodes            map[string]*graph.Node
-	stores           map[string]*graph.Store // by the node that writes them
-	writers, readers map[string]string       // node names, by repartition topic
+	*graph.Index
+	owned map[string]*graph.Store // by node
 }
 
-func newIndex(g *graph.Topology) *index {
-	x := &index{map[string]*graph.Node{}, map[string]*graph.Store{}, map[string]string{}, map[string]string{}}
-	for i := range g.Subtopologies {
-		sub := &g.Subtopologies[i]
-		for j := range sub.Stores {
-			x.stores[sub.Stores[j].Origin.Node] = &sub.Stores[j]
-		}
-		for j := range sub.Nodes {
-			n := &sub.Nodes[j]
-			x.nodes[n.Name] = n
-			switch {
-			case len(n.Topics) != 1:
-			case n.Kind == graph.Sink && slices.Contains(sub.RepartitionSinks, n.Topics[0]):
-				x.writers[n.Topics[0]] = n.Name
-			case n.Kind == graph.Source && !slices.Contains(sub.Sources, n.Topics[0]):
-				x.readers[n.Topics[0]] = n.Name
-			}
-		}
+func newIndex(all *graph.Index) *index {
+	x := &index{all, map[string]*graph.Store{}}
+	for _, name := range slices.Sorted(maps.Keys(x.Stores)) {
+		x.owned[x.Stores[name].Origin.Node] = x.Stores[name]
 	}
 	return x
+}
+
+// position returns an entry with the place of a node in the topology.
+func (x *index) position(node string) (e topology.Entry) {
+	x.upstream(node, &e, map[string]bool{})
+	x.downstream(node, &e, map[string]bool{})
+	for _, list := range []*[]string{&e.Sources, &e.Patterns, &e.Sinks} {
+		slices.Sort(*list)
+		*list = slices.Compact(*list)
+	}
+	return e
 }
 
 var number = regexp.MustCompile(`-\d{10}`)
 
 // upstream adds the sources of a node and the path from them to e.
 func (x *index) upstream(name string, e *topology.Entry, seen map[string]bool) {
-	n := x.nodes[name]
+	n := x.Nodes[name]
 	if n == nil || seen[name] {
 		return
 	}
@@ -98,8 +98,8 @@ func (x *index) upstream(name string, e *topology.Entry, seen map[string]bool) {
 		}
 	case n.Pattern != nil:
 		e.Patterns = append(e.Patterns, n.Pattern.String())
-	case x.writers[n.Topics[0]] != "":
-		x.upstream(x.writers[n.Topics[0]], e, seen)
+	case x.Writers[n.Topics[0]] != "":
+		x.upstream(x.Writers[n.Topics[0]], e, seen)
 		e.Path = append(e.Path, topology.RepartitionStep)
 	default:
 		e.Sources = append(e.Sources, n.Topics...)
@@ -112,13 +112,13 @@ func (x *index) onlyFeedsRepartition(n *graph.Node) bool {
 	if len(n.Children) != 1 {
 		return false
 	}
-	child := x.nodes[n.Children[0]]
-	return child.Kind == graph.Sink && x.writers[child.Topics[0]] == child.Name
+	child := x.Nodes[n.Children[0]]
+	return child.Kind == graph.Sink && x.Writers[child.Topics[0]] == child.Name
 }
 
 // downstream adds the output topics that a node leads to.
 func (x *index) downstream(name string, e *topology.Entry, seen map[string]bool) {
-	n := x.nodes[name]
+	n := x.Nodes[name]
 	if n == nil || seen[name] {
 		return
 	}
@@ -128,8 +128,8 @@ func (x *index) downstream(name string, e *topology.Entry, seen map[string]bool)
 	}
 	switch {
 	case n.Kind != graph.Sink:
-	case x.writers[n.Topics[0]] == name:
-		x.downstream(x.readers[n.Topics[0]], e, seen)
+	case x.Writers[n.Topics[0]] == name:
+		x.downstream(x.Readers[n.Topics[0]], e, seen)
 	default:
 		e.Sinks = append(e.Sinks, n.Topics[0])
 	}
@@ -150,7 +150,7 @@ func (x *index) shape(s *graph.Store) (kind, window string) {
 		return topology.Window, size(s.WindowSizeMs)
 	case s.Origin.Call == "Suppress":
 		return topology.Suppression, x.keyWindow(s.Origin.Node)
-	case s.Origin.Call == "JoinForeign" && x.nodes[x.nodes[s.Origin.Node].Parents[0]].Kind == graph.Source:
+	case s.Origin.Call == "JoinForeign" && x.Nodes[x.Nodes[s.Origin.Node].Parents[0]].Kind == graph.Source:
 		return topology.Subscriptions, ""
 	}
 	return topology.KeyValue, x.keyWindow(s.Origin.Node)
@@ -159,13 +159,13 @@ func (x *index) shape(s *graph.Store) (kind, window string) {
 // keyWindow describes the windows in the keys of a table derived from a windowed aggregation. Such a key contains only
 // the window start, so its meaning depends on the window size.
 func (x *index) keyWindow(node string) string {
-	for n := x.nodes[node]; n != nil && n.KeepsKeys; {
-		n = x.nodes[n.Parents[0]]
+	for n := x.Nodes[node]; n != nil && n.KeepsKeys; {
+		n = x.Nodes[n.Parents[0]]
 		owner := n.Name
 		if len(n.Parents) > 0 && len(n.Stores) == 0 && !n.KeepsKeys { // a cogroup merges the nodes that write its store
 			owner = n.Parents[0]
 		}
-		if s := x.stores[owner]; s != nil && !s.RetainDuplicates && (s.Kind == graph.Window || s.Kind == graph.Session) {
+		if s := x.owned[owner]; s != nil && !s.RetainDuplicates && (s.Kind == graph.Window || s.Kind == graph.Session) {
 			kind, window := x.shape(s)
 			return strings.TrimSpace(window + " " + kind + "s")
 		}

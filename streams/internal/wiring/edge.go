@@ -44,7 +44,7 @@ func (e *Edge[K, V]) Lookup(a *Assembly, rows op.Lookup[K, V]) op.Lookup[K, V] {
 	var wanted, changed []byte
 	return func(key K, asOf int64) (V, int64, bool, error) {
 		value, at, ok, err := rows(key, asOf)
-		if err != nil || asOf != op.LastForwarded {
+		if err != nil || asOf != op.LastForwarded || a.Env.Filling() { // the rows of a fill are not changes
 			return value, at, ok, err
 		}
 		for _, d := range *inFlight {

@@ -18,6 +18,8 @@ import (
 type Flow[K, V any] struct {
 	Name string // node name
 	next []child[K, V]
+	// Receive, unless nil, is called with the node's children in a task that may send stored rows through its operators.
+	Receive func(a *Assembly, next op.Next[K, V])
 
 	valuesRead bool // a child reads or forwards values
 	tracked    bool // see [Edge.Track]
@@ -54,9 +56,13 @@ func (f *Flow[K, V]) Build(a *Assembly) (op.Next[K, V], error) {
 			if err != nil {
 				return nil, err
 			}
-			next = append(next, f.track(a, i, n))
+			next = append(next, op.Gate(a.Env, f.Name, c.node, f.track(a, i, n)))
 		}
-		return counted(a, f.Name, op.FanOut(next)), nil
+		all := counted(a, f.Name, op.FanOut(next))
+		if f.Receive != nil && a.Env.HasRouter() {
+			f.Receive(a, all)
+		}
+		return all, nil
 	})
 }
 

@@ -43,6 +43,7 @@ type changelog struct {
 
 	out     processor.Outgoing // the change being sent; a local variable would be allocated for each
 	expiry  expiryHeader
+	headers [2]processor.Header
 	windows windowLog
 
 	sync             SyncCollector // nil if nothing is checked
@@ -142,6 +143,9 @@ func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte
 	*o = processor.Outgoing{Topic: c.s.topic, Partition: c.t.id.Partition, Key: key, Value: value, Timestamp: timestamp}
 	if c.s.limited != nil && c.sync != nil {
 		o.Headers = c.expiry.headers(c.s.limited)
+	}
+	if v := c.s.version.header; v != nil {
+		o.Headers = append(append(c.headers[:0], o.Headers...), processor.Header{Key: versionHeader, Value: v})
 	}
 	defer func() { o.Key, o.Value = nil, nil }() // value would keep all entries of the store's last commit in memory
 	if timestamp >= 0 {

@@ -139,7 +139,7 @@ func (t *Task) Offsets() []Offset {
 		}
 		q.reports.sending = t.metadata(q)
 		o := Offset{TopicPartition: q.tp, Offset: p, Metadata: q.reports.sending.Encode()}
-		if p == q.committed && q.input == nil {
+		if p == q.committed && q.input == nil && !t.commitAll {
 			unchanged = append(unchanged, o)
 		} else {
 			advanced = append(advanced, o)
@@ -169,6 +169,7 @@ func (t *Task) Applied(acked map[string]int64) error {
 		}
 	}
 	t.dirty, t.commitStart, t.ticker.news, t.ticker.interimNews = false, false, false, false
+	t.deploymentCommitted()
 	t.warnOfExpiry()
 	t.recordCommit()
 	return nil
@@ -191,6 +192,7 @@ func (t *Task) applyTo(db statestore.DB, persistent bool, into func(statestore.D
 			continue
 		}
 		s.store.Pending(batch)
+		s.version.save(s.desc.Name, batch, positions)
 		if s.desc.Logged && s.position >= 0 {
 			positions[s.key] = s.position
 		}

@@ -18,10 +18,8 @@ func (t *Task) TaskID() processor.TaskID { return t.id }
 
 // Store implements processor.Host.
 func (t *Task) Store(name string) (statestore.Store, error) {
-	for _, s := range t.stores {
-		if s.desc.Name == name {
-			return s.store, nil
-		}
+	if s := t.storeState(name); s != nil {
+		return s.store, nil
 	}
 	return nil, fmt.Errorf("task %s has no store %s", t.id, name)
 }
@@ -37,6 +35,7 @@ func (t *Task) Send(o processor.Outgoing) error {
 	t.dirty = true
 	t.effects++
 	t.sending = o // the address of o would move it to the heap
+	t.numbering.number(&t.sending)
 	err := t.o.Collector.Send(&t.sending)
 	t.sending = processor.Outgoing{}
 	if errors.Is(err, ErrRefused) {

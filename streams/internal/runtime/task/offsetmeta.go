@@ -49,12 +49,24 @@ func (m OffsetMetadata) Encode() string {
 	return base64.StdEncoding.EncodeToString(b)
 }
 
+// HasOffsetMetadata reports whether a task has written the metadata of an offset.
+func HasOffsetMetadata(text string) bool { return decodeBase64(text) != nil }
+
+// decodeBase64 returns the bytes of metadata, or nil if it has another format.
+func decodeBase64(text string) []byte {
+	b, err := base64.StdEncoding.DecodeString(text)
+	if err != nil || len(b) < 9 || b[0] < 1 || b[0] > offsetMetadataVersion {
+		return nil
+	}
+	return b
+}
+
 // DecodeOffsetMetadata parses metadata written by Weir or Kafka Streams. For any other input it returns a time of -1 and no
 // marks.
 func DecodeOffsetMetadata(text string) OffsetMetadata {
 	m := OffsetMetadata{Time: -1, Marks: map[string]int64{}}
-	b, err := base64.StdEncoding.DecodeString(text)
-	if err != nil || len(b) < 9 || b[0] < 1 || b[0] > offsetMetadataVersion {
+	b := decodeBase64(text)
+	if b == nil {
 		return m
 	}
 	m.Time = max(-1, int64(binary.BigEndian.Uint64(b[1:])))

@@ -15,7 +15,11 @@ type reports struct {
 func (t *Task) progress(q *queue) watermark.Progress {
 	p := q.input.Progress(q.reports.holds)
 	q.reports.holds = p.Holds
-	if t.hasDueResults() {
+	if t.deployment != nil { // rows are about to be sent that no operator holds time back for
+		p = *q.reports.metadata.Progress
+		p.Ended, p.Ahead, p.Stop, p.Run = false, 0, watermark.None, 0
+	}
+	if t.deployment != nil || t.hasDueResults() {
 		p.Waiting = watermark.None
 	} else {
 		p.Ended = t.o.Timeline.Ended()

@@ -91,7 +91,7 @@ func (t *Task) nextSeq() int {
 
 // Punctuate calls the wall-clock punctuations that are due.
 func (t *Task) Punctuate() error {
-	if len(t.wall) == 0 || t.outagePause().After(t.Now()) {
+	if len(t.wall) == 0 || t.deployment != nil || t.outagePause().After(t.Now()) {
 		return nil
 	}
 	called, err := t.wall.run(t.Now().UnixMilli(), t.nextSeq)
@@ -105,7 +105,7 @@ func (t *Task) Punctuate() error {
 // NextPunctuation returns the time of the next wall-clock punctuation, and
 // false if there is none.
 func (t *Task) NextPunctuation() (time.Time, bool) {
-	if len(t.wall) == 0 {
+	if len(t.wall) == 0 || t.deployment != nil {
 		return time.Time{}, false
 	}
 	if due := time.UnixMilli(t.wall[0].due); due.After(t.outagePause()) {

@@ -16,6 +16,8 @@ type queue struct {
 	end          int64 // end of the partition when it was last seen; -1 if never
 	committed    int64 // offset of the last commit; -1 without one
 	replayEnd    int64 // an earlier run may have processed the records below this offset; see replay.go
+	resumeAt     int64 // a fill reads the records below this offset again; 0 for none
+	trimmed      bool  // the first of those records are deleted
 	time         int64 // largest timestamp processed; -1 before any
 	hold
 	eventTime
@@ -64,8 +66,16 @@ func (q *queue) pop() {
 	}
 }
 
-// position returns the offset to commit: the head's offset, or the next offset if the queue is empty.
+// position returns the offset to commit.
 func (q *queue) position() int64 {
+	if q.resumeAt > 0 {
+		return max(q.resumeAt, q.nextUnprocessed())
+	}
+	return q.nextUnprocessed()
+}
+
+// nextUnprocessed returns the head's offset, or the next offset if the queue is empty.
+func (q *queue) nextUnprocessed() int64 {
 	if q.len > 0 {
 		return q.first().Offset
 	}

@@ -56,7 +56,7 @@ func (p Positions) changelogKeys(topic string) []string {
 // forStore returns the positions that describe the rows of one store.
 func (p Positions) forStore(app, store string) Positions {
 	own := Positions{}
-	for _, key := range append(p.changelogKeys(graph.ChangelogTopic(app, store)), unloggedKey+store, moveKey+store, spareKey+store) {
+	for _, key := range append(p.changelogKeys(graph.ChangelogTopic(app, store)), unloggedKey+store, moveKey+store, spareKey+store, versionKey+store) {
 		if at, ok := p[key]; ok {
 			own[key] = at
 		}

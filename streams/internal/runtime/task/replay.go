@@ -33,4 +33,4 @@ func (t *Task) Resumed() bool {
 }
 
 // Replaying implements the observer interface in package statestore.
-func (c *changelog) Replaying() bool { return c.t.Replaying() }
+func (c *changelog) Replaying() bool { return c.t.Replaying() || c.incomplete() }

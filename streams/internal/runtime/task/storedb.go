@@ -96,6 +96,11 @@ func copyStore(to statestore.DB, from statestore.Reader, name string, positions 
 	if ok {
 		b.Put(append([]byte(markPrefix), id...), mark)
 	}
+	if last, ok, err := from.Get(nil, []byte(cursorPrefix+name)); err != nil {
+		return err
+	} else if ok {
+		b.Put([]byte(cursorPrefix+name), last)
+	}
 	b.Put([]byte(registryPrefix+name), slices.Concat(id, bytes.TrimSuffix(entry[idLen:], []byte(indexedSuffix)))) // Open rebuilds the index
 	return to.Apply(&b, positions)
 }

@@ -23,7 +23,8 @@ type storeState struct {
 	key      string     // position key in the database
 	position int64      // offset of the next changelog record to restore; -1 for none
 	saved    int64      // position last checkpointed in the database
-	relog    *relog     // nil unless the store has rows that its changelog lacks
+	version  rowVersion
+	relog    *relog // nil unless the store has rows that its changelog lacks
 
 	retention int64 // changelog retention in milliseconds; 0 if no warning is needed
 
@@ -45,7 +46,7 @@ type Changelog struct {
 }
 
 func (t *Task) openStores() error {
-	for _, desc := range flushOrder(t.sub) {
+	for _, desc := range append(flushOrder(t.sub), retiredStores(t.o.Plan)...) {
 		s := &storeState{desc: desc, topic: graph.ChangelogTopic(t.o.ApplicationID, desc.Name), position: -1, saved: -1, restoredAt: watermark.None, ttlTime: watermark.None}
 		s.key = PositionKey(s.topic, t.o.TopicIDs)
 		s.retention = changelogRetention(&desc, t.o.ChangelogConfig)
@@ -56,7 +57,7 @@ func (t *Task) openStores() error {
 		if db == nil {
 			return fmt.Errorf("no database for store %s", desc.Name)
 		}
-		err := s.loadPosition(db)
+		err := cmp.Or(s.loadPosition(db), s.version.load(db, desc.Name), s.checkVersion())
 		if err != nil {
 			return err
 		}
@@ -170,7 +171,14 @@ func (t *Task) Restore(topic string, records []processor.Message, next int64) er
 		if s.limited != nil {
 			s.restoredAt = expiryTimeOf(r)
 		}
-		if err := s.store.Restore(r.Key, r.Value, r.Timestamp); err != nil {
+		var err error
+		if len(r.Headers) > 0 || s.version.number > 0 {
+			err = cmp.Or(s.version.restore(r), s.checkVersion())
+		}
+		if err == nil {
+			err = s.store.Restore(r.Key, r.Value, r.Timestamp)
+		}
+		if err != nil {
 			return fmt.Errorf("task %s: restore %s from offset %d of %s: %w", t.id, s.desc.Name, r.Offset, topic, err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
@@ -43,6 +44,8 @@ type Options struct {
 	OwnState        bool              // only this program has written to the stores, so their keys need no check
 	Transactional   bool              // the records of a commit take effect together
 	AllowFuture     bool              // timestamps that are ahead of the wall clock expire rows like any others
+
+	Plan *fill.Plan // nil if no operator can lack rows
 
 	Timeline *watermark.Timeline // the task's own; nil if no watermark depends on it
 	Run      uint32              // see [watermark.Progress.Run]
@@ -109,6 +112,11 @@ type Task struct {
 	ttl       *expiry // nil if no store has a TTL
 	ticker    ticker
 
+	deployment *deployment  // nil unless the state has to change before a record is processed
+	router     *fill.Router // nil if that sends no rows through the operators
+	commitAll  bool         // the next commit includes the partitions that have not advanced
+	numbering  numbering
+
 	ends map[TopicPartition]int64 // from the last [Task.Release]
 }
 
@@ -150,6 +158,17 @@ func New(p Program, id processor.TaskID, o Options) (*Task, error) {
 
 // Start instantiates the operators. They read the restored stores, so it must follow the last Restore.
 func (t *Task) Start() error {
+	later, err := t.planDeployment()
+	if err != nil {
+		return fmt.Errorf("task %s: %w", t.id, err)
+	}
+	if later {
+		return nil
+	}
+	return t.startOperators()
+}
+
+func (t *Task) startOperators() error {
 	t.startExpiry()
 	operators, err := t.program.NewTask(t.id.Subtopology, t)
 	if err == nil {
@@ -238,6 +257,9 @@ func (t *Task) Resume(from Offset, committed bool) {
 // due. It returns false if there is nothing to process now. A failed message stays queued, to be retried by this task or
 // its replacement.
 func (t *Task) ProcessNext() (bool, error) {
+	if t.deployment != nil {
+		return t.deployNext()
+	}
 	if t.relogging {
 		if more, err := t.relogNext(); more || err != nil {
 			return more, err
@@ -275,6 +297,11 @@ func (t *Task) processNext() (bool, error) {
 		t.commitRequested = true
 		return false, nil
 	}
+	if len(m.Headers) > 0 && t.isRepeated(q) {
+		t.dirty = true
+		q.pop()
+		return true, nil
+	}
 	if more, err := t.beforeRecord(q); more || err != nil {
 		return more, err
 	}
@@ -282,6 +309,9 @@ func (t *Task) processNext() (bool, error) {
 	q.time = max(q.time, m.Timestamp)
 	if again, err := t.run(q, m); again || err != nil {
 		return false, err
+	}
+	if t.numbering.currentQueue == q {
+		t.noteReceived()
 	}
 	t.dirty = true
 	t.markDone(m)

@@ -91,7 +91,7 @@ func (k *ticker) mustTick() bool {
 // tick advances time without a record, and reports whether that has left work to do.
 func (t *Task) tick() (more bool, err error) {
 	k := &t.ticker
-	if _, waits := t.RetryAt(); waits || k.operators == nil || k.halted {
+	if _, waits := t.RetryAt(); waits || k.operators == nil || k.halted || t.deployment != nil {
 		return false, nil
 	}
 	k.woken, k.ticked, k.records = false, true, 0

@@ -1,0 +1,15 @@
+package streams
+
+import (
+	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/op"
+)
+
+// receiving lets t take over the buffered changes of a suppression that an earlier version had after it, and returns t.
+func (t *Table[K, V]) receiving() *Table[K, V] {
+	t.out.Receive = func(a *assembly, next op.Next[K, op.Change[V]]) {
+		key, value := build.FormerSerdes(t.b, &build.Options{}, t.key, t.value)
+		op.ReceiveSuppressed(a.Env, t.out.Name, key, value, next)
+	}
+	return t
+}

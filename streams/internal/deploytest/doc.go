@@ -1,0 +1,4 @@
+// Package deploytest has the tests that deploy one version of an application after another on a broker.
+//
+// They are apart from the tests of package streams, which take minutes to compile.
+package deploytest

@@ -1,0 +1,98 @@
+package deploytest_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/streams"
+)
+
+func TestRemovedSuppressionHandsOverOnceOnBroker(t *testing.T) {
+	bothGuarantees(t, func(t *testing.T, g streams.Guarantee) {
+		c := newCluster(t, g, 1, 1)
+		in, out, all := c.topic("in"), c.topic("out"), c.topic("all")
+		version := func(suppressed bool) program {
+			return users(in, func(t rowTable, tick func()) {
+				if t.ToStream().To(all, text, rowJSON); suppressed {
+					t = t.Suppress(streams.UntilTimeLimit(time.Minute, streams.Unbounded()))
+				}
+				sumByRef(t, tick, out)
+			})
+		}
+		c.put(in, "a=eu b=eu")
+		must(t, c.run(version(true)))
+		c.put(in, "c=us@61")
+		must(t, c.run(version(true)))
+		c.put(in, "a=us@62")
+		must(t, c.run(version(true)))
+		c.expect(out, "eu=eu*2")
+		for range 2 {
+			must(t, c.run(version(false)))
+			c.expect(out, "eu=eu us=us*2")
+			c.expectRecords(all, 4)
+		}
+		c.put(in, "b=us@63")
+		must(t, c.run(version(true))) // a rollback finds nothing to emit again
+		c.expect(out, "eu=eu us=us*2")
+		must(t, c.run(version(false)))
+		c.expect(out, "eu=eu*0 us=us*3")
+	})
+}
+
+func TestRemovedGraceHandsOverOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	in, orders, out := c.topic("in"), c.topic("orders"), c.topic("out")
+	version := func(opts ...streams.Option) program {
+		return func(b *streams.Builder, _ func()) {
+			t := streams.TableFrom(b, in, text, rowJSON, streams.Store("users"), streams.Versioned(time.Hour))
+			streams.JoinTable(streams.From(b, orders, text, rowJSON), t, func(_ string, _, user row) row { return user }, opts...).To(out, text, rowJSON)
+		}
+	}
+	c.put(in, "a=eu b=us")
+	c.put(orders, "a=tea@1 b=hat@2")
+	must(t, c.run(version(streams.Grace(time.Minute))))
+	c.expect(out, "")
+	for range 2 {
+		must(t, c.run(version()))
+		c.expect(out, "a=eu b=us")
+		c.expectRecords(out, 2)
+	}
+}
+
+func TestBufferWithoutSuccessorIsRefusedUntilItIsEmptyOnBroker(t *testing.T) {
+	t.Parallel()
+	windows := streams.Within(time.Minute)
+	first := func(_ string, l, _ row) row { return l }
+	for name, versions := range map[string]func(c *cluster, in, out string) (before, after program){
+		"suppression with its output": func(_ *cluster, in, out string) (before, after program) {
+			return users(in, func(t rowTable, _ func()) {
+				t.Suppress(streams.UntilTimeLimit(time.Minute, streams.Unbounded())).ToStream().To(out, text, rowJSON)
+			}), users(in, nil)
+		},
+		"unmatched records": func(c *cluster, in, out string) (before, after program) {
+			other := c.topic("other")
+			return func(b *streams.Builder, _ func()) {
+					streams.LeftJoin(streams.From(b, in, text, rowJSON), streams.From(b, other, text, rowJSON),
+						func(_ string, l row, _ *row) row { return l }, windows, streams.Store("j")).To(out, text, rowJSON)
+				}, func(b *streams.Builder, _ func()) {
+					streams.Join(streams.From(b, in, text, rowJSON), streams.From(b, other, text, rowJSON), first, windows, streams.Store("j")).To(out, text, rowJSON)
+				}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+			in, out := c.topic("in"), c.topic("out")
+			before, after := versions(c, in, out)
+			c.put(in, "a=eu")
+			must(t, c.run(before))
+			c.refusal(c.run(after), "StopAtEnd")
+			c.refusal(mustValue(after.topology(nil)).CheckUpgrade(mustValue(before.topology(nil)).Snapshot()), "no operator can take them")
+			c.start(before, func(cfg *streams.Config) { cfg.StopAtEnd = true })
+			must(t, c.await("end", c.haveEnded))
+			must(t, c.run(after))
+			c.expect(out, "a=eu")
+		})
+	}
+}

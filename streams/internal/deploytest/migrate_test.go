@@ -1,0 +1,145 @@
+package deploytest_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
+	"github.com/weirstream/weir/streams"
+)
+
+// doubling is a migration whose result shows how often it was applied.
+func doubling(version int, tick func()) streams.Option {
+	return streams.Migrate(version, rowJSON, func(_ string, r row) (row, bool) {
+		tick()
+		r.Count *= 2
+		return r, true
+	})
+}
+
+func TestMigrationConvertsEachRowOnceAcrossKillsOnBroker(t *testing.T) {
+	bothGuarantees(t, func(t *testing.T, g streams.Guarantee) {
+		c := newCluster(t, g, 1, 1)
+		in, n := c.topic("in"), testkit.Size(3000, 30000)
+		var input strings.Builder
+		for i := range n {
+			fmt.Fprintf(&input, "k%d=eu@%d ", i, i*600/n)
+		}
+		c.put(in, input.String())
+		must(t, c.run(func(b *streams.Builder, _ func()) { perMinute(b, in, streams.OnWindowUpdate) }))
+		kills := 0
+		c.onRestart = func(i *instance) {
+			if kills++; kills < 4 {
+				c.untilKill.Store(int64(n / 3))
+			}
+			if kills%2 == 0 {
+				must(t, i.app.CleanUp())
+			}
+		}
+		c.untilKill.Store(int64(n / 3))
+		c.configure = func(cfg *streams.Config) { cfg.CommitInterval = time.Millisecond }
+		changelog := c.id + "-minutes-changelog"
+		must(t, c.run(func(b *streams.Builder, tick func()) {
+			slow := func() {
+				if tick(); c.untilKill.Load()%200 == 0 { // a round trip, in which the rows so far reach the broker
+					_, _ = c.adm.ListEndOffsets(t.Context(), in)
+				}
+			}
+			perMinute(b, in, streams.OnWindowUpdate, doubling(1, slow), doubling(2, slow))
+		}))
+		latest := map[string]int64{}
+		c.read(changelog, func(r *kgo.Record) { latest[string(r.Key)] = mustValue(rowJSON.Decode(changelog, r.Value)).Count })
+		for key, count := range latest {
+			if count != 4 {
+				t.Fatalf("row %q has the count %d, want 4", key, count)
+			}
+		}
+		if len(latest) != n || kills != 4 {
+			t.Fatalf("%d rows and %d kills, want %d and 4", len(latest), kills, n)
+		}
+	})
+}
+
+func TestStandbyFollowsAMigrationOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 2)
+	c.configure = func(cfg *streams.Config) { cfg.Standbys = 1 }
+	in, out := c.topic("in"), c.topic("out")
+	var calls atomic.Int64
+	version := func(opts ...streams.Option) program {
+		return func(b *streams.Builder, _ func()) {
+			streams.GroupByKey(streams.From(b, in, text, rowJSON)).Reduce(plus, append(opts, streams.Store("sums"))...).ToStream().To(out, text, rowJSON)
+		}
+	}
+	c.put(in, "a=eu b=us")
+	must(t, c.run(version()))
+	migrated := version(doubling(1, func() { calls.Add(1) }))
+	must(t, c.run(migrated))
+	for i, both := range []*instance{c.instances[0], c.instances[1]} {
+		c.instances = []*instance{both}
+		c.put(in, "a=eu")
+		must(t, c.run(migrated))
+		c.expect(out, fmt.Sprintf("a=eu*%d b=us", 3+i))
+	}
+	if calls.Load() != 2 {
+		t.Fatalf("the function was called %d times for 2 rows", calls.Load())
+	}
+	c.refusal(c.run(version()), "the program reads version 0")
+	c.refusal(c.run(version(doubling(3, nil))), "put back streams.Migrate to version 2")
+	mustValue(c.adm.DeleteTopics(t.Context(), c.id+"-weir-topology"))
+	c.start(version(), nil)
+	if err := c.await("fail", func() bool { return false }); err == nil || !strings.Contains(err.Error(), "has rows of version 1") {
+		t.Fatalf("without a saved topology, an older program got %v", err)
+	}
+}
+
+func TestFailedMigrationLosesNothingOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	in, out := c.topic("in"), c.topic("out")
+	version := func(f func(string, row) (row, bool)) program {
+		return func(b *streams.Builder, tick func()) {
+			opts := []streams.Option{streams.Store("users")}
+			if f != nil {
+				opts = append(opts, streams.Migrate(1, rowJSON, f))
+			}
+			sumByRef(streams.TableFrom(b, in, text, rowJSON, opts...), tick, out)
+		}
+	}
+	c.put(in, "a=eu b=eu c=us")
+	must(t, c.run(version(nil)))
+	for want, f := range map[string]func(string, row) (row, bool){
+		"key a: panic: no":                   func(string, row) (row, bool) { panic("no") },
+		"return the converted row and false": func(string, row) (row, bool) { return row{}, false },
+	} {
+		if err := c.run(version(f)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got %v, want %q", err, want)
+		}
+	}
+	must(t, c.run(version(func(key string, r row) (row, bool) { return r, key != "a" })))
+	c.expect(out, "eu=eu us=us")
+}
+
+func TestMigrateIsChecked(t *testing.T) {
+	for want, opts := range map[string][]streams.Option{
+		"consecutive, and 3 is not": {doubling(1, nil), doubling(3, nil)},
+		"and 0 is not":              {doubling(0, nil)},
+		"not for versioned":         {doubling(1, nil), streams.Versioned(time.Hour)},
+		"takes a key of type int":   {streams.Migrate(1, rowJSON, func(_ int, r row) (row, bool) { return r, true })},
+		"returns a string":          {streams.Migrate(1, rowJSON, func(_ string, r row) (string, bool) { return r.Ref, true })},
+		"is nil":                    {streams.Migrate[string, row, row](1, nil, nil)},
+	} {
+		b := streams.NewBuilder()
+		streams.TableFrom(b, "in", text, rowJSON, append(opts, streams.Store("users"))...)
+		_, err := b.Build()
+		if _, ok := errors.AsType[*streams.TopologyError](err); !ok || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

@@ -1,0 +1,317 @@
+package upgrade
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+// program is a topology in the forms that a comparison needs.
+type program struct {
+	feeds    *fill.Feeds
+	index    *index
+	snapshot topology.Snapshot
+}
+
+func newProgram(g *graph.Topology) *program {
+	feeds := fill.Find(g)
+	return &program{feeds: feeds, index: newIndex(feeds.Index), snapshot: Snapshot(g)}
+}
+
+// entry returns the entry of a store or repartition topic, or nil if it has none.
+func (p *program) entry(name string, repartition bool) *topology.Entry {
+	return p.snapshot.Find(&topology.Entry{Name: name, Repartition: repartition})
+}
+
+// entries returns the entries that hold the trace of a feed. That of its target comes first.
+func (p *program) entries(f *fill.Feed) (list []*topology.Entry) {
+	if f.Remote() {
+		list = append(list, p.entry(f.Target, true))
+	}
+	for _, store := range f.Stores {
+		if e := p.entry(store, false); e != nil {
+			list = append(list, e)
+		}
+	}
+	return list
+}
+
+// history is what a comparison needs to know beyond the two snapshots.
+type history struct {
+	// written reports whether the topic of an entry that the saved topology lacks has ever had a record.
+	written func(*topology.Entry) bool
+	// missed reports whether a feed was missing from a version that has run since. untracked is set if a snapshot suggests so.
+	missed func(f *fill.Feed, untracked bool) bool
+}
+
+// deploy is the comparison of a saved topology with a program.
+type deploy struct {
+	*program
+	history
+	old   topology.Snapshot
+	found []topology.Finding
+	steps []string                 // what will happen to the state if the deploy is not refused
+	empty map[*topology.Entry]bool // its topic is new, or a finding deletes it
+}
+
+// compare returns the findings and the steps of a deploy over old.
+func (p *program) compare(old topology.Snapshot, h history, now time.Time) *deploy {
+	d := &deploy{program: p, history: h, old: old, found: topology.Compare(old, p.snapshot, now), empty: map[*topology.Entry]bool{}}
+	for i := range p.snapshot.Entries {
+		e := &p.snapshot.Entries[i]
+		d.empty[e] = !d.wasCurrent(e) && !h.written(e)
+	}
+	for _, f := range slices.Clone(d.found) {
+		if e := p.snapshot.Find(&f.Old); e != nil && f.Delete {
+			d.empty[e] = true
+		} else if e != nil && f.Exclusive {
+			d.checkMigration(&f.Old, e)
+		}
+	}
+	d.checkBuffers()
+	for _, f := range p.feeds.All {
+		if f.Remote() {
+			d.checkRemote(f)
+		}
+	}
+	for _, f := range p.feeds.All {
+		if d.needsFill(f) {
+			d.checkRoots(f)
+		}
+	}
+	return d
+}
+
+func (d *deploy) wasCurrent(e *topology.Entry) bool {
+	old := d.old.Find(e)
+	return old != nil && !old.Removed
+}
+
+// outdated returns why the trace of a feed differs from what its table would give, or "".
+func (d *deploy) outdated(f *fill.Feed) string {
+	own := d.entries(f)
+	if len(own) == 0 {
+		return ""
+	}
+	old := d.old.Find(own[0])
+	switch {
+	case old == nil || d.empty[own[0]]:
+		return ""
+	case d.missed(f, old.Removed && !old.Tracked):
+		return "it was missing from a version that has run since"
+	case (d.old.Tracked && !old.Removed || old.Tracked) && !slices.Equal(old.Selection, f.Selection):
+		return fmt.Sprintf("the operators that select its rows change from %v to %v", old.Selection, f.Selection)
+	}
+	return ""
+}
+
+// checkRemote finds out whether the state in other tasks must be deleted before a feed can be filled. A fill only adds rows, so
+// it needs all that is computed from them to be empty.
+func (d *deploy) checkRemote(f *fill.Feed) {
+	own, why := d.entries(f), d.outdated(f)
+	stores := own[1:]
+	newStore := slices.ContainsFunc(stores, func(e *topology.Entry) bool { return d.empty[e] || d.returns(e) && d.wasCurrent(own[0]) })
+	if why == "" && !newStore {
+		return
+	}
+	all := slices.Clone(own)
+	for _, other := range d.feeds.Dependents(f) {
+		all = append(all, d.entries(other)...)
+	}
+	var kept []topology.Entry
+	var names []string
+	for _, e := range all {
+		if !d.empty[e] {
+			d.empty[e], kept = true, append(kept, *e)
+			if !e.Repartition {
+				names = append(names, e.Name)
+			}
+		}
+	}
+	if len(kept) > 0 {
+		d.found = append(d.found, rebuild(f, why, kept, names))
+	}
+}
+
+func (d *deploy) returns(e *topology.Entry) bool {
+	old := d.old.Find(e)
+	return old != nil && old.Removed
+}
+
+// rebuild returns the finding that deletes entries, so that they are filled again. stores has the names of the stores among them.
+func rebuild(f *fill.Feed, why string, entries []topology.Entry, stores []string) topology.Finding {
+	fix := "undo the change, or give this operator and those after it new names"
+	switch shared := slices.ContainsFunc(stores, func(s string) bool { return slices.Contains(f.Stores, s) }); {
+	case why != "":
+		why = fmt.Sprintf("%v is out of date: %s", f, why)
+	case len(stores) == 0:
+		why = fmt.Sprintf("%v is new, and its repartition topic is not", f)
+	case shared:
+		why, fix = fmt.Sprintf("%v: one is new, and shares its grouping with another that has the rows", f), "give the new aggregation a GroupTableBy of its own"
+	default:
+		why = fmt.Sprintf("%v is new, and its rows would be added to store %s again", f, strings.Join(stores, ", "))
+	}
+	effect := "the topic is deleted, and all instances must be stopped first"
+	if len(stores) > 0 {
+		effect = fmt.Sprintf("that DELETES store %s and fills it again from its table, and all instances must be stopped first; "+
+			"output topics keep their last record of a key that gets no new result", strings.Join(stores, ", "))
+	}
+	slices.Reverse(entries[1:]) // they are deleted from the last operator backward
+	return topology.Finding{
+		Old: entries[0], Also: entries[1:], Evidence: topology.Written, Delete: true, Allowed: len(stores) == 0,
+		Change: topology.Change{
+			ID:          topology.ChangeID(fmt.Sprint("rebuilt ", f.Selection, f.Stores), &entries[0], &entries[0]),
+			Description: why, Fix: fix, Effect: effect,
+		},
+	}
+}
+
+// needsFill reports whether a feed lacks rows. For an output topic that is a guess, and each task decides for itself.
+func (d *deploy) needsFill(f *fill.Feed) bool {
+	own := d.entries(f)
+	if f.Kind == fill.Output {
+		return slices.ContainsFunc(f.Roots, func(r fill.Root) bool {
+			e := d.entry(r.Store, false)
+			return e != nil && !d.empty[e] && d.wasCurrent(e) && !slices.Contains(d.old.Find(e).Sinks, f.Target)
+		})
+	}
+	allEmpty := len(own) > 0 && !slices.ContainsFunc(own, func(e *topology.Entry) bool { return !d.empty[e] })
+	return f.Kind != fill.Buffer && (allEmpty || !f.Remote() && d.outdated(f) != "")
+}
+
+// checkRoots adds the step that fills a feed, and a finding for each root whose rows may be out of reach.
+func (d *deploy) checkRoots(f *fill.Feed) {
+	var from []string
+	for i := range f.Roots {
+		r := &f.Roots[i]
+		repeated := slices.DeleteFunc(d.feeds.Repeats(r), func(n *graph.Node) bool { return d.isNew(n) })
+		switch {
+		case r.Lost && f.Kind == fill.Output:
+			d.steps = append(d.steps, fmt.Sprintf("%v gets only later changes: give its table a Store first", f))
+			continue
+		case r.Lost:
+			d.lacksRows(f, r, topology.Consumed, fmt.Sprintf("the earlier results of %v are not stored anywhere", r), "it has only the rows that are written from now on")
+			continue
+		case len(repeated) > 0:
+			to := repeated[0].Call + " at " + repeated[0].Pos
+			d.lacksRows(f, r, topology.Consumed, "computing the rows again would also send them to "+to, to+" gets the rows a second time")
+		}
+		switch store := d.feeds.Stores[r.Store]; {
+		case store == nil:
+			d.lacksRows(f, r, topology.Unrepeatable, fmt.Sprintf("%v no longer has all of them in their keys' partitions", r), "it lacks those rows until they are written again")
+			from = append(from, r.String()+", which is read again")
+		case store.Kind == graph.Window || store.Kind == graph.Session:
+			from = append(from, r.String()+", without the windows that have expired")
+		default:
+			from = append(from, r.String())
+		}
+	}
+	if len(from) > 0 {
+		d.steps = append(d.steps, fmt.Sprintf("%v is filled from %s", f, strings.Join(from, " and ")))
+	}
+}
+
+// isNew reports whether a node has only new stores, or writes a new repartition topic.
+func (d *deploy) isNew(n *graph.Node) bool {
+	if n.Kind == graph.Sink {
+		return d.empty[d.entry(n.Topics[0], true)]
+	}
+	return !slices.ContainsFunc(n.Stores, func(store string) bool { return !d.empty[d.entry(store, false)] })
+}
+
+// lacksRows adds the finding that a feed cannot get the rows of a root.
+func (d *deploy) lacksRows(f *fill.Feed, r *fill.Root, evidence topology.Evidence, why, effect string) {
+	e, at := *d.entries(f)[0], d.index.position(r.Node.Name)
+	e.Sources, e.Patterns = at.Sources, at.Patterns
+	d.found = append(d.found, topology.Finding{Old: e, Evidence: evidence, Change: topology.Change{
+		ID:          topology.ChangeID(fmt.Sprint("unfilled ", evidence), &e, &e),
+		Description: fmt.Sprintf("%v needs the rows of an existing table, but %s", f, why),
+		Fix:         "undo the change; or accept it, and then produce the table's rows again",
+		Effect:      effect,
+	}})
+}
+
+// checkMigration adds the step of a migration, and a finding for each topic that holds rows of the store in their old form.
+func (d *deploy) checkMigration(old, e *topology.Entry) {
+	store := d.feeds.Stores[e.Name]
+	if first := store.Migrations[0].Version; first > old.Version+1 {
+		d.found = append(d.found, topology.Finding{Old: *old, Delete: true, Change: topology.Change{
+			ID:          topology.ChangeID(fmt.Sprint("skipped ", old.Version, first), old, e),
+			Description: fmt.Sprintf("%s: store %s has records of version %d, and its first migration is to version %d", topology.Location(e), e.Name, old.Version, first),
+			Fix:         fmt.Sprintf("put back streams.Migrate to version %d", old.Version+1),
+			Effect:      "that DELETES the records, and all instances must be stopped first",
+		}})
+		return
+	}
+	d.steps = append(d.steps, fmt.Sprintf("store %s (%s) is migrated from version %d to %d", e.Name, topology.Location(e), old.Version, e.Version))
+	for _, copied := range d.copies(e.Name) {
+		evidence := topology.Rows
+		if copied.Repartition {
+			evidence = topology.Records
+		}
+		d.found = append(d.found, topology.Finding{Old: *copied, Evidence: evidence, Change: topology.Change{
+			ID:          topology.ChangeID(fmt.Sprint("unmigrated ", e.Version), copied, e),
+			Description: fmt.Sprintf("%s: %s has rows of store %s that its migration does not reach", topology.Location(copied), copied.Name, e.Name),
+			Fix:         drainFirst,
+			Effect:      "they are read with the new serde",
+		}})
+	}
+}
+
+// drainFirst is the way to empty buffers and repartition topics.
+const drainFirst = "run the previous version once with Config.StopAtEnd, which emits everything and closes all windows"
+
+// copies returns the buffers and topics that hold rows of a table's store, in the format of its serde.
+func (d *deploy) copies(store string) (list []*topology.Entry) {
+	for _, table := range d.feeds.Nodes {
+		if table.Rows != store {
+			continue
+		}
+		d.feeds.Walk(table.Name, func(n *graph.Node) []string { return n.Children }, func(n *graph.Node) bool {
+			var e *topology.Entry
+			switch {
+			case n.Suppresses():
+				e = d.entry(n.Stores[0], false)
+			case n.Kind == graph.Sink:
+				e = d.entry(n.Topics[0], true)
+			default:
+				publishes := n.Role == graph.NoRole && strings.HasSuffix(n.Function, "JoinForeign")
+				return n == table || publishes || n.Role == graph.Derivation && strings.HasPrefix(n.Function, "Filter")
+			}
+			if e != nil && !d.empty[e] {
+				list = append(list, e)
+			}
+			return true
+		})
+	}
+	return list
+}
+
+// Preview returns the refusals and the steps of a deploy of g over a snapshot, as if all topics of that snapshot had data and
+// no source had lost records.
+func Preview(g *graph.Topology, deployed topology.Snapshot, accept []string) (refused []topology.Change, steps []string) {
+	d := newProgram(g).compare(deployed, history{
+		written: func(e *topology.Entry) bool { old := deployed.Find(e); return old != nil && old.RenamedTo == "" },
+		missed:  func(f *fill.Feed, _ bool) bool { return isRemoved(deployed, f) },
+	}, time.Now())
+	for _, f := range d.found {
+		switch {
+		case f.Allowed, slices.Contains(accept, f.ID), f.Evidence == topology.Unrepeatable:
+		case f.Old.Removed && f.RenamedTo != "": // it had no data, or the deployed version would not run
+		case f.Evidence == topology.Consumed && len(deployed.Inputs("", f.Old.Sources)) == 0:
+		default:
+			refused = append(refused, f.Change)
+		}
+	}
+	return refused, d.steps
+}
+
+func isRemoved(s topology.Snapshot, f *fill.Feed) bool {
+	e := s.Find(&topology.Entry{Name: f.Target, Repartition: f.Remote()})
+	return e != nil && e.Removed
+}

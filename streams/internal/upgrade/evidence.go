@@ -1,0 +1,221 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
+	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/runtime/task"
+)
+
+// hasEvidence reports whether the cluster has what makes a finding matter for one of its entries.
+func (g *Guard) hasEvidence(ctx context.Context, evidence topology.Evidence, e *topology.Entry) (bool, error) {
+	switch evidence {
+	case topology.Rows:
+		return g.hasRows(ctx, e.Topic(g.app.ID))
+	case topology.Written:
+		topics, err := g.describe(ctx, []string{e.Topic(g.app.ID)})
+		return topics[e.Topic(g.app.ID)].written, err
+	case topology.Consumed, topology.Unrepeatable:
+		return g.hasConsumed(ctx, e, evidence == topology.Unrepeatable)
+	case topology.Records:
+	}
+	return g.app.HasData(ctx, e)
+}
+
+// topicState is what the cluster has under a topic's name.
+type topicState struct {
+	id         string // empty if the topic does not exist
+	partitions int32
+	written    bool // it has ever had a record, or the user may not find out
+}
+
+// describe returns the state of topics.
+func (g *Guard) describe(ctx context.Context, names []string) (map[string]topicState, error) {
+	states := map[string]topicState{}
+	if len(names) == 0 {
+		return states, nil
+	}
+	found, err := kafka.DescribeTopics(ctx, g.app.Client, slices.Compact(slices.Sorted(slices.Values(names))))
+	if err != nil {
+		return nil, fmt.Errorf("describe topics: %w", err)
+	}
+	var existing []string
+	for i := range found {
+		switch t := &found[i]; {
+		case t.Topic == nil:
+		case kafka.Exists(t):
+			states[*t.Topic], existing = topicState{id: fmt.Sprintf("%x", t.TopicID), partitions: int32(len(t.Partitions))}, append(existing, *t.Topic)
+		case saved.Denied(kerr.ErrorForCode(t.ErrorCode)):
+			states[*t.Topic] = topicState{written: true}
+		case t.ErrorCode != kerr.UnknownTopicOrPartition.Code:
+			return nil, fmt.Errorf("describe topic %s: %w", *t.Topic, kerr.ErrorForCode(t.ErrorCode))
+		}
+	}
+	if len(existing) == 0 {
+		return states, nil
+	}
+	ends, err := kafka.Check(kadm.NewClient(g.app.Client).ListEndOffsets(ctx, existing...))
+	if err != nil {
+		return nil, fmt.Errorf("list end offsets: %w", err)
+	}
+	ends.Each(func(o kadm.ListedOffset) {
+		s := states[o.Topic]
+		s.written = s.written || o.Offset > 0
+		states[o.Topic] = s
+	})
+	return states, nil
+}
+
+// maxInspected limits how many records of a changelog are read to prove that it has no rows.
+const maxInspected = 5_000_000
+
+// hasRows reports whether a changelog has a row that was not deleted, or is too long to tell.
+func (g *Guard) hasRows(ctx context.Context, topic string) (bool, error) {
+	if _, exists, err := g.app.TopicID(ctx, topic); err != nil || !exists {
+		return false, err
+	}
+	adm := kadm.NewClient(g.app.Client)
+	starts, err := kafka.Check(adm.ListStartOffsets(ctx, topic))
+	if err != nil {
+		return false, err
+	}
+	ends, err := kafka.Check(adm.ListEndOffsets(ctx, topic))
+	if err != nil {
+		return false, err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	var inspected atomic.Int64
+	for partition, end := range ends[topic] {
+		live, seed := map[uint64]bool{}, maphash.MakeSeed()
+		err := kafka.ReadPartition(ctx, g.app.Cluster, topic, partition, starts[topic][partition].Offset, end.Offset, func(r *kgo.Record) {
+			if key := maphash.Bytes(seed, r.Key); r.Value == nil {
+				delete(live, key)
+			} else {
+				live[key] = true
+			}
+			if inspected.Add(1) > maxInspected {
+				stop()
+			}
+		})
+		if inspected.Load() > maxInspected {
+			return true, nil
+		}
+		if err != nil || len(live) > 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// hasConsumed reports whether the application has read one of the sources of an entry. With unrepeatable, that source must also
+// have lost records, or have gained partitions.
+func (g *Guard) hasConsumed(ctx context.Context, e *topology.Entry, unrepeatable bool) (bool, error) {
+	offsets, err := g.app.Offsets(ctx)
+	if err != nil {
+		return false, err
+	}
+	for _, topic := range (topology.Snapshot{Entries: []topology.Entry{*e}}).Inputs(g.app.ID, slices.Collect(maps.Keys(offsets))) {
+		consumed, moved := false, false
+		for _, o := range offsets[topic] {
+			_, marked := task.DecodeOffsetMetadata(o.Metadata).Marks[fill.MovedMark]
+			consumed, moved = consumed || o.At > 0, moved || marked
+		}
+		if !consumed {
+			continue
+		}
+		if !unrepeatable || moved {
+			return true, nil
+		}
+		if lost, err := g.hasLostRecords(ctx, topic); lost || err != nil {
+			return lost, err
+		}
+	}
+	return false, nil
+}
+
+// hasLostRecords reports whether retention or a user has deleted records of a topic. Compaction keeps every row.
+func (g *Guard) hasLostRecords(ctx context.Context, topic string) (bool, error) {
+	if _, exists, err := g.app.TopicID(ctx, topic); err != nil || !exists {
+		return false, err
+	}
+	adm, trimmed := kadm.NewClient(g.app.Client), false
+	starts, err := kafka.Check(adm.ListStartOffsets(ctx, topic))
+	starts.Each(func(o kadm.ListedOffset) { trimmed = trimmed || o.Offset > 0 })
+	if err != nil || !trimmed {
+		return false, err
+	}
+	configs, err := adm.DescribeTopicConfigs(ctx, topic)
+	if err != nil {
+		return false, err
+	}
+	// If the user may not describe the configs, there are none, and the records count as lost.
+	return len(configs) != 1 || !slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool {
+		return c.Key == "cleanup.policy" && c.MaybeValue() == "compact"
+	}), nil
+}
+
+// history returns the history of the application for a comparison with old.
+func (g *Guard) history(ctx context.Context, old topology.Snapshot) (h history, err error) {
+	var names []string
+	for i := range g.snapshot.Entries {
+		names = append(names, g.snapshot.Entries[i].Topic(g.app.ID))
+	}
+	topics, marks := map[string]topicState{}, map[string][]int64{}
+	var others []kadm.DescribedGroupMember
+	if len(g.feeds.All) > 0 {
+		var errs [3]error
+		topics, errs[0] = g.describe(ctx, names)
+		marks, errs[1] = g.committedMarks(ctx)
+		others, errs[2] = g.others(ctx)
+		err = errors.Join(errs[:]...)
+	}
+	h.written = func(e *topology.Entry) bool {
+		t := topics[e.Topic(g.app.ID)]
+		return t.written || old.Revision == 0 && t.id != "" // the first releases saved no topology
+	}
+	h.missed = func(f *fill.Feed, untracked bool) bool {
+		if slices.ContainsFunc(marks[g.mark(f, topics)], func(value int64) bool { return fill.State(value).Stale() }) {
+			return true
+		}
+		// In a rolling deploy the saved topology changes back and forth, while an instance with the feed keeps it up to date.
+		return untracked && !slices.ContainsFunc(others, func(m kadm.DescribedGroupMember) bool {
+			version, uses := g.o.Uses(m, g.feeds.Topics(g.app.ID, f)[0])
+			return uses && version != ""
+		})
+	}
+	return h, err
+}
+
+// committedMarks returns the values of the marks in all offsets of the group.
+func (g *Guard) committedMarks(ctx context.Context) (map[string][]int64, error) {
+	offsets, err := g.app.Offsets(ctx)
+	marks := map[string][]int64{}
+	offsets.Each(func(o kadm.OffsetResponse) {
+		for name, value := range task.DecodeOffsetMetadata(o.Metadata).Marks {
+			marks[name] = append(marks[name], value)
+		}
+	})
+	return marks, err
+}
+
+// mark returns the name of a feed's mark.
+func (g *Guard) mark(f *fill.Feed, topics map[string]topicState) string {
+	if own := g.feeds.Topics(g.app.ID, f); len(own) > 0 && f.Kind != fill.Output {
+		return f.Mark(topics[own[0]].id)
+	}
+	return f.Mark("")
+}
