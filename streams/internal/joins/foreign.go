@@ -112,17 +112,18 @@ func Subscribe[K, L, KF, R any](
 		if err != nil {
 			return op.Fail(name, processor.Serialize, err)
 		}
+		quiet := !f.Outer && a.hasKey && !a.moved && !replaying && !e.Filling() && requests.isQuiet(last, !a.hadKey)
 		send := func(key KF, has bool, what instruction) error {
 			s.instruction = what
 			err := next(processor.Record[KF, Subscription[K]]{
 				Key: key, Value: s, NullKey: !has, Timestamp: r.Timestamp, Headers: r.Headers,
 			})
 			if err == nil && what != unsubscribe {
-				requests.add(id, &s, false)
+				requests.add(id, &s, false, quiet)
 			}
 			return err
 		}
-		err = f.sendChange(&a, last.required, replaying, send)
+		err = f.sendChange(&a, last.required || quiet, replaying, send)
 		if err == nil && !a.hasKey && !f.Outer && !r.NullValue {
 			e.Drop(name, op.NullForeignKey)
 		}
@@ -348,7 +349,7 @@ func (s Resubscriber[K, L, KF]) subscribe(id hash128, r processor.Record[KF, Sub
 	s.Requests.remove(id)
 	err := s.Next(r)
 	if err == nil {
-		s.Requests.add(id, &r.Value, true)
+		s.Requests.add(id, &r.Value, true, false)
 	}
 	return err
 }
@@ -373,7 +374,7 @@ func Resolve[K, L, KF, R, VR any](
 		}
 		a, out := &r.Value, processor.Record[K, VR]{Key: r.Key, Timestamp: r.Timestamp, Headers: r.Headers}
 		switch v := again.Requests.classify(id, rowHash{h, exists}, rowHash{a.hash, a.hasHash}, a.hasValue); {
-		case v == superseded, v == doubtful && !exists && (a.hasValue || f.Outer):
+		case v == superseded, v == redundant, v == doubtful && !exists && (a.hasValue || f.Outer):
 			return nil
 		case v == doubtful && exists:
 			out.Timestamp = max(out.Timestamp, at)

@@ -32,6 +32,7 @@ type request struct {
 	rowHash
 
 	required bool // it gets a response even without a right row
+	quiet    bool // the row has no result, so a response without a right row has nothing to retract
 	pinned   bool // it is kept when the table is full
 }
 
@@ -76,14 +77,23 @@ func (t *Requests[K]) remove(row hash128) request {
 }
 
 // add records the request of a row that has none.
-func (t *Requests[K]) add(row hash128, s *Subscription[K], repeated bool) {
+func (t *Requests[K]) add(row hash128, s *Subscription[K], repeated, quiet bool) {
 	if len(t.byRow) >= maxRequests {
 		maps.DeleteFunc(t.byRow, isUnpinned)
 	}
-	r := request{rowHash{s.hash, s.hasHash}, s.instruction != respondIfPresent, repeated && t.pinned < maxRequests/2}
+	r := request{rowHash{s.hash, s.hasHash}, s.instruction != respondIfPresent, quiet, repeated && t.pinned < maxRequests/2}
 	if t.byRow[row] = r; r.pinned {
 		t.pinned++
 	}
+}
+
+// isQuiet reports whether a row without a result requires a response, only to ignore it if it has no right row.
+//
+// A new row of an inner join needs no such response for itself. But if it was deleted a moment ago with the same bytes, a response to
+// that row may still come, and would give a result that nothing retracts. In a backlog of new rows the table fills up; those do without,
+// or each would cause a tombstone once its request is forgotten.
+func (t *Requests[K]) isQuiet(last request, isNew bool) bool {
+	return last.quiet || isNew && !last.required && len(t.byRow) < maxRequests/2
 }
 
 func isUnpinned(_ hash128, r request) bool { return !r.pinned }
@@ -95,6 +105,7 @@ const (
 	current    verdict = iota // it is for the row as it is now
 	superseded                // a later response decides the result
 	doubtful                  // neither is known
+	redundant                 // it is current, and would delete a result that does not exist
 )
 
 // classify compares a response with its row and the row's request, which it removes if the response answers it.
@@ -105,9 +116,13 @@ func (t *Requests[K]) classify(id hash128, row, response rowHash, matched bool) 
 		t.remove(id)
 	}
 	switch {
+	case answers && last.quiet && !matched:
+		return redundant
 	case row == response, answers && row.exists == response.exists:
 		return current
 	case awaited && !answers && (last.required || matched): // if the right row goes away, another response says so
+		last.quiet = last.quiet && matched // it may have been the retraction of an earlier row
+		t.byRow[id] = last
 		return superseded
 	default:
 		return doubtful

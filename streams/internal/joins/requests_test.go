@@ -6,7 +6,7 @@ func TestRequestsAreBoundedAndKeepRepeatedOnes(t *testing.T) {
 	requests := Requests[string]{byRow: map[hash128]request{}}
 	s := &Subscription[string]{hash: hash128{1}, hasHash: true, instruction: respondAlways}
 	for i := range uint64(3 * maxRequests) {
-		if requests.add(hash128{i}, s, true); len(requests.byRow) > maxRequests {
+		if requests.add(hash128{i}, s, true, false); len(requests.byRow) > maxRequests {
 			t.Fatalf("%d requests", len(requests.byRow))
 		}
 	}
