@@ -20,7 +20,7 @@ func runStreamsTests(t *testing.T, addr, skip string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout", "20m", "-run", "OnBroker", "-skip", skip,
 		"-vet=off", "-parallel", "4",
-		"./streams", "./streams/internal/client", "./streams/streamstest") // the only packages with such tests
+		"./streams", "./streams/internal/client", "./streams/internal/deploytest", "./streams/streamstest") // the only packages with such tests
 	cmd.Dir = ".."
 	cmd.Env = append(os.Environ(), "WEIR_TEST_BROKERS="+addr)
 	if out, err := cmd.CombinedOutput(); err != nil {

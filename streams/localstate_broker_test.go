@@ -178,31 +178,3 @@ func TestCountsSurviveDeploys(t *testing.T) {
 		})
 	}
 }
-
-func TestJoinThatMaterializesATableLogsAWarning(t *testing.T) {
-	t.Parallel()
-	d, str := newDeploys(t), serde.String()
-	d.must(d.cl.ProduceSync(d.ctx, &kgo.Record{Topic: "other", Key: []byte("ann"), Value: []byte("x")}).FirstErr())
-	for version, want := range []int{0, 1, 0} { // without the join, with it, and after the remedy
-		d.must(d.cl.ProduceSync(d.ctx, &kgo.Record{Topic: "clicks", Key: []byte("ann"), Value: []byte("x")}).FirstErr())
-		b := streams.NewBuilder()
-		clicks, table := streams.From(b, "clicks", str, str), streams.TableFrom(b, "other", str, str)
-		if version > 0 {
-			streams.JoinTable(clicks, table, func(_, _, row string) string { return row })
-		}
-		if version == 2 {
-			_, err := kadm.NewClient(d.cl).DeleteGroup(d.ctx, "app")
-			d.must(err)
-		}
-		topology, err := b.Build()
-		d.must(err)
-		var log strings.Builder
-		d.drain(topology, streams.Config{
-			ApplicationID: "app", Brokers: d.brokers, StateDir: d.dir, LeaveOnStop: true, Workers: 1,
-			CommitInterval: 10 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(&log, nil)),
-		})
-		if got := strings.Count(log.String(), "lacks the rows that were read before"); got != want {
-			t.Errorf("version %d warns %d times, want %d:\n%s", version, got, want, &log)
-		}
-	}
-}

@@ -41,9 +41,12 @@ type ResizeOptions struct {
 
 // ResizeProgress reports how far a step of a resize has come.
 type ResizeProgress struct {
-	Step        string // for display, such as "copy"
-	Topic       string
-	Done, Total int64 // offsets; both are 0 for a step that reads no records
+	// Step is for display, such as "copy".
+	Step string
+	// Topic is the topic that the step works on, if there is one.
+	Topic string
+	// Done and Total count offsets. Both are 0 for a step that reads no records.
+	Done, Total int64
 }
 
 // ResizePlan lists the topics that a resize changes.
@@ -51,10 +54,14 @@ type ResizePlan []TopicResize
 
 // TopicResize is the change of one topic.
 type TopicResize struct {
-	Topic    string
-	From, To int32  // partition counts
-	Store    string // set if the topic is a changelog that is written anew
-	Records  int64  // how many records of that changelog move
+	// Topic is the name of the topic.
+	Topic string
+	// From and To are its partition counts before and after.
+	From, To int32
+	// Store is set if the topic is a changelog that is written again.
+	Store string
+	// Records is how many records of that changelog move.
+	Records int64
 }
 
 // String returns one line for each topic.

@@ -16,6 +16,8 @@ type Plan struct {
 	Handovers []Handover
 	// Incomplete has the stores that were filled through a topic. Such a store may get the deletion of a row before the row.
 	Incomplete map[string]bool
+
+	migrates bool // the task has not committed since the version of a store has changed
 }
 
 // Job is a task's part in a fill.
@@ -37,7 +39,7 @@ type Handover struct {
 }
 
 // Pending reports whether the plan has work.
-func (p *Plan) Pending() bool { return p.Announce || len(p.Handovers) > 0 }
+func (p *Plan) Pending() bool { return len(p.Jobs) > 0 || len(p.Handovers) > 0 || p.migrates }
 
 // Facts is what the cluster knows of a task.
 type Facts struct {
@@ -45,6 +47,7 @@ type Facts struct {
 	Marks       map[string]int64 // the task's own
 	Blind       bool             // its offsets have no metadata: they are new, were reset or have expired
 	Fresh       bool             // it has no offsets and no changelog records
+	Lean        bool             // the brokers have rejected the size of its metadata
 	Versions    int64            // the sum of the versions of its stores
 	Drained     bool             // it has committed all of its input
 
@@ -61,8 +64,11 @@ type Facts struct {
 // ErrStale means that a feed has missed changes that cannot be sent to it again.
 var ErrStale = errors.New("it was missing from a version that has processed records since")
 
-// maxStale limits the marks of removed feeds, because the metadata of an offset has at most 4096 bytes.
-const maxStale = 16
+// The metadata of an offset has at most 4096 bytes, and a mark takes 34.
+const (
+	maxMarks = 48 // of the feeds that a task has
+	maxStale = 16 // of those that were removed
+)
 
 // Decide returns the plan of a task.
 func (fs *Feeds) Decide(facts *Facts) (*Plan, error) {
@@ -77,7 +83,6 @@ func (fs *Feeds) Decide(facts *Facts) (*Plan, error) {
 		}
 	}
 	slices.Reverse(p.Jobs)
-	p.Announce = p.Announce || len(p.Jobs) > 0
 	p.shareArrivals(facts.Marks)
 	for _, h := range facts.Handovers {
 		known[h.Mark], p.Marks[h.Mark] = true, facts.Marks[h.Mark]
@@ -87,8 +92,9 @@ func (fs *Feeds) Decide(facts *Facts) (*Plan, error) {
 	}
 	if facts.Versions > 0 {
 		p.Marks[VersionsMark] = facts.Versions << 1
-		p.Announce = p.Announce || !facts.Fresh && facts.Marks[VersionsMark] != p.Marks[VersionsMark]
+		p.migrates = !facts.Fresh && facts.Marks[VersionsMark] != p.Marks[VersionsMark]
 	}
+	p.Announce = p.Announce || p.Pending()
 	p.carryOver(facts, known)
 	return p, nil
 }
@@ -103,10 +109,15 @@ func (fs *Feeds) addFeed(p *Plan, f *Feed, facts *Facts, pending map[*Feed]bool)
 	if f.Kind == Buffer && state.Running() && !state.Cleared() && fs.feedsCurrent(f, pending) {
 		state = current
 	}
+	if pending[f] = state.Running(); state == current && fs.isLean(facts) {
+		return nil
+	}
 	if _, marked := facts.Marks[mark]; !marked && !facts.Fresh { // without a mark, a later removal would go unnoticed
 		p.Announce = true
 	}
-	p.Marks[Prefix], p.Marks[mark], pending[f] = 0, int64(state), state.Running()
+	if p.Marks[mark] = int64(state); !fs.isLean(facts) {
+		p.Marks[Prefix] = 0
+	}
 	if state.Running() {
 		p.Jobs = append(p.Jobs, fs.job(f, mark, current|state&blind|filled, facts))
 	}
@@ -114,6 +125,18 @@ func (fs *Feeds) addFeed(p *Plan, f *Feed, facts *Facts, pending map[*Feed]bool)
 		p.Incomplete[f.Target] = true
 	}
 	return nil
+}
+
+// isLean reports whether a task does without the marks of the feeds that have always been there. It then does not notice that
+// one was missing for a while, nor that an output is new whose topic has records.
+func (fs *Feeds) isLean(facts *Facts) bool {
+	involved := 0
+	for _, f := range fs.All {
+		if fs.InvolvedIn(f, facts.Subtopology) {
+			involved++
+		}
+	}
+	return facts.Lean || involved > maxMarks
 }
 
 // state returns the state in which a task finds a feed.
@@ -143,7 +166,7 @@ func (facts *Facts) state(f *Feed, mark string) (State, error) {
 func (facts *Facts) isNew(f *Feed, mark string) bool {
 	_, complete := facts.Marks[Prefix]
 	switch {
-	case f.Kind == Output && complete: // its topic may have other writers
+	case f.Kind == Output && complete && !facts.Lean: // its topic may have other writers
 		return true
 	case facts.Generation(f) > 0 && !f.Remote() && !facts.Blind && !facts.moved():
 		return true

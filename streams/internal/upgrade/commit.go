@@ -23,13 +23,14 @@ func (g *Guard) Dial(dial Dialer) Dialer {
 		if err != nil {
 			return nil, err
 		}
-		return &snapshotLog{log, g}, nil
+		return &snapshotLog{Log: log, g: g}, nil
 	}
 }
 
 type snapshotLog struct {
 	runtime.Log
-	g *Guard
+	g    *Guard
+	lean bool // the worker has rewound once because its metadata was too large
 }
 
 // Commit implements runtime.Log.
@@ -47,7 +48,15 @@ func (a *snapshotLog) CommitAgain(ctx context.Context, offsets []runtime.Offset)
 func (a *snapshotLog) attach(ctx context.Context, offsets []runtime.Offset, commit func(context.Context, []runtime.Offset) error) error {
 	trailer := a.g.trailer.Load()
 	if trailer == nil {
-		return commit(ctx, offsets)
+		err := commit(ctx, offsets)
+		if errors.Is(err, kerr.OffsetMetadataTooLarge) && !a.lean && len(a.g.feeds.All) > 0 {
+			if a.lean = true; !a.g.lean.Swap(true) {
+				a.g.log.Warn("the brokers' offset.metadata.max.bytes leaves no room to note which operators are up to date, " +
+					"so one that returns after a rollback is not filled again: raise it to 4096")
+			}
+			return fmt.Errorf("%w: the state of the operators does not fit into the metadata of a commit", runtime.ErrRetry)
+		}
+		return err
 	}
 	offsets = slices.Clone(offsets)
 	for i := range offsets {

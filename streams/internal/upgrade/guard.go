@@ -52,6 +52,7 @@ type Guard struct {
 	noTopic  bool                   // the topology reads or writes the topology topic's name, so older releases would treat it as a user topic
 	trailer  atomic.Pointer[[]byte] // appended to commit metadata if the topology topic cannot be used
 	tooLarge sync.Once
+	lean     atomic.Bool                       // see [fill.Facts.Lean]
 	latest   atomic.Pointer[topology.Snapshot] // the last that was or would be saved; set by Check
 	deployed atomic.Bool                       // see [Guard.Deployed]
 

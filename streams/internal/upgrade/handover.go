@@ -114,7 +114,9 @@ func (p *program) reach(from string) (nodes []*graph.Node, traces []string) {
 
 // leadsBehind reports whether one of the topics and stores was computed from the output of a buffer.
 func leadsBehind(traces []string, buffer *topology.Entry) bool {
-	return slices.ContainsFunc(traces, func(name string) bool { return slices.Contains(buffer.Behind, name) || slices.Contains(buffer.Sinks, name) })
+	return slices.ContainsFunc(traces, func(name string) bool {
+		return slices.Contains(buffer.Behind, name) || slices.Contains(buffer.Sinks, name)
+	})
 }
 
 // checkBuffers adds a step or a finding for each removed buffer.

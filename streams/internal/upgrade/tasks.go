@@ -52,7 +52,7 @@ func (g *Guard) Plan(ctx context.Context, tasks []runtime.TaskState) (plans []*f
 
 func (g *Guard) facts(t *runtime.TaskState, latest *topology.Snapshot, topics map[string]topicState, marks map[string][]int64) *fill.Facts {
 	facts := &fill.Facts{
-		Subtopology: t.ID.Subtopology, Marks: map[string]int64{}, Blind: true, Fresh: !t.Logged, Drained: t.Drained,
+		Subtopology: t.ID.Subtopology, Marks: map[string]int64{}, Blind: true, Fresh: !t.Logged, Drained: t.Drained, Lean: g.lean.Load(),
 		Versions: g.versions(t.ID.Subtopology),
 		Mark:     func(f *fill.Feed) string { return g.mark(f, topics) },
 		Others:   func(mark string) []int64 { return marks[mark] },

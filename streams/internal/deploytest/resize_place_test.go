@@ -1,4 +1,4 @@
-package resize_test
+package deploytest_test
 
 import (
 	"fmt"
@@ -37,7 +37,7 @@ func (r *rig) produceByNumber(records ...*kgo.Record) {
 func TestAProducerWithAnotherPartitioner(t *testing.T) {
 	t.Parallel()
 	c := idleCounter(t, func(b *streams.Builder) *streams.Table[string, int64] {
-		g := streams.GroupByKey(source(b))
+		g := streams.GroupByKey(lines(b))
 		g.Count(streams.Store("more"))
 		return g.Count(streams.Store("counts"))
 	})
@@ -117,7 +117,7 @@ func TestTheStoreOfAProcessor(t *testing.T) {
 	t.Parallel()
 	c := newCounter(t, func(b *streams.Builder) *streams.Table[string, int64] {
 		ref := streams.NewStore(b, "counts", serde.String(), serde.Int64())
-		return streams.Process(source(b), func() streams.Processor[string, string, string, int64] { return &tally{ref: ref} }, ref).ToTable()
+		return streams.Process(lines(b), func() streams.Processor[string, string, string, int64] { return &tally{ref: ref} }, ref).ToTable()
 	})
 	c.refused(to(3), "store counts (NewStore at ", "need not be those of its records")
 	c.refused(placing(to(3), nil, "counts"), `/n" is in partition`)
@@ -132,7 +132,7 @@ func TestStoresThatCanOnlyBeDiscarded(t *testing.T) {
 	t.Parallel()
 	text := serde.String()
 	r := newRig(t, map[string]int32{"in": 1, "wide": 2}, func(b *streams.Builder) {
-		in := source(b)
+		in := lines(b)
 		streams.GroupByKey(in).Count(streams.Store("local"), streams.NoChangelog())
 		streams.GroupByKey(in, streams.KeySerde[string](another{text})).Count(streams.Store("recoded"))
 		streams.GroupByKey(in.Merge(streams.From(b, "wide", text, text))).Count(streams.Store("merged"))
@@ -156,7 +156,7 @@ func TestStoresThatCanOnlyBeDiscarded(t *testing.T) {
 func TestAStoreWhoseInputDoesNotGrow(t *testing.T) {
 	t.Parallel()
 	c := idleCounter(t, func(b *streams.Builder) *streams.Table[string, int64] {
-		in := source(b)
+		in := lines(b)
 		in.Merge(streams.From(b, "other", serde.String(), serde.String())).ForEach(func(_, _ string) {})
 		return streams.GroupByKey(in).Count(streams.Store("counts"))
 	})
@@ -174,7 +174,7 @@ func TestFinalResultsNeedKnownKeysOrAMultiple(t *testing.T) {
 	t.Parallel()
 	got := &results{}
 	r := newRig(t, map[string]int32{"in": 2}, func(b *streams.Builder) {
-		streams.GroupByKey(source(b)).WindowedBy(streams.Tumbling(time.Second)).EmitStrategy(streams.OnWindowClose).Count(streams.Store("counts")).
+		streams.GroupByKey(lines(b)).WindowedBy(streams.Tumbling(time.Second)).EmitStrategy(streams.OnWindowClose).Count(streams.Store("counts")).
 			ToStream().ForEach(func(w streams.Windowed[string], _ int64) { got.final("%s", w.Key) })
 	})
 	for i, key := range []string{"k0", "k1", "k2", "k3"} {
@@ -195,7 +195,7 @@ func TestFinalResultsNeedKnownKeysOrAMultiple(t *testing.T) {
 func TestKeysThatDoNotFitTheirStore(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, map[string]int32{"in": 1}, func(b *streams.Builder) {
-		streams.GroupByKey(source(b)).WindowedBy(streams.Tumbling(time.Second)).Count(streams.Store("counts"))
+		streams.GroupByKey(lines(b)).WindowedBy(streams.Tumbling(time.Second)).Count(streams.Store("counts"))
 	})
 	r.drain()
 	r.send(record(changelog, "short", "x"))

@@ -1,4 +1,4 @@
-package resize_test
+package deploytest_test
 
 import (
 	"context"
@@ -33,7 +33,7 @@ func to(n int32) streams.ResizeOptions {
 	return streams.ResizeOptions{Partitions: map[string]int32{"in": n}}
 }
 
-func source(b *streams.Builder) *streams.Stream[string, string] {
+func lines(b *streams.Builder) *streams.Stream[string, string] {
 	return streams.From(b, "in", serde.String(), serde.String())
 }
 
@@ -56,7 +56,7 @@ func idleCounter(t *testing.T, count func(*streams.Builder) *streams.Table[strin
 	t.Helper()
 	if count == nil {
 		count = func(b *streams.Builder) *streams.Table[string, int64] {
-			return streams.GroupByKey(source(b)).Count(streams.Store("counts"))
+			return streams.GroupByKey(lines(b)).Count(streams.Store("counts"))
 		}
 	}
 	got := &results{updates: map[string]string{}}
@@ -227,7 +227,7 @@ func TestBadOptions(t *testing.T) {
 	t.Parallel()
 	text := serde.String()
 	r := newRig(t, map[string]int32{"in": 2, "table": 2, "other": 2, "out": 1}, func(b *streams.Builder) {
-		joined := streams.JoinTable(source(b), streams.TableFrom(b, "table", text, text), func(_, v, _ string) string { return v })
+		joined := streams.JoinTable(lines(b), streams.TableFrom(b, "table", text, text), func(_, v, _ string) string { return v })
 		joined.To("out", text, text)
 		joined.To("missing", text, text)
 	})
@@ -252,7 +252,7 @@ func TestTheTopologyMustBeDeployed(t *testing.T) {
 	t.Parallel()
 	partitions, name := int32(2), "counts"
 	c := newCounter(t, func(b *streams.Builder) *streams.Table[string, int64] {
-		return streams.GroupByKey(source(b).Repartition(streams.Named("spread"), streams.Partitions(partitions))).Count(streams.Store(name))
+		return streams.GroupByKey(lines(b).Repartition(streams.Named("spread"), streams.Partitions(partitions))).Count(streams.Store(name))
 	})
 	name = "renamed"
 	c.refused(to(3), "deploy it first")
@@ -376,11 +376,11 @@ func TestAnInterruptedResetOrFill(t *testing.T) {
 	c.refused(to(4), "repeat weir streams reset")
 	commit(task.OffsetMetadata{Time: 5, Marks: map[string]int64{"feed/a": 3}}.Encode())
 	c.refused(to(4), "still being filled")
-	commit(task.OffsetMetadata{Time: 5, Marks: map[string]int64{"feed/a": 4, "feeds": 7, "mine": 9}}.Encode())
+	commit(task.OffsetMetadata{Time: 5, Marks: map[string]int64{"feed/a": 4, "mine": 9}}.Encode())
 	c.resize(to(4))
 	offsets, err := c.adm.FetchOffsets(c.ctx, "app")
 	c.check(err)
-	for p, want := range []string{"map[feeds:7 mine:9]", "map[feeds:7]", "map[feeds:7 mine:9]", "map[feeds:7]"} {
+	for p, want := range []string{"map[mine:9 moved:0]", "map[moved:0]", "map[mine:9 moved:0]", "map[moved:0]"} {
 		if got := fmt.Sprint(task.DecodeOffsetMetadata(offsets["in"][int32(p)].Metadata).Marks); got != want {
 			t.Errorf("partition %d has the marks %s, want %s", p, got, want)
 		}
@@ -439,7 +439,7 @@ func TestMissingPermissions(t *testing.T) {
 	}
 	allow(kadm.NewACLs().Topics("app-", "in").Groups("app"), kadm.OpRead)
 	allow(kadm.NewACLs().Topics("app-"), kadm.OpWrite, kadm.OpCreate, kadm.OpDelete, kadm.OpDescribeConfigs)
-	r := &rig{t: t, ctx: t.Context(), declare: func(b *streams.Builder) { streams.GroupByKey(source(b)).Count(streams.Store("counts")) }}
+	r := &rig{t: t, ctx: t.Context(), declare: func(b *streams.Builder) { streams.GroupByKey(lines(b)).Count(streams.Store("counts")) }}
 	r.config = streams.Config{
 		ApplicationID: "app", Brokers: secure.Brokers, ClientProperties: secure.AddUser(t, "app"), StateDir: t.TempDir(),
 		LeaveOnStop: true, DisableReports: true, Logger: discard(),

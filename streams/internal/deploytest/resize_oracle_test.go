@@ -1,4 +1,4 @@
-package resize_test
+package deploytest_test
 
 import (
 	"flag"

@@ -1,10 +1,9 @@
-package resize_test
+package deploytest_test
 
 import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -19,11 +18,6 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
 )
-
-func TestMain(m *testing.M) {
-	testkit.Overlap()
-	os.Exit(m.Run())
-}
 
 func discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
