@@ -39,7 +39,8 @@ type TaskStatus struct {
 	Worker int
 	// Standby reports whether it is a standby or warm-up replica.
 	Standby bool
-	// State is "opening", "restoring" or "running"; for a standby, "opening" or "following".
+	// State is "opening", "restoring", "upgrading" while it fills or migrates stores, or "running";
+	// for a standby, "opening" or "following".
 	State string
 	// Partitions are its input partitions.
 	Partitions []TopicPartition
@@ -72,7 +73,7 @@ type NotReadyError struct {
 	Task processor.TaskID
 	// Standby reports whether the active task is on another instance.
 	Standby bool
-	// State is "opening", "restoring", "following", or "waiting" while a serde's service is unavailable.
+	// State is "opening", "restoring", "upgrading", "following", or "waiting" while a serde's service is unavailable.
 	State string
 	// Left is the number of changelog offsets still to be read.
 	Left int64

@@ -150,6 +150,12 @@ func tasks(f *Facts) (found []Finding) {
 				Advice: "It starts when that is done. " +
 					"To avoid long restores, keep Config.StateDir across restarts, or set Config.Standbys.",
 			})
+		case t.State == "upgrading":
+			found = append(found, Finding{
+				Kind: Restoring, Severity: Warning, Task: t.ID,
+				Text:   fmt.Sprintf("Task %s is filling a new operator or migrating a store, and processes no records meanwhile.", t.ID),
+				Advice: "It continues when that is done. The application's log shows its progress.",
+			})
 		case t.State == "opening":
 			found = append(found, Finding{
 				Kind: Restoring, Severity: Warning, Task: t.ID, Text: fmt.Sprintf("Task %s has not opened yet.", t.ID),

@@ -165,6 +165,7 @@ func TestExplain(t *testing.T) {
 				Remaining: 3,
 			}, "opening"
 		}, "restoring restoring", "has read 1 of 4 changelog records"},
+		"upgrading": {func(f *Facts) { f.App.Tasks[0].State = "upgrading" }, "restoring", "is filling a new operator"},
 		"a standby is not restoring": {func(f *Facts) { f.App.Tasks[0].State, f.App.Tasks[0].Standby = "opening", true }, "flowing", ""},
 		"waiting": {func(f *Facts) {
 			f.App.Tasks[0].Inputs[0].Waiting, f.App.Tasks[1].Inputs[0].Waiting = appreport.AwaitsFetch, appreport.AwaitsTable

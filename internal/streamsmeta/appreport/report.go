@@ -149,7 +149,7 @@ type Task struct {
 	ID           string   `json:"id"`                 // sub-topology and partition, as in 0_1
 	Instance     string   `json:"instance,omitempty"` // set in [App.Tasks]
 	Standby      bool     `json:"standby,omitempty"`
-	State        string   `json:"state"` // opening, restoring, running, or following for a standby
+	State        string   `json:"state"` // opening, restoring, upgrading, running, or following for a standby
 	StreamTimeMs int64    `json:"stream_time_ms"`
 	DiskBytes    int64    `json:"disk_bytes"` // of the database that the task's stores share
 	Inputs       []Input  `json:"inputs,omitempty"`

@@ -253,3 +253,29 @@ func TestTableOfUnstoredResultsIsRefusedOnBroker(t *testing.T) {
 	must(t, c.run(version(true), accepted...))
 	c.expect(out, "eu=eu")
 }
+
+func TestOffsetsThatAUserHasSetAreKeptOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	in, out := c.topic("in"), c.topic("out")
+	c.put(in, "a=eu")
+	c.trim(in)
+	c.put(in, "b=eu c=us")
+	offsets := kadm.Offsets{}
+	offsets.Add(kadm.Offset{Topic: in, At: 2, LeaderEpoch: -1})
+	mustValue(kafka.Check(c.adm.CommitOffsets(t.Context(), c.id, offsets)))
+	must(t, c.run(users(in, func(t rowTable, tick func()) { sumByRef(t, tick, out) })))
+	c.expect(out, "us=us")
+}
+
+func TestStoreWithoutChangelogIsFilledOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	in, out := c.topic("in"), c.topic("out")
+	c.put(in, "a=eu b=eu")
+	must(t, c.run(users(in, nil)))
+	must(t, c.run(users(in, func(t rowTable, tick func()) {
+		sumByRef(t.Filter(func(string, row) bool { return true }, streams.Store("copy"), streams.NoChangelog()), tick, out)
+	})))
+	c.expect(out, "eu=eu*2")
+}

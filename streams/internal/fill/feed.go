@@ -39,6 +39,8 @@ type Feed struct {
 	// Selection has the operators upstream that decide which rows exist, such as filters and joins.
 	Selection []string
 	Roots     []Root // those that read a topic come first
+	// Unproven is set if no topic shows whether the feed has had rows: an output may have other writers, and a store no changelog.
+	Unproven bool
 
 	name string // identifies it in all versions of the program
 }
@@ -107,6 +109,7 @@ func (fs *Feeds) feedAt(n *graph.Node) *Feed {
 		return nil
 	}
 	f.name = strconv.Itoa(int(f.Kind)) + " " + f.Target
+	f.Unproven = f.Kind == Output || f.Kind == Store && !fs.Stores[f.Target].Logged
 	w := walker{Feeds: fs, feed: f}
 	if w.inputs(n, map[string]bool{n.Name: true}, "", f.Kind == Output); len(f.Roots) == 0 {
 		return nil

@@ -166,7 +166,7 @@ func (facts *Facts) state(f *Feed, mark string) (State, error) {
 func (facts *Facts) isNew(f *Feed, mark string) bool {
 	_, complete := facts.Marks[Prefix]
 	switch {
-	case f.Kind == Output && complete && !facts.Lean: // its topic may have other writers
+	case f.Unproven && complete && !facts.Lean:
 		return true
 	case facts.Generation(f) > 0 && !f.Remote() && !facts.Blind && !facts.moved():
 		return true
@@ -177,6 +177,10 @@ func (facts *Facts) isNew(f *Feed, mark string) bool {
 		return !s.Stale() && s&(filled|running) != 0 && (!facts.Blind || s&blind != 0)
 	})
 }
+
+// canReread reports whether the source records below the task's offsets are those that it has processed. A user who has set the
+// offsets does not want them.
+func (facts *Facts) canReread() bool { return !facts.Blind && !facts.moved() }
 
 // moved reports whether the task's old source records are in partitions that their keys may have left.
 func (facts *Facts) moved() bool {
@@ -196,7 +200,7 @@ func (fs *Feeds) job(f *Feed, mark string, done State, facts *Facts) Job {
 	j := Job{Feed: f, Mark: mark, Done: done}
 	j.Clear = f.Kind == Store && fs.Subtopology[f.Node.Name] == sub
 	for _, r := range f.Roots {
-		if r.Lost = r.Lost || r.Store == "" && facts.moved(); r.Lost || r.Arrival != "" && r.Store == "" { // the task cannot tell whether all rows will come back
+		if r.Lost = r.Lost || r.Store == "" && !facts.canReread(); r.Lost || r.Arrival != "" && r.Store == "" { // the task cannot tell whether all rows will come back
 			j.Clear = false
 		}
 		if !r.Lost && fs.Subtopology[r.Node.Name] == sub {

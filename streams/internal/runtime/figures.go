@@ -42,7 +42,7 @@ func (w *Worker) Figures() Figures {
 		f.Flows[flow] = *n
 	}
 	for _, s := range w.order {
-		t := TaskFigures{ID: s.id, Standby: s.standby, State: s.state.String(), StreamTime: -1, Paused: s.history.Pause(now)}
+		t := TaskFigures{ID: s.id, Standby: s.standby, State: s.status(), StreamTime: -1, Paused: s.history.Pause(now)}
 		if s.task != nil {
 			t.StreamTime, t.Windows, t.Stores = s.task.StreamTime(), s.task.Windows(), w.storeFigures(s)
 		}

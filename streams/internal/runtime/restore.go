@@ -243,7 +243,7 @@ type TaskStatus struct {
 	ID         TaskID
 	Worker     int
 	Standby    bool   // a standby or warm-up task
-	State      string // opening, restoring or running; for a standby, opening or following
+	State      string // opening, restoring, upgrading or running; for a standby, opening or following
 	Partitions []TopicPartition
 	Processed  int64  // messages since the task opened
 	Dropped    int64  // records since the task opened
@@ -268,7 +268,7 @@ func (w *Worker) Status() (tasks []TaskStatus, ready bool) {
 	defer w.mu.Unlock()
 	ready = w.joined
 	for _, s := range w.order {
-		t := TaskStatus{ID: s.id, Worker: w.o.Index, Standby: s.standby, State: s.state.String(), Partitions: slices.Clone(s.tps), Restored: s.restored}
+		t := TaskStatus{ID: s.id, Worker: w.o.Index, Standby: s.standby, State: s.status(), Partitions: slices.Clone(s.tps), Restored: s.restored}
 		if s.task != nil {
 			t.Processed, t.Dropped, t.Watermark = s.task.Processed(), s.task.Dropped(), s.task.Watermark()
 		}

@@ -66,6 +66,17 @@ type slot struct {
 	need     need // as of the task's last tick
 }
 
+// status returns the state that users see.
+func (s *slot) status() string {
+	if s.state == running && s.task.Upgrading() {
+		return upgrading
+	}
+	return s.state.String()
+}
+
+// upgrading is the status of a running task that fills, hands over or migrates stores.
+const upgrading = "upgrading"
+
 // launch starts a restored task.
 func (w *Worker) launch(s *slot) error {
 	if err := s.task.Load(); err != nil {

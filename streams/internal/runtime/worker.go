@@ -545,7 +545,7 @@ func (w *Worker) Query(store string, stale bool, f func(id TaskID, s processor.S
 			continue
 		}
 		if s.task.Migrating(store) || s.task.Filling(store) {
-			missing = &NotReadyError{Task: s.id, State: "upgrading"}
+			missing = &NotReadyError{Task: s.id, State: upgrading}
 			continue
 		}
 		if err := f(s.id, s.task); err != nil {

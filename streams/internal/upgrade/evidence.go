@@ -121,7 +121,7 @@ func (g *Guard) hasRows(ctx context.Context, topic string) (bool, error) {
 	return false, nil
 }
 
-// hasConsumed reports whether the application has read one of the sources of an entry. With unrepeatable, that source must also
+// hasConsumed reports whether the application has read one of the sources of an entry since its offsets were last set. With unrepeatable, that source must also
 // have lost records, or have gained partitions.
 func (g *Guard) hasConsumed(ctx context.Context, e *topology.Entry, unrepeatable bool) (bool, error) {
 	offsets, err := g.app.Offsets(ctx)
@@ -132,7 +132,7 @@ func (g *Guard) hasConsumed(ctx context.Context, e *topology.Entry, unrepeatable
 		consumed, moved := false, false
 		for _, o := range offsets[topic] {
 			_, marked := task.DecodeOffsetMetadata(o.Metadata).Marks[fill.MovedMark]
-			consumed, moved = consumed || o.At > 0, moved || marked
+			consumed, moved = consumed || o.At > 0 && task.HasOffsetMetadata(o.Metadata), moved || marked
 		}
 		if !consumed {
 			continue
@@ -193,8 +193,8 @@ func (g *Guard) history(ctx context.Context, old topology.Snapshot) (h history, 
 		}
 		// In a rolling deploy the saved topology changes back and forth, while an instance with the feed keeps it up to date.
 		return untracked && !slices.ContainsFunc(others, func(m kadm.DescribedGroupMember) bool {
-			version, uses := g.o.Uses(m, g.feeds.Topics(g.app.ID, f)[0])
-			return uses && version != ""
+			_, uses := g.o.Uses(m, g.feeds.Topics(g.app.ID, f)[0])
+			return uses
 		})
 	}
 	return h, err

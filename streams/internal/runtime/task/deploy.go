@@ -48,18 +48,8 @@ func (t *Task) Incomplete(store string) bool { return t.o.Plan != nil && t.o.Pla
 // incomplete reports whether the flush listener may get the deletion of a row that it has never got.
 func (c *changelog) incomplete() bool { return c.t.Incomplete(c.s.desc.Name) }
 
-// Deploying returns what the task is doing instead of processing records, or "".
-func (t *Task) Deploying() string {
-	if t.deployment == nil {
-		return ""
-	}
-	for _, p := range t.deployment.phases {
-		if p.what != "" {
-			return p.what
-		}
-	}
-	return "committing a change of its state"
-}
+// Upgrading reports whether the task is changing its state instead of processing records.
+func (t *Task) Upgrading() bool { return t.deployment != nil && len(t.deployment.phases) > 0 }
 
 // adoptMarks replaces the committed marks of feeds with those of the plan.
 func (t *Task) adoptMarks() {
