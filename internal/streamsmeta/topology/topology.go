@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,8 +25,10 @@ type Snapshot struct {
 	Format   int   `json:"format"`
 	Revision int64 `json:"revision,omitempty"` // counts the saves
 	// Tracked is set by releases whose tasks commit which operators they keep up to date. They also write [Entry.Selection].
-	Tracked bool    `json:"tracked,omitempty"`
-	Entries []Entry `json:"entries"` // in the order of declaration, then the removed ones
+	Tracked bool `json:"tracked,omitempty"`
+	// Added has the revision in which each output topic joined the [Entry.Sinks] of an entry of a snapshot that was not tracked.
+	Added   map[string]int64 `json:"added,omitempty"`
+	Entries []Entry          `json:"entries"` // in the order of declaration, then the removed ones
 }
 
 // The kinds of entry. Each has its own record format.
@@ -74,6 +77,8 @@ type Entry struct {
 	Tracked bool `json:"tracked,omitempty"`
 	// Returned is the revision in which the entry came back after a removal that was not tracked.
 	Returned int64 `json:"returned,omitempty"`
+	// Filling is set from the deploy that finds that the entry lacks rows of its table, until all tasks have sent them.
+	Filling bool `json:"filling,omitempty"`
 	// Handover is the revision in which a buffer was removed whose rows go to another operator. Behind has the entries that
 	// were computed from the buffer's output.
 	Handover int64    `json:"handover,omitempty"`
@@ -148,12 +153,10 @@ const renameWatch = 3 * 24 * time.Hour
 // the entries that next lacks. unconfirmed are the findings that passed only because
 // their topics had no data.
 func (s Snapshot) Next(next Snapshot, unconfirmed []Finding, now time.Time) Snapshot {
-	out := Snapshot{Revision: s.Revision + 1, Tracked: next.Tracked, Entries: slices.Clone(next.Entries)}
+	out := Snapshot{Revision: s.Revision + 1, Tracked: next.Tracked, Added: maps.Clone(s.Added), Entries: slices.Clone(next.Entries)}
 	for _, old := range s.Entries {
 		if e := out.Find(&old); e != nil {
-			if e.Returned = old.Returned; old.Removed && !old.Tracked {
-				e.Returned = out.Revision
-			}
+			out.continueEntry(e, &old, s.Tracked)
 			continue
 		}
 		old.Tracked = old.Tracked || !old.Removed && s.Tracked
@@ -172,11 +175,27 @@ func (s Snapshot) Next(next Snapshot, unconfirmed []Finding, now time.Time) Snap
 	return out
 }
 
+// continueEntry gives e the history of the entry with its name in the previous snapshot.
+func (s *Snapshot) continueEntry(e, old *Entry, tracked bool) {
+	if e.Returned, e.Filling = old.Returned, old.Filling; old.Removed && !old.Tracked {
+		e.Returned = s.Revision
+	}
+	for _, topic := range e.Sinks {
+		if tracked || slices.Contains(old.Sinks, topic) {
+			continue
+		}
+		if s.Added == nil {
+			s.Added = map[string]int64{}
+		}
+		s.Added[topic] = s.Revision
+	}
+}
+
 // Describes reports whether s, without its removed entries, is the topology next.
 func (s Snapshot) Describes(next Snapshot) bool {
 	current := slices.DeleteFunc(slices.Clone(s.Entries), func(e Entry) bool { return e.Removed })
 	for i := range current {
-		current[i].Returned = 0
+		current[i].Returned, current[i].Filling = 0, false
 	}
 	return bytes.Equal(Snapshot{Entries: current}.Encode(), Snapshot{Entries: next.Entries}.Encode())
 }

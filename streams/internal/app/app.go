@@ -164,7 +164,7 @@ func (a *App) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer admin.Close()
-	if a.guard, err = a.newGuard(ctx, h); err != nil {
+	if a.guard, err = a.newGuard(ctx, h.process); err != nil {
 		return err
 	}
 	defer a.guard.Close()
@@ -228,6 +228,7 @@ func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *
 	background.Go(func() { a.extendChangelogRetention(backgroundCtx, admin, setup) })
 	background.Go(func() { a.purge(backgroundCtx, admin, workers) })
 	background.Go(func() { a.time.Run(backgroundCtx) })
+	background.Go(func() { a.guard.AwaitDeployed(backgroundCtx) })
 	for _, w := range workers {
 		g.Go(func() error {
 			select {
@@ -250,10 +251,10 @@ func (a *App) runWorkers(ctx context.Context, workers []*runtime.Worker, admin *
 	return nil
 }
 
-func (a *App) newGuard(ctx context.Context, h *stateDir) (*upgrade.Guard, error) {
+func (a *App) newGuard(ctx context.Context, process string) (*upgrade.Guard, error) {
 	c := &a.config
 	return upgrade.NewGuard(ctx, a.topology.Graph(), upgrade.Options{
-		ApplicationID: c.ApplicationID, Cluster: a.cluster("topology"), Process: h.process,
+		ApplicationID: c.ApplicationID, Cluster: a.cluster("topology"), Process: process,
 		Accept: c.AcceptChanges, Replication: c.Replication, SessionTimeout: c.SessionTimeout, Uses: client.Uses,
 	})
 }
@@ -408,7 +409,7 @@ func (a *App) Drained(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	done, err := a.guard.Deployed(ctx, func() ([]runtime.TaskState, error) { return taskStates(ctx, admin, setup) })
+	done, err := a.guard.Deployed(ctx)
 	if done {
 		done, err = drained(ctx, cappedOffsets{admin, a.time}, setup.Tasks, func(committed map[TopicPartition]runtime.Offset) bool {
 			return a.plan.Settled(runtime.Commits(committed), a.config.StopAtEnd)

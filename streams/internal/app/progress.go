@@ -84,23 +84,3 @@ func partitions(work []runtime.TaskSpec) []TopicPartition {
 	}
 	return tps
 }
-
-// taskStates returns the state of all tasks of the application.
-func taskStates(ctx context.Context, r runtime.Offsets, setup *runtime.Setup) (states []runtime.TaskState, err error) {
-	tps := partitions(setup.Tasks)
-	committed, err := r.Committed(ctx, tps)
-	if err != nil {
-		return nil, fmt.Errorf("read committed offsets: %w", err)
-	}
-	for _, t := range setup.Tasks {
-		tps = append(tps, setup.Layout.Changelogs(t.ID)...)
-	}
-	ends, err := r.Ends(ctx, tps)
-	if err != nil {
-		return nil, fmt.Errorf("read end offsets: %w", err)
-	}
-	for _, t := range setup.Tasks {
-		states = append(states, setup.Layout.State(t, committed, ends))
-	}
-	return states, nil
-}

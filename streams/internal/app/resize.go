@@ -10,8 +10,14 @@ import (
 // Resize implements streams.App.Resize.
 func (a *App) Resize(ctx context.Context, o resize.Options) ([]resize.Change, error) {
 	c := &a.config
+	guard, err := a.newGuard(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	defer guard.Close()
 	changes, err := resize.Run(ctx, resize.App{
-		ID: c.ApplicationID, Graph: a.topology.Graph(), Cluster: a.cluster("resize"),
+		Pending: guard.Pending,
+		ID:      c.ApplicationID, Graph: a.topology.Graph(), Cluster: a.cluster("resize"),
 		Replication: c.Replication, SessionTimeout: c.SessionTimeout, DeadLetters: c.DeadLetterTopic,
 	}, o)
 	if err != nil {

@@ -125,11 +125,7 @@ func TestFillIsNotRepeatedWhenOffsetsAreLostOnBroker(t *testing.T) {
 	counting := users(in, func(t rowTable, tick func()) { sumByRef(t, tick, out) })
 	must(t, c.run(counting))
 	for _, partitions := range [][]int32{{0}, {1}, {0, 1}} {
-		offsets := kadm.Offsets{}
-		for _, p := range partitions {
-			offsets.Add(kadm.Offset{Topic: in, Partition: p, LeaderEpoch: -1})
-		}
-		mustValue(kafka.Check(c.adm.CommitOffsets(t.Context(), c.id, offsets)))
+		c.setOffsets(in, partitions...)
 		must(t, c.run(counting))
 		c.expect(out, "eu=eu*3 us=us")
 	}
@@ -278,4 +274,79 @@ func TestStoreWithoutChangelogIsFilledOnBroker(t *testing.T) {
 		sumByRef(t.Filter(func(string, row) bool { return true }, streams.Store("copy"), streams.NoChangelog()), tick, out)
 	})))
 	c.expect(out, "eu=eu*2")
+}
+
+func TestAggregationBehindARefilledJoinIsRebuiltOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
+	in, regions, out := c.topic("in"), c.topic("regions"), c.topic("out")
+	version := func(store string) program {
+		return func(b *streams.Builder, tick func()) {
+			left, right := streams.TableFrom(b, in, text, rowJSON, streams.Store("users")), streams.TableFrom(b, regions, text, rowJSON, streams.Store("regions"))
+			sumByRef(streams.JoinForeign(left, right, func(_ string, r row) (string, bool) { return r.Ref, true },
+				func(_ string, _, region row) row { return region }, streams.Named("j"), streams.Store(store)), tick, out)
+		}
+	}
+	c.put(regions, "eu=north")
+	c.put(in, "a=eu b=eu")
+	must(t, c.run(version("first")))
+	must(t, c.run(version("second"), c.refusal(c.run(version("second")), "would add its rows again")...))
+	c.expect(out, "north=north*2")
+}
+
+func TestStreamThatWouldGetItsHistoryAgainIsRefused(t *testing.T) {
+	version := func(table bool) *streams.Topology {
+		b := streams.NewBuilder()
+		moved := streams.From(b, "in", text, rowJSON).Repartition(streams.Named("moved"))
+		if moved.To("out", text, rowJSON); table {
+			moved.ToTable(streams.Store("latest"))
+		}
+		return mustValue(b.Build())
+	}
+	if err := version(true).CheckUpgrade(version(false).Snapshot()); err == nil || !strings.Contains(err.Error(), "would also send them to To") {
+		t.Fatal(err)
+	}
+}
+
+// setOffsets commits the first offsets of a topic without metadata, as a tool does.
+func (c *cluster) setOffsets(topic string, partitions ...int32) {
+	offsets := kadm.Offsets{}
+	for _, p := range partitions {
+		offsets.Add(kadm.Offset{Topic: topic, Partition: p, LeaderEpoch: -1})
+	}
+	mustValue(kafka.Check(c.adm.CommitOffsets(c.t.Context(), c.id, offsets)))
+}
+
+func TestErasedMarksDoNotHideAnOutdatedAggregationOnBroker(t *testing.T) {
+	t.Parallel()
+	for _, interrupted := range []bool{false, true} {
+		c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+		in, out := c.topic("in"), c.topic("out")
+		counting := users(in, func(t rowTable, tick func()) { sumByRef(t, tick, out) })
+		if c.put(in, "a=eu b=eu"); interrupted {
+			must(t, c.run(users(in, nil)))
+			c.configure = func(cfg *streams.Config) { cfg.Guarantee = streams.AtLeastOnce }
+			calls := 0
+			if err := c.run(users(in, func(t rowTable, _ func()) {
+				sumByRef(t, func() {
+					for calls++; calls == 2; { // once the first row has reached the broker
+						if ends, _ := c.adm.ListEndOffsets(c.t.Context(), c.id+"-sums-repartition"); ends[c.id+"-sums-repartition"][0].Offset > 0 {
+							panic("stop")
+						}
+					}
+				}, out)
+			})); err == nil {
+				t.Fatal("the fill was not interrupted")
+			}
+		} else {
+			must(t, c.run(counting))
+			c.put(in, "c=eu")
+			must(t, c.run(users(in, nil)))
+			c.put(in, "c=")
+			must(t, c.run(users(in, nil)))
+		}
+		c.setOffsets(in, 0)
+		must(t, c.run(counting, c.refusal(c.run(counting), "is out of date")...))
+		c.expect(out, "eu=eu*2")
+	}
 }

@@ -401,11 +401,9 @@ func TestRecordsKeepTheirOrderTimeAndHeaders(t *testing.T) {
 			}
 		}
 	}
-	for _, versions := range [][]string{{"2"}, {"2", "1"}, {"2m", "2m"}} {
-		end(versions...)
-		c.refused(to(3), "the migration of store counts is incomplete")
-	}
-	end("2", "2")
+	end("2", "2m")
+	c.refused(to(3), "the migration of store counts is incomplete")
+	end("2", "1") // a partition without rows has had nothing to migrate
 	history := func(n int32, version string) map[string][]string {
 		byKey := map[string][]string{}
 		for _, r := range c.read(changelog) {

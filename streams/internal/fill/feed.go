@@ -228,12 +228,15 @@ func (fs *Feeds) selection(n *graph.Node) (calls []string) {
 	return calls
 }
 
-// Repeats returns the stream operators with a store, and the repartition sinks of streams, that get the rows of a root although
-// they may have had them before. To a stream, a row that is sent again is a new record.
+// Repeats returns the operators of streams that get the rows of a root although they may have had them before. To a stream, a
+// row that is sent again is a new record. Outputs of a table are left out, since a repeated row does not change their table.
 func (fs *Feeds) Repeats(r *Root) (nodes []*graph.Node) {
+	tables := map[string]bool{} // the nodes that have got rows instead of records
 	fs.Walk(r.Arrival, func(n *graph.Node) []string { return n.Children }, func(n *graph.Node) bool {
-		stateful := n.Role == graph.NoRole && len(n.Stores) > 0 || fs.IsRepartitionSink(n)
-		if stateful && slices.ContainsFunc(n.Parents, func(p string) bool { return fs.isStream(fs.Nodes[p]) }) {
+		tables[n.Name] = n.Role == graph.TableInput || slices.ContainsFunc(n.Parents, func(p string) bool { return tables[p] })
+		acts := n.Role == graph.NoRole && len(n.Stores) > 0 || n.Role == graph.TableLookup || n.Custom || fs.IsRepartitionSink(n) ||
+			len(n.Children) == 0 && !tables[n.Name]
+		if acts && slices.ContainsFunc(n.Parents, func(p string) bool { return fs.isStream(fs.Nodes[p]) }) && n.Name != r.Arrival {
 			nodes = append(nodes, n)
 			return false
 		}
@@ -310,4 +313,9 @@ func (r *Root) String() string {
 		return "topic " + strings.Join(r.Node.Topics, ", ")
 	}
 	return r.Node.Call + " at " + r.Node.Pos
+}
+
+// Arrives reports whether some rows of a feed pass an internal topic. They are then forwarded like any other change.
+func (f *Feed) Arrives() bool {
+	return slices.ContainsFunc(f.Roots, func(r Root) bool { return r.Arrival != "" })
 }

@@ -1,7 +1,6 @@
 package fill
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +11,7 @@ import (
 type Plan struct {
 	Marks     map[string]int64 // replace the task's marks that start with [Prefix]
 	Announce  bool             // the marks must be committed before the task processes a record
+	Restamp   bool             // the marks of some partition were last committed by a release that does not maintain them
 	Jobs      []Job
 	Handovers []Handover
 	// Incomplete has the stores that were filled through a topic. Such a store may get the deletion of a row before the row.
@@ -41,29 +41,6 @@ type Handover struct {
 // Pending reports whether the plan has work.
 func (p *Plan) Pending() bool { return len(p.Jobs) > 0 || len(p.Handovers) > 0 || p.migrates }
 
-// Facts is what the cluster knows of a task.
-type Facts struct {
-	Subtopology int
-	Marks       map[string]int64 // the task's own
-	Blind       bool             // its offsets have no metadata: they are new, were reset or have expired
-	Fresh       bool             // it has no offsets and no changelog records
-	Lean        bool             // the brokers have rejected the size of its metadata
-	Versions    int64            // the sum of the versions of its stores
-	Drained     bool             // it has committed all of its input
-
-	Mark       func(*Feed) string
-	Generation func(*Feed) int64 // changes when a feed returns that a release without marks had removed; else 0
-	// Empty reports whether none of a feed's topics has ever had a record.
-	Empty func(*Feed) bool
-	// Others returns the values that all tasks have committed for a mark. They must be read after the topics: a fill commits
-	// its mark before its first record, so records without such a mark prove that the feed has always been there.
-	Others    func(mark string) []int64
-	Handovers []Handover
-}
-
-// ErrStale means that a feed has missed changes that cannot be sent to it again.
-var ErrStale = errors.New("it was missing from a version that has processed records since")
-
 // The metadata of an offset has at most 4096 bytes, and a mark takes 34.
 const (
 	maxMarks = 48 // of the feeds that a task has
@@ -75,7 +52,7 @@ func (fs *Feeds) Decide(facts *Facts) (*Plan, error) {
 	p := &Plan{Marks: map[string]int64{}, Incomplete: map[string]bool{}}
 	known, pending := map[string]bool{}, map[*Feed]bool{}
 	for _, f := range slices.Backward(fs.All) { // a buffer depends on the feeds downstream
-		if known[facts.Mark(f)] = true; !fs.InvolvedIn(f, facts.Subtopology) {
+		if known[facts.Feed(f).Mark], known[f.Mark("")] = true, true; !fs.InvolvedIn(f, facts.Subtopology) {
 			continue
 		}
 		if err := fs.addFeed(p, f, facts, pending); err != nil {
@@ -83,7 +60,7 @@ func (fs *Feeds) Decide(facts *Facts) (*Plan, error) {
 		}
 	}
 	slices.Reverse(p.Jobs)
-	p.shareArrivals(facts.Marks)
+	p.shareArrivals()
 	for _, h := range facts.Handovers {
 		known[h.Mark], p.Marks[h.Mark] = true, facts.Marks[h.Mark]
 		if p.Marks[h.Mark] != 2*h.Generation {
@@ -94,22 +71,23 @@ func (fs *Feeds) Decide(facts *Facts) (*Plan, error) {
 		p.Marks[VersionsMark] = facts.Versions << 1
 		p.migrates = !facts.Fresh && facts.Marks[VersionsMark] != p.Marks[VersionsMark]
 	}
-	p.Announce = p.Announce || p.Pending()
+	p.Announce, p.Restamp = p.Announce || p.Pending(), facts.Untracked
 	p.carryOver(facts, known)
 	return p, nil
 }
 
 // addFeed adds the mark and the job of a feed to a plan. pending has the feeds that have a job.
 func (fs *Feeds) addFeed(p *Plan, f *Feed, facts *Facts, pending map[*Feed]bool) error {
-	mark, current := facts.Mark(f), definition(f, facts.Generation(f))
-	state, err := facts.state(f, mark)
+	known := facts.Feed(f)
+	state, err := facts.state(f)
+	mark, current := known.Mark, state.definition()
 	if err != nil {
 		return err
 	}
 	if f.Kind == Buffer && state.Running() && !state.Cleared() && fs.feedsCurrent(f, pending) {
 		state = current
 	}
-	if pending[f] = state.Running(); state == current && fs.isLean(facts) {
+	if pending[f] = state.Running(); state == current && !known.Filling && (facts.Lean || !f.Remote() && fs.isLean(facts)) {
 		return nil
 	}
 	if _, marked := facts.Marks[mark]; !marked && !facts.Fresh { // without a mark, a later removal would go unnoticed
@@ -121,7 +99,7 @@ func (fs *Feeds) addFeed(p *Plan, f *Feed, facts *Facts, pending map[*Feed]bool)
 	if state.Running() {
 		p.Jobs = append(p.Jobs, fs.job(f, mark, current|state&blind|filled, facts))
 	}
-	if f.Kind == Store && state&(filled|running) != 0 && slices.ContainsFunc(f.Roots, func(r Root) bool { return r.Arrival != "" }) {
+	if f.Kind == Store && state&(filled|running) != 0 && f.Arrives() {
 		p.Incomplete[f.Target] = true
 	}
 	return nil
@@ -139,55 +117,6 @@ func (fs *Feeds) isLean(facts *Facts) bool {
 	return facts.Lean || involved > maxMarks
 }
 
-// state returns the state in which a task finds a feed.
-func (facts *Facts) state(f *Feed, mark string) (State, error) {
-	current, start := definition(f, facts.Generation(f)), running
-	if facts.Blind {
-		start |= blind
-	}
-	value, marked := facts.Marks[mark]
-	switch s := State(value); {
-	case !marked && (facts.Fresh || !facts.isNew(f, mark)):
-		return current, nil
-	case !marked:
-		return start, nil
-	case s.Running():
-		return s, nil
-	case s.Stale() && f.Remote() && !facts.Empty(f):
-		return s, ErrStale
-	case s.Stale(), !f.Remote() && s&^(filled|blind) != current:
-		return start, nil
-	default:
-		return s, nil
-	}
-}
-
-// isNew reports whether a feed without a mark lacks rows. It may also predate marks, or the task's offsets were reset.
-func (facts *Facts) isNew(f *Feed, mark string) bool {
-	_, complete := facts.Marks[Prefix]
-	switch {
-	case f.Unproven && complete && !facts.Lean:
-		return true
-	case facts.Generation(f) > 0 && !f.Remote() && !facts.Blind && !facts.moved():
-		return true
-	}
-	return facts.Empty(f) || slices.ContainsFunc(facts.Others(mark), func(value int64) bool {
-		// A task that has lost its marks may have been filled long ago, unless the others have lost theirs too.
-		s := State(value)
-		return !s.Stale() && s&(filled|running) != 0 && (!facts.Blind || s&blind != 0)
-	})
-}
-
-// canReread reports whether the source records below the task's offsets are those that it has processed. A user who has set the
-// offsets does not want them.
-func (facts *Facts) canReread() bool { return !facts.Blind && !facts.moved() }
-
-// moved reports whether the task's old source records are in partitions that their keys may have left.
-func (facts *Facts) moved() bool {
-	_, moved := facts.Marks[MovedMark]
-	return moved
-}
-
 // feedsCurrent reports whether a buffer leads to a feed that has had its rows. Buffering them would send them again.
 func (fs *Feeds) feedsCurrent(buffer *Feed, pending map[*Feed]bool) bool {
 	return slices.ContainsFunc(fs.All, func(f *Feed) bool {
@@ -200,7 +129,8 @@ func (fs *Feeds) job(f *Feed, mark string, done State, facts *Facts) Job {
 	j := Job{Feed: f, Mark: mark, Done: done}
 	j.Clear = f.Kind == Store && fs.Subtopology[f.Node.Name] == sub
 	for _, r := range f.Roots {
-		if r.Lost = r.Lost || r.Store == "" && !facts.canReread(); r.Lost || r.Arrival != "" && r.Store == "" { // the task cannot tell whether all rows will come back
+		r.Lost = r.Lost || r.Store == "" && !facts.canReread()
+		if r.Lost || r.Arrival != "" && r.Store == "" { // the task cannot tell whether all rows will come back
 			j.Clear = false
 		}
 		if !r.Lost && fs.Subtopology[r.Node.Name] == sub {
@@ -212,17 +142,17 @@ func (fs *Feeds) job(f *Feed, mark string, done State, facts *Facts) Job {
 
 // shareArrivals removes the roots that would send rows to a topic which another job sends them to. All readers get them anyway.
 // A job that is left without work is complete at once, or a restart would find it alone and send the rows again.
-func (p *Plan) shareArrivals(committed map[string]int64) {
+func (p *Plan) shareArrivals() {
 	same := func(a, b *Root) bool { return a.Node == b.Node && maps.Equal(a.Path, b.Path) }
 	var sent []Root
 	for _, j := range p.Jobs {
-		if j.Feed.Kind == Subscriptions && !State(committed[j.Mark]).Cleared() {
+		if j.Feed.Kind == Subscriptions && !State(p.Marks[j.Mark]).Cleared() {
 			sent = append(sent, j.Roots...)
 		}
 	}
 	var jobs []Job
 	for _, j := range p.Jobs {
-		covered := len(j.Roots) > 0 && j.Feed.Kind != Subscriptions && !State(committed[j.Mark]).Cleared() &&
+		covered := len(j.Roots) > 0 && j.Feed.Kind != Subscriptions && !State(p.Marks[j.Mark]).Cleared() &&
 			!slices.ContainsFunc(j.Roots, func(r Root) bool {
 				return r.Arrival == "" || !slices.ContainsFunc(sent, func(s Root) bool { return same(&r, &s) })
 			})
@@ -232,7 +162,7 @@ func (p *Plan) shareArrivals(committed map[string]int64) {
 			continue
 		case covered:
 			j.Roots = nil
-		case !State(committed[j.Mark]).Cleared():
+		case !State(p.Marks[j.Mark]).Cleared():
 			sent = append(sent, j.Roots...)
 		}
 		jobs = append(jobs, j)
@@ -243,16 +173,25 @@ func (p *Plan) shareArrivals(committed map[string]int64) {
 // carryOver adds the marks that describe no feed of the task.
 func (p *Plan) carryOver(facts *Facts, known map[string]bool) {
 	// A fill that is new must not continue from the position of another.
-	resumed := len(p.Jobs) > 0 && !slices.ContainsFunc(p.Jobs, func(j Job) bool { return !State(facts.Marks[j.Mark]).Running() })
+	resumed := len(p.Jobs) > 0
+	for _, j := range p.Jobs {
+		if !State(p.Marks[j.Mark]).Cleared() {
+			resumed = resumed && p.Marks[j.Mark] == facts.Marks[j.Mark]
+			continue
+		}
+		for _, name := range []string{j.Mark + RowSuffix, j.Mark + SentSuffix} {
+			if value, ok := facts.Marks[name]; ok {
+				p.Marks[name] = value
+			}
+		}
+	}
 	var removed []string
 	for _, name := range slices.Sorted(maps.Keys(facts.Marks)) {
 		switch value := facts.Marks[name]; {
-		case name == SentMark && len(p.Jobs) > 0, strings.HasPrefix(name, RereadMark) && resumed:
-			p.Marks[name] = value
-		case strings.HasPrefix(name, ReceivedMark) && !facts.receivedAll(name):
+		case strings.HasPrefix(name, RereadMark) && resumed, strings.HasPrefix(name, ReceivedMark) && !facts.receivedAll(name):
 			p.Marks[name] = value
 		case !isFeedMark(name) || known[name]:
-		case State(value).Stale():
+		case State(value) == stale:
 			removed = append(removed, name)
 		default:
 			removed = slices.Insert(removed, 0, name)

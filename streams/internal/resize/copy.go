@@ -177,10 +177,11 @@ func (m *mover) place(ctx context.Context, step string, s *storeMove, f func(*kg
 	}
 	s.Records, s.Checksum = sum.records, sum.String()
 	for _, version := range versions {
-		s.Version = string(version)
-	}
-	for _, version := range versions {
-		if string(version) != s.Version || bytes.HasSuffix(version, []byte("m")) {
+		// A partition without rows had nothing to migrate, and ends with an earlier version.
+		if len(version) > len(s.Version) || len(version) == len(s.Version) && string(version) > s.Version {
+			s.Version = string(version)
+		}
+		if bytes.HasSuffix(version, []byte("m")) {
 			return refuse("the migration of store %s is incomplete: run the application until it has finished", s.Store)
 		}
 	}

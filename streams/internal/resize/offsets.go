@@ -1,6 +1,7 @@
 package resize
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -28,15 +29,24 @@ const (
 	maxMetadata = 4096 - 256
 )
 
-func (o *observation) checkNoFill() error {
+// checkDeployed refuses a resize before every task has finished what the last deploy requires. The new offsets have no such marks.
+func (m *mover) checkDeployed(ctx context.Context, o *observation) error {
+	pending := false
 	for _, c := range o.offsets.Sorted() {
 		for name, n := range task.DecodeOffsetMetadata(c.Metadata).Marks {
-			if strings.HasPrefix(name, fill.Prefix) && n%2 != 0 {
-				return refuse("a new operator is still being filled, or a store migrated: run the application until App.Drained reports true")
-			}
+			pending = pending || strings.HasPrefix(name, fill.Prefix) && n%2 != 0
 		}
 	}
-	return nil
+	err := retry(ctx, func() (err error) {
+		if !pending {
+			pending, err = m.Pending(ctx)
+		}
+		return err
+	})
+	if pending || errors.Is(err, topology.ErrIncompatible) {
+		return refuse("a new operator is still being filled, or a store migrated: run the application until App.Drained reports true")
+	}
+	return err
 }
 
 // newOffsets returns the offsets of all sub-topologies that change. The stores must have been read.

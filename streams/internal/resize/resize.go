@@ -45,6 +45,8 @@ type App struct {
 	Replication    int16
 	SessionTimeout time.Duration
 	DeadLetters    string // a topic that no pattern matches
+	// Pending reports whether a task has a fill, a handover or a migration left.
+	Pending func(context.Context) (bool, error)
 }
 
 // Options is streams.ResizeOptions.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 
 	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -14,31 +13,20 @@ import (
 type TaskState struct {
 	ID        TaskID
 	Committed []Offset // of its sources
-	Logged    bool     // a changelog has records
-	Drained   bool     // it has committed all of its input
-}
-
-// State returns the state of a task, given the offsets of its sources and changelogs.
-func (l *Layout) State(t TaskSpec, committed map[TopicPartition]Offset, ends map[TopicPartition]int64) TaskState {
-	s := TaskState{ID: t.ID, Drained: true}
-	s.Logged = slices.ContainsFunc(l.Changelogs(t.ID), func(tp TopicPartition) bool { return ends[tp] > 0 })
-	for _, tp := range t.Partitions {
-		o, ok := committed[tp]
-		if !ok {
-			o.Offset = -1
-		}
-		s.Committed, s.Drained = append(s.Committed, o), s.Drained && o.Offset >= ends[tp]
-	}
-	return s
 }
 
 // plan adds the plans of the active tasks to b, and the offsets of the changelogs that those need.
 func (w *Worker) plan(ctx context.Context, due []*slot, b *bounds) error {
 	var tasks []TaskState
 	for _, s := range due {
-		if !s.standby {
-			tasks = append(tasks, w.o.Setup.Layout.State(TaskSpec{s.id, s.tps}, b.committed, b.ends))
+		if s.standby {
+			continue
 		}
+		t := TaskState{ID: s.id}
+		for _, tp := range s.tps {
+			t.Committed = append(t.Committed, b.committed[tp])
+		}
+		tasks = append(tasks, t)
 	}
 	if w.o.Plan == nil || len(tasks) == 0 {
 		return nil

@@ -341,7 +341,8 @@ func compare(wanted []Topic, existing map[string]Topic) (missing []Topic, err er
 	}
 	if len(bad) > 0 {
 		return nil, fmt.Errorf("%w: %s. Internal topics follow the partition count of the sources: move the state with App.Resize, "+
-			"reset the application (weir streams reset) or give it another id", ErrPartitions, strings.Join(bad, "; "))
+			"reset the application (weir streams reset) or give it another id; if a topic belongs to an operator that was "+
+			"missing during a resize, delete it", ErrPartitions, strings.Join(bad, "; "))
 	}
 	return missing, nil
 }

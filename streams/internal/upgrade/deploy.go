@@ -43,10 +43,11 @@ func (p *program) entries(f *fill.Feed) (list []*topology.Entry) {
 
 // history is what a comparison needs to know beyond the two snapshots.
 type history struct {
+	hasRun bool // some task has offsets or state
 	// written reports whether the topic of an entry that the saved topology lacks has ever had a record.
 	written func(*topology.Entry) bool
-	// missed reports whether a feed was missing from a version that has run since. untracked is set if a snapshot suggests so.
-	missed func(f *fill.Feed, untracked bool) bool
+	// missed reports whether a feed was missing from a version that has run since.
+	missed func(*fill.Feed) bool
 }
 
 // deploy is the comparison of a saved topology with a program.
@@ -56,6 +57,7 @@ type deploy struct {
 	old   topology.Snapshot
 	found []topology.Finding
 	steps []string                 // what will happen to the state if the deploy is not refused
+	fills []*topology.Entry        // the targets of the feeds that lack rows
 	empty map[*topology.Entry]bool // its topic is new, or a finding deletes it
 }
 
@@ -76,15 +78,31 @@ func (p *program) compare(old topology.Snapshot, h history, now time.Time) *depl
 	d.checkBuffers()
 	for _, f := range p.feeds.All {
 		if f.Remote() {
-			d.checkRemote(f)
+			d.checkRemote(f, d.outdated(f))
 		}
+	}
+	for _, f := range p.feeds.All {
+		d.checkArrivals(f)
 	}
 	for _, f := range p.feeds.All {
 		if d.needsFill(f) {
 			d.checkRoots(f)
+			d.fills = append(d.fills, d.entries(f)[:min(1, len(d.entries(f)))]...)
 		}
 	}
 	return d
+}
+
+// checkArrivals rebuilds the aggregations behind a store that is filled through a topic. They get its rows as inserts.
+func (d *deploy) checkArrivals(f *fill.Feed) {
+	if f.Kind != fill.Store || !f.Arrives() || !d.needsFill(f) {
+		return
+	}
+	for _, other := range d.feeds.Dependents(f) {
+		if other.Kind == fill.Groups && !d.needsFill(other) {
+			d.checkRemote(other, fmt.Sprintf("%v is filled, and would add its rows again", f))
+		}
+	}
 }
 
 func (d *deploy) wasCurrent(e *topology.Entry) bool {
@@ -102,8 +120,8 @@ func (d *deploy) outdated(f *fill.Feed) string {
 	switch {
 	case old == nil || d.empty[own[0]]:
 		return ""
-	case d.missed(f, old.Removed && !old.Tracked):
-		return "it was missing from a version that has run since"
+	case d.missed(f):
+		return "it was missing from a version that has run since, or its fill has lost its progress"
 	case (d.old.Tracked && !old.Removed || old.Tracked) && !slices.Equal(old.Selection, f.Selection):
 		return fmt.Sprintf("the operators that select its rows change from %v to %v", old.Selection, f.Selection)
 	}
@@ -111,9 +129,9 @@ func (d *deploy) outdated(f *fill.Feed) string {
 }
 
 // checkRemote finds out whether the state in other tasks must be deleted before a feed can be filled. A fill only adds rows, so
-// it needs all that is computed from them to be empty.
-func (d *deploy) checkRemote(f *fill.Feed) {
-	own, why := d.entries(f), d.outdated(f)
+// it needs all that is computed from them to be empty. why is set if the feed is out of date.
+func (d *deploy) checkRemote(f *fill.Feed, why string) {
+	own := d.entries(f)
 	stores := own[1:]
 	newStore := slices.ContainsFunc(stores, func(e *topology.Entry) bool { return d.empty[e] || d.returns(e) && d.wasCurrent(own[0]) })
 	if why == "" && !newStore {
@@ -216,12 +234,18 @@ func (d *deploy) checkRoots(f *fill.Feed) {
 	}
 }
 
-// isNew reports whether a node has only new stores, or writes a new repartition topic.
+// isNew reports whether a stream operator was not in the saved topology, by its own stores and topics or else by its outputs.
 func (d *deploy) isNew(n *graph.Node) bool {
-	if n.Kind == graph.Sink {
+	if d.feeds.IsRepartitionSink(n) {
 		return d.empty[d.entry(n.Topics[0], true)]
 	}
-	return !slices.ContainsFunc(n.Stores, func(store string) bool { return !d.empty[d.entry(store, false)] })
+	if own := d.index.owned[n.Name]; own != nil && own.Logged {
+		return d.empty[d.entry(own.Name, false)]
+	}
+	sinks := d.index.position(n.Name).Sinks
+	return len(sinks) > 0 && !slices.ContainsFunc(d.old.Entries, func(e topology.Entry) bool {
+		return !e.Removed && slices.ContainsFunc(sinks, func(topic string) bool { return slices.Contains(e.Sinks, topic) })
+	})
 }
 
 // lacksRows adds the finding that a feed cannot get the rows of a root.
@@ -297,7 +321,7 @@ func (d *deploy) copies(store string) (list []*topology.Entry) {
 func Preview(g *graph.Topology, deployed topology.Snapshot, accept []string) (refused []topology.Change, steps []string) {
 	d := newProgram(g).compare(deployed, history{
 		written: func(e *topology.Entry) bool { old := deployed.Find(e); return old != nil && old.RenamedTo == "" },
-		missed:  func(f *fill.Feed, _ bool) bool { return isRemoved(deployed, f) },
+		missed:  func(f *fill.Feed) bool { return isRemoved(deployed, f) },
 	}, time.Now())
 	for _, f := range d.found {
 		switch {

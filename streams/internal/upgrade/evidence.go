@@ -2,12 +2,12 @@ package upgrade
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"hash/maphash"
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,6 +17,7 @@ import (
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/runtime"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 )
 
@@ -37,9 +38,9 @@ func (g *Guard) hasEvidence(ctx context.Context, evidence topology.Evidence, e *
 
 // topicState is what the cluster has under a topic's name.
 type topicState struct {
-	id         string // empty if the topic does not exist
-	partitions int32
-	written    bool // it has ever had a record, or the user may not find out
+	id      string          // empty if the topic does not exist
+	ends    map[int32]int64 // by partition
+	written bool            // it has ever had a record, or the user may not find out
 }
 
 // describe returns the state of topics.
@@ -57,7 +58,7 @@ func (g *Guard) describe(ctx context.Context, names []string) (map[string]topicS
 		switch t := &found[i]; {
 		case t.Topic == nil:
 		case kafka.Exists(t):
-			states[*t.Topic], existing = topicState{id: fmt.Sprintf("%x", t.TopicID), partitions: int32(len(t.Partitions))}, append(existing, *t.Topic)
+			states[*t.Topic], existing = topicState{id: fmt.Sprintf("%x", t.TopicID), ends: map[int32]int64{}}, append(existing, *t.Topic)
 		case saved.Denied(kerr.ErrorForCode(t.ErrorCode)):
 			states[*t.Topic] = topicState{written: true}
 		case t.ErrorCode != kerr.UnknownTopicOrPartition.Code:
@@ -73,7 +74,7 @@ func (g *Guard) describe(ctx context.Context, names []string) (map[string]topicS
 	}
 	ends.Each(func(o kadm.ListedOffset) {
 		s := states[o.Topic]
-		s.written = s.written || o.Offset > 0
+		s.written, s.ends[o.Partition] = s.written || o.Offset > 0, o.Offset
 		states[o.Topic] = s
 	})
 	return states, nil
@@ -147,75 +148,50 @@ func (g *Guard) hasConsumed(ctx context.Context, e *topology.Entry, unrepeatable
 	return false, nil
 }
 
-// hasLostRecords reports whether retention or a user has deleted records of a topic. Compaction keeps every row.
+// hasLostRecords reports whether retention or a user has deleted records of a topic. Compaction does not move its start.
 func (g *Guard) hasLostRecords(ctx context.Context, topic string) (bool, error) {
 	if _, exists, err := g.app.TopicID(ctx, topic); err != nil || !exists {
 		return false, err
 	}
-	adm, trimmed := kadm.NewClient(g.app.Client), false
-	starts, err := kafka.Check(adm.ListStartOffsets(ctx, topic))
+	starts, err := kafka.Check(kadm.NewClient(g.app.Client).ListStartOffsets(ctx, topic))
+	trimmed := false
 	starts.Each(func(o kadm.ListedOffset) { trimmed = trimmed || o.Offset > 0 })
-	if err != nil || !trimmed {
-		return false, err
-	}
-	configs, err := adm.DescribeTopicConfigs(ctx, topic)
-	if err != nil {
-		return false, err
-	}
-	// If the user may not describe the configs, there are none, and the records count as lost.
-	return len(configs) != 1 || !slices.ContainsFunc(configs[0].Configs, func(c kadm.Config) bool {
-		return c.Key == "cleanup.policy" && c.MaybeValue() == "compact"
-	}), nil
+	return trimmed, err
 }
 
 // history returns the history of the application for a comparison with old.
 func (g *Guard) history(ctx context.Context, old topology.Snapshot) (h history, err error) {
-	var names []string
-	for i := range g.snapshot.Entries {
-		names = append(names, g.snapshot.Entries[i].Topic(g.app.ID))
-	}
-	topics, marks := map[string]topicState{}, map[string][]int64{}
+	s, next := &groupState{}, old.Next(g.snapshot, nil, time.Now())
 	var others []kadm.DescribedGroupMember
 	if len(g.feeds.All) > 0 {
-		var errs [3]error
-		topics, errs[0] = g.describe(ctx, names)
-		marks, errs[1] = g.committedMarks(ctx)
-		others, errs[2] = g.others(ctx)
-		err = errors.Join(errs[:]...)
+		if s, err = g.loadState(ctx, &old); err == nil {
+			others, err = g.others(ctx)
+		}
 	}
+	if err != nil {
+		return h, err
+	}
+	h.hasRun = slices.ContainsFunc(g.snapshot.Entries, func(e topology.Entry) bool { return s.topics[e.Topic(g.app.ID)].written }) ||
+		slices.ContainsFunc(s.tasks, func(t runtime.TaskState) bool { return !g.facts(&t, &next, s).Blind })
 	h.written = func(e *topology.Entry) bool {
-		t := topics[e.Topic(g.app.ID)]
-		return t.written || old.Revision == 0 && t.id != "" // the first releases saved no topology
+		t := s.topics[e.Topic(g.app.ID)]
+		hadNoChangelog := slices.ContainsFunc(g.feeds.All, func(f *fill.Feed) bool {
+			return f.Kind == fill.Store && f.Target == e.Name && len(s.marks[f.Mark("")]) > 0
+		})
+		return t.written || hadNoChangelog || old.Revision == 0 && t.id != "" // the first releases saved no topology
 	}
-	h.missed = func(f *fill.Feed, untracked bool) bool {
-		if slices.ContainsFunc(marks[g.mark(f, topics)], func(value int64) bool { return fill.State(value).Stale() }) {
+	h.missed = func(f *fill.Feed) bool {
+		if slices.ContainsFunc(s.tasks, func(t runtime.TaskState) bool {
+			return g.feeds.InvolvedIn(f, t.ID.Subtopology) && g.facts(&t, &next, s).Missed(f)
+		}) {
 			return true
 		}
-		// In a rolling deploy the saved topology changes back and forth, while an instance with the feed keeps it up to date.
-		return untracked && !slices.ContainsFunc(others, func(m kadm.DescribedGroupMember) bool {
+		// Without marks, only the saved topology can tell. In a rolling deploy it changes back and forth, while an instance
+		// with the feed keeps it up to date.
+		return isRemoved(old, f) && len(s.marks[g.feedFacts(f, &next, s).Mark]) == 0 && !slices.ContainsFunc(others, func(m kadm.DescribedGroupMember) bool {
 			_, uses := g.o.Uses(m, g.feeds.Topics(g.app.ID, f)[0])
 			return uses
 		})
 	}
-	return h, err
-}
-
-// committedMarks returns the values of the marks in all offsets of the group.
-func (g *Guard) committedMarks(ctx context.Context) (map[string][]int64, error) {
-	offsets, err := g.app.Offsets(ctx)
-	marks := map[string][]int64{}
-	offsets.Each(func(o kadm.OffsetResponse) {
-		for name, value := range task.DecodeOffsetMetadata(o.Metadata).Marks {
-			marks[name] = append(marks[name], value)
-		}
-	})
-	return marks, err
-}
-
-// mark returns the name of a feed's mark.
-func (g *Guard) mark(f *fill.Feed, topics map[string]topicState) string {
-	if own := g.feeds.Topics(g.app.ID, f); len(own) > 0 && f.Kind != fill.Output {
-		return f.Mark(topics[own[0]].id)
-	}
-	return f.Mark("")
+	return h, nil
 }

@@ -46,6 +46,7 @@ type Options struct {
 // Guard checks and saves the topology of one running instance.
 type Guard struct {
 	*program
+	layout   *runtime.Layout
 	o        Options
 	app      *saved.App
 	log      *slog.Logger
@@ -73,7 +74,7 @@ func NewGuard(ctx context.Context, g *graph.Topology, o Options) (*Guard, error)
 		_, reads := s.Source(app.Topic())
 		return reads || slices.Contains(s.Sinks, app.Topic())
 	})
-	return &Guard{o: o, app: app, log: o.Cluster.Logger, program: newProgram(g), noTopic: matched}, nil
+	return &Guard{o: o, app: app, log: o.Cluster.Logger, program: newProgram(g), layout: runtime.NewLayout(o.ApplicationID, g), noTopic: matched}, nil
 }
 
 // Close closes the connections.
@@ -134,6 +135,7 @@ type result struct {
 	passed      []topology.Finding // accepted or allowed, with data
 	delete      []deletion         // in the order in which they must go
 	steps       []string
+	fills       []*topology.Entry
 }
 
 // deletion is a topic that an accepted change deletes.
@@ -163,7 +165,10 @@ func (g *Guard) compare(ctx context.Context) (*result, error) {
 		if refusal != nil && !errors.Is(refusal, topology.ErrIncompatible) {
 			return nil, refusal
 		}
-		g.latest.Store(new(g.following(old, r.unconfirmed, time.Now())))
+		if h.hasRun {
+			r.fills = d.fills
+		}
+		g.latest.Store(new(g.following(old, r.unconfirmed, r.fills, time.Now())))
 		if r.inTopic, r.steps = inTopic, d.steps; refusal == nil && len(r.delete) == 0 {
 			return r, nil
 		}
@@ -339,7 +344,7 @@ func (r *result) checkNoDeletions() error {
 
 // save saves this topology. An application that has never had an internal topic saves nothing.
 func (g *Guard) save(ctx context.Context, r *result) error {
-	s := g.following(r.old, r.unconfirmed, time.Now())
+	s := g.following(r.old, r.unconfirmed, r.fills, time.Now())
 	same := s
 	same.Revision = r.old.Revision
 	unchanged := bytes.Equal(same.Encode(), r.old.Encode())
@@ -373,7 +378,7 @@ func (g *Guard) resave(ctx context.Context) error {
 		if refusal != nil {
 			return refusal
 		}
-		s := g.following(old, slices.DeleteFunc(found, g.accepts), now)
+		s := g.following(old, slices.DeleteFunc(found, g.accepts), nil, now)
 		g.latest.Store(&s)
 		err = g.write(limited, s)
 	} else if err == nil && old.Describes(g.snapshot) {

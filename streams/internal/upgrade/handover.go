@@ -142,8 +142,11 @@ func (d *deploy) checkBuffers() {
 }
 
 // following returns the snapshot to save when the program takes over from old. See [topology.Snapshot.Next].
-func (p *program) following(old topology.Snapshot, unconfirmed []topology.Finding, now time.Time) topology.Snapshot {
+func (p *program) following(old topology.Snapshot, unconfirmed []topology.Finding, fills []*topology.Entry, now time.Time) topology.Snapshot {
 	s := old.Next(p.snapshot, unconfirmed, now)
+	for _, e := range fills {
+		s.Find(e).Filling = true
+	}
 	for _, buffer := range p.removedBuffers(old) {
 		e := s.Find(&buffer)
 		_, ok := p.successor(&buffer, func(e *topology.Entry) bool { was := old.Find(e); return was == nil || was.Removed })

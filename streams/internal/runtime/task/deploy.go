@@ -59,7 +59,10 @@ func (t *Task) adoptMarks() {
 	before := maps.Clone(t.marks)
 	maps.DeleteFunc(t.marks, func(name string, _ int64) bool { return strings.HasPrefix(name, fill.Prefix) })
 	maps.Copy(t.marks, t.o.Plan.Marks)
-	t.commitAll = !maps.Equal(before, t.marks)
+	if _, ok := before[fill.Prefix]; ok {
+		before[fill.Prefix] = 0 // each partition has a stamp of its own
+	}
+	t.commitAll = t.o.Plan.Restamp || !maps.Equal(before, t.marks)
 }
 
 // setMark sets a mark that all partitions must commit together. They are merged by their maximum, and this one may fall.

@@ -21,7 +21,7 @@ func (t *Task) fillPhases(p *fill.Plan) (phases []phase) {
 		if t.mustClear(j) {
 			phases = append(phases, t.clearPhase(j))
 		}
-		if root, _ := t.fillState(j).Position(); root < sourceRoots(j) {
+		if t.fillState(j).Root() < sourceRoots(j) {
 			rereading = append(rereading, j)
 		}
 	}
@@ -60,7 +60,7 @@ func (t *Task) clearPhase(j *fill.Job) phase {
 		step: func() (bool, bool, error) {
 			worked, done, err := step()
 			if done && err == nil {
-				t.setMark(j.Mark, int64(t.fillState(j).At(0, 0)))
+				t.setMark(j.Mark, int64(t.fillState(j).At(0)))
 			}
 			return worked, done, err
 		},
@@ -70,7 +70,7 @@ func (t *Task) clearPhase(j *fill.Job) phase {
 // rereads reports whether a job has yet to read a partition again.
 func (t *Task) rereads(j *fill.Job, tp TopicPartition) bool {
 	source, _ := t.sub.Source(tp.Topic)
-	root, _ := fill.State(t.o.Plan.Marks[j.Mark]).Position()
+	root := fill.State(t.o.Plan.Marks[j.Mark]).Root()
 	sources := j.Roots[:sourceRoots(j)]
 	return root < len(sources) && slices.ContainsFunc(sources, func(r fill.Root) bool { return r.Node.Name == source.Name })
 }
@@ -102,7 +102,7 @@ func (t *Task) rereadPhase(jobs []*fill.Job) phase {
 		begin: func() error {
 			t.router.Route("", func(_, child string) bool { return path[child] })
 			for _, j := range jobs {
-				t.setMark(j.Mark, int64(t.fillState(j).At(0, 0)))
+				t.setMark(j.Mark, int64(t.fillState(j).At(0)))
 			}
 			return nil
 		},
@@ -131,7 +131,7 @@ func (t *Task) saveReread(jobs []*fill.Job, done bool) {
 	}
 	for _, j := range jobs {
 		if done {
-			t.setMark(j.Mark, int64(t.fillState(j).At(sourceRoots(j), 0)))
+			t.setMark(j.Mark, int64(t.fillState(j).At(sourceRoots(j))))
 		}
 	}
 }
@@ -186,9 +186,9 @@ func (t *Task) scanPhase(j *fill.Job) phase {
 	return phase{
 		what: fmt.Sprintf("filling %v", j.Feed),
 		begin: func() error {
-			s.root, s.after = t.fillState(j).Position()
-			s.root, s.last = max(s.root, sourceRoots(j)), s.after
-			t.beginNumbering(j, s.root > sourceRoots(j) || s.after != 0)
+			s.root, s.after = max(t.fillState(j).Root(), sourceRoots(j)), t.marks[j.Mark+fill.RowSuffix]
+			s.last = s.after
+			t.beginNumbering(j)
 			return nil
 		},
 		step: s.step,
@@ -199,7 +199,8 @@ func (s *scan) step() (worked, done bool, err error) {
 	t, j := s.t, s.job
 	if s.root >= len(j.Roots) {
 		t.setMark(j.Mark, int64(j.Done))
-		t.endNumbering()
+		t.endNumbering(j)
+		delete(t.marks, j.Mark+fill.RowSuffix)
 		return true, true, nil
 	}
 	root := &j.Roots[s.root]
@@ -228,8 +229,9 @@ func (s *scan) step() (worked, done bool, err error) {
 	case end:
 		s.cursor, s.root, s.last = nil, s.root+1, 0
 	}
-	t.setMark(j.Mark, int64(t.fillState(j).At(s.root, s.last)))
-	t.saveNumbering()
+	t.setMark(j.Mark, int64(t.fillState(j).At(s.root)))
+	t.setMark(j.Mark+fill.RowSuffix, s.last)
+	t.saveNumbering(j)
 	return true, false, nil
 }
 

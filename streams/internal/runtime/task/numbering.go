@@ -38,27 +38,25 @@ type received struct {
 	mark   string // empty if the number is not committed
 }
 
-func (t *Task) beginNumbering(j *fill.Job, resumed bool) {
+func (t *Task) beginNumbering(j *fill.Job) {
 	if j.Feed.Kind != fill.Groups || t.o.Transactional {
 		return
 	}
 	n := &t.numbering
-	if n.sent = 0; resumed {
-		n.sent = t.marks[fill.SentMark] >> 1
-	}
+	n.sent = t.marks[j.Mark+fill.SentSuffix] >> 1
 	sender := strings.TrimPrefix(j.Mark, fill.Prefix) + "." + strconv.Itoa(int(t.id.Partition))
 	n.header[0] = processor.Header{Key: numberHeader, Value: append(make([]byte, 8), sender...)}
 }
 
-func (t *Task) saveNumbering() {
+func (t *Task) saveNumbering(j *fill.Job) {
 	if t.numbering.header[0].Value != nil {
-		t.setMark(fill.SentMark, t.numbering.sent<<1|1)
+		t.setMark(j.Mark+fill.SentSuffix, t.numbering.sent<<1|1)
 	}
 }
 
-func (t *Task) endNumbering() {
+func (t *Task) endNumbering(j *fill.Job) {
 	t.numbering.header[0].Value = nil
-	delete(t.marks, fill.SentMark)
+	delete(t.marks, j.Mark+fill.SentSuffix)
 }
 
 // number gives a record the next number, if records are being numbered. The rows of a fill have no other headers.

@@ -1,6 +1,11 @@
 package task
 
-import "github.com/weirstream/weir/streams/internal/watermark"
+import (
+	"maps"
+
+	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/watermark"
+)
 
 // reports is what a queue has told the group about its progress. See [watermark.Progress].
 type reports struct {
@@ -33,6 +38,10 @@ func (t *Task) progress(q *queue) watermark.Progress {
 // metadata returns the metadata for a commit of a queue's position.
 func (t *Task) metadata(q *queue) OffsetMetadata {
 	m := OffsetMetadata{Time: q.time, Marks: t.marks}
+	if _, ok := t.marks[fill.Prefix]; ok && t.o.Plan != nil {
+		m.Marks = maps.Clone(t.marks)
+		m.Marks[fill.Prefix] = fill.Stamp(q.tp.Topic, q.position())
+	}
 	if q.input != nil {
 		p := t.progress(q)
 		m = m.with(&p)

@@ -1,0 +1,109 @@
+package fill
+
+import (
+	"errors"
+	"slices"
+)
+
+// Facts is what the cluster knows of a task.
+type Facts struct {
+	Subtopology int
+	Marks       map[string]int64 // the task's own
+	Blind       bool             // its offsets have no metadata: they are new, were set by a user or have expired
+	Fresh       bool             // it is blind, and has no changelog records
+	Untracked   bool             // a release that does not maintain the marks has committed last
+	Lean        bool             // the brokers have rejected the size of its metadata
+	Versions    int64            // the sum of the versions of its stores
+	Drained     bool             // it has committed all of its input, as of a time after Others was read
+
+	Feed func(*Feed) FeedFacts
+	// Others returns the values that all tasks have committed for a mark. They must be read after the topics: a fill commits
+	// its mark before its first record, so records without such a mark prove that the feed has always been there.
+	Others    func(mark string) []int64
+	Handovers []Handover
+}
+
+// FeedFacts is what the cluster knows of a feed.
+type FeedFacts struct {
+	Mark       string
+	Empty      bool  // none of its topics has ever had a record
+	Filling    bool  // by the saved topology, a deploy has found that it lacks rows, and nobody has seen all tasks finish
+	Generation int64 // changes when the feed follows a version of a release without marks that lacked it; else 0
+}
+
+// ErrStale means that a feed has missed changes that cannot be sent to it again.
+var ErrStale = errors.New("it was missing from a version that has processed records since, or its fill has lost its progress")
+
+// Missed reports whether the task had a feed, or a part of its fill, and has not kept it up to date.
+func (facts *Facts) Missed(f *Feed) bool {
+	s, err := facts.state(f)
+	_, marked := facts.Marks[facts.Feed(f).Mark]
+	return err != nil || marked && s.Running() && int64(s) != facts.Marks[facts.Feed(f).Mark]
+}
+
+// state returns the state in which a task finds a feed.
+func (facts *Facts) state(f *Feed) (State, error) {
+	known := facts.Feed(f)
+	current := definition(f, known.Generation)
+	start := current | running
+	if facts.Blind {
+		start |= blind
+	}
+	value, marked := facts.Marks[known.Mark]
+	if !marked && f.Kind == Store { // it may have had no changelog so far
+		value, marked = facts.Marks[f.Mark("")]
+	}
+	s := State(value)
+	switch {
+	case !marked && facts.isNew(f, known):
+		return start, nil
+	case !marked && f.Remote() && known.Filling && !facts.Fresh: // its offsets were set while it may have been filling
+		return s, ErrStale
+	case !marked:
+		return current, nil
+	case !facts.hasMissed(f, s, current):
+		return s&^s.definition() | current, nil
+	case f.Remote() && !known.Empty:
+		return s, ErrStale
+	}
+	return start, nil
+}
+
+// hasMissed reports whether a feed with a mark lacks changes, or has rows that it would no longer get.
+func (facts *Facts) hasMissed(f *Feed, s, current State) bool {
+	// The generation also changes when the saved topology goes back and forth in a rolling deploy. That costs a store or an
+	// output a needless fill, but must not cost a remote feed its state. Changes of its selection are refused earlier.
+	changed := s.definition() != current && (facts.Untracked || !f.Remote())
+	return s == stale || changed || s.Running() && facts.Untracked
+}
+
+// isNew reports whether a feed without a mark lacks rows. It may also predate marks, or the task's offsets were set by a user.
+func (facts *Facts) isNew(f *Feed, known FeedFacts) bool {
+	_, complete := facts.Marks[Prefix]
+	switch {
+	case facts.Fresh:
+		return false
+	case known.Filling && (!f.Remote() || !facts.Blind), f.Unproven && complete && !facts.Lean:
+		return true
+	case f.Kind == Output && known.Generation > 0 && !facts.Blind && !facts.moved():
+		return true
+	case known.Empty:
+		// An earlier release that has this feed may be about to send its first records from another task.
+		return !f.Remote() || complete || facts.Blind || known.Generation > 0
+	}
+	return slices.ContainsFunc(facts.Others(known.Mark), func(value int64) bool {
+		// A task that has lost its marks may have been filled long ago, unless the others have lost theirs too.
+		s := State(value)
+		return s != stale && s&(filled|running) != 0 && (!facts.Blind || s&blind != 0 && known.Filling)
+	})
+}
+
+// canReread reports whether the source records below the task's offsets are those that it has processed. A user who has set the
+// offsets does not want them.
+func (facts *Facts) canReread() bool { return !facts.Blind && !facts.moved() }
+
+// moved reports whether the task's old source records are in partitions that their keys may have left.
+func (facts *Facts) moved() bool {
+	_, moved := facts.Marks[MovedMark]
+	return moved
+}
