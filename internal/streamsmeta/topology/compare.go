@@ -89,6 +89,9 @@ func Compare(saved, next Snapshot, now time.Time) []Finding {
 		}
 		if sameName != nil {
 			found = append(found, checkSameName(old, sameName, moved, continued[sameName])...)
+			if saved.Tracked && !old.Removed && old.Final != sameName.Final && old.Shape() == sameName.Shape() {
+				found = append(found, emitsDifferently(old, sameName))
+			}
 		} else if moved == nil {
 			found = slices.Concat(found, dropped(old), readded(old, saved, next, continued))
 		}
@@ -198,6 +201,16 @@ func reshaped(old, next *Entry) Finding {
 		f.Delete, f.Effect = false, "each key keeps the row that was written last, which need not be the newest"
 	}
 	return f
+}
+
+// emitsDifferently reports a windowed store that gains or loses OnWindowClose. It does not know which of its windows were emitted.
+func emitsDifferently(old, next *Entry) Finding {
+	return Finding{Old: *old, Evidence: Rows, Change: Change{
+		ID:          ChangeID(fmt.Sprint("final ", next.Final), old, next),
+		Description: fmt.Sprintf("%s: %s, and its emit strategy changes", Location(next), withData(old)),
+		Fix:         "undo the change, or start empty under a new name with " + nameOption(next),
+		Effect:      "the windows that the store has may be emitted again, or not at all",
+	}}
 }
 
 // migrated reports a store whose version has changed.

@@ -56,7 +56,9 @@ type Entry struct {
 
 	// Version is that of a store's last migration. It is encoded in the kind, so that earlier releases refuse the store.
 	Version int `json:"-"`
-	// Selection has the operators upstream that decide which rows a table has, if the entry is computed from one.
+	// Final is set for a store whose windows are emitted when they close.
+	Final bool `json:"final,omitempty"`
+	// Selection has the operators upstream that decide what the rows of a table are, if the entry is computed from one.
 	Selection []string `json:"selection,omitempty"`
 
 	// The position in the topology identifies an entry whose name is generated.
@@ -181,7 +183,7 @@ func (s *Snapshot) continueEntry(e, old *Entry, tracked bool) {
 		e.Returned = s.Revision
 	}
 	for _, topic := range e.Sinks {
-		if tracked || slices.Contains(old.Sinks, topic) {
+		if old.Removed && old.Tracked || !old.Removed && (tracked || slices.Contains(old.Sinks, topic)) {
 			continue
 		}
 		if s.Added == nil {

@@ -255,7 +255,7 @@ func (a *App) newGuard(ctx context.Context, process string) (*upgrade.Guard, err
 	c := &a.config
 	return upgrade.NewGuard(ctx, a.topology.Graph(), upgrade.Options{
 		ApplicationID: c.ApplicationID, Cluster: a.cluster("topology"), Process: process,
-		Accept: c.AcceptChanges, Replication: c.Replication, SessionTimeout: c.SessionTimeout, Uses: client.Uses,
+		Accept: c.AcceptChanges, ResetToEnd: c.ResetToEnd, Replication: c.Replication, SessionTimeout: c.SessionTimeout, Uses: client.Uses,
 	})
 }
 

@@ -217,7 +217,7 @@ func TestChangesThatAFillCannotFollowAreRefusedOnBroker(t *testing.T) {
 	}
 	c.put(in, "a=eu b=eu c=us")
 	must(t, c.run(version(false, false)))
-	accepted := c.refusal(c.run(version(true, false)), "the operators that select its rows change")
+	accepted := c.refusal(c.run(version(true, false)), "the operators that compute its rows change")
 	must(t, c.run(version(true, false), accepted...))
 	c.expect(out, "eu=eu us=us")
 	accepted = c.refusal(c.run(version(true, true)), "shares its grouping")

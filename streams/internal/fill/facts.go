@@ -3,6 +3,8 @@ package fill
 import (
 	"errors"
 	"slices"
+
+	"github.com/weirstream/weir/streams/internal/graph"
 )
 
 // Facts is what the cluster knows of a task.
@@ -13,6 +15,7 @@ type Facts struct {
 	Fresh       bool             // it is blind, and has no changelog records
 	Untracked   bool             // a release that does not maintain the marks has committed last
 	Lean        bool             // the brokers have rejected the size of its metadata
+	ResetToEnd  bool             // the default of its sources
 	Versions    int64            // the sum of the versions of its stores
 	Drained     bool             // it has committed all of its input, as of a time after Others was read
 
@@ -63,6 +66,8 @@ func (facts *Facts) state(f *Feed) (State, error) {
 		return current, nil
 	case !facts.hasMissed(f, s, current):
 		return s&^s.definition() | current, nil
+	case s != stale && !s.Running() && s.selection() != current.selection() && known.Filling: // it had no rows when the deploy began
+		return start, nil
 	case f.Remote() && !known.Empty:
 		return s, ErrStale
 	}
@@ -72,8 +77,8 @@ func (facts *Facts) state(f *Feed) (State, error) {
 // hasMissed reports whether a feed with a mark lacks changes, or has rows that it would no longer get.
 func (facts *Facts) hasMissed(f *Feed, s, current State) bool {
 	// The generation also changes when the saved topology goes back and forth in a rolling deploy. That costs a store or an
-	// output a needless fill, but must not cost a remote feed its state. Changes of its selection are refused earlier.
-	changed := s.definition() != current && (facts.Untracked || !f.Remote())
+	// output a needless fill, but must not cost a remote feed its state.
+	changed := s.selection() != current.selection() || s.definition() != current && (facts.Untracked || !f.Remote())
 	return s == stale || changed || s.Running() && facts.Untracked
 }
 
@@ -99,8 +104,10 @@ func (facts *Facts) isNew(f *Feed, known FeedFacts) bool {
 }
 
 // canReread reports whether the source records below the task's offsets are those that it has processed. A user who has set the
-// offsets does not want them.
-func (facts *Facts) canReread() bool { return !facts.Blind && !facts.moved() }
+// offsets, or has let the source start at its end, does not want them.
+func (facts *Facts) canReread(source *graph.Node) bool {
+	return !facts.Blind && !facts.moved() && !source.StartsAtEnd(facts.ResetToEnd)
+}
 
 // moved reports whether the task's old source records are in partitions that their keys may have left.
 func (facts *Facts) moved() bool {

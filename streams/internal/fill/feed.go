@@ -36,7 +36,7 @@ type Feed struct {
 	Target string // the name of the store or topic, without the application id
 	// Stores has the target of a store or buffer, the stores of a grouping's aggregations, or the subscription store.
 	Stores []string
-	// Selection has the operators upstream that decide which rows exist, such as filters and joins.
+	// Selection has the operators upstream that decide what the rows are: filters, maps, joins and aggregations.
 	Selection []string
 	Roots     []Root // those that read a topic come first
 	// Unproven is set if no topic shows whether the feed has had rows: an output may have other writers, and a store no changelog.
@@ -205,7 +205,7 @@ func (w walker) add(r Root) {
 	w.feed.Roots = append(w.feed.Roots, r)
 }
 
-// selection returns the calls that decide which rows reach a feed, sorted.
+// selection returns the calls that decide what the rows of a feed are, sorted.
 func (fs *Feeds) selection(n *graph.Node) (calls []string) {
 	if n.Kind == graph.Sink && fs.Nodes[n.Parents[0]].Role == graph.Subscription { // the results also depend on the right table
 		fs.Walk(n.Name, fs.Downstream, func(down *graph.Node) bool {
@@ -216,11 +216,11 @@ func (fs *Feeds) selection(n *graph.Node) (calls []string) {
 		})
 	}
 	fs.Walk(n.Name, fs.Upstream, func(up *graph.Node) bool {
-		switch joins := up.Role == graph.Resolution || up.Role == graph.Derivation && len(up.Parents) > 1; {
-		case joins, up.Role == graph.Derivation && strings.HasPrefix(up.Function, "Filter"):
+		switch {
+		case up.Role == graph.Resolution, up.Role == graph.Derivation && (len(up.Parents) > 1 || up.KeepsKeys):
 			calls = append(calls, up.Function)
-		case up.Rows != "" && fs.Stores[up.Rows].Held:
-			calls = append(calls, "OnWindowClose")
+		case up.Role == graph.NoRole && up.Rows != "": // an aggregation that gets another store starts over
+			calls = append(calls, "store "+up.Rows)
 		}
 		return true
 	})
@@ -235,8 +235,8 @@ func (fs *Feeds) Repeats(r *Root) (nodes []*graph.Node) {
 	fs.Walk(r.Arrival, func(n *graph.Node) []string { return n.Children }, func(n *graph.Node) bool {
 		tables[n.Name] = n.Role == graph.TableInput || slices.ContainsFunc(n.Parents, func(p string) bool { return tables[p] })
 		acts := n.Role == graph.NoRole && len(n.Stores) > 0 || n.Role == graph.TableLookup || n.Custom || fs.IsRepartitionSink(n) ||
-			len(n.Children) == 0 && !tables[n.Name]
-		if acts && slices.ContainsFunc(n.Parents, func(p string) bool { return fs.isStream(fs.Nodes[p]) }) && n.Name != r.Arrival {
+			len(n.Children) == 0 && (n.Kind != graph.Sink || !tables[n.Name])
+		if acts && n.Role != graph.TableInput && n.Role != graph.Changes && slices.ContainsFunc(n.Parents, func(p string) bool { return fs.isStream(fs.Nodes[p]) }) && n.Name != r.Arrival {
 			nodes = append(nodes, n)
 			return false
 		}

@@ -42,9 +42,10 @@ const (
 	blind         // the fill began in a task whose offsets had no metadata
 	filled        // the feed was filled, and was not there from the start; while it runs: its old rows are deleted
 
-	flagBits       = 3
-	rootBits       = 16
-	rootMask State = (1<<rootBits - 1) << flagBits
+	flagBits             = 3
+	rootBits             = 10
+	generationBits       = 16
+	rootMask       State = (1<<rootBits - 1) << flagBits
 
 	// stale is the state of a feed that was missing from a version of the program that has committed since.
 	stale State = 1 << 62
@@ -66,8 +67,12 @@ func (s State) definition() State { return s &^ (rootMask | running | blind | fi
 
 // definition returns the state of a feed that has always been there.
 func definition(f *Feed, generation int64) State {
-	return State(crc32.ChecksumIEEE(fmt.Append(nil, f.Selection, generation))) << (flagBits + rootBits)
+	selection := int64(crc32.ChecksumIEEE(fmt.Append(nil, f.Selection))) << generationBits
+	return State(selection|generation&(1<<generationBits-1)) << (flagBits + rootBits)
 }
+
+// selection returns the part of a definition that is a hash of [Feed.Selection].
+func (s State) selection() State { return s >> (flagBits + rootBits + generationBits) }
 
 // RowHash identifies a row by its position in a store, which is too long for a mark. It is odd.
 func RowHash(position []byte) int64 {

@@ -129,7 +129,7 @@ func (fs *Feeds) job(f *Feed, mark string, done State, facts *Facts) Job {
 	j := Job{Feed: f, Mark: mark, Done: done}
 	j.Clear = f.Kind == Store && fs.Subtopology[f.Node.Name] == sub
 	for _, r := range f.Roots {
-		r.Lost = r.Lost || r.Store == "" && !facts.canReread()
+		r.Lost = r.Lost || r.Store == "" && !facts.canReread(r.Node)
 		if r.Lost || r.Arrival != "" && r.Store == "" { // the task cannot tell whether all rows will come back
 			j.Clear = false
 		}

@@ -14,6 +14,8 @@ type Router struct {
 	Receivers map[string]func(store string) func(*Row) error
 	// Target is the node of the feed that is being filled from a store, or empty.
 	Target string
+	// Rereading is set while source records pass a second time.
+	Rereading bool
 
 	edges []*edge
 	allow func(from, child string) bool
@@ -38,7 +40,7 @@ func (r *Router) Edge(from, child string) (open *bool) {
 
 // Route opens the edges for which allow returns true, and closes the others. nil opens all.
 func (r *Router) Route(target string, allow func(from, child string) bool) {
-	r.Target, r.allow = target, allow
+	r.Target, r.Rereading, r.allow = target, false, allow
 	for _, e := range r.edges {
 		e.open = allow == nil || allow(e.from, e.child)
 	}

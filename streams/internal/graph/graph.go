@@ -64,6 +64,11 @@ const (
 	Resolution                   // joins the left rows of a foreign-key join with the responses
 )
 
+// StartsAtEnd reports whether a source skips the records that precede its first start, given the application's default.
+func (n *Node) StartsAtEnd(byDefault bool) bool {
+	return n.Reset == Latest || n.Reset == ResetDefault && byDefault
+}
+
 // Suppresses reports whether the node is a suppression. Its first store is its buffer.
 func (n *Node) Suppresses() bool { return n.Role == Suppression || n.Role == FinalSuppression }
 

@@ -79,11 +79,13 @@ func SelectKey[K, V, K2 any](e *Env, name string, f func(K, V) K2, next Next[K2,
 	}
 }
 
-// Peek calls f for each record and forwards the record.
+// Peek calls f for each record, unless it has seen it before a fill, and forwards the record.
 func Peek[K, V any](e *Env, name string, f func(K, V), next Next[K, V]) Next[K, V] {
 	return func(r processor.Record[K, V]) error {
 		e.Enter(name)
-		f(r.Key, r.Value)
+		if e.router == nil || !e.router.Rereading {
+			f(r.Key, r.Value)
+		}
 		return next(r)
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/fill"
-	"github.com/weirstream/weir/streams/internal/graph"
 )
 
 // open opens all tasks that are due, batching their offset requests.
@@ -167,5 +166,5 @@ func (w *Worker) startsAtEnd(tp TopicPartition, id TaskID) bool {
 		return false
 	}
 	n, _ := w.o.Program.Graph().Subtopologies[id.Subtopology].Source(tp.Topic)
-	return n.Reset == graph.Latest || n.Reset == graph.ResetDefault && w.o.ResetToEnd
+	return n.StartsAtEnd(w.o.ResetToEnd)
 }

@@ -43,7 +43,8 @@ func (p *program) entries(f *fill.Feed) (list []*topology.Entry) {
 
 // history is what a comparison needs to know beyond the two snapshots.
 type history struct {
-	hasRun bool // some task has offsets or state
+	resetToEnd bool // the default of the sources
+	hasRun     bool // some task has offsets or state
 	// written reports whether the topic of an entry that the saved topology lacks has ever had a record.
 	written func(*topology.Entry) bool
 	// missed reports whether a feed was missing from a version that has run since.
@@ -70,7 +71,7 @@ func (p *program) compare(old topology.Snapshot, h history, now time.Time) *depl
 	}
 	for _, f := range slices.Clone(d.found) {
 		if e := p.snapshot.Find(&f.Old); e != nil && f.Delete {
-			d.empty[e] = true
+			d.empty[e] = d.empty[e] || !e.Repartition // a drained topic is not deleted
 		} else if e != nil && f.Exclusive {
 			d.checkMigration(&f.Old, e)
 		}
@@ -87,10 +88,20 @@ func (p *program) compare(old topology.Snapshot, h history, now time.Time) *depl
 	for _, f := range p.feeds.All {
 		if d.needsFill(f) {
 			d.checkRoots(f)
+			d.correctEffects(f)
 			d.fills = append(d.fills, d.entries(f)[:min(1, len(d.entries(f)))]...)
 		}
 	}
 	return d
+}
+
+// correctEffects replaces "the store starts empty" for the stores of a feed that is filled.
+func (d *deploy) correctEffects(f *fill.Feed) {
+	for i := range d.found {
+		if found := &d.found[i]; !found.Old.Repartition && slices.Contains(f.Stores, found.RenamedTo) {
+			found.Effect = "the new store is filled from its table"
+		}
+	}
 }
 
 // checkArrivals rebuilds the aggregations behind a store that is filled through a topic. They get its rows as inserts.
@@ -122,8 +133,41 @@ func (d *deploy) outdated(f *fill.Feed) string {
 		return ""
 	case d.missed(f):
 		return "it was missing from a version that has run since, or its fill has lost its progress"
-	case (d.old.Tracked && !old.Removed || old.Tracked) && !slices.Equal(old.Selection, f.Selection):
-		return fmt.Sprintf("the operators that select its rows change from %v to %v", old.Selection, f.Selection)
+	case d.old.Tracked && !old.Removed || old.Tracked:
+		if !slices.Equal(old.Selection, f.Selection) {
+			return fmt.Sprintf("the operators that compute its rows change from %q to %q", old.Selection, f.Selection)
+		}
+	case len(old.Path) != len(own[0].Path) && !slices.Equal(tableSteps(old), tableSteps(own[0])):
+		return "filters, maps or joins were added or removed before it"
+	}
+	if f.Remote() {
+		return d.replacedTable(f, old)
+	}
+	return ""
+}
+
+// tableSteps returns the unnamed operators of tables that precede an entry. An earlier release has saved nothing better.
+func tableSteps(e *topology.Entry) []string {
+	return slices.Sorted(slices.Values(slices.DeleteFunc(slices.Clone(e.Path), func(step string) bool {
+		return !slices.Contains([]string{"KTABLE-FILTER", "KTABLE-MAPVALUES", "KTABLE-TRANSFORMVALUES", "KTABLE-MERGE", "KTABLE-FK-JOIN-OUTPUT"}, step)
+	})))
+}
+
+// replacedTable returns why the table of a feed is not the one that it had the rows of, or "".
+func (d *deploy) replacedTable(f *fill.Feed, old *topology.Entry) string {
+	moved := !slices.Equal(old.Sources, d.entries(f)[0].Sources)
+	for _, r := range f.Roots {
+		e := d.entry(r.Store, false)
+		switch {
+		case e == nil:
+		case d.empty[e] && r.Node.Role == graph.NoRole:
+			return "store " + r.Store + " starts empty"
+		case d.wasCurrent(e) && !slices.Equal(d.old.Find(e).Sources, e.Sources): // the table keeps its rows, and reads another topic
+			moved = false
+		}
+	}
+	if moved && f.Kind == fill.Groups {
+		return "it reads another table"
 	}
 	return ""
 }
@@ -207,8 +251,10 @@ func (d *deploy) checkRoots(f *fill.Feed) {
 	var from []string
 	for i := range f.Roots {
 		r := &f.Roots[i]
-		repeated := slices.DeleteFunc(d.feeds.Repeats(r), func(n *graph.Node) bool { return d.isNew(n) })
+		repeated := slices.DeleteFunc(d.feeds.Repeats(r), func(n *graph.Node) bool { return d.arrivesInNewTopic(r) || d.isNew(n) })
 		switch {
+		case r.Lost && f.Kind == fill.Output && d.arrivesInNewTopic(r):
+			continue
 		case r.Lost && f.Kind == fill.Output:
 			d.steps = append(d.steps, fmt.Sprintf("%v gets only later changes: give its table a Store first", f))
 			continue
@@ -220,8 +266,11 @@ func (d *deploy) checkRoots(f *fill.Feed) {
 			d.lacksRows(f, r, topology.Consumed, "computing the rows again would also send them to "+to, to+" gets the rows a second time")
 		}
 		switch store := d.feeds.Stores[r.Store]; {
+		case store == nil && r.Node.StartsAtEnd(d.resetToEnd):
+			d.lacksRows(f, r, topology.Consumed, fmt.Sprintf("it is not known from which offset %v was read", r), "it lacks those rows until they are written again")
 		case store == nil:
-			d.lacksRows(f, r, topology.Unrepeatable, fmt.Sprintf("%v no longer has all of them in their keys' partitions", r), "it lacks those rows until they are written again")
+			d.lacksRows(f, r, topology.Unrepeatable, fmt.Sprintf("%v no longer has all of them: retention has deleted records, or it has gained partitions", r),
+				"it lacks those rows until they are written again")
 			from = append(from, r.String()+", which is read again")
 		case store.Kind == graph.Window || store.Kind == graph.Session:
 			from = append(from, r.String()+", without the windows that have expired")
@@ -232,6 +281,15 @@ func (d *deploy) checkRoots(f *fill.Feed) {
 	if len(from) > 0 {
 		d.steps = append(d.steps, fmt.Sprintf("%v is filled from %s", f, strings.Join(from, " and ")))
 	}
+}
+
+// arrivesInNewTopic reports whether the rows of a root pass a topic that is new, so that nothing behind it has had them.
+func (d *deploy) arrivesInNewTopic(r *fill.Root) (isNew bool) {
+	d.feeds.Walk(r.Arrival, func(n *graph.Node) []string { return n.Parents }, func(n *graph.Node) bool {
+		isNew = isNew || n.Kind == graph.Source && d.empty[d.entry(n.Topics[0], true)]
+		return true
+	})
+	return isNew
 }
 
 // isNew reports whether a stream operator was not in the saved topology, by its own stores and topics or else by its outputs.
@@ -292,6 +350,12 @@ const drainFirst = "run the previous version once with Config.StopAtEnd, which e
 
 // copies returns the buffers and topics that hold rows of a table's store, in the format of its serde.
 func (d *deploy) copies(store string) (list []*topology.Entry) {
+	removed := map[string][]*topology.Entry{} // buffers, by the table that takes their rows
+	for _, buffer := range d.removedBuffers(d.old) {
+		if h, ok := d.successor(&buffer, func(*topology.Entry) bool { return false }); ok && buffer.Kind == topology.Suppression {
+			removed[h.Node] = append(removed[h.Node], &buffer)
+		}
+	}
 	for _, table := range d.feeds.Nodes {
 		if table.Rows != store {
 			continue
@@ -305,7 +369,11 @@ func (d *deploy) copies(store string) (list []*topology.Entry) {
 				e = d.entry(n.Topics[0], true)
 			default:
 				publishes := n.Role == graph.NoRole && strings.HasSuffix(n.Function, "JoinForeign")
-				return n == table || publishes || n.Role == graph.Derivation && strings.HasPrefix(n.Function, "Filter")
+				same := n == table || n.Role == graph.Derivation && strings.HasPrefix(n.Function, "Filter")
+				if same {
+					list = append(list, removed[n.Name]...)
+				}
+				return same || publishes
 			}
 			if e != nil && !d.empty[e] {
 				list = append(list, e)

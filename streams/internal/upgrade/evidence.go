@@ -171,6 +171,7 @@ func (g *Guard) history(ctx context.Context, old topology.Snapshot) (h history, 
 	if err != nil {
 		return h, err
 	}
+	h.resetToEnd = g.o.ResetToEnd
 	h.hasRun = slices.ContainsFunc(g.snapshot.Entries, func(e topology.Entry) bool { return s.topics[e.Topic(g.app.ID)].written }) ||
 		slices.ContainsFunc(s.tasks, func(t runtime.TaskState) bool { return !g.facts(&t, &next, s).Blind })
 	h.written = func(e *topology.Entry) bool {

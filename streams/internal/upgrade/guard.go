@@ -38,6 +38,7 @@ type Options struct {
 	Process        string        // prefix of this process's group instance ids
 	Accept         []string      // ids of accepted changes
 	Replication    int16
+	ResetToEnd     bool
 	SessionTimeout time.Duration
 	// Uses reports whether a member of the group may use a topic, and returns its [Guard.Version].
 	Uses func(m kadm.DescribedGroupMember, topic string) (version string, uses bool)

@@ -38,7 +38,7 @@ func Snapshot(g *graph.Topology) topology.Snapshot {
 		for j := range sub.Stores {
 			if s := &sub.Stores[j]; s.Logged {
 				kind, window := x.shape(s)
-				add(topology.Entry{Name: s.Name, Kind: kind, Window: window, Version: s.Version()}, s.Origin, s.Origin.Node)
+				add(topology.Entry{Name: s.Name, Kind: kind, Window: window, Version: s.Version(), Final: s.Held}, s.Origin, s.Origin.Node)
 			}
 		}
 		for _, r := range sub.Repartitions {

@@ -127,7 +127,7 @@ func (g *Guard) hasReceivedAll(ctx context.Context, t *runtime.TaskState, facts 
 
 func (g *Guard) facts(t *runtime.TaskState, latest *topology.Snapshot, s *groupState) *fill.Facts {
 	facts := &fill.Facts{
-		Subtopology: t.ID.Subtopology, Marks: map[string]int64{}, Blind: true, Lean: g.lean.Load(), Versions: g.versions(t.ID.Subtopology),
+		Subtopology: t.ID.Subtopology, Marks: map[string]int64{}, Blind: true, Lean: g.lean.Load(), ResetToEnd: g.o.ResetToEnd, Versions: g.versions(t.ID.Subtopology),
 		Feed:   func(f *fill.Feed) fill.FeedFacts { return g.feedFacts(f, latest, s) },
 		Others: func(mark string) []int64 { return s.marks[mark] },
 	}

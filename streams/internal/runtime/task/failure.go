@@ -211,6 +211,10 @@ func (t *Task) decision(f *failure) Decision {
 	if panicked != nil {
 		f.err = errors.Join(f.err, panicked)
 	}
+	// A record that is read again has had its dead letter. A delayed retry would bring back an outdated row.
+	if t.router != nil && t.router.Rereading && f.isInput() && (decision == Delay || decision == DeadLetter && f.Err.Stage == processor.Deserialize) {
+		decision = Continue
+	}
 	t.counter(Series{Errors, f.Err.Operator, decision.label()}).Add(1)
 	switch {
 	case decision == Continue:

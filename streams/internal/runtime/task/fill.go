@@ -101,6 +101,7 @@ func (t *Task) rereadPhase(jobs []*fill.Job) phase {
 		what: "reading its sources again for " + strings.Join(names, ", "),
 		begin: func() error {
 			t.router.Route("", func(_, child string) bool { return path[child] })
+			t.router.Rereading = true
 			for _, j := range jobs {
 				t.setMark(j.Mark, int64(t.fillState(j).At(0)))
 			}
@@ -113,6 +114,9 @@ func (t *Task) rereadPhase(jobs []*fill.Job) phase {
 					break
 				}
 				worked = true
+			}
+			if failed, ok := errors.AsType[*FailureError](err); ok && t.o.OnError == nil {
+				err = fmt.Errorf("%w; if the record was skipped when it was new, let Config.OnError skip it", failed)
 			}
 			t.saveReread(jobs, done && err == nil)
 			return worked || done, done, err
