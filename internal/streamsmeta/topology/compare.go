@@ -205,7 +205,7 @@ func reshaped(old, next *Entry) Finding {
 
 // emitsDifferently reports a windowed store that gains or loses OnWindowClose. It does not know which of its windows were emitted.
 func emitsDifferently(old, next *Entry) Finding {
-	return Finding{Old: *old, Evidence: Rows, Change: Change{
+	return Finding{Old: *old, Change: Change{
 		ID:          ChangeID(fmt.Sprint("final ", next.Final), old, next),
 		Description: fmt.Sprintf("%s: %s, and its emit strategy changes", Location(next), withData(old)),
 		Fix:         "undo the change, or start empty under a new name with " + nameOption(next),

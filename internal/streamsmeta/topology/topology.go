@@ -81,9 +81,9 @@ type Entry struct {
 	Returned int64 `json:"returned,omitempty"`
 	// Filling is set from the deploy that finds that the entry lacks rows of its table, until all tasks have sent them.
 	Filling bool `json:"filling,omitempty"`
-	// Handover is the revision in which a buffer was removed whose rows go to another operator. Behind has the entries that
+	// Handover is set for a removed buffer whose rows go to another operator. Behind has the entries that
 	// were computed from the buffer's output.
-	Handover int64    `json:"handover,omitempty"`
+	Handover bool     `json:"handover,omitempty"`
 	Behind   []string `json:"behind,omitempty"`
 
 	Pos string `json:"-"` // file and line of the operator, if it is in this program

@@ -350,3 +350,46 @@ func TestErasedMarksDoNotHideAnOutdatedAggregationOnBroker(t *testing.T) {
 		c.expect(out, "eu=eu*2")
 	}
 }
+
+func TestAggregationFollowsEveryChangeBeforeItOnBroker(t *testing.T) {
+	t.Parallel()
+	type versions struct {
+		before, after func(users, others rowTable, tick func(), out string)
+		want          string
+	}
+	plain := func(users, _ rowTable, tick func(), out string) { sumByRef(users, tick, out) }
+	for name, v := range map[string]versions{
+		"a filter that passed nothing is removed": {func(users, _ rowTable, tick func(), out string) {
+			sumByRef(users.Filter(func(string, row) bool { return false }), tick, out)
+		}, plain, "eu=eu*2"},
+		"a map is added": {plain, func(users, _ rowTable, tick func(), out string) {
+			sumByRef(streams.MapTableValues(users, func(_ string, r row) row { return plus(r, r) }), tick, out)
+		}, "eu=eu*4"},
+		"it reads another table": {plain, func(_, others rowTable, tick func(), out string) { sumByRef(others, tick, out) }, "eu=eu"},
+		"it gets the generated name of another": {func(users, others rowTable, tick func(), out string) {
+			byRef(others, tick).Reduce(plus, minus)
+			byRef(users, tick).Reduce(plus, minus).ToStream().To(out, text, rowJSON)
+		}, func(users, _ rowTable, tick func(), out string) {
+			byRef(users, tick).Reduce(plus, minus).ToStream().To(out, text, rowJSON)
+		}, "eu=eu*2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
+			in, other, out := c.topic("in"), c.topic("other"), c.topic("out")
+			version := func(f func(users, others rowTable, tick func(), out string)) program {
+				return func(b *streams.Builder, tick func()) {
+					f(streams.TableFrom(b, in, text, rowJSON, streams.Store("users")), streams.TableFrom(b, other, text, rowJSON, streams.Store("others")), tick, out)
+				}
+			}
+			c.put(in, "a=eu b=eu c=eu")
+			c.put(other, "x=eu")
+			must(t, c.run(version(v.before)))
+			c.put(in, "c=")
+			if err := c.run(version(v.after)); err != nil {
+				must(t, c.run(version(v.after), c.refusal(err, "")...))
+			}
+			c.expect(out, v.want)
+		})
+	}
+}

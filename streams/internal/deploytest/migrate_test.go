@@ -143,3 +143,21 @@ func TestMigrateIsChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestBufferedRowsInTheOldFormatAreRefused(t *testing.T) {
+	version := func(suppressed bool, opts ...streams.Option) *streams.Topology {
+		b := streams.NewBuilder()
+		users := streams.TableFrom(b, "in", text, rowJSON, append(opts, streams.Store("users"))...)
+		if suppressed {
+			users = users.Suppress(streams.UntilTimeLimit(time.Minute, streams.Unbounded()), streams.Named("calm"))
+		}
+		users.ToStream().To("out", text, rowJSON)
+		return mustValue(b.Build())
+	}
+	for _, kept := range []bool{true, false} {
+		err := version(kept, doubling(1, nil)).CheckUpgrade(version(true).Snapshot())
+		if err == nil || !strings.Contains(err.Error(), "that its migration does not reach") {
+			t.Errorf("with the suppression kept (%t): %v", kept, err)
+		}
+	}
+}

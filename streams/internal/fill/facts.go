@@ -64,7 +64,7 @@ func (facts *Facts) state(f *Feed) (State, error) {
 		return s, ErrStale
 	case !marked:
 		return current, nil
-	case !facts.hasMissed(f, s, current):
+	case !facts.hasMissed(s, current):
 		return s&^s.definition() | current, nil
 	case s != stale && !s.Running() && s.selection() != current.selection() && known.Filling: // it had no rows when the deploy began
 		return start, nil
@@ -74,12 +74,10 @@ func (facts *Facts) state(f *Feed) (State, error) {
 	return start, nil
 }
 
-// hasMissed reports whether a feed with a mark lacks changes, or has rows that it would no longer get.
-func (facts *Facts) hasMissed(f *Feed, s, current State) bool {
-	// The generation also changes when the saved topology goes back and forth in a rolling deploy. That costs a store or an
-	// output a needless fill, but must not cost a remote feed its state.
-	changed := s.selection() != current.selection() || s.definition() != current && (facts.Untracked || !f.Remote())
-	return s == stale || changed || s.Running() && facts.Untracked
+// hasMissed reports whether a feed with a mark lacks changes, or has rows that it would no longer get. A new generation alone is
+// no proof, because the saved topology goes back and forth in a rolling deploy.
+func (facts *Facts) hasMissed(s, current State) bool {
+	return s == stale || s.selection() != current.selection() || facts.Untracked && (s.Running() || s.definition() != current)
 }
 
 // isNew reports whether a feed without a mark lacks rows. It may also predate marks, or the task's offsets were set by a user.

@@ -220,7 +220,9 @@ func (fs *Feeds) selection(n *graph.Node) (calls []string) {
 		case up.Role == graph.Resolution, up.Role == graph.Derivation && (len(up.Parents) > 1 || up.KeepsKeys):
 			calls = append(calls, up.Function)
 		case up.Role == graph.NoRole && up.Rows != "": // an aggregation that gets another store starts over
-			calls = append(calls, "store "+up.Rows)
+			if calls = append(calls, "store "+up.Rows); fs.Stores[up.Rows].Held {
+				calls = append(calls, "OnWindowClose")
+			}
 		}
 		return true
 	})

@@ -27,16 +27,20 @@ type Job struct {
 	Done  State  // the mark's value afterwards
 	Clear bool   // the rows that the store has are deleted first, unless a root has lost records
 	Roots []Root // those in the task
+
+	Outdated bool // the feed has had rows before
 }
 
 // Handover passes the rows of a removed buffer to the operators that would have got them.
 type Handover struct {
-	Store      string
-	Mark       string
-	Generation int64           // the mark's value afterwards is twice this
-	Node       string          // the operator that takes the rows
-	Path       map[string]bool // if Node is a table: the nodes downstream that were behind the buffer
+	Store string
+	Mark  string
+	Node  string          // the operator that takes the rows
+	Path  map[string]bool // if Node is a table: the nodes downstream that were behind the buffer
 }
+
+// HandedOver is the value of the mark of a [Handover] that is complete.
+const HandedOver = int64(filled)
 
 // Pending reports whether the plan has work.
 func (p *Plan) Pending() bool { return len(p.Jobs) > 0 || len(p.Handovers) > 0 || p.migrates }
@@ -62,8 +66,8 @@ func (fs *Feeds) Decide(facts *Facts) (*Plan, error) {
 	slices.Reverse(p.Jobs)
 	p.shareArrivals()
 	for _, h := range facts.Handovers {
-		known[h.Mark], p.Marks[h.Mark] = true, facts.Marks[h.Mark]
-		if p.Marks[h.Mark] != 2*h.Generation {
+		known[h.Mark], p.Marks[Prefix], p.Marks[h.Mark] = true, 0, HandedOver
+		if facts.Marks[h.Mark] != HandedOver || facts.Untracked { // an earlier release may have had the buffer again
 			p.Handovers, p.Marks[h.Mark] = append(p.Handovers, h), int64(running)
 		}
 	}
@@ -97,7 +101,9 @@ func (fs *Feeds) addFeed(p *Plan, f *Feed, facts *Facts, pending map[*Feed]bool)
 		p.Marks[Prefix] = 0
 	}
 	if state.Running() {
-		p.Jobs = append(p.Jobs, fs.job(f, mark, current|state&blind|filled, facts))
+		j := fs.job(f, mark, current|state&blind|filled, facts)
+		j.Outdated = facts.Missed(f)
+		p.Jobs = append(p.Jobs, j)
 	}
 	if f.Kind == Store && state&(filled|running) != 0 && f.Arrives() {
 		p.Incomplete[f.Target] = true

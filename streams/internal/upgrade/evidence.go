@@ -179,7 +179,7 @@ func (g *Guard) history(ctx context.Context, old topology.Snapshot) (h history, 
 		hadNoChangelog := slices.ContainsFunc(g.feeds.All, func(f *fill.Feed) bool {
 			return f.Kind == fill.Store && f.Target == e.Name && len(s.marks[f.Mark("")]) > 0
 		})
-		return t.written || hadNoChangelog || old.Revision == 0 && t.id != "" // the first releases saved no topology
+		return t.written || hadNoChangelog
 	}
 	h.missed = func(f *fill.Feed) bool {
 		if slices.ContainsFunc(s.tasks, func(t runtime.TaskState) bool {

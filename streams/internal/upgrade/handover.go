@@ -19,7 +19,7 @@ func isBuffer(e *topology.Entry) bool {
 // release has removed is left alone: its rows may be months old, and would replace newer results.
 func (p *program) removedBuffers(old topology.Snapshot) (list []topology.Entry) {
 	for _, e := range old.Entries {
-		if !isBuffer(&e) || p.snapshot.Find(&e) != nil || e.Removed && e.Handover == 0 {
+		if !isBuffer(&e) || p.snapshot.Find(&e) != nil || e.Removed && !e.Handover {
 			continue
 		}
 		for i := range old.Entries {
@@ -53,7 +53,7 @@ func (p *program) successor(buffer *topology.Entry, isNew func(*topology.Entry) 
 	if len(found) != 1 {
 		return h, false
 	}
-	h, ok = fill.Handover{Store: buffer.Name, Mark: fill.Mark("handover "+buffer.Name, ""), Generation: buffer.Handover, Node: found[0].Name}, true
+	h, ok = fill.Handover{Store: buffer.Name, Mark: fill.Mark("handover "+buffer.Name, ""), Node: found[0].Name}, true
 	if buffer.Kind == topology.Suppression {
 		h.Path, ok = p.behind(found[0], buffer, isNew)
 	}
@@ -152,9 +152,9 @@ func (p *program) following(old topology.Snapshot, unconfirmed []topology.Findin
 		_, ok := p.successor(&buffer, func(e *topology.Entry) bool { was := old.Find(e); return was == nil || was.Removed })
 		switch {
 		case !ok:
-			e.Handover, e.Behind = 0, nil
+			e.Handover, e.Behind = false, nil
 		case !buffer.Removed:
-			e.Handover, e.Behind = s.Revision, buffer.Behind
+			e.Handover, e.Behind = true, buffer.Behind
 		}
 	}
 	return s

@@ -193,6 +193,10 @@ func (t *Task) scanPhase(j *fill.Job) phase {
 			s.root, s.after = max(t.fillState(j).Root(), sourceRoots(j)), t.marks[j.Mark+fill.RowSuffix]
 			s.last = s.after
 			t.beginNumbering(j)
+			if j.Outdated && j.Feed.Kind == fill.Output {
+				t.log.Warn("an output topic is out of date and gets all rows again, but keeps the keys that have no row any more; "+
+					"write to a new topic if that matters", slog.String("topic", j.Feed.Target))
+			}
 			return nil
 		},
 		step: s.step,

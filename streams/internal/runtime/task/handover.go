@@ -46,7 +46,7 @@ func (t *Task) handoverPhases(p *fill.Plan) (phases []phase) {
 			step: func() (bool, bool, error) {
 				worked, done, err := step()
 				if done && err == nil {
-					t.setMark(h.Mark, 2*h.Generation)
+					t.setMark(h.Mark, fill.HandedOver)
 				}
 				return worked, done, err
 			},
