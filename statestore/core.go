@@ -25,6 +25,7 @@ type store struct {
 	loaded   Batch // rows restored while nothing was pending; they move to pend on the first read or write
 	puts     Batch // versioned stores: the versions put since the last flush, for the changelog
 	listener func(key []byte, old, now version) error
+	skipOld  bool // see SkipOldValues
 	closed   bool
 	ttl      *timeIndex // nil if the store has no TTL
 
@@ -409,7 +410,7 @@ func (s *store) set(key, row []byte, live bool, at int64) error {
 	if err != nil {
 		return err
 	}
-	if err := s.pending.set(key, row, live, at, s.spec.Cached, s.read); err != nil {
+	if err := s.pending.set(key, row, live, at, s.spec.Cached && !s.skipOld, s.read); err != nil {
 		return err
 	}
 	s.pending.last.origin = origin
@@ -437,6 +438,10 @@ func (s *store) scan(from, to []byte, order Order, f func(key []byte, v version)
 	_, err := m.pendingUntil(nil)
 	return err
 }
+
+// SkipOldValues sets whether writes to a cached store leave out the read of the old row, so that the flush listener gets them as
+// inserts. The streams runtime finds it by a type assertion, and sets it while it fills a store whose changes go nowhere.
+func (s *store) SkipOldValues(skip bool) { s.skipOld = skip }
 
 // onFlush sets the flush listener.
 func (s *store) onFlush(f func(row rawRow, old, now version) error) error {

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"fmt"
+	"reflect"
 
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -112,6 +113,7 @@ func (g *GroupedTable[K, V]) repartition(st *build.Step, sink, src, store string
 		st.Check(fmt.Errorf("%w: the repartition topic needs a name; set one with Named", build.ErrUnnamed))
 	}
 	in := build.Through(st, g.out, build.Hop[K, op.Swap[V]]{
+		Row:   reflect.TypeFor[V](),
 		Topic: topic, Sink: sink, Source: src, Parents: []string{g.out.Name}, Key: g.key, Value: op.SwapSerde(g.value),
 	})
 	if g.name != "" {

@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"reflect"
+
 	"github.com/weirstream/weir/streams/internal/build"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
@@ -43,7 +45,7 @@ func repartition[K, V any](st *build.Step, s *Stream[K, V], base string) *Stream
 		return old.out
 	}
 	partitioner := build.SinkPartitioner[K, V](st)
-	if st.AddRepartition(r, base, s.out.Name); st.Failed {
+	if st.AddRepartition(r, base, s.out.Name, reflect.TypeFor[V]()); st.Failed {
 		return failedStream[K, V]()
 	}
 	s.out.ThenNode(r.Filter, func(a *assembly) (op.Next[K, V], error) {

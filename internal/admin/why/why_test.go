@@ -149,7 +149,7 @@ func TestExplain(t *testing.T) {
 				Cause:    "bad",
 				Operator: "count", Record: "in/1",
 			}
-		}, "failed no_members", "problem failed: Instance ABCDEFGH on h failed 1m ago: bad in count (in/1)."},
+		}, "failed no_members", "problem failed: Instance ABCDEFGH on h failed 1m ago: bad in count, for the record in in/1."},
 		"failed and replaced": {func(f *Facts) {
 			f.App.Instances = append(f.App.Instances, appreport.Report{State: appreport.Failed})
 		}, "failed", "warning failed"},
@@ -165,7 +165,7 @@ func TestExplain(t *testing.T) {
 				Remaining: 3,
 			}, "opening"
 		}, "restoring restoring", "has read 1 of 4 changelog records"},
-		"upgrading": {func(f *Facts) { f.App.Tasks[0].State = "upgrading" }, "restoring", "is filling a new operator"},
+		"upgrading":                  {func(f *Facts) { f.App.Tasks[0].State = "upgrading" }, "restoring", "is filling a new operator"},
 		"a standby is not restoring": {func(f *Facts) { f.App.Tasks[0].State, f.App.Tasks[0].Standby = "opening", true }, "flowing", ""},
 		"waiting": {func(f *Facts) {
 			f.App.Tasks[0].Inputs[0].Waiting, f.App.Tasks[1].Inputs[0].Waiting = appreport.AwaitsFetch, appreport.AwaitsTable

@@ -68,6 +68,7 @@ const (
 	Written                      // the topic has ever had a record
 	Consumed                     // the application has read one of [Entry.Sources]
 	Unrepeatable                 // likewise, and the records cannot all be read again
+	Superseded                   // likewise, and that source is compacted and has unread records
 )
 
 // Compare returns the changes from the saved topology to the next one.

@@ -18,6 +18,7 @@ type Report struct {
 	ID, Process string
 	Started     int64            // when the process started, in Unix milliseconds
 	Layout      []Subtopology    // nil from releases that report none
+	HasOutputs  bool             // its release sets [Subtopology.Outputs]
 	Topics      []string         // its subscription, sorted
 	Partitions  map[string]int32 // the partition counts that it has checked against its topology
 	Owned       []Partition

@@ -168,6 +168,20 @@ func TestVersionsShareTheSubtopologiesThatTheyHaveInCommon(t *testing.T) {
 	}
 }
 
+func TestVersionsShareNoTaskWhoseTablesHaveOtherOutputs(t *testing.T) {
+	t.Parallel()
+	for want, reported := range map[string]bool{"map[in:[0 0 1]]": true, "map[in:[0 1 2]]": false} {
+		s := &simulation{t: t, counts: map[string]int32{"in": 3}}
+		for i, outputs := range [][]string{nil, nil, {"out"}} {
+			s.start(i, []Subtopology{{Sources: []string{"in"}, Outputs: outputs}}, false)
+			s.members[i].HasOutputs = reported || outputs != nil
+		}
+		if got := fmt.Sprint(s.settle()); got != want {
+			t.Errorf("if the old version reports its outputs (%t): %s, want %s", reported, got, want)
+		}
+	}
+}
+
 func TestRenamedRepartitionTopicIsFinishedFirst(t *testing.T) {
 	t.Parallel()
 	through := func(topic string) []Subtopology {

@@ -16,10 +16,17 @@ type Subtopology struct {
 	Matched    []string `json:"matched,omitempty"`    // topics that the member knows to match them
 	Changelogs []string `json:"changelogs,omitempty"` // topics
 	Writes     []string `json:"writes,omitempty"`     // repartition topics
+	// Outputs has the topics that its tables are written to. A task that moved between versions with and without one would leave
+	// it without some changes.
+	Outputs []string `json:"outputs,omitempty"`
 }
 
-func (s *Subtopology) key() string {
-	return fmt.Sprintf("%q", [][]string{s.Sources, s.Patterns, sorted(s.Changelogs), sorted(s.Writes)})
+func (s *Subtopology) key(outputs bool) string {
+	parts := [][]string{s.Sources, s.Patterns, sorted(s.Changelogs), sorted(s.Writes)}
+	if outputs {
+		parts = append(parts, sorted(s.Outputs))
+	}
+	return fmt.Sprintf("%q", parts)
 }
 
 func (s *Subtopology) topics() []string { return slices.Concat(s.Sources, s.Matched) }
@@ -69,18 +76,19 @@ func (v *version) writers(topic string) []*pool {
 func (b *balance) versions() []*version {
 	pools, byKey := map[string]*pool{}, map[string]*version{}
 	var all []*version
+	outputs := !slices.ContainsFunc(b.reports, func(r *Report) bool { return !r.HasOutputs })
 	for _, r := range b.reports {
 		var own []*pool
 		var keys []string
 		for _, s := range r.Layout {
-			p := pools[s.key()]
+			p := pools[s.key(outputs)]
 			if p == nil {
 				p = &pool{Subtopology: s, ids: map[string][]int{}}
-				pools[s.key()] = p
+				pools[s.key(outputs)] = p
 			}
 			b.intersectMatched(p, s.Matched)
 			p.add(r, s.ID)
-			own, keys = append(own, p), append(keys, s.key())
+			own, keys = append(own, p), append(keys, s.key(outputs))
 		}
 		key := fmt.Sprint(sorted(keys))
 		v := byKey[key]

@@ -33,7 +33,7 @@ func NewMigration[K, Old, New any](version int, from serde.Serde[Old], f func(K,
 		case !valueFits:
 			return graph.Migration{}, fmt.Errorf("its function returns a %v, which the next version's %T does not encode", reflect.TypeFor[New](), toSerde)
 		}
-		return graph.Migration{Version: version, Convert: func(topic string, key, value []byte) ([]byte, bool, error) {
+		return graph.Migration{Version: version, Row: reflect.TypeFor[New](), Convert: func(topic string, key, value []byte) ([]byte, bool, error) {
 			k, err := keys.Decode(topic, key)
 			if err != nil {
 				return nil, false, fmt.Errorf("decode the key: %w", err)

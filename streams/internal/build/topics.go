@@ -2,6 +2,7 @@ package build
 
 import (
 	"fmt"
+	"reflect"
 	"strings"
 
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -25,14 +26,16 @@ func (b *Builder) RepartitionNames(base string) RepartitionNames {
 }
 
 // AddRepartition adds the topic and the nodes that r names, downstream of parent.
-func (s *Step) AddRepartition(r RepartitionNames, base, parent string) {
+func (s *Step) AddRepartition(r RepartitionNames, base, parent string, value reflect.Type) {
 	origin := s.origin(r.Topic)
 	s.Require(!generated(base) || !origin.Generated || !s.Builder.RequireNames, "%w: the repartition topic needs a name; set one with Named", ErrUnnamed)
 	if s.Failed {
 		return
 	}
 	for _, err := range []error{
-		s.Builder.Graph.AddRepartition(graph.Repartition{Name: r.Topic, Partitions: s.Options.Partitions, Custom: s.Options.Has(PartitionBy), Origin: origin}),
+		s.Builder.Graph.AddRepartition(graph.Repartition{
+			Name: r.Topic, Partitions: s.Options.Partitions, Custom: s.Options.Has(PartitionBy), Value: value, Origin: origin,
+		}),
 		s.Builder.Graph.AddProcessor(r.Filter, parent),
 		s.Builder.Graph.AddSink(r.Sink, r.Topic, r.Filter),
 		s.Builder.Graph.AddSource(r.Source, r.Topic),
@@ -63,6 +66,7 @@ type Hop[K, V any] struct {
 	Key                 serde.Serde[K]
 	Value               serde.Serde[V]
 	Partition           *op.Partitioner[K, V]
+	Row                 reflect.Type // see [graph.Repartition.Value]
 }
 
 // Through sends a flow through an internal topic.
@@ -72,7 +76,9 @@ func Through[K, V any](st *Step, from *wiring.Flow[K, V], h Hop[K, V]) *wiring.F
 	}
 	b := st.Builder
 	for _, err := range []error{
-		b.Graph.AddRepartition(graph.Repartition{Name: h.Topic, Changes: true, Custom: h.Partition != nil && h.Partition.Choose != nil, Origin: st.origin(h.Topic)}),
+		b.Graph.AddRepartition(graph.Repartition{
+			Name: h.Topic, Changes: true, Custom: h.Partition != nil && h.Partition.Choose != nil, Value: h.Row, Origin: st.origin(h.Topic),
+		}),
 		b.Graph.AddSink(h.Sink, h.Topic, h.Parents...),
 		b.Graph.AddSource(h.Source, h.Topic),
 	} {

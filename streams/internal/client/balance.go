@@ -78,6 +78,7 @@ type userData struct {
 type topologyData struct {
 	Layout     []assign.Subtopology `json:"layout,omitempty"`
 	Partitions map[string]int32     `json:"partitions,omitempty"`
+	HasOutputs bool                 `json:"has_outputs,omitempty"`
 }
 
 // maxTopologyBytes limits the size of an unpacked topologyData.
@@ -135,7 +136,7 @@ func (b *balancer) JoinGroupMetadata(topics []string, owned map[string][]int32, 
 	})
 	b.joining.Store(true)
 	state, following := b.worker.LocalState()
-	topology := topologyData{Layout: b.layout.Subtopologies(topics), Partitions: b.worker.Partitions()}
+	topology := topologyData{Layout: b.layout.Subtopologies(topics), Partitions: b.worker.Partitions(), HasOutputs: true}
 	data := userData{
 		Process: b.process, State: map[string]int64{}, Following: formatTaskIDs(following), Started: b.started, Topology: topology.pack(topics),
 		Version: b.version, Run: b.run, Advertisement: storequery.Advertisement{URL: b.url},
@@ -289,7 +290,7 @@ func parseSubscription(member string, meta *kmsg.ConsumerMemberMetadata) (r assi
 	}
 	r.Process, r.Following, r.Started = data.Process, parseTaskIDs(data.Following), data.Started
 	topology := unpack(data.Topology, meta.Topics)
-	r.Layout, r.Partitions = topology.Layout, topology.Partitions
+	r.Layout, r.Partitions, r.HasOutputs = topology.Layout, topology.Partitions, topology.HasOutputs
 	for name, at := range data.State {
 		if id, ok := runtime.ParseTaskID(name); ok {
 			r.State[id] = at

@@ -393,3 +393,38 @@ func TestAggregationFollowsEveryChangeBeforeItOnBroker(t *testing.T) {
 		})
 	}
 }
+
+func TestAggregationIsFilledByTasksWithoutOffsetsOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 4, 2)
+	in, out := c.topic("in"), c.topic("out")
+	c.put(in, "a=eu b=eu c=eu d=us e=us f=us g=us")
+	must(t, c.run(users(in, nil)))
+	mustValue(c.adm.DeleteGroup(t.Context(), c.id))
+	must(t, c.run(users(in, func(t rowTable, tick func()) { sumByRef(t, tick, out) })))
+	c.expect(out, "eu=eu*3 us=us*4")
+}
+
+func TestStoreBeforeAnAggregationIsNotFilledFromACompactedBacklogOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	in, out := c.topic("in"), c.topic("out")
+	mustValue(c.adm.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}, in))
+	version := func(store string) program {
+		return func(b *streams.Builder, tick func()) {
+			byRef(streams.TableFrom(b, in, text, rowJSON, streams.Store(store)), tick, streams.Named("refs")).
+				Reduce(plus, minus, streams.Store("sums")).ToStream().To(out, text, rowJSON)
+		}
+	}
+	c.put(in, "a=eu b=eu")
+	must(t, c.run(version("users")))
+	c.put(in, "a=us")
+	c.refusal(c.run(version("people")), "unread records may have replaced rows")
+	must(t, c.run(version("users")))
+	if err := c.run(version("people")); err != nil {
+		must(t, c.run(version("people"), c.refusal(err, "the new store is filled")...))
+	}
+	c.put(in, "b=us")
+	must(t, c.run(version("people")))
+	c.expect(out, "eu=eu*0 us=us*2")
+}

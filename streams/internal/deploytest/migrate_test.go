@@ -12,6 +12,7 @@ import (
 
 	"github.com/weirstream/weir/internal/testing/testkit"
 	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/serde"
 )
 
 // doubling is a migration whose result shows how often it was applied.
@@ -158,6 +159,37 @@ func TestBufferedRowsInTheOldFormatAreRefused(t *testing.T) {
 		err := version(kept, doubling(1, nil)).CheckUpgrade(version(true).Snapshot())
 		if err == nil || !strings.Contains(err.Error(), "that its migration does not reach") {
 			t.Errorf("with the suppression kept (%t): %v", kept, err)
+		}
+	}
+}
+
+func TestUnreadRowsInTheOldFormatAreRefused(t *testing.T) {
+	type wrapped struct{ Rows []*row }
+	group := func(_ string, r row) string { return r.Ref }
+	for name, v := range map[string]struct {
+		declare func(b *streams.Builder, opts ...streams.Option)
+		refused bool
+	}{
+		"before the store": {func(b *streams.Builder, opts ...streams.Option) {
+			streams.GroupBy(streams.From(b, "in", text, rowJSON), group, text).Reduce(plus, opts...)
+		}, true},
+		"behind it": {func(b *streams.Builder, opts ...streams.Option) {
+			sumByRef(streams.TableFrom(b, "in", text, rowJSON, opts...), nil, "out")
+		}, true},
+		"in a field": {func(b *streams.Builder, opts ...streams.Option) {
+			streams.GroupTableBy(streams.TableFrom(b, "in", text, rowJSON, opts...),
+				func(_ string, r row) (string, wrapped) { return r.Ref, wrapped{[]*row{&r}} }, text, serde.JSON[wrapped]()).Count()
+		}, true},
+		"of another type": {func(b *streams.Builder, opts ...streams.Option) {
+			streams.GroupTableBy(streams.TableFrom(b, "in", text, rowJSON, opts...), func(k string, r row) (string, string) { return r.Ref, k }, text, text).Count()
+		}, false},
+	} {
+		old, next := streams.NewBuilder(), streams.NewBuilder()
+		v.declare(old, streams.Store("users"))
+		v.declare(next, streams.Store("users"), doubling(1, nil))
+		err := mustValue(next.Build()).CheckUpgrade(mustValue(old.Build()).Snapshot())
+		if (err != nil) != v.refused || err != nil && !strings.Contains(err.Error(), "pause the input") {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

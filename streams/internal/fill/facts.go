@@ -44,6 +44,12 @@ func (facts *Facts) Missed(f *Feed) bool {
 	return err != nil || marked && s.Running() && int64(s) != facts.Marks[facts.Feed(f).Mark]
 }
 
+// WasAbsent reports whether the task has processed records without a feed that it had before.
+func (facts *Facts) WasAbsent(f *Feed) bool {
+	s := State(facts.Marks[facts.Feed(f).Mark])
+	return facts.Missed(f) && (s == stale || !s.Running() && s.selection() == definition(f, 0).selection())
+}
+
 // state returns the state in which a task finds a feed.
 func (facts *Facts) state(f *Feed) (State, error) {
 	known := facts.Feed(f)
@@ -66,12 +72,15 @@ func (facts *Facts) state(f *Feed) (State, error) {
 		return current, nil
 	case !facts.hasMissed(s, current):
 		return s&^s.definition() | current, nil
-	case s != stale && !s.Running() && s.selection() != current.selection() && known.Filling: // it had no rows when the deploy began
-		return start, nil
-	case f.Remote() && !known.Empty:
+	case f.Remote() && !known.hadNoRows(s, current):
 		return s, ErrStale
 	}
 	return start, nil
+}
+
+// hadNoRows reports whether a feed that is out of date had no rows when the deploy began. s is its mark.
+func (known FeedFacts) hadNoRows(s, current State) bool {
+	return known.Empty || known.Filling && s != stale && !s.Running() && s.selection() != current.selection()
 }
 
 // hasMissed reports whether a feed with a mark lacks changes, or has rows that it would no longer get. A new generation alone is
@@ -88,12 +97,17 @@ func (facts *Facts) isNew(f *Feed, known FeedFacts) bool {
 		return false
 	case known.Filling && (!f.Remote() || !facts.Blind), f.Unproven && complete && !facts.Lean:
 		return true
-	case f.Kind == Output && known.Generation > 0 && !facts.Blind && !facts.moved():
+	case f.Kind == Output && known.Generation > 0 && facts.hasOwnOffsets():
 		return true
 	case known.Empty:
 		// An earlier release that has this feed may be about to send its first records from another task.
 		return !f.Remote() || complete || facts.Blind || known.Generation > 0
 	}
+	return facts.othersFill(known)
+}
+
+// othersFill reports whether other tasks fill a feed or have filled it, in a deploy that this task has yet to follow.
+func (facts *Facts) othersFill(known FeedFacts) bool {
 	return slices.ContainsFunc(facts.Others(known.Mark), func(value int64) bool {
 		// A task that has lost its marks may have been filled long ago, unless the others have lost theirs too.
 		s := State(value)
@@ -104,11 +118,11 @@ func (facts *Facts) isNew(f *Feed, known FeedFacts) bool {
 // canReread reports whether the source records below the task's offsets are those that it has processed. A user who has set the
 // offsets, or has let the source start at its end, does not want them.
 func (facts *Facts) canReread(source *graph.Node) bool {
-	return !facts.Blind && !facts.moved() && !source.StartsAtEnd(facts.ResetToEnd)
+	return facts.hasOwnOffsets() && !source.StartsAtEnd(facts.ResetToEnd)
 }
 
-// moved reports whether the task's old source records are in partitions that their keys may have left.
-func (facts *Facts) moved() bool {
+// hasOwnOffsets reports whether the task has committed its offsets itself: no user has set them, and no move to more partitions.
+func (facts *Facts) hasOwnOffsets() bool {
 	_, moved := facts.Marks[MovedMark]
-	return moved
+	return !facts.Blind && !moved
 }

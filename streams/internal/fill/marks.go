@@ -3,6 +3,7 @@ package fill
 import (
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"strings"
 )
 
@@ -33,16 +34,17 @@ func Stamp(topic string, offset int64) int64 {
 	return (int64(crc32.ChecksumIEEE([]byte(topic))) + offset) << 1
 }
 
-// State is the value of a feed's mark: three flags, the index of the root that a running fill reads, and a hash of the feed's
+// State is the value of a feed's mark: four flags, the index of the root that a running fill reads, and a hash of the feed's
 // definition.
 type State int64
 
 const (
-	running State = 1 << iota
-	blind         // the fill began in a task whose offsets had no metadata
-	filled        // the feed was filled, and was not there from the start; while it runs: its old rows are deleted
+	running    State = 1 << iota
+	blind            // the fill began in a task whose offsets had no metadata
+	filled           // the feed was filled, and was not there from the start; while it runs: its old rows are deleted
+	retracting       // the fill replaces the records of an output topic, so a row without a result makes a tombstone
 
-	flagBits             = 3
+	flagBits             = 4
 	rootBits             = 10
 	generationBits       = 16
 	rootMask       State = (1<<rootBits - 1) << flagBits
@@ -57,13 +59,16 @@ func (s State) Running() bool { return s&running != 0 }
 // Cleared reports whether a running fill has deleted the old rows.
 func (s State) Cleared() bool { return s&filled != 0 }
 
+// Retracts reports whether a running fill sends a tombstone for each row that has no result.
+func (s State) Retracts() bool { return s&retracting != 0 }
+
 // Root returns the index of the root that a running fill reads.
 func (s State) Root() int { return int(s & rootMask >> flagBits) }
 
 // At returns the state of a running fill that has deleted the old rows, and reads a root.
 func (s State) At(root int) State { return s&^rootMask | State(root)<<flagBits | filled }
 
-func (s State) definition() State { return s &^ (rootMask | running | blind | filled) }
+func (s State) definition() State { return s &^ (rootMask | (1<<flagBits - 1)) }
 
 // definition returns the state of a feed that has always been there.
 func definition(f *Feed, generation int64) State {
@@ -91,6 +96,24 @@ func Mark(name, topicID string) string {
 
 // Mark returns the name of the mark of f, given the id of its first topic.
 func (f *Feed) Mark(topicID string) string { return Mark(f.name, topicID) }
+
+// Merge adds the marks of one partition to those of its task. The higher value wins. But a partition that some version has not read
+// still has the marks of an earlier one: if they have another selection, the feed is out of date for either version.
+func Merge(task, partition map[string]int64) {
+	for name, value := range partition {
+		other, ok := task[name]
+		task[name] = max(other, value)
+		if ok && isFeedMark(name) && State(task[name]) != stale && State(other).selection() != State(value).selection() {
+			task[name] = 0
+		}
+	}
+}
+
+// KeptByMove reports whether a mark still holds after a move to more partitions, which gives all internal topics new ids.
+func (fs *Feeds) KeptByMove(name string, value int64) bool {
+	return !strings.HasPrefix(name, Prefix) || name == Prefix || isFeedMark(name) && State(value) == stale ||
+		slices.ContainsFunc(fs.All, func(f *Feed) bool { return f.Unproven && f.Mark("") == name })
+}
 
 // isFeedMark reports whether [Mark] has made a name.
 func isFeedMark(name string) bool {

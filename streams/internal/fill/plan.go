@@ -27,8 +27,6 @@ type Job struct {
 	Done  State  // the mark's value afterwards
 	Clear bool   // the rows that the store has are deleted first, unless a root has lost records
 	Roots []Root // those in the task
-
-	Outdated bool // the feed has had rows before
 }
 
 // Handover passes the rows of a removed buffer to the operators that would have got them.
@@ -97,18 +95,26 @@ func (fs *Feeds) addFeed(p *Plan, f *Feed, facts *Facts, pending map[*Feed]bool)
 	if _, marked := facts.Marks[mark]; !marked && !facts.Fresh { // without a mark, a later removal would go unnoticed
 		p.Announce = true
 	}
-	if p.Marks[mark] = int64(state); !fs.isLean(facts) {
+	if !fs.isLean(facts) {
 		p.Marks[Prefix] = 0
 	}
+	fs.setState(p, f, state, facts)
+	return nil
+}
+
+// setState records the state of a feed in a plan, with the job that follows from it.
+func (fs *Feeds) setState(p *Plan, f *Feed, state State, facts *Facts) {
+	mark := facts.Feed(f).Mark
 	if state.Running() {
-		j := fs.job(f, mark, current|state&blind|filled, facts)
-		j.Outdated = facts.Missed(f)
-		p.Jobs = append(p.Jobs, j)
+		p.Jobs = append(p.Jobs, fs.job(f, mark, state.definition()|state&blind|filled, facts))
+		if f.Kind == Output && facts.Missed(f) {
+			state |= retracting
+		}
 	}
 	if f.Kind == Store && state&(filled|running) != 0 && f.Arrives() {
 		p.Incomplete[f.Target] = true
 	}
-	return nil
+	p.Marks[mark] = int64(state)
 }
 
 // isLean reports whether a task does without the marks of the feeds that have always been there. It then does not notice that
@@ -149,7 +155,6 @@ func (fs *Feeds) job(f *Feed, mark string, done State, facts *Facts) Job {
 // shareArrivals removes the roots that would send rows to a topic which another job sends them to. All readers get them anyway.
 // A job that is left without work is complete at once, or a restart would find it alone and send the rows again.
 func (p *Plan) shareArrivals() {
-	same := func(a, b *Root) bool { return a.Node == b.Node && maps.Equal(a.Path, b.Path) }
 	var sent []Root
 	for _, j := range p.Jobs {
 		if j.Feed.Kind == Subscriptions && !State(p.Marks[j.Mark]).Cleared() {
@@ -159,11 +164,10 @@ func (p *Plan) shareArrivals() {
 	var jobs []Job
 	for _, j := range p.Jobs {
 		covered := len(j.Roots) > 0 && j.Feed.Kind != Subscriptions && !State(p.Marks[j.Mark]).Cleared() &&
-			!slices.ContainsFunc(j.Roots, func(r Root) bool {
-				return r.Arrival == "" || !slices.ContainsFunc(sent, func(s Root) bool { return same(&r, &s) })
-			})
+			!slices.ContainsFunc(j.Roots, func(r Root) bool { return r.Arrival == "" || !slices.ContainsFunc(sent, r.equal) })
 		switch {
 		case covered && !j.Clear:
+			p.passRetraction(&j)
 			p.Marks[j.Mark] = int64(j.Done)
 			continue
 		case covered:
@@ -174,6 +178,19 @@ func (p *Plan) shareArrivals() {
 		jobs = append(jobs, j)
 	}
 	p.Jobs = jobs
+}
+
+func (r *Root) equal(other Root) bool { return r.Node == other.Node && maps.Equal(r.Path, other.Path) }
+
+// passRetraction makes the jobs that send the rows of a covered job retract for it.
+func (p *Plan) passRetraction(covered *Job) {
+	flag := p.Marks[covered.Mark] & int64(retracting)
+	for _, j := range p.Jobs {
+		shares := slices.ContainsFunc(j.Roots, func(r Root) bool { return slices.ContainsFunc(covered.Roots, r.equal) })
+		if shares && State(p.Marks[j.Mark]).Running() {
+			p.Marks[j.Mark] |= flag
+		}
+	}
 }
 
 // carryOver adds the marks that describe no feed of the task.

@@ -16,6 +16,8 @@ type Router struct {
 	Target string
 	// Rereading is set while source records pass a second time.
 	Rereading bool
+	// Replaying is set if the target may have rows that it must lose, so that operators forward a deletion for each row without a result.
+	Replaying bool
 
 	edges []*edge
 	allow func(from, child string) bool
@@ -40,7 +42,7 @@ func (r *Router) Edge(from, child string) (open *bool) {
 
 // Route opens the edges for which allow returns true, and closes the others. nil opens all.
 func (r *Router) Route(target string, allow func(from, child string) bool) {
-	r.Target, r.Rereading, r.allow = target, false, allow
+	r.Target, r.Rereading, r.Replaying, r.allow = target, false, false, allow
 	for _, e := range r.edges {
 		e.open = allow == nil || allow(e.from, e.child)
 	}

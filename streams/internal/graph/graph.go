@@ -8,6 +8,7 @@ package graph
 import (
 	"maps"
 	"math"
+	"reflect"
 	"slices"
 	"strconv"
 )
@@ -120,6 +121,7 @@ type Store struct {
 // Migration converts the rows of a store from the previous version to Version.
 type Migration struct {
 	Version int
+	Row     reflect.Type // of the converted rows
 	// Convert returns the new value of a row, and whether the row stays. topic is passed to the serdes. The value of a row
 	// that does not stay is nil if the user's function did not return one.
 	Convert func(topic string, key, value []byte) (converted []byte, keep bool, err error)
@@ -148,12 +150,13 @@ type Origin struct {
 
 // Repartition is an internal topic that routes records to the task that owns their key.
 type Repartition struct {
-	Name       string // without the application id, with "-repartition"
-	Partitions int32  // 0: as many as the largest topic upstream
-	Changes    bool   // carries table changes instead of stream records
-	Custom     bool   // a function of the user's chooses the partitions
-	Upstream   string // if joins must wait for the rows of a table that it carries: the table's source topic
-	Rank       int    // see [Subtopology.Rank]
+	Name       string       // without the application id, with "-repartition"
+	Partitions int32        // 0: as many as the largest topic upstream
+	Changes    bool         // carries table changes instead of stream records
+	Custom     bool         // a function of the user's chooses the partitions
+	Upstream   string       // if joins must wait for the rows of a table that it carries: the table's source topic
+	Rank       int          // see [Subtopology.Rank]
+	Value      reflect.Type // of the user's values in it; nil for the topics of a foreign-key join
 	Origin     Origin
 }
 

@@ -112,7 +112,7 @@ func Subscribe[K, L, KF, R any](
 		if err != nil {
 			return op.Fail(name, processor.Serialize, err)
 		}
-		quiet := !f.Outer && a.hasKey && !a.moved && !replaying && !e.Filling() && requests.isQuiet(last, !a.hadKey)
+		quiet := f.keepsSubscription(e, &a) && requests.isQuiet(last, !a.hadKey)
 		send := func(key KF, has bool, what instruction) error {
 			s.instruction = what
 			err := next(processor.Record[KF, Subscription[K]]{
@@ -124,11 +124,21 @@ func Subscribe[K, L, KF, R any](
 			return err
 		}
 		err = f.sendChange(&a, last.required || quiet, replaying, send)
-		if err == nil && !a.hasKey && !f.Outer && !r.NullValue {
+		if err == nil && f.drops(&a, r.NullValue) {
 			e.Drop(name, op.NullForeignKey)
 		}
 		return err
 	}
+}
+
+// keepsSubscription reports whether a change of an inner join's left row has no result from another foreign key to retract.
+func (f *Foreign[K, L, KF, R]) keepsSubscription(e *op.Env, a *keyChange[KF]) bool {
+	return !f.Outer && a.hasKey && !a.moved && !e.Replaying() && !e.Filling()
+}
+
+// drops reports whether a left row can have no result, because it has no foreign key.
+func (f *Foreign[K, L, KF, R]) drops(a *keyChange[KF], deleted bool) bool {
+	return !a.hasKey && !f.Outer && !deleted
 }
 
 // sendChange sends the subscriptions for a change of a left row. awaited is set if a response that may retract its result is due.

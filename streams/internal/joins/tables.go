@@ -77,7 +77,7 @@ func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, thisOuter, otherOuter b
 		case has:
 			r.Timestamp = max(r.Timestamp, at)
 		case !thisOuter, r.NullValue && !r.Value.HasOld:
-			if r.NullValue && e.Replaying() {
+			if (r.NullValue || e.Filling()) && e.Replaying() {
 				return next(op.WithChange(r, op.Change[VR]{Late: r.Value.Late}, false))
 			}
 			return nil

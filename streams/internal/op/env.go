@@ -69,7 +69,9 @@ func NewEnv(h processor.Host) *Env {
 
 // Replaying reports whether a failure may have left results downstream that the task's stores do not know of. An operator must
 // then forward a deletion even if the row had no old value.
-func (e *Env) Replaying() bool { return e.replaying || e.tracker != nil && e.tracker.Replaying() }
+func (e *Env) Replaying() bool {
+	return e.replaying || e.tracker != nil && e.tracker.Replaying() || e.router != nil && e.router.Replaying
+}
 
 // asReplay runs f, which forwards a buffered change. If the change was made during a replay, operators treat it as part of one.
 func (e *Env) asReplay(replayed bool, f func() error) error {

@@ -21,7 +21,7 @@ func TestTombstonesDoNotAllocate(t *testing.T) {
 	})
 	rows := MapValues(in, "map", func(_ string, v row) row { return v }, in.Mark(UnmarkTombstones(e, sink)))
 	pointers := NewNulls[string, *row](e, false).Drop(func(processor.Record[string, *row]) error { return nil })
-	live := &row{name: "x"}
+	live := &row{name: "x", items: []int{1}}
 	n := testing.AllocsPerRun(9, func() {
 		_ = rows(processor.Record[string, row]{NullValue: true})
 		_ = rows(processor.Record[string, row]{})

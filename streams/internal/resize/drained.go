@@ -57,7 +57,7 @@ func (m *mover) observe(ctx context.Context, p *plan) (o *observation, err error
 	}); err != nil {
 		return nil, err
 	}
-	if err := m.checkDeployed(ctx, o); err != nil {
+	if err := m.checkDeployed(ctx, p, o); err != nil {
 		return nil, err
 	}
 	return o, m.checkDrained(ctx, p, o)

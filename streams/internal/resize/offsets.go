@@ -30,9 +30,12 @@ const (
 )
 
 // checkDeployed refuses a resize before every task has finished what the last deploy requires. The new offsets have no such marks.
-func (m *mover) checkDeployed(ctx context.Context, o *observation) error {
+func (m *mover) checkDeployed(ctx context.Context, p *plan, o *observation) error {
 	pending := false
 	for _, c := range o.offsets.Sorted() {
+		if _, read := p.inputs[c.Topic]; !read {
+			continue
+		}
 		for name, n := range task.DecodeOffsetMetadata(c.Metadata).Marks {
 			pending = pending || strings.HasPrefix(name, fill.Prefix) && n%2 != 0
 		}
@@ -70,6 +73,7 @@ type lineage struct {
 	p       *plan
 	sub     *graph.Subtopology
 	o       *observation
+	feeds   *fill.Feeds
 	topics  []string
 	tasks   counts
 	regular bool                             // keys follow the default partitioner, and all inputs have the same counts
@@ -78,7 +82,7 @@ type lineage struct {
 }
 
 func newLineage(p *plan, sub *graph.Subtopology, o *observation) *lineage {
-	l := &lineage{p: p, sub: sub, o: o, topics: sub.SourceTopics(p.app.ID), old: map[string][]task.OffsetMetadata{}}
+	l := &lineage{p: p, sub: sub, o: o, feeds: fill.Find(p.graph), topics: sub.SourceTopics(p.app.ID), old: map[string][]task.OffsetMetadata{}}
 	for _, name := range l.topics {
 		l.tasks = counts{max(l.tasks.from, p.inputs[name].from), max(l.tasks.to, p.inputs[name].to)}
 	}
@@ -142,6 +146,9 @@ func (l *lineage) offsets() (offsets []offset, err error) {
 				continue
 			}
 			m := l.newTime(name, partition)
+			if _, tracked := marks[fill.Prefix]; tracked {
+				marks[fill.Prefix] = fill.Stamp(name, l.o.next(name, partition))
+			}
 			m.Marks = marks
 			metadata := m.Encode()
 			if len(metadata) > maxMetadata && !maps.Equal(marks, l.marks[partition%l.tasks.from]) {
@@ -179,7 +186,7 @@ func (l *lineage) newMarks(partition int32) (map[string]int64, error) {
 	for _, parent := range l.parents(l.tasks, partition) {
 		mergeMax(marks, l.marks[parent])
 	}
-	maps.DeleteFunc(marks, func(name string, _ int64) bool { return strings.HasPrefix(name, fill.Prefix) })
+	maps.DeleteFunc(marks, func(name string, value int64) bool { return !l.feeds.KeptByMove(name, value) })
 	marks[fill.MovedMark] = 0
 	for i := range l.sub.Stores {
 		s := &l.sub.Stores[i]

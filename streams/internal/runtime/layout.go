@@ -6,15 +6,17 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/streams/internal/assign"
+	"github.com/weirstream/weir/streams/internal/fill"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
 // Layout maps partitions to tasks. It is immutable.
 type Layout struct {
-	graph      *graph.Topology
-	app        string
-	topics     map[string]int // topic that is read by name → sub-topology
-	changelogs [][]string     // topics, by sub-topology
+	graph        *graph.Topology
+	app          string
+	topics       map[string]int   // topic that is read by name → sub-topology
+	changelogs   [][]string       // topics, by sub-topology
+	tableOutputs map[int][]string // likewise
 }
 
 // TaskSpec is a task and its source partitions.
@@ -25,7 +27,13 @@ type TaskSpec struct {
 
 // NewLayout returns the layout of an application.
 func NewLayout(app string, g *graph.Topology) *Layout {
-	l := &Layout{graph: g, app: app, topics: map[string]int{}}
+	l := &Layout{graph: g, app: app, topics: map[string]int{}, tableOutputs: map[int][]string{}}
+	feeds := fill.Find(g)
+	for _, f := range feeds.All {
+		if sub := feeds.Subtopology[f.Node.Name]; f.Kind == fill.Output {
+			l.tableOutputs[sub] = append(l.tableOutputs[sub], f.Target)
+		}
+	}
 	for i := range g.Subtopologies {
 		for _, topic := range g.Subtopologies[i].SourceTopics(app) {
 			l.topics[topic] = i
@@ -78,7 +86,7 @@ func (l *Layout) Subtopologies(subscription []string) (all []assign.Subtopology)
 		if sub.Global != nil {
 			continue
 		}
-		s := assign.Subtopology{ID: i, Sources: sub.SourceTopics(l.app), Changelogs: l.changelogs[i]}
+		s := assign.Subtopology{ID: i, Sources: sub.SourceTopics(l.app), Changelogs: l.changelogs[i], Outputs: l.tableOutputs[i]}
 		for _, n := range sub.Nodes {
 			if n.Pattern != nil {
 				s.Patterns = append(s.Patterns, n.Pattern.String())

@@ -16,11 +16,17 @@ type program struct {
 	feeds    *fill.Feeds
 	index    *index
 	snapshot topology.Snapshot
+
+	repartitions []graph.Repartition
 }
 
 func newProgram(g *graph.Topology) *program {
 	feeds := fill.Find(g)
-	return &program{feeds: feeds, index: newIndex(feeds.Index), snapshot: Snapshot(g)}
+	p := &program{feeds: feeds, index: newIndex(feeds.Index), snapshot: Snapshot(g)}
+	for i := range g.Subtopologies {
+		p.repartitions = append(p.repartitions, g.Subtopologies[i].Repartitions...)
+	}
+	return p
 }
 
 // entry returns the entry of a store or repartition topic, or nil if it has none.
@@ -49,6 +55,8 @@ type history struct {
 	written func(*topology.Entry) bool
 	// missed reports whether a feed was missing from a version that has run since.
 	missed func(*fill.Feed) bool
+	// wasAbsent reports whether an output topic has records of a feed, and lacks later ones.
+	wasAbsent func(*fill.Feed) bool
 }
 
 // deploy is the comparison of a saved topology with a program.
@@ -84,6 +92,7 @@ func (p *program) compare(old topology.Snapshot, h history, now time.Time) *depl
 	}
 	for _, f := range p.feeds.All {
 		d.checkArrivals(f)
+		d.checkOutput(f)
 	}
 	for _, f := range p.feeds.All {
 		if d.needsFill(f) {
@@ -102,6 +111,21 @@ func (d *deploy) correctEffects(f *fill.Feed) {
 			found.Effect = "the new store is filled from its table"
 		}
 	}
+}
+
+// checkOutput adds a finding for an output that returns. A fill cannot delete the keys whose rows were deleted meanwhile.
+func (d *deploy) checkOutput(f *fill.Feed) {
+	if f.Kind != fill.Output || d.wasAbsent == nil || !d.wasAbsent(f) {
+		return
+	}
+	e := d.index.position(f.Node.Name)
+	e.Name = f.Target
+	d.found = append(d.found, topology.Finding{Old: e, Evidence: topology.Consumed, Change: topology.Change{
+		ID:          topology.ChangeID("returned", &e, &e),
+		Description: fmt.Sprintf("%v is out of date: it was missing from a version that has run since", f),
+		Fix:         "write the table to a new topic, or delete this one and create it again",
+		Effect:      "the topic gets all rows again, and keeps its last record of a key that was deleted meanwhile",
+	}})
 }
 
 // checkArrivals rebuilds the aggregations behind a store that is filled through a topic. They get its rows as inserts.
@@ -128,16 +152,15 @@ func (d *deploy) outdated(f *fill.Feed) string {
 		return ""
 	}
 	old := d.old.Find(own[0])
-	switch {
-	case old == nil || d.empty[own[0]]:
+	if old == nil || d.empty[own[0]] {
 		return ""
+	}
+	switch tracked := d.old.Tracked && !old.Removed || old.Tracked; {
+	case tracked && !slices.Equal(old.Selection, f.Selection):
+		return fmt.Sprintf("the operators that compute its rows change from %q to %q", old.Selection, f.Selection)
 	case d.missed(f):
 		return "it was missing from a version that has run since, or its fill has lost its progress"
-	case d.old.Tracked && !old.Removed || old.Tracked:
-		if !slices.Equal(old.Selection, f.Selection) {
-			return fmt.Sprintf("the operators that compute its rows change from %q to %q", old.Selection, f.Selection)
-		}
-	case len(old.Path) != len(own[0].Path) && !slices.Equal(tableSteps(old), tableSteps(own[0])):
+	case !tracked && len(old.Path) != len(own[0].Path) && !slices.Equal(tableSteps(old), tableSteps(own[0])):
 		return "filters, maps or joins were added or removed before it"
 	}
 	if f.Remote() {
@@ -265,21 +288,45 @@ func (d *deploy) checkRoots(f *fill.Feed) {
 			to := repeated[0].Call + " at " + repeated[0].Pos
 			d.lacksRows(f, r, topology.Consumed, "computing the rows again would also send them to "+to, to+" gets the rows a second time")
 		}
-		switch store := d.feeds.Stores[r.Store]; {
-		case store == nil && r.Node.StartsAtEnd(d.resetToEnd):
-			d.lacksRows(f, r, topology.Consumed, fmt.Sprintf("it is not known from which offset %v was read", r), "it lacks those rows until they are written again")
-		case store == nil:
-			d.lacksRows(f, r, topology.Unrepeatable, fmt.Sprintf("%v no longer has all of them: retention has deleted records, or it has gained partitions", r),
-				"it lacks those rows until they are written again")
-			from = append(from, r.String()+", which is read again")
-		case store.Kind == graph.Window || store.Kind == graph.Session:
-			from = append(from, r.String()+", without the windows that have expired")
-		default:
-			from = append(from, r.String())
+		if source := d.checkSource(f, r); source != "" {
+			from = append(from, source)
 		}
 	}
 	if len(from) > 0 {
 		d.steps = append(d.steps, fmt.Sprintf("%v is filled from %s", f, strings.Join(from, " and ")))
+	}
+}
+
+// checkSource adds the findings for a root whose topic is read again. It returns the description of the root, or "" if it has no rows.
+func (d *deploy) checkSource(f *fill.Feed, r *fill.Root) string {
+	const lacks = "it lacks those rows until they are written again"
+	switch store := d.feeds.Stores[r.Store]; {
+	case store == nil && r.Node.StartsAtEnd(d.resetToEnd):
+		d.lacksRows(f, r, topology.Consumed, fmt.Sprintf("it is not known from which offset %v was read", r), lacks)
+		return ""
+	case store == nil:
+		d.lacksRows(f, r, topology.Unrepeatable, fmt.Sprintf("%v no longer has all of them: retention has deleted records, or it has gained partitions", r), lacks)
+		d.checkCompaction(f, r)
+		return r.String() + ", which is read again"
+	case store.Kind == graph.Window || store.Kind == graph.Session:
+		return r.String() + ", without the windows that have expired"
+	}
+	return r.String()
+}
+
+// checkCompaction adds a finding for a store that must get exactly the rows that the operators behind it have had, so that it
+// can retract them later. Compaction removes such a row from the topic once an unread record has replaced it.
+func (d *deploy) checkCompaction(f *fill.Feed, r *fill.Root) {
+	if f.Kind != fill.Store {
+		return
+	}
+	for _, other := range d.feeds.Dependents(f) {
+		if other.Remote() && !d.needsFill(other) {
+			d.lacksRows(f, r, topology.Superseded, fmt.Sprintf("%v is compacted, and unread records may have replaced rows that %v has had", r, other),
+				"those rows are not retracted")
+			d.found[len(d.found)-1].Fix = drainInput
+			return
+		}
 	}
 }
 
@@ -318,72 +365,6 @@ func (d *deploy) lacksRows(f *fill.Feed, r *fill.Root, evidence topology.Evidenc
 	}})
 }
 
-// checkMigration adds the step of a migration, and a finding for each topic that holds rows of the store in their old form.
-func (d *deploy) checkMigration(old, e *topology.Entry) {
-	store := d.feeds.Stores[e.Name]
-	if first := store.Migrations[0].Version; first > old.Version+1 {
-		d.found = append(d.found, topology.Finding{Old: *old, Delete: true, Change: topology.Change{
-			ID:          topology.ChangeID(fmt.Sprint("skipped ", old.Version, first), old, e),
-			Description: fmt.Sprintf("%s: store %s has records of version %d, and its first migration is to version %d", topology.Location(e), e.Name, old.Version, first),
-			Fix:         fmt.Sprintf("put back streams.Migrate to version %d", old.Version+1),
-			Effect:      "that DELETES the records, and all instances must be stopped first",
-		}})
-		return
-	}
-	d.steps = append(d.steps, fmt.Sprintf("store %s (%s) is migrated from version %d to %d", e.Name, topology.Location(e), old.Version, e.Version))
-	for _, copied := range d.copies(e.Name) {
-		evidence := topology.Rows
-		if copied.Repartition {
-			evidence = topology.Records
-		}
-		d.found = append(d.found, topology.Finding{Old: *copied, Evidence: evidence, Change: topology.Change{
-			ID:          topology.ChangeID(fmt.Sprint("unmigrated ", e.Version), copied, e),
-			Description: fmt.Sprintf("%s: %s has rows of store %s that its migration does not reach", topology.Location(copied), copied.Name, e.Name),
-			Fix:         drainFirst,
-			Effect:      "they are read with the new serde",
-		}})
-	}
-}
-
-// drainFirst is the way to empty buffers and repartition topics.
-const drainFirst = "run the previous version once with Config.StopAtEnd, which emits everything and closes all windows"
-
-// copies returns the buffers and topics that hold rows of a table's store, in the format of its serde.
-func (d *deploy) copies(store string) (list []*topology.Entry) {
-	removed := map[string][]*topology.Entry{} // buffers, by the table that takes their rows
-	for _, buffer := range d.removedBuffers(d.old) {
-		if h, ok := d.successor(&buffer, func(*topology.Entry) bool { return false }); ok && buffer.Kind == topology.Suppression {
-			removed[h.Node] = append(removed[h.Node], &buffer)
-		}
-	}
-	for _, table := range d.feeds.Nodes {
-		if table.Rows != store {
-			continue
-		}
-		d.feeds.Walk(table.Name, func(n *graph.Node) []string { return n.Children }, func(n *graph.Node) bool {
-			var e *topology.Entry
-			switch {
-			case n.Suppresses():
-				e = d.entry(n.Stores[0], false)
-			case n.Kind == graph.Sink:
-				e = d.entry(n.Topics[0], true)
-			default:
-				publishes := n.Role == graph.NoRole && strings.HasSuffix(n.Function, "JoinForeign")
-				same := n == table || n.Role == graph.Derivation && strings.HasPrefix(n.Function, "Filter")
-				if same {
-					list = append(list, removed[n.Name]...)
-				}
-				return same || publishes
-			}
-			if e != nil && !d.empty[e] {
-				list = append(list, e)
-			}
-			return true
-		})
-	}
-	return list
-}
-
 // Preview returns the refusals and the steps of a deploy of g over a snapshot, as if all topics of that snapshot had data and
 // no source had lost records.
 func Preview(g *graph.Topology, deployed topology.Snapshot, accept []string) (refused []topology.Change, steps []string) {
@@ -393,7 +374,7 @@ func Preview(g *graph.Topology, deployed topology.Snapshot, accept []string) (re
 	}, time.Now())
 	for _, f := range d.found {
 		switch {
-		case f.Allowed, slices.Contains(accept, f.ID), f.Evidence == topology.Unrepeatable:
+		case f.Allowed, slices.Contains(accept, f.ID), f.Evidence == topology.Unrepeatable, f.Evidence == topology.Superseded:
 		case f.Old.Removed && f.RenamedTo != "": // it had no data, or the deployed version would not run
 		case f.Evidence == topology.Consumed && len(deployed.Inputs("", f.Old.Sources)) == 0:
 		default:

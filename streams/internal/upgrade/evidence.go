@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -29,8 +30,8 @@ func (g *Guard) hasEvidence(ctx context.Context, evidence topology.Evidence, e *
 	case topology.Written:
 		topics, err := g.describe(ctx, []string{e.Topic(g.app.ID)})
 		return topics[e.Topic(g.app.ID)].written, err
-	case topology.Consumed, topology.Unrepeatable:
-		return g.hasConsumed(ctx, e, evidence == topology.Unrepeatable)
+	case topology.Consumed, topology.Unrepeatable, topology.Superseded:
+		return g.hasConsumed(ctx, e, evidence)
 	case topology.Records:
 	}
 	return g.app.HasData(ctx, e)
@@ -97,7 +98,11 @@ func (g *Guard) hasRows(ctx context.Context, topic string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	ctx, stop := context.WithCancel(ctx)
+	limit := attemptTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = time.Until(deadline)
+	}
+	ctx, stop := context.WithTimeout(ctx, limit/2) // a retry would read the same records again
 	defer stop()
 	var inspected atomic.Int64
 	for partition, end := range ends[topic] {
@@ -112,7 +117,7 @@ func (g *Guard) hasRows(ctx context.Context, topic string) (bool, error) {
 				stop()
 			}
 		})
-		if inspected.Load() > maxInspected {
+		if ctx.Err() != nil && inspected.Load() > 0 {
 			return true, nil
 		}
 		if err != nil || len(live) > 0 {
@@ -122,9 +127,9 @@ func (g *Guard) hasRows(ctx context.Context, topic string) (bool, error) {
 	return false, nil
 }
 
-// hasConsumed reports whether the application has read one of the sources of an entry since its offsets were last set. With unrepeatable, that source must also
-// have lost records, or have gained partitions.
-func (g *Guard) hasConsumed(ctx context.Context, e *topology.Entry, unrepeatable bool) (bool, error) {
+// hasConsumed reports whether the application has read one of the sources of an entry since its offsets were last set, and
+// that source is as the evidence says.
+func (g *Guard) hasConsumed(ctx context.Context, e *topology.Entry, evidence topology.Evidence) (bool, error) {
 	offsets, err := g.app.Offsets(ctx)
 	if err != nil {
 		return false, err
@@ -135,17 +140,38 @@ func (g *Guard) hasConsumed(ctx context.Context, e *topology.Entry, unrepeatable
 			_, marked := task.DecodeOffsetMetadata(o.Metadata).Marks[fill.MovedMark]
 			consumed, moved = consumed || o.At > 0 && task.HasOffsetMetadata(o.Metadata), moved || marked
 		}
-		if !consumed {
-			continue
+		switch {
+		case !consumed:
+		case evidence == topology.Superseded:
+			consumed, err = g.isCompactedAndUnread(ctx, topic, offsets[topic])
+		case evidence == topology.Unrepeatable && !moved:
+			consumed, err = g.hasLostRecords(ctx, topic)
 		}
-		if !unrepeatable || moved {
-			return true, nil
-		}
-		if lost, err := g.hasLostRecords(ctx, topic); lost || err != nil {
-			return lost, err
+		if consumed || err != nil {
+			return consumed, err
 		}
 	}
 	return false, nil
+}
+
+// isCompactedAndUnread reports whether a topic is compacted, and has records from the committed offsets on.
+func (g *Guard) isCompactedAndUnread(ctx context.Context, topic string, committed map[int32]kadm.OffsetResponse) (bool, error) {
+	topics, err := g.describe(ctx, []string{topic})
+	unread := false
+	for partition, end := range topics[topic].ends {
+		unread = unread || committed[partition].At > 0 && committed[partition].At < end
+	}
+	if err != nil || !unread {
+		return false, err
+	}
+	described, err := kadm.NewClient(g.app.Client).DescribeTopicConfigs(ctx, topic)
+	if err != nil {
+		return false, err
+	}
+	configs, err := described.On(topic, func(c *kadm.ResourceConfig) error { return c.Err })
+	return slices.ContainsFunc(configs.Configs, func(c kadm.Config) bool {
+		return c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact")
+	}), err
 }
 
 // hasLostRecords reports whether retention or a user has deleted records of a topic. Compaction does not move its start.
@@ -180,6 +206,11 @@ func (g *Guard) history(ctx context.Context, old topology.Snapshot) (h history, 
 			return f.Kind == fill.Store && f.Target == e.Name && len(s.marks[f.Mark("")]) > 0
 		})
 		return t.written || hadNoChangelog
+	}
+	h.wasAbsent = func(f *fill.Feed) bool {
+		return s.topics[f.Target].written && slices.ContainsFunc(s.tasks, func(t runtime.TaskState) bool {
+			return g.feeds.InvolvedIn(f, t.ID.Subtopology) && g.facts(&t, &next, s).WasAbsent(f)
+		})
 	}
 	h.missed = func(f *fill.Feed) bool {
 		if slices.ContainsFunc(s.tasks, func(t runtime.TaskState) bool {

@@ -74,11 +74,28 @@ func (g *Guard) Plan(ctx context.Context, tasks []runtime.TaskState) (plans []*f
 			if s, err = g.loadState(ctx, latest); err != nil {
 				return err
 			}
+			if err := g.checkKnown(s, tasks); err != nil {
+				return err
+			}
 		}
 		plans, err = g.decide(ctx, latest, s, tasks)
 		return err
 	})
 	return plans, err
+}
+
+// checkKnown returns an error if a broker has not heard of a repartition topic that the tasks write. The id of that topic is part of
+// a mark's name, and a fill under another name would be repeated.
+func (g *Guard) checkKnown(s *groupState, tasks []runtime.TaskState) error {
+	for _, f := range g.feeds.All {
+		writes := func(t runtime.TaskState) bool { return g.feeds.InvolvedIn(f, t.ID.Subtopology) }
+		if topic := graph.RepartitionTopic(g.app.ID, f.Target); f.Remote() && slices.ContainsFunc(tasks, writes) {
+			if _, known := s.topics[topic]; !known {
+				return fmt.Errorf("topic %s is not in the metadata", topic)
+			}
+		}
+	}
+	return nil
 }
 
 func (g *Guard) decide(ctx context.Context, latest *topology.Snapshot, s *groupState, tasks []runtime.TaskState) (plans []*fill.Plan, err error) {
@@ -133,9 +150,10 @@ func (g *Guard) facts(t *runtime.TaskState, latest *topology.Snapshot, s *groupS
 	}
 	for _, o := range t.Committed {
 		facts.Blind = facts.Blind && !task.HasOffsetMetadata(o.Metadata)
-		for name, value := range task.DecodeOffsetMetadata(o.Metadata).Marks {
-			facts.Marks[name] = max(facts.Marks[name], value)
-			facts.Untracked = facts.Untracked || name == fill.Prefix && value != fill.Stamp(o.Topic, o.Offset)
+		marks := task.DecodeOffsetMetadata(o.Metadata).Marks
+		fill.Merge(facts.Marks, marks)
+		if stamp, ok := marks[fill.Prefix]; ok && stamp != fill.Stamp(o.Topic, o.Offset) {
+			facts.Untracked = true
 		}
 	}
 	facts.Fresh = facts.Blind && !slices.ContainsFunc(g.layout.Changelogs(t.ID), func(tp runtime.TopicPartition) bool {
@@ -177,8 +195,26 @@ func (g *Guard) isPending(ctx context.Context, latest *topology.Snapshot) (bool,
 	if err != nil {
 		return false, err
 	}
-	plans, err := g.decide(ctx, latest, s, s.tasks)
+	plans, err := g.decide(ctx, latest, s, g.tasksWithState(s))
 	return slices.ContainsFunc(plans, (*fill.Plan).Pending), err
+}
+
+// tasksWithState returns the tasks that have offsets or changelog records. The offsets may have expired.
+func (g *Guard) tasksWithState(s *groupState) []runtime.TaskState {
+	tasks, listed := slices.Clone(s.tasks), map[runtime.TaskID]bool{}
+	for _, t := range tasks {
+		listed[t.ID] = true
+	}
+	for _, f := range g.feeds.All {
+		for _, r := range f.Roots {
+			for partition, end := range s.topics[graph.ChangelogTopic(g.app.ID, r.Store)].ends {
+				if id := (runtime.TaskID{Subtopology: g.feeds.Subtopology[r.Node.Name], Partition: partition}); end > 0 && !listed[id] {
+					tasks, listed[id] = append(tasks, runtime.TaskState{ID: id}), true
+				}
+			}
+		}
+	}
+	return tasks
 }
 
 // Pending is the opposite of [Guard.Deployed] for a stopped application. It changes nothing. It returns false if the saved

@@ -104,6 +104,7 @@ func (t *Task) rereadPhase(jobs []*fill.Job) phase {
 			t.router.Rereading = true
 			for _, j := range jobs {
 				t.setMark(j.Mark, int64(t.fillState(j).At(0)))
+				t.router.Replaying = t.router.Replaying || t.fillState(j).Retracts()
 			}
 			return nil
 		},
@@ -193,14 +194,26 @@ func (t *Task) scanPhase(j *fill.Job) phase {
 			s.root, s.after = max(t.fillState(j).Root(), sourceRoots(j)), t.marks[j.Mark+fill.RowSuffix]
 			s.last = s.after
 			t.beginNumbering(j)
-			if j.Outdated && j.Feed.Kind == fill.Output {
-				t.log.Warn("an output topic is out of date and gets all rows again, but keeps the keys that have no row any more; "+
-					"write to a new topic if that matters", slog.String("topic", j.Feed.Target))
+			if t.fillState(j).Retracts() {
+				t.log.Warn("an output topic is out of date and gets all rows again; it keeps the keys that are in no store any more",
+					slog.String("filling", j.Feed.String()))
 			}
 			return nil
 		},
 		step: s.step,
 	}
+}
+
+// blindWriter is a store that can write a row without reading the old one.
+type blindWriter interface{ SkipOldValues(bool) }
+
+// target returns the store that the job writes directly, if there is one. The operators behind it get nothing during the fill.
+func (s *scan) target() (blindWriter, bool) {
+	if f := s.job.Feed; f.Kind == fill.Store && s.job.Roots[s.root].Path[f.Node.Name] {
+		w, ok := s.t.storeState(f.Target).store.(blindWriter)
+		return w, ok
+	}
+	return nil, false
 }
 
 func (s *scan) step() (worked, done bool, err error) {
@@ -215,14 +228,19 @@ func (s *scan) step() (worked, done bool, err error) {
 	if s.cursor == nil {
 		s.cursor = newCursor(t.storeState(root.Store))
 		t.router.Route(j.Feed.Node.Name, func(_, child string) bool { return root.Path[child] })
+		t.router.Replaying = t.fillState(j).Retracts()
 	}
-	send := t.router.Tables[root.Store]
+	if target, ok := s.target(); ok {
+		target.SkipOldValues(true)
+		defer target.SkipOldValues(false)
+	}
+	forward := t.router.Tables[root.Store]
 	end, err := s.cursor.step(rowsPerStep, func(position []byte, r *fill.Row) error {
 		hash := fill.RowHash(position)
 		if s.after == 0 {
 			s.last = hash
 			t.deployment.rows++
-			return send(r, false)
+			return forward(r, false)
 		}
 		if hash == s.after {
 			s.after = 0

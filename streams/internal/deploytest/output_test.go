@@ -1,0 +1,138 @@
+package deploytest_test
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/streams"
+)
+
+func inEurope(_ string, r row) bool { return r.Ref == "eu" }
+
+// writing returns a program that writes the table which f computes from two others.
+func (c *cluster) writing(f func(left, right rowTable) rowTable) program {
+	left, right, out := c.topic("left"), c.topic("right"), c.topic("out")
+	return func(b *streams.Builder, tick func()) {
+		f(streams.TableFrom(b, left, text, rowJSON, streams.Store("left")), streams.TableFrom(b, right, text, rowJSON, streams.Store("right"))).
+			ToStream().Peek(func(string, row) { tick() }).To(out, text, rowJSON)
+	}
+}
+
+func TestExistingOutputFollowsItsTableOnBroker(t *testing.T) {
+	t.Parallel()
+	plain := func(left, _ rowTable) rowTable { return left }
+	first := func(_ string, l, _ row) row { return l }
+	outer := func(left, right rowTable) rowTable {
+		return streams.OuterJoinTables(left, right, func(_ string, l, r *row) row {
+			if l != nil && r != nil {
+				return row{Ref: "both", Count: 1}
+			}
+			return row{Ref: "eu", Count: 1}
+		})
+	}
+	for name, v := range map[string]struct {
+		before, after func(left, right rowTable) rowTable
+		want          string
+	}{
+		"a filter": {plain, func(left, _ rowTable) rowTable { return left.Filter(inEurope) }, "a=eu c=eu"},
+		"a join":   {plain, func(left, right rowTable) rowTable { return streams.JoinTables(left, right, first) }, "a=eu"},
+		"a foreign-key join": {plain, func(left, right rowTable) rowTable {
+			return streams.JoinForeign(left, right, func(_ string, l row) (string, bool) { return l.Ref, true }, first)
+		}, "b=us"},
+		"a filter after an outer join": {outer, func(left, right rowTable) rowTable { return outer(left, right).Filter(inEurope) }, "b=eu c=eu us=eu"},
+		"a filter before an outer join": {outer, func(left, right rowTable) rowTable {
+			return outer(left.Filter(func(key string, _ row) bool { return key == "c" }), right)
+		}, "a=eu c=eu us=eu"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
+			c.put(c.topic("left"), "a=eu b=us c=eu")
+			c.put(c.topic("right"), "a=x us=x")
+			must(t, c.run(c.writing(v.before)))
+			must(t, c.run(c.writing(v.after)))
+			c.expect(c.topic("out"), v.want)
+		})
+	}
+}
+
+func TestOutputLosesFilteredRowsAcrossAKillOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	var input strings.Builder
+	for i := range 2000 {
+		fmt.Fprintf(&input, "k%d=us ", i)
+	}
+	in, out := c.topic("in"), c.topic("out")
+	c.put(in, input.String()+"z=eu")
+	must(t, c.run(users(in, func(t rowTable, _ func()) { t.ToStream().To(out, text, rowJSON) })))
+	c.untilKill.Store(1500)
+	c.configure = func(cfg *streams.Config) { cfg.CommitInterval = time.Millisecond }
+	must(t, c.run(users(in, func(t rowTable, tick func()) {
+		t.Filter(func(key string, r row) bool {
+			if tick(); c.untilKill.Load()%100 == 0 { // a round trip, in which the rows so far reach the broker
+				_, _ = c.adm.ListEndOffsets(c.t.Context(), in)
+			}
+			return inEurope(key, r)
+		}).ToStream().To(out, text, rowJSON)
+	})))
+	c.expect(out, "z=eu")
+}
+
+func TestReturningOutputIsRefusedOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
+	in, out := c.topic("in"), c.topic("out")
+	filtered := users(in, func(t rowTable, _ func()) { t.Filter(inEurope).ToStream().To(out, text, rowJSON) })
+	c.put(in, "a=eu b=us c=eu")
+	must(t, c.run(filtered))
+	c.put(in, "a=us d=eu")
+	must(t, c.run(users(in, nil)))
+	must(t, c.run(filtered, c.refusal(c.run(filtered), "write the table to a new topic")...))
+	c.expect(out, "c=eu d=eu")
+}
+
+// The offsets of the right topic keep the marks of the version with the join.
+func TestOutputFollowsAJoinThatIsRemovedAndReturnsOnBroker(t *testing.T) {
+	t.Parallel()
+	for name, join := range map[string]func(left, right rowTable) rowTable{
+		"inner": func(left, right rowTable) rowTable {
+			return streams.JoinTables(left, right, func(_ string, _, r row) row { return r })
+		},
+		"left": func(left, right rowTable) rowTable {
+			return streams.LeftJoinTables(left, right, func(_ string, _ row, r *row) row { return *cmp.Or(r, &row{}) })
+		},
+		"outer": func(left, right rowTable) rowTable {
+			return streams.OuterJoinTables(left, right, func(_ string, _, r *row) row { return *cmp.Or(r, &row{}) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+			left, out := c.topic("left"), c.topic("out")
+			c.put(c.topic("right"), "a=joined@1")
+			c.put(left, "a=eu@2")
+			must(t, c.run(c.writing(join)))
+			must(t, c.run(func(b *streams.Builder, _ func()) {
+				streams.TableFrom(b, left, text, rowJSON, streams.Store("left")).ToStream().To(out, text, rowJSON)
+			}))
+			c.expect(out, "a=eu")
+			must(t, c.run(c.writing(join)))
+			c.expect(out, "a=joined")
+		})
+	}
+}
+
+func TestOutputFollowsADeployRightAfterAResizeOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	left, right := c.topic("left"), c.topic("right")
+	c.put(left, "a=eu b=us c=eu d=us")
+	must(t, c.run(c.writing(func(left, _ rowTable) rowTable { return left })))
+	mustValue(c.newApp(c.instances[0]).Resize(t.Context(), streams.ResizeOptions{Partitions: map[string]int32{left: 4, right: 4}, Force: true}))
+	must(t, c.run(c.writing(func(left, _ rowTable) rowTable { return left.Filter(inEurope) })))
+	c.expect(c.topic("out"), "a=eu c=eu")
+}
