@@ -239,9 +239,21 @@ func ChangeID(change string, old, next *Entry) string {
 // Location describes where the operator of an entry is in the program.
 func Location(e *Entry) string {
 	if e.Pos == "" {
-		return e.Operator
+		return owner(e)
 	}
-	return e.Operator + " (" + e.Pos + ")"
+	return owner(e) + " (" + e.Pos + ")"
+}
+
+// ForeignResultStore starts the generated name of the store for the results of a foreign-key join.
+const ForeignResultStore = "KTABLE-FK-JOIN-OUTPUT-STATE-STORE"
+
+// owner returns the operator whose options name an entry. The results of a foreign-key join get a store when a later operator needs
+// one, and released versions have saved that as its [Entry.Operator].
+func owner(e *Entry) string {
+	if strings.HasPrefix(e.Name, ForeignResultStore) {
+		return "JoinForeign"
+	}
+	return e.Operator
 }
 
 func withData(e *Entry) string {

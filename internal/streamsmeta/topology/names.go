@@ -59,7 +59,7 @@ func nameOption(e *Entry) string {
 
 // keepName returns advice on how to give next the name of old.
 func keepName(old, next *Entry) string {
-	name, to := strings.TrimSuffix(old.Name, "-repartition"), next.Operator
+	name, to := strings.TrimSuffix(old.Name, "-repartition"), owner(next)
 	option := nameOption(next)
 	switch {
 	case next.Kind == Subscriptions, next.Kind == Responses:

@@ -29,6 +29,14 @@ type Snapshot struct {
 	// Added has the revision in which each output topic joined the [Entry.Sinks] of an entry of a snapshot that was not tracked.
 	Added   map[string]int64 `json:"added,omitempty"`
 	Entries []Entry          `json:"entries"` // in the order of declaration, then the removed ones
+	Outputs []Output         `json:"outputs,omitempty"`
+}
+
+// Output describes how a table is written to a user's topic.
+type Output struct {
+	Topic     string   `json:"topic"`
+	Selection []string `json:"selection,omitempty"` // see [Entry.Selection]
+	Tables    []string `json:"tables"`              // the source topics and aggregations whose keys it gets
 }
 
 // The kinds of entry. Each has its own record format.
@@ -155,10 +163,10 @@ const renameWatch = 3 * 24 * time.Hour
 // the entries that next lacks. unconfirmed are the findings that passed only because
 // their topics had no data.
 func (s Snapshot) Next(next Snapshot, unconfirmed []Finding, now time.Time) Snapshot {
-	out := Snapshot{Revision: s.Revision + 1, Tracked: next.Tracked, Added: maps.Clone(s.Added), Entries: slices.Clone(next.Entries)}
+	out := Snapshot{Revision: s.Revision + 1, Tracked: next.Tracked, Added: maps.Clone(s.Added), Entries: slices.Clone(next.Entries), Outputs: next.Outputs}
 	for _, old := range s.Entries {
 		if e := out.Find(&old); e != nil {
-			out.continueEntry(e, &old, s.Tracked)
+			continueEntry(&out, e, &old, s.Tracked)
 			continue
 		}
 		old.Tracked = old.Tracked || !old.Removed && s.Tracked
@@ -177,8 +185,8 @@ func (s Snapshot) Next(next Snapshot, unconfirmed []Finding, now time.Time) Snap
 	return out
 }
 
-// continueEntry gives e the history of the entry with its name in the previous snapshot.
-func (s *Snapshot) continueEntry(e, old *Entry, tracked bool) {
+// continueEntry gives e, an entry of s, the history of the entry with its name in the previous snapshot.
+func continueEntry(s *Snapshot, e, old *Entry, tracked bool) {
 	if e.Returned, e.Filling = old.Returned, old.Filling; old.Removed && !old.Tracked {
 		e.Returned = s.Revision
 	}
@@ -199,7 +207,7 @@ func (s Snapshot) Describes(next Snapshot) bool {
 	for i := range current {
 		current[i].Returned, current[i].Filling = 0, false
 	}
-	return bytes.Equal(Snapshot{Entries: current}.Encode(), Snapshot{Entries: next.Entries}.Encode())
+	return bytes.Equal(Snapshot{Entries: current, Outputs: s.Outputs}.Encode(), Snapshot{Entries: next.Entries, Outputs: next.Outputs}.Encode())
 }
 
 // Inputs returns the topics in the list that feed a current entry, by name or by pattern. As in a running application,

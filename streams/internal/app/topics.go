@@ -20,7 +20,7 @@ type OutputTopic struct {
 }
 
 // outputsToCreate returns the output topics that the app creates if they are missing.
-func (c *Config) outputsToCreate(g *graph.Topology) ([]runtime.Topic, error) {
+func (c Config) outputsToCreate(g *graph.Topology) ([]runtime.Topic, error) {
 	sinks := g.Sinks()
 	for _, name := range slices.Sorted(maps.Keys(c.OutputTopics)) {
 		if !slices.Contains(sinks, name) {

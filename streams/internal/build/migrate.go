@@ -79,10 +79,23 @@ func (s *Step) addMigrations(st *graph.Store) {
 			if err != nil {
 				s.Builder.errs = append(s.Builder.errs, s.Builder.newError(s.Name, call, pos, fmt.Errorf("Migrate to version %d: %w", m.version, err))) //nolint:staticcheck // a name
 			}
+			if !reflect.DeepEqual(m.from, to) {
+				b.Shared = s.Builder.storesWith(to, name)
+			}
 			bound = append(bound, b)
 		}
 		s.Builder.Graph.SetMigrations(name, bound)
 	})
+}
+
+// storesWith returns the stores that have a value serde, except one.
+func (b *Builder) storesWith(value any, except string) (stores []string) {
+	for name, codecs := range b.Codecs {
+		if name != except && codecs.Value != nil && reflect.DeepEqual(op.SerdeOf(codecs.Value), value) {
+			stores = append(stores, name)
+		}
+	}
+	return stores
 }
 
 // FormerSerdes returns the serdes with which a removed buffer after an operator was written. It may be called after Finish.

@@ -428,3 +428,38 @@ func TestStoreBeforeAnAggregationIsNotFilledFromACompactedBacklogOnBroker(t *tes
 	must(t, c.run(version("people")))
 	c.expect(out, "eu=eu*0 us=us*2")
 }
+
+func TestForeignKeyJoinThatMissedChangesOfItsRightTableIsRebuiltOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
+	left, right := c.topic("left"), c.topic("right")
+	joined := c.writing(func(left, right rowTable) rowTable {
+		return streams.JoinForeign(left, right, func(_ string, l row) (string, bool) { return l.Ref, true },
+			func(_ string, _, r row) row { return r }, streams.Named("refs"))
+	})
+	c.put(left, "a=x")
+	c.put(right, "x=old")
+	must(t, c.run(joined))
+	c.put(right, "x=new")
+	must(t, c.run(func(b *streams.Builder, _ func()) { streams.TableFrom(b, right, text, rowJSON, streams.Store("right")) }))
+	must(t, c.run(joined, c.refusal(c.run(joined), "it was missing from a version")...))
+	c.expect(c.topic("out"), "a=new")
+}
+
+func TestEmptyKeyIsAGroupOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	in, out := c.topic("in"), c.topic("out")
+	total := users(in, func(t rowTable, _ func()) {
+		streams.GroupTableBy(t, func(_ string, r row) (string, row) { return "", r }, text, rowJSON).
+			Reduce(plus, minus, streams.Store("total")).ToStream().To(out, text, rowJSON)
+	})
+	c.put(in, "=eu a=eu")
+	must(t, c.run(total))
+	mustValue(c.newApp(c.instances[0]).Resize(t.Context(), streams.ResizeOptions{Partitions: map[string]int32{in: 3}, Force: true}))
+	c.cl.Close() // it has the old partition counts
+	c.connect()
+	c.put(in, "=eu b=eu")
+	must(t, c.run(total))
+	c.expect(out, "=eu*3")
+}

@@ -96,3 +96,41 @@ func TestBufferWithoutSuccessorIsRefusedUntilItIsEmptyOnBroker(t *testing.T) {
 		})
 	}
 }
+
+// calmed returns a program that suppresses a table between two steps, either of which may be nil.
+func (c *cluster) calmed(before func(rowTable) rowTable, suppressed bool, after func(rowTable) rowTable) program {
+	out := c.topic("out")
+	return users(c.topic("in"), func(t rowTable, _ func()) {
+		if before != nil {
+			t = before(t)
+		}
+		if suppressed {
+			t = t.Suppress(streams.UntilTimeLimit(time.Hour, streams.Unbounded()), streams.Named("calm"))
+		}
+		if after != nil {
+			t = after(t)
+		}
+		t.ToStream().To(out, text, rowJSON)
+	})
+}
+
+func TestChangeBeforeASuppressionWithRowsIsRefusedOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
+	c.put(c.topic("in"), "a=eu b=us")
+	must(t, c.run(c.calmed(nil, true, nil)))
+	filtered := c.calmed(func(t rowTable) rowTable { return t.Filter(inEurope) }, true, nil)
+	must(t, c.run(filtered, c.refusal(c.run(filtered), "has suppressed updates")...))
+	c.expect(c.topic("out"), "a=eu")
+}
+
+func TestSuppressionThatIsRemovedRightAfterAResizeHandsOverOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	stored := func(t rowTable) rowTable { return t.Filter(inEurope, streams.Store("europe")) }
+	c.put(c.topic("in"), "a=eu b=us c=eu")
+	must(t, c.run(c.calmed(nil, true, stored)))
+	mustValue(c.newApp(c.instances[0]).Resize(t.Context(), streams.ResizeOptions{Partitions: map[string]int32{c.topic("in"): 2}, Force: true}))
+	must(t, c.run(c.calmed(nil, false, stored)))
+	c.expect(c.topic("out"), "a=eu c=eu")
+}

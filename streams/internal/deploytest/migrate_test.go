@@ -3,6 +3,7 @@ package deploytest_test
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -192,4 +193,39 @@ func TestUnreadRowsInTheOldFormatAreRefused(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+func TestStoreThatInheritsTheNewSerdeNeedsAMigration(t *testing.T) {
+	type former struct{ Region string }
+	before := streams.NewBuilder()
+	streams.TableFrom(before, "in", text, serde.JSON[former](), streams.Store("users")).Filter(func(string, former) bool { return true }, streams.Store("some"))
+	migration := streams.Migrate(1, serde.JSON[former](), func(_ string, f former) (row, bool) { return row{Ref: f.Region}, true })
+	deployed := mustValue(before.Build()).Snapshot()
+	for _, opts := range [][]streams.Option{nil, {migration}} {
+		b := streams.NewBuilder()
+		streams.TableFrom(b, "in", text, rowJSON, streams.Store("users"), migration).Filter(inEurope, append(opts, streams.Store("some"))...)
+		err := mustValue(b.Build()).CheckUpgrade(deployed)
+		if (err != nil) != (opts == nil) || err != nil && !strings.Contains(err.Error(), "pass it a streams.Migrate too") {
+			t.Errorf("with %d migrations: %v", len(opts), err)
+		}
+	}
+}
+
+func TestRenamedResultsOfAForeignKeyJoinAreNamedAtTheJoin(t *testing.T) {
+	version := func(shifted bool, opts ...streams.Option) *streams.Topology {
+		b := streams.NewBuilder()
+		users := streams.TableFrom(b, "in", text, rowJSON, streams.Store("users"))
+		if shifted {
+			users.ToStream().To("copy", text, rowJSON)
+		}
+		joined := streams.JoinForeign(users, users, func(_ string, l row) (string, bool) { return l.Ref, true },
+			func(_ string, l, _ row) row { return l }, append(opts, streams.Named("refs"))...)
+		byRef(joined, nil, streams.Named("groups")).Reduce(plus, minus, streams.Store("sums"))
+		return mustValue(b.Build())
+	}
+	advice := regexp.MustCompile(`streams.Store\("(.*?)"\) to JoinForeign`).FindStringSubmatch(fmt.Sprint(version(true).CheckUpgrade(version(false).Snapshot())))
+	if advice == nil {
+		t.Fatalf("no advice in %v", version(true).CheckUpgrade(version(false).Snapshot()))
+	}
+	must(t, version(true, streams.Store(advice[1])).CheckUpgrade(version(false).Snapshot()))
 }

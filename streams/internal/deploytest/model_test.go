@@ -81,13 +81,17 @@ func serdeOf[W any](f format) serde.Serde[W] {
 func (f format) serde(noted bool, version int) serde.Serde[row] {
 	if version > 0 {
 		scale := []int64{1, 10, 100, 1000, 10000, 100000, 1000000, 10000000}[version]
-		return converted[scaledRow]{serdeOf[scaledRow](f),
+		return converted[scaledRow]{
+			serdeOf[scaledRow](f),
 			func(r row) scaledRow { return scaledRow{Ref: r.Ref, N: r.N * scale, Count: r.Count} },
-			func(w scaledRow) row { return row{w.Ref, w.N / scale, w.Count} }}
+			func(w scaledRow) row { return row{w.Ref, w.N / scale, w.Count} },
+		}
 	}
 	if noted {
-		return converted[notedRow]{serdeOf[notedRow](f),
-			func(r row) notedRow { return notedRow{r.Ref, r.N, r.Count, new("note")} }, func(w notedRow) row { return row{w.Ref, w.N, w.Count} }}
+		return converted[notedRow]{
+			serdeOf[notedRow](f),
+			func(r row) notedRow { return notedRow{r.Ref, r.N, r.Count, new("note")} }, func(w notedRow) row { return row{w.Ref, w.N, w.Count} },
+		}
 	}
 	return converted[plainRow]{serdeOf[plainRow](f), func(r row) plainRow { return plainRow(r) }, func(w plainRow) row { return row(w) }}
 }

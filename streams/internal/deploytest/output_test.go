@@ -105,9 +105,6 @@ func TestOutputFollowsAJoinThatIsRemovedAndReturnsOnBroker(t *testing.T) {
 		"left": func(left, right rowTable) rowTable {
 			return streams.LeftJoinTables(left, right, func(_ string, _ row, r *row) row { return *cmp.Or(r, &row{}) })
 		},
-		"outer": func(left, right rowTable) rowTable {
-			return streams.OuterJoinTables(left, right, func(_ string, _, r *row) row { return *cmp.Or(r, &row{}) })
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -135,4 +132,71 @@ func TestOutputFollowsADeployRightAfterAResizeOnBroker(t *testing.T) {
 	mustValue(c.newApp(c.instances[0]).Resize(t.Context(), streams.ResizeOptions{Partitions: map[string]int32{left: 4, right: 4}, Force: true}))
 	must(t, c.run(c.writing(func(left, _ rowTable) rowTable { return left.Filter(inEurope) })))
 	c.expect(c.topic("out"), "a=eu c=eu")
+}
+
+func TestOutputThatWouldKeepKeysIsRefused(t *testing.T) {
+	first := func(_ string, l, _ row) row { return l }
+	foreign := func(left, right rowTable) rowTable {
+		return streams.JoinForeign(left, right, func(_ string, l row) (string, bool) { return l.Ref, true }, first, streams.Named("refs"))
+	}
+	tables := map[string]func(a, b, c rowTable) rowTable{
+		"plain":         func(a, _, _ rowTable) rowTable { return a },
+		"filter":        func(a, _, _ rowTable) rowTable { return a.Filter(inEurope) },
+		"stored filter": func(a, _, _ rowTable) rowTable { return a.Filter(inEurope, streams.Store("eu")) },
+		"two filters":   func(a, _, _ rowTable) rowTable { return a.Filter(inEurope, streams.Store("eu")).Filter(inEurope) },
+		"join":          func(a, b, _ rowTable) rowTable { return streams.JoinTables(a, b, first) },
+		"foreign":       func(a, b, _ rowTable) rowTable { return foreign(a, b) },
+		"foreign, join": func(a, b, c rowTable) rowTable { return streams.JoinTables(foreign(a, b), c, first) },
+		"outer join": func(a, b, _ rowTable) rowTable {
+			return streams.OuterJoinTables(a, b, func(string, *row, *row) row { return row{} })
+		},
+	}
+	build := func(name string) *streams.Topology {
+		b := streams.NewBuilder()
+		from := func(topic string) rowTable { return streams.TableFrom(b, topic, text, rowJSON, streams.Store(topic)) }
+		tables[name](from("a"), from("b"), from("c")).ToStream().To("out", text, rowJSON)
+		return mustValue(b.Build())
+	}
+	for change, refused := range map[[2]string]bool{
+		{"plain", "filter"}: false, {"stored filter", "plain"}: false, {"stored filter", "two filters"}: false, {"plain", "outer join"}: false,
+		{"join", "plain"}: false, {"plain", "foreign"}: false, {"filter", "stored filter"}: false,
+		{"plain", "stored filter"}: true, {"outer join", "join"}: true, {"foreign", "foreign, join"}: true,
+	} {
+		err := build(change[1]).CheckUpgrade(build(change[0]).Snapshot())
+		if (err != nil) != refused || err != nil && !strings.Contains(err.Error(), "write the table to a new topic") {
+			t.Errorf("%q: %v", change, err)
+		}
+	}
+}
+
+func TestOutputFollowsAJoinWithAnotherTableOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
+	in, out := c.topic("in"), c.topic("out")
+	version := func(name string) program {
+		return func(b *streams.Builder, _ func()) {
+			other := streams.TableFrom(b, c.topic(name), text, rowJSON, streams.Store(name))
+			users := streams.TableFrom(b, in, text, rowJSON, streams.Store("users"))
+			streams.JoinTables(users, other, func(_ string, _, r row) row { return r }).ToStream().To(out, text, rowJSON)
+		}
+	}
+	c.put(in, "a=eu b=eu")
+	c.put(c.topic("first"), "a=x b=x")
+	c.put(c.topic("second"), "a=y")
+	must(t, c.run(version("first")))
+	must(t, c.run(version("second")))
+	c.expect(out, "a=y")
+}
+
+func TestOutputThatIsRefilledGetsTheDeletionsOfAMigrationOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
+	in, out := c.topic("in"), c.topic("out")
+	c.put(in, "a=eu b=us c=eu")
+	must(t, c.run(users(in, func(t rowTable, _ func()) { t.ToStream().To(out, text, rowJSON) })))
+	must(t, c.run(func(b *streams.Builder, _ func()) {
+		onlyA := streams.Migrate(1, rowJSON, func(key string, r row) (row, bool) { return r, key == "a" })
+		streams.TableFrom(b, in, text, rowJSON, streams.Store("users"), onlyA).Filter(inEurope).ToStream().To(out, text, rowJSON)
+	}))
+	c.expect(out, "a=eu")
 }

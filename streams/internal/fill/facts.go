@@ -58,12 +58,10 @@ func (facts *Facts) state(f *Feed) (State, error) {
 	if facts.Blind {
 		start |= blind
 	}
-	value, marked := facts.Marks[known.Mark]
-	if !marked && f.Kind == Store { // it may have had no changelog so far
-		value, marked = facts.Marks[f.Mark("")]
-	}
-	s := State(value)
+	s, marked := facts.mark(f, known)
 	switch {
+	case !marked && f.isRightSide(facts.Subtopology):
+		return current, nil
 	case !marked && facts.isNew(f, known):
 		return start, nil
 	case !marked && f.Remote() && known.Filling && !facts.Fresh: // its offsets were set while it may have been filling
@@ -76,6 +74,16 @@ func (facts *Facts) state(f *Feed) (State, error) {
 		return s, ErrStale
 	}
 	return start, nil
+}
+
+// mark returns the task's mark of a feed. That has no topic id if a store has had no changelog so far, or after a move to more
+// partitions; a deploy may have deleted the topic since.
+func (facts *Facts) mark(f *Feed, known FeedFacts) (State, bool) {
+	value, ok := facts.Marks[known.Mark]
+	if !ok && !known.Filling {
+		value, ok = facts.Marks[f.Mark("")]
+	}
+	return State(value), ok
 }
 
 // hadNoRows reports whether a feed that is out of date had no rows when the deploy began. s is its mark.

@@ -62,3 +62,20 @@ func TestStateOfAFeed(t *testing.T) {
 		}
 	}
 }
+
+func TestPartitionsOfDifferentVersionsMakeAFeedOutOfDate(t *testing.T) {
+	const mark = Prefix + "00000001"
+	a, b := definition(&Feed{}, 0), definition(&Feed{Selection: []string{"Filter"}}, 0)
+	for _, c := range []struct {
+		partitions []State
+		want       State
+	}{{[]State{a, a | filled}, a | filled}, {[]State{a, b}, 0}, {[]State{b, a, b}, 0}, {[]State{a, stale, b}, stale}} {
+		marks := map[string]int64{}
+		for _, s := range c.partitions {
+			Merge(marks, map[string]int64{mark: int64(s)})
+		}
+		if State(marks[mark]) != c.want {
+			t.Errorf("%x: got %x, want %x", c.partitions, marks[mark], c.want)
+		}
+	}
+}

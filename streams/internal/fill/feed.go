@@ -43,6 +43,9 @@ type Feed struct {
 	Unproven bool
 
 	name string // identifies it in all versions of the program
+	// rightSide is the sub-topology that publishes the changes of the right table of a foreign-key join, unless the left rows are
+	// there too. It sends no rows in a fill, but the join misses changes if it runs without the feed.
+	rightSide *int
 }
 
 // Remote reports whether the trace is in other tasks. A task cannot replace such a trace, only add to it.
@@ -115,7 +118,8 @@ func (fs *Feeds) feedAt(n *graph.Node) *Feed {
 		return nil
 	}
 	slices.SortStableFunc(f.Roots, func(a, b Root) int { return min(len(a.Store), 1) - min(len(b.Store), 1) })
-	f.Selection = fs.selection(n)
+	f.Selection = fs.Selection(n)
+	fs.findRightSide(f)
 	for i := range f.Roots {
 		// Nobody is asked whether an output is new, so it must not cost other operators their exact results.
 		if r := &f.Roots[i]; f.Kind == Output && len(fs.Repeats(r)) > 0 {
@@ -124,6 +128,14 @@ func (fs *Feeds) feedAt(n *graph.Node) *Feed {
 	}
 	return f
 }
+
+func (fs *Feeds) findRightSide(f *Feed) {
+	if sub := fs.Subtopology[fs.Readers[f.Target]]; f.Kind == Subscriptions && !fs.InvolvedIn(f, sub) {
+		f.rightSide = &sub
+	}
+}
+
+func (f *Feed) isRightSide(sub int) bool { return f.rightSide != nil && *f.rightSide == sub }
 
 // readerStores returns the stores of the operators that read a repartition topic.
 func (fs *Feeds) readerStores(sink *graph.Node) (stores []string) {
@@ -205,31 +217,6 @@ func (w walker) add(r Root) {
 	w.feed.Roots = append(w.feed.Roots, r)
 }
 
-// selection returns the calls that decide what the rows of a feed are, sorted.
-func (fs *Feeds) selection(n *graph.Node) (calls []string) {
-	if n.Kind == graph.Sink && fs.Nodes[n.Parents[0]].Role == graph.Subscription { // the results also depend on the right table
-		fs.Walk(n.Name, fs.Downstream, func(down *graph.Node) bool {
-			if n.Role != graph.Resolution && down.Role == graph.Resolution {
-				n = down
-			}
-			return n.Role != graph.Resolution
-		})
-	}
-	fs.Walk(n.Name, fs.Upstream, func(up *graph.Node) bool {
-		switch {
-		case up.Role == graph.Resolution, up.Role == graph.Derivation && (len(up.Parents) > 1 || up.KeepsKeys):
-			calls = append(calls, up.Function)
-		case up.Role == graph.NoRole && up.Rows != "": // an aggregation that gets another store starts over
-			if calls = append(calls, "store "+up.Rows); fs.Stores[up.Rows].Held {
-				calls = append(calls, "OnWindowClose")
-			}
-		}
-		return true
-	})
-	slices.Sort(calls)
-	return calls
-}
-
 // Repeats returns the operators of streams that get the rows of a root although they may have had them before. To a stream, a
 // row that is sent again is a new record. Outputs of a table are left out, since a repeated row does not change their table.
 func (fs *Feeds) Repeats(r *Root) (nodes []*graph.Node) {
@@ -288,7 +275,8 @@ func (fs *Feeds) Topics(app string, f *Feed) (topics []string) {
 
 // InvolvedIn reports whether the tasks of a sub-topology send or receive the rows of a feed.
 func (fs *Feeds) InvolvedIn(f *Feed, sub int) bool {
-	return fs.Subtopology[f.Node.Name] == sub || slices.ContainsFunc(f.Roots, func(r Root) bool { return fs.Subtopology[r.Node.Name] == sub })
+	return fs.Subtopology[f.Node.Name] == sub || f.isRightSide(sub) ||
+		slices.ContainsFunc(f.Roots, func(r Root) bool { return fs.Subtopology[r.Node.Name] == sub })
 }
 
 // String describes the feed for the user.

@@ -3,7 +3,7 @@ package fill
 import (
 	"fmt"
 	"hash/crc32"
-	"slices"
+	"maps"
 	"strings"
 )
 
@@ -109,10 +109,19 @@ func Merge(task, partition map[string]int64) {
 	}
 }
 
-// KeptByMove reports whether a mark still holds after a move to more partitions, which gives all internal topics new ids.
-func (fs *Feeds) KeptByMove(name string, value int64) bool {
-	return !strings.HasPrefix(name, Prefix) || name == Prefix || isFeedMark(name) && State(value) == stale ||
-		slices.ContainsFunc(fs.All, func(f *Feed) bool { return f.Unproven && f.Mark("") == name })
+// Move changes the marks of a sub-topology's task for a move to more partitions, before which all fills were complete. The internal
+// topics get new ids, so the marks of their feeds get the names without one.
+func (fs *Feeds) Move(marks map[string]int64, sub int) {
+	_, complete := marks[Prefix]
+	maps.DeleteFunc(marks, func(name string, value int64) bool {
+		return strings.HasPrefix(name, Prefix) && name != Prefix && (!isFeedMark(name) || State(value) != stale)
+	})
+	for _, f := range fs.All {
+		if complete && fs.InvolvedIn(f, sub) {
+			marks[f.Mark("")] = int64(definition(f, 0))
+		}
+	}
+	marks[MovedMark] = 0
 }
 
 // isFeedMark reports whether [Mark] has made a name.

@@ -92,7 +92,8 @@ func (fs *Feeds) addFeed(p *Plan, f *Feed, facts *Facts, pending map[*Feed]bool)
 	if pending[f] = state.Running(); state == current && !known.Filling && (facts.Lean || !f.Remote() && fs.isLean(facts)) {
 		return nil
 	}
-	if _, marked := facts.Marks[mark]; !marked && !facts.Fresh { // without a mark, a later removal would go unnoticed
+	// Without a mark, a later removal would go unnoticed, and a crash during a deploy would look like lost progress.
+	if _, marked := facts.Marks[mark]; !marked && (!facts.Fresh || known.Filling) {
 		p.Announce = true
 	}
 	if !fs.isLean(facts) {

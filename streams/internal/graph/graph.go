@@ -122,6 +122,8 @@ type Store struct {
 type Migration struct {
 	Version int
 	Row     reflect.Type // of the converted rows
+	// Shared has the other stores whose rows have the serde of the converted ones, if that differs from the previous serde.
+	Shared []string
 	// Convert returns the new value of a row, and whether the row stays. topic is passed to the serdes. The value of a row
 	// that does not stay is nil if the user's function did not return one.
 	Convert func(topic string, key, value []byte) (converted []byte, keep bool, err error)

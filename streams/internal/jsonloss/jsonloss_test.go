@@ -69,7 +69,7 @@ func TestOfType(t *testing.T) {
 		{private{}, "a b", true},
 		{&private{}, "a b", true},
 		{map[string][]private{}, "a b", true},
-		{struct{ Opaque }{}, "n", true},
+		{struct{ Opaque }{Opaque{n: 1}}, "n", true},
 		{big.Int{}, "neg abs", true},
 		{mixed{}, "b", false},
 		{struct{ X, Y private }{}, "X.a X.b Y.a Y.b", false},

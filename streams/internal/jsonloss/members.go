@@ -127,7 +127,7 @@ func bypassedMembers(p place) (members []member) {
 		case f.Tag.Get("json") == "-":
 			m.loss = ignored
 		default:
-			m.loss = bypassed
+			m.loss = shadowed
 		}
 		members = append(members, m)
 	}

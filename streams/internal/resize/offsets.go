@@ -186,8 +186,7 @@ func (l *lineage) newMarks(partition int32) (map[string]int64, error) {
 	for _, parent := range l.parents(l.tasks, partition) {
 		mergeMax(marks, l.marks[parent])
 	}
-	maps.DeleteFunc(marks, func(name string, value int64) bool { return !l.feeds.KeptByMove(name, value) })
-	marks[fill.MovedMark] = 0
+	l.feeds.Move(marks, l.feeds.Subtopology[l.sub.Nodes[0].Name])
 	for i := range l.sub.Stores {
 		s := &l.sub.Stores[i]
 		r, ok := l.p.placers[s.Name]

@@ -77,6 +77,7 @@ func (p *program) compare(old topology.Snapshot, h history, now time.Time) *depl
 		e := &p.snapshot.Entries[i]
 		d.empty[e] = !d.wasCurrent(e) && !h.written(e)
 	}
+	d.checkSuppressions()
 	for _, f := range slices.Clone(d.found) {
 		if e := p.snapshot.Find(&f.Old); e != nil && f.Delete {
 			d.empty[e] = d.empty[e] || !e.Repartition // a drained topic is not deleted
@@ -92,8 +93,8 @@ func (p *program) compare(old topology.Snapshot, h history, now time.Time) *depl
 	}
 	for _, f := range p.feeds.All {
 		d.checkArrivals(f)
-		d.checkOutput(f)
 	}
+	d.checkOutputs()
 	for _, f := range p.feeds.All {
 		if d.needsFill(f) {
 			d.checkRoots(f)
@@ -111,21 +112,6 @@ func (d *deploy) correctEffects(f *fill.Feed) {
 			found.Effect = "the new store is filled from its table"
 		}
 	}
-}
-
-// checkOutput adds a finding for an output that returns. A fill cannot delete the keys whose rows were deleted meanwhile.
-func (d *deploy) checkOutput(f *fill.Feed) {
-	if f.Kind != fill.Output || d.wasAbsent == nil || !d.wasAbsent(f) {
-		return
-	}
-	e := d.index.position(f.Node.Name)
-	e.Name = f.Target
-	d.found = append(d.found, topology.Finding{Old: e, Evidence: topology.Consumed, Change: topology.Change{
-		ID:          topology.ChangeID("returned", &e, &e),
-		Description: fmt.Sprintf("%v is out of date: it was missing from a version that has run since", f),
-		Fix:         "write the table to a new topic, or delete this one and create it again",
-		Effect:      "the topic gets all rows again, and keeps its last record of a key that was deleted meanwhile",
-	}})
 }
 
 // checkArrivals rebuilds the aggregations behind a store that is filled through a topic. They get its rows as inserts.
@@ -155,18 +141,45 @@ func (d *deploy) outdated(f *fill.Feed) string {
 	if old == nil || d.empty[own[0]] {
 		return ""
 	}
-	switch tracked := d.old.Tracked && !old.Removed || old.Tracked; {
-	case tracked && !slices.Equal(old.Selection, f.Selection):
-		return fmt.Sprintf("the operators that compute its rows change from %q to %q", old.Selection, f.Selection)
+	switch why := d.changedSelection(old, own[0]); {
+	case why != "":
+		return why
 	case d.missed(f):
 		return "it was missing from a version that has run since, or its fill has lost its progress"
-	case !tracked && len(old.Path) != len(own[0].Path) && !slices.Equal(tableSteps(old), tableSteps(own[0])):
-		return "filters, maps or joins were added or removed before it"
-	}
-	if f.Remote() {
+	case f.Remote():
 		return d.replacedTable(f, old)
 	}
 	return ""
+}
+
+// changedSelection returns how the operators that compute the rows of an entry have changed, or "".
+func (d *deploy) changedSelection(old, e *topology.Entry) string {
+	switch tracked := d.old.Tracked && !old.Removed || old.Tracked; {
+	case tracked && !slices.Equal(old.Selection, e.Selection):
+		return fmt.Sprintf("the operators that compute its rows change from %q to %q", old.Selection, e.Selection)
+	case !tracked && len(old.Path) != len(e.Path) && !slices.Equal(tableSteps(old), tableSteps(e)):
+		return "filters, maps or joins were added or removed before it"
+	}
+	return ""
+}
+
+// checkSuppressions adds a finding for each buffer whose rows were computed by other operators than those that precede it now.
+func (d *deploy) checkSuppressions() {
+	for i := range d.snapshot.Entries {
+		e := &d.snapshot.Entries[i]
+		old := d.old.Find(e)
+		if e.Kind != topology.Suppression || old == nil || old.Shape() != e.Shape() {
+			continue
+		}
+		if why := d.changedSelection(old, e); why != "" {
+			d.found = append(d.found, topology.Finding{Old: *old, Evidence: topology.Rows, Delete: true, Change: topology.Change{
+				ID:          topology.ChangeID(fmt.Sprint("outdated ", e.Selection), e, e),
+				Description: fmt.Sprintf("%s: store %s has suppressed updates, and %s", topology.Location(e), e.Name, why),
+				Fix:         drainFirst,
+				Effect:      "that DELETES the updates, and all instances must be stopped first; output topics miss the deletions among them",
+			}})
+		}
+	}
 }
 
 // tableSteps returns the unnamed operators of tables that precede an entry. An earlier release has saved nothing better.
@@ -260,7 +273,7 @@ func rebuild(f *fill.Feed, why string, entries []topology.Entry, stores []string
 func (d *deploy) needsFill(f *fill.Feed) bool {
 	own := d.entries(f)
 	if f.Kind == fill.Output {
-		return slices.ContainsFunc(f.Roots, func(r fill.Root) bool {
+		return d.formerOutput(f) != nil || slices.ContainsFunc(f.Roots, func(r fill.Root) bool {
 			e := d.entry(r.Store, false)
 			return e != nil && !d.empty[e] && d.wasCurrent(e) && !slices.Contains(d.old.Find(e).Sinks, f.Target)
 		})
@@ -355,7 +368,10 @@ func (d *deploy) isNew(n *graph.Node) bool {
 
 // lacksRows adds the finding that a feed cannot get the rows of a root.
 func (d *deploy) lacksRows(f *fill.Feed, r *fill.Root, evidence topology.Evidence, why, effect string) {
-	e, at := *d.entries(f)[0], d.index.position(r.Node.Name)
+	e, at := topology.Entry{Name: f.Target}, d.index.position(r.Node.Name)
+	if own := d.entries(f); len(own) > 0 {
+		e = *own[0]
+	}
 	e.Sources, e.Patterns = at.Sources, at.Patterns
 	d.found = append(d.found, topology.Finding{Old: e, Evidence: evidence, Change: topology.Change{
 		ID:          topology.ChangeID(fmt.Sprint("unfilled ", evidence), &e, &e),

@@ -64,7 +64,8 @@ func (p *program) successor(buffer *topology.Entry, isNew func(*topology.Entry) 
 // records have no such node: only a left or outer join has a function for them.
 func (p *program) isInPlaceOf(n *graph.Node, buffer *topology.Entry) bool {
 	isTable := n.Rows != "" || n.Role == graph.TableInput || n.Role == graph.Derivation || n.Suppresses()
-	if len(buffer.Path) == 0 || !(buffer.Kind == topology.Suppression && isTable || buffer.Operator == "JoinTable" && n.Role == graph.TableLookup) {
+	fits := buffer.Kind == topology.Suppression && isTable || buffer.Operator == "JoinTable" && n.Role == graph.TableLookup
+	if len(buffer.Path) == 0 || !fits {
 		return false
 	}
 	at := p.index.position(n.Name)

@@ -23,6 +23,7 @@ func (d *deploy) checkMigration(old, e *topology.Entry) {
 		return
 	}
 	d.steps = append(d.steps, fmt.Sprintf("store %s (%s) is migrated from version %d to %d", e.Name, topology.Location(e), old.Version, e.Version))
+	d.checkShared(store)
 	for _, copied := range d.copies(store) {
 		evidence, fix := topology.Rows, drainFirst
 		if copied.Repartition {
@@ -35,6 +36,25 @@ func (d *deploy) checkMigration(old, e *topology.Entry) {
 			Effect:      "they are read with the new serde",
 		}})
 	}
+}
+
+// checkShared adds a finding for each store downstream that gets the new serde of a migrated store, as that of a filter does, and
+// has no migration itself.
+func (d *deploy) checkShared(store *graph.Store) {
+	shared := store.Migrations[len(store.Migrations)-1].Shared
+	d.feeds.Walk(store.Origin.Node, d.feeds.Downstream, func(n *graph.Node) bool {
+		e := d.entry(n.Rows, false)
+		if e == nil || !slices.Contains(shared, e.Name) || !d.wasCurrent(e) || d.old.Find(e).Version != e.Version {
+			return true
+		}
+		d.found = append(d.found, topology.Finding{Old: *e, Evidence: topology.Rows, Change: topology.Change{
+			ID:          topology.ChangeID(fmt.Sprint("shared ", store.Name, store.Version()), e, e),
+			Description: fmt.Sprintf("%s: store %s has the new serde of store %s, and no migration", topology.Location(e), e.Name, store.Name),
+			Fix:         "pass it a streams.Migrate too",
+			Effect:      "its rows are read with the new serde",
+		}})
+		return true
+	})
 }
 
 // The ways to empty buffers, and to read topics to their ends.

@@ -26,10 +26,9 @@ func Snapshot(g *graph.Topology) topology.Snapshot {
 		e.Generated, e.Operator, e.Pos = o.Generated, o.Call, o.Pos
 		at := x.position(node)
 		e.Sources, e.Patterns, e.Path, e.Sinks = at.Sources, at.Patterns, at.Path, at.Sinks
-		for _, f := range feeds.All {
-			if f.Kind != fill.Output && f.Target == e.Name && f.Remote() == e.Repartition {
-				e.Selection = f.Selection
-			}
+		e.Selection = selection(feeds, &e, node)
+		if n := feeds.Nodes[node]; n != nil && strings.HasPrefix(e.Name, topology.ForeignResultStore) {
+			e.Pos = n.Pos
 		}
 		all = append(all, declared{e, o.Order})
 	}
@@ -50,7 +49,25 @@ func Snapshot(g *graph.Topology) topology.Snapshot {
 	for i := range all {
 		s.Entries = append(s.Entries, all[i].Entry)
 	}
+	for _, f := range feeds.All {
+		if f.Kind == fill.Output && len(all) > 0 { // an application without entries saves no topology
+			s.Outputs = append(s.Outputs, topology.Output{Topic: f.Target, Selection: f.Selection, Tables: feeds.KeySources(f.Node)})
+		}
+	}
 	return s
+}
+
+// selection returns [topology.Entry.Selection] for the entry of a node.
+func selection(feeds *fill.Feeds, e *topology.Entry, node string) []string {
+	if e.Kind == topology.Suppression {
+		return feeds.Selection(feeds.Nodes[node])
+	}
+	for _, f := range feeds.All {
+		if f.Kind != fill.Output && f.Target == e.Name && f.Remote() == e.Repartition {
+			return f.Selection
+		}
+	}
+	return nil
 }
 
 // index adds the store that each node writes to a [graph.Index].

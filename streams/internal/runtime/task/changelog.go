@@ -139,6 +139,9 @@ func (c *changelog) logNow(key, value []byte, timestamp int64) error {
 // send sends a change. A change without a timestamp gets stream time, or wall-clock time if stream time is unset or rejected.
 func (c *changelog) send(send func(*processor.Outgoing) error, key, value []byte, timestamp int64) error {
 	c.t.dirty = true
+	if key == nil { // an empty key, such as "", in a buffer that was never grown; a compacted topic rejects null keys
+		key = []byte{}
+	}
 	o := &c.out
 	*o = processor.Outgoing{Topic: c.s.topic, Partition: c.t.id.Partition, Key: key, Value: value, Timestamp: timestamp}
 	if c.s.limited != nil && c.sync != nil {

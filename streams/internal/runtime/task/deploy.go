@@ -129,12 +129,12 @@ func (t *Task) deployNext() (bool, error) {
 		return false, t.rewindOnOutage(fmt.Errorf("task %s: %s: %w", t.id, p.what, err))
 	case done:
 		if d.rows > 0 {
-			t.log.Info("finished "+p.what, slog.Int64("rows", d.rows))
+			t.log.Info("finished an upgrade step", slog.String("step", p.what), slog.Int64("rows", d.rows))
 		}
 		d.phases, d.begun = d.phases[1:], false
 		t.endPhase()
 	case t.Now().Sub(d.logged) >= progressInterval:
-		t.log.Info(p.what, slog.Int64("rows", d.rows))
+		t.log.Info("upgrading", slog.String("step", p.what), slog.Int64("rows", d.rows))
 		d.logged = t.Now()
 	}
 	t.dirty = t.dirty || worked
@@ -231,13 +231,16 @@ func (rawCodec) Append(dst, b []byte) ([]byte, error) { return append(dst, b...)
 // Decode implements statestore.Codec.
 func (rawCodec) Decode(b []byte) ([]byte, error) { return append([]byte{}, b...), nil }
 
-// allButNew is the route on which a change reaches every operator that is up to date. The others get the changed row with their fill.
-func (t *Task) allButNew() func(from, child string) bool {
-	pending := map[string]bool{}
+// routeToCurrent opens the route on which a change reaches every operator that is up to date. The others get the changed row with their fill.
+// That sends nothing for a deleted row, so an output that has records stays on the route. allow restricts the route further, unless it is nil.
+func (t *Task) routeToCurrent(allow func(from, child string) bool) {
+	pending, retracts := map[string]bool{}, false
 	if t.o.Plan != nil {
 		for _, j := range t.o.Plan.Jobs {
-			pending[j.Feed.Node.Name] = true
+			retracts = retracts || t.fillState(&j).Retracts()
+			pending[j.Feed.Node.Name] = j.Feed.Kind != fill.Output || !t.fillState(&j).Retracts()
 		}
 	}
-	return func(_, child string) bool { return !pending[child] }
+	t.router.Route("", func(from, child string) bool { return !pending[child] && (allow == nil || allow(from, child)) })
+	t.router.Replaying = retracts
 }

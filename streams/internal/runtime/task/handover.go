@@ -37,9 +37,8 @@ func (t *Task) handoverPhases(p *fill.Plan) (phases []phase) {
 					return fmt.Errorf("operator %s does not take them", h.Node)
 				}
 				receive = open(h.Store)
-				current := t.allButNew()
-				t.router.Route("", func(from, child string) bool {
-					return current(from, child) && (from != h.Node || child == h.Node || h.Path == nil || h.Path[child])
+				t.routeToCurrent(func(from, child string) bool {
+					return from != h.Node || child == h.Node || h.Path == nil || h.Path[child]
 				})
 				return nil
 			},

@@ -182,7 +182,7 @@ func (m *migration) phase() phase {
 
 func (m *migration) begin() (err error) {
 	if m.cursor = newCursor(m.s); m.table != nil {
-		m.t.router.Route("", m.t.allButNew())
+		m.t.routeToCurrent(nil)
 	}
 	if m.s.version.migrating {
 		m.cursor.next, err = m.cursor.store.Position(m.s.version.last)

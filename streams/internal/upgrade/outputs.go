@@ -1,0 +1,86 @@
+package upgrade
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
+	"github.com/weirstream/weir/streams/internal/fill"
+	"github.com/weirstream/weir/streams/internal/graph"
+)
+
+// An output topic that is out of date gets all rows again. Weir does not read it, so it can delete only the keys that the fill comes
+// across.
+
+// checkOutputs adds a finding for each output topic that would keep keys that its table no longer has.
+func (d *deploy) checkOutputs() {
+	for _, f := range d.feeds.All {
+		if f.Kind != fill.Output {
+			continue
+		}
+		if d.wasAbsent != nil && d.wasAbsent(f) {
+			d.keepsKeys(f, "returned", "it was missing from a version that has run since", "was deleted meanwhile")
+		} else if old := d.formerOutput(f); old != nil && !d.reachesKeys(f, old) {
+			why := fmt.Sprintf("the operators that compute its rows change from %q to %q, and a fill cannot find all keys that it has", old.Selection, f.Selection)
+			d.keepsKeys(f, fmt.Sprint("changed ", f.Selection), why, "has no result any more")
+		}
+	}
+}
+
+func (d *deploy) keepsKeys(f *fill.Feed, change, why, which string) {
+	e := d.index.position(f.Node.Name)
+	e.Name = f.Target
+	d.found = append(d.found, topology.Finding{Old: e, Evidence: topology.Consumed, Change: topology.Change{
+		ID:          topology.ChangeID(change, &e, &e),
+		Description: fmt.Sprintf("%v is out of date: %s", f, why),
+		Fix:         "write the table to a new topic",
+		Effect:      "the topic gets all rows again, and may keep its last record of a key that " + which,
+	}})
+}
+
+// formerOutput returns how the saved topology has computed the rows of an output, if that was in another way.
+func (d *deploy) formerOutput(f *fill.Feed) (former *topology.Output) {
+	for i := range d.old.Outputs {
+		switch o := &d.old.Outputs[i]; {
+		case o.Topic != f.Target:
+		case slices.Equal(o.Selection, f.Selection):
+			return nil
+		case !slices.ContainsFunc(d.snapshot.Outputs, func(now topology.Output) bool {
+			return now.Topic == o.Topic && slices.Equal(now.Selection, o.Selection)
+		}):
+			former = o // and not another table that is still written to the topic
+		}
+	}
+	return former
+}
+
+// reachesKeys reports whether the fill of an output sends a row or a tombstone for each key that the topic has.
+func (d *deploy) reachesKeys(f *fill.Feed, old *topology.Output) bool {
+	var reached []string
+	for i := range f.Roots {
+		if r := &f.Roots[i]; d.feeds.Retracts(f, r) && d.hasKeysOf(r, f.Target) {
+			reached = append(reached, d.feeds.KeySources(r.Node)...)
+		}
+	}
+	return !slices.ContainsFunc(old.Tables, func(table string) bool {
+		store, aggregated := strings.CutPrefix(table, fill.StorePrefix)
+		if e := d.entry(store, false); aggregated && (e == nil || d.empty[e]) { // it starts over, which has a finding of its own
+			return false
+		}
+		return !slices.Contains(reached, table)
+	})
+}
+
+// hasKeysOf reports whether a root has all keys that its own inputs have given to a topic.
+func (d *deploy) hasKeysOf(r *fill.Root, topic string) bool {
+	e := d.entry(r.Store, false)
+	switch {
+	case r.Store == "" || r.Node.Role == graph.TableInput && d.feeds.Nodes[r.Node.Parents[0]].Role != graph.Resolution:
+		return true
+	case e == nil || r.Node.Suppresses() || d.empty[e] || !d.wasCurrent(e):
+		return false
+	}
+	old := d.old.Find(e)
+	return slices.Contains(old.Sinks, topic) && d.changedSelection(old, e) == ""
+}
