@@ -34,7 +34,7 @@ const (
 	unexported    = "is not exported"
 	ignored       = `has the tag json:"-"`
 	hidden        = "has the same JSON name as another field"
-	shadowed      = "is left out by the marshaler of an embedded field"
+	leftOut       = "is left out by the marshaler of an embedded field"
 	unaddressable = "is not exported, and the marshaler of its struct is called only through a pointer"
 	unreadable    = "has a marshaler and no unmarshaler"
 	untyped       = "holds an interface, in which an integer comes back as a float64, rounded above 2^53, and a struct as a map"

@@ -127,7 +127,7 @@ func bypassedMembers(p place) (members []member) {
 		case f.Tag.Get("json") == "-":
 			m.loss = ignored
 		default:
-			m.loss = shadowed
+			m.loss = leftOut
 		}
 		members = append(members, m)
 	}
