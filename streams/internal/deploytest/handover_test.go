@@ -1,6 +1,7 @@
 package deploytest_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -133,4 +134,22 @@ func TestSuppressionThatIsRemovedRightAfterAResizeHandsOverOnBroker(t *testing.T
 	mustValue(c.newApp(c.instances[0]).Resize(t.Context(), streams.ResizeOptions{Partitions: map[string]int32{c.topic("in"): 2}, Force: true}))
 	must(t, c.run(c.calmed(nil, false, stored)))
 	c.expect(c.topic("out"), "a=eu c=eu")
+}
+
+func TestResultsOfAForeignKeyJoinAreNoBuffer(t *testing.T) {
+	version := func(filtered bool) *streams.Topology {
+		b := streams.NewBuilder()
+		users := streams.TableFrom(b, "in", text, rowJSON, streams.Store("users"))
+		left := users.Filter(inEurope)
+		if !filtered { // the same number of generated names
+			left = streams.MapTableValues(users, func(_ string, r row) row { return r })
+		}
+		streams.JoinForeign(left, users, func(_ string, l row) (string, bool) { return l.Ref, true }, func(_ string, l, _ row) row { return l }).
+			Suppress(streams.UntilTimeLimit(time.Hour, streams.Unbounded()), streams.Named("calm"))
+		return mustValue(b.Build())
+	}
+	err := version(true).CheckUpgrade(version(false).Snapshot())
+	if err == nil || strings.Count(err.Error(), "has suppressed updates") != 1 {
+		t.Fatalf("got %v, want one buffer", err)
+	}
 }

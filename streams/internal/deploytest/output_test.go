@@ -140,13 +140,15 @@ func TestOutputThatWouldKeepKeysIsRefused(t *testing.T) {
 		return streams.JoinForeign(left, right, func(_ string, l row) (string, bool) { return l.Ref, true }, first, streams.Named("refs"))
 	}
 	tables := map[string]func(a, b, c rowTable) rowTable{
-		"plain":         func(a, _, _ rowTable) rowTable { return a },
-		"filter":        func(a, _, _ rowTable) rowTable { return a.Filter(inEurope) },
-		"stored filter": func(a, _, _ rowTable) rowTable { return a.Filter(inEurope, streams.Store("eu")) },
-		"two filters":   func(a, _, _ rowTable) rowTable { return a.Filter(inEurope, streams.Store("eu")).Filter(inEurope) },
-		"join":          func(a, b, _ rowTable) rowTable { return streams.JoinTables(a, b, first) },
-		"foreign":       func(a, b, _ rowTable) rowTable { return foreign(a, b) },
-		"foreign, join": func(a, b, c rowTable) rowTable { return streams.JoinTables(foreign(a, b), c, first) },
+		"plain":             func(a, _, _ rowTable) rowTable { return a },
+		"filter":            func(a, _, _ rowTable) rowTable { return a.Filter(inEurope) },
+		"stored filter":     func(a, _, _ rowTable) rowTable { return a.Filter(inEurope, streams.Store("eu")) },
+		"two filters":       func(a, _, _ rowTable) rowTable { return a.Filter(inEurope, streams.Store("eu")).Filter(inEurope) },
+		"join":              func(a, b, _ rowTable) rowTable { return streams.JoinTables(a, b, first) },
+		"foreign":           func(a, b, _ rowTable) rowTable { return foreign(a, b) },
+		"table of a stream": func(a, _, _ rowTable) rowTable { return a.ToStream().ToTable(streams.Store("copy")) },
+		"table of a filter": func(a, _, _ rowTable) rowTable { return a.Filter(inEurope).ToStream().ToTable(streams.Store("copy")) },
+		"foreign, join":     func(a, b, c rowTable) rowTable { return streams.JoinTables(foreign(a, b), c, first) },
 		"outer join": func(a, b, _ rowTable) rowTable {
 			return streams.OuterJoinTables(a, b, func(string, *row, *row) row { return row{} })
 		},
@@ -161,6 +163,7 @@ func TestOutputThatWouldKeepKeysIsRefused(t *testing.T) {
 		{"plain", "filter"}: false, {"stored filter", "plain"}: false, {"stored filter", "two filters"}: false, {"plain", "outer join"}: false,
 		{"join", "plain"}: false, {"plain", "foreign"}: false, {"filter", "stored filter"}: false,
 		{"plain", "stored filter"}: true, {"outer join", "join"}: true, {"foreign", "foreign, join"}: true,
+		{"table of a stream", "table of a filter"}: true,
 	} {
 		err := build(change[1]).CheckUpgrade(build(change[0]).Snapshot())
 		if (err != nil) != refused || err != nil && !strings.Contains(err.Error(), "write the table to a new topic") {
@@ -198,5 +201,46 @@ func TestOutputThatIsRefilledGetsTheDeletionsOfAMigrationOnBroker(t *testing.T) 
 		onlyA := streams.Migrate(1, rowJSON, func(key string, r row) (row, bool) { return r, key == "a" })
 		streams.TableFrom(b, in, text, rowJSON, streams.Store("users"), onlyA).Filter(inEurope).ToStream().To(out, text, rowJSON)
 	}))
+	c.expect(out, "a=eu")
+}
+
+func TestRefillDeletesNoKeyOfAnotherTableOnBroker(t *testing.T) {
+	t.Parallel()
+	for _, merged := range []bool{true, false} {
+		c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+		in, out := c.topic("in"), c.topic("out")
+		version := func(doubled bool) program {
+			return users(in, func(t rowTable, _ func()) {
+				eu, rest := t.Filter(inEurope), t.FilterNot(inEurope).ToStream()
+				if doubled {
+					eu = streams.MapTableValues(eu, func(_ string, r row) row { return plus(r, r) })
+				}
+				if merged {
+					rest = rest.Merge(eu.ToStream())
+				} else {
+					eu.ToStream().To(out, text, rowJSON)
+				}
+				rest.To(out, text, rowJSON)
+			})
+		}
+		c.put(in, "a=eu b=us")
+		must(t, c.run(version(false)))
+		must(t, c.run(version(true), c.refusal(c.run(version(true)), "cannot find all keys")...))
+		c.expect(out, "a=eu*2 b=us")
+	}
+}
+
+func TestOutputOfAnAppWithoutStoresThatWouldKeepKeysIsRefusedOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	in, out := c.topic("in"), c.topic("out")
+	c.put(in, "a=eu b=us")
+	must(t, c.run(func(b *streams.Builder, _ func()) {
+		streams.TableFrom(b, in, text, rowJSON).ToStream().To(out, text, rowJSON)
+	}))
+	c.refusal(c.run(func(b *streams.Builder, _ func()) {
+		streams.TableFrom(b, in, text, rowJSON).Filter(inEurope, streams.Store("eu")).ToStream().To(out, text, rowJSON)
+	}), "cannot find all keys")
+	must(t, c.run(users(in, func(t rowTable, _ func()) { t.Filter(inEurope).ToStream().To(out, text, rowJSON) })))
 	c.expect(out, "a=eu")
 }

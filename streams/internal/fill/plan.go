@@ -108,7 +108,7 @@ func (fs *Feeds) setState(p *Plan, f *Feed, state State, facts *Facts) {
 	mark := facts.Feed(f).Mark
 	if state.Running() {
 		p.Jobs = append(p.Jobs, fs.job(f, mark, state.definition()|state&blind|filled, facts))
-		if f.Kind == Output && facts.Missed(f) {
+		if f.Kind == Output && facts.Missed(f) && !fs.sharesTopic(f) {
 			state |= retracting
 		}
 	}

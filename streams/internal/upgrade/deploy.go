@@ -163,12 +163,18 @@ func (d *deploy) changedSelection(old, e *topology.Entry) string {
 	return ""
 }
 
+// isSuppression reports whether an entry is the buffer of a suppression. The results of a foreign-key join have that kind too if a
+// suppression has made them a store.
+func isSuppression(e *topology.Entry) bool {
+	return e.Kind == topology.Suppression && !strings.HasPrefix(e.Name, topology.ForeignResultStore)
+}
+
 // checkSuppressions adds a finding for each buffer whose rows were computed by other operators than those that precede it now.
 func (d *deploy) checkSuppressions() {
 	for i := range d.snapshot.Entries {
 		e := &d.snapshot.Entries[i]
 		old := d.old.Find(e)
-		if e.Kind != topology.Suppression || old == nil || old.Shape() != e.Shape() {
+		if !isSuppression(e) || old == nil || old.Shape() != e.Shape() {
 			continue
 		}
 		if why := d.changedSelection(old, e); why != "" {
@@ -335,7 +341,7 @@ func (d *deploy) checkCompaction(f *fill.Feed, r *fill.Root) {
 	}
 	for _, other := range d.feeds.Dependents(f) {
 		if other.Remote() && !d.needsFill(other) {
-			d.lacksRows(f, r, topology.Superseded, fmt.Sprintf("%v is compacted, and unread records may have replaced rows that %v has had", r, other),
+			d.lacksRows(f, r, topology.Superseded, fmt.Sprintf("%v may be compacted, and unread records may have replaced rows that %v has had", r, other),
 				"those rows are not retracted")
 			d.found[len(d.found)-1].Fix = drainInput
 			return

@@ -154,7 +154,7 @@ func (g *Guard) hasConsumed(ctx context.Context, e *topology.Entry, evidence top
 	return false, nil
 }
 
-// isCompactedAndUnread reports whether a topic is compacted, and has records from the committed offsets on.
+// isCompactedAndUnread reports whether a topic may be compacted, and has records from the committed offsets on.
 func (g *Guard) isCompactedAndUnread(ctx context.Context, topic string, committed map[int32]kadm.OffsetResponse) (bool, error) {
 	topics, err := g.describe(ctx, []string{topic})
 	unread := false
@@ -169,6 +169,9 @@ func (g *Guard) isCompactedAndUnread(ctx context.Context, topic string, committe
 		return false, err
 	}
 	configs, err := described.On(topic, func(c *kadm.ResourceConfig) error { return c.Err })
+	if saved.Denied(err) { // an application needs no permission for the configs of its sources
+		return true, nil
+	}
 	return slices.ContainsFunc(configs.Configs, func(c kadm.Config) bool {
 		return c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact")
 	}), err

@@ -12,7 +12,7 @@ import (
 
 // isBuffer reports whether a store holds records that its operator has yet to emit.
 func isBuffer(e *topology.Entry) bool {
-	return !e.Repartition && (e.Kind == topology.Suppression || e.Kind == topology.KeyValue && (e.Operator == "JoinTable" || e.Operator == "Join"))
+	return !e.Repartition && (isSuppression(e) || e.Kind == topology.KeyValue && (e.Operator == "JoinTable" || e.Operator == "Join"))
 }
 
 // removedBuffers returns the buffers of old that the program lacks, with [topology.Entry.Behind] set. A buffer that an earlier

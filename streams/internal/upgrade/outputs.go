@@ -19,10 +19,15 @@ func (d *deploy) checkOutputs() {
 		if f.Kind != fill.Output {
 			continue
 		}
-		if d.wasAbsent != nil && d.wasAbsent(f) {
+		old := d.formerOutput(f)
+		if len(d.old.Outputs) == 0 && d.missed(f) { // a version without stores has saved no topology, so only the marks tell
+			old = &topology.Output{Tables: d.feeds.KeySources(f.Node)[:1]}
+		}
+		switch {
+		case d.wasAbsent != nil && d.wasAbsent(f):
 			d.keepsKeys(f, "returned", "it was missing from a version that has run since", "was deleted meanwhile")
-		} else if old := d.formerOutput(f); old != nil && !d.reachesKeys(f, old) {
-			why := fmt.Sprintf("the operators that compute its rows change from %q to %q, and a fill cannot find all keys that it has", old.Selection, f.Selection)
+		case old != nil && !d.reachesKeys(f, old):
+			why := fmt.Sprintf("the operators that compute its rows change to %q, and a fill cannot find all keys that it has", f.Selection)
 			d.keepsKeys(f, fmt.Sprint("changed ", f.Selection), why, "has no result any more")
 		}
 	}
@@ -76,11 +81,17 @@ func (d *deploy) reachesKeys(f *fill.Feed, old *topology.Output) bool {
 func (d *deploy) hasKeysOf(r *fill.Root, topic string) bool {
 	e := d.entry(r.Store, false)
 	switch {
-	case r.Store == "" || r.Node.Role == graph.TableInput && d.feeds.Nodes[r.Node.Parents[0]].Role != graph.Resolution:
+	case r.Store == "" || r.Node.Role == graph.TableInput && len(d.feeds.Selection(r.Node)) == 0 && (e == nil || !d.hadSelection(e)):
 		return true
 	case e == nil || r.Node.Suppresses() || d.empty[e] || !d.wasCurrent(e):
 		return false
 	}
 	old := d.old.Find(e)
 	return slices.Contains(old.Sinks, topic) && d.changedSelection(old, e) == ""
+}
+
+// hadSelection reports whether the saved topology has computed the rows of an entry from other tables.
+func (d *deploy) hadSelection(e *topology.Entry) bool {
+	old := d.old.Find(e)
+	return old != nil && len(old.Selection) > 0
 }

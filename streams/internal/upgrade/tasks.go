@@ -207,6 +207,9 @@ func (g *Guard) tasksWithState(s *groupState) []runtime.TaskState {
 	}
 	for _, f := range g.feeds.All {
 		for _, r := range f.Roots {
+			if len(g.index.position(r.Node.Name).Patterns) > 0 { // a task may have gone with a deleted topic
+				continue
+			}
 			for partition, end := range s.topics[graph.ChangelogTopic(g.app.ID, r.Store)].ends {
 				if id := (runtime.TaskID{Subtopology: g.feeds.Subtopology[r.Node.Name], Partition: partition}); end > 0 && !listed[id] {
 					tasks, listed[id] = append(tasks, runtime.TaskState{ID: id}), true
