@@ -463,3 +463,22 @@ func TestEmptyKeyIsAGroupOnBroker(t *testing.T) {
 	must(t, c.run(total))
 	c.expect(out, "=eu*3")
 }
+
+func TestStoreThatMovesToAnotherTableIsRebuiltOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
+	a, b, out := c.topic("a"), c.topic("b"), c.topic("out")
+	version := func(i int) program {
+		return func(builder *streams.Builder, tick func()) {
+			tables := []rowTable{
+				streams.TableFrom(builder, a, text, rowJSON, streams.Store("a")), streams.TableFrom(builder, b, text, rowJSON, streams.Store("b")),
+			}
+			sumByRef(tables[i].Filter(inEurope, streams.Store("eu")), tick, out)
+		}
+	}
+	c.put(a, "a=eu")
+	c.put(b, "b=eu c=eu d=us")
+	must(t, c.run(version(0)))
+	must(t, c.run(version(1), c.refusal(c.run(version(1)), "now follows another one")...))
+	c.expect(out, "eu=eu*2")
+}

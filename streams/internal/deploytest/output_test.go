@@ -148,6 +148,7 @@ func TestOutputThatWouldKeepKeysIsRefused(t *testing.T) {
 		"foreign":           func(a, b, _ rowTable) rowTable { return foreign(a, b) },
 		"table of a stream": func(a, _, _ rowTable) rowTable { return a.ToStream().ToTable(streams.Store("copy")) },
 		"table of a filter": func(a, _, _ rowTable) rowTable { return a.Filter(inEurope).ToStream().ToTable(streams.Store("copy")) },
+		"other table":       func(_, b, _ rowTable) rowTable { return b },
 		"foreign, join":     func(a, b, c rowTable) rowTable { return streams.JoinTables(foreign(a, b), c, first) },
 		"outer join": func(a, b, _ rowTable) rowTable {
 			return streams.OuterJoinTables(a, b, func(string, *row, *row) row { return row{} })
@@ -163,7 +164,7 @@ func TestOutputThatWouldKeepKeysIsRefused(t *testing.T) {
 		{"plain", "filter"}: false, {"stored filter", "plain"}: false, {"stored filter", "two filters"}: false, {"plain", "outer join"}: false,
 		{"join", "plain"}: false, {"plain", "foreign"}: false, {"filter", "stored filter"}: false,
 		{"plain", "stored filter"}: true, {"outer join", "join"}: true, {"foreign", "foreign, join"}: true,
-		{"table of a stream", "table of a filter"}: true,
+		{"table of a stream", "table of a filter"}: true, {"plain", "other table"}: true,
 	} {
 		err := build(change[1]).CheckUpgrade(build(change[0]).Snapshot())
 		if (err != nil) != refused || err != nil && !strings.Contains(err.Error(), "write the table to a new topic") {
@@ -193,15 +194,22 @@ func TestOutputFollowsAJoinWithAnotherTableOnBroker(t *testing.T) {
 
 func TestOutputThatIsRefilledGetsTheDeletionsOfAMigrationOnBroker(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
-	in, out := c.topic("in"), c.topic("out")
-	c.put(in, "a=eu b=us c=eu")
-	must(t, c.run(users(in, func(t rowTable, _ func()) { t.ToStream().To(out, text, rowJSON) })))
-	must(t, c.run(func(b *streams.Builder, _ func()) {
-		onlyA := streams.Migrate(1, rowJSON, func(key string, r row) (row, bool) { return r, key == "a" })
-		streams.TableFrom(b, in, text, rowJSON, streams.Store("users"), onlyA).Filter(inEurope).ToStream().To(out, text, rowJSON)
-	}))
-	c.expect(out, "a=eu")
+	for _, added := range []func(rowTable) rowTable{
+		func(t rowTable) rowTable { return t.Filter(inEurope) },
+		func(t rowTable) rowTable {
+			return streams.JoinForeign(t, t, func(string, row) (string, bool) { return "a", true }, func(_ string, l, _ row) row { return l })
+		},
+	} {
+		c := newCluster(t, streams.ExactlyOnceV2, 2, 1)
+		in, out := c.topic("in"), c.topic("out")
+		c.put(in, "a=eu b=us c=eu")
+		must(t, c.run(users(in, func(t rowTable, _ func()) { t.ToStream().To(out, text, rowJSON) })))
+		must(t, c.run(func(b *streams.Builder, _ func()) {
+			onlyA := streams.Migrate(1, rowJSON, func(key string, r row) (row, bool) { return r, key == "a" })
+			added(streams.TableFrom(b, in, text, rowJSON, streams.Store("users"), onlyA)).ToStream().To(out, text, rowJSON)
+		}))
+		c.expect(out, "a=eu")
+	}
 }
 
 func TestRefillDeletesNoKeyOfAnotherTableOnBroker(t *testing.T) {
@@ -243,4 +251,18 @@ func TestOutputOfAnAppWithoutStoresThatWouldKeepKeysIsRefusedOnBroker(t *testing
 	}), "cannot find all keys")
 	must(t, c.run(users(in, func(t rowTable, _ func()) { t.Filter(inEurope).ToStream().To(out, text, rowJSON) })))
 	c.expect(out, "a=eu")
+}
+
+func TestChangedOutputOfATrimmedSourceIsRefusedOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	in, out := c.topic("in"), c.topic("out")
+	c.put(in, "a=eu b=us")
+	must(t, c.run(func(b *streams.Builder, _ func()) {
+		streams.TableFrom(b, in, text, rowJSON).ToStream().To(out, text, rowJSON)
+	}))
+	c.trim(in)
+	c.refusal(c.run(func(b *streams.Builder, _ func()) {
+		streams.TableFrom(b, in, text, rowJSON).Filter(inEurope).ToStream().To(out, text, rowJSON)
+	}), "no longer has all of them")
 }

@@ -68,6 +68,7 @@ type deploy struct {
 	steps []string                 // what will happen to the state if the deploy is not refused
 	fills []*topology.Entry        // the targets of the feeds that lack rows
 	empty map[*topology.Entry]bool // its topic is new, or a finding deletes it
+	moved map[*topology.Entry]bool // it has rows of another table, and a finding deletes it
 }
 
 // compare returns the findings and the steps of a deploy over old.
@@ -77,6 +78,7 @@ func (p *program) compare(old topology.Snapshot, h history, now time.Time) *depl
 		e := &p.snapshot.Entries[i]
 		d.empty[e] = !d.wasCurrent(e) && !h.written(e)
 	}
+	d.checkMoves()
 	d.checkSuppressions()
 	for _, f := range slices.Clone(d.found) {
 		if e := p.snapshot.Find(&f.Old); e != nil && f.Delete {
@@ -129,89 +131,6 @@ func (d *deploy) checkArrivals(f *fill.Feed) {
 func (d *deploy) wasCurrent(e *topology.Entry) bool {
 	old := d.old.Find(e)
 	return old != nil && !old.Removed
-}
-
-// outdated returns why the trace of a feed differs from what its table would give, or "".
-func (d *deploy) outdated(f *fill.Feed) string {
-	own := d.entries(f)
-	if len(own) == 0 {
-		return ""
-	}
-	old := d.old.Find(own[0])
-	if old == nil || d.empty[own[0]] {
-		return ""
-	}
-	switch why := d.changedSelection(old, own[0]); {
-	case why != "":
-		return why
-	case d.missed(f):
-		return "it was missing from a version that has run since, or its fill has lost its progress"
-	case f.Remote():
-		return d.replacedTable(f, old)
-	}
-	return ""
-}
-
-// changedSelection returns how the operators that compute the rows of an entry have changed, or "".
-func (d *deploy) changedSelection(old, e *topology.Entry) string {
-	switch tracked := d.old.Tracked && !old.Removed || old.Tracked; {
-	case tracked && !slices.Equal(old.Selection, e.Selection):
-		return fmt.Sprintf("the operators that compute its rows change from %q to %q", old.Selection, e.Selection)
-	case !tracked && len(old.Path) != len(e.Path) && !slices.Equal(tableSteps(old), tableSteps(e)):
-		return "filters, maps or joins were added or removed before it"
-	}
-	return ""
-}
-
-// isSuppression reports whether an entry is the buffer of a suppression. The results of a foreign-key join have that kind too if a
-// suppression has made them a store.
-func isSuppression(e *topology.Entry) bool {
-	return e.Kind == topology.Suppression && !strings.HasPrefix(e.Name, topology.ForeignResultStore)
-}
-
-// checkSuppressions adds a finding for each buffer whose rows were computed by other operators than those that precede it now.
-func (d *deploy) checkSuppressions() {
-	for i := range d.snapshot.Entries {
-		e := &d.snapshot.Entries[i]
-		old := d.old.Find(e)
-		if !isSuppression(e) || old == nil || old.Shape() != e.Shape() {
-			continue
-		}
-		if why := d.changedSelection(old, e); why != "" {
-			d.found = append(d.found, topology.Finding{Old: *old, Evidence: topology.Rows, Delete: true, Change: topology.Change{
-				ID:          topology.ChangeID(fmt.Sprint("outdated ", e.Selection), e, e),
-				Description: fmt.Sprintf("%s: store %s has suppressed updates, and %s", topology.Location(e), e.Name, why),
-				Fix:         drainFirst,
-				Effect:      "that DELETES the updates, and all instances must be stopped first; output topics miss the deletions among them",
-			}})
-		}
-	}
-}
-
-// tableSteps returns the unnamed operators of tables that precede an entry. An earlier release has saved nothing better.
-func tableSteps(e *topology.Entry) []string {
-	return slices.Sorted(slices.Values(slices.DeleteFunc(slices.Clone(e.Path), func(step string) bool {
-		return !slices.Contains([]string{"KTABLE-FILTER", "KTABLE-MAPVALUES", "KTABLE-TRANSFORMVALUES", "KTABLE-MERGE", "KTABLE-FK-JOIN-OUTPUT"}, step)
-	})))
-}
-
-// replacedTable returns why the table of a feed is not the one that it had the rows of, or "".
-func (d *deploy) replacedTable(f *fill.Feed, old *topology.Entry) string {
-	moved := !slices.Equal(old.Sources, d.entries(f)[0].Sources)
-	for _, r := range f.Roots {
-		e := d.entry(r.Store, false)
-		switch {
-		case e == nil:
-		case d.empty[e] && r.Node.Role == graph.NoRole:
-			return "store " + r.Store + " starts empty"
-		case d.wasCurrent(e) && !slices.Equal(d.old.Find(e).Sources, e.Sources): // the table keeps its rows, and reads another topic
-			moved = false
-		}
-	}
-	if moved && f.Kind == fill.Groups {
-		return "it reads another table"
-	}
-	return ""
 }
 
 // checkRemote finds out whether the state in other tasks must be deleted before a feed can be filled. A fill only adds rows, so

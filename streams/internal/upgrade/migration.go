@@ -38,11 +38,13 @@ func (d *deploy) checkMigration(old, e *topology.Entry) {
 	}
 }
 
-// checkShared adds a finding for each store downstream that gets the new serde of a migrated store, as that of a filter does, and
-// has no migration itself.
+// checkShared adds a finding for each store of a filter that gets the new serde of a migrated store, and has no migration itself.
 func (d *deploy) checkShared(store *graph.Store) {
 	shared := store.Migrations[len(store.Migrations)-1].Shared
 	d.feeds.Walk(store.Origin.Node, d.feeds.Downstream, func(n *graph.Node) bool {
+		if n.Name != store.Origin.Node && !n.Suppresses() && (n.Role != graph.Derivation || !strings.HasPrefix(n.Function, "Filter")) {
+			return false
+		}
 		e := d.entry(n.Rows, false)
 		if e == nil || !slices.Contains(shared, e.Name) || !d.wasCurrent(e) || d.old.Find(e).Version != e.Version {
 			return true

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -19,16 +20,12 @@ func (d *deploy) checkOutputs() {
 		if f.Kind != fill.Output {
 			continue
 		}
-		old := d.formerOutput(f)
-		if len(d.old.Outputs) == 0 && d.missed(f) { // a version without stores has saved no topology, so only the marks tell
-			old = &topology.Output{Tables: d.feeds.KeySources(f.Node)[:1]}
-		}
-		switch {
+		switch old := d.formerOutput(f); {
 		case d.wasAbsent != nil && d.wasAbsent(f):
 			d.keepsKeys(f, "returned", "it was missing from a version that has run since", "was deleted meanwhile")
 		case old != nil && !d.reachesKeys(f, old):
-			why := fmt.Sprintf("the operators that compute its rows change to %q, and a fill cannot find all keys that it has", f.Selection)
-			d.keepsKeys(f, fmt.Sprint("changed ", f.Selection), why, "has no result any more")
+			why := fmt.Sprintf("its rows now come from %q through %q, and a fill cannot find all keys that it has", d.feeds.KeySources(f.Node), f.Selection)
+			d.keepsKeys(f, fmt.Sprint("changed ", f.Selection, old.Tables), why, "has no result any more")
 		}
 	}
 }
@@ -46,14 +43,16 @@ func (d *deploy) keepsKeys(f *fill.Feed, change, why, which string) {
 
 // formerOutput returns how the saved topology has computed the rows of an output, if that was in another way.
 func (d *deploy) formerOutput(f *fill.Feed) (former *topology.Output) {
+	tables := d.feeds.KeySources(f.Node)
+	if len(d.old.Outputs) == 0 && d.missed(f) { // a version without stores has saved no topology, so only the marks tell
+		return &topology.Output{Tables: tables[:1]}
+	}
 	for i := range d.old.Outputs {
 		switch o := &d.old.Outputs[i]; {
 		case o.Topic != f.Target:
-		case slices.Equal(o.Selection, f.Selection):
+		case slices.Equal(o.Selection, f.Selection) && (slices.Equal(o.Tables, tables) || !d.followsOtherTable(f.Node)):
 			return nil
-		case !slices.ContainsFunc(d.snapshot.Outputs, func(now topology.Output) bool {
-			return now.Topic == o.Topic && slices.Equal(now.Selection, o.Selection)
-		}):
+		case !slices.ContainsFunc(d.snapshot.Outputs, func(now topology.Output) bool { return reflect.DeepEqual(now, *o) }):
 			former = o // and not another table that is still written to the topic
 		}
 	}
@@ -81,8 +80,11 @@ func (d *deploy) reachesKeys(f *fill.Feed, old *topology.Output) bool {
 func (d *deploy) hasKeysOf(r *fill.Root, topic string) bool {
 	e := d.entry(r.Store, false)
 	switch {
-	case r.Store == "" || r.Node.Role == graph.TableInput && len(d.feeds.Selection(r.Node)) == 0 && (e == nil || !d.hadSelection(e)):
+	case r.Store == "":
 		return true
+	case r.Node.Role == graph.TableInput && len(d.feeds.Selection(r.Node)) == 0 && (e == nil || !d.hadSelection(e)):
+		// Rows that reach a new store through a topic come after the output's fill.
+		return !slices.ContainsFunc(d.feeds.All, func(f *fill.Feed) bool { return f.Node == r.Node && f.Arrives() && d.needsFill(f) })
 	case e == nil || r.Node.Suppresses() || d.empty[e] || !d.wasCurrent(e):
 		return false
 	}

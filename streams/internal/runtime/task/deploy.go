@@ -232,13 +232,14 @@ func (rawCodec) Append(dst, b []byte) ([]byte, error) { return append(dst, b...)
 func (rawCodec) Decode(b []byte) ([]byte, error) { return append([]byte{}, b...), nil }
 
 // routeToCurrent opens the route on which a change reaches every operator that is up to date. The others get the changed row with their fill.
-// That sends nothing for a deleted row, so an output that has records stays on the route. allow restricts the route further, unless it is nil.
+// That sends nothing for a deleted row, so an output that has records stays on the route, with its foreign-key join.
+// allow restricts the route further, unless it is nil.
 func (t *Task) routeToCurrent(allow func(from, child string) bool) {
 	pending, retracts := map[string]bool{}, false
 	if t.o.Plan != nil {
 		for _, j := range t.o.Plan.Jobs {
-			retracts = retracts || t.fillState(&j).Retracts()
-			pending[j.Feed.Node.Name] = j.Feed.Kind != fill.Output || !t.fillState(&j).Retracts()
+			open := t.fillState(&j).Retracts() && (j.Feed.Kind == fill.Output || j.Feed.Kind == fill.Subscriptions)
+			pending[j.Feed.Node.Name], retracts = !open, retracts || open
 		}
 	}
 	t.router.Route("", func(from, child string) bool { return !pending[child] && (allow == nil || allow(from, child)) })
