@@ -253,7 +253,7 @@ func TestOutputOfAnAppWithoutStoresThatWouldKeepKeysIsRefusedOnBroker(t *testing
 	c.expect(out, "a=eu")
 }
 
-func TestChangedOutputOfATrimmedSourceIsRefusedOnBroker(t *testing.T) {
+func TestOutputOfATrimmedSourceIsRefusedOnBroker(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
 	in, out := c.topic("in"), c.topic("out")
@@ -265,4 +265,24 @@ func TestChangedOutputOfATrimmedSourceIsRefusedOnBroker(t *testing.T) {
 	c.refusal(c.run(func(b *streams.Builder, _ func()) {
 		streams.TableFrom(b, in, text, rowJSON).Filter(inEurope).ToStream().To(out, text, rowJSON)
 	}), "no longer has all of them")
+	c.refusal(c.run(func(b *streams.Builder, _ func()) {
+		changes := streams.TableFrom(b, in, text, rowJSON).ToStream()
+		changes.To(out, text, rowJSON)
+		changes.To(c.topic("new"), text, rowJSON)
+	}), "no longer has all of them")
+}
+
+func TestOutputThatMovesToANewTableIsRefusedOnBroker(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, streams.ExactlyOnceV2, 1, 1)
+	out := c.topic("out")
+	version := func(name string) program {
+		in := c.topic(name)
+		return func(b *streams.Builder, _ func()) {
+			streams.TableFrom(b, in, text, rowJSON, streams.Store(name)).ToStream().To(out, text, rowJSON)
+		}
+	}
+	c.put(c.topic("first"), "a=eu")
+	must(t, c.run(version("first")))
+	c.refusal(c.run(version("second")), "cannot find all keys")
 }

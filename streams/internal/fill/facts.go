@@ -50,6 +50,13 @@ func (facts *Facts) WasAbsent(f *Feed) bool {
 	return facts.Missed(f) && (s == stale || !s.Running() && s.selection() == definition(f, 0).selection())
 }
 
+// Added reports whether the task has run with a mark for each of its feeds, and f was not among them.
+func (facts *Facts) Added(f *Feed) bool {
+	_, complete := facts.Marks[Prefix]
+	_, marked := facts.mark(f, facts.Feed(f))
+	return complete && !marked && !facts.Lean
+}
+
 // state returns the state in which a task finds a feed.
 func (facts *Facts) state(f *Feed) (State, error) {
 	known := facts.Feed(f)

@@ -57,6 +57,8 @@ type history struct {
 	missed func(*fill.Feed) bool
 	// wasAbsent reports whether an output topic has records of a feed, and lacks later ones.
 	wasAbsent func(*fill.Feed) bool
+	// added reports whether the marks of a task show that a feed is new.
+	added func(*fill.Feed) bool
 }
 
 // deploy is the comparison of a saved topology with a program.
@@ -198,7 +200,7 @@ func rebuild(f *fill.Feed, why string, entries []topology.Entry, stores []string
 func (d *deploy) needsFill(f *fill.Feed) bool {
 	own := d.entries(f)
 	if f.Kind == fill.Output {
-		return d.formerOutput(f) != nil || slices.ContainsFunc(f.Roots, func(r fill.Root) bool {
+		return d.added(f) || d.formerOutput(f) != nil || slices.ContainsFunc(f.Roots, func(r fill.Root) bool {
 			e := d.entry(r.Store, false)
 			return e != nil && !d.empty[e] && d.wasCurrent(e) && !slices.Contains(d.old.Find(e).Sinks, f.Target)
 		})
@@ -310,8 +312,10 @@ func (d *deploy) lacksRows(f *fill.Feed, r *fill.Root, evidence topology.Evidenc
 // no source had lost records.
 func Preview(g *graph.Topology, deployed topology.Snapshot, accept []string) (refused []topology.Change, steps []string) {
 	d := newProgram(g).compare(deployed, history{
-		written: func(e *topology.Entry) bool { old := deployed.Find(e); return old != nil && old.RenamedTo == "" },
-		missed:  func(f *fill.Feed) bool { return isRemoved(deployed, f) },
+		written:   func(e *topology.Entry) bool { old := deployed.Find(e); return old != nil && old.RenamedTo == "" },
+		missed:    func(f *fill.Feed) bool { return isRemoved(deployed, f) },
+		wasAbsent: func(*fill.Feed) bool { return false },
+		added:     func(*fill.Feed) bool { return false },
 	}, time.Now())
 	for _, f := range d.found {
 		switch {

@@ -210,15 +210,15 @@ func (g *Guard) history(ctx context.Context, old topology.Snapshot) (h history, 
 		})
 		return t.written || hadNoChangelog
 	}
-	h.wasAbsent = func(f *fill.Feed) bool {
-		return s.topics[f.Target].written && slices.ContainsFunc(s.tasks, func(t runtime.TaskState) bool {
-			return g.feeds.InvolvedIn(f, t.ID.Subtopology) && g.facts(&t, &next, s).WasAbsent(f)
+	inSomeTask := func(f *fill.Feed, test func(*fill.Facts, *fill.Feed) bool) bool {
+		return slices.ContainsFunc(s.tasks, func(t runtime.TaskState) bool {
+			return g.feeds.InvolvedIn(f, t.ID.Subtopology) && test(g.facts(&t, &next, s), f)
 		})
 	}
+	h.added = func(f *fill.Feed) bool { return inSomeTask(f, (*fill.Facts).Added) }
+	h.wasAbsent = func(f *fill.Feed) bool { return s.topics[f.Target].written && inSomeTask(f, (*fill.Facts).WasAbsent) }
 	h.missed = func(f *fill.Feed) bool {
-		if slices.ContainsFunc(s.tasks, func(t runtime.TaskState) bool {
-			return g.feeds.InvolvedIn(f, t.ID.Subtopology) && g.facts(&t, &next, s).Missed(f)
-		}) {
+		if inSomeTask(f, (*fill.Facts).Missed) {
 			return true
 		}
 		// Without marks, only the saved topology can tell. In a rolling deploy it changes back and forth, while an instance

@@ -21,18 +21,19 @@ func (d *deploy) checkOutputs() {
 			continue
 		}
 		switch old := d.formerOutput(f); {
-		case d.wasAbsent != nil && d.wasAbsent(f):
-			d.keepsKeys(f, "returned", "it was missing from a version that has run since", "was deleted meanwhile")
+		case d.wasAbsent(f):
+			d.keepsKeys(f, "returned", "it was missing from a version that has run since", "was deleted meanwhile", nil)
 		case old != nil && !d.reachesKeys(f, old):
 			why := fmt.Sprintf("its rows now come from %q through %q, and a fill cannot find all keys that it has", d.feeds.KeySources(f.Node), f.Selection)
-			d.keepsKeys(f, fmt.Sprint("changed ", f.Selection, old.Tables), why, "has no result any more")
+			d.keepsKeys(f, fmt.Sprint("changed ", f.Selection, old.Tables), why, "has no result any more", old.Tables)
 		}
 	}
 }
 
-func (d *deploy) keepsKeys(f *fill.Feed, change, why, which string) {
+// keepsKeys adds a finding for an output. It matters if the application has read its sources, or those that it had before.
+func (d *deploy) keepsKeys(f *fill.Feed, change, why, which string, former []string) {
 	e := d.index.position(f.Node.Name)
-	e.Name = f.Target
+	e.Name, e.Sources = f.Target, append(e.Sources, former...)
 	d.found = append(d.found, topology.Finding{Old: e, Evidence: topology.Consumed, Change: topology.Change{
 		ID:          topology.ChangeID(change, &e, &e),
 		Description: fmt.Sprintf("%v is out of date: %s", f, why),
