@@ -118,8 +118,9 @@ type operator struct {
 	uncached    bool
 	suppressed  bool
 	removed     bool
-	output      string  // a topic, or empty
-	dropped     []int64 // for each migration: it deletes the rows whose N is a multiple of this, unless that is 0
+	output      string    // a topic, or empty
+	last        *operator // if it is not nil, the output has the result of this operator, which follows and has no store
+	dropped     []int64   // for each migration: it deletes the rows whose N is a multiple of this, unless that is 0
 }
 
 func (o *operator) keeps(r row) bool { return (r.N+o.salt)%3 != 0 }
@@ -207,7 +208,13 @@ func (v *version) build(b *streams.Builder, tick func()) {
 		if o.suppressed {
 			t = t.Suppress(streams.UntilTimeLimit(time.Minute, streams.Unbounded()), streams.Named(o.name+"-calm"))
 		}
-		if tables[o] = t; o.output != "" {
+		tables[o] = t
+	}
+	for _, o := range v.current() {
+		if t := tables[o]; o.output != "" {
+			if o.last != nil {
+				t = v.add(b, o.last, t, tables[o.last.right], tick)
+			}
 			t.ToStream().Peek(func(string, row) { tick() }).To(o.output, serde.String(), serde.JSON[row]())
 		}
 	}

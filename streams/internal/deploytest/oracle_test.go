@@ -1,6 +1,7 @@
 package deploytest_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -120,6 +121,7 @@ func (l *life) live() {
 	steps := []func(){
 		l.addOperator, l.addOperator, l.addOperator, l.materialize, l.addOutput, l.toggleSuppression, l.toggleSuppression,
 		l.changeStructs, l.migrate, l.rollBackAndForth, l.materializeTrimmed, l.addPartitions, l.changeKeys,
+		l.changeOutput, l.changeOutput,
 	}
 	for range 4 {
 		steps[l.IntN(len(steps))]()
@@ -130,7 +132,7 @@ func (l *life) live() {
 	var lines []string
 	for _, o := range l.current() {
 		if o.output != "" {
-			lines = append(lines, differences(o.name, l.readTable(o.output), o.evaluate(l.sources))...)
+			lines = append(lines, differences(o.name, l.readTable(o.output), cmp.Or(o.last, o).evaluate(l.sources))...)
 		}
 		if o.stored {
 			lines = append(lines, differences(o.name+"-rows", l.readStore(o), o.evaluate(l.sources))...)
@@ -301,6 +303,24 @@ func (l *life) addOutput() {
 	}
 }
 
+// changeOutput puts an operator between a table and its output topic, or removes that again.
+func (l *life) changeOutput() {
+	o := l.pick(func(o *operator) bool { return o.output != "" && o.stored && !o.suppressed })
+	switch {
+	case o == nil:
+	case o.last != nil:
+		o.last = nil
+		l.note("removal of an operator before an output", o.name)
+	default:
+		kinds := []string{filter, mapValues, innerJoin, leftJoin, foreignJoin}
+		o.last = &operator{name: fmt.Sprint(o.name, "-last", len(l.story)), kind: kinds[l.IntN(len(kinds))], left: o, salt: l.Int64N(100)}
+		if strings.HasSuffix(o.last.kind, "join") {
+			o.last.right = l.pick(func(o *operator) bool { return o.stored })
+		}
+		l.note("deploy of a "+o.last.kind+" before an output", o.last.inputs())
+	}
+}
+
 func (l *life) suppress(o *operator) {
 	l.nameStores(o)
 	o.suppressed = true
@@ -352,8 +372,10 @@ func (l *life) migrate() {
 // rollBackAndForth removes an operator, lets the input change, and adds the operator again.
 func (l *life) rollBackAndForth() {
 	o := l.pick(func(o *operator) bool {
-		read := slices.ContainsFunc(l.current(), func(child *operator) bool { return child.left == o || child.right == o })
-		return o.kind != source && !read && !o.suppressed && len(o.dropped) == 0 && l.storable(o.left) && l.storable(o.right)
+		read := slices.ContainsFunc(l.current(), func(child *operator) bool {
+			return child.left == o || child.right == o || child.last != nil && child.last.right == o
+		})
+		return o.kind != source && !read && o.last == nil && !o.suppressed && len(o.dropped) == 0 && l.storable(o.left) && l.storable(o.right)
 	})
 	if o == nil {
 		return
