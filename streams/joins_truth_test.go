@@ -16,10 +16,19 @@ import (
 	"github.com/weirstream/weir/streams/streamstest"
 )
 
+// eachSeed runs a subtest for each seed, so that its stores are closed before the next begins. It stops at the first failure.
+func eachSeed(t *testing.T, seeds int, test func(t *testing.T, seed uint64)) {
+	for seed := range uint64(seeds) {
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { test(t, seed) }) {
+			return
+		}
+	}
+}
+
 // Each result must be that of the input so far, whatever is cached, stored or read by both sides.
 func TestJoinTablesEmitsOnlyTrueResults(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testkit.Size(200, 20000)) {
+	eachSeed(t, testkit.Size(200, 20000), func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		var model modelTable
 		d := batchDriverOf(t, func(b *builder) *textTable {
@@ -40,6 +49,20 @@ func TestJoinTablesEmitsOnlyTrueResults(t *testing.T) {
 				}
 			}
 		}
+	})
+}
+
+// The last join reads the filter's store at a smaller depth than the first join has.
+func TestJoinOfAJoinIsFlushedLast(t *testing.T) {
+	t.Parallel()
+	d := batchDriverOf(t, func(b *builder) *textTable {
+		l := streams.TableFrom(b, "l", str, str, store("l"), streams.NoCache())
+		inner := streams.JoinTables(l, streams.TableFrom(b, "r", str, str), func(_, l, r string) string { return l + r }, store("inner"), streams.ValueSerde(str))
+		return streams.OuterJoinTables(inner.Filter(yes, store("all")), l, func(_ string, joined, _ *string) string { return joinPlusOrNone("", "", joined) },
+			store("outer"), streams.ValueSerde(str))
+	})
+	if d.play("l:a=x r:a=y"); !slices.Equal(d.emitted, []string{"a=+xy"}) {
+		t.Errorf("got %q, want only the last result", d.emitted)
 	}
 }
 
@@ -87,7 +110,7 @@ func randomWindows(b *builder, random *rand.Rand, shape int, topic, name string)
 // The sides have no Retention, and the join no Store. One input can be far ahead of the other.
 func TestRegroupedJoinsOfWindowsAgainstModel(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(testkit.Size(45, 3000)) {
+	eachSeed(t, testkit.Size(45, 3000), func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 2))
 		topics := []string{"l", []string{"l", "r", "r"}[random.IntN(3)]}
 		d := start(t, func(b *builder) {
@@ -116,7 +139,7 @@ func TestRegroupedJoinsOfWindowsAgainstModel(t *testing.T) {
 		if diff := cmp.Diff(want, got["out"]); diff != "" {
 			t.Fatalf("seed %d (-want +got):\n%s", seed, diff)
 		}
-	}
+	})
 }
 
 // finishInto closes all windows, and compacts the output into a table for each topic.

@@ -200,8 +200,8 @@ func (t *Task) closeStores() error {
 }
 
 // flushOrder returns the stores of a sub-topology so that a store comes after
-// those whose flush can write to it: by the depth of the first node that uses
-// it, then by name.
+// those whose flush can write to it: by the depth of the table whose rows it has,
+// or else of the first node that uses it, then by name.
 func flushOrder(sub *graph.Subtopology) []graph.Store {
 	depth := sub.Depths()
 	first := map[string]int{}
@@ -211,6 +211,11 @@ func flushOrder(sub *graph.Subtopology) []graph.Store {
 			if d, ok := first[s]; !ok || depth[n.Name] < d {
 				first[s] = depth[n.Name]
 			}
+		}
+	}
+	for i := range sub.Nodes {
+		if n := &sub.Nodes[i]; n.Role == graph.Derivation && n.Rows != "" { // a join that only reads the store may be less deep
+			first[n.Rows] = depth[n.Name]
 		}
 	}
 	return slices.SortedFunc(slices.Values(sub.Stores), func(a, b graph.Store) int {
