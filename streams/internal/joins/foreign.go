@@ -389,6 +389,9 @@ func Resolve[K, L, KF, R, VR any](
 		case v == doubtful && exists:
 			out.Timestamp = max(out.Timestamp, at)
 			if foreign, ok := again.Extract(r.Key, left); ok {
+				if a.hasValue { // it may be a former right row; the next response gets the time of the present one
+					out.Timestamp = at
+				}
 				return again.subscribe(id, processor.Record[KF, Subscription[K]]{
 					Key: foreign, Timestamp: out.Timestamp, Headers: r.Headers,
 					Value: Subscription[K]{hash: h, hasHash: true, instruction: respondAlways, key: r.Key, partition: e.TaskID().Partition},
