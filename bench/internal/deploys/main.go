@@ -88,7 +88,7 @@ func run(ctx context.Context) (err error) {
 		}
 		usage, _ := cmd.ProcessState.SysUsage().(*syscall.Rusage)
 		cpu := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
-		fmt.Fprintf(os.Stdout, "%-20s %6.1f s %6.1f CPU s %5d MiB\n", name, time.Since(start).Seconds(), cpu.Seconds(), usage.Maxrss>>10)
+		_, _ = fmt.Fprintf(os.Stdout, "%-20s %6.1f s %6.1f CPU s %5d MiB\n", name, time.Since(start).Seconds(), cpu.Seconds(), usage.Maxrss>>10)
 	}
 	return nil
 }
