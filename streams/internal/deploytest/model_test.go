@@ -109,6 +109,10 @@ const (
 	regroup     = "regrouping"
 )
 
+var kinds = []string{filter, mapValues, innerJoin, leftJoin, outerJoin, foreignJoin, leftForeign, regroup}
+
+func isJoin(kind string) bool { return strings.HasSuffix(kind, "join") }
+
 // operator is one table of a program.
 type operator struct {
 	name, kind  string

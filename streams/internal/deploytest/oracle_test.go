@@ -21,7 +21,10 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-var tableSeeds = flag.Uint64("table-seeds", 0, "how many programs TestTablesEqualBatchOnBroker runs")
+var (
+	tableSeeds = flag.Uint64("table-seeds", 0, "how many programs TestTablesEqualBatchOnBroker runs")
+	firstSeed  = flag.Uint64("first-seed", 0, "the first seed of the tests that compare tables with a batch")
+)
 
 // TestTablesEqualBatchOnBroker runs random programs of tables. Between changes of their input it deploys new versions and kills
 // instances. At the end each output topic must hold the table that plain loops compute from the final input.
@@ -41,7 +44,7 @@ func TestTablesEqualBatchOnBroker(t *testing.T) {
 			t.Logf("%4d %s", counts[feature], feature)
 		}
 	})
-	for seed := range seeds {
+	for seed := *firstSeed; seed < *firstSeed+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			l := newLife(t, seed)
@@ -82,10 +85,14 @@ func newLife(t *testing.T, seed uint64) *life {
 	l.keys, l.sources, l.trimmed, l.version.topics = []int{8, 30, 300}[l.IntN(3)], map[*operator]table{}, map[*operator]bool{}, map[*operator]string{}
 	cache, standbys := []int{0, 0, 4000}[l.IntN(3)], l.IntN(2)
 	l.configure = func(c *streams.Config) { c.CacheBytes, c.Standbys, c.AcceptChanges = cache, standbys, l.accept }
+	kills := rand.New(rand.NewPCG(seed, 0)) // whether a kill happens depends on timing, and must not change the later steps
 	l.onRestart = func(i *instance) {
-		if l.choose("kill", "kill", "kill with loss of state") != "kill" {
-			must(t, i.app.CleanUp())
+		if kills.IntN(3) > 0 {
+			l.note("kill", "")
+			return
 		}
+		l.note("kill with loss of state", "")
+		must(t, i.app.CleanUp())
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -106,9 +113,8 @@ func (l *life) note(feature, detail string) {
 }
 
 func (l *life) live() {
-	for i := range 2 + l.IntN(2) {
-		o := &operator{name: fmt.Sprint("s", i), kind: source, stored: l.IntN(2) == 0, uncached: l.IntN(4) == 0}
-		l.operators, l.sources[o], l.version.topics[o] = append(l.operators, o), table{}, l.topic(o.name)
+	for range 2 + l.IntN(2) {
+		l.addSource()
 	}
 	for range 1 + l.IntN(2) {
 		l.addOperator()
@@ -119,15 +125,20 @@ func (l *life) live() {
 	l.change(2 * l.keys)
 	l.deploy(true)
 	steps := []func(){
-		l.addOperator, l.addOperator, l.addOperator, l.materialize, l.addOutput, l.toggleSuppression, l.toggleSuppression,
-		l.changeStructs, l.migrate, l.rollBackAndForth, l.materializeTrimmed, l.addPartitions, l.changeKeys,
-		l.changeOutput, l.changeOutput,
+		l.addOperator, l.addOperator, l.addOperator, l.addAggregation, l.addAggregation, l.materialize, l.addOutput,
+		l.toggleSuppression, l.toggleSuppression, l.changeStructs, l.migrate, l.rollBackAndForth, l.materializeTrimmed,
+		l.addPartitions, l.changeKeys, l.changeOutput, l.changeOutput,
 	}
 	for range 4 {
 		steps[l.IntN(len(steps))]()
 		l.change(l.IntN(2) * l.keys)
 		l.deploy(l.IntN(2) == 0)
 	}
+	l.check()
+}
+
+// check processes all input, and compares the outputs and the stores with the model.
+func (l *life) check() {
 	l.finish()
 	var lines []string
 	for _, o := range l.current() {
@@ -258,20 +269,39 @@ func (l *life) nameStores(o *operator) {
 	}
 }
 
+func (l *life) addSource() *operator {
+	o := &operator{name: fmt.Sprint("s", len(l.operators)), kind: source, stored: l.IntN(2) == 0, uncached: l.IntN(4) == 0}
+	l.operators, l.sources[o], l.version.topics[o] = append(l.operators, o), table{}, l.topic(o.name)
+	return o
+}
+
 func (l *life) addOperator() {
-	kinds := []string{filter, mapValues, innerJoin, leftJoin, outerJoin, foreignJoin, leftForeign, regroup, regroup}
-	o := &operator{name: fmt.Sprint("t", len(l.operators)), kind: kinds[l.IntN(len(kinds))], salt: l.Int64N(100), uncached: l.IntN(4) == 0}
-	if o.left = l.pick(l.storable); o.left == nil {
-		return
+	if left := l.pick(l.storable); left != nil {
+		l.derive(kinds[l.IntN(len(kinds))], left, l.pick(l.storable), l.IntN(3) == 0, l.IntN(5) > 0)
 	}
-	if strings.HasSuffix(o.kind, "join") {
-		o.right = l.pick(l.storable)
+}
+
+// addAggregation regroups a table that is not a source. An aggregation shows each row that it gets too often or not at all.
+func (l *life) addAggregation() {
+	if o := l.pick(func(o *operator) bool { return o.kind != source && l.storable(o) }); o != nil {
+		l.derive(regroup, o, nil, true, true)
 	}
-	if o.kind != filter && o.kind != mapValues {
+}
+
+// derive adds an operator. Only a join uses right.
+func (l *life) derive(kind string, left, right *operator, stored, output bool) *operator {
+	o := &operator{
+		name: fmt.Sprint("t", len(l.operators)), kind: kind, left: left, salt: l.Int64N(100),
+		stored: stored || kind == regroup, uncached: l.IntN(4) == 0,
+	}
+	if isJoin(kind) {
+		o.right = right
+	}
+	if kind != filter && kind != mapValues {
 		l.nameStores(o.left)
 		l.nameStores(o.right)
 	}
-	if o.stored = o.kind == regroup || l.IntN(3) == 0; l.IntN(5) > 0 {
+	if output {
 		o.output = l.topic(o.name + "-out")
 	}
 	l.operators = append(l.operators, o)
@@ -280,6 +310,7 @@ func (l *life) addOperator() {
 		feature = "deploy of a " + o.kind
 	}
 	l.note(feature, fmt.Sprintf("%s of %s, stored %t, uncached %t, output %t", o.name, o.inputs(), o.stored, o.uncached, o.output != ""))
+	return o
 }
 
 func (o *operator) inputs() string {
@@ -314,7 +345,7 @@ func (l *life) changeOutput() {
 	default:
 		kinds := []string{filter, mapValues, innerJoin, leftJoin, foreignJoin}
 		o.last = &operator{name: fmt.Sprint(o.name, "-last", len(l.story)), kind: kinds[l.IntN(len(kinds))], left: o, salt: l.Int64N(100)}
-		if strings.HasSuffix(o.last.kind, "join") {
+		if isJoin(o.last.kind) {
 			o.last.right = l.pick(func(o *operator) bool { return o.stored })
 		}
 		l.note("deploy of a "+o.last.kind+" before an output", o.last.inputs())

@@ -37,7 +37,20 @@ func NewResults[K, VR any](e *op.Env, s op.State[K, VR]) *op.DeferredChanges[K, 
 
 // Left joins the changes of the left table with the rows of the right one.
 func Left[K, L, R, VR any](e *op.Env, s TableSide, kind Kind, rows op.Lookup[K, R], f Joiner[K, L, R, VR], next op.Next[K, op.Change[VR]]) op.Next[K, op.Change[L]] {
-	return joinTable(e, s, kind.Left, kind.Right, rows, f, next)
+	join := joinTable(e, s, kind.Left, kind.Right, rows, f, next)
+	if !e.HasRouter() || !kind.Right {
+		return join
+	}
+	return func(r processor.Record[K, op.Change[L]]) error {
+		if !e.Filling() || !r.NullValue {
+			return join(r)
+		}
+		// A filter has dropped the row. If there is a right row, that side sends the result.
+		if _, _, matched, err := rows(r.Key, op.Now); matched || err != nil {
+			return op.Fail(s.Operator, processor.Process, err)
+		}
+		return join(r)
+	}
 }
 
 // Right joins the changes of the right table with the rows of the left one.
@@ -92,7 +105,7 @@ func joinTable[K, V, VO, VR any](e *op.Env, s TableSide, thisOuter, otherOuter b
 		c := op.Change[VR]{Late: r.Value.Late}
 		var ok bool
 		c.New, ok = result(r.Value.New, !r.NullValue)
-		if s.Old {
+		if s.Old && !e.Filling() { // in an outer join, the other row alone would be an old result that the fill has never sent
 			c.Old, c.HasOld = result(r.Value.Old, r.Value.HasOld)
 		}
 		return next(op.WithChange(r, c, ok))
