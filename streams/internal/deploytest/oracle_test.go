@@ -116,16 +116,34 @@ func (l *life) live() {
 	for range 2 + l.IntN(2) {
 		l.addSource()
 	}
-	for range 1 + l.IntN(2) {
-		l.addOperator()
+	size := 1 // how many operators one step changes
+	if l.IntN(3) == 0 {
+		size = 4
+		l.note("large program", "")
 	}
-	if o := l.pick(nil); l.IntN(2) == 0 {
-		l.suppress(o)
+	many := func(step func()) func() {
+		return func() {
+			for range size {
+				step()
+			}
+		}
+	}
+	addOperators, addAggregations := many(l.addOperator), many(l.addAggregation)
+	for range 1 + l.IntN(2) {
+		addOperators()
+	}
+	for range size - 1 {
+		l.addAggregation()
+	}
+	for range size {
+		if o := l.pick(nil); l.IntN(2) == 0 {
+			l.suppress(o)
+		}
 	}
 	l.change(2 * l.keys)
 	l.deploy(true)
 	steps := []func(){
-		l.addOperator, l.addOperator, l.addOperator, l.addAggregation, l.addAggregation, l.materialize, l.addOutput,
+		addOperators, addOperators, addOperators, addAggregations, addAggregations, many(l.materialize), many(l.addOutput),
 		l.toggleSuppression, l.toggleSuppression, l.changeStructs, l.migrate, l.rollBackAndForth, l.materializeTrimmed,
 		l.addPartitions, l.changeKeys, l.changeOutput, l.changeOutput,
 	}
