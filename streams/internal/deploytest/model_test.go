@@ -113,6 +113,8 @@ var kinds = []string{filter, mapValues, innerJoin, leftJoin, outerJoin, foreignJ
 
 func isJoin(kind string) bool { return strings.HasSuffix(kind, "join") }
 
+func isForeign(kind string) bool { return kind == foreignJoin || kind == leftForeign }
+
 // operator is one table of a program.
 type operator struct {
 	name, kind  string
@@ -156,7 +158,7 @@ func (o *operator) evaluate(sources map[*operator]table) table {
 	}
 	for key, l := range left {
 		r, matched := right[key]
-		if o.kind == foreignJoin || o.kind == leftForeign {
+		if isForeign(o.kind) {
 			r, matched = right[l.Ref]
 		}
 		switch {

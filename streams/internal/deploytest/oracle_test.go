@@ -48,7 +48,7 @@ func TestTablesEqualBatchOnBroker(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			l := newLife(t, seed)
-			l.live()
+			l.live(seed%4 == 3)
 			mu.Lock()
 			defer mu.Unlock()
 			for feature := range l.features {
@@ -112,12 +112,12 @@ func (l *life) note(feature, detail string) {
 	l.features[feature], l.story = true, append(l.story, feature+" "+detail)
 }
 
-func (l *life) live() {
+func (l *life) live(large bool) {
 	for range 2 + l.IntN(2) {
 		l.addSource()
 	}
 	size := 1 // how many operators one step changes
-	if l.IntN(3) == 0 {
+	if large {
 		size = 4
 		l.note("large program", "")
 	}
@@ -144,11 +144,19 @@ func (l *life) live() {
 	l.deploy(true)
 	steps := []func(){
 		addOperators, addOperators, addOperators, addAggregations, addAggregations, many(l.materialize), many(l.addOutput),
-		l.toggleSuppression, l.toggleSuppression, l.changeStructs, l.migrate, l.rollBackAndForth, l.materializeTrimmed,
-		l.addPartitions, l.changeKeys, l.changeOutput, l.changeOutput,
+		l.addSuppression, l.changeStructs, l.migrate, l.rollBackAndForth, l.materializeTrimmed, l.addPartitions, l.changeKeys,
 	}
 	for range 4 {
-		steps[l.IntN(len(steps))]()
+		switch l.IntN(5) {
+		case 0: // these two may be refused if the same deploy has other changes
+			l.changeOutput()
+		case 1:
+			l.toggleSuppression()
+		default:
+			for range 1 + l.IntN(3) {
+				steps[l.IntN(len(steps))]()
+			}
+		}
 		l.change(l.IntN(2) * l.keys)
 		l.deploy(l.IntN(2) == 0)
 	}
@@ -243,7 +251,7 @@ func (l *life) tryDeploy(drain bool) error {
 	l.story = append(l.story, fmt.Sprint("deploy, drain ", drain))
 	l.start(l.build, nil)
 	err := l.await("drain", func() bool {
-		return !drain && !slices.ContainsFunc(l.instances, func(i *instance) bool { return i.app.State() != streams.Running }) || l.isDrained()
+		return !slices.ContainsFunc(l.instances, func(i *instance) bool { return i.app.State() != streams.Running }) && (!drain || l.isDrained())
 	})
 	if stopped := l.stop(); err == nil {
 		err = stopped
@@ -278,13 +286,25 @@ func (l *life) storable(o *operator) bool {
 func (l *life) nameStores(o *operator) {
 	switch {
 	case o == nil, o.stored:
-	case o.kind == source, o.kind == foreignJoin, o.kind == leftForeign:
+	case o.kind == source, isForeign(o.kind):
 		o.stored = true
 		l.note("store for a "+o.kind, o.name)
 	default:
 		l.nameStores(o.left)
 		l.nameStores(o.right)
 	}
+}
+
+// storeForeignJoins gives a store to each foreign-key join upstream of a table. Adding one later would rebuild the state behind it.
+func (l *life) storeForeignJoins(o *operator) {
+	if o == nil {
+		return
+	}
+	if isForeign(o.kind) {
+		l.nameStores(o)
+	}
+	l.storeForeignJoins(o.left)
+	l.storeForeignJoins(o.right)
 }
 
 func (l *life) addSource() *operator {
@@ -318,6 +338,9 @@ func (l *life) derive(kind string, left, right *operator, stored, output bool) *
 	if kind != filter && kind != mapValues {
 		l.nameStores(o.left)
 		l.nameStores(o.right)
+	}
+	if kind == regroup {
+		l.storeForeignJoins(left)
 	}
 	if output {
 		o.output = l.topic(o.name + "-out")
@@ -380,7 +403,13 @@ func (l *life) toggleSuppression() {
 	if o := l.pick(func(o *operator) bool { return o.suppressed }); o != nil {
 		o.suppressed = false
 		l.note("removal of a suppression", o.name)
-	} else if o := l.pick(l.storable); o != nil {
+	} else {
+		l.addSuppression()
+	}
+}
+
+func (l *life) addSuppression() {
+	if o := l.pick(func(o *operator) bool { return !o.suppressed && l.storable(o) }); o != nil {
 		l.suppress(o)
 	}
 }
@@ -435,9 +464,10 @@ func (l *life) rollBackAndForth() {
 	l.change(l.keys)
 	l.deploy(true)
 	o.removed, o.output = false, l.topic(fmt.Sprint(o.name, "-", len(l.story))) // the old one has rows that nothing deletes
-	if err := l.tryDeploy(true); err != nil && (o.kind == regroup || o.kind == foreignJoin || o.kind == leftForeign) {
+	if err := l.tryDeploy(true); err != nil && (o.kind == regroup || isForeign(o.kind)) {
 		l.accept = append(l.accept, l.refusal(err, "missing from a version")...)
 		l.note("refusal and rebuild", o.name)
+		l.deploy(false) // a further change would give the refusal another ID
 	} else {
 		must(l.t, err)
 	}
