@@ -354,12 +354,13 @@ type Resubscriber[K, L, KF any] struct {
 	Next     op.Next[KF, Subscription[K]] // the output of [Subscribe]
 }
 
-// subscribe requests a response for a row.
-func (s Resubscriber[K, L, KF]) subscribe(id hash128, r processor.Record[KF, Subscription[K]]) error {
+// subscribe requests a response for a row. See [request.deletedAt].
+func (s Resubscriber[K, L, KF]) subscribe(id hash128, r processor.Record[KF, Subscription[K]], deletedAt int64) error {
 	s.Requests.remove(id)
 	err := s.Next(r)
 	if err == nil {
 		s.Requests.add(id, &r.Value, true, false)
+		s.Requests.setDeletedAt(id, deletedAt)
 	}
 	return err
 }
@@ -383,21 +384,23 @@ func Resolve[K, L, KF, R, VR any](
 			return op.Fail(name, processor.Serialize, err)
 		}
 		a, out := &r.Value, processor.Record[K, VR]{Key: r.Key, Timestamp: r.Timestamp, Headers: r.Headers}
+		deletedAt := again.Requests.byRow[id].deletedAt
+		if !a.hasValue {
+			deletedAt = max(deletedAt, r.Timestamp)
+			out.Timestamp = deletedAt
+		}
 		switch v := again.Requests.classify(id, rowHash{h, exists}, rowHash{a.hash, a.hasHash}, a.hasValue); {
 		case v == superseded, v == redundant, v == doubtful && !exists && (a.hasValue || f.Outer):
 			return nil
 		case v == doubtful && exists:
-			out.Timestamp = max(out.Timestamp, at)
 			if foreign, ok := again.Extract(r.Key, left); ok {
-				if a.hasValue { // it may be a former right row; the next response gets the time of the present one
-					out.Timestamp = at
-				}
+				// The response may be from a former foreign key, so a match must not get its time.
 				return again.subscribe(id, processor.Record[KF, Subscription[K]]{
-					Key: foreign, Timestamp: out.Timestamp, Headers: r.Headers,
+					Key: foreign, Timestamp: at, Headers: r.Headers,
 					Value: Subscription[K]{hash: h, hasHash: true, instruction: respondAlways, key: r.Key, partition: e.TaskID().Partition},
-				})
+				}, deletedAt)
 			}
-			*a = Response[R]{}
+			*a, out.Timestamp = Response[R]{}, max(out.Timestamp, at)
 		}
 		if out.NullValue = !exists || !a.hasValue && !f.Outer; !out.NullValue {
 			out.Value = join(r.Key, left, true, a.value, a.hasValue)

@@ -100,3 +100,29 @@ func TestInnerJoinConvergesWhateverTheDelays(t *testing.T) {
 		}
 	}
 }
+
+// After a restart, a deletion may be that of the row's foreign key, or of a former one.
+func TestRepeatedSubscriptionTakesTheTimeOfADeletionOnlyWithoutAMatch(t *testing.T) {
+	const rowTime, deletionTime = 100, 103
+	for row, want := range map[string]int64{"": deletionTime, "1": rowTime} {
+		f := Foreign[string, string, string, string]{Key: serde.String(), Left: serde.String(), Foreign: serde.String()}
+		e := op.NewEnv(leftHost{})
+		var sent processor.Record[string, Subscription[string]]
+		var results []int64
+		resolve := Resolve(e, "resolve", f, func(string, int64) (string, int64, bool, error) { return "a", rowTime, true, nil },
+			func(_, l string, _ bool, r string, _ bool) string { return l + r },
+			Resubscriber[string, string, string]{
+				Requests: f.NewRequests(e), Extract: func(_, value string) (string, bool) { return value, true },
+				Next: func(r processor.Record[string, Subscription[string]]) error { sent = r; return nil },
+			},
+			func(r processor.Record[string, string]) error { results = append(results, r.Timestamp); return nil })
+		err := resolve(processor.Record[string, Response[string]]{Value: Response[string]{hasHash: true}, Timestamp: deletionTime})
+		if err == nil {
+			response := Response[string]{hash: sent.Value.hash, hasHash: true, value: row, hasValue: row != ""}
+			err = resolve(processor.Record[string, Response[string]]{Value: response, Timestamp: sent.Timestamp})
+		}
+		if err != nil || len(results) != 1 || results[0] != want {
+			t.Errorf("right row %q: got results at %v and %v, want one at %d", row, results, err, want)
+		}
+	}
+}

@@ -34,6 +34,10 @@ type request struct {
 	required bool // it gets a response even without a right row
 	quiet    bool // the row has no result, so a response without a right row has nothing to retract
 	pinned   bool // it is kept when the table is full
+
+	// deletedAt is the time of a response without a right row that has caused this request. If there is still no row, the result
+	// gets that time.
+	deletedAt int64
 }
 
 // Requests holds the unanswered subscriptions of one task. A request that is forgotten, as in a restart, costs at most a repeated
@@ -81,10 +85,19 @@ func (t *Requests[K]) add(row hash128, s *Subscription[K], repeated, quiet bool)
 	if len(t.byRow) >= maxRequests {
 		maps.DeleteFunc(t.byRow, isUnpinned)
 	}
-	r := request{rowHash{s.hash, s.hasHash}, s.instruction != respondIfPresent, quiet, repeated && t.pinned < maxRequests/2}
+	r := request{
+		rowHash: rowHash{s.hash, s.hasHash}, required: s.instruction != respondIfPresent, quiet: quiet,
+		pinned: repeated && t.pinned < maxRequests/2,
+	}
 	if t.byRow[row] = r; r.pinned {
 		t.pinned++
 	}
+}
+
+func (t *Requests[K]) setDeletedAt(row hash128, at int64) {
+	r := t.byRow[row]
+	r.deletedAt = at
+	t.byRow[row] = r
 }
 
 // isQuiet reports whether a row without a result requires a response, only to ignore it if it has no right row.
