@@ -78,7 +78,7 @@ func joinBacklog(t *testing.T, topology *streams.Topology, guarantee streams.Gua
 	t.Helper()
 	const orders = 50
 	brokers := testcluster.Start(t)
-	ctx, stop := context.WithTimeout(t.Context(), 25*time.Second) // less than the default commit interval
+	ctx, stop := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer stop()
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.ConsumeTopics("out"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
@@ -110,9 +110,14 @@ func joinBacklog(t *testing.T, topology *streams.Topology, guarantee streams.Gua
 	}
 	produce("customers", 0, customers)
 	produce("orders", customers-orders, customers)
-	app, err := streams.NewApp(topology, streams.Config{
+	cfg := streams.Config{
 		ApplicationID: "app", Brokers: brokers, StateDir: t.TempDir(), Guarantee: guarantee, Logger: slog.New(slog.DiscardHandler),
-	})
+		TransactionTimeout: 10 * time.Minute,
+	}
+	if guarantee == streams.AtLeastOnce {
+		cfg.CommitInterval = 5 * time.Minute // the join must not wait for it
+	}
+	app, err := streams.NewApp(topology, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

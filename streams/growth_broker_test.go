@@ -15,7 +15,7 @@ import (
 )
 
 func TestAJoinCommitsNothingAfterItsTableHasGrownOnBroker(t *testing.T) {
-	t.Parallel()
+	// Not parallel: a commit waits only half a second for the partition counts.
 	check := func(errs ...error) {
 		t.Helper()
 		if err := errors.Join(errs...); err != nil {
