@@ -2,6 +2,7 @@ package deploytest_test
 
 import (
 	"fmt"
+	"os"
 	"testing"
 
 	"github.com/weirstream/weir/internal/testing/testkit"
@@ -15,7 +16,9 @@ func TestEachOperatorIsFilledFromEachOtherOnBroker(t *testing.T) {
 	for _, kind := range testkit.Size([]string{outerJoin}, kinds) {
 		for _, form := range testkit.Size([]string{"unstored"}, []string{"unstored", "stored", "suppressed"}) {
 			for _, deploys := range testkit.Size([]int{1}, []int{1, 2}) {
-				seed++
+				if seed++; seed > 2 && os.Getenv("WEIR_TEST_BROKERS") != "" { // each program leaves many topics behind
+					return
+				}
 				seed := seed + *firstSeed
 				t.Run(fmt.Sprint(form, " ", kind, " in ", deploys), func(t *testing.T) {
 					t.Parallel()
