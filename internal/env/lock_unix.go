@@ -24,5 +24,13 @@ func (realFS) Lock(name string) (io.Closer, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
-	return f, nil
+	return lockedFile{f}, nil
+}
+
+type lockedFile struct{ file *os.File }
+
+// Close unlocks the file before it closes it. A child process shares the lock from its fork until its exec, so closing alone would
+// not release the lock while another goroutine starts a program.
+func (l lockedFile) Close() error {
+	return errors.Join(unix.Flock(int(l.file.Fd()), unix.LOCK_UN), l.file.Close())
 }
