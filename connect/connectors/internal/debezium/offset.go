@@ -6,18 +6,26 @@ const countPrefix = "transaction_data_collection_order_"
 
 // AddTo adds the queue to an offset.
 func (q *Queue) AddTo(offset map[string]any) {
+	if len(q.Gaps) > 0 {
+		offset["snapshot_needed"] = encodeGaps(q.Gaps)
+	}
 	if len(q.Requests) == 0 {
 		return
 	}
 	list := make([]any, len(q.Requests))
 	for i, r := range q.Requests {
-		list[i] = map[string]any{"table": r.Table, "key": EncodeStrings(r.Key), "columns": EncodeStrings(r.Columns), "condition": r.Condition}
+		fields := map[string]any{"table": r.Table, "key": EncodeStrings(r.Key), "columns": EncodeStrings(r.Columns), "condition": r.Condition}
+		if r.Outdated {
+			fields["outdated"] = true
+		}
+		list[i] = fields
 	}
 	offset["incremental_snapshot"], offset["incremental_snapshot_paused"] = list, q.Paused
 }
 
 // ParseQueue is the inverse of [Queue.AddTo].
 func ParseQueue(offset map[string]any) (q Queue) {
+	q.Gaps = decodeGaps(offset["snapshot_needed"])
 	q.Paused, _ = offset["incremental_snapshot_paused"].(bool)
 	items, _ := offset["incremental_snapshot"].([]any)
 	for _, item := range items {
@@ -25,6 +33,7 @@ func ParseQueue(offset map[string]any) (q Queue) {
 		r := Request{Key: DecodeStrings(fields["key"]), Columns: DecodeStrings(fields["columns"])}
 		r.Table, _ = fields["table"].(string)
 		r.Condition, _ = fields["condition"].(string)
+		r.Outdated, _ = fields["outdated"].(bool)
 		q.Requests = append(q.Requests, r)
 	}
 	return q

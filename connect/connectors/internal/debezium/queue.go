@@ -1,6 +1,7 @@
 package debezium
 
 import (
+	"fmt"
 	"log/slog"
 	"regexp"
 	"slices"
@@ -15,6 +16,7 @@ type Request struct {
 	Key       []string // key of the last row read, or nil
 	Columns   []string // describes the key's columns; Key is void if they change
 	Condition string   // a row condition, or a whole SELECT statement
+	Outdated  bool     // a [Gap] arose while the table was being read
 }
 
 // Selection returns the request's row condition or, as in blocking snapshots, its whole statement.
@@ -25,9 +27,11 @@ func (r Request) Selection() (condition, statement string) {
 	return r.Condition, ""
 }
 
-// Queue holds the pending incremental snapshots, of which the first is running. Its methods do not affect copies.
+// Queue holds the pending incremental snapshots, of which the first is running, and the tables that need one. Its methods do not
+// affect copies.
 type Queue struct {
 	Requests []Request
+	Gaps     []Gap
 	Paused   bool
 }
 
@@ -129,11 +133,17 @@ func (q *Queue) ResumeAfter(key, columns []string) {
 
 // Finish removes the running request. failure is nil if it was completed.
 func (q *Queue) Finish(log *slog.Logger, failure error) {
-	table := slog.String("table", q.Requests[0].Table)
+	r := q.Requests[0]
 	q.Requests = q.Requests[1:]
+	table := slog.String("table", r.Table)
 	if failure != nil {
 		log.Warn("incremental snapshot abandoned; fix the cause and send the signal again", table, slog.Any("error", failure))
+		q.CloseGap(r.Table)
+		q.Gaps = append(q.Gaps, Gap{r.Table, fmt.Sprint("its snapshot was abandoned: ", failure)})
 		return
+	}
+	if r.Condition == "" && !r.Outdated {
+		q.CloseGap(r.Table)
 	}
 	log.Info("incremental snapshot of table completed", table)
 }
