@@ -18,6 +18,12 @@ func (q *Queue) AddTo(offset map[string]any) {
 		if r.Outdated {
 			fields["outdated"] = true
 		}
+		if r.SurrogateKey != "" {
+			fields["surrogate_key"] = r.SurrogateKey
+		}
+		if r.Blocking {
+			fields["blocking"] = true
+		}
 		list[i] = fields
 	}
 	offset["incremental_snapshot"], offset["incremental_snapshot_paused"] = list, q.Paused
@@ -34,6 +40,8 @@ func ParseQueue(offset map[string]any) (q Queue) {
 		r.Table, _ = fields["table"].(string)
 		r.Condition, _ = fields["condition"].(string)
 		r.Outdated, _ = fields["outdated"].(bool)
+		r.SurrogateKey, _ = fields["surrogate_key"].(string)
+		r.Blocking, _ = fields["blocking"].(bool)
 		q.Requests = append(q.Requests, r)
 	}
 	return q

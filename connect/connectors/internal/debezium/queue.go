@@ -17,6 +17,9 @@ type Request struct {
 	Columns   []string // describes the key's columns; Key is void if they change
 	Condition string   // a row condition, or a whole SELECT statement
 	Outdated  bool     // a [Gap] arose while the table was being read
+
+	SurrogateKey string // a column to read the table by, in place of its primary key
+	Blocking     bool   // the signal asked for a blocking snapshot, which needs no key
 }
 
 // Selection returns the request's row condition or, as in blocking snapshots, its whole statement.
@@ -83,7 +86,7 @@ func (q *Queue) add(c *Command, target SignalTarget) error {
 	q.Requests = slices.Clone(q.Requests)
 	for _, name := range tables {
 		if c.AppliesTo(name) {
-			r := Request{Table: name, Condition: c.Filter(name)}
+			r := Request{Table: name, Condition: c.Filter(name), SurrogateKey: c.SurrogateKey, Blocking: c.Blocking()}
 			if c.Blocking() && r.Condition == "" {
 				r.Condition = target.Overrides.ForTable(name)
 			}

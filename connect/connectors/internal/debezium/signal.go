@@ -25,7 +25,8 @@ type Command struct {
 		Table  string `json:"data-collection"`
 		Filter string `json:"filter"`
 	} `json:"additional-conditions"`
-	Message string `json:"message"`
+	SurrogateKey string `json:"surrogate-key"`
+	Message      string `json:"message"`
 }
 
 // Command parses the data of a signal.
