@@ -95,6 +95,21 @@ type Error struct {
 // Error returns the registry's message and code.
 func (e *Error) Error() string { return fmt.Sprintf("%s (error %d)", e.Message, e.Code) }
 
+// IncompatibleError means that a subject's compatibility level does not allow a new schema.
+type IncompatibleError struct {
+	Subject string
+	Err     error
+}
+
+// Error implements error.
+func (e *IncompatibleError) Error() string {
+	return fmt.Sprintf("register a schema under subject %s: %v; make the schema compatible, or change the subject's compatibility level",
+		e.Subject, e.Err)
+}
+
+// Unwrap returns the registry's [Error].
+func (e *IncompatibleError) Unwrap() error { return e.Err }
+
 // The error codes that the client acts on.
 const (
 	codeNoSubject    = 40401

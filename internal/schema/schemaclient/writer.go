@@ -304,8 +304,7 @@ func (w *Writer[C]) post(ctx context.Context, subject, text string, refs []refer
 		return s, fmt.Errorf("subject %s does not have the schema of %s; register it, or turn on automatic registration: %w",
 			subject, cmp.Or(w.local.Name, "this record"), err)
 	case hasCode(err, codeIncompatible):
-		return s, fmt.Errorf("register a schema under subject %s: %w; make the schema compatible, or change the subject's "+
-			"compatibility level", subject, err)
+		return s, &IncompatibleError{subject, err}
 	case err != nil:
 		return s, fmt.Errorf("%s a schema under subject %s: %w", action, subject, err)
 	}

@@ -113,7 +113,7 @@ func TestAvroNewColumnsUnderBackward(t *testing.T) {
 	roundTrip(t, c, row("id"))
 	roundTrip(t, c, row("id", "note?"))
 	_, err := c.Encode("my-shop", row("id", "note?", "region"))
-	wantError(t, err, "the schema is refused", "region", "READER_FIELD_MISSING_DEFAULT_VALUE", "JDBC source", "FORWARD")
+	wantError(t, err, "the schema is refused", "region", "READER_FIELD_MISSING_DEFAULT_VALUE", "weir schema compatibility my-shop-value --set NONE")
 }
 
 func TestAvroLatestVersion(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
@@ -129,15 +128,15 @@ func (c *converter) encode(ctx context.Context, topic string, v plugin.Value, id
 	return append([]byte{}, out...), header, nil // an empty payload is not null
 }
 
-// refusal marks an error that all records of a schema get. The registry's advice to give a field a default is for a schema
-// that is written by hand, so it adds what applies to a table.
+// refusal marks an error that all records of a schema get. The registry's advice is for a schema that is written by hand,
+// so it adds the way on for one that comes from a table.
 func refusal(err error) error {
 	if errors.Is(err, unavailable.Err) {
 		return err
 	}
-	if strings.Contains(err.Error(), "READER_FIELD_MISSING_DEFAULT_VALUE") {
-		err = fmt.Errorf("%w; the JDBC source puts no column defaults in its schemas, so with it a NOT NULL column can be added under "+
-			"the level FORWARD, and dropped under BACKWARD: weir schema compatibility SUBJECT --set LEVEL", err)
+	if e, ok := errors.AsType[*schemaclient.IncompatibleError](err); ok {
+		err = fmt.Errorf("%w. If the source was changed on purpose and the topic's readers can cope, run: weir schema compatibility %s "+
+			"--set NONE. The task then continues with this record, and the level can be set back", err, e.Subject)
 	}
 	return fmt.Errorf("%w: %w", schemaformat.ErrRefused, err)
 }
