@@ -67,7 +67,8 @@ func keyAndValue(name string, keys []plugin.Key, prepare func(plugin.Config) (va
 // replaceNullKey returns the config key that most transforms share.
 func replaceNullKey() plugin.Key {
 	return plugin.Key{
-		Name: "replace.null.with.default", Type: plugin.Flag, Default: "true", Doc: "Whether to replace null with the field's default.",
+		Name: "replace.null.with.default", Type: plugin.Flag, Default: "true",
+		Doc: "Whether to replace null with the field's default. If the connector has a key of this name, its value is the default.",
 	}
 }
 

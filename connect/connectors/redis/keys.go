@@ -110,6 +110,10 @@ func writeKeys() []plugin.Key {
 		},
 		{Name: "redis.offset.namespace", Doc: "Name of the offsets hash, after " + offsetsPrefix + ". The default is the connector's name."},
 		unchanged.Key(),
+		{
+			Name: "replace.null.with.default", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
+			Doc: "Whether converters and transforms replace a null with the field's default, unless their own key of this name is set.",
+		},
 		{Name: "redis.wait.replicas", Type: plugin.Whole, Default: "0", Min: zero, Doc: "Number of replicas that must acknowledge each batch."},
 		{Name: "redis.wait.timeout", Type: plugin.Whole, Default: "1000", Min: zero, Doc: "Milliseconds to wait for the replicas."},
 	}

@@ -52,6 +52,10 @@ func objectKeys() []plugin.Key {
 				return ""
 			},
 		},
+		{
+			Name: "replace.null.with.default", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
+			Doc: "Whether converters and transforms replace a null with the field's default, unless their own key of this name is set.",
+		},
 		{Name: "store.kafka.keys", Type: plugin.Flag, Default: "false", Doc: "Whether to write the keys to a second object."},
 		{Name: "store.kafka.headers", Type: plugin.Flag, Default: "false", Doc: "Whether to write the headers to a further object."},
 	}

@@ -2,6 +2,8 @@ package catalog
 
 import (
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/weirstream/weir/connect/plugin"
@@ -16,6 +18,22 @@ func (c *Catalog) config(values map[string]string, prefix string, keys []plugin.
 		}
 	}
 	return plugin.NewConfig(keys, below)
+}
+
+// nullKey decides whether a null becomes the default of its field.
+const nullKey = "replace.null.with.default"
+
+// inherit returns the keys of a converter or a transform, with the connector's value of [nullKey] as their default if the connector
+// declares it. Their own default is Kafka Connect's, true, with which a copy would get a value where its source has null.
+func (c *Catalog) inherit(values map[string]string, keys []plugin.Key) []plugin.Key {
+	isNullKey := func(k plugin.Key) bool { return k.Name == nullKey }
+	connector, i := c.Connector(values["connector.class"]), slices.IndexFunc(keys, isNullKey)
+	if connector == nil || i < 0 || !slices.ContainsFunc(connector.Keys, isNullKey) {
+		return keys
+	}
+	keys = slices.Clone(keys)
+	keys[i].Default = strconv.FormatBool(plugin.NewConfig(connector.Keys, values).Flag(nullKey))
+	return keys
 }
 
 // Converters serialize and deserialize the key, value and headers of records.
@@ -45,7 +63,7 @@ func (c *Catalog) Converters(connector, worker map[string]string) (Converters, e
 		if format == nil {
 			return converters, fmt.Errorf("%s=%s: there is no such converter. %s", part.key, class, c.ConverterChoices())
 		}
-		converter, err := format.New(c.config(values, part.key+".", format.Keys), part.use)
+		converter, err := format.New(c.config(values, part.key+".", c.inherit(connector, format.Keys)), part.use)
 		if err != nil {
 			return converters, fmt.Errorf("%s: %w", part.key, err)
 		}
@@ -71,7 +89,7 @@ func (c *Catalog) Stages(values map[string]string) ([]Stage, error) {
 		if transformation == nil {
 			return nil, fmt.Errorf("%stype=%s: there is no such transform", prefix, values[prefix+"type"])
 		}
-		apply, err := transformation.New(c.config(values, prefix, transformation.Keys))
+		apply, err := transformation.New(c.config(values, prefix, c.inherit(values, transformation.Keys)))
 		if err != nil {
 			return nil, fmt.Errorf("transform %s: %w", name, err)
 		}

@@ -231,7 +231,7 @@ func (x *checker) converters(c *Catalog) {
 				class, key, class, c.ConverterChoices()))
 			continue
 		}
-		x.add(key+".", inGroup(format.Keys, "Converter"))
+		x.add(key+".", inGroup(c.inherit(x.values, format.Keys), "Converter"))
 		config := c.config(x.values, key+".", format.Keys)
 		if !slices.ContainsFunc(slices.Collect(maps.Values(config.All())), func(v string) bool { return strings.Contains(v, "${") }) {
 			x.tryCreate(key, func() error { _, err := format.New(config, plugin.Use(use)); return err })
@@ -273,7 +273,7 @@ func (x *checker) stages(c *Catalog) {
 			x.unknownClass(prefix+"type", "Transformation", shortNames(c.Transforms, func(t *plugin.Transformation) string { return t.Class }))
 			continue
 		}
-		x.add(prefix, inGroup(transformation.Keys, group))
+		x.add(prefix, inGroup(c.inherit(x.values, transformation.Keys), group))
 		x.tryCreate(prefix+"type", func() error {
 			_, err := transformation.New(c.config(x.values, prefix, transformation.Keys))
 			return err
@@ -315,7 +315,7 @@ func (x *checker) topics() {
 	}
 	dlqTopic := strings.TrimSpace(x.values["errors.deadletterqueue.topic.name"])
 	if dlqTopic == "" {
-		if strings.EqualFold(x.values["errors.tolerance"], "all") {
+		if Tolerates(x.values) {
 			x.report.Warnings = append(x.report.Warnings, "errors.tolerance=all without errors.deadletterqueue.topic.name: records that fail are dropped")
 		}
 		return

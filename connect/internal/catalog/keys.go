@@ -83,6 +83,11 @@ func Keys(c *plugin.Connector) []plugin.Key {
 	)
 }
 
+// Tolerates reports whether a connector's configuration lets its tasks skip failed records.
+func Tolerates(values map[string]string) bool {
+	return strings.EqualFold(strings.TrimSpace(plugin.NewConfig(nil, values).String("errors.tolerance")), "all")
+}
+
 func validateName(name string) string {
 	if strings.TrimSpace(name) == "" {
 		return "the name must not be empty"

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/client"
 	"github.com/weirstream/weir/connect/internal/task"
 	"github.com/weirstream/weir/connect/plugin"
@@ -35,7 +36,7 @@ func (w *Worker) errorPolicy(ctx context.Context, values map[string]string, info
 	}
 	c, _ := w.state.connector(info.Connector)
 	p := task.Policy{
-		Connector: info.Connector, Task: info.Number, Tolerate: strings.EqualFold(values["errors.tolerance"], "all"), MaxFailurePercent: int(maxPercent),
+		Connector: info.Connector, Task: info.Number, Tolerate: catalog.Tolerates(values), MaxFailurePercent: int(maxPercent),
 		DLQTopic:       strings.TrimSpace(values["errors.deadletterqueue.topic.name"]),
 		ContextHeaders: isTrue(values["errors.deadletterqueue.context.headers.enable"]),
 		Log:            isTrue(values["errors.log.enable"]), LogMessages: isTrue(values["errors.log.include.messages"]),

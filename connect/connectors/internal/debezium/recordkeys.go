@@ -37,6 +37,8 @@ func RecordKeys() []plugin.Key {
 			"none", "avro", "avro_unicode"),
 		Choice("field.name.adjustment.mode", "How characters that Avro does not allow are replaced in field names.",
 			"none", "avro", "avro_unicode"),
+		Flag("replace.null.with.default", "false",
+			"Whether converters and transforms replace a null with the column's default, unless their own key of this name is set."),
 		Flag("include.schema.comments", "false", "Whether schemas include column comments."),
 		Flag("extended.headers.enabled", "true", "Whether records have headers that name the connector and its task."),
 		Flag("provide.transaction.metadata", "false",

@@ -59,6 +59,10 @@ func requestKeys() []plugin.Key {
 func bodyKeys() []plugin.Key {
 	return []plugin.Key{
 		httpclient.EnumKey("request.body.format", "string sends text and bytes as they are, and other values as JSON; json sends all as JSON.", "string", "json"),
+		{
+			Name: "replace.null.with.default", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
+			Doc: "Whether converters and transforms replace a null with the field's default, unless their own key of this name is set.",
+		},
 		{Name: "batch.max.size", Type: plugin.Whole, Default: "1", Min: new(int64(1)), Importance: plugin.High, Doc: "Maximum number of records in a request."},
 		{Name: "batch.max.bytes", Type: plugin.Whole, Default: "1048576", Min: new(int64(1)), Doc: "Maximum size of a body that has several records."},
 		{Name: "batch.json.as.array", Type: plugin.Flag, Default: "true", Doc: "Whether the format json puts the records in an array, even a single one."},
@@ -105,7 +109,10 @@ func unsupportedKeys() []plugin.Key {
 		{Name: "regex.separator", Ignored: "it applies only with regex.patterns"},
 		{Name: "oauth2.jwt.enabled", Default: "false", Refused: "log in with oauth2.client.secret or a client certificate"},
 		{Name: "oauth2.jwt.*", Ignored: "it applies only with oauth2.jwt.enabled"},
-		{Name: "retry.on.status.codes", Default: "400-", Ignored: "400, 409, 413 and 422 fail the record, and every other failure is retried"},
+		{
+			Name: "retry.on.status.codes", Default: "400-",
+			Ignored: "408, 425, 429 and 5xx are retried; 400, 409, 413 and 422 fail the record; other statuses fail the task",
+		},
 		{Name: "report.errors.as", Default: "error_string", Ignored: reporter},
 		{Name: "reporter.*", Ignored: reporter},
 		{Name: "confluent.license", Type: plugin.Secret, Ignored: "no license is needed"},

@@ -58,6 +58,10 @@ func documentKeys() []plugin.Key {
 		httpclient.EnumKey("behavior.on.null.values", "What to do with a tombstone: fail, ignore or delete.", "fail", "ignore", "delete"),
 		httpclient.EnumKey("behavior.on.malformed.documents", "With warn or ignore, a rejected document is logged and skipped even if errors.tolerance is none.", "fail", "warn", "ignore"),
 		unchanged.Key(),
+		{
+			Name: "replace.null.with.default", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
+			Doc: "Whether converters and transforms replace a null with the field's default, unless their own key of this name is set.",
+		},
 		{Name: "drop.invalid.message", Type: plugin.Flag, Default: "false", Doc: "Whether a record that cannot become a document is logged and skipped even if errors.tolerance is none."},
 		httpclient.EnumKey("external.version.source", "Source of document versions: offset, or timestamp if a key occurs in several partitions.", "offset", "timestamp"),
 		{Name: "external.version.header", Doc: "Record header with the document's version; it replaces external.version.source."},

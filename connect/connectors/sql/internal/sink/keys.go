@@ -105,7 +105,7 @@ func dataKeys() []plugin.Key {
 		{Name: "string.output.value.column.name", Default: "record_value", Importance: plugin.Low, Doc: "Column for values without fields."},
 		{
 			Name: "replace.null.with.default", Type: plugin.Flag, Default: "false", Importance: plugin.Low,
-			Doc: "Whether a null from the converter is replaced by the field's default. JsonConverter has a key of the same name.",
+			Doc: "Whether a null is replaced by the field's default, also by converters and transforms unless their own key of this name is set.",
 		},
 		{Name: "timestamp.fields.list", Type: plugin.Items, Doc: "Fields that hold a Unix time, as a number or a string of digits."},
 		enumKey(plugin.Key{
