@@ -76,6 +76,9 @@ type Sink struct {
 	ahead      *sinkBatch      // decoded while the batch before it is written; nil if there is none
 	spare      []plugin.Record // of a finished batch, for reuse
 	blockLimit time.Duration   // replaces maxBlock in tests
+
+	targetChecked time.Time     // when the keeper's offsets were last compared with next
+	checkInterval time.Duration // replaces targetCheckInterval in tests
 }
 
 // item is a fetched record and its decoded form. record is nil for a control record, and for one that was dropped or has
@@ -86,6 +89,7 @@ type item struct {
 	endSpan  func(error) // nil unless the record has an open span
 	held     *kgo.Record // its dead letter, if that waits for the commit
 	rejected bool        // by the target
+	written  bool
 }
 
 // fetchWait is how long a fetch waits for records.
@@ -171,6 +175,7 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 		watcher.Wait()
 	}()
 	started()
+	s.targetChecked = time.Now()
 	for p := (pace{limit: cmp.Or(s.blockLimit, maxBlock)}); ; {
 		b := s.nextBatch(reading, &p)
 		if ctx.Err() != nil {
@@ -186,6 +191,9 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 			return err
 		}
 		if err := s.process(ctx, reading, b, &p); err != nil {
+			return err
+		}
+		if err := s.checkTarget(ctx); err != nil {
 			return err
 		}
 		if s.ahead == nil { // otherwise the task must keep the partitions of that batch
@@ -242,7 +250,7 @@ func (s *Sink) writeAndCommit(ctx, reading context.Context, b *sinkBatch, p *pac
 	}
 	s.setOrigins(b.items)
 	if err := s.deliver(ctx, b.items); err != nil {
-		return err
+		return errors.Join(err, s.commitWritten(ctx, b.items))
 	}
 	if s.buffer != nil {
 		s.buffer.add(b.items)
@@ -252,6 +260,16 @@ func (s *Sink) writeAndCommit(ctx, reading context.Context, b *sinkBatch, p *pac
 	}
 	p.finish(time.Now(), len(b.items))
 	return err
+}
+
+// commitWritten commits the part of a bisected batch that was written before the task failed, so that the next task starts at the
+// record that stopped this one. An open transaction may hold dead letters of later records, and is left to be aborted.
+func (s *Sink) commitWritten(ctx context.Context, items []item) error {
+	n := slices.IndexFunc(items, func(it item) bool { return !it.written })
+	if n <= 0 || s.buffer != nil || s.producer != nil {
+		return nil
+	}
+	return s.commit(ctx, items[:n])
 }
 
 // original returns a record from this sink's retry topic as it was first consumed, and any other record unchanged.
@@ -404,6 +422,7 @@ func (s *Sink) advance(items []item) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range items {
+		items[i].written = true
 		if tp := partitionOf(items[i].from); i == len(items)-1 || partitionOf(items[i+1].from) != tp {
 			s.next[tp] = items[i].from.Offset + 1
 		}

@@ -125,12 +125,15 @@ func (s *Sink) queueDeadLetter(now []*kgo.Record, it *item, deadLetter *kgo.Reco
 	return append(now, deadLetter)
 }
 
-// poll waits for records, or until a flush is due.
+// poll waits for records, or until a flush or a check of the target is due.
 func (s *Sink) poll(ctx context.Context) kgo.Fetches {
-	if !s.buffer.hasPending() {
+	wait := flushInterval
+	if s.keeper != nil {
+		wait = cmp.Or(s.checkInterval, targetCheckInterval)
+	} else if !s.buffer.hasPending() {
 		return s.cl.PollRecords(ctx, s.MaxPollRecords)
 	}
-	tick, cancel := context.WithTimeout(ctx, flushInterval)
+	tick, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	fetches := s.cl.PollRecords(tick, s.MaxPollRecords)
 	if fetches.NumRecords() == 0 && errors.Is(fetches.Err0(), context.DeadlineExceeded) {

@@ -36,6 +36,8 @@ const (
 	logMetadata = "weir.log="
 	// logCheckInterval is how often a task checks whether its topics were re-created.
 	logCheckInterval = 5 * time.Second
+	// targetCheckInterval is how often a task checks whether its target has lost offsets.
+	targetCheckInterval = 10 * time.Second
 )
 
 // errRejoin makes a task leave its group and rejoin with a new client.
@@ -343,6 +345,35 @@ func (s *Sink) verifyTargetOffset(ctx context.Context, topic string, p *kgo.Fetc
 	}
 	delete(s.outdated, tp)
 	return s.setLogs(ctx, map[plugin.Place]string{tp: s.logs[topic].String()})
+}
+
+// checkTarget makes the task rejoin, and so resume at the target's offsets, if one of them has gone back, as after a restore or a
+// failover. A write detects that only for its own partitions, so a quiet partition would lack its last records indefinitely.
+func (s *Sink) checkTarget(ctx context.Context) error {
+	if s.keeper == nil || time.Since(s.targetChecked) < cmp.Or(s.checkInterval, targetCheckInterval) {
+		return nil
+	}
+	s.targetChecked = time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ownedMu.Lock()
+	partitions := slices.DeleteFunc(slices.Collect(maps.Keys(s.next)), func(tp plugin.Place) bool { return !s.owned[tp] })
+	s.ownedMu.Unlock()
+	if len(partitions) == 0 {
+		return nil
+	}
+	inTarget, err := s.keeper.Kept(ctx, partitions)
+	if err != nil && ctx.Err() == nil {
+		return fmt.Errorf("read offsets from the target: %w", err)
+	}
+	for _, tp := range partitions {
+		if stored, has := inTarget[tp]; has && stored < s.next[tp] {
+			s.Logger.Warn("the target has gone back to an earlier offset, so the sink writes the later records again",
+				slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)), slog.Int64("offset", stored))
+			return errRejoin
+		}
+	}
+	return nil
 }
 
 // watchTopics makes the task rejoin when one of its topics is re-created. The client would keep fetching the old topic id.

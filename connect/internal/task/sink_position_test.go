@@ -7,7 +7,9 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -136,5 +138,63 @@ func TestAGroupOffsetOfADeletedTopicIsNotUsed(t *testing.T) {
 		if fromStart := committed["in"][i] == kgo.NewOffset().AtStart(); fromStart != (i == 0) {
 			t.Errorf("with the metadata %q the partition is read from %v", stored[i], committed["in"][i])
 		}
+	}
+}
+
+func TestIdleSinkRewritesWhatItsTargetHasLost(t *testing.T) {
+	t.Parallel()
+	fake, err := kfake.NewCluster(kfake.SeedTopics(1, "in"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(fake.Close)
+	target := &fakeKeeper{chanSink: make(chanSink, 100), next: 1} // as if it were restored after each write
+	s, _ := newSinkOfTwoRecords(t, fake, target)
+	s.checkInterval = 50 * time.Millisecond
+	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- s.Run(ctx, func() {}) }()
+	for range 2 {
+		select {
+		case got := <-target.chanSink:
+			if got != "two" {
+				t.Errorf("got %s, want two", got)
+			}
+		case err := <-ended:
+			t.Fatalf("the record was not written again: %v", err)
+		}
+	}
+	stop()
+	<-ended
+}
+
+// stoppingSink has a batch bisected, and fails the task at the record "two".
+type stoppingSink struct{ chanSink }
+
+func (stoppingSink) Write(_ context.Context, records []*plugin.Record) error {
+	switch {
+	case len(records) > 1:
+		return plugin.BadRecord(-1, errors.New("too many"))
+	case records[0].Value.Data == "two":
+		return errors.New("stopped")
+	}
+	return nil
+}
+
+func TestFailingSinkCommitsWhatItHasWritten(t *testing.T) {
+	t.Parallel()
+	fake, err := kfake.NewCluster(kfake.SeedTopics(1, "in"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(fake.Close)
+	s, cl := newSinkOfTwoRecords(t, fake, stoppingSink{})
+	s.DLQTopic, s.MaxPollRecords = "", 2
+	if err := s.Run(t.Context(), func() {}); err == nil || err.Error() != "stopped" {
+		t.Fatal(err)
+	}
+	if offsets, err := kadm.NewClient(cl).FetchOffsets(t.Context(), "sink"); err != nil || offsets["in"][0].At != 1 {
+		t.Errorf("got %v, %v, want offset 1", offsets, err)
 	}
 }
