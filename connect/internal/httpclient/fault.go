@@ -9,7 +9,7 @@ import (
 )
 
 // Fault says what a failure is attributed to, and so what a sink does about it. This file has the table of statuses and
-// causes for the sinks that use a [Client]. What it does not list is the system's fault, because that loses no record.
+// causes for the sinks that speak HTTP. What it does not list is the system's fault, because that loses no record.
 type Fault int8
 
 const (
@@ -42,6 +42,9 @@ func statusFault(status int) Fault {
 	}
 	return SystemFault
 }
+
+// IsTransient reports whether a request with this status is repeated, for a sink that does not use a [Client].
+func IsTransient(status int) bool { return statusFault(status) == TransientFault }
 
 // IsNotFound reports whether a request has failed with 404 or 410. That is the system's fault, unless a record has
 // chosen the URL.

@@ -90,6 +90,23 @@ func TestSettingsReachTheRequest(t *testing.T) {
 	}
 }
 
+func TestTransientStatusesAreRetried(t *testing.T) {
+	for status, retried := range map[int]bool{http.StatusTooEarly: true, 522: true, http.StatusNotImplemented: false, http.StatusForbidden: false} {
+		first := make(chan int, 1)
+		first <- status
+		b := mustOpen(t, serve(t, "s3.region=eu-west-1 s3.part.retries=1", func(w http.ResponseWriter, _ *http.Request) {
+			select {
+			case status := <-first:
+				w.WriteHeader(status)
+			default:
+			}
+		}))
+		if err := b.Check(t.Context()); (err == nil) != retried {
+			t.Errorf("%d: %v", status, err)
+		}
+	}
+}
+
 func TestInvalidSettings(t *testing.T) {
 	const tagging = "s3.object.tagging=true s3.object.tagging.key.value.pairs="
 	for settings, want := range map[string]string{

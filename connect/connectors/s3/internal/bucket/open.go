@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
 
@@ -38,7 +39,7 @@ func Open(ctx context.Context, c plugin.Config) (_ *Bucket, err error) {
 	}
 	b.roleTransport = httpclient.NewTransport(ctx, httpclient.Options{})
 	options := &minio.Options{
-		Secure: endpoint.Scheme != "http", Region: c.String("s3.region"), Transport: b.transport,
+		Secure: endpoint.Scheme != "http", Region: c.String("s3.region"), Transport: transientStatuses{b.transport},
 		BucketLookup: minio.BucketLookupDNS, MaxRetries: int(c.Int("s3.part.retries")) + 1,
 	}
 	if c.Flag("s3.path.style.access.enabled") {
@@ -113,4 +114,17 @@ func parseTags(c plugin.Config) (map[string]string, error) {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
 	return extra, nil
+}
+
+// transientStatuses makes the SDK repeat a request after the same statuses as the other sinks. The SDK's own list is shorter and cannot
+// be changed. 501 is left out, because it is how a store says that it lacks a feature.
+type transientStatuses struct{ http.RoundTripper }
+
+// RoundTrip implements [http.RoundTripper].
+func (t transientStatuses) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(req)
+	if err == nil && httpclient.IsTransient(resp.StatusCode) && resp.StatusCode != http.StatusNotImplemented {
+		resp.StatusCode = http.StatusServiceUnavailable // resp.Status keeps the original for the error
+	}
+	return resp, err
 }
