@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -33,14 +32,12 @@ func newPostgresConnector(c *pgx.ConnConfig, readOnly bool) driver.Connector {
 	return postgresConnector{Connector: stdlib.GetConnector(*c, stdlib.OptionAfterConnect(useUTF8)), readOnly: readOnly}
 }
 
-// useUnambiguousText has the server write dates and intervals so that a session with other settings reads the same values.
-func useUnambiguousText(ctx context.Context, conn *pgx.Conn) (err error) {
-	if !strings.HasPrefix(conn.PgConn().ParameterStatus("DateStyle"), "ISO") {
-		_, err = conn.Exec(ctx, "SET DateStyle = 'ISO'")
-	}
-	if err == nil && conn.PgConn().ParameterStatus("IntervalStyle") == "sql_standard" {
-		_, err = conn.Exec(ctx, "SET IntervalStyle = 'postgres'")
-	}
+// useUnambiguousText has the server write dates, intervals and floats so that a session with other settings reads the same values.
+// It also sets what is already right, since a reload of the server's configuration changes all that a session has not set.
+func useUnambiguousText(ctx context.Context, conn *pgx.Conn) error {
+	_, err := conn.Exec(ctx, `SELECT set_config('DateStyle', 'ISO', false),
+		set_config('IntervalStyle', replace(current_setting('IntervalStyle'), 'sql_standard', 'postgres'), false),
+		set_config('extra_float_digits', greatest(current_setting('extra_float_digits')::int, 1)::text, false)`)
 	if err != nil {
 		return errors.Join(err, conn.Close(ctx))
 	}

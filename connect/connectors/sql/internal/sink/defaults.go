@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -18,8 +19,11 @@ import (
 // hasConstantDefault reports whether a schema has a default that rows can have. Change capture describes a default such as now() or
 // gen_random_uuid() by the zero of its type, which would be an invented value.
 func hasConstantDefault(s *plugin.Schema) bool {
-	if s == nil || s.Default == nil {
+	if s == nil {
 		return false
+	}
+	if _, declared := s.Params[decode.DefaultParam]; declared || s.Default == nil {
+		return declared
 	}
 	isInstant := strings.HasSuffix(s.Name, "Date") || strings.HasSuffix(s.Name, "Timestamp")
 	switch value := s.Default.(type) {
@@ -40,7 +44,11 @@ func (s *sink) defaultLiteral(r *record, i int) (string, error) {
 		return "", err
 	}
 	kind, _, _ := strings.Cut(column.Declared, "(")
-	schema, data := r.schemas[i], r.schemas[i].Default
+	schema := r.schemas[i]
+	data, err := decode.Default(schema)
+	if err != nil {
+		return "", err
+	}
 	if s.events != nil && !changeevent.IsPlain(schema) {
 		if data, err = s.types.Convert(schema, data, kind); err != nil {
 			return "", err

@@ -13,23 +13,23 @@ import (
 
 // Connector returns the source.
 func Connector() plugin.Connector {
+	w := &watcher{}
 	return plugin.Connector{
 		Class:   "io.confluent.connect.jdbc.JdbcSourceConnector",
 		Aliases: []string{"io.aiven.connect.jdbc.JdbcSourceConnector", "weir.SqlSource", "SqlSource"},
 		Doc:     "Reads the rows of tables, and those that are added or changed.",
 		Keys:    keys(),
-		Check:   check, Tasks: taskConfigs, Watch: watch, CheckOffset: checkOffset,
+		Check:   check, Tasks: w.tasks, Watch: w.watch, CheckOffset: checkOffset,
 		Source: openSource,
 	}
 }
 
 // queryOf returns the query of a configuration, "" if it reads tables.
 func queryOf(c plugin.Config) string {
-	text := c.String("query")
 	if c.Has("query.masked") {
-		text = c.String("query.masked")
+		return c.String("query.masked")
 	}
-	return strings.TrimRight(text, "; \t\r\n")
+	return c.String("query")
 }
 
 func hasQuery(c plugin.Config) bool { return c.Has("query") || c.Has("query.masked") }

@@ -22,6 +22,10 @@ type dialect interface {
 	relations(ctx context.Context, db *database.DB, wanted func(schema string) bool) ([]relation, error)
 	// uniqueIndexes lists the columns of the indexes that are unique over all rows of a table, the primary key first.
 	uniqueIndexes(ctx context.Context, db *database.DB, t database.Table) ([]indexColumn, error)
+	// constantDefaults lists the defaults of a table that are the same for each row. A view has none.
+	constantDefaults(ctx context.Context, db *database.DB, t database.Table) ([]columnDefault, error)
+	// origin examines the tables that a scan reads, also through views.
+	origin(ctx context.Context, s *scan) (origin, error)
 	// keyColumn returns how a key column is ordered, read and compared.
 	keyColumn(db *database.DB, c database.Column) keyColumn
 	// selectKeyword returns the start of a SELECT statement that is ordered by key.
@@ -42,8 +46,11 @@ type dialect interface {
 	time(t time.Time) any
 	// timeText compares timeExpr with a time as the database wrote it.
 	timeText(expr, text string, temporal bool) operand
-	// zoned reports whether a column holds instants rather than wall-clock times.
-	zoned(ctx context.Context, db *database.DB, from string, c column) (bool, error)
+	// zoned reports whether a column holds instants rather than wall-clock times, and whether that is known.
+	zoned(ctx context.Context, db *database.DB, from string, c column) (zoned, known bool, err error)
+	// toInstant returns the format of an expression that converts a wall-clock time, given that time and the quoted name of its zone.
+	// It returns "" if the database cannot convert from db.timezone.
+	toInstant(ctx context.Context, db *database.DB) (string, error)
 
 	// role reports whether the server is a replica.
 	role(ctx context.Context, db *database.DB) (server, error)
@@ -59,6 +66,7 @@ type conn struct {
 	*database.DB
 	dialect
 	location
+	syntax
 	standby bool // as of the last role query
 }
 
@@ -74,15 +82,17 @@ func open(ctx context.Context, c plugin.Config) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	opened := &conn{DB: db}
+	opened := &conn{DB: db, syntax: syntax{kind: db.Kind}}
 	switch db.Kind {
 	case database.PostgreSQL:
 		opened.dialect, err = postgres{}, db.QueryRowContext(ctx, `SELECT current_database(),
-			EXISTS (SELECT FROM pg_namespace WHERE nspname = current_database())`).Scan(&opened.catalog, &opened.schemaNamedLikeCatalog)
+			EXISTS (SELECT FROM pg_namespace WHERE nspname = current_database()), current_setting('standard_conforming_strings') = 'off'`).
+			Scan(&opened.catalog, &opened.schemaNamedLikeCatalog, &opened.backslashes)
 	case database.SQLite:
 		opened.dialect = sqlite{}
 	default:
-		opened.dialect, err = &mariadb{}, db.QueryRowContext(ctx, "SELECT coalesce(database(), '')").Scan(&opened.defaultDB)
+		opened.dialect, err = &mariadb{}, db.QueryRowContext(ctx, "SELECT coalesce(database(), ''), @@sql_mode NOT LIKE '%NO_BACKSLASH%'").
+			Scan(&opened.defaultDB, &opened.backslashes)
 	}
 	if err != nil {
 		return nil, errors.Join(err, db.Close())

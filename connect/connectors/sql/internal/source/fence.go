@@ -44,6 +44,7 @@ func (s *scan) server(ctx context.Context) (server, error) {
 			"set timestamp.delay.interval.ms to the longest transaction plus the replication lag, or read from the primary"
 	}
 	s.notes.set(noteKey{kind: "replica"}, text)
+	role.replica = role.replica || s.origin.remote != ""
 	return role, nil
 }
 

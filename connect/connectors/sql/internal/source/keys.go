@@ -77,7 +77,7 @@ func tableKeys() []plugin.Key {
 		},
 		{
 			Name: "query",
-			Doc:  "A query instead of tables. The source adds WHERE and ORDER BY, so wrap a query that has them: SELECT * FROM (...) AS q.",
+			Doc:  "A query instead of tables. The source filters and orders its result; a limit belongs in query.suffix.",
 		},
 		{Name: "query.masked", Type: plugin.Secret, Doc: "Like query, but hidden as a password is, and left out of errors."},
 		{Name: "query.suffix", Importance: plugin.Low, Doc: "Text at the end of each statement that reads rows, such as LIMIT 1000."},

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -137,12 +138,95 @@ func (*mariadb) timeText(expr, text string, temporal bool) operand {
 	return decimalOperand("CAST("+expr+" AS DECIMAL(65, 6))", 6, strings.NewReplacer("-", "", ":", "", " ", "").Replace(text))
 }
 
-func (*mariadb) zoned(_ context.Context, _ *database.DB, _ string, c column) (bool, error) {
-	return c.Zoned, nil
+func (*mariadb) zoned(_ context.Context, _ *database.DB, _ string, c column) (zoned, known bool, err error) {
+	return c.Zoned, true, nil
 }
 
-// role looks for replication applier threads. The fence already needs the privilege to see them, whereas
-// SHOW REPLICA STATUS would need an additional one.
+// toInstant needs the server's time zone tables, without which CONVERT_TZ returns null.
+func (*mariadb) toInstant(ctx context.Context, db *database.DB) (format string, err error) {
+	var converts bool
+	err = db.QueryRowContext(ctx, "SELECT CONVERT_TZ('2020-01-01', ?, '+00:00') IS NOT NULL", db.Zone.String()).Scan(&converts)
+	if converts {
+		format = "CONVERT_TZ(%s, %s, '+00:00')"
+	}
+	return format, err
+}
+
+// origin follows the names in a query and in the definitions of views. Sequences need no check: all sessions share their cache.
+func (*mariadb) origin(ctx context.Context, s *scan) (origin, error) {
+	type entry struct {
+		database.Table
+		engine, definition string
+	}
+	schemas, names := []any{cmp.Or(s.table.Schema, s.db.defaultDB)}, []any{s.table.Name}
+	follow := func(text string) {
+		all := s.db.tokens(text)
+		for i, t := range all {
+			if name := t.name(); i+1 < len(all) && all[i+1].is(".") && !slices.Contains(schemas, any(name)) {
+				schemas = append(schemas, name)
+			} else if name != "" && !slices.Contains(names, any(name)) {
+				names = append(names, name)
+			}
+		}
+	}
+	follow(s.query)
+	for known := 0; known < len(schemas)+len(names); {
+		known = len(schemas) + len(names)
+		where := " WHERE table_schema IN (?" + strings.Repeat(", ?", len(schemas)-1) + ") AND table_name IN (?" +
+			strings.Repeat(", ?", len(names)-1) + ")"
+		rows, err := s.db.QueryContext(ctx, "SELECT table_schema, table_name, coalesce(upper(engine), ''), '' FROM information_schema.tables"+
+			where+" UNION ALL SELECT table_schema, table_name, '', coalesce(view_definition, '') FROM information_schema.views"+where,
+			slices.Concat(schemas, names, schemas, names)...)
+		found, err := database.Collect(rows, err, func(r *sql.Rows, e *entry) error {
+			return r.Scan(&e.Schema, &e.Name, &e.engine, &e.definition)
+		})
+		if err != nil {
+			return origin{}, err
+		}
+		for _, e := range found {
+			if slices.Contains([]string{"FEDERATED", "SPIDER", "CONNECT", "NDBCLUSTER"}, e.engine) {
+				return origin{remote: e.String()}, nil
+			}
+			follow(e.definition)
+		}
+	}
+	return origin{}, nil
+}
+
+var (
+	// literal matches a constant as MariaDB and SQLite show it.
+	literal = regexp.MustCompile(`(?is)^(?:[bx]?'(?:[^']|'')*'|[+-]?[\d.]+(?:e[+-]?\d+)?|0x[\da-f]+|true|false)$`)
+	// literalExpression matches a constant in parentheses, which MySQL requires for TEXT and JSON. Its catalog garbles other text.
+	literalExpression = regexp.MustCompile(`^(?:_\w+\\('[ -&(-\[\]-~]*)\\(')|(-?[\d.]+|json_array\(\)|json_object\(\)))$`)
+)
+
+// constantDefaults has the server evaluate the defaults, because the catalog shows floats, bytes and some characters inexactly.
+func (*mariadb) constantDefaults(ctx context.Context, db *database.DB, t database.Table) (all []columnDefault, err error) {
+	type entry struct{ name, kind, text, extra string }
+	const where = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
+	rows, err := db.QueryContext(ctx, "SELECT column_name, lower(data_type), column_default, extra FROM information_schema.columns"+where+
+		" AND column_default IS NOT NULL AND extra NOT LIKE '%INVISIBLE%' AND NOT EXISTS (SELECT 1 FROM information_schema.views"+where+")",
+		t.Name, t.Schema, t.Schema, t.Name, t.Schema, t.Schema)
+	found, err := database.Collect(rows, err, func(r *sql.Rows, e *entry) error { return r.Scan(&e.name, &e.kind, &e.text, &e.extra) })
+	for _, e := range found {
+		isExpression := strings.Contains(e.extra, "DEFAULT_GENERATED") || database.IsTimestamp(e.kind) && strings.HasPrefix(e.text, "CURRENT_")
+		switch {
+		case db.Kind == database.MariaDB && literal.MatchString(strings.NewReplacer(`\\`, "", `\'`, "").Replace(e.text)),
+			db.Kind == database.MySQL && !isExpression:
+			all = append(all, columnDefault{column: e.name, expr: "DEFAULT(" + db.Quote(e.name) + ")", fromRow: true})
+		case db.Kind == database.MySQL && literalExpression.MatchString(e.text):
+			expr := literalExpression.ReplaceAllString(e.text, "$1$2$3")
+			if e.kind == "json" {
+				expr = "CAST(" + expr + " AS JSON)"
+			}
+			all = append(all, columnDefault{column: e.name, expr: expr})
+		}
+	}
+	return all, err
+}
+
+// role looks for applier threads, which the members of a Galera cluster or a replication group have too. The fence already needs the
+// privilege to see them, whereas SHOW REPLICA STATUS would need an additional one.
 func (m *mariadb) role(ctx context.Context, db *database.DB) (server, error) {
 	if time.Since(m.checkedAt) < roleInterval {
 		return m.server, nil

@@ -334,7 +334,8 @@ func TestAdviceWorks(t *testing.T) {
 			"timestamp.columns.mapping=u:[a],t:[at|id]",
 		},
 		{table + "incrementing.column.name=id|query.suffix=WHERE id = 1", "check query.suffix", "query.suffix=LIMIT 9"},
-		{join + "* FROM t WHERE id = 1", "in parentheses", "query=SELECT * FROM (SELECT * FROM t WHERE id = 1) AS t;"},
+		{join + "* FROM t LIMIT 1", "move the limit to query.suffix", "query=SELECT * FROM t WHERE id = 1;"},
+		{join + "* FROM t WHERE id = ?", "without parameters", "query=SELECT * FROM t WHERE name <> '?'"},
 		{join + "* FROM t, u", "another name with AS", "query=SELECT t.id, u.id AS other FROM t, u"},
 		{
 			"incrementing.column.name=t.id|query.masked=SELECT secret FROM t", "the database refused query.masked",

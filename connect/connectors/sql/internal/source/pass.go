@@ -122,12 +122,21 @@ func (s *scan) start(ctx context.Context) (err error) {
 	}
 	p := s.next
 	s.next = nil
-	if err = s.run(ctx, p); err == nil {
-		return nil
+	if err = s.run(ctx, p); err != nil {
+		s.abort()
+		return s.diagnose(ctx, err)
 	}
-	s.abort()
-	before := s.columns
-	if s.query == "" && s.describe(ctx) == nil && !slices.Equal(before, s.columns) { // the plan may name a column that is gone
+	return nil
+}
+
+// diagnose returns the error for a statement that failed. It returns nil if the table was altered, so that the pass is planned again.
+func (s *scan) diagnose(ctx context.Context, err error) error {
+	if before := s.columns; s.query == "" && ctx.Err() == nil {
+		if err := s.describe(ctx); err != nil || !slices.Equal(before, s.columns) {
+			return err
+		}
+	}
+	if errors.Is(err, errAltered) { // and altered back
 		return nil
 	}
 	if s.suffix != "" && s.db.errorCode(err) != "" {
@@ -138,6 +147,12 @@ func (s *scan) start(ctx context.Context) (err error) {
 
 // run sends the statement of a plan.
 func (s *scan) run(ctx context.Context, planned *plan) (err error) {
+	if loaded, err := s.loadDefaults(ctx); err != nil {
+		return err
+	} else if !loaded { // the table is empty
+		s.due = time.Now().Add(s.pollInterval)
+		return nil
+	}
 	passCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	p := &pass{plan: planned, cancel: cancel}
 	s.pass = p
@@ -251,9 +266,40 @@ func (s *scan) fill(p *pass, maxRows int) (b plugin.Batch, err error) {
 			}
 		}
 		b.Records = append(b.Records, s.record(p, p.current.values))
-		p.previous, p.current = p.current, p.previous
-		p.count++
+		if err := s.accept(p); err != nil {
+			return b, err
+		}
 	}
+}
+
+// accept makes the current row the previous one. The first row is the lowest, so it shows whether a query repeats rows.
+func (s *scan) accept(p *pass) (err error) {
+	p.previous, p.current = p.current, p.previous
+	if p.count++; p.count == 1 {
+		_, _, err = s.positionAfter(p)
+	}
+	return err
+}
+
+// checkRange rejects a query whose row is not in the range of times that the plan asks for.
+func (s *scan) checkRange(p *pass, at position) error {
+	if s.query == "" || !s.timed() || p.rest || at.text != "" {
+		return nil
+	}
+	wall, order := wallClock(at.time.In(s.local)), 1
+	if s.pos.timed && s.pos.text == "" {
+		order = wall.Compare(wallClock(s.pos.time.In(s.local)))
+	}
+	if order == 0 && p.numberAt >= 0 {
+		if order = 1; at.number != nil {
+			order = at.number.Cmp(s.pos.number)
+		}
+	}
+	if order > 0 && !wall.After(wallClock(p.horizon)) {
+		return nil
+	}
+	return fmt.Errorf("the query returned a row outside the range of %s that the source asked for, so rows would be repeated or lost; "+
+		"select that column under its own name, or wrap the query: SELECT * FROM (...) AS q", coalesce(s.times))
 }
 
 // positionBetween returns the position between the previous row and the current one, if there is one.
@@ -293,10 +339,12 @@ func (s *scan) positionAfter(p *pass) (at position, exact bool, err error) {
 	if s.timed() {
 		at = s.withTime(at, p.time(values))
 	}
-	if p.numberAt < 0 {
-		return at, true, nil
+	if p.numberAt >= 0 {
+		at.number = parseInteger(values[p.numberAt])
 	}
-	at.number = parseInteger(values[p.numberAt])
+	if err := s.checkRange(p, at); err != nil || p.numberAt < 0 {
+		return at, true, err
+	}
 	switch {
 	case at.number == nil && p.last == nil:
 		at.number = big.NewInt(math.MaxInt64)

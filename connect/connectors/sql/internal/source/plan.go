@@ -61,10 +61,11 @@ func (f *filter) where() string {
 type plan struct {
 	filter
 	key     []keyColumn
-	last    *big.Int // the largest number that it returns, in incrementing mode
-	rest    bool     // it returns only the rest of the position's group
-	limited bool     // query.suffix may end it inside a group
-	fence   *fence   // nil for none
+	horizon time.Time // its rows are before this time, in the timestamp modes
+	last    *big.Int  // the largest number that it returns, in incrementing mode
+	rest    bool      // it returns only the rest of the position's group
+	limited bool      // query.suffix may end it inside a group
+	fence   *fence    // nil for none
 }
 
 // selectAll is the statement for all rows, in any order.
@@ -107,7 +108,11 @@ func (s *scan) statement(p *plan) string {
 	return text
 }
 
-func (s *scan) computesTime() bool { return s.timed() && s.db.Kind == database.SQLite }
+// computesTime reports whether a row's time is the value of the time expression rather than that of a column.
+func (s *scan) computesTime() bool { return s.mixed || s.parsesTime() }
+
+// parsesTime reports whether the time expression parses text and numbers.
+func (s *scan) parsesTime() bool { return s.timed() && s.db.Kind == database.SQLite }
 
 // hasRowLimit reports whether query.suffix limits the number of rows of a statement that has a position.
 func (s *scan) hasRowLimit() bool {
@@ -182,7 +187,8 @@ func (s *scan) planByTime(ctx context.Context, p *plan) (*plan, error) {
 	} else if s.pos.timed {
 		p.add(s.timeOperand(s.pos), ">")
 	}
-	p.add(operand{expr: s.timeExpr, value: s.db.time(now.Add(-s.delay - s.tick).In(s.clock))}, "<")
+	p.horizon = s.horizon(now)
+	p.add(operand{expr: s.timeExpr, value: s.db.time(p.horizon)}, "<")
 	if s.fenced && server.standby {
 		// A standby knows the transactions that wrote before a visible row, but may not know later ones.
 		last, err := s.largest(ctx, &p.filter, s.timeExpr, s.times)
@@ -282,7 +288,7 @@ func (s *scan) timeOperand(at position) operand {
 // narrow lets an index on SQLite's column skip the rows that are much older than the position, which it cannot do for
 // the computed time. Numbers sort before the year 2000, also as text until 2033.
 func (s *scan) narrow(f *filter) {
-	if !s.computesTime() || !s.pos.timed || len(s.times) > 1 || s.pos.time.Year() < 2001 {
+	if !s.parsesTime() || !s.pos.timed || len(s.times) > 1 || s.pos.time.Year() < 2001 {
 		return
 	}
 	day := operand{expr: s.times[0].expr, value: s.pos.time.AddDate(0, 0, -2).Format(time.DateOnly)}
@@ -291,7 +297,7 @@ func (s *scan) narrow(f *filter) {
 
 // withTime returns a position with the time that the database gave for a row.
 func (s *scan) withTime(at position, raw any) position {
-	if micros, ok := raw.(int64); ok && s.computesTime() {
+	if micros, ok := raw.(int64); ok && s.parsesTime() {
 		raw = time.UnixMicro(micros)
 	}
 	at.timed, at.text = true, ""

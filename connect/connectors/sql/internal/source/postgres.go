@@ -86,8 +86,12 @@ func (postgres) timeExpr(expr string) string { return expr }
 
 func (postgres) timeText(expr, text string, _ bool) operand { return operand{expr: expr, value: text} }
 
-func (postgres) zoned(_ context.Context, _ *database.DB, _ string, c column) (bool, error) {
-	return c.Zoned, nil
+func (postgres) zoned(_ context.Context, _ *database.DB, _ string, c column) (zoned, known bool, err error) {
+	return c.Zoned, true, nil
+}
+
+func (postgres) toInstant(context.Context, *database.DB) (string, error) {
+	return "(%s::timestamp AT TIME ZONE %s)", nil
 }
 
 // role treats a standby as lagging unless it is connected and has replayed everything it received. The last commit time
@@ -129,14 +133,56 @@ func hidesRows(ctx context.Context, db *database.DB, query string) (bool, error)
 	return false, err
 }
 
-// cachesNumbers reports whether each session reserves several numbers of the sequence that a column owns.
-func cachesNumbers(ctx context.Context, db *database.DB, t database.Table, column string) (cached bool, err error) {
-	err = db.QueryRowContext(ctx, `SELECT EXISTS (SELECT FROM pg_sequence s
-		JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = s.seqrelid AND d.refclassid = d.classid
-		JOIN pg_attribute a ON a.attrelid = d.refobjid AND a.attnum = d.refobjsubid
-		JOIN pg_class c ON c.oid = a.attrelid JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE s.seqcache > 1 AND n.nspname = $1 AND c.relname = $2 AND a.attname = $3)`, t.Schema, t.Name, column).Scan(&cached)
-	return cached, err
+// originQuery examines the relations that the transaction has locked, and the tables of which they are partitions. $1 is the
+// incrementing column of a table. In a view or a query it may come from any column.
+const originQuery = `WITH locked AS (SELECT relation FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'relation'),
+	used AS (SELECT oid, relkind, relname::text FROM pg_class WHERE relnamespace <> 'pg_catalog'::regnamespace
+		AND oid IN (SELECT relation FROM locked UNION SELECT pg_partition_ancestors(relation) FROM locked)),
+	numbered AS (SELECT objid AS id, refobjid AS owner, refobjsubid AS place FROM pg_depend
+			WHERE classid = 'pg_class'::regclass AND refclassid = classid AND refobjid IN (SELECT oid FROM used)
+		UNION ALL SELECT refobjid, adrelid, adnum FROM pg_attrdef d JOIN pg_depend ON classid = 'pg_attrdef'::regclass AND objid = d.oid
+			WHERE refclassid = 'pg_class'::regclass AND adrelid IN (SELECT oid FROM used))
+	SELECT (SELECT coalesce(min(relname), '') FROM used WHERE relkind = 'f' OR oid IN (SELECT srrelid FROM pg_subscription_rel)),
+		(SELECT coalesce(min(relname), '') FROM used WHERE relkind = 'm'),
+		(SELECT coalesce(min(seqrelid::regclass::text), '') FROM pg_sequence JOIN numbered ON id = seqrelid
+			JOIN pg_attribute ON attrelid = owner AND attnum = place
+			WHERE (seqcache > 1 OR seqcycle OR seqincrement < 0) AND ($1 IN ('', attname::text) OR EXISTS (SELECT FROM used WHERE relkind = 'v')))`
+
+// origin has the server plan the scan's statement, which locks each relation that it would read. If the server refuses, the last result
+// stands, and the error is left to the statement that reads the rows.
+func (p postgres) origin(ctx context.Context, s *scan) (o origin, err error) {
+	tx, err := s.db.BeginTx(ctx, nil)
+	if err != nil {
+		return o, err
+	}
+	defer func() { _ = tx.Rollback() }() // it has changed nothing
+	if _, err := tx.ExecContext(ctx, "SET LOCAL lock_timeout = '1s'"); err != nil {
+		return o, err
+	}
+	var plan, column string
+	if err := tx.QueryRowContext(ctx, "EXPLAIN "+s.selectAll()).Scan(&plan); p.errorCode(err) != "" {
+		return s.origin, nil
+	} else if err != nil {
+		return o, err
+	}
+	if s.query == "" && s.numbered() {
+		column = s.number.Name
+	}
+	err = tx.QueryRowContext(ctx, originQuery, column).Scan(&o.remote, &o.materialized, &o.sequence)
+	return o, err
+}
+
+// constantDefaults prefers the value that the catalog keeps for the rows that predate a column, because the default may have changed
+// since. A rewrite of the table discards that value. A default is constant if its tree has only constants, arrays and built-in casts.
+func (postgres) constantDefaults(ctx context.Context, db *database.DB, t database.Table) ([]columnDefault, error) {
+	rows, err := db.QueryContext(ctx, `SELECT a.attname,
+			CASE WHEN a.atthasmissing THEN quote_literal(array_to_string(a.attmissingval, '')) ELSE pg_get_expr(tree, 0) END, a.atthasmissing
+		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid JOIN pg_class c ON c.oid = a.attrelid
+		JOIN pg_namespace n ON n.oid = c.relnamespace LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum
+		CROSS JOIN LATERAL (SELECT coalesce(d.adbin, y.typdefaultbin) AS tree) x
+		WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'p') AND NOT a.attisdropped AND (a.atthasmissing OR tree::text !~ $3)`,
+		t.Schema, t.Name, `[{](?!CONST |FUNCEXPR |RELABELTYPE |COERCETODOMAIN |ARRAY|CASETESTEXPR )|:funcformat [03]|:funcid \d{5}`)
+	return database.Collect(rows, err, scanDefault)
 }
 
 func (postgres) errorCode(err error) string {

@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,6 +33,9 @@ func resultColumns(db *conn, types []*sql.ColumnType, known []database.Column) [
 	return columns
 }
 
+// errAltered ends a pass that was planned for other columns than the table has now.
+var errAltered = errors.New("the table was altered while it was read")
+
 // loadSchema determines the columns of a pass. It reads the catalog while the open statement prevents the table from being
 // altered. After a table is altered, its records get a new schema.
 func (s *scan) loadSchema(ctx context.Context, p *pass) error {
@@ -45,7 +49,7 @@ func (s *scan) loadSchema(ctx context.Context, p *pass) error {
 			return err
 		}
 		if !slices.Equal(known, s.columns) {
-			s.describedAt = time.Time{}
+			return errAltered
 		}
 	}
 	if p.types != nil {
@@ -60,6 +64,7 @@ func (s *scan) loadSchema(ctx context.Context, p *pass) error {
 	schema := &plugin.Schema{Kind: plugin.Object, Name: s.table.Name} // as in Confluent's connector; a query's has no name
 	for _, c := range resultColumns(s.db, types, known) {
 		f := s.decoder.Field(c)
+		s.decoder.SetDefault(&f, s.defaults.values[c.Name])
 		p.fields, schema.Fields = append(p.fields, f), append(schema.Fields, plugin.Field{Name: c.Name, Schema: f.Schema})
 	}
 	if !schema.Equal(s.schema) {
@@ -116,7 +121,9 @@ func (s *scan) record(p *pass, values []any) *plugin.Record {
 func withOptional(s *plugin.Schema, field int) *plugin.Schema {
 	changed := *s
 	changed.Fields = slices.Clone(s.Fields)
-	changed.Fields[field].Schema = s.Fields[field].Schema.OrNull()
+	optional := *s.Fields[field].Schema
+	optional.Optional, optional.Default = true, nil // converters would send the default in place of the null
+	changed.Fields[field].Schema = &optional
 	return &changed
 }
 

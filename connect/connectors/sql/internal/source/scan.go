@@ -34,6 +34,8 @@ type scan struct {
 	decoder      decode.Decoder
 
 	layout
+	origin      origin
+	defaults    defaults
 	describedAt time.Time // zero if the layout has to be read again
 
 	partition map[string]any
@@ -60,6 +62,7 @@ type layout struct {
 	local    *time.Location // zone that converts the database's times to position times
 	clock    *time.Location // in which the database's times are written
 	temporal bool           // the times have a type for dates or times
+	mixed    bool           // some time columns hold instants, and timeExpr converts the others
 	key      []keyColumn    // orders the rows of a group; nil for none
 }
 
@@ -83,12 +86,21 @@ func newScan(db *conn, c plugin.Config, t database.Table, notes *notes) *scan {
 		s.partition = map[string]any{"protocol": "1", "table": t.String()}
 		return s
 	}
-	s.name, s.query, s.topic, s.partition = "query", queryOf(c), c.String("topic.prefix"), map[string]any{"query": "query"}
-	if db.Kind == database.SQLite && s.timed() { // its times are read from a column that the source adds
-		s.from = "(" + s.query + "\n) AS weir_query"
+	s.name, s.query, s.topic, s.partition = "query", db.nativeQuery(queryOf(c)), c.String("topic.prefix"), map[string]any{"query": "query"}
+	var columns []string
+	if s.timed() {
+		columns = slices.Clone(c.List("timestamp.column.name"))
+	}
+	if s.numbered() {
+		columns = append(columns, c.String("incrementing.column.name"))
+	}
+	if s.mode != bulk && (s.computesTime() || !isPlain(db.tokens(s.query), columns)) {
+		s.from = subquery(s.query)
 	}
 	return s
 }
+
+func subquery(query string) string { return "(" + query + "\n) AS weir_query" }
 
 func (s *scan) timed() bool    { return s.mode == timestamp || s.mode == both }
 func (s *scan) numbered() bool { return s.mode == incrementing || s.mode == both }
@@ -99,11 +111,11 @@ func (s *scan) describe(ctx context.Context) (err error) {
 	if l.columns, err = s.readColumns(ctx); err != nil {
 		return err
 	}
-	if s.numbered() {
-		err = s.chooseNumber(ctx, &l)
-	}
-	if err == nil && s.timed() {
+	if s.timed() {
 		err = s.chooseTimes(ctx, &l)
+	}
+	if err == nil && s.numbered() {
+		err = s.chooseNumber(ctx, &l)
 	}
 	// In bulk mode a suffix may have WHERE or ORDER BY, so the source can add neither.
 	if err == nil && s.query == "" && (s.mode == timestamp || s.mode == bulk && s.suffix == "") {
@@ -126,27 +138,6 @@ func (s *scan) describe(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkOrder adds a status note for columns whose ordering can silently hide new rows.
-func (s *scan) checkOrder(ctx context.Context) error {
-	text := ""
-	switch {
-	case s.db.Kind.IsMySQL() && s.timed() && decode.IsInteger(s.times[0].Column) && s.times[0].Kind != "year":
-		text = fmt.Sprintf("column %s of %s holds numbers, which the server does not compare as times since 1970, so such rows are "+
-			"not sent; use mode=incrementing, or a query that converts it with FROM_UNIXTIME", s.times[0].Name, s.name)
-	case s.db.Kind == database.PostgreSQL && s.mode == incrementing && s.query == "":
-		cached, err := cachesNumbers(ctx, s.db.DB, s.table, s.number.Name)
-		if err != nil {
-			return err
-		}
-		if cached {
-			text = fmt.Sprintf("the sequence of column %s of %s has a CACHE, so a session may insert a number that is before the offset, "+
-				"and that row is not sent; run ALTER SEQUENCE with CACHE 1, or use a mode with a timestamp", s.number.Name, s.name)
-		}
-	}
-	s.notes.set(noteKey{s.name, "order"}, text)
-	return nil
-}
-
 func (s *scan) readColumns(ctx context.Context) ([]database.Column, error) {
 	if s.query != "" {
 		return s.queryColumns(ctx)
@@ -165,10 +156,13 @@ func (s *scan) queryColumns(ctx context.Context) ([]database.Column, error) {
 	if s.mode == bulk {
 		return nil, nil
 	}
+	if limitsRows(outermost(s.db.tokens(s.query))) {
+		return nil, errors.New("the query limits its rows, so the source would never see the others; move the limit to query.suffix")
+	}
 	rows, err := s.db.QueryContext(ctx, s.selectAll()+"\nWHERE 1 = 0")
 	if err != nil {
-		return nil, fmt.Errorf("%w; the source adds WHERE and ORDER BY to the query, so wrap a query that has them in parentheses: "+
-			"SELECT * FROM (...) AS q", s.mask(err))
+		return nil, fmt.Errorf("%w; the source adds WHERE and ORDER BY to the query, which must be one SELECT without parameters, "+
+			"with a different name for each column", s.mask(err))
 	}
 	defer func() { _ = rows.Close() }()
 	types, err := rows.ColumnTypes()
@@ -234,50 +228,6 @@ func (s *scan) checkQualified(ctx context.Context, c column) error {
 
 func wrongColumnError(c column) error {
 	return fmt.Errorf("the column %s that the query returns is not %s; select that one under its own name", c.Name, c.expr)
-}
-
-func (s *scan) chooseTimes(ctx context.Context, l *layout) error {
-	names := s.config.List("timestamp.column.name")
-	if mappedNames := mapped(s.config, "timestamp.columns.mapping", s.table, s.db.location); s.query == "" && mappedNames != nil {
-		names = mappedNames
-	}
-	if len(names) == 0 {
-		return fmt.Errorf("table %s matches nothing in timestamp.columns.mapping; add it there, or set timestamp.column.name", s.name)
-	}
-	for _, name := range names {
-		c, err := s.resolve(l.columns, name, "timestamp.column.name or timestamp.columns.mapping")
-		if err != nil {
-			return err
-		}
-		l.times, l.tick = append(l.times, c), max(l.tick, c.Tick)
-		if c.Kind == "date" {
-			l.tick = 24 * time.Hour
-		}
-	}
-	first := l.times[0]
-	l.timeExpr, l.temporal = s.db.timeExpr(coalesce(l.times)), first.Kind == "date" || database.IsTimestamp(first.Kind)
-	if database.IsTimestamp(first.Kind) && !first.Zoned {
-		l.local = s.db.Zone
-	}
-	zoned, err := s.db.zoned(ctx, s.db.DB, s.from, first)
-	if err != nil {
-		return err
-	}
-	if zoned {
-		l.clock = time.UTC
-	}
-	return s.checkNulls(l.times...)
-}
-
-func coalesce(columns []column) string {
-	if len(columns) == 1 {
-		return columns[0].expr
-	}
-	all := make([]string, len(columns))
-	for i, c := range columns {
-		all[i] = c.expr
-	}
-	return "coalesce(" + strings.Join(all, ", ") + ")"
 }
 
 // resolve finds the column that a config key names. The name may be qualified, as in o.id.

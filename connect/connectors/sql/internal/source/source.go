@@ -37,6 +37,11 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		tables = []database.Table{{}}
 	}
 	notes := newNotes(t.Log, t.Backlog)
+	all, _, err := selectTables(ctx, db, t.Config) // also those of the other tasks
+	if err != nil && db.errorCode(err) == "" {     // a privilege that is missing for one of them does not concern this task
+		return nil, errors.Join(err, db.Close())
+	}
+	notes.set(noteKey{kind: "topic"}, sharedTopic(all))
 	for _, table := range tables {
 		scan := newScan(db, t.Config, table, notes)
 		scan.progress.report = t.Progress

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
 	"log/slog"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
@@ -134,5 +136,22 @@ func TestProgressOfALongTable(t *testing.T) {
 	}
 	if len(reported) != 16 || reported[0] != "long 10000/25000" || reported[14] != "long 24000/25000" || reported[15] != "long 25000/25000" {
 		t.Errorf("reported %q", reported)
+	}
+}
+
+func TestTableCreatedBeforeTheWatchIsNoticed(t *testing.T) {
+	t.Parallel()
+	db, url := newTestDB(t, "CREATE TABLE a (n INT)")
+	connector, config := Connector(), newWorker(t, url, "mode=bulk", "table.poll.interval.ms=1").config()
+	if _, err := connector.Tasks(t.Context(), config, 1); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := db.Exec("CREATE TABLE b (n INT)"); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if err := connector.Watch(ctx, config); err != nil {
+		t.Error(err)
 	}
 }

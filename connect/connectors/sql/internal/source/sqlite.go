@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -94,13 +95,23 @@ func (s sqlite) timeText(expr, text string, _ bool) operand {
 }
 
 // zoned samples one row: numbers and text with a zone are instants.
-func (sqlite) zoned(ctx context.Context, db *database.DB, from string, c column) (bool, error) {
+func (sqlite) zoned(ctx context.Context, db *database.DB, from string, c column) (zoned, known bool, err error) {
 	if db.Zone == time.UTC {
-		return true, nil
+		return true, true, nil
 	}
 	test := strings.ReplaceAll("{t} NOT GLOB '[0-9][0-9][0-9][0-9]-*' OR "+zoneOfText+" <> ''", "{t}", c.expr)
-	zoned, err := queryNumber(ctx, db, "SELECT "+test+" FROM "+from+" WHERE "+c.expr+" IS NOT NULL LIMIT 1")
-	return zoned != nil && zoned.Sign() != 0, err
+	sample, err := queryNumber(ctx, db, "SELECT "+test+" FROM "+from+" WHERE "+c.expr+" IS NOT NULL LIMIT 1")
+	return sample != nil && sample.Sign() != 0, sample != nil, err
+}
+
+func (sqlite) toInstant(context.Context, *database.DB) (string, error) { return "", nil }
+
+func (sqlite) origin(context.Context, *scan) (origin, error) { return origin{}, nil }
+
+func (sqlite) constantDefaults(ctx context.Context, db *database.DB, t database.Table) ([]columnDefault, error) {
+	rows, err := db.QueryContext(ctx, "SELECT name, dflt_value, false FROM pragma_table_info(?) WHERE dflt_value IS NOT NULL", t.Name)
+	all, err := database.Collect(rows, err, scanDefault)
+	return slices.DeleteFunc(all, func(d columnDefault) bool { return !literal.MatchString(d.expr) }), err
 }
 
 func (sqlite) role(context.Context, *database.DB) (server, error) { return server{}, nil }

@@ -121,7 +121,7 @@ func (s *scan) checkTimes(ctx context.Context) error {
 			"re-created or restored, the rows that it has now are skipped; %s", s.name, rereadAdvice)
 	}
 	s.notes.set(noteKey{s.name, "end"}, text)
-	if s.computesTime() {
+	if s.parsesTime() {
 		invalid, err := s.exists(ctx, &filter{db: s.db, conditions: []string{coalesce(s.times) + " IS NOT NULL", s.timeExpr + " IS NULL"}})
 		if err != nil {
 			return err

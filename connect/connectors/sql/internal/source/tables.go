@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
@@ -119,6 +118,9 @@ func selectTables(ctx context.Context, db *conn, c plugin.Config) (tables []data
 		text := "no table matches table.types, schema.pattern, catalog.pattern and the table lists" + visibleTablesHint(all)
 		warnings = append(warnings, plugin.Problem{Key: "table.whitelist", Text: text, Warning: true})
 	}
+	if text := sharedTopic(tables); text != "" {
+		warnings = append(warnings, plugin.Problem{Key: "topic.prefix", Text: text, Warning: true})
+	}
 	if c.Has("catalog.pattern") && !db.Kind.IsMySQL() {
 		text := "it has no effect on this kind of database, where connection.url names the one database that is read"
 		warnings = append(warnings, plugin.Problem{Key: "catalog.pattern", Text: text, Warning: true})
@@ -189,35 +191,15 @@ func taskConfigs(ctx context.Context, c plugin.Config, limit int) ([]map[string]
 	return tasks, nil
 }
 
-// watch blocks until the set of selected tables changes.
-func watch(ctx context.Context, c plugin.Config) error {
-	if hasQuery(c) {
-		<-ctx.Done()
-		return ctx.Err()
-	}
-	db, err := open(ctx, c)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = db.Close() }()
-	first, _, err := selectTables(ctx, db, c)
-	if err != nil {
-		return err
-	}
-	tick := time.NewTicker(c.Duration("table.poll.interval.ms"))
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
+// sharedTopic returns a warning if tables of different schemas have the same name, and therefore the same topic.
+func sharedTopic(tables []database.Table) string {
+	byName := map[string]database.Table{}
+	for _, t := range tables {
+		if other, taken := byName[t.Name]; taken {
+			return fmt.Sprintf("tables %s and %s share a topic, where rows with the same key replace each other; unless that is intended, "+
+				"read each schema with its own connector and topic.prefix", other, t)
 		}
-		now, _, err := selectTables(ctx, db, c)
-		if err != nil {
-			return err
-		}
-		if !slices.Equal(first, now) {
-			return nil
-		}
+		byName[t.Name] = t
 	}
+	return ""
 }
