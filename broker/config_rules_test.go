@@ -216,12 +216,17 @@ func TestConnectionLimitsAreDynamic(t *testing.T) {
 			r := dialRaw(t, addr)
 			ping := func(r *rawConn) { call[*kmsg.ApiVersionsResponse](r, kmsg.NewPtrApiVersionsRequest()) }
 			ping(r)
-			dialRaw(t, addr).wantClosed()
+			wantRefused := func() {
+				c := dialRaw(t, addr)
+				_, _ = c.conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.ApiVersionsRequest{}, 1)) // it may be closed already
+				c.wantClosed()
+			}
+			wantRefused()
 			wantCode(t, "alter", r.alter(brokerResource, "1", configOp(opSet, key, "2")).ErrorCode, nil)
 			ping(dialRaw(t, addr))
-			dialRaw(t, addr).wantClosed()
+			wantRefused()
 			wantCode(t, "alter", r.alter(brokerResource, "1", configOp(opDelete, key)).ErrorCode, nil)
-			dialRaw(t, addr).wantClosed()
+			wantRefused()
 		})
 	}
 }

@@ -36,6 +36,9 @@ type conn struct {
 	client   auth.Client // the session's
 	heard    atomic.Bool // has started its TLS handshake, or sent a request before its login
 
+	limitState limitState // guarded by the server's mutex
+	recognized bool       // is known to be a client's or a broker's; owned by the reader
+
 	mu        sync.Mutex
 	*active   // nil while parked
 	parking   parkState
@@ -64,7 +67,7 @@ type active struct {
 }
 
 func newConn(s *Server, nc net.Conn, from *listener, host string) *conn {
-	c := &conn{server: s, listener: from}
+	c := &conn{server: s, listener: from, recognized: !from.Peers}
 	if from.SASL != nil {
 		c.login = &login{loginState: loginState{optional: from.AllowAnonymous}}
 	}
@@ -207,7 +210,7 @@ func (c *conn) limit() int {
 
 // screen handles the requests of a login, and refuses those that a connection may not send yet.
 func (c *conn) screen(ctx context.Context, frame []byte) (handled bool, err error) {
-	if c.trial != nil && !c.judge(ctx, frame) {
+	if !c.recognized && !c.recognize(ctx, frame) {
 		return true, route.ErrClose
 	}
 	if c.login != nil && !c.login.settled() {

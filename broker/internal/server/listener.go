@@ -24,14 +24,15 @@ type listener struct {
 	Listener
 	routes []*route.Route // by key
 	lobby  lobby          // guarded by the server's mutex
-	conns  int            // open connections; guarded by the server's mutex
+	conns  int            // connections that count toward its limit; guarded by the server's mutex
+	turn   chan struct{}  // held by the client that waits for max.connection.creation.rate; see pace
 
 	// With SASL:
 	handshakes, tokens *wire.Decoder
 }
 
 func newListener(from Listener, routes []route.Route) *listener {
-	l := &listener{Listener: from}
+	l := &listener{Listener: from, turn: make(chan struct{}, 1)}
 	if from.Routes != nil {
 		routes = from.Routes
 	}

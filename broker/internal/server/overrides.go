@@ -114,3 +114,7 @@ func (s *Server) addressFull(host string) bool {
 	}
 	return s.o.MaxConnectionsPerIP > 0 && open >= s.o.MaxConnectionsPerIP
 }
+
+// banned reports whether the limit of an address is 0. That also holds for a caller who claims to be a broker. The caller holds
+// the mutex.
+func (s *Server) banned(host string) bool { return s.perIP[host] == nil && s.addressFull(host) }

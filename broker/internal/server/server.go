@@ -15,7 +15,6 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -208,6 +207,8 @@ type Server struct {
 	overrides overrides        // replace MaxConnectionsPerIP
 	perIP     map[string]*address
 	limits    map[string]int // connections by listener name
+	counted   int            // connections that count toward MaxConnections
+	excess    lobby          // connections that are over a limit, and may be brokers'
 	parked    parkedList
 }
 
@@ -353,7 +354,8 @@ func (s *Server) accept(ctx, reqCtx context.Context, l net.Listener, from *liste
 		}
 		onTrial.begin(s, c)
 		if c == nil {
-			s.refuse(nc, from, reason)
+			s.reportRefusal(nc.RemoteAddr().String(), from, reason)
+			_ = nc.Close() // nothing was written
 			continue
 		}
 		s.setBufferSizes(nc)
@@ -361,14 +363,13 @@ func (s *Server) accept(ctx, reqCtx context.Context, l net.Listener, from *liste
 	}
 }
 
-// refuse closes a connection for which there is no room.
-func (s *Server) refuse(nc net.Conn, from *listener, reason Reason) {
+// reportRefusal counts and logs a connection for which there is no room.
+func (s *Server) reportRefusal(addr string, from *listener, reason Reason) {
 	s.o.Meter.Refused(reason)
 	if suppressed, ok := s.warn.allow(); ok {
 		s.o.Logger.Warn("connection refused", slog.String("reason", string(reason)), slog.String("listener", from.Name),
-			slog.String("client_addr", nc.RemoteAddr().String()), slog.Int("suppressed", suppressed))
+			slog.String("client_addr", addr), slog.Int("suppressed", suppressed))
 	}
-	_ = nc.Close() // nothing was written
 }
 
 // setBufferSizes sets the kernel socket buffer sizes. It ignores connections that do not support this or have already failed.
@@ -383,99 +384,6 @@ func (s *Server) setBufferSizes(nc net.Conn) {
 	if ok && s.o.ReceiveBuffer > 0 {
 		_ = c.SetReadBuffer(s.o.ReceiveBuffer)
 	}
-}
-
-// Limit changes MaxConnections and MaxConnectionsPerIP for new connections.
-func (s *Server) Limit(all, perIP int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.o.MaxConnections, s.o.MaxConnectionsPerIP = all, perIP
-}
-
-// LimitListeners limits the connections of the named listeners, and lifts the limits of the others.
-func (s *Server) LimitListeners(limits map[string]int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.limits = limits
-}
-
-// atLimit reports whether a listener has reached its own limit. The caller holds the mutex.
-func (s *Server) atLimit(l *listener) bool {
-	limit, ok := s.limits[l.Name]
-	return ok && l.conns >= limit
-}
-
-// admit registers a connection, or returns the reason if there are too many already. To make room, it may pick a connection
-// that has not logged in, which the caller must close.
-func (s *Server) admit(nc net.Conn, from *listener) (c, evicted *conn, refused Reason) {
-	host, _, err := net.SplitHostPort(nc.RemoteAddr().String())
-	if err != nil {
-		host = nc.RemoteAddr().String()
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	ip := s.perIP[host]
-	if !from.Reserved && s.addressFull(host) {
-		return nil, nil, TooMany
-	}
-	if reason := s.full(from); reason != "" {
-		if evicted = s.evict(from, host); evicted == nil {
-			return nil, nil, reason
-		}
-	}
-	if ip == nil {
-		ip = &address{host: strings.Clone(host)}
-		s.perIP[ip.host] = ip
-	}
-	ip.conns++
-	from.conns++
-	c = newConn(s, nc, from, ip.host)
-	s.conns[c.session.ConnID] = c
-	if from.secured() {
-		from.lobby.add(ip.host, c, s.now())
-	}
-	s.o.Meter.Opened(from.Name)
-	return c, evicted, ""
-}
-
-// evict picks a connection that has not logged in, to make room for one from host. It returns nil if none may be closed.
-// The caller holds the mutex.
-func (s *Server) evict(from *listener, host string) *conn {
-	if from.lobby.size >= s.o.MaxLogins || s.atLimit(from) {
-		return from.lobby.evict(host, s.now())
-	}
-	for _, l := range s.listeners { // all listeners share MaxConnections
-		if c := l.lobby.evict(host, s.now()); c != nil {
-			return c
-		}
-	}
-	return nil
-}
-
-// full returns the reason why a listener has no room for another connection, or "". The caller holds the mutex.
-func (s *Server) full(l *listener) Reason {
-	switch {
-	case s.atLimit(l), !l.Reserved && !l.Spared && s.o.MaxConnections > 0 && len(s.conns) >= s.o.MaxConnections:
-		return TooMany
-	case l.lobby.size >= s.o.MaxLogins:
-		return ManyLogins
-	}
-	return ""
-}
-
-func (s *Server) forget(c *conn) {
-	if s.o.Closed != nil {
-		s.o.Closed(c.session.ConnID)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.conns, c.session.ConnID)
-	c.listener.conns--
-	ip := s.perIP[c.session.ClientAddr]
-	if ip.conns--; ip.conns == 0 {
-		delete(s.perIP, ip.host)
-	}
-	s.o.Meter.Closed(c.session.Listener)
 }
 
 // stop lets started requests finish, then closes what is left.

@@ -49,15 +49,32 @@ func (s *Server) limitRate(ctx context.Context, nc net.Conn, from *listener, con
 		})
 		return nil, false
 	}
-	delay := q.Accept(from.Name)
-	if !from.Peers || !s.hasClientListener() { // as in Kafka, the broker-wide rate spares a separate inter-broker listener
-		delay = max(delay, q.Accept(""))
-	}
-	if delay > 0 && !env.Sleep(ctx, s.o.Env.Clock, delay) {
+	if !from.Peers && !s.pace(ctx, from) { // otherwise a broker would wait behind clients; see recognize
 		_ = nc.Close() // nothing was written
 		return nil, false
 	}
 	return nil, true
+}
+
+// pace delays a client's new connection as max.connection.creation.rate requires. It returns false if the wait is interrupted.
+func (s *Server) pace(ctx context.Context, from *listener) bool {
+	q := s.o.Quotas
+	if !q.Active() || from.Reserved {
+		return true
+	}
+	select {
+	case from.turn <- struct{}{}:
+		defer func() { <-from.turn }()
+	case <-s.stopping:
+		return false
+	case <-ctx.Done():
+		return false
+	}
+	delay := q.Accept(from.Name)
+	if !from.Peers || !s.hasClientListener() { // as in Kafka, the broker-wide rate spares a separate inter-broker listener
+		delay = max(delay, q.Accept(""))
+	}
+	return delay <= 0 || env.Sleep(ctx, s.o.Env.Clock, delay)
 }
 
 // hasClientListener reports whether some listener is for clients only.

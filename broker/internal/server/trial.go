@@ -75,23 +75,43 @@ func (t *trial) begin(s *Server, c *conn) {
 	}
 }
 
-// judge reports whether a connection on trial may go on with a request.
-func (c *conn) judge(ctx context.Context, frame []byte) bool {
-	t, s := c.trial, c.server
+// recognize finds out whether a new connection is a broker's, and applies the limits for clients if it is not. It reports
+// whether the request may go on.
+func (c *conn) recognize(ctx context.Context, frame []byte) bool {
+	s := c.server
 	h, _, err := wire.ReadHeader(frame, false) // without its tags
-	switch {
-	case err != nil || string(h.ClientID) != wire.BrokerClientID:
-		s.o.Env.Clock.AfterFunc(failedTrialCost, t.release)
-	case h.Key == keyHandshake || h.Key == keyAuthenticate:
-		return true
-	case (c.trusted() || c.login.optional) && (s.o.IsBroker == nil || s.o.IsBroker(c.session)):
-		t.timeout.Stop()
-		t.release()
-		c.trial = nil
+	claimed := err == nil && string(h.ClientID) == wire.BrokerClientID
+	if claimed && c.precedesLogin(h.Key) {
 		return true
 	}
-	s.o.Meter.Refused(TooFast)
-	c.flush()
-	env.Sleep(ctx, s.o.Env.Clock, t.delay) // closing at once would only make the client reconnect sooner
-	return false
+	c.recognized = true
+	switch t := c.trial; {
+	case claimed && (c.trusted() || c.login.optional) && (s.o.IsBroker == nil || s.o.IsBroker(c.session)):
+		s.exempt(c)
+		if t != nil {
+			t.timeout.Stop()
+			t.release()
+			c.trial = nil
+		}
+		return true
+	case t != nil:
+		if !claimed {
+			s.o.Env.Clock.AfterFunc(failedTrialCost, t.release)
+		}
+		s.o.Meter.Refused(TooFast)
+		c.flush()
+		env.Sleep(ctx, s.o.Env.Clock, t.delay) // closing at once would only make the client reconnect sooner
+		return false
+	case s.isExcess(c):
+		s.reportRefusal(c.session.ClientAddr, c.listener, TooMany)
+		return false
+	}
+	return s.pace(ctx, c.listener)
+}
+
+// precedesLogin reports whether a broker may send a request before its session shows that it is one. That includes a private
+// request without a login, which guard refuses with a response: a broker takes a closed connection for a dead process.
+func (c *conn) precedesLogin(key int16) bool {
+	r := c.listener.route(key)
+	return key == keyHandshake || key == keyAuthenticate || r != nil && r.Private && !c.trusted() && !c.login.optional
 }
