@@ -28,8 +28,9 @@ type peerSite struct {
 	t     *testing.T
 	net   *env.MemNetwork
 	ca    *secure.CA
-	dials atomic.Int32  // by all brokers
-	rtt   time.Duration // of the connections between brokers
+	dials atomic.Int32          // by all brokers
+	rtt   time.Duration         // of the connections between brokers
+	disks map[string]*env.MemFS // by host
 }
 
 type peerNode struct {
@@ -41,7 +42,9 @@ type peerNode struct {
 func onPeerSite(t *testing.T, test func(s *peerSite)) {
 	t.Helper()
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { test(&peerSite{t: t, net: env.NewMemNetwork(), ca: brokerCA(t, "site")}) })
+	synctest.Test(t, func(t *testing.T) {
+		test(&peerSite{t: t, net: env.NewMemNetwork(), ca: brokerCA(t, "site"), disks: map[string]*env.MemFS{}})
+	})
 }
 
 type dialCounter struct {
@@ -67,9 +70,12 @@ func (s *peerSite) properties(host, protocol string) map[string]string {
 func (s *peerSite) start(host string, p map[string]string) *peerNode {
 	s.t.Helper()
 	e := env.Real()
-	e.FS, e.Net = env.NewMemFS(), dialCounter{s.net.Host(host, e.Clock), &s.dials}
+	if s.disks[host] == nil {
+		s.disks[host] = env.NewMemFS()
+	}
+	e.FS, e.Net = s.disks[host], dialCounter{s.net.Host(host, e.Clock), &s.dials}
 	if s.rtt > 0 {
-		e.Net = slowNetwork{e.Net, s.rtt}
+		e.Net = slowNetwork{e.Net, func(string) time.Duration { return s.rtt }}
 	}
 	n := &peerNode{log: new(testkit.LogBuffer), done: make(chan error, 1)}
 	var err error

@@ -48,6 +48,26 @@ func (w *world) fault() string {
 	return "all faults are healed"
 }
 
+// maxRTT is the longest round trip between brokers with which a cluster must work.
+const maxRTT = 300 * time.Millisecond
+
+const allHosts = "all hosts"
+
+// slowDown delays the traffic between a host and the other brokers. Clients are not affected.
+func (w *world) slowDown(rtt time.Duration, host string) {
+	w.logEvent("the links of %s have a round trip of %v", host, rtt)
+	w.distances.Store(host, rtt)
+}
+
+func (w *world) rtt(from, to string) (rtt time.Duration) {
+	for _, host := range []string{from, to, allHosts} {
+		if d, ok := w.distances.Load(host); ok && from != to {
+			rtt = max(rtt, d.(time.Duration))
+		}
+	}
+	return rtt
+}
+
 func (w *world) cut(i, j int, cut bool) { w.net.SetBlocked(w.nodes[i].host(), w.nodes[j].host(), cut) }
 
 // isolate cuts a broker off from the others. Clients still reach it.
@@ -60,6 +80,7 @@ func (w *world) isolate(i int) {
 
 // heal ends all faults.
 func (w *world) heal() {
+	w.distances.Clear()
 	for i := range w.nodes {
 		w.healBroker(i)
 	}

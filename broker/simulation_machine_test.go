@@ -175,7 +175,8 @@ func (w *world) start(i int) {
 	m.disk.OnOp(m.diskHook())
 	e := env.Real()
 	e.FS, e.Clock = m.disk, jumpyClock{e.Clock, &m.jump}
-	e.Net = poweredNetwork{w.net.Host(m.host(), e.Clock), m.power}
+	host := m.host()
+	e.Net = poweredNetwork{slowNetwork{w.net.Host(host, e.Clock), func(to string) time.Duration { return w.rtt(host, to) }}, m.power}
 	properties := w.properties(i)
 	if w.configure != nil {
 		w.configure(i, properties)

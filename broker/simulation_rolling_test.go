@@ -2,6 +2,7 @@ package broker_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -35,15 +36,18 @@ func TestClusterIsSecuredByRollingRestarts(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		joined bool
+		rtt    time.Duration
 		rolls  func(oldCA, newCA *secure.CA) []roll
 	}{
 		"controller listener, then a new password and CA": {rolls: rollController},
 		"inter-broker listener, then controller listener": {rolls: rollInterBroker},
 		"new listener in a joined cluster":                {joined: true, rolls: rollJoined},
+		"controller listener, slow links":                 {rtt: maxRTT, rolls: rollController},
+		"joined cluster, slow links":                      {joined: true, rtt: maxRTT, rolls: rollJoined},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { rollCluster(t, c.joined, c.rolls(brokerCA(t, "old"), brokerCA(t, "new"))) })
+			synctest.Test(t, func(t *testing.T) { rollCluster(t, c.joined, c.rtt, c.rolls(brokerCA(t, "old"), brokerCA(t, "new"))) })
 		})
 	}
 }
@@ -60,7 +64,7 @@ func rollController(oldCA, newCA *secure.CA) []roll {
 	return []roll{
 		func(w *world, i int, p map[string]string) {
 			p["listener.security.protocol.map"], p[previousProtocols] = "PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL", "CONTROLLER:PLAINTEXT"
-			p["connections.max.reauth.ms"] = "2000"
+			p["connections.max.reauth.ms"] = fmt.Sprint((2*time.Second + 60*w.rtt("host1", "host2")).Milliseconds()) // sessions expire in each roll
 			maps.Copy(p, w.stores(i, oldCA))
 			login(p, brokerLogin)
 		},
@@ -118,7 +122,7 @@ func rollJoined(ca, _ *secure.CA) []roll {
 	}
 }
 
-func rollCluster(t *testing.T, joined bool, rolls []roll) {
+func rollCluster(t *testing.T, joined bool, rtt time.Duration, rolls []roll) {
 	logged := new(testkit.LogBuffer)
 	w := &world{
 		t: t, seed: 1, rng: rand.New(rand.NewPCG(1, 20)), net: env.NewMemNetwork(), joined: joined, snapshotBytes: 4096,
@@ -130,6 +134,7 @@ func rollCluster(t *testing.T, joined bool, rolls []roll) {
 			change(w, i, p)
 		}
 	}
+	w.slowDown(rtt, allHosts)
 	w.bootstrap()
 	load := newLoad(t, w)
 	time.Sleep(3 * time.Second)

@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -89,6 +90,7 @@ type world struct {
 	crashed       bool // a broker has lost power, even if it has been retired since
 	allGroupTypes bool // the load has members with the consumer protocol, and a share group
 	events        []string
+	distances     sync.Map // the round-trip time between a host and the other brokers
 
 	ca        *secure.CA                       // if set, clients use TLS and log in
 	configure func(i int, p map[string]string) // if set, it changes the properties of broker i at each start
@@ -107,12 +109,19 @@ func simulate(t *testing.T, seed uint64, allGroupTypes bool) {
 	if *secureFlag || seed/3%3 == 1 {
 		w.secureAll()
 	}
+	links := rand.New(rand.NewPCG(seed, 21)) // slow links come on top of the other faults
+	if links.IntN(2) == 0 {
+		w.slowDown(maxRTT, allHosts)
+	}
 	w.bootstrap()
 	load := newLoad(t, w)
 	time.Sleep(3 * time.Second) // until the internal topics exist, and brokers that have joined are voters
 	for _, operate := range (operator{w, load}).operations()[:operationsPerRun] {
 		for range w.rng.IntN(5) {
 			w.logEvent("%s", w.fault())
+			if links.IntN(3) == 0 {
+				w.slowDown(maxRTT/time.Duration(1+links.IntN(3)), w.nodes[links.IntN(len(w.nodes))].host())
+			}
 			w.pause(6 * time.Second)
 		}
 		if t.Failed() {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -17,11 +18,12 @@ import (
 // slowNetwork adds a round-trip time to the connections that it dials. The whole delay is on the way out.
 type slowNetwork struct {
 	env.Network
-	rtt time.Duration
+	rtt func(host string) time.Duration // it may change while a connection is open
 }
 
 func (n slowNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	if !env.Sleep(ctx, env.RealClock(), n.rtt) {
+	host, _, _ := net.SplitHostPort(addr)
+	if rtt := n.rtt(host); rtt > 0 && !env.Sleep(ctx, env.RealClock(), rtt) {
 		return nil, ctx.Err()
 	}
 	c, err := n.Network.Dial(ctx, addr)
@@ -30,19 +32,27 @@ func (n slowNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	first := make(chan struct{})
 	close(first)
-	return &distantConn{c, n.rtt, first}, nil
+	return &distantConn{c, func() time.Duration { return n.rtt(host) }, first}, nil
 }
 
 type distantConn struct {
 	net.Conn
-	rtt  time.Duration
+	rtt  func() time.Duration
 	sent chan struct{} // closed when the last write has been passed on
 }
 
 func (c *distantConn) Write(b []byte) (int, error) {
+	rtt := c.rtt()
+	select {
+	case <-c.sent:
+		if rtt == 0 {
+			return c.Conn.Write(b)
+		}
+	default:
+	}
 	data, previous, sent := bytes.Clone(b), c.sent, make(chan struct{})
 	c.sent = sent
-	time.AfterFunc(c.rtt, func() {
+	time.AfterFunc(rtt, func() {
 		defer close(sent)
 		<-previous
 		_, _ = c.Conn.Write(data) // the reader sees a broken connection
@@ -106,4 +116,25 @@ func TestSecuredClusterFormsAcrossSlowLinks(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestACopyIsRefusedAcrossSlowLinks(t *testing.T) {
+	onPeerSite(t, func(s *peerSite) {
+		s.rtt = maxRTT
+		s.startVoters()
+		time.Sleep(10 * time.Second)
+		s.disks["copy"], _ = s.disks["two"].Crash(env.KeepNothing, 1)
+		p := s.properties("copy", "SASL_SSL")
+		p["controller.quorum.bootstrap.servers"] = "one:9092"
+		if err := s.start("copy", p).outcome(); err == nil || !strings.Contains(err.Error(), "node.id=2 is in use by the node at two:9092") {
+			s.t.Error(err)
+		}
+	})
+}
+
+func TestLoginsExpireUnnoticedAcrossSlowLinks(t *testing.T) {
+	onPeerSite(t, func(s *peerSite) {
+		s.rtt = maxRTT
+		s.wantReplication(s.startVoters(func(_ string, p map[string]string) { p["connections.max.reauth.ms"] = "15000" }))
+	})
 }

@@ -27,8 +27,8 @@ const (
 	searchInterval = 200 * time.Millisecond
 	// refreshInterval is how often a broker otherwise compares its addresses with the leader's, if no broker registers.
 	refreshInterval = 10 * time.Second
-	// probeTimeout is how long to wait for a node at its current address before trying its other addresses.
-	probeTimeout = 300 * time.Millisecond
+	// probeTimeout is how long to wait for one round trip to a node, which may take 300 ms on a healthy link.
+	probeTimeout = 600 * time.Millisecond
 )
 
 // discover keeps the other nodes' addresses up to date until ctx is done. It fails if this node is a duplicate.
@@ -192,9 +192,7 @@ func (c *Controller) locate(ctx context.Context, r *running, other *peer.NodeInf
 
 // probe asks the node at an address to identify itself.
 func (c *Controller) probe(ctx context.Context, address string, timeout time.Duration) (info peer.NodeInfo, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	ok = address != "" && c.o.Peers.Call(ctx, address, peer.KeyIdentify, struct{}{}, &info) == nil
+	ok = address != "" && c.o.Peers.Probe(ctx, address, timeout, peer.KeyIdentify, struct{}{}, &info) == nil
 	return info, ok
 }
 

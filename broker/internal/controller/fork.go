@@ -123,11 +123,10 @@ func (c *Controller) checkCaller(ctx context.Context, r *running, caller raft.RP
 }
 
 func (c *Controller) compareWith(ctx context.Context, r *running, leader, incarnation string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout) // the caller may time out and retry
-	defer cancel()
+	ctx = context.WithoutCancel(ctx) // the caller may time out and retry
 	var resp peer.HeartbeatResponse
 	req := peer.Heartbeat{ForLeader: peer.ForLeader{Leader: incarnation}, Node: c.o.NodeID, Position: r.stored, IfReady: true}
-	err := c.o.Peers.Call(ctx, leader, peer.KeyHeartbeat, req, &resp)
+	err := c.o.Peers.Probe(ctx, leader, probeTimeout, peer.KeyHeartbeat, req, &resp)
 	if err == nil && resp.Forked {
 		r.raftBlocked.Store(true)
 		r.markForked(leader)

@@ -188,10 +188,14 @@ func (c *Controller) HasLease() bool {
 	return len(c.Image().Brokers()) < 2 || c.lease.Valid(c.o.Env.Clock.Now())
 }
 
+// quorumTimeout limits a request to the leader that needs a majority. That is up to four round trips of 300 ms: to the leader, the
+// rest of Raft's current round, the next one, and the news of a commit.
+const quorumTimeout = 1500 * time.Millisecond
+
 // sendHeartbeat sends a heartbeat to the leader. With epoch 0, it only queries the current index.
 func (c *Controller) sendHeartbeat(ctx context.Context, r *running, epoch int64) (resp peer.HeartbeatResponse, err error) {
 	req := peer.Heartbeat{ForLeader: r.node.ForLeader(), Node: c.o.NodeID, Epoch: epoch, Position: c.position(r)}
-	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
+	ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
 	defer cancel()
 	at, self := r.node.LeaderAddress()
 	switch {
@@ -221,7 +225,7 @@ func (c *Controller) Leave(ctx context.Context) (left bool, err error) {
 	for c.isSoleISRMember() && c.sleep(ctx, leaderBackoff) {
 	}
 	c.leaving.Store(true)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), voteTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), quorumTimeout)
 	defer cancel()
 	result, err := c.propose(ctx, r, metadata.FenceBroker{ID: c.o.NodeID, Epoch: epoch})
 	if err == nil {

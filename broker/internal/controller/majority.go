@@ -17,7 +17,6 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/controller/raftnode"
 	"github.com/weirstream/weir/broker/internal/metadata"
-	"github.com/weirstream/weir/broker/internal/peer"
 )
 
 const (
@@ -85,8 +84,6 @@ func (c *Controller) logLostMajority(ctx context.Context, r *running) error {
 // checkMajority probes the voters. If too few respond, it returns a message with the problem and the fix.
 func (c *Controller) checkMajority(ctx context.Context, r *running) (lost string) {
 	all := r.node.Servers()
-	ctx, cancel := context.WithTimeout(ctx, voteTimeout)
-	defer cancel()
 	reachable := map[int32]*atomic.Bool{}
 	var probes sync.WaitGroup
 	for _, s := range all {
@@ -100,9 +97,8 @@ func (c *Controller) checkMajority(ctx context.Context, r *running) (lost string
 			continue
 		}
 		probes.Go(func() {
-			var other peer.NodeInfo
-			err := c.o.Peers.Call(ctx, r.node.AddressOf(raftnode.NodeOf(s.ID), string(s.Address)), peer.KeyIdentify, struct{}{}, &other)
-			responded.Store(err == nil && c.isPeer(&other)) // an empty node cannot vote
+			other, ok := c.probe(ctx, r.node.AddressOf(raftnode.NodeOf(s.ID), string(s.Address)), probeTimeout)
+			responded.Store(ok && c.isPeer(&other)) // an empty node cannot vote
 		})
 	}
 	probes.Wait()

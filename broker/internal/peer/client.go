@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -36,10 +37,11 @@ type Client struct {
 	once    bool          // a connection returns only one response to a caller; see Fresh
 	closing chan struct{} // closed by Close
 
-	mu      sync.Mutex
-	closed  bool
-	idle    map[string][]*pooledConn
-	orphans map[string]int // by address; see adopt
+	mu       sync.Mutex
+	closed   bool
+	idle     map[string][]*pooledConn
+	orphans  map[string]int // by address; see adopt
+	released chan struct{}  // closed when a connection becomes idle; nil unless a request has waited for that
 }
 
 // pooledConn is a connection with at most one request in flight. A goroutine always reads from it, so that a closed idle
@@ -85,9 +87,41 @@ func (c *Client) Close() {
 	}
 }
 
-// acquire returns an idle connection, or dials a new one.
-func (c *Client) acquire(ctx context.Context, addr string) (*pooledConn, error) {
+// acquire returns an idle connection, or dials a new one, whose TCP handshake may take as long as reach. ctx ends only the wait.
+//
+// On a slow link a new connection takes longer than a lease. So the request takes another one that becomes idle meanwhile, and
+// a connection whose login will expire gets a successor in advance.
+func (c *Client) acquire(ctx context.Context, addr string, reach time.Duration) (*pooledConn, error) {
+	l, released := c.takeIdle(addr)
+	if l != nil {
+		if l.needsSuccessor() {
+			c.adoptDial(addr, c.startDial(ctx, addr, setupTimeout))
+		}
+		return l, nil
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+	}
+	d := c.startDial(ctx, addr, reach)
+	for l == nil {
+		select {
+		case <-d.done:
+			return d.conn, d.err
+		case <-released:
+			l, released = c.takeIdle(addr)
+		case <-ctx.Done():
+			c.adoptDial(addr, d)
+			return nil, fmt.Errorf("%w: connect to %s: %w", ErrUnreachable, addr, ctx.Err())
+		}
+	}
+	c.adoptDial(addr, d)
+	return l, nil
+}
+
+// takeIdle returns an idle connection, or else a channel that is closed when there may be one.
+func (c *Client) takeIdle(addr string) (*pooledConn, <-chan struct{}) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	for n := len(c.idle[addr]); n > 0; n = len(c.idle[addr]) {
 		l := c.idle[addr][n-1]
 		c.idle[addr] = c.idle[addr][:n-1]
@@ -95,44 +129,48 @@ func (c *Client) acquire(ctx context.Context, addr string) (*pooledConn, error) 
 		case <-l.responses: // the connection is closed, or the broker sent an unsolicited response
 		default:
 			if !l.expiring() {
-				c.mu.Unlock()
 				return l, nil
 			}
 		}
 		_ = l.Close()
 	}
-	c.mu.Unlock()
-	if err := ctx.Err(); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
+	if c.released == nil {
+		c.released = make(chan struct{})
 	}
-	return c.connect(ctx, addr)
+	return nil, c.released
 }
 
-// connect opens a connection for the pool. ctx ends only the wait for it.
-func (c *Client) connect(ctx context.Context, addr string) (*pooledConn, error) {
-	dialCtx, abort := context.WithCancel(context.WithoutCancel(ctx))
-	dialed := make(chan *pooledConn, 1)
-	var err error // set before dialed is closed
+// pendingDial is a connection that is being opened for the pool.
+type pendingDial struct {
+	abort func()
+	done  chan struct{} // closed once conn or err is set
+	conn  *pooledConn
+	err   error
+}
+
+// startDial starts to open a connection. It outlives ctx.
+func (c *Client) startDial(ctx context.Context, addr string, reach time.Duration) *pendingDial {
+	ctx, abort := context.WithCancel(context.WithoutCancel(ctx))
+	d := &pendingDial{abort: abort, done: make(chan struct{})}
 	go func() {
-		defer close(dialed)
+		defer close(d.done)
 		defer abort()
-		var conn *Conn
-		if conn, err = c.dialer.dial(dialCtx, addr, setupTimeout); err == nil {
-			l := &pooledConn{Conn: conn, responses: make(chan []byte, 1)}
-			go l.read()
-			dialed <- l
+		conn, err := c.dialer.dial(ctx, addr, reach)
+		if err != nil {
+			d.err = fmt.Errorf("%w: %w", ErrUnreachable, err)
+			return
 		}
+		d.conn = &pooledConn{Conn: conn, responses: make(chan []byte, 1)}
+		go d.conn.read()
 	}()
-	select {
-	case l, ok := <-dialed:
-		if !ok {
-			return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
-		}
-		return l, nil
-	case <-ctx.Done():
-		c.adopt(addr, func() *pooledConn { return <-dialed }, abort)
-		return nil, fmt.Errorf("%w: connect to %s: %w", ErrUnreachable, addr, ctx.Err())
-	}
+	return d
+}
+
+func (c *Client) adoptDial(addr string, d *pendingDial) {
+	c.adopt(addr, func() *pooledConn {
+		<-d.done
+		return d.conn
+	}, d.abort)
 }
 
 // maxOrphans is the maximum number of connections per broker that are kept after their requests have timed out.
@@ -142,8 +180,8 @@ const maxOrphans = 4
 // the pool once ready returns it. abort makes ready return soon, and nil is its result after a failure.
 //
 // A vote has one second, and TLS with SCRAM takes six round trips. If the connection ended with the request, each retry
-// would start from nothing, and a distant or busy cluster would never elect a leader. A retry does not wait for an orphan,
-// whose packets may have been lost. It opens its own connection.
+// would start from nothing, and a distant or busy cluster would never elect a leader. A retry does not rely on an orphan,
+// whose packets may have been lost. It opens its own connection too.
 func (c *Client) adopt(addr string, ready func() *pooledConn, abort func()) {
 	c.mu.Lock()
 	c.orphans[addr]++
@@ -219,12 +257,16 @@ func (c *Client) release(addr string, l *pooledConn) {
 		return
 	}
 	c.idle[addr] = append(c.idle[addr], l)
+	if c.released != nil {
+		close(c.released)
+		c.released = nil
+	}
 }
 
 // roundTrip sends a request and waits for the response. Unless an error wraps ErrUnreachable, the request may have taken
 // effect.
 func (c *Client) roundTrip(ctx context.Context, addr string, send func(l *pooledConn) error) ([]byte, error) {
-	l, err := c.acquire(ctx, addr)
+	l, err := c.acquire(ctx, addr, setupTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -296,6 +338,24 @@ func (c *Client) Call(ctx context.Context, addr string, key int16, request, valu
 	}
 	return err
 }
+
+// Probe is Call for a request that is not retried, so that a timeout decides something. The timeout applies to the TCP handshake
+// and to the response separately. A new connection as a whole has probeSetupFactor times as long.
+func (c *Client) Probe(ctx context.Context, addr string, timeout time.Duration, key int16, request, value any) error {
+	setupCtx, cancel := context.WithTimeout(ctx, probeSetupFactor*timeout)
+	l, err := c.acquire(setupCtx, addr, timeout)
+	cancel()
+	if err != nil {
+		return err
+	}
+	c.release(addr, l)
+	ctx, cancel = context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return c.Call(ctx, addr, key, request, value)
+}
+
+// probeSetupFactor is the number of round trips of a new connection with TLS and SCRAM.
+const probeSetupFactor = 6
 
 // Request sends a Kafka protocol request, whose version must already be set.
 func (c *Client) Request(ctx context.Context, addr string, req kmsg.Request) (kmsg.Response, error) {

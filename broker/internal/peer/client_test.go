@@ -193,3 +193,43 @@ func TestConnectionOutlivesItsRequest(t *testing.T) {
 		}
 	})
 }
+
+// distantNetwork takes a second for each connection.
+type distantNetwork struct{ env.Network }
+
+func (n distantNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if !env.Sleep(ctx, env.RealClock(), time.Second) {
+		return nil, ctx.Err()
+	}
+	return n.Network.Dial(ctx, addr)
+}
+
+func TestRequestTakesAConnectionThatIsReleasedWhileItDials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const responseTime = 100 * time.Millisecond
+		n := env.NewMemNetwork()
+		fakeBroker(t, n, func(int16) []byte {
+			time.Sleep(responseTime)
+			return peer.AppendResponse(nil, struct{}{}, nil)
+		})
+		e := env.Real()
+		e.Net = distantNetwork{n}
+		client := peer.NewClient(e, peer.Options{})
+		defer client.Close()
+		if err := client.Probe(t.Context(), "b:1", 900*time.Millisecond, peer.KeyIdentify, struct{}{}, new(struct{})); err == nil {
+			t.Error("a probe has waited too long for the TCP handshake")
+		}
+		call := func() {
+			if err := client.Call(t.Context(), "b:1", peer.KeyIdentify, struct{}{}, new(struct{})); err != nil {
+				t.Error(err)
+			}
+		}
+		call()
+		go call()
+		synctest.Wait()
+		began := time.Now()
+		if call(); time.Since(began) != 2*responseTime {
+			t.Errorf("the request took %v", time.Since(began))
+		}
+	})
+}

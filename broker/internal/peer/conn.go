@@ -23,6 +23,7 @@ type Conn struct {
 	nc          net.Conn
 	socket      net.Conn  // nc without TLS
 	renewAt     time.Time // when the login is about to expire; zero for never
+	replaceAt   time.Time // when a pool starts to open its successor; zero for never
 	clock       env.Clock
 	readTimeout time.Duration // 0 means no timeout
 	in          *bufio.Reader
@@ -44,6 +45,15 @@ func (c *Conn) Send(key int16, body func(dst []byte) []byte) error {
 }
 
 func (c *Conn) expiring() bool { return !c.renewAt.IsZero() && c.clock.Now().After(c.renewAt) }
+
+// needsSuccessor reports, only once, that the login will expire in a while.
+func (c *Conn) needsSuccessor() bool {
+	due := !c.replaceAt.IsZero() && c.clock.Now().After(c.replaceAt)
+	if due {
+		c.replaceAt = time.Time{}
+	}
+	return due
+}
 
 func (c *Conn) send(key int16, body func(dst []byte) []byte) error {
 	c.next++

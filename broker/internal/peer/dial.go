@@ -102,6 +102,9 @@ func (d *dialer) dial(ctx context.Context, addr string, reach time.Duration) (*C
 		return nil, fmt.Errorf("no settings for listener %s", listener)
 	}
 	conn, err := d.connect(ctx, hostPort, s, reach)
+	if _, ok := errors.AsType[hangUpError](err); ok {
+		conn, err = d.connect(ctx, hostPort, s, reach)
+	}
 	if errors.Is(err, ErrRefused) && s.Previous != nil {
 		if fallback, failed := d.connect(ctx, hostPort, *s.Previous, reach); !errors.Is(failed, ErrRefused) {
 			if failed == nil {
@@ -141,10 +144,20 @@ func (d *dialer) connect(ctx context.Context, addr string, s Security, reach tim
 		if usesTLS && remedy == notTLS {
 			remedy = checkLimits
 		}
-		return nil, refusedf("the broker closed the connection; %s", remedy)
+		err = refusedf("the broker closed the connection; %s", remedy)
+		if usesTLS == (s.TLS != nil) {
+			err = hangUpError{err}
+		}
+		return nil, err
 	}
 	return nil, refusedf("%v; %s", err, remedy)
 }
+
+// hangUpError is a refusal without an evident cause, which is worth a second attempt. On a slow link, a broker can restart
+// between closing a connection and responding to the probe.
+type hangUpError struct{ error }
+
+func (e hangUpError) Unwrap() error { return e.error }
 
 func (d *dialer) open(ctx context.Context, addr string) (*Conn, error) {
 	nc, err := d.env.Net.Dial(ctx, addr)

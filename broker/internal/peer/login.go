@@ -67,7 +67,8 @@ func (c *Conn) login(ctx context.Context, l *Login) error {
 				"listener's sasl.jaas.config", l.User, l.Mechanism)
 		}
 		if ms := resp.SessionLifetimeMillis; ms > 0 {
-			c.renewAt = sentAt.Add(time.Duration(min(ms, 1<<40)) * time.Millisecond / 4 * 3)
+			lifetime := time.Duration(min(ms, 1<<40)) * time.Millisecond
+			c.replaceAt, c.renewAt = sentAt.Add(lifetime/2), sentAt.Add(lifetime/4*3)
 		}
 		if err = checkIterations(resp.SASLAuthBytes); err == nil {
 			done, message, err = session.Challenge(resp.SASLAuthBytes)

@@ -70,6 +70,9 @@ func Start(ctx context.Context, o Options, stores Stores, machine raft.FSM) (*No
 	conf.Logger = &raftLogger{to: o.Logger, name: "raft"}
 	conf.MaxAppendEntries = maxAppendEntries
 	conf.NoLegacyTelemetry = true
+	// A heartbeat follows up to 200 ms after the last response, so the default of 500 ms has no margin for a round trip of 300 ms.
+	// Safety does not depend on this lease; see Confirm.
+	conf.LeaderLeaseTimeout = conf.HeartbeatTimeout
 	conf.CommitTimeout = 250 * time.Millisecond // an idle leader repeats its commit index this often
 	conf.TrailingLogs = 0                       // the log store keeps what an older snapshot needs
 	conf.SnapshotInterval = 24 * time.Hour      // the controller triggers snapshots itself
