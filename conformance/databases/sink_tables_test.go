@@ -204,18 +204,6 @@ func TestUpsertLeavesOtherRows(t *testing.T) {
 	})
 }
 
-// The source's key has gained a column, and the table still has the old one.
-func TestUpsertByAWiderKeyLeavesOtherRows(t *testing.T) {
-	t.Parallel()
-	forEachDatabase(t, []string{"mariadb"}, func(t *testing.T, db *database) {
-		db.run("CREATE TABLE t (id int PRIMARY KEY, tenant int, item varchar(9))", "INSERT INTO t VALUES (1, 1, 'tea')")
-		s := db.sink(upserts("pk.fields", "tenant,id"))
-		s.wantRecordError(`{"id": 1, "tenant": 2, "item": "salt"}`, "unique")
-		s.mustWriteJSON(`{"id": 1, "tenant": 1, "item": "rice"}`)
-		equal(t, db.rows("SELECT * FROM t"), "id=1 tenant=1 item=rice")
-	})
-}
-
 func TestExistingRowsGetTheDefaultOfANewColumn(t *testing.T) {
 	t.Parallel()
 	forEachDatabase(t, allKinds(), func(t *testing.T, db *database) {

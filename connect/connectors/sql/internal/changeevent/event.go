@@ -131,3 +131,8 @@ func HasFields(v plugin.Value) bool {
 	}
 	return false
 }
+
+// IsCaptured reports whether the event comes from change capture. Its row keeps the name of its schema when it is flattened.
+func (e *Event) IsCaptured() bool {
+	return e.Envelope || e.Row.Schema != nil && strings.HasSuffix(e.Row.Schema.Name, ".Value")
+}

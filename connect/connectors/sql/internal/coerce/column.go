@@ -126,6 +126,8 @@ func (c *Column) parsePostgres() class {
 	case "text", "citext", "character varying", "character", "bpchar":
 		c.chars = int64(modifier(modifiers, 0, 0))
 		return texts
+	case "bit", "bit varying":
+		c.chars, c.padded = int64(modifier(modifiers, 0, 0)), c.base == "bit"
 	case "name", `"char"`:
 		c.bytes = map[string]int64{"name": 63, `"char"`: 1}[c.base]
 		return texts

@@ -119,19 +119,3 @@ func (c *Column) Outdated(s *plugin.Schema, data any) bool {
 	}
 	return false
 }
-
-// Widens reports whether a column of numbers holds every value of another, and more.
-func (c *Column) Widens(narrow *Column) bool {
-	switch [2]class{narrow.rule.class, c.rule.class} {
-	case [2]class{integers, integers}:
-		return narrow.base != "year" && c.min <= narrow.min && c.max > narrow.max
-	case [2]class{floats, floats}:
-		return c.precision > narrow.precision && !narrow.scaled // FLOAT(7,2) is meant to round
-	case [2]class{integers, decimals}:
-		return c.precision == 0 || c.precision-c.scale >= len(strconv.FormatUint(narrow.max, 10))
-	case [2]class{decimals, decimals}:
-		return narrow.precision > 0 && narrow.base != "money" && (c.precision == 0 ||
-			c.scale >= narrow.scale && c.precision-c.scale >= narrow.precision-narrow.scale && c.precision > narrow.precision)
-	}
-	return false
-}

@@ -297,5 +297,11 @@ func toBits(c *Column, v value) (any, bool, error) {
 	return n, false, nil
 }
 
-// toBitString converts for PostgreSQL's bit. The server rejects a string of the wrong length.
-func toBitString(_ *Column, v value) (any, bool, error) { return v.numberText(), false, nil }
+// toBitString converts for PostgreSQL's bit. The server also rejects a string of the wrong length, but does not name the column.
+func toBitString(c *Column, v value) (any, bool, error) {
+	text := v.numberText()
+	if n := int64(len(text)); c.chars > 0 && strings.Trim(text, "01") == "" && (n > c.chars || c.padded && n < c.chars) {
+		return nil, false, fmt.Errorf("holds %d bits, and the value has %d", c.chars, n)
+	}
+	return text, false, nil
+}

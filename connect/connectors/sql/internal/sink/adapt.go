@@ -51,6 +51,9 @@ func (s *sink) convert(t *table, name string, schema *plugin.Schema, data any) (
 		return data, nil
 	}
 	kind := s.column(t, name).Kind
+	if schema == nil && changeevent.IsBinary(kind) {
+		return changeevent.Bytes(data)
+	}
 	if schema == s.epochTime && changeevent.IsTemporal(kind) {
 		return s.sinceEpoch(data), nil
 	}

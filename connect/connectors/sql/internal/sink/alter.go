@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // With auto.evolve, a column follows a source that has widened or dropped it. That happens only when a record with a schema would
@@ -19,22 +22,126 @@ import (
 
 func (s *sink) mayAlter() bool { return s.evolve && s.db.Kind != database.SQLite }
 
-// widen gives the column of a field the type of a new one, if that holds the value and all values of the present type. It returns
-// errAltered if it has.
-func (s *sink) widen(ctx context.Context, t *table, r *record, p param) error {
-	if !s.mayAlter() || r.schemas[p.field] == nil || r.kind == remove {
+const migrationAdvice = "If the source's column has changed, alter the column, or drop the table, restart the task, " +
+	"and take a snapshot of the source table"
+
+// rejectValue widens a column that rejects a value, or else returns the error of the record.
+func (s *sink) rejectValue(ctx context.Context, t *table, r *record, p *param, cause error) error {
+	if r.schemas[p.field] == nil {
+		return recordError{fmt.Errorf("table %s: %w", t.Table, cause)}
+	}
+	if err := s.widen(ctx, t, r, p); err != nil {
+		return err
+	}
+	err := recordError{fmt.Errorf("table %s: %w. %s", t.Table, cause, migrationAdvice)}
+	if s.fitsNewColumn(r, p.field) {
+		return migrationError{err}
+	}
+	return err
+}
+
+// roundValue widens a column that would round a value. If it cannot, a copy by change capture stops where a new table would keep the
+// value. Other records are rounded, as their table may be meant to do, and the status says so.
+func (s *sink) roundValue(ctx context.Context, t *table, r *record, p *param) error {
+	schema := r.schemas[p.field]
+	if schema != nil && schema != p.rounds {
+		if err := s.widen(ctx, t, r, p); err != nil {
+			return err
+		}
+		if f, ok := r.values[p.field].(float64); ok && float64(float32(f)) == f { // a real has fewer digits only as text
+			return nil
+		}
+		if r.captured && !p.column.RoundsByDesign() && s.fitsNewColumn(r, p.field) {
+			return migrationError{fmt.Errorf("table %s: column %s (%s) would round or alter a value. %s",
+				t.Table, p.column.Name, p.column.Declared, migrationAdvice)}
+		}
+		p.rounds = schema
+	}
+	const text = "the column has less precision than the values, and rounds them"
+	if !s.warned[warningKey{t.Table, p.column.Name, text}] {
+		s.warnOnce(t, p.column.Name, text)
+		s.rounding = append(s.rounding, fmt.Sprintf("%s of table %s", p.column.Name, t.Table))
+		if s.report != nil {
+			s.report(0, "values are rounded to the precision of column "+strings.Join(s.rounding, ", ")+"; a wider type would keep them")
+		}
+	}
+	return nil
+}
+
+// fitsNewColumn reports whether a new table would store the value of a field unchanged.
+func (s *sink) fitsNewColumn(r *record, i int) bool {
+	fresh, err := s.newColumn(r, i)
+	if err != nil {
+		return false
+	}
+	_, rounded, err := fresh.Convert(r.schemas[i], r.values[i])
+	return err == nil && !rounded
+}
+
+// widen gives the column of a field a type that holds the value and all values of the present type. It returns errAltered if it has.
+func (s *sink) widen(ctx context.Context, t *table, r *record, p *param) error {
+	schema, data := r.schemas[p.field], r.values[p.field]
+	_, isNumber := changeevent.Integer(data)
+	// A time that is stored as a number outgrows its column when its unit changes, and the old rows would keep the old unit.
+	if !s.mayAlter() || isNumber && changeevent.IsTimeAsNumber(schema, p.column.Declared) {
 		return nil
 	}
-	wider, err := s.newColumn(r, p.field)
-	if err != nil || !wider.Widens(p.column) {
+	fresh, err := s.newColumn(r, p.field)
+	if err != nil {
 		return nil //nolint:nilerr // the field has no type to compare
 	}
-	if _, _, err := wider.Convert(r.schemas[p.field], r.values[p.field]); err != nil {
-		return nil //nolint:nilerr // the value fails in either type
+	wider := p.column.Widened(fresh, schema, data, r.captured)
+	if wider == "" {
+		return nil
 	}
-	return s.alterColumn(ctx, t, p.column.Name, "TYPE "+wider.Declared, func(definition string) string {
-		return wider.Declared + strings.TrimPrefix(definition, p.column.Declared)
+	return s.alterColumn(ctx, t, p.column.Name, "TYPE "+wider, func(definition string) string {
+		return wider + strings.TrimPrefix(definition, p.column.Declared)
 	})
+}
+
+// missingLabelError is the error of a change with a value that an enum of PostgreSQL lacks.
+type missingLabelError struct {
+	change *change
+	param  int
+}
+
+func (e missingLabelError) Error() string {
+	return fmt.Sprintf("the type of column %s lacks a label", e.change.params[e.param].column.Name)
+}
+
+var parameterNumber = regexp.MustCompile(`\$(\d+)`)
+
+// missingLabel returns a [missingLabelError] if that is the cause of a change's error and the sink may add labels, and else the error
+// of the record with its column. It returns nil for other causes.
+func (s *sink) missingLabel(err error, c *change) error {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok || c == nil || e.Routine != "enum_in" {
+		return nil
+	}
+	n, _ := strconv.Atoi(strings.TrimPrefix(parameterNumber.FindString(e.Where), "$"))
+	if n < 1 || n > len(c.params) {
+		return nil
+	}
+	p := c.params[n-1]
+	if p.isEnum && s.mayAlter() {
+		return missingLabelError{c, n - 1}
+	}
+	return plugin.BadRecord(-1, fmt.Errorf("%s %s: column %s: %w. %s", c.kind, c.table.Table, p.column.Name, err, migrationAdvice))
+}
+
+// addLabels adds the values of a change to the end of an enum. It returns errAltered if it has.
+func (s *sink) addLabels(ctx context.Context, e missingLabelError) error {
+	column := e.change.params[e.param].column
+	var statements []string
+	for row := range e.change.rows {
+		label, isText := e.change.valuesOf(row, 1)[e.param].(string)
+		literal, err := textLiteral(s.db.Kind, column.Declared, label)
+		statement := "ALTER TYPE " + column.Declared + " ADD VALUE IF NOT EXISTS " + literal
+		if isText && err == nil && !slices.Contains(statements, statement) {
+			statements = append(statements, statement)
+		}
+	}
+	return s.alter(ctx, e.change.table, column.Name, statements...)
 }
 
 // droppedFieldError is the error of a change whose records have no field for a column that needs a value.
@@ -90,9 +197,14 @@ func (s *sink) alterColumn(ctx context.Context, t *table, column, action string,
 		}
 		clause = "MODIFY " + quoted + " " + edit(strings.TrimSuffix(definition, ","))
 	}
-	delete(s.tables, t.Table)
-	if err := s.execDDL(ctx, "ALTER", t.Table, "ALTER TABLE "+database.Quoted(s.db, t.Table)+" "+clause); err != nil {
-		return err
+	return s.alter(ctx, t, column, "ALTER TABLE "+database.Quoted(s.db, t.Table)+" "+clause)
+}
+
+// alter runs statements that change a column, and returns errAltered if they succeed. Their failure is never the record's.
+func (s *sink) alter(ctx context.Context, t *table, column string, statements ...string) error {
+	if err := s.execDDL(ctx, "ALTER", t.Table, statements...); err != nil {
+		return migrationError{fmt.Errorf("table %s: column %s cannot follow the records: %s. %s", t.Table, column, err.Error(), migrationAdvice)}
 	}
+	delete(s.tables, t.Table)
 	return errAltered
 }

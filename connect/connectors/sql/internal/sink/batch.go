@@ -24,6 +24,16 @@ type recordError struct{ error }
 // Unwrap returns the underlying error.
 func (e recordError) Unwrap() error { return e.error }
 
+// migrationError is the error of a record that does not fit its table because the source has changed. It stops the task, unless it wraps
+// a [recordError].
+//
+// The records before it are written first. Otherwise they would be read again after the user has dropped the table, and create it with
+// the old key and types once more.
+type migrationError struct{ error }
+
+// Unwrap returns the underlying error.
+func (e migrationError) Unwrap() error { return e.error }
+
 var errAltered = errors.New("a table is being altered repeatedly while the sink writes to it; the task resumes when that stops")
 
 // maxAttempts bounds how often a batch is planned again because a table was altered, which the sink does for one column at a time.
@@ -40,6 +50,8 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		}
 		if dropped, ok := errors.AsType[droppedFieldError](err); ok {
 			err = s.allowNull(ctx, dropped.table, dropped.column)
+		} else if missing, ok := errors.AsType[missingLabelError](err); ok {
+			err = s.addLabels(ctx, missing)
 		}
 		if err == nil {
 			return nil
@@ -68,6 +80,8 @@ func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) err
 		}
 		switch {
 		case err == nil:
+		case i > 0 && errors.As(err, new(migrationError)):
+			return plugin.BadRecord(-1, err) // the worker bisects the batch until this record is the first
 		case errors.As(err, new(recordError)):
 			bad = append(bad, plugin.BadRecord(i, err))
 		default:
@@ -90,6 +104,9 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 	if r.mismatchedKey != "" {
 		s.warnOnce(t, r.mismatchedKey, "the key and the value of a record differ in this field. The field is taken from the value, as before, "+
 			"so a tombstone does not find it. A new connector would take it from the key; to do the same, drop the field with ReplaceField")
+	}
+	if err := s.checkUnits(ctx, t, r, len(b.changes) > 0); err != nil {
+		return err
 	}
 	missing, err := s.adapt(t, r)
 	if err == nil {
@@ -151,7 +168,7 @@ func (s *sink) transact(ctx context.Context, b *batch, beforeCommit func(*sql.Tx
 	case errors.Is(err, errBulk):
 		return err
 	case err != nil:
-		return cmp.Or(s.droppedField(err, c), s.classify(err, c))
+		return cmp.Or(s.droppedField(err, c), s.missingLabel(err, c), s.classify(err, c))
 	}
 	if err := s.verify(ctx, tx, slices.DeleteFunc(slices.Clone(b.tables), func(t *table) bool { return t.engine != "" })); err != nil {
 		return err

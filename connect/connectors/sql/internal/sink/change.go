@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // statement writes the records of one kind that have the same fields into a table.
@@ -28,6 +29,8 @@ type statement struct {
 type param struct {
 	field  int
 	column *coerce.Column
+	isEnum bool
+	rounds *plugin.Schema // the column is known to round values of this schema, and may
 }
 
 // change holds the rows of consecutive records that share a statement.
@@ -45,22 +48,20 @@ func (c *change) valuesOf(row, n int) []any {
 // addRow converts and appends the values of a record. If a value does not fit, the change is left unmodified.
 func (s *sink) addRow(ctx context.Context, c *change, r *record) error {
 	values := c.values
-	for _, p := range c.params {
+	for i := range c.params {
+		p := &c.params[i]
 		v, rounded, err := p.column.Convert(r.schemas[p.field], r.values[p.field])
-		if _, isFloat := r.values[p.field].(float64); err != nil || rounded && isFloat {
-			if err := s.widen(ctx, c.table, r, p); err != nil {
+		if err != nil {
+			return s.rejectValue(ctx, c.table, r, p, err)
+		}
+		if rounded || r.captured && p.column.Respells(r.values[p.field], v) {
+			if err := s.roundValue(ctx, c.table, r, p); err != nil {
 				return err
 			}
-		}
-		if err != nil {
-			return recordError{fmt.Errorf("table %s: %w", c.table.Table, err)}
 		}
 		if limit := c.table.maxValue; limit > 0 && sizeOf(v) > limit {
 			return recordError{fmt.Errorf("table %s: the value for column %s has %d bytes; raise max_allowed_packet of the server, "+
 				"which is %d, and restart the task", c.table.Table, p.column.Name, sizeOf(v), limit)}
-		}
-		if rounded {
-			s.warnOnce(c.table, p.column.Name, "the column has less precision than the values, and rounds them")
 		}
 		values = append(values, v)
 	}
@@ -121,6 +122,9 @@ func (s *sink) statementFor(t *table, r *record) (*statement, error) {
 		return nil, recordError{fmt.Errorf("the record lacks a part of its key (%s); see pk.mode and pk.fields", strings.Join(r.key, ", "))}
 	}
 	s.compose(st, all, key)
+	for i, p := range st.params {
+		st.params[i].isEnum = r.schemas[p.field] != nil && r.schemas[p.field].Name == coerce.EnumName
+	}
 	t.statements = append(t.statements[max(0, len(t.statements)+1-maxStatements):], st)
 	return st, nil
 }
@@ -199,17 +203,13 @@ func (s *sink) composeInsert(st *statement, name string, all, key []field) {
 	if st.kind == upsert {
 		others := namesOf(s.updatable(st.table, all, key))
 		st.tail = s.db.upsert(st.table, namesOf(key), others)
-		if s.db.Kind.IsMySQL() && !st.table.isUnique(namesOf(key)) {
-			s.warnOnce(st.table, strings.Join(namesOf(key), ", "),
-				"no unique key has exactly these columns, so an upsert does not find its row by them")
-		}
 	}
 	st.text = st.head + st.row + st.tail
 }
 
 // bind adds a parameter to a statement and returns its placeholder.
 func (s *sink) bind(st *statement, f field) string {
-	st.params = append(st.params, param{f.index, st.table.types[f.Name]})
+	st.params = append(st.params, param{field: f.index, column: st.table.types[f.Name]})
 	return s.db.Placeholder(len(st.params))
 }
 

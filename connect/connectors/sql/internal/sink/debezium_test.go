@@ -261,6 +261,12 @@ func TestRecordsBecomeRows(t *testing.T) {
 			settings: named + " timestamp.fields.list=a,b timestamp.precision.mode=NANOSECONDS",
 			records:  records{counted}, want: "t(id,a,b): 1 -1 1970-01-01 00:00:00.0015",
 		},
+		"bytes without a schema": {
+			ddl: "CREATE TABLE t (id PRIMARY KEY, item BLOB)", settings: named, records: records{event("c", 1, "dGVh")}, want: "t(id,item): 1 tea",
+		},
+		"bytes that may be hex": {
+			ddl: "CREATE TABLE t (id PRIMARY KEY, item BLOB)", settings: named, records: records{event("c", 1, "00ff")}, want: "schemas.enable",
+		},
 		"null":    {settings: named, records: records{defaulted}, want: "t(id,a): 1 -"},
 		"default": {settings: named + " replace.null.with.default=true", records: records{defaulted}, want: "t(id,a): 1 d"},
 		"redacted": {

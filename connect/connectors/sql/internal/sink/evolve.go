@@ -18,10 +18,8 @@ import (
 // configuration allows it. The table is nil if there is nothing to write. On
 // error, the returned table is the description that the error is based on, if any.
 func (s *sink) ensureTable(ctx context.Context, name database.Table, r *record) (t *table, err error) {
-	if t = s.tables[name]; t == nil {
-		if t, err = s.describe(ctx, name); err != nil {
-			return nil, err
-		}
+	if t, err = s.lookUp(ctx, name); err != nil {
+		return nil, err
 	}
 	if t == nil {
 		if t, err = s.createTable(ctx, name, r); t == nil {
@@ -30,6 +28,9 @@ func (s *sink) ensureTable(ctx context.Context, name database.Table, r *record) 
 	}
 	if t.cached(r) != nil {
 		return t, nil
+	}
+	if err := s.checkKey(t, r); err != nil { // first, or a renamed key column would be added as a new one
+		return t, err
 	}
 	missing := s.missing(t, r)
 	if len(missing) > 0 && (!s.evolve || r.kind == remove) {

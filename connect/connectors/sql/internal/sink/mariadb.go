@@ -32,19 +32,10 @@ func (mariadb) describe(ctx context.Context, db *database.DB, t *table) (err err
 		"ON e.engine = t.engine AND e.transactions = 'NO'"+whereTable, t.Name, t.Schema, t.Schema); err != nil {
 		return err
 	}
-	type part struct{ index, column string }
-	rows, err := db.QueryContext(ctx, "SELECT index_name, coalesce(column_name, '') FROM information_schema.statistics"+whereTable+
-		" AND non_unique = 0 ORDER BY index_name", t.Name, t.Schema, t.Schema)
-	parts, err := database.Collect(rows, err, func(r *sql.Rows, p *part) error { return r.Scan(&p.index, &p.column) })
-	if err != nil {
+	t.hidesKeys = !strings.HasPrefix(t.version, "CREATE TABLE")
+	if err := t.readUniqueKeys(ctx, db, "SELECT index_name, coalesce(column_name, '') FROM information_schema.statistics"+whereTable+
+		" AND non_unique = 0 ORDER BY index_name", t.Name, t.Schema, t.Schema); err != nil {
 		return err
-	}
-	for i, p := range parts {
-		if i == 0 || parts[i-1].index != p.index {
-			t.uniqueKeys = append(t.uniqueKeys, nil)
-		}
-		last := &t.uniqueKeys[len(t.uniqueKeys)-1]
-		*last = append(*last, p.column)
 	}
 	return db.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&t.maxValue)
 }

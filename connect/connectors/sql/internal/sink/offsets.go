@@ -118,7 +118,7 @@ func (k *offsetSink) advanceOffset(ctx context.Context, tx *sql.Tx, s plugin.Spa
 	_, err = tx.ExecContext(ctx, "INSERT INTO "+offsetsTable+" (connector, topic, topic_partition, next_offset) VALUES ("+
 		h(1)+", "+h(2)+", "+h(3)+", "+h(4)+")", k.connector, s.Topic, s.Partition, s.Next)
 	if k.db.isDuplicate(err) {
-		return false, fmt.Errorf("%s-%d from %d: %w", s.Topic, s.Partition, s.From, plugin.ErrMoved)
+		return false, fmt.Errorf("%s-%d from %d: the database was restored or has failed over, or %w", s.Topic, s.Partition, s.From, plugin.ErrMoved)
 	}
 	return true, err
 }

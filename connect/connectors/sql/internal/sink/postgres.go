@@ -31,13 +31,20 @@ func recordFullName(d database.Dialect, t database.Table) string {
 // describe also prevents two long names that are truncated to the same prefix from sharing a table.
 func (p postgres) describe(ctx context.Context, db *database.DB, t *table) error {
 	var comment string
-	err := db.QueryRowContext(ctx, `SELECT coalesce(obj_description(id, 'pg_class'), ''), coalesce(row_security_active(id::oid), false)
-		FROM to_regclass($1) id`, database.Quoted(p, t.Table)).Scan(&comment, &t.rowSecurity)
+	err := db.QueryRowContext(ctx, `SELECT coalesce(obj_description(id, 'pg_class'), ''), coalesce(row_security_active(id::oid), false),
+		NOT EXISTS (SELECT FROM pg_class WHERE oid = id AND relkind IN ('r', 'p'))
+		FROM to_regclass($1) id`, database.Quoted(p, t.Table)).Scan(&comment, &t.rowSecurity, &t.hidesKeys)
 	if other, ok := strings.CutPrefix(comment, fullNameComment); ok && other != t.Name && truncateName(t.Name) != t.Name {
 		return fmt.Errorf("PostgreSQL truncates the names %s and %s to the same 63 bytes; choose shorter ones with table.name.format "+
 			"or the transform RegexRouter", other, t.Name)
 	}
 	if err != nil {
+		return err
+	}
+	if err := t.readUniqueKeys(ctx, db, `SELECT indexrelid::text, attname::text FROM pg_index
+		JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1])
+		WHERE indrelid = to_regclass($1) AND indisunique AND indpred IS NULL AND indexprs IS NULL ORDER BY 1`,
+		database.Quoted(p, t.Table)); err != nil {
 		return err
 	}
 	return p.resolveTypes(ctx, db, t)
@@ -70,7 +77,8 @@ func (p postgres) resolveTypes(ctx context.Context, db *database.DB, t *table) e
 
 // version relies on xmin, which changes with each new version of a row of the catalog.
 func (p postgres) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
-	return queryText(ctx, q, `SELECT string_agg(attrelid::text || '.' || xmin::text, ' ' ORDER BY attnum) FROM pg_attribute
+	return queryText(ctx, q, `SELECT string_agg(attrelid::text || '.' || xmin::text, ' ' ORDER BY attnum) ||
+		ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = to_regclass($1) AND indisunique ORDER BY 1)::text FROM pg_attribute
 		WHERE attrelid = to_regclass($1) AND attnum > 0`, database.Quoted(p, t))
 }
 

@@ -39,6 +39,7 @@ type record struct {
 	values        []any
 	key           []string // columns of the primary key
 	mismatchedKey string   // a key column whose data differs between the record's key and value
+	captured      bool     // it comes from change capture
 	partial       bool     // unchanged long values are left out
 }
 
@@ -64,7 +65,7 @@ func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table,
 		return t, nil, nil
 	}
 	if r, err = s.row(from, &e); err != nil {
-		return t, nil, recordError{err}
+		return t, nil, s.explainRowError(ctx, from.Topic, &e, err)
 	}
 	if t, err = s.tableOf(ctx, from.Topic, &e); err != nil {
 		return t, nil, err
@@ -130,7 +131,7 @@ func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 		return &record{kind: truncate}, nil
 	}
 	r := &s.current
-	*r = record{kind: s.mode, names: r.names[:0], schemas: r.schemas[:0], values: r.values[:0]}
+	*r = record{kind: s.mode, names: r.names[:0], schemas: r.schemas[:0], values: r.values[:0], captured: e.IsCaptured()}
 	if err := s.addKey(r, from, e.Row); err != nil {
 		return nil, err
 	}
@@ -243,7 +244,7 @@ func (m *mapping) addKey(r *record, from *plugin.Record, value plugin.Value) err
 func (m *mapping) addRecordKey(r *record, from *plugin.Record) error {
 	switch from.Key.Data.(type) {
 	case nil:
-		return errors.New("the record has no key, and pk.mode=record_key needs one")
+		return missingKeyError{errors.New("the record has no key, and pk.mode=record_key needs one")}
 	case plugin.Struct, map[string]any:
 		return m.addKeyFields(r, "key", from.Key, func(name string) bool { return !m.fields.excludes(from.Topic, name) })
 	}
@@ -276,7 +277,11 @@ func (m *mapping) addKeyFields(r *record, part string, v plugin.Value, wanted fu
 			field = v
 		}
 		if field.IsNull() {
-			return fmt.Errorf("the %s has no %s, which is a part of the primary key", part, name)
+			err := fmt.Errorf("the %s has no %s, which is a part of the primary key", part, name)
+			if !ok && m.keys.mode != recordHeader {
+				return missingKeyError{err}
+			}
+			return err
 		}
 		m.addField(r, name, field)
 	}

@@ -40,6 +40,9 @@ type sink struct {
 	current record                    // buffer for the row being planned
 	tables  map[database.Table]*table
 	warned  map[warningKey]bool
+
+	rounding []string                       // the columns that have rounded values
+	report   func(bytes int64, note string) // sets the note in the status; nil outside of a worker
 }
 
 func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
@@ -56,7 +59,7 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	m.types = changeevent.Types{Database: db.Kind, PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema"))}
 	basic := enumValue(c, "schema.evolution") == "basic"
 	s := &sink{
-		mapping: m, db: db, log: t.Log, connector: t.Connector,
+		mapping: m, db: db, log: t.Log, connector: t.Connector, report: t.Backlog,
 		create: c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
 		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, warned: map[warningKey]bool{},
 	}

@@ -16,13 +16,18 @@ type sqlite struct{ database.Dialect }
 
 var errDeferredKey = errors.New("FOREIGN KEY constraint failed")
 
-func (sqlite) describe(context.Context, *database.DB, *table) error { return nil }
+func (sqlite) describe(ctx context.Context, db *database.DB, t *table) error {
+	t.hidesKeys = !strings.HasPrefix(t.version, "CREATE TABLE")
+	return t.readUniqueKeys(ctx, db, `SELECT l.name, coalesce(i.name, '') FROM pragma_index_list(?) l, pragma_index_info(l.name) i
+		WHERE l."unique" AND NOT l.partial ORDER BY l.name`, t.Name)
+}
 
-// version is the table's definition. For a view, whose types are those of other tables, it is the version
+// version is the definition of the table and its indexes. For a view, whose types are those of other tables, it is the version
 // of the whole schema.
 func (sqlite) version(ctx context.Context, q database.Querier, t database.Table) (string, error) {
-	return queryText(ctx, q, `SELECT CASE type WHEN 'view' THEN (SELECT schema_version FROM pragma_schema_version) ELSE sql END
-		FROM sqlite_master WHERE name = ? COLLATE NOCASE AND type IN ('table', 'view')`, t.Name)
+	return queryText(ctx, q, `SELECT CASE type WHEN 'view' THEN (SELECT schema_version FROM pragma_schema_version) ELSE sql ||
+			coalesce((SELECT group_concat(i.sql) FROM sqlite_master i WHERE i.type = 'index' AND i.tbl_name = t.name), '') END
+		FROM sqlite_master t WHERE name = ? COLLATE NOCASE AND type IN ('table', 'view')`, t.Name)
 }
 
 func (s sqlite) upsert(_ *table, key, others []string) string { return conflictClause(s, key, others) }

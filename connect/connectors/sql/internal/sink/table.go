@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
@@ -19,13 +18,23 @@ type table struct {
 	types          map[string]*coerce.Column // by the name of the column
 	statements     []*statement              // cache of the most recent statements
 	longNames      map[string]string         // maps a column to the field whose name was truncated to it
+	units          map[string]string         // by field, the time schemas that have been checked
+	uniqueKeys     [][]string                // the columns of each unique index
+	hidesKeys      bool                      // it is a view, or the user may not see its indexes
 	rowSecurity    bool                      // PostgreSQL's policies apply to the sink
 	bulk           bulkState                 // for PostgreSQL
 
 	// These are set for MariaDB and MySQL.
-	engine     string     // set only if the engine has no transactions
-	uniqueKeys [][]string // including the primary key
-	maxValue   int        // in bytes
+	engine   string // set only if the engine has no transactions
+	maxValue int    // in bytes
+}
+
+// lookUp returns the cached description of a table, or else describes it.
+func (s *sink) lookUp(ctx context.Context, name database.Table) (*table, error) {
+	if t := s.tables[name]; t != nil {
+		return t, nil
+	}
+	return s.describe(ctx, name)
 }
 
 // describe reads a table from the catalog, and returns nil if it does not exist.
@@ -43,7 +52,10 @@ func (s *sink) describe(ctx context.Context, name database.Table) (*table, error
 	case versionErr != nil:
 		return nil, s.db.Explain(versionErr, "SELECT, INSERT, UPDATE", name)
 	}
-	t := &table{Table: name, version: version, columns: columns, types: map[string]*coerce.Column{}, longNames: map[string]string{}}
+	t := &table{
+		Table: name, version: version, columns: columns,
+		types: map[string]*coerce.Column{}, longNames: map[string]string{}, units: map[string]string{},
+	}
 	for _, c := range columns {
 		desc := coerce.Description{Name: c.Name, Declared: c.Declared, Collation: c.Collation, NotNull: !c.Nullable}
 		t.types[c.Name] = coerce.NewColumn(s.db.types, desc, s.db.Zone)
@@ -98,13 +110,6 @@ func (s *sink) storedTable(t database.Table) database.Table {
 // column returns the column of a field, or nil.
 func (s *sink) column(t *table, field string) *database.Column {
 	return database.Find(t.columns, s.storedName(field))
-}
-
-// isUnique reports whether some columns are exactly those of a unique key.
-func (t *table) isUnique(columns []string) bool {
-	return slices.ContainsFunc(t.uniqueKeys, func(key []string) bool {
-		return slices.Equal(slices.Sorted(slices.Values(key)), slices.Sorted(slices.Values(columns)))
-	})
 }
 
 // warningKey identifies a warning that is logged only once.

@@ -1,0 +1,137 @@
+package coerce
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// EnumName is the schema name of an enum in change events.
+const EnumName = "io.debezium.data.Enum"
+
+// maxIndexedChars is the longest VARCHAR that MySQL can index in full.
+const maxIndexedChars = 768
+
+// Widened returns a type that holds every value of the column, and also a value that the column rejects or rounds. It returns "" if there
+// is no such type. fresh is the column that the value's field would get in a new table. Integers become text only if retype is set,
+// since text in a field for numbers is usually a mistake.
+func (c *Column) Widened(fresh *Column, s *plugin.Schema, data any, retype bool) string {
+	desc := c.Description
+	if desc.Declared = c.widerType(fresh, s, data, retype); desc.Declared == "" || desc.Declared == c.Declared {
+		return ""
+	}
+	if _, _, err := NewColumn(c.database, desc, c.zone).convert(s, data); err != nil {
+		return ""
+	}
+	return desc.Declared
+}
+
+func (c *Column) widerType(fresh *Column, s *plugin.Schema, data any, retype bool) string {
+	text, isText := data.(string)
+	switch cl := c.rule.class; {
+	case cl == times, cl == timestamps:
+		return c.finerTime()
+	case cl == texts && isText, cl == integers && fresh.rule.class == texts && isText && retype:
+		return c.longerText(utf8.RuneCountInString(text))
+	case cl == enums && s.Name == EnumName:
+		return c.withMember(text)
+	case fresh.rule.class == decimals:
+		return c.widerDecimal(fresh)
+	case fresh.holdsAllOf(c):
+		return fresh.Declared
+	}
+	return ""
+}
+
+// finerTime returns the column's type with the most digits for fractions of a second.
+func (c *Column) finerTime() string {
+	switch {
+	case c.tick <= time.Microsecond:
+		return ""
+	case c.database == PostgreSQL:
+		return c.base
+	}
+	return c.base + "(6)"
+}
+
+// longerText keeps a VARCHAR in MySQL as long as it can, because a LONGTEXT cannot have an index or a plain default.
+func (c *Column) longerText(chars int) string {
+	switch {
+	case c.base == "character": // the source has padded the value to its new length
+		return fmt.Sprintf("character(%d)", max(chars, int(c.chars)))
+	case c.database == PostgreSQL && c.base != "citext":
+		return "text"
+	case c.database == PostgreSQL:
+		return ""
+	case max(chars, int(c.chars)) > maxIndexedChars || c.bytes > 0:
+		return "longtext"
+	case c.rule.class != texts:
+		return fmt.Sprintf("varchar(%d)%s", max(chars, 256), ExactText)
+	}
+	return fmt.Sprintf("varchar(%d)", min(max(chars, 2*int(c.chars)), maxIndexedChars))
+}
+
+// withMember extends an ENUM of MySQL. The catalog shows some characters as question marks, and sql_mode decides what a backslash means.
+func (c *Column) withMember(member string) string {
+	if strings.ContainsAny(c.Declared+member, "?\\\x00") || strings.HasSuffix(member, " ") {
+		return ""
+	}
+	return strings.TrimSuffix(c.Declared, ")") + ",'" + strings.ReplaceAll(member, "'", "''") + "')"
+}
+
+// widerDecimal returns a decimal with the digits of both columns, before the point and after it.
+func (c *Column) widerDecimal(fresh *Column) string {
+	whole := c.precision - c.scale
+	switch {
+	case c.rule.class == integers && c.base != "year":
+		whole = len(strconv.FormatUint(c.max, 10))
+	case c.rule.class != decimals || c.precision == 0 || c.base == "money":
+		return ""
+	}
+	if fresh.precision == 0 {
+		return fresh.Declared
+	}
+	scale := max(c.scale, fresh.scale)
+	precision := max(whole, fresh.precision-fresh.scale) + scale
+	if c.database.isMySQL() { // the server refuses the change if a row needs the digits that this takes away
+		precision = min(precision, maxMySQLPrecision)
+	}
+	return fmt.Sprintf("%s(%d,%d)", fresh.base, precision, scale)
+}
+
+// holdsAllOf reports whether the column holds every value of another, and more.
+func (c *Column) holdsAllOf(narrow *Column) bool {
+	switch [2]class{narrow.rule.class, c.rule.class} {
+	case [2]class{integers, integers}, [2]class{bits, bits}:
+		return narrow.base != "year" && c.min <= narrow.min && c.max > narrow.max
+	case [2]class{integers, floats}:
+		return c.precision == 64 && narrow.max < 1<<53
+	case [2]class{floats, floats}:
+		return c.precision > narrow.precision && !narrow.scaled
+	case [2]class{dates, timestamps}:
+		return !c.zoned // otherwise the time zone of the session would decide
+	case [2]class{binaries, binaries}:
+		return c.bytes > narrow.bytes
+	case [2]class{arrays, arrays}:
+		return c.elem.holdsAllOf(narrow.elem)
+	}
+	return false
+}
+
+// RoundsByDesign reports whether the column is one such as FLOAT(7,2), whose source sends floats with more digits than it shows.
+func (c *Column) RoundsByDesign() bool { return c.rule.class == floats && c.scaled }
+
+// Respells reports whether a column of integers would store text such as 007 as a number that reads differently.
+func (c *Column) Respells(data, param any) bool {
+	text, isText := data.(string)
+	n, isInteger := param.(int64)
+	if !isText || !isInteger || c.rule.class != integers && (c.rule.class != numerics || !strings.EqualFold(c.Declared, "integer")) {
+		return false
+	}
+	var buffer [20]byte
+	return text != string(strconv.AppendInt(buffer[:0], n, 10))
+}

@@ -1,0 +1,112 @@
+package sink
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+)
+
+// When the source's primary key changes, the records no longer identify the rows of the copy: an upsert would overwrite or duplicate a
+// row, and a deletion could remove several. Nothing says which key the old rows have now, so the sink stops and the user decides.
+
+// checkKey returns an error if the key of a row does not identify one row of a table.
+func (s *sink) checkKey(t *table, r *record) error {
+	if r.kind == insert || r.kind == truncate || t.hidesKeys {
+		return nil
+	}
+	columns := slices.Clone(r.key)
+	for i, name := range r.key {
+		if c := s.column(t, name); c != nil {
+			columns[i] = c.Name
+		}
+	}
+	if t.isUnique(columns) || r.kind != upsert && t.ownsKey(columns) {
+		return nil
+	}
+	return migrationError{fmt.Errorf("table %s has %s, but the records have %s; drop the table or change its key "+
+		"(a unique index is enough), restart the task, and take a snapshot of the source table", t.Table, describeKey(t.primaryKey()), describeKey(r.key))}
+}
+
+// ownsKey reports whether the table has no primary key, or one that it fills by itself. Such a key does not come from a source, and
+// updates and deletions find their rows by other columns.
+func (t *table) ownsKey(recordKey []string) bool {
+	return !slices.ContainsFunc(t.columns, func(c database.Column) bool {
+		// SQLite numbers the rows of an INTEGER PRIMARY KEY. The tables that the sink creates declare it NOT NULL.
+		isRowID := c.IsSQLite && c.Kind == "integer" && len(t.primaryKey()) == 1 && !strings.Contains(t.version, `" INTEGER NOT NULL`)
+		return c.Key > 0 && (slices.Contains(recordKey, c.Name) || !c.AutoIncrement && !c.Identity && !c.HasDefault && !isRowID)
+	})
+}
+
+// missingKeyError is the error of a record that lacks its key, or a field of it that pk.fields names.
+type missingKeyError struct{ error }
+
+// explainRowError returns the error for a record that is not a row. If it lacks the key that its table has, the source's key may have
+// changed. A change event is not at fault then, since all later ones lack it too.
+func (s *sink) explainRowError(ctx context.Context, topic string, e *changeevent.Event, cause error) error {
+	if !errors.As(cause, new(missingKeyError)) {
+		return recordError{cause}
+	}
+	name, err := s.tableOf(ctx, topic, e)
+	if err != nil {
+		return err
+	}
+	t, err := s.lookUp(ctx, name)
+	if err != nil {
+		return err
+	}
+	if t == nil || len(t.primaryKey()) == 0 {
+		return recordError{cause}
+	}
+	err = fmt.Errorf("table %s has %s, but %w. If the source's key has changed, give the records a key again (message.key.columns, "+
+		"pk.fields) or use pk.mode=none; then drop the table, restart the task, and take a snapshot of the source table",
+		name, describeKey(t.primaryKey()), cause)
+	if e.IsCaptured() {
+		return migrationError{err}
+	}
+	return recordError{err}
+}
+
+func describeKey(columns []string) string {
+	if len(columns) == 0 {
+		return "no primary key"
+	}
+	return "the key (" + strings.Join(columns, ", ") + ")"
+}
+
+func (t *table) primaryKey() (names []string) {
+	for _, c := range slices.SortedFunc(slices.Values(t.columns), func(a, b database.Column) int { return a.Key - b.Key }) {
+		if c.Key > 0 {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+// isUnique reports whether some columns are exactly those of a unique key.
+func (t *table) isUnique(columns []string) bool {
+	same := func(key []string) bool {
+		return slices.Equal(slices.Sorted(slices.Values(key)), slices.Sorted(slices.Values(columns)))
+	}
+	return same(t.primaryKey()) || slices.ContainsFunc(t.uniqueKeys, same)
+}
+
+// readUniqueKeys runs a query for pairs of an index and a column, ordered by index.
+func (t *table) readUniqueKeys(ctx context.Context, q database.Querier, query string, args ...any) error {
+	type part struct{ index, column string }
+	rows, err := q.QueryContext(ctx, query, args...)
+	parts, err := database.Collect(rows, err, func(r *sql.Rows, p *part) error { return r.Scan(&p.index, &p.column) })
+	for i, p := range parts {
+		if i == 0 || parts[i-1].index != p.index {
+			t.uniqueKeys = append(t.uniqueKeys, nil)
+		}
+		last := &t.uniqueKeys[len(t.uniqueKeys)-1]
+		*last = append(*last, p.column)
+	}
+	return err
+}
