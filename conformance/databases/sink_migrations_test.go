@@ -121,7 +121,8 @@ func TestSinkStopsIfAColumnCannotBeWidened(t *testing.T) {
 	db.run("CREATE TABLE t (id int PRIMARY KEY, flags bit(3))", "CREATE VIEW v AS SELECT id FROM t")
 	s := db.sink(copying("auto.evolve", "true"))
 	wantWords(t, s.write(captured("id", "id", kind(plugin.Int64), int64(1)<<40)), "column id cannot follow", "drop the table")
-	wantWords(t, s.write(captured("id", "id", kind(plugin.Int64), int64(1), "flags", kind(plugin.String), "10101")), "column flags", "drop the table")
+	longer := captured("id", "id", kind(plugin.Int64), int64(1), "flags", kind(plugin.String), "10101")
+	wantWords(t, s.write(longer), "column flags", "drop the table")
 }
 
 func TestStatusNamesAColumnThatRounds(t *testing.T) {

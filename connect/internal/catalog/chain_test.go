@@ -11,7 +11,8 @@ func TestConvertersAndTransformsKeepNullsForAConnectorThatDoes(t *testing.T) {
 	t.Parallel()
 	c := New([]plugin.Connector{{Class: "Copy", Keys: []plugin.Key{{Name: nullKey, Type: plugin.Flag, Default: "false"}}}, {Class: "Other"}})
 	field := &plugin.Schema{Kind: plugin.Int32, Optional: true, Default: int32(5)}
-	row := plugin.Value{Schema: &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "n", Schema: field}}}, Data: plugin.Struct{nil}}
+	schema := &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "n", Schema: field}}}
+	row := plugin.Value{Schema: schema, Data: plugin.Struct{nil}}
 	parse := func(settings string) map[string]string {
 		values := map[string]string{}
 		for setting := range strings.FieldsSeq(settings) {

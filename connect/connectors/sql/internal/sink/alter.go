@@ -169,7 +169,8 @@ func (s *sink) droppedField(err error, c *change) error {
 		name = noDefault.FindStringSubmatch(e.Message)[1]
 	}
 	column := database.Find(c.table.columns, name)
-	if column == nil || column.Nullable || column.Key > 0 || slices.ContainsFunc(c.params, func(p param) bool { return p.column.Name == column.Name }) {
+	isColumn := func(p param) bool { return p.column.Name == column.Name }
+	if column == nil || column.Nullable || column.Key > 0 || slices.ContainsFunc(c.params, isColumn) {
 		return nil
 	}
 	return droppedFieldError{c.table, column.Name}

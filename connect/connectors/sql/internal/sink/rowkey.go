@@ -30,7 +30,8 @@ func (s *sink) checkKey(t *table, r *record) error {
 		return nil
 	}
 	return migrationError{fmt.Errorf("table %s has %s, but the records have %s; drop the table or change its key "+
-		"(a unique index is enough), restart the task, and take a snapshot of the source table", t.Table, describeKey(t.primaryKey()), describeKey(r.key))}
+		"(a unique index is enough), restart the task, and take a snapshot of the source table",
+		t.Table, describeKey(t.primaryKey()), describeKey(r.key))}
 }
 
 // ownsKey reports whether the table has no primary key, or one that it fills by itself. Such a key does not come from a source, and
