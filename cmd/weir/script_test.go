@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/security/secure"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
@@ -33,6 +34,7 @@ import (
 //
 //	binary FILE              write a binary file
 //	large FILE N             write a line of N letters
+//	newca NAME               write the certificate of a new CA to NAME.pem, and a key store for 127.0.0.1 to NAME-broker.pem
 //	code N weir args...      run a command and expect exit code N; use exec for one that needs a terminal or a signal
 //	freeport NAME...         set variables to unused ports
 //	expand FILE...           expand the variables in files
@@ -83,6 +85,7 @@ func TestScripts(t *testing.T) {
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"binary": writeBinary, "large": writeLarge, "code": exitCode, "freeport": freePort, "expand": expand, "transact": transact, "tree": writeTree,
 			"waitbroker": waitForBroker, "waitgroup": waitForMembers, "waithttp": waitForResponse, "waitfile": waitForFile, "waitsum": waitForMetricSum,
+			"newca": writeCA,
 		},
 	})
 }
@@ -106,6 +109,15 @@ func writeBinary(ts *testscript.TestScript, _ bool, files []string) {
 	for _, file := range files {
 		ts.Check(os.WriteFile(ts.MkAbs(file), []byte("node.id=1\n\x00\x01\xff\n"), 0o600))
 	}
+}
+
+func writeCA(ts *testscript.TestScript, _ bool, args []string) {
+	ca, err := secure.NewCA(args[0], time.Now())
+	ts.Check(err)
+	keyStore, err := ca.Issue(secure.Request{CommonName: "broker", Hosts: []string{"127.0.0.1"}})
+	ts.Check(err)
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]+".pem"), ca.CertPEM(), 0o600))
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]+"-broker.pem"), keyStore, 0o600))
 }
 
 func writeLarge(ts *testscript.TestScript, _ bool, args []string) {

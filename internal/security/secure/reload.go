@@ -138,11 +138,12 @@ func (r *Reloader) Check(s Settings) error {
 // PeerError returns why peers with the same trust store refuse the certificate in use, or would refuse the one in the files
 // after a restart. It is only meaningful with Settings.Peers.
 func (r *Reloader) PeerError() error {
-	if err := r.fresh().checkPeers(r.clock.Now()); err != nil {
-		return err
-	}
 	r.lock.Lock()
 	defer r.lock.Unlock()
+	r.reload() // an operator may ask right after replacing a file
+	if err := r.current.Load().checkPeers(r.clock.Now()); err != nil {
+		return err
+	}
 	if errors.Is(r.refused, errPeersRefuse) {
 		return fmt.Errorf("the previous stores stay in use until a restart, because with the new ones %w", r.refused)
 	}

@@ -28,6 +28,11 @@ func clusterStatus(c *cli.CLI) *cobra.Command {
 	var check bool
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the brokers, any problems, and how to fix them", Args: cli.Args(cobra.NoArgs),
+		Long: "Shows the brokers, any problems, and how to fix them. With --check, these problems set the exit code to 1:\n" +
+			"  - a broker is down or refuses writes\n" +
+			"  - a broker has a certificate that other brokers would refuse\n" +
+			"  - there is no controller\n" +
+			"  - a partition is offline or under-replicated",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := c.Client(cmd.Context())
 			if err != nil {
@@ -48,9 +53,7 @@ func clusterStatus(c *cli.CLI) *cobra.Command {
 			return checkHealth(&s)
 		},
 	}
-	cmd.Flags().BoolVar(&check, "check", false,
-		"exit with 1 if a broker is down, refuses writes or has a certificate that brokers would refuse, there is no controller, "+
-			"or a partition is offline or under-replicated")
+	cmd.Flags().BoolVar(&check, "check", false, "exit with 1 if the cluster has a problem")
 	return cmd
 }
 
