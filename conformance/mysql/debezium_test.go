@@ -74,6 +74,8 @@ func TestDebezium(t *testing.T) {
 			"topic.prefix":    name, "key.converter.schemas.enable": true, "value.converter.schemas.enable": true, "database.password": "",
 			"schema.history.internal": "io.debezium.relational.history.MemorySchemaHistory", "include.schema.changes": false,
 			"schema.history.internal.store.only.captured.databases.ddl": true,
+
+			"replace.null.with.default": true, // as in Kafka Connect's converters and transforms
 		})
 		theirs.Create(name, db.source(variant))
 		ours.Create(name, db.source(variant))

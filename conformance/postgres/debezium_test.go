@@ -50,7 +50,7 @@ func variants() []variant {
 		}},
 		{"micros", "", config{"table.include.list": types, "time.precision.mode": "microseconds", "binary.handling.mode": "base64-url-safe", "snapshot.mode": "no_data", "column.include.list": `public\.(times|done|raw)\..*,public.numbers.id`}},
 		{"named", "", config{
-			"table.include.list": `public\.(pairs|texts|parts.*|keyless|done),Other\.Mixed Case`, "publish.via.partition.root": true, "publication.autocreate.mode": "all_tables", "message.key.columns": "public.pairs:c;public.keyless:a",
+			"table.include.list": `public\.(pairs|texts|parts.*|keyless|done),Other\.Mixed Case`, "publish.via.partition.root": true, "publication.autocreate.mode": "all_tables", "message.key.columns": "public.pairs:b;public.keyless:a",
 			"column.mask.with.3.chars": "public.texts.t", "column.mask.hash.SHA-256.with.salt.pepper": "public.texts.v", "column.truncate.to.2.chars": "public.texts.address",
 			"schema.name.adjustment.mode": "avro", "field.name.adjustment.mode": "avro", "include.schema.comments": true, "skipped.operations": "u",
 		}},
@@ -101,6 +101,7 @@ func (v *variant) connectorConfig(side string) config {
 	c := config{
 		"topic.prefix": v.name, "slot.name": side + "_" + v.name, "publication.name": side + "_" + v.name, "publication.autocreate.mode": "filtered", "plugin.name": "pgoutput",
 		"key.converter.schemas.enable": true, "value.converter.schemas.enable": true, "poll.interval.ms": 10,
+		"replace.null.with.default": true, // as in Kafka Connect's converters and transforms
 	}
 	maps.Copy(c, v.config)
 	return c

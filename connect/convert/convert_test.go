@@ -176,6 +176,7 @@ func TestJSONNullsAndDefaults(t *testing.T) {
 	}{
 		{nil, plugin.Value{Schema: &plugin.Schema{Kind: plugin.String, Optional: true}}, `{"schema":{"type":"string","optional":true},"payload":null}`},
 		{nil, plugin.Value{Schema: withDefault}, `{"schema":{"type":"int32","optional":true,"default":5},"payload":5}`},
+		{map[string]string{"replace.null.with.default": "false"}, plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int32, Default: int32(5)}}, `{"schema":{"type":"int32","optional":false,"default":5},"payload":5}`},
 		{map[string]string{"replace.null.with.default": "false"}, plugin.Value{Schema: withDefault}, `{"schema":{"type":"int32","optional":true,"default":5},"payload":null}`},
 		{nil, plugin.Value{Data: "x"}, `{"schema":null,"payload":"x"}`},
 		{nil, plugin.Value{}, ""},

@@ -81,7 +81,7 @@ func (c Codec) typed(s *data.Schema, v any) (any, error) {
 	}
 	if v == nil {
 		switch {
-		case s.Default != nil && c.Defaults:
+		case s.Default != nil && (c.Defaults || !s.Optional):
 			return s.Default, nil
 		case s.Optional:
 			return nil, nil

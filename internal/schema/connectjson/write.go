@@ -22,7 +22,7 @@ func (c Codec) Append(out []byte, s *data.Schema, v any) ([]byte, error) {
 		switch {
 		case s == nil:
 			return append(out, "null"...), nil
-		case s.Default != nil && c.Defaults:
+		case s.Default != nil && (c.Defaults || !s.Optional):
 			return c.Append(out, s, s.Default)
 		case s.Optional:
 			return append(out, "null"...), nil
