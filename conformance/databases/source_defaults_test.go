@@ -1,6 +1,7 @@
 package databases
 
 import (
+	"errors"
 	"fmt"
 	"net/http/httptest"
 	"slices"
@@ -41,7 +42,7 @@ func TestOldRowsOfACopyGetTheDefaults(t *testing.T) {
 		columns := []string{
 			"int DEFAULT 7", "int NOT NULL DEFAULT -7", "varchar(20) NOT NULL DEFAULT 'it''s ?😀'", "varchar(9) DEFAULT ''",
 			"decimal(9,2) NOT NULL DEFAULT 1.25", "double precision NOT NULL DEFAULT 0.1", "date NOT NULL DEFAULT '1970-01-01'",
-			"boolean DEFAULT true", "text NOT NULL DEFAULT ('a b')",
+			"boolean DEFAULT true", "text NOT NULL DEFAULT ('it''s é')", `json DEFAULT ('{"a": 1}')`, "int DEFAULT (-1)",
 			map[string]string{
 				"postgresql": `bytea NOT NULL DEFAULT '\xff0001'`, "mariadb": "varbinary(9) NOT NULL DEFAULT 0xff0001",
 				"sqlite": "blob DEFAULT x'ff0001'",
@@ -136,4 +137,27 @@ func TestComputedDefaultsAreLeftOut(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Earlier releases registered the schema without its defaults.
+func TestDefaultsAreCompatibleWithRegisteredSchemas(t *testing.T) {
+	t.Parallel()
+	db, all := open(t, "sqlite"), converters(t)
+	db.run("CREATE TABLE t (a int DEFAULT 7, b decimal(9,2) NOT NULL DEFAULT 1, c date NOT NULL DEFAULT '2020-01-01')",
+		"INSERT INTO t DEFAULT VALUES")
+	for _, withDefaults := range []string{"false", "true"} {
+		source, err := db.source(map[string]string{"mode": "bulk", "value.converter.auto.register.schemas": withDefaults})
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, err := source.Read(t.Context())
+		if err := errors.Join(err, source.Close()); err != nil {
+			t.Fatal(err)
+		}
+		for name, converter := range all {
+			if _, err := converter.Encode(name, b.Records[0].Value); err != nil {
+				t.Error(name, err)
+			}
+		}
+	}
 }

@@ -74,7 +74,8 @@ func TestTimeColumnsWithAndWithoutAZone(t *testing.T) {
 	my := open(t, "mariadb")
 	my.run("CREATE TABLE t (id int PRIMARY KEY, zoned timestamp NULL, at datetime NOT NULL)",
 		"INSERT INTO t VALUES (1, NULL, '2020-01-01 12:00'), (2, '2020-01-01 10:00', '2019-01-01')")
-	p := my.poller("mode=timestamp", "timestamp.column.name=zoned,at", "db.timezone=Etc/GMT-14", "batch.max.rows=1", "transaction.fence=false")
+	p := my.poller("mode=timestamp", "timestamp.column.name=zoned,at", "db.timezone=Etc/GMT-14", "batch.max.rows=1",
+		"transaction.fence=false")
 	if _, _, err := p.batch(30 * time.Second); err == nil || !strings.Contains(err.Error(), "time zone tables") {
 		t.Error(err)
 	}
@@ -110,7 +111,8 @@ func (d *database) firstNote(pairs ...string) string {
 func TestOriginsWithoutTheGuaranteeAreReported(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
-	db.run("CREATE SEQUENCE shared CACHE 5", "CREATE TABLE cached (id int DEFAULT nextval('shared'))", "CREATE VIEW v AS SELECT * FROM cached",
+	db.run("CREATE SEQUENCE shared CACHE 5", "CREATE TABLE cached (id int DEFAULT nextval('shared'))",
+		"CREATE VIEW v AS SELECT * FROM cached",
 		"CREATE TABLE plain (id serial, other int DEFAULT nextval('shared'))", "CREATE MATERIALIZED VIEW m AS SELECT id FROM plain",
 		"CREATE EXTENSION file_fdw", "CREATE SERVER files FOREIGN DATA WRAPPER file_fdw",
 		"CREATE TABLE parts (id int) PARTITION BY RANGE (id)",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -21,6 +22,9 @@ type columnDefault struct {
 	fromRow bool   // expr needs a row of the table
 	certain bool   // the catalog says that the rows which predate the column have this value
 }
+
+// literal matches a constant as MariaDB and SQLite show it.
+var literal = regexp.MustCompile(`(?is)^(?:[bx]?'(?:[^']|'')*'|[+-]?[\d.]+(?:e[+-]?\d+)?|0x[\da-f]+|true|false)$`)
 
 // defaults holds the defaults of a table as the driver returns them.
 type defaults struct {

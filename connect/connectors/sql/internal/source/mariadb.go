@@ -193,38 +193,6 @@ func (*mariadb) origin(ctx context.Context, s *scan) (origin, error) {
 	return origin{}, nil
 }
 
-var (
-	// literal matches a constant as MariaDB and SQLite show it.
-	literal = regexp.MustCompile(`(?is)^(?:[bx]?'(?:[^']|'')*'|[+-]?[\d.]+(?:e[+-]?\d+)?|0x[\da-f]+|true|false)$`)
-	// literalExpression matches a constant in parentheses, which MySQL requires for TEXT and JSON. Its catalog garbles other text.
-	literalExpression = regexp.MustCompile(`^(?:_\w+\\('[ -&(-\[\]-~]*)\\(')|(-?[\d.]+|json_array\(\)|json_object\(\)))$`)
-)
-
-// constantDefaults has the server evaluate the defaults, because the catalog shows floats, bytes and some characters inexactly.
-func (*mariadb) constantDefaults(ctx context.Context, db *database.DB, t database.Table) (all []columnDefault, err error) {
-	type entry struct{ name, kind, text, extra string }
-	const where = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
-	rows, err := db.QueryContext(ctx, "SELECT column_name, lower(data_type), column_default, extra FROM information_schema.columns"+where+
-		" AND column_default IS NOT NULL AND extra NOT LIKE '%INVISIBLE%' AND NOT EXISTS (SELECT 1 FROM information_schema.views"+where+")",
-		t.Name, t.Schema, t.Schema, t.Name, t.Schema, t.Schema)
-	found, err := database.Collect(rows, err, func(r *sql.Rows, e *entry) error { return r.Scan(&e.name, &e.kind, &e.text, &e.extra) })
-	for _, e := range found {
-		isExpression := strings.Contains(e.extra, "DEFAULT_GENERATED") || database.IsTimestamp(e.kind) && strings.HasPrefix(e.text, "CURRENT_")
-		switch {
-		case db.Kind == database.MariaDB && literal.MatchString(strings.NewReplacer(`\\`, "", `\'`, "").Replace(e.text)),
-			db.Kind == database.MySQL && !isExpression:
-			all = append(all, columnDefault{column: e.name, expr: "DEFAULT(" + db.Quote(e.name) + ")", fromRow: true})
-		case db.Kind == database.MySQL && literalExpression.MatchString(e.text):
-			expr := literalExpression.ReplaceAllString(e.text, "$1$2$3")
-			if e.kind == "json" {
-				expr = "CAST(" + expr + " AS JSON)"
-			}
-			all = append(all, columnDefault{column: e.name, expr: expr})
-		}
-	}
-	return all, err
-}
-
 // role looks for applier threads, which the members of a Galera cluster or a replication group have too. The fence already needs the
 // privilege to see them, whereas SHOW REPLICA STATUS would need an additional one.
 func (m *mariadb) role(ctx context.Context, db *database.DB) (server, error) {

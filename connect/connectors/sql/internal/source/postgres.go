@@ -146,7 +146,8 @@ const originQuery = `WITH locked AS (SELECT relation FROM pg_locks WHERE pid = p
 		(SELECT coalesce(min(relname), '') FROM used WHERE relkind = 'm'),
 		(SELECT coalesce(min(seqrelid::regclass::text), '') FROM pg_sequence JOIN numbered ON id = seqrelid
 			JOIN pg_attribute ON attrelid = owner AND attnum = place
-			WHERE (seqcache > 1 OR seqcycle OR seqincrement < 0) AND ($1 IN ('', attname::text) OR EXISTS (SELECT FROM used WHERE relkind = 'v')))`
+			WHERE (seqcache > 1 OR seqcycle OR seqincrement < 0)
+			AND ($1 IN ('', attname::text) OR EXISTS (SELECT FROM used WHERE relkind = 'v')))`
 
 // origin has the server plan the scan's statement, which locks each relation that it would read. If the server refuses, the last result
 // stands, and the error is left to the statement that reads the rows.

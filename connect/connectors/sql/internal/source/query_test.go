@@ -50,7 +50,8 @@ func TestQueryShapes(t *testing.T) {
 
 func TestSQLiteTimesWithAndWithoutAZoneAreRefused(t *testing.T) {
 	t.Parallel()
-	_, url := newTestDB(t, "CREATE TABLE t (changed DATETIME, at DATETIME NOT NULL)", "INSERT INTO t VALUES (1700000000, '2020-01-01 10:00:00')")
+	_, url := newTestDB(t, "CREATE TABLE t (changed DATETIME, at DATETIME NOT NULL)",
+		"INSERT INTO t VALUES (1700000000, '2020-01-01 10:00:00')")
 	_, err := newWorker(t, url, "mode=timestamp", "timestamp.column.name=changed,at", "db.timezone=Asia/Tokyo").tryOpen()
 	if err == nil || !strings.Contains(err.Error(), "store both in the same way") {
 		t.Error(err)
@@ -71,6 +72,17 @@ func TestSchemasThatMustStayHaveNoDefaults(t *testing.T) {
 		}
 		if fields := b.Records[0].Value.Schema.Fields; fields[0].Schema.Params != nil || fields[1].Schema.Default != want {
 			t.Errorf("%s: %+v, %+v", settings, fields[0].Schema, fields[1].Schema)
+		}
+	}
+}
+
+func TestConstantExpressionsOfMySQL(t *testing.T) {
+	for text, want := range map[string]string{
+		`_utf8mb4\'\\\'\\\\\\nÃ©\'`: "_utf8mb4 x'275c0ac3a9'", "-(7)": "-(7)", `_latin1\'é\'`: "_latin1 x'e9'",
+		"uuid()": "", `_utf8mb4\'a\' like _utf8mb4\'b\'`: "", `_utf8mb4\'é\'`: "", `_utf8mb4\'€\'`: "",
+	} {
+		if got := constantExpression("text", text); got != want {
+			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
 	}
 }
