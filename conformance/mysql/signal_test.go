@@ -83,14 +83,13 @@ func TestIncrementalSnapshotWaitsForLockedTable(t *testing.T) {
 
 func TestBadSignalsDoNotStopTheTask(t *testing.T) {
 	d, m := startIncremental(t, config{})
-	d.run("DROP TABLE a", "CREATE TABLE keyless (v int)")
+	d.run("DROP TABLE a")
 	d.createTens("b")
 	m.wantEqual("b")
 	m.wantLog("abandoned")
 	for data, want := range map[string]string{
 		`{`:                                    "skipping signal",
 		`{"data-collections": ["mysql.user"]}`: "not captured",
-		`{"data-collections": ["DB.keyless"]}`: "no primary key",
 		`{"data-collections": ["DB.b"], "additional-condition": "typo = 1"}`: "typo",
 	} {
 		m.signal("execute-snapshot", data)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
@@ -19,17 +18,16 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 )
 
-const (
-	failureModeKey = "event.processing.failure.handling.mode"
-	// maxCachedTables bounds the cache of definitions, whose keys the reader may replace at any time.
-	maxCachedTables = 50_000
-)
+// maxCachedTables bounds the cache of definitions, whose keys the reader may replace at any time.
+const maxCachedTables = 50_000
 
 // streamedTable is a table as the binlog defines it.
 type streamedTable struct {
 	*table.Table
 	shape   *change.Shape // nil for a signal table that is not captured
 	signals bool
+	// announces is set until a record has shown the table's new columns, with the defaults that its old rows got.
+	announces bool
 }
 
 // rowChange is a decoded change.
@@ -74,19 +72,6 @@ func (s *source) handleEvent(ctx context.Context, e *binlog.Event) error {
 	return nil
 }
 
-// skipOrFail handles a change that cannot be read, as the configuration demands.
-func (s *source) skipOrFail(err error) error {
-	switch strings.ToLower(strings.TrimSpace(s.String(failureModeKey))) {
-	case "warn":
-		s.Log.Warn("skipping a change that cannot be read", slog.Any("error", err))
-	case "skip", "ignore":
-		s.Log.Info("skipping a change that cannot be read", slog.Any("error", err))
-	default:
-		return err
-	}
-	return nil
-}
-
 func (s *source) handleRow(ctx context.Context, e *binlog.Event) error {
 	t, err := s.lookUpTable(ctx, e.Table)
 	if err != nil {
@@ -94,7 +79,8 @@ func (s *source) handleRow(ctx context.Context, e *binlog.Event) error {
 	}
 	c, err := s.decodeRow(t, e)
 	if err != nil {
-		return s.skipOrFail(fmt.Errorf("decode a row of %s at %s:%d: %w; %s=warn skips it", t, e.Txn.File, e.Pos, err, failureModeKey))
+		err = fmt.Errorf("decode a row at %s:%d: %w; %s=warn skips it", e.Txn.File, e.Pos, err, failureModeKey)
+		return s.skipOrFail(&binlog.TableError{Table: t.String(), Err: err})
 	}
 	if t.signals && c.op == debezium.Create {
 		err = s.handleSignalRow(ctx, t.Table, c.after)
@@ -107,13 +93,20 @@ func (s *source) handleRow(ctx context.Context, e *binlog.Event) error {
 			return err
 		}
 	}
+	s.emitChange(e, c, t.announces)
+	return nil
+}
+
+func (s *source) emitChange(e *binlog.Event, c rowChange, announces bool) {
 	at := s.sourceOf(e)
 	if s.transactionTopic != "" {
 		at.Transaction = s.beginTransaction(e.Txn)
 	}
 	s.emit(at, c)
 	s.reconcileChange(c)
-	return nil
+	if announces && c.shape.EmitsRow(c.op, c.before, c.after) {
+		s.announce(e)
+	}
 }
 
 func (s *source) lookUpTable(ctx context.Context, mapped *logevent.Table) (t *streamedTable, err error) {
@@ -127,6 +120,9 @@ func (s *source) lookUpTable(ctx context.Context, mapped *logevent.Table) (t *st
 		return nil, err
 	}
 	if s.Captures(mapped.Database, mapped.Name) {
+		if err := s.completeTable(ctx, t); err != nil {
+			return nil, err
+		}
 		if t.shape, err = s.builder.Shape(t.Table); err != nil {
 			return nil, err
 		}
@@ -185,6 +181,9 @@ func (s *source) handleDDL(ctx context.Context, e *binlog.Event) error {
 			delete(s.tables, mapped)
 		}
 	}
+	if err := s.followDDL(ctx, &e.Statement); err != nil {
+		return err
+	}
 	if s.snapshot != nil {
 		s.snapshot.ApplyDDL(&e.Statement)
 	}
@@ -192,23 +191,20 @@ func (s *source) handleDDL(ctx context.Context, e *binlog.Event) error {
 	if e.Statement.Kind == ddl.DropDatabase && s.Schemas.Includes(e.Statement.Database) {
 		s.Log.Warn("a database was dropped; its rows get no delete events", slog.String("database", e.Statement.Database))
 	}
-	for _, name := range e.Statement.Tables {
-		switch {
-		case !s.Captures(name.Database, name.Table):
-		case e.Statement.Kind == ddl.Truncate:
-			return s.emitTruncate(ctx, e, name)
-		case e.Statement.Kind == ddl.DropTable || e.Statement.Removes:
-			s.Log.Warn("a table or partition was dropped or emptied; its rows get no delete events", slog.String("table", name.String()))
-		case snapshot.MovesRows(&e.Statement):
-			s.Log.Warn("DDL may have added or removed rows without change events; an execute-snapshot signal emits the current rows",
-				slog.String("table", name.String()))
-		}
+	if e.Statement.Kind == ddl.Truncate {
+		return s.emitTruncate(ctx, e, e.Statement.Tables[0])
 	}
 	return nil
 }
 
 func (s *source) emitTruncate(ctx context.Context, e *binlog.Event, name ddl.Name) error {
+	if !s.Captures(name.Database, name.Table) {
+		return nil
+	}
 	if s.builder.Skips(debezium.Truncate) {
+		if !s.history.IsEmpty(name.String()) {
+			s.addGap(name.String(), "it was truncated, and skipped.operations has t")
+		}
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)

@@ -84,6 +84,9 @@ func (s *source) openWindow(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	chunk, err := s.chunker.Read(ctx, s.queue.Requests[0], s.reader.Position())
+	if errors.Is(err, snapshot.ErrNoKey) {
+		return s.startBlockingSnapshot(s.lifetime)
+	}
 	if errors.Is(err, snapshot.ErrRequest) {
 		s.finishRequest(s.Explain(err))
 		return nil
@@ -97,15 +100,21 @@ func (s *source) openWindow(ctx context.Context) error {
 		return nil
 	}
 	s.window = &window{Chunk: chunk}
+	if len(chunk.Rows) > 0 {
+		s.history.NoteRows(chunk.Table.String())
+	}
 	for _, row := range chunk.Rows {
-		s.window.last, _ = chunk.Table.Literals(row, chunk.Table.Unique)
+		s.window.last, _ = chunk.Table.Literals(row, chunk.Key)
 		s.window.rows.Add(s.window.last, rowChange{shape: shape, op: debezium.Read, after: row})
 	}
 	return nil
 }
 
 func (s *source) finishRequest(failure error) {
-	s.queue.Finish(s.Log, failure)
+	name := s.queue.Requests[0].Table
+	if s.queue.Finish(s.Log, failure); s.history.Tables[name] == nil { // dropped, or no longer captured
+		s.queue.CloseGap(name)
+	}
 	s.unsaved = true
 }
 
@@ -133,11 +142,15 @@ func (s *source) reconcileChange(c rowChange) {
 	if len(s.queue.Requests) == 0 || s.queue.Requests[0].Table != t.String() {
 		return
 	}
-	if s.window != nil && t.Signature(t.Unique) != s.window.Table.Signature(s.window.Table.Unique) {
+	key := t.Unique
+	if key == nil {
+		key = s.server.SubstituteKey(t, s.queue.Requests[0])
+	}
+	if s.window != nil && t.Signature(key) != s.window.Table.Signature(s.window.Key) {
 		s.window = nil // the row cannot be identified, so the chunk is read again
 	}
-	oldKey, hadOld := s.dropRow(t, c.before)
-	newKey, hadNew := s.dropRow(t, c.after)
+	oldKey, hadOld := s.dropRow(t, key, c.before)
+	newKey, hadNew := s.dropRow(t, key, c.after)
 	if c.after == nil || c.shape.EmitsRow(c.op, c.before, c.after) {
 		return
 	}
@@ -152,11 +165,11 @@ func (s *source) reconcileChange(c rowChange) {
 }
 
 // dropRow removes a row from the window. It returns the row's key, and whether the chunk had that key.
-func (s *source) dropRow(t *table.Table, row table.Row) (key []string, had bool) {
+func (s *source) dropRow(t *table.Table, columns []string, row table.Row) (key []string, had bool) {
 	if row == nil {
 		return nil, false
 	}
-	key, _ = t.Literals(row, t.Unique)
+	key, _ = t.Literals(row, columns)
 	if s.window == nil {
 		return key, false
 	}

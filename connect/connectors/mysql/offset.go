@@ -5,6 +5,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/binlog"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/history"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/snapshot"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -15,6 +16,7 @@ type state struct {
 	counts   debezium.Transaction // of the transaction whose BEGIN was emitted
 	progress *snapshot.Progress   // nil unless a snapshot is unfinished
 	queue    debezium.Queue
+	history  *history.History // nil until it has been loaded
 }
 
 func partition(c plugin.Config) map[string]any {
@@ -28,6 +30,9 @@ func (s *state) offset() map[string]any {
 	if s.progress != nil {
 		s.progress.AddTo(offset)
 	}
+	if s.history != nil {
+		s.history.AddTo(offset)
+	}
 	return offset
 }
 
@@ -35,6 +40,9 @@ func (s *state) offset() map[string]any {
 func parseOffset(offset map[string]any) (s state, err error) {
 	s = state{counts: debezium.ParseTransaction(offset), queue: debezium.ParseQueue(offset)}
 	if s.position, err = binlog.ParseOffset(offset); err != nil {
+		return s, err
+	}
+	if s.history, err = history.Parse(offset); err != nil {
 		return s, err
 	}
 	s.progress, err = snapshot.ParseProgress(offset)

@@ -51,8 +51,52 @@ func (s *source) startSnapshot(ctx context.Context, progress *snapshot.Progress)
 	if err := s.openSnapshot(ctx); err != nil {
 		return err
 	}
-	s.position = s.snapshot.Position()
-	return nil
+	s.position, s.history = s.snapshot.Position(), nil
+	return s.loadHistory(ctx)
+}
+
+// startBlockingSnapshot suspends the stream to read the table of the first request, which cannot be read in chunks.
+func (s *source) startBlockingSnapshot(ctx context.Context) error {
+	s.position = s.reader.Position()
+	s.closeReader()
+	s.progress = snapshot.Requested(s.queue.Requests[0])
+	err := s.resumeSnapshot(ctx)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	s.closeSnapshot() // the request would fail the task at each start
+	s.progress = nil
+	s.finishRequest(s.Explain(err))
+	return s.openReader(ctx)
+}
+
+// abandonSnapshot gives a gap to each table that an unfinished snapshot has not read.
+func (s *source) abandonSnapshot() {
+	progress := s.progress
+	s.progress = nil
+	for _, name := range s.history.Names() {
+		if s.Snapshots.Includes(name) && !progress.IsFinished(s.history.Split(name)) {
+			s.addGap(name, "the initial snapshot was abandoned")
+		}
+	}
+}
+
+// isStopped reports whether a signal has removed the request that a blocking snapshot serves.
+func (s *source) isStopped() bool {
+	r := s.progress.Request()
+	return r != nil && (len(s.queue.Requests) == 0 || s.queue.Requests[0].Table != r.Table)
+}
+
+func (s *source) finishSnapshot() {
+	s.Log.Info("the snapshot is complete", slog.String("position", s.position.String()))
+	s.closeSnapshot()
+	switch r := s.progress.Request(); {
+	case r == nil && s.progress.IsRepeated():
+		s.closeGaps()
+	case r != nil && !s.isStopped():
+		s.finishRequest(nil)
+	}
+	s.progress = nil
 }
 
 // resumeSnapshot continues a snapshot in a new view. The stream first catches up with that view, so that the rows that
@@ -124,6 +168,10 @@ func (s *source) filterChange(ctx context.Context, c *rowChange) error {
 // readRows returns the next rows of the snapshot.
 func (s *source) readRows(ctx context.Context) (plugin.Batch, error) {
 	n := s.snapshot
+	if s.isStopped() {
+		s.finishSnapshot()
+		return s.endBatch(false), nil
+	}
 	for {
 		row, err := n.Next(ctx)
 		switch {
@@ -133,9 +181,7 @@ func (s *source) readRows(ctx context.Context) (plugin.Batch, error) {
 		case err != nil:
 			return plugin.Batch{}, err
 		case row == nil:
-			s.Log.Info("the snapshot is complete", slog.String("position", s.position.String()))
-			s.closeSnapshot()
-			s.progress = nil
+			s.finishSnapshot()
 			return s.endBatch(false), nil
 		}
 		if err := s.emitSnapshotRow(row); err != nil {
@@ -155,6 +201,7 @@ func (s *source) readRows(ctx context.Context) (plugin.Batch, error) {
 func (s *source) emitSnapshotRow(row *snapshot.Row) (err error) {
 	n := s.snapshot
 	if row.Number == 1 {
+		s.history.NoteRows(row.Table.String())
 		if n.shape, err = s.builder.Shape(row.Table); err != nil {
 			return err
 		}

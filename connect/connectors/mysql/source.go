@@ -42,6 +42,9 @@ func check(ctx context.Context, c plugin.Config) []plugin.Problem {
 // queryTimeout limits the queries that a task runs alongside the stream.
 const queryTimeout = time.Minute
 
+// lookaheadTimeout limits a search for later DDL, during which the stream waits.
+const lookaheadTimeout = 20 * time.Second
+
 // source is one task. With a snapshot and a reader, it is catching up with the snapshot's view. With only a snapshot it
 // is reading rows, and with only a reader it is streaming.
 type source struct {
@@ -60,6 +63,9 @@ type source struct {
 	streamState
 	chunker snapshot.Chunker
 	window  *window // nil unless a chunk waits for the stream
+
+	cascades []string // the captured tables that foreign keys change
+	note     string   // in the status
 
 	out     []*plugin.Record // the next batch
 	size    int              // approximate bytes of its rows
@@ -86,6 +92,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if err != nil {
 		return nil, errors.Join(s.Explain(err), s.Close())
 	}
+	s.report()
 	return s, nil
 }
 
@@ -116,11 +123,11 @@ func (s *source) inspectServer(ctx context.Context) (err error) {
 	case len(tables) == 0:
 		s.Log.Warn("no table is captured yet; check database.include.list, table.include.list and the user's SELECT privilege")
 	}
-	return nil
+	return s.findCascades(ctx, nil)
 }
 
 func (s *source) isSignalTable(database, table string) bool {
-	return s.Signals == database+"."+table && debezium.Enabled(s.Config, "source")
+	return s.server.Catalog.SameName(s.Signals, database+"."+table) && debezium.Enabled(s.Config, "source")
 }
 
 // takesSnapshots reports whether snapshot.mode reads existing rows.
@@ -143,6 +150,9 @@ func (s *source) start(ctx context.Context, offset map[string]any) (err error) {
 	default:
 		s.position, err = binlog.Current(ctx, s.db)
 	}
+	if err == nil {
+		err = s.loadHistory(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -153,12 +163,15 @@ func (s *source) resume(ctx context.Context, offset map[string]any) (err error) 
 	if s.state, err = parseOffset(offset); err != nil {
 		return fmt.Errorf("the stored offset: %w; alter or reset the connector's offsets", err)
 	}
+	if err := s.loadHistory(ctx); err != nil {
+		return err
+	}
 	if offset["incremental_snapshot_collections"] != nil || offset["snapshot"] == "BLOCKING" {
 		s.Log.Warn("a snapshot that a signal started in Debezium is not resumed; send the signal again")
 	}
 	if s.progress != nil && !s.takesSnapshots() {
 		s.Log.Warn("the unfinished snapshot is abandoned, as snapshot.mode demands; an execute-snapshot signal reads the missing rows")
-		s.progress = nil
+		s.abandonSnapshot()
 	}
 	if s.progress == nil && s.SnapshotMode == config.Always {
 		env.Sleep(ctx, env.RealClock(), s.Duration("snapshot.delay.ms"))
@@ -180,7 +193,14 @@ func (s *source) handleLoss(ctx context.Context, err error) error {
 		return err
 	case s.SnapshotMode == config.WhenNeeded || s.SnapshotMode == config.Always:
 		s.Log.Warn("changes are missing; taking a new snapshot, which does not emit the deletes among them", slog.Any("reason", err))
-		return s.startSnapshot(ctx, snapshot.Repeat())
+		if err := s.startSnapshot(ctx, snapshot.Repeat()); err != nil {
+			return err
+		}
+		s.queue.Gaps = nil
+		for _, name := range s.history.Names() {
+			s.addGap(name, lostChanges)
+		}
+		return nil
 	case s.progress != nil:
 		return fmt.Errorf("%w. The snapshot is unfinished, so setting an offset also skips its remaining rows", err)
 	}
@@ -243,6 +263,7 @@ func (s *source) endBatch(behind bool) plugin.Batch {
 		s.position = s.reader.Position()
 	}
 	s.unsaved, s.moved, s.behind, s.savedAt = false, false, behind, time.Now()
+	s.report()
 	position := plugin.Position{Partition: partition(s.Config), Offset: s.signals.AddTo(s.offset())}
 	return plugin.Batch{Records: s.takeRecords(), Positions: []plugin.Position{position}, Behind: behind}
 }

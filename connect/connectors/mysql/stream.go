@@ -28,6 +28,7 @@ type streamState struct {
 	before, after table.Row     // buffers
 	source        change.Source // likewise
 	timer         *time.Timer
+	lookahead     binlog.Lookahead
 
 	inTxn                  bool
 	txnStart, txnStartSize int  // where the open transaction starts in the batch
@@ -67,7 +68,7 @@ func (s *source) readChanges(ctx, wait context.Context) (plugin.Batch, error) {
 			return plugin.Batch{}, err
 		}
 		if s.isReady() {
-			return s.endBatch(s.isFull() && s.reader.Waiting()), nil
+			return s.endBatch(s.isFull() && s.reader != nil && s.reader.Waiting()), nil
 		}
 		e, err := s.reader.Next(wait, s.wakeUp())
 		switch {
@@ -94,6 +95,8 @@ func (s *source) readChanges(ctx, wait context.Context) (plugin.Batch, error) {
 // isReady reports whether the batch should be returned now.
 func (s *source) isReady() bool {
 	switch {
+	case s.reader == nil: // a blocking snapshot has started
+		return true
 	case s.inTxn:
 		return len(s.out)-s.txnStart >= s.MaxBatchSize || s.size-s.txnStartSize >= maxBatchBytes
 	case s.isPending():

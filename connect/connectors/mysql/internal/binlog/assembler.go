@@ -15,9 +15,24 @@ import (
 
 const maxCachedTables = 4096
 
+// ErrStatement means that the binlog has a statement in place of the rows that it changed.
+var ErrStatement = errors.New("the change was logged as a statement instead of rows; " +
+	"run SET GLOBAL binlog_format = 'ROW' for later changes, and reconnect the sessions that have another value, " +
+	"or omit the table with table.exclude.list")
+
+// TableError is the reason why a change to one table cannot be read.
+type TableError struct {
+	Table string // with its database
+	Err   error
+}
+
+// Error implements error.
+func (e *TableError) Error() string { return fmt.Sprintf("table %s: %v", e.Table, e.Err) }
+
+// Unwrap returns the reason.
+func (e *TableError) Unwrap() error { return e.Err }
+
 var (
-	errStatement = errors.New("the change was logged as a statement instead of rows; " +
-		"run SET GLOBAL binlog_format = 'ROW' for later changes, and reconnect the sessions that have another value")
 	errIncident   = errors.New("the server reports an incident: it made changes that it could not log")
 	errNoEnd      = errors.New("its end is not in the binlog, so it is unknown whether it committed")
 	errNoMap      = errors.New("rows come without their table map; an offset that is set by hand must be the start of a transaction")
@@ -178,7 +193,7 @@ func (a *assembler) addRows(e *logevent.Event) {
 		c.rows, c.err = logevent.ParseRows(e, t.Table)
 	}
 	if c.err != nil {
-		c = change{kind: Unreadable, undoable: true, err: fmt.Errorf("table %s: %w", t.name, c.err)}
+		c = change{kind: Unreadable, undoable: true, err: &TableError{t.name, c.err}}
 	}
 	a.emit(a.group, c)
 }
@@ -197,7 +212,7 @@ func (a *assembler) addQuery(e *logevent.Event) error {
 	text, database := string(q.Text), string(q.Database)
 	s := ddl.Parse(text, ddl.Session{
 		Database: database, ANSIQuotes: q.ANSIQuotes, NoBackslashEscapes: q.NoBackslashEscapes,
-		LowerCaseNames: a.lowerCaseNames, MariaDB: a.mariaDB,
+		LowerCaseNames: a.lowerCaseNames, MariaDB: a.mariaDB, Strict: q.Strict,
 	})
 	switch {
 	case a.applyControl(s):
@@ -258,16 +273,17 @@ func (a *assembler) xidKey(xid string) string {
 // pt-table-checksum and the heartbeats of cloud providers log statements whatever the server's format is.
 func (a *assembler) checkWrite(tables []ddl.Name) {
 	if len(tables) == 0 {
-		a.reject(fmt.Errorf("a stored function changed unknown tables: %w", errStatement))
+		a.reject(fmt.Errorf("a stored function changed unknown tables: %w", ErrStatement))
 		return
 	}
+	rejected := false
 	for _, t := range tables {
 		if t.Table == "" || !utf8.ValidString(t.String()) || a.options.Captures(t.Database, t.Table) {
-			a.reject(fmt.Errorf("table %s: %w", t, errStatement))
-			return
+			a.reject(&TableError{t.String(), ErrStatement})
+			rejected = true
 		}
 	}
-	if !a.warned[tables[0]] && len(a.warned) < maxCachedTables {
+	if !rejected && !a.warned[tables[0]] && len(a.warned) < maxCachedTables {
 		a.warned[tables[0]] = true
 		a.options.Log.Warn("a change of a table that is not captured was logged as a statement; "+
 			"if it reached a captured table through a view, trigger or function, that change is missed", slog.String("table", tables[0].String()))

@@ -138,7 +138,7 @@ func (r *Reader) apply(c *change) bool {
 		}
 		var err error
 		if e.Before, e.After, err = c.rows.Next(&r.buffer); err != nil {
-			return r.report(fmt.Errorf("table %s: %w", c.table, err))
+			return r.report(&TableError{c.table, err})
 		}
 		e.Table, e.Op, e.Row = c.rows.Table, c.rows.Op, r.row
 	case DDL:

@@ -166,7 +166,7 @@ func TestUnreadable(t *testing.T) {
 		}
 	}
 	for want, write := range map[string]func(*fakeServer){
-		"table d.t: " + errStatement.Error(): func(s *fakeServer) { s.commit("DELETE FROM x", "UPDATE t SET c = 'secret'", "DELETE FROM t") },
+		"table d.t: " + ErrStatement.Error(): func(s *fakeServer) { s.commit("DELETE FROM x", "UPDATE t SET c = 'secret'", "DELETE FROM t") },
 		"stored function":                    func(s *fakeServer) { s.write("BEGIN", "SELECT f('secret')", "ROLLBACK") },
 		"incident":                           func(s *fakeServer) { s.append(replication.INCIDENT_EVENT, "", "") },
 		"unknown type 99":                    func(s *fakeServer) { s.commit("#99") },

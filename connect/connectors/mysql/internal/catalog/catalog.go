@@ -28,24 +28,27 @@ type Querier interface {
 type Catalog struct {
 	db             *sql.DB
 	mariaDB        bool
+	foldsNames     bool // the server compares table names without case
 	collations     map[string]table.Collation
 	collationNames map[int]string
-	seen           map[columnName]table.Column // the latest definitions, also of columns that have since been dropped
 }
-
-type columnName struct{ database, table, column string }
 
 // New reads the server's flavor and collations.
 func New(ctx context.Context, db *sql.DB) (*Catalog, error) {
-	var version string
-	if err := db.QueryRowContext(ctx, "SELECT @@version").Scan(&version); err != nil {
+	c := &Catalog{db: db}
+	err := db.QueryRowContext(ctx, "SELECT @@version LIKE '%MariaDB%', @@lower_case_table_names <> 0").Scan(&c.mariaDB, &c.foldsNames)
+	if err != nil {
 		return nil, fmt.Errorf("read the server's version: %w", err)
 	}
-	c := &Catalog{db: db, mariaDB: strings.Contains(version, "MariaDB"), seen: map[columnName]table.Column{}}
 	if err := c.readCollations(ctx); err != nil {
 		return nil, fmt.Errorf("read the server's collations: %w", err)
 	}
 	return c, nil
+}
+
+// SameName reports whether the server takes two names for the same table.
+func (c *Catalog) SameName(a, b string) bool {
+	return a == b || c.foldsNames && strings.EqualFold(a, b)
 }
 
 // Name identifies a table.
@@ -101,7 +104,7 @@ func (c *Catalog) readTable(ctx context.Context, q Querier, t *table.Table) erro
 		return err
 	}
 	for _, r := range rows {
-		column := c.define(t, r)
+		column := c.parseColumn(r)
 		if err := checkColumn(&column); err != nil {
 			return err
 		}
@@ -117,44 +120,57 @@ func (c *Catalog) readTable(ctx context.Context, q Querier, t *table.Table) erro
 	return nil
 }
 
-// Mapped returns a table as it was when a change was made. Its columns, types and key come from the table map. The catalog
-// may be newer, so it only adds details, and only to columns that have the same name and type.
-func (c *Catalog) Mapped(ctx context.Context, m *logevent.Table) (*table.Table, error) {
-	t, err := table.FromMap(m, func(id int) (table.Collation, error) { return c.collation(ctx, id) })
-	if err != nil {
-		return nil, err
-	}
+// Columns returns a table's current columns and those of its key, or nil if the user sees no such table. Unlike [Catalog.Table]
+// it accepts any type, and the key is not in order.
+func (c *Catalog) Columns(ctx context.Context, database, name string) (*table.Table, error) {
+	t := &table.Table{Database: database, Name: name}
 	rows, err := c.queryColumns(ctx, c.db, t)
 	if err != nil {
 		return nil, fmt.Errorf("describe %s: %w", t, err)
 	}
-	for _, r := range rows {
-		if column := c.define(t, r); hasUnreadableFormat(&column) {
-			return nil, fmt.Errorf("%s: %w", t, checkColumn(&column))
-		}
+	if len(rows) == 0 {
+		return nil, nil
 	}
-	for i := range t.Columns {
-		addDetails(&t.Columns[i], c.seen[columnName{t.Database, t.Name, t.Columns[i].Name}])
+	for _, r := range rows {
+		if t.Columns = append(t.Columns, c.parseColumn(r)); r["column_key"] == "PRI" {
+			t.Unique = append(t.Unique, r["column_name"])
+		}
 	}
 	return t, nil
 }
 
-// define parses and remembers a column.
-func (c *Catalog) define(t *table.Table, r row) table.Column {
-	column := c.parseColumn(r)
-	c.seen[columnName{t.Database, t.Name, column.Name}] = column
-	return column
+// Mapped returns a table as its table map describes it, without details.
+func (c *Catalog) Mapped(ctx context.Context, m *logevent.Table) (*table.Table, error) {
+	t, err := table.FromMap(m, func(id int) (table.Collation, error) { return c.collation(ctx, id) })
+	if err != nil || !c.mariaDB {
+		return t, err
+	}
+	today, err := c.Columns(ctx, t.Database, t.Name)
+	if today == nil {
+		return t, err
+	}
+	for i := range today.Columns {
+		if hasUnreadableFormat(&today.Columns[i]) {
+			return nil, fmt.Errorf("%s: %w", t, checkColumn(&today.Columns[i]))
+		}
+	}
+	return t, nil
 }
 
-func addDetails(logged *table.Column, current table.Column) {
-	declared := current.Type
-	if current.Type = declared.Logged(); current.Signature() != logged.Signature() {
-		return
+// ForeignKey is a foreign key of a table.
+type ForeignKey struct{ Database, Table, Name string }
+
+// Cascades lists the foreign keys that change rows inside InnoDB, where the binlog does not see it.
+func (c *Catalog) Cascades(ctx context.Context) (keys []ForeignKey, err error) {
+	rows, err := query(ctx, c.db, `SELECT constraint_schema, table_name, constraint_name FROM information_schema.referential_constraints
+		WHERE delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', 'SET NULL')`)
+	if err != nil {
+		return nil, fmt.Errorf("list the foreign keys: %w", err)
 	}
-	logged.Type, logged.Details = declared, current.Details
-	if logged.Nullable != current.Nullable { // converters would replace an old NULL with the new default
-		logged.Default = nil
+	for _, r := range rows {
+		keys = append(keys, ForeignKey{r["constraint_schema"], r["table_name"], r["constraint_name"]})
 	}
+	return keys, nil
 }
 
 func (c *Catalog) queryColumns(ctx context.Context, q Querier, t *table.Table) ([]row, error) {

@@ -17,6 +17,7 @@ func (c *Catalog) parseColumn(r row) table.Column {
 	column := parseType(r)
 	column.Name, column.Nullable = r["column_name"], r["is_nullable"] == "YES"
 	column.Declared, column.Comment = r["column_type"], r["column_comment"]
+	column.AutoIncrement = strings.Contains(r["extra"], "auto_increment")
 	if column.Type == table.Text || column.Labels != nil {
 		var ok bool
 		if column.Collation, ok = c.collations[r["collation_name"]]; !ok {
@@ -97,12 +98,7 @@ func (c *Catalog) defaultText(column *table.Column, r row) (string, bool) {
 		return text, true
 	}
 	text, ok := r["column_default"]
-	now := strings.HasPrefix(strings.ToLower(text), "current_timestamp")
 	switch {
-	case now && column.Type == table.DateTime: // Debezium's substitutes
-		return "1970-01-01 00:00:00", true
-	case now && column.Type == table.Timestamp:
-		return "0000-00-00 00:00:00", true
 	case !ok || strings.Contains(r["extra"], "GENERATED"):
 		return "", false
 	case column.Type == table.Bit:

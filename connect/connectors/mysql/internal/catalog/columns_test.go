@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 )
 
 func TestDefaults(t *testing.T) {
@@ -21,6 +19,8 @@ func TestDefaults(t *testing.T) {
 		{true, "varchar", "'a' or 'b'", "", "none"},
 		{true, "varbinary", "x'61ff'", "", "a\xff"},
 		{true, "varbinary", "'a?'", "", "none"},
+		{true, "datetime", "current_timestamp()", "", "none"},
+		{false, "timestamp", "CURRENT_TIMESTAMP", "DEFAULT_GENERATED", "none"},
 		{true, "decimal", "-1.50", "", "-1.50"},
 	} {
 		column, got := (&Catalog{mariaDB: c.mariaDB}).parseColumn(row{"data_type": c.kind, "column_default": c.shown, "extra": c.extra}), "none"
@@ -49,23 +49,5 @@ func TestUnsupportedColumns(t *testing.T) {
 	}
 	if _, err := c.collation(t.Context(), 9999); err == nil {
 		t.Error("an unknown collation is accepted")
-	}
-}
-
-func TestDetailsNeedTheSameType(t *testing.T) {
-	current := table.Column{Type: table.UUID, Length: 16, Details: table.Details{Default: &table.Cell{}}}
-	for _, c := range []struct {
-		logged     table.Column
-		want       table.Type
-		hasDefault bool
-	}{
-		{table.Column{Type: table.Binary, Length: 16}, table.UUID, true},
-		{table.Column{Type: table.Binary, Length: 16, Nullable: true}, table.UUID, false},
-		{table.Column{Type: table.Binary, Length: 8}, table.Binary, false},
-		{table.Column{Type: table.Blob, Length: 16}, table.Blob, false},
-	} {
-		if addDetails(&c.logged, current); c.logged.Type != c.want || (c.logged.Default != nil) != c.hasDefault {
-			t.Errorf("got %+v", c)
-		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package ddl finds the kind of a statement in the binlog and the tables that it names. It relies on the server having
-// accepted the statement, and does not parse definitions, so unknown syntax is never an error.
+// Package ddl finds the kind of a statement in the binlog, and the tables and columns that it names. It relies on the server
+// having accepted the statement, so unknown syntax is never an error.
 package ddl
 
 import "strings"
@@ -47,6 +47,16 @@ type Statement struct {
 	Removes  bool     // DROP PARTITION, TRUNCATE PARTITION or CREATE OR REPLACE, which only remove rows without row events
 
 	IfNotExists bool // of CreateTable; MySQL logs it even if the table exists
+	Like        Name // of CreateTable
+
+	Clauses    []Clause // of CreateTable and AlterTable
+	Charset    string   // of CONVERT TO CHARACTER SET
+	Absorbed   Name     // the table that CONVERT TABLE makes a partition
+	Rekeys     bool     // it may change the table's key
+	DropsKey   bool     // it has DROP PRIMARY KEY
+	References bool     // it may add a foreign key
+
+	Strict, MariaDB bool // as in the Session
 }
 
 // Session has the settings that the meaning of a statement depends on.
@@ -56,6 +66,7 @@ type Session struct {
 	NoBackslashEscapes bool
 	LowerCaseNames     bool
 	MariaDB            bool
+	Strict             bool // the server refuses to adjust values
 }
 
 // Parse describes a statement.
@@ -87,6 +98,40 @@ func Parse(text string, session Session) Statement {
 
 func (l *lexer) parseTarget(kind Kind) Statement {
 	return Statement{Kind: kind, Tables: []Name{l.readName()}}
+}
+
+func (l *lexer) parseIndex() Statement {
+	return Statement{Kind: AlterTable, Tables: []Name{l.readName()}, Rekeys: true}
+}
+
+// parseDefinition returns a statement with its table, and what applies to all definitions.
+func (l *lexer) parseDefinition(kind Kind) Statement {
+	s := l.parseTarget(kind)
+	s.Strict, s.MariaDB, s.References = l.Strict, l.MariaDB, strings.Contains(strings.ToUpper(l.rest), "REFERENCES")
+	return s
+}
+
+// readElements reads the columns of CREATE TABLE. It leaves l where it is.
+func (l *lexer) readElements(s *Statement) {
+	list := *l
+	if list.is("(") && list.peek().is("LIKE") {
+		list.advance()
+	}
+	if list.accept("LIKE") {
+		s.Like = list.readName()
+	} else if list.is("(") && !list.peek().is("SELECT") {
+		list.readDefinitions(s)
+	}
+}
+
+// readClauses reads the clauses of ALTER TABLE. It leaves l where it is.
+func (l *lexer) readClauses(s *Statement) {
+	list := *l
+	if list.accept("WAIT") {
+		list.advance()
+	}
+	list.accept("NOWAIT")
+	list.readList(func() { list.readClause(s) })
 }
 
 // parseControl parses transaction control, which the server logs in a fixed form.
@@ -126,13 +171,14 @@ func (l *lexer) parseCreate() Statement {
 	}
 	l.skip("UNIQUE", "FULLTEXT", "SPATIAL", "VECTOR")
 	if l.accept("INDEX") && l.skipPast("ON") {
-		return l.parseTarget(AlterTable)
+		return l.parseIndex()
 	}
 	if !l.accept("TABLE") {
 		return Statement{}
 	}
 	conditional := l.is("IF")
-	s := l.parseTarget(CreateTable)
+	s := l.parseDefinition(CreateTable)
+	l.readElements(&s)
 	s.IfNotExists, s.Removes = conditional, replaces
 	for ; l.kind != end && !s.Unlogged; l.advance() { // in row format, the server removes the query and logs its rows
 		s.Unlogged = l.is("SELECT", "TABLE") || l.depth == 0 && l.is("VALUES")
@@ -147,7 +193,8 @@ func (l *lexer) parseAlter() Statement {
 	if !l.accept("TABLE") {
 		return Statement{}
 	}
-	s := l.parseTarget(AlterTable)
+	s := l.parseDefinition(AlterTable)
+	l.readClauses(&s)
 	s.Unlogged = dropsDuplicates
 	for l.seek("RENAME", "TABLE", "DROP", "TRUNCATE", "IMPORT", "DISCARD") {
 		switch {
@@ -175,7 +222,7 @@ func (l *lexer) parseDrop() Statement {
 		l.skip("IF", "EXISTS")
 		return Statement{Kind: DropDatabase, Database: l.readIdentifier()}
 	case l.accept("INDEX") && l.skipPast("ON"):
-		return l.parseTarget(AlterTable)
+		return l.parseIndex()
 	case l.accept("TABLE", "TABLES"):
 		s := l.parseTarget(DropTable)
 		for l.accept(",") {

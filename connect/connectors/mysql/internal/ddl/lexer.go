@@ -8,13 +8,14 @@ const (
 	end        tokenKind = iota
 	word                 // a keyword, or an identifier without quotes
 	identifier           // cannot be a keyword: it has quotes, or follows a dot
-	literal              // a string, whose text is not kept
+	literal              // a string; see [lexer.value]
 	symbol
 )
 
 // lexer holds the current token of a statement. It reads on demand, since most statements are decided by their first words.
 type lexer struct {
 	Session
+	from  string // the statement from the token on
 	rest  string
 	kind  tokenKind
 	text  string
@@ -29,7 +30,7 @@ func (l *lexer) advance() {
 		l.depth--
 	}
 	l.rest = skipComments(l.rest, l.MariaDB)
-	if l.rest == "" {
+	if l.from = l.rest; l.rest == "" {
 		l.kind, l.text = end, ""
 		return
 	}
@@ -38,8 +39,7 @@ func (l *lexer) advance() {
 		quote := string(closingQuote(c))
 		l.kind, l.text = identifier, strings.ReplaceAll(l.readQuoted(false), quote+quote, quote)
 	case c == '\'' || c == '"':
-		l.readQuoted(!l.NoBackslashEscapes)
-		l.kind, l.text = literal, ""
+		l.kind, l.text = literal, l.readQuoted(!l.NoBackslashEscapes)
 	case isWordByte(c):
 		n := 1
 		for n < len(l.rest) && isWordByte(l.rest[n]) {

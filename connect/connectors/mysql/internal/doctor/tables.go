@@ -25,7 +25,7 @@ func (d *doctor) checkTables(ctx context.Context) error {
 		return err
 	}
 	d.checkHiddenTables(ctx, names)
-	if d.Signals != "" && !slices.ContainsFunc(names, func(n catalog.Name) bool { return n.String() == d.Signals }) {
+	if d.Signals != "" && !slices.ContainsFunc(names, func(n catalog.Name) bool { return c.SameName(n.String(), d.Signals) }) {
 		d.warn("signal.data.collection", "the user sees no table %s", d.Signals)
 	}
 	names = slices.DeleteFunc(names, func(n catalog.Name) bool { return !d.Captures(n.Database, n.Table) })
@@ -42,7 +42,7 @@ func (d *doctor) checkTables(ctx context.Context) error {
 	if d.HidesColumns() || len(d.KeyColumns) > 0 {
 		err = d.checkColumns(ctx, c, names)
 	}
-	return errors.Join(err, d.checkCascades(ctx))
+	return errors.Join(err, d.checkCascades(ctx, c))
 }
 
 // checkTable checks that a snapshot can read a table consistently.
@@ -104,14 +104,12 @@ func (d *doctor) checkColumns(ctx context.Context, c *catalog.Catalog, names []c
 	return nil
 }
 
-// checkCascades warns about foreign keys that change rows inside InnoDB, where the binlog does not see it.
-func (d *doctor) checkCascades(ctx context.Context) error {
-	keys, err := d.query(ctx, `SELECT constraint_schema, table_name, constraint_name FROM information_schema.referential_constraints
-		WHERE delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', 'SET NULL')`)
+func (d *doctor) checkCascades(ctx context.Context, c *catalog.Catalog) error {
+	keys, err := c.Cascades(ctx)
 	for _, k := range keys {
-		if d.Captures(k["constraint_schema"], k["table_name"]) {
+		if d.Captures(k.Database, k.Table) {
 			d.warn(tablesKey, "the binlog lacks the changes that the foreign key %s cascades to %s.%s. "+
-				"Let the application change those rows before their parent", k["constraint_name"], k["constraint_schema"], k["table_name"])
+				"Let the application change those rows before their parent", k.Name, k.Database, k.Table)
 		}
 	}
 	return err

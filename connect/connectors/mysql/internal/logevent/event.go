@@ -131,6 +131,7 @@ type Query struct {
 	Database                       []byte
 	Text                           []byte // in the client's character set, except that latin1 is converted to UTF-8
 	ANSIQuotes, NoBackslashEscapes bool
+	Strict                         bool // sql_mode has STRICT_TRANS_TABLES or STRICT_ALL_TABLES
 }
 
 // ParseQuery decodes a query event, a compressed one, or that of a LOAD DATA statement.
@@ -168,6 +169,7 @@ func (q *Query) readStatus(c Cursor) bool {
 		case sqlMode:
 			mode := c.Uint(8)
 			q.ANSIQuotes, q.NoBackslashEscapes = mode&(1<<2) != 0, mode&(1<<20) != 0
+			q.Strict = mode&(3<<21) != 0
 		case catalog:
 			c.Bytes(c.Int(1))
 		case charset:

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,7 @@ var ErrRequest = errors.New("the table cannot be read")
 // Chunk is a range of a table's rows, in key order.
 type Chunk struct {
 	Table     *table.Table
+	Key       []string // the columns that order the rows
 	Rows      []table.Row
 	Final     bool            // the table has no more rows
 	Signature string          // of the key, for the Columns of the next request
@@ -117,7 +119,9 @@ func (c *Chunker) readRows(ctx context.Context, r debezium.Request, locking bool
 	}
 	defer x.close()
 	if len(x.key) == 0 {
-		return nil, errNoKey
+		if err := c.substituteKey(ctx, x, r); err != nil {
+			return nil, err
+		}
 	}
 	if r.Key != nil && !x.resumeAfter(r.Key, strings.Join(r.Columns, "")) {
 		c.Server.Log.Warn("a table's key changed during its snapshot; reading the table from the start", slog.String("table", r.Table))
@@ -131,7 +135,7 @@ func (c *Chunker) readRows(ctx context.Context, r debezium.Request, locking bool
 	if err := x.start(ctx, c.conn, fmt.Sprintf("%s LIMIT %d %s", x.query(condition), c.size(), lock)); err != nil {
 		return nil, err
 	}
-	chunk := &Chunk{Table: x.table, Signature: x.signature()}
+	chunk := &Chunk{Table: x.table, Key: x.key, Signature: x.signature()}
 	for {
 		row, err := x.next()
 		if row == nil || err != nil {
@@ -140,6 +144,49 @@ func (c *Chunker) readRows(ctx context.Context, r debezium.Request, locking bool
 		}
 		chunk.Rows = append(chunk.Rows, row)
 	}
+}
+
+// substituteKey orders a table without a key by the request's surrogate key, or else by the record key. Chunks would miss rows
+// that share a value, so it returns ErrNoKey for such columns, once it has checked the request's filter.
+func (c *Chunker) substituteKey(ctx context.Context, x *scan, r debezium.Request) error {
+	key := c.Server.SubstituteKey(x.table, r)
+	if r.SurrogateKey != "" && key == nil {
+		return fmt.Errorf("it has no column %s for the surrogate-key", r.SurrogateKey)
+	}
+	usable := key != nil
+	if usable && r.Key == nil {
+		var columns []string
+		for _, name := range key {
+			columns = append(columns, config.Quote(name))
+		}
+		list := strings.Join(columns, ", ")
+		var err error
+		if usable, err = c.conn.isEmpty(ctx, fmt.Sprintf("SELECT 1 FROM (SELECT COUNT(*) AS n, COUNT(DISTINCT %s) AS d FROM %s) c WHERE n <> d",
+			list, x.source())); err != nil {
+			return err
+		}
+	}
+	if usable {
+		x.key = key
+		return nil
+	}
+	condition, _ := r.Selection()
+	_, err := c.conn.isEmpty(ctx, x.query(condition)+" LIMIT 0")
+	return cmp.Or(err, ErrNoKey)
+}
+
+// SubstituteKey returns the columns by which a request reads a table that has no key, or nil.
+func (s *Server) SubstituteKey(t *table.Table, r debezium.Request) []string {
+	if r.SurrogateKey == "" {
+		key, _ := s.KeyColumns.ForTable(t.String(), t.Names())
+		return key
+	}
+	for _, name := range t.Names() {
+		if strings.EqualFold(name, r.SurrogateKey) {
+			return []string{name}
+		}
+	}
+	return nil
 }
 
 // lockClause waits only for a single row. Waiting while holding other rows could deadlock with the application.

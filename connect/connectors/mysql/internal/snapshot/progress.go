@@ -26,6 +26,7 @@ type Progress struct {
 	unfiltered tableSet
 	repeated   bool // all tables are unfiltered
 	cursor     cursor
+	request    *debezium.Request // the only table to read, or nil
 }
 
 // cursor is the last row that was emitted of a partly read table.
@@ -37,6 +38,27 @@ type cursor struct {
 
 // Repeat returns the Progress of a new snapshot whose topics already have records.
 func Repeat() *Progress { return &Progress{repeated: true} }
+
+// Requested returns the Progress of a snapshot that reads one table for a signal. It is not stored: the request stays in the
+// offset until the table, which has no key to resume at, has been read.
+func Requested(r debezium.Request) *Progress { return &Progress{repeated: true, request: &r} }
+
+// Request returns the argument of [Requested], or nil.
+func (p *Progress) Request() *debezium.Request { return p.request }
+
+// IsRepeated reports whether the topics had records before the snapshot.
+func (p *Progress) IsRepeated() bool { return p.repeated }
+
+// IsFinished reports whether a table has been read.
+func (p *Progress) IsFinished(t ddl.Name) bool {
+	return p.finished.names[config.Quote(t.Database, t.Table)]
+}
+
+// IsUnstarted reports whether a table has no records yet.
+func (p *Progress) IsUnstarted(t ddl.Name) bool {
+	name := config.Quote(t.Database, t.Table)
+	return !p.repeated && !p.finished.names[name] && !p.unfiltered.names[name] && p.cursor.table != name
+}
 
 func (p *Progress) finish(table string) {
 	p.finished.set(table, true)
@@ -85,6 +107,9 @@ func Affects(s *ddl.Statement, table string) bool {
 
 // AddTo adds the progress to an offset.
 func (p *Progress) AddTo(offset map[string]any) {
+	if p.request != nil {
+		return
+	}
 	offset["snapshot"], offset["snapshot_completed"], offset["snapshot_repeated"] = "INITIAL", false, p.repeated
 	offset["snapshot_finished"], offset["snapshot_unfiltered"] = p.finished.encode(), p.unfiltered.encode()
 	if c := p.cursor; c.table != "" {

@@ -19,8 +19,8 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 )
 
-// errNoKey means that rows cannot be paged, or matched with streamed changes.
-var errNoKey = errors.New("the rows have no primary key or unique index of NOT NULL columns")
+// ErrNoKey means that rows cannot be paged, or matched with streamed changes.
+var ErrNoKey = errors.New("the rows have no primary key or unique index of NOT NULL columns")
 
 // scan reads a table with one query, in key order if it has a key.
 type scan struct {

@@ -64,7 +64,7 @@ func (n *Snapshot) open(ctx context.Context) error {
 		return err
 	}
 	n.watcher = watcher{server: n.view.Server, at: n.view.position}
-	tables, err := n.view.snapshotTables(ctx)
+	tables, err := n.listTables(ctx)
 	if err != nil {
 		return err
 	}
@@ -88,6 +88,23 @@ func (n *Snapshot) open(ctx context.Context) error {
 	return nil
 }
 
+func (n *Snapshot) listTables(ctx context.Context) ([]catalog.Name, error) {
+	r := n.progress.request
+	if r == nil {
+		return n.view.snapshotTables(ctx)
+	}
+	all, err := n.view.CapturedTables(ctx)
+	return slices.DeleteFunc(all, func(t catalog.Name) bool { return t.String() != r.Table }), err
+}
+
+// selection returns the condition or the statement that chooses a table's rows.
+func (n *Snapshot) selection(table string) (condition, statement string) {
+	if r := n.progress.request; r != nil {
+		return r.Selection()
+	}
+	return "", n.view.Overrides.ForTable(table)
+}
+
 // Position returns the position of the view.
 func (n *Snapshot) Position() binlog.Position { return n.view.position }
 
@@ -97,7 +114,8 @@ func (n *Snapshot) lockTable(ctx context.Context) error {
 		return nil
 	}
 	name := n.tables[n.queue[0]]
-	x, err := n.view.newScan(ctx, n.view.conn, name, n.view.Overrides.ForTable(name.String()))
+	_, statement := n.selection(name.String())
+	x, err := n.view.newScan(ctx, n.view.conn, name, statement)
 	if err != nil {
 		return err
 	}
@@ -147,7 +165,8 @@ func (n *Snapshot) startTable(ctx context.Context) error {
 	}
 	n.scan.warnOmitted(n.view.Log)
 	n.row.Number = 0
-	if err = n.scan.start(ctx, n.view.conn, n.scan.query("")); err == nil {
+	condition, _ := n.selection(n.scan.table.String())
+	if err = n.scan.start(ctx, n.view.conn, n.scan.query(condition)); err == nil {
 		n.lookahead, err = n.scan.next()
 	}
 	switch {

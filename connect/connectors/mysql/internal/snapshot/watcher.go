@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/binlog"
-	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 )
 
@@ -89,6 +88,5 @@ func (n *Snapshot) checkList(ctx context.Context) error {
 
 // isPending reports whether a table of this name, if there is one, still has to be read.
 func (n *Snapshot) isPending(t ddl.Name) bool {
-	return n.view.Captures(t.Database, t.Table) && n.view.Snapshots.Includes(t.String()) &&
-		!n.progress.finished.names[config.Quote(t.Database, t.Table)]
+	return n.view.Captures(t.Database, t.Table) && n.view.Snapshots.Includes(t.String()) && !n.progress.IsFinished(t)
 }

@@ -85,6 +85,8 @@ type Details struct {
 	Declared string // the type, such as "tinyint(1)"
 	Default  *Cell  // nil for none; text is in UTF-8
 	Comment  string
+
+	AutoIncrement bool
 }
 
 // Table is a table.

@@ -1,0 +1,115 @@
+package mysql
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/connect/plugin"
+
+	"github.com/weirstream/weir/conformance/rig/cdc"
+)
+
+// wantGaps reads to the end, and checks which of the tables a to h the status lists.
+func (m *mirror) wantGaps(want string) {
+	m.d.t.Helper()
+	m.wantEqual()
+	got := ""
+	for _, name := range strings.Split("abcdefgh", "") {
+		if strings.Contains(m.Backlog, m.d.name+"."+name+" (") {
+			got += name
+		}
+	}
+	if got != want {
+		m.d.t.Errorf("got gaps in %q, want %q: %s", got, want, m.Backlog)
+	}
+}
+
+func TestGapsOfABacklogLastUntilASnapshot(t *testing.T) {
+	d := open(t)
+	d.createTens("a", "b", "c", "d", "e", "f", "g")
+	m := d.mirror(config{
+		"skipped.operations": "t", "event.processing.failure.handling.mode": "warn", "max.batch.size": 100, "incremental.snapshot.chunk.size": 100,
+		"table.exclude.list": `.*\.signals,.*\.g`,
+	})
+	m.exact = false
+	m.wantGaps("")
+	m.Stop()
+	m.Values["table.exclude.list"] = `.*\.signals`
+	d.run("ALTER TABLE a DROP PRIMARY KEY, ADD PRIMARY KEY (id, v)", "TRUNCATE b", "RENAME TABLE c TO h", "ALTER TABLE d ADD n int NOT NULL",
+		"ALTER TABLE e MODIFY v bigint, ADD UNIQUE (v), ADD at timestamp NULL DEFAULT '2020-01-01 00:00:00'", "UPDATE e SET v = 1 WHERE id = 10",
+		"SET binlog_format = 'STATEMENT'", "UPDATE f SET v = 0")
+	m.wantGaps("abdfgh")
+	m.Stop()
+	m.Backlog = ""
+	m.wantGaps("abdfgh")
+	m.signal("execute-snapshot", `{"data-collections": ["DB.[a-g]"]}`)
+	d.run("DROP TABLE h")
+	m.wantGaps("")
+}
+
+func defaultOf(r *plugin.Record, column string) string {
+	after, _ := r.Value.Field("after")
+	v, _ := after.Field(column)
+	return fmt.Sprint(v.Schema.Default)
+}
+
+func TestChangesHaveTheDefaultsOfTheirTime(t *testing.T) {
+	for _, stored := range []bool{true, false} {
+		d := open(t)
+		d.run("CREATE TABLE a (id int PRIMARY KEY, v int, w int DEFAULT 3)")
+		task := d.task(config{"snapshot.mode": "no_data"}).MustStart()
+		task.ReadUntil("an offset", func() bool { return task.Offset != nil })
+		task.Stop()
+		if !stored { // as in an offset of Debezium or an earlier version
+			delete(task.Offset, "definitions")
+		}
+		d.run("INSERT INTO a (id) VALUES (1)", "ALTER TABLE a ALTER v SET DEFAULT 10, ADD n int DEFAULT 5", "ALTER TABLE a ALTER n SET DEFAULT 7",
+			"INSERT INTO a (id) VALUES (2), (3)", "RENAME TABLE a TO b")
+		r := task.MustStart().Next(3)
+		cdc.Equal(t, []string{defaultOf(r[0], "v"), defaultOf(r[0], "w"), defaultOf(r[1], "v"), defaultOf(r[1], "n"), defaultOf(r[2], "n")},
+			"<nil>", "3", "10", "5", "7")
+	}
+}
+
+func TestSignalsReadTablesWithoutAKey(t *testing.T) {
+	d := open(t)
+	d.run("CREATE TABLE a (id int, v int)", "INSERT INTO a VALUES (1, 1), (2, 1), (3, 1), (4, NULL), (5, 2)")
+	m := d.mirror(config{"snapshot.mode": "no_data"})
+	m.exact = false
+	m.MustStart()
+	for more, want := range map[string]int{
+		``: 5, `, "surrogate-key": "ID"`: 5, `, "surrogate-key": "v"`: 5, `, "type": "blocking", "additional-condition": "v = 1"`: 3,
+		`, "surrogate-key": "typo"`: 0, `, "additional-condition": "typo"`: 0,
+	} {
+		m.count = 0
+		m.signal("execute-snapshot", `{"data-collections": ["DB.a"]`+more+`}`)
+		if m.wantEqual(); m.count != want || want == 0 && !strings.Contains(m.Backlog, "typo") {
+			t.Errorf("%s: got %d rows, want %d; %s", more, m.count, want, m.Backlog)
+		}
+	}
+}
+
+func TestStatusNamesCascades(t *testing.T) {
+	d := open(t)
+	d.createTens("a")
+	task := d.task(config{"snapshot.mode": "no_data"}).MustStart()
+	d.run("CREATE TABLE b (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE)")
+	task.ReadUntil("the note", func() bool { return strings.Contains(task.Backlog, "cascade to "+d.name+".b") })
+	d.run("DROP TABLE b")
+	task.ReadUntil("no note", func() bool { return !strings.Contains(task.Backlog, "cascade") })
+}
+
+func TestChecksumStatementsDoNotStopTheTask(t *testing.T) {
+	d := open(t)
+	d.createTens("a")
+	task := d.task(config{"snapshot.mode": "no_data", "database.include.list": d.name + ",perc.*"}).MustStart()
+	t.Cleanup(func() { d.run("DROP DATABASE percona") })
+	d.run("CREATE DATABASE percona", "CREATE TABLE percona.checksums (n int PRIMARY KEY)", "SET binlog_format = 'STATEMENT'",
+		"REPLACE INTO percona.checksums SELECT COUNT(*) FROM a", "SET binlog_format = 'ROW'", "DELETE FROM a WHERE id = 10")
+	if task.Next(1); !strings.Contains(task.Backlog, "percona.checksums (") {
+		t.Errorf("got the note %q", task.Backlog)
+	}
+	d.run("SET binlog_format = 'STATEMENT'", "DELETE FROM a")
+	cdc.WantError(t, task.Failure(), d.name+".a", "table.exclude.list")
+}

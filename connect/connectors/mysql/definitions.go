@@ -1,0 +1,185 @@
+package mysql
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"log/slog"
+	"slices"
+
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/binlog"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/history"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
+)
+
+// loadHistory reads the definitions that the offset lacks: all at first, and later those of tables that new filters capture.
+func (s *source) loadHistory(ctx context.Context) error {
+	var lists []byte
+	for _, key := range []string{"database.include.list", "database.exclude.list", "table.include.list", "table.exclude.list"} {
+		lists = fmt.Appendf(lists, "%q", s.String(key))
+	}
+	filters, first := fmt.Sprint(crc32.ChecksumIEEE(lists)), s.history == nil
+	if first {
+		s.history = history.New()
+	}
+	if s.history.Filters == filters {
+		return nil
+	}
+	before := s.history.Names()
+	s.history.Refilter(filters, s.Captures)
+	for _, name := range before {
+		if s.history.Tables[name] == nil {
+			s.queue.CloseGap(name)
+		}
+	}
+	s.lookahead = binlog.Lookahead{}
+	defer func() { s.lookahead = binlog.Lookahead{} }() // a reader may start at another position
+	names, err := s.unknownTables(ctx)
+	if err != nil {
+		return err
+	}
+	found, err := s.describe(ctx, names...)
+	for name, t := range found {
+		s.history.Learn(name, t, nil)
+		if t.KeyKnown {
+			s.history.SetKey(name, t.Key)
+		}
+		if !first && s.takesSnapshots() && s.Snapshots.Includes(name.String()) && s.mayHaveRows(ctx, name) {
+			s.addGap(name.String(), "it had rows when it came into the table filters")
+		}
+	}
+	return err
+}
+
+// unknownTables lists the captured tables that the history lacks. Some may have been renamed or dropped since.
+func (s *source) unknownTables(ctx context.Context) (names []ddl.Name, err error) {
+	tables, err := s.server.CapturedTables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range tables {
+		names = append(names, ddl.Name{Database: t.Database, Table: t.Table})
+	}
+	s.lookAhead(ctx)
+	for _, statement := range s.lookahead.Statements {
+		for _, r := range statement.Renames {
+			names = append(names, r.From)
+		}
+	}
+	return slices.DeleteFunc(names, func(n ddl.Name) bool {
+		return s.history.Tables[n.String()] != nil || !s.Captures(n.Database, n.Table)
+	}), nil
+}
+
+func (s *source) mayHaveRows(ctx context.Context, name ddl.Name) bool {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	var found bool
+	err := s.db.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM "+config.Quote(name.Database, name.Table)+")").Scan(&found)
+	return found || err != nil
+}
+
+// lookAhead reports whether it has found all DDL between the stream and the catalog. A fault in the binlog must not stop the
+// task before the stream gets there.
+func (s *source) lookAhead(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, lookaheadTimeout)
+	defer cancel()
+	from := s.position
+	if s.reader != nil {
+		from = s.reader.Position()
+	}
+	end, err := binlog.Current(ctx, s.db)
+	if err == nil {
+		err = s.lookahead.Advance(ctx, s.server.Binlog, from, end)
+	}
+	if err != nil {
+		s.Log.Info("cannot search the rest of the binlog for DDL; records may lack defaults", slog.Any("error", err))
+	}
+	return err == nil
+}
+
+// describe returns what the catalog shows of tables as they are at the stream's position. DDL is in the binlog before the
+// catalog shows it, so the search after the queries finds all that they reflect.
+func (s *source) describe(ctx context.Context, names ...ddl.Name) (map[ddl.Name]*history.Table, error) {
+	complete, today := s.lookAhead(ctx), map[ddl.Name]*table.Table{}
+	for _, name := range names {
+		last, _, ok := history.Trace(name, s.lookahead.Statements)
+		if !ok {
+			continue
+		}
+		t, err := s.server.Catalog.Columns(ctx, last.Database, last.Table)
+		if err != nil {
+			return nil, err
+		}
+		today[last] = t
+	}
+	complete = complete && s.lookAhead(ctx)
+	found := map[ddl.Name]*history.Table{}
+	for _, name := range names {
+		if last, alters, ok := history.Trace(name, s.lookahead.Statements); ok && today[last] != nil {
+			if found[name] = history.Rewind(today[last], alters); !complete {
+				found[name].Doubt()
+			}
+		}
+	}
+	return found, nil
+}
+
+// learn asks the catalog for what the history lacks of a table. logged may be nil.
+func (s *source) learn(ctx context.Context, name ddl.Name, logged *table.Table) error {
+	found, err := s.describe(ctx, name)
+	if t := found[name]; t != nil {
+		s.history.Learn(name, t, logged)
+		if t.KeyKnown && logged == nil {
+			s.setKey(name, t.Key)
+		}
+	}
+	return err
+}
+
+// completeTable adds to a captured table what its table map lacks.
+func (s *source) completeTable(ctx context.Context, t *streamedTable) error {
+	name := ddl.Name{Database: t.Database, Table: t.Name}
+	if !s.history.Knows(t.Table) {
+		if err := s.learn(ctx, name, t.Table); err != nil {
+			return err
+		}
+	}
+	s.setKey(name, t.Unique)
+	t.announces = s.history.Complete(t.Table)
+	return nil
+}
+
+// announce lets a table's later records have its current defaults, once a record has shown its new columns.
+func (s *source) announce(e *binlog.Event) {
+	s.history.Announce(ddl.Name{Database: e.Table.Database, Table: e.Table.Name})
+	delete(s.tables, e.Table)
+}
+
+// followDDL applies a statement to the history, and reports the rows that it changed.
+func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	s.lookahead.Pass()
+	for _, effect := range s.history.Apply(statement, s.Captures) {
+		if s.unsaved = true; effect.Cause != "" {
+			s.addGap(effect.Table, effect.Cause)
+			continue
+		}
+		s.Log.Warn("a table was dropped or renamed; its rows get no delete events", slog.String("table", effect.Table))
+		s.queue.CloseGap(effect.Table)
+	}
+	if statement.Kind != ddl.AlterTable {
+		return s.findCascades(ctx, statement)
+	}
+	name := statement.Tables[0]
+	if t := s.history.Tables[name.String()]; t != nil && !t.Empty && (statement.Rekeys || s.history.HasUnknownFill(name)) {
+		if err := s.learn(ctx, name, nil); err != nil {
+			return err
+		}
+		s.addGap(name.String(), s.history.AbandonFills(name))
+	}
+	return s.findCascades(ctx, statement)
+}

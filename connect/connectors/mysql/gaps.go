@@ -1,0 +1,121 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/binlog"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
+)
+
+const (
+	failureModeKey = "event.processing.failure.handling.mode"
+	// lostChanges is the one cause that a repeated snapshot does not remove.
+	lostChanges = "changes were lost, and the snapshot after that sends no deletes"
+)
+
+// addGap notes that the copies of a table differ from it, unless cause is "" or the table is yet to be read for the first time.
+func (s *source) addGap(table, cause string) {
+	if cause == "" {
+		return
+	}
+	if s.progress != nil && s.Snapshots.Includes(table) && s.progress.IsUnstarted(s.history.Split(table)) {
+		return
+	}
+	s.unsaved = true
+	s.queue.AddGap(s.Log, debezium.Gap{Table: table, Cause: cause})
+}
+
+// setKey notes a table's own key. A new one is a gap, unless message.key.columns chooses the record key.
+func (s *source) setKey(name ddl.Name, key []string) {
+	cause := s.history.SetKey(name, key)
+	var columns []string
+	for _, c := range s.history.Tables[name.String()].Columns {
+		columns = append(columns, c.Name)
+	}
+	if chosen, _ := s.KeyColumns.ForTable(name.String(), columns); chosen == nil {
+		s.addGap(name.String(), cause)
+	}
+}
+
+// closeGaps closes the gaps of the tables that a repeated snapshot has read.
+func (s *source) closeGaps() {
+	for _, gap := range s.queue.Gaps {
+		if gap.Cause != lostChanges && s.Snapshots.Includes(gap.Table) && s.Overrides.ForTable(gap.Table) == "" {
+			s.queue.CloseGap(gap.Table)
+		}
+	}
+}
+
+// skipOrFail handles a change that cannot be read, as the configuration demands.
+func (s *source) skipOrFail(err error) error {
+	failed, named := errors.AsType[*binlog.TableError](err)
+	switch mode := strings.ToLower(strings.TrimSpace(s.String(failureModeKey))); {
+	case named && errors.Is(err, binlog.ErrStatement) && s.isToolTable(failed.Table):
+		s.addGap(failed.Table, "a tool logged its changes as statements; omit it with table.exclude.list")
+		return nil
+	case mode == "warn":
+		s.Log.Warn("skipping a change that cannot be read", slog.Any("error", err))
+	case mode == "skip", mode == "ignore":
+		s.Log.Info("skipping a change that cannot be read", slog.Any("error", err))
+	default:
+		return err
+	}
+	if named && s.history.Tables[failed.Table] != nil {
+		s.addGap(failed.Table, "a change that could not be read was skipped")
+	} else if !named || failed.Table != s.Signals {
+		for _, name := range s.history.Names() {
+			s.addGap(name, "a change to unknown tables was skipped")
+		}
+	}
+	return nil
+}
+
+// isToolTable reports whether a table belongs to Percona Toolkit, which logs statements whatever the server's format is, and
+// is captured only because no filter omits it.
+func (s *source) isToolTable(table string) bool {
+	return strings.HasPrefix(table, "percona.") && !strings.Contains(s.String("database.include.list")+s.String("table.include.list"), "percona")
+}
+
+// findCascades lists the captured tables that foreign keys change, unless a statement, which may be nil, cannot affect that.
+func (s *source) findCascades(ctx context.Context, statement *ddl.Statement) error {
+	if statement != nil && !statement.References && (len(s.cascades) == 0 || statement.Kind == ddl.Truncate) {
+		return nil
+	}
+	keys, err := s.server.Catalog.Cascades(ctx)
+	s.cascades = nil
+	for _, k := range keys {
+		if s.Captures(k.Database, k.Table) {
+			s.cascades = append(s.cascades, k.Database+"."+k.Table)
+		}
+	}
+	slices.Sort(s.cascades)
+	s.cascades, s.unsaved = slices.Compact(s.cascades), true
+	return err
+}
+
+// report shows in the task's status where copies may differ from their tables.
+func (s *source) report() {
+	const maxTables = 20
+	note := s.queue.Note()
+	if len(s.cascades) > 0 {
+		names := strings.Join(s.cascades[:min(len(s.cascades), maxTables)], ", ")
+		if len(s.cascades) > maxTables {
+			names += " and others"
+		}
+		note += " Foreign keys cascade to " + names + ", and the binlog lacks those changes. " +
+			"Let the application change such rows before their parent, or give the copies the same foreign keys."
+	}
+	if s.history != nil && !s.history.Fits() {
+		note += " The definitions of the captured tables do not fit in the offset, so a migration that is read after a restart " +
+			"may go unreported. Divide the tables among several connectors."
+	}
+	if note = strings.TrimSpace(note); note != s.note && s.task.Backlog != nil {
+		s.note = note
+		s.task.Backlog(0, note)
+	}
+}

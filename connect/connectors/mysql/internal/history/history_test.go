@@ -1,0 +1,161 @@
+package history
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
+)
+
+func parse(script string) (all []ddl.Statement) {
+	for text := range strings.SplitSeq(script, "; ") {
+		all = append(all, ddl.Parse(text, ddl.Session{Database: "d"}))
+	}
+	return all
+}
+
+// run applies statements to a table t with rows, each to a history that an offset has stored. It returns the open gaps.
+func run(t *testing.T, script string) (h *History, gaps map[string]string) {
+	t.Helper()
+	h, gaps = New(), map[string]string{}
+	for i, s := range parse("CREATE TABLE t (id int PRIMARY KEY, a int, m decimal(8,2), s varchar(5) CHARSET latin1, " +
+		"e enum('x','y') CHARSET latin1, w datetime(3), KEY (a), CHECK (a > 0)); " + script) {
+		for _, e := range h.Apply(&s, func(_, name string) bool { return name[0] != '_' }) {
+			if gaps[e.Table] += e.Cause; e.Cause == "" {
+				delete(gaps, e.Table)
+			}
+		}
+		if i == 0 {
+			h.SetKey(s.Tables[0], []string{"id"})
+			h.Complete(&table.Table{Database: "d", Name: "t"})
+		}
+		offset := map[string]any{}
+		h.AddTo(offset)
+		var err error
+		if h, err = Parse(offset); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return h, gaps
+}
+
+func TestMigrationsThatCopiesFollow(t *testing.T) {
+	for _, script := range []string{
+		"ALTER TABLE t MODIFY a bigint, MODIFY COLUMN m numeric(20,4), CHANGE s s varchar(40), MODIFY w datetime(6) AFTER id",
+		"ALTER TABLE t MODIFY id bigint NOT NULL, MODIFY e enum('z','x','y'), MODIFY s text CHARACTER SET utf8mb4",
+		"ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+		"ALTER TABLE t ADD b int, ADD (c int NOT NULL DEFAULT -1, period text DEFAULT ('a')), DROP a, ADD UNIQUE KEY u (b, c), DROP INDEX i",
+		"ALTER TABLE t ADD COLUMN IF NOT EXISTS a int NOT NULL, DROP IF EXISTS b, ALTER a SET DEFAULT 1; ALTER TABLE t ADD b int",
+		"ALTER TABLE t PARTITION BY HASH (id) PARTITIONS 2; ALTER TABLE t REMOVE PARTITIONING",
+		"ALTER TABLE t REORGANIZE PARTITION p, q INTO (PARTITION r VALUES LESS THAN (5)); ALTER TABLE t RENAME INDEX a TO b",
+		"CREATE TABLE u LIKE t; ALTER TABLE u RENAME COLUMN a TO b; RENAME TABLE u TO v; DROP TABLE v; CREATE TABLE v (a int)",
+		"CREATE TABLE IF NOT EXISTS t (a int)",
+		"ALTER TABLE t RENAME COLUMN a TO b; DROP DATABASE d",
+	} {
+		if _, gaps := run(t, script); len(gaps) > 0 {
+			t.Errorf("%s: got %v", script, gaps)
+		}
+	}
+}
+
+func TestMigrationsThatLeaveAGap(t *testing.T) {
+	for script, want := range map[string]string{
+		"ALTER TABLE t CHANGE a m int, RENAME COLUMN m TO a":         "d.t:column a was renamed to m",
+		"ALTER TABLE t DROP a; ALTER TABLE t ADD A int":              "added again",
+		"ALTER TABLE t ADD b datetime DEFAULT CURRENT_TIMESTAMP(3)":  "computed",
+		"ALTER TABLE t ADD b int DEFAULT (1 + a)":                    "computed",
+		"ALTER TABLE t ADD b int GENERATED ALWAYS AS (a) STORED":     "computed",
+		"ALTER TABLE t ADD b serial":                                 "computed",
+		"ALTER TABLE t ADD b int NOT NULL":                           "without a default",
+		"ALTER TABLE t MODIFY a int unsigned":                        "rewritten",
+		"ALTER TABLE t MODIFY a int NOT NULL":                        "rewritten",
+		"ALTER TABLE t MODIFY id int AUTO_INCREMENT":                 "rewritten",
+		"ALTER TABLE t MODIFY m decimal(20,1)":                       "rewritten",
+		"ALTER TABLE t MODIFY s char(9)":                             "rewritten",
+		"ALTER TABLE t MODIFY e enum('x')":                           "rewritten",
+		"ALTER TABLE t MODIFY w datetime":                            "rewritten",
+		"ALTER TABLE t CONVERT TO CHARSET ascii":                     "rewritten",
+		"RENAME TABLE _u TO u; DROP TABLE u; CREATE TABLE u (a int)": "d.u:it was created",
+		"ALTER TABLE u DROP PRIMARY KEY":                             "d.u:its primary key",
+		"ALTER TABLE t DROP id":                                      "of its key",
+		"ALTER TABLE t DROP PARTITION p":                             "removed rows",
+		"ALTER TABLE _u EXCHANGE PARTITION p WITH TABLE t":           "d.t:ALTER TABLE moved rows",
+		"ALTER TABLE t CHANGE a b int; RENAME TABLE t TO u":          "map[d.u:it was renamed from d.t",
+		"RENAME TABLE t TO _del, _gho TO t":                          "d.t:it was replaced by d._gho",
+		"DROP TABLE t; CREATE TABLE t (a int)":                       "in place of",
+		"CREATE OR REPLACE TABLE t (a int)":                          "in place of",
+	} {
+		if _, gaps := run(t, script); len(gaps) != 1 || !strings.Contains(fmt.Sprint(gaps), want) {
+			t.Errorf("%s: got %v, want %s", script, gaps, want)
+		}
+	}
+}
+
+func TestFirstRecordHasTheDefaultOfTheOldRows(t *testing.T) {
+	h, _ := run(t, "ALTER TABLE t ADD b decimal(4,1) DEFAULT 1.5; ALTER TABLE t MODIFY b decimal(9,3) DEFAULT '7'; RENAME TABLE t TO u")
+	for _, want := range []string{"1.500", "7.000"} {
+		logged := &table.Table{Database: "d", Name: "u", Columns: []table.Column{{Name: "b", Type: table.Decimal, Length: 9, Scale: 3}}}
+		if h.Complete(logged); logged.Columns[0].Default.Text != want {
+			t.Errorf("got %v, want %s", logged.Columns[0].Default, want)
+		}
+		h.Announce(ddl.Name{Database: "d", Table: "u"})
+	}
+}
+
+func TestDefaultsOfStatements(t *testing.T) {
+	for definition, want := range map[string]string{
+		`varchar(9) DEFAULT _utf8mb4'a''b\n' "c" NOT NULL`: "a'b\nc", "double DEFAULT -1e-300": "-1e-300", "bool DEFAULT true": "1",
+		"bit(3) DEFAULT b'101'": "5", "varbinary(2) DEFAULT 0x61": "a", "char(3) DEFAULT 'a '": "a",
+		"decimal(4,1) DEFAULT 1.55": "?", "timestamp DEFAULT '2020-01-01 00:00:00'": "?", "enum('a') DEFAULT 'A'": "?",
+	} {
+		h, _ := run(t, "ALTER TABLE t ADD b "+definition)
+		fill := *h.Tables["d.t"].column("b").Fill
+		unknown := h.AbandonFills(ddl.Name{Database: "d", Table: "t"}) != ""
+		if unknown != (want == "?") || !unknown && string(fill.Text) != want {
+			t.Errorf("%s: got %q, %v", definition, fill.Text, unknown)
+		}
+	}
+}
+
+func TestRewindLeavesOutWhatChangedLater(t *testing.T) {
+	name := ddl.Name{Database: "d", Table: "t"}
+	last, alters, ok := Trace(name, parse("ALTER TABLE t ALTER a SET DEFAULT 1, RENAME u; ALTER TABLE u MODIFY b int; CREATE TABLE t (a int)"))
+	today := &table.Table{}
+	for _, column := range []string{"a", "b", "c"} {
+		today.Columns = append(today.Columns, table.Column{Name: column, Type: table.Int, Details: table.Details{Default: &table.Cell{Number: 1}}})
+	}
+	got := Rewind(today, alters)
+	if !ok || last.Table != "u" || !got.column("a").Default.Unknown || got.column("b") != nil || !got.column("c").Default.Set {
+		t.Errorf("got %v, %+v", last, got)
+	}
+	for _, script := range []string{"DROP TABLE t", "CREATE TABLE t (a int)", "RENAME TABLE u TO t", "DROP DATABASE d"} {
+		if _, _, ok := Trace(name, parse(script)); ok {
+			t.Errorf("%s: the table is found", script)
+		}
+	}
+}
+
+func TestDetailsNeedTheSameType(t *testing.T) {
+	for length, want := range map[int]table.Type{16: table.UUID, 8: table.Binary} {
+		h, _ := run(t, "ALTER TABLE t ADD b uuid")
+		logged := &table.Table{Database: "d", Name: "t", Columns: []table.Column{{Name: "b", Type: table.Binary, Length: length}}}
+		if h.Complete(logged); logged.Columns[0].Type != want {
+			t.Errorf("got %+v, want %s", logged.Columns[0], want)
+		}
+	}
+}
+
+func TestDamagedHistoryIsRejected(t *testing.T) {
+	if _, err := Parse(map[string]any{offsetKey: "x"}); err == nil {
+		t.Error("no error")
+	}
+}
+
+func TestIncompleteStatementsDoNotPanic(*testing.T) {
+	const text = `ALTER TABLE t ADD (a enum('a\'') DEFAULT ((b'1')), b int), CHANGE IF EXISTS c d float(30) COMMENT 'x', ALTER a SET DEFAULT _x''`
+	for n := range text {
+		New().Apply(&parse(text[:n])[0], func(string, string) bool { return true })
+	}
+}
