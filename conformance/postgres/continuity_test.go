@@ -143,6 +143,6 @@ func TestSwappedTable(t *testing.T) {
 	db := open(t)
 	x := db.started(config{"table.include.list": "public.a"})
 	db.run("CREATE TABLE staging (id int PRIMARY KEY); INSERT INTO staging VALUES (2); DROP TABLE a; ALTER TABLE staging RENAME TO a")
-	x.WaitForLog("other tables have taken these names")
+	x.awaitNote("public.a (another table had its name")
 	x.wantInsert(db, 3)
 }

@@ -71,7 +71,7 @@ func TestInvalidSignals(t *testing.T) {
 	t.Parallel()
 	db := open(t)
 	db.run(signalTable, "CREATE TABLE a (id serial PRIMARY KEY)", "CREATE TABLE keyless (n int)", "ALTER TABLE keyless REPLICA IDENTITY FULL",
-		`CREATE TABLE "B.c" (id int PRIMARY KEY)`, `INSERT INTO "B.c" VALUES (1), (2)`)
+		"INSERT INTO keyless VALUES (1), (1)", `CREATE TABLE "B.c" (id int PRIMARY KEY)`, `INSERT INTO "B.c" VALUES (1), (2)`)
 	x := db.task(config{
 		"snapshot.include.collection.list": "public.a", "table.exclude.list": "public.signals", "signal.data.collection": "public.signals",
 	}).mustStart()
@@ -82,16 +82,18 @@ func TestInvalidSignals(t *testing.T) {
 		`{`:                                "skipping signal",
 		`{"data-collections": "public.a"}`: "skipping signal",
 		`null`:                             "are not captured",
-		`{"data-collections": ["(", "public.x"]}`:  "are not captured",
-		`{"data-collections": ["public.keyless"]}`: "no primary key",
-		filtered("typo > 1"):                       "typo",
-		filtered("id = 'x"):                        "unterminated",
-		filtered("id = $1"):                        "abandoned",
-		filtered("1 / (id - 2) < 1"):               "division by zero",
-		filtered("true); DELETE FROM a; --"):       "abandoned",
-		filtered("nextval('a_id_seq') > 0"):        "read-only",
-		filtered(`id\u0000`):                       "NUL",
-		filtered("SELECT 1"):                       "lacks the column id",
+		`{"data-collections": ["(", "public.x"]}`:                                   "are not captured",
+		`{"data-collections": ["public.keyless"], "additional-condition": "n > 1"}`: "no primary key",
+		`{"data-collections": ["public.keyless"], "surrogate-key": "m"}`:            "has no column m",
+		`{"data-collections": ["public.keyless"], "surrogate-key": "n"}`:            "has nulls or duplicates",
+		filtered("typo > 1"):                 "typo",
+		filtered("id = 'x"):                  "unterminated",
+		filtered("id = $1"):                  "abandoned",
+		filtered("1 / (id - 2) < 1"):         "division by zero",
+		filtered("true); DELETE FROM a; --"): "abandoned",
+		filtered("nextval('a_id_seq') > 0"):  "read-only",
+		filtered(`id\u0000`):                 "NUL",
+		filtered("SELECT 1"):                 "lacks the column id",
 	} {
 		db.signal("execute-snapshot", data)
 		x.wantContinues("INSERT INTO a DEFAULT VALUES", words)

@@ -58,6 +58,10 @@ func TestSnapshotResumes(t *testing.T) {
 	var got []string
 	next := func(n int) {
 		for _, r := range x.mustStart().Next(n) {
+			if r.Failed != nil {
+				got = append(got, "failed")
+				continue
+			}
 			got = append(got, cdc.Field(r, "op")+strings.TrimSuffix(cdc.Field(r, "after.n"), "null"))
 		}
 		x.Stop()
@@ -67,7 +71,7 @@ func TestSnapshotResumes(t *testing.T) {
 	next(3)
 	db.run("ALTER TABLE a DROP CONSTRAINT a_pkey")
 	next(5)
-	cdc.Equal(t, got, "r9", "d", "c5", "r8", "r1", "r5", "r6", "r7", "r8")
+	cdc.Equal(t, got, "r9", "failed", "c5", "r8", "r1", "r5", "r6", "r7", "r8")
 }
 
 func TestNullsFromBeforeAConstraintStayNull(t *testing.T) {

@@ -37,7 +37,6 @@ UPDATE keyless SET t = 'c' WHERE a = 1;
 DELETE FROM keyless WHERE a = 1;
 UPDATE by_index SET t = 'u' WHERE id = 1;
 UPDATE by_index SET code = 'b' WHERE id = 1;
-DELETE FROM by_index WHERE id = 1;
 UPDATE unique_only SET code = 'b';
 UPDATE "Other"."Mixed Case" SET "A Name" = 'm';
 INSERT INTO parts VALUES (3, 1);

@@ -59,7 +59,7 @@ func (s *source) advanceChunks(ctx context.Context) (err error) {
 		}
 		s.emitChunk(p)
 	}
-	if !s.at.queue.Running() || s.snapshot != nil || time.Now().Before(s.signals.retryAt) {
+	if !s.at.queue.Running() || s.snapshot != nil || s.wantsSnapshot() || time.Now().Before(s.signals.retryAt) {
 		return nil
 	}
 	if s.chunk, err = client.Detached(ctx, s.nextChunk); err == nil {
@@ -78,10 +78,16 @@ func (s *source) advanceChunks(ctx context.Context) (err error) {
 	return nil
 }
 
+// chunkReady reports whether the stream has reached the buffered chunk's watermark. An idle server sends nothing more.
+func (s *source) chunkReady() bool {
+	return s.chunk != nil && s.at.commit >= s.chunk.watermark && len(s.at.queue.Requests) > 0
+}
+
 // finishRequest ends the current incremental snapshot. failure is nil if it was completed.
 func (s *source) finishRequest(failure error) {
 	s.at.queue.Finish(s.Log, failure)
 	s.unsaved = true
+	s.report()
 }
 
 // emitChunk converts the rows of a chunk to records.
@@ -94,6 +100,9 @@ func (s *source) emitChunk(p *chunk) {
 	s.chunk = nil
 	n, finished := s.at.queue.Advance(s.Log, s.settings.Config, s.out[first:], p.end)
 	s.out, s.unsaved = s.out[:first+n], s.unsaved || finished
+	if finished {
+		s.report()
+	}
 }
 
 // nextChunk reads the next chunk of the first requested table. It returns nil if the read has to be retried.
@@ -132,6 +141,10 @@ func (s *source) readChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	x, err := s.scanChunk(ctx, t, want)
 	if err != nil {
 		return nil, err
+	}
+	if len(x.key) == 0 { // its rows cannot be matched with streamed changes
+		s.signals.blocking = want.Table
+		return nil, nil
 	}
 	p := &chunk{shape: x.shape, end: debezium.ChunkEnd{Columns: x.shape.Table.Unique}}
 	for range x.pageSize {
@@ -184,12 +197,55 @@ func (s *source) scanChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	if err != nil {
 		return nil, err
 	}
-	if len(x.key) == 0 {
-		return nil, requestError("the table has no primary key or unique index, so its rows cannot be matched with streamed changes")
+	if len(x.key) == 0 && want.SurrogateKey != "" {
+		if err := x.useSurrogateKey(ctx, want); err != nil {
+			return nil, err
+		}
+	}
+	if len(x.key) == 0 && want.Condition != "" && want.Condition != s.Overrides.ForTable(want.Table) {
+		return nil, requestError("the table has no primary key or unique index; name a surrogate-key in the signal, or omit the filter")
 	}
 	x.pageSize, x.condition = int(s.Int("incremental.snapshot.chunk.size")), condition
 	x.after = resumeKey(want.Key, want.Columns, x.shape.Table.Unique)
 	return x, nil
+}
+
+// useSurrogateKey makes a column the key of a scan. Rows would be skipped if it were not unique.
+func (x *scan) useSurrogateKey(ctx context.Context, want debezium.Request) error {
+	t := x.shape.Table
+	at := slices.IndexFunc(t.Columns, func(c change.Column) bool { return c.Name == strings.Trim(want.SurrogateKey, `"`) })
+	if at < 0 {
+		return requestError("the table has no column " + want.SurrogateKey + "; correct the signal's surrogate-key")
+	}
+	unique := true
+	if want.Key == nil {
+		if err := x.db.QueryRow(ctx, "SELECT count(*) = count(DISTINCT "+x.columns[at]+") FROM "+x.from).Scan(&unique); err != nil {
+			return err
+		}
+	}
+	if !unique {
+		return requestError("the surrogate-key " + want.SurrogateKey + " has nulls or duplicates; name another column, or none")
+	}
+	x.key, t.Unique = []int{at}, []string{t.Columns[at].Name}
+	return nil
+}
+
+// startBlockingSnapshot reads the requested table as the initial snapshot does, which needs no key but suspends the
+// stream. All records read so far must have been returned to the worker.
+func (s *source) startBlockingSnapshot(ctx context.Context) error {
+	s.at.tables, s.at.repeated, s.at.only, s.signals.blocking = &cursor{}, true, s.signals.blocking, ""
+	if err := s.closeReaders(); err != nil {
+		return err
+	}
+	return s.takeSnapshot(ctx, plan{})
+}
+
+// blockingRequest returns the request that the running snapshot serves, or nil.
+func (s *source) blockingRequest() *debezium.Request {
+	if all := s.at.queue.Requests; len(all) > 0 && all[0].Table == s.at.only {
+		return &all[0]
+	}
+	return nil
 }
 
 // deduplicate applies a change to the buffered chunk, so that no row is emitted after a newer change. records are those

@@ -17,11 +17,21 @@ import (
 type membership struct {
 	members    continuity.Members
 	removed    []string // tables that left the publication while the task ran
-	note       string   // status text about changes that the publication omits
+	note       string   // status text about changes that are not captured
 	pendingGap error    // if not nil, a gap that triggers a new snapshot after the current transaction
 }
 
-func (s *source) resetMembers() { s.membership, s.at.members = membership{}, "" }
+func (s *source) resetMembers() {
+	s.membership, s.migrations, s.at.members, s.at.layouts = membership{}, migrations{}, "", ""
+}
+
+// checkTables checks the tables for migrations, and the publication for its members.
+func (s *source) checkTables(ctx context.Context) error {
+	if err := s.checkLayouts(ctx); err != nil {
+		return err
+	}
+	return s.checkMembers(ctx)
+}
 
 // namesTables reports whether the configuration lists the tables to capture. Otherwise the publication decides, and
 // removing a table from it is the intended way to stop capturing that table.
@@ -60,10 +70,10 @@ func (s *source) checkMembers(ctx context.Context) error {
 		return nil
 	}
 	note := s.omissions(p)
-	if note != s.note && note != "" {
+	if !strings.Contains(s.note, note) {
 		s.Log.Warn("the publication omits changes", slog.String("reason", note))
 	}
-	s.note = note
+	s.note = strings.Join(append([]string{note}, s.layoutNotes(p.Tables)...), " ")
 	return nil
 }
 
@@ -129,15 +139,6 @@ func (s *source) lostTables(c continuity.Changes) error {
 }
 
 func (s *source) logChanges(c continuity.Changes) {
-	if added := slices.Concat(c.Readded, c.Replaced, c.Added); len(added) > 0 {
-		s.Log.Warn("tables were added to the publication; send a snapshot signal to capture their existing rows",
-			slog.String("tables", nameList(added)))
-	}
-	if len(c.Swapped) > 0 {
-		s.Log.Warn("other tables have taken these names. No deletes are emitted for the old rows, and rows written under a name "+
-			"that the table filters exclude are not captured unless you send a snapshot signal",
-			slog.String("tables", nameList(c.Swapped)))
-	}
 	if len(c.Renamed) > 0 {
 		s.Log.Warn("tables were renamed, and the table filters exclude their new names", slog.String("tables", nameList(c.Renamed)))
 	}

@@ -22,14 +22,17 @@ type position struct {
 
 	identity    continuity.Identity
 	last        continuity.Mark
-	publication string // the publication that last and members refer to
-	members     string // encoded continuity.Members
+	publication string         // the publication that last and members refer to
+	members     string         // encoded continuity.Members
+	layouts     string         // encoded continuity.Layouts
+	checked     continuity.XID // their Oldest, which changes with each check
 
 	micros int64 // time of the last commit
 	counts change.Transaction
 	tables *cursor // progress of the snapshot; nil once it is complete
 	// An earlier snapshot already wrote the rows that this one has yet to read, so all their changes are emitted.
 	repeated bool
+	only     string // the table of a blocking snapshot, "" for all
 
 	queue debezium.Queue // pending incremental snapshots
 }
@@ -68,6 +71,9 @@ func (p *position) writeIdentity(offset map[string]any) {
 	if p.members != "" {
 		offset["publication_tables"] = p.members
 	}
+	if p.layouts != "" {
+		offset["table_layouts"], offset["table_layouts_xid"] = p.layouts, int64(p.checked)
+	}
 }
 
 // readIdentity is the inverse of writeIdentity.
@@ -80,6 +86,7 @@ func (p *position) readIdentity(offset map[string]any) {
 		System: text("system_id"), Timeline: uint32(debezium.DecodeInt(offset[timelineField])), Database: uint32(debezium.DecodeInt(offset["database_oid"])),
 	}
 	p.publication, p.members = text("publication"), text("publication_tables")
+	p.layouts, p.checked = text("table_layouts"), continuity.XID(debezium.DecodeInt(offset["table_layouts_xid"]))
 	p.last = continuity.DecodeMark(text("last_transaction"), p.commit)
 	if p.identity.System == "" && debezium.DecodeInt(offset["lsn_commit"]) == debezium.DecodeInt(offset["lsn_proc"]) && offset["lsn_commit"] != nil {
 		p.commit = recordStart(p.commit)
@@ -114,6 +121,9 @@ func (p *position) offset() map[string]any {
 		if p.repeated {
 			all["snapshot_repeated"] = true
 		}
+		if p.only != "" {
+			all["snapshot_only"] = p.only
+		}
 		all["snapshot_unread"] = debezium.EncodeStrings(p.tables.unread)
 	}
 	return all
@@ -137,6 +147,7 @@ func parsePosition(offset map[string]any) (position, bool) {
 	if table, ok := offset["snapshot_table"].(string); ok {
 		p.tables = &cursor{table: table, key: debezium.DecodeStrings(offset["snapshot_key"]), columns: debezium.DecodeStrings(offset["snapshot_key_columns"])}
 		p.repeated, _ = offset["snapshot_repeated"].(bool)
+		p.only, _ = offset["snapshot_only"].(string)
 		p.tables.unread = debezium.DecodeStrings(offset["snapshot_unread"])
 		return p, true
 	}

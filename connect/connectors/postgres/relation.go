@@ -13,6 +13,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 )
 
 // relation is a table as the stream describes it.
@@ -27,12 +28,17 @@ type relation struct {
 	visible       time.Time // when row security was last found to hide no row
 	schema        string    // the schema's name in the catalog, if it differs from the stream's
 	renamed       uint64    // LSN at which that name was seen
+
+	expires     uint64           // LSN from which the whole catalog applies to the shape, 0 if it already does
+	unannounced *continuity.Past // the shape's columns, until a record has had them
+	deferrable  bool             // two rows can share a record key within a transaction
 }
 
 // handleRelation records a table's description, which applies to the changes that follow.
 func (s *source) handleRelation(r *pglogrepl.RelationMessage) {
 	old, now := s.relations[r.RelationID], &relation{msg: r, captured: s.captures(r.Namespace, r.RelationName)}
 	s.relations[r.RelationID] = now
+	s.checkName(now)
 	if now.captured || s.members.Has(r.RelationID) {
 		s.bareNames[r.RelationName] = true
 	}
@@ -108,7 +114,7 @@ func (s *source) table(ctx context.Context, oid uint32) (*relation, error) {
 	switch {
 	case !r.captured:
 		return nil, nil
-	case r.Shape == nil:
+	case r.Shape == nil, r.expires != 0 && s.at.last.LSN >= r.expires:
 		return r, s.load(ctx, r)
 	}
 	return r, nil
@@ -116,7 +122,13 @@ func (s *source) table(ctx context.Context, oid uint32) (*relation, error) {
 
 // load completes the stream's description from the catalog: keys, defaults and type details.
 func (s *source) load(ctx context.Context, r *relation) error {
-	table, err := client.Detached(ctx, func(ctx context.Context) (*change.Table, error) { return s.catalog.Relation(ctx, r.msg) })
+	table, err := client.Detached(ctx, func(ctx context.Context) (*change.Table, error) {
+		past, err := s.recall(ctx, r)
+		if r.unannounced = past; err != nil {
+			return nil, err
+		}
+		return s.catalog.Relation(ctx, r.msg, past)
+	})
 	if err != nil {
 		return err
 	}
@@ -124,7 +136,7 @@ func (s *source) load(ctx context.Context, r *relation) error {
 }
 
 func (s *source) reshape(r *relation, table *change.Table) (err error) {
-	r.required = nil
+	r.required, r.compared = nil, nil
 	for i, column := range table.Columns {
 		if column.Required {
 			r.required = append(r.required, i)

@@ -16,8 +16,9 @@ import (
 
 // signals is the signal state that is not part of the position.
 type signals struct {
-	topic   *signaltopic.Topic
-	retryAt time.Time // no chunk is read before this time
+	topic    *signaltopic.Topic
+	retryAt  time.Time // no chunk is read before this time
+	blocking string    // the requested table that is to be read by a blocking snapshot, or ""
 }
 
 // handleSignalRow executes a row of the signal table, whose columns are id, type and data.
@@ -34,6 +35,7 @@ func (s *source) handleSignalRow(ctx context.Context, t *change.Table, row []cha
 
 // processSignals executes signals from the topic and advances incremental snapshots. It runs between transactions.
 func (s *source) processSignals(ctx context.Context) error {
+	s.reportPassedGaps()
 	arrived, moved := s.signals.topic.Drain()
 	s.unsaved = s.unsaved || moved
 	for _, signal := range arrived {
@@ -49,9 +51,12 @@ func (s *source) processSignals(ctx context.Context) error {
 
 // handleSignal executes a signal.
 func (s *source) handleSignal(ctx context.Context, signal debezium.Signal) error {
+	if err := s.reportGapsBeforeSignal(ctx); err != nil {
+		return err
+	}
 	return s.at.queue.Execute(signal, debezium.SignalTarget{
 		Log: s.Log, Overrides: s.Overrides, Position: slog.Uint64("lsn", s.at.commit),
-		DropChunk: func() { s.chunk = nil },
+		DropChunk: func() { s.chunk, s.signals.blocking = nil, "" },
 		Tables: func() (names []string, err error) {
 			tables, err := client.Detached(ctx, s.catalog.PublishedTables)
 			for i := range tables {

@@ -62,7 +62,9 @@ func (s *source) openSnapshot(ctx context.Context, from export, caughtUp bool) e
 	if s.snapshot.tables, err = s.catalog.WithConn(db).PublishedTables(ctx); err != nil {
 		return fmt.Errorf("tables of the snapshot: %w", err)
 	}
-	s.snapshot.tables = slices.DeleteFunc(s.snapshot.tables, func(p catalog.PublishedTable) bool { return !s.Snapshots.Includes(p.String()) })
+	s.snapshot.tables = slices.DeleteFunc(s.snapshot.tables, func(p catalog.PublishedTable) bool {
+		return p.String() != s.at.only && (s.at.only != "" || !s.Snapshots.Includes(p.String()))
+	})
 	if err := s.lockTables(ctx); err != nil {
 		return err
 	}
@@ -159,6 +161,9 @@ func (s *source) requestRenamed() {
 // scanTable prepares the scan of a table in the snapshot.
 func (s *source) scanTable(ctx context.Context, p *catalog.PublishedTable) (*scan, error) {
 	statement := s.Overrides.ForTable(p.String())
+	if r := s.blockingRequest(); r != nil {
+		statement = r.Condition
+	}
 	x, err := s.newScan(ctx, s.snapshot.db, p, statement)
 	switch {
 	case err != nil:
@@ -192,6 +197,7 @@ func (s *source) readSnapshot(ctx context.Context) (plugin.Batch, error) {
 			return batch, err
 		}
 		s.at.commit, s.at.xid, s.at.lsn, s.at.count = s.snapshot.point, 0, 0, 0
+		s.reportPassedGaps()
 		if batch, err = s.batch(), s.suspendStream(); err != nil || len(batch.Records) > 0 {
 			return batch, err
 		}
@@ -291,7 +297,10 @@ func (n *snapshot) marker(last bool, table int) string {
 
 // finishSnapshot closes the snapshot and resumes streaming from its point.
 func (s *source) finishSnapshot(ctx context.Context) (plugin.Batch, error) {
-	s.at.tables = nil
+	if s.blockingRequest() != nil {
+		s.finishRequest(nil)
+	}
+	s.at.tables, s.at.only = nil, ""
 	s.Log.Info("the snapshot is complete", slog.Int("tables", len(s.snapshot.tables)))
 	batch := s.batch()
 	err := s.snapshot.close()

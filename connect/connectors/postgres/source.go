@@ -48,6 +48,7 @@ type source struct {
 	query      query             // bound to the task's context, because results outlive a call to Read
 	onError    func(error) error // handleGap, bound to the task's context
 	repeat     func() error      // repeatSnapshot, bound to the task's context
+	block      func() error      // startBlockingSnapshot, bound to the task's context
 	stopped    <-chan struct{}   // closed when the task is stopped
 	catalog    *catalog.Catalog
 	maker      *change.Maker
@@ -56,6 +57,8 @@ type source struct {
 	wal   continuity.Server
 	spare *pgconn.PgConn // a replication connection that is not in use, nil for none
 	membership
+	migrations
+	retention retention
 	bareNames map[string]bool // unqualified names of all tables captured so far
 	published bool            // the publication was created or updated
 
@@ -93,6 +96,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	s.disconnect = func() error { return errors.Join(s.closeSpare(ctx), client.Close(ctx, s.db)) }
 	s.onError = func(err error) error { return s.handleGap(ctx, err) }
 	s.repeat, s.stopped = func() error { return s.repeatSnapshot(ctx) }, ctx.Done()
+	s.block = func() error { return s.startBlockingSnapshot(ctx) }
 	s.query = func(db *pgx.Conn, statement string, args [][]byte) *pgconn.ResultReader {
 		return db.PgConn().ExecParams(ctx, statement, args, nil, nil, nil)
 	}
@@ -135,6 +139,8 @@ func (s *source) begin(ctx context.Context) error {
 			return err
 		}
 		s.members = continuity.DecodeMembers(s.at.members)
+		s.migrations = migrations{layouts: continuity.DecodeLayouts(s.at.layouts, s.at.checked), resumed: true}
+		s.findDue()
 	}
 	s.unchecked, s.unsaved = known, at.identity != s.wal.At(s.at.end()) || at.publication != s.Publication
 	todo, err := s.decide(known, s.at, state)
@@ -172,11 +178,13 @@ func (s *source) start(ctx context.Context, todo plan) error {
 		// The snapshot replaces pending incremental snapshots, except for the tables that it excludes.
 		s.at.queue.Requests = slices.DeleteFunc(slices.Clone(s.at.queue.Requests), func(r debezium.Request) bool { return s.Snapshots.Includes(r.Table) })
 		s.at.tables, s.at.queue.Paused, s.at.repeated = &cursor{}, s.at.queue.Paused && len(s.at.queue.Requests) > 0, todo.repeat
+		s.at.only = ""
 	}
 	if !todo.temporary {
-		if err := s.checkMembers(ctx); err != nil {
+		if err := s.checkTables(ctx); err != nil {
 			return err
 		}
+		s.settleGaps(todo)
 	}
 	if !todo.create && s.at.tables == nil {
 		return s.startStreaming(ctx)
@@ -240,6 +248,8 @@ func (s *source) read(ctx context.Context) (plugin.Batch, error) {
 	switch {
 	case s.pendingGap != nil && !s.tx.open && len(s.pending) == 0:
 		return plugin.Batch{}, s.repeat()
+	case s.signals.blocking != "" && !s.tx.open && len(s.pending) == 0:
+		return plugin.Batch{}, s.block()
 	case s.snapshot != nil:
 		return s.readSnapshot(ctx)
 	case s.stream != nil:

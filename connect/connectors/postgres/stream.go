@@ -138,7 +138,7 @@ func (s *source) idle(ctx context.Context) (ready bool, err error) {
 	beat, err := s.heartbeat(ctx)
 	// Committing a new position lets the server recycle WAL that contains no captured changes.
 	moved := s.at.commit != s.saved.commit && time.Since(s.saved.time) >= s.StatusInterval()
-	return beat || moved || s.unsaved || s.pendingGap != nil || len(s.out) > 0, err
+	return beat || moved || s.unsaved || s.wantsSnapshot() || len(s.out) > 0, err
 }
 
 // handleMessages processes the received messages until the batch is full.
@@ -340,6 +340,7 @@ func (s *source) emitChange(ctx context.Context, table *relation, op byte, old, 
 	}
 	first := len(s.out)
 	s.out = table.Append(s.out, s.changeMetadata(table.Table.String()), op, old, cells)
+	s.emitted(table, old, cells, s.out[first:])
 	s.deduplicate(table.Table, old, cells, s.out[first:])
 	return nil
 }
@@ -379,6 +380,7 @@ func (s *source) handleTruncate(ctx context.Context, m wal.Message, x *pglogrepl
 		if s.chunk != nil && s.chunk.shape.Table.String() == table.Table.String() {
 			s.chunk.rows.Clear()
 		}
+		s.truncated(id)
 		s.out = table.Append(s.out, s.changeMetadata(table.Table.String()), change.Truncate, nil, nil)
 	}
 	return nil

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +25,7 @@ func (s *source) nextDeadline() time.Time {
 	if s.tx.open { // everything else waits for the commit
 		return next
 	}
-	if s.unsaved || s.pendingGap != nil {
+	if s.unsaved || s.wantsSnapshot() || s.chunkReady() {
 		return time.Time{}
 	}
 	if save := s.saved.time.Add(s.StatusInterval()); s.at.commit != s.saved.commit && save.Before(next) {
@@ -80,16 +81,36 @@ func (s *source) inspect(ctx context.Context) error {
 	if err := s.checkRenames(ctx); err != nil {
 		return err
 	}
-	if err := s.checkMembers(ctx); err != nil || s.Backlog == nil {
+	if err := s.checkTables(ctx); err != nil {
 		return err
 	}
-	note := ""
+	s.retention = retention{bytes: state.retained}
 	if limit := s.Int("slot.wal.limit.bytes"); limit > 0 && state.retained > limit {
-		note, err = s.retentionWarning(ctx, state)
+		s.retention.note, err = s.retentionWarning(ctx, state)
 	}
-	s.Backlog(state.retained, strings.TrimSpace(s.note+" "+note))
+	if !s.tx.open {
+		s.reportPassedGaps()
+	}
+	s.report()
 	return err
 }
+
+// retention is the WAL that the slot retained at the last check, with a warning if that is too much.
+type retention struct {
+	bytes int64
+	note  string
+}
+
+// report updates the task's status.
+func (s *source) report() {
+	if s.Backlog != nil {
+		notes := slices.DeleteFunc([]string{s.at.queue.Note(), strings.TrimSpace(s.note), s.retention.note}, func(n string) bool { return n == "" })
+		s.Backlog(s.retention.bytes, strings.Join(notes, " "))
+	}
+}
+
+// wantsSnapshot reports whether a snapshot starts once the records read so far have been returned.
+func (s *source) wantsSnapshot() bool { return s.pendingGap != nil || s.signals.blocking != "" }
 
 // retentionWarning explains why a slot retains so much WAL, and what will happen next.
 func (s *source) retentionWarning(ctx context.Context, state slot) (string, error) {

@@ -8,62 +8,38 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// defaultValue returns the default for a column's schema, or nil. It is the column's default if that is a constant, and
-// Debezium's substitute if the server computes it for each row.
+// defaultValue returns the default for a column's schema, or nil. Only a constant is one: Debezium's substitute for a
+// computed default, such as 0 or the epoch, would end up in the rows of copies.
 func (f *Format) defaultValue(c *Column, x *codec) any {
 	t, _ := resolve(c.Type, c.Modifier)
-	substitute, known := computedDefaults()[t.Name]
-	if len(t.Labels) > 0 {
-		known = true
-	}
-	text := strings.TrimSpace(c.Default)
-	if text == "" || !known || x.schema.Kind == plugin.Object || strings.HasPrefix(text, "NULL::") {
+	if c.Default == "" || x.schema.Kind == plugin.Object || len(t.Labels) == 0 && !hasDefaults(t.Name) {
 		return nil
 	}
-	if isComputed(text) {
-		if len(t.Labels) > 0 {
-			return nil
-		}
-		text = substitute
-	} else if at := strings.IndexByte(text, '\''); at >= 0 {
-		var ok bool
-		if text, ok = literal(text[at:]); !ok {
-			return nil
-		}
+	text, ok := constant(strings.TrimSpace(c.Default))
+	if !ok {
+		return nil
 	}
 	value, err := x.read(text)
-	if err != nil { // an expression
+	if err != nil {
 		return nil
 	}
 	return value
 }
 
-// computedDefaults maps each type whose schema can have a default to the substitute for a computed default.
-func computedDefaults() map[string]string {
-	return map[string]string{
-		"bit": "00", "varbit": "0", "bool": "false", "bpchar": "", "varchar": "", "text": "", "numeric": "0.0", "float4": "0.0", "float8": "0.0",
-		"int2": "0", "int4": "0", "int8": "0", "json": "{}", "jsonb": "{}", "xml": "", "uuid": "00000000-0000-0000-0000-000000000000",
-		"date": "1970-01-01", "time": "00:00:00", "timestamp": "1970-01-01 00:00:00", "timestamptz": "1970-01-01 00:00:00+00", "interval": "PT0S",
-	}
+// hasDefaults reports whether the schema of a type can have a default.
+func hasDefaults(name string) bool {
+	return slices.Contains([]string{
+		"bit", "varbit", "bool", "bpchar", "varchar", "text", "numeric", "float4", "float8", "int2", "int4", "int8", "json", "jsonb",
+		"xml", "uuid", "date", "time", "timestamp", "timestamptz", "interval",
+	}, name)
 }
 
-// isComputed reports whether a default is a function call.
-func isComputed(text string) bool {
-	call := regexp.MustCompile(`^[(]?[A-Za-z0-9_.]+\(.*\)`)
-	return call.MatchString(text) || slices.Contains([]string{"current_timestamp", "current_time", "current_date", "localtime", "localtimestamp"}, strings.ToLower(text))
-}
-
-// literal parses the quoted string at the start of text.
-func literal(text string) (string, bool) {
-	for at := 1; at < len(text); at++ {
-		if text[at] != '\'' {
-			continue
-		}
-		if at+1 < len(text) && text[at+1] == '\'' {
-			at++
-			continue
-		}
-		return strings.ReplaceAll(text[1:at], "''", "'"), true
+// constant returns the value of an expression that is a literal, possibly with casts, as the server prints it.
+func constant(expression string) (string, bool) {
+	const cast = `::(?:[a-z0-9_. ]|"[^"]*"|\([0-9,]+\))+`
+	m := regexp.MustCompile(`^\(*(?:'((?:[^']|'')*)'|(-?[0-9][0-9.e+-]*|true|false))(?:\)|` + cast + `)*$`).FindStringSubmatch(expression)
+	if m == nil {
+		return "", false
 	}
-	return "", false
+	return strings.ReplaceAll(m[1], "''", "'") + m[2], true
 }

@@ -2,8 +2,10 @@ package change
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
@@ -98,12 +100,29 @@ func (s *Shape) Append(out []*plugin.Record, at *Moment, op byte, old, cells []C
 	if c.Before, err = s.image(old, nil); err == nil {
 		c.After, err = s.image(cells, old)
 	}
+	if err == nil && op == Delete {
+		err = s.checkKeySent(old)
+	}
 	if err != nil {
 		return append(out, s.failed(cells, err))
 	}
-	return s.layout.Append(out, &c, func() (plugin.Struct, any) {
+	return s.layoutOf(cells).Append(out, &c, func() (plugin.Struct, any) {
 		return s.maker.sourceOf(s.Table.Schema, s.Table.Name, at), at.transaction()
 	})
+}
+
+// checkKeySent fails a delete whose key the server did not send, if a zero or a default would stand in for it. That
+// would be the key of another row.
+func (s *Shape) checkKeySent(old []Cell) error {
+	for i := range s.keys {
+		f := &s.keys[i]
+		if !s.Table.Full && old[f.at].Kind == Null && s.Table.Columns[f.at].Required && !strings.ContainsRune(s.maker.Skip, Delete) {
+			return fmt.Errorf("the server sent a delete without the key column %s, which is not in the table's replica identity; "+
+				"name the identity's columns in message.key.columns, or set REPLICA IDENTITY FULL for later deletes and skip this "+
+				"one with errors.tolerance=all", f.name)
+		}
+	}
+	return nil
 }
 
 // image converts a row and its key. Omitted values are taken from old.

@@ -39,6 +39,7 @@ type Shape struct {
 	layout              *debezium.Layout
 	keys, fields, enums []field
 	maker               *Maker
+	varbits             varbits
 }
 
 // Shape builds the record layout for a table.
@@ -66,6 +67,7 @@ func (m *Maker) Shape(t *Table) (*Shape, error) {
 	s.enums = slices.DeleteFunc(slices.Clone(s.fields), func(f field) bool { return f.labels == nil })
 	s.layout = m.events().Layout(t.Schema, t.Name, m.source, key.Fields, value.Fields)
 	s.Topic = s.layout.Topic
+	s.findVarbits(key.Fields, value.Fields)
 	return s, nil
 }
 

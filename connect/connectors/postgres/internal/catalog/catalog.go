@@ -46,6 +46,7 @@ func (c *Catalog) Describe(ctx context.Context, p *PublishedTable) (*change.Tabl
 // attribute is a column as the system catalogs describe it.
 type attribute struct {
 	name                 string
+	number               int
 	typeOID              uint32
 	modifier             int32
 	required             bool
@@ -62,23 +63,30 @@ func neverNull(alias string) string {
 		WHERE conrelid = %[1]s.attrelid AND contype = 'n' AND NOT convalidated AND %[1]s.attnum = ANY (conkey)))`, alias)
 }
 
+// identifiesRows is the condition that index i is unique, complete, and on columns without nulls.
+func identifiesRows() string {
+	return `i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL AND NOT EXISTS (SELECT FROM pg_attribute nn
+		WHERE nn.attrelid = i.indrelid AND nn.attnum = ANY (` + keyOf("i") + `) AND NOT ` + neverNull("nn") + `)`
+}
+
+// isSent is the condition that publication pub, with the entry r, sends column a. $3 is generatedSince.
+const isSent = `coalesce(` + listed + `, a.attgenerated = '' OR a.attgenerated = 's' AND current_setting('server_version_num')::int >= $3
+	AND coalesce(to_jsonb(pub)->>'pubgencols', 's') = 's')`
+
 // columns returns a table's current columns. If the connector has yet to create the publication, stored generated
 // columns count as sent on servers that can publish them.
 func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) {
 	rows, err := c.DB.Query(ctx, `
 		WITH RECURSIVE other AS (
 			SELECT `+keyOf("i")+` AS keys FROM pg_index i JOIN pg_class x ON x.oid = i.indexrelid
-			WHERE i.indrelid = $1 AND i.indisunique AND NOT i.indisprimary AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
-			AND NOT EXISTS (SELECT FROM pg_attribute n WHERE n.attrelid = $1 AND n.attnum = ANY (`+keyOf("i")+`)
-				AND NOT `+neverNull("n")+`)
-			ORDER BY x.relname LIMIT 1),
+			WHERE i.indrelid = $1 AND NOT i.indisprimary AND `+identifiesRows()+`
+			ORDER BY i.indisreplident DESC, x.relname LIMIT 1),
 		up(oid) AS (SELECT inhparent FROM pg_inherits WHERE inhrelid = $1 UNION SELECT inhparent FROM pg_inherits JOIN up ON inhrelid = oid)
 		SELECT a.attname, a.atttypid, a.atttypmod, `+neverNull("a")+` OR t.typtype = 'd' AND t.typnotnull,
 			CASE a.attgenerated WHEN '' THEN coalesce(pg_get_expr(d.adbin, d.adrelid), '') ELSE '' END,
 			coalesce(col_description(a.attrelid, a.attnum), ''),
 			coalesce(array_position(`+keyOf("p")+`, a.attnum), 0), coalesce(array_position((SELECT keys FROM other), a.attnum), 0),
-			coalesce(`+listed+`, a.attgenerated = '' OR a.attgenerated = 's' AND current_setting('server_version_num')::int >= $3
-				AND coalesce(to_jsonb(pub)->>'pubgencols', 's') = 's'),
+			`+isSent+`, a.attnum,
 			ARRAY(SELECT n.nspname || '.' || x.relname FROM up JOIN pg_class x USING (oid) JOIN pg_namespace n ON n.oid = x.relnamespace)
 		FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
 		LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
@@ -91,7 +99,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) 
 	}
 	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (f attribute, err error) {
 		return f, r.Scan(&f.name, &f.typeOID, &f.modifier, &f.required, &f.defaultExpr, &f.comment, &f.primary, &f.unique, &f.sent,
-			&f.ancestors)
+			&f.number, &f.ancestors)
 	})
 	primary := slices.ContainsFunc(all, func(f attribute) bool { return f.primary > 0 })
 	inKey := func(f attribute) bool { return f.primary > 0 || !primary && f.unique > 0 }

@@ -8,21 +8,28 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 )
 
 // Relation builds a table from a Relation message and the current catalog. The message takes precedence, because the
-// table and its columns may have been altered or dropped since.
-func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage) (*change.Table, error) {
+// table and its columns may have been altered or dropped since. past is nil if the table is no longer captured.
+func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage, past *continuity.Past) (*change.Table, error) {
 	known, err := c.columns(ctx, r.RelationID)
 	if err != nil {
 		return nil, fmt.Errorf("columns of %s.%s: %w", r.Namespace, r.RelationName, err)
 	}
 	columns := make([]attribute, len(r.Columns))
 	for i, column := range r.Columns {
-		columns[i] = matchAttribute(r, i, known)
+		if past == nil {
+			columns[i] = matchAttribute(r, i, known)
+		} else {
+			columns[i] = pastAttribute(past, i, known)
+		}
 		columns[i].name, columns[i].typeOID, columns[i].modifier = column.Name, column.DataType, column.TypeModifier
 	}
-	fixKey(r, columns, known)
+	if past == nil {
+		fixKey(r, columns, known)
+	}
 	t, err := c.table(ctx, r.Namespace, r.RelationName, columns)
 	if err == nil {
 		t.Full = r.ReplicaIdentity == 'f'
@@ -54,6 +61,19 @@ func (c *Catalog) SchemaOf(ctx context.Context, oid uint32, oldName string) (sch
 		return "", 0, fmt.Errorf("schema of table %d: %w", oid, err)
 	}
 	return schema, lsn, nil
+}
+
+// pastAttribute returns the attribute for a streamed column, without what the catalog got after the change.
+func pastAttribute(past *continuity.Past, i int, known []attribute) (f attribute) {
+	p := past.Columns[i]
+	if at := slices.IndexFunc(known, func(f attribute) bool { return f.number == p.Number }); at >= 0 {
+		f = known[at]
+	}
+	f.primary, f.unique, f.partial = 1+slices.Index(past.Key, i), 0, false
+	if f.required = f.required && p.Required || f.primary > 0; !p.Default {
+		f.defaultExpr = ""
+	}
+	return f
 }
 
 // matchAttribute returns the current catalog's attribute for a streamed column, as far as it still applies.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/big"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
@@ -87,7 +88,8 @@ func Integer(data any) (int64, bool) {
 	return 0, false
 }
 
-// bits converts a bit string, which Debezium sends with its lowest byte first and without leading zeros.
+// bits converts a bit string, which Debezium sends with its lowest byte first and without leading zeros. The
+// PostgreSQL connector states their number where the column's length does not imply it.
 func (t Types) bits(s *plugin.Schema, data any) any {
 	raw, ok := data.([]byte)
 	if !ok || s.Name != bitsName {
@@ -97,7 +99,11 @@ func (t Types) bits(s *plugin.Schema, data any) any {
 	slices.Reverse(raw)
 	n := new(big.Int).SetBytes(raw)
 	if t.Database == database.PostgreSQL {
+		const maxZeros = 1 << 20 // it keeps a short record from expanding into a huge value
 		digits := n.Text(2)
+		if zeros, err := strconv.Atoi(s.Params["leading.zeros"]); err == nil && zeros >= 0 && zeros <= maxZeros {
+			return strings.Repeat("0", zeros) + strings.TrimPrefix(digits, "0")
+		}
 		return strings.Repeat("0", max(bitsLength(s)-len(digits), 0)) + digits
 	}
 	return n.FillBytes(make([]byte, max((n.BitLen()+7)/8, 1)))

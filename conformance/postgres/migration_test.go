@@ -1,0 +1,242 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/connect/convert"
+	"github.com/weirstream/weir/connect/plugin"
+
+	"github.com/weirstream/weir/conformance/rig/cdc"
+)
+
+// migration changes the table @. Each statement is a transaction.
+type migration struct{ setup, statements, cause string }
+
+const (
+	plainTable = "CREATE TABLE @ (id int PRIMARY KEY, a int, b int, s varchar(5), n numeric(8,2)); INSERT INTO @ VALUES (1, 2, 3, 'x', 4)"
+	partitions = "CREATE TABLE @ (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE @_1 PARTITION OF @ FOR VALUES IN (1, 2); " +
+		"INSERT INTO @ VALUES (1)"
+	insert = "; INSERT INTO @ (id) SELECT max(id) + 1 FROM @; "
+)
+
+func migrations() map[string]migration {
+	return map[string]migration{
+		"widened": {plainTable, "ALTER TABLE @ ALTER s TYPE varchar(40)" + insert + "ALTER TABLE @ ALTER a TYPE bigint" + insert +
+			"ALTER TABLE @ ALTER n TYPE numeric(20,4); ALTER TABLE @ ALTER id TYPE bigint", ""},
+		"constants": {plainTable, "ALTER TABLE @ ADD c numeric(8,2) NOT NULL DEFAULT 1.5, ADD d bool DEFAULT true, ADD e char(3) DEFAULT 'a', " +
+			"ADD f timestamp DEFAULT '2026-01-02', ADD g text DEFAULT '', ADD h float8 DEFAULT -1e300, ADD i int" + insert, ""},
+		"added_widened": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 5" + insert + "ALTER TABLE @ ALTER c TYPE bigint" + insert, ""},
+		"dropped":       {plainTable, insert + "ALTER TABLE @ DROP a; ALTER TABLE @ ADD c int" + insert + "ALTER TABLE @ DROP c" + insert, ""},
+		"vacuumed":      {plainTable, "VACUUM FULL @; CLUSTER @ USING @_pkey; CREATE UNIQUE INDEX ON @ (a, id)", ""},
+		"constrained":   {plainTable, "ALTER TABLE @ ALTER a SET DEFAULT 1, ALTER b SET NOT NULL; ALTER TABLE @ REPLICA IDENTITY FULL", ""},
+		"created":       {"", plainTable + "; ALTER TABLE @ ALTER a TYPE bigint; ALTER TABLE @ ADD c int DEFAULT 5" + insert, ""},
+		"extended":      {partitions, "CREATE TABLE @_2 PARTITION OF @ DEFAULT; INSERT INTO @ VALUES (5); ALTER TABLE @ ADD c int DEFAULT 1", ""},
+
+		"renamed":       {plainTable, "ALTER TABLE @ RENAME a TO z", "column a was renamed to z"},
+		"renamed_back":  {plainTable, "ALTER TABLE @ RENAME a TO z" + insert + "ALTER TABLE @ RENAME z TO a", "was renamed"},
+		"names_swapped": {plainTable, "ALTER TABLE @ RENAME a TO z; ALTER TABLE @ RENAME b TO a; ALTER TABLE @ RENAME z TO b", "was renamed"},
+		"readded":       {plainTable, "ALTER TABLE @ DROP a; ALTER TABLE @ ADD a int", "a was dropped and added again"},
+		"new_readded":   {plainTable, "ALTER TABLE @ ADD c int" + insert + "ALTER TABLE @ DROP c; ALTER TABLE @ ADD c int", "added again"},
+		"stable":        {plainTable, "ALTER TABLE @ ADD c timestamptz DEFAULT now()", "new column c"},
+		"volatile":      {plainTable, "ALTER TABLE @ ADD c serial", "new column c"},
+		"identity":      {plainTable, "ALTER TABLE @ ADD c int GENERATED ALWAYS AS IDENTITY", "new column c"},
+		"other_default": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; ALTER TABLE @ ALTER c SET DEFAULT 2", "new column c"},
+		"no_default":    {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; ALTER TABLE @ ALTER c DROP DEFAULT", "new column c"},
+		"late_default":  {plainTable, "ALTER TABLE @ ADD c int; ALTER TABLE @ ALTER c SET DEFAULT 2", "new column c"},
+		"new_computed":  {"", plainTable + "; ALTER TABLE @ ADD c timestamptz DEFAULT now()", "new column c"},
+		"converted":     {plainTable, "ALTER TABLE @ ALTER a TYPE int USING a * 2", "values of column a"},
+		"upper":         {plainTable, "ALTER TABLE @ ALTER s TYPE text USING upper(s)", "values of column s"},
+		"rounded":       {plainTable, "ALTER TABLE @ ALTER n TYPE numeric(8,1)", "values of column n"},
+		"rekeyed":       {plainTable, "ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (a)", "record key"},
+		"moved":         {strings.ReplaceAll(plainTable, "@", "old_@"), "ALTER TABLE old_@ RENAME TO @", "renamed from public.old_moved"},
+		"moved_back":    {plainTable, "ALTER TABLE @ RENAME TO @_x; DELETE FROM @_x; ALTER TABLE @_x RENAME TO @", "public.moved_back_x"},
+		"recreated":     {plainTable, "DROP TABLE @; " + partitions, "another table had its name"},
+		"included":      {strings.ReplaceAll(plainTable, "@", "hidden"), "ALTER TABLE hidden RENAME TO @", "had rows"},
+		"truncated":     {plainTable, "TRUNCATE @", "skipped.operations"},
+		"unlogged":      {plainTable, "ALTER TABLE @ SET UNLOGGED" + insert + "ALTER TABLE @ SET LOGGED", "UNLOGGED"},
+		"detached":      {partitions, "ALTER TABLE @ DETACH PARTITION @_1; DROP TABLE @_1", "detached or dropped"},
+		"emptied":       {partitions, "TRUNCATE @_1", "TRUNCATE of a partition"},
+		"attached": {partitions, "CREATE TABLE @_2 (LIKE @ INCLUDING ALL); INSERT INTO @_2 VALUES (5); " +
+			"ALTER TABLE @ ATTACH PARTITION @_2 DEFAULT", "attached"},
+		"keyless": {"CREATE TABLE @ (a int); ALTER TABLE @ REPLICA IDENTITY FULL; INSERT INTO @ VALUES (1), (1)",
+			"ALTER TABLE @ RENAME a TO z", "was renamed"},
+	}
+}
+
+func (d *database) script(table, statements string) {
+	d.t.Helper()
+	for statement := range strings.SplitSeq(strings.ReplaceAll(statements, "@", table), "; ") {
+		d.run(statement)
+	}
+}
+
+func (t *task) awaitNote(text string) {
+	t.d.t.Helper()
+	t.ReadUntil(text+" in the status", func() bool { return strings.Contains(t.Backlog, text) })
+}
+
+// drain returns the records up to the one of a new row in the table done.
+func (t *task) drain() (all []*plugin.Record) {
+	t.d.t.Helper()
+	t.d.run("INSERT INTO done DEFAULT VALUES")
+	for done := false; !done; {
+		for _, r := range t.Next(1) {
+			if strings.HasSuffix(r.Topic, ".done") {
+				done = true
+			} else if !r.Value.IsNull() {
+				all = append(all, r)
+			}
+		}
+	}
+	return all
+}
+
+// readWhile returns the records that arrive while a condition holds.
+func (t *task) readWhile(cond func() bool) (all []*plugin.Record) {
+	t.d.t.Helper()
+	ctx, stop := context.WithTimeout(t.d.t.Context(), 30*time.Second)
+	defer stop()
+	for cond() {
+		some, err := t.Batch(ctx)
+		if all = append(all, some...); err != nil {
+			t.d.t.Fatalf("%v\n%s\n%s", err, t.Backlog, t.Log)
+		}
+	}
+	return all
+}
+
+// gaps returns the causes in the stored offset, by table.
+func (t *task) gaps() map[string]string {
+	found := map[string]string{}
+	list, _ := t.Offset["snapshot_needed"].([]any)
+	for _, item := range list {
+		gap, _ := item.(map[string]any)
+		found[strings.TrimPrefix(fmt.Sprint(gap["table"]), "public.")] = fmt.Sprint(gap["cause"])
+	}
+	return found
+}
+
+// watching starts a task that takes signals, and reads its snapshot.
+func (d *database) watching(more config) *task {
+	d.t.Helper()
+	d.run(signalTable, "CREATE TABLE done (id serial PRIMARY KEY)")
+	x := d.task(more)
+	x.Values["table.exclude.list"], x.Values["signal.data.collection"] = "public.signals,public.hidden", "public.signals"
+	x.mustStart().drain()
+	return x
+}
+
+// TestMigrationsWithoutRecords migrates tables while the task is stopped. Exactly those whose copies differ get a gap,
+// which lasts until their snapshot.
+func TestMigrationsWithoutRecords(t *testing.T) {
+	db := open(t) // not parallel: another test's open transaction would make the rows of the vacuumed table look new
+	for name, m := range migrations() {
+		db.script(name, m.setup)
+	}
+	x := db.watching(config{"publish.via.partition.root": true})
+	x.Stop()
+	for name, m := range migrations() {
+		db.script(name, m.statements)
+	}
+	x.mustStart().drain()
+	x.Stop()
+	x.mustStart().drain()
+	gaps := x.gaps()
+	for name, m := range migrations() {
+		if got := gaps[name]; !strings.Contains(got, m.cause) || m.cause == "" && got != "" {
+			t.Errorf("%s: the cause is %q, want %q", name, got, m.cause)
+		}
+	}
+	if !strings.Contains(x.Backlog, "public.keyless") {
+		t.Errorf("the status is %q", x.Backlog)
+	}
+	db.signal("execute-snapshot", `{"data-collections": ["public.(keyless|renamed)"]}`)
+	rows := x.readWhile(func() bool { return len(x.gaps()) > len(gaps)-2 })
+	if len(rows) != 3 || strings.Contains(x.Backlog, "public.keyless") {
+		t.Errorf("after %q, the status is %q", cdc.Summaries(rows), x.Backlog)
+	}
+}
+
+// TestGapsAndSignals reads signals as a backlog. Only one that follows a migration closes its gap.
+func TestGapsAndSignals(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("early", plainTable)
+	db.script("late", "CREATE TABLE @ (id int, a int); ALTER TABLE @ REPLICA IDENTITY FULL; INSERT INTO @ VALUES (1), (2)")
+	x := db.watching(config{"skipped.operations": "none", "incremental.snapshot.chunk.size": 1})
+	x.Stop()
+	db.run("ALTER TABLE late RENAME a TO z")
+	db.signal("execute-snapshot", `{"data-collections": ["public.early", "public.late"], "surrogate-key": "id"}`)
+	db.run("ALTER TABLE early RENAME a TO z", "TRUNCATE done", "INSERT INTO done VALUES (-1)")
+	x.mustStart().Next(5)
+	x.readWhile(func() bool { return x.Offset["incremental_snapshot"] != nil })
+	cdc.Equal(t, []string{fmt.Sprint(x.gaps())}, "map[early:column a was renamed to z]")
+
+	x.Stop()
+	db.script(db.name, "DROP TABLE early; ALTER PUBLICATION @ SET (publish = 'insert'); ALTER PUBLICATION @ SET (publish = 'insert, update, delete')")
+	x.mustStart().awaitNote("public.late (the publication was altered")
+	if strings.Contains(x.Backlog, "early") {
+		t.Errorf("the status is %q", x.Backlog)
+	}
+}
+
+// TestBacklogHasItsOwnSchema reads changes after their table got a key, a default and NOT NULL.
+func TestBacklogHasItsOwnSchema(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", "CREATE TABLE @ (id int, a int, b int); ALTER TABLE @ REPLICA IDENTITY FULL")
+	x := db.watching(nil)
+	x.Stop()
+	db.script("a", "ALTER TABLE @ ADD c int DEFAULT 5; INSERT INTO @ VALUES (1, NULL, 2); ALTER TABLE @ ALTER c TYPE bigint; "+
+		"ALTER TABLE @ ADD PRIMARY KEY (id), ALTER a SET DEFAULT 7, ALTER b SET NOT NULL; INSERT INTO @ VALUES (2, NULL, 2)")
+	var got []string
+	for _, r := range x.mustStart().drain() {
+		after, _ := r.Value.Field("after")
+		line := convert.Print(r.Key)
+		for _, f := range after.Schema.Fields {
+			line += fmt.Sprintf(" %s:%v:%v", f.Name, f.Schema.Optional, f.Schema.Default)
+		}
+		got = append(got, line)
+	}
+	cdc.Equal(t, got, "null id:true:<nil> a:true:<nil> b:true:<nil> c:true:5", "Struct{id=2} id:false:<nil> a:true:7 b:false:<nil> c:true:5")
+}
+
+// TestKeysThatDoNotIdentify deletes under a replica identity that is another index, and shifts a deferrable key.
+func TestKeysThatDoNotIdentify(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	for name, key := range map[string]string{"users": "PRIMARY KEY", "codes": "NOT NULL UNIQUE"} {
+		db.script(name, "CREATE TABLE @ (id int "+key+", mail text NOT NULL UNIQUE); ALTER TABLE @ REPLICA IDENTITY USING INDEX @_mail_key; "+
+			"INSERT INTO @ VALUES (1, 'a')")
+	}
+	db.script("steps", "CREATE TABLE @ (id int PRIMARY KEY DEFERRABLE); ALTER TABLE @ REPLICA IDENTITY FULL; INSERT INTO @ VALUES (1), (2)")
+	x := db.watching(nil)
+	db.run("DELETE FROM codes", "DELETE FROM users", "UPDATE steps SET id = id + 1")
+	all := x.drain()
+	if got := convert.Print(all[0].Key); got != "Struct{mail=a}" {
+		t.Errorf("the key is %s", got)
+	}
+	cdc.WantError(t, all[1].Failed, "without the key column id", "message.key.columns")
+	for _, text := range []string{"key of public.steps is deferrable", "identity of public.users lacks", "public.steps (an update changed"} {
+		x.awaitNote(text)
+	}
+}
+
+// TestBitVarying expects the leading zeros in the schema where the column's length does not imply them.
+func TestBitVarying(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.run("CREATE TABLE a (free varbit, bounded varbit(4))", "ALTER TABLE a REPLICA IDENTITY FULL")
+	x := db.watching(nil)
+	db.run("INSERT INTO a VALUES ('001', '01'), ('1', '0001'), ('', '1')")
+	var got []string
+	for _, r := range x.drain() {
+		after, _ := r.Value.Field("after")
+		got = append(got, after.Schema.Fields[0].Schema.Params["leading.zeros"]+","+after.Schema.Fields[1].Schema.Params["leading.zeros"])
+	}
+	cdc.Equal(t, got, "2,1", ",", "0,0")
+}

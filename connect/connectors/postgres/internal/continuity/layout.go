@@ -1,0 +1,151 @@
+package continuity
+
+import (
+	"bytes"
+	"compress/flate"
+	"encoding/base64"
+	"encoding/json"
+	"io"
+	"slices"
+)
+
+// XID is a transaction ID, or 0 for none. The version of a catalog row is the XID that wrote it.
+type XID = uint32
+
+// Layouts is what the catalog last showed of the captured tables. The server sends nothing for a migration, so the
+// connector finds one by comparing the catalog with this. Row versions and file numbers also reveal one that was undone.
+// The JSON names are a stored format.
+type Layouts struct {
+	Publication uint32    `json:"p"` // OID, 0 before the first check
+	Version     XID       `json:"v"` // of the publication
+	Filters     uint32    `json:"f"` // checksum of the table filters
+	Tables      []*Layout `json:"t"`
+	Gone        []string  `json:"g,omitempty"` // names that had a table, and may still have copies
+
+	Oldest XID    `json:"-"` // every earlier transaction had ended before the check
+	Next   XID    `json:"-"` // no later transaction had ended after it
+	LSN    uint64 `json:"-"` // the end of the WAL after it
+}
+
+// Layout is the definition and the storage of a table.
+type Layout struct {
+	Name     string   `json:"n"`
+	OID      uint32   `json:"o"`
+	Created  XID      `json:"b"`
+	Joined   XID      `json:"j"` // version of the row that puts it into the publication
+	Key      []int    `json:"k,omitempty"`
+	KeySince XID      `json:"ks,omitempty"`
+	Columns  []Column `json:"c"` // by number, from 1, including dropped ones
+	Leaves   []Leaf   `json:"l,omitempty"`
+	Digest   uint32   `json:"h"` // checksum of the catalog's description
+
+	Deferrable bool `json:"df,omitempty"` // the primary key is deferrable
+	KeyUnsent  bool `json:"ku,omitempty"` // the replica identity lacks a column of the primary key
+	Rekeyed    bool `json:"rk,omitempty"` // earlier versions of the connector took the key from another index
+
+	FormerKey []int  `json:"fk,omitempty"`  // the key before KeySince, if it is known
+	Copied    int    `json:"cp,omitempty"`  // number of the last column that copies have, 0 if they have no rows yet
+	Seen      uint64 `json:"s"`             // LSN at which the catalog first showed all this
+	Cause     string `json:"gap,omitempty"` // of a gap that is reported once the stream has reached Seen
+}
+
+// Leaf is a table that holds rows: the captured table itself, or one of its partitions.
+type Leaf struct {
+	OID      uint32 `json:"o"`
+	File     uint32 `json:"f"` // equals the OID until the table is rewritten or truncated
+	Version  XID    `json:"v"`
+	Attached XID    `json:"a,omitempty"` // 0 unless it became a partition after it was created
+}
+
+// Column is a column of a [Layout].
+type Column struct {
+	Name           string `json:"n,omitempty"` // "" if it was dropped before it was seen
+	Type           uint32 `json:"t,omitempty"`
+	Modifier       int32  `json:"m,omitempty"`
+	Version        XID    `json:"v"`
+	Default        int32  `json:"d,omitempty"` // checksum of the expression
+	DefaultVersion XID    `json:"dv,omitempty"`
+	Dropped        bool   `json:"x,omitempty"`
+	Required       bool   `json:"r,omitempty"`
+	Missing        bool   `json:"ms,omitempty"` // the catalog has its value for the rows that are older than the column
+	Generated      bool   `json:"g,omitempty"`  // it is a generated or an identity column
+	Unsent         bool   `json:"u,omitempty"`  // the stream omits it
+	Excluded       bool   `json:"e,omitempty"`  // a column filter or the publication's column list omits it
+
+	RequiredSince XID  `json:"rs,omitempty"`
+	Fill          fill `json:"f,omitempty"`
+}
+
+// fill is how a column's value in the rows that are older than it relates to the default in record schemas. A sink
+// that adds the column gives its rows that default.
+type fill int
+
+const (
+	fillUnknown fill = iota // or no longer of interest
+	fillEqual
+	fillAssumed // the default is a constant, and a rewrite may have erased the evidence
+	fillDiffers
+)
+
+// ByOID returns a table, or nil.
+func (l *Layouts) ByOID(oid uint32) *Layout {
+	return l.find(func(t *Layout) bool { return t.OID == oid })
+}
+
+// ByName returns a table, or nil.
+func (l *Layouts) ByName(name string) *Layout {
+	return l.find(func(t *Layout) bool { return t.Name == name })
+}
+
+func (l *Layouts) find(test func(*Layout) bool) *Layout {
+	if i := slices.IndexFunc(l.Tables, test); i >= 0 {
+		return l.Tables[i]
+	}
+	return nil
+}
+
+// after reports whether transaction a began after b. XIDs wrap around, and a catalog row can be of any age, so a has to
+// lie between b and the present.
+func (l *Layouts) after(a, b XID) bool {
+	return a != 0 && a != b && int32(l.Next-b) > 0 && a-b < l.Next-b
+}
+
+// ChangedAfter reports whether a table's definition or storage was changed after a transaction.
+func (l *Layouts) ChangedAfter(t *Layout, xid XID) bool {
+	return l.after(l.Version, xid) || l.after(t.Joined, xid) || l.after(t.KeySince, xid) ||
+		slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return l.after(p.Version, xid) }) ||
+		slices.ContainsFunc(t.Columns, func(c Column) bool { return l.after(c.Version, xid) })
+}
+
+// Suspect records the cause of a gap, unless it is "" or the table has one. It reports whether it did.
+func (t *Layout) Suspect(cause string) bool {
+	if cause == "" || cause == t.Cause || t.Cause != "" && t.Cause != Rewritten {
+		return false
+	}
+	t.Cause = cause
+	return true
+}
+
+// maxLayoutBytes limits the layouts in an offset, which is written with each batch.
+const maxLayoutBytes = 64 << 10
+
+// Encode encodes the layouts for an offset. It returns "" if they are too large.
+func (l *Layouts) Encode() string {
+	var raw bytes.Buffer
+	w, _ := flate.NewWriter(&raw, flate.DefaultCompression) // the level is valid
+	if json.NewEncoder(w).Encode(l) != nil || w.Close() != nil || base64.RawStdEncoding.EncodedLen(raw.Len()) > maxLayoutBytes {
+		return ""
+	}
+	return base64.RawStdEncoding.EncodeToString(raw.Bytes())
+}
+
+// DecodeLayouts reads what Encode wrote. It returns no layouts for anything else.
+func DecodeLayouts(text string, oldest XID) Layouts {
+	l := Layouts{Oldest: oldest}
+	raw, err := base64.RawStdEncoding.DecodeString(text)
+	if err != nil || json.NewDecoder(io.LimitReader(flate.NewReader(bytes.NewReader(raw)), 1000*maxLayoutBytes)).Decode(&l) != nil ||
+		slices.Contains(l.Tables, nil) {
+		return Layouts{}
+	}
+	return l
+}

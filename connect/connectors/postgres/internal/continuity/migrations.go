@@ -1,0 +1,310 @@
+package continuity
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Rewritten is the cause of a gap that a streamed TRUNCATE may yet explain.
+const Rewritten = "its rows were replaced, as by SET UNLOGGED or the TRUNCATE of a partition"
+
+// Causes that both the catalog and the stream can reveal.
+const (
+	Replaced   = "another table had its name, or it was not captured for a while"
+	keyChanged = "the columns of its record key changed"
+	joined     = "it had rows before it was captured"
+)
+
+func renamed(from, to string) string { return "column " + from + " was renamed to " + to }
+func readded(name string) string     { return "column " + name + " was dropped and added again" }
+func converted(name string) string   { return "ALTER TYPE may have changed the values of column " + name }
+
+// maxGone bounds the names of former tables that are remembered.
+const maxGone = 256
+
+// Rows is the age of a table's rows, relative to a transaction.
+type Rows int
+
+// The ages.
+const (
+	UnknownRows Rows = iota // the table cannot be read
+	NoRows
+	OlderRows // at least one is older
+	NewerRows
+)
+
+// Check is a comparison of the catalog with the layouts of the previous check. Its functions take a query, and are
+// called only for tables that have changed.
+type Check struct {
+	Rows func(leaf uint32, before XID) Rows
+	// Default reports whether record schemas have a default for a column, and whether it is the column's missing value.
+	Default func(t *Layout, number int) (exists, isMissing bool)
+
+	Old, Now  *Layouts
+	Resumed   bool // the connector has emitted records before
+	Truncates bool // the publication sends them
+}
+
+// Run adds to Now what is known of the past, and the causes of gaps. It reports whether Now differs from Old.
+func (c *Check) Run() (changed bool) {
+	byOID, names := map[uint32]*Layout{}, map[string]bool{}
+	for _, name := range c.Old.Gone {
+		names[name] = true
+	}
+	for _, t := range c.Old.Tables {
+		byOID[t.OID], names[t.Name] = t, true
+	}
+	for i, t := range c.Now.Tables {
+		switch old := byOID[t.OID]; {
+		case old == nil:
+			c.first(t, names[t.Name])
+		case old.Digest == t.Digest && c.Old.Version == c.Now.Version:
+			c.Now.Tables[i] = old
+			continue
+		default:
+			c.compare(old, t)
+		}
+		t.Seen, changed = c.Now.LSN, true
+	}
+	c.rememberGone()
+	return changed || len(c.Old.Tables) != len(c.Now.Tables) || c.Old.Filters != c.Now.Filters || c.Old.Version != c.Now.Version
+}
+
+func (c *Check) rememberGone() {
+	present, gone := map[string]bool{}, slices.Clone(c.Old.Gone)
+	for _, t := range c.Now.Tables {
+		present[t.Name] = true
+	}
+	for _, t := range c.Old.Tables {
+		gone = append(gone, t.Name)
+	}
+	gone = slices.DeleteFunc(gone, func(name string) bool { return present[name] })
+	c.Now.Gone = gone[max(len(gone)-maxGone, 0):]
+}
+
+// first examines a table that the previous check did not see.
+func (c *Check) first(t *Layout, nameWasUsed bool) {
+	rewritten := slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return p.File != p.OID })
+	for i := range t.Columns {
+		c.firstColumn(t, i, rewritten)
+	}
+	switch {
+	case c.Old.Publication == 0:
+		if t.Copied = len(t.Columns); c.Resumed && t.Rekeyed {
+			t.Cause = "its record key is now its replica identity, because deletes lacked the former key"
+		}
+	case nameWasUsed:
+		t.Cause = Replaced
+	default:
+		for _, p := range t.Leaves {
+			t.Suspect(c.unsentRows(t, p))
+		}
+	}
+}
+
+// unsentRows returns a cause if a leaf of a newly captured table has rows that the stream does not bring.
+func (c *Check) unsentRows(t *Layout, p Leaf) string {
+	switch isNew := t.Created == c.Old.Oldest || c.Now.after(t.Created, c.Old.Oldest); {
+	case !isNew || c.Old.Filters != c.Now.Filters || c.Old.Version != c.Now.Version:
+		if c.Rows(p.OID, c.Now.Next) != NoRows {
+			return joined
+		}
+	case c.Now.after(t.Joined, t.Created):
+		if c.hadRows(p, t.Joined) {
+			return joined
+		}
+	case p.Attached != 0 || !slices.ContainsFunc(t.Columns, func(f Column) bool { return f.Version != t.Created }):
+		return c.newLeaf(p)
+	}
+	return ""
+}
+
+// hadRows reports whether a leaf may have had rows before a transaction. A rewrite makes all rows look new.
+func (c *Check) hadRows(p Leaf, before XID) bool {
+	rows := c.Rows(p.OID, before)
+	return rows != NoRows && (rows != NewerRows || p.File != p.OID)
+}
+
+// newLeaf examines a new table or partition. It may have been filled before it was attached, or while it was UNLOGGED.
+func (c *Check) newLeaf(p Leaf) string {
+	if p.Attached != 0 && c.hadRows(p, p.Attached) {
+		return "a partition with rows was attached"
+	}
+	if p.File != p.OID {
+		if rows := c.Rows(p.OID, p.Version); rows != OlderRows && rows != NoRows {
+			return Rewritten
+		}
+	}
+	return ""
+}
+
+func (c *Check) firstColumn(t *Layout, i int, rewritten bool) {
+	f := &t.Columns[i]
+	if f.Required && f.Default == 0 && f.Version != t.Created {
+		f.RequiredSince = f.Version
+	}
+	switch {
+	case f.Dropped || f.Excluded || !f.Generated && !f.Missing && f.Default == 0:
+	case f.Generated || !f.Missing && !rewritten:
+		f.Fill = fillDiffers
+	default:
+		f.Fill = fillDiffers
+		if exists, isMissing := c.Default(t, i+1); isMissing {
+			f.Fill = fillEqual
+		} else if exists && !f.Missing {
+			f.Fill = fillAssumed
+		}
+	}
+}
+
+// compare examines a table that has changed.
+func (c *Check) compare(old, t *Layout) {
+	t.Cause, t.Copied = old.Cause, old.Copied
+	if old.Name != t.Name {
+		t.Suspect("it was renamed from " + old.Name)
+	}
+	if t.FormerKey = old.Key; slices.Equal(old.Key, t.Key) {
+		t.KeySince, t.FormerKey = old.KeySince, old.FormerKey
+	} else {
+		t.Suspect(keyChanged)
+	}
+	switch {
+	case c.Old.Publication != c.Now.Publication: // the stream itself reports a gap between two publications
+	case c.Old.Version != c.Now.Version:
+		t.Suspect("the publication was altered, and may have omitted operations")
+	case old.Joined != t.Joined:
+		t.Suspect("it was out of the publication for a while, or its row filter or column list changed")
+	}
+	rewritten, replaced := c.compareLeaves(old, t)
+	explained, touched := explainsRewrite(old, t), false
+	for i := range t.Columns {
+		if i >= len(old.Columns) {
+			c.firstColumn(t, i, rewritten)
+			t.Suspect(reusesName(old, t, i))
+			continue
+		}
+		was, f := &old.Columns[i], &t.Columns[i]
+		f.inherit(was)
+		t.Suspect(compareColumn(was, f))
+		if replaced && wasConverted(was, f, t, explained, touched) {
+			t.Suspect(converted(f.Name))
+		}
+		touched = touched || was.Type != f.Type || was.Modifier != f.Modifier
+	}
+	t.Suspect(t.unfilled())
+	if replaced && !explained {
+		t.Suspect(Rewritten)
+	}
+}
+
+// compareLeaves reports whether a leaf has a new file, and whether its rows were replaced in the process. VACUUM FULL and
+// CLUSTER keep the versions of rows, whereas a rewrite by ALTER TABLE and a TRUNCATE leave no old row.
+func (c *Check) compareLeaves(old, t *Layout) (rewritten, replaced bool) {
+	before := map[uint32]Leaf{}
+	for _, p := range old.Leaves {
+		before[p.OID] = p
+	}
+	for _, p := range t.Leaves {
+		was, known := before[p.OID]
+		delete(before, p.OID)
+		switch {
+		case !known:
+			rewritten = rewritten || p.File != p.OID
+			if p.Attached != 0 || !explainsRewrite(old, t) {
+				t.Suspect(c.newLeaf(p))
+			}
+		case was.Attached != p.Attached:
+			t.Suspect("a partition was detached for a while")
+		case was.File != p.File:
+			rows := c.Rows(p.OID, c.Old.Oldest)
+			streamed := rows == NoRows && p.OID == t.OID && c.Truncates // whatever emptied it
+			rewritten, replaced = true, replaced || rows != OlderRows && !streamed
+		}
+	}
+	if len(before) > 0 {
+		t.Suspect("a partition was detached or dropped")
+	}
+	return rewritten, replaced
+}
+
+// inherit keeps what is known of a column's past.
+func (f *Column) inherit(was *Column) {
+	f.Fill, f.RequiredSince = was.Fill, was.RequiredSince
+	if f.Dropped {
+		f.Name, f.Excluded = was.Name, was.Excluded
+	}
+	if f.Required && !was.Required {
+		f.RequiredSince = f.Version
+	}
+	if f.Default != was.Default {
+		f.Fill = fillDiffers
+	}
+}
+
+func compareColumn(was, f *Column) string {
+	switch {
+	case f.Dropped || f.Excluded:
+	case was.Name != f.Name:
+		return renamed(was.Name, f.Name)
+	case was.Excluded || was.Unsent && !f.Unsent:
+		return "column " + f.Name + " was not captured before"
+	case !widens(was.Type, was.Modifier, f):
+		return converted(f.Name)
+	}
+	return ""
+}
+
+// reusesName returns a cause if a new column has the name of a former one, whose values copies still have.
+func reusesName(old, t *Layout, i int) string {
+	f := &t.Columns[i]
+	if !f.Dropped && !f.Excluded && slices.ContainsFunc(old.Columns, func(was Column) bool { return was.Name == f.Name }) {
+		return readded(f.Name)
+	}
+	return ""
+}
+
+// explainsRewrite reports whether a column was widened in a way that needs a rewrite, or may have been so unseen.
+func explainsRewrite(old, t *Layout) bool {
+	for i, f := range t.Columns {
+		switch {
+		case i >= len(old.Columns):
+			if f.Dropped || isNumber(f.Type) {
+				return true
+			}
+		case f.Dropped != old.Columns[i].Dropped:
+			if isNumber(old.Columns[i].Type) {
+				return true
+			}
+		case !f.Dropped && needsRewrite(&old.Columns[i], &f):
+			return true
+		}
+	}
+	return false
+}
+
+// wasConverted reports whether a column of a rewritten table shows the traces of ALTER TYPE with USING. That statement
+// writes the column's catalog row and creates its default again, even if the type stays. touched says that an earlier
+// column was altered or dropped, which can write the rows of the later ones too.
+func wasConverted(was, f *Column, t *Layout, explained, touched bool) bool {
+	switch {
+	case f.Dropped || f.Excluded || f.Version == was.Version:
+		return false
+	case was.Type != f.Type || was.Modifier != f.Modifier:
+		return !explained && !touched && slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return p.Version == f.Version })
+	case was.Default != f.Default || was.Required != f.Required:
+		return false
+	}
+	return !was.Missing && !touched || was.DefaultVersion != f.DefaultVersion // any rewrite erases the missing value
+}
+
+// unfilled returns a cause if copies lack a column, and would give their rows a wrong value when they add it. It
+// returns each cause once.
+func (t *Layout) unfilled() (cause string) {
+	for i := t.Copied; t.Copied > 0 && i < len(t.Columns); i++ {
+		if f := &t.Columns[i]; f.Fill == fillDiffers && !f.Dropped && !f.Excluded {
+			f.Fill = fillUnknown
+			cause = cmp.Or(cause, "the older rows have a value in the new column "+f.Name+" that is not its constant default")
+		}
+	}
+	return cause
+}

@@ -1,0 +1,270 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// migrations is the state of the search for changes to tables that send no records.
+//
+// The catalog can be far ahead of the stream. A gap that it shows is therefore kept in the table's layout, and enters the
+// status only when the stream has passed it. A copy that was rebuilt earlier would get the records from before the
+// migration, and a snapshot that was requested earlier would close the gap.
+type migrations struct {
+	layouts continuity.Layouts
+	resumed bool   // the task has started from an offset
+	due     uint64 // the lowest LSN at which a gap is to be reported, 0 for none
+}
+
+// checkLayouts compares the captured tables with what the last check saw.
+func (s *source) checkLayouts(ctx context.Context) error {
+	now, truncates, err := s.catalog.Layouts(ctx)
+	if now == nil {
+		return err
+	}
+	failed := func(cause error) { // the answer then leads to a gap
+		if cause != nil && s.db.IsClosed() {
+			err = cause
+		} else if cause != nil {
+			s.Log.Warn("cannot examine a table that has changed", slog.Any("error", cause))
+		}
+	}
+	check := continuity.Check{
+		Old: &s.layouts, Now: now, Resumed: s.resumed, Truncates: truncates,
+		Rows: func(leaf uint32, before continuity.XID) continuity.Rows {
+			rows, err := s.catalog.SampleRows(ctx, leaf, before)
+			failed(err)
+			return rows
+		},
+		Default: func(t *continuity.Layout, number int) (bool, bool) {
+			exists, isMissing, err := s.catalog.SchemaDefault(ctx, s.maker, t, number)
+			failed(err)
+			return exists, isMissing
+		},
+	}
+	changed := check.Run()
+	if err != nil {
+		return err
+	}
+	old := s.layouts
+	s.layouts, s.at.checked = *now, now.Oldest
+	if changed {
+		for oid, r := range s.relations {
+			if old.ByOID(oid) == nil {
+				s.checkName(r)
+			}
+		}
+		s.storeLayouts()
+	}
+	s.closeGaps(func(table string) bool { return s.layouts.ByName(table) == nil })
+	return nil
+}
+
+// storeLayouts puts the layouts into the offset after they have changed.
+func (s *source) storeLayouts() {
+	if text := s.layouts.Encode(); text != s.at.layouts {
+		s.at.layouts, s.unsaved = text, true
+	}
+	s.findDue()
+}
+
+func (s *source) findDue() {
+	s.due = 0
+	for _, t := range s.layouts.Tables {
+		if t.Cause != "" && (s.due == 0 || t.Seen < s.due) {
+			s.due = t.Seen
+		}
+	}
+}
+
+// suspect records a gap of a table, which may be nil.
+func (s *source) suspect(t *continuity.Layout, cause string) {
+	if t != nil && t.Suspect(cause) {
+		s.storeLayouts()
+	}
+}
+
+// checkName finds a table that the stream calls by another name than the catalog does.
+func (s *source) checkName(r *relation) {
+	name := r.msg.Namespace + "." + r.msg.RelationName
+	if t := s.layouts.ByOID(r.msg.RelationID); t == nil || t.Name != name {
+		s.suspect(t, "some of its changes were made under the name "+name)
+		s.suspect(s.layouts.ByName(name), continuity.Replaced)
+	}
+}
+
+// recall returns what a table was like at the current change, or nil if it is no longer captured.
+func (s *source) recall(ctx context.Context, r *relation) (*continuity.Past, error) {
+	now, err := s.catalog.LayoutsOf(ctx, r.msg.RelationID)
+	if err != nil {
+		return nil, fmt.Errorf("check %s for migrations: %w", r.msg.RelationName, err)
+	}
+	if t := s.layouts.ByOID(r.msg.RelationID); len(now) > 0 && (t == nil || t.Digest != now[0].Digest) {
+		if err := s.checkLayouts(ctx); err != nil {
+			return nil, err
+		}
+	}
+	t := s.layouts.ByOID(r.msg.RelationID)
+	if r.expires = 0; t == nil || len(now) == 0 {
+		return nil, nil
+	}
+	cause := t.Cause
+	past := s.layouts.Recall(t, r.msg, continuity.XID(s.tx.xid), s.at.last.LSN)
+	if s.at.last.LSN < t.Seen {
+		r.expires = t.Seen
+	}
+	if r.deferrable = t.Deferrable && !s.hasCustomKey(t); t.Cause != cause {
+		s.storeLayouts()
+	}
+	return past, nil
+}
+
+// reportGaps moves the gaps that are ready from the layouts to the queue and the status.
+func (s *source) reportGaps(ready func(*continuity.Layout) bool) {
+	for _, t := range s.layouts.Tables {
+		if t.Cause == "" || !ready(t) {
+			continue
+		}
+		if unread := s.at.tables != nil && !s.at.repeated && t.Name > s.at.tables.table && s.Snapshots.Includes(t.Name); !unread {
+			s.at.queue.AddGap(s.Log, debezium.Gap{Table: t.Name, Cause: t.Cause})
+		}
+		t.Cause, s.unsaved = "", true
+	}
+	s.storeLayouts()
+	s.report()
+}
+
+// reportPassedGaps reports the gaps that the stream has passed. It runs between transactions.
+func (s *source) reportPassedGaps() {
+	if s.due != 0 && s.at.commit >= s.due {
+		s.reportGaps(func(t *continuity.Layout) bool { return t.Seen <= s.at.commit })
+	}
+}
+
+// reportGapsBeforeSignal reports the gaps that precede a signal, so that its snapshot closes them.
+func (s *source) reportGapsBeforeSignal(ctx context.Context) error {
+	_, err := client.Detached(ctx, func(ctx context.Context) (any, error) { return nil, s.checkLayouts(ctx) })
+	if err == nil && s.due != 0 {
+		s.reportGaps(func(t *continuity.Layout) bool {
+			return !s.tx.open || !s.layouts.ChangedAfter(t, continuity.XID(s.tx.xid))
+		})
+	}
+	return err
+}
+
+// closeGaps forgets the reported gaps of some tables.
+func (s *source) closeGaps(closes func(table string) bool) {
+	for _, g := range s.at.queue.Gaps {
+		if closes(g.Table) {
+			s.at.queue.CloseGap(g.Table)
+			s.unsaved = true
+		}
+	}
+}
+
+// settleGaps adjusts the gaps to a plan. A snapshot closes them as it starts, because the offset then obliges the
+// connector to complete it, and a migration during it must stay.
+func (s *source) settleGaps(todo plan) {
+	if !todo.snapshot && todo.warning == "" {
+		return
+	}
+	for _, t := range s.layouts.Tables {
+		if todo.snapshot && s.Snapshots.Includes(t.Name) {
+			t.Cause, t.Copied = "", len(t.Columns)
+		} else if todo.warning != "" {
+			t.Suspect("the slot was ahead of the connector")
+		}
+	}
+	s.storeLayouts()
+	s.closeGaps(func(table string) bool { return todo.snapshot && s.Snapshots.Includes(table) })
+}
+
+// emitted accounts for the records of a row's change.
+func (s *source) emitted(r *relation, old, cells []change.Cell, records []*plugin.Record) {
+	if r.unannounced != nil && cells != nil && len(records) > 0 { // a sink adds no column for a delete
+		if t := s.layouts.ByOID(r.msg.RelationID); t != nil && t.Emitted(r.unannounced) {
+			s.storeLayouts()
+		}
+		r.unannounced = nil
+	}
+	if cells == nil && len(records) > 0 && records[0].Failed != nil {
+		s.suspect(s.layouts.ByOID(r.msg.RelationID), "the record of a delete failed")
+	}
+	if r.deferrable && old != nil && cells != nil && r.changesKey(old, cells) {
+		s.suspect(s.layouts.ByOID(r.msg.RelationID), "an update changed its deferrable key")
+	}
+}
+
+func (r *relation) changesKey(old, cells []change.Cell) bool {
+	for i := range cells {
+		if cells[i].Kind != change.Same && cells[i] != old[i] && slices.Contains(r.Table.Key, r.Table.Columns[i].Name) {
+			return true
+		}
+	}
+	return false
+}
+
+// truncated accounts for a streamed TRUNCATE.
+func (s *source) truncated(oid uint32) {
+	t := s.layouts.ByOID(oid)
+	if t != nil && t.Cause == continuity.Rewritten {
+		t.Cause = ""
+		s.storeLayouts()
+	}
+	if strings.ContainsRune(s.maker.Skip, debezium.Truncate) {
+		s.suspect(t, "it was truncated, and skipped.operations has t")
+	}
+}
+
+// layoutNotes describes the tables for which a guarantee does not hold.
+func (s *source) layoutNotes(members []continuity.Table) (notes []string) {
+	var deferrable, keyUnsent, partitioned []string
+	for _, t := range s.layouts.Tables {
+		if t.Deferrable && !s.hasCustomKey(t) {
+			deferrable = append(deferrable, t.Name)
+		}
+		if t.KeyUnsent && !s.hasCustomKey(t) {
+			keyUnsent = append(keyUnsent, t.Name)
+		}
+	}
+	for _, t := range members {
+		if t.Captured && t.Published && slices.Contains(s.layouts.Gone, t.Name) {
+			partitioned = append(partitioned, t.Name)
+		}
+	}
+	note := func(format string, tables []string) {
+		if len(tables) > 0 {
+			notes = append(notes, fmt.Sprintf(format, nameList(tables)))
+		}
+	}
+	note("The key of %s is deferrable: if two rows share a key within a transaction, copies can lose one. "+
+		"Name columns that are always unique in message.key.columns.", deferrable)
+	note("The replica identity of %s lacks the primary key, so a delete fails and a change of the key is not seen. "+
+		"Set REPLICA IDENTITY DEFAULT or FULL, or name the identity's columns in message.key.columns.", keyUnsent)
+	note("The changes of %s now go to the topics of partitions. Set publish_via_partition_root = true in the publication, "+
+		"or exclude the name in the table filters.", partitioned)
+	if s.at.layouts == "" && len(s.layouts.Tables) > 0 {
+		notes = append(notes, "The captured tables are too many for the offset, so a migration while the task is stopped may go unnoticed. "+
+			"Divide them among several connectors.")
+	}
+	return notes
+}
+
+// hasCustomKey reports whether message.key.columns applies to a table.
+func (s *source) hasCustomKey(t *continuity.Layout) bool {
+	names := make([]string, len(t.Columns))
+	for i := range t.Columns {
+		names[i] = t.Columns[i].Name
+	}
+	key, _ := s.KeyColumns.ForTable(t.Name, names)
+	return key != nil
+}
