@@ -47,7 +47,13 @@ func TestClusterIsSecuredByRollingRestarts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { rollCluster(t, c.joined, c.rtt, c.rolls(brokerCA(t, "old"), brokerCA(t, "new"))) })
+			synctest.Test(t, func(t *testing.T) {
+				rolls := c.rolls(brokerCA(t, "old"), brokerCA(t, "new"))
+				if c.rtt > 0 && !testkit.Full() {
+					rolls = rolls[:2]
+				}
+				rollCluster(t, c.joined, c.rtt, rolls)
+			})
 		})
 	}
 }
@@ -151,6 +157,10 @@ func rollCluster(t *testing.T, joined bool, rtt time.Duration, rolls []roll) {
 			time.Sleep(time.Second)
 		}
 	}
+	if load.groupAt[0].Load() <= 0 {
+		t.Error("the group has copied nothing")
+	}
+	w.heal() // a transaction takes seconds on slow links, so the group has a backlog
 	<-load.adminLock
 	load.finish()
 	for _, alarm := range []string{"fencing broker", "cannot connect to a running broker"} {

@@ -125,9 +125,13 @@ func TestACopyIsRefusedAcrossSlowLinks(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		s.disks["copy"], _ = s.disks["two"].Crash(env.KeepNothing, 1)
 		p := s.properties("copy", "SASL_SSL")
-		p["controller.quorum.bootstrap.servers"] = "one:9092"
+		p["node.id"], p["controller.quorum.voters"] = "2", "1@one:9092,2@two:9092,3@three:9092"
+		began := time.Now()
 		if err := s.start("copy", p).outcome(); err == nil || !strings.Contains(err.Error(), "node.id=2 is in use by the node at two:9092") {
 			s.t.Error(err)
+		}
+		if took := time.Since(began); took > 2*time.Second+8*maxRTT { // it first queries the voters
+			s.t.Errorf("the copy ran for %v, longer than its first probe takes", took)
 		}
 	})
 }
