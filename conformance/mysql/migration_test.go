@@ -29,8 +29,8 @@ func TestGapsOfABacklogLastUntilASnapshot(t *testing.T) {
 	d := open(t)
 	d.createTens("a", "b", "c", "d", "e", "f", "g")
 	m := d.mirror(config{
-		"skipped.operations": "t", "event.processing.failure.handling.mode": "warn", "max.batch.size": 100, "incremental.snapshot.chunk.size": 100,
-		"table.exclude.list": `.*\.signals,.*\.g`,
+		"skipped.operations": "t", "event.processing.failure.handling.mode": "warn",
+		"max.batch.size": 100, "incremental.snapshot.chunk.size": 100, "table.exclude.list": `.*\.signals,.*\.g`,
 	})
 	m.exact = false
 	m.wantGaps("")
@@ -88,6 +88,29 @@ func TestSignalsReadTablesWithoutAKey(t *testing.T) {
 			t.Errorf("%s: got %d rows, want %d; %s", more, m.count, want, m.Backlog)
 		}
 	}
+}
+
+func TestSignalStopsABlockingSnapshot(t *testing.T) {
+	d := open(t)
+	d.run("CREATE TABLE a (v bigint unsigned)", "INSERT INTO a VALUES (18446744073709551615)") // its record fails
+	m := d.mirror(config{"snapshot.mode": "no_data"})
+	m.readChanges()
+	m.Stop()
+	m.Offset["incremental_snapshot"] = []any{map[string]any{"table": d.name + ".a"}}
+	m.signal("stop-snapshot", "")
+	if m.wantEqual(); m.count > 0 {
+		t.Errorf("got %d records", m.count)
+	}
+}
+
+func TestAbandonedSnapshotLeavesGaps(t *testing.T) {
+	d := open(t)
+	d.createTens("a", "b")
+	m := d.mirror(config{})
+	m.read(8)
+	m.Stop()
+	m.Values["snapshot.mode"] = "no_data"
+	m.wantGaps("b")
 }
 
 func TestStatusNamesCascades(t *testing.T) {

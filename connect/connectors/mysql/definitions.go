@@ -148,6 +148,7 @@ func (s *source) completeTable(ctx context.Context, t *streamedTable) error {
 		}
 	}
 	s.setKey(name, t.Unique)
+	s.addGap(t.String(), s.history.CheckCharsets(t.Table))
 	t.announces = s.history.Complete(t.Table)
 	return nil
 }

@@ -78,7 +78,8 @@ func (s *source) skipOrFail(err error) error {
 // isToolTable reports whether a table belongs to Percona Toolkit, which logs statements whatever the server's format is, and
 // is captured only because no filter omits it.
 func (s *source) isToolTable(table string) bool {
-	return strings.HasPrefix(table, "percona.") && !strings.Contains(s.String("database.include.list")+s.String("table.include.list"), "percona")
+	included := s.String("database.include.list") + s.String("table.include.list")
+	return strings.HasPrefix(table, "percona.") && !strings.Contains(included, "percona")
 }
 
 // findCascades lists the captured tables that foreign keys change, unless a statement, which may be nil, cannot affect that.

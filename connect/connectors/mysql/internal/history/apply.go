@@ -223,6 +223,8 @@ func (t *Table) replace(before *Table, clause *ddl.Clause, s *ddl.Statement) (ca
 		c.Fill = old.Fill
 		if clause.Generated || !before.keepsValues(old, &c, s.Strict) {
 			cause = fmt.Sprintf("column %s was changed to %s, which may have rewritten its values", c.Name, c.Declared)
+		} else if !s.Strict { // for [History.CheckCharsets]
+			c.Charset = cmp.Or(c.Charset, old.Charset)
 		}
 	}
 	if t.Columns = append(t.Columns, c); old.Name != c.Name {

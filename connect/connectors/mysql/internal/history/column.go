@@ -54,6 +54,16 @@ func (v Value) cell(c *table.Column) *table.Cell {
 	return &cell
 }
 
+// zeroes matches the times and the UUID that are written as the zero of their type.
+var zeroes = regexp.MustCompile(`^(1970-01-01)?[-0:. ]*$`)
+
+// lacksFill reports whether a sink cannot learn what the existing rows got. It takes the zero of a date or a UUID for
+// Debezium's substitute for a computed default.
+func (c *Column) lacksFill() bool {
+	ambiguous := c.Type == table.Date || c.Type == table.DateTime || c.Type == table.Timestamp || c.Type == table.UUID
+	return c.Fill != nil && (c.Fill.Unknown || ambiguous && c.Fill.Set && zeroes.Match(c.Fill.Text))
+}
+
 // matches reports whether a column of a table map can be this one. It is not after DDL that was kept out of the binlog.
 func (c *Column) matches(logged *table.Column) bool {
 	return c.Type.Logged() == logged.Type && c.Length == logged.Length && c.Scale == logged.Scale && c.Unsigned == logged.Unsigned

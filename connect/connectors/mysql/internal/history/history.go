@@ -217,18 +217,18 @@ func (h *History) Learn(name ddl.Name, from *Table, logged *table.Table) {
 	}
 }
 
-// HasUnknownFill reports whether a column was added with a default that the statement does not show exactly.
+// HasUnknownFill reports whether a column was added with a default that records cannot carry as the statement has it.
 func (h *History) HasUnknownFill(name ddl.Name) bool {
 	t := h.Tables[name.String()]
-	return t != nil && slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Fill != nil && c.Fill.Unknown })
+	return t != nil && slices.ContainsFunc(t.Columns, func(c Column) bool { return c.lacksFill() })
 }
 
 // AbandonFills returns the cause of a gap if [History.Learn] has not found such a default either.
 func (h *History) AbandonFills(name ddl.Name) (cause string) {
 	t := h.edit(name)
 	for i := range t.Columns {
-		if c := &t.Columns[i]; c.Fill != nil && c.Fill.Unknown {
-			c.Fill, cause = nil, "column "+c.Name+" was added with a default that is not known"
+		if c := &t.Columns[i]; c.lacksFill() {
+			c.Fill, cause = nil, "column "+c.Name+" was added with a default that records cannot carry"
 		}
 	}
 	return cause

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/charset"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/ddl"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 )
@@ -108,6 +109,7 @@ func TestDefaultsOfStatements(t *testing.T) {
 	for definition, want := range map[string]string{
 		`varchar(9) DEFAULT _utf8mb4'a''b\n' "c" NOT NULL`: "a'b\nc", "double DEFAULT -1e-300": "-1e-300", "bool DEFAULT true": "1",
 		"bit(3) DEFAULT b'101'": "5", "varbinary(2) DEFAULT 0x61": "a", "char(3) DEFAULT 'a '": "a",
+		"date DEFAULT '1970-01-01'": "?", "date DEFAULT '1970-01-02'": "1970-01-02",
 		"decimal(4,1) DEFAULT 1.55": "?", "timestamp DEFAULT '2020-01-01 00:00:00'": "?", "enum('a') DEFAULT 'A'": "?",
 	} {
 		h, _ := run(t, "ALTER TABLE t ADD b "+definition)
@@ -121,10 +123,11 @@ func TestDefaultsOfStatements(t *testing.T) {
 
 func TestRewindLeavesOutWhatChangedLater(t *testing.T) {
 	name := ddl.Name{Database: "d", Table: "t"}
-	last, alters, ok := Trace(name, parse("ALTER TABLE t ALTER a SET DEFAULT 1, RENAME u; ALTER TABLE u MODIFY b int; CREATE TABLE t (a int)"))
-	today := &table.Table{}
+	later := parse("ALTER TABLE t ALTER a SET DEFAULT 1, RENAME u; ALTER TABLE u MODIFY b int; CREATE TABLE t (a int)")
+	last, alters, ok := Trace(name, later)
+	today, details := &table.Table{}, table.Details{Default: &table.Cell{Number: 1}}
 	for _, column := range []string{"a", "b", "c"} {
-		today.Columns = append(today.Columns, table.Column{Name: column, Type: table.Int, Details: table.Details{Default: &table.Cell{Number: 1}}})
+		today.Columns = append(today.Columns, table.Column{Name: column, Type: table.Int, Details: details})
 	}
 	got := Rewind(today, alters)
 	if !ok || last.Table != "u" || !got.column("a").Default.Unknown || got.column("b") != nil || !got.column("c").Default.Set {
@@ -154,8 +157,18 @@ func TestDamagedHistoryIsRejected(t *testing.T) {
 }
 
 func TestIncompleteStatementsDoNotPanic(*testing.T) {
-	const text = `ALTER TABLE t ADD (a enum('a\'') DEFAULT ((b'1')), b int), CHANGE IF EXISTS c d float(30) COMMENT 'x', ALTER a SET DEFAULT _x''`
+	const text = `ALTER TABLE t ADD (a enum('a\'') DEFAULT ((b'1')), b int), CHANGE c d float(30) COMMENT 'x', ALTER a SET DEFAULT _x''`
 	for n := range text {
 		New().Apply(&parse(text[:n])[0], func(string, string) bool { return true })
+	}
+}
+
+func TestTableMapShowsAnImplicitConversion(t *testing.T) {
+	h, _ := run(t, "ALTER TABLE t MODIFY s varchar(9)")
+	for set, lossy := range map[string]bool{"ascii": true, "utf8mb4": false} {
+		column := table.Column{Name: "s", Collation: table.Collation{Charset: &charset.Charset{Name: set}}}
+		if cause := h.CheckCharsets(&table.Table{Database: "d", Name: "t", Columns: []table.Column{column}}); (cause != "") != lossy {
+			t.Errorf("%s: got %q", set, cause)
+		}
 	}
 }

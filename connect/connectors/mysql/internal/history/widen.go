@@ -85,3 +85,19 @@ func (t *Table) hasOneCharset() bool {
 	}
 	return len(sets) <= 1
 }
+
+// CheckCharsets returns the cause of a gap if a table map shows that a column has lost characters. MODIFY gives a column the
+// table's character set unless it names one.
+func (h *History) CheckCharsets(logged *table.Table) (cause string) {
+	t := h.Tables[logged.String()]
+	if t == nil || t.Empty {
+		return ""
+	}
+	for i := range logged.Columns {
+		c, set := t.column(logged.Columns[i].Name), charsetOf(&logged.Columns[i])
+		if c != nil && c.Charset != "" && set != "" && !holdsCharset(c.Charset, set) {
+			return "column " + c.Name + " was converted to the character set " + set + ", which may have rewritten its text"
+		}
+	}
+	return ""
+}
