@@ -47,19 +47,24 @@ func migrations() map[string]migration {
 		"other_default": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; ALTER TABLE @ ALTER c SET DEFAULT 2", "new column c"},
 		"no_default":    {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; ALTER TABLE @ ALTER c DROP DEFAULT", "new column c"},
 		"late_default":  {plainTable, "ALTER TABLE @ ADD c int; ALTER TABLE @ ALTER c SET DEFAULT 2", "new column c"},
-		"new_computed":  {"", plainTable + "; ALTER TABLE @ ADD c timestamptz DEFAULT now()", "new column c"},
-		"converted":     {plainTable, "ALTER TABLE @ ALTER a TYPE int USING a * 2", "values of column a"},
-		"upper":         {plainTable, "ALTER TABLE @ ALTER s TYPE text USING upper(s)", "values of column s"},
-		"rounded":       {plainTable, "ALTER TABLE @ ALTER n TYPE numeric(8,1)", "values of column n"},
-		"rekeyed":       {plainTable, "ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (a)", "record key"},
-		"moved":         {strings.ReplaceAll(plainTable, "@", "old_@"), "ALTER TABLE old_@ RENAME TO @", "renamed from public.old_moved"},
-		"moved_back":    {plainTable, "ALTER TABLE @ RENAME TO @_x; DELETE FROM @_x; ALTER TABLE @_x RENAME TO @", "public.moved_back_x"},
-		"recreated":     {plainTable, "DROP TABLE @; " + partitions, "another table had its name"},
-		"included":      {strings.ReplaceAll(plainTable, "@", "hidden"), "ALTER TABLE hidden RENAME TO @", "had rows"},
-		"truncated":     {plainTable, "TRUNCATE @", "skipped.operations"},
-		"unlogged":      {plainTable, "ALTER TABLE @ SET UNLOGGED" + insert + "ALTER TABLE @ SET LOGGED", "UNLOGGED"},
-		"detached":      {partitions, "ALTER TABLE @ DETACH PARTITION @_1; DROP TABLE @_1", "detached or dropped"},
-		"emptied":       {partitions, "TRUNCATE @_1", "TRUNCATE of a partition"},
+		"hidden_default": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; ALTER TABLE @ ALTER c SET DEFAULT 2; " +
+			"ALTER TABLE @ ALTER a TYPE bigint", "new column c"},
+		"explained": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; UPDATE @ SET c = 2; ALTER TABLE @ ALTER a TYPE bigint", ""},
+		"key_restored": {plainTable, "ALTER TABLE @ REPLICA IDENTITY FULL, ADD c int DEFAULT 1; " +
+			"ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (id, c); ALTER TABLE @ DROP c; ALTER TABLE @ ADD PRIMARY KEY (id)", "record key"},
+		"new_computed": {"", plainTable + "; ALTER TABLE @ ADD c timestamptz DEFAULT now()", "new column c"},
+		"converted":    {plainTable, "ALTER TABLE @ ALTER a TYPE int USING a * 2", "values of column a"},
+		"upper":        {plainTable, "ALTER TABLE @ ALTER s TYPE text USING upper(s)", "values of column s"},
+		"rounded":      {plainTable, "ALTER TABLE @ ALTER n TYPE numeric(8,1)", "values of column n"},
+		"rekeyed":      {plainTable, "ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (a)", "record key"},
+		"moved":        {strings.ReplaceAll(plainTable, "@", "old_@"), "ALTER TABLE old_@ RENAME TO @", "renamed from public.old_moved"},
+		"moved_back":   {plainTable, "ALTER TABLE @ RENAME TO @_x; DELETE FROM @_x; ALTER TABLE @_x RENAME TO @", "public.moved_back_x"},
+		"recreated":    {plainTable, "DROP TABLE @; " + partitions, "another table had its name"},
+		"included":     {strings.ReplaceAll(plainTable, "@", "hidden"), "ALTER TABLE hidden RENAME TO @", "had rows"},
+		"truncated":    {plainTable, "TRUNCATE @", "skipped.operations"},
+		"unlogged":     {plainTable, "ALTER TABLE @ SET UNLOGGED" + insert + "ALTER TABLE @ SET LOGGED", "UNLOGGED"},
+		"detached":     {partitions, "ALTER TABLE @ DETACH PARTITION @_1; DROP TABLE @_1", "detached or dropped"},
+		"emptied":      {partitions, "TRUNCATE @_1", "TRUNCATE of a partition"},
 		"attached": {partitions, "CREATE TABLE @_2 (LIKE @ INCLUDING ALL); INSERT INTO @_2 VALUES (5); " +
 			"ALTER TABLE @ ATTACH PARTITION @_2 DEFAULT", "attached"},
 		"keyless": {"CREATE TABLE @ (a int); ALTER TABLE @ REPLICA IDENTITY FULL; INSERT INTO @ VALUES (1), (1)",
@@ -239,4 +244,27 @@ func TestBitVarying(t *testing.T) {
 		got = append(got, after.Schema.Fields[0].Schema.Params["leading.zeros"]+","+after.Schema.Fields[1].Schema.Params["leading.zeros"])
 	}
 	cdc.Equal(t, got, "2,1", ",", "0,0")
+}
+
+// TestRenamedIntoTheFilters renames a filled table whose partitions the server has already described.
+func TestRenamedIntoTheFilters(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	x := db.watching(config{"publish.via.partition.root": true})
+	db.script("hidden", partitions)
+	x.drain()
+	db.run("ALTER TABLE hidden RENAME TO a", "INSERT INTO a VALUES (2)")
+	cdc.Equal(t, cdc.Summaries(x.drain()), created(2))
+	x.awaitNote("public.a (it had rows")
+}
+
+// TestKeyOfDroppedTable reads a change that does not name its key, after its table was dropped.
+func TestKeyOfDroppedTable(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", "CREATE TABLE @ (id int PRIMARY KEY); ALTER TABLE @ REPLICA IDENTITY FULL")
+	x := db.watching(nil)
+	x.Stop()
+	db.run("INSERT INTO a VALUES (1)", "DROP TABLE a")
+	cdc.Equal(t, cdc.Summaries(x.mustStart().drain()), created(1))
 }

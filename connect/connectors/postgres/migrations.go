@@ -20,9 +20,10 @@ import (
 // status only when the stream has passed it. A copy that was rebuilt earlier would get the records from before the
 // migration, and a snapshot that was requested earlier would close the gap.
 type migrations struct {
-	layouts continuity.Layouts
-	resumed bool   // the task has started from an offset
-	due     uint64 // the lowest LSN at which a gap is to be reported, 0 for none
+	layouts  continuity.Layouts
+	resumed  bool            // the task has started from an offset
+	counting map[uint32]bool // by OID, the tables with unexplained rows
+	due      uint64          // the lowest LSN at which a gap is to be reported, 0 for none
 }
 
 // checkLayouts compares the captured tables with what the last check saw.
@@ -31,7 +32,7 @@ func (s *source) checkLayouts(ctx context.Context) error {
 	if now == nil {
 		return err
 	}
-	failed := func(cause error) { // the answer then leads to a gap
+	failed := func(cause error) {
 		if cause != nil && s.db.IsClosed() {
 			err = cause
 		} else if cause != nil {
@@ -39,11 +40,16 @@ func (s *source) checkLayouts(ctx context.Context) error {
 		}
 	}
 	check := continuity.Check{
-		Old: &s.layouts, Now: now, Resumed: s.resumed, Truncates: truncates,
+		Old: &s.layouts, Now: now, Position: s.at.commit, Resumed: s.resumed, Truncates: truncates,
 		Rows: func(leaf uint32, before continuity.XID) continuity.Rows {
 			rows, err := s.catalog.SampleRows(ctx, leaf, before)
 			failed(err)
 			return rows
+		},
+		Deviants: func(t *continuity.Layout, number int) int {
+			n, err := s.catalog.Deviants(ctx, t, number, now.Oldest)
+			failed(err)
+			return n
 		},
 		Default: func(t *continuity.Layout, number int) (bool, bool) {
 			exists, isMissing, err := s.catalog.SchemaDefault(ctx, s.maker, t, number)
@@ -55,14 +61,8 @@ func (s *source) checkLayouts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	old := s.layouts
 	s.layouts, s.at.checked = *now, now.Oldest
 	if changed {
-		for oid, r := range s.relations {
-			if old.ByOID(oid) == nil {
-				s.checkName(r)
-			}
-		}
 		s.storeLayouts()
 	}
 	s.closeGaps(func(table string) bool { return s.layouts.ByName(table) == nil })
@@ -78,9 +78,12 @@ func (s *source) storeLayouts() {
 }
 
 func (s *source) findDue() {
-	s.due = 0
+	s.due, s.counting = 0, map[uint32]bool{}
 	for _, t := range s.layouts.Tables {
-		if t.Cause != "" && (s.due == 0 || t.Seen < s.due) {
+		if t.Counting() {
+			s.counting[t.OID] = true
+		}
+		if (t.Cause != "" || s.counting[t.OID]) && (s.due == 0 || t.Seen < s.due) {
 			s.due = t.Seen
 		}
 	}
@@ -102,20 +105,21 @@ func (s *source) checkName(r *relation) {
 	}
 }
 
-// recall returns what a table was like at the current change, or nil if it is no longer captured.
+// recall returns what a table was like at the current change, or nil if that is not known.
 func (s *source) recall(ctx context.Context, r *relation) (*continuity.Past, error) {
 	now, err := s.catalog.LayoutsOf(ctx, r.msg.RelationID)
 	if err != nil {
 		return nil, fmt.Errorf("check %s for migrations: %w", r.msg.RelationName, err)
 	}
-	if t := s.layouts.ByOID(r.msg.RelationID); len(now) > 0 && (t == nil || t.Digest != now[0].Digest) {
+	t := s.layouts.ByOID(r.msg.RelationID)
+	if (t != nil) != (len(now) > 0) || t != nil && t.Digest != now[0].Digest {
 		if err := s.checkLayouts(ctx); err != nil {
 			return nil, err
 		}
+		t = s.layouts.ByOID(r.msg.RelationID)
 	}
-	t := s.layouts.ByOID(r.msg.RelationID)
-	if r.expires = 0; t == nil || len(now) == 0 {
-		return nil, nil
+	if r.expires = 0; t == nil {
+		return s.recallFormer(r), nil
 	}
 	cause := t.Cause
 	past := s.layouts.Recall(t, r.msg, continuity.XID(s.tx.xid), s.at.last.LSN)
@@ -128,9 +132,23 @@ func (s *source) recall(ctx context.Context, r *relation) (*continuity.Past, err
 	return past, nil
 }
 
+// recallFormer is recall for a table that was dropped or has left the filters. It returns nil if no check has seen it.
+func (s *source) recallFormer(r *relation) *continuity.Past {
+	if s.Captures(r.msg.Namespace, r.msg.RelationName) && s.layouts.Remember(r.msg.Namespace+"."+r.msg.RelationName) {
+		s.storeLayouts()
+	}
+	if t := s.layouts.FormerByOID(r.msg.RelationID); t != nil {
+		return s.layouts.Recall(t, r.msg, continuity.XID(s.tx.xid), s.at.last.LSN)
+	}
+	return nil
+}
+
 // reportGaps moves the gaps that are ready from the layouts to the queue and the status.
 func (s *source) reportGaps(ready func(*continuity.Layout) bool) {
 	for _, t := range s.layouts.Tables {
+		if t.Seen <= s.at.commit {
+			t.EndCount()
+		}
 		if t.Cause == "" || !ready(t) {
 			continue
 		}
@@ -188,13 +206,20 @@ func (s *source) settleGaps(todo plan) {
 	s.closeGaps(func(table string) bool { return todo.snapshot && s.Snapshots.Includes(table) })
 }
 
+// countWrite accounts for an insert or an update while the rows of its table are being counted.
+func (s *source) countWrite(r *relation) {
+	if t := s.layouts.ByOID(r.msg.RelationID); t != nil && r.past != nil {
+		t.Written(r.past)
+	}
+}
+
 // emitted accounts for the records of a row's change.
 func (s *source) emitted(r *relation, old, cells []change.Cell, records []*plugin.Record) {
-	if r.unannounced != nil && cells != nil && len(records) > 0 { // a sink adds no column for a delete
-		if t := s.layouts.ByOID(r.msg.RelationID); t != nil && t.Emitted(r.unannounced) {
+	if !r.announced && r.past != nil && cells != nil && len(records) > 0 { // a sink adds no column for a delete
+		if t := s.layouts.ByOID(r.msg.RelationID); t != nil && t.Emitted(r.past) {
 			s.storeLayouts()
 		}
-		r.unannounced = nil
+		r.announced = true
 	}
 	if cells == nil && len(records) > 0 && records[0].Failed != nil {
 		s.suspect(s.layouts.ByOID(r.msg.RelationID), "the record of a delete failed")

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 )
@@ -29,9 +30,11 @@ type relation struct {
 	schema        string    // the schema's name in the catalog, if it differs from the stream's
 	renamed       uint64    // LSN at which that name was seen
 
-	expires     uint64           // LSN from which the whole catalog applies to the shape, 0 if it already does
-	unannounced *continuity.Past // the shape's columns, until a record has had them
-	deferrable  bool             // two rows can share a record key within a transaction
+	root       catalog.Root
+	expires    uint64           // LSN from which the whole catalog applies to the shape, 0 if it already does
+	past       *continuity.Past // what the shape was built from, or nil
+	announced  bool             // a record with a new row has had the shape
+	deferrable bool             // two rows can share a record key within a transaction
 }
 
 // handleRelation records a table's description, which applies to the changes that follow.
@@ -72,6 +75,24 @@ func (s *source) checkSchema(ctx context.Context, r *relation) error {
 	return err
 }
 
+// checkRoot follows the rename of a partitioned table, for which the server sends no new Relation message. A query's
+// result is valid for all earlier commits, so a task that is behind makes few.
+func (s *source) checkRoot(ctx context.Context, r *relation) error {
+	if !s.layouts.ViaRoot || r.root.LSN != 0 && r.root.Name == "" {
+		return nil
+	}
+	if s.at.last.LSN >= r.root.LSN {
+		root, err := client.Detached(ctx, func(ctx context.Context) (catalog.Root, error) { return s.catalog.Root(ctx, r.msg.RelationID) })
+		if r.root = root; err != nil {
+			return err
+		}
+	}
+	if name := r.root.Name; name != "" && name != r.msg.RelationName && int32(uint32(s.tx.xid)-r.root.Since) >= 0 {
+		r.msg.RelationName, r.captured, r.Shape = name, s.captures(r.msg.Namespace, name), nil
+	}
+	return nil
+}
+
 // checkRenames detects schemas that were renamed since the stream described them. The time of the rename is unknown, so
 // changes up to now may have used the wrong name. Later changes use the new one.
 func (s *source) checkRenames(ctx context.Context) error {
@@ -103,6 +124,9 @@ func (s *source) table(ctx context.Context, oid uint32) (*relation, error) {
 	if r == nil {
 		return nil, fmt.Errorf("the server sent a change of table %d without its columns", oid)
 	}
+	if err := s.checkRoot(ctx, r); err != nil {
+		return nil, err
+	}
 	if r.schema != "" && s.at.last.LSN >= r.renamed {
 		r.msg.Namespace, r.captured, r.Shape, r.schema = r.schema, s.captures(r.schema, r.msg.RelationName), nil, ""
 	}
@@ -124,7 +148,7 @@ func (s *source) table(ctx context.Context, oid uint32) (*relation, error) {
 func (s *source) load(ctx context.Context, r *relation) error {
 	table, err := client.Detached(ctx, func(ctx context.Context) (*change.Table, error) {
 		past, err := s.recall(ctx, r)
-		if r.unannounced = past; err != nil {
+		if r.past, r.announced = past, false; err != nil {
 			return nil, err
 		}
 		return s.catalog.Relation(ctx, r.msg, past)

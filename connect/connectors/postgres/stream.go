@@ -300,6 +300,9 @@ func (s *source) handleRow(ctx context.Context, m wal.Message) error {
 	if err != nil {
 		return fmt.Errorf("row of %s: %w", table.Table, err)
 	}
+	if cells != nil && s.counting[id] {
+		s.countWrite(table)
+	}
 	if cells != nil && s.reselects {
 		if err := s.reselect(ctx, table, old, cells); err != nil {
 			return err

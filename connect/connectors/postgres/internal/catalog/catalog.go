@@ -50,6 +50,7 @@ type attribute struct {
 	typeOID              uint32
 	modifier             int32
 	required             bool
+	domainRequired       bool // its type is a domain with NOT NULL
 	defaultExpr, comment string
 	primary, unique      int      // position in the primary key, or in a unique index on NOT NULL columns; 0 for none
 	sent                 bool     // the publication sends it
@@ -86,7 +87,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) 
 			CASE a.attgenerated WHEN '' THEN coalesce(pg_get_expr(d.adbin, d.adrelid), '') ELSE '' END,
 			coalesce(col_description(a.attrelid, a.attnum), ''),
 			coalesce(array_position(`+keyOf("p")+`, a.attnum), 0), coalesce(array_position((SELECT keys FROM other), a.attnum), 0),
-			`+isSent+`, a.attnum,
+			`+isSent+`, a.attnum, t.typtype = 'd' AND t.typnotnull,
 			ARRAY(SELECT n.nspname || '.' || x.relname FROM up JOIN pg_class x USING (oid) JOIN pg_namespace n ON n.oid = x.relnamespace)
 		FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
 		LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
@@ -99,7 +100,7 @@ func (c *Catalog) columns(ctx context.Context, oid uint32) ([]attribute, error) 
 	}
 	all, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (f attribute, err error) {
 		return f, r.Scan(&f.name, &f.typeOID, &f.modifier, &f.required, &f.defaultExpr, &f.comment, &f.primary, &f.unique, &f.sent,
-			&f.number, &f.ancestors)
+			&f.number, &f.domainRequired, &f.ancestors)
 	})
 	primary := slices.ContainsFunc(all, func(f attribute) bool { return f.primary > 0 })
 	inKey := func(f attribute) bool { return f.primary > 0 || !primary && f.unique > 0 }

@@ -6,25 +6,52 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// SampleRows tells the age of the first rows of a table that has no partitions, relative to a transaction. It gives up
-// on a locked table, because streaming waits meanwhile.
-func (c *Catalog) SampleRows(ctx context.Context, oid uint32, before continuity.XID) (rows continuity.Rows, err error) {
-	var name string
-	if err := c.DB.QueryRow(ctx, "SELECT $1::oid::regclass::text", oid).Scan(&name); err != nil { // the server quotes it
-		return continuity.UnknownRows, err
+// sample computes an aggregate over the first rows of a table. It gives up on a locked table, because streaming waits.
+func (c *Catalog) sample(ctx context.Context, oid uint32, aggregate string, result any) error {
+	var from string // the server quotes the name
+	err := c.DB.QueryRow(ctx, "SELECT CASE relkind WHEN 'p' THEN '' ELSE 'ONLY ' END || oid::regclass FROM pg_class WHERE oid = $1", oid).Scan(&from)
+	if err != nil {
+		return err
 	}
 	if _, err = c.DB.Exec(ctx, "BEGIN READ ONLY; SET LOCAL lock_timeout = '1s'; SET LOCAL row_security = off"); err == nil {
-		err = c.DB.QueryRow(ctx, fmt.Sprintf(`SELECT CASE bool_or(age(xmin) NOT BETWEEN 0 AND age('%d'::xid)) WHEN true THEN %d
-			WHEN false THEN %d ELSE %d END FROM (SELECT xmin FROM ONLY %s LIMIT 10000) sample`,
-			before, continuity.OlderRows, continuity.NewerRows, continuity.NoRows, name)).Scan(&rows)
+		err = c.DB.QueryRow(ctx, "SELECT "+aggregate+" FROM (SELECT xmin, * FROM "+from+" LIMIT 10000) sample", pgx.QueryExecModeExec).Scan(result)
 	}
 	_, end := c.DB.Exec(ctx, "ROLLBACK")
-	return rows, errors.Join(err, end)
+	return errors.Join(err, end)
+}
+
+// isOlder is the condition that a row was written before a transaction. The age of a very old row has wrapped around.
+func isOlder(xid continuity.XID) string {
+	return fmt.Sprintf("age(xmin) NOT BETWEEN 0 AND age('%d'::xid)", xid)
+}
+
+// SampleRows tells the age of the first rows of a table, relative to a transaction.
+func (c *Catalog) SampleRows(ctx context.Context, oid uint32, before continuity.XID) (rows continuity.Rows, err error) {
+	err = c.sample(ctx, oid, fmt.Sprintf("CASE bool_or(%s) WHEN true THEN %d WHEN false THEN %d ELSE %d END",
+		isOlder(before), continuity.OlderRows, continuity.NewerRows, continuity.NoRows), &rows)
+	return rows, err
+}
+
+// Deviants counts those of a table's first rows that are older than a transaction, and do not have a column's default.
+func (c *Catalog) Deviants(ctx context.Context, t *continuity.Layout, number int, before continuity.XID) (n int, err error) {
+	var expression, kind string
+	err = c.DB.QueryRow(ctx, `SELECT coalesce(pg_get_expr(d.adbin, 0), 'NULL'), format_type(a.atttypid, a.atttypmod)
+		FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
+		WHERE a.attrelid = $1 AND a.attnum = $2 AND coalesce(hashtext(pg_get_expr(d.adbin, 0)), 0) = $3`,
+		t.OID, number, t.Columns[number-1].Default).Scan(&expression, &kind) // only the constant that was examined is evaluated
+	if err == nil {
+		err = c.sample(ctx, t.OID, fmt.Sprintf("count(*) FILTER (WHERE %s AND %s::text IS DISTINCT FROM (%s)::%s::text)",
+			isOlder(before), client.Quote(t.Columns[number-1].Name), expression, kind), &n)
+	}
+	return n, err
 }
 
 // SchemaDefault reports whether record schemas have a default for a column, and whether it is the value that the column

@@ -21,8 +21,8 @@ func (c *Catalog) Layouts(ctx context.Context) (l *continuity.Layouts, truncates
 	for _, key := range []string{"table.include.list", "table.exclude.list", "schema.include.list", "schema.exclude.list"} {
 		l.Filters = crc32.Update(l.Filters, crc32.IEEETable, []byte(c.String(key)+"\n"))
 	}
-	err = c.DB.QueryRow(ctx, `SELECT oid, xmin, pubtruncate, pg_snapshot_xmin(pg_current_snapshot())::xid
-		FROM pg_publication WHERE pubname = $1`, c.Publication).Scan(&l.Publication, &l.Version, &truncates, &l.Oldest)
+	err = c.DB.QueryRow(ctx, `SELECT oid, xmin, pubtruncate, pubviaroot, pg_snapshot_xmin(pg_current_snapshot())::xid
+		FROM pg_publication WHERE pubname = $1`, c.Publication).Scan(&l.Publication, &l.Version, &truncates, &l.ViaRoot, &l.Oldest)
 	if client.IsNoRows(err) {
 		return nil, false, nil
 	}
@@ -75,9 +75,9 @@ func (c *Catalog) layoutQuery() string {
 	return withTree() + `SELECT n.nspname, c.relname, json_build_object('o', c.oid::bigint, 'b', ` + created("c.oid") + `,
 		'j', coalesce(CASE WHEN NOT pub.puballtables THEN coalesce(` + bySchema + ", " + version("r") + `, (SELECT ` + version("s") + `
 			FROM pg_publication_rel s JOIN pg_inherits ON inhparent = s.prrelid WHERE s.prpubid = pub.oid AND inhrelid = c.oid LIMIT 1)) END, 0),
-		'k', k.keys, 'ks', nullif(k.since, ` + created("c.oid") + `), 'df', NOT k.indimmediate, 'rk', NOT k.indisprimary AND k.place > 1,
+		'k', k.keys, 'kv', nullif(k.since, ` + created("c.oid") + `), 'df', NOT k.indimmediate, 'rk', NOT k.indisprimary AND k.place > 1,
 		'ku', k.indisprimary AND EXISTS (SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisreplident AND NOT k.keys <@ ` + keyOf("i") + `),
-		'l', leaves.list,
+		'l', leaves.list, 'a', (SELECT ` + version("y") + ` FROM pg_type y WHERE y.oid = c.reltype),
 		'c', (SELECT json_agg(json_build_object('n', CASE WHEN NOT a.attisdropped THEN a.attname END, 't', a.atttypid::bigint,
 				'm', a.atttypmod, 'v', ` + version("a") + `, 'x', a.attisdropped, 'r', a.attnotnull, 'ms', EXISTS (` + missingValue + `),
 				'd', CASE a.attgenerated WHEN '' THEN hashtext(pg_get_expr(d.adbin, 0)) END, 'dv', ` + version("d") + `,

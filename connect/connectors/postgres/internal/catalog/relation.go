@@ -12,7 +12,7 @@ import (
 )
 
 // Relation builds a table from a Relation message and the current catalog. The message takes precedence, because the
-// table and its columns may have been altered or dropped since. past is nil if the table is no longer captured.
+// table and its columns may have been altered or dropped since. past is nil if no check has seen the table.
 func (c *Catalog) Relation(ctx context.Context, r *pglogrepl.RelationMessage, past *continuity.Past) (*change.Table, error) {
 	known, err := c.columns(ctx, r.RelationID)
 	if err != nil {
@@ -63,6 +63,23 @@ func (c *Catalog) SchemaOf(ctx context.Context, oid uint32, oldName string) (sch
 	return schema, lsn, nil
 }
 
+// Root is the name of a partitioned table.
+type Root struct {
+	Name  string // "" if the table is not partitioned, or was dropped
+	Since continuity.XID
+	LSN   uint64 // at which it was read
+}
+
+// Root returns the current name of a partitioned table.
+func (c *Catalog) Root(ctx context.Context, oid uint32) (r Root, err error) {
+	err = c.DB.QueryRow(ctx, `SELECT coalesce(c.relname, ''), coalesce(y.xmin, '0'), `+currentLSN+` FROM (SELECT) one
+		LEFT JOIN pg_class c ON c.oid = $1 AND c.relkind = 'p' LEFT JOIN pg_type y ON y.oid = c.reltype`, oid).Scan(&r.Name, &r.Since, &r.LSN)
+	if err != nil {
+		return r, fmt.Errorf("name of table %d: %w", oid, err)
+	}
+	return r, nil
+}
+
 // pastAttribute returns the attribute for a streamed column, without what the catalog got after the change.
 func pastAttribute(past *continuity.Past, i int, known []attribute) (f attribute) {
 	p := past.Columns[i]
@@ -70,7 +87,7 @@ func pastAttribute(past *continuity.Past, i int, known []attribute) (f attribute
 		f = known[at]
 	}
 	f.primary, f.unique, f.partial = 1+slices.Index(past.Key, i), 0, false
-	if f.required = f.required && p.Required || f.primary > 0; !p.Default {
+	if f.required = f.required && (p.Required || f.domainRequired) || f.primary > 0; !p.Default {
 		f.defaultExpr = ""
 	}
 	return f

@@ -20,32 +20,37 @@ type Layouts struct {
 	Version     XID       `json:"v"` // of the publication
 	Filters     uint32    `json:"f"` // checksum of the table filters
 	Tables      []*Layout `json:"t"`
-	Gone        []string  `json:"g,omitempty"` // names that had a table, and may still have copies
+	Former      []*Layout `json:"ft,omitempty"` // tables that are gone, until the stream has passed their changes
+	Gone        []string  `json:"g,omitempty"`  // names that had a table, and may still have copies
 
-	Oldest XID    `json:"-"` // every earlier transaction had ended before the check
-	Next   XID    `json:"-"` // no later transaction had ended after it
-	LSN    uint64 `json:"-"` // the end of the WAL after it
+	ViaRoot bool   `json:"-"` // partitions are published under the name of their root
+	Oldest  XID    `json:"-"` // every earlier transaction had ended before the check
+	Next    XID    `json:"-"` // no later transaction had ended after it
+	LSN     uint64 `json:"-"` // the end of the WAL after it
 }
 
 // Layout is the definition and the storage of a table.
 type Layout struct {
-	Name     string   `json:"n"`
-	OID      uint32   `json:"o"`
-	Created  XID      `json:"b"`
-	Joined   XID      `json:"j"` // version of the row that puts it into the publication
-	Key      []int    `json:"k,omitempty"`
-	KeySince XID      `json:"ks,omitempty"`
-	Columns  []Column `json:"c"` // by number, from 1, including dropped ones
-	Leaves   []Leaf   `json:"l,omitempty"`
-	Digest   uint32   `json:"h"` // checksum of the catalog's description
+	Name       string   `json:"n"`
+	OID        uint32   `json:"o"`
+	Created    XID      `json:"b"`
+	Named      XID      `json:"a"` // version of its row type, which a rename writes
+	Joined     XID      `json:"j"` // version of the row that puts it into the publication
+	Key        []int    `json:"k,omitempty"`
+	KeyVersion XID      `json:"kv,omitempty"` // 0 if the table was created with it
+	Columns    []Column `json:"c"`            // by number, from 1, including dropped ones
+	Leaves     []Leaf   `json:"l,omitempty"`
+	Digest     uint32   `json:"h"` // checksum of the catalog's description
 
 	Deferrable bool `json:"df,omitempty"` // the primary key is deferrable
 	KeyUnsent  bool `json:"ku,omitempty"` // the replica identity lacks a column of the primary key
 	Rekeyed    bool `json:"rk,omitempty"` // earlier versions of the connector took the key from another index
 
+	KeySince  XID    `json:"ks,omitempty"`  // the first version of the key that had these columns
 	FormerKey []int  `json:"fk,omitempty"`  // the key before KeySince, if it is known
 	Copied    int    `json:"cp,omitempty"`  // number of the last column that copies have, 0 if they have no rows yet
 	Seen      uint64 `json:"s"`             // LSN at which the catalog first showed all this
+	Left      uint64 `json:"lf,omitempty"`  // LSN at which the catalog first lacked it
 	Cause     string `json:"gap,omitempty"` // of a gap that is reported once the stream has reached Seen
 }
 
@@ -74,6 +79,10 @@ type Column struct {
 
 	RequiredSince XID  `json:"rs,omitempty"`
 	Fill          fill `json:"f,omitempty"`
+
+	// Unexplained counts the rows of a rewritten table whose value in a new column is not its default, less the changes
+	// streamed since. Rows that remain were not written by those. It is not stored, because it changes with each record.
+	Unexplained int `json:"-"`
 }
 
 // fill is how a column's value in the rows that are older than it relates to the default in record schemas. A sink
@@ -97,6 +106,20 @@ func (l *Layouts) ByName(name string) *Layout {
 	return l.find(func(t *Layout) bool { return t.Name == name })
 }
 
+// FormerByOID returns a table that is no longer captured as it was last seen, or nil.
+func (l *Layouts) FormerByOID(oid uint32) *Layout {
+	return (&Layouts{Tables: l.Former}).ByOID(oid)
+}
+
+// Remember records the name of a table that has records, but that no check has seen. It reports whether that is news.
+func (l *Layouts) Remember(name string) bool {
+	if l.ByName(name) != nil || slices.Contains(l.Gone, name) {
+		return false
+	}
+	l.Gone = append(l.Gone[max(len(l.Gone)-maxGone, 0):], name)
+	return true
+}
+
 func (l *Layouts) find(test func(*Layout) bool) *Layout {
 	if i := slices.IndexFunc(l.Tables, test); i >= 0 {
 		return l.Tables[i]
@@ -112,7 +135,7 @@ func (l *Layouts) after(a, b XID) bool {
 
 // ChangedAfter reports whether a table's definition or storage was changed after a transaction.
 func (l *Layouts) ChangedAfter(t *Layout, xid XID) bool {
-	return l.after(l.Version, xid) || l.after(t.Joined, xid) || l.after(t.KeySince, xid) ||
+	return l.after(l.Version, xid) || l.after(t.Joined, xid) || l.after(t.KeyVersion, xid) || l.after(t.Named, xid) ||
 		slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return l.after(p.Version, xid) }) ||
 		slices.ContainsFunc(t.Columns, func(c Column) bool { return l.after(c.Version, xid) })
 }
@@ -144,7 +167,7 @@ func DecodeLayouts(text string, oldest XID) Layouts {
 	l := Layouts{Oldest: oldest}
 	raw, err := base64.RawStdEncoding.DecodeString(text)
 	if err != nil || json.NewDecoder(io.LimitReader(flate.NewReader(bytes.NewReader(raw)), 1000*maxLayoutBytes)).Decode(&l) != nil ||
-		slices.Contains(l.Tables, nil) {
+		slices.Contains(l.Tables, nil) || slices.Contains(l.Former, nil) {
 		return Layouts{}
 	}
 	return l

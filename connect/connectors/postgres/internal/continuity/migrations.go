@@ -19,6 +19,10 @@ func renamed(from, to string) string { return "column " + from + " was renamed t
 func readded(name string) string     { return "column " + name + " was dropped and added again" }
 func converted(name string) string   { return "ALTER TYPE may have changed the values of column " + name }
 
+func unfilled(name string) string {
+	return "the older rows have a value in the new column " + name + " that is not its constant default"
+}
+
 // maxGone bounds the names of former tables that are remembered.
 const maxGone = 256
 
@@ -37,12 +41,15 @@ const (
 // called only for tables that have changed.
 type Check struct {
 	Rows func(leaf uint32, before XID) Rows
+	// Deviants counts the rows whose value in a column is not its default.
+	Deviants func(t *Layout, number int) int
 	// Default reports whether record schemas have a default for a column, and whether it is the column's missing value.
 	Default func(t *Layout, number int) (exists, isMissing bool)
 
 	Old, Now  *Layouts
-	Resumed   bool // the connector has emitted records before
-	Truncates bool // the publication sends them
+	Position  uint64 // the LSN that the stream has reached
+	Resumed   bool   // the connector has emitted records before
+	Truncates bool   // the publication sends them
 }
 
 // Run adds to Now what is known of the past, and the causes of gaps. It reports whether Now differs from Old.
@@ -55,6 +62,7 @@ func (c *Check) Run() (changed bool) {
 		byOID[t.OID], names[t.Name] = t, true
 	}
 	for i, t := range c.Now.Tables {
+		t.KeySince = t.KeyVersion
 		switch old := byOID[t.OID]; {
 		case old == nil:
 			c.first(t, names[t.Name])
@@ -67,7 +75,8 @@ func (c *Check) Run() (changed bool) {
 		t.Seen, changed = c.Now.LSN, true
 	}
 	c.rememberGone()
-	return changed || len(c.Old.Tables) != len(c.Now.Tables) || c.Old.Filters != c.Now.Filters || c.Old.Version != c.Now.Version
+	c.keepFormer()
+	return changed || !slices.Equal(c.Old.Former, c.Now.Former) || c.Old.Filters != c.Now.Filters || c.Old.Version != c.Now.Version
 }
 
 func (c *Check) rememberGone() {
@@ -80,6 +89,19 @@ func (c *Check) rememberGone() {
 	}
 	gone = slices.DeleteFunc(gone, func(name string) bool { return present[name] })
 	c.Now.Gone = gone[max(len(gone)-maxGone, 0):]
+}
+
+func (c *Check) keepFormer() {
+	present := map[uint32]bool{}
+	for _, t := range c.Now.Tables {
+		present[t.OID] = true
+	}
+	for _, t := range slices.Concat(c.Old.Former, c.Old.Tables) {
+		if !present[t.OID] && (t.Left == 0 || t.Left > c.Position) {
+			t.Left = cmp.Or(t.Left, c.Now.LSN)
+			c.Now.Former = append(c.Now.Former, t)
+		}
+	}
 }
 
 // first examines a table that the previous check did not see.
@@ -109,10 +131,8 @@ func (c *Check) unsentRows(t *Layout, p Leaf) string {
 		if c.Rows(p.OID, c.Now.Next) != NoRows {
 			return joined
 		}
-	case c.Now.after(t.Joined, t.Created):
-		if c.hadRows(p, t.Joined) {
-			return joined
-		}
+	case c.Now.after(t.Joined, t.Created) && c.hadRows(p, t.Joined), t.Named != t.Created && c.hadRows(p, t.Named):
+		return joined
 	case p.Attached != 0 || !slices.ContainsFunc(t.Columns, func(f Column) bool { return f.Version != t.Created }):
 		return c.newLeaf(p)
 	}
@@ -157,17 +177,22 @@ func (c *Check) firstColumn(t *Layout, i int, rewritten bool) {
 	}
 }
 
+// addedColumn examines a new column of a known table. After a rewrite, only the rows tell what it was filled with.
+func (c *Check) addedColumn(old, t *Layout, i int, rewritten bool) {
+	c.firstColumn(t, i, rewritten)
+	t.Suspect(reusesName(old, t, i))
+	if f := &t.Columns[i]; rewritten && !f.Missing && !f.Dropped && !f.Excluded && f.Fill != fillDiffers {
+		f.Unexplained = c.Deviants(t, i+1)
+	}
+}
+
 // compare examines a table that has changed.
 func (c *Check) compare(old, t *Layout) {
 	t.Cause, t.Copied = old.Cause, old.Copied
 	if old.Name != t.Name {
 		t.Suspect("it was renamed from " + old.Name)
 	}
-	if t.FormerKey = old.Key; slices.Equal(old.Key, t.Key) {
-		t.KeySince, t.FormerKey = old.KeySince, old.FormerKey
-	} else {
-		t.Suspect(keyChanged)
-	}
+	c.compareKey(old, t)
 	switch {
 	case c.Old.Publication != c.Now.Publication: // the stream itself reports a gap between two publications
 	case c.Old.Version != c.Now.Version:
@@ -179,8 +204,7 @@ func (c *Check) compare(old, t *Layout) {
 	explained, touched := explainsRewrite(old, t), false
 	for i := range t.Columns {
 		if i >= len(old.Columns) {
-			c.firstColumn(t, i, rewritten)
-			t.Suspect(reusesName(old, t, i))
+			c.addedColumn(old, t, i, rewritten)
 			continue
 		}
 		was, f := &old.Columns[i], &t.Columns[i]
@@ -195,6 +219,24 @@ func (c *Check) compare(old, t *Layout) {
 	if replaced && !explained {
 		t.Suspect(Rewritten)
 	}
+}
+
+func (c *Check) compareKey(old, t *Layout) {
+	if !slices.Equal(old.Key, t.Key) {
+		t.FormerKey = old.Key
+		t.Suspect(keyChanged)
+		return
+	}
+	// The key may have had a column that came and went unseen, unless ALTER TYPE created its index again.
+	unseen := slices.ContainsFunc(t.Columns[min(len(old.Columns), len(t.Columns)):], func(f Column) bool { return f.Dropped })
+	altered := slices.ContainsFunc(t.Key, func(n int) bool {
+		was, f := old.Columns[n-1], t.Columns[n-1]
+		return was.Type != f.Type || was.Modifier != f.Modifier
+	})
+	if unseen && !altered && t.KeyVersion != old.KeyVersion {
+		t.Suspect(keyChanged)
+	}
+	t.KeySince, t.FormerKey = old.KeySince, old.FormerKey
 }
 
 // compareLeaves reports whether a leaf has a new file, and whether its rows were replaced in the process. VACUUM FULL and
@@ -229,7 +271,7 @@ func (c *Check) compareLeaves(old, t *Layout) (rewritten, replaced bool) {
 
 // inherit keeps what is known of a column's past.
 func (f *Column) inherit(was *Column) {
-	f.Fill, f.RequiredSince = was.Fill, was.RequiredSince
+	f.Fill, f.RequiredSince, f.Unexplained = was.Fill, was.RequiredSince, was.Unexplained
 	if f.Dropped {
 		f.Name, f.Excluded = was.Name, was.Excluded
 	}
@@ -303,7 +345,7 @@ func (t *Layout) unfilled() (cause string) {
 	for i := t.Copied; t.Copied > 0 && i < len(t.Columns); i++ {
 		if f := &t.Columns[i]; f.Fill == fillDiffers && !f.Dropped && !f.Excluded {
 			f.Fill = fillUnknown
-			cause = cmp.Or(cause, "the older rows have a value in the new column "+f.Name+" that is not its constant default")
+			cause = cmp.Or(cause, unfilled(f.Name))
 		}
 	}
 	return cause

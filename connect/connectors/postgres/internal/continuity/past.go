@@ -89,7 +89,10 @@ func (f *Column) differs(c *pglogrepl.RelationMessageColumn) bool {
 func (r recall) column(c *pglogrepl.RelationMessageColumn, number int, touched bool) PastColumn {
 	f := &r.Columns[number-1]
 	r.Suspect(r.migration(c, f))
-	p := PastColumn{Number: number, Required: !r.later(f.RequiredSince) || touched && f.RequiredSince == f.Version}
+	p := PastColumn{Number: number, Required: f.Required && (!r.later(f.RequiredSince) || touched && f.RequiredSince == f.Version)}
+	if r.Left != 0 { // its default may have changed since it was last seen
+		return p
+	}
 	p.Default = !r.later(f.DefaultVersion) || f.Fill == fillEqual || f.Fill == fillAssumed && f.differs(c) // ALTER TYPE creates it again
 	if !p.Default && f.Fill == fillAssumed {
 		f.Fill = fillDiffers
@@ -178,4 +181,29 @@ func (t *Layout) Emitted(p *Past) bool {
 		t.Copied = max(t.Copied, c.Number)
 	}
 	return t.Copied != was
+}
+
+// Counting reports whether a column has unexplained rows.
+func (t *Layout) Counting() bool {
+	return slices.ContainsFunc(t.Columns, func(f Column) bool { return f.Unexplained > 0 })
+}
+
+// Written accounts for an insert or an update.
+func (t *Layout) Written(p *Past) {
+	for _, c := range p.Columns {
+		if c.Number > 0 {
+			t.Columns[c.Number-1].Unexplained--
+		}
+	}
+}
+
+// EndCount suspects a gap if rows are still unexplained. The stream must have reached Seen.
+func (t *Layout) EndCount() {
+	for i := range t.Columns {
+		f := &t.Columns[i]
+		if f.Unexplained > 0 && !f.Dropped {
+			t.Suspect(unfilled(f.Name))
+		}
+		f.Unexplained = 0
+	}
 }
