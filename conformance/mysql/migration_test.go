@@ -7,6 +7,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 
+	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
@@ -135,4 +136,16 @@ func TestChecksumStatementsDoNotStopTheTask(t *testing.T) {
 	}
 	d.run("SET binlog_format = 'STATEMENT'", "DELETE FROM a")
 	cdc.WantError(t, task.Failure(), d.name+".a", "table.exclude.list")
+}
+
+func TestSignalTableIsMatchedAsTheServerDoes(t *testing.T) {
+	if rig.IsMySQL() {
+		t.Skip("MySQL takes lower_case_table_names only when its data directory is initialized")
+	}
+	d := openOn(t, startServer(t, "--lower-case-table-names=1"))
+	d.createTens("A")
+	m := d.mirror(config{"snapshot.mode": "no_data", "signal.data.collection": "Own.Signals"})
+	m.MustStart()
+	m.signal("execute-snapshot", `{"data-collections": ["DB.A"]}`)
+	m.wantEqual("a")
 }
