@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -89,6 +90,8 @@ func connect(ctx context.Context, c plugin.Config, isSource bool) (*DB, error) {
 		if pg, ok := r.connector.(postgresConnector); ok {
 			pg.isSource = isSource
 			r.connector = pg
+		} else if my, ok := r.connector.(*mysqlConnector); ok && !isSource {
+			my.setup = append(slices.Clip(my.setup), sinkStatement())
 		}
 		db, err := r.open()
 		if err != nil {

@@ -29,6 +29,17 @@ const sessionStatement = `SET time_zone = '+00:00', autocommit = 1, sql_select_l
 	REPLACE(REPLACE(@@sql_mode, 'EMPTY_STRING_IS_NULL', 'STRICT_ALL_TABLES'), 'ALLOW_INVALID_DATES', 'STRICT_ALL_TABLES'),
 	',STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO')`
 
+// sinkStatement keeps only the SQL modes that decide which values are valid. A sink runs no query of the user's, and restates columns
+// from SHOW CREATE TABLE, whose quotes, escapes and attributes depend on the other modes.
+func sinkStatement() string {
+	var kept strings.Builder
+	for mode := range strings.FieldsSeq(`STRICT_ALL_TABLES STRICT_TRANS_TABLES NO_AUTO_VALUE_ON_ZERO NO_ZERO_DATE NO_ZERO_IN_DATE
+		ERROR_FOR_DIVISION_BY_ZERO NO_ENGINE_SUBSTITUTION TIME_TRUNCATE_FRACTIONAL TIME_ROUND_FRACTIONAL`) {
+		fmt.Fprintf(&kept, ", IF(FIND_IN_SET('%[1]s', @@sql_mode), '%[1]s', NULL)", mode)
+	}
+	return "SET sql_quote_show_create = 1, sql_mode = CONCAT_WS(','" + kept.String() + ")"
+}
+
 const readOnlyStatement = "SET SESSION TRANSACTION READ ONLY"
 
 // mysqlTarget translates the parameters of MySQL's and MariaDB's Connector/J.
