@@ -3,6 +3,7 @@ package databases
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/http/httptest"
 	"slices"
 	"testing"
@@ -145,17 +146,25 @@ func TestDefaultsAreCompatibleWithRegisteredSchemas(t *testing.T) {
 	db, all := open(t, "sqlite"), converters(t)
 	db.run("CREATE TABLE t (a int DEFAULT 7, b decimal(9,2) NOT NULL DEFAULT 1, c date NOT NULL DEFAULT '2020-01-01')",
 		"INSERT INTO t DEFAULT VALUES")
-	for _, withDefaults := range []string{"false", "true"} {
-		source, err := db.source(map[string]string{"mode": "bulk", "value.converter.auto.register.schemas": withDefaults})
-		if err != nil {
-			t.Fatal(err)
-		}
-		b, err := source.Read(t.Context())
-		if err := errors.Join(err, source.Close()); err != nil {
-			t.Fatal(err)
-		}
-		for name, converter := range all {
-			if _, err := converter.Encode(name, b.Records[0].Value); err != nil {
+	source, err := db.source(map[string]string{"mode": "bulk"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := source.Read(t.Context())
+	if err := errors.Join(err, source.Close()); err != nil {
+		t.Fatal(err)
+	}
+	now := b.Records[0].Value
+	former := plugin.Value{Schema: &plugin.Schema{Kind: plugin.Object, Name: now.Schema.Name}, Data: now.Data}
+	for _, f := range now.Schema.Fields {
+		bare := *f.Schema
+		bare.Default, bare.Params = nil, maps.Clone(bare.Params)
+		delete(bare.Params, "weir.default")
+		former.Schema.Fields = append(former.Schema.Fields, plugin.Field{Name: f.Name, Schema: &bare})
+	}
+	for name, converter := range all {
+		for _, v := range []plugin.Value{former, now} {
+			if _, err := converter.Encode(name, v); err != nil {
 				t.Error(name, err)
 			}
 		}

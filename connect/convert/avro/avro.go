@@ -44,7 +44,7 @@ type mapping struct {
 	lastLocal schemaclient.Local
 }
 
-func newMapping(c plugin.Config) (registered.Mapping, error) {
+func newMapping(c plugin.Config, _ plugin.Use) (registered.Mapping, error) {
 	return &mapping{options: avrodata.Options{
 		NoMetadata: !c.Flag("connect.meta.data"), Enhanced: c.Flag("enhanced.avro.schema.support"),
 		ScrubNames: c.Flag("scrub.invalid.names"), OptionalMapKeys: c.Flag("allow.optional.map.keys"),

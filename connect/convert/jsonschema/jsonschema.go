@@ -55,7 +55,7 @@ type mapping struct {
 	validate bool
 }
 
-func newMapping(c plugin.Config) (registered.Mapping, error) {
+func newMapping(c plugin.Config, _ plugin.Use) (registered.Mapping, error) {
 	return mapping{validate: c.Flag("json.fail.invalid.schema"), options: format.ConnectOptions{
 		Closed:                 !c.Flag("object.additional.properties"),
 		NumericDecimals:        strings.EqualFold(strings.TrimSpace(c.String("decimal.format")), "NUMERIC"),

@@ -48,7 +48,7 @@ type derived struct {
 	local schemaclient.Local
 }
 
-func newMapping(c plugin.Config) (registered.Mapping, error) {
+func newMapping(c plugin.Config, use plugin.Use) (registered.Mapping, error) {
 	o := protodata.Options{
 		OptionalForNullable: c.Flag("optional.for.nullables"),
 		WrapperForNullable:  c.Flag("wrapper.for.nullables"),
@@ -62,6 +62,7 @@ func newMapping(c plugin.Config) (registered.Mapping, error) {
 		FlattenUnions:       c.Flag("flatten.unions"),
 	}
 	m := &mapping{options: o, derive: o}
+	m.derive.KeepDefaults = use == plugin.ForValue // a key's schema id is part of its bytes, which choose the partition
 	// Confluent's default turns nulls into zeros. Readers keep it, because with the option a plain field is read as required.
 	if c.String("optional.for.nullables") == "" && !o.WrapperForNullable {
 		m.derive.OptionalForNullable = true

@@ -34,7 +34,6 @@ func (w *Worker) runTask(ctx context.Context, spec workSpec, started func()) err
 	if err != nil {
 		return err
 	}
-	inheritRegistration(own, values, w.converters())
 	log := w.log.With(slog.String("connector", spec.connector), slog.Int("task", spec.task))
 	log = slog.New(redactingHandler{log.Handler(), w.redactor(c.Config)})
 	pipeline := task.Pipeline{TransformLog: log}
@@ -67,15 +66,6 @@ func (w *Worker) converters() map[string]string {
 		values[name] = w.settings.Get(name)
 	}
 	return values
-}
-
-// inheritRegistration tells a task whether the worker's value converter may register schemas, if the connector uses that converter.
-// A source that cannot register a new schema has to keep the one that it has.
-func inheritRegistration(task, connector, worker map[string]string) {
-	const key = "value.converter.auto.register.schemas"
-	if value, set := worker[key]; set && connector["value.converter"] == "" {
-		task[key] = value
-	}
 }
 
 // sourceTimeout is the default transaction timeout, on top of the transaction interval if there is one. It limits how

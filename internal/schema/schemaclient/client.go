@@ -122,6 +122,9 @@ const (
 // IsNoSubject reports whether an error means that a subject does not exist.
 func IsNoSubject(err error) bool { return hasCode(err, codeNoSubject) }
 
+// IsNoSchema reports whether an error means that a subject does not have a schema.
+func IsNoSchema(err error) bool { return hasCode(err, codeNoSchema) }
+
 func hasCode(err error, codes ...int) bool {
 	e, ok := errors.AsType[*Error](err)
 	return ok && slices.Contains(codes, e.Code)

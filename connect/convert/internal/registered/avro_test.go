@@ -148,3 +148,18 @@ func TestAvroBadRecords(t *testing.T) {
 		wantError(t, err, want)
 	}
 }
+
+func TestLookupAcceptsSchemaWithoutDefaults(t *testing.T) {
+	t.Parallel()
+	_, converter := start(t)
+	roundTrip(t, converter(), row("id", "note"))
+	lookup, v := converter("auto.register.schemas=false"), row("id", "note")
+	v.Schema.Fields[1].Schema = &plugin.Schema{Kind: plugin.String, Default: "d", Params: map[string]string{"weir.default": "d"}}
+	for range 2 {
+		if got := roundTrip(t, lookup, v); got.Schema.Fields[1].Schema.Default != nil {
+			t.Errorf("the record has the schema %v", got.Schema)
+		}
+	}
+	_, err := lookup.Encode("my-shop", row("id", "other"))
+	wantError(t, err, "does not have the schema")
+}

@@ -27,6 +27,9 @@ type Mapping interface {
 	Decoder(s *schemaclient.Schema) (Decode, error)
 }
 
+// NewMapping returns the mapping of a converter.
+type NewMapping func(plugin.Config, plugin.Use) (Mapping, error)
+
 // Encode appends the payload for data, which is not nil, to dst. A Protobuf payload starts with its message indexes.
 type Encode func(dst []byte, data any) ([]byte, error)
 
@@ -34,7 +37,7 @@ type Encode func(dst []byte, data any) ([]byte, error)
 type Decode func(payload []byte) (plugin.Value, error)
 
 // Format returns a converter plugin. keys are the format's own, in addition to those of the registry.
-func Format(class string, f schemaformat.Format, keys []plugin.Key, mapping func(plugin.Config) (Mapping, error)) plugin.Format {
+func Format(class string, f schemaformat.Format, keys []plugin.Key, mapping NewMapping) plugin.Format {
 	keys = slices.Concat(clientKeys(), writerKeys(), keys)
 	clients := &schemaclient.Cache[string, *schemaclient.Client]{} // shared by the tasks of a worker
 	return plugin.Format{Class: class, Keys: keys, New: func(config plugin.Config, use plugin.Use) (plugin.Converter, error) {
@@ -49,7 +52,7 @@ func Format(class string, f schemaformat.Format, keys []plugin.Key, mapping func
 		if c.client, err = sharedClient(clients, config); err != nil {
 			return nil, err
 		}
-		if c.mapping, err = mapping(config); err != nil {
+		if c.mapping, err = mapping(config, use); err != nil {
 			return nil, err
 		}
 		c.reader = schemaclient.NewReader(c.client, f.Type(), c.options, c.mapping.Decoder)
@@ -79,7 +82,8 @@ type converter struct {
 
 type writer struct {
 	*schemaclient.Writer[Encode]
-	schema *plugin.Schema
+	schema      *plugin.Schema
+	substitutes map[string]*writer // by topic; see [converter.target]
 }
 
 // SchemaHeader returns the name of the record header that may hold the schema id.
@@ -103,11 +107,7 @@ func (c *converter) encode(ctx context.Context, topic string, v plugin.Value, id
 	if topic == "" {
 		return nil, nil, errors.New("the record has no topic; check the connector's transforms")
 	}
-	w, err := c.writer(v.Schema)
-	if err != nil {
-		return nil, nil, refusal(err)
-	}
-	target, err := w.Target(ctx, topic)
+	target, err := c.target(ctx, topic, v.Schema)
 	if err != nil {
 		return nil, nil, refusal(err)
 	}
@@ -181,7 +181,7 @@ func (c *converter) writer(s *plugin.Schema) (*writer, error) {
 		}
 		return c.mapping.Encoder(s, to, own)
 	}
-	w := &writer{schema: s, Writer: schemaclient.NewWriter(c.client, local, c.options, compile)}
+	w := &writer{schema: s, substitutes: map[string]*writer{}, Writer: schemaclient.NewWriter(c.client, local, c.options, compile)}
 	c.byPointer[s], c.byText[local.Text] = w, append(c.byText[local.Text], w)
 	return w, nil
 }

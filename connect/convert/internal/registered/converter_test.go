@@ -42,7 +42,7 @@ func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	t.Parallel()
 	f := &fixture{Registry: registrytest.New()}
-	f.format = Format("Test", protobuf.Format(), nil, func(plugin.Config) (Mapping, error) { return texts{}, nil })
+	f.format = Format("Test", protobuf.Format(), nil, func(plugin.Config, plugin.Use) (Mapping, error) { return texts{}, nil })
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.requests.Add(1)
 		f.ServeHTTP(w, r)

@@ -66,6 +66,8 @@ func TestProtobufConverter(t *testing.T) {
 		}
 		if at, ok := got.Field("at"); ok && at.Schema.Name != "io.debezium.time.MicroTimestamp" {
 			t.Errorf("the time came back as %+v", at.Schema)
+		} else if ok && at.Schema.Default != c.value.Schema.Fields[1].Schema.Default {
+			t.Errorf("the default came back as %v", at.Schema.Default)
 		}
 	}
 }

@@ -8,11 +8,8 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
-
-// DefaultParam is the schema parameter that holds a column's default as text. The schema's own default is not enough: Protobuf has
-// none, and converters would put it in the place of a null, so an optional field must not have one.
-const DefaultParam = "weir.default"
 
 // SetDefault gives a field the default that the driver returned. It leaves out one that the schema or a converter cannot hold.
 func (r Decoder) SetDefault(f *Field, data any) {
@@ -26,7 +23,7 @@ func (r Decoder) SetDefault(f *Field, data any) {
 	case []byte:
 		text = base64.StdEncoding.EncodeToString(x)
 	}
-	params := map[string]string{DefaultParam: text}
+	params := map[string]string{schemaformat.DefaultParam: text}
 	maps.Copy(params, f.Schema.Params)
 	if f.Schema.Params = params; !f.Schema.Optional && isFinite(value) {
 		f.Schema.Default = value
@@ -41,9 +38,9 @@ func isFinite(value any) bool {
 	return !math.IsNaN(f) && !math.IsInf(f, 0)
 }
 
-// Default returns the default of a field: that in [DefaultParam], or else that of its schema.
+// Default returns the default of a field: that in [schemaformat.DefaultParam], or else that of its schema.
 func Default(s *plugin.Schema) (any, error) {
-	text, ok := s.Params[DefaultParam]
+	text, ok := s.Params[schemaformat.DefaultParam]
 	switch {
 	case !ok:
 		return s.Default, nil

@@ -28,7 +28,7 @@ func TestDefaultsSurviveAsText(t *testing.T) {
 			t.Errorf("%v: got %v, %v, %+v", c, got, err, f.Schema)
 		}
 	}
-	if _, err := Default(&plugin.Schema{Kind: plugin.Int32, Params: map[string]string{DefaultParam: "x"}}); err == nil {
+	if _, err := Default(&plugin.Schema{Kind: plugin.Int32, Params: map[string]string{"weir.default": "x"}}); err == nil {
 		t.Error("text was accepted for an integer")
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // A column that is added to a source table with a default gives the existing rows that value, and sends no record for them. The
@@ -22,7 +23,7 @@ func hasConstantDefault(s *plugin.Schema) bool {
 	if s == nil {
 		return false
 	}
-	if _, declared := s.Params[decode.DefaultParam]; declared || s.Default == nil {
+	if _, declared := s.Params[schemaformat.DefaultParam]; declared || s.Default == nil {
 		return declared
 	}
 	isInstant := strings.HasSuffix(s.Name, "Date") || strings.HasSuffix(s.Name, "Timestamp")

@@ -58,8 +58,7 @@ func (s *scan) loadDefaults(ctx context.Context) (loaded bool, err error) {
 	return true, nil
 }
 
-// hasSchemaDefault reports whether a column's default goes into its schema. It does not where a schema has to stay as it was without
-// defaults: in a key, whose bytes choose the partition, and if the converter may only use schemas that are already registered.
+// hasSchemaDefault reports whether a column's default goes into its schema. It does not in a key, whose bytes choose the partition.
 func hasSchemaDefault(config plugin.Config, c database.Column) bool {
 	all := config.All()
 	for key, class := range all {
@@ -69,7 +68,7 @@ func hasSchemaDefault(config plugin.Config, c database.Column) bool {
 			return false
 		}
 	}
-	return c.Key == 0 && !c.Generated && !strings.EqualFold(strings.TrimSpace(all["value.converter.auto.register.schemas"]), "false")
+	return c.Key == 0 && !c.Generated
 }
 
 // evaluate returns the value of a default, or nil if the rows that predate the column do not have it.

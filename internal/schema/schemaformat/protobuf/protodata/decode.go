@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
+	"github.com/weirstream/weir/internal/schema/connectjson"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/internal/schema/schemaformat/protobuf"
 	"github.com/weirstream/weir/schema/data"
@@ -403,11 +404,14 @@ func annotate(s *data.Schema, params map[string]string) {
 		delete(params, precisionMeta)
 	}
 	for key, value := range params {
-		if key != nameMeta && key != versionMeta && key != typeMeta {
+		if key != nameMeta && key != versionMeta && key != typeMeta && key != defaultMeta {
 			if s.Params == nil {
 				s.Params = map[string]string{}
 			}
 			s.Params[key] = value
 		}
+	}
+	if text, ok := params[defaultMeta]; ok {
+		s.Default, _ = connectjson.Codec{}.Read(s, []byte(text)) // nil if it is not a value of the type
 	}
 }

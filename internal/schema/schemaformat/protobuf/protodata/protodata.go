@@ -29,6 +29,7 @@ type Options struct {
 	IgnoreDefaults      bool // ignore.default.for.nullables
 	NoRawWrapper        bool // the opposite of wrapper.for.raw.primitives
 	NoUnionIndex        bool // the opposite of generate.index.for.unions
+	KeepDefaults        bool // put the defaults of fields in their params, since proto3 has none
 	Strict              bool // refuse to guess the message of a file
 }
 
@@ -45,6 +46,7 @@ const (
 	typeMeta      = "connect.type"
 	nameMeta      = "connect.name"
 	versionMeta   = "connect.version"
+	defaultMeta   = "connect.default" // as JsonConverter writes the value
 	precisionMeta = "precision"
 	wrapperMeta   = "connect.wrapper" // the message only holds a value that is not a struct
 	defaultName   = "ConnectDefault"

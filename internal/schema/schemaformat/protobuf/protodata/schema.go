@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/weirstream/weir/internal/schema/connectjson"
 	"github.com/weirstream/weir/internal/schema/schemaformat"
 	"github.com/weirstream/weir/internal/schema/schemaformat/protobuf"
 	"github.com/weirstream/weir/schema/data"
@@ -234,7 +235,7 @@ func (g *generator) field(in *scope, f data.Field, inOneof bool) error {
 	if s.Kind == data.List {
 		s = s.Elem
 	}
-	fmt.Fprintf(&in.fields, "%s%s %s = %d%s;\n", label, kind, name, number, g.option(" [(confluent.field_meta) = %s]", params(s)))
+	fmt.Fprintf(&in.fields, "%s%s %s = %d%s;\n", label, kind, name, number, g.option(" [(confluent.field_meta) = %s]", g.fieldParams(s)))
 	return nil
 }
 
@@ -320,6 +321,17 @@ func (g *generator) enum(in *scope, s *data.Schema) string {
 	holder := in.claim(name + "Enum")
 	in.types.WriteString("message " + holder + " { enum " + name + " {\n" + body.String() + "} }\n")
 	return in.path + "." + holder + "." + name
+}
+
+// fieldParams is params with the field's default. A default that is not a valid value is left out.
+func (g *generator) fieldParams(s *data.Schema) map[string]string {
+	found := params(s)
+	if g.KeepDefaults && s.Default != nil {
+		if text, err := (connectjson.Codec{}).Append(nil, s, s.Default); err == nil {
+			found[defaultMeta] = string(text)
+		}
+	}
+	return found
 }
 
 // params returns what a Protobuf type does not say about a Connect schema.
