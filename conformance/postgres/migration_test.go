@@ -182,7 +182,8 @@ func TestGapsAndSignals(t *testing.T) {
 	cdc.Equal(t, []string{fmt.Sprint(x.gaps())}, "map[early:column a was renamed to z]")
 
 	x.Stop()
-	db.script(db.name, "DROP TABLE early; ALTER PUBLICATION @ SET (publish = 'insert'); ALTER PUBLICATION @ SET (publish = 'insert, update, delete')")
+	db.script(db.name, "DROP TABLE early; ALTER PUBLICATION @ SET (publish = 'insert'); "+
+		"ALTER PUBLICATION @ SET (publish = 'insert, update, delete')")
 	x.mustStart().awaitNote("public.late (the publication was altered")
 	if strings.Contains(x.Backlog, "early") {
 		t.Errorf("the status is %q", x.Backlog)

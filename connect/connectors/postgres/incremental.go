@@ -233,7 +233,7 @@ func (x *scan) useSurrogateKey(ctx context.Context, want debezium.Request) error
 // startBlockingSnapshot reads the requested table as the initial snapshot does, which needs no key but suspends the
 // stream. All records read so far must have been returned to the worker.
 func (s *source) startBlockingSnapshot(ctx context.Context) error {
-	s.at.tables, s.at.repeated, s.at.only, s.signals.blocking = &cursor{}, true, s.signals.blocking, ""
+	s.at.tables, s.at.repeated, s.at.only = &cursor{}, true, s.signals.blocking
 	if err := s.closeReaders(); err != nil {
 		return err
 	}

@@ -279,7 +279,7 @@ func (s *source) closeReaders() (err error) {
 	if s.snapshot != nil {
 		err = errors.Join(err, s.snapshot.close())
 	}
-	s.stream, s.snapshot, s.streamState = nil, nil, streamState{}
+	s.stream, s.snapshot, s.streamState, s.signals.blocking = nil, nil, streamState{}, ""
 	return err
 }
 

@@ -17,12 +17,14 @@ import (
 // sample computes an aggregate over the first rows of a table. It gives up on a locked table, because streaming waits.
 func (c *Catalog) sample(ctx context.Context, oid uint32, aggregate string, result any) error {
 	var from string // the server quotes the name
-	err := c.DB.QueryRow(ctx, "SELECT CASE relkind WHEN 'p' THEN '' ELSE 'ONLY ' END || oid::regclass FROM pg_class WHERE oid = $1", oid).Scan(&from)
+	err := c.DB.QueryRow(ctx, "SELECT CASE relkind WHEN 'p' THEN '' ELSE 'ONLY ' END || oid::regclass FROM pg_class WHERE oid = $1",
+		oid).Scan(&from)
 	if err != nil {
 		return err
 	}
 	if _, err = c.DB.Exec(ctx, "BEGIN READ ONLY; SET LOCAL lock_timeout = '1s'; SET LOCAL row_security = off"); err == nil {
-		err = c.DB.QueryRow(ctx, "SELECT "+aggregate+" FROM (SELECT xmin, * FROM "+from+" LIMIT 10000) sample", pgx.QueryExecModeExec).Scan(result)
+		err = c.DB.QueryRow(ctx, "SELECT "+aggregate+" FROM (SELECT xmin, * FROM "+from+" LIMIT 10000) sample", pgx.QueryExecModeExec).
+			Scan(result)
 	}
 	_, end := c.DB.Exec(ctx, "ROLLBACK")
 	return errors.Join(err, end)
@@ -56,7 +58,9 @@ func (c *Catalog) Deviants(ctx context.Context, t *continuity.Layout, number int
 
 // SchemaDefault reports whether record schemas have a default for a column, and whether it is the value that the column
 // has in the rows that are older than it. It builds a record, since the two are written differently in the catalog.
-func (c *Catalog) SchemaDefault(ctx context.Context, m *change.Maker, t *continuity.Layout, number int) (exists, isMissing bool, err error) {
+func (c *Catalog) SchemaDefault(
+	ctx context.Context, m *change.Maker, t *continuity.Layout, number int,
+) (exists, isMissing bool, err error) {
 	f, leaves := &t.Columns[number-1], make([]uint32, len(t.Leaves))
 	for i, p := range t.Leaves {
 		leaves[i] = p.OID

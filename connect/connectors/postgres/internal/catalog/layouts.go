@@ -76,7 +76,8 @@ func (c *Catalog) layoutQuery() string {
 		'j', coalesce(CASE WHEN NOT pub.puballtables THEN coalesce(` + bySchema + ", " + version("r") + `, (SELECT ` + version("s") + `
 			FROM pg_publication_rel s JOIN pg_inherits ON inhparent = s.prrelid WHERE s.prpubid = pub.oid AND inhrelid = c.oid LIMIT 1)) END, 0),
 		'k', k.keys, 'kv', nullif(k.since, ` + created("c.oid") + `), 'df', NOT k.indimmediate, 'rk', NOT k.indisprimary AND k.place > 1,
-		'ku', k.indisprimary AND EXISTS (SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisreplident AND NOT k.keys <@ ` + keyOf("i") + `),
+		'ku', k.indisprimary AND EXISTS (SELECT FROM pg_index i WHERE i.indrelid = c.oid AND i.indisreplident
+			AND NOT k.keys <@ ` + keyOf("i") + `),
 		'l', leaves.list, 'a', (SELECT ` + version("y") + ` FROM pg_type y WHERE y.oid = c.reltype),
 		'c', (SELECT json_agg(json_build_object('n', CASE WHEN NOT a.attisdropped THEN a.attname END, 't', a.atttypid::bigint,
 				'm', a.atttypmod, 'v', ` + version("a") + `, 'x', a.attisdropped, 'r', a.attnotnull, 'ms', EXISTS (` + missingValue + `),
