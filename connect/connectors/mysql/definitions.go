@@ -172,6 +172,9 @@ func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error 
 		s.Log.Warn("a table was dropped or renamed; its rows get no delete events", slog.String("table", effect.Table))
 		s.queue.CloseGap(effect.Table)
 	}
+	if err := s.checkNewNames(ctx, statement); err != nil {
+		return err
+	}
 	if statement.Kind != ddl.AlterTable {
 		return s.findCascades(ctx, statement)
 	}
@@ -183,4 +186,17 @@ func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error 
 		s.addGap(name.String(), s.history.AbandonFills(name))
 	}
 	return s.findCascades(ctx, statement)
+}
+
+// checkNewNames fails if a statement has given two tables the same topic, and they still have it.
+func (s *source) checkNewNames(ctx context.Context, statement *ddl.Statement) error {
+	named := statement.Kind == ddl.CreateTable || len(statement.Renames) > 0
+	if !named || config.Strategies().CheckTopics(s.Config, s.naming, s.history.Names()) == nil {
+		return nil
+	}
+	tables, err := s.server.CapturedTables(ctx)
+	if err != nil {
+		return err
+	}
+	return s.checkTopics(tables)
 }

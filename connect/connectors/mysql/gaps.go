@@ -102,7 +102,7 @@ func (s *source) findCascades(ctx context.Context, statement *ddl.Statement) err
 // report shows in the task's status where copies may differ from their tables.
 func (s *source) report() {
 	const maxTables = 20
-	note := s.queue.Note()
+	note := s.naming.Note + " " + s.queue.Note()
 	if len(s.cascades) > 0 {
 		names := strings.Join(s.cascades[:min(len(s.cascades), maxTables)], ", ")
 		if len(s.cascades) > maxTables {

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/internal/signaltopic"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/binlog"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/change"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/doctor"
@@ -56,6 +57,7 @@ type source struct {
 	db       *sql.DB
 	server   *snapshot.Server
 	builder  *change.Builder
+	naming   debezium.Naming
 	signals  *signaltopic.Topic
 
 	snapshot *runningSnapshot
@@ -85,6 +87,8 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return nil, err
 	}
 	offset := t.Position(partition(t.Config))
+	s.naming = config.Strategies().Naming(t.Config, offset)
+	s.builder.Escapes = s.naming.Escapes
 	s.signals = signaltopic.Open(ctx, t.Config, offset, t.Log)
 	if err = s.inspectServer(ctx); err == nil {
 		err = s.handleLoss(ctx, s.start(ctx, offset))
@@ -123,7 +127,18 @@ func (s *source) inspectServer(ctx context.Context) (err error) {
 	case len(tables) == 0:
 		s.Log.Warn("no table is captured yet; check database.include.list, table.include.list and the user's SELECT privilege")
 	}
+	if err := s.checkTopics(tables); err != nil {
+		return err
+	}
 	return s.findCascades(ctx, nil)
+}
+
+func (s *source) checkTopics(tables []catalog.Name) error {
+	names := make([]string, len(tables))
+	for i, t := range tables {
+		names[i] = t.String()
+	}
+	return config.Strategies().CheckTopics(s.Config, s.naming, names)
 }
 
 func (s *source) isSignalTable(database, table string) bool {
@@ -264,7 +279,7 @@ func (s *source) endBatch(behind bool) plugin.Batch {
 	}
 	s.unsaved, s.moved, s.behind, s.savedAt = false, false, behind, time.Now()
 	s.report()
-	position := plugin.Position{Partition: partition(s.Config), Offset: s.signals.AddTo(s.offset())}
+	position := plugin.Position{Partition: partition(s.Config), Offset: s.naming.AddTo(s.signals.AddTo(s.offset()))}
 	return plugin.Batch{Records: s.takeRecords(), Positions: []plugin.Position{position}, Behind: behind}
 }
 

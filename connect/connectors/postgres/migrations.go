@@ -10,6 +10,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/config"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -30,6 +31,9 @@ type migrations struct {
 func (s *source) checkLayouts(ctx context.Context) error {
 	now, truncates, err := s.catalog.Layouts(ctx)
 	if now == nil {
+		return err
+	}
+	if err := s.checkTopics(now); err != nil {
 		return err
 	}
 	failed := func(cause error) {
@@ -67,6 +71,14 @@ func (s *source) checkLayouts(ctx context.Context) error {
 	}
 	s.closeGaps(func(table string) bool { return s.layouts.ByName(table) == nil })
 	return nil
+}
+
+func (s *source) checkTopics(l *continuity.Layouts) error {
+	names := make([]string, len(l.Tables))
+	for i, t := range l.Tables {
+		names[i] = t.Name
+	}
+	return config.Strategies().CheckTopics(s.settings.Config, s.naming, names)
 }
 
 // storeLayouts puts the layouts into the offset after they have changed.

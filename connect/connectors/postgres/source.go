@@ -52,6 +52,7 @@ type source struct {
 	stopped    <-chan struct{}   // closed when the task is stopped
 	catalog    *catalog.Catalog
 	maker      *change.Maker
+	naming     debezium.Naming
 	server     map[string]any // the source partition
 
 	wal   continuity.Server
@@ -105,6 +106,8 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return err
 	}
 	s.signals.topic = signaltopic.Open(ctx, t.Config, t.Position(s.server), t.Log)
+	s.naming = config.Strategies().Naming(t.Config, t.Position(s.server))
+	s.maker.Escapes = s.naming.Escapes
 	s.reselects = s.Flag("unavailable.value.read")
 	s.catalog = catalog.New(c.Settings, s.db)
 	if err := s.handleGap(ctx, s.begin(ctx)); err != nil {

@@ -188,7 +188,7 @@ func (s *source) batch() plugin.Batch {
 func (s *source) positions(at position) []plugin.Position {
 	at.identity, at.publication, at.members = s.wal.At(at.end()), s.Publication, s.at.members
 	s.saved.commit, s.saved.time, s.unsaved = at.commit, time.Now(), false
-	return []plugin.Position{{Partition: s.server, Offset: s.signals.topic.AddTo(at.offset())}}
+	return []plugin.Position{{Partition: s.server, Offset: s.naming.AddTo(s.signals.topic.AddTo(at.offset()))}}
 }
 
 // handleMessage processes one replication message.

@@ -104,7 +104,7 @@ type retention struct {
 // report updates the task's status.
 func (s *source) report() {
 	if s.Backlog != nil {
-		notes := []string{s.at.queue.Note(), strings.TrimSpace(s.note), s.retention.note}
+		notes := []string{s.at.queue.Note(), strings.TrimSpace(s.note), s.naming.Note, s.retention.note}
 		notes = slices.DeleteFunc(notes, func(n string) bool { return n == "" })
 		s.Backlog(s.retention.bytes, strings.Join(notes, " "))
 	}

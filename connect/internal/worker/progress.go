@@ -58,7 +58,7 @@ func (w *Worker) backlog(ctx context.Context, p workItem, log *slog.Logger) func
 			return
 		}
 		if lastPublished = time.Now(); note != "" && bytes > 0 {
-			log.Warn("the source system retains a large backlog for this task", slog.Int64("bytes", bytes), slog.String("note", note))
+			log.Warn("the task's status has a warning", slog.Int64("backlog_bytes", bytes), slog.String("note", note))
 		}
 		w.reportActive(p)
 	}

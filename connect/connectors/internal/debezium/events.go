@@ -23,6 +23,7 @@ const (
 type Events struct {
 	Server     string          // topic.prefix
 	Delimiter  string          // topic.delimiter
+	Escapes    bool            // see [Naming]
 	Headers    []plugin.Header // added to every change event
 	Tombstones bool            // emit a tombstone after each delete
 	Skip       string          // the letters of the operations to skip
@@ -74,7 +75,7 @@ type Layout struct {
 
 // Layout returns the layout for a table in a schema or database. The fields of key and row have their columns' names.
 func (e *Events) Layout(namespace, table string, source *plugin.Schema, key, row []plugin.Field) *Layout {
-	l := &Layout{Topic: e.Topic(e.Server, namespace, table), events: e}
+	l := &Layout{Topic: e.tableTopic(namespace, table), events: e}
 	object := func(suffix string, fields []plugin.Field) *plugin.Schema {
 		s := &plugin.Schema{Kind: plugin.Object, Name: adjust(l.Topic+suffix, e.NameMode, true)}
 		for _, f := range fields {

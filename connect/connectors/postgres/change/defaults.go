@@ -26,12 +26,32 @@ func (f *Format) defaultValue(c *Column, x *codec) any {
 	return value
 }
 
-// hasDefaults reports whether the schema of a type can have a default.
+// substitutes maps each type whose schema can have a default to Debezium's substitute for a computed one.
+func substitutes() map[string]string {
+	return map[string]string{
+		"bit": "00", "varbit": "0", "bool": "false", "bpchar": "", "varchar": "", "text": "", "numeric": "0.0", "float4": "0.0", "float8": "0.0",
+		"int2": "0", "int4": "0", "int8": "0", "json": "{}", "jsonb": "{}", "xml": "", "uuid": "00000000-0000-0000-0000-000000000000",
+		"date": "1970-01-01", "time": "00:00:00", "timestamp": "1970-01-01 00:00:00", "timestamptz": "1970-01-01 00:00:00+00", "interval": "PT0S",
+	}
+}
+
 func hasDefaults(name string) bool {
-	return slices.Contains([]string{
-		"bit", "varbit", "bool", "bpchar", "varchar", "text", "numeric", "float4", "float8", "int2", "int4", "int8", "json", "jsonb",
-		"xml", "uuid", "date", "time", "timestamp", "timestamptz", "interval",
-	}, name)
+	_, ok := substitutes()[name]
+	return ok
+}
+
+// setKeyDefault gives the field of a key Debezium's substitute if its column's default is computed, as that of a serial is. It never
+// stands in for a value, but the schema is part of the key's bytes, and they choose a row's partition.
+func setKeyDefault(s *plugin.Schema, c *Column, read func(string) (any, error)) {
+	t, _ := resolve(c.Type, c.Modifier)
+	expression := strings.ToLower(strings.TrimSpace(c.Default))
+	computed := regexp.MustCompile(`^[(]?[a-z0-9_.]+\(.*\)`).MatchString(expression) ||
+		slices.Contains([]string{"current_timestamp", "current_time", "current_date", "localtime", "localtimestamp"}, expression)
+	if text, ok := substitutes()[t.Name]; ok && computed && len(t.Labels) == 0 && s.Kind != plugin.Object && read != nil {
+		if value, err := read(text); err == nil {
+			s.Default = value
+		}
+	}
 }
 
 // constant returns the value of an expression that is a literal, possibly with casts, as the server prints it.

@@ -55,7 +55,10 @@ func (m *Maker) Shape(t *Table) (*Shape, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.keys = m.add(s.keys, &key, t, at, mask)
+		before := len(s.keys)
+		if s.keys = m.add(s.keys, &key, t, at, mask); len(s.keys) > before && !mask.Masks() {
+			setKeyDefault(key.Fields[before].Schema, &t.Columns[at], s.keys[before].read)
+		}
 	}
 	for at := range t.Columns {
 		name := t.Columns[at].Name

@@ -18,6 +18,7 @@ func (c *Catalog) parseColumn(r row) table.Column {
 	column.Name, column.Nullable = r["column_name"], r["is_nullable"] == "YES"
 	column.Declared, column.Comment = r["column_type"], r["column_comment"]
 	column.AutoIncrement = strings.Contains(r["extra"], "auto_increment")
+	column.DefaultsToNow = strings.HasPrefix(strings.ToLower(r["column_default"]), "current_timestamp")
 	if column.Type == table.Text || column.Labels != nil {
 		var ok bool
 		if column.Collation, ok = c.collations[r["collation_name"]]; !ok {

@@ -152,6 +152,9 @@ func (b *Builder) keyFields(t *table.Table, booleans converters) ([]field, error
 			}
 			f = b.field(t, at, booleans, mask)
 		}
+		if c := t.Columns[at]; c.DefaultsToNow && c.Default == nil && !f.edited {
+			f.schema.Default = substituteForNow(c, f.convert)
+		}
 		f.convert = distinctDates(&t.Columns[at], f.convert)
 		fields = append(fields, f)
 	}
@@ -192,6 +195,18 @@ func defaultValue(c *table.Column, convert converter) any {
 		return nil
 	}
 	return value
+}
+
+// substituteForNow returns Debezium's default for CURRENT_TIMESTAMP. Only a key has it. It never stands in for a value there, but the
+// schema is part of the key's bytes, and they choose a row's partition.
+func substituteForNow(c table.Column, convert converter) any {
+	text, ok := map[table.Type]string{table.DateTime: "1970-01-01 00:00:00", table.Timestamp: "0000-00-00 00:00:00"}[c.Type]
+	cell, err := c.Parse(text)
+	if !ok || err != nil {
+		return nil
+	}
+	c.Default = &cell
+	return defaultValue(&c, convert)
 }
 
 // applyEdit edits the converter rather than the records, so that nothing bypasses the edit.

@@ -49,7 +49,8 @@ func Keys() []plugin.Key {
 func namedKeys() []plugin.Key {
 	var all []plugin.Key
 	for _, k := range slices.Concat(
-		databaseKeys(), tableKeys(), debezium.GuardrailKeys(), debezium.RecordKeys(), recordKeys(), debezium.EditKeys(),
+		databaseKeys(), tableKeys(), debezium.GuardrailKeys(), debezium.RecordKeys(), []plugin.Key{Strategies().Key()},
+		recordKeys(), debezium.EditKeys(),
 		snapshotKeys(), ignoredKeys(), ignoredConnectionKeys(), debezium.SnapshotKeys(), debezium.SignalKeys(), debezium.IgnoredKeys(),
 	) {
 		if !slices.ContainsFunc(all, func(earlier plugin.Key) bool { return earlier.Name == k.Name }) {
@@ -183,7 +184,7 @@ func ignoredKeys() []plugin.Key {
 		ignored("errors.tolerance and errors.deadletterqueue.topic.name control how failed records are handled",
 			"event.converting.failure.handling.mode"),
 		ignored("no watermarks are written to the signal table", "incremental.snapshot.watermarking.strategy read.only signal.poll.interval.ms"),
-		ignored("it is specific to the Java implementation", `topic.naming.strategy topic.cache.size sourceinfo.struct.maker
+		ignored("it is specific to the Java implementation", `topic.cache.size sourceinfo.struct.maker
 			transaction.metadata.factory statistics.metrics.enabled custom.metric.tags post.processors`),
 		ignored("system tables are never read", "table.ignore.builtin"),
 		ignored("schemas do not include source column types", "column.propagate.source.type datatype.propagate.source.type"),
@@ -209,3 +210,6 @@ func ignoredConnectionKeys() []plugin.Key {
 		ignored("the column decides how a zero date is represented", "database.zeroDateTimeBehavior driver.zeroDateTimeBehavior"),
 	)
 }
+
+// Strategies returns the classes for topic.naming.strategy.
+func Strategies() debezium.Strategies { return debezium.NewStrategies("Default") }

@@ -59,6 +59,7 @@ type Literal struct {
 	Kind       LiteralKind
 	Text       string
 	Expression bool // MySQL takes a constant in parentheses for an expression
+	Now        bool // CURRENT_TIMESTAMP or a synonym
 }
 
 // peek returns a lexer at the next token.
@@ -227,6 +228,7 @@ func (l *lexer) readAttribute(c *Column) bool {
 func (l *lexer) readDefault() Literal {
 	depth, parentheses := l.depth, l.is("(")
 	l.skip("(")
+	now := l.is("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
 	value := l.readLiteral()
 	for l.depth > depth && l.kind != end {
 		if !l.is(")") {
@@ -235,6 +237,7 @@ func (l *lexer) readDefault() Literal {
 		l.advance()
 	}
 	value.Expression = parentheses && !l.MariaDB
+	value.Now = now
 	return value
 }
 

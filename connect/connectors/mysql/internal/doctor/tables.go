@@ -38,6 +38,7 @@ func (d *doctor) checkTables(ctx context.Context) error {
 	for _, name := range names {
 		d.checkTable(ctx, name)
 	}
+	d.checkTopics(names)
 	d.checkOverrides(names)
 	if d.HidesColumns() || len(d.KeyColumns) > 0 {
 		err = d.checkColumns(ctx, c, names)
@@ -54,6 +55,20 @@ func (d *doctor) checkTable(ctx context.Context, name catalog.Name) {
 	if snapshot && !strings.EqualFold(name.Engine, "InnoDB") && d.LockingMode != config.LockExtended {
 		d.warn(tablesKey, "%s uses the engine %s, so its snapshot is consistent only with snapshot.locking.mode=extended. "+
 			"Run: ALTER TABLE %s ENGINE = InnoDB", name, name.Engine, s)
+	}
+}
+
+// checkTopics checks that each table has a topic of its own.
+func (d *doctor) checkTopics(names []catalog.Name) {
+	tables, s := make([]string, len(names)), config.Strategies()
+	for i, name := range names {
+		tables[i] = name.String()
+	}
+	for _, p := range s.Check(d.Config) {
+		d.fail(p.Key, "%s", p.Text)
+	}
+	if err := s.CheckTopics(d.Config, s.Naming(d.Config, nil), tables); err != nil {
+		d.fail(tablesKey, "%v", err)
 	}
 }
 

@@ -36,6 +36,7 @@ type Value struct {
 	Text    []byte `json:"text,omitempty"` // for [table.Column.Parse]
 	Set     bool   `json:"set,omitempty"`
 	Unknown bool   `json:"unknown,omitempty"`
+	Now     bool   `json:"now,omitempty"` // the expression is CURRENT_TIMESTAMP
 }
 
 // cell returns the value for a column, which may have been widened since, or nil.
@@ -90,6 +91,7 @@ func fromCatalog(c *table.Column) Column {
 	}
 	switch {
 	case c.Default == nil:
+		column.Default.Now = c.DefaultsToNow
 	case c.Type == table.Text, c.Type == table.Binary, c.Type == table.Blob:
 		column.Default = Value{Text: []byte(c.Default.Text), Set: true}
 	default:
@@ -191,7 +193,7 @@ var (
 func (c *Column) value(l ddl.Literal) Value {
 	switch {
 	case l.Kind == ddl.Null, l.Kind == ddl.Computed:
-		return Value{}
+		return Value{Now: l.Now}
 	case l.Kind == ddl.Unusual, !c.storesAsWritten(l):
 		return Value{Unknown: true}
 	case c.isPadded():

@@ -175,7 +175,7 @@ func (h *History) Complete(logged *table.Table) (announces bool) {
 			value, announces = *c.Fill, true
 		}
 		l.Type, l.Declared, l.Comment = c.Type, c.Declared, c.Comment
-		l.Default = value.cell(l)
+		l.Default, l.DefaultsToNow = value.cell(l), c.Default.Now
 	}
 	return announces
 }

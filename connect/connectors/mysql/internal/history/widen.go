@@ -12,6 +12,8 @@ func widens(old, c *Column) bool {
 	switch {
 	case old.Type.IsInteger() && c.Type.IsInteger():
 		return (old.Unsigned || !c.Unsigned) && valueBits(c) >= valueBits(old)
+	case old.Type == table.Float && c.Type == table.Double:
+		return !strings.Contains(c.Declared, ",")
 	case old.Type == table.Enum && c.Type == table.Text:
 		return !slices.ContainsFunc(old.Labels, func(label string) bool { return int64(len(label)) > capacity(c) })
 	}

@@ -87,6 +87,7 @@ type Details struct {
 	Comment  string
 
 	AutoIncrement bool
+	DefaultsToNow bool
 }
 
 // Table is a table.

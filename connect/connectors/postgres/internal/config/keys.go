@@ -26,6 +26,7 @@ func Keys() []plugin.Key {
 	all = append(all, slotKeys()...)
 	all = append(all, debezium.TableKeys()...)
 	all = append(all, debezium.RecordKeys()...)
+	all = append(all, Strategies().Key())
 	all = append(all, recordKeys()...)
 	all = append(all, debezium.EditKeys()...)
 	all = append(all, snapshotKeys()...)
@@ -219,7 +220,7 @@ func ignoredKeys() []plugin.Key {
 		{"no watermarks are written to the signal table", "incremental.snapshot.watermarking.strategy read.only signal.poll.interval.ms"},
 		{
 			"it is specific to the Java implementation",
-			"topic.naming.strategy topic.cache.size sourceinfo.struct.maker transaction.metadata.factory " +
+			"topic.cache.size sourceinfo.struct.maker transaction.metadata.factory " +
 				"statistics.metrics.enabled custom.metric.tags",
 		},
 		{
@@ -253,3 +254,6 @@ func validateIdentities(text string) string {
 	}
 	return ""
 }
+
+// Strategies returns the classes for topic.naming.strategy.
+func Strategies() debezium.Strategies { return debezium.NewStrategies("Schema") }

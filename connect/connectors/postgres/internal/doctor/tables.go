@@ -23,11 +23,7 @@ func (d *Doctor) checkTables(ctx context.Context) error {
 	if text, fails := v.CheckGuardrail(); text != "" {
 		d.found = append(d.found, plugin.Problem{Key: "guardrail.collections.max", Text: text, Warning: !fails})
 	}
-	for _, t := range v.Tables {
-		if t.Captured {
-			d.checkCapturable(t)
-		}
-	}
+	d.checkCaptured()
 	named := d.Has("table.include.list") || d.Has("schema.include.list")
 	// A task that has lost a table needs snapshot.mode=when_needed before the table is published again: otherwise it
 	// continues without the rows. So that configuration has to be accepted while the table is still missing.
@@ -160,6 +156,22 @@ func (d *Doctor) checkKeyColumns(t *catalog.Table, table *change.Table) {
 				"message.key.columns names other columns", t,
 				name)
 		}
+	}
+}
+
+// checkCaptured checks that each captured table can be published, and has a topic of its own.
+func (d *Doctor) checkCaptured() {
+	var names []string
+	for _, t := range d.inventory.Tables {
+		if t.Captured {
+			d.checkCapturable(t)
+			names = append(names, t.String())
+		}
+	}
+	s := config.Strategies()
+	d.found = append(d.found, s.Check(d.Config)...)
+	if err := s.CheckTopics(d.Config, s.Naming(d.Config, nil), names); err != nil {
+		d.Fail("table.include.list", "%v", err)
 	}
 }
 
