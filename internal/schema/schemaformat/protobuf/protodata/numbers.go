@@ -42,9 +42,9 @@ func (h history) of(field string) (inner history) {
 	return inner
 }
 
-// cameBackAs reports whether a field that the latest version lacks had another type before. With its old number, a reader
-// would take the values in old records for the new type.
-func (h history) cameBackAs(field, kind string, repeated bool) bool {
+// needsNewNumber reports whether a field that the latest version lacks had another type before, or a float has become a double. With
+// its old number, a reader would take the values in old records for the new type.
+func (h history) needsNewNumber(field, kind string, repeated bool) bool {
 	for i, m := range h {
 		switch f := m.Fields().ByName(protoreflect.Name(field)); {
 		case f == nil:
@@ -54,6 +54,8 @@ func (h history) cameBackAs(field, kind string, repeated bool) bool {
 			return i > 0 && kind != "."+string(f.Message().FullName())
 		case f.Enum() != nil:
 			return i > 0 && kind != "."+string(f.Enum().FullName())
+		case f.Kind() == protoreflect.FloatKind && kind == "double":
+			return true
 		default:
 			return i > 0 && kind != f.Kind().String()
 		}

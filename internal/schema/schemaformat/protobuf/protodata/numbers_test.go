@@ -26,6 +26,7 @@ func TestNumbersAcrossVersions(t *testing.T) {
 	for want, versions := range map[string][]*data.Schema{
 		"city = 3":                  {object("Row", long, "home"), object("Row", short, "home"), object("Row", short, "work", "home")},
 		"name = 4":                  {object("Row", person, "to"), object("Row", long, "home"), object("Row", named, "to")},
+		"double a = 2":              {object("Row", &data.Schema{Kind: data.Float32}, "a"), object("Row", &data.Schema{Kind: data.Float64}, "a")},
 		"string a = 3":              {object("Row", list, "a"), other, object("Row", text, "a")},
 		"repeated string a = 1":     {object("Row", list, "a"), other, object("Row", list, "a", "c")},
 		"message ConnectDefault1 {": {object("Row", object("", text, "x"), "a"), other, object("Row", counts, "a")},

@@ -226,7 +226,7 @@ func (g *generator) field(in *scope, f data.Field, inOneof bool) error {
 		return err
 	}
 	number, err := strconv.Atoi(s.Params[tagParam])
-	if err != nil && in.past.cameBackAs(name, kind, label == "repeated ") {
+	if err != nil && in.past.needsNewNumber(name, kind, label == "repeated ") {
 		number = in.number + 1
 	} else if err != nil {
 		number = cmp.Or(in.kept[name], in.number+1)
