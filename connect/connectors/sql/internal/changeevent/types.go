@@ -25,6 +25,14 @@ const (
 	sourceTypeParam = "__debezium.source.column.type"
 )
 
+// IsDebeziumType reports whether a schema, which may be nil, is one of Debezium's logical types or a list of one.
+func IsDebeziumType(s *plugin.Schema) bool {
+	if s != nil && s.Kind == plugin.List && s.Name == "" {
+		return IsDebeziumType(s.Elem)
+	}
+	return s != nil && (strings.HasPrefix(s.Name, timePrefix) || strings.HasPrefix(s.Name, prefix+"data."))
+}
+
 // Types maps Debezium's logical types to the columns of one database.
 type Types struct {
 	Database database.Kind

@@ -2,6 +2,7 @@ package coerce
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -134,4 +135,11 @@ func (c *Column) Respells(data, param any) bool {
 	}
 	var buffer [20]byte
 	return text != string(strconv.AppendInt(buffer[:0], n, 10))
+}
+
+// Shortens reports whether a column of 32-bit floats would store a double such as 0.1 as a float that only reads the same. The
+// difference would show if the column were widened later.
+func (c *Column) Shortens(data any) bool {
+	f, isDouble := data.(float64)
+	return isDouble && c.rule.class == floats && c.precision < 64 && !c.scaled && float64(float32(f)) != f && !math.IsNaN(f)
 }

@@ -19,7 +19,7 @@ func (m *mapping) columnType(s *plugin.Schema, keyed bool) string {
 		return "DATETIME(6)"
 	case s == m.epochTime:
 		return "TIMESTAMP"
-	case s == nil || m.events == nil:
+	case s == nil || m.events == nil && !changeevent.IsDebeziumType(s):
 		return ""
 	}
 	return m.types.ColumnType(s, keyed)
@@ -45,12 +45,20 @@ func (s *sink) adapt(t *table, r *record) (next *record, err error) {
 	return next, nil
 }
 
+// isLogical reports whether a field's data may need to be converted for its column. Debezium's class also converts without a schema.
+func (m *mapping) isLogical(s *plugin.Schema) bool {
+	return m.events != nil && !changeevent.IsPlain(s) || changeevent.IsDebeziumType(s)
+}
+
 // convert returns the logical value of a field, if its column can store it.
 func (s *sink) convert(t *table, name string, schema *plugin.Schema, data any) (any, error) {
-	if schema != s.epochTime && (s.events == nil || changeevent.IsPlain(schema)) {
+	if schema != s.epochTime && !s.isLogical(schema) {
 		return data, nil
 	}
 	kind := s.column(t, name).Kind
+	if s.events == nil && schema.Kind == plugin.Object && (strings.Contains(kind, "json") || strings.HasSuffix(kind, "text")) {
+		return data, nil // earlier releases made such columns for structs
+	}
 	if schema == nil && changeevent.IsBinary(kind) {
 		return changeevent.Bytes(data)
 	}

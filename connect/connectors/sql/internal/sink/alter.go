@@ -144,36 +144,46 @@ func (s *sink) addLabels(ctx context.Context, e missingLabelError) error {
 	return s.alter(ctx, e.change.table, column.Name, statements...)
 }
 
-// droppedFieldError is the error of a change whose records have no field for a column that needs a value.
-type droppedFieldError struct {
+// requiredColumnError is the error of a change whose source has dropped a column that needs a value, or has made it nullable.
+type requiredColumnError struct {
 	table  *table
 	column string
 }
 
-func (e droppedFieldError) Error() string {
-	return fmt.Sprintf("column %s of table %s has no field", e.column, e.table.Table)
+func (e requiredColumnError) Error() string {
+	return fmt.Sprintf("column %s of table %s needs a value", e.column, e.table.Table)
 }
 
-var noDefault = regexp.MustCompile(`^Field '(.*)' doesn't have a default value$`)
+var lacksValue = regexp.MustCompile(`^(?:Field|Column) '(.*)' (?:doesn't have a default value|cannot be null)$`)
 
-// droppedField returns a [droppedFieldError] if that is the cause of a change's error, and the sink may make the column nullable.
-func (s *sink) droppedField(err error, c *change) error {
+// nullColumn returns the column whose NOT NULL constraint a change has violated, or nil.
+func (s *sink) nullColumn(err error, c *change) *database.Column {
+	const notNullViolation = "23502"
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == notNullViolation && e.TableName == s.storedName(c.table.Name) {
+		return database.Find(c.table.columns, e.ColumnName)
+	} else if e, ok := errors.AsType[*mysql.MySQLError](err); ok && lacksValue.MatchString(e.Message) {
+		return database.Find(c.table.columns, lacksValue.FindStringSubmatch(e.Message)[1])
+	}
+	return nil
+}
+
+// requiredColumn returns a [requiredColumnError] if that is the cause of a change's error, and the sink may make the column nullable.
+// A null that is not from change capture fails its record, since the constraint may be meant to reject it.
+func (s *sink) requiredColumn(err error, c *change) error {
 	if c == nil || !c.whole || !s.mayAlter() {
 		return nil
 	}
-	const notNullViolation = "23502"
-	var name string
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == notNullViolation && e.TableName == s.storedName(c.table.Name) {
-		name = e.ColumnName
-	} else if e, ok := errors.AsType[*mysql.MySQLError](err); ok && noDefault.MatchString(e.Message) {
-		name = noDefault.FindStringSubmatch(e.Message)[1]
-	}
-	column := database.Find(c.table.columns, name)
-	isColumn := func(p param) bool { return p.column.Name == column.Name }
-	if column == nil || column.Nullable || column.Key > 0 || slices.ContainsFunc(c.params, isColumn) {
+	column := s.nullColumn(err, c)
+	if column == nil || column.Nullable || column.Key > 0 {
 		return nil
 	}
-	return droppedFieldError{c.table, column.Name}
+	switch i := slices.IndexFunc(c.params, func(p param) bool { return p.column.Name == column.Name }); {
+	case i < 0, c.params[i].hadNull && c.params[i].captured:
+		return requiredColumnError{c.table, column.Name}
+	case c.params[i].hadNull:
+		return s.classify(fmt.Errorf("column %s of table %s is NOT NULL: %w. %s", column.Name, c.table.Table, err, migrationAdvice), c)
+	}
+	return nil
 }
 
 // allowNull makes a column nullable. It returns errAltered if it has.

@@ -48,8 +48,8 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		if err == nil {
 			err = s.commit(ctx, &b, beforeCommit)
 		}
-		if dropped, ok := errors.AsType[droppedFieldError](err); ok {
-			err = s.allowNull(ctx, dropped.table, dropped.column)
+		if required, ok := errors.AsType[requiredColumnError](err); ok {
+			err = s.allowNull(ctx, required.table, required.column)
 		} else if missing, ok := errors.AsType[missingLabelError](err); ok {
 			err = s.addLabels(ctx, missing)
 		}
@@ -168,7 +168,7 @@ func (s *sink) transact(ctx context.Context, b *batch, beforeCommit func(*sql.Tx
 	case errors.Is(err, errBulk):
 		return err
 	case err != nil:
-		return cmp.Or(s.droppedField(err, c), s.missingLabel(err, c), s.classify(err, c))
+		return cmp.Or(s.requiredColumn(err, c), s.missingLabel(err, c), s.classify(err, c))
 	}
 	if err := s.verify(ctx, tx, slices.DeleteFunc(slices.Clone(b.tables), func(t *table) bool { return t.engine != "" })); err != nil {
 		return err

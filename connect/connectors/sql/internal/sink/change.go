@@ -31,6 +31,8 @@ type param struct {
 	column *coerce.Column
 	isEnum bool
 	rounds *plugin.Schema // the column is known to round values of this schema, and may
+
+	hadNull, captured bool // the last null was in an optional field, and in a change event
 }
 
 // change holds the rows of consecutive records that share a statement.
@@ -54,10 +56,16 @@ func (s *sink) addRow(ctx context.Context, c *change, r *record) error {
 		if err != nil {
 			return s.rejectValue(ctx, c.table, r, p, err)
 		}
-		if rounded || r.captured && p.column.Respells(r.values[p.field], v) {
-			if err := s.roundValue(ctx, c.table, r, p); err != nil {
-				return err
-			}
+		switch data, schema := r.values[p.field], r.schemas[p.field]; {
+		case data == nil:
+			p.hadNull, p.captured = schema != nil && schema.Optional, r.captured
+		case rounded || r.captured && p.column.Respells(data, v):
+			err = s.roundValue(ctx, c.table, r, p)
+		case schema != nil && p.column.Shortens(data):
+			err = s.widen(ctx, c.table, r, p)
+		}
+		if err != nil {
+			return err
 		}
 		if limit := c.table.maxValue; limit > 0 && sizeOf(v) > limit {
 			return recordError{fmt.Errorf("table %s: the value for column %s has %d bytes; raise max_allowed_packet of the server, "+

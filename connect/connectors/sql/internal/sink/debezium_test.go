@@ -251,7 +251,7 @@ func TestRecordsBecomeRows(t *testing.T) {
 			ddl: "CREATE TABLE t (id PRIMARY KEY, day INTEGER)", settings: named,
 			records: records{dated}, want: "t(id,day): 1 20516", log: "gets the number",
 		},
-		"date for Confluent": {settings: named + " " + confluent, records: records{dated}, want: "t(id,day): 1 20516"},
+		"date for Confluent": {settings: named + " " + confluent, records: records{dated}, want: "t(id,day): 1 2026-03-04"},
 		"epoch times": {
 			settings: named + " timestamp.fields.list=a,b",
 			records:  records{counted}, want: "t(id,a,b): 1 1969-12-31 23:59:59.999999 1970-01-01 00:00:01.5",

@@ -50,7 +50,7 @@ func (s *sink) defaultLiteral(r *record, i int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if s.events != nil && !changeevent.IsPlain(schema) {
+	if s.isLogical(schema) {
 		if data, err = s.types.Convert(schema, data, kind); err != nil {
 			return "", err
 		}

@@ -85,7 +85,11 @@ func (s *sink) createTable(ctx context.Context, name database.Table, r *record) 
 	if err != nil {
 		return nil, err
 	}
-	statements := []string{"CREATE TABLE " + database.Quoted(s.db, name) + " (\n\t" + strings.Join(definitions, ",\n\t") + "\n)"}
+	charset, err := s.charsetClause(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	statements := []string{"CREATE TABLE " + database.Quoted(s.db, name) + " (\n\t" + strings.Join(definitions, ",\n\t") + "\n)" + charset}
 	if s.storedName(name.Name) != name.Name {
 		statements = append(statements, recordFullName(s.db, name))
 	}
@@ -178,6 +182,12 @@ func (s *sink) addColumn(ctx context.Context, name database.Table, r *record, i 
 	if err != nil {
 		return err
 	}
+	if strings.HasSuffix(definition, "TEXT") {
+		charset, err := s.charsetClause(ctx, name)
+		if definition += charset; err != nil {
+			return err
+		}
+	}
 	if schema := r.schemas[i]; hasConstantDefault(schema) {
 		literal, err := s.defaultLiteral(r, i)
 		if err != nil {
@@ -189,6 +199,21 @@ func (s *sink) addColumn(ctx context.Context, name database.Table, r *record, i 
 			slog.String("table", name.String()), slog.String("column", r.names[i]))
 	}
 	return s.execDDL(ctx, "ALTER", name, "ALTER TABLE "+database.Quoted(s.db, name)+" ADD COLUMN "+definition)
+}
+
+// charsetClause returns the clause that lets a new table or text column of MySQL hold any character. It is empty if the default of the
+// table, or else of its database, already does, so that the default's collation applies.
+func (s *sink) charsetClause(ctx context.Context, t database.Table) (string, error) {
+	if !s.db.Kind.IsMySQL() {
+		return "", nil
+	}
+	collation, err := queryText(ctx, s.db, "SELECT coalesce((SELECT max(table_collation) FROM information_schema.tables"+whereTable+
+		"), default_collation_name) FROM information_schema.schemata WHERE schema_name = coalesce(nullif(?, ''), database())",
+		t.Name, t.Schema, t.Schema, t.Schema)
+	if err != nil || strings.HasPrefix(collation, "utf8mb4") {
+		return "", err
+	}
+	return " CHARACTER SET utf8mb4", nil
 }
 
 // execDDL runs the statements that create or alter a table.

@@ -15,6 +15,9 @@ import (
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
 )
 
+// whereTable selects a table in information_schema. Its parameters are the table's name, and its schema twice.
+const whereTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
+
 // mariadb is the dialect for MariaDB and MySQL.
 type mariadb struct{ database.Dialect }
 
@@ -27,7 +30,6 @@ const (
 )
 
 func (mariadb) describe(ctx context.Context, db *database.DB, t *table) (err error) {
-	const whereTable = " WHERE table_name = ? AND table_schema = CASE WHEN ? = '' THEN database() ELSE ? END"
 	if t.engine, err = queryText(ctx, db, "SELECT t.engine FROM information_schema.tables t JOIN information_schema.engines e "+
 		"ON e.engine = t.engine AND e.transactions = 'NO'"+whereTable, t.Name, t.Schema, t.Schema); err != nil {
 		return err

@@ -23,6 +23,10 @@ func TestNumbersInAColumnHaveOneUnit(t *testing.T) {
 		}
 		return e.Write(t.Context(), records)
 	}
+	const create = "CREATE TABLE t (id TEXT PRIMARY KEY, at INTEGER)"
+	if _, err := e.db.Exec(create); err != nil {
+		t.Fatal(err)
+	}
 	if err := write("Timestamp", "MicroTimestamp"); plugin.BadRecords(err)[-1] == nil {
 		t.Errorf("got %v, want the batch to be bisected", err)
 	}
@@ -32,7 +36,7 @@ func TestNumbersInAColumnHaveOneUnit(t *testing.T) {
 	if err := write("MicroTimestamp"); err == nil || plugin.BadRecords(err) != nil || !strings.Contains(err.Error(), "drop the table") {
 		t.Errorf("got %v, want the task to stop", err)
 	}
-	if _, err := e.db.Exec("DROP TABLE t"); err != nil {
+	if _, err := e.db.Exec("DROP TABLE t; " + create); err != nil {
 		t.Fatal(err)
 	}
 	if err := write("MicroTimestamp"); err != nil || e.dump() != "t(id,at): MicroTimestamp 5" {

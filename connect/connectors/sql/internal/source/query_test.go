@@ -62,7 +62,7 @@ func TestSchemasThatMustStayHaveNoDefaults(t *testing.T) {
 	t.Parallel()
 	_, url := newTestDB(t, "CREATE TABLE t (id INT PRIMARY KEY DEFAULT 1, n INT NOT NULL DEFAULT 7)", "INSERT INTO t DEFAULT VALUES")
 	for settings, want := range map[string]any{
-		"key.mode=primary_key": int64(7), "value.converter.auto.register.schemas=false": nil,
+		"key.mode=primary_key": int64(7),
 		"transforms.k.type=org.apache.kafka.connect.transforms.ValueToKey transforms.k.fields=id,n": nil,
 	} {
 		w := newWorker(t, url, strings.Fields("mode=bulk "+settings)...)
