@@ -20,34 +20,48 @@ import (
 )
 
 var (
-	first      = flag.Uint64("seed", 1, "the first seed")
-	seeds      = flag.Uint64("seeds", 8, "how many seeds run on each server")
-	migrations = flag.String("migrations", "table,column,index,default,drop,widen", "the migrations to make")
-	patience   = flag.Duration("patience", 2*time.Minute, "how long the copy may take to equal its source")
+	first    = flag.Uint64("seed", 1, "the first seed")
+	seeds    = flag.Uint64("seeds", 12, "how many seeds run on each kind of server")
+	patience = flag.Duration("patience", 2*time.Minute, "how long the copy may take to equal its source")
 )
 
-var servers = map[string]*rig.Server{
-	"postgres": rig.PostgreSQL("wal_level=logical", "max_replication_slots=100", "max_wal_senders=20"),
-	"mysql":    rig.BinlogServer(),
+// servers has the servers of each kind. The seeds take turns on them.
+var servers = map[string][]*rig.Server{
+	"postgres": {rig.PostgreSQL("wal_level=logical", "max_replication_slots=500", "max_wal_senders=20", "max_connections=200")},
+	"mysql":    {rig.BinlogServer(), unusualMySQL()},
+}
+
+func unusualMySQL() *rig.Server {
+	settings := []string{"--default-time-zone=+05:30", "--character-set-server=latin1", "--sql-mode=ANSI_QUOTES,NO_BACKSLASH_ESCAPES"}
+	if !rig.IsMySQL() { // MySQL takes it only when its data directory is initialized
+		settings = append(settings, "--lower-case-table-names=1")
+	}
+	return rig.BinlogServer(settings...)
 }
 
 func TestMain(m *testing.M) {
 	testkit.SmallFlags(map[string]string{"seeds": "1"})
-	os.Exit(rig.Main(m, slices.Collect(maps.Values(servers))...))
+	os.Exit(rig.Main(m, slices.Concat(slices.Collect(maps.Values(servers))...)...))
 }
 
 func TestCopyEqualsSource(t *testing.T) {
 	t.Parallel()
-	for name, server := range servers {
-		t.Run(name, func(t *testing.T) {
+	for kind, servers := range servers {
+		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			var mu sync.Mutex
 			counts := map[string]int{}
-			t.Cleanup(func() { t.Log(counts) })
+			t.Cleanup(func() {
+				var lines []string
+				for _, step := range slices.Sorted(maps.Keys(counts)) {
+					lines = append(lines, fmt.Sprint(step, " ", counts[step]))
+				}
+				t.Log(strings.Join(lines, ", "))
+			})
 			for seed := *first; seed < *first+*seeds; seed++ {
 				t.Run(fmt.Sprint(seed), func(t *testing.T) {
 					t.Parallel()
-					run(t, server, seed, func(step string) {
+					run(t, servers[seed/4%uint64(len(servers))], seed, func(step string) {
 						mu.Lock()
 						defer mu.Unlock()
 						counts[step]++
@@ -58,78 +72,57 @@ func TestCopyEqualsSource(t *testing.T) {
 	}
 }
 
-// converter returns the name and the configuration of a seed's converter.
-func converter(t *testing.T, seed uint64) (string, config) {
-	t.Helper()
-	class, c := "org.apache.kafka.connect.json.JsonConverter", config{}
-	settings := config{"replace.null.with.default": false} // or a null would become the column's default, as in Kafka Connect
-	if seed%2 == 0 {
-		registry := httptest.NewServer(registrytest.New())
-		t.Cleanup(registry.Close)
-		class, settings = "io.confluent.connect.avro.AvroConverter", config{"schema.registry.url": registry.URL}
+// start creates a table with rows, a worker and the connectors.
+func start(d *database, seed uint64, count func(step string)) *operator {
+	d.addTable()
+	d.changeSettings()
+	d.write()
+	o := &operator{database: d, worker: cdc.StartWorker(d.t), registry: registrytest.New(), count: count}
+	registry := httptest.NewServer(o.registry)
+	d.t.Cleanup(registry.Close)
+	if d.converter == jsonSchema { // the strict policy refuses either new properties or dropped ones
+		o.configure("", `{"compatibilityPolicy": "LENIENT"}`)
 	}
-	for _, part := range []string{"key.converter", "value.converter"} {
-		c[part] = class
-		for key, value := range settings {
-			c[part+"."+key] = value
-		}
+	for name, c := range map[string]config{"source": d.sourceConfig(seed), "sink": d.sinkConfig()} {
+		maps.Copy(c, d.converterConfig(registry.URL))
+		o.worker.Create(name, c)
 	}
-	return class[strings.LastIndexByte(class, '.')+1:], c
+	for _, step := range d.steps() {
+		count(step)
+	}
+	return o
 }
 
 func run(t *testing.T, server *rig.Server, seed uint64, count func(step string)) {
 	t.Helper()
-	s := newSource(t, server, seed)
-	format, converting := converter(t, seed)
-	count(format)
-	s.addTable()
-	s.write()
-	w := cdc.StartWorker(t)
-	for name, c := range map[string]config{"source": s.capture(seed), "sink": s.sink()} {
-		maps.Copy(c, converting)
-		w.Create(name, c)
-	}
+	d := newDatabase(t, server, seed)
+	o := start(d, seed, count)
 	running := true
-	for range 30 {
+	for range 40 {
 		step := "write"
-		switch n, name := s.rand.IntN(20), pick(s.rand, strings.Split(*migrations, ",")); {
-		case n < 7 && s.migrations()[name](pick(s.rand, s.tables)):
-			step = name
-		case n < 15:
-			s.write()
+		switch n := d.rand.IntN(20); {
+		case n < 9:
+			step = d.migrate()
+		case n < 16:
+			d.write()
 		case !running:
 			step, running = "start", true
-			w.Start()
-		case n == 15:
-			step, running = "stop", false
-			w.Stop()
+			o.worker.Start()
 		case n == 16:
+			step, running = "stop", false
+			o.worker.Stop()
+		case n == 17:
 			step, running = "kill", false
-			w.Kill()
+			o.worker.Kill()
 		default:
 			step = "comparison"
-			awaitEqual(s, w)
+			o.awaitEqual()
 		}
 		count(step)
-		s.script = append(s.script, "-- "+step)
+		d.script = append(d.script, "-- "+step)
 	}
 	if !running {
-		w.Start()
+		o.worker.Start()
 	}
-	awaitEqual(s, w)
-}
-
-// awaitEqual waits until the copy equals the source. Each table gets a change first, since a migration alone sends no record.
-func awaitEqual(s *source, w *cdc.Worker) {
-	s.t.Helper()
-	for _, t := range s.tables {
-		s.insert(t)
-	}
-	tick, deadline := time.NewTicker(100*time.Millisecond), time.Now().Add(*patience)
-	defer tick.Stop()
-	for difference := s.difference(); difference != ""; difference = s.difference() {
-		if now := <-tick.C; now.After(deadline) {
-			s.t.Fatalf("%s\n%s\n%s", difference, w.Status("source"), w.Status("sink"))
-		}
-	}
+	o.awaitEqual()
 }

@@ -1,0 +1,135 @@
+package copies
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/conformance/rig/cdc"
+)
+
+// operator reads the connectors' statuses, and does what they advise. It knows nothing else about the migrations.
+type operator struct {
+	*database
+	worker   *cdc.Worker
+	registry http.Handler
+	count    func(step string)
+
+	lastRows map[*table]int  // the id of the latest row
+	damaged  map[string]bool // tables, in lower case, whose copies were dropped for the sink
+	rebuilt  map[*table]bool
+}
+
+// taskStatus is a task in Connect's REST API.
+type taskStatus struct {
+	State, Trace string
+	Backlog      struct{ Note string }
+}
+
+func (o *operator) status(connector string) taskStatus {
+	var status struct{ Tasks []taskStatus }
+	if json.Unmarshal([]byte(o.worker.Status(connector)), &status) != nil || len(status.Tasks) == 0 {
+		return taskStatus{} // the worker is starting
+	}
+	return status.Tasks[0]
+}
+
+// awaitEqual waits until the copy equals the source, and no status says otherwise. Each table gets a change first, since a migration
+// alone sends no record.
+func (o *operator) awaitEqual() {
+	o.t.Helper()
+	o.lastRows, o.damaged, o.rebuilt = map[*table]int{}, map[string]bool{}, map[*table]bool{}
+	for _, t := range o.tables {
+		o.lastRows[t] = o.insert(t)
+	}
+	tick, deadline := time.NewTicker(150*time.Millisecond), time.Now().Add(*patience)
+	defer tick.Stop()
+	for {
+		source, sink := o.status("source"), o.status("sink")
+		o.relaxCompatibility(source.Trace)
+		o.dropRefusingCopy(sink.Trace)
+		waiting := o.rebuildCopies(source.Backlog.Note)
+		difference := o.difference()
+		if difference == "" && !waiting && source.State == "RUNNING" && sink.State == "RUNNING" {
+			return
+		}
+		if now := <-tick.C; now.After(deadline) {
+			o.t.Fatalf("%s\nsource: %+v\nsink: %+v", difference, source, sink)
+		}
+	}
+}
+
+// help counts a way on. It fails the test if all migrations of the table should have been followed. Old names of tables are not known.
+func (o *operator) help(way, name, status string) {
+	o.t.Helper()
+	i := slices.IndexFunc(o.tables, func(t *table) bool { return strings.EqualFold(t.name, name) })
+	if o.unattended || i >= 0 && !o.tables[i].mayNeedHelp {
+		o.t.Fatalf("table %s should need no help, but the status says: %s", name, status)
+	}
+	o.count("way on: " + way)
+	o.script = append(o.script, "-- "+way+" after: "+status)
+}
+
+func (o *operator) restart(connector string) {
+	o.worker.Request("POST", "/connectors/"+connector+"/restart?includeTasks=true&onlyFailed=true", nil)
+}
+
+// configure sets the registry's configuration for a subject, or for all.
+func (o *operator) configure(subject, body string) {
+	request := httptest.NewRequest(http.MethodPut, strings.TrimSuffix("/config/"+subject, "/"), strings.NewReader(body))
+	request.Header.Set("Content-Type", "application/json")
+	response := httptest.NewRecorder()
+	if o.registry.ServeHTTP(response, request); response.Code != http.StatusOK {
+		o.t.Fatal(response.Body)
+	}
+}
+
+var refusedSubject = regexp.MustCompile(`weir schema compatibility (\S+\.(` + captured + `)-\w+) --set NONE`)
+
+func (o *operator) relaxCompatibility(trace string) {
+	if m := refusedSubject.FindStringSubmatch(trace); m != nil && !o.damaged[m[1]] {
+		o.help("compatibility", m[2], trace)
+		o.configure(m[1], `{"compatibility": "NONE"}`)
+		o.damaged[m[1]] = true
+		o.restart("source")
+	}
+}
+
+var refusingTable = regexp.MustCompile(`(?s)table \W?(?:\w+\W+)??(` + captured + `)\b.*drop the table`)
+
+// dropRefusingCopy drops a copy that cannot take a record. The sink creates it again, without the earlier rows.
+func (o *operator) dropRefusingCopy(trace string) {
+	if m := refusingTable.FindStringSubmatch(trace); m != nil {
+		o.help("drop the copy", m[1], trace)
+		o.runOn(o.copy, "DROP TABLE IF EXISTS `%s`", m[1])
+		o.damaged[strings.ToLower(m[1])] = true
+		clear(o.rebuilt)
+		o.restart("sink")
+	}
+}
+
+// rebuildCopies takes a snapshot of the tables that need one, once their copies have caught up. It reports whether any still do.
+func (o *operator) rebuildCopies(note string) (waiting bool) {
+	_, listed, waiting := strings.Cut(note, "Copies of these tables may differ")
+	for _, t := range o.tables {
+		name := strings.ToLower(t.name)
+		if o.rebuilt[t] || !o.damaged[name] && !regexp.MustCompile(`(?i)[:;] \w+\.`+name+`\b`).MatchString(listed) {
+			continue
+		}
+		waiting = true
+		if rows, _ := o.rows(o.copy, fmt.Sprintf("SELECT id FROM `%s` WHERE id = %d", t.name, o.lastRows[t])); len(rows) == 0 {
+			continue // the copy may not exist yet
+		}
+		o.help("snapshot", t.name, note)
+		o.runOn(o.copy, "DROP TABLE `%s`", t.name)
+		o.run(`INSERT INTO signals VALUES ('%s', 'execute-snapshot', '{"data-collections": ["%s.%s"]}')`, o.newName("s"), o.namespace(), t.name)
+		o.rebuilt[t] = true
+		delete(o.damaged, name)
+	}
+	return waiting
+}

@@ -1,0 +1,185 @@
+package copies
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+type column struct {
+	name, kind   string
+	required     bool
+	defaultValue string // in SQL, or ""
+}
+
+// The columns that are not chosen at random.
+const (
+	id      = "id"      // unique, unless the table has tenants
+	tenant  = "tenant"  // part of a wider key
+	updated = "updated" // for the JDBC source
+)
+
+type table struct {
+	name    string
+	columns []column
+	indexes []index
+
+	keyName     string // of the key's constraint
+	uniqueKey   bool   // a unique constraint stands in for the primary key
+	identity    string // the name of the index that is the replica identity, or ""
+	partitioned bool
+	partition   string // of PostgreSQL: the name of the partition that can be detached
+	mayNeedHelp bool   // after a migration that cannot always be followed
+}
+
+// index is a unique index on one column and the key.
+type index struct{ name, column string }
+
+func names(columns []column) string {
+	var list []string
+	for _, c := range columns {
+		list = append(list, "`"+c.name+"`")
+	}
+	return strings.Join(list, ", ")
+}
+
+func (t *table) key() string {
+	if t.has(tenant) {
+		return "tenant, id"
+	}
+	return id
+}
+
+func (t *table) has(name string) bool {
+	return slices.ContainsFunc(t.columns, func(c column) bool { return c.name == name })
+}
+
+// anyColumn returns a column of data that meets a condition, or nil.
+func (d *database) anyColumn(t *table, ok func(column) bool) *column {
+	var candidates []*column
+	for i, c := range t.columns {
+		if !slices.Contains([]string{id, tenant, updated}, c.name) && ok(c) {
+			candidates = append(candidates, &t.columns[i])
+		}
+	}
+	if len(candidates) == 0 {
+		return nil
+	}
+	return pick(d.rand, candidates)
+}
+
+func all(column) bool { return true }
+
+// newName returns an unused name. The connectors capture the tables whose names begin with "t".
+func (d *database) newName(prefix string) string {
+	if d.names++; d.capitals {
+		prefix = strings.ToUpper(prefix)
+	}
+	return fmt.Sprint(prefix, d.names)
+}
+
+func (d *database) newColumn(required bool) column {
+	return column{name: d.newName("c"), kind: pick(d.rand, d.kinds()), required: required}
+}
+
+func (d *database) typeName(c column) string {
+	return d.either(columnTypes[c.kind].postgres, columnTypes[c.kind].mysql)
+}
+
+func (d *database) definition(c column) string {
+	text := fmt.Sprintf("`%s` %s NULL", c.name, d.typeName(c))
+	if c.required {
+		text = fmt.Sprintf("`%s` %s NOT NULL", c.name, d.typeName(c))
+	}
+	if c.defaultValue != "" {
+		text += " DEFAULT " + c.defaultValue
+	}
+	return text
+}
+
+// create creates an empty table with the columns and the key of t, and returns the name of the key's constraint.
+func (d *database) create(name string, t *table, partitioned bool) string {
+	var definitions []string
+	for _, c := range t.columns {
+		definitions = append(definitions, d.definition(c))
+	}
+	clause := ""
+	if partitioned {
+		clause = d.either(" PARTITION BY RANGE (id)", " PARTITION BY HASH (id) PARTITIONS 2")
+	}
+	key := d.newName("k")
+	d.run("CREATE TABLE `%s` (%s, CONSTRAINT `%s` PRIMARY KEY (%s))%s", name, strings.Join(definitions, ", "), key, t.key(), clause)
+	return key
+}
+
+func (d *database) addTable() bool {
+	t := &table{name: d.newName("t"), columns: []column{{name: id, kind: "int", required: true}}}
+	if d.hasTimestamps() {
+		t.columns = append(t.columns, column{updated, "instant", true, "CURRENT_TIMESTAMP(3)"})
+	}
+	for range 2 + d.rand.IntN(4) {
+		t.columns = append(t.columns, d.newColumn(d.rand.IntN(3) == 0))
+	}
+	d.tables = append(d.tables, t)
+	t.keyName = d.create(t.name, t, false)
+	d.insert(t)
+	return true
+}
+
+func (d *database) literal(c column) string {
+	if !c.required && d.rand.IntN(4) == 0 {
+		return "NULL"
+	}
+	return pick(d.rand, columnTypes[c.kind].literals)
+}
+
+// insert adds a row, and returns its new id.
+func (d *database) insert(t *table) int { return d.insertInto(t.name, t) }
+
+func (d *database) insertInto(name string, t *table) int {
+	d.lastID++
+	newID := d.lastID
+	if t.columns[0].kind == "bigint" {
+		newID += 1 << 32
+	}
+	var values []string
+	for _, c := range t.columns {
+		switch {
+		case c.name == id:
+			values = append(values, fmt.Sprint(newID))
+		case c.name == tenant, c.name == updated, c.defaultValue != "" && d.rand.IntN(3) == 0:
+			values = append(values, "DEFAULT")
+		default:
+			values = append(values, d.literal(c))
+		}
+	}
+	d.run("INSERT INTO `%s` (%s) VALUES (%s)", name, names(t.columns), strings.Join(values, ", "))
+	return newID
+}
+
+// write changes rows in one transaction, which may be rolled back. It makes only changes that the route can see.
+func (d *database) write() {
+	d.run("BEGIN")
+	for range 1 + d.rand.IntN(8) {
+		t := pick(d.rand, d.tables)
+		some := fmt.Sprintf("id %% 5 = %d", d.rand.IntN(5))
+		switch n, c := d.rand.IntN(8), d.anyColumn(t, all); {
+		case n == 0 && d.mode == capture:
+			d.run("DELETE FROM `%s` WHERE %s", t.name, some)
+		case n == 1 && d.mode == capture:
+			d.run("UPDATE `%s` SET id = -id WHERE %s", t.name, some)
+		case n < 4 && d.seesUpdates():
+			d.update(t, some, fmt.Sprintf("`%s` = %s", c.name, d.literal(*c)))
+		default:
+			d.insert(t)
+		}
+	}
+	d.run("%s", pick(d.rand, []string{"COMMIT", "COMMIT", "COMMIT", "ROLLBACK"}))
+}
+
+func (d *database) update(t *table, condition string, assignments ...string) {
+	if d.hasTimestamps() {
+		assignments = append(assignments, "updated = DEFAULT")
+	}
+	d.run("UPDATE `%s` SET %s WHERE %s", t.name, strings.Join(assignments, ", "), condition)
+}
