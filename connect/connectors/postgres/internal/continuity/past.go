@@ -57,7 +57,11 @@ func (r recall) byPosition() (numbers []int) {
 		if len(numbers) == len(r.message.Columns) || f.Unsent && !f.Dropped || f.Dropped && !r.later(f.Version) {
 			continue
 		}
-		if name := r.message.Columns[len(numbers)].Name; name != f.Name && !r.mayHaveBeen(i, name) {
+		name := r.message.Columns[len(numbers)].Name
+		if f.Dropped && r.droppedEarlier(i, name) {
+			continue
+		}
+		if name != f.Name && !r.mayHaveBeen(i, name) {
 			return nil
 		}
 		numbers = append(numbers, i+1)
@@ -66,6 +70,15 @@ func (r recall) byPosition() (numbers []int) {
 		return nil
 	}
 	return numbers
+}
+
+// droppedEarlier reports whether a column was dropped before the change, although its catalog row is newer. ALTER TYPE of an earlier
+// column can write that row again, so the name that the message has in its place decides.
+func (r recall) droppedEarlier(i int, name string) bool {
+	f := &r.Columns[i]
+	rewritten := slices.ContainsFunc(r.Columns[:i], func(x Column) bool { return x.Version == f.Version })
+	owner := slices.IndexFunc(r.Columns, func(x Column) bool { return x.Name == name && !x.Dropped })
+	return rewritten && (f.Name != "" && f.Name != name || owner > i && owner < r.Copied)
 }
 
 // mayHaveBeen reports whether a column may have had a name at the time of the change.
