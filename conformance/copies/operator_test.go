@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
@@ -127,9 +128,23 @@ func (o *operator) rebuildCopies(note string) (waiting bool) {
 		}
 		o.help("snapshot", t.name, note)
 		o.runOn(o.copy, "DROP TABLE `%s`", t.name)
-		o.run(`INSERT INTO signals VALUES ('%s', 'execute-snapshot', '{"data-collections": ["%s.%s"]}')`, o.newName("s"), o.namespace(), t.name)
+		o.snapshot(t)
 		o.rebuilt[t] = true
 		delete(o.damaged, name)
 	}
 	return waiting
+}
+
+// snapshot has the source send a table's rows again. The JDBC source has no signals, so it starts over.
+func (o *operator) snapshot(t *table) {
+	if o.mode == capture {
+		o.run(`INSERT INTO signals VALUES ('%s', 'execute-snapshot', '{"data-collections": ["%s.%s"]}')`, o.newName("s"), o.namespace(), t.name)
+		return
+	}
+	o.worker.Request("PUT", "/connectors/source/stop", nil)
+	rig.Wait(o.t, "a reset of the source's offsets", func() bool {
+		status, _ := o.worker.Request("DELETE", "/connectors/source/offsets", nil)
+		return status == http.StatusOK
+	})
+	o.worker.Request("PUT", "/connectors/source/resume", nil)
 }
