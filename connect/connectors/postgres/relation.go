@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
@@ -166,7 +167,7 @@ func (s *source) reshape(r *relation, table *change.Table) (err error) {
 			r.required = append(r.required, i)
 		}
 	}
-	r.Shape, err = s.maker.Shape(table)
+	r.Shape, err = s.shape(table)
 	return err
 }
 
@@ -195,4 +196,14 @@ func (s *source) adjustShape(ctx context.Context, r *relation, old, cells []chan
 		}
 	}
 	return s.reshape(r, &table)
+}
+
+// shape returns the layout of a table's records, with the topic that topic.naming.strategy gives it.
+func (s *source) shape(t *change.Table) (*change.Shape, error) {
+	shape, err := s.maker.Shape(t)
+	if err == nil {
+		events := debezium.Events{Server: s.maker.Server, Delimiter: s.maker.Delimiter, Escapes: s.naming.Escapes}
+		shape.Topic = events.TableTopic(t.Schema, t.Name)
+	}
+	return shape, err
 }

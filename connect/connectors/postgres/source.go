@@ -107,7 +107,6 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	}
 	s.signals.topic = signaltopic.Open(ctx, t.Config, t.Position(s.server), t.Log)
 	s.naming = config.Strategies().Naming(t.Config, t.Position(s.server))
-	s.maker.Escapes = s.naming.Escapes
 	s.reselects = s.Flag("unavailable.value.read")
 	s.catalog = catalog.New(c.Settings, s.db)
 	if err := s.handleGap(ctx, s.begin(ctx)); err != nil {

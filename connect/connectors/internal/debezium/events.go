@@ -75,7 +75,7 @@ type Layout struct {
 
 // Layout returns the layout for a table in a schema or database. The fields of key and row have their columns' names.
 func (e *Events) Layout(namespace, table string, source *plugin.Schema, key, row []plugin.Field) *Layout {
-	l := &Layout{Topic: e.tableTopic(namespace, table), events: e}
+	l := &Layout{Topic: e.TableTopic(namespace, table), events: e}
 	object := func(suffix string, fields []plugin.Field) *plugin.Schema {
 		s := &plugin.Schema{Kind: plugin.Object, Name: adjust(l.Topic+suffix, e.NameMode, true)}
 		for _, f := range fields {

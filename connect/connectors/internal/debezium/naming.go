@@ -69,8 +69,8 @@ func (n Naming) AddTo(offset map[string]any) map[string]any {
 	return offset
 }
 
-// tableTopic returns the topic of a table in a schema or database.
-func (e *Events) tableTopic(namespace, table string) string {
+// TableTopic returns the topic of a table in a schema or database.
+func (e *Events) TableTopic(namespace, table string) string {
 	if !e.Escapes {
 		return e.Topic(e.Server, namespace, table)
 	}
@@ -94,7 +94,7 @@ func (s Strategies) CheckTopics(c plugin.Config, n Naming, tables []string) erro
 	byTopic := make(map[string]string, len(tables))
 	for _, name := range tables {
 		namespace, table, _ := strings.Cut(name, ".")
-		topic := e.tableTopic(namespace, table)
+		topic := e.TableTopic(namespace, table)
 		other, taken := byTopic[topic]
 		if byTopic[topic] = name; !taken || other == name {
 			continue

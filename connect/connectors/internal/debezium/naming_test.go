@@ -16,7 +16,7 @@ func TestUnicodeTopics(t *testing.T) {
 	for table, want := range map[string]string{
 		"a-1": "db.s.a-1", "a_b": "db.s.a_u005fb", "订单": "db.s._u8ba2_u5355", "я": "db.s._u44f", "😀": "db.s._ud83d_ude00",
 	} {
-		if got := e.tableTopic("s", table); got != want {
+		if got := e.TableTopic("s", table); got != want {
 			t.Errorf("%s has the topic %s, want %s", table, got, want)
 		}
 	}

@@ -10,7 +10,6 @@ type Maker struct {
 	Format
 	Server     string // topic.prefix
 	Delimiter  string // topic.delimiter
-	Escapes    bool   // table topics are named by Debezium's SchemaUnicodeTopicNamingStrategy
 	Database   string
 	Version    string
 	Headers    []plugin.Header // added to every record
@@ -46,7 +45,7 @@ func (m *Maker) Name(parts ...string) string { return m.events().Topic(parts...)
 func (m *Maker) events() *debezium.Events {
 	return &debezium.Events{
 		Server: m.Server, Delimiter: m.Delimiter, Headers: m.Headers, Tombstones: m.Tombstones, Skip: m.Skip,
-		NameMode: m.NameMode, FieldMode: m.FieldMode, Escapes: m.Escapes,
+		NameMode: m.NameMode, FieldMode: m.FieldMode,
 	}
 }
 

@@ -79,7 +79,7 @@ func (s *Shape) failed(cells []Cell, err error) *plugin.Record {
 			shown[f.name] = cells[f.at].Text
 		}
 	}
-	return s.layout.Failed(s.Table.String(), shown, err)
+	return s.layoutOf(nil).Failed(s.Table.String(), shown, err)
 }
 
 // errEdited replaces an error whose text might quote the value.

@@ -35,7 +35,7 @@ type field struct {
 // Shape is a table's record layout: its topic, schemas and column converters.
 type Shape struct {
 	Table               *Table
-	Topic               string
+	Topic               string // of the records; it may be changed
 	layout              *debezium.Layout
 	keys, fields, enums []field
 	maker               *Maker
@@ -104,6 +104,13 @@ func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *d
 	}
 	schema.Fields = append(schema.Fields, plugin.Field{Name: c.Name, Schema: &s})
 	return append(to, f)
+}
+
+// layoutOf returns the layout for a change with a new row, which may be nil.
+func (s *Shape) layoutOf(cells []Cell) *debezium.Layout {
+	l := s.varbitLayout(cells)
+	l.Topic = s.Topic
+	return l
 }
 
 // Keyed reports whether the table's records have keys.

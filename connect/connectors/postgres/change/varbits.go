@@ -42,8 +42,8 @@ func (s *Shape) leadingZeros(field int, cells []Cell) int {
 	return len(text) - len(strings.TrimLeft(text, "0"))
 }
 
-// layoutOf returns the layout for a change with a new row, which may be nil.
-func (s *Shape) layoutOf(cells []Cell) *debezium.Layout {
+// varbitLayout returns the layout that states the leading zeros of a new row, which may be nil.
+func (s *Shape) varbitLayout(cells []Cell) *debezium.Layout {
 	v := &s.varbits
 	if len(v.fields) == 0 || cells == nil {
 		return s.layout
