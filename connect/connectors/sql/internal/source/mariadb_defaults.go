@@ -36,19 +36,22 @@ func (*mariadb) constantDefaults(ctx context.Context, db *database.DB, t databas
 var (
 	plainExpression = regexp.MustCompile(`^(?:[\d.]+|-\([\d.]+\)|0x[\da-f]+|true|false|json_array\(\)|json_object\(\))$`)
 	textExpression  = regexp.MustCompile(`(?s)^(_\w+)'((?:[^'\\]|\\.)*)'$`)
-	unescape        = strings.NewReplacer(`\\`, `\`, `\'`, "'", `\n`, "\n", `\r`, "\r", `\0`, "\x00", `\Z`, "\x1a")
 )
+
+func unescape(text string) string {
+	return strings.NewReplacer(`\\`, `\`, `\'`, "'", `\n`, "\n", `\r`, "\r", `\0`, "\x00", `\Z`, "\x1a").Replace(text)
+}
 
 // constantExpression returns SQL for a default in parentheses, which MySQL requires for TEXT, BLOB and JSON and which DEFAULT() does not
 // evaluate. It returns "" unless the default is a constant. The catalog escapes a string twice, and has a character for each byte.
 func constantExpression(kind, text string) string {
 	if !plainExpression.MatchString(text) {
-		match := textExpression.FindStringSubmatch(unescape.Replace(text))
+		match := textExpression.FindStringSubmatch(unescape(text))
 		if match == nil {
 			return ""
 		}
 		var raw []byte
-		for _, r := range unescape.Replace(match[2]) {
+		for _, r := range unescape(match[2]) {
 			if r > 0xff {
 				return ""
 			}
