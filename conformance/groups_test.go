@@ -40,7 +40,7 @@ func TestConsumerAndShareGroups(t *testing.T) {
 	}
 	t.Run("java on kafka", func(t *testing.T) { java(t, kafka) })
 	t.Run("librdkafka", func(t *testing.T) {
-		t.Setenv("PYTHONPATH", installFromPyPI(t, newestConfluentKafka))
+		t.Setenv("PYTHONPATH", installFromPyPI(t, "confluent-kafka==2.16.2"))
 		for name, addr := range map[string]string{"kafka": kafka, "weir": weir.addr} {
 			t.Run(name, func(t *testing.T) { runTool(t, "", "", "python3", "testdata/consumer_protocol.py", addr) })
 		}

@@ -72,7 +72,7 @@ func secureClients() []secureClient {
 			loginError: rdLogin, topicError: rdTopic, groupError: rdGroup,
 		},
 		{ // librdkafka re-authenticates since 2.2, which is newer than Debian's
-			name: "confluent-kafka", start: func(t *testing.T) runJob { return startFromPyPI(t, newestConfluentKafka, "confluent_kafka") },
+			name: "confluent-kafka", start: func(t *testing.T) runJob { return startFromPyPI(t, "confluent-kafka==2.16.2", "confluent_kafka") },
 			loginError: rdLogin, topicError: rdTopic, groupError: rdGroup, reauthenticates: true,
 		},
 		{ // it uses SaslHandshake v0, where a broker can refuse a login only by closing the connection
