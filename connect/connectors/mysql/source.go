@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/change"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/doctor"
+	"github.com/weirstream/weir/connect/connectors/mysql/internal/history"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/snapshot"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
@@ -66,8 +67,9 @@ type source struct {
 	chunker snapshot.Chunker
 	window  *window // nil unless a chunk waits for the stream
 
-	cascades []string // the captured tables that foreign keys change
-	note     string   // in the status
+	definitions debezium.LargeField
+	cascades    []string // the captured tables that foreign keys change
+	note        string   // in the status
 
 	out     []*plugin.Record // the next batch
 	size    int              // approximate bytes of its rows
@@ -86,7 +88,8 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if s.db, err = settings.Open(ctx); err != nil {
 		return nil, err
 	}
-	offset := t.Position(partition(t.Config))
+	s.definitions.Name = history.OffsetKey
+	offset := s.definitions.Offset(t, partition(t.Config))
 	s.naming = config.Strategies().Naming(t.Config, offset)
 	s.builder.Escapes = s.naming.Escapes
 	s.signals = signaltopic.Open(ctx, t.Config, offset, t.Log)
@@ -280,7 +283,7 @@ func (s *source) endBatch(behind bool) plugin.Batch {
 	s.unsaved, s.moved, s.behind, s.savedAt = false, false, behind, time.Now()
 	s.report()
 	position := plugin.Position{Partition: partition(s.Config), Offset: s.naming.AddTo(s.signals.AddTo(s.offset()))}
-	return plugin.Batch{Records: s.takeRecords(), Positions: []plugin.Position{position}, Behind: behind}
+	return plugin.Batch{Records: s.takeRecords(), Positions: s.definitions.Split([]plugin.Position{position}), Behind: behind}
 }
 
 // Close implements plugin.Source.

@@ -45,7 +45,10 @@ type cursor struct {
 	unread  []string // see snapshot.unread
 }
 
-const timelineField = "timeline"
+const (
+	timelineField = "timeline"
+	layoutsField  = "table_layouts"
+)
 
 // end returns the LSN that the WAL must reach to contain everything that was read.
 func (p *position) end() uint64 { return max(p.commit, p.last.End()) }
@@ -72,7 +75,7 @@ func (p *position) writeIdentity(offset map[string]any) {
 		offset["publication_tables"] = p.members
 	}
 	if p.layouts != "" {
-		offset["table_layouts"], offset["table_layouts_xid"] = p.layouts, int64(p.checked)
+		offset[layoutsField], offset["table_layouts_xid"] = p.layouts, int64(p.checked)
 	}
 }
 
@@ -86,7 +89,7 @@ func (p *position) readIdentity(offset map[string]any) {
 		System: text("system_id"), Timeline: uint32(debezium.DecodeInt(offset[timelineField])), Database: uint32(debezium.DecodeInt(offset["database_oid"])),
 	}
 	p.publication, p.members = text("publication"), text("publication_tables")
-	p.layouts, p.checked = text("table_layouts"), continuity.XID(debezium.DecodeInt(offset["table_layouts_xid"]))
+	p.layouts, p.checked = text(layoutsField), continuity.XID(debezium.DecodeInt(offset["table_layouts_xid"]))
 	p.last = continuity.DecodeMark(text("last_transaction"), p.commit)
 	if p.identity.System == "" && debezium.DecodeInt(offset["lsn_commit"]) == debezium.DecodeInt(offset["lsn_proc"]) && offset["lsn_commit"] != nil {
 		p.commit = recordStart(p.commit)
@@ -160,6 +163,9 @@ func parsePosition(offset map[string]any) (position, bool) {
 func checkOffset(c plugin.Config, p plugin.Position) error {
 	if p.Partition["server"] != c.String("topic.prefix") {
 		return fmt.Errorf(`the source partition of this connector must be {"server":%q}`, c.String("topic.prefix"))
+	}
+	if debezium.IsLargeField(p.Partition) {
+		return nil
 	}
 	if id, ok := p.Offset["system_id"]; ok {
 		if _, ok := id.(string); !ok {

@@ -42,18 +42,19 @@ type query func(db *pgx.Conn, statement string, args [][]byte) *pgconn.ResultRea
 type source struct {
 	*settings
 	plugin.Task
-	db         *pgx.Conn         // for ordinary queries
-	disconnect func() error      // closes db and the spare connection
-	drop       func() error      // drops the slot
-	query      query             // bound to the task's context, because results outlive a call to Read
-	onError    func(error) error // handleGap, bound to the task's context
-	repeat     func() error      // repeatSnapshot, bound to the task's context
-	block      func() error      // startBlockingSnapshot, bound to the task's context
-	stopped    <-chan struct{}   // closed when the task is stopped
-	catalog    *catalog.Catalog
-	maker      *change.Maker
-	naming     debezium.Naming
-	server     map[string]any // the source partition
+	db           *pgx.Conn         // for ordinary queries
+	disconnect   func() error      // closes db and the spare connection
+	drop         func() error      // drops the slot
+	query        query             // bound to the task's context, because results outlive a call to Read
+	onError      func(error) error // handleGap, bound to the task's context
+	repeat       func() error      // repeatSnapshot, bound to the task's context
+	block        func() error      // startBlockingSnapshot, bound to the task's context
+	stopped      <-chan struct{}   // closed when the task is stopped
+	catalog      *catalog.Catalog
+	maker        *change.Maker
+	naming       debezium.Naming
+	layoutsField debezium.LargeField
+	server       map[string]any // the source partition
 
 	wal   continuity.Server
 	spare *pgconn.PgConn // a replication connection that is not in use, nil for none
@@ -107,6 +108,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	}
 	s.signals.topic = signaltopic.Open(ctx, t.Config, t.Position(s.server), t.Log)
 	s.naming = config.Strategies().Naming(t.Config, t.Position(s.server))
+	s.layoutsField.Name = layoutsField
 	s.reselects = s.Flag("unavailable.value.read")
 	s.catalog = catalog.New(c.Settings, s.db)
 	if err := s.handleGap(ctx, s.begin(ctx)); err != nil {
@@ -124,7 +126,7 @@ func (s *source) begin(ctx context.Context) error {
 	if err := s.identify(ctx); err != nil {
 		return err
 	}
-	at, known := parsePosition(s.Position(s.server))
+	at, known := parsePosition(s.layoutsField.Offset(s.Task, s.server))
 	if s.at = at; s.String("snapshot.mode") == config.InitialOnly { // an unused slot would retain WAL forever
 		otherServer := at.identity.System != "" && (at.identity.System != s.wal.System || at.identity.Database != s.wal.Database)
 		return s.start(ctx, plan{temporary: true, snapshot: !known || at.tables != nil && otherServer, from: at.commit})
@@ -235,6 +237,7 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 	if err != nil && err != ctx.Err() { //nolint:errorlint // it is returned unwrapped only if nothing was consumed
 		s.failure = err
 	}
+	batch.Positions = s.layoutsField.Split(batch.Positions)
 	s.unconfirmed += len(batch.Positions)
 	s.uncovered = len(batch.Positions) == 0 && (s.uncovered || len(batch.Records) > 0)
 	return batch, err

@@ -22,7 +22,8 @@ import (
 )
 
 const (
-	offsetKey = "definitions"
+	// OffsetKey is the field of an offset that has the history.
+	OffsetKey = "definitions"
 	// maxEncoded leaves room for the rest of an offset, which has to fit in one Kafka record.
 	maxEncoded = 512 << 10
 	maxDecoded = 256 << 20
@@ -54,7 +55,7 @@ func New() *History { return &History{Tables: map[string]*Table{}} }
 
 // Parse is the inverse of [History.AddTo]. It returns nil if the offset has no history.
 func Parse(offset map[string]any) (*History, error) {
-	text, ok := offset[offsetKey].(string)
+	text, ok := offset[OffsetKey].(string)
 	if !ok {
 		return nil, nil
 	}
@@ -67,7 +68,7 @@ func Parse(offset map[string]any) (*History, error) {
 		err = errors.New("a table is missing")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s is damaged, so leave it out: %w", offsetKey, err)
+		return nil, fmt.Errorf("%s is damaged, so leave it out: %w", OffsetKey, err)
 	}
 	return h, nil
 }
@@ -75,7 +76,7 @@ func Parse(offset map[string]any) (*History, error) {
 // AddTo adds the history to an offset, if it fits.
 func (h *History) AddTo(offset map[string]any) {
 	if h.Fits() {
-		offset[offsetKey] = h.encoded
+		offset[OffsetKey] = h.encoded
 	}
 }
 

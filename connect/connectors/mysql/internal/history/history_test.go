@@ -152,7 +152,7 @@ func TestDetailsNeedTheSameType(t *testing.T) {
 }
 
 func TestDamagedHistoryIsRejected(t *testing.T) {
-	if _, err := Parse(map[string]any{offsetKey: "x"}); err == nil {
+	if _, err := Parse(map[string]any{OffsetKey: "x"}); err == nil {
 		t.Error("no error")
 	}
 }

@@ -149,8 +149,8 @@ func (t *Layout) Suspect(cause string) bool {
 	return true
 }
 
-// maxLayoutBytes limits the layouts in an offset, which is written with each batch.
-const maxLayoutBytes = 64 << 10
+// maxLayoutBytes limits the layouts in an offset, which has to fit in one Kafka record.
+const maxLayoutBytes = 512 << 10
 
 // Encode encodes the layouts for an offset. It returns "" if they are too large.
 func (l *Layouts) Encode() string {
