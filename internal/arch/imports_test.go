@@ -70,7 +70,7 @@ func purePackages() (paths []string) {
 		"broker/internal/": `commitlog/cleaner commitlog/layout controller/voters fetchsession isr machine machine/field metadata producer record txn
 			group group/assignor group/classic group/consumer group/membership group/settings group/share share/inflight share/state`,
 		"streams/":                           "processor serde internal/assign internal/fill internal/graph internal/runtime/task internal/watermark",
-		"connect/":                           "internal/sourcetxn connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
+		"connect/":                           "internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",
 		"internal/": `admin/placement jsontext kafka/rendezvous kafka/topicname redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
 			schema/connectjson schema/retype schema/schemaformat schema/schemaformat/avro schema/toast security/acl security/acl/role streamsmeta/topology`,

@@ -4,8 +4,7 @@ package schemaformat
 
 import "errors"
 
-// DefaultParam is the parameter of a Connect schema that holds a column's default as text. Kafka's converters put a schema's own
-// default in the place of a null, so the JDBC source gives an optional field only this one.
+// DefaultParam is the parameter of a Connect schema that holds, as JSON, what a table's existing rows got when a column was added.
 const DefaultParam = "weir.default"
 
 // ErrRefused is wrapped by the error of a converter that cannot write any record of a schema. Skipping the record does not help.

@@ -23,30 +23,35 @@ func (c *converter) target(ctx context.Context, topic string, s *plugin.Schema) 
 	if missing == nil || !c.options.LookupOnly || !schemaclient.IsNoSchema(missing) {
 		return target, missing
 	}
-	substitute, err := c.writer(withoutDefaults(s))
-	if err == nil {
-		target, err = substitute.Target(ctx, topic)
+	for _, keepDefaults := range []bool{true, false} {
+		substitute, err := c.writer(withoutFills(s, keepDefaults))
+		if err == nil {
+			target, err = substitute.Target(ctx, topic)
+		}
+		if err == nil {
+			w.substitutes[topic] = substitute
+		}
+		if !schemaclient.IsNoSchema(err) {
+			return target, err
+		}
 	}
-	if schemaclient.IsNoSchema(err) {
-		return target, missing
-	} else if err == nil {
-		w.substitutes[topic] = substitute
-	}
-	return target, err
+	return target, missing
 }
 
-// withoutDefaults returns a copy of a schema in which no field has a default.
-func withoutDefaults(s *plugin.Schema) *plugin.Schema {
+// withoutFills returns a copy of a schema in which no field has the parameter for a default, nor a default unless keepDefaults is set.
+func withoutFills(s *plugin.Schema, keepDefaults bool) *plugin.Schema {
 	if s == nil {
 		return nil
 	}
 	bare := *s
-	bare.Default, bare.Params, bare.Fields = nil, maps.Clone(s.Params), nil
+	if bare.Params, bare.Fields = maps.Clone(s.Params), nil; !keepDefaults {
+		bare.Default = nil
+	}
 	if delete(bare.Params, schemaformat.DefaultParam); len(bare.Params) == 0 {
 		bare.Params = nil
 	}
 	for _, f := range s.Fields {
-		f.Schema = withoutDefaults(f.Schema)
+		f.Schema = withoutFills(f.Schema, keepDefaults)
 		bare.Fields = append(bare.Fields, f)
 	}
 	return &bare

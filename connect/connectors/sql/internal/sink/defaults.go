@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
-	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/schema/schemaformat"
 )
 
 // A column that is added to a source table with a default gives the existing rows that value, and sends no record for them. The
@@ -23,8 +22,8 @@ func hasConstantDefault(s *plugin.Schema) bool {
 	if s == nil {
 		return false
 	}
-	if _, declared := s.Params[schemaformat.DefaultParam]; declared || s.Default == nil {
-		return declared
+	if value, stated := fill.Get(s); stated || s.Default == nil {
+		return stated && value != nil
 	}
 	isInstant := strings.HasSuffix(s.Name, "Date") || strings.HasSuffix(s.Name, "Timestamp")
 	switch value := s.Default.(type) {
@@ -46,9 +45,9 @@ func (s *sink) defaultLiteral(r *record, i int) (string, error) {
 	}
 	kind, _, _ := strings.Cut(column.Declared, "(")
 	schema := r.schemas[i]
-	data, err := decode.Default(schema)
-	if err != nil {
-		return "", err
+	data, stated := fill.Get(schema)
+	if !stated {
+		data = schema.Default
 	}
 	if s.isLogical(schema) {
 		if data, err = s.types.Convert(schema, data, kind); err != nil {
