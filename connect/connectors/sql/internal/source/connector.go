@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -57,14 +58,15 @@ func check(ctx context.Context, c plugin.Config) []plugin.Problem {
 	if err != nil {
 		return []plugin.Problem{{Key: "connection.url", Text: err.Error()}}
 	}
-	notes := newNotes(slog.New(slog.DiscardHandler), nil)
+	log := slog.New(slog.DiscardHandler)
+	status := notes.New(log, "", nil)
 	for _, t := range tables {
-		s := newScan(db, c, t, notes)
+		s := newScan(db, c, t, log, status)
 		if err := s.describe(ctx); err != nil { // the tables of a query may be created later
 			problems = append(problems, plugin.Problem{Key: "mode", Text: s.explain(err).Error(), Warning: hasQuery(c)})
 		}
 	}
-	for _, text := range notes.all() {
+	for _, text := range status.All() {
 		problems = append(problems, plugin.Problem{Key: "connection.url", Text: text, Warning: true})
 	}
 	return append(problems, isolationWarnings(db, c)...)

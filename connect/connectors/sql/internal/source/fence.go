@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/weirstream/weir/connect/connectors/internal/notes"
 )
 
 const (
@@ -43,7 +45,7 @@ func (s *scan) server(ctx context.Context) (server, error) {
 		text = "the server is a replica, which does not know the open transactions of its source, so rows that commit late may be lost; " +
 			"set timestamp.delay.interval.ms to the longest transaction plus the replication lag, or read from the primary"
 	}
-	s.notes.set(noteKey{kind: "replica"}, text)
+	s.notes.Set(notes.Key{Kind: "replica"}, text)
 	role.replica = role.replica || s.origin.remote != ""
 	return role, nil
 }
@@ -89,7 +91,7 @@ func (f *fence) passed(ctx context.Context, s *scan) (bool, error) {
 	f.due = time.Now().Add(fenceInterval)
 	if len(f.open) > 0 && time.Since(f.warned) > fenceWarning {
 		f.warned = time.Now()
-		s.notes.log.Warn("the source waits for open transactions, which may hold earlier rows", slog.String("table", s.name),
+		s.log.Warn("the source waits for open transactions, which may hold earlier rows", slog.String("table", s.name),
 			slog.Duration("for", time.Since(f.started).Round(time.Second)), slog.Any("transactions", f.open))
 	}
 	return len(f.open) == 0, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 )
 
@@ -28,7 +29,7 @@ func (s *scan) checkOrder(ctx context.Context) (err error) {
 		if applies {
 			text = fmt.Sprintf(format, args...)
 		}
-		s.notes.set(noteKey{s.name, kind}, text)
+		s.notes.Set(notes.Key{Table: s.name, Kind: kind}, text)
 	}
 	note("remote", s.origin.remote != "" && s.fenced && s.delay == 0, "%s has rows that are written on another server (table %s), "+
 		"whose open transactions the source cannot see, so rows that commit late may be lost; set timestamp.delay.interval.ms to the "+

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -324,8 +325,8 @@ func (s *scan) positionBetween(p *pass) (at position, ok bool, err error) {
 func (s *scan) shouldSplit(p *pass) bool {
 	if !p.split && time.Since(p.started) > bulkTransaction {
 		p.split = true
-		s.notes.set(noteKey{s.name, "bulk"}, "a pass over "+s.name+" takes too long for one transaction, so a stop repeats the rows "+
-			"that it has sent; a pass over a table with a unique key, and without query.suffix, would be resumed")
+		s.notes.Set(notes.Key{Table: s.name, Kind: "bulk"}, "a pass over "+s.name+" takes too long for one transaction, so a stop repeats "+
+			"the rows that it has sent; a pass over a table with a unique key, and without query.suffix, would be resumed")
 	}
 	return p.split
 }

@@ -154,7 +154,7 @@ func (s *scan) planRest(p *plan) {
 	}
 	key := decodeKey(s.db, s.pos.key, s.columns)
 	if key == nil || s.mode == bulk && s.key == nil {
-		s.notes.log.Warn("the key in the offset is no longer usable, so the rows with its timestamp, or of the bulk pass, are sent again",
+		s.log.Warn("the key in the offset is no longer usable, so the rows with its timestamp, or of the bulk pass, are sent again",
 			slog.String("table", s.name))
 		return
 	}

@@ -107,7 +107,7 @@ func (s *scan) load(stored func(map[string]any) map[string]any) map[string]any {
 			if s.saved == nil || s.saved[databaseField] != nil || s.db.catalog != "" && isAhead(offset, s.saved) {
 				return offset
 			}
-			s.notes.log.Warn("a table has two offsets, and the one under the longer name is removed; to set an offset, use the shorter name",
+			s.log.Warn("a table has two offsets, and the one under the longer name is removed; to set an offset, use the shorter name",
 				slog.String("table", s.name), slog.Any("removed", long["table"]), slog.Any("offset", offset))
 		}
 	}

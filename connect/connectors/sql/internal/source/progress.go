@@ -34,7 +34,7 @@ func (s *scan) reportProgress(ctx context.Context, rows int) {
 		limited, cancel := context.WithTimeout(ctx, countTimeout)
 		defer cancel()
 		if err := s.db.QueryRowContext(limited, p.count, p.args...).Scan(&p.total); err != nil {
-			s.notes.log.Warn("the rows of a table cannot be counted, so its progress has no total",
+			s.log.Warn("the rows of a table cannot be counted, so its progress has no total",
 				slog.String("table", s.name), slog.Any("error", s.mask(err)))
 			p.total = 0
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/big"
 	"regexp"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -20,7 +22,8 @@ import (
 type scan struct {
 	db           *conn
 	config       plugin.Config
-	notes        *notes
+	log          *slog.Logger
+	notes        *notes.Notes
 	name         string         // table name or "query", for messages
 	table        database.Table // empty for a query
 	from         string         // the table, or the query as a subquery; "" if the query is used as written
@@ -72,9 +75,9 @@ type column struct {
 	expr string // in WHERE and ORDER BY
 }
 
-func newScan(db *conn, c plugin.Config, t database.Table, notes *notes) *scan {
+func newScan(db *conn, c plugin.Config, t database.Table, log *slog.Logger, status *notes.Notes) *scan {
 	s := &scan{
-		db: db, config: c, notes: notes, table: t, mode: c.String("mode"), suffix: strings.TrimSpace(c.String("query.suffix")),
+		db: db, config: c, log: log, notes: status, table: t, mode: c.String("mode"), suffix: strings.TrimSpace(c.String("query.suffix")),
 		pollInterval: c.Duration("poll.interval.ms"), delay: c.Duration("timestamp.delay.interval.ms"), fenced: c.Flag("transaction.fence"),
 		decoder: decode.New(db.DB, c),
 	}
@@ -182,7 +185,7 @@ func (s *scan) checkRowSecurity(ctx context.Context) error {
 		text = "row security applies to " + s.name + ": rows that its policies hide from the connector's user are not sent, " +
 			"not even if they become visible after the offset has passed them; to send all rows, give that user BYPASSRLS"
 	}
-	s.notes.set(noteKey{s.name, "row security"}, text)
+	s.notes.Set(notes.Key{Table: s.name, Kind: "row security"}, text)
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 )
@@ -36,14 +37,14 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	if hasQuery(t.Config) {
 		tables = []database.Table{{}}
 	}
-	notes := newNotes(t.Log, t.Backlog)
+	status := notes.New(t.Log, "the source cannot guarantee that it sends each row once", t.Backlog)
 	all, _, err := selectTables(ctx, db, t.Config) // also those of the other tasks
 	if err != nil && db.errorCode(err) == "" {     // a privilege that is missing for one of them does not concern this task
 		return nil, errors.Join(err, db.Close())
 	}
-	notes.set(noteKey{kind: "topic"}, sharedTopic(all))
+	status.Set(notes.Key{Kind: "topic"}, sharedTopic(all))
 	for _, table := range tables {
-		scan := newScan(db, t.Config, table, notes)
+		scan := newScan(db, t.Config, table, t.Log, status)
 		scan.progress.report = t.Progress
 		err := scan.describe(ctx)
 		if err == nil {

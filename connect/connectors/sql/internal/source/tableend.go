@@ -6,6 +6,7 @@ import (
 	"math/big"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -23,7 +24,7 @@ type tableEnd struct {
 
 // checkEnd compares the position in incrementing mode with last, the table's largest number (nil if it is empty).
 func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
-	key := noteKey{s.name, "end"}
+	key := notes.Key{Table: s.name, Kind: "end"}
 	short := s.pos.number.Cmp(s.initialNumber()) > 0 && (last == nil || last.Cmp(s.pos.number) < 0)
 	if !short && s.end.lowest == nil {
 		return nil
@@ -45,7 +46,7 @@ func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
 		s.unsaved, s.failed = []plugin.Position{{Partition: s.partition, Offset: offset}}, s.beyondEnd(last)
 		return nil
 	case refilled: // this note is never cleared
-		s.notes.set(noteKey{s.name, "skipped"}, s.name+" has new rows with numbers up to its offset, which are not sent; "+rereadAdvice)
+		s.notes.Set(notes.Key{Table: s.name, Kind: "skipped"}, s.name+" has new rows with numbers up to its offset, which are not sent; "+rereadAdvice)
 	}
 	s.noteEnd(key, short, reset, last)
 	return nil
@@ -53,10 +54,10 @@ func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
 
 const rereadAdvice = "to send them, stop the connector and lower or delete that offset (weir connect offsets)"
 
-func (s *scan) noteEnd(key noteKey, short, reset bool, last *big.Int) {
+func (s *scan) noteEnd(key notes.Key, short, reset bool, last *big.Int) {
 	if !short {
 		s.end = tableEnd{}
-		s.notes.set(key, "")
+		s.notes.Set(key, "")
 		return
 	}
 	s.end.reset = s.end.reset || reset
@@ -65,7 +66,7 @@ func (s *scan) noteEnd(key noteKey, short, reset bool, last *big.Int) {
 		text = fmt.Sprintf("%s ends before its offset %v. That is harmless if its last rows were deleted. If it was truncated, "+
 			"re-created or restored, new rows with numbers up to %[2]v are skipped; %s", s.name, s.pos.number, rereadAdvice)
 	}
-	s.notes.set(key, text)
+	s.notes.Set(key, text)
 	if last == nil {
 		last = s.initialNumber()
 	}
@@ -120,7 +121,7 @@ func (s *scan) checkTimes(ctx context.Context) error {
 		text = fmt.Sprintf("all rows of %s are older than its offset. That is harmless if its last rows were deleted. If it was "+
 			"re-created or restored, the rows that it has now are skipped; %s", s.name, rereadAdvice)
 	}
-	s.notes.set(noteKey{s.name, "end"}, text)
+	s.notes.Set(notes.Key{Table: s.name, Kind: "end"}, text)
 	if s.parsesTime() {
 		invalid, err := s.exists(ctx, &filter{db: s.db, conditions: []string{coalesce(s.times) + " IS NOT NULL", s.timeExpr + " IS NULL"}})
 		if err != nil {
@@ -129,7 +130,7 @@ func (s *scan) checkTimes(ctx context.Context) error {
 		if text = ""; invalid {
 			text = s.name + " has rows whose time is neither ISO 8601 text nor a number; they are not sent until it is set to the current time"
 		}
-		s.notes.set(noteKey{s.name, "times"}, text)
+		s.notes.Set(notes.Key{Table: s.name, Kind: "times"}, text)
 	}
 	s.end.checked = time.Now()
 	return nil
