@@ -37,7 +37,8 @@ func TestGapsOfABacklogLastUntilASnapshot(t *testing.T) {
 	m.wantGaps("")
 	m.Stop()
 	m.Values["table.exclude.list"] = `.*\.signals`
-	d.run("ALTER TABLE a DROP PRIMARY KEY, ADD PRIMARY KEY (id, v)", "TRUNCATE b", "RENAME TABLE c TO h", "ALTER TABLE d ADD n int NOT NULL",
+	d.run("ALTER TABLE a DROP PRIMARY KEY, ADD PRIMARY KEY (id, v)", "TRUNCATE b", "RENAME TABLE c TO h",
+		"SET explicit_defaults_for_timestamp = 0", "ALTER TABLE d ADD n timestamp", "UPDATE d SET v = 1 WHERE id = 10",
 		"ALTER TABLE e MODIFY v bigint, ADD UNIQUE (v), ADD at timestamp NULL DEFAULT '2020-01-01 00:00:00'", "UPDATE e SET v = 1 WHERE id = 10",
 		"SET binlog_format = 'STATEMENT'", "UPDATE f SET v = 0")
 	m.wantGaps("abdfgh")
@@ -69,7 +70,50 @@ func TestChangesHaveTheDefaultsOfTheirTime(t *testing.T) {
 			"INSERT INTO a (id) VALUES (2), (3)", "RENAME TABLE a TO b")
 		r := task.MustStart().Next(3)
 		cdc.Equal(t, []string{defaultOf(r[0], "v"), defaultOf(r[0], "w"), defaultOf(r[1], "v"), defaultOf(r[1], "n"), defaultOf(r[2], "n")},
-			"<nil>", "3", "10", "5", "7")
+			"<nil>", "3", "10", "7", "7")
+	}
+}
+
+func TestEveryRecordSaysWhatOldRowsGot(t *testing.T) {
+	d := open(t)
+	d.createTens("a")
+	m := d.mirror(config{"snapshot.mode": "no_data"})
+	m.readChanges()
+	m.Stop()
+	d.run(`ALTER TABLE a ADD dropped varchar(9) DEFAULT 'x' NOT NULL, ADD changed int DEFAULT 1, ADD late int, ADD kept int DEFAULT 4,
+		ADD zero int NOT NULL, ADD epoch date DEFAULT '1970-01-01', ADD touched datetime NULL`,
+		"ALTER TABLE a ALTER dropped DROP DEFAULT, MODIFY changed bigint DEFAULT 2, ALTER late SET DEFAULT 3, MODIFY touched datetime DEFAULT NOW()")
+	for _, step := range []func(){
+		func() { d.run("UPDATE a SET v = 11 WHERE id = 10") },
+		func() { d.run("UPDATE a SET v = 12 WHERE id = 10") },
+		func() { m.signal("execute-snapshot", `{"data-collections": ["DB.a"]}`) },
+	} {
+		step()
+		after, _ := m.MustStart().Next(1)[0].Value.Field("after")
+		var got []string
+		for _, f := range after.Schema.Fields[len(after.Schema.Fields)-7:] {
+			got = append(got, fmt.Sprint(f.Schema.Default, "/", f.Schema.Params["weir.default"]))
+		}
+		cdc.Equal(t, got, `x/"x"`, "2/1", "3/null", "4/", "0/0", "0/0", "0/null")
+		if m.Stop(); m.Backlog != "" {
+			t.Errorf("got the note %q", m.Backlog)
+		}
+	}
+}
+
+func TestOffsetWithoutDefinitionsKeepsKeySchemas(t *testing.T) {
+	d := open(t)
+	d.run("CREATE TABLE a (id int AUTO_INCREMENT, k int DEFAULT 3, v int, s varchar(3), PRIMARY KEY (id, k))")
+	task := d.task(config{"snapshot.mode": "no_data"}).MustStart()
+	task.ReadUntil("an offset", func() bool { return task.Offset != nil })
+	task.Stop()
+	delete(task.Offset, "definitions")
+	d.run("ALTER TABLE a MODIFY s varchar(9)", "INSERT INTO a (id) VALUES (1)",
+		"ALTER TABLE a MODIFY k int DEFAULT 3 COMMENT 'x', MODIFY id bigint AUTO_INCREMENT, MODIFY v bigint", "INSERT INTO a (id) VALUES (2)")
+	for _, r := range task.MustStart().Next(2) {
+		if got := r.Key.Schema.Fields[1].Schema.Default; got != int32(3) || task.Backlog != "" {
+			t.Errorf("got the default %v, and the note %q", got, task.Backlog)
+		}
 	}
 }
 
@@ -104,6 +148,18 @@ func TestSignalStopsABlockingSnapshot(t *testing.T) {
 	}
 }
 
+func TestBlockingSnapshotThatCannotOpenLeavesTheStreamRunning(t *testing.T) {
+	d := open(t)
+	user := d.name + "_reader"
+	d.run("CREATE TABLE a (v int)", "CREATE USER "+user, "GRANT SELECT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO "+user)
+	m := d.mirror(config{"snapshot.mode": "no_data", "snapshot.locking.mode": "extended", "database.user": user})
+	m.MustStart()
+	m.signal("execute-snapshot", `{"data-collections": ["DB.a"]}`)
+	m.ReadUntil("the note", func() bool { return strings.Contains(m.Backlog, "grant RELOAD") })
+	d.run("INSERT INTO a VALUES (1)")
+	m.Next(1)
+}
+
 func TestAbandonedSnapshotLeavesGaps(t *testing.T) {
 	d := open(t)
 	d.createTens("a", "b")
@@ -117,8 +173,11 @@ func TestAbandonedSnapshotLeavesGaps(t *testing.T) {
 func TestStatusNamesCascades(t *testing.T) {
 	d := open(t)
 	d.createTens("a")
-	task := d.task(config{"snapshot.mode": "no_data"}).MustStart()
-	d.run("CREATE TABLE b (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE CASCADE)")
+	user := d.name + "_reader"
+	d.run("CREATE USER "+user, "GRANT SELECT, RELOAD, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO "+user)
+	task := d.task(config{"snapshot.mode": "no_data", "database.user": user}).MustStart()
+	d.run("CREATE TABLE c (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE NO ACTION)",
+		"CREATE TABLE b (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES a (id) ON DELETE NO ACTION ON UPDATE CASCADE)")
 	task.ReadUntil("the note", func() bool { return strings.Contains(task.Backlog, "cascade to "+d.name+".b") })
 	d.run("DROP TABLE b")
 	task.ReadUntil("no note", func() bool { return !strings.Contains(task.Backlog, "cascade") })

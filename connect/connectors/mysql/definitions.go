@@ -24,6 +24,7 @@ func (s *source) loadHistory(ctx context.Context) error {
 	if first {
 		s.history = history.New()
 	}
+	s.history.Hide(s.builder.Hides)
 	if s.history.Filters == filters {
 		return nil
 	}
@@ -142,21 +143,28 @@ func (s *source) learn(ctx context.Context, name ddl.Name, logged *table.Table) 
 // completeTable adds to a captured table what its table map lacks.
 func (s *source) completeTable(ctx context.Context, t *streamedTable) error {
 	name := ddl.Name{Database: t.Database, Table: t.Name}
+	cause := s.history.CheckTableMap(t.Table)
 	if !s.history.Knows(t.Table) {
 		if err := s.learn(ctx, name, t.Table); err != nil {
 			return err
 		}
 	}
 	s.setKey(name, t.Unique)
-	s.addGap(t.String(), s.history.CheckCharsets(t.Table))
-	t.announces = s.history.Complete(t.Table)
+	s.addGap(t.String(), cause)
+	unknown := s.history.Complete(t.Table)
+	if len(unknown) == 0 {
+		return nil
+	}
+	today, err := s.server.Catalog.Columns(ctx, t.Database, t.Name)
+	if today == nil {
+		return err
+	}
+	for _, c := range unknown {
+		if at := today.Index(c.Name); at >= 0 {
+			c.Current = &today.Columns[at]
+		}
+	}
 	return nil
-}
-
-// announce lets a table's later records have its current defaults, once a record has shown its new columns.
-func (s *source) announce(e *binlog.Event) {
-	s.history.Announce(ddl.Name{Database: e.Table.Database, Table: e.Table.Name})
-	delete(s.tables, e.Table)
 }
 
 // followDDL applies a statement to the history, and reports the rows that it changed.

@@ -26,8 +26,6 @@ type streamedTable struct {
 	*table.Table
 	shape   *change.Shape // nil for a signal table that is not captured
 	signals bool
-	// announces is set until a record has shown the table's new columns, with the defaults that its old rows got.
-	announces bool
 }
 
 // rowChange is a decoded change.
@@ -93,20 +91,13 @@ func (s *source) handleRow(ctx context.Context, e *binlog.Event) error {
 			return err
 		}
 	}
-	s.emitChange(e, c, t.announces)
-	return nil
-}
-
-func (s *source) emitChange(e *binlog.Event, c rowChange, announces bool) {
 	at := s.sourceOf(e)
 	if s.transactionTopic != "" {
 		at.Transaction = s.beginTransaction(e.Txn)
 	}
 	s.emit(at, c)
 	s.reconcileChange(c)
-	if announces && c.shape.EmitsRow(c.op, c.before, c.after) {
-		s.announce(e)
-	}
+	return nil
 }
 
 func (s *source) lookUpTable(ctx context.Context, mapped *logevent.Table) (t *streamedTable, err error) {

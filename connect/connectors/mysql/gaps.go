@@ -82,17 +82,22 @@ func (s *source) isToolTable(table string) bool {
 	return strings.HasPrefix(table, "percona.") && !strings.Contains(included, "percona")
 }
 
-// findCascades lists the captured tables that foreign keys change, unless a statement, which may be nil, cannot affect that.
+// findCascades lists the captured tables that foreign keys change. After a statement, which may be nil, it reads only the tables
+// that the statement names.
 func (s *source) findCascades(ctx context.Context, statement *ddl.Statement) error {
-	if statement != nil && !statement.References && (len(s.cascades) == 0 || statement.Kind == ddl.Truncate) {
+	affected := func(table string) bool {
+		return statement == nil || statement.Kind == ddl.DropDatabase && strings.HasPrefix(table, statement.Database+".") ||
+			slices.ContainsFunc(statement.Tables, func(n ddl.Name) bool { return n.String() == table })
+	}
+	if statement != nil && !statement.References && len(statement.Renames) == 0 && !slices.ContainsFunc(s.cascades, affected) {
 		return nil
 	}
-	keys, err := s.server.Catalog.Cascades(ctx)
-	s.cascades = nil
+	keys, err := s.server.Catalog.Cascades(ctx, func(database, table string) bool {
+		return s.Captures(database, table) && affected(database+"."+table)
+	})
+	s.cascades = slices.DeleteFunc(s.cascades, affected)
 	for _, k := range keys {
-		if s.Captures(k.Database, k.Table) {
-			s.cascades = append(s.cascades, k.Database+"."+k.Table)
-		}
+		s.cascades = append(s.cascades, k.Database+"."+k.Table)
 	}
 	slices.Sort(s.cascades)
 	s.cascades, s.unsaved = slices.Compact(s.cascades), true

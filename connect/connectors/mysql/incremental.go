@@ -94,6 +94,7 @@ func (s *source) openWindow(ctx context.Context) error {
 	if chunk == nil {
 		return err
 	}
+	s.history.AddFills(chunk.Table) // DDL that the stream has yet to reach discards the chunk
 	shape, err := s.builder.Shape(chunk.Table)
 	if err != nil {
 		s.finishRequest(err)

@@ -202,6 +202,7 @@ func (s *source) emitSnapshotRow(row *snapshot.Row) (err error) {
 	n := s.snapshot
 	if row.Number == 1 {
 		s.history.NoteRows(row.Table.String())
+		s.history.AddFills(row.Table)
 		if n.shape, err = s.builder.Shape(row.Table); err != nil {
 			return err
 		}

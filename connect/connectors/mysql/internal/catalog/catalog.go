@@ -157,22 +157,6 @@ func (c *Catalog) Mapped(ctx context.Context, m *logevent.Table) (*table.Table, 
 	return t, nil
 }
 
-// ForeignKey is a foreign key of a table.
-type ForeignKey struct{ Database, Table, Name string }
-
-// Cascades lists the foreign keys that change rows inside InnoDB, where the binlog does not see it.
-func (c *Catalog) Cascades(ctx context.Context) (keys []ForeignKey, err error) {
-	rows, err := query(ctx, c.db, `SELECT constraint_schema, table_name, constraint_name FROM information_schema.referential_constraints
-		WHERE delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', 'SET NULL')`)
-	if err != nil {
-		return nil, fmt.Errorf("list the foreign keys: %w", err)
-	}
-	for _, r := range rows {
-		keys = append(keys, ForeignKey{r["constraint_schema"], r["table_name"], r["constraint_name"]})
-	}
-	return keys, nil
-}
-
 func (c *Catalog) queryColumns(ctx context.Context, q Querier, t *table.Table) ([]row, error) {
 	columns, err := query(ctx, q, `SELECT column_name, data_type, column_type, is_nullable, character_maximum_length, numeric_precision,
 		numeric_scale, datetime_precision, collation_name, column_key, column_default, extra, column_comment

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 	"github.com/weirstream/weir/connect/plugin"
@@ -62,26 +63,41 @@ func (b *Builder) Shape(t *table.Table) (*Shape, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.keys, err = b.keyFields(t, booleans); err != nil {
+	if s.keys, err = b.keyFields(t.ForKey(), booleans); err != nil {
 		return nil, err
 	}
 	for at := range t.Columns {
 		c := &t.Columns[at]
 		names := columnNames(t, c.Name)
-		if !b.settings.Columns.Includes(names[0]) || slices.ContainsFunc(names, b.settings.Columns.Excludes) {
+		if b.omits(names) {
 			continue
 		}
 		length := table.Unlimited
 		if c.Type == table.Text {
 			length = c.Length
 		}
-		s.fields = append(s.fields, b.field(t, at, booleans, b.settings.Edits.ForColumn(names, length)))
+		edit := b.settings.Edits.ForColumn(names, length)
+		f := b.field(t, at, booleans, edit)
+		if c.Fill != nil && !edit.Masks() {
+			f.stateFill(b.fillValue(t, at, booleans, edit))
+		}
+		s.fields = append(s.fields, f)
 	}
 	s.layout = b.Layout(t.Database, t.Name, b.source, schemaFields(s.keys), schemaFields(s.fields))
 	s.Topic = s.layout.Topic
 	k := &s.constants
 	k.version, k.connector, k.server, k.database, k.table = b.version, b.connector, b.Server, t.Database, t.Name
 	return s, nil
+}
+
+func (b *Builder) omits(names []string) bool {
+	return !b.settings.Columns.Includes(names[0]) || slices.ContainsFunc(names, b.settings.Columns.Excludes)
+}
+
+// Hides reports whether a column is omitted or masked.
+func (b *Builder) Hides(database, name, column string) bool {
+	names := columnNames(&table.Table{Database: database, Name: name}, column)
+	return b.omits(names) || b.settings.Edits.ForColumn(names, table.Unlimited).Masks()
 }
 
 func schemaFields(fields []field) []plugin.Field {
@@ -152,9 +168,6 @@ func (b *Builder) keyFields(t *table.Table, booleans converters) ([]field, error
 			}
 			f = b.field(t, at, booleans, mask)
 		}
-		if c := t.Columns[at]; c.DefaultsToNow && c.Default == nil && !f.edited {
-			f.schema.Default = substituteForNow(c, f.convert)
-		}
 		f.convert = distinctDates(&t.Columns[at], f.convert)
 		fields = append(fields, f)
 	}
@@ -183,6 +196,8 @@ func (b *Builder) field(t *table.Table, at int, booleans converters, edit *debez
 
 func defaultValue(c *table.Column, convert converter) any {
 	switch {
+	case c.Default == nil && c.DefaultsToNow:
+		return substituteForNow(*c, convert)
 	case c.Default == nil:
 		return nil
 	case c.Type == table.Text:
@@ -197,8 +212,7 @@ func defaultValue(c *table.Column, convert converter) any {
 	return value
 }
 
-// substituteForNow returns Debezium's default for CURRENT_TIMESTAMP. Only a key has it. It never stands in for a value there, but the
-// schema is part of the key's bytes, and they choose a row's partition.
+// substituteForNow returns Debezium's default for CURRENT_TIMESTAMP, which is the epoch or null.
 func substituteForNow(c table.Column, convert converter) any {
 	text, ok := map[table.Type]string{table.DateTime: "1970-01-01 00:00:00", table.Timestamp: "0000-00-00 00:00:00"}[c.Type]
 	cell, err := c.Parse(text)
@@ -207,6 +221,27 @@ func substituteForNow(c table.Column, convert converter) any {
 	}
 	c.Default = &cell
 	return defaultValue(&c, convert)
+}
+
+// fillValue returns what a column's old rows got, converted and edited as a default is, or nil.
+func (b *Builder) fillValue(t *table.Table, at int, booleans converters, edit *debezium.Edit) any {
+	c := t.Columns[at]
+	if c.Fill.Null {
+		return nil
+	}
+	c.Default = c.Fill
+	return b.field(&table.Table{Database: t.Database, Name: t.Name, Columns: []table.Column{c}}, 0, booleans, edit).schema.Default
+}
+
+// stateFill adds to a field's schema what the old rows got. A required field also needs a default, or else Avro readers cannot
+// read the records from before it was added.
+func (f *field) stateFill(value any) {
+	if value == nil && f.schema.Default == nil {
+		return
+	}
+	if fill.Set(&f.schema, value) && !f.schema.Optional && f.schema.Default == nil {
+		f.schema.Default = value
+	}
 }
 
 // applyEdit edits the converter rather than the records, so that nothing bypasses the edit.

@@ -38,7 +38,7 @@ type Column struct {
 	Unsigned bool
 	NotNull  bool
 
-	AutoIncrement, Generated bool
+	AutoIncrement, Generated, Zerofill bool
 }
 
 // LiteralKind classifies a default.
@@ -199,8 +199,11 @@ func (l *lexer) readColumn(s *Statement) Column {
 // readAttribute reports whether it has consumed any token.
 func (l *lexer) readAttribute(c *Column) bool {
 	switch {
-	case l.accept("UNSIGNED", "ZEROFILL"):
-		c.Unsigned = true
+	case l.accept("AFTER", "CONSTRAINT", "REFERENCES", "."): // a name follows, which may look like a keyword
+		l.advance()
+	case l.is("UNSIGNED", "ZEROFILL"):
+		c.Unsigned, c.Zerofill = true, c.Zerofill || l.is("ZEROFILL")
+		l.advance()
 	case l.accept("NOT"):
 		c.NotNull = c.NotNull || l.is("NULL")
 	case l.accept("AUTO_INCREMENT", "SERIAL"):
@@ -232,7 +235,7 @@ func (l *lexer) readDefault() Literal {
 	value := l.readLiteral()
 	for l.depth > depth && l.kind != end {
 		if !l.is(")") {
-			value = Literal{Kind: Computed}
+			value, now = Literal{Kind: Computed}, now && !l.is("+", "-")
 		}
 		l.advance()
 	}

@@ -120,12 +120,10 @@ func (d *doctor) checkColumns(ctx context.Context, c *catalog.Catalog, names []c
 }
 
 func (d *doctor) checkCascades(ctx context.Context, c *catalog.Catalog) error {
-	keys, err := c.Cascades(ctx)
+	keys, err := c.Cascades(ctx, d.Captures)
 	for _, k := range keys {
-		if d.Captures(k.Database, k.Table) {
-			d.warn(tablesKey, "the binlog lacks the changes that the foreign key %s cascades to %s.%s. "+
-				"Let the application change those rows before their parent", k.Name, k.Database, k.Table)
-		}
+		d.warn(tablesKey, "the binlog lacks the changes that the foreign key %s cascades to %s.%s. "+
+			"Let the application change those rows before their parent", k.Name, k.Database, k.Table)
 	}
 	return err
 }

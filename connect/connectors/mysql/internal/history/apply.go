@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -106,7 +107,7 @@ func (a *applier) create(name ddl.Name) {
 	if a.reuse(name, t) {
 		a.report(name, "it was created in place of another table, whose rows got no deletes")
 	}
-	a.Announce(name)
+	t.clearFills()
 }
 
 func (a *applier) rename(r ddl.Rename) {
@@ -117,11 +118,21 @@ func (a *applier) rename(r ddl.Rename) {
 	if a.drop(r.From.String()); !a.isCaptured(r.To) {
 		return
 	}
-	if a.reuse(r.To, t) {
+	switch used := a.reuse(r.To, t); {
+	case isRetired(r):
+	case used:
 		a.report(r.To, "it was replaced by "+r.From.String())
-	} else if !t.Empty {
+	case !t.Empty:
 		a.report(r.To, "it was renamed from "+r.From.String()+", and its topic lacks the earlier rows")
 	}
+}
+
+var retiredName = regexp.MustCompile(`^_+(.+?)(?:_\d{14})?_(?:del|old)$`)
+
+// isRetired reports whether gh-ost or pt-online-schema-change has put a table aside. It gets no more changes, and has no copies.
+func isRetired(r ddl.Rename) bool {
+	found := retiredName.FindStringSubmatch(r.To.Table)
+	return found != nil && found[1] == strings.TrimLeft(r.From.Table, "_")
 }
 
 func (a *applier) alter() {
@@ -144,7 +155,7 @@ func (a *applier) alter() {
 		cause = "ALTER TABLE removed rows, such as those of a partition"
 	}
 	if t.Empty {
-		a.Announce(name)
+		t.clearFills()
 	} else {
 		a.report(name, cause)
 	}
@@ -197,15 +208,16 @@ func (t *Table) add(clause *ddl.Clause, mariaDB bool) (cause string) {
 		return ""
 	}
 	c := fromStatement(&clause.Column, mariaDB)
-	switch {
-	case hasName(t.Dropped, c.Name):
-		cause = "was dropped and added again"
+	switch c.Fill = new(c.value(clause.Default)); {
 	case c.AutoIncrement, clause.Generated, clause.Default.Kind == ddl.Computed:
 		cause = "was added with computed values"
 	case clause.NotNull && clause.Default.Kind == ddl.Null:
-		cause = "was added as NOT NULL without a default"
-	default:
-		c.Fill = new(c.value(clause.Default))
+		if *c.Fill = c.implicitValue(); !c.Fill.Set {
+			cause = "was added as NOT NULL without a default"
+		}
+	}
+	if hasName(t.Dropped, c.Name) {
+		cause = "was dropped and added again"
 	}
 	t.remove(c.Name)
 	if t.Columns = append(t.Columns, c); cause == "" {
@@ -220,10 +232,15 @@ func (t *Table) replace(before *Table, clause *ddl.Clause, s *ddl.Statement) (ca
 	c := *old
 	if c.Name = clause.Name; clause.Action == ddl.Redefine {
 		c = fromStatement(&clause.Column, s.MariaDB)
-		c.Fill = old.Fill
-		if clause.Generated || !before.keepsValues(old, &c, s.Strict) {
+		c.Fill = old.fillAs(c.Type)
+		switch kept := !clause.Generated && before.keepsValues(old, &c, s.Strict); {
+		case !kept && old.Type == "":
+			cause = fmt.Sprintf("column %s was changed to %s, and its earlier type is unknown", c.Name, c.Declared)
+		case !kept:
 			cause = fmt.Sprintf("column %s was changed to %s, which may have rewritten its values", c.Name, c.Declared)
-		} else if !s.Strict { // for [History.CheckCharsets]
+		case old.Type == table.Timestamp && !old.Nullable && c.Nullable: // it has no NULL to lose, whatever the session's settings
+			c.Nullable, c.Default.Unknown = false, true
+		case !s.Strict: // for [History.CheckTableMap]
 			c.Charset = cmp.Or(c.Charset, old.Charset)
 		}
 	}
@@ -231,22 +248,6 @@ func (t *Table) replace(before *Table, clause *ddl.Clause, s *ddl.Statement) (ca
 		return fmt.Sprintf("column %s was renamed to %s", old.Name, c.Name)
 	}
 	return cause
-}
-
-// keepsValues reports whether a column's new definition leaves its values as they are. In strict mode, the server refuses
-// the statement rather than replace a NULL or a character.
-func (t *Table) keepsValues(old, c *Column, strict bool) bool {
-	switch {
-	case !widens(old, c), c.AutoIncrement && !old.AutoIncrement:
-		return false
-	case old.Nullable && !c.Nullable && !hasName(t.Key, old.Name) && (!strict || c.Type == table.Timestamp):
-		return false
-	case !c.hasCharset():
-		return true
-	case c.Charset == "":
-		return strict || t.hasOneCharset()
-	}
-	return holdsCharset(old.Charset, c.Charset)
 }
 
 // convert applies CONVERT TO CHARACTER SET.

@@ -26,8 +26,7 @@ type Column struct {
 	AutoIncrement bool       `json:"auto_increment,omitempty"`
 	Comment       string     `json:"comment,omitempty"`
 	Default       Value      `json:"default,omitzero"`
-	// Fill is what the existing rows got when the column was added. A sink gives its rows the default in the first record
-	// that has the column, so that record has Fill even if the default has changed since.
+	// Fill is what the existing rows got when the column was added, or nil if it is as old as they are.
 	Fill *Value `json:"fill,omitempty"`
 }
 
@@ -55,25 +54,21 @@ func (v Value) cell(c *table.Column) *table.Cell {
 	return &cell
 }
 
-// zeroes matches the times and the UUID that are written as the zero of their type.
-var zeroes = regexp.MustCompile(`^(1970-01-01)?[-0:. ]*$`)
-
-// lacksFill reports whether a sink cannot learn what the existing rows got. It takes the zero of a date or a UUID for
-// Debezium's substitute for a computed default.
-func (c *Column) lacksFill() bool {
-	ambiguous := c.Type == table.Date || c.Type == table.DateTime || c.Type == table.Timestamp || c.Type == table.UUID
-	return c.Fill != nil && (c.Fill.Unknown || ambiguous && c.Fill.Set && zeroes.Match(c.Fill.Text))
-}
-
 // matches reports whether a column of a table map can be this one. It is not after DDL that was kept out of the binlog.
 func (c *Column) matches(logged *table.Column) bool {
 	return c.Type.Logged() == logged.Type && c.Length == logged.Length && c.Scale == logged.Scale && c.Unsigned == logged.Unsigned
 }
 
-// contradicts reports whether a table map, which may be nil, has the column with another type.
+// isImplicitlyRequired reports whether a TIMESTAMP is NOT NULL although its statement did not say so, as happens with
+// explicit_defaults_for_timestamp=0. It then has an implicit default too.
+func (c *Column) isImplicitlyRequired(logged *table.Column) bool {
+	return c.Type == table.Timestamp && c.Nullable && !logged.Nullable
+}
+
+// contradicts reports whether a table map, which may be nil, has the column with another definition.
 func (c *Column) contradicts(logged *table.Table) bool {
 	return logged != nil && slices.ContainsFunc(logged.Columns, func(l table.Column) bool {
-		return strings.EqualFold(l.Name, c.Name) && !c.matches(&l)
+		return strings.EqualFold(l.Name, c.Name) && (!c.matches(&l) || c.isImplicitlyRequired(&l))
 	})
 }
 
@@ -136,10 +131,15 @@ func fromStatement(d *ddl.Column, mariaDB bool) Column {
 	case len(d.Args) > 0 && c.Labels == nil:
 		c.Declared += "(" + strings.Join(d.Args, ",") + ")"
 	}
-	if c.Unsigned = c.Type.IsInteger() && (d.Unsigned || serial); c.Unsigned {
+	if c.Unsigned = c.Type.IsInteger() && (d.Unsigned || serial); d.Unsigned || serial {
 		c.Declared += " unsigned"
 	}
-	c.setDefault(d.Default)
+	if d.Zerofill {
+		c.Declared += " zerofill"
+	}
+	if c.setDefault(d.Default); c.Type == table.Timestamp && d.NotNull && d.Default.Kind == ddl.Null {
+		c.Default.Unknown = true // it may have an implicit one
+	}
 	return c
 }
 
@@ -184,6 +184,7 @@ func (c *Column) setDefault(l ddl.Literal) {
 var (
 	plainInteger  = regexp.MustCompile(`^(0|-?[1-9]\d*)$`)
 	plainDecimal  = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
+	plainUUID     = regexp.MustCompile(`^[[:xdigit:]]{8}(-?[[:xdigit:]]{4}){3}-?[[:xdigit:]]{12}$`)
 	plainDate     = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
 	plainTime     = regexp.MustCompile(`^-?\d+:\d\d:\d\d(\.\d+)?$`)
 	plainDateTime = regexp.MustCompile(`^\d{4}-\d\d-\d\d( \d\d:\d\d:\d\d(\.\d+)?)?$`)
@@ -229,6 +230,8 @@ func (c *Column) isPlain(text string) bool {
 	case table.Float, table.Double:
 		_, err := strconv.ParseFloat(text, 64)
 		return err == nil && !strings.Contains(c.Declared, ",")
+	case table.UUID:
+		return plainUUID.MatchString(text)
 	case table.Date:
 		return plainDate.MatchString(text)
 	case table.Time:

@@ -38,6 +38,7 @@ type History struct {
 	Gone    []string          `json:"gone"`    // names whose topics have the rows of a table that was dropped or renamed
 
 	encoded string // "" after a change
+	hides   func(database, table, column string) bool
 }
 
 // Table is a table's definition. It lacks the columns of which nothing is known.
@@ -85,11 +86,34 @@ func (h *History) Fits() bool {
 	if h.encoded == "" {
 		var packed bytes.Buffer
 		w := zlib.NewWriter(&packed)
-		_ = json.NewEncoder(w).Encode(h) // writing plain values to memory cannot fail
+		_ = json.NewEncoder(w).Encode(h.redacted()) // writing plain values to memory cannot fail
 		_ = w.Close()
 		h.encoded = base64.StdEncoding.EncodeToString(packed.Bytes())
 	}
 	return len(h.encoded) <= maxEncoded
+}
+
+// Hide keeps the defaults of some columns out of the offset.
+func (h *History) Hide(hides func(database, table, column string) bool) {
+	h.hides, h.encoded = hides, ""
+}
+
+// redacted returns a copy without the hidden defaults.
+func (h *History) redacted() *History {
+	if h.hides == nil {
+		return h
+	}
+	stored := &History{Filters: h.Filters, Tables: make(map[string]*Table, len(h.Tables)), Gone: h.Gone}
+	for name, t := range h.Tables {
+		clone, parts := *t, h.Split(name)
+		clone.Columns, stored.Tables[name] = slices.Clone(t.Columns), &clone
+		for i := range clone.Columns {
+			if c := &clone.Columns[i]; (c.Default.Set || c.Fill != nil) && h.hides(parts.Database, parts.Table, c.Name) {
+				c.Default, c.Fill = Value{Unknown: true}, nil
+			}
+		}
+	}
+	return stored
 }
 
 // Names returns the names of the tables, sorted.
@@ -152,13 +176,12 @@ func (h *History) Knows(logged *table.Table) bool {
 	t := h.Tables[logged.String()]
 	return t != nil && !slices.ContainsFunc(logged.Columns, func(l table.Column) bool {
 		c := t.column(l.Name)
-		return c == nil || !c.matches(&l) || c.Default.Unknown
+		return c == nil || !c.matches(&l) || c.Default.Unknown || c.isImplicitlyRequired(&l)
 	})
 }
 
-// Complete adds the known details to a table from a table map. It reports whether a column has the default that the existing
-// rows got when it was added, which lasts until [History.Announce].
-func (h *History) Complete(logged *table.Table) (announces bool) {
+// Complete adds the known details to a table from a table map. It returns the columns whose defaults are unknown.
+func (h *History) Complete(logged *table.Table) (unknown []*table.Column) {
 	t := h.edit(ddl.Name{Database: logged.Database, Table: logged.Name})
 	t.Empty = false
 	for i := range logged.Columns {
@@ -167,26 +190,37 @@ func (h *History) Complete(logged *table.Table) (announces bool) {
 		if c == nil || !c.matches(l) {
 			t.remove(l.Name)
 			t.Columns = append(t.Columns, fromCatalog(l))
-			t.Columns[len(t.Columns)-1].Default.Unknown = true
-			continue
+			c = &t.Columns[len(t.Columns)-1]
+			c.Default.Unknown = true
 		}
 		c.Nullable, c.Labels, c.Charset = l.Nullable, l.Labels, charsetOf(l)
-		value := c.Default
-		if c.Fill != nil {
-			value, announces = *c.Fill, true
-		}
 		l.Type, l.Declared, l.Comment = c.Type, c.Declared, c.Comment
-		l.Default, l.DefaultsToNow = value.cell(l), c.Default.Now
+		if l.Default, l.DefaultsToNow = c.Default.cell(l), c.Default.Now; c.Default.Unknown {
+			unknown = append(unknown, l)
+		}
 	}
-	return announces
+	h.AddFills(logged)
+	return unknown
 }
 
-// Announce notes that a record has shown a table's new columns.
-func (h *History) Announce(name ddl.Name) {
-	t := h.edit(name)
-	for i := range t.Columns {
-		t.Columns[i].Fill = nil
+// CheckTableMap returns the cause of a gap that a statement did not show. MODIFY gives a column the table's character set
+// unless it names one, and a session's settings can make a TIMESTAMP required.
+func (h *History) CheckTableMap(logged *table.Table) (cause string) {
+	t := h.Tables[logged.String()]
+	if t == nil || t.Empty {
+		return ""
 	}
+	for i := range logged.Columns {
+		l := &logged.Columns[i]
+		switch c, set := t.column(l.Name), charsetOf(l); {
+		case c == nil:
+		case c.Charset != "" && set != "" && !holdsCharset(c.Charset, set):
+			return "column " + c.Name + " was converted to the character set " + set + ", which may have rewritten its text"
+		case c.isImplicitlyRequired(l):
+			return "column " + c.Name + " became NOT NULL implicitly, and the server gave its rows a time"
+		}
+	}
+	return ""
 }
 
 // SetKey notes a table's key. If that has changed, it returns the cause of a gap.
@@ -216,21 +250,4 @@ func (h *History) Learn(name ddl.Name, from *Table, logged *table.Table) {
 			*c = found
 		}
 	}
-}
-
-// HasUnknownFill reports whether a column was added with a default that records cannot carry as the statement has it.
-func (h *History) HasUnknownFill(name ddl.Name) bool {
-	t := h.Tables[name.String()]
-	return t != nil && slices.ContainsFunc(t.Columns, func(c Column) bool { return c.lacksFill() })
-}
-
-// AbandonFills returns the cause of a gap if [History.Learn] has not found such a default either.
-func (h *History) AbandonFills(name ddl.Name) (cause string) {
-	t := h.edit(name)
-	for i := range t.Columns {
-		if c := &t.Columns[i]; c.lacksFill() {
-			c.Fill, cause = nil, "column "+c.Name+" was added with a default that records cannot carry"
-		}
-	}
-	return cause
 }

@@ -23,7 +23,7 @@ func run(t *testing.T, script string) (h *History, gaps map[string]string) {
 	h, gaps = New(), map[string]string{}
 	for i, s := range parse("CREATE TABLE t (id int PRIMARY KEY, a int, m decimal(8,2), s varchar(5) CHARSET latin1, " +
 		"e enum('x','y') CHARSET latin1, w datetime(3), KEY (a), CHECK (a > 0)); " + script) {
-		for _, e := range h.Apply(&s, func(_, name string) bool { return name[0] != '_' }) {
+		for _, e := range h.Apply(&s, func(_, name string) bool { return name[0] != '_' || strings.Contains(name, "t_") }) {
 			if gaps[e.Table] += e.Cause; e.Cause == "" {
 				delete(gaps, e.Table)
 			}
@@ -54,6 +54,9 @@ func TestMigrationsThatCopiesFollow(t *testing.T) {
 		"ALTER TABLE t REORGANIZE PARTITION p, q INTO (PARTITION r VALUES LESS THAN (5)); ALTER TABLE t RENAME INDEX a TO b",
 		"CREATE TABLE u LIKE t; ALTER TABLE u RENAME COLUMN a TO b; RENAME TABLE u TO v; DROP TABLE v; CREATE TABLE v (a int)",
 		"CREATE TABLE IF NOT EXISTS t (a int)",
+		"ALTER TABLE t ADD b int NOT NULL, ADD c int AFTER serial, ADD d int CONSTRAINT serial REFERENCES d.auto_increment (id)",
+		"ALTER TABLE t MODIFY a decimal(12,2), ADD b int, ADD c int, ADD d date; ALTER TABLE t MODIFY b double, MODIFY c text, MODIFY d datetime",
+		"RENAME TABLE t TO _t_del", "RENAME TABLE t TO __t_old", "RENAME TABLE t TO _t_20240101000000_del",
 		"ALTER TABLE t RENAME COLUMN a TO b; DROP DATABASE d",
 	} {
 		if _, gaps := run(t, script); len(gaps) > 0 {
@@ -70,7 +73,7 @@ func TestMigrationsThatLeaveAGap(t *testing.T) {
 		"ALTER TABLE t ADD b int DEFAULT (1 + a)":                    "computed",
 		"ALTER TABLE t ADD b int GENERATED ALWAYS AS (a) STORED":     "computed",
 		"ALTER TABLE t ADD b serial":                                 "computed",
-		"ALTER TABLE t ADD b int NOT NULL":                           "without a default",
+		"ALTER TABLE t ADD b timestamp NOT NULL":                     "without a default",
 		"ALTER TABLE t MODIFY a int unsigned":                        "rewritten",
 		"ALTER TABLE t MODIFY a int NOT NULL":                        "rewritten",
 		"ALTER TABLE t MODIFY id int AUTO_INCREMENT":                 "rewritten",
@@ -81,6 +84,11 @@ func TestMigrationsThatLeaveAGap(t *testing.T) {
 		"ALTER TABLE t CONVERT TO CHARSET ascii":                     "rewritten",
 		"RENAME TABLE _u TO u; DROP TABLE u; CREATE TABLE u (a int)": "d.u:it was created",
 		"ALTER TABLE u DROP PRIMARY KEY":                             "d.u:its primary key",
+		"ALTER TABLE t MODIFY a decimal(11,2)":                       "rewritten",
+		"ALTER TABLE t MODIFY a double unsigned":                     "rewritten",
+		"ALTER TABLE t MODIFY a varchar(10)":                         "rewritten",
+		"ALTER TABLE t MODIFY unknown text":                          "earlier type is unknown",
+		"RENAME TABLE t TO _at_old":                                  "renamed",
 		"ALTER TABLE t DROP id":                                      "of its key",
 		"ALTER TABLE t DROP PARTITION p":                             "removed rows",
 		"ALTER TABLE _u EXCHANGE PARTITION p WITH TABLE t":           "d.t:ALTER TABLE moved rows",
@@ -95,14 +103,31 @@ func TestMigrationsThatLeaveAGap(t *testing.T) {
 	}
 }
 
-func TestFirstRecordHasTheDefaultOfTheOldRows(t *testing.T) {
-	h, _ := run(t, "ALTER TABLE t ADD b decimal(4,1) DEFAULT 1.5; ALTER TABLE t MODIFY b decimal(9,3) DEFAULT '7'; RENAME TABLE t TO u")
-	for _, want := range []string{"1.500", "7.000"} {
-		logged := &table.Table{Database: "d", Name: "u", Columns: []table.Column{{Name: "b", Type: table.Decimal, Length: 9, Scale: 3}}}
-		if h.Complete(logged); logged.Columns[0].Default.Text != want {
-			t.Errorf("got %v, want %s", logged.Columns[0].Default, want)
+func TestStrictModeRefusesToClip(t *testing.T) {
+	for clause, kept := range map[string]bool{
+		"a int unsigned": true, "a tinyint": true, "a varchar(3)": true, "s varchar(2)": true, "m decimal(5,2)": true, "unknown text": true,
+		"a float": false, "m decimal(9,1)": false, "m bigint": false, "s char(5)": false, "unknown bigint": false,
+	} {
+		h, _ := run(t, "DO 0")
+		s := ddl.Parse("ALTER TABLE t MODIFY "+clause, ddl.Session{Database: "d", Strict: true})
+		if effects := h.Apply(&s, func(string, string) bool { return true }); (len(effects) == 0) != kept {
+			t.Errorf("%s: got %v", clause, effects)
 		}
-		h.Announce(ddl.Name{Database: "d", Table: "u"})
+	}
+}
+
+func TestHiddenDefaultsAreNotStored(t *testing.T) {
+	h, _ := run(t, "ALTER TABLE t ADD b int DEFAULT 1, ADD c int DEFAULT 2")
+	h.Hide(func(_, _, column string) bool { return column == "b" })
+	offset := map[string]any{}
+	h.AddTo(offset)
+	stored, err := Parse(offset)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, c := stored.Tables["d.t"].column("b"), stored.Tables["d.t"].column("c")
+	if b.Default.Set || b.Fill != nil || !c.Default.Set || !h.Tables["d.t"].column("b").Default.Set {
+		t.Errorf("got %+v and %+v", b, c)
 	}
 }
 
@@ -110,7 +135,7 @@ func TestDefaultsOfStatements(t *testing.T) {
 	for definition, want := range map[string]string{
 		`varchar(9) DEFAULT _utf8mb4'a''b\n' "c" NOT NULL`: "a'b\nc", "double DEFAULT -1e-300": "-1e-300", "bool DEFAULT true": "1",
 		"bit(3) DEFAULT b'101'": "5", "varbinary(2) DEFAULT 0x61": "a", "char(3) DEFAULT 'a '": "a",
-		"date DEFAULT '1970-01-01'": "?", "date DEFAULT '1970-01-02'": "1970-01-02",
+		"date DEFAULT '1970-01-01'": "1970-01-01", "enum('x','y') NOT NULL": "x",
 		"decimal(4,1) DEFAULT 1.55": "?", "timestamp DEFAULT '2020-01-01 00:00:00'": "?", "enum('a') DEFAULT 'A'": "?",
 	} {
 		h, _ := run(t, "ALTER TABLE t ADD b "+definition)
@@ -168,7 +193,7 @@ func TestTableMapShowsAnImplicitConversion(t *testing.T) {
 	h, _ := run(t, "ALTER TABLE t MODIFY s varchar(9)")
 	for set, lossy := range map[string]bool{"ascii": true, "utf8mb4": false} {
 		column := table.Column{Name: "s", Collation: table.Collation{Charset: &charset.Charset{Name: set}}}
-		if cause := h.CheckCharsets(&table.Table{Database: "d", Name: "t", Columns: []table.Column{column}}); (cause != "") != lossy {
+		if cause := h.CheckTableMap(&table.Table{Database: "d", Name: "t", Columns: []table.Column{column}}); (cause != "") != lossy {
 			t.Errorf("%s: got %q", set, cause)
 		}
 	}

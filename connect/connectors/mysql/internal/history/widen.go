@@ -1,23 +1,88 @@
 package history
 
 import (
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 )
 
+// keepsValues reports whether a column's new definition leaves its values as they are. In strict mode, the server refuses
+// the statement rather than replace a NULL or a character, or clip a value. It still rounds.
+func (t *Table) keepsValues(old, c *Column, strict bool) bool {
+	isKey := hasName(t.Key, old.Name)
+	if old.Type == "" { // any value has an exact text, and an integer key was not a fraction
+		return strict && (c.Type == table.Text && !c.isPadded() || c.Type.IsInteger() && isKey)
+	}
+	switch {
+	case !widens(old, c) && (!strict || !onlyClips(old, c)):
+		return false
+	case c.AutoIncrement && !old.AutoIncrement && (old.Declared != "" || !isKey): // a table map shows neither
+		return false
+	case old.Nullable && !c.Nullable && !isKey && (!strict || c.Type == table.Timestamp):
+		return false
+	}
+	return t.keepsCharacters(old, c, strict)
+}
+
+func (t *Table) keepsCharacters(old, c *Column, strict bool) bool {
+	switch {
+	case !c.hasCharset(), !old.hasCharset():
+		return true
+	case c.Charset == "":
+		return strict || t.hasOneCharset()
+	}
+	return holdsCharset(old.Charset, c.Charset)
+}
+
+// onlyClips reports whether a new type keeps each value that is within its range.
+func onlyClips(old, c *Column) bool {
+	switch {
+	case old.Type.IsInteger():
+		return c.Type.IsInteger() || c.Type == table.Decimal || c.Type == table.Text && !old.isZerofill()
+	case old.Type != c.Type:
+		return false
+	case c.Type == table.Decimal:
+		return c.Scale >= old.Scale
+	}
+	return c.Type == table.Text && (old.isPadded() || !c.isPadded())
+}
+
+func (c *Column) isZerofill() bool { return strings.Contains(c.Declared, "zerofill") }
+
 // widens reports whether a new type keeps each value of an old one as it is. Character sets are compared separately.
 func widens(old, c *Column) bool {
 	switch {
-	case old.Type.IsInteger() && c.Type.IsInteger():
-		return (old.Unsigned || !c.Unsigned) && valueBits(c) >= valueBits(old)
+	case old.Type.IsInteger():
+		return holdsInteger(old, c)
 	case old.Type == table.Float && c.Type == table.Double:
 		return !strings.Contains(c.Declared, ",")
+	case old.Type == table.Date && c.Type == table.DateTime:
+		return true
 	case old.Type == table.Enum && c.Type == table.Text:
 		return !slices.ContainsFunc(old.Labels, func(label string) bool { return int64(len(label)) > capacity(c) })
 	}
-	return old.Type == c.Type && c.Type != "" && grows(old, c)
+	return old.Type == c.Type && grows(old, c)
+}
+
+// holdsInteger reports whether a type has all values of an integer type.
+func holdsInteger(old, c *Column) bool {
+	if strings.Contains(c.Declared, "unsigned") && !old.Unsigned {
+		return false
+	}
+	digits := len(strconv.FormatUint(math.MaxUint64>>(64-valueBits(old)), 10))
+	switch c.Type {
+	case table.Decimal:
+		return c.Length-c.Scale >= digits
+	case table.Double:
+		return old.Type != table.BigInt && !strings.Contains(c.Declared, ",")
+	case table.Text:
+		return capacity(c) > int64(digits) && !old.isZerofill()
+	default:
+		return c.Type.IsInteger() && valueBits(c) >= valueBits(old)
+	}
 }
 
 // grows compares two columns of one type.
@@ -86,20 +151,4 @@ func (t *Table) hasOneCharset() bool {
 		}
 	}
 	return len(sets) <= 1
-}
-
-// CheckCharsets returns the cause of a gap if a table map shows that a column has lost characters. MODIFY gives a column the
-// table's character set unless it names one.
-func (h *History) CheckCharsets(logged *table.Table) (cause string) {
-	t := h.Tables[logged.String()]
-	if t == nil || t.Empty {
-		return ""
-	}
-	for i := range logged.Columns {
-		c, set := t.column(logged.Columns[i].Name), charsetOf(&logged.Columns[i])
-		if c != nil && c.Charset != "" && set != "" && !holdsCharset(c.Charset, set) {
-			return "column " + c.Name + " was converted to the character set " + set + ", which may have rewritten its text"
-		}
-	}
-	return ""
 }

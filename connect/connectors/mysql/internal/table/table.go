@@ -85,6 +85,10 @@ type Details struct {
 	Declared string // the type, such as "tinyint(1)"
 	Default  *Cell  // nil for none; text is in UTF-8
 	Comment  string
+	// Fill is what the existing rows got when the column was added, if a sink cannot tell that from the default. It is NULL if unknown.
+	Fill *Cell
+	// Current is the column in today's catalog, if its default at the time of a change is unknown. See [Table.ForKey].
+	Current *Column
 
 	AutoIncrement bool
 	DefaultsToNow bool
@@ -109,6 +113,23 @@ func (t *Table) Index(column string) int {
 		}
 	}
 	return -1
+}
+
+// ForKey returns the table with today's details in place of unknown ones. A default never stands in for a value in a key, but
+// the schema is part of the key's bytes, which choose a row's partition. So the likeliest default is better than none.
+func (t *Table) ForKey() *Table {
+	presumed := *t
+	presumed.Columns = slices.Clone(t.Columns)
+	for i := range presumed.Columns {
+		c, current := &presumed.Columns[i], t.Columns[i].Current
+		if current == nil || current.loggedSignature() != c.loggedSignature() {
+			continue
+		}
+		if c.Type, c.Details = current.Type, current.Details; c.Nullable != current.Nullable {
+			c.Default, c.DefaultsToNow = nil, false
+		}
+	}
+	return &presumed
 }
 
 // Names returns the column names.
@@ -151,6 +172,12 @@ func (c *Column) Signature() string {
 		}
 		return r
 	}, strings.Join(c.Labels, ","))
+}
+
+func (c *Column) loggedSignature() string {
+	logged := *c
+	logged.Type = c.Type.Logged()
+	return logged.Signature()
 }
 
 // IsInteger reports whether a type is one of TINYINT to BIGINT.
