@@ -22,6 +22,7 @@ type poller struct {
 	values  map[string]string
 	offsets map[string]map[string]any // by table
 	note    string
+	last    plugin.Value
 	source  plugin.Source
 }
 
@@ -51,6 +52,13 @@ func (p *poller) stop() {
 	}
 }
 
+func offsetKey(partition map[string]any) string {
+	if table, ok := partition["table_columns"].(string); ok {
+		return "columns of " + table
+	}
+	return fmt.Sprint(partition["table"])
+}
+
 // batch starts a task if none is running, and returns the first field of each record in its next batch.
 func (p *poller) batch(timeout time.Duration) (rows []string, more bool, err error) {
 	if p.source == nil {
@@ -58,7 +66,7 @@ func (p *poller) batch(timeout time.Duration) (rows []string, more bool, err err
 		if err != nil {
 			return nil, false, err
 		}
-		task.Position = func(partition map[string]any) map[string]any { return p.offsets[fmt.Sprint(partition["table"])] }
+		task.Position = func(partition map[string]any) map[string]any { return p.offsets[offsetKey(partition)] }
 		task.Backlog = func(_ int64, note string) { p.note = note }
 		if p.source, err = sql.Source().Source(p.db.t.Context(), task); err != nil {
 			return nil, false, err
@@ -71,10 +79,11 @@ func (p *poller) batch(timeout time.Duration) (rows []string, more bool, err err
 		return nil, false, ctx.Err()
 	}
 	for _, at := range b.Positions {
-		p.offsets[fmt.Sprint(at.Partition["table"])] = at.Offset
+		p.offsets[offsetKey(at.Partition)] = at.Offset
 	}
 	for _, r := range b.Records {
 		if data, ok := r.Value.Data.(plugin.Struct); ok {
+			p.last = r.Value
 			rows = append(rows, fmt.Sprint(data[0]))
 		} else {
 			rows = append(rows, "failed")

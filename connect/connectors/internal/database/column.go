@@ -25,6 +25,7 @@ type Column struct {
 
 	Declared  string // the type with its modifiers, such as numeric(9,2)[]; domains are replaced by their types
 	Collation string // of text in MariaDB and MySQL
+	Number    int    // PostgreSQL's attnum, which a column keeps until it is dropped; 0 in other databases
 	Generated bool   // the database computes it, and it cannot be written
 	Identity  bool   // GENERATED ALWAYS AS IDENTITY: an INSERT needs OVERRIDING SYSTEM VALUE, and an UPDATE fails
 }

@@ -58,7 +58,7 @@ func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 			a.atthasdef OR a.attidentity <> '' OR y.typdefaultbin IS NOT NULL,
 			a.attidentity <> '' OR `+defaultIsNextval+`,
 			coalesce(array_position((i.indkey::int2[])[0:i.indnkeyatts - 1], a.attnum), 0), base.modifier,
-			a.attgenerated <> '', a.attidentity = 'a', (`+declaredType+`)
+			a.attgenerated <> '', a.attidentity = 'a', (`+declaredType+`), a.attnum
 		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid JOIN pg_class c ON c.oid = a.attrelid
 		JOIN pg_namespace n ON n.oid = c.relnamespace
 		CROSS JOIN LATERAL (`+baseType+`) base
@@ -69,7 +69,7 @@ func (postgres) Columns(ctx context.Context, db Querier, t Table) ([]Column, err
 	return Collect(rows, err, func(r *sql.Rows, c *Column) error {
 		var modifier int
 		err := r.Scan(&c.Name, &c.Kind, &c.Nullable, &c.UnvalidatedNotNull, &c.HasDefault, &c.AutoIncrement, &c.Key, &modifier,
-			&c.Generated, &c.Identity, &c.Declared)
+			&c.Generated, &c.Identity, &c.Declared, &c.Number)
 		if err != nil {
 			return err
 		}

@@ -45,7 +45,7 @@ func (s *scan) loadDefaults(ctx context.Context) (loaded bool, err error) {
 	values := map[string]any{}
 	for _, d := range all {
 		c := database.Find(s.columns, d.column)
-		if c == nil || !hasSchemaDefault(s.config, *c) {
+		if c == nil || c.Generated || inKey(s.config, *c) {
 			continue
 		}
 		if values[c.Name], err = s.evaluate(ctx, d, *c); errors.Is(err, sql.ErrNoRows) {
@@ -58,17 +58,25 @@ func (s *scan) loadDefaults(ctx context.Context) (loaded bool, err error) {
 	return true, nil
 }
 
-// hasSchemaDefault reports whether a column's default goes into its schema. It does not in a key, whose bytes choose the partition.
-func hasSchemaDefault(config plugin.Config, c database.Column) bool {
+// oldValue returns what the rows that predate a column have in it. The catalog's default stands in where the scan has not seen them.
+func (s *scan) oldValue(c database.Column) any {
+	if value, known := s.history.fill(c.Name); known && !inKey(s.config, c) {
+		return value
+	}
+	return s.defaults.values[c.Name]
+}
+
+// inKey reports whether a column may be in a record's key. Its schema then has no default, because a key's bytes choose the partition.
+func inKey(config plugin.Config, c database.Column) bool {
 	all := config.All()
 	for key, class := range all {
 		transform, isType := strings.CutSuffix(key, ".type")
 		if isType && strings.HasSuffix(strings.TrimSpace(class), "ValueToKey") &&
 			slices.ContainsFunc(strings.Split(all[transform+".fields"], ","), func(f string) bool { return strings.TrimSpace(f) == c.Name }) {
-			return false
+			return true
 		}
 	}
-	return c.Key == 0 && !c.Generated
+	return c.Key > 0
 }
 
 // evaluate returns the value of a default, or nil if the rows that predate the column do not have it.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -184,7 +183,7 @@ func TestOffsetSurvivesKeyChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.want(w.open(), want)
-		if offset := slices.Collect(maps.Values(w.offsets))[0]; len(offset) != 2 {
+		if offset := w.offsets["map[protocol:1 table:t]"]; len(offset) != 2 {
 			t.Errorf("after the last row with a time, the offset is %v", offset)
 		}
 	}

@@ -126,6 +126,9 @@ func (s *scan) newPlan(ctx context.Context) (*plan, error) {
 			return nil, err
 		}
 	}
+	if err := s.followColumns(ctx); err != nil {
+		return nil, s.diagnose(ctx, err)
+	}
 	p := &plan{filter: filter{db: s.db}, key: s.key}
 	switch {
 	case s.pos.partial:

@@ -64,7 +64,7 @@ func (s *scan) loadSchema(ctx context.Context, p *pass) error {
 	schema := &plugin.Schema{Kind: plugin.Object, Name: s.table.Name} // as in Confluent's connector; a query's has no name
 	for _, c := range resultColumns(s.db, types, known) {
 		f := s.decoder.Field(c)
-		s.decoder.SetDefault(&f, s.defaults.values[c.Name])
+		s.decoder.SetDefault(&f, s.oldValue(c))
 		p.fields, schema.Fields = append(p.fields, f), append(schema.Fields, plugin.Field{Name: c.Name, Schema: f.Schema})
 	}
 	if !schema.Equal(s.schema) {

@@ -39,6 +39,8 @@ type scan struct {
 	layout
 	origin      origin
 	defaults    defaults
+	history     history
+	gaps        gaps      // shared by the scans of a task
 	describedAt time.Time // zero if the layout has to be read again
 
 	partition map[string]any

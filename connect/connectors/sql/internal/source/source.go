@@ -43,9 +43,10 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return nil, errors.Join(err, db.Close())
 	}
 	status.Set(notes.Key{Kind: "topic"}, sharedTopic(all))
+	differing := gaps{}
 	for _, table := range tables {
 		scan := newScan(db, t.Config, table, t.Log, status)
-		scan.progress.report = t.Progress
+		scan.progress.report, scan.gaps = t.Progress, differing
 		err := scan.describe(ctx)
 		if err == nil {
 			err = scan.resume(ctx, t.Position)
@@ -53,6 +54,7 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		if err != nil {
 			return nil, errors.Join(scan.explain(err), db.Close())
 		}
+		scan.resumeHistory(t.Position)
 		s.scans = append(s.scans, scan)
 	}
 	return s, nil

@@ -46,7 +46,8 @@ func (s *scan) checkEnd(ctx context.Context, last *big.Int) error {
 		s.unsaved, s.failed = []plugin.Position{{Partition: s.partition, Offset: offset}}, s.beyondEnd(last)
 		return nil
 	case refilled: // this note is never cleared
-		s.notes.Set(notes.Key{Table: s.name, Kind: "skipped"}, s.name+" has new rows with numbers up to its offset, which are not sent; "+rereadAdvice)
+		s.notes.Set(notes.Key{Table: s.name, Kind: "skipped"},
+			s.name+" has new rows with numbers up to its offset, which are not sent; "+rereadAdvice)
 	}
 	s.noteEnd(key, short, reset, last)
 	return nil

@@ -1,0 +1,188 @@
+package source
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// A migration changes the rows that were already sent without changing their time or number, and may run while the task is stopped. To
+// notice it, a scan stores its columns. They have a source partition of their own, which is written only when they change, so that the
+// table's offset stays as short as users and other connectors write it.
+const (
+	historyPartition = "table_columns" // has the table's name
+	historyField     = "columns"       // a list of sentColumn, as JSON
+)
+
+// The reasons why a copy cannot get a column's values in the rows that were already sent.
+const (
+	causeValues  = "values"
+	causeReadded = "added again"
+)
+
+// sentColumn is a column that a scan has or had. All fields but the first three are for columns that were added after rows were sent.
+type sentColumn struct {
+	Name    string `json:"name"`
+	Number  int    `json:"number,omitempty"`
+	Dropped bool   `json:"dropped,omitempty"` // a copy still has its values
+
+	Old   *boundary `json:"old_rows,omitempty"` // nil once none is left
+	Fill  string    `json:"fill,omitempty"`     // their value, from encodeValue; "" if unknown
+	Type  string    `json:"type,omitempty"`     // of Fill
+	Cause string    `json:"differs,omitempty"`
+
+	moved bool // it follows a column that it used to precede
+}
+
+// boundary is the position up to which rows were sent without a column.
+type boundary struct {
+	Number string `json:"incrementing,omitempty"`
+	Micros *int64 `json:"micros,omitempty"`
+	Text   string `json:"text,omitempty"`
+}
+
+// history is the stored columns of a scan.
+type history struct {
+	columns []sentColumn // nil if unknown, as for the offsets of earlier releases
+	stored  string
+	changed bool      // columns may differ from stored
+	checked time.Time // the scan's describedAt
+}
+
+func parseHistory(offset map[string]any) (columns []sentColumn, err error) {
+	text, _ := offset[historyField].(string)
+	if json.Unmarshal([]byte(text), &columns) != nil {
+		return nil, errors.New("the offset of " + historyPartition + " is not as the source wrote it; copy it unchanged, or leave it out")
+	}
+	return columns, nil
+}
+
+// unsaved returns the position that the worker has to store, if any.
+func (h *history) unsaved(table string) []plugin.Position {
+	if !h.changed {
+		return nil
+	}
+	h.changed = false
+	text, _ := json.Marshal(h.columns) // it has only text and integers
+	if string(text) == h.stored {
+		return nil
+	}
+	h.stored = string(text)
+	return []plugin.Position{{Partition: map[string]any{historyPartition: table}, Offset: map[string]any{historyField: h.stored}}}
+}
+
+// fill returns what the old rows have in a column, as the driver returned it.
+func (h *history) fill(name string) (value any, known bool) {
+	if i := indexOf(h.columns, name); i >= 0 && h.columns[i].Fill != "" {
+		return decodeValue(h.columns[i].Fill), true
+	}
+	return nil, false
+}
+
+func indexOf(columns []sentColumn, name string) int {
+	return slices.IndexFunc(columns, func(c sentColumn) bool { return c.Name == name })
+}
+
+// reconcile returns the history for a table's present columns, which come first and in their order. Rows were sent up to sent.
+func reconcile(before []sentColumn, now []database.Column, sent *boundary) (after []sentColumn) {
+	last := -1
+	for _, c := range now {
+		i, next := indexOf(before, c.Name), sentColumn{Name: c.Name}
+		switch {
+		case before == nil:
+		case i < 0:
+			next.Old = sent
+		case before[i].Dropped || renumbered(before[i], c, now):
+			next.Old, next.Cause = sent, causeReadded
+		default:
+			next = before[i]
+			next.moved, last = i < last && c.Number == 0 && c.Key == 0, max(last, i)
+		}
+		next.Number = c.Number
+		after = append(after, next)
+	}
+	for _, c := range before {
+		if indexOf(after, c.Name) < 0 {
+			after = append(after, sentColumn{Name: c.Name, Dropped: true})
+		}
+	}
+	return after
+}
+
+// renumbered reports whether PostgreSQL has dropped a column and added it again. It never reuses a number within a table, whereas a
+// restored table or a re-created view has no holes in its numbers.
+func renumbered(before sentColumn, c database.Column, now []database.Column) bool {
+	return before.Number > 0 && c.Number > before.Number &&
+		!slices.ContainsFunc(now, func(o database.Column) bool { return o.Number == before.Number })
+}
+
+// observe updates an added column from the distinct values that a sample of its old rows has. usable means that a schema can state the
+// first of them.
+func (c *sentColumn) observe(values []string, columnType string, usable bool) {
+	switch {
+	case len(values) == 0: // they were all sent again, or deleted
+		c.Old, c.Cause = nil, ""
+	case c.Cause != "":
+	case len(values) > 1, !usable, c.Fill != "" && c.Type == columnType && c.Fill != values[0]:
+		c.Cause = causeValues
+	default:
+		c.Fill, c.Type = values[0], columnType
+	}
+}
+
+const nullValue = "null"
+
+// encodeValue returns a driver's value as text that keeps its Go type. A fill is not stored in the form of its schema, because that
+// changes with the column's type and the connector's settings.
+func encodeValue(value any) string {
+	switch v := value.(type) {
+	case nil:
+		return nullValue
+	case []byte:
+		return "bytes " + strconv.Quote(string(v))
+	case string:
+		return "string " + strconv.Quote(v)
+	case time.Time:
+		return fmt.Sprint("time ", v.UnixMicro())
+	}
+	return fmt.Sprintf("%T %[1]v", value)
+}
+
+// decodeValue reverses encodeValue. It returns nil for other text.
+func decodeValue(encoded string) (value any) {
+	var err error
+	switch kind, text, _ := strings.Cut(encoded, " "); kind {
+	case "string":
+		value, err = strconv.Unquote(text)
+	case "bytes":
+		text, err = strconv.Unquote(text)
+		value = []byte(text)
+	case "time":
+		var micros int64
+		micros, err = strconv.ParseInt(text, 10, 64)
+		value = time.UnixMicro(micros).UTC()
+	case "int64":
+		value, err = strconv.ParseInt(text, 10, 64)
+	case "uint64":
+		value, err = strconv.ParseUint(text, 10, 64)
+	case "float32":
+		var f float64
+		f, err = strconv.ParseFloat(text, 32)
+		value = float32(f)
+	case "float64":
+		value, err = strconv.ParseFloat(text, 64)
+	case "bool":
+		value, err = strconv.ParseBool(text)
+	}
+	if err != nil {
+		return nil
+	}
+	return value
+}
