@@ -82,7 +82,8 @@ func TestEveryRecordSaysWhatOldRowsGot(t *testing.T) {
 	m.Stop()
 	d.run(`ALTER TABLE a ADD dropped varchar(9) DEFAULT 'x' NOT NULL, ADD changed int DEFAULT 1, ADD late int, ADD kept int DEFAULT 4,
 		ADD zero int NOT NULL, ADD epoch date DEFAULT '1970-01-01', ADD touched datetime NULL`,
-		"ALTER TABLE a ALTER dropped DROP DEFAULT, MODIFY changed bigint DEFAULT 2, ALTER late SET DEFAULT 3, MODIFY touched datetime DEFAULT NOW()")
+		"ALTER TABLE a ALTER dropped DROP DEFAULT, MODIFY changed bigint DEFAULT 2, ALTER late SET DEFAULT 3",
+		"ALTER TABLE a MODIFY touched datetime DEFAULT NOW()")
 	for _, step := range []func(){
 		func() { d.run("UPDATE a SET v = 11 WHERE id = 10") },
 		func() { d.run("UPDATE a SET v = 12 WHERE id = 10") },

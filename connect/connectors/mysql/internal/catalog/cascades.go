@@ -14,7 +14,7 @@ import (
 type ForeignKey struct{ Database, Table, Name string }
 
 // cascade matches a line of SHOW CREATE TABLE.
-var cascade = regexp.MustCompile(`(?m)^  CONSTRAINT (.+?) FOREIGN KEY .*\) ON (?:DELETE [A-Z ]+ ON )?(?:DELETE|UPDATE) (?:CASCADE|SET NULL)`)
+var cascade = regexp.MustCompile(`(?m)^  CONSTRAINT (.+?) FOREIGN KEY .*\)[A-Z ]* ON (?:DELETE|UPDATE) (?:CASCADE|SET NULL)`)
 
 // Cascades lists the foreign keys of some tables that change rows inside InnoDB, where the binlog does not see it.
 //
