@@ -78,6 +78,13 @@ func (h *history) unsaved(table string) []plugin.Position {
 	return []plugin.Position{{Partition: map[string]any{historyPartition: table}, Offset: map[string]any{historyField: h.stored}}}
 }
 
+// recheckGaps has the next poll look at the old rows if a copy lacks their values, since they may just have been sent again.
+func (h *history) recheckGaps() {
+	if slices.ContainsFunc(h.columns, func(c sentColumn) bool { return c.Cause != "" }) {
+		h.checked = time.Time{}
+	}
+}
+
 // fill returns what the old rows have in a column, as the driver returned it.
 func (h *history) fill(name string) (value any, known bool) {
 	if i := indexOf(h.columns, name); i >= 0 && h.columns[i].Fill != "" {

@@ -122,3 +122,20 @@ func TestStoredValuesKeepTheirType(t *testing.T) {
 		t.Error("damaged columns were accepted")
 	}
 }
+
+func TestNoteEndsWithTheBackfill(t *testing.T) {
+	t.Parallel()
+	db, url := newTestDB(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, a INT, at DATETIME NOT NULL)",
+		"INSERT INTO t VALUES (1, 1, '2026-01-01 00:00:00'), (2, 2, '2026-01-01 00:00:00')")
+	w := newWorker(t, url, "mode=timestamp")
+	s := w.open()
+	w.drain(s)
+	for i, step := range []string{"ALTER TABLE t RENAME a TO c", "UPDATE t SET at = '2026-01-02 00:00:00'"} {
+		if _, err := db.Exec(step); err != nil {
+			t.Fatal(err)
+		}
+		if w.drain(s); (w.note == "") != (i == 1) {
+			t.Errorf("after %s, the note is %q", step, w.note)
+		}
+	}
+}

@@ -164,6 +164,9 @@ func (s *scan) moveTo(at position) []plugin.Position {
 	if sameOffset(offset, s.saved) {
 		return nil
 	}
+	if s.timed() {
+		s.history.recheckGaps()
+	}
 	if s.saved = offset; len(offset) == 0 {
 		s.saved = nil
 	}
