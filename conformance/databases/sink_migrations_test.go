@@ -3,6 +3,7 @@ package databases
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -125,23 +126,133 @@ func TestSinkStopsIfAColumnCannotBeWidened(t *testing.T) {
 	wantWords(t, s.write(longer), "column flags", "drop the table")
 }
 
-func TestStatusNamesAColumnThatRounds(t *testing.T) {
+// notingSink returns a sink and the note in its status.
+func (d *database) notingSink(values map[string]string) (*sink, *string) {
+	d.t.Helper()
+	task, err := d.task(sql.Sink(), values)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	note := new(string)
+	task.Backlog = func(_ int64, text string) { *note = text }
+	opened, err := sql.Sink().Sink(d.t.Context(), task)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	d.t.Cleanup(func() { _ = opened.Close() })
+	return &sink{d: d, sink: opened}, note
+}
+
+func wantNote(t *testing.T, note *string, part string) {
+	t.Helper()
+	if !strings.Contains(*note, part) || part == "" && *note != "" {
+		t.Errorf("the note is %q, want %q", *note, part)
+	}
+}
+
+// polled returns a record as the JDBC source sends it.
+func polled(id any, fields ...any) *plugin.Record {
+	key := kind(plugin.Int32)
+	if _, isText := id.(string); isText {
+		key = kind(plugin.String)
+	}
+	return &plugin.Record{Value: object(append([]any{"id", key, id}, fields...)...)}
+}
+
+func TestColumnsOfAUsersDesignAreNotAltered(t *testing.T) {
 	t.Parallel()
 	db := open(t, "postgresql")
-	db.run("CREATE TABLE t (f real)")
-	task, err := db.task(sql.Sink(), nil)
-	if err != nil {
-		t.Fatal(err)
+	db.run("CREATE TABLE t (id int PRIMARY KEY, f real, n numeric(9,2), m int NOT NULL DEFAULT 1)")
+	s, note := db.notingSink(upserts("auto.evolve", "true"))
+	s.mustWrite(polled("1", "f", kind(plugin.Float64), 0.1, "n", kind(plugin.String), "7"))
+	wantNote(t, note, "")
+	s.mustWrite(polled("02", "f", kind(plugin.Float64), 0.1234567890123))
+	wantNote(t, note, "column f of table t has less precision")
+	wantNote(t, note, "column id of table t stores text")
+	wantWords(t, s.write(polled("3", "m", kind(plugin.Int32), nil)), "column m of table t is NOT NULL")
+	equal(t, db.rows("SELECT concat(id + 1, ' ', f) AS r FROM t ORDER BY id"), "r=2 0.1", "r=3 0.12345679")
+}
+
+func TestSinkRoundsIfAColumnCannotBeWidened(t *testing.T) {
+	t.Parallel()
+	db := open(t, "postgresql")
+	db.run("CREATE TABLE t (id int PRIMARY KEY, f real)", "CREATE VIEW v AS SELECT f FROM t")
+	s, note := db.notingSink(copying("auto.evolve", "true"))
+	s.mustWrite(captured("id", "id", kind(plugin.Int32), int32(1), "f", kind(plugin.Float64), 0.1))
+	wantNote(t, note, "")
+	s.mustWrite(captured("id", "id", kind(plugin.Int32), int32(1), "f", kind(plugin.Float64), 0.1234567890123))
+	wantNote(t, note, "column f of table t has less precision")
+}
+
+func TestColumnsFollowFieldsThatChange(t *testing.T) {
+	t.Parallel()
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
+		s, note := db.notingSink(upserts("auto.create", "true", "auto.evolve", "true"))
+		price, amount := decimal("1.25")
+		text := kind(plugin.String)
+		s.mustWrite(polled(int32(7), "n", &plugin.Schema{Kind: plugin.Int32}, int32(1), "d", price, amount, "b", kind(plugin.Bool), true))
+		s.mustWrite(polled("007", "n", text, "01234"), polled("8", "n", text, nil), polled("9", "d", text, "1.50"))
+		equal(t, db.rows("SELECT id, n FROM t ORDER BY id"), "id=007 n=01234", "id=7 n=1", "id=8 n=<nil>", "id=9 n=<nil>")
+		wantWords(t, s.write(polled("9", "d", text, "007")), "column d", "drop the table")
+		if err := s.write(polled("9", "b", text, "yes")); db.kind == "postgresql" {
+			wantWords(t, err, "column b", "drop the table")
+		} else { // a boolean is an integer
+			equal(t, db.rows("SELECT b FROM t WHERE b IS NOT NULL ORDER BY id"), "b=1", "b=yes")
+		}
+		wantNote(t, note, "")
+	})
+}
+
+func TestPartitionedCopyFollowsADroppedColumn(t *testing.T) {
+	t.Parallel()
+	db := open(t, "postgresql")
+	db.run("CREATE TABLE t (id int PRIMARY KEY, v text NOT NULL) PARTITION BY RANGE (id)", "CREATE TABLE t1 PARTITION OF t DEFAULT",
+		"CREATE TABLE other (v text NOT NULL)",
+		"CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN INSERT INTO other VALUES (NULL); RETURN new; END $$",
+		"CREATE TRIGGER f BEFORE INSERT ON t FOR EACH ROW WHEN (new.id = 2) EXECUTE FUNCTION f()")
+	s := db.sink(upserts("auto.evolve", "true"))
+	wantWords(t, s.write(polled(int32(2))), `relation "other"`)
+	equal(t, db.rows("SELECT attnotnull::text AS n FROM pg_attribute WHERE attrelid = 't'::regclass AND attname = 'v'"), "n=true")
+	s.mustWrite(polled(int32(1)))
+}
+
+func TestStatusNamesAKeyThatIgnoresCase(t *testing.T) {
+	t.Parallel()
+	db := open(t, "mariadb")
+	db.run("CREATE TABLE t (id varchar(9) COLLATE utf8mb4_general_ci PRIMARY KEY)")
+	s, note := db.notingSink(upserts())
+	s.mustWrite(polled("a"))
+	wantNote(t, note, "")
+	s.mustWrite(polled("A"))
+	wantNote(t, note, "column id of table t has the collation utf8mb4_general_ci")
+}
+
+func TestStatusNamesALongValueThatANewRowLacks(t *testing.T) {
+	t.Parallel()
+	forEachDatabase(t, serverKinds(), func(t *testing.T, db *database) {
+		s, note := db.notingSink(copying())
+		id := &plugin.Schema{Kind: plugin.String, Name: "io.debezium.data.Uuid"}
+		row := func(n, v string) *plugin.Record {
+			return captured("id n", "id", id, "00000000-0000-0000-0000-00000000000"+n, "n", kind(plugin.Int32), int32(1), "v", kind(plugin.String), v)
+		}
+		const unchanged = "__debezium_unavailable_value"
+		s.mustWrite(row("1", "long"), row("1", unchanged), row("1", unchanged))
+		wantNote(t, note, "")
+		s.mustWrite(row("1", unchanged), row("2", unchanged))
+		wantNote(t, note, "column v of table t may lack long values")
+	})
+}
+
+func TestSinksCreateTheOffsetsTableAtOnce(t *testing.T) {
+	t.Parallel()
+	db := open(t, "postgresql")
+	var all sync.WaitGroup
+	for range 6 {
+		all.Go(func() {
+			if _, err := db.task(sql.Sink(), nil); err != nil {
+				t.Error(err)
+			}
+		})
 	}
-	var note string
-	task.Backlog = func(_ int64, text string) { note = text }
-	opened, err := sql.Sink().Sink(t.Context(), task)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer opened.Close()
-	(&sink{d: db, sink: opened}).mustWrite(&plugin.Record{Value: object("f", kind(plugin.Float64), 0.1234567890123)})
-	if !strings.Contains(note, "column f of table t") {
-		t.Errorf("the note is %q", note)
-	}
+	all.Wait()
 }

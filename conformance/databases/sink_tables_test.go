@@ -245,7 +245,8 @@ func TestColumnsFollowASourceThatWidensAndDropsThem(t *testing.T) {
 		s := db.sink(upserts("auto.evolve", "true"))
 		s.wantRecordError(`{"id": 1, "n": 99999, "gone": 1}`, "range") // without a schema, the value may be a mistake
 		s.wantRecordError(`{"id": 1}`, "gone")
-		s.deliver(record)
+		n := kind(plugin.Int16)
+		s.deliver(&plugin.Record{Topic: "t", Value: object("id", n, int16(3), "f", kind(plugin.Float32), float32(1), "gone", n, int16(1))}, record)
 		db.run("INSERT INTO t (id) VALUES (2)")
 		equal(t, db.rows("SELECT id, n FROM t WHERE gone IS NULL AND (id = 2 OR f = 0.1234567890123) ORDER BY id"), "id=1 n=1099511627776", "id=2 n=3")
 	})

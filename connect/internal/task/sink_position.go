@@ -28,6 +28,13 @@ type LogStore interface {
 	SetLogs(ctx context.Context, logs map[plugin.Place]string) error
 }
 
+// LossDetector is a [plugin.Keeper] that can tell an offset that its target has lost from one that it never had.
+type LossDetector interface {
+	// ResolveMissing is called for a newly assigned partition without an offset in the target. committed reports whether the group has
+	// one. If the offset was lost, ResolveMissing fails, or stores the offset 0 in the target and reports that.
+	ResolveMissing(ctx context.Context, p plugin.Place, committed bool) (rewound bool, err error)
+}
+
 const (
 	// truncatedLog is stored instead of a log id once an offset was found beyond the log end offset. Without it, the
 	// offset would look valid again as soon as the log had grown past it.
@@ -219,9 +226,9 @@ func (s *Sink) resumeCommitted(tp plugin.Place, log partitionLog, committed offs
 // would duplicate or skip records.
 func (s *Sink) resumeFromTarget(ctx context.Context, logs map[plugin.Place]partitionLog, committed offsets) error {
 	partitions := slices.Collect(maps.Keys(logs))
-	inTarget, err := s.keeper.Kept(ctx, partitions)
+	inTarget, err := s.targetOffsets(ctx, partitions, committed)
 	if err != nil {
-		return fmt.Errorf("read offsets from the target: %w", err)
+		return err
 	}
 	stored, err := s.store.Logs(ctx, partitions)
 	if err != nil {
@@ -257,6 +264,28 @@ func (s *Sink) resumeFromTarget(ctx context.Context, logs map[plugin.Place]parti
 	}
 	maps.DeleteFunc(changed, func(tp plugin.Place, log string) bool { return stored[tp] == log })
 	return errors.Join(rejected, s.setLogs(ctx, changed))
+}
+
+// targetOffsets returns the offsets of newly assigned partitions in the target, after a [LossDetector] has replaced the lost ones.
+func (s *Sink) targetOffsets(ctx context.Context, partitions []plugin.Place, committed offsets) (map[plugin.Place]int64, error) {
+	inTarget, err := s.keeper.Kept(ctx, partitions)
+	if err != nil {
+		return nil, fmt.Errorf("read offsets from the target: %w", err)
+	}
+	detector, detects := s.keeper.(LossDetector)
+	for _, tp := range partitions {
+		if _, has := inTarget[tp]; has || !detects {
+			continue
+		}
+		rewound, err := detector.ResolveMissing(ctx, tp, committed[tp.Topic][tp.Partition].EpochOffset().Offset >= 0)
+		if err != nil {
+			return nil, err
+		}
+		if rewound {
+			inTarget[tp] = 0
+		}
+	}
+	return inTarget, nil
 }
 
 // refreshEnds lists the log end offset again if the target's offset is beyond it. The partition's previous owner may be a
@@ -366,8 +395,9 @@ func (s *Sink) checkTarget(ctx context.Context) error {
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("read offsets from the target: %w", err)
 	}
+	_, detects := s.keeper.(LossDetector)
 	for _, tp := range partitions {
-		if stored, has := inTarget[tp]; has && stored < s.next[tp] {
+		if stored, has := inTarget[tp]; err == nil && (has || detects) && stored < s.next[tp] {
 			s.Logger.Warn("the target has gone back to an earlier offset, so the sink writes the later records again",
 				slog.String("topic", tp.Topic), slog.Int("partition", int(tp.Partition)), slog.Int64("offset", stored))
 			return errRejoin

@@ -141,25 +141,50 @@ func TestAGroupOffsetOfADeletedTopicIsNotUsed(t *testing.T) {
 	}
 }
 
+// forgetfulKeeper never has an offset, as if it were restored to before each write.
+type forgetfulKeeper struct{ fakeKeeper }
+
+func (*forgetfulKeeper) Kept(context.Context, []plugin.Place) (map[plugin.Place]int64, error) {
+	return map[plugin.Place]int64{}, nil
+}
+
+func (*forgetfulKeeper) ResolveMissing(_ context.Context, _ plugin.Place, committed bool) (bool, error) {
+	return committed, nil
+}
+
 func TestIdleSinkRewritesWhatItsTargetHasLost(t *testing.T) {
 	t.Parallel()
+	written := make(chanSink, 100)
+	expectWrites(t, &fakeKeeper{chanSink: written, next: 1}, written, "two", "two") // as if it were restored after each write
+}
+
+func TestIdleSinkRewritesAPartitionWhoseOffsetIsGone(t *testing.T) {
+	t.Parallel()
+	written := make(chanSink, 100)
+	expectWrites(t, &forgetfulKeeper{fakeKeeper{chanSink: written}}, written, "one", "one")
+}
+
+// expectWrites runs a sink of the records one and two until it has written the wanted ones in their order.
+func expectWrites(t *testing.T, target plugin.Sink, written chanSink, want ...string) {
+	t.Helper()
 	fake, err := kfake.NewCluster(kfake.SeedTopics(1, "in"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(fake.Close)
-	target := &fakeKeeper{chanSink: make(chanSink, 100), next: 1} // as if it were restored after each write
 	s, _ := newSinkOfTwoRecords(t, fake, target)
 	s.checkInterval = 50 * time.Millisecond
 	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
 	defer stop()
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx, func() {}) }()
-	for range 2 {
+	for len(want) > 0 {
 		select {
-		case got := <-target.chanSink:
-			if got != "two" {
-				t.Errorf("got %s, want two", got)
+		case got := <-written:
+			if got == want[0] {
+				want = want[1:]
+			} else if got < want[0] {
+				t.Errorf("got %s, want %s", got, want[0])
 			}
 		case err := <-ended:
 			t.Fatalf("the record was not written again: %v", err)

@@ -1,6 +1,7 @@
 package coerce
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strconv"
@@ -126,15 +127,53 @@ func (c *Column) holdsAllOf(narrow *Column) bool {
 // RoundsByDesign reports whether the column is one such as FLOAT(7,2), whose source sends floats with more digits than it shows.
 func (c *Column) RoundsByDesign() bool { return c.rule.class == floats && c.scaled }
 
-// Respells reports whether a column of integers would store text such as 007 as a number that reads differently.
+// IsInteger reports whether the column is one for integers.
+func (c *Column) IsInteger() bool {
+	return c.rule.class == integers || c.rule.class == numerics && strings.EqualFold(c.Declared, "integer")
+}
+
+// Respells reports whether the column may store text as a value that reads differently, such as 7.00 for 007. param is the result of
+// [Column.Convert].
 func (c *Column) Respells(data, param any) bool {
 	text, isText := data.(string)
-	n, isInteger := param.(int64)
-	if !isText || !isInteger || c.rule.class != integers && (c.rule.class != numerics || !strings.EqualFold(c.Declared, "integer")) {
+	if !isText {
 		return false
 	}
-	var buffer [20]byte
-	return text != string(strconv.AppendInt(buffer[:0], n, 10))
+	var buffer [32]byte
+	switch stored := param.(type) {
+	case int64:
+		return text != string(strconv.AppendInt(buffer[:0], stored, 10))
+	case uint64:
+		return text != string(strconv.AppendUint(buffer[:0], stored, 10))
+	case float64:
+		return text != string(appendFloat(buffer[:0], stored, cmp.Or(c.precision, 64)))
+	case string:
+		return c.respellsText(text, stored)
+	}
+	return true
+}
+
+func (c *Column) respellsText(text, param string) bool {
+	switch c.rule.class {
+	case decimals:
+		n, _ := parseNumber(text)
+		zeros, isPlain := strings.CutPrefix(text, n.String())
+		_, fraction, _ := strings.Cut(text, ".")
+		return !isPlain || strings.Trim(zeros, ".0") != "" || c.scaled && len(fraction) != c.scale
+	case others, documents, arrays, vectors: // the server parses the text
+		return c.database != PostgreSQL || c.base != "json"
+	}
+	return text != param
+}
+
+// Conflates reports whether the collation of a column of MySQL takes text for equal to a plainer one: in lower case, without accents,
+// or without trailing spaces. Of two keys that it takes for equal, that is true for at least one.
+func (c *Column) Conflates(text string) bool {
+	if strings.HasSuffix(text, " ") && !strings.Contains(c.Collation, "_nopad_") && !strings.Contains(c.Collation, "_0900_") {
+		return true
+	}
+	return c.rule.class == texts && strings.HasSuffix(c.Collation, "_ci") &&
+		strings.ContainsFunc(text, func(r rune) bool { return r >= 'A' && r <= 'Z' || r >= utf8.RuneSelf })
 }
 
 // Shortens reports whether a column of 32-bit floats would store a double such as 0.1 as a float that only reads the same. The

@@ -43,3 +43,33 @@ func TestWidened(t *testing.T) {
 		}
 	}
 }
+
+func TestRespells(t *testing.T) {
+	t.Parallel()
+	for declared, texts := range map[string][2]string{ // one that is kept, and one that is not
+		"integer": {"-7", "007"}, "numeric(10,2)": {"7.50", "7"}, "numeric": {"7.50", "07.5"}, "real": {"0.1", "1e1"},
+		"date": {"2020-01-02", "2020-01-02T00:00:00Z"}, "boolean": {"", "yes"}, "uuid": {"", "ABC"}, "text": {"007", ""}, "json": {"1", ""},
+	} {
+		c := NewColumn(PostgreSQL, Description{Declared: declared}, time.UTC)
+		for i, text := range texts {
+			if param, _, err := c.Convert(nil, text); text != "" && (err != nil || c.Respells(text, param) != (i == 1)) {
+				t.Errorf("%q in %s: got %v, %v", text, declared, param, err)
+			}
+		}
+	}
+}
+
+func TestConflates(t *testing.T) {
+	t.Parallel()
+	for collation, want := range map[string]string{"utf8mb4_general_ci": "A,é,a ,", "utf8mb4_bin": "a ,", "utf8mb4_0900_bin": ""} {
+		c, got := NewColumn(MySQL, Description{Declared: "varchar(9)", Collation: collation}, time.UTC), ""
+		for _, text := range []string{"a-1", "A", "é", "a "} {
+			if c.Conflates(text) {
+				got += text + ","
+			}
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", collation, got, want)
+		}
+	}
+}

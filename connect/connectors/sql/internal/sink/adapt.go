@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -60,7 +59,7 @@ func (s *sink) convert(t *table, name string, schema *plugin.Schema, data any) (
 		return data, nil // earlier releases made such columns for structs
 	}
 	if schema == nil && changeevent.IsBinary(kind) {
-		return changeevent.Bytes(data)
+		return s.decodeBytes(t, name, data)
 	}
 	if schema == s.epochTime && changeevent.IsTemporal(kind) {
 		return s.sinceEpoch(data), nil
@@ -87,49 +86,20 @@ func (m *mapping) sinceEpoch(data any) any {
 	return time.Unix(n/perSecond, n%perSecond*int64(m.timestampUnit)).UTC()
 }
 
-const unchangedAdvice = "the table lacks the row, and the record lacks a long value that did not change. Copy the row into the table, " +
-	"or set errors.tolerance=all; REPLICA IDENTITY FULL on the source table prevents this"
+const hexNote = "gets text without a schema that is read as base64, but could also be hexadecimal; " +
+	"if the source has binary.handling.mode=hex, set it to bytes, and take a snapshot"
 
-// omit removes the fields that hold the placeholder from a row, so that their columns keep their current values.
-//
-// Databases validate the row of an upsert before they look up its key, so an upsert that omits a NOT NULL column fails
-// even if the row exists. Such an upsert becomes an update, and omit returns a second row that makes the record fail
-// if the update matched nothing.
-func (s *sink) omit(t *table, r *record, unchanged []int) (next *record) {
-	r.partial = true
-	for _, i := range slices.Backward(unchanged) {
-		c := s.column(t, r.names[i])
-		if _, isText := r.values[i].(string); r.kind == insert && isText && isTextColumn(c) {
-			continue // nothing is overwritten, and the placeholder is more informative than null
-		}
-		s.warnOnce(t, c.Name, "a record lacks this long value because it did not change. An existing row keeps it, but a new row, "+
-			"also one whose key changed, does not get it; REPLICA IDENTITY FULL on the source table prevents this")
-		if r.kind == upsert && !c.Nullable && !c.HasDefault {
-			next = &record{kind: ensure, names: slices.Clone(r.names), schemas: slices.Clone(r.schemas), values: slices.Clone(r.values), key: r.key}
-			for _, j := range unchanged {
-				if j <= i { // the later ones were already removed
-					next.values[j] = nil
-				}
-			}
-			r.kind = update
-		}
-		r.names, r.schemas, r.values = slices.Delete(r.names, i, i+1), slices.Delete(r.schemas, i, i+1), slices.Delete(r.values, i, i+1)
+// decodeBytes decodes a field without a schema for a binary column. The status has a note for as long as all of its values could be
+// hexadecimal.
+func (s *sink) decodeBytes(t *table, name string, data any) (any, error) {
+	decoded, err := changeevent.Bytes(data)
+	switch text, _ := data.(string); {
+	case err != nil || t.isBase64[name] || !changeevent.IsBase64(text):
+	case changeevent.IsHex(text):
+		s.note(t.Table, name, hexNote)
+	default:
+		t.isBase64[name] = true
+		s.notes.Set(noteKey(t.Table, name, hexNote), "")
 	}
-	return next
-}
-
-// isTextColumn is false for LONGTEXT with a binary collation, which is how MariaDB shows JSON.
-func isTextColumn(c *database.Column) bool {
-	return strings.HasSuffix(c.Kind, "text") && c.Collation != "utf8mb4_bin" || c.Kind == "varchar" || c.Kind == "character varying"
-}
-
-// composeEnsure builds a statement that inserts a row only if its key does not exist.
-func (s *sink) composeEnsure(st *statement, name string, all, key []field) {
-	s.composeInsert(st, name, all, key)
-	from := ""
-	if s.db.Kind.IsMySQL() {
-		from = " FROM DUAL"
-	}
-	st.text = strings.TrimSuffix(st.head, "VALUES ") + "SELECT " + st.row[1:len(st.row)-1] + from +
-		" WHERE NOT EXISTS (SELECT 1 FROM " + name + " WHERE " + s.condition(st, key) + ")"
+	return decoded, err
 }

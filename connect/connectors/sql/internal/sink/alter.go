@@ -18,7 +18,7 @@ import (
 )
 
 // With auto.evolve, a column follows a source that has widened or dropped it. That happens only when a record with a schema would
-// otherwise fail or be rounded, so a table that takes its records is never altered. SQLite cannot alter a column.
+// otherwise fail, or when a copy (see fieldtypes.go) would store another value. SQLite cannot alter a column.
 
 func (s *sink) mayAlter() bool { return s.evolve && s.db.Kind != database.SQLite }
 
@@ -40,31 +40,63 @@ func (s *sink) rejectValue(ctx context.Context, t *table, r *record, p *param, c
 	return err
 }
 
-// roundValue widens a column that would round a value. If it cannot, a copy by change capture stops where a new table would keep the
-// value. Other records are rounded, as their table may be meant to do, and the status says so.
+// roundValue widens a column that would round a value, if it is a copy or the sink has made it. If there is no wider type, a copy stops
+// where a new table would keep the value. Other values are rounded, as their table may be meant to do, and the status says so.
 func (s *sink) roundValue(ctx context.Context, t *table, r *record, p *param) error {
-	schema := r.schemas[p.field]
-	if schema != nil && schema != p.rounds {
-		if err := s.widen(ctx, t, r, p); err != nil {
+	if schema := r.schemas[p.field]; schema != nil && schema != p.rounds {
+		var err error
+		if first, _ := r.firstType(p.field); first.Created || r.isCopy(p.field) {
+			err = s.widen(ctx, t, r, p)
+		}
+		f, isDouble := r.values[p.field].(float64)
+		switch {
+		case errors.As(err, new(refusedAlterError)):
+			s.warnOnce(t, p.column.Name, err.Error())
+		case err != nil:
 			return err
-		}
-		if f, ok := r.values[p.field].(float64); ok && float64(float32(f)) == f { // a real has fewer digits only as text
+		case isDouble && float64(float32(f)) == f: // a real has fewer digits only as text
 			return nil
-		}
-		if r.captured && !p.column.RoundsByDesign() && s.fitsNewColumn(r, p.field) {
-			return migrationError{fmt.Errorf("table %s: column %s (%s) would round or alter a value. %s",
-				t.Table, p.column.Name, p.column.Declared, migrationAdvice)}
+		case r.isCopy(p.field) && !p.column.RoundsByDesign() && s.fitsNewColumn(r, p.field):
+			return wouldAlter(t, p)
 		}
 		p.rounds = schema
 	}
-	const text = "the column has less precision than the values, and rounds them"
-	if !s.warned[warningKey{t.Table, p.column.Name, text}] {
-		s.warnOnce(t, p.column.Name, text)
-		s.rounding = append(s.rounding, fmt.Sprintf("%s of table %s", p.column.Name, t.Table))
-		if s.report != nil {
-			s.report(0, "values are rounded to the precision of column "+strings.Join(s.rounding, ", ")+"; a wider type would keep them")
+	s.note(t.Table, p.column.Name, "has less precision than the values, and rounds them; a wider type would keep them")
+	return nil
+}
+
+func wouldAlter(t *table, p *param) error {
+	return migrationError{fmt.Errorf("table %s: column %s (%s) would round or alter a value. %s",
+		t.Table, p.column.Name, p.column.Declared, migrationAdvice)}
+}
+
+// respellValue handles text that a column of another type would store in a form of its own. A field that has become text needs a text
+// column. Other text is how many sources send decimals, times and UUIDs, so only for integers is that suspect.
+func (s *sink) respellValue(ctx context.Context, t *table, r *record, p *param) error {
+	schema := r.schemas[p.field]
+	becameText := schema.Kind == plugin.String && !changeevent.IsDebeziumType(schema) && r.retyped(p.field)
+	if becameText || r.captured && p.column.IsInteger() {
+		if err := s.widen(ctx, t, r, p); err != nil {
+			return err
+		}
+		if s.fitsNewColumn(r, p.field) {
+			return wouldAlter(t, p)
 		}
 	}
+	if p.respells = schema; p.column.IsInteger() {
+		s.note(t.Table, p.column.Name, "stores text such as 007 as a number; a text type would keep it")
+	}
+	return nil
+}
+
+// shortenValue widens a copy's column of 32-bit floats for a double. The value reads the same in either, so the task goes on without.
+func (s *sink) shortenValue(ctx context.Context, t *table, r *record, p *param) error {
+	if r.isCopy(p.field) {
+		if err := s.widen(ctx, t, r, p); err != nil && !errors.As(err, new(refusedAlterError)) {
+			return err
+		}
+	}
+	p.shortens = r.schemas[p.field]
 	return nil
 }
 
@@ -90,7 +122,7 @@ func (s *sink) widen(ctx context.Context, t *table, r *record, p *param) error {
 	if err != nil {
 		return nil //nolint:nilerr // the field has no type to compare
 	}
-	wider := p.column.Widened(fresh, schema, data, r.captured)
+	wider := p.column.Widened(fresh, schema, data, r.isCopy(p.field))
 	if wider == "" {
 		return nil
 	}
@@ -159,8 +191,11 @@ var lacksValue = regexp.MustCompile(`^(?:Field|Column) '(.*)' (?:doesn't have a 
 // nullColumn returns the column whose NOT NULL constraint a change has violated, or nil.
 func (s *sink) nullColumn(err error, c *change) *database.Column {
 	const notNullViolation = "23502"
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == notNullViolation && e.TableName == s.storedName(c.table.Name) {
-		return database.Find(c.table.columns, e.ColumnName)
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && e.Code == notNullViolation {
+		// The error names the partition. One from another table has the context of a trigger or a foreign key.
+		if e.TableName == s.storedName(c.table.Name) || !c.table.hidesKeys && e.Where == "" {
+			return database.Find(c.table.columns, e.ColumnName)
+		}
 	} else if e, ok := errors.AsType[*mysql.MySQLError](err); ok && lacksValue.MatchString(e.Message) {
 		return database.Find(c.table.columns, lacksValue.FindStringSubmatch(e.Message)[1])
 	}
@@ -168,7 +203,7 @@ func (s *sink) nullColumn(err error, c *change) *database.Column {
 }
 
 // requiredColumn returns a [requiredColumnError] if that is the cause of a change's error, and the sink may make the column nullable.
-// A null that is not from change capture fails its record, since the constraint may be meant to reject it.
+// A null in a field that was always optional fails its record unless it is from change capture: the constraint may be meant to reject it.
 func (s *sink) requiredColumn(err error, c *change) error {
 	if c == nil || !c.whole || !s.mayAlter() {
 		return nil
@@ -178,7 +213,7 @@ func (s *sink) requiredColumn(err error, c *change) error {
 		return nil
 	}
 	switch i := slices.IndexFunc(c.params, func(p param) bool { return p.column.Name == column.Name }); {
-	case i < 0, c.params[i].hadNull && c.params[i].captured:
+	case i < 0, c.params[i].hadNull && c.params[i].followsNull:
 		return requiredColumnError{c.table, column.Name}
 	case c.params[i].hadNull:
 		return s.classify(fmt.Errorf("column %s of table %s is NOT NULL: %w. %s", column.Name, c.table.Table, err, migrationAdvice), c)
@@ -201,21 +236,36 @@ func (s *sink) alterColumn(ctx context.Context, t *table, column, action string,
 	quoted := s.db.Quote(column)
 	clause := "ALTER COLUMN " + quoted + " " + action
 	if s.db.Kind.IsMySQL() {
-		_, rest, found := strings.Cut(t.version, "\n  "+quoted+" ")
-		definition, _, _ := strings.Cut(rest, "\n")
-		if !found || !strings.HasPrefix(definition, t.types[column].Declared) {
+		definition := columnDefinition(t, quoted)
+		if !strings.HasPrefix(definition, t.types[column].Declared) {
 			return fmt.Errorf("the records no longer fit column %s of table %s, whose definition cannot be read; alter it by hand", column, t.Table)
 		}
-		clause = "MODIFY " + quoted + " " + edit(strings.TrimSuffix(definition, ","))
+		clause = "MODIFY " + quoted + " " + edit(definition)
 	}
 	return s.alter(ctx, t, column, "ALTER TABLE "+database.Quoted(s.db, t.Table)+" "+clause)
 }
 
 // alter runs statements that change a column, and returns errAltered if they succeed. Their failure is never the record's.
 func (s *sink) alter(ctx context.Context, t *table, column string, statements ...string) error {
-	if err := s.execDDL(ctx, "ALTER", t.Table, statements...); err != nil {
-		return migrationError{fmt.Errorf("table %s: column %s cannot follow the records: %s. %s", t.Table, column, err.Error(), migrationAdvice)}
+	if cause := s.execDDL(ctx, "ALTER", t.Table, statements...); cause != nil {
+		err := fmt.Errorf("table %s: column %s cannot follow the records: %s. %s", t.Table, column, cause.Error(), migrationAdvice)
+		if isRefusal(cause) {
+			err = refusedAlterError{err}
+		}
+		return migrationError{err}
 	}
 	delete(s.tables, t.Table)
 	return errAltered
+}
+
+// refusedAlterError is the error of an ALTER that would fail again.
+type refusedAlterError struct{ error }
+
+// isRefusal reports whether an ALTER has failed for lack of a privilege, or because a view or a constraint depends on the column.
+func isRefusal(err error) bool {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return slices.Contains([]string{"0A", "2B", "42"}, e.Code[:min(2, len(e.Code))])
+	}
+	e, ok := errors.AsType[*mysql.MySQLError](err)
+	return ok && (string(e.SQLState[:2]) == "42" || slices.Contains([]uint16{1025, 1347, 1832, 1833, 3780}, e.Number))
 }

@@ -16,6 +16,7 @@ import (
 type batch struct {
 	changes []*change
 	tables  []*table // the descriptions that the values were checked against
+	omitted map[tableColumn]*omissions
 }
 
 // recordError is an error that a record causes before it reaches a table.
@@ -45,7 +46,7 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 	for range maxAttempts {
 		var b batch
 		err := s.plan(ctx, &b, records)
-		if err == nil {
+		if err = cmp.Or(s.saveTypes(ctx), err); err == nil {
 			err = s.commit(ctx, &b, beforeCommit)
 		}
 		if required, ok := errors.AsType[requiredColumnError](err); ok {
@@ -54,6 +55,7 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 			err = s.addLabels(ctx, missing)
 		}
 		if err == nil {
+			s.checkOmissions(ctx, &b)
 			return nil
 		}
 		if errors.Is(err, errAltered) {
@@ -94,6 +96,9 @@ func (s *sink) plan(ctx context.Context, b *batch, records []*plugin.Record) err
 // add appends a row to a batch that will get at most remaining more rows. Only consecutive rows share a change. Rows
 // are never reordered or dropped, since constraints, collations and triggers can make the order significant.
 func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record, remaining int) error {
+	if err := s.trackTypes(ctx, name, r); err != nil {
+		return err
+	}
 	t, err := s.ensureTable(ctx, name, r)
 	if t != nil && !slices.Contains(b.tables, t) {
 		b.tables = append(b.tables, t)
@@ -102,7 +107,7 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 		return err
 	}
 	if r.mismatchedKey != "" {
-		s.warnOnce(t, r.mismatchedKey, "the key and the value of a record differ in this field. The field is taken from the value, as before, "+
+		s.note(t.Table, r.mismatchedKey, "gets a field in which the key and the value of a record differ. It is taken from the value, as before, "+
 			"so a tombstone does not find it. A new connector would take it from the key; to do the same, drop the field with ReplaceField")
 	}
 	if err := s.checkUnits(ctx, t, r, len(b.changes) > 0); err != nil {
@@ -112,10 +117,15 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 	if err == nil {
 		err = s.appendRow(ctx, b, t, r, remaining)
 	}
-	if err == nil && missing != nil {
-		err = s.appendRow(ctx, b, t, missing, remaining)
+	switch {
+	case err != nil:
+		return err
+	case missing != nil:
+		return s.appendRow(ctx, b, t, missing, remaining)
+	case len(r.omitted) > 0 && r.kind == upsert:
+		s.addOmissions(b, r)
 	}
-	return err
+	return nil
 }
 
 func (s *sink) appendRow(ctx context.Context, b *batch, t *table, r *record, remaining int) error {

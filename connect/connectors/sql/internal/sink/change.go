@@ -30,9 +30,12 @@ type param struct {
 	field  int
 	column *coerce.Column
 	isEnum bool
-	rounds *plugin.Schema // the column is known to round values of this schema, and may
+	caveat *caveat // nil if there is none, or its note was given
 
-	hadNull, captured bool // the last null was in an optional field, and in a change event
+	// The column is known to round, respell or shorten values of these schemas, and may.
+	rounds, respells, shortens *plugin.Schema
+
+	hadNull, followsNull bool // the last null for a NOT NULL column was in an optional field, and the column should allow it too
 }
 
 // change holds the rows of consecutive records that share a statement.
@@ -56,15 +59,7 @@ func (s *sink) addRow(ctx context.Context, c *change, r *record) error {
 		if err != nil {
 			return s.rejectValue(ctx, c.table, r, p, err)
 		}
-		switch data, schema := r.values[p.field], r.schemas[p.field]; {
-		case data == nil:
-			p.hadNull, p.captured = schema != nil && schema.Optional, r.captured
-		case rounded || r.captured && p.column.Respells(data, v):
-			err = s.roundValue(ctx, c.table, r, p)
-		case schema != nil && p.column.Shortens(data):
-			err = s.widen(ctx, c.table, r, p)
-		}
-		if err != nil {
+		if err := s.checkValue(ctx, c.table, r, p, v, rounded); err != nil {
 			return err
 		}
 		if limit := c.table.maxValue; limit > 0 && sizeOf(v) > limit {
@@ -75,6 +70,28 @@ func (s *sink) addRow(ctx context.Context, c *change, r *record) error {
 	}
 	c.values = values
 	c.rows++
+	return nil
+}
+
+// checkValue handles a value that its column accepts, but may not give back as it was. v is its parameter.
+func (s *sink) checkValue(ctx context.Context, t *table, r *record, p *param, v any, rounded bool) error {
+	data, schema := r.values[p.field], r.schemas[p.field]
+	if p.caveat != nil {
+		s.checkCaveat(t, p, data)
+	}
+	switch {
+	case data == nil:
+		if p.column.NotNull {
+			p.hadNull, p.followsNull = schema != nil && schema.Optional, r.captured || r.wasRequired(p.field)
+		}
+	case rounded:
+		return s.roundValue(ctx, t, r, p)
+	case schema == nil:
+	case schema != p.respells && p.column.Respells(data, v):
+		return s.respellValue(ctx, t, r, p)
+	case schema != p.shortens && p.column.Shortens(data):
+		return s.shortenValue(ctx, t, r, p)
+	}
 	return nil
 }
 
@@ -132,6 +149,7 @@ func (s *sink) statementFor(t *table, r *record) (*statement, error) {
 	s.compose(st, all, key)
 	for i, p := range st.params {
 		st.params[i].isEnum = r.schemas[p.field] != nil && r.schemas[p.field].Name == coerce.EnumName
+		st.params[i].caveat = s.caveatFor(r, p.field, p.column, slices.Contains(r.key, r.names[p.field]))
 	}
 	t.statements = append(t.statements[max(0, len(t.statements)+1-maxStatements):], st)
 	return st, nil
@@ -171,7 +189,8 @@ func (s *sink) checkCollision(t *table, r *record, earlier []field, f field) err
 func (s *sink) compose(st *statement, all, key []field) {
 	name := database.Quoted(s.db, st.table.Table)
 	if st.table.rowSecurity && st.kind != insert && st.kind != upsert {
-		s.warnOnce(st.table, st.kind, "row security applies to the sink's user, so rows that a policy hides are not updated or deleted")
+		s.note(st.table.Table, "", "has row security for the sink's user, so rows that a policy hides are not updated or deleted; "+
+			"give the user BYPASSRLS, or a policy for all rows")
 	}
 	switch st.kind {
 	case truncate:
@@ -249,7 +268,7 @@ func (s *sink) updatable(t *table, all, key []field) []field {
 	return slices.DeleteFunc(s.writable(t, all), func(f field) bool {
 		isKey := slices.Contains(key, f)
 		if f.Identity && !isKey {
-			s.warnOnce(t, f.Name, "the column is GENERATED ALWAYS AS IDENTITY, so the field is written only into new rows")
+			s.note(t.Table, f.Name, "is GENERATED ALWAYS AS IDENTITY, so the field is written only into new rows")
 		}
 		return isKey || f.Identity
 	})

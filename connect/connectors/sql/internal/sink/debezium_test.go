@@ -21,10 +21,11 @@ const eventTopic = "db.main.orders"
 
 // eventSink is a sink of Debezium's class on SQLite.
 type eventSink struct {
-	t   *testing.T
-	db  *sql.DB
-	url string
-	log strings.Builder
+	t    *testing.T
+	db   *sql.DB
+	url  string
+	log  strings.Builder
+	note string // in the status
 	plugin.Sink
 }
 
@@ -50,7 +51,10 @@ func (e *eventSink) config(settings ...string) plugin.Config {
 func (e *eventSink) start(settings ...string) *eventSink {
 	e.t.Helper()
 	log := slog.New(slog.NewTextHandler(&e.log, nil))
-	s, err := openSink(e.t.Context(), plugin.Task{Connector: "c", Config: e.config(settings...), Log: log})
+	e.note = ""
+	s, err := openSink(e.t.Context(), plugin.Task{
+		Connector: "c", Config: e.config(settings...), Log: log, Backlog: func(_ int64, note string) { e.note = note },
+	})
 	if err != nil {
 		e.t.Fatal(err)
 	}
@@ -265,7 +269,8 @@ func TestRecordsBecomeRows(t *testing.T) {
 			ddl: "CREATE TABLE t (id PRIMARY KEY, item BLOB)", settings: named, records: records{event("c", 1, "dGVh")}, want: "t(id,item): 1 tea",
 		},
 		"bytes that may be hex": {
-			ddl: "CREATE TABLE t (id PRIMARY KEY, item BLOB)", settings: named, records: records{event("c", 1, "00ff")}, want: "schemas.enable",
+			ddl: "CREATE TABLE t (id PRIMARY KEY, item BLOB)", settings: named,
+			records: records{event("c", 1, strings.Repeat("00ff", 6))}, want: "schemas.enable",
 		},
 		"null":    {settings: named, records: records{defaulted}, want: "t(id,a): 1 -"},
 		"default": {settings: named + " replace.null.with.default=true", records: records{defaulted}, want: "t(id,a): 1 d"},
@@ -319,9 +324,6 @@ func TestConfigurationProblems(t *testing.T) {
 		"primary.key.mode=record_value connector.class=SqlSink":          "error: only the key of a deletion",
 		"truncate.enabled=true connector.class=SqlSink":                  "warning: only " + debeziumClass,
 		"table.name.format=${source.table} connector.class=SqlSink":      "warning: only " + debeziumClass,
-		"quote.identifiers=sometimes":                                    "warning: want always",
-		"collection.naming.strategy=com.example.Mine":                    "warning: Java classes",
-		"topics.to.tables.mapping=a":                                     `warning: "a" is not topic:table`,
 		"unavailable.value.placeholder=hex:x":                            "warning: want hexadecimal",
 		"cloud.events.schema.name.pattern=(":                             "warning: error parsing",
 		"table.naming.strategy=io.debezium.x.DefaultTableNamingStrategy": "",

@@ -41,7 +41,9 @@ func (s *sink) ensureTable(ctx context.Context, name database.Table, r *record) 
 		if s.column(t, field) != nil { // added for another field, or by another task
 			continue
 		}
-		err := s.addColumn(ctx, name, r, slices.Index(r.names, field))
+		i := slices.Index(r.names, field)
+		err := s.addColumn(ctx, name, r, i)
+		r.setFirstType(i, err == nil)
 		wider, describeErr := s.describe(ctx, name)
 		switch {
 		case describeErr != nil:
@@ -94,6 +96,9 @@ func (s *sink) createTable(ctx context.Context, name database.Table, r *record) 
 		statements = append(statements, recordFullName(s.db, name))
 	}
 	err = s.execDDL(ctx, "CREATE", name, statements...)
+	for i := range r.names {
+		r.setFirstType(i, err == nil)
+	}
 	t, describeErr := s.describe(ctx, name)
 	if t != nil { // another task may have created it first
 		return t, nil

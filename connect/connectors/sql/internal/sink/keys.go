@@ -139,6 +139,10 @@ func tableKeys() []plugin.Key {
 			Name: "collection.naming.strategy", Aliases: []string{"table.naming.strategy"}, Importance: plugin.Low,
 			Doc: "For Debezium's class: DefaultCollectionNamingStrategy, or PassthroughCollectionNamingStrategy, which keeps the dots.",
 		},
+		{
+			Name: "column.naming.strategy", Default: "io.debezium.sink.naming.DefaultColumnNamingStrategy", Importance: plugin.Low,
+			Doc: "Only the default is supported: a column has the name of its field. The transform ReplaceField renames fields.",
+		},
 		{Name: "auto.create", Type: plugin.Flag, Default: "false", Doc: "Whether a missing table is created from the schema of the records."},
 		{Name: "auto.evolve", Type: plugin.Flag, Default: "false", Doc: "Whether missing columns are added, and columns follow fields that are widened or dropped."},
 		enumKey(plugin.Key{
@@ -153,11 +157,10 @@ func tableKeys() []plugin.Key {
 // must not stop a connector.
 func ignoredKeys() []plugin.Key {
 	const (
-		retries  = "tasks retry with exponential backoff"
-		pool     = "a task writes through one connection at a time"
-		batches  = "a batch always has the same result as writing its records one by one"
-		dialect  = "that database is not supported"
-		strategy = "io.debezium.sink.naming.DefaultColumnNamingStrategy"
+		retries = "tasks retry with exponential backoff"
+		pool    = "a task writes through one connection at a time"
+		batches = "a batch always has the same result as writing its records one by one"
+		dialect = "that database is not supported"
 	)
 	keys := []plugin.Key{
 		{Name: "batch.size", Doc: "Records in one batch.", Ignored: "consumer.override.max.poll.records sets the batch size"},
@@ -179,10 +182,6 @@ func ignoredKeys() []plugin.Key {
 		{Name: "mssql.use.merge.holdlock", Doc: "For SQL Server.", Ignored: dialect},
 		{Name: "table.types", Doc: "Kinds of tables.", Ignored: "the table that table.name.format names is written, whatever its kind"},
 		{Name: "collection.table.format", Doc: "Another format of table names.", Ignored: "Debezium does not use it either"},
-		{
-			Name: "column.naming.strategy", Default: strategy, Doc: "Class that names columns.",
-			Ignored: "Java classes cannot be loaded, so a column has the name of its field; ReplaceField renames fields",
-		},
 		{Name: "date.timezone", Default: "UTC", Doc: "Time zone of dates.", Ignored: "a date is written as it is, and no time zone shifts it"},
 		{
 			Name: "date.calendar.system", Default: "PROLEPTIC_GREGORIAN", Doc: "Calendar of dates before 1582.",
@@ -196,7 +195,8 @@ func ignoredKeys() []plugin.Key {
 }
 
 func checkSink(ctx context.Context, c plugin.Config) []plugin.Problem {
-	_, problems := newMapping(c)
+	m, problems := newMapping(c)
+	problems = append(problems, m.names.unsupported...)
 	if slices.ContainsFunc(problems, func(p plugin.Problem) bool { return !p.Warning }) {
 		return problems
 	}

@@ -29,10 +29,13 @@ const (
 	maxDeletes = 64
 )
 
-func (mariadb) describe(ctx context.Context, db *database.DB, t *table) (err error) {
+func (m mariadb) describe(ctx context.Context, db *database.DB, t *table) (err error) {
 	if t.engine, err = queryText(ctx, db, "SELECT t.engine FROM information_schema.tables t JOIN information_schema.engines e "+
 		"ON e.engine = t.engine AND e.transactions = 'NO'"+whereTable, t.Name, t.Schema, t.Schema); err != nil {
 		return err
+	}
+	for i, c := range t.columns { // MariaDB's catalog has the default NULL as text
+		t.columns[i].HasDefault = c.HasDefault && !strings.Contains(columnDefinition(t, m.Quote(c.Name)), " DEFAULT NULL")
 	}
 	t.hidesKeys = !strings.HasPrefix(t.version, "CREATE TABLE")
 	if err := t.readUniqueKeys(ctx, db, "SELECT index_name, coalesce(column_name, '') FROM information_schema.statistics"+whereTable+
@@ -40,6 +43,13 @@ func (mariadb) describe(ctx context.Context, db *database.DB, t *table) (err err
 		return err
 	}
 	return db.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&t.maxValue)
+}
+
+// columnDefinition returns what follows the quoted name of a column in its table's definition, or "".
+func columnDefinition(t *table, quoted string) string {
+	_, rest, _ := strings.Cut(t.version, "\n  "+quoted+" ")
+	line, _, _ := strings.Cut(rest, "\n")
+	return strings.TrimSuffix(line, ",")
 }
 
 // version returns the table definition, which is much faster to query than the columns.

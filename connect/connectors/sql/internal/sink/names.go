@@ -1,8 +1,10 @@
 package sink
 
 import (
+	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
@@ -18,44 +20,55 @@ type naming struct {
 	normalize    bool              // all other non-alphanumeric characters become underscores too
 	mapped       map[string]string // tables by topic
 	fold         bool              // names are folded to lower case, like unquoted names in PostgreSQL
+
+	// unsupported has the settings that would change names, and have no effect. A new configuration is refused for them.
+	unsupported []plugin.Problem
 }
 
 func newNaming(c plugin.Config, debezium bool) (n naming, problems []plugin.Problem) {
-	warn := func(key, text string) {
-		problems = append(problems, plugin.Problem{Key: key, Text: text, Warning: true})
-	}
+	refuse := func(key, text string) { n.unsupported = append(n.unsupported, plugin.Problem{Key: key, Text: text}) }
 	n = naming{format: c.String("table.name.format"), underscores: debezium, normalize: c.Flag("table.name.normalize"), fold: debezium}
 	switch quote := enumValue(c, "quote.sql.identifiers"); quote {
 	case "":
 	case "never", "false", "always", "true":
 		n.fold = quote == "never" || quote == "false"
 	default:
-		warn("quote.sql.identifiers", "want always, never, true or false; the default applies")
+		refuse("quote.sql.identifiers", "want always, never, true or false")
 	}
-	switch class := enumValue(c, "collection.naming.strategy"); class[strings.LastIndexByte(class, '.')+1:] {
-	case "", "defaultcollectionnamingstrategy", "defaulttablenamingstrategy":
-	case "passthroughcollectionnamingstrategy":
+	switch strategy(c, "collection") {
+	case "", "defaultcollection", "defaulttable":
+	case "passthroughcollection":
 		n.underscores = false
 	default:
-		warn("collection.naming.strategy", "Java classes cannot be loaded, so the default applies; use table.name.format or RegexRouter")
+		refuse("collection.naming.strategy", "Java classes cannot be loaded; remove the key, and name tables with table.name.format or RegexRouter")
+	}
+	if !slices.Contains([]string{"", "defaultcolumn"}, strategy(c, "column")) {
+		refuse("column.naming.strategy", "Java classes cannot be loaded; remove the key, and rename fields with the transform ReplaceField")
 	}
 	n.mapped = map[string]string{}
 	for _, entry := range c.List("topics.to.tables.mapping") {
 		topic, table, _ := strings.Cut(entry, ":")
 		if table = strings.TrimSpace(table); table == "" {
-			warn("topics.to.tables.mapping", fmt.Sprintf("%q is not topic:table, and has no effect", entry))
+			refuse("topics.to.tables.mapping", fmt.Sprintf("%q is not topic:table", entry))
 			continue
 		}
 		n.mapped[strings.TrimSpace(topic)] = table
 	}
 	for _, match := range regexp.MustCompile(`\$\{source\.([^}]*)}`).FindAllStringSubmatch(n.format, -1) {
 		if !debezium {
-			warn("table.name.format", "only "+debeziumClass+" fills in "+match[0])
+			text := "only " + debeziumClass + " fills in " + match[0]
+			problems = append(problems, plugin.Problem{Key: "table.name.format", Text: text, Warning: true})
 			continue
 		}
 		n.sourceFields = append(n.sourceFields, match[1])
 	}
 	return n, problems
+}
+
+// strategy returns the class that names collections or columns, in lower case and without its package and NamingStrategy.
+func strategy(c plugin.Config, of string) string {
+	class := enumValue(c, of+".naming.strategy")
+	return strings.TrimSuffix(class[strings.LastIndexByte(class, '.')+1:], "namingstrategy")
 }
 
 // renames reports whether any table name can differ from the one that [naming.legacyTable] returns.
@@ -105,6 +118,45 @@ func (n *naming) table(topic string, e *changeevent.Event) (database.Table, erro
 	}
 	t := database.ParseTable(n.foldUnquoted(name))
 	return database.Table{Schema: show.Replace(t.Schema), Name: show.Replace(t.Name)}, nil
+}
+
+// origin returns the parts of an event that its table's name is derived from, or "" if the user has chosen the table.
+func (n *naming) origin(topic string, e *changeevent.Event) string {
+	if _, mapped := n.mapped[topic]; mapped {
+		return ""
+	}
+	if !strings.Contains(n.format, "${topic}") {
+		topic = ""
+	}
+	return strings.TrimPrefix(strings.ReplaceAll(string(n.appendKey(nil, topic, e)), "\x00", "/"), "/")
+}
+
+// claimTable returns an error if two names, such as a.b_c and a_b.c or Users and users, lead to one table, and their rows could
+// replace each other.
+func (s *sink) claimTable(ctx context.Context, t database.Table, from *plugin.Record, e *changeevent.Event) (err error) {
+	name, target, ignoresCase := s.names.origin(from.Topic, e), database.QuotedName(t), s.db.Kind == database.SQLite
+	if name == "" {
+		return nil
+	}
+	if s.db.Kind.IsMySQL() {
+		if err := s.db.QueryRowContext(ctx, "SELECT @@lower_case_table_names > 0").Scan(&ignoresCase); err != nil {
+			return err
+		}
+	}
+	if ignoresCase {
+		target = strings.ToLower(target)
+	}
+	other, err := s.claims.Claim(ctx, target+" by "+s.names.format, name, from.Origin.SourceTopic)
+	if err != nil || other == "" {
+		return err
+	}
+	problem := fmt.Sprintf("is the table of both %s and %s; name a table for topic %s in topics.to.tables.mapping, "+
+		"which may be the same one", other, name, from.Topic)
+	if (s.keys.mode == noKey || s.keys.mode == kafkaKey || s.mode == insert && !s.deletes) && !s.truncates {
+		s.note(t, "", problem)
+		return nil
+	}
+	return migrationError{fmt.Errorf("rows would replace each other: table %s %s", t, problem)}
 }
 
 // foldUnquoted folds a qualified name, except for the parts that the user wrote in quotes.

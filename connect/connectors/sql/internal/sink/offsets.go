@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
@@ -46,6 +48,9 @@ func createOffsets(ctx context.Context, db *conn) error {
 		return nil
 	}
 	if _, err := db.ExecContext(ctx, offsetsStatement(db)); err != nil {
+		if columns, _ := db.Columns(ctx, db, t); len(columns) > 0 { // in PostgreSQL, IF NOT EXISTS fails if another sink creates it meanwhile
+			return nil
+		}
 		return fmt.Errorf("%w; offsets are stored in the database so that no record is written twice. "+
 			"Alternatively, set exactly.once=false, or have this table created:\n%s",
 			db.Explain(err, "CREATE", t), offsetsStatement(db))
@@ -54,7 +59,10 @@ func createOffsets(ctx context.Context, db *conn) error {
 }
 
 // offsetSink is a sink that stores its offsets in the same transaction as its rows.
-type offsetSink struct{ *sink }
+type offsetSink struct {
+	*sink
+	marked *sync.Map // the partitions that this task knows to have a mark; see offsets_lost.go
+}
 
 // Kept implements plugin.Keeper.
 func (k *offsetSink) Kept(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]int64, error) {
@@ -71,11 +79,13 @@ func (k *offsetSink) Kept(ctx context.Context, partitions []plugin.Place) (map[p
 	}
 	next := map[plugin.Place]int64{}
 	for _, o := range all {
-		for _, p := range partitions {
-			if p == o.Place {
-				next[p] = o.next
-			}
+		if !slices.Contains(partitions, o.Place) {
+			continue
 		}
+		if err := k.mark(ctx, o.Place); err != nil {
+			return nil, err
+		}
+		next[o.Place] = o.next
 	}
 	return next, nil
 }
@@ -89,7 +99,7 @@ func (k *offsetSink) WriteKept(ctx context.Context, records []*plugin.Record, sp
 func (k *offsetSink) writeWithOffsets(
 	ctx context.Context, records []*plugin.Record, spans []plugin.Span, inserted func(*sql.Tx, plugin.Place) error,
 ) error {
-	return k.write(ctx, records, func(tx *sql.Tx) error {
+	err := k.write(ctx, records, func(tx *sql.Tx) error {
 		for _, s := range spans {
 			isNew, err := k.advanceOffset(ctx, tx, s)
 			if err == nil && isNew {
@@ -101,9 +111,13 @@ func (k *offsetSink) writeWithOffsets(
 		}
 		return nil
 	})
+	for i := 0; i < len(spans) && err == nil; i++ {
+		err = k.mark(ctx, spans[i].Place)
+	}
+	return err
 }
 
-// advanceOffset updates a partition's offset, provided that the stored offset equals the span's start or is missing.
+// advanceOffset updates a partition's offset, provided that the stored offset equals the span's start, or that there never was one.
 func (k *offsetSink) advanceOffset(ctx context.Context, tx *sql.Tx, s plugin.Span) (isNew bool, err error) {
 	h := k.db.Placeholder
 	result, err := tx.ExecContext(ctx, "UPDATE "+offsetsTable+" SET next_offset = "+h(1)+" WHERE connector = "+h(2)+" AND topic = "+h(3)+
@@ -115,12 +129,19 @@ func (k *offsetSink) advanceOffset(ctx context.Context, tx *sql.Tx, s plugin.Spa
 	if n, err := result.RowsAffected(); err != nil || n == 1 {
 		return false, err
 	}
-	_, err = tx.ExecContext(ctx, "INSERT INTO "+offsetsTable+" (connector, topic, topic_partition, next_offset) VALUES ("+
-		h(1)+", "+h(2)+", "+h(3)+", "+h(4)+")", k.connector, s.Topic, s.Partition, s.Next)
-	if k.db.isDuplicate(err) {
-		return false, fmt.Errorf("%s-%d from %d: the database was restored or has failed over, or %w", s.Topic, s.Partition, s.From, plugin.ErrMoved)
+	if _, marked := k.marked.Load(s.Place); !marked {
+		if err := insertOffset(ctx, k.db, tx, k.connector, s.Place, s.Next); !k.db.isDuplicate(err) {
+			return true, err
+		}
 	}
-	return true, err
+	return false, fmt.Errorf("%s-%d from %d: the database was restored or has failed over, or %w", s.Topic, s.Partition, s.From, plugin.ErrMoved)
+}
+
+func insertOffset(ctx context.Context, db *conn, q database.Querier, connector string, p plugin.Place, next int64) error {
+	h := db.Placeholder
+	_, err := q.ExecContext(ctx, "INSERT INTO "+offsetsTable+" (connector, topic, topic_partition, next_offset) VALUES ("+
+		h(1)+", "+h(2)+", "+h(3)+", "+h(4)+")", connector, p.Topic, p.Partition, next)
+	return err
 }
 
 // moveOffsets sets the offsets that a sink stores in its database.
@@ -151,8 +172,7 @@ func moveOffsets(ctx context.Context, name string, c plugin.Config, next map[plu
 			" AND topic = "+db.Placeholder(2)+" AND topic_partition = "+db.Placeholder(3),
 			name, tp.Topic, tp.Partition)
 		if err == nil && at >= 0 {
-			_, err = tx.ExecContext(ctx, "INSERT INTO "+offsetsTable+" (connector, topic, topic_partition, next_offset) VALUES ("+
-				db.Placeholder(1)+", "+db.Placeholder(2)+", "+db.Placeholder(3)+", "+db.Placeholder(4)+")", name, tp.Topic, tp.Partition, at)
+			err = insertOffset(ctx, db, tx, name, tp, at)
 		}
 		if err != nil {
 			return err

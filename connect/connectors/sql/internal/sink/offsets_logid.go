@@ -45,13 +45,13 @@ func newOffsetSink(ctx context.Context, s *sink) (plugin.Sink, error) {
 		if has, err = hasLogColumn(ctx, s.db); err == nil && !has { // another task may have added it
 			s.log.Warn("weir_offsets has no column log_id, so the sink will not notice if it is connected to another Kafka cluster; "+
 				"have the table's owner run the statement", slog.String("statement", addLogColumn), slog.Any("error", alterErr))
-			return &offsetSink{s}, nil
+			return &offsetSink{s, new(sync.Map)}, nil
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &logIDSink{offsetSink: offsetSink{s}, logs: map[plugin.Place]string{}}, nil
+	return &logIDSink{offsetSink: offsetSink{s, new(sync.Map)}, logs: map[plugin.Place]string{}}, nil
 }
 
 func hasLogColumn(ctx context.Context, db *conn) (bool, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -37,10 +36,13 @@ type record struct {
 	names         []string
 	schemas       []*plugin.Schema // nil where there is none
 	values        []any
-	key           []string // columns of the primary key
-	mismatchedKey string   // a key column whose data differs between the record's key and value
-	captured      bool     // it comes from change capture
-	partial       bool     // unchanged long values are left out
+	key           []string    // columns of the primary key
+	mismatchedKey string      // a key column whose data differs between the record's key and value
+	captured      bool        // it comes from change capture
+	partial       bool        // unchanged long values are left out
+	omitted       []string    // those of their columns that have no note yet
+	topic         string      // as it was read
+	first         *firstTypes // nil unless the types are tracked
 }
 
 func (r *record) set(name string, s *plugin.Schema, data any) {
@@ -58,23 +60,21 @@ func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table,
 		return t, nil, recordError{err}
 	}
 	if reason := s.skipReason(&e); reason != "" {
-		if n := (warningKey{name: from.Topic, text: reason}); !s.warned[n] {
-			s.warned[n] = true
-			s.log.Warn("records of this kind are skipped", slog.String("topic", from.Topic), slog.String("reason", reason))
-		}
+		s.noteSkipped(from.Topic, reason)
 		return t, nil, nil
 	}
 	if r, err = s.row(from, &e); err != nil {
-		return t, nil, s.explainRowError(ctx, from.Topic, &e, err)
+		return t, nil, s.explainRowError(ctx, from, &e, err)
 	}
-	if t, err = s.tableOf(ctx, from.Topic, &e); err != nil {
+	if t, err = s.tableOf(ctx, from, &e); err != nil {
 		return t, nil, err
 	}
 	return t, r, nil
 }
 
 // tableOf returns the name of an event's table.
-func (s *sink) tableOf(ctx context.Context, topic string, e *changeevent.Event) (database.Table, error) {
+func (s *sink) tableOf(ctx context.Context, from *plugin.Record, e *changeevent.Event) (database.Table, error) {
+	topic := from.Topic
 	s.route = s.names.appendKey(s.route[:0], topic, e)
 	t, known := s.routes[string(s.route)]
 	if known {
@@ -85,6 +85,9 @@ func (s *sink) tableOf(ctx context.Context, topic string, e *changeevent.Event) 
 		return t, recordError{err}
 	}
 	if t, err = s.resolveTable(ctx, topic, t, e.Envelope); err != nil {
+		return t, err
+	}
+	if err := s.claimTable(ctx, t, from, e); err != nil {
 		return t, err
 	}
 	if len(s.routes) >= maxCached {
@@ -108,6 +111,12 @@ func (m *mapping) event(r *plugin.Record) (changeevent.Event, error) {
 	return changeevent.Event{Op: changeevent.Tombstone}, nil
 }
 
+// The reasons for skipping an event that leave rows in a table.
+const (
+	skipsTruncate = "a truncate event needs truncate.enabled=true"
+	skipsDelete   = "a deletion needs delete.enabled=true"
+)
+
 // skipReason returns why an event is skipped, or "" if it is not.
 func (m *mapping) skipReason(e *changeevent.Event) string {
 	switch {
@@ -116,9 +125,9 @@ func (m *mapping) skipReason(e *changeevent.Event) string {
 	case e.Op == changeevent.Metadata:
 		return "heartbeats, schema changes, transaction boundaries and messages change no table"
 	case e.Op == changeevent.Truncate && !m.truncates:
-		return "a truncate event needs truncate.enabled=true"
+		return skipsTruncate
 	case e.Op != changeevent.Truncate && !m.deletes:
-		return "a deletion needs delete.enabled=true"
+		return skipsDelete
 	case e.Op == changeevent.Tombstone && (m.keys.mode != recordKey || len(m.names.sourceFields) > 0):
 		return "with this pk.mode or table.name.format a tombstone does not identify its row; the delete event before it does"
 	}
@@ -131,7 +140,8 @@ func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 		return &record{kind: truncate}, nil
 	}
 	r := &s.current
-	*r = record{kind: s.mode, names: r.names[:0], schemas: r.schemas[:0], values: r.values[:0], captured: e.IsCaptured()}
+	*r = record{kind: s.mode, names: r.names[:0], schemas: r.schemas[:0], values: r.values[:0], topic: from.Origin.SourceTopic}
+	r.captured = isCaptured(from, e)
 	if err := s.addKey(r, from, e.Row); err != nil {
 		return nil, err
 	}
@@ -152,6 +162,11 @@ func (s *sink) row(from *plugin.Record, e *changeevent.Event) (*record, error) {
 		return nil, errors.New("field.include.list and field.exclude.list leave no field of the record")
 	}
 	return r, nil
+}
+
+// isCaptured reports whether a record comes from change capture. A tombstone shows that only by the name of its key's schema.
+func isCaptured(from *plugin.Record, e *changeevent.Event) bool {
+	return e.IsCaptured() || e.Op == changeevent.Tombstone && from.Key.Schema != nil && strings.HasSuffix(from.Key.Schema.Name, ".Key")
 }
 
 // replacesKey reports whether a value field overwrites the key column of the same name. A field that equals the record's

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // When the source's primary key changes, the records no longer identify the rows of the copy: an upsert would overwrite or duplicate a
@@ -20,13 +21,19 @@ func (s *sink) checkKey(t *table, r *record) error {
 	if r.kind == insert || r.kind == truncate || t.hidesKeys {
 		return nil
 	}
-	columns := slices.Clone(r.key)
-	for i, name := range r.key {
+	var columns []string
+	for _, name := range r.key {
 		if c := s.column(t, name); c != nil {
-			columns[i] = c.Name
+			name = c.Name
 		}
+		columns = append(columns, name)
 	}
 	if t.isUnique(columns) || r.kind != upsert && t.ownsKey(columns) {
+		return nil
+	}
+	exist := !slices.ContainsFunc(columns, func(name string) bool { return s.column(t, name) == nil })
+	if exist && !r.captured && s.mode != upsert { // the user may mean to update all rows with a value
+		s.note(t.Table, "", "has no unique index on "+describeKey(r.key)+" of the records, so a record updates or deletes every row that matches")
 		return nil
 	}
 	return migrationError{fmt.Errorf("table %s has %s, but the records have %s; drop the table or change its key "+
@@ -49,11 +56,11 @@ type missingKeyError struct{ error }
 
 // explainRowError returns the error for a record that is not a row. If it lacks the key that its table has, the source's key may have
 // changed. A change event is not at fault then, since all later ones lack it too.
-func (s *sink) explainRowError(ctx context.Context, topic string, e *changeevent.Event, cause error) error {
+func (s *sink) explainRowError(ctx context.Context, from *plugin.Record, e *changeevent.Event, cause error) error {
 	if !errors.As(cause, new(missingKeyError)) {
 		return recordError{cause}
 	}
-	name, err := s.tableOf(ctx, topic, e)
+	name, err := s.tableOf(ctx, from, e)
 	if err != nil {
 		return err
 	}

@@ -2,14 +2,18 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"log/slog"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
 // The kinds of writes.
@@ -30,6 +34,7 @@ type sink struct {
 	db          *conn
 	log         *slog.Logger
 	connector   string
+	retryTopic  string // of replayed dead letters
 	create      bool
 	evolve      bool
 	exactlyOnce bool // offsets are stored in the same database as the rows
@@ -39,10 +44,11 @@ type sink struct {
 	route   []byte                    // buffer for the routes key
 	current record                    // buffer for the row being planned
 	tables  map[database.Table]*table
-	warned  map[warningKey]bool
+	claims  sinkstate.Claims // of tables, by the names that they were derived from
+	firsts  map[tableTopic]*firstTypes
 
-	rounding []string                       // the columns that have rounded values
-	report   func(bytes int64, note string) // sets the note in the status; nil outside of a worker
+	notes  *notes.Notes
+	warned map[warningKey]bool
 }
 
 func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
@@ -59,9 +65,11 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	m.types = changeevent.Types{Database: db.Kind, PostGIS: db.Quote(c.String("dialect.postgres.postgis.schema"))}
 	basic := enumValue(c, "schema.evolution") == "basic"
 	s := &sink{
-		mapping: m, db: db, log: t.Log, connector: t.Connector, report: t.Backlog,
-		create: c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
+		mapping: m, db: db, log: t.Log, connector: t.Connector, notes: notes.New(t.Log, "the tables may differ from the records", t.Backlog),
+		retryTopic: dlqheaders.RetryTopic(cmp.Or(c.String("consumer.override.group.id"), "connect-"+t.Connector)),
+		create:     c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
 		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, warned: map[warningKey]bool{},
+		firsts: map[tableTopic]*firstTypes{},
 	}
 	var opened plugin.Sink = s
 	if s.exactlyOnce {
@@ -72,6 +80,9 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	}
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
+	}
+	for _, p := range m.names.unsupported {
+		s.notes.Set(notes.Key{Kind: p.Key + p.Text}, p.Key+" has no effect: "+p.Text)
 	}
 	return opened, nil
 }

@@ -19,6 +19,7 @@ type table struct {
 	statements     []*statement              // cache of the most recent statements
 	longNames      map[string]string         // maps a column to the field whose name was truncated to it
 	units          map[string]string         // by field, the time schemas that have been checked
+	isBase64       map[string]bool           // by field, whether text without a schema has proved not to be hexadecimal
 	uniqueKeys     [][]string                // the columns of each unique index
 	hidesKeys      bool                      // it is a view, or the user may not see its indexes
 	rowSecurity    bool                      // PostgreSQL's policies apply to the sink
@@ -54,7 +55,7 @@ func (s *sink) describe(ctx context.Context, name database.Table) (*table, error
 	}
 	t := &table{
 		Table: name, version: version, columns: columns,
-		types: map[string]*coerce.Column{}, longNames: map[string]string{}, units: map[string]string{},
+		types: map[string]*coerce.Column{}, longNames: map[string]string{}, units: map[string]string{}, isBase64: map[string]bool{},
 	}
 	for _, c := range columns {
 		desc := coerce.Description{Name: c.Name, Declared: c.Declared, Collation: c.Collation, NotNull: !c.Nullable}
@@ -110,20 +111,6 @@ func (s *sink) storedTable(t database.Table) database.Table {
 // column returns the column of a field, or nil.
 func (s *sink) column(t *table, field string) *database.Column {
 	return database.Find(t.columns, s.storedName(field))
-}
-
-// warningKey identifies a warning that is logged only once.
-type warningKey struct {
-	table      database.Table
-	name, text string
-}
-
-// warnOnce logs a warning about a table or column, once per task run.
-func (s *sink) warnOnce(t *table, name, text string) {
-	if n := (warningKey{t.Table, name, text}); !s.warned[n] {
-		s.warned[n] = true
-		s.log.Warn("the table differs from the records", slog.String("table", t.String()), slog.String("name", name), slog.String("reason", text))
-	}
 }
 
 // truncateName truncates a name as PostgreSQL does.

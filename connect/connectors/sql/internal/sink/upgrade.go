@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"regexp"
 	"slices"
 	"strings"
@@ -40,12 +39,8 @@ type history struct {
 
 // readHistory initializes the history from the offsets in the database.
 func (s *sink) readHistory(ctx context.Context, c plugin.Config) error {
-	topics := c.List("topics")
-	for i := range topics {
-		topics[i] = regexp.QuoteMeta(topics[i])
-	}
 	s.history.Format = s.names.format
-	s.history.subscribed, _ = compileAnchored(strings.Join(append(topics, c.String("topics.regex")), "|")) // the worker has checked it
+	s.history.subscribed = sinkstate.Subscription(c.List("topics"), c.String("topics.regex"))
 	if !s.exactlyOnce {
 		return nil
 	}
@@ -58,7 +53,7 @@ func (s *sink) readHistory(ctx context.Context, c plugin.Config) error {
 // before it writes offsets, so this task never sees those offsets without also seeing the history.
 func (s *sink) UseState(ctx context.Context, store sinkstate.Store) (err error) {
 	h := &s.history
-	h.store = store
+	h.store, s.claims.Store, s.claims.Subscribed = store, store, h.subscribed
 	if !s.exactlyOnce {
 		if h.Topics, err = store.GroupTopics(ctx); err != nil {
 			return err
@@ -113,9 +108,8 @@ func (s *sink) resolveTable(ctx context.Context, topic string, current database.
 	if !keep {
 		return current, nil
 	}
-	s.log.Warn("the connector keeps writing the table that it wrote before; a new connector would use another name. "+
-		"To switch, stop the connector and rename the table",
-		slog.String("topic", topic), slog.String("table", legacy.String()), slog.String("new_name", current.String()))
+	s.note(legacy, "", "is written as before, but a new connector would write "+current.String()+"; "+
+		"to switch, stop the connector and rename the table")
 	return legacy, nil
 }
 
