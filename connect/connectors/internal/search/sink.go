@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
-	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/internal/notes"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
@@ -33,10 +33,12 @@ type sink struct {
 	log             *slog.Logger
 	numbers         numbering
 	recent          recentWrites
-	targets         map[string]*target             // by topic
-	idLog, idSuffix string                         // cache of originID
-	backlog         func(bytes int64, note string) // may be nil
-	notes           []string                       // in the task's status
+	targets         map[string]*target // by topic
+	idLog, idSuffix string             // cache of originID
+	notes           *notes.Notes
+	claims          sinkstate.Claims  // of indexes, by their topics
+	state           sinkstate.Store   // nil outside of a worker
+	units           map[string]string // by their keys in state
 
 	actions []action // of the current request
 	buffer  []byte   // their documents
@@ -69,10 +71,21 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &sink{settings: settings, cluster: cl, log: t.Log, backlog: t.Backlog, targets: map[string]*target{}, recent: newRecentWrites(), numbers: numbering{
-		cluster: cl, index: t.Config.String("external.version.index"),
-		current: map[plugin.Place]numberedLog{}, replays: map[plugin.Place][]numberedLog{},
-	}}, nil
+	return &sink{
+		settings: settings, cluster: cl, log: t.Log, targets: map[string]*target{}, recent: newRecentWrites(), units: map[string]string{},
+		notes:  notes.New(t.Log, "the indexes may differ from the records", t.Backlog),
+		claims: sinkstate.Claims{Subscribed: sinkstate.Subscription(t.Config.List("topics"), t.Config.String("topics.regex"))},
+		numbers: numbering{
+			cluster: cl, index: t.Config.String("external.version.index"),
+			current: map[plugin.Place]numberedLog{}, replays: map[plugin.Place][]numberedLog{},
+		},
+	}, nil
+}
+
+// UseState implements [sinkstate.User].
+func (s *sink) UseState(_ context.Context, state sinkstate.Store) error {
+	s.state, s.claims.Store = state, state
+	return nil
 }
 
 // Write implements [plugin.Sink].
@@ -103,7 +116,7 @@ func (s *sink) add(ctx context.Context, a action) error {
 	if !needed {
 		return nil
 	}
-	if err := s.prepare(ctx, a.target, a.record.Value.Schema); err != nil {
+	if err := s.prepare(ctx, a.target, a.record); err != nil {
 		return err
 	}
 	if err = s.addNumber(ctx, &a); errors.Is(err, errReplayOfUnknownLog) {
@@ -153,17 +166,9 @@ func (s *sink) reject(a *action, err error, skip bool) {
 	s.failed = append(s.failed, plugin.BadRecord(a.index, err))
 }
 
-// note adds a text to the task's status and to the log, once. It stays until the task restarts.
-func (s *sink) note(text string) {
-	const maxNotes = 10
-	if len(s.notes) >= maxNotes || slices.Contains(s.notes, text) {
-		return
-	}
-	s.notes = append(s.notes, text)
-	s.log.Warn("the task's status has a new note", slog.String("note", text))
-	if s.backlog != nil {
-		s.backlog(0, strings.Join(s.notes, ". "))
-	}
+// note puts a text about an index in the task's status, where it stays until the task restarts.
+func (s *sink) note(t *target, kind, text string) {
+	s.notes.Set(notes.Key{Table: t.name, Kind: kind}, text)
 }
 
 // Close implements [plugin.Sink].

@@ -2,6 +2,7 @@ package search
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -295,7 +296,7 @@ func TestSupersededRecordsAreLogged(t *testing.T) {
 		want     string
 	}{
 		"a newer record in another partition":  {3000, written, ""},
-		"an older record in another partition": {1000, written, "external.version.source=timestamp.* count=1 .*partition=1 .*offset=1"},
+		"an older record in another partition": {1000, written, "(?s)may differ.*in index t.*external.version.source=timestamp.* count=1 .*partition=1 .*offset=1"},
 		"a later version":                      {3000, items("200", "409 conflict current version [1152922604118474761]"), "WARN.*later versions"},
 	} {
 		var log strings.Builder
@@ -370,5 +371,68 @@ func TestMappingFollowsSchemas(t *testing.T) {
 				t.Errorf("got %s and the note %q", got, note)
 			}
 		})
+	}
+}
+
+// memoryState is an in-memory sinkstate.Store.
+type memoryState map[string]string
+
+func (m memoryState) Get(_ context.Context, key string) (string, error) { return m[key], nil }
+func (m memoryState) GroupTopics(context.Context) ([]string, error)     { return nil, nil }
+
+func (m memoryState) Set(_ context.Context, key, value string) error {
+	m[key] = value
+	return nil
+}
+
+// writeWithState writes one record with a field n in a new task.
+func writeWithState(t *testing.T, c plugin.Config, state memoryState, topic string, n *plugin.Schema) (note string, err error) {
+	s, err := open(t.Context(), plugin.Task{Config: c, Log: slog.New(slog.DiscardHandler), Backlog: func(_ int64, text string) { note = text }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	r := recordsOf("a")[0]
+	if r.Topic, r.Origin.SourceTopic = topic, topic; n != nil {
+		r.Value = plugin.Value{Schema: &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "n", Schema: n}}}, Data: plugin.Struct{int64(1)}}
+	}
+	err = errors.Join(s.(sinkstate.User).UseState(t.Context(), state), s.Write(t.Context(), []*plugin.Record{r}))
+	return note, err
+}
+
+func TestTwoTopicsShareAnIndexOnlyOnRequest(t *testing.T) {
+	state := memoryState{}
+	for _, c := range []struct{ topic, key, value, want string }{
+		{"T", "", "", "^<nil> $"},
+		{"t", "", "", "^documents would replace each other: t is the index of both T and t"},
+		{"t", "key.ignore", "true", "^<nil> t is the index of both"},
+		{"t", "topic.to.external.resource.mapping", "t:t", "^<nil> $"},
+	} {
+		steps := []string{exists, written}
+		if strings.Contains(c.want, "replace") {
+			steps = nil
+		}
+		note, err := writeWithState(t, scripted(t, values{"topics": "T,t", "write.method": "upsert", c.key: c.value}, steps...), state, c.topic, nil)
+		if got := fmt.Sprint(err, " ", note); !regexp.MustCompile(c.want).MatchString(got) {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestStatusNamesAFieldWhoseTypeHasChanged(t *testing.T) {
+	const millis, micros = "io.debezium.time.Timestamp", "io.debezium.time.MicroTimestamp"
+	state := memoryState{}
+	for _, c := range []struct{ stored, name, want string }{
+		{`"n":{"type":"integer"}`, "", "field n of index t is mapped as integer"},
+		{`"n":{"type":"long"}`, millis, "^$"},
+		{`"n":{"type":"long"}`, micros, "numbers of both " + millis + " and " + micros},
+		{"", micros, "^$"},
+	} {
+		get := `GET /t/_mapping -> 200 {"t":{"mappings":{"dynamic":false,"properties":{` + c.stored + "}}}}"
+		config := scripted(t, values{"key.ignore": "true"}, exists, get, written)
+		note, err := writeWithState(t, config, state, "t", &plugin.Schema{Kind: plugin.Int64, Name: c.name})
+		if err != nil || !regexp.MustCompile(c.want).MatchString(note) {
+			t.Errorf("%+v: got %v and the note %q", c, err, note)
+		}
 	}
 }

@@ -72,8 +72,12 @@ func (s *sink) targetOf(topic string) (*target, error) {
 
 // prepare creates a target if necessary, and extends its mapping for each new schema. A data stream keeps the mapping
 // of its template.
-func (s *sink) prepare(ctx context.Context, t *target, schema *plugin.Schema) error {
+func (s *sink) prepare(ctx context.Context, t *target, r *plugin.Record) error {
+	schema := r.Value.Schema
 	if !t.exists {
+		if err := s.claim(ctx, t, r); err != nil {
+			return err
+		}
 		err := s.ensureExists(ctx, segment(t.name))
 		if err == nil && s.dataStream {
 			t.timeSeries, err = s.isTimeSeries(ctx, segment(t.name))
@@ -90,6 +94,24 @@ func (s *sink) prepare(ctx context.Context, t *target, schema *plugin.Schema) er
 		return fmt.Errorf("mapping of index %s: %w; create it yourself, or set schema.ignore=true", t.name, err)
 	}
 	t.mapped = slices.Insert(t.mapped[:min(len(t.mapped), maxSchemas-1)], 0, schema)
+	return nil
+}
+
+// claim returns an error if two topics, such as Users and users, lead to one index, and their documents could replace each other.
+func (s *sink) claim(ctx context.Context, t *target, r *plugin.Record) error {
+	if _, mapped := s.names[r.Topic]; mapped || !strings.Contains(s.namePattern, "${topic}") {
+		return nil
+	}
+	other, err := s.claims.Claim(ctx, t.name, r.Topic, r.Origin.SourceTopic)
+	if err != nil || other == "" {
+		return err
+	}
+	problem := fmt.Sprintf("%s is the index of both %s and %s; name an index for topic %[3]s in topic.to.external.resource.mapping, "+
+		"which may be the same one", t.name, other, r.Topic)
+	if t.keyed {
+		return errors.New("documents would replace each other: " + problem)
+	}
+	s.note(t, "shared", problem)
 	return nil
 }
 
