@@ -107,8 +107,9 @@ func (s *sink) add(ctx context.Context, b *batch, name database.Table, r *record
 		return err
 	}
 	if r.mismatchedKey != "" {
-		s.note(t.Table, r.mismatchedKey, "gets a field in which the key and the value of a record differ. It is taken from the value, as before, "+
-			"so a tombstone does not find it. A new connector would take it from the key; to do the same, drop the field with ReplaceField")
+		s.note(t.Table, r.mismatchedKey, "gets a field in which the key and the value of a record differ. It is taken from the value, "+
+			"as before, so a tombstone does not find it. "+
+			"A new connector would take it from the key; to do the same, drop the field with ReplaceField")
 	}
 	if err := s.checkUnits(ctx, t, r, len(b.changes) > 0); err != nil {
 		return err

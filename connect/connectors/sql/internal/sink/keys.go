@@ -144,7 +144,10 @@ func tableKeys() []plugin.Key {
 			Doc: "Only the default is supported: a column has the name of its field. The transform ReplaceField renames fields.",
 		},
 		{Name: "auto.create", Type: plugin.Flag, Default: "false", Doc: "Whether a missing table is created from the schema of the records."},
-		{Name: "auto.evolve", Type: plugin.Flag, Default: "false", Doc: "Whether missing columns are added, and columns follow fields that are widened or dropped."},
+		{
+			Name: "auto.evolve", Type: plugin.Flag, Default: "false",
+			Doc: "Whether missing columns are added, and columns follow fields that are widened or dropped.",
+		},
 		enumKey(plugin.Key{
 			Name: "schema.evolution", Default: "none",
 			Doc: "basic enables auto.create and auto.evolve. With none or validate-only, tables have to exist.",

@@ -40,7 +40,7 @@ func newNaming(c plugin.Config, debezium bool) (n naming, problems []plugin.Prob
 	case "passthroughcollection":
 		n.underscores = false
 	default:
-		refuse("collection.naming.strategy", "Java classes cannot be loaded; remove the key, and name tables with table.name.format or RegexRouter")
+		refuse("collection.naming.strategy", "Java classes cannot be loaded; remove the key, and use table.name.format or RegexRouter")
 	}
 	if !slices.Contains([]string{"", "defaultcolumn"}, strategy(c, "column")) {
 		refuse("column.naming.strategy", "Java classes cannot be loaded; remove the key, and rename fields with the transform ReplaceField")

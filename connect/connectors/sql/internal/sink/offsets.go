@@ -134,7 +134,8 @@ func (k *offsetSink) advanceOffset(ctx context.Context, tx *sql.Tx, s plugin.Spa
 			return true, err
 		}
 	}
-	return false, fmt.Errorf("%s-%d from %d: the database was restored or has failed over, or %w", s.Topic, s.Partition, s.From, plugin.ErrMoved)
+	return false, fmt.Errorf("%s-%d from %d: the database was restored or has failed over, or %w",
+		s.Topic, s.Partition, s.From, plugin.ErrMoved)
 }
 
 func insertOffset(ctx context.Context, db *conn, q database.Querier, connector string, p plugin.Place, next int64) error {
