@@ -13,14 +13,19 @@ import (
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
-// migration changes the table @. Each statement is a transaction.
+// migration changes the table @. Each statement is a transaction, unless a line break ends it.
 type migration struct{ setup, statements, cause string }
 
 const (
 	plainTable = "CREATE TABLE @ (id int PRIMARY KEY, a int, b int, s varchar(5), n numeric(8,2)); INSERT INTO @ VALUES (1, 2, 3, 'x', 4)"
 	partitions = "CREATE TABLE @ (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE @_1 PARTITION OF @ FOR VALUES IN (1, 2); " +
 		"INSERT INTO @ VALUES (1)"
-	insert = "; INSERT INTO @ (id) SELECT max(id) + 1 FROM @; "
+	enums = "CREATE TYPE @_e AS ENUM ('a'); CREATE DOMAIN @_d AS @_e; CREATE TYPE @_c AS (x int); " +
+		"CREATE TABLE @ (id int PRIMARY KEY, e @_d[], c @_c); INSERT INTO @ VALUES (1, '{a}', '(1)')"
+	newTable = "CREATE TABLE @ (id int PRIMARY KEY);\nINSERT INTO @ VALUES (1);\n"
+	newLeaf  = "CREATE TABLE @_2 (LIKE @ INCLUDING ALL);\n"
+	attach   = "ALTER TABLE @ ATTACH PARTITION @_2 DEFAULT"
+	insert   = "; INSERT INTO @ (id) SELECT max(id) + 1 FROM @; "
 )
 
 func migrations() map[string]migration {
@@ -29,12 +34,22 @@ func migrations() map[string]migration {
 			"ALTER TABLE @ ALTER n TYPE numeric(20,4); ALTER TABLE @ ALTER id TYPE bigint", ""},
 		"constants": {plainTable, "ALTER TABLE @ ADD c numeric(8,2) NOT NULL DEFAULT 1.5, ADD d bool DEFAULT true, ADD e char(3) DEFAULT 'a', " +
 			"ADD f timestamp DEFAULT '2026-01-02', ADD g text DEFAULT '', ADD h float8 DEFAULT -1e300, ADD i int" + insert, ""},
-		"added_widened": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 5" + insert + "ALTER TABLE @ ALTER c TYPE bigint" + insert, ""},
-		"dropped":       {plainTable, insert + "ALTER TABLE @ DROP a; ALTER TABLE @ ADD c int" + insert + "ALTER TABLE @ DROP c" + insert, ""},
-		"vacuumed":      {plainTable, "VACUUM FULL @; CLUSTER @ USING @_pkey; CREATE UNIQUE INDEX ON @ (a, id)", ""},
-		"constrained":   {plainTable, "ALTER TABLE @ ALTER a SET DEFAULT 1, ALTER b SET NOT NULL; ALTER TABLE @ REPLICA IDENTITY FULL", ""},
-		"created":       {"", plainTable + "; ALTER TABLE @ ALTER a TYPE bigint; ALTER TABLE @ ADD c int DEFAULT 5" + insert, ""},
-		"extended":      {partitions, "CREATE TABLE @_2 PARTITION OF @ DEFAULT; INSERT INTO @ VALUES (5); ALTER TABLE @ ADD c int DEFAULT 1", ""},
+		"added_widened":   {plainTable, "ALTER TABLE @ ADD c int DEFAULT 5" + insert + "ALTER TABLE @ ALTER c TYPE bigint" + insert, ""},
+		"dropped":         {plainTable, insert + "ALTER TABLE @ DROP a; ALTER TABLE @ ADD c int" + insert + "ALTER TABLE @ DROP c" + insert, ""},
+		"vacuumed":        {plainTable, "VACUUM FULL @; CLUSTER @ USING @_pkey; CREATE UNIQUE INDEX ON @ (a, id)", ""},
+		"constrained":     {plainTable, "ALTER TABLE @ ALTER a SET DEFAULT 1, ALTER b SET NOT NULL; ALTER TABLE @ REPLICA IDENTITY FULL", ""},
+		"created":         {"", plainTable + "; ALTER TABLE @ ALTER a TYPE bigint; ALTER TABLE @ ADD c int DEFAULT 5" + insert, ""},
+		"extended":        {partitions, "CREATE TABLE @_2 PARTITION OF @ DEFAULT; INSERT INTO @ VALUES (5); ALTER TABLE @ ADD c int DEFAULT 1", ""},
+		"label_added":     {enums, "ALTER TYPE @_e ADD VALUE 'b' BEFORE 'a'; ALTER TYPE @_c RENAME ATTRIBUTE x TO y", ""},
+		"filled":          {"", newTable, ""},
+		"filled_widened":  {"", newTable + "ALTER TABLE @ ALTER id TYPE bigint", ""},
+		"filled_owned":    {"", newTable + "; ALTER TABLE @ OWNER TO pg_monitor", ""},
+		"filled_leaf":     {partitions, "CREATE TABLE @_2 PARTITION OF @ DEFAULT;\nINSERT INTO @ VALUES (5)", ""},
+		"attached_filled": {partitions, newLeaf + attach + ";\nINSERT INTO @ VALUES (5)", ""},
+		"nested":          {plainTable, "BEGIN;\nSAVEPOINT p;\nALTER TABLE @ DROP n, ADD z int;\nRELEASE p;\nUPDATE @ SET a = 1;\nCOMMIT", ""},
+		"to_numeric":      {plainTable, "ALTER TABLE @ ALTER a TYPE numeric" + insert + "ALTER TABLE @ ALTER b TYPE float8", ""},
+		"to_text":         {plainTable, insert + "ALTER TABLE @ ALTER a TYPE text", ""},
+		"to_timestamp":    {plainTable + "; ALTER TABLE @ ADD d date", insert + "ALTER TABLE @ ALTER d TYPE timestamp", ""},
 
 		"renamed":       {plainTable, "ALTER TABLE @ RENAME a TO z", "column a was renamed to z"},
 		"renamed_back":  {plainTable, "ALTER TABLE @ RENAME a TO z" + insert + "ALTER TABLE @ RENAME z TO a", "was renamed"},
@@ -44,11 +59,18 @@ func migrations() map[string]migration {
 		"stable":        {plainTable, "ALTER TABLE @ ADD c timestamptz DEFAULT now()", "new column c"},
 		"volatile":      {plainTable, "ALTER TABLE @ ADD c serial", "new column c"},
 		"identity":      {plainTable, "ALTER TABLE @ ADD c int GENERATED ALWAYS AS IDENTITY", "new column c"},
-		"other_default": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; ALTER TABLE @ ALTER c SET DEFAULT 2", "new column c"},
-		"no_default":    {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; ALTER TABLE @ ALTER c DROP DEFAULT", "new column c"},
-		"late_default":  {plainTable, "ALTER TABLE @ ADD c int; ALTER TABLE @ ALTER c SET DEFAULT 2", "new column c"},
-		"hidden_default": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; ALTER TABLE @ ALTER c SET DEFAULT 2; " +
-			"ALTER TABLE @ ALTER a TYPE bigint", "new column c"},
+		"lost_default": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; ALTER TABLE @ ALTER c SET DEFAULT 2" + insert +
+			"UPDATE @ SET a = 1 WHERE id = 2; ALTER TABLE @ ALTER a TYPE bigint", "new column c"},
+		"no_number":       {plainTable, "ALTER TABLE @ ADD c numeric(4) DEFAULT 'NaN'; UPDATE @ SET c = 1", "new column c"},
+		"label_renamed":   {enums, "ALTER TYPE @_e RENAME VALUE 'a' TO 'z'", "enum label"},
+		"attribute_added": {enums, "ALTER TYPE @_c ADD ATTRIBUTE y int", "composite type"},
+		"new_label_renamed": {"", "CREATE TYPE @_e AS ENUM ('a'); CREATE TABLE @ (e @_e); INSERT INTO @ VALUES ('a'); " +
+			"ALTER TYPE @_e RENAME VALUE 'a' TO 'z'", "enum label"},
+		"filled_unlogged": {"", strings.Replace(newTable, "TABLE", "UNLOGGED TABLE", 1) + "ALTER TABLE @ SET LOGGED", "had rows"},
+		"filled_computed": {"", newTable + "ALTER TABLE @ ADD c timestamptz DEFAULT now()", "new column c"},
+		"filled_attached": {partitions, newLeaf + "INSERT INTO @_2 VALUES (5);\n" + attach + insert, "partition had rows"},
+		"nested_attached": {partitions, "BEGIN;\n" + newLeaf + "SAVEPOINT p;\nINSERT INTO @_2 VALUES (5);\nRELEASE p;\n" + attach + ";\nCOMMIT",
+			"partition had rows"},
 		"explained": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; UPDATE @ SET c = 2; ALTER TABLE @ ALTER a TYPE bigint", ""},
 		"key_restored": {plainTable, "ALTER TABLE @ REPLICA IDENTITY FULL, ADD c int DEFAULT 1; " +
 			"ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (id, c); ALTER TABLE @ DROP c; ALTER TABLE @ ADD PRIMARY KEY (id)", "record key"},
@@ -130,7 +152,7 @@ func (d *database) watching(more config) *task {
 	d.t.Helper()
 	d.run(signalTable, "CREATE TABLE done (id serial PRIMARY KEY)")
 	x := d.task(more)
-	x.Values["table.exclude.list"], x.Values["signal.data.collection"] = "public.signals,public.hidden", "public.signals"
+	x.Values["table.exclude.list"], x.Values["signal.data.collection"] = "public.signals,public.hidden.*", "public.signals"
 	x.mustStart().drain()
 	return x
 }
@@ -147,6 +169,7 @@ func TestMigrationsWithoutRecords(t *testing.T) {
 	for name, m := range migrations() {
 		db.script(name, m.statements)
 	}
+	db.script(db.name, "CREATE ROLE @ SUPERUSER; ALTER PUBLICATION @ OWNER TO @")
 	x.mustStart().drain()
 	x.Stop()
 	x.mustStart().drain()
@@ -257,6 +280,8 @@ func TestRenamedIntoTheFilters(t *testing.T) {
 	db.run("ALTER TABLE hidden RENAME TO a", "INSERT INTO a VALUES (2)")
 	cdc.Equal(t, cdc.Summaries(x.drain()), created(2))
 	x.awaitNote("public.a (it had rows")
+	db.script("hidden_b", newTable+"ALTER TABLE @ RENAME TO b")
+	x.awaitNote("public.b (it had rows")
 }
 
 // TestKeyOfDroppedTable reads a change that does not name its key, after its table was dropped.
@@ -268,4 +293,38 @@ func TestKeyOfDroppedTable(t *testing.T) {
 	x.Stop()
 	db.run("INSERT INTO a VALUES (1)", "DROP TABLE a")
 	cdc.Equal(t, cdc.Summaries(x.mustStart().drain()), created(1))
+}
+
+// TestFilledBeforePublished creates, fills and publishes tables in one transaction.
+func TestFilledBeforePublished(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	x := db.watching(config{"publication.autocreate.mode": "filtered"})
+	publish := "ALTER PUBLICATION " + db.name + " ADD TABLE @;\n"
+	db.script("early", "CREATE TABLE @ (id int PRIMARY KEY);\n"+publish+"INSERT INTO @ VALUES (1)")
+	db.script("late", newTable+publish+"INSERT INTO @ VALUES (2)")
+	x.readWhile(func() bool { return !strings.Contains(x.Backlog, "public.late (it had rows") })
+	if strings.Contains(x.Backlog, "early") {
+		t.Errorf("the status is %q", x.Backlog)
+	}
+}
+
+// TestKeyChangeKeepsLongValues changes the keys of rows whose long values the server omits.
+func TestKeyChangeKeepsLongValues(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	for _, name := range []string{"kept", "deleted", "altered"} {
+		db.script(name, "CREATE TABLE @ (id int PRIMARY KEY, s varchar); ALTER TABLE @ ALTER s SET STORAGE EXTERNAL; "+
+			"INSERT INTO @ VALUES (1, repeat('x', 9000))")
+	}
+	x := db.watching(nil)
+	x.Stop()
+	db.script("", "UPDATE kept SET id = 2; UPDATE deleted SET id = 2; DELETE FROM deleted; UPDATE altered SET id = 2; "+
+		"ALTER TABLE altered ALTER s TYPE text")
+	if got := cdc.Field(x.mustStart().drain()[1], "after.s"); len(got) != 9000 {
+		t.Errorf("the new row has %.40q", got)
+	}
+	if x.awaitNote("public.altered (the long values"); len(x.gaps()) > 1 {
+		t.Errorf("the status is %q", x.Backlog)
+	}
 }

@@ -205,6 +205,10 @@ func (s *source) scanChunk(ctx context.Context, t *catalog.PublishedTable, want 
 	if len(x.key) == 0 && want.Condition != "" && want.Condition != s.Overrides.ForTable(want.Table) {
 		return nil, requestError("the table has no primary key or unique index; name a surrogate-key in the signal, or omit the filter")
 	}
+	if layout := s.layouts.ByOID(t.OID); s.doubted[t.OID] && want.Key == nil && want.Condition == "" {
+		layout.Doubts = nil // the snapshot brings all rows
+		s.storeLayouts()
+	}
 	x.pageSize, x.condition = int(s.Int("incremental.snapshot.chunk.size")), condition
 	x.after = resumeKey(want.Key, want.Columns, x.shape.Table.Unique)
 	return x, nil

@@ -21,10 +21,10 @@ import (
 // status only when the stream has passed it. A copy that was rebuilt earlier would get the records from before the
 // migration, and a snapshot that was requested earlier would close the gap.
 type migrations struct {
-	layouts  continuity.Layouts
-	resumed  bool            // the task has started from an offset
-	counting map[uint32]bool // by OID, the tables with unexplained rows
-	due      uint64          // the lowest LSN at which a gap is to be reported, 0 for none
+	layouts continuity.Layouts
+	resumed bool            // the task has started from an offset
+	doubted map[uint32]bool // by OID, the tables with doubts
+	due     uint64          // the lowest LSN at which a gap is to be reported, 0 for none
 }
 
 // checkLayouts compares the captured tables with what the last check saw.
@@ -50,15 +50,20 @@ func (s *source) checkLayouts(ctx context.Context) error {
 			failed(err)
 			return rows
 		},
-		Deviants: func(t *continuity.Layout, number int) int {
-			n, err := s.catalog.Deviants(ctx, t, number, now.Oldest)
+		Unsent: func(t *continuity.Layout, leaf uint32, through continuity.XID) *continuity.Sample {
+			sample, err := s.catalog.Unsent(ctx, t, leaf, through)
 			failed(err)
-			return n
+			return sample
 		},
-		Default: func(t *continuity.Layout, number int) (bool, bool) {
-			exists, isMissing, err := s.catalog.SchemaDefault(ctx, s.maker, t, number)
+		Guess: func(t *continuity.Layout, number int) *continuity.Sample {
+			sample, err := s.catalog.Guess(ctx, t, number)
 			failed(err)
-			return exists, isMissing
+			return sample
+		},
+		FillIsDefault: func(t *continuity.Layout, number int) bool {
+			same, err := s.catalog.FillIsDefault(ctx, t, number)
+			failed(err)
+			return same
 		},
 	}
 	changed := check.Run()
@@ -90,12 +95,12 @@ func (s *source) storeLayouts() {
 }
 
 func (s *source) findDue() {
-	s.due, s.counting = 0, map[uint32]bool{}
+	s.due, s.doubted = 0, map[uint32]bool{}
 	for _, t := range s.layouts.Tables {
-		if t.Counting() {
-			s.counting[t.OID] = true
+		if len(t.Doubts) > 0 {
+			s.doubted[t.OID] = true
 		}
-		if (t.Cause != "" || s.counting[t.OID]) && (s.due == 0 || t.Seen < s.due) {
+		if (t.Cause != "" || s.doubted[t.OID]) && (s.due == 0 || t.Seen < s.due) {
 			s.due = t.Seen
 		}
 	}
@@ -117,28 +122,33 @@ func (s *source) checkName(r *relation) {
 	}
 }
 
+// currentLayout returns the layout of a table, or nil, after a check if the table has changed.
+func (s *source) currentLayout(ctx context.Context, oid uint32) (*continuity.Layout, error) {
+	now, err := s.catalog.LayoutsOf(ctx, oid)
+	if err != nil {
+		return nil, fmt.Errorf("check table %d for migrations: %w", oid, err)
+	}
+	if t := s.layouts.ByOID(oid); (t != nil) != (len(now) > 0) || t != nil && t.Digest != now[0].Digest {
+		err = s.checkLayouts(ctx)
+	}
+	return s.layouts.ByOID(oid), err
+}
+
 // recall returns what a table was like at the current change, or nil if that is not known.
 func (s *source) recall(ctx context.Context, r *relation) (*continuity.Past, error) {
-	now, err := s.catalog.LayoutsOf(ctx, r.msg.RelationID)
+	t, err := s.currentLayout(ctx, r.msg.RelationID)
 	if err != nil {
-		return nil, fmt.Errorf("check %s for migrations: %w", r.msg.RelationName, err)
-	}
-	t := s.layouts.ByOID(r.msg.RelationID)
-	if (t != nil) != (len(now) > 0) || t != nil && t.Digest != now[0].Digest {
-		if err := s.checkLayouts(ctx); err != nil {
-			return nil, err
-		}
-		t = s.layouts.ByOID(r.msg.RelationID)
+		return nil, err
 	}
 	if r.expires = 0; t == nil {
 		return s.recallFormer(r), nil
 	}
-	cause := t.Cause
+	cause, copied := t.Cause, t.Copied
 	past := s.layouts.Recall(t, r.msg, continuity.XID(s.tx.xid), s.at.last.LSN)
 	if s.at.last.LSN < t.Seen {
 		r.expires = t.Seen
 	}
-	if r.deferrable = t.Deferrable && !s.hasCustomKey(t); t.Cause != cause {
+	if r.deferrable = t.Deferrable && !s.hasCustomKey(t); t.Cause != cause || t.Copied != copied {
 		s.storeLayouts()
 	}
 	return past, nil
@@ -159,7 +169,7 @@ func (s *source) recallFormer(r *relation) *continuity.Past {
 func (s *source) reportGaps(ready func(*continuity.Layout) bool) {
 	for _, t := range s.layouts.Tables {
 		if t.Seen <= s.at.commit {
-			t.EndCount()
+			t.Settle()
 		}
 		if t.Cause == "" || !ready(t) {
 			continue
@@ -209,7 +219,7 @@ func (s *source) settleGaps(todo plan) {
 	}
 	for _, t := range s.layouts.Tables {
 		if todo.snapshot && s.Snapshots.Includes(t.Name) {
-			t.Cause, t.Copied = "", len(t.Columns)
+			t.Cause, t.Copied, t.Doubts = "", len(t.Columns), nil
 		} else if todo.warning != "" {
 			t.Suspect("the slot was ahead of the connector")
 		}
@@ -218,10 +228,11 @@ func (s *source) settleGaps(todo plan) {
 	s.closeGaps(func(table string) bool { return todo.snapshot && s.Snapshots.Includes(table) })
 }
 
-// countWrite accounts for an insert or an update while the rows of its table are being counted.
-func (s *source) countWrite(r *relation) {
-	if t := s.layouts.ByOID(r.msg.RelationID); t != nil && r.past != nil {
-		t.Written(r.past)
+// written accounts for an insert or an update of a table with doubts. Under another name, it does not reach the table's copies.
+func (s *source) written(r *relation, cells []change.Cell) {
+	t := s.layouts.ByOID(r.msg.RelationID)
+	if t != nil && r.past != nil && t.Name == r.Table.String() && t.Written(r.past, func(i int) string { return cells[i].Text }) {
+		s.storeLayouts()
 	}
 }
 
@@ -243,7 +254,8 @@ func (s *source) emitted(r *relation, old, cells []change.Cell, records []*plugi
 
 func (r *relation) changesKey(old, cells []change.Cell) bool {
 	for i := range cells {
-		if cells[i].Kind != change.Same && cells[i] != old[i] && slices.Contains(r.Table.Key, r.Table.Columns[i].Name) {
+		sent := r.Table.Full || old[i].Kind != change.Null
+		if sent && cells[i].Kind != change.Same && cells[i] != old[i] && slices.Contains(r.Table.Key, r.Table.Columns[i].Name) {
 			return true
 		}
 	}
@@ -297,11 +309,4 @@ func (s *source) layoutNotes(members []continuity.Table) (notes []string) {
 }
 
 // hasCustomKey reports whether message.key.columns applies to a table.
-func (s *source) hasCustomKey(t *continuity.Layout) bool {
-	names := make([]string, len(t.Columns))
-	for i := range t.Columns {
-		names[i] = t.Columns[i].Name
-	}
-	key, _ := s.KeyColumns.ForTable(t.Name, names)
-	return key != nil
-}
+func (s *source) hasCustomKey(t *continuity.Layout) bool { return s.catalog.CustomKey(t) != nil }

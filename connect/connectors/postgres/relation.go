@@ -167,7 +167,11 @@ func (s *source) reshape(r *relation, table *change.Table) (err error) {
 			r.required = append(r.required, i)
 		}
 	}
-	r.Shape, err = s.shape(table)
+	var layout *continuity.Layout
+	if r.past != nil {
+		layout = cmp.Or(s.layouts.ByOID(r.msg.RelationID), s.layouts.FormerByOID(r.msg.RelationID))
+	}
+	r.Shape, err = s.shape(table, layout, func(i int) int { return r.past.Columns[i].Number })
 	return err
 }
 
@@ -178,7 +182,9 @@ func (s *source) adjustShape(ctx context.Context, r *relation, old, cells []chan
 		if err := s.load(ctx, r); err != nil {
 			return err
 		}
-		r.enumsReloaded = r.Stale(cells) // the label no longer exists
+		if r.enumsReloaded = r.Stale(cells); r.enumsReloaded { // the label no longer exists
+			s.suspect(s.layouts.ByOID(r.msg.RelationID), continuity.Retyped)
+		}
 	}
 	isNull := func(i int) bool {
 		// Without REPLICA IDENTITY FULL, a null in the old row only means that the value was not sent.
@@ -198,12 +204,42 @@ func (s *source) adjustShape(ctx context.Context, r *relation, old, cells []chan
 	return s.reshape(r, &table)
 }
 
-// shape returns the layout of a table's records, with the topic that topic.naming.strategy gives it.
-func (s *source) shape(t *change.Table) (*change.Shape, error) {
+// shape returns the shape of a table's records, with the topic that topic.naming.strategy gives it. number finds the table's columns
+// in the layout, which may be nil.
+func (s *source) shape(t *change.Table, layout *continuity.Layout, number func(i int) int) (*change.Shape, error) {
 	shape, err := s.maker.Shape(t)
-	if err == nil {
-		events := debezium.Events{Server: s.maker.Server, Delimiter: s.maker.Delimiter, Escapes: s.naming.Escapes}
-		shape.Topic = events.TableTopic(t.Schema, t.Name)
+	if err != nil {
+		return nil, err
 	}
-	return shape, err
+	events := debezium.Events{Server: s.maker.Server, Delimiter: s.maker.Delimiter, Escapes: s.naming.Escapes}
+	if shape.Topic = events.TableTopic(t.Schema, t.Name); layout == nil {
+		return shape, nil
+	}
+	columns := make([]*continuity.Column, len(t.Columns))
+	for i := range columns {
+		if n := number(i); n > 0 {
+			columns[i] = &layout.Columns[n-1]
+		}
+	}
+	unfit := catalog.Amend(s.maker, shape, columns)
+	if len(unfit) == 0 {
+		return shape, nil
+	}
+	for _, f := range unfit {
+		layout.DropFill(f)
+	}
+	s.storeLayouts()
+	return s.shape(t, layout, number) // a null always fits
+}
+
+// snapshotShape returns the shape of a table as a snapshot sees it.
+func (s *source) snapshotShape(ctx context.Context, oid uint32, t *change.Table) (shape *change.Shape, err error) {
+	layout := s.layouts.ByOID(oid)
+	if layout != nil && slices.ContainsFunc(t.Columns, func(c change.Column) bool { return layout.Number(c.Name) == 0 }) {
+		layout, err = client.Detached(ctx, func(ctx context.Context) (*continuity.Layout, error) { return s.currentLayout(ctx, oid) })
+		if err != nil {
+			return nil, err
+		}
+	}
+	return s.shape(t, layout, func(i int) int { return layout.Number(t.Columns[i].Name) })
 }

@@ -9,7 +9,32 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
+	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
 )
+
+// completeRow reads the omitted values of a new row if the user asks for that, or if the row's key has changed: a copy has no row with
+// the new key that could keep them.
+func (s *source) completeRow(ctx context.Context, table *relation, old, cells []change.Cell) error {
+	if cells == nil {
+		return nil
+	}
+	moved := old != nil && table.Lacks(old, cells, true) != nil && table.changesKey(old, cells)
+	if !moved && !s.reselects {
+		return nil
+	}
+	failure := s.reselect(ctx, table, old, cells)
+	if !moved || table.Lacks(old, cells, true) == nil || failure != nil && (s.reselects || s.db.IsClosed()) {
+		return failure
+	}
+	t, err := client.Detached(ctx, func(ctx context.Context) (*continuity.Layout, error) {
+		return s.currentLayout(ctx, table.msg.RelationID)
+	})
+	// Otherwise the row was deleted or has got yet another key, and that change follows.
+	if t != nil && (failure != nil || s.layouts.ChangedAfter(t, continuity.XID(s.tx.xid))) {
+		s.suspect(t, "the long values of a row whose key changed could not be read; REPLICA IDENTITY FULL prevents this")
+	}
+	return err
+}
 
 // reselect reads from the table the unchanged TOAST values that the server omitted from a row. The placeholders
 // remain if the row was deleted, or if the table was altered after the change.

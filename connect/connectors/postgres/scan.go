@@ -41,7 +41,7 @@ func (s *source) newScan(ctx context.Context, db *pgx.Conn, p *catalog.Published
 		return nil, err
 	}
 	x := &scan{db: db, query: s.query, table: p, from: p.From()}
-	if x.shape, err = s.shape(table); err != nil {
+	if x.shape, err = s.snapshotShape(ctx, p.OID, table); err != nil {
 		return nil, err
 	}
 	if x.columns, err = c.Selection(ctx, table, statement); err != nil {

@@ -300,13 +300,11 @@ func (s *source) handleRow(ctx context.Context, m wal.Message) error {
 	if err != nil {
 		return fmt.Errorf("row of %s: %w", table.Table, err)
 	}
-	if cells != nil && s.counting[id] {
-		s.countWrite(table)
+	if cells != nil && s.doubted[id] {
+		s.written(table, cells)
 	}
-	if cells != nil && s.reselects {
-		if err := s.reselect(ctx, table, old, cells); err != nil {
-			return err
-		}
+	if err := s.completeRow(ctx, table, old, cells); err != nil {
+		return err
 	}
 	if err := s.adjustShape(ctx, table, old, cells); err != nil {
 		return err

@@ -157,9 +157,9 @@ func TestBadValues(t *testing.T) {
 func TestDefaults(t *testing.T) {
 	m := maker()
 	for _, c := range []struct{ kind, text, want string }{
-		{"int4", "nextval('a_seq'::regclass)", "<nil>"},
-		{"text", "('a'::text || 'b'::text)", "<nil>"},
-		{"text", "CURRENT_USER", "<nil>"},
+		{"int4", "nextval('a_seq'::regclass)", "0"},
+		{"text", "('ORD-'::text || nextval('s'::regclass))", "ORD-"},
+		{"int8", "(0)::bigint", "<nil>"},
 		{"int8", "('7'::text)::bigint", "7"},
 		{"varchar", "''::character varying(5)", ""},
 		{"int4", "7", "7"},
@@ -168,9 +168,9 @@ func TestDefaults(t *testing.T) {
 		{"int4", "NULL::integer", "<nil>"},
 		{"text", "'it''s'::text", "it's"},
 		{"bool", "true", "true"},
-		{"timestamptz", "now()", "<nil>"},
-		{"timestamp", "CURRENT_TIMESTAMP", "<nil>"},
-		{"uuid", "gen_random_uuid()", "<nil>"},
+		{"timestamptz", "now()", "1970-01-01T00:00:00.000000Z"},
+		{"timestamp", "CURRENT_TIMESTAMP", "0"},
+		{"uuid", "gen_random_uuid()", "00000000-0000-0000-0000-000000000000"},
 		{"inet", "'::1'::inet", "<nil>"},
 	} {
 		column := Column{Type: &Type{Name: c.kind}, Modifier: -1, Default: c.text}

@@ -8,26 +8,39 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// defaultValue returns the default for a column's schema, or nil. Only a constant is one: Debezium's substitute for a
-// computed default, such as 0 or the epoch, would end up in the rows of copies.
+// defaultValue returns the default for a column's schema, or nil. It is the column's default if that is a constant, and
+// Debezium's substitute if the server computes it for each row. The result must never change: a key's schema is part of its
+// bytes, which choose the row's partition.
 func (f *Format) defaultValue(c *Column, x *codec) any {
 	t, _ := resolve(c.Type, c.Modifier)
-	if c.Default == "" || x.schema.Kind == plugin.Object || len(t.Labels) == 0 && !hasDefaults(t.Name) {
+	substitute, known := computedDefaults()[t.Name]
+	if len(t.Labels) > 0 {
+		known = true
+	}
+	text := strings.TrimSpace(c.Default)
+	if text == "" || !known || x.schema.Kind == plugin.Object || strings.HasPrefix(text, "NULL::") {
 		return nil
 	}
-	text, ok := constant(strings.TrimSpace(c.Default))
-	if !ok {
-		return nil
+	if isComputed(text) {
+		if len(t.Labels) > 0 {
+			return nil
+		}
+		text = substitute
+	} else if at := strings.IndexByte(text, '\''); at >= 0 {
+		var ok bool
+		if text, ok = literal(text[at:]); !ok {
+			return nil
+		}
 	}
 	value, err := x.read(text)
-	if err != nil {
+	if err != nil { // an expression
 		return nil
 	}
 	return value
 }
 
-// substitutes maps each type whose schema can have a default to Debezium's substitute for a computed one.
-func substitutes() map[string]string {
+// computedDefaults maps each type whose schema can have a default to the substitute for a computed default.
+func computedDefaults() map[string]string {
 	return map[string]string{
 		"bit": "00", "varbit": "0", "bool": "false", "bpchar": "", "varchar": "", "text": "", "numeric": "0.0", "float4": "0.0", "float8": "0.0",
 		"int2": "0", "int4": "0", "int8": "0", "json": "{}", "jsonb": "{}", "xml": "", "uuid": "00000000-0000-0000-0000-000000000000",
@@ -35,31 +48,24 @@ func substitutes() map[string]string {
 	}
 }
 
-func hasDefaults(name string) bool {
-	_, ok := substitutes()[name]
-	return ok
+// isComputed reports whether a default is a function call.
+func isComputed(text string) bool {
+	call := regexp.MustCompile(`^[(]?[A-Za-z0-9_.]+\(.*\)`)
+	return call.MatchString(text) ||
+		slices.Contains([]string{"current_timestamp", "current_time", "current_date", "localtime", "localtimestamp"}, strings.ToLower(text))
 }
 
-// setKeyDefault gives the field of a key Debezium's substitute if its column's default is computed, as that of a serial is. It never
-// stands in for a value, but the schema is part of the key's bytes, and they choose a row's partition.
-func setKeyDefault(s *plugin.Schema, c *Column, read func(string) (any, error)) {
-	t, _ := resolve(c.Type, c.Modifier)
-	expression := strings.ToLower(strings.TrimSpace(c.Default))
-	computed := regexp.MustCompile(`^[(]?[a-z0-9_.]+\(.*\)`).MatchString(expression) ||
-		slices.Contains([]string{"current_timestamp", "current_time", "current_date", "localtime", "localtimestamp"}, expression)
-	if text, ok := substitutes()[t.Name]; ok && computed && len(t.Labels) == 0 && s.Kind != plugin.Object && read != nil {
-		if value, err := read(text); err == nil {
-			s.Default = value
+// literal parses the quoted string at the start of text.
+func literal(text string) (string, bool) {
+	for at := 1; at < len(text); at++ {
+		if text[at] != '\'' {
+			continue
 		}
+		if at+1 < len(text) && text[at+1] == '\'' {
+			at++
+			continue
+		}
+		return strings.ReplaceAll(text[1:at], "''", "'"), true
 	}
-}
-
-// constant returns the value of an expression that is a literal, possibly with casts, as the server prints it.
-func constant(expression string) (string, bool) {
-	const cast = `::(?:[a-z0-9_. ]|"[^"]*"|\([0-9,]+\))+`
-	m := regexp.MustCompile(`^\(*(?:'((?:[^']|'')*)'|(-?[0-9][0-9.e+-]*|true|false))(?:\)|` + cast + `)*$`).FindStringSubmatch(expression)
-	if m == nil {
-		return "", false
-	}
-	return strings.ReplaceAll(m[1], "''", "'") + m[2], true
+	return "", false
 }

@@ -55,10 +55,7 @@ func (m *Maker) Shape(t *Table) (*Shape, error) {
 		if err != nil {
 			return nil, err
 		}
-		before := len(s.keys)
-		if s.keys = m.add(s.keys, &key, t, at, mask); len(s.keys) > before && !mask.Masks() {
-			setKeyDefault(key.Fields[before].Schema, &t.Columns[at], s.keys[before].read)
-		}
+		s.keys = m.add(s.keys, &key, t, at, mask)
 	}
 	for at := range t.Columns {
 		name := t.Columns[at].Name
@@ -67,7 +64,7 @@ func (m *Maker) Shape(t *Table) (*Shape, error) {
 		}
 		s.fields = m.add(s.fields, &value, t, at, m.editOf(t, &t.Columns[at]))
 	}
-	s.enums = slices.DeleteFunc(slices.Clone(s.fields), func(f field) bool { return f.labels == nil })
+	s.enums = slices.DeleteFunc(slices.Clone(s.fields), func(f field) bool { return len(f.labels) == 0 })
 	s.layout = m.events().Layout(t.Schema, t.Name, m.source, key.Fields, value.Fields)
 	s.Topic = s.layout.Topic
 	s.findVarbits(key.Fields, value.Fields)

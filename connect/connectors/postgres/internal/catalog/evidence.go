@@ -8,23 +8,23 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
-	"github.com/weirstream/weir/connect/plugin"
 )
 
-// sample computes an aggregate over the first rows of a table. It gives up on a locked table, because streaming waits.
-func (c *Catalog) sample(ctx context.Context, oid uint32, aggregate string, result any) error {
+// sample runs a query on the first rows of a table, which it calls sample. Those tend to be the oldest. It gives up on a locked table,
+// because streaming waits.
+func (c *Catalog) sample(ctx context.Context, oid uint32, query string, results ...any) error {
 	var from string // the server quotes the name
 	err := c.DB.QueryRow(ctx, "SELECT CASE relkind WHEN 'p' THEN '' ELSE 'ONLY ' END || oid::regclass FROM pg_class WHERE oid = $1",
 		oid).Scan(&from)
 	if err != nil {
 		return err
 	}
-	if _, err = c.DB.Exec(ctx, "BEGIN READ ONLY; SET LOCAL lock_timeout = '1s'; SET LOCAL row_security = off"); err == nil {
-		err = c.DB.QueryRow(ctx, "SELECT "+aggregate+" FROM (SELECT xmin, * FROM "+from+" LIMIT 10000) sample", pgx.QueryExecModeExec).
-			Scan(result)
+	_, err = c.DB.Exec(ctx, "BEGIN READ ONLY; SET LOCAL lock_timeout = '1s'; SET LOCAL row_security = off; SET LOCAL synchronize_seqscans = off")
+	if err == nil {
+		query = "WITH sample AS (SELECT xmin, cmin, * FROM " + from + " LIMIT 10000) " + query
+		err = c.DB.QueryRow(ctx, query, pgx.QueryExecModeExec).Scan(results...)
 	}
 	_, end := c.DB.Exec(ctx, "ROLLBACK")
 	return errors.Join(err, end)
@@ -37,62 +37,108 @@ func isOlder(xid continuity.XID) string {
 
 // SampleRows tells the age of the first rows of a table, relative to a transaction.
 func (c *Catalog) SampleRows(ctx context.Context, oid uint32, before continuity.XID) (rows continuity.Rows, err error) {
-	err = c.sample(ctx, oid, fmt.Sprintf("CASE bool_or(%s) WHEN true THEN %d WHEN false THEN %d ELSE %d END",
+	err = c.sample(ctx, oid, fmt.Sprintf("SELECT CASE bool_or(%s) WHEN true THEN %d WHEN false THEN %d ELSE %d END FROM sample",
 		isOlder(before), continuity.OlderRows, continuity.NewerRows, continuity.NoRows), &rows)
 	return rows, err
 }
 
-// Deviants counts those of a table's first rows that are older than a transaction, and do not have a column's default.
-func (c *Catalog) Deviants(ctx context.Context, t *continuity.Layout, number int, before continuity.XID) (n int, err error) {
-	var expression, kind string
-	err = c.DB.QueryRow(ctx, `SELECT coalesce(pg_get_expr(d.adbin, 0), 'NULL'), format_type(a.atttypid, a.atttypmod)
-		FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
-		WHERE a.attrelid = $1 AND a.attnum = $2 AND coalesce(hashtext(pg_get_expr(d.adbin, 0)), 0) = $3`,
-		t.OID, number, t.Columns[number-1].Default).Scan(&expression, &kind) // only the constant that was examined is evaluated
-	if err == nil {
-		err = c.sample(ctx, t.OID, fmt.Sprintf("count(*) FILTER (WHERE %s AND %s::text IS DISTINCT FROM (%s)::%s::text)",
-			isOlder(before), client.Quote(t.Columns[number-1].Name), expression, kind), &n)
+// keysWhere is an expression for the keys of the first sampled rows that meet a condition. They are few, because offsets hold them.
+func keysWhere(t *continuity.Layout, condition string) string {
+	key := "concat_ws(' ', ''"
+	for _, number := range t.Key {
+		key += ", " + client.Quote("sample", t.Columns[number-1].Name)
 	}
-	return n, err
+	return "ARRAY(SELECT " + key + ") FROM sample WHERE " + condition + " LIMIT 64)"
 }
 
-// SchemaDefault reports whether record schemas have a default for a column, and whether it is the value that the column
-// has in the rows that are older than it. It builds a record, since the two are written differently in the catalog.
-func (c *Catalog) SchemaDefault(
-	ctx context.Context, m *change.Maker, t *continuity.Layout, number int,
-) (exists, isMissing bool, err error) {
-	f, leaves := &t.Columns[number-1], make([]uint32, len(t.Leaves))
-	for i, p := range t.Leaves {
-		leaves[i] = p.OID
+// captureSteps is a query for the steps that may have brought the new table $1 into publication $2 or into the filters. It returns the
+// command that created the table, the last step in that transaction, and the last later transaction with a step. ATTACH PARTITION,
+// unlike PARTITION OF, writes the catalog rows of all columns again.
+const captureSteps = `WITH up AS (SELECT * FROM pg_class WHERE oid = ANY ($1::oid || ARRAY(SELECT pg_partition_ancestors($1::oid)::oid))),
+	steps AS (SELECT y.xmin, y.cmin FROM up JOIN pg_type y ON y.oid = up.reltype
+		UNION ALL SELECT n.xmin, n.cmin FROM up JOIN pg_namespace n ON n.oid = up.relnamespace
+		UNION ALL SELECT r.xmin, r.cmin FROM up JOIN pg_publication_rel r ON r.prrelid = up.oid
+			JOIN pg_publication p ON p.oid = r.prpubid AND p.pubname = $2
+		UNION ALL SELECT h.xmin, h.cmin FROM up JOIN pg_inherits h ON h.inhrelid = up.oid WHERE NOT EXISTS (
+			SELECT FROM pg_attribute a JOIN pg_attribute s ON s.attrelid = a.attrelid AND s.attnum = -1
+			WHERE a.attrelid = up.oid AND a.attnum > 0 AND NOT a.attisdropped AND a.xmin = s.xmin AND a.cmin = s.cmin))
+	SELECT s.cmin::text::bigint, (SELECT coalesce(max(cmin::text::bigint), 0) FROM steps WHERE xmin = s.xmin),
+		coalesce((SELECT xmin FROM steps WHERE age(xmin) BETWEEN 0 AND age(s.xmin) - 1 ORDER BY age(xmin) LIMIT 1), '0')
+	FROM pg_attribute s WHERE s.attrelid = $1 AND s.attnum = -1`
+
+// Unsent samples the rows of a new leaf that may precede its capture, and those written up to a transaction, which may be 0.
+func (c *Catalog) Unsent(ctx context.Context, t *continuity.Layout, leaf uint32, through continuity.XID) (*continuity.Sample, error) {
+	var first, last int64
+	var later continuity.XID
+	if err := c.DB.QueryRow(ctx, captureSteps, leaf, c.Publication).Scan(&first, &last, &later); err != nil {
+		return nil, err
 	}
-	column, table := change.Column{Name: f.Name, Modifier: f.Modifier}, &change.Table{}
-	var missing *string
-	err = c.DB.QueryRow(ctx, `SELECT coalesce(pg_get_expr(d.adbin, 0), ''), (`+missingValue+`)
-		FROM (SELECT $3::oid[] AS oids) leaves, pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
-		WHERE a.attrelid = $1 AND a.attnum = $2`, t.OID, number, leaves).Scan(&column.Default, &missing)
-	if err == nil {
-		column.Type, err = c.typeOf(ctx, f.Type)
+	var conditions []string
+	if last > first { // subtransactions have other XIDs, but share the numbering of commands
+		conditions = append(conditions, fmt.Sprintf("cmin::text::bigint BETWEEN %d AND %d", first, last))
 	}
-	if err != nil {
-		return false, false, err
-	}
-	cell := change.Cell{Kind: change.Null}
-	if missing != nil {
-		if cell = (change.Cell{Kind: change.Text, Text: *missing}); column.Type.Name == "bpchar" {
-			cell.Text = strings.TrimRight(cell.Text, " ")
+	for _, xid := range []continuity.XID{through, later} {
+		if xid != 0 {
+			conditions = append(conditions, isOlder(xid), fmt.Sprintf("xmin = '%d'::xid", xid))
 		}
 	}
-	table.Schema, table.Name, _ = strings.Cut(t.Name, ".")
-	table.Columns = []change.Column{column}
-	shape, err := m.Shape(table)
+	s := &continuity.Sample{}
+	if conditions == nil {
+		return s, nil
+	}
+	if err := c.sample(ctx, leaf, "SELECT "+keysWhere(t, strings.Join(conditions, " OR "))+", "+currentLSN, &s.Keys, &s.LSN); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// asSent is an expression for the text that the stream has for a value. A cast to text can give another.
+func asSent(value string) string {
+	return "CASE num_nulls(" + value + ") WHEN 0 THEN concat(" + value + ") END"
+}
+
+// defaultOf returns the expression of a column's default, or else of its domain's, and its type. It finds no row if the default is no
+// longer the constant that the layout describes.
+func (c *Catalog) defaultOf(ctx context.Context, t *continuity.Layout, number int) (expression, kind string, err error) {
+	err = c.DB.QueryRow(ctx, `SELECT coalesce(pg_get_expr(coalesce(d.adbin, y.typdefaultbin), 0), 'NULL'), format_type(a.atttypid, a.atttypmod)
+		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
+		WHERE a.attrelid = $1 AND a.attnum = $2 AND coalesce(hashtext(pg_get_expr(d.adbin, 0)), 0) = $3
+		AND (`+callsFunction+`) IS NOT true`, t.OID, number, t.Columns[number-1].Default).Scan(&expression, &kind)
+	return expression, kind, err
+}
+
+// Guess samples a new column of a rewritten table for its fill, and for the rows that have another value. The fill is taken to be what
+// the first two rows agree on, or else the default. The rows of a masked column are not used, because offsets hold the result.
+func (c *Catalog) Guess(ctx context.Context, t *continuity.Layout, number int) (*continuity.Sample, error) {
+	expression, kind, err := c.defaultOf(ctx, t, number)
+	if client.IsNoRows(err) { // it was altered just now
+		expression, err = "NULL", nil
+	}
 	if err != nil {
-		return false, false, err
+		return nil, err
 	}
-	for _, r := range shape.Append(nil, &change.Moment{}, change.Read, nil, []change.Cell{cell}) {
-		after, _ := r.Value.Field("after")
-		if row, _ := after.Data.(plugin.Struct); len(row) == 1 && after.Schema.Fields[0].Schema.Default != nil {
-			return true, fmt.Sprint(row[0]) == fmt.Sprint(after.Schema.Fields[0].Schema.Default), nil
-		}
+	if expression != "NULL" { // a domain may reject a null
+		expression = asSent("(" + expression + ")::" + kind)
 	}
-	return false, false, nil
+	name, s := t.Columns[number-1].Name, &continuity.Sample{}
+	value, masked := asSent(client.Quote("sample", name)), c.Edits.ForColumn(c.ColumnNames(t.Name, name), -1).Masks()
+	query := fmt.Sprintf(`SELECT guess.fill, %s, %s FROM (
+			SELECT CASE WHEN %t AND cardinality(v) = 2 AND v[1] IS NOT DISTINCT FROM v[2] THEN v[1] ELSE %s END
+			FROM (SELECT ARRAY(SELECT %s FROM sample LIMIT 2)) head(v) OFFSET 0) guess(fill)`,
+		keysWhere(t, value+" IS DISTINCT FROM guess.fill"), currentLSN, !masked, expression, value)
+	if err := c.sample(ctx, t.OID, query, &s.Fill, &s.Keys, &s.LSN); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// FillIsDefault reports whether a column's fill is the value of its default.
+func (c *Catalog) FillIsDefault(ctx context.Context, t *continuity.Layout, number int) (same bool, err error) {
+	expression, kind, err := c.defaultOf(ctx, t, number)
+	if err != nil {
+		return false, err
+	}
+	var value *string
+	err = c.DB.QueryRow(ctx, "SELECT "+asSent("("+expression+")::"+kind), pgx.QueryExecModeExec).Scan(&value)
+	return value != nil && *value == *t.Columns[number-1].Fill, err
 }

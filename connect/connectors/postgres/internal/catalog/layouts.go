@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
@@ -21,8 +22,9 @@ func (c *Catalog) Layouts(ctx context.Context) (l *continuity.Layouts, truncates
 	for _, key := range []string{"table.include.list", "table.exclude.list", "schema.include.list", "schema.exclude.list"} {
 		l.Filters = crc32.Update(l.Filters, crc32.IEEETable, []byte(c.String(key)+"\n"))
 	}
-	err = c.DB.QueryRow(ctx, `SELECT oid, xmin, pubtruncate, pubviaroot, pg_snapshot_xmin(pg_current_snapshot())::xid
-		FROM pg_publication WHERE pubname = $1`, c.Publication).Scan(&l.Publication, &l.Version, &truncates, &l.ViaRoot, &l.Oldest)
+	err = c.DB.QueryRow(ctx, `SELECT oid, xmin, pubowner, hashtext((to_jsonb(p) - 'pubowner')::text), pubtruncate, pubviaroot,
+		pg_snapshot_xmin(pg_current_snapshot())::xid FROM pg_publication p WHERE pubname = $1`, c.Publication).
+		Scan(&l.Publication, &l.Version, &l.Owner, &l.Options, &truncates, &l.ViaRoot, &l.Oldest)
 	if client.IsNoRows(err) {
 		return nil, false, nil
 	}
@@ -66,6 +68,9 @@ func withTree() string {
 const missingValue = `SELECT array_to_string(m.attmissingval, '') FROM pg_attribute m
 	WHERE m.attrelid = ANY (leaves.oids) AND m.attname = a.attname AND m.atthasmissing LIMIT 1`
 
+// callsFunction is the condition that default d, or else that of domain y, calls a function other than a cast.
+const callsFunction = `coalesce(d.adbin, y.typdefaultbin)::text ~ 'SQLVALUEFUNCTION|:funcformat [03]'`
+
 // layoutQuery returns a query for the tables $1 in publication $2, as JSON. Without a table, pg_get_expr takes no lock.
 func (c *Catalog) layoutQuery() string {
 	bySchema := "NULL"
@@ -80,11 +85,13 @@ func (c *Catalog) layoutQuery() string {
 			AND NOT k.keys <@ ` + keyOf("i") + `),
 		'l', leaves.list, 'a', (SELECT ` + version("y") + ` FROM pg_type y WHERE y.oid = c.reltype),
 		'c', (SELECT json_agg(json_build_object('n', CASE WHEN NOT a.attisdropped THEN a.attname END, 't', a.atttypid::bigint,
-				'm', a.atttypmod, 'v', ` + version("a") + `, 'x', a.attisdropped, 'r', a.attnotnull, 'ms', EXISTS (` + missingValue + `),
+				'm', a.atttypmod, 'v', ` + version("a") + `, 'x', a.attisdropped, 'r', a.attnotnull, 'f', (` + missingValue + `),
+				'kd', CASE a.attgenerated WHEN '' THEN coalesce(pg_get_expr(d.adbin, 0), '') ELSE '' END,
+				'c', ` + callsFunction + `, 'dm', y.typtype = 'd',
 				'd', CASE a.attgenerated WHEN '' THEN hashtext(pg_get_expr(d.adbin, 0)) END, 'dv', ` + version("d") + `,
 				'g', a.attgenerated <> '' OR a.attidentity <> '', 'u', NOT ` + isSent + `, 'e', NOT ` + listed + `) ORDER BY a.attnum)
 			FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
-			WHERE a.attrelid = c.oid AND a.attnum > 0))::text
+			LEFT JOIN pg_type y ON y.oid = a.atttypid WHERE a.attrelid = c.oid AND a.attnum > 0))::text
 		FROM unnest($1::oid[]) o JOIN pg_class c ON c.oid = o JOIN pg_namespace n ON n.oid = c.relnamespace
 		LEFT JOIN pg_publication pub ON pub.pubname = $2
 		LEFT JOIN pg_publication_rel r ON r.prpubid = pub.oid AND r.prrelid = c.oid
@@ -105,7 +112,52 @@ func (c *Catalog) LayoutsOf(ctx context.Context, oids ...uint32) ([]*continuity.
 		return nil, err
 	}
 	all, err := pgx.CollectRows(rows, c.layout)
-	return slices.DeleteFunc(all, func(t *continuity.Layout) bool { return t == nil }), err
+	if err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(t *continuity.Layout) bool { return t == nil })
+	return all, c.addParts(ctx, all)
+}
+
+// firstUserOID is the first OID that is not built in.
+const firstUserOID = 16384
+
+// partsQuery is a query for the parts of the types $1, as JSON. The version of a label also reveals a rename that was undone.
+const partsQuery = `WITH RECURSIVE beneath(root, oid) AS (SELECT o, o FROM unnest($1::oid[]) o UNION
+		SELECT root, x.oid FROM beneath JOIN pg_type y USING (oid), LATERAL (SELECT greatest(y.typelem, y.typbasetype)
+			UNION ALL SELECT rngsubtype FROM pg_range WHERE rngtypid = y.oid
+			UNION ALL SELECT atttypid FROM pg_attribute WHERE attrelid = y.typrelid AND attnum > 0) x(oid))
+	SELECT coalesce(json_object_agg(root, parts), '{}') FROM (SELECT root, array_agg(hashtext(part) ORDER BY part) AS parts FROM (
+		SELECT root, concat(e.oid, ' ', e.xmin) FROM beneath JOIN pg_enum e ON e.enumtypid = beneath.oid UNION ALL
+		SELECT root, concat(y.oid, array_agg(attnum ORDER BY attnum)) FROM beneath JOIN pg_type y USING (oid)
+			JOIN pg_attribute ON attrelid = y.typrelid AND attnum > 0 AND NOT attisdropped GROUP BY root, y.oid
+	) p(root, part) GROUP BY root) p`
+
+// addParts describes the user-defined types of the columns, which can be altered without their tables.
+func (c *Catalog) addParts(ctx context.Context, tables []*continuity.Layout) error {
+	parts := map[uint32][]int32{}
+	for _, t := range tables {
+		for i := range t.Columns {
+			if oid := t.Columns[i].Type; oid >= firstUserOID {
+				parts[oid] = nil
+			}
+		}
+	}
+	if len(parts) == 0 {
+		return nil
+	}
+	if err := c.DB.QueryRow(ctx, partsQuery, slices.Collect(maps.Keys(parts))).Scan(&parts); err != nil {
+		return err
+	}
+	for _, t := range tables {
+		for i := range t.Columns {
+			f := &t.Columns[i]
+			if f.Parts = parts[f.Type]; f.Parts != nil {
+				t.Digest = crc32.Update(t.Digest, crc32.IEEETable, fmt.Append(nil, f.Parts))
+			}
+		}
+	}
+	return nil
 }
 
 func (c *Catalog) layout(row pgx.CollectableRow) (*continuity.Layout, error) {
@@ -118,11 +170,27 @@ func (c *Catalog) layout(row pgx.CollectableRow) (*continuity.Layout, error) {
 	if err := json.Unmarshal(raw, t); err != nil {
 		return nil, err
 	}
+	custom := c.CustomKey(t)
 	for i := range t.Columns {
-		if f := &t.Columns[i]; !f.Dropped && !slices.Contains(t.Key, i+1) && !IncludesColumn(c.Settings, &table, f.Name) {
+		f, inKey := &t.Columns[i], slices.Contains(t.Key, i+1)
+		if f.Missing = f.Fill != nil; !inKey && !slices.Contains(custom, f.Name) {
+			f.KeyDefault = nil
+		}
+		if !f.Dropped && !inKey && !IncludesColumn(c.Settings, &table, f.Name) {
 			f.Excluded, raw = true, append(raw, f.Name...)
 		}
 	}
+	raw = fmt.Append(raw, custom)
 	t.Digest = crc32.ChecksumIEEE(append(raw, t.Name...))
 	return t, nil
+}
+
+// CustomKey returns the columns that message.key.columns names for a table, or nil.
+func (c *Catalog) CustomKey(t *continuity.Layout) []string {
+	names := make([]string, len(t.Columns))
+	for i := range t.Columns {
+		names[i] = t.Columns[i].Name
+	}
+	key, _ := c.KeyColumns.ForTable(t.Name, names)
+	return key
 }

@@ -83,6 +83,7 @@ func (c *Catalog) Root(ctx context.Context, oid uint32) (r Root, err error) {
 // pastAttribute returns the attribute for a streamed column, without what the catalog got after the change.
 func pastAttribute(past *continuity.Past, i int, known []attribute) (f attribute) {
 	p := past.Columns[i]
+	f.required = p.Required // if the table was dropped
 	if at := slices.IndexFunc(known, func(f attribute) bool { return f.number == p.Number }); at >= 0 {
 		f = known[at]
 	}

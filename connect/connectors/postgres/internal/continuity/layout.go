@@ -18,7 +18,9 @@ type XID = uint32
 type Layouts struct {
 	Publication uint32    `json:"p"` // OID, 0 before the first check
 	Version     XID       `json:"v"` // of the publication
-	Filters     uint32    `json:"f"` // checksum of the table filters
+	Owner       uint32    `json:"ow"`
+	Options     int32     `json:"op"` // checksum of the publication's options
+	Filters     uint32    `json:"f"`  // checksum of the table filters
 	Tables      []*Layout `json:"t"`
 	Former      []*Layout `json:"ft,omitempty"` // tables that are gone, until the stream has passed their changes
 	Gone        []string  `json:"g,omitempty"`  // names that had a table, and may still have copies
@@ -52,6 +54,8 @@ type Layout struct {
 	Seen      uint64 `json:"s"`             // LSN at which the catalog first showed all this
 	Left      uint64 `json:"lf,omitempty"`  // LSN at which the catalog first lacked it
 	Cause     string `json:"gap,omitempty"` // of a gap that is reported once the stream has reached Seen
+
+	Doubts []Doubt `json:"q,omitempty"`
 }
 
 // Leaf is a table that holds rows: the captured table itself, or one of its partitions.
@@ -77,24 +81,21 @@ type Column struct {
 	Unsent         bool   `json:"u,omitempty"`  // the stream omits it
 	Excluded       bool   `json:"e,omitempty"`  // a column filter or the publication's column list omits it
 
-	RequiredSince XID  `json:"rs,omitempty"`
-	Fill          fill `json:"f,omitempty"`
+	Computed bool `json:"c,omitempty"` // its default, or that of its domain, calls a function
+	Domain   bool `json:"dm,omitempty"`
 
-	// Unexplained counts the rows of a rewritten table whose value in a new column is not its default, less the changes
-	// streamed since. Rows that remain were not written by those. It is not stored, because it changes with each record.
-	Unexplained int `json:"-"`
+	// Parts are checksums of what determines the text of its values: each enum label and each composite type beneath its type.
+	Parts []int32 `json:"p,omitempty"`
+	// KeyDefault is the default that a column of the record key had when it was first seen. Key schemas keep it, because they are
+	// part of the bytes that choose a row's partition.
+	KeyDefault *string `json:"kd,omitempty"`
+
+	RequiredSince XID     `json:"rs,omitempty"`
+	Added         bool    `json:"ad,omitempty"` // copies may have rows that are older than it
+	Fill          *string `json:"f,omitempty"`  // its value in those rows; nil if that is null or not known
+	FillUnknown   bool    `json:"fu,omitempty"` // and no gap says so yet
+	FirstDefault  bool    `json:"fd,omitempty"` // it has the default that it was added with
 }
-
-// fill is how a column's value in the rows that are older than it relates to the default in record schemas. A sink
-// that adds the column gives its rows that default.
-type fill int
-
-const (
-	fillUnknown fill = iota // or no longer of interest
-	fillEqual
-	fillAssumed // the default is a constant, and a rewrite may have erased the evidence
-	fillDiffers
-)
 
 // ByOID returns a table, or nil.
 func (l *Layouts) ByOID(oid uint32) *Layout {
@@ -138,6 +139,11 @@ func (l *Layouts) ChangedAfter(t *Layout, xid XID) bool {
 	return l.after(l.Version, xid) || l.after(t.Joined, xid) || l.after(t.KeyVersion, xid) || l.after(t.Named, xid) ||
 		slices.ContainsFunc(t.Leaves, func(p Leaf) bool { return l.after(p.Version, xid) }) ||
 		slices.ContainsFunc(t.Columns, func(c Column) bool { return l.after(c.Version, xid) })
+}
+
+// Number returns the number of the column that has a name now, or 0.
+func (t *Layout) Number(name string) int {
+	return 1 + slices.IndexFunc(t.Columns, func(f Column) bool { return f.Name == name && !f.Dropped })
 }
 
 // Suspect records the cause of a gap, unless it is "" or the table has one. It reports whether it did.

@@ -45,6 +45,8 @@ func TestWidens(t *testing.T) {
 		{of(pgtype.Int2OID, -1), of(pgtype.Int8OID, -1)},
 		{of(pgtype.Int4OID, -1), numeric(12, 2)},
 		{of(pgtype.Float4OID, -1), of(pgtype.Float8OID, -1)},
+		{of(pgtype.Int4OID, -1), of(pgtype.TextOID, -1)},
+		{of(pgtype.DateOID, -1), of(pgtype.TimestampOID, -1)},
 		{numeric(8, 2), numeric(20, 4)},
 		{numeric(8, 2), of(pgtype.NumericOID, -1)},
 		{of(pgtype.VarcharOID, 9), of(pgtype.TextOID, -1)},
@@ -78,5 +80,21 @@ func TestUnreadableTableGetsAGap(t *testing.T) {
 		if c.Run(); c.Now.Tables[0].Cause != want {
 			t.Errorf("%d: the cause is %q", rows, c.Now.Tables[0].Cause)
 		}
+	}
+}
+
+func TestUnreadableSampleGetsAGap(t *testing.T) {
+	t.Parallel()
+	old := &Layouts{Publication: 1, Tables: []*Layout{{Name: "a", OID: 1, Copied: 1, Columns: []Column{{}}, Leaves: []Leaf{{OID: 1, File: 1}}}}}
+	now := &Layouts{Publication: 1, Tables: []*Layout{
+		{Name: "a", OID: 1, Digest: 1, Columns: []Column{{}, {Name: "c"}}, Leaves: []Leaf{{OID: 1, File: 3}}},
+		{Name: "b", OID: 2, Leaves: []Leaf{{OID: 2, File: 2}}},
+	}}
+	(&Check{
+		Old: old, Now: now, Rows: func(uint32, XID) Rows { return OlderRows },
+		Unsent: func(*Layout, uint32, XID) *Sample { return nil }, Guess: func(*Layout, int) *Sample { return nil },
+	}).Run()
+	if a, b := now.Tables[0].Cause, now.Tables[1].Cause; a != unfilled("c") || b != joined {
+		t.Errorf("the causes are %q and %q", a, b)
 	}
 }

@@ -3,6 +3,8 @@ package continuity
 import (
 	"cmp"
 	"slices"
+
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 // Rewritten is the cause of a gap that a streamed TRUNCATE may yet explain.
@@ -10,6 +12,7 @@ const Rewritten = "its rows were replaced, as by SET UNLOGGED or the TRUNCATE of
 
 // Causes that both the catalog and the stream can reveal.
 const (
+	Retyped    = "an enum label or a composite type of one of its columns was altered"
 	Replaced   = "another table had its name, or it was not captured for a while"
 	keyChanged = "the columns of its record key changed"
 	joined     = "it had rows before it was captured"
@@ -18,10 +21,6 @@ const (
 func renamed(from, to string) string { return "column " + from + " was renamed to " + to }
 func readded(name string) string     { return "column " + name + " was dropped and added again" }
 func converted(name string) string   { return "ALTER TYPE may have changed the values of column " + name }
-
-func unfilled(name string) string {
-	return "the older rows have a value in the new column " + name + " that is not its constant default"
-}
 
 // maxGone bounds the names of former tables that are remembered.
 const maxGone = 256
@@ -41,10 +40,12 @@ const (
 // called only for tables that have changed.
 type Check struct {
 	Rows func(leaf uint32, before XID) Rows
-	// Deviants counts the rows whose value in a column is not its default.
-	Deviants func(t *Layout, number int) int
-	// Default reports whether record schemas have a default for a column, and whether it is the column's missing value.
-	Default func(t *Layout, number int) (exists, isMissing bool)
+	// Unsent samples the rows of a leaf that may precede its capture, and those written up to a transaction, which may be 0.
+	Unsent func(t *Layout, leaf uint32, through XID) *Sample
+	// Guess samples a column for its most likely fill, and for the rows that have another value.
+	Guess func(t *Layout, number int) *Sample
+	// FillIsDefault reports whether a column's fill is its default.
+	FillIsDefault func(t *Layout, number int) bool
 
 	Old, Now  *Layouts
 	Position  uint64 // the LSN that the stream has reached
@@ -66,7 +67,7 @@ func (c *Check) Run() (changed bool) {
 		switch old := byOID[t.OID]; {
 		case old == nil:
 			c.first(t, names[t.Name])
-		case old.Digest == t.Digest && c.Old.Version == c.Now.Version:
+		case old.Digest == t.Digest && !c.publicationAltered():
 			c.Now.Tables[i] = old
 			continue
 		default:
@@ -77,6 +78,11 @@ func (c *Check) Run() (changed bool) {
 	c.rememberGone()
 	c.keepFormer()
 	return changed || !slices.Equal(c.Old.Former, c.Now.Former) || c.Old.Filters != c.Now.Filters || c.Old.Version != c.Now.Version
+}
+
+// publicationAltered reports whether the publication's options may have changed, if only for a while.
+func (c *Check) publicationAltered() bool {
+	return c.Old.Version != c.Now.Version && (c.Old.Owner == c.Now.Owner || c.Old.Options != c.Now.Options)
 }
 
 func (c *Check) rememberGone() {
@@ -122,80 +128,62 @@ func (c *Check) first(t *Layout, nameWasUsed bool) {
 			t.Suspect(c.unsentRows(t, p))
 		}
 	}
+	if t.Cause != "" || len(t.Doubts) > 0 { // a snapshot may follow
+		t.Copied = len(t.Columns)
+	}
 }
 
 // unsentRows returns a cause if a leaf of a newly captured table has rows that the stream does not bring.
 func (c *Check) unsentRows(t *Layout, p Leaf) string {
 	switch isNew := t.Created == c.Old.Oldest || c.Now.after(t.Created, c.Old.Oldest); {
-	case !isNew || c.Old.Filters != c.Now.Filters || c.Old.Version != c.Now.Version:
+	case !isNew || c.Old.Filters != c.Now.Filters || c.publicationAltered():
 		if c.Rows(p.OID, c.Now.Next) != NoRows {
 			return joined
 		}
-	case c.Now.after(t.Joined, t.Created) && c.hadRows(p, t.Joined), t.Named != t.Created && c.hadRows(p, t.Named):
+		return ""
+	case t.Joined != t.Created && !c.Now.after(t.Joined, t.Created):
+		return c.newLeaf(t, p, 0)
+	case t.Joined != t.Created && c.hadRows(p, t.Joined):
 		return joined
-	case p.Attached != 0 || !slices.ContainsFunc(t.Columns, func(f Column) bool { return f.Version != t.Created }):
-		return c.newLeaf(p)
 	}
-	return ""
+	return c.newLeaf(t, p, t.Joined)
 }
 
-// hadRows reports whether a leaf may have had rows before a transaction. A rewrite makes all rows look new.
+// hadRows reports whether a leaf has rows from before a transaction, or cannot be read.
 func (c *Check) hadRows(p Leaf, before XID) bool {
 	rows := c.Rows(p.OID, before)
-	return rows != NoRows && (rows != NewerRows || p.File != p.OID)
+	return rows == OlderRows || rows == UnknownRows
 }
 
-// newLeaf examines a new table or partition. It may have been filled before it was attached, or while it was UNLOGGED.
-func (c *Check) newLeaf(p Leaf) string {
+// newLeaf examines a new table or partition. It may have been filled before it was attached, published or renamed, or while it
+// was UNLOGGED. published is the transaction that added it to the publication, or 0.
+func (c *Check) newLeaf(t *Layout, p Leaf, published XID) string {
 	if p.Attached != 0 && c.hadRows(p, p.Attached) {
 		return "a partition with rows was attached"
 	}
-	if p.File != p.OID {
-		if rows := c.Rows(p.OID, p.Version); rows != OlderRows && rows != NoRows {
-			return Rewritten
-		}
+	cause, through := joined, published
+	if p.OID != t.OID {
+		cause = "a partition had rows before it was captured"
+	}
+	if p.File != p.OID && !c.Now.after(through, p.Version) { // a rewrite makes all rows look new
+		through = p.Version
+	}
+	if !c.doubt(t, Doubt{Cause: cause}, c.Unsent(t, p.OID, through)) {
+		return cause
 	}
 	return ""
-}
-
-func (c *Check) firstColumn(t *Layout, i int, rewritten bool) {
-	f := &t.Columns[i]
-	if f.Required && f.Default == 0 && f.Version != t.Created {
-		f.RequiredSince = f.Version
-	}
-	switch {
-	case f.Dropped || f.Excluded || !f.Generated && !f.Missing && f.Default == 0:
-	case f.Generated || !f.Missing && !rewritten:
-		f.Fill = fillDiffers
-	default:
-		f.Fill = fillDiffers
-		if exists, isMissing := c.Default(t, i+1); isMissing {
-			f.Fill = fillEqual
-		} else if exists && !f.Missing {
-			f.Fill = fillAssumed
-		}
-	}
-}
-
-// addedColumn examines a new column of a known table. After a rewrite, only the rows tell what it was filled with.
-func (c *Check) addedColumn(old, t *Layout, i int, rewritten bool) {
-	c.firstColumn(t, i, rewritten)
-	t.Suspect(reusesName(old, t, i))
-	if f := &t.Columns[i]; rewritten && !f.Missing && !f.Dropped && !f.Excluded && f.Fill != fillDiffers {
-		f.Unexplained = c.Deviants(t, i+1)
-	}
 }
 
 // compare examines a table that has changed.
 func (c *Check) compare(old, t *Layout) {
-	t.Cause, t.Copied = old.Cause, old.Copied
+	t.Cause, t.Copied, t.Doubts = old.Cause, old.Copied, old.Doubts
 	if old.Name != t.Name {
 		t.Suspect("it was renamed from " + old.Name)
 	}
 	c.compareKey(old, t)
 	switch {
 	case c.Old.Publication != c.Now.Publication: // the stream itself reports a gap between two publications
-	case c.Old.Version != c.Now.Version:
+	case c.publicationAltered():
 		t.Suspect("the publication was altered, and may have omitted operations")
 	case old.Joined != t.Joined:
 		t.Suspect("it was out of the publication for a while, or its row filter or column list changed")
@@ -252,9 +240,7 @@ func (c *Check) compareLeaves(old, t *Layout) (rewritten, replaced bool) {
 		switch {
 		case !known:
 			rewritten = rewritten || p.File != p.OID
-			if p.Attached != 0 || !explainsRewrite(old, t) {
-				t.Suspect(c.newLeaf(p))
-			}
+			t.Suspect(c.newLeaf(t, p, 0))
 		case was.Attached != p.Attached:
 			t.Suspect("a partition was detached for a while")
 		case was.File != p.File:
@@ -271,15 +257,14 @@ func (c *Check) compareLeaves(old, t *Layout) (rewritten, replaced bool) {
 
 // inherit keeps what is known of a column's past.
 func (f *Column) inherit(was *Column) {
-	f.Fill, f.RequiredSince, f.Unexplained = was.Fill, was.RequiredSince, was.Unexplained
+	f.RequiredSince, f.KeyDefault = was.RequiredSince, cmp.Or(was.KeyDefault, f.KeyDefault)
+	f.Added, f.FillUnknown, f.FirstDefault = was.Added, was.FillUnknown, was.FirstDefault && f.Default == was.Default
+	f.Fill = widenedFill(was, f)
 	if f.Dropped {
 		f.Name, f.Excluded = was.Name, was.Excluded
 	}
 	if f.Required && !was.Required {
 		f.RequiredSince = f.Version
-	}
-	if f.Default != was.Default {
-		f.Fill = fillDiffers
 	}
 }
 
@@ -292,8 +277,15 @@ func compareColumn(was, f *Column) string {
 		return "column " + f.Name + " was not captured before"
 	case !widens(was.Type, was.Modifier, f):
 		return converted(f.Name)
+	case f.lacksParts(was):
+		return Retyped
 	}
 	return ""
+}
+
+// lacksParts reports whether a column's type was altered so that its values read differently. A new enum label does not do that.
+func (f *Column) lacksParts(was *Column) bool {
+	return slices.ContainsFunc(was.Parts, func(part int32) bool { return !slices.Contains(f.Parts, part) })
 }
 
 // reusesName returns a cause if a new column has the name of a former one, whose values copies still have.
@@ -305,16 +297,17 @@ func reusesName(old, t *Layout, i int) string {
 	return ""
 }
 
-// explainsRewrite reports whether a column was widened in a way that needs a rewrite, or may have been so unseen.
+// explainsRewrite reports whether a column was widened in a way that needs a rewrite, or may have been so unseen. The server
+// also rewrites a table to add a column whose domain has a constraint.
 func explainsRewrite(old, t *Layout) bool {
 	for i, f := range t.Columns {
 		switch {
 		case i >= len(old.Columns):
-			if f.Dropped || isNumber(f.Type) {
+			if f.Dropped || f.Domain || isNumber(f.Type) {
 				return true
 			}
 		case f.Dropped != old.Columns[i].Dropped:
-			if isNumber(old.Columns[i].Type) {
+			if was := old.Columns[i].Type; isNumber(was) || was == pgtype.DateOID {
 				return true
 			}
 		case !f.Dropped && needsRewrite(&old.Columns[i], &f):
@@ -337,16 +330,4 @@ func wasConverted(was, f *Column, t *Layout, explained, touched bool) bool {
 		return false
 	}
 	return !was.Missing && !touched || was.DefaultVersion != f.DefaultVersion // any rewrite erases the missing value
-}
-
-// unfilled returns a cause if copies lack a column, and would give their rows a wrong value when they add it. It
-// returns each cause once.
-func (t *Layout) unfilled() (cause string) {
-	for i := t.Copied; t.Copied > 0 && i < len(t.Columns); i++ {
-		if f := &t.Columns[i]; f.Fill == fillDiffers && !f.Dropped && !f.Excluded {
-			f.Fill = fillUnknown
-			cause = cmp.Or(cause, unfilled(f.Name))
-		}
-	}
-	return cause
 }

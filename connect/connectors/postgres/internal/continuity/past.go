@@ -44,8 +44,8 @@ func (l *Layouts) Recall(t *Layout, m *pglogrepl.RelationMessage, xid XID, lsn u
 		}
 	}
 	p.Key = r.key(numbers)
-	if len(numbers) > 0 && numbers[len(numbers)-1] > 0 {
-		r.findAdded(numbers[len(numbers)-1])
+	if lsn < t.Seen && len(numbers) > 0 && numbers[len(numbers)-1] > 0 {
+		t.findAdded(numbers[len(numbers)-1])
 	}
 	return p
 }
@@ -72,13 +72,14 @@ func (r recall) byPosition() (numbers []int) {
 	return numbers
 }
 
-// droppedEarlier reports whether a column was dropped before the change, although its catalog row is newer. ALTER TYPE of an earlier
-// column can write that row again, so the name that the message has in its place decides.
+// droppedEarlier reports whether a column was dropped before the change, although its catalog row has a later XID. That can be a
+// subtransaction of the change's own, a transaction that began later but ended earlier, or a rewrite of the table. So the name that the
+// message has in its place decides.
 func (r recall) droppedEarlier(i int, name string) bool {
 	f := &r.Columns[i]
 	rewritten := slices.ContainsFunc(r.Columns[:i], func(x Column) bool { return x.Version == f.Version })
 	owner := slices.IndexFunc(r.Columns, func(x Column) bool { return x.Name == name && !x.Dropped })
-	return rewritten && (f.Name != "" && f.Name != name || owner > i && owner < r.Copied)
+	return f.Name != "" && f.Name != name || rewritten && owner > i && owner < r.Copied
 }
 
 // mayHaveBeen reports whether a column may have had a name at the time of the change.
@@ -89,7 +90,7 @@ func (r recall) mayHaveBeen(i int, name string) bool {
 
 func (r recall) byName() (numbers []int) {
 	for _, c := range r.message.Columns {
-		numbers = append(numbers, 1+slices.IndexFunc(r.Columns, func(f Column) bool { return f.Name == c.Name && !f.Dropped }))
+		numbers = append(numbers, r.Number(c.Name))
 	}
 	return numbers
 }
@@ -103,13 +104,9 @@ func (r recall) column(c *pglogrepl.RelationMessageColumn, number int, touched b
 	f := &r.Columns[number-1]
 	r.Suspect(r.migration(c, f))
 	p := PastColumn{Number: number, Required: f.Required && (!r.later(f.RequiredSince) || touched && f.RequiredSince == f.Version)}
-	if r.Left != 0 { // its default may have changed since it was last seen
-		return p
-	}
-	p.Default = !r.later(f.DefaultVersion) || f.Fill == fillEqual || f.Fill == fillAssumed && f.differs(c) // ALTER TYPE creates it again
-	if !p.Default && f.Fill == fillAssumed {
-		f.Fill = fillDiffers
-		r.Suspect(r.unfilled())
+	p.Default = r.Left == 0 && (!r.later(f.DefaultVersion) || f.FirstDefault) // that of a former table may have changed unseen
+	if r.Cause == Rewritten && f.Added && !f.Dropped && needsRewrite(&Column{Type: c.DataType, Modifier: c.TypeModifier}, f) {
+		r.Cause = "" // no check has seen the column before it was widened
 	}
 	return p
 }
@@ -176,17 +173,6 @@ func positions(key, numbers []int) (all []int) {
 	return all
 }
 
-// findAdded examines the columns that were added after the change, which is news if the table was first seen with them.
-func (r recall) findAdded(last int) {
-	for i := last; i < len(r.Columns); i++ {
-		if r.later(r.Columns[i].Version) && !r.Columns[i].Dropped && (r.Copied == 0 || r.Copied > i) {
-			r.Copied = i
-			r.Suspect(r.unfilled())
-			return
-		}
-	}
-}
-
 // Emitted records that copies get the columns of a change. It reports whether that is news.
 func (t *Layout) Emitted(p *Past) bool {
 	was := t.Copied
@@ -194,29 +180,4 @@ func (t *Layout) Emitted(p *Past) bool {
 		t.Copied = max(t.Copied, c.Number)
 	}
 	return t.Copied != was
-}
-
-// Counting reports whether a column has unexplained rows.
-func (t *Layout) Counting() bool {
-	return slices.ContainsFunc(t.Columns, func(f Column) bool { return f.Unexplained > 0 })
-}
-
-// Written accounts for an insert or an update.
-func (t *Layout) Written(p *Past) {
-	for _, c := range p.Columns {
-		if c.Number > 0 {
-			t.Columns[c.Number-1].Unexplained--
-		}
-	}
-}
-
-// EndCount suspects a gap if rows are still unexplained. The stream must have reached Seen.
-func (t *Layout) EndCount() {
-	for i := range t.Columns {
-		f := &t.Columns[i]
-		if f.Unexplained > 0 && !f.Dropped {
-			t.Suspect(unfilled(f.Name))
-		}
-		f.Unexplained = 0
-	}
 }

@@ -1,0 +1,80 @@
+package continuity
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A column's fill is its value in the rows that are older than it. The server sends no records for those rows, so schemas state the
+// fill for sinks. The catalog has it until the table is rewritten, and the layout keeps it from then on.
+
+func unfilled(name string) string {
+	return "the values of the new column " + name + " in the older rows are not known"
+}
+
+// firstColumn examines a column that the previous check did not see.
+func (c *Check) firstColumn(t *Layout, i int, rewritten bool) {
+	f := &t.Columns[i]
+	if f.Required && f.Default == 0 && !f.Missing && f.Version != t.Created {
+		f.RequiredSince = f.Version
+	}
+	if f.Dropped || f.Excluded {
+		f.Fill = nil
+		return
+	}
+	c.findFill(t, i, rewritten)
+	f.FirstDefault = f.Default != 0 && (f.Computed && f.FillUnknown || f.Fill != nil && c.FillIsDefault(t, i+1))
+}
+
+func (c *Check) findFill(t *Layout, i int, rewritten bool) {
+	switch f := &t.Columns[i]; {
+	case f.Generated, f.Computed && (f.Missing || rewritten):
+		f.Fill, f.FillUnknown = nil, true
+	case f.Missing || !rewritten || i == 0:
+	case c.Old.Publication == 0: // the tables are many, and only a backlog can be older than the column
+		f.FillUnknown = f.Default != 0 || f.Required
+	default:
+		s := c.Guess(t, i+1)
+		if f.FillUnknown = !c.doubt(t, Doubt{Column: i + 1, Cause: unfilled(f.Name)}, s); !f.FillUnknown {
+			f.Fill = s.Fill
+		}
+	}
+}
+
+// addedColumn examines a new column of a known table.
+func (c *Check) addedColumn(old, t *Layout, i int, rewritten bool) {
+	c.firstColumn(t, i, rewritten)
+	t.Columns[i].Added = true
+	t.Suspect(reusesName(old, t, i))
+}
+
+// findAdded examines the columns that a change lacks, from an index on. That they were added is news if the table was first seen
+// with them.
+func (t *Layout) findAdded(from int) {
+	n := slices.IndexFunc(t.Columns[from:], func(f Column) bool { return !f.Dropped && !f.Unsent })
+	if n < 0 || t.Copied != 0 && t.Copied <= from+n {
+		return
+	}
+	t.Copied = from + n
+	for i := t.Copied; i < len(t.Columns); i++ {
+		t.Columns[i].Added = true
+	}
+	t.Suspect(t.unfilled())
+}
+
+// unfilled returns a cause if copies lack a column whose fill is not known. It returns each cause once.
+func (t *Layout) unfilled() (cause string) {
+	for i := t.Copied; t.Copied > 0 && i < len(t.Columns); i++ {
+		if f := &t.Columns[i]; f.FillUnknown && !f.Dropped && !f.Excluded {
+			f.FillUnknown = false
+			cause = cmp.Or(cause, unfilled(f.Name))
+		}
+	}
+	return cause
+}
+
+// DropFill forgets a fill that a schema cannot hold, and suspects a gap.
+func (t *Layout) DropFill(f *Column) {
+	f.Fill = nil
+	t.Suspect(unfilled(f.Name))
+}
