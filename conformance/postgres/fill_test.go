@@ -100,7 +100,8 @@ func TestDefaultOfOwnTransaction(t *testing.T) {
 func TestKeySchemaStays(t *testing.T) {
 	t.Parallel()
 	db := open(t)
-	db.script("", "CREATE SEQUENCE s; CREATE TABLE a (id serial PRIMARY KEY); CREATE TABLE b (id text PRIMARY KEY DEFAULT 'A' || nextval('s'))")
+	db.script("", "CREATE SEQUENCE s; CREATE TABLE a (id serial PRIMARY KEY); "+
+		"CREATE TABLE b (id text PRIMARY KEY DEFAULT 'A' || nextval('s'))")
 	x := db.watching(nil)
 	x.Stop()
 	const write = "INSERT INTO a DEFAULT VALUES; INSERT INTO b DEFAULT VALUES; "

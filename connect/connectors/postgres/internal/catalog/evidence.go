@@ -21,7 +21,8 @@ func (c *Catalog) sample(ctx context.Context, oid uint32, query string, results 
 	if err != nil {
 		return err
 	}
-	_, err = c.DB.Exec(ctx, "BEGIN READ ONLY; SET LOCAL lock_timeout = '1s'; SET LOCAL row_security = off; SET LOCAL synchronize_seqscans = off")
+	_, err = c.DB.Exec(ctx, "BEGIN READ ONLY; SET LOCAL lock_timeout = '1s'; SET LOCAL row_security = off; "+
+		"SET LOCAL synchronize_seqscans = off")
 	if err == nil {
 		query = "WITH sample AS (SELECT xmin, cmin, * FROM " + from + " LIMIT 10000) " + query
 		err = c.DB.QueryRow(ctx, query, pgx.QueryExecModeExec).Scan(results...)

@@ -85,7 +85,9 @@ func TestUnreadableTableGetsAGap(t *testing.T) {
 
 func TestUnreadableSampleGetsAGap(t *testing.T) {
 	t.Parallel()
-	old := &Layouts{Publication: 1, Tables: []*Layout{{Name: "a", OID: 1, Copied: 1, Columns: []Column{{}}, Leaves: []Leaf{{OID: 1, File: 1}}}}}
+	old := &Layouts{Publication: 1, Tables: []*Layout{
+		{Name: "a", OID: 1, Copied: 1, Columns: []Column{{}}, Leaves: []Leaf{{OID: 1, File: 1}}},
+	}}
 	now := &Layouts{Publication: 1, Tables: []*Layout{
 		{Name: "a", OID: 1, Digest: 1, Columns: []Column{{}, {Name: "c"}}, Leaves: []Leaf{{OID: 1, File: 3}}},
 		{Name: "b", OID: 2, Leaves: []Leaf{{OID: 2, File: 2}}},
