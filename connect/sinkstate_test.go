@@ -51,3 +51,19 @@ func TestSinkKeepsItsTableUntilOffsetsAreReset(t *testing.T) {
 	u.request("PUT", "/connectors/s/resume", nil)
 	wantRows("db_main_orders", "1")
 }
+
+func TestSourceStateIsNotListed(t *testing.T) {
+	b := startBroker(t)
+	db, url := sqlite(t)
+	if _, err := db.Exec("CREATE TABLE t (id INTEGER PRIMARY KEY); INSERT INTO t VALUES (1)"); err != nil {
+		t.Fatal(err)
+	}
+	u := startWorker(t, b, nil)
+	u.want(http.StatusCreated, "PUT", "/connectors/s/config", map[string]string{
+		"connector.class": "SqlSource", "connection.url": url, "mode": "incrementing", "incrementing.column.name": "id",
+	})
+	u.waitUntil("an offset", func() bool { return strings.Contains(u.want(200, "GET", "/connectors/s/offsets", nil), `"incrementing":1`) })
+	if got := u.want(200, "GET", "/connectors/s/offsets", nil); strings.Count(got, `"partition"`) != 1 {
+		t.Errorf("the offsets are %s", got)
+	}
+}

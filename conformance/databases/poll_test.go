@@ -53,8 +53,8 @@ func (p *poller) stop() {
 }
 
 func offsetKey(partition map[string]any) string {
-	if table, ok := partition["table_columns"].(string); ok {
-		return "columns of " + table
+	if state, ok := partition["weir.state"].(string); ok {
+		return state
 	}
 	return fmt.Sprint(partition["table"])
 }

@@ -31,7 +31,7 @@ func repositoryRules() Rules {
 			"streams/internal/op":      list("streams/processor streams/serde statestore internal/schema/schemaformat streams/internal/fill streams/internal/watermark"),
 			"streams/internal/runtime": append(list("streams/processor statestore internal/redelivery internal/schema/schemaformat"), in("streams/internal/", "assign fill graph watermark")...),
 			"connect/plugin":           list("schema/data connect/convert connect/internal/sinkstate"),
-			"connect/connectors":       list("connect/plugin connect/convert connect/internal/httpclient connect/internal/sinkstate internal/kafka internal/schema"),
+			"connect/connectors":       list("connect/plugin connect/convert connect/internal/httpclient connect/internal/sinkstate connect/internal/sourcestate internal/kafka internal/schema"),
 
 			// Shared code imports no component. Only the test harness starts a broker, and schema/data is the data model.
 			"internal/admin":       list("internal/kafka internal/schema internal/security/acl internal/streamsmeta"),
@@ -70,7 +70,7 @@ func purePackages() (paths []string) {
 		"broker/internal/": `commitlog/cleaner commitlog/layout controller/voters fetchsession isr machine machine/field metadata producer record txn
 			group group/assignor group/classic group/consumer group/membership group/settings group/share share/inflight share/state`,
 		"streams/":                           "processor serde internal/assign internal/fill internal/graph internal/runtime/task internal/watermark",
-		"connect/":                           "internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
+		"connect/":                           "internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",
 		"internal/": `admin/placement jsontext kafka/rendezvous kafka/topicname redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
 			schema/connectjson schema/retype schema/schemaformat schema/schemaformat/avro schema/toast security/acl security/acl/role streamsmeta/topology`,

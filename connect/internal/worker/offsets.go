@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
@@ -27,7 +28,8 @@ func (w *Worker) Offsets(ctx context.Context, name string) ([]plugin.Position, e
 			return nil, err
 		}
 		defer stores.close()
-		return stores.positions(ctx, name)
+		all, err := stores.positions(ctx, name)
+		return slices.DeleteFunc(all, func(p plugin.Position) bool { return p.Partition[sourcestate.Key] != nil }), err
 	}
 	var committed kadm.OffsetResponses
 	err := w.withGroup(ctx, name, c.Config, func(adm *kadm.Client, group string) (err error) {

@@ -16,15 +16,15 @@ func (t *Table) keepsValues(old, c *Column, strict bool) bool {
 	if old.Type == "" { // any value has an exact text, and an integer key was not a fraction
 		return strict && (c.Type == table.Text && !c.isPadded() || c.Type.IsInteger() && isKey)
 	}
-	switch {
-	case !widens(old, c) && (!strict || !onlyClips(old, c)):
-		return false
-	case c.AutoIncrement && !old.AutoIncrement && (old.Declared != "" || !isKey): // a table map shows neither
-		return false
-	case old.Nullable && !c.Nullable && !isKey && (!strict || c.Type == table.Timestamp):
-		return false
+	return (widens(old, c) || strict && onlyClips(old, c)) && !generatesValues(old, c, isKey, strict) && t.keepsCharacters(old, c, strict)
+}
+
+// generatesValues reports whether the server may put values in the place of a column's zeros or nulls.
+func generatesValues(old, c *Column, isKey, strict bool) bool {
+	if c.AutoIncrement && !old.AutoIncrement && (old.Declared != "" || !isKey) { // a table map shows neither
+		return true
 	}
-	return t.keepsCharacters(old, c, strict)
+	return old.Nullable && !c.Nullable && !isKey && (!strict || c.Type == table.Timestamp)
 }
 
 func (t *Table) keepsCharacters(old, c *Column, strict bool) bool {

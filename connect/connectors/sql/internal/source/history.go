@@ -2,7 +2,6 @@ package source
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,16 +9,18 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
 // A migration changes the rows that were already sent without changing their time or number, and may run while the task is stopped. To
 // notice it, a scan stores its columns. They have a source partition of their own, which is written only when they change, so that the
 // table's offset stays as short as users and other connectors write it.
-const (
-	historyPartition = "table_columns" // has the table's name
-	historyField     = "columns"       // a list of sentColumn, as JSON
-)
+const historyField = "columns" // a list of sentColumn, as JSON
+
+func historyPartition(table string) map[string]any {
+	return map[string]any{sourcestate.Key: "columns of " + table}
+}
 
 // The reasons why a copy cannot get a column's values in the rows that were already sent.
 const (
@@ -56,12 +57,12 @@ type history struct {
 	checked time.Time // the scan's describedAt
 }
 
-func parseHistory(offset map[string]any) (columns []sentColumn, err error) {
-	text, _ := offset[historyField].(string)
-	if json.Unmarshal([]byte(text), &columns) != nil {
-		return nil, errors.New("the offset of " + historyPartition + " is not as the source wrote it; copy it unchanged, or leave it out")
+// parseHistory returns nil if the offset has no columns.
+func parseHistory(offset map[string]any) (columns []sentColumn) {
+	if text, _ := offset[historyField].(string); json.Unmarshal([]byte(text), &columns) != nil {
+		return nil
 	}
-	return columns, nil
+	return columns
 }
 
 // unsaved returns the position that the worker has to store, if any.
@@ -75,7 +76,7 @@ func (h *history) unsaved(table string) []plugin.Position {
 		return nil
 	}
 	h.stored = string(text)
-	return []plugin.Position{{Partition: map[string]any{historyPartition: table}, Offset: map[string]any{historyField: h.stored}}}
+	return []plugin.Position{{Partition: historyPartition(table), Offset: map[string]any{historyField: h.stored}}}
 }
 
 // recheckGaps has the next poll look at the old rows if a copy lacks their values, since they may just have been sent again.

@@ -38,8 +38,8 @@ func (s *scan) resumeHistory(stored func(map[string]any) map[string]any) {
 	if s.mode == bulk || s.saved == nil {
 		return
 	}
-	offset := stored(map[string]any{historyPartition: s.name})
-	s.history.columns, _ = parseHistory(offset) // without them, tracking starts with the present columns
+	offset := stored(historyPartition(s.name))
+	s.history.columns = parseHistory(offset) // without them, tracking starts with the present columns
 	s.history.stored, _ = offset[historyField].(string)
 	s.noteGaps()
 }

@@ -117,10 +117,6 @@ func TestStoredValuesKeepTheirType(t *testing.T) {
 	if got := decodeValue("int64 x"); got != nil {
 		t.Errorf("damaged text became %v", got)
 	}
-	damaged := plugin.Position{Partition: map[string]any{historyPartition: "t"}, Offset: map[string]any{historyField: "id"}}
-	if err := checkOffset(plugin.NewConfig(keys(), nil), damaged); err == nil {
-		t.Error("damaged columns were accepted")
-	}
 }
 
 func TestNoteEndsWithTheBackfill(t *testing.T) {

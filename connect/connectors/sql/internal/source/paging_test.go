@@ -69,7 +69,7 @@ func (w *worker) open() *source {
 func (w *worker) step(s *source) (b plugin.Batch, err error) {
 	b, err = s.scans[0].read(w.t.Context(), s.maxRows)
 	for _, p := range b.Positions {
-		if w.offsets[fmt.Sprint(p.Partition)] = p.Offset; p.Offset[endField] == nil {
+		if w.offsets[fmt.Sprint(p.Partition)] = p.Offset; p.Offset[endField] == nil && p.Offset[historyField] == nil {
 			if err := checkOffset(w.config(), p); err != nil {
 				w.t.Errorf("the source rejects its own offset: %v", err)
 			}

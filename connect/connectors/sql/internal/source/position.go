@@ -205,17 +205,7 @@ func floor(data any) (n *big.Int, exact bool) {
 
 // checkOffset rejects an offset that the source would not find, which would make it start over, and one that is before
 // the first row that it would ever read.
-func checkOffset(c plugin.Config, p plugin.Position) (err error) {
-	if p.Partition[historyPartition] == nil {
-		return checkTableOffset(c, p)
-	}
-	if p.Offset != nil {
-		_, err = parseHistory(p.Offset)
-	}
-	return err
-}
-
-func checkTableOffset(c plugin.Config, p plugin.Position) error {
+func checkOffset(c plugin.Config, p plugin.Position) error {
 	table, isTable := p.Partition["table"].(string)
 	if _, isQuery := p.Partition["query"].(string); isQuery {
 		table = "query"
