@@ -216,8 +216,7 @@ func (s *sink) requiredColumn(err error, c *change) error {
 	case i < 0, c.params[i].hadNull && c.params[i].followsNull:
 		return requiredColumnError{c.table, column.Name}
 	case c.params[i].hadNull:
-		return s.classify(fmt.Errorf("column %s of table %s is NOT NULL: %w. replace.null.with.default=true writes the field's default. %s",
-			column.Name, c.table.Table, err, migrationAdvice), c)
+		return s.classify(fmt.Errorf("column %s of table %s is NOT NULL: %w. %s", column.Name, c.table.Table, err, migrationAdvice), c)
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func (s *sink) addRow(ctx context.Context, c *change, r *record) error {
 	values := c.values
 	for i := range c.params {
 		p := &c.params[i]
-		v, rounded, err := p.column.Convert(r.schemas[p.field], r.values[p.field])
+		v, rounded, err := p.column.Convert(r.schemas[p.field], r.valueFor(p))
 		if err != nil {
 			return s.rejectValue(ctx, c.table, r, p, err)
 		}
@@ -71,6 +71,15 @@ func (s *sink) addRow(ctx context.Context, c *change, r *record) error {
 	c.values = values
 	c.rows++
 	return nil
+}
+
+// valueFor returns the data for a parameter. A NOT NULL column that is not a copy of the source's takes the field's default for a null.
+func (r *record) valueFor(p *param) any {
+	data, schema := r.values[p.field], r.schemas[p.field]
+	if data == nil && p.column.NotNull && schema != nil && !r.captured && !r.wasRequired(p.field) {
+		return schema.Default
+	}
+	return data
 }
 
 // checkValue handles a value that its column accepts, but may not give back as it was. v is its parameter.

@@ -3,6 +3,7 @@ package sink
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -35,6 +36,19 @@ func hasConstantDefault(s *plugin.Schema) bool {
 	}
 	n, isInteger := changeevent.Integer(s.Default)
 	return !isInstant || !isInteger || n != 0
+}
+
+// defaultClause returns the default for a column of a new table, or "". Records that are older than the column can still follow from
+// other partitions.
+func (s *sink) defaultClause(r *record, i int) string {
+	if !s.evolve || !hasConstantDefault(r.schemas[i]) || slices.Contains(r.key, r.names[i]) {
+		return ""
+	}
+	literal, err := s.defaultLiteral(r, i)
+	if err != nil { // most tables have had the column from the start, so this is no reason to stop
+		return ""
+	}
+	return " DEFAULT " + literal
 }
 
 // defaultLiteral returns the default of a field as SQL, for its new column.

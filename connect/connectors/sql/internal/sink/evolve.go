@@ -83,17 +83,12 @@ func (s *sink) createTable(ctx context.Context, name database.Table, r *record) 
 	if r.kind == remove || r.kind == truncate {
 		return nil, nil
 	}
-	definitions, err := s.definitions(r)
+	statements, err := s.createStatements(ctx, name, r)
+	if err == nil {
+		err = s.clearKeyOrder(ctx, name)
+	}
 	if err != nil {
 		return nil, err
-	}
-	charset, err := s.charsetClause(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	statements := []string{"CREATE TABLE " + database.Quoted(s.db, name) + " (\n\t" + strings.Join(definitions, ",\n\t") + "\n)" + charset}
-	if s.storedName(name.Name) != name.Name {
-		statements = append(statements, recordFullName(s.db, name))
 	}
 	err = s.execDDL(ctx, "CREATE", name, statements...)
 	for i := range r.names {
@@ -104,6 +99,19 @@ func (s *sink) createTable(ctx context.Context, name database.Table, r *record) 
 		return t, nil
 	}
 	return nil, cmp.Or(describeErr, err, errAltered)
+}
+
+func (s *sink) createStatements(ctx context.Context, name database.Table, r *record) ([]string, error) {
+	definitions, err := s.definitions(r)
+	if err != nil {
+		return nil, err
+	}
+	charset, err := s.charsetClause(ctx, name)
+	statements := []string{"CREATE TABLE " + database.Quoted(s.db, name) + " (\n\t" + strings.Join(definitions, ",\n\t") + "\n)" + charset}
+	if s.storedName(name.Name) != name.Name {
+		statements = append(statements, recordFullName(s.db, name))
+	}
+	return statements, err
 }
 
 // definitions returns the columns and the key of a new table.
@@ -123,7 +131,7 @@ func (s *sink) definitions(r *record) ([]string, error) {
 		if schema := r.schemas[i]; slices.Contains(r.key, name) || schema != nil && !schema.Optional {
 			line += " NOT"
 		}
-		lines = append(lines, line+" NULL")
+		lines = append(lines, line+" NULL"+s.defaultClause(r, i))
 	}
 	if len(lines) == 0 {
 		return nil, recordError{errors.New("the record has no fields to create a table from")}

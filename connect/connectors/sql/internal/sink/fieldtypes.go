@@ -21,8 +21,8 @@ type tableTopic struct {
 	topic string // as it was read
 }
 
-func (k tableTopic) stateKey() string {
-	return typesKey + database.QuotedName(k.table) + " " + k.topic
+func (k tableTopic) stateKey(prefix string) string {
+	return prefix + database.QuotedName(k.table) + " " + k.topic
 }
 
 type fieldType struct {
@@ -72,7 +72,7 @@ func (s *sink) loadTypes(ctx context.Context, key tableTopic) (*firstTypes, erro
 	if s.history.store == nil {
 		return first, nil
 	}
-	stored, err := s.history.store.Get(ctx, key.stateKey())
+	stored, err := s.history.store.Get(ctx, key.stateKey(typesKey))
 	if err != nil || stored == "" {
 		return first, err
 	}
@@ -87,7 +87,7 @@ func (s *sink) saveTypes(ctx context.Context) error {
 		}
 		text, err := json.Marshal(first.fields)
 		if err == nil {
-			err = s.history.store.Set(ctx, key.stateKey(), string(text))
+			err = s.history.store.Set(ctx, key.stateKey(typesKey), string(text))
 		}
 		if err != nil {
 			return err

@@ -69,6 +69,9 @@ func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table,
 	if t, err = s.tableOf(ctx, from, &e); err != nil {
 		return t, nil, err
 	}
+	if superseded, err := s.isSuperseded(ctx, t, from); superseded || err != nil {
+		return t, nil, err
+	}
 	return t, r, nil
 }
 

@@ -39,13 +39,14 @@ type sink struct {
 	evolve      bool
 	exactlyOnce bool // offsets are stored in the same database as the rows
 
-	history history
-	routes  map[string]database.Table // keyed by [naming.appendKey]
-	route   []byte                    // buffer for the routes key
-	current record                    // buffer for the row being planned
-	tables  map[database.Table]*table
-	claims  sinkstate.Claims // of tables, by the names that they were derived from
-	firsts  map[tableTopic]*firstTypes
+	history  history
+	routes   map[string]database.Table // keyed by [naming.appendKey]
+	route    []byte                    // buffer for the routes key
+	current  record                    // buffer for the row being planned
+	tables   map[database.Table]*table
+	claims   sinkstate.Claims // of tables, by the names that they were derived from
+	firsts   map[tableTopic]*firstTypes
+	keyTypes map[tableTopic]*keyTypes
 
 	notes  *notes.Notes
 	warned map[warningKey]bool
@@ -69,7 +70,7 @@ func openSink(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		retryTopic: dlqheaders.RetryTopic(cmp.Or(c.String("consumer.override.group.id"), "connect-"+t.Connector)),
 		create:     c.Flag("auto.create") || basic, evolve: c.Flag("auto.evolve") || basic, exactlyOnce: c.Flag("exactly.once"),
 		routes: map[string]database.Table{}, tables: map[database.Table]*table{}, warned: map[warningKey]bool{},
-		firsts: map[tableTopic]*firstTypes{},
+		firsts: map[tableTopic]*firstTypes{}, keyTypes: map[tableTopic]*keyTypes{},
 	}
 	var opened plugin.Sink = s
 	if s.exactlyOnce {

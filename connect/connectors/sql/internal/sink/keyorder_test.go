@@ -1,0 +1,72 @@
+package sink
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+func TestOlderRecordsOfAWidenedKey(t *testing.T) {
+	t.Parallel()
+	change := func(partition int32, at int64, id any, v string) *plugin.Record {
+		kind := plugin.Int32
+		if _, wide := id.(int64); wide {
+			kind = plugin.Int64
+		}
+		key := structOf("", "id", plugin.Value{Schema: &plugin.Schema{Kind: kind}, Data: id})
+		return &plugin.Record{Topic: eventTopic, Partition: partition, Time: time.UnixMilli(at), Key: key, Value: structOf("", "v", v)}
+	}
+	e, state := newEventSink(t), &memoryState{values: map[string]string{}}
+	run := func(records ...*plugin.Record) { // as a new task
+		t.Helper()
+		useState(t, e.start("connector.class=JdbcSinkConnector", "table.name.format=t", "exactly.once=false").Sink, state)
+		if err := e.Write(t.Context(), records); err != nil {
+			t.Fatal(err)
+		}
+	}
+	run(change(0, 1, int32(1), "first"))
+	run(change(1, 5, int64(1), "newest"), change(0, 2, int32(1), "older"), change(0, 5, int32(2), "other"))
+	if got := e.dump(); !strings.Contains(got, "1 newest") || !strings.Contains(got, "2 other") || e.note != "" {
+		t.Errorf("got %s with the note %q", got, e.note)
+	}
+	run(change(2, 3, int32(3), "after a restart"))
+	e.note = ""
+	run(change(1, 6, int64(3), "after another"))
+	if !strings.Contains(e.note, "table t may have outdated rows") {
+		t.Errorf("the note is %q", e.note)
+	}
+	if _, err := e.db.Exec("DROP TABLE t"); err != nil {
+		t.Fatal(err)
+	}
+	if run(change(1, 7, int64(3), "from a snapshot")); e.note != "" {
+		t.Errorf("the new table has the note %q", e.note)
+	}
+}
+
+func TestDefaultsOfFields(t *testing.T) {
+	t.Parallel()
+	seven := func(data any) plugin.Value {
+		return plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int32, Optional: true, Default: int32(7)}, Data: data}
+	}
+	row := func(id string, fields ...any) *plugin.Record {
+		return &plugin.Record{Topic: eventTopic, Key: structOf("", "id", id), Value: structOf("", append([]any{"a", "x"}, fields...)...)}
+	}
+	for want, tt := range map[string]struct {
+		ddl     []string
+		records []*plugin.Record
+	}{
+		"older x 7": {records: []*plugin.Record{row("newer", "n", seven(int32(1))), row("older")}},
+		"null x 7": {
+			ddl:     []string{"CREATE TABLE t (id TEXT PRIMARY KEY, a TEXT, n INTEGER NOT NULL)"},
+			records: []*plugin.Record{row("null", "n", seven(nil))},
+		},
+	} {
+		e := newEventSink(t, tt.ddl...)
+		e.start("connector.class=JdbcSinkConnector", "table.name.format=t", "exactly.once=false")
+		if err := e.Write(t.Context(), tt.records); err != nil || !strings.Contains(e.dump(), want) {
+			t.Errorf("got %s and %v, want %s", e.dump(), err, want)
+		}
+	}
+}
