@@ -19,17 +19,19 @@ var migrations = []migration{
 	{name: "add-table", apply: func(d *database, _ *table) bool { return d.addTable() }, followed: true},
 	{name: "add-column", apply: func(d *database, t *table) bool { return d.addColumn(t, d.newColumn(false)) }, followed: true},
 	{name: "add-default", apply: (*database).addColumnWithDefault, followed: true},
+	{name: "add-and-change-default", apply: (*database).addColumnAndChangeDefault, followed: true},
 	{name: "drop-column", apply: (*database).dropColumn, followed: true},
 	{name: "widen", apply: (*database).widenColumn, followed: true},
 	{name: "widen-key", apply: (*database).widenKey, followed: true},
+	{name: "allow-null", apply: (*database).allowNull, followed: true},
 	{name: "index", apply: (*database).changeIndexes, followed: true},
 	{name: "rename-column", apply: (*database).renameColumn},
 	{name: "rename-table", apply: (*database).renameTable},
-	{name: "allow-null", apply: (*database).allowNull},
 	{name: "require", apply: (*database).requireColumn},
 	{name: "change-default", apply: (*database).changeDefault, captured: true},
 	{name: "computed-default", apply: (*database).addComputedColumn, captured: true},
 	{name: "replace-column", apply: (*database).replaceColumn, captured: true},
+	{name: "int-to-text", apply: (*database).retypeColumn},
 	{name: "rewrite", apply: (*database).rewriteColumn, captured: true},
 	{name: "tenants", apply: (*database).changeTenants, captured: true},
 	{name: "unique-key", apply: (*database).changeKeyKind, captured: true},
@@ -40,14 +42,24 @@ var migrations = []migration{
 	{name: "truncate", apply: (*database).truncate, captured: true},
 }
 
-// migrate makes a migration that the route can see, and returns its name.
+// migrate makes a migration that the route can see, and returns its name. In PostgreSQL it may be in a subtransaction, and share its
+// transaction with a write.
 func (d *database) migrate() string {
+	inTransaction := d.isPostgres() && d.rand.IntN(3) == 0
+	if inTransaction {
+		d.run("BEGIN; SAVEPOINT migration")
+	}
 	for {
 		m, t := pick(d.rand, migrations), pick(d.rand, d.tables)
-		if (m.followed || !d.unattended) && (!m.captured || d.mode == capture) && m.apply(d, t) {
-			t.mayNeedHelp = t.mayNeedHelp || !m.followed
-			return m.name
+		if !m.followed && d.unattended || m.captured && d.mode != capture || !m.apply(d, t) {
+			continue
 		}
+		if t.mayNeedHelp = t.mayNeedHelp || !m.followed; inTransaction {
+			d.run("RELEASE migration")
+			d.insert(t)
+			d.run("COMMIT")
+		}
+		return m.name
 	}
 }
 
@@ -72,6 +84,21 @@ func (d *database) addColumnWithDefault(t *table) bool {
 	c := d.newColumn(d.rand.IntN(2) == 0)
 	c.defaultValue = pick(d.rand, columnTypes[c.kind].literals)
 	return !columnTypes[c.kind].large && d.addColumn(t, c)
+}
+
+// addColumnAndChangeDefault drops or changes the default of a new column at once, as Django does.
+func (d *database) addColumnAndChangeDefault(t *table) bool {
+	if !d.addColumnWithDefault(t) {
+		return false
+	}
+	c := &t.columns[len(t.columns)-1]
+	if c.defaultValue = ""; d.rand.IntN(2) == 0 {
+		d.alter(t, "ALTER `%s` DROP DEFAULT", c.name)
+		return true
+	}
+	c.defaultValue = pick(d.rand, columnTypes[c.kind].literals)
+	d.alter(t, "ALTER `%s` SET DEFAULT %s", c.name, c.defaultValue)
+	return true
 }
 
 func (d *database) addComputedColumn(t *table) bool {
@@ -136,7 +163,18 @@ func (d *database) widenKey(t *table) bool {
 		return false
 	}
 	c.kind = "bigint"
+	t.mayNeedHelp = t.mayNeedHelp || d.partitions > 1 // rows move to other partitions, which a restarted sink cannot put in order
 	return d.modify(t, c, "TYPE bigint")
+}
+
+// retypeColumn makes text of a column of integers. The registry's default level refuses that.
+func (d *database) retypeColumn(t *table) bool {
+	c := d.anyColumn(t, func(c column) bool { return c.kind == "int" && c.defaultValue == "" })
+	if c == nil {
+		return false
+	}
+	c.kind = "name"
+	return d.modify(t, c, "TYPE "+d.typeName(*c))
 }
 
 // rewriteColumn changes a column's type and its values.

@@ -54,7 +54,7 @@ func (o *operator) awaitEqual() {
 		source, sink := o.status("source"), o.status("sink")
 		o.relaxCompatibility(source.Trace)
 		o.dropRefusingCopy(sink.Trace)
-		waiting := o.rebuildCopies(source.Backlog.Note)
+		waiting := o.rebuildCopies(source.Backlog.Note + " " + sink.Backlog.Note)
 		difference := o.difference()
 		if difference == "" && !waiting && source.State == "RUNNING" && sink.State == "RUNNING" {
 			return
@@ -69,7 +69,7 @@ func (o *operator) awaitEqual() {
 func (o *operator) help(way, name, status string) {
 	o.t.Helper()
 	i := slices.IndexFunc(o.tables, func(t *table) bool { return strings.EqualFold(t.name, name) })
-	if o.unattended || i >= 0 && !o.tables[i].mayNeedHelp {
+	if i < 0 && o.unattended || i >= 0 && !o.tables[i].mayNeedHelp {
 		o.t.Fatalf("table %s should need no help, but the status says: %s", name, status)
 	}
 	o.count("way on: " + way)
@@ -116,15 +116,19 @@ func (o *operator) dropRefusingCopy(trace string) {
 
 // rebuildCopies takes a snapshot of the tables that need one, once their copies have caught up. It reports whether any still do.
 func (o *operator) rebuildCopies(note string) (waiting bool) {
-	_, listed, waiting := strings.Cut(note, "Copies of these tables may differ")
+	waiting = strings.Contains(note, "Copies of these tables may differ")
 	for _, t := range o.tables {
 		name := strings.ToLower(t.name)
-		if o.rebuilt[t] || !o.damaged[name] && !regexp.MustCompile(`(?i)[:;] \w+\.`+name+`\b`).MatchString(listed) {
+		listed := regexp.MustCompile(`(?i)tables may differ.*[:;,] (\w+\.)?` + name + `\b|table ` + name + ` may have outdated rows`)
+		if o.rebuilt[t] || !o.damaged[name] && !listed.MatchString(note) {
 			continue
 		}
 		waiting = true
 		if rows, _ := o.rows(o.copy, fmt.Sprintf("SELECT id FROM `%s` WHERE id = %d", t.name, o.lastRows[t])); len(rows) == 0 {
 			continue // the copy may not exist yet
+		}
+		if !o.sinkHasCaughtUp() {
+			continue
 		}
 		o.help("snapshot", t.name, note)
 		o.runOn(o.copy, "DROP TABLE `%s`", t.name)
@@ -147,4 +151,31 @@ func (o *operator) snapshot(t *table) {
 		return status == http.StatusOK
 	})
 	o.worker.Request("PUT", "/connectors/source/resume", nil)
+}
+
+// sinkHasCaughtUp reports whether the sink has written all partitions of its topics. The source in bulk mode never rests, and its
+// rows can be written in any order.
+func (o *operator) sinkHasCaughtUp() bool {
+	var sink struct {
+		Offsets []struct {
+			Partition struct {
+				Topic string `json:"kafka_topic"`
+			}
+			Offset struct {
+				Next int64 `json:"kafka_offset"`
+			}
+		}
+	}
+	_, text := o.worker.Request("GET", "/connectors/sink/offsets", nil)
+	o.must(json.Unmarshal([]byte(text), &sink))
+	written := map[string]int64{}
+	for _, p := range sink.Offsets {
+		written[p.Partition.Topic] += p.Offset.Next
+	}
+	for topic, n := range written {
+		if o.mode != "bulk" && n < o.worker.EndOffsets(topic) {
+			return false
+		}
+	}
+	return true
 }

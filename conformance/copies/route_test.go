@@ -15,6 +15,7 @@ type route struct {
 	converter  string
 	flattened  bool // the sink is of Confluent's class, which does not read change events
 	capitals   bool // in the names of tables and columns
+	partitions int  // of each topic
 	unattended bool // only migrations that must be followed without help
 }
 
@@ -34,6 +35,7 @@ func newRoute(seed uint64) route {
 	if r.flattened = random.IntN(3) == 0; seed%3 == 0 {
 		r.mode, r.flattened = pick(random, []string{"bulk", "incrementing", "timestamp", "timestamp+incrementing"}), true
 	}
+	r.partitions = pick(random, []int{1, 3})
 	return r
 }
 
@@ -44,7 +46,9 @@ func (r route) seesUpdates() bool { return r.mode != "incrementing" }
 // steps returns the names under which the route is counted.
 func (r route) steps() []string {
 	steps := []string{"source " + r.mode, r.converter[strings.LastIndexByte(r.converter, '.')+1:]}
-	for name, set := range map[string]bool{"flattened": r.flattened, "capitals": r.capitals, "unattended": r.unattended} {
+	for name, set := range map[string]bool{
+		"flattened": r.flattened, "capitals": r.capitals, "unattended": r.unattended, "several partitions": r.partitions > 1,
+	} {
 		if set {
 			steps = append(steps, name)
 		}
@@ -60,20 +64,30 @@ func (d *database) url(name string) string {
 
 // sourceConfig returns the configuration of the source connector.
 func (d *database) sourceConfig(seed uint64) config {
+	c := d.captureConfig(seed)
 	if d.mode != capture {
-		c := config{
-			"connector.class": "io.confluent.connect.jdbc.JdbcSourceConnector", "connection.url": d.url(d.name), "mode": d.mode,
-			"connection.user": d.server.Admin, "topic.prefix": "db.jdbc.", "table.include.list": `.*\.` + captured,
-			"key.mode": "primary_key", "poll.interval.ms": 300, "table.poll.interval.ms": 500,
-		}
-		if strings.HasSuffix(d.mode, "incrementing") {
-			c["incrementing.column.name"] = id
-		}
-		if d.hasTimestamps() {
-			c["timestamp.column.name"] = updated
-		}
-		return c
+		c = d.pollConfig()
 	}
+	c["topic.creation.default.partitions"], c["topic.creation.default.replication.factor"] = d.partitions, 1
+	return c
+}
+
+func (d *database) pollConfig() config {
+	c := config{
+		"connector.class": "io.confluent.connect.jdbc.JdbcSourceConnector", "connection.url": d.url(d.name), "mode": d.mode,
+		"connection.user": d.server.Admin, "topic.prefix": "db.jdbc.", "table.include.list": `.*\.` + captured,
+		"key.mode": "primary_key", "poll.interval.ms": 300, "table.poll.interval.ms": 500,
+	}
+	if strings.HasSuffix(d.mode, "incrementing") {
+		c["incrementing.column.name"] = id
+	}
+	if d.hasTimestamps() {
+		c["timestamp.column.name"] = updated
+	}
+	return c
+}
+
+func (d *database) captureConfig(seed uint64) config {
 	c := config{
 		"database.hostname": "127.0.0.1", "database.port": d.server.Port, "database.user": d.server.Admin, "topic.prefix": "db",
 		"table.include.list": d.namespace() + `\.` + captured, "signal.data.collection": d.namespace() + ".signals",

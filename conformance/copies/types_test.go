@@ -26,12 +26,12 @@ var columnTypes = map[string]columnType{
 	"code":     {postgres: "varchar(5)", mysql: "varchar(5) CHARSET latin1", literals: []string{"''", "'a''b'", "'é '"}, wider: "name"},
 	"name": {
 		postgres: "varchar(40)", mysql: "varchar(40) CHARSET utf8mb4",
-		literals: []string{`'a longer name, "quoted"'`, "'订单 😀'", "'null'"},
+		literals: []string{`'a longer name, "quoted"'`, "'订单 😀'", "'null'", "'007'"},
 	},
 	"text":  {postgres: "text", mysql: "text CHARSET utf16", literals: []string{"''", "repeat('é', 300)", "'two\nlines'"}, large: true},
 	"bytes": {postgres: "bytea", mysql: "varbinary(20)", literals: []string{"''", "'AP8Q'", `'a\000'`}},
 	"json":  {postgres: "jsonb", mysql: "json", literals: []string{`'{"a": [1, null]}'`, "'[]'", `'"é"'`}, large: true},
-	"day":   {postgres: "date", mysql: "date", literals: []string{"'2026-03-04'", "'1969-12-31'", "'2024-02-29'"}},
+	"day":   {postgres: "date", mysql: "date", literals: []string{"'2026-03-04'", "'1969-12-31'", "'2024-02-29'", "'1970-01-01'"}},
 	// The first time occurs twice in New York, and the second does not exist there.
 	"time": {
 		postgres: "timestamp(3)", mysql: "datetime(3)", wider: "micros",

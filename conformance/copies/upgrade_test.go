@@ -28,7 +28,7 @@ func TestConnectorsOfTheLastRelease(t *testing.T) {
 					t.Parallel()
 					seed := uint64(1_000_000 + 2*i + j)
 					d := newDatabase(t, servers[0], seed)
-					d.route = route{mode: mode, converter: converter, flattened: mode != capture, unattended: true}
+					d.route = route{mode: mode, converter: converter, flattened: mode != capture, partitions: 3, unattended: true}
 					upgrade(d, seed, old)
 				})
 			}
