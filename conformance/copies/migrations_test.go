@@ -92,6 +92,7 @@ func (d *database) addColumnAndChangeDefault(t *table) bool {
 		return false
 	}
 	c := &t.columns[len(t.columns)-1]
+	t.mayNeedHelp = t.mayNeedHelp || c.kind == "instant" && !d.isPostgres() // the literal is in the time zone of its session
 	if c.defaultValue = ""; d.rand.IntN(2) == 0 {
 		d.alter(t, "ALTER `%s` DROP DEFAULT", c.name)
 		return true

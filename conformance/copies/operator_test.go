@@ -45,9 +45,7 @@ func (o *operator) status(connector string) taskStatus {
 func (o *operator) awaitEqual() {
 	o.t.Helper()
 	o.lastRows, o.damaged, o.rebuilt = map[*table]int{}, map[string]bool{}, map[*table]bool{}
-	for _, t := range o.tables {
-		o.lastRows[t] = o.insert(t)
-	}
+	o.changeTables()
 	tick, deadline := time.NewTicker(150*time.Millisecond), time.Now().Add(*patience)
 	defer tick.Stop()
 	for {
@@ -62,6 +60,12 @@ func (o *operator) awaitEqual() {
 		if now := <-tick.C; now.After(deadline) {
 			o.t.Fatalf("%s\nsource: %+v\nsink: %+v", difference, source, sink)
 		}
+	}
+}
+
+func (o *operator) changeTables() {
+	for _, t := range o.tables {
+		o.lastRows[t] = o.insert(t)
 	}
 }
 
@@ -110,6 +114,7 @@ func (o *operator) dropRefusingCopy(trace string) {
 		o.runOn(o.copy, "DROP TABLE IF EXISTS `%s`", m[1])
 		o.damaged[strings.ToLower(m[1])] = true
 		clear(o.rebuilt)
+		o.changeTables()
 		o.restart("sink")
 	}
 }

@@ -49,6 +49,16 @@ func printsAlike(a, b string) bool {
 	return integers.Replace(a) == integers.Replace(b)
 }
 
+// follows reports whether the newest keys came after a record with other types. A source that has a backlog gives many records the
+// same timestamp.
+func (k *keyTypes) follows(types string, timestamp int64, partition int32) bool {
+	if k.Types == "" || timestamp != k.Since {
+		return k.Types != "" && timestamp < k.Since
+	}
+	isWider := printsAlike(types, k.Types) && types > k.Types
+	return types == k.Former || partition != k.Partition && !isWider
+}
+
 // isSuperseded reports whether a newer record of the same row has been written.
 func (s *sink) isSuperseded(ctx context.Context, name database.Table, from *plugin.Record) (bool, error) {
 	if from.Key.Schema == nil || s.keys.mode != recordKey || s.mode == insert || s.history.store == nil || from.Origin.Replay {
@@ -62,7 +72,7 @@ func (s *sink) isSuperseded(ctx context.Context, name database.Table, from *plug
 	if from.Key.Schema != k.schema {
 		switch types, now := describeTypes(from.Key.Schema), from.Time.UnixMilli(); {
 		case types == k.Types:
-		case k.Types != "" && (now < k.Since || now == k.Since && types == k.Former):
+		case k.follows(types, now, from.Partition):
 			return s.checkOlderKey(ctx, at, k, from)
 		default:
 			*k = keyTypes{Types: types, Former: k.Types, Since: now, Partition: from.Partition, Unordered: k.Unordered}

@@ -45,6 +45,14 @@ func TestOlderRecordsOfAWidenedKey(t *testing.T) {
 	}
 }
 
+func TestOrderOfKeyTypesWithinAMillisecond(t *testing.T) {
+	t.Parallel()
+	narrow, wide := keyTypes{Types: "id:int32", Since: 5}, keyTypes{Types: "id:int64", Since: 5}
+	if !wide.follows(narrow.Types, 5, 1) || narrow.follows(wide.Types, 5, 1) || wide.follows(narrow.Types, 5, 0) {
+		t.Error("want the narrow key to be older, unless it comes later in the same partition")
+	}
+}
+
 func TestDefaultsOfFields(t *testing.T) {
 	t.Parallel()
 	seven := func(data any) plugin.Value {
