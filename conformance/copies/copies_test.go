@@ -80,9 +80,6 @@ func start(d *database, seed uint64, count func(step string)) *operator {
 	o := &operator{database: d, worker: cdc.StartWorker(d.t), registry: registrytest.New(), count: count}
 	registry := httptest.NewServer(o.registry)
 	d.t.Cleanup(registry.Close)
-	if d.converter == jsonSchema { // the strict policy refuses either new properties or dropped ones
-		o.configure("", `{"compatibilityPolicy": "LENIENT"}`)
-	}
 	for name, c := range map[string]config{"source": d.sourceConfig(seed), "sink": d.sinkConfig()} {
 		maps.Copy(c, d.converterConfig(registry.URL))
 		o.worker.Create(name, c)

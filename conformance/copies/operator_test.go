@@ -84,9 +84,8 @@ func (o *operator) restart(connector string) {
 	o.worker.Request("POST", "/connectors/"+connector+"/restart?includeTasks=true&onlyFailed=true", nil)
 }
 
-// configure sets the registry's configuration for a subject, or for all.
-func (o *operator) configure(subject, body string) {
-	request := httptest.NewRequest(http.MethodPut, strings.TrimSuffix("/config/"+subject, "/"), strings.NewReader(body))
+func (o *operator) allowAnySchema(subject string) {
+	request := httptest.NewRequest(http.MethodPut, "/config/"+subject, strings.NewReader(`{"compatibility": "NONE"}`))
 	request.Header.Set("Content-Type", "application/json")
 	response := httptest.NewRecorder()
 	if o.registry.ServeHTTP(response, request); response.Code != http.StatusOK {
@@ -99,7 +98,7 @@ var refusedSubject = regexp.MustCompile(`weir schema compatibility (\S+\.(` + ca
 func (o *operator) relaxCompatibility(trace string) {
 	if m := refusedSubject.FindStringSubmatch(trace); m != nil && !o.damaged[m[1]] {
 		o.help("compatibility", m[2], trace)
-		o.configure(m[1], `{"compatibility": "NONE"}`)
+		o.allowAnySchema(m[1])
 		o.damaged[m[1]] = true
 		o.restart("source")
 	}

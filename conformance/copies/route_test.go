@@ -137,6 +137,9 @@ func (r route) converterConfig(registry string) config {
 		if c[part] = r.converter; r.converter != converters[0] {
 			c[part+".schema.registry.url"] = registry
 		}
+		if r.converter == jsonSchema { // the registry refuses a new property in an open object
+			c[part+".object.additional.properties"] = false
+		}
 	}
 	return c
 }

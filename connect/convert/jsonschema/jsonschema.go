@@ -68,7 +68,15 @@ func (m mapping) Local(s *plugin.Schema) (local schemaclient.Local, err error) {
 	if s != nil {
 		local.Name = s.Name
 	}
-	local.Text, err = format.FromConnect(s, m.options)
+	text, err := format.FromConnect(s, m.options)
+	if local.Text = text; m.options.Closed {
+		local.Evolve = func(versions []*schemaclient.Schema) (string, error) {
+			if len(versions) == 0 {
+				return text, nil
+			}
+			return format.KeepDropped(text, versions[0].Text)
+		}
+	}
 	return local, err
 }
 

@@ -72,6 +72,23 @@ func TestJSONSchemaNewColumn(t *testing.T) {
 	}
 }
 
+func TestJSONSchemaDroppedColumn(t *testing.T) {
+	t.Parallel()
+	converter, _ := newConverter(t, registrytest.New(), "object.additional.properties=false", "json.fail.invalid.schema=true")
+	field := func(name string) plugin.Field {
+		return plugin.Field{Name: name, Schema: &plugin.Schema{Kind: plugin.String, Optional: true}}
+	}
+	for _, v := range []plugin.Value{order(field("a"), field("b")), order(field("b")), order(field("c")), order(field("c"), field("a"))} {
+		record, err := converter.Encode("orders", v)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := converter.Decode("orders", record); err != nil || !got.Schema.Equal(v.Schema) {
+			t.Errorf("read %v, %v", got.Schema, err)
+		}
+	}
+}
+
 func TestJSONSchemaValidation(t *testing.T) {
 	t.Parallel()
 	registry := registrytest.New()

@@ -224,7 +224,7 @@ func (m *mapper) object(n *lib.Schema) *shape {
 		for _, owner := range withBranches(part) {
 			declared := m.source(owner).child("properties")
 			for _, name := range cmp.Or(declared, newObject()).keys {
-				if owner.Properties[name] == nil || properties[name] != nil {
+				if owner.Properties[name] == nil || properties[name] != nil || declared.child(name).get(droppedKeyword) == true {
 					continue
 				}
 				names, properties[name], indexes[name] = append(names, name), owner.Properties[name], math.MaxInt
