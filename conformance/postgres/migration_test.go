@@ -329,3 +329,26 @@ func TestKeyChangeKeepsLongValues(t *testing.T) {
 		t.Errorf("the status is %q", x.Backlog)
 	}
 }
+
+// TestLockedTableIsExaminedLater starts while the next step of a migration holds the table for longer than a check waits.
+func TestLockedTableIsExaminedLater(t *testing.T) {
+	t.Parallel()
+	db := open(t)
+	db.script("a", plainTable)
+	x := db.watching(nil)
+	x.Stop()
+	db.run("VACUUM FULL a")
+	step, err := db.BeginTx(t.Context(), nil)
+	if err == nil {
+		_, err = step.ExecContext(t.Context(), "LOCK TABLE a")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	time.AfterFunc(1500*time.Millisecond, func() { _ = step.Rollback() }) // a failure would block the insert
+	x.mustStart()
+	db.run("INSERT INTO a (id) VALUES (2)")
+	if x.drain(); len(x.gaps()) > 0 {
+		t.Errorf("the status is %q", x.Backlog)
+	}
+}

@@ -51,6 +51,9 @@ func parseOffset(offset map[string]any) (s state, err error) {
 
 // checkOffset rejects an offset that a task cannot resume from.
 func checkOffset(c plugin.Config, p plugin.Position) error {
+	if debezium.IsLargeField(p.Partition) {
+		return nil
+	}
 	if len(p.Partition) != 1 || p.Partition["server"] != c.String("topic.prefix") {
 		return fmt.Errorf(`the source partition of this connector must be {"server":%q}`, c.String("topic.prefix"))
 	}

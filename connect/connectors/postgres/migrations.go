@@ -2,10 +2,12 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
@@ -27,8 +29,22 @@ type migrations struct {
 	due     uint64          // the lowest LSN at which a gap is to be reported, 0 for none
 }
 
-// checkLayouts compares the captured tables with what the last check saw.
+// errLocked means that a changed table cannot be examined yet, as during the next step of a migration.
+var errLocked = errors.New("the table is locked")
+
+// checkLayouts compares the captured tables with what the last check saw. Streaming waits a while for a locked table, which
+// otherwise gets a gap.
 func (s *source) checkLayouts(ctx context.Context) error {
+	const maxWait = 20 * time.Second
+	for deadline := time.Now().Add(maxWait); ; { // each attempt waits for the lock
+		if err := s.compareLayouts(ctx, time.Now().Before(deadline)); !errors.Is(err, errLocked) {
+			return err
+		}
+	}
+}
+
+// compareLayouts is one attempt of checkLayouts. It may return errLocked if it can be repeated.
+func (s *source) compareLayouts(ctx context.Context, repeatable bool) error {
 	now, truncates, err := s.catalog.Layouts(ctx)
 	if now == nil {
 		return err
@@ -37,9 +53,14 @@ func (s *source) checkLayouts(ctx context.Context) error {
 		return err
 	}
 	failed := func(cause error) {
-		if cause != nil && s.db.IsClosed() {
+		const lockNotAvailable = "55P03"
+		switch {
+		case cause == nil:
+		case s.db.IsClosed():
 			err = cause
-		} else if cause != nil {
+		case repeatable && client.Code(cause) == lockNotAvailable:
+			err = errLocked
+		default:
 			s.Log.Warn("cannot examine a table that has changed", slog.Any("error", cause))
 		}
 	}

@@ -164,6 +164,9 @@ func checkOffset(c plugin.Config, p plugin.Position) error {
 	if p.Partition["server"] != c.String("topic.prefix") {
 		return fmt.Errorf(`the source partition of this connector must be {"server":%q}`, c.String("topic.prefix"))
 	}
+	if debezium.IsLargeField(p.Partition) {
+		return nil
+	}
 	if id, ok := p.Offset["system_id"]; ok {
 		if _, ok := id.(string); !ok {
 			return errors.New(`want system_id as a string, such as "7301234567890123456", or omit it to accept the current server`)

@@ -4,12 +4,15 @@ import (
 	"hash/crc32"
 	"maps"
 
-	"github.com/weirstream/weir/connect/internal/sourcestate"
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-// maxInline is the length up to which a [LargeField] stays in its offset.
-const maxInline = 4 << 10
+const (
+	// maxInline is the length up to which a [LargeField] stays in its offset.
+	maxInline = 4 << 10
+	// partField is in the source partition of a [LargeField], and has the field's name. Users save and set it with the other offsets.
+	partField = "part"
+)
 
 // LargeField is a text in an offset that grows with the number of tables, and seldom changes. An offset is written with each batch, so
 // a long text gets a source partition of its own, which is written only when it changes. The offset then has its checksum.
@@ -22,7 +25,7 @@ type LargeField struct {
 
 func (f *LargeField) partition(main map[string]any) map[string]any {
 	p := maps.Clone(main)
-	p[sourcestate.Key] = f.Name
+	p[partField] = f.Name
 	return p
 }
 
@@ -60,5 +63,8 @@ func (f *LargeField) Split(positions []plugin.Position) []plugin.Position {
 	}
 	return append(changed, positions...)
 }
+
+// IsLargeField reports whether a source partition is that of a [LargeField].
+func IsLargeField(partition map[string]any) bool { return partition[partField] != nil }
 
 func checksum(text string) int64 { return int64(crc32.ChecksumIEEE([]byte(text))) }

@@ -49,6 +49,7 @@ func (s *sink) write(ctx context.Context, records []*plugin.Record, beforeCommit
 		if err = cmp.Or(s.saveTypes(ctx), err); err == nil {
 			err = s.commit(ctx, &b, beforeCommit)
 		}
+		s.endKeys(err == nil)
 		if required, ok := errors.AsType[requiredColumnError](err); ok {
 			err = s.allowNull(ctx, required.table, required.column)
 		} else if missing, ok := errors.AsType[missingLabelError](err); ok {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
@@ -28,8 +29,10 @@ type keyTypes struct {
 	Partition int32  `json:"partition"`
 	Unordered bool   `json:"unordered,omitempty"` // an older record may have replaced a newer one
 
-	schema  *plugin.Schema  // the last one that had Types
-	written map[string]bool // the keys that were written since the change; nil if they are not known
+	schema *plugin.Schema  // the last one that had Types
+	first  map[int32]int64 // by partition, the offset of the first record that this task has seen with them
+	// The partitions of the keys that were written since the change, and of those in the current batch. They are nil if not known.
+	written, planned map[string]int32
 }
 
 func describeTypes(s *plugin.Schema) string {
@@ -49,17 +52,41 @@ func printsAlike(a, b string) bool {
 	return integers.Replace(a) == integers.Replace(b)
 }
 
-// follows reports whether the newest keys came after a record with other types. A source that has a backlog gives many records the
-// same timestamp.
-func (k *keyTypes) follows(types string, timestamp int64, partition int32) bool {
-	if k.Types == "" || timestamp != k.Since {
+// follows reports whether the newest keys came after a record with other types. Offsets decide where they can, since a source that has
+// a backlog gives many records the same timestamp.
+func (k *keyTypes) follows(types string, r *plugin.Record) bool {
+	if first, seen := k.first[r.Partition]; seen {
+		return r.Offset < first
+	}
+	if timestamp := r.Time.UnixMilli(); k.Types == "" || timestamp != k.Since {
 		return k.Types != "" && timestamp < k.Since
 	}
 	isWider := printsAlike(types, k.Types) && types > k.Types
-	return types == k.Former || partition != k.Partition && !isWider
+	return r.Partition != k.Partition && (types == k.Former || !isWider)
 }
 
-// isSuperseded reports whether a newer record of the same row has been written.
+// change makes the types of a record the newest.
+func (k *keyTypes) change(types string, r *plugin.Record) {
+	*k = keyTypes{
+		Types: types, Former: k.Types, Since: r.Time.UnixMilli(), Partition: r.Partition, Unordered: k.Unordered, first: map[int32]int64{},
+	}
+	if printsAlike(k.Types, k.Former) {
+		k.written, k.planned = map[string]int32{}, map[string]int32{}
+	}
+}
+
+// add remembers a record that has the newest types.
+func (k *keyTypes) add(r *plugin.Record) {
+	k.schema = r.Key.Schema
+	if _, seen := k.first[r.Partition]; !seen {
+		k.first[r.Partition] = r.Offset
+	}
+	if k.planned != nil {
+		k.planned[fmt.Sprint(r.Key.Data)] = r.Partition
+	}
+}
+
+// isSuperseded reports whether a newer record of the same row has come from another partition.
 func (s *sink) isSuperseded(ctx context.Context, name database.Table, from *plugin.Record) (bool, error) {
 	if from.Key.Schema == nil || s.keys.mode != recordKey || s.mode == insert || s.history.store == nil || from.Origin.Replay {
 		return false, nil
@@ -70,41 +97,50 @@ func (s *sink) isSuperseded(ctx context.Context, name database.Table, from *plug
 		return false, err
 	}
 	if from.Key.Schema != k.schema {
-		switch types, now := describeTypes(from.Key.Schema), from.Time.UnixMilli(); {
+		switch types := describeTypes(from.Key.Schema); {
 		case types == k.Types:
-		case k.follows(types, now, from.Partition):
+		case k.follows(types, from):
 			return s.checkOlderKey(ctx, at, k, from)
 		default:
-			*k = keyTypes{Types: types, Former: k.Types, Since: now, Partition: from.Partition, Unordered: k.Unordered}
-			if printsAlike(k.Types, k.Former) {
-				k.written = map[string]bool{}
-			}
+			k.change(types, from)
 			err = s.saveKeyTypes(ctx, at, k)
 		}
-		k.schema = from.Key.Schema
 	}
-	if k.written != nil {
-		if k.written[fmt.Sprint(from.Key.Data)] = true; len(k.written) > maxWrittenKeys {
-			k.written = nil
-		}
-	}
+	k.add(from)
 	return false, err
 }
 
-// checkOlderKey is isSuperseded for a record whose key has earlier types than one that was written.
+// checkOlderKey is isSuperseded for a record whose key has earlier types than one that was seen.
 func (s *sink) checkOlderKey(ctx context.Context, at tableTopic, k *keyTypes, from *plugin.Record) (bool, error) {
-	if k.written != nil || k.Unordered || from.Partition == k.Partition { // within a partition, it is a redelivery
-		return k.written[fmt.Sprint(from.Key.Data)], nil
+	if k.written == nil && !k.Unordered && from.Partition != k.Partition { // within a partition, it is a redelivery
+		k.Unordered = true
+		return false, s.saveKeyTypes(ctx, at, k)
 	}
-	k.Unordered = true
-	return false, s.saveKeyTypes(ctx, at, k)
+	key := fmt.Sprint(from.Key.Data)
+	partition, known := k.planned[key]
+	if !known {
+		partition, known = k.written[key]
+	}
+	return known && partition != from.Partition, nil
+}
+
+// endKeys ends an attempt to write a batch. Its keys count only if it was committed.
+func (s *sink) endKeys(committed bool) {
+	for _, k := range s.keyTypes {
+		if committed {
+			maps.Copy(k.written, k.planned)
+		}
+		if clear(k.planned); len(k.written) > maxWrittenKeys {
+			k.written, k.planned = nil, nil
+		}
+	}
 }
 
 func (s *sink) loadKeyTypes(ctx context.Context, at tableTopic) (*keyTypes, error) {
 	if k := s.keyTypes[at]; k != nil {
 		return k, nil
 	}
-	k := &keyTypes{}
+	k := &keyTypes{first: map[int32]int64{}}
 	stored, err := s.history.store.Get(ctx, at.stateKey(keyTypesKey))
 	if err == nil && stored != "" {
 		err = json.Unmarshal([]byte(stored), k)

@@ -8,16 +8,17 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
+func keyedChange(partition int32, at int64, id any, v string) *plugin.Record {
+	kind := plugin.Int32
+	if _, wide := id.(int64); wide {
+		kind = plugin.Int64
+	}
+	key := structOf("", "id", plugin.Value{Schema: &plugin.Schema{Kind: kind}, Data: id})
+	return &plugin.Record{Topic: eventTopic, Partition: partition, Offset: at, Time: time.UnixMilli(at), Key: key, Value: structOf("", "v", v)}
+}
+
 func TestOlderRecordsOfAWidenedKey(t *testing.T) {
 	t.Parallel()
-	change := func(partition int32, at int64, id any, v string) *plugin.Record {
-		kind := plugin.Int32
-		if _, wide := id.(int64); wide {
-			kind = plugin.Int64
-		}
-		key := structOf("", "id", plugin.Value{Schema: &plugin.Schema{Kind: kind}, Data: id})
-		return &plugin.Record{Topic: eventTopic, Partition: partition, Time: time.UnixMilli(at), Key: key, Value: structOf("", "v", v)}
-	}
 	e, state := newEventSink(t), &memoryState{values: map[string]string{}}
 	run := func(records ...*plugin.Record) { // as a new task
 		t.Helper()
@@ -26,30 +27,54 @@ func TestOlderRecordsOfAWidenedKey(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	run(change(0, 1, int32(1), "first"))
-	run(change(1, 5, int64(1), "newest"), change(0, 2, int32(1), "older"), change(0, 5, int32(2), "other"))
+	run(keyedChange(0, 1, int32(1), "first"))
+	run(keyedChange(1, 5, int64(1), "newest"), keyedChange(0, 2, int32(1), "older"), keyedChange(0, 5, int32(2), "other"))
 	if got := e.dump(); !strings.Contains(got, "1 newest") || !strings.Contains(got, "2 other") || e.note != "" {
 		t.Errorf("got %s with the note %q", got, e.note)
 	}
-	run(change(2, 3, int32(3), "after a restart"))
+	run(keyedChange(2, 3, int32(3), "after a restart"))
 	e.note = ""
-	run(change(1, 6, int64(3), "after another"))
+	run(keyedChange(1, 6, int64(3), "after another"))
 	if !strings.Contains(e.note, "table t may have outdated rows") {
 		t.Errorf("the note is %q", e.note)
 	}
 	if _, err := e.db.Exec("DROP TABLE t"); err != nil {
 		t.Fatal(err)
 	}
-	if run(change(1, 7, int64(3), "from a snapshot")); e.note != "" {
+	if run(keyedChange(1, 7, int64(3), "from a snapshot")); e.note != "" {
 		t.Errorf("the new table has the note %q", e.note)
 	}
 }
 
 func TestOrderOfKeyTypesWithinAMillisecond(t *testing.T) {
 	t.Parallel()
-	narrow, wide := keyTypes{Types: "id:int32", Since: 5}, keyTypes{Types: "id:int64", Since: 5}
-	if !wide.follows(narrow.Types, 5, 1) || narrow.follows(wide.Types, 5, 1) || wide.follows(narrow.Types, 5, 0) {
+	const narrow, wide = "id:int32", "id:int64"
+	at := func(partition int32, offset int64) *plugin.Record {
+		return &plugin.Record{Partition: partition, Offset: offset, Time: time.UnixMilli(5)}
+	}
+	var k keyTypes
+	k.change(narrow, at(0, 0))
+	if k.follows(wide, at(1, 0)) {
+		t.Error("a wider key is older")
+	}
+	k.change(wide, at(1, 7))
+	k.add(at(1, 7))
+	if !k.follows(narrow, at(0, 9)) || !k.follows(narrow, at(1, 6)) || k.follows(narrow, at(1, 8)) {
 		t.Error("want the narrow key to be older, unless it comes later in the same partition")
+	}
+}
+
+func TestRejectedRecordSupersedesNothing(t *testing.T) {
+	t.Parallel()
+	e := newEventSink(t, "CREATE TABLE t (id INTEGER PRIMARY KEY, v TEXT CHECK (v <> 'no'))")
+	useState(t, e.start("connector.class=JdbcSinkConnector", "table.name.format=t", "exactly.once=false").Sink,
+		&memoryState{values: map[string]string{}})
+	batch := []*plugin.Record{keyedChange(0, 1, int32(1), "good"), keyedChange(1, 2, int64(1), "no")}
+	if err := e.Write(t.Context(), batch); plugin.BadRecords(err) == nil {
+		t.Fatal(err)
+	}
+	if err := e.Write(t.Context(), batch[:1]); err != nil || e.dump() != "t(id,v): 1 good" {
+		t.Errorf("got %s and %v", e.dump(), err)
 	}
 }
 

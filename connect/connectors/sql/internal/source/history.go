@@ -100,7 +100,7 @@ func indexOf(columns []sentColumn, name string) int {
 
 // reconcile returns the history for a table's present columns, which come first and in their order. Rows were sent up to sent.
 func reconcile(before []sentColumn, now []database.Column, sent *boundary) (after []sentColumn) {
-	last := -1
+	inPlace := keptOrder(before, now)
 	for _, c := range now {
 		i, next := indexOf(before, c.Name), sentColumn{Name: c.Name}
 		switch {
@@ -111,7 +111,7 @@ func reconcile(before []sentColumn, now []database.Column, sent *boundary) (afte
 			next.Old, next.Cause = sent, causeReadded
 		default:
 			next = before[i]
-			next.moved, last = i < last && c.Number == 0 && c.Key == 0, max(last, i)
+			next.moved = !slices.Contains(inPlace, i) && c.Number == 0 && c.Key == 0
 		}
 		next.Number = c.Number
 		after = append(after, next)
@@ -122,6 +122,29 @@ func reconcile(before []sentColumn, now []database.Column, sent *boundary) (afte
 		}
 	}
 	return after
+}
+
+// keptOrder returns the indexes in before of the most columns that are still in their order. Of equal choices it leaves out the later
+// columns, since a column that is added again is usually last.
+func keptOrder(before []sentColumn, now []database.Column) (longest []int) {
+	var chains [][]int // the longest that ends with each column
+	for _, c := range now {
+		i := indexOf(before, c.Name)
+		if i < 0 || before[i].Dropped {
+			continue
+		}
+		var best []int
+		for _, chain := range chains {
+			if chain[len(chain)-1] < i && len(chain) > len(best) {
+				best = chain
+			}
+		}
+		best = append(slices.Clip(best), i)
+		if chains = append(chains, best); len(best) > len(longest) {
+			longest = best
+		}
+	}
+	return longest
 }
 
 // renumbered reports whether PostgreSQL has dropped a column and added it again. It never reuses a number within a table, whereas a

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/internal/fill"
 	"github.com/weirstream/weir/connect/plugin"
 )
@@ -132,6 +133,25 @@ func TestNoteEndsWithTheBackfill(t *testing.T) {
 		}
 		if w.drain(s); (w.note == "") != (i == 1) {
 			t.Errorf("after %s, the note is %q", step, w.note)
+		}
+	}
+}
+
+func TestOnlyTheFewestColumnsHaveMoved(t *testing.T) {
+	t.Parallel()
+	for order, want := range map[string]string{"a b c d": "", "a d b c": "d", "a c d b": "b", "a b d c": "c"} {
+		var now []database.Column
+		for name := range strings.FieldsSeq(order) {
+			now = append(now, database.Column{Name: name})
+		}
+		got := ""
+		for _, c := range reconcile([]sentColumn{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "d"}}, now, nil) {
+			if c.moved {
+				got += c.Name
+			}
+		}
+		if got != want {
+			t.Errorf("%s: %q has moved, want %q", order, got, want)
 		}
 	}
 }
