@@ -107,3 +107,20 @@ func TestProtobufNumbersOfDeletedVersionsAreNotReused(t *testing.T) {
 		t.Errorf("d did not get a new number:\n%s", text)
 	}
 }
+
+func TestProtobufKeepsTheFillOfAList(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(registrytest.New())
+	defer server.Close()
+	f := protobuf.Format()
+	c, err := f.New(plugin.NewConfig(f.Keys, map[string]string{"schema.registry.url": server.URL}), plugin.ForValue)
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := &plugin.Schema{Kind: plugin.List, Elem: &plugin.Schema{Kind: plugin.Int32}, Params: map[string]string{"weir.default": "[1,2]"}}
+	row := &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{{Name: "a", Schema: list}}}
+	got := roundTrip(t, c, plugin.Value{Schema: row, Data: plugin.Struct{[]any{int32(3)}}}).Schema.Fields[0].Schema
+	if got.Params["weir.default"] != "[1,2]" || len(got.Elem.Params) > 0 {
+		t.Errorf("got %+v of %+v", got, got.Elem)
+	}
+}

@@ -214,12 +214,16 @@ func (b *planner) valueField(f protoreflect.FieldDescriptor) (*data.Schema, gett
 		return nil, nil, err
 	}
 	if f.IsList() {
-		return &data.Schema{Kind: data.List, Elem: s}, func(m protoreflect.Message) (any, error) {
-			list := m.Get(f).List()
-			items := make([]any, list.Len())
+		list := &data.Schema{Kind: data.List, Elem: s}
+		if text, ok := meta(f)[listFillMeta]; ok {
+			list.Params = map[string]string{schemaformat.DefaultParam: text}
+		}
+		return list, func(m protoreflect.Message) (any, error) {
+			values := m.Get(f).List()
+			items := make([]any, values.Len())
 			for i := range items {
 				var err error
-				if items[i], err = convert(list.Get(i)); err != nil {
+				if items[i], err = convert(values.Get(i)); err != nil {
 					return nil, err
 				}
 			}
@@ -404,7 +408,7 @@ func annotate(s *data.Schema, params map[string]string) {
 		delete(params, precisionMeta)
 	}
 	for key, value := range params {
-		if key != nameMeta && key != versionMeta && key != typeMeta && key != defaultMeta {
+		if !slices.Contains([]string{nameMeta, versionMeta, typeMeta, defaultMeta, listFillMeta}, key) {
 			if s.Params == nil {
 				s.Params = map[string]string{}
 			}

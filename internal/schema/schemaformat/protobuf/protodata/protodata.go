@@ -46,7 +46,8 @@ const (
 	typeMeta      = "connect.type"
 	nameMeta      = "connect.name"
 	versionMeta   = "connect.version"
-	defaultMeta   = "connect.default" // as JsonConverter writes the value
+	defaultMeta   = "connect.default"   // as JsonConverter writes the value
+	listFillMeta  = "weir.list.default" // a list's own [schemaformat.DefaultParam]
 	precisionMeta = "precision"
 	wrapperMeta   = "connect.wrapper" // the message only holds a value that is not a struct
 	defaultName   = "ConnectDefault"

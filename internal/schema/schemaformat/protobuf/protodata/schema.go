@@ -232,9 +232,6 @@ func (g *generator) field(in *scope, f data.Field, inOneof bool) error {
 		number = cmp.Or(in.kept[name], in.number+1)
 	}
 	in.number = max(in.number, number)
-	if s.Kind == data.List {
-		s = s.Elem
-	}
 	fmt.Fprintf(&in.fields, "%s%s %s = %d%s;\n", label, kind, name, number, g.option(" [(confluent.field_meta) = %s]", g.fieldParams(s)))
 	return nil
 }
@@ -324,7 +321,15 @@ func (g *generator) enum(in *scope, s *data.Schema) string {
 }
 
 // fieldParams is params with the field's default. A default that is not a valid value is left out.
+// Those of a repeated field describe its elements.
 func (g *generator) fieldParams(s *data.Schema) map[string]string {
+	if s.Kind == data.List {
+		found := g.fieldParams(s.Elem)
+		if text, ok := s.Params[schemaformat.DefaultParam]; ok {
+			found[listFillMeta] = text
+		}
+		return found
+	}
 	found := params(s)
 	if g.KeepDefaults && s.Default != nil {
 		if text, err := (connectjson.Codec{}).Append(nil, s, s.Default); err == nil {
