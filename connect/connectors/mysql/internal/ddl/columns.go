@@ -82,10 +82,12 @@ func (l *lexer) readList(read func()) {
 	}
 }
 
-// readColumnName is like readIdentifier, but lower_case_table_names does not apply.
+// readColumnName is like readIdentifier, but lower_case_table_names does not apply. MariaDB allows the table before the name.
 func (l *lexer) readColumnName() string {
 	name := l.text
-	l.advance()
+	if l.advance(); l.accept(".") {
+		return l.readColumnName()
+	}
 	return name
 }
 
@@ -139,7 +141,8 @@ func (l *lexer) readClause(s *Statement) {
 
 func (l *lexer) readChange(s *Statement, verb *lexer) {
 	c := Clause{Conditional: l.acceptCondition()}
-	c.Old = l.text
+	ahead := *l
+	c.Old = ahead.readColumnName()
 	if !verb.is("MODIFY") {
 		c.Name = l.readColumnName()
 	}

@@ -47,6 +47,7 @@ func TestMigrationsThatCopiesFollow(t *testing.T) {
 		"ALTER TABLE t MODIFY a bigint, MODIFY COLUMN m numeric(20,4), CHANGE s s varchar(40), MODIFY w datetime(6) AFTER id",
 		"ALTER TABLE t MODIFY id bigint NOT NULL, MODIFY e enum('z','x','y'), MODIFY s text CHARACTER SET utf8mb4",
 		"ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+		"ALTER TABLE t MODIFY COLUMN t.s varchar(500) CHARSET latin1, CHANGE d.t.a t.a bigint",
 		"ALTER TABLE t ADD f float; ALTER TABLE t MODIFY f double",
 		"ALTER TABLE t ADD b int, ADD (c int NOT NULL DEFAULT -1, period text DEFAULT ('a')), DROP a, ADD UNIQUE KEY u (b, c), DROP INDEX i",
 		"ALTER TABLE t ADD COLUMN IF NOT EXISTS a int NOT NULL, DROP IF EXISTS b, ALTER a SET DEFAULT 1; ALTER TABLE t ADD b int",
