@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -27,5 +28,55 @@ func TestSubstitutesForComputedDefaultsAreLeftOut(t *testing.T) {
 		if got := hasConstantDefault(&plugin.Schema{Name: c.name, Default: c.value}); got != c.constant {
 			t.Errorf("%v: got %t", c, got)
 		}
+	}
+}
+
+func TestDefaultsOfFields(t *testing.T) {
+	t.Parallel()
+	seven := func(data any) plugin.Value {
+		return plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int32, Optional: true, Default: int32(7)}, Data: data}
+	}
+	row := func(id string, fields ...any) *plugin.Record {
+		return &plugin.Record{Topic: eventTopic, Key: structOf("", "id", id), Value: structOf("", append([]any{"a", "x"}, fields...)...)}
+	}
+	for want, tt := range map[string]struct {
+		ddl     []string
+		records []*plugin.Record
+	}{
+		"older x 7": {records: []*plugin.Record{row("newer", "n", seven(int32(1))), row("older")}},
+		"null x 7": {
+			ddl:     []string{"CREATE TABLE t (id TEXT PRIMARY KEY, a TEXT, n INTEGER NOT NULL)"},
+			records: []*plugin.Record{row("null", "n", seven(nil))},
+		},
+	} {
+		e := newEventSink(t, tt.ddl...)
+		e.start("connector.class=JdbcSinkConnector", "table.name.format=t", "exactly.once=false")
+		if err := e.Write(t.Context(), tt.records); err != nil || !strings.Contains(e.dump(), want) {
+			t.Errorf("got %s and %v, want %s", e.dump(), err, want)
+		}
+	}
+}
+
+func TestColumnWithoutASchemaGetsANote(t *testing.T) {
+	t.Parallel()
+	e := newEventSink(t)
+	e.start("connector.class=JdbcSinkConnector", "table.name.format=t")
+	for _, step := range []struct{ row, note string }{{`{"id":1}`, ""}, {`{"id":1,"b":7}`, "column b of table t was added without a default"}} {
+		err := e.Write(t.Context(), []*plugin.Record{schemaless(t, `{"id":1}`, step.row)})
+		if err != nil || !strings.HasPrefix(e.note, step.note) || (e.note == "") != (step.note == "") {
+			t.Errorf("%s: got %v and the note %q", step.row, err, e.note)
+		}
+	}
+}
+
+func TestDeleteBringsANewColumn(t *testing.T) {
+	t.Parallel()
+	e := newEventSink(t, "CREATE TABLE t (id TEXT PRIMARY KEY)", "INSERT INTO t VALUES ('a'), ('b')")
+	before := structOf("t.Value", "id", "a", "n", plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int32, Default: int32(7)}, Data: int32(7)})
+	e.start("table.name.format=t").mustWrite(&plugin.Record{
+		Topic: eventTopic, Key: structOf("t.Key", "id", "a"), Value: structOf("t.Envelope", "op", "d", "before", before),
+	})
+	if got := e.dump(); got != "t(id,n): b 7" {
+		t.Error(got)
 	}
 }

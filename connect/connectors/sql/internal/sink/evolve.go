@@ -11,7 +11,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/connectors/sql/internal/changeevent"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // ensureTable returns a table that has a column for each field of a row, creating the table or adding columns if the
@@ -56,6 +58,24 @@ func (s *sink) ensureTable(ctx context.Context, name database.Table, r *record) 
 		t = wider
 	}
 	return t, nil
+}
+
+// evolveForDelete adds the columns that the old row of a delete event has, since the source's other rows have them too.
+func (s *sink) evolveForDelete(ctx context.Context, name database.Table, from *plugin.Record, e changeevent.Event) error {
+	deletion := s.current
+	defer func() { s.current = deletion }()
+	s.current, e.Op = record{}, changeevent.Write
+	t, err := s.lookUp(ctx, name)
+	if t == nil {
+		return err
+	}
+	if r, invalid := s.row(from, &e); invalid == nil && len(s.missing(t, r)) > 0 { // the deletion needs only its key
+		_, err = s.ensureTable(ctx, name, r)
+	}
+	if err == nil {
+		s.deletedSchema = e.Row.Schema
+	}
+	return err
 }
 
 // missing returns the fields that need a column which the table lacks.
@@ -207,9 +227,8 @@ func (s *sink) addColumn(ctx context.Context, name database.Table, r *record, i 
 			return fmt.Errorf("the default of field %s cannot be given to the rows of table %s; add the column by hand: %w", r.names[i], name, err)
 		}
 		definition += " DEFAULT " + literal
-	} else if schema != nil && !schema.Optional {
-		s.log.Info("adding the column as nullable because existing rows have no value for it",
-			slog.String("table", name.String()), slog.String("column", r.names[i]))
+	} else if schema == nil || !schema.Optional {
+		s.noteUnfilled(ctx, name, r, i)
 	}
 	return s.execDDL(ctx, "ALTER", name, "ALTER TABLE "+database.Quoted(s.db, name)+" ADD COLUMN "+definition)
 }

@@ -77,29 +77,3 @@ func TestRejectedRecordSupersedesNothing(t *testing.T) {
 		t.Errorf("got %s and %v", e.dump(), err)
 	}
 }
-
-func TestDefaultsOfFields(t *testing.T) {
-	t.Parallel()
-	seven := func(data any) plugin.Value {
-		return plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int32, Optional: true, Default: int32(7)}, Data: data}
-	}
-	row := func(id string, fields ...any) *plugin.Record {
-		return &plugin.Record{Topic: eventTopic, Key: structOf("", "id", id), Value: structOf("", append([]any{"a", "x"}, fields...)...)}
-	}
-	for want, tt := range map[string]struct {
-		ddl     []string
-		records []*plugin.Record
-	}{
-		"older x 7": {records: []*plugin.Record{row("newer", "n", seven(int32(1))), row("older")}},
-		"null x 7": {
-			ddl:     []string{"CREATE TABLE t (id TEXT PRIMARY KEY, a TEXT, n INTEGER NOT NULL)"},
-			records: []*plugin.Record{row("null", "n", seven(nil))},
-		},
-	} {
-		e := newEventSink(t, tt.ddl...)
-		e.start("connector.class=JdbcSinkConnector", "table.name.format=t", "exactly.once=false")
-		if err := e.Write(t.Context(), tt.records); err != nil || !strings.Contains(e.dump(), want) {
-			t.Errorf("got %s and %v, want %s", e.dump(), err, want)
-		}
-	}
-}

@@ -72,6 +72,12 @@ func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table,
 	if superseded, err := s.isSuperseded(ctx, t, from); superseded || err != nil {
 		return t, nil, err
 	}
+	if e.Op == changeevent.Delete && s.evolve && e.Row.Schema != nil && e.Row.Schema != s.deletedSchema {
+		err = s.evolveForDelete(ctx, t, from, e)
+	}
+	if err != nil {
+		return t, nil, err
+	}
 	return t, r, nil
 }
 
