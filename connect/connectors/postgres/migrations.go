@@ -259,7 +259,7 @@ func (s *source) written(r *relation, cells []change.Cell) {
 
 // emitted accounts for the records of a row's change.
 func (s *source) emitted(r *relation, old, cells []change.Cell, records []*plugin.Record) {
-	if !r.announced && r.past != nil && cells != nil && len(records) > 0 { // a sink adds no column for a delete
+	if !r.announced && r.past != nil && cells != nil && len(records) > 0 { // a tombstone brings no column
 		if t := s.layouts.ByOID(r.msg.RelationID); t != nil && t.Emitted(r.past) {
 			s.storeLayouts()
 		}

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -59,12 +60,16 @@ func TestDefaultsOfFields(t *testing.T) {
 
 func TestColumnWithoutASchemaGetsANote(t *testing.T) {
 	t.Parallel()
-	e := newEventSink(t)
-	e.start("connector.class=JdbcSinkConnector", "table.name.format=t")
-	for _, step := range []struct{ row, note string }{{`{"id":1}`, ""}, {`{"id":1,"b":7}`, "column b of table t was added without a default"}} {
-		err := e.Write(t.Context(), []*plugin.Record{schemaless(t, `{"id":1}`, step.row)})
-		if err != nil || !strings.HasPrefix(e.note, step.note) || (e.note == "") != (step.note == "") {
-			t.Errorf("%s: got %v and the note %q", step.row, err, e.note)
+	for first, noted := range map[string]bool{`{"id":1}`: true, `{"id":1,"b":null}`: false} {
+		for _, batchSize := range []int{1, 2} {
+			e := newEventSink(t).start("connector.class=JdbcSinkConnector", "table.name.format=t")
+			records := []*plugin.Record{schemaless(t, `{"id":1}`, first), schemaless(t, `{"id":2}`, `{"id":2,"b":7}`)}
+			for batch := range slices.Chunk(records, batchSize) {
+				e.mustWrite(batch...)
+			}
+			if strings.HasPrefix(e.note, "column b of table t was added without a default") != noted {
+				t.Errorf("after %s, in batches of %d, the note is %q", first, batchSize, e.note)
+			}
 		}
 	}
 }

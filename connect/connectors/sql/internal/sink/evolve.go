@@ -62,20 +62,19 @@ func (s *sink) ensureTable(ctx context.Context, name database.Table, r *record) 
 
 // evolveForDelete adds the columns that the old row of a delete event has, since the source's other rows have them too.
 func (s *sink) evolveForDelete(ctx context.Context, name database.Table, from *plugin.Record, e changeevent.Event) error {
+	t, err := s.lookUp(ctx, name)
+	if t == nil || t.deleted == e.Row.Schema {
+		return err
+	}
 	deletion := s.current
 	defer func() { s.current = deletion }()
 	s.current, e.Op = record{}, changeevent.Write
-	t, err := s.lookUp(ctx, name)
-	if t == nil {
-		return err
-	}
 	if r, invalid := s.row(from, &e); invalid == nil && len(s.missing(t, r)) > 0 { // the deletion needs only its key
 		_, err = s.ensureTable(ctx, name, r)
+		return err
 	}
-	if err == nil {
-		s.deletedSchema = e.Row.Schema
-	}
-	return err
+	t.deleted = e.Row.Schema
+	return nil
 }
 
 // missing returns the fields that need a column which the table lacks.

@@ -26,7 +26,7 @@ func (k tableTopic) stateKey(prefix string) string {
 }
 
 type fieldType struct {
-	Kind     string `json:"kind"`
+	Kind     string `json:"kind"` // "" for a null without a schema
 	Name     string `json:"name,omitempty"`
 	Optional bool   `json:"optional,omitempty"`
 	Created  bool   `json:"created,omitempty"` // the sink made the column for this type
@@ -36,6 +36,7 @@ type fieldType struct {
 type firstTypes struct {
 	fields  map[string]fieldType
 	unsaved bool
+	changed bool // this task has had rows with other fields than the last
 
 	// The fields of the last row, which the next one usually has too.
 	names   []string
@@ -58,6 +59,7 @@ func (s *sink) trackTypes(ctx context.Context, name database.Table, r *record) e
 	if slices.Equal(r.first.schemas, r.schemas) && slices.Equal(r.first.names, r.names) {
 		return nil
 	}
+	r.first.changed = len(r.first.names) > 0
 	r.first.names, r.first.schemas = append(r.first.names[:0], r.names...), append(r.first.schemas[:0], r.schemas...)
 	for i, field := range r.names {
 		if _, known := r.first.fields[field]; !known {
@@ -105,6 +107,8 @@ func (r *record) setFirstType(i int, created bool) {
 	if schema := r.schemas[i]; schema != nil && r.first != nil {
 		r.first.fields[r.names[i]] = fieldType{schema.Kind.String(), schema.Name, schema.Optional, created}
 		r.first.unsaved = true
+	} else if r.first != nil && r.untypedNull(i) {
+		r.first.fields[r.names[i]], r.first.unsaved = fieldType{Optional: true}, true
 	}
 }
 
@@ -118,7 +122,7 @@ func (r *record) firstType(i int) (first fieldType, known bool) {
 // retyped reports whether a field with a schema first arrived with another type.
 func (r *record) retyped(i int) bool {
 	first, known := r.firstType(i)
-	return known && (first.Kind != r.schemas[i].Kind.String() || first.Name != r.schemas[i].Name)
+	return known && first.Kind != "" && (first.Kind != r.schemas[i].Kind.String() || first.Name != r.schemas[i].Name)
 }
 
 // isCopy reports whether the column of a field with a schema is meant to equal a column of the source.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"strconv"
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
@@ -31,8 +32,27 @@ type keyTypes struct {
 
 	schema *plugin.Schema  // the last one that had Types
 	first  map[int32]int64 // by partition, the offset of the first record that this task has seen with them
-	// The partitions of the keys that were written since the change, and of those in the current batch. They are nil if not known.
-	written, planned map[string]int32
+	// The keys that were written since the change, and those of the current batch. They are nil if they are not known.
+	written, planned map[string]newerRow
+}
+
+// newerRow is the latest record of a row since the change.
+type newerRow struct {
+	partition int32
+	partial   bool // it lacks a long value that an older record may have
+}
+
+// keyText returns the same text for a row's key whatever the widths of its integers.
+func keyText(data any) string {
+	fields, isStruct := data.(plugin.Struct)
+	if !isStruct {
+		return fmt.Sprint(data)
+	}
+	var text []byte
+	for _, field := range fields {
+		text = strconv.AppendQuote(text, fmt.Sprint(field))
+	}
+	return string(text)
 }
 
 func describeTypes(s *plugin.Schema) string {
@@ -61,7 +81,8 @@ func (k *keyTypes) follows(types string, r *plugin.Record) bool {
 	if timestamp := r.Time.UnixMilli(); k.Types == "" || timestamp != k.Since {
 		return k.Types != "" && timestamp < k.Since
 	}
-	isWider := printsAlike(types, k.Types) && types > k.Types
+	sortable := strings.NewReplacer("int8", "int08")
+	isWider := printsAlike(types, k.Types) && sortable.Replace(types) > sortable.Replace(k.Types)
 	return r.Partition != k.Partition && (types == k.Former || !isWider)
 }
 
@@ -71,7 +92,7 @@ func (k *keyTypes) change(types string, r *plugin.Record) {
 		Types: types, Former: k.Types, Since: r.Time.UnixMilli(), Partition: r.Partition, Unordered: k.Unordered, first: map[int32]int64{},
 	}
 	if printsAlike(k.Types, k.Former) {
-		k.written, k.planned = map[string]int32{}, map[string]int32{}
+		k.written, k.planned = map[string]newerRow{}, map[string]newerRow{}
 	}
 }
 
@@ -81,13 +102,10 @@ func (k *keyTypes) add(r *plugin.Record) {
 	if _, seen := k.first[r.Partition]; !seen {
 		k.first[r.Partition] = r.Offset
 	}
-	if k.planned != nil {
-		k.planned[fmt.Sprint(r.Key.Data)] = r.Partition
-	}
 }
 
 // isSuperseded reports whether a newer record of the same row has come from another partition.
-func (s *sink) isSuperseded(ctx context.Context, name database.Table, from *plugin.Record) (bool, error) {
+func (s *sink) isSuperseded(ctx context.Context, name database.Table, from *plugin.Record, r *record) (bool, error) {
 	if from.Key.Schema == nil || s.keys.mode != recordKey || s.mode == insert || s.history.store == nil || from.Origin.Replay {
 		return false, nil
 	}
@@ -100,28 +118,41 @@ func (s *sink) isSuperseded(ctx context.Context, name database.Table, from *plug
 		switch types := describeTypes(from.Key.Schema); {
 		case types == k.Types:
 		case k.follows(types, from):
-			return s.checkOlderKey(ctx, at, k, from)
+			return s.checkOlderKey(ctx, at, k, from, types)
 		default:
 			k.change(types, from)
 			err = s.saveKeyTypes(ctx, at, k)
 		}
 	}
-	k.add(from)
+	if k.add(from); k.planned != nil {
+		k.planned[keyText(from.Key.Data)] = newerRow{from.Partition, s.hasPlaceholder(r)}
+	}
 	return false, err
 }
 
+func (s *sink) hasPlaceholder(r *record) bool {
+	for i, data := range r.values {
+		if data != nil && s.placeholder.Matches(r.schemas[i], data) {
+			return true
+		}
+	}
+	return false
+}
+
 // checkOlderKey is isSuperseded for a record whose key has earlier types than one that was seen.
-func (s *sink) checkOlderKey(ctx context.Context, at tableTopic, k *keyTypes, from *plugin.Record) (bool, error) {
-	if k.written == nil && !k.Unordered && from.Partition != k.Partition { // within a partition, it is a redelivery
-		k.Unordered = true
-		return false, s.saveKeyTypes(ctx, at, k)
+func (s *sink) checkOlderKey(ctx context.Context, at tableTopic, k *keyTypes, from *plugin.Record, types string) (bool, error) {
+	key := keyText(from.Key.Data)
+	newer, superseded := k.planned[key]
+	if !superseded {
+		newer, superseded = k.written[key]
 	}
-	key := fmt.Sprint(from.Key.Data)
-	partition, known := k.planned[key]
-	if !known {
-		partition, known = k.written[key]
+	superseded = superseded && newer.partition != from.Partition
+	unknown := (k.written == nil || types != k.Former) && from.Partition != k.Partition // within a partition, it is a redelivery
+	if k.Unordered || !unknown && (!superseded || !newer.partial) {
+		return superseded, nil
 	}
-	return known && partition != from.Partition, nil
+	k.Unordered = true
+	return superseded, s.saveKeyTypes(ctx, at, k)
 }
 
 // endKeys ends an attempt to write a batch. Its keys count only if it was committed.

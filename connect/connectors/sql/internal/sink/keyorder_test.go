@@ -77,3 +77,31 @@ func TestRejectedRecordSupersedesNothing(t *testing.T) {
 		t.Errorf("got %s and %v", e.dump(), err)
 	}
 }
+
+func TestOlderRecordThatCannotBeSkippedSafely(t *testing.T) {
+	t.Parallel()
+	short := func(partition int32, at int64, v string) *plugin.Record {
+		r := keyedChange(partition, at, int32(1), v)
+		r.Key = structOf("", "id", plugin.Value{Schema: &plugin.Schema{Kind: plugin.Int16}, Data: int16(1)})
+		return r
+	}
+	for name, records := range map[string][]*plugin.Record{
+		"the newer one lacks a long value": {
+			keyedChange(0, 1, int32(1), "a"), keyedChange(1, 3, int64(1), "__debezium_unavailable_value"), keyedChange(0, 2, int32(1), "b"),
+		},
+		"the key was widened twice": {short(0, 1, "a"), keyedChange(1, 3, int32(1), "c"), keyedChange(2, 4, int64(2), "d"), short(0, 2, "b")},
+	} {
+		e := newEventSink(t).start("connector.class=JdbcSinkConnector", "table.name.format=t", "exactly.once=false")
+		useState(t, e.Sink, &memoryState{values: map[string]string{}})
+		if e.mustWrite(records...); !strings.Contains(e.note, "table t may have outdated rows") {
+			t.Errorf("%s: the note is %q", name, e.note)
+		}
+	}
+}
+
+func TestKeysWithSpacesDiffer(t *testing.T) {
+	t.Parallel()
+	if a, b := keyText(plugin.Struct{"a b", "c"}), keyText(plugin.Struct{"a", "b c"}); a == b {
+		t.Error(a)
+	}
+}

@@ -69,10 +69,10 @@ func (s *sink) read(ctx context.Context, from *plugin.Record) (t database.Table,
 	if t, err = s.tableOf(ctx, from, &e); err != nil {
 		return t, nil, err
 	}
-	if superseded, err := s.isSuperseded(ctx, t, from); superseded || err != nil {
+	if superseded, err := s.isSuperseded(ctx, t, from, r); superseded || err != nil {
 		return t, nil, err
 	}
-	if e.Op == changeevent.Delete && s.evolve && e.Row.Schema != nil && e.Row.Schema != s.deletedSchema {
+	if e.Op == changeevent.Delete && s.evolve && e.Row.Schema != nil {
 		err = s.evolveForDelete(ctx, t, from, e)
 	}
 	if err != nil {

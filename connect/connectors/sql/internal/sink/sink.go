@@ -48,8 +48,6 @@ type sink struct {
 	firsts   map[tableTopic]*firstTypes
 	keyTypes map[tableTopic]*keyTypes
 
-	deletedSchema *plugin.Schema // of the last delete event whose columns the table has
-
 	notes  *notes.Notes
 	warned map[warningKey]bool
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/coerce"
+	"github.com/weirstream/weir/connect/plugin"
 )
 
 // table is the description of a table at one version.
@@ -28,6 +29,8 @@ type table struct {
 	// These are set for MariaDB and MySQL.
 	engine   string // set only if the engine has no transactions
 	maxValue int    // in bytes
+
+	deleted *plugin.Schema // of the last delete event, all of whose columns the table has
 }
 
 // lookUp returns the cached description of a table, or else describes it.
