@@ -78,7 +78,9 @@ func TestJSONSchemaDroppedColumn(t *testing.T) {
 	field := func(name string) plugin.Field {
 		return plugin.Field{Name: name, Schema: &plugin.Schema{Kind: plugin.String, Optional: true}}
 	}
-	for _, v := range []plugin.Value{order(field("a"), field("b")), order(field("b")), order(field("c")), order(field("c"), field("a"))} {
+	required := order(plugin.Field{Name: "d", Schema: &plugin.Schema{Kind: plugin.String}}, field("a"), field("b"))
+	required.Data.(plugin.Struct)[1] = "x"
+	for _, v := range []plugin.Value{required, order(field("b")), order(field("c")), order(field("c"), field("a"))} {
 		record, err := converter.Encode("orders", v)
 		if err != nil {
 			t.Fatal(err)

@@ -27,9 +27,17 @@ func keepDropped(nowSchema, earlierSchema any) {
 		if now.get(name) != nil {
 			keepDropped(now.get(name), earlier.get(name))
 		} else if property := earlier.child(name); property != nil {
-			now.set(name, property.set(droppedKeyword, true))
+			now.set(name, dropped(property, len(now.keys)))
 		}
 	}
+}
+
+// dropped marks a property. Confluent's converter does not know the mark, so the property also gets a free index, and allows null.
+func dropped(property *object, index int) *object {
+	if property.get("oneOf") == nil {
+		property = newObject().set("oneOf", []any{newObject().set("type", "null"), property})
+	}
+	return property.set("connect.index", index).set(droppedKeyword, true)
 }
 
 // withoutNull returns a schema, or the branch of an optional one that is not null.
