@@ -16,7 +16,7 @@ func (m *mirror) wantGaps(want string) {
 	m.d.t.Helper()
 	m.wantEqual()
 	got := ""
-	for _, name := range strings.Split("abcdefgh", "") {
+	for name := range strings.SplitSeq("abcdefgh", "") {
 		if strings.Contains(m.Backlog, m.d.name+"."+name+" (") {
 			got += name
 		}

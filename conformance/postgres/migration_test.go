@@ -70,8 +70,8 @@ func migrations() map[string]migration {
 		"filled_unlogged": {"", strings.Replace(newTable, "TABLE", "UNLOGGED TABLE", 1) + "ALTER TABLE @ SET LOGGED", "had rows"},
 		"filled_computed": {"", newTable + "ALTER TABLE @ ADD c timestamptz DEFAULT now()", "new column c"},
 		"filled_attached": {partitions, newLeaf + "INSERT INTO @_2 VALUES (5);\n" + attach + insert, "partition had rows"},
-		"nested_attached": {partitions, "BEGIN;\n" + newLeaf + "SAVEPOINT p;\nINSERT INTO @_2 VALUES (5);\nRELEASE p;\n" + attach + ";\nCOMMIT",
-			"partition had rows"},
+		"nested_attached": {partitions, "BEGIN;\n" + newLeaf + "SAVEPOINT p;\nINSERT INTO @_2 VALUES (5);\nRELEASE p;\n" + attach +
+			";\nCOMMIT", "partition had rows"},
 		"explained": {plainTable, "ALTER TABLE @ ADD c int DEFAULT 1; UPDATE @ SET c = 2; ALTER TABLE @ ALTER a TYPE bigint", ""},
 		"key_restored": {plainTable, "ALTER TABLE @ REPLICA IDENTITY FULL, ADD c int DEFAULT 1; " +
 			"ALTER TABLE @ DROP CONSTRAINT @_pkey, ADD PRIMARY KEY (id, c); ALTER TABLE @ DROP c; ALTER TABLE @ ADD PRIMARY KEY (id)", "record key"},
