@@ -62,7 +62,9 @@ func TestSourceStateIsNotListed(t *testing.T) {
 	u.want(http.StatusCreated, "PUT", "/connectors/s/config", map[string]string{
 		"connector.class": "SqlSource", "connection.url": url, "mode": "incrementing", "incrementing.column.name": "id",
 	})
-	u.waitUntil("an offset", func() bool { return strings.Contains(u.want(200, "GET", "/connectors/s/offsets", nil), `"incrementing":1`) })
+	u.waitUntil("an offset", func() bool {
+		return strings.Contains(u.want(200, "GET", "/connectors/s/offsets", nil), `"incrementing":1`)
+	})
 	if got := u.want(200, "GET", "/connectors/s/offsets", nil); strings.Count(got, `"partition"`) != 1 {
 		t.Errorf("the offsets are %s", got)
 	}

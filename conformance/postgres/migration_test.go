@@ -90,8 +90,10 @@ func migrations() map[string]migration {
 		"emptied":      {partitions, "TRUNCATE @_1", "TRUNCATE of a partition"},
 		"attached": {partitions, "CREATE TABLE @_2 (LIKE @ INCLUDING ALL); INSERT INTO @_2 VALUES (5); " +
 			"ALTER TABLE @ ATTACH PARTITION @_2 DEFAULT", "attached"},
-		"keyless": {"CREATE TABLE @ (a int); ALTER TABLE @ REPLICA IDENTITY FULL; INSERT INTO @ VALUES (1), (1)",
-			"ALTER TABLE @ RENAME a TO z", "was renamed"},
+		"keyless": {
+			"CREATE TABLE @ (a int); ALTER TABLE @ REPLICA IDENTITY FULL; INSERT INTO @ VALUES (1), (1)",
+			"ALTER TABLE @ RENAME a TO z", "was renamed",
+		},
 	}
 }
 

@@ -85,7 +85,7 @@ func (s *source) openWindow(ctx context.Context) error {
 	defer cancel()
 	chunk, err := s.chunker.Read(ctx, s.queue.Requests[0], s.reader.Position())
 	if errors.Is(err, snapshot.ErrNoKey) {
-		return s.startBlockingSnapshot(s.lifetime)
+		return s.startBlockingSnapshot(s.lifetime) //nolint:contextcheck // the snapshot outlives the timeout of a chunk
 	}
 	if errors.Is(err, snapshot.ErrRequest) {
 		s.finishRequest(s.Explain(err))

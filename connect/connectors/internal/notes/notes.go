@@ -35,7 +35,7 @@ func (n *Notes) Set(key Key, text string) {
 		n.texts[key] = text
 	}
 	if before == "" {
-		n.log.Warn(n.message, slog.String("reason", text))
+		n.log.Warn(n.message, slog.String("reason", text)) //nolint:sloglint // each connector passes a constant
 	}
 	if n.status != nil {
 		n.status(0, strings.Join(n.All(), ". "))

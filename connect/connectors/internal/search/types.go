@@ -14,10 +14,10 @@ import (
 
 // checkTypes gives a note for each field of a schema that no longer fits its stored mapping. path is that of the schema.
 func (s *sink) checkTypes(ctx context.Context, t *target, stored storedMapping, schema *plugin.Schema, path string) error {
-	switch {
-	case schema.Kind == plugin.List:
+	if schema.Kind == plugin.List {
 		return s.checkTypes(ctx, t, stored, schema.Elem, path)
-	case schema.Kind == plugin.Object:
+	}
+	if schema.Kind == plugin.Object {
 		for _, f := range schema.Fields {
 			field, _, _ := stored.field(f.Name)
 			if err := s.checkTypes(ctx, t, field, f.Schema, strings.TrimPrefix(path+"."+f.Name, ".")); err != nil {

@@ -45,11 +45,11 @@ func (c *Catalog) SampleRows(ctx context.Context, oid uint32, before continuity.
 
 // keysWhere is an expression for the keys of the first sampled rows that meet a condition. They are few, because offsets hold them.
 func keysWhere(t *continuity.Layout, condition string) string {
-	key := "concat_ws(' ', ''"
+	parts := []string{"''"}
 	for _, number := range t.Key {
-		key += ", " + client.Quote("sample", t.Columns[number-1].Name)
+		parts = append(parts, client.Quote("sample", t.Columns[number-1].Name))
 	}
-	return "ARRAY(SELECT " + key + ") FROM sample WHERE " + condition + " LIMIT 64)"
+	return "ARRAY(SELECT concat_ws(' ', " + strings.Join(parts, ", ") + ") FROM sample WHERE " + condition + " LIMIT 64)"
 }
 
 // captureSteps is a query for the steps that may have brought the new table $1 into publication $2 or into the filters. It returns the

@@ -162,8 +162,9 @@ func (c *Column) respellsText(text, param string) bool {
 		return !isPlain || strings.Trim(zeros, ".0") != "" || c.scaled && len(fraction) != c.scale
 	case others, documents, arrays, vectors: // the server parses the text
 		return c.database != PostgreSQL || c.base != "json"
+	default:
+		return text != param
 	}
-	return text != param
 }
 
 // Conflates reports whether the collation of a column of MySQL takes text for equal to a plainer one: in lower case, without accents,

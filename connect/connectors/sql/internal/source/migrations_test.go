@@ -108,7 +108,9 @@ func TestNewColumnOfAQuery(t *testing.T) {
 func TestStoredValuesKeepTheirType(t *testing.T) {
 	t.Parallel()
 	for _, v := range []any{
-		nil, "null", "a \xff", []byte{0xff, 0}, int64(-1), uint64(math.MaxUint64), float32(0.1), math.Inf(1), true,
+		nil, "null", "a \xff",
+		[]byte{0xff, 0},
+		int64(-1), uint64(math.MaxUint64), float32(0.1), math.Inf(1), true,
 		time.Date(12000, 1, 2, 3, 4, 5, 6000, time.UTC),
 	} {
 		if got := decodeValue(encodeValue(v)); !reflect.DeepEqual(got, v) {
