@@ -33,7 +33,7 @@ func (p props) tokenSource(login map[string]string) (*tokenSource, error) {
 		return nil, errors.New("sasl.mechanism=OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url and " +
 			`sasl.jaas.config=... required clientId="..." clientSecret="...";`)
 	}
-	t.Basic.Encoded = strings.EqualFold(p.get(prefix+"header.urlencode"), "true")
+	t.Basic = oauthtoken.Basic{Encoded: strings.EqualFold(p.get(prefix+"header.urlencode"), "true"), Fixed: true}
 	for name, value := range login {
 		if extension, ok := strings.CutPrefix(name, "extension_"); ok {
 			t.extensions[extension] = value

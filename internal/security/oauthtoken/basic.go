@@ -10,6 +10,7 @@ import (
 // many endpoints do not decode them. The zero value starts without the encoding.
 type Basic struct {
 	Encoded bool // the form to try first
+	Fixed   bool // a key chooses the form, so the other is not tried
 }
 
 // Send calls send, which returns the status of the response, or 0 if there is none. After a refusal it calls send with the
@@ -18,7 +19,7 @@ func (b *Basic) Send(id, secret string, send func(authorization string) (status 
 	first, other := basic(id, secret, b.Encoded), basic(id, secret, !b.Encoded)
 	status := send(first)
 	refused := status == http.StatusBadRequest || status == http.StatusUnauthorized || status == http.StatusForbidden
-	if refused && other != first && send(other) == http.StatusOK {
+	if refused && !b.Fixed && other != first && send(other) == http.StatusOK {
 		b.Encoded = !b.Encoded
 	}
 }

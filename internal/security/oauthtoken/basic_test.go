@@ -32,3 +32,12 @@ func TestSecretIsEncodedOnlyAfterARefusal(t *testing.T) {
 		}
 	}
 }
+
+func TestFixedFormIsTheOnlyOneTried(t *testing.T) {
+	t.Parallel()
+	b, requests := Basic{Fixed: true}, 0
+	b.Send("id", "a+b", func(string) int { requests++; return http.StatusUnauthorized })
+	if requests != 1 {
+		t.Errorf("%d requests", requests)
+	}
+}
