@@ -106,7 +106,9 @@ func (m *Maker) add(to []field, schema *plugin.Schema, t *Table, at int, edit *d
 // layoutOf returns the layout for a change with a new row, which may be nil.
 func (s *Shape) layoutOf(cells []Cell) *debezium.Layout {
 	l := s.varbitLayout(cells)
-	l.Topic = s.Topic
+	if l.Topic != s.Topic {
+		l.Topic = s.Topic
+	}
 	return l
 }
 
