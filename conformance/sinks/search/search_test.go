@@ -222,8 +222,9 @@ func testOutages(f *fixture) {
 func testTypes(f *fixture) {
 	price, _ := plugin.ParseDecimal("104.990")
 	long := &plugin.Schema{Kind: plugin.Int64}
-	r := f.record(0, 1, "", "")
+	tombstone, r := f.record(0, 0, "gone", ""), f.record(0, 1, "", "")
 	r.Topic, r.Key.Data = strings.ToUpper(f.name), int32(7)
+	tombstone.Topic = r.Topic
 	r.Value = plugin.Value{
 		Schema: &plugin.Schema{Kind: plugin.Object, Fields: []plugin.Field{
 			{Name: "v", Schema: long},
@@ -234,7 +235,7 @@ func testTypes(f *fixture) {
 		}},
 		Data: plugin.Struct{int64(9007199254740993), price, time.Date(1960, 1, 1, 0, 0, 0, 0, time.UTC), []byte{1}, []plugin.Entry{{Key: int64(1), Value: "x"}}},
 	}
-	f.write(`[] 7:9007199254740993,"price":104.990,"day":-315619200000,"raw":"AQ==","m":[{"key":1,"value":"x"}]`, f.record(0, 0, "gone", ""), r)
+	f.write(`[] 7:9007199254740993,"price":104.990,"day":-315619200000,"raw":"AQ==","m":[{"key":1,"value":"x"}]`, tombstone, r)
 	query := `{"query":{"query_string":{"query":"day:\"1960-01-01\" AND price:>104.98 AND m.value.keyword:x"}}}`
 	if got := f.do(f.t, "POST /"+f.name+"/_count", query); !strings.Contains(got, `"count":1,`) {
 		f.t.Errorf("the query gives %s", got)
