@@ -54,7 +54,7 @@ func (e requestError) Error() string { return string(e) }
 // called between transactions.
 func (s *source) advanceChunks(ctx context.Context) (err error) {
 	if p := s.chunk; p != nil {
-		if s.at.commit < p.watermark {
+		if s.at.commit < p.watermark || len(s.out) >= s.MaxBatchSize {
 			return nil
 		}
 		s.emitChunk(p)
