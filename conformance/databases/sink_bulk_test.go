@@ -69,7 +69,7 @@ func bulkCases() []bulkCase {
 		typed("box", true, "(1,1),(0,0)"),
 		typed("int4range", true, "[1,3)"),
 		typed("bit(3)", true, "101"),
-		typed("varbit(3)", false, "1", "1010"),
+		typed("varbit(3)", true, "1", "1010"),
 		typed("interval year", false, "1"),
 		typed("int, n serial, g int GENERATED ALWAYS AS (v * 2) STORED CHECK (g <> 6)", true, one, two),
 		typed("int CHECK (v <> 2)", false, one, two),

@@ -45,10 +45,10 @@ func TestAvro(t *testing.T) {
 		cdc.Equal(t, db.list("SELECT t::text FROM "+table+" t"), db.list("SELECT a::text FROM a")...)
 	}
 
-	db.run("ALTER TABLE a ADD region text NOT NULL DEFAULT ''", "ALTER TABLE a ALTER region DROP DEFAULT",
+	db.run("ALTER TABLE a ADD region text; UPDATE a SET region = 'x'; ALTER TABLE a ALTER region SET NOT NULL",
 		"INSERT INTO a (id, ok, region) VALUES (2, true, 'y')")
 	rig.Wait(t, "error that names the column", func() bool {
 		status := w.Status("cdc")
-		return strings.Contains(status, "READER_FIELD_MISSING_DEFAULT_VALUE") && strings.Contains(status, "before.region")
+		return strings.Contains(status, "before.region") && strings.Contains(status, "--set NONE")
 	})
 }
