@@ -70,12 +70,16 @@ func (s *source) advanceChunks(ctx context.Context) (err error) {
 		return err
 	case code == "55P03", strings.HasPrefix(code, "40"): // a lock, a deadlock, or a conflict with recovery
 		s.signals.retryAt = time.Now().Add(lockBackoff)
-	case strings.HasPrefix(code, "22") && (len(s.Edits) > 0 || s.Has("column.exclude.list") || s.Has("column.include.list")):
+	case strings.HasPrefix(code, "22") && s.hidesColumns():
 		s.finishRequest(fmt.Errorf("the filter failed on a value (SQLSTATE %s); details are omitted, as they may quote a hidden column", code))
 	default:
 		s.finishRequest(s.Explain(err))
 	}
 	return nil
+}
+
+func (s *source) hidesColumns() bool {
+	return len(s.Edits) > 0 || s.Has("column.exclude.list") || s.Has("column.include.list")
 }
 
 // chunkReady reports whether the stream has reached the buffered chunk's watermark. An idle server sends nothing more.
