@@ -65,11 +65,16 @@ func convert(m *change.Maker, t *change.Table, i int, text *string) (row plugin.
 	return row
 }
 
+var (
+	widenedSuffix     = regexp.MustCompile(`(\.0+| 00:00:00)$`)
+	substituteDefault = regexp.MustCompile(`^(1970-01-01[ 0:+]*|0{8}-[0-]+)$`)
+)
+
 // stateFill states the fill of a column if a sink would take another from the schema. It reports whether the schema can hold it.
 func stateFill(m *change.Maker, shape *change.Shape, i int, text *string) bool {
 	row := convert(m, shape.Table, i, text)
 	if row.IsNull() && text != nil { // it may be written for a type that the column was widened to later
-		narrow := regexp.MustCompile(`(\.0+| 00:00:00)$`).ReplaceAllString(*text, "")
+		narrow := widenedSuffix.ReplaceAllString(*text, "")
 		row = convert(m, shape.Table, i, &narrow)
 	}
 	values, ok := row.Data.(plugin.Struct)
@@ -88,7 +93,7 @@ func impliesFill(s *plugin.Schema, value any, text *string) bool {
 	if value == nil || s.Default == nil {
 		return value == nil && s.Default == nil
 	}
-	isSubstitute := text != nil && regexp.MustCompile(`^(1970-01-01[ 0:+]*|0{8}-[0-]+)$`).MatchString(*text)
+	isSubstitute := text != nil && substituteDefault.MatchString(*text)
 	return !isSubstitute && fmt.Sprint(value) == fmt.Sprint(s.Default)
 }
 
