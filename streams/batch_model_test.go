@@ -96,7 +96,6 @@ type pipeline struct {
 	idempotent   bool                       // a replay leaves the last result of each key as it is
 	covers       func(want, got facts) bool // reports whether a replay can give that result; nil if results keep their facts
 	unrepeatable bool                       // after a replay, a result can be anything
-	steady       bool                       // the result is exact only if no task moves or restarts
 	ordered      bool                       // the records of a key keep the order of their arrival
 	onError      streams.ErrorHandler       // nil if no function fails
 	retries      bool                       // it retries records, which may roll the task back

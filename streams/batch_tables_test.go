@@ -70,15 +70,29 @@ func (t changingTable) build(b *streams.Builder, observe func(), opts ...streams
 		return rows
 	}
 	return streams.JoinForeign(rows, streams.TableFrom(b, t.right, serde.String(), factsSerde),
-		func(_ string, v int64) (string, bool) { return fmt.Sprint(v % revision / 100), true }, func(_ string, v int64, _ facts) int64 { return v % revision })
+		func(_ string, v int64) (string, bool) { return fmt.Sprint(v % revision / 100), true },
+		func(_ string, v int64, _ facts) int64 { observe(); return v % revision })
 }
 
 // revision is added to a value to change it in a way that its join does not pass on.
 const revision = 1_000_000
 
+const lateBeforeJoin = "late changes before a join"
+
+// newLateJoinPipeline returns a pipeline whose rows change on time and again too late, while a join is answering them.
+func newLateJoinPipeline(seed uint64, prefix string, start time.Time, records int) *pipeline {
+	for seed <<= 32; ; seed++ {
+		if p := newOperatorPipeline(seed, prefix, start, records); slices.Contains(p.features, lateBeforeJoin) {
+			return p
+		}
+	}
+}
+
 // withForeignKey returns t after a join that changes no row. A late change may count there, so it must not affect the result.
 func (p *pipeline) withForeignKey(t changingTable, hasLateChanges bool) changingTable {
-	p.choose("foreign-key join")
+	if p.choose("foreign-key join"); hasLateChanges {
+		p.choose(lateBeforeJoin)
+	}
 	last, onTime := map[string]facts{}, map[int64]bool{}
 	for _, c := range t.changes {
 		last[c.key], onTime[c.at] = c.facts, true
@@ -161,7 +175,6 @@ func (p *pipeline) tableStage(w windowing) relation {
 	t, join := p.changingTable(life, delay), p.IntN(2) == 0
 	if join {
 		t = p.withForeignKey(t, delay > 0)
-		p.steady = delay > 0
 	}
 	return relation{events: x.rows(t.rowsByGroup(w)), build: func(b *streams.Builder) factStream {
 		rows := t.build(b, p.observe)

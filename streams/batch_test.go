@@ -92,6 +92,11 @@ func TestResultsEqualBatchOnBroker(t *testing.T) { runOnBroker(t, newPipeline, 4
 // TestOperatorsEqualBatchOnBroker does the same for distinct counts, rankings, tables with windows and the other operators.
 func TestOperatorsEqualBatchOnBroker(t *testing.T) { runOnBroker(t, newOperatorPipeline, 3) }
 
+// TestFinalWindowsAfterJoinEqualBatchOnBroker checks that no change that is on time is lost behind a late one.
+func TestFinalWindowsAfterJoinEqualBatchOnBroker(t *testing.T) {
+	runOnBroker(t, newLateJoinPipeline, 1)
+}
+
 // runOnBroker runs a number of pipelines, or more in a full run, and logs how many had each feature.
 func runOnBroker(t *testing.T, generate generator, few uint64) {
 	t.Helper()
@@ -134,6 +139,7 @@ type batchRun struct {
 	untilKill       atomic.Int64 // records until the next one
 	killed          chan *batchInstance
 	replayed        bool
+	steady          bool // no task moves or restarts
 }
 
 type batchInstance struct {
@@ -158,7 +164,7 @@ func newBatchRun(t *testing.T, seed uint64, generate generator) *batchRun {
 		r.choose(r.ending)
 	}
 	instances := 1 + r.IntN(3)
-	if r.kills = r.IntN(2) * (1 + r.IntN(2)); r.steady || r.unrepeatable && w.guarantee == streams.AtLeastOnce {
+	if r.kills = r.IntN(2) * (1 + r.IntN(2)); r.unrepeatable && w.guarantee == streams.AtLeastOnce {
 		instances, r.kills, r.steady = 1, 0, true
 	}
 	for range instances {
@@ -245,6 +251,9 @@ func (r *batchRun) launch(i *batchInstance, ending string) {
 	}
 	if r.steady {
 		cfg.Workers = 1
+	}
+	if slices.Contains(r.features, lateBeforeJoin) { // the watermark must advance between the responses to a row
+		cfg.CommitInterval = ms(5)
 	}
 	if ending == "closed by idle time" {
 		cfg.IdleTime = 300 * time.Millisecond

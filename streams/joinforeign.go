@@ -162,6 +162,7 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 	b.Graph.SetRole(n.resolve, graph.Resolution)
 	b.Graph.Copartition(st.Describe(), n.subscribeSource, j.right.out.Name)
 	b.Graph.Copartition(st.Describe(), n.responseSource, j.left.out.Name)
+	j.keepVersions()
 	j.wireResponses(subscribed, received, responses)
 	results := &flow[K, VR]{Name: n.resolve}
 	wiring.Connect(receivedResponses, results, func(a *assembly, next op.Next[K, VR]) (op.Next[K, joins.Response[R]], error) {
@@ -169,7 +170,10 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 		if err != nil {
 			return nil, err
 		}
-		again := joins.Resubscriber[K, L, KF]{Requests: j.requests(a), Extract: j.extract}
+		again := joins.Resubscriber[K, L, KF]{Extract: j.extract}
+		if again.Pending, err = j.pending(a); err != nil {
+			return nil, err
+		}
 		if again.Next, err = subscribed.Build(a); err != nil {
 			return nil, err
 		}
@@ -178,22 +182,38 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 	return results
 }
 
-// requests returns the state that the two ends of the join share in a task of the left table.
-func (j *foreignJoin[K, L, KF, R, VR]) requests(a *assembly) *joins.Requests[K] {
-	t, _ := wiring.Once(a, j, func() (*joins.Requests[K], error) {
-		t := j.config.NewRequests(a.Env)
-		if j.left.b.Graph.FeedsDropLate(j.n.resolve) {
-			t.Versions = &joins.Versions{}
+// keepVersions gives the join a store for the earlier versions of its left rows, if an operator that is added later drops late changes.
+func (j *foreignJoin[K, L, KF, R, VR]) keepVersions() {
+	store := (&build.Options{}).KeyValue(j.n.store + versionsSuffix)
+	store.Timestamped, store.Content = false, "versions"
+	store.Keys = graph.Keys{Layout: graph.GroupKeys, Key: graph.EncodingOf(j.config.Key)}
+	j.st.AddStoreIf(j.needsVersions, store, j.n.resolve, j.n.subscribe)
+}
+
+const versionsSuffix = "-versions"
+
+func (j *foreignJoin[K, L, KF, R, VR]) needsVersions() bool {
+	return j.left.b.Graph.FeedsDropLate(j.n.resolve)
+}
+
+// pending returns the state that the two ends of the join share in a task of the left table.
+func (j *foreignJoin[K, L, KF, R, VR]) pending(a *assembly) (joins.Pending[K, L], error) {
+	return wiring.Once(a, j, func() (p joins.Pending[K, L], err error) {
+		if p.Requests = j.config.NewRequests(a.Env); j.needsVersions() {
+			p.Versions, err = joins.OpenVersions(a.Env, j.n.store+versionsSuffix, j.config.Key, j.config.Left)
 		}
-		return t, nil
+		return p, err
 	})
-	return t
 }
 
 // wireResponses connects the operators that produce subscription responses.
 func (j *foreignJoin[K, L, KF, R, VR]) wireResponses(subscribed, received *flow[KF, joins.Subscription[K]], responses *flow[K, joins.Response[R]]) {
 	wiring.Connect(j.left.out, subscribed, func(a *assembly, next op.Next[KF, joins.Subscription[K]]) (op.Next[K, op.Change[L]], error) {
-		return joins.Subscribe(a.Env, j.n.subscribe, j.config, j.extract, j.left.view.versioned, j.requests(a), next), nil
+		pending, err := j.pending(a)
+		if err != nil {
+			return nil, err
+		}
+		return joins.Subscribe(a.Env, j.n.subscribe, j.config, j.extract, j.left.view.versioned, pending, next), nil
 	})
 	wiring.Connect(received, responses, func(a *assembly, next op.Next[K, joins.Response[R]]) (op.Next[KF, joins.Subscription[K]], error) {
 		rows, err := j.right.view.open(a)

@@ -114,3 +114,21 @@ func TestAnotherNIsOneChange(t *testing.T) {
 		t.Errorf("changes: %+v", changes)
 	}
 }
+
+func TestDropLateAfterAJoinNeedsNoAcceptance(t *testing.T) {
+	t.Parallel()
+	build := func(opts ...streams.Option) *streams.Topology {
+		return buildVersion(t, 0, nil, func(e *version) {
+			rows := streams.JoinForeign(streams.TableFrom(e.b, "left", str, str), streams.TableFrom(e.b, "right", str, str),
+				func(_, v string) (string, bool) { return v, true }, func(_, l, _ string) string { return l })
+			by := func(k, v string) (string, string, time.Time) { return k, v, time.Time{} }
+			streams.GroupTableByWindow(rows, streams.Tumbling(time.Hour), by, str, str).Count(opts...)
+		})
+	}
+	plain, final := build(), build(streams.DropLate())
+	if strings.Contains(string(plain.Snapshot()), "-versions") || !strings.Contains(string(final.Snapshot()), "-versions") {
+		t.Errorf("only the second must have a store of versions:\n%s\n%s", plain.Snapshot(), final.Snapshot())
+	}
+	must(t, final.CheckUpgrade(plain.Snapshot()))
+	must(t, plain.CheckUpgrade(final.Snapshot()))
+}

@@ -11,10 +11,10 @@ var (
 	numbered    = regexp.MustCompile(`(KSTREAM|KTABLE|-STATE-STORE)[A-Z-]*-\d{10}`)
 	joinStore   = regexp.MustCompile(`^KSTREAM-(JOINTHIS|OUTERTHIS|JOINOTHER|OUTEROTHER|OUTERSHARED)-(\d{10})(?:-store)?$`)
 	joinSuffix  = regexp.MustCompile(`((-outer)?-(this|other)|-(left|outer)-shared)-join-store$`)
-	foreignName = regexp.MustCompile(`^KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|STATE-STORE|RESPONSE)-(\d{10})(?:-topic)?$`)
+	foreignName = regexp.MustCompile(`^KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|STATE-STORE|RESPONSE)-(\d{10})(?:-topic|-versions)?$`)
 	storePart   = regexp.MustCompile(`-(members|rows|combined)$`)
 	secondStore = regexp.MustCompile(` \((members|members of rows|ranked rows)\)$`) // its kind
-	foreignPart = regexp.MustCompile(`-subscription-(store|registration-topic|response-topic)$`)
+	foreignPart = regexp.MustCompile(`-subscription-(store|store-versions|registration-topic|response-topic)$`)
 )
 
 // LooksGenerated reports whether a name has the form of a generated name.
@@ -53,7 +53,7 @@ func ForeignNames(name string) (registration, store, response string, ok bool) {
 
 // nameOption returns the option that names an entry.
 func nameOption(e *Entry) string {
-	if e.Repartition || e.Kind == Subscriptions || e.Operator == "JoinTable" {
+	if e.Repartition || strings.HasPrefix(e.Kind, Subscriptions) || e.Operator == "JoinTable" {
 		return "streams.Named"
 	}
 	return "streams.Store"
@@ -64,7 +64,7 @@ func keepName(old, next *Entry) string {
 	name, to := strings.TrimSuffix(old.Name, "-repartition"), owner(next)
 	option := nameOption(next)
 	switch {
-	case next.Kind == Subscriptions, next.Kind == Responses:
+	case strings.HasPrefix(next.Kind, Subscriptions), next.Kind == Responses:
 		name = foreignPart.ReplaceAllString(old.Name, "")
 		if _, store, _, ok := ForeignNames(old.Name); ok {
 			name = store

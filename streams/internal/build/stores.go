@@ -1,11 +1,13 @@
 package build
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/graph"
 )
+
 
 // KeyValue describes a timestamped key-value or versioned store with these
 // options.
@@ -47,6 +49,21 @@ func (s *Step) AddConnectedStore(st graph.Store, nodes ...string) {
 			s.Check(s.Builder.Graph.Connect(node, st.Name))
 		}
 	}
+}
+
+// AddStoreIf is [Step.AddConnectedStore] for a store that only some topologies need. needed is called when all operators have been added.
+func (s *Step) AddStoreIf(needed func() bool, st graph.Store, nodes ...string) {
+	st.Origin = s.origin(st.Name)
+	s.AtEnd(func() error {
+		if !needed() {
+			return nil
+		}
+		err := cmp.Or(graph.CheckName(st.Name), s.Builder.Graph.AddStore(st))
+		for _, node := range nodes {
+			err = cmp.Or(err, s.Builder.Graph.Connect(node, st.Name))
+		}
+		return err
+	})
 }
 
 // AddStore declares the store of an operator.

@@ -2,7 +2,6 @@ package joins
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -31,8 +30,14 @@ type Foreign[K, L, KF, R any] struct {
 	Outer   bool   // left join: every left row has a result
 }
 
-// hasher returns a function that hashes left rows.
-func (f *Foreign[K, L, KF, R]) hasher(e *op.Env) func(value L, ok bool) (hash128, bool, error) {
+// Pending is the state that [Subscribe] and [Resolve] share in a task.
+type Pending[K, L any] struct {
+	Requests *Requests[K]
+	Versions *Versions[K, L] // nil unless each version of a row needs a result
+}
+
+// hasher returns a function that hashes left rows. If numbered is set, it leaves room for the number of a version.
+func (f *Foreign[K, L, KF, R]) hasher(e *op.Env, numbered bool) func(value L, ok bool) (hash128, bool, error) {
 	left := op.Retrying(e, f.Left)
 	var buf []byte
 	return func(value L, ok bool) (h hash128, _ bool, err error) {
@@ -42,7 +47,10 @@ func (f *Foreign[K, L, KF, R]) hasher(e *op.Env) func(value L, ok bool) (hash128
 		if buf, err = left.Append(buf[:0], f.Topic, value); err != nil {
 			return h, false, fmt.Errorf("value to hash: %w", err)
 		}
-		return murmur3(buf), true, nil
+		if h = murmur3(buf); numbered {
+			h[1] = 0
+		}
+		return h, true, nil
 	}
 }
 
@@ -85,26 +93,19 @@ func (f *Foreign[K, L, KF, R]) keyChanges(
 // If latest is set, out-of-order updates are dropped (KIP-914). A row whose foreign key changes unsubscribes from the
 // old key without requesting a response, because the response for the new key is sufficient.
 func Subscribe[K, L, KF, R any](
-	e *op.Env, name string, f Foreign[K, L, KF, R], extract func(K, L) (KF, bool), latest bool, requests *Requests[K],
+	e *op.Env, name string, f Foreign[K, L, KF, R], extract func(K, L) (KF, bool), latest bool, pending Pending[K, L],
 	next op.Next[KF, Subscription[K]],
 ) op.Next[K, op.Change[L]] {
-	hash, keyChanges := f.hasher(e), f.keyChanges(e, extract)
-	return func(r processor.Record[K, op.Change[L]]) (err error) {
-		if latest && r.Value.Late {
-			e.Drop(name, op.Outdated)
-			return nil
-		}
+	requests, numbered := pending.Requests, pending.Versions != nil
+	hash, keyChanges := f.hasher(e, numbered), f.keyChanges(e, extract)
+	return withoutIrrelevant(e, name, latest, func(r processor.Record[K, op.Change[L]]) (err error) {
 		replaying := e.Replaying() // then the row may have a result from any foreign key
-		if r.NullValue && !r.Value.HasOld && !replaying {
-			return nil
-		}
 		e.Enter(name)
 		id, err := requests.rowID(r.Key)
 		if err != nil {
 			return op.Fail(name, processor.Serialize, err)
 		}
 		last := requests.remove(id) // even if the change fails, the request is for an older row
-		keepVersion(requests.Versions, id, last, r.Value.Old)
 		s := Subscription[K]{key: r.Key, partition: e.TaskID().Partition}
 		if s.hash, s.hasHash, err = hash(r.Value.New, !r.NullValue); err != nil {
 			return op.Fail(name, processor.Serialize, err)
@@ -115,10 +116,17 @@ func Subscribe[K, L, KF, R any](
 		}
 		requests.noteChange(a.moved, a.hasKey)
 		quiet := f.keepsSubscription(e, &a) && requests.isQuiet(last, !a.hadKey)
+		sent := s
+		if numbered && f.sends(&a, replaying) {
+			if sent.hash[1], err = pending.Versions.keep(&r, hash); err != nil {
+				return op.Fail(name, processor.Process, err)
+			}
+			sent.hasHash, last.required = true, true // only a response ends the versions
+		}
 		send := func(key KF, has bool, what instruction) error {
-			s.instruction = what
+			s.instruction, sent.instruction = what, what
 			err := next(processor.Record[KF, Subscription[K]]{
-				Key: key, Value: s, NullKey: !has, Timestamp: r.Timestamp, Headers: r.Headers,
+				Key: key, Value: sent, NullKey: !has, Timestamp: r.Timestamp, Headers: r.Headers,
 			})
 			if err == nil && what != unsubscribe {
 				requests.add(id, &s, false, quiet)
@@ -130,6 +138,20 @@ func Subscribe[K, L, KF, R any](
 			e.Drop(name, op.NullForeignKey)
 		}
 		return err
+	})
+}
+
+// withoutIrrelevant returns subscribe without the changes that cannot affect a result.
+func withoutIrrelevant[K, L any](e *op.Env, name string, latest bool, subscribe op.Next[K, op.Change[L]]) op.Next[K, op.Change[L]] {
+	return func(r processor.Record[K, op.Change[L]]) error {
+		switch {
+		case latest && r.Value.Late:
+			e.Drop(name, op.Outdated)
+			return nil
+		case r.NullValue && !r.Value.HasOld && !e.Replaying():
+			return nil
+		}
+		return subscribe(r)
 	}
 }
 
@@ -141,6 +163,11 @@ func (f *Foreign[K, L, KF, R]) keepsSubscription(e *op.Env, a *keyChange[KF]) bo
 // drops reports whether a left row can have no result, because it has no foreign key.
 func (f *Foreign[K, L, KF, R]) drops(a *keyChange[KF], deleted bool) bool {
 	return !a.hasKey && !f.Outer && !deleted
+}
+
+// sends reports whether a change of a left row causes any subscription.
+func (f *Foreign[K, L, KF, R]) sends(a *keyChange[KF], replaying bool) bool {
+	return a.moved || a.hasKey || f.Outer || replaying
 }
 
 // sendChange sends the subscriptions for a change of a left row. awaited is set if a response that may retract its result is due.
@@ -348,78 +375,3 @@ func Publish[K, L, KF, R any](e *op.Env, name string, f Foreign[K, L, KF, R], la
 		return nil
 	}, nil
 }
-
-// Resubscriber is what [Resolve] needs to subscribe again.
-type Resubscriber[K, L, KF any] struct {
-	Requests *Requests[K]
-	Extract  func(K, L) (KF, bool)
-	Next     op.Next[KF, Subscription[K]] // the output of [Subscribe]
-}
-
-// subscribe requests a response for a row. See [request.deletedAt].
-func (s Resubscriber[K, L, KF]) subscribe(id hash128, r processor.Record[KF, Subscription[K]], deletedAt int64) error {
-	s.Requests.remove(id)
-	err := s.Next(r)
-	if err == nil {
-		s.Requests.add(id, &r.Value, true, false)
-		s.Requests.setDeletedAt(id, deletedAt)
-	}
-	return err
-}
-
-// Resolve joins each response with the left row that subscribed. It drops a response that may be for another version of the row.
-func Resolve[K, L, KF, R, VR any](
-	e *op.Env, name string, f Foreign[K, L, KF, R], rows op.Lookup[K, L], join Joiner[K, L, R, VR], again Resubscriber[K, L, KF],
-	next op.Next[K, VR],
-) op.Next[K, Response[R]] {
-	hash := f.hasher(e)
-	return func(r processor.Record[K, Response[R]]) error {
-		e.Enter(name)
-		left, at, exists, err := rows(r.Key, op.Now)
-		if err != nil {
-			return op.Fail(name, processor.Process, err)
-		}
-		e.Enter(name)
-		h, _, hashErr := hash(left, exists)
-		id, err := again.Requests.rowID(r.Key)
-		if err = cmp.Or(hashErr, err); err != nil {
-			return op.Fail(name, processor.Serialize, err)
-		}
-		a, out := &r.Value, processor.Record[K, VR]{Key: r.Key, Timestamp: r.Timestamp, Headers: r.Headers}
-		deletedAt := again.Requests.byRow[id].deletedAt
-		if !a.hasValue {
-			deletedAt = max(deletedAt, r.Timestamp)
-			out.Timestamp = deletedAt
-		}
-		switch v := again.Requests.classify(id, rowHash{h, exists}, rowHash{a.hash, a.hasHash}, a.hasValue); {
-		case v == superseded:
-			earlier, ok := again.Requests.takeVersion(id, rowHash{a.hash, a.hasHash})
-			if !ok {
-				return nil
-			}
-			left, _ = earlier.value.(L)
-			exists = earlier.exists
-		case v == redundant, v == doubtful && !exists && f.matches(a):
-			return nil
-		case v == doubtful && exists:
-			if foreign, ok := again.Extract(r.Key, left); ok {
-				// The response may be from a former foreign key, so a match must not get its time.
-				return again.subscribe(id, processor.Record[KF, Subscription[K]]{
-					Key: foreign, Timestamp: at, Headers: r.Headers,
-					Value: Subscription[K]{hash: h, hasHash: true, instruction: respondAlways, key: r.Key, partition: e.TaskID().Partition},
-				}, deletedAt)
-			}
-			*a, out.Timestamp = Response[R]{}, max(out.Timestamp, at)
-		}
-		if out.NullValue = !exists || !f.matches(a); !out.NullValue {
-			out.Value = join(r.Key, left, true, a.value, a.hasValue)
-		}
-		return next(out)
-	}
-}
-
-// matches reports whether a left row has a result with a response.
-func (f *Foreign[K, L, KF, R]) matches(a *Response[R]) bool { return a.hasValue || f.Outer }
-
-// ResponsePartition returns the destination partition of a response.
-func ResponsePartition[R any](a Response[R]) int32 { return a.partition }

@@ -1,6 +1,7 @@
 package joins
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"testing"
 
@@ -43,60 +44,121 @@ func (r *rightTask) receive() {
 	}
 }
 
-// TestInnerJoinConvergesWhateverTheDelays changes one left row, whose value is its foreign key, and two right rows.
+// oneGroup is a store with the rows of one key.
+type oneGroup map[string]string
+
+func (oneGroup) Select(string, int64) error { return nil }
+
+func (g oneGroup) Get(name []byte) ([]byte, bool, error) {
+	value, ok := g[string(name)]
+	return []byte(value), ok, nil
+}
+
+func (g oneGroup) Put(name, value []byte, _ int64) (bool, error) {
+	g[string(name)] = string(value)
+	return true, nil
+}
+
+func (g oneGroup) Delete(name []byte, _ int64) error {
+	delete(g, string(name))
+	return nil
+}
+
+// oneRowJoin is an inner join of one left row, whose value starts with its foreign key, and two right rows.
+type oneRowJoin struct {
+	rng          *rand.Rand
+	rights       map[string]*rightTask
+	requests     *Requests[string]
+	subscribe    op.Next[string, op.Change[string]]
+	resolve      op.Next[string, Response[string]]
+	left, result string
+}
+
+func newOneRowJoin(seed uint64, versions oneGroup) *oneRowJoin {
+	f := Foreign[string, string, string, string]{Key: serde.String(), Left: serde.String(), Foreign: serde.String()}
+	e, extract := op.NewEnv(leftHost{}), func(_, value string) (string, bool) { return value[:1], true }
+	j := &oneRowJoin{rng: rand.New(rand.NewPCG(seed, 0)), rights: map[string]*rightTask{"a": {}, "b": {}}, requests: f.NewRequests(e)}
+	send := func(r processor.Record[string, Subscription[string]]) error {
+		j.rights[r.Key].subscriptions = append(j.rights[r.Key].subscriptions, r.Value)
+		return nil
+	}
+	pending := Pending[string, string]{Requests: j.requests}
+	if versions != nil {
+		pending.Versions = &Versions[string, string]{rows: versions, left: serde.String()}
+	}
+	j.subscribe = Subscribe(e, "subscribe", f, extract, false, pending, send)
+	j.resolve = Resolve(e, "resolve", f, func(string, int64) (string, int64, bool, error) { return j.left, 0, j.left != "", nil },
+		func(_, l string, _ bool, r string, _ bool) string { return l + r },
+		Resubscriber[string, string, string]{Pending: pending, Extract: extract, Next: send},
+		func(r processor.Record[string, string]) error { j.result = r.Value; return nil })
+	return j
+}
+
+func (j *oneRowJoin) pick(from ...string) string { return from[j.rng.IntN(len(from))] }
+
+// step does something at random, or only delivers a message if nothing may change.
+func (j *oneRowJoin) step(mayChange bool, left, right string) (err error) {
+	switch r, action := j.rights[j.pick("a", "b")], j.rng.IntN(12); {
+	case action < 6 || !mayChange:
+		if action%3 > 0 && len(r.subscriptions) > 0 {
+			r.receive()
+		} else if action%3 == 0 && len(r.responses) > 0 {
+			err = j.resolve(processor.Record[string, Response[string]]{Value: r.responses[0]})
+			r.responses = r.responses[1:]
+		}
+	case action < 9:
+		change := op.Change[string]{New: left, Old: j.left, HasOld: j.left != ""}
+		j.left = left
+		err = j.subscribe(processor.Record[string, op.Change[string]]{Value: change, NullValue: left == ""})
+	case action < 11:
+		if r.row = right; r.subscriber != nil {
+			r.respond(r.subscriber, r.row)
+		}
+	default: // a restart
+		clear(j.requests.byRow)
+		j.requests.pinned = 0
+	}
+	return err
+}
+
 func TestInnerJoinConvergesWhateverTheDelays(t *testing.T) {
 	for seed := range testkit.Size[uint64](30_000, 200_000) {
-		rng, rights := rand.New(rand.NewPCG(seed, 0)), map[string]*rightTask{"a": {}, "b": {}}
-		var left, result string
-		f := Foreign[string, string, string, string]{Key: serde.String(), Left: serde.String(), Foreign: serde.String()}
-		e, extract := op.NewEnv(leftHost{}), func(_, value string) (string, bool) { return value, true }
-		send := func(r processor.Record[string, Subscription[string]]) error {
-			rights[r.Key].subscriptions = append(rights[r.Key].subscriptions, r.Value)
-			return nil
-		}
-		requests := f.NewRequests(e)
-		subscribe := Subscribe(e, "subscribe", f, extract, false, requests, send)
-		resolve := Resolve(e, "resolve", f, func(string, int64) (string, int64, bool, error) { return left, 0, left != "", nil },
-			func(_, l string, _ bool, r string, _ bool) string { return l + r },
-			Resubscriber[string, string, string]{Requests: requests, Extract: extract, Next: send},
-			func(r processor.Record[string, string]) error { result = r.Value; return nil })
-		deliver := func(r *rightTask, subscription bool) (err error) {
-			if subscription && len(r.subscriptions) > 0 {
-				r.receive()
-			} else if !subscription && len(r.responses) > 0 {
-				response := r.responses[0]
-				r.responses = r.responses[1:]
-				err = resolve(processor.Record[string, Response[string]]{Value: response})
-			}
-			return err
-		}
+		versions := []oneGroup{nil, {}}[seed%2]
+		j := newOneRowJoin(seed, versions)
 		for step := range 400 {
-			var err error
-			switch r, action := rights[[]string{"a", "b"}[rng.IntN(2)]], rng.IntN(12); {
-			case action < 6 || step >= 30:
-				err = deliver(r, action%3 > 0)
-			case action < 9:
-				change := op.Change[string]{New: []string{"", "a", "b"}[rng.IntN(3)], Old: left, HasOld: left != ""}
-				left = change.New
-				err = subscribe(processor.Record[string, op.Change[string]]{Value: change, NullValue: left == ""})
-			case action < 11:
-				if r.row = []string{"", "1", "2"}[rng.IntN(3)]; r.subscriber != nil {
-					r.respond(r.subscriber, r.row)
-				}
-			default: // a restart
-				clear(requests.byRow)
-				requests.pinned = 0
-			}
-			if err != nil {
+			if err := j.step(step < 30, j.pick("", "a", "b"), j.pick("", "1", "2")); err != nil {
 				t.Fatal(err)
 			}
 		}
 		want := ""
-		if left != "" && rights[left].row != "" {
-			want = left + rights[left].row
+		if j.left != "" && j.rights[j.left].row != "" {
+			want = j.left + j.rights[j.left].row
 		}
-		if result != want {
-			t.Fatalf("seed %d: the result is %q, want %q", seed, result, want)
+		if j.result != want || len(versions) > 0 {
+			t.Fatalf("seed %d: the result is %q, want %q; %d rows of versions remain", seed, j.result, want, len(versions))
+		}
+	}
+}
+
+// TestResultIsNeverOlderThanAResponse checks what lets a window close: when a response has been read, its version or a later one counts.
+func TestResultIsNeverOlderThanAResponse(t *testing.T) {
+	for seed := range testkit.Size[uint64](3000, 30_000) {
+		j, steps, answered := newOneRowJoin(seed, oneGroup{}), map[uint64]int{}, 0
+		j.rights["a"].row, j.rights["b"].row = ".", "."
+		resolve := j.resolve
+		j.resolve = func(r processor.Record[string, Response[string]]) error {
+			answered = max(answered, steps[r.Value.hash[0]])
+			return resolve(r)
+		}
+		for step := 100; step < 300; step++ {
+			row := fmt.Sprint(j.pick("a", "b"), step)
+			steps[murmur3([]byte(row))[0]] = step
+			if err := j.step(step < 160, row, "."); err != nil {
+				t.Fatal(err)
+			}
+			if answered > 0 && (j.result == "" || j.result[1:4] < fmt.Sprint(answered)) {
+				t.Fatalf("seed %d: the result is %q after the response to step %d", seed, j.result, answered)
+			}
 		}
 	}
 }
@@ -112,8 +174,9 @@ func TestRepeatedSubscriptionTakesTheTimeOfADeletionOnlyWithoutAMatch(t *testing
 		resolve := Resolve(e, "resolve", f, func(string, int64) (string, int64, bool, error) { return "a", rowTime, true, nil },
 			func(_, l string, _ bool, r string, _ bool) string { return l + r },
 			Resubscriber[string, string, string]{
-				Requests: f.NewRequests(e), Extract: func(_, value string) (string, bool) { return value, true },
-				Next: func(r processor.Record[string, Subscription[string]]) error { sent = r; return nil },
+				Pending: Pending[string, string]{Requests: f.NewRequests(e)},
+				Extract: func(_, value string) (string, bool) { return value, true },
+				Next:    func(r processor.Record[string, Subscription[string]]) error { sent = r; return nil },
 			},
 			func(r processor.Record[string, string]) error { results = append(results, r.Timestamp); return nil })
 		err := resolve(processor.Record[string, Response[string]]{Value: Response[string]{hasHash: true}, Timestamp: deletionTime})

@@ -54,8 +54,6 @@ type Requests[K any] struct {
 	// overtaken is set if the response to a row's deletion may come before one to the row: the task has changed some row's foreign key,
 	// or an earlier run may have.
 	overtaken bool
-
-	Versions *Versions // nil unless each version of a row needs a result
 }
 
 // NewRequests returns the state that [Subscribe] and [Resolve] share in a task.
@@ -106,6 +104,14 @@ func (t *Requests[K]) setDeletedAt(row hash128, at int64) {
 	t.byRow[row] = r
 }
 
+// noteResult takes account of a result for an earlier version of a row, which a response without a right row has to retract.
+func (t *Requests[K]) noteResult(row hash128) {
+	if r, ok := t.byRow[row]; ok {
+		r.quiet = false
+		t.byRow[row] = r
+	}
+}
+
 // noteChange takes account of a row that may have left its foreign key, and may have another.
 func (t *Requests[K]) noteChange(moved, hasKey bool) { t.overtaken = t.overtaken || moved && hasKey }
 
@@ -136,9 +142,6 @@ func (t *Requests[K]) classify(id hash128, row, response rowHash, matched bool) 
 	answers := awaited && last.rowHash == response
 	if answers {
 		t.remove(id)
-	}
-	if answers || row == response { // a response to an earlier version would now undo this one
-		t.Versions.forgetAll(id)
 	}
 	switch {
 	case answers && last.quiet && !matched:
