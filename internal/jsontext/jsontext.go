@@ -6,8 +6,10 @@
 package jsontext
 
 import (
+	"encoding/binary"
 	"encoding/hex"
 	"math"
+	"math/bits"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -69,20 +71,27 @@ func (s *Scanner) Literal(word string) bool {
 
 // List reads an array or object, and calls element at the start of each element or member.
 func (s *Scanner) List(opening, closing byte, element func() bool) bool {
-	if s.depth == MaxDepth || !s.Token(opening) {
+	if !s.Open(opening) {
 		return false
 	}
-	if s.Token(closing) {
-		return true
-	}
-	s.depth++
-	for element() {
-		if !s.Token(',') {
-			s.depth--
-			return s.Token(closing)
+	for more := s.Peek() != closing; more; more = s.Token(',') {
+		if !element() {
+			return false
 		}
 	}
-	return false
+	return s.Close(closing)
+}
+
+// Open consumes the start of an array or object.
+func (s *Scanner) Open(bracket byte) bool {
+	s.depth++
+	return s.depth <= MaxDepth && s.Token(bracket)
+}
+
+// Close consumes the end of what [Scanner.Open] has started.
+func (s *Scanner) Close(bracket byte) bool {
+	s.depth--
+	return s.Token(bracket)
 }
 
 // Number skips white space and returns the text of a number. It is nil, which strconv rejects, if the syntax is wrong.
@@ -116,18 +125,23 @@ func (s *Scanner) either(a, b byte) bool {
 // Natural reads an integer without a sign. A fraction, an exponent or a digit after a leading zero is left for the caller,
 // which gives up because it expects a delimiter.
 func (s *Scanner) Natural() (n uint64, ok bool) {
-	if s.Literal("0") {
+	rest := s.In[s.Pos:]
+	if len(rest) > 0 && rest[0] == '0' {
+		s.Pos++
 		return 0, true
 	}
-	in, end := s.In, s.Pos
-	for ; end < len(in) && '0' <= in[end] && in[end] <= '9'; end++ {
-		digit := uint64(in[end] - '0')
+	i := 0
+	if len(rest) >= wordSize {
+		n, i = leadingDigits(binary.LittleEndian.Uint64(rest))
+	}
+	for ; i < len(rest) && rest[i]-'0' <= 9; i++ {
+		digit := uint64(rest[i] - '0')
 		if n >= math.MaxUint64/10 && n > (math.MaxUint64-digit)/10 {
 			return 0, false
 		}
 		n = n*10 + digit
 	}
-	s.Pos = end
+	s.Pos += i
 	return n, n > 0
 }
 
@@ -164,14 +178,24 @@ func (s *Scanner) Text() ([]byte, bool) {
 
 // run reads the characters of a string up to a quote, backslash or control character, and reports whether they are valid UTF-8.
 func (s *Scanner) run() ([]byte, bool) {
-	rest := s.In[s.Pos:]
-	var union byte
-	for i, c := range rest {
+	rest, i := s.In[s.Pos:], 0
+	var union uint64
+	for ; i+wordSize <= len(rest); i += wordSize {
+		word := binary.LittleEndian.Uint64(rest[i:])
+		if stops := equalBytes(word, '"') | equalBytes(word, '\\') | bytesBelow(word, ' '); stops != 0 {
+			union |= word & (stops - 1) &^ stops
+			i += bits.TrailingZeros64(stops) / wordSize
+			break
+		}
+		union |= word
+	}
+	for ; i < len(rest); i++ {
+		c := rest[i]
 		if c == '"' || c == '\\' || c < ' ' {
 			s.Pos += i
-			return rest[:i], union < utf8.RuneSelf || utf8.Valid(rest[:i])
+			return rest[:i], union&highBits == 0 || utf8.Valid(rest[:i])
 		}
-		union |= c
+		union |= uint64(c)
 	}
 	return nil, false
 }

@@ -138,25 +138,33 @@ func (float64Serde) Decode(_ string, b []byte) (float64, error) {
 
 // JSON returns a serde that encodes and decodes T with the same results and errors as encoding/json.
 //
-// It is several times as fast if T consists of booleans, numbers, strings, time.Time, structs, pointers, slices and maps with
-// string keys. An interface, an array, the tag option "string" or a custom marshaler anywhere in T leaves T to encoding/json.
+// It is several times as fast if T consists of booleans, numbers, strings, json.Number, time.Time, structs, pointers, arrays,
+// slices and maps with string keys. An interface, the tag option "string" or a custom marshaler anywhere in T leaves T to encoding/json.
 //
 // Like encoding/json, it ignores unknown fields and leaves missing ones zero. It therefore reads a connector's record, whose row
 // is inside an envelope, as all zeros and without an error. Use the serde of [github.com/weirstream/weir/schema/rows] for those.
-func JSON[T any]() Serde[T] { return jsonSerde[T]{} }
+func JSON[T any]() Serde[T] { return jsonSerde[T]{fastjson.For[T]()} }
 
-type jsonSerde[T any] struct{}
+type jsonSerde[T any] struct{ codec *fastjson.Codec[T] }
 
-func (jsonSerde[T]) Append(dst []byte, _ string, v T) ([]byte, error) {
-	out, err := fastjson.For[T]().Append(dst, v)
+// Copier returns the codec if it can copy values instead of encoding and decoding them, or else nil. Stores find it by a type assertion.
+func (s jsonSerde[T]) Copier() any {
+	if !s.codec.Copies() {
+		return nil
+	}
+	return s.codec
+}
+
+func (s jsonSerde[T]) Append(dst []byte, _ string, v T) ([]byte, error) {
+	out, err := s.codec.Append(dst, v)
 	if err != nil {
 		return dst, fmt.Errorf("encode json: %w", err)
 	}
 	return out, nil
 }
 
-func (jsonSerde[T]) Decode(_ string, b []byte) (T, error) {
-	v, err := fastjson.For[T]().Decode(b)
+func (s jsonSerde[T]) Decode(_ string, b []byte) (T, error) {
+	v, err := s.codec.Decode(b)
 	if err != nil {
 		return v, fmt.Errorf("decode json: %w", err)
 	}

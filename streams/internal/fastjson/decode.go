@@ -3,8 +3,10 @@ package fastjson
 import (
 	"bytes"
 	"encoding/base64"
+	"math"
 	"reflect"
 	"strconv"
+	"unicode/utf8"
 
 	"github.com/weirstream/weir/internal/jsontext"
 )
@@ -60,6 +62,12 @@ func decodeString(d *decoder, _ *plan, v reflect.Value) bool {
 	return ok
 }
 
+func decodeNumber(d *decoder, _ *plan, v reflect.Value) bool {
+	text := d.Number()
+	v.SetString(string(text))
+	return text != nil
+}
+
 func decodeTime(d *decoder, _ *plan, v reflect.Value) bool {
 	start := d.Pos
 	_, ok := d.Text()
@@ -94,6 +102,14 @@ func decodeSlice(d *decoder, p *plan, v reflect.Value) bool {
 	})
 }
 
+func decodeArray(d *decoder, p *plan, v reflect.Value) bool {
+	n := 0
+	return d.List('[', ']', func() bool {
+		n++
+		return n <= v.Len() && d.value(p.item, v.Index(n-1))
+	}) && n == v.Len()
+}
+
 func decodeMap(d *decoder, p *plan, v reflect.Value) bool {
 	if v.IsNil() {
 		v.Set(reflect.MakeMap(v.Type()))
@@ -113,25 +129,32 @@ func decodeMap(d *decoder, p *plan, v reflect.Value) bool {
 }
 
 func decodeStruct(d *decoder, p *plan, v reflect.Value) bool {
+	if !d.Open('{') {
+		return false
+	}
 	next := 0 // members usually come in the order of the fields, which saves the lookup
-	return d.List('{', '}', func() bool {
+	for more := d.Peek() != '}'; more; more = d.Token(',') {
 		i := next
 		if i == len(p.fields) || !d.Literal(p.fields[i].key) {
 			key, ok := d.Key()
-			if !ok {
+			if i = p.findField(key); !ok || i < 0 && !d.Skip() {
 				return false
-			}
-			if i = p.findField(key); i < 0 {
-				return d.Skip()
+			} else if i < 0 {
+				continue
 			}
 		}
-		next = i + 1
-		return d.value(p.fields[i].plan, p.fields[i].in(v))
-	})
+		if next = i + 1; !d.value(p.fields[i].plan, p.fields[i].in(v)) {
+			return false
+		}
+	}
+	return d.Close('}')
 }
 
 // findField returns the index of the field with the given name, else of the first that differs only in case, else -1.
 func (p *plan) findField(key []byte) int {
+	if p.shapes&nameShapes(key) == 0 {
+		return -1
+	}
 	if i, ok := p.byName[string(key)]; ok {
 		return i
 	}
@@ -141,4 +164,16 @@ func (p *plan) findField(key []byte) int {
 		}
 	}
 	return -1
+}
+
+// nameShapes returns a set of bits that overlaps with that of any name that differs only in case. It rules out most unknown keys.
+func nameShapes(name []byte) uint64 {
+	var union byte
+	for _, c := range name {
+		union |= c
+	}
+	if len(name) == 0 || union >= utf8.RuneSelf { // the Kelvin sign matches a k
+		return math.MaxUint64
+	}
+	return 1 << ((int(name[0]|' ') + 7*len(name)) % 64)
 }

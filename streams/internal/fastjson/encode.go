@@ -47,32 +47,37 @@ func encodeString(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
 	return appendString(dst, v.String())
 }
 
+func encodeNumber(_ *plan, dst []byte, v reflect.Value, _ int) ([]byte, bool) {
+	start := len(dst)
+	dst = append(dst, v.String()...)
+	text := jsontext.Scanner{In: dst[start:]}
+	return dst, len(text.In) > 0 && len(text.Number()) == len(text.In)
+}
+
 func appendString(dst []byte, s string) ([]byte, bool) {
 	dst = append(dst, '"')
 	start := 0
-	for i, r := range s {
-		if !needsEscape(r) {
-			continue
-		}
-		if r == utf8.RuneError {
-			if !strings.HasPrefix(s[i:], "\ufffd") {
+	for i := jsontext.PlainPrefix(s); i < len(s); {
+		r, size := rune(s[i]), 1
+		if r >= utf8.RuneSelf {
+			if r, size = utf8.DecodeRuneInString(s[i:]); size == 1 {
 				return nil, false
 			}
-			continue
 		}
-		dst = appendEscape(append(dst, s[start:i]...), r)
-		start = i + utf8.RuneLen(r)
+		if i += size; needsEscape(r) {
+			dst, start = appendEscape(append(dst, s[start:i-size]...), r), i
+			i += jsontext.PlainPrefix(s[i:])
+		}
 	}
 	return append(append(dst, s[start:]...), '"'), true
 }
 
-// needsEscape is also true for utf8.RuneError, which may stand for an invalid byte.
 func needsEscape(r rune) bool {
 	const below64 uint64 = 1<<' ' - 1 | 1<<'"' | 1<<'&' | 1<<'<' | 1<<'>' // a bit for each character; the first 32 are controls
 	if r < utf8.RuneSelf {
 		return below64>>uint(r)&1 != 0 || r == '\\'
 	}
-	return r == '\u2028' || r == '\u2029' || r == utf8.RuneError
+	return r == '\u2028' || r == '\u2029'
 }
 
 func appendEscape(dst []byte, r rune) []byte {
@@ -106,10 +111,18 @@ func encodeSlice(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool)
 	if v.IsNil() {
 		return append(dst, "null"...), true
 	}
+	return encodeItems(p.elem, dst, v, depth)
+}
+
+func encodeArray(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
+	return encodeItems(p.item, dst, v, depth)
+}
+
+func encodeItems(item *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool) {
 	dst = append(dst, '[')
 	ok := depth < maxDepth
 	for i := 0; ok && i < v.Len(); i++ {
-		dst, ok = p.elem.encode(p.elem, dst, v.Index(i), depth+1)
+		dst, ok = item.encode(item, dst, v.Index(i), depth+1)
 		dst = append(dst, ',')
 	}
 	return closeWith(dst, ']'), ok
@@ -121,7 +134,7 @@ func encodeStruct(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool
 	for i := 0; ok && i < len(p.fields); i++ {
 		f := &p.fields[i]
 		member := f.in(v)
-		if f.omitEmpty && isEmpty(member) || f.isZero != nil && f.isZero(member) {
+		if f.omits(member) {
 			continue
 		}
 		dst, ok = f.plan.encode(f.plan, append(dst, f.key...), member, depth+1)
@@ -130,11 +143,16 @@ func encodeStruct(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool
 	return closeWith(dst, '}'), ok
 }
 
+// omits reports whether the encoding leaves out a field with this value.
+func (f *field) omits(v reflect.Value) bool {
+	return f.omitEmpty && isEmpty(v) || f.isZero != nil && f.isZero(v)
+}
+
 func isEmpty(v reflect.Value) bool {
 	switch v.Kind() {
 	case reflect.Struct:
 		return false
-	case reflect.Slice, reflect.Map:
+	case reflect.Slice, reflect.Map, reflect.Array:
 		return v.Len() == 0
 	default:
 		return v.IsZero()

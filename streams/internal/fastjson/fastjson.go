@@ -3,12 +3,13 @@
 // Its fast path handles the plain cases and gives up on all others. encoding/json then starts again, and its result counts, so
 // every error is that of encoding/json. The fast path takes a type that consists only of:
 //
-//   - booleans, numbers, strings, byte slices and time.Time
-//   - pointers, slices, and maps with string keys
+//   - booleans, numbers, strings, byte slices, json.Number and time.Time
+//   - pointers, arrays, slices, and maps with string keys
 //   - structs, with the tag options omitempty and omitzero, and with embedded structs if no field name occurs twice
 //
 // Any other type in it, or one with its own JSON or text methods, leaves the whole type to encoding/json. The fast path gives up
-// on a single value for invalid UTF-8, an unpaired surrogate, deep nesting, or a repeated key whose value is a slice.
+// on a single value for invalid UTF-8, an unpaired surrogate, deep nesting, an array of another length, or a repeated key whose value
+// is a slice.
 //
 // A JSON library is not used because encoded keys decide partitions and find stored state, so no byte may change, and the go.mod
 // of an application can select a version that Weir has never tested. The libraries also differ without reporting an error:
@@ -31,15 +32,17 @@ const maxDepth = jsontext.MaxDepth
 type Codec[T any] struct {
 	plan   *plan     // nil if T has no fast path
 	frames sync.Pool // of *frame[T]
+	copies bool      // see [Codec.Copies]
 }
 
 // frame holds the variables of one call that reflection would move to the heap. It is zero in the pool, but for a buffer.
 type frame[T any] struct {
 	value   T
 	decoder decoder
+	copier  copier
 }
 
-// codecsByType lets a serde be an empty struct, which is equal to every other of its type and costs nothing to create.
+// codecsByType makes all serdes of a type equal, and cheap to create.
 var codecsByType sync.Map //nolint:gochecknoglobals // a cache like that of encoding/json
 
 // For returns the codec for T.
@@ -47,7 +50,10 @@ func For[T any]() *Codec[T] {
 	t := reflect.TypeFor[T]()
 	cached, ok := codecsByType.Load(t)
 	if !ok {
-		cached, _ = codecsByType.LoadOrStore(t, &Codec[T]{plan: planner{}.plan(t), frames: sync.Pool{New: func() any { return new(frame[T]) }}})
+		plans := planner{}
+		c := &Codec[T]{plan: plans.plan(t), frames: sync.Pool{New: func() any { return new(frame[T]) }}}
+		c.copies = c.plan != nil && !plans.anyHasHidden()
+		cached, _ = codecsByType.LoadOrStore(t, c)
 	}
 	c, _ := cached.(*Codec[T])
 	return c

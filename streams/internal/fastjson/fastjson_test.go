@@ -57,7 +57,11 @@ type (
 		Dash    int                `json:"-,"`                    //nolint:staticcheck // encoding/json accepts it
 		Odd     int                `json:"_-.$@#:/ é,"`           //nolint:staticcheck // encoding/json accepts it
 		Größe   int
-		Ignored func() `json:"-"`
+		Number  json.Number `json:"num,omitempty"`
+		Pair    [2]*int     `json:"pair,omitzero"`
+		Grid    [1][2]octet `json:"grid,omitempty"`
+		None    [0]int      `json:"none,omitempty"`
+		Ignored func()      `json:"-"`
 		hidden  any
 	}
 
@@ -84,6 +88,7 @@ var plain = []string{
 	`{"t":"2026-01-02T03:04:05.06+01:30","tz":"0001-01-01T01:00:00+01:00","tp":"2026-01-02T03:04:05Z","raw":"YQ\n==","o":""}`,
 	`{"pp":1,"n":{"n":{"s":"x"}},"l":[{"i":1},null,{}],"m":{"b":"\n","a\t":"<","":null},"r":{"a":null,"b":{"r":{}}},"in":{"id":1}}`,
 	`{"s":"\"\\\/\b\f\n\r\t\u0000\u00e9\uD83D\ude00\ufffd\u2028é<>&","\u0069":1,"\u212aind":"Kelvin","ſ":"long s","ID":2,"hidden":1}`,
+	`{"num":-1.50e+3,"pair":[1,null],"pair":[null,2],"grid":[[1,2]],"grid":[[null,3]],"grid":null,"none":[],"s":"a long one, é, with <tags> & \"quotes\""}`,
 	`{"x":[1,-2.5e-3,true,false,null,"\n",{"a":{}},[]],"Ignored":1}`,
 	`{"s":"a","s":null,"b":true,"b":false,"pp":1,"pp":null,"n":{"i":1},"n":{"u":2},"m":{"a":"1"},"m":{"b":"2"},"raw":"YQ==","raw":null}`,
 	`{"bb":{"a":{"id":1},"b":{},"a":{"kind":"k"}},"t":"2026-01-02T03:04:05Z","t":null,"l":[{}],"l":null,"l":[],"m":{}}`,
@@ -98,6 +103,7 @@ var unusual = []string{
 	`{"s":"\u12g4"}`, `{"s":"\ud800"}`, `{"s":"\ud800\u0041"}`, `{"s":"\udc00\ud800"}`, `{"x":"\q"}`, `{"x":[1,]}`, `{"x":[1}}`, `{"x":tru}`,
 	`{"x":00}`, `{"x":{1:2}}`, `{"t":"2026"}`, `{"t":1}`, `{"t":"2026-01-02T03:04:05\u005a"}`, `{"t":"2026-01-02T03:04:05+24:00"}`,
 	`{"raw":"YQ"}`, `{"raw":[1,2]}`, `{"l":[{"i":1}],"l":[{"u":2}]}`, `{"m":{"a":1}}`, `{"m":[]}`, `{"s":1,"i":2}`,
+	`{"num":"1"}`, `{"num":"x"}`, `{"num":1.}`, `{"pair":[1]}`, `{"pair":[1,2,3]}`, `{"pair":[1,2],"pair":[]}`, `{"grid":["YQ=="]}`, `{"":1}`,
 	`"a"`, `-12`, `0.000001`, `[[],[[]],null]`, `{"a":{"b":{}},"c":null}`, `"2026-01-02T03:04:05Z"`,
 }
 
@@ -121,6 +127,7 @@ func checkDecode[T any](t *testing.T, in []byte) {
 		t.Fatalf("decode %q as %T:\n got %+v, %v\nwant %+v, %v", in, got, got, err, want, wantErr)
 	}
 	checkEncode(t, got)
+	checkNormalize(t, got)
 }
 
 func FuzzDecode(f *testing.F) {
@@ -155,7 +162,12 @@ func FuzzEncode(f *testing.F) {
 		checkEncode(t, map[string]float32{"": y})
 		checkEncode(t, map[string]int64{s: n, s[len(s)/2:]: 1, s[:len(s)/2]: 2, "a": 3})
 		checkEncode(t, record{S: s, Raw: []byte(s), F: x, F32: y, U64: f64, Inner: base{ID: n}, hidden: s})
-		checkEncode(t, record{TZ: time.Unix(n, int64(f32)).In(time.FixedZone(s, int(zone)))})
+		checkEncode(t, record{Number: json.Number(s)})
+		at := time.Unix(n, int64(f32)).In(time.FixedZone(s, int(zone)))
+		checkEncode(t, record{TZ: at})
+		for _, v := range []record{{S: s}, {M: map[label]string{label(s): ""}}, {F: x, F32: y}, {Floats: [][]float64{{x}}}, {TZ: at}, {Number: json.Number(s)}} {
+			checkNormalize(t, v)
+		}
 	})
 }
 
@@ -213,8 +225,6 @@ func checkSlow[T any](t *testing.T, in string) {
 func TestOtherTypesHaveNoFastPath(t *testing.T) {
 	checkSlow[any](t, `1`)
 	checkSlow[chan int](t, `1`)
-	checkSlow[[2]int](t, `[1]`)
-	checkSlow[json.Number](t, `1`)
 	checkSlow[json.RawMessage](t, `[ 1 ]`)
 	checkSlow[[]*netip.Addr](t, `["::1"]`)
 	checkSlow[map[int]int](t, `{"1":1}`)

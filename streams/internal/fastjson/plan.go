@@ -15,13 +15,21 @@ import (
 type plan struct {
 	encode func(p *plan, dst []byte, v reflect.Value, depth int) ([]byte, bool)
 	decode func(d *decoder, p *plan, v reflect.Value) bool
+	// normalize is nil if each value survives as it is. See copy.go.
+	normalize func(c *copier, p *plan, v reflect.Value) bool
+
+	hasHidden bool // it is a struct with a field that is not encoded
+	hasRefs   bool // a copy shares memory that can be modified
+	keyBytes  int  // of a struct: the length of its keys
 
 	bits    int            // of a number
 	elem    *plan          // of a pointer, slice or map
+	item    *plan          // of an array
 	empty   reflect.Value  // of a slice: not nil, and without capacity
 	scratch sync.Pool      // of a map: *mapScratch
 	fields  []field        // of a struct
 	byName  map[string]int // indexes of fields
+	shapes  uint64         // of their names; see nameShapes
 }
 
 type field struct {
@@ -61,11 +69,14 @@ func (ps planner) plan(t reflect.Type) *plan {
 	if p, ok := ps[t]; ok {
 		return p
 	}
-	p := new(plan)
+	p := &plan{hasRefs: hasRefs(t)}
 	ps[t] = p
-	if t == reflect.TypeFor[time.Time]() {
-		p.encode, p.decode = encodeTime, decodeTime
-	} else if hasOwnEncoding(t) || !p.setScalar(t) && !ps.setComposite(p, t) {
+	switch {
+	case t == reflect.TypeFor[time.Time]():
+		p.encode, p.decode, p.normalize = encodeTime, decodeTime, normalizeTime
+	case t == reflect.TypeFor[json.Number]():
+		p.encode, p.decode, p.normalize = encodeNumber, decodeNumber, normalizeNumber
+	case hasOwnEncoding(t) || !p.setScalar(t) && !ps.setComposite(p, t):
 		return nil
 	}
 	return p
@@ -73,7 +84,7 @@ func (ps planner) plan(t reflect.Type) *plan {
 
 // hasOwnEncoding is false for a pointer, whose element type is asked in turn.
 func hasOwnEncoding(t reflect.Type) bool {
-	return t == reflect.TypeFor[json.Number]() || slices.ContainsFunc([]reflect.Type{
+	return slices.ContainsFunc([]reflect.Type{
 		reflect.TypeFor[json.Marshaler](), reflect.TypeFor[json.Unmarshaler](),
 		reflect.TypeFor[encoding.TextMarshaler](), reflect.TypeFor[encoding.TextUnmarshaler](),
 	}, reflect.PointerTo(t).Implements)
@@ -88,9 +99,9 @@ func (p *plan) setScalar(t reflect.Type) bool {
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
 		p.encode, p.decode, p.bits = encodeUint, decodeUint, t.Bits()
 	case reflect.Float32, reflect.Float64:
-		p.encode, p.decode, p.bits = encodeFloat, decodeFloat, t.Bits()
+		p.encode, p.decode, p.normalize, p.bits = encodeFloat, decodeFloat, normalizeFloat, t.Bits()
 	case reflect.String:
-		p.encode, p.decode = encodeString, decodeString
+		p.encode, p.decode, p.normalize = encodeString, decodeString, normalizeString
 	default:
 		return false
 	}
@@ -100,15 +111,18 @@ func (p *plan) setScalar(t reflect.Type) bool {
 func (ps planner) setComposite(p *plan, t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Struct:
-		p.encode, p.decode, p.byName = encodeStruct, decodeStruct, map[string]int{}
+		p.encode, p.decode, p.normalize, p.byName = encodeStruct, decodeStruct, normalizeStruct, map[string]int{}
 		return ps.addFields(p, t, nil)
+	case reflect.Array:
+		p.encode, p.decode, p.normalize, p.item = encodeArray, decodeArray, normalizeArray, ps.plan(t.Elem())
+		return p.item != nil
 	case reflect.Pointer:
 		if t.Name() != "" { // it hides the methods of its element from the decoder of encoding/json
 			return false
 		}
-		p.encode, p.decode = encodePointer, decodePointer
+		p.encode, p.decode, p.normalize = encodePointer, decodePointer, normalizePointer
 	case reflect.Slice:
-		p.encode, p.decode, p.empty = encodeSlice, decodeSlice, reflect.MakeSlice(t, 0, 0)
+		p.encode, p.decode, p.normalize, p.empty = encodeSlice, decodeSlice, normalizeSlice, reflect.MakeSlice(t, 0, 0)
 		if t.Elem().Kind() == reflect.Uint8 {
 			p.encode, p.decode = encodeBytes, decodeBytes
 		}
@@ -116,7 +130,7 @@ func (ps planner) setComposite(p *plan, t reflect.Type) bool {
 		if t.Key().Kind() != reflect.String || hasOwnEncoding(t.Key()) {
 			return false
 		}
-		p.encode, p.decode = encodeMap, decodeMap
+		p.encode, p.decode, p.normalize = encodeMap, decodeMap, normalizeMap
 		p.scratch.New = func() any { return &mapScratch{key: reflect.New(t.Key()).Elem(), elem: reflect.New(t.Elem()).Elem()} }
 	default:
 		return false
@@ -132,6 +146,7 @@ func (ps planner) addFields(p *plan, t reflect.Type, index []int) bool {
 		tag := sf.Tag.Get("json")
 		switch {
 		case tag == "-", !sf.IsExported() && !sf.Anonymous:
+			p.hasHidden = true
 		case sf.Anonymous:
 			if tag != "" || sf.Type.Kind() != reflect.Struct || !ps.addFields(p, sf.Type, sf.Index) {
 				return false
@@ -165,8 +180,8 @@ func (ps planner) addField(p *plan, sf reflect.StructField, tag string) bool {
 			return false
 		}
 	}
-	p.byName[name] = len(p.fields)
-	p.fields = append(p.fields, f)
+	p.byName[name], p.shapes = len(p.fields), p.shapes|nameShapes(f.name)
+	p.fields, p.keyBytes = append(p.fields, f), p.keyBytes+len(f.key)
 	return true
 }
 
