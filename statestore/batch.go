@@ -59,6 +59,9 @@ func (b *Batch) Size() int { return len(b.buf) }
 // bytes returns the batch's memory usage.
 func (b *Batch) bytes() int { return len(b.buf) + len(b.ops)*int(unsafe.Sizeof(packedOp{})) }
 
+// Grow makes room for more operations, whose keys and values have the given total size.
+func (b *Batch) Grow(ops, size int) { b.ops, b.buf = slices.Grow(b.ops, ops), slices.Grow(b.buf, size) }
+
 // Reset empties the batch and keeps its memory.
 func (b *Batch) Reset() { b.ops, b.buf = b.ops[:0], b.buf[:0] }
 

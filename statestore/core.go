@@ -29,6 +29,8 @@ type store struct {
 	closed   bool
 	ttl      *timeIndex // nil if the store has no TTL
 
+	byKey rowIndex // for scans of one key
+
 	observer observer // nil if the changelog does not implement observer
 	checked  bool     // the observer may have logged a change since the last flush
 
@@ -47,6 +49,7 @@ type store struct {
 	memoSet bool
 	keyBuf  []byte
 	rowBuf  []byte
+	scanKey []byte
 }
 
 // Open opens a store in a task's DB. It registers the store in the DB if it is new. A logged store requires a changelog.
@@ -170,11 +173,11 @@ func (s *store) Flush() error {
 	if err := s.logVersions(); err != nil {
 		return s.fail(fmt.Errorf("changelog: %w", err))
 	}
-	for {
-		e, old, now := s.pending.flushNext()
-		if e == nil {
-			break
+	for s.pending.first != nil {
+		if _, err := s.current(s.pending.first); err != nil {
+			return err
 		}
+		e, old, now := s.pending.flushNext()
 		// The listener is not notified of a row that was created and deleted between two flushes, except in a replay. The row
 		// may have advanced stream time, though, so stores that track stream time still log it.
 		shortLived := s.spec.Cached && !old.live && !now.live
@@ -227,6 +230,7 @@ func (s *store) Restore(key, value []byte, timestamp int64) error {
 		return s.fail(err)
 	}
 	s.keyBuf = row
+	s.byKey.clear()
 	if s.ttl != nil {
 		if err := s.ttl.restoring(row, value != nil, timestamp); err != nil {
 			return err
@@ -288,6 +292,7 @@ func (s *store) Pending(b *Batch) {
 		}
 	}
 	s.moveLoaded(b, live)
+	b.Grow(s.pending.flushedSize())
 	s.pending.drainFlushed(func(key []byte, v version) {
 		switch {
 		case live > 0 && segmentOf(key) < live:
@@ -333,6 +338,7 @@ func (s *store) Discard() {
 	s.memoSet = false
 	s.loaded = Batch{}
 	s.pending.reset()
+	s.byKey.clear()
 	s.puts.Reset()
 	if s.ttl != nil {
 		s.ttl.discard()
@@ -349,14 +355,26 @@ func (s *store) Close() error {
 
 // get returns the row for a key in the DB's format. It is valid until the next call.
 func (s *store) get(key []byte) (version, error) {
-	if s.closed {
-		return version{}, s.fail(ErrClosed)
-	}
-	if err := s.indexLoaded(); err != nil {
+	e, err := s.find(key)
+	if err != nil {
 		return version{}, err
 	}
-	if e := s.pending.byKey.find(key); e != nil {
-		return e.cur, nil
+	return s.versionAt(key, e)
+}
+
+// find returns the pending entry of a key, or nil.
+func (s *store) find(key []byte) (*entry, error) {
+	if s.closed {
+		return nil, s.fail(ErrClosed)
+	}
+	err := s.indexLoaded()
+	return s.pending.byKey.find(key), err
+}
+
+// versionAt is get, given the result of find.
+func (s *store) versionAt(key []byte, e *entry) (version, error) {
+	if e != nil {
+		return s.current(e)
 	}
 	return s.read(key)
 }
@@ -412,10 +430,15 @@ func (s *store) set(key, row []byte, live bool, at int64) error {
 	if err != nil {
 		return err
 	}
-	if err := s.pending.set(key, row, live, at, s.spec.Cached && !s.skipOld, s.read); err != nil {
+	isNew := s.byKey.note(&s.layout, key, live)
+	if err := s.pending.set(key, row, live, at, isNew, s.spec.Cached && !s.skipOld, s.read); err != nil {
+		s.byKey.clear()
 		return err
 	}
-	s.pending.last.origin = origin
+	e := s.pending.last
+	if e.origin = origin; !live && e.isNew && !s.checked && !s.replaying() {
+		s.pending.forgetShortLived(e)
+	}
 	return nil
 }
 

@@ -38,6 +38,22 @@ func (t *entryTable) add(e *entry) {
 	t.len++
 }
 
+// remove removes an entry of the table. Later entries move into its slot if they could not be found otherwise.
+func (t *entryTable) remove(e *entry) {
+	mask := uint64(len(t.slots) - 1)
+	free := maphash.Bytes(t.seed, e.key) & mask
+	for t.slots[free].entry != e {
+		free = (free + 1) & mask
+	}
+	for i := (free + 1) & mask; t.slots[i].entry != nil; i = (i + 1) & mask {
+		if (i-t.slots[i].hash)&mask >= (i-free)&mask {
+			t.slots[free], free = t.slots[i], i
+		}
+	}
+	t.slots[free] = entrySlot{}
+	t.len--
+}
+
 func (t *entryTable) place(s entrySlot) {
 	mask := uint64(len(t.slots) - 1)
 	i := s.hash & mask

@@ -2,7 +2,6 @@ package statestore
 
 import (
 	"encoding/binary"
-	"math"
 	"slices"
 )
 
@@ -115,34 +114,6 @@ func (s *store) prefix(prefix []byte, order Order) rowIter {
 	return s.rows(order, keepAll, func() []bounds {
 		from := append(s.layout.plainKeysPrefix(nil), prefix...)
 		return []bounds{{from: from, to: prefixEnd(from)}}
-	})
-}
-
-// windows iterates over the rows of a key that start in [from, to].
-//
-//go:noinline
-func (s *store) windows(key []byte, from, to int64, order Order) rowIter {
-	return s.rows(order, func(at span) bool { return !s.expired(at.start) }, func() []bounds {
-		return s.perSegment(key, from, to, order, func(prefix []byte, from, to int64) bounds {
-			return bounds{
-				from: appendWindowTail(slices.Clone(prefix), from, 0),
-				to:   append(appendWindowTail(slices.Clone(prefix), to, math.MaxUint32), 0),
-			}
-		})
-	})
-}
-
-// sessions iterates over the sessions of a key that end and start within the given bounds. They are ordered by end, so the scan
-// stops where none can be long enough to start in time. In a backlog, most sessions may be later than that.
-//
-//go:noinline
-func (s *store) sessions(key []byte, earliestEnd, latestStart int64, order Order) rowIter {
-	keep := func(at span) bool { return at.start <= latestStart && !s.expired(at.end) }
-	return s.rows(order, keep, func() []bounds {
-		latestEnd := max(s.openedAt, min(latestStart, Forever-s.longest)+s.longest)
-		return s.perSegment(key, earliestEnd, latestEnd, order, func(prefix []byte, from, to int64) bounds {
-			return bounds{from: appendTime(slices.Clone(prefix), from), to: prefixEnd(appendTime(slices.Clone(prefix), to))}
-		})
 	})
 }
 

@@ -98,6 +98,31 @@ func appendWindowTail(dst []byte, start int64, seq uint32) []byte {
 	return binary.BigEndian.AppendUint32(appendTime(dst, start), seq)
 }
 
+// appendTail appends the part of a row's key that follows its key prefix, in a window or session store.
+func (l *layout) appendTail(dst []byte, at span) []byte {
+	if l.kind == KindWindow {
+		return appendWindowTail(dst, at.start, at.seq)
+	}
+	return appendTime(appendTime(dst, at.end), at.start)
+}
+
+// cutTail is the inverse of appendTail. The prefix is empty if the row is too short.
+func (l *layout) cutTail(row []byte) (prefix []byte, at span) {
+	n := len(row) - sessionTail
+	if l.kind == KindWindow {
+		n = len(row) - windowTail
+	}
+	if n < 0 {
+		return nil, at
+	}
+	if at.end = readTime(row[n:]); l.kind == KindWindow {
+		at.start, at.seq = at.end, binary.BigEndian.Uint32(row[n+8:])
+	} else {
+		at.start = readTime(row[n+8:])
+	}
+	return row[:n], at
+}
+
 // segmentRange returns the key range of the segments in [from, to].
 func (l *layout) segmentRange(from, to uint32) (first, end []byte) {
 	return l.segmentPrefix(nil, from), prefixEnd(l.segmentPrefix(nil, to))
@@ -120,23 +145,13 @@ func (l *layout) parse(dst, row []byte) (key []byte, at span, err error) {
 	if l.kind == KindVersioned && len(row) >= idLen+segmentLen && binary.BigEndian.Uint32(row[idLen:]) == latest {
 		return append(dst, row[idLen+segmentLen:]...), span{start: Forever, end: Forever}, nil
 	}
-	tail := sessionTail
-	if l.kind == KindWindow {
-		tail = windowTail
+	prefix, at := l.cutTail(row)
+	if len(prefix) < idLen+segmentLen {
+		return dst, span{}, l.corrupt(row)
 	}
-	if len(row) < idLen+segmentLen+2+tail {
-		return dst, at, l.corrupt(row)
-	}
-	body, rest := row[idLen+segmentLen:len(row)-tail], row[len(row)-tail:]
-	key, ok := appendUnescaped(dst, body)
+	key, ok := appendUnescaped(dst, prefix[idLen+segmentLen:])
 	if !ok {
-		return dst, at, l.corrupt(row)
-	}
-	at.start, at.end = readTime(rest), readTime(rest)
-	if l.kind == KindWindow {
-		at.seq = binary.BigEndian.Uint32(rest[8:])
-	} else {
-		at.start = readTime(rest[8:])
+		return dst, span{}, l.corrupt(row)
 	}
 	return key, at, nil
 }

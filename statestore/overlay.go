@@ -24,11 +24,14 @@ type entry struct {
 	old        version // before the first write since the last flush, if the store is cached
 	flushed    version // flushed but not yet moved to a batch
 	prev, next *entry
-	origin     uint64 // the observer's tag for the last change
+	origin     uint64      // the observer's tag for the last change
+	decoded    *decodedRow // may be newer than cur.row; nil unless dirty
+	waiting    int32       // its position in overlay.unindexed plus one, or 0
 	hasFlushed bool
 	dirty      bool // cur was not flushed
+	isNew      bool // neither the DB nor the changelog has the row
 	used       uint8
-	inline     [85]byte // holds the key and the rows as far as they fit, and rounds the size of an entry up to 256 bytes
+	inline     [72]byte // holds the key and the rows as far as they fit, and rounds the size of an entry up to 256 bytes
 }
 
 // clone returns a copy of b that is valid until the entry is removed.
@@ -49,6 +52,9 @@ func (e *entry) size() int {
 	if e.hasFlushed && e.dirty {
 		n += len(e.flushed.row)
 	}
+	if e.decoded != nil {
+		n += e.decoded.bytes
+	}
 	return n
 }
 
@@ -59,6 +65,7 @@ type overlay struct {
 	flushed     []*entry
 	bytes       int
 	writes      uint64 // number of calls to set
+	shortLived  *entry // see forgetShortLived
 
 	// Removed entries are reused, in lists linked by next. The garbage collector may take those of a store that has become idle.
 	free    *entry
@@ -73,6 +80,7 @@ type overlay struct {
 // importing application compile the whole generic type.
 type ordered interface {
 	Set(e *entry) (*entry, bool)
+	Delete(e *entry) (*entry, bool)
 	Ascend(pivot *entry, f func(*entry) bool)
 	Descend(pivot *entry, f func(*entry) bool)
 }
@@ -91,19 +99,46 @@ func (o *overlay) insert(key []byte) *entry {
 	o.byKey.add(e)
 	if o.ordered != nil {
 		o.unindexed = append(o.unindexed, e)
+		e.waiting = int32(len(o.unindexed))
 	}
 	o.changes++
 	o.bytes += e.size()
 	return e
 }
 
+// forgetShortLived takes an entry whose row was created and deleted since the last flush, as a session is with each record. Such a row needs
+// no tombstone. Only the latest is kept, because it may have advanced the time of the store, which a restore has to reach.
+func (o *overlay) forgetShortLived(e *entry) {
+	other := o.shortLived
+	if other == nil || other == e || other.cur.live || !other.isNew {
+		o.shortLived = e
+		return
+	}
+	if other.cur.time <= e.cur.time {
+		o.shortLived, e = e, other
+	}
+	o.unlink(e)
+	o.byKey.remove(e)
+	if last := len(o.unindexed) - 1; e.waiting > 0 {
+		moved := o.unindexed[last]
+		o.unindexed[e.waiting-1], moved.waiting = moved, e.waiting
+		o.unindexed = o.unindexed[:last]
+	} else if o.ordered != nil {
+		o.ordered.Delete(e)
+	}
+	o.changes++
+	o.bytes -= e.size()
+	*e = entry{next: o.free}
+	o.free = e
+}
+
 // set makes a copy of row the current version of a key. If keepOld is set and the key has no entry, set calls old to
-// get the version in the DB, and copies that too.
-func (o *overlay) set(key, row []byte, live bool, at int64, keepOld bool, old func(key []byte) (version, error)) error {
+// get the version in the DB, and copies that too. isNew is set if the key is known to have no row.
+func (o *overlay) set(key, row []byte, live bool, at int64, isNew, keepOld bool, old func(key []byte) (version, error)) error {
 	e := o.byKey.find(key)
 	if e == nil {
 		var before version
-		if keepOld {
+		if keepOld && !isNew {
 			var err error
 			if before, err = old(key); err != nil {
 				return err
@@ -111,7 +146,7 @@ func (o *overlay) set(key, row []byte, live bool, at int64, keepOld bool, old fu
 		}
 		e = o.insert(key)
 		e.cur = version{row: e.clone(before.row), live: before.live, time: before.time}
-		o.bytes += len(before.row)
+		e.isNew, o.bytes = isNew, o.bytes+len(before.row)
 	}
 	o.writes++
 	size := e.size()
@@ -126,7 +161,7 @@ func (o *overlay) set(key, row []byte, live bool, at int64, keepOld bool, old fu
 		o.unlink(e)
 	}
 	o.pushBack(e)
-	e.cur.live, e.cur.time = live, at
+	e.cur.live, e.cur.time, e.decoded = live, at, nil
 	o.bytes += e.size() - size
 	return nil
 }
@@ -142,7 +177,7 @@ func (o *overlay) restore(key, row []byte, live bool, at int64) {
 	if !e.hasFlushed {
 		o.flushed = append(o.flushed, e)
 	}
-	e.flushed, e.hasFlushed = v, true
+	e.flushed, e.hasFlushed, e.isNew = v, true, false
 	if !e.dirty {
 		e.cur = v
 	}
@@ -150,22 +185,27 @@ func (o *overlay) restore(key, row []byte, live bool, at int64) {
 }
 
 // flushNext marks the least recently written dirty entry as flushed. It returns the entry with its old and new
-// versions, or a nil entry if none is dirty.
+// versions. The caller has encoded it.
 func (o *overlay) flushNext() (e *entry, old, now version) {
 	e = o.first
-	if e == nil {
-		return nil, old, now
-	}
 	size := e.size()
 	o.unlink(e)
 	old, now = e.old, e.cur
-	e.dirty, e.old = false, version{}
+	e.dirty, e.old, e.decoded, e.isNew = false, version{}, nil, false
 	if !e.hasFlushed {
 		o.flushed = append(o.flushed, e)
 	}
 	e.flushed, e.hasFlushed = now, true
 	o.bytes += e.size() - size
 	return e, old, now
+}
+
+// flushedSize returns the number of flushed versions, and the size of their keys and rows.
+func (o *overlay) flushedSize() (n, size int) {
+	for _, e := range o.flushed {
+		size += len(e.key) + len(e.flushed.row)
+	}
+	return len(o.flushed), size
 }
 
 // drainFlushed passes every flushed version to f, which must not retain it, and removes it. Only dirty entries remain.
@@ -186,11 +226,11 @@ func (o *overlay) drainFlushed(f func(key []byte, v version)) {
 	clear(o.flushed)
 	o.flushed = o.flushed[:0]
 	o.byKey.reset()
-	o.free, o.ordered, o.unindexed, o.bytes = nil, nil, nil, 0
+	o.free, o.ordered, o.unindexed, o.shortLived, o.bytes = nil, nil, nil, nil, 0
 	o.changes++
 	for e := o.first; e != nil; e = e.next {
 		o.byKey.add(e)
-		o.bytes += e.size()
+		e.waiting, o.bytes = 0, o.bytes+e.size()
 	}
 }
 
@@ -229,6 +269,7 @@ func (o *overlay) index() ordered {
 	}
 	for _, e := range o.unindexed {
 		o.ordered.Set(e)
+		e.waiting = 0
 	}
 	clear(o.unindexed)
 	o.unindexed = o.unindexed[:0]
@@ -352,6 +393,10 @@ func (m *merge) entry(e *entry) (more bool, err error) {
 	if !e.cur.live {
 		return true, nil
 	}
+	v, err := m.store.current(e)
+	if err != nil {
+		return false, err
+	}
 	m.buf = append(m.buf[:0], e.key...)
-	return m.f(m.buf, e.cur)
+	return m.f(m.buf, v)
 }

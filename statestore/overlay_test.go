@@ -25,7 +25,7 @@ func TestOverlayAgreesWithMaps(t *testing.T) {
 		}
 		row := bytes.Repeat([]byte{byte(i)}, random.IntN(1+i%100))
 		current[string(key)] = string(row)
-		if err := o.set(key, row, true, 0, true, read); err != nil {
+		if err := o.set(key, row, true, 0, false, true, read); err != nil {
 			t.Fatal(err)
 		}
 		for i%50 == 0 && o.first != nil && random.IntN(100) > 0 {
@@ -52,7 +52,7 @@ func TestCommitsReuseEntries(t *testing.T) {
 	allocs := testing.AllocsPerRun(50, func() {
 		for i := range rows {
 			key[0], key[1] = byte(i), byte(i>>8)
-			if err := o.set(key, row, true, 0, true, read); err != nil {
+			if err := o.set(key, row, true, 0, false, true, read); err != nil {
 				t.Fatal(err)
 			}
 		}

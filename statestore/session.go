@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"iter"
 	"math"
-	"slices"
 )
 
 // AsSession returns a typed view of a session store. It must only be used from the store's goroutine.
@@ -80,7 +79,7 @@ func (s *session[K, V]) Remove(key K, start, end int64) error {
 // FetchSessions implements Session.
 func (s *session[K, V]) FetchSessions(key K, earliestEnd, latestStart int64, order Order) iter.Seq2[Row[K, V], error] {
 	err := s.h.encodeKey(key)
-	return s.h.typed(s.h.store.sessions(slices.Clone(s.h.plain), earliestEnd, latestStart, order), err)
+	return s.h.typed(s.h.store.sessions(s.h.plain, earliestEnd, latestStart, order), err)
 }
 
 // FetchAll implements Session.

@@ -11,17 +11,23 @@ import (
 // without a store. To limit compile time, code that only needs bytes belongs in store, nothing is embedded (promoted
 // methods are instantiated too), and methods are used where closures would be inlined into their callers.
 type handle[K, V any] struct {
-	store *store
-	key   Codec[K]
-	value Codec[V]
-	plain []byte // an encoded key
-	row   []byte // a row's DB key
-	cell  []byte // a row's DB value
+	store  *store
+	key    Codec[K]
+	value  Codec[V]
+	copier copier[V] // nil unless values may stay decoded
+	plain  []byte    // an encoded key
+	row    []byte    // a row's DB key
+	cell   []byte    // a row's DB value
 }
 
 func newHandle[K, V any](s Store, kind Kind, key Codec[K], value Codec[V]) (*handle[K, V], error) {
 	raw, err := ofKind(s, kind)
-	return &handle[K, V]{store: raw, key: key, value: value}, err
+	if err != nil {
+		return nil, err
+	}
+	h := &handle[K, V]{store: raw, key: key, value: value}
+	h.copier, _ = raw.copierOf(value).(copier[V])
+	return h, nil
 }
 
 func ofKind(s Store, kind Kind) (*store, error) {
@@ -53,6 +59,9 @@ func (h *handle[K, V]) write(value V, at int64) error {
 	if at < 0 && h.store.ttl != nil {
 		at = h.store.ttl.stamp
 	}
+	if h.copier != nil && h.writeDecoded(value, at) {
+		return nil
+	}
 	if err := h.encodeValue(value, at); err != nil {
 		return err
 	}
@@ -61,7 +70,17 @@ func (h *handle[K, V]) write(value V, at int64) error {
 
 // read returns the row whose DB key is in h.row.
 func (h *handle[K, V]) read() (value V, at int64, ok bool, err error) {
-	v, err := h.store.get(h.row)
+	e, err := h.store.find(h.row)
+	if err != nil {
+		return value, NoTimestamp, false, err
+	}
+	if d := h.decodedOf(e); d != nil {
+		if at = NoTimestamp; h.store.spec.Timestamped {
+			at = e.cur.time
+		}
+		return h.copier.Clone(d.value), at, true, nil
+	}
+	v, err := h.store.versionAt(h.row, e)
 	v.live = v.live && !h.store.ttl.hides(v)
 	return h.decodeRow(v, err)
 }

@@ -3,7 +3,6 @@ package statestore
 import (
 	"iter"
 	"math"
-	"slices"
 )
 
 // AsWindow returns a typed view of a window store. It must only be used from the store's goroutine.
@@ -39,7 +38,10 @@ func (s *window[K, V]) Get(key K, start int64) (value V, timestamp int64, ok boo
 	if s.h.store.expired(start) {
 		return value, NoTimestamp, false, nil
 	}
-	return s.get(key, start, (*store).get)
+	if err := s.locate(key, start, 0); err != nil {
+		return value, NoTimestamp, false, err
+	}
+	return s.h.read()
 }
 
 // GetFlushed implements Window.
@@ -47,14 +49,10 @@ func (s *window[K, V]) GetFlushed(key K, start int64) (value V, timestamp int64,
 	if s.h.store.expiredAtApply(start) {
 		return value, NoTimestamp, false, nil
 	}
-	return s.get(key, start, (*store).getFlushed)
-}
-
-func (s *window[K, V]) get(key K, start int64, from func(*store, []byte) (version, error)) (value V, timestamp int64, ok bool, err error) {
 	if err := s.locate(key, start, 0); err != nil {
 		return value, NoTimestamp, false, err
 	}
-	return s.h.decodeRow(from(s.h.store, s.h.row))
+	return s.h.decodeRow(s.h.store.getFlushed(s.h.row))
 }
 
 // first returns the first duplicate for a key and window start.
@@ -102,7 +100,7 @@ func (s *window[K, V]) Delete(key K, start, timestamp int64) error {
 // Fetch implements Window.
 func (s *window[K, V]) Fetch(key K, from, to int64, order Order) iter.Seq2[Row[K, V], error] {
 	err := s.h.encodeKey(key)
-	return s.h.typed(s.h.store.windows(slices.Clone(s.h.plain), from, to, order), err)
+	return s.h.typed(s.h.store.windows(s.h.plain, from, to, order), err)
 }
 
 // FetchAll implements Window.

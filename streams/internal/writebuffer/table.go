@@ -14,6 +14,7 @@ type table struct {
 	slots  []slot // length is a power of two; at least a quarter is free
 	chunks [][]byte
 	count  int
+	size   int // of the keys and values
 }
 
 // slot holds 32 bits of a key's hash in its low half and the row's location in its high half. 0 means free.
@@ -101,8 +102,8 @@ func (t *table) set(key, value []byte, live bool) {
 		copy(old, value)
 		return
 	}
-	if !found {
-		t.count++
+	if t.size += len(value) - len(old); !found {
+		t.count, t.size = t.count+1, t.size+len(key)
 	}
 	t.slots[i] = t.add(key, value, live) | slot(hash)
 }

@@ -188,6 +188,7 @@ func (d *db) write() error {
 		return nil
 	}
 	var b statestore.Batch
+	b.Grow(d.rows.count, d.rows.size)
 	d.rows.each(func(key, value []byte, live bool) {
 		if live {
 			b.Put(key, value)
