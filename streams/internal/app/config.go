@@ -134,7 +134,7 @@ func (c Config) withConstantDefaults() Config {
 		c.Workers = goruntime.GOMAXPROCS(0)
 	}
 	c.Workers = cmp.Or(c.Workers, 1)
-	c.CacheBytes = cmp.Or(c.CacheBytes, 10<<20)
+	c.CacheBytes = cmp.Or(c.CacheBytes, defaultCacheBytes(memoryLimit(os.DirFS("/"))))
 	c.RestoreBytes = cmp.Or(c.RestoreBytes, 64<<20)
 	c.Buffered = cmp.Or(c.Buffered, 1000)
 	c.SessionTimeout = cmp.Or(c.SessionTimeout, 45*time.Second)

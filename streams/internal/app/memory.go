@@ -1,0 +1,31 @@
+package app
+
+import (
+	"io/fs"
+	"path"
+	"runtime/debug"
+	"strconv"
+	"strings"
+)
+
+// defaultCacheBytes returns the default of CacheBytes for a memory limit.
+func defaultCacheBytes(limit int64) int { return int(min(max(limit/16, 10<<20), 128<<20)) }
+
+// memoryLimit returns the lowest of GOMEMLIMIT and the limits of the process's control groups, or math.MaxInt64.
+func memoryLimit(root fs.FS) int64 {
+	limit := debug.SetMemoryLimit(-1)
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // only Linux has them
+	for line := range strings.Lines(string(groups)) {
+		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
+		controller, group, _ := strings.Cut(line, ":")
+		file := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controller] // versions 2 and 1
+		// A limit may be that of a parent, and a container may have its own group at the top.
+		for group, top := path.Clean("/"+group), false; file != "" && !top; group, top = path.Dir(group), group == "/" {
+			text, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", controller, group, file))
+			if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
+				limit = min(limit, n)
+			}
+		}
+	}
+	return limit
+}
