@@ -12,7 +12,8 @@ import (
 // Lookups that cannot wait, from a record in progress or from a flush, read a snapshot taken before the reload.
 type globalDB struct {
 	statestore.DB
-	phase atomic.Uint64 // odd during a reload
+	phase  atomic.Uint64 // odd during a reload
+	writes atomic.Uint64 // odd during a write
 
 	mu     sync.RWMutex
 	before statestore.Snapshot // nil outside of a reload
@@ -34,6 +35,28 @@ func (d *globalDB) Get(dst, key []byte) (value []byte, ok bool, err error) {
 		return d.before.Get(dst, key)
 	}
 	return d.DB.Get(dst, key)
+}
+
+// Apply implements statestore.DB.
+func (d *globalDB) Apply(b *statestore.Batch, positions map[string]int64) error {
+	d.writes.Add(1)
+	defer d.writes.Add(1)
+	return d.DB.Apply(b, positions)
+}
+
+// Load implements statestore.DB.
+func (d *globalDB) Load(b *statestore.Batch, positions map[string]int64) error {
+	d.writes.Add(1)
+	defer d.writes.Add(1)
+	return d.DB.Load(b, positions)
+}
+
+// Version returns a number that stays the same as long as all rows do, or 0 while they are changing. Tasks cache rows by it.
+func (d *globalDB) Version() uint64 {
+	if phase, writes := d.phase.Load(), d.writes.Load(); (phase|writes)%2 == 0 {
+		return 1 + phase + writes
+	}
+	return 0
 }
 
 // Reloading implements task.Reloader.

@@ -150,27 +150,6 @@ func appendKey(dst []byte, m *processor.Message, encoding graph.KeyEncoding) ([]
 	})
 }
 
-// globalRows implements processor.GlobalRows.
-type globalRows struct {
-	db     statestore.DB
-	prefix int
-	key    []byte
-	row    []byte
-}
-
-// Get implements processor.GlobalRows.
-func (r *globalRows) Get(dst, key []byte) (value []byte, at int64, ok bool, err error) {
-	r.key = append(r.key[:r.prefix], key...)
-	r.row, ok, err = r.db.Get(r.row[:0], r.key)
-	if err != nil || !ok {
-		return dst, 0, false, err
-	}
-	if len(r.row) < 8 {
-		return dst, 0, false, fmt.Errorf("row of a global table: %w", statestore.ErrCorrupt)
-	}
-	return append(dst, r.row[8:]...), int64(binary.BigEndian.Uint64(r.row)), true, nil
-}
-
 // Reconcile returns the offset at which to resume each partition, given the topic IDs and the offset ranges of all
 // partitions. If a stored position falls outside these ranges, its topic was recreated, was truncated, is no longer
 // read or has another key encoding. That topic's rows and positions are deleted atomically, and it is returned in dropped.
