@@ -70,7 +70,7 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k
 	x.ignoresValues = f.ignoresValues
 	value, err := build.PickValue(x.Builder, x.Options.Value, f.value)
 	x.Check(err)
-	if merge := build.Merger(x.Step, f.merge, needEachRecord); merge != nil && g.s.rekeyed {
+	if merge := build.Merger(x.Step, f.merge, needEachRecord); merge != nil {
 		return aggregateCombined(x, g, k, value, op.Merging(f.fold, merge))
 	}
 	fold := f.fold.Deleting(build.Gone[A](x.Step, x.store))

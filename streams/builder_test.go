@@ -216,6 +216,12 @@ func TestBuildReportsErrors(t *testing.T) {
 			},
 			op: "j", want: "whole milliseconds", is: streams.ErrWindow,
 		},
+		"left join that never ends": {
+			build: func(b *builder) {
+				streams.LeftJoin(from(b, "l"), from(b, "r"), orRight, streams.Within(streams.Forever), named("j"))
+			},
+			op: "j", want: "use Eager", is: streams.ErrWindow,
+		},
 		"join with negative grace": {
 			build: func(b *builder) {
 				streams.Join(from(b, "l"), from(b, "r"), both, joinWindow().Grace(-1), named("j"))

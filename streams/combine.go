@@ -11,7 +11,8 @@ import (
 
 // Combine makes an aggregation combine the records of each key before their repartition topic. A task then sends one partial aggregate
 // for each key and window in each commit, and at least every 100 ms, so a hot key does not limit the app. The results are the same, and
-// there are fewer updates. If the records need no repartition topic, the option does nothing.
+// there are fewer updates. Records that need no repartition topic are combined too, which saves updates of the store: with [Hopping]
+// windows, each slice between two bounds of windows is added to its windows once. A record that is past its grace period may still count.
 //
 // It applies to Count, Reduce, [CountDistinct] and [Top] of a stream, except in sliding and session windows, and to Count and Reduce of a
 // grouped table. The function of Reduce must not depend on the order or the grouping of its values, as is true of a sum, a minimum and a
@@ -45,7 +46,7 @@ func (k storeKind[K, KR, A, R]) beginSteps(b *build.Builder, prefix, content str
 func aggregateSteps[K, V, KR, P, A, R any](
 	x *aggregation, g *Grouped[K, V], k storeKind[K, KR, A, R], value serde.Serde[A], f op.Aggregation[K, V, P, A],
 ) *Table[KR, A] {
-	if x.Combines(needEachRecord) && g.s.rekeyed || f.Add == nil {
+	if x.Combines(needEachRecord) || f.Add == nil {
 		return aggregateCombined(x, g, k, value, f)
 	}
 	return connect(x, g.partitioned(x.Step, x.store.Name), k, value, stepper[R](k.windows, f.Add))

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/streams/internal/build"
+	"github.com/weirstream/weir/streams/internal/dedup"
 	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/internal/wiring"
@@ -36,7 +37,7 @@ func Deduplicate[K, V, ID any](s *Stream[K, V], id func(key K, value V) ID, with
 	st.Check(err)
 	st.UseSerdes(ids)
 	desc := st.SeenStore(store, within)
-	d := &op.Deduplication[K, V, ID]{Operator: st.Name, Store: store, Within: desc.WindowSizeMs - 1, ID: id, IDSerde: ids}
+	d := &dedup.Deduplication[K, V, ID]{Operator: st.Name, Store: store, Within: desc.WindowSizeMs - 1, ID: id, IDSerde: ids}
 	in, keys := s.withSerdes(st), graph.Keys{}
 	if o.Has(build.PerKey) {
 		d.Key, keys = in.key, graph.Keys{Layout: graph.GroupKeys, Key: graph.EncodingOf(in.key)}
@@ -44,7 +45,7 @@ func Deduplicate[K, V, ID any](s *Stream[K, V], id func(key K, value V) ID, with
 			in = repartition(st, in, store)
 		}
 	} else {
-		in = repartitionBy(st, in, store, func(e *op.Env) func(Record[K, V]) ([]byte, error) { return d.Encoder(s.nulls(e)) })
+		in = repartitionBy(st, in, store, func(e *op.Env) func(Record[K, V]) ([]byte, error) { return d.Encoder(e, s.nulls(e)) })
 		b.Graph.SetContent(store+"-repartition", "by id", nil)
 	}
 	if in.failed() {
@@ -59,7 +60,9 @@ func Deduplicate[K, V, ID any](s *Stream[K, V], id func(key K, value V) ID, with
 	}
 	out := *in
 	out.out = &flow[K, V]{Name: st.Name}
-	wiring.Connect(in.out, out.out, func(a *assembly, next op.Next[K, V]) (op.Next[K, V], error) { return d.Open(in.nulls(a.Env), next) })
+	wiring.Connect(in.out, out.out, func(a *assembly, next op.Next[K, V]) (op.Next[K, V], error) {
+		return d.Open(a.Env, in.nulls(a.Env), next)
+	})
 	return &out
 }
 
@@ -90,7 +93,7 @@ func SkipUnchanged[K, V any](t *Table[K, V], opts ...Option) *Table[K, V] {
 	t.view.sendOldValues(st, true)
 	out := &flow[K, op.Change[V]]{Name: st.Name}
 	wiring.Connect(t.out, out, func(a *assembly, next op.Next[K, op.Change[V]]) (op.Next[K, op.Change[V]], error) {
-		return op.SkipUnchanged(a.Env, op.State[K, V]{Operator: st.Name, Value: value}, next), nil
+		return dedup.SkipUnchanged(a.Env, op.State[K, V]{Operator: st.Name, Value: value}, next), nil
 	})
 	return (&Table[K, V]{b: t.b, out: out, key: t.key, value: t.value, view: t.childView(key)}).receiving()
 }

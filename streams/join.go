@@ -86,6 +86,8 @@ func joinStreams[K, L, R, O any](left *Stream[K, L], right *Stream[K, R], f join
 	j.Require(left.b == right.b, "the streams belong to different builders")
 	j.Require(!f.nilFunc, "the function is nil")
 	j.Check(j.windows.check())
+	j.Require(f.left == nil || w.eager || w.before != longestJoin || w.grace != Forever,
+		"%w: the window never ends, so no record would be found unmatched; use Eager, or join tables", ErrWindow)
 	same, ok := any(right).(*Stream[K, L])
 	j.self = ok && f.left == nil && f.right == nil && same.out == left.out
 	l, r := *left, *right

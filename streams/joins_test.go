@@ -205,3 +205,17 @@ func hexes(b []byte) string {
 	}
 	return hex.EncodeToString(b)
 }
+
+func TestJoinWithinForeverMatchesAnyDistance(t *testing.T) {
+	t.Parallel()
+	_, d := driveRows(t, func(b *builder) {
+		to(streams.Join(from(b, "l"), from(b, "r"), both, streams.Within(streams.Forever)), "out", str)
+	})
+	const years = 365 * 24 * 3600 * 1000
+	for i, at := range []int64{50 * years, 0, 1, 55 * years} {
+		must(t, d.PipeMessage(streams.Message{Topic: []string{"l", "r"}[i%2], Key: []byte("k"), Value: []byte{'a' + byte(i)}, Timestamp: at}))
+	}
+	if got := d.Drain(); len(got) != 4 {
+		t.Errorf("two records on each side gave %+v", got)
+	}
+}

@@ -19,8 +19,17 @@ type JoinWindows struct {
 	eager                bool
 }
 
-// Within returns join windows that match records at most d apart, with no grace period.
-func Within(d time.Duration) JoinWindows { return JoinWindows{before: d, after: d} }
+// Within returns join windows that match records at most d apart, with no grace period. With [Forever], all records with the same key
+// match, as in SQL. Both sides are then kept for good, and a left or outer join must be [JoinWindows.Eager].
+func Within(d time.Duration) JoinWindows {
+	if d == Forever {
+		return JoinWindows{before: longestJoin, after: longestJoin, grace: Forever}
+	}
+	return JoinWindows{before: d, after: d}
+}
+
+// longestJoin is the longest distance in a join, about 73 years.
+const longestJoin = Forever / 4 / time.Millisecond * time.Millisecond
 
 // Before sets how much earlier than the left record a right record may be. If d is negative, the right record must be later.
 func (w JoinWindows) Before(d time.Duration) JoinWindows {
@@ -54,7 +63,7 @@ func (w JoinWindows) check() error {
 	switch {
 	case w.before%ms != 0 || w.after%ms != 0:
 		return fmt.Errorf("%w: %v before and %v after are not whole milliseconds", ErrWindow, w.before, w.after)
-	case w.before+w.after < 0 || w.before > Forever/4 || w.after > Forever/4:
+	case w.before+w.after < 0 || w.before > longestJoin || w.after > longestJoin:
 		return fmt.Errorf("%w: %v before and %v after are not a valid window", ErrWindow, w.before, w.after)
 	case w.grace < 0:
 		return fmt.Errorf("%w: the grace period %v is negative", ErrWindow, w.grace)

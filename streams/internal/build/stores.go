@@ -8,7 +8,6 @@ import (
 	"github.com/weirstream/weir/streams/internal/graph"
 )
 
-
 // KeyValue describes a timestamped key-value or versioned store with these
 // options.
 func (o *Options) KeyValue(name string) graph.Store {
@@ -146,7 +145,7 @@ func GroupStore(aggregates graph.Store, suffix, content string) graph.Store {
 	return s
 }
 
-// SeenStore describes the store of a deduplication. See op.Deduplication for its windows.
+// SeenStore describes the store of a deduplication. See dedup.Deduplication for its windows.
 func (s *Step) SeenStore(name string, within time.Duration) graph.Store {
 	s.Require(within >= 0 && (within == Forever || within%time.Millisecond == 0), "the time %v is negative, or not a number of milliseconds", within)
 	desc := s.Options.KeyValue(name)

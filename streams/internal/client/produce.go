@@ -15,23 +15,25 @@ import (
 
 // sender produces records through one client and tracks their outcome.
 type sender struct {
-	cl       *kgo.Client
-	tracked  map[string]bool // topics whose acknowledged offsets are tracked
-	failure  atomic.Pointer[error]
-	wrote    atomic.Bool  // a record was acknowledged since the transaction began
-	ended    atomic.Int64 // number of completed transactions
-	acks     map[runtime.TopicPartition]*ack
-	slab     slab
-	promise  func(*kgo.Record, error) // done; evaluating the method value for each record would allocate
-	rotation uint32
-	refused  *refusals // outlives the sender
-	outbox   outbox
-	maxBytes int // size limit of a batch, and so of a record
+	cl        *kgo.Client
+	tracked   map[string]bool // topics whose acknowledged offsets are tracked
+	failure   atomic.Pointer[error]
+	wrote     atomic.Bool  // a record was acknowledged since the transaction began
+	ended     atomic.Int64 // number of completed transactions
+	acks      map[runtime.TopicPartition]*ack
+	slab      slab
+	last      runtime.TopicPartition   // of the last record; the next is likely to go there too
+	promise   func(*kgo.Record, error) // for last
+	untracked func(*kgo.Record, error) // done; evaluating the method value for each record would allocate
+	rotation  uint32
+	refused   *refusals // outlives the sender
+	outbox    outbox
+	maxBytes  int // size limit of a batch, and so of a record
 }
 
 func newSender(cl *kgo.Client, tracked map[string]bool, refused *refusals) *sender {
 	s := &sender{cl: cl, tracked: tracked, acks: map[runtime.TopicPartition]*ack{}, refused: refused}
-	s.promise, s.slab.ctx, s.slab.shared = s.done, cl.Context(), hasRecordHook(cl)
+	s.untracked, s.slab.ctx, s.slab.shared = s.done, cl.Context(), hasRecordHook(cl)
 	if limit, ok := cl.OptValue(kgo.ProducerBatchMaxBytes).(int32); ok {
 		s.maxBytes = int(limit)
 	}
@@ -99,14 +101,21 @@ func (s *sender) send(o *runtime.Outgoing, wait bool) error {
 			r.Context = context.WithValue(r.Context, choiceKey{}, &choice{f: o.Choose})
 		}
 	}
-	done := s.promise
-	if s.tracked[o.Topic] {
-		done = s.ack(runtime.TopicPartition{Topic: o.Topic, Partition: o.Partition}).done
-	}
+	done := s.promiseFor(runtime.TopicPartition{Topic: o.Topic, Partition: o.Partition})
 	if wait || s.refused.has(o.Topic) {
 		return s.sendAlone(s.cl.Context(), r, done)
 	}
 	return s.produce(r, n, done)
+}
+
+// promiseFor returns what the client calls with the outcome of a record.
+func (s *sender) promiseFor(to runtime.TopicPartition) func(*kgo.Record, error) {
+	if to != s.last || s.promise == nil {
+		if s.last, s.promise = to, s.untracked; s.tracked[to.Topic] {
+			s.promise = s.ack(to).done
+		}
+	}
+	return s.promise
 }
 
 // checkLimits returns an error if the client cannot send a record with this size and timestamp.

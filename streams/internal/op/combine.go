@@ -27,7 +27,8 @@ func Merging[K, V, A any](fold Fold[K, V, A], merge func(key K, a, b A) A) Aggre
 	return Aggregation[K, V, A, A]{
 		Add: func(*Env, State[K, A]) (Step[K, V, A], error) { return fold.Step(), nil },
 		Collect: func(e *Env, s State[K, A]) Step[K, V, A] {
-			own := copier(StoreCodec(e, s.Value, s.Store))
+			// The first value of a reduction becomes its aggregate, which later records may modify while other operators still have that value.
+			own := deepCopy(StoreCodec(e, s.Value, s.Store))
 			return func(r processor.Record[K, V], _ int64, old A, has bool) (agg A, ok bool, err error) {
 				if agg, ok = fold(r.Key, r.Value, r.NullValue, old, has); ok && !has {
 					agg, err = own(agg)
@@ -47,11 +48,16 @@ func Merging[K, V, A any](fold Fold[K, V, A], merge func(key K, a, b A) A) Aggre
 	}
 }
 
-// copier returns a function that makes a deep copy. The first value of a reduction becomes its aggregate, which later records may modify,
-// while other operators still have that value.
-func copier[T any](c statestore.Codec[T]) func(T) (T, error) {
+// deepCopy returns a function that makes a deep copy, as encoding and decoding would.
+func deepCopy[T any](c statestore.Codec[T]) func(T) (T, error) {
 	var buf []byte
+	direct, _ := copierOf(c).(interface{ Normalize(v T) (T, int, bool) })
 	return func(v T) (_ T, err error) {
+		if direct != nil {
+			if own, _, ok := direct.Normalize(v); ok {
+				return own, nil
+			}
+		}
 		if buf, err = c.Append(buf[:0], v); err != nil {
 			return v, err
 		}

@@ -65,12 +65,14 @@ func SplitGroupKey(row []byte) (group, name []byte) {
 	return row[groupLengthSize:end], row[end:]
 }
 
-func cutGroup(row []byte) []byte {
+// CutGroup returns the first result of [SplitGroupKey].
+func CutGroup(row []byte) []byte {
 	group, _ := SplitGroupKey(row)
 	return group
 }
 
-func cutName(row []byte) []byte {
+// CutName returns the second result of [SplitGroupKey].
+func CutName(row []byte) []byte {
 	_, name := SplitGroupKey(row)
 	return name
 }
@@ -82,8 +84,8 @@ func OpenGroupStore[K, N any](e *Env, store string, key serde.Serde[K], name ser
 		return nil, err
 	}
 	if err := cmp.Or(
-		CheckStoredKeys(e, raw, key, KeyPart{Name: "group", Cut: cutGroup}),
-		CheckStoredKeys(e, raw, name, KeyPart{Name: "name", Cut: cutName, Suffix: nameSuffix}),
+		CheckStoredKeys(e, raw, key, KeyPart{Name: "group", Cut: CutGroup}),
+		CheckStoredKeys(e, raw, name, KeyPart{Name: "name", Cut: CutName, Suffix: nameSuffix}),
 	); err != nil {
 		return nil, err
 	}
@@ -94,9 +96,9 @@ func OpenGroupStore[K, N any](e *Env, store string, key serde.Serde[K], name ser
 func (g *groupRows) open(raw statestore.Store) (err error) {
 	g.scanner, _ = raw.(scanner)
 	if raw.Spec().Kind == statestore.KindWindow {
-		g.windows, err = statestore.AsWindow(raw, sharedBytes{}, sharedBytes{})
+		g.windows, err = statestore.AsWindow(raw, SharedBytes{}, SharedBytes{})
 	} else {
-		g.plain, err = statestore.AsKeyValue(raw, sharedBytes{}, sharedBytes{})
+		g.plain, err = statestore.AsKeyValue(raw, SharedBytes{}, SharedBytes{})
 	}
 	return err
 }
@@ -188,11 +190,11 @@ func (g *groupRows) MustVerify() bool {
 	return true
 }
 
-// sharedBytes is the codec of bytes that are used before the next call to their store.
-type sharedBytes struct{}
+// SharedBytes is the codec of bytes that are used before the next call to their store.
+type SharedBytes struct{}
 
 // Append implements statestore.Codec.
-func (sharedBytes) Append(dst, b []byte) ([]byte, error) { return append(dst, b...), nil }
+func (SharedBytes) Append(dst, b []byte) ([]byte, error) { return append(dst, b...), nil }
 
 // Decode implements statestore.Codec.
-func (sharedBytes) Decode(b []byte) ([]byte, error) { return b, nil }
+func (SharedBytes) Decode(b []byte) ([]byte, error) { return b, nil }

@@ -14,9 +14,9 @@ type waiter interface {
 }
 
 // Retrying returns a serde that lets the task wait when s fails with [serde.ErrUnavailable]. If stores is not the environment
-// of a task's operators, as in a query, it returns s.
+// of a task's operators, as in a query, or s is one that needs no service, it returns s.
 func Retrying[T any](stores processor.Stores, s serde.Serde[T]) serde.Serde[T] {
-	if holder, ok := stores.(interface{ environment() *Env }); ok && s != nil {
+	if holder, ok := stores.(interface{ environment() *Env }); ok && s != nil && copierOf(s) == nil {
 		if w, ok := holder.environment().Host.(waiter); ok {
 			return &retrying[T]{s, w}
 		}

@@ -41,6 +41,17 @@ func (c codec[T]) Append(dst []byte, v T) ([]byte, error) { return c.serde.Appen
 // Decode implements statestore.Codec.
 func (c codec[T]) Decode(b []byte) (T, error) { return c.serde.Decode(c.topic, b) }
 
+// Copier lets a store keep a value decoded while it changes. See the copier interface in package statestore.
+func (c codec[T]) Copier() any { return copierOf(c.serde) }
+
+// copierOf returns what copies the values of one of the library's serdes instead of encoding and decoding them, or nil.
+func copierOf(of any) any {
+	if s, ok := of.(interface{ Copier() any }); ok {
+		return s.Copier()
+	}
+	return nil
+}
+
 // OpenKeyValue returns a typed key-value store of a task.
 func OpenKeyValue[K, V any](s processor.Stores, name string, key serde.Serde[K], value serde.Serde[V]) (statestore.KeyValue[K, V], error) {
 	return openStore(s, name, key, value, statestore.AsKeyValue[K, V])

@@ -40,7 +40,7 @@ func (g *TableAggregator[K, V, A]) Step(r processor.Record[K, Swap[V]], _ int64,
 // the rows that entered the group, and that of the rows that left.
 func (g *TableAggregator[K, V, A]) Sums(add, subtract func(a, b A) A) Aggregation[K, Swap[V], Swap[A], A] {
 	collect := func(e *Env, s State[K, A]) Step[K, Swap[V], Swap[A]] {
-		own := copier(StoreCodec(e, s.Value, s.Store))
+		own := deepCopy(StoreCodec(e, s.Value, s.Store))
 		sum := func(key K, value V, old A, has bool) (A, error) {
 			if old = g.Add(key, value, old, has); has {
 				return old, nil

@@ -46,7 +46,7 @@ func (s *TimerStore[K, V]) open(e *Env) (*timers[K, V], error) {
 	}
 	topic := Changelog(e.ApplicationID(), s.Store)
 	t := &timers[K, V]{TimerStore: *s, e: e, keys: newCodec(e, s.Key, topic), values: newCodec(e, s.Value, topic), hold: &watermark.Hold{}}
-	rows, err := statestore.AsKeyValue(raw, sharedBytes{}, sharedBytes{})
+	rows, err := statestore.AsKeyValue(raw, SharedBytes{}, SharedBytes{})
 	t.queue = timerqueue.New(rows)
 	if err := cmp.Or(err, CheckStoredKeys(e, raw, s.Key, KeyPart{Cut: timerqueue.CutKey})); err != nil {
 		return nil, err

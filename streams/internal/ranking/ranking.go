@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"hash/maphash"
 	"slices"
 
 	"github.com/weirstream/weir/statestore"
@@ -64,6 +65,15 @@ func (Serde) Append(dst []byte, _ string, r Ranking) ([]byte, error) { return ap
 // Decode implements serde.Serde.
 func (Serde) Decode(_ string, b []byte) (Ranking, error) { return slices.Clone(b), nil }
 
+// Copier lets a store keep a ranking as it is, since none is ever modified.
+func (s Serde) Copier() any { return s }
+
+// Normalize implements the copier of package statestore.
+func (Serde) Normalize(r Ranking) (_ Ranking, size int, ok bool) { return r, len(r), true }
+
+// Clone implements the copier of package statestore.
+func (Serde) Clone(r Ranking) Ranking { return r }
+
 // Order defines the best rows.
 type Order[V any] struct {
 	N       int
@@ -95,7 +105,21 @@ type ranker[V any] struct {
 	values  statestore.Codec[V]
 	entries []entry // the ranking in progress
 	buf     []byte
+
+	seed   maphash.Seed
+	recent *[recentRows]recentRow[V] // by the hash of their bytes; nil until the first is decoded
 }
+
+// recentRow is a value that was decoded for a comparison. The best rows of a busy group are compared with each of its records.
+type recentRow[V any] struct {
+	encoded []byte
+	decoded V
+}
+
+const (
+	recentRows     = 512
+	maxRecentBytes = 1024
+)
 
 func newRanker[V any](e *op.Env, o Order[V], store string) *ranker[V] {
 	return &ranker[V]{Order: o, values: op.StoreCodec(e, o.Value, store)}
@@ -114,9 +138,19 @@ func (k *ranker[V]) load(r Ranking) (err error) {
 	return err
 }
 
+// decode returns the row of an entry, which is only for comparisons.
 func (k *ranker[V]) decode(e entry) (r row[V], err error) {
-	r.entry = e
-	r.decoded, err = k.values.Decode(e.value)
+	if k.recent == nil {
+		k.seed, k.recent = maphash.MakeSeed(), new([recentRows]recentRow[V])
+	}
+	recent := &k.recent[maphash.Bytes(k.seed, e.value)%recentRows]
+	if r.entry = e; len(e.value) > 0 && bytes.Equal(recent.encoded, e.value) {
+		r.decoded = recent.decoded
+		return r, nil
+	}
+	if r.decoded, err = k.values.Decode(e.value); err == nil && len(e.value) <= maxRecentBytes {
+		recent.encoded, recent.decoded = append(recent.encoded[:0], e.value...), r.decoded
+	}
 	return r, err
 }
 
@@ -176,7 +210,7 @@ func (k *ranker[V]) add(old Ranking, value V) (Ranking, error) {
 		return nil, err
 	}
 	if len(k.entries) >= k.N {
-		if last, err := k.values.Decode(k.entries[k.N-1].value); err != nil || k.Compare(value, last) < 0 {
+		if last, err := k.decode(k.entries[k.N-1]); err != nil || k.Compare(value, last.decoded) < 0 {
 			return old, err
 		}
 	}

@@ -114,7 +114,8 @@ func (t *tableRanker[K, V]) scan() error {
 	best := newSpares(t.ranker, t.N+int(n/sparePart))
 	if err := t.rows.Each(func(key, value []byte) error {
 		best.scanned++
-		r, err := t.decode(entry{key, value})
+		decoded, err := t.values.Decode(value)
+		r := row[V]{entry{key, value}, decoded}
 		if err == nil {
 			best.add(&r)
 		}

@@ -1,4 +1,5 @@
-package op
+// Package dedup drops the records of a stream that repeat an id, and the changes of a table that repeat its row.
+package dedup
 
 import (
 	"bytes"
@@ -7,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/processor"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -24,29 +26,29 @@ type Deduplication[K, V, ID any] struct {
 }
 
 // Encoder returns a function that returns the store key for a record, or nil for a tombstone. That is valid until the next call.
-func (d *Deduplication[K, V, ID]) Encoder(in Nulls[K, V]) func(processor.Record[K, V]) ([]byte, error) {
-	buf, ids, keys := []byte{}, StoreCodec(in.e, d.IDSerde, d.Store), StoreCodec(in.e, d.Key, d.Store)
+func (d *Deduplication[K, V, ID]) Encoder(e *op.Env, in op.Nulls[K, V]) func(processor.Record[K, V]) ([]byte, error) {
+	buf, ids, keys := []byte{}, op.StoreCodec(e, d.IDSerde, d.Store), op.StoreCodec(e, d.Key, d.Store)
 	return func(r processor.Record[K, V]) (_ []byte, err error) {
-		if in.isTombstone(&r) {
+		if in.IsTombstone(r) {
 			return nil, nil
 		}
-		in.e.Enter(d.Operator)
+		e.Enter(d.Operator)
 		if buf = buf[:0]; d.Key != nil {
-			buf, err = AppendGroupKey(buf, keys, r.Key)
+			buf, err = op.AppendGroupKey(buf, keys, r.Key)
 		}
 		if err == nil {
 			buf, err = ids.Append(buf, d.ID(r.Key, r.Value))
 		}
-		return buf, Fail(d.Operator, processor.Serialize, err)
+		return buf, op.Fail(d.Operator, processor.Serialize, err)
 	}
 }
 
 // Open instantiates the operator, which forwards to next.
-func (d *Deduplication[K, V, ID]) Open(in Nulls[K, V], next Next[K, V]) (Next[K, V], error) {
-	e, encode := in.e, d.Encoder(in)
+func (d *Deduplication[K, V, ID]) Open(e *op.Env, in op.Nulls[K, V], next op.Next[K, V]) (op.Next[K, V], error) {
+	encode := d.Encoder(e, in)
 	seen, err := d.openStore(e)
 	if err != nil {
-		return nil, Fail(d.Operator, processor.Process, err)
+		return nil, op.Fail(d.Operator, processor.Process, err)
 	}
 	warned := false
 	process := func(r processor.Record[K, V]) error {
@@ -59,9 +61,9 @@ func (d *Deduplication[K, V, ID]) Open(in Nulls[K, V], next Next[K, V]) (Next[K,
 		}
 		switch found, err := seen.has(id, r.Timestamp); {
 		case err != nil:
-			return Fail(d.Operator, processor.Process, err)
+			return op.Fail(d.Operator, processor.Process, err)
 		case found:
-			e.Drop(d.Operator, Duplicate)
+			e.Drop(d.Operator, op.Duplicate)
 			return nil
 		}
 		// Last, so that a record which fails and is redelivered is not its own duplicate. No other record gets here meanwhile.
@@ -74,28 +76,28 @@ func (d *Deduplication[K, V, ID]) Open(in Nulls[K, V], next Next[K, V]) (Next[K,
 			e.Logger().Warn("a record is too old to be checked for duplicates, and passes: raise the Retention of Deduplicate",
 				slog.String("operator", d.Operator), slog.Time("timestamp", time.UnixMilli(r.Timestamp)))
 		}
-		return Fail(d.Operator, processor.Process, err)
+		return op.Fail(d.Operator, processor.Process, err)
 	}
 	if d.Key != nil {
-		return DropNullKeys(e, d.Operator, process), nil
+		return op.DropNullKeys(e, d.Operator, process), nil
 	}
 	return process, nil
 }
 
-func (d *Deduplication[K, V, ID]) openStore(e *Env) (s seenIDs, _ error) {
+func (d *Deduplication[K, V, ID]) openStore(e *op.Env) (s seenIDs, _ error) {
 	raw, err := e.Store(d.Store)
 	if err != nil {
 		return s, err
 	}
-	id := KeyPart{Name: "id"}
+	id := op.KeyPart{Name: "id"}
 	if d.Key != nil {
-		id.Cut, err = cutName, CheckStoredKeys(e, raw, d.Key, KeyPart{Name: "group", Cut: cutGroup})
+		id.Cut, err = op.CutName, op.CheckStoredKeys(e, raw, d.Key, op.KeyPart{Name: "group", Cut: op.CutGroup})
 	}
-	if err := cmp.Or(err, CheckStoredKeys(e, raw, d.IDSerde, id)); err != nil {
+	if err := cmp.Or(err, op.CheckStoredKeys(e, raw, d.IDSerde, id)); err != nil {
 		return s, err
 	}
 	s.within, s.row = d.Within, []byte{1}
-	s.rows, err = statestore.AsWindow(raw, sharedBytes{}, sharedBytes{})
+	s.rows, err = statestore.AsWindow(raw, op.SharedBytes{}, op.SharedBytes{})
 	return s, err
 }
 
@@ -110,8 +112,8 @@ func (s seenIDs) interval(at int64) int64 { return max(at, 0) / (s.within + 1) *
 
 func (s seenIDs) has(id []byte, at int64) (bool, error) {
 	own := s.interval(at)
-	for _, start := range [...]int64{own, own - s.within - 1, addTime(own, s.within+1)} {
-		if start < 0 || start > s.rows.Time() {
+	for _, start := range [...]int64{own, own - s.within - 1, own + s.within + 1} {
+		if start < 0 || start > s.rows.Time() { // it is also negative if it overflows
 			continue
 		}
 		_, passed, ok, err := s.rows.Get(id, start)
@@ -124,10 +126,10 @@ func (s seenIDs) has(id []byte, at int64) (bool, error) {
 
 // SkipUnchanged drops the changes of a table that leave a row's encoding as it was. In a replay the old row says nothing about what is
 // downstream, so all changes pass.
-func SkipUnchanged[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) Next[K, Change[V]] {
+func SkipUnchanged[K, V any](e *op.Env, s op.State[K, V], next op.Next[K, op.Change[V]]) op.Next[K, op.Change[V]] {
 	var now, old []byte
-	values := StoreCodec(e, s.Value, s.Operator)
-	return func(r processor.Record[K, Change[V]]) error {
+	values := op.StoreCodec(e, s.Value, s.Operator)
+	return func(r processor.Record[K, op.Change[V]]) error {
 		switch {
 		case e.Replaying(), r.NullValue == r.Value.HasOld:
 			return next(r)
@@ -139,7 +141,7 @@ func SkipUnchanged[K, V any](e *Env, s State[K, V], next Next[K, Change[V]]) Nex
 		now, nowErr = values.Append(now[:0], r.Value.New)
 		old, oldErr = values.Append(old[:0], r.Value.Old)
 		if err := cmp.Or(nowErr, oldErr); err != nil || bytes.Equal(now, old) {
-			return Fail(s.Operator, processor.Serialize, err)
+			return op.Fail(s.Operator, processor.Serialize, err)
 		}
 		return next(r)
 	}
