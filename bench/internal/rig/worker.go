@@ -130,15 +130,18 @@ func (w *Worker) linkPlugin(jars string) (string, error) {
 }
 
 // PeakMemory returns the highest resident memory of the worker so far, in bytes.
-func (w *Worker) PeakMemory() (int64, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", w.PID()))
+func (w *Worker) PeakMemory() (int64, error) { return PeakMemory(w.PID()) }
+
+// PeakMemory returns the highest resident memory of a process so far, in bytes.
+func PeakMemory(pid int) (int64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, err
 	}
 	_, peak, _ := strings.Cut(string(status), "VmHWM:")
 	var kb int64
 	if _, err := fmt.Sscan(peak, &kb); err != nil {
-		return 0, fmt.Errorf("read the worker's VmHWM: %w", err)
+		return 0, fmt.Errorf("read the VmHWM of process %d: %w", pid, err)
 	}
 	return kb << 10, nil
 }

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	_ "embed" // for Flink.java and flink.sql
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/weirstream/weir/bench/internal/programs"
+)
+
+var (
+	//go:embed Flink.java
+	flinkJava []byte
+	//go:embed flink.sql
+	flinkSQL string
+)
+
+// flink is a JVM that runs one job after the other.
+type flink struct {
+	cmd     *exec.Cmd
+	jobs    io.WriteCloser
+	results *bufio.Reader
+	queries map[string]section
+}
+
+func startFlink(ctx context.Context, libs, brokers, dir string) (*flink, error) {
+	source, classes := filepath.Join(dir, "Flink.java"), filepath.Join(libs, "*")+string(os.PathListSeparator)+dir
+	if err := os.WriteFile(source, flinkJava, 0o600); err != nil {
+		return nil, err
+	}
+	if err := programs.Run(ctx, "javac", "-proc:none", "-Xlint:all,-path,-classfile", "-Werror", "-cp", classes, "-d", dir, source); err != nil {
+		return nil, err
+	}
+	// The parallel collector takes the least CPU time.
+	cmd := exec.CommandContext(ctx, "java", "-Xms4g", "-Xmx4g", "-XX:+UseParallelGC", //nolint:gosec // the benchmark's own program
+		"--add-opens=java.base/java.util=ALL-UNNAMED", "-cp", classes, "Flink", brokers, dir)
+	cmd.Stderr = os.Stderr
+	jobs, inErr := cmd.StdinPipe()
+	results, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr); err != nil {
+		return nil, err
+	}
+	return &flink{cmd, jobs, bufio.NewReader(results), sections(flinkSQL)}, cmd.Start()
+}
+
+// run runs a query on input topics that have this many records for it. It returns what the whole input costs at the rate after a warm-up.
+func (f *flink) run(query, prefix, output string, records int64) (time.Duration, error) {
+	const warmUpShare = 5
+	q := f.queries[query]
+	_, err := fmt.Fprintf(f.jobs, "%s\t%s\t%d\t%s\t%s\n", prefix, output, records/warmUpShare, strings.Join(q.words, " "),
+		strings.ReplaceAll(q.sql, "\n", " "))
+	var warmUp, cpu int64
+	if err == nil {
+		_, err = fmt.Fscanln(f.results, &warmUp, &cpu)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("run %s on Flink: %w", query, err)
+	}
+	if warmUp >= records {
+		return 0, fmt.Errorf("%s on Flink had read its input when its warm-up ended: use more events", query)
+	}
+	return time.Duration(float64(cpu) * float64(records) / float64(records-warmUp)), nil
+}
+
+func (f *flink) stop() error { return errors.Join(f.jobs.Close(), f.cmd.Wait()) }

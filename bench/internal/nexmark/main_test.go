@@ -1,0 +1,81 @@
+//go:build examples
+
+package main
+
+import (
+	"errors"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/bench/internal/programs"
+	"github.com/weirstream/weir/internal/testing/testcluster"
+	"github.com/weirstream/weir/internal/testing/testkit"
+)
+
+func testOptions(t *testing.T) options {
+	t.Helper()
+	if _, err := exec.LookPath("duckdb"); err != nil {
+		t.Skip("the command duckdb is not on the PATH")
+	}
+	program, err := programs.Build(t.Context(), "examples/nexmark", t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return options{brokers: testcluster.Start(t)[0], program: program, workers: 1, judge: true, out: t.Output()}
+}
+
+// TestQueriesEqualSQL runs each query on a backlog of ten minutes. A full run adds two days of sparse events, with more workers.
+func TestQueriesEqualSQL(t *testing.T) {
+	o := testOptions(t)
+	o.events, o.rate = 30_000, 50
+	if err := o.run(t.Context(), nil); err != nil {
+		t.Fatal(err)
+	}
+	if o.events, o.rate, o.workers = 100_000, 0.5, 2; testkit.Full() {
+		if err := o.run(t.Context(), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestJudgeNoticesWrongRows(t *testing.T) {
+	if _, err := exec.LookPath("duckdb"); err != nil {
+		t.Skip("the command duckdb is not on the PATH")
+	}
+	j := &judge{brokers: testcluster.Start(t)[0], dir: t.TempDir(), sections: sections(judgeSQL)}
+	if _, err := j.run(t.Context(), "CREATE TABLE bid AS SELECT 123 AS auction, 5 AS price"); err != nil {
+		t.Fatal(err)
+	}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(j.brokers), kgo.AllowAutoTopicCreation())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	const right = `{"price":5,"auction":123}`
+	for topic, rows := range map[string][]string{"right": {right}, "twice": {right, right}, "other": {`{"auction":123,"price":6}`}} {
+		for _, row := range rows {
+			if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: []byte(row)}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := j.check(t.Context(), "q2", topic); (err == nil) != (topic == "right") || err != nil && !errors.Is(err, errWrong) {
+			t.Errorf("%s: %v", topic, err)
+		}
+	}
+}
+
+func TestMeanLeavesOutPlainFormsAndQueriesWithoutFlink(t *testing.T) {
+	var out strings.Builder
+	table := newTable(&out, 1_000_000)
+	for query, flink := range map[string]time.Duration{"q1": 2, "q5": 8, "q5-plain": 100, "q6": 0} {
+		table.add(row{query: query, cpu: time.Second, elapsed: time.Second, flink: flink * time.Second})
+	}
+	table.summarize()
+	if chart := string(table.chart()); !strings.Contains(out.String(), "mean | | | 4.0×") || strings.Contains(chart, "%!") {
+		t.Errorf("%s%s", &out, chart)
+	}
+}

@@ -1,0 +1,196 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/bench/internal/programs"
+	"github.com/weirstream/weir/bench/internal/rig"
+	"github.com/weirstream/weir/bench/internal/topics"
+)
+
+// allQueries returns the names of the queries, each followed by its plain form if it has one.
+func allQueries() (names []string) {
+	for n := range 23 {
+		if names = append(names, fmt.Sprint("q", n)); slices.Contains([]int{5, 7, 8, 11, 17, 19}, n) {
+			names = append(names, fmt.Sprint("q", n, "-plain"))
+		}
+	}
+	return names
+}
+
+// benchmark is one run of the command.
+type benchmark struct {
+	options
+
+	dir, prefix string
+	admin       *kadm.Client
+	judged      *judge // nil if results are not compared
+	flink       *flink // nil without Flink
+}
+
+func (o options) run(ctx context.Context, queries []string) (err error) {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(o.brokers), kgo.MetadataMinAge(10*time.Millisecond)) // it lists the topics of short runs
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	b := &benchmark{options: o, admin: kadm.NewClient(cl), prefix: fmt.Sprintf("nexmark-%d-%.0f-", o.events, o.rate)}
+	if b.dir, err = os.MkdirTemp("", "nexmark-"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
+	if b.program == "" {
+		if b.program, err = programs.Build(ctx, "examples/nexmark", b.dir); err != nil {
+			return err
+		}
+	}
+	if o.latency {
+		return b.measureLatency(ctx)
+	}
+	if len(queries) == 0 {
+		queries = allQueries()
+	}
+	if err := b.prepare(ctx); err != nil {
+		return err
+	}
+	err = b.compare(ctx, queries)
+	if b.flink != nil {
+		err = errors.Join(err, b.flink.stop())
+	}
+	return err
+}
+
+// command returns a command of the example.
+func (b *benchmark) command(ctx context.Context, arguments ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, b.program, append([]string{ //nolint:gosec // the benchmark's own program
+		"-brokers", b.brokers, "-prefix", b.prefix, "-events", fmt.Sprint(b.events), "-rate", fmt.Sprint(b.rate),
+		"-workers", strconv.Itoa(b.workers), "-state", filepath.Join(b.dir, "state"),
+	}, arguments...)...)
+	cmd.Stderr = os.Stderr
+	return cmd
+}
+
+// prepare generates the events unless they are there, and starts the judge and Flink.
+func (b *benchmark) prepare(ctx context.Context) (err error) {
+	if countRecords(ctx, b.admin, b.prefix+"persons", b.prefix+"auctions", b.prefix+"bids") != b.events {
+		if err := errors.Join(topics.DeleteAll(ctx, b.admin, b.prefix), b.command(ctx, "generate").Run()); err != nil {
+			return fmt.Errorf("generate the events: %w", err)
+		}
+	}
+	if b.judge {
+		if b.judged, err = newJudge(ctx, b.brokers, b.prefix, b.dir); err != nil {
+			return err
+		}
+	}
+	if b.flinkLibs == "" {
+		return nil
+	}
+	if b.flink, err = startFlink(ctx, b.flinkLibs, b.brokers, b.dir); err != nil {
+		return err
+	}
+	for _, query := range []string{"q1", "q8", "q17"} { // the JVM compiles sources, sinks, windows and state
+		if _, err := b.onFlink(ctx, query, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compare runs the queries. It goes on after a wrong result.
+func (b *benchmark) compare(ctx context.Context, queries []string) (wrong error) {
+	t, ofFlink := newTable(b.out, b.events), map[string]time.Duration{}
+	for _, query := range queries {
+		r, err := b.onWeir(ctx, query)
+		base := baseQuery(query)
+		if _, done := ofFlink[base]; b.flink != nil && !done && base != "q6" && (err == nil || errors.Is(err, errWrong)) {
+			wrong = errors.Join(wrong, err)
+			ofFlink[base], err = b.onFlink(ctx, base, base != "q12") // it does not emit the last window of q12
+		}
+		if wrong = errors.Join(wrong, err); err != nil && !errors.Is(err, errWrong) {
+			return wrong
+		}
+		r.flink = ofFlink[base]
+		t.add(r)
+	}
+	if t.summarize(); b.chart != "" && wrong == nil {
+		return os.WriteFile(b.chart, t.chart(), 0o600)
+	}
+	return wrong
+}
+
+// onWeir runs a query in a process of its own.
+func (b *benchmark) onWeir(ctx context.Context, query string) (r row, err error) {
+	output, arguments := b.prefix+query, []string{"-once", query}
+	clean := func() error {
+		_, _ = b.admin.DeleteGroups(ctx, output+"-app") // it may not exist
+		_, _ = b.admin.DeleteTopics(ctx, output)
+		return errors.Join(topics.DeleteAll(ctx, b.admin, output+"-app"), os.RemoveAll(filepath.Join(b.dir, "state")))
+	}
+	if err := clean(); err != nil {
+		return r, err
+	}
+	if b.profiles != "" {
+		arguments = slices.Insert(arguments, 0, "-cpuprofile", filepath.Join(b.profiles, query+".pprof"))
+	}
+	if r, err = measure(query, b.command(ctx, arguments...)); err != nil {
+		return r, fmt.Errorf("run %s: %w", query, err)
+	}
+	if b.judged != nil {
+		if err = b.judged.check(ctx, query, output); err != nil {
+			err = fmt.Errorf("%s on Weir: %w", query, err)
+		}
+	}
+	return r, errors.Join(err, clean())
+}
+
+// measure runs a process to its end. Its memory is sampled, because the peak in its rusage includes that of its parent.
+func measure(query string, cmd *exec.Cmd) (row, error) {
+	r, began, ended := row{query: query}, time.Now(), make(chan error, 1)
+	if err := cmd.Start(); err != nil {
+		return r, err
+	}
+	go func() { ended <- cmd.Wait() }()
+	for {
+		select {
+		case <-time.After(50 * time.Millisecond):
+			peak, _ := rig.PeakMemory(cmd.Process.Pid) // it may have ended
+			r.memory = max(r.memory, peak)
+		case err := <-ended:
+			r.cpu, r.elapsed = cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime(), time.Since(began)
+			return r, err
+		}
+	}
+}
+
+func (b *benchmark) onFlink(ctx context.Context, query string, check bool) (time.Duration, error) {
+	output := b.prefix + "flink-" + rand.Text()
+	if err := topics.Recreate(ctx, b.brokers, output, 4, 1, map[string]*string{"retention.ms": new("-1")}); err != nil {
+		return 0, err
+	}
+	inputs := []string{b.prefix + "bids"}
+	switch query {
+	case "q3", "q8":
+		inputs = []string{b.prefix + "persons", b.prefix + "auctions"}
+	case "q4", "q9", "q20":
+		inputs = append(inputs, b.prefix+"auctions")
+	}
+	cpu, err := b.flink.run(query, b.prefix, output, countRecords(ctx, b.admin, inputs...))
+	if err == nil && check && b.judged != nil {
+		if err = b.judged.check(ctx, query, output); err != nil {
+			err = fmt.Errorf("%s on Flink: %w", query, err)
+		}
+	}
+	return cpu, errors.Join(err, topics.Delete(ctx, b.brokers, output))
+}

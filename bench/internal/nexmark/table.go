@@ -1,0 +1,91 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"time"
+)
+
+// row is what a query has cost.
+type row struct {
+	query        string
+	cpu, elapsed time.Duration
+	memory       int64
+	flink        time.Duration // its CPU time; 0 if it did not run
+}
+
+func (r row) ratio() float64 { return r.flink.Seconds() / r.cpu.Seconds() }
+
+// table prints rows as Markdown, as they come.
+type table struct {
+	out      io.Writer
+	events   float64
+	compared []row // the queries that ran on both, without the plain forms
+}
+
+func newTable(out io.Writer, events int64) *table {
+	_, _ = fmt.Fprint(out, "| Query | Weir, events per CPU s | Flink | Ratio | Weir, events/s | Peak memory |\n|---|--:|--:|--:|--:|--:|\n")
+	return &table{out: out, events: float64(events)}
+}
+
+func (t *table) add(r row) {
+	flink, ratio := "", ""
+	if r.flink > 0 {
+		flink, ratio = t.rate(r.flink), fmt.Sprintf("%.1f×", r.ratio())
+		if r.query == baseQuery(r.query) {
+			t.compared = append(t.compared, r)
+		}
+	}
+	_, _ = fmt.Fprintf(t.out, "| %s | %s | %s | %s | %s | %d MiB |\n", r.query, t.rate(r.cpu), flink, ratio, t.rate(r.elapsed), r.memory>>20)
+}
+
+func (t *table) rate(d time.Duration) string {
+	rate := t.events / d.Seconds()
+	if rate >= 999_500 {
+		return fmt.Sprintf("%.2f M", rate/1e6)
+	}
+	return fmt.Sprintf("%.0f,000", rate/1e3)
+}
+
+// mean returns the geometric mean of the ratios.
+func (t *table) mean() float64 {
+	sum := 0.
+	for _, r := range t.compared {
+		sum += math.Log(r.ratio())
+	}
+	return math.Exp(sum / float64(len(t.compared)))
+}
+
+func (t *table) summarize() {
+	if len(t.compared) > 0 {
+		_, _ = fmt.Fprintf(t.out, "| geometric mean | | | %.1f× | | |\n", t.mean())
+	}
+}
+
+// chart returns the ratios as bars in SVG.
+func (t *table) chart() []byte {
+	const width, left, top, step = 720., 56., 52, 20
+	highest := 1.
+	for r := range slices.Values(t.compared) {
+		highest = max(highest, r.ratio())
+	}
+	scale, bottom := (width-left-64)/highest, top+step*len(t.compared)
+	var b bytes.Buffer
+	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %d" font-family="sans-serif" font-size="12" role="img">
+<title>Nexmark: Weir's events per CPU second as a multiple of Flink's</title>
+<rect width="100%%" height="100%%" fill="#fff"/>
+<text x="12" y="22" font-size="15" font-weight="bold">Nexmark: events per CPU second, as a multiple of Flink's (geometric mean %.1f×)</text>
+`, width, bottom+12, t.mean())
+	for i, r := range t.compared {
+		y, length := top+step*i, scale*r.ratio()
+		fmt.Fprintf(&b, `<text x="%.0f" y="%d" text-anchor="end">%s</text><rect x="%.0f" y="%d" width="%.1f" height="14" fill="#2a7fb8"/>`+
+			`<text x="%.1f" y="%d">%.1f×</text>`+"\n", left-8, y+11, r.query, left, y, length, left+length+6, y+11, r.ratio())
+	}
+	fmt.Fprintf(&b, `<path d="M%.1f %dV%d" stroke="#222" stroke-dasharray="3"/><text x="%.1[1]f" y="%[4]d" text-anchor="middle">Flink</text>
+</svg>
+`, left+scale, top-6, bottom, top-10)
+	return b.Bytes()
+}
