@@ -437,7 +437,7 @@ func (s *store) set(key, row []byte, live bool, at int64) error {
 	}
 	e := s.pending.last
 	if e.origin = origin; !live && e.isNew && !s.checked && !s.replaying() {
-		s.pending.forgetShortLived(e)
+		s.pending.forgetShortLived(e, &s.layout)
 	}
 	return nil
 }

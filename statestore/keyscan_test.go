@@ -89,7 +89,7 @@ func (m *timedModel) write(key string) {
 		_, err = m.sessions.Put(key, k.start, k.end, value)
 	case m.IntN(2) == 0:
 		delete(m.rows, k)
-		err = m.windows.Delete(key, k.start, k.end)
+		err = m.windows.Delete(key, k.start, m.Int64N(m.times))
 	default:
 		m.rows[k] = value
 		_, err = m.windows.Put(key, k.start, value, k.end)
@@ -209,6 +209,21 @@ func TestGrowingSessionLeavesFewTombstones(t *testing.T) {
 	if applyStore(t, s); len(log.records) > 4 {
 		t.Errorf("%d records in the changelog", len(log.records))
 	}
+	checkRestore(t, s, log)
+}
+
+func TestDeletedWindowsStillAdvanceTheRestoredTime(t *testing.T) {
+	log := &modelLog{}
+	s := openModelStore(t, Spec{Name: "s", Kind: KindWindow, WindowSizeMs: 1, RetentionMs: Forever, Logged: true}, log)
+	windows, _ := AsWindow(s, plainText{}, plainText{})
+	for at, start := range []int64{0, 1, 2, 9000, 2000} {
+		for _, err := range windows.Fetch("k", 0, Forever, Ascending) {
+			noError(t, err)
+		}
+		_, err := windows.Put("k", start, "v", int64(at))
+		noError(t, cmp.Or(err, windows.Delete("k", start, int64(at))))
+	}
+	applyStore(t, s)
 	checkRestore(t, s, log)
 }
 

@@ -123,6 +123,12 @@ func (l *layout) cutTail(row []byte) (prefix []byte, at span) {
 	return row[:n], at
 }
 
+// timeOf returns the time by which a row of a window or session store expires.
+func (l *layout) timeOf(row []byte) int64 {
+	_, at := l.cutTail(row)
+	return at.end
+}
+
 // segmentRange returns the key range of the segments in [from, to].
 func (l *layout) segmentRange(from, to uint32) (first, end []byte) {
 	return l.segmentPrefix(nil, from), prefixEnd(l.segmentPrefix(nil, to))

@@ -108,13 +108,13 @@ func (o *overlay) insert(key []byte) *entry {
 
 // forgetShortLived takes an entry whose row was created and deleted since the last flush, as a session is with each record. Such a row needs
 // no tombstone. Only the latest is kept, because it may have advanced the time of the store, which a restore has to reach.
-func (o *overlay) forgetShortLived(e *entry) {
+func (o *overlay) forgetShortLived(e *entry, l *layout) {
 	other := o.shortLived
 	if other == nil || other == e || other.cur.live || !other.isNew {
 		o.shortLived = e
 		return
 	}
-	if other.cur.time <= e.cur.time {
+	if l.timeOf(other.key) <= l.timeOf(e.key) {
 		o.shortLived, e = e, other
 	}
 	o.unlink(e)
