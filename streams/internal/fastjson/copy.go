@@ -3,6 +3,8 @@ package fastjson
 import (
 	"math"
 	"reflect"
+	"slices"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -13,11 +15,14 @@ import (
 func (c *Codec[T]) Copies() bool { return c.copies }
 
 // Normalize returns what decoding the encoding of v would return, without doing either. The result has the same encoding as v, and shares
-// only strings with it. size is about that of the encoding, which is at most six times as long. ok is false for a value that has no
-// encoding, or that it changes in an unusual way.
+// nothing with it that could change or be large. It takes about twice size bytes of memory at most, and its encoding six times as many.
+// ok is false for a value that has no encoding, or that it changes in an unusual way.
 func (c *Codec[T]) Normalize(v T) (_ T, size int, ok bool) {
+	if c.fixedSize > 0 {
+		return v, c.fixedSize, true
+	}
 	f, _ := c.frames.Get().(*frame[T])
-	f.value, f.copier = v, copier{}
+	f.value, f.copier = v, copier{size: c.plan.bytes / 2, owned: f.copier.owned}
 	ok = f.copier.value(c.plan, reflect.ValueOf(&f.value).Elem())
 	v, f.value, size = f.value, *new(T), f.copier.size
 	c.frames.Put(f)
@@ -30,7 +35,7 @@ func (c *Codec[T]) Clone(v T) T {
 		return v
 	}
 	f, _ := c.frames.Get().(*frame[T])
-	f.value, f.copier = v, copier{normal: true}
+	f.value, f.copier = v, copier{normal: true, owned: f.copier.owned}
 	f.copier.value(c.plan, reflect.ValueOf(&f.value).Elem())
 	v, f.value = f.value, *new(T)
 	c.frames.Put(f)
@@ -41,7 +46,15 @@ func (c *Codec[T]) Clone(v T) T {
 type copier struct {
 	size, depth int
 	normal      bool // the value is normalized already, so only its references are followed
+
+	// owned has recent copies of strings, by their addresses. An aggregate keeps most of its strings, which then need no second copy.
+	owned *[ownedStrings]string
 }
+
+const (
+	ownedStrings  = 1 << 12
+	maxOwnedBytes = 512
+)
 
 // scalarSize covers a number or a time, and the punctuation around any value.
 const scalarSize = 12
@@ -62,16 +75,37 @@ func normalizeFloat(_ *copier, _ *plan, v reflect.Value) bool {
 	return !math.IsNaN(v.Float()) && !math.IsInf(v.Float(), 0)
 }
 
+// normalizeString copies a string, since it may be a small part of a large one.
 func normalizeString(c *copier, _ *plan, v reflect.Value) bool {
 	s := v.String()
-	c.size += len(s)
-	return utf8.ValidString(s)
+	if c.size += len(s); c.normal || s != "" && c.owns(v) {
+		return true
+	}
+	if !utf8.ValidString(s) {
+		return false
+	}
+	if v.SetString(strings.Clone(s)); s != "" && len(s) <= maxOwnedBytes {
+		*c.slot(v) = v.String()
+	}
+	return true
 }
 
-func normalizeNumber(c *copier, _ *plan, v reflect.Value) bool {
+func (c *copier) owns(v reflect.Value) bool {
+	own := reflect.ValueOf(c.slot(v)).Elem()
+	return own.Pointer() == v.Pointer() && own.Len() == v.Len()
+}
+
+func (c *copier) slot(v reflect.Value) *string {
+	if c.owned == nil {
+		c.owned = new([ownedStrings]string)
+	}
+	const spread = 0x9e3779b97f4a7c15
+	return &c.owned[uint64(v.Pointer())*spread>>32%ownedStrings]
+}
+
+func normalizeNumber(c *copier, p *plan, v reflect.Value) bool {
 	text := jsontext.Scanner{In: []byte(v.String())}
-	c.size += len(text.In)
-	return len(text.In) > 0 && len(text.Number()) == len(text.In)
+	return len(text.In) > 0 && len(text.Number()) == len(text.In) && normalizeString(c, p, v)
 }
 
 // normalizeTime drops the monotonic reading and the name of the zone.
@@ -110,6 +144,7 @@ func normalizePointer(c *copier, p *plan, v reflect.Value) bool {
 	if p.elem.elem != nil && v.Elem().IsNil() { // null is read as a nil pointer
 		return false
 	}
+	c.size += p.elem.bytes / 2
 	own := reflect.New(v.Type().Elem())
 	own.Elem().Set(v.Elem())
 	v.Set(own)
@@ -124,6 +159,7 @@ func normalizeSlice(c *copier, p *plan, v reflect.Value) bool {
 		}
 		return true
 	}
+	c.size += n * p.elem.bytes / 2
 	v.SetCap(n)
 	v.Grow(1) // it moves the elements
 	return c.items(p.elem, v)
@@ -150,6 +186,7 @@ func normalizeMap(c *copier, p *plan, v reflect.Value) bool {
 	}
 	s, _ := p.scratch.Get().(*mapScratch)
 	defer p.release(s)
+	c.size += v.Len() * (scalarSize + p.elem.bytes)
 	own := reflect.MakeMapWithSize(v.Type(), v.Len())
 	for entries := v.MapRange(); entries.Next(); {
 		s.key.SetIterKey(entries)
@@ -177,6 +214,17 @@ func hasRefs(t reflect.Type) bool {
 		}
 	}
 	return false
+}
+
+// onlyIntegers reports whether the plans are for booleans and integers, and structs and arrays of them.
+func (ps planner) onlyIntegers() bool {
+	for _, p := range ps {
+		omits := slices.ContainsFunc(p.fields, func(f field) bool { return f.isZero != nil }) // the size then differs
+		if omits || p.normalize != nil && p.byName == nil && p.item == nil {
+			return false
+		}
+	}
+	return true
 }
 
 func (ps planner) anyHasHidden() bool {

@@ -3,6 +3,7 @@ package fastjson
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 )
@@ -94,5 +95,25 @@ func TestNormalizeRefusesWhatEncodingChanges(t *testing.T) {
 	}
 	if For[record]().Copies() || For[[]record]().Copies() || For[any]().Copies() || !For[[]pageView]().Copies() {
 		t.Error("only types whose fields are all encoded can be copied")
+	}
+}
+
+func TestNormalizedValueHoldsNoMoreThanItsSize(t *testing.T) {
+	type sparse struct {
+		Text   map[string]string
+		Counts [512]int64 `json:",omitzero"`
+	}
+	c, line := For[[]sparse](), strings.Repeat("x", 1<<16)
+	v := []sparse{{Text: map[string]string{line[:8]: line[:8]}}, {}}
+	for range 2 {
+		var size int
+		if v, size, _ = c.Normalize(v); 2*size < len(v)*8*512 {
+			t.Errorf("the size is %d", size)
+		}
+		for key, value := range v[0].Text {
+			if at := reflect.ValueOf(line).Pointer(); reflect.ValueOf(key).Pointer() == at || reflect.ValueOf(value).Pointer() == at {
+				t.Error("a part of a string keeps all of it in memory")
+			}
+		}
 	}
 }

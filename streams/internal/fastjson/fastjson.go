@@ -30,9 +30,10 @@ const maxDepth = jsontext.MaxDepth
 
 // Codec encodes and decodes values of one type. It is safe for concurrent use.
 type Codec[T any] struct {
-	plan   *plan     // nil if T has no fast path
-	frames sync.Pool // of *frame[T]
-	copies bool      // see [Codec.Copies]
+	plan      *plan     // nil if T has no fast path
+	frames    sync.Pool // of *frame[T]
+	copies    bool      // see [Codec.Copies]
+	fixedSize int       // what [Codec.Normalize] returns if each value stays as it is; else 0
 }
 
 // frame holds the variables of one call that reflection would move to the heap. It is zero in the pool, but for a buffer.
@@ -52,7 +53,9 @@ func For[T any]() *Codec[T] {
 	if !ok {
 		plans := planner{}
 		c := &Codec[T]{plan: plans.plan(t), frames: sync.Pool{New: func() any { return new(frame[T]) }}}
-		c.copies = c.plan != nil && !plans.anyHasHidden()
+		if c.copies = c.plan != nil && !plans.anyHasHidden(); c.copies && plans.onlyIntegers() {
+			_, c.fixedSize, _ = c.Normalize(*new(T))
+		}
 		cached, _ = codecsByType.LoadOrStore(t, c)
 	}
 	c, _ := cached.(*Codec[T])

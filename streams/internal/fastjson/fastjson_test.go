@@ -137,7 +137,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		for _, check := range []func(*testing.T, []byte){
 			checkDecode[record], checkDecode[*pageView], checkDecode[struct{}], checkDecode[tree], checkDecode[nested],
-			checkDecode[string], checkDecode[int64], checkDecode[float32], checkDecode[time.Time],
+			checkDecode[string], checkDecode[int64], checkDecode[float32], checkDecode[time.Time], checkDecode[struct{ ID [1]int64 }],
 		} {
 			check(t, in)
 		}

@@ -20,6 +20,7 @@ type plan struct {
 
 	hasHidden bool // it is a struct with a field that is not encoded
 	hasRefs   bool // a copy shares memory that can be modified
+	bytes     int  // the size of the type
 	keyBytes  int  // of a struct: the length of its keys
 
 	bits    int            // of a number
@@ -69,7 +70,7 @@ func (ps planner) plan(t reflect.Type) *plan {
 	if p, ok := ps[t]; ok {
 		return p
 	}
-	p := &plan{hasRefs: hasRefs(t)}
+	p := &plan{hasRefs: hasRefs(t), bytes: int(t.Size())}
 	ps[t] = p
 	switch {
 	case t == reflect.TypeFor[time.Time]():
