@@ -37,8 +37,8 @@ type Config struct {
 	// is less. An interval that is set never stretches.
 	CommitInterval time.Duration
 	// CacheBytes limits the uncommitted store changes that all workers together keep in memory; reaching it triggers an
-	// early commit. The default is a sixteenth of the memory limit (GOMEMLIMIT, or that of the container), from 10 to 128 MiB. A negative
-	// value commits after every change.
+	// early commit. The default is a sixteenth of the memory limit (GOMEMLIMIT, or that of the container or machine), from 10 to
+	// 128 MiB. A negative value commits after every change.
 	CacheBytes int
 	// RestoreBytes limits the restored state that all workers together buffer in memory before writing it to StateDir. The
 	// same amount again buffers committed changes. A larger value saves rewrites on disk. The default is 64 MiB.

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"fmt"
 	"io/fs"
 	"path"
 	"runtime/debug"
@@ -11,10 +12,15 @@ import (
 // defaultCacheBytes returns the default of CacheBytes for a memory limit.
 func defaultCacheBytes(limit int64) int { return int(min(max(limit/16, 10<<20), 128<<20)) }
 
-// memoryLimit returns the lowest of GOMEMLIMIT and the limits of the process's control groups, or math.MaxInt64.
+// memoryLimit returns the lowest of GOMEMLIMIT, the machine's memory and the limits of the process's control groups, or math.MaxInt64.
 func memoryLimit(root fs.FS) int64 {
 	limit := debug.SetMemoryLimit(-1)
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // only Linux has them
+	machine, _ := fs.ReadFile(root, "proc/meminfo") // only Linux has these files
+	var kib int64
+	if _, err := fmt.Sscanf(string(machine), "MemTotal: %d", &kib); err == nil {
+		limit = min(limit, kib<<10)
+	}
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
 	for line := range strings.Lines(string(groups)) {
 		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
 		controller, group, _ := strings.Cut(line, ":")

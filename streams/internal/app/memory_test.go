@@ -13,6 +13,7 @@ func TestDefaultCacheFollowsTheMemoryLimit(t *testing.T) {
 	}{
 		"not Linux": {nil, 128 << 20},
 		"no limit":  {map[string]string{"proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "max\n"}, 128 << 20},
+		"machine":   {map[string]string{"proc/meminfo": "MemTotal:         524288 kB\nMemFree: 1 kB\n"}, 32 << 20},
 		"container": {map[string]string{"proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "536870912\n"}, 32 << 20},
 		"parent": {map[string]string{
 			"proc/self/cgroup": "0::/a/b\n", "sys/fs/cgroup/a/memory.max": "268435456\n", "sys/fs/cgroup/a/b/memory.max": "max\n",

@@ -35,6 +35,8 @@ const (
 	unlimited = math.MaxInt
 	// maxFlush stays well below the 5 minutes that a group waits for a member in a rebalance.
 	maxFlush = 2 * time.Minute
+	// firstFlushBytes limits a flush until one has shown how long the operators downstream of the caches take.
+	firstFlushBytes = 10 << 20
 	// sizeFactor is the factor by which a commit shrinks after a timeout, and the most by which it may grow at a time.
 	sizeFactor = 8
 	// maxOversized is how many times a single record's transaction may time out while the brokers are responsive.
@@ -42,8 +44,8 @@ const (
 )
 
 // commitLimiter decides how much work goes into one commit. A worker checks the time between records, but it cannot
-// commit in the middle of a flush, so the size of a flush has to be limited beforehand. There are no limits until a flush
-// is slow or a transaction times out, and they grow back when commits are fast again.
+// commit in the middle of a flush, so the size of a flush has to be limited beforehand. The limits shrink if a flush
+// is slow or a transaction times out, and grow when commits are fast.
 type commitLimiter struct {
 	slowFlush time.Duration // a flush that takes this long is too large
 	maxBytes  int           // limit on cached bytes
@@ -61,7 +63,11 @@ func newCommitLimiter(o *WorkerOptions) commitLimiter {
 	if o.TransactionTimeout > 0 {
 		slow = o.TransactionTimeout * 3 / 4
 	}
-	return commitLimiter{slowFlush: min(slow, maxFlush), maxBytes: unlimited, maxSteps: unlimited}
+	l := commitLimiter{slowFlush: min(slow, maxFlush), maxBytes: unlimited, maxSteps: unlimited}
+	if o.CacheBytes > firstFlushBytes {
+		l.maxBytes = firstFlushBytes
+	}
+	return l
 }
 
 // full reports whether the next commit has reached a limit, given the cached bytes.

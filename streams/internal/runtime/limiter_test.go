@@ -381,3 +381,15 @@ func TestEndOffsetsAreRefreshedAfterALongRestore(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeCacheIsUsedOnlyAfterAFastFlush(t *testing.T) {
+	for flush, grows := range map[time.Duration]bool{100 * time.Millisecond: true, 25 * time.Second: false} {
+		l := newCommitLimiter(&WorkerOptions{CacheBytes: 128 << 20, CommitInterval: 30 * time.Second})
+		if !l.full(firstFlushBytes) {
+			t.Fatal("the first flush has no limit")
+		}
+		if l.committed(firstFlushBytes, flush, flush); l.full(4*firstFlushBytes) == grows {
+			t.Errorf("after a flush of %v, the limit is %d", flush, l.maxBytes)
+		}
+	}
+}
