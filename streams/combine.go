@@ -11,8 +11,8 @@ import (
 
 // Combine makes an aggregation combine the records of each key before their repartition topic. A task then sends one partial aggregate
 // for each key and window in each commit, and at least every 100 ms, so a hot key does not limit the app. The results are the same, and
-// there are fewer updates. Records that need no repartition topic are combined too, which saves updates of the store: with [Hopping]
-// windows, each slice between two bounds of windows is added to its windows once. A record that is past its grace period may still count.
+// there are fewer updates. Records that need no repartition topic are combined too, unless their task joins the results. That saves
+// updates of the store: with [Hopping] windows, each slice between two bounds of windows is added to its windows once.
 //
 // It applies to Count, Reduce, [CountDistinct] and [Top] of a stream, except in sliding and session windows, and to Count and Reduce of a
 // grouped table. The function of Reduce must not depend on the order or the grouping of its values, as is true of a sum, a minimum and a
@@ -84,7 +84,9 @@ func aggregateCombined[K, V, KR, P, A, R any](
 	whole := op.State[K, A]{Operator: out.Name, Store: x.store.Name, Key: g.s.key, Value: value}
 	read(x, g.s, true, func(a *assembly) (op.Next[K, V], error) {
 		next, err := out.Build(a)
-		process := f.Combiner(a.Env, whole, windows, next)
+		local, nodes := !g.s.rekeyed, x.Builder.Graph
+		how := op.Combining{Windows: windows, Local: local, Off: nodes.FeedsDropLate(x.Name) || local && nodes.MeetsOtherRecords(x.Name)}
+		process := f.Combiner(a.Env, whole, how, next)
 		if windows == nil {
 			process = op.DropNullValues(a.Env, x.Name, process)
 		}

@@ -117,7 +117,7 @@ func combineSwaps[K, V, A any](
 	g.b.Graph.SetRole(out.Name, graph.Regrouping)
 	whole := op.State[K, A]{Operator: out.Name, Store: x.store.Name, Key: g.key, Value: value}
 	wiring.Connect(g.out, out, func(a *assembly, next op.Next[K, op.Swap[A]]) (op.Next[K, op.Swap[V]], error) {
-		return f.Combiner(a.Env, whole, nil, next), nil
+		return f.Combiner(a.Env, whole, op.Combining{Off: g.b.Graph.FeedsDropLate(x.Name)}, next), nil
 	})
 	in := sendSwaps(x, g, out, x.store.Name+build.CombinedSuffix, x.partialContent(), f.Partial(value))
 	x.store.Content = "combined" // a new topic is filled with all rows, so a store cannot continue with the other one

@@ -224,6 +224,14 @@ func (b *Builder) removeCachesBeforeDropLate() {
 // FeedsDropLate reports whether this node or any node downstream, including across repartition topics, has that mark.
 func (b *Builder) FeedsDropLate(node string) bool { return b.leadsTo(b.dropsLate, node) }
 
+// MeetsOtherRecords reports whether the output of a node is merged with other records in its sub-topology, or is in a store that other
+// nodes read. The result may then depend on when the node gets its records.
+func (b *Builder) MeetsOtherRecords(node string) bool {
+	n := b.nodes[node]
+	return len(n.Parents) > 1 || slices.ContainsFunc(n.Stores, func(store string) bool { return len(b.Users(store)) > 1 }) ||
+		slices.ContainsFunc(n.Children, b.MeetsOtherRecords)
+}
+
 // Users returns the nodes that are connected to a store, in the order of their addition.
 func (b *Builder) Users(store string) []string {
 	return slices.DeleteFunc(slices.Clone(b.order), func(name string) bool { return !slices.Contains(b.nodes[name].Stores, store) })

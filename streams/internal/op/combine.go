@@ -2,10 +2,10 @@ package op
 
 import (
 	"encoding/binary"
+	"errors"
 	"slices"
 	"time"
 
-	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/grid"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
@@ -27,12 +27,12 @@ func Merging[K, V, A any](fold Fold[K, V, A], merge func(key K, a, b A) A) Aggre
 	return Aggregation[K, V, A, A]{
 		Add: func(*Env, State[K, A]) (Step[K, V, A], error) { return fold.Step(), nil },
 		Collect: func(e *Env, s State[K, A]) Step[K, V, A] {
-			// The first value of a reduction becomes its aggregate, which later records may modify while other operators still have that value.
-			own := deepCopy(StoreCodec(e, s.Value, s.Store))
+			x := isolate(e, s)
 			return func(r processor.Record[K, V], _ int64, old A, has bool) (agg A, ok bool, err error) {
-				if agg, ok = fold(r.Key, r.Value, r.NullValue, old, has); ok && !has {
-					agg, err = own(agg)
-				}
+				agg, err = x.apply(old, has, func(old A) A {
+					old, ok = fold(r.Key, r.Value, r.NullValue, old, has)
+					return old
+				})
 				return agg, ok, err
 			}
 		},
@@ -48,23 +48,6 @@ func Merging[K, V, A any](fold Fold[K, V, A], merge func(key K, a, b A) A) Aggre
 	}
 }
 
-// deepCopy returns a function that makes a deep copy, as encoding and decoding would.
-func deepCopy[T any](c statestore.Codec[T]) func(T) (T, error) {
-	var buf []byte
-	direct, _ := copierOf(c).(interface{ Normalize(v T) (T, int, bool) })
-	return func(v T) (_ T, err error) {
-		if direct != nil {
-			if own, _, ok := direct.Normalize(v); ok {
-				return own, nil
-			}
-		}
-		if buf, err = c.Append(buf[:0], v); err != nil {
-			return v, err
-		}
-		return c.Decode(buf)
-	}
-}
-
 const (
 	// maxPartials bounds the memory of a combiner. With more keys than that, few records would be combined anyway.
 	maxPartials = 1 << 14
@@ -74,10 +57,19 @@ const (
 	maxClockSkew = time.Minute
 )
 
+// Combining says when records may be combined.
+type Combining struct {
+	Windows *Windows // nil for none
+	Local   bool     // the aggregation is in the same task, so which records are late must not depend on when they are forwarded
+	Off     bool     // each record is forwarded at once, because an operator downstream would notice a delay
+}
+
 type combiner[K, V, P any] struct {
+	Combining
+
+	seen      int64 // the highest timestamp
 	e         *Env
 	operator  string
-	windows   *Windows // nil for none
 	collect   Step[K, V, P]
 	full      func(P) bool
 	key       codec[K]
@@ -100,15 +92,15 @@ type partial[K, P any] struct {
 
 // Combiner returns the operator that merges the records of each key and pane in memory, and forwards the partial aggregates before each
 // commit. They are thus never part of a commit, and need no store. A partial aggregate has the highest timestamp of its records, which
-// all have the same windows. w is nil if there are none.
-func (f Aggregation[K, V, P, A]) Combiner(e *Env, s State[K, A], w *Windows, next Next[K, P]) Next[K, V] {
+// all have the same windows.
+func (f Aggregation[K, V, P, A]) Combiner(e *Env, s State[K, A], how Combining, next Next[K, P]) Next[K, V] {
 	result := newResult(e, State[K, P]{Operator: s.Operator, Store: s.Store, Key: s.Key, Value: f.Partial(s.Value)})
 	c := &combiner[K, V, P]{
-		e: e, operator: s.Operator, windows: w, collect: f.Collect(e, s), full: f.Full,
+		Combining: how, e: e, operator: s.Operator, collect: f.Collect(e, s), full: f.Full,
 		key: newCodec(e, s.Key, result.Topic), index: map[string]int{}, hold: e.Hold(s.Operator), result: result, next: next,
 	}
-	if w != nil {
-		c.panes = &grid.Panes{Grid: w.Grid}
+	if how.Windows != nil {
+		c.panes = &grid.Panes{Grid: how.Windows.Grid}
 	}
 	e.combiners = append(e.combiners, c.flush)
 	return DropNullKeys(e, s.Operator, c.process)
@@ -126,22 +118,43 @@ func (e *Env) Flush() (flushed bool, _ error) {
 }
 
 func (c *combiner[K, V, P]) process(r processor.Record[K, V]) error {
+	c.seen = max(c.seen, r.Timestamp)
+	if mayBeLate := c.Local && c.Windows != nil && r.Timestamp < subTime(c.seen, c.Windows.Grace); !mayBeLate {
+		// The rows of a fill must be the same records each time, and a host that is not a task does not flush.
+		return c.add(&r, c.Off || c.e.Filling() || c.e.tracker == nil)
+	}
+	if _, err := c.flush(); err != nil {
+		return err
+	}
+	return c.add(&r, true)
+}
+
+func (c *combiner[K, V, P]) add(r *processor.Record[K, V], thenFlush bool) error {
 	c.e.Enter(c.operator)
 	p, err := c.find(r.Key, r.Timestamp)
 	if err != nil {
 		return Fail(c.operator, processor.Serialize, err)
 	}
-	if c.e.tracker != nil {
-		c.e.tracker.NoteEffect() // first, since a function may modify the partial aggregate before it panics
-	}
-	value, ok, err := c.collect(r, 0, p.value, p.ok)
-	if err != nil {
+	value, ok, err := c.collect(*r, 0, p.value, p.ok)
+	if errors.Is(err, errLargePartial) {
+		if _, err := c.flush(); err != nil {
+			return err
+		}
+		return c.add(r, true)
+	} else if err != nil {
 		return Fail(c.operator, processor.Process, err)
 	}
+	if c.e.tracker != nil {
+		c.e.tracker.NoteEffect()
+	}
+	if !p.ok { // the record that has added it may have failed
+		p.at = r.Timestamp
+	}
 	p.value, p.ok, p.at = value, ok, max(p.at, r.Timestamp)
-	c.hold.Lower(r.Timestamp)
-	// The rows of a fill must be the same records each time, and a host that is not a task does not flush.
-	if len(c.partials) >= maxPartials || c.full != nil && ok && c.full(value) || c.e.Filling() || c.e.tracker == nil {
+	if !thenFlush || len(c.partials) > 1 { // a record that passes on its own must find the time that it would without a combiner
+		c.hold.Lower(r.Timestamp)
+	}
+	if thenFlush || len(c.partials) >= maxPartials || c.full != nil && ok && c.full(value) {
 		_, err = c.flush()
 	} else if !c.scheduled {
 		c.schedule()
@@ -171,7 +184,7 @@ func (c *combiner[K, V, P]) pane(at int64) int64 {
 		return at
 	case c.panes == nil:
 		return 0
-	case at < c.windows.Start:
+	case at < c.Windows.Start:
 		return -1
 	case c.panes.Advance == 0: // one unlimited window
 		return 0

@@ -40,12 +40,9 @@ func (g *TableAggregator[K, V, A]) Step(r processor.Record[K, Swap[V]], _ int64,
 // the rows that entered the group, and that of the rows that left.
 func (g *TableAggregator[K, V, A]) Sums(add, subtract func(a, b A) A) Aggregation[K, Swap[V], Swap[A], A] {
 	collect := func(e *Env, s State[K, A]) Step[K, Swap[V], Swap[A]] {
-		own := deepCopy(StoreCodec(e, s.Value, s.Store))
+		x := isolate(e, s)
 		sum := func(key K, value V, old A, has bool) (A, error) {
-			if old = g.Add(key, value, old, has); has {
-				return old, nil
-			}
-			return own(old)
+			return x.apply(old, has, func(old A) A { return g.Add(key, value, old, has) })
 		}
 		return func(r processor.Record[K, Swap[V]], _ int64, p Swap[A], _ bool) (_ Swap[A], _ bool, err error) {
 			if r.Value.HasNew {
@@ -64,19 +61,26 @@ func (g *TableAggregator[K, V, A]) Sums(add, subtract func(a, b A) A) Aggregatio
 // Differences returns the combined form of g for aggregates that can only be merged. A partial aggregate starts as the initial one, and
 // rows are added to it and subtracted from it.
 func (g *TableAggregator[K, V, A]) Differences(merge func(key K, a, b A) A) Aggregation[K, Swap[V], Swap[A], A] {
-	step := Fold[K, Swap[V], Swap[A]](func(key K, s Swap[V], _ bool, p Swap[A], has bool) (Swap[A], bool) {
-		if !has {
-			p = Swap[A]{New: g.Initial(), HasNew: true}
+	collect := func(e *Env, s State[K, A]) Step[K, Swap[V], Swap[A]] {
+		x := isolate(e, s)
+		return func(r processor.Record[K, Swap[V]], _ int64, p Swap[A], has bool) (_ Swap[A], _ bool, err error) {
+			p.New, err = x.apply(p.New, has, func(agg A) A {
+				if !has {
+					agg = g.Initial()
+				}
+				if r.Value.HasOld {
+					agg = g.Subtract(r.Key, r.Value.Old, agg)
+				}
+				if r.Value.HasNew {
+					agg = g.Add(r.Key, r.Value.New, agg, true)
+				}
+				return agg
+			})
+			p.HasNew = true
+			return p, true, err
 		}
-		if s.HasOld {
-			p.New = g.Subtract(key, s.Old, p.New)
-		}
-		if s.HasNew {
-			p.New = g.Add(key, s.New, p.New, true)
-		}
-		return p, true
-	}).Step()
-	return g.combined(func(*Env, State[K, A]) Step[K, Swap[V], Swap[A]] { return step }, merge, nil)
+	}
+	return g.combined(collect, merge, nil)
 }
 
 func (g *TableAggregator[K, V, A]) combined(
