@@ -16,11 +16,12 @@ func TestReportKeepsManualSection(t *testing.T) {
 		t.Fatalf("without an existing page: %v", err)
 	}
 	const manual = bench.ManualHeading + "\n### Failover\n\nAbout 3 s.\n"
-	if err := os.WriteFile(path, []byte("# Performance\n\nStale results.\n"+manual), 0o600); err != nil {
+	const lead = "# Performance\n\n## Nexmark\n\nFast.\n\n## Overview\n"
+	if err := os.WriteFile(path, []byte(lead+"\nStale results.\n"+manual), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 {
-		if err := bench.WriteReport(dir, nil, "", false); err != nil {
+	for _, partial := range []bool{false, true, false} {
+		if err := bench.WriteReport(dir, nil, "", partial); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -28,7 +29,7 @@ func TestReportKeepsManualSection(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if page := string(data); strings.Contains(page, "Stale") || !strings.HasSuffix(page, manual) || strings.Count(page, manual) != 1 {
+	if page := string(data); !strings.HasPrefix(page, lead) || strings.Contains(page, "Stale") || !strings.HasSuffix(page, manual) || strings.Count(page, manual) != 1 {
 		t.Errorf("want new results followed by the manual section, got:\n%s", page)
 	}
 }

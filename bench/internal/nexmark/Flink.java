@@ -9,6 +9,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.IntStream;
+import javax.management.AttributeNotFoundException;
+import javax.management.InstanceNotFoundException;
 import javax.management.JMException;
 import javax.management.MBeanServer;
 import javax.management.ObjectName;
@@ -22,8 +24,8 @@ import org.apache.flink.table.functions.ScalarFunction;
 
 /**
  * Runs Nexmark queries on Flink, one after the other in one JVM. Each line of the input is a job, with tabs between the prefix of the
- * input topics, the output topic, the number of records that are its warm-up, its key columns and its SQL. Each line of the output has the
- * records that a job had read after its warm-up, and its nanoseconds of CPU time from then on.
+ * input topics, the output topic, the number of records that are its warm-up, its key columns and its SQL. Each line of the output is the
+ * nanoseconds of CPU time of a job. Its start-up is left out, and its warm-up counts at the rate of the records that follow.
  */
 public final class Flink {
   private static final String PERSON =
@@ -32,6 +34,7 @@ public final class Flink {
       "id BIGINT, itemName STRING, description STRING, initialBid BIGINT, reserve BIGINT, dateTime BIGINT, expires BIGINT, seller BIGINT,"
           + " category BIGINT, extra STRING";
   private static final String BID = "auction BIGINT, bidder BIGINT, price BIGINT, channel STRING, url STRING, dateTime BIGINT, extra STRING";
+  private static final String OFFER = "auction BIGINT, bidder BIGINT, price BIGINT, dateTime BIGINT";
 
   private final String brokers;
   private final String directory;
@@ -56,16 +59,23 @@ public final class Flink {
   private void run(String prefix, String output, long warmUp, List<String> key, String sql) throws Exception {
     Table results = environment(prefix).sqlQuery(expand(sql));
     CompletableFuture<?> job = results.executeInsert(sink(results, output, key)).getJobClient().orElseThrow().getJobExecutionResult();
-    long read = 0;
-    while (read < warmUp && !job.isDone()) {
-      Thread.sleep(20);
-      read = recordsRead();
+    Sample warm = null;
+    Sample last = new Sample(0, 0);
+    for (; !job.isDone(); Thread.sleep(warm == null ? 20 : 100)) {
+      Sample now = new Sample(recordsRead(), cpuTime());
+      last = now.records > last.records ? now : last;
+      warm = warm == null && now.records >= warmUp ? now : warm;
     }
-    long before = cpuTime();
     job.get();
-    System.out.println(read + " " + (cpuTime() - before));
+    if (warm == null || last == warm) {
+      throw new IllegalStateException("the job ended with its warm-up: use more events");
+    }
+    double perRecord = (double) (last.cpu - warm.cpu) / (last.records - warm.records);
+    System.out.println(cpuTime() - warm.cpu + Math.round(perRecord * warm.records));
     System.gc();
   }
+
+  private record Sample(long records, long cpu) {}
 
   private static long cpuTime() {
     return ManagementFactory.getPlatformMXBean(OperatingSystemMXBean.class).getProcessCpuTime();
@@ -75,7 +85,11 @@ public final class Flink {
     MBeanServer beans = ManagementFactory.getPlatformMBeanServer();
     long total = 0;
     for (ObjectName name : beans.queryNames(new ObjectName("kafka.consumer:type=consumer-fetch-manager-metrics,client-id=*"), null)) {
-      total += ((Number) beans.getAttribute(name, "records-consumed-total")).longValue();
+      try {
+        total += ((Number) beans.getAttribute(name, "records-consumed-total")).longValue();
+      } catch (InstanceNotFoundException | AttributeNotFoundException startingOrClosed) {
+        return 0;
+      }
     }
     return total;
   }
@@ -106,19 +120,28 @@ public final class Flink {
             Map.entry("table.exec.sink.upsert-materialize", "NONE"))
         .forEach(c::setString);
     TableEnvironment env = TableEnvironment.create(c);
-    Map.of("person", PERSON, "auction", AUCTION, "bid", BID).forEach((name, columns) -> env.executeSql(expand("""
-        CREATE TABLE %s (%s, ts AS TO_TIMESTAMP_LTZ(dateTime, 3), WATERMARK FOR ts AS ts - INTERVAL '4' SECOND) WITH (
-          'connector' = 'kafka', 'topic' = '%ss', 'properties.bootstrap.servers' = '%s', 'format' = 'json',
-          'scan.startup.mode' = 'earliest-offset', 'scan.bounded.mode' = 'latest-offset')
-        """.formatted(name, columns, prefix + name, brokers))));
-    env.executeSql(expand("""
-        CREATE VIEW daily AS SELECT *, dateTime - MOD(dateTime, 86400000) AS `day`,
-          CASE WHEN price < 10000 THEN 1 WHEN price < 1000000 THEN 2 ELSE 3 END AS band FROM bid
-        """));
+    createTable(env, "person", PERSON, prefix + "persons");
+    createTable(env, "auction", AUCTION, prefix + "auctions");
+    createTable(env, "bid", BID, prefix + "bids");
+    createTable(env, "offer", OFFER, prefix + "bids");
+    for (String bids : List.of("bid", "offer")) {
+      env.executeSql(expand("""
+          CREATE VIEW daily_%1$s AS SELECT *, dateTime - MOD(dateTime, 86400000) AS `day`,
+            CASE WHEN price < 10000 THEN 1 WHEN price < 1000000 THEN 2 ELSE 3 END AS band FROM %1$s
+          """.formatted(bids)));
+    }
     env.createTemporarySystemFunction("millis", Millis.class);
     env.createTemporarySystemFunction("side", Side.class);
     env.createTemporarySystemFunction("countC", CountC.class);
     return env;
+  }
+
+  private void createTable(TableEnvironment env, String name, String columns, String topic) {
+    env.executeSql(expand("""
+        CREATE TABLE %s (%s, ts AS TO_TIMESTAMP_LTZ(dateTime, 3), WATERMARK FOR ts AS ts - INTERVAL '4' SECOND) WITH (
+          'connector' = 'kafka', 'topic' = '%s', 'properties.bootstrap.servers' = '%s', 'format' = 'json',
+          'scan.startup.mode' = 'earliest-offset', 'scan.bounded.mode' = 'latest-offset')
+        """.formatted(name, columns, topic, brokers)));
   }
 
   /** Replaces the abbreviations in a statement, and quotes the column whose name is a keyword. */

@@ -51,23 +51,20 @@ func startFlink(ctx context.Context, libs, brokers, dir string) (*flink, error) 
 	return &flink{cmd, jobs, bufio.NewReader(results), sections(flinkSQL)}, cmd.Start()
 }
 
-// run runs a query on input topics that have this many records for it. It returns what the whole input costs at the rate after a warm-up.
+// run runs a query on input topics that have this many records for it. It returns the CPU time, without start-up.
 func (f *flink) run(query, prefix, output string, records int64) (time.Duration, error) {
-	const warmUpShare = 5
+	const warmUpShare = 3
 	q := f.queries[query]
 	_, err := fmt.Fprintf(f.jobs, "%s\t%s\t%d\t%s\t%s\n", prefix, output, records/warmUpShare, strings.Join(q.words, " "),
 		strings.ReplaceAll(q.sql, "\n", " "))
-	var warmUp, cpu int64
+	var cpu time.Duration
 	if err == nil {
-		_, err = fmt.Fscanln(f.results, &warmUp, &cpu)
+		_, err = fmt.Fscanln(f.results, &cpu)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("run %s on Flink: %w", query, err)
 	}
-	if warmUp >= records {
-		return 0, fmt.Errorf("%s on Flink had read its input when its warm-up ended: use more events", query)
-	}
-	return time.Duration(float64(cpu) * float64(records) / float64(records-warmUp)), nil
+	return cpu, nil
 }
 
 func (f *flink) stop() error { return errors.Join(f.jobs.Close(), f.cmd.Wait()) }

@@ -1,5 +1,5 @@
 -- The queries for Flink. A query that updates its results names their key. They follow those of the Nexmark suite, with the columns of
--- examples/nexmark. Times are formatted only where the result is text.
+-- examples/nexmark. Times are formatted only where the result is text, and the table offer has the numbers of the bids.
 
 -- q0
 SELECT auction, bidder, price, dateTime, extra FROM bid
@@ -8,7 +8,7 @@ SELECT auction, bidder, price, dateTime, extra FROM bid
 SELECT auction, bidder, 0.908 * price AS price, dateTime, extra FROM bid
 
 -- q2
-SELECT auction, price FROM bid WHERE MOD(auction, 123) = 0
+SELECT auction, price FROM offer WHERE MOD(auction, 123) = 0
 
 -- q3
 SELECT P.name, P.city, P.state, A.id FROM auction A JOIN person P ON A.seller = P.id
@@ -16,14 +16,14 @@ WHERE A.category = 10 AND P.state IN ('OR', 'ID', 'CA')
 
 -- q4 category
 SELECT category, AVG(best) AS price FROM (
-  SELECT A.category, MAX(B.price) AS best FROM auction A JOIN bid B ON A.id = B.auction
+  SELECT A.category, MAX(B.price) AS best FROM auction A JOIN offer B ON A.id = B.auction
   WHERE B.dateTime BETWEEN A.dateTime AND A.expires GROUP BY A.id, A.category
 ) GROUP BY category
 
 -- q5
 WITH counts AS (
   SELECT auction, COUNT(*) AS num, window_start, window_end
-  FROM TABLE(HOP(TABLE bid, DESCRIPTOR(ts), INTERVAL '2' SECOND, INTERVAL '10' SECOND)) GROUP BY auction, window_start, window_end)
+  FROM TABLE(HOP(TABLE offer, DESCRIPTOR(ts), INTERVAL '2' SECOND, INTERVAL '10' SECOND)) GROUP BY auction, window_start, window_end)
 SELECT millis(C.window_start) AS windowStart, C.num, ARRAY[C.auction] AS auctions
 FROM counts C JOIN (SELECT MAX(num) AS most, window_start, window_end FROM counts GROUP BY window_start, window_end) M
 ON C.window_start = M.window_start AND C.window_end = M.window_end AND C.num >= M.most
@@ -64,15 +64,15 @@ SELECT CONCAT_WS(',', DATE_FORMAT(ts, 'yyyy-MM-dd/HH:mm'), CAST(auction AS STRIN
 -- q11
 SELECT bidder, COUNT(*) AS bids, millis(SESSION_START(ts, INTERVAL '10' SECOND)) AS sessionStart,
   millis(SESSION_END(ts, INTERVAL '10' SECOND)) AS sessionEnd
-FROM bid GROUP BY bidder, SESSION(ts, INTERVAL '10' SECOND)
+FROM offer GROUP BY bidder, SESSION(ts, INTERVAL '10' SECOND)
 
 -- q12
-WITH arrivals AS (SELECT *, PROCTIME() AS arrival FROM bid)
+WITH arrivals AS (SELECT *, PROCTIME() AS arrival FROM offer)
 SELECT bidder, COUNT(*) AS bids, millis(window_start) AS sessionStart, millis(window_end) AS sessionEnd
 FROM TABLE(TUMBLE(TABLE arrivals, DESCRIPTOR(arrival), INTERVAL '10' SECOND)) GROUP BY bidder, window_start, window_end
 
 -- q13
-SELECT auction, bidder, price, dateTime, side(MOD(auction, 10000)) AS `value` FROM bid
+SELECT auction, bidder, price, dateTime, side(MOD(auction, 10000)) AS `value` FROM offer
 
 -- q14
 SELECT auction, bidder, 0.908 * price AS price, dateTime, extra,
@@ -82,15 +82,15 @@ FROM bid WHERE 0.908 * price > 1000000 AND 0.908 * price < 50000000
 
 -- q15 day
 SELECT `day`, byBand(count(*)) AS bids, byBand(count(DISTINCT bidder)) AS bidders,
-  byBand(count(DISTINCT auction)) AS auctions FROM daily GROUP BY `day`
+  byBand(count(DISTINCT auction)) AS auctions FROM daily_offer GROUP BY `day`
 
 -- q16 channel day
 SELECT channel, `day`, MAX(dateTime) AS latest, byBand(count(*)) AS bids, byBand(count(DISTINCT bidder)) AS bidders,
-  byBand(count(DISTINCT auction)) AS auctions FROM daily GROUP BY channel, `day`
+  byBand(count(DISTINCT auction)) AS auctions FROM daily_bid GROUP BY channel, `day`
 
 -- q17 auction day
 SELECT auction, `day`, byBand(count(*)) AS bids, MIN(price) AS minPrice, MAX(price) AS maxPrice, AVG(price) AS meanPrice, SUM(price) AS sumPrice
-FROM daily GROUP BY auction, `day`
+FROM daily_offer GROUP BY auction, `day`
 
 -- q18 auction bidder
 SELECT auction, bidder, price, channel, url, dateTime, extra

@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -39,6 +40,17 @@ func TestQueriesEqualSQL(t *testing.T) {
 		if err := o.run(t.Context(), nil); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestFlinkEqualsSQL(t *testing.T) {
+	if os.Getenv("FLINK_LIBS") == "" {
+		t.Skip("FLINK_LIBS is not set")
+	}
+	o := testOptions(t)
+	o.events, o.rate, o.flinkLibs = 1_000_000, 3000, os.Getenv("FLINK_LIBS")
+	if err := o.run(t.Context(), []string{"q7", "q15"}); err != nil {
+		t.Fatal(err)
 	}
 }
 

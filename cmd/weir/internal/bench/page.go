@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/weirstream/weir/bench"
 )
@@ -13,26 +14,37 @@ import (
 // ManualHeading starts the part of the page that is maintained by hand, with the results of other tools.
 const ManualHeading = "\n## Other measurements\n"
 
-// WriteReport writes the page and the chart to dir. It keeps an existing page's text from ManualHeading on. If
+// overviewHeading ends the first part of a page, if that is maintained by hand too.
+const (
+	title           = "# Performance\n"
+	overviewHeading = "\n## Overview\n"
+)
+
+// WriteReport writes the page and the chart to dir. It keeps an existing page's text up to its overview, and from ManualHeading on. If
 // the run was partial, it only updates the rows of an existing page.
 func WriteReport(dir string, rows []*bench.Row, reasons string, partial bool) error {
 	const chartName = "performance.svg"
 	path := filepath.Join(dir, "performance.md")
-	old, err := os.ReadFile(path) //nolint:gosec // a path given by the user
+	text, err := os.ReadFile(path) //nolint:gosec // a path given by the user
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	old, lead := string(text), title
+	if before, after, ok := strings.Cut(old, overviewHeading); ok {
+		old, lead = title+after, before+overviewHeading
+	}
+	write := func(page string) error {
+		return os.WriteFile(path, []byte(lead+strings.TrimPrefix(page, title)), 0o644) //nolint:gosec // public documentation
 	}
 	var page, chart bytes.Buffer
 	if err := errors.Join(bench.WriteMarkdown(&page, rows, chartName, reasons), bench.WriteSVG(&chart, rows)); err != nil {
 		return err
 	}
 	if partial && len(old) > 0 {
-		return os.WriteFile(path, []byte(MergePage(string(old), page.String())), 0o644) //nolint:gosec // public documentation
+		return write(MergePage(old, page.String()))
 	}
-	if i := bytes.Index(old, []byte(ManualHeading)); i >= 0 {
-		page.Write(old[i:])
+	if i := strings.Index(old, ManualHeading); i >= 0 {
+		page.WriteString(old[i:])
 	}
-	return errors.Join(
-		os.WriteFile(path, page.Bytes(), 0o644),                           //nolint:gosec // public documentation
-		os.WriteFile(filepath.Join(dir, chartName), chart.Bytes(), 0o644)) //nolint:gosec // public documentation
+	return errors.Join(write(page.String()), os.WriteFile(filepath.Join(dir, chartName), chart.Bytes(), 0o644)) //nolint:gosec // public documentation
 }
