@@ -122,6 +122,7 @@ type Store struct {
 	Combined         bool              // its records were combined before their repartition topic
 	Timed            bool              // it has timers in event time
 	Seen             bool              // its rows say that a record was forwarded; see [Store.WaitsForOutput]
+	Regrouped        bool              // an aggregation gets the difference between its old and new rows, which a replay repeats only if it finds the old ones
 	Keys             Keys
 	Migrations       []Migration // by ascending version, without gaps
 	Origin           Origin

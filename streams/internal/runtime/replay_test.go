@@ -2,6 +2,7 @@ package runtime_test
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -54,6 +55,32 @@ func TestUpdateRetractsAfterAFailure(t *testing.T) {
 			}
 			rows, _ := tc.play(t, false, func(r *runtime.Simulation) { r.FailAt(step, true) })
 			if !slices.Equal(liveRows(rows), []string{"c=x"}) {
+				t.Errorf("%s, crash at step %d: the output has %v", name, step, rows)
+			}
+		}
+	}
+}
+
+// If the changelog of a table were ahead of its output, the replay would subtract each row and add it again.
+func TestRegroupedRowsSurviveAFailure(t *testing.T) {
+	t.Parallel()
+	str := serde.String()
+	for name, opts := range map[string][]streams.Option{"plain": nil, "combined": {streams.Combine()}} {
+		tc := joinCase{faultyBatches: 4, rows: true, batches: [][]runtime.Message{
+			{message("l", "a", "x", 1), message("l", "b", "y", 1), message("l", "c", "z", 1)}, nil, nil, nil, nil, nil,
+		}}
+		tc.build = func(b *streams.Builder) {
+			rows := streams.From(b, "l", str, str).ToTable(streams.Store("l"))
+			counts := streams.GroupTableBy(rows, func(k, v string) (string, string) { return v, k }, str, str).Count(opts...)
+			streams.MapValues(counts.ToStream(), func(_ string, n int64) string { return strconv.FormatBool(n > 0) }).To("out", str, str)
+		}
+		_, run := tc.play(t, false, func(*runtime.Simulation) {})
+		for step, kind := range run.Steps() {
+			if kind != "sent" {
+				continue
+			}
+			rows, _ := tc.play(t, false, func(r *runtime.Simulation) { r.FailAt(step, true) })
+			if !slices.Equal(liveRows(rows), []string{"x=true", "y=true", "z=true"}) {
 				t.Errorf("%s, crash at step %d: the output has %v", name, step, rows)
 			}
 		}

@@ -16,6 +16,7 @@ import (
 // where a tombstone that came before the merged session would lose all records of the old one.
 //
 // Some rows are held back for the same reason, such as the id of a record that is not a duplicate: see [graph.Store.WaitsForOutput].
+// So are those of a table that is regrouped, except for one that the changelog may reject, which is checked at once.
 
 // heldChanges are the changes of a store that wait for [Task.logHeldChanges].
 type heldChanges struct {
@@ -28,7 +29,7 @@ func (c *changelog) holdsChanges() bool { return !c.t.o.Transactional && c.t.syn
 
 // holdsTombstones reports whether the store's tombstones are held back.
 func (c *changelog) holdsTombstones() bool {
-	return c.holdsChanges() && (c.s.desc.Kind == graph.KeyValue || c.s.desc.Kind == graph.Session)
+	return c.holdsChanges() && (c.s.desc.Kind == graph.KeyValue || c.s.desc.Kind == graph.Session || c.s.desc.Regrouped)
 }
 
 // holdsRow reports whether the rows with a key are held back.
@@ -40,7 +41,7 @@ func (c *changelog) holdsRow(key []byte) bool {
 func (c *changelog) holdBack(key, value []byte, timestamp int64) bool {
 	switch held := &c.s.held; {
 	case value != nil:
-		if delete(held.tombstones, string(key)); !c.holdsRow(key) {
+		if delete(held.tombstones, string(key)); !c.holdsRow(key) && (!c.s.desc.Regrouped || !c.holdsChanges()) {
 			return false
 		}
 		held.rows.add(key, value, timestamp)
