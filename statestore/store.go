@@ -200,7 +200,7 @@ type Change[K, V any] struct {
 // KeyValue is a typed key-value store. Keys are ordered by their encoded bytes.
 //
 // Stores of every kind may be written during an iteration. The iteration sees changes to rows that it has not reached
-// yet, and does not revisit rows that it has passed. The task must not commit during an iteration.
+// yet, and does not revisit rows that it has passed. It ends at the stream time of its start. The task must not commit during an iteration.
 type KeyValue[K, V any] interface {
 	// Get returns the value of a key.
 	Get(key K) (value V, ok bool, err error)
@@ -230,7 +230,7 @@ type KeyValue[K, V any] interface {
 }
 
 // Window is a typed window store, whose rows are identified by key and window start. The store's stream time is the
-// largest start that has been put. Rows that start at or before stream time minus the retention are expired, and writes
+// largest start that has been put or deleted. Rows that start at or before stream time minus the retention are expired, and writes
 // to them are ignored.
 type Window[K, V any] interface {
 	// Time returns the store's stream time, or NoTimestamp before the first put.
@@ -260,7 +260,7 @@ type Window[K, V any] interface {
 }
 
 // Session is a typed session store, whose rows are identified by key, session start and session end (both inclusive).
-// The store's stream time is the largest end that has been put. Sessions that end at or before stream time minus the
+// The store's stream time is the largest end that has been put or removed. Sessions that end at or before stream time minus the
 // retention are expired, and writes to them are ignored.
 type Session[K, V any] interface {
 	// Get returns one session.

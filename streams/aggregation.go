@@ -17,6 +17,7 @@ type aggregateSpec[K, V, A any] struct {
 	merge   func(key K, a, b A) A // for Combine; nil if only the user knows how
 
 	ignoresValues bool // fold does not read the values of records
+	reduces       bool // the first value is the aggregate
 }
 
 // storeKind holds what differs between plain, windowed and session aggregations: the store, its key serde, and the
@@ -71,6 +72,7 @@ func aggregate[K, V, KR, A, R any](g *Grouped[K, V], f aggregateSpec[K, V, A], k
 	value, err := build.PickValue(x.Builder, x.Options.Value, f.value)
 	x.Check(err)
 	if merge := build.Merger(x.Step, f.merge, needEachRecord); merge != nil {
+		x.dropsNulls = f.reduces // a null value has no partial aggregate
 		return aggregateCombined(x, g, k, value, op.Merging(f.fold, merge))
 	}
 	fold := f.fold.Deleting(build.Gone[A](x.Step, x.store))

@@ -11,12 +11,15 @@ import (
 
 // Combine makes an aggregation combine the records of each key before their repartition topic. A task then sends one partial aggregate
 // for each key and window in each commit, and at least every 100 ms, so a hot key does not limit the app. The results are the same, and
-// there are fewer updates. Records that need no repartition topic are combined too, unless their task joins the results. That saves
+// there are fewer updates. But if a merge fails, all records of that partial aggregate do.
+//
+// Records that need no repartition topic are combined too, unless their task looks the results up. That saves
 // updates of the store: with [Hopping] windows, each slice between two bounds of windows is added to its windows once.
 //
 // It applies to Count, Reduce, [CountDistinct] and [Top] of a stream, except in sliding and session windows, and to Count and Reduce of a
 // grouped table. The function of Reduce must not depend on the order or the grouping of its values, as is true of a sum, a minimum and a
-// maximum. It excludes the options for late records and, for a stream, [TTL], [Versioned] and [DeleteWhen].
+// maximum. It gets no tombstones, also in windows. Combine excludes the options for late records and, for a stream, [TTL],
+// [Versioned] and [DeleteWhen].
 //
 //	in                --(a,x)--(a,y)--(b,z)--(a,z)--commit-------->
 //	topic             ------------------------------(a,3)--(b,1)-->
@@ -85,7 +88,7 @@ func aggregateCombined[K, V, KR, P, A, R any](
 	read(x, g.s, true, func(a *assembly) (op.Next[K, V], error) {
 		next, err := out.Build(a)
 		local, nodes := !g.s.rekeyed, x.Builder.Graph
-		how := op.Combining{Windows: windows, Local: local, Off: nodes.FeedsDropLate(x.Name) || local && nodes.MeetsOtherRecords(x.Name)}
+		how := op.Combining{Windows: windows, Local: local, Off: nodes.FeedsDropLate(x.Name) || local && nodes.IsLookedUp(x.Name)}
 		process := f.Combiner(a.Env, whole, how, next)
 		if windows == nil {
 			process = op.DropNullValues(a.Env, x.Name, process)

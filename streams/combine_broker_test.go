@@ -47,6 +47,8 @@ func combinedPrograms() map[string]func(in *strs, opts ...streams.Option) *strs 
 			return streams.MapValues(sums.ToStream(), func(_ string, v basket) string { return fmt.Sprintf("%.50v", v) })
 		}
 	}
+	enlarge13 := func(_, n string) string { return strings.Repeat(n, map[bool]int{true: 1 << 20, false: 1}[n == "13"]) }
+	printed := func(_ string, n int64) string { return fmt.Sprint(n) }
 	return map[string]func(*strs, ...streams.Option) *strs{
 		"no encoding":  reduce(func(v *basket) { v.Sum = math.NaN() }, addBaskets),
 		"too large":    reduce(func(v *basket) { v.Text = strings.Repeat("x", 2<<20) }, addBaskets),
@@ -57,6 +59,14 @@ func combinedPrograms() map[string]func(in *strs, opts ...streams.Option) *strs 
 			}
 			return a
 		}),
+		"large, into the value": reduce(func(v *basket) { v.Text = strings.Repeat("x", 300<<10) }, func(a, b basket) basket { return addBaskets(b, a) }),
+		"large rank": func(in *strs, opts ...streams.Option) *strs {
+			top := streams.Top(streams.GroupByKey(streams.MapValues(in, enlarge13)), 3, strings.Compare, opts...)
+			return streams.ToStreamBy(top, func(r streams.Ranked[string], _ string) string { return fmt.Sprint(r.Rank) })
+		},
+		"large member": func(in *strs, opts ...streams.Option) *strs {
+			return streams.MapValues(streams.CountDistinct(streams.GroupByKey(in), enlarge13, opts...).ToStream(), printed)
+		},
 		"lookup": func(in *strs, opts ...streams.Option) *strs {
 			counts := streams.JoinTable(in, streams.GroupByKey(in).Count(opts...), func(_, v string, n int64) string { return fmt.Sprint(v, ":", n) })
 			return streams.SelectKey(counts, value)

@@ -31,7 +31,7 @@ func (t *TimeWindowed[K, V]) Reduce(combine func(aggregate, value V) V, opts ...
 
 func reducer[K, V any](combine func(V, V) V, value serde.Serde[V]) aggregateSpec[K, V, V] {
 	return aggregateSpec[K, V, V]{
-		prefix: "KSTREAM-REDUCE", nilFunc: combine == nil, value: value, fold: op.Reduce[K](combine),
+		prefix: "KSTREAM-REDUCE", nilFunc: combine == nil, value: value, fold: op.Reduce[K](combine), reduces: true,
 		merge: func(_ K, a, b V) V { return combine(a, b) },
 	}
 }

@@ -22,9 +22,11 @@ func bandsOf(price int64) bands {
 	}
 }
 
-func (a bands) plus(b bands) bands  { return bands{a[0] + b[0], a[1] + b[1], a[2] + b[2], a[3] + b[3]} }
+func (a bands) plus(b bands) bands { return bands{a[0] + b[0], a[1] + b[1], a[2] + b[2], a[3] + b[3]} }
+
 func (a bands) minus(b bands) bands { return bands{a[0] - b[0], a[1] - b[1], a[2] - b[2], a[3] - b[3]} }
-func (a bands) present() bands      { return bands{min(a[0], 1), min(a[1], 1), min(a[2], 1), min(a[3], 1)} }
+
+func (a bands) present() bands { return bands{min(a[0], 1), min(a[1], 1), min(a[2], 1), min(a[3], 1)} }
 
 // activity is the report of a day.
 type activity struct {

@@ -83,8 +83,8 @@ func TestJudgeNoticesWrongRows(t *testing.T) {
 func TestMeanLeavesOutPlainFormsAndQueriesWithoutFlink(t *testing.T) {
 	var out strings.Builder
 	table := newTable(&out, 1_000_000)
-	for query, flink := range map[string]time.Duration{"q1": 2, "q5": 8, "q5-plain": 100, "q6": 0} {
-		table.add(row{query: query, cpu: time.Second, elapsed: time.Second, flink: flink * time.Second})
+	for query, flink := range map[string]int{"q1": 2, "q5": 8, "q5-plain": 100, "q6": 0} {
+		table.add(row{query: query, cpu: time.Second, elapsed: time.Second, flink: time.Duration(flink) * time.Second})
 	}
 	table.summarize()
 	if chart := string(table.chart()); !strings.Contains(out.String(), "mean | | | 4.0×") || strings.Contains(chart, "%!") {

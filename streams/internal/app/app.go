@@ -286,7 +286,7 @@ func (a *App) worker(i int, h *stateDir, holdings *runtime.OffsetSums, setup *ru
 			}, r)
 		}),
 		CommitInterval: c.CommitInterval, BacklogInterval: a.backlogInterval,
-		CacheBytes: max(1, c.CacheBytes/c.Workers), RestoreBytes: c.RestoreBytes / c.Workers,
+		CacheBytes: max(1, c.CacheBytes/c.Workers), FirstFlushBytes: minCacheBytes / c.Workers, RestoreBytes: c.RestoreBytes / c.Workers,
 		Buffered: c.Buffered, PollRecords: pollRecords, StopTimeout: c.StopTimeout, TransactionTimeout: timeout,
 		ResetToEnd: c.ResetToEnd, Leave: c.LeaveOnStop || c.StopAtEnd, AcceptableLag: c.AcceptableLag, ProbingInterval: c.ProbingInterval,
 		Counters: a.metrics.counter, Flows: a.newFlows(), Trace: c.traceFunc(),

@@ -9,8 +9,11 @@ import (
 	"strings"
 )
 
+// minCacheBytes is the lowest default of CacheBytes.
+const minCacheBytes = 10 << 20
+
 // defaultCacheBytes returns the default of CacheBytes for a memory limit.
-func defaultCacheBytes(limit int64) int { return int(min(max(limit/16, 10<<20), 128<<20)) }
+func defaultCacheBytes(limit int64) int { return int(min(max(limit/16, minCacheBytes), 128<<20)) }
 
 // memoryLimit returns the lowest of GOMEMLIMIT, the machine's memory and the limits of the process's control groups, or math.MaxInt64.
 func memoryLimit(root fs.FS) int64 {

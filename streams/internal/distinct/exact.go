@@ -4,6 +4,7 @@ package distinct
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"reflect"
@@ -118,10 +119,10 @@ func (m Members[K, V, M]) OfStream() op.Aggregation[K, V, Set, int64] {
 			return c.addValue, err
 		},
 		Collect: func(e *op.Env, s op.State[K, int64]) op.Step[K, V, Set] {
-			encode := m.encoder(e, s.Store)
+			encode, limit := m.encoder(e, s.Store), e.PartialLimit(s.Store)
 			return func(r processor.Record[K, V], _ int64, set Set, _ bool) (Set, bool, error) {
 				member, err := encode(r.Key, r.Value)
-				if err == nil {
+				if err = cmp.Or(err, op.CheckPartial(len(set.encoded)+len(member), limit)); err == nil {
 					set.add(member)
 				}
 				return set, true, err

@@ -221,15 +221,43 @@ func (b *Builder) removeCachesBeforeDropLate() {
 	}
 }
 
+// markRegrouped sets [Store.Regrouped] for the tables that a regrouping follows in their sub-topology.
+func (b *Builder) markRegrouped() {
+	var next []string
+	for _, n := range b.nodes {
+		if n.Role == Regrouping {
+			next = append(next, n.Name)
+		}
+	}
+	for seen := map[string]bool{}; len(next) > 0; next = next[1:] {
+		if n := b.nodes[next[0]]; !seen[n.Name] {
+			seen[n.Name], next = true, append(next, n.Parents...)
+			if s, ok := b.stores[n.Rows]; ok && s.Kind != Versioned && !s.Sliding { // those have an order of their own
+				s.Regrouped = true
+				b.stores[n.Rows] = s
+			}
+		}
+	}
+}
+
 // FeedsDropLate reports whether this node or any node downstream, including across repartition topics, has that mark.
 func (b *Builder) FeedsDropLate(node string) bool { return b.leadsTo(b.dropsLate, node) }
 
-// MeetsOtherRecords reports whether the output of a node is merged with other records in its sub-topology, or is in a store that other
-// nodes read. The result may then depend on when the node gets its records.
-func (b *Builder) MeetsOtherRecords(node string) bool {
-	n := b.nodes[node]
-	return len(n.Parents) > 1 || slices.ContainsFunc(n.Stores, func(store string) bool { return len(b.Users(store)) > 1 }) ||
-		slices.ContainsFunc(n.Children, b.MeetsOtherRecords)
+// IsLookedUp reports whether a stream join or a processor reads a store of this node, or of one downstream in its sub-topology. What it
+// finds then depends on when the node gets its records.
+func (b *Builder) IsLookedUp(node string) bool {
+	for next, seen := []string{node}, map[string]bool{}; len(next) > 0; next = next[1:] {
+		if n := b.nodes[next[0]]; !seen[n.Name] {
+			seen[n.Name], next = true, append(next, n.Children...)
+			looksUp := func(user string) bool {
+				return user != n.Name && (b.nodes[user].Role == TableLookup || b.nodes[user].Custom)
+			}
+			if slices.ContainsFunc(n.Stores, func(store string) bool { return slices.ContainsFunc(b.Users(store), looksUp) }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Users returns the nodes that are connected to a store, in the order of their addition.
@@ -324,6 +352,7 @@ func (b *Builder) upstream(name string) []string {
 // stores are omitted.
 func (b *Builder) Build() *Topology {
 	b.removeCachesBeforeDropLate()
+	b.markRegrouped()
 	u := newUnion(b.nodes)
 	byStore := map[string]string{}
 	for _, name := range b.order {

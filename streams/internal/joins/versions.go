@@ -93,7 +93,7 @@ func (v *Versions[K, L]) keep(r *processor.Record[K, op.Change[L]], hash func(L,
 		if err != nil {
 			return 0, err
 		}
-		s.first = rand.Uint64()
+		s.first = rand.Uint64() //nolint:gosec // it need not be secret
 		s.last, s.firstHash = s.first, old[0]
 	}
 	if r.Value.HasOld {

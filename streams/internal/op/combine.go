@@ -2,10 +2,10 @@ package op
 
 import (
 	"encoding/binary"
-	"errors"
 	"slices"
 	"time"
 
+	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/grid"
 	"github.com/weirstream/weir/streams/internal/watermark"
 	"github.com/weirstream/weir/streams/processor"
@@ -36,13 +36,18 @@ func Merging[K, V, A any](fold Fold[K, V, A], merge func(key K, a, b A) A) Aggre
 				return agg, ok, err
 			}
 		},
-		Merge: func(*Env, State[K, A]) (Step[K, A, A], error) {
-			return func(r processor.Record[K, A], _ int64, old A, has bool) (A, bool, error) {
-				if !has {
-					return r.Value, true, nil
+		Merge: func(e *Env, s State[K, A]) (Step[K, A, A], error) {
+			raw, err := e.Store(s.Store)
+			x, shared := isolate(e, s), err == nil && raw.Spec().Kind == statestore.KindWindow // a partial aggregate goes to each of its windows
+			return func(r processor.Record[K, A], _ int64, old A, has bool) (_ A, _ bool, err error) {
+				if shared {
+					r.Value, err = x.copy(r.Value)
+				}
+				if !has || err != nil {
+					return r.Value, true, err
 				}
 				return merge(r.Key, old, r.Value), true, nil
-			}, nil
+			}, err
 		},
 		Partial: func(value serde.Serde[A]) serde.Serde[A] { return value },
 	}
@@ -67,7 +72,9 @@ type Combining struct {
 type combiner[K, V, P any] struct {
 	Combining
 
-	seen      int64 // the highest timestamp
+	seen      int64           // the highest timestamp
+	gate      *watermark.Gate // nil unless windows close in this task
+	limit     int             // of partials
 	e         *Env
 	operator  string
 	collect   Step[K, V, P]
@@ -99,8 +106,12 @@ func (f Aggregation[K, V, P, A]) Combiner(e *Env, s State[K, A], how Combining, 
 		Combining: how, e: e, operator: s.Operator, collect: f.Collect(e, s), full: f.Full,
 		key: newCodec(e, s.Key, result.Topic), index: map[string]int{}, hold: e.Hold(s.Operator), result: result, next: next,
 	}
-	if how.Windows != nil {
+	if c.limit = maxPartials; how.Windows != nil {
 		c.panes = &grid.Panes{Grid: how.Windows.Grid}
+	}
+	if w := how.Windows; how.Local && w != nil && w.Advance > 0 {
+		// No commit interrupts a flush, which writes a row for each partial aggregate and window.
+		c.gate, c.limit = e.timeline.Gate(s.Operator), int(max(1, maxPartials/max(1, w.Size/w.Advance)))
 	}
 	e.combiners = append(e.combiners, c.flush)
 	return DropNullKeys(e, s.Operator, c.process)
@@ -118,8 +129,7 @@ func (e *Env) Flush() (flushed bool, _ error) {
 }
 
 func (c *combiner[K, V, P]) process(r processor.Record[K, V]) error {
-	c.seen = max(c.seen, r.Timestamp)
-	if mayBeLate := c.Local && c.Windows != nil && r.Timestamp < subTime(c.seen, c.Windows.Grace); !mayBeLate {
+	if !c.mayBeLate(r.Timestamp) {
 		// The rows of a fill must be the same records each time, and a host that is not a task does not flush.
 		return c.add(&r, c.Off || c.e.Filling() || c.e.tracker == nil)
 	}
@@ -129,6 +139,15 @@ func (c *combiner[K, V, P]) process(r processor.Record[K, V]) error {
 	return c.add(&r, true)
 }
 
+// mayBeLate takes note of a timestamp, and reports whether one of its windows would have closed in this task if no record were held.
+func (c *combiner[K, V, P]) mayBeLate(at int64) bool {
+	if c.seen = max(c.seen, at); c.gate == nil || at == c.seen {
+		return false
+	}
+	closed := subTime(c.gate.Counted(c.seen), c.Windows.Grace)
+	return at < closed && c.Windows.First(max(at, 0)).End <= closed
+}
+
 func (c *combiner[K, V, P]) add(r *processor.Record[K, V], thenFlush bool) error {
 	c.e.Enter(c.operator)
 	p, err := c.find(r.Key, r.Timestamp)
@@ -136,12 +155,7 @@ func (c *combiner[K, V, P]) add(r *processor.Record[K, V], thenFlush bool) error
 		return Fail(c.operator, processor.Serialize, err)
 	}
 	value, ok, err := c.collect(*r, 0, p.value, p.ok)
-	if errors.Is(err, errLargePartial) {
-		if _, err := c.flush(); err != nil {
-			return err
-		}
-		return c.add(r, true)
-	} else if err != nil {
+	if err != nil {
 		return Fail(c.operator, processor.Process, err)
 	}
 	if c.e.tracker != nil {
@@ -154,7 +168,7 @@ func (c *combiner[K, V, P]) add(r *processor.Record[K, V], thenFlush bool) error
 	if !thenFlush || len(c.partials) > 1 { // a record that passes on its own must find the time that it would without a combiner
 		c.hold.Lower(r.Timestamp)
 	}
-	if thenFlush || len(c.partials) >= maxPartials || c.full != nil && ok && c.full(value) {
+	if thenFlush || len(c.partials) >= c.limit || c.full != nil && ok && c.full(value) {
 		_, err = c.flush()
 	} else if !c.scheduled {
 		c.schedule()
@@ -169,6 +183,11 @@ func (c *combiner[K, V, P]) find(key K, at int64) (_ *partial[K, P], err error) 
 	}
 	i, ok := c.index[string(c.buf)]
 	if !ok {
+		if !isInteger[K]() { // the key may share memory with a value that changes, or is large
+			if key, err = c.key.Decode(c.buf[8:]); err != nil {
+				return nil, err
+			}
+		}
 		i, c.partials = len(c.partials), append(c.partials, partial[K, P]{row[P]{at: at}, key})
 		c.index[string(c.buf)] = i
 	}

@@ -1,7 +1,8 @@
 package op
 
 import (
-	"errors"
+	"fmt"
+	"math"
 	"reflect"
 
 	"github.com/weirstream/weir/statestore"
@@ -9,25 +10,20 @@ import (
 
 // isolation gives the functions of a combiner what a store gives those of an aggregation. They get a copy of the aggregate, so one that
 // fails changes nothing. The result is copied too, since it may share memory with a record that other operators still have. If it has no
-// encoding, its own record fails, and not all that were combined with it.
+// encoding or is too large, its own record fails, and not all that were combined with it.
 type isolation[A any] struct {
 	codec  statestore.Codec[A]
 	copier interface { // nil if the codec has none
 		Normalize(v A) (_ A, size int, ok bool)
 		Clone(v A) A
 	}
-	isNumber bool
-	buf      []byte
+	isInteger bool
+	limit     int // see [Env.PartialLimit]
+	buf       []byte
 }
 
-// errLargePartial makes a combiner forward what it has, and start again with the record. A broker may then reject only that.
-var errLargePartial = errors.New("the partial aggregate is large")
-
-const maxPartialBytes = 128 << 10
-
 func isolate[K, A any](e *Env, s State[K, A]) *isolation[A] {
-	t := reflect.TypeFor[A]()
-	x := &isolation[A]{codec: StoreCodec(e, s.Value, s.Store), isNumber: t.Kind() >= reflect.Int && t.Kind() <= reflect.Uint64}
+	x := &isolation[A]{codec: StoreCodec(e, s.Value, s.Store), isInteger: isInteger[A](), limit: e.PartialLimit(s.Store)}
 	x.copier, _ = copierOf(x.codec).(interface {
 		Normalize(v A) (A, int, bool)
 		Clone(v A) A
@@ -38,31 +34,53 @@ func isolate[K, A any](e *Env, s State[K, A]) *isolation[A] {
 // apply returns the result of f for an aggregate, which exists if has is set.
 func (x *isolation[A]) apply(old A, has bool, f func(A) A) (_ A, err error) {
 	switch {
-	case x.isNumber:
-		return f(old), nil
 	case has && x.copier != nil:
 		old = x.copier.Clone(old)
 	case has:
-		if old, _, err = x.copy(old); err != nil {
+		if old, err = x.copy(old); err != nil {
 			return old, err
 		}
 	}
-	agg, size, err := x.copy(f(old))
-	if has && size > maxPartialBytes && err == nil {
-		err = errLargePartial
-	}
-	return agg, err
+	return x.copy(f(old))
 }
 
-// copy returns what encoding and decoding make of a value, and about the size of its encoding.
-func (x *isolation[A]) copy(v A) (_ A, size int, err error) {
+// copy returns what encoding and decoding make of a value.
+func (x *isolation[A]) copy(v A) (_ A, err error) {
+	const maxExpansion = 6 // of the size that Normalize returns
+	if x.isInteger {
+		return v, nil
+	}
 	if x.copier != nil {
-		if own, size, ok := x.copier.Normalize(v); ok {
-			return own, size, nil
+		if own, size, ok := x.copier.Normalize(v); ok && size <= x.limit/maxExpansion {
+			return own, nil
 		}
 	}
-	if x.buf, err = x.codec.Append(x.buf[:0], v); err == nil {
-		v, err = x.codec.Decode(x.buf)
+	if x.buf, err = x.codec.Append(x.buf[:0], v); err != nil {
+		return v, err
 	}
-	return v, len(x.buf), err
+	if err := CheckPartial(len(x.buf), x.limit); err != nil {
+		return v, err
+	}
+	return x.codec.Decode(x.buf)
+}
+
+func isInteger[T any]() bool {
+	kind := reflect.TypeFor[T]().Kind()
+	return kind >= reflect.Int && kind <= reflect.Uint64
+}
+
+// PartialLimit returns the size of the largest partial aggregate of a store that fits into a record.
+func (e *Env) PartialLimit(store string) int {
+	if e.tracker == nil {
+		return math.MaxInt
+	}
+	return e.tracker.RecordLimit(Changelog(e.ApplicationID(), store))
+}
+
+// CheckPartial fails the record that makes a partial aggregate too large. Otherwise all that were combined with it would fail later.
+func CheckPartial(size, limit int) error {
+	if size > limit {
+		return fmt.Errorf("the record makes an aggregate of %d bytes, and at most %d fit into a record", size, limit)
+	}
+	return nil
 }

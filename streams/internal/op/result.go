@@ -14,6 +14,7 @@ type tracker interface {
 	DropAt(operator, reason, advice string)
 	MissAt(operator, reason, advice string, expected bool)
 	Origin() uint64
+	RecordLimit(topic string) int
 	Replaying() bool
 	Resumed() bool
 	NoteEffect()

@@ -10,6 +10,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/maphash"
+	"math"
 	"slices"
 
 	"github.com/weirstream/weir/statestore"
@@ -184,16 +185,20 @@ func (k *ranker[V]) insert(r *row[V]) error {
 
 // OfStream returns the aggregation that keeps the best values of a stream.
 func OfStream[K, V any](o Order[V]) op.Aggregation[K, V, Ranking, Ranking] {
-	collect := func(e *op.Env, s op.State[K, Ranking]) op.Step[K, V, Ranking] {
+	add := func(e *op.Env, s op.State[K, Ranking], limit int) op.Step[K, V, Ranking] {
 		k := newRanker(e, o, s.Store)
 		return func(r processor.Record[K, V], _ int64, old Ranking, _ bool) (Ranking, bool, error) {
 			now, err := k.add(old, r.Value)
-			return now, true, err
+			return now, true, cmp.Or(err, op.CheckPartial(len(now), limit))
 		}
 	}
 	return op.Aggregation[K, V, Ranking, Ranking]{
-		Add:     func(e *op.Env, s op.State[K, Ranking]) (op.Step[K, V, Ranking], error) { return collect(e, s), nil },
-		Collect: collect,
+		Add: func(e *op.Env, s op.State[K, Ranking]) (op.Step[K, V, Ranking], error) {
+			return add(e, s, math.MaxInt), nil // the store checks the size
+		},
+		Collect: func(e *op.Env, s op.State[K, Ranking]) op.Step[K, V, Ranking] {
+			return add(e, s, e.PartialLimit(s.Store))
+		},
 		Merge: func(e *op.Env, s op.State[K, Ranking]) (op.Step[K, Ranking, Ranking], error) {
 			k := newRanker(e, o, s.Store)
 			return func(r processor.Record[K, Ranking], _ int64, old Ranking, _ bool) (Ranking, bool, error) {

@@ -35,8 +35,6 @@ const (
 	unlimited = math.MaxInt
 	// maxFlush stays well below the 5 minutes that a group waits for a member in a rebalance.
 	maxFlush = 2 * time.Minute
-	// firstFlushBytes limits a flush until one has shown how long the operators downstream of the caches take.
-	firstFlushBytes = 10 << 20
 	// sizeFactor is the factor by which a commit shrinks after a timeout, and the most by which it may grow at a time.
 	sizeFactor = 8
 	// maxOversized is how many times a single record's transaction may time out while the brokers are responsive.
@@ -63,11 +61,14 @@ func newCommitLimiter(o *WorkerOptions) commitLimiter {
 	if o.TransactionTimeout > 0 {
 		slow = o.TransactionTimeout * 3 / 4
 	}
-	l := commitLimiter{slowFlush: min(slow, maxFlush), maxBytes: unlimited, maxSteps: unlimited}
-	if o.CacheBytes > firstFlushBytes {
-		l.maxBytes = firstFlushBytes
+	return commitLimiter{slowFlush: min(slow, maxFlush), maxBytes: unlimited, maxSteps: unlimited}
+}
+
+// taskStarted limits the next flush, since it is not known how long the operators downstream of that task's caches take.
+func (l *commitLimiter) taskStarted(o *WorkerOptions) {
+	if o.FirstFlushBytes > 0 && o.FirstFlushBytes < o.CacheBytes {
+		l.maxBytes = min(l.maxBytes, o.FirstFlushBytes)
 	}
-	return l
 }
 
 // full reports whether the next commit has reached a limit, given the cached bytes.

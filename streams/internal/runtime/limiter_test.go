@@ -384,8 +384,10 @@ func TestEndOffsetsAreRefreshedAfterALongRestore(t *testing.T) {
 
 func TestLargeCacheIsUsedOnlyAfterAFastFlush(t *testing.T) {
 	for flush, grows := range map[time.Duration]bool{100 * time.Millisecond: true, 25 * time.Second: false} {
-		l := newCommitLimiter(&WorkerOptions{CacheBytes: 128 << 20, CommitInterval: 30 * time.Second})
-		if !l.full(firstFlushBytes) {
+		const firstFlushBytes = 10 << 20
+		o := &WorkerOptions{CacheBytes: 128 << 20, FirstFlushBytes: firstFlushBytes, CommitInterval: 30 * time.Second}
+		l := newCommitLimiter(o)
+		if l.taskStarted(o); !l.full(firstFlushBytes) {
 			t.Fatal("the first flush has no limit")
 		}
 		if l.committed(firstFlushBytes, flush, flush); l.full(4*firstFlushBytes) == grows {

@@ -100,6 +100,7 @@ func (w *Worker) launch(s *slot) error {
 	w.kafka.Resume(s.tps)
 	w.kafka.Seek(to) // last, because it restarts an in-flight fetch that lacks these partitions
 	s.state = running
+	w.limiter.taskStarted(&w.o)
 	w.o.OffsetSums.Set(s.id, assign.Latest)
 	w.log.Info("task is running", slog.String("task", s.id.String()))
 	w.o.OnChange()

@@ -49,6 +49,7 @@ type WorkerOptions struct {
 	BacklogInterval    time.Duration // the commit interval while the worker is behind its inputs, if longer; optional
 	TransactionTimeout time.Duration // 0 without transactions
 	CacheBytes         int           // total pending changes that trigger an early commit
+	FirstFlushBytes    int           // the same, until a flush has been fast; optional
 	RestoreBytes       int           // limit on restored data that is not checkpointed yet
 	Buffered           int           // queued messages per partition at which fetching pauses
 	PollRecords        int           // maximum messages per poll

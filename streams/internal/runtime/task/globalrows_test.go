@@ -27,7 +27,10 @@ func TestGlobalRowIsReadOnceForEachVersion(t *testing.T) {
 	db := &oneRow{}
 	rows := &globalRows{db: db}
 	for _, want := range []oneRow{
-		{value: "a", version: 1, reads: 1}, {value: "", version: 3, reads: 1}, {value: "b", reads: 2}, {value: "c", reads: 2},
+		{value: "a", version: 1, reads: 1},
+		{value: "", version: 3, reads: 1},
+		{value: "b", reads: 2},
+		{value: "c", reads: 2},
 		{value: strings.Repeat("d", maxRecentBytes), version: 5, reads: 2},
 	} {
 		*db = oneRow{value: want.value, version: want.version}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/weirstream/weir/statestore"
@@ -62,6 +63,15 @@ func (t *Task) Remember(name string, n int64) {
 
 // NoteEffect records that an operator has changed something in its memory, which a retry of the record would change again.
 func (t *Task) NoteEffect() { t.effects, t.dirty = t.effects+1, true }
+
+// RecordLimit returns the largest size of a key and a value that the client sends to a topic.
+func (t *Task) RecordLimit(topic string) int {
+	if t.sync == nil {
+		return math.MaxInt
+	}
+	size, _ := t.sync.Limits(topic)
+	return size
+}
 
 // Remembered implements processor.Host.
 func (t *Task) Remembered(name string) (int64, bool) {
