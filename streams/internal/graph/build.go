@@ -232,9 +232,13 @@ func (b *Builder) markRegrouped() {
 	for seen := map[string]bool{}; len(next) > 0; next = next[1:] {
 		if n := b.nodes[next[0]]; !seen[n.Name] {
 			seen[n.Name], next = true, append(next, n.Parents...)
-			if s, ok := b.stores[n.Rows]; ok && s.Kind != Versioned && !s.Sliding { // those have an order of their own
+			rows := n.Rows
+			if n.Suppresses() { // its buffer has the old rows
+				rows = n.Stores[0]
+			}
+			if s, ok := b.stores[rows]; ok {
 				s.Regrouped = true
-				b.stores[n.Rows] = s
+				b.stores[rows] = s
 			}
 		}
 	}

@@ -52,6 +52,8 @@ type commitLimiter struct {
 	repeat    int           // steps of an abandoned flush that are not committed yet
 	oversized int           // consecutive timeouts of single-step commits
 
+	newTask bool // the next flush may not have any change of a task that has just started
+
 	lastSteps int           // steps of the last commit
 	lastTotal time.Duration // how long it took
 }
@@ -67,7 +69,7 @@ func newCommitLimiter(o *WorkerOptions) commitLimiter {
 // taskStarted limits the next flush, since it is not known how long the operators downstream of that task's caches take.
 func (l *commitLimiter) taskStarted(o *WorkerOptions) {
 	if o.FirstFlushBytes > 0 && o.FirstFlushBytes < o.CacheBytes {
-		l.maxBytes = min(l.maxBytes, o.FirstFlushBytes)
+		l.maxBytes, l.newTask = min(l.maxBytes, o.FirstFlushBytes), true
 	}
 }
 
@@ -92,7 +94,7 @@ func (l *commitLimiter) committed(bytes int, flush, total time.Duration) {
 	target := l.slowFlush * 2 / 3
 	fits := int(min(float64(bytes)*sizeFactor, float64(bytes)*float64(target)/float64(max(flush, 1)), math.MaxInt32))
 	limited := l.maxBytes != unlimited
-	if bytes > 0 && (flush >= l.slowFlush || limited && (flush > target || bytes >= l.maxBytes)) {
+	if bytes > 0 && (flush >= l.slowFlush || limited && (flush > target || bytes >= l.maxBytes && !l.newTask)) {
 		l.maxBytes = max(1, fits)
 	}
 	if l.steps >= l.maxSteps && total < target/2 {
@@ -100,7 +102,7 @@ func (l *commitLimiter) committed(bytes int, flush, total time.Duration) {
 	}
 	l.repeat = max(0, l.repeat-l.steps)
 	l.lastSteps, l.lastTotal = l.steps, total
-	l.steps, l.oversized = 0, 0
+	l.steps, l.oversized, l.newTask = 0, 0, false
 }
 
 // timedOut shrinks the next commit. It returns an error if the commit cannot shrink and the brokers were responsive.

@@ -390,6 +390,9 @@ func TestLargeCacheIsUsedOnlyAfterAFastFlush(t *testing.T) {
 		if l.taskStarted(o); !l.full(firstFlushBytes) {
 			t.Fatal("the first flush has no limit")
 		}
+		if l.committed(firstFlushBytes, time.Millisecond, time.Millisecond); !l.full(firstFlushBytes) {
+			t.Fatal("a flush of the other tasks has raised the limit")
+		}
 		if l.committed(firstFlushBytes, flush, flush); l.full(4*firstFlushBytes) == grows {
 			t.Errorf("after a flush of %v, the limit is %d", flush, l.maxBytes)
 		}

@@ -65,13 +65,17 @@ func TestUpdateRetractsAfterAFailure(t *testing.T) {
 func TestRegroupedRowsSurviveAFailure(t *testing.T) {
 	t.Parallel()
 	str := serde.String()
-	for name, opts := range map[string][]streams.Option{"plain": nil, "combined": {streams.Combine()}} {
+	for _, name := range []string{"combined", "versioned", "suppressed"} {
 		tc := joinCase{faultyBatches: 4, rows: true, batches: [][]runtime.Message{
 			{message("l", "a", "x", 1), message("l", "b", "y", 1), message("l", "c", "z", 1)}, nil, nil, nil, nil, nil,
 		}}
 		tc.build = func(b *streams.Builder) {
-			rows := streams.From(b, "l", str, str).ToTable(streams.Store("l"))
-			counts := streams.GroupTableBy(rows, func(k, v string) (string, string) { return v, k }, str, str).Count(opts...)
+			opts := map[string][]streams.Option{"versioned": {streams.Versioned(time.Hour)}}[name]
+			rows := streams.TableFrom(b, "l", str, str, append(opts, streams.Store("l"))...)
+			if name == "suppressed" {
+				rows = rows.Suppress(streams.UntilTimeLimit(0, streams.Unbounded()))
+			}
+			counts := streams.GroupTableBy(rows, func(k, v string) (string, string) { return v, k }, str, str).Count(streams.Combine())
 			streams.MapValues(counts.ToStream(), func(_ string, n int64) string { return strconv.FormatBool(n > 0) }).To("out", str, str)
 		}
 		_, run := tc.play(t, false, func(*runtime.Simulation) {})

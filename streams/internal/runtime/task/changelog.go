@@ -113,14 +113,18 @@ func (c *changelog) Log(_ string, key, value []byte, timestamp int64) error {
 		delete(c.s.relog.deleted, string(key))
 	}
 	c.t.effects++
-	switch {
-	case c.holdBack(key, value, timestamp):
-	case c.windows != nil:
+	if c.windows != nil {
 		c.windows.add(key, value, timestamp)
-	default:
-		return c.logNow(key, value, timestamp)
+		return nil
 	}
-	return nil
+	return c.logOrHold(key, value, timestamp)
+}
+
+func (c *changelog) logOrHold(key, value []byte, timestamp int64) error {
+	if c.holdBack(key, value, timestamp) {
+		return nil
+	}
+	return c.logNow(key, value, timestamp)
 }
 
 func (c *changelog) logNow(key, value []byte, timestamp int64) error {

@@ -233,7 +233,7 @@ func (t *Task) applyTo(db statestore.DB, persistent bool, into func(statestore.D
 func (t *Task) PendingBytes() int {
 	total := 0
 	for _, s := range t.stores {
-		total += s.store.PendingBytes()
+		total += s.store.PendingBytes() + len(s.held.rows.bytes)
 	}
 	return total
 }

@@ -29,7 +29,7 @@ func (c *changelog) holdsChanges() bool { return !c.t.o.Transactional && c.t.syn
 
 // holdsTombstones reports whether the store's tombstones are held back.
 func (c *changelog) holdsTombstones() bool {
-	return c.holdsChanges() && (c.s.desc.Kind == graph.KeyValue || c.s.desc.Kind == graph.Session || c.s.desc.Regrouped)
+	return c.holdsChanges() && (c.s.desc.Kind == graph.KeyValue || c.s.desc.Kind == graph.Session)
 }
 
 // holdsRow reports whether the rows with a key are held back.
@@ -40,13 +40,11 @@ func (c *changelog) holdsRow(key []byte) bool {
 // holdBack keeps a change for [Task.logHeldChanges] if it has to wait, and reports whether it did.
 func (c *changelog) holdBack(key, value []byte, timestamp int64) bool {
 	switch held := &c.s.held; {
-	case value != nil:
-		if delete(held.tombstones, string(key)); !c.holdsRow(key) && (!c.s.desc.Regrouped || !c.holdsChanges()) {
+	case value != nil || !c.holdsTombstones(): // the tombstones of windows and versions keep their place among the rows
+		if delete(held.tombstones, string(key)); !c.holdsChanges() || !c.s.desc.Regrouped && (value == nil || !c.holdsRow(key)) {
 			return false
 		}
 		held.rows.add(key, value, timestamp)
-	case !c.holdsTombstones():
-		return false
 	case held.tombstones == nil:
 		held.tombstones = map[string]int64{string(key): timestamp}
 	default:
@@ -81,7 +79,7 @@ func (t *Task) logHeldChanges() error {
 
 // logHeld sends the rows, then the tombstones of other keys, and then those of the keys whose rows wait. Timers rely on that order.
 func (c *changelog) logHeld() error {
-	if err := c.logAll(c.s.held.rows.changes); err != nil {
+	if err := logAll(c.s.held.rows.changes, c.logNow); err != nil {
 		return err
 	}
 	for _, waits := range [...]bool{false, true} {

@@ -34,9 +34,9 @@ func (l *changeList) clone(b []byte) []byte {
 	return l.bytes[len(l.bytes)-len(b):]
 }
 
-func (c *changelog) logAll(changes []change) error {
+func logAll(changes []change, log func(key, value []byte, timestamp int64) error) error {
 	for _, w := range changes {
-		if err := c.logNow(w.key, w.value, w.timestamp); err != nil {
+		if err := log(w.key, w.value, w.timestamp); err != nil {
 			return err
 		}
 	}
@@ -60,5 +60,5 @@ func (c *changelog) flush() error {
 		return err
 	}
 	slices.SortStableFunc(c.windows.changes, func(a, b change) int { return cmp.Compare(b.windowStart(), a.windowStart()) })
-	return c.logAll(c.windows.changes)
+	return logAll(c.windows.changes, c.logOrHold)
 }
