@@ -29,7 +29,7 @@ func Within(d time.Duration) JoinWindows {
 }
 
 // longestJoin is the longest distance in a join, about 73 years.
-const longestJoin = Forever / 4 / time.Millisecond * time.Millisecond
+const longestJoin = Forever/4 - Forever/4%time.Millisecond
 
 // Before sets how much earlier than the left record a right record may be. If d is negative, the right record must be later.
 func (w JoinWindows) Before(d time.Duration) JoinWindows {
