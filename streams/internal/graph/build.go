@@ -223,15 +223,13 @@ func (b *Builder) removeCachesBeforeDropLate() {
 
 // markRegrouped sets [Store.Regrouped] for the tables that a regrouping follows in their sub-topology.
 func (b *Builder) markRegrouped() {
-	var next []string
-	for _, n := range b.nodes {
-		if n.Role == Regrouping {
-			next = append(next, n.Name)
+	for _, regrouping := range b.nodes {
+		if regrouping.Role != Regrouping {
+			continue
 		}
-	}
-	for seen := map[string]bool{}; len(next) > 0; next = next[1:] {
-		if n := b.nodes[next[0]]; !seen[n.Name] {
-			seen[n.Name], next = true, append(next, n.Parents...)
+		lineage, _ := b.Lineage(regrouping.Name)
+		for _, name := range lineage {
+			n := b.nodes[name]
 			rows := n.Rows
 			if n.Suppresses() { // its buffer has the old rows
 				rows = n.Stores[0]
