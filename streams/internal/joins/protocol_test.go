@@ -67,7 +67,7 @@ func (g oneGroup) Delete(name []byte, _ int64) error {
 // oneRowJoin is an inner join of one left row, whose value starts with its foreign key, and two right rows.
 type oneRowJoin struct {
 	rng          *rand.Rand
-	rights       map[string]*rightTask
+	rightTasks   map[string]*rightTask
 	requests     *Requests[string]
 	subscribe    op.Next[string, op.Change[string]]
 	resolve      op.Next[string, Response[string]]
@@ -77,9 +77,9 @@ type oneRowJoin struct {
 func newOneRowJoin(seed uint64, versions oneGroup) *oneRowJoin {
 	f := Foreign[string, string, string, string]{Key: serde.String(), Left: serde.String(), Foreign: serde.String()}
 	e, extract := op.NewEnv(leftHost{}), func(_, value string) (string, bool) { return value[:1], true }
-	j := &oneRowJoin{rng: rand.New(rand.NewPCG(seed, 0)), rights: map[string]*rightTask{"a": {}, "b": {}}, requests: f.NewRequests(e)}
+	j := &oneRowJoin{rng: rand.New(rand.NewPCG(seed, 0)), rightTasks: map[string]*rightTask{"a": {}, "b": {}}, requests: f.NewRequests(e)}
 	send := func(r processor.Record[string, Subscription[string]]) error {
-		j.rights[r.Key].subscriptions = append(j.rights[r.Key].subscriptions, r.Value)
+		j.rightTasks[r.Key].subscriptions = append(j.rightTasks[r.Key].subscriptions, r.Value)
 		return nil
 	}
 	pending := Pending[string, string]{Requests: j.requests}
@@ -98,7 +98,7 @@ func (j *oneRowJoin) pick(from ...string) string { return from[j.rng.IntN(len(fr
 
 // step does something at random, or only delivers a message if nothing may change.
 func (j *oneRowJoin) step(mayChange bool, left, right string) (err error) {
-	switch r, action := j.rights[j.pick("a", "b")], j.rng.IntN(12); {
+	switch r, action := j.rightTasks[j.pick("a", "b")], j.rng.IntN(12); {
 	case action < 6 || !mayChange:
 		if action%3 > 0 && len(r.subscriptions) > 0 {
 			r.receive()
@@ -131,8 +131,8 @@ func TestInnerJoinConvergesWhateverTheDelays(t *testing.T) {
 			}
 		}
 		want := ""
-		if j.left != "" && j.rights[j.left].row != "" {
-			want = j.left + j.rights[j.left].row
+		if j.left != "" && j.rightTasks[j.left].row != "" {
+			want = j.left + j.rightTasks[j.left].row
 		}
 		if j.result != want || len(versions) > 0 {
 			t.Fatalf("seed %d: the result is %q, want %q; %d rows of versions remain", seed, j.result, want, len(versions))
@@ -144,7 +144,7 @@ func TestInnerJoinConvergesWhateverTheDelays(t *testing.T) {
 func TestResultIsNeverOlderThanAResponse(t *testing.T) {
 	for seed := range testkit.Size[uint64](3000, 30_000) {
 		j, steps, answered := newOneRowJoin(seed, oneGroup{}), map[uint64]int{}, 0
-		j.rights["a"].row, j.rights["b"].row = ".", "."
+		j.rightTasks["a"].row, j.rightTasks["b"].row = ".", "."
 		resolve := j.resolve
 		j.resolve = func(r processor.Record[string, Response[string]]) error {
 			answered = max(answered, steps[r.Value.hash[0]])
