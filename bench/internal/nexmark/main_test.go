@@ -17,11 +17,17 @@ import (
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
-func testOptions(t *testing.T) options {
+// needDuckDB skips the test without DuckDB, so that go test needs Go alone. CI installs it.
+func needDuckDB(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("duckdb"); err != nil {
 		t.Skip("the command duckdb is not on the PATH")
 	}
+}
+
+func testOptions(t *testing.T) options {
+	t.Helper()
+	needDuckDB(t)
 	program, err := programs.Build(t.Context(), "examples/nexmark", t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -29,20 +35,23 @@ func testOptions(t *testing.T) options {
 	return options{brokers: testcluster.Start(t)[0], program: program, workers: 1, judge: true, out: t.Output()}
 }
 
-// TestQueriesEqualSQL runs each query on a backlog of ten minutes. A full run adds two days of sparse events, with more workers.
+// TestQueriesEqualSQL runs each query on a backlog of ten minutes, and then on two days of sparse events with more workers.
 func TestQueriesEqualSQL(t *testing.T) {
+	if !testkit.Full() {
+		t.Skip("a long run: set TEST_FULL=1, as .ci/run --all does")
+	}
 	o := testOptions(t)
 	o.events, o.rate = 30_000, 50
 	if err := o.run(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
-	if o.events, o.rate, o.workers = 100_000, 0.5, 2; testkit.Full() {
-		if err := o.run(t.Context(), nil); err != nil {
-			t.Fatal(err)
-		}
+	o.events, o.rate, o.workers = 100_000, 0.5, 2
+	if err := o.run(t.Context(), nil); err != nil {
+		t.Fatal(err)
 	}
 }
 
+// TestFlinkEqualsSQL needs Java and Flink, which CI installs under --all.
 func TestFlinkEqualsSQL(t *testing.T) {
 	if os.Getenv("FLINK_LIBS") == "" {
 		t.Skip("FLINK_LIBS is not set")
@@ -55,9 +64,7 @@ func TestFlinkEqualsSQL(t *testing.T) {
 }
 
 func TestJudgeNoticesWrongRows(t *testing.T) {
-	if _, err := exec.LookPath("duckdb"); err != nil {
-		t.Skip("the command duckdb is not on the PATH")
-	}
+	needDuckDB(t)
 	j := &judge{brokers: testcluster.Start(t)[0], dir: t.TempDir(), sections: sections(judgeSQL)}
 	if _, err := j.run(t.Context(), "CREATE TABLE bid AS SELECT 123 AS auction, 5 AS price"); err != nil {
 		t.Fatal(err)
