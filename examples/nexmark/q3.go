@@ -9,7 +9,7 @@ type localItem struct {
 	Auction int64  `json:"id"`
 }
 
-// q3 finds who sells in category 10 in three states. A seller may register after the auction, so both sides are tables.
+// q3 finds the sellers in category 10 in three states. A seller may register after the auction, so both sides are tables.
 func q3(s site) {
 	local := s.persons().Filter(func(_ int64, p person) bool { return p.State == "OR" || p.State == "ID" || p.State == "CA" })
 	sellers := streams.MapValues(local, func(_ int64, p person) localItem { return localItem{Name: p.Name, City: p.City, State: p.State} })

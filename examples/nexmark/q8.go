@@ -12,7 +12,7 @@ type newSeller struct {
 	Start int64  `json:"windowStart"`
 }
 
-// q8 finds who registered and opened an auction in the same period of 10 seconds.
+// q8 finds the people who registered and opened an auction in the same period of 10 seconds.
 func q8(s site) { findNewSellers(s, streams.Combine()) }
 
 func findNewSellers(s site, counting ...streams.Option) {
