@@ -32,7 +32,6 @@ type store struct {
 	byKey rowIndex // for scans of one key
 
 	observer observer // nil if the changelog does not implement observer
-	checked  bool     // the observer may have logged a change since the last flush
 
 	now, flushed, applied progress
 	limit                 func(newest int64) int64 // see LimitExpiry; may be nil
@@ -181,7 +180,7 @@ func (s *store) Flush() error {
 		// The listener is not notified of a row that was created and deleted between two flushes, except in a replay. The row
 		// may have advanced stream time, though, so stores that track stream time still log it.
 		shortLived := s.spec.Cached && !old.live && !now.live
-		if !shortLived || s.spec.Kind != KindKeyValue || s.checked {
+		if !shortLived || s.spec.Kind != KindKeyValue {
 			if err := s.logChange(e.key, now); err != nil {
 				return s.fail(fmt.Errorf("changelog: %w", err))
 			}
@@ -193,7 +192,7 @@ func (s *store) Flush() error {
 			return fmt.Errorf("flush store %s: %w", s.spec.Name, err)
 		}
 	}
-	s.flushed, s.checked = s.now, false
+	s.flushed = s.now
 	return s.ttl.flush()
 }
 
@@ -436,7 +435,7 @@ func (s *store) set(key, row []byte, live bool, at int64) error {
 		return err
 	}
 	e := s.pending.last
-	if e.origin = origin; !live && e.isNew && !s.checked && !s.replaying() {
+	if e.origin = origin; !live && e.isNew && !s.replaying() {
 		s.pending.forgetShortLived(e, &s.layout)
 	}
 	return nil

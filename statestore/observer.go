@@ -7,7 +7,7 @@ type observer interface {
 	// Writing announces a change of at most size bytes. It returns a tag that identifies the causing record, and whether
 	// the change must be passed to Check.
 	Writing(size int, timestamp int64) (origin uint64, check bool)
-	// Check receives the change in the same form as Log, and may log it immediately. An error rejects the change.
+	// Check receives the change in the same form as Log. An error rejects the change.
 	Check(key, value []byte, timestamp int64) error
 	// Flushing is called with the tag of a row's last change before the flush listener gets the row, and with 0 afterward.
 	Flushing(origin uint64)
@@ -29,7 +29,6 @@ func (s *store) announce(row []byte, v version) (origin uint64, err error) {
 	if err != nil {
 		return 0, s.fail(err)
 	}
-	s.checked = true
 	return origin, s.observer.Check(key, value, v.time)
 }
 

@@ -185,7 +185,7 @@ func (j *foreignJoin[K, L, KF, R, VR]) wire() *flow[K, VR] {
 // keepVersions gives the join a store for the earlier versions of its left rows, if an operator that is added later drops late changes.
 func (j *foreignJoin[K, L, KF, R, VR]) keepVersions() {
 	store := (&build.Options{}).KeyValue(j.n.store + versionsSuffix)
-	store.Timestamped, store.Content = false, "versions"
+	store.Timestamped, store.AfterOutput, store.Content = false, true, "versions"
 	store.Keys = graph.Keys{Layout: graph.GroupKeys, Key: graph.EncodingOf(j.config.Key)}
 	j.st.AddStoreIf(j.needsVersions, store, j.n.resolve, j.n.subscribe)
 }

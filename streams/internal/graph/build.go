@@ -221,7 +221,8 @@ func (b *Builder) removeCachesBeforeDropLate() {
 	}
 }
 
-// markRegrouped sets [Store.Regrouped] for the tables that a regrouping follows in their sub-topology.
+// markRegrouped sets [Store.AfterOutput] for the tables that a regrouping follows in their sub-topology. The aggregation gets the
+// difference between their old and new rows.
 func (b *Builder) markRegrouped() {
 	for _, regrouping := range b.nodes {
 		if regrouping.Role != Regrouping {
@@ -235,7 +236,7 @@ func (b *Builder) markRegrouped() {
 				rows = n.Stores[0]
 			}
 			if s, ok := b.stores[rows]; ok {
-				s.Regrouped = true
+				s.AfterOutput = true
 				b.stores[rows] = s
 			}
 		}

@@ -122,7 +122,7 @@ type Store struct {
 	Combined         bool              // its records were combined before their repartition topic
 	Timed            bool              // it has timers in event time
 	Seen             bool              // its rows say that a record was forwarded; see [Store.WaitsForOutput]
-	Regrouped        bool              // an aggregation gets the difference between its old and new rows, which a replay repeats only if it finds the old ones
+	AfterOutput      bool              // a replay repeats lost output only if it finds the old rows; see [Store.WaitsForOutput]
 	Keys             Keys
 	Migrations       []Migration // by ascending version, without gaps
 	Origin           Origin
@@ -150,10 +150,17 @@ func (s *Store) Version() int {
 // Expires reports whether rows expire as event time advances.
 func (s *Store) Expires() bool { return s.TTLMs > 0 || s.Kind != KeyValue && s.RetentionMs != Forever }
 
+// ProbeKey is the key of a changelog record that is not a row. It is a tombstone that tests whether the topic accepts a row's size and
+// timestamp. Earlier releases take it for the deletion of a row that does not exist, or of a window that ended at time 0.
+const ProbeKey = "__streams.probe" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
+
+// IsProbe reports whether a changelog record is a probe. See [ProbeKey].
+func IsProbe(key, value []byte) bool { return value == nil && string(key) == ProbeKey }
+
 // WaitsForOutput reports whether a row with a changelog key must not be logged before the task's output is acknowledged. Without
 // transactions, such a row could otherwise keep a replay from repeating output that was lost.
 func (s *Store) WaitsForOutput(key []byte) bool {
-	return s.Seen || s.Keys.Layout == TimerKeys && len(key) > 0 && key[0] == timerByKey
+	return s.Seen || s.AfterOutput || s.Keys.Layout == TimerKeys && len(key) > 0 && key[0] == timerByKey
 }
 
 // Origin records how a store or repartition topic was declared, so that it can be recognized in another version of the

@@ -118,7 +118,7 @@ func Subscribe[K, L, KF, R any](
 		quiet := f.keepsSubscription(e, &a) && requests.isQuiet(last, !a.hadKey)
 		sent := s
 		if numbered && f.sends(&a, replaying) {
-			if sent.hash[1], err = pending.Versions.keep(&r, hash); err != nil {
+			if sent.hash[1], err = pending.Versions.keep(&r, s.hash, hash); err != nil {
 				return op.Fail(name, processor.Process, err)
 			}
 			sent.hasHash, last.required = true, true // only a response ends the versions

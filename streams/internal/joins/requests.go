@@ -136,17 +136,23 @@ const (
 	redundant                 // it is current, and would delete a result that does not exist
 )
 
+// isCurrent reports whether a response is for a row as it is now.
+func (t *Requests[K]) isCurrent(id hash128, row, response rowHash) bool {
+	last, awaited := t.byRow[id]
+	return row == response || awaited && last.rowHash == response && row.exists == response.exists
+}
+
 // classify compares a response with its row and the row's request, which it removes if the response answers it.
 func (t *Requests[K]) classify(id hash128, row, response rowHash, matched bool) verdict {
 	last, awaited := t.byRow[id]
-	answers := awaited && last.rowHash == response
+	answers, isCurrent := awaited && last.rowHash == response, t.isCurrent(id, row, response)
 	if answers {
 		t.remove(id)
 	}
 	switch {
 	case answers && last.quiet && !matched:
 		return redundant
-	case row == response, answers && row.exists == response.exists:
+	case isCurrent:
 		return current
 	case awaited && !answers && (last.required || matched): // if the right row goes away, another response says so
 		last.quiet = last.quiet && matched // it may have been the retraction of an earlier row

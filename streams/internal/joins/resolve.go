@@ -1,8 +1,6 @@
 package joins
 
 import (
-	"cmp"
-
 	"github.com/weirstream/weir/streams/internal/op"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -39,7 +37,10 @@ func Resolve[K, L, KF, R, VR any](
 		return x.resolveVersion
 	}
 	return func(r processor.Record[K, Response[R]]) error {
-		_, err := x.resolve(&r)
+		row, err := x.lookUp(r.Key)
+		if err == nil {
+			_, err = x.resolve(&r, &row)
+		}
 		return err
 	}
 }
@@ -56,70 +57,95 @@ type resolver[K, L, KF, R, VR any] struct {
 	next  op.Next[K, VR]
 }
 
-// resolve joins a response with the row as it is now.
-func (x *resolver[K, L, KF, R, VR]) resolve(r *processor.Record[K, Response[R]]) (verdict, error) {
+// leftRow is a row of the left table as it is now.
+type leftRow[L any] struct {
+	rowHash
+
+	id    hash128 // see [Requests.rowID]
+	value L
+	at    int64
+}
+
+func (x *resolver[K, L, KF, R, VR]) lookUp(key K) (row leftRow[L], err error) {
 	x.e.Enter(x.name)
-	left, at, exists, err := x.rows(r.Key, op.Now)
+	if row.value, row.at, row.exists, err = x.rows(key, op.Now); err != nil {
+		return row, op.Fail(x.name, processor.Process, err)
+	}
+	x.e.Enter(x.name)
+	if row.hash, _, err = x.hash(row.value, row.exists); err == nil {
+		row.id, err = x.again.Requests.rowID(key)
+	}
 	if err != nil {
-		return doubtful, op.Fail(x.name, processor.Process, err)
+		return row, op.Fail(x.name, processor.Serialize, err)
 	}
-	x.e.Enter(x.name)
-	h, _, hashErr := x.hash(left, exists)
+	return row, nil
+}
+
+// resolve joins a response with the row as it is now.
+func (x *resolver[K, L, KF, R, VR]) resolve(r *processor.Record[K, Response[R]], row *leftRow[L]) (verdict, error) {
 	requests := x.again.Requests
-	id, err := requests.rowID(r.Key)
-	if err = cmp.Or(hashErr, err); err != nil {
-		return doubtful, op.Fail(x.name, processor.Serialize, err)
-	}
-	a, deletedAt := &r.Value, requests.byRow[id].deletedAt
+	a, deletedAt := &r.Value, requests.byRow[row.id].deletedAt
 	if !a.hasValue {
 		deletedAt = max(deletedAt, r.Timestamp)
 		r.Timestamp = deletedAt
 	}
-	v := requests.classify(id, rowHash{h, exists}, rowHash{a.hash, a.hasHash}, a.hasValue)
+	v := requests.classify(row.id, row.rowHash, rowHash{a.hash, a.hasHash}, a.hasValue)
 	switch {
-	case v == superseded, v == redundant, v == doubtful && !exists && x.matches(a):
+	case v == superseded, v == redundant, v == doubtful && !row.exists && x.matches(a):
 		return v, nil
-	case v == doubtful && exists:
-		if foreign, ok := x.again.Extract(r.Key, left); ok {
+	case v == doubtful && row.exists:
+		if foreign, ok := x.again.Extract(r.Key, row.value); ok {
 			// The response may be from a former foreign key, so a match must not get its time.
-			return v, x.again.subscribe(id, processor.Record[KF, Subscription[K]]{
-				Key: foreign, Timestamp: at, Headers: r.Headers,
-				Value: Subscription[K]{hash: h, hasHash: true, instruction: respondAlways, key: r.Key, partition: x.e.TaskID().Partition},
+			return v, x.again.subscribe(row.id, processor.Record[KF, Subscription[K]]{
+				Key: foreign, Timestamp: row.at, Headers: r.Headers,
+				Value: Subscription[K]{hash: row.hash, hasHash: true, instruction: respondAlways, key: r.Key, partition: x.e.TaskID().Partition},
 			}, deletedAt)
 		}
-		*a, r.Timestamp = Response[R]{}, max(r.Timestamp, at)
+		*a, r.Timestamp = Response[R]{}, max(r.Timestamp, row.at)
 	}
-	return v, x.emit(r, left, exists)
+	return v, x.emit(r, row.value, row.exists)
 }
 
 // resolveVersion joins a response with the version of the row that it is for.
 func (x *resolver[K, L, KF, R, VR]) resolveVersion(r processor.Record[K, Response[R]]) error {
-	x.e.Enter(x.name)
+	row, err := x.lookUp(r.Key)
+	if err != nil {
+		return err
+	}
 	versions, a := x.again.Versions, &r.Value
-	age, left, exists, err := versions.take(r.Key, a.hash, r.Timestamp)
-	switch {
-	case err != nil:
+	age, version, err := versions.take(r.Key, a.hash, r.Timestamp)
+	if err != nil {
 		return op.Fail(x.name, processor.Process, err)
+	}
+	subscriber := unnumbered(a.hash)
+	switch {
 	case age == overtaken:
 		return nil
 	case age == earlier:
-		id, err := x.again.Requests.rowID(r.Key)
-		if err != nil {
-			return op.Fail(x.name, processor.Serialize, err)
+		return x.emitVersion(&r, row.id, version)
+	case age == last && !x.again.Requests.isCurrent(row.id, row.rowHash, subscriber): // a crash has left the row at another version
+		if err := x.emitVersion(&r, row.id, version); err != nil {
+			return err
 		}
-		x.again.Requests.noteResult(id)
-		return x.emit(&r, left, exists)
 	}
-	isLast, row := age == last, unnumbered(a.hash)
-	a.hash, a.hasHash = row.hash, row.exists
-	v, err := x.resolve(&r)
+	a.hash, a.hasHash = subscriber.hash, subscriber.exists
+	v, err := x.resolve(&r, &row)
 	// A response to an earlier version would now undo this one.
-	if age != settled && (isLast || v == current || v == redundant) {
+	if age == last || age == unknown && (v == current || v == redundant) {
 		if err := versions.settle(r.Key, r.Timestamp); err != nil {
 			return op.Fail(x.name, processor.Process, err)
 		}
 	}
 	return err
+}
+
+func (x *resolver[K, L, KF, R, VR]) emitVersion(r *processor.Record[K, Response[R]], id hash128, version entry) error {
+	left, exists, err := x.again.Versions.decode(version)
+	if err != nil {
+		return op.Fail(x.name, processor.Process, err)
+	}
+	x.again.Requests.noteResult(id)
+	return x.emit(r, left, exists)
 }
 
 func (x *resolver[K, L, KF, R, VR]) emit(r *processor.Record[K, Response[R]], left L, exists bool) error {

@@ -12,12 +12,15 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// Versions has the earlier versions of the left rows whose last subscription has no response yet. The join can then give a result for each
+// Versions has the versions of the left rows whose last subscription has no response yet. The join can then give a result for each
 // version. Otherwise the window of a row could close before the row's only result comes.
 //
 // The versions of a row are numbered. The number takes the place of the second half of the hash in a subscription, so it comes back in each
 // response, and a deletion has a hash whose first half is zero. The store has a group for each such row: a [span] without a name, and the
-// value of each earlier version under its number in 8 bytes.
+// [entry] of each version under its number in 8 bytes.
+//
+// A replay without transactions can give a number to another version, and the left table's changelog may be ahead of this one or behind
+// it. So a version is stored when it is sent, and a response is for it only if the hash agrees too.
 type Versions[K, L any] struct {
 	rows  groupStore[K]
 	left  serde.Serde[L]
@@ -34,12 +37,17 @@ type groupStore[K any] interface {
 	Delete(name []byte, at int64) error
 }
 
-// span is the range of a row's versions that may still get a result, as three big-endian numbers. The last version is the row itself.
+// span is the range of a row's versions that may still get a result, as three big-endian numbers.
 type span struct {
 	first, last uint64
 	// firstHash identifies the responses to the version that the span began with, whose number is not known. It is zero afterwards.
 	firstHash uint64
 }
+
+// entry is a version: the first half of its hash in 8 bytes, and its value unless it is a deletion.
+type entry []byte
+
+func (e entry) hasHash(h uint64) bool { return len(e) >= 8 && binary.BigEndian.Uint64(e) == h }
 
 const spanSize = 24
 
@@ -54,7 +62,7 @@ func OpenVersions[K, L any](e *op.Env, store string, key serde.Serde[K], left se
 // unnumbered returns the hash of the row that a response is for.
 func unnumbered(h hash128) rowHash { return rowHash{hash128{h[0]}, h[0] != 0} }
 
-// span selects a row and returns its span. ok is false if it has no earlier versions.
+// span selects a row and returns its span. ok is false if its last subscription has a response.
 func (v *Versions[K, L]) span(key K) (s span, ok bool, err error) {
 	if err := v.rows.Select(key, 0); err != nil {
 		return s, false, err
@@ -78,82 +86,114 @@ func (v *Versions[K, L]) putSpan(s span, at int64) error {
 	return err
 }
 
+// put stores the entry of a version.
+func (v *Versions[K, L]) put(number uint64, h hash128, value L, exists bool, at int64) (err error) {
+	if v.buf = binary.BigEndian.AppendUint64(v.buf[:0], h[0]); exists {
+		v.buf, err = v.left.Append(v.buf, v.topic, value)
+	}
+	if err == nil {
+		_, err = v.rows.Put(v.nameOf(number), v.buf, at)
+	}
+	return err
+}
+
 func (v *Versions[K, L]) nameOf(number uint64) []byte {
 	return binary.BigEndian.AppendUint64(v.name[:0], number)
 }
 
-// keep stores the old value of a changed row, and returns the number of the new one.
-func (v *Versions[K, L]) keep(r *processor.Record[K, op.Change[L]], hash func(L, bool) (hash128, bool, error)) (number uint64, err error) {
+// keep stores the new version of a changed row, which has the hash h, and returns its number.
+func (v *Versions[K, L]) keep(r *processor.Record[K, op.Change[L]], h hash128, hash func(L, bool) (hash128, bool, error)) (uint64, error) {
 	s, ok, err := v.span(r.Key)
+	if !ok && err == nil {
+		s, err = v.begin(r, hash)
+	}
+	if s.last++; err == nil {
+		err = v.put(s.last, h, r.Value.New, !r.NullValue, r.Timestamp)
+	}
 	if err != nil {
 		return 0, err
 	}
-	if !ok { // responses to an earlier span may still come, so this one gets other numbers
-		old, _, err := hash(r.Value.Old, r.Value.HasOld)
-		if err != nil {
-			return 0, err
-		}
-		s.first = rand.Uint64() //nolint:gosec // it need not be secret
-		s.last, s.firstHash = s.first, old[0]
-	}
-	if r.Value.HasOld {
-		if v.buf, err = v.left.Append(append(v.buf[:0], 1), v.topic, r.Value.Old); err == nil { // an empty value would be a deletion
-			_, err = v.rows.Put(v.nameOf(s.last), v.buf, r.Timestamp)
-		}
-		if err != nil {
-			return 0, err
-		}
-	}
-	s.last++
 	return s.last, v.putSpan(s, r.Timestamp)
+}
+
+// begin returns a span with the old value of a row. Responses to an earlier span may still come, so this one gets other numbers.
+func (v *Versions[K, L]) begin(r *processor.Record[K, op.Change[L]], hash func(L, bool) (hash128, bool, error)) (s span, err error) {
+	s.first = rand.Uint64() //nolint:gosec // it need not be secret
+	if s.last = s.first; !r.Value.HasOld {
+		return s, nil
+	}
+	h, _, err := hash(r.Value.Old, true)
+	if s.firstHash = h[0]; err == nil {
+		err = v.put(s.first, h, r.Value.Old, true, r.Timestamp)
+	}
+	return s, err
 }
 
 // age says which version of a row a response is for.
 type age int
 
 const (
-	settled   age = iota // the row has no earlier versions
+	settled   age = iota // the row has no span
 	unknown              // none in the span
-	last                 // the row as it is now
+	last                 // the one that was sent last
 	earlier              // an earlier one, which gets a result
 	overtaken            // one before the version that has had the last result
 )
 
-// take returns the earlier version of a row that a response is for, and forgets those before it.
-func (v *Versions[K, L]) take(key K, response hash128, at int64) (a age, value L, exists bool, err error) {
+// find returns the number of the version that a response claims to be for, and its age.
+func (s *span) find(response hash128) (uint64, age) {
 	const maxOvertaken = 1 << 32
-	s, ok, err := v.span(key)
-	number := response[1]
-	switch {
-	case !ok:
-		return settled, value, false, err
+	switch number := response[1]; {
 	case number == s.last:
-		return last, value, false, nil
+		return number, last
 	case number-s.first < s.last-s.first:
+		return number, earlier
 	case s.first-number < maxOvertaken:
-		return overtaken, value, false, nil
+		return number, overtaken
 	case s.firstHash != 0 && response[0] == s.firstHash:
-		number = s.first
+		return s.first, earlier
 	default:
-		return unknown, value, false, nil
+		return number, unknown
 	}
-	b, exists, err := v.rows.Get(v.nameOf(number))
-	if exists && err == nil {
-		value, err = v.left.Decode(v.topic, bytes.Clone(b[1:]))
-	}
-	if err == nil && number != s.first {
-		err = cmp.Or(v.forget(s.first, number, at), v.putSpan(span{first: number, last: s.last}, at))
-	}
-	return earlier, value, exists, err
 }
 
-// settle forgets the earlier versions of a row.
+// take returns the version of a row that a response is for. If that is an earlier one, it forgets those before it.
+func (v *Versions[K, L]) take(key K, response hash128, at int64) (age, entry, error) {
+	s, ok, err := v.span(key)
+	if !ok {
+		return settled, nil, err
+	}
+	number, a := s.find(response)
+	if a == overtaken || a == unknown {
+		return a, nil, nil
+	}
+	b, _, err := v.rows.Get(v.nameOf(number))
+	if !entry(b).hasHash(response[0]) || err != nil {
+		return unknown, nil, err
+	}
+	version := entry(bytes.Clone(b))
+	if a == earlier && number != s.first {
+		err = cmp.Or(v.forget(s.first, number, at), v.putSpan(span{first: number, last: s.last}, at))
+	}
+	return a, version, err
+}
+
+// decode returns the value of an entry. exists is false for a deletion.
+func (v *Versions[K, L]) decode(e entry) (value L, exists bool, err error) {
+	if e.hasHash(0) {
+		return value, false, nil
+	}
+	value, err = v.left.Decode(v.topic, e[8:])
+	return value, true, err
+}
+
+// settle forgets the versions of a row.
 func (v *Versions[K, L]) settle(key K, at int64) error {
 	s, ok, err := v.span(key)
 	if !ok {
 		return err
 	}
-	return cmp.Or(v.forget(s.first, s.last, at), v.rows.Delete(nil, at))
+	return cmp.Or(v.forget(s.first, s.last+1, at), v.rows.Delete(nil, at))
 }
 
 // forget deletes the versions from one number up to another.

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/streams/internal/graph"
 )
 
 // A chunk is the records of one transaction, and all that a copy keeps in memory.
@@ -164,6 +165,9 @@ func (c *checksum) String() string {
 func (m *mover) place(ctx context.Context, step string, s *storeMove, f func(*kgo.Record) error) error {
 	sum, versions := newChecksum(s.To), map[int32][]byte{}
 	err := m.read(ctx, step, s.Topic, s.From, func(r *kgo.Record) error {
+		if graph.IsProbe(r.Key, r.Value) {
+			return nil
+		}
 		versions[r.Partition] = headerValue(r, versionHeader)
 		if err := s.placer.place(r); err != nil {
 			return refuse("cannot place the keys of store %s: %w", s.Store, err)

@@ -62,32 +62,40 @@ func TestUpdateRetractsAfterAFailure(t *testing.T) {
 }
 
 // If the changelog of a table were ahead of its output, the replay would subtract each row and add it again.
+// A row with a timestamp in the future is checked against the changelog before the store takes it.
 func TestRegroupedRowsSurviveAFailure(t *testing.T) {
 	t.Parallel()
-	str := serde.String()
+	future := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 	for _, name := range []string{"combined", "versioned", "suppressed"} {
-		tc := joinCase{faultyBatches: 4, rows: true, batches: [][]runtime.Message{
-			{message("l", "a", "x", 1), message("l", "b", "y", 1), message("l", "c", "z", 1)}, nil, nil, nil, nil, nil,
-		}}
-		tc.build = func(b *streams.Builder) {
-			opts := map[string][]streams.Option{"versioned": {streams.Versioned(time.Hour)}}[name]
-			rows := streams.TableFrom(b, "l", str, str, append(opts, streams.Store("l"))...)
-			if name == "suppressed" {
-				rows = rows.Suppress(streams.UntilTimeLimit(0, streams.Unbounded()))
-			}
-			counts := streams.GroupTableBy(rows, func(k, v string) (string, string) { return v, k }, str, str).Count(streams.Combine())
-			streams.MapValues(counts.ToStream(), func(_ string, n int64) string { return strconv.FormatBool(n > 0) }).To("out", str, str)
-		}
-		_, run := tc.play(t, false, func(*runtime.Simulation) {})
-		for step, kind := range run.Steps() {
-			if kind != "sent" {
-				continue
-			}
-			rows, _ := tc.play(t, false, func(r *runtime.Simulation) { r.FailAt(step, true) })
-			if !slices.Equal(liveRows(rows), []string{"x=true", "y=true", "z=true"}) {
-				t.Errorf("%s, crash at step %d: the output has %v", name, step, rows)
+		for _, at := range []int64{1, future} {
+			tc := joinCase{faultyBatches: 4, rows: true, build: countsByValue(name), batches: [][]runtime.Message{
+				{message("l", "a", "x", at), message("l", "b", "y", at), message("l", "c", "z", at)},
+				nil, nil, nil, nil, nil,
+			}}
+			_, run := tc.play(t, false, func(*runtime.Simulation) {})
+			for step, kind := range run.Steps() {
+				if kind != "sent" {
+					continue
+				}
+				rows, _ := tc.play(t, false, func(r *runtime.Simulation) { r.FailAt(step, true) })
+				if !slices.Equal(liveRows(rows), []string{"x=true", "y=true", "z=true"}) {
+					t.Errorf("%s at time %d, crash at step %d: the output has %v", name, at, step, rows)
+				}
 			}
 		}
+	}
+}
+
+// countsByValue returns a topology that tells for each value of table "l" whether any row has it.
+func countsByValue(kind string) func(*streams.Builder) {
+	return func(b *streams.Builder) {
+		str, opts := serde.String(), map[string][]streams.Option{"versioned": {streams.Versioned(time.Hour)}}[kind]
+		rows := streams.TableFrom(b, "l", str, str, append(opts, streams.Store("l"))...)
+		if kind == "suppressed" {
+			rows = rows.Suppress(streams.UntilTimeLimit(0, streams.Unbounded()))
+		}
+		counts := streams.GroupTableBy(rows, func(k, v string) (string, string) { return v, k }, str, str).Count(streams.Combine())
+		streams.MapValues(counts.ToStream(), func(_ string, n int64) string { return strconv.FormatBool(n > 0) }).To("out", str, str)
 	}
 }
 

@@ -12,9 +12,12 @@ import (
 )
 
 // A changelog topic can reject a row because of its size or timestamp. Finding that out at flush time is too late: the
-// store already has the row, many records may have contributed to it, and operators may have forwarded it. So a change
-// that might be rejected is sent synchronously, before the store applies it. If it is rejected, the write fails like any
-// other processing step, the error handler is called, and the store keeps the row that the changelog has.
+// store already has the row, many records may have contributed to it, and operators may have forwarded it. So for a change
+// that might be rejected, a probe with its bytes and timestamp is sent synchronously, before the store applies it. If that is
+// rejected, the write fails like any other processing step, the error handler is called, and the store keeps its row.
+//
+// The change itself waits for the flush. If it were logged ahead of the output, a replay without transactions would find the
+// new row, and could not repeat the output that a crash has lost.
 //
 // A change is at risk if it exceeds the default limits. If a topic has tighter limits, a flush fails and the task rewinds
 // to its last commit. From then on the task checks every change that exceeds what the topic has accepted so far.
@@ -85,16 +88,26 @@ func (c *changelog) withinLimits(size int, timestamp int64) bool {
 	return size <= c.maxSize && (timestamp < 0 || c.earliest <= timestamp && timestamp <= c.latest)
 }
 
-// Check sends a change synchronously, unless it is expected to be accepted or must not precede the output.
+// probeHeader has the key and the value of the change that a probe stands for. See [graph.ProbeKey].
+const probeHeader = "row"
+
+// probe sends a probe in the place of a change, and waits for the broker's response.
+func (c *changelog) probe(o *processor.Outgoing) error {
+	p := *o
+	p.Key, p.Value = []byte(graph.ProbeKey), nil
+	p.Headers = append(slices.Clone(o.Headers), processor.Header{Key: probeHeader, Value: slices.Concat(o.Key, o.Value)})
+	return c.sync.SendSync(&p)
+}
+
+// Check probes the topic with a change, unless it is expected to be accepted.
 func (c *changelog) Check(key, value []byte, timestamp int64) error {
 	size := len(key) + len(value)
-	if (c.withinLimits(size, timestamp) || c.mustWait(key, value)) && c.t.o.History[c.rowKey(key)] == nil {
+	if c.withinLimits(size, timestamp) && c.t.o.History[c.rowKey(key)] == nil {
 		return nil
 	}
-	err := c.send(c.sync.SendSync, key, value, timestamp)
+	err := c.send(c.probe, key, value, timestamp)
 	switch {
 	case err == nil:
-		c.t.effects++
 		if c.maxSize = max(c.maxSize, size); timestamp >= 0 {
 			c.earliest, c.latest = min(c.earliest, timestamp-timeTolerance.Milliseconds()), max(c.latest, timestamp+timeTolerance.Milliseconds())
 		}

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"weak"
 
 	"github.com/weirstream/weir/statestore"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/tasktest"
 	"github.com/weirstream/weir/streams/processor"
 )
@@ -20,6 +22,38 @@ func (a syncStub) SendSync(o *processor.Outgoing) error { return a.Send(o) }
 func (a syncStub) AwaitAcks() error                     { return nil }
 func (a syncStub) Limits(string) (int, bool)            { return 1 << 20, false }
 
+// rowOf returns the key and value of a changelog record, or of the change that it probes.
+func rowOf(o *processor.Outgoing) []byte {
+	if graph.IsProbe(o.Key, o.Value) {
+		return o.Headers[len(o.Headers)-1].Value
+	}
+	return slices.Concat(o.Key, o.Value)
+}
+
+func TestGroupIsLoggedAroundItsUnnamedRow(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, func(*fixture) {})
+	r.sync = &awaitStub{out: r.out}
+	s := r.stores[0]
+	s.desc.AfterOutput, s.desc.Keys.Layout = true, graph.GroupKeys
+	for _, key := range []string{"a", "a1", "a2"} {
+		must(t, s.log.Log("", []byte(key), []byte("row"), 1))
+	}
+	for _, key := range []string{"b2", "b", "b1"} {
+		must(t, s.log.Log("", []byte(key), nil, 1))
+	}
+	out := &refusingCollector{refuse: func(*processor.Outgoing) bool { return false }}
+	r.Task.o.Collector = out
+	must(t, r.logHeldChanges())
+	var keys []string
+	for _, o := range out.sent {
+		keys = append(keys, string(o.Key))
+	}
+	if got := strings.Join(keys, " "); got != "a2 a1 a b b1 b2" {
+		t.Errorf("logged %s", got)
+	}
+}
+
 // A row may be refused although larger ones are accepted, since limits apply after compression.
 func TestRowThatAFlushCannotLogIsCheckedAfterARewind(t *testing.T) {
 	t.Parallel()
@@ -29,7 +63,7 @@ func TestRowThatAFlushCannotLogIsCheckedAfterARewind(t *testing.T) {
 		return Continue
 	})
 	out.refuse = func(o *processor.Outgoing) bool {
-		return strings.HasSuffix(o.Topic, "-changelog") && string(o.Key) == "b"
+		return strings.HasSuffix(o.Topic, "-changelog") && rowOf(o)[0] == 'b'
 	}
 	r.o.Collector = syncStub{out}
 	flush := func() error {
@@ -140,4 +174,15 @@ func TestIdleTaskDoesNotRetainItsLastChange(t *testing.T) {
 		t.Error("the value is still in memory after the commit")
 	}
 	must(t, r.Close())
+}
+
+func TestRestoreSkipsProbes(t *testing.T) {
+	t.Parallel()
+	r := newFixture(t, func(*fixture) {})
+	s := r.stores[0]
+	before := s.store.PendingBytes()
+	must(t, r.Restore(s.topic, []processor.Message{{Key: []byte(graph.ProbeKey), Offset: 5}}, 6))
+	if s.store.PendingBytes() != before || s.position != 6 {
+		t.Errorf("the store has %d pending bytes at position %d", s.store.PendingBytes(), s.position)
+	}
 }

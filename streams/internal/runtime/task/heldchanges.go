@@ -1,6 +1,7 @@
 package task
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -16,7 +17,6 @@ import (
 // where a tombstone that came before the merged session would lose all records of the old one.
 //
 // Some rows are held back for the same reason, such as the id of a record that is not a duplicate: see [graph.Store.WaitsForOutput].
-// So are those of a table that is regrouped, except for one that the changelog may reject, which is checked at once.
 
 // heldChanges are the changes of a store that wait for [Task.logHeldChanges].
 type heldChanges struct {
@@ -32,32 +32,23 @@ func (c *changelog) holdsTombstones() bool {
 	return c.holdsChanges() && (c.s.desc.Kind == graph.KeyValue || c.s.desc.Kind == graph.Session)
 }
 
-// holdsRow reports whether the rows with a key are held back.
-func (c *changelog) holdsRow(key []byte) bool {
-	return c.holdsChanges() && c.s.desc.WaitsForOutput(key)
-}
-
 // holdBack keeps a change for [Task.logHeldChanges] if it has to wait, and reports whether it did.
 func (c *changelog) holdBack(key, value []byte, timestamp int64) bool {
-	switch held := &c.s.held; {
-	case value != nil || !c.holdsTombstones(): // the tombstones of windows and versions keep their place among the rows
-		if delete(held.tombstones, string(key)); !c.holdsChanges() || !c.s.desc.Regrouped && (value == nil || !c.holdsRow(key)) {
-			return false
+	held := &c.s.held
+	if value == nil && c.holdsTombstones() { // the tombstones of windows and versions keep their place among the rows
+		if held.tombstones == nil {
+			held.tombstones = map[string]int64{}
 		}
-		held.rows.add(key, value, timestamp)
-	case held.tombstones == nil:
-		held.tombstones = map[string]int64{string(key): timestamp}
-	default:
-		held.tombstones[string(key)] = timestamp
+		held.tombstones[string(key)], c.t.dirty = timestamp, true
+		return true
 	}
+	delete(held.tombstones, string(key))
+	if !c.holdsChanges() || !c.s.desc.WaitsForOutput(key) {
+		return false
+	}
+	held.rows.add(key, value, timestamp)
 	c.t.dirty = true
 	return true
-}
-
-// mustWait reports whether a change must not be sent ahead of the flush: a row that is held back, or a tombstone that no input record
-// would repeat.
-func (c *changelog) mustWait(key, value []byte) bool {
-	return c.holdsRow(key) || value == nil && c.t.current == nil && c.holdsTombstones() && (c.t.ttl != nil || c.s.desc.Keys.Layout == graph.TimerKeys)
 }
 
 // logHeldChanges sends the changes that each store has held back, once everything downstream of it is acknowledged.
@@ -77,19 +68,28 @@ func (t *Task) logHeldChanges() error {
 	return nil
 }
 
-// logHeld sends the rows, then the tombstones of other keys, and then those of the keys whose rows wait. Timers rely on that order.
+// logHeld sends the rows, then the tombstones of other keys, and then those of the keys whose rows wait, by key. Timers and the versions of a
+// foreign-key join rely on that order.
 func (c *changelog) logHeld() error {
-	if err := logAll(c.s.held.rows.changes, c.logNow); err != nil {
+	held := &c.s.held
+	if d := &c.s.desc; d.Kind == graph.KeyValue && d.Keys.Layout == graph.GroupKeys { // the row without a name describes the rest of its group
+		slices.SortStableFunc(held.rows.changes, func(a, b change) int { return bytes.Compare(b.key, a.key) })
+	}
+	if err := logAll(held.rows.changes, c.logNow); err != nil {
 		return err
 	}
-	for _, waits := range [...]bool{false, true} {
-		for key, timestamp := range c.s.held.tombstones {
-			if c.s.desc.WaitsForOutput([]byte(key)) != waits {
-				continue
-			}
-			if err := c.logNow([]byte(key), nil, timestamp); err != nil {
-				return err
-			}
+	var last []string
+	for key, timestamp := range held.tombstones {
+		if c.s.desc.WaitsForOutput([]byte(key)) {
+			last = append(last, key)
+		} else if err := c.logNow([]byte(key), nil, timestamp); err != nil {
+			return err
+		}
+	}
+	slices.Sort(last)
+	for _, key := range last {
+		if err := c.logNow([]byte(key), nil, held.tombstones[key]); err != nil {
+			return err
 		}
 	}
 	return nil

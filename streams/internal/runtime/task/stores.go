@@ -165,6 +165,9 @@ func (t *Task) Restore(topic string, records []processor.Message, next int64) er
 	s := t.stores[i]
 	for j := range records {
 		r := &records[j]
+		if graph.IsProbe(r.Key, r.Value) {
+			continue
+		}
 		if r.Offset < s.position {
 			if s.relog != nil && s.desc.Kind != graph.Versioned && r.Value != nil {
 				s.relog.deleted[string(r.Key)] = struct{}{}

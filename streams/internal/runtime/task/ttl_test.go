@@ -2,7 +2,9 @@ package task
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -103,18 +105,12 @@ type strictStub struct{ awaitStub }
 func (*strictStub) Limits(string) (int, bool)              { return 1 << 20, true }
 func (s *strictStub) SendSync(o *processor.Outgoing) error { return s.out.Send(o) }
 
-func TestTombstoneOfAnExpiredRowIsNotSentAsACheck(t *testing.T) {
+func TestCheckDoesNotLogTheChange(t *testing.T) {
 	t.Parallel()
 	r := newFixture(t, withTTL)
 	r.sync = &strictStub{awaitStub{out: r.out}}
-	log := newChangelog(r.Task, r.stores[0])
-	must(t, log.Check([]byte("a"), nil, 10))
-	if len(r.out.out) != 0 {
+	must(t, newChangelog(r.Task, r.stores[0]).Check([]byte("a"), nil, 10))
+	if len(r.out.out) != 1 || !strings.Contains(fmt.Sprint(r.out.out), "__streams.probe") {
 		t.Errorf("sent %q", r.out.out)
-	}
-	r.retryStateFor(log.rowKey([]byte("a"))) // a flush could not log it
-	must(t, log.Check([]byte("a"), nil, 10))
-	if len(r.out.out) != 1 {
-		t.Errorf("after a rejection, sent %q", r.out.out)
 	}
 }
