@@ -19,6 +19,7 @@ import (
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 	"github.com/weirstream/weir/streams"
+	"github.com/weirstream/weir/streams/internal/graph"
 	"github.com/weirstream/weir/streams/internal/runtime/task"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -416,6 +417,7 @@ func TestRecordsKeepTheirOrderTimeAndHeaders(t *testing.T) {
 		return byKey
 	}
 	before := history(2, "")
+	c.send(&kgo.Record{Topic: changelog, Key: []byte(graph.ProbeKey)}) // not a row, so it is left out
 	c.resize(to(3))
 	if after := history(3, "2"); !maps.EqualFunc(before, after, slices.Equal) {
 		t.Errorf("the records are\n%v, and were\n%v", after, before)
