@@ -31,10 +31,10 @@ arch: ## check the import rules and the size limits
 	$(GO) test ./internal/arch
 
 docs: ## render the reference pages from the code
-	$(GO) run ./cmd/weir docs --dir docs
+	$(GO) run ./cmd/weir docs --dir docs/reference
 	$(GO) test ./connect/connectors/sql/internal/coerce -run Reference -rewrite
-	$(GO) run ./connect/internal/keypage >docs/connect-keys.md
-	$(GO) run ./cmd/weir/internal/servicepage/print >docs/service-settings.md
+	$(GO) run ./connect/internal/keypage >docs/reference/connect-keys.md
+	$(GO) run ./cmd/weir/internal/servicepage/print >docs/reference/service-settings.md
 	$(GO) test ./connect/connectors/internal/database -run TestReferencePage -rewrite
 	$(GO) test ./docs -run TestCompatibilityPageIsCurrent -rewrite
 

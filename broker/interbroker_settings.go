@@ -181,7 +181,7 @@ func (s *settings) linesToClose(l *listener) string {
 	if l.usesTLS() {
 		text += "\nOr require certificates, and list the brokers' subjects in super.users:" + prefix + "ssl.client.auth=required"
 	}
-	return text + "\nTo change a running cluster, see docs/security.md."
+	return text + "\nTo change a running cluster, see docs/security/overview.md."
 }
 
 // mechanismKey returns the key that names the brokers' SASL mechanism on l.

@@ -29,7 +29,7 @@ func startWithJoin(t *testing.T, network *env.MemNetwork, machine, seed string, 
 	return startSimulated(t, network, machine, disk, properties)
 }
 
-// startJoinedCluster starts the cluster of docs/cluster.md on the machines a, b and c, with five records in the topic t.
+// startJoinedCluster starts the cluster of docs/broker/cluster.md on the machines a, b and c, with five records in the topic t.
 // Settings are given as alternating keys and values.
 func startJoinedCluster(t *testing.T, network *env.MemNetwork, settings ...string) (disks []*env.MemFS, nodes []*runningNode) {
 	t.Helper()

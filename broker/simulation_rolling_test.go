@@ -29,7 +29,7 @@ func enforceACLs(_ *world, _ int, p map[string]string) {
 	p["authorizer.class.name"], p["super.users"] = aclAuthorizer, "User:ANONYMOUS;User:broker;User:broker2"
 }
 
-// TestClusterIsSecuredByRollingRestarts follows the procedures of docs/security.md under the load of the simulation.
+// TestClusterIsSecuredByRollingRestarts follows the procedures of docs/security/overview.md under the load of the simulation.
 func TestClusterIsSecuredByRollingRestarts(t *testing.T) {
 	if !hasSynctestsTag() {
 		t.Skip("go test -tags synctests ./broker -run TestClusterIsSecuredByRollingRestarts")

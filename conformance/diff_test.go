@@ -216,7 +216,7 @@ func (d *comparison) checkDifferences() {
 	d.t.Logf("%d fields differ as intended, %d unexpectedly", len(d.differences)-unexplained, unexplained)
 }
 
-// checkRequestCount compares the number of requests sent with requests.txt, which docs/compatibility.md quotes.
+// checkRequestCount compares the number of requests sent with requests.txt, which docs/reference/compatibility.md quotes.
 func (d *comparison) checkRequestCount() {
 	text, err := os.ReadFile("requests.txt")
 	if err != nil {

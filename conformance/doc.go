@@ -10,5 +10,5 @@
 //   - CONFORMANCE_RATCHET=write adds newly passing tests of the client suites to kgo.txt and sarama.txt.
 //   - CONFORMANCE_DIFF restricts the comparison with Kafka to the named steps.
 //
-// docs/compatibility.md is rendered from the .txt files in this directory. Run make docs after changing one.
+// docs/reference/compatibility.md is rendered from the .txt files in this directory. Run make docs after changing one.
 package conformance

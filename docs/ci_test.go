@@ -36,7 +36,7 @@ func TestStagesMatchTheTestingPage(t *testing.T) {
 	if cmd.ProcessState.ExitCode() != 2 {
 		t.Errorf("%v, want exit status 2\n%s", err, out)
 	}
-	for file, pattern := range map[string]string{"docs/testing.md": "(?m)^\\| `([a-z-]+)` \\|", ".ci/run": `(?m)^stage_([a-z-]+)\(\)`} {
+	for file, pattern := range map[string]string{"docs/internals/testing.md": "(?m)^\\| `([a-z-]+)` \\|", ".ci/run": `(?m)^stage_([a-z-]+)\(\)`} {
 		var names []string
 		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(contents(t, file), -1) {
 			names = append(names, m[1])

@@ -42,7 +42,7 @@ func readCompatibility(t *testing.T) compatibility {
 	t.Helper()
 	c := compatibility{
 		Kafka:       submatches(t, "scripts/kafka-libs", `kafka-tools:([\d.]+)`)[0],
-		APIs:        submatches(t, "docs/protocol.md", `(?m)^\| \d+ \| (\w+) \|`),
+		APIs:        submatches(t, "docs/reference/protocol.md", `(?m)^\| \d+ \| (\w+) \|`),
 		Differences: entries(t, "conformance/differences.txt", " | "),
 		Franz:       readSuite(t, "conformance/kgo.txt", "github.com/twmb/franz-go"),
 		Sarama:      readSuite(t, "conformance/sarama.txt", "github.com/IBM/sarama"),
@@ -127,7 +127,7 @@ func (c compatibility) Test(name string, versions ...string) (string, error) {
 }
 
 func TestCompatibilityPageIsCurrent(t *testing.T) {
-	const page, source = "docs/compatibility.md", "docs/testdata/compatibility.md.tmpl"
+	const page, source = "docs/reference/compatibility.md", "docs/testdata/compatibility.md.tmpl"
 	tmpl, err := template.New(source).Parse(contents(t, source))
 	if err != nil {
 		t.Fatal(err)

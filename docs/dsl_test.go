@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestAllOperatorsAreListed checks that dsl.md has each function and method of the DSL, in a line that the compiler has checked.
+// TestAllOperatorsAreListed checks that operators.md has each function and method of the DSL, in a line that the compiler has checked.
 func TestAllOperatorsAreListed(t *testing.T) {
-	page, err := os.ReadFile("dsl.md")
+	page, err := os.ReadFile("streams/operators.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,7 +27,7 @@ func TestAllOperatorsAreListed(t *testing.T) {
 		}
 		for _, line := range f.lines {
 			if m := operator.FindStringSubmatch(line); m != nil && !strings.Contains(listed, "."+m[1]+m[2]+"(") {
-				t.Errorf("dsl.md lacks %s of %s", m[1]+m[2], f.path)
+				t.Errorf("operators.md lacks %s of %s", m[1]+m[2], f.path)
 			}
 		}
 	}

@@ -22,7 +22,7 @@ type Config struct {
 	// is the property schema.registry.url.
 	URLs []string
 	// Properties holds the keys of Confluent's client: basic.auth.user.info, bearer.auth.token, schema.registry.ssl.* and
-	// the others in docs/schemas.md. An unknown key is an error.
+	// the others in docs/schemas/formats.md. An unknown key is an error.
 	Properties map[string]string
 	// Logger is told when the registry becomes unavailable, and when it is back. The default discards the messages.
 	Logger *slog.Logger

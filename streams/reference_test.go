@@ -11,7 +11,7 @@ import (
 	"github.com/weirstream/weir/streams/serde"
 )
 
-// This file has the lines of docs/dsl.md. A function named _ is type-checked, and costs no further compile time.
+// This file has the lines of docs/streams/operators.md. A function named _ is type-checked, and costs no further compile time.
 
 func _[K comparable, V any, C streams.RowChange[V]](b *streams.Builder, key serde.Serde[K], value serde.Serde[V], changes serde.Serde[C]) {
 	streams.From(b, "orders", key, value)

@@ -83,7 +83,7 @@ func (p ResizePlan) String() string {
 func KeyPartition(key []byte, partitions int32) int32 { return runtime.Partition(key, partitions) }
 
 // Resize adds partitions to the application's topics, and moves its state to the tasks that get its keys from then on. It returns
-// the plan that it has carried out, which is empty if all counts already fit. docs/partitions.md has the procedure.
+// the plan that it has carried out, which is empty if all counts already fit. docs/streams/partitions.md has the procedure.
 //
 // Stop the producers, wait until the application is [App.Drained], and stop all instances first. The topology must be the one
 // that ran last. Resize does not use the state directory, and may be called before [App.Run] of the same App.

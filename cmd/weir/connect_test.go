@@ -79,7 +79,7 @@ func TestConnectorFiles(t *testing.T) {
 
 func TestExtraConnectorsAreInTheReference(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/connect-keys.md")
+	page, err := os.ReadFile("../../docs/reference/connect-keys.md")
 	if err != nil {
 		t.Fatal(err)
 	}

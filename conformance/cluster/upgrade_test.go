@@ -29,7 +29,7 @@ const (
 	currentLevel = 7
 )
 
-// TestRollingUpgrade follows the steps of docs/upgrade.md on a cluster of the previous release, under load. It has three
+// TestRollingUpgrade follows the steps of docs/broker/upgrade.md on a cluster of the previous release, under load. It has three
 // voters and, at full size, two brokers that do not vote.
 func TestRollingUpgrade(t *testing.T) {
 	old := rig.ReleasedBinary(t, previous)

@@ -158,7 +158,7 @@ func TestSnapshotsIgnoreCreateIfNotExists(t *testing.T) {
 
 func TestSnapshotReleasesFinishedTables(t *testing.T) {
 	if !rig.IsMySQL() {
-		t.Skip("MariaDB keeps the locks until the snapshot ends, as docs/mysql.md states")
+		t.Skip("MariaDB keeps the locks until the snapshot ends, as docs/connect/mysql.md states")
 	}
 	d := open(t)
 	d.createTens("a", "b")

@@ -1,5 +1,5 @@
 // Command orders computes the revenue of each region and hour. Two tables go through a connector, a join, a window and a sink
-// into a third table. Each run adds sample orders, and ends when the result equals what SQL computes. See docs/pipeline.md.
+// into a third table. Each run adds sample orders, and ends when the result equals what SQL computes. See docs/start/pipeline.md.
 package main
 
 import (

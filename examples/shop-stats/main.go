@@ -1,5 +1,5 @@
 // Command shop-stats keeps the revenue of each country and hour, and the three best products of each hour. It reads the change events
-// of two PostgreSQL tables, and writes topics for the JDBC sink. See docs/changing-tables.md.
+// of two PostgreSQL tables, and writes topics for the JDBC sink. See docs/start/changing-tables.md.
 package main
 
 import (

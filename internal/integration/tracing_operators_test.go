@@ -47,7 +47,7 @@ func (ticker) Init(ctx streams.Context[string, string]) error {
 func (ticker) Process(streams.Record[string, string]) error { return nil }
 func (ticker) Close() error                                 { return nil }
 
-// TestWhichContextAResultCarries checks the table in docs/tracing.md. An input is topic/key/value/timestamp, and its traceparent
+// TestWhichContextAResultCarries checks the table in docs/messaging/tracing.md. An input is topic/key/value/timestamp, and its traceparent
 // is its value. An output is its value and its headers.
 func TestWhichContextAResultCarries(t *testing.T) {
 	within := streams.Within(10 * time.Millisecond)

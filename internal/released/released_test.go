@@ -101,7 +101,7 @@ func plugins(t *testing.T) []string {
 // internal to connect, so they are read from the reference page, which a test of its generator keeps current.
 func workerKeys(t *testing.T) (lines []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/connect-keys.md")
+	page, err := os.ReadFile("../../docs/reference/connect-keys.md")
 	if err != nil {
 		t.Fatal(err)
 	}

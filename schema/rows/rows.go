@@ -22,7 +22,7 @@
 //     schema has none.
 //   - time: the time is written as a time of day.
 //
-// The tag row:"-" gives a field no column. docs/rows.md lists the types.
+// The tag row:"-" gives a field no column. docs/schemas/rows.md lists the types.
 package rows
 
 import (

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// packedTopic is a topic in a snapshot from LevelPlans on. docs/formats.md describes the encoding of its partitions.
+// packedTopic is a topic in a snapshot from LevelPlans on. docs/internals/file-formats.md describes the encoding of its partitions.
 type packedTopic struct {
 	Name       string            `json:"name"`
 	ID         ID                `json:"id"`

@@ -26,7 +26,7 @@ func TestS3Kills(t *testing.T) {
 
 // manualConfig returns the configuration in the manual, pointed at the server.
 func (s *server) manualConfig(t *testing.T, dir string, settings ...string) map[string]string {
-	page, err := os.ReadFile("../../../docs/s3.md")
+	page, err := os.ReadFile("../../../docs/connect/s3.md")
 	must(t, err)
 	_, block, _ := strings.Cut(string(page), "```json\n")
 	var connector struct{ Config map[string]string }

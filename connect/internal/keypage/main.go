@@ -1,4 +1,4 @@
-// Command keypage prints docs/connect-keys.md, the reference for all worker, client and plugin keys.
+// Command keypage prints docs/reference/connect-keys.md, the reference for all worker, client and plugin keys.
 package main
 
 import (

@@ -1,5 +1,5 @@
 // Package metric is the dependency-free core of telemetry. It declares the metrics of every component except the broker,
-// and docs/metrics.md is rendered from these declarations. It also serves them for streams and consumer, which users
+// and docs/reference/metrics.md is rendered from these declarations. It also serves them for streams and consumer, which users
 // link into their own programs: the Prometheus client would add megabytes to each.
 package metric
 

@@ -158,7 +158,7 @@ func benchReport(c *cli.CLI) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&out, "out", "docs", "directory for the page and the chart")
+	f.StringVar(&out, "out", "docs/reference", "directory for the page and the chart")
 	f.StringVar(&reasons, "reasons", filepath.Join("bench", "missed.md"),
 		"file with the reasons for missed targets, under a heading for each row")
 	f.StringVar(&r.Dir, "data", "", "data directory (default: the system's temporary directory)")

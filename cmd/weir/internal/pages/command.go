@@ -27,6 +27,6 @@ func Command() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&dir, "dir", "docs", "output directory")
+	cmd.Flags().StringVar(&dir, "dir", "docs/reference", "output directory")
 	return cmd
 }

@@ -86,14 +86,14 @@ func metricsPage() string {
 	metricTable(&b, "Broker", "`/metrics` on the admin listener serves these, along with the standard Go runtime and process metrics.\n"+
 		"Rates are updated every five seconds and decay like Kafka's meters. A summary has a `quantile` label and a `_count` counter.",
 		broker.Metrics())
-	metricTable(&b, "Connect", "`/metrics` on the REST listener of a [Connect worker](connect.md) serves these for the connectors\n"+
+	metricTable(&b, "Connect", "`/metrics` on the REST listener of a [Connect worker](../connect/guide.md) serves these for the connectors\n"+
 		"and tasks that run on that worker.", metric.Connect())
-	metricTable(&b, "Delay", "`/metrics` of the [delay service](delay.md) serves these, along with the Go runtime and process metrics.",
+	metricTable(&b, "Delay", "`/metrics` of the [delay service](../messaging/delay.md) serves these, along with the Go runtime and process metrics.",
 		metric.Delay())
-	metricTable(&b, "Dead letters", "`/metrics` of [`weir dlq serve`](dead-letters.md) serves these.", metric.DeadLetters())
-	metricTable(&b, "Schema registry", "`/metrics` of the [schema registry](registry.md) serves these.", metric.Registry())
-	metricTable(&b, "Streams", "`App.Handler` of a [streams app](streams.md) serves these.", metric.Streams())
-	metricTable(&b, "Consumers", "`Consumer.Handler` of a [consumer](consumer.md) serves these.", metric.Consumer())
+	metricTable(&b, "Dead letters", "`/metrics` of [`weir dlq serve`](../messaging/dead-letters.md) serves these.", metric.DeadLetters())
+	metricTable(&b, "Schema registry", "`/metrics` of the [schema registry](../schemas/registry.md) serves these.", metric.Registry())
+	metricTable(&b, "Streams", "`App.Handler` of a [streams app](../streams/guide.md) serves these.", metric.Streams())
+	metricTable(&b, "Consumers", "`Consumer.Handler` of a [consumer](../messaging/consumer.md) serves these.", metric.Consumer())
 	return b.String()
 }
 

@@ -1,4 +1,4 @@
-// Package servicepage renders docs/service-settings.md, the settings reference of the delay and dead-letter services.
+// Package servicepage renders docs/reference/service-settings.md, the settings reference of the delay and dead-letter services.
 // It reads doc comments from the source, so it is not part of the weir binary.
 package servicepage
 
@@ -22,7 +22,7 @@ import (
 )
 
 const introduction = "# Settings of the delay and dead-letter services\n\n" +
-	"Rendered from the code. The guides are [Delay](delay.md) and [Dead letters](dead-letters.md), and the metrics are in\n" +
+	"Rendered from the code. The guides are [Delay](../messaging/delay.md) and [Dead letters](../messaging/dead-letters.md), and the metrics are in\n" +
 	"[metrics.md](metrics.md).\n\n## Client properties\n\n" +
 	"Both services take Kafka client properties from `--command-config` or `Config.Properties`. They use `bootstrap.servers`,\n" +
 	"`client.id`, and the same [`security.protocol`, `ssl.*` and `sasl.*` keys](connect-keys.md#all-clients) as Connect's clients.\n"

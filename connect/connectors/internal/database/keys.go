@@ -57,7 +57,7 @@ const noCredentialsProvider = "Java classes cannot be loaded; set connection.use
 func DriverKey() plugin.Key {
 	return plugin.Key{
 		Name: "connection.*", Importance: plugin.Low, Group: "Database",
-		Doc: "A parameter of the JDBC driver, as in the URL: connection.sslmode=require. docs/jdbc-urls.md lists them.",
+		Doc: "A parameter of the JDBC driver, as in the URL: connection.sslmode=require. docs/connect/jdbc-urls.md lists them.",
 	}
 }
 

@@ -22,7 +22,7 @@ const (
 	rejected  effect = "rejected" // unsupported, and unsafe to ignore because it protects the connection or restricts results
 )
 
-// rule describes how a group of parameters is handled. docs/jdbc-urls.md is rendered from the rules.
+// rule describes how a group of parameters is handled. docs/connect/jdbc-urls.md is rendered from the rules.
 type rule struct {
 	effect     effect
 	names      string // separated by spaces; a/b makes b an alias of a

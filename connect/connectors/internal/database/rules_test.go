@@ -13,7 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write docs/jdbc-urls.md from the rules")
+var rewrite = flag.Bool("rewrite", false, "write docs/connect/jdbc-urls.md from the rules")
 
 // config returns a configuration with a URL, and more keys given as name=value.
 func config(url string, more ...string) plugin.Config {
@@ -107,7 +107,7 @@ const pageStart = `# JDBC URLs
 
 <!-- Rendered from the rules in connect/connectors/internal/database by make docs. -->
 
-The JDBC source and sink of [Connect](connect.md) accept the URLs of the Java drivers. Set a parameter in the URL, or in a key
+The JDBC source and sink of [Connect](guide.md) accept the URLs of the Java drivers. Set a parameter in the URL, or in a key
 such as ~connection.sslmode~ or ~hibernate.connection.sslmode~. If it is in both, the URL wins, except with ~jdbc:mysql:~.
 
 | effect | meaning |
@@ -140,13 +140,13 @@ func TestReferencePage(t *testing.T) {
 			fmt.Fprintf(&page, "| %s | %s | %s |\n", code(r.names), r.effect, text)
 		}
 	}
-	const path = "../../../../docs/jdbc-urls.md"
+	const path = "../../../../docs/connect/jdbc-urls.md"
 	if *rewrite {
 		if err := os.WriteFile(path, []byte(page.String()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if got, err := os.ReadFile(path); err != nil || string(got) != page.String() {
-		t.Errorf("docs/jdbc-urls.md is out of date; run make docs (%v)", err)
+		t.Errorf("docs/connect/jdbc-urls.md is out of date; run make docs (%v)", err)
 	}
 }

@@ -46,13 +46,13 @@ func section(r *role.Role) string {
 
 func TestManualListsTheRoles(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../../docs/roles.md")
+	page, err := os.ReadFile("../../../../docs/security/roles.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, r := range role.All() {
 		if want := section(&r); !strings.Contains(string(page)+"\n", want) {
-			t.Errorf("docs/roles.md lacks this section:\n%s", want)
+			t.Errorf("docs/security/roles.md lacks this section:\n%s", want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-// Command print prints docs/service-settings.md. It must run in the repository root.
+// Command print prints docs/reference/service-settings.md. It must run in the repository root.
 package main
 
 import (

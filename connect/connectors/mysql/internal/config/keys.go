@@ -39,7 +39,7 @@ func Keys() []plugin.Key {
 	return append(namedKeys(), debezium.InGroup(debezium.GroupDatabase, []plugin.Key{
 		{
 			Name: "driver.*", Importance: plugin.Low,
-			Doc: "A parameter of Connector/J, such as driver.tlsVersions=TLSv1.3. docs/jdbc-urls.md lists them.",
+			Doc: "A parameter of Connector/J, such as driver.tlsVersions=TLSv1.3. docs/connect/jdbc-urls.md lists them.",
 		},
 		{Name: "database.*", Importance: plugin.Low, Doc: "The same as driver.*."},
 	}...)...)

@@ -10,7 +10,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "render the reference page")
 
-const referencePage = "../../../../../docs/sql-values.md"
+const referencePage = "../../../../../docs/connect/sql-values.md"
 
 const referenceIntro = `# Values in columns
 
@@ -54,6 +54,6 @@ func TestReferencePage(t *testing.T) {
 		}
 	}
 	if have, err := os.ReadFile(referencePage); err != nil || string(have) != page.String() {
-		t.Errorf("docs/sql-values.md is out of date (%v); run make docs", err)
+		t.Errorf("docs/connect/sql-values.md is out of date (%v); run make docs", err)
 	}
 }
