@@ -33,7 +33,7 @@ arch: ## check the import rules and the size limits
 docs: ## render the reference pages from the code
 	$(GO) run ./cmd/weir docs --dir docs/reference
 	$(GO) test ./connect/connectors/sql/internal/coerce -run Reference -rewrite
-	$(GO) run ./connect/internal/keypage >docs/reference/connect-keys.md
+	$(GO) run ./connect/internal/keypage docs/reference
 	$(GO) run ./cmd/weir/internal/servicepage/print >docs/reference/service-settings.md
 	$(GO) test ./connect/connectors/internal/database -run TestReferencePage -rewrite
 	$(GO) test ./docs -run TestCompatibilityPageIsCurrent -rewrite

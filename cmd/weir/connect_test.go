@@ -84,7 +84,7 @@ func TestExtraConnectorsAreInTheReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range connect.ExtraConnectors() {
-		if !strings.Contains(string(page), c.Class) {
+		if !strings.Contains(string(page), "| ["+c.Class[strings.LastIndexByte(c.Class, '.')+1:]+"](connectors/") {
 			t.Errorf("the reference does not have %s; add it to connect/internal/keypage", c.Class)
 		}
 	}

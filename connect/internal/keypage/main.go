@@ -1,9 +1,10 @@
-// Command keypage prints docs/reference/connect-keys.md, the reference for all worker, client and plugin keys.
+// Command keypage writes the reference pages for all worker, client and plugin keys to a directory, normally docs/reference.
 package main
 
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -21,15 +22,36 @@ import (
 )
 
 func main() {
-	if _, err := os.Stdout.WriteString(render()); err != nil {
+	if len(os.Args) != 2 {
+		fmt.Fprintln(os.Stderr, "usage: keypage DIRECTORY")
+		os.Exit(2)
+	}
+	if err := write(os.Args[1]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
+func write(dir string) error {
+	if err := os.MkdirAll(filepath.Join(dir, connectorsDir), 0o750); err != nil { //nolint:gosec // a path given by the user
+		return err
+	}
+	for name, text := range render() {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil { //nolint:gosec // public documentation
+			return err
+		}
+	}
+	return nil
+}
+
+const connectorsDir = "connectors"
+
 const introduction = `# Connect configuration keys
 
-Rendered from the declarations in ` + "`connect`" + `. Each key is supported, rejected or ignored.
+Rendered from the declarations in ` + "`connect`" + `. This page has the keys of the worker, of its clients and of all connectors.
+[Each connector](#connectors) has a page with its own keys, as do the [converters](converters.md) and the [transforms](transforms.md).
+
+Each key is supported, rejected or ignored.
 
 - A **rejected** key filters, masks or protects data, and Weir does not implement it. Any value other than its default is an error,
   even when a stored connector starts.
@@ -39,8 +61,34 @@ Rendered from the declarations in ` + "`connect`" + `. Each key is supported, re
 const clientsIntroduction = "A worker sets these with the prefix `producer.`, `consumer.` or `admin.`, and a connector with `producer.override.`,\n" +
 	"`consumer.override.` or `admin.override.`. The keys common to all clients also work in a worker's properties without a prefix.\n"
 
-func render() string {
+const rendered = "Rendered from the declarations in `connect`. [Connect configuration keys](%sconnect-keys.md) explains rejected and ignored keys.\n"
+
+// render returns the text of each page by its path.
+func render() map[string]string {
 	c := catalog.New(append(connectors.All(env.Real(), nil), mysql.Source(), redis.Sink(), s3.Sink()), formats.All()...)
+	converters := newPage("Converter keys", "")
+	for _, x := range c.Formats {
+		converters.plugin("##", x.Class, x.Aliases, x.Keys)
+	}
+	transforms := newPage("Transform and predicate keys", "")
+	transforms.text.WriteString("\n## Transforms\n")
+	for _, x := range c.Transforms {
+		transforms.plugin("###", x.Class, x.Aliases, x.Keys)
+	}
+	transforms.text.WriteString("\n## Predicates\n")
+	for _, x := range c.Predicates {
+		transforms.plugin("###", x.Class, x.Aliases, x.Keys)
+	}
+	pages := map[string]string{
+		"connect-keys.md": commonPage(c.Connectors), "converters.md": converters.text.String(), "transforms.md": transforms.text.String(),
+	}
+	for _, x := range c.Connectors {
+		pages[connectorPath(&x)] = connectorPage(&x)
+	}
+	return pages
+}
+
+func commonPage(all []plugin.Connector) string {
 	p := &page{}
 	p.text.WriteString(introduction)
 	p.section("## Worker", workerKeys())
@@ -50,28 +98,43 @@ func render() string {
 	p.section("### Producer", client.Keys(client.Producer))
 	p.section("### Consumer", client.Keys(client.Consumer))
 	p.section("### Admin client", client.Keys(client.Admin))
-	sink := slices.IndexFunc(c.Connectors, func(x plugin.Connector) bool { return x.Sink != nil })
-	sourceKeys, sinkKeys := catalog.Keys(nil), catalog.Keys(&c.Connectors[sink])
+	sink := slices.IndexFunc(all, func(x plugin.Connector) bool { return x.Sink != nil })
+	sourceKeys, sinkKeys := catalog.Keys(nil), catalog.Keys(&all[sink])
 	p.section("## All connectors", without(sourceKeys, without(sourceKeys, sinkKeys)))
 	p.section("### All sources", without(sourceKeys, sinkKeys))
 	p.section("### All sinks", without(sinkKeys, sourceKeys))
-	p.text.WriteString("\n## Connectors\n")
-	for _, x := range c.Connectors {
-		p.plugin(x.Class, x.Aliases, x.Doc, x.Keys)
-	}
-	p.text.WriteString("\n## Converters\n")
-	for _, x := range c.Formats {
-		p.plugin(x.Class, x.Aliases, "", x.Keys)
-	}
-	p.text.WriteString("\n## Transforms\n")
-	for _, x := range c.Transforms {
-		p.plugin(x.Class, x.Aliases, "", x.Keys)
-	}
-	p.text.WriteString("\n## Predicates\n")
-	for _, x := range c.Predicates {
-		p.plugin(x.Class, x.Aliases, "", x.Keys)
+	p.text.WriteString("\n## Connectors\n\n| keys of | what it does |\n|---|---|\n")
+	for _, x := range all {
+		fmt.Fprintf(&p.text, "| [%s](%s) | %s |\n", shortName(x.Class), connectorPath(&x), markdown.Escape(x.Doc))
 	}
 	return p.text.String()
+}
+
+func connectorPage(x *plugin.Connector) string {
+	p := newPage(shortName(x.Class), "../")
+	fmt.Fprintf(&p.text, "\n%s It also has the keys of [all connectors](../connect-keys.md#all-connectors) and "+
+		"[all %[2]ss](../connect-keys.md#all-%[2]ss).\n\n%s\n%s",
+		markdown.Escape(x.Doc), direction(x), classes(x.Class, x.Aliases), markdown.Tables(x.Keys))
+	return p.text.String()
+}
+
+// connectorPath returns, for example, connectors/jdbc-sink.md for JdbcSinkConnector.
+func connectorPath(x *plugin.Connector) string {
+	name := strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(shortName(x.Class)), "connector"), direction(x))
+	return connectorsDir + "/" + name + "-" + direction(x) + ".md"
+}
+
+func direction(x *plugin.Connector) string {
+	if x.Sink != nil {
+		return "sink"
+	}
+	return "source"
+}
+
+func shortName(class string) string { return class[strings.LastIndexByte(class, '.')+1:] }
+
+func classes(class string, aliases []string) string {
+	return "Class: " + markdown.Code(append([]string{class}, aliases...)) + "."
 }
 
 func workerKeys() (keys []plugin.Key) {
@@ -92,11 +155,18 @@ type page struct {
 	lastClass, lastTables string // of the previous plugin
 }
 
+// newPage starts a page. The path up leads from its directory to that of the common page.
+func newPage(title, up string) *page {
+	p := &page{}
+	fmt.Fprintf(&p.text, "# %s\n\n"+rendered, title, up)
+	return p
+}
+
 // plugin writes a plugin's section. If it has the same keys as the previous plugin, as X$Value does after X$Key, the
 // section refers to that one.
-func (p *page) plugin(class string, aliases []string, doc string, keys []plugin.Key) {
-	short := class[strings.LastIndexByte(class, '.')+1:]
-	fmt.Fprintf(&p.text, "\n### `%s`\n\n%s\n", short, strings.TrimSpace(markdown.Escape(doc)+" Class: "+markdown.Code(append([]string{class}, aliases...))+"."))
+func (p *page) plugin(level, class string, aliases []string, keys []plugin.Key) {
+	short := shortName(class)
+	fmt.Fprintf(&p.text, "\n%s `%s`\n\n%s\n", level, short, classes(class, aliases))
 	if text := markdown.Tables(keys); text == "" || text != p.lastTables {
 		p.text.WriteString(text)
 		p.lastClass, p.lastTables = short, text
