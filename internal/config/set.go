@@ -73,35 +73,9 @@ func (s *Set) Unknown(name string) error {
 // Nearest returns the known name with the smallest edit distance to name, or
 // "" when none is close enough to be a typo.
 func (s *Set) Nearest(name string) string {
-	best, bestDistance := "", len(name)/3+2
+	names := make([]string, len(s.keys))
 	for i := range s.keys {
-		if d := distance(strings.ToLower(name), s.keys[i].Name, bestDistance); d < bestDistance {
-			best, bestDistance = s.keys[i].Name, d
-		}
+		names[i] = s.keys[i].Name
 	}
-	return best
-}
-
-// distance returns the Levenshtein distance between a and b, capped at limit.
-func distance(a, b string, limit int) int {
-	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
-		return limit
-	}
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		diagonal := row[0]
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := diagonal
-			if a[i-1] != b[j-1] {
-				cost++
-			}
-			diagonal = row[j]
-			row[j] = min(cost, row[j]+1, row[j-1]+1)
-		}
-	}
-	return min(row[len(b)], limit)
+	return nearest(name, names, len(name)/3+1)
 }
