@@ -15,21 +15,49 @@ import (
 type view struct {
 	visitor, page string
 	at            time.Time
+	mayGoOn       bool // more text on the line could still change the others
 }
 
 // parser parses the lines of one access log. It detects the format per line, since a log may mix formats.
 type parser struct {
-	columns []string // column names from the last #Fields line of a W3C log
+	Columns []string  `json:"columns,omitempty"` // column names from the last #Fields line of a W3C log
+	Stdout  splitLine `json:"stdout,omitzero"`
+	Stderr  splitLine `json:"stderr,omitzero"`
 }
 
-// errDirective marks a line that is not meant to be a request: a directive or a blank line.
+// errDirective marks a line that is not meant to be a request: a directive, a blank line, or a piece of another line.
 var errDirective = errors.New("a directive")
 
-// prefix matches the text that syslog (RFC 3164 and 5424) or Kubernetes prepends to a line.
-var prefix = regexp.MustCompile(`^(?:<\d+>)?(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d|\d{4}-\d\d-\d\dT\S+) \S+ \S+: +|^<\d+>1 \S+ \S+ \S+ \S+ \S+ (?:-|\[.*?\]) (?:\x{FEFF})?|^\S+ std(?:out|err) F `)
+// syslogPrefix matches the text that syslog (RFC 3164 and 5424) prepends to a line.
+var syslogPrefix = regexp.MustCompile(`^(?:<\d+>)?(?:[A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d|\d{4}-\d\d-\d\dT\S+) \S+ \S+: +` +
+	`|^<\d+>1 \S+ \S+ \S+ \S+ \S+ (?:-|\[.*?\]) (?:\x{FEFF})?`)
+
+const (
+	maxView  = 128 << 10        // limits a page and its visitor, which must fit into a record several times
+	maxAhead = 55 * time.Minute // brokers reject records that are an hour ahead of their clocks
+)
 
 // parse returns the request in a line, or an error that explains why there is none.
-func (p *parser) parse(line []byte) (view, error) {
+func (p *parser) parse(line []byte) (v view, err error) {
+	if o, ok := runtimeEntry(line); ok {
+		v, err = p.parseOutput(o)
+	} else {
+		v, err = p.parseText(trimLogsPrefix(line))
+	}
+	// A record that the brokers or the topology reject would stop every later run at the same line.
+	switch {
+	case err != nil:
+		return view{}, err
+	case v.at.Unix() < 0 || time.Until(v.at) > maxAhead:
+		return view{}, errors.New("its time is before 1970, or about an hour or more ahead of this machine's clock")
+	case len(v.page)+len(v.visitor) > maxView:
+		return view{}, errors.New("its page and visitor have more than 128 KiB")
+	}
+	return v, nil
+}
+
+// parseText is parse for a line as the server wrote it.
+func (p *parser) parseText(line []byte) (view, error) {
 	if textfile.IsBlank(line) {
 		return view{}, errDirective
 	}
@@ -37,7 +65,7 @@ func (p *parser) parse(line []byte) (view, error) {
 	if bytes.ContainsFunc(line, func(r rune) bool { return r < ' ' && r != '\t' }) {
 		return view{}, errors.New("it contains control characters; want plain text with one request per line")
 	}
-	line = line[len(prefix.Find(line)):]
+	line = line[len(syslogPrefix.Find(line)):]
 	var v view
 	var target []byte
 	var err error
@@ -46,7 +74,7 @@ func (p *parser) parse(line []byte) (view, error) {
 		v, target, err = parseJSON(line)
 	case bytes.HasPrefix(line, []byte("#")):
 		return v, p.directive(line)
-	case p.columns != nil:
+	case p.Columns != nil:
 		v, target, err = p.parseW3C(line)
 	default:
 		if v, target, err = parseCommon(line); err != nil {

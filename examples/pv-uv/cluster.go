@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -14,28 +15,61 @@ import (
 	"github.com/weirstream/weir/streams"
 )
 
+// admin returns a client of brokers that answer.
+func (p *program) admin(ctx context.Context) (*kadm.Client, error) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(p.brokers...), kgo.RequestRetries(3))
+	if err != nil {
+		return nil, err
+	}
+	if err := client.Ping(ctx); err != nil {
+		client.Close()
+		return nil, fmt.Errorf("cannot reach a broker at %v: %w", p.brokers, err)
+	}
+	return kadm.NewClient(client), nil
+}
+
+func (p *program) listTopics(ctx context.Context) (kadm.TopicDetails, error) {
+	admin, err := p.admin(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer admin.Close()
+	return admin.ListTopics(ctx)
+}
+
 // createTopics creates the topics that do not exist yet.
 func (p *program) createTopics(ctx context.Context, partitions int32) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(p.brokers...), kgo.RequestRetries(3))
+	admin, err := p.admin(ctx)
 	if err != nil {
 		return err
 	}
-	defer client.Close()
-	if err := client.Ping(ctx); err != nil {
-		return fmt.Errorf("cannot reach a broker at %v: %w", p.brokers, err)
-	}
+	defer admin.Close()
 	// Records carry the log's timestamps, which may be very old.
 	configs := map[string]*string{"retention.ms": new("-1"), "message.timestamp.type": new("CreateTime")}
-	created, err := kadm.NewClient(client).CreateTopics(ctx, partitions, -1, configs, append(p.outputs(), p.names.views)...)
-	if err != nil {
-		return fmt.Errorf("create topics: %w", err)
-	}
-	for topic, r := range created {
-		if r.Err != nil && !errors.Is(r.Err, kerr.TopicAlreadyExists) {
-			return fmt.Errorf("create topic %s: %w %s", topic, r.Err, r.ErrMessage)
+	create := func(partitions int32, topics ...string) error {
+		created, err := admin.CreateTopics(ctx, partitions, -1, configs, topics...)
+		if err != nil {
+			return fmt.Errorf("create topics: %w", err)
 		}
+		for topic, r := range created {
+			if r.Err != nil && !errors.Is(r.Err, kerr.TopicAlreadyExists) {
+				return fmt.Errorf("create topic %s: %w %s", topic, r.Err, r.ErrMessage)
+			}
+		}
+		return nil
 	}
-	return nil
+	if !p.charts {
+		return create(partitions, append(p.outputs(), p.names.views)...)
+	}
+	if err := create(partitions, p.names.views); err != nil {
+		return err
+	}
+	// Each start reads the other topics of a live run from their beginning, and needs only the last record of each key.
+	configs["cleanup.policy"], configs["segment.bytes"] = new("compact"), new("16777216")
+	if err := create(partitions, p.outputs()...); err != nil || !p.in.followed {
+		return err
+	}
+	return create(1, p.names.positions)
 }
 
 // newestView returns the newest timestamp in the views topic, or the zero time.
@@ -62,10 +96,61 @@ func (p *program) printRestored(app *streams.App) {
 	printf(p.stderr, "%d state records restored\n", records)
 }
 
-// reader returns a read-committed client. It keeps transaction markers, because the last
-// offset of a partition may be one.
-func (p *program) reader() (*kgo.Client, error) {
-	return kgo.NewClient(kgo.SeedBrokers(p.brokers...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+// consume calls apply for the committed records of topics until ctx is done or, with once, up to their current end offsets.
+func (p *program) consume(ctx context.Context, topics []string, once bool, apply func(*kgo.Record) error) error {
+	// The last offset of a partition may be a transaction marker.
+	client, err := kgo.NewClient(kgo.SeedBrokers(p.brokers...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	left, err := consumeFromStart(ctx, client, topics)
+	if err != nil {
+		return ignoreCanceled(ctx, err)
+	}
+	for !once || len(left) > 0 {
+		fetches := client.PollFetches(ctx)
+		if ctx.Err() != nil {
+			return nil //nolint:nilerr // cancellation is the normal way to stop
+		}
+		if err := fetches.Err(); err != nil {
+			return fmt.Errorf("read %s: %w", strings.Join(topics, ", "), err)
+		}
+		for _, r := range fetches.Records() {
+			if !r.Attrs.IsControl() {
+				if err := apply(r); err != nil {
+					return err
+				}
+			}
+			if p := (streams.TopicPartition{Topic: r.Topic, Partition: r.Partition}); r.Offset+1 >= left[p] {
+				delete(left, p)
+			}
+		}
+	}
+	return nil
+}
+
+// consumeFromStart gives client all partitions of the topics, and returns the end offsets of those that have records.
+func consumeFromStart(ctx context.Context, client *kgo.Client, topics []string) (map[streams.TopicPartition]int64, error) {
+	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topics...)
+	if err == nil {
+		err = ends.Error()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list the end offsets of %s: %w", strings.Join(topics, ", "), err)
+	}
+	from, left := map[string]map[int32]kgo.Offset{}, map[streams.TopicPartition]int64{}
+	for _, topic := range topics {
+		from[topic] = map[int32]kgo.Offset{}
+	}
+	ends.Each(func(o kadm.ListedOffset) {
+		from[o.Topic][o.Partition] = kgo.NewOffset().AtStart()
+		if o.Offset > 0 {
+			left[streams.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = o.Offset
+		}
+	})
+	client.AddConsumePartitions(from)
+	return left, nil
 }
 
 // show consumes the output topics and displays them until ctx is done.
@@ -75,7 +160,7 @@ func (p *program) show(ctx context.Context, g *errgroup.Group) {
 		url <- ""
 	} else {
 		g.Go(func() error {
-			if p.input == "" { // so that the chart is full when the page is first opened
+			if len(p.inputs) == 0 { // so that the chart is full when the page is first opened
 				p.tally.awaitWindows(ctx, pastWindows)
 			}
 			return p.tally.serveWeb(ctx, p.http, func(at string) {
@@ -87,14 +172,7 @@ func (p *program) show(ctx context.Context, g *errgroup.Group) {
 	if p.json {
 		p.tally.update = func(l outputLine) error { return l.write(p.stdout) }
 	}
-	g.Go(func() error {
-		client, err := p.reader()
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		return p.tally.follow(ctx, client, p.outputs(), false)
-	})
+	g.Go(func() error { return p.consume(ctx, p.outputs(), false, p.tally.apply) })
 	if p.json || !isTerminal(p.stdout) {
 		return
 	}
@@ -110,17 +188,12 @@ func (p *program) show(ctx context.Context, g *errgroup.Group) {
 
 // report writes the final counts.
 func (p *program) report(ctx context.Context) error {
-	client, err := p.reader()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if err := p.tally.follow(ctx, client, p.outputs(), true); err != nil {
+	if err := p.consume(ctx, p.outputs(), true, p.tally.apply); err != nil {
 		return err
 	}
 	if p.json {
 		return p.tally.writeJSON(p.stdout)
 	}
-	_, err = fmt.Fprint(p.stdout, p.tally.table(""))
+	_, err := fmt.Fprint(p.stdout, p.tally.table(""))
 	return err
 }

@@ -8,16 +8,15 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/weirstream/weir/internal/config/textfile"
 )
 
-// lineHeader is the record header that holds the input line number. After a crash, the
-// feeder uses it to find where to resume in each partition.
+// lineHeader is the record header that holds the number of the line in the input, unless that is followed. After a
+// crash, the feeder uses it to find where to resume in each partition.
 const lineHeader = "line"
 
 // feedClient creates the feeder's client. A replayable input is produced in transactions.
@@ -42,14 +41,14 @@ type feeder struct {
 	partitions int
 	ordered    bool // all lines go to one partition; otherwise some could arrive after much newer ones, and be late
 	rate       int
-	firstBad   func(error) // called for the first invalid line
+	firstBad   func(entry) // called for the first invalid line
 	txnStart   time.Time   // zero if no transaction is open
 }
 
 // feed sends every line that the topic does not hold yet, in order, and returns
 // how many valid and bad lines the input has. Lines of one page keep their order.
 func (f *feeder) feed(ctx context.Context, in source) (valid, bad int64, err error) {
-	last := make([]int64, f.partitions)
+	last := slices.Repeat([]int64{-1}, f.partitions)
 	if !in.live {
 		if last, err = f.lastLines(ctx); err != nil {
 			return 0, 0, err
@@ -57,49 +56,33 @@ func (f *feeder) feed(ctx context.Context, in source) (valid, bad int64, err err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	lines, err := in.open()
-	if err == nil && in.live {
-		lines, err = maybeGunzip(cancelableReader(ctx, lines))
-	}
-	if err != nil {
-		return 0, 0, err
-	}
-	defer func() { _ = lines.Close() }()
-	pace := newPacer(f.rate, in.backlog)
-	var log parser
-	err = eachLine(lines, func(number int64, line []byte) error {
-		v, err := log.parse(line)
-		if errors.Is(err, errDirective) {
-			return nil
-		}
-		if err != nil {
+	pace, number := newPacer(f.rate, in.backlog), int64(-1)
+	for e, err := range in.entries(ctx) {
+		number++
+		switch {
+		case err != nil:
+			cancel(err)
+		case e.err == nil:
+			valid++
+			if r := f.record(e.view); number > last[r.Partition] {
+				r.Headers = []kgo.RecordHeader{{Key: lineHeader, Value: binary.BigEndian.AppendUint64(nil, uint64(number))}}
+				if err := f.begin(in.live); err != nil {
+					return valid, bad, err
+				}
+				f.send(ctx, cancel, r)
+				pace.wait(ctx, number)
+			}
+		case !errors.Is(e.err, errDirective):
 			if bad++; bad == 1 {
-				_, encoding := textfile.UTF8(line) // standard input was not checked before
-				f.firstBad(lineError(number, line, cmp.Or(encoding, err)))
+				f.firstBad(e)
 			}
-			return nil
 		}
-		valid++
-		partition := f.partition(v.page)
-		if in.live || number > last[partition] {
-			if err := f.begin(in.live); err != nil {
-				return err
-			}
-			f.send(ctx, cancel, number, partition, v)
-			pace.wait(ctx, number)
+		if err := f.commit(ctx, commitInterval); err != nil || ctx.Err() != nil {
+			return valid, bad, cmp.Or(context.Cause(ctx), err)
 		}
-		if err := f.commit(ctx, commitInterval); err != nil {
-			return err
-		}
-		return context.Cause(ctx)
-	})
-	if err == nil {
-		err = errors.Join(f.client.Flush(ctx), f.commit(ctx, 0))
 	}
-	if cause := context.Cause(ctx); cause != nil {
-		err = cause
-	}
-	return valid, bad, err
+	err = errors.Join(f.client.Flush(ctx), f.commit(ctx, 0))
+	return valid, bad, cmp.Or(context.Cause(ctx), err)
 }
 
 // begin starts a transaction unless one is open or the input is live.
@@ -133,16 +116,24 @@ func (f *feeder) commit(ctx context.Context, age time.Duration) error {
 	return nil
 }
 
-func (f *feeder) send(ctx context.Context, fail context.CancelCauseFunc, number int64, partition int32, v view) {
-	record := &kgo.Record{
-		Topic: f.topic, Partition: partition, Key: []byte(v.page), Value: []byte(v.visitor), Timestamp: v.at,
-		Headers: []kgo.RecordHeader{{Key: lineHeader, Value: binary.BigEndian.AppendUint64(nil, uint64(number))}},
-	}
-	f.client.Produce(ctx, record, func(_ *kgo.Record, err error) {
+func (f *feeder) record(v view) *kgo.Record {
+	return &kgo.Record{Topic: f.topic, Partition: f.partition(v.page), Key: []byte(v.page), Value: []byte(v.visitor), Timestamp: v.at}
+}
+
+func (f *feeder) send(ctx context.Context, fail context.CancelCauseFunc, r *kgo.Record) {
+	f.client.Produce(ctx, r, func(r *kgo.Record, err error) {
 		if err != nil {
-			fail(fmt.Errorf("feed line %d: %w", number+1, err))
+			fail(fmt.Errorf("feed %.60q at %s to %s: %w", r.Key, r.Timestamp.UTC().Format(time.RFC3339), r.Topic, err))
 		}
 	})
+}
+
+// fence ends an earlier feeder's open transaction.
+func (f *feeder) fence(ctx context.Context) error {
+	if _, _, err := f.client.ProducerID(ctx); err != nil {
+		return fmt.Errorf("fence the previous feeder: %w", err)
+	}
+	return nil
 }
 
 // partition puts all lines of a page into one partition, the same on every run.
@@ -158,13 +149,10 @@ func (f *feeder) partition(page string) int32 {
 // lastLines returns the number of the last line in each partition, or -1 if it has none.
 // The producer preserves order, so a partition also has all of its earlier lines.
 func (f *feeder) lastLines(ctx context.Context) ([]int64, error) {
-	if _, _, err := f.client.ProducerID(ctx); err != nil { // ends an earlier feeder's open transaction
-		return nil, fmt.Errorf("fence the previous feeder: %w", err)
+	if err := f.fence(ctx); err != nil {
+		return nil, err
 	}
-	last := make([]int64, f.partitions)
-	for i := range last {
-		last[i] = -1
-	}
+	last := slices.Repeat([]int64{-1}, f.partitions)
 	ends, err := kadm.NewClient(f.client).ListEndOffsets(ctx, f.topic)
 	if err == nil {
 		err = ends.Error()

@@ -14,7 +14,7 @@ import (
 
 // knownFormats lists the supported formats, for error messages.
 const knownFormats = "the common or combined format, with or without a virtual host or syslog prefix; JSON of Caddy, nginx or Traefik; " +
-	"W3C logs of CloudFront or IIS; logs of AWS load balancers"
+	"W3C logs of CloudFront or IIS; logs of AWS load balancers; any of these in the log of a container"
 
 // The JSON field names for the time, the visitor and the page. The first one present is used.
 const (
@@ -91,7 +91,7 @@ func sinceEpoch(n float64) time.Time {
 // directive handles a line that starts with #. In W3C logs, #Fields names the columns.
 func (p *parser) directive(line []byte) error {
 	if names, ok := bytes.CutPrefix(line, []byte("#Fields:")); ok {
-		p.columns = strings.Fields(string(names))
+		p.Columns = strings.Fields(string(names))
 	}
 	return errDirective
 }
@@ -103,13 +103,15 @@ func (p *parser) parseW3C(line []byte) (v view, target []byte, err error) {
 		values = strings.Split(values[0], " ")
 	}
 	column := func(name string) string {
-		if i := slices.Index(p.columns, name); i >= 0 && i < len(values) && values[i] != "-" {
+		if i := slices.Index(p.Columns, name); i >= 0 && i < len(values) && values[i] != "-" {
+			v.mayGoOn = v.mayGoOn || i == len(values)-1
 			return values[i]
 		}
 		return ""
 	}
-	v.visitor, target = column("c-ip"), []byte(column("cs-uri-stem"))
-	v.at, err = time.Parse(time.DateTime, column("date")+" "+column("time"))
+	visitor, page, at := column("c-ip"), column("cs-uri-stem"), column("date")+" "+column("time")
+	v.visitor, target = visitor, []byte(page)
+	v.at, err = time.Parse(time.DateTime, at)
 	if err != nil || v.visitor == "" || len(target) == 0 {
 		return v, nil, errors.New("it lacks one of the columns date, time, c-ip and cs-uri-stem")
 	}
@@ -131,7 +133,7 @@ func parseBalancer(line []byte) (v view, target []byte, ok bool) {
 	}
 	at, err := time.Parse(time.RFC3339, words[0])
 	port := strings.LastIndexByte(words[2], ':')
-	request, _, _ := bytes.Cut(rest, []byte(`"`))
+	request, _, closed := bytes.Cut(rest, []byte(`"`))
 	target, ok = requestTarget(request)
 	if err != nil || port < 0 || !ok {
 		return v, nil, false
@@ -140,5 +142,5 @@ func parseBalancer(line []byte) (v view, target []byte, ok bool) {
 		_, path, _ := bytes.Cut(after, []byte("/"))
 		target = append([]byte("/"), path...)
 	}
-	return view{visitor: strings.Trim(words[2][:port], "[]"), at: at}, target, true
+	return view{visitor: strings.Trim(words[2][:port], "[]"), at: at, mayGoOn: !closed}, target, true
 }

@@ -11,7 +11,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
+	"slices"
 
 	"github.com/weirstream/weir/internal/config/textfile"
 )
@@ -19,42 +21,13 @@ import (
 // maxLine is the maximum length of a valid line; a longer one is counted as invalid.
 const maxLine = 1 << 20
 
-// source is an input of log lines. Unless the source is live, open may be called
-// repeatedly and returns the same bytes each time.
-type source struct {
-	name        string
-	fingerprint string
-	live        bool
-	backlog     int64 // number of initial lines that bypass the rate limit
-	open        func() (io.ReadCloser, error)
-}
-
-// openSource validates the whole input before anything is written: it must exist,
-// contain text, and not be a truncated gzip stream.
-func openSource(ctx context.Context, o options, stdin io.Reader) (source, error) {
-	switch {
-	case o.input == "":
-		return generated(o, nil), nil
-	case o.input == "-" && !o.once:
-		return source{name: "standard input", fingerprint: "stdin", live: true, open: func() (io.ReadCloser, error) {
-			return io.NopCloser(stdin), nil
-		}}, nil
-	case o.input == "-":
-		text, err := io.ReadAll(cancelableReader(ctx, stdin))
-		if err != nil {
-			return source{}, fmt.Errorf("standard input: %w", err)
-		}
-		return validateSource("standard input", func() (io.ReadCloser, error) {
-			return maybeGunzip(io.NopCloser(bytes.NewReader(text)))
-		})
+// openText opens a file that may be gzipped.
+func openText(path string) (io.ReadCloser, error) {
+	f, err := os.Open(path) //nolint:gosec // the user names the file to read
+	if err != nil {
+		return nil, err
 	}
-	return validateSource(o.input, func() (io.ReadCloser, error) {
-		f, err := os.Open(o.input) //nolint:gosec // the user names the file to read
-		if err != nil {
-			return nil, err
-		}
-		return maybeGunzip(f)
-	})
+	return maybeGunzip(f)
 }
 
 // cancelableReader reads from in until EOF or until ctx is done. Reads from a terminal or pipe cannot be interrupted directly.
@@ -75,7 +48,7 @@ func maybeGunzip(in io.ReadCloser) (io.ReadCloser, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, errors.Join(err, in.Close())
 	}
-	if bytes.Equal(magic, []byte{0x1f, 0x8b}) {
+	if string(magic) == gzipMagic {
 		unzip, err := gzip.NewReader(buffered)
 		if err != nil {
 			return nil, errors.Join(errGzip(err), in.Close())
@@ -108,47 +81,73 @@ func errGzip(err error) error {
 	return fmt.Errorf("the gzip stream is corrupt: %w", err)
 }
 
-// validateSource reads the whole input once, validates it and computes its fingerprint.
-func validateSource(name string, open func() (io.ReadCloser, error)) (source, error) {
+// noRequestsError is the error for a text without requests.
+type noRequestsError struct{ error }
+
+func errNoneValid(first error) error {
+	return noRequestsError{fmt.Errorf("no line is a valid request; %w; supported formats: %s", first, knownFormats)}
+}
+
+// validateSource reads the whole input once, validates it and computes its fingerprint. With a noRequestsError, the source is usable.
+func validateSource(name string, open func() (io.ReadCloser, error)) (s source, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("-input %s: %w", name, err)
+		}
+	}()
 	in, err := open()
 	if err != nil {
-		return source{}, fmt.Errorf("-input %s: %w", name, err)
+		return s, err
 	}
 	defer func() { _ = in.Close() }()
-	sum := sha256.New()
-	head := make([]byte, 64<<10)
-	n, err := io.ReadFull(io.TeeReader(in, sum), head)
-	if err == nil {
-		_, err = io.Copy(sum, in)
+	sum, rest := sha256.New(), &io.LimitedReader{R: in, N: math.MaxInt64}
+	text := bufio.NewReaderSize(io.TeeReader(rest, sum), chunk)
+	head, err := text.Peek(chunk)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return s, err
 	}
-	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-		return source{}, fmt.Errorf("-input %s: %w", name, err)
+	if err := checkText(head); err != nil {
+		return s, err
 	}
-	if n == 0 {
-		return source{}, fmt.Errorf("-input %s: it is empty; specify an access log", name)
+	// Earlier parsers read these texts differently, so the views that they fed are not resumed.
+	revised, hasZeros := bytes.HasPrefix(head, []byte{0}), bytes.IndexByte(head, 0) >= 0
+	if err := eachLine(text, func(_ int64, line []byte) error { revised = revised || fromContainer(line); return nil }); err != nil {
+		return s, err
 	}
-	if _, err := textfile.UTF8(head[:n]); err != nil {
-		return source{}, fmt.Errorf("-input %s: %w", name, err)
+	length := math.MaxInt64 - rest.N
+	s = source{name: name, fingerprint: hex.EncodeToString(sum.Sum(nil)), open: func() (io.ReadCloser, error) {
+		in, err := open()
+		return readCloser{io.LimitReader(in, length), in}, err // the file may have grown
+	}}
+	if revised {
+		s.fingerprint += " revised"
 	}
-	if isArchive(head[:n]) {
-		return source{}, fmt.Errorf("-input %s: %w", name, errBinary)
+	if length == 0 {
+		return s, noRequestsError{errors.New("it is empty; specify an access log")}
 	}
-	if err := checkParsable(open); err != nil {
-		if bytes.IndexByte(head[:n], 0) >= 0 {
-			err = errBinary
-		}
-		return source{}, fmt.Errorf("-input %s: %w", name, err)
+	if err = checkParsable(s.open); err != nil && hasZeros {
+		err = errBinary
 	}
-	return source{name: name, fingerprint: hex.EncodeToString(sum.Sum(nil)), open: open}, nil
+	return s, err
 }
 
 var errBinary = errors.New("it is binary; extract it if it is an archive, or specify an access log")
 
-// isArchive reports whether head is the start of a zip or tar archive. An uncompressed archive contains intact log
-// lines, so it could pass for a log. Zero bytes alone prove nothing: a log truncated while being written has them too.
-func isArchive(head []byte) bool {
-	_, err := tar.NewReader(bytes.NewReader(head)).Next()
-	return err == nil || bytes.HasPrefix(head, []byte("PK\x03\x04"))
+// checkText rejects other encodings than UTF-8, and archives. An uncompressed archive contains intact log lines, so it could pass
+// for a log. Zero bytes alone prove nothing: a log truncated while being written has them too.
+func checkText(head []byte) error {
+	if _, err := textfile.UTF8(head); err != nil {
+		return err
+	}
+	if _, err := tar.NewReader(bytes.NewReader(head)).Next(); err == nil {
+		return errBinary
+	}
+	for _, magic := range []string{"PK\x03\x04", "\xfd7zXZ", "\x28\xb5\x2f\xfd", "BZh"} { // zip, xz, zstd, bzip2
+		if bytes.HasPrefix(head, []byte(magic)) {
+			return errBinary
+		}
+	}
+	return nil
 }
 
 // checkParsable returns nil if any line is a valid request, and otherwise the error for the first invalid line.
@@ -177,9 +176,9 @@ func checkParsable(open func() (io.ReadCloser, error)) error {
 	case err != nil:
 		return err
 	case first == nil:
-		return errors.New("it has no requests; specify an access log")
+		return noRequestsError{errors.New("it has no requests; specify an access log")}
 	}
-	return fmt.Errorf("no line is a valid request; %w; supported formats: %s", first, knownFormats)
+	return errNoneValid(first)
 }
 
 // lineError wraps err with the 1-based line number and the start of the line.
@@ -193,17 +192,32 @@ func trimLine(line []byte) []byte {
 	return textfile.TrimBOM(bytes.TrimRight(line, "\r\n"))
 }
 
-// eachLine calls f with every line, numbered from 0, without its line ending. A line
-// longer than maxLine is replaced by a placeholder.
+// shorten replaces a line longer than maxLine by a placeholder.
+func shorten(line []byte) []byte {
+	if len(line) > maxLine {
+		return []byte("(a line of more than 1 MiB)")
+	}
+	return line
+}
+
+// eachLine calls f with every line, numbered from 0, shortened and without its line ending.
 func eachLine(in io.Reader, f func(number int64, line []byte) error) error {
-	lines := bufio.NewReaderSize(in, maxLine)
+	lines := bufio.NewReaderSize(in, chunk)
 	for number := int64(0); ; number++ {
-		line, err := lines.ReadSlice('\n')
-		if errors.Is(err, bufio.ErrBufferFull) {
-			for errors.Is(err, bufio.ErrBufferFull) {
-				_, err = lines.ReadSlice('\n')
+		var line []byte
+		err := bufio.ErrBufferFull
+		for errors.Is(err, bufio.ErrBufferFull) {
+			var part []byte
+			line = slices.Clone(line) // the next read overwrites the buffer
+			part, err = lines.ReadSlice('\n')
+			switch {
+			case len(line) == 0 && number == 0: // a writer that does not append leaves zeros for the text that was truncated
+				line = bytes.TrimLeft(part, "\x00")
+			case len(line) == 0:
+				line = part
+			case len(line) <= maxLine:
+				line = append(line, part...)
 			}
-			line = []byte("(a line of more than 1 MiB)")
 		}
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
@@ -212,7 +226,7 @@ func eachLine(in io.Reader, f func(number int64, line []byte) error) error {
 		if last && len(line) == 0 {
 			return nil
 		}
-		if err := f(number, trimLine(line)); err != nil || last {
+		if err := f(number, trimLine(shorten(line))); err != nil || last {
 			return err
 		}
 	}

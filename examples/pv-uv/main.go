@@ -55,6 +55,14 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if err != nil {
 		return ignoreCanceled(ctx, err)
 	}
+	// A run that resumes may find its files in any state, but only the brokers know whether it does.
+	var mistake error
+	if in.followed {
+		mistake = checkFollowed(o.inputs)
+	}
+	if _, err := os.Stat(o.data); mistake != nil && o.brokers == "" && err != nil {
+		return mistake
+	}
 	brokers := strings.Split(o.brokers, ",")
 	stopBroker := func() error { return nil }
 	if o.brokers == "" {
@@ -64,7 +72,30 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		}
 	}
 	p := &program{options: o, in: in, names: namesFor(o, in), brokers: brokers, stdout: stdout, stderr: stderr, tally: newTally(o)}
-	return errors.Join(p.run(ctx), stopBroker())
+	if err = p.chooseRun(ctx, mistake); err == nil {
+		err = p.run(ctx)
+	}
+	return errors.Join(err, stopBroker())
+}
+
+// chooseRun returns the mistake in followed inputs, unless an earlier run has accepted them. Without such a run, an instance with -join
+// joins the one that has counted the same files with -once, if there is one.
+func (p *program) chooseRun(ctx context.Context, mistake error) error {
+	if !p.in.followed || mistake == nil && !p.join {
+		return nil
+	}
+	topics, err := p.listTopics(ctx)
+	if err != nil || topics.Has(p.names.positions) {
+		return err
+	}
+	if mistake == nil {
+		once := p.options
+		once.charts = false
+		if in, err := filesAsTheyAre(p.inputs); err == nil && topics.Has(namesFor(once, in).views) {
+			p.options, p.in, p.names = once, in, namesFor(once, in)
+		}
+	}
+	return mistake
 }
 
 // program is one run with validated options and input.
@@ -88,8 +119,8 @@ func (p *program) run(ctx context.Context) error {
 	}
 	app, err := streams.NewApp(t, streams.Config{
 		ApplicationID: p.names.app, Brokers: p.brokers, StateDir: filepath.Join(p.data, "state"), Workers: streams.WorkersPerCPU,
-		Guarantee: p.guarantee, CommitInterval: 100 * time.Millisecond, LeaveOnStop: true, Logger: slog.New(slog.NewTextHandler(p.stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
-		QueryListen: p.query, Standbys: 1,
+		Guarantee: p.guarantee, CommitInterval: 100 * time.Millisecond, LeaveOnStop: true, QueryListen: p.query, Standbys: 1,
+		Logger: slog.New(slog.NewTextHandler(p.stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
 		return err
@@ -123,7 +154,7 @@ func (p *program) feed(ctx context.Context, partitions int, app *streams.App) er
 		return err
 	}
 	defer client.Close()
-	if p.input == "" && !p.once {
+	if len(p.inputs) == 0 && !p.once {
 		since, err := p.newestView(ctx, client) // an earlier run generated the traffic up to this time
 		if err != nil {
 			return ignoreCanceled(ctx, err)
@@ -132,7 +163,10 @@ func (p *program) feed(ctx context.Context, partitions int, app *streams.App) er
 	}
 	f := &feeder{
 		client: client, topic: p.names.views, partitions: partitions, ordered: p.grace != streams.Forever, rate: p.rate,
-		firstBad: func(err error) { printf(p.stderr, "%s: not counted: %v\n", p.in.name, err) },
+		firstBad: func(e entry) { printf(p.stderr, "%s\n", notCounted(e.source, e.err)) },
+	}
+	if p.in.followed {
+		return ignoreCanceled(ctx, p.follow(ctx, f))
 	}
 	valid, bad, err := f.feed(ctx, p.in)
 	if err != nil {
@@ -146,6 +180,7 @@ func (p *program) feed(ctx context.Context, partitions int, app *streams.App) er
 		defer p.printRestored(app)
 		return p.drain(ctx, app)
 	}
+	p.tally.setInput(inputStatus{Valid: valid, Bad: bad, Ended: true})
 	<-ctx.Done()
 	return nil
 }

@@ -9,10 +9,10 @@ import (
 )
 
 // names holds the IDs and topic names of one run. They include a fingerprint of the input and of the flags that shape the
-// counts, so a different run starts from scratch with its own topics.
+// counts, so a different run starts from scratch with its own topics. With -once that is the text of the input, and otherwise its paths.
 type names struct {
-	views, feeder          string // the input topic, and the transactional ID that writes it
-	app, output, days, top string // the application ID and its output topics
+	views, feeder, positions        string // the input topic, the transactional ID that writes it, and the topic of followed files
+	app, output, days, top, periods string // the application ID and its output topics
 }
 
 // Increment parserVersion when parsing changes, because a resumed run does not revisit lines that an earlier run has passed.
@@ -32,10 +32,13 @@ func namesFor(o options, in source) names {
 	if o.zone != nil {
 		text += "|" + o.zone.String()
 	}
+	if o.charts {
+		text += "|charts"
+	}
 	app := "pv-uv-" + fingerprint(fmt.Sprint(text, "|topology ", topologyVersion))
 	return names{
-		views: input + "-views", feeder: input + "-feeder",
-		app: app, output: app + "-output", days: app + "-days", top: app + "-top",
+		views: input + "-views", feeder: input + "-feeder", positions: input + "-positions",
+		app: app, output: app + "-output", days: app + "-days", top: app + "-top", periods: app + "-periods",
 	}
 }
 
@@ -46,8 +49,12 @@ func fingerprint(text string) string {
 
 // outputs returns the topics that the topology writes.
 func (p *program) outputs() []string {
-	if p.zone == nil {
-		return []string{p.names.output}
+	topics := []string{p.names.output}
+	if p.zone != nil {
+		topics = append(topics, p.names.days, p.names.top)
 	}
-	return []string{p.names.output, p.names.days, p.names.top}
+	if p.charts {
+		topics = append(topics, p.names.periods)
+	}
+	return topics
 }

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"time"
 	_ "time/tzdata" // for -zone on machines without a time zone database
 
@@ -15,12 +18,14 @@ import (
 
 // options are the flags.
 type options struct {
-	input, brokers, uv, data, http, query string
-	window, grace                         time.Duration
-	zone                                  *time.Location // nil without daily figures
-	once, json, join                      bool
-	rate                                  int
-	guarantee                             streams.Guarantee
+	inputs                         []string // files and patterns, or only "-"; none for generated traffic
+	brokers, uv, data, http, query string
+	window, grace                  time.Duration
+	zone                           *time.Location // nil without daily figures
+	once, json, join               bool
+	charts                         bool // the topology also counts the periods of the page
+	rate                           int
+	guarantee                      streams.Guarantee
 }
 
 // errUsage reports an invalid command line. The flag package has already printed the details.
@@ -30,7 +35,8 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	var o options
 	f := flag.NewFlagSet("pv-uv", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.StringVar(&o.input, "input", "", "access log, optionally gzipped; - for standard input (default: generated traffic)")
+	f.Func("input", "access log or pattern such as '/var/log/nginx/*.log', optionally gzipped; may be repeated; "+
+		"- for standard input (default: generated traffic)", o.addInput)
 	f.DurationVar(&o.window, "window", time.Minute, "window size")
 	o.grace = streams.Forever
 	f.Func("grace", "how far out of order a line may be, such as 5m; older windows are then forgotten (default: no limit)", func(s string) (err error) {
@@ -38,7 +44,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 		return err
 	})
 	f.Func("zone", "also count per day in this time zone, such as Asia/Shanghai, and rank the pages of each day", o.setZone)
-	f.BoolVar(&o.once, "once", false, "stop when the input is counted")
+	f.BoolVar(&o.once, "once", false, "count the input as it is and stop, instead of following it")
 	f.BoolVar(&o.json, "json", false, "write one JSON object per line instead of tables")
 	f.StringVar(&o.brokers, "brokers", "", "Kafka brokers as host:port,... (default: an embedded broker)")
 	f.StringVar(&o.uv, "uv", "exact", "how unique visitors are counted: exact or hll")
@@ -48,7 +54,12 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	f.StringVar(&o.http, "http", "127.0.0.1:0", "listen address of the charts page, or off")
 	f.StringVar(&o.query, "query", "", "host:port on which to serve the counts to other instances and to weir streams query")
 	f.BoolVar(&o.join, "join", false, "only count, as one more instance of the run that has the same -input, -window, -grace, -uv and -zone")
-	if err := f.Parse(args); err != nil {
+	err := f.Parse(args)
+	for err == nil && f.NArg() > 0 && len(o.inputs) > 0 { // a shell has expanded a pattern
+		o.inputs = append(o.inputs, f.Arg(0))
+		err = f.Parse(f.Args()[1:])
+	}
+	if err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return o, err
 		}
@@ -57,7 +68,8 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	if o.join && (o.brokers == "" || o.data == "" || o.once) {
 		return o, errors.New("-join needs -brokers and its own -data, and does not take -once")
 	}
-	return o, o.check(f.Args())
+	o.charts = !o.once
+	return o, cmp.Or(o.checkInputs(), o.check(f.Args()))
 }
 
 func (o *options) check(rest []string) error {
@@ -73,7 +85,7 @@ func (o *options) check(rest []string) error {
 	}
 	if o.rate < 0 {
 		o.rate = 0
-		if o.input == "" && !o.once {
+		if len(o.inputs) == 0 && !o.once {
 			o.rate = 10
 		}
 	}
@@ -89,6 +101,26 @@ func (o *options) check(rest []string) error {
 		base = filepath.Join(home, ".local", "share")
 	}
 	o.data = filepath.Join(base, "weir", "pv-uv")
+	return nil
+}
+
+// addInput adds a value of -input. An empty one stands for the default.
+func (o *options) addInput(input string) error {
+	if input != "" {
+		o.inputs = append(o.inputs, input)
+	}
+	return nil
+}
+
+func (o *options) checkInputs() error {
+	if len(o.inputs) > 1 && slices.Contains(o.inputs, "-") {
+		return errors.New("-input -: standard input cannot be combined with files")
+	}
+	for _, input := range o.inputs {
+		if _, err := path.Match(filepath.ToSlash(input), ""); err != nil && isPattern(input) {
+			return fmt.Errorf("-input %s: %w", input, err)
+		}
+	}
 	return nil
 }
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/streams"
@@ -94,61 +92,24 @@ func (l outputLine) write(out io.Writer) error {
 	return enc.Encode(l)
 }
 
-// follow reads the output topics into t until ctx is done or, with once, up to their current end offsets.
-func (t *tally) follow(ctx context.Context, client *kgo.Client, topics []string, once bool) error {
-	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topics...)
-	if err == nil {
-		err = ends.Error()
-	}
-	if err != nil {
-		return fmt.Errorf("list the end offsets of %s: %w", strings.Join(topics, ", "), err)
-	}
-	type partition struct {
-		topic  string
-		number int32
-	}
-	from, left := map[string]map[int32]kgo.Offset{}, map[partition]int64{}
-	for _, topic := range topics {
-		from[topic] = map[int32]kgo.Offset{}
-	}
-	ends.Each(func(o kadm.ListedOffset) {
-		from[o.Topic][o.Partition] = kgo.NewOffset().AtStart()
-		if o.Offset > 0 {
-			left[partition{o.Topic, o.Partition}] = o.Offset
-		}
-	})
-	client.AddConsumePartitions(from)
-	for !once || len(left) > 0 {
-		fetches := client.PollFetches(ctx)
-		if ctx.Err() != nil {
-			return nil //nolint:nilerr // cancellation is the normal way to stop
-		}
-		if err := fetches.Err(); err != nil {
-			return fmt.Errorf("read %s: %w", strings.Join(topics, ", "), err)
-		}
-		for _, r := range fetches.Records() {
-			if !r.Attrs.IsControl() {
-				if err := t.apply(r); err != nil {
-					return err
-				}
-			}
-			if p := (partition{r.Topic, r.Partition}); r.Offset+1 >= left[p] {
-				delete(left, p)
-			}
-		}
-	}
-	return nil
-}
-
-// apply stores one record of an output topic. Its value is an output line, and the key of a window has the page and the start.
+// apply stores one record of an output topic. Its value is an output line or periodCounts. The key of a window has its page and start.
 func (t *tally) apply(r *kgo.Record) error {
 	if r.Value == nil { // with at-least-once, a replay deletes the ranks that a day may have had
 		t.deleteDay(recordKey{r.Topic, string(r.Key)})
 		return nil
 	}
-	var line outputLine
-	if err := json.Unmarshal(r.Value, &line); err != nil {
+	var value struct {
+		outputLine
+		Period string `json:"period"`
+		Start  int64  `json:"start_ms"`
+	}
+	if err := json.Unmarshal(r.Value, &value); err != nil {
 		return fmt.Errorf("decode a value of %s: %w", r.Topic, err)
+	}
+	line := value.outputLine
+	if value.Period != "" {
+		t.setPeriod(value.Period, row{value.Start, line.Page}, pageCounts{line.PV, line.UV})
+		return nil
 	}
 	if line.Day != "" {
 		t.setDay(recordKey{r.Topic, string(r.Key)}, line)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -45,7 +46,13 @@ func (t *tally) table(url string) string {
 		section("\nNEWEST DAYS ("+s.Zone+")", s.Days, func(l outputLine) string { return l.Day })
 		section("\nTOP PAGES OF THE NEWEST DAY", s.DayTop, page)
 	}
+	if s.Total.PV > 0 {
+		printf(w, "\nWHOLE LOG\t%d\t%d\n", s.Total.PV, s.Total.UV)
+	}
 	_ = w.Flush()
+	for _, message := range slices.Concat(s.Input.Gaps[max(0, len(s.Input.Gaps)-3):], s.Input.Problems) { // redrawing erases the log
+		printf(&b, "\n%s\n", printableRunes(message))
+	}
 	if url != "" {
 		_, _ = fmt.Fprintf(&b, "\ncharts: %s\n", url)
 	}

@@ -12,11 +12,22 @@ import (
 // tally holds the latest counts from the output topics.
 type tally struct {
 	window time.Duration
-	zone   *time.Location         // nil without daily figures
-	update func(outputLine) error // called for each change, in order; may be nil
-	mu     sync.Mutex             // guards rows and days
-	rows   map[row]pageCounts
+	zone   *time.Location           // nil without daily figures
+	update func(outputLine) error   // called for each change, in order; may be nil
+	mu     sync.Mutex               // guards the following
+	rows   map[row]pageCounts       // all windows; nil unless they are printed at the end
+	series []*series                // that of -window first
 	days   map[recordKey]outputLine // daily figures and ranks
+	input  inputStatus
+}
+
+// inputStatus says how complete the counts are.
+type inputStatus struct {
+	Valid    int64    `json:"valid"`
+	Bad      int64    `json:"bad"`
+	Ended    bool     `json:"ended,omitempty"`
+	Gaps     []string `json:"gaps,omitempty"`     // oldest first
+	Problems []string `json:"problems,omitempty"` // files that cannot be read at the moment
 }
 
 // recordKey identifies the records that replace one another.
@@ -35,13 +46,39 @@ type pageCounts struct {
 }
 
 func newTally(o options) *tally {
-	return &tally{window: o.window, zone: o.zone, rows: map[row]pageCounts{}, days: map[recordKey]outputLine{}}
+	t := &tally{window: o.window, zone: o.zone, days: map[recordKey]outputLine{}}
+	for _, p := range append([]period{{name: windowName(o.window), size: o.window, zone: time.UTC}}, o.periods()...) {
+		t.series = append(t.series, newSeries(p))
+	}
+	if o.once {
+		t.rows = map[row]pageCounts{}
+	}
+	return t
 }
 
 func (t *tally) set(r row, c pageCounts) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.rows[r] = c
+	t.series[0].set(r, c)
+	if t.rows != nil {
+		t.rows[r] = c
+	}
+}
+
+func (t *tally) setPeriod(name string, r row, c pageCounts) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, s := range t.series {
+		if s.name == name {
+			s.set(r, c)
+		}
+	}
+}
+
+func (t *tally) setInput(s inputStatus) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.input = s
 }
 
 func (t *tally) get(r row) pageCounts {

@@ -21,12 +21,15 @@ func topology(n names, o options) (*streams.Topology, error) {
 	views := streams.FlatMap(streams.From(b, n.views, text, text), pageAndTotal, streams.Named("page-and-total"))
 
 	// With one repartition topic for both counts, each update of a window has the views and the visitors of the same lines.
-	windows := streams.Tumbling(o.window).Grace(o.grace)
-	perWindow := countViews(views.Repartition(streams.Named("by-page")), windows, o.uv, "window").ToStream()
+	byPage, windows := views.Repartition(streams.Named("by-page")), streams.Tumbling(o.window).Grace(o.grace)
+	perWindow := countViews(byPage, windows, o.uv, "window").ToStream()
 	streams.MapValues(perWindow, windowLine).To(n.output, windowKeys(o.window), lines)
 	// Queries select by page and time, which needs a window store. That of a join would be a key-value store, and never expire.
 	streams.GroupBy(perWindow, pageOf, text).WindowedBy(windows).Reduce(latest, streams.Store("pv-uv"))
 
+	for _, p := range o.periods() { // minutes, hours, days and the whole log, for the web page
+		streams.Map(countViews(byPage, p.windows, o.uv, "chart-"+p.name).ToStream(), p.record).To(n.periods, text, serde.JSON[periodCounts]())
+	}
 	if o.zone != nil {
 		days := streams.Days(o.zone).Grace(o.grace)
 		perDay := streams.MapTableValues(countViews(views, days, o.uv, "day"), o.dayLine)

@@ -9,23 +9,23 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
-	"slices"
 	"time"
 )
 
 //go:embed assets
 var assets embed.FS
 
-// snapshot is the data for the web page and the terminal: the totals of the newest
-// windows and the most viewed pages in the newest one, and with a time zone the same for days.
+// snapshot is the data for the web page and the terminal: the totals of the newest windows and the most viewed pages in the newest one.
+// It has the same for the other periods, for the whole log, and with a time zone for its days.
 type snapshot struct {
-	Windows []outputLine `json:"windows"`
-	Top     []outputLine `json:"top"`
-	Starts  []int64      `json:"starts_ms"` // start of each of Windows, whose own times are truncated to seconds
-	Size    int64        `json:"window_ms"`
-	Zone    string       `json:"zone,omitempty"`
-	Days    []outputLine `json:"days,omitempty"`
-	DayTop  []outputLine `json:"day_top,omitempty"`
+	chart
+	Periods  []chart      `json:"periods,omitempty"`
+	Total    pageCounts   `json:"total"`
+	TotalTop []outputLine `json:"total_top,omitempty"`
+	Input    inputStatus  `json:"input"`
+	Zone     string       `json:"zone,omitempty"`
+	Days     []outputLine `json:"days,omitempty"`
+	DayTop   []outputLine `json:"day_top,omitempty"`
 }
 
 // shownWindows, shownPages and shownDays bound a snapshot.
@@ -35,31 +35,21 @@ const (
 	shownDays    = 7
 )
 
-func (t *tally) snapshot() snapshot {
-	s := snapshot{Windows: []outputLine{}, Top: []outputLine{}, Starts: []int64{}, Size: t.window.Milliseconds()}
+func (t *tally) snapshot() (s snapshot) {
 	if t.zone != nil {
 		s.Zone = t.zone.String()
 		s.Days, s.DayTop = t.newestDays()
 	}
-	rows := t.sorted()
-	for _, r := range rows {
-		if r.page == total {
-			s.Windows, s.Starts = append(s.Windows, newOutputLine(r, t.get(r))), append(s.Starts, r.window)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s.chart, s.Input = t.series[0].chart(), t.input
+	for _, other := range t.series[1:] {
+		if other.name == wholeLog {
+			s.Total, s.TotalTop = other.totals[0], other.chart().Top
+		} else {
+			s.Periods = append(s.Periods, other.chart())
 		}
 	}
-	first := max(0, len(s.Windows)-shownWindows)
-	s.Windows, s.Starts = s.Windows[first:], s.Starts[first:]
-	if len(s.Windows) == 0 {
-		return s
-	}
-	newest := s.Windows[len(s.Windows)-1].Window
-	for _, r := range rows {
-		if l := newOutputLine(r, t.get(r)); r.page != total && l.Window == newest {
-			s.Top = append(s.Top, l)
-		}
-	}
-	slices.SortStableFunc(s.Top, func(a, b outputLine) int { return int(b.PV - a.PV) })
-	s.Top = s.Top[:min(len(s.Top), shownPages)]
 	return s
 }
 

@@ -1,8 +1,8 @@
 "use strict";
 
 /**
- * @typedef {{window: string, pv: number, uv: number}} Total
- * @typedef {{windows: Total[], starts_ms: number[], window_ms: number}} Snapshot
+ * @typedef {{window: string, day: string, page: string, pv: number, uv: number}} Total
+ * @typedef {{name: string, clock: string, windows: Total[], top: Total[], starts_ms: number[], window_ms: number}} Chart
  */
 
 /**
@@ -30,9 +30,28 @@ function timeLabel(start, size) {
 }
 
 /**
+ * Returns the full start of a window.
+ * @param {number} start in milliseconds
+ * @param {number} size in milliseconds
+ * @returns {string}
+ */
+function startLabel(start, size) {
+  return new Date(start).toISOString().replace("T", " ").slice(0, size % 86400000 === 0 ? 10 : size % 60000 === 0 ? 16 : 19);
+}
+
+/**
+ * Returns what one window of a chart is called.
+ * @param {Chart} chart
+ * @returns {string}
+ */
+function noun(chart) {
+  return /^\d/.test(chart.name) ? "window" : chart.name;
+}
+
+/**
  * Draws views as bars and visitors as a line. Each window has a slot on the time axis, also one without requests.
  * The chart is drawn in pixels, so that its text keeps its size on a narrow screen.
- * @param {Snapshot} data
+ * @param {Chart} data
  */
 function drawChart(data) {
   const svg = /** @type {Element} */ (document.getElementById("chart"));
@@ -66,13 +85,14 @@ function drawChart(data) {
       `<text x="${middle}" y="${bottom + 19}" text-anchor="middle">${timeLabel(start, size)}</text>`);
   }
   for (const w of shown) {
-    const title = `<title>${w.window}: ${w.pv} views, ${w.uv} visitors</title>`;
+    const title = `<title>${startLabel(first + w.slot * size, size)}: ${w.pv} views, ${w.uv} visitors</title>`;
     parts.push(`<rect class="pv" x="${x(w.slot) - 0.4 * width}" y="${y(w.pv)}" width="${0.8 * width}" height="${bottom - y(w.pv)}">`,
       `${title}</rect><circle class="uv" cx="${x(w.slot)}" cy="${y(w.uv)}" r="${Math.min(3.5, width / 3)}">${title}</circle>`);
   }
   // The line does not cross windows without requests.
   const line = shown.map((w, i) => `${shown[i - 1]?.slot === w.slot - 1 ? "L" : "M"}${x(w.slot)} ${y(w.uv)}`);
   parts.push(`<path class="uv" d="${line.join("")}"/>`, `<path class="axis" d="M${left} ${y(top)}V${bottom}H${right}"/>`,
-    `<text x="${(left + right) / 2}" y="${bottom + 38}" text-anchor="middle">start of the window, UTC</text>`);
+    `<text x="${(left + right) / 2}" y="${bottom + 38}" text-anchor="middle"></text>`);
   svg.innerHTML = parts.join("");
+  /** @type {Element} */ (svg.lastElementChild).textContent = `start of the ${noun(data)}, ${data.clock}`;
 }

@@ -1,0 +1,271 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	quiet = time.Minute     // after this long without a change, a rotated file is finished
+	stall = 2 * time.Second // a log that vanishes this long after it was read leaves a possible gap
+)
+
+// follower reads the logs that match some patterns while they are written and rotated. It has no goroutine and no clock: its caller
+// polls it, and saves the views of a poll and the changed positions together.
+type follower struct {
+	patterns []string
+	say      func(string)
+	resumed  bool // a poll has been made, in this run or an earlier one
+	files    []*file
+	logs     []*log // also those that are gone, since their copies may still be there
+	lastID   int
+	changed  map[*log]bool
+	problems map[string]bool // of the last poll
+}
+
+// newFollower continues at the positions that were saved last for each ID.
+func newFollower(patterns []string, saved map[int]position, say func(string)) *follower {
+	t := &follower{patterns: patterns, say: say, resumed: len(saved) > 0, changed: map[*log]bool{}}
+	for _, id := range slices.Sorted(maps.Keys(saved)) {
+		if id > 0 {
+			t.logs, t.lastID = append(t.logs, &log{position: saved[id]}), id
+		}
+	}
+	return t
+}
+
+func (t *follower) close() {
+	for _, f := range t.files {
+		f.close()
+	}
+}
+
+// poll returns at most limit new views, and the positions to save with them.
+func (t *follower) poll(now time.Time, limit int) (views []view, positions []position) {
+	known := t.problems
+	t.problems = map[string]bool{}
+	// A copy is complete before its original is truncated or deleted. In this order, a log that has lost its file finds the copy.
+	t.verify()
+	t.discover(now)
+	t.identify(now)
+	t.giveUp(now)
+	views = t.read(now, limit)
+	t.retire(now)
+	for _, problem := range slices.Sorted(maps.Keys(t.problems)) {
+		if !known[problem] {
+			t.say(problem)
+		}
+	}
+	if !t.resumed {
+		t.resumed, positions = true, []position{{}} // ID 0 only says that there has been a poll
+	}
+	for l := range t.changed {
+		if l.ID == 0 {
+			t.lastID++
+			l.ID = t.lastID
+		}
+		positions = append(positions, l.position)
+	}
+	clear(t.changed)
+	return views, positions
+}
+
+// warn notes why a file is not read at the moment.
+func (t *follower) warn(path string, err error) {
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		path, err = failed.Path, failed.Err
+	}
+	t.problems[fmt.Sprintf("%s: not read: %v", path, err)] = true
+}
+
+// verify takes the logs from the files that no longer have them.
+func (t *follower) verify() {
+	for _, f := range slices.Clone(t.files) {
+		if err := f.refresh(); err != nil {
+			t.warn(f.path, err)
+			t.drop(f)
+		} else if f.log != nil && (f.log.Offset == 0 || !f.continues(&f.log.position)) {
+			t.release(f)
+		}
+	}
+}
+
+// discover opens new files, and notes the new names of the others.
+func (t *follower) discover(now time.Time) {
+	var found []candidate
+	for _, pattern := range t.patterns {
+		more, err := list(pattern)
+		if err != nil {
+			t.warn(pattern, err)
+		} else if !slices.ContainsFunc(more, func(c candidate) bool { return c.role == named }) {
+			t.warn(pattern, errors.New("there is no such file yet"))
+		}
+		found = append(found, more...)
+	}
+	found = append(found, t.strays()...)
+	slices.SortStableFunc(found, func(a, b candidate) int { return cmp.Compare(a.role, b.role) })
+	seen := map[*file]bool{}
+	for _, c := range found {
+		c.path = absolute(c.path)
+		f, err := t.open(c)
+		if err != nil && c.role != stray && !errors.Is(err, fs.ErrNotExist) {
+			t.warn(c.path, err)
+		}
+		if f != nil && !seen[f] {
+			seen[f], f.path, f.listed = true, c.path, now
+			if c.role != stray {
+				f.role = c.role
+			}
+		}
+	}
+}
+
+// strays returns the files beside the logs that are being searched for.
+func (t *follower) strays() (found []candidate) {
+	dirs := map[string]bool{}
+	for _, l := range t.logs {
+		if dir := filepath.Dir(l.Path); l.file == nil && !l.Gone && !dirs[dir] {
+			dirs[dir] = true
+			entries, _ := readDir(dir) // the patterns report errors
+			for _, e := range entries {
+				found = append(found, candidate{filepath.Join(dir, e.Name()), stray})
+			}
+		}
+	}
+	return found
+}
+
+// open returns the regular file at a path, or nil.
+func (t *follower) open(c candidate) (*file, error) {
+	find := func(info fs.FileInfo) int {
+		return slices.IndexFunc(t.files, func(f *file) bool { return os.SameFile(f.info, info) })
+	}
+	info, err := os.Stat(c.path)
+	if err != nil || !info.Mode().IsRegular() {
+		return nil, err
+	}
+	if i := find(info); i >= 0 {
+		return t.files[i], nil
+	}
+	f, err := openFile(c)
+	if err != nil {
+		return nil, err
+	}
+	if i := find(f.info); i >= 0 { // it was renamed to this path just now
+		f.close()
+		return t.files[i], nil
+	}
+	t.files = append(t.files, f)
+	return f, nil
+}
+
+// read merges the logs by time. A line is then no further out of order than in its own file, and an idle file holds nothing back.
+func (t *follower) read(now time.Time, limit int) (views []view) {
+	peek := func(l *log) bool {
+		ok, err := l.peek(now.Sub(l.file.info.ModTime()) > quiet, func(err error) { t.say(notCounted(l.file.path, err)) })
+		if err != nil && !errors.Is(err, errTruncated) {
+			t.warn(l.file.path, err)
+		}
+		if l.drained = (time.Time{}); !ok && err == nil {
+			l.drained = now
+		}
+		return ok
+	}
+	var ready []*log
+	offsets := map[*log]int64{}
+	for _, f := range t.files {
+		if l := f.log; l != nil {
+			offsets[l] = l.Offset
+			if f.gz != nil && l.Packed == f.info.Size() {
+				l.drained = now
+			} else if peek(l) {
+				ready = append(ready, l)
+			}
+		}
+	}
+	for len(ready) > 0 && len(views) < limit {
+		l := slices.MinFunc(ready, func(a, b *log) int { return a.next.at.Compare(b.next.at) })
+		if views = append(views, l.take()); !peek(l) {
+			ready = slices.DeleteFunc(ready, func(other *log) bool { return other == l })
+		}
+	}
+	for l, before := range offsets {
+		l.unload()
+		if moved := l.update(now, before); moved && l.Offset > 0 {
+			t.changed[l] = true
+		}
+	}
+	return views
+}
+
+// update completes the position after a poll that began at an offset, and reports whether it has changed.
+func (l *log) update(now time.Time, offset int64) bool {
+	f, before := l.file, l.position
+	number, deleted := inode(f.info)
+	l.Path, l.Inode = f.path, number
+	if l.Offset != offset {
+		l.Packed, l.Finished = 0, false
+	}
+	if f.gz != nil && f.gz.scanned == f.gz.end.raw && f.gz.end.text == l.Offset {
+		l.Packed = f.info.Size()
+	}
+	archived := isRotated(strings.TrimSuffix(f.path, ".gz")) && (f.gz != nil || now.Sub(f.info.ModTime()) > quiet)
+	l.Finished = !l.drained.IsZero() && (l.Finished || deleted || archived)
+	return l.Offset != offset || l.Path != before.Path || l.Inode != before.Inode || l.Packed != before.Packed || l.Finished != before.Finished
+}
+
+// retire closes the files that are no longer found by name, once their writers have had time to move on.
+func (t *follower) retire(now time.Time) {
+	for _, f := range slices.Clone(t.files) {
+		idle := now.Sub(f.info.ModTime())
+		if f.role != stray && f.gz != nil && f.gz.err != nil && idle > stall && f.listed.Equal(now) {
+			t.warn(f.path, f.gz.err)
+		}
+		if f.role != stray && (min(idle, now.Sub(f.listed)) <= quiet || f.log != nil && f.log.drained.IsZero()) {
+			continue
+		}
+		if l := f.log; l != nil && l.Offset > 0 {
+			l.Finished, t.changed[l] = true, true
+		}
+		t.drop(f)
+	}
+}
+
+// drop closes a file.
+func (t *follower) drop(f *file) {
+	if f.log != nil {
+		t.release(f)
+	}
+	f.close()
+	t.files = slices.DeleteFunc(t.files, func(other *file) bool { return other == f })
+}
+
+// sync makes the text durable that has been read. After a power cut, a file could otherwise end before its position, and count again.
+func (t *follower) sync(positions []position) {
+	for _, f := range t.files {
+		if f.log != nil && slices.ContainsFunc(positions, func(p position) bool { return p.ID == f.log.ID }) {
+			_ = f.raw.Sync() // not all file systems allow it for a reader
+		}
+	}
+}
+
+// status returns the state of the input, for the page and the terminal.
+func (t *follower) status() inputStatus {
+	s := inputStatus{Problems: slices.Sorted(maps.Keys(t.problems))}
+	for _, l := range t.logs {
+		s.Valid, s.Bad = s.Valid+l.Valid, s.Bad+l.Bad
+		if !l.Gap.IsZero() {
+			s.Gaps = append(s.Gaps, l.gap())
+		}
+	}
+	slices.Sort(s.Gaps)
+	return s
+}

@@ -1,0 +1,275 @@
+//go:build examples
+
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// server writes the logs of several sites as a web server and logrotate do, in steps that a test can interleave with a reader's.
+type server struct {
+	t       *testing.T
+	rng     *rand.Rand
+	dir     string
+	sites   []*site
+	banner  string          // the requests that every file begins with
+	ending  string          // of a line
+	lines   int             // the number of requests so far
+	written strings.Builder // all complete lines, for referenceCounts
+	catchUp func()          // returns when the reader has counted them; called before lines are destroyed
+	history []string
+}
+
+// site is one log and its rotated files.
+type site struct {
+	path    string
+	out     *os.File
+	rest    string   // what the writer has yet to write of its line
+	line    string   // that line
+	fresh   bool     // out has no line yet
+	rotated int      // the number of the oldest file
+	steps   []func() // what remains of a rotation
+}
+
+func newServer(t *testing.T, seed uint64) *server {
+	s := &server{t: t, rng: rand.New(rand.NewPCG(seed, 60)), dir: t.TempDir(), ending: []string{"\n", "\r\n"}[seed%2]}
+	for i := range []int{0, 1, 20}[seed%3] {
+		s.banner += request(i, "/health")
+	}
+	s.addSite()
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("seed %d:\n%s", seed, strings.Join(s.history, "\n"))
+		}
+	})
+	return s
+}
+
+// request returns a line whose visitor and time depend on n.
+func request(n int, page string) string {
+	at := time.Date(2026, 3, 1, 10, 0, 7*n, 0, time.UTC).Format("02/Jan/2006:15:04:05 -0700")
+	return fmt.Sprintf("10.0.0.%d - - [%s] \"GET %s HTTP/1.1\" 200 512 \"-\" \"curl\"\n", n%11, at, page)
+}
+
+func (s *server) note(format string, args ...any) {
+	s.history = append(s.history, fmt.Sprintf(format, args...))
+}
+
+func (s *server) check(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *server) addSite() {
+	x := &site{path: filepath.Join(s.dir, fmt.Sprintf("%c.log", 'a'+len(s.sites)))}
+	s.sites = append(s.sites, x)
+	s.reopen(x)
+}
+
+// step writes, or takes the next step of a rotation, or starts one.
+func (s *server) step() {
+	x := s.sites[s.rng.IntN(len(s.sites))]
+	switch n := s.rng.IntN(20); {
+	case n < 9:
+		s.write(x, 1+s.rng.IntN(900))
+	case n == 9 && len(s.sites) < 3:
+		s.addSite()
+	case len(x.steps) > 0:
+		next := x.steps[0]
+		x.steps = x.steps[1:]
+		next()
+	default:
+		plans := []func(*site) []func(){s.renameAndCreate, s.copyTruncate, s.compress, s.truncate, s.deleteOldest, s.reuseInode}
+		x.steps = plans[s.rng.IntN(len(plans))](x)
+	}
+}
+
+// write appends n bytes, wherever that ends in a line.
+func (s *server) write(x *site, n int) {
+	s.note("write %d bytes for %s", n, filepath.Base(x.path))
+	for n > 0 {
+		if x.rest == "" {
+			s.lines++
+			x.line = request(s.lines, fmt.Sprintf("/%d?n=%d", s.rng.IntN(5), s.lines))
+			if x.fresh {
+				x.line, x.fresh = s.banner+x.line, false
+			}
+			x.rest = strings.ReplaceAll(x.line, "\n", s.ending)
+		}
+		part := x.rest[:min(n, len(x.rest))]
+		_, err := x.out.WriteString(part)
+		s.check(err)
+		if x.rest, n = x.rest[len(part):], n-len(part); x.rest == "" {
+			s.written.WriteString(x.line)
+		}
+	}
+}
+
+// endLine completes the current line. A file that is rotated has a line of its own, or nothing would tell it from a copy.
+func (s *server) endLine(x *site) {
+	if x.fresh {
+		s.write(x, 1)
+	}
+	s.write(x, len(x.rest))
+}
+
+// sync ends all lines, and waits for the reader.
+func (s *server) sync() {
+	for _, x := range s.sites {
+		s.endLine(x)
+	}
+	s.note("catch up")
+	s.catchUp()
+}
+
+func (s *server) reopen(x *site) {
+	s.note("open %s", filepath.Base(x.path))
+	if x.out != nil {
+		s.endLine(x)
+		s.check(x.out.Close())
+	}
+	out, err := os.OpenFile(x.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	s.check(err)
+	s.t.Cleanup(func() { _ = out.Close() })
+	x.out, x.fresh = out, true
+}
+
+// numbered returns the path of a rotated file, which may have been compressed.
+func (x *site) numbered(n int) string {
+	path := fmt.Sprint(x.path, ".", n)
+	if _, err := os.Stat(path); err != nil {
+		return path + ".gz"
+	}
+	return path
+}
+
+func (s *server) rename(from, to string) {
+	s.note("rename %s to %s", filepath.Base(from), filepath.Base(to))
+	s.check(os.Rename(from, to))
+}
+
+// shift returns the steps that free the number 1.
+func (s *server) shift(x *site) (steps []func()) {
+	for n := x.rotated; n > 0; n-- {
+		steps = append(steps, func() {
+			from := x.numbered(n)
+			s.rename(from, strings.Replace(from, fmt.Sprint(".log.", n), fmt.Sprint(".log.", n+1), 1))
+		})
+	}
+	x.rotated++
+	return steps
+}
+
+// renameAndCreate leaves the writer in the old file until its last step.
+func (s *server) renameAndCreate(x *site) []func() {
+	return append(s.shift(x),
+		func() { s.rename(x.path, x.path+".1") },
+		func() { appendTo(s.t, x.path, "") },
+		func() { s.reopen(x) })
+}
+
+func (s *server) copyTruncate(x *site) []func() {
+	copied := 0
+	copyPart := func(share int) {
+		text := readFile(s.t, x.path)[copied:]
+		s.note("copy %d bytes of %s", len(text)/share, filepath.Base(x.path))
+		appendTo(s.t, x.path+".1", text[:len(text)/share])
+		copied += len(text) / share
+	}
+	return append(s.shift(x),
+		func() { copyPart(2) },
+		func() { s.endLine(x); copyPart(1) },
+		func() {
+			if len(readFile(s.t, x.path)) > copied { // these lines are in no copy
+				s.sync()
+			}
+			s.empty(x)
+		})
+}
+
+func (s *server) empty(x *site) {
+	s.note("truncate %s", filepath.Base(x.path))
+	s.check(x.out.Truncate(0))
+	x.fresh = true
+}
+
+// truncate lets the file grow past its old size before the reader sees it again.
+func (s *server) truncate(x *site) []func() {
+	return []func(){func() {
+		s.sync()
+		size := len(readFile(s.t, x.path))
+		s.empty(x)
+		s.write(x, size+s.rng.IntN(2)*100)
+	}}
+}
+
+func (s *server) compress(x *site) []func() {
+	path := x.numbered(1 + s.rng.IntN(max(1, x.rotated)))
+	if strings.HasSuffix(path, ".gz") {
+		return nil
+	}
+	packed := gzipped(s.t, readFile(s.t, path))
+	cut := s.rng.IntN(len(packed))
+	return []func(){
+		func() { s.note("compress %s", filepath.Base(path)); appendTo(s.t, path+".gz", packed[:cut]) },
+		func() { s.note("finish %s.gz", filepath.Base(path)); appendTo(s.t, path+".gz", packed[cut:]) },
+		func() { s.note("delete %s", filepath.Base(path)); s.check(os.Remove(path)) },
+	}
+}
+
+func (s *server) deleteOldest(x *site) []func() {
+	if x.rotated == 0 {
+		return nil
+	}
+	return []func(){func() {
+		s.sync()
+		s.note("delete %s", filepath.Base(x.numbered(x.rotated)))
+		s.check(os.Remove(x.numbered(x.rotated)))
+		x.rotated--
+	}}
+}
+
+// reuseInode rotates, and gives the new log the inode of the oldest file, as a file system may.
+func (s *server) reuseInode(x *site) []func() {
+	if x.rotated == 0 {
+		return nil
+	}
+	return append(s.shift(x), func() {
+		s.sync()
+		oldest := x.numbered(x.rotated)
+		x.rotated--
+		s.rename(x.path, x.path+".1")
+		s.check(os.Truncate(oldest, 0))
+		s.rename(oldest, x.path)
+		s.reopen(x)
+	})
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func appendTo(t *testing.T, path, text string) {
+	t.Helper()
+	out, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	if _, err := out.WriteString(text); err != nil {
+		t.Fatal(err)
+	}
+}
