@@ -2,12 +2,14 @@ package connect
 
 import (
 	"context"
+	"strings"
 
 	"github.com/weirstream/weir/connect/connectors"
 	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/formats"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // The values of [Finding.Verdict].
@@ -29,7 +31,12 @@ type Finding struct {
 func Examine(ctx context.Context, values map[string]string, plugins ...plugin.Connector) []Finding {
 	c := catalog.New(withPlugins(connectors.All(env.Real(), nil), plugins), formats.All()...)
 	report := c.Check(values)
-	c.CheckExternal(ctx, values, report)
+	var inUse string
+	c.CheckExternal(stall.WithReporter(ctx, func(cause stall.Cause) {
+		if cause.Kind == stall.InUse {
+			inUse = cause.Text
+		}
+	}), values, report)
 	var found []Finding
 	for _, item := range report.Items {
 		for _, text := range item.Errors {
@@ -46,6 +53,11 @@ func Examine(ctx context.Context, values map[string]string, plugins ...plugin.Co
 		}
 	}
 	for _, text := range report.Warnings {
+		// A worker accepts such a connector, which may be about to take over. But it cannot start now.
+		if key, reason, _ := strings.Cut(text, ": "); inUse != "" && reason == inUse {
+			found = append(found, Finding{Wrong, key, reason})
+			continue
+		}
 		found = append(found, Finding{Note, "", text})
 	}
 	return found

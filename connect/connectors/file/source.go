@@ -16,13 +16,15 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/config/textfile"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // Source returns a connector that reads a file's lines and follows it as it grows.
 func Source(files env.FS, dirs []string) plugin.Connector {
 	return plugin.Connector{
-		Class: "org.apache.kafka.connect.file.FileStreamSourceConnector",
-		Doc:   "Reads the lines of a file and follows it as it grows.",
+		Class:   "org.apache.kafka.connect.file.FileStreamSourceConnector",
+		Aliases: []string{"file-source"},
+		Doc:     "Reads the lines of a file and follows it as it grows.",
 		Keys: []plugin.Key{
 			fileKey(dirs, "File to read."),
 			{Name: "topic", Required: true, Importance: plugin.High, Doc: "Topic for the lines."},
@@ -71,8 +73,9 @@ type source struct {
 	// rotated means that another file now has the name, and drained that this one was since read to its end.
 	rotated, drained bool
 
-	idle                                                   int // polls since the file last grew
-	warnedMissing, warnedPartial, warnedBytes, warnedBlank bool
+	idle                                    int // polls since the file last grew
+	warnedPartial, warnedBytes, warnedBlank bool
+	missing, reportedMissing                bool
 }
 
 const (
@@ -96,6 +99,7 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 		if err != nil {
 			return plugin.Batch{}, err
 		}
+		s.reportMissing(ctx)
 		if more {
 			s.idle = 0
 			continue
@@ -109,6 +113,18 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 	return plugin.Batch{}, ctx.Err()
 }
 
+// reportMissing reports when the file starts or stops being missing.
+func (s *source) reportMissing(ctx context.Context) {
+	if s.missing == s.reportedMissing {
+		return
+	}
+	cause := stall.Cause{Kind: stall.MissingSource, Advice: "Correct the key file, or create the file on the worker's machine."}
+	if s.reportedMissing = s.missing; s.missing {
+		cause.Text = "file " + s.name + " does not exist"
+	}
+	stall.Report(ctx, cause)
+}
+
 func (s *source) warn(message string, position int64) {
 	s.log.Warn(message, slog.String("file", s.name), slog.Int64("position", position)) //nolint:sloglint // callers pass constants
 }
@@ -116,11 +132,7 @@ func (s *source) warn(message string, position int64) {
 // open opens the file and seeks to the stored position, if that belongs to this file. It reports whether the file exists.
 func (s *source) open() (bool, error) {
 	file, err := s.files.OpenFile(s.name, os.O_RDONLY, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		if !s.warnedMissing {
-			s.warnedMissing = true
-			s.log.Warn("the file does not exist yet; waiting for it", slog.String("file", s.name))
-		}
+	if s.missing = errors.Is(err, fs.ErrNotExist); s.missing {
 		return false, nil
 	}
 	if err != nil {

@@ -172,7 +172,13 @@ func (s *source) followDDL(ctx context.Context, statement *ddl.Statement) error 
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	s.lookahead.Pass()
-	for _, effect := range s.history.Apply(statement, s.Captures) {
+	effects := s.history.Apply(statement, s.Captures)
+	if s.unmatched || len(effects) > 0 { // a table may have been created or dropped
+		if err := s.reportFilters(ctx); err != nil {
+			return err
+		}
+	}
+	for _, effect := range effects {
 		if s.unsaved = true; effect.Cause != "" {
 			s.addGap(effect.Table, effect.Cause)
 			continue

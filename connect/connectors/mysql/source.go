@@ -19,6 +19,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/snapshot"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // Source returns the change data capture connector for MySQL and MariaDB.
@@ -70,6 +71,7 @@ type source struct {
 	definitions debezium.LargeField
 	cascades    []string // the captured tables that foreign keys change
 	note        string   // in the status
+	unmatched   bool     // a table filter matches nothing
 
 	out     []*plugin.Record // the next batch
 	size    int              // approximate bytes of its rows
@@ -127,13 +129,26 @@ func (s *source) inspectServer(ctx context.Context) (err error) {
 		return errors.New(message)
 	case message != "":
 		s.Log.Warn("too many tables are captured", slog.String("reason", message))
-	case len(tables) == 0:
-		s.Log.Warn("no table is captured yet; check database.include.list, table.include.list and the user's SELECT privilege")
+	}
+	if err := s.reportFilters(ctx); err != nil {
+		return err
 	}
 	if err := s.checkTopics(tables); err != nil {
 		return err
 	}
 	return s.findCascades(ctx, nil)
+}
+
+// reportFilters reports the table filters that match nothing.
+func (s *source) reportFilters(ctx context.Context) error {
+	tables, err := s.server.Catalog.Tables(ctx, s.db)
+	if err != nil {
+		return err
+	}
+	cause := doctor.CheckFilters(s.Settings, tables)
+	s.unmatched = cause.Text != ""
+	stall.Report(ctx, cause)
+	return nil
 }
 
 func (s *source) checkTopics(tables []catalog.Name) error {

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weirstream/weir/connect/connectors/internal/tablefilter"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/continuity"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // membership tracks the tables of the task's publication.
@@ -69,11 +71,38 @@ func (s *source) checkMembers(ctx context.Context) error {
 	if !s.published { // start may add what is missing
 		return nil
 	}
+	if err := s.reportFilters(ctx, p.Tables); err != nil {
+		return err
+	}
 	note := s.omissions(p)
 	if !strings.Contains(s.note, note) {
 		s.Log.Warn("the publication omits changes", slog.String("reason", note))
 	}
 	s.note = strings.Join(append([]string{note}, s.layoutNotes(p.Tables)...), " ")
+	return nil
+}
+
+// reportFilters reports the table filters that match nothing.
+func (s *source) reportFilters(ctx context.Context, tables []continuity.Table) error {
+	if s.Has("message.prefix.include.list") { // the connector may be meant for messages alone
+		return nil
+	}
+	names, captures := make([]string, len(tables)), false
+	for i, t := range tables {
+		names[i], captures = t.Name, captures || t.Captured
+	}
+	cause := tablefilter.Check(&s.Filters, names, captures)
+	if cause.Text != "" { // the filters may name partitions, which are not among the tables
+		partitions, err := s.catalog.Partitions(ctx)
+		if err != nil {
+			return err
+		}
+		for _, p := range partitions {
+			names, captures = append(names, p.Name), captures || p.Captured
+		}
+		cause = tablefilter.Check(&s.Filters, names, captures)
+	}
+	stall.Report(ctx, cause)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/doctor"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // slot is the state of a replication slot.
@@ -58,6 +60,32 @@ func (s *settings) findSlot(ctx context.Context, db *pgx.Conn) (state slot, err 
 		return state, fmt.Errorf("slot %s: %w", s.Slot, err)
 	}
 	return state, nil
+}
+
+// applicationName returns the application_name of a connector's connections.
+func applicationName(connector string) string { return "weir " + connector }
+
+// otherUser describes the client that is using a slot, or returns "" if there is none but the connector itself.
+func (s *settings) otherUser(ctx context.Context, db *pgx.Conn, state slot, connector string) (string, error) {
+	if state.active == 0 {
+		return "", nil
+	}
+	var name, own string
+	// The server shortens a name and replaces some characters. set_config does the same, and here lasts for one statement.
+	err := db.QueryRow(ctx, "SELECT application_name, set_config('application_name', $2, true) FROM pg_stat_activity WHERE pid = $1",
+		state.active, applicationName(connector)).Scan(&name, &own)
+	switch {
+	case client.IsNoRows(err), err == nil && name == own:
+		return "", nil
+	case err != nil:
+		return "", fmt.Errorf("find the user of slot %s: %w", s.Slot, err)
+	}
+	who := fmt.Sprintf("application %q", name)
+	if other, ok := strings.CutPrefix(name, applicationName("")); ok {
+		who = "connector " + other
+	}
+	return fmt.Sprintf("slot %s is in use by %s (server process %d). Stop that client, or give this connector a slot of its own "+
+		"with slot.name", s.Slot, who, state.active), nil
 }
 
 // export is an exported snapshot. Another connection can import it as long as conn stays open and idle. It sees exactly
@@ -124,9 +152,12 @@ func (s *settings) checkSlot(ctx context.Context, d *doctor.Doctor) error {
 	case state.invalidated:
 		d.Warn("slot.name", "the server has invalidated slot %s, because %s; a connector that used it has lost changes", s.Slot,
 			state.cause())
-	case state.active != 0:
-		d.Warn("slot.name", "server process %d is using slot %s. If that is not this connector, set another slot.name", state.active,
-			s.Slot)
+	}
+	if text, err := s.otherUser(ctx, d.DB, state, s.String("name")); err != nil {
+		return err
+	} else if text != "" {
+		d.Warn("slot.name", "%s", text)
+		stall.Report(ctx, stall.Cause{Kind: stall.InUse, Text: text})
 	}
 	var used, maxSlots int
 	var noFeedback bool

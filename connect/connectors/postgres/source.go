@@ -119,7 +119,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 }
 
 // name returns the application_name of the task's connections.
-func (s *source) name() string { return "weir " + s.Connector }
+func (s *source) name() string { return applicationName(s.Connector) }
 
 // begin determines where to resume, and starts there.
 func (s *source) begin(ctx context.Context) error {
@@ -135,7 +135,7 @@ func (s *source) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkOwner(state); err != nil {
+	if err := s.checkAvailable(ctx, state); err != nil {
 		return err
 	}
 	if known {
@@ -155,6 +155,19 @@ func (s *source) begin(ctx context.Context) error {
 		return err
 	}
 	return s.start(ctx, todo)
+}
+
+// checkAvailable fails if the slot is not the task's to use. Streaming would fail too, but only after the task has changed the
+// publication and sent a snapshot, and would look healthy until then.
+func (s *source) checkAvailable(ctx context.Context, state slot) error {
+	if err := s.checkOwner(state); err != nil {
+		return err
+	}
+	text, err := s.otherUser(ctx, s.db, state, s.Connector)
+	if text != "" {
+		return errors.New(text)
+	}
+	return err
 }
 
 // start executes a plan.

@@ -27,12 +27,12 @@ func New(connectors []plugin.Connector, formats ...plugin.Format) *Catalog {
 
 // Connector finds a connector by its connector.class value.
 func (c *Catalog) Connector(class string) *plugin.Connector {
-	return find(c.Connectors, class, func(x *plugin.Connector) []string { return append([]string{x.Class}, x.Aliases...) })
+	return find(c.Connectors, class, connectorNames)
 }
 
 // Format finds a converter.
 func (c *Catalog) Format(class string) *plugin.Format {
-	return find(c.Formats, class, func(x *plugin.Format) []string { return append([]string{x.Class}, x.Aliases...) })
+	return find(c.Formats, class, formatNames)
 }
 
 // ConverterChoices lists the supported converters, for the error about an unknown one.
@@ -53,13 +53,23 @@ func shortNames[T any](all []T, class func(*T) string) string {
 
 // Transformation finds a transform.
 func (c *Catalog) Transformation(class string) *plugin.Transformation {
-	return find(c.Transforms, class, func(x *plugin.Transformation) []string { return append([]string{x.Class}, x.Aliases...) })
+	return find(c.Transforms, class, transformNames)
 }
 
 // Condition finds a predicate.
 func (c *Catalog) Condition(class string) *plugin.Condition {
-	return find(c.Predicates, class, func(x *plugin.Condition) []string { return append([]string{x.Class}, x.Aliases...) })
+	return find(c.Predicates, class, predicateNames)
 }
+
+func connectorNames(x *plugin.Connector) []string { return append([]string{x.Class}, x.Aliases...) }
+
+func formatNames(x *plugin.Format) []string { return append([]string{x.Class}, x.Aliases...) }
+
+func transformNames(x *plugin.Transformation) []string {
+	return append([]string{x.Class}, x.Aliases...)
+}
+
+func predicateNames(x *plugin.Condition) []string { return append([]string{x.Class}, x.Aliases...) }
 
 // find matches a fully qualified class name, a simple name, or a simple name without its Connector or Converter suffix:
 // FileStreamSource for org.apache.kafka.connect.file.FileStreamSourceConnector.

@@ -29,6 +29,8 @@ type Item struct {
 type Report struct {
 	Items    []*Item
 	Warnings []string
+
+	typos []string // the warnings about misspelled keys
 }
 
 // Errors counts the errors.
@@ -55,6 +57,7 @@ func (r *Report) Err(class string) error {
 			lines = append(lines, text)
 		}
 	}
+	lines = append(lines, r.typos...) // one may be why a key is missing
 	return fmt.Errorf("Connector configuration is invalid and contains the following %d error(s):\n%s\n"+
 		"You can also find the above list of errors at the endpoint `/connector-plugins/%s/config/validate`", n, strings.Join(lines, "\n"), class)
 }
@@ -87,7 +90,8 @@ func (c *Catalog) Check(values map[string]string) *Report {
 	x.add("", Keys(connector))
 	if connector == nil {
 		if class := values["connector.class"]; class != "" {
-			x.fail("connector.class", fmt.Sprintf("Failed to find any class that implements Connector and which name matches %s, available connectors are: %s", class, c.classes()))
+			x.fail("connector.class", fmt.Sprintf("Failed to find any class that implements Connector and which name matches %s, "+
+				"available connectors are: %s.%s", class, c.classes(), classHint(class, c.connectorNames())))
 		}
 	} else {
 		x.add("", connector.Keys)
@@ -100,7 +104,7 @@ func (c *Catalog) Check(values map[string]string) *Report {
 		x.topicCreation()
 	}
 	x.overrides(connector != nil && connector.Sink != nil)
-	x.unknown()
+	x.unknown(connector != nil)
 	return x.report
 }
 
@@ -227,8 +231,8 @@ func (x *checker) converters(c *Catalog) {
 		}
 		format := c.Format(class)
 		if format == nil {
-			x.fail(key, fmt.Sprintf("Invalid value %s for configuration %s: Class %s could not be found. %s",
-				class, key, class, c.ConverterChoices()))
+			x.fail(key, fmt.Sprintf("Invalid value %s for configuration %s: Class %s could not be found.%s %s",
+				class, key, class, classHint(class, c.formatNames()), c.ConverterChoices()))
 			continue
 		}
 		x.add(key+".", inGroup(c.inherit(x.values, format.Keys), "Converter"))
@@ -248,7 +252,8 @@ func (x *checker) stages(c *Catalog) {
 		x.add(prefix, []plugin.Key{pluginVersion("", groupPredicates+": "+name)})
 		condition := c.Condition(x.values[prefix+"type"])
 		if condition == nil {
-			x.unknownClass(prefix+"type", "Predicate", shortNames(c.Predicates, func(p *plugin.Condition) string { return p.Class }))
+			x.unknownClass(prefix+"type", "Predicate", c.predicateNames(),
+				shortNames(c.Predicates, func(p *plugin.Condition) string { return p.Class }))
 			continue
 		}
 		x.add(prefix, inGroup(condition.Keys, groupPredicates+": "+name))
@@ -263,14 +268,15 @@ func (x *checker) stages(c *Catalog) {
 			pluginVersion("", group),
 		})
 		if p := x.values[prefix+"predicate"]; p != "" && !slices.Contains(predicates, p) {
-			x.fail(prefix+"predicate", fmt.Sprintf("There is no predicate %s in predicates.", p))
+			x.fail(prefix+"predicate", fmt.Sprintf("There is no predicate %s in predicates.%s", p, classHint(p, predicates)))
 		}
 		if _, negate := x.values[prefix+"negate"]; negate && x.values[prefix+"predicate"] == "" {
 			x.fail(prefix+"negate", fmt.Sprintf("Config '%snegate' was provided but there is no config '%spredicate' defining a predicate to be negated.", prefix, prefix))
 		}
 		transformation := c.Transformation(x.values[prefix+"type"])
 		if transformation == nil {
-			x.unknownClass(prefix+"type", "Transformation", shortNames(c.Transforms, func(t *plugin.Transformation) string { return t.Class }))
+			x.unknownClass(prefix+"type", "Transformation", c.transformNames(),
+				shortNames(c.Transforms, func(t *plugin.Transformation) string { return t.Class }))
 			continue
 		}
 		x.add(prefix, inGroup(c.inherit(x.values, transformation.Keys), group))
@@ -281,9 +287,10 @@ func (x *checker) stages(c *Catalog) {
 	}
 }
 
-func (x *checker) unknownClass(key, kind, supported string) {
+func (x *checker) unknownClass(key, kind string, names []string, supported string) {
 	if class := x.values[key]; class != "" {
-		x.fail(key, fmt.Sprintf("Invalid value %s for configuration %s: Not a %s. Supported: %s.", class, key, kind, supported))
+		x.fail(key, fmt.Sprintf("Invalid value %s for configuration %s: Not a %s.%s Supported: %s.",
+			class, key, kind, classHint(class, names), supported))
 	}
 }
 
@@ -363,24 +370,6 @@ func validateCount(value string) string {
 		return "want a number above 0, or -1 for the broker's default"
 	}
 	return ""
-}
-
-// unknown reports the keys that no plugin declares. They are only warnings, because configurations are often copied from
-// other installations.
-func (x *checker) unknown() {
-	for _, name := range slices.Sorted(maps.Keys(x.values)) {
-		if x.byName[name] != nil || x.aliases[name] || x.isTopicConfig(name) {
-			continue
-		}
-		k := plugin.Key{Name: name, Ignored: "unknown key"}
-		for _, converter := range []string{"key.converter", "value.converter", "header.converter"} {
-			if strings.HasPrefix(name, converter+".") && x.values[converter] == "" {
-				k.Ignored = "it applies only if the connector also sets " + converter
-			}
-		}
-		x.report.Warnings = append(x.report.Warnings, name+" is ignored: "+k.Ignored)
-		x.report.Items = append(x.report.Items, &Item{Key: k, Value: x.values[name], Set: true, Unknown: true})
-	}
 }
 
 // isTopicConfig reports whether a key belongs to a group of topic.creation that is in use. Brokers check those.

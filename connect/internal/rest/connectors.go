@@ -94,7 +94,7 @@ func (a *API) list(r *http.Request) (any, error) {
 			parts["info"] = showInfo(r, info)
 		}
 		if slices.Contains(expand, "status") {
-			parts["status"] = showStatus(status)
+			parts["status"] = showStatus(r, status)
 		}
 		all[name] = parts
 	}

@@ -13,12 +13,12 @@ import (
 func (a *API) plugins() []rest.Route {
 	return []rest.Route{
 		{Pattern: "GET /connector-plugins", Permission: look(), Handle: func(r *http.Request) (any, error) {
-			return a.allPlugins(r.URL.Query().Get("connectorsOnly") != "false"), nil
+			return a.allPlugins(r.URL.Query().Get("connectorsOnly") != "false", isTrue(r, "describe")), nil
 		}},
 		{Pattern: "GET /connector-plugins/{class}/config", Permission: look(), Handle: func(r *http.Request) (any, error) {
 			keys, known := a.keys(r.PathValue("class"))
 			if !known {
-				return nil, rest.Errorf(http.StatusNotFound, "Unknown plugin %s.", r.PathValue("class"))
+				return nil, rest.Errorf(http.StatusNotFound, "Unknown plugin %s.%s", r.PathValue("class"), a.Worker.Catalog.Hint(r.PathValue("class")))
 			}
 			order, shown := map[string]int{}, make([]definition, len(keys))
 			for i := range keys {
@@ -35,15 +35,22 @@ type pluginInfo struct {
 	Class   string `json:"class"`
 	Type    string `json:"type"`
 	Version string `json:"version,omitempty"`
+	// Name and Doc are not in Kafka Connect's responses, and only in ours if the request has ?describe=true.
+	Name string `json:"name,omitempty"`
+	Doc  string `json:"documentation,omitempty"`
 }
 
-func (a *API) allPlugins(connectorsOnly bool) []pluginInfo {
+func (a *API) allPlugins(connectorsOnly, describe bool) []pluginInfo {
 	all, c := []pluginInfo{}, a.Worker.Catalog
 	for _, kind := range []string{"sink", "source"} {
 		for i := range c.Connectors {
 			x := &c.Connectors[i]
+			info := pluginInfo{Class: x.Class, Type: kind, Version: x.Version}
+			if describe {
+				info.Name, info.Doc = catalog.ShortName(x), x.Doc
+			}
 			if catalog.Kind(x) == kind {
-				all = append(all, pluginInfo{x.Class, kind, x.Version})
+				all = append(all, info)
 			}
 		}
 	}
@@ -51,14 +58,14 @@ func (a *API) allPlugins(connectorsOnly bool) []pluginInfo {
 		return all
 	}
 	for _, x := range c.Transforms {
-		all = append(all, pluginInfo{x.Class, "transformation", a.Version})
+		all = append(all, pluginInfo{Class: x.Class, Type: "transformation", Version: a.Version})
 	}
 	for _, x := range c.Predicates {
-		all = append(all, pluginInfo{x.Class, "predicate", a.Version})
+		all = append(all, pluginInfo{Class: x.Class, Type: "predicate", Version: a.Version})
 	}
 	for _, kind := range []string{"converter", "header_converter"} {
 		for _, x := range c.Formats {
-			all = append(all, pluginInfo{x.Class, kind, a.Version})
+			all = append(all, pluginInfo{Class: x.Class, Type: kind, Version: a.Version})
 		}
 	}
 	return all

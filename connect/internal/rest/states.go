@@ -6,6 +6,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/worker"
 	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // states returns the routes for connector status, target state and restarts.
@@ -18,7 +19,7 @@ func (a *API) states() []rest.Route {
 	return []rest.Route{
 		{Pattern: "GET /connectors/{name}/status", Permission: look(), Handle: func(r *http.Request) (any, error) {
 			status, err := a.Worker.Status(r.PathValue("name"))
-			return showStatus(status), err
+			return showStatus(r, status), err
 		}},
 		{Pattern: "PUT /connectors/{name}/pause", Permission: change(), Handle: target(state.Paused, http.StatusAccepted)},
 		{Pattern: "PUT /connectors/{name}/resume", Permission: change(), Handle: target(state.Started, http.StatusAccepted)},
@@ -36,6 +37,8 @@ type stateInfo struct {
 	// Progress and Backlog are not in Kafka Connect's responses.
 	Progress *state.Progress `json:"progress,omitempty"`
 	Backlog  *state.Backlog  `json:"backlog,omitempty"`
+	// Stalls are the causes that Trace lists. They are included only if the request has ?warnings=true.
+	Stalls []stall.Cause `json:"stalls,omitempty"`
 }
 
 type taskStateInfo struct {
@@ -51,13 +54,16 @@ type status struct {
 }
 
 func showState(s state.Status) stateInfo {
-	return stateInfo{s.State, s.Worker, s.Trace, s.Version, s.Progress, s.Backlog}
+	return stateInfo{s.State, s.Worker, s.Trace, s.Version, s.Progress, s.Backlog, nil}
 }
 
-func showStatus(s worker.Status) status {
+func showStatus(r *http.Request, s worker.Status) status {
 	shown := status{Name: s.Name, Connector: showState(s.Connector), Tasks: []taskStateInfo{}, Type: s.Kind}
 	for n, task := range s.Tasks {
 		shown.Tasks = append(shown.Tasks, taskStateInfo{n, showState(task)})
+		if isTrue(r, "warnings") {
+			shown.Tasks[n].Stalls = task.Stalls
+		}
 	}
 	return shown
 }
@@ -76,7 +82,7 @@ func (a *API) restart(r *http.Request) (any, error) {
 	}
 	mark := func(s *state.Status) {
 		if !onlyFailed || s.State == state.StateFailed {
-			s.State, s.Trace = state.StateRestarting, ""
+			s.State, s.Trace, s.Stalls = state.StateRestarting, "", nil
 		}
 	}
 	mark(&before.Connector)
@@ -85,5 +91,5 @@ func (a *API) restart(r *http.Request) (any, error) {
 			mark(&before.Tasks[i])
 		}
 	}
-	return rest.Response{Status: http.StatusAccepted, Body: showStatus(before)}, nil
+	return rest.Response{Status: http.StatusAccepted, Body: showStatus(r, before)}, nil
 }

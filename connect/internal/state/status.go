@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // RunState is the actual state of a connector or task, as opposed to its target state.
@@ -33,6 +35,12 @@ type Status struct {
 
 	Progress *Progress `json:"progress,omitempty"` // nil unless a long-running operation is in progress
 	Backlog  *Backlog  `json:"backlog,omitempty"`  // nil if the external system retains no data for the task
+
+	Stalls []stall.Cause `json:"stalls,omitempty"` // of a running task; Trace has their texts
+
+	// A connector's status has these, so that weir streams why needs neither the configuration nor a worker.
+	Group string `json:"group,omitempty"` // of a sink
+	Tasks *int   `json:"tasks,omitempty"` // the statuses of further tasks are left over
 }
 
 // Backlog is the data that an external system retains for a task.

@@ -18,12 +18,15 @@ type Pipeline struct {
 	Converters   catalog.Converters
 	Stages       []catalog.Stage
 	TransformLog *slog.Logger // receives the messages that transforms return as plugin.RemarkError, and those of converters
+
+	dropped, failed streak
 }
 
 // transform applies all transforms to a record. It returns nil if one of them dropped it.
 func (p *Pipeline) transform(ctx context.Context, r *plugin.Record) (*plugin.Record, *failure) {
 	for i := range p.Stages {
 		s := &p.Stages[i]
+		tombstone := r.Value.IsNull() // dropping those is routine
 		next, err := s.Process(r)
 		if remark := (plugin.RemarkError{}); err != nil && errors.As(err, &remark) {
 			p.TransformLog.Log(ctx, remark.Level, remark.Text, slog.String("transform", s.Name)) //nolint:sloglint // text from the transform
@@ -33,6 +36,9 @@ func (p *Pipeline) transform(ctx context.Context, r *plugin.Record) (*plugin.Rec
 			return nil, &failure{stage: stageTransform, class: s.Class, err: err}
 		}
 		if next == nil {
+			if !tombstone {
+				p.noteDropped(ctx, s.Name)
+			}
 			return nil, nil
 		}
 		r = next

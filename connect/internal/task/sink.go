@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/kafka/stall"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/telemetry/tracehook"
 )
@@ -27,8 +28,9 @@ type Sink struct {
 	Cluster        kafka.Cluster
 	Group          string
 	Topics         []string
-	Regex          bool // Topics are regular expressions
-	MaxPollRecords int  // maximum records per batch
+	Regex          bool               // Topics are regular expressions
+	MaxPollRecords int                // maximum records per batch
+	Subscription   stall.Subscription // as configured, without the retry topic
 	Options        []kgo.Opt
 	// ID is the task's transactional id. Dead letters are committed in one transaction with the consumer offsets. A sink
 	// that stores offsets in its target instead sends dead letters without a transaction, before it stores the offsets:
@@ -61,6 +63,7 @@ type Sink struct {
 	buffer   *sinkBuffer   // nil unless the sink is a plugin.Flusher
 
 	deduplicator sinkstate.Deduplicator // nil unless the sink is one
+	rejected     streak                 // by the target
 
 	stopPolling context.CancelCauseFunc // stops the poll loop
 
@@ -167,6 +170,7 @@ func (s *Sink) consume(ctx context.Context, started func()) error {
 	}
 	var watcher sync.WaitGroup
 	watcher.Go(func() { s.watchTopics(reading) })
+	watcher.Go(func() { s.watchSubscription(reading) })
 	defer func() {
 		stopPolling(nil)
 		s.takeAhead()
@@ -305,6 +309,9 @@ func (s *Sink) deliver(ctx context.Context, items []item) error {
 	err := s.write(ctx, items)
 	if err == nil {
 		s.advance(items)
+		if slices.ContainsFunc(items, func(it item) bool { return it.record != nil }) {
+			s.rejected.end(ctx)
+		}
 		return nil
 	}
 	bad := plugin.BadRecords(err)
@@ -362,12 +369,14 @@ func (s *Sink) dropRejected(ctx context.Context, items []item, bad map[int]error
 		s.endSpans(items[i:i+1], reason)
 		s.sent.RecordSuccesses(countSinceRejection(items[:i]))
 		items[i].rejected = true
-		deadLetter, err := s.handleFailure(&failure{
-			origin: origin(items[i].from), stage: stagePut, class: s.Connector, err: reason, record: items[i].from, sent: true,
-		})
+		f := &failure{origin: origin(items[i].from), stage: stagePut, class: s.Connector, err: reason, record: items[i].from, sent: true}
+		deadLetter, err := s.handleFailure(f)
 		if err != nil {
 			return err
 		}
+		s.rejected.add(ctx, longFailure, func(records string) stall.Cause {
+			return f.cause(stall.Rejected, "the target", records, "Check that the target and the sink's configuration fit the records.")
+		})
 		deadLetters = s.queueDeadLetter(deadLetters, &items[i], deadLetter)
 		items[i].record = nil
 	}

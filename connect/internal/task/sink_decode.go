@@ -115,6 +115,8 @@ func (s *Sink) decodeUntilFailure(ctx context.Context, b *sinkBatch) {
 		}
 		if it.record, b.failed = s.decode(ctx, s.original(it.from), &b.records[b.decoded]); b.failed != nil {
 			b.failed.origin, b.failed.record = origin(it.from), it.from
+		} else if it.record != nil {
+			s.notePassed(ctx, it.record)
 		}
 	}
 }
@@ -133,6 +135,7 @@ func (s *Sink) decodeAll(ctx context.Context, b *sinkBatch) (deadLetters []*kgo.
 		if err != nil {
 			return nil, err
 		}
+		s.noteFailed(ctx, b.failed)
 		b.failed, deadLetters = nil, s.queueDeadLetter(deadLetters, &b.items[b.decoded-1], deadLetter)
 	}
 	s.converted.RecordSuccesses(countRecords(b.items[counted:]))

@@ -56,8 +56,11 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 		}
 		var err error
 		if failed != nil {
-			to, err = s.fail(ctx, failed)
+			if to, err = s.fail(ctx, failed); err == nil {
+				s.noteFailed(ctx, failed)
+			}
 		} else if to != nil {
+			s.notePassed(ctx, &before)
 			s.converted.RecordSuccesses(1)
 		}
 		if err != nil {

@@ -35,12 +35,11 @@ func (w *Worker) runTask(ctx context.Context, spec workSpec, started func()) err
 		return err
 	}
 	log := w.log.With(slog.String("connector", spec.connector), slog.Int("task", spec.task))
-	log = slog.New(redactingHandler{log.Handler(), w.redactor(c.Config)})
-	pipeline := task.Pipeline{TransformLog: log}
-	if pipeline.Converters, err = w.Catalog.Converters(values, w.converters()); err != nil {
-		return err
-	}
-	if pipeline.Stages, err = w.Catalog.Stages(values); err != nil {
+	redactor := w.redactor(c.Config)
+	log = slog.New(redactingHandler{log.Handler(), redactor})
+	ctx = w.watchStalls(ctx, spec.workItem, log, redactor.Text)
+	pipeline, err := w.pipeline(values, log)
+	if err != nil {
 		return err
 	}
 	info := plugin.Task{
@@ -52,6 +51,15 @@ func (w *Worker) runTask(ctx context.Context, spec workSpec, started func()) err
 		return w.runSource(ctx, connector, values, c.Tasks[spec.task], pipeline, info, started)
 	}
 	return w.runSink(ctx, connector, values, pipeline, info, started)
+}
+
+// pipeline creates the converters and transforms of a configuration.
+func (w *Worker) pipeline(values map[string]string, log *slog.Logger) (p task.Pipeline, err error) {
+	p.TransformLog = log
+	if p.Converters, err = w.Catalog.Converters(values, w.converters()); err == nil {
+		p.Stages, err = w.Catalog.Stages(values)
+	}
+	return p, err
 }
 
 // converters returns the worker's converter properties, which are the defaults for its connectors.

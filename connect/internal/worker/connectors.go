@@ -198,6 +198,13 @@ func (w *Worker) check(ctx context.Context, config map[string]string) (*catalog.
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	w.Catalog.CheckExternal(ctx, values, report)
+	if w.kindOf(config) == "sink" && report.Errors() == 0 {
+		report.Warnings = append(report.Warnings, w.checkInput(ctx, values)...)
+	}
+	if c, exists := w.state.connector(config["name"]); exists && c.Target != state.Started {
+		report.Warnings = append(report.Warnings, "the connector is "+strings.ToLower(string(c.Target))+
+			", and moves no records until it is resumed")
+	}
 	redactor := w.redactor(config)
 	redact := func(texts []string) {
 		for i := range texts {

@@ -93,6 +93,8 @@ func (w *Worker) supervise(ctx context.Context, spec workSpec) {
 // logWarnings logs the configuration warnings of a starting connector, such as keys that have no effect.
 func (w *Worker) logWarnings(spec workSpec) {
 	if spec.target != state.Started {
+		w.log.Warn("the connector moves no records until it is resumed",
+			slog.String("connector", spec.connector), slog.String("state", string(spec.target)))
 		return
 	}
 	c, _ := w.state.connector(spec.connector)
@@ -115,6 +117,8 @@ func (w *Worker) reportActive(p workItem) {
 	s := state.Status{State: state.StateRunning, Progress: stats.progress.Load(), Backlog: stats.backlog.Load()}
 	if trace := stats.failure.Load(); trace != nil {
 		s.State, s.Trace = state.StateFailed, *trace
+	} else if stalls := stats.stalls.Load(); stalls != nil && len(*stalls) > 0 {
+		s.Trace, s.Stalls = stallTrace(*stalls), *stalls
 	} else if note := stats.note.Load(); note != nil {
 		s.Trace = *note
 	}
@@ -128,11 +132,14 @@ func (w *Worker) report(p workItem, s state.Status) {
 	if connector := w.Catalog.Connector(c.Config["connector.class"]); connector != nil {
 		s.Version = connector.Version
 	}
-	r := state.SetConnectorStatus(p.connector, s)
 	if p.task >= 0 {
-		r = state.SetTaskStatus(p.connector, p.task, s)
+		w.publishStatus([]state.Record{state.SetTaskStatus(p.connector, p.task, s)})
+		return
 	}
-	w.publishStatus([]state.Record{r})
+	if s.Tasks = new(len(c.Tasks)); w.kindOf(c.Config) == "sink" {
+		s.Group = sinkGroup(p.connector, c.Config)
+	}
+	w.publishStatus([]state.Record{state.SetConnectorStatus(p.connector, s)})
 }
 
 // publishStatus produces records to the status topic asynchronously. The client retries them; if one is lost anyway, the

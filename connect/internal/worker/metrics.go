@@ -8,6 +8,7 @@ import (
 
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/internal/task"
+	"github.com/weirstream/weir/internal/kafka/stall"
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
@@ -19,6 +20,7 @@ type taskStats struct {
 	backlog   atomic.Pointer[state.Backlog]  // nil for none
 	failure   atomic.Pointer[string]         // the status trace, from a failure until the task recovers
 	note      atomic.Pointer[string]         // the trace while running, such as why a connector has no tasks
+	stalls    atomic.Pointer[[]stall.Cause]  // why a running task moves no records
 }
 
 // statsRegistry holds the stats of all work items.

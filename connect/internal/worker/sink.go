@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/kafka/stall"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 )
 
@@ -38,7 +39,8 @@ func (w *Worker) runSink(ctx context.Context, connector *plugin.Connector, value
 	s := &task.Sink{
 		Pipeline: pipeline, Policy: policy, Cluster: cluster, ID: w.transactionalID(info.Connector, info.Number), Timeout: sourceTimeout,
 		Group: sinkGroup(info.Connector, values), Topics: topics, Regex: regex != "", Tracer: w.Tracer,
-		Options: append(opts, w.consumerOptions(values)...), MaxPollRecords: w.settings.client(client.Consumer, values).MaxPollRecords(),
+		Subscription: stall.SubscriptionOf(values),
+		Options:      append(opts, w.consumerOptions(values)...), MaxPollRecords: w.settings.client(client.Consumer, values).MaxPollRecords(),
 	}
 	s.DLQOptions = opts
 	store := sinkState{w, info.Connector, s.Group, cluster}

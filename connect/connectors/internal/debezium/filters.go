@@ -25,6 +25,9 @@ func (f *Filters) IncludesTable(schema, table string) bool {
 	return (table != offsetsTable || f.wantsOffsets) && f.Schemas.Includes(schema) && f.Tables.Includes(schema+"."+table)
 }
 
+// Unmatched returns the expressions in table.include.list that match none of the tables.
+func (f *Filters) Unmatched(tables []string) []string { return unmatched(f.Tables.include, tables) }
+
 // NewFilters reads the lists.
 func NewFilters(c plugin.Config) (f Filters, err error) {
 	f.wantsOffsets = strings.Contains(c.String("table.include.list"), offsetsTable)

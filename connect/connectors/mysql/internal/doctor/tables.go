@@ -8,9 +8,11 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/connectors/internal/tablefilter"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/change"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/config"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 const tablesKey = "table.include.list"
@@ -28,10 +30,10 @@ func (d *doctor) checkTables(ctx context.Context) error {
 	if d.Signals != "" && !slices.ContainsFunc(names, func(n catalog.Name) bool { return c.SameName(n.String(), d.Signals) }) {
 		d.warn("signal.data.collection", "the user sees no table %s", d.Signals)
 	}
-	names = slices.DeleteFunc(names, func(n catalog.Name) bool { return !d.Captures(n.Database, n.Table) })
-	if len(names) == 0 {
-		d.warn(tablesKey, "no table that the user can see matches the table filters")
+	if c := CheckFilters(d.Settings, names); c.Text != "" {
+		d.warn(tablesKey, "%s", c.Text)
 	}
+	names = slices.DeleteFunc(names, func(n catalog.Name) bool { return !d.Captures(n.Database, n.Table) })
 	if text, fatal := d.Guardrail(len(names)); text != "" {
 		d.report(fatal, "guardrail.collections.max", "%s", text)
 	}
@@ -44,6 +46,19 @@ func (d *doctor) checkTables(ctx context.Context) error {
 		err = d.checkColumns(ctx, c, names)
 	}
 	return errors.Join(err, d.checkCascades(ctx, c))
+}
+
+// CheckFilters returns a cause that has a text if the table filters match none of the tables that the user can see.
+func CheckFilters(s *config.Settings, tables []catalog.Name) stall.Cause {
+	names, captures := make([]string, len(tables)), false
+	for i, t := range tables {
+		names[i], captures = t.String(), captures || s.Captures(t.Database, t.Table)
+	}
+	c := tablefilter.Check(&s.Filters, names, captures)
+	if c.Text != "" {
+		c.Text = "among those that the user can see, " + c.Text
+	}
+	return c
 }
 
 // checkTable checks that a snapshot can read a table consistently.

@@ -56,6 +56,19 @@ func (c *Catalog) Membership(ctx context.Context) (*Membership, error) {
 	return m, nil
 }
 
+// Partitions returns the partitions of all tables, with only their names and whether they are captured.
+func (c *Catalog) Partitions(ctx context.Context) (partitions []continuity.Table, _ error) {
+	rows, err := c.DB.Query(ctx, `SELECT n.nspname, c.relname, c.oid, false, 0::oid
+		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.relkind IN ('r', 'p') AND c.relispartition ORDER BY 1, 2`)
+	if err == nil {
+		partitions, err = pgx.CollectRows(rows, c.member)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list partitions: %w", err)
+	}
+	return partitions, nil
+}
+
 func (c *Catalog) member(row pgx.CollectableRow) (t continuity.Table, err error) {
 	var schema, name string
 	err = row.Scan(&schema, &name, &t.OID, &t.Published, &t.Entry)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/connectors/internal/tablefilter"
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
@@ -14,12 +15,21 @@ import (
 	"github.com/weirstream/weir/connect/plugin"
 )
 
+// checkFilters warns about table filters that match nothing.
+func (d *Doctor) checkFilters() {
+	names, captures := make([]string, len(d.inventory.Tables)), false
+	for i, t := range d.inventory.Tables {
+		names[i], captures = t.String(), captures || t.Captured
+	}
+	if c := tablefilter.Check(&d.Filters, names, captures); c.Text != "" {
+		d.Warn("table.include.list", "%s", c.Text)
+	}
+}
+
 // checkTables checks the captured tables.
 func (d *Doctor) checkTables(ctx context.Context) error {
 	v := d.inventory
-	if !slices.ContainsFunc(v.Tables, func(t *catalog.Table) bool { return t.Captured }) {
-		d.Warn("table.include.list", "no existing table matches the table filters")
-	}
+	d.checkFilters()
 	if text, fails := v.CheckGuardrail(); text != "" {
 		d.found = append(d.found, plugin.Problem{Key: "guardrail.collections.max", Text: text, Warning: !fails})
 	}

@@ -16,8 +16,8 @@ const debeziumClass = "io.debezium.connector.jdbc.JdbcSinkConnector"
 func Connector() plugin.Connector {
 	return plugin.Connector{
 		Class:   "io.confluent.connect.jdbc.JdbcSinkConnector",
-		Aliases: []string{"io.aiven.connect.jdbc.JdbcSinkConnector", debeziumClass, "weir.SqlSink", "SqlSink"},
-		Doc:     "Writes records into tables: inserts, upserts, updates and deletes, each exactly once.",
+		Aliases: []string{"io.aiven.connect.jdbc.JdbcSinkConnector", debeziumClass, "weir.SqlSink", "SqlSink", "sql-sink"},
+		Doc:     "Writes records into tables of PostgreSQL, MySQL, MariaDB or SQLite: inserts, upserts, updates and deletes, each exactly once.",
 		Keys:    sinkKeys(),
 		Check:   checkSink, Move: moveOffsets, Sink: openSink,
 	}

@@ -17,8 +17,8 @@ func Connector() plugin.Connector {
 	w := &watcher{}
 	return plugin.Connector{
 		Class:   "io.confluent.connect.jdbc.JdbcSourceConnector",
-		Aliases: []string{"io.aiven.connect.jdbc.JdbcSourceConnector", "weir.SqlSource", "SqlSource"},
-		Doc:     "Reads the rows of tables, and those that are added or changed.",
+		Aliases: []string{"io.aiven.connect.jdbc.JdbcSourceConnector", "weir.SqlSource", "SqlSource", "sql-source"},
+		Doc:     "Polls tables of PostgreSQL, MySQL, MariaDB or SQLite for their rows, and for those that are added or changed.",
 		Keys:    keys(),
 		Check:   check, Tasks: w.tasks, Watch: w.watch, CheckOffset: checkOffset,
 		Source: openSource,

@@ -1,0 +1,142 @@
+package connect
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/testing/testkit"
+)
+
+// TestAStatusSaysWhyNoRecordsGetThrough checks each cause when the connector is created, in its status and in the log, and that it
+// goes away with the cause.
+func TestAStatusSaysWhyNoRecordsGetThrough(t *testing.T) {
+	at, dir, log := startBroker(t), t.TempDir(), &testkit.LogBuffer{}
+	u := startWorkerWithLog(t, at, nil, log)
+	produce(t, at, "orders", "plain text")
+	produce(t, at, "mixed", "plain text")
+	produce(t, at, "unflagged", "plain text")
+	d := newTarget(t, nil)
+	d.run("CREATE TABLE checked (record_value TEXT CHECK (record_value = 'good'))")
+	produce(t, at, "checked", "bad")
+	type config = map[string]string
+	cases := map[string]struct {
+		config config
+		want   string
+		later  bool // validation cannot tell
+		repair func()
+	}{
+		"typo": {
+			config: config{"topics": "ordres"}, want: "topic ordres does not exist (did you mean orders?)",
+			repair: func() { produce(t, at, "ordres", "found") },
+		},
+		"regex": {
+			config: config{"topics.regex": "late.*"}, want: "no topic matches topics.regex=late.*",
+			repair: func() { produce(t, at, "later", "found") },
+		},
+		"converter": {
+			config: config{
+				"topics": "mixed", "errors.tolerance": "all", "value.converter": "JsonConverter", "value.converter.schemas.enable": "false",
+			},
+			want: "value.converter has rejected every record so far", repair: func() { produce(t, at, "mixed", `"found"`) },
+		},
+		"filter": {
+			config: config{
+				"topics": "unflagged", "transforms": "only", "transforms.only.type": "Filter", "transforms.only.predicate": "flagged",
+				"transforms.only.negate": "true", "predicates": "flagged", "predicates.flagged.type": "HasHeaderKey",
+				"predicates.flagged.name": "flag",
+			},
+			want: "transform only has dropped every record so far",
+			repair: func() {
+				cl, err := kgo.NewClient(kgo.SeedBrokers(at))
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer cl.Close()
+				r := &kgo.Record{Topic: "unflagged", Value: []byte("found"), Headers: []kgo.RecordHeader{{Key: "flag"}}}
+				if err := cl.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+					t.Fatal(err)
+				}
+			},
+		},
+		"target": {
+			config: config{
+				"connector.class": "sql-sink", "connection.url": d.config["connection.url"], "topics": "checked", "errors.tolerance": "all",
+			},
+			want: "the target has rejected every record so far", later: true, repair: func() { produce(t, at, "checked", "good") },
+		},
+		"file": {
+			config: config{"connector.class": "file-source", "topic": "lines"}, want: "file does not exist", later: true,
+			repair: func() {
+				if err := os.WriteFile(filepath.Join(dir, "file"), []byte("found\n"), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			},
+		},
+	}
+	for name, c := range cases {
+		values := config{"connector.class": "file-sink", "file": filepath.Join(dir, name)}
+		maps.Copy(values, c.config)
+		if created := u.want(201, "PUT", "/connectors/"+name+"/config?warnings=true", values); strings.Contains(created, c.want) == c.later {
+			t.Errorf("%s was created with %s", name, created)
+		}
+	}
+	for name, c := range cases {
+		if status := u.waitForStatus(name, c.want); strings.Contains(status, "FAILED") || strings.Contains(status, "stalls") {
+			t.Errorf("Kafka Connect's clients get %s", status)
+		}
+		if status := u.want(200, "GET", "/connectors/"+name+"/status?warnings=true", nil); !strings.Contains(status, `"stalls":[{"kind"`) {
+			t.Errorf("the console gets %s", status)
+		}
+		if !strings.Contains(log.String(), c.want) {
+			t.Errorf("the log lacks %q", c.want)
+		}
+		c.repair()
+	}
+	for name := range cases {
+		u.waitUntil(name+" without a warning", func() bool { return !strings.Contains(u.waitForStatus(name), "trace") })
+	}
+	u.waitUntil("the record of the new topic", func() bool {
+		text, _ := os.ReadFile(filepath.Join(dir, "regex"))
+		return string(text) == "found\n"
+	})
+	u.want(202, "PUT", "/connectors/typo/pause", nil)
+	if updated := u.want(200, "PATCH", "/connectors/typo/config?warnings=true", config{}); !strings.Contains(updated, "is paused") {
+		t.Errorf("a paused connector was updated with %s", updated)
+	}
+}
+
+func TestMisspellingsGetSuggestions(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ key, value, want string }{
+		{"topcs", "t", "unknown key; did you mean topics?"},
+		{"transforms.t.feild", "f", "did you mean transforms.t.field?"},
+		{"transform.t.field", "f", "did you mean transforms.t.field?"},
+		{"transforms.another.type", "Filter", "transforms does not list another"},
+		{"value.converter.schema.enable", "false", "did you mean value.converter.schemas.enable?"},
+		{"key.converter.schemas.enable", "false", "only if the connector also sets key.converter"},
+		{"consumer.override.max.pol.records", "1", "did you mean consumer.override.max.poll.records?"},
+		{"consumer.max.poll.records", "1", "did you mean consumer.override.max.poll.records?"},
+		{"max.poll.records", "1", "did you mean consumer.override.max.poll.records?"},
+		{"connector.class", "postgres-cdd", "Did you mean postgres-cdc?"},
+		{"connector.class", "org.wrong.JdbcSinkConnector", "Did you mean io.confluent.connect.jdbc.JdbcSinkConnector?"},
+		{"value.converter", "JsonConvertor", "Did you mean JsonConverter?"},
+		{"transforms.t.type", "HoistFeild$Value", "Did you mean HoistField$Value?"},
+		{"transforms.t.type", "HoistField", "Did you mean HoistField$Value?"},
+	} {
+		values := map[string]string{
+			"name": "c", "connector.class": "file-sink", "file": "out", "topics": "t", "value.converter": "JsonConverter",
+			"transforms": "t", "transforms.t.type": "HoistField$Value", "transforms.t.field": "f",
+		}
+		values[c.key] = c.value
+		found := Examine(t.Context(), values)
+		if !slices.ContainsFunc(found, func(f Finding) bool { return f.Key == c.key && strings.Contains(f.Text, c.want) }) {
+			t.Errorf("%s=%s: no %q in %v", c.key, c.value, c.want, found)
+		}
+	}
+}
