@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,18 +15,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 )
 
-// Collect reads the facts about the app or group with a name. app is nil if it has no reports. If there is no such group
-// either, the error wraps inspect.ErrNotFound. Details that cannot be read are listed in Facts.Unread.
+// Collect reads the facts about the app, group or connector with a name. app is nil if it has no reports. If there is no such
+// group or connector either, the error wraps inspect.ErrNotFound. Details that cannot be read are listed in Facts.Unread.
+//
+// connect-NAME, the default group of a sink, stands for any connector, and reaches one that has the name of a group.
 func Collect(ctx context.Context, cl *kgo.Client, name string, app *appreport.App) (*Facts, error) {
 	f, adm := &Facts{Name: name, App: app}, kadm.NewClient(cl)
-	switch groups, err := inspect.DescribeGroups(ctx, cl, name); {
+	groups, err := inspect.DescribeGroups(ctx, cl, name)
+	if app == nil && (err != nil || strings.HasPrefix(name, sinkPrefix)) {
+		err = f.findConnector(ctx, cl, err)
+	}
+	if f.Name != name {
+		groups, err = inspect.DescribeGroups(ctx, cl, f.Name)
+	}
+	switch {
 	case err == nil && len(groups) == 1:
 		f.Group = &groups[0]
-	case app == nil && err != nil:
+	case app == nil && f.Connector == nil && err != nil:
 		return nil, err
 	case !errors.Is(err, inspect.ErrNotFound):
 		f.note("cannot describe the group", err)
@@ -34,6 +46,30 @@ func Collect(ctx context.Context, cl *kgo.Client, name string, app *appreport.Ap
 	f.readOwners(ctx, adm)
 	f.Now = time.Now()
 	return f, ctx.Err()
+}
+
+// sinkPrefix and a sink's name make its default group.
+const sinkPrefix = "connect-"
+
+// findConnector looks for the connector that f.Name stands for, and changes f.Name to its group. It returns groupErr, the error
+// for a group with that name, or a better one.
+func (f *Facts) findConnector(ctx context.Context, cl *kgo.Client, groupErr error) error {
+	all, err := ReadConnectors(ctx, cl)
+	bare := strings.TrimPrefix(f.Name, sinkPrefix)
+	if f.Connector = all[bare]; groupErr != nil {
+		f.Connector = cmp.Or(all[f.Name], f.Connector)
+	}
+	f.note("cannot read the statuses of connectors", err)
+	switch hint := config.DidYouMean(bare, slices.Sorted(maps.Keys(all))); {
+	case f.Connector != nil:
+		f.Name = cmp.Or(f.Connector.Status.Group, sinkPrefix+f.Connector.Name)
+	case !errors.Is(groupErr, inspect.ErrNotFound):
+	case hint != "":
+		return fmt.Errorf("group or connector %s %w; %s", f.Name, inspect.ErrNotFound, hint)
+	case err != nil:
+		return fmt.Errorf("%w. The statuses of connectors cannot be read: %w", groupErr, err)
+	}
+	return groupErr
 }
 
 func (f *Facts) note(what string, err error) {

@@ -1,4 +1,4 @@
-// Package why explains why a streams app or a consumer group produces no output.
+// Package why explains why a streams app, a consumer group or a connector produces no output.
 //
 // [Collect] reads the facts from a cluster, and [Explain], which is pure, turns them into findings.
 package why
@@ -23,6 +23,7 @@ type Facts struct {
 
 	Group      *inspect.Group // nil if it does not exist or could not be read
 	App        *appreport.App // nil without reports
+	Connector  *Connector     // nil unless it is one; Name is then its group
 	Partitions []Partition    // of its inputs and outputs, sorted
 
 	ProtocolType string // of a group that has members but no topics; otherwise empty
@@ -89,6 +90,7 @@ const (
 	NoReports       Kind = "no_reports"
 	Unread          Kind = "unread"
 	Flowing         Kind = "flowing"
+	Note            Kind = "note" // of a connector, which also has the kinds of package stall
 )
 
 // Finding is one possible cause. The fields after Command name its subject, or the first of several.
@@ -112,15 +114,20 @@ const maxPerKind = 5
 
 // Explain returns the findings, the most severe first. There is always at least one.
 func Explain(f *Facts) []Finding {
-	var all []Finding
+	all, complete := connector(f)
 	if f.App != nil {
 		all = slices.Concat(instances(f), missingSources(f), starting(f), tasks(f))
 	}
-	all = slices.Concat(all, membership(f), openTransactions(f))
+	if !complete {
+		all = slices.Concat(all, membership(f), openTransactions(f))
+	}
 	if f.App != nil {
 		all = slices.Concat(all, fastClock(f), watermarks(f), windows(f), drops(f), operators(f), flowing(f))
 	}
-	all = slices.Concat(all, unassigned(f), noInput(f), lag(f), unread(f))
+	if !complete {
+		all = slices.Concat(all, unassigned(f), noInput(f))
+	}
+	all = slices.Concat(all, lag(f), unread(f))
 	order := []Severity{Problem, Warning, Info}
 	slices.SortStableFunc(all, func(a, b Finding) int { return slices.Index(order, a.Severity) - slices.Index(order, b.Severity) })
 	if len(all) == 0 {

@@ -3,13 +3,18 @@ package connect
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
@@ -57,7 +62,27 @@ func (c *commands) call(ctx context.Context, method, path string, body, to any) 
 	if leftovers := header.Get("Weir-Remains"); leftovers != "" {
 		c.Noticef("%s\n", leftovers)
 	}
+	if failed, ok := errors.AsType[*rest.Error](err); ok && failed.Status == http.StatusNotFound {
+		if hint := suggestConnector(ctx, client, path); hint != "" {
+			return fmt.Errorf("%w; %s", err, hint)
+		}
+	}
 	return err
+}
+
+// suggestConnector returns a hint if the path of a request has a misspelled connector name. The worker's own message is Kafka
+// Connect's, which tools match on.
+func suggestConnector(ctx context.Context, client rest.Client, path string) string {
+	below, ok := strings.CutPrefix(path, "/connectors/")
+	name, err := url.PathUnescape(below[:strings.IndexAny(below+"/", "/?")])
+	if !ok || err != nil {
+		return ""
+	}
+	var names []string
+	if _, err := client.Call(ctx, http.MethodGet, "/connectors", nil, &names); err != nil {
+		return ""
+	}
+	return config.DidYouMean(name, names)
 }
 
 func connectorPath(name, suffix string) string { return "/connectors/" + rest.Segment(name) + suffix }

@@ -139,7 +139,11 @@ func connectShow(c *commands) *cobra.Command {
 			}
 			rows := [][]string{{"connector", shown.Status.Connector.State, shown.Status.Connector.Worker, shown.Status.connectorReason()}}
 			for _, t := range shown.Status.Tasks {
-				rows = append(rows, []string{fmt.Sprint("task ", t.ID), t.State, t.Worker, cmp.Or(firstLine(t.Trace), t.Progress.String(), t.Backlog.String())})
+				reason := firstLine(t.Trace)
+				if t.State == "RUNNING" { // a line for each warning
+					reason = strings.ReplaceAll(t.Trace, "\n", "; ")
+				}
+				rows = append(rows, []string{fmt.Sprint("task ", t.ID), t.State, t.Worker, cmp.Or(reason, t.Progress.String(), t.Backlog.String())})
 			}
 			return c.Print(shown, []string{"WHAT", "STATE", "WORKER", "DETAILS"}, rows)
 		},
@@ -155,7 +159,8 @@ func connectCreate(c *commands) *cobra.Command {
 	return &cobra.Command{
 		Use: "create FILE...", Short: "Create or update connectors from files", Args: cli.Args(cobra.MinimumNArgs(1)),
 		Long: "Creates connectors from JSON or properties files in Kafka Connect's format. An existing\n" +
-			"connector gets the configuration of its file. Keys that have no effect are reported as warnings.",
+			"connector gets the configuration of its file. Keys that have no effect, missing topics and tables,\n" +
+			"and a sink that would lose every record are reported as warnings.",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			for _, file := range files {
 				if err := c.create(cmd.Context(), file); err != nil {
@@ -305,15 +310,18 @@ func connectPlugins(c *commands) *cobra.Command {
 					Class   string `json:"class"`
 					Type    string `json:"type"`
 					Version string `json:"version"`
+					Name    string `json:"name,omitempty"`
+					Doc     string `json:"documentation,omitempty"`
 				}
-				if err := c.call(cmd.Context(), http.MethodGet, fmt.Sprintf("/connector-plugins?connectorsOnly=%v", !all), nil, &list); err != nil {
+				path := fmt.Sprintf("/connector-plugins?connectorsOnly=%v&describe=true", !all)
+				if err := c.call(cmd.Context(), http.MethodGet, path, nil, &list); err != nil {
 					return err
 				}
 				rows := [][]string{}
 				for _, p := range list {
-					rows = append(rows, []string{p.Class, p.Type, p.Version})
+					rows = append(rows, []string{p.Class, p.Type, p.Version, p.Name, p.Doc})
 				}
-				return c.Print(list, []string{"CLASS", "TYPE", "VERSION"}, rows)
+				return c.Print(list, []string{"CLASS", "TYPE", "VERSION", "NAME", "WHAT IT DOES"}, rows)
 			}
 			var keys []struct {
 				Name     string  `json:"name"`

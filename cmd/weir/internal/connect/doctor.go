@@ -1,34 +1,99 @@
 package connect
 
 import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/connect"
+	"github.com/weirstream/weir/internal/admin/why"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 func connectDoctor(c *commands) *cobra.Command {
-	return &cobra.Command{
-		Use: "doctor FILE", Short: "Explain a connector file and check its database", Args: cli.Args(cobra.ExactArgs(1)),
-		Long: "Shows for each key of a configuration whether it takes effect, perhaps under another name, and\n" +
-			"checks the database connection and the user's privileges. It needs no worker and\nchanges nothing.",
+	cmd := &cobra.Command{
+		Use: "doctor FILE", Short: "Explain a connector file and check its database and topics", Args: cli.Args(cobra.ExactArgs(1)),
+		Long: "Checks the database connection and the user's privileges, and shows for each key of a configuration\n" +
+			"whether it takes effect, perhaps under another name. If the brokers respond, it also checks a sink's\n" +
+			"topics and the status of a connector with this name. It needs no worker and changes nothing.",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			f, err := c.readConnector(files[0])
 			if err != nil {
 				return err
 			}
-			found := connect.Examine(cmd.Context(), f.Values, ExtraConnectors()...)
-			rows, errors := [][]string{}, 0
-			for _, f := range found {
-				rows = append(rows, []string{f.Verdict, f.Key, f.Text})
-				if f.Verdict == connect.Wrong {
-					errors++
-				}
-			}
-			if err := c.Print(found, []string{"VERDICT", "KEY", "WHY"}, rows); err != nil {
+			found := append(connect.Examine(cmd.Context(), f.Values, ExtraConnectors()...), c.examineCluster(cmd.Context(), f)...)
+			if err := c.Print(found, []string{"VERDICT", "KEY", "WHY"}, findingRows(found)); err != nil {
 				return err
 			}
-			return invalidFileError(files[0], errors)
+			return invalidFileError(files[0], len(slices.DeleteFunc(found, func(f connect.Finding) bool { return f.Verdict != connect.Wrong })))
 		},
 	}
+	c.BrokersFlag(cmd)
+	return cmd
+}
+
+// findingRows puts what needs attention first, and omits the notes that repeat the row of an ignored key.
+func findingRows(found []connect.Finding) (rows [][]string) {
+	repeats := func(note connect.Finding) bool {
+		return slices.ContainsFunc(found, func(f connect.Finding) bool {
+			return f.Verdict == connect.Ignored && strings.HasPrefix(note.Text, f.Key+" ") && strings.HasSuffix(note.Text, ": "+f.Text)
+		})
+	}
+	for _, verdict := range []string{connect.Wrong, connect.Note, connect.Ignored, connect.Accepted} {
+		for _, f := range found {
+			if f.Verdict == verdict && (verdict != connect.Note || !repeats(f)) {
+				rows = append(rows, []string{f.Verdict, f.Key, f.Text})
+			}
+		}
+	}
+	return rows
+}
+
+// clusterTimeout is short because the doctor is also run where there is no cluster.
+const clusterTimeout = 3 * time.Second
+
+// examineCluster returns notes on a sink's topics, and on a connector that runs under the file's name.
+func (c *commands) examineCluster(ctx context.Context, f *ConnectorFile) (found []connect.Finding) {
+	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
+	defer cancel()
+	note := func(key, text string) {
+		found = append(found, connect.Finding{Verdict: connect.Note, Key: key, Text: text})
+	}
+	input, key := stall.SubscriptionOf(f.Values), "topics"
+	if input.Regex != "" {
+		key = "topics.regex"
+	}
+	// The worker resolves the references to config providers, and an override names another cluster.
+	checksInput := f.Values[key] != "" && !strings.Contains(f.Values[key], "${") && f.Values["consumer.override.bootstrap.servers"] == ""
+	cl, err := c.Client(ctx)
+	if err != nil {
+		if checksInput {
+			note(key, "not checked: "+firstLine(err.Error()))
+		}
+		return found
+	}
+	defer cl.Close()
+	var missing stall.Cause
+	if checksInput {
+		if _, missing, err = input.Check(ctx, cl, nil); err != nil {
+			note(key, fmt.Sprint("not checked: ", err))
+		} else if missing.Text != "" {
+			note(key, missing.Text)
+		}
+	}
+	running, _ := why.ReadConnectors(ctx, cl) // few users may read the status topic, and the file is what they asked about
+	if running[f.Name] == nil {
+		return found
+	}
+	for _, x := range running[f.Name].Findings() {
+		if x.Severity != why.Info && (missing.Text == "" || !strings.Contains(x.Text, missing.Text)) {
+			note("name", "the status of the connector with this name: "+x.Text)
+		}
+	}
+	return found
 }
