@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/weirstream/weir/console/internal/overview"
 	"github.com/weirstream/weir/console/internal/proxy"
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
@@ -143,4 +145,72 @@ func TestFlowWithoutItsServices(t *testing.T) {
 		{Source: "connect", Message: "it is starting"}, {Source: "delay", Message: "it is starting"}, {Source: "dlq", Message: "it is starting"},
 	}, flow.Problems)
 	equal(t, []string{"topic:orders ok"}, describe(flow))
+}
+
+func TestFlowShowsConnectorsThatDoNotWork(t *testing.T) {
+	t.Parallel()
+	f := newViews(t, testcluster.Start(t))
+	f.create(1, "totals")
+	connector := func(name, kind, topics, tasks string) string {
+		return fmt.Sprintf(`%q: {"status": {"type": %q, "connector": {"state": "RUNNING"}, "tasks": [%s]},
+			"info": {"config": {"connection.url": "jdbc:sqlite:x", "topics": %q, "table.include.list": "nothing"}}}`, name, kind, tasks, topics)
+	}
+	const stalled = `{"state": "RUNNING", "trace": "the reason", "stalls": [{"partial": %v}]}`
+	f.api.Connect = f.service(map[string]string{"/connectors": "{" + strings.Join([]string{
+		connector("typo", "sink", "totlas", fmt.Sprintf(stalled, false)),
+		connector("half", "sink", "totals,totlas", fmt.Sprintf(stalled, true)),
+		connector("lossy", "sink", "totals", fmt.Sprintf(stalled, false)),
+		connector("paused", "sink", "totals", `{"state": "RUNNING"}, {"state": "PAUSED"}`),
+		connector("unmatched", "source", "", fmt.Sprintf(stalled, false)),
+	}, ",") + "}"})
+	f.commit("connect-half", "totals", 0)
+	f.commit("connect-lossy", "totals", 0)
+	equal(t, []string{
+		"connector:half > table:half/totals",
+		"topic:totals > connector:half lag 0",
+		"topic:totals > connector:lossy lag 0",
+		"topic:totals > connector:paused",
+		"connector:half warn", "connector:lossy error", "connector:paused warn", "connector:typo error", "connector:unmatched error",
+	}, describe(getView[overview.Flow](f, "/api/flow")))
+	f.call("GET /api/flow?q=typo", 200, `"detail":"the reason"`)
+}
+
+func TestFlowCountsNoMarkersAndFindsTransactionalWriters(t *testing.T) {
+	t.Parallel()
+	f := newViews(t, testcluster.Start(t))
+	f.create(1, "in", "out")
+	f.commit("copy", "in", 0)
+	f.commit("reader", "out", 0)
+	f.call("GET /api/flow", 200)
+	producer := f.newClient(kgo.TransactionalID("copy-X7"), kgo.ProducerLinger(0))
+	for range 10 {
+		f.must(producer.BeginTransaction())
+		f.must(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "out"}).FirstErr())
+		f.must(producer.EndTransaction(t.Context(), kgo.TryCommit))
+	}
+	f.must(producer.BeginTransaction()) // its record follows the last marker, which may be written late
+	f.must(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "in"}).FirstErr())
+	f.commit("reader", "out", 20)
+	f.later(10 * time.Second)
+	edges := describe(getView[overview.Flow](f, "/api/flow"))
+	equal(t, []string{"group:copy > topic:out rate 1", "topic:out > group:reader rate 1 lag 0"}, []string{edges[0], edges[2]})
+}
+
+func TestFlowGivesAnAppTheRatesOfItsTopics(t *testing.T) {
+	t.Parallel()
+	f := newViews(t, testcluster.Start(t))
+	f.create(1, "in", "out")
+	f.report(&appreport.Report{
+		App: "sum", Instance: "i", State: appreport.Running, TopologyID: "1",
+		Topology: &appreport.Topology{Subtopologies: []appreport.Subtopology{{Nodes: []appreport.Node{
+			{Name: "in", Type: appreport.Source, SourceTopics: []string{"in"}}, {Name: "out", Type: appreport.Sink, SinkTopic: "out"},
+		}}}},
+		Operators: []appreport.Operator{{Name: "in", InRate: 7}, {Name: "out", Out: 10}}, // between two flushes
+		Tasks:     []appreport.Task{{ID: "0_0", Inputs: []appreport.Input{{Topic: "in"}}}},
+	})
+	f.call("GET /api/flow", 200)
+	f.produce("in", 50)
+	f.produce("out", 10)
+	f.later(10 * time.Second)
+	equal(t, []string{"app:sum > topic:out rate 1", "topic:in > app:sum rate 5 lag 0"}, describe(getView[overview.Flow](f, "/api/flow")))
 }

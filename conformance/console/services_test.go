@@ -68,7 +68,8 @@ func (p *servicePage) confirm(button, command string) {
 func (p *servicePage) createConnector() {
 	p.Open(p.site.url + "/#/connectors")
 	p.ClickText("a", "New connector")
-	p.AwaitText(".plugins", "Datagen")
+	p.AwaitText(".plugins", "postgres-cdc")
+	p.AwaitText(".plugins", "Generates sample orders")
 	p.view("connector-classes")
 	p.ClickText("a", "Datagen")
 	p.Fill(`[name="name"]`, "my orders/1")

@@ -32,6 +32,15 @@ type sources struct {
 	connectors  []connector
 	delays      delays
 	deadLetters []deadLetterTopic
+	tails       tails
+}
+
+// rate returns the records per second that are written to a topic.
+func (s *sources) rate(topic string) *float64 { return s.tails.records(topic, s.topic(topic).Rate) }
+
+// readRate returns the records per second that a group reads from a topic.
+func (s *sources) readRate(group, topic string) *float64 {
+	return s.tails.records(topic, s.progress[group].input(topic).rate)
 }
 
 //nolint:contextcheck // ask takes the context from the request
@@ -49,6 +58,7 @@ func (a *API) flow(r *http.Request, s *access.Session) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	from.tails = a.readTails(r.Context(), s, &from)
 	missing := slices.Clone(from.problems)
 	if !errors.Is(appsErr, appreport.ErrNoTopic) { // then no app reports, and nothing is missing
 		missing.add("apps", appsErr)
@@ -164,13 +174,13 @@ func (b *builder) topicNode(name string) *vertex {
 	case b.tiers[name]:
 		return b.delayNode()
 	case hasLetters || dlqheaders.IsTopic(name):
-		n := Node{Kind: kindDeadLetters, Name: name, Rate: t.Rate, Lag: open}
+		n := Node{Kind: kindDeadLetters, Name: name, Rate: b.rate(name), Lag: open}
 		if open != nil && *open > 0 {
 			n.Health = warning
 		}
 		return b.add(n)
 	}
-	n := Node{Kind: kindTopic, Name: name, Detail: count(t.Partitions, "partition"), Rate: t.Rate}
+	n := Node{Kind: kindTopic, Name: name, Detail: count(t.Partitions, "partition"), Rate: b.rate(name)}
 	if t.Offline > 0 {
 		n.Health = failing
 	} else if t.UnderReplicated > 0 {
@@ -189,42 +199,47 @@ func count(n int, noun string) string {
 // addDeadLetters connects a node to the topic of its dead letters, if that exists.
 func (b *builder) addDeadLetters(from *vertex, topic string) {
 	if b.logs[topic] != nil {
-		connect(from, b.topicNode(topic), b.topic(topic).Rate, nil)
+		connect(from, b.topicNode(topic), b.rate(topic), nil)
 	}
 }
 
-// addInputs connects the topics of a group to the node that stands for it.
+// addInputs connects the topics of a group to the node that stands for it, and gives it their rate.
 func (b *builder) addInputs(to *vertex, group string) {
 	b.claimed[group] = true
 	for _, in := range b.progress[group].inputs {
-		if in.topic == dlqheaders.RetryTopic(group) {
+		rate := b.readRate(group, in.topic)
+		if to.Rate = plus(to.Rate, rate); in.topic == dlqheaders.RetryTopic(group) {
 			b.hidden[in.topic] = true
 			continue
 		}
-		connect(b.topicNode(in.topic), to, in.rate, in.lag)
+		connect(b.topicNode(in.topic), to, rate, in.lag)
 	}
 }
 
 func (b *builder) addConnector(c *connector) {
 	class := c.Info.Config["connector.class"]
+	health, reason := c.trouble()
 	v := b.add(Node{
-		Kind: kindConnector, Name: c.name, Detail: class[strings.LastIndex(class, ".")+1:], State: c.state(), Health: healthOf(c.state()),
+		Kind: kindConnector, Name: c.name, Detail: cmp.Or(reason, class[strings.LastIndex(class, ".")+1:]), State: c.state(), Health: health,
 	})
 	topics := c.topics
 	if c.isSink() {
 		g := b.group(c.group())
-		v.Rate, v.Lag, topics = g.Rate, g.Lag, slices.Compact(slices.Sorted(slices.Values(slices.Concat(topics, g.Topics))))
+		v.Lag, topics = g.Lag, slices.Compact(slices.Sorted(slices.Values(slices.Concat(topics, g.Topics))))
 		b.addInputs(v, c.group())
 	}
 	letters, tables := c.Info.Config["errors.deadletterqueue.topic.name"], map[string]*float64{}
 	for _, topic := range topics {
-		rate := b.topic(topic).Rate
+		rate := b.rate(topic)
 		switch {
-		case topic == letters || b.topic(topic).Internal:
+		case topic == letters || b.topic(topic).Internal || b.logs[topic] == nil:
 			continue
 		case c.isSink():
-			rate = b.progress[c.group()].input(topic).rate
+			rate = b.readRate(c.group(), topic)
 			connect(b.topicNode(topic), v, nil, nil) // if its group has not read it yet
+			if !b.mayHaveWritten(c, topic, health) {
+				continue
+			}
 		default:
 			v.Rate = plus(v.Rate, rate)
 			connect(v, b.topicNode(topic), rate, nil)
@@ -232,11 +247,17 @@ func (b *builder) addConnector(c *connector) {
 		table := c.table(topic)
 		tables[table] = plus(tables[table], rate)
 	}
-	if len(tables) == 0 && !c.isSink() { // it has not written anything yet
+	if len(tables) == 0 && !c.isSink() && health == healthy { // it has not written anything yet
 		tables[c.tableList()] = nil
 	}
 	b.addTables(c, v, tables)
 	b.addDeadLetters(v, letters)
+}
+
+// mayHaveWritten reports whether a sink's table for a topic can be taken to exist.
+func (b *builder) mayHaveWritten(c *connector, topic, health string) bool {
+	committed := b.progress[c.group()].input(topic).lag != nil
+	return (health == healthy || committed) && !slices.ContainsFunc(c.Status.Tasks, c.isStalled)
 }
 
 func (b *builder) addTables(c *connector, v *vertex, rates map[string]*float64) {
@@ -286,21 +307,45 @@ func (b *builder) addApp(app *appreport.App) {
 	if n.Health == healthy && slices.ContainsFunc(app.Tasks, func(t appreport.Task) bool { return t.Paused != nil }) {
 		n.Health = warning
 	}
-	v, rates, lags := b.add(n), appRates(app), map[string]*int64{}
+	v := b.add(n)
+	b.addAppTopics(v, app)
+	b.claimed[app.ID] = true
+	b.addDeadLetters(v, dlqheaders.Topic(app.ID))
+}
+
+// addAppTopics connects an app to its topics. Its own rates are those of its last report, and jump with each flush of its caches.
+// So an edge that carries all records of a topic gets the topic's rate, and agrees with the edges on the topic's other side.
+func (b *builder) addAppTopics(v *vertex, app *appreport.App) {
+	rates, lags := appRates(app), map[string]*int64{}
+	steady := func(topic string, all bool, own *float64) *float64 {
+		if rate := b.rate(topic); all && app.State == appreport.Running && rate != nil && *rate > 0 {
+			return rate
+		}
+		return own
+	}
 	for _, t := range app.Tasks {
 		for _, in := range t.Inputs {
 			lags[in.Topic] = plus(lags[in.Topic], known(in.Lag))
 		}
 	}
 	for _, topic := range app.Sources {
-		committed := b.progress[app.ID].input(topic)
-		connect(b.topicNode(topic), v, cmp.Or(rates[appreport.Source+topic], committed.rate), cmp.Or(lags[topic], committed.lag))
+		committed, rate := b.progress[app.ID].input(topic), cmp.Or(rates[appreport.Source+topic], b.readRate(app.ID, topic))
+		caughtUp := lags[topic] != nil && *lags[topic] == 0
+		connect(b.topicNode(topic), v, steady(topic, caughtUp, rate), cmp.Or(lags[topic], committed.lag))
 	}
 	for _, topic := range app.Sinks {
-		connect(v, b.topicNode(topic), rates[appreport.Sink+topic], nil)
+		connect(v, b.topicNode(topic), steady(topic, b.isSoleWriter(app, topic), rates[appreport.Sink+topic]), nil)
 	}
-	b.claimed[app.ID] = true
-	b.addDeadLetters(v, dlqheaders.Topic(app.ID))
+}
+
+// isSoleWriter reports whether an app has written to a topic, and no other app or connector is known to.
+func (b *builder) isSoleWriter(app *appreport.App, topic string) bool {
+	wrote, operators := false, app.OperatorsByName()
+	for _, s := range cmp.Or(app.Topology, &appreport.Topology{}).Subtopologies {
+		wrote = wrote || slices.ContainsFunc(s.Nodes, func(n appreport.Node) bool { return n.SinkTopic == topic && operators[n.Name].Out > 0 })
+	}
+	return wrote && !slices.ContainsFunc(b.apps, func(a *appreport.App) bool { return a != app && slices.Contains(a.Sinks, topic) }) &&
+		!slices.ContainsFunc(b.connectors, func(c connector) bool { return !c.isSink() && slices.Contains(c.topics, topic) })
 }
 
 // appRates returns the rates of an app's sinks, and of its sources that have one topic, by the node's type and its topic.
@@ -325,7 +370,7 @@ func (b *builder) delayNode() *vertex {
 		n.State, n.Health = "paused", warning
 	}
 	for _, t := range b.delays.Tiers {
-		n.Rate = plus(n.Rate, b.topic(t.Topic).Rate)
+		n.Rate = plus(n.Rate, b.rate(t.Topic))
 	}
 	return b.add(n)
 }
@@ -361,7 +406,7 @@ func (b *builder) addGroup(g *GroupRow) {
 	if !slices.ContainsFunc(g.Topics, func(topic string) bool { return !b.topic(topic).Internal }) {
 		return // such as the workers of Connect
 	}
-	n := Node{Kind: kindGroup, Name: g.Name, Detail: count(g.Members, "member"), State: strings.ToLower(g.State), Rate: g.Rate, Lag: g.Lag}
+	n := Node{Kind: kindGroup, Name: g.Name, Detail: count(g.Members, "member"), State: strings.ToLower(g.State), Lag: g.Lag}
 	if g.Members == 0 && g.Lag != nil && *g.Lag > 0 {
 		n.Health = warning
 	}
@@ -369,9 +414,22 @@ func (b *builder) addGroup(g *GroupRow) {
 	b.addInputs(v, g.Name)
 	if retries := dlqheaders.RetryTopic(g.Name); slices.Contains(b.delays.targets, retries) {
 		connect(v, b.delayNode(), nil, nil)
-		connect(b.delayNode(), v, b.topic(retries).Rate, nil)
+		connect(b.delayNode(), v, b.rate(retries), nil)
+	}
+	for _, topic := range slices.Sorted(maps.Keys(b.tails)) {
+		if b.tails.wrote(g.Name, topic) && topic != dlqheaders.RetryTopic(g.Name) && !dlqheaders.IsTopic(topic) {
+			connect(v, b.topicNode(topic), b.soleWriterRate(topic), nil)
+		}
 	}
 	b.addDeadLetters(v, dlqheaders.Topic(g.Name))
+}
+
+// soleWriterRate returns the rate of a topic if it has one transactional writer, and otherwise nil.
+func (b *builder) soleWriterRate(topic string) *float64 {
+	if len(b.tails[topic].writers) > 1 {
+		return nil
+	}
+	return b.rate(topic)
 }
 
 // addRemaining adds a topic that nothing may have used yet. Spring names a dead-letter topic after its origin.

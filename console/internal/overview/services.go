@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // serviceLifetime is how long the responses of the delay and dead-letter services are used. They ask Kafka for them.
@@ -63,6 +64,12 @@ type connector struct {
 
 type taskState struct {
 	State string `json:"state"`
+	Trace string `json:"trace"`
+	// Only Weir's workers send the rest.
+	Stalls  []stall.Cause `json:"stalls"`
+	Backlog struct {
+		Note string `json:"note"`
+	} `json:"backlog"`
 }
 
 // lifetimePerConnector lengthens the life of the list, since the topics of each connector take a request.
@@ -70,7 +77,7 @@ const lifetimePerConnector = 50 * time.Millisecond
 
 func readConnectors(get getter) ([]connector, time.Duration, error) {
 	var byName map[string]connector
-	if err := get("/connectors?expand=info&expand=status", &byName); err != nil {
+	if err := get("/connectors?expand=info&expand=status&warnings=true", &byName); err != nil {
 		return nil, 0, err
 	}
 	var all []connector
@@ -101,12 +108,35 @@ func (c *connector) group() string {
 	return cmp.Or(c.Info.Config["consumer.override.group.id"], "connect-"+c.name)
 }
 
-// state is failed if any task has failed, although Connect then calls the connector running.
+// state is that of a task which has failed or does not run, although Connect then calls the connector running.
 func (c *connector) state() string {
-	if slices.Contains(c.Status.Tasks, taskState{"FAILED"}) {
-		return "failed"
+	state := c.Status.Connector.State
+	for _, t := range c.Status.Tasks {
+		if t.State == "FAILED" || state == "RUNNING" {
+			state = t.State
+		}
 	}
-	return strings.ToLower(c.Status.Connector.State)
+	return strings.ToLower(state)
+}
+
+// trouble returns the health of a connector, and the reason that its status gives if it is not healthy.
+func (c *connector) trouble() (health, reason string) {
+	health = healthOf(c.state())
+	for _, s := range append([]taskState{c.Status.Connector}, c.Status.Tasks...) {
+		text, _, _ := strings.Cut(cmp.Or(s.Trace, s.Backlog.Note), "\n")
+		switch {
+		case s.State == "FAILED" || c.isStalled(s):
+			return failing, text
+		case text != "" && reason == "":
+			health, reason = warning, text
+		}
+	}
+	return health, reason
+}
+
+// isStalled reports whether a status says that no records get through, although it is running.
+func (c *connector) isStalled(s taskState) bool {
+	return s.Trace != "" && len(c.Status.Tasks) == 0 || slices.ContainsFunc(s.Stalls, func(cause stall.Cause) bool { return !cause.Partial })
 }
 
 // table returns the database table that a connector copies to or from a topic, or "". Connect does not report tables, so

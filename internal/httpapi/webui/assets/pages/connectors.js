@@ -1,6 +1,6 @@
 // The connectors of a Weir or Kafka Connect cluster.
-import { Badge, Empty, Failure, Page, Panel, href, html, serviceURL, site, usePoll } from "../kit/index.js";
-import { loadConnectors, shortClass } from "./connectors/api.js";
+import { Badge, Empty, Failure, LongTable, Page, Panel, href, html, serviceURL, site, usePoll } from "../kit/index.js";
+import { connectorsURL, loadConnectors, shortClass } from "./connectors/api.js";
 import { Detail, OverallState, reasonOf } from "./connectors/detail.js";
 import { Editor } from "./connectors/editor.js";
 import { NamedList, weirService } from "./services/shared.js";
@@ -22,17 +22,29 @@ const columns = [
 const details = { label: "Details", cell: (c) => html`<span class="clip" title=${reasonOf(c)}>${reasonOf(c)}</span>` };
 
 function Plugins() {
-  const poll = usePoll(serviceURL("connect", "connector-plugins"), { every: 0 });
-  const card = (/** @type {{class: string, type: string}} */ p) => html`
+  const poll = usePoll(serviceURL("connect", "connector-plugins?describe=true"), { every: 0 });
+  const card = (/** @type {{class: string, type: string, name?: string, documentation?: string}} */ p) => html`
     <a href=${href(["connectors"], { new: true, class: p.class })}>
-      <span class="row spread"><strong>${shortClass(p.class)}</strong><${Badge}>${p.type}<//></span>
-      <span class="small muted">${p.class.slice(0, -shortClass(p.class).length - 1)}</span>
+      <span class="row spread"><strong>${p.name ?? shortClass(p.class)}</strong><${Badge}>${p.type}<//></span>
+      ${p.documentation && html`<span class="muted">${p.documentation}</span>`}
+      <span class="small muted">${p.class}</span>
     </a>`;
   return html`
-    <${Panel} title="Choose a class" poll=${poll}
+    <${Panel} title="Choose a connector" poll=${poll}
       empty=${html`<${Empty} title="This worker has no connector plugins">Add some to its plugin.path.<//>`}>
       ${poll.data?.length > 0 && html`<div class="plugins">${poll.data.map(card)}</div>`}
     <//>`;
+}
+
+/**
+ * Returns the first values of the form. PostgreSQL's defaults would publish all tables, which stops updates of those without a key,
+ * and would share a slot and a publication with any other connector that has the defaults.
+ * @param {string} className
+ */
+function templateOf(className) {
+  if (shortClass(className) !== "PostgresConnector") return { "connector.class": className };
+  const own = `weir_${Date.now().toString(36)}`;
+  return { "connector.class": className, "publication.autocreate.mode": "filtered", "publication.name": own, "slot.name": own };
 }
 
 /** @param {{className?: string}} props */
@@ -40,13 +52,24 @@ function NewConnector({ className }) {
   return html`
     <${Page} title="New connector" parent=${parent}
       summary=${className ?? "A source copies data into topics, and a sink copies topics to another system."}>
-      ${className ? html`<${Editor} key=${className} config=${{ "connector.class": className }} />` : html`<${Plugins} />`}
+      ${className ? html`<${Editor} key=${className} config=${templateOf(className)} />` : html`<${Plugins} />`}
     <//>`;
+}
+
+/** The connectors, each with a link to why it has no output. */
+export function ConnectorChoice() {
+  const poll = usePoll(connectorsURL(), { load: loadConnectors });
+  const name = { ...columns[0], cell: (/** @type {Connector} */ c) => html`<a href=${href(["why", `connect-${c.name}`])}>${c.name}</a>` };
+  return poll.data?.length
+    ? html`<${Panel} title="Connectors" flush>
+        <${LongTable} label="connectors" columns=${[name, columns[1], columns[2], details]} rows=${poll.data} />
+      <//>`
+    : null;
 }
 
 /** @param {{name?: string}} props */
 function Existing({ name }) {
-  const poll = usePoll(serviceURL("connect", "connectors?expand=status&expand=info"), { load: loadConnectors });
+  const poll = usePoll(connectorsURL(), { load: loadConnectors });
   const connector = poll.data?.find((c) => c.name === name);
   if (connector) {
     const notice = poll.error && html`<${Failure} error=${poll.error} retry=${poll.reload} stale />`;

@@ -65,14 +65,18 @@ function FlowGraph({ nodes, edges: all, omitted }) {
 /** @param {Node} node */
 function finding(node) {
   const link = pageOf(node);
+  const why = node.kind === "connector" ? `connect-${node.name}` : (node.kind === "app" || node.kind === "group") && node.name;
+  const reason = node.kind === "connector" && /\s/.test(node.detail) && node.detail; // otherwise it is the class
   const lag = node.lag ? (isSide(node) ? `${count(node.lag)} waiting` : `lag ${count(node.lag)}`) : "";
+  const whyLink = why && html`<a href=${href(["why", why])}>Why no output?</a>`;
   return {
     tone: toneOf(node),
     label: captions[node.kind],
     text: html`
       ${link ? html`<a class="name" href=${link}>${node.name}</a>` : node.name}
-      <span class="muted aside">${[unusualState(node), lag].filter(Boolean).join(", ") || node.detail}</span>`,
-    links: (node.kind === "app" || node.kind === "group") && html`<a href=${href(["why", node.name])}>Why no output?</a>`,
+      <span class="muted aside">${[unusualState(node), lag].filter(Boolean).join(", ") || (!reason && node.detail)}</span>`,
+    advice: reason && html`${reason} ${whyLink}`, // on a phone, a column for the link would leave no room for the reason
+    links: !reason && whyLink,
   };
 }
 

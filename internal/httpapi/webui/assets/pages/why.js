@@ -1,7 +1,8 @@
-// Why an app or a group produces no output, in sentences.
+// Why an app, a group or a connector produces no output, in sentences.
 import {
-  Command, Empty, Findings, List, Page, Panel, State, count, href, html, rate, severities, url, usePoll, weirKafka, weirKafkaOn,
+  Command, Empty, Findings, List, Page, Panel, State, count, href, html, rate, severities, site, url, usePoll, weirKafka, weirKafkaOn,
 } from "../kit/index.js";
+import { ConnectorChoice } from "./connectors.js";
 import { groupColumns, noGroups } from "./groups.js";
 
 /**
@@ -48,12 +49,16 @@ function present(name, { kind, severity, text, advice, command, topic, task, ope
 function Diagnosis({ name }) {
   /** @type {import("../kit/api.js").Poll<{app: boolean, findings: Finding[]}>} */
   const poll = usePoll(url`api/why/${name}`, { every: 5000 });
-  const actions = html`
-    ${poll.data?.app && html`<a class="button" href=${href(["apps", name])}>App</a>`}
-    <a class="button" href=${href(["groups", name])}>Group</a>`;
+  const connector = site.services.connect && !poll.data?.app && /^connect-(.+)/s.exec(name)?.[1];
+  const actions = connector
+    ? html`<a class="button" href=${href(["connectors", connector])}>Connector</a>`
+    : poll.data &&
+      html`
+        ${poll.data.app && html`<a class="button" href=${href(["apps", name])}>App</a>`}
+        <a class="button" href=${href(["groups", name])}>Group</a>`;
   return html`
-    <${Page} title="Why no output from ${name}?" parent=${{ label: "Apps and groups", href: href(["why"]) }}
-      summary="The most likely cause comes first." actions=${poll.data && actions}>
+    <${Page} title="Why no output from ${connector || name}?" parent=${{ label: "Why no output?", href: href(["why"]) }}
+      summary="The most likely cause comes first." actions=${actions}>
       <${Panel} poll=${poll} flush><${Findings} items=${poll.data?.findings.map((f) => present(name, f))} /><//>
       <${Command} text=${weirKafkaOn(["streams", "why"], name)} />
     <//>`;
@@ -63,8 +68,9 @@ function Diagnosis({ name }) {
 export default function WhyPage({ path: [name] }) {
   if (name) return html`<${Diagnosis} name=${name} />`;
   return html`
-    <${Page} title="Why no output?" summary="Choose an app or a group to see what holds it back.">
+    <${Page} title="Why no output?" summary="Choose an app, a connector or a group to see what holds it back.">
       <${Apps} page="why" title="Apps" />
+      ${site.services.connect && html`<${ConnectorChoice} />`}
       <${List} url="api/groups" title="Groups" label="groups" sort="-lag" limit=${20} columns=${groupColumns("why")} empty=${noGroups()} />
     <//>`;
 }

@@ -4,7 +4,8 @@ import { RequestError, request, serviceURL, url } from "../../kit/index.js";
 /** @typedef {Record<string, string>} Config */
 /**
  * @typedef {{id?: number, state: string, worker_id?: string, trace?: string, progress?: {what: string, done: number, total?: number},
- *   backlog?: {bytes: number, note?: string}}} Unit the state of a connector or of one of its tasks
+ *   backlog?: {bytes: number, note?: string}, stalls?: {text: string, advice?: string, partial?: boolean}[]}} Unit
+ *   the state of a connector or of one of its tasks
  */
 /** @typedef {{name: string, type: string, config: Config, connector: Unit, tasks: Unit[]}} Connector */
 /**
@@ -31,8 +32,11 @@ export const shortClass = (className = "") => className.slice(className.lastInde
 /** @param {string} name @returns {string} the file that commands name for a connector's configuration */
 export const fileOf = (name) => `${name.replace(/[^\w.]+/g, "-") || "connector"}.json`;
 
+/** The address for loadConnectors. */
+export const connectorsURL = () => serviceURL("connect", "connectors?expand=status&expand=info&warnings=true");
+
 /**
- * Loads connectors?expand=status&expand=info.
+ * Loads all connectors with their statuses.
  * @param {string} path
  * @param {{signal: AbortSignal}} options
  * @returns {Promise<Connector[]>}

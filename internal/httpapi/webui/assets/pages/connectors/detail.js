@@ -1,7 +1,7 @@
 // One connector: its state, configuration, findings and offsets.
 import {
-  Action, ActionDialog, Code, Command, Empty, Facts, Field, Findings, Page, Panel, State, Table, Tabs, bytes, count, href, html, navigate,
-  parseJSON, request, search, severities, site, stringifyJSON, usePoll, useState,
+  Action, ActionDialog, Badge, Code, Command, Empty, Facts, Field, Findings, Page, Panel, State, Stats, Table, Tabs, bytes, count, href,
+  html, navigate, parseJSON, rate, request, search, severities, site, stringifyJSON, usePoll, useState,
 } from "../../kit/index.js";
 import { weirService } from "../services/shared.js";
 import { connectorURL, errorsOf, fileOf, validate } from "./api.js";
@@ -17,10 +17,28 @@ const unitsOf = (c) => [c.connector, ...c.tasks];
 const failuresOf = (c) => unitsOf(c).filter((u) => u.state === "FAILED");
 
 /**
- * A connector counts as failed if one of its tasks has, although the API then calls it running.
- * @param {{connector: Connector}} props
+ * Returns what the running parts of a connector warn about, each text once.
+ * @param {Connector} c
+ * @param {Unit[]} [units]
  */
-export const OverallState = ({ connector: c }) => html`<${State} state=${failuresOf(c).length ? "FAILED" : c.connector.state} />`;
+function warningsOf(c, units = unitsOf(c)) {
+  const causes = units.flatMap(({ state, stalls, trace, backlog }) => {
+    const text = trace || backlog?.note;
+    return state === "RUNNING" && text ? (stalls ?? [{ text, partial: c.tasks.length > 0 }]) : [];
+  });
+  return [...new Map(causes.map((cause) => [cause.text, cause])).values()];
+}
+
+/**
+ * The API calls a connector running although a task has failed or is paused, and a task although no record gets through.
+ * @param {{connector: Connector, units?: Unit[]}} props
+ */
+export function OverallState({ connector: c, units = unitsOf(c) }) {
+  const unusual = units.find((u) => u.state === "FAILED") ?? units.find((u) => u.state !== "RUNNING");
+  const warnings = warningsOf(c, units);
+  if (unusual || !warnings.length) return html`<${State} state=${unusual?.state ?? "RUNNING"} />`;
+  return warnings.every((w) => w.partial) ? html`<${Badge} tone="warn">has warnings<//>` : html`<${Badge} tone="bad">no output<//>`;
+}
 
 /** @param {Unit} unit */
 function detailsOf({ trace, progress: p, backlog }) {
@@ -35,13 +53,33 @@ export const reasonOf = (c) => [...failuresOf(c), ...unitsOf(c)].map(detailsOf).
 /** @param {Unit} u */
 const unitName = (u) => (u.id === undefined ? "Connector" : `Task ${u.id}`);
 
-/** @type {import("../../kit/table.js").Column<Unit>[]} */
-const unitColumns = [
+/** @param {Connector} c @returns {import("../../kit/table.js").Column<Unit>[]} */
+const unitColumns = (c) => [
   { label: "Part", class: "nowrap", cell: unitName },
-  { label: "State", cell: (u) => html`<${State} state=${u.state} />` },
+  { label: "State", cell: (u) => html`<${OverallState} connector=${c} units=${[u]} />` },
   { label: "Worker", class: "nowrap", cell: (u) => u.worker_id },
   { label: "Details", cell: (u) => html`<span class="clip" title=${detailsOf(u)}>${detailsOf(u)}</span>` },
 ];
+
+/**
+ * The rate and the lag, as Flow has them. A source's lag is what its database retains for it.
+ * @param {{connector: Connector}} props
+ */
+function Figures({ connector: c }) {
+  /** @type {import("../../kit/api.js").Poll<import("../flow.js").Flow>} */
+  const flow = usePoll(`api/flow${search({ q: c.name })}`);
+  const node = flow.data?.nodes.find((n) => n.id === `connector:${c.name}`);
+  const backlogs = c.tasks.flatMap((t) => t.backlog?.bytes || []);
+  const lag = c.type === "sink"
+    ? { label: "Lag", value: count(node?.lag), note: "records left to read" }
+    : { label: "Lag", value: bytes(backlogs.length ? Math.max(...backlogs) : null), note: "of the source's log, if it has one" };
+  const items = [
+    { label: c.type === "sink" ? "Reads" : "Writes", value: rate(node?.rate), note: "records" },
+    lag,
+    { label: "Tasks running", value: `${c.tasks.filter((t) => t.state === "RUNNING").length} of ${c.tasks.length}` },
+  ];
+  return html`<${Stats} items=${items} />`;
+}
 
 /** @param {{connector: Connector}} props */
 function Status({ connector: c }) {
@@ -58,12 +96,14 @@ function Status({ connector: c }) {
   const repair = html`
     <a class="button" href=${href(["connectors", c.name], { tab: "doctor" })}>Ask the doctor</a>
     ${!site.read_only && html`<a class="button" href=${href(["connectors", c.name], { tab: "config" })}>Edit the configuration</a>`}`;
+  const warnings = warningsOf(c).map(({ text, advice, partial }) => ({ ...severities[partial ? "warning" : "problem"], text, advice }));
   return html`
+    ${warnings.length > 0 && html`<${Panel} title="Needs attention" actions=${repair} flush><${Findings} items=${warnings} /><//>`}
     ${failuresOf(c).map(
       (u) => html`
         <${Panel} title="${unitName(u)} has failed" actions=${repair}><${Code} text=${u.trace ?? "No reason was given."} copy /><//>`,
     )}
-    <${Panel} title="Tasks" flush><${Table} label="tasks" columns=${unitColumns} rows=${unitsOf(c)} /><//>
+    <${Panel} title="Tasks" flush><${Table} label="tasks" columns=${unitColumns(c)} rows=${unitsOf(c)} /><//>
     <${Panel} title="Data"><${Facts} items=${facts} /><//>`;
 }
 
@@ -186,10 +226,13 @@ export function Detail({ connector: c, notice }) {
     { id: "doctor", label: "Doctor", view: () => html`<${Doctor} connector=${c} />` },
     { id: "offsets", label: "Offsets", view: () => html`<${Offsets} connector=${c} />` },
   ];
+  const actions = html`
+    <a class="button" href=${href(["why", `connect-${c.name}`])}>Why no output?</a>
+    <${Actions} connector=${c} onDeleting=${setDeleting} />`;
   return html`
     <${Page} title=${c.name} parent=${{ label: "Connectors", href: href(["connectors"]) }} summary=${c.config["connector.class"]}
-      badges=${html`<${OverallState} connector=${c} />`} actions=${html`<${Actions} connector=${c} onDeleting=${setDeleting} />`}>
+      badges=${html`<${OverallState} connector=${c} />`} actions=${actions}>
       ${notice}
-      ${!deleting && html`<${Tabs} tabs=${tabs} />`}
+      ${!deleting && html`<${Figures} connector=${c} /><${Tabs} tabs=${tabs} />`}
     <//>`;
 }
