@@ -3,7 +3,7 @@
 GO ?= go
 export CGO_ENABLED ?= 0
 
-.PHONY: help build release test full race lint arch docs plant fuzz bench examples conformance ci ci-all
+.PHONY: help build release test full race lint arch docs site plant fuzz bench examples conformance ci ci-all
 
 help: ## list the targets
 	@grep -E '^[a-z]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 14
@@ -30,13 +30,16 @@ lint: ## run golangci-lint with the repository's rules
 arch: ## check the import rules and the size limits
 	$(GO) test ./internal/arch
 
-docs: ## render the reference pages from the code
+docs: ## render the reference pages from the code, and the tables of contents
 	$(GO) run ./cmd/weir docs --dir docs/reference
 	$(GO) test ./connect/connectors/sql/internal/coerce -run Reference -rewrite
 	$(GO) run ./connect/internal/keypage docs/reference
 	$(GO) run ./cmd/weir/internal/servicepage/print >docs/reference/service-settings.md
 	$(GO) test ./connect/connectors/internal/database -run TestReferencePage -rewrite
-	$(GO) test ./docs -run TestCompatibilityPageIsCurrent -rewrite
+	$(GO) test ./docs -run Current -rewrite
+
+site: ## build the manual as a static site in dist/site
+	./scripts/site
 
 plant: ## prove that crash tests and simulated clusters catch planted bugs
 	./scripts/plant

@@ -53,11 +53,6 @@ func workloads(rows []*Row, reasons string) []page.Workload {
 		for _, m := range r.metrics {
 			w.Figures = append(w.Figures, r.figure(m))
 		}
-		for _, result := range []*Result{r.Ours, r.Null, r.Kafka} {
-			if result != nil {
-				w.Steal = max(w.Steal, result.stealFraction())
-			}
-		}
 		all = append(all, w)
 	}
 	return all

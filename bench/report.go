@@ -140,9 +140,9 @@ func (s *runner) round(ctx context.Context, row *Row) error {
 }
 
 const (
-	maxSteal    = page.MaxSteal // fraction of steal time above which a measurement is repeated
-	maxAttempts = 3             // per measurement
-	maxRetries  = 15            // per report
+	maxSteal    = .02 // fraction of steal time above which a measurement is repeated
+	maxAttempts = 3   // per measurement
+	maxRetries  = 15  // per report
 )
 
 func (r *Row) attempts() int {

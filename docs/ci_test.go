@@ -10,22 +10,24 @@ import (
 	"testing"
 )
 
-// The README's first screen has one command for the example and one for the tests. The second is not run with the page,
-// so it must be the command that CI runs.
-func TestTheREADMEBeginsWithTheExampleAndTheTests(t *testing.T) {
-	const screen = 24 // lines
-	var commands []string
+// The README's first screen installs, runs and tests Weir. The tests are not run with the page, so their command must be
+// the one that CI runs.
+func TestTheREADMEBeginsWithItsCommands(t *testing.T) {
+	const screen = 40 // lines
+	var commands string
 	for _, b := range read(t, "README.md") {
-		if command, _, _ := strings.Cut(b.text, "#"); b.language == "sh" && b.line < screen {
-			commands = append(commands, strings.TrimSpace(command))
+		if b.language == "sh" && b.line < screen {
+			commands += b.text
 		}
 	}
-	want := []string{"CGO_ENABLED=0 go run ./examples/pv-uv -once", "go test ./..."}
-	if !slices.Equal(commands, want) {
-		t.Errorf("the first screen has %q, want %q", commands, want)
+	want := []string{"go build -o bin/weir ./cmd/weir", "bin/weir server", "go run ./examples/pv-uv -once", "go test ./..."}
+	for _, command := range want {
+		if !strings.Contains(commands, command) {
+			t.Errorf("the first screen lacks %q", command)
+		}
 	}
-	if !strings.Contains(contents(t, ".ci/run"), "stage_test() { show "+want[1]+" | ") {
-		t.Errorf("the test stage of .ci/run is not %s", want[1])
+	if !strings.Contains(contents(t, ".ci/run"), "stage_test() { show "+want[3]+" | ") {
+		t.Errorf("the test stage of .ci/run is not %s", want[3])
 	}
 }
 

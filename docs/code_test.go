@@ -13,7 +13,7 @@ import (
 // elided is a line that stands for any number of lines.
 const elided = "// ..."
 
-// source is a Go file as lines without indentation.
+// source is a source file as lines without indentation.
 type source struct {
 	path  string
 	lines []string
@@ -47,7 +47,7 @@ func find(code string, files []source) error {
 		}
 	}
 	if best <= 0 {
-		return fmt.Errorf("no Go file has the line %q; write the code into an example that runs, and copy it from there", want[0])
+		return fmt.Errorf("no file has the line %q; write the code into an example that runs, and copy it from there", want[0])
 	}
 	return fmt.Errorf("%s has the block up to the line %q; copy it again", where, want[best])
 }
@@ -74,6 +74,11 @@ func match(want, lines []string) int {
 // goFiles reads every Go file that CI builds, except those of this package.
 func goFiles(t *testing.T) []source {
 	t.Helper()
+	return sourceFiles(t, ".go")
+}
+
+func sourceFiles(t *testing.T, extension string) []source {
+	t.Helper()
 	var files []source
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		switch {
@@ -81,7 +86,7 @@ func goFiles(t *testing.T) []source {
 			return err
 		case d.IsDir() && path != root && (strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata" || path == filepath.Join(root, "docs")):
 			return filepath.SkipDir
-		case d.IsDir() || !strings.HasSuffix(path, ".go"):
+		case d.IsDir() || !strings.HasSuffix(path, extension):
 			return nil
 		}
 		text, err := os.ReadFile(path)
@@ -94,12 +99,13 @@ func goFiles(t *testing.T) []source {
 	return files
 }
 
-// TestGoBlocks checks that each Go block is an excerpt of a compiled file.
-func TestGoBlocks(t *testing.T) {
-	files := goFiles(t)
+// TestCodeBlocks checks that each block of Go or Java is an excerpt of a compiled file.
+func TestCodeBlocks(t *testing.T) {
+	sources := map[string][]source{"go": goFiles(t), "java": sourceFiles(t, ".java")}
 	for _, page := range pages(t) {
 		for _, b := range read(t, page) {
-			if b.language != "go" {
+			files, ok := sources[b.language]
+			if !ok {
 				continue
 			}
 			if err := find(b.text, files); err != nil {
@@ -139,7 +145,7 @@ func TestFind(t *testing.T) {
 		"a := 1\nuse(a)":                `a.go has the block up to the line "use(a)"`,
 		"a := 1\n// ...\nuse(b)":        `a.go has the block up to the line "use(b)"`,
 		"use(a)\nuse(a)":                `a.go has the block up to the line "use(a)"`,
-		"b := 1":                        `no Go file has the line "b := 1"`,
+		"b := 1":                        `no file has the line "b := 1"`,
 		"use(a)\n// ...\nif a == 1 {\n": `a.go has the block up to the line "if a == 1 {"`,
 	} {
 		err := find(code, files)

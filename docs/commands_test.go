@@ -51,7 +51,8 @@ func TestCommands(t *testing.T) {
 	run(t, exec.Command("go", "-C", root, "build", "-buildvcs=false", "-o", weir, "./cmd/weir"))
 	isolated := exec.Command("unshare", append(slices.Clip(isolate), repository, repository, "true")...).Run() == nil
 	for _, page := range pages(t) {
-		if !slices.ContainsFunc(read(t, page), func(b block) bool { return b.language == "sh" }) {
+		blocks := runnable(read(t, page))
+		if !slices.ContainsFunc(blocks, func(b block) bool { return b.language == "sh" }) {
 			continue
 		}
 		t.Run(page, func(t *testing.T) {
@@ -71,9 +72,35 @@ func TestCommands(t *testing.T) {
 			}
 			child := exec.Command("unshare", append(slices.Clip(isolate), clone, repository, os.Args[0], "-commands", "-test.v", "-test.run=^TestCommands$")...)
 			child.Env = append(os.Environ(), pageEnv+"="+page, scratchEnv+"="+scratch)
+			child.Env = append(child.Env, copyJars(t, blocks, scratch)...)
 			run(t, child)
 		})
 	}
+}
+
+// runnable returns the blocks before the first one that needs a variable that is not set.
+func runnable(blocks []block) []block {
+	if i := slices.IndexFunc(blocks, func(b block) bool { return b.needs != "" && os.Getenv(b.needs) == "" }); i >= 0 {
+		return blocks[:i]
+	}
+	return blocks
+}
+
+// copyJars copies the directories that the blocks need, and returns the variables that name the copies. The originals
+// may be inside the repository, which is hidden in a page's namespace.
+func copyJars(t *testing.T, blocks []block, scratch string) (env []string) {
+	t.Helper()
+	for _, b := range blocks {
+		if b.needs == "" {
+			continue
+		}
+		dir := filepath.Join(scratch, b.needs)
+		if err := os.CopyFS(dir, os.DirFS(os.Getenv(b.needs))); err != nil {
+			t.Fatal(err)
+		}
+		env = append(env, b.needs+"="+dir)
+	}
+	return env
 }
 
 func run(t *testing.T, cmd *exec.Cmd) {
@@ -95,7 +122,7 @@ func runPage(t *testing.T, page, clone, scratch string) {
 		l.Close()
 	}
 	s := session{dir: clone, env: environment(t, scratch), log: t.Logf}
-	if err := errors.Join(s.run(t.Context(), read(t, page)), s.stopAll()); err != nil {
+	if err := errors.Join(s.run(t.Context(), runnable(read(t, page))), s.stopAll()); err != nil {
 		t.Error(err)
 	}
 }
@@ -200,10 +227,8 @@ func (s *session) run(ctx context.Context, blocks []block) error {
 	}
 	var last *shell
 	for _, b := range blocks {
-		if b.stop {
-			if err := s.stopAll(); err != nil {
-				return err
-			}
+		if err := s.stopBefore(b); err != nil {
+			return err
 		}
 		switch {
 		case b.skip != "":
@@ -311,10 +336,23 @@ func (s *session) awaitLastServer() error {
 	return nil
 }
 
-// stopAll interrupts the background blocks as Ctrl-C does, in reverse order.
-func (s *session) stopAll() error {
+// stopBefore interrupts the background blocks that the markers of b name.
+func (s *session) stopBefore(b block) error {
+	switch {
+	case b.stop:
+		return s.stopAll()
+	case b.stopLast:
+		return s.stopFrom(max(0, len(s.background)-1))
+	}
+	return nil
+}
+
+func (s *session) stopAll() error { return s.stopFrom(0) }
+
+// stopFrom interrupts the background blocks from an index on as Ctrl-C does, in reverse order.
+func (s *session) stopFrom(first int) error {
 	var errs []error
-	for _, sh := range slices.Backward(s.background) {
+	for _, sh := range slices.Backward(s.background[first:]) {
 		select {
 		case <-sh.exited:
 			errs = append(errs, sh.fail("it exited before the end of the page"))
@@ -332,7 +370,7 @@ func (s *session) stopAll() error {
 		}
 		late.Stop()
 	}
-	s.background = nil
+	s.background = s.background[:first]
 	return errors.Join(errs...)
 }
 
@@ -353,6 +391,8 @@ func TestBrokenPages(t *testing.T) {
 	}{
 		{"valid", []block{server, sh("echo a; echo b; echo c"), {language: "text", text: "a\n...\nc\n"}, {language: "sh", text: "false", skip: "no reason"}}, ""},
 		{"files and Ctrl-C", []block{server, sh("grep -q x a.json"), {language: "json", text: "x", file: "a.json"}, {language: "sh", text: "true", stop: true}}, ""},
+		{"Ctrl-C in the last server", []block{exits("0")[0], server, {language: "sh", text: "echo 0 >status", stopLast: true, ends: true}}, ""},
+		{"blocks that need jars", runnable([]block{{language: "sh", text: "true", needs: "NO_SUCH_LIBS"}, sh("false")}), ""},
 		{"a server exits as announced", exits("0"), ""},
 		{"a server exits with an error", exits("3"), "exit status 3"},
 		{"no server that could exit", exits("0")[1:], "none is running"},

@@ -3,7 +3,6 @@ package docs
 import (
 	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,7 +12,7 @@ import (
 	"text/template"
 )
 
-var rewrite = flag.Bool("rewrite", false, "render compatibility.md from its sources")
+var rewrite = flag.Bool("rewrite", false, "write the pages and the parts of pages that these tests render")
 
 // compatibility holds the facts that compatibility.md is rendered from. The conformance tests fail when a run
 // disagrees with the files that these facts are read from, so the page can be checked without running them.
@@ -136,14 +135,7 @@ func TestCompatibilityPageIsCurrent(t *testing.T) {
 	if err := tmpl.Execute(&want, readCompatibility(t)); err != nil {
 		t.Fatal(err)
 	}
-	if *rewrite {
-		if err := os.WriteFile(filepath.Join(root, page), []byte(want.String()), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if contents(t, page) != want.String() {
-		t.Errorf("%s is stale; run make docs (its text is in %s)", page, source)
-	}
+	checkRendered(t, page, withContents(want.String()))
 }
 
 // TestREADMEAgreesWithCompatibilityPage checks every figure that the README repeats. A figure that the README no longer

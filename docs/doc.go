@@ -1,3 +1,4 @@
 // Package docs tests the documentation pages. Every Go block must be an excerpt of a compiled file (go test ./docs),
-// and every command must run (go test ./docs -commands). CONTRIBUTING.md explains how to write a page.
+// and every command must run (go test ./docs -commands). The tests also render the tables of contents.
+// CONTRIBUTING.md explains how to write a page.
 package docs

@@ -13,6 +13,9 @@ import (
 // root is the root directory of the repository.
 const root = ".."
 
+// index is the map of the manual.
+const index = "docs/README.md"
+
 // block is a fenced code block of a page, or an HTML comment with commands that readers do not see.
 type block struct {
 	page     string // path relative to root
@@ -21,7 +24,9 @@ type block struct {
 	text     string
 	skip     string // why its commands are not run
 	until    string // the block keeps running in the background, and is ready once it has printed this
+	needs    string // this block and those after it run only if this variable names a directory of jars
 	stop     bool   // background blocks are interrupted before this block
+	stopLast bool   // only the last one is
 	ends     bool   // its commands make the last background block exit
 	file     string // the text is written to this file before any block runs
 }
@@ -29,10 +34,16 @@ type block struct {
 func (b block) String() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 
 // marker matches a comment that controls how the next block is run.
-var marker = regexp.MustCompile(`^<!-- (not run|ready when|file): (.+) -->$`)
+var marker = regexp.MustCompile(`^<!-- (not run|ready when|file|needs): (.+) -->$`)
+
+// nearMarker matches a comment that was meant as a marker.
+var nearMarker = regexp.MustCompile(`^<!-- (not|ready|file|needs|run|Ctrl)`)
 
 // stop is the marker of a block that begins after Ctrl-C.
 const stop = "<!-- Ctrl-C -->"
+
+// stopLast is the marker of a block that begins after Ctrl-C in the terminal of the last server.
+const stopLast = "<!-- Ctrl-C in the last server -->"
 
 // ends is the marker of a block that makes a server exit.
 const ends = "<!-- the last server exits -->"
@@ -41,7 +52,20 @@ const ends = "<!-- the last server exits -->"
 const hidden = "<!-- run"
 
 // languages lists the languages that a fence may name. Commands use sh.
-var languages = []string{"sh", "go", "text", "json", "yaml", "properties", "ini", "dockerfile", "sql", "xml", "mermaid"}
+var languages = []string{"sh", "go", "java", "text", "json", "yaml", "properties", "ini", "dockerfile", "sql", "xml", "mermaid"}
+
+// mark applies a line to the block if it is a marker, and reports whether it is.
+func (b *block) mark(line string) bool {
+	if m := marker.FindStringSubmatch(line); m != nil {
+		*map[string]*string{"not run": &b.skip, "ready when": &b.until, "file": &b.file, "needs": &b.needs}[m[1]] = m[2]
+		return true
+	}
+	set, ok := map[string]*bool{stop: &b.stop, stopLast: &b.stopLast, ends: &b.ends}[line]
+	if ok {
+		*set = true
+	}
+	return ok
+}
 
 // parse returns the blocks of a page in their order.
 func parse(page, text string) ([]block, error) {
@@ -52,25 +76,12 @@ func parse(page, text string) ([]block, error) {
 		line := strings.TrimSpace(lines[i])
 		language, fence := strings.CutPrefix(line, "```")
 		end := "```"
-		switch m := marker.FindStringSubmatch(line); {
-		case m != nil && m[1] == "not run":
-			next.skip = m[2]
-			continue
-		case m != nil && m[1] == "file":
-			next.file = m[2]
-			continue
-		case m != nil:
-			next.until = m[2]
-			continue
-		case line == stop:
-			next.stop = true
-			continue
-		case line == ends:
-			next.ends = true
+		switch {
+		case next.mark(line):
 			continue
 		case line == hidden:
 			language, end = "sh", "-->"
-		case strings.HasPrefix(line, "<!-- not") || strings.HasPrefix(line, "<!-- ready") || strings.HasPrefix(line, "<!-- file") || strings.HasPrefix(line, hidden):
+		case nearMarker.MatchString(line):
 			return nil, fmt.Errorf("%s:%d: %s is not a valid marker; CONTRIBUTING.md lists them", page, i+1, line)
 		case !fence && line != "" && next != block{}:
 			return nil, fmt.Errorf("%s:%d: the marker above is not followed by a block", page, i+1)
@@ -138,6 +149,7 @@ weir topic create t
   systemctl start weir
   ~
 <!-- Ctrl-C -->
+<!-- needs: LIBS -->
 <!-- file: a.json -->
 ~json
 {}
@@ -147,7 +159,7 @@ weir topic create t
 		{page: "p.md", line: 3, language: "sh", text: "weir server", until: "is ready"},
 		{page: "p.md", line: 7, language: "sh", text: "weir topic create t"},
 		{page: "p.md", line: 12, language: "sh", text: "  systemctl start weir", skip: "needs systemd"},
-		{page: "p.md", line: 17, language: "json", text: "{}", stop: true, file: "a.json"},
+		{page: "p.md", line: 18, language: "json", text: "{}", stop: true, needs: "LIBS", file: "a.json"},
 	}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("%+v, %v", got, err)
@@ -173,7 +185,7 @@ var code = regexp.MustCompile("(?s)```.*?```|`[^`\n]*`")
 
 // TestLinks checks that the links between the pages resolve.
 func TestLinks(t *testing.T) {
-	for _, page := range append(pages(t), "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md") {
+	for _, page := range append(pages(t), "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", results) {
 		text, err := os.ReadFile(filepath.Join(root, page))
 		if err != nil {
 			t.Fatal(err)
@@ -187,21 +199,75 @@ func TestLinks(t *testing.T) {
 			if info, missing := os.Stat(to); missing == nil && info.IsDir() {
 				err = nil
 			}
-			if err != nil || m[2] != "" && !slices.Contains(headings(string(target)), m[2]) {
+			if err != nil || m[2] != "" && !slices.ContainsFunc(headings(string(target)), func(h heading) bool { return h.anchor == m[2] }) {
 				t.Errorf("%s: the link %s is broken", page, m[0])
 			}
 		}
 	}
 }
 
-// headings returns the link anchors of a page's headings.
-func headings(text string) []string {
-	var names []string
-	for line := range strings.Lines(text) {
-		if title, ok := strings.CutPrefix(strings.TrimLeft(line, "#"), " "); ok && strings.HasPrefix(line, "#") {
-			title = regexp.MustCompile("[^a-z0-9 _-]").ReplaceAllString(strings.ToLower(strings.TrimSpace(title)), "")
-			names = append(names, strings.ReplaceAll(title, " ", "-"))
+// heading is a heading of a page.
+type heading struct {
+	level         int
+	title, anchor string
+}
+
+var (
+	headingLine = regexp.MustCompile(`(?m)^(#+) (.+)$`)
+	notInAnchor = regexp.MustCompile("[^a-z0-9 _-]")
+	fenced      = regexp.MustCompile("(?s)```.*?```|<!--.*?-->")
+)
+
+// headings returns the headings of a page, with the anchors that GitHub gives them.
+func headings(text string) []heading {
+	var all []heading
+	seen := map[string]int{}
+	for _, m := range headingLine.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
+		anchor := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(m[2]), ""), " ", "-")
+		if seen[anchor]++; seen[anchor] > 1 {
+			anchor = fmt.Sprintf("%s-%d", anchor, seen[anchor]-1)
+		}
+		all = append(all, heading{len(m[1]), m[2], anchor})
+	}
+	return all
+}
+
+// TestIndex checks that the index lists each page, or its directory. The sidebar of the site is made from the index.
+func TestIndex(t *testing.T) {
+	listed := map[string]bool{index: true}
+	for _, to := range submatches(t, index, `(?m)^- \[.*?\]\((.*?)\)`) {
+		listed["docs/"+to] = true
+	}
+	for _, page := range pages(t) {
+		if strings.HasPrefix(page, "docs/") && !listed[page] && !listed[filepath.Dir(page)] {
+			t.Errorf("%s does not list %s", index, page)
 		}
 	}
-	return names
+}
+
+// TestOnlyTheUpgradePageNamesCommits keeps the history of releases out of the other pages.
+func TestOnlyTheUpgradePageNamesCommits(t *testing.T) {
+	releases := regexp.MustCompile(strings.Join(submatches(t, "CHANGELOG.md", `(?m)^## ([0-9a-f]{7,})$`), "|"))
+	for _, page := range append(pages(t), results) {
+		if commit := releases.FindString(contents(t, page)); commit != "" && page != "docs/broker/upgrade.md" {
+			t.Errorf("%s names the release %s; move that to the upgrade page or the changelog", page, commit)
+		}
+	}
+}
+
+// TestPagesThatCodeNamesExist checks the paths in messages and comments.
+func TestPagesThatCodeNamesExist(t *testing.T) {
+	path := regexp.MustCompile(`\bdocs/[\w/-]+\.md`)
+	for _, f := range goFiles(t) {
+		for _, line := range f.lines {
+			if !strings.Contains(line, ".md") {
+				continue
+			}
+			for _, page := range path.FindAllString(line, -1) {
+				if _, err := os.Stat(filepath.Join(root, page)); err != nil {
+					t.Errorf("%s names %s, which does not exist", f.path, page)
+				}
+			}
+		}
+	}
 }

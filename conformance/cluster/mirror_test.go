@@ -19,7 +19,7 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestMoveInWithMirrorMaker follows "Move in from Apache Kafka" in docs/broker/cluster.md.
+// TestMoveInWithMirrorMaker follows "Copy the data" in docs/recipes/kafka.md.
 func TestMoveInWithMirrorMaker(t *testing.T) {
 	if os.Getenv("MIRROR_LIBS") == "" {
 		t.Skip("MIRROR_LIBS is not set to a directory with the jars connect-mirror and connect-mirror-client")
@@ -65,7 +65,7 @@ func TestMoveInWithMirrorMaker(t *testing.T) {
 // startMirrorMaker runs the manual's configuration with the addresses of two clusters.
 func startMirrorMaker(from, to *operator) {
 	t := to.t
-	page, err := os.ReadFile("../../docs/broker/cluster.md")
+	page, err := os.ReadFile("../../docs/recipes/kafka.md")
 	to.check(err)
 	addresses := strings.NewReplacer("kafka1:9092", from.c.Nodes[0].Addr, "weir1:9092", to.c.Nodes[0].Addr)
 	text := addresses.Replace(regexp.MustCompile("clusters=kafka,weir[^`]*").FindString(string(page)))

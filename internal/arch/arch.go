@@ -88,7 +88,7 @@ func skipDir(root, path string) error {
 	if path == root {
 		return nil
 	}
-	if name == "testdata" || name == "node_modules" || strings.HasPrefix(name, ".") {
+	if name == "testdata" || name == "node_modules" || name == "dist" || strings.HasPrefix(name, ".") {
 		return filepath.SkipDir
 	}
 	if _, err := os.Stat(filepath.Join(path, "go.mod")); err == nil {

@@ -14,9 +14,6 @@ import (
 //go:embed text.md
 var text string
 
-// MaxSteal is the fraction of steal time above which a measurement is unreliable.
-const MaxSteal = .02
-
 // Throughput is the metric that the chart shows.
 const Throughput = "records/s"
 
@@ -24,9 +21,8 @@ const Throughput = "records/s"
 type Workload struct {
 	Section, Name string
 	Figures       []Figure
-	Headline      string  // the metric that goes into the summary instead of the section, if any
-	Steal         float64 // the highest fraction of steal time among the measured systems
-	Reason        string  // explains a missed target
+	Headline      string // the metric that goes into the summary instead of the section, if any
+	Reason        string // explains a missed target
 }
 
 const tableHeader = "\n| Workload | Metric | Weir | Kafka | Weir / Kafka | Baseline | Target |\n|---|---|--:|--:|--:|--:|---|\n"
@@ -71,15 +67,6 @@ func writeSection(b *strings.Builder, workloads []Workload) {
 		fmt.Fprintf(b, "\n%s\n", method)
 	}
 	writeTable(b, workloads, false)
-	var noisy []string
-	for _, w := range workloads {
-		if w.Steal > MaxSteal {
-			noisy = append(noisy, fmt.Sprintf("%s%% for \"%s\"", formatNumber(100*w.Steal, 2), w.Name))
-		}
-	}
-	if len(noisy) > 0 {
-		fmt.Fprintf(b, "\nSteal time was %s.\n", strings.Join(noisy, " and "))
-	}
 }
 
 // writeMissed lists the workloads that miss a target, with their reasons.

@@ -35,8 +35,8 @@ func TestPageMarksAndExplainsMissedTargets(t *testing.T) {
 	slow.Target.Baseline = .8
 	size := Figure{Metric: "size", Weir: 7, Target: Target{Absolute: 6, Kafka: .9}}
 	workloads := []Workload{
-		{Section: "One", Name: "fast", Figures: []Figure{rate}, Reason: "Not needed.", Steal: MaxSteal},
-		{Section: "One", Name: "slow", Figures: []Figure{slow}, Reason: "The disk is slow.", Steal: .234},
+		{Section: "One", Name: "fast", Figures: []Figure{rate}, Reason: "Not needed."},
+		{Section: "One", Name: "slow", Figures: []Figure{slow}, Reason: "The disk is slow."},
 		{Section: "Two", Name: "large", Figures: []Figure{size}},
 	}
 	page := Markdown(workloads, "Measured today.", "chart.svg")
@@ -45,7 +45,6 @@ func TestPageMarksAndExplainsMissedTargets(t *testing.T) {
 		"| fast | records/s | 700 | 300 | 2.3× | 1,000 | ≥ 2× Kafka, ≥ 0.65× baseline |\n",
 		"| slow | records/s | 700 | 300 | 2.3× | 1,000 | ≥ 2× Kafka, ≥ 0.8× baseline (**missed**: 0.7×) |\n",
 		"| large | size | 7 |  |  |  | ≤ 6 (**missed**) |\n",
-		"\nSteal time was 23% for \"slow\".\n",
 		"\n## Missed targets\n\n**slow.** The disk is slow.\n\n**large.** The cause is not known.\n",
 	} {
 		if !strings.Contains(page, want) {

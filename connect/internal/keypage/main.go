@@ -33,11 +33,12 @@ func main() {
 }
 
 func write(dir string) error {
-	if err := os.MkdirAll(filepath.Join(dir, connectorsDir), 0o750); err != nil { //nolint:gosec // a path given by the user
+	files := env.RealFS()
+	if err := files.MkdirAll(filepath.Join(dir, connectorsDir), 0o750); err != nil {
 		return err
 	}
 	for name, text := range render() {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil { //nolint:gosec // public documentation
+		if err := env.WriteFile(files, filepath.Join(dir, name), []byte(text)); err != nil {
 			return err
 		}
 	}

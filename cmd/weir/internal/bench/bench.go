@@ -137,7 +137,7 @@ func benchReport(c *cli.CLI) *cobra.Command {
 		Use: "report", Short: "Measure Weir, the null broker and Apache Kafka side by side", Args: cli.Args(cobra.NoArgs),
 		Long: "Starts the three brokers, runs each workload on each in turn, and writes performance.md\n" +
 			"and performance.svg. Apache Kafka is run from the jars in the directory KAFKA_LIBS.\n" +
-			"An existing page keeps what precedes \"Overview\", and \"Other measurements\". With --only, it also\n" +
+			"An existing page keeps its section \"Other measurements\". With --only, it also\n" +
 			"keeps the rows that were not measured, and the chart is not changed. The page view\n" +
 			"rows build their programs, so they need Go and must be run in Weir's repository.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -158,7 +158,7 @@ func benchReport(c *cli.CLI) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&out, "out", "docs/reference", "directory for the page and the chart")
+	f.StringVar(&out, "out", "bench", "directory for the page and the chart")
 	f.StringVar(&reasons, "reasons", filepath.Join("bench", "missed.md"),
 		"file with the reasons for missed targets, under a heading for each row")
 	f.StringVar(&r.Dir, "data", "", "data directory (default: the system's temporary directory)")

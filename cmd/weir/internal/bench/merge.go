@@ -8,7 +8,6 @@ import (
 
 const (
 	tableStart    = "| Workload |"
-	stealStart    = "Steal time was "
 	methodHeading = "## Method"
 	missedHeading = "## Missed targets"
 )
@@ -33,12 +32,12 @@ func (s section) find(prefix string) int {
 }
 
 // MergePage returns the page old with the results in the page fresh, which has only some workloads. The sections in fresh
-// bring their prose, which describes how the new results were measured. Only the method keeps its own, with the date.
+// bring their prose, which describes how the new results were measured. Only the method keeps its own, with a wider range of dates.
 func MergePage(old, fresh string) string {
-	all, news := parseSections(old), parseSections(fresh)
+	all, news := parseSections(extendDates(old, fresh)), parseSections(fresh)
 	measured := func(name string) bool { return strings.Contains(fresh, "\n| "+name+" |") }
 	for i := range all {
-		all[i] = all[i].withoutNotes(measured)
+		all[i] = all[i].withoutReasons(measured)
 	}
 	for _, s := range news {
 		if i := slices.IndexFunc(all, func(o section) bool { return o[0] == s[0] }); i >= 0 {
@@ -55,25 +54,23 @@ func MergePage(old, fresh string) string {
 	return strings.Join(slices.Concat(all...), "\n\n") + "\n"
 }
 
-// withoutNotes removes the steal times and the reasons of the workloads that were measured again.
-func (s section) withoutNotes(measured func(name string) bool) section {
+// extendDates makes the dates of the measurements in the page old reach to the date of the page fresh.
+func extendDates(old, fresh string) string {
+	dates := regexp.MustCompile(`Measured (?:on|from) ([\d-]+)(?: to [\d-]+)?:`)
+	first, last := dates.FindStringSubmatch(old), dates.FindStringSubmatch(fresh)
+	if first == nil || last == nil || first[1] == last[1] {
+		return old
+	}
+	return strings.Replace(old, first[0], "Measured from "+first[1]+" to "+last[1]+":", 1)
+}
+
+// withoutReasons removes the reasons of the workloads that were measured again.
+func (s section) withoutReasons(measured func(name string) bool) section {
 	var kept section
 	stale := false // a reason may have several paragraphs
 	for _, p := range s {
 		if name, _, ok := strings.Cut(p, ".** "); ok && s[0] == missedHeading {
 			stale = measured(strings.TrimPrefix(name, "**"))
-		}
-		if strings.HasPrefix(p, stealStart) {
-			var items []string
-			for _, m := range regexp.MustCompile(`[0-9.]+% for "([^"]+)"`).FindAllStringSubmatch(p, -1) {
-				if !measured(m[1]) {
-					items = append(items, m[0])
-				}
-			}
-			if len(items) == 0 {
-				continue
-			}
-			p = stealStart + strings.Join(items, " and ") + "."
 		}
 		if !stale {
 			kept = append(kept, p)
@@ -85,7 +82,7 @@ func (s section) withoutNotes(measured func(name string) bool) section {
 // withProse replaces the prose with that of a fresh section with the same heading, if that has any.
 func (s section) withProse(fresh section) section {
 	isProse := func(p string) bool {
-		return !strings.HasPrefix(p, "#") && !strings.HasPrefix(p, tableStart) && !strings.HasPrefix(p, stealStart)
+		return !strings.HasPrefix(p, "#") && !strings.HasPrefix(p, tableStart)
 	}
 	prose := slices.DeleteFunc(slices.Clone(fresh), func(p string) bool { return !isProse(p) })
 	if len(prose) == 0 || s[0] == methodHeading || s[0] == missedHeading {
@@ -95,14 +92,14 @@ func (s section) withProse(fresh section) section {
 	return slices.Insert(slices.DeleteFunc(s, isProse), at, prose...)
 }
 
-// merge adds the results and the notes of a fresh section with the same heading.
+// merge adds the results and the reasons of a fresh section with the same heading.
 func (s section) merge(fresh section) section {
 	for _, p := range fresh[1:] {
 		table := s.find(tableStart)
 		switch {
 		case strings.HasPrefix(p, tableStart) && table >= 0:
 			s[table] = mergeTable(s[table], p)
-		case strings.HasPrefix(p, tableStart), strings.HasPrefix(p, stealStart), s[0] == missedHeading:
+		case strings.HasPrefix(p, tableStart), s[0] == missedHeading:
 			s = append(s, p)
 		}
 	}

@@ -14,14 +14,8 @@ import (
 // ManualHeading starts the part of the page that is maintained by hand, with the results of other tools.
 const ManualHeading = "\n## Other measurements\n"
 
-// overviewHeading ends the first part of a page, if that is maintained by hand too.
-const (
-	title           = "# Performance\n"
-	overviewHeading = "\n## Overview\n"
-)
-
-// WriteReport writes the page and the chart to dir. It keeps an existing page's text up to its overview, and from ManualHeading on. If
-// the run was partial, it only updates the rows of an existing page.
+// WriteReport writes the page and the chart to dir. It keeps an existing page's text from ManualHeading on. If the run was partial, it
+// only updates the rows of an existing page.
 func WriteReport(dir string, rows []*bench.Row, reasons string, partial bool) error {
 	const chartName = "performance.svg"
 	path := filepath.Join(dir, "performance.md")
@@ -29,12 +23,9 @@ func WriteReport(dir string, rows []*bench.Row, reasons string, partial bool) er
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	old, lead := string(text), title
-	if before, after, ok := strings.Cut(old, overviewHeading); ok {
-		old, lead = title+after, before+overviewHeading
-	}
+	old := string(text)
 	write := func(page string) error {
-		return os.WriteFile(path, []byte(lead+strings.TrimPrefix(page, title)), 0o644) //nolint:gosec // public documentation
+		return os.WriteFile(path, []byte(page), 0o644) //nolint:gosec // public documentation
 	}
 	var page, chart bytes.Buffer
 	if err := errors.Join(bench.WriteMarkdown(&page, rows, chartName, reasons), bench.WriteSVG(&chart, rows)); err != nil {
