@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"syscall"
 
@@ -49,7 +50,7 @@ func devCommand(c *cli.CLI) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "dev", Short: "Run a broker with all services and the console, for development", Args: cli.Args(cobra.NoArgs),
 		Long: "Runs a broker, a Connect worker, the delay and dead-letter services, a schema registry and the web console,\n" +
-			"and prints the console's address. There are no logins, so it listens only on the loopback interface. It has\n" +
+			"and prints the addresses of the console and the broker. There are no logins, so it listens only on loopback. It has\n" +
 			"its own data directory, and ignores WEIR_ and KAFKA_ environment variables.",
 		Example: "  weir dev\n  weir dev --demo\n  weir dev --data ./data --free-ports",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -119,8 +120,21 @@ func (f *devFlags) run(ctx context.Context, c *cli.CLI) error {
 			return nil
 		}
 		c.Noticef("weir is ready: open %s\ndata in %s\n", services.Console.URL, f.data)
+		f.printNextSteps(c, node.ClientAddr())
 		return nil
 	})
+}
+
+// printNextSteps prints the broker's address, and commands to try in another terminal.
+func (f *devFlags) printNextSteps(c *cli.CLI, addr string) {
+	c.Noticef("the broker is on %s; try this in another terminal:\n", addr)
+	weir := cli.ShellQuote(os.Args[0])
+	if f.demo {
+		c.Noticef("  %s streams list -b %s\n  %[1]s group list -b %[2]s\n", weir, addr)
+		return
+	}
+	c.Noticef("  echo hello | %s produce greetings -b %s\n  %[1]s consume greetings -b %[2]s\n", weir, addr)
+	c.Noticef("for a sample pipeline, start again with --demo\n")
 }
 
 // startDemo runs the demo in a group, and returns a channel that is closed once it is set up.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -95,7 +96,7 @@ func DescribeGroups(ctx context.Context, client *kgo.Client, names ...string) ([
 	for _, g := range groups {
 		switch {
 		case errors.Is(g.Err, kerr.GroupIDNotFound):
-			return nil, fmt.Errorf("group %s %w; weir group list shows those that do", g.Name, ErrNotFound)
+			return nil, notFound("group", g.Name, GroupHint(ctx, kadm.NewClient(client), g.Name), "weir group list shows those that do")
 		case g.Err != nil:
 			return nil, fmt.Errorf("group %s: %w", g.Name, g.Err)
 		}

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,7 +59,7 @@ func ResetTarget(ctx context.Context, adm *kadm.Client, name string, topics []st
 			return nil, fmt.Errorf("group %s: %w", name, err)
 		}
 		if len(committed) == 0 {
-			return nil, fmt.Errorf("group %s %w; specify topics with --topic", name, ErrNoCommits)
+			return nil, fmt.Errorf("group %s %w; %s", name, ErrNoCommits, cmp.Or(GroupHint(ctx, adm, name), "specify topics with --topic"))
 		}
 		topics = slices.Sorted(maps.Keys(committed))
 	}

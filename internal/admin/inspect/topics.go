@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // TopicSummary is one entry in a list of topics.
@@ -60,12 +62,32 @@ func TopicMetadata(ctx context.Context, adm *kadm.Client, topics ...string) (kad
 	}
 	for _, name := range topics {
 		if err := found[name].Err; errors.Is(err, kerr.UnknownTopicOrPartition) {
-			return nil, fmt.Errorf("topic %s %w; create it with: weir topic create %s", name, ErrNotFound, name)
+			return nil, notFound("topic", name, TopicHint(ctx, adm, name), "create it with: weir topic create "+name)
 		} else if err != nil {
 			return nil, fmt.Errorf("topic %s: %w", name, err)
 		}
 	}
 	return found, nil
+}
+
+// CreatedByApps reports for each topic whether it sets message.timestamp.type to CreateTime, as Weir and Kafka Streams do for
+// all internal topics of an app. If some topics cannot be described, it returns the others with the error.
+func CreatedByApps(ctx context.Context, adm *kadm.Client, topics []string) (map[string]bool, error) {
+	configs, err := adm.DescribeTopicConfigs(ctx, topics...)
+	if err != nil {
+		return nil, fmt.Errorf("describe topic configurations: %w", err)
+	}
+	found := map[string]bool{}
+	for _, t := range configs {
+		if t.Err != nil {
+			err = fmt.Errorf("describe the configuration of topic %s: %w", t.Name, t.Err)
+			continue
+		}
+		found[t.Name] = slices.ContainsFunc(t.Configs, func(c kadm.Config) bool {
+			return c.Key == "message.timestamp.type" && c.MaybeValue() == "CreateTime" && c.Source == kmsg.ConfigSourceDynamicTopicConfig
+		})
+	}
+	return found, err
 }
 
 // DescribeTopics returns the partitions, offsets and configs of topics, sorted by name.

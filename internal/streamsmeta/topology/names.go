@@ -15,10 +15,22 @@ var (
 	storePart   = regexp.MustCompile(`-(members|rows|combined)$`)
 	secondStore = regexp.MustCompile(` \((members|members of rows|ranked rows)\)$`) // its kind
 	foreignPart = regexp.MustCompile(`-subscription-(store|store-versions|registration-topic|response-topic)$`)
+
+	internalSuffix = regexp.MustCompile(`-(changelog|repartition|subscription-(registration|response)-topic)$`)
+	foreignTopic   = regexp.MustCompile(`-KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d{10}-topic$`)
 )
 
 // LooksGenerated reports whether a name has the form of a generated name.
 func LooksGenerated(name string) bool { return numbered.MatchString(name) }
+
+// LooksInternal reports whether topic is named like a changelog or repartition topic of an application.
+func LooksInternal(app, topic string) bool {
+	rest, ok := strings.CutPrefix(topic, app)
+	return ok && strings.HasPrefix(rest, "-") && (internalSuffix.MatchString(rest) || foreignTopic.MatchString(rest))
+}
+
+// TrimInternalSuffix removes an ending such as -changelog from the name of a topic.
+func TrimInternalSuffix(topic string) string { return internalSuffix.ReplaceAllString(topic, "") }
 
 // JoinStore parses the generated name of a stream-stream join store. It returns which store it is (0 left, 1 right,
 // 2 unmatched records) and the number of the join.

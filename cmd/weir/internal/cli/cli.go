@@ -41,6 +41,13 @@ func (s Streams) Noticef(format string, args ...any) {
 	_, _ = fmt.Fprintf(s.Err, format, args...) // there is nowhere to report a failure of standard error
 }
 
+// WarnOfTypo warns of a name that does not exist, if there is a hint at the one that was meant. It is for a command that goes on.
+func (s Streams) WarnOfTypo(kind, name, hint string) {
+	if hint != "" {
+		s.Noticef("warning: %s %s does not exist; %s\n", kind, Escape(name), Escape(hint))
+	}
+}
+
 // RecordValue returns a file's contents as a record value, and warns about bytes that an editor may have added.
 func (s Streams) RecordValue(file string, raw []byte) []byte {
 	value, warnings := textfile.RecordValue(raw)

@@ -127,6 +127,7 @@ func (c *CLI) Cluster() (kafka.Cluster, error) {
 	if err != nil {
 		return kafka.Cluster{}, err
 	}
+	c.warnOfMisspelledKeys(properties)
 	cluster, err := kafka.FromProperties(properties, os.ReadFile)
 	if err != nil {
 		if c.commandConfig == "" && os.Getenv(config.EnvCommandConfig) != "" {
@@ -140,6 +141,15 @@ func (c *CLI) Cluster() (kafka.Cluster, error) {
 	}
 	c.cluster, c.clusterProperties = &cluster, properties
 	return cluster, nil
+}
+
+// warnOfMisspelledKeys looks for the keys without which a connection fails. Others are ignored, since the file may be a Java client's.
+func (c *CLI) warnOfMisspelledKeys(properties map[string]string) {
+	known := strings.Fields(bootstrapKey + " " + registryKey + ` security.protocol sasl.mechanism sasl.jaas.config sasl.username sasl.password
+		ssl.truststore.location ssl.truststore.password ssl.keystore.location ssl.keystore.password ssl.key.password`)
+	for _, key := range slices.Sorted(maps.Keys(properties)) {
+		c.WarnOfTypo("client property", key, config.DidYouMean(key, known))
+	}
 }
 
 // ClusterProperties returns the properties from which [CLI.Cluster] was made.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weirstream/weir/internal/config/units"
 	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
@@ -24,7 +25,7 @@ func Run(ctx context.Context, args []string, s Streams, commands func(*CLI) []*c
 	root.SetIn(s.In)
 	root.SetOut(s.Out)
 	root.SetErr(s.Err)
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usageError{explainFlag(cmd, err, args)} })
 	root.PersistentFlags().StringVarP(&c.Output, "output", "o", "text", "output format: text or json")
 	root.PersistentPreRunE = func(*cobra.Command, []string) error {
 		if c.Output != "text" && c.Output != "json" {
@@ -32,6 +33,7 @@ func Run(ctx context.Context, args []string, s Streams, commands func(*CLI) []*c
 		}
 		return nil
 	}
+	acceptKafkaFlags(root, kafkaFlags())
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return 0
@@ -118,7 +120,7 @@ func subcommandNames(cmd *cobra.Command) string {
 	return strings.Join(out, ", ")
 }
 
-// KeyValues parses the key=value arguments of a flag.
+// KeyValues parses the key=value arguments of a flag that sets configs. Durations and sizes may have units.
 func KeyValues(flag string, pairs []string) (map[string]*string, error) {
 	out := map[string]*string{}
 	for _, pair := range pairs {
@@ -126,7 +128,7 @@ func KeyValues(flag string, pairs []string) (map[string]*string, error) {
 		if !ok || key == "" {
 			return nil, Usagef("%s %s: want key=value", flag, pair)
 		}
-		out[key] = &value
+		out[key] = new(units.Remove(key, value))
 	}
 	return out, nil
 }

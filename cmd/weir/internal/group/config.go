@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/config"
 )
 
 var errNoConfigs = errors.New("the broker has no group configs; they need a newer version of Weir, or Apache Kafka 4")
@@ -30,6 +32,7 @@ func groupConfig(c *cli.CLI) *cobra.Command {
 		Use: "config NAME", Short: "Show the configs of a consumer group or share group", Args: cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, groups []string) error {
 			return c.WithClient(cmd, func(client *kgo.Client) error {
+				warnOfTypo(cmd.Context(), c, client, groups[0])
 				configs, err := describeConfigs(cmd.Context(), client, groups[0])
 				if err != nil {
 					return fmt.Errorf("group %s: %w", groups[0], err)
@@ -56,8 +59,8 @@ func describeConfigs(ctx context.Context, client *kgo.Client, group string) (row
 		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
 			return nil, cli.WithMessage(err, textOf(r.ErrorMessage))
 		}
-		for _, config := range r.Configs {
-			rows = append(rows, configRow{config.Name, textOf(config.Value), cmp.Or(sources[config.Source], "broker")})
+		for _, entry := range r.Configs {
+			rows = append(rows, configRow{entry.Name, textOf(entry.Value), cmp.Or(sources[entry.Source], "broker")})
 		}
 	}
 	if len(rows) == 0 {
@@ -89,6 +92,9 @@ func deadLetterProblem(ctx context.Context, client *kgo.Client, topic string) st
 	described, _ := kadm.NewClient(client).DescribeTopicConfigs(ctx, topic) // the user may lack the ACL
 	for _, t := range described {
 		if errors.Is(t.Err, kerr.UnknownTopicOrPartition) {
+			if hint := inspect.TopicHint(ctx, kadm.NewClient(client), topic); hint != "" {
+				return "does not exist (" + hint + ")"
+			}
 			return "does not exist; unless the brokers create it, do so with -c " + deadLetterEnableKey + "=true"
 		}
 		for _, c := range t.Configs {
@@ -117,6 +123,8 @@ func groupAlter(c *cli.CLI) *cobra.Command {
 				return cli.Usagef("nothing to change; specify --config or --delete-config")
 			}
 			return c.WithClient(cmd, func(client *kgo.Client) error {
+				warnOfTypo(cmd.Context(), c, client, groups[0])
+				warnOfUnknownKeys(cmd.Context(), c, client, groups[0], unset)
 				err := alterConfigs(cmd.Context(), client, groups[0], changes, unset)
 				if topic := textOf(changes[deadLetterTopicKey]); err == nil && topic != "" {
 					if problem := deadLetterProblem(cmd.Context(), client, topic); problem != "" {
@@ -130,6 +138,21 @@ func groupAlter(c *cli.CLI) *cobra.Command {
 	cmd.Flags().StringArrayVarP(&set, "config", "c", nil, "key=value to set, repeatable")
 	cmd.Flags().StringArrayVar(&unset, "delete-config", nil, "key to reset to its default, repeatable")
 	return cmd
+}
+
+// warnOfUnknownKeys checks the keys of --delete-config. A broker reports success for a misspelled one.
+func warnOfUnknownKeys(ctx context.Context, c *cli.CLI, client *kgo.Client, group string, keys []string) {
+	if len(keys) == 0 {
+		return
+	}
+	rows, _ := describeConfigs(ctx, client, group) // the user may lack the ACL
+	var known []string
+	for _, r := range rows {
+		known = append(known, r.Key)
+	}
+	for _, key := range keys {
+		c.WarnOfTypo("config", key, config.DidYouMean(key, known))
+	}
 }
 
 func alterConfigs(ctx context.Context, client *kgo.Client, group string, set map[string]*string, unset []string) error {

@@ -3,6 +3,7 @@ package group
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strconv"
 
@@ -101,6 +102,7 @@ func groupReset(c *cli.CLI) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				warnOfTypo(cmd.Context(), c, client, groups[0])
 				if err := printReset(c, target, execute); err != nil || !execute {
 					return err
 				}
@@ -119,6 +121,11 @@ func groupReset(c *cli.CLI) *cobra.Command {
 		panic("bug: " + err.Error())
 	}
 	return cmd
+}
+
+// warnOfTypo is for the commands that also accept a group that does not exist yet.
+func warnOfTypo(ctx context.Context, c *cli.CLI, client *kgo.Client, group string) {
+	c.WarnOfTypo("group", group, inspect.GroupHint(ctx, kadm.NewClient(client), group))
 }
 
 type resetRow struct {
@@ -153,7 +160,7 @@ func groupDelete(c *cli.CLI) *cobra.Command {
 				}
 				results := map[string]error{}
 				for name, r := range deleted {
-					results[name] = r.Err
+					results[name] = inspect.WithHint(cmd.Context(), adm, name, r.Err)
 				}
 				return c.Report("deleted", results)
 			})

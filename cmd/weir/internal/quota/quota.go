@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/config/units"
 )
 
 const help = `The quotas of a user, a client id, or a client id of one user apply on each broker:
@@ -26,6 +28,10 @@ const help = `The quotas of a user, a client id, or a client id of one user appl
 The quota of an IP address is:
   connection_creation_rate  new connections per second
 A default applies to each user, client id or address that has no quota of its own.`
+
+func quotaKeys() []string {
+	return []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate"}
+}
 
 // Command returns weir quota.
 func Command(c *cli.CLI) *cobra.Command {
@@ -74,10 +80,11 @@ func quotaSet(c *cli.CLI) *cobra.Command {
 		var ops []kadm.AlterClientQuotaOp
 		for _, pair := range pairs {
 			key, text, _ := strings.Cut(pair, "=")
-			value, err := strconv.ParseFloat(text, 64)
+			value, err := strconv.ParseFloat(units.Remove(key, text), 64)
 			if err != nil {
 				return cli.Usagef("%q is not KEY=NUMBER, such as producer_byte_rate=1048576", pair)
 			}
+			c.WarnOfTypo("quota", key, config.DidYouMean(key, quotaKeys()))
 			ops = append(ops, kadm.AlterClientQuotaOp{Key: key, Value: value})
 		}
 		return c.Admin(cmd, func(adm *kadm.Client) error { return alter(cmd.Context(), c, adm, "updated", e, ops) })
@@ -121,7 +128,7 @@ func removals(found []quota, keys []string) (ops []kadm.AlterClientQuotaOp, _ er
 	}
 	for _, key := range keys {
 		if _, ok := found[0].Values[key]; !ok {
-			return nil, fmt.Errorf("%s is not set", key)
+			return nil, cli.WithMessage(fmt.Errorf("%s is not set", key), config.DidYouMean(key, quotaKeys()))
 		}
 		ops = append(ops, kadm.AlterClientQuotaOp{Key: key, Remove: true})
 	}

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/streamsmeta/topology"
@@ -64,8 +64,8 @@ func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to inspect.P
 	p.addResize(app, topics)
 	p.addTopics(topics, e, o)
 	if len(p.Delete)+len(p.Undecided)+len(e.read)+len(members) == 0 {
-		return nil, fmt.Errorf("application %s has no internal topics and no offsets; weir group list shows the ids that are in use",
-			app.ID)
+		return nil, fmt.Errorf("application %s has no internal topics and no offsets; %s",
+			app.ID, cmp.Or(inspect.GroupHint(ctx, adm, app.ID), "weir group list shows the ids that are in use"))
 	}
 	inputs := p.inputs(topics, e)
 	if len(inputs) == 0 {
@@ -84,7 +84,7 @@ func makePlan(ctx context.Context, app *saved.App, o *resetOptions, to inspect.P
 
 func (p *plan) addTopics(topics kadm.TopicDetails, e *evidence, o *resetOptions) {
 	for _, t := range topics.Sorted() {
-		if !looksInternal(e.app, t.Topic) {
+		if !topology.LooksInternal(e.app, t.Topic) {
 			continue
 		}
 		v, reason := e.classify(t.Topic)
@@ -134,7 +134,7 @@ func collectEvidence(ctx context.Context, app *saved.App, topics []string) (*evi
 		if other, ok := strings.CutSuffix(topic, topology.TopicSuffix); ok {
 			e.otherApps = append(e.otherApps, other)
 		}
-		if looksInternal(app.ID, topic) {
+		if topology.LooksInternal(app.ID, topic) {
 			candidates = append(candidates, topic)
 		}
 	}
@@ -147,7 +147,7 @@ func collectEvidence(ctx context.Context, app *saved.App, topics []string) (*evi
 			}
 		}
 	}
-	if e.createdByApp, err = createdByApps(ctx, adm, candidates); err != nil {
+	if e.createdByApp, err = inspect.CreatedByApps(ctx, adm, candidates); err != nil {
 		return nil, err
 	}
 	e.unused, err = unusedTopics(ctx, adm, slices.DeleteFunc(candidates, func(topic string) bool { return !e.createdByApp[topic] }))
@@ -171,25 +171,6 @@ func unusedTopics(ctx context.Context, adm *kadm.Client, topics []string) (map[s
 		}
 	}
 	return unused, nil
-}
-
-// createdByApps finds the topics that set message.timestamp.type to CreateTime, as Weir
-// and Kafka Streams do for all internal topics.
-func createdByApps(ctx context.Context, adm *kadm.Client, topics []string) (map[string]bool, error) {
-	configs, err := adm.DescribeTopicConfigs(ctx, topics...)
-	if err != nil {
-		return nil, fmt.Errorf("describe topic configurations: %w", err)
-	}
-	found := map[string]bool{}
-	for _, t := range configs {
-		if t.Err != nil {
-			return nil, fmt.Errorf("describe the configuration of topic %s: %w", t.Name, t.Err)
-		}
-		found[t.Name] = slices.ContainsFunc(t.Configs, func(c kadm.Config) bool {
-			return c.Key == "message.timestamp.type" && c.MaybeValue() == "CreateTime" && c.Source == kmsg.ConfigSourceDynamicTopicConfig
-		})
-	}
-	return found, nil
 }
 
 // listGroups returns the names of all groups. It fails if the application's id is in use by another type of group, whose

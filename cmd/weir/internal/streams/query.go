@@ -102,6 +102,9 @@ func callInstance(cmd *cobra.Command, c *cli.CLI, app, path string, result any) 
 			return err
 		}
 		err = storequery.First(instances, call)
+		if len(instances) == 0 {
+			return cli.WithMessage(err, inspect.GroupHint(cmd.Context(), adm, app))
+		}
 		if refusal, ok := errors.AsType[*rest.Error](err); ok && refusal.Status == http.StatusUnauthorized {
 			return fmt.Errorf("the application needs a login; if you trust its address, add --url %s", cli.Escape(client.URL))
 		}

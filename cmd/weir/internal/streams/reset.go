@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 )
 
@@ -45,7 +46,7 @@ func reset(c *cli.CLI) *cobra.Command {
 				return err
 			}
 			for _, topic := range slices.Concat(o.remove, o.keep) {
-				if !looksInternal(args[0], topic) {
+				if !topology.LooksInternal(args[0], topic) {
 					return cli.Usagef("%s is not the name of an internal topic of %s", topic, args[0])
 				}
 			}

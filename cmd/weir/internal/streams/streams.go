@@ -2,14 +2,17 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/streamsmeta/topology/saved"
 )
 
@@ -53,8 +56,9 @@ func describe(c *cli.CLI) *cobra.Command {
 					return err
 				}
 				if s.Revision == 0 {
-					return fmt.Errorf("application %s has no saved topology; "+
-						"one with stores or repartition topics saves it when it runs", app.ID)
+					return fmt.Errorf("application %s has no saved topology; %s", app.ID,
+						cmp.Or(inspect.GroupHint(cmd.Context(), kadm.NewClient(app.Client), app.ID),
+							"one with stores or repartition topics saves it when it runs"))
 				}
 				var rows [][]string
 				for i := range s.Entries {

@@ -29,17 +29,9 @@ const (
 )
 
 var (
-	internalSuffix = regexp.MustCompile(`-(changelog|repartition|subscription-(registration|response)-topic)$`)
-	foreignTopic   = regexp.MustCompile(`-KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d{10}-topic$`)
-	generatedName  = regexp.MustCompile(`^(KSTREAM|KTABLE|COGROUPKSTREAM)-[A-Z-]+-\d{10}`)
-	tableStore     = regexp.MustCompile(`^(.*)-STATE-STORE-\d{10}$`)
+	generatedName = regexp.MustCompile(`^(KSTREAM|KTABLE|COGROUPKSTREAM)-[A-Z-]+-\d{10}`)
+	tableStore    = regexp.MustCompile(`^(.*)-STATE-STORE-\d{10}$`)
 )
-
-// looksInternal reports whether topic is named like an internal topic of the application.
-func looksInternal(app, topic string) bool {
-	rest, ok := strings.CutPrefix(topic, app)
-	return ok && strings.HasPrefix(rest, "-") && (internalSuffix.MatchString(rest) || foreignTopic.MatchString(rest))
-}
 
 // classify decides whether a topic that looks internal belongs to the application. A
 // name alone is ambiguous: shop-eu-totals-changelog may be the store eu-totals of the
@@ -66,7 +58,7 @@ func (e *evidence) classify(topic string) (v verdict, reason string) {
 // owner returns another application that is known to own the topic, or "".
 func (e *evidence) owner(topic string) string {
 	for _, other := range e.otherApps {
-		if len(other) > len(e.app) && looksInternal(other, topic) && !e.readsRepartition(topic) {
+		if len(other) > len(e.app) && topology.LooksInternal(other, topic) && !e.readsRepartition(topic) {
 			return other
 		}
 		if slices.ContainsFunc(e.prefixApps[other].Entries, func(entry topology.Entry) bool { return entry.Topic(other) == topic }) {
@@ -111,7 +103,7 @@ func (e *evidence) unsavedPrefixApp() string {
 // unambiguous reports whether a topic's name cannot belong to a longer application ID, or is derived from a topic
 // that the application reads.
 func (e *evidence) unambiguous(topic string) bool {
-	name := strings.TrimPrefix(internalSuffix.ReplaceAllString(topic[len(e.app):], ""), "-")
+	name := strings.TrimPrefix(topology.TrimInternalSuffix(topic[len(e.app):]), "-")
 	table := tableStore.FindStringSubmatch(name)
 	return !strings.Contains(name, "-") || generatedName.MatchString(name) ||
 		table != nil && slices.Contains(e.read, table[1]) || slices.Contains(e.read, e.app+"-"+name+"-repartition")

@@ -2,6 +2,7 @@
 package topic
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -54,7 +56,7 @@ func topicCreate(c *cli.CLI) *cobra.Command {
 	}
 	cmd.Flags().Int32VarP(&partitions, "partitions", "p", -1, "partitions of each topic; -1 is the broker's default")
 	cmd.Flags().Int16VarP(&replicas, "replicas", "r", -1, "replication factor; -1 is the broker's default")
-	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "key=value, repeatable")
+	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "key=value, repeatable; a value may have a unit, as in retention.ms=7d")
 	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "do not fail if a topic already exists")
 	return cmd
 }
@@ -129,14 +131,33 @@ func topicAlter(c *cli.CLI) *cobra.Command {
 				return cli.Usagef("%w", errNoChanges)
 			}
 			return c.Admin(cmd, func(adm *kadm.Client) error {
-				return c.Report("altered", map[string]error{topics[0]: kafka.AlterTopic(cmd.Context(), adm, topics[0], partitions, changes, unset)})
+				warnOfUnknownKeys(cmd.Context(), c, adm, topics[0], unset)
+				err := kafka.AlterTopic(cmd.Context(), adm, topics[0], partitions, changes, unset)
+				return c.Report("altered", map[string]error{topics[0]: inspect.WithHint(cmd.Context(), adm, topics[0], err)})
 			})
 		},
 	}
 	cmd.Flags().IntVarP(&partitions, "partitions", "p", 0, "the new number of partitions, more than before")
-	cmd.Flags().StringArrayVarP(&set, "config", "c", nil, "key=value to set, repeatable")
+	cmd.Flags().StringArrayVarP(&set, "config", "c", nil, "key=value to set, repeatable; a value may have a unit, as in retention.ms=7d")
 	cmd.Flags().StringArrayVar(&unset, "delete-config", nil, "key to reset to its default, repeatable")
 	return cmd
+}
+
+// warnOfUnknownKeys checks the keys of --delete-config. A broker reports success for a misspelled one.
+func warnOfUnknownKeys(ctx context.Context, c *cli.CLI, adm *kadm.Client, topic string, keys []string) {
+	if len(keys) == 0 {
+		return
+	}
+	described, _ := adm.DescribeTopicConfigs(ctx, topic) // the user may lack the ACL
+	var known []string
+	for _, t := range described {
+		for _, entry := range t.Configs {
+			known = append(known, entry.Key)
+		}
+	}
+	for _, key := range keys {
+		c.WarnOfTypo("config", key, config.DidYouMean(key, known))
+	}
 }
 
 func topicDelete(c *cli.CLI) *cobra.Command {
@@ -154,7 +175,7 @@ func topicDelete(c *cli.CLI) *cobra.Command {
 				}
 				results := map[string]error{}
 				for name, r := range deleted {
-					results[name] = cli.WithMessage(r.Err, r.ErrMessage)
+					results[name] = inspect.WithHint(cmd.Context(), adm, name, cli.WithMessage(r.Err, r.ErrMessage))
 				}
 				return c.Report("deleted", results)
 			})
