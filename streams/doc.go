@@ -22,4 +22,5 @@
 // [Stream.To] and [Stream.ToTable] take two more things for a tombstone: a nil pointer, and the zero value that the function of a
 // map or flat map returned for a tombstone. Aggregations, joins and processors receive both as live records. [MapNullable] tests
 // for tombstones and makes them, [Stream.DropTombstones] drops them, and [DeleteWhen] deletes the rows of an aggregation.
+// A nil map or slice is an empty value, and no tombstone.
 package streams

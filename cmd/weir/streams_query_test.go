@@ -52,6 +52,7 @@ func TestStreamsQuery(t *testing.T) {
 	must(t, json.Unmarshal(f.weir(0, `"key":"b"`, "query", "app", "by-value", "--limit", "1", "--reverse", "-o", "json"), &page))
 	f.weir(0, `"rows":[{"key":"a"`, "query", "app", "by-value", "--reverse", "--cursor="+page.Next, "-o", "json")
 	f.weir(1, "no store none", "query", "app", "none")
+	f.weir(1, "did you mean by-value?", "query", "app", "by-vlaue")
 	f.weir(1, "either a key or a range", "query", "app", "by-value", "a", "--to", "b")
 	f.weir(2, "--until soon", "query", "app", "by-value", "--until", "soon")
 	f.weir(2, "is empty", "query", "app", "")

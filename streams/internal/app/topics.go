@@ -53,7 +53,7 @@ func (a *App) prepare(ctx context.Context, admin runtime.Admin) (*runtime.Setup,
 	setup, err := runtime.Prepare(ctx, admin, a.config.ApplicationID, a.topology.Graph(), o)
 	switch {
 	case errors.Is(err, graph.ErrNoTopic) && ctx.Err() == nil:
-		return nil, fmt.Errorf("%w; create it, or set Config.WaitForSources", err)
+		return nil, fmt.Errorf("%w; create it, or set Config.WaitForSources if a connector or producer will", err)
 	case err != nil:
 		return nil, err
 	case a.State() == Waiting:

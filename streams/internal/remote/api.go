@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -11,8 +12,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/storequery"
 	"github.com/weirstream/weir/statestore"
 	"github.com/weirstream/weir/streams/internal/graph"
@@ -64,7 +67,10 @@ func kindName(k graph.StoreKind) string {
 	}[k].String()
 }
 
-func (a api) list(r *http.Request) (any, error) {
+func (a api) list(r *http.Request) (any, error) { return a.readable(r) }
+
+// readable returns the stores that the caller may read.
+func (a api) readable(r *http.Request) (storequery.Stores, error) {
 	byTopic := map[string]storequery.Store{}
 	for i := range a.o.Graph.Subtopologies {
 		for _, s := range a.o.Graph.Subtopologies[i].Stores {
@@ -82,12 +88,22 @@ func (a api) list(r *http.Request) (any, error) {
 	return stores, err
 }
 
+func (a api) noStore(r *http.Request, name string) error {
+	stores, _ := a.readable(r) // the hint is optional
+	var names []string
+	for _, s := range stores.Items {
+		names = append(names, s.Name)
+	}
+	err := fmt.Errorf("the application %s has no store %s that can be queried", a.o.ApplicationID, name)
+	return rest.Errorf(http.StatusNotFound, "%v", kafka.WithMessage(err, config.DidYouMean(name, names)))
+}
+
 func (a api) page(r *http.Request) (any, error) {
 	name := r.PathValue("store")
 	store, _, exists := a.store(name)
 	codecs, known := a.codecs[name]
 	if !exists || !known {
-		return nil, rest.Errorf(http.StatusNotFound, "the application %s has no store %s that can be queried", a.o.ApplicationID, name)
+		return nil, a.noStore(r, name)
 	}
 	topic, _ := a.Changelog(name)
 	q, err := parseQuery(r.URL.RawQuery, func(text string) ([]byte, error) { return parse(codecs.Key, topic, text) })

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/streams/internal/graph"
 )
@@ -71,6 +72,9 @@ func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 			s.markNew(before)
 			return s, s.findAdded(ctx, admin, g, o)
 		case isMissing && o.OnMissing != nil:
+			if !waiting {
+				warnOfTypo(ctx, admin, o.Log, missing)
+			}
 			waiting = true
 			o.OnMissing(missing.topics)
 		case waiting && errors.Is(err, ErrRetry) && ctx.Err() == nil:
@@ -79,7 +83,7 @@ func Prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 			return nil, err
 		case time.Now().Before(deadline):
 		case !created(ctx, admin, g):
-			return nil, err
+			return nil, missing.withHint(ctx, admin)
 		default:
 			o.Log.Warn("source topics exist, but a broker does not know them yet", slog.Any("error", err))
 		}
@@ -105,6 +109,32 @@ type missingError struct {
 
 // Unwrap returns the error.
 func (e *missingError) Unwrap() error { return e.error }
+
+// withHint returns the error with "did you mean", if the name of a missing topic is close to one that exists.
+func (e *missingError) withHint(ctx context.Context, admin Admin) error {
+	if hint := e.hint(ctx, admin); hint != "" {
+		return fmt.Errorf("%w (%s)", e, hint)
+	}
+	return e
+}
+
+func (e *missingError) hint(ctx context.Context, admin Admin) string {
+	all, _ := admin.AllTopics(ctx) // the hint is optional
+	names := slices.Sorted(maps.Keys(all))
+	for _, topic := range e.topics {
+		if hint := config.DidYouMean(topic, names); hint != "" {
+			return hint
+		}
+	}
+	return ""
+}
+
+// warnOfTypo is for an application that starts to wait, which it would do forever for a misspelled topic.
+func warnOfTypo(ctx context.Context, admin Admin, log *slog.Logger, e *missingError) {
+	if hint := e.hint(ctx, admin); hint != "" {
+		log.Warn("a missing source topic may be misspelled", slog.Any("topics", e.topics), slog.String("hint", hint))
+	}
+}
 
 // existingSources returns the source topics that exist before the application waits for any or creates any. It returns nil
 // if it does neither.
@@ -297,9 +327,9 @@ func internalTopics(topics []graph.InternalTopic, overrides map[string]string) [
 		if t.Partitions == 0 {
 			continue // nothing writes it yet
 		}
-		config := maps.Clone(t.Config)
-		maps.Copy(config, overrides)
-		wanted = append(wanted, Topic{Name: t.Name, Partitions: t.Partitions, Config: config})
+		merged := maps.Clone(t.Config)
+		maps.Copy(merged, overrides)
+		wanted = append(wanted, Topic{Name: t.Name, Partitions: t.Partitions, Config: merged})
 	}
 	return wanted
 }
