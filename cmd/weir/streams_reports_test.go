@@ -158,6 +158,18 @@ func TestAnAppThatCannotStartReportsWhyUnlessDisabled(t *testing.T) {
 	s.weir(0, "the inputs of a join are not co-partitioned", "why", "app")
 }
 
+func TestWhyKnowsOfOutputWhileTheRateIsZero(t *testing.T) {
+	t.Parallel()
+	s := newStreamsFixture(t)
+	must(t, appreport.CreateTopic(t.Context(), s.cl))
+	s.produce(event(0, 1))
+	b := streams.NewBuilder()
+	streams.From(b, "in", serde.String(), serde.String()).To("out", serde.String(), serde.String())
+	s.runReporting(b, func(*streams.Config) {})
+	s.awaitReport(func(a *appreport.App) bool { return a.Instances[0].OutputMs > 0 && a.OutRate == 0 })
+	s.weir(0, "info: There is output: the app last wrote to out ", "why", "app")
+}
+
 func TestWhyExplainsAPlainGroup(t *testing.T) {
 	t.Parallel()
 	s := newStreamsFixture(t)

@@ -3,9 +3,11 @@ package why
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
+	"github.com/weirstream/weir/internal/streamsmeta/topology"
 )
 
 func instances(f *Facts) (found []Finding) {
@@ -162,15 +164,16 @@ func tasks(f *Facts) (found []Finding) {
 				Advice: "If this lasts, the application's log says what it is waiting for.",
 			})
 		default:
-			found = append(found, waiting(&t)...)
+			found = append(found, f.waiting(&t)...)
 		}
 	}
 	return found
 }
 
-func waiting(t *appreport.Task) (found []Finding) {
+func (f *Facts) waiting(t *appreport.Task) (found []Finding) {
 	for _, in := range t.Inputs {
-		x, name := Finding{Kind: Waiting, Severity: Warning, Task: t.ID, Topic: in.Topic, Partition: &in.Partition}, inputName(in)
+		x := Finding{Kind: Waiting, Severity: Warning, Task: t.ID, Topic: in.Topic, Partition: &in.Partition}
+		name := f.label(in.Topic, in.Partition)
 		switch in.Waiting {
 		case appreport.AwaitsFetch:
 			x.Text = fmt.Sprintf("%s holds back the stream time of task %s. The task processes its inputs in timestamp order, "+
@@ -190,6 +193,18 @@ func waiting(t *appreport.Task) (found []Finding) {
 }
 
 func inputName(in appreport.Input) string { return partitionName(in.Topic, in.Partition) }
+
+// label names an input partition. The generated name of a repartition topic says little, so it adds the call that made the topic.
+func (f *Facts) label(topic string, partition int32) string {
+	if f.App != nil && topology.LooksGenerated(topic) {
+		for _, n := range f.nodes() {
+			if n.Internal && n.SinkTopic == topic && n.Call != "" {
+				return fmt.Sprintf("%s (the repartition topic of %s at %s)", partitionName(topic, partition), n.Call, n.Pos)
+			}
+		}
+	}
+	return partitionName(topic, partition)
+}
 
 func drops(f *Facts) (found []Finding) {
 	byName := f.App.OperatorsByName()
@@ -284,19 +299,46 @@ func (f *Facts) cachedStores() map[string]bool {
 	return cached
 }
 
+// flowing says that there is output. The rate is 0 in most seconds if the input is light, or if results wait for a commit.
 func flowing(f *Facts) []Finding {
-	if f.App.OutRate == 0 {
+	if !f.hasOutput() {
 		return nil
 	}
 	byName, sinks := f.App.OperatorsByName(), []string(nil)
 	for _, n := range f.nodes() {
-		if n.Type == appreport.Sink && !n.Internal && byName[n.Name].OutRate > 0 {
+		if o := byName[n.Name]; n.Type == appreport.Sink && !n.Internal && (o.OutRate > 0 || f.App.OutRate == 0 && o.Out > 0) {
 			sinks = append(sinks, n.SinkTopic)
 		}
 	}
 	slices.Sort(sinks)
-	return []Finding{{
-		Kind: Flowing, Severity: Info,
-		Text: fmt.Sprintf("There is output: the app writes %.0f records a second to %s.", f.App.OutRate, list(slices.Compact(sinks))),
-	}}
+	to := cmp.Or(list(slices.Compact(sinks)), "its output")
+	text := fmt.Sprintf("There is output: the app last wrote to %s %s ago.", to, span(max(f.Now.UnixMilli()-f.outputMs(), 1000)))
+	if f.App.OutRate > 0 {
+		text = fmt.Sprintf("There is output: the app writes %s a second to %s.", count(max(int64(math.Round(f.App.OutRate)), 1), "record"), to)
+	}
+	return []Finding{{Kind: Flowing, Severity: Info, Text: text}}
+}
+
+// hasOutput reports whether an app is writing, or has written within the time that a healthy one may pause, and nothing has
+// stopped since.
+func (f *Facts) hasOutput() bool {
+	switch {
+	case f.App == nil:
+		return false
+	case f.App.OutRate > 0:
+		return true
+	case f.outputMs() == 0 || f.Now.UnixMilli()-f.outputMs() >= quietInput.Milliseconds()+f.settings().CommitIntervalMs:
+		return false
+	}
+	return !slices.ContainsFunc(slices.Concat(instances(f), tasks(f)), func(x Finding) bool { return x.Severity == Problem })
+}
+
+// outputMs returns when a live instance last wrote, or 0.
+func (f *Facts) outputMs() (ms int64) {
+	for i := range f.App.Instances {
+		if r := &f.App.Instances[i]; r.Live() {
+			ms = max(ms, r.OutputMs)
+		}
+	}
+	return ms
 }

@@ -204,6 +204,7 @@ func noInput(f *Facts) []Finding {
 		}
 		newest, records = max(newest, p.NewestMs), records+p.End-p.Start
 	}
+	inputs = f.withoutInternal(inputs)
 	x := Finding{
 		Kind: NoInput, Severity: Info, Topic: inputs[0].Topic, Command: append([]string{"weir", "topic", "describe"}, topics(inputs)...),
 		Text:   fmt.Sprintf("There is no new input: all records of %s have been read.", list(topics(inputs))),
@@ -219,11 +220,22 @@ func noInput(f *Facts) []Finding {
 		x.Advice = "Check that the producers are running, and that they write to this cluster and topic."
 	case newest >= 0:
 		x.Text += fmt.Sprintf(" The newest timestamp is %s, %s ago.", moment(newest), f.since(newest))
-		if f.Now.Sub(time.UnixMilli(newest)) >= quietInput {
+		if f.Now.Sub(time.UnixMilli(newest)) >= quietInput && !f.hasOutput() { // the timestamps may be from the past
 			x.Severity = Warning
 		}
 	}
 	return []Finding{x}
+}
+
+// withoutInternal returns the inputs that users produce to, or all if it cannot tell.
+func (f *Facts) withoutInternal(inputs []Partition) []Partition {
+	if f.App == nil || f.App.Topology == nil {
+		return inputs
+	}
+	if own := slices.DeleteFunc(slices.Clone(inputs), func(p Partition) bool { return f.internal(p.Topic) }); len(own) > 0 {
+		return own
+	}
+	return inputs
 }
 
 func lag(f *Facts) []Finding {
@@ -238,9 +250,11 @@ func lag(f *Facts) []Finding {
 	if f.running() {
 		worst := slices.MaxFunc(inputs, func(a, b Partition) int { return cmp.Compare(a.Lag, b.Lag) })
 		x.Topic, x.Partition = worst.Topic, &worst.Partition
-		x.Text += fmt.Sprintf(" It is largest in %s, with %d.", worst.name(), worst.Lag)
+		x.Text += fmt.Sprintf(" It is largest in %s, with %d.", f.label(worst.Topic, worst.Partition), worst.Lag)
 		x.Advice = "If it does not shrink, the member that has this partition is stuck, too slow, or does not commit."
-		if f.shareGroup() {
+		if f.hasOutput() {
+			x.Advice = "Some lag is normal while records arrive. If it keeps growing, the task that has this partition is too slow."
+		} else if f.shareGroup() {
 			x.Advice = "If it does not shrink, the members are too slow, or do not acknowledge their records. " +
 				"A share group can have more members than partitions."
 		}

@@ -81,7 +81,7 @@ func (f *Facts) internal(topic string) bool {
 func (f *Facts) heldBack(w taskWindow, ahead int64) Finding {
 	var inputs []string
 	for _, in := range w.task.Inputs {
-		inputs = append(inputs, inputName(in))
+		inputs = append(inputs, f.label(in.Topic, in.Partition))
 	}
 	text := fmt.Sprintf("%s holds stream time back: it has no new records for %s, so task %s stays at %s",
 		list(inputs), w.label, w.task.ID, moment(w.NowMs))
@@ -151,7 +151,7 @@ func watermarks(f *Facts) (found []Finding) {
 }
 
 func (f *Facts) holderText(h *appreport.Holder) string {
-	switch input := partitionName(h.Topic, h.Partition); {
+	switch input := f.label(h.Topic, h.Partition); {
 	case h.Operator != "":
 		return f.App.Sites()[h.Operator].Label(h.Operator) + " has yet to forward older results."
 	case h.Reason == appreport.Held:
@@ -179,7 +179,7 @@ func fastClock(f *Facts) []Finding {
 			found = []Finding{{
 				Kind: MovedTime, Severity: Problem, Task: t.ID, Topic: in.Topic, Partition: &in.Partition,
 				Text: fmt.Sprintf("The record at offset %d of %s moved time to %s, which is %s ahead of a record after it.",
-					in.Ahead.Offset, inputName(in), moment(in.Ahead.TimeMs), span(lead)),
+					in.Ahead.Offset, f.label(in.Topic, in.Partition), moment(in.Ahead.TimeMs), span(lead)),
 				Advice: "If its producer's clock is fast, fix the clock, or reject such timestamps in TimestampFrom. " +
 					"Otherwise the grace period is shorter than the disorder in this partition.",
 			}}

@@ -82,13 +82,16 @@ func TestATaskBelongsToTheInstanceThatReportedItLast(t *testing.T) {
 	}
 }
 
-func TestTheStartOfABlockIsOnTheClockOfTheReader(t *testing.T) {
+func TestTimesAreOnTheClockOfTheReader(t *testing.T) {
 	t.Parallel()
 	x, now, r := new(index), time.Now(), instance("app", "a", "0_0")
-	r.BlockedSinceMs, r.TimeMs = 1000, 16_000
+	r.BlockedSinceMs, r.OutputMs, r.TimeMs = 1000, 14_000, 16_000
 	x.add(t, r, now, now)
 	if got := now.UnixMilli() - x.apps("", now)[0].Instances[0].BlockedSinceMs; got != 15_000 {
 		t.Errorf("blocked for %d ms", got)
+	}
+	if got := now.UnixMilli() - x.apps("", now)[0].Instances[0].OutputMs; got != 2000 {
+		t.Errorf("the last output was %d ms ago", got)
 	}
 }
 

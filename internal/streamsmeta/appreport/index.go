@@ -42,6 +42,9 @@ func (x *index) apply(key string, value []byte, at, now time.Time) {
 	if r.BlockedSinceMs > 0 { // from the app's clock to that of at
 		r.BlockedSinceMs += at.UnixMilli() - r.TimeMs
 	}
+	if r.OutputMs > 0 {
+		r.OutputMs += at.UnixMilli() - r.TimeMs
+	}
 	r.TimeMs = at.UnixMilli()
 	e := entry{report: r, at: at, bytes: 512 + len(value) + 200*objects(value) + 16*strings.Count(string(value), `",`)}
 	if e.expired(now) {

@@ -50,6 +50,10 @@ type Report struct {
 	StartedMs  int64  `json:"started_ms"`
 	TimeMs     int64  `json:"time_ms"` // a reader replaces it with the time of arrival, and shifts BlockedSinceMs with it
 
+	// OutputMs is when it last wrote to a topic that is not internal, and is shifted with TimeMs. Rates cover only the last second.
+	// It is 0 before any output, and in the reports of earlier releases.
+	OutputMs int64 `json:"output_ms,omitempty"`
+
 	ExactlyOnce      bool  `json:"exactly_once"`
 	CommitIntervalMs int64 `json:"commit_interval_ms"`
 

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -25,6 +26,7 @@ type sampler struct {
 
 	last     *appreport.Report
 	lastAt   time.Time
+	written  int64 // at header.OutputMs
 	disk     map[processor.TaskID]int64
 	measured time.Time
 }
@@ -94,8 +96,27 @@ func (s *sampler) sample(ctx context.Context) *appreport.Report {
 	if s.last != nil {
 		addRates(&r, s.last, now.Sub(s.lastAt))
 	}
+	if n := written(&r); n > s.written {
+		s.written, s.header.OutputMs, r.OutputMs = n, now.UnixMilli(), now.UnixMilli()
+	}
 	s.last, s.lastAt = &r, now
 	return new(r)
+}
+
+// written returns the number of records that an instance has written to topics that are not internal.
+func written(r *appreport.Report) (n int64) {
+	sinks := map[string]bool{}
+	for _, sub := range cmp.Or(r.Topology, &appreport.Topology{}).Subtopologies {
+		for i := range sub.Nodes {
+			sinks[sub.Nodes[i].Name] = sub.Nodes[i].Type == appreport.Sink && !sub.Nodes[i].Internal
+		}
+	}
+	for _, o := range r.Operators {
+		if sinks[o.Name] {
+			n += o.Out
+		}
+	}
+	return n
 }
 
 func urgency(t *appreport.Task) int {
