@@ -290,3 +290,27 @@ func TestCluster(t *testing.T) {
 	f.call("GET /api/users", 200, `"items":[]`)
 	f.call("GET /api/acls", 200, "no authorizer")
 }
+
+func TestMisspelledNamesGetAHint(t *testing.T) {
+	t.Parallel()
+	f := newViews(t, testcluster.Start(t))
+	f.create(1, "orders")
+	f.commit("billing", "orders", 0)
+	for _, request := range []string{
+		"GET /api/topics/ordrs", "GET /api/topics/ordrs/config", "DELETE /api/topics/ordrs", `PATCH /api/topics/ordrs/config {"partitions":2}`,
+	} {
+		f.call(request, 404, "did you mean orders?")
+	}
+	for _, request := range []string{"GET /api/groups/biling", "DELETE /api/groups/biling", "GET /api/why/biling"} {
+		f.call(request, 404, "did you mean billing?")
+	}
+}
+
+func TestConfigs(t *testing.T) {
+	t.Parallel()
+	f := newViews(t, testcluster.Start(t))
+	f.call(`POST /api/topics {"name":"orders","configs":{"retention.ms":"2h"}}`, 201)
+	f.call("GET /api/topics/orders/config", 200, `"name":"retention.ms","value":"7200000"`)
+	f.call("GET /api/brokers/1/config", 200, `"name":"node.id","value":"1"`, `"changed":true`, `"changed":false`)
+	f.call("GET /api/brokers/9/config", 404, "broker 9 does not exist")
+}

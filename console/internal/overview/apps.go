@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/admin/why"
+	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
 )
 
@@ -55,11 +59,12 @@ func (a *API) listApps(r *http.Request, s *access.Session) (any, error) {
 	}, missing)
 }
 
-func showApp(r *http.Request, s *access.Session) (any, error) {
+func (a *API) showApp(r *http.Request, s *access.Session) (any, error) {
 	name := r.PathValue("name")
 	app, err := s.Reports().App(r.Context(), name)
 	if app == nil && (err == nil || errors.Is(err, appreport.ErrNoTopic)) {
-		return nil, fmt.Errorf("app %s %w, or has not reported recently", name, inspect.ErrNotFound)
+		err := fmt.Errorf("app %s %w, or has not reported recently", name, inspect.ErrNotFound)
+		return nil, kafka.WithMessage(err, config.DidYouMean(name, slices.Sorted(maps.Keys(a.appNames(r.Context(), s)))))
 	}
 	return app, err
 }

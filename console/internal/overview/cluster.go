@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/internal/admin/inspect"
@@ -45,6 +46,18 @@ func (a *API) showCluster(r *http.Request, s *access.Session) (any, error) {
 type health struct {
 	status inspect.Status
 	err    error
+}
+
+func listBrokerConfigs(r *http.Request, s *access.Session) (any, error) {
+	brokers, err := kadm.NewClient(s.Client).ListBrokers(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	id := r.PathValue("id")
+	if !slices.ContainsFunc(brokers, func(b kadm.BrokerDetail) bool { return fmt.Sprint(b.NodeID) == id }) {
+		return nil, fmt.Errorf("broker %s %w, or is not active", id, inspect.ErrNotFound)
+	}
+	return listConfigs(r, s, kmsg.ConfigResourceTypeBroker, id)
 }
 
 func listUsers(r *http.Request, s *access.Session) (any, error) {

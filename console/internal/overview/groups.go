@@ -123,7 +123,7 @@ func (a *API) showGroup(r *http.Request, s *access.Session) (any, error) {
 
 func deleteGroup(r *http.Request, s *access.Session) (any, error) {
 	_, err := kafka.Check(kadm.NewClient(s.Client).DeleteGroups(r.Context(), r.PathValue("name")))
-	return rest.Response{Status: http.StatusNoContent}, err
+	return rest.Response{Status: http.StatusNoContent}, withHint(r, s, err)
 }
 
 func previewReset(r *http.Request, s *access.Session) (any, error) {
@@ -155,7 +155,7 @@ func planReset(r *http.Request, s *access.Session, req ResetRequest) (Reset, kad
 	}
 	g := &inspect.GroupState{Name: r.PathValue("name")}
 	if inspect.ReadGroups(r.Context(), s.Client, []*inspect.GroupState{g}); g.Err != nil {
-		return Reset{}, nil, fmt.Errorf("group %s: %w", g.Name, g.Err)
+		return Reset{}, nil, fmt.Errorf("group %s: %w", g.Name, withHint(r, s, g.Err))
 	}
 	target, err := inspect.ResetTarget(r.Context(), kadm.NewClient(s.Client), g.Name, req.Topics, to)
 	if errors.Is(err, inspect.ErrNoCommits) {

@@ -43,6 +43,9 @@ type snapshot struct {
 
 	sizes       map[string]int64
 	sizesExpire time.Time
+
+	createdByApps map[incarnation]bool // of the topics that are named like an app's
+	configsRetry  time.Time
 }
 
 // progress is the history of a group.
@@ -85,6 +88,7 @@ func (a *API) load(ctx context.Context, cl *kgo.Client, ahead *inspect.Lookahead
 	readAhead := a.Clock.Now().Sub(s.at)
 	s.readSizes(ctx, cl, previous, stepTimeout+a.Slack)
 	readers := s.addGroups(groups, lags, previous)
+	s.readCreatedByApps(ctx, cl, previous, stepTimeout+a.Slack)
 	s.ends = make(map[string]series, len(logs))
 	for _, name := range slices.Sorted(maps.Keys(logs)) {
 		row := a.topicRow(name, logs[name])

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/internal/admin/inspect"
+	"github.com/weirstream/weir/internal/config/units"
 	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/topicname"
@@ -40,8 +42,12 @@ func (a *API) listTopics(r *http.Request, s *access.Session) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	internal := r.URL.Query().Get("internal") == "true"
-	return page(r, snap.topics, func(t *TopicRow) (string, bool) { return t.Name, internal || !t.Internal }, orders[TopicRow]{
+	internal, owned := r.URL.Query().Get("internal") == "true", r.URL.Query().Get("owned") != "false"
+	owners := a.readOwners(r, s, snap)
+	text := func(t *TopicRow) (string, bool) {
+		return t.Name, (internal || !t.Internal) && (owned || owners[t.Name] == "")
+	}
+	list, err := page(r, snap.topics, text, orders[TopicRow]{
 		"name":       by(func(t *TopicRow) string { return t.Name }),
 		"partitions": by(func(t *TopicRow) int { return t.Partitions }),
 		"replicas":   by(func(t *TopicRow) int { return t.Replicas }),
@@ -50,6 +56,10 @@ func (a *API) listTopics(r *http.Request, s *access.Session) (any, error) {
 		"bytes":      byOptional(func(t *TopicRow) *int64 { return t.Bytes }),
 		"rate":       byOptional(func(t *TopicRow) *float64 { return t.Rate }),
 	}, snap.problems)
+	for i := range list.Items {
+		list.Items[i].Owner = owners[list.Items[i].Name]
+	}
+	return list, err
 }
 
 func checkTopic(name string) error {
@@ -75,7 +85,8 @@ func (a *API) showTopic(r *http.Request, s *access.Session) (any, error) {
 	}
 	l := logs[name]
 	if l == nil {
-		return nil, fmt.Errorf("topic %s %w, or you may not describe it", name, inspect.ErrNotFound)
+		err := fmt.Errorf("topic %s %w, or you may not describe it", name, inspect.ErrNotFound)
+		return nil, kafka.WithMessage(err, inspect.TopicHint(r.Context(), kadm.NewClient(s.Client), name))
 	}
 	_ = logs.ReadOffsets(r.Context(), s.Client) // the partitions that failed have offsets of -1
 	t := Topic{
@@ -83,7 +94,7 @@ func (a *API) showTopic(r *http.Request, s *access.Session) (any, error) {
 		Readers: []Reader{}, History: snap.ends[name].slopes(),
 	}
 	listed := snap.topic(name)
-	t.Rate, t.Bytes, t.Groups = listed.Rate, listed.Bytes, listed.Groups
+	t.Rate, t.Bytes, t.Groups, t.Owner = listed.Rate, listed.Bytes, listed.Groups, a.readOwners(r, s, snap)[name]
 	for i := range snap.groups {
 		if g := &snap.groups[i]; slices.Contains(g.Topics, name) && len(t.Readers) < maxLimit {
 			t.Readers = append(t.Readers, Reader{g.Name, g.State, snap.progress[g.Name].input(name).lag})
@@ -92,10 +103,11 @@ func (a *API) showTopic(r *http.Request, s *access.Session) (any, error) {
 	return t, nil
 }
 
-func pointers(values map[string]string) map[string]*string {
+// configValues returns the values that a user has typed as brokers expect them.
+func configValues(values map[string]string) map[string]*string {
 	all := map[string]*string{}
 	for key, value := range values {
-		all[key] = &value
+		all[key] = new(units.Remove(key, value))
 	}
 	return all
 }
@@ -106,7 +118,7 @@ func createTopic(r *http.Request, s *access.Session) (any, error) {
 		return nil, err
 	}
 	created, err := kafka.EnsureTopic(r.Context(), s.Client, kafka.Topic{
-		Name: t.Name, Partitions: cmp.Or(t.Partitions, -1), Replicas: cmp.Or(t.Replicas, -1), Configs: pointers(t.Configs),
+		Name: t.Name, Partitions: cmp.Or(t.Partitions, -1), Replicas: cmp.Or(t.Replicas, -1), Configs: configValues(t.Configs),
 	})
 	if err == nil && !created {
 		err = rest.Errorf(http.StatusConflict, "topic %s already exists", t.Name)
@@ -121,13 +133,23 @@ func (a *API) deleteTopic(r *http.Request, s *access.Session) (any, error) {
 			"read with the wrong schemas; if none of them is needed any more: weir topic delete --force %[1]s", name)
 	}
 	deleted, err := kadm.NewClient(s.Client).DeleteTopic(r.Context(), name)
-	return rest.Response{Status: http.StatusNoContent}, kafka.WithMessage(err, deleted.ErrMessage)
+	return rest.Response{Status: http.StatusNoContent}, withHint(r, s, kafka.WithMessage(err, deleted.ErrMessage))
 }
 
-func listConfigs(r *http.Request, s *access.Session) (any, error) {
-	req, name := kmsg.NewPtrDescribeConfigsRequest(), r.PathValue("name")
+// withHint adds "did you mean" to a broker's error that the topic or group in the request's path does not exist.
+func withHint(r *http.Request, s *access.Session, err error) error {
+	return inspect.WithHint(r.Context(), kadm.NewClient(s.Client), r.PathValue("name"), err)
+}
+
+func listTopicConfigs(r *http.Request, s *access.Session) (any, error) {
+	list, err := listConfigs(r, s, kmsg.ConfigResourceTypeTopic, r.PathValue("name"))
+	return list, withHint(r, s, err)
+}
+
+func listConfigs(r *http.Request, s *access.Session, kind kmsg.ConfigResourceType, name string) (any, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeDocumentation = true
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name}}
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kind, ResourceName: name}}
 	resp, err := req.RequestWith(r.Context(), s.Client)
 	if err != nil {
 		return nil, err
@@ -135,12 +157,14 @@ func listConfigs(r *http.Request, s *access.Session) (any, error) {
 	list := List[Config]{Items: []Config{}, Problems: []Problem{}}
 	for _, resource := range resp.Resources {
 		if err := kerr.ErrorForCode(resource.ErrorCode); err != nil {
-			return nil, fmt.Errorf("describe the configs of topic %s: %w", name, err)
+			return nil, fmt.Errorf("describe the configs of %s %s: %w", strings.ToLower(kind.String()), name, err)
 		}
 		for _, c := range resource.Configs {
+			changed := c.Source == kmsg.ConfigSourceDynamicTopicConfig ||
+				kind == kmsg.ConfigResourceTypeBroker && c.Source != kmsg.ConfigSourceDefaultConfig
 			list.Items = append(list.Items, Config{
 				Name: c.Name, Value: *cmp.Or(c.Value, new("")), Doc: *cmp.Or(c.Documentation, new("")), Sensitive: c.IsSensitive,
-				Source: c.Source.String(), Changed: c.Source == kmsg.ConfigSourceDynamicTopicConfig, ReadOnly: c.ReadOnly,
+				Source: c.Source.String(), Changed: changed, ReadOnly: c.ReadOnly,
 			})
 		}
 	}
@@ -154,6 +178,6 @@ func changeConfigs(r *http.Request, s *access.Session) (any, error) {
 	if err := rest.Read(r, maxBody, &c); err != nil {
 		return nil, err
 	}
-	err := kafka.AlterTopic(r.Context(), kadm.NewClient(s.Client), r.PathValue("name"), c.Partitions, pointers(c.Set), c.Delete)
-	return rest.Response{Status: http.StatusNoContent}, err
+	err := kafka.AlterTopic(r.Context(), kadm.NewClient(s.Client), r.PathValue("name"), c.Partitions, configValues(c.Set), c.Delete)
+	return rest.Response{Status: http.StatusNoContent}, withHint(r, s, err)
 }

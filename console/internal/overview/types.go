@@ -41,11 +41,12 @@ type Point struct {
 	Value float64 `json:"value"`
 }
 
-// TopicRow is an item of GET api/topics, which lists internal topics only with internal=true. It sorts by name,
-// partitions, replicas, records, bytes, rate or groups.
+// TopicRow is an item of GET api/topics, which lists internal topics only with internal=true. With owned=false,
+// it omits those that have an owner. It sorts by name, partitions, replicas, records, bytes, rate or groups.
 type TopicRow struct {
 	Name            string   `json:"name"`
 	Internal        bool     `json:"internal"`
+	Owner           string   `json:"owner"` // such as "app shop" for a changelog, or "delay service" for a tier; "" for a user's topic
 	Partitions      int      `json:"partitions"`
 	Replicas        int      `json:"replicas"`
 	Records         int64    `json:"records"` // the offsets from start to end; markers and compacted records count too
@@ -80,11 +81,12 @@ type NewTopic struct {
 	Configs    map[string]string `json:"configs"`
 }
 
-// Config is an item of the [List] that GET api/topics/{name}/config returns. It has all keys, sorted by name.
+// Config is an item of the [List] that GET api/topics/{name}/config or api/brokers/{id}/config returns. It has all keys,
+// sorted by name.
 type Config struct {
 	Name      string `json:"name"`
 	Value     string `json:"value"`
-	Changed   bool   `json:"changed"` // set on this topic
+	Changed   bool   `json:"changed"` // set on this topic, or not a broker's default
 	Source    string `json:"source"`  // such as DEFAULT_CONFIG or DYNAMIC_TOPIC_CONFIG
 	Sensitive bool   `json:"sensitive"`
 	ReadOnly  bool   `json:"read_only"`

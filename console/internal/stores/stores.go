@@ -18,8 +18,10 @@ import (
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/console/internal/proxy"
+	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/storequery"
 )
 
@@ -121,8 +123,11 @@ func (o *Options) call(r *http.Request, s *access.Session, path string, result a
 	if err != nil {
 		return status(err)
 	}
+	if len(instances) == 0 {
+		return status(kafka.WithMessage(storequery.First(nil, try), inspect.GroupHint(r.Context(), kadm.NewClient(s.Client), app)))
+	}
 	allowed := slices.DeleteFunc(slices.Clone(instances), func(in storequery.Instance) bool { return !o.Allows(in.URL) })
-	if len(allowed) == 0 && len(instances) > 0 {
+	if len(allowed) == 0 {
 		return status(fmt.Errorf("the console may not call %.200q, which the application advertises; allow it with --app-host", instances[0].URL))
 	}
 	return status(storequery.First(allowed, try))

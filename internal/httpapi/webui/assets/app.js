@@ -3,13 +3,13 @@ import { Badge, Boundary, Empty, Loaded, Page, Panel, href, html, site, usePoll,
 import { render } from "./lib/preact.js";
 
 /**
- * A page is the default export of pages/NAME.js, and is shown at #/NAME. The first is also shown at #/. A page with a label is in
- * the navigation; one without marks its section instead. A page with a service exists only if that service does.
- * @type {{name: string, label?: string, section?: string, service?: string}[]}
+ * A page is the default export of pages/NAME.js, and is shown at #/NAME. The first is also shown at #/.
+ * A page with a service exists only if that service does.
+ * @type {{name: string, label: string, service?: string}[]}
  */
 const allPages = [
   { name: "flow", label: "Flow" },
-  { name: "apps", section: "flow" },
+  { name: "apps", label: "Apps" },
   { name: "why", label: "Why no output?" },
   { name: "topics", label: "Topics" },
   { name: "groups", label: "Groups" },
@@ -75,14 +75,13 @@ function Shell() {
   Object.assign(site, poll.data);
   const pages = allPages.filter((p) => poll.data && (site.pages?.includes(p.name) ?? true) && (!p.service || site.services[p.service]));
   const page = path.length ? pages.find((p) => p.name === path[0]) : pages[0];
-  const section = page?.section ?? page?.name;
   const link = (/** @type {typeof allPages[0]} */ p) => html`
-    <a href=${href(p === pages[0] ? [] : [p.name])} aria-current=${p.name === section ? "page" : undefined}>${p.label}</a>`;
+    <a href=${href(p === pages[0] ? [] : [p.name])} aria-current=${p === page ? "page" : undefined}>${p.label}</a>`;
   return html`
     <header class="top">
       <button type="button" class="skip" onClick=${() => main.current?.focus()}>Skip to the content</button>
       <a class="brand" href="#/"><img src="./icon.svg" alt="" width="24" height="24" />Weir</a>
-      <nav aria-label="Pages">${pages.filter((p) => p.label).map(link)}</nav>
+      <nav aria-label="Pages">${pages.map(link)}</nav>
       <div class="row session">
         ${site.read_only && html`<${Badge} tone="warn" title="This console cannot change anything">Read-only<//>`}
         ${site.user && html`<span class="user muted" title="Logged in as ${site.user}">${site.user}</span>`}

@@ -75,12 +75,23 @@ export function Problems({ problems }) {
 
 export const Loading = () => html`<p class="loading" role="status">Loading…</p>`;
 
+/**
+ * The text of an error. If it suggests another name for one in the page's address, that is a link.
+ * @param {{text: string}} props
+ */
+function Message({ text }) {
+  const { path, query } = useRoute();
+  const [, before, name, after] = /^(.*did you mean )(.+?)(\?.*)$/s.exec(text) ?? [];
+  const wrong = path.findLastIndex((segment, i) => i > 0 && before?.includes(` ${segment} `));
+  return wrong < 0 ? text : html`${before}<a href=${href(path.with(wrong, name), query)}>${name}</a>${after}`;
+}
+
 /** @param {{error: Error | string, retry?: () => void, stale?: boolean}} props */
 export function Failure({ error, retry, stale }) {
   return html`
     <div class="notice bad failure" role="alert">
       <div>
-        ${typeof error === "string" ? error : error.message}
+        <${Message} text=${typeof error === "string" ? error : error.message} />
         ${stale && html`<div class="small">The data below may be out of date.</div>`}
       </div>
       ${retry && html`<button type="button" onClick=${retry}>Retry</button>`}
@@ -162,10 +173,10 @@ export function Stats({ items }) {
 }
 
 /**
- * Preformatted text, with a button that copies it if copy is set.
- * @param {{text: string, copy?: boolean}} props
+ * Preformatted text, with a button that copies it if copy is set. Children are shown in place of the text.
+ * @param {{text: string, copy?: boolean, children?: unknown}} props
  */
-export function Code({ text, copy }) {
+export function Code({ text, copy, children }) {
   const id = useId();
   const [copied, setCopied] = useState("");
   const onClick = async () => {
@@ -178,7 +189,7 @@ export function Code({ text, copy }) {
   };
   return html`
     <div class="code">
-      <pre id=${id} tabindex="0">${text}</pre>
+      <pre id=${id} tabindex="0">${children ?? text}</pre>
       ${copy && html`<button type="button" class="quiet" onClick=${onClick}>${copied === text ? "Copied" : "Copy"}</button>`}
     </div>`;
 }

@@ -1,10 +1,9 @@
 // A streams app, as its instances report it: operators, stores, tasks and dropped records.
 import { Graph } from "../kit/graph.js";
 import {
-  Badge, Empty, Loaded, LongTable, Notice, Page, Panel, State, Stats, Tabs,
+  Badge, Empty, List, Loaded, LongTable, Notice, Page, Panel, State, Stats, Tabs,
   ago, bytes, compact, count, href, html, plural, rate, time, url, usePoll,
 } from "../kit/index.js";
-import { Apps } from "./why.js";
 
 /**
  * These mirror package appreport, which omits empty lists.
@@ -22,7 +21,7 @@ import { Apps } from "./why.js";
  * @typedef {{instance: string, host?: string, advertised?: string, state: string, started_ms: number, time_ms: number,
  *   exactly_once: boolean, missing_sources?: string[], failure?: Failure}} Instance
  * @typedef {{id: string, state: string, mixed?: boolean, in_rate: number, out_rate: number, lag: number, instances?: Instance[],
- *   operators?: Operator[], drops?: Drop[], tasks?: Task[],
+ *   sources?: string[], sinks?: string[], operators?: Operator[], drops?: Drop[], tasks?: Task[],
  *   topology?: {subtopologies?: Subtopology[], global_stores?: {source: Node, processor: Node}[]}}} App
  */
 /** @template T @typedef {import("../kit/table.js").Column<T>[]} Columns */
@@ -45,16 +44,19 @@ const isGenerated = (name) => /^(?:COGROUP)?K(?:STREAM|TABLE)-.+-\d{10}/.test(na
 
 /**
  * Returns the lines of a card. A name that the user gave is its title. A generated one is too long, so the title is the call, and
- * the caption has the end of the name, which tells the nodes of one call apart.
+ * the caption has the number in the name, and the step if the call has several.
  * @param {string} kind
  * @param {string} name
  * @param {Site} site
+ * @param {boolean} [hasSteps]
  */
-function heading(kind, name, site) {
+function heading(kind, name, site, hasSteps) {
+  const table = !isGenerated(name) && /^(.+)-STATE-STORE-\d{10}$/.exec(name); // the store of a table is named after its topic
+  if (table) return { name: table[1], caption: [site.pos, kind].filter(Boolean).join(" · ") };
   if (!isGenerated(name)) return { name, caption: kind === "Operator" ? (callText(site) ?? kind) : kind };
   const [, verb = "", number, suffix = ""] = /^\w+-(.+?)-(\d{10})(.*)$/.exec(name) ?? [];
   if (!site.call) return kind === "Operator" ? { name: verb.toLowerCase(), caption: `${kind} ${Number(number)}` } : { name, caption: kind };
-  const step = kind === "Operator" ? verb.toLowerCase() + suffix : kind;
+  const step = hasSteps ? (verb + suffix).toLowerCase().replace(/^fk-join-(subscription-)?|^source-/, "") : kind;
   return { name: site.call, caption: `${site.pos} · ${step} ${Number(number)}` };
 }
 
@@ -76,7 +78,9 @@ function describe(app, node, figures) {
   const title = [callText(node), node.name, `${count(figures?.in ?? 0)} in, ${count(figures?.out ?? 0)} out`].filter(Boolean).join("\n");
   if (node.type === "processor") {
     const drops = dropped ? href(["apps", app.id], { tab: "drops" }) : undefined;
-    return { kind: "operator", ...heading("Operator", node.name, node), note, tone, title, href: drops };
+    const sameCall = (/** @type {Node} */ n) => n !== node && n.type === "processor" && callText(n) === callText(node);
+    const hasSteps = app.topology?.subtopologies?.some((sub) => sub.nodes?.some(sameCall));
+    return { kind: "operator", ...heading("Operator", node.name, node, hasSteps), note, tone, title, href: drops };
   }
   const topics = node.sink_topic ? [node.sink_topic] : (node.source_topics ?? []);
   const full = topics.join(", ") || node.source_pattern || node.name;
@@ -203,11 +207,14 @@ const dropColumns = [
   { label: "Rate", numeric: true, cell: (d) => rate(d.rate) },
 ];
 
+/** @param {App} app */
+const liveInstances = (app) => app.instances?.filter((i) => ["running", "rebalancing", "waiting"].includes(i.state)) ?? [];
+
 /** @param {{app: App}} props */
 function Details({ app }) {
   const dropped = sum(app.drops, (d) => (d.miss ? 0 : d.count));
-  const live = app.instances?.filter((i) => ["running", "rebalancing", "waiting"].includes(i.state));
-  const missing = [...new Set(live?.flatMap((i) => i.missing_sources ?? []))];
+  const live = liveInstances(app);
+  const missing = [...new Set(live.flatMap((i) => i.missing_sources ?? []))];
   /** @type {<T>(id: string, label: string, columns: Columns<T>, rows: T[] | undefined, none: string) => object} */
   const tab = (id, label, columns, rows, none) => ({
     id,
@@ -222,7 +229,7 @@ function Details({ app }) {
     { label: "Writes", value: rate(app.out_rate) },
     { label: "Lag", value: count(app.lag) },
     { label: "Dropped", value: count(dropped), tone: dropped > 0 && "warn" },
-    { label: "Live instances", value: count(live?.length ?? 0), tone: !live?.length && "bad" },
+    { label: "Live instances", value: count(live.length), tone: !live.length && "bad" },
   ];
   const tabs = [
     { id: "topology", label: "Topology", view: () => html`<${Panel} flush><${Topology} app=${app} /><//>` },
@@ -244,16 +251,45 @@ function AppPage({ id }) {
   const poll = usePoll(url`api/apps/${id}`);
   const app = poll.data;
   const actions = html`
+    <a class="button" href=${href([], { q: id })}>Show in the flow</a>
     <a class="button" href=${href(["groups", id])}>Group</a>
     <a class="button primary" href=${href(["why", id])}>Why no output?</a>`;
   return html`
-    <${Page} title=${id} parent=${{ label: "Flow", href: href([]) }} badges=${app && html`<${State} state=${app.state} />`}
-      actions=${actions} summary=${app && `A streams app with ${plural(app.tasks?.filter((t) => !t.standby).length ?? 0, "active task")}`}>
+    <${Page} title=${id} parent=${{ label: "Apps", href: href(["apps"]) }} badges=${app && html`<${State} state=${app.state} />`}
+      actions=${app && actions}
+      summary=${app && `A streams app with ${plural(app.tasks?.filter((t) => !t.standby).length ?? 0, "active task")}`}>
       <${Loaded} poll=${poll}><${Details} app=${app} /><//>
+    <//>`;
+}
+
+/** @param {string[] | undefined} topics */
+const topicsCell = (topics) => html`<span class="clip muted" title=${topics?.join("\n")}>${topics?.join(", ") || "–"}</span>`;
+
+/** @type {Columns<App>} */
+const appColumns = [
+  { label: "App", sort: "id", cell: (a) => html`<a href=${href(["apps", a.id])}>${a.id}</a>` },
+  { label: "State", sort: "state", cell: (a) => html`<${State} state=${a.state} />` },
+  { label: "From", optional: true, cell: (a) => topicsCell(a.sources) },
+  { label: "To", optional: true, cell: (a) => topicsCell(a.sinks) },
+  { label: "Instances", numeric: true, optional: true, cell: (a) => count(liveInstances(a).length) },
+  { label: "Reads", sort: "in_rate", numeric: true, optional: true, cell: (a) => rate(a.in_rate) },
+  { label: "Writes", sort: "out_rate", numeric: true, cell: (a) => rate(a.out_rate) },
+  { label: "Lag", sort: "lag", numeric: true, cell: (a) => count(a.lag) },
+];
+
+function AppList() {
+  const empty = html`
+    <${Empty} title="No app has reported" command="weir dev --demo">
+      An app that is built with Weir's streams library appears here within a minute. It needs permission to write to
+      the topic <code>__streams.reports</code>. This command runs a sample:
+    <//>`;
+  return html`
+    <${Page} title="Apps">
+      <${List} url="api/apps" label="apps" sort="id" columns=${appColumns} rowKey=${(/** @type {App} */ a) => a.id} empty=${empty} />
     <//>`;
 }
 
 /** @param {import("../kit/router.js").Route} route */
 export default function AppsPage({ path: [id] }) {
-  return id ? html`<${AppPage} id=${id} />` : html`<${Page} title="Apps"><${Apps} page="apps" /><//>`;
+  return id ? html`<${AppPage} id=${id} />` : html`<${AppList} />`;
 }

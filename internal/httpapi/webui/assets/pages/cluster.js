@@ -1,6 +1,7 @@
-// Brokers, the findings of weir cluster status, users and ACLs.
+// Brokers and their configs, the findings of weir cluster status, users and ACLs.
 import {
-  Badge, Command, Empty, Findings, List, Loaded, Page, Panel, Stats, Table, Tabs, bytes, count, href, html, severities, usePoll, weirKafka,
+  Badge, Command, Empty, Findings, List, Loaded, Page, Panel, Search, Stats, Table, Tabs,
+  bytes, count, href, html, setQuery, severities, url, usePoll, weirKafka,
 } from "../kit/index.js";
 
 /**
@@ -30,7 +31,7 @@ function disk({ free_bytes: free, total_bytes: total }) {
 
 /** @type {Columns<Broker>} */
 const brokerColumns = [
-  { label: "Node", cell: (b) => b.node },
+  { label: "Node", cell: (b) => html`<a class="nowrap" href=${href(["cluster", String(b.node)])}>Broker ${b.node}</a>` },
   { label: "Address", cell: (b) => b.address },
   { label: "State", cell: state },
   { label: "Quorum", optional: true, cell: (b) => (b.vote === "-" ? "–" : b.vote) },
@@ -98,7 +99,48 @@ function ACLs() {
   return html`<${List} url="api/acls" label="ACLs" every=${10_000} columns=${columns} empty=${empty} />`;
 }
 
-export default function ClusterPage() {
+/** @typedef {import("./topics/settings.js").Config & {source: string}} Config */
+
+/** @type {Record<string, string>} */
+const sources = {
+  STATIC_BROKER_CONFIG: "set at startup", DYNAMIC_BROKER_CONFIG: "set on this broker", DYNAMIC_DEFAULT_BROKER_CONFIG: "set on the cluster",
+};
+
+/** Lets a line break after each part of a key, a path or a list. @param {string} text */
+const inParts = (text) => text.split(/(?<=[./,:])/).map((part) => html`${part}<wbr />`);
+
+/** @type {Columns<Config>} */
+const configColumns = [
+  {
+    label: "Key",
+    cell: (c) => html`
+      <div class="row">
+        <span class="mono">${inParts(c.name)}</span>${c.changed && html`<${Badge} tone="info">${sources[c.source] ?? "set"}<//>`}
+      </div>
+      <div class="small muted clip" title=${c.doc}>${c.doc}</div>`,
+  },
+  { label: "Value", cell: (c) => html`<span class="mono">${c.sensitive ? "hidden" : inParts(c.value)}</span>` },
+];
+
+/** @param {{id: string, q: string}} props */
+function BrokerPage({ id, q }) {
+  const poll = usePoll(url`api/brokers/${id}/config`, { every: 0 });
+  /** @param {{items: Config[]}} list */
+  const table = ({ items }) => {
+    const rows = items.filter((c) => c.name.includes(q.toLowerCase())).sort((a, b) => Number(b.changed) - Number(a.changed));
+    return rows.length > 0 && html`<${Table} label="Configs" columns=${configColumns} rows=${rows} />`;
+  };
+  const filter = html`<${Search} label="Filter configs" value=${q} onChange=${(/** @type {string} */ text) => setQuery({ q: text })} />`;
+  const empty = html`<${Empty} title="No configs match “${q}”">Change or clear the filter.<//>`;
+  return html`
+    <${Page} title="Broker ${id}" parent=${{ label: "Cluster", href: href(["cluster"]) }} summary="The configs that are set come first.">
+      <${Panel} flush poll=${poll} actions=${filter} empty=${empty}>${table}<//>
+    <//>`;
+}
+
+/** @param {import("../kit/router.js").Route} route */
+export default function ClusterPage({ path: [id], query }) {
+  if (id) return html`<${BrokerPage} id=${id} q=${query.q ?? ""} />`;
   const tabs = [
     { id: "brokers", label: "Brokers", view: () => html`<${Brokers} />` },
     { id: "users", label: "Users", view: () => html`<${Users} />` },

@@ -11,8 +11,8 @@ import { Configs, Partitions, Readers } from "./topics/settings.js";
 await loadStyle(import.meta.resolve("./topics/topics.css"));
 
 /**
- * @typedef {{name: string, internal: boolean, partitions: number, replicas: number, records: number, bytes: number | null,
- *   rate: number | null, groups: number, under_replicated: number, offline: number}} TopicRow
+ * @typedef {{name: string, internal: boolean, owner: string, partitions: number, replicas: number, records: number,
+ *   bytes: number | null, rate: number | null, groups: number, under_replicated: number, offline: number}} TopicRow
  * @typedef {{partition: number, leader: number, replicas: number[], isr: number[], start_offset: number, end_offset: number}} Partition
  * @typedef {{name: string, state: string, lag: number | null}} Reader
  * @typedef {TopicRow & {id: string, partition_details: Partition[], readers: Reader[], history: {value: number}[]}} Topic
@@ -21,6 +21,7 @@ await loadStyle(import.meta.resolve("./topics/topics.css"));
 /** @param {TopicRow} t */
 const badges = (t) => [
   t.internal && html`<${Badge}>internal<//>`,
+  !t.internal && t.owner && html`<${Badge} title="An internal topic of the ${t.owner}">internal<//>`,
   t.offline > 0 && html`<${Badge} tone="bad">${count(t.offline)} offline<//>`,
   t.under_replicated > 0 && html`<${Badge} tone="warn">${count(t.under_replicated)} under-replicated<//>`,
 ];
@@ -32,7 +33,7 @@ const columns = [
     sort: "name",
     cell: (t) => html`<div class="row"><a class="name" href=${href(["topics", t.name])}>${t.name}</a>${badges(t)}</div>`,
   },
-  { label: "Partitions", sort: "partitions", numeric: true, cell: (t) => count(t.partitions) },
+  { label: "Partitions", sort: "partitions", numeric: true, optional: true, cell: (t) => count(t.partitions) },
   { label: "Replicas", sort: "replicas", numeric: true, optional: true, cell: (t) => count(t.replicas) },
   { label: "Records", sort: "records", numeric: true, cell: (t) => count(t.records) },
   { label: "Size", sort: "bytes", numeric: true, cell: (t) => bytes(t.bytes) },
@@ -66,7 +67,7 @@ function CreateTopic({ onClose }) {
           value=${partitions} onChange=${setPartitions} />
         <${Field} label="Replicas" type="number" min="1" placeholder="The broker's default" value=${replicas} onChange=${setReplicas} />
       </div>
-      <${Field} label="Configs" rows=${3} placeholder="cleanup.policy=compact" help="One key=value per line."
+      <${Field} label="Configs" rows=${3} placeholder="cleanup.policy=compact" help="One key=value per line, such as retention.ms=7d."
         value=${text} onChange=${setText} error=${error} />
     <//>`;
 }
@@ -83,7 +84,7 @@ function TopicList({ internal }) {
   return html`
     <${Page} title="Topics" actions=${create}>
       <${List} url="api/topics" label="topics" columns=${columns} rowKey=${(/** @type {TopicRow} */ t) => t.name} sort="name"
-        params=${{ internal }} actions=${toggle} empty=${empty} />
+        params=${{ internal, owned: !internal && "false" }} actions=${toggle} empty=${empty} />
     <//>`;
 }
 
