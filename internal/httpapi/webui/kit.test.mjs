@@ -55,3 +55,36 @@ test("a side branch that leads back does not turn the main path around", () => {
   const { nodes } = place(["delay", "group", "topic"].map((id) => ({ id, width: 120 })), links);
   assert.deepEqual([...nodes.keys()], ["topic", "group", "delay"]);
 });
+
+/** Returns points along a path of the layout, whose segments are cubic curves. */
+function along(path) {
+  const [start, ...controls] = path.match(/[-\d.e]+,[-\d.e]+/g).map((pair) => pair.split(",").map(Number));
+  const points = [];
+  for (let i = 0; i < controls.length; i += 3) {
+    const [a, b, c, d] = [controls[i - 1] ?? start, ...controls.slice(i, i + 3)];
+    for (let t = 0; t <= 1; t += 1 / 32) {
+      points.push([0, 1].map((k) => (1 - t) ** 3 * a[k] + 3 * (1 - t) ** 2 * t * b[k] + 3 * (1 - t) * t ** 2 * c[k] + t ** 3 * d[k]));
+    }
+  }
+  return points;
+}
+
+test("no edge passes behind a node", () => {
+  let seed = 1;
+  const random = (n) => {
+    seed = (seed * 48271) % 2147483647;
+    return seed % n;
+  };
+  for (let round = 0; round < 40; round++) {
+    const boxes = Array.from({ length: 9 }, (_, i) => ({ id: String(i), width: 116 + random(115) }));
+    const links = boxes.slice(1).flatMap((to, i) =>
+      [...new Set([random(i + 1), random(i + 1)])].map((from) => ({ from: String(from), to: to.id, side: random(3) === 0 })));
+    const { nodes, edges } = place(boxes, links);
+    for (const [id, { path }] of edges) {
+      for (const [x, y] of along(path)) {
+        const hit = [...nodes].find(([, n]) => Math.abs(x - n.x) < n.width / 2 - 1 && Math.abs(y - n.y) < nodeHeight / 2 - 1);
+        assert.equal(hit, undefined, `round ${round}: edge ${id}`);
+      }
+    }
+  }
+});

@@ -62,24 +62,34 @@ function curve([first, ...rest]) {
 }
 
 /**
- * Returns the points of an edge, which bends next to its nodes so that its label is on a straight stretch.
+ * Returns the points of an edge. dagre keeps a lane free for it in each column that it crosses, so it changes its height only
+ * between columns. It bends next to them, so that its label is on a straight stretch.
  * @param {Point & {width: number}} from
  * @param {Point & {width: number}} to
  * @param {Point & {points: Point[]}} edge as dagre placed it
+ * @param {Map<number, number>} columns the width of each column, by its center
  */
-function route(from, to, edge) {
+function route(from, to, edge, columns) {
   const direction = Math.sign(to.x - from.x);
   if (!direction) return { label: edge, points: edge.points };
   const lower = direction < 0 ? 20 : 0; // an edge that leads back keeps clear of the one that leads forward
   const start = { x: from.x + (direction * from.width) / 2, y: from.y + lower };
   const end = { x: to.x - (direction * to.width) / 2, y: to.y + lower };
-  const arrow = { x: end.x - direction * 7, y: end.y };
-  const between = edge.points.length > 3 ? edge.points.slice(1, -1) : [edge];
-  const [firstY, lastY] = [between[0].y, between[between.length - 1].y];
-  const first = { x: start.x + (firstY === start.y ? 0 : direction * bend), y: firstY };
-  const last = { x: arrow.x - (lastY === end.y ? 0 : direction * bend), y: lastY };
-  const label = between.length > 1 ? edge : { x: (first.x + last.x + direction * 4) / 2, y: edge.y };
-  return { label, points: [start, first, ...between.slice(1, -1), last, arrow, end] };
+  const lanes = [{ x: from.x, y: start.y }, ...edge.points.slice(1, -1).filter((p) => columns.has(p.x)), { x: to.x, y: end.y }];
+  const half = (/** @type {Point} */ lane) => (direction * (columns.get(lane.x) ?? 0)) / 2;
+  /** @type {Point} */
+  let label = edge;
+  const points = lanes.slice(1).flatMap((next, i) => {
+    const leave = { x: lanes[i].x + half(lanes[i]), y: lanes[i].y };
+    const enter = { x: next.x - half(next) - direction * 7, y: next.y }; // with room for the arrowhead
+    if ((edge.x - lanes[i].x) * (next.x - edge.x) <= 0) return [leave, enter];
+    const step = direction * Math.min(bend, Math.abs(enter.x - leave.x) / 2);
+    const first = { x: edge.y !== leave.y ? leave.x + step : i ? leave.x : start.x, y: edge.y };
+    const last = { x: enter.x - (edge.y === enter.y ? 0 : step), y: edge.y };
+    label = { x: (first.x + last.x + direction * 4) / 2, y: edge.y };
+    return edge.y === leave.y ? [last, enter] : [leave, first, last, enter];
+  });
+  return { label, points: [start, ...points, end] };
 }
 
 /**
@@ -101,12 +111,15 @@ function arrange(boxes, all) {
     graph.setEdge(link.from, link.to, { width: forks ? 46 + bend : 46, height: 36, labelpos: "c", weight: link.side ? 1 : 8 });
   }
   layout(graph);
+  /** @type {Map<number, number>} */
+  const columns = new Map();
+  for (const { x, width } of boxes.map((box) => graph.node(box.id))) columns.set(x, Math.max(width, columns.get(x) ?? 0));
   const addTo = (/** @type {Layout} */ out, /** @type {Point} */ corner) => {
     const move = (/** @type {Point} */ p) => ({ x: p.x + corner.x, y: p.y + corner.y });
     const placed = boxes.map((box) => ({ ...box, ...move(graph.node(box.id)) }));
     for (const node of placed.sort((a, b) => a.x - b.x || a.y - b.y)) out.nodes.set(node.id, node);
     for (const link of links) {
-      const { label, points } = route(graph.node(link.from), graph.node(link.to), graph.edge(link.from, link.to));
+      const { label, points } = route(graph.node(link.from), graph.node(link.to), graph.edge(link.from, link.to), columns);
       out.edges.set(edgeID(link), { ...move(label), path: curve(points.map(move)) });
     }
   };

@@ -40,7 +40,7 @@ export const groupColumns = (page) => [
   { label: "State", sort: "state", cell: (g) => html`<${State} state=${g.state} />` },
   { label: "Type", sort: "group_type", optional: true, cell: (g) => g.group_type },
   { label: "Topics", optional: true, cell: (g) => html`<span class="clip muted">${g.topics.join(", ") || "–"}</span>` },
-  { label: "Members", sort: "members", numeric: true, cell: (g) => count(g.members) },
+  { label: "Members", sort: "members", numeric: true, optional: true, cell: (g) => count(g.members) },
   { label: "Reads", sort: "rate", numeric: true, optional: true, cell: (g) => rate(g.rate) },
   { label: "Lag", sort: "lag", numeric: true, cell: (g) => (g.lag == null && g.no_commit ? noCommit() : count(g.lag)) },
   { label: "Behind by", sort: "lag_seconds", numeric: true, cell: (g) => seconds(g.lag_seconds) },
