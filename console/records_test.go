@@ -297,3 +297,33 @@ func TestAnExportThatFailsDoesNotLookComplete(t *testing.T) {
 		t.Errorf("got %v, %v", resp.Header, err)
 	}
 }
+
+func TestRecordsAreReadAndFilteredByField(t *testing.T) {
+	r := startRecords(t)
+	r.create("t", 1)
+	const total = `{"field":"total","type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}}`
+	const envelope = `{"schema":{"type":"struct","fields":[` + total + `]},"payload":{"total":"%s"}}`
+	r.produce(
+		&kgo.Record{Topic: "t", Key: []byte(`{"country":"DE"}`), Value: fmt.Appendf(nil, envelope, "M6o=")},
+		&kgo.Record{Topic: "t", Key: []byte(`{"country":"DE"}`), Value: fmt.Appendf(nil, envelope, "AQ==")},
+		&kgo.Record{Topic: "t", Value: []byte(`{"before":{"total":1},"after":{"total":2},"op":"u"}`)},
+		&kgo.Record{Topic: "t", Value: []byte("\x00\x00\x00\x00\x09abc!")},
+		&kgo.Record{Topic: "t"})
+	where := func(source string) string { return "where=" + url.QueryEscape(source) }
+	for _, query := range []string{"q=132.26", "q=M6o", where(`value.total > 100 && key.country == "DE"`)} {
+		p := r.page("t/records?fields=value.total,key.zip&" + query)
+		if len(p.Records) != 1 || p.Records[0].Value.Readable.Text != `{"total":132.26}` ||
+			fmt.Sprint(p.Columns, p.Records[0].Fields, p.FieldNames) != "[value.total key.zip] [132.26 ] [value.total key.country]" {
+			t.Errorf("%s: got %+v", query, p)
+		}
+	}
+	r.get("t/records/0/2", 200, `"operation":"update"`, `"changed":[{"name":"total","before":"1","after":"2"}]`)
+	r.get("t/records?partition=0&before=0-3&"+where("value.totl > 1"), 200, `"records":[]`, "has the field value.totl")
+	r.get("t/records?"+where("value.total > 1000"), 200, "no schema with id 9")
+	if lines := r.get("t/export?"+where("row.total < 100"), 200); strings.Count(lines, "\n") != 2 {
+		t.Errorf("the export is %s", lines)
+	}
+	r.get("t/records?"+where("value.total >"), 400, "where: position 14")
+	r.get("t/export?"+where("value.total >"), 400, "where: position 14")
+	r.get("t/records?fields=total", 400, "fields=total: want at most 20 fields")
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/admin/recordjson"
+	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
@@ -25,7 +26,10 @@ type writeFunc func(*kgo.Record) error
 // export writes all records of a query, one partition after the other. It leaves out aborted and open transactions, since an
 // import would commit their records.
 func (t *topic) export(ctx context.Context, q *query, write writeFunc) error {
-	f := t.newFilter(ctx, q)
+	f, err := t.newFilter(ctx, q)
+	if err != nil {
+		return err
+	}
 	ranges, err := t.ranges(ctx, q, f)
 	if err != nil {
 		return err
@@ -34,7 +38,8 @@ func (t *topic) export(ctx context.Context, q *query, write writeFunc) error {
 		var failed error
 		scanner := t.scanner(r.partition)
 		err := scanner.Scan(ctx, r.low, min(r.high, r.stable), func(record *kgo.Record) bool {
-			if f.match(ctx, record) {
+			var matches bool
+			if matches, failed = f.match(ctx, record); matches {
 				failed = write(record)
 			}
 			return failed == nil
@@ -81,7 +86,7 @@ func (t *topic) csvWriter(ctx context.Context, w io.Writer) writeFunc {
 }
 
 func printable(b []byte) string {
-	if isText(b) {
+	if readable.IsText(b) {
 		return string(b)
 	}
 	return "base64:" + base64.StdEncoding.EncodeToString(b)

@@ -4,27 +4,38 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
 	"slices"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/weirstream/weir/internal/admin/recordfilter"
+	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
-// filter selects records by their key and by plain text. It is safe for concurrent use.
+// filter selects records by their key, by plain text and by an expression. It is safe for concurrent use.
 type filter struct {
 	decoder *decoder
 	keys    [][]byte // the key as it was given, and in the topic's key schema; nil for any key
 	keyJSON []byte   // the key without white space, if it is JSON
 	search  []byte   // in lower case
 	in      string
+	where   *recordfilter.Filter // nil for any record
 }
 
-func (t *topic) newFilter(ctx context.Context, q *query) *filter {
-	f := &filter{decoder: t.decoder, search: bytes.ToLower([]byte(q.search)), in: q.in}
+func (t *topic) newFilter(ctx context.Context, q *query) (f *filter, err error) {
+	f = &filter{decoder: t.decoder, search: bytes.ToLower([]byte(q.search)), in: q.in}
+	if q.where != "" {
+		if f.where, err = recordfilter.New(q.where, &t.decoder.reader); err != nil {
+			return nil, rest.Errorf(http.StatusBadRequest, "where: %v", err)
+		}
+	}
 	if q.key == nil {
-		return f
+		return f, nil
 	}
 	f.keys = [][]byte{q.key}
 	var compact bytes.Buffer
@@ -36,17 +47,48 @@ func (t *topic) newFilter(ctx context.Context, q *query) *filter {
 	if encoded := t.decoder.encode(ctx, t.name()+"-key", f.keyJSON); encoded != nil {
 		f.keys = append(f.keys, encoded)
 	}
-	return f
+	return f, nil
 }
 
-func (f *filter) match(ctx context.Context, r *kgo.Record) bool {
-	if f.keys != nil && !f.hasKey(ctx, r) {
-		return false
+// match does not fail while the registry is unavailable, which the decoder notes.
+func (f *filter) match(ctx context.Context, r *kgo.Record) (bool, error) {
+	if f.keys != nil && !f.hasKey(ctx, r) || !f.hasText(ctx, r) {
+		return false, nil
 	}
+	if f.where == nil {
+		return true, nil
+	}
+	matches, err := f.where.Match(ctx, r)
+	if errors.Is(err, recordfilter.ErrTooSlow) {
+		return false, rest.Errorf(http.StatusBadRequest, "where: %v", err)
+	}
+	return matches, ctx.Err()
+}
+
+func (f *filter) hasText(ctx context.Context, r *kgo.Record) bool {
 	return len(f.search) == 0 ||
-		f.covers("key") && ContainsFold(f.decoder.text(ctx, schemajson.Key(r)), f.search) ||
-		f.covers("value") && ContainsFold(f.decoder.text(ctx, schemajson.Value(r)), f.search) ||
+		f.covers("key") && f.inPart(ctx, schemajson.Key(r)) ||
+		f.covers("value") && f.inPart(ctx, schemajson.Value(r)) ||
 		f.covers("headers") && slices.ContainsFunc(r.Headers, f.inHeader)
+}
+
+// inPart searches the text that is shown, and the bytes unless a registry has decoded them.
+func (f *filter) inPart(ctx context.Context, p schemajson.Part) bool {
+	v, _ := f.decoder.reader.Read(ctx, p) // then it has the bytes
+	return v.Origin != "" && ContainsFold(v.Text, f.search) ||
+		v.Window != nil && ContainsFold([]byte(v.String()), f.search) ||
+		v.Origin != "schema" && ContainsFold(p.Data, f.search)
+}
+
+// hint says why an expression may match nothing, or returns "".
+func (f *filter) hint() string {
+	switch {
+	case f.where == nil:
+		return ""
+	case f.where.Undecoded() != nil:
+		return fmt.Sprintf("some records seem to have a schema, but were not decoded: %.500v", f.where.Undecoded())
+	}
+	return f.where.Hint()
 }
 
 func (f *filter) covers(part string) bool { return f.in == "" || f.in == part }

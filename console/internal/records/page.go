@@ -26,10 +26,37 @@ type Page struct {
 	Open map[int32]int64 `json:"open_transactions"`
 	// Warning says why a search may have missed records.
 	Warning string `json:"warning,omitempty"`
+	// Hint says why an expression may have matched nothing.
+	Hint string `json:"hint,omitempty"`
+	// Columns names the fields that each record has a value for, and FieldNames those that could be asked for.
+	Columns    []string `json:"columns,omitempty"`
+	FieldNames []string `json:"field_names,omitempty"`
+}
+
+// maxFieldNames bounds [Page.FieldNames].
+const maxFieldNames = 200
+
+// describeFields sets what a page says about the fields of its records.
+func (p *Page) describeFields(q *query, f *filter) {
+	p.Columns = q.columns.Names()
+	if len(p.Records) == 0 {
+		p.Hint = f.hint()
+	}
+	listed := map[string]bool{}
+	for i := range p.Records {
+		for _, name := range p.Records[i].fieldNames {
+			if !listed[name] && len(listed) < maxFieldNames {
+				listed[name], p.FieldNames = true, append(p.FieldNames, name)
+			}
+		}
+	}
 }
 
 func (t *topic) page(ctx context.Context, q *query, b Budget) (*Page, error) {
-	f := t.newFilter(ctx, q)
+	f, err := t.newFilter(ctx, q)
+	if err != nil {
+		return nil, err
+	}
 	ranges, err := t.ranges(ctx, q, f)
 	if err != nil {
 		return nil, err
@@ -40,9 +67,10 @@ func (t *topic) page(ctx context.Context, q *query, b Budget) (*Page, error) {
 		return nil, err
 	}
 	page := &Page{
-		Records: t.show(ctx, hits, ranges, clip{bytes: 1 << 10, headers: 8, headerBytes: 128}),
+		Records: t.show(ctx, hits, ranges, clip{bytes: 1 << 10, headers: 8, headerBytes: 128, columns: q.columns}),
 		Scanned: rd.scanned.Load(), Open: map[int32]int64{},
 	}
+	page.describeFields(q, f)
 	older, newer := cursor{}, cursor{}
 	for i, r := range ranges {
 		low, high := r.low, rd.streams[i].position(rd.backward)

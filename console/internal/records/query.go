@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/weirstream/weir/internal/admin/recordfilter"
 	"github.com/weirstream/weir/internal/httpapi/rest"
 )
 
@@ -38,6 +39,8 @@ type query struct {
 	newestFirst   bool // even after a cursor, as a live tail needs it
 	settled       bool // stop where an open transaction begins
 
+	where      string // an expression of package recordfilter
+	columns    recordfilter.Columns
 	search, in string
 	key        []byte // nil if any key will do
 	everywhere bool   // look for the key in all partitions
@@ -48,7 +51,7 @@ func (q *query) backward() bool {
 	return q.newestFirst || q.before != nil || q.after == nil && q.from == fromNewest
 }
 
-func (q *query) filtered() bool { return q.search != "" || q.key != nil }
+func (q *query) filtered() bool { return q.where != "" || q.search != "" || q.key != nil }
 
 // params reads parameters, and keeps the first error.
 type params struct {
@@ -91,7 +94,11 @@ func parseQuery(values url.Values) (*query, error) {
 		partition: int32(p.number("partition", 31, -1)), limit: int(p.number("limit", 31, defaultLimit)),
 		settled: p.flag("settled"), search: p.Get("q"), in: p.Get("in"), everywhere: p.flag("everywhere"),
 	}
-	q.newestFirst = p.Get("order") == fromNewest
+	var err error
+	if q.columns, err = recordfilter.ParseColumns(p.Get("fields")); err != nil {
+		p.check(false, "fields", err.Error())
+	}
+	q.where, q.newestFirst = p.Get("where"), p.Get("order") == fromNewest
 	p.check(q.newestFirst || p.Get("order") == "", "order", fromNewest)
 	p.check(q.limit >= 1 && q.limit <= maxLimit, "limit", "1 to "+strconv.Itoa(maxLimit))
 	p.check(len(q.search) <= MaxSearch, "q", "at most "+strconv.Itoa(MaxSearch)+" bytes")

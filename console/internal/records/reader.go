@@ -159,7 +159,11 @@ func (rd *reader) fill(ctx context.Context, s *stream) error {
 	rd.bytes.Add(bytes)
 	for _, h := range records {
 		s.reached = h.Timestamp.UnixMilli()
-		if rd.filter.match(ctx, h.Record) {
+		matches, err := rd.filter.match(ctx, h.Record)
+		if err != nil {
+			return err
+		}
+		if matches {
 			s.hits = append(s.hits, h)
 		}
 	}

@@ -82,7 +82,7 @@ func (a *api) open(r *http.Request) (*topic, error) {
 	if err != nil {
 		return nil, err
 	}
-	return openTopic(r.Context(), s, r.PathValue("name"), &decoder{codec: a.codec})
+	return openTopic(r.Context(), s, r.PathValue("name"), newDecoder(a.codec))
 }
 
 func (a *api) route(pattern string, handle func(*http.Request, *topic) (any, error)) rest.Route {

@@ -8,14 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/internal/admin/recordfilter"
+	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
@@ -34,6 +32,10 @@ type Record struct {
 	State string `json:"state,omitempty"`
 	// Producer is the producer id of a transactional record.
 	Producer *int64 `json:"producer_id,omitempty"`
+	// Fields has the JSON of each of the page's columns, or its beginning. It is empty for a field that the record lacks.
+	Fields []string `json:"fields,omitempty"`
+
+	fieldNames []string
 }
 
 // Header is one header of a record.
@@ -44,74 +46,53 @@ type Header struct {
 
 // Data is a key or a value, or its beginning. It is always text, so that no JSON parser rounds its numbers.
 type Data struct {
-	Format    string `json:"format"`        // text, schema or binary
-	Text      string `json:"text"`          // JSON for schema; for binary, with \x00 for each byte that is not printable
-	Hex       string `json:"hex,omitempty"` // only for binary
-	Size      int    `json:"size"`          // of all bytes, before decoding
+	Format    string `json:"format"`               // text, schema or binary
+	Text      string `json:"text"`                 // JSON for schema; for binary, with \x00 for each byte that is not printable
+	Hex       string `json:"hex,omitempty"`        // only for binary
+	StoredHex string `json:"stored_hex,omitempty"` // only for schema: the first bytes
+	Size      int    `json:"size"`                 // of all bytes, before decoding
 	Truncated bool   `json:"truncated,omitempty"`
 	Error     string `json:"error,omitempty"` // why data that seems to have a schema was not decoded
 	// Payload is set for the JSON envelope of Kafka Connect, whose schema would otherwise fill the part that is shown.
 	Payload *Data `json:"payload,omitempty"`
+	// Readable is what people are shown first. It is missing for plain text, and for binary data that was not recognized.
+	Readable *readable.View `json:"readable,omitempty"`
 }
 
 // clip is how much of a record is shown.
-type clip struct{ bytes, headers, headerBytes int }
-
-// decoder decodes the keys and values of one request. It is safe for concurrent use.
-type decoder struct {
-	codec *schemajson.Codec // nil without a registry
-	// down is set once the registry was unavailable. Otherwise each record would wait for its timeout.
-	down atomic.Pointer[error]
+type clip struct {
+	bytes, headers, headerBytes int
+	columns                     recordfilter.Columns
 }
 
-// decode returns nil and no error for data without a schema.
-func (d *decoder) decode(ctx context.Context, p schemajson.Part) ([]byte, error) {
-	if d.codec == nil || !p.HasSchema() {
-		return nil, nil
+// cellBytes is how much of a field is shown in a column.
+const cellBytes = 256
+
+// show also returns the whole of a key or value in its readable form.
+func (d *decoder) show(ctx context.Context, p schemajson.Part, limit int) (*Data, readable.Value) {
+	shown := d.showStored(ctx, p, limit)
+	v, err := d.reader.Read(ctx, p)
+	if shown == nil {
+		return nil, v
 	}
-	if down := d.down.Load(); down != nil {
-		return nil, *down
+	if v.Kind != readable.Text || v.Origin != "" || v.Window != nil {
+		shown.Readable = v.View(limit)
 	}
-	text, err := d.codec.ToJSON(ctx, p)
-	if err != nil {
-		d.notice(err)
-		return nil, err
+	if errors.Is(err, readable.ErrNoRegistry) {
+		shown.Error = "the console has no schema registry; name one with --registry"
+	} else if err == nil {
+		shown.Error = "" // a windowed key or a number
 	}
-	return text, nil
+	return shown, v
 }
 
-func (d *decoder) notice(err error) {
-	if errors.Is(err, unavailable.Err) {
-		d.down.Store(&err)
-	}
-}
-
-// text returns the decoded data, or else its bytes.
-func (d *decoder) text(ctx context.Context, p schemajson.Part) []byte {
-	if text, _ := d.decode(ctx, p); text != nil {
-		return text
-	}
-	return p.Data
-}
-
-// encode returns JSON in the latest schema of a subject, or nil if there is none that it fits.
-func (d *decoder) encode(ctx context.Context, subject string, text []byte) []byte {
-	if d.codec == nil || text == nil {
-		return nil
-	}
-	e, err := d.codec.Encoder(ctx, subject, "", "")
-	if err != nil {
-		d.notice(err)
-		return nil
-	}
-	data, _ := e.Encode(text)
-	return data
-}
-
-func (d *decoder) show(ctx context.Context, p schemajson.Part, limit int) *Data {
+func (d *decoder) showStored(ctx context.Context, p schemajson.Part, limit int) *Data {
 	text, err := d.decode(ctx, p)
 	if text != nil {
-		return &Data{Format: "schema", Text: string(prefix(text, limit)), Size: len(p.Data), Truncated: len(text) > limit}
+		return &Data{
+			Format: "schema", Text: string(readable.Prefix(text, limit)), Size: len(p.Data), Truncated: len(text) > limit,
+			StoredHex: hex.EncodeToString(p.Data[:min(len(p.Data), limit/4)]),
+		}
 	}
 	data := showBytes(p.Data, limit)
 	if err != nil {
@@ -128,27 +109,11 @@ func showBytes(b []byte, limit int) *Data {
 	if b == nil {
 		return nil
 	}
-	if head := prefix(b, limit); isText(head) {
+	if head := readable.Prefix(b, limit); readable.IsText(head) {
 		return &Data{Format: "text", Text: string(head), Size: len(b), Truncated: len(head) < len(b)}
 	}
 	head := b[:min(len(b), limit/4)] // a byte takes up to six characters
 	return &Data{Format: "binary", Text: escape(head), Hex: hex.EncodeToString(head), Size: len(b), Truncated: len(head) < len(b)}
-}
-
-// prefix returns at most limit bytes, and does not split a character.
-func prefix(b []byte, limit int) []byte {
-	if len(b) <= limit {
-		return b
-	}
-	end := limit
-	for end > limit-utf8.UTFMax+1 && !utf8.RuneStart(b[end]) {
-		end--
-	}
-	return b[:end]
-}
-
-func isText(b []byte) bool {
-	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\r' && r != '\t' })
 }
 
 func escape(b []byte) string {
@@ -198,8 +163,15 @@ func (t *topic) show(ctx context.Context, hits []hit, ranges []offsetRange, c cl
 func (t *topic) showRecord(ctx context.Context, r *kgo.Record, c clip) Record {
 	shown := Record{
 		Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), Headers: []Header{}, HeaderCount: len(r.Headers),
-		Key: t.decoder.show(ctx, schemajson.Key(r), c.bytes), Value: t.decoder.show(ctx, schemajson.Value(r), c.bytes),
 	}
+	var key, value readable.Value
+	shown.Key, key = t.decoder.show(ctx, schemajson.Key(r), c.bytes)
+	shown.Value, value = t.decoder.show(ctx, schemajson.Value(r), c.bytes)
+	cells, names := c.columns.Row(r, key, value)
+	for _, cell := range cells {
+		shown.Fields = append(shown.Fields, string(readable.Prefix(cell, cellBytes)))
+	}
+	shown.fieldNames = names
 	for _, h := range r.Headers[:min(len(r.Headers), c.headers)] {
 		shown.Headers = append(shown.Headers, Header{showBytes([]byte(h.Key), c.headerBytes).Text, showBytes(h.Value, c.headerBytes)})
 	}

@@ -16,6 +16,8 @@ type Entry struct {
 	Letter  dlqheaders.DeadLetter // without the stack trace, and with a truncated message
 	Size    int                   // bytes of key, value and headers
 	Key     string                // possibly truncated, and not necessarily valid UTF-8
+	// ReadableKey is the key as people read it, if it has a schema or is binary. It may be truncated.
+	ReadableKey string
 	// NoRecord means that a share group wrote only where the record is. A replay would send an empty record in its place.
 	NoRecord bool
 
@@ -105,4 +107,13 @@ func truncate(text string, n int) string {
 }
 
 // CopyText replaces the key and the searchable text with those of another entry.
-func (e *Entry) CopyText(from *Entry) { e.Key, e.text = from.Key, from.text }
+func (e *Entry) CopyText(from *Entry) {
+	e.Key, e.ReadableKey, e.text = from.Key, from.ReadableKey, from.text
+}
+
+// SetReadableKey sets [Entry.ReadableKey], and makes it searchable.
+func (e *Entry) SetReadableKey(key string) {
+	end := len(e.text) + 1
+	e.text += "\n" + truncate(key, maxKeyBytes)
+	e.Key, e.ReadableKey = e.text[:len(e.Key)], e.text[end:]
+}

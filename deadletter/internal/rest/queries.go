@@ -10,6 +10,7 @@ import (
 	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/schema/readable"
 )
 
 // queryRoutes returns the routes that read dead letters.
@@ -73,6 +74,8 @@ type letterJSON struct {
 	FirstFailed  int64          `json:"first_failed_ms,omitempty"`
 	Size         int            `json:"size"`
 	Key          jsonBytes      `json:"key"`
+	// KeyText is the key as people read it, if that differs. Only lists have it.
+	KeyText string `json:"key_text,omitempty"`
 }
 
 func toLetterJSON(l *index.Result) letterJSON {
@@ -121,7 +124,9 @@ func (a *API) list(r *http.Request) (any, error) {
 		list.Total, list.Last, list.Dropped = len(found), x.Last(f.Scope), x.Dropped(f.Scope)
 		found = found[min(int(skip), len(found)):]
 		for i := range found[:min(int(limit), maxLimit, len(found))] {
-			list.Letters = append(list.Letters, toLetterJSON(&found[i]))
+			letter := toLetterJSON(&found[i])
+			letter.KeyText = found[i].ReadableKey
+			list.Letters = append(list.Letters, letter)
 		}
 	})
 	return list, err
@@ -146,7 +151,14 @@ type detailJSON struct {
 	ValueJSON  string `json:"value_json,omitempty"`
 	KeyError   string `json:"key_error,omitempty"`
 	ValueError string `json:"value_error,omitempty"`
+
+	// The key and the value as people read them. An export has neither.
+	KeyReadable   *readable.View `json:"key_readable,omitempty"`
+	ValueReadable *readable.View `json:"value_readable,omitempty"`
 }
+
+// maxReadableBytes is how much of a key or value is given in its readable form.
+const maxReadableBytes = 1 << 20
 
 func decodedFields(d service.Decoded) (text, reason string) {
 	if d.Err != nil {
@@ -198,7 +210,13 @@ func (a *API) show(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.toDetailJSON(r.Context(), l), nil
+	detail := a.toDetailJSON(r.Context(), l)
+	key, value, _ := a.Service.Readable(r.Context(), l.Record) // the detail has the errors
+	detail.KeyReadable, detail.ValueReadable = key.View(maxReadableBytes), value.View(maxReadableBytes)
+	if key.Window != nil {
+		detail.KeyError = "" // it does not fit its schema as a whole
+	}
+	return detail, nil
 }
 
 // export writes dead letters as newline-delimited JSON. If it fails midway, the last line holds the error.

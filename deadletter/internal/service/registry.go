@@ -15,7 +15,9 @@ import (
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
 	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/schema/schemajson"
+	"github.com/weirstream/weir/schema/data"
 )
 
 // registryPause is how long the service does without a registry that has failed, so that each record of a scan does not
@@ -53,55 +55,75 @@ func schemaParts(r *kgo.Record) (key, value schemajson.Part) {
 	return key, value
 }
 
+// Readable returns the key and the value of a record as people read them.
+func (svc *Service) Readable(ctx context.Context, r *kgo.Record) (key, value readable.Value, err error) {
+	k, v := schemaParts(r)
+	key, errKey := svc.reader.Read(ctx, k)
+	value, errValue := svc.reader.Read(ctx, v)
+	return key, value, errors.Join(errKey, errValue)
+}
+
 func (svc *Service) decode(ctx context.Context, p schemajson.Part) (d Decoded) {
 	if svc.opts.Schemas == nil || !p.HasSchema() {
 		return d
 	}
+	if d.JSON, d.Err = unlessPaused(ctx, &svc.outage, p, svc.opts.Schemas.ToJSON); d.Err != nil {
+		d.JSON = nil
+	}
+	return d
+}
+
+func (svc *Service) decodeData(ctx context.Context, p schemajson.Part) (data.Value, error) {
+	return unlessPaused(ctx, &svc.outage, p, svc.opts.Schemas.ToData)
+}
+
+// unlessPaused calls decode, which must not wait for the registry during a pause.
+func unlessPaused[T any](ctx context.Context, o *outage, p schemajson.Part, decode func(context.Context, schemajson.Part) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	o := &svc.outage
 	o.mu.Lock()
 	paused, cause := time.Now().Before(o.until), o.err
 	o.mu.Unlock()
 	if paused {
 		cancel() // cached schemas still work
 	}
-	d.JSON, d.Err = svc.opts.Schemas.ToJSON(ctx, p)
+	result, err := decode(ctx, p)
 	switch {
-	case !errors.Is(d.Err, unavailable.Err):
+	case !errors.Is(err, unavailable.Err):
 	case paused:
-		d.Err = cause
+		err = cause
 	case ctx.Err() == nil:
 		o.mu.Lock()
-		o.err, o.until = d.Err, time.Now().Add(registryPause)
+		o.err, o.until = err, time.Now().Add(registryPause)
 		o.mu.Unlock()
 	}
-	if d.Err != nil {
-		d.JSON = nil
-	}
-	return d
+	return result, err
 }
 
-// searchableEntry returns the entry for a record, with the JSON of its key and value as their text. If the registry is
+// searchableEntry returns the entry for a record, with the readable form of its key and value in their text. If the registry is
 // unavailable, it returns the error and an entry with the plain bytes.
 func (svc *Service) searchableEntry(ctx context.Context, r *kgo.Record, full bool) (*index.Entry, error) {
 	e := newEntry(r, full)
-	key, value := svc.Decode(ctx, r)
-	for _, err := range []error{key.Err, value.Err} {
-		if errors.Is(err, unavailable.Err) {
-			return e, rest.Errorf(http.StatusServiceUnavailable, "dead letters cannot be searched without their schemas: %v", err)
-		}
+	key, value, err := svc.Readable(ctx, r)
+	if errors.Is(err, unavailable.Err) {
+		return e, rest.Errorf(http.StatusServiceUnavailable, "dead letters cannot be searched without their schemas: %v", err)
 	}
-	if key.JSON == nil && value.JSON == nil {
+	if key.Origin == "" && key.Window == nil && value.Origin == "" {
 		return e, nil
 	}
-	shown := func(d Decoded, plain []byte) []byte {
-		if d.JSON != nil {
-			return d.JSON
-		}
-		return plain
+	keyText, valueText := r.Key, r.Value
+	if k, _ := schemaParts(r); key.Origin == "schema" && key.Window == nil {
+		keyText = svc.decode(ctx, k).JSON
 	}
-	e.CopyText(index.Read(e.Location, e.Time, shown(key, r.Key), shown(value, r.Value), kafka.Headers(r), full))
+	if value.Origin == "schema" {
+		valueText = value.Text
+	} else if value.Origin != "" {
+		valueText = slices.Concat(value.Text, []byte{'\n'}, r.Value)
+	}
+	e.CopyText(index.Read(e.Location, e.Time, keyText, valueText, kafka.Headers(r), full))
+	if key.Origin != "" || key.Window != nil {
+		e.SetReadableKey(key.String())
+	}
 	return e, nil
 }
 

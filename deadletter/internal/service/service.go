@@ -21,6 +21,7 @@ import (
 	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 )
 
@@ -45,6 +46,7 @@ type Service struct {
 	loaded     bool          // the initial read has completed; guarded by refreshing
 	jobs       jobs
 	outage     outage
+	reader     readable.Reader
 	undecoded  undecoded
 
 	mu       sync.Mutex
@@ -68,6 +70,9 @@ func New(ctx context.Context, o Options) (*Service, error) {
 		writers: map[string]*kafka.FencedWriter{}, limits: map[string]int32{}, traffic: newTraffic(),
 	}
 	svc.jobs.submit = make(chan *Job)
+	if o.Schemas != nil {
+		svc.reader.Decode = svc.decodeData
+	}
 	return svc, nil
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/weirstream/weir/internal/config/textfile"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/schema/readable"
 )
 
 // Line is the JSON form of a record.
@@ -33,6 +34,10 @@ type Line struct {
 	ValueText  *string         `json:"value_text,omitempty"` // with --value-type
 	KeyJSON    json.RawMessage `json:"key_json,omitempty"`   // with a schema registry
 	ValueJSON  json.RawMessage `json:"value_json,omitempty"`
+	// With --readable. An import ignores them.
+	KeyReadable   json.RawMessage  `json:"key_readable,omitempty"`
+	ValueReadable json.RawMessage  `json:"value_readable,omitempty"`
+	Window        *readable.Window `json:"window,omitempty"`
 }
 
 // jsonPair is the key and value of a record or header. Bytes that are not UTF-8 use the base64 fields.

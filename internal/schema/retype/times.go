@@ -62,8 +62,8 @@ func FromEpoch(n int64, unit time.Duration) time.Time {
 	return time.Unix(n/perSecond, n%perSecond*int64(unit))
 }
 
-// timeType returns the two parts of what TimeParam would be for a schema.
-func timeType(s *data.Schema) (counts string, unit time.Duration) {
+// TimeType returns the two parts of what [TimeParam] would be for a schema. The unit is 0 if it has no times.
+func TimeType(s *data.Schema) (counts string, unit time.Duration) {
 	if given := s.Params[TimeParam]; given != "" {
 		return parseTimeType(given)
 	}
@@ -90,7 +90,7 @@ func parseTimeType(text string) (counts string, unit time.Duration) {
 
 // Unit returns what the times of a schema count, or 0 if the schema does not say.
 func Unit(s *data.Schema) time.Duration {
-	_, unit := timeType(s)
+	_, unit := TimeType(s)
 	return unit
 }
 
@@ -112,7 +112,7 @@ func Counting(counts string, unit time.Duration) *data.Schema {
 }
 
 func clockOf(s *data.Schema) clock {
-	if counts, unit := timeType(s); unit != 0 && (isInteger(s.Kind) || s.Kind == data.String && counts == "timestamp") {
+	if counts, unit := TimeType(s); unit != 0 && (isInteger(s.Kind) || s.Kind == data.String && counts == "timestamp") {
 		return clock{counts, unit}
 	}
 	if strings.HasPrefix(s.Name, debeziumTime) {

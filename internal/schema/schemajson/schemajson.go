@@ -37,6 +37,7 @@ type Codec struct {
 type parsed struct {
 	schemaformat.Schema
 	stored *schemaclient.Schema
+	typed  func() typedReader // made at its first use
 }
 
 // New returns a codec for the registry that schema.registry.url names in a Kafka client's properties, or nil if they name
@@ -99,7 +100,7 @@ func parse(s *schemaclient.Schema) (parsed, error) {
 		return parsed{}, fmt.Errorf("its type %s is not supported", s.Type)
 	}
 	schema, err := s.Parse(format)
-	return parsed{schema, s}, err
+	return parsed{schema, s, sync.OnceValue(func() typedReader { return newTypedReader(schema) })}, err
 }
 
 // Part is the key or the value of a record.
@@ -148,6 +149,10 @@ func (c *Codec) ToJSON(ctx context.Context, p Part) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return oneLine(s, payload)
+}
+
+func oneLine(s schemaformat.Schema, payload []byte) ([]byte, error) {
 	text, err := s.ToJSON(nil, payload)
 	if err == nil && !utf8.Valid(text) { // an export with it could not be imported
 		return nil, errors.New("the record is not JSON: it is not UTF-8")

@@ -17,6 +17,8 @@ type apiClient struct {
 	url string
 	api rest.Client
 
+	readable bool // tables show records in their readable form
+
 	local http.Handler // nil if url is set
 	stop  func()
 }

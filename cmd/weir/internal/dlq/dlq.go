@@ -13,12 +13,20 @@ import (
 // Command returns weir dlq. Its commands connect to the brokers unless --url is given.
 func Command(c *cli.CLI) *cobra.Command {
 	d := &apiClient{cli: c, api: c.APIClient("dead-letter server")}
-	cmds := []*cobra.Command{
-		topics(d), list(d), show(d), search(d), groups(d), edit(d), replay(d), resolve(d), purge(d), export(d), watch(d),
+	var form cli.ReadableFlags
+	cmds := []*cobra.Command{list(d), show(d), search(d), watch(d)}
+	for _, cmd := range cmds {
+		form.Add(cmd)
 	}
+	cmds = append(cmds, topics(d), groups(d), edit(d), replay(d), resolve(d), purge(d), export(d))
 	for _, cmd := range cmds {
 		cmd.Flags().StringVar(&d.url, "url", "", "URL of a weir dlq serve instance to use instead of the brokers")
-		cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return checkExclusive(cmd, "url", "registry") } // a server has its own
+		cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
+			if d.readable, err = form.Choose(c); err != nil {
+				return err
+			}
+			return checkExclusive(cmd, "url", "registry") // a server has its own
+		}
 	}
 	cmds = append(cmds, serve(d))
 	c.BrokersFlag(cmds...)

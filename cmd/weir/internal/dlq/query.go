@@ -18,6 +18,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+	"github.com/weirstream/weir/internal/schema/readable"
 )
 
 // letterRow is a dead letter in a list response.
@@ -28,6 +29,7 @@ type letterRow struct {
 	Class   string          `json:"class"`
 	Message string          `json:"message"`
 	Key     json.RawMessage `json:"key"`
+	KeyText string          `json:"key_text"`
 	Origin  struct {
 		Topic     string `json:"topic"`
 		Partition int32  `json:"partition"`
@@ -35,12 +37,16 @@ type letterRow struct {
 	} `json:"origin"`
 }
 
-func (l *letterRow) cells() []string {
+func (l *letterRow) cells(readableKey bool) []string {
+	key := formatBytes(l.Key)
+	if readableKey {
+		key = cmp.Or(l.KeyText, key)
+	}
 	from := l.Origin.Topic
 	if from != "" && l.Origin.Partition >= 0 {
 		from = fmt.Sprintf("%s/%d/%d", l.Origin.Topic, l.Origin.Partition, l.Origin.Offset)
 	}
-	return []string{l.Letter, formatTime(l.Time), l.State, from, formatBytes(l.Key), title(l.Class, l.Message)}
+	return []string{l.Letter, formatTime(l.Time), l.State, from, key, title(l.Class, l.Message)}
 }
 
 func letterHeader() []string { return []string{"LETTER", "TIME", "STATE", "FROM", "KEY", "WHY"} }
@@ -153,7 +159,7 @@ func (c *apiClient) printList(ctx context.Context, s *selection, limit int) erro
 	}
 	rows := [][]string{}
 	for i := range all.parsed.Letters {
-		rows = append(rows, all.parsed.Letters[i].cells())
+		rows = append(rows, all.parsed.Letters[i].cells(c.readable))
 	}
 	if err := c.cli.Print(all.text, letterHeader(), rows); err != nil {
 		return err
@@ -275,6 +281,9 @@ type letterDetail struct {
 	ValueJSON  string `json:"value_json"`
 	KeyError   string `json:"key_error"`
 	ValueError string `json:"value_error"`
+
+	KeyReadable   *readable.View `json:"key_readable"`
+	ValueReadable *readable.View `json:"value_readable"`
 }
 
 func show(c *apiClient) *cobra.Command {
@@ -290,17 +299,17 @@ func show(c *apiClient) *cobra.Command {
 			if err := c.call(cmd.Context(), http.MethodGet, "/api/letters/"+names[0], nil, nil, &l); err != nil {
 				return err
 			}
-			return c.cli.Print(l.text, []string{"WHAT", ""}, l.parsed.rows())
+			return c.cli.Print(l.text, []string{"WHAT", ""}, l.parsed.rows(c.readable))
 		},
 	}
 }
 
-func (l *letterDetail) rows() [][]string {
+func (l *letterDetail) rows(readableForm bool) [][]string {
 	state := l.State
 	if l.To != "" {
 		state += ", " + l.To
 	}
-	rows := [][]string{{"letter", l.Letter}, {"state", state}, {"from", l.cells()[3]}, {"failed in", strings.TrimSpace(l.Component + " " + l.Stage)}}
+	rows := [][]string{{"letter", l.Letter}, {"state", state}, {"from", l.cells(false)[3]}, {"failed in", strings.TrimSpace(l.Component + " " + l.Stage)}}
 	if l.Group != "" {
 		rows = append(rows, []string{"replay group", l.Group})
 	}
@@ -321,8 +330,14 @@ func (l *letterDetail) rows() [][]string {
 	for _, h := range l.Headers {
 		rows = append(rows, []string{"header", h.Key + "=" + formatBytes(h.Value)})
 	}
-	rows = append(rows, []string{"key", cmp.Or(l.KeyJSON, formatBytes(l.Key))})
-	lines("value", cmp.Or(l.ValueJSON, formatBytes(l.Value)))
+	shown := func(view *readable.View, decoded string, stored json.RawMessage) string {
+		if readableForm && view != nil && !view.Truncated {
+			return view.String()
+		}
+		return cmp.Or(decoded, formatBytes(stored))
+	}
+	rows = append(rows, []string{"key", shown(l.KeyReadable, l.KeyJSON, l.Key)})
+	lines("value", shown(l.ValueReadable, l.ValueJSON, l.Value))
 	if l.KeyError != "" {
 		lines("key not decoded", l.KeyError)
 	}
@@ -430,7 +445,7 @@ func (c *apiClient) watch(ctx context.Context, q url.Values) error {
 			return err
 		}
 		for i := len(page.Letters) - 1; i >= 0; i-- {
-			if err := c.cli.PrintLine(page.Letters[i].text, strings.Join(page.Letters[i].parsed.cells(), "  ")); err != nil {
+			if err := c.cli.PrintLine(page.Letters[i].text, strings.Join(page.Letters[i].parsed.cells(c.readable), "  ")); err != nil {
 				return err
 			}
 		}

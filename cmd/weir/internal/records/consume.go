@@ -32,6 +32,9 @@ type consumeFlags struct {
 	partitions         []int32
 	count, last        int64
 	exit               bool
+	where              string
+	timeout            time.Duration
+	form               cli.ReadableFlags
 
 	given   func(flag string) bool
 	start   inspect.Position // parsed from --from
@@ -39,6 +42,15 @@ type consumeFlags struct {
 }
 
 const consumeHelp = `Prints the committed records of topics, and waits for more unless --exit or --until is given.
+
+A terminal gets each key and value in a readable form, as with --readable: decimals, times and UUIDs as values, the payload of
+Connect's envelope, a windowed key as KEY@START, and a change event as its operation, its row and its changed fields. A pipe or a
+file gets the values as they are stored, as with --raw.
+
+--where takes a condition on the readable form of a record:
+  value.total > 100 && key.country == "DE"      value.status in ["new", "paid"]      value.name contains "ann"
+  row.id == 7 && value.op == "d"                timestamp >= "2026-01-02 15:00"      any(value.items, .price > 10)
+Its fields begin with key, value, row (of a change event), headers, window, timestamp, partition, offset or topic.
 
 The verbs of --format:
   %k key    %v value    %t topic    %p partition    %o offset    %h headers
@@ -63,6 +75,7 @@ func Consume(c *cli.CLI) *cobra.Command {
 		Example: `  weir consume greetings --exit -f '%k %v\n'
   weir consume orders --partition 2 --last 10 --exit
   weir consume orders --from -1h --until -5m -f '%d{iso} %v\n'
+  weir consume orders --exit --where 'value.total > 100'
   weir consume counts --key-type windowed --value-type int64 -f '%k %v\n'`,
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			if err := errors.Join(f.parseRange(cmd.Flags().Changed), f.check()); err != nil {
@@ -83,6 +96,9 @@ func Consume(c *cli.CLI) *cobra.Command {
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "only this partition, or a comma-separated list")
 	flags.Int64VarP(&f.count, "count", "n", 0, "stop after this many records; 0 means no limit")
 	flags.BoolVarP(&f.exit, "exit", "e", false, "exit at the end offsets that the partitions had when the command started")
+	flags.StringVar(&f.where, "where", "", "print only the records that fulfill a condition, such as 'value.total > 100'")
+	flags.DurationVar(&f.timeout, "timeout", 0, "stop after this long, such as 30s; with --exit it is an error if records remain")
+	f.form.Add(cmd)
 	flags.StringVar(&f.isolation, "isolation-level", readCommitted,
 		"read_committed, or read_uncommitted to print the records of aborted and open transactions too")
 	flags.StringVar(&f.keyType, "key-type", "string", "print keys as int32, int64, float64, hex, windowed or session")
@@ -121,6 +137,8 @@ func (f *consumeFlags) check() error {
 	switch {
 	case f.count < 0:
 		return cli.Usagef("--count %d: want 0 or more", f.count)
+	case f.timeout < 0:
+		return cli.Usagef("--timeout %v: want a positive duration", f.timeout)
 	case f.isolation != readCommitted && f.isolation != readUncommitted:
 		return cli.Usagef("--isolation-level %s: want %s or %s", f.isolation, readCommitted, readUncommitted)
 	case f.group != "" && (f.last > 0 || len(f.partitions) > 0):
@@ -130,7 +148,7 @@ func (f *consumeFlags) check() error {
 }
 
 func (f *consumeFlags) run(ctx context.Context, c *cli.CLI, topics []string) error {
-	show, err := f.printer(ctx, c)
+	s, err := f.newScan(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -153,7 +171,8 @@ func (f *consumeFlags) run(ctx context.Context, c *cli.CLI, topics []string) err
 	}
 	ctx, stop := cancelOnClosedOutput(ctx, c)
 	defer stop()
-	err = f.consume(ctx, client, ranges, show)
+	err = f.consume(ctx, client, ranges, s)
+	s.finish()
 	ranges.reportOpenTransactions(c)
 	return err
 }
@@ -221,11 +240,13 @@ const (
 	maxIdle = 2 * time.Second
 )
 
-// consume prints records until it reaches --count or the end offsets, ctx is done, or the output is closed.
-func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ranges *ranges, show printFunc) error {
-	var printed int64
-	for idle := minIdle; !ranges.done() && (f.count == 0 || printed < f.count); {
-		records, err := poll(ctx, client, f.pollSize(printed), idle)
+// consume prints records until it reaches --count, --timeout or the end offsets, ctx is done, or the output is closed.
+func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ranges *ranges, s *scan) error {
+	for idle := minIdle; !ranges.done() && !s.isFull(); {
+		if s.timeLeft() <= 0 {
+			return s.timedOut(f.exit)
+		}
+		records, err := poll(ctx, client, s.pollSize(), min(idle, s.timeLeft()))
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // an interrupt is the normal way to stop
 		}
@@ -238,14 +259,14 @@ func (f *consumeFlags) consume(ctx context.Context, client *kgo.Client, ranges *
 		} else {
 			idle = minIdle
 		}
-		n, err := f.deliver(ctx, client, ranges.admit(client, records), show)
-		if printed += n; err != nil {
+		if err := f.deliver(ctx, client, ranges.admit(client, records), s); err != nil {
 			if errors.Is(err, errOutputClosed) {
 				return nil
 			}
 			return err
 		}
 		ranges.endAtEndTime(ctx)
+		s.showProgress(ranges)
 	}
 	return nil
 }
@@ -266,15 +287,9 @@ func poll(ctx context.Context, client *kgo.Client, n int, timeout time.Duration)
 
 var errOutputClosed = errors.New("the output is closed")
 
-// deliver prints records, commits those that were written, and returns how many were printed.
-func (f *consumeFlags) deliver(ctx context.Context, client *kgo.Client, records []*kgo.Record, show printFunc) (int64, error) {
-	written, err := writeAll(records, show)
-	var printed int64
-	for _, r := range written {
-		if !r.Attrs.IsControl() {
-			printed++
-		}
-	}
+// deliver prints records, and commits those that were written or did not match.
+func (f *consumeFlags) deliver(ctx context.Context, client *kgo.Client, records []*kgo.Record, s *scan) error {
+	written, err := s.writeAll(ctx, records)
 	closed := errors.Is(err, syscall.EPIPE)
 	if closed {
 		err = nil
@@ -285,20 +300,7 @@ func (f *consumeFlags) deliver(ctx context.Context, client *kgo.Client, records 
 	if closed && err == nil {
 		err = errOutputClosed
 	}
-	return printed, err
-}
-
-// writeAll prints records, and returns those before the first that cannot be written.
-func writeAll(records []*kgo.Record, show printFunc) ([]*kgo.Record, error) {
-	for i, r := range records {
-		if r.Attrs.IsControl() {
-			continue
-		}
-		if err := show(r); err != nil {
-			return records[:i], err
-		}
-	}
-	return records, nil
+	return err
 }
 
 // commit commits the written records, even after an interrupt. It skips partitions that have moved to another member.
@@ -314,11 +316,4 @@ func commit(ctx context.Context, client *kgo.Client, written []*kgo.Record) erro
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cli.ConnectTimeout)
 	defer cancel()
 	return client.CommitRecords(ctx, written...)
-}
-
-func (f *consumeFlags) pollSize(printed int64) int {
-	if f.count == 0 {
-		return 1000
-	}
-	return int(min(1000, f.count-printed))
 }

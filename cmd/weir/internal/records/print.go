@@ -9,12 +9,15 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/admin/recordjson"
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/schema/schemajson"
 	"github.com/weirstream/weir/streams/serde"
 )
@@ -24,19 +27,25 @@ const isoMillis = "2006-01-02T15:04:05.000Z"
 // printFunc prints one record.
 type printFunc func(*kgo.Record) error
 
-func (f *consumeFlags) printer(ctx context.Context, c *cli.CLI) (printFunc, error) {
-	codec, err := openRegistry(c)
+func (f *consumeFlags) printer(ctx context.Context, c *cli.CLI, codec *schemajson.Codec, reader *readable.Reader) (printFunc, error) {
+	isReadable, err := f.form.Choose(c)
 	if err != nil {
 		return nil, err
 	}
+	// On a terminal too, these flags ask for an output that they describe exactly.
+	isReadable = isReadable && (f.form.Readable || !f.given("format") && !f.given("key-type") && !f.given("value-type"))
 	key, errKey := parseType("--key-type", f.keyType, codec)
 	value, errValue := parseType("--value-type", f.valueType, codec)
-	key.detect = codec != nil && !f.given("key-type") && (c.JSON() || strings.Contains(f.format, "%k"))
-	value.detect = codec != nil && !f.given("value-type") && (c.JSON() || strings.Contains(f.format, "%v"))
+	advise := sync.OnceFunc(func() { c.Noticef("%s\n", registryAdvice) })
+	for t, verb := range map[*dataType]string{&key: "%k", &value: "%v"} {
+		if !f.given(t.flag[2:]) && (c.JSON() || strings.Contains(f.format, verb) || isReadable && !f.given("format")) {
+			t.detect(f.form.Raw, isReadable, reader, advise)
+		}
+	}
 	if err := errors.Join(errKey, errValue); err != nil {
 		return nil, err
 	}
-	write, err := f.writer(c)
+	write, err := f.writer(c, isReadable && !f.given("format"))
 	if err != nil {
 		return nil, err
 	}
@@ -53,8 +62,8 @@ func (f *consumeFlags) printer(ctx context.Context, c *cli.CLI) (printFunc, erro
 	}, nil
 }
 
-// writer returns a function that writes a record.
-func (f *consumeFlags) writer(c *cli.CLI) (func(r *kgo.Record, key, value decoded) error, error) {
+// writer returns a function that writes a record. With keyAndValue, a line of text has both.
+func (f *consumeFlags) writer(c *cli.CLI, keyAndValue bool) (func(r *kgo.Record, key, value decoded) error, error) {
 	if c.JSON() {
 		enc := json.NewEncoder(c.Out)
 		enc.SetEscapeHTML(false)
@@ -62,7 +71,18 @@ func (f *consumeFlags) writer(c *cli.CLI) (func(r *kgo.Record, key, value decode
 			j := recordjson.From(r)
 			j.KeyText, j.KeyJSON = key.fields()
 			j.ValueText, j.ValueJSON = value.fields()
+			j.KeyReadable, j.ValueReadable, j.Window = key.readable.JSON(), value.readable.JSON(), key.readable.Window
 			return enc.Encode(j)
+		}, nil
+	}
+	if keyAndValue {
+		return func(r *kgo.Record, key, value decoded) error {
+			line := cli.Escape(value.shown(r.Value))
+			if r.Key != nil {
+				line = cli.Escape(key.shown(r.Key)) + "\t" + line
+			}
+			_, err := fmt.Fprintln(c.Out, line)
+			return err
 		}, nil
 	}
 	verbs := strings.NewReplacer("%%", "%%", "%h", "%h{%k=%v }", "%d{iso}", "%d{go["+isoMillis+"]}")
@@ -72,11 +92,11 @@ func (f *consumeFlags) writer(c *cli.CLI) (func(r *kgo.Record, key, value decode
 	}
 	var line []byte
 	return func(r *kgo.Record, key, value decoded) error {
-		if key.text != nil {
-			r.Key = []byte(*key.text)
+		if key.isDecoded() {
+			r.Key = []byte(key.shown(r.Key))
 		}
-		if value.text != nil {
-			r.Value = []byte(*value.text)
+		if value.isDecoded() {
+			r.Value = []byte(value.shown(r.Value))
 		}
 		line = formatter.AppendRecord(line[:0], r)
 		_, err := c.Out.Write(line)
@@ -89,12 +109,26 @@ type decoder func([]byte) (string, error)
 
 // decoded is a key or value as it is printed.
 type decoded struct {
-	text   *string // nil if it was not decoded
-	isJSON bool
+	text     *string // nil if it was not decoded
+	isJSON   bool
+	readable readable.Value // null unless that form is wanted
+}
+
+func (d *decoded) isDecoded() bool { return d.text != nil || d.readable.Kind != readable.Null }
+
+// shown returns the text of data.
+func (d *decoded) shown(data []byte) string {
+	switch {
+	case d.readable.Kind != readable.Null || data == nil:
+		return d.readable.String()
+	case d.text != nil:
+		return *d.text
+	}
+	return string(data)
 }
 
 // fields returns the fields of a [recordjson.Line].
-func (d decoded) fields() (*string, json.RawMessage) {
+func (d *decoded) fields() (*string, json.RawMessage) {
 	if d.isJSON {
 		return nil, json.RawMessage(*d.text)
 	}
@@ -109,7 +143,24 @@ type dataType struct {
 	flag, name string
 	decode     decoder // nil for strings, which are printed as they are, and for the types with a schema
 	codec      *schemajson.Codec
-	detect     bool // data that has a schema id is of the type schema
+
+	// These are set if the flag is not given.
+	bySchemaID bool             // data that has a schema id is of the type schema
+	reader     *readable.Reader // nil unless the readable form is wanted
+	advise     func()           // is called for data that has a schema id, unless there is a registry
+}
+
+// registryAdvice is for records that have a schema id, if the command has no registry.
+const registryAdvice = "records seem to have a schema id; to decode them, name the registry with --registry, which for weir dev is http://127.0.0.1:8081"
+
+// detect lets the data decide how it is printed.
+func (t *dataType) detect(raw, isReadable bool, reader *readable.Reader, advise func()) {
+	if t.bySchemaID = t.codec != nil && !raw; t.codec == nil && !raw {
+		t.advise = advise
+	}
+	if isReadable {
+		t.reader = reader
+	}
 }
 
 func parseType(flag, name string, codec *schemajson.Codec) (dataType, error) {
@@ -129,28 +180,46 @@ func parseType(flag, name string, codec *schemajson.Codec) (dataType, error) {
 }
 
 // text decodes p, which is a part of r.
-func (t dataType) text(ctx context.Context, r *kgo.Record, p schemajson.Part) (decoded, error) {
-	if t.detect && p.HasSchema() {
-		t.name = typeSchema
+func (t *dataType) text(ctx context.Context, r *kgo.Record, p schemajson.Part) (decoded, error) {
+	if t.advise != nil && p.HasSchema() {
+		if _, err := (&readable.Reader{}).Read(ctx, p); err != nil { // a number can begin like a schema id
+			t.advise()
+		}
 	}
-	if window, ok := strings.CutSuffix(t.name, typeSchema); ok {
-		t.decode = func(b []byte) (string, error) {
+	if t.reader == nil {
+		return t.decodePart(ctx, r, p)
+	}
+	v, err := t.reader.Read(ctx, p)
+	if errors.Is(err, unavailable.Err) {
+		return decoded{}, fmt.Errorf("%s-%d, offset %d: %w; --raw shows the bytes", r.Topic, r.Partition, r.Offset, err)
+	}
+	return decoded{readable: v}, nil // what fits no schema is shown in hexadecimal digits
+}
+
+// decodePart decodes p by its type.
+func (t *dataType) decodePart(ctx context.Context, r *kgo.Record, p schemajson.Part) (decoded, error) {
+	name, decode := t.name, t.decode
+	if t.bySchemaID && p.HasSchema() {
+		name = typeSchema
+	}
+	if window, ok := strings.CutSuffix(name, typeSchema); ok {
+		decode = func(b []byte) (string, error) {
 			text, err := t.codec.ToJSON(ctx, schemajson.Part{Data: b, Header: p.Header, Topic: p.Topic, IsKey: p.IsKey})
 			return string(text), err
 		}
 		if window != "" {
-			t.decode = windowed(t.decode, window == "session:")
+			decode = windowed(decode, window == "session:")
 		}
 	}
-	if t.decode == nil || p.Data == nil {
+	if decode == nil || p.Data == nil {
 		return decoded{}, nil
 	}
-	text, err := t.decode(p.Data)
+	text, err := decode(p.Data)
 	if err != nil {
 		return decoded{}, fmt.Errorf("%s-%d, offset %d: cannot decode with %s %s: %w; %[4]s hex shows the bytes",
-			r.Topic, r.Partition, r.Offset, t.flag, t.name, err)
+			r.Topic, r.Partition, r.Offset, t.flag, name, err)
 	}
-	return decoded{&text, t.name == typeSchema}, nil
+	return decoded{text: &text, isJSON: name == typeSchema}, nil
 }
 
 // decoderFor returns nil for an unknown type. The names of Java's types are accepted too.

@@ -278,3 +278,11 @@ func (rs *ranges) reportOpenTransactions(c *cli.CLI) {
 		}
 	}
 }
+
+// remaining returns the number of offsets before the end offsets.
+func (rs *ranges) remaining() (offsets int64) {
+	for _, r := range rs.partitions {
+		offsets += max(0, r.end-r.next)
+	}
+	return offsets
+}

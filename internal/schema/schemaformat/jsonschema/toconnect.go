@@ -51,6 +51,15 @@ func (s *Schema) Decoder(o ConnectOptions) (func(payload []byte) (data.Value, er
 	}, nil
 }
 
+// ToConnect returns the schema of the values of [Schema.Decoder], or nil if they have none.
+func (s *Schema) ToConnect(o ConnectOptions) *data.Schema {
+	root, err := s.shape(o)
+	if err != nil || root.text {
+		return nil
+	}
+	return &root.schema
+}
+
 func (s *Schema) shape(o ConnectOptions) (*shape, error) {
 	if s.invalid != nil {
 		return &shape{text: true}, nil //nolint:nilerr // the records of a schema that another registry accepted stay readable

@@ -73,9 +73,9 @@ const letterColumns = (query) => [
     class: "nowrap",
     cell: (l) => html`<a href=${href(["dead-letters"], { ...query, letter: l.letter })}>${time(l.time_ms)}</a>`,
   },
-  { label: "Key", class: "short-name", cell: (l) => html`<span class="clip mono">${keyText(l.key)}</span>` },
+  { label: "Key", class: "short-name first", cell: (l) => html`<span class="clip mono">${l.key_text ?? keyText(l.key)}</span>` },
   { label: "Origin", class: "short-name", optional: true, cell: (l) => originText(l.origin) || l.letter },
-  { label: "Reason", cell: (l) => html`<span class="clip" title=${l.title}>${l.title}</span>` },
+  { label: "Reason", class: "first", cell: (l) => html`<span class="clip" title=${l.title}>${l.title}</span>` },
   {
     label: "State",
     class: "nowrap",
@@ -106,7 +106,9 @@ function Letters({ query, onOpen }) {
       ${total > 0 &&
       html`
         ${dropped > 0 && html`<${Notice}>The oldest ${count(dropped)} are not shown. They can still be replayed.<//>`}
-        <${Table} label="dead letters" columns=${letterColumns(query)} rows=${letters} rowKey=${(/** @type {Summary} */ l) => l.letter} />
+        <div class="cards">
+          <${Table} label="dead letters" columns=${letterColumns(query)} rows=${letters} rowKey=${(/** @type {Summary} */ l) => l.letter} />
+        </div>
         <${Pager} offset=${offset} limit=${limit} total=${total}
           onChange=${(/** @type {number} */ n) => setQuery({ offset: n || null })} />`}
     <//>`;

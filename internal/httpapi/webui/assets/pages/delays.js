@@ -1,10 +1,11 @@
 // The records that wait in the delay service, on a timeline.
 import {
-  Action, ActionDialog, Badge, Code, Dialog, Empty, Facts, Field, LongTable, Notice, Page, Panel, RequestError, Search, Stats, Table,
-  ago, bytes, count, duration, href, html, plural, prettyJSON, request, search, serviceURL, setQuery, site, time, url, usePoll,
+  Action, ActionDialog, Badge, Dialog, Empty, Facts, Field, LongTable, Notice, Page, Panel, RequestError, Search, Stats, Table,
+  ago, bytes, count, duration, href, html, plural, request, search, serviceURL, setQuery, site, time, url, usePoll,
   useState, weirKafka,
 } from "../kit/index.js";
 import { Histogram, seriesClass, weirService } from "./services/shared.js";
+import { FullView, viewOf } from "./values/readable.js";
 
 /**
  * @typedef {{id?: string, due: number, target: string, tier: string, place: string, key?: string, value: string, bytes: number,
@@ -87,7 +88,7 @@ function RecordDialog({ record: m, onClose }) {
     <${Dialog} title="Pending record" onClose=${onClose}>
       <${Facts} items=${{ ...factsOf(m), Tier: m.tier, "Partition and offset": m.place, Size: bytes(m.bytes) }} />
       <h3>${m.bytes > 1024 ? "Start of the value" : "Value"}</h3>
-      <${Code} text=${prettyJSON(m.value)} />
+      <${FullView} view=${viewOf(m.value)} label="Value" />
       ${m.headers && html`<h3>Headers</h3><${Facts} items=${m.headers} />`}
       ${!m.id && html`<${Notice}>It has no delay.id header, so it cannot be canceled or rescheduled.<//>`}
     <//>`;
@@ -117,9 +118,9 @@ function columnsOf(open) {
     m.id && !site.read_only && [button("Reschedule", MoveDialog, m), button("Cancel", CancelDialog, m)];
   return [
     { label: "Due", class: "nowrap", cell: (m) => html`<span title=${time(m.due)}>${ago(m.due)}</span>` },
-    { label: "ID", cell: (m) => html`<span class="clip mono">${m.id ?? "–"}</span>` },
+    { label: "ID", class: "first", cell: (m) => html`<span class="clip mono">${m.id ?? "–"}</span>` },
     { label: "Target", cell: (m) => html`<a class="clip" href=${href(["topics", m.target])}>${m.target}</a>` },
-    { label: "Value", optional: true, class: "preview", cell: (m) => html`<span class="clip mono">${m.value}</span>` },
+    { label: "Value", class: "preview first", cell: (m) => html`<span class="clip mono">${m.value}</span>` },
     { label: "", cell: (m) => [changes(m), button("Show", RecordDialog, m)] },
   ];
 }
@@ -158,8 +159,10 @@ function Records({ query: { id, target, within = "", from }, tier = "delay-1min"
         ? empty
         : html`
           <${Timeline} records=${records} from=${Number(from)} />
-          <${LongTable} label="pending records" limit=${25} rows=${records} rowKey=${(/** @type {Pending} */ m) => `${m.tier}/${m.place}`}
-            columns=${columnsOf((dialog, record) => setOpened({ dialog, record }))} />`}
+          <div class="cards">
+            <${LongTable} label="pending records" limit=${25} rows=${records} rowKey=${(/** @type {Pending} */ m) => `${m.tier}/${m.place}`}
+              columns=${columnsOf((dialog, record) => setOpened({ dialog, record }))} />
+          </div>`}
     <//>
     ${opened && html`<${opened.dialog} record=${opened.record} onClose=${() => setOpened(null)} />`}`;
 }

@@ -1,8 +1,9 @@
 // The state stores of streams apps: look up a key, page through a range, and chart the windows of a key.
 import {
-  Badge, Code, Command, Empty, Field, Notice, Page, Panel, Table, compact, href, html, loadStyle, navigate, prettyJSON, search,
+  Badge, Command, Empty, Field, Notice, Page, Panel, Table, compact, href, html, loadStyle, navigate, search,
   setQuery, shellQuote, time, url, usePoll, useState, weirKafka,
 } from "../kit/index.js";
+import { FullView, viewOf } from "./values/readable.js";
 import { Apps } from "./why.js";
 
 await loadStyle(import.meta.resolve("./stores.css"));
@@ -157,7 +158,7 @@ function Value({ row: { value, error } }) {
   const long = html`
     <details onToggle=${onToggle}>
       <summary class="mono clip" title="Show the whole value">${value.slice(0, 300)}</summary>
-      ${open && html`<${Code} text=${prettyJSON(value)} copy />`}
+      ${open && html`<${FullView} view=${viewOf(value)} label="Value" />`}
     </details>`;
   return html`
     ${value.length > 40 ? long : html`<span class="mono">${value}</span>`}

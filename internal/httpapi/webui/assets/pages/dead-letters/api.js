@@ -4,7 +4,10 @@ import { weirService } from "../services/shared.js";
 
 /** @typedef {string | null | {base64: string}} Bytes */
 /** @typedef {{topic: string, partition: number, offset: number | bigint, time_ms: number}} Origin */
-/** @typedef {{letter: string, time_ms: number, state: string, title: string, origin: Origin, replays: number, key: Bytes}} Summary */
+/**
+ * @typedef {{letter: string, time_ms: number, state: string, title: string, origin: Origin, replays: number, key: Bytes,
+ *   key_text?: string}} Summary
+ */
 /** @typedef {{text?: string, topics?: string[], letters?: string[], states?: string[], kind?: string}} Filter */
 
 /** @param {string} path */

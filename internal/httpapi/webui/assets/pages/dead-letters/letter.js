@@ -3,6 +3,7 @@ import {
   Badge, Code, Command, Dialog, Facts, Failure, Loaded, count, html, refresh, request, setQuery, site, time, usePoll, useState,
 } from "../../kit/index.js";
 import { weirService } from "../services/shared.js";
+import { FullView } from "../values/readable.js";
 import { isUnfinished, letterURL, originText, tones } from "./api.js";
 
 /** @typedef {import("./api.js").Bytes} Bytes */
@@ -78,8 +79,8 @@ function Encoding({ label, part, json, locked, onChange }) {
     </select>`;
 }
 
-/** @param {Parameters<typeof Encoding>[0] & {rows: number}} props */
-function PartField({ rows, ...props }) {
+/** @param {Parameters<typeof Encoding>[0] & {rows: number, view?: import("../values/readable.js").View}} props */
+function PartField({ rows, view, ...props }) {
   const { label, part, locked, onChange } = props;
   const [whole, setWhole] = useState(part.text.length <= maxShown);
   const rest = html`
@@ -87,6 +88,18 @@ function PartField({ rows, ...props }) {
       The first ${count(maxShown)} of ${count(part.text.length)} characters.
       <button type="button" onClick=${() => setWhole(true)}>Show all</button>
     </p>`;
+  const [raw, setRaw] = useState(false);
+  // Plain text and plain JSON can be read where they are edited.
+  if (view && (view.origin || view.window || view.change) && !raw) {
+    return html`
+      <div class="record-part">
+        <div class="row spread">
+          <h3>${label}</h3>
+          <button type="button" onClick=${() => setRaw(true)}>${locked ? "Show" : "Edit"} the raw ${label.toLowerCase()}</button>
+        </div>
+        <${FullView} view=${view} label=${label} />
+      </div>`;
+  }
   return html`
     <div class="record-part">
       <div class="row spread"><h3>${label}</h3><${Encoding} ...${props} /></div>
@@ -161,8 +174,10 @@ function LetterForm({ letter: l, onReplay }) {
     <form class="stack" onSubmit=${onSubmit}>
       <${Facts} items=${factsOf(l)} />
       ${l.stack && html`<details><summary>Stack</summary><${Code} text=${l.stack} copy /></details>`}
-      <${PartField} label="Key" rows=${1} part=${draft.key} json=${Boolean(l.key_json)} locked=${locked} onChange=${set("key")} />
-      <${PartField} label="Value" rows=${6} part=${draft.value} json=${Boolean(l.value_json)} locked=${locked} onChange=${set("value")} />
+      <${PartField} label="Key" rows=${1} part=${draft.key} json=${Boolean(l.key_json)} view=${l.key_readable} locked=${locked}
+        onChange=${set("key")} />
+      <${PartField} label="Value" rows=${6} part=${draft.value} json=${Boolean(l.value_json)} view=${l.value_readable} locked=${locked}
+        onChange=${set("value")} />
       <${HeaderFields} headers=${draft.headers} locked=${locked} onChange=${set("headers")} />
       ${command && html`<${Command} text=${command} />`}
       ${state.error && html`<${Failure} error=${state.error} />`}

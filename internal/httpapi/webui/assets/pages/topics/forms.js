@@ -28,10 +28,10 @@ export function parsePairs(text) {
  * Returns the flags of weir consume that select the same records as params, or nothing if there are no such flags.
  * @param {import("../../kit/router.js").Params} params
  */
-export function consumeFlags({ from, at, partition, q, key, key_hex }) {
+export function consumeFlags({ from, at, partition, where, q, key, key_hex }) {
   if (q || key || key_hex || from === "group") return undefined;
   const start = { time: ["--from", `@${at}`], offset: ["--from", String(at)] }[String(from)] ?? [];
-  return [...start, ...(partition ? ["-p", String(partition)] : []), ...registryFlag()];
+  return [...start, ...(partition ? ["-p", String(partition)] : []), ...(where ? ["--where", String(where)] : []), ...registryFlag()];
 }
 
 /** Returns the form for a copy of a record, or nothing if the form would change the record. @param {import("./read.js").KafkaRecord} r */
@@ -170,7 +170,7 @@ export function Export({ topic, params, page }) {
   const [scope, setScope] = useState("all");
   const close = () => setOpen(false);
   const cursors = scope === "page" && page ? { after: page.older, before: page.newer } : undefined;
-  const filtered = params.q || params.key || params.key_hex;
+  const filtered = params.where || params.q || params.key || params.key_hex;
   const start = params.at && (params.from === "group" ? "from the group's position on" : `from this ${params.from} on`);
   const all = ["All records", filtered && "that match", params.partition && `in partition ${params.partition}`, start]
     .filter(Boolean).join(" ");

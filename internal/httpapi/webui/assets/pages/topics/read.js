@@ -3,13 +3,14 @@ import { request, search, url, useEffect, useRef, useState } from "../../kit/ind
 
 /**
  * @typedef {{format: "text" | "schema" | "binary", text: string, hex?: string, size: number, truncated?: boolean, error?: string,
- *   payload?: Data}} Data
+ *   stored_hex?: string, readable?: import("../values/readable.js").View}} Data
  * @typedef {{partition: number, offset: number | bigint, timestamp_ms: number, key: Data | null, value: Data | null,
  *   headers: {name: string, value: Data | null}[], header_count: number, state?: "aborted" | "open" | "held",
- *   producer_id?: number | bigint}} KafkaRecord
+ *   producer_id?: number | bigint, fields?: string[]}} KafkaRecord
  * @typedef {{records: KafkaRecord[], older: string, newer: string, has_older: boolean, has_newer: boolean, scanned: number,
  *   covered: number, remaining: number, partitions: number[], open_transactions: Record<string, number>, warning?: string,
- *   backward: boolean, skipped?: number}} RecordPage backward says that the newest record is the first
+ *   hint?: string, columns?: string[], field_names?: string[], backward: boolean, skipped?: number}} RecordPage
+ *   backward says that the newest record is the first
  * @typedef {import("../../kit/router.js").Params} Params
  * @typedef {{page?: RecordPage, error?: Error, busy: boolean, more: () => void, stop: () => void, reload: () => void}} Reading
  */
@@ -28,12 +29,17 @@ export function filterParams({ q, in: part, everywhere }) {
 export const filterError = ({ q = "", in: part }) =>
   part === "hex" && !/^([\da-f]{2})*$/i.test(q.replaceAll(" ", "")) ? "Write the key as pairs of hexadecimal digits, such as 00 2a." : "";
 
+/** @param {RecordPage} page @param {RecordPage} next */
+const fieldNames = (page, next) => [...new Set([...(page.field_names ?? []), ...(next.field_names ?? [])])].slice(0, 200);
+
 /** Joins a page and its continuation. @param {RecordPage} page @param {RecordPage} next @returns {RecordPage} */
 function extend(page, next) {
   return {
     ...next,
     ...(page.backward ? { newer: page.newer, has_newer: page.has_newer } : { older: page.older, has_older: page.has_older }),
     records: [...page.records, ...next.records],
+    field_names: fieldNames(page, next),
+    hint: page.hint && next.hint, // an earlier record may have had the field
     covered: Number(page.covered) + Number(next.covered),
   };
 }
@@ -41,7 +47,7 @@ function extend(page, next) {
 /** Puts newer records before those of a tail. @param {RecordPage} page @param {RecordPage} next @returns {RecordPage} */
 function prepend(page, next) {
   const skipped = (page.skipped ?? 0) + Number(next.remaining);
-  return { ...next, records: [...next.records, ...page.records].slice(0, tailLength), skipped };
+  return { ...next, records: [...next.records, ...page.records].slice(0, tailLength), field_names: fieldNames(page, next), skipped };
 }
 
 /**

@@ -1,8 +1,10 @@
 // Records in a table, and one record in a dialog.
 import {
   Badge, Code, Command, Dialog, Facts, Loaded, Notice, Table,
-  absolute, ago, bytes, classes, count, href, html, plural, prettyJSON, setQuery, time, url, usePoll, weirKafkaOn,
+  absolute, ago, bytes, classes, count, href, html, plural, prettyJSON, setQuery, time, url, usePoll, useState, weirKafkaOn,
 } from "../../kit/index.js";
+import { InlineJSON } from "../values/json.js";
+import { FullView, InlineView, originNote, windowText } from "../values/readable.js";
 import { Produce, draftOf, registryFlag } from "./forms.js";
 
 /** @typedef {import("./read.js").KafkaRecord} KafkaRecord */
@@ -37,18 +39,37 @@ function keySearch(key) {
 /** @param {{data: Data | null}} props */
 function Preview({ data }) {
   if (!data?.size) return html`<span class="muted absent">${data ? "empty" : "null"}</span>`;
-  if (data.payload) return html`<span class="tag">payload</span>${data.payload.text}`;
-  const number = integer(data);
+  if (data.readable) return html`<${InlineView} view=${data.readable} />`;
+  const number = integer(data); // of a header
   const tag = number?.type ?? (data.format === "binary" ? "bytes" : data.truncated && bytes(data.size));
   return html`${tag && html`<span class="tag">${tag}</span>`}${number?.text ?? data.text}`;
 }
 
+/** Returns about how many characters [Preview] shows. @param {Data | null} data */
+function previewLength(data) {
+  const view = data?.readable;
+  if (!view) return (data?.text.length ?? 0) + (data?.hex ? 7 : 0);
+  return view.text.length + (data.hex && !view.window ? 8 : 0) + (view.window ? windowText(view.window).length + 3 : 0);
+}
+
+/** The characters that the key column may take, unless the values are short too. */
+const maxKeyLength = 64;
+
+/** @param {string} name @param {number} i @returns {import("../../kit/table.js").Column<KafkaRecord>} */
+const fieldColumn = (name, i) => ({
+  label: name.replace(/^(value|row)\./, ""),
+  class: "record-field first",
+  cell: ({ fields = [] }) => html`
+    <span class="field-name">${name}</span>
+    ${/^"[^"\\]+"$/.test(fields[i]) ? fields[i].slice(1, -1) : html`<${InlineJSON} text=${fields[i] ?? ""} />`}`,
+});
+
 /**
  * A click on a row opens its record. The arrow keys move between the rows.
- * @param {{topic: string, records: KafkaRecord[], selected?: string, link: (r: KafkaRecord) => string}} props
- *   link returns the address that opens a record
+ * @param {{topic: string, records: KafkaRecord[], fields?: string[], selected?: string, link: (r: KafkaRecord) => string}} props
+ *   fields are shown in place of the value; link returns the address that opens a record
  */
-export function RecordTable({ topic, records, selected, link }) {
+export function RecordTable({ topic, records, fields = [], selected, link }) {
   /** @param {KafkaRecord} r */
   const key = (r) => {
     const found = keySearch(r.key);
@@ -56,9 +77,11 @@ export function RecordTable({ topic, records, selected, link }) {
     return found ? html`<a href=${href(["topics", topic], { tab: "follow", ...found })} title="Follow this key">${text}</a>` : text;
   };
   /** @param {KafkaRecord} r */
-  const value = (r) => html`
-    ${r.state && html`<${Badge} tone=${states[r.state].tone} title=${states[r.state].text}>${r.state}<//>`}
-    <${Preview} data=${r.value} />`;
+  const state = (r) => r.state && html`<${Badge} tone=${states[r.state].tone} title=${states[r.state].text}>${r.state}<//>`;
+  /** @param {KafkaRecord} r */
+  const value = (r) => html`${state(r)}<${Preview} data=${r.value} />`;
+  /** @param {KafkaRecord} r */
+  const kind = (r) => state(r) || (r.value ? r.value.readable?.change?.operation : "tombstone");
   /** @type {(import("../../kit/table.js").Column<KafkaRecord> | false)[]} */
   const columns = [
     { label: "Time", class: "record-time", cell: (r) => time(r.timestamp_ms, { millis: true }) },
@@ -71,12 +94,18 @@ export function RecordTable({ topic, records, selected, link }) {
         html`<a class="open" href=${link(r)} aria-label="Open offset ${r.offset} of partition ${r.partition}">
         ${String(r.offset)}</a>`,
     },
-    { label: "Key", class: "record-key", cell: key },
-    { label: "Value", class: "record-value", cell: value },
+    { label: "Key", class: "record-key first", cell: key },
+    fields.length === 0
+      ? { label: "Value", class: "record-value first", cell: value }
+      : records.some((r) => r.state || r.value?.readable?.change) && { label: "Kind", class: "record-kind", cell: kind },
+    ...fields.map(fieldColumn),
     records.some((r) => r.header_count > 0) &&
       { label: "Headers", class: "record-headers", numeric: true, optional: true, cell: (r) => count(r.header_count || null) },
   ];
   const digits = Math.max(5, ...records.map((r) => String(r.offset).length));
+  const longest = (/** @type {"key" | "value"} */ part) => Math.max(5, ...records.map((r) => previewLength(r[part])));
+  const keyLength = Math.min(longest("key"), Math.max(maxKeyLength, fields.length ? 0 : 100 - longest("value")));
+  const style = { "--digits": digits, "--key-length": keyLength };
   /** @param {Element | null | undefined} row @returns {HTMLElement | null | undefined} */
   const opener = (row) => row?.querySelector("a.open");
   const onClick = (/** @type {{target: Element}} */ { target }) => {
@@ -89,7 +118,7 @@ export function RecordTable({ topic, records, selected, link }) {
     next?.focus();
   };
   return html`
-    <div class="records" style=${{ "--digits": digits }} onClick=${onClick} onKeyDown=${onKeyDown}>
+    <div class=${classes("records cards", fields.length > 0 && "wide")} style=${style} onClick=${onClick} onKeyDown=${onKeyDown}>
       <${Table} label="Records of ${topic}" columns=${columns} rows=${records} rowKey=${recordID}
         rowClass=${(/** @type {KafkaRecord} */ r) => classes(r.state, recordID(r) === selected && "selected")} />
     </div>`;
@@ -110,12 +139,12 @@ const code = (data) => html`<${Code} text=${data.hex ? dump(data.hex) : prettyJS
 
 /** @param {{title: string, data: Data | null, absent: string, children?: unknown}} props */
 function Part({ title, data, absent, children }) {
-  const number = data && integer(data);
+  const [raw, setRaw] = useState(false);
+  const view = raw ? undefined : data?.readable;
   const notes = data && [
     bytes(data.size),
-    { text: "", schema: "decoded with its schema", binary: "binary" }[data.format],
-    number && `${number.text} as ${number.type}`,
-    data.truncated && "only the beginning is shown",
+    view ? originNote(view) : { text: "", schema: "in the JSON form of its schema", binary: "binary" }[data.format],
+    (view ?? data).truncated && "only the beginning is shown",
   ];
   return html`
     <section class="record-part">
@@ -123,13 +152,12 @@ function Part({ title, data, absent, children }) {
         <h3>${title}</h3>
         <span class="small muted grow">${notes ? notes.filter(Boolean).join(" · ") : absent}</span>
         ${children}
+        ${data?.readable && html`<button type="button" aria-pressed=${raw} class=${classes(raw && "primary")}
+          aria-label="Raw ${title.toLowerCase()}" onClick=${() => setRaw(!raw)}>Raw</button>`}
       </div>
-      ${data?.error && !number && html`<${Notice} tone="warn">It seems to have a schema, but cannot be decoded: ${data.error}<//>`}
-      ${data?.payload
-        ? html`${code(data.payload)}<details><summary class="small muted">This is the payload. Show it with its schema</summary>
-            ${code(data)}
-          </details>`
-        : data && data.size > 0 && code(data)}
+      ${data?.error && html`<${Notice} tone="warn">It seems to have a schema, but cannot be decoded: ${data.error}<//>`}
+      ${view ? html`<${FullView} view=${view} label=${title} />` : data && data.size > 0 && code(data)}
+      ${raw && data?.stored_hex && html`<${Code} text=${dump(data.stored_hex)} />`}
     </section>`;
 }
 

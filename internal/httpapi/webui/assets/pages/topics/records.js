@@ -3,6 +3,7 @@ import {
   Command, Empty, Failure, Field, Loading, Notice, Panel, Search,
   classes, count, href, html, plural, setQuery, shellQuote, time, weirKafkaOn,
 } from "../../kit/index.js";
+import { FieldTools, whereMistake } from "./fields.js";
 import { Export, Import, consumeFlags } from "./forms.js";
 import { filterError, filterParams, useRecords } from "./read.js";
 import { RecordDialog, RecordTable, recordID } from "./record.js";
@@ -117,11 +118,14 @@ function Notes({ topic, query, page }) {
 
 /** @param {{topic: Topic, query: Query, page: RecordPage}} props */
 function Nothing({ topic, query, page }) {
-  if (query.live) return html`<${Empty} title="Waiting for records">Those that ${query.q ? "match" : "arrive"} will be shown here.<//>`;
-  if (page.remaining > 0) return html`<${Empty} title="No match so far" />`;
+  const filtered = query.q || query.where;
+  const hint = page.hint && `${page.hint[0].toUpperCase()}${page.hint.slice(1)}`;
+  if (query.live) return html`<${Empty} title="Waiting for records">Those that ${filtered ? "match" : "arrive"} will be shown here.<//>`;
+  if (page.remaining > 0) return html`<${Empty} title="No match so far">${hint}<//>`;
   if (query.before || query.after) {
-    return html`<${Empty} title="No ${query.before ? "older" : "newer"} records${query.q ? " match" : ""}" />`;
+    return html`<${Empty} title="No ${query.before ? "older" : "newer"} records${filtered ? " match" : ""}" />`;
   }
+  if (query.where) return html`<${Empty} title="No records match the filter">${hint}<//>`;
   if (query.q) {
     return html`<${Empty} title="No records match “${query.q}”">
       ${findsKey(query) ? "The key must match in full, and in case." : "The search is for plain text, in any case."}
@@ -159,9 +163,9 @@ function Paging({ query, reading, page }) {
 /** @param {{topic: Topic, query: Query}} props */
 export function Records({ topic, query }) {
   const live = Boolean(query.live);
-  const { from, at, before, after, partition } = query;
-  const selection = { partition, ...filterParams(query), ...(!live && { from, at: at ?? (from === "offset" ? 0 : null) }) };
-  const params = live ? selection : { ...selection, before, after };
+  const { from, at, before, after, partition, where, fields } = query;
+  const selection = { partition, where, ...filterParams(query), ...(!live && { from, at: at ?? (from === "offset" ? 0 : null) }) };
+  const params = { ...selection, fields, ...(!live && { before, after }) };
   const mistake = filterError(query);
   const reading = useRecords(topic.name, mistake ? null : params, { live, limit: pageSize });
   const { page, error, busy } = reading;
@@ -182,18 +186,20 @@ export function Records({ topic, query }) {
     ${!live && html`<${Progress} reading=${reading} limit=${pageSize} />`}
     ${page.records.length
       ? html`<${RecordTable} topic=${topic.name} records=${page.backward === !from ? page.records : [...page.records].reverse()}
-        selected=${query.record} link=${link} />`
+        fields=${page.columns} selected=${query.record} link=${link} />`
       : html`<${Nothing} topic=${topic} query=${query} page=${page} />`}
     ${!live && (page.records.length > 0 || page.has_older || page.has_newer) &&
       html`<${Paging} query=${query} reading=${reading} page=${page} />`}`;
   const flags = consumeFlags(selection);
-  const range = live ? ["--from", "end"] : [...(from ? ["-n", pageSize] : ["--last", pageSize]), "--exit"];
-  const label = live || from ? undefined : `On the command line, the last ${pageSize} of each partition`;
+  const range = live ? ["--from", "end"] : [...(from || where ? ["-n", pageSize] : ["--last", pageSize]), "--exit"];
+  const wrongFilter = whereMistake(error);
+  const label = live || from || where ? undefined : `On the command line, the last ${pageSize} of each partition`;
   const command = flags && !before && !after && weirKafkaOn(["consume"], topic.name, range, "-o", "json", flags);
   return html`
     <${Panel} flush actions=${tools}>
+      <${FieldTools} where=${where} page=${page} mistake=${wrongFilter} onApply=${(/** @type {string} */ text) => select({ where: text })} />
       ${mistake && html`<${Notice} tone="warn">${mistake}<//>`}
-      ${error && html`<${Failure} error=${error} retry=${reading.more} />`}
+      ${error && !wrongFilter && html`<${Failure} error=${error} retry=${reading.more} />`}
       <div class="record-list" aria-busy=${busy}>${page ? body(page) : busy && html`<${Loading} />`}</div>
     <//>
     ${command && Boolean(page?.records.length) && html`<${Command} text=${command} label=${label} />`}

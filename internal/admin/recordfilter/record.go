@@ -1,0 +1,226 @@
+package recordfilter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/redelivery/unavailable"
+	"github.com/weirstream/weir/internal/schema/readable"
+	"github.com/weirstream/weir/internal/schema/schemajson"
+)
+
+// roots are the names that an expression can begin a field with.
+func roots() []string {
+	return []string{"key", "value", "row", "headers", "window", "timestamp", "partition", "offset", "topic"}
+}
+
+// field is a root and the names and indexes that lead from it to a value.
+type field struct {
+	root  string
+	steps []any // strings and ints
+	exact bool  // it is compared, so a long number keeps its digits
+}
+
+var plainName = regexp.MustCompile(`^[\pL_][\pL\d_]*$`)
+
+// String returns the field as an expression names it.
+func (f *field) String() string {
+	text := f.root
+	for _, step := range f.steps {
+		if name, ok := step.(string); ok {
+			text = memberName(text, name)
+		} else {
+			text += fmt.Sprintf("[%d]", step)
+		}
+	}
+	return text
+}
+
+func memberName(parent, name string) string {
+	if plainName.MatchString(name) {
+		return parent + "." + name
+	}
+	return parent + "[" + strconv.Quote(name) + "]"
+}
+
+// record reads the fields of a record. It decodes the key and the value at their first use.
+type record struct {
+	*kgo.Record
+
+	ctx        context.Context //nolint:containedctx // expr's functions have no other way to get it
+	reader     *readable.Reader
+	key, value part
+	err        error // of decoding
+}
+
+// part is a key or a value.
+type part struct {
+	readable.Value
+
+	object           readable.Object
+	isRead, isObject bool
+}
+
+// reset moves on to another record, and keeps the memory of the parts.
+func (r *record) reset(ctx context.Context, next *kgo.Record) {
+	r.Record, r.ctx, r.err, r.key.isRead, r.value.isRead = next, ctx, nil, false, false
+}
+
+func (r *record) read(to *part, p schemajson.Part) {
+	to.isRead, to.isObject = true, p.Header == nil && to.object.Scan(p.Data)
+	if to.isObject {
+		to.Value = readable.Value{Kind: readable.JSON, Text: p.Data}
+		return
+	}
+	var err error
+	if to.Value, err = r.reader.Read(r.ctx, p); err != nil && !errors.Is(r.err, unavailable.Err) {
+		r.err = err
+	}
+}
+
+func (r *record) readKey() *readable.Value {
+	if !r.key.isRead {
+		r.read(&r.key, schemajson.Key(r.Record))
+	}
+	return &r.key.Value
+}
+
+func (r *record) readValue() *readable.Value {
+	if !r.value.isRead {
+		r.read(&r.value, schemajson.Value(r.Record))
+	}
+	return &r.value.Value
+}
+
+// lookUp returns a field as JSON, or nil if the record lacks it.
+func (r *record) lookUp(f *field) []byte {
+	text := r.root(f.root)
+	for i, step := range f.steps {
+		switch step := step.(type) {
+		case string:
+			switch {
+			case i == 0 && f.root == "value" && r.value.isObject:
+				text = r.value.object.Member(step)
+			case i == 0 && f.root == "key" && r.key.isObject:
+				text = r.key.object.Member(step)
+			default:
+				text = readable.Member(text, step)
+			}
+		case int:
+			elements := slices.Collect(readable.Elements(text))
+			text, _ = element(elements, step)
+		}
+	}
+	return text
+}
+
+// element counts a negative index from the end, as expr does.
+func element[T any](list []T, i int) (_ T, ok bool) {
+	if i < 0 {
+		i += len(list)
+	}
+	if i < 0 || i >= len(list) {
+		return *new(T), false
+	}
+	return list[i], true
+}
+
+// root returns one of [roots] as JSON.
+func (r *record) root(name string) []byte {
+	switch name {
+	case "value":
+		return asJSON(r.readValue())
+	case "key":
+		key := r.readKey()
+		if key.Kind == readable.JSON && key.Origin == "" && strings.IndexByte(`{["`, key.Text[0]) < 0 { // an id of digits is still text
+			return readable.AppendString(nil, string(key.Text))
+		}
+		return asJSON(key)
+	case "row":
+		if row, isChange := r.readValue().Row(); isChange {
+			return row
+		}
+		return asJSON(&r.value.Value)
+	case "headers":
+		return r.headers()
+	case "window":
+		return windowJSON(r.readKey().Window)
+	case "timestamp":
+		return readable.AppendString(nil, readable.FormatMillis(r.Timestamp.UnixMilli()))
+	case "partition":
+		return strconv.AppendInt(nil, int64(r.Partition), 10)
+	case "offset":
+		return strconv.AppendInt(nil, r.Offset, 10)
+	}
+	return readable.AppendString(nil, r.Topic)
+}
+
+func asJSON(v *readable.Value) []byte {
+	if v.Kind == readable.Null {
+		return []byte("null")
+	}
+	return v.JSON()
+}
+
+// headers lists the last header first, since that counts if a name is repeated.
+func (r *record) headers() []byte {
+	out := []byte{'{'}
+	for i, h := range slices.Backward(r.Headers) {
+		v, _ := (&readable.Reader{}).Read(r.ctx, schemajson.Part{Data: h.Value}) // a header names no schema
+		if h.Value != nil && readable.IsText(h.Value) {
+			v = readable.Value{Kind: readable.Text, Text: h.Value}
+		}
+		if out = append(append(readable.AppendString(out, h.Key), ':'), asJSON(&v)...); i > 0 {
+			out = append(out, ',')
+		}
+	}
+	return append(out, '}')
+}
+
+func windowJSON(w *readable.Window) []byte {
+	switch {
+	case w == nil:
+		return nil
+	case w.End == nil:
+		return fmt.Appendf(nil, `{"start":%q}`, readable.FormatMillis(w.Start))
+	}
+	return fmt.Appendf(nil, `{"start":%q,"end":%q}`, readable.FormatMillis(w.Start), readable.FormatMillis(*w.End))
+}
+
+// Limits on the fields that are listed for a record.
+const (
+	maxNames      = 200
+	maxNameDepth  = 3
+	maxNameLength = 200
+)
+
+// fieldNames returns the fields of a record that are not objects. The row of a change event comes before the rest of it.
+func (r *record) fieldNames() (names []string) {
+	var add func(parent string, text []byte, depth int)
+	add = func(parent string, text []byte, depth int) {
+		for name, value := range readable.Members(text) {
+			switch path := memberName(parent, string(name)); {
+			case len(names) == maxNames:
+				return
+			case value[0] == '{' && depth < maxNameDepth:
+				add(path, value, depth+1)
+			case len(path) <= maxNameLength:
+				names = append(names, path)
+			}
+		}
+	}
+	if row, isChange := r.readValue().Row(); isChange {
+		add("row", row, 1)
+	}
+	for _, root := range [...]string{"value", "key", "window", "headers"} {
+		add(root, r.root(root), 1)
+	}
+	return names
+}

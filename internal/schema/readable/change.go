@@ -1,0 +1,120 @@
+package readable
+
+import (
+	"bytes"
+
+	"github.com/weirstream/weir/internal/schema/retype"
+)
+
+// maxChangedFields bounds the fields that a [Change] lists.
+const maxChangedFields = 100
+
+// Change is a change event in Debezium's format.
+type Change struct {
+	Operation string         `json:"operation"` // insert, update, delete, snapshot or truncate
+	Row       string         `json:"row"`       // JSON: the new row, or the old one of a delete
+	Fields    []ChangedField `json:"changed,omitempty"`
+}
+
+// ChangedField is a field that an update has changed. Its values are JSON.
+type ChangedField struct {
+	Name   string `json:"name"`
+	Before string `json:"before"`
+	After  string `json:"after"`
+}
+
+// event has the parts of a change event. A row is nil if the event has none.
+type event struct {
+	operation     string
+	before, after []byte
+}
+
+func (v *Value) event() (e event, ok bool) {
+	if v.Kind != JSON {
+		return e, false
+	}
+	rows, hasSource := 0, false
+	for name, value := range Members(v.Text) {
+		switch string(name) {
+		case "op":
+			e.operation = operationOf(value)
+		case "source":
+			hasSource = value[0] == '{'
+		case "before":
+			e.before, rows = object(value), rows+1
+		case "after":
+			e.after, rows = object(value), rows+1
+		}
+	}
+	return e, e.operation != "" && (e.before != nil || e.after != nil || e.operation == "truncate" && (hasSource || rows == 2))
+}
+
+func operationOf(op []byte) string {
+	switch string(op) {
+	case `"c"`:
+		return "insert"
+	case `"u"`:
+		return "update"
+	case `"d"`:
+		return "delete"
+	case `"r"`:
+		return "snapshot"
+	case `"t"`:
+		return "truncate"
+	}
+	return ""
+}
+
+func object(value []byte) []byte {
+	if value[0] != '{' {
+		return nil
+	}
+	return value
+}
+
+func (e *event) row() []byte {
+	if e.after != nil {
+		return e.after
+	}
+	return e.before
+}
+
+// Row returns the row of a change event, as in [Change], and whether v is such an event.
+func (v *Value) Row() (row []byte, isChange bool) {
+	e, ok := v.event()
+	return e.row(), ok
+}
+
+// change returns nil unless v is a change event. Each text has at most limit bytes.
+func (v *Value) change(limit int) *Change {
+	e, ok := v.event()
+	if !ok {
+		return nil
+	}
+	c := &Change{Operation: e.operation, Row: string(Prefix(e.row(), limit))}
+	old := map[string][]byte{}
+	for name, value := range Members(e.before) {
+		old[string(name)] = value
+	}
+	for name, after := range Members(e.after) {
+		before, known := old[string(name)]
+		if !known || bytes.Equal(before, after) || isUnavailable(before) || isUnavailable(after) {
+			continue
+		}
+		f := ChangedField{string(Prefix(name, limit)), clip(before, limit/8), clip(after, limit/8)}
+		if c.Fields = append(c.Fields, f); len(c.Fields) == maxChangedFields {
+			break
+		}
+	}
+	return c
+}
+
+// isUnavailable reports whether a value stands for one that the database has not sent.
+func isUnavailable(value []byte) bool { return string(value) == `"`+retype.Unavailable+`"` }
+
+func clip(text []byte, limit int) string {
+	if head := Prefix(text, limit); len(head) < len(text) {
+		return string(head) + "…"
+	}
+	return string(text)
+}

@@ -1,0 +1,84 @@
+package readable
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/weirstream/weir/internal/schema/retype"
+	"github.com/weirstream/weir/schema/data"
+)
+
+// avroUnion is the name of a struct that has a field for each branch of a union.
+const avroUnion = "io.confluent.connect.avro.Union"
+
+// appendData appends a value of Connect's data model as JSON. Its schema may be nil.
+func appendData(dst []byte, s *data.Schema, v any) []byte {
+	if text, ok := v.(json.RawMessage); ok {
+		return appendJSON(dst, s, bytes.TrimSpace(text))
+	}
+	if s == nil {
+		s = &data.Schema{}
+	}
+	if out, ok := appendLogical(dst, s, v); ok {
+		return out
+	}
+	switch v := v.(type) {
+	case data.Struct:
+		return appendStruct(dst, s, v)
+	case []any:
+		dst = append(dst, '[')
+		for _, element := range v {
+			dst = appendData(comma(dst), s.Elem, element)
+		}
+		return append(dst, ']')
+	case []data.Entry:
+		dst = append(dst, '[')
+		for _, e := range v {
+			dst = appendData(append(comma(dst), '['), s.Key, e.Key)
+			dst = append(appendData(append(dst, ','), s.Elem, e.Value), ']')
+		}
+		return append(dst, ']')
+	case map[string]any:
+		dst = append(dst, '{')
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			dst = appendData(appendName(dst, name), s.Elem, v[name])
+		}
+		return append(dst, '}')
+	}
+	return appendPrimitive(dst, v)
+}
+
+func appendPrimitive(dst []byte, v any) []byte {
+	switch v := v.(type) {
+	case nil:
+		return append(dst, "null"...)
+	case string:
+		return AppendString(dst, v)
+	case []byte:
+		return append(base64.StdEncoding.AppendEncode(append(dst, '"'), v), '"')
+	case float32:
+		return appendFloat(dst, float64(v), 32)
+	case float64:
+		return appendFloat(dst, v, 64)
+	}
+	return fmt.Append(dst, v) // a boolean, an integer or a decimal
+}
+
+func appendStruct(dst []byte, s *data.Schema, fields data.Struct) []byte {
+	if i := slices.IndexFunc(fields, func(v any) bool { return v != nil }); i >= 0 && s.Name == avroUnion {
+		return appendData(dst, s.Fields[i].Schema, fields[i])
+	}
+	start := len(dst)
+	dst = append(dst, '{')
+	for i, f := range s.Fields[:min(len(s.Fields), len(fields))] {
+		dst = appendData(appendName(dst, f.Name), f.Schema, fields[i])
+	}
+	if dst = append(dst, '}'); retype.IsDecimal(s) {
+		return appendVariableDecimal(dst[:start], bytes.Clone(dst[start:]))
+	}
+	return dst
+}

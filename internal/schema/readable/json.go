@@ -1,0 +1,166 @@
+package readable
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"math"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/weirstream/weir/internal/jsontext"
+)
+
+// isJSON is [json.Valid] for UTF-8, but faster.
+func isJSON(text []byte) bool {
+	s := jsontext.Scanner{In: text}
+	return s.Skip() && s.AtEnd() || json.Valid(text) && utf8.Valid(text)
+}
+
+// next returns the value at which a scanner stands, or nil if it is invalid.
+func next(s *jsontext.Scanner) []byte {
+	s.Peek()
+	start := s.Pos
+	if s.Skip() {
+		return s.In[start:s.Pos]
+	}
+	// The scanner gives up on some valid JSON.
+	var value json.RawMessage
+	if json.NewDecoder(bytes.NewReader(s.In[start:])).Decode(&value) != nil || !utf8.Valid(value) {
+		return nil
+	}
+	s.Reset(s.In)
+	s.Pos = start + len(value)
+	return value
+}
+
+// Unquote returns the content of a JSON string, which may be a part of it.
+func Unquote(text []byte) ([]byte, bool) {
+	s := jsontext.Scanner{In: text}
+	if content, ok := s.Text(); ok {
+		return content, true
+	}
+	var content string
+	ok := bytes.HasPrefix(text, []byte(`"`)) && json.Unmarshal(text, &content) == nil
+	return []byte(content), ok
+}
+
+// Members iterates over the names and values of a JSON object. It yields nothing for other text.
+func Members(text []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(name, value []byte) bool) {
+		s := jsontext.Scanner{In: text}
+		for more := s.Token('{') && s.Peek() == '"'; more; more = s.Token(',') {
+			name := next(&s)
+			if len(name) < 2 || !s.Token(':') {
+				return
+			}
+			if bytes.IndexByte(name, '\\') < 0 {
+				name = name[1 : len(name)-1]
+			} else {
+				name, _ = Unquote(name)
+			}
+			if value := next(&s); value == nil || !yield(name, value) {
+				return
+			}
+		}
+	}
+}
+
+// Member returns the value of a JSON object's member, or nil.
+func Member(text []byte, name string) []byte {
+	for n, value := range Members(text) {
+		if string(n) == name {
+			return value
+		}
+	}
+	return nil
+}
+
+// Object has the members of a plain JSON object. One pass checks its syntax and finds them, where [Reader.Read] and [Member] take one each.
+type Object struct{ members []struct{ name, value []byte } }
+
+// Scan reports whether data is an object that [Reader.Read] returns unchanged. It may also return false for an unusual one.
+func (o *Object) Scan(data []byte) bool {
+	clear(o.members)
+	o.members = o.members[:0]
+	s := jsontext.Scanner{In: data}
+	if len(data) == 0 || data[0] != '{' || !s.Open('{') {
+		return false
+	}
+	for more := true; more; more = s.Token(',') {
+		s.Peek()
+		start := s.Pos
+		name, ok := s.Text()
+		if !ok || len(name) != s.Pos-start-2 || !s.Token(':') || len(o.members) == 0 && isEnvelopePart(name) {
+			return false
+		}
+		s.Peek()
+		if start = s.Pos; !s.Skip() {
+			return false
+		}
+		o.members = append(o.members, struct{ name, value []byte }{name, data[start:s.Pos]})
+	}
+	return s.Close('}') && s.Pos == len(data)
+}
+
+// Member returns the value of a member of the object that was scanned, or nil.
+func (o *Object) Member(name string) []byte {
+	for i := range o.members {
+		if string(o.members[i].name) == name {
+			return o.members[i].value
+		}
+	}
+	return nil
+}
+
+// Elements iterates over a JSON array. It yields nothing for other text.
+func Elements(text []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		s := jsontext.Scanner{In: text}
+		for more := s.Token('[') && s.Peek() != ']'; more; more = s.Token(',') {
+			if value := next(&s); value == nil || !yield(value) {
+				return
+			}
+		}
+	}
+}
+
+// comma appends a comma, unless dst ends with an opening bracket.
+func comma(dst []byte) []byte {
+	if last := dst[len(dst)-1]; last == '{' || last == '[' {
+		return dst
+	}
+	return append(dst, ',')
+}
+
+func appendName(dst []byte, name string) []byte { return append(AppendString(comma(dst), name), ':') }
+
+// AppendString appends a JSON string. Unlike encoding/json, it leaves <, > and & as they are.
+func AppendString(dst []byte, s string) []byte {
+	dst = append(dst, '"')
+	for _, r := range s {
+		switch i := strings.IndexRune(jsontext.EscapedChars, r); {
+		case i >= 0 && r != '/':
+			dst = append(dst, '\\', jsontext.EscapeLetters[i])
+		case unicode.IsControl(r):
+			dst = fmt.Appendf(dst, `\u%04x`, r)
+		default:
+			dst = utf8.AppendRune(dst, r)
+		}
+	}
+	return append(dst, '"')
+}
+
+// appendFloat uses an exponent only where JavaScript would. What JSON has no number for becomes a string.
+func appendFloat(dst []byte, f float64, bits int) []byte {
+	switch size := math.Abs(f); {
+	case math.IsNaN(f) || math.IsInf(f, 0):
+		return AppendString(dst, strconv.FormatFloat(f, 'g', -1, bits))
+	case size != 0 && (size < 1e-6 || size >= 1e21):
+		return strconv.AppendFloat(dst, f, 'e', -1, bits)
+	}
+	return strconv.AppendFloat(dst, f, 'f', -1, bits)
+}
