@@ -145,7 +145,7 @@ func TestDoctorChecksTables(t *testing.T) {
 	const overrides = "snapshot.select.statement.overrides"
 	for words, c := range map[string]config{
 		"parent cascades":   nil,
-		"no table that":     {"table.include.list": db.name + ".typo"},
+		"no table matches":  {"table.include.list": db.name + ".typo"},
 		"hides nothing":     {"column.mask.with.3.chars": "a.id"},
 		"their own keys":    {"message.key.columns": db.name + ".a:typo"},
 		"sees no table":     {"signal.data.collection": db.name + ".signals"},
