@@ -16,9 +16,9 @@ func repositoryRules() Rules {
 			"connect":    list(clients + "internal/streamsmeta/appreport internal/security/oauthtoken internal/security/provider schema/data"),
 			"consumer":   list(clients + "delay"),
 			"delay":      list(clients + "statestore"),
-			"deadletter": list(clients + "internal/admin/inspect"),
+			"deadletter": list(clients + "internal/admin/inspect schema/data"),
 			"registry":   list(clients + "schema"),
-			"console":    list(clients + "internal/admin internal/streamsmeta"),
+			"console":    list(clients + "internal/admin internal/streamsmeta schema/data"),
 			"schema":     list("internal/schema internal/redelivery/unavailable"),
 			"statestore": nil,
 			"tracing":    list("streams/processor"),
@@ -34,7 +34,7 @@ func repositoryRules() Rules {
 			"connect/connectors":       list("connect/plugin connect/convert connect/internal/httpclient connect/internal/sinkstate connect/internal/sourcestate internal/kafka internal/schema"),
 
 			// Shared code imports no component. Only the test harness starts a broker, and schema/data is the data model.
-			"internal/admin":       list("internal/kafka internal/schema internal/security/acl internal/streamsmeta"),
+			"internal/admin":       list("internal/kafka internal/redelivery/unavailable internal/schema internal/security/acl internal/streamsmeta"),
 			"internal/httpapi":     list("internal/kafka"),
 			"internal/kafka":       list("internal/security/oauthtoken"),
 			"internal/redelivery":  list("internal/kafka"),

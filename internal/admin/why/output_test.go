@@ -54,3 +54,12 @@ func TestRepartitionTopicsAreNamedByTheirCall(t *testing.T) {
 		t.Errorf("with lag:\n%s", got)
 	}
 }
+
+func TestOutputIsTheFirstNote(t *testing.T) {
+	t.Parallel()
+	f := healthy()
+	f.App.Instances[0].OutputMs, f.App.Instances[0].CommitIntervalMs, f.App.Tasks[0].Stores[0].CachedBytes = nowMs, 1000, 1
+	if got := Explain(f); len(got) != 2 || got[0].Kind != Flowing || got[1].Kind != Cached {
+		t.Error(text(got))
+	}
+}

@@ -116,13 +116,13 @@ const maxPerKind = 5
 func Explain(f *Facts) []Finding {
 	all, complete := connector(f)
 	if f.App != nil {
-		all = slices.Concat(instances(f), missingSources(f), starting(f), tasks(f))
+		all = slices.Concat(flowing(f), instances(f), missingSources(f), starting(f), tasks(f))
 	}
 	if !complete {
 		all = slices.Concat(all, membership(f), openTransactions(f))
 	}
 	if f.App != nil {
-		all = slices.Concat(all, fastClock(f), watermarks(f), windows(f), drops(f), operators(f), flowing(f))
+		all = slices.Concat(all, fastClock(f), watermarks(f), windows(f), drops(f), operators(f))
 	}
 	if !complete {
 		all = slices.Concat(all, unassigned(f), noInput(f))

@@ -161,6 +161,9 @@ func (f *consumeFlags) run(ctx context.Context, c *cli.CLI, topics []string) err
 	if err != nil {
 		return err
 	}
+	if f.group != "" {
+		c.WarnOfTypo("group", f.group, inspect.GroupHint(ctx, ranges.admin, f.group))
+	}
 	client, err := c.Client(ctx, f.options(ranges)...)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,25 +28,30 @@ const isoMillis = "2006-01-02T15:04:05.000Z"
 // printFunc prints one record.
 type printFunc func(*kgo.Record) error
 
-func (f *consumeFlags) printer(ctx context.Context, c *cli.CLI, codec *schemajson.Codec, reader *readable.Reader) (printFunc, error) {
+func (f *consumeFlags) isReadable(c *cli.CLI) (bool, error) {
 	isReadable, err := f.form.Choose(c)
+	// These flags describe the output exactly, so a terminal makes no difference.
+	return isReadable && (f.form.Readable || !slices.ContainsFunc([]string{"format", "key-type", "value-type"}, f.given)), err
+}
+
+func (f *consumeFlags) printer(ctx context.Context, c *cli.CLI, codec *schemajson.Codec, reader *readable.Reader) (printFunc, error) {
+	isReadable, err := f.isReadable(c)
 	if err != nil {
 		return nil, err
 	}
-	// On a terminal too, these flags ask for an output that they describe exactly.
-	isReadable = isReadable && (f.form.Readable || !f.given("format") && !f.given("key-type") && !f.given("value-type"))
+	keyAndValue := isReadable && !f.given("format")
 	key, errKey := parseType("--key-type", f.keyType, codec)
 	value, errValue := parseType("--value-type", f.valueType, codec)
 	advise := sync.OnceFunc(func() { c.Noticef("%s\n", registryAdvice) })
 	for t, verb := range map[*dataType]string{&key: "%k", &value: "%v"} {
-		if !f.given(t.flag[2:]) && (c.JSON() || strings.Contains(f.format, verb) || isReadable && !f.given("format")) {
+		if !f.given(t.flag[2:]) && (c.JSON() || strings.Contains(f.format, verb) || keyAndValue) {
 			t.detect(f.form.Raw, isReadable, reader, advise)
 		}
 	}
 	if err := errors.Join(errKey, errValue); err != nil {
 		return nil, err
 	}
-	write, err := f.writer(c, isReadable && !f.given("format"))
+	write, err := f.writer(c, keyAndValue)
 	if err != nil {
 		return nil, err
 	}

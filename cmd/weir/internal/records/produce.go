@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/internal/admin/inspect"
@@ -82,9 +83,7 @@ func Produce(c *cli.CLI) *cobra.Command {
 				return err
 			}
 			defer client.Close()
-			if c.Interactive() {
-				c.Noticef("each line is a record; press Ctrl-D to finish\n")
-			}
+			introduce(cmd.Context(), c, client, topics[0])
 			p := lineProducer{cli: c, flags: &f, headers: headers, client: client}
 			sent, err := p.produceAll(cmd.Context(), c.In)
 			if errors.Is(err, kerr.MessageTooLarge) {
@@ -119,6 +118,18 @@ func Produce(c *cli.CLI) *cobra.Command {
 	cmd.Flags().Int32VarP(&f.partition, "partition", "p", -1, "the partition; -1 picks one by key")
 	cmd.Flags().BoolVar(&f.tombstone, "tombstone", false, "send empty values as null (tombstones)")
 	return cmd
+}
+
+// introduce says what a user should know before the first line is read. A broker may create a misspelled topic without an error.
+func introduce(ctx context.Context, c *cli.CLI, client *kgo.Client, topic string) {
+	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}} // through kadm, this client would create it
+	resp, err := req.RequestWith(ctx, client)
+	if err == nil && len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == kerr.UnknownTopicOrPartition.Code { // producing reports other errors
+		c.WarnOfTypo("topic", topic, inspect.TopicHint(ctx, kadm.NewClient(client), topic))
+	}
+	if c.Interactive() {
+		c.Noticef("each line is a record; press Ctrl-D to finish\n")
+	}
 }
 
 func (f *produceFlags) options(c *cli.CLI, topic string) ([]kgo.Opt, error) {

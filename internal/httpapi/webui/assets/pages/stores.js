@@ -172,10 +172,10 @@ function Contents({ app, store, query }) {
   const poll = usePoll(url`api/apps/${app}/stores/${store.name}` + search({ ...params, limit }));
   /** @type {(import("../kit/table.js").Column<Row> | false)[]} */
   const columns = [
-    { label: "Key", class: "mono store-key", cell: (r) => html`<a href=${href(path, { key: r.key })}>${r.key || "(empty)"}</a>` },
+    { label: "Key", class: "mono store-key first", cell: (r) => html`<a href=${href(path, { key: r.key })}>${r.key || "(empty)"}</a>` },
     timed && { label: "Start", class: "nowrap", cell: (r) => time(r.start) },
     timed && { label: "End", class: "nowrap", optional: true, cell: (r) => time(r.end) },
-    { label: "Value", class: "store-value", cell: (r) => html`<${Value} row=${r} />` },
+    { label: "Value", class: "store-value first", cell: (r) => html`<${Value} row=${r} />` },
     !timed && { label: "Changed", class: "nowrap", cell: (r) => time(r.timestamp) },
     { label: "Partition", numeric: true, optional: true, cell: (r) => r.partition },
   ];
@@ -196,7 +196,7 @@ function Contents({ app, store, query }) {
     <${Panel} title="Rows" actions=${hint} poll=${poll} flush>
       ${(/** @type {Rows} */ { rows, next, truncated }) => html`
         ${truncated && html`<${Notice}>Large keys and values are shown in part. The command prints them in full.<//>`}
-        ${rows.length > 0 ? html`<${Table} label="Rows" columns=${columns} rows=${rows} rowKey=${rowKey} />` : !next && empty}
+        ${rows.length > 0 ? html`<div class="cards"><${Table} label="Rows" columns=${columns} rows=${rows} rowKey=${rowKey} /></div>` : !next && empty}
         ${(next || query.cursor) && pager(next)}`}
     <//>
     <${Command} text=${commandOf(app, store, params)} />`;
