@@ -83,7 +83,7 @@ func (m *mail) signUp(ctx context.Context, now time.Time) error {
 func (d *Demo) runMailer(ctx context.Context, brokers []string, m *mail) error {
 	return consumer.Run(ctx, consumer.Config{
 		Brokers: brokers, ClientProperties: d.config.Properties, Group: mailerGroup, Topics: []string{signupsTopic}, Workers: 1,
-		SessionTimeout: 10 * time.Second, Logger: d.config.Log,
+		ExactlyOnce: true, SessionTimeout: 10 * time.Second, Logger: d.config.Log,
 	}, consumer.Typed(serde.String(), m.codec, func(_ context.Context, in consumer.Message[string, signup], out *consumer.Output) error {
 		switch email := in.Value.Email; {
 		case email == "":
