@@ -4,9 +4,13 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
+
+// staticLeave begins franz-go's warning for a member that stops in the middle of a rebalance. It needs no action: the group moves on.
+const staticLeave = "leaving group as a static member"
 
 // logger adapts slog to kgo.Logger. Client errors and warnings are logged as warnings, and the rest at debug level.
 type logger struct {
@@ -33,7 +37,7 @@ func (l logger) Log(level kgo.LogLevel, msg string, keyvals ...any) {
 	for i := 0; i+1 < len(keyvals); i += 2 {
 		attrs = append(attrs, slog.Any(fmt.Sprint(keyvals[i]), keyvals[i+1]))
 	}
-	if level == kgo.LogLevelError || level == kgo.LogLevelWarn {
+	if level == kgo.LogLevelError || level == kgo.LogLevelWarn && !strings.HasPrefix(msg, staticLeave) {
 		l.log.Warn("kafka client", attrs...)
 		return
 	}

@@ -24,3 +24,12 @@ func TestLoggerKeepsWarnings(t *testing.T) {
 		t.Errorf("level %v", debug.Level())
 	}
 }
+
+func TestStopDuringARebalanceIsNoWarning(t *testing.T) {
+	var out strings.Builder
+	l := newLogger(t.Context(), slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	l.Log(kgo.LogLevelWarn, "leaving group as a static member: we revoked partitions in a cooperative rebalance and are closing")
+	if got := out.String(); !strings.Contains(got, "level=DEBUG") {
+		t.Error(got)
+	}
+}
