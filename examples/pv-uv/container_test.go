@@ -92,7 +92,8 @@ func TestLinesThatNoRecordCanHoldAreInvalid(t *testing.T) {
 		request(0, strings.Repeat("/", maxView)):            "128 KiB",
 		dockerLine("stdout", "starting\n"):                  "it has no time",
 	} {
-		if _, err := new(parser).parse(trimLine([]byte(line))); err == nil || errors.Is(err, errDirective) || !strings.Contains(err.Error(), want) {
+		_, err := new(parser).parse(trimLine([]byte(line)))
+		if err == nil || errors.Is(err, errDirective) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.80s: %v, want %q", line, err, want)
 		}
 	}

@@ -169,31 +169,19 @@ func (t *follower) open(c candidate) (*file, error) {
 
 // read merges the logs by time. A line is then no further out of order than in its own file, and an idle file holds nothing back.
 func (t *follower) read(now time.Time, limit int) (views []view) {
-	peek := func(l *log) bool {
-		ok, err := l.peek(now.Sub(l.file.info.ModTime()) > quiet, func(err error) { t.say(notCounted(l.file.path, err)) })
-		if err != nil && !errors.Is(err, errTruncated) {
-			t.warn(l.file.path, err)
-		}
-		if l.drained = (time.Time{}); !ok && err == nil {
-			l.drained = now
-		}
-		return ok
-	}
 	var ready []*log
 	offsets := map[*log]int64{}
 	for _, f := range t.files {
 		if l := f.log; l != nil {
 			offsets[l] = l.Offset
-			if f.gz != nil && l.Packed == f.info.Size() {
-				l.drained = now
-			} else if peek(l) {
+			if t.peek(l, now) {
 				ready = append(ready, l)
 			}
 		}
 	}
 	for len(ready) > 0 && len(views) < limit {
 		l := slices.MinFunc(ready, func(a, b *log) int { return a.next.at.Compare(b.next.at) })
-		if views = append(views, l.take()); !peek(l) {
+		if views = append(views, l.take()); !t.peek(l, now) {
 			ready = slices.DeleteFunc(ready, func(other *log) bool { return other == l })
 		}
 	}
@@ -204,6 +192,22 @@ func (t *follower) read(now time.Time, limit int) (views []view) {
 		}
 	}
 	return views
+}
+
+// peek reports whether a log has another request.
+func (t *follower) peek(l *log, now time.Time) (ok bool) {
+	var err error
+	if f := l.file; f.gz == nil || l.Packed != f.info.Size() {
+		ok, err = l.peek(now.Sub(f.info.ModTime()) > quiet, func(err error) { t.say(notCounted(f.path, err)) })
+	}
+	if err != nil && !errors.Is(err, errTruncated) {
+		t.warn(l.file.path, err)
+	}
+	l.drained = now
+	if ok || err != nil {
+		l.drained = time.Time{}
+	}
+	return ok
 }
 
 // update completes the position after a poll that began at an offset, and reports whether it has changed.
@@ -219,7 +223,8 @@ func (l *log) update(now time.Time, offset int64) bool {
 	}
 	archived := isRotated(strings.TrimSuffix(f.path, ".gz")) && (f.gz != nil || now.Sub(f.info.ModTime()) > quiet)
 	l.Finished = !l.drained.IsZero() && (l.Finished || deleted || archived)
-	return l.Offset != offset || l.Path != before.Path || l.Inode != before.Inode || l.Packed != before.Packed || l.Finished != before.Finished
+	return l.Offset != offset || l.Path != before.Path || l.Inode != before.Inode ||
+		l.Packed != before.Packed || l.Finished != before.Finished
 }
 
 // retire closes the files that are no longer found by name, once their writers have had time to move on.

@@ -25,6 +25,7 @@ type reader struct {
 	saved    map[int][]byte
 	views    []view
 	said     []string
+	note     func(string, ...any) // may be nil
 }
 
 func newReader(t *testing.T, patterns ...string) *reader {
@@ -62,6 +63,9 @@ func (r *reader) poll(limit int, commit bool) {
 	r.views = append(r.views, views...)
 	for _, p := range positions {
 		r.saved[p.ID], _ = json.Marshal(p)
+		if r.note != nil {
+			r.note("  log %d is in %s, at %d, gone %t", p.ID, filepath.Base(p.Path), p.Offset, p.Gone)
+		}
 	}
 }
 
@@ -112,7 +116,7 @@ func TestEachLineCountsOnce(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newServer(t, seed)
 			r := newReader(t, filepath.Join(s.dir, []string{"*.log", "*"}[seed/6%2]))
-			s.catchUp = r.catchUp
+			s.catchUp, r.note = r.catchUp, s.note
 			r.poll(1, true)
 			busy := 1 + s.rng.IntN(20) // the server's steps for each of the reader's
 			for range 150 {
@@ -342,4 +346,21 @@ func TestUnreadableFilesAreReportedOnce(t *testing.T) {
 	if r.expect(requests(0, 50)); len(r.running.status().Problems) != 3 {
 		t.Error(r.running.status().Problems)
 	}
+}
+
+func TestCarriageReturnsAloneAreReported(t *testing.T) {
+	r := newReader(t, write(t, "access.log", strings.ReplaceAll(requests(0, 3), "\n", "\r")))
+	r.expect("")
+	r.expectMessages("it contains control characters")
+}
+
+func TestGzipLogIsTruncatedAndGrows(t *testing.T) {
+	path := write(t, "access.log.gz", gzipped(t, requests(0, 5)))
+	r := newReader(t, path)
+	r.expect(requests(0, 5))
+	must(t, os.WriteFile(path, []byte(gzipped(t, requests(5, 50))), 0o600))
+	r.expect(requests(0, 50))
+	r.stop()
+	appendTo(t, path, gzipped(t, requests(50, 60)))
+	r.expect(requests(0, 60))
 }

@@ -25,21 +25,25 @@ func (t *follower) identify(now time.Time) {
 	})
 	slices.SortFunc(unknown, originalsFirst)
 	for _, f := range unknown {
-		if f.length() == 0 || f.copyOf != nil && f.copyOf.file == nil {
-			continue
+		if f.length() > 0 && (f.copyOf == nil || f.copyOf.file != nil) {
+			t.place(f, now)
 		}
-		if f.since.IsZero() {
-			f.since = now
-		}
-		mayCopy := func(l *log) bool { return rotatedFrom(f.path, l.Path) || now.Sub(f.since) < settle }
-		switch {
-		case t.adopt(f, f.replaces):
-		case slices.ContainsFunc(t.logs, func(l *log) bool { return l.file != nil && l.file.startsWith(f) && mayCopy(l) }):
-		case t.adopt(f, f.mayInherit), f.role == stray:
-		case slices.ContainsFunc(t.logs, func(l *log) bool { return f.beginsLike(l.Head) && mayCopy(l) && f.lagsBehind(l) }):
-		default:
-			t.begin(f)
-		}
+	}
+}
+
+// place decides about a file whose inode does not tell its log. The first case that applies is the most certain.
+func (t *follower) place(f *file, now time.Time) {
+	if f.since.IsZero() {
+		f.since = now
+	}
+	mayCopy := func(l *log) bool { return f.beginsLike(l.Head) && (rotatedFrom(f.path, l.Path) || now.Sub(f.since) < settle) }
+	switch {
+	case t.adopt(f, f.replaces):
+	case slices.ContainsFunc(t.logs, func(l *log) bool { return l.file != nil && mayCopy(l) && l.file.startsWith(f) }):
+	case slices.ContainsFunc(t.logs, func(l *log) bool { return mayCopy(l) && f.lagsBehind(l) }):
+	case t.adopt(f, f.mayInherit), f.role == stray:
+	default:
+		t.begin(f)
 	}
 }
 

@@ -149,7 +149,7 @@ func (l *log) unread() ([]byte, error) {
 
 // peek passes the lines before the next request, and reports whether there is one. It calls firstBad for the log's first invalid line.
 //
-// A line without an ending is either half written or the last. It counts once the rest cannot change its request, and is never invalid.
+// A line without an ending is either half written or the last. It counts once the rest cannot change its request, and otherwise waits.
 // idle says that the file has not changed for long.
 func (l *log) peek(idle bool, firstBad func(error)) (bool, error) {
 	for {
@@ -167,7 +167,7 @@ func (l *log) peek(idle bool, firstBad func(error)) (bool, error) {
 		l.after.Lines++
 		l.next, err = l.after.Parser.parse(trimLine(shorten(line)))
 		switch {
-		case !ended && len(line) <= maxLine && (err != nil || l.next.mayGoOn && !idle):
+		case !ended && mayBecomeValid(line) && (err != nil || l.next.mayGoOn && !idle):
 			return false, nil
 		case err == nil:
 			l.after.Valid++
@@ -179,6 +179,11 @@ func (l *log) peek(idle bool, firstBad func(error)) (bool, error) {
 		}
 		l.progress = l.after
 	}
+}
+
+// mayBecomeValid reports whether more text can make a request of the start of a line. Lines that end in CR alone never do.
+func mayBecomeValid(start []byte) bool {
+	return len(start) <= maxLine && bytes.IndexByte(trimLine(start), '\r') < 0
 }
 
 // take passes the request that peek found.

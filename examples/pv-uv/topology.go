@@ -28,7 +28,8 @@ func topology(n names, o options) (*streams.Topology, error) {
 	streams.GroupBy(perWindow, pageOf, text).WindowedBy(windows).Reduce(latest, streams.Store("pv-uv"))
 
 	for _, p := range o.periods() { // minutes, hours, days and the whole log, for the web page
-		streams.Map(countViews(byPage, p.windows, o.uv, "chart-"+p.name).ToStream(), p.record).To(n.periods, text, serde.JSON[periodCounts]())
+		counts := countViews(byPage, p.windows, o.uv, "chart-"+p.name)
+		streams.Map(counts.ToStream(), p.record).To(n.periods, text, serde.JSON[periodCounts]())
 	}
 	if o.zone != nil {
 		days := streams.Days(o.zone).Grace(o.grace)

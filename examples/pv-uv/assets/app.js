@@ -2,7 +2,8 @@
 
 /**
  * @typedef {{valid: number, bad: number, ended?: boolean, gaps?: string[], problems?: string[]}} Input
- * @typedef {Chart & {periods?: Chart[], total: Total, total_top?: Total[], input: Input, zone?: string, days?: Total[], day_top?: Total[]}} Snapshot
+ * @typedef {{zone?: string, days?: Total[], day_top?: Total[]}} Daily
+ * @typedef {Chart & Daily & {periods?: Chart[], total: Total, total_top?: Total[], input: Input}} Snapshot
  */
 
 /** @type {(id: string) => HTMLElement} */
@@ -51,7 +52,8 @@ function fillTable(id, lines, label) {
 function showInput({ input, windows }) {
   const state = input.ended ? "the input has ended" : windows.length > 0 ? "live" : "waiting for data…";
   el("state").textContent = state + (input.bad > 0 ? ` · ${number(input.bad)} ${input.bad === 1 ? "line is" : "lines are"} not valid` : "");
-  const gaps = input.gaps ?? [], older = gaps.length > shownGaps ? [`${gaps.length - shownGaps} earlier gaps are in the program's log`] : [];
+  const gaps = input.gaps ?? [];
+  const older = gaps.length > shownGaps ? [`${gaps.length - shownGaps} earlier gaps are in the program's log`] : [];
   const warnings = [...(input.problems ?? []), ...gaps.slice(-shownGaps).reverse(), ...older];
   el("warnings").hidden = warnings.length === 0;
   if (el("warnings").textContent === warnings.join("")) return; // a screen reader would announce them again
@@ -67,7 +69,8 @@ function choosePeriod(data) {
   const charts = [data, ...(data.periods ?? [])].sort((a, b) => a.window_ms - b.window_ms);
   const chosen = charts.find((c) => `#${c.name}` === location.hash) ?? data;
   if (el("periods").textContent !== charts.map((c) => c.name).join("")) { // new buttons would lose the focus
-    el("periods").replaceChildren(...charts.map((c) => Object.assign(element("button", c.name), { onclick: () => location.replace(`#${c.name}`) })));
+    const buttons = charts.map((c) => Object.assign(element("button", c.name), { onclick: () => location.replace(`#${c.name}`) }));
+    el("periods").replaceChildren(...buttons);
   }
   for (const button of Array.from(el("periods").children)) button.setAttribute("aria-pressed", String(button.textContent === chosen.name));
   return chosen;
@@ -94,9 +97,9 @@ function show() {
 
 addEventListener("hashchange", show);
 const events = new EventSource("events");
-events.onmessage = (e) => {
+events.addEventListener("message", (e) => {
   snapshot = /** @type {Snapshot} */ (JSON.parse(e.data));
   showInput(snapshot);
   show();
-};
+});
 events.onerror = () => { el("state").textContent = "the program has stopped; restart it and this page will reconnect"; };
