@@ -36,7 +36,9 @@ func (t *follower) place(f *file, now time.Time) {
 	if f.since.IsZero() {
 		f.since = now
 	}
-	mayCopy := func(l *log) bool { return f.beginsLike(l.Head) && (rotatedFrom(f.path, l.Path) || now.Sub(f.since) < settle) }
+	mayCopy := func(l *log) bool {
+		return f.beginsLike(l.Head) && (rotatedFrom(f.path, l.Path) || now.Sub(f.since) < settle)
+	}
 	switch {
 	case t.adopt(f, f.replaces):
 	case slices.ContainsFunc(t.logs, func(l *log) bool { return l.file != nil && mayCopy(l) && l.file.startsWith(f) }):
