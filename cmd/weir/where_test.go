@@ -81,7 +81,9 @@ func randomCondition(rng *rand.Rand, c *shopRecord, depth int) (string, func(*sh
 		}
 		return "(" + a + " && !(" + b + "))", func(r *shopRecord) bool { return holdsA(r) && !holdsB(r) }
 	}
-	switch rng.IntN(8) {
+	switch rng.IntN(9) {
+	case 7:
+		return fmt.Sprintf("-5 < value.total < %.2f", float64(c.cents)/100), func(r *shopRecord) bool { return -500 < r.cents && r.cents < c.cents }
 	case 0:
 		return fmt.Sprintf("value.total >= %.2f", float64(c.cents)/100), func(r *shopRecord) bool { return r.cents >= c.cents }
 	case 1:

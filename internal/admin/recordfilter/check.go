@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/expr-lang/expr"
@@ -42,13 +43,23 @@ func check(source string) error {
 	}
 	var culprit ast.Node
 	ast.Walk(&tree.Node, visitor(func(n *ast.Node) {
-		call, isCall := (*n).(*ast.CallNode)
-		if message := objection(*n); message != "" && (culprit == nil || isCall && call.Callee == culprit) {
-			culprit, err = *n, &file.Error{Location: (*n).Location(), Message: message}
+		at, message := badLiteral(*n)
+		if at == nil {
+			at, message = *n, objection(*n)
+		}
+		if call, isCall := at.(*ast.CallNode); message != "" && (culprit == nil || isCall && call.Callee == culprit) {
+			culprit, err = at, &file.Error{Location: at.Location(), Message: message}
 		}
 	}))
 	if err == nil {
-		_, err = expr.Compile(source, expr.AllowUndefinedVariables(), expr.AsBool(), expr.MaxNodes(maxNodes))
+		// The types of expr's own operators are narrower than ours, so it only checks what does not depend on them.
+		untyped := func(n *ast.Node) {
+			if _, ok := (*n).(*ast.StringNode); ok {
+				ast.Patch(n, &ast.IdentifierNode{Value: "text"})
+			}
+		}
+		_, err = expr.Compile(source, expr.AllowUndefinedVariables(), expr.AsBool(), expr.MaxNodes(maxNodes), expr.Optimize(false),
+			expr.Patch(visitor(untyped)))
 	}
 	return explain(source, err)
 }
@@ -69,6 +80,10 @@ func objection(n ast.Node) string {
 			return "unknown function; a filter has " + strings.Join(functions(), ", ")
 		}
 		return `a field has no methods; write a function before it, as in lower(value.name), or an operator, as in value.name contains "a"`
+	case *ast.PointerNode:
+		if n.Name != "" {
+			return "a filter has only # for the element of an array"
+		}
 	case *ast.VariableDeclaratorNode, *ast.SequenceNode:
 		return "a filter is one condition"
 	case *ast.BinaryNode:
@@ -78,14 +93,66 @@ func objection(n ast.Node) string {
 }
 
 func operandObjection(n *ast.BinaryNode) string {
-	if pattern, ok := n.Right.(*ast.StringNode); n.Operator == "matches" && !ok {
+	pattern, isString := n.Right.(*ast.StringNode)
+	switch {
+	case n.Operator == "-" && unquotedDate.MatchString(n.String()):
+		return `this is a subtraction; put a date in quotes, as in "2026-01-02"`
+	case n.Operator != "matches":
+	case !isString:
 		return "matches needs a regular expression in quotes"
-	} else if n.Operator == "matches" {
+	default:
 		if _, err := regexp.Compile(pattern.Value); err != nil {
 			return err.Error()
 		}
 	}
 	return ""
+}
+
+var unquotedDate = regexp.MustCompile(`^\d{4} - \d\d? - \d\d?$`)
+
+// badLiteral returns the operand of a node that has to be a time or a duration and is not, with a message.
+func badLiteral(n ast.Node) (ast.Node, string) {
+	var operands []ast.Node
+	switch n := n.(type) {
+	case *ast.BuiltinNode:
+		if len(n.Arguments) == 1 && n.Name == "duration" {
+			return unless(n.Arguments[0], durationOf, `this is not a duration; write one such as "90s", "1h30m" or "7d"`)
+		} else if len(n.Arguments) == 1 && n.Name == "date" {
+			operands = n.Arguments
+		}
+	case *ast.BinaryNode:
+		if comparison(n.Operator) != nil && (isTimeField(n.Left) || isTimeField(n.Right)) {
+			operands = []ast.Node{n.Left, n.Right}
+		}
+	}
+	isTime := func(v any) (time.Time, bool) {
+		t, ok := timeOf(v, nil)
+		return t, ok || yearOrMonth.MatchString(fmt.Sprint(v))
+	}
+	for _, operand := range operands {
+		if at, message := unless(operand, isTime, `this is not a time; write "2026-01-02 15:04", or now() - duration("1h")`); at != nil {
+			return at, message
+		}
+	}
+	return nil, ""
+}
+
+// unless returns a node and a message if the node is a string that parse rejects.
+func unless[T any](n ast.Node, parse func(any) (T, bool), message string) (ast.Node, string) {
+	if literal, ok := n.(*ast.StringNode); ok {
+		if _, ok := parse(literal.Value); !ok {
+			return n, message
+		}
+	}
+	return nil, ""
+}
+
+func isTimeField(n ast.Node) bool {
+	switch n.(type) {
+	case *ast.IdentifierNode, *ast.MemberNode:
+		return slices.Contains([]string{"timestamp", "window.start", "window.end"}, n.String())
+	}
+	return false
 }
 
 func unknownName(name string) string {
@@ -112,17 +179,29 @@ func explain(source string, err error) error {
 		}
 		return r
 	}, source))
-	at, message := min(e.From, len(runes)), e.Message
-	switch rest := strings.ToLower(string(runes[at:])); {
-	case strings.HasSuffix(message, "EOF"):
+	at := min(e.From, len(runes))
+	message := advise(e.Message, string(runes[:at]), strings.ToLower(string(runes[at:])))
+	if strings.HasSuffix(e.Message, "EOF") {
 		at, message = len(runes), "the filter ends too early"
-	case strings.HasPrefix(rest, "=") && !strings.HasPrefix(rest, "=="):
-		message += "; compare with =="
-	case strings.HasPrefix(rest, "and "), strings.HasPrefix(rest, "or "):
-		message += "; write and, or and not in lower case"
 	}
 	const width = 60
 	from := max(0, at-width)
 	line := string(runes[from:min(len(runes), at+width)])
 	return fmt.Errorf("position %d: %s\n  %s\n  %s^", at+1, message, line, strings.Repeat(" ", at-from))
+}
+
+var dashedName = regexp.MustCompile(`(\w+)\.([\w-]+-)$`)
+
+// advise completes a message by the text before and after its position.
+func advise(message, before, after string) string {
+	switch dashed := dashedName.FindStringSubmatch(before); {
+	case dashed != nil && strings.HasPrefix(message, "unknown name"):
+		name, _, _ := strings.Cut(strings.TrimPrefix(message, "unknown name "), ";")
+		return fmt.Sprintf("unknown name %s; write a name with a dash as %s[%q]", name, dashed[1], dashed[2]+name)
+	case strings.HasPrefix(after, "=") && !strings.HasPrefix(after, "=="):
+		return message + "; compare with =="
+	case strings.HasPrefix(after, "and "), strings.HasPrefix(after, "or "):
+		return message + "; write and, or and not in lower case"
+	}
+	return message
 }

@@ -15,7 +15,7 @@ import (
 const MaxColumns = 20
 
 // Columns is a list of fields. The zero value has none.
-type Columns struct{ fields []*field }
+type Columns struct{ fields []field }
 
 // ParseColumns parses fields that are separated by commas, such as value.total, key["zip code"]. Its error says what is wanted.
 func ParseColumns(list string) (Columns, error) {
@@ -34,7 +34,8 @@ func ParseColumns(list string) (Columns, error) {
 		return c, errList
 	}
 	for _, n := range array.Nodes {
-		if c.fields = append(c.fields, fieldOf(n)); fieldOf(n) == nil {
+		f, ok := fieldOf(n)
+		if c.fields = append(c.fields, f); !ok {
 			return Columns{}, errList
 		}
 	}
@@ -54,7 +55,7 @@ func (c Columns) Names() []string {
 func (c Columns) Row(r *kgo.Record, key, value readable.Value) (cells [][]byte, names []string) {
 	rec := record{Record: r, ctx: context.Background(), key: part{Value: key, isRead: true}, value: part{Value: value, isRead: true}}
 	for _, f := range c.fields {
-		cells = append(cells, rec.lookUp(f))
+		cells = append(cells, rec.lookUp(&f))
 	}
 	return cells, rec.fieldNames()
 }

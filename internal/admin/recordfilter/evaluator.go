@@ -2,7 +2,6 @@ package recordfilter
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,19 +14,22 @@ import (
 	"github.com/expr-lang/expr/conf"
 	"github.com/expr-lang/expr/parser"
 	"github.com/expr-lang/expr/vm"
+	"github.com/expr-lang/expr/vm/runtime"
 )
 
 // evaluator is a compiled expression with the record that it is evaluated for.
 //
-// expr fails a whole expression for a field that is missing or has another type. So the operands of &&, || and ! are separate programs,
-// and one that fails is false. Within them, fields and comparisons are calls to this package.
+// expr fails a whole program for a field that is missing or has another type. So the operands of &&, || and !, and the conditions on the
+// elements of an array, are separate programs, and one that fails is false. Within them, fields and operators are calls to this package.
 type evaluator struct {
 	condition func() bool
-	fields    []*field
-	vm        vm.VM
+	fields    []field
+	functions *conf.Config
+	err       error // of compiling
 
 	record   record
 	presence []atomic.Uint32 // see [Filter]
+	element  any             // of the array in the innermost loop
 	steps    int
 	began    time.Time
 	tooSlow  bool
@@ -38,149 +40,178 @@ func newEvaluator(source string) (*evaluator, error) {
 	if err != nil {
 		return nil, err
 	}
+	runes := []rune(source)
 	ast.Walk(&tree.Node, visitor(func(n *ast.Node) {
 		markFields(n)
-		markExact(n, []rune(source))
+		markForms(*n, runes)
 	}))
-	e := &evaluator{}
-	e.condition, err = e.compileCondition(tree.Node)
-	return e, explain(source, err)
+	e := &evaluator{functions: conf.CreateNew()}
+	e.functions.Optimize = false
+	ast.Walk(&tree.Node, visitor(e.patch))
+	e.condition = e.compileCondition(tree.Node)
+	return e, explain(source, e.err)
 }
 
-// markFields replaces a root, and the constant names and indexes after it, by a constant that holds a [field].
-func markFields(n *ast.Node) {
-	switch node := (*n).(type) {
-	case *ast.IdentifierNode:
-		if slices.Contains(roots(), node.Value) {
-			ast.Patch(n, &ast.ConstantNode{Value: &field{root: node.Value}})
-		} else if node.Value == "null" {
-			ast.Patch(n, &ast.NilNode{})
-		}
-	case *ast.ChainNode: // every step is optional
-		*n = node.Node
-	case *ast.MemberNode:
-		f := fieldOf(node.Node)
-		if name, ok := node.Property.(*ast.StringNode); ok && f != nil {
-			f.steps, *n = append(f.steps, name.Value), node.Node
-		} else if index, ok := node.Property.(*ast.IntegerNode); ok && f != nil {
-			f.steps, *n = append(f.steps, index.Value), node.Node
-		}
-	}
-}
-
-func fieldOf(n ast.Node) *field {
-	if c, ok := n.(*ast.ConstantNode); ok {
-		f, _ := c.Value.(*field)
-		return f
-	}
-	return nil
-}
-
-// markExact lets the operands of a comparison keep the digits that a float64 would lose.
-func markExact(n *ast.Node, source []rune) {
-	b, ok := (*n).(*ast.BinaryNode)
-	if !ok || comparison(b.Operator) == nil {
-		return
-	}
-	for _, operand := range []*ast.Node{&b.Left, &b.Right} {
-		sign, literal := "", *operand
-		if minus, ok := literal.(*ast.UnaryNode); ok && minus.Operator == "-" {
-			sign, literal = "-", minus.Node
-		}
-		if _, ok := literal.(*ast.FloatNode); ok {
-			at := literal.Location()
-			ast.Patch(operand, &ast.ConstantNode{Value: parseNumber(sign+strings.ReplaceAll(string(source[at.From:at.To]), "_", ""), true)})
-		} else if f := fieldOf(*operand); f != nil {
-			f.exact = true
-		}
-	}
-}
-
-func (e *evaluator) compileCondition(n ast.Node) (func() bool, error) {
+func (e *evaluator) compileCondition(n ast.Node) func() bool {
 	if not, ok := n.(*ast.UnaryNode); ok && (not.Operator == "!" || not.Operator == "not") {
-		operand, err := e.compileCondition(not.Node)
-		return func() bool { return !operand() }, err
+		operand := e.compileCondition(not.Node)
+		return func() bool { return !operand() }
 	}
 	b, ok := n.(*ast.BinaryNode)
 	if !ok || !slices.Contains([]string{"&&", "and", "||", "or"}, b.Operator) {
-		return e.compileOperand(n)
+		value := e.compileValue(n)
+		return func() bool { return value() == true }
 	}
-	left, errLeft := e.compileCondition(b.Left)
-	right, errRight := e.compileCondition(b.Right)
+	left, right := e.compileCondition(b.Left), e.compileCondition(b.Right)
 	if b.Operator == "&&" || b.Operator == "and" {
-		return func() bool { return left() && right() }, cmp.Or(errLeft, errRight)
+		return func() bool { return left() && right() }
 	}
-	return func() bool { return left() || right() }, cmp.Or(errLeft, errRight)
+	return func() bool { return left() || right() }
 }
 
-func (e *evaluator) compileOperand(n ast.Node) (func() bool, error) {
-	functions := conf.CreateNew()
-	functions.Optimize = false
-	// call replaces a node by a call of f.
-	call := func(n *ast.Node, f func(...any) (any, error), arguments ...ast.Node) {
-		name := fmt.Sprint("f", len(functions.Functions))
-		expr.Function(name, f)(functions)
-		ast.Patch(n, &ast.CallNode{Callee: &ast.IdentifierNode{Value: name}, Arguments: arguments})
+// compileValue returns a function whose result is nil if the node cannot be evaluated.
+func (e *evaluator) compileValue(n ast.Node) func() any {
+	program, err := compiler.Compile(&parser.Tree{Node: n}, e.functions)
+	e.err = cmp.Or(e.err, err)
+	var machine vm.VM
+	return func() any {
+		result, _ := machine.Run(program, nil)
+		return result
 	}
-	ast.Walk(&n, visitor(func(n *ast.Node) { e.patch(n, call) }))
-	program, err := compiler.Compile(&parser.Tree{Node: n}, functions)
-	return func() bool {
-		result, err := e.vm.Run(program, nil)
-		return err == nil && result == true
-	}, err
 }
 
-func (e *evaluator) patch(n *ast.Node, call func(*ast.Node, func(...any) (any, error), ...ast.Node)) {
+// call replaces a node by a call of f.
+func (e *evaluator) call(n *ast.Node, f func(arguments []any) any, arguments ...ast.Node) {
+	name := fmt.Sprint("f", len(e.functions.Functions))
+	expr.Function(name, func(arguments ...any) (any, error) { return f(arguments), nil })(e.functions)
+	ast.Patch(n, &ast.CallNode{Callee: &ast.IdentifierNode{Value: name}, Arguments: arguments})
+}
+
+func (e *evaluator) patch(n *ast.Node) {
 	switch node := (*n).(type) {
 	case *ast.ConstantNode:
-		if f := fieldOf(node); f != nil {
+		if f, ok := fieldOf(node); ok {
 			i := len(e.fields)
 			e.fields = append(e.fields, f)
-			call(n, func(...any) (any, error) { return e.read(i), nil })
+			e.call(n, func([]any) any { return e.read(i) })
 		}
+	case *ast.PointerNode:
+		e.call(n, func([]any) any { return e.element })
 	case *ast.MemberNode:
-		call(n, func(a ...any) (any, error) { return member(a[0], a[1]), nil }, node.Node, node.Property)
-	case *ast.PredicateNode:
-		call(&node.Node, e.step, node.Node)
+		e.call(n, func(a []any) any { return member(a[0], a[1]) }, node.Node, node.Property)
+	case *ast.BuiltinNode:
+		e.patchFunction(n, node)
 	case *ast.BinaryNode:
-		if holds := comparison(node.Operator); holds != nil {
-			call(n, func(a ...any) (any, error) { return holds(a[0], a[1]), nil }, node.Left, node.Right)
-		} else if node.Operator == "+" {
-			call(&node.Left, short, node.Left)
-			call(&node.Right, short, node.Right)
+		e.patchOperator(n, node)
+	}
+}
+
+func (e *evaluator) patchOperator(n *ast.Node, b *ast.BinaryNode) {
+	if r, ok := b.Right.(*ast.BinaryNode); ok && b.Operator == "in" && r.Operator == ".." { // expr would make a list of its numbers
+		atMost := comparison("<=")
+		e.call(n, func(a []any) any { return atMost(a[1], a[0]) && atMost(a[0], a[2]) }, b.Left, r.Left, r.Right)
+	} else if holds := comparison(b.Operator); holds != nil {
+		e.call(n, func(a []any) any { return holds(a[0], a[1]) }, b.Left, b.Right)
+	} else if compute := operation(b.Operator); compute != nil {
+		e.call(n, func(a []any) any { return compute(a[0], a[1]) }, b.Left, b.Right)
+	}
+}
+
+func (e *evaluator) patchFunction(n *ast.Node, f *ast.BuiltinNode) {
+	var body ast.Node
+	if last := len(f.Arguments) - 1; last > 0 {
+		if p, ok := f.Arguments[last].(*ast.PredicateNode); ok {
+			body = p.Node
 		}
 	}
+	switch {
+	case len(f.Arguments) == 1 && f.Name == "duration":
+		e.call(n, func(a []any) any { return orNil(durationOf(a[0])) }, f.Arguments...)
+	case len(f.Arguments) == 1 && f.Name == "date":
+		e.call(n, func(a []any) any { return orNil(timeOf(a[0], time.Time{})) }, f.Arguments...)
+	case body != nil && f.Name == "sum":
+		value := e.compileValue(body)
+		e.call(n, func(a []any) any { return e.sum(a[0], value) }, f.Arguments[0])
+	case body != nil:
+		holds := e.compileCondition(body)
+		e.call(n, func(a []any) any { return e.quantify(f.Name, a[0], holds) }, f.Arguments[0])
+	}
+}
+
+func orNil[T any](v T, ok bool) any {
+	if !ok {
+		return nil
+	}
+	return v
 }
 
 // read returns a field of the record, or nil if that lacks it.
 func (e *evaluator) read(i int) any {
-	text := e.record.lookUp(e.fields[i])
-	if text == nil {
+	f := &e.fields[i]
+	value := e.record.lookUp(f)
+	if value == nil {
 		e.presence[i].Or(missing)
 		return nil
 	}
 	e.presence[i].Or(found)
-	return parse(text, e.fields[i].exact, 0)
+	if f.form == text && strings.IndexByte(`n["`, value[0]) < 0 {
+		return string(value)
+	}
+	return parse(value, f.form == exact, 0)
 }
 
-// step returns its argument, which is the result for one element of an array. It fails once the record has taken too long.
-func (e *evaluator) step(a ...any) (any, error) {
+// loop calls f with [evaluator.element] set to each element of an array, until f returns false or the record has taken too long.
+func (e *evaluator) loop(array []any, f func() bool) {
 	const checkEvery = 16
-	switch e.steps++; {
-	case e.steps == checkEvery:
-		e.began = time.Now()
-	case e.tooSlow, e.steps%checkEvery == 0 && time.Since(e.began) > maxTime:
-		e.tooSlow = true
-		return nil, ErrTooSlow
+	outer := e.element
+	for _, e.element = range array {
+		switch e.steps++; {
+		case e.steps == 1:
+			e.began = time.Now()
+		case e.steps%checkEvery == 0 && time.Since(e.began) > maxTime:
+			e.tooSlow = true
+		}
+		if e.tooSlow || !f() {
+			break
+		}
 	}
-	return a[0], nil
+	e.element = outer
 }
 
-// short returns its argument, unless that is a string too long to be concatenated.
-func short(a ...any) (any, error) {
-	const maxOperand = 64 << 10
-	if s, ok := a[0].(string); ok && len(s) > maxOperand {
-		return nil, errors.ErrUnsupported
+// quantify evaluates any, all, none, one or count. Its result is nil for what is not an array.
+func (e *evaluator) quantify(name string, of any, holds func() bool) any {
+	array, isArray := of.([]any)
+	n, stopsAtFirst := 0, name == "any" || name == "none"
+	e.loop(array, func() bool {
+		if holds() {
+			n++
+		}
+		return n == 0 || !stopsAtFirst
+	})
+	switch {
+	case !isArray:
+		return nil
+	case name == "any":
+		return n > 0
+	case name == "all":
+		return n == len(array)
+	case name == "none":
+		return n == 0
+	case name == "one":
+		return n == 1
 	}
-	return a[0], nil
+	return n
+}
+
+// sum skips what is not a number, as SQL skips null.
+func (e *evaluator) sum(of any, value func() any) any {
+	array, isArray := of.([]any)
+	var total any = 0
+	e.loop(array, func() bool {
+		if n := numberOf(value()); n != nil {
+			total = runtime.Add(total, n)
+		}
+		return true
+	})
+	return orNil(total, isArray)
 }

@@ -18,14 +18,19 @@ import (
 
 // roots are the names that an expression can begin a field with.
 func roots() []string {
-	return []string{"key", "value", "row", "headers", "window", "timestamp", "partition", "offset", "topic"}
+	return []string{"key", "value", "row", "op", "headers", "window", "timestamp", "partition", "offset", "topic"}
 }
 
 // field is a root and the names and indexes that lead from it to a value.
 type field struct {
 	root  string
 	steps []any // strings and ints
-	exact bool  // it is compared, so a long number keeps its digits
+	form  form
+}
+
+// with returns the field one step further.
+func (f *field) with(step any) field {
+	return field{root: f.root, steps: append(slices.Clip(f.steps), step)}
 }
 
 var plainName = regexp.MustCompile(`^[\pL_][\pL\d_]*$`)
@@ -138,16 +143,17 @@ func (r *record) root(name string) []byte {
 	case "value":
 		return asJSON(r.readValue())
 	case "key":
-		key := r.readKey()
-		if key.Kind == readable.JSON && key.Origin == "" && strings.IndexByte(`{["`, key.Text[0]) < 0 { // an id of digits is still text
-			return readable.AppendString(nil, string(key.Text))
-		}
-		return asJSON(key)
+		return keyJSON(r.readKey())
 	case "row":
-		if row, isChange := r.readValue().Row(); isChange {
+		if op, row := r.readValue().Event(); op != "" {
 			return row
 		}
 		return asJSON(&r.value.Value)
+	case "op":
+		if op, _ := r.readValue().Event(); op != "" {
+			return readable.AppendString(nil, op)
+		}
+		return nil
 	case "headers":
 		return r.headers()
 	case "window":
@@ -160,6 +166,14 @@ func (r *record) root(name string) []byte {
 		return strconv.AppendInt(nil, r.Offset, 10)
 	}
 	return readable.AppendString(nil, r.Topic)
+}
+
+// keyJSON leaves an id of digits a string.
+func keyJSON(key *readable.Value) []byte {
+	if key.Kind == readable.JSON && key.Origin == "" && strings.IndexByte(`{["`, key.Text[0]) < 0 {
+		return readable.AppendString(nil, string(key.Text))
+	}
+	return asJSON(key)
 }
 
 func asJSON(v *readable.Value) []byte {
@@ -216,7 +230,7 @@ func (r *record) fieldNames() (names []string) {
 			}
 		}
 	}
-	if row, isChange := r.readValue().Row(); isChange {
+	if op, row := r.readValue().Event(); op != "" {
 		add("row", row, 1)
 	}
 	for _, root := range [...]string{"value", "key", "window", "headers"} {

@@ -41,8 +41,26 @@ type Filter struct {
 
 	fields    []string        // in the order of [evaluator.fields]
 	presence  []atomic.Uint32 // of each field in the records so far
-	sample    atomic.Pointer[[]string]
+	sample    atomic.Pointer[sample]
 	undecoded atomic.Pointer[error]
+}
+
+// sample describes the first record with a value.
+type sample struct {
+	fields  []string
+	example string // a field of the expression, and its value
+}
+
+func (e *evaluator) sample() *sample {
+	const maxExample = 80
+	s := &sample{fields: e.record.fieldNames()}
+	for _, f := range e.fields {
+		if value := e.record.lookUp(&f); value != nil && len(value) <= maxExample {
+			s.example = fmt.Sprintf("in one record, %s is %s", &f, value)
+			break
+		}
+	}
+	return s
 }
 
 // The bits of a field's presence. It has neither if && or || have always skipped it.
@@ -86,7 +104,7 @@ func (f *Filter) Match(ctx context.Context, r *kgo.Record) (bool, error) {
 		f.undecoded.Store(new(err))
 		err = nil
 	case f.sample.Load() == nil && r.Value != nil:
-		f.sample.Store(new(e.record.fieldNames()))
+		f.sample.Store(e.sample())
 	}
 	f.evaluators.Put(e)
 	return matches && err == nil, err
@@ -100,19 +118,20 @@ func (f *Filter) Undecoded() error {
 	return nil
 }
 
-// Hint names a field of the expression that no record has had so far, or returns "". It explains why nothing matches.
+// Hint helps to explain why nothing matches. It names a field of the expression that no record has had so far, or else shows the value
+// of one. It may be empty.
 func (f *Filter) Hint() string {
 	sample := f.sample.Load()
 	if sample == nil {
 		return ""
 	}
 	for i, name := range f.fields {
-		if f.presence[i].Load() != missing || slices.Contains(*sample, name) {
+		if f.presence[i].Load() != missing || slices.Contains(sample.fields, name) {
 			continue
 		}
-		return strings.TrimSuffix("no record that was read has the field "+name+"; "+suggestField(name, *sample), "; ")
+		return strings.TrimSuffix("no record that was read has the field "+name+"; "+suggestField(name, sample.fields), "; ")
 	}
-	return ""
+	return sample.example
 }
 
 // suggestField prefers a field of the same name in another place, such as the row of a change event.

@@ -31,7 +31,7 @@ func order() *kgo.Record {
 		Key: binary.BigEndian.AppendUint64([]byte(`{"country":"DE"}`), 1767348000000),
 		Value: []byte(`{"id":9007199254740993,"total":132.26,"exact":0.12345678901234567890,"price":"19.90","name":"Ann <b>","paid":true,` +
 			`"note":null,"at":"2026-01-02T11:00:00.5+01:00","ms":1767348000000,"zip code":"01067","größe":1,"tags":["a","b"],` +
-			`"items":[{"price":5},{"sku":"x"},{"price":20}]}`),
+			`"us":1767348000000000,"took":"2h0m0s","opens":"15:00:00.000000","items":[{"price":5},{"sku":"x"},{"price":20}]}`),
 		Headers: []kgo.RecordHeader{{Key: "trace-id", Value: []byte("old")}, {Key: "trace-id", Value: []byte("a1")}, {Key: "n", Value: []byte{0, 0, 0, 3}}},
 	}
 }
@@ -55,12 +55,26 @@ func TestConditions(t *testing.T) {
 			timestamp > "2026-01-02" && timestamp < now() + duration("876000h") && timestamp > 1767348000000
 			window.start == "2026-01-02T10:00:00Z" && window.end == null
 			headers["trace-id"] == "a1" && headers.n == 3 && offset == 7 && topic == "orders"
-			(value.missing ?? 5) == 5`,
+			(value.missing ?? 5) == 5
+			100 < value.total < 200 && 1 < len(value.tags) < 3 && 0 < value.items[0].price + 1 < 7 < 8 && !(1 < value.total < 2)
+			any(value.items, .price * 2 > 30) && any(value.items, upper(.sku) == "X") && any(value.items, .gift || .price > 10)
+			sum(value.items, .price) == 25 && sum([1, 2.5]) == 3.5 && count([true, false]) == 1 && one(value.items, .sku != null)
+			all(value.tags, len(#) == 1) && none(value.items, .price < 0) && any(value.items, any(value.tags, # == "b") && .price == 20)
+			value.ms in 1..2000000000000 && partition not in 3..2000000
+			value contains "Ann" && lower(value) contains "ann" && value.total startsWith "132" && value.tags contains "a"
+			timestamp + duration("1d") > "2026-01-03" && timestamp - value.at > duration("29m") && value.at - duration("1w") < date("2026-01-01")
+			value.at > "2026" && value.at < "2026-02" && value.us == "2026-01-02 10:00" && value.price * 2 == 39.8
+			value.took > "30m" && value.took == "2h" && value.took > duration("1h") && value.opens == "15:00" && value.opens <= "15:00:00"`,
 		false: `value.total > 132.26
 			value.missing > 1
 			value.missing < 1
 			value.name > 1
-			value.total contains "1"
+			value.tags contains "tags"
+			value not contains "Ann"
+			value.at > "1/1/2025"
+			!(100 < value.total < 200)
+			all(value.items, .price > 0)
+			any(value.name, true)
 			value.total
 			value["zip code"] == "1067"
 			value.tags[2] == "b"
@@ -83,8 +97,9 @@ func TestRecordsOfOtherShapes(t *testing.T) {
 		{`value == null && key == null && !(value.total > 1)`, nil, nil},
 		{`key == 42 && key == "42" && key startsWith "4" && value > 6`, []byte("42"), []byte("7")},
 		{`value contains "ERROR" && value.level == null`, nil, []byte("an ERROR {")},
+		{`value contains "caf" && value.x startsWith "caf" && op == null`, nil, []byte("{\"x\":\"caf\xe9\"}")},
 		{`value > 100 && key == "0xff"`, []byte{255}, []byte{0, 0, 0, 0, 0, 0, 1, 0}},
-		{`row.id == 7 && value.op == "d"`, nil, []byte(`{"before":{"id":7},"after":null,"op":"d"}`)},
+		{`row.id == 7 && op == "delete" && value.op == "d"`, nil, []byte(`{"before":{"id":7},"after":null,"op":"d"}`)},
 		{`value.b == 1`, nil, []byte(`{"a":` + strings.Repeat("[", 200) + strings.Repeat("]", 200) + `,"b":1}`)},
 	} {
 		if ok, err := newFilter(t, tc.source).Match(t.Context(), &kgo.Record{Key: tc.key, Value: tc.value}); !ok || err != nil {
@@ -107,6 +122,13 @@ func TestMistakesHaveAPosition(t *testing.T) {
 		`let a = 1; a > 0`:                 "position",
 		`value matches "("`:                "missing closing )",
 		`value matches key`:                "a regular expression in quotes",
+		`value.at > 2025-01-01`:            "put a date in quotes",
+		`timestamp > "-1h"`:                `position 13: this is not a time`,
+		`"soon" < window.start`:            `position 1: this is not a time`,
+		`now() - duration("1y") > 0`:       "this is not a duration",
+		`value.at > date("yesterday")`:     "this is not a time",
+		`value.user-id == 5`:               `value["user-id"]`,
+		`any(value.a, #index > 0)`:         "only #",
 		`1 + 2`:                            "not a condition",
 		`$env != nil`:                      "unknown name",
 		` `:                                "empty",
@@ -139,10 +161,10 @@ func TestHints(t *testing.T) {
 		record *kgo.Record
 		want   string
 	}{
-		{`value.total > 1000 && value.name == "x"`, order(), ""},
+		{`value.total > 1000 && value.name == "x"`, order(), "in one record, value.total is 132.26"},
 		{`value.totl > 1`, order(), "no record that was read has the field value.totl; did you mean value.total?"},
 		{`value.total > 1`, change, "no record that was read has the field value.total; did you mean row.total?"},
-		{`value.total > 1000 && value.items[0].price > 1`, order(), ""},
+		{`value.total > 1000 && value.items[0].price > 1`, order(), "in one record, value.total is 132.26"},
 	} {
 		f := newFilter(t, tc.source)
 		if ok, _ := f.Match(t.Context(), tc.record); ok || f.Hint() != tc.want {
@@ -160,8 +182,10 @@ func TestColumns(t *testing.T) {
 	if got != `[value.id key.country value["zip code"] value.items[0] value.missing] [9007199254740993 "DE" "01067" {"price":5} ] <nil>` {
 		t.Error(got)
 	}
-	if _, err := recordfilter.ParseColumns(strings.Join(names, ",")); err != nil || !slices.Contains(names, `headers["trace-id"]`) {
-		t.Errorf("the fields are %s: %v", names, err)
+	for _, name := range names {
+		if c, err := recordfilter.ParseColumns(name); err != nil || c.Names()[0] != name || !slices.Contains(names, `headers["trace-id"]`) {
+			t.Errorf("field %s of %s: %v", name, names, err)
+		}
 	}
 	for _, list := range []string{"total", "value.a + 1", "value.a]+[", "value.", strings.Repeat("key,", 21), strings.Repeat(" ", 5000)} {
 		if _, err := recordfilter.ParseColumns(list); err == nil {

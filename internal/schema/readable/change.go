@@ -33,7 +33,7 @@ func (v *Value) event() (e event, ok bool) {
 	if v.Kind != JSON {
 		return e, false
 	}
-	rows, hasSource := 0, false
+	hasSource := false
 	for name, value := range Members(v.Text) {
 		switch string(name) {
 		case "op":
@@ -41,12 +41,15 @@ func (v *Value) event() (e event, ok bool) {
 		case "source":
 			hasSource = value[0] == '{'
 		case "before":
-			e.before, rows = object(value), rows+1
+			e.before = object(value)
 		case "after":
-			e.after, rows = object(value), rows+1
+			e.after = object(value)
+		case "ts_ms", "ts_us", "ts_ns", "transaction":
+		default: // showing only a row would hide it
+			return e, false
 		}
 	}
-	return e, e.operation != "" && (e.before != nil || e.after != nil || e.operation == "truncate" && (hasSource || rows == 2))
+	return e, e.operation != "" && (e.row() != nil || e.operation == "truncate" && hasSource)
 }
 
 func operationOf(op []byte) string {
@@ -79,10 +82,13 @@ func (e *event) row() []byte {
 	return e.before
 }
 
-// Row returns the row of a change event, as in [Change], and whether v is such an event.
-func (v *Value) Row() (row []byte, isChange bool) {
+// Event returns the operation and the row of a change event, as in [Change]. The operation is empty if v is not such an event.
+func (v *Value) Event() (operation string, row []byte) {
 	e, ok := v.event()
-	return e.row(), ok
+	if !ok {
+		return "", nil
+	}
+	return e.operation, e.row()
 }
 
 // change returns nil unless v is a change event. Each text has at most limit bytes.
@@ -92,13 +98,19 @@ func (v *Value) change(limit int) *Change {
 		return nil
 	}
 	c := &Change{Operation: e.operation, Row: string(Prefix(e.row(), limit))}
-	old := map[string][]byte{}
-	for name, value := range Members(e.before) {
-		old[string(name)] = value
+	if e.after == nil {
+		return c
 	}
-	for name, after := range Members(e.after) {
-		before, known := old[string(name)]
-		if !known || bytes.Equal(before, after) || isUnavailable(before) || isUnavailable(after) {
+	now := map[string][]byte{}
+	for name, value := range Members(e.after) {
+		now[string(name)] = value
+	}
+	for name, before := range Members(e.before) {
+		after, remains := now[string(name)]
+		if !remains {
+			after = []byte("null")
+		}
+		if bytes.Equal(before, after) || isUnavailable(before) || isUnavailable(after) {
 			continue
 		}
 		f := ChangedField{string(Prefix(name, limit)), clip(before, limit/8), clip(after, limit/8)}

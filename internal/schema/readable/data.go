@@ -36,12 +36,7 @@ func appendData(dst []byte, s *data.Schema, v any) []byte {
 		}
 		return append(dst, ']')
 	case []data.Entry:
-		dst = append(dst, '[')
-		for _, e := range v {
-			dst = appendData(append(comma(dst), '['), s.Key, e.Key)
-			dst = append(appendData(append(dst, ','), s.Elem, e.Value), ']')
-		}
-		return append(dst, ']')
+		return appendEntries(dst, s, v)
 	case map[string]any:
 		dst = append(dst, '{')
 		for _, name := range slices.Sorted(maps.Keys(v)) {
@@ -50,6 +45,27 @@ func appendData(dst []byte, s *data.Schema, v any) []byte {
 		return append(dst, '}')
 	}
 	return appendPrimitive(dst, v)
+}
+
+// appendEntries appends a map as an object, as Protobuf's JSON does, or as pairs if its keys have parts.
+func appendEntries(dst []byte, s *data.Schema, entries []data.Entry) []byte {
+	if s.Key != nil && s.Key.Kind < data.List {
+		dst = append(dst, '{')
+		for _, e := range entries {
+			key := appendData(nil, s.Key, e.Key)
+			if content, ok := Unquote(key); ok {
+				key = content
+			}
+			dst = appendData(appendName(dst, string(key)), s.Elem, e.Value)
+		}
+		return append(dst, '}')
+	}
+	dst = append(dst, '[')
+	for _, e := range entries {
+		dst = appendData(append(comma(dst), '['), s.Key, e.Key)
+		dst = append(appendData(append(dst, ','), s.Elem, e.Value), ']')
+	}
+	return append(dst, ']')
 }
 
 func appendPrimitive(dst []byte, v any) []byte {

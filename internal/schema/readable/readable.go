@@ -10,6 +10,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"unicode"
@@ -35,7 +36,7 @@ const (
 type Value struct {
 	Kind Kind
 	Text []byte
-	// Origin says how the text was obtained: schema, envelope, int32, int64, float64 or uuid. It is empty if the text is the data itself.
+	// Origin says how the text was obtained: schema, envelope, int32, int64, float64 or uuid. It is empty for data that is text.
 	Origin string
 	Window *Window // of a windowed key; the other fields then describe the key within it
 }
@@ -74,8 +75,31 @@ func (r *Reader) Read(ctx context.Context, p schemajson.Part) (Value, error) {
 	// A large number begins like a schema id. Few records with a schema are as short.
 	if v = guess(p.Data); v.Kind == JSON && !errors.Is(err, unavailable.Err) {
 		err = nil
+	} else if v.Kind == Binary && err == nil {
+		v = repairText(p.Data)
 	}
 	return v, err
+}
+
+// repairText reads text with a few other bytes in it, such as a colored log line or Latin-1. It writes each of those as \x00.
+func repairText(b []byte) Value {
+	var text []byte
+	odd := 0
+	for rest := b; len(rest) > 0; {
+		_, n := utf8.DecodeRune(rest)
+		if IsText(rest[:n]) {
+			text = append(text, rest[:n]...)
+		} else if odd += n; odd > len(b)/4 || rest[0] == 0 {
+			return Value{Kind: Binary, Text: b}
+		} else {
+			text = fmt.Appendf(text, `\x%02x`, rest[:n])
+		}
+		rest = rest[n:]
+	}
+	if valid := bytes.ToValidUTF8(b, []byte("\ufffd")); isJSON(valid) {
+		return Value{Kind: JSON, Text: bytes.TrimSpace(valid)}
+	}
+	return Value{Kind: Text, Text: text}
 }
 
 // read is Read without guessing.

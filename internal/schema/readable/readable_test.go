@@ -6,12 +6,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"net/http"
+	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 	"unicode/utf8"
 
 	"github.com/weirstream/weir/internal/schema/readable"
 	"github.com/weirstream/weir/internal/schema/schemajson"
+	"github.com/weirstream/weir/registry/registrytest"
 )
 
 func shown(t *testing.T, r *readable.Reader, data string, isKey bool) string {
@@ -87,6 +91,9 @@ func TestDataWithoutASchema(t *testing.T) {
 	for data, want := range map[string]string{
 		"":                                       "",
 		"plain text":                             "plain text",
+		"\x1b[31mred\x1b[0m text":                `\x1b[31mred\x1b[0m text`,
+		"caf\xe9 au lait":                        `caf\xe9 au lait`,
+		"{\"x\":\"caf\xe9\"}":                    "{\"x\":\"caf\ufffd\"}",
 		"abcd":                                   "abcd",
 		"{\n \"a\": 1\n}":                        `{"a":1}`,
 		`{"schema":"v1","payload":1}`:            `{"schema":"v1","payload":1}`,
@@ -128,7 +135,9 @@ func TestChangeEvents(t *testing.T) {
 		`{"before":{"t":"a"},"after":{"t":"__debezium_unavailable_value"},"op":"u"}`: `update {"t":"__debezium_unavailable_value"}`,
 		`{"source":{},"op":"t"}`:                                                     `truncate`,
 		`{"op":"u","before":"a","after":"b"}`:                                        `{"op":"u","before":"a","after":"b"}`,
-		`{"op":"t"}`:                                                                 `{"op":"t"}`,
+		`{"op":"u","after":{"p":1},"reason":"audit"}`:                                `{"op":"u","after":{"p":1},"reason":"audit"}`,
+		`{"op":"u","before":{"gone":2},"after":{},"ts_ms":1}`:                        `update {}  gone: 2 -> null`,
+		`{"op":"t"}`: `{"op":"t"}`,
 	} {
 		if got := shown(t, &readable.Reader{}, event, false); got != want {
 			t.Errorf("%s: got %s, want %s", event, got, want)
@@ -152,4 +161,41 @@ func FuzzRead(f *testing.F) {
 			t.Errorf("%q is cut to %q", data, view.Text)
 		}
 	})
+}
+
+func TestSchemasOfARegistry(t *testing.T) {
+	registry := registrytest.New()
+	server := httptest.NewServer(registry)
+	defer server.Close()
+	codec, err := schemajson.New(map[string]string{"schema.registry.url": server.URL}, os.ReadFile, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	record := func(fieldType string) string {
+		return `{"type":"record","name":"R","fields":[{"name":"f","type":` + fieldType + `}]}`
+	}
+	for i, tc := range [][4]string{
+		{"AVRO", record(`{"type":"fixed","name":"U","size":16,"logicalType":"uuid"}`), `{"f":"0123456789abcdef"}`, `{"f":"30313233-3435-3637-3839-616263646566"}`},
+		{"AVRO", record(`{"type":"long","logicalType":"local-timestamp-micros"}`), `{"f":1}`, `{"f":"1970-01-01T00:00:00.000001"}`},
+		{"AVRO", record(`["null","int",{"type":"map","values":"double"}]`), `{"f":{"map":{"a":1e30}}}`, `{"f":{"a":1e+30}}`},
+		{"AVRO", record(`{"type":"array","items":"bytes"}`), `{"f":["a"]}`, `{"f":["YQ=="]}`},
+		{"AVRO", record(`["null","R"]`), `{"f":{"f":null}}`, `{"f":{"f":null}}`},
+		{"PROTOBUF", `syntax = "proto3"; message M { map<int32, string> m = 1; float x = 2; }`, `{"m":{"1":"a"},"x":0.1}`, `{"m":{"1":"a"},"x":0.1}`},
+		{"PROTOBUF", `syntax = "proto3"; message M { uint64 n = 1; }`, `{"n":"18446744073709551615"}`, `{"n":"18446744073709551615"}`},
+		{"JSON", `{"type":"object","properties":{"a":{"type":"number"}}}`, `{"z":1,"a":1.50}`, `{"z":1,"a":1.50}`},
+	} {
+		subject := fmt.Sprint("s", i)
+		body, _ := json.Marshal(map[string]string{"schemaType": tc[0], "schema": tc[1]})
+		req := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/subjects/"+subject+"/versions", bytes.NewReader(body))
+		req.Header.Set("Content-Type", "application/json")
+		registry.ServeHTTP(httptest.NewRecorder(), req)
+		e, err := codec.Encoder(t.Context(), subject, "", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		encoded, err := e.Encode([]byte(tc[2]))
+		if got := shown(t, readable.NewReader(codec), string(encoded), false); got != tc[3] || err != nil {
+			t.Errorf("%s: got %s, %v; want %s", tc[1], got, err, tc[3])
+		}
+	}
 }

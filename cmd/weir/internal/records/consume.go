@@ -49,8 +49,8 @@ file gets the values as they are stored, as with --raw.
 
 --where takes a condition on the readable form of a record:
   value.total > 100 && key.country == "DE"      value.status in ["new", "paid"]      value.name contains "ann"
-  row.id == 7 && value.op == "d"                timestamp >= "2026-01-02 15:00"      any(value.items, .price > 10)
-Its fields begin with key, value, row (of a change event), headers, window, timestamp, partition, offset or topic.
+  row.id == 7 && op == "delete"                 timestamp >= "2026-01-02 15:00"      any(value.items, .price > 10)
+Its fields begin with key, value, row and op (of a change event), headers, window, timestamp, partition, offset or topic.
 
 The verbs of --format:
   %k key    %v value    %t topic    %p partition    %o offset    %h headers

@@ -157,7 +157,7 @@ type dataType struct {
 }
 
 // registryAdvice is for records that have a schema id, if the command has no registry.
-const registryAdvice = "records seem to have a schema id; to decode them, name the registry with --registry, which for weir dev is http://127.0.0.1:8081"
+const registryAdvice = "records seem to have a schema id; to decode them, name the registry with --registry URL (weir dev prints it)"
 
 // detect lets the data decide how it is printed.
 func (t *dataType) detect(raw, isReadable bool, reader *readable.Reader, advise func()) {

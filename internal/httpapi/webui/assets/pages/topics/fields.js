@@ -10,7 +10,7 @@ const examples = {
   'lower(value.name) contains "ann"': "also startsWith, endsWith, and matches for a regular expression",
   "value.note == null": "null, or missing",
   "any(value.items, .price > 10)": "also all, none and count",
-  'row.id == 7 && value.op == "d"': "row is the row of a change event",
+  'row.id == 7 && op == "delete"': "the row and the operation of a change event",
   'timestamp >= "2026-01-02 15:00"': "in UTC, unless it names a zone",
   'headers["trace-id"] == "a1"': "also partition, offset and window.start",
 };

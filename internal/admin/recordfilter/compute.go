@@ -1,0 +1,132 @@
+package recordfilter
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/expr-lang/expr/vm/runtime"
+
+	"github.com/weirstream/weir/internal/config/units"
+	"github.com/weirstream/weir/internal/schema/retype"
+)
+
+// maxOperand is the longest string that + joins, so that an expression cannot multiply the size of a record.
+const maxOperand = 64 << 10
+
+// operation returns the function for an operator that is not a comparison, or nil if expr's own will do. It may panic, as those do.
+func operation(operator string) func(a, b any) any {
+	numeric := func(f func(a, b any) any) func(a, b any) any {
+		return func(a, b any) any {
+			if a, b = numberOf(a), numberOf(b); a == nil || b == nil {
+				return nil
+			}
+			return f(a, b)
+		}
+	}
+	switch operator {
+	case "+":
+		return additive(runtime.Add, numeric(runtime.Add), true)
+	case "-":
+		return additive(runtime.Subtract, numeric(runtime.Subtract), false)
+	case "*":
+		return numeric(runtime.Multiply)
+	case "/":
+		return numeric(func(a, b any) any { return runtime.Divide(a, b) })
+	case "contains":
+		return contains
+	}
+	return nil
+}
+
+// additive returns + or -, which also work with times and durations.
+func additive(ofTimes, ofNumbers func(a, b any) any, joins bool) func(a, b any) any {
+	return func(a, b any) any {
+		if x, y := temporal(a, b), temporal(b, a); x != nil && y != nil {
+			return ofTimes(x, y)
+		}
+		textA, isTextA := a.(string)
+		if textB, ok := b.(string); ok && isTextA && joins {
+			if max(len(textA), len(textB)) > maxOperand {
+				return nil
+			}
+			return textA + textB
+		}
+		return ofNumbers(a, b)
+	}
+}
+
+// temporal returns a time, a duration, or nil.
+func temporal(v, other any) any {
+	if _, ok := other.(time.Duration); ok {
+		other = time.Time{}
+	}
+	if t, ok := timeOf(v, other); ok {
+		return t
+	}
+	return orNil(durationOf(v))
+}
+
+// contains looks for a part of a string, or an element of an array.
+func contains(whole, part any) any {
+	if _, ok := whole.([]any); ok {
+		return isIn(part, whole)
+	}
+	s, isText := whole.(string)
+	sub, isSub := part.(string)
+	return isText && isSub && strings.Contains(s, sub)
+}
+
+// numberOf returns a number, the number in a string, or nil.
+func numberOf(v any) any {
+	switch v := v.(type) {
+	case int, float64, time.Duration:
+		return v
+	case string:
+		return parseNumber(v, false)
+	}
+	return nil
+}
+
+// timeOf returns a time, or a string that begins with a date or is a time of day. An integer is a time if the other operand is one.
+func timeOf(v, other any) (time.Time, bool) {
+	switch v := v.(type) {
+	case time.Time:
+		return v, true
+	case string:
+		if len(v) >= len(time.DateOnly) && v[4] == '-' && v[7] == '-' || len(v) >= len("15:04") && v[2] == ':' {
+			return retype.ParseTime(v)
+		}
+	case int:
+		if _, isInt := other.(int); !isInt {
+			_, ok := timeOf(other, 0)
+			return sinceEpoch(int64(v)), ok
+		}
+	}
+	return time.Time{}, false
+}
+
+// sinceEpoch takes a number for seconds, or for the first finer unit in which it is before the year 5000.
+func sinceEpoch(n int64) time.Time {
+	unit := time.Second
+	for limit := int64(1e11); max(n, -n) >= limit && unit > time.Nanosecond; limit *= 1000 {
+		unit /= 1000
+	}
+	return retype.FromEpoch(n, unit)
+}
+
+// durationOf returns a duration, or a string such as 1h30m or 7d.
+func durationOf(v any) (time.Duration, bool) {
+	if d, ok := v.(time.Duration); ok {
+		return d, true
+	}
+	s, _ := v.(string)
+	if len(s) < 2 || s[0]-'0' > 9 && s[0] != '-' || strings.IndexByte("smhdw", s[len(s)-1]) < 0 {
+		return 0, false
+	}
+	if d, err := time.ParseDuration(s); err == nil {
+		return d, true
+	}
+	ms, err := strconv.ParseInt(units.Remove("duration.ms", s), 10, 44) // more bits would overflow
+	return time.Duration(ms) * time.Millisecond, err == nil
+}
