@@ -43,7 +43,7 @@ func TestAStatusSaysWhyNoRecordsGetThrough(t *testing.T) {
 			config: config{
 				"topics": "mixed", "errors.tolerance": "all", "value.converter": "JsonConverter", "value.converter.schemas.enable": "false",
 			},
-			want: "value.converter has rejected every record so far", repair: func() { produce(t, at, "mixed", `"found"`) },
+			want: "value.converter has rejected the only record so far", repair: func() { produce(t, at, "mixed", `"found"`) },
 		},
 		"filter": {
 			config: config{
@@ -51,7 +51,7 @@ func TestAStatusSaysWhyNoRecordsGetThrough(t *testing.T) {
 				"transforms.only.negate": "true", "predicates": "flagged", "predicates.flagged.type": "HasHeaderKey",
 				"predicates.flagged.name": "flag",
 			},
-			want: "transform only has dropped every record so far",
+			want: "transform only has dropped the only record so far",
 			repair: func() {
 				cl, err := kgo.NewClient(kgo.SeedBrokers(at))
 				if err != nil {
@@ -68,7 +68,7 @@ func TestAStatusSaysWhyNoRecordsGetThrough(t *testing.T) {
 			config: config{
 				"connector.class": "sql-sink", "connection.url": d.config["connection.url"], "topics": "checked", "errors.tolerance": "all",
 			},
-			want: "the target has rejected every record so far", later: true, repair: func() { produce(t, at, "checked", "good") },
+			want: "the target has rejected the only record so far", later: true, repair: func() { produce(t, at, "checked", "good") },
 		},
 		"file": {
 			config: config{"connector.class": "file-source", "topic": "lines"}, want: "file does not exist", later: true,
@@ -109,6 +109,80 @@ func TestAStatusSaysWhyNoRecordsGetThrough(t *testing.T) {
 	if updated := u.want(200, "PATCH", "/connectors/typo/config?warnings=true", config{}); !strings.Contains(updated, "is paused") {
 		t.Errorf("a paused connector was updated with %s", updated)
 	}
+}
+
+func TestARegexMatchesTheTopicsThatTheConsumerReads(t *testing.T) {
+	at := startBroker(t)
+	u := startWorker(t, at, nil)
+	produce(t, at, "__heartbeat.shop", "beat")
+	for regex, want := range map[string]string{
+		"__heartbeat.*": "", "__consumer_offsets": `topics.regex=__consumer_offsets"`, "heartbeat.shop": `topics.regex=heartbeat.shop"`,
+	} {
+		values := map[string]string{"name": "c", "connector.class": "file-sink", "file": "out", "topics.regex": regex}
+		got := u.want(200, "PUT", "/connector-plugins/file-sink/config/validate", values)
+		if strings.Contains(got, "no topic matches") != (want != "") || !strings.Contains(got, want) {
+			t.Errorf("%s: %s", regex, got[strings.LastIndex(got, "}]")+1:])
+		}
+	}
+}
+
+// TestAFilterThatHasDeliveredIsNoWarningAfterARestart moves the task to a new worker, which has only the status topic to go by.
+func TestAFilterThatHasDeliveredIsNoWarningAfterARestart(t *testing.T) {
+	at, dir := startBroker(t), t.TempDir()
+	values := map[string]string{
+		"connector.class": "file-sink", "file": filepath.Join(dir, "out"), "topics": "wanted,other", "transforms": "only",
+		"transforms.only.type": "Filter", "transforms.only.predicate": "p", "predicates": "p", "predicates.p.type": "TopicNameMatches",
+		"predicates.p.pattern": "other",
+	}
+	produce(t, at, "wanted", "passes")
+	produce(t, at, "other", "dropped")
+	u := startWorker(t, at, nil)
+	u.want(201, "PUT", "/connectors/c/config", values)
+	u.waitUntil("both offsets", func() bool {
+		_, offsets := u.request("GET", "/connectors/c/offsets", nil)
+		return strings.Count(offsets, `"kafka_offset":1`) == 2
+	})
+	u.stop()
+	log := &testkit.LogBuffer{}
+	u = startWorkerWithLog(t, at, nil, log)
+	produce(t, at, "other", "dropped")
+	u.waitForText("/connectors/c/offsets", `"kafka_offset":2`)
+
+	// A connector with the same filter and a later start shows when a warning would be due.
+	values["topics"] = "other"
+	u.want(201, "PUT", "/connectors/never/config", values)
+	u.waitForStatus("never", "transform only has dropped all 2 records so far")
+	if status := u.waitForStatus("c"); strings.Contains(status, "trace") || strings.Contains(log.String(), "records do not get through") {
+		t.Errorf("status %s, log %s", status, log)
+	}
+
+	// The history is that of the old filter.
+	values["topics"], values["predicates.p.pattern"] = "wanted,other", ".*"
+	u.want(200, "PUT", "/connectors/c/config", values)
+	u.waitUntil("a warning about the new filter", func() bool {
+		produce(t, at, "wanted", "dropped")
+		return strings.Contains(u.waitForStatus("c"), "has dropped")
+	})
+}
+
+func (c *restClient) waitForText(path, want string) {
+	c.waitUntil(want, func() bool {
+		_, body := c.request("GET", path, nil)
+		return strings.Contains(body, want)
+	})
+}
+
+func TestASQLSourceWarnsOfEachEntryWithoutATable(t *testing.T) {
+	u, d := startWorker(t, startBroker(t), nil), newTarget(t, nil)
+	d.run("CREATE TABLE a (id INTEGER PRIMARY KEY)")
+	d.run("CREATE TABLE later (id INTEGER PRIMARY KEY)")
+	u.want(201, "PUT", "/connectors/c/config", map[string]string{
+		"connector.class": "sql-source", "connection.url": d.config["connection.url"], "mode": "bulk", "topic.prefix": "x-",
+		"table.whitelist": "a,latr,unheard", "poll.interval.ms": "50", "table.poll.interval.ms": "50", "tasks.max": "3",
+	})
+	u.waitForText("/connectors/c/status?warnings=true", `"text":"no table matches latr (did you mean later?); no table matches unheard"`)
+	d.run("CREATE TABLE latr (id INTEGER PRIMARY KEY)")
+	u.waitForStatus("c", `"trace":"no table matches unheard"`)
 }
 
 func TestMisspellingsGetSuggestions(t *testing.T) {

@@ -21,12 +21,13 @@ func TestConnectListAndShowGiveReasons(t *testing.T) {
 		_, _ = io.WriteString(w, map[string]string{
 			"/connectors/idle/config": `{}`, "/connectors/idle/status": idle,
 			"/connectors": `{"idle":{"status":` + idle + `},"java":{"status":{"name":"java","connector":{"state":"RUNNING"}}},
+				"noted":{"status":{"name":"noted","connector":{"state":"RUNNING"},"tasks":[{"state":"RUNNING","backlog":{"note":"a gap"}}]}},
 				"bad":{"status":{"name":"bad","connector":{"state":"RUNNING"},"tasks":[{"id":0,"state":"FAILED","trace":"why"}]}}}`,
 		}[r.URL.Path])
 	}))
 	defer server.Close()
 	for line, want := range map[string]string{
-		"list":      `bad +RUNNING +0/1 +task 0: why\nidle +RUNNING +0/0 +no table matches\njava +RUNNING +0/0 +no tasks yet\n`,
+		"list":      `bad +RUNNING +0/1 +task 0: why\nidle +RUNNING +0/0 +no table matches\njava +RUNNING +0/0 +no tasks yet\n.* task 0: a gap\n`,
 		"show idle": `connector +RUNNING +no table matches\n`,
 	} {
 		var out strings.Builder

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/snapshot"
 	"github.com/weirstream/weir/connect/connectors/mysql/internal/table"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // runningSnapshot is the initial snapshot, in its current view.
@@ -167,6 +168,7 @@ func (s *source) filterChange(ctx context.Context, c *rowChange) error {
 
 // readRows returns the next rows of the snapshot.
 func (s *source) readRows(ctx context.Context) (plugin.Batch, error) {
+	defer stall.Watch(ctx, "a query of the snapshot")()
 	n := s.snapshot
 	if s.isStopped() {
 		s.finishSnapshot()

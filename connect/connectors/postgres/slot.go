@@ -65,27 +65,31 @@ func (s *settings) findSlot(ctx context.Context, db *pgx.Conn) (state slot, err 
 // applicationName returns the application_name of a connector's connections.
 func applicationName(connector string) string { return "weir " + connector }
 
-// otherUser describes the client that is using a slot, or returns "" if there is none but the connector itself.
-func (s *settings) otherUser(ctx context.Context, db *pgx.Conn, state slot, connector string) (string, error) {
+// slotUser describes the client that is using a slot, or returns "" if there is none. namesake reports that it has the connector's
+// name: it is the connector itself, or a copy in another cluster.
+func (s *settings) slotUser(ctx context.Context, db *pgx.Conn, state slot, connector string) (text string, namesake bool, _ error) {
 	if state.active == 0 {
-		return "", nil
+		return "", false, nil
 	}
 	var name, own string
 	// The server shortens a name and replaces some characters. set_config does the same, and here lasts for one statement.
 	err := db.QueryRow(ctx, "SELECT application_name, set_config('application_name', $2, true) FROM pg_stat_activity WHERE pid = $1",
 		state.active, applicationName(connector)).Scan(&name, &own)
 	switch {
-	case client.IsNoRows(err), err == nil && name == own:
-		return "", nil
+	case client.IsNoRows(err):
+		return "", false, nil
 	case err != nil:
-		return "", fmt.Errorf("find the user of slot %s: %w", s.Slot, err)
+		return "", false, fmt.Errorf("find the user of slot %s: %w", s.Slot, err)
+	case name == own:
+		return fmt.Sprintf("slot %s is in use by a connector that is also named %s (server process %d), but is not known to run in "+
+			"this cluster. If this is a copy of it, give it a slot of its own with slot.name", s.Slot, connector, state.active), true, nil
 	}
 	who := fmt.Sprintf("application %q", name)
 	if other, ok := strings.CutPrefix(name, applicationName("")); ok {
 		who = "connector " + other
 	}
 	return fmt.Sprintf("slot %s is in use by %s (server process %d). Stop that client, or give this connector a slot of its own "+
-		"with slot.name", s.Slot, who, state.active), nil
+		"with slot.name", s.Slot, who, state.active), false, nil
 }
 
 // export is an exported snapshot. Another connection can import it as long as conn stays open and idle. It sees exactly
@@ -153,11 +157,8 @@ func (s *settings) checkSlot(ctx context.Context, d *doctor.Doctor) error {
 		d.Warn("slot.name", "the server has invalidated slot %s, because %s; a connector that used it has lost changes", s.Slot,
 			state.cause())
 	}
-	if text, err := s.otherUser(ctx, d.DB, state, s.String("name")); err != nil {
+	if err := s.checkSlotUser(ctx, d, state); err != nil {
 		return err
-	} else if text != "" {
-		d.Warn("slot.name", "%s", text)
-		stall.Report(ctx, stall.Cause{Kind: stall.InUse, Text: text})
 	}
 	var used, maxSlots int
 	var noFeedback bool
@@ -174,6 +175,18 @@ func (s *settings) checkSlot(ctx context.Context, d *doctor.Doctor) error {
 	if !state.exists && used >= maxSlots {
 		d.Fail("slot.name", "all %d replication slots are in use. Drop one, or run this and restart the server: "+
 			"ALTER SYSTEM SET max_replication_slots = %d", maxSlots, maxSlots+5)
+	}
+	return nil
+}
+
+// checkSlotUser warns of a client that is using the slot, unless that is the connector itself.
+func (s *settings) checkSlotUser(ctx context.Context, d *doctor.Doctor, state slot) error {
+	text, namesake, err := s.slotUser(ctx, d.DB, state, s.String("name"))
+	if text == "" || namesake && stall.IsRunning(ctx) {
+		return err
+	}
+	if d.Warn("slot.name", "%s", text); !namesake {
+		stall.Report(ctx, stall.Cause{Kind: stall.InUse, Text: text})
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/client"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // snapshot reads the existing rows. It sees all transactions up to a consistent point in the WAL, and streaming
@@ -202,6 +203,7 @@ func (s *source) readSnapshot(ctx context.Context) (plugin.Batch, error) {
 			return batch, err
 		}
 	}
+	defer stall.Watch(ctx, "a query of the snapshot")()
 	s.out, s.size = nil, 0
 	for len(s.out) < s.MaxBatchSize && s.size < maxBatchBytes {
 		if complete, err := s.nextRow(ctx); err != nil {

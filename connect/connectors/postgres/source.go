@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/weirstream/weir/connect/connectors/internal/debezium"
+	"github.com/weirstream/weir/connect/connectors/internal/pglocks"
 	"github.com/weirstream/weir/connect/connectors/internal/signaltopic"
 	"github.com/weirstream/weir/connect/connectors/postgres/change"
 	"github.com/weirstream/weir/connect/connectors/postgres/internal/catalog"
@@ -20,6 +21,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/postgres/wal"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // Source returns the change data capture connector for PostgreSQL.
@@ -92,6 +94,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 	}
 	s := &source{settings: c, Task: t, server: map[string]any{"server": t.Config.String("topic.prefix")}, maker: catalog.NewMaker(c.Settings, t, t.Version)}
 	c.OnNotice, s.bareNames = logNotices(t.Log), map[string]bool{}
+	stall.FindBlockerWith(ctx, s.findBlocker)
 	if s.db, err = c.Dial(ctx, s.name()); err != nil {
 		return nil, err
 	}
@@ -120,6 +123,15 @@ func open(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 
 // name returns the application_name of the task's connections.
 func (s *source) name() string { return applicationName(s.Connector) }
+
+// findBlocker describes the session that the task is waiting for, or returns "". It runs while the task's connections are busy.
+func (s *source) findBlocker(ctx context.Context) string {
+	conn, err := s.Dial(ctx, s.name())
+	if err != nil {
+		return ""
+	}
+	return pglocks.Blocker(ctx, conn, nil, s.name())
+}
 
 // begin determines where to resume, and starts there.
 func (s *source) begin(ctx context.Context) error {
@@ -163,8 +175,8 @@ func (s *source) checkAvailable(ctx context.Context, state slot) error {
 	if err := s.checkOwner(state); err != nil {
 		return err
 	}
-	text, err := s.otherUser(ctx, s.db, state, s.Connector)
-	if text != "" {
+	text, namesake, err := s.slotUser(ctx, s.db, state, s.Connector)
+	if text != "" && !namesake { // which is probably the task's predecessor
 		return errors.New(text)
 	}
 	return err

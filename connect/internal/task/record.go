@@ -18,8 +18,10 @@ type Pipeline struct {
 	Converters   catalog.Converters
 	Stages       []catalog.Stage
 	TransformLog *slog.Logger // receives the messages that transforms return as plugin.RemarkError, and those of converters
+	History      History      // may be nil
 
 	dropped, failed streak
+	delivered       bool // History has been told
 }
 
 // transform applies all transforms to a record. It returns nil if one of them dropped it.

@@ -130,6 +130,7 @@ func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 
 // open creates the plugin's task, and finds out which optional interfaces it implements.
 func (s *Sink) open(ctx context.Context) error {
+	defer stall.Watch(ctx, taskStart)()
 	sink, err := s.Open(ctx)
 	if err != nil {
 		return err
@@ -312,6 +313,9 @@ func (s *Sink) deliver(ctx context.Context, items []item) error {
 		if slices.ContainsFunc(items, func(it item) bool { return it.record != nil }) {
 			s.rejected.end(ctx)
 		}
+		for i := 0; i < len(items) && !s.delivered; i++ {
+			s.noteDelivered(ctx, items[i].record)
+		}
 		return nil
 	}
 	bad := plugin.BadRecords(err)
@@ -374,7 +378,7 @@ func (s *Sink) dropRejected(ctx context.Context, items []item, bad map[int]error
 		if err != nil {
 			return err
 		}
-		s.rejected.add(ctx, longFailure, func(records string) stall.Cause {
+		s.rejected.add(ctx, s.History, longFailure, func(records string) stall.Cause {
 			return f.cause(stall.Rejected, "the target", records, "Check that the target and the sink's configuration fit the records.")
 		})
 		deadLetters = s.queueDeadLetter(deadLetters, &items[i], deadLetter)
@@ -390,6 +394,7 @@ func (s *Sink) write(ctx context.Context, items []item) error {
 			records = append(records, items[i].record)
 		}
 	}
+	defer stall.Watch(ctx, "a write to the target")()
 	if s.keeper != nil {
 		return s.keeper.WriteKept(ctx, records, s.spans(items))
 	}

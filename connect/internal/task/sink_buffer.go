@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 const (
@@ -90,6 +91,11 @@ func (b *sinkBuffer) takeDurable(pending map[plugin.Place]int64) (offsets []kafk
 	return offsets, deadLetters
 }
 
+func (b *sinkBuffer) flushTarget(ctx context.Context, all bool) (pending map[plugin.Place]int64, _ error) {
+	defer stall.Watch(ctx, "a flush to the target")()
+	return b.Flush(ctx, all || b.heldBytes > maxHeldBytes)
+}
+
 func (b *sinkBuffer) hasPending() bool {
 	if b == nil {
 		return false
@@ -157,7 +163,7 @@ func (s *Sink) flush(taskCtx context.Context, all bool) (err error) {
 	defer recoverAs(&err) // this may be the client's goroutine
 	ctx, cancel := withGracePeriod(taskCtx)
 	defer cancel()
-	pending, err := b.Flush(ctx, all || b.heldBytes > maxHeldBytes)
+	pending, err := b.flushTarget(ctx, all)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // LogStore stores the log id (cluster id and topic id) that each offset of a [plugin.Keeper] belongs to. A sink that
@@ -266,9 +267,14 @@ func (s *Sink) resumeFromTarget(ctx context.Context, logs map[plugin.Place]parti
 	return errors.Join(rejected, s.setLogs(ctx, changed))
 }
 
+func (s *Sink) kept(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]int64, error) {
+	defer stall.Watch(ctx, "a read of the offsets in the target")()
+	return s.keeper.Kept(ctx, partitions)
+}
+
 // targetOffsets returns the offsets of newly assigned partitions in the target, after a [LossDetector] has replaced the lost ones.
 func (s *Sink) targetOffsets(ctx context.Context, partitions []plugin.Place, committed offsets) (map[plugin.Place]int64, error) {
-	inTarget, err := s.keeper.Kept(ctx, partitions)
+	inTarget, err := s.kept(ctx, partitions)
 	if err != nil {
 		return nil, fmt.Errorf("read offsets from the target: %w", err)
 	}
@@ -391,7 +397,7 @@ func (s *Sink) checkTarget(ctx context.Context) error {
 	if len(partitions) == 0 {
 		return nil
 	}
-	inTarget, err := s.keeper.Kept(ctx, partitions)
+	inTarget, err := s.kept(ctx, partitions)
 	if err != nil && ctx.Err() == nil {
 		return fmt.Errorf("read offsets from the target: %w", err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/sourcetxn"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // Source is a source task, ready to run. It executes the actions of a [sourcetxn.Machine].
@@ -130,6 +131,7 @@ func (s *Source) open(ctx context.Context, useMaxTimeout bool) (timeout time.Dur
 		s.Logger.Warn("a transaction timed out or contained a record that the broker rejected; the source reads its records again",
 			slog.Duration("transaction_timeout", timeout))
 	}
+	defer stall.Watch(ctx, taskStart)()
 	source, err := s.Open(ctx)
 	if err != nil {
 		return 0, err

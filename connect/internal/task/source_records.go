@@ -61,6 +61,7 @@ func (s *Source) encodeAll(ctx context.Context, batch []*plugin.Record) ([]*kgo.
 			}
 		} else if to != nil {
 			s.notePassed(ctx, &before)
+			s.noteDelivered(ctx, &before)
 			s.converted.RecordSuccesses(1)
 		}
 		if err != nil {

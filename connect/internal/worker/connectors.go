@@ -14,6 +14,7 @@ import (
 	"github.com/weirstream/weir/connect/internal/state"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/httpapi/rest"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // Info describes a connector. Passwords in its configuration are masked.
@@ -197,7 +198,7 @@ func (w *Worker) check(ctx context.Context, config map[string]string) (*catalog.
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	w.Catalog.CheckExternal(ctx, values, report)
+	w.Catalog.CheckExternal(stall.WithRunning(ctx, w.hasRunningTask(config["name"])), values, report)
 	if w.kindOf(config) == "sink" && report.Errors() == 0 {
 		report.Warnings = append(report.Warnings, w.checkInput(ctx, values)...)
 	}
@@ -216,6 +217,11 @@ func (w *Worker) check(ctx context.Context, config map[string]string) (*catalog.
 		redact(item.Errors)
 	}
 	return report, nil
+}
+
+func (w *Worker) hasRunningTask(name string) bool {
+	s, _ := w.Status(name) // an unknown connector has no tasks
+	return slices.ContainsFunc(s.Tasks, func(task state.Status) bool { return task.State == state.StateRunning })
 }
 
 // Validate validates a configuration for a connector class.

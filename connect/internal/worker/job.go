@@ -133,6 +133,7 @@ func (w *Worker) report(p workItem, s state.Status) {
 		s.Version = connector.Version
 	}
 	if p.task >= 0 {
+		s.Delivered = w.deliveredBy(p)
 		w.publishStatus([]state.Record{state.SetTaskStatus(p.connector, p.task, s)})
 		return
 	}

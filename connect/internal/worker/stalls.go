@@ -51,29 +51,46 @@ func (w *Worker) watchStalls(ctx context.Context, p workItem, log *slog.Logger, 
 	stats := w.stats.get(p)
 	stats.stalls.Store(nil)
 	var mu sync.Mutex
-	current, published := causes{}, causes{}
-	publish := func(c stall.Cause) {
+	current, published, due := causes{}, causes{}, map[stall.Kind]time.Time{}
+	publish := func(kind stall.Kind, at time.Time) {
 		mu.Lock()
 		defer mu.Unlock()
-		if ctx.Err() != nil || current[c.Kind].Text != c.Text || !published.set(c) {
+		if ctx.Err() != nil || !due[kind].Equal(at) {
 			return
 		}
-		if c.Text != "" { // an error, since the task is as useless as one that has failed
-			log.Error("records do not get through", slog.String("reason", c.Text))
-		} else {
-			log.Info("a warning no longer applies", slog.String("kind", string(c.Kind)))
+		delete(due, kind)
+		c, before := current[kind], published[kind]
+		if c.Kind = kind; published.set(c) {
+			logStall(log, before, c)
+			stats.stalls.Store(new(published.sorted()))
+			w.reportActive(p)
 		}
-		stats.stalls.Store(new(published.sorted()))
-		w.reportActive(p)
 	}
 	return stall.WithReporter(ctx, func(c stall.Cause) {
 		c.Text = redact(c.Text)
 		mu.Lock()
 		defer mu.Unlock()
-		if current.set(c) {
-			time.AfterFunc(stallDelay, func() { publish(c) })
+		// A cause that only changes, as its count does with each record, keeps its place in time.
+		continues := current[c.Kind].Text != "" && c.Text != ""
+		if current.set(c) && (!continues || due[c.Kind].IsZero()) {
+			at := time.Now().Add(stallDelay)
+			due[c.Kind] = at
+			time.AfterFunc(stallDelay, func() { publish(c.Kind, at) })
 		}
 	})
+}
+
+// logStall logs the change of a cause, unless it has only grown.
+func logStall(log *slog.Logger, before, c stall.Cause) {
+	switch {
+	case c.Text == "":
+		log.Info("a warning no longer applies", slog.String("kind", string(c.Kind)))
+	case before.Text != "" && before.Partial == c.Partial && c.Kind != stall.MissingSource:
+	case c.Tentative():
+		log.Warn("records may not get through", slog.String("reason", c.Text))
+	default: // an error, since the task is as useless as one that has failed
+		log.Error("records do not get through", slog.String("reason", c.Text))
+	}
 }
 
 const (

@@ -36,6 +36,12 @@ type Status struct {
 	} `json:"backlog"`
 }
 
+// HasRunningTask reports whether a live worker runs one of its tasks. c may be nil.
+func (c *Connector) HasRunningTask() bool {
+	running := func(s Status) bool { return s.State == "RUNNING" }
+	return c != nil && !c.NoWorker && slices.ContainsFunc(slices.Collect(maps.Values(c.Tasks)), running)
+}
+
 // Findings returns what is wrong with the connector or its tasks.
 func (c *Connector) Findings() []Finding {
 	name := quote(c.Name)
@@ -78,13 +84,19 @@ func (s *Status) findings(subject string) (found []Finding) {
 	}
 	for _, cause := range s.Stalls {
 		x := Finding{Kind: Kind(cause.Kind), Severity: Problem, Text: "No records get through: " + firstLine(cause.Text), Advice: cause.Advice}
-		if cause.Partial {
+		if cause.Tentative() {
+			x.Severity, x.Text = Warning, "Records may not get through: "+firstLine(cause.Text)
+		} else if cause.Partial {
 			x.Severity, x.Text = Warning, "Part of the input is missing: "+firstLine(cause.Text)
 		}
 		found = append(found, x)
 	}
-	if len(s.Stalls) == 0 && s.Trace+s.Backlog.Note != "" {
-		found = append(found, Finding{Kind: Note, Severity: Warning, Text: subject + " reports: " + firstLine(cmp.Or(s.Trace, s.Backlog.Note))})
+	note := s.Backlog.Note
+	if len(s.Stalls) == 0 { // otherwise the trace repeats them
+		note = cmp.Or(s.Trace, note)
+	}
+	if note != "" {
+		found = append(found, Finding{Kind: Note, Severity: Warning, Text: subject + " reports: " + firstLine(note)})
 	}
 	if p := s.Progress; p != nil {
 		found = append(found, Finding{Kind: Starting, Severity: Info, Text: fmt.Sprintf("%s is busy: %s, %d so far.", subject, p.What, p.Done)})
@@ -108,8 +120,11 @@ func connector(f *Facts) (found []Finding, complete bool) {
 	if slices.ContainsFunc(found, func(x Finding) bool { return x.Severity == Problem }) {
 		return found, true
 	}
+	explained := slices.ContainsFunc(found, func(x Finding) bool {
+		return x.Severity == Warning && x.Kind != Note && x.Kind != MissingSource
+	})
 	switch {
-	case f.Group != nil && len(found) > 0:
+	case explained, f.Group != nil && len(found) > 0:
 	case f.Group != nil:
 		found = []Finding{{Kind: Flowing, Severity: Info, Text: fmt.Sprintf("Connector %s is running without warnings.", quote(c.Name))}}
 	case c.Status.Group != "":

@@ -14,6 +14,9 @@ func TestConnectorFindings(t *testing.T) {
 	for _, c := range []struct{ connector, task, topic, want string }{
 		{sink, stalled + `}]}`, "", "problem missing_source No records get through: topic t does not exist."},
 		{running, stalled + `,"partial":true}]}`, "t", "warning missing_source Part of the input|info flowing"},
+		{running, stalled + `,"partial":true}],"backlog":{"note":"a gap"}}`, "t", "warning missing_source|warning note|warning note|info"},
+		{running, `{"state":"RUNNING","stalls":[{"kind":"blocked","text":"slow","partial":true}]}`, "", "warning blocked Records may not"},
+		{running, `{"state":"UNASSIGNED"}`, "", "warning unassigned Task 0|warning unassigned Task 1"},
 		{`{"state":"PAUSED"}`, `{"state":"PAUSED"}`, "", "problem paused Connector a-1 is paused."},
 		{running, `{"state":"PAUSED"}`, "", "problem paused Task 0|problem paused Task 1"},
 		{`{"state":"UNASSIGNED"}`, "", "", "problem unassigned No worker runs"},

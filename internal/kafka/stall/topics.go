@@ -37,8 +37,9 @@ func (s Subscription) Check(ctx context.Context, cl *kgo.Client, before []string
 	}
 	all, _, err := describe(ctx, cl, nil)
 	return found, Cause{
-		Kind: MissingSource, Text: Explain(missing, all, "topic %s does not exist"), Partial: len(missing) < len(s.Topics),
-		Advice: "Correct topics in the connector's configuration, or create the topic. The sink reads it once it exists.",
+		Kind: MissingSource, Text: Explain(missing, suggestions(all, missing[0]), "topic %s does not exist"),
+		Partial: len(missing) < len(s.Topics),
+		Advice:  "Correct topics in the connector's configuration, or create the topic. The sink reads it once it exists.",
 	}, err
 }
 
@@ -59,13 +60,13 @@ func (s Subscription) checkRegex(ctx context.Context, cl *kgo.Client, before []s
 		return found, none, err
 	}
 	return nil, Cause{
-		Kind: MissingSource, Text: Explain([]string{s.Regex}, all, "no topic matches topics.regex=%s"),
+		Kind: MissingSource, Text: Explain([]string{s.Regex}, suggestions(all, s.Regex), "no topic matches topics.regex=%s"),
 		Advice: "The expression must match the whole name of a topic that the sink's user may describe.",
 	}, nil
 }
 
-// describe sorts topics, or all but the internal ones if names is nil, into those that exist and those that do not. A topic that
-// the user may not describe is in neither list.
+// describe sorts topics, into those that exist and those that do not. A topic that the user may not describe is in neither list.
+// If names is nil, it takes those that a consumer matches an expression against: all but the broker's own.
 func describe(ctx context.Context, cl *kgo.Client, names []string) (found, missing []string, _ error) {
 	topics, err := kafka.DescribeTopics(ctx, cl, names)
 	if err != nil {
@@ -73,7 +74,7 @@ func describe(ctx context.Context, cl *kgo.Client, names []string) (found, missi
 	}
 	for i := range topics {
 		switch t := &topics[i]; {
-		case t.Topic == nil, names == nil && strings.HasPrefix(*t.Topic, "__"):
+		case t.Topic == nil, names == nil && t.IsInternal:
 		case kafka.Exists(t):
 			found = append(found, *t.Topic)
 		case t.ErrorCode == kerr.UnknownTopicOrPartition.Code, t.ErrorCode == kerr.InvalidTopicException.Code:
@@ -83,6 +84,11 @@ func describe(ctx context.Context, cl *kgo.Client, names []string) (found, missi
 	slices.Sort(found)
 	slices.Sort(missing)
 	return found, missing, nil
+}
+
+// suggestions omits the topics of components, unless the name that was not found looks like one.
+func suggestions(topics []string, name string) []string {
+	return slices.DeleteFunc(topics, func(topic string) bool { return strings.HasPrefix(topic, "__") && !strings.HasPrefix(name, "_") })
 }
 
 // Explain formats the first few missing names or expressions, each with the known name that it probably stands for.

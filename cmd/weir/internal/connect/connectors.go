@@ -84,12 +84,17 @@ func (s *connectorStatus) connectorReason() string {
 	return firstLine(s.Connector.Trace)
 }
 
-// reason is the first explanation that the connector or one of its tasks gives.
+// reason is the first explanation that the connector or one of its tasks gives, or else the first warning.
 func (s *connectorStatus) reason() string {
 	reason := s.connectorReason()
 	for _, t := range s.Tasks {
 		if reason == "" && t.Trace != "" {
 			reason = fmt.Sprintf("task %d: %s", t.ID, firstLine(t.Trace))
+		}
+	}
+	for _, t := range s.Tasks {
+		if reason == "" && t.Backlog != nil && t.Backlog.Note != "" {
+			reason = fmt.Sprintf("task %d: %s", t.ID, firstLine(t.Backlog.Note))
 		}
 	}
 	return reason

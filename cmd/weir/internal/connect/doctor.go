@@ -26,7 +26,8 @@ func connectDoctor(c *commands) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			found := append(connect.Examine(cmd.Context(), f.Values, ExtraConnectors()...), c.examineCluster(cmd.Context(), f)...)
+			notes, running := c.examineCluster(cmd.Context(), f)
+			found := append(connect.Examine(stall.WithRunning(cmd.Context(), running), f.Values, ExtraConnectors()...), notes...)
 			if err := c.Print(found, []string{"VERDICT", "KEY", "WHY"}, findingRows(found)); err != nil {
 				return err
 			}
@@ -57,8 +58,8 @@ func findingRows(found []connect.Finding) (rows [][]string) {
 // clusterTimeout is short because the doctor is also run where there is no cluster.
 const clusterTimeout = 3 * time.Second
 
-// examineCluster returns notes on a sink's topics, and on a connector that runs under the file's name.
-func (c *commands) examineCluster(ctx context.Context, f *ConnectorFile) (found []connect.Finding) {
+// examineCluster returns notes on a sink's topics, and on a connector with the file's name, and whether that has a running task.
+func (c *commands) examineCluster(ctx context.Context, f *ConnectorFile) (found []connect.Finding, running bool) {
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
 	note := func(key, text string) {
@@ -75,7 +76,7 @@ func (c *commands) examineCluster(ctx context.Context, f *ConnectorFile) (found 
 		if checksInput {
 			note(key, "not checked: "+firstLine(err.Error()))
 		}
-		return found
+		return found, false
 	}
 	defer cl.Close()
 	var missing stall.Cause
@@ -86,14 +87,14 @@ func (c *commands) examineCluster(ctx context.Context, f *ConnectorFile) (found 
 			note(key, missing.Text)
 		}
 	}
-	running, _ := why.ReadConnectors(ctx, cl) // few users may read the status topic, and the file is what they asked about
-	if running[f.Name] == nil {
-		return found
+	all, _ := why.ReadConnectors(ctx, cl) // few users may read the status topic, and the file is what they asked about
+	if all[f.Name] == nil {
+		return found, false
 	}
-	for _, x := range running[f.Name].Findings() {
+	for _, x := range all[f.Name].Findings() {
 		if x.Severity != why.Info && (missing.Text == "" || !strings.Contains(x.Text, missing.Text)) {
 			note("name", "the status of the connector with this name: "+x.Text)
 		}
 	}
-	return found
+	return found, all[f.Name].HasRunningTask()
 }

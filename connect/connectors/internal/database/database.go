@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // DB is an open database and its dialect.
@@ -90,6 +91,7 @@ func connect(ctx context.Context, c plugin.Config, isSource bool) (*DB, error) {
 		if pg, ok := r.connector.(postgresConnector); ok {
 			pg.isSource = isSource
 			r.connector = pg
+			stall.FindBlockerWith(ctx, pg.findBlocker)
 		} else if my, ok := r.connector.(*mysqlConnector); ok && !isSource {
 			my.setup = append(slices.Clip(my.setup), sinkStatement())
 		}

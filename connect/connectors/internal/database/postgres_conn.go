@@ -14,6 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/weirstream/weir/connect/connectors/internal/pglocks"
 )
 
 // postgresConnector makes connections that leave no prepared statement on the server.
@@ -23,13 +25,31 @@ import (
 // that a value for a widened column is still rounded. So each statement is described when it runs, and runs unnamed.
 type postgresConnector struct {
 	driver.Connector
+	config   *pgx.ConnConfig
+	pids     *sync.Map // has the server process of each open connection as a key
 	readOnly bool
 	isSource bool // a sink keeps its settings, which decide how it reads the text of records
 }
 
 func newPostgresConnector(c *pgx.ConnConfig, readOnly bool) driver.Connector {
 	c.DefaultQueryExecMode, c.StatementCacheCapacity, c.DescriptionCacheCapacity = pgx.QueryExecModeDescribeExec, 0, 1
-	return postgresConnector{Connector: stdlib.GetConnector(*c, stdlib.OptionAfterConnect(useUTF8)), readOnly: readOnly}
+	return postgresConnector{
+		Connector: stdlib.GetConnector(*c, stdlib.OptionAfterConnect(useUTF8)), config: c, pids: &sync.Map{}, readOnly: readOnly,
+	}
+}
+
+// findBlocker describes the session that one of the connections is waiting for, or returns "". The pool may have no free connection.
+func (c postgresConnector) findBlocker(ctx context.Context) string {
+	conn, err := pgx.ConnectConfig(ctx, c.config)
+	if err != nil {
+		return ""
+	}
+	var pids []int32
+	for key := range c.pids.Range {
+		pid, _ := key.(uint32)
+		pids = append(pids, int32(pid))
+	}
+	return pglocks.Blocker(ctx, conn, pids, "")
 }
 
 // useUnambiguousText has the server write dates, intervals and floats so that a session with other settings reads the same values.
@@ -72,7 +92,8 @@ func (c postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
 			return nil, err
 		}
 	}
-	return &postgresConn{pgxConn: inner, readOnly: c.readOnly}, nil
+	c.pids.Store(inner.Conn().PgConn().PID(), true)
+	return &postgresConn{pgxConn: inner, pids: c.pids, readOnly: c.readOnly}, nil
 }
 
 // pgxConn lets postgresConn embed the type without hiding its method Conn.
@@ -80,8 +101,15 @@ type pgxConn = stdlib.Conn
 
 type postgresConn struct {
 	*pgxConn
-	readOnly   bool // set for each transaction, because a pooler does not keep the settings of a session
+	pids       *sync.Map // the connector's
+	readOnly   bool      // set for each transaction, because a pooler does not keep the settings of a session
 	statements int64
+}
+
+// Close implements driver.Conn.
+func (c *postgresConn) Close() error {
+	c.pids.Delete(c.Conn().PgConn().PID())
+	return c.pgxConn.Close()
 }
 
 func (c *postgresConn) inTransaction() bool { return c.Conn().PgConn().TxStatus() != 'I' }

@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/connectors/sql/internal/decode"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // bulkTransaction is how long a bulk pass without a key stays in one transaction. The pass is repeated anyway, so for a
@@ -65,6 +66,7 @@ type pass struct {
 
 // read returns the next rows. If it returns none, the caller retries when the scan is due.
 func (s *scan) read(ctx context.Context, maxRows int) (b plugin.Batch, err error) {
+	defer stall.Watch(ctx, "the read of "+s.name)()
 	if s.pass == nil && len(s.unsaved) == 0 && s.failed == nil {
 		if err := s.start(ctx); err != nil {
 			return b, err

@@ -11,6 +11,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/plugin"
 	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // source reads its tables in turn.
@@ -20,6 +21,9 @@ type source struct {
 	maxRows      int
 	scans        []*scan
 	active       *scan // the scan with a pass in progress; there is at most one, because each holds a connection
+
+	config  plugin.Config
+	listDue time.Time // of the next look for missing tables; zero unless this is the task that reports them
 }
 
 func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
@@ -43,6 +47,9 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 		return nil, errors.Join(err, db.Close())
 	}
 	status.Set(notes.Key{Kind: "topic"}, sharedTopic(all))
+	if s.config = t.Config; t.Number == 0 {
+		s.listDue = time.Now()
+	}
 	differing := gaps{}
 	for _, table := range tables {
 		scan := newScan(db, t.Config, table, t.Log, status)
@@ -63,6 +70,7 @@ func openSource(ctx context.Context, t plugin.Task) (plugin.Source, error) {
 // Read implements plugin.Source.
 func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 	for {
+		s.listTables(ctx)
 		for i, scan := range s.scans {
 			if s.active != nil && s.active != scan || time.Now().Before(scan.due) {
 				continue
@@ -86,6 +94,17 @@ func (s *source) Read(ctx context.Context) (plugin.Batch, error) {
 		if err := s.wait(ctx); err != nil {
 			return plugin.Batch{}, err
 		}
+	}
+}
+
+// listTables reports the missing tables. It is repeated because a table that comes or goes may restart only another task.
+func (s *source) listTables(ctx context.Context) {
+	if s.listDue.IsZero() || s.active != nil || time.Now().Before(s.listDue) {
+		return
+	}
+	s.listDue = time.Now().Add(s.config.Duration("table.poll.interval.ms"))
+	if _, warnings, err := selectTables(ctx, s.db, s.config); err == nil { // the connector's watcher reports the error
+		stall.Report(ctx, missingTables(warnings))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weirstream/weir/connect/connectors/internal/database"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
 // relation is a table or a view in the catalog.
@@ -28,9 +29,11 @@ type selection struct {
 	exclude         []pattern
 }
 
+func includeKeys() []string { return []string{"table.whitelist", "table.include.list"} }
+
 func newSelection(db *conn, c plugin.Config) *selection {
 	s := &selection{location: db.location, kinds: c.List("table.types"), exclude: patterns(c, "table.blacklist", "table.exclude.list")}
-	for _, key := range []string{"table.whitelist", "table.include.list"} {
+	for _, key := range includeKeys() {
 		if list := patterns(c, key); len(list) > 0 {
 			s.include = append(s.include, list)
 		}
@@ -145,14 +148,35 @@ func (s *selection) unmatched(p pattern, all []relation) (why string) {
 	case p.regex == nil:
 		return fmt.Sprintf("no table matches %s, which is not a regular expression in the syntax of RE2", p.text)
 	}
-	return "no table matches " + p.text + visibleTablesHint(all)
+	var names []string
+	for _, r := range all {
+		names = append(names, r.Name, r.String())
+	}
+	return stall.Explain([]string{p.text}, names, "no table matches %s") + visibleTablesHint(all)
 }
+
+// missingTables returns the cause for the entries of the table lists that the warnings of selectTables are about.
+func missingTables(warnings []plugin.Problem) stall.Cause {
+	var texts []string
+	for _, w := range warnings {
+		if slices.Contains(includeKeys(), w.Key) {
+			text, _, _ := strings.Cut(w.Text, hintStart)
+			texts = append(texts, text)
+		}
+	}
+	return stall.Cause{
+		Kind: stall.MissingSource, Text: strings.Join(texts, "; "), Partial: true,
+		Advice: "Correct the list of tables, or create the table. The source looks for it every table.poll.interval.ms.",
+	}
+}
+
+const hintStart = "; the connector waits for one. "
 
 // visibleTablesHint returns the end of a warning about tables that were not found.
 func visibleTablesHint(all []relation) string {
 	const limit = 5
 	if len(all) == 0 {
-		return "; the connector waits for one. Its user sees no tables there: check connection.url, the patterns and the privileges"
+		return hintStart + "Its user sees no tables there: check connection.url, the patterns and the privileges"
 	}
 	var names []string
 	for _, r := range all[:min(limit, len(all))] {
@@ -161,7 +185,7 @@ func visibleTablesHint(all []relation) string {
 	if len(all) > limit {
 		names = append(names, fmt.Sprintf("and %d more", len(all)-limit))
 	}
-	return "; the connector waits for one. Its user sees " + strings.Join(names, ", ")
+	return hintStart + "Its user sees " + strings.Join(names, ", ")
 }
 
 // taskConfigs distributes the tables over the tasks; a query has one task.
