@@ -50,8 +50,8 @@ func devCommand(c *cli.CLI) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "dev", Short: "Run a broker with all services and the console, for development", Args: cli.Args(cobra.NoArgs),
 		Long: "Runs a broker, a Connect worker, the delay and dead-letter services, a schema registry and the web console,\n" +
-			"and prints the addresses of the console and the broker. There are no logins, so it listens only on loopback. It has\n" +
-			"its own data directory, and ignores WEIR_ and KAFKA_ environment variables.",
+			"and prints the addresses of the console, the registry, Connect and the broker. There are no logins, so it listens\n" +
+			"only on loopback. It has its own data directory, and ignores WEIR_ and KAFKA_ environment variables.",
 		Example: "  weir dev\n  weir dev --demo\n  weir dev --data ./data --free-ports",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, l := range listeners {
@@ -120,6 +120,7 @@ func (f *devFlags) run(ctx context.Context, c *cli.CLI) error {
 			return nil
 		}
 		c.Noticef("weir is ready: open %s\ndata in %s\n", services.Console.URL, f.data)
+		c.Noticef("the schema registry is on %s, and Connect on %s\n", services.Registry.URL, services.Connect.URL)
 		f.printNextSteps(c, node.ClientAddr())
 		return nil
 	})

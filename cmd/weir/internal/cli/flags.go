@@ -42,6 +42,7 @@ func kafkaFlags() []kafkaFlag {
 		{names: "offset", commands: "consume", advice: "use --from with start, end or an offset"},
 		{names: "timeout-ms", commands: "consume", advice: "--exit stops at the end of the topics"},
 		{names: "include whitelist", commands: "consume", advice: "name each topic as an argument"},
+		{names: "filter grep", commands: "consume", advice: "use --where, as in --where 'value.total > 100'"},
 		{names: "key-deserializer value-deserializer", commands: "consume", advice: "use --key-type and --value-type"},
 		{names: "property formatter formatter-property", commands: "consume", advice: `use --format, as in --format '%k %v\n' to print keys`},
 
