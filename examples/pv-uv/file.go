@@ -27,6 +27,9 @@ type file struct {
 	copyOf *log      // the vanished log of which it has only lines that are counted, if any
 	since  time.Time // when it was first seen with text, and without a log
 	listed time.Time // when it was last found by its name
+
+	inherited bool // it counts although it was rotated before the first run
+	compared  bool // with the logs whose lines it may repeat
 }
 
 func openFile(c candidate) (*file, error) {
@@ -56,6 +59,8 @@ func (f *file) refresh() error {
 		f.info = info
 		return nil
 	}
+	before := f.head
+	defer func() { f.compared = f.compared && bytes.HasPrefix(f.head, before) }()
 	head := make([]byte, min(sample, info.Size()))
 	n, err := f.raw.ReadAt(head, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -136,9 +141,9 @@ func (f *file) endsBefore(p *position) bool {
 // originalsFirst orders files so that a copy comes after its original.
 func originalsFirst(a, b *file) int {
 	switch {
-	case isRotated(a.path) == isRotated(b.path):
+	case isDerived(a.path) == isDerived(b.path):
 		return cmp.Or(cmp.Compare(b.length(), a.length()), strings.Compare(a.path, b.path))
-	case isRotated(a.path):
+	case isDerived(a.path):
 		return 1
 	}
 	return -1

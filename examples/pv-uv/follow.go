@@ -21,9 +21,13 @@ const (
 // follower reads the logs that match some patterns while they are written and rotated. It has no goroutine and no clock: its caller
 // polls it, and saves the views of a poll and the changed positions together.
 type follower struct {
+	overview
+	unsaved  bool      // the overview has changed
+	polled   time.Time // zero before the first poll of this run
 	patterns []string
 	say      func(string)
-	resumed  bool // a poll has been made, in this run or an earlier one
+	counted  func(*file) bool // see countedEarlier; may be nil
+	resumed  bool             // a poll has been made, in this run or an earlier one
 	files    []*file
 	logs     []*log // also those that are gone, since their copies may still be there
 	lastID   int
@@ -34,6 +38,9 @@ type follower struct {
 // newFollower continues at the positions that were saved last for each ID.
 func newFollower(patterns []string, saved map[int]position, say func(string)) *follower {
 	t := &follower{patterns: patterns, say: say, resumed: len(saved) > 0, changed: map[*log]bool{}}
+	if all := saved[0].Overview; all != nil {
+		t.overview = *all
+	}
 	for _, id := range slices.Sorted(maps.Keys(saved)) {
 		if id > 0 {
 			t.logs, t.lastID = append(t.logs, &log{position: saved[id]}), id
@@ -54,25 +61,36 @@ func (t *follower) poll(now time.Time, limit int) (views []view, positions []pos
 	t.problems = map[string]bool{}
 	// A copy is complete before its original is truncated or deleted. In this order, a log that has lost its file finds the copy.
 	t.verify()
-	t.discover(now)
-	t.identify(now)
+	paused := t.resumed && now.Sub(t.polled) > stall
+	t.discover(now, paused)
+	if !t.resumed && t.counted != nil {
+		t.inherit()
+	}
+	if t.identify(now); paused {
+		t.afterPause(now)
+	}
 	t.giveUp(now)
-	views = t.read(now, limit)
+	views, t.polled = t.read(now, limit), now
 	t.retire(now)
+	t.survey(now, len(views) < limit)
 	for _, problem := range slices.Sorted(maps.Keys(t.problems)) {
 		if !known[problem] {
 			t.say(problem)
 		}
 	}
-	if !t.resumed {
-		t.resumed, positions = true, []position{{}} // ID 0 only says that there has been a poll
+	if !t.resumed || t.unsaved {
+		t.resumed, t.unsaved, positions = true, false, []position{{Overview: new(t.overview)}}
 	}
 	for l := range t.changed {
 		if l.ID == 0 {
 			t.lastID++
 			l.ID = t.lastID
 		}
-		positions = append(positions, l.position)
+		p := l.position
+		p.Recent = slices.Clone(last(p.Recent, recentSaved))
+		if positions = append(positions, p); l.Gone {
+			l.Recent = p.Recent
+		}
 	}
 	clear(t.changed)
 	return views, positions
@@ -99,7 +117,7 @@ func (t *follower) verify() {
 }
 
 // discover opens new files, and notes the new names of the others.
-func (t *follower) discover(now time.Time) {
+func (t *follower) discover(now time.Time, paused bool) {
 	var found []candidate
 	for _, pattern := range t.patterns {
 		more, err := list(pattern)
@@ -110,7 +128,7 @@ func (t *follower) discover(now time.Time) {
 		}
 		found = append(found, more...)
 	}
-	found = append(found, t.strays()...)
+	found = append(found, t.strays(paused)...)
 	slices.SortStableFunc(found, func(a, b candidate) int { return cmp.Compare(a.role, b.role) })
 	seen := map[*file]bool{}
 	for _, c := range found {
@@ -128,17 +146,26 @@ func (t *follower) discover(now time.Time) {
 	}
 }
 
-// strays returns the files beside the logs that are being searched for.
-func (t *follower) strays() (found []candidate) {
-	dirs := map[string]bool{}
+// strays returns the files that no pattern finds: those beside the logs that are being searched for, and after a pause beside all.
+func (t *follower) strays(paused bool) (found []candidate) {
+	var dirs []string
+	if paused {
+		dirs = t.homes()
+	}
 	for _, l := range t.logs {
-		if dir := filepath.Dir(l.Path); l.file == nil && !l.Gone && !dirs[dir] {
-			dirs[dir] = true
-			entries, _ := readDir(dir) // the patterns report errors
-			for _, e := range entries {
-				found = append(found, candidate{filepath.Join(dir, e.Name()), stray})
-			}
+		if l.file == nil && !l.Gone {
+			dirs = append(dirs, filepath.Dir(l.Path))
 		}
+	}
+	slices.Sort(dirs)
+	for _, dir := range slices.Compact(dirs) {
+		entries, _ := readDir(dir) // the patterns report errors
+		for _, e := range entries {
+			found = append(found, candidate{filepath.Join(dir, e.Name()), stray})
+		}
+	}
+	for _, path := range t.Between {
+		found = append(found, candidate{path, rotated})
 	}
 	return found
 }
@@ -197,7 +224,7 @@ func (t *follower) read(now time.Time, limit int) (views []view) {
 // peek reports whether a log has another request.
 func (t *follower) peek(l *log, now time.Time) (ok bool) {
 	var err error
-	if f := l.file; f.gz == nil || l.Packed != f.info.Size() {
+	if f := l.file; !l.unpacked() {
 		ok, err = l.peek(now.Sub(f.info.ModTime()) > quiet, func(err error) { t.say(notCounted(f.path, err)) })
 	}
 	if err != nil && !errors.Is(err, errTruncated) {
@@ -209,6 +236,9 @@ func (t *follower) peek(l *log, now time.Time) (ok bool) {
 	}
 	return ok
 }
+
+// unpacked reports whether the log is in a gzip file that has been read to its end.
+func (l *log) unpacked() bool { return l.file.gz != nil && l.Packed == l.file.info.Size() }
 
 // update completes the position after a poll that began at an offset, and reports whether it has changed.
 func (l *log) update(now time.Time, offset int64) bool {
@@ -264,7 +294,7 @@ func (t *follower) sync(positions []position) {
 
 // status returns the state of the input, for the page and the terminal.
 func (t *follower) status() inputStatus {
-	s := inputStatus{Problems: slices.Sorted(maps.Keys(t.problems))}
+	s := inputStatus{Gaps: slices.Clone(t.Gaps), Problems: append(slices.Sorted(maps.Keys(t.problems)), t.Doubles...)}
 	for _, l := range t.logs {
 		s.Valid, s.Bad = s.Valid+l.Valid, s.Bad+l.Bad
 		if !l.Gap.IsZero() {

@@ -9,8 +9,8 @@ import (
 // A log is recognized by its text: the first sample, and the one before its offset. Neither names nor inodes would do, since rotation
 // reuses both, and copies a log into other files. Nor would first lines, which different files can share.
 
-// settle is how long a file that repeats the start of a log waits before it counts as another log. With a rotated name, it waits
-// until it differs.
+// settle is how long a file that repeats the start of a log waits before it counts as another log. With a name that is made from
+// the log's, it waits until it differs.
 const settle = time.Second
 
 // identify gives each file the log that it continues, or a new one. A copy gets none while its original is there.
@@ -29,6 +29,11 @@ func (t *follower) identify(now time.Time) {
 			t.place(f, now)
 		}
 	}
+	for _, f := range unknown { // only now is it known which logs have lost their files
+		if f.log != nil && f.log.Offset == 0 && !f.compared {
+			t.skipRepeats(f, now)
+		}
+	}
 }
 
 // place decides about a file whose inode does not tell its log. The first case that applies is the most certain.
@@ -37,7 +42,7 @@ func (t *follower) place(f *file, now time.Time) {
 		f.since = now
 	}
 	mayCopy := func(l *log) bool {
-		return f.beginsLike(l.Head) && (rotatedFrom(f.path, l.Path) || now.Sub(f.since) < settle)
+		return f.beginsLike(l.Head) && (copiedFrom(f.path, l.Path) || now.Sub(f.since) < settle)
 	}
 	switch {
 	case t.adopt(f, f.replaces):
@@ -83,7 +88,7 @@ func (f *file) replaces(l *log) bool {
 
 // mayInherit reports whether the text of l proves that f has it now. A few lines do not, unless the names are related.
 func (f *file) mayInherit(l *log) bool {
-	return l.file == nil && (l.Offset >= sample || f.path == l.Path || rotatedFrom(f.path, l.Path))
+	return l.file == nil && (l.Offset >= sample || f.path == l.Path || copiedFrom(f.path, l.Path))
 }
 
 // lagsBehind reports whether f may be a copy that was made before the last lines of l were read, and l has since lost its file.
@@ -93,7 +98,7 @@ func (f *file) lagsBehind(l *log) bool {
 		return l.Offset > 0 && !l.file.continues(&l.position) // truncated during this poll, so the next one decides
 	case !f.endsBefore(&l.position):
 		return false
-	case rotatedFrom(f.path, l.Path):
+	case copiedFrom(f.path, l.Path):
 		f.copyOf = l
 	}
 	return true
@@ -103,7 +108,7 @@ func (f *file) lagsBehind(l *log) bool {
 func (t *follower) begin(f *file) {
 	l := &log{file: f, position: position{Path: f.path}}
 	err := checkText(f.head)
-	if f.role == rotated && !t.resumed {
+	if f.role == rotated && !t.resumed && !f.inherited {
 		if err != nil {
 			return
 		}
@@ -122,7 +127,7 @@ func (t *follower) begin(f *file) {
 // release separates a log from its file.
 func (t *follower) release(f *file) {
 	if f.log.Offset > 0 {
-		f.since = time.Time{}
+		f.since, f.compared = time.Time{}, false
 	} else { // nothing recognizes it, and nothing is lost by starting over
 		t.logs = slices.DeleteFunc(t.logs, func(l *log) bool { return l == f.log })
 	}

@@ -142,7 +142,7 @@ func checkText(head []byte) error {
 	if _, err := tar.NewReader(bytes.NewReader(head)).Next(); err == nil {
 		return errBinary
 	}
-	for _, magic := range []string{"PK\x03\x04", "\xfd7zXZ", "\x28\xb5\x2f\xfd", "BZh"} { // zip, xz, zstd, bzip2
+	for _, magic := range []string{"PK\x03\x04", "\xfd7zXZ", "\x28\xb5\x2f\xfd", "BZh", "\x04\x22\x4d\x18"} { // zip, xz, zstd, bzip2, lz4
 		if bytes.HasPrefix(head, []byte(magic)) {
 			return errBinary
 		}

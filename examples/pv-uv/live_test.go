@@ -186,7 +186,7 @@ func TestOnceCountsSeveralFilesInAnyOrder(t *testing.T) {
 	dir, data := t.TempDir(), t.TempDir()
 	for name, text := range map[string]string{
 		"a.log": requests(200, 400), "a.log.1": requests(0, 200), "a.log.1.gz": gzipped(t, requests(0, 200)),
-		"b.log": requests(100, 300), "empty.log": "", "error.log": "no request\n",
+		"a.log.save": requests(200, 300), "b.log": requests(100, 300), "empty.log": "", "error.log": "no request\n",
 	} {
 		appendTo(t, filepath.Join(dir, name), text)
 	}
@@ -228,13 +228,29 @@ func TestMistakesInInputsAreRejected(t *testing.T) {
 	}
 }
 
-// TestReleasedDataDirectoryContinues uses the directory that the program of commit d5443dbe left after -once on requests(0, 20).
-func TestReleasedDataDirectoryContinues(t *testing.T) {
-	t.Parallel()
+// releasedData returns a directory whose subdirectory data is what the program of commit d5443dbe left after -once on requests(0, 20).
+func releasedData(t *testing.T) string {
 	dir := t.TempDir()
 	if out, err := exec.Command("tar", "-xzf", "testdata/d5443dbe.tar.gz", "-C", dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
+	return dir
+}
+
+func TestReleasedDataDirectoryContinuesWithItsRotatedFile(t *testing.T) {
+	t.Parallel()
+	path := write(t, "access.log", requests(40, 50))
+	for i, text := range []string{requests(30, 40), requests(0, 30), requests(100, 110)} {
+		rotated := fmt.Sprintf("%s.%d.gz", path, i+1)
+		appendTo(t, rotated, gzipped(t, text))
+		must(t, os.Chtimes(rotated, time.Time{}, time.Now().AddDate(0, 0, -i)))
+	}
+	startLive(t, "-input", path, "-data", filepath.Join(releasedData(t), "data"), "-http", "off").awaitCounts(requests(0, 50))
+}
+
+func TestReleasedDataDirectoryContinues(t *testing.T) {
+	t.Parallel()
+	dir := releasedData(t)
 	path := write(t, "access.log", requests(0, 20))
 	args := []string{"-input", path, "-data", filepath.Join(dir, "data")}
 	views := func() (size int) {

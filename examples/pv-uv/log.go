@@ -15,6 +15,8 @@ const chunk = 64 << 10
 // position is how far a log has been read, and what its text looks like up to there. It is saved with the views of those lines.
 type position struct {
 	progress
+	Overview *overview `json:"overview,omitempty"` // only with ID 0, which has nothing else
+
 	ID    int    `json:"id"`    // from 1
 	Path  string `json:"path"`  // where it was last seen
 	Inode uint64 `json:"inode"` // only decides between files with the same text
@@ -37,6 +39,10 @@ type progress struct {
 	Bad    int64  `json:"bad"`
 	Rest   bool   `json:"rest,omitempty"` // Offset is inside a line that has been dealt with
 	Parser parser `json:"parser"`
+
+	Recent  []uint64  `json:"recent,omitempty"`  // checksums of the last requests
+	Newest  time.Time `json:"newest,omitzero"`   // the latest time of a request
+	Repeats int64     `json:"repeats,omitempty"` // requests at the start that count in another log, and not in Valid
 }
 
 // nextMark returns where the sample of a mark ends, given the end of the one before. Marks are 3 % apart, so there are a few hundred.
@@ -59,8 +65,8 @@ func (p *position) remember(text io.ReaderAt) (err error) {
 		}
 		p.Head = append(p.Head, more...)
 	}
-	last, _ := p.lastMark(p.Offset)
-	for end := nextMark(max(last, sample)); end <= p.Offset; end = nextMark(end) {
+	mark, _ := p.lastMark(p.Offset)
+	for end := nextMark(max(mark, sample)); end <= p.Offset; end = nextMark(end) {
 		sum, err := checksum(text, end)
 		if err != nil {
 			return err
@@ -161,6 +167,7 @@ func (l *log) peek(idle bool, firstBad func(error)) (bool, error) {
 		l.after = l.progress
 		l.after.Offset, l.after.Rest = l.Offset+int64(len(line)), !ended
 		if l.Rest {
+			l.after.extend(trimLine(line))
 			l.progress = l.after
 			continue
 		}
@@ -170,7 +177,7 @@ func (l *log) peek(idle bool, firstBad func(error)) (bool, error) {
 		case !ended && mayBecomeValid(line) && (err != nil || l.next.mayGoOn && !idle):
 			return false, nil
 		case err == nil:
-			l.after.Valid++
+			l.after.count(trimLine(line), l.next.at)
 			return true, nil
 		case !errors.Is(err, errDirective):
 			if l.after.Bad++; l.after.Bad == 1 {

@@ -28,13 +28,17 @@ type candidate struct {
 // rotation matches what rotation adds to a name: access.log.1, access.log-20260301, access.log.old, access-2026-03-01.log, access.1.log.
 var rotation = regexp.MustCompile(`(?:\.\d{1,3}|[._-]\d{4}-?\d\d-?\d\d(?:[._T:-]?\d+)*|\.old|\.bak)(\.log|\.json|\.txt)?$`)
 
+// unpackedName returns the path that a file had before it was compressed.
+func unpackedName(path string) string {
+	if slices.Contains([]string{".gz", ".bz2", ".xz", ".zst", ".zip", ".lz4"}, filepath.Ext(path)) {
+		return strings.TrimSuffix(path, filepath.Ext(path))
+	}
+	return path
+}
+
 // family returns the base name that a file had before it was rotated and compressed.
 func family(path string) string {
-	name := filepath.Base(path)
-	if slices.Contains([]string{".gz", ".bz2", ".xz", ".zst"}, filepath.Ext(name)) {
-		name = strings.TrimSuffix(name, filepath.Ext(name))
-	}
-	return rotation.ReplaceAllString(name, "$1")
+	return rotation.ReplaceAllString(filepath.Base(unpackedName(path)), "$1")
 }
 
 // isRotated reports whether path has a name that rotation or compression gives.
@@ -43,6 +47,38 @@ func isRotated(path string) bool { return family(path) != filepath.Base(path) }
 // rotatedFrom reports whether rotation could give the name path to the file at from, or to a copy of it.
 func rotatedFrom(path, from string) bool {
 	return path != from && isRotated(path) && family(path) == family(from)
+}
+
+// backup matches what people add to the name of a log: access.log.save, access.log~.
+var backup = regexp.MustCompile(`(\.log)[^\pL\d].*$`)
+
+// origin returns the base name of the log from which a file seems to be made, by rotation or by hand.
+func origin(path string) string { return backup.ReplaceAllString(family(path), "$1") }
+
+// isDerived reports whether path has a name that is made from a log's.
+func isDerived(path string) bool { return origin(path) != filepath.Base(path) }
+
+// copiedFrom reports whether path has a name that rotation or a person would give to a copy of the file at from.
+func copiedFrom(path, from string) bool {
+	return rotatedFrom(path, from) || path != from && extends(path, filepath.Join(filepath.Dir(from), origin(from)))
+}
+
+// extends reports whether path is start, followed by punctuation and perhaps more.
+func extends(path, start string) bool {
+	rest, ok := strings.CutPrefix(path, start)
+	return ok && strings.IndexAny(rest, ".-_~ ") == 0
+}
+
+// varying matches what differs between the rotated files of one log: numbers, and lumberjack's reason.
+var varying = regexp.MustCompile(`\d+|-size|-time`)
+
+// namedAlike reports whether the rotation that has renamed from to moved could also give the name path. Numbers that the two share,
+// as in web1.log and web1_0301.log, belong to the log's name.
+func namedAlike(path, moved, from string) bool {
+	path, moved, from = filepath.Base(unpackedName(path)), filepath.Base(unpackedName(moved)), filepath.Base(from)
+	stem := strings.TrimSuffix(from, filepath.Ext(from))
+	shape := func(name string) string { return varying.ReplaceAllString(strings.Replace(name, stem, "/", 1), "0") }
+	return shape(path) == shape(moved)
 }
 
 // isPattern reports whether an -input has wildcards, and is not itself the name of a file.

@@ -23,6 +23,9 @@ func (p *program) follow(ctx context.Context, f *feeder) error {
 	}
 	files := newFollower(p.inputs, saved, func(message string) { printf(p.stderr, "%s\n", message) })
 	defer files.close()
+	if files.counted, err = p.countedEarlier(ctx); err != nil {
+		return err
+	}
 	limit := maxViews
 	if p.rate > 0 {
 		limit = min(limit, 1+p.rate/int(time.Second/commitInterval))

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -87,7 +88,9 @@ func (s *server) step() {
 		x.steps = x.steps[1:]
 		next()
 	default:
-		plans := []func(*site) []func(){s.renameAndCreate, s.copyTruncate, s.compress, s.truncate, s.deleteOldest, s.reuseInode}
+		plans := []func(*site) []func(){
+			s.renameAndCreate, s.copyTruncate, s.compress, s.truncate, s.deleteOldest, s.reuseInode, s.trim, s.backUp,
+		}
 		x.steps = plans[s.rng.IntN(len(plans))](x)
 	}
 }
@@ -208,6 +211,37 @@ func (s *server) truncate(x *site) []func() {
 		size := len(readFile(s.t, x.path))
 		s.empty(x)
 		s.write(x, size+s.rng.IntN(2)*100)
+	}}
+}
+
+// trim removes counted lines from the start or the middle, as tail and sed do, in place or by a new file. The newest lines are unread.
+func (s *server) trim(x *site) []func() {
+	return []func(){func() {
+		s.write(x, len(s.banner)+400)
+		s.sync()
+		counted := strings.Count(readFile(s.t, x.path), "\n")
+		s.write(x, s.rng.IntN(300))
+		s.endLine(x)
+		to := 1 + s.rng.IntN(counted-2)
+		from := s.rng.IntN(2) * s.rng.IntN(to)
+		s.note("remove lines %d to %d of %d from %s", from+1, to, counted, filepath.Base(x.path))
+		kept := strings.Join(slices.Delete(slices.Collect(strings.Lines(readFile(s.t, x.path))), from, to), "")
+		if s.rng.IntN(2) == 0 {
+			s.check(os.WriteFile(x.path, []byte(kept), 0o600))
+			return
+		}
+		s.rename(write(s.t, "new", kept), x.path)
+		s.reopen(x)
+		x.fresh = false
+	}}
+}
+
+// backUp copies a log to a name that no rotation gives.
+func (s *server) backUp(x *site) []func() {
+	return []func(){func() {
+		s.endLine(x)
+		s.note("back up %s", filepath.Base(x.path))
+		s.check(os.WriteFile(fmt.Sprint(x.path, ".save", s.lines), []byte(readFile(s.t, x.path)), 0o600))
 	}}
 }
 

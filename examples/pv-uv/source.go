@@ -107,7 +107,7 @@ func withoutCopies(paths []string) (kept []string) {
 	slices.SortFunc(files, originalsFirst)
 	for i, f := range files {
 		if !slices.ContainsFunc(files[:i], func(other *file) bool {
-			return os.SameFile(f.info, other.info) || rotatedFrom(f.path, other.path) && other.startsWith(f)
+			return os.SameFile(f.info, other.info) || copiedFrom(f.path, other.path) && other.startsWith(f)
 		}) {
 			kept = append(kept, f.path)
 		}

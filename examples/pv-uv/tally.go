@@ -27,7 +27,7 @@ type inputStatus struct {
 	Bad      int64    `json:"bad"`
 	Ended    bool     `json:"ended,omitempty"`
 	Gaps     []string `json:"gaps,omitempty"`     // oldest first
-	Problems []string `json:"problems,omitempty"` // files that cannot be read at the moment
+	Problems []string `json:"problems,omitempty"` // files that cannot be read at the moment, and possible double counts
 }
 
 // recordKey identifies the records that replace one another.

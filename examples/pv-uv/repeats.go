@@ -1,0 +1,229 @@
+package main
+
+import (
+	"fmt"
+	"hash/crc64"
+	"slices"
+	"time"
+)
+
+// Tools such as tail and sed make a new log of the lines of another. Offsets and samples then no longer fit, so such a log is recognized
+// by the other's last requests, and is read from after them.
+
+const (
+	recentKept  = 2048 // requests whose checksums a log remembers: a server writes on while sed runs
+	recentSaved = 32   // those of them that are saved
+	proof       = 8    // so many requests in a row are no coincidence; at the start of the file or the end of the log, two do
+	patience    = 10 * time.Second
+)
+
+// lineTable returns a table that the package crc64 builds once.
+func lineTable() *crc64.Table { return crc64.MakeTable(crc64.ECMA) }
+
+// count notes a request.
+func (p *progress) count(line []byte, at time.Time) {
+	p.Valid++
+	p.Recent = append(last(p.Recent, recentKept-1), crc64.Checksum(line, lineTable()))
+	if at.After(p.Newest) {
+		p.Newest = at.UTC()
+	}
+}
+
+// extend notes more text of a line that was counted before its end.
+func (p *progress) extend(rest []byte) {
+	if n := len(p.Recent); n > 0 {
+		p.Recent[n-1] = crc64.Update(p.Recent[n-1], lineTable(), rest)
+	}
+}
+
+func last[T any](all []T, n int) []T { return all[max(0, len(all)-n):] }
+
+// more is peek for a look ahead. It reports nothing, since the lines are read again.
+func (l *log) more() bool {
+	ok, _ := l.peek(false, func(error) {})
+	return ok
+}
+
+// atEnd returns the progress that the log will have at the present end of its file.
+func (l *log) atEnd() progress {
+	ahead := *l
+	ahead.Head, ahead.Marks, ahead.Recent = slices.Clone(l.Head), slices.Clone(l.Marks), slices.Clone(l.Recent)
+	for l.file != nil && !l.unpacked() && ahead.more() {
+		ahead.take()
+	}
+	return ahead.progress
+}
+
+// destroyed reports whether no named file has the text of the log.
+func (l *log) destroyed() bool {
+	if l.file == nil {
+		return true
+	}
+	_, deleted := inode(l.file.info)
+	return deleted
+}
+
+// streak follows the requests of a file through the recent ones of a log, of which some may have been removed.
+type streak struct {
+	places  map[uint64][]int // of each checksum
+	at      int              // the place of the last request
+	length  int64
+	telling int // requests in the streak that the log has only once; the others may be a client's repetitions
+}
+
+func newStreak(recent []uint64) *streak {
+	s := &streak{places: map[uint64][]int{}, at: -1}
+	for i, sum := range recent {
+		s.places[sum] = append(s.places[sum], i)
+	}
+	return s
+}
+
+// add continues the streak or starts over, and reports whether the log has the request.
+func (s *streak) add(sum uint64) bool {
+	places := s.places[sum]
+	i, _ := slices.BinarySearch(places, s.at+1)
+	if i == len(places) {
+		s.at, s.length, s.telling, i = -1, 0, 0, 0
+	}
+	if len(places) == 0 {
+		return false
+	}
+	s.at, s.length = places[i], s.length+1
+	if len(places) == 1 {
+		s.telling++
+	}
+	return true
+}
+
+// proves reports whether the streak shows that the first n requests of its file are from a log that ends at old.
+func (s *streak) proves(n int64, old *progress, destroyed bool) bool {
+	following := len(old.Recent) - 1 - s.at
+	if s.telling < 2 || s.telling < proof && s.length < n && following > 0 {
+		return false
+	}
+	if removed := old.Repeats + old.Valid - int64(following) - n; removed != 0 {
+		return removed > 0
+	}
+	// Different logs can begin alike.
+	return destroyed && (following == 0 || following < recentSaved && n >= 2*recentSaved)
+}
+
+// overlap is what a file has of another log.
+type overlap struct {
+	of       *log
+	end      progress // in the file, after the requests that are known to be the log's
+	complete bool     // they include the log's last one
+	doubt    bool     // some after them may be the log's too
+	early    bool     // the file ends before the log's time, so it may be an unfinished copy
+	unread   bool     // some of the known ones are yet to be read from a deleted file, which a stop would lose
+}
+
+// overlap compares the file with a log.
+func (f *file) overlap(l *log) overlap {
+	o, old, destroyed := overlap{of: l}, l.atEnd(), l.destroyed()
+	scan, s := &log{file: f}, newStreak(old.Recent)
+	for !o.complete && scan.more() {
+		at := scan.take().at
+		suspect := s.add(scan.Recent[len(scan.Recent)-1]) || at.Before(old.Newest)
+		o.early = (o.early || suspect) && !scan.Newest.After(old.Newest)
+		switch {
+		case s.proves(scan.Valid, &old, destroyed):
+			o.end, o.complete, o.doubt = scan.progress, s.at == len(old.Recent)-1, false
+			o.unread = destroyed && int64(len(old.Recent)-1-s.at) < old.Valid-l.Valid
+		case at.Sub(old.Newest) > quiet:
+			return o
+		case s.telling > 1, suspect && (destroyed || o.end.Offset > 0):
+			o.doubt = true
+		}
+	}
+	return o
+}
+
+// sources returns the logs from which f may have been made: those that were at its path, and the newest with a related name.
+func (t *follower) sources(f *file) (found []*log) {
+	var newest *log
+	for _, l := range t.logs {
+		switch {
+		case len(l.Recent) == 0 || isRotated(f.path) && !l.destroyed():
+		case l.Path == f.path:
+			found = append(found, l)
+		case (copiedFrom(f.path, l.Path) || copiedFrom(l.Path, f.path)) && (newest == nil || !l.Newest.Before(newest.Newest)):
+			newest = l
+		}
+	}
+	if newest != nil {
+		found = append(found, newest)
+	}
+	return found
+}
+
+// longestOverlap returns the one that lets most of f be skipped, or else a doubtful one.
+func (t *follower) longestOverlap(f *file) (best overlap) {
+	early := false
+	for _, l := range t.sources(f) {
+		o := f.overlap(l)
+		if early = early || o.early; o.end.Offset > best.end.Offset || o.end.Offset == best.end.Offset && !best.complete && o.doubt {
+			best = o
+		}
+	}
+	best.early = early && !best.complete
+	return best
+}
+
+// skipRepeats moves the new log of f past the lines that count in another log. Where that is uncertain, they count, with a warning.
+func (t *follower) skipRepeats(f *file, now time.Time) {
+	if !(&log{file: f}).more() {
+		return
+	}
+	o := t.longestOverlap(f)
+	if o.unread || o.early && now.Sub(f.info.ModTime()) < settle && now.Sub(f.since) < patience {
+		t.release(f)
+		return
+	}
+	if o.end.Offset > 0 {
+		if err := t.continueAfter(f, o); err != nil {
+			t.warn(f.path, err)
+			t.release(f)
+			return
+		}
+	} else if l := t.original(f); l != nil {
+		o.of, o.doubt = l, true
+	}
+	if f.compared = true; o.doubt {
+		text := fmt.Sprintf("%s repeats lines of %s, or their times, and counts from its line %d", f.path, o.of.describe(), o.end.Lines+1)
+		t.report(&t.Doubles, now, "possible double count", text)
+	}
+}
+
+func (l *log) describe() string {
+	if l.destroyed() {
+		return fmt.Sprintf("the former %s (%d lines)", l.Path, l.Lines)
+	}
+	return l.file.path
+}
+
+// original returns an earlier log that starts with the whole text of f, if there is one.
+func (t *follower) original(f *file) *log {
+	for _, l := range t.logs[:slices.Index(t.logs, f.log)] {
+		if l.file != nil && l.file.startsWith(f) {
+			return l
+		}
+	}
+	return nil
+}
+
+// continueAfter puts the log of f at the end of an overlap.
+func (t *follower) continueAfter(f *file, o overlap) error {
+	p := position{progress: o.end, Path: f.path}
+	p.Repeats, p.Valid, p.Bad = p.Valid, 0, 0
+	if err := p.remember(f); err != nil {
+		return err
+	}
+	f.log.position, t.changed[f.log] = p, true
+	if o.complete && o.of.file == nil {
+		o.of.Finished, o.of.Gap, t.changed[o.of] = true, time.Time{}, true
+	}
+	t.say(fmt.Sprintf("%s is read from its line %d; the lines before are from %s", f.path, p.Lines+1, o.of.describe()))
+	return nil
+}
