@@ -55,7 +55,7 @@ const hidden = "<!-- run"
 var languages = []string{"sh", "go", "java", "text", "json", "yaml", "properties", "ini", "dockerfile", "sql", "xml", "mermaid"}
 
 // mark applies a line to the block if it is a marker, and reports whether it is.
-func (b *block) mark(line string) bool {
+func mark(b *block, line string) bool {
 	if m := marker.FindStringSubmatch(line); m != nil {
 		*map[string]*string{"not run": &b.skip, "ready when": &b.until, "file": &b.file, "needs": &b.needs}[m[1]] = m[2]
 		return true
@@ -77,7 +77,7 @@ func parse(page, text string) ([]block, error) {
 		language, fence := strings.CutPrefix(line, "```")
 		end := "```"
 		switch {
-		case next.mark(line):
+		case mark(&next, line):
 			continue
 		case line == hidden:
 			language, end = "sh", "-->"

@@ -8,11 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weirstream/weir/conformance/rig"
-	"github.com/weirstream/weir/conformance/rig/cdc"
 	weirconnect "github.com/weirstream/weir/connect"
 	"github.com/weirstream/weir/connect/connectors/postgres"
 	"github.com/weirstream/weir/internal/testing/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
+	"github.com/weirstream/weir/conformance/rig/cdc"
 )
 
 func awaitStatus(t *testing.T, w *cdc.Worker, name, text string, present bool) {
@@ -84,8 +85,10 @@ func TestAStatusNamesTheTransactionThatATaskWaitsFor(t *testing.T) {
 	}
 	w.Create("input", polls("input"))
 	w.Create("source", polls("locked"))
-	w.Create("sink", jdbc("sql-sink", config{"topics": "x-input", "table.name.format": "locked", "insert.mode": "upsert",
-		"pk.mode": "record_value", "pk.fields": "id"}))
+	w.Create("sink", jdbc("sql-sink", config{
+		"topics": "x-input", "table.name.format": "locked", "insert.mode": "upsert",
+		"pk.mode": "record_value", "pk.fields": "id",
+	}))
 	rig.Wait(t, "a row from the sink", func() bool { return len(db.list("SELECT id::text FROM locked")) == 1 })
 	tx, err := db.Begin()
 	if err != nil {

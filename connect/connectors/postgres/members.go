@@ -87,9 +87,9 @@ func (s *source) reportFilters(ctx context.Context, tables []continuity.Table) e
 	if s.Has("message.prefix.include.list") { // the connector may be meant for messages alone
 		return nil
 	}
-	names, captures := make([]string, len(tables)), false
-	for i, t := range tables {
-		names[i], captures = t.Name, captures || t.Captured
+	names, captures := make([]string, 0, len(tables)), false
+	for _, t := range tables {
+		names, captures = append(names, t.Name), captures || t.Captured
 	}
 	cause := tablefilter.Check(&s.Filters, names, captures)
 	if cause.Text != "" { // the filters may name partitions, which are not among the tables

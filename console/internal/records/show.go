@@ -167,7 +167,7 @@ func (t *topic) showRecord(ctx context.Context, r *kgo.Record, c clip) Record {
 	var key, value readable.Value
 	shown.Key, key = t.decoder.show(ctx, schemajson.Key(r), c.bytes)
 	shown.Value, value = t.decoder.show(ctx, schemajson.Value(r), c.bytes)
-	cells, names := c.columns.Row(r, key, value)
+	cells, names := c.columns.Row(ctx, r, key, value)
 	for _, cell := range cells {
 		shown.Fields = append(shown.Fields, string(readable.Prefix(cell, cellBytes)))
 	}

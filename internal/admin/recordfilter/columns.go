@@ -52,8 +52,8 @@ func (c Columns) Names() []string {
 }
 
 // Row returns the fields of a record as JSON, with nil for those that it lacks. It also returns the names of the fields that the record has.
-func (c Columns) Row(r *kgo.Record, key, value readable.Value) (cells [][]byte, names []string) {
-	rec := record{Record: r, ctx: context.Background(), key: part{Value: key, isRead: true}, value: part{Value: value, isRead: true}}
+func (c Columns) Row(ctx context.Context, r *kgo.Record, key, value readable.Value) (cells [][]byte, names []string) {
+	rec := record{Record: r, ctx: ctx, key: part{Value: key, isRead: true}, value: part{Value: value, isRead: true}}
 	for _, f := range c.fields {
 		cells = append(cells, rec.lookUp(&f))
 	}

@@ -177,7 +177,7 @@ func TestColumns(t *testing.T) {
 	c, err := recordfilter.ParseColumns(`value.id, key["country"],value["zip code"],value.items[0],value.missing`)
 	r := order()
 	key, _ := (&readable.Reader{}).Read(t.Context(), schemajson.Key(r))
-	cells, names := c.Row(r, key, readable.Value{Kind: readable.JSON, Text: r.Value})
+	cells, names := c.Row(t.Context(), r, key, readable.Value{Kind: readable.JSON, Text: r.Value})
 	got := fmt.Sprintf("%s %s %v", c.Names(), cells, err)
 	if got != `[value.id key.country value["zip code"] value.items[0] value.missing] [9007199254740993 "DE" "01067" {"price":5} ] <nil>` {
 		t.Error(got)

@@ -80,7 +80,9 @@ func Member(text []byte, name string) []byte {
 }
 
 // Object has the members of a plain JSON object. One pass checks its syntax and finds them, where [Reader.Read] and [Member] take one each.
-type Object struct{ members []struct{ name, value []byte } }
+type Object struct{ members []member }
+
+type member struct{ name, value []byte }
 
 // Scan reports whether data is an object that [Reader.Read] returns unchanged. It may also return false for an unusual one.
 func (o *Object) Scan(data []byte) bool {
@@ -101,7 +103,7 @@ func (o *Object) Scan(data []byte) bool {
 		if start = s.Pos; !s.Skip() {
 			return false
 		}
-		o.members = append(o.members, struct{ name, value []byte }{name, data[start:s.Pos]})
+		o.members = append(o.members, member{name, data[start:s.Pos]})
 	}
 	return s.Close('}') && s.Pos == len(data)
 }

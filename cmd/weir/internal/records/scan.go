@@ -81,7 +81,7 @@ func (s *scan) writeAll(ctx context.Context, records []*kgo.Record) ([]*kgo.Reco
 			continue
 		}
 		if s.filter != nil && (s.isFull() || ctx.Err() != nil) {
-			return records[:i], nil
+			return records[:i], nil //nolint:nilerr // an interrupt is the normal way to stop
 		}
 		if err := s.write(ctx, r); err != nil {
 			return records[:i], err
