@@ -29,6 +29,25 @@ type visitor func(*ast.Node)
 // Visit implements ast.Visitor.
 func (v visitor) Visit(n *ast.Node) { v(n) }
 
+// parseBounded parses an expression that can be walked quickly. The middle of a < b < c is visited twice, so each such chain within another
+// doubles the time.
+func parseBounded(source string) (*parser.Tree, error) {
+	tree, err := parser.Parse(source)
+	if err != nil {
+		return nil, err
+	}
+	visits := 0
+	ast.Walk(&tree.Node, visitor(func(n *ast.Node) {
+		if visits++; visits > maxNodes {
+			*n = &ast.NilNode{} // a walk cannot be stopped, but this leaves it nothing to visit again
+		}
+	}))
+	if visits > maxNodes {
+		return nil, &file.Error{Message: fmt.Sprintf("the filter has too many parts; the limit is %d", maxNodes)}
+	}
+	return tree, nil
+}
+
 // check returns the first mistake in an expression.
 func check(source string) error {
 	if len(source) > MaxLength {
@@ -37,7 +56,7 @@ func check(source string) error {
 	if strings.TrimSpace(source) == "" {
 		return errors.New(`the filter is empty; write a condition such as value.total > 100`)
 	}
-	tree, err := parser.Parse(source)
+	tree, err := parseBounded(source)
 	if err != nil {
 		return explain(source, err)
 	}
@@ -58,7 +77,7 @@ func check(source string) error {
 				ast.Patch(n, &ast.IdentifierNode{Value: "text"})
 			}
 		}
-		_, err = expr.Compile(source, expr.AllowUndefinedVariables(), expr.AsBool(), expr.MaxNodes(maxNodes), expr.Optimize(false),
+		_, err = expr.Compile(source, expr.AllowUndefinedVariables(), expr.AsBool(), expr.Optimize(false),
 			expr.Patch(visitor(untyped)))
 	}
 	return explain(source, err)
@@ -126,8 +145,8 @@ func badLiteral(n ast.Node) (ast.Node, string) {
 		}
 	}
 	isTime := func(v any) (time.Time, bool) {
-		t, ok := timeOf(v, nil)
-		return t, ok || yearOrMonth.MatchString(fmt.Sprint(v))
+		t, ok := timeOf(v, time.Time{})
+		return t, ok && !isTimeOfDay(v)
 	}
 	for _, operand := range operands {
 		if at, message := unless(operand, isTime, `this is not a time; write "2026-01-02 15:04", or now() - duration("1h")`); at != nil {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/expr-lang/expr/ast"
-	"github.com/expr-lang/expr/parser"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/schema/readable"
@@ -24,7 +23,7 @@ func ParseColumns(list string) (Columns, error) {
 	if len(list) > MaxLength {
 		return c, errList
 	}
-	tree, err := parser.Parse("[" + list + "]")
+	tree, err := parseBounded("[" + list + "]")
 	if err != nil {
 		return c, errList
 	}

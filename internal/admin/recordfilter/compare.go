@@ -7,7 +7,6 @@ import (
 	"math"
 	"math/big"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,6 +40,10 @@ func comparison(operator string) func(a, b any) bool {
 }
 
 func equal(a, b any) bool {
+	textA, isTextA := a.(string)
+	if textB, ok := b.(string); ok && isTextA && (!isTimeText(textA) || !isTimeText(textB)) { // ids such as 007 and 7d are text
+		return textA == textB
+	}
 	if order, ok := compare(a, b); ok {
 		return order == 0
 	}
@@ -73,27 +76,28 @@ func compare(a, b any) (order int, ok bool) {
 	x, isTimeA := timeOf(a, b)
 	y, isTimeB := timeOf(b, a)
 	if isTimeA && isTimeB {
-		return x.Compare(y), true
+		return x.Compare(y), isTimeOfDay(a) == isTimeOfDay(b)
 	}
 	if x, ok := durationOf(a); ok {
 		if y, ok := durationOf(b); ok {
 			return cmp.Compare(x, y), true
 		}
 	}
+	if order, ok := compareNumbers(exactNumber(a), exactNumber(b)); ok {
+		return order, true
+	}
 	textA, isTextA := a.(string)
 	textB, isTextB := b.(string)
-	switch {
-	case isTextA && isTextB: // a time in another notation would be ordered at random
-		return strings.Compare(textA, textB), isTimeA == isTimeB || yearOrMonth.MatchString(textA) || yearOrMonth.MatchString(textB)
-	case isTextA:
-		a = parseNumber(textA, true)
-	case isTextB:
-		b = parseNumber(textB, true)
-	}
-	return compareNumbers(a, b)
+	return strings.Compare(textA, textB), isTextA && isTextB && isTimeA == isTimeB // a time in another notation would be ordered at random
 }
 
-var yearOrMonth = regexp.MustCompile(`^\d{4}(-\d\d)?$`)
+// exactNumber returns the number in a string, or nil. It returns any other value as it is.
+func exactNumber(v any) any {
+	if text, ok := v.(string); ok {
+		return parseNumber(text, true)
+	}
+	return v
+}
 
 func compareNumbers(a, b any) (order int, ok bool) {
 	if x, ok := a.(int); ok {

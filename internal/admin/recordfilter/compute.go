@@ -1,6 +1,7 @@
 package recordfilter
 
 import (
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -32,7 +33,9 @@ func operation(operator string) func(a, b any) any {
 	case "*":
 		return numeric(runtime.Multiply)
 	case "/":
-		return numeric(func(a, b any) any { return runtime.Divide(a, b) })
+		return numeric(func(a, b any) any { return orNil(runtime.Divide(a, b), !equal(b, 0)) })
+	case "%":
+		return numeric(func(a, b any) any { return runtime.Modulo(a, b) })
 	case "contains":
 		return contains
 	}
@@ -46,7 +49,7 @@ func additive(ofTimes, ofNumbers func(a, b any) any, joins bool) func(a, b any) 
 			return ofTimes(x, y)
 		}
 		textA, isTextA := a.(string)
-		if textB, ok := b.(string); ok && isTextA && joins {
+		if textB, ok := b.(string); ok && isTextA && joins && (numberOf(a) == nil || numberOf(b) == nil) {
 			if max(len(textA), len(textB)) > maxOperand {
 				return nil
 			}
@@ -58,7 +61,7 @@ func additive(ofTimes, ofNumbers func(a, b any) any, joins bool) func(a, b any) 
 
 // temporal returns a time, a duration, or nil.
 func temporal(v, other any) any {
-	if _, ok := other.(time.Duration); ok {
+	if _, ok := other.(time.Duration); ok { // a number is then a time since 1970
 		other = time.Time{}
 	}
 	if t, ok := timeOf(v, other); ok {
@@ -88,22 +91,48 @@ func numberOf(v any) any {
 	return nil
 }
 
-// timeOf returns a time, or a string that begins with a date or is a time of day. An integer is a time if the other operand is one.
+// timeOf returns a time, or a string that is a time of day or begins with a month. A year or a number is a time if the other operand is one.
 func timeOf(v, other any) (time.Time, bool) {
-	switch v := v.(type) {
-	case time.Time:
-		return v, true
-	case string:
-		if len(v) >= len(time.DateOnly) && v[4] == '-' && v[7] == '-' || len(v) >= len("15:04") && v[2] == ':' {
-			return retype.ParseTime(v)
+	text, isText := v.(string)
+	if t, ok := v.(time.Time); ok {
+		return t, true
+	} else if isText && isTimeText(text) {
+		if len(text) == len("2006-01") && text[4] == '-' {
+			text += "-01"
 		}
+		return retype.ParseTime(text)
+	}
+	_, besideTime := other.(time.Time)
+	if otherText, ok := other.(string); ok && isTimeText(otherText) {
+		_, besideTime = timeOf(other, nil)
+	}
+	if !besideTime {
+		return time.Time{}, false
+	}
+	return timeOfNumber(numberOf(v))
+}
+
+func timeOfNumber(v any) (time.Time, bool) {
+	switch n := v.(type) {
 	case int:
-		if _, isInt := other.(int); !isInt {
-			_, ok := timeOf(other, 0)
-			return sinceEpoch(int64(v)), ok
+		if n >= 1000 && n <= 9999 {
+			return time.Date(n, 1, 1, 0, 0, 0, 0, time.UTC), true
 		}
+		return sinceEpoch(int64(n)), true
+	case float64:
+		return time.UnixMicro(int64(math.Round(n * 1e6))), math.Abs(n) < 1e11
 	}
 	return time.Time{}, false
+}
+
+// isTimeText reports whether text has the shape of a time.
+func isTimeText(text string) bool {
+	return len(text) >= len("2006-01") && text[4] == '-' && text[0]-'0' <= 9 || isTimeOfDay(text)
+}
+
+func isTimeOfDay(v any) bool {
+	text, _ := v.(string)
+	return len(text) >= len("15:04") && text[2] == ':'
 }
 
 // sinceEpoch takes a number for seconds, or for the first finer unit in which it is before the year 5000.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -129,6 +128,8 @@ func (e *evaluator) patchFunction(n *ast.Node, f *ast.BuiltinNode) {
 		e.call(n, func(a []any) any { return orNil(durationOf(a[0])) }, f.Arguments...)
 	case len(f.Arguments) == 1 && f.Name == "date":
 		e.call(n, func(a []any) any { return orNil(timeOf(a[0], time.Time{})) }, f.Arguments...)
+	case len(f.Arguments) == 1 && f.Name == "sum":
+		e.call(n, func(a []any) any { return e.sum(a[0], func() any { return e.element }) }, f.Arguments...)
 	case body != nil && f.Name == "sum":
 		value := e.compileValue(body)
 		e.call(n, func(a []any) any { return e.sum(a[0], value) }, f.Arguments[0])
@@ -154,8 +155,8 @@ func (e *evaluator) read(i int) any {
 		return nil
 	}
 	e.presence[i].Or(found)
-	if f.form == text && strings.IndexByte(`n["`, value[0]) < 0 {
-		return string(value)
+	if (f.form == text || f.form == textOrArray && value[0] != '[') && value[0] != 'n' && value[0] != '"' {
+		return unescaped(value)
 	}
 	return parse(value, f.form == exact, 0)
 }

@@ -14,9 +14,10 @@ import (
 type form int
 
 const (
-	plain form = iota
-	exact      // it is compared, so a long number keeps its digits
-	text       // it is searched, so anything but null and an array is its text
+	plain       form = iota
+	exact            // it is compared, so a long number keeps its digits
+	text             // anything but null is its text
+	textOrArray      // the same, but contains looks at the elements of an array
 )
 
 // markFields replaces a root, and the constant names and indexes after it, by a constant that holds a [field].
@@ -54,7 +55,9 @@ func markForms(n ast.Node, source []rune) {
 		if comparison(n.Operator) != nil {
 			markExact(&n.Left, source)
 			markExact(&n.Right, source)
-		} else if slices.Contains([]string{"contains", "startsWith", "endsWith", "matches"}, n.Operator) {
+		} else if n.Operator == "contains" {
+			setForm(&n.Left, textOrArray)
+		} else if slices.Contains([]string{"startsWith", "endsWith", "matches"}, n.Operator) {
 			setForm(&n.Left, text)
 		}
 	case *ast.BuiltinNode:

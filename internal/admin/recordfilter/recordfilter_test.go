@@ -31,7 +31,7 @@ func order() *kgo.Record {
 		Key: binary.BigEndian.AppendUint64([]byte(`{"country":"DE"}`), 1767348000000),
 		Value: []byte(`{"id":9007199254740993,"total":132.26,"exact":0.12345678901234567890,"price":"19.90","name":"Ann <b>","paid":true,` +
 			`"note":null,"at":"2026-01-02T11:00:00.5+01:00","ms":1767348000000,"zip code":"01067","größe":1,"tags":["a","b"],` +
-			`"us":1767348000000000,"took":"2h0m0s","opens":"15:00:00.000000","items":[{"price":5},{"sku":"x"},{"price":20}]}`),
+			`"escaped":"Ren\u00e9e\/b","us":1767348000000000,"took":"2h0m0s","opens":"15:00:00.000000","items":[{"price":5},{"sku":"x"},{"price":20}]}`),
 		Headers: []kgo.RecordHeader{{Key: "trace-id", Value: []byte("old")}, {Key: "trace-id", Value: []byte("a1")}, {Key: "n", Value: []byte{0, 0, 0, 3}}},
 	}
 }
@@ -56,6 +56,9 @@ func TestConditions(t *testing.T) {
 			window.start == "2026-01-02T10:00:00Z" && window.end == null
 			headers["trace-id"] == "a1" && headers.n == 3 && offset == 7 && topic == "orders"
 			(value.missing ?? 5) == 5
+			value.price + value.price < 40 && value.price < "100" && value["zip code"] % 10 == 7 && value.name + "!" endsWith ">!"
+			timestamp > 2025 && timestamp < 2027 && value.ms >= "2025-01" && date("2025-01") < timestamp && timestamp > 1767348000.5
+			lower(value) contains "renée/b" && lower(value.tags) contains "a" && sum([1, null, 2]) == 3
 			100 < value.total < 200 && 1 < len(value.tags) < 3 && 0 < value.items[0].price + 1 < 7 < 8 && !(1 < value.total < 2)
 			any(value.items, .price * 2 > 30) && any(value.items, upper(.sku) == "X") && any(value.items, .gift || .price > 10)
 			sum(value.items, .price) == 25 && sum([1, 2.5]) == 3.5 && count([true, false]) == 1 && one(value.items, .sku != null)
@@ -64,7 +67,7 @@ func TestConditions(t *testing.T) {
 			value contains "Ann" && lower(value) contains "ann" && value.total startsWith "132" && value.tags contains "a"
 			timestamp + duration("1d") > "2026-01-03" && timestamp - value.at > duration("29m") && value.at - duration("1w") < date("2026-01-01")
 			value.at > "2026" && value.at < "2026-02" && value.us == "2026-01-02 10:00" && value.price * 2 == 39.8
-			value.took > "30m" && value.took == "2h" && value.took > duration("1h") && value.opens == "15:00" && value.opens <= "15:00:00"`,
+			value.took > "30m" && value.took == duration("2h") && value.took > duration("1h") && value.opens == "15:00" && value.opens <= "15:00:00"`,
 		false: `value.total > 132.26
 			value.missing > 1
 			value.missing < 1
@@ -72,6 +75,9 @@ func TestConditions(t *testing.T) {
 			value.tags contains "tags"
 			value not contains "Ann"
 			value.at > "1/1/2025"
+			value.at > "09:00"
+			value.took == "120m"
+			value.total / 0 > 5
 			!(100 < value.total < 200)
 			all(value.items, .price > 0)
 			any(value.name, true)
@@ -98,6 +104,7 @@ func TestRecordsOfOtherShapes(t *testing.T) {
 		{`key == 42 && key == "42" && key startsWith "4" && value > 6`, []byte("42"), []byte("7")},
 		{`value contains "ERROR" && value.level == null`, nil, []byte("an ERROR {")},
 		{`value contains "caf" && value.x startsWith "caf" && op == null`, nil, []byte("{\"x\":\"caf\xe9\"}")},
+		{`row.id == 7 && op == "insert"`, nil, []byte(`{"after":{"id":7},"op":"c","source":{},"added":1}`)},
 		{`value > 100 && key == "0xff"`, []byte{255}, []byte{0, 0, 0, 0, 0, 0, 1, 0}},
 		{`row.id == 7 && op == "delete" && value.op == "d"`, nil, []byte(`{"before":{"id":7},"after":null,"op":"d"}`)},
 		{`value.b == 1`, nil, []byte(`{"a":` + strings.Repeat("[", 200) + strings.Repeat("]", 200) + `,"b":1}`)},
@@ -110,25 +117,27 @@ func TestRecordsOfOtherShapes(t *testing.T) {
 
 func TestMistakesHaveAPosition(t *testing.T) {
 	for source, want := range map[string]string{
-		`value.total > `:                   "position 15: the filter ends too early\n  value.total > \n                ^",
-		`value.größe = 1`:                  `position 13: unexpected token Operator("="); compare with ==`,
-		`value.a > 1 AND value.b`:          "position 13: unexpected token Identifier(\"AND\"); write and, or and not in lower case",
-		`vlaue.total > 1`:                  "position 1: unknown name vlaue; did you mean value?",
-		`value.country == DE`:              `position 18: unknown name DE; write a field as value.DE, and text as "DE"`,
-		`value.name == "Ann`:               "literal not terminated",
-		`value.name.size() > 1`:            "a field has no methods",
-		`size(value.name) > 1`:             "position 1: unknown function",
-		`repeat("x", 9) == value`:          "cannot call repeat",
-		`let a = 1; a > 0`:                 "position",
-		`value matches "("`:                "missing closing )",
-		`value matches key`:                "a regular expression in quotes",
-		`value.at > 2025-01-01`:            "put a date in quotes",
-		`timestamp > "-1h"`:                `position 13: this is not a time`,
-		`"soon" < window.start`:            `position 1: this is not a time`,
-		`now() - duration("1y") > 0`:       "this is not a duration",
-		`value.at > date("yesterday")`:     "this is not a time",
-		`value.user-id == 5`:               `value["user-id"]`,
-		`any(value.a, #index > 0)`:         "only #",
+		`value.total > `:               "position 15: the filter ends too early\n  value.total > \n                ^",
+		`value.größe = 1`:              `position 13: unexpected token Operator("="); compare with ==`,
+		`value.a > 1 AND value.b`:      "position 13: unexpected token Identifier(\"AND\"); write and, or and not in lower case",
+		`vlaue.total > 1`:              "position 1: unknown name vlaue; did you mean value?",
+		`value.country == DE`:          `position 18: unknown name DE; write a field as value.DE, and text as "DE"`,
+		`value.name == "Ann`:           "literal not terminated",
+		`value.name.size() > 1`:        "a field has no methods",
+		`size(value.name) > 1`:         "position 1: unknown function",
+		`repeat("x", 9) == value`:      "cannot call repeat",
+		`let a = 1; a > 0`:             "position",
+		`value matches "("`:            "missing closing )",
+		`value matches key`:            "a regular expression in quotes",
+		`value.at > 2025-01-01`:        "put a date in quotes",
+		`timestamp > "-1h"`:            `position 13: this is not a time`,
+		`"soon" < window.start`:        `position 1: this is not a time`,
+		`now() - duration("1y") > 0`:   "this is not a duration",
+		`value.at > date("yesterday")`: "this is not a time",
+		`value.user-id == 5`:           `value["user-id"]`,
+		`any(value.a, #index > 0)`:     "only #",
+		`timestamp > "23:59"`:          "this is not a time",
+		strings.Repeat("0<(", 60) + "value.n" + strings.Repeat(")<1", 60): "too many parts",
 		`1 + 2`:                            "not a condition",
 		`$env != nil`:                      "unknown name",
 		` `:                                "empty",
@@ -187,7 +196,10 @@ func TestColumns(t *testing.T) {
 			t.Errorf("field %s of %s: %v", name, names, err)
 		}
 	}
-	for _, list := range []string{"total", "value.a + 1", "value.a]+[", "value.", strings.Repeat("key,", 21), strings.Repeat(" ", 5000)} {
+	for _, list := range []string{
+		"total", "value.a + 1", "value.a]+[", "value.", strings.Repeat("key,", 21), strings.Repeat(" ", 5000),
+		strings.Repeat("0<(", 60) + "key" + strings.Repeat(")<1", 60),
+	} {
 		if _, err := recordfilter.ParseColumns(list); err == nil {
 			t.Errorf("%.40q is accepted", list)
 		}

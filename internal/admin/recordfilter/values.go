@@ -1,7 +1,10 @@
 package recordfilter
 
 import (
+	"bytes"
 	"errors"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -41,6 +44,19 @@ func parse(text []byte, exact bool, depth int) any {
 		return object
 	}
 	return parseNumber(string(text), exact)
+}
+
+var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
+
+// unescaped returns JSON with the characters that its escapes stand for, as a person searches them.
+func unescaped(text []byte) string {
+	if bytes.IndexByte(text, '\\') < 0 {
+		return string(text)
+	}
+	return string(jsonString.ReplaceAllFunc(text, func(quoted []byte) []byte {
+		content, _ := readable.Unquote(quoted)
+		return slices.Concat([]byte{'"'}, content, []byte{'"'})
+	}))
 }
 
 // parseNumber returns nil if text is not a number.

@@ -27,6 +27,7 @@ type ChangedField struct {
 type event struct {
 	operation     string
 	before, after []byte
+	hasMore       bool // it has members that Debezium does not write, which showing only a row would hide
 }
 
 func (v *Value) event() (e event, ok bool) {
@@ -45,11 +46,11 @@ func (v *Value) event() (e event, ok bool) {
 		case "after":
 			e.after = object(value)
 		case "ts_ms", "ts_us", "ts_ns", "transaction":
-		default: // showing only a row would hide it
-			return e, false
+		default:
+			e.hasMore = true
 		}
 	}
-	return e, e.operation != "" && (e.row() != nil || e.operation == "truncate" && hasSource)
+	return e, e.operation != "" && (hasSource || !e.hasMore) && (e.row() != nil || e.operation == "truncate" && hasSource)
 }
 
 func operationOf(op []byte) string {
@@ -94,7 +95,7 @@ func (v *Value) Event() (operation string, row []byte) {
 // change returns nil unless v is a change event. Each text has at most limit bytes.
 func (v *Value) change(limit int) *Change {
 	e, ok := v.event()
-	if !ok {
+	if !ok || e.hasMore {
 		return nil
 	}
 	c := &Change{Operation: e.operation, Row: string(Prefix(e.row(), limit))}
