@@ -111,7 +111,7 @@ func (p *program) consume(ctx context.Context, topics []string, once bool, apply
 	for !once || len(left) > 0 {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // cancellation is the normal way to stop
+			return nil
 		}
 		if err := fetches.Err(); err != nil {
 			return fmt.Errorf("read %s: %w", strings.Join(topics, ", "), err)

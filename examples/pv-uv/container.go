@@ -61,7 +61,7 @@ func (p *parser) parseOutput(o output) (view, error) {
 	v, err := p.parseText(trimLine(text))
 	*split = splitLine{}
 	switch {
-	case err == nil && !(o.partial && v.mayGoOn):
+	case err == nil && (!o.partial || !v.mayGoOn):
 		split.Counted = o.partial
 		return v, nil
 	case before.Counted:

@@ -29,6 +29,7 @@ type file struct {
 	listed time.Time // when it was last found by its name
 
 	inherited bool // it counts although it was rotated before the first run
+	copied    bool // it is left out as a copy
 	compared  bool // with the logs whose lines it may repeat
 }
 
@@ -54,7 +55,7 @@ func (f *file) refresh() error {
 	}
 	changed := f.info == nil || info.Size() != f.info.Size() || !info.ModTime().Equal(f.info.ModTime())
 	if changed {
-		f.copyOf = nil
+		f.copyOf, f.copied = nil, false
 	} else if f.gz != nil {
 		f.info = info
 		return nil

@@ -294,7 +294,7 @@ func (t *follower) sync(positions []position) {
 
 // status returns the state of the input, for the page and the terminal.
 func (t *follower) status() inputStatus {
-	s := inputStatus{Gaps: slices.Clone(t.Gaps), Problems: append(slices.Sorted(maps.Keys(t.problems)), t.Doubles...)}
+	s := inputStatus{Gaps: slices.Clone(t.Gaps), Problems: slices.Concat(slices.Sorted(maps.Keys(t.problems)), t.Doubles, t.Notices)}
 	for _, l := range t.logs {
 		s.Valid, s.Bad = s.Valid+l.Valid, s.Bad+l.Bad
 		if !l.Gap.IsZero() {

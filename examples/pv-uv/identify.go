@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -12,6 +13,8 @@ import (
 // settle is how long a file that repeats the start of a log waits before it counts as another log. With a name that is made from
 // the log's, it waits until it differs.
 const settle = time.Second
+
+var errCopy = errors.New("it seems to be a copy, with only lines that another log starts with")
 
 // identify gives each file the log that it continues, or a new one. A copy gets none while its original is there.
 func (t *follower) identify(now time.Time) {
@@ -33,6 +36,18 @@ func (t *follower) identify(now time.Time) {
 		if f.log != nil && f.log.Offset == 0 && !f.compared {
 			t.skipRepeats(f, now)
 		}
+		t.warnOfCopy(f, now)
+	}
+}
+
+// warnOfCopy reports an input that is left out as a copy, since it may be another server's log. The copies that rotation makes are
+// expected, unless an -input is the very name of one.
+func (t *follower) warnOfCopy(f *file, now time.Time) {
+	if !f.copied || f.role != named || now.Sub(f.since) < settle {
+		return
+	}
+	if isBackupName(f.path) || slices.ContainsFunc(t.patterns, func(input string) bool { return absolute(input) == f.path }) {
+		t.warn(f.path, errCopy)
 	}
 }
 
@@ -42,12 +57,13 @@ func (t *follower) place(f *file, now time.Time) {
 		f.since = now
 	}
 	mayCopy := func(l *log) bool {
-		return f.beginsLike(l.Head) && (copiedFrom(f.path, l.Path) || now.Sub(f.since) < settle)
+		return f.beginsLike(l.Head) && (l.namesCopy(f.path) || now.Sub(f.since) < settle)
 	}
-	switch {
+	switch f.copied = false; {
 	case t.adopt(f, f.replaces):
-	case slices.ContainsFunc(t.logs, func(l *log) bool { return l.file != nil && mayCopy(l) && l.file.startsWith(f) }):
-	case slices.ContainsFunc(t.logs, func(l *log) bool { return mayCopy(l) && f.lagsBehind(l) }):
+	case slices.ContainsFunc(t.logs, func(l *log) bool { return l.file != nil && mayCopy(l) && l.file.startsWith(f) }),
+		slices.ContainsFunc(t.logs, func(l *log) bool { return mayCopy(l) && f.lagsBehind(l) }):
+		f.copied = true
 	case t.adopt(f, f.mayInherit), f.role == stray:
 	default:
 		t.begin(f)
@@ -72,7 +88,7 @@ func (t *follower) adopt(f *file, eligible func(*log) bool) bool {
 		t.say(fmt.Sprintf("%s continues %s, so no lines are missing there", f.path, best.Path))
 	}
 	best.file, best.missed, best.Gone, best.Gap = f, false, false, time.Time{}
-	f.log, f.role = best, min(f.role, rotated)
+	f.log, f.role, f.copied = best, min(f.role, rotated), false
 	t.changed[best] = true
 	return true
 }
@@ -88,7 +104,7 @@ func (f *file) replaces(l *log) bool {
 
 // mayInherit reports whether the text of l proves that f has it now. A few lines do not, unless the names are related.
 func (f *file) mayInherit(l *log) bool {
-	return l.file == nil && (l.Offset >= sample || f.path == l.Path || copiedFrom(f.path, l.Path))
+	return l.file == nil && (l.Offset >= sample || f.path == l.Path || l.namesCopy(f.path))
 }
 
 // lagsBehind reports whether f may be a copy that was made before the last lines of l were read, and l has since lost its file.
@@ -98,7 +114,7 @@ func (f *file) lagsBehind(l *log) bool {
 		return l.Offset > 0 && !l.file.continues(&l.position) // truncated during this poll, so the next one decides
 	case !f.endsBefore(&l.position):
 		return false
-	case copiedFrom(f.path, l.Path):
+	case l.namesCopy(f.path):
 		f.copyOf = l
 	}
 	return true
@@ -106,7 +122,7 @@ func (f *file) lagsBehind(l *log) bool {
 
 // begin starts a log. Files that were rotated before the first run were not asked for.
 func (t *follower) begin(f *file) {
-	l := &log{file: f, position: position{Path: f.path}}
+	l := &log{file: f, position: position{Path: f.path, Began: f.path}}
 	err := checkText(f.head)
 	if f.role == rotated && !t.resumed && !f.inherited {
 		if err != nil {

@@ -21,6 +21,8 @@ type position struct {
 	Path  string `json:"path"`  // where it was last seen
 	Inode uint64 `json:"inode"` // only decides between files with the same text
 
+	Began string `json:"began,omitempty"` // its first path, after which copies are named
+
 	Head   []byte `json:"head"`             // the first sample
 	Marks  []byte `json:"marks,omitempty"`  // checksums of samples along the way, 4 bytes each; see lastMark
 	Tail   uint32 `json:"tail"`             // checksum of the sample that ends at Offset
@@ -173,8 +175,9 @@ func (l *log) peek(idle bool, firstBad func(error)) (bool, error) {
 		}
 		l.after.Lines++
 		l.next, err = l.after.Parser.parse(trimLine(shorten(line)))
+		final := err == nil && (idle || !l.next.mayGoOn)
 		switch {
-		case !ended && mayBecomeValid(line) && (err != nil || l.next.mayGoOn && !idle):
+		case !ended && !final && mayBecomeValid(line):
 			return false, nil
 		case err == nil:
 			l.after.count(trimLine(line), l.next.at)

@@ -55,6 +55,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if err != nil {
 		return ignoreCanceled(ctx, err)
 	}
+	for _, path := range in.copies {
+		printf(stderr, "%s: not read: %v\n", path, errCopy)
+	}
 	// A run that resumes may find its files in any state, but only the brokers know whether it does.
 	var mistake error
 	if in.followed {

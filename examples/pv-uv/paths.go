@@ -50,18 +50,23 @@ func rotatedFrom(path, from string) bool {
 }
 
 // backup matches what people add to the name of a log: access.log.save, access.log~.
-var backup = regexp.MustCompile(`(\.log)[^\pL\d].*$`)
+var backup = regexp.MustCompile(`\.log[^\pL\d]`)
 
-// origin returns the base name of the log from which a file seems to be made, by rotation or by hand.
-func origin(path string) string { return backup.ReplaceAllString(family(path), "$1") }
-
-// isDerived reports whether path has a name that is made from a log's.
-func isDerived(path string) bool { return origin(path) != filepath.Base(path) }
+// isDerived reports whether path has a name that seems to be made from a log's, by rotation or by hand.
+func isDerived(path string) bool { return isRotated(path) || backup.MatchString(filepath.Base(path)) }
 
 // copiedFrom reports whether path has a name that rotation or a person would give to a copy of the file at from.
 func copiedFrom(path, from string) bool {
-	return rotatedFrom(path, from) || path != from && extends(path, filepath.Join(filepath.Dir(from), origin(from)))
+	return rotatedFrom(path, from) || path != from && extends(path, filepath.Join(filepath.Dir(from), family(from)))
 }
+
+// namesCopy reports whether path has a name for a copy of the log.
+func (p *position) namesCopy(path string) bool {
+	return copiedFrom(path, p.Path) || p.Began != "" && path != p.Path && copiedFrom(path, p.Began)
+}
+
+// isBackupName reports whether a file with a name that is made from a log's is the work of a person or of sed, and not of rotation.
+func isBackupName(path string) bool { return !isRotated(path) || filepath.Ext(path) == ".bak" }
 
 // extends reports whether path is start, followed by punctuation and perhaps more.
 func extends(path, start string) bool {

@@ -23,15 +23,21 @@ type overview struct {
 	Between []string          `json:"between,omitempty"` // rotated files that no pattern finds, until they have a position
 	Gaps    []string          `json:"gaps,omitempty"`    // those that belong to no log
 	Doubles []string          `json:"doubles,omitempty"`
+	Notices []string          `json:"notices,omitempty"` // lines that were skipped, and files that were read unasked
 }
 
 // report adds a warning that stays on the page, unless it is there.
 func (t *follower) report(list *[]string, now time.Time, kind, text string) {
 	if !slices.ContainsFunc(*list, func(message string) bool { return strings.HasSuffix(message, text) }) {
-		message := fmt.Sprintf("%s, found at %s: %s", kind, now.UTC().Format(time.RFC3339), text)
-		*list, t.unsaved = append(last(*list, maxReports-1), message), true
-		t.say(message)
+		t.record(list, now, kind, text)
 	}
+}
+
+// record adds a message that stays on the page.
+func (t *follower) record(list *[]string, now time.Time, kind, text string) {
+	message := fmt.Sprintf("%s, found at %s: %s", kind, now.UTC().Format(time.RFC3339), text)
+	*list, t.unsaved = append(last(*list, maxReports-1), message), true
+	t.say(message)
 }
 
 // reportUnread reports a file that may have missing lines.
@@ -65,8 +71,9 @@ func (t *follower) afterPause(now time.Time) {
 			}
 			continue
 		}
-		switch sure, possible := t.isBetween(f); {
-		case sure:
+		switch of, possible := t.isBetween(f); {
+		case of != nil:
+			t.report(&t.Notices, now, "extra file", fmt.Sprintf("%s is counted as a rotated file of %s, by its name and times", f.path, of.Path))
 			f.role, t.Between, t.unsaved = rotated, append(t.Between, f.path), true
 		case possible:
 			t.reportUnread(f, now, "it may be a rotated log")
@@ -76,9 +83,10 @@ func (t *follower) afterPause(now time.Time) {
 }
 
 // isBetween tells whether a stray has the lines between a log that was rotated to an unusual name, and the file that now has its path.
-func (t *follower) isBetween(f *file) (sure, possible bool) {
+// It returns that log if both the name and the times fit.
+func (t *follower) isBetween(f *file) (of *log, possible bool) {
 	if t.isSecondForm(f) {
-		return false, false
+		return nil, false
 	}
 	archive := checkText(f.head) != nil
 	for _, l := range t.logs {
@@ -86,10 +94,28 @@ func (t *follower) isBetween(f *file) (sure, possible bool) {
 			continue
 		}
 		first, ok := f.firstTime()
-		alike, follows := namedAlike(f.path, l.file.path, l.Path), ok && l.Newest.Sub(first) <= quiet
-		sure, possible = sure || alike && follows, possible || alike && (ok || archive) || follows
+		alike, fits := namedAlike(f.path, l.file.path, l.Path), ok && l.Newest.Sub(first) <= quiet && t.precedes(f, l.Path)
+		if alike && fits {
+			return l, true
+		}
+		possible = possible || alike && (ok || archive) || fits
 	}
-	return sure, possible || t.mayHaveBeenEmpty(f)
+	return nil, possible || t.mayHaveBeenEmpty(f)
+}
+
+// precedes reports whether f has no request after the first one of the file at path. The log of another site goes on beyond it.
+func (t *follower) precedes(f *file, path string) bool {
+	i := slices.IndexFunc(t.files, func(current *file) bool { return current.path == path })
+	if i < 0 {
+		return true
+	}
+	first, ok := t.files[i].firstTime()
+	for scan := (&log{file: f}); ok && scan.more(); {
+		if scan.take().at.After(first) {
+			return false
+		}
+	}
+	return true
 }
 
 // movedBeside reports whether the log has just been found under an unusual name, in the directory of f.

@@ -28,6 +28,8 @@ func TestRotationsDuringAPause(t *testing.T) {
 		"words":           {old, "monday", map[string]string{"tuesday": between}, "", "tuesday"},
 		"another site":    {old, "web1_0301.log", map[string]string{"web2_0302.log": between}, "", "web2_0302.log"},
 		"older requests":  {old, "web1_0301.log", map[string]string{"web1_8080.log": requests(0, 130)}, "", "web1_8080.log"},
+		"newer requests":  {old, "web1_0301.log", map[string]string{"web1_8080.log": requests(125, 140)}, "", "web1_8080.log"},
+		"a busy neighbor": {old, "web1_0301.log", map[string]string{"shop.log": requests(125, 140)}, "", ""},
 		"numbers and xz":  {old, "web1_0301.log", map[string]string{"web1_0302.log.xz": xz}, "", "web1_0302.log.xz"},
 		"xz in between":   {old, "web1.log.2", map[string]string{"web1.log.1.xz": xz}, "", "web1.log.1.xz"},
 		"known names":     {old, "web1.log.1", map[string]string{"web1_8080.log": between}, "", ""},
@@ -65,6 +67,9 @@ func TestRotationsDuringAPause(t *testing.T) {
 				r.poll(1, true) // the files in between are found, but not yet read
 				r.stop()
 				r.expect(want + c.want + fresh)
+				if c.want != "" {
+					r.expectNotice("is counted as a rotated file of")
+				}
 				if c.gap == "" {
 					r.expectWarnings()
 				} else {

@@ -43,10 +43,10 @@ func (o *options) periods() []period {
 
 // windowName returns what the page calls windows of a size.
 func windowName(size time.Duration) string {
-	switch size {
-	case time.Minute:
+	if size == time.Minute {
 		return minute
-	case time.Hour:
+	}
+	if size == time.Hour {
 		return hour
 	}
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(size.String())

@@ -3,17 +3,19 @@ package main
 import (
 	"fmt"
 	"hash/crc64"
+	"path/filepath"
 	"slices"
 	"time"
 )
 
 // Tools such as tail and sed make a new log of the lines of another. Offsets and samples then no longer fit, so such a log is recognized
-// by the other's last requests, and is read from after them.
+// by the other's last requests, and is read from after them. Health checks put equal lines into different logs, so a match alone is no
+// proof: the file must also have taken the other's place.
 
 const (
 	recentKept  = 2048 // requests whose checksums a log remembers: a server writes on while sed runs
 	recentSaved = 32   // those of them that are saved
-	proof       = 8    // so many requests in a row are no coincidence; at the start of the file or the end of the log, two do
+	proof       = 8    // so many requests in a row are no coincidence; if the log is destroyed, two can do
 	patience    = 10 * time.Second
 )
 
@@ -96,17 +98,32 @@ func (s *streak) add(sum uint64) bool {
 	return true
 }
 
-// proves reports whether the streak shows that the first n requests of its file are from a log that ends at old.
-func (s *streak) proves(n int64, old *progress, destroyed bool) bool {
-	following := len(old.Recent) - 1 - s.at
-	if s.telling < 2 || s.telling < proof && s.length < n && following > 0 {
+// model is a log from which a file may have been made.
+type model struct {
+	*log
+	end      progress // at the end of its file
+	lost     bool     // no file has its text, not even a copy
+	replaced bool     // the file has taken its place, as the result of an edit would
+}
+
+// proves reports whether the streak shows that the first n requests of its file, which start at a time, are from a model.
+func (s *streak) proves(n int64, start time.Time, from *model) bool {
+	old := &from.end
+	following, older := len(old.Recent)-1-s.at, start.Before(old.Newest) // new requests can equal those of the last second
+	strong := s.telling >= proof && (from.lost || older)
+	enough := s.telling >= 2 && from.lost && older && (s.length == n || following == 0)
+	if !from.replaced || !strong && !enough {
 		return false
 	}
 	if removed := old.Repeats + old.Valid - int64(following) - n; removed != 0 {
 		return removed > 0
 	}
-	// Different logs can begin alike.
-	return destroyed && (following == 0 || following < recentSaved && n >= 2*recentSaved)
+	return from.lost && isWholeStart(n, following)
+}
+
+// isWholeStart reports whether n requests that two logs start with are too many for chance, given how many follow in the older log.
+func isWholeStart(n int64, following int) bool {
+	return following == 0 || following < recentSaved && n >= 2*recentSaved
 }
 
 // overlap is what a file has of another log.
@@ -119,36 +136,52 @@ type overlap struct {
 	unread   bool     // some of the known ones are yet to be read from a deleted file, which a stop would lose
 }
 
-// overlap compares the file with a log.
-func (f *file) overlap(l *log) overlap {
-	o, old, destroyed := overlap{of: l}, l.atEnd(), l.destroyed()
+// overlap compares the file with a model.
+func (f *file) overlap(from *model) overlap {
+	o, old := overlap{of: from.log}, &from.end
 	scan, s := &log{file: f}, newStreak(old.Recent)
+	start, _ := f.firstTime()
 	for !o.complete && scan.more() {
 		at := scan.take().at
 		suspect := s.add(scan.Recent[len(scan.Recent)-1]) || at.Before(old.Newest)
 		o.early = (o.early || suspect) && !scan.Newest.After(old.Newest)
 		switch {
-		case s.proves(scan.Valid, &old, destroyed):
+		case s.proves(scan.Valid, start, from):
 			o.end, o.complete, o.doubt = scan.progress, s.at == len(old.Recent)-1, false
-			o.unread = destroyed && int64(len(old.Recent)-1-s.at) < old.Valid-l.Valid
+			o.unread = from.destroyed() && int64(len(old.Recent)-1-s.at) < old.Valid-from.Valid
 		case at.Sub(old.Newest) > quiet:
 			return o
-		case s.telling > 1, suspect && (destroyed || o.end.Offset > 0):
+		case s.telling > 1 && start.Before(old.Newest), suspect && (from.lost || o.end.Offset > 0):
 			o.doubt = true
 		}
 	}
 	return o
 }
 
-// sources returns the logs from which f may have been made: those that were at its path, and the newest with a related name.
-func (t *follower) sources(f *file) (found []*log) {
+// hasAll reports whether the first n requests of part are all in f, in their order.
+func (f *file) hasAll(part *file, n int64) bool {
+	whole, scan := &log{file: f}, &log{file: part}
+	for scan.Valid < n && scan.more() {
+		scan.take()
+		for found := false; !found; found = slices.Equal(last(whole.Recent, 1), last(scan.Recent, 1)) {
+			if !whole.more() {
+				return false
+			}
+			whole.take()
+		}
+	}
+	return true
+}
+
+// related returns the logs from which f may have been made: those that were at its path, and the newest with a related name.
+func (t *follower) related(f *file) (found []*log) {
 	var newest *log
 	for _, l := range t.logs {
 		switch {
 		case len(l.Recent) == 0 || isRotated(f.path) && !l.destroyed():
 		case l.Path == f.path:
 			found = append(found, l)
-		case (copiedFrom(f.path, l.Path) || copiedFrom(l.Path, f.path)) && (newest == nil || !l.Newest.Before(newest.Newest)):
+		case (l.namesCopy(f.path) || copiedFrom(l.Path, f.path)) && (newest == nil || !l.Newest.Before(newest.Newest)):
 			newest = l
 		}
 	}
@@ -158,11 +191,33 @@ func (t *follower) sources(f *file) (found []*log) {
 	return found
 }
 
+// model tells what has become of a log that is related to f. One that lives on is replaced only if it has become a backup: after a
+// rotation, the file at its old path has new lines.
+func (t *follower) model(l *log, f *file) *model {
+	from, home := &model{log: l, end: l.atEnd()}, l.file
+	if l.destroyed() {
+		i := slices.IndexFunc(t.files, func(c *file) bool {
+			return c.log == nil && c.role != stray && rotatedFrom(c.path, l.Path) && c.continues(&l.position)
+		})
+		if from.lost = i < 0; from.lost {
+			from.replaced = l.Path == f.path || rotatedFrom(f.path, l.Path) && filepath.Dir(f.path) == filepath.Dir(l.Path)
+			return from
+		}
+		home = t.files[i]
+	}
+	from.replaced = l.file != nil && (l.Path == f.path || l.Began == f.path) && extends(home.path, f.path) && isBackupName(home.path)
+	return from
+}
+
 // longestOverlap returns the one that lets most of f be skipped, or else a doubtful one.
 func (t *follower) longestOverlap(f *file) (best overlap) {
 	early := false
-	for _, l := range t.sources(f) {
-		o := f.overlap(l)
+	for _, l := range t.related(f) {
+		from := t.model(l, f)
+		o := f.overlap(from)
+		if o.end.Offset > 0 && !from.lost && !l.file.hasAll(f, o.end.Valid) {
+			o = overlap{of: l, doubt: true}
+		}
 		if early = early || o.early; o.end.Offset > best.end.Offset || o.end.Offset == best.end.Offset && !best.complete && o.doubt {
 			best = o
 		}
@@ -182,7 +237,7 @@ func (t *follower) skipRepeats(f *file, now time.Time) {
 		return
 	}
 	if o.end.Offset > 0 {
-		if err := t.continueAfter(f, o); err != nil {
+		if err := t.continueAfter(f, o, now); err != nil {
 			t.warn(f.path, err)
 			t.release(f)
 			return
@@ -190,8 +245,8 @@ func (t *follower) skipRepeats(f *file, now time.Time) {
 	} else if l := t.original(f); l != nil {
 		o.of, o.doubt = l, true
 	}
-	if f.compared = true; o.doubt {
-		text := fmt.Sprintf("%s repeats lines of %s, or their times, and counts from its line %d", f.path, o.of.describe(), o.end.Lines+1)
+	if f.compared = true; o.doubt && o.end.Offset == 0 {
+		text := fmt.Sprintf("%s repeats lines of %s, or their times, and counts from its start", f.path, o.of.describe())
 		t.report(&t.Doubles, now, "possible double count", text)
 	}
 }
@@ -214,8 +269,8 @@ func (t *follower) original(f *file) *log {
 }
 
 // continueAfter puts the log of f at the end of an overlap.
-func (t *follower) continueAfter(f *file, o overlap) error {
-	p := position{progress: o.end, Path: f.path}
+func (t *follower) continueAfter(f *file, o overlap, now time.Time) error {
+	p := position{progress: o.end, Path: f.path, Began: f.path}
 	p.Repeats, p.Valid, p.Bad = p.Valid, 0, 0
 	if err := p.remember(f); err != nil {
 		return err
@@ -224,6 +279,10 @@ func (t *follower) continueAfter(f *file, o overlap) error {
 	if o.complete && o.of.file == nil {
 		o.of.Finished, o.of.Gap, t.changed[o.of] = true, time.Time{}, true
 	}
-	t.say(fmt.Sprintf("%s is read from its line %d; the lines before are from %s", f.path, p.Lines+1, o.of.describe()))
+	text := fmt.Sprintf("the first %d lines of %s are not counted, since they seem to repeat %s", p.Lines, f.path, o.of.describe())
+	if o.doubt {
+		text += "; later lines have its times too, and count, so a double count is also possible"
+	}
+	t.record(&t.Notices, now, "skipped lines", text)
 	return nil
 }

@@ -56,7 +56,7 @@ func TestEditedLogs(t *testing.T) {
 					}
 					edit(t, path, c.text+fresh)
 					r.expect(old + c.again + fresh)
-					if warned := r.running.status().Problems; (len(warned) == 1) != (c.again != "") {
+					if warned := r.running.status().Problems; len(warned) != 1 || strings.Contains(warned[0], "double count") != (c.again != "") {
 						t.Errorf("warnings: %q", warned)
 					}
 					if strings.HasSuffix(strings.ReplaceAll(c.text, "\r", ""), last) && c.again == "" {
@@ -132,5 +132,124 @@ func TestCopiesAndExcerpts(t *testing.T) {
 			r.expectWarnings(c.warnings...)
 			r.expect(c.want + fresh)
 		})
+	}
+}
+
+// expectNotice checks that both the log and, after a restart, the page have a message with the text.
+func (r *reader) expectNotice(text string) {
+	r.t.Helper()
+	r.stop()
+	r.catchUp()
+	for _, got := range [][]string{r.said, r.running.status().Problems} {
+		if !strings.Contains(strings.Join(got, "\n"), text) {
+			r.t.Errorf("got %q, want %q", got, text)
+		}
+	}
+}
+
+// probes returns the lines of n health checks in one second, which are the same in every log.
+func probes(at, n int) (text string) {
+	for i := range n {
+		text += request(at, "/health"+strings.Repeat("z", i))
+	}
+	return text
+}
+
+func TestServersThatShareHealthChecksBothCount(t *testing.T) {
+	t.Parallel()
+	shared := probes(200, 5) + probes(201, 5)
+	first, own := requests(0, 200)+shared, strings.ReplaceAll(requests(150, 200), "GET /", "GET /other")
+	for _, names := range [][2]string{{"log", "log-ssl"}, {"log-ssl", "log"}, {"a.log.web1", "a.log.web2"}, {"a.log", "a.log.web2"}} {
+		for kind, second := range map[string]string{"busy": own + shared, "idle": shared} {
+			t.Run(names[1]+"/"+kind, func(t *testing.T) {
+				dir := filepath.Dir(write(t, names[0], first))
+				r := newReader(t, filepath.Join(dir, "*"))
+				r.expect(first)
+				appendTo(t, filepath.Join(dir, names[1]), second)
+				r.expect(first + second)
+			})
+		}
+	}
+}
+
+func TestEqualHealthChecksAcrossARotationCount(t *testing.T) {
+	t.Parallel()
+	for _, to := range []string{".1", ".1.gz", ".bak", "_1"} {
+		for _, way := range []string{"rename", "copytruncate"} {
+			for _, when := range []string{"running", "stopped"} {
+				t.Run(to+"/"+way+"/"+when, func(t *testing.T) {
+					old, fresh := requests(0, 50)+probes(50, 10), probes(50, 10)+requests(51, 60)
+					path := write(t, "access.log", old)
+					r := newReader(t, path)
+					if r.expect(old); when == "stopped" {
+						r.stop()
+					}
+					text := old
+					if to == ".1.gz" {
+						text = gzipped(t, old)
+					}
+					if way == "rename" {
+						must(t, os.Rename(path, path+strings.TrimSuffix(to, ".gz")))
+					}
+					must(t, os.WriteFile(path+to, []byte(text), 0o600))
+					if way == "rename" && to == ".1.gz" {
+						must(t, os.Remove(path+".1"))
+					}
+					must(t, os.WriteFile(path, []byte(fresh), 0o600))
+					r.expect(old + fresh)
+					r.expectWarnings()
+				})
+			}
+		}
+	}
+}
+
+func TestLogThatLivesOnIsRarelyASource(t *testing.T) {
+	t.Parallel()
+	old := requests(0, 200)
+	for to, text := range map[string]string{".1": requests(150, 200), ".bak": request(149, "/other") + requests(150, 200)} {
+		path := write(t, "access.log", old)
+		r := newReader(t, path)
+		r.expect(old)
+		must(t, os.Rename(path, path+to))
+		appendTo(t, path, text)
+		r.expect(old + text)
+		r.expectWarnings("possible double count")
+	}
+}
+
+func TestEqualInputsAreReported(t *testing.T) {
+	t.Parallel()
+	text := requests(0, 30)
+	for _, c := range []struct{ first, second, want, notice string }{
+		{"access.log.web1", "access.log.web2", text + text, "possible double count"},
+		{"access.log", "access.log.web2", text, "access.log.web2: not read: it seems to be a copy"},
+		{"access.log", "access.log.1", text, "access.log.1: not read: it seems to be a copy"},
+	} {
+		first := write(t, c.first, text)
+		second := filepath.Join(filepath.Dir(first), c.second)
+		appendTo(t, second, text)
+		r := newReader(t, first, second)
+		r.expect(c.want)
+		r.expectNotice(c.notice)
+		if once, err := filesAsTheyAre(r.patterns); err != nil || slices.Contains(once.copies, second) != (c.want == text) {
+			t.Errorf("-once leaves out %q: %v", once.copies, err)
+		}
+	}
+}
+
+func TestRecreatedLogWithTheSameStart(t *testing.T) {
+	t.Parallel()
+	for same, notice := range map[int]string{2*recentSaved - 1: "possible double count", 2 * recentSaved: "the first 64 lines of"} {
+		old, fresh := requests(0, same+10), requests(100, 120)
+		path := write(t, "access.log", old)
+		r := newReader(t, path)
+		r.expect(old)
+		must(t, os.WriteFile(path, []byte(requests(0, same)+fresh), 0o600))
+		if same < 2*recentSaved {
+			fresh = requests(0, same) + fresh
+		}
+		r.expect(old + fresh)
+		r.expectNotice(notice)
 	}
 }

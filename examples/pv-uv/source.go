@@ -25,6 +25,7 @@ type source struct {
 	backlog     int64 // number of initial lines that bypass the rate limit
 	open        func() (io.ReadCloser, error)
 	parts       []source // several files, instead of open
+	copies      []string // files that are left out
 }
 
 // openSource returns the input. With -once, it validates all of it before anything is written: it must exist,
@@ -68,7 +69,8 @@ func filesAsTheyAre(inputs []string) (source, error) {
 	}
 	all := source{name: strings.Join(inputs, ", ")}
 	var useless []error
-	for _, path := range withoutCopies(paths) {
+	paths, all.copies = withoutCopies(paths)
+	for _, path := range paths {
 		part, err := validateSource(path, func() (io.ReadCloser, error) { return openText(path) })
 		if _, ok := errors.AsType[noRequestsError](err); ok {
 			useless = append(useless, err)
@@ -81,6 +83,7 @@ func filesAsTheyAre(inputs []string) (source, error) {
 	case len(useless) == len(all.parts):
 		return source{}, errors.Join(useless...)
 	case len(all.parts) == 1:
+		all.parts[0].copies = all.copies
 		return all.parts[0], nil
 	}
 	slices.SortFunc(all.parts, func(a, b source) int { return strings.Compare(a.fingerprint, b.fingerprint) })
@@ -91,28 +94,30 @@ func filesAsTheyAre(inputs []string) (source, error) {
 }
 
 // withoutCopies leaves out other names of the same file, and the copies that a rotation has made.
-func withoutCopies(paths []string) (kept []string) {
+func withoutCopies(paths []string) (kept, copies []string) {
 	if len(paths) == 1 {
-		return paths
+		return paths, nil
 	}
 	var files []*file
 	for _, path := range paths {
 		f, err := openFile(candidate{path: path})
 		if err != nil {
-			return []string{path} // its validation reports the error
+			return []string{path}, nil // its validation reports the error
 		}
 		defer f.close()
 		files = append(files, f)
 	}
 	slices.SortFunc(files, originalsFirst)
 	for i, f := range files {
-		if !slices.ContainsFunc(files[:i], func(other *file) bool {
-			return os.SameFile(f.info, other.info) || copiedFrom(f.path, other.path) && other.startsWith(f)
-		}) {
+		switch {
+		case slices.ContainsFunc(files[:i], func(other *file) bool { return os.SameFile(f.info, other.info) }):
+		case slices.ContainsFunc(files[:i], func(other *file) bool { return copiedFrom(f.path, other.path) && other.startsWith(f) }):
+			copies = append(copies, f.path)
+		default:
 			kept = append(kept, f.path)
 		}
 	}
-	return kept
+	return kept, copies
 }
 
 // checkFollowed rejects inputs that are probably a mistake. It lets pass what a server may be about to write.
