@@ -165,6 +165,71 @@ func TestAFilterThatHasDeliveredIsNoWarningAfterARestart(t *testing.T) {
 	})
 }
 
+func TestADeliveryCountsOnlyForItsConnectorAndTarget(t *testing.T) {
+	at, d := startBroker(t), newTarget(t, nil)
+	u := startWorker(t, at, nil)
+	d.run("CREATE TABLE picky (record_value TEXT CHECK (record_value = 'good'))")
+	d.run("CREATE TABLE closed (record_value TEXT CHECK (record_value = 'none'))")
+	for name, change := range map[string]func(values map[string]string){
+		"recreated": func(values map[string]string) {
+			u.want(204, "DELETE", "/connectors/recreated", nil)
+			u.want(201, "PUT", "/connectors/recreated/config", values)
+		},
+		"redirected": func(values map[string]string) {
+			values["table.name.format"] = "closed"
+			u.want(200, "PUT", "/connectors/redirected/config", values)
+		},
+	} {
+		values := map[string]string{
+			"connector.class": "sql-sink", "connection.url": d.config["connection.url"], "topics": name, "errors.tolerance": "all",
+			"table.name.format": "picky",
+		}
+		produce(t, at, name, "good")
+		u.want(201, "PUT", "/connectors/"+name+"/config", values)
+		u.waitForText("/connectors/"+name+"/offsets", `"kafka_offset":1`)
+		change(values)
+		u.waitForStatus(name, "RUNNING")
+		produce(t, at, name, slices.Repeat([]string{"bad"}, 6)...)
+	}
+	u.waitForStatus("recreated", "the target has rejected all ")
+	u.waitForStatus("redirected", "the target has rejected all ")
+}
+
+// TestDropsAreOnlyAWarningIfTheHistoryIsUnknown has offsets without a mark in any status, as an earlier version leaves them.
+func TestDropsAreOnlyAWarningIfTheHistoryIsUnknown(t *testing.T) {
+	at, dir := startBroker(t), t.TempDir()
+	u := startWorker(t, at, nil)
+	produce(t, at, "in", "first")
+	values := map[string]string{
+		"connector.class": "file-sink", "file": filepath.Join(dir, "out"), "topics": "in", "transforms": "f", "transforms.f.type": "Filter",
+	}
+	u.want(201, "POST", "/connectors", map[string]any{"name": "old", "config": values, "initial_offsets": []any{map[string]any{
+		"partition": map[string]any{"kafka_topic": "in", "kafka_partition": 0}, "offset": map[string]any{"kafka_offset": 1},
+	}}})
+	u.want(201, "PUT", "/connectors/new/config", values)
+	u.waitForText("/connectors/new/offsets", `"kafka_offset":1`)
+	u.stop() // now both have offsets
+	u = startWorker(t, at, nil)
+	cl, err := kgo.NewClient(kgo.SeedBrokers(at), kgo.DefaultProduceTopic("in"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	var records []*kgo.Record
+	for range 1000 {
+		records = append(records, kgo.StringRecord("dropped"))
+	}
+	if err := cl.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	for name, warning := range map[string]bool{"old": true, "new": false} {
+		u.waitForStatus(name, "all 1000 or more records")
+		if got := u.want(200, "GET", "/connectors/"+name+"/status?warnings=true", nil); strings.Contains(got, `"partial":true`) != warning {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}
+
 func (c *restClient) waitForText(path, want string) {
 	c.waitUntil(want, func() bool {
 		_, body := c.request("GET", path, nil)

@@ -37,7 +37,7 @@ type Status struct {
 	Backlog  *Backlog  `json:"backlog,omitempty"`  // nil if the external system retains no data for the task
 
 	Stalls []stall.Cause `json:"stalls,omitempty"` // of a running task; Trace has their texts
-	// Delivered identifies the converters and transforms with which the task has last delivered a record.
+	// Delivered identifies the configuration with which the task has last delivered a record. It is "never" or empty if there is none.
 	Delivered string `json:"delivered,omitempty"`
 
 	// A connector's status has these, so that weir streams why needs neither the configuration nor a worker.

@@ -106,6 +106,8 @@ func (s *Sink) Run(ctx context.Context, started func()) (err error) {
 	if err = s.open(ctx); err != nil {
 		return err
 	}
+	defer s.stopRechecks()
+	defer s.rejected.stopRecheck()
 	defer func() { err = errors.Join(err, s.close()) }()
 	if s.DLQCluster != nil {
 		if s.dlq, err = s.DLQCluster.Client(ctx, s.DLQOptions...); err != nil {

@@ -66,6 +66,7 @@ const stopTimeout = 5 * time.Second
 func (s *Source) Run(ctx context.Context, started func()) (err error) {
 	writing, cancel := withGracePeriod(ctx)
 	defer cancel()
+	defer s.stopRechecks()
 	defer func() { err = errors.Join(err, s.close()) }()
 	m := sourcetxn.New(sourcetxn.Config[*kgo.Record]{Interval: s.Interval, JoinFor: s.JoinFor, Size: kafka.Size, SimilarTo: s.similarTo})
 	var next action

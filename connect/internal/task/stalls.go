@@ -21,13 +21,21 @@ const longFailure, longDrop = 10, 1000
 // A connector that has never delivered has a problem once it has lost a few records, and the first of them is this old.
 const fewRecords, streakAge = 5, 30 * time.Second
 
+// After a delivery, this many failures in a row are a warning. One or two are what errors.tolerance is for.
+const fewFailures = 3
+
+// recheckInterval is how often a task that reports a streak looks for a delivery by another task.
+const recheckInterval = time.Second
+
 // taskStart names the opening of a plugin in a cause.
 const taskStart = "the task's start"
 
-// History knows whether any task of a connector has ever delivered a record with the present converters and transforms.
+// History knows whether any task of a connector has ever delivered a record with the present configuration.
 type History interface {
 	Delivered() bool
 	SetDelivered(ctx context.Context)
+	// Unknown reports whether the connector may have delivered before its history began.
+	Unknown() bool
 }
 
 // streak counts the records that were lost in one way since the last that passed.
@@ -35,8 +43,9 @@ type streak struct {
 	lost     int
 	since    time.Time // of the first
 	passed   bool      // any record, in this run or an earlier one
+	unknown  bool      // see History
 	reported stall.Kind
-	aging    func() // stops the timer for reportAged; nil if there is none
+	stop     func() // ends recheck; nil if there is none
 }
 
 // add counts a lost record, and reports the streak if it is suspicious. cause gets the words for the records that are affected.
@@ -45,45 +54,67 @@ func (s *streak) add(ctx context.Context, h History, long int, cause func(record
 	if s.lost++; s.lost > long {
 		return
 	}
-	if s.stopAging(); !s.passed && h != nil && h.Delivered() {
-		s.withdraw(ctx) // another task may have delivered meanwhile
-		s.passed = true
+	if s.stopRecheck(); !s.passed && h != nil {
+		if s.passed, s.unknown = h.Delivered(), h.Unknown(); s.passed {
+			s.withdraw(ctx) // another task has delivered meanwhile
+		}
 	}
-	if s.passed && s.lost < long {
+	if s.passed && s.lost < fewFailures {
 		return
 	}
 	if s.lost == 1 {
 		s.since = time.Now()
 	}
+	if c := s.weigh(long, cause); c.Text != "" {
+		s.reported = c.Kind
+		stall.Report(ctx, c)
+	}
+	if !s.passed && h != nil {
+		s.stop = s.recheck(ctx, h, long, cause)
+	}
+}
+
+// recheck keeps the report of a streak without a delivery current. The streak grows old, and another task may deliver, whether or
+// not this one gets another record.
+func (s *streak) recheck(ctx context.Context, h History, long int, cause func(records string) stall.Cause) (stop func()) {
+	own := *s
+	watching, cancel := context.WithCancel(context.WithoutCancel(ctx)) // ctx may be that of one batch
+	stopTimer := stall.After(recheckInterval, func() {
+		for {
+			own.passed = h.Delivered()
+			stall.Report(ctx, own.weigh(long, cause))
+			if own.passed || !env.Sleep(watching, env.RealClock(), recheckInterval) {
+				return
+			}
+		}
+	})
+	return func() {
+		cancel()
+		stopTimer()
+	}
+}
+
+// weigh returns the cause to report for the streak. It has no text if the streak is harmless.
+func (s *streak) weigh(long int, cause func(records string) stall.Cause) stall.Cause {
 	c := cause(s.words(long))
-	untilOld := streakAge - time.Since(s.since)
-	c.Partial, s.reported = s.isTentative(c.Kind, long, untilOld), c.Kind
-	stall.Report(ctx, c)
-	if !s.passed && s.lost < long && untilOld > 0 {
-		c.Partial = s.isTentative(c.Kind, long, 0)
-		s.aging = stall.After(untilOld, func() { reportAged(ctx, h, c) })
+	drops := c.Kind == stall.NothingPasses
+	switch {
+	case s.passed && s.lost < long && (drops || s.lost < fewFailures):
+		return stall.Cause{Kind: c.Kind}
+	case drops && (s.passed || s.unknown): // the filter may just be selective
+		c.Partial = true
+	default:
+		c.Partial = s.lost < long && (s.passed || s.lost < fewRecords || time.Since(s.since) < streakAge)
 	}
-}
-
-// reportAged reports a streak that has grown old, unless another task has delivered meanwhile.
-func reportAged(ctx context.Context, h History, c stall.Cause) {
-	if h != nil && h.Delivered() {
-		c = stall.Cause{Kind: c.Kind}
-	}
-	stall.Report(ctx, c)
-}
-
-func (s *streak) isTentative(kind stall.Kind, long int, untilOld time.Duration) bool {
-	if s.passed { // a filter that has passed records may just be selective
-		return kind == stall.NothingPasses
-	}
-	return s.lost < long && (s.lost < fewRecords || untilOld > 0)
+	return c
 }
 
 func (s *streak) words(long int) string {
 	switch {
-	case s.passed:
+	case s.passed && s.lost == long:
 		return fmt.Sprintf("the last %d records or more", long)
+	case s.passed:
+		return fmt.Sprintf("the last %d records", s.lost)
 	case s.lost == 1:
 		return "the only record so far"
 	case s.lost == long:
@@ -92,15 +123,15 @@ func (s *streak) words(long int) string {
 	return fmt.Sprintf("all %d records so far", s.lost)
 }
 
-func (s *streak) stopAging() {
-	if s.aging != nil {
-		s.aging()
-		s.aging = nil
+func (s *streak) stopRecheck() {
+	if s.stop != nil {
+		s.stop()
+		s.stop = nil
 	}
 }
 
 func (s *streak) withdraw(ctx context.Context) {
-	if s.stopAging(); s.reported != "" {
+	if s.stopRecheck(); s.reported != "" {
 		stall.Report(ctx, stall.Cause{Kind: s.reported})
 		s.reported = ""
 	}
@@ -110,6 +141,12 @@ func (s *streak) withdraw(ctx context.Context) {
 func (s *streak) end(ctx context.Context) {
 	s.withdraw(ctx)
 	s.lost, s.passed = 0, true
+}
+
+// stopRechecks must be called when a run ends, so that it does not report into the next.
+func (p *Pipeline) stopRechecks() {
+	p.dropped.stopRecheck()
+	p.failed.stopRecheck()
 }
 
 // noteDelivered notes that a record has gone all the way.
@@ -154,8 +191,7 @@ func (f *failure) cause(kind stall.Kind, who, records, advice string) stall.Caus
 // Try decodes a sample of a sink's input, and reports the causes that a task would.
 func (p *Pipeline) Try(ctx context.Context, sample []*kgo.Record) (err error) {
 	defer recoverAs(&err)
-	defer p.dropped.stopAging()
-	defer p.failed.stopAging()
+	defer p.stopRechecks()
 	for _, from := range sample {
 		switch r, failed := p.decode(ctx, from, new(plugin.Record)); {
 		case r != nil:

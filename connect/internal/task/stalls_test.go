@@ -13,8 +13,12 @@ import (
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
 
-type memoryHistory struct{ atomic.Bool }
+type memoryHistory struct {
+	atomic.Bool
+	unknown bool
+}
 
+func (h *memoryHistory) Unknown() bool                { return h.unknown }
 func (h *memoryHistory) Delivered() bool              { return h.Load() }
 func (h *memoryHistory) SetDelivered(context.Context) { h.Store(true) }
 
@@ -22,7 +26,7 @@ func TestAStreakIsAProblemOnlyWithEnoughEvidence(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		kind   stall.Kind
-		events string // - a record is lost, + one passes, d another task or run delivers, . a minute passes
+		events string // - a record is lost, + one passes, d another task or run delivers, ? the history is unknown, . a minute passes
 		want   string // the last report, and whether it is tentative
 	}{
 		{stall.NothingPasses, "-.", "the only record so far true"},
@@ -36,7 +40,16 @@ func TestAStreakIsAProblemOnlyWithEnoughEvidence(t *testing.T) {
 		{stall.NothingPasses, "+-------.", "none"},
 		{stall.NothingPasses, "d-------.", "none"},
 		{stall.NothingPasses, "d---------.", "the last 8 records or more true"},
-		{stall.Unconvertible, "d-.", "none"},
+		{stall.NothingPasses, "-----.d.", " false"},
+		{stall.NothingPasses, "---------.d.", "the last 8 records or more true"},
+		{stall.NothingPasses, "?-----.", "all 5 records so far true"},
+		{stall.NothingPasses, "?---------.", "all 8 or more records so far true"},
+		{stall.Unconvertible, "?-----.", "all 5 records so far false"},
+		{stall.Unconvertible, "d--.", "none"},
+		{stall.Unconvertible, "d---.", "the last 3 records true"},
+		{stall.Rejected, "+-------.", "the last 7 records true"},
+		{stall.Rejected, "+---+", " false"},
+		{stall.Rejected, "-----.d.", "the last 5 records true"},
 		{stall.Unconvertible, "d--------", "the last 8 records or more false"},
 		{stall.Unconvertible, "---------", "all 8 or more records so far false"},
 	} {
@@ -49,6 +62,8 @@ func TestAStreakIsAProblemOnlyWithEnoughEvidence(t *testing.T) {
 				switch event {
 				case '+':
 					s.end(ctx)
+				case '?':
+					h.unknown = true
 				case 'd':
 					h.SetDelivered(ctx)
 				case '-':
@@ -58,9 +73,10 @@ func TestAStreakIsAProblemOnlyWithEnoughEvidence(t *testing.T) {
 					synctest.Wait()
 				}
 			}
-			if s.stopAging(); got != c.want {
+			if got != c.want {
 				t.Errorf("%+v: got %q", c, got)
 			}
+			s.end(ctx)
 		})
 	}
 }

@@ -42,7 +42,7 @@ func (w *Worker) runTask(ctx context.Context, spec workSpec, started func()) err
 	if err != nil {
 		return err
 	}
-	pipeline.History = history{w, spec.workItem, pipelineID(c.Config)}
+	pipeline.History = w.history(ctx, spec.workItem, c.Config, len(pipeline.Stages) > 0)
 	info := plugin.Task{
 		Connector: spec.connector, Number: spec.task, Version: connector.Version, Config: plugin.NewConfig(connector.Keys, own), Log: log,
 		Position: func(partition map[string]any) map[string]any { return w.ownOffsets().offset(spec.connector, partition) },

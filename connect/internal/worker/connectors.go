@@ -254,12 +254,12 @@ func (w *Worker) Delete(ctx context.Context, name string, clean bool) error {
 	if err := w.write(ctx, func(*state.Configs) ([]state.Record, error) { return state.DeleteConnector(name), nil }); err != nil {
 		return err
 	}
+	defer w.deleteStatuses(ctx, name)
 	if clean {
 		if err := w.clean(ctx, name, c.Config); err != nil {
 			return rest.Errorf(http.StatusInternalServerError, "the connector was deleted, but its cleanup failed: %v", err)
 		}
 	}
-	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { w.publishStatus(s.DeleteConnector(name)) })
 	return nil
 }
 

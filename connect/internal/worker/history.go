@@ -3,12 +3,12 @@ package worker
 import (
 	"context"
 	"hash/crc32"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/weirstream/weir/connect/internal/catalog"
 	"github.com/weirstream/weir/connect/internal/state"
 )
 
@@ -18,30 +18,61 @@ type history struct {
 	w        *Worker
 	item     workItem
 	pipeline string // see pipelineID
+	unknown  bool
 }
 
-// pipelineID is a checksum of the keys that decide which records get through, so that a changed filter starts without a history.
-// It covers no key that holds a password.
-func pipelineID(config map[string]string) string {
-	keys := maps.Clone(config)
-	maps.DeleteFunc(keys, func(key, _ string) bool {
-		group, _, _ := strings.Cut(key, ".")
-		return group != "transforms" && group != "predicates" && group != "topics" &&
-			!strings.HasSuffix(key, ".converter") && !strings.HasSuffix(key, ".converter.schemas.enable")
-	})
+// neverDelivered is the mark of a connector that began without offsets. It tells it from one that ran before there were marks.
+const neverDelivered = "never"
+
+// history returns the history for a task's run. Only a task with transforms can drop records, and needs to know if it is complete.
+func (w *Worker) history(ctx context.Context, p workItem, config map[string]string, hasTransforms bool) history {
+	h := history{w: w, item: p, pipeline: pipelineID(w.Catalog.Mask(config))}
+	if !hasTransforms || h.hasMark(func(mark string) bool { return mark != "" }) {
+		return h
+	}
+	ctx, cancel := context.WithTimeout(ctx, inputTimeout)
+	defer cancel()
+	offsets, err := w.Offsets(ctx, p.connector)
+	if h.unknown = err != nil || len(offsets) > 0; !h.unknown {
+		w.stats.get(p).delivered.CompareAndSwap(nil, new(neverDelivered))
+	}
+	return h
+}
+
+// pipelineID is a checksum of a masked configuration, so that a changed filter, format or target starts without a history. A short
+// secret could be guessed from a checksum, so it leaves out all that may be one.
+func pipelineID(masked map[string]string) string {
+	keys := catalog.MaskSuspects(masked)
+	delete(keys, "tasks.max")
+	for key, value := range keys {
+		if scheme, rest, isURL := strings.Cut(value, "://"); isURL {
+			rest, _, _ = strings.Cut(rest, "?")
+			if strings.Contains(strings.ToLower(scheme), "http") { // the path of a webhook is its password
+				rest, _, _ = strings.Cut(rest, "/")
+			}
+			keys[key] = scheme + "://" + rest
+		}
+	}
 	return strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(configString(keys)))), 16)
 }
 
-// Delivered implements task.History.
-func (h history) Delivered() (delivered bool) {
+func (h history) hasMark(match func(string) bool) (found bool) {
 	h.w.state.withLock(func(_ *state.Configs, _ *state.Offsets, all *state.Statuses) {
-		delivered = slices.ContainsFunc(all.Tasks(h.item.connector), func(n int) bool {
+		found = slices.ContainsFunc(all.Tasks(h.item.connector), func(n int) bool {
 			s, _ := all.Task(h.item.connector, n)
-			return s.Delivered == h.pipeline
+			return match(s.Delivered)
 		})
 	})
-	return delivered
+	return found
 }
+
+// Delivered implements task.History.
+func (h history) Delivered() bool {
+	return h.hasMark(func(mark string) bool { return mark == h.pipeline })
+}
+
+// Unknown implements task.History.
+func (h history) Unknown() bool { return h.unknown }
 
 // SetDelivered implements task.History. It waits briefly for the status to be written, since a worker that stops does not.
 func (h history) SetDelivered(ctx context.Context) {
@@ -53,6 +84,16 @@ func (h history) SetDelivered(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	_ = h.w.cl.Flush(ctx) // the client keeps trying
+}
+
+// deleteStatuses deletes a connector's statuses. It waits briefly for that, so that a successor does not inherit their marks.
+func (w *Worker) deleteStatuses(ctx context.Context, name string) {
+	w.state.withLock(func(_ *state.Configs, _ *state.Offsets, s *state.Statuses) { w.publishStatus(s.DeleteConnector(name)) })
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if w.cl.Flush(ctx) == nil { // otherwise the client keeps trying
+		_ = w.state.statusTable.Refresh(ctx) // and so does the table
+	}
 }
 
 // deliveredBy returns [state.Status.Delivered] for a task's next status.

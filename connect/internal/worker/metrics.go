@@ -21,7 +21,7 @@ type taskStats struct {
 	failure   atomic.Pointer[string]         // the status trace, from a failure until the task recovers
 	note      atomic.Pointer[string]         // the trace while running, such as why a connector has no tasks
 	stalls    atomic.Pointer[[]stall.Cause]  // why a running task moves no records
-	delivered atomic.Pointer[string]         // see state.Status.Delivered; nil until the task delivers on this worker
+	delivered atomic.Pointer[string]         // see state.Status.Delivered; nil keeps the stored mark
 }
 
 // statsRegistry holds the stats of all work items.

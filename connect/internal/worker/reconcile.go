@@ -142,6 +142,7 @@ func (w *Worker) reconcile(ctx context.Context, assigned map[string]workSpec) {
 		if !keep {
 			delete(w.jobs, key)
 			w.reportUnassigned(j)
+			w.stats.get(j.workItem).delivered.Store(nil) // if the task returns, it may have a newer mark, or be another connector's
 		}
 	}
 	for key, spec := range assigned {
