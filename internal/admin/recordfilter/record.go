@@ -33,6 +33,13 @@ func (f *field) with(step any) field {
 	return field{root: f.root, steps: append(slices.Clip(f.steps), step)}
 }
 
+func (f *field) firstName() (name string, ok bool) {
+	if len(f.steps) > 0 {
+		name, ok = f.steps[0].(string)
+	}
+	return name, ok
+}
+
 var plainName = regexp.MustCompile(`^[\pL_][\pL\d_]*$`)
 
 // String returns the field as an expression names it.
@@ -69,25 +76,40 @@ type record struct {
 type part struct {
 	readable.Value
 
-	object           readable.Object
-	isRead, isObject bool
+	object                      readable.Object
+	isRead, isScanned, isObject bool
 }
 
 // reset moves on to another record, and keeps the memory of the parts.
 func (r *record) reset(ctx context.Context, next *kgo.Record) {
-	r.Record, r.ctx, r.err, r.key.isRead, r.value.isRead = next, ctx, nil, false, false
+	r.Record, r.ctx, r.err = next, ctx, nil
+	r.key.isRead, r.key.isScanned, r.value.isRead, r.value.isScanned = false, false, false, false
 }
 
 func (r *record) read(to *part, p schemajson.Part) {
-	to.isRead, to.isObject = true, p.Header == nil && to.object.Scan(p.Data)
-	if to.isObject {
-		to.Value = readable.Value{Kind: readable.JSON, Text: p.Data}
-		return
-	}
 	var err error
 	if to.Value, err = r.reader.Read(r.ctx, p); err != nil && !errors.Is(r.err, unavailable.Err) {
 		r.err = err
 	}
+	to.isRead = true
+}
+
+// object returns the key or the value if its members can be had without reading all of it, or else nil.
+func (r *record) object(root string) *readable.Object {
+	to, partOf := &r.value, schemajson.Value
+	if root == "key" {
+		to, partOf = &r.key, schemajson.Key
+	} else if root != "value" {
+		return nil
+	}
+	if !to.isScanned && !to.isRead {
+		p := partOf(r.Record)
+		to.isScanned, to.isObject = true, p.Header == nil && r.reader.Scan(&to.object, p.Data)
+	}
+	if !to.isScanned || !to.isObject {
+		return nil
+	}
+	return &to.object
 }
 
 func (r *record) readKey() *readable.Value {
@@ -105,19 +127,17 @@ func (r *record) readValue() *readable.Value {
 }
 
 // lookUp returns a field as JSON, or nil if the record lacks it.
-func (r *record) lookUp(f *field) []byte {
-	text := r.root(f.root)
-	for i, step := range f.steps {
+func (r *record) lookUp(f *field) (text []byte) {
+	steps := f.steps
+	if name, ok := f.firstName(); ok && r.object(f.root) != nil {
+		text, steps = r.object(f.root).Member(name), steps[1:]
+	} else {
+		text = r.root(f.root)
+	}
+	for _, step := range steps {
 		switch step := step.(type) {
 		case string:
-			switch {
-			case i == 0 && f.root == "value" && r.value.isObject:
-				text = r.value.object.Member(step)
-			case i == 0 && f.root == "key" && r.key.isObject:
-				text = r.key.object.Member(step)
-			default:
-				text = readable.Member(text, step)
-			}
+			text = readable.Member(text, step)
 		case int:
 			elements := slices.Collect(readable.Elements(text))
 			text, _ = element(elements, step)

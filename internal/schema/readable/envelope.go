@@ -26,11 +26,8 @@ type envelopeSchema struct {
 
 // split returns the schema and the payload of Connect's JSON envelope. The schema may be nil.
 func (c *envelopeCache) split(text []byte) (schema *data.Schema, payload []byte, ok bool) {
-	if bytes.HasPrefix(text, []byte(connectjson.BeforeSchema)) && text[len(text)-1] == '}' {
-		e := c.find(func(e *envelopeSchema) bool { return bytes.HasPrefix(text, e.prefix) })
-		if e != nil && isJSON(text[len(e.prefix):len(text)-1]) {
-			return e.schema, bytes.TrimSpace(text[len(e.prefix) : len(text)-1]), true
-		}
+	if e, payload := c.findPrefix(text); e != nil && isJSON(payload) {
+		return e.schema, bytes.TrimSpace(payload), true
 	}
 	described, payload := envelopeParts(text)
 	if described == nil || payload == nil || !isJSON(text) {
@@ -47,6 +44,17 @@ func (c *envelopeCache) split(text []byte) (schema *data.Schema, payload []byte,
 	e := &envelopeSchema{text: prefix[len(connectjson.BeforeSchema):][:len(described)], prefix: prefix, schema: schema}
 	c.entries[c.added.Add(1)%uint32(len(c.entries))].Store(e)
 	return schema, payload, true
+}
+
+// findPrefix returns the known envelope that text begins with, and what is its payload if that is valid JSON.
+func (c *envelopeCache) findPrefix(text []byte) (e *envelopeSchema, payload []byte) {
+	if !bytes.HasPrefix(text, []byte(connectjson.BeforeSchema)) || text[len(text)-1] != '}' {
+		return nil, nil
+	}
+	if e = c.find(func(e *envelopeSchema) bool { return bytes.HasPrefix(text, e.prefix) }); e == nil {
+		return nil, nil
+	}
+	return e, text[len(e.prefix) : len(text)-1]
 }
 
 func (c *envelopeCache) find(is func(*envelopeSchema) bool) *envelopeSchema {

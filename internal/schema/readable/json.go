@@ -79,45 +79,6 @@ func Member(text []byte, name string) []byte {
 	return nil
 }
 
-// Object has the members of a plain JSON object. One pass checks its syntax and finds them, where [Reader.Read] and [Member] take one each.
-type Object struct{ members []member }
-
-type member struct{ name, value []byte }
-
-// Scan reports whether data is an object that [Reader.Read] returns unchanged. It may also return false for an unusual one.
-func (o *Object) Scan(data []byte) bool {
-	clear(o.members)
-	o.members = o.members[:0]
-	s := jsontext.Scanner{In: data}
-	if len(data) == 0 || data[0] != '{' || !s.Open('{') {
-		return false
-	}
-	for more := true; more; more = s.Token(',') {
-		s.Peek()
-		start := s.Pos
-		name, ok := s.Text()
-		if !ok || len(name) != s.Pos-start-2 || !s.Token(':') || len(o.members) == 0 && isEnvelopePart(name) {
-			return false
-		}
-		s.Peek()
-		if start = s.Pos; !s.Skip() {
-			return false
-		}
-		o.members = append(o.members, member{name, data[start:s.Pos]})
-	}
-	return s.Close('}') && s.Pos == len(data)
-}
-
-// Member returns the value of a member of the object that was scanned, or nil.
-func (o *Object) Member(name string) []byte {
-	for i := range o.members {
-		if string(o.members[i].name) == name {
-			return o.members[i].value
-		}
-	}
-	return nil
-}
-
 // Elements iterates over a JSON array. It yields nothing for other text.
 func Elements(text []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {

@@ -154,7 +154,7 @@ func FuzzRead(f *testing.F) {
 		shown(t, r, data, true)
 		v, _ := r.Read(t.Context(), schemajson.Part{Data: []byte(data)})
 		var o readable.Object
-		if o.Scan([]byte(data)) && (v.Kind != readable.JSON || string(v.Text) != data || !bytes.Equal(o.Member("op"), readable.Member(v.Text, "op"))) {
+		if r.Scan(&o, []byte(data)) && (v.Kind != readable.JSON || !bytes.Equal(o.Member("a"), readable.Member(v.Text, "a"))) {
 			t.Errorf("%q is scanned as an object, and read as %q", data, v.Text)
 		}
 		if view := v.View(9); view != nil && (len(view.Text) > 9 || !utf8.ValidString(view.Text)) {
