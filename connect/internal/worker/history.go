@@ -44,6 +44,7 @@ func (w *Worker) history(ctx context.Context, p workItem, config map[string]stri
 func pipelineID(masked map[string]string) string {
 	keys := catalog.MaskSuspects(masked)
 	delete(keys, "tasks.max")
+	delete(keys, "headers") // any HTTP header may hold a credential
 	for key, value := range keys {
 		if scheme, rest, isURL := strings.Cut(value, "://"); isURL {
 			rest, _, _ = strings.Cut(rest, "?")

@@ -88,7 +88,9 @@ func compare(a, b any) (order int, ok bool) {
 	}
 	textA, isTextA := a.(string)
 	textB, isTextB := b.(string)
-	return strings.Compare(textA, textB), isTextA && isTextB && isTimeA == isTimeB // a time in another notation would be ordered at random
+	// A time in another notation would be ordered at random. What has only the length of a month may be an id.
+	isDate := func(text string, isTime bool) bool { return isTime && len(text) != len("2006-01") }
+	return strings.Compare(textA, textB), isTextA && isTextB && isDate(textA, isTimeA) == isDate(textB, isTimeB)
 }
 
 // exactNumber returns the number in a string, or nil. It returns any other value as it is.

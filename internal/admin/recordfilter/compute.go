@@ -48,15 +48,21 @@ func additive(ofTimes, ofNumbers func(a, b any) any, joins bool) func(a, b any) 
 		if x, y := temporal(a, b), temporal(b, a); x != nil && y != nil {
 			return ofTimes(x, y)
 		}
-		textA, isTextA := a.(string)
-		if textB, ok := b.(string); ok && isTextA && joins && (numberOf(a) == nil || numberOf(b) == nil) {
-			if max(len(textA), len(textB)) > maxOperand {
-				return nil
-			}
-			return textA + textB
+		if joins && (numberOf(a) == nil || numberOf(b) == nil) {
+			return join(a, b)
 		}
 		return ofNumbers(a, b)
 	}
+}
+
+// join returns two strings as one, or nil.
+func join(a, b any) any {
+	textA, isTextA := a.(string)
+	textB, isTextB := b.(string)
+	if !isTextA || !isTextB || max(len(textA), len(textB)) > maxOperand {
+		return nil
+	}
+	return textA + textB
 }
 
 // temporal returns a time, a duration, or nil.
@@ -87,6 +93,8 @@ func numberOf(v any) any {
 		return v
 	case string:
 		return parseNumber(v, false)
+	case longNumber:
+		return parseNumber(string(v), false)
 	}
 	return nil
 }
@@ -120,7 +128,10 @@ func timeOfNumber(v any) (time.Time, bool) {
 		}
 		return sinceEpoch(int64(n)), true
 	case float64:
-		return time.UnixMicro(int64(math.Round(n * 1e6))), math.Abs(n) < 1e11
+		if math.Abs(n) >= 1e11 {
+			return sinceEpoch(int64(n)), math.Abs(n) < math.MaxInt64
+		}
+		return time.UnixMicro(int64(math.Round(n * 1e6))), true
 	}
 	return time.Time{}, false
 }

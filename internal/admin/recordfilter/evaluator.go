@@ -111,9 +111,16 @@ func (e *evaluator) patchOperator(n *ast.Node, b *ast.BinaryNode) {
 		e.call(n, func(a []any) any { return atMost(a[1], a[0]) && atMost(a[0], a[2]) }, b.Left, r.Left, r.Right)
 	} else if holds := comparison(b.Operator); holds != nil {
 		e.call(n, func(a []any) any { return holds(a[0], a[1]) }, b.Left, b.Right)
+	} else if b.Operator == "+" && (isStringCall(b.Left) || isStringCall(b.Right)) {
+		e.call(n, func(a []any) any { return join(a[0], a[1]) }, b.Left, b.Right)
 	} else if compute := operation(b.Operator); compute != nil {
 		e.call(n, func(a []any) any { return compute(a[0], a[1]) }, b.Left, b.Right)
 	}
+}
+
+func isStringCall(n ast.Node) bool {
+	f, ok := n.(*ast.BuiltinNode)
+	return ok && f.Name == "string"
 }
 
 func (e *evaluator) patchFunction(n *ast.Node, f *ast.BuiltinNode) {
