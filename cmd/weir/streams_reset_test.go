@@ -288,8 +288,10 @@ func TestResetRefusesOtherTypesOfGroups(t *testing.T) {
 	f := newStreamsFixture(t)
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("in", 0, 0, -1)
-	_, err := f.adm.AlterShareGroupOffsets(t.Context(), "queue", offsets)
-	must(t, err)
+	must(t, eventually(func() error { // the client does not retry this while the coordinator loads
+		_, err := f.adm.AlterShareGroupOffsets(t.Context(), "queue", offsets)
+		return err
+	}))
 	f.weir(1, "is a share group", "reset", "queue")
 
 	must(t, f.cl.ProduceSync(t.Context(), &kgo.Record{Topic: "in"}).FirstErr())
