@@ -88,7 +88,7 @@ func compare(a, b any) (order int, ok bool) {
 	}
 	textA, isTextA := a.(string)
 	textB, isTextB := b.(string)
-	// A time in another notation would be ordered at random. What has only the length of a month may be an id.
+	// A time in another notation would be ordered at random. A string as short as 2026-01 may be an id.
 	isDate := func(text string, isTime bool) bool { return isTime && len(text) != len("2006-01") }
 	return strings.Compare(textA, textB), isTextA && isTextB && isDate(textA, isTimeA) == isDate(textB, isTimeB)
 }

@@ -80,6 +80,7 @@ func parseNumber(text string, exact bool) any {
 	return parseFloat(text, exact && !hasExponent)
 }
 
+// parseFloat returns a [longNumber] if exact is set and a float64 would lose digits.
 func parseFloat(text string, exact bool) any {
 	const floatDigits, maxDigits = 15, 2000
 	switch f, err := strconv.ParseFloat(text, 64); {

@@ -83,8 +83,8 @@ func envelopeParts(text []byte) (schema, payload []byte) {
 	return schema, payload
 }
 
-// appendJSON appends valid JSON in which logical types are encoded as Connect's converter does. What does not fit its schema stays as it
-// is, since such a record is the one that a person looks for.
+// appendJSON appends valid JSON in which logical types are encoded as Connect's converter does. A value that does not fit its schema stays
+// as it is, since such a record is the one that a person looks for.
 func appendJSON(dst []byte, s *data.Schema, text []byte) []byte {
 	switch {
 	case s == nil || len(text) == 0:

@@ -70,7 +70,7 @@ func (c *CLI) Logger(level string) (*slog.Logger, error) {
 		return nil, Usagef("--log-level %s: want debug, info, warn or error", level)
 	}
 	opts := &slog.HandlerOptions{Level: l}
-	if file, ok := c.Err.(*os.File); ok && isTerminal(file) {
+	if IsTerminal(c.Err) {
 		return slog.New(slog.NewTextHandler(c.Err, opts)), nil
 	}
 	return slog.New(slog.NewJSONHandler(c.Err, opts)), nil

@@ -190,6 +190,7 @@ func (t *dataType) text(ctx context.Context, r *kgo.Record, p schemajson.Part) (
 	if t.advise != nil && p.HasSchema() {
 		if _, err := (&readable.Reader{}).Read(ctx, p); err != nil { // a number can begin like a schema id
 			t.advise()
+			t.advise = nil // it has been said, so later records need no look
 		}
 	}
 	if t.reader == nil {
