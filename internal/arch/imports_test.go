@@ -25,7 +25,7 @@ func repositoryRules() Rules {
 
 			// The layers within a component that must not reach up into the rest of it.
 			"broker/internal/commitlog": list("broker/internal/record"),
-			"broker/internal/partition": in("broker/internal/", "commitlog isr machine metadata producer record"),
+			"broker/internal/partition": append(list("internal/admin/extension"), in("broker/internal/", "commitlog isr machine metadata producer record")...),
 			"broker/internal/api": append(list("internal/admin/extension internal/security/acl"), in("broker/internal/",
 				"auth commitlog config/groupconfig coordinator fetchsession group isr machine metadata partition peer quota record share throttle txn wire")...),
 			"streams/internal/op":      list("streams/processor streams/serde statestore internal/schema/schemaformat streams/internal/fill streams/internal/grid streams/internal/timerqueue streams/internal/watermark"),
@@ -36,7 +36,9 @@ func repositoryRules() Rules {
 			// Shared code imports no component. Only the test harness starts a broker, and schema/data is the data model.
 			"internal/admin":       list("internal/kafka internal/redelivery/unavailable internal/schema internal/security/acl internal/streamsmeta"),
 			"internal/httpapi":     list("internal/kafka"),
-			"internal/kafka":       list("internal/security/oauthtoken"),
+			"internal/kafka":       list("internal/admin/extension internal/security/oauthtoken"),
+			"internal/logcopy":     list("internal/admin/extension internal/kafka"),
+			"internal/mirror":      list("internal/admin/extension internal/admin/mirrorstate internal/httpapi/ops internal/kafka internal/logcopy"),
 			"internal/redelivery":  list("internal/kafka"),
 			"internal/schema":      list("internal/httpapi/rest internal/kafka internal/redelivery/unavailable internal/security/oauthtoken schema/data"),
 			"internal/security":    list("internal/redelivery"),
@@ -51,7 +53,7 @@ func repositoryRules() Rules {
 			"internal/telemetry":   nil,
 
 			// Programs combine components.
-			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams internal/admin internal/security internal/streamsmeta " + clients),
+			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams internal/admin internal/mirror internal/security internal/streamsmeta " + clients),
 			"bench":    list("consumer registry/registrytest schema streams internal/httpapi/rest internal/kafka/benchclient"),
 			"examples": list("broker connect consumer deadletter delay schema statestore streams internal/testing/testcluster"),
 			"weirtest": list("connect delay registry/registrytest internal/testing/testcluster"),
@@ -72,7 +74,7 @@ func purePackages() (paths []string) {
 		"streams/":                           "processor serde internal/assign internal/fill internal/graph internal/grid internal/runtime/task internal/timerqueue internal/watermark",
 		"connect/":                           "internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",
-		"internal/": `admin/placement jsontext kafka/rendezvous kafka/topicname redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
+		"internal/": `admin/extension admin/placement jsontext kafka/rendezvous kafka/topicname redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
 			schema/connectjson schema/retype schema/schemaformat schema/schemaformat/avro schema/toast security/acl security/acl/role streamsmeta/topology`,
 		"": "bench/internal/page consumer/internal/flow deadletter/internal/index delay/internal/timeline registry/internal/subjects schema/data",
 	} {

@@ -19,6 +19,11 @@ func DescribeTopics(ctx context.Context, cl *kgo.Client, names []string) ([]kmsg
 }
 
 func metadata(ctx context.Context, cl *kgo.Client, names []string) (*kmsg.MetadataResponse, error) {
+	return metadataRequest(names).RequestWith(ctx, cl)
+}
+
+// metadataRequest asks for the named topics, or for all if names is nil.
+func metadataRequest(names []string) *kmsg.MetadataRequest {
 	req := kmsg.NewPtrMetadataRequest()
 	if names != nil {
 		req.Topics = make([]kmsg.MetadataRequestTopic, 0, len(names))
@@ -28,7 +33,7 @@ func metadata(ctx context.Context, cl *kgo.Client, names []string) (*kmsg.Metada
 		t.Topic = &name
 		req.Topics = append(req.Topics, t)
 	}
-	return req.RequestWith(ctx, cl)
+	return req
 }
 
 // ExistOnController returns the topics that exist, including those that a broker does not know yet: a busy cluster may

@@ -105,6 +105,19 @@ func Delay() []Description {
 	}
 }
 
+// Mirror returns the metrics of a process that runs mirrors.
+func Mirror() []Description {
+	return []Description{
+		declare("weir_mirror_lag_records", Gauge, "Offsets that the source is known to have and the target lacks.", "mirror", "topic"),
+		declare("weir_mirror_lag_seconds", Gauge, "Time since the target last had all that the source had. It also grows while the source is unreachable.", "mirror", "topic"),
+		declare("weir_mirror_stopped_partitions", Gauge, "Partitions that cannot go on, because the source has lost or replaced records.", "mirror", "topic"),
+		declare("weir_mirror_errors", Gauge, "Current errors of the mirror, topics with a problem, and partitions that are being retried.", "mirror"),
+		declare("weir_mirror_paused", Gauge, "1 while the mirror is paused.", "mirror"),
+		declare("weir_mirror_records_total", Counter, "Records appended to the target.", "mirror"),
+		declare("weir_mirror_bytes_total", Counter, "Bytes of record batches fetched from the source.", "mirror"),
+	}
+}
+
 // DeadLetters returns the metrics of the dead-letter service.
 func DeadLetters() []Description {
 	return []Description{
