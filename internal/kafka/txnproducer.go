@@ -109,7 +109,7 @@ func (p *TxnProducer) Send(ctx context.Context, records []*kgo.Record, oneByOne 
 			}
 			rejected[slices.Index(records, r)] = fmt.Errorf("topic %s: %w", r.Topic, err)
 		} else if failed == nil {
-			failed = &SendError{r.Topic, err}
+			failed = &SendError{r.Topic, ExplainReadOnly(err)}
 		}
 	}
 	for _, r := range records {
@@ -131,11 +131,12 @@ func (p *TxnProducer) Send(ctx context.Context, records []*kgo.Record, oneByOne 
 	return failed
 }
 
-// IsRecordRejected reports whether err means that the broker will always reject the record.
+// IsRecordRejected reports whether err means that the broker will always reject the record. POLICY_VIOLATION does not: a mirrored
+// topic returns it for all records until it is promoted.
 func IsRecordRejected(err error) bool {
 	for _, permanent := range []*kerr.Error{
 		kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.InvalidTopicException,
-		kerr.TopicAuthorizationFailed, kerr.PolicyViolation, kerr.UnsupportedForMessageFormat,
+		kerr.TopicAuthorizationFailed, kerr.UnsupportedForMessageFormat,
 	} {
 		if errors.Is(err, permanent) {
 			return true
