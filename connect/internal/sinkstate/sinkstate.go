@@ -2,7 +2,11 @@
 // The worker keeps the state in its offsets topic, and clears it when the connector's offsets are reset.
 package sinkstate
 
-import "context"
+import (
+	"context"
+
+	"github.com/weirstream/weir/internal/kafka"
+)
 
 // UserOffsets is a key that the worker sets when the first offsets of a connector come from a user. Such offsets
 // do not show that the connector has written anything.
@@ -21,6 +25,12 @@ type Store interface {
 // User is a sink that needs a [Store]. The worker calls UseState once, before the task reads any record.
 type User interface {
 	UseState(ctx context.Context, s Store) error
+}
+
+// LineageUser is a sink that must know from which logs a mirror has copied a topic. The worker calls UseLineage once, before the
+// task reads any record. The function may be called during a write, and returns the zero value for an unknown topic.
+type LineageUser interface {
+	UseLineage(describe func(ctx context.Context, topic string) (kafka.Lineage, error))
 }
 
 // Deduplicator is a sink that recognizes redelivered records by their offsets. A truncated log reuses offsets, so the worker

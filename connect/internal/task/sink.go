@@ -140,6 +140,9 @@ func (s *Sink) open(ctx context.Context) error {
 	s.sink, s.buffer = sink, nil
 	s.keeper, _ = sink.(plugin.Keeper)
 	s.deduplicator, _ = sink.(sinkstate.Deduplicator)
+	if user, ok := sink.(sinkstate.LineageUser); ok {
+		user.UseLineage(s.describeLineage)
+	}
 	if s.store, _ = sink.(LogStore); s.store == nil {
 		s.store = s.Logs
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
@@ -59,6 +60,9 @@ const (
 	recreated
 	otherCluster
 	beyondEnd
+	copied     // from a log that a mirror has copied up to the offset
+	beyondCopy // from a log that a mirror had not copied that far when it was promoted
+	unpromoted // from a log that a mirror is still copying
 )
 
 // classifyOffset compares an offset and its stored log id with the current log. An offset without a log id was written
@@ -80,6 +84,7 @@ func classifyOffset(offset int64, stored string, current kafka.LogID, end int64)
 // partitionLog is the current log id and offset range of an assigned partition.
 type partitionLog struct {
 	id         kafka.LogID
+	origin     extension.Origin
 	start, end int64
 }
 
@@ -153,7 +158,7 @@ func (s *Sink) describe(ctx context.Context, assigned offsets) (map[plugin.Place
 		return nil, nil
 	}
 	topics, adm := slices.Collect(maps.Keys(assigned)), kadm.NewClient(s.client())
-	ids, err := kafka.LogIDs(ctx, s.client(), topics)
+	lineages, err := kafka.Lineages(ctx, s.client(), topics)
 	if err != nil {
 		return nil, fmt.Errorf("describe the topics: %w", err)
 	}
@@ -163,14 +168,14 @@ func (s *Sink) describe(ctx context.Context, assigned offsets) (map[plugin.Place
 	ends, _ := adm.ListEndOffsets(ctx, topics...)
 	logs := map[plugin.Place]partitionLog{}
 	for topic, partitions := range assigned {
-		id, ok := ids[topic]
-		if was, known := s.logs[topic]; !ok || known && was != id {
+		lineage, ok := lineages[topic]
+		if was, known := s.logs[topic]; !ok || known && was != lineage.ID {
 			return nil, errRejoin
 		}
-		s.logs[topic] = id
+		s.logs[topic] = lineage.ID
 		for partition := range partitions {
 			tp := plugin.Place{Topic: topic, Partition: partition}
-			logs[tp] = partitionLog{id, listedOffset(starts, tp, 0), listedOffset(ends, tp, 1<<63-1)}
+			logs[tp] = partitionLog{lineage.ID, lineage.Origin, listedOffset(starts, tp, 0), listedOffset(ends, tp, 1<<63-1)}
 			delete(s.next, tp)
 			delete(s.outdated, tp)
 		}
@@ -193,16 +198,18 @@ func (s *Sink) resumeCommitted(tp plugin.Place, log partitionLog, committed offs
 	if offset < 0 {
 		return
 	}
-	switch classifyOffset(offset, s.committedLogs[tp], log.id, log.end) {
+	switch v, copyEnd := log.classifyCommitted(tp, offset, s.committedLogs[tp]); v {
+	case beyondCopy: // the mirror never commits such an offset, but another tool may
+		committed[tp.Topic][tp.Partition] = kgo.NewOffset().At(copyEnd)
 	case recreated, beyondEnd:
 		s.warnRecreated(tp, offset)
 		committed[tp.Topic][tp.Partition] = kgo.NewOffset().AtStart()
-	case sameLog:
+	case sameLog, copied:
 		if s.deduplicator != nil { // so that verify detects a truncation before the first batch too
 			s.next[tp] = offset
 		}
 		fallthrough
-	case otherCluster:
+	case otherCluster, unpromoted:
 		s.warnDeleted(tp, offset, log)
 	}
 }
@@ -220,6 +227,9 @@ func (s *Sink) resumeCommitted(tp plugin.Place, log partitionLog, committed offs
 // was re-created in between and has grown to 200 records. Offset 150 is in range, but resuming there would silently skip
 // 150 new records. The topic id differs, so the task starts at 0. If instead the ids match and the log ends before 150,
 // or the cluster id differs, the task cannot know which records the target already has. It fails, and the user decides.
+//
+// An offset of a log that a mirror has copied is valid up to the end of the copy. It gets the copy's id before the task writes
+// anything, so an offset with the source's id was never advanced here, and a crash in between changes nothing.
 //
 // Two alternatives were rejected. Using only the group's offsets leaves a window between the two commits, because no
 // transaction spans Kafka and the target; a crash in that window duplicates the batch. Storing bare offsets and relying
@@ -241,12 +251,18 @@ func (s *Sink) resumeFromTarget(ctx context.Context, logs map[plugin.Place]parti
 	changed, rejected := map[plugin.Place]string{}, error(nil)
 	for tp, log := range logs {
 		next, has := inTarget[tp]
-		v := sameLog
+		v, copyEnd := sameLog, int64(0)
 		if has {
-			v, s.next[tp] = classifyOffset(next, stored[tp], log.id, log.end), next
+			s.next[tp] = next
+			v, copyEnd = log.classify(tp, next, stored[tp])
 		}
 		switch v {
-		case sameLog:
+		case beyondCopy: // the stored id stays, so the offset is refused also when the log has grown past it
+			rejected = s.beyondCopyError(tp, next, copyEnd)
+		case unpromoted:
+			return fmt.Errorf("the target has offset %d for %s-%d of the source cluster: %w. Then restart the task",
+				next, tp.Topic, tp.Partition, log.lineage().CheckPromoted(tp.Topic))
+		case sameLog, copied:
 			changed[tp] = log.id.String()
 			if has {
 				s.warnDeleted(tp, next, log)

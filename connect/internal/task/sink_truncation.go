@@ -23,9 +23,9 @@ func (s *Sink) refuseTruncated(ctx context.Context, logs map[plugin.Place]partit
 	}
 	for tp, log := range logs {
 		offset := committed[tp.Topic][tp.Partition].EpochOffset().Offset
-		if marks[tp] == truncationMark(log.id) {
+		if log.isMarkedTruncated(marks[tp]) {
 			err = errors.Join(err, s.reusedOffsetsError(tp, s.deduplicator))
-		} else if classifyOffset(offset, s.committedLogs[tp], log.id, log.end) == beyondEnd {
+		} else if v, _ := log.classify(tp, offset, s.committedLogs[tp]); v == beyondEnd {
 			err = errors.Join(err, s.markTruncated(ctx, tp, offset))
 		}
 	}

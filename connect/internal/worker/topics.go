@@ -24,6 +24,9 @@ func (w *Worker) prepareTopics(ctx context.Context) error {
 		if _, err := w.create(ctx, w.cl, t); err != nil {
 			return err
 		}
+		if err := kafka.CheckPromoted(ctx, w.cl, t.Name); err != nil {
+			return err
+		}
 		configs, err := w.adm.DescribeTopicConfigs(ctx, t.Name)
 		if denied := (*kadm.AuthError)(nil); errors.As(err, &denied) {
 			w.log.Warn("the worker is not authorized to verify that its internal topic has cleanup.policy=compact", slog.String("topic", t.Name))

@@ -20,7 +20,31 @@ type numbering struct {
 	cluster cluster
 	index   string
 	current map[plugin.Place]numberedLog
-	replays map[plugin.Place][]numberedLog // valid during one Write, since other tasks add logs
+	replays map[plugin.Place]replayHistory // valid during one Write, since other tasks add logs
+
+	describe func(ctx context.Context, topic string) (kafka.Lineage, error) // nil outside of a worker
+}
+
+// replayHistory has the logs from which the dead letters of a partition may come, oldest first.
+type replayHistory struct {
+	logs    []numberedLog
+	lineage kafka.Lineage
+}
+
+// relate says what the record at an offset of a log is in the current one.
+func (h replayHistory) relate(l numberedLog, p plugin.Place, offset int64) kafka.Relation {
+	r, _ := h.lineage.Relate(kafka.ParseLogID(l.Log), p.Partition, offset+1)
+	return r
+}
+
+// candidates leaves out the mirrored copies that the sink began to read after an offset. A dead letter from before the move is
+// then ordered among the records of its own log, and loses against all that were written since.
+func (h replayHistory) candidates(p plugin.Place, offset int64) []numberedLog {
+	logs := h.logs
+	for n := len(logs); n > 1 && offset < logs[n-1].FirstOffset && h.relate(logs[n-2], p, offset) == kafka.Copied; n-- {
+		logs = logs[:n-1]
+	}
+	return logs
 }
 
 type numberedLog struct {
@@ -65,30 +89,50 @@ func (n *numbering) of(ctx context.Context, r *plugin.Record) (int64, error) {
 // next records look like duplicates.
 func (n *numbering) ofReplay(ctx context.Context, r *plugin.Record) (int64, error) {
 	p := plugin.Place{Topic: r.Origin.SourceTopic, Partition: r.Partition}
-	logs, ok := n.replays[p]
+	h, ok := n.replays[p]
 	if !ok {
-		h, err := n.read(ctx, p)
-		if err != nil {
-			return 0, n.explain(err)
+		var err error
+		if h, err = n.readForReplays(ctx, p, kafka.ParseLogID(r.Origin.Log).Cluster); err != nil {
+			return 0, err
 		}
-		// Another Kafka cluster may write a topic of the same name to this server.
-		logs = h.Source.Logs
-		cluster := kafka.ParseLogID(r.Origin.Log).Cluster
-		for len(logs) > 0 && kafka.ParseLogID(logs[len(logs)-1].Log).Cluster != cluster {
-			logs = logs[:len(logs)-1]
-		}
-		n.replays[p] = logs
+		n.replays[p] = h
 	}
+	logs := h.candidates(p, r.Offset)
 	if len(logs) == 0 { // nothing was written from the partition yet, so its next record must win
 		return 0, nil
 	}
 	latest := logs[len(logs)-1]
 	// An earlier log has no number if all of its records failed. Its offsets do harm only from the first written one on.
 	outOfOrder := r.Offset >= latest.FirstOffset && r.Time.UnixMilli() < latest.FirstTime
-	if outOfOrder || len(logs) > 1 && r.Time.Before(latest.Since) {
+	first := len(logs) - 1 // a mirror's copy continues its source
+	for first > 0 && h.relate(logs[first-1], p, 0) != kafka.Unrelated {
+		first--
+	}
+	if outOfOrder || first > 0 && r.Time.Before(logs[first].Since) {
 		return 0, errReplayOfUnknownLog
 	}
 	return latest.Number, nil
+}
+
+func (n *numbering) readForReplays(ctx context.Context, p plugin.Place, cluster string) (h replayHistory, err error) {
+	stored, err := n.read(ctx, p)
+	if err != nil {
+		return h, n.explain(err)
+	}
+	if n.describe != nil {
+		if h.lineage, err = n.describe(ctx, p.Topic); err != nil {
+			return h, fmt.Errorf("describe topic %s: %w", p.Topic, err)
+		}
+	}
+	// Another Kafka cluster may write a topic of the same name to this server.
+	isForeign := func(l numberedLog) bool {
+		return kafka.ParseLogID(l.Log).Cluster != cluster && h.relate(l, p, 0) == kafka.Unrelated
+	}
+	h.logs = stored.Source.Logs
+	for len(h.logs) > 0 && isForeign(h.logs[len(h.logs)-1]) {
+		h.logs = h.logs[:len(h.logs)-1]
+	}
+	return h, nil
 }
 
 func (n *numbering) explain(err error) error {

@@ -8,6 +8,7 @@ import (
 	"github.com/weirstream/weir/connect/connectors/internal/notes"
 	"github.com/weirstream/weir/connect/internal/sinkstate"
 	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 // action is one item of a bulk request.
@@ -77,7 +78,7 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 		claims: sinkstate.Claims{Subscribed: sinkstate.Subscription(t.Config.List("topics"), t.Config.String("topics.regex"))},
 		numbers: numbering{
 			cluster: cl, index: t.Config.String("external.version.index"),
-			current: map[plugin.Place]numberedLog{}, replays: map[plugin.Place][]numberedLog{},
+			current: map[plugin.Place]numberedLog{}, replays: map[plugin.Place]replayHistory{},
 		},
 	}, nil
 }
@@ -86,6 +87,11 @@ func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
 func (s *sink) UseState(_ context.Context, state sinkstate.Store) error {
 	s.state, s.claims.Store = state, state
 	return nil
+}
+
+// UseLineage implements [sinkstate.LineageUser].
+func (s *sink) UseLineage(describe func(context.Context, string) (kafka.Lineage, error)) {
+	s.numbers.describe = describe
 }
 
 // Write implements [plugin.Sink].

@@ -217,7 +217,13 @@ func (r *topicReader) assign(ctx context.Context, cl *kgo.Client, id string, par
 	if r.at.id != id {
 		at := topicPosition{id: id, next: map[int32]int64{}}
 		if r.at.id != "" {
-			r.log.Warn("the signal topic was re-created or changed; reading it from the start")
+			lineages, err := kafka.Lineages(ctx, cl, []string{r.topic})
+			if err != nil {
+				return err
+			}
+			if err := r.carryOver(lineages, at.next); err != nil {
+				return err
+			}
 		} else if strings.EqualFold(r.config.String("signal.consumer.auto.offset.reset"), "latest") {
 			ends, err := kadm.NewClient(cl).ListEndOffsets(ctx, r.topic)
 			if err = cmp.Or(err, ends.Error()); err != nil {
@@ -235,6 +241,28 @@ func (r *topicReader) assign(ctx context.Context, cl *kgo.Client, id string, par
 		}
 	}
 	cl.AddConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from})
+	return nil
+}
+
+// carryOver adds to next the offsets that still apply, now that the topic has another id. That is the case in a mirror's copy, up to
+// the end of the copy: later offsets have new signals.
+func (r *topicReader) carryOver(lineages map[string]kafka.Lineage, next map[int32]int64) error {
+	lineage, known := lineages[r.topic]
+	if !known {
+		return kerr.UnknownTopicOrPartition
+	}
+	stored := kafka.LogID{Topic: r.at.id}
+	switch relation, _ := lineage.Relate(stored, 0, 0); relation {
+	case kafka.Unpromoted:
+		return lineage.CheckPromoted(r.topic)
+	case kafka.Copied, kafka.BeyondCopy:
+		for partition, offset := range r.at.next {
+			_, end := lineage.Relate(stored, partition, offset)
+			next[partition] = min(offset, end)
+		}
+	case kafka.Unrelated, kafka.SameLog:
+		r.log.Warn("the signal topic was re-created or changed; reading it from the start")
+	}
 	return nil
 }
 

@@ -1,0 +1,59 @@
+package task
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+func (l partitionLog) lineage() kafka.Lineage { return kafka.Lineage{ID: l.id, Origin: l.origin} }
+
+// classify is [classifyOffset] for a log that may be a mirror's copy. For beyondCopy, it also returns the end of the copy.
+func (l partitionLog) classify(tp plugin.Place, offset int64, stored string) (v offsetValidity, copyEnd int64) {
+	relation, end := l.lineage().Relate(kafka.ParseLogID(stored), tp.Partition, offset)
+	switch {
+	case relation == kafka.Unpromoted:
+		return unpromoted, 0
+	case relation == kafka.BeyondCopy:
+		return beyondCopy, end
+	case relation == kafka.Copied && offset > l.end: // the copy was truncated after its promotion
+		return beyondEnd, 0
+	case relation == kafka.Copied:
+		return copied, 0
+	}
+	return classifyOffset(offset, stored, l.id, l.end), 0
+}
+
+// classifyCommitted is classify for a group offset. A mirror does not translate offsets, so one with another topic id of its
+// source cluster belongs to a topic that was deleted there.
+func (l partitionLog) classifyCommitted(tp plugin.Place, offset int64, stored string) (v offsetValidity, copyEnd int64) {
+	v, copyEnd = l.classify(tp, offset, stored)
+	isSource := func(s extension.Source) bool { return s.Cluster == kafka.ParseLogID(stored).Cluster }
+	if v == otherCluster && slices.ContainsFunc(l.origin.Sources, isSource) {
+		return recreated, 0
+	}
+	return v, copyEnd
+}
+
+// isMarkedTruncated reports whether mark is the [truncationMark] of the log, or of one that it was copied from.
+func (l partitionLog) isMarkedTruncated(mark string) bool {
+	return mark == truncationMark(l.id) || slices.ContainsFunc(l.origin.Sources, func(s extension.Source) bool {
+		return mark == truncationMark(kafka.LogID{Cluster: s.Cluster, Topic: s.Topic})
+	})
+}
+
+func (s *Sink) beyondCopyError(tp plugin.Place, next, end int64) error {
+	return fmt.Errorf("the target has offset %d for %s-%d, but the mirror had copied that partition only up to offset %d at the failover: "+
+		"the target has records that this cluster lacks, and their offsets now hold other records. To keep them, continue at offset %[4]d: "+
+		"%s", next, tp.Topic, tp.Partition, end, s.recoveryAdvice())
+}
+
+// describeLineage is the function for a sinkstate.LineageUser.
+func (s *Sink) describeLineage(ctx context.Context, topic string) (kafka.Lineage, error) {
+	lineages, err := kafka.Lineages(ctx, s.client(), []string{topic})
+	return lineages[topic], err
+}
