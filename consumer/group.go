@@ -89,13 +89,19 @@ func (s *session) forceRejoin(ctx context.Context, member string) {
 }
 
 // onOffsetsFetched restores the committed offsets and metadata of newly assigned partitions.
-func (s *session) onOffsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
+func (s *session) onOffsetsFetched(ctx context.Context, cl *kgo.Client, resp *kmsg.OffsetFetchResponse) error {
+	lineages, err := s.lineages(ctx, cl, resp)
+	if err != nil {
+		return err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.advance(time.Now())
 	for _, g := range resp.Groups {
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
+				tp := flow.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+				s.flow.SetCopiedEnds(tp, copiedEnds(lineages[t.Topic], p.Partition))
 				if p.Offset < 0 || p.ErrorCode != 0 {
 					continue
 				}
@@ -103,7 +109,7 @@ func (s *session) onOffsetsFetched(_ context.Context, _ *kgo.Client, resp *kmsg.
 				if p.Metadata != nil {
 					metadata = *p.Metadata
 				}
-				s.flow.Restore(flow.TopicPartition{Topic: t.Topic, Partition: p.Partition}, p.Offset, metadata)
+				s.flow.Restore(tp, p.Offset, metadata)
 			}
 		}
 	}

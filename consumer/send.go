@@ -87,7 +87,7 @@ func (s *session) resend(it *flow.Item, err error) {
 		case s.lifetime.Err() != nil:
 			return
 		case isFatalDelivery(it, err):
-			s.abort(it, err)
+			s.abort(it, kafka.ExplainReadOnly(err))
 			return
 		}
 		err = s.sendOneByOne(it.History.Outputs)

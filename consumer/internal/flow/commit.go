@@ -104,7 +104,7 @@ func (b *commitBuilder) build() Commit {
 			}
 		}
 	}
-	m := metadata{spans: b.spans, unproven: len(b.f.guard.unproven), halvings: b.f.halvings}
+	m := metadata{spans: b.spans, unproven: len(b.f.guard.unproven), halvings: b.f.halvings, moves: p.movesAt(b.next)}
 	if p.stale == 0 {
 		m.failures = b.f.failures(p, b.next)
 	}

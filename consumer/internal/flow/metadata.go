@@ -3,6 +3,8 @@ package flow
 import (
 	"encoding/base64"
 	"encoding/binary"
+	"math"
+	"slices"
 	"strings"
 )
 
@@ -22,6 +24,7 @@ type metadata struct {
 	failures []failure
 	unproven int // consecutive dead letters without evidence
 	halvings int // how many times the space for failures is halved
+	moves    int // see [metadata.clip]; encoded as an empty span at a distance of movesGap+moves
 }
 
 const (
@@ -34,6 +37,7 @@ const (
 	// maxRaw is how many bytes fit into 4 KiB as base64, with some slack.
 	maxRaw = 3000
 
+	movesGap     = 1 << 37
 	extensionGap = 1 << 39
 	chunkBits    = 40
 	chunkSize    = 7 // maximum size of an empty span in bytes
@@ -61,11 +65,15 @@ func (m metadata) encode(next int64) string {
 		put(uint64(s.from-next), uint64(s.to-s.from))
 		next = s.to
 	}
+	hasFailures := len(m.failures) > 0 || m.unproven > 0
+	if m.moves > 0 && (len(m.spans) > 0 || hasFailures) {
+		put(movesGap+uint64(m.moves), 0)
+	}
 	prefix, chunks := noSpansPrefix, (maxRaw-len(raw))/chunkSize-1
 	if len(m.spans) > 0 {
 		prefix, chunks = spansPrefix, min(chunks, maxSharedChunks)
 	}
-	if len(m.failures) > 0 || m.unproven > 0 {
+	if hasFailures {
 		r := bitReader{rest: encodeFailures(m.unproven, m.failures, (chunks>>m.halvings)*chunkBits)}
 		if len(r.rest) > 0 {
 			put(extensionGap, 0)
@@ -100,6 +108,8 @@ func decode(next int64, text string) (m metadata) {
 			extension.put(open-1, chunkBits)
 		case done == 0 && open >= extensionGap/2: // the gap shrinks while 21819a6 owns the partition
 			extended = true
+		case done == 0 && open >= movesGap/2:
+			m.moves = int(min(max(open, movesGap)-movesGap, math.MaxInt16))
 		default:
 			s := span{next + int64(open), next + int64(open) + int64(done)}
 			m.spans, next = append(m.spans, s), s.to
@@ -107,6 +117,50 @@ func decode(next int64, text string) (m metadata) {
 	}
 	m.unproven, m.failures = decodeFailures(extension)
 	return m
+}
+
+// clip removes what the commit of offset next says about records that a mirror has not copied. ends has the end of the copy for
+// each move of the topic to another cluster.
+//
+// For example, the source's commit is 10 with the finished span [12, 15), and a failover ends the copy at 13. Offsets 13 and 14
+// get new records, which must not be skipped. But the same commit is correct if it was made after the failover, so commits count
+// the moves that they have followed. That is needed only while the offset is within the copy.
+func (m *metadata) clip(next int64, ends []int64) {
+	for _, end := range ends[min(m.moves, len(ends)):] {
+		if next > end { // the mirror does not commit beyond the copy, so the commit is from a later cluster
+			continue
+		}
+		if end == UnknownEnd {
+			end = next
+		}
+		for i := range m.spans {
+			m.spans[i].to = min(m.spans[i].to, end)
+		}
+		for i := range m.failures {
+			m.failures[i].to = min(m.failures[i].to, end)
+		}
+		m.spans = slices.DeleteFunc(m.spans, func(s span) bool { return s.from >= s.to })
+		m.failures = slices.DeleteFunc(m.failures, func(f failure) bool { return f.from >= f.to })
+		return
+	}
+}
+
+// UnknownEnd is the end of a copy that is still being mirrored.
+const UnknownEnd = math.MaxInt64
+
+// SetCopiedEnds tells a partition where its copy ends for each move of the topic, oldest first. Call it before [Flow.Restore].
+func (f *Flow) SetCopiedEnds(tp TopicPartition, ends []int64) {
+	if p := f.partitions[tp]; p != nil {
+		p.copiedEnds = ends
+	}
+}
+
+// movesAt returns [metadata.moves] for a commit of offset next.
+func (p *PartitionState) movesAt(next int64) int {
+	if n := len(p.copiedEnds); n > 0 && next <= p.copiedEnds[n-1] {
+		return n
+	}
+	return 0
 }
 
 // skips reports whether a previous owner already finished a fetched offset. Offsets must be passed in order.

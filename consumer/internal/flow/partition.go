@@ -43,6 +43,8 @@ type PartitionState struct {
 	maxTaken   int64  // highest offset that was taken
 	maxAllowed int64  // highest offset that may be taken
 
+	copiedEnds []int64 // see [Flow.SetCopiedEnds]
+
 	paused               bool
 	lowRecords, lowBytes int // the thresholds at which fetching resumes
 	dropped              bool
