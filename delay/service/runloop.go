@@ -134,14 +134,14 @@ func (s *Service) describe(ctx context.Context, list []delayformat.Tier) (*plan,
 	for _, t := range list {
 		names = append(names, t.Topic)
 	}
-	topics, err := kafka.DescribeTopics(ctx, s.cl, names)
+	resp, err := kafka.MetadataWithOrigins(ctx, s.cl, names)
 	if err != nil {
 		return nil, nil, fmt.Errorf("describe the tiers: %w", err)
 	}
-	found := map[string]*kmsg.MetadataResponseTopic{}
+	found, numbers := map[string]*kmsg.MetadataResponseTopic{}, map[string]uint32{}
 	var listID [16]byte
-	for i := range topics {
-		d := &topics[i]
+	for i := range resp.Topics {
+		d := &resp.Topics[i]
 		if d.Topic == nil || d.ErrorCode == kerr.UnknownTopicOrPartition.Code {
 			continue
 		}
@@ -152,12 +152,16 @@ func (s *Service) describe(ctx context.Context, list []delayformat.Tier) (*plan,
 		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
 			return nil, nil, fmt.Errorf("topic %s: %w", *d.Topic, err)
 		}
-		found[*d.Topic] = d
+		lineage, err := kafka.LineageOf(resp, d)
+		if err != nil {
+			return nil, nil, err
+		}
+		found[*d.Topic], numbers[*d.Topic] = d, owner.Number(*d.Topic, lineage)
 	}
 	if found[delayformat.CommandTopic] == nil {
 		return nil, nil, errNoCommands
 	}
-	p := &plan{commands: owner.Number(delayformat.CommandTopic, found[delayformat.CommandTopic].TopicID), listID: listID}
+	p := &plan{commands: numbers[delayformat.CommandTopic], listID: listID}
 	for _, t := range list {
 		d := found[t.Topic]
 		if d == nil {
@@ -168,7 +172,7 @@ func (s *Service) describe(ctx context.Context, list []delayformat.Tier) (*plan,
 			if n == len(p.logs) {
 				p.logs = append(p.logs, nil)
 			}
-			p.logs[n] = append(p.logs[n], owner.Log{Tier: t, Number: owner.Number(t.Topic, d.TopicID)})
+			p.logs[n] = append(p.logs[n], owner.Log{Tier: t, Number: numbers[t.Topic]})
 		}
 	}
 	return p, found[delayformat.StateTopic], nil

@@ -1,7 +1,6 @@
 package owner
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,7 +66,8 @@ func (o *Owner) open(ctx context.Context) error {
 		return err
 	}
 	o.adm = kadm.NewClient(o.cl)
-	if err := o.checkCommands(ctx); err != nil {
+	copies, err := o.describeCopies(ctx)
+	if err != nil {
 		return err
 	}
 	o.targets.cl, o.targets.known = o.cl, map[string]target{}
@@ -75,7 +75,7 @@ func (o *Owner) open(ctx context.Context) error {
 		return err
 	}
 	started := o.Clock.Now()
-	if err := o.catchUp(ctx); err != nil {
+	if err := o.catchUp(ctx, copies); err != nil {
 		return err
 	}
 	o.Counts.Rebuild.Store(int64(o.Clock.Now().Sub(started)))
@@ -84,19 +84,6 @@ func (o *Owner) open(ctx context.Context) error {
 		from[l.Tier.Topic] = map[int32]kgo.Offset{o.Partition: kgo.NewOffset().At(o.tl.Next(l.Number))}
 	}
 	o.cl.AddConsumePartitions(from)
-	return nil
-}
-
-// checkCommands returns an error if the command topic was created again since the service made its plan. The owner would keep
-// its offset under the old topic's number, and the next one would apply the same commands again.
-func (o *Owner) checkCommands(ctx context.Context) error {
-	found, err := o.adm.ListTopicsWithInternal(ctx, delayformat.CommandTopic)
-	if err = cmp.Or(err, found.Error()); err != nil {
-		return fmt.Errorf("describe topic %s: %w", delayformat.CommandTopic, err)
-	}
-	if Number(delayformat.CommandTopic, found[delayformat.CommandTopic].ID) != o.Commands {
-		return fmt.Errorf("topic %s was created again; the partition is stopped until the service detects the change", delayformat.CommandTopic)
-	}
 	return nil
 }
 
@@ -128,7 +115,10 @@ func (o *Owner) openIndex() error {
 }
 
 // catchUp brings the index up to date with the commits of earlier owners.
-func (o *Owner) catchUp(ctx context.Context) error {
+func (o *Owner) catchUp(ctx context.Context, copies logCopies) error {
+	if err := o.tl.UseCopy(copies.id); err != nil {
+		return err
+	}
 	err := o.restoreState(ctx)
 	if errors.Is(err, timeline.ErrStaleIndex) {
 		o.Log.Info("rebuilding a stale index", slog.Int("partition", int(o.Partition)))
@@ -140,6 +130,9 @@ func (o *Owner) catchUp(ctx context.Context) error {
 		return err
 	}
 	if err := o.checkUnlisted(ctx); err != nil { // before the last Replay below, which would skip the records of such a tier
+		return err
+	}
+	if err := o.adopt(ctx, copies); err != nil {
 		return err
 	}
 	topics := make([]string, len(o.Logs))

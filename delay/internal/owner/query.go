@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/delay/internal/timeline"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/redelivery/delayformat"
 )
 
@@ -180,8 +181,10 @@ func preview(b []byte) string {
 	return strings.ToValidUTF8(string(b), "\uFFFD")
 }
 
-// Number derives a log number from a topic ID. Kafka before 2.8 has no topic IDs, so the name is hashed instead.
-func Number(topic string, id [16]byte) uint32 {
+// Number derives a log number from a topic ID. Kafka before 2.8 has no topic IDs, so the name is hashed instead. A mirrored copy
+// has the number of its source, because the numbers are part of the order that decides which records count as sent.
+func Number(topic string, l kafka.Lineage) uint32 {
+	id := l.FirstTopicID()
 	if id == ([16]byte{}) {
 		id = timeline.NewID(topic)
 	}

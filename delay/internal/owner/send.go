@@ -216,6 +216,11 @@ func (o *Owner) send(ctx context.Context, all []*delivery, others []*kgo.Record)
 	if err == nil {
 		return false, o.producers.commit(ctx)
 	}
+	if topic, ok := readOnlyTarget(err, all); ok {
+		o.Counts.Aborts.Add(1)
+		o.awaitPromotion(all, topic, err)
+		return true, o.producers.current.Abort(ctx)
+	}
 	var rejected kafka.RejectedError
 	if !errors.As(err, &rejected) {
 		o.targets.recordFailure(err)

@@ -37,24 +37,28 @@ func (o *Owner) checkUnlisted(ctx context.Context) error {
 		return nil
 	}
 	slices.Sort(names)
-	topics, err := kafka.DescribeTopics(ctx, o.cl, names)
+	resp, err := kafka.MetadataWithOrigins(ctx, o.cl, names)
 	if err != nil {
 		return fmt.Errorf("check whether the tiers %v were deleted: %w", names, err)
 	}
 	var errs []error
 	for _, name := range names {
-		errs = append(errs, checkDeleted(topics, name, absent[name], o.Partition))
+		errs = append(errs, checkDeleted(resp, name, absent[name], o.Partition))
 	}
 	return errors.Join(errs...)
 }
 
 // checkDeleted returns nil only if the metadata shows that a partition no longer exists under any of the log numbers.
-func checkDeleted(topics []kmsg.MetadataResponseTopic, name string, numbers []uint32, partition int32) error {
-	i := slices.IndexFunc(topics, func(t kmsg.MetadataResponseTopic) bool { return t.Topic != nil && *t.Topic == name })
+func checkDeleted(resp *kmsg.MetadataResponse, name string, numbers []uint32, partition int32) error {
+	i := slices.IndexFunc(resp.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.Topic != nil && *t.Topic == name })
 	if i < 0 {
 		return fmt.Errorf("check whether tier %s was deleted: the metadata response does not include it", name)
 	}
-	t := &topics[i]
+	t := &resp.Topics[i]
+	lineage, err := kafka.LineageOf(resp, t)
+	if err != nil {
+		return err
+	}
 	switch err := kerr.ErrorForCode(t.ErrorCode); {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return nil
@@ -62,7 +66,7 @@ func checkDeleted(topics []kmsg.MetadataResponseTopic, name string, numbers []ui
 		return fmt.Errorf("check whether tier %s was deleted: grant the service the Describe ACL on that topic: %w", name, err)
 	case err != nil:
 		return fmt.Errorf("check whether tier %s was deleted: %w", name, err)
-	case !slices.Contains(numbers, Number(name, t.TopicID)):
+	case !slices.Contains(numbers, Number(name, lineage)):
 		return nil // re-created
 	case t.TopicID == [16]byte{} && int(partition) >= len(t.Partitions):
 		return nil // re-created with fewer partitions, on a cluster without topic ids

@@ -5,11 +5,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/kafka"
 )
 
 // TestOnlyMetadataProvesThatATierWasDeleted checks that errors and incomplete responses do not count as a deletion.
 func TestOnlyMetadataProvesThatATierWasDeleted(t *testing.T) {
 	name, id := "delay-5min", [16]byte{1}
+	number := Number(name, kafka.Lineage{ID: kafka.LogID{Topic: kafka.TopicID(id)}})
 	for _, c := range []struct {
 		name    string
 		topic   kmsg.MetadataResponseTopic
@@ -22,7 +25,7 @@ func TestOnlyMetadataProvesThatATierWasDeleted(t *testing.T) {
 		{"no leader", kmsg.MetadataResponseTopic{Topic: &name, ErrorCode: kerr.LeaderNotAvailable.Code}, false},
 		{"omitted", kmsg.MetadataResponseTopic{}, false},
 	} {
-		err := checkDeleted([]kmsg.MetadataResponseTopic{c.topic}, name, []uint32{Number(name, id)}, 0)
+		err := checkDeleted(&kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{c.topic}}, name, []uint32{number}, 0)
 		if (err == nil) != c.deleted {
 			t.Errorf("%s: got %v, want deleted=%t", c.name, err, c.deleted)
 		}

@@ -50,9 +50,7 @@ func (s *Step) restoreOverride(at recordPos, n *Override) error {
 	case old == nil:
 		k = n.originalKey()
 	case old.Outcome != Pending:
-		if n == nil {
-			s.batch.Delete(keyRow(doneRows, old.originalKey()))
-		}
+		s.batch.Delete(keyRow(doneRows, old.originalKey())) // after a failover, n may belong to another record
 		return nil
 	default:
 		k = old.key()

@@ -49,6 +49,8 @@ type position struct {
 	Next      map[uint32]Log `json:"next"`  // the read position in each log, committed or not
 	State     int64          `json:"state"` // the read position in the state topic
 	Time      int64          `json:"time"`  // time of the last change
+
+	Copy string `json:"copy,omitempty"` // see [Timeline.UseCopy]
 }
 
 // Progress is the committed position of a timeline, from which the next owner resumes.
@@ -60,6 +62,8 @@ type Progress struct {
 	// Claimed is set once the ids of all pending records have been claimed. A version without claims drops the field
 	// when it writes the progress, which makes its successor claim them again.
 	Claimed bool `json:"claimed,omitempty"`
+	// Moves counts, for each log, the promotions of a mirror that the progress takes into account. See [Timeline.Adopt].
+	Moves map[uint32]int `json:"moves,omitempty"`
 }
 
 // Log is the read position in a log.
@@ -194,6 +198,7 @@ func (t *Timeline) Wipe() error {
 	if err != nil {
 		return err
 	}
+	empty.at.Copy = t.at.Copy
 	*t = *empty
 	return nil
 }
