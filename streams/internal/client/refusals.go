@@ -79,14 +79,15 @@ func (r refusal) KafkaCode() int16 { return r.code }
 func (r refusal) Unwrap() error { return r.error }
 
 // asRefusal wraps err in runtime.ErrRefused if it permanently rejects a record, and reports whether it does. A missing ACL
-// is not the fault of a record: the error handler would skip or dead-letter all output until the ACL is back.
+// is not the fault of a record: the error handler would skip or dead-letter all output until the ACL is back. Neither is
+// the POLICY_VIOLATION of a mirrored topic.
 func asRefusal(topic string, err error) (refused error, ok bool) {
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		topic = "topic " + topic + ", which does not exist; create it"
 	}
 	for _, fatal := range []*kerr.Error{
 		kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.InvalidTopicException,
-		kerr.UnknownTopicOrPartition, kerr.PolicyViolation, kerr.UnsupportedForMessageFormat,
+		kerr.UnknownTopicOrPartition, kerr.UnsupportedForMessageFormat,
 	} {
 		if errors.Is(err, fatal) {
 			return fmt.Errorf("%w by %s: %w", runtime.ErrRefused, topic, refusal{err, fatal.Code}), true

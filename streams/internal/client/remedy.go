@@ -22,6 +22,8 @@ func remedyFor(err error) string {
 	case kerr.TopicAuthorizationFailed.Code, kerr.GroupAuthorizationFailed.Code, kerr.TransactionalIDAuthorizationFailed.Code:
 		return "grant the application's user access to its sources and outputs, " +
 			"and to the topics, the group and the transactional ids that begin with the application id"
+	case kerr.PolicyViolation.Code:
+		return "if the topic is mirrored from another cluster, it is read-only: run weir mirror promote, and start the application again"
 	case kerr.SaslAuthenticationFailed.Code, kerr.UnsupportedSaslMechanism.Code, kerr.IllegalSaslState.Code:
 		return "check security.protocol and the sasl.* keys of ClientProperties"
 	case kerr.InconsistentGroupProtocol.Code:

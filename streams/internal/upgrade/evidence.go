@@ -39,7 +39,7 @@ func (g *Guard) hasEvidence(ctx context.Context, evidence topology.Evidence, e *
 
 // topicState is what the cluster has under a topic's name.
 type topicState struct {
-	id      string          // empty if the topic does not exist
+	id      string          // the same in all mirrored copies, because marks are named after it; empty if the topic does not exist
 	ends    map[int32]int64 // by partition
 	written bool            // it has ever had a record, or the user may not find out
 }
@@ -50,16 +50,20 @@ func (g *Guard) describe(ctx context.Context, names []string) (map[string]topicS
 	if len(names) == 0 {
 		return states, nil
 	}
-	found, err := kafka.DescribeTopics(ctx, g.app.Client, slices.Compact(slices.Sorted(slices.Values(names))))
+	resp, err := kafka.MetadataWithOrigins(ctx, g.app.Client, slices.Compact(slices.Sorted(slices.Values(names))))
 	if err != nil {
 		return nil, fmt.Errorf("describe topics: %w", err)
 	}
 	var existing []string
-	for i := range found {
-		switch t := &found[i]; {
+	for i := range resp.Topics {
+		switch t := &resp.Topics[i]; {
 		case t.Topic == nil:
 		case kafka.Exists(t):
-			states[*t.Topic], existing = topicState{id: fmt.Sprintf("%x", t.TopicID), ends: map[int32]int64{}}, append(existing, *t.Topic)
+			lineage, err := kafka.LineageOf(resp, t)
+			if err != nil {
+				return nil, err
+			}
+			states[*t.Topic], existing = topicState{id: fmt.Sprintf("%x", lineage.FirstTopicID()), ends: map[int32]int64{}}, append(existing, *t.Topic)
 		case saved.Denied(kerr.ErrorForCode(t.ErrorCode)):
 			states[*t.Topic] = topicState{written: true}
 		case t.ErrorCode != kerr.UnknownTopicOrPartition.Code:

@@ -236,7 +236,23 @@ func (g *Guard) hasData(ctx context.Context, f *topology.Finding) (topics []dele
 	return topics, data, err
 }
 
+// checkPromoted fails if the application would write to a topic that is still mirrored. As long as it has not joined its group,
+// the mirror goes on copying its offsets.
+func (g *Guard) checkPromoted(ctx context.Context) error {
+	topics := slices.Clone(g.layout.Outputs())
+	if !g.noTopic {
+		topics = append(topics, g.app.Topic())
+	}
+	for _, e := range g.snapshot.Entries {
+		topics = append(topics, e.Topic(g.app.ID))
+	}
+	return kafka.CheckPromoted(ctx, g.app.Client, slices.Compact(slices.Sorted(slices.Values(topics)))...)
+}
+
 func (g *Guard) checkAtStart(ctx context.Context) error {
+	if err := g.checkPromoted(ctx); err != nil {
+		return err
+	}
 	r, err := g.compare(ctx)
 	if err != nil {
 		return err
