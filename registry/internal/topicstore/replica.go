@@ -1,10 +1,12 @@
 package topicstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,7 +21,7 @@ const header = "weir.registry"
 
 // replica is the state that was read from one incarnation of the topic.
 type replica struct {
-	id    kafka.LogID
+	log   kafka.Lineage
 	table *kafka.Table // nil before the topic is opened
 
 	mu        sync.Mutex
@@ -50,11 +52,12 @@ func (r *replica) state() *subjects.State {
 }
 
 func (r *replica) apply(record *kgo.Record) error {
-	// A mirror copies the header but not the transaction. Its source assigns ids, so it is another registry too.
+	// A copy has the header but not the transaction. Its source may go on assigning ids, so it is another registry too. Weir's mirror
+	// is the exception: the topic is read-only until the copying has ended for good.
 	own, transaction := false, ""
 	for _, h := range record.Headers {
 		if h.Key == header {
-			own, transaction = record.Attrs.IsTransactional(), string(h.Value)
+			own, transaction = record.Attrs.IsTransactional() || r.isMirrored(record.Offset), string(h.Value)
 		}
 	}
 	r.mu.Lock()
@@ -65,6 +68,11 @@ func (r *replica) apply(record *kgo.Record) error {
 	return r.live.Apply(subjects.Record{
 		Key: record.Key, Value: record.Value, Timestamp: record.Timestamp.UnixMilli(), Offset: record.Offset, Foreign: !own,
 	})
+}
+
+// isMirrored reports whether Weir's mirror has written an offset.
+func (r *replica) isMirrored(offset int64) bool {
+	return r.log.Origin.ReadOnly() || slices.ContainsFunc(r.log.CopiedEnds(0), func(end int64) bool { return offset < end })
 }
 
 // expect watches for a transaction from now on.
@@ -97,7 +105,7 @@ func (r *replica) awaitExpected(ctx context.Context) error {
 
 // load reads the topic from its start and replaces the replica.
 func (s *Store) load(ctx context.Context) error {
-	id, err := s.logID(ctx)
+	log, err := s.lineage(ctx)
 	if err != nil {
 		return err
 	}
@@ -105,7 +113,7 @@ func (s *Store) load(ctx context.Context) error {
 		return err
 	}
 	old, r := s.replica.Load(), s.newReplica()
-	r.id = id
+	r.log = log
 	r.live.KeepIDs(old.state())
 	r.table, err = kafka.OpenTable(ctx, s.o.Cluster, s.o.Topic, func(record *kgo.Record) {
 		if err := r.apply(record); err != nil {
@@ -124,27 +132,29 @@ func (s *Store) load(ctx context.Context) error {
 // errMissing is not permanent for the start, where a broker may not know the new topic yet.
 var errMissing = errors.New("the topic does not exist; restore it, or restart the registry to begin with an empty one")
 
-func (s *Store) logID(ctx context.Context) (kafka.LogID, error) {
+func (s *Store) lineage(ctx context.Context) (kafka.Lineage, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	topics, err := kafka.DescribeTopics(ctx, s.cl, []string{s.o.Topic})
+	resp, err := kafka.MetadataWithOrigins(ctx, s.cl, []string{s.o.Topic})
 	if err != nil {
-		return kafka.LogID{}, err
+		return kafka.Lineage{}, err
 	}
-	if len(topics) != 1 {
-		return kafka.LogID{}, errMissing
+	if len(resp.Topics) != 1 {
+		return kafka.Lineage{}, errMissing
 	}
-	return kafka.LogID{Topic: kafka.TopicID(topics[0].TopicID)}, s.checkPartitions(&topics[0])
+	log, err := kafka.LineageOf(resp, &resp.Topics[0])
+	return log, cmp.Or(s.checkPartitions(&resp.Topics[0]), err)
 }
 
-// catchUp reads all committed records. It loads the topic anew if that was re-created or its reader has failed.
+// catchUp reads all committed records. It loads the topic anew if that was re-created or promoted, or its reader has failed.
 func (s *Store) catchUp(ctx context.Context) (recreated bool, err error) {
-	id, err := s.logID(ctx)
+	log, err := s.lineage(ctx)
 	if err != nil {
 		return false, err
 	}
 	r := s.replica.Load()
-	if recreated = id != r.id; recreated || r.table.Err() != nil {
+	recreated = log.ID.Topic != r.log.ID.Topic
+	if recreated || log.Origin.ReadOnly() != r.log.Origin.ReadOnly() || r.table.Err() != nil {
 		err := s.load(ctx)
 		return recreated && err == nil, err
 	}

@@ -189,6 +189,19 @@ func drain[T any](batch []T, queue <-chan T) []T {
 	return batch
 }
 
+// precheck runs a command without writing, and reports whether that settles it. A change to a mirrored topic fails like one during an
+// outage, so that clients wait for the promotion instead of making dead letters.
+func (s *Store) precheck(state *subjects.State, command func(*subjects.State) ([]subjects.Record, error)) (done bool, err error) {
+	records, err := command(state)
+	refusal, refused := errors.AsType[*subjects.Error](err)
+	changes := err == nil && len(records) > 0
+	mirrored := s.replica.Load().log.CheckPromoted(s.o.Topic)
+	if mirrored != nil && (changes || refused && refusal.Code == subjects.CodeNotPermitted && state.Foreign()) {
+		return true, s.failure("write to", mirrored)
+	}
+	return !changes, err
+}
+
 // Update runs a command on the current state and commits its records. It may call the command several times, but not
 // after it has returned. When it returns nil, the change is durable and a Refresh of any instance sees it.
 func (s *Store) Update(ctx context.Context, command func(*subjects.State) ([]subjects.Record, error)) error {
@@ -198,7 +211,7 @@ func (s *Store) Update(ctx context.Context, command func(*subjects.State) ([]sub
 	for failures := 1; ; failures++ {
 		state, readErr := s.Refresh(ctx)
 		if readErr == nil {
-			if records, err := command(state); err != nil || len(records) == 0 {
+			if done, err := s.precheck(state, command); done {
 				return err
 			}
 			break

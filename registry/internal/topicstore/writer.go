@@ -215,11 +215,11 @@ func (w *writer) transact(ctx context.Context, p *kafka.TxnProducer, records []*
 	if err := p.Send(ctx, records, oneByOne); err != nil {
 		return err
 	}
-	id, err := w.logID(ctx)
+	log, err := w.lineage(ctx)
 	if err != nil {
 		return err
 	}
-	if changed, _ := w.target.progress(); id != w.target.id || changed != w.rival {
+	if changed, _ := w.target.progress(); log.ID.Topic != w.target.log.ID.Topic || changed != w.rival {
 		return errOvertaken
 	}
 	if err := p.Commit(ctx); err != nil {
