@@ -25,7 +25,16 @@ type configs struct {
 // topic returns the log and partition configuration that results from a topic's effective configs.
 func (c configs) topic(image *metadata.Image, t *metadata.Topic) (commitlog.Config, partition.Config) {
 	v := topicconfig.Values{Keys: c.topics, Internal: c.internal, Scopes: apiadmin.Scopes(image, c.nodeID, c.static, t.Configs)}
-	return v.Log(t.Internal), v.Partition(t.Internal)
+	log, p := v.Log(t.Internal), v.Partition(t.Internal)
+	p.ReadOnly = t.CheckWriter("")
+	if t.Origin.ReadOnly() {
+		// The mirror deletes what the source deletes. Retention would delete other records, because the segments differ.
+		log.RetentionMs, log.RetentionBytes = -1, -1
+		if t.Origin.AcceptsWriter(t.Origin.Mirror) {
+			p.Mirror = t.Origin.Mirror
+		}
+	}
+	return log, p
 }
 
 // minISR returns a topic's min.insync.replicas.

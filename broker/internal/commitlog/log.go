@@ -256,7 +256,7 @@ func (l *Log) AppendAsFollower(batches []byte) error {
 			if b.BaseOffset() < next || b.LastOffsetDelta() < 0 {
 				return fmt.Errorf("%w: batch at %d, log ends at %d", ErrOffsetOutOfRange, b.BaseOffset(), next)
 			}
-			if n > 0 && n+len(b) > maxBytes {
+			if n > 0 && (n+len(b) > maxBytes || b.LastOffset()-l.end.Load() > math.MaxInt32) { // one write goes to one segment
 				break
 			}
 			n, next = n+len(b), b.NextOffset()

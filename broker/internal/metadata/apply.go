@@ -86,7 +86,7 @@ func (i *Image) create(n NewTopic) error {
 	if len(configs) == 0 {
 		configs = nil
 	}
-	i.put(&Topic{Name: n.Name, ID: n.ID, Internal: n.Internal, Partitions: partitions, Configs: configs})
+	i.put(&Topic{Name: n.Name, ID: n.ID, Internal: n.Internal, Partitions: partitions, Configs: configs, Origin: n.Origin})
 	return nil
 }
 

@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 // ErrUndecodable is the result of a log entry that this version does not understand. A node must not continue past such
@@ -59,6 +61,7 @@ type NewTopic struct {
 	Internal    bool              `json:"internal,omitempty"`
 	Assignments [][]int32         `json:"assignments"`
 	Configs     map[string]string `json:"configs,omitempty"`
+	Origin      *extension.Origin `json:"origin,omitempty"`
 }
 
 // CreateTopics creates topics. Each succeeds or fails independently.
@@ -192,7 +195,7 @@ func commands() []commandDecoder {
 		decoderFor[AlterISR](), decoderFor[ElectLeaders](), decoderFor[Reassign](),
 		decoderFor[AlterCredentials](),
 		decoderFor[CreateACLs](), decoderFor[DeleteACLs](),
-		decoderFor[AlterQuotas](),
+		decoderFor[AlterQuotas](), decoderFor[SetOrigins](),
 		decoderFor[StartPlan](), decoderFor[AdvancePlan](), decoderFor[FinishPlan](), decoderFor[ThrottlePlan](), decoderFor[CancelPlan](),
 	}
 }

@@ -26,7 +26,7 @@ type Delta struct {
 	Deleted      []*Topic // in the old image
 	Created      []*Topic
 	Grown        []TopicChange // partitions were added
-	Reconfigured []TopicChange // overrides of the topic differ
+	Reconfigured []TopicChange // the overrides or the origin of the topic differ
 	Changed      []PartitionChange
 	Brokers      bool       // some registration differs
 	Configs      []Resource // brokers whose overrides differ, sorted by name
@@ -93,7 +93,7 @@ func (d *Delta) topic(from, to *Topic) {
 	if len(to.Partitions) > len(from.Partitions) {
 		d.Grown = append(d.Grown, TopicChange{from, to})
 	}
-	if !maps.Equal(from.Configs, to.Configs) {
+	if !maps.Equal(from.Configs, to.Configs) || from.Origin != to.Origin && !reflect.DeepEqual(from.Origin, to.Origin) {
 		d.Reconfigured = append(d.Reconfigured, TopicChange{from, to})
 	}
 	for n := range min(len(from.Partitions), len(to.Partitions)) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/security/acl"
 )
 
@@ -74,6 +75,7 @@ type Topic struct {
 	Internal   bool              `json:"internal,omitempty"`
 	Partitions []*Partition      `json:"partitions"`
 	Configs    map[string]string `json:"configs,omitempty"` // overrides only
+	Origin     *extension.Origin `json:"origin,omitempty"`  // nil unless it is or was mirrored
 }
 
 // Endpoint is an address at which a broker can be reached through one listener.

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 // Every broker computes the metadata from the same log, so all must give each entry the same meaning. A level is a set of
@@ -40,8 +42,10 @@ const (
 	// skip the records of such groups, and let their offsets expire.
 	LevelGroups = 7
 
+	// LevelMirror added the origins of topics. An older broker would let producers write to a mirrored topic.
+	LevelMirror = extension.MirrorLevel
 	// Level is the highest level that this binary supports.
-	Level = LevelGroups
+	Level = LevelMirror
 	// BaseLevel is the level of a cluster whose weir.version was never raised.
 	BaseLevel = LevelEmptied
 )
@@ -118,7 +122,6 @@ func (i *Image) checkSupported() error {
 
 // The level that each command needs. A command has no default, so that a new one cannot be added without its level.
 
-func (CreateTopics) level() int16     { return BaseLevel }
 func (DeleteTopics) level() int16     { return BaseLevel }
 func (CreatePartitions) level() int16 { return BaseLevel }
 func (FenceBroker) level() int16      { return BaseLevel }
@@ -131,6 +134,15 @@ func (AdvancePlan) level() int16  { return LevelPlans }
 func (FinishPlan) level() int16   { return LevelPlans }
 func (ThrottlePlan) level() int16 { return LevelPlans }
 func (CancelPlan) level() int16   { return LevelPlans }
+
+func (SetOrigins) level() int16 { return LevelMirror }
+
+func (c CreateTopics) level() int16 {
+	if slices.ContainsFunc(c.Topics, func(t NewTopic) bool { return t.Origin != nil }) {
+		return LevelMirror
+	}
+	return BaseLevel
+}
 
 func (c SetFeatures) level() int16 {
 	level := int16(BaseLevel)

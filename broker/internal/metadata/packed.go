@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 // packedTopic is a topic in a snapshot from LevelPlans on. docs/internals/file-formats.md describes the encoding of its partitions.
@@ -14,6 +16,7 @@ type packedTopic struct {
 	Internal   bool              `json:"internal,omitempty"`
 	Partitions []byte            `json:"partitions"`
 	Configs    map[string]string `json:"configs,omitempty"`
+	Origin     *extension.Origin `json:"origin,omitempty"`
 }
 
 // A packed partition starts with a bit mask of the fields that follow. A field is left out if it is zero or empty, and the ISR
@@ -34,7 +37,7 @@ func packTopic(t *Topic) packedTopic {
 	for _, p := range t.Partitions {
 		b = appendPartition(b, p)
 	}
-	return packedTopic{Name: t.Name, ID: t.ID, Internal: t.Internal, Partitions: b, Configs: t.Configs}
+	return packedTopic{Name: t.Name, ID: t.ID, Internal: t.Internal, Partitions: b, Configs: t.Configs, Origin: t.Origin}
 }
 
 func appendPartition(b []byte, p *Partition) []byte {
@@ -64,7 +67,7 @@ func appendPartition(b []byte, p *Partition) []byte {
 }
 
 func (t *packedTopic) unpack() (*Topic, error) {
-	topic := &Topic{Name: t.Name, ID: t.ID, Internal: t.Internal, Configs: t.Configs}
+	topic := &Topic{Name: t.Name, ID: t.ID, Internal: t.Internal, Configs: t.Configs, Origin: t.Origin}
 	for u := (unpacker{rest: t.Partitions}); len(u.rest) > 0; {
 		p := u.readPartition()
 		if u.failed {

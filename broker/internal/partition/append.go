@@ -106,6 +106,17 @@ func (p *Partition) appendLocked(b record.Batch, r AppendRequest, c *Config, now
 	if w.err = p.checkAppend(r); w.err != nil {
 		return w, false
 	}
+	if refusal := p.config.Load().ReadOnly; refusal != nil {
+		var skip bool
+		if skip, w.err = p.checkReadOnly(b, r, refusal); skip {
+			return w, false
+		}
+	}
+	return p.appendChecked(w, b, r, c, now)
+}
+
+// appendChecked is the part of appendLocked that depends on the batch.
+func (p *Partition) appendChecked(w waiter, b record.Batch, r AppendRequest, c *Config, now time.Time) (_ waiter, wait bool) {
 	dup, duplicate, err := p.checkProducers(b, r)
 	if err != nil {
 		if w.err = err; p.leaseExpired() {

@@ -120,11 +120,13 @@ func DeleteConcurrently(deletions int, f func(i int)) {
 // DeleteRecords advances the log start to an offset, -1 for the high watermark, and returns the new log start. It returns
 // POLICY_VIOLATION if cleanup.policy does not include delete, and OFFSET_OUT_OF_RANGE if the offset is above the high
 // watermark. An offset below the log start changes nothing.
+//
+// The policy does not apply to a mirrored topic, whose source may have deleted records under an earlier one.
 func (p *Partition) DeleteRecords(offset int64) (low int64, err error) {
 	if err := p.checkLeader(-1); err != nil {
 		return -1, err
 	}
-	if !p.config.Load().Delete {
+	if c := p.config.Load(); !c.Delete && c.Mirror == "" {
 		return -1, kerr.PolicyViolation
 	}
 	hw := p.hw.Load()

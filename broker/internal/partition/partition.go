@@ -62,6 +62,9 @@ type Config struct {
 	Codec      record.Codec
 	// MaxDecompressed limits the decompressed size of a batch whose records are decoded; 0 means DefaultMaxDecompressed.
 	MaxDecompressed int
+	// ReadOnly is the error for producers while the topic is mirrored. Mirror is then the mirror that may append, if any.
+	ReadOnly error
+	Mirror   string
 }
 
 // DefaultMaxDecompressed is the default limit on the decompressed size of one batch.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,6 +26,7 @@ func (d *Deps) createPartitions(
 	ctx context.Context, s *route.Session, req *kmsg.CreatePartitionsRequest, resp *kmsg.CreatePartitionsResponse,
 ) {
 	img := d.Image()
+	mirror, mirrorErr := route.MirrorOf(d.Authorizer, s, &req.UnknownTags)
 	duplicated := duplicates(req.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic })
 	seen := map[string]bool{}
 	var c metadata.CreatePartitions
@@ -37,12 +39,12 @@ func (d *Deps) createPartitions(
 		}
 		seen[t.Topic] = true
 		var n metadata.NewPartitions
-		err := route.AuthorizeTopic(d.Authorizer, s, route.Alter, t.Topic)
+		err := cmp.Or(mirrorErr, route.AuthorizeTopic(d.Authorizer, s, route.Alter, t.Topic))
 		switch {
 		case duplicated[t.Topic]:
 			err = metadata.Refuse(kerr.InvalidRequest, "duplicate topic %q in the request", t.Topic)
 		case err == nil:
-			n, err = d.planPartitions(img, assigner, t, maxPartitions-added)
+			n, err = d.planPartitions(img, assigner, t, mirror, maxPartitions-added)
 		}
 		if err == nil && !req.ValidateOnly {
 			err = d.chargeMutation(s, len(n.Assignments), req.Version >= 3, &resp.ThrottleMillis)
@@ -68,11 +70,14 @@ func (d *Deps) createPartitions(
 // planPartitions validates one topic of a request and assigns replicas to its new partitions, of which there may be at
 // most limit.
 func (d *Deps) planPartitions(
-	img *metadata.Image, assigner *metadata.Assigner, t *kmsg.CreatePartitionsRequestTopic, limit int,
+	img *metadata.Image, assigner *metadata.Assigner, t *kmsg.CreatePartitionsRequestTopic, mirror string, limit int,
 ) (metadata.NewPartitions, error) {
 	topic, ok := img.Topic(t.Topic)
 	if !ok {
 		return metadata.NewPartitions{}, kerr.UnknownTopicOrPartition
+	}
+	if err := topic.CheckWriter(mirror); err != nil {
+		return metadata.NewPartitions{}, err
 	}
 	from := int32(len(topic.Partitions))
 	n := metadata.NewPartitions{Topic: t.Topic, From: from}

@@ -47,7 +47,7 @@ func (d *Deps) createTopics(ctx context.Context, s *route.Session, req *kmsg.Cre
 		case excess:
 			err = tooManyPartitions()
 		default:
-			n, err = d.planRequested(img, assigner, t)
+			n, err = d.planRequested(s, img, assigner, t)
 		}
 		if err == nil && !req.ValidateOnly {
 			err = d.chargeMutation(s, len(n.Assignments), req.Version >= 6, &resp.ThrottleMillis)
@@ -100,8 +100,14 @@ func (d *Deps) countPartitions(img *metadata.Image, topics []kmsg.CreateTopicsRe
 }
 
 // planRequested validates and plans one topic of a request.
-func (d *Deps) planRequested(img *metadata.Image, assigner *metadata.Assigner, t *kmsg.CreateTopicsRequestTopic) (metadata.NewTopic, error) {
-	w := topicSpec{name: t.Topic, partitions: t.NumPartitions, factor: int32(t.ReplicationFactor)}
+func (d *Deps) planRequested(
+	s *route.Session, img *metadata.Image, assigner *metadata.Assigner, t *kmsg.CreateTopicsRequestTopic,
+) (metadata.NewTopic, error) {
+	origin, err := d.requestedOrigin(s, img, t)
+	if err != nil {
+		return metadata.NewTopic{}, err
+	}
+	w := topicSpec{name: t.Topic, partitions: t.NumPartitions, factor: int32(t.ReplicationFactor), origin: origin}
 	for _, c := range t.Configs {
 		if c.Value == nil {
 			return metadata.NewTopic{}, metadata.Refuse(kerr.InvalidConfig, "config %s has no value", c.Name)
@@ -123,7 +129,6 @@ func (d *Deps) planRequested(img *metadata.Image, assigner *metadata.Assigner, t
 		if err := img.CheckNew(t.Topic); err != nil {
 			return metadata.NewTopic{}, err
 		}
-		var err error
 		if w.replicas, err = manualAssignment(img, t); err != nil {
 			return metadata.NewTopic{}, err
 		}

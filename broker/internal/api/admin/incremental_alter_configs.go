@@ -16,6 +16,10 @@ func IncrementalAlterConfigs(d Deps) route.Route {
 		ctx context.Context, s *route.Session, req *kmsg.IncrementalAlterConfigsRequest, resp *kmsg.IncrementalAlterConfigsResponse,
 	) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) {
+			if changesOrigins(req) {
+				d.alterOrigins(ctx, s, req, resp)
+				return
+			}
 			requested := make([]alteration, len(req.Resources))
 			for i, r := range req.Resources {
 				requested[i] = alteration{kind: r.ResourceType, name: r.ResourceName}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 // Metadata handles key 3, versions 0 to 13. It returns the brokers with their addresses for the session's listener,
@@ -23,6 +24,9 @@ func Metadata(d Deps) route.Route {
 		ctx context.Context, s *route.Session, req *kmsg.MetadataRequest, resp *kmsg.MetadataResponse,
 	) *route.Pending {
 		a := metadataBuilder{d: &d, s: s, req: req, resp: resp}
+		if req.UnknownTags.Len() > 0 {
+			a.origins, _ = extension.Read(&req.UnknownTags, new(struct{})) // the content does not matter
+		}
 		missing := a.missingTopics()
 		if len(missing) == 0 && !d.multiBroker() {
 			a.fill(d.Image(), nil)
@@ -47,6 +51,8 @@ type metadataBuilder struct {
 	req  *kmsg.MetadataRequest
 	resp *kmsg.MetadataResponse
 	dead []int32 // brokers that have just died and are no longer reported as leaders
+
+	origins bool // the client asks for the origins of topics
 }
 
 // allTopics reports whether the request is for all topics. v0 has no null array and uses an empty one instead.
@@ -84,6 +90,9 @@ func (mb *metadataBuilder) missingTopics() []string {
 
 // awaitFresh waits while the metadata of the requested topics may be stale.
 func (mb *metadataBuilder) awaitFresh(ctx context.Context) {
+	if mb.origins {
+		mb.d.freshImage(ctx) // a client that is started after a promotion must see it
+	}
 	mb.d.awaitFresh(ctx, func(img *metadata.Image, dead []int32) bool {
 		mb.dead = dead
 		return mb.hasDeadLeader(img) || mb.hasUnknownTopic(img) && mb.d.SyncMetadata(ctx) != nil
@@ -242,6 +251,9 @@ func (mb *metadataBuilder) topic(img *metadata.Image, t *metadata.Topic) kmsg.Me
 	out.Topic, out.TopicID, out.IsInternal, out.AuthorizedOperations = &t.Name, t.ID, t.Internal, operationsOmitted
 	if mb.req.IncludeTopicAuthorizedOperations {
 		out.AuthorizedOperations = mb.d.topicOperations(mb.s, t.Name)
+	}
+	if mb.origins && t.Origin != nil {
+		extension.Attach(&out.UnknownTags, t.Origin)
 	}
 	out.Partitions = make([]kmsg.MetadataResponseTopicPartition, len(t.Partitions))
 	for i := range t.Partitions {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/config"
 )
 
@@ -25,6 +26,7 @@ type topicSpec struct {
 	factor     int32 // -1 for the default
 	replicas   [][]int32
 	configs    map[string]string
+	origin     *extension.Origin
 }
 
 // plan validates a topicSpec and converts it to a topic to propose. The proposal may still be rejected.
@@ -51,7 +53,7 @@ func (d *Deps) plan(img *metadata.Image, assigner *metadata.Assigner, w topicSpe
 			return metadata.NewTopic{}, err
 		}
 	}
-	t := metadata.NewTopic{Name: w.name, Internal: metadata.IsInternal(w.name), Assignments: assignments, Configs: w.configs}
+	t := metadata.NewTopic{Name: w.name, Internal: metadata.IsInternal(w.name), Assignments: assignments, Configs: w.configs, Origin: w.origin}
 	if err := d.newID(&t.ID); err != nil {
 		return metadata.NewTopic{}, err
 	}

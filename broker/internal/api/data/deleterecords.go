@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -22,6 +23,7 @@ func DeleteRecords(d Deps) route.Route {
 	) *route.Pending {
 		return route.Go(ctx, func(ctx context.Context) {
 			image := d.Image()
+			mirror, mirrorErr := route.MirrorOf(d.Authorizer, s, &req.UnknownTags)
 			var all []*deletion
 			for i := range req.Topics {
 				rt := &req.Topics[i]
@@ -29,6 +31,9 @@ func DeleteRecords(d Deps) route.Route {
 				d.resolve(image, s, route.Delete, &t, 0)
 				if t.err == nil && t.meta.Internal {
 					t.err = kerr.InvalidTopicException
+				}
+				if t.err == nil {
+					t.err = cmp.Or(mirrorErr, t.meta.CheckWriter(mirror))
 				}
 				st := kmsg.NewDeleteRecordsResponseTopic()
 				st.Topic, st.Partitions = rt.Topic, make([]kmsg.DeleteRecordsResponseTopicPartition, len(rt.Partitions))

@@ -16,6 +16,7 @@ import (
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/txn"
 	"github.com/weirstream/weir/broker/internal/wire"
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 // minProduceVersion is the first supported Produce version. Older versions are still advertised, because librdkafka
@@ -46,6 +47,9 @@ func Produce(d Deps) route.Route {
 			return nil, nil, err
 		}
 		op.throttle = route.ThrottleMillis(d.Quota, s, route.ProduceBytes, float64(len(body)))
+		if op.mirror != nil {
+			return op.appendMirrored()
+		}
 		pending := op.append(ctx)
 		if op.acks != 0 {
 			return op, pending, nil
@@ -71,6 +75,7 @@ type produce struct {
 	acks      int16
 	timeout   time.Duration
 	txn       []byte // transactional id, or nil; valid only until the handler returns
+	mirror    []byte // the private field of a mirror's request, or nil; likewise
 	throttle  int32
 	topics    []produceTopic
 	parts     []producePart
@@ -123,7 +128,12 @@ func (pr *produce) read(body []byte) error {
 			return r.Err()
 		}
 	}
-	r.Tags(nil)
+	pr.mirror = nil
+	r.Tags(func(tag uint32, value []byte) {
+		if tag == extension.Tag {
+			pr.mirror = value
+		}
+	})
 	return r.Err()
 }
 
@@ -142,6 +152,9 @@ func (pr *produce) append(ctx context.Context) *route.Pending {
 		t := &pr.topics[i]
 		if t.err = txnErr; txnErr == nil {
 			pr.checkTopic(&t.topicRef)
+		}
+		if t.err == nil && t.meta.Origin != nil { // before the batches are validated, and a transaction is verified
+			t.err = t.meta.CheckWriter("")
 		}
 		for j := t.first; j < t.end; j++ {
 			part := &pr.parts[j]
@@ -249,7 +262,7 @@ func (pr *produce) recycle() {
 	clear(pr.topics)
 	clear(pr.parts)
 	pr.topics, pr.parts = pr.topics[:0], pr.parts[:0]
-	pr.session, pr.txn, pr.image = nil, nil, nil
+	pr.session, pr.txn, pr.mirror, pr.image = nil, nil, nil, nil
 	pr.pending.Reset()
 	pr.pool.Put(pr)
 }

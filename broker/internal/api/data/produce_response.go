@@ -2,8 +2,10 @@ package data
 
 import (
 	"encoding/binary"
+	"errors"
 
 	"github.com/weirstream/weir/broker/internal/api/route"
+	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/broker/internal/partition"
 	"github.com/weirstream/weir/broker/internal/wire"
 )
@@ -54,6 +56,9 @@ func (pr *produce) appendPart(b []byte, p *producePart) []byte {
 	if p.err != nil {
 		code = route.LogCode(pr.deps.Logger, p.err)
 		p.result.BaseOffset, p.result.LogAppendTime = -1, -1
+		if refusal, ok := errors.AsType[*metadata.RefusalError](p.err); ok {
+			p.result.Message = refusal.Detail
+		}
 	}
 	b = binary.BigEndian.AppendUint16(b, uint16(code))
 	b = binary.BigEndian.AppendUint64(b, uint64(p.result.BaseOffset))

@@ -53,7 +53,10 @@ func prepareCommit(
 	req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse,
 ) []*int16 {
 	var codes []*int16
-	requestErr := route.AuthorizeGroup(a, s, route.Read, req.Group)
+	mirror, requestErr := route.MirrorOf(a, s, &req.UnknownTags)
+	if requestErr == nil {
+		requestErr = route.AuthorizeGroup(a, s, route.Read, req.Group)
+	}
 	if requestErr == nil {
 		requestErr = checkUTF8(req.Group)
 	}
@@ -67,6 +70,9 @@ func prepareCommit(
 		err := requestErr
 		if err == nil {
 			topic, err = resolve(a, s, route.Read, image, in.Topic, in.TopicID, req.Version >= 10)
+		}
+		if err == nil && topic != nil && mirror != "" {
+			err = topic.CheckWriter(mirror)
 		}
 		for j := range in.Partitions {
 			from, to := &in.Partitions[j], &out.Partitions[j]
