@@ -19,6 +19,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/console"
 	"github.com/weirstream/weir/cmd/weir/internal/delay"
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
+	"github.com/weirstream/weir/cmd/weir/internal/mirror"
 	"github.com/weirstream/weir/cmd/weir/internal/registry"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/httpapi/login"
@@ -48,7 +49,7 @@ func (s embeddedService) open(c *cli.CLI, e cli.Embedding) (cli.Service, error) 
 }
 
 // addresses holds the address of each embedded service. One without an address does not run.
-type addresses struct{ registry, connect, dlq, delay, console string }
+type addresses struct{ registry, connect, dlq, delay, mirror, console string }
 
 // addresses returns the services that the flags ask for.
 func (f *serverFlags) addresses() addresses {
@@ -63,6 +64,7 @@ func (f *serverFlags) addresses() addresses {
 		connect:  when(f.connect, connect.Address),
 		dlq:      when(f.dlq, dlq.Address),
 		delay:    when(f.delay, delay.Address),
+		mirror:   when(f.mirror, mirror.Address),
 		console:  cmp.Or(f.consoleListen, when(f.console || f.consoleReadOnly, console.Address)),
 	}
 }
@@ -77,6 +79,7 @@ func (a addresses) start(ctx context.Context, c *cli.CLI, group *errgroup.Group,
 		{embeddedService{connect.Embedded, a.connect, true}, &e.Services.Connect},
 		{embeddedService{a.withRegistry(dlq.Embedded), a.dlq, false}, &e.Services.DeadLetters},
 		{embeddedService{delay.Embedded, a.delay, true}, &e.Services.Delay},
+		{embeddedService{mirror.Embedded, a.mirror, true}, new(cli.Service)},
 		{embeddedService{a.withRegistry(console.Embedded), a.console, false}, &e.Services.Console},
 	} {
 		if s.listen == "" {

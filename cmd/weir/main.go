@@ -23,6 +23,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
 	"github.com/weirstream/weir/cmd/weir/internal/group"
 	"github.com/weirstream/weir/cmd/weir/internal/log"
+	"github.com/weirstream/weir/cmd/weir/internal/mirror"
 	"github.com/weirstream/weir/cmd/weir/internal/pages"
 	"github.com/weirstream/weir/cmd/weir/internal/plan"
 	"github.com/weirstream/weir/cmd/weir/internal/quota"
@@ -54,6 +55,7 @@ func commands(c *cli.CLI) []*cobra.Command {
 		healthCommand(),
 		console.Command(c),
 		cluster.Command(c),
+		mirror.Command(c),
 		plan.Command(c),
 		topic.Command(c),
 		records.Produce(c),

@@ -13,6 +13,7 @@ import (
 	"github.com/weirstream/weir/cmd/weir/internal/console"
 	"github.com/weirstream/weir/cmd/weir/internal/delay"
 	"github.com/weirstream/weir/cmd/weir/internal/dlq"
+	"github.com/weirstream/weir/cmd/weir/internal/mirror"
 	"github.com/weirstream/weir/cmd/weir/internal/registry"
 )
 
@@ -25,7 +26,7 @@ type serverFlags struct {
 	set                                 []string
 	connect                             bool
 	dlq                                 bool
-	delay                               bool
+	delay, mirror                       bool
 	registry                            bool
 	console, consoleReadOnly            bool
 	registryListen, consoleListen       string
@@ -59,6 +60,7 @@ func serverCommand(c *cli.CLI) *cobra.Command {
 	cmd.Flags().BoolVar(&f.dlq, "dlq", false, "also serve the dead-letter web UI, at "+dlq.Address)
 	cmd.Flags().BoolVar(&f.delay, "delay", false,
 		"also run the delay service for topics such as delay-5min, with its REST API at "+delay.Address)
+	cmd.Flags().BoolVar(&f.mirror, "mirror", false, "also run the mirrors of the cluster, with their metrics at "+mirror.Address)
 	cmd.Flags().BoolVar(&f.registry, "registry", false, "also run a schema registry, at "+registry.Address)
 	cmd.Flags().StringVar(&f.registryListen, "registry-listen", "", "run the schema registry at this host:port instead")
 	cmd.Flags().BoolVar(&f.console, "console", false, "also serve the web console, at "+console.Address)
@@ -68,7 +70,7 @@ func serverCommand(c *cli.CLI) *cobra.Command {
 	cmd.Flags().StringSliceVar(&f.hosts, "host", nil,
 		"additional host name, for the certificate of --secure and the APIs of --connect, --dlq, --delay, --registry and --console")
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "",
-		"client properties for --connect, --dlq, --delay, --registry and --console; by default they connect as the broker")
+		"client properties for --connect, --dlq, --delay, --mirror, --registry and --console; by default they connect as the broker")
 	cmd.Flags().StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	return cmd
 }

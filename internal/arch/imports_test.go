@@ -74,7 +74,7 @@ func purePackages() (paths []string) {
 		"streams/":                           "processor serde internal/assign internal/fill internal/graph internal/grid internal/runtime/task internal/timerqueue internal/watermark",
 		"connect/":                           "internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",
-		"internal/": `admin/extension admin/placement jsontext kafka/rendezvous kafka/topicname redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
+		"internal/": `admin/extension admin/placement jsontext kafka/rendezvous kafka/topicname logcopy/batch mirror/cursor redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
 			schema/connectjson schema/retype schema/schemaformat schema/schemaformat/avro schema/toast security/acl security/acl/role streamsmeta/topology`,
 		"": "bench/internal/page consumer/internal/flow deadletter/internal/index delay/internal/timeline registry/internal/subjects schema/data",
 	} {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -63,24 +64,16 @@ func (m *Mirror) Validate() error {
 
 // Selection is the compiled form of a mirror's patterns.
 type Selection struct {
-	topics, excludeTopics, groups, excludeGroups, skipDeleted patterns
+	topics, excludeTopics, groups, excludeGroups, skipDeleted func(name string) bool
 }
 
 // Selection compiles the patterns.
 func (m *Mirror) Selection() (Selection, error) {
 	var errs []error
-	compile := func(texts []string) (p patterns) {
-		for _, text := range texts {
-			if _, err := regexp.Compile(text); err != nil {
-				errs = append(errs, fmt.Errorf("pattern %q is not a regular expression, such as orders.* or .*: %w", text, err))
-				continue
-			}
-			whole, err := regexp.Compile("^(?:" + strings.TrimSpace(text) + ")$")
-			if errs = append(errs, err); err == nil {
-				p = append(p, whole)
-			}
-		}
-		return p
+	compile := func(texts []string) func(string) bool {
+		match, err := Matcher(texts)
+		errs = append(errs, err)
+		return match
 	}
 	s := Selection{compile(m.Topics), compile(m.ExcludeTopics), compile(m.Groups), compile(m.ExcludeGroups), compile(m.SkipDeleted)}
 	return s, errors.Join(errs...)
@@ -95,24 +88,32 @@ func (s Selection) Topic(name string) bool {
 	case Topic, "__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata", "__streams.reports":
 		return false
 	}
-	return (name == SchemasTopic || s.topics.match(name)) && !s.excludeTopics.match(name)
+	return (name == SchemasTopic || s.topics(name)) && !s.excludeTopics(name)
 }
 
 // Group reports whether the offsets of a group follow.
 func (s Selection) Group(name string) bool {
-	return name != RunnerGroup && s.groups.match(name) && !s.excludeGroups.match(name)
+	return name != RunnerGroup && s.groups(name) && !s.excludeGroups(name)
 }
 
 // SkipsDeleted reports whether a topic goes on at the source's log start offset if that passes the end of the copy.
-func (s Selection) SkipsDeleted(topic string) bool { return s.skipDeleted.match(topic) }
+func (s Selection) SkipsDeleted(topic string) bool { return s.skipDeleted(topic) }
 
-type patterns []*regexp.Regexp
-
-func (p patterns) match(name string) bool {
-	for _, r := range p {
-		if r.MatchString(name) {
-			return true
-		}
+// Matcher returns a function that reports whether one of the patterns matches a whole name.
+func Matcher(patterns []string) (func(name string) bool, error) {
+	var compiled []*regexp.Regexp
+	match := func(name string) bool {
+		return slices.ContainsFunc(compiled, func(r *regexp.Regexp) bool { return r.MatchString(name) })
 	}
-	return false
+	for _, text := range patterns {
+		r, err := regexp.Compile(text)
+		if err == nil { // only then do the parentheses enclose all of it
+			r, err = regexp.Compile("^(?:" + strings.TrimSpace(text) + ")$")
+		}
+		if err != nil {
+			return match, fmt.Errorf("pattern %q is not a regular expression, such as orders.* or .*: %w", text, err)
+		}
+		compiled = append(compiled, r)
+	}
+	return match, nil
 }

@@ -10,6 +10,7 @@ import (
 type Status struct {
 	Runner  string    `json:"runner"` // its host and process id; empty after it has stopped
 	Updated time.Time `json:"updated"`
+	State   State     `json:"state,omitempty"`  // in which the runner has the mirror
 	Errors  []string  `json:"errors,omitempty"` // of the whole mirror, such as an unreachable source; they are retried
 
 	Groups       int       `json:"groups"`                 // how many have offsets that follow
@@ -37,11 +38,12 @@ type PartitionStatus struct {
 	// Synced is the latest time at which the source had nothing that the target lacks now. Until the copy has caught up once, it is
 	// the time at which the copy began.
 	Synced time.Time `json:"synced,omitzero"`
-	// SyncedOffset is the value of Copied when Synced was set, or -1 if the copy has never caught up.
+	// SyncedOffset is the high watermark of the source at that time, or -1 if the copy has never caught up.
 	SyncedOffset int64  `json:"synced_offset"`
-	Skipped      int64  `json:"skipped,omitempty"` // offsets that the source deleted first; see Mirror.SkipDeleted
-	Error        string `json:"error,omitempty"`   // a failure that is retried
-	Stopped      string `json:"stopped,omitempty"` // why the partition cannot go on, and what to do about it
+	Skipped      int64  `json:"skipped,omitempty"`  // offsets that the source deleted first; see Mirror.SkipDeleted
+	Error        string `json:"error,omitempty"`    // a failure that is retried
+	Stopped      string `json:"stopped,omitempty"`  // why the partition cannot go on, and what to do about it
+	Diverged     bool   `json:"diverged,omitempty"` // it has stopped for good, because the source has replaced copied records
 }
 
 // LagRecords is the number of offsets that have yet to be copied.

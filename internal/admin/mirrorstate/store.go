@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
@@ -179,10 +180,7 @@ func (s *Store) apply(r *kgo.Record) {
 		if err := applyTo(s.mirrors, rest, r.Value); err != nil {
 			s.invalid[key] = fmt.Errorf("the definition of mirror %s at offset %d of %s cannot be read: %w", rest, r.Offset, Topic, err)
 		}
-		select {
-		case s.changed <- struct{}{}:
-		default:
-		}
+		env.Notify(s.changed)
 		return
 	}
 	id, item, _ := strings.Cut(rest, "/")
@@ -228,12 +226,14 @@ func applyTo[V any](all map[string]V, key string, value []byte) error {
 // Changed receives a value after a definition has changed.
 func (s *Store) Changed() <-chan struct{} { return s.changed }
 
-// Mirrors returns the definitions, sorted by name. The error is for those that cannot be read, or says that they may be stale.
-func (s *Store) Mirrors() ([]Mirror, error) {
+// Err returns an error if the store no longer follows its topic.
+func (s *Store) Err() error { return s.table.Err() }
+
+// Mirrors returns the definitions, sorted by name.
+func (s *Store) Mirrors() []Mirror {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := slices.SortedFunc(maps.Values(s.mirrors), func(a, b Mirror) int { return strings.Compare(a.Name, b.Name) })
-	return all, errors.Join(append(slices.Collect(maps.Values(s.invalid)), s.table.Err())...)
+	return slices.SortedFunc(maps.Values(s.mirrors), func(a, b Mirror) int { return strings.Compare(a.Name, b.Name) })
 }
 
 // Get returns what is stored about a mirror.
@@ -256,6 +256,9 @@ func (s *Store) Refresh(ctx context.Context) error { return s.table.Refresh(ctx)
 
 // Write appends changes in order, and waits until they are durable. After an error, some of them may have been written.
 func (s *Store) Write(ctx context.Context, changes ...Change) error {
+	if len(changes) == 0 {
+		return nil
+	}
 	records := make([]*kgo.Record, len(changes))
 	for i, c := range changes {
 		records[i] = &kgo.Record{Key: []byte(c.key)}
@@ -288,11 +291,12 @@ func Describe(ctx context.Context, c kafka.Cluster) ([]Description, error) {
 		return nil, err
 	}
 	defer s.Close()
-	mirrors, err := s.Mirrors()
-	for _, m := range mirrors {
+	for _, m := range s.Mirrors() {
 		if e, ok := s.Get(m.Name); ok {
 			all = append(all, e.Describe(time.Now()))
 		}
 	}
-	return all, err
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return all, errors.Join(slices.Collect(maps.Values(s.invalid))...)
 }

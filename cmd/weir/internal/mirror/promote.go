@@ -1,0 +1,85 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/admin/mirrorstate"
+	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/mirror"
+)
+
+func promoteCommand(c *cli.CLI) *cobra.Command {
+	o := mirror.PromoteOptions{Progress: func(message string) { c.Noticef("%s\n", cli.Escape(message)) }}
+	cmd := &cobra.Command{
+		Use: "promote NAME", Short: "End a mirror, and open its topics to producers", Args: cli.Args(cobra.ExactArgs(1)),
+		Long: "Checks that the source has no producers and consumers, waits for its last records and offsets, and promotes the\n" +
+			"topics. With --failover it promotes them at once, and reports what may be missing. A promotion cannot be undone.",
+		Example: "  weir mirror promote main\n  weir mirror promote main --topics 'billing\\..*'\n  weir mirror promote main --failover",
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
+			o.Topics = splitPatterns(o.Topics)
+			if _, err := mirrorstate.Matcher(o.Topics); err != nil {
+				return cli.Usagef("--topics: %w", err)
+			}
+			if o.Quiet < 0 || o.Timeout <= 0 || cmd.Flags().Changed("topics") && len(o.Topics) == 0 {
+				return cli.Usagef("promote: --quiet cannot be negative, --timeout must be positive, and --topics cannot be empty")
+			}
+			return nil
+		},
+		RunE: onTarget(c, func(cmd *cobra.Command, target kafka.Cluster, name string) error {
+			result, err := mirror.Promote(cmd.Context(), target, name, o)
+			if err != nil {
+				return err
+			}
+			if c.JSON() {
+				return c.Print(result, nil, nil)
+			}
+			return printPromotion(c, result)
+		}),
+	}
+	cmd.Flags().BoolVar(&o.Failover, "failover", false, "promote at once, even if the source is lost or still in use")
+	cmd.Flags().StringArrayVar(&o.Topics, "topics", nil, "regular expression for the topics to promote, while the others go on being mirrored; repeatable")
+	cmd.Flags().DurationVar(&o.Quiet, "quiet", 3*time.Second, "how long the source must have had no writes")
+	cmd.Flags().DurationVar(&o.Timeout, "timeout", 90*time.Second, "how long to wait for consumers to leave, or for a copy that makes no progress")
+	return cmd
+}
+
+func printPromotion(c *cli.CLI, r mirror.Promotion) error {
+	topics, complete := map[string]bool{}, r.SourceReached
+	var rows [][]string
+	var notes []string
+	for _, p := range r.Partitions {
+		topics[p.Topic], complete = true, complete && p.Missing == 0 && p.Stopped == ""
+		missing := fmt.Sprint(p.Missing)
+		if !r.SourceReached {
+			missing += " or more"
+		}
+		rows = append(rows, []string{p.Topic, strconv.Itoa(p.Partition), fmt.Sprint(p.End), fmt.Sprint(p.SourceEnd), missing, timeText(p.Synced)})
+		if p.Stopped != "" {
+			reason, _, _ := strings.Cut(p.Stopped, ";") // the remedy no longer applies
+			notes = append(notes, fmt.Sprintf("partition %s-%d had stopped: %s", p.Topic, p.Partition, reason))
+		}
+	}
+	if len(r.NotCopied) > 0 {
+		notes = append(notes, "not copied at all: "+strings.Join(r.NotCopied, ", "))
+	}
+	if !r.SourceReached {
+		notes = append(notes, "the source did not respond, so whatever it got after the times above may be missing too")
+	}
+	if len(r.LocalGroups) > 0 {
+		notes = append(notes, "these groups consume on the target, so their offsets were left alone: "+strings.Join(r.LocalGroups, ", "))
+	}
+	if complete && !r.Failover {
+		rows = nil
+	} else {
+		notes = append(notes, "group offsets are as of "+timeText(r.GroupsSynced)+", so consumers may get records again")
+	}
+	notes = append(notes, fmt.Sprintf("promoted mirror %s; topics: %d, partitions: %d, groups: %d", r.Mirror, len(topics), len(r.Partitions), r.Groups))
+	return cmp.Or(c.Print(nil, []string{"TOPIC", "PARTITION", "END", "SOURCE END", "MISSING", "COMPLETE UNTIL"}, rows), printLines(c, notes))
+}

@@ -1,0 +1,103 @@
+package logcopy
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/logcopy/batch"
+)
+
+// Write is one partition of an append, and its result. Without batches, it only asks where the log ends.
+type Write struct {
+	Partition
+	From    int64  // the log end offset that the batches continue
+	Batches []byte // detached; see [batch.Batch.Detach]
+
+	Start, End int64       // of the log, whose records are all committed
+	Last       batch.Batch // without batches: the header of the log's last batch, or nil
+	Err        error       // OFFSET_OUT_OF_RANGE if the log does not end at From; after others, the outcome may be unknown
+}
+
+// writeTimeout is how long a broker waits for its followers.
+const writeTimeout = 10 * time.Second
+
+// Append appends batches at their own offsets to topics of the named mirror, and sets the results.
+func Append(ctx context.Context, b *kgo.Broker, mirror string, writes []*Write) {
+	req, tag := kmsg.NewPtrProduceRequest(), extension.Append{Writer: extension.Writer{Mirror: mirror}}
+	req.Acks, req.TimeoutMillis = -1, int32(writeTimeout.Milliseconds())
+	eachTopic(writes, func(w *Write) Partition { return w.Partition }, func(topic Partition, run []*Write) {
+		t := kmsg.ProduceRequestTopic{Topic: topic.Topic, TopicID: topic.TopicID}
+		for _, w := range run {
+			t.Partitions = append(t.Partitions, kmsg.ProduceRequestTopicPartition{Partition: w.Index, Records: w.Batches})
+			tag.From = append(tag.From, w.From)
+		}
+		req.Topics = append(req.Topics, t)
+	})
+	extension.Attach(&req.UnknownTags, tag)
+	resp, err := call[*kmsg.ProduceResponse](ctx, b, req)
+	for _, w := range writes {
+		w.Err = cmp.Or(err, errMissing)
+	}
+	if err != nil {
+		return
+	}
+	for _, t := range resp.Topics { // Weir responds in the order of the request
+		for i := range t.Partitions {
+			if p := &t.Partitions[i]; len(writes) > 0 && writes[0].Index == p.Partition {
+				writes[0].setResult(p)
+				writes = writes[1:]
+			}
+		}
+	}
+}
+
+func (w *Write) setResult(p *kmsg.ProduceResponseTopicPartition) {
+	var header []byte
+	_, err := extension.Read(&p.UnknownTags, &header)
+	w.Start, w.End, w.Last, w.Err = p.LogStartOffset, p.BaseOffset, nil, cmp.Or(ErrorOf(p.ErrorCode, p.ErrorMessage), err)
+	if len(header) == batch.HeaderSize {
+		w.Last = header
+	}
+}
+
+// Deletion asks to advance the log start offset of a partition.
+type Deletion struct {
+	Partition
+	Start int64
+	Err   error
+}
+
+// DeleteRecords deletes the first records of topics of the named mirror, and sets the errors.
+func DeleteRecords(ctx context.Context, b *kgo.Broker, mirror string, deletions []*Deletion) {
+	req, byName := kmsg.NewPtrDeleteRecordsRequest(), map[key]*Deletion{}
+	req.TimeoutMillis = int32(writeTimeout.Milliseconds())
+	eachTopic(deletions, func(d *Deletion) Partition { return d.Partition }, func(topic Partition, run []*Deletion) {
+		t := kmsg.DeleteRecordsRequestTopic{Topic: topic.Topic}
+		for _, d := range run {
+			t.Partitions = append(t.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: d.Index, Offset: d.Start})
+			byName[d.key(false)] = d
+		}
+		req.Topics = append(req.Topics, t)
+	})
+	extension.Attach(&req.UnknownTags, extension.Writer{Mirror: mirror})
+	resp, err := call[*kmsg.DeleteRecordsResponse](ctx, b, req)
+	for _, d := range deletions {
+		d.Err = cmp.Or(err, errMissing)
+	}
+	if err != nil {
+		return
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if d := byName[key{topic: t.Topic, index: p.Partition}]; d != nil {
+				d.Err = kerr.ErrorForCode(p.ErrorCode)
+			}
+		}
+	}
+}

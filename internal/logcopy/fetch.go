@@ -1,0 +1,123 @@
+package logcopy
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Fetch is one partition of a fetch, and its result.
+type Fetch struct {
+	Partition
+	Offset      int64
+	LeaderEpoch int32 // that the leader must have; -1 for any
+
+	// Result is nil if the partition has no records to return, and its offsets are those of its last result.
+	Result *kmsg.FetchResponseTopicPartition
+}
+
+// Fetcher reads from one broker in a fetch session, so that a request costs what has changed. It is not safe for concurrent use.
+type Fetcher struct {
+	Broker  *kgo.Broker
+	MaxWait time.Duration
+
+	id, epoch int32
+	session   map[Partition]*cached
+	round     int64
+}
+
+// cached is what the broker's session knows about a partition.
+type cached struct {
+	offset      int64
+	leaderEpoch int32
+	wanted      int64 // the last round that had the partition
+	served      int64 // the last round that returned records
+}
+
+// maxPartitionBytes limits one partition's part of a response, unless its first batch is larger.
+const maxPartitionBytes = 2 << 20
+
+// Fetch reads committed batches, and sets the results. If throttled is set, the broker may have left out partitions that have
+// changed. After an error the session starts anew, and the broker may have been restarted.
+func (f *Fetcher) Fetch(ctx context.Context, parts []*Fetch, maxBytes int32) (throttled bool, err error) {
+	resp, err := call[*kmsg.FetchResponse](ctx, f.Broker, f.request(parts, maxBytes))
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		f.id, f.epoch, f.session = 0, 0, nil
+		return false, err
+	}
+	byID := resp.Version >= topicIDVersion
+	results := map[key]*kmsg.FetchResponseTopicPartition{}
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		for j := range t.Partitions {
+			results[Partition{t.Topic, t.TopicID, t.Partitions[j].Partition}.key(byID)] = &t.Partitions[j]
+		}
+	}
+	for _, p := range parts {
+		if p.Result = results[p.key(byID)]; p.Result != nil && len(p.Result.RecordBatches) > 0 {
+			f.session[p.Partition].served = f.round
+		}
+	}
+	if f.id, f.epoch = resp.SessionID, f.epoch%math.MaxInt32+1; f.id == 0 { // the broker has no room for a session
+		f.epoch = 0
+	}
+	return resp.ThrottleMillis > 0, nil
+}
+
+// request lists the partitions that differ from the session, or all if there is none.
+func (f *Fetcher) request(parts []*Fetch, maxBytes int32) *kmsg.FetchRequest {
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel = int32(f.MaxWait.Milliseconds()), 1, maxBytes, 1
+	req.SessionID, req.SessionEpoch = f.id, f.epoch
+	eachTopic(f.update(parts), func(p *Fetch) Partition { return p.Partition }, func(topic Partition, run []*Fetch) {
+		t := kmsg.FetchRequestTopic{Topic: topic.Topic, TopicID: topic.TopicID}
+		for _, p := range run {
+			rp := kmsg.NewFetchRequestTopicPartition()
+			rp.Partition, rp.FetchOffset, rp.CurrentLeaderEpoch, rp.PartitionMaxBytes = p.Index, p.Offset, p.LeaderEpoch, maxPartitionBytes
+			t.Partitions = append(t.Partitions, rp)
+		}
+		req.Topics = append(req.Topics, t)
+	})
+	if len(f.session) == len(parts) {
+		return req
+	}
+	for p, c := range f.session {
+		if c.wanted == f.round {
+			continue
+		}
+		if delete(f.session, p); f.id != 0 {
+			req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{Topic: p.Topic, TopicID: p.TopicID, Partitions: []int32{p.Index}})
+		}
+	}
+	return req
+}
+
+// update enters the partitions into the session, and returns those that the request must list.
+func (f *Fetcher) update(parts []*Fetch) (listed []*Fetch) {
+	if f.round++; f.session == nil {
+		f.session = map[Partition]*cached{}
+	}
+	for _, p := range parts {
+		c := f.session[p.Partition]
+		if f.id == 0 || c == nil || c.offset != p.Offset || c.leaderEpoch != p.LeaderEpoch {
+			listed = append(listed, p)
+		}
+		if c == nil {
+			c = new(cached)
+			f.session[p.Partition] = c
+		}
+		c.offset, c.leaderEpoch, c.wanted = p.Offset, p.LeaderEpoch, f.round
+	}
+	if f.id == 0 { // a broker fills the response in order. A session takes turns by itself.
+		slices.SortStableFunc(listed, func(a, b *Fetch) int { return int(f.session[a.Partition].served - f.session[b.Partition].served) })
+	}
+	return listed
+}

@@ -1,0 +1,72 @@
+// Package logcopy has the requests that copy a log batch by batch: fetches from any Kafka cluster that leave the batches
+// undecoded, and Weir's appends that keep their offsets. Each function talks to one broker, which leads the given partitions.
+package logcopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// Partition names a partition in one cluster.
+type Partition struct {
+	Topic   string
+	TopicID [16]byte // zero if the cluster has no topic ids
+	Index   int32
+}
+
+// key identifies a partition in a response, which has either the name or the id of its topic.
+type key struct {
+	topic string
+	id    [16]byte
+	index int32
+}
+
+// topicIDVersion is the first version of Produce and Fetch with topic ids in place of names.
+const topicIDVersion = 13
+
+func (p Partition) key(byID bool) key {
+	if byID {
+		return key{id: p.TopicID, index: p.Index}
+	}
+	return key{topic: p.Topic, index: p.Index}
+}
+
+// errMissing is the result of a partition that a response should have and does not.
+var errMissing = errors.New("the broker's response lacks the partition")
+
+// call sends a request to one broker.
+func call[Resp kmsg.Response](ctx context.Context, b *kgo.Broker, req kmsg.Request) (Resp, error) {
+	raw, err := b.Request(ctx, req)
+	resp, ok := raw.(Resp)
+	if err == nil && !ok {
+		err = fmt.Errorf("unexpected response %T", raw)
+	}
+	return resp, err
+}
+
+// ErrorOf returns the error for the code and message of a response.
+func ErrorOf(code int16, message *string) error {
+	if message == nil {
+		return kerr.ErrorForCode(code)
+	}
+	return kafka.WithMessage(kerr.ErrorForCode(code), *message)
+}
+
+// eachTopic calls f for each run of items of the same topic.
+func eachTopic[T any](items []T, partition func(T) Partition, f func(topic Partition, run []T)) {
+	for len(items) > 0 {
+		first, n := partition(items[0]), 1
+		for n < len(items) && partition(items[n]).Topic == first.Topic && partition(items[n]).TopicID == first.TopicID {
+			n++
+		}
+		f(first, items[:n])
+		items = items[n:]
+	}
+}

@@ -1,0 +1,163 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// auditPartitions runs the audits that cursors ask for, one at a time, until ctx is done.
+func (j *job) auditPartitions(ctx context.Context) {
+	type request struct {
+		p          *partition
+		generation int
+	}
+	for j.wait(ctx, time.Hour, j.audit) {
+		var due []request
+		j.mu.Lock()
+		j.eachPartition(func(p *partition) {
+			if p.phase == copying && p.WantsAudit() && !p.InFlight() {
+				due = append(due, request{p, p.generation})
+			}
+		})
+		j.mu.Unlock()
+		for _, r := range due {
+			j.log.Info("comparing the keys of a partition with the source's, because it was behind for more than half of delete.retention.ms",
+				slog.String("topic", r.p.topic.name), slog.Int("partition", r.p.index))
+			a := audit{job: j, topic: r.p.topic.name, partition: int32(r.p.index), seed: maphash.MakeSeed(), maxKeys: maxAuditKeys}
+			j.finishAudit(ctx, r.p, r.generation, a.run(ctx))
+		}
+	}
+}
+
+func (j *job) finishAudit(ctx context.Context, p *partition, generation int, err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if err != nil {
+		j.failIfCurrent(ctx, p, generation, err)
+	} else if p.generation == generation {
+		p.Audited()
+		env.Notify(j.fetchers[p.leader.Broker].wake)
+	}
+}
+
+// maxAuditKeys bounds the memory of an audit to about 60 MB. A partition with more keys is read several times.
+const maxAuditKeys = 1 << 20
+
+// audit looks for a key that has a value in the copy of a compacted partition, and no record at all in the source. Only a tombstone
+// that was purged before it was copied leaves such a key.
+type audit struct {
+	*job
+	topic     string
+	partition int32
+	seed      maphash.Seed
+	maxKeys   int
+}
+
+// keySet maps the hashes of keys to the offsets of their values.
+type keySet map[uint64]int64
+
+func (a *audit) run(ctx context.Context) error {
+	for from := uint64(0); ; {
+		keys, to, err := a.copiedKeys(ctx, from, math.MaxUint64)
+		if err == nil {
+			err = a.removeSourceKeys(ctx, keys)
+		}
+		if err == nil && len(keys) > 0 {
+			err = a.confirm(ctx, keys, from, to)
+		}
+		if err != nil || to == math.MaxUint64 {
+			return err
+		}
+		from = to + 1
+	}
+}
+
+// confirm reads the copy again, because its own compaction may have removed a value and its tombstone during the first read.
+func (a *audit) confirm(ctx context.Context, suspects keySet, from, to uint64) error {
+	again, _, err := a.copiedKeys(ctx, from, to)
+	if maps.DeleteFunc(suspects, func(hash uint64, offset int64) bool { now, ok := again[hash]; return !ok || now != offset }); err == nil {
+		err = a.removeSourceKeys(ctx, suspects)
+	}
+	if err != nil || len(suspects) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: the key at offset %d of the copy no longer exists there", errPurged, slices.Min(slices.Collect(maps.Values(suspects))))
+}
+
+// copiedKeys returns the keys that have a value in the copy, and whose hashes lie between from and the returned limit.
+func (a *audit) copiedKeys(ctx context.Context, from, to uint64) (keySet, uint64, error) {
+	keys := keySet{}
+	_, _, err := a.read(ctx, a.target, 0, func(r *kgo.Record) {
+		switch hash := maphash.Bytes(a.seed, r.Key); {
+		case hash < from || hash > to:
+		case r.Value == nil:
+			delete(keys, hash)
+		default:
+			keys[hash] = r.Offset
+		}
+		if len(keys) > a.maxKeys {
+			to = from + (to-from)/2
+			maps.DeleteFunc(keys, func(hash uint64, _ int64) bool { return hash > to })
+		}
+	})
+	return keys, to, inTarget(err)
+}
+
+// removeSourceKeys removes the keys that the source has, or has deleted by retention. During a read, compaction may remove a record
+// in favor of one that was written since, so it reads on a few times.
+func (a *audit) removeSourceKeys(ctx context.Context, keys keySet) error {
+	const maxReads = 5
+	for from, n := int64(0), 0; len(keys) > 0 && n < maxReads; n++ {
+		start, end, err := a.read(ctx, a.source, from, func(r *kgo.Record) {
+			delete(keys, maphash.Bytes(a.seed, r.Key))
+			if pause := a.limiter.spend(len(r.Key)+len(r.Value), a.clock.Now()); pause > 10*time.Millisecond {
+				env.Sleep(ctx, a.clock, pause)
+			}
+		})
+		maps.DeleteFunc(keys, func(_ uint64, offset int64) bool { return offset < start })
+		if err != nil || end == from {
+			return inSource(err)
+		}
+		from = end
+	}
+	return nil
+}
+
+// read calls f for the committed records that have a key, from an offset on. It returns the offsets that the log had before.
+func (a *audit) read(ctx context.Context, e endpoint, from int64, f func(*kgo.Record)) (start, end int64, _ error) {
+	adm := kadm.NewClient(e.cl)
+	offset := func(list func(context.Context, ...string) (kadm.ListedOffsets, error)) (int64, error) {
+		listed, err := list(ctx, a.topic)
+		o, ok := listed.Lookup(a.topic, a.partition)
+		if err == nil && !ok {
+			err = fmt.Errorf("no offsets for %s-%d", a.topic, a.partition)
+		} else if err == nil {
+			err = o.Err
+		}
+		return o.Offset, err
+	}
+	start, err := offset(adm.ListStartOffsets)
+	if err == nil {
+		end, err = offset(adm.ListCommittedOffsets)
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	return start, end, kafka.ReadPartition(ctx, e.Cluster, a.topic, a.partition, max(from, start), end, func(r *kgo.Record) {
+		if r.Key != nil {
+			f(r)
+		}
+	})
+}

@@ -1,0 +1,334 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/admin/mirrorstate"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// pollInterval is how often a cutover looks at what it is waiting for.
+const pollInterval = 100 * time.Millisecond
+
+// cutOver returns nil once the topics are sealed, and they and their groups' offsets equal the source's. It does not rely on a
+// runner's report: it opens every partition itself, which checks it against the source, and copies what is left.
+func (p *promoter) cutOver(ctx context.Context) error {
+	topics, err := p.ownTopics(ctx, p.only)
+	if err == nil {
+		err = p.changeState(ctx, topics, extension.Sealed, extension.Mirrored) // of an attempt that was interrupted
+	}
+	if err != nil {
+		return err
+	}
+	j, err := newJob(ctx, p.target.Cluster, p.store, p.entry)
+	if err != nil {
+		return err
+	}
+	defer j.close()
+	j.only = p.only
+	quiet, err := p.awaitQuiet(ctx, j)
+	if err == nil {
+		p.awaitRunner(ctx, quiet)
+		err = p.catchUp(ctx, j)
+	}
+	if err == nil {
+		err = p.sealAndCompare(ctx, j)
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nnothing was promoted; to promote whatever has been copied, use --failover", err)
+	}
+	return nil
+}
+
+// sourceState is what must not change on the source during a cutover.
+type sourceState struct {
+	ends   ends
+	open   string   // a partition with an open transaction
+	active []string // the groups that consume the topics
+	groups *snapshot
+}
+
+func (p *promoter) readSourceState(ctx context.Context, j *job) (state sourceState, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	s, err := j.survey(ctx)
+	if err != nil {
+		return state, err
+	}
+	names := slices.DeleteFunc(sortedKeys(s.actions), func(name string) bool { return s.actions[name] == leave || s.source.Topics[name] == nil })
+	if state.ends, state.open, err = readSourceEnds(ctx, j.source, names); err != nil {
+		return state, inSource(err)
+	}
+	if state.groups, err = j.readGroups(ctx, p.entry.Groups); err != nil {
+		return state, err
+	}
+	for _, name := range sortedKeys(state.groups.groups) {
+		g := state.groups.groups[name]
+		if g.active && (g.err != nil || slices.ContainsFunc(slices.Collect(maps.Keys(g.offsets)), func(tp topicPartition) bool { return state.ends[tp.topic] != nil })) {
+			state.active = append(state.active, name)
+		}
+	}
+	return state, nil
+}
+
+func readSourceEnds(ctx context.Context, source endpoint, topics []string) (_ ends, open string, _ error) {
+	if len(topics) == 0 {
+		return ends{}, "", nil
+	}
+	adm := kadm.NewClient(source.cl)
+	high, err := kafka.Check(adm.ListEndOffsets(ctx, topics...))
+	if err != nil {
+		return nil, "", err
+	}
+	stable, err := kafka.Check(adm.ListCommittedOffsets(ctx, topics...))
+	found := ends{}
+	for topic, partitions := range high {
+		for i := range int32(len(partitions)) {
+			if found[topic] = append(found[topic], partitions[i].Offset); stable[topic][i].Offset < partitions[i].Offset {
+				open = fmt.Sprintf("%s-%d", topic, i)
+			}
+		}
+	}
+	return found, open, err
+}
+
+// difference names a topic that differs, or is "".
+func (e ends) difference(other ends) string {
+	for _, name := range slices.Concat(sortedKeys(e), sortedKeys(other)) {
+		if !slices.Equal(e[name], other[name]) {
+			return name
+		}
+	}
+	return ""
+}
+
+// waiter reports what a step is waiting for, and gives up when that has not changed for too long.
+type waiter struct {
+	*promoter
+	reason         string
+	changed, shown time.Time
+}
+
+// wait pauses before the next look. It returns reason as an error after the timeout.
+func (w *waiter) wait(ctx context.Context, reason string) error {
+	now := time.Now()
+	if reason != w.reason || w.changed.IsZero() {
+		w.reason, w.changed = reason, now
+	}
+	if w.shown.IsZero() || now.Sub(w.shown) >= 5*time.Second {
+		w.Progress("waiting: " + reason)
+		w.shown = now
+	}
+	if now.Sub(w.changed) > w.Timeout {
+		return fmt.Errorf("gave up after %v: %s", w.Timeout, reason)
+	}
+	if !env.Sleep(ctx, env.RealClock(), pollInterval) {
+		return ctx.Err()
+	}
+	return nil
+}
+
+// awaitQuiet returns the source's ends once it has no writes, open transactions or consumers. Writes that go on are an error at once.
+// The others can outlast their applications by a timeout, so they are waited for.
+func (p *promoter) awaitQuiet(ctx context.Context, j *job) (ends, error) {
+	var last sourceState
+	var lastWrite time.Time
+	w, grace := waiter{promoter: p}, time.Now().Add(max(p.Quiet, time.Second))
+	for {
+		now, err := p.readSourceState(ctx, j)
+		if err != nil {
+			if kafka.IsFatal(err) || w.wait(ctx, "the source cannot be read") != nil {
+				return nil, err
+			}
+			continue
+		}
+		if written := now.ends.difference(last.ends); last.ends == nil || written != "" {
+			if lastWrite = time.Now(); last.ends != nil && last.open == "" && lastWrite.After(grace) {
+				return nil, fmt.Errorf("the source is not quiet: topic %s is being written; stop its producers", written)
+			}
+		}
+		last = now
+		reason := now.obstacle()
+		if reason == "" && time.Since(lastWrite) >= p.Quiet {
+			return now.ends, nil
+		}
+		if time.Since(grace) > p.Timeout {
+			return nil, fmt.Errorf("the source is not quiet after %v: %s", p.Timeout, cmp.Or(reason, "it is being written"))
+		}
+		w.changed = time.Time{} // the deadline above applies, because an open transaction may move from partition to partition
+		if err := w.wait(ctx, cmp.Or(reason, fmt.Sprintf("the source must have no writes for %v", p.Quiet))); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (s sourceState) obstacle() string {
+	switch {
+	case s.open != "":
+		return fmt.Sprintf("%s has an open transaction; stop its producer, or let it time out", s.open)
+	case len(s.active) > 0:
+		return fmt.Sprintf("these groups have members on the source: %s; stop them, or add them to --exclude-groups with weir mirror alter", strings.Join(s.active, ", "))
+	}
+	return ""
+}
+
+// awaitRunner leaves a backlog to the mirror's runner for as long as that makes progress, so that the source is not read twice.
+func (p *promoter) awaitRunner(ctx context.Context, source ends) {
+	w := waiter{promoter: p}
+	for len(source) > 0 {
+		e, _ := p.store.Get(p.entry.Mirror.Name)
+		if e.Describe(time.Now()).Health != mirrorstate.Healthy {
+			return
+		}
+		copied, _ := kadm.NewClient(p.target.cl).ListEndOffsets(ctx, sortedKeys(source)...) // what is missing counts as not copied
+		var left int64
+		for topic, offsets := range source {
+			for i, end := range offsets {
+				left += max(0, end-max(0, copied[topic][int32(i)].Offset))
+			}
+		}
+		if left == 0 || w.wait(ctx, fmt.Sprintf("%d offsets are left to copy", left)) != nil || time.Since(w.changed) > 5*time.Second {
+			return
+		}
+	}
+}
+
+// catchUp copies until every partition has all that the source has, and then copies the configs, log starts and ACLs once more.
+func (p *promoter) catchUp(ctx context.Context, j *job) error {
+	if err := p.reload(ctx); err != nil {
+		return err
+	}
+	j.stored = p.entry.Topics
+	copying, stop := context.WithCancel(ctx)
+	since, w := time.Now(), waiter{promoter: p}
+	j.startCopying(copying)
+	pending, err := j.pending(since)
+	for ; err == nil && pending != ""; pending, err = j.pending(since) {
+		if err = w.wait(ctx, pending); err != nil {
+			break
+		}
+	}
+	stop()
+	j.workers.Wait()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err = errors.Join(j.syncConfigs(ctx, 0), j.followLogStarts(ctx)); err == nil && j.def.ACLs {
+		err = j.syncACLs(ctx, p.entry.ACLs)
+	}
+	return err
+}
+
+// reload reads what the runner has reported since the command began.
+func (p *promoter) reload(ctx context.Context) error {
+	if err := p.store.Refresh(ctx); err != nil {
+		return err
+	}
+	e, _ := p.store.Get(p.entry.Mirror.Name)
+	if e.Mirror.ID != p.entry.Mirror.ID {
+		return errors.New("the mirror was deleted")
+	}
+	p.entry = e
+	return nil
+}
+
+// pending says what is left until all partitions have what the source had at a given time. The error is for what will never get there.
+func (j *job) pending(since time.Time) (reason string, _ error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var failed []error
+	var left int64
+	for _, name := range sortedKeys(j.topics) {
+		t := j.topics[name]
+		if t.promoted {
+			continue
+		}
+		status := t.status(j.clock.Now())
+		if status.Problem != "" {
+			failed = append(failed, fmt.Errorf("topic %s: %s", name, status.Problem))
+			continue
+		}
+		if !t.copying() || len(t.partitions) < len(t.source.Leaders) {
+			reason = cmp.Or(reason, fmt.Sprintf("topic %s is being created", name))
+		}
+		for i, p := range t.partitions {
+			if s := status.Partitions[i]; s.Stopped != "" {
+				failed = append(failed, fmt.Errorf("partition %s-%d has stopped: %s", name, i, s.Stopped))
+			} else if p.phase != copying || p.SyncedOffset < 0 || p.Synced.Before(since) {
+				left += s.LagRecords()
+				reason = cmp.Or(reason, fmt.Sprintf("%s-%d: %s", name, i, cmp.Or(s.Error, "it is being checked against the source")))
+			}
+		}
+	}
+	if !j.listed {
+		reason = cmp.Or(j.errors["topics"], "the topics are being listed")
+	} else if left > 0 {
+		reason = fmt.Sprintf("%d offsets are left to copy (%s)", left, reason)
+	}
+	return reason, firstOf(failed)
+}
+
+// sealAndCompare seals the topics, checks that the source is still what they are, and commits the last offsets. After a failure the
+// topics go on being mirrored.
+func (p *promoter) sealAndCompare(ctx context.Context, j *job) error {
+	topics, err := p.ownTopics(ctx, p.only)
+	if err == nil {
+		err = p.changeState(ctx, topics, extension.Mirrored, extension.Sealed)
+	}
+	if err == nil {
+		err = p.compare(ctx, j)
+	}
+	if err == nil {
+		return nil
+	}
+	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
+	defer cancel()
+	topics, undoErr := p.ownTopics(undo, p.only)
+	if undoErr = cmp.Or(undoErr, p.changeState(undo, topics, extension.Sealed, extension.Mirrored)); undoErr != nil {
+		return fmt.Errorf("%w\nsome topics are not copied until you run weir mirror resume: %w", err, undoErr)
+	}
+	return err
+}
+
+func (p *promoter) compare(ctx context.Context, j *job) error {
+	copied, err := p.readEnds(ctx)
+	if err = cmp.Or(err, p.reload(ctx)); err != nil {
+		return err
+	}
+	source, err := p.readSourceState(ctx, j)
+	if err != nil {
+		return err
+	}
+	if name := source.ends.difference(copied); name != "" {
+		return fmt.Errorf("the source is not quiet: topic %s has changed during the cutover; stop its producers", name)
+	}
+	if reason := source.obstacle(); reason != "" {
+		return fmt.Errorf("the source is not quiet: %s", reason)
+	}
+	limits := map[topicPartition]int64{}
+	for topic, offsets := range copied {
+		for i, end := range offsets {
+			limits[topicPartition{topic, int32(i)}] = end
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err := j.applyGroups(ctx, source.groups, p.entry.Groups, limits, false); err != nil {
+		return fmt.Errorf("copy the last offsets: %w", err)
+	}
+	p.entry.Status, p.entry.Topics = j.status()
+	return nil
+}
