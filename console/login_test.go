@@ -44,6 +44,7 @@ func TestUsersActWithTheirOwnACLs(t *testing.T) {
 	if err := kafka.ResetOffsets(t.Context(), kadm.NewClient(c.Client), "billing", offsets); err != nil {
 		t.Fatal(err)
 	}
+	storeMirror(t, c.Broker.Properties(testcluster.Admin))
 	remote := httptest.NewServer(http.HandlerFunc(whoAmI))
 	defer remote.Close()
 	withPassword := strings.Replace(remote.URL, "//", "//console:secret@", 1)
@@ -92,6 +93,9 @@ func TestUsersActWithTheirOwnACLs(t *testing.T) {
 		{User: "alice", Request: "GET /api/cluster", Status: 200, Has: "needs Describe on the cluster"},
 		{User: "alice", Request: "GET /api/users", Status: 200, Has: "needs Describe on the cluster", Lacks: "bob"},
 		{User: "alice", Request: "GET /api/acls", Status: 200, Has: "needs Describe on the cluster", Lacks: "bob"},
+		{User: admin, Request: "GET /api/mirrors", Status: 200, Has: "kafka1:9092"},
+		{User: "alice", Request: "GET /api/mirrors", Status: 403, Has: "__mirror.state"},
+		{User: "alice", Request: "GET /api/mirrors/main/topics", Status: 403},
 		{User: "bob", Request: "GET /api/groups", Status: 200, Has: `{"items":[],"total":0,"problems":[]}`},
 		{User: "bob", Request: "GET /api/groups/billing", Status: 403},
 		{User: "bob", Request: "DELETE /api/groups/billing", Status: 403},

@@ -73,6 +73,7 @@ func use(t *testing.T, b *browser.Browser, at *site) {
 		{"repair a connector", session.repairConnector},
 		{"reset a group", session.resetGroup},
 		{"read markup and large numbers", session.readMarkup},
+		{"inspect a mirror", session.inspectMirror},
 		{"see every page", session.seePages},
 	} {
 		t.Run(step.name, func(t *testing.T) {

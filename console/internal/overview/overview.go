@@ -59,6 +59,9 @@ func (a *API) Routes() []rest.Route {
 		route("GET /api/apps", a.listApps),
 		route("GET /api/apps/{name}", a.showApp),
 		route("GET /api/why/{name}", a.explain),
+		route("GET /api/mirrors", a.listMirrors),
+		route("GET /api/mirrors/{name}", a.showMirror),
+		route("GET /api/mirrors/{name}/topics", a.listMirrorTopics),
 		route("GET /api/cluster", a.showCluster),
 		route("GET /api/brokers/{id}/config", listBrokerConfigs),
 		route("GET /api/users", listUsers),
@@ -71,6 +74,7 @@ type views struct {
 	snapshot    cached[*snapshot]
 	lookahead   inspect.Lookahead // used only while the snapshot loads
 	health      cached[health]
+	mirrors     cached[mirrors]
 	connectors  cached[[]connector]
 	delays      cached[delays]
 	deadLetters cached[[]deadLetterTopic]

@@ -93,6 +93,13 @@ func (a *API) showTopic(r *http.Request, s *access.Session) (any, error) {
 		TopicRow: a.topicRow(name, l), ID: base64.RawURLEncoding.EncodeToString(l.ID[:]), Details: l.Partitions,
 		Readers: []Reader{}, History: snap.ends[name].slopes(),
 	}
+	lineages, err := kafka.Lineages(r.Context(), s.Client, []string{name})
+	if err != nil {
+		return nil, err
+	}
+	if origin := lineages[name].Origin; origin.ReadOnly() {
+		t.Mirror = origin.Mirror
+	}
 	listed := snap.topic(name)
 	t.Rate, t.Bytes, t.Groups, t.Owner = listed.Rate, listed.Bytes, listed.Groups, a.readOwners(r, s, snap)[name]
 	for i := range snap.groups {

@@ -64,6 +64,8 @@ type Topic struct {
 	Details []inspect.Partition `json:"partition_details"`
 	Readers []Reader            `json:"readers"`
 	History []Point             `json:"history"` // of the rate
+	// Mirror is the mirror that writes to the topic, which rejects producers until it is promoted.
+	Mirror string `json:"mirror,omitempty"`
 }
 
 // Reader is a group that reads a topic.

@@ -18,6 +18,7 @@ const allPages = [
   { name: "schemas", label: "Schemas", service: "registry" },
   { name: "delays", label: "Delays", service: "delay" },
   { name: "dead-letters", label: "Dead letters", service: "dlq" },
+  { name: "mirrors", label: "Mirrors" },
   { name: "cluster", label: "Cluster" },
 ];
 

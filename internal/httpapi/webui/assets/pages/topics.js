@@ -1,6 +1,6 @@
 // The list of topics, and the page of one topic.
 import {
-  Action, ActionDialog, Badge, Empty, Field, List, Loaded, Page, Sparkline, Tabs,
+  Action, ActionDialog, Badge, Empty, Field, List, Loaded, Notice, Page, Sparkline, Tabs,
   bytes, count, href, html, loadStyle, navigate, plural, rate, request, setQuery, url, usePoll, useState, weirKafka, weirKafkaOn,
 } from "../kit/index.js";
 import { Follow } from "./topics/follow.js";
@@ -15,7 +15,8 @@ await loadStyle(import.meta.resolve("./topics/topics.css"));
  *   bytes: number | null, rate: number | null, groups: number, under_replicated: number, offline: number}} TopicRow
  * @typedef {{partition: number, leader: number, replicas: number[], isr: number[], start_offset: number, end_offset: number}} Partition
  * @typedef {{name: string, state: string, lag: number | null}} Reader
- * @typedef {TopicRow & {id: string, partition_details: Partition[], readers: Reader[], history: {value: number}[]}} Topic
+ * @typedef {TopicRow & {id: string, partition_details: Partition[], readers: Reader[], history: {value: number}[],
+ *   mirror?: string}} Topic
  */
 
 /** @param {TopicRow} t */
@@ -129,9 +130,15 @@ function TopicPage({ name, query }) {
     { id: "groups", label: "Groups", view: () => html`<${Readers} topic=${topic} />` },
     { id: "configs", label: "Configs", view: () => html`<${Configs} topic=${topic} query=${query} />` },
   ];
+  const mirrored = topic.mirror && html`
+    <${Notice}>
+      This topic is read-only: the mirror <a href=${href(["mirrors", topic.mirror])}>${topic.mirror}</a> copies it from another cluster.
+      It accepts producers once it is promoted.
+    <//>`;
   // A topic that was created again has another id. The tabs must then drop the records and cursors of the old one.
   return html`
     <${Page} title=${name} parent=${parent} badges=${badges(topic)} summary=${summary} actions=${actions}>
+      ${mirrored}
       <${Loaded} poll=${poll}><${Tabs} key=${topic.id} tabs=${tabs} /><//>
     <//>`;
 }

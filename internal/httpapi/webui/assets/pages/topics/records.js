@@ -137,7 +137,8 @@ function Nothing({ topic, query, page }) {
   }
   return html`
     <${Empty} title=${query.partition ? "This partition has no records" : "This topic has no records"}
-      command="echo ${shellQuote("key:hello")} | ${weirKafkaOn(["produce"], topic.name, "--key", ":")}">Produce one, or import a file.<//>`;
+      command=${!topic.mirror && `echo ${shellQuote("key:hello")} | ${weirKafkaOn(["produce"], topic.name, "--key", ":")}`}>
+      ${topic.mirror ? "Its mirror has not copied any." : "Produce one, or import a file."}<//>`;
 }
 
 /** @param {{query: Query, reading: Reading, page: RecordPage}} props */

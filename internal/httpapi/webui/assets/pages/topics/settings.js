@@ -47,7 +47,7 @@ export function Partitions({ topic, query }) {
   ];
   const add = (/** @type {() => void} */ close) => html`<${AddPartitions} topic=${topic} onClose=${close} />`;
   return html`
-    <${Panel} title="Partitions" flush actions=${html`<${Action} label="Add partitions…" dialog=${add} />`}>
+    <${Panel} title="Partitions" flush actions=${!topic.mirror && html`<${Action} label="Add partitions…" dialog=${add} />`}>
       <${Table} label="Partitions" columns=${columns} rows=${topic.partition_details.slice(offset, offset + limit)} />
       <${Pager} offset=${offset} limit=${limit} total=${topic.partition_details.length}
         onChange=${(/** @type {number} */ n) => setQuery({ offset: n || null })} />
