@@ -23,7 +23,7 @@ import (
 
 // TestAlerts runs Prometheus against a broker, a connect worker and a dead letter server, and causes every condition
 // that has an alert rule. Each rule must fire, and each dashboard panel must have data. The rules are unchanged
-// except that their "for" durations are removed.
+// except that their "for" durations are removed. TestMirrorAlerts has the rules whose conditions take minutes to arise.
 func TestAlerts(t *testing.T) {
 	prometheus, promtool := lookPath(t, "prometheus"), lookPath(t, "promtool")
 	dir := t.TempDir()
@@ -39,7 +39,8 @@ func TestAlerts(t *testing.T) {
 
 	admin, worker, promAddr := rig.FreeAddr(t), rig.FreeAddr(t), rig.FreeAddr(t)
 	fx := newFixture(t, "--admin", admin)
-	targets := []string{admin, fx.causeAlerts(dir, worker), worker, expiringCertificate(t, dir)}
+	targets := []string{admin, fx.causeAlerts(dir, worker), worker, expiringCertificate(t, dir), fx.failingMirror()}
+	rules = regexp.MustCompile(`- alert: Mirror(IsStale|Lags|HasNoRunner)`).ReplaceAll(rules, nil)
 	if full := fullDisk(t); full != "" {
 		targets = append(targets, full)
 	} else {
@@ -80,6 +81,9 @@ func TestAlerts(t *testing.T) {
 		}
 	}
 	checkPanels(t, promAddr)
+	if text := get(t, "http://"+promAddr+"/api/v1/query?query=weir_mirror_paused==0", nil); !strings.Contains(text, `"mirror":"main"`) {
+		t.Errorf("MirrorHasNoRunner needs weir_mirror_paused from a mirror that is not paused: %s", text)
+	}
 }
 
 // expiringCertificate starts a broker whose certificate expires tomorrow, and returns its admin address.

@@ -1,5 +1,5 @@
-# Prometheus alert rules. Prometheus must scrape /metrics on the brokers (weir.admin.listener), on weir dlq serve
-# and on the Connect workers.
+# Prometheus alert rules. Prometheus must scrape /metrics on the brokers (weir.admin.listener), on weir dlq serve,
+# on the Connect workers and on weir mirror run.
 groups:
   - name: weir-dead-letters
     rules:
@@ -29,6 +29,50 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot write the dead letters of a share group, so that group will stop'
           description: 'The log of the broker names the group and the cause.'
+  - name: weir-mirrors
+    rules:
+      - alert: MirrorIsStale
+        expr: max by (mirror) (weir_mirror_lag_seconds) > 60 unless on (mirror) weir_mirror_paused == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source'
+          description: 'A failover would lose that much. Find the topics with: weir mirror describe {{ $labels.mirror }}'
+      - alert: MirrorLags
+        expr: max by (mirror, topic) (weir_mirror_lag_records) > 100000 unless on (mirror) weir_mirror_paused == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} is {{ $value }} records behind in {{ $labels.topic }}'
+          description: 'Check its rate limit and its partitions with: weir mirror describe {{ $labels.mirror }}'
+      - alert: MirrorPartitionsStopped
+        expr: max by (mirror, topic) (weir_mirror_stopped_partitions) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} has stopped copying {{ $value }} partitions of {{ $labels.topic }}'
+          description: 'They do not resume by themselves. See why, and what to do, with: weir mirror describe {{ $labels.mirror }}'
+      - alert: MirrorFails
+        expr: max by (mirror) (weir_mirror_errors) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Mirror {{ $labels.mirror }} has {{ $value }} errors'
+          description: 'List them with: weir mirror describe {{ $labels.mirror }}'
+      # The metrics of a mirror also end when it is promoted or deleted, but then its runner goes on responding. So this rule finds
+      # the instance that had the mirror last, and fires if that is down and still had it in the last minute in which it was up.
+      - alert: MirrorHasNoRunner
+        expr: >-
+          max by (mirror) (
+            topk by (mirror) (1, max_over_time(timestamp(weir_mirror_paused >= 0)[6h:1m]))
+            >= on (job, instance) group_left () max_over_time(timestamp(up == 1)[6h:1m])
+            unless on (job, instance) up == 1
+          ) unless on (mirror) weir_mirror_paused
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The runner of mirror {{ $labels.mirror }} is down, and no other has taken over'
+          description: 'Start weir mirror run, or a broker with --mirror.'
   - name: weir
     rules:
       - alert: ConsumerGroupLags
