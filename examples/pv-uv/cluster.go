@@ -132,10 +132,7 @@ func (p *program) consume(ctx context.Context, topics []string, once bool, apply
 
 // consumeFromStart gives client all partitions of the topics, and returns the end offsets of those that have records.
 func consumeFromStart(ctx context.Context, client *kgo.Client, topics []string) (map[streams.TopicPartition]int64, error) {
-	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topics...)
-	if err == nil {
-		err = ends.Error()
-	}
+	ends, err := listEnds(ctx, client, topics)
 	if err != nil {
 		return nil, fmt.Errorf("list the end offsets of %s: %w", strings.Join(topics, ", "), err)
 	}
@@ -151,6 +148,24 @@ func consumeFromStart(ctx context.Context, client *kgo.Client, topics []string) 
 	})
 	client.AddConsumePartitions(from)
 	return left, nil
+}
+
+// listEnds waits for topics that were just created: Apache Kafka confirms a creation before its brokers know the topic.
+func listEnds(ctx context.Context, client *kgo.Client, topics []string) (kadm.ListedOffsets, error) {
+	for deadline := time.Now().Add(30 * time.Second); ; {
+		ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topics...)
+		if err == nil {
+			err = ends.Error()
+		}
+		if !kerr.IsRetriable(err) || time.Now().After(deadline) {
+			return ends, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(250 * time.Millisecond):
+		}
+	}
 }
 
 // show consumes the output topics and displays them until ctx is done.
