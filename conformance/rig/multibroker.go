@@ -153,6 +153,9 @@ func (m *MultiBroker) start(prepare func(m *MultiBroker)) *MultiBroker {
 			sig = syscall.SIGQUIT // dumps the stacks; -artifacts keeps the logs
 		}
 		for _, n := range m.Nodes {
+			if n.peers == nil { // a JVM does not exit on SIGQUIT
+				sig = syscall.SIGKILL
+			}
 			n.Stop(sig)
 		}
 	})
