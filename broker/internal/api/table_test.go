@@ -99,7 +99,7 @@ func (noPartitions) Partition(string, int32) (*partition.Partition, error) {
 
 func emptyDeps(t *testing.T) Deps {
 	t.Helper()
-	image, _ := metadata.ApplyCommand(metadata.Empty(), 1, metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: 1, Level: metadata.LevelGroups}})
+	image, _ := metadata.ApplyCommand(metadata.Empty(), 1, metadata.RegisterBroker{ClusterID: "c", Broker: metadata.Broker{ID: 1, Level: metadata.Level}})
 	image, _ = metadata.ApplyCommand(image, 2, metadata.NewFeatures())
 	images := func() *metadata.Image { return image }
 	reject := func(context.Context, metadata.Command) (metadata.Result, error) {

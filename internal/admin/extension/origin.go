@@ -52,8 +52,8 @@ func (o *Origin) AcceptsWriter(mirror string) bool {
 }
 
 // Promote returns the origin of a topic whose partitions have the given end offsets and accept producers from there on.
-func (o Origin) Promote(ends []int64) Origin {
-	o.State, o.Sources = Promoted, slices.Clone(o.Sources)
+func (o *Origin) Promote(ends []int64) Origin {
+	promoted := Origin{State: Promoted, Mirror: o.Mirror, MirrorID: o.MirrorID, Sources: slices.Clone(o.Sources)}
 	for i, s := range o.Sources {
 		shared := slices.Clone(ends)
 		if s.Ends != nil { // an earlier source: this topic has only what the next one had of it
@@ -62,9 +62,9 @@ func (o Origin) Promote(ends []int64) Origin {
 				shared[p] = min(shared[p], s.Ends[p])
 			}
 		}
-		o.Sources[i].Ends = shared
+		promoted.Sources[i].Ends = shared
 	}
-	return o
+	return promoted
 }
 
 // OriginChange replaces the Origin of a topic, unless the topic has changed since the sender read it.

@@ -187,11 +187,11 @@ func (s *Store) apply(r *kgo.Record) {
 	if s.entries[id] == nil {
 		s.entries[id] = &Entry{Topics: map[string]TopicStatus{}, Groups: map[string]Offsets{}, ACLs: map[ACL]bool{}}
 	}
-	s.entries[id].apply(kind, item, r.Value)
+	applyProgress(s.entries[id], kind, item, r.Value)
 }
 
-// apply applies a record of progress. One that cannot be read counts as missing: the runner writes it again.
-func (e *Entry) apply(kind, item string, value []byte) {
+// applyProgress applies a record of progress. One that cannot be read counts as missing: the runner writes it again.
+func applyProgress(e *Entry, kind, item string, value []byte) {
 	switch kind {
 	case statusKind:
 		e.Status = Status{}

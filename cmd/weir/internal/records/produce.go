@@ -92,6 +92,11 @@ func Produce(c *cli.CLI) *cobra.Command {
 			if errors.Is(err, kgo.ErrRecordTimeout) {
 				err = errors.Join(err, inspect.CheckDiskSpace(cmd.Context(), kadm.NewClient(client)))
 			}
+			if errors.Is(err, kerr.PolicyViolation) { // the client drops the broker's message
+				if mirrored := kafka.CheckPromoted(cmd.Context(), client, topics[0]); errors.Is(mirrored, kerr.PolicyViolation) {
+					err = mirrored
+				}
+			}
 			if err != nil {
 				return fmt.Errorf("%w (%d records were acknowledged, no line after %d was read)", err, sent, p.read)
 			}
