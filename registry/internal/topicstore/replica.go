@@ -109,8 +109,10 @@ func (s *Store) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkTopic(ctx); err != nil {
-		return err
+	if !log.Origin.ReadOnly() { // a mirror sets the configs after it has created the topic, and no retention applies until the promotion
+		if err := s.checkTopic(ctx); err != nil {
+			return err
+		}
 	}
 	old, r := s.replica.Load(), s.newReplica()
 	r.log = log
