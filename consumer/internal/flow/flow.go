@@ -82,8 +82,7 @@ func (f *Flow) Partition(tp TopicPartition) *PartitionState { return f.partition
 func (f *Flow) Restore(tp TopicPartition, next int64, metadata string) {
 	if p := f.partitions[tp]; p != nil && p.next < 0 {
 		p.next, p.committed, p.metadata = next, next, metadata
-		m := decode(next, metadata)
-		m.clip(next, p.copiedEnds)
+		m := decode(next, metadata).clip(next, p.copiedEnds)
 		p.skipSpans, p.inherited, p.restoredAt = m.spans, m.failures, f.guard.clock
 		p.hasSpans = len(p.skipSpans) > 0
 		f.guard.inherit(m.unproven)

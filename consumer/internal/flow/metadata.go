@@ -119,13 +119,13 @@ func decode(next int64, text string) (m metadata) {
 	return m
 }
 
-// clip removes what the commit of offset next says about records that a mirror has not copied. ends has the end of the copy for
-// each move of the topic to another cluster.
+// clip returns m without what the commit of offset next says about records that a mirror has not copied. ends has the end of the copy for
+// each move of the topic to another cluster. It modifies the slices of m.
 //
 // For example, the source's commit is 10 with the finished span [12, 15), and a failover ends the copy at 13. Offsets 13 and 14
 // get new records, which must not be skipped. But the same commit is correct if it was made after the failover, so commits count
 // the moves that they have followed. That is needed only while the offset is within the copy.
-func (m *metadata) clip(next int64, ends []int64) {
+func (m metadata) clip(next int64, ends []int64) metadata {
 	for _, end := range ends[min(m.moves, len(ends)):] {
 		if next > end { // the mirror does not commit beyond the copy, so the commit is from a later cluster
 			continue
@@ -141,8 +141,9 @@ func (m *metadata) clip(next int64, ends []int64) {
 		}
 		m.spans = slices.DeleteFunc(m.spans, func(s span) bool { return s.from >= s.to })
 		m.failures = slices.DeleteFunc(m.failures, func(f failure) bool { return f.from >= f.to })
-		return
+		break
 	}
+	return m
 }
 
 // UnknownEnd is the end of a copy that is still being mirrored.

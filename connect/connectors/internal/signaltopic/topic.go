@@ -216,20 +216,8 @@ func (r *topicReader) describe(ctx context.Context, cl *kgo.Client) (id string, 
 func (r *topicReader) assign(ctx context.Context, cl *kgo.Client, id string, partitions int) error {
 	if r.at.id != id {
 		at := topicPosition{id: id, next: map[int32]int64{}}
-		if r.at.id != "" {
-			lineages, err := kafka.Lineages(ctx, cl, []string{r.topic})
-			if err != nil {
-				return err
-			}
-			if err := r.carryOver(lineages, at.next); err != nil {
-				return err
-			}
-		} else if strings.EqualFold(r.config.String("signal.consumer.auto.offset.reset"), "latest") {
-			ends, err := kadm.NewClient(cl).ListEndOffsets(ctx, r.topic)
-			if err = cmp.Or(err, ends.Error()); err != nil {
-				return err
-			}
-			ends.Each(func(end kadm.ListedOffset) { at.next[end.Partition] = end.Offset })
+		if err := r.chooseOffsets(ctx, cl, at.next); err != nil {
+			return err
 		}
 		r.send(ctx, delivery{at: at})
 	}
@@ -242,6 +230,23 @@ func (r *topicReader) assign(ctx context.Context, cl *kgo.Client, id string, par
 	}
 	cl.AddConsumePartitions(map[string]map[int32]kgo.Offset{r.topic: from})
 	return nil
+}
+
+// chooseOffsets adds to next the offsets at which to begin a topic that the position does not name.
+func (r *topicReader) chooseOffsets(ctx context.Context, cl *kgo.Client, next map[int32]int64) error {
+	if r.at.id != "" {
+		lineages, err := kafka.Lineages(ctx, cl, []string{r.topic})
+		if err != nil {
+			return err
+		}
+		return r.carryOver(lineages, next)
+	}
+	if !strings.EqualFold(r.config.String("signal.consumer.auto.offset.reset"), "latest") {
+		return nil
+	}
+	ends, err := kadm.NewClient(cl).ListEndOffsets(ctx, r.topic)
+	ends.Each(func(end kadm.ListedOffset) { next[end.Partition] = end.Offset })
+	return cmp.Or(err, ends.Error())
 }
 
 // carryOver adds to next the offsets that still apply, now that the topic has another id. That is the case in a mirror's copy, up to
