@@ -74,6 +74,7 @@ func rowApplication(
 // replayResult is the part of a replay's progress that the test checks.
 type replayResult struct {
 	ID, State string
+	Error     string
 	Sent      int
 	Plan      struct{ Targets []struct{ Topic string } }
 }
