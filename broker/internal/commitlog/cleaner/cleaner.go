@@ -207,7 +207,9 @@ func (r *Round) filterRecords(b record.Batch) (record.Batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	expired := r.expired(b)
+	// A horizon that a mirror has copied, or another replica has set, says nothing about the readers of this log.
+	hasHorizon := b.HasDeleteHorizon() && b.LastOffset() < r.options.From
+	expired := hasHorizon && r.expired(b)
 	kept := record.Kept{MaxTimestamp: record.NoTimestamp, Horizon: -1}
 	out, unchanged, seen, tombstones := r.records[:0], true, 0, false
 	w := b.Walk(body)
@@ -235,7 +237,7 @@ func (r *Round) filterRecords(b record.Batch) (record.Batch, error) {
 		return nil, w.Err()
 	case kept.Count == 0:
 		return nil, nil
-	case tombstones && !b.HasDeleteHorizon():
+	case tombstones && !hasHorizon:
 		return r.withHorizon(b, body, kept)
 	case unchanged:
 		return b, nil

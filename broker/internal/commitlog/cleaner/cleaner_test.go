@@ -2,6 +2,7 @@ package cleaner
 
 import (
 	"errors"
+	"hash/maphash"
 	"strings"
 	"testing"
 
@@ -288,4 +289,29 @@ func reseal(b record.Batch, at int) record.Batch {
 	b[at] ^= 7
 	b.SetMaxTimestamp(b.MaxTimestamp())
 	return b
+}
+
+// A mirror copies the delete horizon of a batch, which may have passed by the time that the copy's readers can see it.
+func TestATombstoneGetsANewHorizonInItsFirstRound(t *testing.T) {
+	t.Parallel()
+	b := record.NewBuilder(record.Options{})
+	b.Append(1, []byte("k"), nil, nil)
+	clean := func(b record.Batch, from, now int64) record.Batch {
+		r := New(Options{Map: NewOffsetMap(1<<12, 0.9, 8, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}), From: from, Now: now, DeleteRetention: 10})
+		if _, err := r.Index(b); err != nil {
+			t.Fatal(err)
+		}
+		left, err := r.Filter(b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return left
+	}
+	copied := clean(clean(b.Build(), 0, 100), 0, 500)
+	if copied == nil || copied.BaseTimestamp() != 510 {
+		t.Fatalf("after the copy's first round: %x", copied)
+	}
+	if left := clean(copied, 1, 510); left != nil {
+		t.Errorf("after its horizon: %x", left)
+	}
 }

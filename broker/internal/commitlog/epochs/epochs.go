@@ -14,6 +14,7 @@ type History struct {
 	mu    sync.Mutex
 	list  []layout.EpochStart // both fields ascend
 	dirty bool                // the file lacks an epoch that has data, or has one that was truncated
+	empty bool                // the last epoch has had no batch since it was assigned
 }
 
 // Assign starts an epoch at an offset, unless a later epoch has started. data is set if the epoch has a batch. Only then
@@ -25,12 +26,14 @@ func (h *History) Assign(epoch int32, start int64, data bool) {
 		h.list, h.dirty = h.list[:n-1], true // that leader wrote nothing before records of an earlier epoch continued
 	}
 	if n := len(h.list); epoch < 0 || n > 0 && h.list[n-1].Epoch >= epoch {
-		h.dirty = h.dirty || data && n > 0 && h.list[n-1] == layout.EpochStart{Epoch: epoch, Start: start}
+		if data && n > 0 && h.list[n-1].Epoch == epoch { // in a mirrored log, its first batch may follow a gap
+			h.dirty, h.empty = h.dirty || h.empty || h.list[n-1].Start == start, false
+		}
 		return
 	}
 	h.list = slices.DeleteFunc(h.list, func(s layout.EpochStart) bool { return s.Start >= start })
 	h.list = append(h.list, layout.EpochStart{Epoch: epoch, Start: start})
-	h.dirty = h.dirty || data
+	h.dirty, h.empty = h.dirty || data, !data
 }
 
 // Latest returns the newest epoch; ok is false when there is none.
