@@ -3,6 +3,8 @@ package logcopy
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,7 +31,11 @@ const writeTimeout = 10 * time.Second
 
 // Append appends batches at their own offsets to topics of the named mirror, and sets the results.
 func Append(ctx context.Context, b *kgo.Broker, mirror string, writes []*Write) {
-	req, tag := kmsg.NewPtrProduceRequest(), extension.Append{Writer: extension.Writer{Mirror: mirror}}
+	produce(ctx, b, extension.Append{Writer: extension.Writer{Mirror: mirror}}, writes)
+}
+
+func produce(ctx context.Context, b *kgo.Broker, tag extension.Append, writes []*Write) {
+	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, int32(writeTimeout.Milliseconds())
 	eachTopic(writes, func(w *Write) Partition { return w.Partition }, func(topic Partition, run []*Write) {
 		t := kmsg.ProduceRequestTopic{Topic: topic.Topic, TopicID: topic.TopicID}
@@ -64,6 +70,34 @@ func (w *Write) setResult(p *kmsg.ProduceResponseTopicPartition) {
 	if len(header) == batch.HeaderSize {
 		w.Last = header
 	}
+}
+
+// FinalEnds returns the end offsets of claimed or sealed topics, by name, and the errors of those that have a partition whose end
+// could not be read.
+func FinalEnds(ctx context.Context, cl *kgo.Client, mirror string, topics []*Topic) (ends map[string][]int64, failed map[string]error) {
+	byLeader, byTopic := map[int32][]*Write{}, map[string][]*Write{}
+	for _, t := range topics {
+		for i, leader := range t.Leaders {
+			w := &Write{Partition: t.Partition(i), Err: kerr.LeaderNotAvailable}
+			if byTopic[t.Name] = append(byTopic[t.Name], w); leader.Broker >= 0 {
+				byLeader[leader.Broker] = append(byLeader[leader.Broker], w)
+			}
+		}
+	}
+	PerBroker(byLeader, func(broker int, writes []*Write) {
+		produce(ctx, cl.Broker(broker), extension.Append{Writer: extension.Writer{Mirror: mirror}, Final: true}, writes)
+	})
+	ends, failed = map[string][]int64{}, map[string]error{}
+	for name, writes := range byTopic {
+		if at := slices.IndexFunc(writes, func(w *Write) bool { return w.Err != nil }); at >= 0 {
+			failed[name] = fmt.Errorf("read the end of %s-%d: %w", name, at, writes[at].Err)
+			continue
+		}
+		for _, w := range writes {
+			ends[name] = append(ends[name], w.End)
+		}
+	}
+	return ends, failed
 }
 
 // Deletion asks to advance the log start offset of a partition.

@@ -1,11 +1,12 @@
 // Package logcopy has the requests that copy a log batch by batch: fetches from any Kafka cluster that leave the batches
-// undecoded, and Weir's appends that keep their offsets. Each function talks to one broker, which leads the given partitions.
+// undecoded, and Weir's appends that keep their offsets. A function that takes a broker needs the leader of the partitions.
 package logcopy
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -69,4 +70,17 @@ func eachTopic[T any](items []T, partition func(T) Partition, f func(topic Parti
 		f(first, items[:n])
 		items = items[n:]
 	}
+}
+
+// PerBroker calls f for each broker's items at the same time, and waits for all calls.
+func PerBroker[T any](items map[int32][]T, f func(broker int, items []T)) {
+	var calls sync.WaitGroup
+	for broker, list := range items {
+		if len(items) == 1 {
+			f(int(broker), list)
+			return
+		}
+		calls.Go(func() { f(int(broker), list) })
+	}
+	calls.Wait()
 }

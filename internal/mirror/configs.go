@@ -121,9 +121,11 @@ func (j *job) setConfigs(t *topic, c configState, err error) {
 }
 
 func (j *job) rulesOf(topic string, configs []kadm.Config) cursor.Rules {
-	r := cursor.Rules{SkipDeleted: j.selection.SkipsDeleted(topic)}
+	r := cursor.Rules{SkipDeleted: j.selection.SkipsDeleted(topic), EmptyTails: true}
 	for _, c := range configs {
 		switch c.Key {
+		case "weir.durability": // the source is Weir
+			r.EmptyTails = false
 		case "cleanup.policy":
 			r.Compacted = strings.Contains(c.MaybeValue(), "compact")
 		case "delete.retention.ms":

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
@@ -39,11 +40,11 @@ func (p *promoter) cutOver(ctx context.Context) error {
 	j.only = p.only
 	quiet, err := p.awaitQuiet(ctx, j)
 	if err == nil {
-		p.awaitRunner(ctx, quiet)
+		p.awaitRunner(ctx, quiet.ends)
 		err = p.catchUp(ctx, j)
 	}
 	if err == nil {
-		err = p.sealAndCompare(ctx, j)
+		err = p.sealAndCompare(ctx, j, quiet)
 	}
 	if err != nil {
 		return fmt.Errorf("%w\nnothing was promoted; to promote whatever has been copied, use --failover", err)
@@ -53,15 +54,28 @@ func (p *promoter) cutOver(ctx context.Context) error {
 
 // sourceState is what must not change on the source during a cutover.
 type sourceState struct {
-	ends   ends
-	open   string   // a partition with an open transaction
-	active []string // the groups that consume the topics
-	groups *snapshot
+	ends    ends
+	open    string   // a partition with an open transaction
+	active  []string // the groups that consume the topics
+	groups  *snapshot
+	offsets map[string]groupOffsets // of the groups, in the topics
+}
+
+// change describes how the source differs from an earlier state, or is "". A consumer that assigns itself its partitions is no
+// member of its group, and shows only by its commits.
+func (s sourceState) change(earlier sourceState) string {
+	if topic := s.ends.difference(earlier.ends); topic != "" {
+		return fmt.Sprintf("topic %s is being written; stop its producers", topic)
+	}
+	for _, name := range sortedKeys(s.offsets) {
+		if !slices.Contains(earlier.active, name) && !maps.EqualFunc(s.offsets[name], earlier.offsets[name], func(a, b committed) bool { return a.offset == b.offset }) {
+			return fmt.Sprintf("group %s is committing offsets; stop its consumers", name)
+		}
+	}
+	return ""
 }
 
 func (p *promoter) readSourceState(ctx context.Context, j *job) (state sourceState, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	s, err := j.survey(ctx)
 	if err != nil {
 		return state, err
@@ -73,13 +87,40 @@ func (p *promoter) readSourceState(ctx context.Context, j *job) (state sourceSta
 	if state.groups, err = j.readGroups(ctx, p.entry.Groups); err != nil {
 		return state, err
 	}
+	state.offsets = map[string]groupOffsets{}
 	for _, name := range sortedKeys(state.groups.groups) {
 		g := state.groups.groups[name]
-		if g.active && (g.err != nil || slices.ContainsFunc(slices.Collect(maps.Keys(g.offsets)), func(tp topicPartition) bool { return state.ends[tp.topic] != nil })) {
+		if g.err != nil {
+			return state, fmt.Errorf("group %s: %w", name, inSource(g.err))
+		}
+		state.offsets[name] = maps.Clone(g.offsets)
+		maps.DeleteFunc(state.offsets[name], func(tp topicPartition, _ committed) bool { return state.ends[tp.topic] == nil })
+		if g.active && len(state.offsets[name]) > 0 {
 			state.active = append(state.active, name)
 		}
 	}
 	return state, nil
+}
+
+// retry repeats a step while a cluster fails, as it does for some seconds after the loss of a broker.
+func (p *promoter) retry(ctx context.Context, what string, step func(context.Context) error) error {
+	for w := (waiter{promoter: p}); ; {
+		request, cancel := context.WithTimeout(ctx, requestTimeout)
+		err := step(request)
+		cancel()
+		unknownTopic := errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) // to a broker that is starting
+		if err == nil || kafka.IsFatal(err) && !unknownTopic || w.wait(ctx, what+" has failed, and is being retried") != nil {
+			return err
+		}
+	}
+}
+
+func (p *promoter) awaitSourceState(ctx context.Context, j *job) (state sourceState, _ error) {
+	err := p.retry(ctx, "a request to the source", func(ctx context.Context) (err error) {
+		state, err = p.readSourceState(ctx, j)
+		return err
+	})
+	return state, err
 }
 
 func readSourceEnds(ctx context.Context, source endpoint, topics []string) (_ ends, open string, _ error) {
@@ -139,36 +180,33 @@ func (w *waiter) wait(ctx context.Context, reason string) error {
 	return nil
 }
 
-// awaitQuiet returns the source's ends once it has no writes, open transactions or consumers. Writes that go on are an error at once.
+// awaitQuiet returns the source's state once it has no writes, open transactions or consumers. Writes that go on are an error at once.
 // The others can outlast their applications by a timeout, so they are waited for.
-func (p *promoter) awaitQuiet(ctx context.Context, j *job) (ends, error) {
+func (p *promoter) awaitQuiet(ctx context.Context, j *job) (sourceState, error) {
 	var last sourceState
 	var lastWrite time.Time
 	w, grace := waiter{promoter: p}, time.Now().Add(max(p.Quiet, time.Second))
 	for {
-		now, err := p.readSourceState(ctx, j)
+		now, err := p.awaitSourceState(ctx, j)
 		if err != nil {
-			if kafka.IsFatal(err) || w.wait(ctx, "the source cannot be read") != nil {
-				return nil, err
-			}
-			continue
+			return now, err
 		}
-		if written := now.ends.difference(last.ends); last.ends == nil || written != "" {
+		if change := now.change(last); last.ends == nil || change != "" {
 			if lastWrite = time.Now(); last.ends != nil && last.open == "" && lastWrite.After(grace) {
-				return nil, fmt.Errorf("the source is not quiet: topic %s is being written; stop its producers", written)
+				return now, fmt.Errorf("the source is not quiet: %s", change)
 			}
 		}
 		last = now
 		reason := now.obstacle()
 		if reason == "" && time.Since(lastWrite) >= p.Quiet {
-			return now.ends, nil
+			return now, nil
 		}
 		if time.Since(grace) > p.Timeout {
-			return nil, fmt.Errorf("the source is not quiet after %v: %s", p.Timeout, cmp.Or(reason, "it is being written"))
+			return now, fmt.Errorf("the source is not quiet after %v: %s", p.Timeout, cmp.Or(reason, "it is being written"))
 		}
 		w.changed = time.Time{} // the deadline above applies, because an open transaction may move from partition to partition
 		if err := w.wait(ctx, cmp.Or(reason, fmt.Sprintf("the source must have no writes for %v", p.Quiet))); err != nil {
-			return nil, err
+			return now, err
 		}
 	}
 }
@@ -224,12 +262,17 @@ func (p *promoter) catchUp(ctx context.Context, j *job) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	if err = errors.Join(j.syncConfigs(ctx, 0), j.followLogStarts(ctx)); err == nil && j.def.ACLs {
-		err = j.syncACLs(ctx, p.entry.ACLs)
-	}
-	return err
+	return p.retry(ctx, "a change of configs, log starts or ACLs", func(ctx context.Context) error {
+		s, err := j.survey(ctx)
+		if err != nil {
+			return err
+		}
+		j.applySurvey(s) // for the current leaders
+		if err = errors.Join(j.syncConfigs(ctx, 0), j.followLogStarts(ctx)); err == nil && j.def.ACLs {
+			err = j.syncACLs(ctx, p.entry.ACLs)
+		}
+		return err
+	})
 }
 
 // reload reads what the runner has reported since the command began.
@@ -283,13 +326,13 @@ func (j *job) pending(since time.Time) (reason string, _ error) {
 
 // sealAndCompare seals the topics, checks that the source is still what they are, and commits the last offsets. After a failure the
 // topics go on being mirrored.
-func (p *promoter) sealAndCompare(ctx context.Context, j *job) error {
+func (p *promoter) sealAndCompare(ctx context.Context, j *job, quiet sourceState) error {
 	topics, err := p.ownTopics(ctx, p.only)
 	if err == nil {
 		err = p.changeState(ctx, topics, extension.Mirrored, extension.Sealed)
 	}
 	if err == nil {
-		err = p.compare(ctx, j)
+		err = p.compare(ctx, j, quiet)
 	}
 	if err == nil {
 		return nil
@@ -303,19 +346,19 @@ func (p *promoter) sealAndCompare(ctx context.Context, j *job) error {
 	return err
 }
 
-func (p *promoter) compare(ctx context.Context, j *job) error {
+func (p *promoter) compare(ctx context.Context, j *job, quiet sourceState) error {
 	copied, err := p.readEnds(ctx)
 	if err = cmp.Or(err, p.reload(ctx)); err != nil {
 		return err
 	}
-	source, err := p.readSourceState(ctx, j)
+	source, err := p.awaitSourceState(ctx, j)
 	if err != nil {
 		return err
 	}
 	if name := source.ends.difference(copied); name != "" {
 		return fmt.Errorf("the source is not quiet: topic %s has changed during the cutover; stop its producers", name)
 	}
-	if reason := source.obstacle(); reason != "" {
+	if reason := cmp.Or(source.obstacle(), source.change(quiet)); reason != "" {
 		return fmt.Errorf("the source is not quiet: %s", reason)
 	}
 	limits := map[topicPartition]int64{}
@@ -324,9 +367,10 @@ func (p *promoter) compare(ctx context.Context, j *job) error {
 			limits[topicPartition{topic, int32(i)}] = end
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	if err := j.applyGroups(ctx, source.groups, p.entry.Groups, limits, false); err != nil {
+	err = p.retry(ctx, "a commit on the target", func(ctx context.Context) error {
+		return j.applyGroups(ctx, source.groups, p.entry.Groups, limits, false)
+	})
+	if err != nil {
 		return fmt.Errorf("copy the last offsets: %w", err)
 	}
 	p.entry.Status, p.entry.Topics = j.status()

@@ -79,8 +79,8 @@ func (j *job) fetchLoop(ctx context.Context, f *fetcher, appends chan<- map[int3
 		throttled, err := session.Fetch(request, parts, maxBytes)
 		cancel()
 		bytes := responseBytes(parts)
-		result.Received, result.Idle = j.clock.Now(), bytes == 0
-		if writes := j.convert(ctx, slots, result, throttled, err); len(writes) > 0 {
+		result.Received, result.Idle, result.Throttled = j.clock.Now(), bytes == 0, throttled
+		if writes := j.convert(ctx, slots, result, err); len(writes) > 0 {
 			appends <- writes
 		}
 		j.counters.bytes.Add(int64(bytes))
@@ -125,12 +125,12 @@ func (j *job) prepareFetch(f *fetcher, slots []*slot) (_ []*slot, maxBytes int32
 }
 
 // convert passes a response to the cursors, and returns what to append by the target's broker.
-func (j *job) convert(ctx context.Context, slots []*slot, response cursor.Fetched, throttled bool, err error) (writes map[int32][]*write) {
+func (j *job) convert(ctx context.Context, slots []*slot, response cursor.Fetched, err error) (writes map[int32][]*write) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, s := range slots {
 		p := s.p
-		if p.generation != s.generation || throttled && s.Result == nil {
+		if p.generation != s.generation || response.Throttled && s.Result == nil {
 			continue
 		}
 		chunk, err := s.convert(response, err)
@@ -167,7 +167,7 @@ func (s *slot) convert(f cursor.Fetched, err error) (cursor.Chunk, error) {
 
 func (j *job) appendLoop(ctx context.Context, appends <-chan map[int32][]*write) {
 	for writes := range appends {
-		perBroker(writes, func(broker int, writes []*write) { j.append(ctx, broker, writes) })
+		logcopy.PerBroker(writes, func(broker int, writes []*write) { j.append(ctx, broker, writes) })
 	}
 }
 

@@ -117,11 +117,24 @@ func listGroups(ctx context.Context, e endpoint) (map[string]*group, error) {
 		return nil, fmt.Errorf("list groups: %w", err)
 	}
 	groups := map[string]*group{}
+	var stateless []string // Kafka lists the states since 2.6
 	for _, g := range resp.Groups {
-		idle := slices.Contains([]string{"", "empty", "dead"}, strings.ToLower(g.GroupState))
-		groups[g.Group] = &group{share: strings.EqualFold(g.GroupType, "share"), active: !idle}
+		groups[g.Group] = &group{share: strings.EqualFold(g.GroupType, "share"), active: hasMembers(g.GroupState)}
+		if g.GroupState == "" {
+			stateless = append(stateless, g.Group)
+		}
+	}
+	if len(stateless) > 0 {
+		described, _ := kadm.NewClient(e.cl).DescribeGroups(ctx, stateless...) // a group whose state stays unknown counts as active
+		for _, name := range stateless {
+			groups[name].active = hasMembers(described[name].State)
+		}
 	}
 	return groups, nil
+}
+
+func hasMembers(state string) bool {
+	return !strings.EqualFold(state, "empty") && !strings.EqualFold(state, "dead")
 }
 
 // readOffsets sets the offsets or the error of each group.
@@ -174,7 +187,7 @@ func (j *job) applyGroups(ctx context.Context, s *snapshot, own map[string]mirro
 	status, before := groupStatus{synced: s.at}, maps.Clone(own)
 	for name, target := range targets {
 		calls.Go(func() error {
-			plan := planOffsets(s.groups[name].offsets, target.offsets, before[name], copied)
+			plan := planOffsets(s.groups[name].offsets, target.offsets, before[name], copied, !fenced)
 			err := j.carryOut(ctx, name, plan, target, fenced)
 			mu.Lock()
 			defer mu.Unlock()

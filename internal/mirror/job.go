@@ -211,19 +211,6 @@ func (j *job) wait(ctx context.Context, d time.Duration, wake <-chan struct{}) b
 	return ctx.Err() == nil
 }
 
-// perBroker calls f for each broker's items at the same time, and waits for all calls.
-func perBroker[T any](items map[int32][]T, f func(broker int, items []T)) {
-	var calls sync.WaitGroup
-	for broker, list := range items {
-		if len(items) == 1 {
-			f(int(broker), list)
-			return
-		}
-		calls.Go(func() { f(int(broker), list) })
-	}
-	calls.Wait()
-}
-
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // limiter spreads the bytes that are read from the source over time. It is safe for concurrent use.

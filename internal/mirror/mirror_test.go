@@ -334,3 +334,16 @@ func TestTheLimiterSpreadsBytesOverTime(t *testing.T) {
 		t.Errorf("after an idle hour, a second's worth waits %v", wait)
 	}
 }
+
+func TestCommitsOfAConsumerWithoutMembershipCountAsActivity(t *testing.T) {
+	t.Parallel()
+	at := func(offset int64, active ...string) sourceState {
+		return sourceState{ends: ends{"t": {9}}, active: active, offsets: map[string]groupOffsets{"g": {{"t", 0}: {offset: offset}}}}
+	}
+	if change := at(2).change(at(1)); !strings.Contains(change, "group g is committing") {
+		t.Errorf("got %q", change)
+	}
+	if change := at(2).change(at(1, "g")) + at(2).change(at(2)); change != "" {
+		t.Errorf("the last commit of a member that has left, or none: %q", change)
+	}
+}

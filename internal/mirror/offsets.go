@@ -33,9 +33,9 @@ type offsetPlan struct {
 // planOffsets compares the offsets of a group that has no members on the target. copied has the end of each partition whose offsets
 // may follow, and own what the mirror has committed last.
 //
-// An offset is lowered only if it is the mirror's own, as after a reset on the source, or lies beyond the copy. Any other was
-// committed by a consumer on the target, which would otherwise get its records again.
-func planOffsets(source, target groupOffsets, own mirrorstate.Offsets, copied map[topicPartition]int64) offsetPlan {
+// An offset is lowered only if it is the mirror's own, as after a reset on the source, or lies beyond the final end of the copy.
+// Any other was committed by a consumer on the target, which would otherwise get its records again.
+func planOffsets(source, target groupOffsets, own mirrorstate.Offsets, copied map[topicPartition]int64, final bool) offsetPlan {
 	plan := offsetPlan{commit: groupOffsets{}, own: mirrorstate.Offsets{}}
 	for topic, partitions := range own {
 		plan.own[topic] = maps.Clone(partitions)
@@ -51,7 +51,7 @@ func planOffsets(source, target groupOffsets, own mirrorstate.Offsets, copied ma
 			if plan.disown(tp); isOwn {
 				plan.remove = append(plan.remove, tp)
 			}
-		case has && !isOwn && have.offset > want.offset && have.offset <= end:
+		case has && !isOwn && have.offset > want.offset && (have.offset <= end || !final):
 			plan.disown(tp)
 			plan.ahead = true
 		default:

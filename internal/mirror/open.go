@@ -118,6 +118,7 @@ func (o *opener) finish(at time.Time) error {
 func inSource(err error) error {
 	return explain("source", "Read, Describe and DescribeConfigs on its topics, and Describe on its groups", err)
 }
+
 func inTarget(err error) error {
 	return explain("target", "Alter on the cluster, and All on the topics and groups", err)
 }

@@ -81,7 +81,7 @@ func lastSource(t *logcopy.Topic) extension.Source {
 
 func isCopy(source, target *logcopy.Topic) bool {
 	last := lastSource(target)
-	return last.Cluster == source.ID.Cluster && last.Topic == source.ID.Topic
+	return last.Cluster == source.ID.Cluster && (last.Topic == source.ID.Topic || last.Topic == "") // Kafka 2.8 gave ids to existing topics
 }
 
 // origin returns the origin of a source topic's copy. It inherits the sources of that topic once their ends are known.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -46,8 +47,9 @@ type PromotedPartition struct {
 	SourceEnd int64  `json:"source_end"` // the source is known to have had this much
 	Missing   int64  `json:"missing"`    // the offsets between the two
 	// Synced is the time up to which nothing is missing. It is zero if the copy has never caught up.
-	Synced  time.Time `json:"synced,omitzero"`
-	Stopped string    `json:"stopped,omitempty"` // why the copy had stopped
+	Synced    time.Time `json:"synced,omitzero"`
+	Stopped   string    `json:"stopped,omitempty"`   // why the copy had stopped
+	Unaudited bool      `json:"unaudited,omitempty"` // it may have keys that the source has deleted
 }
 
 // Promote makes the topics of a mirror ordinary topics. It can be repeated after an interruption.
@@ -93,19 +95,23 @@ func (p *promoter) run(ctx context.Context) (Promotion, error) {
 			return Promotion{}, err
 		}
 	}
-	if err := p.promoteTopics(ctx); err != nil {
+	if err := p.promoteTopics(ctx, planned); err != nil {
 		return Promotion{}, fmt.Errorf("%w; the promotion is incomplete, so repeat the command", err)
 	}
 	return p.report(ctx, planned)
 }
 
 // promoteTopics promotes all topics that it can, so that one partition without a leader does not keep the others read-only.
-func (p *promoter) promoteTopics(ctx context.Context) error {
+// A cutover has sealed those that it has compared. Any other has appeared since, and is left alone.
+func (p *promoter) promoteTopics(ctx context.Context, planned bool) error {
 	topics, err := p.ownTopics(ctx, p.only)
 	if err != nil {
 		return err
 	}
-	sealErr := errors.Join(p.setOrigins(ctx, topics, extension.Claimed, released), p.changeState(ctx, topics, extension.Mirrored, extension.Sealed))
+	sealErr := p.setOrigins(ctx, topics, extension.Claimed, released)
+	if !planned {
+		sealErr = errors.Join(sealErr, p.changeState(ctx, topics, extension.Mirrored, extension.Sealed))
+	}
 	copied, readErr := p.readEnds(ctx)
 	if topics, err = p.ownTopics(ctx, func(name string) bool { return copied[name] != nil }); err != nil {
 		return err
@@ -135,33 +141,9 @@ func (p *promoter) readEnds(ctx context.Context) (ends, error) {
 }
 
 func (p *promoter) probe(ctx context.Context, topics []*logcopy.Topic, found ends) error {
-	byLeader, byTopic := map[int32][]*logcopy.Write{}, map[string][]*logcopy.Write{}
-	for _, t := range topics {
-		for i, leader := range t.Leaders {
-			w := &logcopy.Write{Partition: t.Partition(i)}
-			byLeader[leader.Broker], byTopic[t.Name] = append(byLeader[leader.Broker], w), append(byTopic[t.Name], w)
-		}
-	}
-	perBroker(byLeader, func(broker int, writes []*logcopy.Write) {
-		if broker >= 0 {
-			logcopy.Append(ctx, p.target.cl.Broker(broker), p.entry.Mirror.Name, writes)
-			return
-		}
-		for _, w := range writes {
-			w.Err = errors.New("it has no leader")
-		}
-	})
-	var failed []error
-	for name, writes := range byTopic {
-		if at := slices.IndexFunc(writes, func(w *logcopy.Write) bool { return w.Err != nil }); at >= 0 {
-			failed = append(failed, fmt.Errorf("read the end of %s-%d: %w", name, at, inTarget(writes[at].Err)))
-			continue
-		}
-		for _, w := range writes {
-			found[name] = append(found[name], w.End)
-		}
-	}
-	return firstOf(failed)
+	read, failed := logcopy.FinalEnds(ctx, p.target.cl, p.entry.Mirror.Name, topics)
+	maps.Copy(found, read)
+	return inTarget(firstOf(slices.Collect(maps.Values(failed))))
 }
 
 // report describes the promoted topics, and stores their last status, so that describe still shows what may be missing.
@@ -186,6 +168,11 @@ func (p *promoter) report(ctx context.Context, planned bool) (Promotion, error) 
 	var live kadm.ListedOffsets
 	if !planned {
 		live, result.NotCopied, result.SourceReached = p.askSource(ctx, meta)
+	}
+	for _, name := range sortedKeys(meta.Topics) {
+		if owns(m, meta.Topics[name]) && p.only(name) {
+			result.NotCopied = append(result.NotCopied, name)
+		}
 	}
 	var changes []mirrorstate.Change
 	for _, name := range names {
@@ -220,7 +207,7 @@ func finalStatus(t *logcopy.Topic, s mirrorstate.TopicStatus, live kadm.ListedOf
 
 func (r *Promotion) add(t mirrorstate.TopicStatus) {
 	for i, s := range t.Partitions {
-		p := PromotedPartition{Topic: t.Name, Partition: i, End: s.Copied, SourceEnd: s.SourceEnd, Missing: s.LagRecords(), Stopped: s.Stopped}
+		p := PromotedPartition{Topic: t.Name, Partition: i, End: s.Copied, SourceEnd: s.SourceEnd, Missing: s.LagRecords(), Stopped: s.Stopped, Unaudited: s.Unaudited}
 		if s.SyncedOffset >= 0 && s.SyncedOffset <= s.Copied {
 			p.Synced = s.Synced
 		}

@@ -48,6 +48,7 @@ func (t *topic) status(now time.Time) mirrorstate.TopicStatus {
 func (p *partition) status(now time.Time) mirrorstate.PartitionStatus {
 	s := mirrorstate.PartitionStatus{
 		Copied: p.Copied, SourceEnd: p.SourceEnd, Synced: p.Synced.UTC().Truncate(time.Millisecond), SyncedOffset: p.SyncedOffset, Skipped: p.Skipped,
+		Unaudited: p.Unaudited(),
 	}
 	switch t := p.topic; {
 	case t.promoted:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -84,6 +85,9 @@ func (j *job) syncTopics(ctx context.Context) (partitions int, _ error) {
 	if j.changeTopics(requests, s) {
 		env.Notify(j.refresh)
 	}
+	if ctx.Err() != nil { // its failures are not those of topics
+		return 0, ctx.Err()
+	}
 	j.applySurvey(s)
 	for _, t := range s.source.Topics {
 		partitions += len(t.Leaders)
@@ -136,11 +140,18 @@ func (j *job) adoptTopics(ctx context.Context, s *survey, topics []*logcopy.Topi
 	for i, t := range topics {
 		names[i] = t.Name
 	}
-	ends, _ := kadm.NewClient(j.target.cl).ListEndOffsets(ctx, names...) // adoptable treats missing offsets as unknown
+	listed, _ := kadm.NewClient(j.target.cl).ListEndOffsets(ctx, names...) // adoptable treats missing offsets as unknown
+	final, _ := logcopy.FinalEnds(ctx, j.target.cl, j.def.Name, slices.DeleteFunc(slices.Clone(topics), func(t *logcopy.Topic) bool {
+		return t.Origin.State != extension.Claimed
+	}))
 	origins := map[*logcopy.Topic]extension.Origin{}
 	for _, t := range topics {
 		source, claimed := s.source.Topics[t.Name], t.Origin.State == extension.Claimed
-		ok, problem := adoptable(source, t, ends[t.Name])
+		ends := final[t.Name]
+		for p := int32(0); !claimed && int(p) < len(listed[t.Name]) && listed[t.Name][p].Err == nil; p++ {
+			ends = append(ends, listed[t.Name][p].Offset)
+		}
+		ok, problem := adoptable(source, t, ends)
 		switch s.problems[t.Name] = problem; {
 		case ok && claimed:
 			origins[t] = s.origin(source)
@@ -159,21 +170,17 @@ func (j *job) adoptTopics(ctx context.Context, s *survey, topics []*logcopy.Topi
 	return len(origins) > len(failed)
 }
 
-func adoptable(source, target *logcopy.Topic, ends map[int32]kadm.ListedOffset) (ok bool, problem string) {
+func adoptable(source, target *logcopy.Topic, ends []int64) (ok bool, problem string) {
 	remedy := fmt.Sprintf("it is never overwritten, so exclude it from the mirror, or run weir topic delete %s on the target", target.Name)
-	if source == nil {
+	switch {
+	case source == nil:
 		return false, ""
-	}
-	for p := range target.Leaders {
-		switch end, listed := ends[int32(p)]; {
-		case !listed || end.Err != nil:
-			return false, fmt.Sprintf("the target has a topic of this name, and the end offset of its partition %d is not available", p)
-		case end.Offset > 0:
-			return false, "the target has a topic of this name with other records; " + remedy
-		}
-	}
-	if len(target.Leaders) > len(source.Leaders) {
+	case slices.ContainsFunc(ends, func(end int64) bool { return end > 0 }):
+		return false, "the target has a topic of this name with other records; " + remedy
+	case len(target.Leaders) > len(source.Leaders):
 		return false, "the target has a topic of this name with more partitions; " + remedy
+	case len(ends) < len(target.Leaders):
+		return false, "the target has a topic of this name, whose end offsets are not available"
 	}
 	return true, ""
 }
@@ -200,14 +207,17 @@ func (j *job) applySurvey(s *survey) {
 }
 
 func (j *job) updateTopic(t *topic, a action, s *survey) {
-	source, problem := s.source.Topics[t.name], s.problems[t.name]
-	if problem != "" && problem != t.problem {
+	source, target, problem := s.source.Topics[t.name], s.target.Topics[t.name], s.problems[t.name]
+	if target != nil && len(target.Leaders) < len(t.partitions) {
+		return // the broker's metadata is stale
+	}
+	if problem != "" && problem != t.problem && (target == nil || target.Origin.State != extension.Sealed) {
 		j.log.Warn("a topic is not copied", slog.String("topic", t.name), slog.String("reason", problem))
 	}
 	if problem != "" || a != follow {
 		j.suspend(t, problem)
 	}
-	t.source, t.target, t.problem, t.promoted, t.orphaned = source, s.target.Topics[t.name], problem, a == leave, a == refuseOrphan
+	t.source, t.target, t.problem, t.promoted, t.orphaned = source, target, problem, a == leave, a == refuseOrphan
 	t.following = a == follow
 	if a == follow || a == refuseOrphan || a == leave || a == refuse && owns(&j.def, t.target) {
 		for len(t.partitions) < len(t.target.Leaders) {
@@ -250,13 +260,13 @@ func (j *job) followLogStarts(ctx context.Context) (err error) {
 	due, of := map[int32][]*logcopy.Deletion{}, map[*logcopy.Deletion]*partition{}
 	j.mu.Lock()
 	j.eachPartition(func(p *partition) {
-		if start := min(p.SourceStart, p.Copied); p.phase == copying && start > p.targetStart {
+		if start := min(p.SourceStart, p.Copied); p.opened && p.topic.following && p.phase != stopped && start > p.targetStart {
 			d, leader := &logcopy.Deletion{Partition: p.topic.target.Partition(p.index), Start: start}, p.topic.target.Leaders[p.index].Broker
 			due[leader], of[d] = append(due[leader], d), p
 		}
 	})
 	j.mu.Unlock()
-	perBroker(due, func(broker int, deletions []*logcopy.Deletion) {
+	logcopy.PerBroker(due, func(broker int, deletions []*logcopy.Deletion) {
 		logcopy.DeleteRecords(ctx, j.target.cl.Broker(broker), j.def.Name, deletions)
 	})
 	j.mu.Lock()

@@ -19,6 +19,7 @@ import (
 type MirrorRequest struct {
 	Mirror  string
 	From    int64 // the log end offset that the batches continue
+	Final   bool  // the partition must accept no writes at all
 	Timeout time.Duration
 	Token   int // passed back to the Completion
 }
@@ -40,8 +41,8 @@ func (p *Partition) AppendMirrored(batches []byte, r MirrorRequest, done Complet
 	if w.err = p.checkAppend(AppendRequest{Acks: AcksLeader, CurrentEpoch: -1, Internal: true}); w.err == nil && len(batches) > 0 {
 		w.err = p.writeMirrored(batches, r, records)
 	}
-	if w.err == nil && p.leaseExpired() {
-		w.err = p.notLeaderError() // another leader's log may be longer
+	if c := p.config.Load(); w.err == nil && (p.leaseExpired() || r.Final && (c.ReadOnly == nil || c.Mirror != "")) {
+		w.err = p.notLeaderError() // another leader's log may be longer, or this broker's metadata is behind
 	}
 	w.need = p.log.EndOffset()
 	w.result = AppendResult{BaseOffset: w.need, LogAppendTime: record.NoTimestamp, LogStart: p.log.StartOffset()}

@@ -89,6 +89,8 @@ type Append struct {
 	// From has the log end offset that each partition must have, in the order of the request. Otherwise the error is
 	// OFFSET_OUT_OF_RANGE. It is ignored for a partition without batches.
 	From []int64 `json:"from"`
+	// Final asks for ends that cannot change. A leader that does not know yet that the topic is claimed or sealed returns a retriable error.
+	Final bool `json:"final,omitempty"`
 }
 
 // MaxGap is the number of offsets that a batch may skip, unless the log is new. The offsets of a segment must fit in 31 bits.

@@ -44,6 +44,8 @@ type PartitionStatus struct {
 	Error        string `json:"error,omitempty"`    // a failure that is retried
 	Stopped      string `json:"stopped,omitempty"`  // why the partition cannot go on, and what to do about it
 	Diverged     bool   `json:"diverged,omitempty"` // it has stopped for good, because the source has replaced copied records
+	// Unaudited means that it may have passed a purged tombstone, and has yet to compare its keys with the source's.
+	Unaudited bool `json:"unaudited,omitempty"`
 }
 
 // LagRecords is the number of offsets that have yet to be copied.

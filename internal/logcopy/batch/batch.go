@@ -127,8 +127,8 @@ func (b Batch) Detach() {
 	binary.BigEndian.PutUint32(b[atCRC:], b.checksum())
 }
 
-// AppendPlaceholder appends a detached batch that occupies one offset and holds nothing for consumers. It is a commit marker
-// without a producer, because every client can read past a marker at the end of a log; some cannot past an empty batch.
+// AppendPlaceholder appends a detached batch that occupies one offset. It is a commit marker without a producer, because every
+// client can read past a marker at the end of a log; some cannot past an empty batch.
 func AppendPlaceholder(dst []byte, offset, timestamp int64, epoch int32) []byte {
 	marker := kmsg.Record{Key: []byte{0, 0, 0, 1}, Value: make([]byte, 6)}
 	marker.Length = int32(len(marker.AppendTo(nil)) - 1) // the length itself takes one byte

@@ -16,6 +16,7 @@ type Fetched struct {
 	Unchanged          bool
 	Start, Stable, End int64
 	Idle               bool // the whole response had no batches, so its size limit has held nothing back
+	Throttled          bool // a quota may have held batches back
 	Sent, Received     time.Time
 }
 
@@ -120,13 +121,13 @@ type emptyFetches struct {
 }
 
 // convertEmpty handles a log that has nothing at the fetch offset, because it starts at its end, or because compaction has removed
-// its last batches. Only old versions of Kafka do the latter. A broker that is short of memory returns nothing too, hence the wait.
+// its last batches. Mistaking another cause for the latter would skip records, hence the many conditions.
 func (c *Cursor) convertEmpty(out *builder, f Fetched) {
 	const minCount, minTime = 5, 5 * time.Second
 	switch {
 	case c.fetch > c.next && c.SourceEnd <= c.fetch:
 		out.bridge(c.fetch)
-	case !c.Compacted || c.stable <= c.FetchOffset():
+	case !c.Compacted || !c.EmptyTails || f.Throttled || c.stable <= c.FetchOffset():
 		c.empty = emptyFetches{}
 	case !f.Idle:
 	case c.empty.count == 0:

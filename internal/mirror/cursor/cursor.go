@@ -27,6 +27,7 @@ type Rules struct {
 	Compacted          bool
 	TombstoneRetention time.Duration // delete.retention.ms of the source
 	SkipDeleted        bool          // go on at the source's log start offset if that passes the end of the copy
+	EmptyTails         bool          // compaction may remove the last batches of the log, as in older versions of Kafka
 }
 
 // Progress is what a cursor reports, and starts from. See mirrorstate.PartitionStatus.
@@ -91,7 +92,9 @@ func (c *Cursor) Open(end int64, last batch.Batch, s Source, at time.Time) error
 		c.last = nil
 	}
 	// An earlier process may have passed a gap, and stopped before its audit.
-	c.doubt = c.doubt || c.mayHavePurged(at) && end > max(c.SyncedOffset, s.Start)
+	if !c.doubt && c.mayHavePurged(at) && end > max(c.SyncedOffset, s.Start) {
+		c.doubt, c.wantAudit = true, true
+	}
 	return nil
 }
 
@@ -159,6 +162,9 @@ func (c *Cursor) Audited() {
 	c.wantAudit, c.doubt = false, !caughtUp
 	c.checkMark()
 }
+
+// Unaudited reports whether the copy may have a key whose tombstone the source has purged.
+func (c *Cursor) Unaudited() bool { return c.doubt }
 
 // Verified reports whether the source has been seen to continue the copy since Open.
 func (c *Cursor) Verified() bool { return c.last == nil }

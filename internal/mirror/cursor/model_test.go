@@ -73,6 +73,7 @@ type world struct {
 	start, end  int64
 	epoch       int32
 	open        map[int64]int64 // the first offset of each open transaction
+	cleaned     int64           // no replica that is elected lacks what has been compacted
 	serial      int
 	epochStarts map[int32]int64
 	truncated   bool // below the end of the copy
@@ -132,6 +133,7 @@ func (w *world) endTransaction(producer int64) {
 // compact keeps the newest committed record of each key, and the last batch, as brokers do.
 func (w *world) compact() {
 	newest := map[string]int64{}
+	w.cleaned = w.stable()
 	cleanable := func(e *entry) bool { return e.end <= w.stable() && e != w.log[len(w.log)-1] && !e.marker }
 	for _, e := range w.log {
 		for _, r := range e.records {
@@ -156,7 +158,7 @@ func (w *world) compact() {
 // truncate is an unclean election, or a restore after which the same epoch is used again.
 func (w *world) truncate() {
 	keep := len(w.log) - 1 - w.rng.IntN(4)
-	if keep < 1 || w.log[keep].base < w.start || slices.ContainsFunc(w.log[keep:], func(e *entry) bool { return e.marker }) {
+	if keep < 1 || w.log[keep].base < max(w.start, w.cleaned) || slices.ContainsFunc(w.log[keep:], func(e *entry) bool { return e.marker }) {
 		return
 	}
 	w.end, w.log = w.log[keep].base, w.log[:keep]
@@ -398,13 +400,13 @@ func TestUnreadableBatchesAreNeverCopied(t *testing.T) {
 
 func TestATailThatCompactionHasRemovedIsPassedOnlyAfterIdleFetches(t *testing.T) {
 	t.Parallel()
-	c, now := cursor.Cursor{Rules: cursor.Rules{Compacted: true, TombstoneRetention: time.Hour}}, time.Unix(1, 0)
+	c, now := cursor.Cursor{Rules: cursor.Rules{Compacted: true, TombstoneRetention: time.Hour, EmptyTails: true}}, time.Unix(1, 0)
 	if err := c.Open(0, nil, cursor.Source{End: 9, EpochEnd: -1}, now); err != nil {
 		t.Fatal(err)
 	}
 	for n := range 40 {
 		now = now.Add(time.Second)
-		chunk, _ := c.Convert(cursor.Fetched{Stable: 9, End: 9, Idle: n >= 20, Sent: now, Received: now})
+		chunk, _ := c.Convert(cursor.Fetched{Stable: 9, End: 9, Idle: n >= 10, Throttled: n < 20 && n%4 == 3, Sent: now, Received: now})
 		if passed := len(chunk.Batches) > 0; passed != (n == 25) {
 			t.Fatalf("fetch %d: passed is %t", n, passed)
 		}

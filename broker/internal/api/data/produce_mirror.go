@@ -52,7 +52,7 @@ func (pr *produce) appendMirrored() (route.Response, *route.Pending, error) {
 			if len(records) == 0 {
 				m.probed[j] = p
 			}
-			p.AppendMirrored(records, partition.MirrorRequest{Mirror: a.Mirror, From: a.From[j], Timeout: pr.timeout, Token: j}, m)
+			p.AppendMirrored(records, partition.MirrorRequest{Mirror: a.Mirror, From: a.From[j], Final: a.Final, Timeout: pr.timeout, Token: j}, m)
 		}
 	}
 	if m.remaining.Add(-1) == 0 {

@@ -64,6 +64,8 @@ func printPromotion(c *cli.CLI, r mirror.Promotion) error {
 		if p.Stopped != "" {
 			reason, _, _ := strings.Cut(p.Stopped, ";") // the remedy no longer applies
 			notes = append(notes, fmt.Sprintf("partition %s-%d had stopped: %s", p.Topic, p.Partition, reason))
+		} else if p.Unaudited {
+			notes = append(notes, fmt.Sprintf("partition %s-%d was far behind, and may have keys that the source has deleted", p.Topic, p.Partition))
 		}
 	}
 	if len(r.NotCopied) > 0 {
