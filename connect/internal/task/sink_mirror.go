@@ -3,18 +3,14 @@ package task
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
-func (l partitionLog) lineage() kafka.Lineage { return kafka.Lineage{ID: l.id, Origin: l.origin} }
-
 // classify is [classifyOffset] for a log that may be a mirror's copy. For beyondCopy, it also returns the end of the copy.
 func (l partitionLog) classify(tp plugin.Place, offset int64, stored string) (v offsetValidity, copyEnd int64) {
-	relation, end := l.lineage().Relate(kafka.ParseLogID(stored), tp.Partition, offset)
+	relation, end := l.lineage.Relate(kafka.ParseLogID(stored), tp.Partition, offset)
 	switch {
 	case relation == kafka.Unpromoted:
 		return unpromoted, 0
@@ -32,18 +28,22 @@ func (l partitionLog) classify(tp plugin.Place, offset int64, stored string) (v 
 // source cluster belongs to a topic that was deleted there.
 func (l partitionLog) classifyCommitted(tp plugin.Place, offset int64, stored string) (v offsetValidity, copyEnd int64) {
 	v, copyEnd = l.classify(tp, offset, stored)
-	isSource := func(s extension.Source) bool { return s.Cluster == kafka.ParseLogID(stored).Cluster }
-	if v == otherCluster && slices.ContainsFunc(l.origin.Sources, isSource) {
-		return recreated, 0
+	for _, s := range l.lineage.Origin.Sources {
+		if v == otherCluster && s.Cluster == kafka.ParseLogID(stored).Cluster {
+			return recreated, 0
+		}
 	}
 	return v, copyEnd
 }
 
 // isMarkedTruncated reports whether mark is the [truncationMark] of the log, or of one that it was copied from.
 func (l partitionLog) isMarkedTruncated(mark string) bool {
-	return mark == truncationMark(l.id) || slices.ContainsFunc(l.origin.Sources, func(s extension.Source) bool {
-		return mark == truncationMark(kafka.LogID{Cluster: s.Cluster, Topic: s.Topic})
-	})
+	for _, s := range l.lineage.Origin.Sources {
+		if mark == truncationMark(kafka.LogID{Cluster: s.Cluster, Topic: s.Topic}) {
+			return true
+		}
+	}
+	return mark == truncationMark(l.id)
 }
 
 func (s *Sink) beyondCopyError(tp plugin.Place, next, end int64) error {

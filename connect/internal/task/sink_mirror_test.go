@@ -10,9 +10,10 @@ import (
 
 // returnedLog was mirrored from the cluster a to b, and back.
 func returnedLog(state extension.OriginState) partitionLog {
-	return partitionLog{id: kafka.LogID{Cluster: "a", Topic: "third"}, end: 20, origin: extension.Origin{State: state, Sources: []extension.Source{
+	id := kafka.LogID{Cluster: "a", Topic: "third"}
+	return partitionLog{id: id, end: 20, lineage: kafka.Lineage{ID: id, Origin: extension.Origin{State: state, Sources: []extension.Source{
 		{Cluster: "a", Topic: "first", Ends: []int64{5}}, {Cluster: "b", Topic: "second", Ends: []int64{25}},
-	}}}
+	}}}}
 }
 
 func TestClassifyOffsetInACopy(t *testing.T) {

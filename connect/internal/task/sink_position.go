@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/connect/plugin"
-	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/kafka/stall"
 )
@@ -84,7 +83,7 @@ func classifyOffset(offset int64, stored string, current kafka.LogID, end int64)
 // partitionLog is the current log id and offset range of an assigned partition.
 type partitionLog struct {
 	id         kafka.LogID
-	origin     extension.Origin
+	lineage    kafka.Lineage
 	start, end int64
 }
 
@@ -175,7 +174,7 @@ func (s *Sink) describe(ctx context.Context, assigned offsets) (map[plugin.Place
 		s.logs[topic] = lineage.ID
 		for partition := range partitions {
 			tp := plugin.Place{Topic: topic, Partition: partition}
-			logs[tp] = partitionLog{lineage.ID, lineage.Origin, listedOffset(starts, tp, 0), listedOffset(ends, tp, 1<<63-1)}
+			logs[tp] = partitionLog{lineage.ID, lineage, listedOffset(starts, tp, 0), listedOffset(ends, tp, 1<<63-1)}
 			delete(s.next, tp)
 			delete(s.outdated, tp)
 		}
@@ -261,7 +260,7 @@ func (s *Sink) resumeFromTarget(ctx context.Context, logs map[plugin.Place]parti
 			rejected = s.beyondCopyError(tp, next, copyEnd)
 		case unpromoted:
 			return fmt.Errorf("the target has offset %d for %s-%d of the source cluster: %w. Then restart the task",
-				next, tp.Topic, tp.Partition, log.lineage().CheckPromoted(tp.Topic))
+				next, tp.Topic, tp.Partition, log.lineage.CheckPromoted(tp.Topic))
 		case sameLog, copied:
 			changed[tp] = log.id.String()
 			if has {
