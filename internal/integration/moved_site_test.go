@@ -97,8 +97,9 @@ func (s *site) values(topic string) (all []string) {
 	return all
 }
 
-func (s *site) awaitValues(topic string, want ...string) {
+func (s *site) awaitOutput(want ...string) {
 	s.Helper()
+	const topic = "out"
 	s.await("the values "+strings.Join(want, ", "), func() bool { return len(s.values(topic)) >= len(want) })
 	expect(s.T, want, s.values(topic))
 }

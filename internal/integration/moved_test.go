@@ -157,7 +157,7 @@ func TestMovedDelayService(t *testing.T) {
 	api, stop := delayOn(a, dir)
 	a.put(delayed("pending", time.Hour), delayed("canceled", time.Hour), delayed("sent", time.Millisecond))
 	command(a, api, http.MethodDelete, "canceled")
-	a.awaitValues("out", "sent")
+	a.awaitOutput("sent")
 
 	// The copy of the tier ends here, and the state goes on with two more records.
 	b.mirror(a, "tiers", "delay-.*").promote()
@@ -176,14 +176,14 @@ func TestMovedDelayService(t *testing.T) {
 		b.await("a record to wait for its target", func() bool { return b.logged("their target is read-only") })
 		targets.promote()
 	}
-	b.awaitValues("out", "sent", "new")
+	b.awaitOutput("sent", "new")
 	stop()
 
 	api, stop = delayOn(b, testkit.MemDir(t))
 	defer stop()
 	command(b, api, http.MethodPost, "new%20too/fire")
 	command(b, api, http.MethodPost, "pending/fire")
-	b.awaitValues("out", "sent", "new", "new too", "pending")
+	b.awaitOutput("sent", "new", "new too", "pending")
 	if _, err := call(t.Context(), api, http.MethodPost, "/delay/messages/canceled/fire", ""); err == nil {
 		t.Error("a canceled record is pending again")
 	}
@@ -216,9 +216,11 @@ func TestMovedStreamsApp(t *testing.T) {
 	process := func(s *site, want ...string) {
 		t.Helper()
 		defer s.run(app(s).Run)()
-		s.awaitValues("out", want...)
+		s.awaitOutput(want...)
 	}
-	keyed := func(value string) *kgo.Record { return &kgo.Record{Topic: "in", Key: []byte(value), Value: []byte(value)} }
+	keyed := func(value string) *kgo.Record {
+		return &kgo.Record{Topic: "in", Key: []byte(value), Value: []byte(value)}
+	}
 	a.put(keyed("a"))
 	process(a, "a")
 	a.put(keyed("b"))
@@ -260,7 +262,7 @@ func TestMovedDeadLetters(t *testing.T) {
 	}
 	state.promote()
 	replayDeadLetters(t.Context(), t, b.brokers, request)
-	b.awaitValues("out", "replayed", "open", "new")
+	b.awaitOutput("replayed", "open", "new")
 }
 
 func TestMovedConsumer(t *testing.T) {
