@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/weirstream/weir/internal/testing/testkit"
 
@@ -26,7 +28,10 @@ const (
 	// previous is the release from which clusters are upgraded. It has no weir.version, which therefore reads as 0.
 	previous = "21819a6"
 	// currentLevel is the weir.version of this tree.
-	currentLevel = 7
+	currentLevel = 8
+	// beforeMirrors is a version whose weir.version, levelBeforeMirrors, is the last without mirrors.
+	beforeMirrors      = "d5443dbe"
+	levelBeforeMirrors = 7
 )
 
 // TestRollingUpgrade follows the steps of docs/broker/upgrade.md on a cluster of the previous release, under load. It has three
@@ -97,6 +102,58 @@ func TestRollingUpgrade(t *testing.T) {
 	restart(last, syscall.SIGTERM, rig.Binary(), "emptied and back on the new binary")
 	o.awaitQuorum()
 	o.awaitLevel(currentLevel)
+	l.finish()
+}
+
+// TestRollingUpgradeToMirrors upgrades a cluster under load, which can be the target of a mirror only at the new level.
+func TestRollingUpgradeToMirrors(t *testing.T) {
+	testkit.Soak(t, "it builds another old version")
+	old := rig.ReleasedBinary(t, beforeMirrors)
+	useOld := func(c *rig.MultiBroker) {
+		for _, n := range c.Nodes {
+			n.SetBinary(old)
+		}
+	}
+	o, source := newOperator(t, rig.StartWeirCluster(t, 3, useOld)), newOperator(t, rig.StartWeirCluster(t, 3, useOld))
+	source.createTopic("mirrored")
+	create := func() error {
+		return o.weir(t.Context(), o.c.Nodes[0], "mirror", "create", "m", "--source", source.c.Nodes[0].Addr, "--topics", "mirrored")
+	}
+	expectRefused := func() {
+		t.Helper()
+		o.awaitLevel(levelBeforeMirrors)
+		if err := create(); err == nil || !strings.Contains(err.Error(), "weir cluster upgrade") {
+			t.Fatalf("weir mirror create before the upgrade: %v\nwant an error that names weir cluster upgrade", err)
+		}
+	}
+	l := newLoad(t, o.c, "t")
+	restart := func(n *rig.Node, signal syscall.Signal, binary string) {
+		t.Helper()
+		o.restart(n, signal, binary)
+		l.awaitProgress(time.Now(), fmt.Sprintf("broker %d is restarted", n.ID))
+		o.changeTopics(l.topic)
+		o.awaitGroupProgress()
+	}
+	expectRefused()
+	for _, n := range o.c.Nodes {
+		restart(n, syscall.SIGTERM, rig.Binary())
+		expectRefused()
+	}
+	// The refused commands have left nothing that prevents a rollback.
+	restart(o.c.Nodes[0], syscall.SIGKILL, old)
+	if err := o.weir(t.Context(), o.c.Nodes[1], "cluster", "upgrade"); err == nil {
+		t.Fatal("weir cluster upgrade has succeeded while a broker is old")
+	}
+	restart(o.c.Nodes[0], syscall.SIGTERM, rig.Binary())
+
+	o.upgrade()
+	o.check(create())
+	rig.Spawn(t, func() bool { return true }, "mirror", "run", "-b", strings.Join(o.c.Addrs(), ","))
+	maps.Copy(o.topics, source.topics)
+	o.expectRecords()
+	restart(o.controller(), syscall.SIGKILL, rig.Binary())
+	o.check(o.weir(t.Context(), o.c.Nodes[0], "mirror", "promote", "m", "--quiet", "500ms"))
+	o.check(o.client.ProduceSync(t.Context(), &kgo.Record{Topic: "mirrored"}).FirstErr())
 	l.finish()
 }
 
