@@ -19,21 +19,15 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// TestMoveInWithMirrorMaker follows "Copy the data" in docs/recipes/kafka.md.
-func TestMoveInWithMirrorMaker(t *testing.T) {
-	if os.Getenv("MIRROR_LIBS") == "" {
-		t.Skip("MIRROR_LIBS is not set to a directory with the jars connect-mirror and connect-mirror-client")
-	}
-	from := newOperator(t, rig.StartKafkaCluster(t, 1, func(c *rig.MultiBroker) {
-		c.Nodes[0].Set("default.replication.factor=1", "min.insync.replicas=1", "offsets.topic.replication.factor=1",
-			"transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1")
-	}))
+// TestMoveBackWithMirrorMaker follows "Go back to Kafka" in docs/recipes/kafka.md.
+func TestMoveBackWithMirrorMaker(t *testing.T) {
+	to := newOperator(t, rig.StartKafkaCluster(t, 3, nil))
+	from := newOperator(t, rig.StartWeirCluster(t, 3, nil))
 	configs := map[string]*string{"cleanup.policy": new("compact"), "retention.ms": new("123456789"), "max.message.bytes": new("2000000")}
 	_, err := from.adm.CreateTopic(t.Context(), partitions, 1, configs, "orders")
 	from.check(err)
 	want := from.writeOrders(0)
 	from.commitAfter(want)
-	to := newOperator(t, rig.StartWeirCluster(t, 3, nil))
 	startMirrorMaker(from, to)
 	to.expectOrders(want)
 
@@ -58,7 +52,7 @@ func TestMoveInWithMirrorMaker(t *testing.T) {
 		}
 	}
 	if topics, err := from.adm.ListTopics(t.Context()); err != nil || len(topics) != 1 {
-		t.Errorf("Kafka has the topics %v: %v", topics.Names(), err)
+		t.Errorf("Weir has the topics %v: %v", topics.Names(), err)
 	}
 }
 
@@ -67,12 +61,12 @@ func startMirrorMaker(from, to *operator) {
 	t := to.t
 	page, err := os.ReadFile("../../docs/recipes/kafka.md")
 	to.check(err)
-	addresses := strings.NewReplacer("kafka1:9092", from.c.Nodes[0].Addr, "weir1:9092", to.c.Nodes[0].Addr)
-	text := addresses.Replace(regexp.MustCompile("clusters=kafka,weir[^`]*").FindString(string(page)))
+	addresses := strings.NewReplacer("weir1:9092", from.c.Nodes[0].Addr, "kafka1:9092", to.c.Nodes[0].Addr)
+	text := addresses.Replace(regexp.MustCompile("clusters=weir,kafka[^`]*").FindString(string(page)))
 	file := filepath.Join(t.TempDir(), "mm2.properties")
 	to.check(os.WriteFile(file, []byte(text), 0o600))
-	cmd := exec.CommandContext(t.Context(), "java", "-Xmx512m", "-Dlog4j2.level=WARN", "-cp", os.ExpandEnv("$KAFKA_LIBS/*:$MIRROR_LIBS/*"),
-		"org.apache.kafka.connect.mirror.MirrorMaker", file, "--clusters", "weir")
+	cmd := exec.CommandContext(t.Context(), "java", "-Xmx512m", "-Dlog4j2.level=WARN", "-cp", os.ExpandEnv("$KAFKA_LIBS/*:$KAFKA_LIBS/mirror/*"),
+		"org.apache.kafka.connect.mirror.MirrorMaker", file, "--clusters", "kafka")
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	to.check(cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // the error only reports the signal
@@ -129,6 +123,6 @@ func (o *operator) expectOrders(want []*kgo.Record) {
 		return all
 	}
 	if describe(got) != describe(want) {
-		o.t.Fatalf("the %d records in Weir differ from the %d in Kafka", len(got), len(want))
+		o.t.Fatalf("the %d records in Kafka differ from the %d in Weir", len(got), len(want))
 	}
 }
