@@ -58,7 +58,7 @@ func (k *killer) repeat(ctx context.Context, kind int, kill func(rng *rand.Rand,
 			if wanted := k.wanted[kind].Load(); wanted == 0 || !testkit.Full() && k.kills[kind].Load() >= wanted {
 				continue
 			}
-			if !sleep(time.Duration(1000+rng.IntN(testkit.Size(500, 10_000))) * time.Millisecond) {
+			if !sleep(time.Duration(testkit.Size(500, 1000)+rng.IntN(testkit.Size(300, 10_000))) * time.Millisecond) {
 				return
 			}
 			err := kill(rng, func(victim string) {

@@ -25,6 +25,7 @@ var (
 )
 
 func TestOracleFromWeir(t *testing.T) {
+	t.Parallel()
 	runOracle(t, startWeirSite(t, 3), testkit.Size(2, 50))
 }
 
@@ -89,9 +90,9 @@ func (w *workload) run(k *killer, seed int) {
 // awaitFirstCopy waits until the mirror has begun, and checks that its topics reject producers.
 func (w *workload) awaitFirstCopy() {
 	p := partitionID{w.topics[0].name, 0}
-	mustEventually(w.t, "the first copy", func(context.Context) error {
-		if w.copiedEnd(p) == 0 {
-			return fmt.Errorf("%v is empty on the target", p)
+	mustEventually(w.t, "the first copy", func(ctx context.Context) error {
+		if end, err := w.target.offset(ctx, p, logEnd); err != nil || end == 0 {
+			return errors.Join(err, fmt.Errorf("%v is empty on the target", p))
 		}
 		return nil
 	})
@@ -198,7 +199,9 @@ func (w *workload) justifiedStops() (stopped map[partitionID]string) {
 			if l.flagged = stopped[p] != ""; !l.flagged {
 				return
 			}
-			if copied := w.target.mustRead(w.t, p, false); !topic.purges || l.purgedTombstones(w.source.mustRead(w.t, p, true), copied) == nil {
+			copied, copyErr := w.target.read(ctx, p, false)
+			source, sourceErr := w.source.read(ctx, p, true)
+			if err = errors.Join(err, copyErr, sourceErr); err == nil && (!topic.purges || l.purgedTombstones(source, copied) == nil) {
 				err = fmt.Errorf("%v has stopped without a reason: %s", p, stopped[p])
 			}
 		})
@@ -257,14 +260,12 @@ func (w *workload) compareAll(complete bool, stopped map[partitionID]string) (fa
 
 func (w *workload) comparePartition(p partitionID, l *ledger, complete bool) (copied partitionLog, faults []string) {
 	copied = w.target.mustRead(w.t, p, false)
-	var source partitionLog
+	source := w.source.mustRead(w.t, p, true)
 	// A transaction's markers are written after its commit has returned, and again after a broker is killed.
-	_ = retryFor(w.t.Context(), 10*time.Second, func(context.Context) error {
-		if source = w.source.mustRead(w.t, p, true); source.end < copied.end {
-			return errors.New("the last stable offset lags")
-		}
-		return nil
-	})
+	for deadline := time.Now().Add(10 * time.Second); source.end < copied.end && time.Now().Before(deadline); {
+		time.Sleep(200 * time.Millisecond)
+		source = w.source.mustRead(w.t, p, true)
+	}
 	for _, fault := range l.compareCopy(source, copied, complete) {
 		faults = append(faults, fmt.Sprint(p, ": ", fault))
 	}

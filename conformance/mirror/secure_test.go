@@ -18,6 +18,7 @@ import (
 )
 
 func TestSecureWeirSource(t *testing.T) {
+	t.Parallel()
 	ca := rig.NewCA(t)
 	source := startSecureWeirSite(t, ca)
 	testSecureSource(t, ca, source, source.addrs)

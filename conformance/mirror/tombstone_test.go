@@ -37,12 +37,13 @@ func TestFailoverAfterPurgedTombstone(t *testing.T) {
 	runner.Stop()
 	write("kept", []byte("v")) // the gap is inside the next fetch
 	write("deleted", nil)
-	mustEventually(t, "the purge", func(context.Context) error {
+	mustEventually(t, "the purge", func(ctx context.Context) error {
 		write("other", []byte("v"))
-		if slices.ContainsFunc(source.mustRead(t, p, true).records, func(r *kgo.Record) bool { return string(r.Key) == "deleted" }) {
+		log, err := source.read(ctx, p, true)
+		if slices.ContainsFunc(log.records, func(r *kgo.Record) bool { return string(r.Key) == "deleted" }) {
 			return errors.New("the source still has the key")
 		}
-		return nil
+		return err
 	})
 	runner.Start()
 	for polls := 0; ; polls++ {

@@ -35,7 +35,10 @@ var truncatedTopics = []string{"aligned", "misaligned", "committed", "aborted", 
 // intactTopic loses nothing, and must go on.
 const intactTopic = "intact"
 
-func TestRestoredWeirSource(t *testing.T) { testRestoredSource(t, startWeirSite(t, 1)) }
+func TestRestoredWeirSource(t *testing.T) {
+	t.Parallel()
+	testRestoredSource(t, startWeirSite(t, 1))
+}
 
 func TestRestoredKafkaSource(t *testing.T) {
 	testkit.Soak(t, "it restarts Apache Kafka")
@@ -145,8 +148,8 @@ func (x *truncation) write(history string, batches int) {
 	for _, topic := range truncatedTopics {
 		mustEventually(x.t, "the last marker", func(ctx context.Context) error {
 			stable, err := x.source.read(ctx, partitionID{topic, 0}, true)
-			if all := x.source.mustRead(x.t, partitionID{topic, 0}, false); stable.end != all.end {
-				return errors.Join(err, errors.New("a transaction is open"))
+			if end, endErr := x.source.offset(ctx, partitionID{topic, 0}, logEnd); stable.end != end || endErr != nil {
+				return errors.Join(err, endErr, errors.New("a transaction is open"))
 			}
 			return err
 		})

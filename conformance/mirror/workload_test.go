@@ -108,7 +108,7 @@ func (w *workload) pickPartition(excluded ...topicKind) (*workloadTopic, partiti
 	return topic, partitionID{topic.name, int32(i)}, topic.ledgers[i]
 }
 
-func (w *workload) addTopic(kind topicKind) *workloadTopic {
+func (w *workload) addTopic(kind topicKind) {
 	topic := &workloadTopic{name: fmt.Sprintf("%s.%d%s", w.name, len(w.topics), kind), kind: kind}
 	configs := map[string]string{}
 	if topic.compacted() || kind == kindExpiring {
@@ -135,7 +135,6 @@ func (w *workload) addTopic(kind topicKind) *workloadTopic {
 	}
 	w.source.createTopic(w.t, topic.name, int32(len(topic.ledgers)), configs)
 	w.topics = append(w.topics, topic)
-	return topic
 }
 
 // newRecords returns a batch. Its timestamps are out of order, and at least the given age.
@@ -408,8 +407,8 @@ func (w *workload) setPaused(paused bool) {
 }
 
 // command runs weir mirror, which has to cope with the loss of one broker on each side.
-func (w *workload) command(args ...string) []byte {
+func (w *workload) command(args ...string) {
 	w.t.Helper()
 	w.logf("weir mirror %s", strings.Join(args, " "))
-	return w.target.mustMirror(w.t, args...)
+	w.target.mustMirror(w.t, args...)
 }
