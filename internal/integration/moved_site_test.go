@@ -90,10 +90,10 @@ func (s *site) commit(group, topic string, offset int64, metadata string) {
 }
 
 // values returns the committed values of a topic's only partition.
-func (s *site) values(topic string) (all []string) {
+func (s *site) values() (all []string) {
 	s.Helper()
-	end := valueOf(kafka.Check(kadm.NewClient(s.cl).ListCommittedOffsets(s.Context(), topic)))[topic][0].Offset
-	must(s.T, kafka.ReadPartition(s.Context(), s.cluster, topic, 0, 0, end, func(r *kgo.Record) { all = append(all, string(r.Value)) }))
+	end := valueOf(kafka.Check(kadm.NewClient(s.cl).ListCommittedOffsets(s.Context(), "out")))["out"][0].Offset
+	must(s.T, kafka.ReadPartition(s.Context(), s.cluster, "out", 0, 0, end, func(r *kgo.Record) { all = append(all, string(r.Value)) }))
 	return all
 }
 

@@ -236,7 +236,7 @@ func TestMovedStreamsApp(t *testing.T) {
 	// The source goes on with the same state directory, which then has rows that the copy lacks.
 	a.put(keyed("x"))
 	stop := a.run(app(a).Run)
-	a.await("the sum", func() bool { return slices.Contains(a.values("out"), "abx") })
+	a.await("the sum", func() bool { return slices.Contains(a.values(), "abx") })
 	stop()
 	b.put(keyed("c"))
 	process(b, "a", "ab", "abc")
@@ -285,8 +285,8 @@ func TestMovedConsumer(t *testing.T) {
 
 	b.put(record("in", "new"))
 	defer b.run(group(b).Run)()
-	b.await("the new record", func() bool { return len(b.values("out")) >= 2 })
-	expect(t, []string{"new", "open"}, slices.Sorted(slices.Values(b.values("out"))))
+	b.await("the new record", func() bool { return len(b.values()) >= 2 })
+	expect(t, []string{"new", "open"}, slices.Sorted(slices.Values(b.values())))
 }
 
 func TestMovedRegistry(t *testing.T) {

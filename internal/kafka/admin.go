@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // WithMessage appends a broker's error message to err, unless err already ends with it.
@@ -15,6 +16,14 @@ func WithMessage(err error, message string) error {
 		return err
 	}
 	return fmt.Errorf("%w (%s)", err, message)
+}
+
+// ErrorOf returns the error for the code and message of a response.
+func ErrorOf(code int16, message *string) error {
+	if message == nil {
+		return kerr.ErrorForCode(code)
+	}
+	return WithMessage(kerr.ErrorForCode(code), *message)
 }
 
 // AlterTopic raises the number of partitions unless that is 0, sets configs, and returns others to their defaults.

@@ -1,9 +1,13 @@
 package kafka
 
 import (
+	"context"
 	"errors"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/weirstream/weir/internal/env"
 )
 
 // IsFatal reports whether err is permanent: retrying cannot succeed until the program, its ACLs or the cluster change.
@@ -38,4 +42,21 @@ func Check[R interface{ Error() error }](resp R, err error) (R, error) {
 		err = resp.Error()
 	}
 	return resp, err
+}
+
+// Retry calls step until it succeeds or fails permanently, for at most the given time. It is for commands, which should outlast the
+// election after the loss of a broker. An unknown topic counts as transient, because a broker that is starting knows none.
+func Retry(ctx context.Context, timeout time.Duration, step func() error) error {
+	backoff, deadline := env.Backoff{Min: 50 * time.Millisecond, Max: time.Second}, time.Now().Add(timeout)
+	for attempt := 1; ; attempt++ {
+		err := step()
+		if err == nil || !IsTransient(err) || time.Now().After(deadline) || !backoff.Wait(ctx, env.RealClock(), attempt) {
+			return err
+		}
+	}
+}
+
+// IsTransient reports whether [Retry] would go on after err.
+func IsTransient(err error) bool {
+	return !IsFatal(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy/batch"
 )
 
@@ -66,7 +67,7 @@ func produce(ctx context.Context, b *kgo.Broker, tag extension.Append, writes []
 func (w *Write) setResult(p *kmsg.ProduceResponseTopicPartition) {
 	var header []byte
 	_, err := extension.Read(&p.UnknownTags, &header)
-	w.Start, w.End, w.Last, w.Err = p.LogStartOffset, p.BaseOffset, nil, cmp.Or(ErrorOf(p.ErrorCode, p.ErrorMessage), err)
+	w.Start, w.End, w.Last, w.Err = p.LogStartOffset, p.BaseOffset, nil, cmp.Or(kafka.ErrorOf(p.ErrorCode, p.ErrorMessage), err)
 	if len(header) == batch.HeaderSize {
 		w.Last = header
 	}

@@ -8,11 +8,8 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/weirstream/weir/internal/kafka"
 )
 
 // Partition names a partition in one cluster.
@@ -50,14 +47,6 @@ func call[Resp kmsg.Response](ctx context.Context, b *kgo.Broker, req kmsg.Reque
 		err = fmt.Errorf("unexpected response %T", raw)
 	}
 	return resp, err
-}
-
-// ErrorOf returns the error for the code and message of a response.
-func ErrorOf(code int16, message *string) error {
-	if message == nil {
-		return kerr.ErrorForCode(code)
-	}
-	return kafka.WithMessage(kerr.ErrorForCode(code), *message)
 }
 
 // eachTopic calls f for each run of items of the same topic.

@@ -94,7 +94,7 @@ func CreateTopics(ctx context.Context, cl *kgo.Client, topics []NewTopic) map[st
 			continue
 		}
 		for _, t := range resp.Topics {
-			if err := ErrorOf(t.ErrorCode, t.ErrorMessage); err != nil {
+			if err := kafka.ErrorOf(t.ErrorCode, t.ErrorMessage); err != nil {
 				failed[t.Topic] = err
 			}
 		}
@@ -114,7 +114,7 @@ func AddPartitions(ctx context.Context, cl *kgo.Client, mirror, topic string, co
 	if len(resp.Topics) != 1 {
 		return kerr.UnknownTopicOrPartition
 	}
-	return ErrorOf(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	return kafka.ErrorOf(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
 }
 
 // SetOrigins gives topics new origins, unless their states have changed since they were read. It updates the topics for which it
@@ -132,7 +132,7 @@ func SetOrigins(ctx context.Context, cl *kgo.Client, origins map[*Topic]extensio
 		results := map[string]error{}
 		resp, err := req.RequestWith(ctx, cl)
 		for i := 0; err == nil && i < len(resp.Resources); i++ {
-			results[resp.Resources[i].ResourceName] = ErrorOf(resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage)
+			results[resp.Resources[i].ResourceName] = kafka.ErrorOf(resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage)
 		}
 		for _, t := range topics {
 			if result, ok := results[t.Name]; !ok || result != nil {

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -10,7 +11,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -126,9 +126,17 @@ func Create(ctx context.Context, target kafka.Cluster, m mirrorstate.Mirror) (Cr
 	if _, exists := store.Get(m.Name); exists {
 		return Created{}, fmt.Errorf("mirror %s already exists; change it with weir mirror alter, or delete it first", m.Name)
 	}
-	groups, _ := listGroups(ctx, e) // only for a hint
+	s := session{e, store, mirrorstate.Entry{Mirror: m}}
+	kept, err := s.ownTopics(ctx, nil)
+	if err != nil {
+		return Created{}, err
+	}
+	if at := slices.IndexFunc(kept, func(t *logcopy.Topic) bool { return t.Origin.MirrorID != "" }); at >= 0 {
+		m.ID = kept[at].Origin.MirrorID // it continues a mirror that was deleted without its topics, and needs what that has stored
+	}
+	groups, _ := logcopy.ListGroups(ctx, e.cl) // only for a hint
 	runners := groups[mirrorstate.RunnerGroup]
-	return Created{m, topics, runners != nil && runners.active}, store.Write(ctx, m.Put())
+	return Created{m, topics, runners != nil && runners.Active}, store.Write(ctx, m.Put())
 }
 
 // checkSource validates a definition against its source, and returns the topics that it selects. It sets a missing cluster id.
@@ -145,7 +153,8 @@ func checkSource(ctx context.Context, target endpoint, m *mirrorstate.Mirror) (t
 	defer cancel()
 	from, err := logcopy.ReadMetadata(ctx, source.cl)
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the source at %s: %w; check --source, and --source-config for TLS and SASL", strings.Join(m.Source, ","), err)
+		return nil, fmt.Errorf("cannot read the source at %s: %s; check --source, and --source-config for TLS and SASL", strings.Join(m.Source, ","),
+			err.Error()) // not wrapped, or the command would add its advice about the target's properties
 	}
 	to, err := logcopy.ReadMetadata(ctx, target.cl)
 	switch {
@@ -153,6 +162,8 @@ func checkSource(ctx context.Context, target endpoint, m *mirrorstate.Mirror) (t
 		return nil, inTarget(err)
 	case from.Cluster == to.Cluster:
 		return nil, fmt.Errorf("the source and the target are the same cluster, %s; --brokers names the target", to.Cluster)
+	case int(m.Replicas) > to.Brokers:
+		return nil, fmt.Errorf("--replicas %d: the target has only %d running brokers", m.Replicas, to.Brokers)
 	case m.SourceCluster != "" && from.Cluster != m.SourceCluster:
 		return nil, fmt.Errorf("the source is the cluster %s, and the mirror was created for %s; another cluster needs a new mirror", from.Cluster, m.SourceCluster)
 	}
@@ -167,10 +178,10 @@ func checkSource(ctx context.Context, target endpoint, m *mirrorstate.Mirror) (t
 }
 
 func checkACLs(ctx context.Context, source, target endpoint) error {
-	if _, err := describeACLs(ctx, source); err != nil {
+	if _, err := kafka.DescribeACLs(ctx, source.cl); err != nil {
 		return fmt.Errorf("--acls needs an authorizer on the source, and Describe on that cluster: %w", err)
 	}
-	if _, err := describeACLs(ctx, target); err != nil {
+	if _, err := kafka.DescribeACLs(ctx, target.cl); err != nil {
 		return fmt.Errorf("--acls needs an authorizer on the target, and Alter on that cluster: %w", err)
 	}
 	return nil
@@ -193,7 +204,9 @@ func Alter(ctx context.Context, target kafka.Cluster, name string, change func(*
 }
 
 func (s *session) refusePromoted() error {
-	if m := s.entry.Mirror; m.State == mirrorstate.Promoted {
+	if m := s.entry.Mirror; s.entry.Describe(time.Now()).Health == mirrorstate.Promoting {
+		return fmt.Errorf("the promotion of mirror %s has not finished; if it was interrupted, repeat weir mirror promote", m.Name)
+	} else if m.State == mirrorstate.Promoted {
 		return fmt.Errorf("mirror %s has been promoted, and its topics may have records that the source lacks; to mirror them again, delete them "+
 			"and the mirror, and create it anew", m.Name)
 	}
@@ -239,11 +252,7 @@ func Resume(ctx context.Context, target kafka.Cluster, name string) error {
 		if err := s.refusePromoted(); err != nil {
 			return err
 		}
-		topics, err := s.ownTopics(ctx, nil)
-		if err == nil {
-			err = s.changeState(ctx, topics, extension.Sealed, extension.Mirrored)
-		}
-		if err != nil {
+		if err := s.changeState(ctx, nil, extension.Sealed, extension.Mirrored); err != nil {
 			return err
 		}
 		return s.setState(ctx, mirrorstate.Running)
@@ -261,23 +270,26 @@ func (s *session) ownTopics(ctx context.Context, only func(string) bool) (topics
 	return topics, inTarget(err)
 }
 
-// changeState moves those of the topics that are in one state to another.
-func (s *session) changeState(ctx context.Context, topics []*logcopy.Topic, from, to extension.OriginState) error {
-	return s.setOrigins(ctx, topics, from, func(t *logcopy.Topic) extension.Origin { return withState(t, to) })
+// changeState moves those of the mirror's topics that are in one state to another. only may be nil.
+func (s *session) changeState(ctx context.Context, only func(string) bool, from, to extension.OriginState) error {
+	return s.setOrigins(ctx, only, from, func(t *logcopy.Topic) extension.Origin { return withState(t, to) })
 }
 
-func (s *session) setOrigins(ctx context.Context, topics []*logcopy.Topic, from extension.OriginState, origin func(*logcopy.Topic) extension.Origin) error {
-	origins := map[*logcopy.Topic]extension.Origin{}
-	for _, t := range topics {
-		if t.Origin.State == from {
-			origins[t] = origin(t)
+func (s *session) setOrigins(ctx context.Context, only func(string) bool, from extension.OriginState, origin func(*logcopy.Topic) extension.Origin) error {
+	return kafka.Retry(ctx, electionTimeout, func() error {
+		topics, err := s.ownTopics(ctx, only)
+		origins := map[*logcopy.Topic]extension.Origin{}
+		for _, t := range topics {
+			if t.Origin.State == from {
+				origins[t] = origin(t)
+			}
 		}
-	}
-	var failed []error
-	for name, err := range logcopy.SetOrigins(ctx, s.target.cl, origins) {
-		failed = append(failed, fmt.Errorf("topic %s: %w", name, inTarget(err)))
-	}
-	return firstOf(failed)
+		var failed []error
+		for name, err := range logcopy.SetOrigins(ctx, s.target.cl, origins) {
+			failed = append(failed, fmt.Errorf("topic %s: %w", name, inTarget(err)))
+		}
+		return cmp.Or(err, firstOf(failed))
+	})
 }
 
 // TopicFate says what Delete does with topics that have not been promoted.
@@ -295,8 +307,8 @@ func Delete(ctx context.Context, target kafka.Cluster, name string, fate TopicFa
 	return withMirror(ctx, target, name, func(s *session) error {
 		topics, err := s.ownTopics(ctx, nil)
 		if err == nil && fate == RefuseTopics && len(topics) > 0 {
-			err = fmt.Errorf("mirror %s has %d topics that are not promoted, such as %s; promote it first, or add --delete-topics, or "+
-				"--keep-topics to leave them read-only", name, len(topics), topics[0].Name)
+			err = fmt.Errorf("mirror %s has topics that are not promoted, such as %s; promote it first, or add --delete-topics, or "+
+				"--keep-topics to leave them read-only", name, topics[0].Name)
 		}
 		if err == nil && s.entry.Mirror.State != mirrorstate.Promoted { // or its runner would create the topics again
 			err = s.pause(ctx)
@@ -309,26 +321,23 @@ func Delete(ctx context.Context, target kafka.Cluster, name string, fate TopicFa
 		}
 		entry, _ := s.store.Get(name)
 		entry.Mirror = s.entry.Mirror
-		return s.store.Write(ctx, entry.Delete()...)
+		return s.store.Write(ctx, entry.Delete(fate == KeepTopics && len(topics) > 0)...)
 	})
 }
 
 func (s *session) disposeOfTopics(ctx context.Context, fate TopicFate) error {
-	topics, err := s.ownTopics(ctx, nil)
-	if err == nil {
-		err = s.setOrigins(ctx, topics, extension.Claimed, released) // they are not copies, and may have records
-	}
-	var names []string
-	for _, t := range topics {
-		if t.Origin.ReadOnly() {
-			names = append(names, t.Name)
-		}
-	}
-	if err != nil || fate != DeleteTopics || len(names) == 0 {
+	if err := s.setOrigins(ctx, nil, extension.Claimed, released); err != nil || fate != DeleteTopics { // they are not copies, and may have records
 		return err
 	}
-	if _, err = kafka.Check(kadm.NewClient(s.target.cl).DeleteTopics(ctx, names...)); errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return nil
-	}
-	return inTarget(err)
+	return kafka.Retry(ctx, electionTimeout, func() error {
+		topics, err := s.ownTopics(ctx, nil)
+		var names []string
+		for _, t := range topics {
+			names = append(names, t.Name)
+		}
+		if len(names) > 0 {
+			_, err = kafka.Check(kadm.NewClient(s.target.cl).DeleteTopics(ctx, names...))
+		}
+		return inTarget(err)
+	})
 }

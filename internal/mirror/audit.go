@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/maphash"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/logcopy"
 )
 
 // auditPartitions runs the audits that cursors ask for, one at a time, until ctx is done.
@@ -35,7 +37,8 @@ func (j *job) auditPartitions(ctx context.Context) {
 		for _, r := range due {
 			j.log.Info("comparing the keys of a partition with the source's, because it was behind for more than half of delete.retention.ms",
 				slog.String("topic", r.p.topic.name), slog.Int("partition", r.p.index))
-			a := audit{job: j, topic: r.p.topic.name, partition: int32(r.p.index), seed: maphash.MakeSeed(), maxKeys: maxAuditKeys}
+			tp := logcopy.TopicPartition{Topic: r.p.topic.name, Index: int32(r.p.index)}
+			a := audit{source: j.scanner(j.source, tp, &j.limiter), target: j.scanner(j.target, tp, new(limiter)), seed: maphash.MakeSeed(), maxKeys: maxAuditKeys}
 			j.finishAudit(ctx, r.p, r.generation, a.run(ctx))
 		}
 	}
@@ -58,11 +61,9 @@ const maxAuditKeys = 1 << 20
 // audit looks for a key that has a value in the copy of a compacted partition, and no record at all in the source. Only a tombstone
 // that was purged before it was copied leaves such a key.
 type audit struct {
-	*job
-	topic     string
-	partition int32
-	seed      maphash.Seed
-	maxKeys   int
+	source, target scanner
+	seed           maphash.Seed
+	maxKeys        int
 }
 
 // keySet maps the hashes of keys to the offsets of their values.
@@ -99,7 +100,7 @@ func (a *audit) confirm(ctx context.Context, suspects keySet, from, to uint64) e
 // copiedKeys returns the keys that have a value in the copy, and whose hashes lie between from and the returned limit.
 func (a *audit) copiedKeys(ctx context.Context, from, to uint64) (keySet, uint64, error) {
 	keys := keySet{}
-	_, _, err := a.read(ctx, a.target, 0, func(r *kgo.Record) {
+	_, _, err := a.target(ctx, 0, func(r *kgo.Record) {
 		switch hash := maphash.Bytes(a.seed, r.Key); {
 		case hash < from || hash > to:
 		case r.Value == nil:
@@ -120,12 +121,7 @@ func (a *audit) copiedKeys(ctx context.Context, from, to uint64) (keySet, uint64
 func (a *audit) removeSourceKeys(ctx context.Context, keys keySet) error {
 	const maxReads = 5
 	for from, n := int64(0), 0; len(keys) > 0 && n < maxReads; n++ {
-		start, end, err := a.read(ctx, a.source, from, func(r *kgo.Record) {
-			delete(keys, maphash.Bytes(a.seed, r.Key))
-			if pause := a.limiter.spend(len(r.Key)+len(r.Value), a.clock.Now()); pause > 10*time.Millisecond {
-				env.Sleep(ctx, a.clock, pause)
-			}
-		})
+		start, end, err := a.source(ctx, from, func(r *kgo.Record) { delete(keys, maphash.Bytes(a.seed, r.Key)) })
 		maps.DeleteFunc(keys, func(_ uint64, offset int64) bool { return offset < start })
 		if err != nil || end == from {
 			return inSource(err)
@@ -135,29 +131,34 @@ func (a *audit) removeSourceKeys(ctx context.Context, keys keySet) error {
 	return nil
 }
 
-// read calls f for the committed records that have a key, from an offset on. It returns the offsets that the log had before.
-func (a *audit) read(ctx context.Context, e endpoint, from int64, f func(*kgo.Record)) (start, end int64, _ error) {
-	adm := kadm.NewClient(e.cl)
-	offset := func(list func(context.Context, ...string) (kadm.ListedOffsets, error)) (int64, error) {
-		listed, err := list(ctx, a.topic)
-		o, ok := listed.Lookup(a.topic, a.partition)
-		if err == nil && !ok {
-			err = fmt.Errorf("no offsets for %s-%d", a.topic, a.partition)
-		} else if err == nil {
-			err = o.Err
+// scanner calls f for the committed records that have a key, from an offset on. It returns the offsets that the log had before.
+type scanner func(ctx context.Context, from int64, f func(*kgo.Record)) (start, end int64, _ error)
+
+func (j *job) scanner(e endpoint, tp logcopy.TopicPartition, l *limiter) scanner {
+	return func(ctx context.Context, from int64, f func(*kgo.Record)) (start, end int64, err error) {
+		adm := kadm.NewClient(e.cl)
+		if start, err = listOffset(ctx, adm.ListStartOffsets, tp); err == nil {
+			end, err = listOffset(ctx, adm.ListCommittedOffsets, tp)
 		}
-		return o.Offset, err
-	}
-	start, err := offset(adm.ListStartOffsets)
-	if err == nil {
-		end, err = offset(adm.ListCommittedOffsets)
-	}
-	if err != nil {
-		return 0, 0, err
-	}
-	return start, end, kafka.ReadPartition(ctx, e.Cluster, a.topic, a.partition, max(from, start), end, func(r *kgo.Record) {
-		if r.Key != nil {
-			f(r)
+		if err != nil {
+			return 0, 0, err
 		}
-	})
+		return start, end, kafka.ReadPartition(ctx, e.Cluster, tp.Topic, tp.Index, max(from, start), end, func(r *kgo.Record) {
+			if r.Key != nil {
+				f(r)
+			}
+			if pause := l.spend(len(r.Key)+len(r.Value), j.clock.Now()); pause > 10*time.Millisecond {
+				env.Sleep(ctx, j.clock, pause)
+			}
+		})
+	}
+}
+
+func listOffset(ctx context.Context, list func(context.Context, ...string) (kadm.ListedOffsets, error), tp logcopy.TopicPartition) (int64, error) {
+	listed, err := list(ctx, tp.Topic)
+	o, ok := listed.Lookup(tp.Topic, tp.Index)
+	if err == nil && !ok {
+		err = fmt.Errorf("no offsets for %s-%d", tp.Topic, tp.Index)
+	}
+	return o.Offset, cmp.Or(err, o.Err)
 }

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/logcopy"
 )
 
 // pollInterval is how often a cutover looks at what it is waiting for.
@@ -25,11 +25,7 @@ const pollInterval = 100 * time.Millisecond
 // cutOver returns nil once the topics are sealed, and they and their groups' offsets equal the source's. It does not rely on a
 // runner's report: it opens every partition itself, which checks it against the source, and copies what is left.
 func (p *promoter) cutOver(ctx context.Context) error {
-	topics, err := p.ownTopics(ctx, p.only)
-	if err == nil {
-		err = p.changeState(ctx, topics, extension.Sealed, extension.Mirrored) // of an attempt that was interrupted
-	}
-	if err != nil {
+	if err := p.changeState(ctx, p.only, extension.Sealed, extension.Mirrored); err != nil { // of an attempt that was interrupted
 		return err
 	}
 	j, err := newJob(ctx, p.target.Cluster, p.store, p.entry)
@@ -37,7 +33,7 @@ func (p *promoter) cutOver(ctx context.Context) error {
 		return err
 	}
 	defer j.close()
-	j.only = p.only
+	j.only = func(topic string) bool { return p.only(topic) && j.selection.Topic(topic) }
 	quiet, err := p.awaitQuiet(ctx, j)
 	if err == nil {
 		p.awaitRunner(ctx, quiet.ends)
@@ -58,7 +54,7 @@ type sourceState struct {
 	open    string   // a partition with an open transaction
 	active  []string // the groups that consume the topics
 	groups  *snapshot
-	offsets map[string]groupOffsets // of the groups, in the topics
+	offsets map[string]logcopy.Offsets // of the groups, in the topics
 }
 
 // change describes how the source differs from an earlier state, or is "". A consumer that assigns itself its partitions is no
@@ -68,7 +64,7 @@ func (s sourceState) change(earlier sourceState) string {
 		return fmt.Sprintf("topic %s is being written; stop its producers", topic)
 	}
 	for _, name := range sortedKeys(s.offsets) {
-		if !slices.Contains(earlier.active, name) && !maps.EqualFunc(s.offsets[name], earlier.offsets[name], func(a, b committed) bool { return a.offset == b.offset }) {
+		if !slices.Contains(earlier.active, name) && !maps.EqualFunc(s.offsets[name], earlier.offsets[name], func(a, b logcopy.Committed) bool { return a.Offset == b.Offset }) {
 			return fmt.Sprintf("group %s is committing offsets; stop its consumers", name)
 		}
 	}
@@ -87,15 +83,15 @@ func (p *promoter) readSourceState(ctx context.Context, j *job) (state sourceSta
 	if state.groups, err = j.readGroups(ctx, p.entry.Groups); err != nil {
 		return state, err
 	}
-	state.offsets = map[string]groupOffsets{}
+	state.offsets = map[string]logcopy.Offsets{}
 	for _, name := range sortedKeys(state.groups.groups) {
 		g := state.groups.groups[name]
-		if g.err != nil {
-			return state, fmt.Errorf("group %s: %w", name, inSource(g.err))
+		if g.Err != nil {
+			return state, fmt.Errorf("group %s: %w", name, inSource(g.Err))
 		}
-		state.offsets[name] = maps.Clone(g.offsets)
-		maps.DeleteFunc(state.offsets[name], func(tp topicPartition, _ committed) bool { return state.ends[tp.topic] == nil })
-		if g.active && len(state.offsets[name]) > 0 {
+		state.offsets[name] = maps.Clone(g.Offsets)
+		maps.DeleteFunc(state.offsets[name], func(tp logcopy.TopicPartition, _ logcopy.Committed) bool { return state.ends[tp.Topic] == nil })
+		if g.Active && len(state.offsets[name]) > 0 {
 			state.active = append(state.active, name)
 		}
 	}
@@ -104,12 +100,12 @@ func (p *promoter) readSourceState(ctx context.Context, j *job) (state sourceSta
 
 // retry repeats a step while a cluster fails, as it does for some seconds after the loss of a broker.
 func (p *promoter) retry(ctx context.Context, what string, step func(context.Context) error) error {
-	for w := (waiter{promoter: p}); ; {
-		request, cancel := context.WithTimeout(ctx, requestTimeout)
+	reason := what + " has failed, and is being retried"
+	for w := (waiter{promoter: p, reason: reason, changed: time.Now()}); ; {
+		request, cancel := context.WithTimeout(ctx, min(max(p.Timeout, 5*time.Second), requestTimeout))
 		err := step(request)
 		cancel()
-		unknownTopic := errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) // to a broker that is starting
-		if err == nil || kafka.IsFatal(err) && !unknownTopic || w.wait(ctx, what+" has failed, and is being retried") != nil {
+		if err == nil || !kafka.IsTransient(err) || w.wait(ctx, reason) != nil {
 			return err
 		}
 	}
@@ -157,8 +153,8 @@ func (e ends) difference(other ends) string {
 // waiter reports what a step is waiting for, and gives up when that has not changed for too long.
 type waiter struct {
 	*promoter
-	reason         string
-	changed, shown time.Time
+	reason          string
+	changed, showAt time.Time
 }
 
 // wait pauses before the next look. It returns reason as an error after the timeout.
@@ -167,9 +163,11 @@ func (w *waiter) wait(ctx context.Context, reason string) error {
 	if reason != w.reason || w.changed.IsZero() {
 		w.reason, w.changed = reason, now
 	}
-	if w.shown.IsZero() || now.Sub(w.shown) >= 5*time.Second {
+	if w.showAt.IsZero() {
+		w.showAt = now.Add(time.Second)
+	} else if now.After(w.showAt) {
 		w.Progress("waiting: " + reason)
-		w.shown = now
+		w.showAt = now.Add(5 * time.Second)
 	}
 	if now.Sub(w.changed) > w.Timeout {
 		return fmt.Errorf("gave up after %v: %s", w.Timeout, reason)
@@ -327,10 +325,7 @@ func (j *job) pending(since time.Time) (reason string, _ error) {
 // sealAndCompare seals the topics, checks that the source is still what they are, and commits the last offsets. After a failure the
 // topics go on being mirrored.
 func (p *promoter) sealAndCompare(ctx context.Context, j *job, quiet sourceState) error {
-	topics, err := p.ownTopics(ctx, p.only)
-	if err == nil {
-		err = p.changeState(ctx, topics, extension.Mirrored, extension.Sealed)
-	}
+	err := p.changeState(ctx, j.only, extension.Mirrored, extension.Sealed)
 	if err == nil {
 		err = p.compare(ctx, j, quiet)
 	}
@@ -339,8 +334,7 @@ func (p *promoter) sealAndCompare(ctx context.Context, j *job, quiet sourceState
 	}
 	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	defer cancel()
-	topics, undoErr := p.ownTopics(undo, p.only)
-	if undoErr = cmp.Or(undoErr, p.changeState(undo, topics, extension.Sealed, extension.Mirrored)); undoErr != nil {
+	if undoErr := p.changeState(undo, p.only, extension.Sealed, extension.Mirrored); undoErr != nil {
 		return fmt.Errorf("%w\nsome topics are not copied until you run weir mirror resume: %w", err, undoErr)
 	}
 	return err
@@ -361,10 +355,10 @@ func (p *promoter) compare(ctx context.Context, j *job, quiet sourceState) error
 	if reason := cmp.Or(source.obstacle(), source.change(quiet)); reason != "" {
 		return fmt.Errorf("the source is not quiet: %s", reason)
 	}
-	limits := map[topicPartition]int64{}
+	limits := map[logcopy.TopicPartition]int64{}
 	for topic, offsets := range copied {
 		for i, end := range offsets {
-			limits[topicPartition{topic, int32(i)}] = end
+			limits[logcopy.TopicPartition{Topic: topic, Index: int32(i)}] = end
 		}
 	}
 	err = p.retry(ctx, "a commit on the target", func(ctx context.Context) error {

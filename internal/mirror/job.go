@@ -27,6 +27,9 @@ import (
 // requestTimeout bounds one step that talks to a cluster, so that a broker that hangs is tried again.
 const requestTimeout = 30 * time.Second
 
+// electionTimeout is how long a command waits for the target to recover from the loss of a broker.
+const electionTimeout = 15 * time.Second
+
 // job is one mirror in one process. Any number of jobs may copy the same mirror at once without harm, since each append names the
 // end of the log that it continues.
 type job struct {
@@ -69,6 +72,7 @@ type topic struct {
 	partitions     []*partition   // empty unless the target's topic belongs to the mirror
 	following      bool           // it is the copy of the source's topic, and accepts the mirror's writes
 	promoted       bool
+	excluded       bool
 	problem        string // why it is not copied
 	orphaned       bool   // the problem is that the source's topic is gone
 	configs        configState

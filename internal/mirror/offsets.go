@@ -2,30 +2,15 @@ package mirror
 
 import (
 	"maps"
-	"strings"
 
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
+	"github.com/weirstream/weir/internal/logcopy"
 )
-
-// topicPartition names a partition, which is the same in both clusters.
-type topicPartition struct {
-	topic string
-	index int32
-}
-
-// committed is a group's offset in a partition.
-type committed struct {
-	offset   int64
-	metadata string
-}
-
-// groupOffsets are the offsets of one group in one cluster.
-type groupOffsets map[topicPartition]committed
 
 // offsetPlan makes the offsets of a group on the target follow the source's.
 type offsetPlan struct {
-	commit groupOffsets
-	remove []topicPartition
+	commit logcopy.Offsets
+	remove []logcopy.TopicPartition
 	own    mirrorstate.Offsets // the offsets that are the mirror's once the plan has been carried out
 	ahead  bool                // a consumer on the target has gone further than the source's
 }
@@ -35,23 +20,23 @@ type offsetPlan struct {
 //
 // An offset is lowered only if it is the mirror's own, as after a reset on the source, or lies beyond the final end of the copy.
 // Any other was committed by a consumer on the target, which would otherwise get its records again.
-func planOffsets(source, target groupOffsets, own mirrorstate.Offsets, copied map[topicPartition]int64, final bool) offsetPlan {
-	plan := offsetPlan{commit: groupOffsets{}, own: mirrorstate.Offsets{}}
+func planOffsets(source, target logcopy.Offsets, own mirrorstate.Offsets, copied map[logcopy.TopicPartition]int64, final bool) offsetPlan {
+	plan := offsetPlan{commit: logcopy.Offsets{}, own: mirrorstate.Offsets{}}
 	for topic, partitions := range own {
 		plan.own[topic] = maps.Clone(partitions)
 	}
 	for tp, end := range relevantEnds(source, own, copied) {
 		want, wanted := source[tp]
 		have, has := target[tp]
-		last, known := own[tp.topic][tp.index]
-		isOwn := known && has && last == have.offset
-		want = want.clamped(end)
+		last, known := own[tp.Topic][tp.Index]
+		isOwn := known && has && last == have.Offset
+		want = want.Clamped(end)
 		switch {
 		case !wanted:
 			if plan.disown(tp); isOwn {
 				plan.remove = append(plan.remove, tp)
 			}
-		case has && !isOwn && have.offset > want.offset && (have.offset <= end || !final):
+		case has && !isOwn && have.Offset > want.Offset && (have.Offset <= end || !final):
 			plan.disown(tp)
 			plan.ahead = true
 		default:
@@ -62,9 +47,9 @@ func planOffsets(source, target groupOffsets, own mirrorstate.Offsets, copied ma
 }
 
 // relevantEnds returns the part of copied in which the group has an offset on the source, or one of the mirror's on the target.
-func relevantEnds(source groupOffsets, own mirrorstate.Offsets, copied map[topicPartition]int64) map[topicPartition]int64 {
-	ends := map[topicPartition]int64{}
-	add := func(tp topicPartition) {
+func relevantEnds(source logcopy.Offsets, own mirrorstate.Offsets, copied map[logcopy.TopicPartition]int64) map[logcopy.TopicPartition]int64 {
+	ends := map[logcopy.TopicPartition]int64{}
+	add := func(tp logcopy.TopicPartition) {
 		if end, ok := copied[tp]; ok {
 			ends[tp] = end
 		}
@@ -74,35 +59,23 @@ func relevantEnds(source groupOffsets, own mirrorstate.Offsets, copied map[topic
 	}
 	for topic, partitions := range own {
 		for index := range partitions {
-			add(topicPartition{topic, index})
+			add(logcopy.TopicPartition{Topic: topic, Index: index})
 		}
 	}
 	return ends
 }
 
-// clamped limits an offset to the end of the copy. Package consumer lists finished records in the metadata, relative to the offset,
-// so that list would name other records then.
-func (c committed) clamped(end int64) committed {
-	if c.offset <= end {
-		return c
+func (p *offsetPlan) follow(tp logcopy.TopicPartition, want logcopy.Committed, differs bool) {
+	if p.own[tp.Topic] == nil {
+		p.own[tp.Topic] = map[int32]int64{}
 	}
-	if c.offset = end; strings.HasPrefix(c.metadata, "weir:") || strings.HasPrefix(c.metadata, "weir2:") {
-		c.metadata = ""
-	}
-	return c
-}
-
-func (p *offsetPlan) follow(tp topicPartition, want committed, differs bool) {
-	if p.own[tp.topic] == nil {
-		p.own[tp.topic] = map[int32]int64{}
-	}
-	if p.own[tp.topic][tp.index] = want.offset; differs {
+	if p.own[tp.Topic][tp.Index] = want.Offset; differs {
 		p.commit[tp] = want
 	}
 }
 
-func (p *offsetPlan) disown(tp topicPartition) {
-	if delete(p.own[tp.topic], tp.index); len(p.own[tp.topic]) == 0 {
-		delete(p.own, tp.topic)
+func (p *offsetPlan) disown(tp logcopy.TopicPartition) {
+	if delete(p.own[tp.Topic], tp.Index); len(p.own[tp.Topic]) == 0 {
+		delete(p.own, tp.Topic)
 	}
 }

@@ -19,6 +19,7 @@ const (
 	adopt               // the target has a topic of that name, which can be used if it is empty
 	follow              // it is mirrored
 	leave               // it has been promoted
+	exclude             // it is a copy, but is no longer selected
 	refuse              // it cannot be copied
 	refuseOrphan        // the source's topic, of which it is the copy, is gone
 )
@@ -62,6 +63,8 @@ func (pl planner) planOwn(source, target *logcopy.Topic) (action, string) {
 		return adopt, ""
 	case target.Origin.State == extension.Sealed:
 		return refuse, fmt.Sprintf("the topic is being promoted; if that was interrupted, repeat weir mirror promote, or run weir mirror resume %s", pl.def.Name)
+	case !pl.selection.Topic(target.Name):
+		return exclude, ""
 	case source == nil:
 		return refuseOrphan, fmt.Sprintf("the topic was deleted on the source, or the mirror may no longer describe it; the copy is kept until you "+
 			"run weir topic delete %s on the target", target.Name)

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
-	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
 )
@@ -50,6 +50,7 @@ type PromotedPartition struct {
 	Synced    time.Time `json:"synced,omitzero"`
 	Stopped   string    `json:"stopped,omitempty"`   // why the copy had stopped
 	Unaudited bool      `json:"unaudited,omitempty"` // it may have keys that the source has deleted
+	Diverged  bool      `json:"diverged,omitempty"`  // the source has other records below End too, so more is missing
 }
 
 // Promote makes the topics of a mirror ordinary topics. It can be repeated after an interruption.
@@ -84,13 +85,21 @@ type promoter struct {
 type ends map[string][]int64
 
 func (p *promoter) run(ctx context.Context) (Promotion, error) {
-	planned := !p.Failover && p.entry.Mirror.State != mirrorstate.Promoted
-	if planned {
-		if err := p.cutOver(ctx); err != nil {
-			return Promotion{}, err
+	topics, err := p.ownTopics(ctx, p.only)
+	decided := p.entry.Mirror.State == mirrorstate.Promoted
+	planned := !p.Failover && (!decided || len(topics) > 0) // the source may have changed since an interruption
+	if err == nil && planned {
+		if err = p.cutOver(ctx); err == nil {
+			topics, err = p.ownTopics(ctx, p.only)
 		}
 	}
-	if len(p.Topics) == 0 && p.entry.Mirror.State != mirrorstate.Promoted {
+	if err == nil && len(topics) == 0 && !decided {
+		err = p.refuseEmpty(ctx)
+	}
+	if err != nil {
+		return Promotion{}, err
+	}
+	if len(p.Topics) == 0 && !decided {
 		if err := p.setState(ctx, mirrorstate.Promoted); err != nil {
 			return Promotion{}, err
 		}
@@ -101,22 +110,37 @@ func (p *promoter) run(ctx context.Context) (Promotion, error) {
 	return p.report(ctx, planned)
 }
 
+// refuseEmpty returns an error unless some of the topics have been promoted before.
+func (p *promoter) refuseEmpty(ctx context.Context) error {
+	meta, err := logcopy.ReadMetadata(ctx, p.target.cl)
+	switch name := p.entry.Mirror.Name; {
+	case err != nil || len(p.promoted(meta)) > 0:
+		return inTarget(err)
+	case len(p.Topics) > 0:
+		return fmt.Errorf("--topics matches no topic of mirror %s; weir mirror describe shows them", name)
+	default:
+		return fmt.Errorf("mirror %s has copied no topic, so there is nothing to promote; see weir mirror describe", name)
+	}
+}
+
+// promoted returns the sorted names of the topics that have been promoted.
+func (p *promoter) promoted(meta logcopy.Metadata) []string {
+	return slices.DeleteFunc(sortedKeys(meta.Topics), func(name string) bool {
+		o := meta.Topics[name].Origin
+		return o.State != extension.Promoted || o.MirrorID != p.entry.Mirror.ID || !p.only(name)
+	})
+}
+
 // promoteTopics promotes all topics that it can, so that one partition without a leader does not keep the others read-only.
 // A cutover has sealed those that it has compared. Any other has appeared since, and is left alone.
 func (p *promoter) promoteTopics(ctx context.Context, planned bool) error {
-	topics, err := p.ownTopics(ctx, p.only)
-	if err != nil {
-		return err
-	}
-	sealErr := p.setOrigins(ctx, topics, extension.Claimed, released)
+	sealErr := p.setOrigins(ctx, p.only, extension.Claimed, released)
 	if !planned {
-		sealErr = errors.Join(sealErr, p.changeState(ctx, topics, extension.Mirrored, extension.Sealed))
+		sealErr = errors.Join(sealErr, p.changeState(ctx, p.only, extension.Mirrored, extension.Sealed))
 	}
 	copied, readErr := p.readEnds(ctx)
-	if topics, err = p.ownTopics(ctx, func(name string) bool { return copied[name] != nil }); err != nil {
-		return err
-	}
-	return errors.Join(sealErr, readErr, p.setOrigins(ctx, topics, extension.Sealed, func(t *logcopy.Topic) extension.Origin {
+	known := func(name string) bool { return copied[name] != nil }
+	return errors.Join(sealErr, readErr, p.setOrigins(ctx, known, extension.Sealed, func(t *logcopy.Topic) extension.Origin {
 		o := t.Origin.Promote(copied[t.Name])
 		o.MirrorID = p.entry.Mirror.ID
 		return o
@@ -125,25 +149,16 @@ func (p *promoter) promoteTopics(ctx context.Context, planned bool) error {
 
 // readEnds returns the end offsets of the sealed topics. After an error it has those whose partitions have all responded.
 func (p *promoter) readEnds(ctx context.Context) (ends, error) {
-	const patience = 15 * time.Second // for an election
-	ctx, cancel := context.WithTimeout(ctx, patience+requestTimeout)
-	defer cancel()
-	found, deadline := ends{}, time.Now().Add(patience)
-	for {
+	found := ends{}
+	return found, kafka.Retry(ctx, electionTimeout, func() error {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
 		topics, err := p.ownTopics(ctx, func(name string) bool { return p.only(name) && found[name] == nil })
-		if err == nil {
-			err = p.probe(ctx, slices.DeleteFunc(topics, func(t *logcopy.Topic) bool { return t.Origin.State != extension.Sealed }), found)
-		}
-		if err == nil || kafka.IsFatal(err) || time.Now().After(deadline) || !env.Sleep(ctx, env.RealClock(), 200*time.Millisecond) {
-			return found, err
-		}
-	}
-}
-
-func (p *promoter) probe(ctx context.Context, topics []*logcopy.Topic, found ends) error {
-	read, failed := logcopy.FinalEnds(ctx, p.target.cl, p.entry.Mirror.Name, topics)
-	maps.Copy(found, read)
-	return inTarget(firstOf(slices.Collect(maps.Values(failed))))
+		sealed := slices.DeleteFunc(topics, func(t *logcopy.Topic) bool { return t.Origin.State != extension.Sealed })
+		read, failed := logcopy.FinalEnds(ctx, p.target.cl, p.entry.Mirror.Name, sealed)
+		maps.Copy(found, read)
+		return cmp.Or(err, inTarget(firstOf(slices.Collect(maps.Values(failed)))))
+	})
 }
 
 // report describes the promoted topics, and stores their last status, so that describe still shows what may be missing.
@@ -154,13 +169,6 @@ func (p *promoter) report(ctx context.Context, planned bool) (Promotion, error) 
 		return Promotion{}, fmt.Errorf("the topics are promoted, but the report could not be read, so repeat the command: %w", err)
 	}
 	stored := p.entry
-	names := slices.DeleteFunc(sortedKeys(meta.Topics), func(name string) bool {
-		o := meta.Topics[name].Origin
-		return o.State != extension.Promoted || o.MirrorID != m.ID || !p.only(name)
-	})
-	if len(names) == 0 && len(p.Topics) > 0 {
-		return Promotion{}, fmt.Errorf("--topics matches no topic of mirror %s; weir mirror describe shows them", m.Name)
-	}
 	result := Promotion{
 		Mirror: m.Name, Failover: p.Failover, SourceReached: planned, Partitions: []PromotedPartition{},
 		Groups: stored.Status.Groups, GroupsSynced: stored.Status.GroupsSynced, LocalGroups: stored.Status.LocalGroups,
@@ -175,7 +183,7 @@ func (p *promoter) report(ctx context.Context, planned bool) (Promotion, error) 
 		}
 	}
 	var changes []mirrorstate.Change
-	for _, name := range names {
+	for _, name := range p.promoted(meta) {
 		status := finalStatus(meta.Topics[name], stored.Topics[name], live)
 		result.add(status)
 		changes = append(changes, m.PutTopic(status))
@@ -195,7 +203,7 @@ func finalStatus(t *logcopy.Topic, s mirrorstate.TopicStatus, live kadm.ListedOf
 	s.Partitions = append(slices.Clone(s.Partitions), make([]mirrorstate.PartitionStatus, max(0, max(len(copied), len(live[t.Name]))-len(s.Partitions)))...)
 	s.Promoted = false
 	s = withSourceEnds(s, live)
-	s.Promoted, s.Problem, s.Updated = true, "", time.Now().UTC()
+	s.Promoted, s.Excluded, s.Problem, s.Updated = true, false, "", time.Now().UTC()
 	for i := range copied {
 		p := &s.Partitions[i]
 		if p.Copied, p.Error = copied[i], ""; !p.Diverged {
@@ -207,7 +215,10 @@ func finalStatus(t *logcopy.Topic, s mirrorstate.TopicStatus, live kadm.ListedOf
 
 func (r *Promotion) add(t mirrorstate.TopicStatus) {
 	for i, s := range t.Partitions {
-		p := PromotedPartition{Topic: t.Name, Partition: i, End: s.Copied, SourceEnd: s.SourceEnd, Missing: s.LagRecords(), Stopped: s.Stopped, Unaudited: s.Unaudited}
+		p := PromotedPartition{
+			Topic: t.Name, Partition: i, End: s.Copied, SourceEnd: s.SourceEnd, Missing: s.LagRecords(),
+			Stopped: s.Stopped, Unaudited: s.Unaudited, Diverged: s.Diverged,
+		}
 		if s.SyncedOffset >= 0 && s.SyncedOffset <= s.Copied {
 			p.Synced = s.Synced
 		}

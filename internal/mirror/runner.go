@@ -187,7 +187,7 @@ func (s *supervisor) addSamples(samples *metric.Samples, now time.Time) {
 		now = e.Status.Updated
 	}
 	for _, t := range e.Topics {
-		if t.Promoted {
+		if t.Promoted || t.Excluded {
 			continue
 		}
 		var records, seconds, halted float64

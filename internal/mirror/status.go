@@ -32,7 +32,7 @@ func (j *job) status() (mirrorstate.Status, map[string]mirrorstate.TopicStatus) 
 }
 
 func (t *topic) status(now time.Time) mirrorstate.TopicStatus {
-	s := mirrorstate.TopicStatus{Name: t.name, Promoted: t.promoted, Problem: t.problem, SkippedConfigs: t.configs.skipped}
+	s := mirrorstate.TopicStatus{Name: t.name, Promoted: t.promoted, Excluded: t.excluded, Problem: t.problem, SkippedConfigs: t.configs.skipped}
 	if t.target != nil {
 		s.ID = kafka.TopicID(t.target.TopicID)
 	}
@@ -55,6 +55,7 @@ func (p *partition) status(now time.Time) mirrorstate.PartitionStatus {
 		if ends := lastSource(t.target).Ends; p.index < len(ends) {
 			s.Copied = ends[p.index]
 		}
+	case t.excluded:
 	case t.orphaned && !p.diverged:
 		s.Stopped = t.problem
 	case p.phase == stopped:

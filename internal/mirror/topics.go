@@ -217,15 +217,19 @@ func (j *job) updateTopic(t *topic, a action, s *survey) {
 	if problem != "" || a != follow {
 		j.suspend(t, problem)
 	}
-	t.source, t.target, t.problem, t.promoted, t.orphaned = source, target, problem, a == leave, a == refuseOrphan
-	t.following = a == follow
-	if a == follow || a == refuseOrphan || a == leave || a == refuse && owns(&j.def, t.target) {
-		for len(t.partitions) < len(t.target.Leaders) {
-			t.partitions = append(t.partitions, j.newPartition(t, len(t.partitions)))
-		}
+	t.source, t.target, t.problem = source, target, problem
+	t.following, t.promoted, t.excluded, t.orphaned = a == follow, a == leave, a == exclude, a == refuseOrphan
+	if a == leave || a != adopt && owns(&j.def, target) {
+		j.updatePartitions(t)
+	}
+}
+
+func (j *job) updatePartitions(t *topic) {
+	for len(t.partitions) < len(t.target.Leaders) {
+		t.partitions = append(t.partitions, j.newPartition(t, len(t.partitions)))
 	}
 	for _, p := range t.partitions {
-		if p.phase == copying && (!t.hasLeaders(p.index) || p.leader != source.Leaders[p.index]) {
+		if p.phase == copying && (!t.hasLeaders(p.index) || p.leader != t.source.Leaders[p.index]) {
 			j.closePartition(p)
 		}
 	}

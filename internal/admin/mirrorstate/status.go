@@ -25,6 +25,7 @@ type TopicStatus struct {
 	ID       string    `json:"id,omitempty"` // on the target
 	Updated  time.Time `json:"updated"`
 	Promoted bool      `json:"promoted,omitempty"`
+	Excluded bool      `json:"excluded,omitempty"` // it is no longer selected, and stays read-only
 	// Problem is the reason why the topic is not copied, or its configs do not follow, and what to do about it.
 	Problem        string            `json:"problem,omitempty"`
 	SkippedConfigs []string          `json:"skipped_configs,omitempty"` // overrides of the source that do not apply to the target
@@ -72,9 +73,10 @@ type Health string
 
 // The values of Health. A paused or promoted mirror has its State instead.
 const (
-	Healthy  Health = "running"
-	NoRunner Health = "no runner"
-	Failing  Health = "failing" // it has an error, a topic with a problem, or a partition that has stopped or is being retried
+	Healthy   Health = "running"
+	NoRunner  Health = "no runner"
+	Promoting Health = "promoting" // its promotion has been decided, and has not finished
+	Failing   Health = "failing"   // it has an error, a topic with a problem, or a partition that has stopped or is being retried
 )
 
 // Description is a mirror as the commands and the console show it.
@@ -105,6 +107,8 @@ func (e Entry) Describe(now time.Time) Description {
 		d.LagRecords, d.LagSeconds, failing = d.LagRecords+t.LagRecords, max(d.LagSeconds, t.LagSeconds), failing || t.Failing
 	}
 	switch {
+	case e.Mirror.State == Promoted && e.Status.State != Promoted:
+		d.Health = Promoting
 	case e.Mirror.State != Running:
 		d.Health = Health(e.Mirror.State)
 	case !active:
@@ -118,7 +122,7 @@ func (e Entry) Describe(now time.Time) Description {
 // describeTopic gives the lag as of the last report while a runner keeps it current, and as of now otherwise.
 func describeTopic(t TopicStatus, active bool, now time.Time) TopicDescription {
 	d := TopicDescription{TopicStatus: t}
-	if t.Promoted {
+	if t.Promoted || t.Excluded {
 		return d
 	}
 	if active {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
@@ -39,24 +38,13 @@ const (
 // Offsets are the offsets of a group, by topic and partition.
 type Offsets map[string]map[int32]int64
 
-// ACL is an ACL binding.
-type ACL struct {
-	Resource   kmsg.ACLResourceType        `json:"resource"`
-	Name       string                      `json:"name"`
-	Pattern    kmsg.ACLResourcePatternType `json:"pattern"`
-	Principal  string                      `json:"principal"`
-	Host       string                      `json:"host"`
-	Operation  kmsg.ACLOperation           `json:"operation"`
-	Permission kmsg.ACLPermissionType      `json:"permission"`
-}
-
 // Entry is everything that is stored about a mirror. Its maps belong to the caller, but their values must not be modified.
 type Entry struct {
 	Mirror Mirror
 	Status Status
 	Topics map[string]TopicStatus
 	Groups map[string]Offsets // the offsets that the mirror has committed last, to tell them from a consumer's
-	ACLs   map[ACL]bool       // those that the mirror has created, and deletes when the source does
+	ACLs   map[kafka.ACL]bool // those that the mirror has created, and deletes when the source does
 }
 
 // Change is a record of the topic.
@@ -86,7 +74,7 @@ func (m *Mirror) PutGroup(group string, o Offsets) Change {
 }
 
 // PutACL returns the change that records whether the mirror owns an ACL.
-func (m *Mirror) PutACL(a ACL, owned bool) Change {
+func (m *Mirror) PutACL(a kafka.ACL, owned bool) Change {
 	text, _ := json.Marshal(a) // it has only strings and enums
 	if !owned {
 		return Change{key: m.key(aclKind, string(text))}
@@ -96,10 +84,13 @@ func (m *Mirror) PutACL(a ACL, owned bool) Change {
 
 func (m *Mirror) key(kind, item string) string { return kind + "/" + m.ID + "/" + item }
 
-// Delete returns the changes that delete everything about the mirror.
-func (e Entry) Delete() []Change {
+// Delete returns the changes that delete the mirror, and its progress unless a later mirror may continue that.
+func (e Entry) Delete(keepProgress bool) []Change {
 	m := &e.Mirror
 	changes := []Change{{key: m.Put().key}, {key: m.PutStatus(Status{}).key}}
+	if keepProgress {
+		return changes
+	}
 	for name := range e.Topics {
 		changes = append(changes, m.DeleteTopic(name))
 	}
@@ -129,13 +120,25 @@ var ErrNoTopic = errors.New("the cluster has no mirrors")
 
 // Open reads the topic. If it is missing, Open creates it if create is set, and otherwise returns ErrNoTopic.
 func Open(ctx context.Context, c kafka.Cluster, create bool) (*Store, error) {
-	cl, err := c.Client(context.WithoutCancel(ctx), kgo.DefaultProduceTopic(Topic), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(maxRecordBytes))
+	// An idempotent write could not be canceled while the cluster is down, and a repeated record does no harm.
+	cl, err := c.Client(context.WithoutCancel(ctx), kgo.DefaultProduceTopic(Topic), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(maxRecordBytes),
+		kgo.DisableIdempotentWrite())
 	if err != nil {
 		return nil, err
 	}
 	s := &Store{cl: cl, changed: make(chan struct{}, 1), mirrors: map[string]Mirror{}, entries: map[string]*Entry{}, invalid: map[string]error{}}
-	if err = findTopic(ctx, cl, create); err == nil {
-		s.table, err = kafka.OpenTable(ctx, c, Topic, s.apply)
+	var exists bool
+	err = kafka.Retry(ctx, electionTimeout, func() (err error) {
+		exists, err = findTopic(ctx, cl, create)
+		return err
+	})
+	if err == nil && !exists {
+		err = ErrNoTopic
+	} else if err == nil {
+		err = kafka.Retry(ctx, electionTimeout, func() (err error) {
+			s.table, err = kafka.OpenTable(ctx, c, Topic, s.apply)
+			return err
+		})
 	}
 	if err != nil {
 		cl.Close()
@@ -144,30 +147,33 @@ func Open(ctx context.Context, c kafka.Cluster, create bool) (*Store, error) {
 	return s, nil
 }
 
+// electionTimeout is how long a read waits for the topic to have a leader again.
+const electionTimeout = 20 * time.Second
+
 // maxRecordBytes is enough for the status of a topic with 10,000 stopped partitions.
 const maxRecordBytes = 8 << 20
 
-func findTopic(ctx context.Context, cl *kgo.Client, create bool) error {
+func findTopic(ctx context.Context, cl *kgo.Client, create bool) (exists bool, _ error) {
 	found, err := kafka.DescribeTopics(ctx, cl, []string{Topic})
 	switch {
 	case err != nil:
-		return fmt.Errorf("describe topic %s: %w", Topic, err)
+		return false, fmt.Errorf("describe topic %s: %w", Topic, err)
 	case len(found) == 1 && kafka.Exists(&found[0]):
-		return nil
+		return true, nil
 	case len(found) == 1 && found[0].ErrorCode == kerr.TopicAuthorizationFailed.Code:
-		return fmt.Errorf("topic %s: %w", Topic, kerr.TopicAuthorizationFailed)
+		return false, fmt.Errorf("topic %s: %w", Topic, kerr.TopicAuthorizationFailed)
 	case !create:
-		return ErrNoTopic
+		return false, nil
 	}
 	replicas, err := kafka.MaxReplicas(ctx, cl, 3)
 	if err != nil {
-		return err
+		return false, err
 	}
 	size := fmt.Sprint(maxRecordBytes) // small segments, because every command reads the whole topic
 	_, err = kafka.EnsureTopic(ctx, cl, kafka.Topic{Name: Topic, Partitions: 1, Replicas: replicas, Configs: map[string]*string{
 		"cleanup.policy": new("compact"), "segment.bytes": &size, "max.message.bytes": &size, "segment.ms": new("600000"),
 	}})
-	return err
+	return true, err
 }
 
 func (s *Store) apply(r *kgo.Record) {
@@ -185,7 +191,7 @@ func (s *Store) apply(r *kgo.Record) {
 	}
 	id, item, _ := strings.Cut(rest, "/")
 	if s.entries[id] == nil {
-		s.entries[id] = &Entry{Topics: map[string]TopicStatus{}, Groups: map[string]Offsets{}, ACLs: map[ACL]bool{}}
+		s.entries[id] = &Entry{Topics: map[string]TopicStatus{}, Groups: map[string]Offsets{}, ACLs: map[kafka.ACL]bool{}}
 	}
 	applyProgress(s.entries[id], kind, item, r.Value)
 }
@@ -201,7 +207,7 @@ func applyProgress(e *Entry, kind, item string, value []byte) {
 	case groupKind:
 		_ = applyTo(e.Groups, item, value)
 	case aclKind:
-		var a ACL
+		var a kafka.ACL
 		if err := json.Unmarshal([]byte(item), &a); err == nil && value != nil {
 			e.ACLs[a] = true
 		} else {
@@ -241,7 +247,7 @@ func (s *Store) Get(name string) (Entry, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m, ok := s.mirrors[name]
-	out := Entry{Mirror: m, Topics: map[string]TopicStatus{}, Groups: map[string]Offsets{}, ACLs: map[ACL]bool{}}
+	out := Entry{Mirror: m, Topics: map[string]TopicStatus{}, Groups: map[string]Offsets{}, ACLs: map[kafka.ACL]bool{}}
 	if e := s.entries[m.ID]; ok && e != nil {
 		out.Status = e.Status
 		maps.Copy(out.Topics, e.Topics)
@@ -252,7 +258,9 @@ func (s *Store) Get(name string) (Entry, bool) {
 }
 
 // Refresh waits until the store has read all that was written before the call.
-func (s *Store) Refresh(ctx context.Context) error { return s.table.Refresh(ctx) }
+func (s *Store) Refresh(ctx context.Context) error {
+	return kafka.Retry(ctx, electionTimeout, func() error { return s.table.Refresh(ctx) })
+}
 
 // Write appends changes in order, and waits until they are durable. After an error, some of them may have been written.
 func (s *Store) Write(ctx context.Context, changes ...Change) error {

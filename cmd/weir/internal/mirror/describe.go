@@ -26,17 +26,20 @@ func listCommand(c *cli.CLI) *cobra.Command {
 			}
 			var rows [][]string
 			for _, d := range all {
-				rows = append(rows, []string{
-					d.Name, string(d.Health), strings.Join(d.Source, ","), strconv.Itoa(len(d.Progress)), fmt.Sprint(d.LagRecords), seconds(d.LagSeconds),
-				})
+				row := []string{d.Name, string(d.Health), strings.Join(d.Source, ","), strconv.Itoa(len(d.Progress))}
+				rows = append(rows, append(row, lag(len(d.Progress) > 0, d.LagRecords, d.LagSeconds)...))
 			}
 			return c.Print(all, []string{"MIRROR", "STATE", "SOURCE", "TOPICS", "LAG", "BEHIND"}, rows)
 		}),
 	}
 }
 
-func seconds(s float64) string {
-	return time.Duration(s * float64(time.Second)).Round(100 * time.Millisecond).String()
+// lag returns the cells LAG and BEHIND.
+func lag(known bool, records int64, seconds float64) []string {
+	if !known {
+		return []string{"-", "-"}
+	}
+	return []string{fmt.Sprint(records), time.Duration(seconds * float64(time.Second)).Round(100 * time.Millisecond).String()}
 }
 
 func timeText(t time.Time) string {
@@ -87,9 +90,12 @@ func summary(d mirrorstate.Description) []string {
 		return text
 	}
 	state := string(d.Health)
-	if d.Health == mirrorstate.NoRunner {
+	switch {
+	case d.Health == mirrorstate.NoRunner:
 		state += "; start one with weir mirror run"
-	} else if d.Status.HasRunner(time.Now()) {
+	case d.Health == mirrorstate.Promoting:
+		state += "; if that was interrupted, repeat weir mirror promote"
+	case d.Status.HasRunner(time.Now()):
 		state += ", on " + d.Status.Runner
 	}
 	lines := []string{
@@ -97,7 +103,7 @@ func summary(d mirrorstate.Description) []string {
 		"state:   " + state,
 		fmt.Sprintf("source:  %s (cluster %s)", strings.Join(d.Source, ","), d.SourceCluster),
 		"topics:  " + selected(d.Topics, d.ExcludeTopics),
-		fmt.Sprintf("groups:  %s; with offsets: %d, as of %s", selected(d.Groups, d.ExcludeGroups), d.Status.Groups, timeText(d.Status.GroupsSynced)),
+		fmt.Sprintf("groups:  %s; with offsets: %d; last copied: %s", selected(d.Groups, d.ExcludeGroups), d.Status.Groups, timeText(d.Status.GroupsSynced)),
 	}
 	if d.Rate > 0 {
 		lines = append(lines, "rate:    at most "+humanize.Bytes(uint64(d.Rate))+"/s")
@@ -114,6 +120,8 @@ func topicTable(d mirrorstate.Description) (header []string, rows [][]string) {
 		switch {
 		case t.Promoted:
 			state = "promoted"
+		case t.Excluded:
+			state = "excluded"
 		case t.Failing:
 			state = "failing"
 		}
@@ -122,7 +130,7 @@ func topicTable(d mirrorstate.Description) (header []string, rows [][]string) {
 				state = "stopped"
 			}
 		}
-		rows = append(rows, []string{t.Name, state, strconv.Itoa(len(t.Partitions)), fmt.Sprint(t.LagRecords), seconds(t.LagSeconds)})
+		rows = append(rows, append([]string{t.Name, state, strconv.Itoa(len(t.Partitions))}, lag(len(t.Partitions) > 0, t.LagRecords, t.LagSeconds)...))
 	}
 	return []string{"TOPIC", "STATE", "PARTITIONS", "LAG", "BEHIND"}, rows
 }
@@ -160,7 +168,7 @@ func topicProblems(t mirrorstate.TopicStatus) (lines []string) {
 	var skipped int64
 	for i, p := range t.Partitions {
 		switch skipped += p.Skipped; {
-		case t.Promoted && p.LagRecords() > 0:
+		case t.Promoted && p.LagRecords() > 0 && !p.Diverged:
 			lines = append(lines, fmt.Sprintf("partition %s-%d was promoted without the source's offsets %d to %d", t.Name, i, p.Copied, p.SourceEnd-1))
 		case p.Stopped != "" && p.Stopped != t.Problem:
 			lines = append(lines, fmt.Sprintf("partition %s-%d has stopped: %s", t.Name, i, p.Stopped))

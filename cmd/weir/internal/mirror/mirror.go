@@ -145,8 +145,7 @@ func alterCommand(c *cli.CLI) *cobra.Command {
 	var s settings
 	cmd := &cobra.Command{
 		Use: "alter NAME", Short: "Change the settings of a mirror", Args: cli.Args(cobra.ExactArgs(1)),
-		Long: "Each flag that is given replaces that setting. A topic that has been copied goes on being copied, even if it is no\n" +
-			"longer selected, until it is deleted on the target or promoted.",
+		Long:    "Each flag that is given replaces that setting. A topic that is no longer selected is no longer copied, and stays read-only.",
 		Example: "  weir mirror alter main --rate 200MB",
 		PreRunE: func(*cobra.Command, []string) error { return s.parse() },
 		RunE: onTarget(c, func(cmd *cobra.Command, target kafka.Cluster, name string) error {

@@ -57,7 +57,9 @@ func printPromotion(c *cli.CLI, r mirror.Promotion) error {
 	for _, p := range r.Partitions {
 		topics[p.Topic], complete = true, complete && p.Missing == 0 && p.Stopped == ""
 		missing := fmt.Sprint(p.Missing)
-		if !r.SourceReached {
+		if p.Diverged {
+			missing = "unknown"
+		} else if !r.SourceReached {
 			missing += " or more"
 		}
 		rows = append(rows, []string{p.Topic, strconv.Itoa(p.Partition), fmt.Sprint(p.End), fmt.Sprint(p.SourceEnd), missing, timeText(p.Synced)})
@@ -69,18 +71,18 @@ func printPromotion(c *cli.CLI, r mirror.Promotion) error {
 		}
 	}
 	if len(r.NotCopied) > 0 {
-		notes = append(notes, "not copied at all: "+strings.Join(r.NotCopied, ", "))
+		notes = append(notes, "not promoted, because the target has no current copy: "+strings.Join(r.NotCopied, ", "))
 	}
 	if !r.SourceReached {
 		notes = append(notes, "the source did not respond, so whatever it got after the times above may be missing too")
 	}
 	if len(r.LocalGroups) > 0 {
-		notes = append(notes, "these groups consume on the target, so their offsets were left alone: "+strings.Join(r.LocalGroups, ", "))
+		notes = append(notes, "these groups have consumed on the target, and go on from there, not from the source's offsets; see weir group reset: "+strings.Join(r.LocalGroups, ", "))
 	}
 	if complete && !r.Failover {
 		rows = nil
 	} else {
-		notes = append(notes, "group offsets are as of "+timeText(r.GroupsSynced)+", so consumers may get records again")
+		notes = append(notes, "consumers may get records again; group offsets were last copied: "+timeText(r.GroupsSynced))
 	}
 	notes = append(notes, fmt.Sprintf("promoted mirror %s; topics: %d, partitions: %d, groups: %d", r.Mirror, len(topics), len(r.Partitions), r.Groups))
 	return cmp.Or(c.Print(nil, []string{"TOPIC", "PARTITION", "END", "SOURCE END", "MISSING", "COMPLETE UNTIL"}, rows), printLines(c, notes))

@@ -1,10 +1,9 @@
-package mirror
+package integration_test
 
 import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
 	"testing"
 	"time"
 
@@ -14,31 +13,26 @@ import (
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/mirror"
 	"github.com/weirstream/weir/internal/testing/testcluster"
-	"github.com/weirstream/weir/internal/testing/testkit"
 )
 
-func TestMain(m *testing.M) {
-	testkit.Overlap()
-	os.Exit(m.Run())
-}
-
-// site is a broker with a client.
-type site struct {
+// mirrorSite is a broker with a client.
+type mirrorSite struct {
 	t *testing.T
 	kafka.Cluster
 	cl  *kgo.Client
 	adm *kadm.Client
 }
 
-func newSite(t *testing.T, properties map[string]string) *site {
-	s := &site{t: t, Cluster: kafka.Cluster{Brokers: testcluster.StartWith(t, properties), Logger: slog.New(slog.DiscardHandler)}}
+func newMirrorSite(t *testing.T, properties map[string]string) *mirrorSite {
+	s := &mirrorSite{t: t, Cluster: kafka.Cluster{Brokers: testcluster.StartWith(t, properties), Logger: slog.New(slog.DiscardHandler)}}
 	s.cl = s.client()
 	s.adm = kadm.NewClient(s.cl)
 	return s
 }
 
-func (s *site) client(opts ...kgo.Opt) *kgo.Client {
+func (s *mirrorSite) client(opts ...kgo.Opt) *kgo.Client {
 	opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MetadataMinAge(10*time.Millisecond))
 	cl, err := s.Client(context.Background(), opts...)
 	s.must(err)
@@ -46,7 +40,7 @@ func (s *site) client(opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-func (s *site) must(err error) {
+func (s *mirrorSite) must(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatal(err)
@@ -54,7 +48,7 @@ func (s *site) must(err error) {
 }
 
 // create creates a topic; configs are keys and values in turn.
-func (s *site) create(topic string, partitions int32, configs ...string) {
+func (s *mirrorSite) create(topic string, partitions int32, configs ...string) {
 	s.t.Helper()
 	all := map[string]*string{}
 	for i := 0; i < len(configs); i += 2 {
@@ -64,14 +58,14 @@ func (s *site) create(topic string, partitions int32, configs ...string) {
 	s.must(err)
 }
 
-func (s *site) deleteTopic(topic string) {
+func (s *mirrorSite) deleteTopic(topic string) {
 	s.t.Helper()
 	_, err := s.adm.DeleteTopic(s.t.Context(), topic)
 	s.must(err)
 	s.cl.PurgeTopicsFromClient(topic)
 }
 
-func (s *site) tryProduce(topic string, values ...string) error {
+func (s *mirrorSite) tryProduce(topic string, values ...string) error {
 	for _, v := range values {
 		if err := kafka.Produce(s.t.Context(), s.cl, &kgo.Record{Topic: topic, Key: []byte(v), Value: []byte(v)}); err != nil {
 			return err
@@ -80,13 +74,13 @@ func (s *site) tryProduce(topic string, values ...string) error {
 	return nil
 }
 
-func (s *site) produce(topic string, values ...string) {
+func (s *mirrorSite) produce(topic string, values ...string) {
 	s.t.Helper()
 	s.must(s.tryProduce(topic, values...))
 }
 
 // bounds returns the start and end offset of partition 0, or -1.
-func (s *site) bounds(topic string) (start, end int64) {
+func (s *mirrorSite) bounds(topic string) (start, end int64) {
 	offset := func(listed kadm.ListedOffsets, _ error) int64 {
 		if o, ok := listed.Lookup(topic, 0); ok && o.Err == nil {
 			return o.Offset
@@ -96,13 +90,13 @@ func (s *site) bounds(topic string) (start, end int64) {
 	return offset(s.adm.ListStartOffsets(s.t.Context(), topic)), offset(s.adm.ListEndOffsets(s.t.Context(), topic))
 }
 
-func (s *site) awaitEnd(topic string, want int64) {
+func (s *mirrorSite) awaitEnd(topic string, want int64) {
 	s.t.Helper()
-	await(s.t, fmt.Sprint("the end ", want, " of ", topic), func() bool { _, end := s.bounds(topic); return end == want })
+	awaitMirror(s.t, fmt.Sprint("the end ", want, " of ", topic), func() bool { _, end := s.bounds(topic); return end == want })
 }
 
 // read returns the committed records of partition 0 as "offset:value".
-func (s *site) read(topic string) (records []string) {
+func (s *mirrorSite) read(topic string) (records []string) {
 	s.t.Helper()
 	start, end := s.bounds(topic)
 	s.must(kafka.ReadPartition(s.t.Context(), s.Cluster, topic, 0, start, end, func(r *kgo.Record) {
@@ -111,14 +105,14 @@ func (s *site) read(topic string) (records []string) {
 	return records
 }
 
-func (s *site) commit(group, topic string, offset int64) {
+func (s *mirrorSite) commit(group, topic string, offset int64) {
 	s.t.Helper()
 	var offsets kadm.Offsets
 	offsets.AddOffset(topic, 0, offset, -1)
 	s.must(kafka.ResetOffsets(s.t.Context(), s.adm, group, offsets))
 }
 
-func (s *site) committed(group, topic string) int64 {
+func (s *mirrorSite) committed(group, topic string) int64 {
 	offsets, _ := kafka.GroupOffsets(s.t.Context(), s.adm, group)
 	if o, ok := offsets.Lookup(topic, 0); ok {
 		return o.At
@@ -126,7 +120,7 @@ func (s *site) committed(group, topic string) int64 {
 	return -1
 }
 
-func (s *site) config(topic, key string) string {
+func (s *mirrorSite) config(topic, key string) string {
 	described, _ := s.adm.DescribeTopicConfigs(s.t.Context(), topic)
 	for _, r := range described {
 		for _, c := range r.Configs {
@@ -139,20 +133,20 @@ func (s *site) config(topic, key string) string {
 }
 
 // mirrorFrom creates the mirror "m" of all topics and groups.
-func (s *site) mirrorFrom(source *site, change ...func(*mirrorstate.Mirror)) {
+func (s *mirrorSite) mirrorFrom(source *mirrorSite, change ...func(*mirrorstate.Mirror)) {
 	s.t.Helper()
 	m := mirrorstate.Mirror{Name: "m", Source: source.Brokers, Topics: []string{".*"}, Groups: []string{".*"}}
 	for _, f := range change {
 		f(&m)
 	}
-	_, err := Create(s.t.Context(), s.Cluster, m)
+	_, err := mirror.Create(s.t.Context(), s.Cluster, m)
 	s.must(err)
 }
 
 // run starts a runner, and returns it with the function that stops it.
-func (s *site) run() (*Runner, func()) {
+func (s *mirrorSite) run() (*mirror.Runner, func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
-	r, done := NewRunner(s.Cluster), make(chan struct{})
+	r, done := mirror.NewRunner(s.Cluster), make(chan struct{})
 	go func() {
 		defer close(done)
 		if err := r.Run(ctx); err != nil {
@@ -165,10 +159,10 @@ func (s *site) run() (*Runner, func()) {
 }
 
 // awaitStatus waits until a topic of the mirror has a status for which ok is true.
-func (s *site) awaitStatus(topic, what string, ok func(mirrorstate.TopicDescription) bool) {
+func (s *mirrorSite) awaitStatus(topic, what string, ok func(mirrorstate.TopicDescription) bool) {
 	s.t.Helper()
-	await(s.t, what+" in the status of "+topic, func() bool {
-		d, err := Describe(s.t.Context(), s.Cluster, "m")
+	awaitMirror(s.t, what+" in the status of "+topic, func() bool {
+		d, err := mirror.Describe(s.t.Context(), s.Cluster, "m")
 		s.must(err)
 		for _, t := range d.Progress {
 			if t.Name == topic && (len(t.Partitions) > 0 || t.Problem != "") && ok(t) {
@@ -179,14 +173,14 @@ func (s *site) awaitStatus(topic, what string, ok func(mirrorstate.TopicDescript
 	})
 }
 
-func (s *site) promote(o PromoteOptions) (Promotion, error) {
+func (s *mirrorSite) promote(o mirror.PromoteOptions) (mirror.Promotion, error) {
 	if o.Timeout == 0 {
 		o.Timeout = time.Minute
 	}
-	return Promote(s.t.Context(), s.Cluster, "m", o)
+	return mirror.Promote(s.t.Context(), s.Cluster, "m", o)
 }
 
-func await(t *testing.T, what string, done func() bool) {
+func awaitMirror(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -1,0 +1,162 @@
+package logcopy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/kafka"
+)
+
+// TopicPartition names a partition in any cluster.
+type TopicPartition struct {
+	Topic string
+	Index int32
+}
+
+// Committed is a group's offset in a partition. It has no leader epoch, because those differ between clusters.
+type Committed struct {
+	Offset   int64
+	Metadata string
+}
+
+// Clamped limits an offset to the end of a copy. Package consumer lists finished records in the metadata, relative to the offset,
+// so that list would name other records then.
+func (c Committed) Clamped(end int64) Committed {
+	if c.Offset <= end {
+		return c
+	}
+	if c.Offset = end; strings.HasPrefix(c.Metadata, "weir:") || strings.HasPrefix(c.Metadata, "weir2:") {
+		c.Metadata = ""
+	}
+	return c
+}
+
+// Offsets are the committed offsets of a group, or the start offsets of a share group.
+type Offsets map[TopicPartition]Committed
+
+// Group is a group in one cluster.
+type Group struct {
+	Share, Active bool
+	Offsets       Offsets
+	Err           error // its offsets could not be read
+}
+
+// ListGroups returns the groups that the client may describe, without their offsets.
+func ListGroups(ctx context.Context, cl *kgo.Client) (map[string]*Group, error) {
+	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, cl)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("list groups: %w", err)
+	}
+	groups := map[string]*Group{}
+	var stateless []string // Kafka lists the states since 2.6
+	for _, g := range resp.Groups {
+		groups[g.Group] = &Group{Share: strings.EqualFold(g.GroupType, "share"), Active: hasMembers(g.GroupState)}
+		if g.GroupState == "" {
+			stateless = append(stateless, g.Group)
+		}
+	}
+	if len(stateless) > 0 {
+		described, _ := kadm.NewClient(cl).DescribeGroups(ctx, stateless...) // a group whose state stays unknown counts as active
+		for _, name := range stateless {
+			groups[name].Active = hasMembers(described[name].State)
+		}
+	}
+	return groups, nil
+}
+
+func hasMembers(state string) bool {
+	return !strings.EqualFold(state, "empty") && !strings.EqualFold(state, "dead")
+}
+
+// ReadOffsets sets the offsets or the error of each group.
+func ReadOffsets(ctx context.Context, cl *kgo.Client, groups map[string]*Group) {
+	const perRequest = 200
+	adm := kadm.NewClient(cl)
+	var ordinary []string
+	for name, g := range groups {
+		if !g.Share {
+			ordinary = append(ordinary, name)
+			continue
+		}
+		described, err := adm.DescribeShareGroupOffsets(ctx, name)
+		g.setOffsets(kafka.StartOffsets(described[name].Offsets), cmp.Or(err, described[name].Err))
+	}
+	for names := range slices.Chunk(ordinary, perRequest) {
+		fetched := adm.FetchManyOffsets(ctx, names...)
+		for _, name := range names {
+			r, ok := fetched[name]
+			if !ok {
+				r.Err = kerr.CoordinatorNotAvailable
+			}
+			groups[name].setOffsets(r.Fetched, r.Err)
+		}
+	}
+}
+
+func (g *Group) setOffsets(fetched kadm.OffsetResponses, err error) {
+	if g.Offsets = (Offsets{}); !errors.Is(err, kerr.GroupIDNotFound) {
+		g.Err = err
+	}
+	fetched.Each(func(o kadm.OffsetResponse) {
+		if g.Err = cmp.Or(g.Err, o.Err); o.At >= 0 {
+			g.Offsets[TopicPartition{o.Topic, o.Partition}] = Committed{o.At, o.Metadata}
+		}
+	})
+}
+
+// Commit is a change of a group's offsets from outside.
+type Commit struct {
+	Group   string
+	Share   bool
+	Offsets Offsets
+	TopicID func(topic string) [16]byte
+	Mirror  string // if it is set, only topics that accept this mirror's writes accept the offsets
+}
+
+// Send commits the offsets. The error wraps [kafka.ErrHasMembers] if the group has members.
+func (c Commit) Send(ctx context.Context, cl *kgo.Client) error {
+	var offsets kadm.Offsets
+	for tp, o := range c.Offsets {
+		offsets.Add(kadm.Offset{Topic: tp.Topic, Partition: tp.Index, At: o.Offset, Metadata: o.Metadata})
+	}
+	switch {
+	case len(offsets) == 0:
+		return nil
+	case c.Share:
+		return kafka.ResetShareOffsets(ctx, kadm.NewClient(cl), c.Group, offsets)
+	}
+	req := kmsg.NewPtrOffsetCommitRequest()
+	if req.Group = c.Group; c.Mirror != "" {
+		extension.Attach(&req.UnknownTags, extension.Writer{Mirror: c.Mirror})
+	}
+	for topic, partitions := range offsets {
+		t := kmsg.OffsetCommitRequestTopic{Topic: topic, TopicID: c.TopicID(topic)}
+		for _, o := range partitions {
+			t.Partitions = append(t.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: o.Partition, Offset: o.At, LeaderEpoch: -1, Metadata: &o.Metadata})
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	resp, err := req.RequestWith(ctx, cl)
+	for i := 0; err == nil && i < len(resp.Topics); i++ {
+		for _, p := range resp.Topics[i].Partitions {
+			err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
+		}
+	}
+	if errors.Is(err, kerr.UnknownMemberID) {
+		return kafka.ErrHasMembers
+	}
+	return err
+}
