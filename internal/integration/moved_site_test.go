@@ -89,7 +89,7 @@ func (s *site) commit(group, topic string, offset int64, metadata string) {
 	must(s.T, kadm.NewClient(s.cl).CommitAllOffsets(s.Context(), group, offsets))
 }
 
-// values returns the committed values of a topic's only partition.
+// values returns the committed values of the topic out.
 func (s *site) values() (all []string) {
 	s.Helper()
 	end := valueOf(kafka.Check(kadm.NewClient(s.cl).ListCommittedOffsets(s.Context(), "out")))["out"][0].Offset
@@ -100,8 +100,8 @@ func (s *site) values() (all []string) {
 func (s *site) awaitOutput(want ...string) {
 	s.Helper()
 	const topic = "out"
-	s.await("the values "+strings.Join(want, ", "), func() bool { return len(s.values(topic)) >= len(want) })
-	expect(s.T, want, s.values(topic))
+	s.await("the values "+strings.Join(want, ", "), func() bool { return len(s.values()) >= len(want) })
+	expect(s.T, want, s.values())
 }
 
 func (s *site) expectReadOnly(err error) {
