@@ -218,9 +218,13 @@ func measureLag(t *testing.T, c copier) time.Duration {
 		for n := range lags {
 			lags[n] = seen[n].Sub(acked[n])
 		}
+		var worst []int64
+		for second := range slices.Chunk(lags, liveRate) {
+			worst = append(worst, slices.Max(second).Milliseconds())
+		}
 		slices.Sort(lags)
 		p99 := lags[liveRecords*99/100]
-		t.Logf("lag on the %s: p50 %s, p99 %s, at most %s", name, lags[liveRecords/2], p99, lags[liveRecords-1])
+		t.Logf("lag on the %s: p50 %s, p99 %s, and the most ms in each second %v", name, lags[liveRecords/2], p99, worst)
 		return p99
 	}
 	report("source", source())
