@@ -134,11 +134,7 @@ func (a *pageViews) stop() {
 
 func (a *pageViews) diff(in *input) string {
 	if _, failure, failed := strings.Cut(a.run.read(a.run.stderr), "pv-uv: "); failed {
-		// Apache Kafka may not know a topic yet that it has just created, so the first start can fail.
-		if a.stopped || !strings.Contains(failure, "UNKNOWN_TOPIC_OR_PARTITION") {
-			a.t.Fatal(failure)
-		}
-		a.run = start(a.t, a.program, a.run.cmd.Args[1:]...)
+		a.t.Fatal(failure)
 	}
 	type counts struct{ PV, UV int }
 	want, got := map[pageWindow]counts{}, map[pageWindow]counts{}

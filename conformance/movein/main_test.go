@@ -35,7 +35,6 @@ func startKafka(t *testing.T) *rig.Cluster {
 		c.Nodes[0].Set("default.replication.factor=1", "min.insync.replicas=1", "offsets.topic.replication.factor=1",
 			"transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1")
 	})
-	t.Cleanup(func() { c.Nodes[0].Stop(syscall.SIGKILL) }) // after a failure the rig sends SIGQUIT, which a JVM survives
 	return clusterAt(c.Addrs())
 }
 

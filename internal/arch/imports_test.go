@@ -53,7 +53,7 @@ func repositoryRules() Rules {
 			"internal/telemetry":   nil,
 
 			// Programs combine components.
-			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams internal/admin internal/mirror internal/security internal/streamsmeta " + clients),
+			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams internal/admin internal/logcopy internal/mirror internal/security internal/streamsmeta " + clients),
 			"bench":    list("consumer registry/registrytest schema streams internal/httpapi/rest internal/kafka/benchclient"),
 			"examples": list("broker connect consumer deadletter delay schema statestore streams internal/testing/testcluster"),
 			"weirtest": list("connect delay registry/registrytest internal/testing/testcluster"),

@@ -3,6 +3,7 @@ package integration_test
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/mirror"
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
@@ -125,7 +127,7 @@ func TestMirrorAPartitionStopsInsteadOfMixingHistories(t *testing.T) {
 		source.create(topic, 1)
 		source.produce(topic, "a")
 	}
-	target.mirrorFrom(source, func(m *mirrorstate.Mirror) { m.SkipDeleted = mirror.DefaultSkipDeleted() })
+	target.mirrorFrom(source, func(m *mirrorstate.Mirror) { m.SkipDeleted = logcopy.SelfTrimmingTopics() })
 	target.run()
 	for _, topic := range topics {
 		target.awaitEnd(topic, 1)
@@ -193,6 +195,8 @@ func TestMirrorOffsetsFollowUnlessTheGroupConsumesOnTheTarget(t *testing.T) {
 	var shared kadm.Offsets
 	shared.AddOffset("t", 0, 2, -1)
 	source.must(kafka.ResetShareOffsets(t.Context(), source.adm, "share", shared))
+	earliest := map[string]string{"share.auto.offset.reset": "earliest"}
+	source.must(logcopy.SetShareConfigs(t.Context(), source.cl, "share", earliest))
 	target.mirrorFrom(source, func(m *mirrorstate.Mirror) { m.ExcludeGroups = []string{"excluded"} })
 	_, stop := target.run()
 	offsets := func() (all []int64) {
@@ -216,6 +220,9 @@ func TestMirrorOffsetsFollowUnlessTheGroupConsumesOnTheTarget(t *testing.T) {
 	target.must(err)
 	if got := fmt.Sprint(offsets(), result.LocalGroups); got != "[1 -1 3 2 -1 4 2] [ahead member]" {
 		t.Error(got)
+	}
+	if got, err := logcopy.ShareConfigs(t.Context(), target.cl, "share"); !maps.Equal(got, earliest) {
+		t.Errorf("the share group has %v, %v", got, err)
 	}
 }
 
@@ -315,4 +322,25 @@ func TestMirrorDeleteLeavesNoTopicReadOnlyByAccident(t *testing.T) {
 	target.must(mirror.Delete(t.Context(), target.Cluster, "m", mirror.DeleteTopics))
 	target.awaitEnd("t", -1)
 	wantMirrorError(t, mirror.Pause(t.Context(), target.Cluster, "m"), "does not exist")
+}
+
+func TestMirrorOfAMirrorIsPromotedOnlyByFailoverAndKeepsTheFirstSource(t *testing.T) {
+	t.Parallel()
+	a, b, c := newMirrorSite(t, nil), newMirrorSite(t, nil), newMirrorSite(t, nil)
+	a.create("t", 1)
+	a.produce("t", "1")
+	b.mirrorFrom(a)
+	c.mirrorFrom(b)
+	b.run()
+	c.run()
+	c.awaitEnd("t", 1)
+	_, err := c.promote(mirror.PromoteOptions{})
+	wantMirrorError(t, err, "is itself a copy on the source")
+	_, err = c.promote(mirror.PromoteOptions{Failover: true})
+	c.must(err)
+	was, _ := kafka.LogIDs(t.Context(), a.cl, []string{"t"})
+	now, err := kafka.Lineages(t.Context(), c.cl, []string{"t"})
+	if r, end := now["t"].Relate(was["t"], 0, 1); r != kafka.Copied || end != 1 {
+		t.Errorf("a position of the first source is %d, up to %d: %v", r, end, err)
+	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/mirror"
 	"github.com/weirstream/weir/internal/testing/testcluster"
 )
@@ -128,7 +129,7 @@ type siteMirror struct {
 func (s *site) mirror(source *site, name, topics string) siteMirror {
 	s.Helper()
 	_, err := mirror.Create(s.Context(), s.cluster, mirrorstate.Mirror{
-		Name: name, Source: source.brokers, Topics: []string{topics}, Groups: []string{".*"}, SkipDeleted: mirror.DefaultSkipDeleted(),
+		Name: name, Source: source.brokers, Topics: []string{topics}, Groups: []string{".*"}, SkipDeleted: logcopy.SelfTrimmingTopics(),
 	})
 	must(s.T, err)
 	s.runner.Do(func() { s.run(mirror.NewRunner(s.cluster).Run) })

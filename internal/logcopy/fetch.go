@@ -121,3 +121,13 @@ func (f *Fetcher) update(parts []*Fetch) (listed []*Fetch) {
 	}
 	return listed
 }
+
+// ResponseBytes is the size of the batches that a fetch has returned.
+func ResponseBytes(parts []*Fetch) (n int) {
+	for _, p := range parts {
+		if p.Result != nil {
+			n += len(p.Result.RecordBatches)
+		}
+	}
+	return n
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -159,4 +160,51 @@ func (c Commit) Send(ctx context.Context, cl *kgo.Client) error {
 		return kafka.ErrHasMembers
 	}
 	return err
+}
+
+// ShareConfigs returns the overrides of a share group. They decide where it starts in a partition that it has not read yet.
+func ShareConfigs(ctx context.Context, cl *kgo.Client, group string) (map[string]string, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}}
+	resp, err := req.RequestWith(ctx, cl)
+	configs := map[string]string{}
+	for i := 0; err == nil && i < len(resp.Resources); i++ {
+		r := &resp.Resources[i]
+		for _, c := range r.Configs {
+			if c.Source == kmsg.ConfigSourceGroupConfig && c.Value != nil && strings.HasPrefix(c.Name, "share.") {
+				configs[c.Name] = *c.Value
+			}
+		}
+		err = kafka.ErrorOf(r.ErrorCode, r.ErrorMessage)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read its configs: %w", err)
+	}
+	return configs, nil
+}
+
+// SetShareConfigs makes configs the overrides of a share group.
+func SetShareConfigs(ctx context.Context, cl *kgo.Client, group string, configs map[string]string) error {
+	current, err := ShareConfigs(ctx, cl, group)
+	if err != nil || maps.Equal(current, configs) {
+		return err
+	}
+	r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
+	for key, value := range configs {
+		r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpSet, Value: &value})
+		delete(current, key)
+	}
+	for key := range current {
+		r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete})
+	}
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = append(req.Resources, r)
+	resp, err := req.RequestWith(ctx, cl)
+	for i := 0; err == nil && i < len(resp.Resources); i++ {
+		err = kafka.ErrorOf(resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage)
+	}
+	if err != nil {
+		return fmt.Errorf("set its configs: %w", err)
+	}
+	return nil
 }

@@ -144,3 +144,11 @@ func SetOrigins(ctx context.Context, cl *kgo.Client, origins map[*Topic]extensio
 	}
 	return failed
 }
+
+// Released returns the origin that a claimed topic had before.
+func (t *Topic) Released() extension.Origin {
+	if len(t.Origin.Sources) == 0 {
+		return extension.Origin{}
+	}
+	return extension.Origin{State: extension.Promoted, Sources: t.Origin.Sources}
+}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
@@ -22,34 +21,15 @@ import (
 	"github.com/weirstream/weir/internal/logcopy"
 )
 
-// DefaultSkipDeleted returns the patterns of the topics from which stream apps and the delay service delete the records that they
-// have finished. They do so within seconds, so a mirror that is briefly behind would stop.
-func DefaultSkipDeleted() []string {
-	return []string{
-		`.+-(repartition|changelog)`, `(?i).+-subscription-(registration|response)(-\d+)?-topic`, `delay-\d+(d|h|min|s|ms)`, `__delay_(commands|answers)`,
-	}
-}
-
 var errNotWeir = errors.New("the target of a mirror must be a Weir cluster")
 
-// readLevel returns the weir.version of a cluster, which is 0 if it was never raised.
-func readLevel(ctx context.Context, cl *kgo.Client) (level int16, _ error) {
-	const feature = "weir.version"
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "weir", "1"
-	resp, err := req.RequestWith(ctx, cl)
-	if err != nil {
-		return 0, inTarget(err)
-	}
-	if !slices.ContainsFunc(resp.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == feature }) {
+// readLevel returns the weir.version of the target.
+func readLevel(ctx context.Context, cl *kgo.Client) (int16, error) {
+	level, weir, err := logcopy.WeirVersion(ctx, cl)
+	if err == nil && !weir {
 		return 0, fmt.Errorf("%w; --brokers names the target, and --source the cluster to copy", errNotWeir)
 	}
-	for _, f := range resp.FinalizedFeatures {
-		if f.Name == feature {
-			level = f.MaxVersionLevel
-		}
-	}
-	return level, nil
+	return level, inTarget(err)
 }
 
 // session is the connection of a command to the target.
@@ -326,7 +306,7 @@ func Delete(ctx context.Context, target kafka.Cluster, name string, fate TopicFa
 }
 
 func (s *session) disposeOfTopics(ctx context.Context, fate TopicFate) error {
-	if err := s.setOrigins(ctx, nil, extension.Claimed, released); err != nil || fate != DeleteTopics { // they are not copies, and may have records
+	if err := s.setOrigins(ctx, nil, extension.Claimed, (*logcopy.Topic).Released); err != nil || fate != DeleteTopics { // they are not copies, and may have records
 		return err
 	}
 	return kafka.Retry(ctx, electionTimeout, func() error {

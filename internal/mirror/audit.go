@@ -25,7 +25,7 @@ func (j *job) auditPartitions(ctx context.Context) {
 		p          *partition
 		generation int
 	}
-	for j.wait(ctx, time.Hour, j.audit) {
+	for logcopy.Wait(ctx, time.Hour, j.audit) {
 		var due []request
 		j.mu.Lock()
 		j.eachPartition(func(p *partition) {
@@ -38,7 +38,7 @@ func (j *job) auditPartitions(ctx context.Context) {
 			j.log.Info("comparing the keys of a partition with the source's, because it was behind for more than half of delete.retention.ms",
 				slog.String("topic", r.p.topic.name), slog.Int("partition", r.p.index))
 			tp := logcopy.TopicPartition{Topic: r.p.topic.name, Index: int32(r.p.index)}
-			a := audit{source: j.scanner(j.source, tp, &j.limiter), target: j.scanner(j.target, tp, new(limiter)), seed: maphash.MakeSeed(), maxKeys: maxAuditKeys}
+			a := audit{source: j.scanner(j.source, tp, &j.limiter), target: j.scanner(j.target, tp, new(logcopy.Limiter)), seed: maphash.MakeSeed(), maxKeys: maxAuditKeys}
 			j.finishAudit(ctx, r.p, r.generation, a.run(ctx))
 		}
 	}
@@ -134,7 +134,7 @@ func (a *audit) removeSourceKeys(ctx context.Context, keys keySet) error {
 // scanner calls f for the committed records that have a key, from an offset on. It returns the offsets that the log had before.
 type scanner func(ctx context.Context, from int64, f func(*kgo.Record)) (start, end int64, _ error)
 
-func (j *job) scanner(e endpoint, tp logcopy.TopicPartition, l *limiter) scanner {
+func (j *job) scanner(e endpoint, tp logcopy.TopicPartition, l *logcopy.Limiter) scanner {
 	return func(ctx context.Context, from int64, f func(*kgo.Record)) (start, end int64, err error) {
 		adm := kadm.NewClient(e.cl)
 		if start, err = listOffset(ctx, adm.ListStartOffsets, tp); err == nil {
@@ -147,7 +147,7 @@ func (j *job) scanner(e endpoint, tp logcopy.TopicPartition, l *limiter) scanner
 			if r.Key != nil {
 				f(r)
 			}
-			if pause := l.spend(len(r.Key)+len(r.Value), j.clock.Now()); pause > 10*time.Millisecond {
+			if pause := l.Spend(len(r.Key)+len(r.Value), j.clock.Now()); pause > 10*time.Millisecond {
 				env.Sleep(ctx, j.clock, pause)
 			}
 		})

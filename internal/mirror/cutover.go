@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
@@ -77,6 +78,11 @@ func (p *promoter) readSourceState(ctx context.Context, j *job) (state sourceSta
 		return state, err
 	}
 	names := slices.DeleteFunc(sortedKeys(s.actions), func(name string) bool { return s.actions[name] == leave || s.source.Topics[name] == nil })
+	for _, name := range names {
+		if o := s.source.Topics[name].Origin; o.ReadOnly() { // it looks quiet, however far it is behind its own source
+			return state, fmt.Errorf("topic %s is itself a copy on the source, and %s has not finished there; finish or promote that first (%w)", name, o.Mirror, kerr.PolicyViolation)
+		}
+	}
 	if state.ends, state.open, err = readSourceEnds(ctx, j.source, names); err != nil {
 		return state, inSource(err)
 	}
@@ -308,7 +314,7 @@ func (j *job) pending(since time.Time) (reason string, _ error) {
 		for i, p := range t.partitions {
 			if s := status.Partitions[i]; s.Stopped != "" {
 				failed = append(failed, fmt.Errorf("partition %s-%d has stopped: %s", name, i, s.Stopped))
-			} else if p.phase != copying || p.SyncedOffset < 0 || p.Synced.Before(since) {
+			} else if p.phase != copying || !p.syncedSince(since) {
 				left += s.LagRecords()
 				reason = cmp.Or(reason, fmt.Sprintf("%s-%d: %s", name, i, cmp.Or(s.Error, "it is being checked against the source")))
 			}

@@ -67,7 +67,7 @@ func (j *job) fetchLoop(ctx context.Context, f *fetcher, appends chan<- map[int3
 	for ctx.Err() == nil {
 		var maxBytes int32
 		if slots, maxBytes = j.prepareFetch(f, slots[:0]); len(slots) == 0 {
-			j.wait(ctx, time.Hour, f.wake)
+			logcopy.Wait(ctx, time.Hour, f.wake)
 			continue
 		}
 		parts = parts[:0]
@@ -78,25 +78,16 @@ func (j *job) fetchLoop(ctx context.Context, f *fetcher, appends chan<- map[int3
 		request, cancel := context.WithTimeout(ctx, requestTimeout)
 		throttled, err := session.Fetch(request, parts, maxBytes)
 		cancel()
-		bytes := responseBytes(parts)
+		bytes := logcopy.ResponseBytes(parts)
 		result.Received, result.Idle, result.Throttled = j.clock.Now(), bytes == 0, throttled
 		if writes := j.convert(ctx, slots, result, err); len(writes) > 0 {
 			appends <- writes
 		}
 		j.counters.bytes.Add(int64(bytes))
-		if pause := j.limiter.spend(bytes, result.Received); pause > 0 {
+		if pause := j.limiter.Spend(bytes, result.Received); pause > 0 {
 			env.Sleep(ctx, j.clock, pause)
 		}
 	}
-}
-
-func responseBytes(parts []*logcopy.Fetch) (n int) {
-	for _, p := range parts {
-		if p.Result != nil {
-			n += len(p.Result.RecordBatches)
-		}
-	}
-	return n
 }
 
 // prepareFetch appends the partitions of the next fetch to slots, and returns them with the size limit of the response.
@@ -117,11 +108,7 @@ func (j *job) prepareFetch(f *fetcher, slots []*slot) (_ []*slot, maxBytes int32
 			slots = append(slots, s)
 		}
 	}
-	limit := int64(min(max(fetchBudget/len(j.fetchers), 1<<20), 4<<20))
-	if rate := j.def.Rate; rate > 0 {
-		limit = min(limit, max(rate/int64(4*len(j.fetchers)), 1024))
-	}
-	return slots, int32(limit)
+	return slots, j.limiter.MaxBytes(fetchBudget, len(j.fetchers))
 }
 
 // convert passes a response to the cursors, and returns what to append by the target's broker.

@@ -30,8 +30,9 @@ type groupStatus struct {
 
 // snapshot has the source's groups as they were before a given time.
 type snapshot struct {
-	groups map[string]*logcopy.Group
-	at     time.Time
+	groups  map[string]*logcopy.Group
+	at      time.Time
+	partial bool // some groups were removed
 }
 
 // maxOffsetDelay is how long offsets wait for the records that were written before them.
@@ -40,26 +41,27 @@ const maxOffsetDelay = 10 * time.Second
 // followGroups copies group offsets until ctx is done.
 //
 // An application commits an input offset after it has written the results. If the offset got here before them, a failover would lose
-// those results for good. So a snapshot of the offsets waits until all partitions have what the source had when it was taken. After
-// too long a wait the latest is used anyway, but only while the source responds: if it is lost, the older offsets are the right ones.
+// those results for good. So a snapshot of the offsets waits until all partitions have what the source had when it was taken. One
+// that has waited too long is used anyway, but only while the source responds: if it is lost, the older offsets are the right ones.
 func (j *job) followGroups(ctx context.Context, own map[string]mirrorstate.Offsets) {
-	var pending *snapshot
-	for interval := time.Duration(0); env.Sleep(ctx, j.clock, interval); {
+	var queue []*snapshot // oldest first
+	for interval := time.Duration(0); env.Sleep(ctx, j.clock, interval); interval = 700*time.Millisecond + time.Duration(len(own))*2*time.Millisecond {
 		requests, cancel := context.WithTimeout(ctx, requestTimeout)
 		latest, err := j.readGroups(requests, own)
-		covered := pending != nil && j.syncedSince(pending.at)
-		overdue := pending != nil && !covered && err == nil && latest.at.Sub(pending.at) > maxOffsetDelay
-		if overdue {
-			pending = latest
+		var due *snapshot
+		for len(queue) > 0 && (j.syncedSince(queue[0].at) || err == nil && latest.at.Sub(queue[0].at) > maxOffsetDelay) {
+			due, queue = queue[0], queue[1:]
 		}
-		if covered || overdue {
-			err, pending = errors.Join(err, j.applyGroups(requests, pending, own, j.copiedEnds(), true)), nil
-			j.report(ctx, "group offsets", err)
-		} else if err != nil {
+		if due != nil {
+			j.holdBackStreamApps(due)
+			err = errors.Join(err, j.applyGroups(requests, due, own, j.copiedEnds(), true))
+		}
+		if cancel(); due != nil || err != nil {
 			j.report(ctx, "group offsets", err)
 		}
-		cancel()
-		pending, interval = cmp.Or(pending, latest), 700*time.Millisecond+time.Duration(len(own))*2*time.Millisecond
+		if latest != nil {
+			queue = append(queue, latest)
+		}
 	}
 }
 
@@ -71,10 +73,45 @@ func (j *job) syncedSince(at time.Time) bool {
 	for _, t := range j.topics { // one that is being created has no partitions yet
 		synced = synced && (t.copying() || t.problem != "" || t.configs.err != nil || t.promoted || t.excluded)
 	}
-	j.eachPartition(func(p *partition) {
-		synced = synced && (p.phase == stopped || !p.topic.copying() || p.SyncedOffset >= 0 && !p.Synced.Before(at))
-	})
+	j.eachPartition(func(p *partition) { synced = synced && (p.phase == stopped || !p.topic.copying() || p.syncedSince(at)) })
 	return synced
+}
+
+func (p *partition) syncedSince(at time.Time) bool {
+	return p.SyncedOffset >= 0 && !p.Synced.Before(at)
+}
+
+// holdBackStreamApps removes the groups of stream apps from a snapshot if their inputs or internal topics lag behind it. Their commits
+// also say how far event time has come, and with the records missing, windows would close without them.
+func (j *job) holdBackStreamApps(s *snapshot) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	behind, internal := map[string]bool{}, []string{}
+	j.eachPartition(func(p *partition) {
+		if p.topic.following && !p.syncedSince(s.at) {
+			behind[p.topic.name] = true
+		}
+	})
+	for name := range j.topics {
+		if len(behind) > 0 && (strings.HasSuffix(name, "-changelog") || strings.HasSuffix(name, "-repartition")) {
+			internal = append(internal, name)
+		}
+	}
+	for name, g := range s.groups {
+		isApp, lags := false, false
+		for _, topic := range internal {
+			if strings.HasPrefix(topic, name+"-") {
+				isApp, lags = true, lags || behind[topic]
+			}
+		}
+		for tp := range g.Offsets {
+			lags = lags || behind[tp.Topic]
+		}
+		if isApp && lags {
+			s.partial = true
+			delete(s.groups, name)
+		}
+	}
 }
 
 // copiedEnds returns the end of each partition in which the source's offsets mean the same on the target.
@@ -104,7 +141,7 @@ func (j *job) readGroups(ctx context.Context, own map[string]mirrorstate.Offsets
 	}
 	maps.DeleteFunc(groups, func(name string, _ *logcopy.Group) bool { return !j.selection.Group(name) })
 	logcopy.ReadOffsets(ctx, j.source.cl, groups)
-	return &snapshot{groups, j.clock.Now()}, nil
+	return &snapshot{groups: groups, at: j.clock.Now()}, nil
 }
 
 // applyGroups commits the offsets of a snapshot on the target, and updates own. With fenced, the target rejects the offsets of
@@ -138,7 +175,7 @@ func (j *job) applyGroups(ctx context.Context, s *snapshot, own map[string]mirro
 	}
 	_ = calls.Wait() // the errors are in failed
 	maps.DeleteFunc(own, func(_ string, o mirrorstate.Offsets) bool { return len(o) == 0 })
-	j.setGroupStatus(status, len(own), len(failed) == 0)
+	j.setGroupStatus(status, len(own), len(failed) == 0 && !s.partial)
 	return errors.Join(firstOf(failed), j.store.Write(ctx, changes...))
 }
 
@@ -152,6 +189,11 @@ func (j *job) readTargetGroups(
 	}
 	targets = map[string]*logcopy.Group{}
 	for name, g := range s.groups {
+		if g.Share && (listed[name] == nil || !listed[name].Active) {
+			if err := j.copyShareConfigs(ctx, name); err != nil {
+				failed = append(failed, fmt.Errorf("share group %s: %w", name, err))
+			}
+		}
 		switch {
 		case g.Err != nil:
 			failed = append(failed, fmt.Errorf("group %s: %w", name, inSource(g.Err)))
@@ -161,6 +203,14 @@ func (j *job) readTargetGroups(
 	}
 	logcopy.ReadOffsets(ctx, j.target.cl, targets)
 	return targets, failed, nil
+}
+
+func (j *job) copyShareConfigs(ctx context.Context, group string) error {
+	configs, err := logcopy.ShareConfigs(ctx, j.source.cl, group)
+	if err != nil {
+		return inSource(err)
+	}
+	return inTarget(logcopy.SetShareConfigs(ctx, j.target.cl, group, configs))
 }
 
 func (j *job) setGroupStatus(s groupStatus, count int, complete bool) {

@@ -41,7 +41,7 @@ type job struct {
 	target    endpoint
 	log       *slog.Logger
 	clock     env.Clock
-	limiter   limiter
+	limiter   logcopy.Limiter
 	counters  *counters
 	workers   sync.WaitGroup
 
@@ -114,7 +114,7 @@ func newJob(ctx context.Context, target kafka.Cluster, store *mirrorstate.Store,
 	j := &job{
 		def: e.Mirror, store: store, stored: e.Topics, clock: env.RealClock(), only: func(string) bool { return true }, counters: new(counters),
 		log:     cmp.Or(target.Logger, slog.New(slog.DiscardHandler)).With(slog.String("mirror", e.Mirror.Name)),
-		limiter: limiter{rate: e.Mirror.Rate}, topics: map[string]*topic{}, fetchers: map[int32]*fetcher{}, errors: map[string]string{},
+		limiter: logcopy.Limiter{Rate: e.Mirror.Rate}, topics: map[string]*topic{}, fetchers: map[int32]*fetcher{}, errors: map[string]string{},
 		refresh: make(chan struct{}, 1), reopen: make(chan struct{}, 1), audit: make(chan struct{}, 1),
 		groups: groupStatus{count: e.Status.Groups, synced: e.Status.GroupsSynced, local: e.Status.LocalGroups},
 	}
@@ -134,8 +134,7 @@ func newJob(ctx context.Context, target kafka.Cluster, store *mirrorstate.Store,
 
 func connect(ctx context.Context, c kafka.Cluster) (endpoint, error) {
 	c.Logger = nil // every failure ends up in the status, and in the log once
-	cl, err := c.Client(ctx, kgo.RetryTimeout(5*time.Second), kgo.DialTimeout(3*time.Second), kgo.MetadataMinAge(100*time.Millisecond),
-		kgo.RetryBackoffFn(env.Backoff{Min: 50 * time.Millisecond, Max: time.Second}.Delay))
+	cl, err := logcopy.NewClient(ctx, c)
 	return endpoint{c, cl}, err
 }
 
@@ -203,39 +202,4 @@ func (j *job) eachPartition(f func(*partition)) {
 	}
 }
 
-// wait sleeps for d, or until wake receives. It returns false once ctx is done.
-func (j *job) wait(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-wake:
-	case <-timer.C:
-	}
-	return ctx.Err() == nil
-}
-
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
-
-// limiter spreads the bytes that are read from the source over time. It is safe for concurrent use.
-type limiter struct {
-	rate int64 // bytes per second; 0 for no limit
-
-	mu   sync.Mutex
-	paid time.Time // when the bytes so far are within the rate
-}
-
-// spend counts bytes that were read, and returns how long to wait before reading more.
-func (l *limiter) spend(bytes int, now time.Time) time.Duration {
-	const burst = 100 * time.Millisecond
-	if l.rate == 0 {
-		return 0
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if earliest := now.Add(-burst); l.paid.Before(earliest) {
-		l.paid = earliest
-	}
-	l.paid = l.paid.Add(time.Duration(float64(bytes) / float64(l.rate) * float64(time.Second)))
-	return l.paid.Sub(now)
-}

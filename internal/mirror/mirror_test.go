@@ -34,21 +34,6 @@ func TestAnAuditFindsAStaleKeyAmongMoreKeysThanItHolds(t *testing.T) {
 	}
 }
 
-func TestTheLimiterSpreadsBytesOverTime(t *testing.T) {
-	t.Parallel()
-	l, start := limiter{rate: 1000}, time.Unix(100, 0)
-	now := start
-	for range 40 {
-		now = now.Add(max(0, l.spend(250, now)))
-	}
-	if took := now.Sub(start); took != 9900*time.Millisecond {
-		t.Errorf("10,000 bytes took %v", took)
-	}
-	if wait := l.spend(1000, now.Add(time.Hour)); wait != 900*time.Millisecond {
-		t.Errorf("after an idle hour, a second's worth waits %v", wait)
-	}
-}
-
 func TestCommitsOfAConsumerWithoutMembershipCountAsActivity(t *testing.T) {
 	t.Parallel()
 	at := func(offset int64, active ...string) sourceState {
@@ -59,5 +44,22 @@ func TestCommitsOfAConsumerWithoutMembershipCountAsActivity(t *testing.T) {
 	}
 	if change := at(2).change(at(1, "g")) + at(2).change(at(2)); change != "" {
 		t.Errorf("the last commit of a member that has left, or none: %q", change)
+	}
+}
+
+func TestTheOffsetsOfAStreamAppWaitForItsOwnTopics(t *testing.T) {
+	t.Parallel()
+	j, at := &job{topics: map[string]*topic{}}, time.Unix(100, 0)
+	for name, synced := range map[string]int64{"in": 100, "slow": 99, "a-x-changelog": 99, "b-x-repartition": 100, "c-x-changelog": 100} {
+		j.topics[name] = &topic{name: name, following: true}
+		j.topics[name].partitions = []*partition{{topic: j.topics[name]}}
+		j.topics[name].partitions[0].Synced = time.Unix(synced, 0)
+	}
+	s := &snapshot{groups: map[string]*logcopy.Group{}, at: at}
+	for group, input := range map[string]string{"a": "in", "b": "slow", "c": "in", "plain": "slow"} {
+		s.groups[group] = &logcopy.Group{Offsets: logcopy.Offsets{{Topic: input}: {}}}
+	}
+	if j.holdBackStreamApps(s); fmt.Sprint(sortedKeys(s.groups), s.partial) != "[c plain] true" {
+		t.Errorf("left: %v", sortedKeys(s.groups))
 	}
 }

@@ -33,7 +33,7 @@ type route struct{ source, target int32 }
 
 // openPartitions opens closed partitions until ctx is done.
 func (j *job) openPartitions(ctx context.Context) {
-	for next := time.Hour; j.wait(ctx, next, j.reopen); {
+	for next := time.Hour; logcopy.Wait(ctx, next, j.reopen); {
 		var due map[route][]*opener
 		due, next = j.takeClosed()
 		for r, openers := range due {
@@ -116,7 +116,7 @@ func (o *opener) finish(at time.Time) error {
 }
 
 func inSource(err error) error {
-	return explain("source", "Read, Describe and DescribeConfigs on its topics, and Describe on its groups", err)
+	return explain("source", "Read, Describe and DescribeConfigs on its topics, Describe on its groups, and DescribeConfigs on its share groups", err)
 }
 
 func inTarget(err error) error {

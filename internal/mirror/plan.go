@@ -33,7 +33,7 @@ type planner struct {
 
 // owns reports whether a topic of the target is read-only because of the mirror.
 func owns(m *mirrorstate.Mirror, t *logcopy.Topic) bool {
-	return t != nil && t.Origin.ReadOnly() && t.Origin.Mirror == m.Name
+	return t != nil && t.Origin.ReadOnly() && !t.Origin.Restore && t.Origin.Mirror == m.Name
 }
 
 // plan returns the action for a topic, and the reason if it is a refusal. Either topic may be nil.
@@ -51,6 +51,8 @@ func (pl planner) plan(source, target *logcopy.Topic) (action, string) {
 		return create, ""
 	case source.Name == mirrorstate.SchemasTopic && isCopy(source, target): // another mirror of the same source has selected it too
 		return ignore, ""
+	case target.Origin.ReadOnly() && target.Origin.Restore:
+		return refuse, "the topic is being restored from a backup; exclude it from the mirror"
 	case target.Origin.ReadOnly():
 		return refuse, fmt.Sprintf("the topic belongs to mirror %s; exclude it from this one", target.Origin.Mirror)
 	}
@@ -87,13 +89,10 @@ func isCopy(source, target *logcopy.Topic) bool {
 	return last.Cluster == source.ID.Cluster && (last.Topic == source.ID.Topic || last.Topic == "") // Kafka 2.8 gave ids to existing topics
 }
 
-// origin returns the origin of a source topic's copy. It inherits the sources of that topic once their ends are known.
+// origin returns the origin of a source topic's copy. It inherits the sources of that topic.
 func (pl planner) origin(source *logcopy.Topic) extension.Origin {
 	const maxInherited = 16
-	var sources []extension.Source
-	if !source.Origin.ReadOnly() {
-		sources = source.Origin.Sources[max(0, len(source.Origin.Sources)-maxInherited):]
-	}
+	sources := source.Origin.Sources[max(0, len(source.Origin.Sources)-maxInherited):]
 	return extension.Origin{
 		State: extension.Mirrored, Mirror: pl.def.Name, MirrorID: pl.def.ID,
 		Sources: append(slices.Clone(sources), extension.Source{Cluster: source.ID.Cluster, Topic: source.ID.Topic}),
@@ -110,12 +109,4 @@ func withState(t *logcopy.Topic, state extension.OriginState) extension.Origin {
 	o := t.Origin
 	o.State = state
 	return o
-}
-
-// released returns the origin that a claimed topic had before.
-func released(t *logcopy.Topic) extension.Origin {
-	if len(t.Origin.Sources) == 0 {
-		return extension.Origin{}
-	}
-	return extension.Origin{State: extension.Promoted, Sources: t.Origin.Sources}
 }

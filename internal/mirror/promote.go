@@ -134,7 +134,7 @@ func (p *promoter) promoted(meta logcopy.Metadata) []string {
 // promoteTopics promotes all topics that it can, so that one partition without a leader does not keep the others read-only.
 // A cutover has sealed those that it has compared. Any other has appeared since, and is left alone.
 func (p *promoter) promoteTopics(ctx context.Context, planned bool) error {
-	sealErr := p.setOrigins(ctx, p.only, extension.Claimed, released)
+	sealErr := p.setOrigins(ctx, p.only, extension.Claimed, (*logcopy.Topic).Released)
 	if !planned {
 		sealErr = errors.Join(sealErr, p.changeState(ctx, p.only, extension.Mirrored, extension.Sealed))
 	}

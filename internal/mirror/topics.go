@@ -26,7 +26,7 @@ func (j *job) followTopics(ctx context.Context) {
 		partitions, err := j.syncTopics(ctx)
 		j.report(ctx, "topics", err)
 		interval := time.Second + time.Duration(partitions)*200*time.Microsecond // the metadata of a large cluster is costly
-		if !env.Sleep(ctx, j.clock, interval/10) || !j.wait(ctx, interval-interval/10, j.refresh) {
+		if !env.Sleep(ctx, j.clock, interval/10) || !logcopy.Wait(ctx, interval-interval/10, j.refresh) {
 			return
 		}
 	}
@@ -158,7 +158,7 @@ func (j *job) adoptTopics(ctx context.Context, s *survey, topics []*logcopy.Topi
 		case ok:
 			origins[t] = extension.Origin{State: extension.Claimed, Mirror: j.def.Name, Sources: t.Origin.Sources}
 		case claimed:
-			origins[t] = released(t)
+			origins[t] = t.Released()
 		}
 	}
 	failed := logcopy.SetOrigins(ctx, j.target.cl, origins)

@@ -29,6 +29,7 @@ type Origin struct {
 	State    OriginState `json:"state,omitempty"`
 	Mirror   string      `json:"mirror,omitempty"`    // the name of the mirror
 	MirrorID string      `json:"mirror_id,omitempty"` // differs between mirrors that had the same name
+	Restore  bool        `json:"restore,omitempty"`   // the mirror is the restore of a backup
 	// Sources are the logs that had these records before, oldest first. The last is the one that the mirror copies.
 	Sources []Source `json:"sources,omitempty"`
 }
@@ -53,7 +54,7 @@ func (o *Origin) AcceptsWriter(mirror string) bool {
 
 // Promote returns the origin of a topic whose partitions have the given end offsets and accept producers from there on.
 func (o *Origin) Promote(ends []int64) Origin {
-	promoted := Origin{State: Promoted, Mirror: o.Mirror, MirrorID: o.MirrorID, Sources: slices.Clone(o.Sources)}
+	promoted := Origin{State: Promoted, Mirror: o.Mirror, MirrorID: o.MirrorID, Restore: o.Restore, Sources: slices.Clone(o.Sources)}
 	for i, s := range o.Sources {
 		shared := slices.Clone(ends)
 		if s.Ends != nil { // an earlier source: this topic has only what the next one had of it

@@ -82,13 +82,19 @@ func (m *Mirror) Selection() (Selection, error) {
 // SchemasTopic is the topic of the schema registry. Records refer to its ids, so every mirror selects it unless it is excluded.
 const SchemasTopic = "_schemas"
 
-// Topic reports whether a topic of the source is to be mirrored. The topics that describe a cluster itself never are.
+// Topic reports whether a topic of the source is to be mirrored.
 func (s Selection) Topic(name string) bool {
-	switch name {
-	case Topic, "__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata", "__streams.reports":
-		return false
+	return !DescribesCluster(name) && (name == SchemasTopic || s.topics(name)) && !s.excludeTopics(name)
+}
+
+// DescribesCluster reports whether a topic is about the cluster that it is in, and so is never copied to another.
+func DescribesCluster(topic string) bool {
+	switch topic {
+	case Topic, "__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata",
+		"__streams.reports", "__backup.status":
+		return true
 	}
-	return (name == SchemasTopic || s.topics(name)) && !s.excludeTopics(name)
+	return false
 }
 
 // Group reports whether the offsets of a group follow.

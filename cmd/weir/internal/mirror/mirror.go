@@ -15,6 +15,7 @@ import (
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/config"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/mirror"
 )
 
@@ -74,7 +75,7 @@ func (s *settings) parse() error {
 		*patterns = splitPatterns(*patterns)
 	}
 	m.Groups, m.ExcludeGroups = splitPatterns(m.Groups), splitPatterns(m.ExcludeGroups)
-	m.SkipDeleted = append(m.SkipDeleted, mirror.DefaultSkipDeleted()...)
+	m.SkipDeleted = append(m.SkipDeleted, logcopy.SelfTrimmingTopics()...)
 	if _, err := m.Selection(); err != nil {
 		return cli.Usagef("%w", err)
 	}

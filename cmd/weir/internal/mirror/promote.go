@@ -71,7 +71,7 @@ func printPromotion(c *cli.CLI, r mirror.Promotion) error {
 		}
 	}
 	if len(r.NotCopied) > 0 {
-		notes = append(notes, "not promoted, because the target has no current copy: "+strings.Join(r.NotCopied, ", "))
+		notes = append(notes, "not promoted, because the target has no current copy; --failover promotes an old one: "+strings.Join(r.NotCopied, ", "))
 	}
 	if !r.SourceReached {
 		notes = append(notes, "the source did not respond, so whatever it got after the times above may be missing too")
