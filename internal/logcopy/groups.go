@@ -162,7 +162,8 @@ func (c Commit) Send(ctx context.Context, cl *kgo.Client) error {
 	return err
 }
 
-// ShareConfigs returns the overrides of a share group. They decide where it starts in a partition that it has not read yet.
+// ShareConfigs returns the overrides of a share group. They decide where it starts in a partition that it has not read yet, and
+// where its dead letters go.
 func ShareConfigs(ctx context.Context, cl *kgo.Client, group string) (map[string]string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}}
@@ -171,7 +172,7 @@ func ShareConfigs(ctx context.Context, cl *kgo.Client, group string) (map[string
 	for i := 0; err == nil && i < len(resp.Resources); i++ {
 		r := &resp.Resources[i]
 		for _, c := range r.Configs {
-			if c.Source == kmsg.ConfigSourceGroupConfig && c.Value != nil && strings.HasPrefix(c.Name, "share.") {
+			if c.Source == kmsg.ConfigSourceGroupConfig && c.Value != nil && (strings.HasPrefix(c.Name, "share.") || strings.HasPrefix(c.Name, "errors.")) {
 				configs[c.Name] = *c.Value
 			}
 		}

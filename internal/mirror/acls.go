@@ -71,13 +71,11 @@ func (j *job) topicNames() (mirrored, promoted []string, listed bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, name := range sortedKeys(j.topics) {
-		if t := j.topics[name]; t.following {
+		if j.topics[name].following {
 			mirrored = append(mirrored, name)
-		} else if t.promoted {
-			promoted = append(promoted, name)
 		}
 	}
-	return mirrored, promoted, j.listed
+	return mirrored, j.promoted, j.listed
 }
 
 // followsACL reports whether the clients that move with the mirror may need an ACL. Those on the cluster stay behind, because they

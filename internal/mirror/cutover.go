@@ -373,6 +373,9 @@ func (p *promoter) compare(ctx context.Context, j *job, quiet sourceState) error
 	if err != nil {
 		return fmt.Errorf("copy the last offsets: %w", err)
 	}
-	p.entry.Status, p.entry.Topics = j.status()
+	status, topics := j.status()
+	maps.DeleteFunc(topics, func(_ string, t mirrorstate.TopicStatus) bool { return t.Promoted }) // those keep the report of their promotion
+	maps.Copy(p.entry.Topics, topics)
+	p.entry.Status = status
 	return nil
 }

@@ -45,15 +45,17 @@ const maxOffsetDelay = 10 * time.Second
 // that has waited too long is used anyway, but only while the source responds: if it is lost, the older offsets are the right ones.
 func (j *job) followGroups(ctx context.Context, own map[string]mirrorstate.Offsets) {
 	var queue []*snapshot // oldest first
+	held := map[string]heldGroup{}
 	for interval := time.Duration(0); env.Sleep(ctx, j.clock, interval); interval = 700*time.Millisecond + time.Duration(len(own))*2*time.Millisecond {
 		requests, cancel := context.WithTimeout(ctx, requestTimeout)
+		asked := j.clock.Now()
 		latest, err := j.readGroups(requests, own)
 		var due *snapshot
-		for len(queue) > 0 && (j.syncedSince(queue[0].at) || err == nil && latest.at.Sub(queue[0].at) > maxOffsetDelay) {
+		for len(queue) > 0 && (j.syncedSince(queue[0].at) || err == nil && asked.Sub(queue[0].at) > maxOffsetDelay) {
 			due, queue = queue[0], queue[1:]
 		}
 		if due != nil {
-			j.holdBackStreamApps(due)
+			j.holdBackStreamApps(due, held)
 			err = errors.Join(err, j.applyGroups(requests, due, own, j.copiedEnds(), true))
 		}
 		if cancel(); due != nil || err != nil {
@@ -69,8 +71,8 @@ func (j *job) followGroups(ctx context.Context, own map[string]mirrorstate.Offse
 func (j *job) syncedSince(at time.Time) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	synced := j.listed
-	for _, t := range j.topics { // one that is being created has no partitions yet
+	synced := !j.surveyed.Before(at) // or the source may have topics and partitions that the job does not know
+	for _, t := range j.topics {     // one that is being created has no partitions yet
 		synced = synced && (t.copying() || t.problem != "" || t.configs.err != nil || t.promoted || t.excluded)
 	}
 	j.eachPartition(func(p *partition) { synced = synced && (p.phase == stopped || !p.topic.copying() || p.syncedSince(at)) })
@@ -81,37 +83,53 @@ func (p *partition) syncedSince(at time.Time) bool {
 	return p.SyncedOffset >= 0 && !p.Synced.Before(at)
 }
 
-// holdBackStreamApps removes the groups of stream apps from a snapshot if their inputs or internal topics lag behind it. Their commits
-// also say how far event time has come, and with the records missing, windows would close without them.
-func (j *job) holdBackStreamApps(s *snapshot) {
+// heldGroup is the offsets of a stream app from an earlier snapshot.
+type heldGroup struct {
+	group *logcopy.Group
+	at    time.Time
+}
+
+// holdBackStreamApps takes the groups of stream apps out of a snapshot if their inputs or internal topics lag behind it, and puts in
+// the offsets that it has held earlier once those topics have reached them. Their commits also say how far event time has come, and
+// with the records missing, windows would close without them.
+func (j *job) holdBackStreamApps(s *snapshot, held map[string]heldGroup) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	behind, internal := map[string]bool{}, []string{}
-	j.eachPartition(func(p *partition) {
-		if p.topic.following && !p.syncedSince(s.at) {
-			behind[p.topic.name] = true
-		}
+	internal := slices.DeleteFunc(sortedKeys(j.topics), func(name string) bool {
+		return !strings.HasSuffix(name, "-changelog") && !strings.HasSuffix(name, "-repartition")
 	})
-	for name := range j.topics {
-		if len(behind) > 0 && (strings.HasSuffix(name, "-changelog") || strings.HasSuffix(name, "-repartition")) {
-			internal = append(internal, name)
-		}
-	}
 	for name, g := range s.groups {
-		isApp, lags := false, false
-		for _, topic := range internal {
-			if strings.HasPrefix(topic, name+"-") {
-				isApp, lags = true, lags || behind[topic]
-			}
+		topics := slices.DeleteFunc(slices.Clone(internal), func(topic string) bool { return !strings.HasPrefix(topic, name+"-") })
+		if len(topics) == 0 {
+			continue
 		}
 		for tp := range g.Offsets {
-			lags = lags || behind[tp.Topic]
+			topics = append(topics, tp.Topic)
 		}
-		if isApp && lags {
-			s.partial = true
+		earlier, waiting := held[name]
+		switch {
+		case !j.lagsBehind(topics, s.at):
+			delete(held, name)
+			continue
+		case !waiting:
+			held[name] = heldGroup{g, s.at}
 			delete(s.groups, name)
+		case j.lagsBehind(topics, earlier.at):
+			delete(s.groups, name)
+		default:
+			s.groups[name], held[name] = earlier.group, heldGroup{g, s.at}
 		}
+		s.partial = true
 	}
+}
+
+// lagsBehind reports whether one of the topics lacks something that the source had at a given time. The caller holds the mutex.
+func (j *job) lagsBehind(topics []string, at time.Time) bool {
+	slices.Sort(topics)
+	return slices.ContainsFunc(slices.Compact(slices.Clone(topics)), func(name string) bool {
+		t := j.topics[name]
+		return t != nil && t.following && slices.ContainsFunc(t.partitions, func(p *partition) bool { return !p.syncedSince(at) })
+	})
 }
 
 // copiedEnds returns the end of each partition in which the source's offsets mean the same on the target.
@@ -189,15 +207,16 @@ func (j *job) readTargetGroups(
 	}
 	targets = map[string]*logcopy.Group{}
 	for name, g := range s.groups {
-		if g.Share && (listed[name] == nil || !listed[name].Active) {
+		relevant := len(relevantEnds(g.Offsets, own[name], copied)) > 0
+		if g.Share && (relevant || g.Err == nil && len(g.Offsets) == 0) && (listed[name] == nil || !listed[name].Active) {
 			if err := j.copyShareConfigs(ctx, name); err != nil {
-				failed = append(failed, fmt.Errorf("share group %s: %w", name, err))
+				failed = append(failed, fmt.Errorf("share group %s: %w; change that on the source, or add the group to --exclude-groups", name, err))
 			}
 		}
 		switch {
 		case g.Err != nil:
 			failed = append(failed, fmt.Errorf("group %s: %w", name, inSource(g.Err)))
-		case len(relevantEnds(g.Offsets, own[name], copied)) > 0:
+		case relevant:
 			targets[name] = cmp.Or(listed[name], &logcopy.Group{Share: g.Share})
 		}
 	}

@@ -50,6 +50,8 @@ type job struct {
 	mu       sync.Mutex // guards the fields below, and all topics and partitions
 	topics   map[string]*topic
 	stored   map[string]mirrorstate.TopicStatus // as the job found them
+	surveyed time.Time                          // when the last survey began
+	promoted []string                           // sorted; also those that only leaves out
 	listed   bool                               // topics is complete
 	fetchers map[int32]*fetcher                 // by source broker
 	errors   map[string]string                  // by activity

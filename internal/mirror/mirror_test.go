@@ -49,17 +49,31 @@ func TestCommitsOfAConsumerWithoutMembershipCountAsActivity(t *testing.T) {
 
 func TestTheOffsetsOfAStreamAppWaitForItsOwnTopics(t *testing.T) {
 	t.Parallel()
-	j, at := &job{topics: map[string]*topic{}}, time.Unix(100, 0)
+	j := &job{topics: map[string]*topic{}}
 	for name, synced := range map[string]int64{"in": 100, "slow": 99, "a-x-changelog": 99, "b-x-repartition": 100, "c-x-changelog": 100} {
 		j.topics[name] = &topic{name: name, following: true}
 		j.topics[name].partitions = []*partition{{topic: j.topics[name]}}
 		j.topics[name].partitions[0].Synced = time.Unix(synced, 0)
 	}
-	s := &snapshot{groups: map[string]*logcopy.Group{}, at: at}
-	for group, input := range map[string]string{"a": "in", "b": "slow", "c": "in", "plain": "slow"} {
-		s.groups[group] = &logcopy.Group{Offsets: logcopy.Offsets{{Topic: input}: {}}}
+	held := map[string]heldGroup{}
+	round := func(at int64) (applied string) {
+		s := &snapshot{groups: map[string]*logcopy.Group{}, at: time.Unix(at, 0)}
+		for group, input := range map[string]string{"a": "in", "b": "slow", "c": "in", "plain": "slow"} {
+			s.groups[group] = &logcopy.Group{Offsets: logcopy.Offsets{{Topic: input}: {Offset: at}}}
+		}
+		j.holdBackStreamApps(s, held)
+		for _, name := range sortedKeys(s.groups) {
+			for _, o := range s.groups[name].Offsets {
+				applied += fmt.Sprint(name, "=", o.Offset, " ")
+			}
+		}
+		return applied
 	}
-	if j.holdBackStreamApps(s); fmt.Sprint(sortedKeys(s.groups), s.partial) != "[c plain] true" {
-		t.Errorf("left: %v", sortedKeys(s.groups))
+	if got := round(100); got != "c=100 plain=100 " {
+		t.Errorf("while a and b lag: %s", got)
+	}
+	j.topics["a-x-changelog"].partitions[0].Synced = time.Unix(100, 0)
+	if got := round(130); got != "a=100 plain=130 " {
+		t.Errorf("once a has reached the offsets that were held: %s", got)
 	}
 }

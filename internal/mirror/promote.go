@@ -85,7 +85,8 @@ type promoter struct {
 type ends map[string][]int64
 
 func (p *promoter) run(ctx context.Context) (Promotion, error) {
-	topics, err := p.ownTopics(ctx, p.only)
+	selection, _ := p.entry.Mirror.Selection() // it was validated when it was stored
+	topics, err := p.ownTopics(ctx, func(name string) bool { return p.only(name) && (p.Failover || selection.Topic(name)) })
 	decided := p.entry.Mirror.State == mirrorstate.Promoted
 	planned := !p.Failover && (!decided || len(topics) > 0) // the source may have changed since an interruption
 	if err == nil && planned {

@@ -50,9 +50,10 @@ func (r *Runner) Ready() <-chan struct{} { return r.ready }
 func (r *Runner) Run(ctx context.Context) error {
 	for attempt := 1; ; attempt++ {
 		err := r.runStore(ctx)
+		if ctx.Err() != nil {
+			return nil //nolint:nilerr // the caller asked it to stop
+		}
 		select {
-		case <-ctx.Done():
-			return nil
 		case <-r.ready:
 		default:
 			if kafka.IsFatal(err) || errors.Is(err, errNotWeir) {

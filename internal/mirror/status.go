@@ -55,6 +55,9 @@ func (p *partition) status(now time.Time) mirrorstate.PartitionStatus {
 		if ends := lastSource(t.target).Ends; p.index < len(ends) {
 			s.Copied = ends[p.index]
 		}
+		if p.phase == stopped {
+			s.Stopped, s.Diverged = p.err.Error(), p.diverged
+		}
 	case t.excluded:
 	case t.orphaned && !p.diverged:
 		s.Stopped = t.problem

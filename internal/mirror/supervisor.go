@@ -101,10 +101,11 @@ func (s *supervisor) publish(ctx context.Context, status mirrorstate.Status, top
 	s.mu.Lock()
 	s.latest = mirrorstate.Entry{Mirror: s.def, Status: status, Topics: topics}
 	s.mu.Unlock()
-	if e, _ := s.store.Get(s.def.Name); e.Mirror.ID != s.def.ID || e.Mirror.State == mirrorstate.Promoted {
+	e, _ := s.store.Get(s.def.Name)
+	if e.Mirror.ID != s.def.ID || e.Mirror.State == mirrorstate.Promoted {
 		return // the command that has ended the mirror has the last word
 	}
-	changes, written := s.topicChanges(topics, now, all)
+	changes, written := s.topicChanges(topics, e.Topics, now, all)
 	request, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	err := s.store.Write(request, append(changes, s.def.PutStatus(status))...)
@@ -119,7 +120,7 @@ func (s *supervisor) publish(ctx context.Context, status mirrorstate.Status, top
 // topicChanges reports new trouble at once. Progress is reported less often the more partitions there are, so that the size of the
 // state topic does not depend on their number.
 func (s *supervisor) topicChanges(
-	topics map[string]mirrorstate.TopicStatus, now time.Time, all bool,
+	topics, stored map[string]mirrorstate.TopicStatus, now time.Time, all bool,
 ) (changes []mirrorstate.Change, written map[string]mirrorstate.TopicStatus) {
 	const perPartition = 4 * time.Millisecond
 	var interval time.Duration
@@ -128,6 +129,10 @@ func (s *supervisor) topicChanges(
 	}
 	written = map[string]mirrorstate.TopicStatus{}
 	for name, t := range topics {
+		if final := stored[name]; final.Promoted && final.ID == t.ID { // the report of its promotion
+			written[name] = final
+			continue
+		}
 		old, ok := s.written[name]
 		if written[name] = old; !ok || all || now.Sub(old.Updated) >= interval || !sameTrouble(old, t) {
 			t.Updated = now

@@ -38,10 +38,11 @@ type survey struct {
 	source, target logcopy.Metadata
 	actions        map[string]action
 	problems       map[string]string
+	began          time.Time
 }
 
 func (j *job) survey(ctx context.Context) (*survey, error) {
-	s := &survey{actions: map[string]action{}, problems: map[string]string{}}
+	s := &survey{actions: map[string]action{}, problems: map[string]string{}, began: j.clock.Now()}
 	var err error
 	if s.target, err = logcopy.ReadMetadata(ctx, j.target.cl); err != nil { // first, so that a topic that it has is no newer than the source's list
 		return nil, inTarget(err)
@@ -202,7 +203,8 @@ func (j *job) applySurvey(s *survey) {
 		}
 		j.updateTopic(j.topics[name], a, s)
 	}
-	j.listed = true
+	j.listed, j.surveyed = true, s.began
+	j.promoted = slices.DeleteFunc(sortedKeys(s.target.Topics), func(name string) bool { a, _ := s.plan(nil, s.target.Topics[name]); return a != leave })
 	env.Notify(j.reopen)
 }
 
