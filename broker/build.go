@@ -275,6 +275,7 @@ func (cs *components) deps() api.Deps {
 		Txn: txn.Deps{
 			Coordinator: cs.replicas.Transactions.Coordinators, GroupPartition: cs.replicas.Groups.Partition,
 			ProducerIDs: txn.NewProducerIDs(n.settings.nodeID, cs.allocateProducerIDs),
+			Commits:     txn.NewCommitGate(n.env.Clock),
 			Image:       cs.controller.Image, Authorizer: cs.authorizer, Logger: n.logger,
 		},
 	}

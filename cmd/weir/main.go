@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/cmd/weir/internal/acl"
 	"github.com/weirstream/weir/cmd/weir/internal/alerts"
+	"github.com/weirstream/weir/cmd/weir/internal/backup"
 	"github.com/weirstream/weir/cmd/weir/internal/bench"
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
 	"github.com/weirstream/weir/cmd/weir/internal/cluster"
@@ -56,6 +57,7 @@ func commands(c *cli.CLI) []*cobra.Command {
 		console.Command(c),
 		cluster.Command(c),
 		mirror.Command(c),
+		backup.Command(c),
 		plan.Command(c),
 		topic.Command(c),
 		records.Produce(c),

@@ -37,6 +37,7 @@ func repositoryRules() Rules {
 			"internal/admin":       list("internal/kafka internal/redelivery/unavailable internal/schema internal/security/acl internal/streamsmeta"),
 			"internal/httpapi":     list("internal/kafka"),
 			"internal/kafka":       list("internal/admin/extension internal/security/oauthtoken"),
+			"internal/backup":      list("internal/admin/backupstate internal/admin/extension internal/admin/mirrorstate internal/kafka internal/logcopy"),
 			"internal/logcopy":     list("internal/admin/extension internal/kafka"),
 			"internal/mirror":      list("internal/admin/extension internal/admin/mirrorstate internal/httpapi/ops internal/kafka internal/logcopy"),
 			"internal/redelivery":  list("internal/kafka"),
@@ -53,7 +54,7 @@ func repositoryRules() Rules {
 			"internal/telemetry":   nil,
 
 			// Programs combine components.
-			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams internal/admin internal/logcopy internal/mirror internal/security internal/streamsmeta " + clients),
+			"cmd":      list("bench broker connect console consumer deadletter delay registry schema streams internal/admin internal/backup internal/logcopy internal/mirror internal/security internal/streamsmeta " + clients),
 			"bench":    list("consumer registry/registrytest schema streams internal/httpapi/rest internal/kafka/benchclient"),
 			"examples": list("broker connect consumer deadletter delay schema statestore streams internal/testing/testcluster"),
 			"weirtest": list("connect delay registry/registrytest internal/testing/testcluster"),
@@ -74,7 +75,7 @@ func purePackages() (paths []string) {
 		"streams/":                           "processor serde internal/assign internal/fill internal/graph internal/grid internal/runtime/task internal/timerqueue internal/watermark",
 		"connect/":                           "internal/sourcestate internal/sourcetxn connectors/internal/fill connectors/postgres/change connectors/postgres/internal/continuity connectors/sql/internal/coerce",
 		"connect/connectors/mysql/internal/": "change charset ddl gtid history jsonb logevent table",
-		"internal/": `admin/extension admin/placement jsontext kafka/rendezvous kafka/topicname logcopy/batch mirror/cursor redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
+		"internal/": `admin/extension admin/placement backup/chain jsontext kafka/rendezvous kafka/topicname logcopy/batch mirror/cursor redelivery/delayformat redelivery/dlqheaders redelivery/unavailable
 			schema/connectjson schema/retype schema/schemaformat schema/schemaformat/avro schema/toast security/acl security/acl/role streamsmeta/topology`,
 		"": "bench/internal/page consumer/internal/flow deadletter/internal/index delay/internal/timeline registry/internal/subjects schema/data",
 	} {

@@ -16,13 +16,19 @@ func ExplainReadOnly(err error) error {
 	if !errors.Is(err, kerr.PolicyViolation) {
 		return err
 	}
-	return fmt.Errorf("%w; if the topic is mirrored from another cluster, it is read-only until weir mirror promote", err)
+	return fmt.Errorf("%w; if the topic is mirrored from another cluster, it is read-only until weir mirror promote, and likewise until a restore has finished", err)
 }
 
 // readOnlyError is a POLICY_VIOLATION that was foreseen from the metadata.
-type readOnlyError struct{ topic, mirror string }
+type readOnlyError struct {
+	topic, mirror string
+	restore       bool
+}
 
 func (e readOnlyError) Error() string {
+	if e.restore {
+		return fmt.Sprintf("topic %s is read-only while it is being restored; if that was interrupted, repeat weir backup restore", e.topic)
+	}
 	return fmt.Sprintf("topic %s is mirrored from another cluster, and is read-only; use the source cluster, or run weir mirror promote %s",
 		e.topic, e.mirror)
 }
@@ -32,7 +38,7 @@ func (readOnlyError) Unwrap() error { return kerr.PolicyViolation }
 // CheckPromoted returns a fatal error if the topic is still mirrored.
 func (l Lineage) CheckPromoted(topic string) error {
 	if l.Origin.ReadOnly() {
-		return readOnlyError{topic, l.Origin.Mirror}
+		return readOnlyError{topic, l.Origin.Mirror, l.Origin.Restore}
 	}
 	return nil
 }

@@ -23,8 +23,9 @@ type Fetch struct {
 
 // Fetcher reads from one broker in a fetch session, so that a request costs what has changed. It is not safe for concurrent use.
 type Fetcher struct {
-	Broker  *kgo.Broker
-	MaxWait time.Duration
+	Broker      *kgo.Broker
+	MaxWait     time.Duration
+	Uncommitted bool // read up to the high watermark, with the batches of open transactions
 
 	id, epoch int32
 	session   map[Partition]*cached
@@ -42,7 +43,7 @@ type cached struct {
 // maxPartitionBytes limits one partition's part of a response, unless its first batch is larger.
 const maxPartitionBytes = 2 << 20
 
-// Fetch reads committed batches, and sets the results. If throttled is set, the broker may have left out partitions that have
+// Fetch reads batches, and sets the results. If throttled is set, the broker may have left out partitions that have
 // changed. After an error the session starts anew, and the broker may have been restarted.
 func (f *Fetcher) Fetch(ctx context.Context, parts []*Fetch, maxBytes int32) (throttled bool, err error) {
 	resp, err := call[*kmsg.FetchResponse](ctx, f.Broker, f.request(parts, maxBytes))
@@ -76,6 +77,9 @@ func (f *Fetcher) Fetch(ctx context.Context, parts []*Fetch, maxBytes int32) (th
 func (f *Fetcher) request(parts []*Fetch, maxBytes int32) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel = int32(f.MaxWait.Milliseconds()), 1, maxBytes, 1
+	if f.Uncommitted {
+		req.IsolationLevel = 0
+	}
 	req.SessionID, req.SessionEpoch = f.id, f.epoch
 	eachTopic(f.update(parts), func(p *Fetch) Partition { return p.Partition }, func(topic Partition, run []*Fetch) {
 		t := kmsg.FetchRequestTopic{Topic: topic.Topic, TopicID: topic.TopicID}

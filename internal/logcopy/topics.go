@@ -17,9 +17,10 @@ import (
 // Topic is the metadata of a topic.
 type Topic struct {
 	kafka.Lineage
-	Name    string
-	TopicID [16]byte
-	Leaders []Leader // by partition
+	Name     string
+	TopicID  [16]byte
+	Leaders  []Leader // by partition
+	Replicas int16    // of its first partition
 }
 
 // Leader is the leader of a partition. Broker is -1 if there is none.
@@ -31,7 +32,7 @@ func (t *Topic) Partition(index int) Partition { return Partition{t.Name, t.Topi
 // Metadata is the metadata of a cluster.
 type Metadata struct {
 	Cluster string
-	Brokers int
+	Brokers []int32           // those that are running
 	Topics  map[string]*Topic // those that the client may describe, without the brokers' own
 }
 
@@ -41,7 +42,10 @@ func ReadMetadata(ctx context.Context, cl *kgo.Client) (Metadata, error) {
 	if err != nil {
 		return Metadata{}, err
 	}
-	m := Metadata{Brokers: len(resp.Brokers), Topics: map[string]*Topic{}}
+	m := Metadata{Topics: map[string]*Topic{}}
+	for _, b := range resp.Brokers {
+		m.Brokers = append(m.Brokers, b.NodeID)
+	}
 	if resp.ClusterID != nil {
 		m.Cluster = *resp.ClusterID
 	}
@@ -59,7 +63,7 @@ func ReadMetadata(ctx context.Context, cl *kgo.Client) (Metadata, error) {
 				t.Leaders[p.Partition] = Leader{p.Leader, p.LeaderEpoch}
 			}
 		}
-		m.Topics[t.Name] = t
+		t.Replicas, m.Topics[t.Name] = int16(len(rt.Partitions[0].Replicas)), t
 	}
 	return m, nil
 }

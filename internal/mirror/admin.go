@@ -142,8 +142,8 @@ func checkSource(ctx context.Context, target endpoint, m *mirrorstate.Mirror) (t
 		return nil, inTarget(err)
 	case from.Cluster == to.Cluster:
 		return nil, fmt.Errorf("the source and the target are the same cluster, %s; --brokers names the target", to.Cluster)
-	case int(m.Replicas) > to.Brokers:
-		return nil, fmt.Errorf("--replicas %d: the target has only %d running brokers", m.Replicas, to.Brokers)
+	case int(m.Replicas) > len(to.Brokers):
+		return nil, fmt.Errorf("--replicas %d: the target has only %d running brokers", m.Replicas, len(to.Brokers))
 	case m.SourceCluster != "" && from.Cluster != m.SourceCluster:
 		return nil, fmt.Errorf("the source is the cluster %s, and the mirror was created for %s; another cluster needs a new mirror", from.Cluster, m.SourceCluster)
 	}

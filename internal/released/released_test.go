@@ -77,7 +77,7 @@ func settings(t *testing.T) (lines []string) {
 
 // clientMetrics lists the metrics of the components other than the broker.
 func clientMetrics() (lines []string) {
-	for _, m := range slices.Concat(metric.Connect(), metric.Consumer(), metric.DeadLetters(), metric.Delay(), metric.Mirror(), metric.Registry(), metric.Streams()) {
+	for _, m := range slices.Concat(metric.Connect(), metric.Consumer(), metric.DeadLetters(), metric.Delay(), metric.Mirror(), metric.Backup(), metric.Registry(), metric.Streams()) {
 		lines = append(lines, strings.Join(append([]string{"metric", m.Name}, slices.Sorted(slices.Values(m.Labels))...), " "))
 	}
 	slices.Sort(lines)

@@ -143,6 +143,7 @@ func emptyDeps(t *testing.T) Deps {
 			SyncMetadata: func(context.Context) error { return nil },
 		},
 		Txn: txn.Deps{
+			Commits:     txn.NewCommitGate(env.RealClock()),
 			Coordinator: noCoordinator{}, GroupPartition: noCoordinator{}.Partition, ProducerIDs: txn.NewProducerIDs(1, reject), Image: images, Authorizer: authorizer, Logger: log,
 		},
 		Coordinator: noCoordinator{}, Random: rand.Reader, Logger: log,

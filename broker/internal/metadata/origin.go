@@ -65,6 +65,8 @@ func (t *Topic) CheckWriter(mirror string) error {
 	switch {
 	case mirror != "" && !t.Origin.AcceptsWriter(mirror):
 		return Refuse(kerr.PolicyViolation, "topic %q does not accept writes from mirror %q", t.Name, mirror)
+	case mirror == "" && t.Origin.ReadOnly() && t.Origin.Restore:
+		return Refuse(kerr.PolicyViolation, "topic %q is read-only while it is being restored; if that was interrupted, repeat weir backup restore", t.Name)
 	case mirror == "" && t.Origin.ReadOnly():
 		return Refuse(kerr.PolicyViolation, "topic %q is mirrored from another cluster, and is read-only; write to the source, or run "+
 			"weir mirror promote %s", t.Name, t.Origin.Mirror)

@@ -66,8 +66,13 @@ func (p *Partition) HasUncommitted() bool {
 // acks=0 or acks=1 query the end offset and see its own writes. It gives up at the deadline, when ctx is done, and after a
 // failed sync, a leader change or Close.
 func (p *Partition) AwaitCommit(ctx context.Context, deadline time.Time) {
+	p.AwaitCommitOf(ctx, p.log.EndOffset(), deadline)
+}
+
+// AwaitCommitOf is AwaitCommit for what was appended below an earlier log end offset.
+func (p *Partition) AwaitCommitOf(ctx context.Context, end int64, deadline time.Time) {
 	p.mu.Lock()
-	if !p.HasUncommitted() || p.closed != nil || p.failed != nil {
+	if !p.HasUncommitted() || p.hw.Load() >= end || p.closed != nil || p.failed != nil {
 		p.mu.Unlock()
 		return
 	}

@@ -44,7 +44,7 @@ var (
 	ErrCorrupt = errors.New("corrupt record batch")
 )
 
-// Batch is a record batch of format v2. A header alone serves all methods but Check and Detach.
+// Batch is a record batch of format v2. A header alone serves all methods but Check, IsAbort and Detach.
 type Batch []byte
 
 // Split returns the first batch of data, and the rest. The batch is nil if data ends before it does, as a fetch may.
@@ -94,6 +94,16 @@ func (b Batch) IsControl() bool { return b.has(control) }
 
 // IsTransactional reports whether the batch belongs to a transaction.
 func (b Batch) IsTransactional() bool { return b.has(transactional) }
+
+// IsAbort reports whether a checked control batch is an abort marker. Control batches are not compressed.
+func (b Batch) IsAbort() bool {
+	record := b[HeaderSize:]
+	for range 5 { // its length, attributes, timestamp, offset and the length of its key
+		_, n := binary.Varint(record)
+		record = record[max(n, 0):]
+	}
+	return len(record) >= 4 && binary.BigEndian.Uint16(record[2:]) == 0 // the key is a version and a type
+}
 
 // HasGaps reports whether compaction has removed records from the batch.
 func (b Batch) HasGaps() bool { return int64(b.Count()) < b.End()-b.Base() }

@@ -118,6 +118,21 @@ func Mirror() []Description {
 	}
 }
 
+// Backup returns the metrics of a process that writes a backup.
+func Backup() []Description {
+	return []Description{
+		declare("weir_backup_last_point_age_seconds", Gauge, "Age of the latest restore point, or of the process if there is none.", "location"),
+		declare("weir_backup_interval_seconds", Gauge, "The configured time between points.", "location"),
+		declare("weir_backup_points", Gauge, "Points that are kept.", "location"),
+		declare("weir_backup_stored_bytes", Gauge, "Size of the records in the store.", "location"),
+		declare("weir_backup_missing_offsets", Gauge, "Offsets that the cluster has deleted before they were copied, for as long as points are kept.", "location"),
+		declare("weir_backup_failing", Gauge, "1 while the store fails, or the attempts at a point do.", "location"),
+		declare("weir_backup_hold_seconds", Gauge, "How long commits were held for the latest point.", "location"),
+		declare("weir_backup_point_retries_total", Counter, "Attempts at a point that have failed.", "location"),
+		declare("weir_backup_read_bytes_total", Counter, "Bytes of record batches fetched from the cluster.", "location"),
+	}
+}
+
 // DeadLetters returns the metrics of the dead-letter service.
 func DeadLetters() []Description {
 	return []Description{

@@ -37,7 +37,7 @@ func ListOffsets(d Deps) route.Route {
 					w.from.AwaitEpoch(ctx, w.requested.CurrentLeaderEpoch, newEpochTimeout)
 				}
 				if w.needsHighWatermark {
-					w.from.AwaitCommit(ctx, deadline)
+					w.from.AwaitCommitOf(ctx, w.end, deadline)
 				}
 			}
 			l.fill()
@@ -63,6 +63,8 @@ type offsetQuery struct {
 	requested          *kmsg.ListOffsetsRequestTopicPartition
 	resp               *kmsg.ListOffsetsResponseTopicPartition
 	needsHighWatermark bool // the result depends on the high watermark
+	// end is the log end offset when the request arrived. Waiting for a later one would take a commit for each busy partition in turn.
+	end int64
 }
 
 // resolve looks up the partitions and sets the error code of those that fail.
@@ -108,7 +110,7 @@ func (l *offsetList) addQuery(
 	if err != nil {
 		return err
 	}
-	l.queries = append(l.queries, offsetQuery{p, requested, resp, needsHighWatermark})
+	l.queries = append(l.queries, offsetQuery{p, requested, resp, needsHighWatermark, p.EndOffset()})
 	l.blocks = l.blocks || searched || needsHighWatermark && p.HasUncommitted() || p.IsFutureEpoch(requested.CurrentLeaderEpoch)
 	return nil
 }

@@ -27,14 +27,24 @@ func EndTxn(d Deps) route.Route {
 				Commit: req.Commit, Bump: req.Version >= 5, NewProducerID: newID,
 			}
 		}
-		d.submitWithProducerID(ctx, req.TransactionalID, event, func(next txn.Producer, err error) {
-			if err != nil {
-				resp.ErrorCode = d.code(err, req.Version, 2)
-			} else {
-				resp.ProducerID, resp.ProducerEpoch = next.ID, next.Epoch
-			}
-			p.Complete()
-		})
+		end := func() {
+			d.submitWithProducerID(ctx, req.TransactionalID, event, func(next txn.Producer, err error) {
+				if req.Commit {
+					d.Commits.decided()
+				}
+				if err != nil {
+					resp.ErrorCode = d.code(err, req.Version, 2)
+				} else {
+					resp.ProducerID, resp.ProducerEpoch = next.ID, next.Epoch
+				}
+				p.Complete()
+			})
+		}
+		if req.Commit {
+			d.Commits.pass(end)
+		} else {
+			end()
+		}
 		return p
 	})
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/txn"
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 // maxPatternBytes limits the regular expression that is matched against every transactional id.
@@ -27,6 +28,10 @@ func ListTransactions(d Deps) route.Route {
 	return route.New(0, 2, func(
 		_ context.Context, s *route.Session, req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse,
 	) *route.Pending {
+		var h extension.Hold
+		if found, _ := extension.Read(&req.UnknownTags, &h); found { // hold rejects one that is invalid
+			return d.hold(s, h, resp)
+		}
 		event, err := listEvent(req, resp)
 		if err != nil {
 			resp.ErrorCode = route.Code(err)
@@ -35,22 +40,29 @@ func ListTransactions(d Deps) route.Route {
 		if len(req.StateFilters) > 0 && len(event.States) == 0 {
 			return nil // none of the states exists
 		}
-		n := int(d.Coordinator.Partitions())
-		found := make([][]kmsg.ListTransactionsResponseTransactionState, n)
-		failed := make([]error, n)
-		p := route.NewPending()
-		all := route.NewCountdown(n, func() {
+		return d.list(event, func(found [][]kmsg.ListTransactionsResponseTransactionState, failed []error) {
 			d.fillList(resp, s, found, failed)
-			p.Complete()
 		})
-		for i := range n {
-			submitTo(&d, int32(i), event, func(v []kmsg.ListTransactionsResponseTransactionState, err error) {
-				found[i], failed[i] = v, err
-				all.Done()
-			})
-		}
-		return p
 	})
+}
+
+// list asks the coordinators of all partitions, and completes the response after it has passed their results to fill.
+func (d *Deps) list(event *txn.List, fill func(found [][]kmsg.ListTransactionsResponseTransactionState, failed []error)) *route.Pending {
+	n := int(d.Coordinator.Partitions())
+	found := make([][]kmsg.ListTransactionsResponseTransactionState, n)
+	failed := make([]error, n)
+	p := route.NewPending()
+	all := route.NewCountdown(n, func() {
+		fill(found, failed)
+		p.Complete()
+	})
+	for i := range n {
+		submitTo(d, int32(i), event, func(v []kmsg.ListTransactionsResponseTransactionState, err error) {
+			found[i], failed[i] = v, err
+			all.Done()
+		})
+	}
+	return p
 }
 
 // listEvent converts the request's filters to an event. Each unknown state is reported once in resp and then ignored.

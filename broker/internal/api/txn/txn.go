@@ -29,6 +29,7 @@ type Deps struct {
 	Coordinator    Coordinator
 	GroupPartition func(group string) int32 // the group's __consumer_offsets partition
 	ProducerIDs    *ProducerIDs
+	Commits        *CommitGate
 	Image          func() *metadata.Image
 	Authorizer     route.Authorizer
 	Logger         *slog.Logger

@@ -11,9 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/internal/config"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/httpapi/ops"
 	"github.com/weirstream/weir/internal/httpapi/rest"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/security/secure"
+	"github.com/weirstream/weir/internal/telemetry"
 )
 
 // CommandConfigFlag adds --command-config to commands that call an HTTP API and no broker.
@@ -99,4 +102,20 @@ func RunAndAnnounce(ctx context.Context, s Server, announce func()) error {
 	case err := <-done:
 		return err
 	}
+}
+
+// ListenForMetrics binds the port of a service that has only metrics and health checks.
+func ListenForMetrics(ctx context.Context, e Embedding, samples telemetry.Collector, ready <-chan struct{}) (*ops.Listener, error) {
+	certificate, err := ops.ServerTLS(e.Listen, e.Properties, env.Real(), e.Log)
+	if err != nil {
+		return nil, err
+	}
+	metrics := telemetry.New()
+	metrics.Collect(samples)
+	// The outage of a cluster does not fail /healthz, because a restart would not help.
+	listener := ops.New(ops.Options{
+		Net: env.RealNetwork(), Addr: e.Listen, Key: "--listen", Metrics: metrics.Handler(), Ready: ready, Failed: func() error { return nil },
+		TLS: certificate, Log: e.Log,
+	})
+	return listener, listener.Listen(ctx)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -189,4 +190,25 @@ func flagAdvice(cmd *cobra.Command, name string) string {
 		return "did you mean " + strings.Join(longer, " or ") + "?"
 	}
 	return ""
+}
+
+// SplitPatterns splits regular expressions at commas, as MirrorMaker does, but leaves the comma of a repetition such as {1,3} alone.
+func SplitPatterns(given []string) (patterns []string) {
+	for _, text := range given {
+		depth := 0
+		patterns = append(patterns, strings.FieldsFunc(text, func(r rune) bool {
+			depth += strings.Count("{[(", string(r)) - strings.Count("}])", string(r))
+			return r == ',' && depth == 0
+		})...)
+	}
+	return patterns
+}
+
+// ParseRate parses bytes per second, such as 50MB.
+func ParseRate(flag, text string) (int64, error) {
+	rate, err := humanize.ParseBytes(strings.TrimSuffix(text, "/s"))
+	if err != nil || int64(rate) < 0 || strings.Contains(text, ",") { // the parser would read 1,5MB as 15MB
+		return 0, Usagef("%s %s: want bytes per second, such as 50MB", flag, text)
+	}
+	return int64(rate), nil
 }

@@ -107,3 +107,13 @@ func (c *CLI) PrintLine(value any, line string) error {
 	_, err := fmt.Fprintln(c.Out, Escape(line))
 	return err
 }
+
+// PrintLines writes lines of text. It is for output that is not JSON.
+func (c *CLI) PrintLines(lines []string) error {
+	for _, line := range lines {
+		if err := c.PrintLine(nil, line); err != nil {
+			return err
+		}
+	}
+	return nil
+}

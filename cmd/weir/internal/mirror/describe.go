@@ -65,20 +65,11 @@ func describeCommand(c *cli.CLI) *cobra.Command {
 			if partitions {
 				header, rows = partitionTable(d)
 			}
-			return cmp.Or(printLines(c, summary(d)), c.Print(nil, header, rows), printLines(c, problems(d)))
+			return cmp.Or(c.PrintLines(summary(d)), c.Print(nil, header, rows), c.PrintLines(problems(d)))
 		}),
 	}
 	cmd.Flags().BoolVar(&partitions, "partitions", false, "show a row for each partition")
 	return cmd
-}
-
-func printLines(c *cli.CLI, lines []string) error {
-	for _, line := range lines {
-		if err := c.PrintLine(nil, line); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func summary(d mirrorstate.Description) []string {

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
@@ -64,17 +63,17 @@ func (s *settings) addFlags(cmd *cobra.Command) {
 // parse checks the flags, and fills in those that depend on others.
 func (s *settings) parse() error {
 	m := &s.given
-	rate, err := humanize.ParseBytes(strings.TrimSuffix(s.rate, "/s"))
-	if m.Rate = int64(rate); err != nil || m.Rate < 0 {
-		return cli.Usagef("--rate %s: want bytes per second, such as 50MB", s.rate)
+	var err error
+	if m.Rate, err = cli.ParseRate("--rate", s.rate); err != nil {
+		return err
 	}
 	if m.Replicas < 0 {
 		return cli.Usagef("--replicas %d: want a positive number", m.Replicas)
 	}
 	for _, patterns := range []*[]string{&m.Topics, &m.ExcludeTopics, &m.SkipDeleted} {
-		*patterns = splitPatterns(*patterns)
+		*patterns = cli.SplitPatterns(*patterns)
 	}
-	m.Groups, m.ExcludeGroups = splitPatterns(m.Groups), splitPatterns(m.ExcludeGroups)
+	m.Groups, m.ExcludeGroups = cli.SplitPatterns(m.Groups), cli.SplitPatterns(m.ExcludeGroups)
 	m.SkipDeleted = append(m.SkipDeleted, logcopy.SelfTrimmingTopics()...)
 	if _, err := m.Selection(); err != nil {
 		return cli.Usagef("%w", err)
@@ -91,18 +90,6 @@ func (s *settings) parse() error {
 	}
 	m.SourceConfig, err = filepath.Abs(m.SourceConfig)
 	return err
-}
-
-// splitPatterns also accepts lists with commas, as MirrorMaker does, but leaves the comma of a repetition such as {1,3} alone.
-func splitPatterns(given []string) (patterns []string) {
-	for _, text := range given {
-		depth := 0
-		patterns = append(patterns, strings.FieldsFunc(text, func(r rune) bool {
-			depth += strings.Count("{[(", string(r)) - strings.Count("}])", string(r))
-			return r == ',' && depth == 0
-		})...)
-	}
-	return patterns
 }
 
 func createCommand(c *cli.CLI) *cobra.Command {

@@ -23,7 +23,7 @@ func promoteCommand(c *cli.CLI) *cobra.Command {
 			"topics. With --failover it promotes them at once, and reports what may be missing. A promotion cannot be undone.",
 		Example: "  weir mirror promote main\n  weir mirror promote main --topics 'billing\\..*'\n  weir mirror promote main --failover",
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
-			o.Topics = splitPatterns(o.Topics)
+			o.Topics = cli.SplitPatterns(o.Topics)
 			if _, err := mirrorstate.Matcher(o.Topics); err != nil {
 				return cli.Usagef("--topics: %w", err)
 			}
@@ -85,5 +85,5 @@ func printPromotion(c *cli.CLI, r mirror.Promotion) error {
 		notes = append(notes, "consumers may get records again; group offsets were last copied: "+timeText(r.GroupsSynced))
 	}
 	notes = append(notes, fmt.Sprintf("promoted mirror %s; topics: %d, partitions: %d, groups: %d", r.Mirror, len(topics), len(r.Partitions), r.Groups))
-	return cmp.Or(c.Print(nil, []string{"TOPIC", "PARTITION", "END", "SOURCE END", "MISSING", "COMPLETE UNTIL"}, rows), printLines(c, notes))
+	return cmp.Or(c.Print(nil, []string{"TOPIC", "PARTITION", "END", "SOURCE END", "MISSING", "COMPLETE UNTIL"}, rows), c.PrintLines(notes))
 }

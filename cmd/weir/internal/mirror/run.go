@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
-	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/httpapi/ops"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/mirror"
@@ -69,7 +68,7 @@ func newService(ctx context.Context, c *cli.CLI, e cli.Embedding) (cli.Service, 
 	runner, announcement := mirror.NewRunner(target), "running mirrors into "+strings.Join(target.Brokers, ",")
 	var listener *ops.Listener
 	if e.Listen != "" {
-		if listener, err = listen(ctx, runner, e); err != nil {
+		if listener, err = cli.ListenForMetrics(ctx, e, telemetry.Collector{Metrics: metric.Mirror(), Samples: runner.Samples}, runner.Ready()); err != nil {
 			return cli.Service{}, err
 		}
 		announcement += "; metrics at " + listener.URL() + "/metrics"
@@ -82,19 +81,4 @@ func newService(ctx context.Context, c *cli.CLI, e cli.Embedding) (cli.Service, 
 		group.Go(func() error { return cli.RunAndAnnounce(ctx, runner, func() { c.Noticef("%s\n", announcement) }) })
 		return group.Wait()
 	}}, nil
-}
-
-func listen(ctx context.Context, runner *mirror.Runner, e cli.Embedding) (*ops.Listener, error) {
-	certificate, err := ops.ServerTLS(e.Listen, e.Properties, env.Real(), e.Log)
-	if err != nil {
-		return nil, err
-	}
-	metrics := telemetry.New()
-	metrics.Collect(telemetry.Collector{Metrics: metric.Mirror(), Samples: runner.Samples})
-	// The outage of a cluster does not fail /healthz, because a restart would not help.
-	listener := ops.New(ops.Options{
-		Net: env.RealNetwork(), Addr: e.Listen, Key: "--listen", Metrics: metrics.Handler(), Ready: runner.Ready(), Failed: func() error { return nil },
-		TLS: certificate, Log: e.Log,
-	})
-	return listener, listener.Listen(ctx)
 }

@@ -1,0 +1,32 @@
+// Package store is where a backup keeps its objects: an interface, and its implementation for a directory. Package s3store has the
+// one for S3.
+package store
+
+import (
+	"context"
+	"errors"
+)
+
+// The errors that callers act on.
+var (
+	ErrNotFound = errors.New("it does not exist")
+	ErrExists   = errors.New("it exists already")
+)
+
+// Store holds immutable objects. Their names have slashes, as paths do. It is safe for concurrent use.
+type Store interface {
+	// Put writes the concatenation of parts. The object is durable when Put returns nil, and is never visible in part.
+	Put(ctx context.Context, name string, parts ...[]byte) error
+	// Create is Put, but returns ErrExists instead of replacing an object.
+	Create(ctx context.Context, name string, data []byte) error
+	// Get returns an object, or ErrNotFound.
+	Get(ctx context.Context, name string) ([]byte, error)
+	// ReadAt fills buf from a position of an object, and returns fewer bytes only at the object's end.
+	ReadAt(ctx context.Context, name string, buf []byte, position int64) (int, error)
+	// List returns the sorted names of the objects below a directory, at any depth.
+	List(ctx context.Context, dir string) ([]string, error)
+	// Delete deletes objects, unless they are gone already.
+	Delete(ctx context.Context, names ...string) error
+	// String returns the location as the user has given it.
+	String() string
+}
