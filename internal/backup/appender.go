@@ -27,7 +27,7 @@ type appender struct {
 
 // restoredLog is a partition that is being restored.
 type restoredLog struct {
-	*source
+	source *source
 	logcopy.Write // End is where the log ends
 	name          string
 	leader        int32
@@ -49,7 +49,7 @@ func (a *appender) run(ctx context.Context, packs []format.PackID, progress Prog
 	}
 	var all []*restoredLog
 	for _, l := range a.logs {
-		l.converted, all = l.Write.End, append(all, l)
+		l.converted, all = l.End, append(all, l)
 	}
 	var read int64
 	for pack := range readPacks(ctx, a.catalog.store, a.point.Backup, slices.Values(packs), a.sources.needs) {
@@ -121,10 +121,10 @@ func (a *appender) finish(ctx context.Context, all []*restoredLog) error {
 		}
 		byLeader := map[int32][]*logcopy.Deletion{}
 		for _, l := range all {
-			if l.Write.End != l.source.End {
+			if l.End != l.source.End {
 				return l.lost()
-			} else if l.Write.Start < l.source.Start {
-				byLeader[l.leader] = append(byLeader[l.leader], &logcopy.Deletion{Partition: l.Write.Partition, Start: l.source.Start})
+			} else if l.Start < l.source.Start {
+				byLeader[l.leader] = append(byLeader[l.leader], &logcopy.Deletion{Partition: l.Partition, Start: l.source.Start})
 			}
 		}
 		logcopy.PerBroker(byLeader, func(broker int, deletions []*logcopy.Deletion) {
@@ -143,7 +143,7 @@ func (a *appender) finish(ctx context.Context, all []*restoredLog) error {
 
 // lost is the permanent error of a log that does not end where this process has left it.
 func (l *restoredLog) lost() error {
-	return fmt.Errorf("partition %s-%d ends at offset %d, so it has lost records, or was deleted (%w)", l.name, l.index, l.Write.End, kerr.PolicyViolation)
+	return fmt.Errorf("partition %s-%d ends at offset %d, so it has lost records, or was deleted (%w)", l.name, l.source.index, l.End, kerr.PolicyViolation)
 }
 
 // append sends the batches of the logs. After a failure it asks where they end, and sends what they lack.
@@ -167,7 +167,7 @@ func (a *appender) append(ctx context.Context, logs []*restoredLog) error {
 			if len(l.Batches) == 0 || l.Err == nil {
 				l.Batches = nil
 			} else {
-				err = cmp.Or(err, fmt.Errorf("append to %s-%d: %w", l.name, l.index, l.Err))
+				err = cmp.Or(err, fmt.Errorf("append to %s-%d: %w", l.name, l.source.index, l.Err))
 			}
 		}
 		a.located = err == nil
@@ -177,10 +177,10 @@ func (a *appender) append(ctx context.Context, logs []*restoredLog) error {
 
 // trim drops the batches that the log has already, and reports whether the rest continues it.
 func (l *restoredLog) trim() bool {
-	for b, rest, _ := batch.Split(l.Batches); b != nil && b.End() <= l.Write.End; b, rest, _ = batch.Split(rest) {
+	for b, rest, _ := batch.Split(l.Batches); b != nil && b.End() <= l.End; b, rest, _ = batch.Split(rest) {
 		l.From, l.Batches = b.End(), rest
 	}
-	return l.From == l.Write.End || len(l.Batches) == 0
+	return l.From == l.End || len(l.Batches) == 0
 }
 
 // locate finds the leader and the end of each log.
@@ -192,19 +192,19 @@ func (a *appender) locate(ctx context.Context) error {
 	byLeader, probes := map[int32][]*logcopy.Write{}, map[*restoredLog]*logcopy.Write{}
 	for _, l := range a.logs {
 		t := m.Topics[l.name]
-		if t == nil || t.Origin.MirrorID != a.id() || l.index >= len(t.Leaders) || t.Leaders[l.index].Broker < 0 {
-			return fmt.Errorf("partition %s-%d has no leader, or was deleted", l.name, l.index)
+		if t == nil || t.Origin.MirrorID != a.id() || l.source.index >= len(t.Leaders) || t.Leaders[l.source.index].Broker < 0 {
+			return fmt.Errorf("partition %s-%d has no leader, or was deleted", l.name, l.source.index)
 		}
-		l.Write.Partition, l.leader = t.Partition(l.index), t.Leaders[l.index].Broker
-		probes[l] = &logcopy.Write{Partition: l.Write.Partition}
+		l.Partition, l.leader = t.Partition(l.source.index), t.Leaders[l.source.index].Broker
+		probes[l] = &logcopy.Write{Partition: l.Partition}
 		byLeader[l.leader] = append(byLeader[l.leader], probes[l])
 	}
 	logcopy.PerBroker(byLeader, func(broker int, writes []*logcopy.Write) { logcopy.Append(ctx, a.cl.Broker(broker), a.name(), writes) })
 	for l, probe := range probes {
 		if probe.Err != nil {
-			return fmt.Errorf("read the end of %s-%d: %w", l.name, l.index, probe.Err)
+			return fmt.Errorf("read the end of %s-%d: %w", l.name, l.source.index, probe.Err)
 		}
-		l.Write.Start, l.Write.End = probe.Start, probe.End
+		l.Start, l.End = probe.Start, probe.End
 	}
 	a.located = true
 	return nil

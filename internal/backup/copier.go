@@ -57,9 +57,10 @@ func (r *Runner) newCopier(ctx context.Context, state format.Copy, g format.Gene
 	c := &copier{Runner: r, began: state.Began, lastChain: state.LastChain, stored: state.Topics, topics: map[string]*topicCopy{}, fetchers: map[int32]*fetcher{}}
 	g.Runs = append(slices.Clone(g.Runs), format.Run{Writer: head.Writer})
 	c.packer = packer{writer: r.writer, backup: head.Backup, generation: g, fail: r.fail, workers: &c.workers}
-	c.ctx, c.cancel = context.WithCancel(ctx)
+	ctx, c.cancel = context.WithCancel(ctx)
+	c.ctx = ctx
 	var err error
-	if c.cl, err = logcopy.NewClient(c.ctx, r.Cluster); err != nil {
+	if c.cl, err = logcopy.NewClient(ctx, r.Cluster); err != nil {
 		c.cancel()
 		return nil, err
 	}

@@ -206,16 +206,20 @@ func (r *Restore) planTopic(ctx context.Context, t format.Topic, m logcopy.Metad
 		return p, fmt.Errorf("topic %s belongs to mirror %s", p.Name, o.Mirror)
 	}
 	p.Action = Fill
+	return p, r.checkEmpty(ctx, p, existing)
+}
+
+func (r *Restore) checkEmpty(ctx context.Context, p PlannedTopic, existing *logcopy.Topic) error {
 	ends, err := kafka.Check(kadm.NewClient(r.cl).ListEndOffsets(ctx, p.Name))
 	for _, end := range ends[p.Name] {
 		if end.Offset > 0 {
-			return p, fmt.Errorf("topic %s has records, and is never overwritten", p.Name)
+			return fmt.Errorf("topic %s has records, and is never overwritten", p.Name)
 		}
 	}
 	if len(existing.Leaders) > p.Partitions {
-		return p, fmt.Errorf("topic %s has %d partitions, and had %d", p.Name, len(existing.Leaders), p.Partitions)
+		return fmt.Errorf("topic %s has %d partitions, and had %d", p.Name, len(existing.Leaders), p.Partitions)
 	}
-	return p, err
+	return err
 }
 
 // planRest counts what else is restored, and finds what the user should know first.

@@ -112,9 +112,10 @@ func (s *mirrorSite) commit(group, topic string, offset int64) {
 	s.must(kafka.ResetOffsets(s.t.Context(), s.adm, group, offsets))
 }
 
-func (s *mirrorSite) committed(group, topic string) int64 {
+// committed returns the offset of a group in the topic t, or -1.
+func (s *mirrorSite) committed(group string) int64 {
 	offsets, _ := kafka.GroupOffsets(s.t.Context(), s.adm, group)
-	if o, ok := offsets.Lookup(topic, 0); ok {
+	if o, ok := offsets.Lookup("t", 0); ok {
 		return o.At
 	}
 	return -1

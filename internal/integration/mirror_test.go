@@ -87,7 +87,7 @@ func TestMirrorOnlyCommittedRecordsAreCopiedAndTheCopyIsReadOnlyUntilPromoted(t 
 	target.must(err)
 	target.produce("t", "c")
 	wantMirrored(t, target.read("t"), "1:a 4:b 6:c")
-	got := fmt.Sprint(len(result.Partitions), target.committed("g", "t"), " ", target.config("t", "segment.bytes"), " ", target.config("t", "retention.ms"))
+	got := fmt.Sprint(len(result.Partitions), target.committed("g"), " ", target.config("t", "segment.bytes"), " ", target.config("t", "retention.ms"))
 	if got != "3 5 5000 -1" {
 		t.Errorf("partitions, offset and configs: %s", got)
 	}
@@ -201,7 +201,7 @@ func TestMirrorOffsetsFollowUnlessTheGroupConsumesOnTheTarget(t *testing.T) {
 	_, stop := target.run()
 	offsets := func() (all []int64) {
 		for _, group := range []string{"reset", "deleted", "ahead", "member", "excluded", "beyond", "share"} {
-			all = append(all, target.committed(group, "t"))
+			all = append(all, target.committed(group))
 		}
 		return all
 	}
@@ -314,7 +314,7 @@ func TestMirrorDeleteLeavesNoTopicReadOnlyByAccident(t *testing.T) {
 	source.produce("t", "b")
 	source.commit("g", "t", 0)
 	target.mirrorFrom(source)
-	awaitMirror(t, "the reset", func() bool { return target.committed("g", "t") == 0 })
+	awaitMirror(t, "the reset", func() bool { return target.committed("g") == 0 })
 	target.awaitEnd("t", 2)
 	target.must(mirror.Alter(t.Context(), target.Cluster, "m", func(m *mirrorstate.Mirror) { m.ExcludeTopics = []string{"t"} }))
 	target.awaitStatus("t", "its exclusion", func(d mirrorstate.TopicDescription) bool { return d.Excluded })

@@ -100,7 +100,6 @@ func (s *site) values() (all []string) {
 
 func (s *site) awaitOutput(want ...string) {
 	s.Helper()
-	const topic = "out"
 	s.await("the values "+strings.Join(want, ", "), func() bool { return len(s.values()) >= len(want) })
 	expect(s.T, want, s.values())
 }

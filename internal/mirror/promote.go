@@ -84,11 +84,11 @@ type promoter struct {
 // ends has the end offsets of topics.
 type ends map[string][]int64
 
-func (p *promoter) run(ctx context.Context) (Promotion, error) {
+// prepare returns nil if the topics may be promoted. planned says whether it has compared them with the source.
+func (p *promoter) prepare(ctx context.Context, decided bool) (planned bool, _ error) {
 	selection, _ := p.entry.Mirror.Selection() // it was validated when it was stored
 	topics, err := p.ownTopics(ctx, func(name string) bool { return p.only(name) && (p.Failover || selection.Topic(name)) })
-	decided := p.entry.Mirror.State == mirrorstate.Promoted
-	planned := !p.Failover && (!decided || len(topics) > 0) // the source may have changed since an interruption
+	planned = !p.Failover && (!decided || len(topics) > 0) // the source may have changed since an interruption
 	if err == nil && planned {
 		if err = p.cutOver(ctx); err == nil {
 			topics, err = p.ownTopics(ctx, p.only)
@@ -97,6 +97,12 @@ func (p *promoter) run(ctx context.Context) (Promotion, error) {
 	if err == nil && len(topics) == 0 && !decided {
 		err = p.refuseEmpty(ctx)
 	}
+	return planned, err
+}
+
+func (p *promoter) run(ctx context.Context) (Promotion, error) {
+	decided := p.entry.Mirror.State == mirrorstate.Promoted
+	planned, err := p.prepare(ctx, decided)
 	if err != nil {
 		return Promotion{}, err
 	}

@@ -1,10 +1,8 @@
 package cursor_test
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/weirstream/weir/internal/admin/extension"
 	"github.com/weirstream/weir/internal/logcopy/batch"
+	"github.com/weirstream/weir/internal/logcopy/batch/batchtest"
 	"github.com/weirstream/weir/internal/mirror/cursor"
 	"github.com/weirstream/weir/internal/testing/testkit"
 )
@@ -39,27 +38,11 @@ type entry struct {
 }
 
 func (e *entry) encode() []byte {
-	b := kmsg.RecordBatch{
-		FirstOffset: e.base, PartitionLeaderEpoch: e.epoch, Magic: 2, LastOffsetDelta: int32(e.end - e.base - 1), FirstTimestamp: e.time,
-		MaxTimestamp: e.time, ProducerID: e.producer, NumRecords: int32(len(e.records)),
-	}
+	b := batchtest.Batch{Base: e.base, End: e.end, Epoch: e.epoch, Producer: e.producer, Time: e.time, Marker: e.marker, HasHorizon: !e.horizon.IsZero()}
 	for _, r := range e.records {
-		k := kmsg.Record{OffsetDelta: int32(r.offset - e.base), Key: []byte(r.key)}
-		if r.value != "" {
-			k.Value = []byte(r.value)
-		}
-		k.Length = int32(len(k.AppendTo(nil)) - 1)
-		b.Records = k.AppendTo(b.Records)
+		b.Records = append(b.Records, batchtest.Record{Offset: r.offset, Key: r.key, Value: r.value})
 	}
-	for flag, set := range map[int16]bool{1 << 4: e.producer >= 0, 1 << 5: e.marker, 1 << 6: !e.horizon.IsZero()} {
-		if set {
-			b.Attributes |= flag
-		}
-	}
-	b.Length = int32(49 + len(b.Records))
-	out := b.AppendTo(nil)
-	binary.BigEndian.PutUint32(out[17:], crc32.Checksum(out[21:], crc32.MakeTable(crc32.Castagnoli)))
-	return out
+	return b.Encode()
 }
 
 // world is a source partition, its copy, and the cursor between them.

@@ -1,0 +1,109 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/weirstream/weir/internal/backup/format"
+	"github.com/weirstream/weir/internal/backup/store"
+	"github.com/weirstream/weir/internal/env"
+)
+
+func claimed(t *testing.T, s store.Store) *writer {
+	t.Helper()
+	w := &writer{store: s, log: slog.New(slog.DiscardHandler), clock: env.RealClock(), policy: format.Policy{All: time.Hour}}
+	if err := w.claim(t.Context(), "cluster"); err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+func TestAWriterThatWasOvertakenCannotCommit(t *testing.T) {
+	t.Parallel()
+	for commits := range 3 { // with none, the old writer's next number is taken; with some, that head is deleted again
+		s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+		old, current := claimed(t, s), claimed(t, s)
+		for range commits {
+			if err := current.commit(t.Context(), current.head); err != nil {
+				t.Fatal(err)
+			}
+		}
+		err := old.commit(t.Context(), old.head)
+		if c, _ := ReadCatalog(t.Context(), s); !errors.Is(err, ErrFenced) || c.Writer != 2 {
+			t.Errorf("after %d commits: %v, and the writer is %d", commits, err, c.Writer)
+		}
+		if err := current.commit(t.Context(), current.head); err != nil {
+			t.Errorf("after %d commits, the current writer: %v", commits, err)
+		}
+	}
+}
+
+func TestAClaimDeletesOnlyUnlistedObjectsOfEarlierWriters(t *testing.T) {
+	t.Parallel()
+	s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+	w := claimed(t, s)
+	pack := func(writer, index int64) string {
+		return format.PackID{Generation: 2, Writer: writer, Index: index}.Name()
+	}
+	kept := []string{pack(1, 0), pack(9, 0), "data/notes.txt"}
+	for _, name := range append([]string{pack(1, 1), pack(1, 2) + store.TempSuffix}, kept...) {
+		if err := s.Put(t.Context(), name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h := w.head
+	h.Copies, h.Generations = []format.Copy{{Generation: 2}}, []format.Generation{{ID: 2, Runs: []format.Run{{Writer: 1, Packs: 1}}}}
+	if err := w.commit(t.Context(), h); err != nil {
+		t.Fatal(err)
+	}
+	claimed(t, s)
+	if left, err := s.List(t.Context(), format.DataDir); !slices.Equal(left, kept) {
+		t.Errorf("left: %v, %v", left, err)
+	}
+	if err := (&writer{store: s}).claim(t.Context(), "other"); err == nil {
+		t.Error("another cluster has claimed the backup")
+	}
+}
+
+func TestExpiryKeepsTheLatestPointAndWhatKeptPointsNeed(t *testing.T) {
+	t.Parallel()
+	h, day := format.Head{Copies: []format.Copy{{Generation: 9}}}, time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for i := range int64(8) { // two on each of four days, and a generation for each day
+		h.Points = append(h.Points, format.Summary{Number: i, Time: day.Add(time.Duration(12*i+1) * time.Hour), Generation: i / 2})
+		h.Generations = withGeneration(h.Generations, format.Generation{ID: i / 2})
+	}
+	h.Generations = append(h.Generations, format.Generation{ID: 9})
+	for want, policy := range map[string]format.Policy{
+		"[7] [3 9]":           {},
+		"[5 6 7] [2 3 9]":     {All: 36 * time.Hour},
+		"[2 4 6 7] [1 2 3 9]": {Daily: 72 * time.Hour},
+	} {
+		kept, _, _ := h.Expire(policy, day.Add(96*time.Hour))
+		var points, generations []int64
+		for _, p := range kept.Points {
+			points = append(points, p.Number)
+		}
+		for _, g := range kept.Generations {
+			generations = append(generations, g.ID)
+		}
+		if got := fmt.Sprint(points, generations); got != want {
+			t.Errorf("%+v keeps %s, want %s", policy, got, want)
+		}
+	}
+}
+
+func TestAnObjectOfALaterFormatIsRefusedAndNotTakenForDamaged(t *testing.T) {
+	t.Parallel()
+	s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+	data, _ := format.Encode(map[string]any{"format": format.Version + 1, "points": "changed"})
+	if err := s.Put(t.Context(), format.HeadName(1), data); err != nil {
+		t.Fatal(err)
+	}
+	if err := (&writer{store: s}).claim(t.Context(), "cluster"); !errors.Is(err, format.ErrNewer) {
+		t.Errorf("got %v", err)
+	}
+}
