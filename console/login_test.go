@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/console"
+	"github.com/weirstream/weir/internal/admin/backupstate"
 	"github.com/weirstream/weir/internal/httpapi/login"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/streamsmeta/appreport"
@@ -45,6 +46,7 @@ func TestUsersActWithTheirOwnACLs(t *testing.T) {
 		t.Fatal(err)
 	}
 	storeMirror(t, c.Broker.Properties(testcluster.Admin))
+	storeBackups(t, c.Client, backupstate.Status{Location: "s3://vault"})
 	remote := httptest.NewServer(http.HandlerFunc(whoAmI))
 	defer remote.Close()
 	withPassword := strings.Replace(remote.URL, "//", "//console:secret@", 1)
@@ -96,6 +98,8 @@ func TestUsersActWithTheirOwnACLs(t *testing.T) {
 		{User: admin, Request: "GET /api/mirrors", Status: 200, Has: "kafka1:9092"},
 		{User: "alice", Request: "GET /api/mirrors", Status: 403, Has: "__mirror.state"},
 		{User: "alice", Request: "GET /api/mirrors/main/topics", Status: 403},
+		{User: admin, Request: "GET /api/backups", Status: 200, Has: "s3://vault"},
+		{User: "alice", Request: "GET /api/backups", Status: 403, Has: "__backup.status", Lacks: "vault"},
 		{User: "bob", Request: "GET /api/groups", Status: 200, Has: `{"items":[],"total":0,"problems":[]}`},
 		{User: "bob", Request: "GET /api/groups/billing", Status: 403},
 		{User: "bob", Request: "DELETE /api/groups/billing", Status: 403},

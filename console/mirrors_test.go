@@ -69,18 +69,23 @@ func TestMirrors(t *testing.T) {
 	}}, getView[overview.List[overview.MirrorTopic]](f, "/api/mirrors/main/topics?sort=-lag_records&limit=1").Items)
 }
 
-func TestMirroredTopicNamesItsMirror(t *testing.T) {
+func TestReadOnlyTopicSaysWhoWritesIt(t *testing.T) {
 	t.Parallel()
 	f := newViews(t, testcluster.Start(t))
 	f.create(1, "plain")
-	req, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "orders", 1, 1
-	extension.Attach(&topic.UnknownTags, extension.Origin{
-		State: extension.Mirrored, Mirror: "main", MirrorID: "1", Sources: []extension.Source{{Cluster: "other"}},
-	})
-	req.Topics = append(req.Topics, topic)
+	req := kmsg.NewPtrCreateTopicsRequest()
+	for _, name := range []string{"mirrored", "restored"} {
+		topic := kmsg.NewCreateTopicsRequestTopic()
+		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 1, 1
+		extension.Attach(&topic.UnknownTags, extension.Origin{
+			State: extension.Mirrored, Mirror: "main", MirrorID: "1", Restore: name == "restored", Sources: []extension.Source{{Cluster: "other"}},
+		})
+		req.Topics = append(req.Topics, topic)
+	}
 	_, err := req.RequestWith(t.Context(), f.client)
 	f.must(err)
-	equal(t, "main", getView[overview.Topic](f, "/api/topics/orders").Mirror)
-	equal(t, "", getView[overview.Topic](f, "/api/topics/plain").Mirror)
+	for name, want := range map[string][]any{"mirrored": {"main", false}, "restored": {"", true}, "plain": {"", false}} {
+		topic := getView[overview.Topic](f, "/api/topics/"+name)
+		equal(t, want, []any{topic.Mirror, topic.Restoring})
+	}
 }

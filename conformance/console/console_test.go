@@ -73,7 +73,9 @@ func use(t *testing.T, b *browser.Browser, at *site) {
 		{"repair a connector", session.repairConnector},
 		{"reset a group", session.resetGroup},
 		{"read markup and large numbers", session.readMarkup},
+		{"start the backups", session.startBackups},
 		{"inspect a mirror", session.inspectMirror},
+		{"inspect the backups", session.inspectBackups},
 		{"see every page", session.seePages},
 	} {
 		t.Run(step.name, func(t *testing.T) {

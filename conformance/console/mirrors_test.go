@@ -32,17 +32,22 @@ func (s session) plantMirror() {
 		m.PutTopic(mirrorstate.TopicStatus{Name: "payments", ID: "p", Partitions: []mirrorstate.PartitionStatus{
 			{SourceEnd: 1234, Synced: then}, {Stopped: markup},
 		}})))
-	req, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
-	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "payments", 2, 1
-	extension.Attach(&topic.UnknownTags, extension.Origin{
+	s.plantCopy("payments", extension.Origin{
 		State: extension.Mirrored, Mirror: m.Name, MirrorID: m.ID, Sources: []extension.Source{{Cluster: m.SourceCluster}},
 	})
+}
+
+// plantCopy creates a topic with an origin.
+func (s session) plantCopy(name string, origin extension.Origin) {
+	req, topic := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewCreateTopicsRequestTopic()
+	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 2, 1
+	extension.Attach(&topic.UnknownTags, origin)
 	req.Topics = append(req.Topics, topic)
-	_, err = req.RequestWith(s.t.Context(), s.client)
+	_, err := req.RequestWith(s.t.Context(), s.client)
 	check(s.t, err)
 	rig.Wait(s.t, "the topic", func() bool {
-		found, err := kadm.NewClient(s.client).ListTopics(s.t.Context(), "payments")
-		return err == nil && found.Has("payments")
+		found, err := kadm.NewClient(s.client).ListTopics(s.t.Context(), name)
+		return err == nil && found.Has(name)
 	})
 }
 

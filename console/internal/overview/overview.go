@@ -10,6 +10,7 @@ import (
 
 	"github.com/weirstream/weir/console/internal/access"
 	"github.com/weirstream/weir/console/internal/proxy"
+	"github.com/weirstream/weir/internal/admin/backupstate"
 	"github.com/weirstream/weir/internal/admin/inspect"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/httpapi/rest"
@@ -62,6 +63,7 @@ func (a *API) Routes() []rest.Route {
 		route("GET /api/mirrors", a.listMirrors),
 		route("GET /api/mirrors/{name}", a.showMirror),
 		route("GET /api/mirrors/{name}/topics", a.listMirrorTopics),
+		route("GET /api/backups", a.listBackups),
 		route("GET /api/cluster", a.showCluster),
 		route("GET /api/brokers/{id}/config", listBrokerConfigs),
 		route("GET /api/users", listUsers),
@@ -75,6 +77,7 @@ type views struct {
 	lookahead   inspect.Lookahead // used only while the snapshot loads
 	health      cached[health]
 	mirrors     cached[mirrors]
+	backups     cached[[]backupstate.Status]
 	connectors  cached[[]connector]
 	delays      cached[delays]
 	deadLetters cached[[]deadLetterTopic]

@@ -97,7 +97,9 @@ func (a *API) showTopic(r *http.Request, s *access.Session) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if origin := lineages[name].Origin; origin.ReadOnly() {
+	if origin := lineages[name].Origin; origin.ReadOnly() && origin.Restore {
+		t.Restoring = true
+	} else if origin.ReadOnly() {
 		t.Mirror = origin.Mirror
 	}
 	listed := snap.topic(name)

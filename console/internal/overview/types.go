@@ -66,6 +66,8 @@ type Topic struct {
 	History []Point             `json:"history"` // of the rate
 	// Mirror is the mirror that writes to the topic, which rejects producers until it is promoted.
 	Mirror string `json:"mirror,omitempty"`
+	// Restoring is set while a backup is being restored to the topic, which rejects producers until then.
+	Restoring bool `json:"restoring,omitempty"`
 }
 
 // Reader is a group that reads a topic.

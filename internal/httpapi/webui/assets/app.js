@@ -19,6 +19,7 @@ const allPages = [
   { name: "delays", label: "Delays", service: "delay" },
   { name: "dead-letters", label: "Dead letters", service: "dlq" },
   { name: "mirrors", label: "Mirrors" },
+  { name: "backups", label: "Backups" },
   { name: "cluster", label: "Cluster" },
 ];
 

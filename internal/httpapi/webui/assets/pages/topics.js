@@ -16,7 +16,7 @@ await loadStyle(import.meta.resolve("./topics/topics.css"));
  * @typedef {{partition: number, leader: number, replicas: number[], isr: number[], start_offset: number, end_offset: number}} Partition
  * @typedef {{name: string, state: string, lag: number | null}} Reader
  * @typedef {TopicRow & {id: string, partition_details: Partition[], readers: Reader[], history: {value: number}[],
- *   mirror?: string}} Topic
+ *   mirror?: string, restoring?: boolean}} Topic
  */
 
 /** @param {TopicRow} t */
@@ -135,10 +135,14 @@ function TopicPage({ name, query }) {
       This topic is read-only: the mirror <a href=${href(["mirrors", topic.mirror])}>${topic.mirror}</a> copies it from another cluster.
       It accepts producers once it is promoted.
     <//>`;
+  const restoring = topic.restoring && html`
+    <${Notice}>
+      This topic is read-only while it is being restored from a backup. If that was interrupted, repeat <code>weir backup restore</code>.
+    <//>`;
   // A topic that was created again has another id. The tabs must then drop the records and cursors of the old one.
   return html`
     <${Page} title=${name} parent=${parent} badges=${badges(topic)} summary=${summary} actions=${actions}>
-      ${mirrored}
+      ${mirrored || restoring}
       <${Loaded} poll=${poll}><${Tabs} key=${topic.id} tabs=${tabs} /><//>
     <//>`;
 }

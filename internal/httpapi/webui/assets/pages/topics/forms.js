@@ -125,8 +125,11 @@ function ProduceDialog({ topic, draft: initial, onClose }) {
     <//>`;
 }
 
+/** @param {Topic} topic */
+export const isWritable = (topic) => !topic.mirror && !topic.restoring;
+
 /** @param {{topic: Topic, label: string, primary?: boolean, draft?: Partial<Draft>}} props */
-export const Produce = ({ topic, label, primary, draft }) => !topic.mirror && html`
+export const Produce = ({ topic, label, primary, draft }) => isWritable(topic) && html`
   <${Action} label=${label} primary=${primary}
     dialog=${(/** @type {() => void} */ close) => html`<${ProduceDialog} topic=${topic} draft=${draft} onClose=${close} />`} />`;
 
@@ -160,7 +163,7 @@ function ImportDialog({ topic, onClose }) {
 }
 
 /** @param {{topic: Topic}} props */
-export const Import = ({ topic }) => !topic.mirror && html`
+export const Import = ({ topic }) => isWritable(topic) && html`
   <${Action} label="Import…" dialog=${(/** @type {() => void} */ close) => html`<${ImportDialog} topic=${topic} onClose=${close} />`} />`;
 
 /** @param {{topic: Topic, params: import("../../kit/router.js").Params, page?: import("./read.js").RecordPage}} props */

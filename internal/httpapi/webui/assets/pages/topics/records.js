@@ -4,7 +4,7 @@ import {
   classes, count, href, html, plural, setQuery, shellQuote, time, weirKafkaOn,
 } from "../../kit/index.js";
 import { FieldTools, whereMistake } from "./fields.js";
-import { Export, Import, consumeFlags } from "./forms.js";
+import { Export, Import, consumeFlags, isWritable } from "./forms.js";
 import { filterError, filterParams, useRecords } from "./read.js";
 import { RecordDialog, RecordTable, recordID } from "./record.js";
 
@@ -137,8 +137,8 @@ function Nothing({ topic, query, page }) {
   }
   return html`
     <${Empty} title=${query.partition ? "This partition has no records" : "This topic has no records"}
-      command=${!topic.mirror && `echo ${shellQuote("key:hello")} | ${weirKafkaOn(["produce"], topic.name, "--key", ":")}`}>
-      ${topic.mirror ? "Its mirror has not copied any." : "Produce one, or import a file."}<//>`;
+      command=${isWritable(topic) && `echo ${shellQuote("key:hello")} | ${weirKafkaOn(["produce"], topic.name, "--key", ":")}`}>
+      ${isWritable(topic) ? "Produce one, or import a file." : "None has been copied to it."}<//>`;
 }
 
 /** @param {{query: Query, reading: Reading, page: RecordPage}} props */

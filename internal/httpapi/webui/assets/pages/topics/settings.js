@@ -3,6 +3,7 @@ import {
   Action, ActionDialog, Badge, Empty, Field, Pager, Panel, Search, Table,
   bytes, count, duration, href, html, request, setQuery, url, usePoll, useState, weirKafkaOn,
 } from "../../kit/index.js";
+import { isWritable } from "./forms.js";
 
 /** @typedef {import("../topics.js").Topic} Topic */
 /** @typedef {{name: string, value: string, changed: boolean, sensitive: boolean, read_only: boolean, doc: string}} Config */
@@ -47,7 +48,7 @@ export function Partitions({ topic, query }) {
   ];
   const add = (/** @type {() => void} */ close) => html`<${AddPartitions} topic=${topic} onClose=${close} />`;
   return html`
-    <${Panel} title="Partitions" flush actions=${!topic.mirror && html`<${Action} label="Add partitions…" dialog=${add} />`}>
+    <${Panel} title="Partitions" flush actions=${isWritable(topic) && html`<${Action} label="Add partitions…" dialog=${add} />`}>
       <${Table} label="Partitions" columns=${columns} rows=${topic.partition_details.slice(offset, offset + limit)} />
       <${Pager} offset=${offset} limit=${limit} total=${topic.partition_details.length}
         onChange=${(/** @type {number} */ n) => setQuery({ offset: n || null })} />
