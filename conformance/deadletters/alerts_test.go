@@ -23,7 +23,7 @@ import (
 
 // TestAlerts runs Prometheus against a broker, a connect worker and a dead letter server, and causes every condition
 // that has an alert rule. Each rule must fire, and each dashboard panel must have data. The rules are unchanged
-// except that their "for" durations are removed. TestMirrorAlerts has the rules whose conditions take minutes to arise.
+// except that their "for" durations are removed. TestSlowAlerts has the rules whose conditions take minutes to arise.
 func TestAlerts(t *testing.T) {
 	prometheus, promtool := lookPath(t, "prometheus"), lookPath(t, "promtool")
 	dir := t.TempDir()
@@ -39,8 +39,8 @@ func TestAlerts(t *testing.T) {
 
 	admin, worker, promAddr := rig.FreeAddr(t), rig.FreeAddr(t), rig.FreeAddr(t)
 	fx := newFixture(t, "--admin", admin)
-	targets := []string{admin, fx.causeAlerts(dir, worker), worker, expiringCertificate(t, dir), fx.failingMirror()}
-	rules = regexp.MustCompile(`- alert: Mirror(IsStale|Lags|HasNoRunner)`).ReplaceAll(rules, nil)
+	targets := []string{admin, fx.causeAlerts(dir, worker), worker, expiringCertificate(t, dir), fx.failingMirror(), fx.failingBackup()}
+	rules = regexp.MustCompile(`- alert: (Mirror(IsStale|Lags|HasNoRunner)|Backup(IsStale|HasNoProcess))`).ReplaceAll(rules, nil)
 	if full := fullDisk(t); full != "" {
 		targets = append(targets, full)
 	} else {
@@ -81,8 +81,31 @@ func TestAlerts(t *testing.T) {
 		}
 	}
 	checkPanels(t, promAddr)
+	if text := get(t, "http://"+promAddr+"/api/v1/query?query=weir_backup_last_point_age_seconds-weir_backup_interval_seconds", nil); !strings.Contains(text, `"location"`) {
+		t.Errorf("BackupIsStale needs the age and the interval with the same labels: %s", text)
+	}
 	if text := get(t, "http://"+promAddr+"/api/v1/query?query=weir_mirror_paused==0", nil); !strings.Contains(text, `"mirror":"main"`) {
 		t.Errorf("MirrorHasNoRunner needs weir_mirror_paused from a mirror that is not paused: %s", text)
+	}
+}
+
+// TestSlowAlerts gives the unchanged rules the series in testdata, in simulated time.
+func TestSlowAlerts(t *testing.T) {
+	promtool, dir := lookPath(t, "promtool"), t.TempDir()
+	rules, err := exec.Command(rig.Binary(), "alerts").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, filepath.Join(dir, "weir.rules.yml"), string(rules))
+	for _, name := range []string{"mirror_alerts.yml", "backup_alerts.yml"} {
+		cases, err := os.ReadFile(filepath.Join("testdata", name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		write(t, filepath.Join(dir, name), string(cases))
+		if out, err := exec.Command(promtool, "test", "rules", filepath.Join(dir, name)).CombinedOutput(); err != nil {
+			t.Errorf("%s: %v: %s", name, err, out)
+		}
 	}
 }
 

@@ -1,33 +1,12 @@
 package deadletters
 
 import (
-	"os"
 	"os/exec"
-	"path/filepath"
-	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/conformance/rig"
 )
-
-// TestMirrorAlerts gives the unchanged rules the series of testdata/mirror_alerts.yml, in simulated time.
-func TestMirrorAlerts(t *testing.T) {
-	promtool, dir := lookPath(t, "promtool"), t.TempDir()
-	rules, err := exec.Command(rig.Binary(), "alerts").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cases, err := os.ReadFile("testdata/mirror_alerts.yml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	write(t, filepath.Join(dir, "weir.rules.yml"), string(rules))
-	write(t, filepath.Join(dir, "cases.yml"), string(cases))
-	if out, err := exec.Command(promtool, "test", "rules", filepath.Join(dir, "cases.yml")).CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
-	}
-}
 
 // failingMirror runs a mirror that cannot copy orders, which has records here, and whose other topic is deleted on the source.
 // It returns the address of the runner's metrics.

@@ -1,5 +1,5 @@
 # Prometheus alert rules. Prometheus must scrape /metrics on the brokers (weir.admin.listener), on weir dlq serve,
-# on the Connect workers and on weir mirror run.
+# on the Connect workers, on weir mirror run and on weir backup run.
 groups:
   - name: weir-dead-letters
     rules:
@@ -73,6 +73,36 @@ groups:
         annotations:
           summary: 'The runner of mirror {{ $labels.mirror }} is down, and no other has taken over'
           description: 'Start weir mirror run, or a broker with --mirror.'
+  - name: weir-backups
+    rules:
+      - alert: BackupIsStale
+        expr: weir_backup_last_point_age_seconds > 2 * weir_backup_interval_seconds + 60
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The backup at {{ $labels.location }} has taken no point for {{ $value | humanizeDuration }}'
+          description: 'A restore would lose that much. Unless it is still making its first copy, check its log and its --rate.'
+      - alert: BackupFails
+        expr: weir_backup_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The backup at {{ $labels.location }} cannot take a point'
+          description: 'It keeps retrying. Its log and the console have the error.'
+      - alert: BackupMissesOffsets
+        expr: weir_backup_missing_offsets > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'The backup at {{ $labels.location }} lacks {{ $value }} offsets that the cluster deleted before they were copied'
+          description: 'Find the partitions with: weir backup list {{ $labels.location }}'
+      # The instance is left out, because the process may come back on another machine.
+      - alert: BackupHasNoProcess
+        expr: max by (job, location) (max_over_time(weir_backup_interval_seconds[1d])) unless on (job, location) weir_backup_interval_seconds
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The process of the backup at {{ $labels.location }} is down'
+          description: 'Start weir backup run again, with the same flags. If the backup was retired, silence this alert for a day.'
   - name: weir
     rules:
       - alert: ConsumerGroupLags
