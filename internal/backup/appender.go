@@ -27,7 +27,7 @@ type appender struct {
 
 // restoredLog is a partition that is being restored.
 type restoredLog struct {
-	source *source
+	source        *source
 	logcopy.Write // End is where the log ends
 	name          string
 	leader        int32

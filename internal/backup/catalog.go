@@ -83,6 +83,7 @@ func (c *Catalog) rebuild(ctx context.Context, number int64, cause error) error 
 			return err
 		}
 		c.Backup, c.Cluster, c.Number, c.Points = p.Backup, p.Cluster, max(c.Number, p.Summary.Number), append(c.Points, p.Summary)
+		c.Policy = p.Policy
 		c.Generations = withGeneration(c.Generations, union(c.Generations, p.Data))
 	}
 	if c.Number == 0 {

@@ -48,6 +48,7 @@ type partition struct {
 
 	err      error
 	failures int
+	restarts int // since its chain has last caught up
 	retryAt  time.Time
 }
 
@@ -136,6 +137,17 @@ func (c *copier) lagging(since time.Time) (partitions int, err error) {
 		}
 	}
 	return partitions, err
+}
+
+// watch prepares the chains for a cut.
+func (c *copier) watch() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range c.topics {
+		for _, p := range t.partitions {
+			p.Watch()
+		}
+	}
 }
 
 // checkpoint is the state of a copier once its uploads have finished.

@@ -24,11 +24,11 @@ import (
 // ends come after the group offsets, so they include the results of all that the groups have consumed, and the starts come first,
 // so they include all that the groups have not.
 type cut struct {
-	view      *view
-	began, at time.Time // at is when the last offset was read
-	bounds    map[logcopy.TopicPartition]bounds
-	groups    map[string]*logcopy.Group
-	held      time.Duration
+	view   *view
+	at     time.Time // when the last offset was read
+	bounds map[logcopy.TopicPartition]bounds
+	groups map[string]*logcopy.Group
+	held   time.Duration
 
 	shareConfigs map[string]map[string]string // by group
 }
@@ -41,7 +41,7 @@ var ErrCannotHold = errors.New("commits cannot be held for a consistent point")
 func (r *Runner) takeCut(ctx context.Context, v *view) (*cut, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	c := &cut{view: v, began: r.clock.Now(), bounds: map[logcopy.TopicPartition]bounds{}}
+	c := &cut{view: v, bounds: map[logcopy.TopicPartition]bounds{}}
 	if err := r.readBounds(ctx, c, func(b *bounds, l *logcopy.Bounds) { b.start = l.Start }); err != nil { // it also finds a dead leader before the hold
 		return nil, err
 	}
@@ -112,6 +112,11 @@ func (r *Runner) readGroups(ctx context.Context) (map[string]*logcopy.Group, err
 	if err != nil {
 		return nil, err
 	}
+	for i := 0; r.last != nil && i < len(r.last.Groups); i++ { // Apache Kafka does not list those whose coordinator has no leader
+		if g := r.last.Groups[i]; groups[g.Name] == nil && !g.Share {
+			groups[g.Name] = new(logcopy.Group)
+		}
+	}
 	logcopy.ReadOffsets(ctx, r.cl, groups)
 	for name, g := range groups {
 		if errors.Is(g.Err, kerr.GroupAuthorizationFailed) {
@@ -128,10 +133,11 @@ func (r *Runner) holding(ctx context.Context, brokers []int32, read func(context
 	id, began := rand.Text(), r.clock.Now()
 	limited, cancel := context.WithTimeout(ctx, extension.MaxHold)
 	defer cancel()
-	committing, err := r.askBrokers(limited, brokers, extension.Hold{ID: id, Action: extension.BeginHold})
-	for err == nil && committing > 0 {
-		env.Sleep(limited, r.clock, time.Millisecond)
-		committing, err = r.askBrokers(limited, brokers, extension.Hold{ID: id, Action: extension.CheckHold})
+	_, err := r.askBrokers(limited, brokers, extension.Hold{ID: id, Action: extension.BeginHold}) // its counts may be from before another broker's hold
+	for committing := 1; err == nil && committing > 0; {
+		if committing, err = r.askBrokers(limited, brokers, extension.Hold{ID: id, Action: extension.CheckHold}); committing > 0 {
+			env.Sleep(limited, r.clock, time.Millisecond)
+		}
 	}
 	if err == nil {
 		err = read(limited)
@@ -153,19 +159,16 @@ func (r *Runner) askBrokers(ctx context.Context, brokers []int32, h extension.Ho
 		calls.Go(func() { statuses[i], errs[i] = r.askBroker(ctx, broker, h) })
 	}
 	calls.Wait()
-	covered, partitions := map[int32]bool{}, 0
+	var parts []extension.Coverage
 	for i, s := range statuses {
-		switch committing, partitions = committing+s.Committing, max(partitions, s.Partitions); {
+		switch committing, parts = committing+s.Committing, append(parts, s.Coverage); {
 		case errs[i] != nil:
 			return 0, fmt.Errorf("broker %d: %w", brokers[i], errs[i])
 		case !s.Held:
 			return 0, fmt.Errorf("broker %d has ended the hold of commits, or holds them for another backup", brokers[i])
 		}
-		for _, p := range s.Covered {
-			covered[p] = true
-		}
 	}
-	if len(covered) < partitions {
+	if !extension.Complete(parts) {
 		return 0, errors.New("a transaction coordinator is moving, or has no leader")
 	}
 	return committing, nil

@@ -199,10 +199,17 @@ func (c *copier) read(ctx context.Context, p *partition, f chain.Fetched, err er
 		c.close(p, err)
 		return
 	case p.ID == 0:
+		p.restarts++
 		p.open, p.version = false, p.version+1
+		p.retryAt = c.clock.Now().Add(env.Backoff{Min: time.Millisecond, Max: 10 * time.Minute}.Delay(p.restarts)) // each read takes space in the store
 		c.noteRestart(p, caughtUp)
 	case p.Next > from:
 		c.packer.add(ctx, p.ID, from, p.Next, batches)
 	}
-	p.err, p.failures = nil, 0
+	if p.CaughtUp {
+		p.restarts = 0
+	}
+	if p.err, p.failures = nil, 0; p.restarts > 3 {
+		p.err = errors.New("it is compacted faster than it can be read; raise its delete.retention.ms")
+	}
 }

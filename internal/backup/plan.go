@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/weirstream/weir/internal/admin/extension"
+	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/backup/format"
 	"github.com/weirstream/weir/internal/kafka"
 	"github.com/weirstream/weir/internal/logcopy"
@@ -24,11 +25,12 @@ import (
 // RestoreOptions select what is restored.
 type RestoreOptions struct {
 	Choice
-	Whole    bool // restore the ACLs and quotas too
-	Selects  func(topic string) bool
-	Rename   map[string]string // new names by old ones; such topics get no group offsets
-	Configs  map[string]string // overrides for all topics
-	Replicas int16             // 0 for what each topic had, as far as there are brokers
+	Whole       bool // restore the ACLs and quotas too
+	Selects     func(topic string) bool
+	Rename      map[string]string // new names by old ones; such topics get no group offsets
+	Configs     map[string]string // overrides for all topics
+	AllowExpiry bool              // restore chosen topics even if their retention would delete their records at once
+	Replicas    int16             // 0 for what each topic had, as far as there are brokers
 }
 
 // Action is what a restore does about a topic.
@@ -125,28 +127,65 @@ func (r *Restore) plan(ctx context.Context) error {
 	return r.planRest(ctx)
 }
 
-// choosePoint reads the point, and returns its selected topics. Without a choice, it takes the point of an interrupted restore, since a
-// running backup has newer ones by now. Otherwise it takes the latest that has any of the topics, as for one that was deleted.
+// choosePoint reads the point, and returns its selected topics.
 func (r *Restore) choosePoint(ctx context.Context, m logcopy.Metadata) ([]format.Topic, error) {
 	choice := r.Choice
-	if choice == (Choice{}) {
+	if choice == (Choice{}) { // a running backup has newer points than that of an interrupted restore
 		choice.Number = r.interrupted(m)
 	}
-	last, err := r.catalog.Find(choice)
-	for i := last; err == nil && i >= 0; i-- {
-		if r.point, err = r.catalog.Read(ctx, r.catalog.Points[i]); err != nil {
-			break
-		}
-		r.Point = r.point.Summary
-		topics := slices.DeleteFunc(slices.Clone(r.point.Topics), func(t format.Topic) bool { return !r.Selects(t.Name) })
-		switch {
-		case len(topics) > 0 || r.Whole:
-			return topics, r.checkRenames(topics)
-		case choice != (Choice{}):
-			return nil, fmt.Errorf("point %d of %s has none of these topics", r.Point.Number, TimeText(r.Point.Time))
+	at, err := r.catalog.Find(choice)
+	if err != nil && choice != r.Choice {
+		return nil, fmt.Errorf("point %d of an unfinished restore has expired; delete that restore's read-only topics, and repeat the command", choice.Number)
+	}
+	topics, err := r.readPoint(ctx, at, err)
+	if err == nil && choice == (Choice{}) && !r.Whole {
+		if at, err = r.beforeDeletion(at, topics); err != nil || r.catalog.Points[at].Number != r.Point.Number {
+			topics, err = r.readPoint(ctx, at, err)
 		}
 	}
-	return nil, cmp.Or(err, errors.New("no point has any of these topics; --topics takes regular expressions for whole names"))
+	if err == nil && len(topics) == 0 && !r.Whole {
+		err = fmt.Errorf("point %d has none of these topics; --topics takes regular expressions for whole names", r.Point.Number)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return topics, r.checkRenames(topics)
+}
+
+// readPoint reads a point, unless the search for it has failed with err.
+func (r *Restore) readPoint(ctx context.Context, at int, err error) ([]format.Topic, error) {
+	if err == nil {
+		r.point, err = r.catalog.Read(ctx, r.catalog.Points[at])
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.Point = r.point.Summary
+	return slices.DeleteFunc(slices.Clone(r.point.Topics), func(t format.Topic) bool { return !r.Selects(t.Name) }), nil
+}
+
+// beforeDeletion returns the last point before the selected topics were deleted, or the latest, which has the given ones, if none
+// was. It does not guess if they disagree, as when a producer has created a deleted topic again.
+func (r *Restore) beforeDeletion(latest int, present []format.Topic) (int, error) {
+	lastPoints := map[string]int64{}
+	for _, e := range r.catalog.Ended {
+		if r.Selects(e.Topic) {
+			lastPoints[e.Topic] = e.Point
+		}
+	}
+	if len(lastPoints) == 0 {
+		return latest, nil
+	}
+	first, at := slices.Min(slices.Collect(maps.Values(lastPoints))), 0
+	for at+1 < len(r.catalog.Points) && r.catalog.Points[at+1].Number <= first {
+		at++
+	}
+	if len(present) == 0 && first == slices.Max(slices.Collect(maps.Values(lastPoints))) {
+		return at, nil
+	}
+	names := slices.Sorted(maps.Keys(lastPoints))
+	return 0, fmt.Errorf("topic %s was deleted, and later points have some of these topics; add --point %d for the state before, or --at now for the latest",
+		names[slices.IndexFunc(names, func(name string) bool { return lastPoints[name] == first })], r.catalog.Points[at].Number)
 }
 
 // interrupted returns the point of an unfinished restore of the selected topics, or 0.
@@ -166,8 +205,8 @@ func (r *Restore) checkRenames(topics []format.Topic) error {
 	taken := map[string]bool{}
 	for _, t := range topics {
 		name := cmp.Or(r.Rename[t.Name], t.Name)
-		if taken[name] {
-			return fmt.Errorf("two topics would get the name %s", name)
+		if taken[name] || mirrorstate.DescribesCluster(name) {
+			return fmt.Errorf("the name %s is reserved, or two topics would get it", name)
 		}
 		taken[name] = true
 	}
@@ -212,7 +251,9 @@ func (r *Restore) planTopic(ctx context.Context, t format.Topic, m logcopy.Metad
 func (r *Restore) checkEmpty(ctx context.Context, p PlannedTopic, existing *logcopy.Topic) error {
 	ends, err := kafka.Check(kadm.NewClient(r.cl).ListEndOffsets(ctx, p.Name))
 	for _, end := range ends[p.Name] {
-		if end.Offset > 0 {
+		if number, ours := strings.CutPrefix(existing.Origin.MirrorID, r.catalog.Backup+"-"); ours && end.Offset > 0 {
+			return fmt.Errorf("topic %s has records, and is never overwritten; it was restored from point %s, and --point %[2]s would finish that restore", p.Name, number)
+		} else if end.Offset > 0 {
 			return fmt.Errorf("topic %s has records, and is never overwritten", p.Name)
 		}
 	}
@@ -231,18 +272,11 @@ func (r *Restore) planRest(ctx context.Context) error {
 	if !r.Point.Consistent {
 		r.Warnings = append(r.Warnings, "commits were not held for this point, so a transaction of that moment may be restored in part")
 	}
-	age := time.Since(r.Point.Time)
-	for _, t := range r.Topics {
-		configs := r.configsOf(t.stored)
-		ms, _ := strconv.ParseInt(cmp.Or(configs["retention.ms"], t.stored.Defaults["retention.ms"], "-1"), 10, 64)
-		deletes := strings.Contains(cmp.Or(configs["cleanup.policy"], t.stored.Defaults["cleanup.policy"]), "delete")
-		if deletes && ms >= 0 && ms/2 < age.Milliseconds() && t.Offsets > 0 && t.Action != Done {
-			r.Warnings = append(r.Warnings, fmt.Sprintf("the retention of topic %s, %v, will soon delete many or all of its restored records; to keep them, add "+
-				"-c retention.ms=-1", t.Name, time.Duration(ms)*time.Millisecond))
-		}
+	if err := cmp.Or(r.checkSettings(ctx), r.checkRetention()); err != nil || !r.Whole {
+		return err
 	}
-	if !r.Whole {
-		return nil
+	if err := r.checkIdle(ctx); err != nil {
+		return err
 	}
 	r.ACLs, r.Quotas, r.Notes = len(r.point.ACLs), len(r.point.Quotas), r.point.Notes
 	if r.ACLs == 0 {
@@ -252,6 +286,63 @@ func (r *Restore) planRest(ctx context.Context) error {
 	if errors.Is(err, kerr.SecurityDisabled) {
 		r.Warnings = append(r.Warnings, fmt.Sprintf("the cluster has no authorizer, so the point's %d ACLs are not restored, and any client can read the topics", r.ACLs))
 		r.ACLs, err = 0, nil
+	}
+	return err
+}
+
+// checkSettings has the cluster check the user's configs and replication factor, before any topic exists.
+func (r *Restore) checkSettings(ctx context.Context) error {
+	at := slices.IndexFunc(r.Topics, func(t PlannedTopic) bool { return t.Action == Create })
+	if at < 0 {
+		return nil
+	}
+	configs := map[string]*string{}
+	for key, value := range r.Configs {
+		configs[key] = &value
+	}
+	t := r.Topics[at]
+	results, err := kadm.NewClient(r.cl).ValidateCreateTopics(ctx, 1, t.Replicas, configs, t.Name)
+	if err = kafka.WithMessage(cmp.Or(err, results[t.Name].Err), results[t.Name].ErrMessage); err != nil {
+		return fmt.Errorf("topic %s cannot be created: %w", t.Name, err)
+	}
+	return nil
+}
+
+// checkRetention warns of topics that would soon lose their restored records. It refuses a chosen topic that would lose all at once.
+func (r *Restore) checkRetention() error {
+	age := time.Since(r.Point.Time).Milliseconds()
+	for _, t := range r.Topics {
+		configs := r.configsOf(t.stored)
+		ms, err := strconv.ParseInt(cmp.Or(configs["retention.ms"], t.stored.Defaults["retention.ms"]), 10, 64)
+		deletes := strings.Contains(cmp.Or(configs["cleanup.policy"], t.stored.Defaults["cleanup.policy"]), "delete")
+		switch retention := time.Duration(ms) * time.Millisecond; {
+		case t.Action == Done && len(r.Configs) > 0:
+			r.Warnings = append(r.Warnings, fmt.Sprintf("topic %s is restored already, so its configs stay; delete it to restore it again", t.Name))
+		case t.Action == Done || !deletes || err != nil || ms < 0 || ms/2 >= age || t.Offsets == 0:
+		case ms < age && !r.Whole && !r.AllowExpiry:
+			return fmt.Errorf("the retention of topic %s, %v, would delete its restored records at once; add -c retention.ms=-1, or --allow-expiry", t.Name, retention)
+		default:
+			r.Warnings = append(r.Warnings, fmt.Sprintf("the retention of topic %s, %v, will soon delete many or all of its restored records; to keep "+
+				"them, restore it with -c retention.ms=-1", t.Name, retention))
+		}
+	}
+	return nil
+}
+
+// checkIdle refuses to restore a whole cluster under running clients. A Connect worker would start the restored connectors before
+// their offsets are there, and they would write everything again.
+func (r *Restore) checkIdle(ctx context.Context) error {
+	if !slices.ContainsFunc(r.Topics, func(t PlannedTopic) bool { return t.Action != Done }) {
+		return nil
+	}
+	var groups map[string]*logcopy.Group
+	err := r.retry(ctx, func(ctx context.Context) (err error) {
+		groups, err = logcopy.ListGroups(ctx, r.cl)
+		return err
+	})
+	active := slices.DeleteFunc(slices.Sorted(maps.Keys(groups)), func(name string) bool { return !groups[name].Active || name == mirrorstate.RunnerGroup })
+	if len(active) > 0 {
+		return fmt.Errorf("the cluster is in use by the groups %s; stop those applications and services first, or restore single topics with --topics", strings.Join(active, ", "))
 	}
 	return err
 }

@@ -33,7 +33,7 @@ func (c *copier) describe(cut *cut) (*format.Point, error) {
 		t := describeTopic(source, cut.view.configs[name])
 		for i := range source.Leaders {
 			p, b := copied.partitions[i], cut.bounds[logcopy.TopicPartition{Topic: name, Index: int32(i)}]
-			if !p.SyncedSince(cut.at) || b.start > b.end || !p.Covers(b.start, b.end, cut.began) {
+			if !p.SyncedSince(cut.at) || b.start > b.end || !p.Covers(b.start, b.end) {
 				return nil, fmt.Errorf("partition %s-%d was compacted, purged or truncated before it was copied", name, i)
 			}
 			deleted, _ := p.Garbage()
@@ -100,7 +100,7 @@ func (r *Runner) readSecurity(ctx context.Context) (s security, _ error) {
 		}
 	}
 	acls, err := kafka.DescribeACLs(ctx, r.cl)
-	note("ACLs", "Describe", err)
+	note("ACLs, and the groups and topics that it may not describe,", "Describe", err)
 	s.acls = slices.SortedFunc(maps.Keys(acls), func(a, b kafka.ACL) int {
 		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Resource, b.Resource), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Operation, b.Operation))
 	})

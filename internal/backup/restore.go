@@ -226,16 +226,21 @@ func (r *Restore) setOffsets(ctx context.Context) error {
 			err = logcopy.SetShareConfigs(ctx, r.cl, g.Name, g.Configs)
 		}
 		if errors.Is(err, kafka.ErrHasMembers) {
-			active, err = append(active, g.Name), nil
+			active, err = append(active, fmt.Sprintf("group %s has members, so its offsets were not restored; weir group reset can set them: %s", g.Name, offsetsText(g))), nil
 		} else if err != nil {
 			return fmt.Errorf("commit the offsets of group %s: %w", g.Name, err)
 		}
 	}
-	if len(active) > 0 {
-		r.Groups -= len(active)
-		r.Warnings = append(r.Warnings, "these groups have members, so their offsets were not restored; see weir group reset: "+strings.Join(active, ", "))
-	}
+	r.Groups, r.Warnings = r.Groups-len(active), append(r.Warnings, active...)
 	return err
+}
+
+func offsetsText(g format.Group) string {
+	texts := make([]string, len(g.Offsets))
+	for i, o := range g.Offsets {
+		texts[i] = fmt.Sprintf("%s-%d at %d", o.Topic, o.Partition, o.Offset)
+	}
+	return strings.Join(texts, ", ")
 }
 
 // open opens the topics to producers. They agree with the old ones only up to the first transaction that was open at the point,

@@ -34,7 +34,9 @@ type Options struct {
 	Store    store.Store
 	Selects  func(topic string) bool // nil for all
 	Interval time.Duration           // between points; 0 takes one point and returns
-	Policy   format.Policy
+	// Keep and KeepDaily change the policy that the backup has stored, unless they are nil.
+	Keep, KeepDaily *time.Duration
+	Full            bool // start with a new generation
 	// FullInterval is the age at which a generation is replaced, however little of it is garbage. It is 0 for none.
 	FullInterval time.Duration
 	Rate         int64 // bytes per second from the cluster; 0 for no limit
@@ -52,16 +54,19 @@ type Runner struct {
 	cl          *kgo.Client
 	writer      *writer
 	limiter     logcopy.Limiter
+	partial     bool // Selects was given
 	holds       bool
 	trimsItself func(topic string) bool
 	fail        context.CancelCauseFunc
 	refresh     chan struct{} // wakes followView
 	report      chan struct{} // wakes publishStatus
 	ready       chan struct{}
-	bytes       atomic.Int64 // fetched
-	committed   time.Time    // when the last head was
-	added       int64        // bytes of packs since the last point
-	hasPoint    bool         // this process has taken one
+	bytes       atomic.Int64  // fetched
+	committed   time.Time     // when the last head was
+	added       int64         // bytes of packs since the last point
+	last        *format.Point // the latest point, if it can be read
+	checked     time.Time     // when the packs were last listed
+	hasPoint    bool          // this process has taken one
 
 	viewing sync.Mutex // guards view; the point loop also holds it to change copiers
 	view    *view
@@ -80,11 +85,11 @@ func NewRunner(o Options) *Runner {
 		Options: o, log: cmp.Or(o.Cluster.Logger, slog.Default()), clock: env.RealClock(), limiter: logcopy.Limiter{Rate: o.Rate},
 		refresh: make(chan struct{}, 1), report: make(chan struct{}, 1), ready: make(chan struct{}), started: time.Now(),
 	}
-	if r.Selects == nil {
+	if r.partial = r.Selects != nil; !r.partial {
 		r.Selects = func(string) bool { return true }
 	}
 	r.trimsItself, _ = mirrorstate.Matcher(logcopy.SelfTrimmingTopics()) // they are valid
-	r.writer = &writer{store: o.Store, policy: o.Policy, log: r.log, clock: r.clock}
+	r.writer = newWriter(o.Store, r.log)
 	return r
 }
 
@@ -136,22 +141,38 @@ func (r *Runner) start(ctx context.Context) error {
 	}
 	r.holds = r.holds && !r.NoHold
 	r.writer.patience = 5 * time.Second // a wrong path or password is reported at once
-	if err := r.writer.claim(ctx, m.Cluster); err != nil {
+	if err := r.writer.claim(ctx, m.Cluster, r.Keep, r.KeepDaily); err != nil {
 		return err
 	}
 	if r.writer.patience, r.committed = 0, r.clock.Now(); r.Interval == 0 {
 		r.writer.patience = commandTimeout
 	}
+	return r.resume(ctx)
+}
+
+// resume continues the generations of the last head, unless they lack packs.
+func (r *Runner) resume(ctx context.Context) error {
 	head, _ := r.writer.current()
-	for _, state := range head.Copies {
-		if at := slices.IndexFunc(head.Generations, func(g format.Generation) bool { return g.ID == state.Generation }); at >= 0 {
-			err = errors.Join(err, r.addCopier(ctx, state, head.Generations[at]))
+	if n := len(head.Points); n > 0 {
+		if last, err := (&Catalog{Head: head, store: r.Store}).Read(ctx, head.Points[n-1]); err == nil {
+			r.last = last
 		}
 	}
-	if len(r.copiers) == 0 {
+	for _, state := range head.Copies {
+		at := slices.IndexFunc(head.Generations, func(g format.Generation) bool { return g.ID == state.Generation })
+		if at < 0 || r.Full {
+			continue
+		}
+		if missing := r.writer.firstMissingPack(ctx, head.Generations[at]); missing != "" {
+			r.log.Error("an object is missing, so earlier points are damaged, and the cluster is copied anew", slog.String("object", missing))
+		} else if err := r.addCopier(ctx, state, head.Generations[at]); err != nil {
+			return err
+		}
+	}
+	if r.checked = r.clock.Now(); len(r.copiers) == 0 {
 		return r.startGeneration(ctx)
 	}
-	return err
+	return nil
 }
 
 func (r *Runner) startGeneration(ctx context.Context) error {
@@ -234,6 +255,7 @@ func (r *Runner) takePoint(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.watch()
 	cut, err := r.takeCut(ctx, v)
 	if err == nil {
 		err = r.awaitSync(ctx, c, cut.at)
@@ -246,6 +268,9 @@ func (r *Runner) takePoint(ctx context.Context) error {
 		return err
 	}
 	point.ACLs, point.Quotas, point.Notes = s.acls, s.quotas, s.notes
+	if r.partial {
+		point.Notes = append(point.Notes, "only the topics that were selected are copied")
+	}
 	return r.commitPoint(ctx, c, point, cut.held)
 }
 
@@ -276,72 +301,4 @@ func (r *Runner) awaitSync(ctx context.Context, c *copier, since time.Time) erro
 		}
 	}
 	return context.Cause(ctx)
-}
-
-// commitPoint commits a point of a copier, which replaces any older one, and starts a new generation if that is due.
-func (r *Runner) commitPoint(ctx context.Context, c *copier, point *format.Point, held time.Duration) error {
-	kept := r.copiers[slices.Index(r.copiers, c):]
-	if err := r.commit(ctx, kept, point); err != nil {
-		return err
-	}
-	retired := r.copiers[:len(r.copiers)-len(kept)]
-	r.viewing.Lock()
-	r.copiers = kept
-	r.viewing.Unlock()
-	for _, c := range retired {
-		c.stop()
-	}
-	r.mu.Lock()
-	r.held, r.failure = held, nil
-	r.mu.Unlock()
-	if env.Notify(r.report); r.OnPoint != nil {
-		r.OnPoint(point)
-	}
-	u := c.usage()
-	old := r.FullInterval > 0 && r.clock.Now().Sub(c.began) >= r.FullInterval && u.deleted+u.compacted > 0
-	if len(kept) > 1 || len(retired) > 0 || !old && !u.wantsFullCopy() {
-		return nil
-	}
-	r.log.Info("starting a new full copy, so that the old one can expire", slog.Int64("live_bytes", u.live), slog.Int64("garbage_bytes", u.deleted+u.compacted))
-	return r.startGeneration(ctx)
-}
-
-// commit writes the packs of the copiers, then the point of the first if there is one, and then the head.
-func (r *Runner) commit(ctx context.Context, copiers []*copier, point *format.Point) error {
-	const maxMissing = 10_000
-	head, _ := r.writer.current()
-	before := head.Bytes()
-	head.Copies = nil
-	for i, c := range copiers {
-		state := c.checkpoint()
-		if err := awaitUploads(ctx, state.uploads...); err != nil {
-			return err
-		}
-		head.Copies, head.Generations = append(head.Copies, state.copy), withGeneration(head.Generations, state.generation)
-		if i == 0 { // the other misses nothing that this one has
-			head.Missing = slices.Concat(head.Missing[max(0, len(head.Missing)-maxMissing):], state.missing)
-		}
-		if i == 0 && point != nil {
-			point.Data = state.generation
-		}
-	}
-	if r.added += head.Bytes() - before; point != nil {
-		point.Backup, point.Cluster = head.Backup, head.Cluster
-		point.Summary.Number, point.Summary.Writer, point.Summary.Added, r.added = head.Number+1, head.Writer, r.added, 0
-		data, err := format.Encode(point)
-		if err == nil {
-			err = r.writer.put(ctx, point.Summary.Name(), data)
-		}
-		if err != nil {
-			r.fail(err)
-			return err
-		}
-		head.Points, r.hasPoint = append(slices.Clone(head.Points), point.Summary), true
-	}
-	if err := r.writer.commit(ctx, head); err != nil {
-		r.fail(err) // the head may have been written, so its number cannot be used for another
-		return err
-	}
-	r.committed = r.clock.Now()
-	return nil
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/weirstream/weir/internal/backup/format"
@@ -23,23 +25,29 @@ var ErrFenced = errors.New("another process has taken over the backup")
 // A fenced writer can do no harm, even if it has not noticed yet. Its packs and points have its own number in their names, and no
 // head lists them. And it deletes only what its last head has no use for, which no later head can have either.
 type writer struct {
-	store  store.Store
-	policy format.Policy
-	log    *slog.Logger
-	clock  env.Clock
-	nonce  string
+	store store.Store
+	log   *slog.Logger
+	clock env.Clock
+	nonce string
 	// patience limits how long a write is retried. It is 0 for no limit.
 	patience time.Duration
 
 	mu      sync.Mutex
 	head    format.Head // the last one that was committed
 	failing map[string]error
-	freed   time.Time
+	freed   format.Summary // the latest point that freeSpace has deleted
 }
 
-// claim makes this process the writer of the backup of a cluster, and creates the backup if there is none.
-func (w *writer) claim(ctx context.Context, cluster string) error {
-	w.nonce, w.failing = rand.Text(), map[string]error{}
+func newWriter(s store.Store, log *slog.Logger) *writer {
+	return &writer{store: s, log: log, clock: env.RealClock(), nonce: rand.Text(), failing: map[string]error{}}
+}
+
+// defaultKeep is how long a new backup keeps its points.
+const defaultKeep = 7 * 24 * time.Hour
+
+// claim makes this process the writer of the backup of a cluster, and creates the backup if there is none. The policy stays as it
+// is, but for the durations that are not nil: a point that someone takes by hand must not expire those of the last months.
+func (w *writer) claim(ctx context.Context, cluster string, keep, keepDaily *time.Duration) error {
 	for {
 		c, err := ReadCatalog(ctx, w.store)
 		if err != nil && !errors.Is(err, ErrNoBackup) {
@@ -48,13 +56,17 @@ func (w *writer) claim(ctx context.Context, cluster string) error {
 		if c.Cluster != "" && c.Cluster != cluster {
 			return fmt.Errorf("%s has the backup of the cluster %s, and this is %s; give each cluster a location of its own", w.store, c.Cluster, cluster)
 		}
-		w.setHead(c.Head) // so that a full store can be relieved of expired points
 		h := c.Head
-		if h.Format, h.Cluster, h.Writer = format.Version, cluster, h.Number+1; h.Backup == "" {
-			h.Backup = rand.Text()[:16]
+		if h.Backup == "" {
+			h.Backup, h.Policy = rand.Text()[:16], format.Policy{All: defaultKeep}
 		}
+		h.Policy = format.Policy{All: *cmp.Or(keep, &h.Policy.All), Daily: *cmp.Or(keepDaily, &h.Policy.Daily)}
+		w.setHead(h) // so that a full store can be relieved of expired points
+		h.Format, h.Cluster, h.Writer = format.Version, cluster, h.Number+1
 		if err = w.commit(ctx, h); errors.Is(err, ErrFenced) {
 			continue
+		} else if errors.Is(err, syscall.ENOSPC) {
+			return fmt.Errorf("%w; free a megabyte, or shorten --keep", err)
 		} else if err != nil {
 			return err
 		}
@@ -84,7 +96,7 @@ func (w *writer) current() (format.Head, error) {
 
 // commit writes the next head without the points that have expired, and then deletes those.
 func (w *writer) commit(ctx context.Context, h format.Head) error {
-	h, points, generations := h.Expire(w.policy, w.clock.Now())
+	h, points, generations := h.Expire(w.clock.Now())
 	h.Number, h.Nonce = h.Number+1, w.nonce
 	data, err := format.Encode(h)
 	if err != nil {
@@ -97,6 +109,9 @@ func (w *writer) commit(ctx context.Context, h format.Head) error {
 	})
 	if err != nil {
 		return err
+	}
+	if h.Number > h.Writer && !slices.Contains(older, format.HeadName(h.Number-1)) {
+		return fmt.Errorf("%s was deleted or moved while the backup ran; start the backup again", w.store)
 	}
 	w.setHead(h)
 	if err := w.delete(ctx, append(older, names(points, generations)...)); err != nil && ctx.Err() == nil {
@@ -191,7 +206,9 @@ func (w *writer) retry(ctx context.Context, name string, write func() error) err
 			return err
 		}
 		w.setFailing(name, err)
-		w.freeSpace(ctx)
+		if err := w.freeSpace(ctx, name); err != nil {
+			return err
+		}
 		if !(env.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}).Wait(ctx, w.clock, attempt) {
 			return ctx.Err()
 		}
@@ -209,16 +226,41 @@ func (w *writer) setFailing(name string, err error) {
 	}
 }
 
-// freeSpace deletes what has expired, without waiting for a head that a full store cannot take.
-func (w *writer) freeSpace(ctx context.Context) {
+// freeSpace deletes what has expired, without waiting for a head that a full store cannot take. It returns ErrFenced if there is a
+// later head, whose policy may keep more. failed is the object whose write has failed, and may exist nevertheless.
+func (w *writer) freeSpace(ctx context.Context, failed string) error {
+	h, _ := w.current()
+	latest, err := latestHead(ctx, w.store)
+	if err != nil || latest > h.Number && failed == format.HeadName(latest) {
+		return nil //nolint:nilerr // the store's failure is being reported
+	} else if latest > h.Number && w.isForeign(ctx, latest) {
+		return ErrFenced
+	}
+	_, points, generations := h.Expire(w.clock.Now())
 	w.mu.Lock()
-	h, now := w.head, w.clock.Now()
-	due := now.Sub(w.freed) > 10*time.Second
-	if due {
-		w.freed = now
-	}
+	due := latest == h.Number && len(points) > 0 && points[len(points)-1] != w.freed
 	w.mu.Unlock()
-	if _, points, generations := h.Expire(w.policy, now); due {
-		_ = w.delete(ctx, names(points, generations)) // the store's failure is being reported
+	if due && w.delete(ctx, names(points, generations)) == nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.freed = points[len(points)-1]
 	}
+	return nil
+}
+
+// isForeign reports whether a head is known to be another process's.
+func (w *writer) isForeign(ctx context.Context, number int64) bool {
+	var h format.Head
+	return readObject(ctx, w.store, format.HeadName(number), &h) == nil && h.Nonce != w.nonce
+}
+
+// firstMissingPack returns a pack of a generation that the store lacks, or "".
+func (w *writer) firstMissingPack(ctx context.Context, g format.Generation) string {
+	found, err := w.store.List(ctx, format.DataDir)
+	for id := range g.Packs() {
+		if _, ok := slices.BinarySearch(found, id.Name()); !ok && err == nil {
+			return id.Name()
+		}
+	}
+	return ""
 }

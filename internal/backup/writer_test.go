@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,8 +16,8 @@ import (
 
 func claimed(t *testing.T, s store.Store) *writer {
 	t.Helper()
-	w := &writer{store: s, log: slog.New(slog.DiscardHandler), clock: env.RealClock(), policy: format.Policy{All: time.Hour}}
-	if err := w.claim(t.Context(), "cluster"); err != nil {
+	w := newWriter(s, slog.New(slog.DiscardHandler))
+	if err := w.claim(t.Context(), "cluster", nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	return w
@@ -64,7 +65,7 @@ func TestAClaimDeletesOnlyUnlistedObjectsOfEarlierWriters(t *testing.T) {
 	if left, err := s.List(t.Context(), format.DataDir); !slices.Equal(left, kept) {
 		t.Errorf("left: %v, %v", left, err)
 	}
-	if err := (&writer{store: s}).claim(t.Context(), "other"); err == nil {
+	if err := newWriter(s, nil).claim(t.Context(), "other", nil, nil); err == nil {
 		t.Error("another cluster has claimed the backup")
 	}
 }
@@ -82,7 +83,8 @@ func TestExpiryKeepsTheLatestPointAndWhatKeptPointsNeed(t *testing.T) {
 		"[5 6 7] [2 3 9]":     {All: 36 * time.Hour},
 		"[2 4 6 7] [1 2 3 9]": {Daily: 72 * time.Hour},
 	} {
-		kept, _, _ := h.Expire(policy, day.Add(96*time.Hour))
+		h.Policy = policy
+		kept, _, _ := h.Expire(day.Add(96 * time.Hour))
 		var points, generations []int64
 		for _, p := range kept.Points {
 			points = append(points, p.Number)
@@ -103,7 +105,36 @@ func TestAnObjectOfALaterFormatIsRefusedAndNotTakenForDamaged(t *testing.T) {
 	if err := s.Put(t.Context(), format.HeadName(1), data); err != nil {
 		t.Fatal(err)
 	}
-	if err := (&writer{store: s}).claim(t.Context(), "cluster"); !errors.Is(err, format.ErrNewer) {
+	if err := newWriter(s, nil).claim(t.Context(), "cluster", nil, nil); !errors.Is(err, format.ErrNewer) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestOnlyTheCurrentWritersPolicyExpiresPoints(t *testing.T) {
+	t.Parallel()
+	s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+	old := newWriter(s, nil)
+	if err := old.claim(t.Context(), "cluster", new(90*24*time.Hour), nil); err != nil {
+		t.Fatal(err)
+	}
+	h := old.head
+	h.Points = []format.Summary{{Number: 1, Writer: 1, Time: time.Now().Add(-30 * 24 * time.Hour)}, {Number: 2, Writer: 1, Time: time.Now()}}
+	if err := errors.Join(s.Put(t.Context(), h.Points[0].Name()), old.commit(t.Context(), h)); err != nil {
+		t.Fatal(err)
+	}
+	current := claimed(t, s) // without a policy of its own
+	old.head.Policy.All = 0
+	fenced := old.freeSpace(t.Context(), "data/x")
+	if _, err := s.Get(t.Context(), h.Points[0].Name()); err != nil || len(current.head.Points) != 2 || !errors.Is(fenced, ErrFenced) {
+		t.Errorf("the old point: %v; listed: %d; the old writer: %v", err, len(current.head.Points), fenced)
+	}
+}
+
+func TestAWriterNoticesThatItsStoreWasDeleted(t *testing.T) {
+	t.Parallel()
+	s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+	w := claimed(t, s)
+	if err := errors.Join(s.FS.RemoveAll("/b"), w.commit(t.Context(), w.head)); err == nil || !strings.Contains(err.Error(), "was deleted or moved") {
 		t.Errorf("got %v", err)
 	}
 }

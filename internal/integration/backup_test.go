@@ -34,7 +34,7 @@ func memStore() (*env.MemFS, store.Dir) {
 }
 
 func (s *mirrorSite) backupOptions(to store.Store) backup.Options {
-	return backup.Options{Cluster: s.Cluster, Store: to, Policy: format.Policy{All: time.Hour}}
+	return backup.Options{Cluster: s.Cluster, Store: to}
 }
 
 func (s *mirrorSite) backUp(to store.Store) {
@@ -43,10 +43,10 @@ func (s *mirrorSite) backUp(to store.Store) {
 }
 
 // keepBackingUp takes a point every 50 ms, and counts them.
-func (s *mirrorSite) keepBackingUp(to store.Store, policy format.Policy) (r *backup.Runner, points *atomic.Int64, done <-chan error) {
+func (s *mirrorSite) keepBackingUp(to store.Store) (r *backup.Runner, points *atomic.Int64, done <-chan error) {
 	o, result := s.backupOptions(to), make(chan error, 1)
 	points = new(atomic.Int64)
-	o.Interval, o.Policy, o.OnPoint = 50*time.Millisecond, policy, func(*format.Point) { points.Add(1) }
+	o.Interval, o.OnPoint = 50*time.Millisecond, func(*format.Point) { points.Add(1) }
 	r = backup.NewRunner(o)
 	var running sync.WaitGroup
 	running.Go(func() { result <- r.Run(s.t.Context()) })
@@ -196,7 +196,7 @@ func TestBackupLosesNoFinishedPointInAPowerFailure(t *testing.T) {
 		source.produce("t", "a", "b")
 		source.must(source.deleteRecords("t", int64(2*round+1)))
 		o := source.backupOptions(s)
-		o.Policy, o.FullInterval, o.OnPoint = format.Policy{}, time.Nanosecond, func(p *format.Point) { finished.Store(p.Summary.Number) }
+		o.Keep, o.FullInterval, o.OnPoint = new(time.Duration), time.Nanosecond, func(p *format.Point) { finished.Store(p.Summary.Number) }
 		source.must(backup.NewRunner(o).Run(t.Context()))
 	}
 	fs.OnOp(nil)
@@ -217,7 +217,7 @@ func TestBackupOutlastsAFullDiskAndYieldsToASecondProcess(t *testing.T) {
 		}
 		return nil
 	})
-	first, points, done := source.keepBackingUp(s, format.Policy{All: time.Hour})
+	first, points, done := source.keepBackingUp(s)
 	awaitPoints(t, points, 1)
 	full.Store(true)
 	source.produce("t", "a")
@@ -226,7 +226,7 @@ func TestBackupOutlastsAFullDiskAndYieldsToASecondProcess(t *testing.T) {
 	})
 	full.Store(false)
 	awaitPoints(t, points, 2)
-	_, later, _ := source.keepBackingUp(s, format.Policy{All: time.Hour})
+	_, later, _ := source.keepBackingUp(s)
 	if err := <-done; !errors.Is(err, backup.ErrFenced) {
 		t.Errorf("the first process ends with %v", err)
 	}
@@ -267,6 +267,11 @@ func TestBackupNamesDamageBeforeARestoreChangesAnything(t *testing.T) {
 	if numbers, err := verifyAll(t.Context(), s); len(numbers) != 2 || err != nil {
 		t.Errorf("after a damaged head: %v, %v", numbers, err)
 	}
+	packs, _ := s.List(t.Context(), format.DataDir)
+	source.must(s.Delete(t.Context(), packs...))
+	source.backUp(s)
+	_, err = source.restore(t.Context(), s, backup.RestoreOptions{Rename: map[string]string{"t": "copy"}}, nil)
+	source.must(err) // from a new full copy
 }
 
 func TestBackupRestoreContinuesAtItsOwnPointAfterAnInterruption(t *testing.T) {
@@ -341,4 +346,28 @@ func TestBackupHoldOfCommitsEndsByItself(t *testing.T) {
 	if took := time.Since(began); took < extension.MaxHold || hold("a", extension.ReleaseHold).Held {
 		t.Errorf("the commit took %v, or the hold has outlasted it", took)
 	}
+}
+
+func TestBackupRestoreFindsADeletedTopicAndDoesNotGuessBetweenTwo(t *testing.T) {
+	t.Parallel()
+	site := newMirrorSite(t, nil)
+	_, s := memStore()
+	site.create("t", 1)
+	site.produce("t", "old")
+	site.backUp(s)
+	site.deleteTopic("t")
+	site.backUp(s)
+	o := backup.RestoreOptions{Selects: func(name string) bool { return name == "t" }, Rename: map[string]string{"t": "copy"}}
+	_, err := site.restore(t.Context(), s, o, nil)
+	site.must(err)
+	wantMirrored(t, site.read("copy"), "0:old")
+	site.create("t", 1)
+	site.produce("t", "new")
+	site.backUp(s)
+	_, err = site.restore(t.Context(), s, o, nil)
+	wantMirrorError(t, err, "add --point 2 for the state before")
+
+	site.must(site.client(kgo.ConsumerGroup("reader"), kgo.ConsumeTopics("t")).PollFetches(t.Context()).Err())
+	_, err = site.restore(t.Context(), s, backup.RestoreOptions{Choice: backup.Choice{Number: 2}, Rename: map[string]string{"t": "whole"}}, nil)
+	wantMirrorError(t, err, "in use by the groups reader")
 }

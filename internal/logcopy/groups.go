@@ -54,16 +54,13 @@ type Group struct {
 
 // ListGroups returns the groups that the client may describe, without their offsets.
 func ListGroups(ctx context.Context, cl *kgo.Client) (map[string]*Group, error) {
-	resp, err := kmsg.NewPtrListGroupsRequest().RequestWith(ctx, cl)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
+	listed, err := listGroups(ctx, cl)
 	if err != nil {
 		return nil, fmt.Errorf("list groups: %w", err)
 	}
 	groups := map[string]*Group{}
 	var stateless []string // Kafka lists the states since 2.6
-	for _, g := range resp.Groups {
+	for _, g := range listed {
 		groups[g.Group] = &Group{Share: strings.EqualFold(g.GroupType, "share"), Active: hasMembers(g.GroupState)}
 		if g.GroupState == "" {
 			stateless = append(stateless, g.Group)
@@ -76,6 +73,27 @@ func ListGroups(ctx context.Context, cl *kgo.Client) (map[string]*Group, error) 
 		}
 	}
 	return groups, nil
+}
+
+func listGroups(ctx context.Context, cl *kgo.Client) (listed []kmsg.ListGroupsResponseGroup, _ error) {
+	req := kmsg.NewPtrListGroupsRequest()
+	extension.Attach(&req.UnknownTags, struct{}{})
+	var parts []extension.Coverage
+	for _, shard := range cl.RequestSharded(ctx, req) {
+		resp, ok := shard.Resp.(*kmsg.ListGroupsResponse)
+		if shard.Err != nil || !ok {
+			return nil, cmp.Or(shard.Err, errMissing)
+		}
+		var c extension.Coverage // Apache Kafka sends none
+		if _, err := extension.Read(&resp.UnknownTags, &c); err != nil || resp.ErrorCode != 0 {
+			return nil, cmp.Or(kerr.ErrorForCode(resp.ErrorCode), err)
+		}
+		listed, parts = append(listed, resp.Groups...), append(parts, c)
+	}
+	if !extension.Complete(parts) {
+		return nil, errors.New("a group coordinator is moving, or has no leader")
+	}
+	return listed, nil
 }
 
 func hasMembers(state string) bool {

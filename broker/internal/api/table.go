@@ -51,7 +51,7 @@ func Table(d Deps) []route.Route {
 		group.LeaveGroup(groups, authorizer),
 		group.SyncGroup(groups, authorizer),
 		group.DescribeGroups(groups, authorizer),
-		group.ListGroups(groups, authorizer),
+		group.ListGroups(groups, images, authorizer),
 		route.SASLHandshake(),
 		data.APIVersions(func() []route.Route { return table }, images),
 		admin.CreateTopics(d.Admin),

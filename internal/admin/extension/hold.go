@@ -29,7 +29,5 @@ type HoldStatus struct {
 	Held bool `json:"held"` // the hold has lasted from its beginning until this request
 	// Committing counts the commits from before the hold that do not have all their markers yet. It is not set for a release.
 	Committing int `json:"committing,omitempty"`
-	// Covered are the partitions of __transaction_state that the count is for, and Partitions is how many that topic has, if it exists.
-	Covered    []int32 `json:"covered,omitempty"`
-	Partitions int     `json:"partitions,omitempty"`
+	Coverage       // of __transaction_state by that count
 }

@@ -8,6 +8,7 @@
 package chain
 
 import (
+	"math"
 	"time"
 
 	"github.com/weirstream/weir/internal/logcopy/batch"
@@ -53,12 +54,13 @@ type Chain struct {
 	Rules
 	LogStart int64 // of the partition, as last seen
 
-	high     int64 // its high watermark, as last seen
-	mark     int64 // a high watermark, and a time at which it was no higher
-	markedAt time.Time
-	verify   bool      // the last batch has yet to be compared with the partition's
-	lastGap  time.Time // when a gap was last read
-	idle     int       // fetches in a row that should have returned something
+	high        int64 // its high watermark, as last seen
+	mark        int64 // a high watermark, and a time at which it was no higher
+	markedAt    time.Time
+	verify      bool  // the last batch has yet to be compared with the partition's
+	watched     int64 // the ID at the last call of Watch
+	changedFrom int64 // from here on, what was read since then may differ from what the partition had
+	idle        int   // fetches in a row that should have returned something
 }
 
 // Log is the state of the partition.
@@ -81,6 +83,7 @@ func (c *Chain) Open(l Log, now time.Time) (from, to int64) {
 		from, to = c.Next, l.Start
 		c.Since, c.Next, c.Epoch, c.CRC = l.Start, l.Start, -1, 0
 	}
+	c.changedFrom = min(c.changedFrom, c.Next) // the log may have been truncated above Next, which leaves no trace
 	c.LogStart, c.high, c.markedAt, c.verify, c.idle = l.Start, l.End, time.Time{}, c.Next > max(l.Start, c.Since), 0
 	return from, to
 }
@@ -126,7 +129,7 @@ func (c *Chain) Read(f Fetched) (data []byte, _ error) {
 		} else if err != nil || b == nil { // the next fetch starts at a bad batch, and reports it
 			break
 		}
-		if rest = more; c.add(b, suspect, f.Received) {
+		if rest = more; c.add(b, suspect) {
 			size += len(b)
 		} else {
 			skipped += len(b)
@@ -140,7 +143,7 @@ func (c *Chain) Read(f Fetched) (data []byte, _ error) {
 }
 
 // add reports whether a batch continues the chain.
-func (c *Chain) add(b batch.Batch, suspect bool, now time.Time) bool {
+func (c *Chain) add(b batch.Batch, suspect bool) bool {
 	if c.differs(b) {
 		c.restart(Count{})
 		return false
@@ -153,7 +156,7 @@ func (c *Chain) add(b batch.Batch, suspect bool, now time.Time) bool {
 	if b.IsOriginal() {
 		c.CRC = b.CRC()
 	}
-	c.advance(b.End(), hasGap, suspect, now)
+	c.advance(b.End(), hasGap, suspect)
 	return true
 }
 
@@ -165,10 +168,11 @@ func (c *Chain) differs(b batch.Batch) bool {
 	return b.Base() < c.Next && b.End() > c.Next && c.Next > c.Since // the log may start within a batch
 }
 
-func (c *Chain) advance(end int64, hasGap, suspect bool, now time.Time) {
-	if c.Next = end; hasGap {
-		c.lastGap = now
+func (c *Chain) advance(end int64, hasGap, suspect bool) {
+	if hasGap && c.Compacted {
+		c.changedFrom = min(c.changedFrom, c.Next)
 	}
+	c.Next = end
 	here := Count{end, c.Records}
 	switch proof := c.Proof; {
 	case end < proof.End:
@@ -194,7 +198,7 @@ func (c *Chain) passEmptyTail(f Fetched, suspect bool) {
 		c.idle++
 	case c.high > c.Next:
 		c.Epoch, c.CRC = -1, 0
-		c.advance(c.high, true, suspect, f.Received)
+		c.advance(c.high, true, suspect)
 		fallthrough
 	default:
 		c.idle, c.verify = 0, false
@@ -224,10 +228,13 @@ func (c *Chain) observe(at time.Time) {
 // SyncedSince reports whether the chain has all that the partition had at a given time.
 func (c *Chain) SyncedSince(t time.Time) bool { return c.CaughtUp && !c.Synced.Before(t) }
 
-// Covers reports whether the chain has the partition as it was at a point, for which the caller has begun to read the offsets start
-// and end at the given time. A gap that was read since then may have held a record that only a record above end has replaced.
-func (c *Chain) Covers(start, end int64, began time.Time) bool {
-	return start == end || c.Since <= start && c.Next >= end && c.lastGap.Before(began)
+// Watch must be called before the offsets of a point are read.
+func (c *Chain) Watch() { c.watched, c.changedFrom = c.ID, math.MaxInt64 }
+
+// Covers reports whether the chain has the partition as it was at a point with the given offsets. A gap that was read since Watch may
+// have held a record that only a record above end has replaced. And a chain that is newer may follow another history.
+func (c *Chain) Covers(start, end int64) bool {
+	return start == end || c.ID == c.watched && c.Since <= start && c.Next >= end && c.changedFrom >= end
 }
 
 // Garbage estimates how many bytes of the chain the cluster has deleted, and how many it may have compacted away.

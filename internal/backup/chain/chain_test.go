@@ -85,7 +85,7 @@ func (w *world) compact() {
 // truncate restores the cluster from an older copy, which then uses the same leader epoch again.
 func (w *world) truncate() {
 	if keep := len(w.log) - 1 - w.rng.IntN(3); keep > 0 && w.log[keep].Base > max(w.start, w.cleaned) {
-		w.end, w.log, w.open, w.pending = w.log[keep].Base, w.log[:keep], false, nil
+		w.end, w.log, w.open = w.log[keep].Base, w.log[:keep], false
 		w.history = slices.DeleteFunc(w.history, func(r batchtest.Record) bool { return r.Offset >= w.end })
 	}
 }
@@ -137,7 +137,7 @@ func (w *world) checkPoint(seed uint64) {
 	if p == nil || !w.c.SyncedSince(p.at) {
 		return
 	}
-	if w.pending = nil; !w.c.Covers(p.start, p.end, p.at) {
+	if w.pending = nil; !w.c.Covers(p.start, p.end) {
 		w.dropped++
 		return
 	}
@@ -154,6 +154,7 @@ func (w *world) checkPoint(seed uint64) {
 
 func (w *world) cut() {
 	if w.pending == nil {
+		w.c.Watch()
 		w.pending = &point{start: w.start, end: w.end, at: w.now, want: w.state(w.history, w.start, w.end)}
 	}
 }

@@ -18,10 +18,12 @@ type Head struct {
 	Writer  int64  `json:"writer"` // the number of the first head that this process has written
 	Nonce   string `json:"nonce"`  // tells a process whether a head is its own, after a write whose outcome is unknown
 
+	Policy      Policy       `json:"policy"`
 	Points      []Summary    `json:"points"`      // oldest first
 	Generations []Generation `json:"generations"` // those that a point or a copy needs
 	Copies      []Copy       `json:"copies"`      // the generation that points use, and the next one while it catches up
 	Missing     []Missing    `json:"missing,omitempty"`
+	Ended       []Ended      `json:"ended,omitempty"` // oldest first
 }
 
 // Summary is a point in the list of a head.
@@ -88,15 +90,22 @@ type Missing struct {
 	Noticed   time.Time `json:"noticed"` // when
 }
 
-// Policy says which points are kept. The latest always is.
-type Policy struct {
-	All   time.Duration // every point up to this age
-	Daily time.Duration // the first point of each day, in UTC, up to this age
+// Ended is a topic that a point has and the next lacks, because it was deleted or is no longer selected.
+type Ended struct {
+	Topic string `json:"topic"`
+	ID    string `json:"id,omitempty"`
+	Point int64  `json:"point"` // the last that had it
 }
 
-// Expire returns the head without the points that the policy does not keep, and without the generations that only those need.
-func (h Head) Expire(p Policy, now time.Time) (kept Head, points []Summary, generations []Generation) {
-	kept, needed := h, map[int64]bool{}
+// Policy says which points are kept. The latest always is.
+type Policy struct {
+	All   time.Duration `json:"all_ns"`   // every point up to this age
+	Daily time.Duration `json:"daily_ns"` // the first point of each day, in UTC, up to this age
+}
+
+// Expire returns the head without the points that its policy does not keep, and without the generations that only those need.
+func (h Head) Expire(now time.Time) (kept Head, points []Summary, generations []Generation) {
+	kept, needed, p := h, map[int64]bool{}, h.Policy
 	kept.Points, kept.Generations = nil, nil
 	for i, s := range h.Points {
 		const day = 24 * time.Hour
@@ -115,6 +124,7 @@ func (h Head) Expire(p Policy, now time.Time) (kept Head, points []Summary, gene
 		}
 	}
 	kept.Missing = slices.DeleteFunc(slices.Clone(h.Missing), func(m Missing) bool { return now.Sub(m.Noticed) > max(p.All, p.Daily, time.Hour) })
+	kept.Ended = slices.DeleteFunc(slices.Clone(h.Ended), func(e Ended) bool { return len(kept.Points) == 0 || e.Point < kept.Points[0].Number })
 	return kept, points, generations
 }
 

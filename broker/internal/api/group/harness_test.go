@@ -189,7 +189,7 @@ func (c *cluster) routes() map[int16]route.Route {
 		FindCoordinator(c.runtime, func(id string) int32 { return int32(2 * len(id)) }, nil, images, c, c.deny, slog.New(slog.DiscardHandler)),
 		JoinGroup(c.runtime, c.deny, c.random), SyncGroup(c.runtime, c.deny), Heartbeat(c.runtime, c.deny),
 		LeaveGroup(c.runtime, c.deny), OffsetCommit(c.runtime, images, c.deny), OffsetFetch(c.runtime, images, c.deny),
-		OffsetDelete(c.runtime, images, c.deny), DescribeGroups(c.runtime, c.deny), ListGroups(c.runtime, c.deny),
+		OffsetDelete(c.runtime, images, c.deny), DescribeGroups(c.runtime, c.deny), ListGroups(c.runtime, images, c.deny),
 		DeleteGroups(c.runtime, c.deny), TxnOffsetCommit(c.runtime, images, c.deny),
 		ConsumerGroupHeartbeat(c.runtime, images, c.deny, c.random), ConsumerGroupDescribe(c.runtime, images, c.deny),
 		ShareGroupHeartbeat(c.runtime, images, c.deny), ShareGroupDescribe(c.runtime, images, c.deny),

@@ -11,12 +11,14 @@ import (
 
 	"github.com/weirstream/weir/broker/internal/api/route"
 	"github.com/weirstream/weir/broker/internal/group"
+	"github.com/weirstream/weir/broker/internal/metadata"
+	"github.com/weirstream/weir/internal/admin/extension"
 )
 
 // ListGroups handles ListGroups (16). It returns the groups that this broker coordinates, sorted by id.
 //
 // Versions: 3 flexible; 4 filter by state (KIP-518); 5 filter by type (KIP-848).
-func ListGroups(c Coordinator, a route.Authorizer) route.Route {
+func ListGroups(c Coordinator, images Images, a route.Authorizer) route.Route {
 	return route.New(0, 5, func(
 		_ context.Context, s *route.Session, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse,
 	) *route.Pending {
@@ -26,6 +28,9 @@ func ListGroups(c Coordinator, a route.Authorizer) route.Route {
 		p := route.NewPending()
 		all := route.NewCountdown(n, func() {
 			fillList(resp, s, a, found, failed)
+			if asked, _ := extension.Read(&req.UnknownTags, new(struct{})); asked {
+				extension.Attach(&resp.UnknownTags, route.CoverageOf(images(), metadata.ConsumerOffsets, failed))
+			}
 			p.Complete()
 		})
 		event := group.NewList(req.StatesFilter, req.TypesFilter)

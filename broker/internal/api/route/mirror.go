@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/weirstream/weir/broker/internal/metadata"
 	"github.com/weirstream/weir/internal/admin/extension"
 )
 
@@ -29,4 +30,17 @@ func MirrorOf(a Authorizer, s *Session, tags *kmsg.Tags) (string, error) {
 		return "", kerr.InvalidRequest
 	}
 	return w.Mirror, AuthorizeMirror(a, s)
+}
+
+// CoverageOf returns the partitions of a coordinators' topic that have responded, given the error of each.
+func CoverageOf(image *metadata.Image, topic string, failed []error) (c extension.Coverage) {
+	if t, ok := image.Topic(topic); ok {
+		c.Partitions = len(t.Partitions)
+	}
+	for i, err := range failed {
+		if err == nil {
+			c.Covered = append(c.Covered, int32(i))
+		}
+	}
+	return c
 }

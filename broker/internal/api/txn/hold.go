@@ -90,18 +90,16 @@ func (d *Deps) hold(s *route.Session, h extension.Hold, resp *kmsg.ListTransacti
 	}
 	var status extension.HoldStatus
 	status.Held, status.Committing = d.Commits.status(h) // before the list, which then has every commit that is not counted here
-	if t, ok := d.Image().Topic(metadata.TransactionState); ok {
-		status.Partitions = len(t.Partitions)
-	}
 	event := &txn.List{States: map[string]bool{txn.PrepareCommit.String(): true}, Duration: -1}
 	return d.list(event, func(found [][]kmsg.ListTransactionsResponseTransactionState, failed []error) {
 		for i, err := range failed {
 			if err == nil {
-				status.Covered, status.Committing = append(status.Covered, int32(i)), status.Committing+len(found[i])
+				status.Committing += len(found[i])
 			} else if !errors.Is(err, kerr.NotCoordinator) {
 				resp.ErrorCode = route.LogCode(d.Logger, err)
 			}
 		}
+		status.Coverage = route.CoverageOf(d.Image(), metadata.TransactionState, failed)
 		extension.Attach(&resp.UnknownTags, status)
 	})
 }

@@ -84,7 +84,7 @@ func withHarness(t *testing.T, test func(h *harness)) {
 		image, _ = metadata.ApplyCommand(image, 2, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", ID: metadata.ID{15: 7}, Assignments: [][]int32{{1}, {1}}}}})
 		h.deps = deps(newAllocator())
 		h.deps.Coordinator, h.deps.GroupPartition = h.runtime, func(group string) int32 { return int32(len(group)) }
-		h.deps.Image = func() *metadata.Image { return image }
+		h.deps.Image, h.deps.Commits = func() *metadata.Image { return image }, txn.NewCommitGate(env.RealClock())
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- h.runtime.Run(ctx) }()

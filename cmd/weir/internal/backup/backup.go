@@ -84,9 +84,11 @@ func (s *selection) matcher(all bool) (func(string) bool, error) {
 type choice struct {
 	at     string
 	number int64
+	given  func(flag string) bool
 }
 
 func (f *choice) addFlags(cmd *cobra.Command) {
+	f.given = cmd.Flags().Changed
 	cmd.Flags().StringVar(&f.at, "at", "", "use the latest point that is not after "+inspect.TimeForms)
 	cmd.Flags().Int64Var(&f.number, "point", 0, "use the point with this number")
 }
@@ -94,9 +96,9 @@ func (f *choice) addFlags(cmd *cobra.Command) {
 func (f *choice) parse() (backup.Choice, error) {
 	at, ok := inspect.ParseTime(f.at, time.Now())
 	switch {
-	case f.at != "" && f.number != 0 || f.number < 0:
+	case f.given("point") && (f.given("at") || f.number <= 0):
 		return backup.Choice{}, cli.Usagef("specify either --at or --point, as weir backup list shows them")
-	case f.at != "" && !ok:
+	case f.given("at") && !ok:
 		return backup.Choice{}, cli.Usagef("--at %s: want %s", f.at, inspect.TimeForms)
 	}
 	return backup.Choice{Number: f.number, At: at}, nil
@@ -139,6 +141,7 @@ type listing struct {
 	Bytes   int64            `json:"bytes"`
 	Points  []format.Summary `json:"points"`
 	Missing []format.Missing `json:"missing,omitempty"`
+	Ended   []format.Ended   `json:"deleted_topics,omitempty"`
 }
 
 func listCommand(c *cli.CLI) *cobra.Command {
@@ -154,7 +157,7 @@ func listCommand(c *cli.CLI) *cobra.Command {
 			whole := map[bool]string{true: "whole", false: "may be split"}[p.Consistent]
 			rows = append(rows, []string{fmt.Sprint(p.Number), backup.TimeText(p.Time), strconv.Itoa(p.Topics), size(p.Bytes), size(p.Added), whole})
 		}
-		all := listing{catalog.Cluster, catalog.Bytes(), append([]format.Summary{}, catalog.Points...), catalog.Missing}
+		all := listing{catalog.Cluster, catalog.Bytes(), append([]format.Summary{}, catalog.Points...), catalog.Missing, catalog.Ended}
 		if err := c.Print(all, []string{"POINT", "TIME", "TOPICS", "SIZE", "ADDED", "TRANSACTIONS"}, rows); err != nil || c.JSON() {
 			return err
 		}
@@ -162,6 +165,9 @@ func listCommand(c *cli.CLI) *cobra.Command {
 		for _, m := range catalog.Missing {
 			lines = append(lines, fmt.Sprintf("missing from all points: offsets %d to %d of %s-%d, which the cluster had deleted by %s",
 				m.From, m.To-1, m.Topic, m.Partition, backup.TimeText(m.Noticed)))
+		}
+		for _, e := range catalog.Ended {
+			lines = append(lines, fmt.Sprintf("topic %s was deleted or left out after point %d", e.Topic, e.Point))
 		}
 		return c.PrintLines(lines)
 	})

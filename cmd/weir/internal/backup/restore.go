@@ -4,24 +4,26 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weirstream/weir/cmd/weir/internal/cli"
+	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/backup"
 	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/kafka"
 )
 
 type restoreFlags struct {
-	selection selection
-	choice    choice
-	renames   []string
-	configs   []string
-	replicas  int16
-	dryRun    bool
+	selection           selection
+	choice              choice
+	renames             []string
+	configs             []string
+	replicas            int16
+	dryRun, allowExpiry bool
 }
 
 func restoreCommand(c *cli.CLI) *cobra.Command {
@@ -44,12 +46,13 @@ func restoreCommand(c *cli.CLI) *cobra.Command {
 	cmd.Flags().StringArrayVar(&f.renames, "rename", nil, "OLD=NEW: restore this topic under a new name; repeatable")
 	cmd.Flags().StringArrayVarP(&f.configs, "config", "c", nil, "key=value of a config for all restored topics; repeatable")
 	cmd.Flags().Int16Var(&f.replicas, "replicas", 0, "replication factor; 0 for what each topic had, as far as there are brokers")
+	cmd.Flags().BoolVar(&f.allowExpiry, "allow-expiry", false, "restore chosen topics even if their retention deletes their records at once")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only show the plan")
 	return cmd
 }
 
 func (f *restoreFlags) options() (o backup.RestoreOptions, err error) {
-	o = backup.RestoreOptions{Rename: map[string]string{}, Configs: map[string]string{}, Replicas: f.replicas}
+	o = backup.RestoreOptions{Rename: map[string]string{}, Configs: map[string]string{}, Replicas: f.replicas, AllowExpiry: f.allowExpiry}
 	for _, pair := range f.renames {
 		old, name, _ := strings.Cut(pair, "=")
 		if err := cmp.Or(kafka.CheckTopic(old), kafka.CheckTopic(name)); err != nil || o.Rename[old] != "" {
@@ -85,6 +88,12 @@ func (f *restoreFlags) restore(ctx context.Context, c *cli.CLI, s store.Store, o
 		return err
 	}
 	defer r.Close()
+	for _, pattern := range cli.SplitPatterns(f.selection.topics) {
+		match, _ := mirrorstate.Matcher([]string{pattern}) // it has been checked
+		if !slices.ContainsFunc(r.Topics, func(t backup.PlannedTopic) bool { return match(t.From) }) {
+			return fmt.Errorf("--topics %s: point %d has no such topic, or it is excluded", pattern, r.Point.Number)
+		}
+	}
 	if !c.JSON() || f.dryRun {
 		if err := printPlan(c, r.Plan); err != nil || f.dryRun {
 			return err

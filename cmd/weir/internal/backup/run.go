@@ -29,7 +29,7 @@ type runFlags struct {
 	selection
 	interval, keep, keepDaily, fullInterval, rate string
 	listen, level                                 string
-	once, noHold                                  bool
+	once, noHold, full                            bool
 }
 
 func runCommand(c *cli.CLI) *cobra.Command {
@@ -51,9 +51,10 @@ func runCommand(c *cli.CLI) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&f.interval, "interval", "1m", "time between restore points")
 	flags.BoolVar(&f.once, "once", false, "take one point, and exit")
-	flags.StringVar(&f.keep, "keep", "7d", "keep every point for this long; the latest is always kept")
-	flags.StringVar(&f.keepDaily, "keep-daily", "0", "keep the first point of each day for this long")
-	flags.StringVar(&f.fullInterval, "full-interval", "30d", "copy the cluster anew at least this often, so that deleted records can expire; 0 only if they are most of the copy")
+	flags.StringVar(&f.keep, "keep", "", "keep every point for this long; the backup remembers it, and a new one has 7d")
+	flags.StringVar(&f.keepDaily, "keep-daily", "", "keep the first point of each day for this long; the backup remembers it")
+	flags.BoolVar(&f.full, "full", false, "start with a new full copy, as after verify has found damage")
+	flags.StringVar(&f.fullInterval, "full-interval", "30d", "copy the cluster anew after this time if it has deleted any records, so that those can expire; 0 for never")
 	flags.StringVar(&f.rate, "rate", "0", "limit on the bytes per second that are read from the cluster, such as 50MB; 0 for none")
 	flags.BoolVar(&f.noHold, "no-hold", false, "do not hold commits for a point, which may then have a transaction in part")
 	flags.StringVar(&f.listen, "listen", Address, "host:port or https://host:port of /metrics, /healthz and /readyz; empty for none")
@@ -62,7 +63,7 @@ func runCommand(c *cli.CLI) *cobra.Command {
 }
 
 func (f *runFlags) options(c *cli.CLI, s store.Store) (o backup.Options, err error) {
-	o = backup.Options{Store: s, NoHold: f.noHold}
+	o = backup.Options{Store: s, NoHold: f.noHold, Full: f.full}
 	var errs []error
 	duration := func(flag, text string) time.Duration {
 		ms, err := strconv.ParseUint(units.Remove(".ms", text), 10, 43)
@@ -72,7 +73,12 @@ func (f *runFlags) options(c *cli.CLI, s store.Store) (o backup.Options, err err
 		return time.Duration(ms) * time.Millisecond
 	}
 	o.Interval, o.FullInterval = duration("interval", f.interval), duration("full-interval", f.fullInterval)
-	o.Policy = format.Policy{All: duration("keep", f.keep), Daily: duration("keep-daily", f.keepDaily)}
+	if f.keep != "" {
+		o.Keep = new(duration("keep", f.keep))
+	}
+	if f.keepDaily != "" {
+		o.KeepDaily = new(duration("keep-daily", f.keepDaily))
+	}
 	if f.once {
 		o.Interval = 0
 	} else if o.Interval < 100*time.Millisecond {
@@ -80,7 +86,9 @@ func (f *runFlags) options(c *cli.CLI, s store.Store) (o backup.Options, err err
 	}
 	o.Rate, err = cli.ParseRate("--rate", f.rate)
 	errs = append(errs, err)
-	o.Selects, err = f.matcher(true)
+	if len(f.topics)+len(f.excluded) > 0 {
+		o.Selects, err = f.matcher(true)
+	}
 	if err = cmp.Or(append(errs, err)...); err != nil {
 		return o, err
 	}

@@ -130,7 +130,10 @@ func (s *Store) ReadAt(ctx context.Context, name string, buf []byte, position in
 		return 0, err
 	}
 	err := s.get(ctx, name, o, func(body io.Reader, size int64) (err error) {
-		n, err = io.ReadFull(body, buf[:min(int64(len(buf)), max(size, 0))])
+		if size < 0 {
+			return errors.New("the response has no Content-Length; check any proxy")
+		}
+		n, err = io.ReadFull(body, buf[:min(int64(len(buf)), size)])
 		return err
 	})
 	if r, ok := errors.AsType[minio.ErrorResponse](err); ok && r.StatusCode == http.StatusRequestedRangeNotSatisfiable {
