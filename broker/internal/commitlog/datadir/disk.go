@@ -158,10 +158,7 @@ func (d *Disk) OpenFile(name string, flag int, perm fs.FileMode) (f env.File, er
 		return nil, err
 	}
 	if o, has := f.(env.OSFile); has {
-		return struct {
-			diskFile
-			env.OSFile
-		}{diskFile{f, d}, o}, nil
+		return osDiskFile{diskFile{f, d}, o.OSFile()}, nil
 	}
 	return diskFile{f, d}, nil
 }
@@ -181,6 +178,15 @@ type diskFile struct {
 	env.File
 	disk *Disk
 }
+
+// osDiskFile is a diskFile that has a descriptor.
+type osDiskFile struct {
+	diskFile
+	file *os.File
+}
+
+// OSFile returns the descriptor, for sendfile.
+func (f osDiskFile) OSFile() *os.File { return f.file }
 
 // WriteAt writes, using the reserve if necessary.
 func (f diskFile) WriteAt(p []byte, off int64) (int, error) {

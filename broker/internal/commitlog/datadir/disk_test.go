@@ -107,3 +107,14 @@ func TestEveryAllocatingOperationUsesReserve(t *testing.T) {
 		}
 	}
 }
+
+func TestAWritableFileKeepsItsDescriptorForSendfile(t *testing.T) {
+	f, err := (&Disk{FS: env.RealFS()}).OpenFile(t.TempDir()+"/0.log", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if o, ok := f.(env.OSFile); !ok || o.OSFile() == nil {
+		t.Error("the file has no descriptor")
+	}
+}
