@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -162,7 +163,7 @@ func (a *appender) append(ctx context.Context, logs []*restoredLog) error {
 				byLeader[l.leader] = append(byLeader[l.leader], &l.Write)
 			}
 		}
-		logcopy.PerBroker(byLeader, func(broker int, writes []*logcopy.Write) { logcopy.Append(ctx, a.cl.Broker(broker), a.name(), writes) })
+		logcopy.PerBroker(byLeader, func(broker int, writes []*logcopy.Write) { a.send(ctx, broker, writes) })
 		for _, l := range logs {
 			if len(l.Batches) == 0 || l.Err == nil {
 				l.Batches = nil
@@ -173,6 +174,22 @@ func (a *appender) append(ctx context.Context, logs []*restoredLog) error {
 		a.located = err == nil
 		return err
 	})
+}
+
+// send sends writes in several requests at once, so that the broker reads one while it syncs another. They also fit its pooled buffers.
+func (a *appender) send(ctx context.Context, broker int, writes []*logcopy.Write) {
+	const requestBytes = 2 << 20
+	var requests sync.WaitGroup
+	for len(writes) > 0 {
+		n, size := 1, len(writes[0].Batches)
+		for ; n < len(writes) && size+len(writes[n].Batches) <= requestBytes; n++ {
+			size += len(writes[n].Batches)
+		}
+		some := writes[:n]
+		requests.Go(func() { logcopy.Append(ctx, a.cl.Broker(broker), a.name(), some) })
+		writes = writes[n:]
+	}
+	requests.Wait()
 }
 
 // trim drops the batches that the log has already, and reports whether the rest continues it.
