@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 	"github.com/weirstream/weir/internal/testing/testkit"
 
@@ -113,34 +112,12 @@ func (s *site) killBroker(ctx context.Context, t *testing.T, rng *rand.Rand, kil
 	killed(fmt.Sprint("broker ", n.ID))
 	time.Sleep(testkit.Size(0, pickOne(rng, 0, time.Second, 5*time.Second)))
 	n.Start(t)
-	return retryFor(ctx, 2*time.Minute, func(ctx context.Context) error {
-		time.Sleep(300 * time.Millisecond)
-		// Only the victim's own response shows that it is back. The others may not have noticed the kill yet.
-		return s.checkInSync(ctx, n)
-	})
-}
-
-func (s *site) checkInSync(ctx context.Context, via *rig.Node) error {
-	metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, s.client.Broker(via.ID))
-	if err != nil {
-		return err
-	}
-	if len(metadata.Brokers) < len(s.nodes) {
-		return fmt.Errorf("the cluster has %d brokers", len(metadata.Brokers))
-	}
-	for _, topic := range metadata.Topics {
-		for _, p := range topic.Partitions {
-			if len(p.ISR) < len(p.Replicas) {
-				return fmt.Errorf("%s-%d has the ISR %v", *topic.Topic, p.Partition, p.ISR)
-			}
-		}
-	}
-	return nil
+	return n.AwaitInSync(ctx, s.client, len(s.nodes))
 }
 
 // awaitRunner waits until a process has reported on a mirror, so that frequent kills cannot prevent all progress.
 func (s *site) awaitRunner(ctx context.Context, runner *rig.Process) error {
-	return retryFor(ctx, 2*time.Minute, func(ctx context.Context) error {
+	return rig.RetryFor(ctx, 2*time.Minute, func(ctx context.Context) error {
 		time.Sleep(500 * time.Millisecond)
 		out, err := s.mirror(ctx, "list", "-o", "json")
 		if err != nil {

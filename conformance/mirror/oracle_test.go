@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/internal/testing/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 var (
@@ -42,7 +44,7 @@ func runOracle(t *testing.T, source *site, seeds int) {
 	target := startWeirSite(t, 3)
 	// The internal topics of groups and transactions cannot be created while a broker is down.
 	for _, s := range []*site{source, target} {
-		mustEventually(t, "find the coordinators", func(ctx context.Context) error {
+		rig.Eventually(t, "find the coordinators", func(ctx context.Context) error {
 			return errors.Join(s.adm.FindGroupCoordinators(ctx, "any").Error(), s.adm.FindTxnCoordinators(ctx, "any").Error())
 		})
 	}
@@ -90,8 +92,8 @@ func (w *workload) run(k *killer, seed int) {
 // awaitFirstCopy waits until the mirror has begun, and checks that its topics reject producers.
 func (w *workload) awaitFirstCopy() {
 	p := partitionID{w.topics[0].name, 0}
-	mustEventually(w.t, "the first copy", func(ctx context.Context) error {
-		if end, err := w.target.offset(ctx, p, logEnd); err != nil || end == 0 {
+	rig.Eventually(w.t, "the first copy", func(ctx context.Context) error {
+		if end, err := w.target.endOffset(ctx, p); err != nil || end == 0 {
 			return errors.Join(err, fmt.Errorf("%v is empty on the target", p))
 		}
 		return nil
@@ -123,7 +125,7 @@ func (w *workload) sampleGroups() (stop func()) {
 				if samples++; o.at <= checked[p] {
 					continue
 				}
-				if end, err := w.target.offset(ctx, p, logEnd); err == nil && o.at > end {
+				if end, err := w.target.endOffset(ctx, p); err == nil && o.at > end {
 					w.t.Errorf("group %s is at %d of %v, whose copy ends at %d", group, o.at, p, end)
 					return
 				} else if err == nil {
@@ -182,18 +184,18 @@ func (w *workload) awaitCopy() bool {
 }
 
 func (w *workload) isBehind(p partitionID) bool {
-	end, err := w.source.offset(w.t.Context(), p, logEnd)
+	end, err := w.source.endOffset(w.t.Context(), p)
 	if err != nil {
 		return true
 	}
-	copied, err := w.target.offset(w.t.Context(), p, logEnd)
+	copied, err := w.target.endOffset(w.t.Context(), p)
 	return err != nil || copied < end
 }
 
 // justifiedStops returns the partitions that have stopped, and fails unless the ledger shows why they had to.
 func (w *workload) justifiedStops() (stopped map[partitionID]string) {
 	// A new runner examines a partition anew, so the status may lag behind a copy that has gone on.
-	err := retryFor(w.t.Context(), 45*time.Second, func(ctx context.Context) (err error) {
+	err := rig.RetryFor(w.t.Context(), 45*time.Second, func(ctx context.Context) (err error) {
 		stopped, err = w.target.stoppedPartitions(ctx, w.name)
 		w.eachPartition(func(topic *workloadTopic, p partitionID, l *ledger) {
 			if l.flagged = stopped[p] != ""; !l.flagged {
@@ -230,7 +232,7 @@ func (w *workload) compareAll(complete bool, stopped map[partitionID]string) (fa
 	})
 	for _, topic := range w.topics {
 		var want, got map[string]string
-		mustEventually(w.t, "describe the configs", func(ctx context.Context) (err error) {
+		rig.Eventually(w.t, "describe the configs", func(ctx context.Context) (err error) {
 			if want, err = w.source.configs(ctx, topic.name); err == nil {
 				got, err = w.target.configs(ctx, topic.name)
 			}
@@ -273,7 +275,7 @@ func (w *workload) comparePartition(p partitionID, l *ledger, complete bool) (co
 }
 
 func (w *workload) targetOffsets(group string) (offsets map[partitionID]groupOffset) {
-	mustEventually(w.t, "fetch the offsets of "+group, func(ctx context.Context) (err error) {
+	rig.Eventually(w.t, "fetch the offsets of "+group, func(ctx context.Context) (err error) {
 		offsets, err = w.target.groupOffsets(ctx, group)
 		return err
 	})
@@ -311,7 +313,7 @@ func (w *workload) comparePrefixes() (ends map[partitionID]int64, faults []strin
 	ends = map[partitionID]int64{}
 	for _, topic := range w.topics {
 		partitions := 0
-		mustEventually(w.t, "describe "+topic.name, func(ctx context.Context) error {
+		rig.Eventually(w.t, "describe "+topic.name, func(ctx context.Context) error {
 			found, err := w.target.adm.ListTopics(ctx, topic.name)
 			partitions = len(found[topic.name].Partitions)
 			return err

@@ -113,7 +113,7 @@ func (s *site) awaitACLs(t *testing.T, want []string) {
 	t.Helper()
 	filter := kadm.NewACLs().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Operations(kadm.OpAny).
 		Allow("User:bob").AllowHosts().Deny("User:bob").DenyHosts()
-	mustEventually(t, "the ACLs", func(ctx context.Context) error {
+	rig.Eventually(t, "the ACLs", func(ctx context.Context) error {
 		results, err := s.adm.DescribeACLs(ctx, filter)
 		var got []string
 		for _, result := range results {

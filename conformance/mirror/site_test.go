@@ -11,12 +11,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/weirstream/weir/internal/admin/mirrorstate"
 
 	"github.com/weirstream/weir/conformance/rig"
@@ -78,52 +76,14 @@ func (s *site) connect(t *testing.T) *site {
 	return s
 }
 
-// newClient returns a client that recovers quickly from a kill. It is closed when the test ends.
 func (s *site) newClient(t *testing.T, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	opts = append(opts, kgo.SeedBrokers(strings.Split(s.addrs, ",")...), kgo.MetadataMinAge(100*time.Millisecond),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }), kgo.UnknownTopicRetries(-1),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(2*time.Millisecond))
-	client, err := kgo.NewClient(append(opts, s.login...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	return client
-}
-
-// retryFor calls attempt until it succeeds or the timeout has passed, and returns its last error.
-func retryFor(ctx context.Context, timeout time.Duration, attempt func(context.Context) error) error {
-	for deadline := time.Now().Add(timeout); ; time.Sleep(150 * time.Millisecond) {
-		attemptCtx, cancel := context.WithTimeout(ctx, 20*time.Second)
-		err := attempt(attemptCtx)
-		cancel()
-		if err == nil || ctx.Err() != nil || time.Now().After(deadline) {
-			return err
-		}
-	}
-}
-
-// mustEventually fails the test unless attempt succeeds within 90 seconds.
-func mustEventually(t *testing.T, what string, attempt func(context.Context) error) {
-	t.Helper()
-	if err := retryFor(t.Context(), 90*time.Second, attempt); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
+	return rig.NewClient(t, strings.Split(s.addrs, ","), append(opts, s.login...)...)
 }
 
 func (s *site) createTopic(t *testing.T, name string, partitions int32, configs map[string]string) {
 	t.Helper()
-	values := map[string]*string{}
-	for key, value := range configs {
-		values[key] = &value
-	}
-	mustEventually(t, "create "+name, func(ctx context.Context) error {
-		if _, err := s.adm.CreateTopic(ctx, partitions, -1, values, name); !errors.Is(err, kerr.TopicAlreadyExists) {
-			return err
-		}
-		return nil
-	})
+	rig.CreateTopic(t, s.client, name, partitions, configs)
 }
 
 // setConfig sets the override of a topic, or deletes it if the value is empty.
@@ -133,7 +93,7 @@ func (s *site) setConfig(t *testing.T, topic, key, value string) {
 	if value == "" {
 		change = kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key}
 	}
-	mustEventually(t, "set "+key, func(ctx context.Context) error {
+	rig.Eventually(t, "set "+key, func(ctx context.Context) error {
 		responses, err := s.adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{change}, topic)
 		if err != nil {
 			return err
@@ -159,7 +119,7 @@ func (s *site) deleteRecords(t *testing.T, p partitionID, before int64) {
 	t.Helper()
 	var offsets kadm.Offsets
 	offsets.AddOffset(p.topic, p.number, before, -1)
-	mustEventually(t, fmt.Sprint("delete records of ", p), func(ctx context.Context) error {
+	rig.Eventually(t, fmt.Sprint("delete records of ", p), func(ctx context.Context) error {
 		responses, err := s.adm.DeleteRecords(ctx, offsets)
 		return errors.Join(err, responses.Error())
 	})
@@ -172,24 +132,8 @@ type partitionID struct {
 
 func (p partitionID) String() string { return fmt.Sprint(p.topic, "-", p.number) }
 
-// The timestamps with which ListOffsets returns the bounds of a log.
-const (
-	logEnd   = -1
-	logStart = -2
-)
-
-// offset returns logStart or logEnd of a partition.
-func (s *site) offset(ctx context.Context, p partitionID, which int64) (int64, error) {
-	partition := kmsg.NewListOffsetsRequestTopicPartition()
-	partition.Partition, partition.Timestamp = p.number, which
-	request := kmsg.NewPtrListOffsetsRequest()
-	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: p.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{partition}}}
-	response, err := request.RequestWith(ctx, s.client)
-	if err != nil {
-		return 0, err
-	}
-	listed := response.Topics[0].Partitions[0]
-	return listed.Offset, kerr.ErrorForCode(listed.ErrorCode)
+func (s *site) endOffset(ctx context.Context, p partitionID) (int64, error) {
+	return rig.ListOffset(ctx, s.client, p.topic, p.number, rig.LogEnd)
 }
 
 // partitionLog is the content of a partition.
@@ -198,62 +142,14 @@ type partitionLog struct {
 	records    []*kgo.Record
 }
 
-// read fetches a whole partition. It sends its own requests, because a consumer cannot tell that it has reached the end
-// of a log whose last offsets have no records.
-func (s *site) read(ctx context.Context, p partitionID, committed bool) (log partitionLog, err error) {
-	metadata, err := s.adm.Metadata(ctx, p.topic)
-	if err != nil {
-		return log, err
-	}
-	topic := metadata.Topics[p.topic]
-	detail, ok := topic.Partitions[p.number]
-	if !ok || detail.Leader < 0 {
-		return log, fmt.Errorf("%v is missing or has no leader", p)
-	}
-	if log.start, err = s.offset(ctx, p, logStart); err != nil {
-		return log, err
-	}
-	// A new leader fails this request until its high watermark is current.
-	if log.end, err = s.offset(ctx, p, logEnd); err != nil {
-		return log, err
-	}
-	request, level := kmsg.NewPtrFetchRequest(), kgo.ReadUncommitted()
-	if request.MaxBytes, request.SessionEpoch = 16<<20, -1; committed {
-		request.IsolationLevel, level = 1, kgo.ReadCommitted()
-	}
-	for at := log.start; at < log.end; {
-		partition := kmsg.NewFetchRequestTopicPartition()
-		partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = p.number, at, request.MaxBytes
-		request.Topics = []kmsg.FetchRequestTopic{{Topic: p.topic, TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-		response, err := request.RequestWith(ctx, s.client.Broker(int(detail.Leader)))
-		if err != nil || len(response.Topics) == 0 {
-			return log, errors.Join(err, fmt.Errorf("the fetch of %v at %d has failed", p, at))
-		}
-		raw := &response.Topics[0].Partitions[0]
-		options := kgo.ProcessFetchPartitionOpts{Offset: at, IsolationLevel: level, Topic: p.topic, Partition: p.number}
-		fetched, next := kgo.ProcessFetchPartition(options, raw, kgo.DefaultDecompressor(), nil)
-		if fetched.Err != nil {
-			return log, fmt.Errorf("fetch %v at %d: %w", p, at, fetched.Err)
-		}
-		if committed {
-			log.end = min(log.end, raw.LastStableOffset)
-		}
-		if next <= at && at < log.end {
-			return log, fmt.Errorf("a consumer of %v is stuck at %d, before the end %d", p, at, log.end)
-		}
-		for _, r := range fetched.Records {
-			if r.Offset < log.end {
-				log.records = append(log.records, r)
-			}
-		}
-		at = next
-	}
-	return log, nil
+func (s *site) read(ctx context.Context, p partitionID, committed bool) (partitionLog, error) {
+	log, err := rig.ReadLog(ctx, s.client, p.topic, p.number, committed)
+	return partitionLog{log.Start, log.End, log.Records}, err
 }
 
 func (s *site) mustRead(t *testing.T, p partitionID, committed bool) (log partitionLog) {
 	t.Helper()
-	mustEventually(t, fmt.Sprint("read ", p), func(ctx context.Context) (err error) {
+	rig.Eventually(t, fmt.Sprint("read ", p), func(ctx context.Context) (err error) {
 		log, err = s.read(ctx, p, committed)
 		return err
 	})
@@ -284,7 +180,7 @@ func (s *site) commit(t *testing.T, group string, p partitionID, o groupOffset) 
 	t.Helper()
 	var offsets kadm.Offsets
 	offsets.Add(kadm.Offset{Topic: p.topic, Partition: p.number, At: o.at, LeaderEpoch: -1, Metadata: o.metadata})
-	mustEventually(t, "commit for "+group, func(ctx context.Context) error { return s.adm.CommitAllOffsets(ctx, group, offsets) })
+	rig.Eventually(t, "commit for "+group, func(ctx context.Context) error { return s.adm.CommitAllOffsets(ctx, group, offsets) })
 }
 
 // mirror runs weir mirror on the site, and returns its standard output. The error includes all output.

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/weirstream/weir/internal/testing/testkit"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 // TestFailoverAfterPurgedTombstone promotes as soon as the runner has reacted to a source that purged a tombstone while the
@@ -37,7 +39,7 @@ func TestFailoverAfterPurgedTombstone(t *testing.T) {
 	runner.Stop()
 	write("kept", []byte("v")) // the gap is inside the next fetch
 	write("deleted", nil)
-	mustEventually(t, "the purge", func(ctx context.Context) error {
+	rig.Eventually(t, "the purge", func(ctx context.Context) error {
 		write("other", []byte("v"))
 		log, err := source.read(ctx, p, true)
 		if slices.ContainsFunc(log.records, func(r *kgo.Record) bool { return string(r.Key) == "deleted" }) {
@@ -47,7 +49,7 @@ func TestFailoverAfterPurgedTombstone(t *testing.T) {
 	})
 	runner.Start()
 	for polls := 0; ; polls++ {
-		if end, _ := target.offset(t.Context(), p, logEnd); end > keys+1 {
+		if end, _ := target.endOffset(t.Context(), p); end > keys+1 {
 			break
 		}
 		if polls%500 == 499 {

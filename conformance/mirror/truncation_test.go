@@ -82,7 +82,7 @@ func testUncleanElection(t *testing.T, source *site) {
 		first.Stop(syscall.SIGKILL)
 		second.Start(t)
 		for _, topic := range truncatedTopics {
-			mustEventually(t, "an unclean election", func(ctx context.Context) error {
+			rig.Eventually(t, "an unclean election", func(ctx context.Context) error {
 				found, err := source.adm.ListTopics(ctx, topic)
 				if leader := found[topic].Partitions[0].Leader; leader != 2 {
 					return errors.Join(err, fmt.Errorf("the leader of %s is %d", topic, leader))
@@ -146,9 +146,9 @@ func (x *truncation) write(history string, batches int) {
 		}
 	}
 	for _, topic := range truncatedTopics {
-		mustEventually(x.t, "the last marker", func(ctx context.Context) error {
+		rig.Eventually(x.t, "the last marker", func(ctx context.Context) error {
 			stable, err := x.source.read(ctx, partitionID{topic, 0}, true)
-			if end, endErr := x.source.offset(ctx, partitionID{topic, 0}, logEnd); stable.end != end || endErr != nil {
+			if end, endErr := x.source.endOffset(ctx, partitionID{topic, 0}); stable.end != end || endErr != nil {
 				return errors.Join(err, endErr, errors.New("a transaction is open"))
 			}
 			return err
@@ -195,7 +195,7 @@ func (x *truncation) expectStopped(t *testing.T, target *site, old map[string]pa
 	intact := partitionID{intactTopic, 0}
 	target.awaitLog(t, intact, x.source.mustRead(t, intact, true))
 	var stopped map[partitionID]string
-	err := retryFor(t.Context(), 45*time.Second, func(ctx context.Context) (err error) {
+	err := rig.RetryFor(t.Context(), 45*time.Second, func(ctx context.Context) (err error) {
 		if stopped, err = target.stoppedPartitions(ctx, "m"); len(stopped) < len(truncatedTopics) {
 			return errors.Join(err, fmt.Errorf("only these partitions have stopped: %v", stopped))
 		}
@@ -228,7 +228,7 @@ func expectLog(got, want partitionLog) error {
 
 func (s *site) awaitLog(t *testing.T, p partitionID, want partitionLog) {
 	t.Helper()
-	mustEventually(t, fmt.Sprint("the copy of ", p), func(ctx context.Context) error {
+	rig.Eventually(t, fmt.Sprint("the copy of ", p), func(ctx context.Context) error {
 		got, err := s.read(ctx, p, false)
 		if err != nil {
 			return err

@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/weirstream/weir/conformance/rig"
 )
 
 type topicKind string
@@ -195,7 +197,7 @@ func (w *workload) writeIn(x *transactor) {
 		x.client = w.source.newClient(w.t, kgo.TransactionalID(x.id), kgo.TransactionTimeout(10*time.Minute), kgo.ProducerBatchCompression(codec))
 	}
 	if !x.open {
-		mustEventually(w.t, "begin a transaction", func(context.Context) error { return x.client.BeginTransaction() })
+		rig.Eventually(w.t, "begin a transaction", func(context.Context) error { return x.client.BeginTransaction() })
 		x.open = true
 	}
 	entries, err := w.produce(x.client, l, outcomeOpen, records)
@@ -219,7 +221,7 @@ func (w *workload) end(x *transactor) {
 			result = outcomeUnknown
 		}
 		// A successor makes the coordinator complete the transaction.
-		mustEventually(w.t, "fence "+x.id, func(ctx context.Context) error {
+		rig.Eventually(w.t, "fence "+x.id, func(ctx context.Context) error {
 			x.client.Close()
 			x.client = w.source.newClient(w.t, kgo.TransactionalID(x.id), kgo.TransactionTimeout(10*time.Minute))
 			_, _, err := x.client.ProducerID(ctx)
@@ -328,7 +330,7 @@ func (w *workload) commitOffset() {
 func (w *workload) copiedEnd(p partitionID) int64 {
 	ctx, cancel := context.WithTimeout(w.t.Context(), 300*time.Millisecond)
 	defer cancel()
-	if end, err := w.target.offset(ctx, p, logEnd); err == nil {
+	if end, err := w.target.endOffset(ctx, p); err == nil {
 		return end
 	}
 	return 0
@@ -385,7 +387,7 @@ func (w *workload) addPartition() {
 	topic, _, _ := w.pickPartition()
 	topic.addLedger()
 	w.logf("grow %s to %d partitions", topic.name, len(topic.ledgers))
-	mustEventually(w.t, "add a partition", func(ctx context.Context) error {
+	rig.Eventually(w.t, "add a partition", func(ctx context.Context) error {
 		responses, err := w.source.adm.UpdatePartitions(ctx, len(topic.ledgers), topic.name)
 		if err = errors.Join(err, responses.Error()); !errors.Is(err, kerr.InvalidPartitions) { // an earlier attempt has succeeded
 			return err

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -62,19 +61,7 @@ func startTLSServer(tb testing.TB) *server {
 
 func startMinIO(tb testing.TB, s *server, transport http.RoundTripper, certs string) *server {
 	tb.Helper()
-	program := os.Getenv("MINIO_BIN")
-	if program == "" {
-		tb.Skip("set MINIO_BIN to the minio program, from conda-forge's minio-server")
-	}
-	if info, err := os.Stat(program); err == nil && info.IsDir() {
-		program = filepath.Join(program, "minio")
-	}
-	addr := rig.FreeAddr(tb)
-	cmd := exec.Command(program, "server", "--quiet", "--address", addr, "--certs-dir", certs, tb.TempDir())
-	cmd.Env = []string{
-		"HOME=" + tb.TempDir(), "MINIO_ROOT_USER=" + user, "MINIO_ROOT_PASSWORD=" + password,
-		"MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_KMS_SECRET_KEY=test:" + strings.Repeat("A", 43) + "=",
-	}
+	cmd, addr := rig.MinIOCommand(tb, user, password, certs)
 	client, err := minio.NewCore(addr, &minio.Options{
 		Creds: credentials.NewStaticV4(user, password, ""), Region: "us-east-1", MaxRetries: 1, Transport: transport, Secure: s.certificate != "",
 	})
