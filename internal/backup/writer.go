@@ -232,7 +232,7 @@ func (w *writer) freeSpace(ctx context.Context, failed string) error {
 	h, _ := w.current()
 	latest, err := latestHead(ctx, w.store)
 	if err != nil || latest > h.Number && failed == format.HeadName(latest) {
-		return nil //nolint:nilerr // the store's failure is being reported
+		return nil // the failure of the store is being reported
 	} else if latest > h.Number && w.isForeign(ctx, latest) {
 		return ErrFenced
 	}
