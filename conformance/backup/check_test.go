@@ -15,7 +15,7 @@ import (
 	"github.com/weirstream/weir/conformance/rig"
 )
 
-// maxHold is the longest that commits are held for a point. A commit that is requested later cannot be in it.
+// maxHold is the longest that commits are held, and the offsets of a point are read.
 const maxHold = time.Second
 
 type faults []string
@@ -148,11 +148,15 @@ func (h *history) checkWrites(p point, restored snapshot) (f faults) {
 	index := restored.index()
 	for _, w := range h.ledger {
 		found, all := h.legsIn(index, w)
-		due := !w.ended.IsZero() && w.ended.Before(p.Time)
+		complete := p.Time // the point has the writes that were acknowledged before this
+		if !w.transactional || !p.Consistent {
+			complete = complete.Add(-maxHold) // they go on while the offsets are read
+		}
+		due := !w.ended.IsZero() && w.ended.Before(complete)
 		switch {
 		case found > 0 && found < all:
 			f.add("%s is split: the point has %d of its %d legs", w.id, found, all)
-		case found > 0 && w.ending.After(p.Time.Add(maxHold)):
+		case found > 0 && w.ending.After(p.Time.Add(time.Millisecond)): // the time is rounded down
 			f.add("%s is there, but its commit began %v after the point", w.id, w.ending.Sub(p.Time))
 		case due && found < all:
 			f.add("%s is missing, but was acknowledged %v before the point", w.id, p.Time.Sub(w.ended))
@@ -304,7 +308,7 @@ func TestChecksFindWrongPoints(t *testing.T) {
 	} {
 		h, restored, offsets := examplePoint(now)
 		damage(h, restored, offsets)
-		if got := strings.Join(h.checkPoint(point{Time: now}, restored, offsets), "\n"); (got == "") != (want == "") || !strings.Contains(got, want) {
+		if got := strings.Join(h.checkPoint(point{Time: now, Consistent: true}, restored, offsets), "\n"); (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("got the faults %q, want %q", got, want)
 		}
 	}
