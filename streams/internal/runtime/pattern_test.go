@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"regexp"
 	"slices"
 	"testing"
@@ -175,5 +176,24 @@ func TestSourcesFollowTheirResetPolicy(t *testing.T) {
 				b.end()
 			})
 		})
+	}
+}
+
+// lateMatch creates the topic "in" after the first listing.
+type lateMatch struct{ *fakeAdmin }
+
+func (a lateMatch) AllTopics(ctx context.Context) (map[string]Topic, error) {
+	defer func() { a.names["in"] = Topic{Name: "in", Partitions: 2} }()
+	return a.fakeAdmin.AllTopics(ctx)
+}
+
+func TestOutputIsCreatedIfItsPatternFirstMatchesDuringTheSetup(t *testing.T) {
+	b := graph.NewBuilder()
+	must(t, b.AddPattern("source", graph.NewPattern(regexp.MustCompile("in"))))
+	must(t, b.AddSink("sink", "out", "source"))
+	a := lateMatch{&fakeAdmin{cluster: newCluster(), names: map[string]Topic{}}}
+	s, err := prepare(t.Context(), a, "app", b.Build(), SetupOptions{Outputs: []Topic{{Name: "out"}}, Log: slog.New(slog.DiscardHandler)})
+	if must(t, err); len(s.Tasks) != 2 || a.names["out"].Partitions != 2 {
+		t.Errorf("there are %d tasks, and the output is %+v", len(s.Tasks), a.names["out"])
 	}
 }

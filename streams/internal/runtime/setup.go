@@ -188,6 +188,10 @@ func prepare(ctx context.Context, admin Admin, app string, g *graph.Topology, o 
 	if err != nil {
 		return nil, err
 	}
+	o.Outputs = pending // bind may have found the first match of their patterns
+	if pending, err = ensureOutputs(ctx, admin, app, g, o); err != nil {
+		return nil, err
+	}
 	plan, err := bound.Plan(app, partitionsOf(sources))
 	if err != nil {
 		return nil, explainPlan(bound, err)
