@@ -72,6 +72,7 @@ func (c *Catalog) rebuild(ctx context.Context, number int64, cause error) error 
 		return fmt.Errorf("list %s: %w", c.store, err)
 	}
 	c.Head = format.Head{Number: number}
+	var last *format.Point
 	for _, name := range names {
 		var p format.Point
 		if writer, ok := format.WriterOf(name); !ok || strings.HasSuffix(name, store.TempSuffix) {
@@ -83,7 +84,7 @@ func (c *Catalog) rebuild(ctx context.Context, number int64, cause error) error 
 			return err
 		}
 		c.Backup, c.Cluster, c.Number, c.Points = p.Backup, p.Cluster, max(c.Number, p.Summary.Number), append(c.Points, p.Summary)
-		c.Policy = p.Policy
+		c.Policy, c.Ended, last = p.Policy, withEnded(c.Ended, last, &p), &p
 		c.Generations = withGeneration(c.Generations, union(c.Generations, p.Data))
 	}
 	if c.Number == 0 {

@@ -35,7 +35,7 @@ func (r *Runner) commitPoint(ctx context.Context, c *copier, point *format.Point
 		return nil
 	}
 	r.log.Info("starting a new full copy, so that the old one can expire", slog.Int64("live_bytes", u.live), slog.Int64("garbage_bytes", u.deleted+u.compacted))
-	return r.startGeneration(ctx)
+	return r.startGeneration(ctx, nil)
 }
 
 // hasAllPacks looks once an hour whether something else has deleted packs, which later points would need.

@@ -98,7 +98,7 @@ func (c *copier) update(v *view) {
 					t.partitions[i].State = stored.Chains[i]
 				}
 			}
-			t.partitions[i].Rules = chain.Rules(v.compaction[name])
+			t.partitions[i].SetRules(chain.Rules(v.compaction[name]))
 			c.move(t.partitions[i], leader)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"time"
@@ -167,25 +168,26 @@ func (r *Restore) readPoint(ctx context.Context, at int, err error) ([]format.To
 // beforeDeletion returns the last point before the selected topics were deleted, or the latest, which has the given ones, if none
 // was. It does not guess if they disagree, as when a producer has created a deleted topic again.
 func (r *Restore) beforeDeletion(latest int, present []format.Topic) (int, error) {
-	lastPoints := map[string]int64{}
-	for _, e := range r.catalog.Ended {
-		if r.Selects(e.Topic) {
-			lastPoints[e.Topic] = e.Point
-		}
-	}
-	if len(lastPoints) == 0 {
+	ended := slices.DeleteFunc(slices.Clone(r.catalog.Ended), func(e format.Ended) bool { return !r.Selects(e.Topic) })
+	if len(ended) == 0 {
 		return latest, nil
 	}
-	first, at := slices.Min(slices.Collect(maps.Values(lastPoints))), 0
-	for at+1 < len(r.catalog.Points) && r.catalog.Points[at+1].Number <= first {
-		at++
+	lastKept := func(e format.Ended) int {
+		return max(0, sort.Search(len(r.catalog.Points), func(i int) bool { return r.catalog.Points[i].Number > e.Point })-1)
 	}
-	if len(present) == 0 && first == slices.Max(slices.Collect(maps.Values(lastPoints))) {
-		return at, nil
+	if len(present) == 0 && ended[0].Point == ended[len(ended)-1].Point {
+		return lastKept(ended[0]), nil
 	}
-	names := slices.Sorted(maps.Keys(lastPoints))
-	return 0, fmt.Errorf("topic %s was deleted, and later points have some of these topics; add --point %d for the state before, or --at now for the latest",
-		names[slices.IndexFunc(names, func(name string) bool { return lastPoints[name] == first })], r.catalog.Points[at].Number)
+	const shown = 10
+	lines := []string{"these topics were deleted at different times, or exist again; add --point with one of these, or --at now for the latest"}
+	for _, e := range slices.Backward(ended[max(0, len(ended)-shown):]) {
+		p := r.catalog.Points[lastKept(e)]
+		lines = append(lines, fmt.Sprintf("  %s was deleted after point %d, of %s", e.Topic, p.Number, TimeText(p.Time)))
+	}
+	if len(ended) > shown {
+		lines = append(lines, fmt.Sprintf("  and %d were deleted earlier", len(ended)-shown))
+	}
+	return 0, errors.New(strings.Join(lines, "\n"))
 }
 
 // interrupted returns the point of an unfinished restore of the selected topics, or 0.

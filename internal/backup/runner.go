@@ -153,9 +153,11 @@ func (r *Runner) start(ctx context.Context) error {
 // resume continues the generations of the last head, unless they lack packs.
 func (r *Runner) resume(ctx context.Context) error {
 	head, _ := r.writer.current()
-	if n := len(head.Points); n > 0 {
-		if last, err := (&Catalog{Head: head, store: r.Store}).Read(ctx, head.Points[n-1]); err == nil {
-			r.last = last
+	for i := len(head.Points) - 1; i >= 0 && r.last == nil; i-- {
+		if p, err := (&Catalog{Head: head, store: r.Store}).Read(ctx, head.Points[i]); err == nil {
+			r.last = p
+		} else if !isAboutObject(err) {
+			return err
 		}
 	}
 	for _, state := range head.Copies {
@@ -170,18 +172,34 @@ func (r *Runner) resume(ctx context.Context) error {
 		}
 	}
 	if r.checked = r.clock.Now(); len(r.copiers) == 0 {
-		return r.startGeneration(ctx)
+		return r.startGeneration(ctx, progressOf(head.Copies))
 	}
 	return nil
 }
 
-func (r *Runner) startGeneration(ctx context.Context) error {
+// progressOf returns how far a discarded copy had come, so that the next one can tell what the cluster has deleted since.
+func progressOf(copies []format.Copy) map[string]format.TopicCopy {
+	if len(copies) == 0 {
+		return nil
+	}
+	topics := map[string]format.TopicCopy{}
+	for name, t := range copies[0].Topics {
+		t.Chains = slices.Clone(t.Chains)
+		for i, s := range t.Chains {
+			t.Chains[i] = s.Discarded()
+		}
+		topics[name] = t
+	}
+	return topics
+}
+
+func (r *Runner) startGeneration(ctx context.Context, topics map[string]format.TopicCopy) error {
 	head, _ := r.writer.current()
 	id := head.Number + 1
 	for _, g := range head.Generations {
 		id = max(id, g.ID+1)
 	}
-	return r.addCopier(ctx, format.Copy{Generation: id, Began: r.clock.Now().UTC()}, format.Generation{ID: id})
+	return r.addCopier(ctx, format.Copy{Generation: id, Began: r.clock.Now().UTC(), Topics: topics}, format.Generation{ID: id})
 }
 
 func (r *Runner) addCopier(ctx context.Context, state format.Copy, g format.Generation) error {

@@ -92,6 +92,9 @@ func (v *view) changedSince(earlier *view) error {
 			return fmt.Errorf("topic %s has changed meanwhile", name)
 		}
 	}
+	if len(v.topics) < len(earlier.topics) {
+		return errors.New("a topic was deleted meanwhile, or is being restored")
+	}
 	if slices.ContainsFunc(v.brokers, func(id int32) bool { return !slices.Contains(earlier.brokers, id) }) {
 		return errors.New("a broker has started meanwhile") // it may have become a coordinator, and has held no commits
 	}

@@ -111,7 +111,8 @@ func (w *writer) commit(ctx context.Context, h format.Head) error {
 		return err
 	}
 	if h.Number > h.Writer && !slices.Contains(older, format.HeadName(h.Number-1)) {
-		return fmt.Errorf("%s was deleted or moved while the backup ran; start the backup again", w.store)
+		undone := w.delete(ctx, []string{format.HeadName(h.Number), format.PointName(h.Number, h.Writer)}) // they list what is gone
+		return errors.Join(fmt.Errorf("%s was deleted or moved while the backup ran; start the backup again", w.store), undone)
 	}
 	w.setHead(h)
 	if err := w.delete(ctx, append(older, names(points, generations)...)); err != nil && ctx.Err() == nil {
@@ -206,7 +207,7 @@ func (w *writer) retry(ctx context.Context, name string, write func() error) err
 			return err
 		}
 		w.setFailing(name, err)
-		if err := w.freeSpace(ctx, name); err != nil {
+		if err := w.freeSpace(ctx, name, err); err != nil {
 			return err
 		}
 		if !(env.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}).Wait(ctx, w.clock, attempt) {
@@ -228,8 +229,11 @@ func (w *writer) setFailing(name string, err error) {
 
 // freeSpace deletes what has expired, without waiting for a head that a full store cannot take. It returns ErrFenced if there is a
 // later head, whose policy may keep more. failed is the object whose write has failed, and may exist nevertheless.
-func (w *writer) freeSpace(ctx context.Context, failed string) error {
+func (w *writer) freeSpace(ctx context.Context, failed string, cause error) error {
 	h, _ := w.current()
+	if h.Nonce != w.nonce && !env.IsNoSpace(cause) { // the claim, and so its policy, may never be committed
+		return nil
+	}
 	latest, err := latestHead(ctx, w.store)
 	if err != nil || latest > h.Number && failed == format.HeadName(latest) {
 		return nil // the failure of the store is being reported

@@ -1,12 +1,15 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/weirstream/weir/internal/backup/format"
@@ -80,7 +83,7 @@ func TestExpiryKeepsTheLatestPointAndWhatKeptPointsNeed(t *testing.T) {
 	h.Generations = append(h.Generations, format.Generation{ID: 9})
 	for want, policy := range map[string]format.Policy{
 		"[7] [3 9]":           {},
-		"[5 6 7] [2 3 9]":     {All: 36 * time.Hour},
+		"[4 5 6 7] [2 3 9]":   {All: 36 * time.Hour},
 		"[2 4 6 7] [1 2 3 9]": {Daily: 72 * time.Hour},
 	} {
 		h.Policy = policy
@@ -124,7 +127,7 @@ func TestOnlyTheCurrentWritersPolicyExpiresPoints(t *testing.T) {
 	}
 	current := claimed(t, s) // without a policy of its own
 	old.head.Policy.All = 0
-	fenced := old.freeSpace(t.Context(), "data/x")
+	fenced := old.freeSpace(t.Context(), "data/x", syscall.ENOSPC)
 	if _, err := s.Get(t.Context(), h.Points[0].Name()); err != nil || len(current.head.Points) != 2 || !errors.Is(fenced, ErrFenced) {
 		t.Errorf("the old point: %v; listed: %d; the old writer: %v", err, len(current.head.Points), fenced)
 	}
@@ -137,4 +140,31 @@ func TestAWriterNoticesThatItsStoreWasDeleted(t *testing.T) {
 	if err := errors.Join(s.FS.RemoveAll("/b"), w.commit(t.Context(), w.head)); err == nil || !strings.Contains(err.Error(), "was deleted or moved") {
 		t.Errorf("got %v", err)
 	}
+	if _, err := ReadCatalog(t.Context(), s); !errors.Is(err, ErrNoBackup) {
+		t.Errorf("something is still listed: %v", err)
+	}
+}
+
+// lockedStore takes no new head.
+type lockedStore struct{ store.Dir }
+
+func (lockedStore) Create(context.Context, string, []byte) error { return errors.New("locked") }
+
+func TestAClaimThatFailsExpiresNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := store.Dir{FS: env.NewMemFS(), Path: "/b"}
+		w := claimed(t, s)
+		h, yesterday := w.head, time.Now().Add(-24*time.Hour)
+		h.Points = []format.Summary{{Number: 1, Writer: 1, Time: yesterday}, {Number: 2, Writer: 1, Time: yesterday}}
+		if err := errors.Join(s.Put(t.Context(), h.Points[0].Name()), w.commit(t.Context(), h)); err != nil {
+			t.Fatal(err)
+		}
+		next := newWriter(lockedStore{s}, w.log)
+		next.patience = time.Second
+		claim := next.claim(t.Context(), "cluster", new(time.Hour), nil)
+		if _, err := s.Get(t.Context(), h.Points[0].Name()); err != nil || claim == nil {
+			t.Errorf("the old point: %v; the claim: %v", err, claim)
+		}
+	})
 }

@@ -322,6 +322,16 @@ func TestBackupSaysWhatTheClusterHasDeletedFirst(t *testing.T) {
 		site.must(err)
 		wantMirrored(t, site.read(name), want)
 	}
+
+	site.produce("t", "e", "f")
+	site.must(site.deleteRecords("t", 5))
+	full := site.backupOptions(s)
+	full.Full = true
+	site.must(backup.NewRunner(full).Run(t.Context()))
+	c, err = backup.ReadCatalog(t.Context(), s)
+	if site.must(err); len(c.Missing) != 2 || c.Missing[1].From != 4 || c.Missing[1].To != 5 {
+		t.Errorf("missing after a new full copy: %+v", c.Missing)
+	}
 }
 
 func TestBackupHoldOfCommitsEndsByItself(t *testing.T) {
@@ -365,9 +375,18 @@ func TestBackupRestoreFindsADeletedTopicAndDoesNotGuessBetweenTwo(t *testing.T) 
 	site.produce("t", "new")
 	site.backUp(s)
 	_, err = site.restore(t.Context(), s, o, nil)
-	wantMirrorError(t, err, "add --point 2 for the state before")
+	wantMirrorError(t, err, "t was deleted after point 2")
 
-	site.must(site.client(kgo.ConsumerGroup("reader"), kgo.ConsumeTopics("t")).PollFetches(t.Context()).Err())
+	site.deleteTopic("t")
+	site.backUp(s)
+	for range 2 { // also without the head
+		_, err = site.restore(t.Context(), s, o, nil)
+		wantMirrorError(t, err, "t was deleted after point 2")
+		wantMirrorError(t, err, "t was deleted after point 6")
+		site.must(s.Delete(t.Context(), format.HeadName(8)))
+	}
+
+	site.must(site.client(kgo.ConsumerGroup("reader"), kgo.ConsumeTopics("copy")).PollFetches(t.Context()).Err())
 	_, err = site.restore(t.Context(), s, backup.RestoreOptions{Choice: backup.Choice{Number: 2}, Rename: map[string]string{"t": "whole"}}, nil)
 	wantMirrorError(t, err, "in use by the groups reader")
 }

@@ -31,9 +31,14 @@ type State struct {
 	CaughtUp  bool      `json:"caught_up,omitempty"`
 	BaseBytes int64     `json:"base_bytes,omitempty"` // Bytes when it first caught up
 
+	WasCompacted bool `json:"was_compacted,omitempty"` // the topic has had that policy since the chain last had all of it
+
 	Doubt Count `json:"doubt,omitzero"` // up to the last gap that may have held a tombstone or marker that it needs
 	Proof Count `json:"proof,omitzero"` // the Doubt of the chain that it replaces
 }
+
+// Discarded returns the state of a new chain that only remembers how far this one had come.
+func (s State) Discarded() State { return State{Next: s.Next, Epoch: -1, Synced: s.Synced} }
 
 // Count is the number of records that a chain has below an offset.
 type Count struct {
@@ -48,11 +53,14 @@ type Rules struct {
 	EmptyTails         bool          // compaction may remove the last batches of the log
 }
 
-// Chain is the state of one partition. Call Open first, again after any failure, and whenever ID is 0.
+// Chain is the state of one partition. Call SetRules and Open first, and Open again after any failure, and whenever ID is 0.
 type Chain struct {
 	State
-	Rules
 	LogStart int64 // of the partition, as last seen
+
+	rules    Rules
+	hasRules bool
+	unsure   bool // compaction may have run under stricter rules since it last had all of the partition
 
 	high        int64 // its high watermark, as last seen
 	mark        int64 // a high watermark, and a time at which it was no higher
@@ -61,6 +69,13 @@ type Chain struct {
 	watched     int64 // the ID at the last call of Watch
 	changedFrom int64 // from here on, what was read since then may differ from what the partition had
 	idle        int   // fetches in a row that should have returned something
+}
+
+// SetRules follows the configs of the topic. What they were while no process was running is unknown.
+func (c *Chain) SetRules(r Rules) {
+	relaxed := c.rules.Compacted && !r.Compacted || r.TombstoneRetention > c.rules.TombstoneRetention
+	c.unsure = c.unsure || c.ID != 0 && (relaxed || !c.hasRules)
+	c.rules, c.hasRules, c.WasCompacted = r, true, c.WasCompacted || r.Compacted
 }
 
 // Log is the state of the partition.
@@ -77,7 +92,10 @@ func (c *Chain) Open(l Log, now time.Time) (from, to int64) {
 		c.restart(Count{})
 	}
 	if c.ID == 0 {
-		c.State = State{First: l.Start, Since: l.Start, Next: l.Start, Epoch: -1, Synced: now, Proof: c.Proof}
+		if !c.Synced.IsZero() && l.Start > c.Next { // see Discarded
+			from, to = c.Next, l.Start
+		}
+		c.State, c.unsure = State{First: l.Start, Since: l.Start, Next: l.Start, Epoch: -1, Synced: now, Proof: c.Proof, WasCompacted: c.rules.Compacted}, false
 	}
 	if l.Start > c.Next {
 		from, to = c.Next, l.Start
@@ -117,7 +135,7 @@ func (c *Chain) Read(f Fetched) (data []byte, _ error) {
 		c.LogStart, c.high = max(c.LogStart, f.Start), max(c.high, f.End)
 	}
 	isFirst := c.Next == c.Since // what comes from one read is consistent
-	suspect := !isFirst && c.Compacted && f.Received.Sub(c.Synced) >= c.TombstoneRetention/2
+	suspect := !isFirst && c.WasCompacted && (c.unsure || f.Received.Sub(c.Synced) >= c.rules.TombstoneRetention/2)
 	skipped, size := 0, 0
 	for rest := f.Batches; c.ID != 0; {
 		b, more, err := batch.Split(rest)
@@ -169,7 +187,7 @@ func (c *Chain) differs(b batch.Batch) bool {
 }
 
 func (c *Chain) advance(end int64, hasGap, suspect bool) {
-	if hasGap && c.Compacted {
+	if hasGap && c.WasCompacted {
 		c.changedFrom = min(c.changedFrom, c.Next)
 	}
 	c.Next = end
@@ -191,7 +209,7 @@ func (c *Chain) advance(end int64, hasGap, suspect bool) {
 func (c *Chain) passEmptyTail(f Fetched, suspect bool) {
 	const minIdleFetches = 20
 	switch {
-	case len(f.Batches) > 0 || !c.Compacted || !c.EmptyTails || c.high <= c.FetchOffset():
+	case len(f.Batches) > 0 || !c.rules.Compacted || !c.rules.EmptyTails || c.high <= c.FetchOffset():
 		c.idle = 0
 	case !f.Idle:
 	case c.idle < minIdleFetches:
@@ -222,6 +240,9 @@ func (c *Chain) observe(at time.Time) {
 			c.CaughtUp, c.BaseBytes = true, c.Bytes
 		}
 		c.Synced, c.markedAt = c.markedAt, time.Time{}
+		if c.Next >= c.high {
+			c.WasCompacted, c.unsure = c.rules.Compacted, false
+		}
 	}
 }
 
@@ -242,7 +263,7 @@ func (c *Chain) Garbage() (deleted, compacted int64) {
 	if c.Next > c.First {
 		deleted = int64(float64(c.Bytes) * min(1, float64(max(0, c.LogStart-c.First))/float64(c.Next-c.First)))
 	}
-	if c.Compacted && c.CaughtUp {
+	if c.rules.Compacted && c.CaughtUp {
 		compacted = max(0, c.Bytes-deleted-c.BaseBytes)
 	}
 	return deleted, compacted

@@ -37,6 +37,7 @@ type world struct {
 	now time.Time
 
 	rules               chain.Rules
+	policyOff           bool // the topic is no longer compacted
 	log                 []*entry
 	history             []batchtest.Record // all that was written, whatever compaction has done
 	start, end, cleaned int64
@@ -88,6 +89,23 @@ func (w *world) truncate() {
 		w.end, w.log, w.open = w.log[keep].Base, w.log[:keep], false
 		w.history = slices.DeleteFunc(w.history, func(r batchtest.Record) bool { return r.Offset >= w.end })
 	}
+}
+
+// kill replaces the process. Meanwhile, someone may purge the tombstones with a short retention, and change the configs again.
+func (w *world) kill() {
+	rules := w.rules
+	if w.rules.Compacted && !w.policyOff && w.rng.IntN(2) == 0 {
+		w.rules.TombstoneRetention = 0
+		w.produce()
+		w.produce()
+		w.compact()
+		w.compact()
+		w.rules, w.policyOff = rules, w.rng.IntN(4) == 0
+	}
+	rules.Compacted = rules.Compacted && !w.policyOff
+	w.c, w.open, w.pending = chain.Chain{State: w.saved}, false, nil
+	w.c.SetRules(rules)
+	w.stored[w.c.ID] = w.stored[w.c.ID][:w.savedLen]
 }
 
 func (w *world) step() {
@@ -167,14 +185,14 @@ func TestAnAcceptedPointHasThePartitionAsItWas(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		w := &world{t: t, rng: rng, now: time.Unix(1e9, 0), stored: map[int64][]byte{}}
 		w.rules = chain.Rules{Compacted: seed%3 > 0, TombstoneRetention: []time.Duration{0, 30 * time.Millisecond, time.Hour}[rng.IntN(3)]}
-		w.c.Rules = w.rules
+		w.c.SetRules(w.rules)
 		w.produce()
 		for paused, i := false, 0; i < 400; i++ {
 			w.now = w.now.Add(time.Millisecond)
 			switch n := rng.IntN(100); {
 			case n < 25:
 				w.produce()
-			case n < 32 && w.rules.Compacted:
+			case n < 32 && w.rules.Compacted && !w.policyOff:
 				w.compact()
 			case n < 34 && seed%2 == 0:
 				w.start = max(w.start, w.end-rng.Int64N(20))
@@ -184,9 +202,8 @@ func TestAnAcceptedPointHasThePartitionAsItWas(t *testing.T) {
 				w.cut()
 			case n < 44:
 				w.saved, w.savedLen = w.c.State, len(w.stored[w.c.ID])
-			case n < 45: // the process is killed
-				w.c, w.open, w.pending = chain.Chain{State: w.saved, Rules: w.rules}, false, nil
-				w.stored[w.c.ID] = w.stored[w.c.ID][:w.savedLen]
+			case n < 45:
+				w.kill()
 			case n < 48:
 				paused = !paused
 			case !paused:

@@ -99,7 +99,7 @@ type Ended struct {
 
 // Policy says which points are kept. The latest always is.
 type Policy struct {
-	All   time.Duration `json:"all_ns"`   // every point up to this age
+	All   time.Duration `json:"all_ns"`   // every point up to this age, and the one before them
 	Daily time.Duration `json:"daily_ns"` // the first point of each day, in UTC, up to this age
 }
 
@@ -110,7 +110,7 @@ func (h Head) Expire(now time.Time) (kept Head, points []Summary, generations []
 	for i, s := range h.Points {
 		const day = 24 * time.Hour
 		age, firstOfDay := now.Sub(s.Time), i == 0 || !s.Time.Truncate(day).Equal(h.Points[i-1].Time.Truncate(day))
-		if i == len(h.Points)-1 || age <= p.All || firstOfDay && age <= p.Daily {
+		if i == len(h.Points)-1 || now.Sub(h.Points[i+1].Time) <= p.All || firstOfDay && age <= p.Daily {
 			kept.Points, needed[s.Generation] = append(kept.Points, s), true
 		} else {
 			points = append(points, s)
