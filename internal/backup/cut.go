@@ -70,6 +70,9 @@ func (r *Runner) takeCut(ctx context.Context, v *view) (*cut, error) {
 }
 
 func (r *Runner) readShareConfigs(ctx context.Context, c *cut) (err error) {
+	if err := logcopy.AddConfiguredGroups(ctx, r.cl, c.groups); err != nil {
+		return err
+	}
 	c.shareConfigs = map[string]map[string]string{}
 	for name, g := range c.groups {
 		if !g.Share {

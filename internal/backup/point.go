@@ -95,7 +95,7 @@ func (r *Runner) readSecurity(ctx context.Context) (s security, _ error) {
 	note := func(what, acl string, err error) {
 		if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 			s.notes = append(s.notes, fmt.Sprintf("%s are not copied, because the backup's user lacks %s on the cluster", what, acl))
-		} else if err != nil && !errors.Is(err, kerr.SecurityDisabled) && !errors.Is(err, kerr.UnsupportedVersion) && !strings.Contains(err.Error(), "too old") {
+		} else if err != nil && !errors.Is(err, kerr.SecurityDisabled) && !logcopy.IsUnsupported(err) {
 			errs = append(errs, fmt.Errorf("read the %s: %w", what, err))
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +24,7 @@ import (
 	"github.com/weirstream/weir/internal/backup/store"
 	"github.com/weirstream/weir/internal/env"
 	"github.com/weirstream/weir/internal/kafka"
+	"github.com/weirstream/weir/internal/logcopy"
 	"github.com/weirstream/weir/internal/telemetry/metric"
 )
 
@@ -389,4 +391,24 @@ func TestBackupRestoreFindsADeletedTopicAndDoesNotGuessBetweenTwo(t *testing.T) 
 	site.must(site.client(kgo.ConsumerGroup("reader"), kgo.ConsumeTopics("copy")).PollFetches(t.Context()).Err())
 	_, err = site.restore(t.Context(), s, backup.RestoreOptions{Choice: backup.Choice{Number: 2}, Rename: map[string]string{"t": "whole"}}, nil)
 	wantMirrorError(t, err, "in use by the groups reader")
+}
+
+func TestBackupAndMirrorCopyTheConfigsOfAShareGroupThatHasNeverJoined(t *testing.T) {
+	t.Parallel()
+	source, restored, mirrored := newMirrorSite(t, nil), newMirrorSite(t, nil), newMirrorSite(t, nil)
+	source.create("t", 1)
+	want := map[string]string{"share.auto.offset.reset": "earliest"}
+	source.must(logcopy.SetShareConfigs(t.Context(), source.cl, "g", want))
+	_, s := memStore()
+	source.backUp(s)
+	_, err := restored.restore(t.Context(), s, backup.RestoreOptions{}, nil)
+	restored.must(err)
+	mirrored.mirrorFrom(source)
+	mirrored.run()
+	for _, target := range []*mirrorSite{restored, mirrored} {
+		awaitMirror(t, "the configs", func() bool {
+			got, _ := logcopy.ShareConfigs(t.Context(), target.cl, "g")
+			return maps.Equal(got, want)
+		})
+	}
 }

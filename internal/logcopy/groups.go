@@ -180,6 +180,28 @@ func (c Commit) Send(ctx context.Context, cl *kgo.Client) error {
 	return err
 }
 
+// AddConfiguredGroups adds, as share groups without offsets, the groups that have configs and do not exist yet. Their configs decide
+// where they start. A cluster that is too old to list them, or a user without DescribeConfigs on the cluster, adds none.
+func AddConfiguredGroups(ctx context.Context, cl *kgo.Client, groups map[string]*Group) error {
+	req := kmsg.NewPtrListConfigResourcesRequest()
+	req.ResourceTypes = []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}
+	resp, err := req.RequestWith(ctx, cl)
+	if err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) || IsUnsupported(err) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("list the groups that have configs: %w", err)
+	}
+	for _, r := range resp.ConfigResources {
+		if r.Type == req.ResourceTypes[0] && groups[r.Name] == nil {
+			groups[r.Name] = &Group{Share: true}
+		}
+	}
+	return nil
+}
+
 // ShareConfigs returns the overrides of a share group. They decide where it starts in a partition that it has not read yet, and
 // where its dead letters go.
 func ShareConfigs(ctx context.Context, cl *kgo.Client, group string) (map[string]string, error) {

@@ -6,8 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -72,4 +74,9 @@ func PerBroker[T any](items map[int32][]T, f func(broker int, items []T)) {
 		calls.Go(func() { f(int(broker), list) })
 	}
 	calls.Wait()
+}
+
+// IsUnsupported reports whether a request has failed because the cluster is too old for it. The client has no error value for that.
+func IsUnsupported(err error) bool {
+	return errors.Is(err, kerr.UnsupportedVersion) || err != nil && strings.Contains(err.Error(), "too old")
 }

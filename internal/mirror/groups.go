@@ -157,9 +157,15 @@ func (j *job) readGroups(ctx context.Context, own map[string]mirrorstate.Offsets
 			groups[name] = new(logcopy.Group)
 		}
 	}
-	maps.DeleteFunc(groups, func(name string, _ *logcopy.Group) bool { return !j.selection.Group(name) })
+	unselected := func(name string, _ *logcopy.Group) bool { return !j.selection.Group(name) }
+	maps.DeleteFunc(groups, unselected)
 	logcopy.ReadOffsets(ctx, j.source.cl, groups)
-	return &snapshot{groups: groups, at: j.clock.Now()}, nil
+	s := &snapshot{groups: groups, at: j.clock.Now()}
+	if err := logcopy.AddConfiguredGroups(ctx, j.source.cl, groups); err != nil {
+		return nil, inSource(err)
+	}
+	maps.DeleteFunc(groups, unselected)
+	return s, nil
 }
 
 // applyGroups commits the offsets of a snapshot on the target, and updates own. With fenced, the target rejects the offsets of

@@ -60,7 +60,7 @@ func (o *Owner) adopt(ctx context.Context, c logCopies) error {
 	}
 	for number, was := range o.tl.Progress().Logs {
 		if end := s.Progress.Logs[number].Next; end < was.Next {
-			o.Log.Warn("the service had read records in the source cluster that the mirror did not copy; those that were pending are lost",
+			o.Log.Warn("the service had read records that a failover or a restore has not kept; those that were pending are lost",
 				slog.String("topic", was.Topic), slog.Int("partition", int(o.Partition)), slog.Int64("from", end), slog.Int64("to", was.Next-1))
 		}
 	}

@@ -195,7 +195,7 @@ func (c *Chain) advance(end int64, hasGap, suspect bool) {
 	switch proof := c.Proof; {
 	case end < proof.End:
 	case proof.End > 0:
-		if c.Proof = (Count{}); here != proof && (suspect || hasGap) {
+		if c.Proof = (Count{}); here != proof && suspect {
 			c.Doubt = here
 		}
 	case hasGap && suspect && c.CaughtUp: // it has records that compaction has removed long ago, so no count would agree

@@ -226,6 +226,30 @@ func TestAnAcceptedPointHasThePartitionAsItWas(t *testing.T) {
 	}
 }
 
+func TestAFirstCopyThatWasInterruptedIsReadOnlyOnceMore(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(100) {
+		w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 3)), now: time.Unix(1e9, 0), stored: map[int64][]byte{}}
+		w.rules = chain.Rules{Compacted: true, TombstoneRetention: time.Hour}
+		w.c.SetRules(w.rules)
+		for range 20 {
+			w.produce()
+		}
+		w.step()
+		w.step()
+		w.c, w.open = chain.Chain{State: w.c.State}, false
+		w.c.SetRules(w.rules)
+		for i := 0; !w.c.CaughtUp && i < 1000; i++ {
+			w.produce()
+			w.compact()
+			w.step()
+		}
+		if !w.c.CaughtUp || len(w.stored) > 2 {
+			t.Fatalf("seed %d: %d chains, and the last is %+v", seed, len(w.stored), w.c.State)
+		}
+	}
+}
+
 func TestADamagedBatchIsNotStored(t *testing.T) {
 	t.Parallel()
 	var c chain.Chain
