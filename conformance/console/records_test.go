@@ -155,5 +155,10 @@ func TestTopicPages(t *testing.T) {
 	submit("Delete")
 	b.AwaitText("h1", "Topics")
 	b.Await(closed)
+	for _, line := range b.Errors() { // the topic's page may have refreshed itself during the deletion
+		if !strings.Contains(line, "404") || !strings.Contains(line, "/api/topics/orders") {
+			t.Errorf("the browser logged %s", line)
+		}
+	}
 	look("list")
 }
