@@ -57,6 +57,7 @@ type cluster struct {
 	configure func(*streams.Config) // may be nil
 	instances []*instance
 	untilKill atomic.Int64 // calls of the program's functions until the instance that makes the last one is killed
+	killing   sync.Mutex   // held from the countdown until the instance is in killed, so that stop misses no kill
 	killed    chan *instance
 	onRestart func(*instance) // may be nil
 }
@@ -171,6 +172,8 @@ func (c *cluster) newApp(i *instance) *streams.App {
 	c.t.Helper()
 	network := &network{}
 	topology, err := i.program.topology(func() {
+		c.killing.Lock()
+		defer c.killing.Unlock()
 		if c.untilKill.Add(-1) == 0 {
 			network.disconnect()
 			c.killed <- i
@@ -248,7 +251,10 @@ func (c *cluster) haveEnded() bool {
 
 // stop stops all instances, and returns their errors.
 func (c *cluster) stop() (err error) {
-	if c.untilKill.Store(0); len(c.killed) > 0 { // it must leave the group
+	c.killing.Lock()
+	c.untilKill.Store(0)
+	c.killing.Unlock()
+	if len(c.killed) > 0 { // it must leave the group
 		c.restart(<-c.killed)
 		err = c.await("start", func() bool { return c.instances[0].app.State() == streams.Running })
 	}
