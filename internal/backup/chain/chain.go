@@ -31,8 +31,6 @@ type State struct {
 	CaughtUp  bool      `json:"caught_up,omitempty"`
 	BaseBytes int64     `json:"base_bytes,omitempty"` // Bytes when it first caught up
 
-	WasCompacted bool `json:"was_compacted,omitempty"` // the topic has had that policy since the chain last had all of it
-
 	Doubt Count `json:"doubt,omitzero"` // up to the last gap that may have held a tombstone or marker that it needs
 	Proof Count `json:"proof,omitzero"` // the Doubt of the chain that it replaces
 }
@@ -75,7 +73,7 @@ type Chain struct {
 func (c *Chain) SetRules(r Rules) {
 	relaxed := c.rules.Compacted && !r.Compacted || r.TombstoneRetention > c.rules.TombstoneRetention
 	c.unsure = c.unsure || c.ID != 0 && (relaxed || !c.hasRules)
-	c.rules, c.hasRules, c.WasCompacted = r, true, c.WasCompacted || r.Compacted
+	c.rules, c.hasRules = r, true
 }
 
 // Log is the state of the partition.
@@ -95,7 +93,7 @@ func (c *Chain) Open(l Log, now time.Time) (from, to int64) {
 		if !c.Synced.IsZero() && l.Start > c.Next { // see Discarded
 			from, to = c.Next, l.Start
 		}
-		c.State, c.unsure = State{First: l.Start, Since: l.Start, Next: l.Start, Epoch: -1, Synced: now, Proof: c.Proof, WasCompacted: c.rules.Compacted}, false
+		c.State, c.unsure = State{First: l.Start, Since: l.Start, Next: l.Start, Epoch: -1, Synced: now, Proof: c.Proof}, false
 	}
 	if l.Start > c.Next {
 		from, to = c.Next, l.Start
@@ -135,7 +133,7 @@ func (c *Chain) Read(f Fetched) (data []byte, _ error) {
 		c.LogStart, c.high = max(c.LogStart, f.Start), max(c.high, f.End)
 	}
 	isFirst := c.Next == c.Since // what comes from one read is consistent
-	suspect := !isFirst && c.WasCompacted && (c.unsure || f.Received.Sub(c.Synced) >= c.rules.TombstoneRetention/2)
+	suspect := !isFirst && (c.unsure || c.rules.Compacted && f.Received.Sub(c.Synced) >= c.rules.TombstoneRetention/2)
 	skipped, size := 0, 0
 	for rest := f.Batches; c.ID != 0; {
 		b, more, err := batch.Split(rest)
@@ -187,7 +185,7 @@ func (c *Chain) differs(b batch.Batch) bool {
 }
 
 func (c *Chain) advance(end int64, hasGap, suspect bool) {
-	if hasGap && c.WasCompacted {
+	if hasGap && c.rules.Compacted {
 		c.changedFrom = min(c.changedFrom, c.Next)
 	}
 	c.Next = end
@@ -240,9 +238,7 @@ func (c *Chain) observe(at time.Time) {
 			c.CaughtUp, c.BaseBytes = true, c.Bytes
 		}
 		c.Synced, c.markedAt = c.markedAt, time.Time{}
-		if c.Next >= c.high {
-			c.WasCompacted, c.unsure = c.rules.Compacted, false
-		}
+		c.unsure = c.unsure && c.Next < c.high
 	}
 }
 

@@ -91,10 +91,10 @@ func (w *world) truncate() {
 	}
 }
 
-// kill replaces the process. Meanwhile, someone may purge the tombstones with a short retention, and change the configs again.
+// kill replaces the process. Meanwhile, someone may turn compaction on, purge the tombstones with a short retention, and change the configs again.
 func (w *world) kill() {
 	rules := w.rules
-	if w.rules.Compacted && !w.policyOff && w.rng.IntN(2) == 0 {
+	if w.rules.Compacted && w.rng.IntN(2) == 0 {
 		w.rules.TombstoneRetention = 0
 		w.produce()
 		w.produce()
