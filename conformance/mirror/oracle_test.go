@@ -194,7 +194,7 @@ func (w *workload) isBehind(p partitionID) bool {
 
 // justifiedStops returns the partitions that have stopped, and fails unless the ledger shows why they had to.
 func (w *workload) justifiedStops() (stopped map[partitionID]string) {
-	// A new runner examines a partition anew, so the status may lag behind a copy that has gone on.
+	// A new runner examines a partition again, so the status may lag behind a copy that has gone on.
 	err := rig.RetryFor(w.t.Context(), 45*time.Second, func(ctx context.Context) (err error) {
 		stopped, err = w.target.stoppedPartitions(ctx, w.name)
 		w.eachPartition(func(topic *workloadTopic, p partitionID, l *ledger) {

@@ -46,7 +46,7 @@ func (r *Runner) hasAllPacks(ctx context.Context, g format.Generation) bool {
 	r.checked = r.clock.Now()
 	missing := r.writer.firstMissingPack(ctx, g)
 	if missing != "" {
-		r.log.Error("an object is missing, so points are damaged until the cluster has been copied anew", slog.String("object", missing))
+		r.log.Error("an object is missing, so points are damaged until the cluster has been copied again", slog.String("object", missing))
 	}
 	return missing == ""
 }

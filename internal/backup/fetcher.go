@@ -143,7 +143,7 @@ func (c *copier) open(ctx context.Context, session *logcopy.Fetcher, closed []re
 
 func (c *copier) noteRestart(p *partition, restarted bool) {
 	if restarted {
-		c.log.Warn("a partition is copied anew, because its log was truncated, or was compacted while the backup was behind",
+		c.log.Warn("a partition is copied again, because its log was truncated, or was compacted while the backup was behind",
 			slog.String("topic", p.Topic), slog.Int("partition", int(p.Index)))
 	}
 }

@@ -166,7 +166,7 @@ func (r *Runner) resume(ctx context.Context) error {
 			continue
 		}
 		if missing := r.writer.firstMissingPack(ctx, head.Generations[at]); missing != "" {
-			r.log.Error("an object is missing, so earlier points are damaged, and the cluster is copied anew", slog.String("object", missing))
+			r.log.Error("an object is missing, so earlier points are damaged, and the cluster is copied again", slog.String("object", missing))
 		} else if err := r.addCopier(ctx, state, head.Generations[at]); err != nil {
 			return err
 		}

@@ -71,7 +71,7 @@ func (w *writer) claim(ctx context.Context, cluster string, keep, keepDaily *tim
 			return err
 		}
 		if c.Warning != "" {
-			w.log.Warn("the backup is copied anew", slog.String("reason", c.Warning))
+			w.log.Warn("the backup is copied again", slog.String("reason", c.Warning))
 			return nil
 		}
 		return w.sweep(ctx)

@@ -44,7 +44,7 @@ type cached struct {
 const maxPartitionBytes = 2 << 20
 
 // Fetch reads batches, and sets the results. If throttled is set, the broker may have left out partitions that have
-// changed. After an error the session starts anew, and the broker may have been restarted.
+// changed. After an error the session starts again, and the broker may have been restarted.
 func (f *Fetcher) Fetch(ctx context.Context, parts []*Fetch, maxBytes int32) (throttled bool, err error) {
 	resp, err := call[*kmsg.FetchResponse](ctx, f.Broker, f.request(parts, maxBytes))
 	if err == nil {

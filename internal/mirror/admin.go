@@ -188,7 +188,7 @@ func (s *session) refusePromoted() error {
 		return fmt.Errorf("the promotion of mirror %s has not finished; if it was interrupted, repeat weir mirror promote", m.Name)
 	} else if m.State == mirrorstate.Promoted {
 		return fmt.Errorf("mirror %s has been promoted, and its topics may have records that the source lacks; to mirror them again, delete them "+
-			"and the mirror, and create it anew", m.Name)
+			"and the mirror, and create it again", m.Name)
 	}
 	return nil
 }

@@ -164,7 +164,7 @@ func (j *job) fail(p *partition, err error) {
 
 // remedyFor returns the way past a permanent error, and "" for any other.
 func remedyFor(err error, topic string) string {
-	recopy := fmt.Sprintf("to copy the topic anew, delete it on the target: weir topic delete %s", topic)
+	recopy := fmt.Sprintf("to copy the topic again, delete it on the target: weir topic delete %s", topic)
 	switch {
 	case errors.Is(err, cursor.ErrDiverged), errors.Is(err, errPurged):
 		return recopy

@@ -65,7 +65,7 @@ type Chain struct {
 	markedAt    time.Time
 	verify      bool  // the last batch has yet to be compared with the partition's
 	watched     int64 // the ID at the last call of Watch
-	changedFrom int64 // from here on, what was read since then may differ from what the partition had
+	changedFrom int64 // batches from this offset on may differ from those that the partition had then
 	idle        int   // fetches in a row that should have returned something
 }
 
@@ -123,10 +123,10 @@ type Fetched struct {
 	Sent, Received time.Time
 }
 
-// Read returns the batches that continue the chain, up to the new Next. If ID is 0 afterward, the chain must be read anew.
+// Read returns the batches that continue the chain, up to the new Next. If ID is 0 afterward, the chain must be read again.
 //
 // A gap does not say what was there. But compaction keeps a tombstone or marker for the retention time, so a gap is harmless if the
-// chain has been behind for less than that; half is the margin. Otherwise the partition is read anew. If that too takes so long, it
+// chain has been behind for less than that; half is the margin. Otherwise the partition is read again. If that too takes so long, it
 // is read until two reads find the same number of records, which shows that compaction has not touched them in between.
 func (c *Chain) Read(f Fetched) (data []byte, _ error) {
 	if !f.Unchanged {

@@ -10,7 +10,7 @@ type Point struct {
 	Format  int        `json:"format"`
 	Backup  string     `json:"backup"`
 	Cluster string     `json:"cluster"`
-	Policy  Policy     `json:"policy"` // for a head that has to be made anew
+	Policy  Policy     `json:"policy"` // for a head that has to be made again
 	Summary Summary    `json:"summary"`
 	Data    Generation `json:"data"`
 

@@ -148,7 +148,7 @@ func (s *Store) lineage(ctx context.Context) (kafka.Lineage, error) {
 	return log, cmp.Or(s.checkPartitions(&resp.Topics[0]), err)
 }
 
-// catchUp reads all committed records. It loads the topic anew if that was re-created or promoted, or its reader has failed.
+// catchUp reads all committed records. It loads the topic again if that was re-created or promoted, or its reader has failed.
 func (s *Store) catchUp(ctx context.Context) (recreated bool, err error) {
 	log, err := s.lineage(ctx)
 	if err != nil {

@@ -54,7 +54,7 @@ func runCommand(c *cli.CLI) *cobra.Command {
 	flags.StringVar(&f.keep, "keep", "", "keep every point for this long; the backup remembers it, and a new one has 7d")
 	flags.StringVar(&f.keepDaily, "keep-daily", "", "keep the first point of each day for this long; the backup remembers it")
 	flags.BoolVar(&f.full, "full", false, "start with a new full copy, as after verify has found damage")
-	flags.StringVar(&f.fullInterval, "full-interval", "30d", "copy the cluster anew after this time if it has deleted any records, so that those can expire; 0 for never")
+	flags.StringVar(&f.fullInterval, "full-interval", "30d", "copy the cluster again after this time if it has deleted any records, so that those can expire; 0 for never")
 	flags.StringVar(&f.rate, "rate", "0", "limit on the bytes per second that are read from the cluster, such as 50MB; 0 for none")
 	flags.BoolVar(&f.noHold, "no-hold", false, "do not hold commits for a point, which may then have a transaction in part")
 	flags.StringVar(&f.listen, "listen", Address, "host:port or https://host:port of /metrics, /healthz and /readyz; empty for none")
