@@ -48,8 +48,7 @@ func RequestDirReports(req *kmsg.DescribeLogDirsRequest) { Attach(&req.UnknownTa
 
 // DirReportsRequested reports whether req asks for reports.
 func DirReportsRequested(req *kmsg.DescribeLogDirsRequest) bool {
-	found, _ := Read(&req.UnknownTags, new(struct{})) // the content does not matter
-	return found
+	return Has(&req.UnknownTags)
 }
 
 // AttachDirReport puts a report into a directory of the response.

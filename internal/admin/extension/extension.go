@@ -30,3 +30,9 @@ func Read(tags *kmsg.Tags, value any) (found bool, err error) {
 	}
 	return found, nil
 }
+
+// Has reports whether tags have the private field, whatever its content.
+func Has(tags *kmsg.Tags) bool {
+	found, _ := Read(tags, new(struct{}))
+	return found
+}

@@ -25,7 +25,7 @@ func Metadata(d Deps) route.Route {
 	) *route.Pending {
 		a := metadataBuilder{d: &d, s: s, req: req, resp: resp}
 		if req.UnknownTags.Len() > 0 {
-			a.origins, _ = extension.Read(&req.UnknownTags, new(struct{})) // the content does not matter
+			a.origins = extension.Has(&req.UnknownTags)
 		}
 		missing := a.missingTopics()
 		if len(missing) == 0 && !d.multiBroker() {

@@ -46,8 +46,7 @@ func (d *Deps) requestedOrigin(s *route.Session, img *metadata.Image, t *kmsg.Cr
 // changesOrigins reports whether a request is for origins instead of configs.
 func changesOrigins(req *kmsg.IncrementalAlterConfigsRequest) bool {
 	return slices.ContainsFunc(req.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) bool {
-		found, _ := extension.Read(&r.UnknownTags, new(struct{}))
-		return found
+		return extension.Has(&r.UnknownTags)
 	})
 }
 

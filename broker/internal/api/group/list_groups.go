@@ -28,7 +28,7 @@ func ListGroups(c Coordinator, images Images, a route.Authorizer) route.Route {
 		p := route.NewPending()
 		all := route.NewCountdown(n, func() {
 			fillList(resp, s, a, found, failed)
-			if asked, _ := extension.Read(&req.UnknownTags, new(struct{})); asked {
+			if extension.Has(&req.UnknownTags) {
 				extension.Attach(&resp.UnknownTags, route.CoverageOf(images(), metadata.ConsumerOffsets, failed))
 			}
 			p.Complete()

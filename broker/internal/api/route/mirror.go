@@ -11,10 +11,7 @@ import (
 // AuthorizeMirror requires Alter on the cluster, in addition to the ACLs of the request itself. Otherwise any producer could write
 // to a mirrored topic, and anyone who may change a topic's configs could promote it.
 func AuthorizeMirror(a Authorizer, s *Session) error {
-	if !a.Authorize(s, Alter, Cluster, ClusterName) {
-		return kerr.ClusterAuthorizationFailed
-	}
-	return nil
+	return AuthorizeCluster(a, s, Alter)
 }
 
 // MirrorOf returns the name of the mirror that has sent a request, or "" for any other client. See [extension.Writer].

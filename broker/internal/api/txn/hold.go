@@ -77,9 +77,9 @@ func (g *CommitGate) release(id string) bool {
 
 // hold handles a ListTransactions request that has a Hold. It needs Alter on the cluster, because it delays every producer.
 func (d *Deps) hold(s *route.Session, h extension.Hold, resp *kmsg.ListTransactionsResponse) *route.Pending {
-	switch {
-	case !d.Authorizer.Authorize(s, route.Alter, route.Cluster, route.ClusterName):
-		resp.ErrorCode = kerr.ClusterAuthorizationFailed.Code
+	switch denied := route.AuthorizeCluster(d.Authorizer, s, route.Alter); {
+	case denied != nil:
+		resp.ErrorCode = route.Code(denied)
 		return nil
 	case h.ID == "":
 		resp.ErrorCode = kerr.InvalidRequest.Code
