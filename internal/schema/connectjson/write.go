@@ -74,9 +74,9 @@ func appendScalar(out []byte, v any) ([]byte, error) {
 // appendNumber appends a float. NaN and the infinities, which JSON cannot represent, become strings.
 func appendNumber(out []byte, f float64, size int) []byte {
 	if f != f || f-f != 0 {
-		return append(appendJavaFloat(append(out, '"'), f, size), '"')
+		return append(AppendJavaFloat(append(out, '"'), f, size), '"')
 	}
-	return appendJavaFloat(out, f, size)
+	return AppendJavaFloat(out, f, size)
 }
 
 func (c Codec) appendStruct(out []byte, s *data.Schema, fields data.Struct) ([]byte, error) {
@@ -257,10 +257,11 @@ func appendEscaped(out []byte, text string) []byte {
 
 // JavaFloat formats a number as Java does, to match the output of Kafka Connect.
 func JavaFloat(f float64, size int) string {
-	return string(appendJavaFloat(make([]byte, 0, 32), f, size))
+	return string(AppendJavaFloat(make([]byte, 0, 32), f, size))
 }
 
-func appendJavaFloat(out []byte, f float64, size int) []byte {
+// AppendJavaFloat appends the result of [JavaFloat].
+func AppendJavaFloat(out []byte, f float64, size int) []byte {
 	start := len(out)
 	switch a := math.Abs(f); {
 	case f != f:
