@@ -207,7 +207,7 @@ func mysqlTLS(mode string, p *params) *tls.Config {
 	}
 	if store := p.get("clientCertificateKeyStoreUrl"); store != "" {
 		var err error
-		if c.Certificates, err = readKeyStore(store, p.get("clientCertificateKeyStorePassword"), p.get("keyPassword")); err != nil {
+		if c.Certificates, err = ReadKeyStore(store, p.get("clientCertificateKeyStorePassword"), p.get("keyPassword")); err != nil {
 			p.invalid("clientCertificateKeyStoreUrl", err)
 		}
 	}
@@ -225,7 +225,7 @@ func mysqlTLS(mode string, p *params) *tls.Config {
 func mysqlRoots(p *params) *x509.CertPool {
 	for _, name := range []string{"serverSslCert", "trustCertificateKeyStoreUrl"} {
 		if location := p.get(name); location != "" {
-			roots, err := readRoots(location, p.get("trustCertificateKeyStorePassword"))
+			roots, err := ReadRoots(location, p.get("trustCertificateKeyStorePassword"))
 			if err != nil {
 				p.invalid(name, err)
 			}

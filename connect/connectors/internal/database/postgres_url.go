@@ -173,7 +173,7 @@ func factoryTrust(p *params, factory string) func(*tls.Config) {
 	var roots *x509.CertPool
 	if strings.EqualFold(factory, factorySingleCert) {
 		var err error
-		if roots, err = readRoots(p.get("sslfactoryarg"), ""); err != nil {
+		if roots, err = ReadRoots(p.get("sslfactoryarg"), ""); err != nil {
 			p.invalid("sslfactory", fmt.Errorf("sslfactoryarg: %w", err))
 		}
 	}
@@ -195,7 +195,7 @@ func postgresCertificate(p *params) []tls.Certificate {
 	var clientCerts []tls.Certificate
 	var err error
 	if strings.HasSuffix(key, ".p12") || strings.HasSuffix(key, ".pfx") {
-		clientCerts, err = readKeyStore(key, p.get("sslpassword"), "")
+		clientCerts, err = ReadKeyStore(key, p.get("sslpassword"), "")
 	} else {
 		clientCerts, err = readKeyPair(cmp.Or(cert, filepath.Join(home, ".postgresql", "postgresql.crt")),
 			cmp.Or(key, filepath.Join(home, ".postgresql", "postgresql.pk8")))

@@ -79,8 +79,8 @@ func filePath(location string) string {
 	return location
 }
 
-// readRoots returns the certificates to trust. location is PEM text, or a PEM, DER, PKCS12 or JKS file.
-func readRoots(location, password string) (*x509.CertPool, error) {
+// ReadRoots returns the certificates to trust. location is PEM text, or a PEM, DER, PKCS12 or JKS file.
+func ReadRoots(location, password string) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	if strings.HasPrefix(location, "-----BEGIN") {
 		// Decoding the URL has turned each + of the base64 text into a space.
@@ -106,8 +106,8 @@ func readRoots(location, password string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// readKeyStore returns the client's certificate from a PKCS12 or JKS file.
-func readKeyStore(location, password, keyPassword string) ([]tls.Certificate, error) {
+// ReadKeyStore returns the client's certificate from a PKCS12 or JKS file.
+func ReadKeyStore(location, password, keyPassword string) ([]tls.Certificate, error) {
 	raw, err := readFile(location)
 	if err != nil {
 		return nil, err

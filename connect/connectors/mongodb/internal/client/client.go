@@ -1,0 +1,148 @@
+// Package client connects the MongoDB source and sink to their server.
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
+
+	"github.com/weirstream/weir/connect/connectors/internal/database"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+const (
+	// selectionTimeout covers an ordinary election. The driver's 30 s would delay the status of a server that is down.
+	selectionTimeout = 15 * time.Second
+	// discoveryTimeout is how long the members of a replica set may take to answer before its only seed is used directly.
+	discoveryTimeout = 3 * time.Second
+	closeTimeout     = 2 * time.Second
+)
+
+// Client is a connected client.
+type Client struct {
+	*mongo.Client
+	Hello
+	// Options are those of the connection string, such as its write concern.
+	Options *options.ClientOptions
+}
+
+// Hello is the server's description of itself.
+type Hello struct {
+	SetName        string `bson:"setName"`
+	Message        string `bson:"msg"`
+	MaxWireVersion int    `bson:"maxWireVersion"` // 17 is MongoDB 6.0
+}
+
+// IsSharded reports whether the server is a mongos.
+func (h Hello) IsSharded() bool { return h.Message == "isdbgrid" }
+
+// IsStandalone reports whether the server has no oplog, and so no change streams or transactions.
+func (h Hello) IsStandalone() bool { return h.SetName == "" && !h.IsSharded() }
+
+// Connect connects and logs in. log may be nil.
+func Connect(ctx context.Context, c plugin.Config, log *slog.Logger) (*Client, error) {
+	o, err := newOptions(c)
+	if err != nil {
+		return nil, err
+	}
+	if len(o.Hosts) > 1 || o.ReplicaSet != nil || o.Direct != nil || o.LoadBalanced != nil || strings.HasPrefix(o.GetURI(), "mongodb+srv") {
+		return open(ctx, o)
+	}
+	// Java's driver connects directly to a single host, which then works behind a mapped port. Only discovery follows an
+	// election, so it is preferred if it works.
+	direct, err := open(ctx, options.MergeClientOptions(o).SetDirect(true))
+	if err != nil || direct.SetName == "" {
+		return direct, err
+	}
+	limited, cancel := context.WithTimeout(ctx, discoveryTimeout)
+	defer cancel()
+	discovered, err := open(limited, o)
+	if err == nil {
+		_ = direct.Close() // it has no work to lose
+		return discovered, nil
+	}
+	if log != nil {
+		log.Warn("the replica set's primary cannot be reached under its own name; using only the host of connection.uri", slog.Any("error", err))
+	}
+	return direct, nil
+}
+
+func open(ctx context.Context, o *options.ClientOptions) (*Client, error) {
+	driver, err := mongo.Connect(o)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", URIKey, err)
+	}
+	c := &Client{Client: driver, Options: o}
+	if err := c.Run(ctx, "admin", bson.D{{Key: "hello", Value: 1}}, &c.Hello); err != nil {
+		_ = c.Close() // the first error is the cause
+		return nil, fmt.Errorf("connect to %s: %w", strings.Join(o.Hosts, ","), Explain(err))
+	}
+	return c, nil
+}
+
+// Run runs a command with the read preference of the connection string, and decodes its response.
+func (c *Client) Run(ctx context.Context, database string, command bson.D, response any) error {
+	return c.Database(database).RunCommand(ctx, command, c.CommandOptions()).Decode(response)
+}
+
+// CommandOptions gives a command the read preference of the connection string.
+func (c *Client) CommandOptions() *options.RunCmdOptionsBuilder {
+	if c.Options.ReadPreference == nil {
+		return options.RunCmd().SetReadPreference(readpref.Primary())
+	}
+	return options.RunCmd().SetReadPreference(c.Options.ReadPreference)
+}
+
+// Close disconnects.
+func (c *Client) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	return c.Disconnect(ctx)
+}
+
+func newOptions(c plugin.Config) (*options.ClientOptions, error) {
+	o := options.Client().SetAppName("weir").SetServerSelectionTimeout(selectionTimeout).ApplyURI(strings.TrimSpace(c.String(URIKey)))
+	if err := o.Validate(); err != nil {
+		if _, afterUser, _ := strings.Cut(c.String(URIKey), "@"); strings.Contains(afterUser, "@") || strings.Contains(err.Error(), "password") {
+			// The driver's message may quote a part of the password.
+			err = errors.New("the user name or a password is invalid; write the characters : / ? # [ ] @ % as %3A %2F %3F %23 %5B %5D %40 %25")
+		}
+		return nil, fmt.Errorf("%s: %w", URIKey, err)
+	}
+	if o.Auth != nil && !slices.Contains([]string{"", "SCRAM-SHA-1", "SCRAM-SHA-256", "MONGODB-X509", "PLAIN"}, strings.ToUpper(o.Auth.AuthMechanism)) {
+		return nil, fmt.Errorf("%s: authMechanism=%s is not supported; log in with SCRAM or X.509", URIKey, o.Auth.AuthMechanism)
+	}
+	if c.Has("server.api.version") {
+		o.SetServerAPIOptions(options.ServerAPI(options.ServerAPIVersion1))
+	}
+	return o, addStores(c, o.TLSConfig)
+}
+
+// addStores adds the trust store and the key store to a TLS configuration, which is nil if TLS is off.
+func addStores(c plugin.Config, config *tls.Config) (err error) {
+	const trust, keys = "connection.ssl.truststore", "connection.ssl.keystore"
+	if config == nil && (c.Has(trust) || c.Has(keys)) {
+		return fmt.Errorf("a trust store or a key store is set, but TLS is off; add tls=true to %s", URIKey)
+	}
+	if c.Has(trust) {
+		if config.RootCAs, err = database.ReadRoots(c.String(trust), c.String(trust+"Password")); err != nil {
+			return fmt.Errorf("%s: %w", trust, err)
+		}
+	}
+	if c.Has(keys) {
+		if config.Certificates, err = database.ReadKeyStore(c.String(keys), c.String(keys+"Password"), ""); err != nil {
+			return fmt.Errorf("%s: %w", keys, err)
+		}
+	}
+	return nil
+}
