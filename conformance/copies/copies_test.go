@@ -41,11 +41,21 @@ func unusualMySQL() *rig.Server {
 
 func TestMain(m *testing.M) {
 	testkit.SmallFlags(map[string]string{"seeds": "1"})
-	os.Exit(rig.Main(m, slices.Concat(slices.Collect(maps.Values(servers))...)...))
+	code := rig.Main(m, slices.Concat(slices.Collect(maps.Values(servers))...)...)
+	if err := mongoDB.Close(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
 }
 
 func TestCopyEqualsSource(t *testing.T) {
 	t.Parallel()
+	runSeeds(t, newRoute)
+}
+
+func runSeeds(t *testing.T, routeOf func(seed uint64) route) {
+	t.Helper()
 	for kind, servers := range servers {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
@@ -61,7 +71,7 @@ func TestCopyEqualsSource(t *testing.T) {
 			for seed := *first; seed < *first+*seeds; seed++ {
 				t.Run(fmt.Sprint(seed), func(t *testing.T) {
 					t.Parallel()
-					run(t, servers[seed/4%uint64(len(servers))], seed, func(step string) {
+					run(t, servers[seed/4%uint64(len(servers))], seed, routeOf(seed), func(step string) {
 						mu.Lock()
 						defer mu.Unlock()
 						counts[step]++
@@ -90,9 +100,9 @@ func start(d *database, seed uint64, count func(step string)) *operator {
 	return o
 }
 
-func run(t *testing.T, server *rig.Server, seed uint64, count func(step string)) {
+func run(t *testing.T, server *rig.Server, seed uint64, r route, count func(step string)) {
 	t.Helper()
-	d := newDatabase(t, server, seed)
+	d := newDatabase(t, server, seed, r)
 	o := start(d, seed, count)
 	running := true
 	for range 40 {

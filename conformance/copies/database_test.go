@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
+
 	"github.com/weirstream/weir/conformance/rig"
 	"github.com/weirstream/weir/conformance/rig/cdc"
 )
@@ -31,9 +33,12 @@ type database struct {
 	queries int
 }
 
-func newDatabase(t *testing.T, server *rig.Server, seed uint64) *database {
+func newDatabase(t *testing.T, server *rig.Server, seed uint64, r route) *database {
 	t.Helper()
-	d := &database{t: t, rand: rand.New(rand.NewPCG(seed, 0)), server: server, name: fmt.Sprint("shop", seed), route: newRoute(seed)}
+	d := &database{t: t, rand: rand.New(rand.NewPCG(seed, 0)), server: server, name: fmt.Sprint("shop", seed), route: r}
+	if r.documents {
+		d.name += "_mongodb" // both sinks may run a seed at the same time
+	}
 	d.must(server.EnsureStarted())
 	admin := cdc.Connect(t, server, "")
 	for _, name := range []string{d.name, d.name + "_copy"} {
@@ -115,6 +120,9 @@ func (d *database) changeSettings() bool {
 
 // difference describes how the copy differs from the source in the source's present columns, or returns "".
 func (d *database) difference() string {
+	if d.documents {
+		return d.documentDifference()
+	}
 	for _, t := range d.tables {
 		query := fmt.Sprintf("SELECT %s FROM `%s`", names(t.columns), t.name)
 		want, err := d.rows(d.source, query)
@@ -142,6 +150,13 @@ var (
 
 // rows returns the rows of a query as text, sorted.
 func (d *database) rows(conn *sql.Conn, query string) (lines []string, err error) {
+	return d.formatRows(conn, query, func(_ int, value string) string {
+		return fmt.Sprintf("%q", trailingZeros.ReplaceAllString(jsonSpaces.Replace(value), "$1"))
+	})
+}
+
+// formatRows is like rows, with a function for the values that are not null.
+func (d *database) formatRows(conn *sql.Conn, query string, format func(column int, value string) string) (lines []string, err error) {
 	d.queries++ // pgx would reuse a statement that has the former types
 	rows, err := conn.QueryContext(d.t.Context(), d.sql("%s /* %d */", query, d.queries))
 	if err != nil {
@@ -161,10 +176,10 @@ func (d *database) rows(conn *sql.Conn, query string) (lines []string, err error
 			return nil, err
 		}
 		var line []string
-		for _, v := range values {
+		for i, v := range values {
 			text := "NULL"
 			if v.Valid {
-				text = fmt.Sprintf("%q", trailingZeros.ReplaceAllString(jsonSpaces.Replace(v.String), "$1"))
+				text = format(i, v.String)
 			}
 			line = append(line, text)
 		}
@@ -172,6 +187,24 @@ func (d *database) rows(conn *sql.Conn, query string) (lines []string, err error
 	}
 	slices.Sort(lines)
 	return lines, rows.Err()
+}
+
+// copyHas reports whether a table's copy exists and has a row.
+func (d *database) copyHas(t *table, row int) bool {
+	if d.documents {
+		return d.collection(t.name).FindOne(d.t.Context(), bson.M{"_id.id": row}).Err() == nil
+	}
+	rows, _ := d.rows(d.copy, fmt.Sprintf("SELECT id FROM `%s` WHERE id = %d", t.name, row))
+	return len(rows) > 0
+}
+
+func (d *database) dropCopy(t *table) {
+	d.t.Helper()
+	if d.documents {
+		d.must(d.collection(t.name).Drop(d.t.Context()))
+		return
+	}
+	d.runOn(d.copy, "DROP TABLE `%s`", t.name)
 }
 
 func pick[T any](r *rand.Rand, list []T) T { return list[r.IntN(len(list))] }

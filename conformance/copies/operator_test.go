@@ -2,7 +2,6 @@ package copies
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -128,14 +127,14 @@ func (o *operator) rebuildCopies(note string) (waiting bool) {
 			continue
 		}
 		waiting = true
-		if rows, _ := o.rows(o.copy, fmt.Sprintf("SELECT id FROM `%s` WHERE id = %d", t.name, o.lastRows[t])); len(rows) == 0 {
+		if !o.copyHas(t, o.lastRows[t]) {
 			continue // the copy may not exist yet
 		}
 		if !o.sinkHasCaughtUp() {
 			continue
 		}
 		o.help("snapshot", t.name, note)
-		o.runOn(o.copy, "DROP TABLE `%s`", t.name)
+		o.dropCopy(t)
 		o.snapshot(t)
 		o.rebuilt[t] = true
 		delete(o.damaged, name)

@@ -17,6 +17,7 @@ type route struct {
 	capitals   bool // in the names of tables and columns
 	partitions int  // of each topic
 	unattended bool // only migrations that must be followed without help
+	documents  bool // the copy is in MongoDB
 }
 
 const (
@@ -98,7 +99,11 @@ func (d *database) captureConfig(seed uint64) config {
 			"publish.via.partition.root": true, "status.update.interval.ms": 500,
 		})
 	} else {
-		maps.Copy(c, config{"connector.class": "io.debezium.connector.mysql.MySqlConnector", "database.server.id": 5000 + seed})
+		serverID := 5000 + 2*seed
+		if d.documents {
+			serverID++
+		}
+		maps.Copy(c, config{"connector.class": "io.debezium.connector.mysql.MySqlConnector", "database.server.id": serverID})
 	}
 	return c
 }
@@ -108,6 +113,9 @@ func (d *database) namespace() string { return d.either("public", d.name) }
 
 // sinkConfig returns the configuration of the sink connector.
 func (d *database) sinkConfig() config {
+	if d.documents {
+		return d.mongoSinkConfig()
+	}
 	c := config{
 		"topics.regex": `db\..*\.` + captured, "connection.url": d.url(d.name + "_copy"), "insert.mode": "upsert", "delete.enabled": true,
 		"consumer.override.metadata.max.age.ms": 500,

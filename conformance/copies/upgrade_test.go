@@ -27,9 +27,8 @@ func TestConnectorsOfTheLastRelease(t *testing.T) {
 				t.Run(fmt.Sprint(kind, "/", mode, "/", i), func(t *testing.T) {
 					t.Parallel()
 					seed := uint64(1_000_000 + 2*i + j)
-					d := newDatabase(t, servers[0], seed)
-					d.route = route{mode: mode, converter: converter, flattened: mode != capture, partitions: 3, unattended: true}
-					upgrade(d, seed, old)
+					r := route{mode: mode, converter: converter, flattened: mode != capture, partitions: 3, unattended: true}
+					upgrade(newDatabase(t, servers[0], seed, r), seed, old)
 				})
 			}
 		}
