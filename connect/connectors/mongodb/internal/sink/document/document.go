@@ -1,0 +1,234 @@
+// Package document converts Connect's data to BSON, and edits BSON documents. It does no I/O.
+package document
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+	"strconv"
+
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
+	"github.com/weirstream/weir/internal/schema/bsonjson"
+)
+
+// maxDepth is MongoDB's limit for stored documents. A deeper one would fail its whole command, not only its own write.
+const maxDepth = 180
+
+var (
+	errMalformed = errors.New("the bytes are not a BSON document; for JSON, use StringConverter or JsonConverter")
+	errTooDeep   = errors.New("the document is nested more deeply than MongoDB allows")
+)
+
+// Value is a BSON value. A document or an array is split into its fields only when it is opened, so the parts that nobody
+// edits are copied as bytes. Copies of an opened value share its fields. The zero Value stands for a missing field.
+type Value struct {
+	bsoncore.Value
+	fields *Fields
+}
+
+// Field is a field of a document, or an item of an array, whose name does not matter.
+type Field struct {
+	Name []byte
+	Value
+}
+
+// Fields are the contents of a document or an array.
+type Fields struct{ List []Field }
+
+// Of returns the value of a valid BSON document.
+func Of(raw []byte) Value {
+	return Value{Value: bsoncore.Value{Type: bsoncore.TypeEmbeddedDocument, Data: raw}}
+}
+
+// New returns a value that is not a document or an array.
+func New(t bsoncore.Type, data []byte) Value {
+	return Value{Value: bsoncore.Value{Type: t, Data: data}}
+}
+
+// String returns a string value.
+func String(text string) Value { return New(bsoncore.TypeString, bsoncore.AppendString(nil, text)) }
+
+// Date returns a date value.
+func Date(millis int64) Value {
+	return New(bsoncore.TypeDateTime, bsoncore.AppendDateTime(nil, millis))
+}
+
+// IsDocument reports whether the value is a document.
+func (v *Value) IsDocument() bool { return v.Type == bsoncore.TypeEmbeddedDocument }
+
+// IsNull reports whether the value is null or missing.
+func (v *Value) IsNull() bool { return v.Type == 0 || v.Type == bsoncore.TypeNull }
+
+// Open returns the fields of a document or an array for editing, and nil for any other value.
+func (v *Value) Open() *Fields {
+	if v.fields == nil && (v.IsDocument() || v.Type == bsoncore.TypeArray) {
+		v.OpenIn(&Fields{})
+	}
+	return v.fields
+}
+
+// OpenIn opens a document, and reuses the memory of f.
+func (v *Value) OpenIn(f *Fields) {
+	f.List, v.fields = f.List[:0], f
+	for name, value := range bsonjson.Elements(v.Data) {
+		f.List = append(f.List, Field{name, Value{Value: value}})
+	}
+}
+
+// Get returns a field of a document, or the zero Value.
+func (v *Value) Get(name string) Value {
+	switch {
+	case !v.IsDocument():
+	case v.fields == nil:
+		return Value{Value: bsonjson.Field(v.Data, name)}
+	default:
+		if i := v.fields.Index(name); i >= 0 {
+			return v.fields.List[i].Value
+		}
+	}
+	return Value{}
+}
+
+// Append appends the bytes of the value, with all edits.
+func (v *Value) Append(dst []byte) []byte {
+	if v.fields == nil {
+		return append(dst, v.Data...)
+	}
+	start, dst := bsoncore.ReserveLength(dst)
+	for i := range v.fields.List {
+		f := &v.fields.List[i]
+		if dst = append(dst, byte(f.Type)); v.IsDocument() {
+			dst = append(dst, f.Name...)
+		} else {
+			dst = strconv.AppendInt(dst, int64(i), 10)
+		}
+		dst = f.Append(append(dst, 0))
+	}
+	return End(dst, start)
+}
+
+// End completes the document or array that bsoncore.ReserveLength has begun at start.
+func End(dst []byte, start int32) []byte {
+	dst = append(dst, 0)
+	return bsoncore.UpdateLength(dst, start, int32(len(dst))-start)
+}
+
+// Index returns the index of a field, or -1.
+func (f *Fields) Index(name string) int {
+	for i := range f.List {
+		if string(f.List[i].Name) == name {
+			return i
+		}
+	}
+	return -1
+}
+
+// Set replaces a field, or adds it at the end.
+func (f *Fields) Set(name []byte, v Value) {
+	if i := f.Index(string(name)); i >= 0 {
+		f.List[i].Value = v
+	} else {
+		f.List = append(f.List, Field{name, v})
+	}
+}
+
+// Remove removes a field, if it exists.
+func (f *Fields) Remove(name string) {
+	f.Filter(func(x *Field) bool { return string(x.Name) != name })
+}
+
+// Filter keeps the fields for which keep is true. keep may edit them.
+func (f *Fields) Filter(keep func(*Field) bool) {
+	kept := f.List[:0]
+	for i := range f.List {
+		if keep(&f.List[i]) {
+			kept = append(kept, f.List[i])
+		}
+	}
+	f.List = kept
+}
+
+// MoveFirst makes an existing field the first.
+func (f *Fields) MoveFirst(name string) {
+	if i := f.Index(name); i > 0 {
+		field := f.List[i]
+		f.List = slices.Insert(slices.Delete(f.List, i, i+1), 0, field)
+	}
+}
+
+// Validate checks that bytes are exactly one BSON document that is not too deep.
+func Validate(raw []byte) error { return validate(raw, 1) }
+
+func validate(raw []byte, depth int) error {
+	if len(raw) < 5 || int(binary.LittleEndian.Uint32(raw)) != len(raw) || raw[len(raw)-1] != 0 {
+		return errMalformed
+	}
+	if depth > maxDepth {
+		return errTooDeep
+	}
+	size := 5
+	for name, v := range bsonjson.Elements(raw) {
+		size += len(name) + 2 + len(v.Data)
+		if v.Type == bsoncore.TypeEmbeddedDocument || v.Type == bsoncore.TypeArray {
+			if err := validate(v.Data, depth+1); err != nil {
+				return err
+			}
+		} else if v.Type == bsoncore.TypeString && (len(v.Data) < 5 || v.Data[len(v.Data)-1] != 0) {
+			return errMalformed
+		}
+	}
+	if size != len(raw) {
+		return errMalformed
+	}
+	return nil
+}
+
+// AppendIdentity appends bytes that are the same for two values if MongoDB takes them for the same _id. So 1 is the same in
+// 32 bits, in 64 bits and as a double. Decimals and collations are not considered.
+func AppendIdentity(dst []byte, v bsoncore.Value) []byte {
+	switch n, isNumber := v.AsInt64OK(); {
+	case v.Type == bsoncore.TypeEmbeddedDocument || v.Type == bsoncore.TypeArray:
+		dst = append(dst, byte(v.Type))
+		for name, field := range bsonjson.Elements(v.Data) {
+			dst = AppendIdentity(append(append(append(dst, 1), name...), 0), field)
+		}
+		return append(dst, 0)
+	case isNumber && (v.Type != bsoncore.TypeDouble || v.Double() == float64(n) && v.Double() < math.MaxInt64):
+		return bsoncore.AppendInt64(append(dst, byte(bsoncore.TypeInt64)), n)
+	}
+	return append(append(dst, byte(v.Type)), v.Data...)
+}
+
+// NeedsEq reports whether a query would not take a value literally without $eq: as a pattern, or as operators.
+func NeedsEq(v bsoncore.Value) bool {
+	return v.Type == bsoncore.TypeRegex || v.Type == bsoncore.TypeEmbeddedDocument && HasName(v.Data, IsOperator)
+}
+
+// AppendEquals appends the condition that the field at a path equals a value.
+func AppendEquals(dst []byte, path string, v bsoncore.Value) []byte {
+	if !NeedsEq(v) { // older servers have their fast path for _id only in this form
+		return bsoncore.AppendValueElement(dst, path, v)
+	}
+	start, dst := bsoncore.AppendDocumentElementStart(dst, path)
+	return End(bsoncore.AppendValueElement(dst, "$eq", v), start)
+}
+
+// HasName reports whether a top-level name of a document matches.
+func HasName(raw []byte, matches func(name []byte) bool) bool {
+	for name := range bsonjson.Elements(raw) {
+		if matches(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsOperator reports whether MongoDB would take a name for an operator.
+func IsOperator(name []byte) bool { return len(name) > 0 && name[0] == '$' }
+
+// IsSpecial reports whether a name would not mean itself as a path in a query or an update.
+func IsSpecial(name []byte) bool {
+	return len(name) == 0 || name[0] == '$' || slices.Contains(name, '.')
+}

@@ -1,0 +1,258 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/internal/sinkstate"
+	"github.com/weirstream/weir/connect/plugin"
+)
+
+// claimTimeout is how long the transaction of a partition's previous owner may take before it is aborted.
+const claimTimeout = time.Second
+
+// offsetID is the _id of a [position].
+type offsetID struct {
+	Connector string `bson:"connector"`
+	Topic     string `bson:"topic"`
+	Partition int32  `bson:"partition"`
+}
+
+// position is the stored state of one partition.
+type position struct {
+	ID   offsetID `bson:"_id"`
+	Next *int64   `bson:"next"` // nil before the first write, and after a reset
+	// Attempted is above every offset that may have been written. It outlasts a reset.
+	Attempted int64    `bson:"attempted"`
+	Log       string   `bson:"log"`
+	Session   bson.Raw `bson:"session"` // of the task that has claimed the partition last
+
+	marked bool // the connector's state says that the partition has had an offset
+}
+
+// offsets keeps the positions of a connector in a collection.
+type offsets struct {
+	collection *mongo.Collection
+	connector  string
+	session    bson.Raw
+	retryTopic string
+	inserts    bool // writing a topic again could add documents
+	log        *slog.Logger
+	state      sinkstate.Store
+
+	mu      sync.Mutex // partitions are assigned while others are written
+	claimed map[plugin.Place]position
+}
+
+func byID(connector string, p plugin.Place) bson.M {
+	return bson.M{"_id": offsetID{connector, p.Topic, p.Partition}}
+}
+
+func (o *offsets) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("offsets in %s.%s: %w", o.collection.Database().Name(), o.collection.Name(), client.Explain(err))
+}
+
+// all returns the stored positions of the connector.
+func (o *offsets) all(ctx context.Context) (map[plugin.Place]position, error) {
+	var list []position
+	cursor, err := o.collection.Find(ctx, bson.M{"_id.connector": o.connector})
+	if err == nil {
+		err = cursor.All(ctx, &list)
+	}
+	stored := map[plugin.Place]position{}
+	for _, p := range list {
+		stored[plugin.Place{Topic: p.ID.Topic, Partition: p.ID.Partition}] = p
+	}
+	return stored, o.explain(err)
+}
+
+// Kept implements plugin.Keeper.
+func (o *offsets) Kept(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]int64, error) {
+	stored, err := o.all(ctx)
+	if err != nil {
+		return nil, err
+	}
+	next := map[plugin.Place]int64{}
+	for _, p := range partitions {
+		at := stored[p]
+		if string(at.Session) != string(o.session) {
+			if at, err = o.claim(ctx, p, at.Session); err != nil {
+				return nil, o.explain(err)
+			}
+		}
+		o.update(p, func(known *position) { known.Next, known.Attempted, known.Session = at.Next, at.Attempted, at.Session })
+		if at.Next != nil {
+			next[p] = *at.Next
+		}
+	}
+	return next, nil
+}
+
+// claim stores the task's session with a partition. The server keeps the transaction of a killed worker open for a minute, during
+// which nobody can write its documents. Each transaction begins with the offsets, so a claim that has to wait has met one.
+func (o *offsets) claim(ctx context.Context, p plugin.Place, previous bson.Raw) (at position, err error) {
+	if previous != nil {
+		stop := time.AfterFunc(claimTimeout, func() {
+			// If this fails, as for another user's session, the claim only takes longer.
+			_ = o.collection.Database().Client().Database("admin").RunCommand(ctx, bson.M{"killSessions": bson.A{previous}}).Err()
+		}).Stop
+		defer stop()
+	}
+	err = o.collection.FindOneAndUpdate(ctx, byID(o.connector, p), bson.M{"$set": bson.M{"session": o.session}},
+		options.FindOneAndUpdate().SetUpsert(true).SetReturnDocument(options.After)).Decode(&at)
+	return at, err
+}
+
+func (o *offsets) update(p plugin.Place, change func(*position)) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	at := o.claimed[p]
+	change(&at)
+	o.claimed[p] = at
+}
+
+func (o *offsets) known(p plugin.Place) position {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.claimed[p]
+}
+
+// claimNew claims the partitions for which Kept was not called.
+func (o *offsets) claimNew(ctx context.Context, spans []plugin.Span) error {
+	for _, span := range spans {
+		if o.known(span.Place).Session == nil {
+			if _, err := o.Kept(ctx, []plugin.Place{span.Place}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// advance checks that each stored offset is at the start of its span, and notes that the span may be written. With complete, it moves the
+// offset to the end. It always changes the document, so two transactions for one partition conflict.
+func (o *offsets) advance(ctx context.Context, spans []plugin.Span, complete bool) error {
+	if len(spans) == 0 {
+		return nil
+	}
+	var updates []mongo.WriteModel
+	for _, span := range spans {
+		filter, set := byID(o.connector, span.Place), bson.M{"next": span.From}
+		if filter["next"] = span.From; o.known(span.Place).Next == nil {
+			filter["next"] = bson.M{"$in": bson.A{span.From, nil}}
+		}
+		if complete {
+			set["next"] = span.Next
+		}
+		update := bson.M{"$set": set, "$inc": bson.M{"writes": int64(1)}}
+		if span.Next < span.From { // the topic was re-created
+			set["attempted"] = span.Next
+		} else {
+			update["$max"] = bson.M{"attempted": span.Next}
+		}
+		updates = append(updates, mongo.NewUpdateOneModel().SetFilter(filter).SetUpdate(update))
+	}
+	result, err := o.collection.BulkWrite(ctx, updates)
+	if err == nil && int(result.MatchedCount) < len(spans) {
+		err = fmt.Errorf("the task restarts, because MongoDB has lost data, or %w", plugin.ErrMoved)
+	}
+	return o.explain(err)
+}
+
+func markKey(p plugin.Place) string {
+	return fmt.Sprintf("mongodb has stored %s:%d", p.Topic, p.Partition)
+}
+
+// committed remembers that the partitions have offsets. A database that is dropped or restored has none, just as for a new partition,
+// and resuming at the group's offsets would leave a silent gap. So the connector's state gets a mark before the group's commit.
+func (o *offsets) committed(ctx context.Context, spans []plugin.Span) error {
+	for _, span := range spans {
+		// Old replays of dead letters are not written again, since they would overwrite newer records.
+		if !o.known(span.Place).marked && o.state != nil && span.Topic != o.retryTopic {
+			if err := o.state.Set(ctx, markKey(span.Place), "true"); err != nil {
+				return err
+			}
+		}
+		o.update(span.Place, func(at *position) {
+			if at.Next, at.marked = &span.Next, true; span.Next < span.From {
+				at.Attempted = span.Next
+			}
+		})
+	}
+	return nil
+}
+
+// ResolveMissing implements task.LossDetector.
+func (o *offsets) ResolveMissing(ctx context.Context, p plugin.Place, committed bool) (rewound bool, err error) {
+	o.update(p, func(at *position) { at.marked = false })
+	switch mark, err := o.state.Get(ctx, markKey(p)); {
+	case err != nil || mark == "":
+		return false, err
+	case !committed: // a user has reset the partition's offset
+		return false, o.state.Set(ctx, markKey(p), "")
+	case o.inserts: // someone may have deleted only the offset
+		return false, o.explain(fmt.Errorf("the offset of %s-%d is gone, so MongoDB has probably lost documents too. Stop the connector, reset its "+
+			"offsets to insert the records again or set them to continue (DELETE or PATCH /connectors/%s/offsets), and resume it",
+			p.Topic, p.Partition, o.connector))
+	}
+	o.log.Warn("MongoDB has lost the offset of a partition, so the sink writes it again from its start",
+		slog.String("topic", p.Topic), slog.Int("partition", int(p.Partition)))
+	_, err = o.collection.UpdateOne(ctx, byID(o.connector, p), bson.M{"$max": bson.M{"next": int64(0)}})
+	return err == nil, o.explain(err)
+}
+
+// Logs implements task.LogStore.
+func (o *offsets) Logs(ctx context.Context, partitions []plugin.Place) (map[plugin.Place]string, error) {
+	stored, err := o.all(ctx)
+	logs := map[plugin.Place]string{}
+	for _, p := range partitions {
+		if log := stored[p].Log; log != "" {
+			logs[p] = log
+		}
+	}
+	return logs, err
+}
+
+// SetLogs implements task.LogStore.
+func (o *offsets) SetLogs(ctx context.Context, logs map[plugin.Place]string) error {
+	for p, log := range logs {
+		if _, err := o.collection.UpdateOne(ctx, byID(o.connector, p), bson.M{"$set": bson.M{"log": log}}, options.UpdateOne().SetUpsert(true)); err != nil {
+			return o.explain(err)
+		}
+	}
+	return nil
+}
+
+// moveOffsets implements plugin.Connector.Move. A user's offset refers to the current log.
+func moveOffsets(ctx context.Context, name string, c plugin.Config, next map[plugin.Place]int64) error {
+	s, err := connect(ctx, c, nil)
+	if err != nil {
+		return err
+	}
+	o, reset := &offsets{collection: s.collection(offsetsNamespace(c))}, bson.M{"$unset": bson.M{"next": "", "log": ""}}
+	if next == nil {
+		_, err = o.collection.UpdateMany(ctx, bson.M{"_id.connector": name}, reset)
+	}
+	for p, offset := range next {
+		update := bson.M{"$set": bson.M{"next": offset}, "$unset": bson.M{"log": ""}}
+		if offset < 0 {
+			update = reset
+		}
+		if err == nil {
+			_, err = o.collection.UpdateOne(ctx, byID(name, p), update, options.UpdateOne().SetUpsert(true))
+		}
+	}
+	return errors.Join(o.explain(err), s.Close())
+}

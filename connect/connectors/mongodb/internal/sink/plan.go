@@ -1,0 +1,234 @@
+package sink
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
+
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/document"
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/mapping"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/schema/bsonjson"
+)
+
+const (
+	copyAgain    = "; copy the collection again, as with startup.mode=copy_existing in the source"
+	missingNote  = "lacks documents that the source has updated, and those updates were skipped" + copyAgain
+	mismatchNote = "has documents that differ from the source's, so parts of their updates were skipped" + copyAgain
+	truncateNote = "keeps rows that the source has truncated, because its records come from several partitions, whose order is unknown; " +
+		"delete them, or drop the collection and take a snapshot"
+)
+
+// version follows one document through a batch. Its bytes are nil while it does not exist.
+type version struct {
+	stored, current []byte
+	reached         int // the writes before this index have led to the stored document
+}
+
+// needsStored reports whether a write cannot be sent without the stored document.
+func (w *write) needsStored() bool { return w.Kind == mapping.Patch || w.Kind == mapping.Complete }
+
+func (w *write) isComparable() bool { return w.ID.Type != 0 && w.Kind != mapping.Update }
+
+// identity appends the key of a document. A time series may have an _id many times.
+func (t *target) identity(dst []byte, id bsoncore.Value, raw []byte) []byte {
+	if dst = document.AppendIdentity(dst, id); t.timeField != "" {
+		dst = append(dst, bsonjson.Field(raw, t.timeField).Data...)
+	}
+	return dst
+}
+
+// plan makes the writes to one collection ready to send. It turns those that depend on the stored document into replacements.
+//
+// It also skips repeated writes up to the last one whose result is the stored document. Writing them again would mostly end in the same
+// document, but an insert would fail or be doubled, and an old value of a unique field may belong to another document by now.
+func (b *batch) plan(ctx context.Context, writes []write) error {
+	versions, err := b.read(ctx, writes)
+	if err != nil || len(versions) == 0 {
+		return err
+	}
+	var key []byte
+	of, size, opaque := make([]*version, len(writes)), 0, false
+	for i := range writes {
+		w := &writes[i]
+		if !w.isComparable() {
+			opaque = true
+			continue
+		}
+		key = w.target.identity(key[:0], w.ID, w.Document)
+		if of[i] = versions[string(key)]; of[i] == nil {
+			continue
+		}
+		if opaque && w.needsStored() { // only the server knows the effect of an earlier write
+			return errSplit
+		}
+		if err := b.follow(w, of[i], i); err != nil {
+			return err
+		}
+		if size += len(w.Document); size > maxBatchBytes && b.splittable {
+			return errSplit
+		}
+	}
+	for i, v := range of {
+		if v != nil && i < v.reached {
+			writes[i].Kind = mapping.Skip
+		}
+	}
+	return nil
+}
+
+// follow applies the write at an index to a document.
+func (b *batch) follow(w *write, v *version, index int) error {
+	note := resolve(w, v.current)
+	if note != "" && (b.atomic || !w.repeated) { // otherwise the document may be from a later time
+		b.status.keep(w.Namespace, note)
+	}
+	if w.Kind == mapping.Skip {
+		return nil
+	}
+	v.current = w.Document
+	if w.repeated && (bytes.Equal(v.current, v.stored) || w.target.timeField != "" && v.stored != nil) {
+		v.reached = index + 1
+	}
+	if err := checkSize(&w.Write); err != nil {
+		return plugin.BadRecord(w.index, err)
+	}
+	return nil
+}
+
+// resolve gives a write the whole document, and returns a note if that may differ from the source's.
+func resolve(w *write, current []byte) (note string) {
+	switch {
+	case w.Kind == mapping.Complete:
+		var missing string
+		if w.Document, missing = document.Complete(w.Document, current); missing != "" {
+			note = mapping.LacksValue
+		}
+	case w.Kind != mapping.Patch:
+		return ""
+	case current == nil:
+		w.Kind = mapping.Skip
+		return missingNote
+	default:
+		var fits bool
+		if w.Document, fits = w.Delta.Apply(current); !fits {
+			note = mismatchNote
+		}
+	}
+	w.Kind = mapping.Replace
+	return note
+}
+
+// read returns the documents that the plan needs, by identity.
+func (b *batch) read(ctx context.Context, writes []write) (map[string]*version, error) {
+	t, versions := writes[0].target, map[string]*version{}
+	var wanted []*write
+	var key []byte
+	for i := range writes {
+		if w := &writes[i]; w.needsStored() || w.repeated && w.isComparable() {
+			if key = t.identity(key[:0], w.ID, w.Document); versions[string(key)] == nil {
+				versions[string(key)], wanted = &version{}, append(wanted, w)
+			}
+		}
+	}
+	if wanted == nil {
+		return nil, nil
+	}
+	cursor, err := t.Find(ctx, t.query(wanted), options.Find().SetBatchSize(math.MaxInt32))
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", t.name, client.Explain(err))
+	}
+	defer func() { _ = cursor.Close(ctx) }() // the server also drops an idle cursor
+	for size := 0; cursor.Next(ctx); {
+		if size += len(cursor.Current); size > maxBatchBytes && b.splittable {
+			return nil, errSplit
+		}
+		key = t.identity(key[:0], bsonjson.Field(cursor.Current, "_id"), cursor.Current)
+		if v := versions[string(key)]; v != nil {
+			v.stored = slices.Clone(cursor.Current)
+			v.current = v.stored
+		}
+	}
+	if err := cursor.Err(); err != nil {
+		return nil, fmt.Errorf("read %s: %w", t.name, client.Explain(err))
+	}
+	return versions, nil
+}
+
+// query selects the documents of writes.
+func (t *target) query(writes []*write) bson.M {
+	plain, choices := bson.A{}, bson.A{}
+	first, last := int64(math.MaxInt64), int64(math.MinInt64)
+	for _, w := range writes {
+		if id := (bson.RawValue{Type: bson.Type(w.ID.Type), Value: w.ID.Data}); document.NeedsEq(w.ID) {
+			choices = append(choices, bson.M{"_id": bson.M{"$eq": id}})
+		} else {
+			plain = append(plain, id)
+		}
+		if t.timeField == "" {
+			continue
+		}
+		if at, ok := bsonjson.Field(w.Document, t.timeField).DateTimeOK(); ok {
+			first, last = min(first, at), max(last, at)
+		}
+	}
+	query := bson.M{"$or": append(choices, bson.M{"_id": bson.M{"$in": plain}})}
+	if t.timeField != "" { // a time series has no index on _id
+		query[t.timeField] = bson.M{"$gte": bson.DateTime(first), "$lte": bson.DateTime(last)}
+	}
+	return query
+}
+
+// truncate deletes all documents, in pieces that fit in a transaction, and leaves nothing of w to write.
+func (b *batch) truncate(ctx context.Context, w *write, spans []plugin.Span) error {
+	const piece = 1000
+	w.Kind = mapping.Skip
+	if ordered, err := b.hasOnePartition(ctx, w); err != nil || !ordered {
+		if err == nil {
+			b.status.keep(w.Namespace, truncateNote)
+		}
+		return err
+	}
+	for found := piece; found == piece; {
+		err := b.fenced(ctx, spans, false, func(ctx context.Context) error {
+			var documents []bson.Raw
+			cursor, err := w.target.Find(ctx, bson.M{}, options.Find().SetLimit(piece).SetProjection(bson.M{"_id": 1}))
+			if err == nil {
+				err = cursor.All(ctx, &documents)
+			}
+			var deletes []*write
+			for _, raw := range documents {
+				deletes = append(deletes, &write{Write: mapping.Write{ID: bsonjson.Field(raw, "_id")}})
+			}
+			if found = len(deletes); err == nil {
+				_, err = w.target.DeleteMany(ctx, w.target.query(deletes))
+			}
+			return client.Explain(err)
+		})
+		if err != nil {
+			return fmt.Errorf("truncate %s: %w", w.Namespace, err)
+		}
+	}
+	return nil
+}
+
+// hasOnePartition reports whether only the partition of a write leads to its collection. Otherwise a truncation could delete later rows,
+// or those of another table.
+func (b *batch) hasOnePartition(ctx context.Context, w *write) (bool, error) {
+	stored, err := b.all(ctx)
+	for p := range stored {
+		other := b.mapper.For(p.Topic)
+		shares := p.Topic == w.origin.Topic || other.Namespace == w.Namespace && !other.FromFields
+		if shares && p != w.origin.Place && p.Topic != b.retryTopic {
+			return false, err
+		}
+	}
+	return !w.origin.Replay, err
+}

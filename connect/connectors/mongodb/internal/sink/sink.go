@@ -1,0 +1,273 @@
+package sink
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
+
+	"github.com/weirstream/weir/connect/connectors/internal/notes"
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/client"
+	"github.com/weirstream/weir/connect/connectors/mongodb/internal/sink/mapping"
+	"github.com/weirstream/weir/connect/plugin"
+	"github.com/weirstream/weir/internal/env"
+	"github.com/weirstream/weir/internal/redelivery/dlqheaders"
+)
+
+const (
+	maxDocumentBytes = 16 << 20
+	// maxBatchBytes bounds a transaction, which must fit in the server's cache, and the documents that are read for it.
+	maxBatchBytes = 8 << 20
+	// maxRepeatedWrites is how many writes a rejection may undo before the batch is halved. Otherwise each of many rejected records
+	// would repeat most of the batch.
+	maxRepeatedWrites = 64
+	maxAttempts       = 5
+	maxTargets        = 10_000 // bounds the cache, since records may name the collections
+	abortTimeout      = 2 * time.Second
+)
+
+// errSplit makes the worker bisect a batch. It is never returned for a single record, so no record fails.
+var errSplit = plugin.BadRecord(-1, errors.New("the batch must be written in parts"))
+
+type sink struct {
+	*offsets
+	server  *server
+	session *mongo.Session
+	mapper  *mapping.Mapper
+	targets map[mapping.Namespace]*target
+	status  status
+
+	// applied has the records of a failed batch that were written without a transaction. The worker delivers them again, and expects
+	// that they were not written.
+	applied map[plugin.Origin]bool
+
+	writes, planned []write
+	command         []byte
+}
+
+// write is a record's write within a batch.
+type write struct {
+	mapping.Write
+	index    int // of the record
+	origin   *plugin.Origin
+	target   *target
+	repeated bool // it may have been written before
+}
+
+func open(ctx context.Context, t plugin.Task) (plugin.Sink, error) {
+	m, err := newMapper(t.Connector, t.Config)
+	if err != nil {
+		return nil, err
+	}
+	server, err := connect(ctx, t.Config, t.Log)
+	if err != nil {
+		return nil, err
+	}
+	session, err := server.StartSession(options.Session().SetCausalConsistency(false))
+	if err != nil {
+		return nil, errors.Join(err, server.Close())
+	}
+	s := &sink{
+		server: server, session: session, mapper: m, targets: map[mapping.Namespace]*target{}, applied: map[plugin.Origin]bool{},
+		status: status{notes: notes.New(t.Log, "the collection may differ from its source", t.Backlog), stored: map[string]bool{}},
+		offsets: &offsets{
+			collection: server.collection(offsetsNamespace(t.Config)), connector: t.Connector, session: session.ID(), log: t.Log,
+			retryTopic: dlqheaders.RetryTopic(cmp.Or(t.Config.String("consumer.override.group.id"), "connect-"+t.Connector)),
+			inserts:    m.Default.Inserts, claimed: map[plugin.Place]position{},
+		},
+	}
+	for _, rules := range m.Overrides {
+		s.inserts = s.inserts || rules.Inserts
+	}
+	if server.IsStandalone() {
+		s.status.show(standaloneNote)
+	}
+	return s, nil
+}
+
+// Write implements plugin.Sink.
+func (s *sink) Write(ctx context.Context, records []*plugin.Record) error {
+	return s.WriteKept(ctx, records, nil)
+}
+
+// WriteKept implements plugin.Keeper.
+func (s *sink) WriteKept(ctx context.Context, records []*plugin.Record, spans []plugin.Span) error {
+	if err := s.claimNew(ctx, spans); err != nil {
+		return err
+	}
+	if err := s.mapRecords(records); err != nil {
+		return err
+	}
+	atomic, err := s.findTargets(ctx)
+	if err != nil {
+		return err
+	}
+	b := batch{sink: s, atomic: atomic, splittable: len(records) > 1}
+	if len(s.writes) == 1 && s.writes[0].Kind == mapping.Truncate {
+		if err := b.truncate(ctx, &s.writes[0], spans); err != nil {
+			return err
+		}
+	}
+	if err := b.fenced(ctx, spans, true, b.write); err != nil {
+		if atomic && b.splittable && isTooLarge(client.Code(err)) {
+			return errSplit
+		}
+		return err
+	}
+	for i := 0; i < len(records) && len(s.applied) > 0; i++ {
+		delete(s.applied, records[i].Origin)
+	}
+	return s.committed(ctx, spans)
+}
+
+func (s *sink) mapRecords(records []*plugin.Record) error {
+	s.mapper.Reset()
+	s.writes = s.writes[:0]
+	var bad []error
+	var partition position
+	size := 0
+	for i, r := range records {
+		if i == 0 || r.Origin.Place != records[i-1].Origin.Place {
+			partition = s.known(r.Origin.Place)
+		}
+		if len(s.applied) > 0 && s.applied[r.Origin] {
+			continue
+		}
+		w, err := s.mapper.Map(r)
+		if err == nil {
+			err = checkSize(&w)
+		}
+		if err != nil {
+			bad = append(bad, plugin.BadRecord(i, err))
+			continue
+		}
+		if size += len(w.Document); len(records) > 1 && (size > maxBatchBytes || w.Kind == mapping.Truncate) {
+			return errSplit
+		}
+		s.writes = append(s.writes, write{Write: w, index: i, origin: &r.Origin, repeated: r.Origin.Offset < partition.Attempted})
+	}
+	return errors.Join(bad...)
+}
+
+func checkSize(w *mapping.Write) error {
+	if size := max(len(w.Document), len(w.ID.Data), len(w.Filter)); size > maxDocumentBytes {
+		return fmt.Errorf("the document has %d bytes, and MongoDB's limit is %d", size, maxDocumentBytes)
+	}
+	return nil
+}
+
+// findTargets gives each write its collection, and reports whether a transaction can write to all of them.
+func (s *sink) findTargets(ctx context.Context) (atomic bool, err error) {
+	if len(s.targets) > maxTargets {
+		clear(s.targets)
+	}
+	atomic = !s.server.IsStandalone()
+	var t *target
+	for i := range s.writes {
+		w := &s.writes[i]
+		if w.Note != "" {
+			s.status.keep(w.Namespace, w.Note)
+		}
+		if w.Kind == mapping.Skip {
+			continue
+		}
+		if t == nil || t.name != w.Namespace {
+			if t, err = s.target(ctx, w); err != nil {
+				return false, err
+			}
+			atomic = atomic && t.note() == ""
+		}
+		w.target = t
+	}
+	s.writes = slices.DeleteFunc(s.writes, func(w write) bool { return w.target == nil })
+	// Grouping the writes by collection makes the commands larger, and keeps the order of each document's writes.
+	if slices.ContainsFunc(s.writes, func(w write) bool { return w.target != t }) {
+		slices.SortStableFunc(s.writes, func(a, b write) int {
+			return cmp.Or(cmp.Compare(a.Namespace.Database, b.Namespace.Database), cmp.Compare(a.Namespace.Collection, b.Namespace.Collection))
+		})
+	}
+	return atomic, nil
+}
+
+func (s *sink) target(ctx context.Context, w *write) (*target, error) {
+	if t := s.targets[w.Namespace]; t != nil {
+		return t, nil
+	}
+	t, err := s.server.prepare(ctx, w.Namespace, w.Rules.TimeSeries)
+	if code := client.Code(err); w.Rules.FromFields && (code == databaseDiffersCase || code == invalidNamespace) {
+		return nil, plugin.BadRecord(w.index, err)
+	} else if err != nil {
+		return nil, err
+	}
+	if s.targets[w.Namespace] = t; t.note() != "" {
+		s.status.show(t.name.String() + " " + t.note())
+	}
+	return t, nil
+}
+
+// batch is one call of WriteKept.
+type batch struct {
+	*sink
+	atomic     bool // it is written in a transaction
+	splittable bool
+}
+
+// fenced runs write unless another task has advanced the offsets. With complete, it then advances them.
+func (b *batch) fenced(ctx context.Context, spans []plugin.Span, complete bool, write func(context.Context) error) error {
+	if b.atomic {
+		return b.transact(ctx, func(ctx context.Context) error {
+			if err := b.advance(ctx, spans, complete); err != nil {
+				return err
+			}
+			return write(ctx)
+		})
+	}
+	if err := b.advance(ctx, spans, false); err != nil {
+		return err
+	}
+	if err := write(ctx); err != nil || !complete {
+		return err
+	}
+	return b.advance(ctx, spans, true)
+}
+
+// transact runs a transaction, and retries it a few times. The driver's WithTransaction would go on for two minutes, also in a task that
+// is being stopped. If the result of a commit is unknown, the task restarts and reads the offsets.
+func (s *sink) transact(ctx context.Context, run func(context.Context) error) error {
+	settings := options.Transaction().SetWriteConcern(s.server.concern).SetReadConcern(readconcern.Local()).SetReadPreference(readpref.Primary())
+	for attempt := 1; ; attempt++ {
+		err := s.session.StartTransaction(settings)
+		if err == nil {
+			err = run(mongo.NewSessionContext(ctx, s.session))
+		}
+		if err == nil {
+			if err = s.session.CommitTransaction(ctx); err == nil {
+				return nil
+			}
+			err = fmt.Errorf("commit: %w", client.Explain(err))
+		}
+		aborting, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+		_ = s.session.AbortTransaction(aborting) // the partitions' next owner aborts it too
+		cancel()
+		labeled, ok := errors.AsType[mongo.LabeledError](err)
+		if !ok || !labeled.HasErrorLabel("TransientTransactionError") || mongo.IsTimeout(err) || attempt == maxAttempts ||
+			!(env.Backoff{Min: 20 * time.Millisecond, Max: time.Second}).Wait(ctx, env.RealClock(), attempt) {
+			return err
+		}
+	}
+}
+
+// Close implements plugin.Sink.
+func (s *sink) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), abortTimeout) //nolint:forbidigo // Close has no context
+	defer cancel()
+	s.session.EndSession(ctx)
+	return s.server.Close()
+}
