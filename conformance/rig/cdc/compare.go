@@ -1,6 +1,7 @@
 package cdc
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -34,6 +35,55 @@ func CompareTopic(t *testing.T, known *rig.Differences, topic string, theirs, ou
 		report("debezium", a, b)
 		report("weir", b, a)
 	}
+}
+
+// CompareBytes compares the records of a topic byte for byte, and in order. Records are paired by their keys, so that one which
+// only one side has is a single difference.
+func (j Judge) CompareBytes(t *testing.T, known *rig.Differences, topic string, theirs, ours []*kgo.Record) {
+	t.Helper()
+	follows := func(rest []*kgo.Record, r *kgo.Record) bool {
+		return slices.ContainsFunc(rest, func(other *kgo.Record) bool { return bytes.Equal(other.Key, r.Key) })
+	}
+	for len(theirs) > 0 || len(ours) > 0 {
+		switch {
+		case len(ours) == 0 || len(theirs) > 0 && !follows(ours, theirs[0]) && follows(theirs, ours[0]):
+			known.Check(t, fmt.Sprintf("%s: only %s has %s", topic, j.Name, quote(theirs[0].Key)+" "+quote(theirs[0].Value)))
+			theirs = theirs[1:]
+		case len(theirs) == 0 || !follows(theirs, ours[0]) && follows(ours, theirs[0]):
+			known.Check(t, fmt.Sprintf("%s: only weir has %s", topic, quote(ours[0].Key)+" "+quote(ours[0].Value)))
+			ours = ours[1:]
+		default:
+			j.comparePart(t, known, topic+": key", theirs[0].Key, ours[0].Key)
+			j.comparePart(t, known, topic+": value", theirs[0].Value, ours[0].Value)
+			j.comparePart(t, known, topic+": headers", fmt.Append(nil, theirs[0].Headers), fmt.Append(nil, ours[0].Headers))
+			theirs, ours = theirs[1:], ours[1:]
+		}
+	}
+}
+
+// comparePart reports the text from the first byte that differs to the last one, with some context.
+func (j Judge) comparePart(t *testing.T, known *rig.Differences, at string, theirs, ours []byte) {
+	t.Helper()
+	if bytes.Equal(theirs, ours) && (theirs == nil) == (ours == nil) {
+		return
+	}
+	const context = 40
+	shorter, head, tail := min(len(theirs), len(ours)), 0, 0
+	for head < shorter && theirs[head] == ours[head] {
+		head++
+	}
+	for head+tail < shorter && theirs[len(theirs)-1-tail] == ours[len(ours)-1-tail] {
+		tail++
+	}
+	head, tail = max(0, head-context), max(0, tail-context)
+	known.Check(t, fmt.Sprintf("%s: %s %s weir %s", at, j.Name, quote(theirs[head:len(theirs)-tail]), quote(ours[head:len(ours)-tail])))
+}
+
+func quote(text []byte) string {
+	if text == nil {
+		return "null"
+	}
+	return fmt.Sprintf("%#q", text)
 }
 
 // lines formats a record with schemas as one line for each field type and each value. Timestamps and positions are

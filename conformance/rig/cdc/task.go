@@ -1,5 +1,5 @@
 // Package cdc has what the tests of the change data capture connectors share: tasks without a worker, workers, and the
-// comparisons with Debezium.
+// comparisons with the connectors of Kafka Connect.
 package cdc
 
 import (
